@@ -91,7 +91,7 @@ const triggerBacklogFactor = 4
 
 // FeedToTrim tells the leader that the stored feed is over its bound, and up to
 // which entry it should be dropped (TrimFeed). Events that triggers have not processed, and
-// those after the log index waitsSeen, are kept within triggerBacklogFactor.
+// those after the log index waitsIndex, are kept within triggerBacklogFactor.
 func (m *Machine) FeedToTrim(waitsSeen uint64) (through uint64, ok bool) {
 	limit := m.Settings().Settings().FeedSize
 	through = m.feedCut(limit)

@@ -22,7 +22,7 @@ func rejectionError(p fieldPath, r *admission.Rejection) error {
 // admission.Admitter.Job and API.knew.
 func (a *API) admitSubmission(w *response, s *submission, p fieldPath, now job.Time) (*command.Submit, error) {
 	t := s.template()
-	c, rejection := a.admitter.Within(w.workBudget).Job(w.namespace, &t, now)
+	c, rejection := a.admitter.WithBudget(w.workBudget).Job(w.namespace, &t, now)
 	if c != nil && s.spec.IdempotencyKey != "" {
 		c.BodyHash = s.hash()
 	}

@@ -194,7 +194,7 @@ func New(cfg Config) *API {
 	if a.auth.webhookSecret = cfg.WebhookSecret; a.auth.webhookSecret == nil {
 		a.auth.webhookSecret = func(string) ([]byte, error) { return nil, errNoSecret }
 	}
-	a.definitions = cmp.Or(cfg.Definitions, runs.NewDefinitions(cfg.Machine, workflow.Options{Submission: DecodeStepTemplate}, 0))
+	a.definitions = cmp.Or(cfg.Definitions, runs.NewDefinitions(cfg.Machine, workflow.Options{ParseSubmission: DecodeStepTemplate}, 0))
 	if a.log == nil {
 		a.log = slog.New(slog.DiscardHandler)
 	}

@@ -139,7 +139,7 @@ func (a *API) dryRunNewJob(ctx context.Context, x *SubmissionDryRun, j *job.Job,
 	} else {
 		a.explainJobState(ctx, why, j, now)
 		for _, r := range outlook.Reasons {
-			if r.Lasts() {
+			if r.IsPersistent() {
 				why.addReason("as things are, it would not begin then either: %s", r.Text)
 			}
 		}

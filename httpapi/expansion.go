@@ -78,7 +78,7 @@ func (e *expansionBudget) addSelector(spec *job.Spec) {
 			selector.EachIndexKey(agent, func(f selector.IndexKey) { e.agentsByFact[f]++ })
 		}
 	}
-	s, err := e.api.admitter.Within(e.w.workBudget).Selector(spec.Requires)
+	s, err := e.api.admitter.WithBudget(e.w.workBudget).Selector(spec.Requires)
 	if err != nil {
 		return // the budget is exhausted, which add reports
 	}

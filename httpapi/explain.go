@@ -183,7 +183,7 @@ func (x *Explanation) explainWaiting(j *job.Job, reasons []scheduler.Reason, err
 		case scheduler.RateFull:
 			wait = true
 			x.addNextStep(`PATCH /v1/limits/%s {"rate":{"n":N,"per":"1s"}} lets more start`, url.PathEscape(r.Key))
-		case scheduler.OthersTurn:
+		case scheduler.FairnessWait:
 			wait = true
 			x.addNextStep(`PATCH /v1/limits/%s {"weight":N} gives it more turns`, url.PathEscape(cmp.Or(j.FairnessKey, "KEY")))
 		case scheduler.TypePaused:

@@ -76,7 +76,7 @@ func (a *API) awaitsApproval(ctx context.Context, r *job.Run) (since job.Time, o
 			continue
 		}
 		// A run whose definition can't be read can't be approved either.
-		if d, err := a.definitions.OfRun(ctx, r); err == nil && d.Approval(s.ID) != nil {
+		if d, err := a.definitions.ForRun(ctx, r); err == nil && d.Approval(s.ID) != nil {
 			return s.StartedAt, true
 		}
 	}

@@ -137,7 +137,7 @@ func (a *API) sendRunMessage(w *response, r *http.Request, m *job.RunMessage) er
 	if err != nil {
 		return err
 	}
-	if a.definitions.Hears(r.Context(), run, m) != nil {
+	if a.definitions.CheckMessage(r.Context(), run, m) != nil {
 		// This node may know less than whoever asks.
 		if err := a.catchUp(r.Context()); err != nil {
 			return err
@@ -145,7 +145,7 @@ func (a *API) sendRunMessage(w *response, r *http.Request, m *job.RunMessage) er
 		if run, err = a.findRun(r.Context(), w, id); err != nil {
 			return err
 		}
-		if err := a.definitions.Hears(r.Context(), run, m); err != nil {
+		if err := a.definitions.CheckMessage(r.Context(), run, m); err != nil {
 			return err
 		}
 	}

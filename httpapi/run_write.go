@@ -89,7 +89,7 @@ func (a *API) decodeRun(ctx context.Context, w *response, name string, p fieldPa
 	if err := d.err(); err != nil {
 		return nil, err
 	}
-	spec, err := a.definitions.BeginWithin(ctx, w.namespace, name, version, input, w.workBudget)
+	spec, err := a.definitions.NewRunSpecWithin(ctx, w.namespace, name, version, input, w.workBudget)
 	if wrong, ok := errors.AsType[*runs.InputError](err); ok {
 		return nil, errInvalidFields("invalid_input", prefixPointers(fieldPath{parent, "input"}, wrong.Fields))
 	}

@@ -263,7 +263,7 @@ func (a *API) writeRun(w *response, r *http.Request, status int, run *job.Run, g
 		return a.writeRun(w, r, status, again, graph)
 	}
 	if graph {
-		if d, err := a.definitions.OfRun(r.Context(), run); err == nil {
+		if d, err := a.definitions.ForRun(r.Context(), run); err == nil {
 			x.Graph = stepGraph(d)
 		}
 	}

@@ -112,7 +112,7 @@ func (a *API) scheduleWarnings(rule *cron.Rule, s *job.Schedule, now job.Time) [
 	}
 	if s.Agent != "" {
 		list = append(list, a.localScheduleWarnings(s, now)...)
-	} else if text := scheduler.Unhandled(a.machine.Agents(), s.Namespace, &s.Template.Spec); text != "" {
+	} else if text := scheduler.ExplainUnhandled(a.machine.Agents(), s.Namespace, &s.Template.Spec); text != "" {
 		list = append(list, text)
 	}
 	if _, rejection := a.admitter.Job(s.Namespace, &s.Template, now); rejection != nil {

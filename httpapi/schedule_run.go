@@ -36,7 +36,7 @@ func (a *API) scheduledRun(ctx context.Context, namespace string, s *job.Schedul
 	if s.Workflow == "" {
 		return nil, nil //nolint:nilnil // it makes a job
 	}
-	spec, err := a.definitions.Begin(ctx, namespace, s.Workflow, 0, s.Input)
+	spec, err := a.definitions.NewRunSpec(ctx, namespace, s.Workflow, 0, s.Input)
 	if wrong, ok := errors.AsType[*runs.InputError](err); ok {
 		return nil, errInvalidFields("invalid_input", prefixPointers(fieldPath{"", "input"}, wrong.Fields))
 	}

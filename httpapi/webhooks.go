@@ -84,7 +84,7 @@ func (a *API) receiveWebhook(w *response, r *http.Request, _ *query) error {
 	if f := checkJSON("the body", b.Bytes()); f != nil {
 		return f
 	}
-	spec, err := a.definitions.Because(r.Context(), w.namespace, owner, of, bytes.Clone(jsonscan.Trim(b.Bytes())), nil)
+	spec, err := a.definitions.TriggeredRunSpec(r.Context(), w.namespace, owner, of, bytes.Clone(jsonscan.Trim(b.Bytes())), nil)
 	if err != nil {
 		return errInvalid("invalid_webhook", "workflow %s can't begin with this body: %s", owner, err)
 	}
@@ -111,7 +111,7 @@ func (a *API) findWebhookTrigger(ctx context.Context, namespace, name string) (s
 		if !row.HasTriggers || row.Namespace != namespace {
 			continue
 		}
-		d, err := a.definitions.Of(ctx, row.Key(), row.Version)
+		d, err := a.definitions.Get(ctx, row.Key(), row.Version)
 		if err != nil {
 			continue
 		}

@@ -55,7 +55,7 @@ func (a *API) planRun(w *response, r *http.Request, _ *query) error {
 	if err != nil {
 		return err
 	}
-	d, err := a.definitions.Of(r.Context(), w.namespacedKey(name), c.Spec.Version)
+	d, err := a.definitions.Get(r.Context(), w.namespacedKey(name), c.Spec.Version)
 	if err != nil {
 		return err
 	}
@@ -67,7 +67,7 @@ func planForInput(ctx context.Context, d *workflow.Definition, given []byte) ([]
 	if f := checkJSON("the input", given); f != nil {
 		return nil, f
 	}
-	input, faults := d.Input(job.JSON(given))
+	input, faults := d.ValidateInput(job.JSON(given))
 	if len(faults) > 0 {
 		return nil, errInvalidFields("invalid_input", prefixPointers(fieldPath{"", "input"}, faults))
 	}

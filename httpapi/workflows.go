@@ -291,7 +291,7 @@ func (a *API) writeWorkflow(w *response, r *http.Request, status int, row *job.W
 	}
 	x := &Workflow{Workflow: *row, Source: string(v.Source)}
 	x.Version = version
-	if d, err := a.definitions.Of(r.Context(), row.Key(), version); err == nil {
+	if d, err := a.definitions.Get(r.Context(), row.Key(), version); err == nil {
 		x.Steps, x.Input = stepGraph(d), rawSchema(d.InputSchema())
 	}
 	applied, _ := a.machine.Applied()

@@ -11,14 +11,14 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// wrong puts a mistake into what the leader counts.
-func (b *bundle) wrong(f func(t *term)) {
+// corruptAgent puts a mistake into what the leader counts.
+func (b *harness) corruptAgent(f func(t *term)) {
 	b.mayRepair = true
 	tm := b.s.term.Load()
-	tm.do(context.Background(), func(*effects) { f(tm) })
+	tm.withLock(context.Background(), func(*effects) { f(tm) })
 }
 
-func (b *bundle) found(t *testing.T, want string) {
+func (b *harness) wantRepairs(t *testing.T, want string) {
 	t.Helper()
 	synctest.Wait()
 	b.mu.Lock()
@@ -37,22 +37,22 @@ func TestAudit(t *testing.T) {
 		want  string
 	}{
 		{"a reservation that nobody gave back", func(a *agent) { a.reserved++ }, "reserved was 1 and is 0"},
-		{"a slot that was never taken again", func(a *agent) { a.freed-- }, "freed was -1 and is 0"},
+		{"a slot that was never taken again", func(a *agent) { a.finishing-- }, "freed was -1 and is 0"},
 		{"a handler that does not run", func(a *agent) { a.running = 3 }, "running was 3 and is 0"},
 	} {
 		t.Run(tt.name+" is found with the next heartbeat, and the agent gets work", func(t *testing.T) {
 			reg := prometheus.NewRegistry()
-			play(t, Config{Registerer: reg}, func(b *bundle) {
+			runTest(t, Config{Registerer: reg}, func(b *harness) {
 				x := b.agent("x", 1)
-				b.wrong(func(tm *term) {
+				b.corruptAgent(func(tm *term) {
 					tt.wrong(tm.agents["x"])
-					tm.update(tm.agents["x"])
+					tm.updateCredit(tm.agents["x"])
 				})
 				id := b.submit(job.Spec{})
-				x.beat()
-				b.found(t, tt.want)
-				x.complete(x.take())
-				b.is(id, job.Completed)
+				x.sendHeartbeat()
+				b.wantRepairs(t, tt.want)
+				x.complete(x.acceptOne())
+				b.wantState(id, job.Completed)
 				families, err := reg.Gather()
 				if err != nil {
 					t.Fatal(err)
@@ -68,46 +68,46 @@ func TestAudit(t *testing.T) {
 	}
 
 	t.Run("a slot is not given back while its dispatch is being recorded", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			x := b.agent("x", 1)
 			tm := b.s.term.Load()
-			tm.do(t.Context(), func(*effects) { tm.reserve(tm.agents["x"], 1) })
-			x.beat()
-			tm.do(t.Context(), func(*effects) { tm.decided(tm.agents["x"], tm.seen+1) })
-			x.beat()
+			tm.withLock(t.Context(), func(*effects) { tm.reserveCredit(tm.agents["x"], 1) })
+			x.sendHeartbeat()
+			tm.withLock(t.Context(), func(*effects) { tm.settleReservation(tm.agents["x"], tm.feedIndex+1) })
+			x.sendHeartbeat()
 			if l, _ := b.s.AgentLoad("x"); l.Credit != 0 {
 				t.Errorf("got %+v", l)
 			}
-			tm.do(t.Context(), func(*effects) { tm.release(tm.agents["x"]) })
+			tm.withLock(t.Context(), func(*effects) { tm.releaseReservation(tm.agents["x"]) })
 		})
 	})
 
 	t.Run("an attempt that only the leader knows is let go", func(t *testing.T) {
-		play(t, Config{AuditEvery: 10 * time.Second}, func(b *bundle) {
+		runTest(t, Config{AuditEvery: 10 * time.Second}, func(b *harness) {
 			x := b.agent("x", 1)
 			id := b.submit(job.Spec{})
-			x.complete(x.take())
-			b.pass(11 * time.Second)
-			b.wrong(func(tm *term) { tm.acknowledge(tm.hold(tm.agents["x"], b.job(id))) })
-			b.pass(10 * time.Second)
+			x.complete(x.acceptOne())
+			b.advance(11 * time.Second)
+			b.corruptAgent(func(tm *term) { tm.acknowledge(tm.addAttempt(tm.agents["x"], b.job(id))) })
+			b.advance(10 * time.Second)
 			if len(b.repairs) != 0 {
 				t.Errorf("found %q at once", b.repairs)
 			}
-			b.pass(10 * time.Second)
-			b.found(t, "held was 1 and is 0")
+			b.advance(10 * time.Second)
+			b.wantRepairs(t, "held was 1 and is 0")
 		})
 	})
 
 	t.Run("all that is recorded is read, however large", func(t *testing.T) {
-		play(t, Config{AuditEvery: 10 * time.Second}, func(b *bundle) {
+		runTest(t, Config{AuditEvery: 10 * time.Second}, func(b *harness) {
 			x := b.agent("x", 10)
 			for range 10 {
 				b.submit(job.Spec{Payload: job.JSON(`"` + strings.Repeat("x", 900_000) + `"`)})
-				x.take()
+				x.acceptOne()
 			}
 			for range 12 {
-				b.pass(2 * time.Second)
-				x.beat()
+				b.advance(2 * time.Second)
+				x.sendHeartbeat()
 			}
 			if l, _ := b.s.AgentLoad("x"); l.Held != 10 {
 				t.Errorf("got %+v", l)
@@ -116,16 +116,16 @@ func TestAudit(t *testing.T) {
 	})
 
 	t.Run("an attempt that only the log knows is found", func(t *testing.T) {
-		play(t, Config{AuditEvery: 10 * time.Second}, func(b *bundle) {
+		runTest(t, Config{AuditEvery: 10 * time.Second}, func(b *harness) {
 			x := b.agent("x", 1)
 			id := b.submit(job.Spec{})
 			x.dispatches()
-			b.wrong(func(tm *term) { tm.forget(tm.attempts[id]) })
-			b.pass(21 * time.Second)
-			b.found(t, "held was 0 and is 1")
-			b.pass(20 * time.Second)
-			x.complete(x.take())
-			b.is(id, job.Completed)
+			b.corruptAgent(func(tm *term) { tm.removeAttempt(tm.attempts[id]) })
+			b.advance(21 * time.Second)
+			b.wantRepairs(t, "held was 0 and is 1")
+			b.advance(20 * time.Second)
+			x.complete(x.acceptOne())
+			b.wantState(id, job.Completed)
 		})
 	})
 }

@@ -222,9 +222,9 @@ func BenchmarkJobs(b *testing.B) {
 	}
 }
 
-var payload = job.JSON(`{"text":"` + string(make200()) + `"}`)
+var payload = job.JSON(`{"text":"` + string(payloadOf200Bytes()) + `"}`)
 
-func make200() []byte {
+func payloadOf200Bytes() []byte {
 	b := make([]byte, 190)
 	for i := range b {
 		b[i] = 'x'

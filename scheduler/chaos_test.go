@@ -18,7 +18,7 @@ import (
 // what is promised: no two agents have one job at the same time, a job with one
 // attempt is begun at most once, and every job ends.
 type chaos struct {
-	b      *bundle
+	b      *harness
 	rnd    *rand.Rand
 	actors []*actor
 	jobs   []job.ID
@@ -30,7 +30,7 @@ type chaos struct {
 
 // actor is an agent with a mind of its own.
 type actor struct {
-	*player
+	*fakeAgent
 	up bool
 	// sound is when the heartbeat or hello was sent that was answered last.
 	sound time.Time
@@ -55,7 +55,7 @@ func (c *chaos) act(a *actor) {
 	if time.Since(a.sound) >= 12*time.Second {
 		a.stop()
 	}
-	if a.ended() {
+	if a.sessionClosed() {
 		a.up = false
 	}
 	if !a.up {
@@ -69,7 +69,7 @@ func (c *chaos) act(a *actor) {
 		}
 		return
 	}
-	for _, m := range a.got() {
+	for _, m := range a.takeInbox() {
 		c.heard(a, m)
 	}
 	// What it was told to drop, it has dropped when the message came.
@@ -89,7 +89,7 @@ func (c *chaos) act(a *actor) {
 	}
 	switch {
 	case c.chance(3):
-		a.drop()
+		a.disconnect()
 		a.up = false
 	case c.chance(2):
 		a.up = false // silent, with its connection open
@@ -104,7 +104,7 @@ func (c *chaos) heard(a *actor, m wire.Message) {
 		if !c.calm {
 			switch {
 			case c.chance(10):
-				a.say(wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence}})
+				a.sendMessages(wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence}})
 				return
 			case c.chance(5):
 				return // it was lost on the way
@@ -117,7 +117,7 @@ func (c *chaos) heard(a *actor, m wire.Message) {
 		a.hold(d)
 		a.work = append(a.work, d)
 		if c.calm || c.chance(70) {
-			a.say(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}})
+			a.sendMessages(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}})
 		}
 	case m.Cancel != nil && !m.Cancel.Drop:
 		i := slices.IndexFunc(a.work, func(d *wire.Dispatch) bool { return d.Fence == m.Cancel.Fence && d.Job == m.Cancel.Job })
@@ -147,10 +147,10 @@ func (c *chaos) step() {
 			}
 			synctest.Wait()
 		case c.chance(2):
-			c.b.leadAgain()
+			c.b.restartTerm()
 			for _, a := range c.actors {
-				if a.up && !a.ended() {
-					a.player.up()
+				if a.up && !a.sessionClosed() {
+					a.fakeAgent.announce()
 				}
 			}
 		}
@@ -161,26 +161,26 @@ func (c *chaos) step() {
 	time.Sleep(time.Duration(c.rnd.IntN(500)) * time.Millisecond)
 	synctest.Wait()
 	for _, a := range c.actors {
-		if a.up && !a.ended() && time.Since(a.sound) >= 5*time.Second {
+		if a.up && !a.sessionClosed() && time.Since(a.sound) >= 5*time.Second {
 			sent := time.Now()
-			if a.beat() != nil {
+			if a.sendHeartbeat() != nil {
 				a.sound = sent
 			}
 		}
 	}
 }
 
-func TestChaos_keepsThePromises(t *testing.T) {
+func TestChaosKeepsGuarantees(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(6) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			play(t, Config{}, func(b *bundle) {
+			runTest(t, Config{}, func(b *harness) {
 				c := &chaos{
 					b: b, rnd: rand.New(rand.NewPCG(seed, 99)), //nolint:gosec // not a secret
 					once: make(map[job.ID]bool), begun: make(map[job.ID]int),
 				}
 				for i := range 4 {
-					c.actors = append(c.actors, &actor{player: b.agent(fmt.Sprint("agent-", i), 1+i), up: true, sound: time.Now()})
+					c.actors = append(c.actors, &actor{fakeAgent: b.agent(fmt.Sprint("agent-", i), 1+i), up: true, sound: time.Now()})
 				}
 				for range 500 {
 					c.step()

@@ -16,8 +16,8 @@ import (
 // nothing, and leases end as they should. What the log has recorded in this term needs
 // none: its commitment was one.
 
-// confirmPause is the least time between two rounds, which gathers what comes meanwhile.
-const confirmPause = 10 * time.Millisecond
+// confirmInterval is the least time between two rounds, which gathers what comes meanwhile.
+const confirmInterval = 10 * time.Millisecond
 
 // confirmations are what may be said only if this node still leads.
 type confirmations struct {
@@ -47,7 +47,7 @@ func (t *term) confirmLoop(ctx context.Context) error {
 		t.unconfirmed = nil
 		t.mu.Unlock()
 		for len(waiting) > 0 && t.s.cfg.Confirm != nil {
-			err := t.s.cfg.Confirm(ctx, t.term)
+			err := t.s.cfg.Confirm(ctx, t.raftTerm)
 			if ctx.Err() != nil {
 				return nil //nolint:nilerr // the term is over
 			}
@@ -58,18 +58,18 @@ func (t *term) confirmLoop(ctx context.Context) error {
 				refused = true
 				t.log.WarnContext(ctx, "no majority confirms this leader; agents get no answer", obs.Count(len(waiting)), obs.Err(err))
 			}
-			if !leader.Sleep(ctx, pause) {
+			if !leader.Sleep(ctx, retryDelay) {
 				return nil
 			}
 		}
 		refused = false
-		t.do(ctx, func(fx *effects) {
+		t.withLock(ctx, func(fx *effects) {
 			now := t.now()
 			for _, f := range waiting {
 				f(now, fx)
 			}
 		})
-		if t.s.cfg.Confirm != nil && !leader.Sleep(ctx, confirmPause) {
+		if t.s.cfg.Confirm != nil && !leader.Sleep(ctx, confirmInterval) {
 			return nil
 		}
 	}

@@ -10,13 +10,13 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// voters are the other nodes: while they are deaf, nobody confirms the leader.
-type voters struct {
+// fakeQuorum are the other nodes: while they are deaf, nobody confirms the leader.
+type fakeQuorum struct {
 	deaf   atomic.Bool
 	rounds atomic.Int64
 }
 
-func (v *voters) confirm(context.Context, uint64) error {
+func (v *fakeQuorum) confirm(context.Context, uint64) error {
 	v.rounds.Add(1)
 	if v.deaf.Load() {
 		return job.ErrNotLeader
@@ -27,29 +27,29 @@ func (v *voters) confirm(context.Context, uint64) error {
 // TestConfirm is about a leader that may have been deposed without knowing it.
 func TestConfirm(t *testing.T) {
 	t.Parallel()
-	on := func(t *testing.T, f func(b *bundle, v *voters)) {
+	on := func(t *testing.T, f func(b *harness, v *fakeQuorum)) {
 		t.Helper()
-		v := new(voters)
-		play(t, Config{Confirm: v.confirm}, func(b *bundle) { f(b, v) })
+		v := new(fakeQuorum)
+		runTest(t, Config{Confirm: v.confirm}, func(b *harness) { f(b, v) })
 	}
 
 	t.Run("a heartbeat renews nothing without a majority, and the lease ends", func(t *testing.T) {
-		on(t, func(b *bundle, v *voters) {
+		on(t, func(b *harness, v *fakeQuorum) {
 			x := b.agent("x", 1)
 			id := b.submit(job.Spec{})
-			x.take()
+			x.acceptOne()
 			v.deaf.Store(true)
-			x.got()
+			x.takeInbox()
 			for range 3 {
 				time.Sleep(4 * time.Second)
-				if beat := x.beat(); beat != nil {
+				if beat := x.sendHeartbeat(); beat != nil {
 					t.Errorf("answered with %+v", beat)
 				}
 			}
-			b.is(id, job.Running)
+			b.wantState(id, job.Running)
 			x.silent = true
-			b.pass(4 * time.Second)
-			b.is(id, job.Pending)
+			b.advance(4 * time.Second)
+			b.wantState(id, job.Pending)
 			if x.closed == nil || x.closed.Code != "lease_expired" {
 				t.Errorf("closed with %+v", x.closed)
 			}
@@ -57,15 +57,15 @@ func TestConfirm(t *testing.T) {
 	})
 
 	t.Run("it is answered as soon as there is one", func(t *testing.T) {
-		on(t, func(b *bundle, v *voters) {
+		on(t, func(b *harness, v *fakeQuorum) {
 			x := b.agent("x", 1)
 			v.deaf.Store(true)
-			x.got()
-			x.beat()
+			x.takeInbox()
+			x.sendHeartbeat()
 			v.deaf.Store(false)
 			time.Sleep(time.Second)
 			beats := 0
-			for _, m := range x.got() {
+			for _, m := range x.takeInbox() {
 				if m.Beat != nil {
 					beats++
 				}
@@ -77,38 +77,38 @@ func TestConfirm(t *testing.T) {
 	})
 
 	t.Run("a session that is announced again is not welcomed by a leader without a majority", func(t *testing.T) {
-		on(t, func(b *bundle, v *voters) {
+		on(t, func(b *harness, v *fakeQuorum) {
 			x := b.agent("x", 1)
 			v.deaf.Store(true)
-			x.got()
+			x.takeInbox()
 			x.deliver(wire.Envelope{Up: &x.hello, Again: true})
 			time.Sleep(time.Second)
-			if msgs := x.got(); len(msgs) != 0 {
+			if msgs := x.takeInbox(); len(msgs) != 0 {
 				t.Errorf("it is told %+v", msgs)
 			}
 		})
 	})
 
 	t.Run("nor is a result refused, whose attempt another leader may know", func(t *testing.T) {
-		on(t, func(b *bundle, v *voters) {
+		on(t, func(b *harness, v *fakeQuorum) {
 			x := b.agent("x", 1)
 			v.deaf.Store(true)
-			x.got()
-			x.say(wire.Message{Result: &wire.Result{Job: 77, Fence: 99, Outcome: "completed"}})
+			x.takeInbox()
+			x.sendMessages(wire.Message{Result: &wire.Result{Job: 77, Fence: 99, Outcome: "completed"}})
 			time.Sleep(time.Second)
-			if msgs := x.got(); len(msgs) != 0 {
+			if msgs := x.takeInbox(); len(msgs) != 0 {
 				t.Errorf("it is told %+v", msgs)
 			}
 			v.deaf.Store(false)
 			time.Sleep(time.Second)
-			if msgs := x.got(); len(msgs) != 1 || msgs[0].ResultAck == nil || msgs[0].ResultAck.Accepted {
+			if msgs := x.takeInbox(); len(msgs) != 1 || msgs[0].ResultAck == nil || msgs[0].ResultAck.Accepted {
 				t.Errorf("it is told %+v", msgs)
 			}
 		})
 	})
 
 	t.Run("many heartbeats share one question", func(t *testing.T) {
-		on(t, func(b *bundle, v *voters) {
+		on(t, func(b *harness, v *fakeQuorum) {
 			var all []wire.Envelope
 			for i := range 100 {
 				x := b.agent(string(rune('a'+i%26))+string(rune('a'+i/26)), 1)

@@ -26,12 +26,12 @@ func (t *term) dispatchLoop(ctx context.Context) error {
 	for {
 		t.mu.Lock()
 		clear(decisions)
-		decisions = t.match(decisions[:0], maxDecisions, wall())
+		decisions = t.match(decisions[:0], maxDecisions, wallNow())
 		items = items[:0]
 		commands := make([]command.Dispatch, len(decisions))
 		for i, d := range decisions {
-			commands[i] = command.Dispatch{Job: d.entry.id, Assign: d.agent.assign(), Queue: d.group.key.chosenFor()}
-			commands[i].Assign.Rates = d.marks
+			commands[i] = command.Dispatch{Job: d.entry.id, Assign: d.agent.assignment(), Queue: d.queue.key.dispatchQueueName()}
+			commands[i].Assign.Rates = d.rateMarks
 			items = append(items, command.Item{Command: &commands[i]})
 		}
 		t.mu.Unlock()
@@ -47,87 +47,87 @@ func (t *term) dispatchLoop(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return nil //nolint:nilerr // the term is over
 		}
-		t.dispatchesSettled(ctx, decisions, results, err)
+		t.settleDispatches(ctx, decisions, results, err)
 		if err != nil {
 			t.log.WarnContext(ctx, "dispatches not recorded", obs.Count(len(items)), obs.Err(err))
-			if !leader.Sleep(ctx, pause) {
+			if !leader.Sleep(ctx, retryDelay) {
 				return nil
 			}
 		}
 	}
 }
 
-// chosenFor names the queue in a dispatch; the one that most jobs are in has no name there.
-func (d demand) chosenFor() string {
+// dispatchQueueName names the queue in a dispatch; the one that most jobs are in has no name there.
+func (d groupKey) dispatchQueueName() string {
 	if _, name := d.queue.Split(); name != job.DefaultQueue {
 		return name
 	}
 	return ""
 }
 
-// assign names the agent in a dispatch.
-func (a *agent) assign() command.Assign {
+// assignment names the agent in a dispatch.
+func (a *agent) assignment() command.Assign {
 	return command.Assign{Agent: a.id, Session: a.session, Node: a.node}
 }
 
-// dispatchesSettled gives back the credit of the decisions that were not carried
+// settleDispatches gives back the credit of the decisions that were not carried
 // out. Those that were hold theirs until the feed tells of them.
-func (t *term) dispatchesSettled(ctx context.Context, decisions []decision, results []command.Result, err error) {
-	t.do(ctx, func(*effects) {
+func (t *term) settleDispatches(ctx context.Context, decisions []decision, results []command.Result, err error) {
+	t.withLock(ctx, func(*effects) {
 		for i, d := range decisions {
 			recorded := uint64(0)
 			if err == nil && results[i].Err == nil {
 				recorded = results[i].Index
 			}
-			t.shared.settled(d.stake, recorded)
+			t.limiters.settle(d.reservation, recorded)
 			switch {
 			case err != nil:
-				t.decided(d.agent, 0)
-				t.restore(d.group, d.entry)
+				t.settleReservation(d.agent, 0)
+				t.enqueue(d.queue, d.entry)
 			case results[i].Err == nil:
-				t.decided(d.agent, results[i].Index)
+				t.settleReservation(d.agent, results[i].Index)
 			case results[i].Err.Code == fsm.Held:
-				t.decided(d.agent, 0)
-				t.restore(d.group, d.entry)
+				t.settleReservation(d.agent, 0)
+				t.enqueue(d.queue, d.entry)
 			default:
 				// It is no longer pending, or not there: the window was behind.
 				t.s.metrics.refusedDispatches.Inc()
-				t.decided(d.agent, 0)
+				t.settleReservation(d.agent, 0)
 			}
 		}
 	})
 }
 
-// reserve takes one of the agent's credits for a decision that is to be recorded, about
+// reserveCredit takes one of the agent's credits for a decision that is to be recorded, about
 // a job of a size. decided must be called for it, once.
-func (t *term) reserve(a *agent, kib int) {
+func (t *term) reserveCredit(a *agent, kib int) {
 	a.reserved++
-	a.open++
+	a.proposing++
 	a.reservedKiB += kib
-	t.outKiB += kib
-	t.turns++
-	a.turn = t.turns
-	t.update(a)
+	t.dispatchKiB += kib
+	t.dispatchCount++
+	a.lastDispatch = t.dispatchCount
+	t.updateCredit(a)
 }
 
-// decided ends a decision: index is the entry that has recorded the dispatch, and then
+// settleReservation ends a decision: index is the entry that has recorded the dispatch, and then
 // the reservation is held until the feed tells of it; 0 is none.
-func (t *term) decided(a *agent, index uint64) {
-	a.open--
+func (t *term) settleReservation(a *agent, index uint64) {
+	a.proposing--
 	if index == 0 {
-		t.release(a)
+		t.releaseReservation(a)
 		return
 	}
-	a.promised = max(a.promised, index)
+	a.lastDispatchIndex = max(a.lastDispatchIndex, index)
 }
 
-// release gives back a reservation.
-func (t *term) release(a *agent) {
+// releaseReservation gives back a reservation.
+func (t *term) releaseReservation(a *agent) {
 	if a.reserved > 0 {
 		t.unreserve(a)
-		t.update(a)
+		t.updateCredit(a)
 	}
 }
 
-// wall is the wall clock in the words of the log.
-func wall() job.Time { return job.TimeOf(wallclock.Now()) }
+// wallNow is the wall clock in the words of the log.
+func wallNow() job.Time { return job.TimeOf(wallclock.Now()) }

@@ -14,25 +14,25 @@ import (
 
 // How much is read, and made ready by one command, when much has come due at once.
 const (
-	duePage  = 5000
-	readyMax = 500
-	// readyBytes bounds the rows that one command brings into memory.
-	readyBytes = 2 << 20
+	duePageSize  = 5000
+	maxReadyJobs = 500
+	// maxReadyBytes bounds the rows that one command brings into memory.
+	maxReadyBytes = 2 << 20
 )
 
-// dueAtLeast bounds how long a due loop sleeps: the wall clock may be set.
-const dueAtLeast = 30 * time.Second
+// maxDueSleep bounds how long a due loop sleeps: the wall clock may be set.
+const maxDueSleep = 30 * time.Second
 
-// alarm is the earliest moment that the feed has told of since the database was
+// wallAlarm is the earliest moment that the feed has told of since the database was
 // read last.
-type alarm struct {
+type wallAlarm struct {
 	mu   sync.Mutex
 	at   job.Time // 0 is none
 	kick chan struct{}
 }
 
-// notice has the loop look at the database no later than at.
-func (a *alarm) notice(at job.Time) {
+// wakeBy has the loop look at the database no later than at.
+func (a *wallAlarm) wakeBy(at job.Time) {
 	if at == 0 {
 		return
 	}
@@ -45,7 +45,7 @@ func (a *alarm) notice(at job.Time) {
 }
 
 // take returns the moment and forgets it.
-func (a *alarm) take() job.Time {
+func (a *wallAlarm) take() job.Time {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	at := a.at
@@ -54,39 +54,43 @@ func (a *alarm) take() job.Time {
 }
 
 // peek returns the moment.
-func (a *alarm) peek() job.Time {
+func (a *wallAlarm) peek() job.Time {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.at
 }
 
-// agenda is what happens to waiting jobs at a certain moment: they become ready, or
+// dueJobs is what happens to waiting jobs at a certain moment: they become ready, or
 // expire. The database has the moments, and the feed tells of new ones.
-type agenda struct {
+type dueJobs struct {
 	machine machine
 	propose leader.Propose
 	log     *slog.Logger
 
-	due, expiry alarm
+	due, expiry wallAlarm
 }
 
 // dueLoop makes jobs ready when their time has come.
-func (g *agenda) dueLoop(ctx context.Context) error { return g.watch(ctx, &g.due, g.makeReady) }
+func (g *dueJobs) dueLoop(ctx context.Context) error {
+	return g.runWhenDue(ctx, &g.due, g.readyDueJobs)
+}
 
 // expiryLoop ends jobs that were not started by their deadline.
-func (g *agenda) expiryLoop(ctx context.Context) error { return g.watch(ctx, &g.expiry, g.makeExpired) }
+func (g *dueJobs) expiryLoop(ctx context.Context) error {
+	return g.runWhenDue(ctx, &g.expiry, g.expireJobs)
+}
 
 // watchExpiry remembers the deadline of a job that waits for its first start.
-func (g *agenda) watchExpiry(row *job.Job) {
+func (g *dueJobs) watchExpiry(row *job.Job) {
 	if row.ExpiresAt != 0 && !row.EverStarted() {
-		g.expiry.notice(row.ExpiresAt)
+		g.expiry.wakeBy(row.ExpiresAt)
 	}
 }
 
-// watch calls act at the start, and then whenever the next moment has come that
+// runWhenDue calls act at the start, and then whenever the next moment has come that
 // the database knew of or that the feed has told of since. act returns the
 // database's next moment, 0 when there is none.
-func (g *agenda) watch(ctx context.Context, a *alarm, act func(context.Context) (next job.Time, err error)) error {
+func (g *dueJobs) runWhenDue(ctx context.Context, a *wallAlarm, act func(context.Context) (next job.Time, err error)) error {
 	tm := time.NewTimer(0)
 	defer tm.Stop()
 	<-tm.C
@@ -102,7 +106,7 @@ func (g *agenda) watch(ctx context.Context, a *alarm, act func(context.Context) 
 			next = job.TimeOf(time.Now().Add(time.Second))
 		}
 		for waiting := true; waiting; {
-			wait := dueAtLeast
+			wait := maxDueSleep
 			if at := a.peek(); at != 0 && (next == 0 || at < next) {
 				next = at
 			}
@@ -121,52 +125,52 @@ func (g *agenda) watch(ctx context.Context, a *alarm, act func(context.Context) 
 	}
 }
 
-func (g *agenda) flushThen(ctx context.Context, act func(context.Context) (job.Time, error)) (job.Time, error) {
+func (g *dueJobs) flushThen(ctx context.Context, act func(context.Context) (job.Time, error)) (job.Time, error) {
 	if err := g.machine.Flush(ctx); err != nil {
 		return 0, err
 	}
 	return act(ctx)
 }
 
-// makeReady proposes to make everything ready that is due.
-func (g *agenda) makeReady(ctx context.Context) (job.Time, error) {
+// readyDueJobs proposes to make everything ready that is due.
+func (g *dueJobs) readyDueJobs(ctx context.Context) (job.Time, error) {
 	for {
-		ids, next, err := g.machine.DueJobs(ctx, wall(), duePage)
+		ids, next, err := g.machine.DueJobs(ctx, wallNow(), duePageSize)
 		if err != nil || len(ids) == 0 {
 			return next, err
 		}
-		items := make([]command.Item, 0, len(ids)/readyMax+1)
+		items := make([]command.Item, 0, len(ids)/maxReadyJobs+1)
 		for rest := ids; len(rest) > 0; {
-			n := g.together(rest)
+			n := g.readyBatchSize(rest)
 			items = append(items, command.Item{Command: &command.Ready{Jobs: rest[:n:n]}})
 			rest = rest[n:]
 		}
 		if err := g.proposeAndFlush(ctx, items); err != nil {
 			return 0, err
 		}
-		if len(ids) < duePage {
+		if len(ids) < duePageSize {
 			return next, nil
 		}
 	}
 }
 
-// together is how many of the jobs one command makes ready.
-func (g *agenda) together(ids []job.ID) int {
+// readyBatchSize is how many of the jobs one command makes ready.
+func (g *dueJobs) readyBatchSize(ids []job.ID) int {
 	size := 0
-	for i, id := range ids[:min(len(ids), readyMax)] {
-		if size += g.machine.Weigh(id); size > readyBytes && i > 0 {
+	for i, id := range ids[:min(len(ids), maxReadyJobs)] {
+		if size += g.machine.Weigh(id); size > maxReadyBytes && i > 0 {
 			return i
 		}
 	}
-	return min(len(ids), readyMax)
+	return min(len(ids), maxReadyJobs)
 }
 
-// makeExpired proposes to end everything whose deadline has passed, and to go on telling the
+// expireJobs proposes to end everything whose deadline has passed, and to go on telling the
 // jobs that wait for one which has ended.
-func (g *agenda) makeExpired(ctx context.Context) (job.Time, error) {
+func (g *dueJobs) expireJobs(ctx context.Context) (job.Time, error) {
 	for {
-		now := wall()
-		ids, next, err := g.machine.ExpiringJobs(ctx, now, duePage)
+		now := wallNow()
+		ids, next, err := g.machine.ExpiringJobs(ctx, now, duePageSize)
 		if err != nil || len(ids) == 0 {
 			return next, err
 		}
@@ -191,16 +195,16 @@ func (g *agenda) makeExpired(ctx context.Context) (job.Time, error) {
 		if err := g.proposeAndFlush(ctx, items); err != nil {
 			return 0, err
 		}
-		if len(ids) < duePage {
+		if len(ids) < duePageSize {
 			return next, nil
 		}
 	}
 }
 
 // proposeAndFlush makes what was recorded visible to the next list.
-func (g *agenda) proposeAndFlush(ctx context.Context, items []command.Item) error {
+func (g *dueJobs) proposeAndFlush(ctx context.Context, items []command.Item) error {
 	for rest := items; len(rest) > 0; {
-		n := min(len(rest), maxRecords)
+		n := min(len(rest), maxProposalItems)
 		if _, err := g.propose(ctx, rest[:n]...); err != nil {
 			return err
 		}

@@ -8,34 +8,34 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-func TestDue(t *testing.T) {
+func TestDueAndExpiringJobs(t *testing.T) {
 	t.Parallel()
 	t.Run("a delayed job starts when its time has come", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			b.agent("x", 10)
 			later := b.submit(job.Spec{RunAt: job.TimeOf(time.Now().Add(10 * time.Second))})
 			sooner := b.submit(job.Spec{RunAt: job.TimeOf(time.Now().Add(5 * time.Second))})
-			b.pass(5*time.Second - time.Millisecond)
-			b.is(sooner, job.Scheduled)
-			b.pass(time.Millisecond)
-			b.is(sooner, job.Dispatched)
-			b.is(later, job.Scheduled)
-			b.pass(5 * time.Second)
-			b.is(later, job.Dispatched)
+			b.advance(5*time.Second - time.Millisecond)
+			b.wantState(sooner, job.Scheduled)
+			b.advance(time.Millisecond)
+			b.wantState(sooner, job.Dispatched)
+			b.wantState(later, job.Scheduled)
+			b.advance(5 * time.Second)
+			b.wantState(later, job.Dispatched)
 		})
 	})
 
 	t.Run("many that are due at once all become ready", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			at := job.TimeOf(time.Now().Add(time.Second))
 			batch := make([]command.Command, 600)
 			for range 20 {
 				for i := range batch {
-					batch[i] = &command.Submit{Spec: normal(job.Spec{RunAt: at})}
+					batch[i] = &command.Submit{Spec: normalizedSpec(job.Spec{RunAt: at})}
 				}
 				b.record(batch...)
 			}
-			b.pass(2 * time.Second)
+			b.advance(2 * time.Second)
 			if q, err := b.machine.Queue("default"); err != nil || q.Counts[job.Pending] != 12_000 {
 				t.Errorf("got %v, %v", q.Counts, err)
 			}
@@ -43,35 +43,35 @@ func TestDue(t *testing.T) {
 	})
 
 	t.Run("a job that nobody started in time expires", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			id := b.submit(job.Spec{ExpiresAt: job.TimeOf(time.Now().Add(10 * time.Second))})
-			b.pass(9 * time.Second)
-			b.is(id, job.Pending)
-			b.pass(time.Second)
-			b.is(id, job.Expired)
+			b.advance(9 * time.Second)
+			b.wantState(id, job.Pending)
+			b.advance(time.Second)
+			b.wantState(id, job.Expired)
 		})
 	})
 
 	t.Run("a delayed job expires too", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			b.record(&command.SetQueue{Queue: "default", Paused: true})
 			id := b.submit(job.Spec{RunAt: job.TimeOf(time.Now().Add(5 * time.Second)), ExpiresAt: job.TimeOf(time.Now().Add(10 * time.Second))})
-			b.pass(10 * time.Second)
-			b.is(id, job.Expired)
+			b.advance(10 * time.Second)
+			b.wantState(id, job.Expired)
 		})
 	})
 
 	t.Run("one that was started once does not expire between two attempts", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			x := b.agent("x", 1)
 			id := b.submit(job.Spec{
 				ExpiresAt: job.TimeOf(time.Now().Add(10 * time.Second)), Retry: job.Retry{Initial: job.Minute, NoJitter: true},
 			})
-			x.result(x.take(), "failed", nil)
-			b.pass(30 * time.Second)
-			b.is(id, job.Scheduled)
-			b.pass(31 * time.Second)
-			b.is(id, job.Dispatched)
+			x.result(x.acceptOne(), "failed", nil)
+			b.advance(30 * time.Second)
+			b.wantState(id, job.Scheduled)
+			b.advance(31 * time.Second)
+			b.wantState(id, job.Dispatched)
 		})
 	})
 }

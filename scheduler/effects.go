@@ -12,13 +12,13 @@ import (
 // out after the mutex was released.
 type effects struct {
 	envelopes []wire.Envelope
-	// place has the newest envelope with messages of each session.
-	place   map[string]int
-	records []record
+	// envelopeBySession has the newest envelope with messages of each session.
+	envelopeBySession map[string]int
+	proposals         []pendingProposal
 	// scheduleBytes counts the local schedules that were encoded; see maxScheduleBytes.
 	scheduleBytes int
-	// after is run without the mutex: what needs the database.
-	after []func(ctx context.Context)
+	// afterUnlock is run without the mutex: what needs the database.
+	afterUnlock []func(ctx context.Context)
 }
 
 // mail has the envelopes to be sent, in the order in which they were decided; sending
@@ -28,8 +28,8 @@ type mail struct {
 	sending bool
 }
 
-// do runs f under the mutex, and then carries out what follows from it.
-func (t *term) do(ctx context.Context, f func(fx *effects)) {
+// withLock runs f under the mutex, and then carries out what follows from it.
+func (t *term) withLock(ctx context.Context, f func(fx *effects)) {
 	var fx effects
 	t.mu.Lock()
 	f(&fx)
@@ -38,19 +38,19 @@ func (t *term) do(ctx context.Context, f func(fx *effects)) {
 	t.sending = t.sending || sends
 	t.mu.Unlock()
 	if sends {
-		t.send()
+		t.flushOutbox()
 	}
-	t.records.push(fx.records)
-	for _, f := range fx.after {
+	t.proposals.push(fx.proposals)
+	for _, f := range fx.afterUnlock {
 		f(ctx)
 	}
 }
 
-// send sends what is in the outbox until it is empty. One goroutine does so at a time,
+// flushOutbox sends what is in the outbox until it is empty. One goroutine does so at a time,
 // also for others, so that envelopes leave in the order in which they were decided: an
 // agent that was told to drop an attempt before it was told that its result is recorded
 // would never know that.
-func (t *term) send() {
+func (t *term) flushOutbox() {
 	for {
 		t.mu.Lock()
 		envelopes := t.outbox
@@ -80,29 +80,29 @@ func (fx *effects) sendTo(to wire.Envelope, m wire.Message) {
 		fx.envelopes[n-1].Messages = wire.Append(fx.envelopes[n-1].Messages, &m)
 		return
 	}
-	if i, ok := fx.place[to.Session]; ok {
+	if i, ok := fx.envelopeBySession[to.Session]; ok {
 		fx.envelopes[i].Messages = wire.Append(fx.envelopes[i].Messages, &m)
 		return
 	}
-	if fx.place == nil {
-		fx.place = make(map[string]int)
+	if fx.envelopeBySession == nil {
+		fx.envelopeBySession = make(map[string]int)
 	}
-	fx.place[to.Session] = len(fx.envelopes)
+	fx.envelopeBySession[to.Session] = len(fx.envelopes)
 	fx.envelopes = append(fx.envelopes, wire.Envelope{
 		Session: to.Session, Node: to.Node, Agent: to.Agent, Messages: wire.Append(nil, &m),
 	})
 }
 
-// down has the node close a session, telling the agent why.
-func (fx *effects) down(to wire.Envelope, why *wire.Error) {
-	delete(fx.place, to.Session)
+// closeSession has the node close a session, telling the agent why.
+func (fx *effects) closeSession(to wire.Envelope, why *wire.Error) {
+	delete(fx.envelopeBySession, to.Session)
 	fx.envelopes = append(fx.envelopes, wire.Envelope{Session: to.Session, Node: to.Node, Agent: to.Agent, Down: why})
 }
 
 // propose has c recorded. done, which may be nil, is told the outcome under the
 // mutex.
 func (fx *effects) propose(c command.Command, done func(r command.Result, err error, fx *effects)) {
-	fx.records = append(fx.records, record{command.Item{Command: c}, done})
+	fx.proposals = append(fx.proposals, pendingProposal{command.Item{Command: c}, done})
 }
 
 // kick wakes the one who waits on c, a channel of capacity 1: more kicks before it

@@ -31,7 +31,7 @@ func TestEnvelopesAreSentInTheOrderOfDecisions(t *testing.T) {
 		var wg sync.WaitGroup
 		for _, session := range []string{"1", "2", "3"} {
 			wg.Go(func() {
-				term.do(t.Context(), func(fx *effects) {
+				term.withLock(t.Context(), func(fx *effects) {
 					fx.sendTo(wire.Envelope{Session: session}, wire.Message{Beat: &wire.Beat{}})
 				})
 			})

@@ -32,8 +32,8 @@ const (
 	// may start.
 	LimitFull ReasonKind = "limit_full"
 	RateFull  ReasonKind = "rate_full"
-	// OthersTurn lasts until the tenants have had their turns that have less.
-	OthersTurn ReasonKind = "others_turn"
+	// FairnessWait lasts until the tenants have had their turns that have less.
+	FairnessWait ReasonKind = "others_turn"
 	// NoAgent lasts until an agent comes that offers the type and serves the queue.
 	NoAgent ReasonKind = "no_agent"
 	// InvalidSelector is permanent: the job was stored with a selector that this version rejects.
@@ -60,8 +60,8 @@ type Reason struct {
 	Until job.Time `json:"until,omitempty,omitzero"`
 }
 
-// Lasts reports whether the reason is one that does not pass by itself, as far as is known.
-func (r *Reason) Lasts() bool {
+// IsPersistent reports whether the reason is one that does not pass by itself, as far as is known.
+func (r *Reason) IsPersistent() bool {
 	switch r.Kind {
 	case QueuePaused, TypePaused, KeyPaused:
 		return r.Until == 0
@@ -72,8 +72,8 @@ func (r *Reason) Lasts() bool {
 	}
 }
 
-// mostReasons bounds an explanation where many agents are busy.
-const mostReasons = 10
+// maxReasons bounds an explanation where many agents are busy.
+const maxReasons = 10
 
 // Explain says why a job that is pending is not dispatched: first what the gates answer,
 // then why each of the agents that could have it does not get it. There is no reason when
@@ -81,13 +81,13 @@ const mostReasons = 10
 //
 // Errors: job.ErrNotLeader on a node that does not lead, job.ErrJobNotFound.
 func (s *Scheduler) Explain(ctx context.Context, id job.ID) ([]Reason, error) {
-	t := s.leading()
+	t := s.currentTerm()
 	if t == nil {
 		return nil, job.ErrNotLeader
 	}
 	row, err := s.machine.Job(ctx, id)
 	if err == nil && row.State.Active() {
-		return t.whyWithheld(id), nil
+		return t.explainWithheld(id), nil
 	}
 	if err != nil || row.State != job.Pending {
 		return nil, err
@@ -103,66 +103,66 @@ func (s *Scheduler) Explain(ctx context.Context, id job.ID) ([]Reason, error) {
 
 func (t *term) explain(row *job.Job, matches selectorMatches) []Reason {
 	var reasons []Reason
-	d := demandOf(row)
+	d := groupKeyOf(row)
 	if t.groups[d] == nil && t.budget.mayBeSpilled(d) {
-		g := t.groupOf(d) // only to ask the gates
-		reasons = t.whyGates(g)
+		g := t.getOrAddGroup(d) // only to ask the gates
+		reasons = t.explainGates(g)
 		if d.claims != "" {
-			reasons = append(reasons, Reason{Kind: OthersTurn, Text: "queue " + nameOf(d.queue) + " has more distinct selectors and keys than fit in the leader's memory, so its jobs take turns"})
+			reasons = append(reasons, Reason{Kind: FairnessWait, Text: "queue " + nameOf(d.queue) + " has more distinct selectors and keys than fit in the leader's memory, so its jobs take turns"})
 		}
-		if !g.filling {
-			t.remove(g)
+		if !g.refilling {
+			t.removeGroup(g)
 		}
 	} else if g := t.groups[d]; g != nil {
-		reasons = t.whyGates(g)
-		for _, m := range g.members {
-			if m.in == nil {
+		reasons = t.explainGates(g)
+		for _, m := range g.links {
+			if m.lane == nil {
 				continue
 			}
-			if why := t.whyOthers(g, m.in.rota); len(why) > 0 {
+			if why := t.explainFairness(g, m.lane.owner); len(why) > 0 {
 				reasons = append(reasons, why...)
 				break
 			}
 		}
 	}
-	about, _ := t.whyAgents(row, matches)
+	about, _ := t.explainAgents(row, matches)
 	return append(reasons, about...)
 }
 
-// whyGates returns what the gates answer about a group.
-func (t *term) whyGates(g *group) (reasons []Reason) {
+// explainGates returns what the gates answer about a group.
+func (t *term) explainGates(g *readyQueue) (reasons []Reason) {
 	for _, x := range t.gates {
-		if r := x.ask(g); r != nil {
-			reasons = append(reasons, r.why())
+		if r := x.check(g); r != nil {
+			reasons = append(reasons, r.explain())
 		}
 	}
 	return reasons
 }
 
-// whyAgents says for each of the agents that could have a job why it does not get it; or
+// explainAgents says for each of the agents that could have a job why it does not get it; or
 // which one is free for it, the least loaded first.
-func (t *term) whyAgents(row *job.Job, matches selectorMatches) (about []Reason, free *agent) {
+func (t *term) explainAgents(row *job.Job, matches selectorMatches) (about []Reason, free *agent) {
 	if matches.invalid != nil {
 		return []Reason{{Kind: InvalidSelector, Text: "its selector is no longer valid, so no agent can run it: requires " + matches.invalid.Error()}}, nil
 	}
 	var able []*agent
 	for _, a := range t.agents {
-		if a.connected && a.row.Namespace == row.Namespace && offers(&a.row, row.Spec) {
+		if a.connected && a.row.Namespace == row.Namespace && handlesJob(&a.row, row.Spec) {
 			able = append(able, a)
 		}
 	}
-	holder := t.holder(row)
+	holder := t.stickyHolder(row)
 	if len(able) > 0 && row.Requires != "" {
-		if fits, evaluated := matches.fits[holder]; evaluated && !fits {
+		if fits, evaluated := matches.matched[holder]; evaluated && !fits {
 			holder = ""
 		}
-		able = slices.DeleteFunc(able, func(a *agent) bool { return !matches.fits[a.id] })
-		if len(able) == 0 && holder == "" && matches.why != "" {
-			return []Reason{{Kind: NoAgent, Text: matches.why}}, nil
+		able = slices.DeleteFunc(able, func(a *agent) bool { return !matches.matched[a.id] })
+		if len(able) == 0 && holder == "" && matches.mismatch != "" {
+			return []Reason{{Kind: NoAgent, Text: matches.mismatch}}, nil
 		}
 	}
 	if len(able) == 0 && holder == "" {
-		text := Unhandled(t.s.machine.Agents(), row.Namespace, row.Spec)
+		text := ExplainUnhandled(t.s.machine.Agents(), row.Namespace, row.Spec)
 		if text == "" {
 			text = "no agent is connected"
 		}
@@ -177,28 +177,28 @@ func (t *term) whyAgents(row *job.Job, matches selectorMatches) (about []Reason,
 		if holder != "" && a.id != holder {
 			continue
 		}
-		r, ok := t.whyNot(a, row)
+		r, ok := t.explainAgent(a, row)
 		switch {
 		case ok:
 			ready = append(ready, a)
-		case len(about) < mostReasons:
+		case len(about) < maxReasons:
 			if holder != "" {
-				r.Text += ", and the job waits for it: it has " + describe(row.Placement)
+				r.Text += ", and the job waits for it: it has " + describeStickyKey(row.Placement)
 			}
 			about = append(about, r)
 		}
 	}
 	if len(ready) > 0 {
-		return nil, t.preferred(row, ready)
+		return nil, t.preferredAgent(row, ready)
 	}
 	if holder != "" && len(about) == 0 {
-		about = append(about, Reason{Kind: AgentBusy, Agent: holder, Text: fmt.Sprintf("agent %s is away for a moment, and the job waits for it: it has %s", holder, describe(row.Placement))})
+		about = append(about, Reason{Kind: AgentBusy, Agent: holder, Text: fmt.Sprintf("agent %s is away for a moment, and the job waits for it: it has %s", holder, describeStickyKey(row.Placement))})
 	}
 	return about, nil
 }
 
-// whyNot says why an agent does not get a job that it could have; ok means that it does.
-func (t *term) whyNot(a *agent, row *job.Job) (r Reason, ok bool) {
+// explainAgent says why an agent does not get a job that it could have; ok means that it does.
+func (t *term) explainAgent(a *agent, row *job.Job) (r Reason, ok bool) {
 	now := t.now()
 	switch av := t.avoided[row.ID]; {
 	case a.row.Order != nil:
@@ -209,17 +209,17 @@ func (t *term) whyNot(a *agent, row *job.Job) (r Reason, ok bool) {
 		return Reason{Kind: AgentDraining, Text: fmt.Sprintf("agent %s takes nothing new: it is draining", a.id)}, false
 	case av != nil && av.until[a.id] > now:
 		again := job.DurationOf(av.until[a.id] - now).Duration().Round(time.Second)
-		return Reason{Kind: AgentRejected, Text: fmt.Sprintf("agent %s did not take it%s; it may be offered to it again in %s", a.id, withReason(failureAt(row, a.id)), max(again, time.Second))}, false
-	case t.credit(a) > 0 && t.takes(a, row.Type):
+		return Reason{Kind: AgentRejected, Text: fmt.Sprintf("agent %s did not take it%s; it may be offered to it again in %s", a.id, withReason(lastFailureOn(row, a.id)), max(again, time.Second))}, false
+	case t.credit(a) > 0 && t.acceptsType(a, row.Type):
 		return Reason{}, true
-	case t.heldBack(a) != nil:
+	case t.heldBackStatus(a) != nil:
 		return Reason{Kind: AgentHeldBack, Text: fmt.Sprintf("agent %s is held back, because it did not take what it was given", a.id)}, false
 	}
 	return Reason{Kind: AgentBusy, Text: fmt.Sprintf("agent %s is busy: it has %d jobs and %d slots", a.id, a.inflight(), a.row.Slots)}, false
 }
 
-// failureAt returns how the job's last attempt at an agent failed.
-func failureAt(row *job.Job, agent string) string {
+// lastFailureOn returns how the job's last attempt at an agent failed.
+func lastFailureOn(row *job.Job, agent string) string {
 	for _, x := range slices.Backward(row.Attempts) {
 		if x.Agent == agent && x.Error != nil {
 			return x.Error.Message
@@ -228,8 +228,8 @@ func failureAt(row *job.Job, agent string) string {
 	return ""
 }
 
-// whyPaused says by whom a queue is paused, and since when.
-func (t *term) whyPaused(queue job.Key) Reason {
+// explainQueuePause says by whom a queue is paused, and since when.
+func (t *term) explainQueuePause(queue job.Key) Reason {
 	_, name := queue.Split()
 	text := "queue " + name + " is paused"
 	if q, err := t.s.machine.Queue(queue); err == nil && q.Paused {
@@ -259,21 +259,21 @@ func withReason(text string) string {
 	return ": " + text
 }
 
-// offers reports whether an agent offers a job's type and serves its queue.
-func offers(a *job.Agent, s *job.Spec) bool {
+// handlesJob reports whether an agent offers a job's type and serves its queue.
+func handlesJob(a *job.Agent, s *job.Spec) bool {
 	return slices.Contains(a.Queues, s.Queue) && slices.ContainsFunc(a.Capabilities, func(c job.Capability) bool { return c.Type == s.Type })
 }
 
-// Unhandled says that none of agents would take a job in a namespace, and what may be meant
+// ExplainUnhandled says that none of agents would take a job in a namespace, and what may be meant
 // by its type; "" when one would, and when none is connected.
-func Unhandled(agents []*job.Agent, namespace string, s *job.Spec) string {
+func ExplainUnhandled(agents []*job.Agent, namespace string, s *job.Spec) string {
 	var types []string
 	handled, connected := false, 0
 	for _, a := range agents {
 		if a.Namespace != namespace || a.Status != job.AgentReady && a.Status != job.AgentDraining {
 			continue
 		}
-		if offers(a, s) {
+		if handlesJob(a, s) {
 			return ""
 		}
 		connected++
@@ -293,9 +293,9 @@ func Unhandled(agents []*job.Agent, namespace string, s *job.Spec) string {
 
 // selectorMatches is the result of a job's selector for the agents that offer its type and queue.
 type selectorMatches struct {
-	fits map[string]bool // by agent ID
-	// why is the explanation if there are such agents and none matches.
-	why string
+	matched map[string]bool // by agent ID
+	// mismatch is the explanation if there are such agents and none matches.
+	mismatch string
 	// invalid is set if the selector does not compile.
 	invalid error
 }
@@ -312,7 +312,7 @@ func (t *term) matchSelector(ctx context.Context, row *job.Job) (selectorMatches
 	var able []selector.Agent
 	t.mu.Lock()
 	for _, a := range t.agents {
-		if a.connected && a.row.Namespace == row.Namespace && offers(&a.row, row.Spec) {
+		if a.connected && a.row.Namespace == row.Namespace && handlesJob(&a.row, row.Spec) {
 			able = append(able, selector.Agent{Agent: new(a.row), Gauges: a.gauges})
 		}
 	}
@@ -321,21 +321,21 @@ func (t *term) matchSelector(ctx context.Context, row *job.Job) (selectorMatches
 	if err != nil {
 		return selectorMatches{}, err
 	}
-	m := selectorMatches{fits: make(map[string]bool, len(able))}
+	m := selectorMatches{matched: make(map[string]bool, len(able))}
 	for _, a := range able {
-		m.fits[a.ID] = false
+		m.matched[a.ID] = false
 	}
 	for _, a := range selected {
-		m.fits[a.ID] = true
+		m.matched[a.ID] = true
 	}
 	if len(selected) == 0 && len(able) > 0 {
-		m.why = Misfits(s, able)
+		m.mismatch = ExplainSelectorMismatch(s, able)
 	}
 	return m, nil
 }
 
-// Misfits says that a selector takes none of the agents that are able to execute a job, and why.
-func Misfits(s *selector.Selector, able []selector.Agent) string {
+// ExplainSelectorMismatch says that a selector takes none of the agents that are able to execute a job, and why.
+func ExplainSelectorMismatch(s *selector.Selector, able []selector.Agent) string {
 	text := fmt.Sprintf("none of the %d connected agents that could have it is what it requires (%s)", len(able), s)
 	if why := s.DescribeUnknownNames(able); why != "" {
 		return text + ": " + why

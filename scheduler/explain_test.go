@@ -14,7 +14,7 @@ import (
 
 func TestExplain(t *testing.T) {
 	t.Parallel()
-	play(t, Config{}, func(b *bundle) {
+	runTest(t, Config{}, func(b *harness) {
 		says := func(id job.ID, want ...string) {
 			t.Helper()
 			reasons, err := b.s.Explain(t.Context(), id)
@@ -33,7 +33,7 @@ func TestExplain(t *testing.T) {
 		says(id, "no_agent: no agent is connected")
 
 		x := b.agent("x", 1)
-		d := x.take()
+		d := x.acceptOne()
 		says(id) // an agent has it
 		says(b.submit(job.Spec{Type: "walk"}), "no_agent: no connected agent handles jobs of type walk")
 		says(b.submit(job.Spec{Type: "wrok"}), `no_agent: no connected agent handles jobs of type wrok; did you mean "work"?`)
@@ -43,7 +43,7 @@ func TestExplain(t *testing.T) {
 		says(id, "agent_busy: agent x is busy: it has 1 jobs and 1 slots")
 
 		b.propose(t.Context(), command.Item{Actor: "ci", Command: &command.SetQueue{Queue: "default", Paused: true, Reason: "moving"}})
-		b.pass(time.Second)
+		b.advance(time.Second)
 		since := b.queue("default").PausedAt.String()
 		says(id, "queue_paused: queue default is paused since "+since+" by ci: moving", "agent_busy: agent x is busy: it has 1 jobs and 1 slots")
 		x.complete(d)
@@ -51,10 +51,10 @@ func TestExplain(t *testing.T) {
 
 		b.record(&command.SetQueue{Queue: "default"})
 		d = x.dispatches()[0]
-		x.say(wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence, Reason: "no disk"}})
+		x.sendMessages(wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence, Reason: "no disk"}})
 		says(id, "agent_rejected: agent x did not take it: no disk; it may be offered to it again in 1s")
 
-		x.say(wire.Message{Drain: &wire.Drain{}})
+		x.sendMessages(wire.Message{Drain: &wire.Drain{}})
 		says(id, "agent_draining: agent x takes nothing new: it is draining")
 
 		b.stop()
@@ -64,7 +64,7 @@ func TestExplain(t *testing.T) {
 	})
 }
 
-func (b *bundle) queue(name string) job.Queue {
+func (b *harness) queue(name string) job.Queue {
 	b.t.Helper()
 	q, err := b.machine.Queue(job.Key(name))
 	if err != nil {

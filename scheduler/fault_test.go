@@ -14,8 +14,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// faulty is a state machine that cannot be read at times.
-type faulty struct {
+// faultyMachine is a state machine that cannot be read at times.
+type faultyMachine struct {
 	machine
 	unreadable string // a type whose jobs cannot be listed
 	broken     atomic.Bool
@@ -25,35 +25,35 @@ type faulty struct {
 
 var errDisk = errors.New("the disk is on fire")
 
-func (m *faulty) ReadyJobs(ctx context.Context, group fsm.ReadyGroup, after fsm.ReadyPos, limit int) ([]fsm.Ready, error) {
+func (m *faultyMachine) ReadyJobs(ctx context.Context, group fsm.ReadyGroup, after fsm.ReadyPos, limit int) ([]fsm.Ready, error) {
 	if group.Type == m.unreadable {
 		return nil, errDisk
 	}
 	return m.machine.ReadyJobs(ctx, group, after, limit)
 }
 
-func (m *faulty) Job(ctx context.Context, id job.ID) (*job.Job, error) {
+func (m *faultyMachine) Job(ctx context.Context, id job.ID) (*job.Job, error) {
 	if m.unread.Load() {
 		return nil, errDisk
 	}
 	return m.machine.Job(ctx, id)
 }
 
-func (m *faulty) DueJobs(ctx context.Context, until job.Time, limit int) ([]job.ID, job.Time, error) {
+func (m *faultyMachine) DueJobs(ctx context.Context, until job.Time, limit int) ([]job.ID, job.Time, error) {
 	if m.broken.Load() {
 		return nil, 0, errDisk
 	}
 	return m.machine.DueJobs(ctx, until, limit)
 }
 
-func (m *faulty) NextReadyGroup(ctx context.Context, g *fsm.ReadyGroup) (bool, error) {
+func (m *faultyMachine) NextReadyGroup(ctx context.Context, g *fsm.ReadyGroup) (bool, error) {
 	if m.broken.Load() {
 		return false, errDisk
 	}
 	return m.machine.NextReadyGroup(ctx, g)
 }
 
-func (m *faulty) Subscribe(after job.EventID) subscription {
+func (m *faultyMachine) Subscribe(after job.EventID) subscription {
 	return &faultySubscription{m.machine.Subscribe(after), m.trimmed}
 }
 
@@ -77,17 +77,17 @@ func (s *faultySubscription) Next(ctx context.Context) ([]job.Event, error) {
 
 func TestFaults(t *testing.T) {
 	t.Parallel()
-	on := func(t *testing.T, f func(b *bundle, m *faulty)) {
+	on := func(t *testing.T, f func(b *harness, m *faultyMachine)) {
 		t.Helper()
-		m := &faulty{trimmed: make(chan struct{})}
-		playOn(t, Config{}, func(real machine) machine {
+		m := &faultyMachine{trimmed: make(chan struct{})}
+		runTestOn(t, Config{}, func(real machine) machine {
 			m.machine = real
 			return m
-		}, func(b *bundle) { f(b, m) })
+		}, func(b *harness) { f(b, m) })
 	}
 
 	t.Run("a group that cannot be read does not stop the others or the term", func(t *testing.T) {
-		on(t, func(b *bundle, m *faulty) {
+		on(t, func(b *harness, m *faultyMachine) {
 			b.submit(job.Spec{Type: "bad"})
 			id := b.submit(job.Spec{})
 			b.stop()
@@ -96,43 +96,43 @@ func TestFaults(t *testing.T) {
 			a := b.agent("a", 5)
 			a.hello.Capabilities = append(a.hello.Capabilities, job.Capability{Type: "bad"})
 			a.connect()
-			b.pass(time.Second)
-			b.is(id, job.Dispatched)
-			b.is(b.submit(job.Spec{}), job.Dispatched)
+			b.advance(time.Second)
+			b.wantState(id, job.Dispatched)
+			b.wantState(b.submit(job.Spec{}), job.Dispatched)
 		})
 	})
 
 	t.Run("due jobs that cannot be read are read later", func(t *testing.T) {
-		on(t, func(b *bundle, m *faulty) {
+		on(t, func(b *harness, m *faultyMachine) {
 			m.broken.Store(true)
 			id := b.submit(job.Spec{RunAt: job.TimeOf(time.Now().Add(time.Second))})
-			b.pass(5 * time.Second)
-			b.is(id, job.Scheduled)
+			b.advance(5 * time.Second)
+			b.wantState(id, job.Scheduled)
 			m.broken.Store(false)
-			b.pass(2 * time.Second)
-			b.is(id, job.Pending)
+			b.advance(2 * time.Second)
+			b.wantState(id, job.Pending)
 		})
 	})
 
 	t.Run("events without rows are completed from the state machine", func(t *testing.T) {
-		on(t, func(b *bundle, _ *faulty) {
+		on(t, func(b *harness, _ *faultyMachine) {
 			a := b.agent("a", 1)
 			first, second := b.submit(job.Spec{}), b.submit(job.Spec{})
-			a.complete(a.take())
-			a.complete(a.take())
-			b.is(first, job.Completed)
-			b.is(second, job.Completed)
+			a.complete(a.acceptOne())
+			a.complete(a.acceptOne())
+			b.wantState(first, job.Completed)
+			b.wantState(second, job.Completed)
 		})
 	})
 
 	t.Run("a term that cannot be loaded says so", func(t *testing.T) {
-		on(t, func(b *bundle, m *faulty) {
+		on(t, func(b *harness, m *faultyMachine) {
 			b.stop()
 			m.broken.Store(true)
 			b.mayFail = true
 			b.lead()
-			if !errors.Is(b.led, errDisk) || !strings.Contains(b.led.Error(), "load: ") {
-				t.Errorf("got %v", b.led)
+			if !errors.Is(b.leadErr, errDisk) || !strings.Contains(b.leadErr.Error(), "load: ") {
+				t.Errorf("got %v", b.leadErr)
 			}
 			if b.s.term.Load() != nil {
 				t.Error("it still leads")
@@ -141,26 +141,26 @@ func TestFaults(t *testing.T) {
 	})
 
 	t.Run("a term that has lost its place in the feed ends with an error", func(t *testing.T) {
-		on(t, func(b *bundle, m *faulty) {
+		on(t, func(b *harness, m *faultyMachine) {
 			b.mayFail = true
 			close(m.trimmed)
 			b.submit(job.Spec{})
-			if job.KindOf(b.led) != job.NotFound {
-				t.Errorf("got %v", b.led)
+			if job.KindOf(b.leadErr) != job.NotFound {
+				t.Errorf("got %v", b.leadErr)
 			}
 		})
 	})
 }
 
-func TestMetrics_tellWhatHappened(t *testing.T) {
+func TestMetricsCountEvents(t *testing.T) {
 	t.Parallel()
 	reg := prometheus.NewRegistry()
-	play(t, Config{Registerer: reg}, func(b *bundle) {
+	runTest(t, Config{Registerer: reg}, func(b *harness) {
 		a := b.agent("a", 1)
 		b.submit(job.Spec{})
 		b.submit(job.Spec{})
-		a.complete(a.take())
-		a.result(a.take(), "failed", nil)
+		a.complete(a.acceptOne())
+		a.result(a.acceptOne(), "failed", nil)
 		b.submit(job.Spec{Queue: "other"})
 		b.record(&command.SetQueue{Queue: "other", Paused: true})
 

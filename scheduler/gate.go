@@ -7,108 +7,108 @@ import (
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
-// demand is what decides who may have a job, and when. Jobs with the same demand are one
+// groupKey is what decides who may have a job, and when. Jobs with the same demand are one
 // group, and a group that has to wait never holds up another.
-type demand struct {
+type groupKey struct {
 	queue  job.Key
 	typ    string
 	claims job.ConstraintKey
 }
 
-func demandOf(j *job.Job) demand { return demand{j.QueueKey(), j.Type, j.ConstraintKey()} }
+func groupKeyOf(j *job.Job) groupKey { return groupKey{j.QueueKey(), j.Type, j.ConstraintKey()} }
 
 // gate stands between a group and its dispatch. All gates are asked before the group's
 // first job is given to an agent, and by Explain.
 type gate interface {
-	// ask returns nil when the group's next job may be dispatched now, or what it waits for.
+	// check returns nil when the group's next job may be dispatched now, or what it waits for.
 	// It is called for every dispatch, and changes nothing.
-	ask(g *group) *refusal
+	check(g *readyQueue) *blocker
 }
 
-// refusal is a gate's "not now". The gate lifts it when it may answer otherwise.
-type refusal struct {
-	// why says it to people. It is called under the term's mutex.
-	why func() Reason
-	// line has the groups that wait for it.
-	line rota
-	// limit is what the refusal belongs to when those that wait go on one by one, see
+// blocker is a gate's "not now". The gate lifts it when it may answer otherwise.
+type blocker struct {
+	// explain says it to people. It is called under the term's mutex.
+	explain func() Reason
+	// waiters has the groups that wait for it.
+	waiters fairQueue
+	// limiter is what the refusal belongs to when those that wait go on one by one, see
 	// relieve; roomy means that it is to be looked at.
-	limit limit
-	roomy bool
+	limiter       limiter
+	recheckQueued bool
 }
 
-func newRefusal(why func() Reason) *refusal { return &refusal{why: why} }
+func newBlocker(why func() Reason) *blocker { return &blocker{explain: why} }
 
-// admits asks the gates about a group. One that is refused is not asked about again until
+// passesGates asks the gates about a group. One that is refused is not asked about again until
 // the refusal is lifted.
-func (mt *matching) admits(g *group) bool {
-	for i := 0; g.refused == nil; i++ {
+func (mt *matching) passesGates(g *readyQueue) bool {
+	for i := 0; g.blockedBy == nil; i++ {
 		if i == len(mt.gates) {
 			return true
 		}
-		g.refused = mt.gates[i].ask(g)
+		g.blockedBy = mt.gates[i].check(g)
 	}
-	r := g.refused
-	r.line.offer(&g.seat, g.first())
-	if r.limit != nil {
-		r.limit.wait(r.line.first().group.shares)
-		mt.shared.overflow(g)
+	r := g.blockedBy
+	r.waiters.push(&g.waitLink, g.head())
+	if r.limiter != nil {
+		r.limiter.armWakeup(r.waiters.first().queue.constraints)
+		mt.limiters.queueOverflow(g)
 	}
 	return false
 }
 
-// lift lets the groups that wait for a refusal to end ask again.
-func (mt *matching) lift(r *refusal) {
-	for _, g := range r.line.drain() {
-		g.refused = nil
-		mt.feedGroup(g)
+// unblock lets the groups that wait for a refusal to end ask again.
+func (mt *matching) unblock(r *blocker) {
+	for _, g := range r.waiters.drain() {
+		g.blockedBy = nil
+		mt.activateGroup(g)
 	}
 }
 
-// pauses is the gate of paused queues.
-type pauses map[job.Key]*refusal
+// queuePauseGate is the gate of paused queues.
+type queuePauseGate map[job.Key]*blocker
 
-func (p pauses) ask(g *group) *refusal {
+func (p queuePauseGate) check(g *readyQueue) *blocker {
 	if len(p) == 0 {
 		return nil
 	}
 	return p[g.key.queue]
 }
 
-// setPaused stops or resumes the groups of a queue.
-func (t *term) setPaused(queue job.Key, paused bool) {
+// setQueuePaused stops or resumes the groups of a queue.
+func (t *term) setQueuePaused(queue job.Key, paused bool) {
 	r := t.pauses[queue]
 	switch {
 	case paused && r == nil:
-		t.pauses[queue] = newRefusal(func() Reason { return t.whyPaused(queue) })
+		t.pauses[queue] = newBlocker(func() Reason { return t.explainQueuePause(queue) })
 	case !paused && r != nil:
 		delete(t.pauses, queue)
-		t.lift(r)
+		t.unblock(r)
 	}
 }
 
-// restored holds back dispatch after a restore or recovery, until the leases of attempts from the
+// restoreGate holds back dispatch after a restore or recovery, until the leases of attempts from the
 // discarded history have expired.
-type restored struct{ *refusal }
+type restoreGate struct{ *blocker }
 
-func (r *restored) ask(*group) *refusal { return r.refusal }
+func (r *restoreGate) check(*readyQueue) *blocker { return r.blocker }
 
-// awaitLeases closes that gate for as long as the leases may last.
-func (t *term) awaitLeases(row *job.SettingsRow) {
-	left := row.RestoreHoldRemaining(wall())
+// holdAfterRestore closes that gate for as long as the leases may last.
+func (t *term) holdAfterRestore(row *job.SettingsRow) {
+	left := row.RestoreHoldRemaining(wallNow())
 	if left <= 0 {
 		return
 	}
 	t.log.Info("dispatch is on hold until the leases from before the restore or recovery have expired", obs.Took(left.Duration()))
-	t.restored.refusal = newRefusal(func() Reason {
+	t.restored.blocker = newBlocker(func() Reason {
 		return Reason{Kind: Restored, Text: "the cluster was restored or recovered, and agents may still run earlier attempts for " + row.RestoreHold.String() + " after that"}
 	})
 	t.setTimer(&timer{owner: t.restored}, t.now()+left.Duration())
 }
 
 // expire implements expirer.
-func (r *restored) expire(t *term, _ time.Duration, _ *effects) {
-	was := r.refusal
-	r.refusal = nil
-	t.lift(was)
+func (r *restoreGate) expire(t *term, _ time.Duration, _ *effects) {
+	was := r.blocker
+	r.blocker = nil
+	t.unblock(was)
 }

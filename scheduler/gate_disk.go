@@ -13,11 +13,11 @@ const diskPollInterval = 100 * time.Millisecond
 // diskGate stops all dispatching while disk space is critically low, so that the remaining space
 // is left for the results and logs of jobs that are already running.
 type diskGate struct {
-	blocked *refusal // nil while there is enough space
+	blocked *blocker // nil while there is enough space
 	poll    timer
 }
 
-func (d *diskGate) ask(*group) *refusal { return d.blocked }
+func (d *diskGate) check(*readyQueue) *blocker { return d.blocked }
 
 // watchDisk installs the gate if Config.DiskCritical is set.
 func (t *term) watchDisk() {
@@ -34,47 +34,47 @@ func (t *term) watchDisk() {
 func (d *diskGate) expire(t *term, now time.Duration, _ *effects) {
 	switch critical := t.s.cfg.DiskCritical(); {
 	case critical && d.blocked == nil:
-		d.blocked = newRefusal(func() Reason {
+		d.blocked = newBlocker(func() Reason {
 			return Reason{Kind: DiskCritical, Text: "no jobs are dispatched while the cluster is critically low on disk space; cancel and delete runs, delete jobs or add space"}
 		})
 	case !critical && d.blocked != nil:
 		was := d.blocked
 		d.blocked = nil
-		t.lift(was)
+		t.unblock(was)
 	}
 	t.setTimer(&d.poll, now+diskPollInterval)
 }
 
-// withheld records which reports of an attempt the log rejected because the disk is full. The agent
+// withheldReports records which reports of an attempt the log rejected because the disk is full. The agent
 // keeps them and sends them again.
-type withheld struct{ result, log bool }
+type withheldReports struct{ result, log bool }
 
-// withhold keeps an attempt open after its result was rejected for lack of disk space. The handler
+// withholdResult keeps an attempt open after its result was rejected for lack of disk space. The handler
 // has returned, so the attempt can no longer time out. Heartbeats keep its lease valid.
-func (t *term) withhold(att *attempt, fx *effects) {
+func (t *term) withholdResult(att *attempt, fx *effects) {
 	att.withheld.result = true
 	t.acknowledge(att)
-	t.begin(att, t.now(), t.now())
+	t.markStarted(att, t.now(), t.now())
 	att.timeoutAt = 0
-	t.arm(att)
+	t.armAttemptTimer(att)
 	switch {
 	case att.cancelled:
 		t.discardResult(att, fx)
-	case att.agent.gone:
-		t.lose(att, "the agent left while its result was waiting for disk space", fx)
+	case att.agent.leaseExpired:
+		t.markLost(att, "the agent left while its result was waiting for disk space", fx)
 	}
 }
 
 // discardResult ends a cancelled attempt without its withheld result, so that the job can be deleted.
 func (t *term) discardResult(att *attempt, fx *effects) {
-	t.finish(att, &command.Finish{
+	t.proposeFinish(att, &command.Finish{
 		Job: att.id, Fence: att.fence, Outcome: job.OutcomeCancelled, Next: job.Cancelled,
 		Error: &job.Failure{Kind: "cancelled", Message: "the job was cancelled while its result was waiting for disk space"},
 	}, fx, nil)
 }
 
-// whyWithheld explains an active job whose result is waiting for disk space. It returns nil for other jobs.
-func (t *term) whyWithheld(id job.ID) []Reason {
+// explainWithheld explains an active job whose result is waiting for disk space. It returns nil for other jobs.
+func (t *term) explainWithheld(id job.ID) []Reason {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if att := t.attempts[id]; att == nil || !att.withheld.result {

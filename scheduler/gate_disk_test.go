@@ -13,34 +13,34 @@ import (
 func TestCriticalDiskStopsDispatchButNotResults(t *testing.T) {
 	t.Parallel()
 	var critical atomic.Bool
-	play(t, Config{DiskCritical: critical.Load}, func(b *bundle) {
+	runTest(t, Config{DiskCritical: critical.Load}, func(b *harness) {
 		x := b.agent("x", 2)
 		first := b.submit(job.Spec{})
-		running := x.take()
+		running := x.acceptOne()
 
 		critical.Store(true)
-		b.pass(time.Second)
+		b.advance(time.Second)
 		second := b.submit(job.Spec{})
 		x.complete(running)
-		b.is(first, job.Completed)
-		b.pass(time.Second)
-		b.is(second, job.Pending)
+		b.wantState(first, job.Completed)
+		b.advance(time.Second)
+		b.wantState(second, job.Pending)
 		if why, err := b.s.Explain(t.Context(), second); err != nil || len(why) != 1 || why[0].Kind != DiskCritical {
 			t.Errorf("Explain returned %v, %v", why, err)
 		}
 
 		critical.Store(false)
-		b.pass(time.Second)
-		x.complete(x.take())
-		b.is(second, job.Completed)
+		b.advance(time.Second)
+		x.complete(x.acceptOne())
+		b.wantState(second, job.Completed)
 	})
 }
 
 // rejectAgentRows makes every SetAgent fail with err. It returns the number of commands that the
 // log has accepted since then.
-func (b *bundle) rejectAgentRows(err error) *atomic.Int64 {
+func (b *harness) rejectAgentRows(err error) *atomic.Int64 {
 	var accepted atomic.Int64
-	b.refusing(func(items []command.Item) error {
+	b.setProposeHook(func(items []command.Item) error {
 		for _, it := range items {
 			if it.Command.Kind() == command.KindSetAgent {
 				return err
@@ -53,26 +53,26 @@ func (b *bundle) rejectAgentRows(err error) *atomic.Int64 {
 }
 
 // connectRejected opens a new session and expects the leader to close it with the given code.
-func (p *player) connectRejected(code string) {
+func (p *fakeAgent) connectRejected(code string) {
 	p.b.t.Helper()
 	p.newSession()
 	hello := p.hello
 	hello.Held = p.held
 	p.deliver(wire.Envelope{Up: &hello})
-	if !p.ended() || p.closed.Code != code {
+	if !p.sessionClosed() || p.closed.Code != code {
 		p.b.t.Fatalf("the session was closed with %v, want %s", p.closed, code)
 	}
-	p.drop()
+	p.disconnect()
 }
 
 func TestReconnectingOnAFullDiskWritesNothing(t *testing.T) {
 	t.Parallel()
-	play(t, Config{}, func(b *bundle) {
+	runTest(t, Config{}, func(b *harness) {
 		busy := b.agent("busy", 2)
 		first := b.submit(job.Spec{})
-		running := busy.take()
+		running := busy.acceptOne()
 		idle := b.agent("idle", 1)
-		idle.drop()
+		idle.disconnect()
 
 		accepted := b.rejectAgentRows(command.ErrDiskFull)
 		busy.connect()
@@ -81,7 +81,7 @@ func TestReconnectingOnAFullDiskWritesNothing(t *testing.T) {
 		}
 		accepted.Store(0)
 		for range 20 {
-			busy.drop()
+			busy.disconnect()
 			busy.connect()
 			idle.connectRejected("disk_low")
 		}
@@ -90,34 +90,34 @@ func TestReconnectingOnAFullDiskWritesNothing(t *testing.T) {
 		}
 
 		second := b.submit(job.Spec{})
-		b.pass(5 * time.Minute)
+		b.advance(5 * time.Minute)
 		busy.complete(running)
-		if j := b.is(first, job.Completed); len(j.Attempts) != 1 {
+		if j := b.wantState(first, job.Completed); len(j.Attempts) != 1 {
 			t.Errorf("the job needed %d attempts", len(j.Attempts))
 		}
-		b.is(second, job.Pending)
+		b.wantState(second, job.Pending)
 
-		b.refusing(nil)
-		busy.beat()
+		b.setProposeHook(nil)
+		busy.sendHeartbeat()
 		if row, err := b.machine.Agent("busy"); err != nil || row.Session != busy.session || row.Status != job.AgentReady {
 			t.Errorf("the session is stored as %+v, %v", row, err)
 		}
-		busy.complete(busy.take())
-		b.is(second, job.Completed)
+		busy.complete(busy.acceptOne())
+		b.wantState(second, job.Completed)
 	})
 }
 
 func TestRejectedConnectionDoesNotRenewTheLease(t *testing.T) {
 	t.Parallel()
-	play(t, Config{}, func(b *bundle) {
+	runTest(t, Config{}, func(b *harness) {
 		x := b.agent("x", 1)
 		id := b.submit(job.Spec{})
-		x.take()
-		x.drop()
+		x.acceptOne()
+		x.disconnect()
 		b.rejectAgentRows(job.Errorf(job.TooLarge, "resident_memory_full", "no memory"))
 		for range 120 {
 			x.connectRejected("resident_memory_full")
-			b.pass(time.Second)
+			b.advance(time.Second)
 		}
 		if j := b.job(id); j.State.Active() {
 			t.Errorf("the job is still %s on an agent that was never welcomed", j.State)

@@ -4,66 +4,66 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// pausedKeys is the gate of limits that are paused: nothing starts that names their keys.
-type pausedKeys struct {
+// keyPauseGate is the gate of limits that are paused: nothing starts that names their keys.
+type keyPauseGate struct {
 	keys job.PausedKeys
-	// refusals are by the limits' own keys, which may be patterns.
-	refusals map[job.Key]*refusal
+	// blockers are by the limits' own keys, which may be patterns.
+	blockers map[job.Key]*blocker
 }
 
-func (p *pausedKeys) ask(g *group) *refusal {
-	if len(p.refusals) == 0 || g.shares == nil {
+func (p *keyPauseGate) check(g *readyQueue) *blocker {
+	if len(p.blockers) == 0 || g.constraints == nil {
 		return nil
 	}
-	if l := p.of(g); l != nil {
-		return p.refusals[l.ID()]
+	if l := p.pausedLimit(g); l != nil {
+		return p.blockers[l.ID()]
 	}
 	return nil
 }
 
-// of returns the limit by which a group is paused, nil when none is.
-func (p *pausedKeys) of(g *group) *job.Limit {
-	for i := range g.shares.claims {
-		if l := p.keys.ForKey(g.shares.claims[i].counter.key); l != nil {
+// pausedLimit returns the limit by which a group is paused, nil when none is.
+func (p *keyPauseGate) pausedLimit(g *readyQueue) *job.Limit {
+	for i := range g.constraints.semaphores {
+		if l := p.keys.ForKey(g.constraints.semaphores[i].semaphore.key); l != nil {
 			return l
 		}
 	}
-	for i := range g.shares.charges {
-		if l := p.keys.ForKey(g.shares.charges[i].meter.key); l != nil {
+	for i := range g.constraints.rates {
+		if l := p.keys.ForKey(g.constraints.rates[i].rateLimiter.key); l != nil {
 			return l
 		}
 	}
-	if x := g.shares.tenant; x != nil && x.name != "" {
+	if x := g.constraints.tenant; x != nil && x.name != "" {
 		namespace, _ := x.queue.Split()
 		return p.keys.ForKey(job.KeyOf(namespace, x.name))
 	}
 	return nil
 }
 
-// pauseKeys takes over which limits are paused now.
-func (t *term) pauseKeys(limits []*job.Limit) {
+// setPausedKeys takes over which limits are paused now.
+func (t *term) setPausedKeys(limits []*job.Limit) {
 	p := t.keys
 	p.keys = job.PausedKeysOf(limits)
-	before := p.refusals
-	p.refusals = make(map[job.Key]*refusal)
+	before := p.blockers
+	p.blockers = make(map[job.Key]*blocker)
 	for _, l := range limits {
 		if l.Paused == nil {
 			continue
 		}
 		id := l.ID()
-		if p.refusals[id] = before[id]; p.refusals[id] == nil {
-			p.refusals[id] = newRefusal(func() Reason { return t.whyKeyPaused(id) })
+		if p.blockers[id] = before[id]; p.blockers[id] == nil {
+			p.blockers[id] = newBlocker(func() Reason { return t.explainKeyPause(id) })
 		}
 	}
 	for id, r := range before {
-		if p.refusals[id] == nil {
-			t.lift(r)
+		if p.blockers[id] == nil {
+			t.unblock(r)
 		}
 	}
 }
 
-// whyKeyPaused says by whom a limit is paused, and since when.
-func (t *term) whyKeyPaused(id job.Key) Reason {
+// explainKeyPause says by whom a limit is paused, and since when.
+func (t *term) explainKeyPause(id job.Key) Reason {
 	_, name := id.Split()
 	x := Reason{Kind: KeyPaused, Key: name, Text: "limit " + name + " is paused"}
 	if l := t.keys.keys.ForKey(id); l != nil {

@@ -11,32 +11,32 @@ import (
 func TestAPausedKey(t *testing.T) {
 	t.Parallel()
 	for name, spec := range map[string]job.Spec{
-		"concurrency": limited("tenant:a", 5),
+		"concurrency": limitedSpec("tenant:a", 5),
 		"rate":        {Rate: []job.Rate{{Key: "tenant:a", N: 1000, Per: job.Second}}},
 		"tenant":      {FairnessKey: "tenant:a"},
 	} {
 		for _, key := range []string{"tenant:a", "tenant:*"} {
 			t.Run(name+" by "+key, func(t *testing.T) {
-				play(t, Config{}, func(b *bundle) {
+				runTest(t, Config{}, func(b *harness) {
 					x := b.agent("x", 9)
-					b.is(b.submit(spec), job.Dispatched)
+					b.wantState(b.submit(spec), job.Dispatched)
 					b.propose(t.Context(), command.Item{Actor: "ci", Command: &command.PauseLimit{Key: key, Paused: true, Reason: "moving"}})
-					b.pass(time.Second)
+					b.advance(time.Second)
 					id := b.submit(spec)
-					b.is(b.submit(limited("other", 5)), job.Dispatched) // nobody else is held up
-					b.is(id, job.Pending)
+					b.wantState(b.submit(limitedSpec("other", 5)), job.Dispatched) // nobody else is held up
+					b.wantState(id, job.Pending)
 					row, _ := b.machine.Limit(job.Key(key))
 					want := "limit " + key + " is paused since " + row.Paused.At.String() + " by ci: moving"
 					reasons, err := b.s.Explain(t.Context(), id)
 					if err != nil || len(reasons) != 1 || reasons[0].Kind != KeyPaused || reasons[0].Text != want {
 						t.Errorf("%+v, %v, want %s", reasons, err, want)
 					}
-					b.leadAgain() // whoever leads next knows it
-					x.up()
-					b.pass(time.Second)
-					b.is(id, job.Pending)
+					b.restartTerm() // whoever leads next knows it
+					x.announce()
+					b.advance(time.Second)
+					b.wantState(id, job.Pending)
 					b.record(&command.PauseLimit{Key: key})
-					b.is(id, job.Dispatched)
+					b.wantState(id, job.Dispatched)
 				})
 			})
 		}
@@ -53,10 +53,10 @@ func TestAPauseOvertakesADispatch(t *testing.T) {
 		"limit": func(on bool) command.Command { return &command.PauseLimit{Key: "a", Paused: on} },
 	} {
 		t.Run(name, func(t *testing.T) {
-			play(t, Config{}, func(b *bundle) {
-				id := b.submit(limited("a", 5))
+			runTest(t, Config{}, func(b *harness) {
+				id := b.submit(limitedSpec("a", 5))
 				overtaken := false
-				b.refusing(func(items []command.Item) error {
+				b.setProposeHook(func(items []command.Item) error {
 					if _, ok := items[0].Command.(*command.Dispatch); !ok || overtaken {
 						return nil
 					}
@@ -67,12 +67,12 @@ func TestAPauseOvertakesADispatch(t *testing.T) {
 					return err
 				})
 				b.agent("x", 1)
-				b.pass(time.Second)
-				if b.is(id, job.Pending); !overtaken {
+				b.advance(time.Second)
+				if b.wantState(id, job.Pending); !overtaken {
 					t.Fatal("nothing was to be dispatched")
 				}
 				b.record(pause(false))
-				b.is(id, job.Dispatched)
+				b.wantState(id, job.Dispatched)
 			})
 		})
 	}

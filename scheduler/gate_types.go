@@ -2,10 +2,10 @@ package scheduler
 
 import "github.com/orrery-io/orrery/api/job"
 
-// pausedTypes is the gate of types of jobs that are paused.
-type pausedTypes map[job.Key]*refusal
+// typePauseGate is the gate of types of jobs that are paused.
+type typePauseGate map[job.Key]*blocker
 
-func (p pausedTypes) ask(g *group) *refusal {
+func (p typePauseGate) check(g *readyQueue) *blocker {
 	if len(p) == 0 {
 		return nil
 	}
@@ -13,7 +13,7 @@ func (p pausedTypes) ask(g *group) *refusal {
 }
 
 // typeKey is that of the type, which belongs to the namespace of the queue.
-func (d demand) typeKey() job.Key {
+func (d groupKey) typeKey() job.Key {
 	namespace, _ := d.queue.Split()
 	return job.KeyOf(namespace, d.typ)
 }
@@ -23,15 +23,15 @@ func (t *term) setTypePaused(key job.Key, paused bool) {
 	r := t.types[key]
 	switch {
 	case paused && r == nil:
-		t.types[key] = newRefusal(func() Reason { return t.whyTypePaused(key) })
+		t.types[key] = newBlocker(func() Reason { return t.explainTypePause(key) })
 	case !paused && r != nil:
 		delete(t.types, key)
-		t.lift(r)
+		t.unblock(r)
 	}
 }
 
-// whyTypePaused says by whom a type is paused, and since when.
-func (t *term) whyTypePaused(key job.Key) Reason {
+// explainTypePause says by whom a type is paused, and since when.
+func (t *term) explainTypePause(key job.Key) Reason {
 	_, name := key.Split()
 	x := Reason{Kind: TypePaused, Text: "type " + name + " is paused"}
 	if row := t.s.machine.Type(key); row != nil && row.Paused {

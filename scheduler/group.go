@@ -8,63 +8,63 @@ import (
 	"github.com/orrery-io/orrery/internal/selector"
 )
 
-// group is the waiting jobs with the same demand.
-type group struct {
-	key demand
-	win window
-	// shares is what its jobs share with others, nil for nothing.
-	shares *shares
-	// refused is what a gate has answered; nil while the group may go on. seat is its place
+// readyQueue is the waiting jobs with the same demand.
+type readyQueue struct {
+	key    groupKey
+	window window
+	// constraints is what its jobs share with others, nil for nothing.
+	constraints *constraints
+	// blockedBy is what a gate has answered; nil while the group may go on. seat is its place
 	// among those that wait for the same.
-	refused *refusal
-	seat    member
-	// members has one entry for every class that serves the group.
-	members []*member
-	// nth is its place in matching.offers, under offer.
-	nth   int
-	offer offer
+	blockedBy *blocker
+	waitLink  queueLink
+	// links has one entry for every class that serves the group.
+	links []*queueLink
+	// requirementIndex is its place in matching.offers, under offer.
+	requirementIndex int
+	requirement      requirement
 
-	// filling is set while a refill reads the database; late has what became
+	// refilling is set while a refill reads the database; late has what became
 	// ready behind the window meanwhile, which the read may have missed.
-	filling bool
-	late    []entry
+	refilling    bool
+	lateArrivals []pendingJob
 
-	// unseen counts the entries being proposed that hold submissions of this
+	// proposing counts the entries being proposed that hold submissions of this
 	// group without an agent; barred is the log index up to which the feed must
 	// have come before Prepare assigns anything again, so that it never overtakes
 	// a submission that the window has yet to hear of.
-	unseen   int
-	barred   uint64
-	passedBy *preparation // the newest of those entries
+	proposing    int
+	waitForIndex uint64
+	skippedBy    *preparation // the newest of those entries
 
 	// bytes is the group's charge to the groupBudget, turns the number of evictions that it has
 	// survived, and arrivals the number of jobs that were offered to its window.
-	bytes, turns int
-	arrivals     uint64
+	bytes, evictionsSurvived int
+	arrivals                 uint64
 }
 
 // tenant is the one whose turns the group takes, nil when it has none.
-func (g *group) tenant() *tenant {
-	if g.shares == nil {
+func (g *readyQueue) tenant() *tenant {
+	if g.constraints == nil {
 		return nil
 	}
-	return g.shares.tenant
+	return g.constraints.tenant
 }
 
-// first is the group's first job, as far as it is known.
-func (g *group) first() entry {
-	if first, ok := g.win.head(); ok {
+// head is the group's first job, as far as it is known.
+func (g *readyQueue) head() pendingJob {
+	if first, ok := g.window.head(); ok {
 		return first
 	}
-	if !g.win.complete {
-		return start
+	if !g.window.complete {
+		return queueStart
 	}
-	return entry{priority: -1}
+	return pendingJob{priority: -1}
 }
 
-// offer is what an agent may offer: to execute jobs of a type from a queue, and to be what they
+// requirement is what an agent may offer: to execute jobs of a type from a queue, and to be what they
 // require; "" is nothing. Those who do stand in line as placement says.
-type offer struct {
+type requirement struct {
 	queue               job.Key
 	typ                 string
 	requires, placement string
@@ -72,50 +72,50 @@ type offer struct {
 	agent string
 }
 
-// pooled reports whether the agents for it are a pool.
-func (o *offer) pooled() bool { return o.requires != "" || o.placement != "" || o.agent != "" }
+// needsPool reports whether the agents for it are a pool.
+func (o *requirement) needsPool() bool { return o.requires != "" || o.placement != "" || o.agent != "" }
 
-// member is a group in the eyes of a class: it has a place in the class's heap
+// queueLink is a group in the eyes of a class: it has a place in the class's heap
 // while the group has work and no gate refuses it.
-type member struct {
-	class *class
-	group *group
-	// in is the place of its tenant, when tenants take turns. rota, of a member without a
+type queueLink struct {
+	class *agentClass
+	queue *readyQueue
+	// lane is the place of its tenant, when tenants take turns. rota, of a member without a
 	// group, is all of them in a queue.
-	in   *place
-	rota *rota
-	// first is the group's head as it was when the place was computed; the real
+	lane      *tenantLane
+	fairQueue *fairQueue
+	// head is the group's head as it was when the place was computed; the real
 	// head may be later.
-	first entry
-	// place is the index in the heap plus one; 0 means not in it.
-	place int
+	head pendingJob
+	// heapIndex is the index in the heap plus one; 0 means not in it.
+	heapIndex int
 }
 
-// class is all agents that serve the same queues and types. There are few classes
+// agentClass is all agents that serve the same queues and types. There are few classes
 // even when there are many agents.
-type class struct {
+type agentClass struct {
 	signature string
 	queues    map[job.Key]struct{}
 	types     map[string]struct{}
 	// size counts the connected agents; free has those with credit.
-	size int
-	free agentHeap
-	work groupHeap
-	// turns stand in work for the queues in which tenants take turns.
-	turns map[job.Key]*member
+	size      int
+	available agentHeap
+	ready     queueHeap
+	// fairQueues stand in work for the queues in which tenants take turns.
+	fairQueues map[job.Key]*queueLink
 	// pool holds the queue, type and selector of a pool, and is nil for other classes. zones groups
 	// the pool's agents by a label for spread placement, or is nil. fact holds for every agent in
 	// the pool. nobody is set if the selector is invalid, so that no agent matches.
-	pool   *offer
-	zones  *zones
-	fact   selector.IndexKey
-	nobody bool
-	selection
-	// hot means that the class is in the term's list of those to be matched.
-	hot bool
+	pool            *requirement
+	zones           *spreadZones
+	fact            selector.IndexKey
+	invalidSelector bool
+	poolMembership
+	// active means that the class is in the term's list of those to be matched.
+	active bool
 }
 
-func (c *class) serves(k demand) bool {
+func (c *agentClass) serves(k groupKey) bool {
 	if _, ok := c.queues[k.queue]; !ok {
 		return false
 	}
@@ -123,8 +123,8 @@ func (c *class) serves(k demand) bool {
 	return ok
 }
 
-// signatureOf is equal for agents that serve the same. Names hold no spaces.
-func signatureOf(a *job.Agent) string {
+// classSignature is equal for agents that serve the same. Names hold no spaces.
+func classSignature(a *job.Agent) string {
 	queues := slices.Clone(a.Queues)
 	slices.Sort(queues)
 	types := make([]string, 0, len(a.Capabilities))
@@ -135,13 +135,13 @@ func signatureOf(a *job.Agent) string {
 	return a.Namespace + "\n" + strings.Join(slices.Compact(queues), " ") + "\n" + strings.Join(slices.Compact(types), " ")
 }
 
-// classOf returns the class of an agent, and creates it if necessary.
-func (mt *matching) classOf(a *job.Agent) *class {
-	sig := signatureOf(a)
+// getOrAddClass returns the class of an agent, and creates it if necessary.
+func (mt *matching) getOrAddClass(a *job.Agent) *agentClass {
+	sig := classSignature(a)
 	if c := mt.classes[sig]; c != nil {
 		return c
 	}
-	c := &class{signature: sig, queues: make(map[job.Key]struct{}), types: make(map[string]struct{})}
+	c := &agentClass{signature: sig, queues: make(map[job.Key]struct{}), types: make(map[string]struct{})}
 	for _, q := range a.Queues {
 		c.queues[job.KeyOf(a.Namespace, q)] = struct{}{}
 	}
@@ -154,93 +154,93 @@ func (mt *matching) classOf(a *job.Agent) *class {
 			mt.budget.spill(q) // the scan loads the groups that now have an agent
 		}
 	}
-	mt.eachOf(c, func(g *group) { mt.link(g, c) })
+	mt.forEachGroup(c, func(g *readyQueue) { mt.link(g, c) })
 	return c
 }
 
-// join counts one more agent in the class.
-func (mt *matching) join(c *class) {
+// addClassMember counts one more agent in the class.
+func (mt *matching) addClassMember(c *agentClass) {
 	switch c.size++; {
 	case c.size > 1:
 	case c.pool != nil:
-		mt.eachOf(c, func(g *group) { mt.link(g, c) })
+		mt.forEachGroup(c, func(g *readyQueue) { mt.link(g, c) })
 	default:
-		mt.eachOf(c, mt.feedGroup)
+		mt.forEachGroup(c, mt.activateGroup)
 	}
 }
 
-// eachOf calls f for each group that a class serves.
-func (mt *matching) eachOf(c *class, f func(*group)) {
+// forEachGroup calls f for each group that a class serves.
+func (mt *matching) forEachGroup(c *agentClass, f func(*readyQueue)) {
 	if c.pool != nil {
-		for _, g := range slices.Clone(mt.offers[*c.pool]) {
+		for _, g := range slices.Clone(mt.byRequirement[*c.pool]) {
 			f(g)
 		}
 		return
 	}
 	for q := range c.queues {
 		for typ := range c.types {
-			for _, g := range slices.Clone(mt.offers[offer{queue: q, typ: typ}]) {
+			for _, g := range slices.Clone(mt.byRequirement[requirement{queue: q, typ: typ}]) {
 				f(g)
 			}
 		}
 	}
 }
 
-// leave counts one agent less, and forgets the class with its last one.
-func (mt *matching) leave(c *class) {
+// removeClassMember counts one agent less, and forgets the class with its last one.
+func (mt *matching) removeClassMember(c *agentClass) {
 	if c.size--; c.size > 0 {
 		return
 	}
 	if c.pool == nil {
 		delete(mt.classes, c.signature)
 	}
-	mt.eachOf(c, func(g *group) {
-		i := slices.IndexFunc(g.members, func(m *member) bool { return m.class == c })
-		c.drop(g.members[i])
-		g.members = slices.Delete(g.members, i, i+1)
-		g.rest()
-		mt.tidy(g)
+	mt.forEachGroup(c, func(g *readyQueue) {
+		i := slices.IndexFunc(g.links, func(m *queueLink) bool { return m.class == c })
+		c.removeLink(g.links[i])
+		g.links = slices.Delete(g.links, i, i+1)
+		g.shrinkIfUnserved()
+		mt.removeIfUnused(g)
 	})
 }
 
-// groupOf returns the group of a key, or creates it. A new group is complete unless its queue is
+// getOrAddGroup returns the group of a key, or creates it. A new group is complete unless its queue is
 // spilled, because all other groups with pending jobs are in memory.
-func (mt *matching) groupOf(k demand) *group {
+func (mt *matching) getOrAddGroup(k groupKey) *readyQueue {
 	if g := mt.groups[k]; g != nil {
 		return g
 	}
-	g := &group{key: k, win: window{complete: true}}
+	g := &readyQueue{key: k, window: window{complete: true}}
 	if mt.budget.mayBeSpilled(k) {
-		g.win = window{through: start}
+		g.window = window{through: queueStart}
 	}
-	mt.adopt(g)
+	mt.addGroup(g)
 	return g
 }
 
-func (mt *matching) adopt(g *group) {
+func (mt *matching) addGroup(g *readyQueue) {
 	mt.groups[g.key] = g
-	g.seat.group, g.shares = g, mt.shared.of(g.key)
-	if g.shares != nil && g.shares.stick != nil {
-		g.shares.stick.groups = append(g.shares.stick.groups, g)
+	g.waitLink.queue, g.constraints = g, mt.limiters.retain(g.key)
+	if g.constraints != nil && g.constraints.sticky != nil {
+		g.constraints.sticky.queues = append(g.constraints.sticky.queues, g)
 	}
 	if x := g.tenant(); x != nil && x.name != "" {
-		if _, fair := mt.shared.fair[g.key.queue]; !fair {
-			mt.takeTurns(g.key.queue)
+		if _, fair := mt.limiters.virtualTime[g.key.queue]; !fair {
+			mt.enableFairness(g.key.queue)
 		}
 	}
-	g.win.room = mt.windows
-	mt.list(g, mt.offerFor(g))
+	g.window.usage = mt.windowUsage
+	mt.indexGroup(g, mt.requirementFor(g))
 	g.bytes = g.estimateBytes()
-	mt.budget.charge(g.account(), g.bytes)
+	mt.budget.charge(g.budgetAccount(), g.bytes)
 }
 
-// list has the agents serve a group that offer something.
-func (mt *matching) list(g *group, o offer) {
-	g.offer, g.nth = o, len(mt.offers[o])
-	mt.offers[o] = append(mt.offers[o], g)
-	if o.pooled() {
+// indexGroup has the agents serve a group that offer something.
+func (mt *matching) indexGroup(g *readyQueue, o requirement) {
+	g.requirement, g.requirementIndex = o, len(mt.byRequirement[o])
+	mt.byRequirement[o] = append(mt.byRequirement[o], g)
+	if o.needsPool() {
 		if c := mt.pools.all[o]; c == nil {
-			mt.shared.t.poolOf(o) // which links it
+			mt.limiters.t.getOrAddPool(o) // which links it
 		} else if c.size > 0 {
 			mt.link(g, c)
 		}
@@ -253,20 +253,20 @@ func (mt *matching) list(g *group, o offer) {
 	}
 }
 
-func (mt *matching) link(g *group, c *class) {
-	g.members = append(g.members, &member{class: c, group: g})
-	mt.feedGroup(g)
+func (mt *matching) link(g *readyQueue, c *agentClass) {
+	g.links = append(g.links, &queueLink{class: c, queue: g})
+	mt.activateGroup(g)
 }
 
-// tidy forgets a group that has nothing waiting and nobody to serve it, so that jobs with ever
+// removeIfUnused forgets a group that has nothing waiting and nobody to serve it, so that jobs with ever
 // new types do not fill the memory. One with claims is forgotten while it is served, too: each
 // job may name keys of its own.
-func (mt *matching) tidy(g *group) {
-	served := len(g.members) > 0
-	if served && g.key.claims == "" || g.win.len() > 0 || g.filling || g.unseen > 0 || mt.groups[g.key] != g {
+func (mt *matching) removeIfUnused(g *readyQueue) {
+	served := len(g.links) > 0
+	if served && g.key.claims == "" || g.window.len() > 0 || g.refilling || g.proposing > 0 || mt.groups[g.key] != g {
 		return
 	}
-	if !g.win.complete {
+	if !g.window.complete {
 		if g.blocked() {
 			mt.budget.unverified[g] = struct{}{}
 			kick(mt.budget.kick)
@@ -274,116 +274,116 @@ func (mt *matching) tidy(g *group) {
 		return
 	}
 	if served {
-		if g.barred > mt.shared.t.seen {
-			mt.barred = append(mt.barred, g)
+		if g.waitForIndex > mt.limiters.t.feedIndex {
+			mt.removeAfterFeed = append(mt.removeAfterFeed, g)
 			return
 		}
 	}
-	mt.remove(g)
+	mt.removeGroup(g)
 }
 
-// remove deletes a group whose window is empty.
-func (mt *matching) remove(g *group) {
-	for _, m := range g.members {
-		m.class.drop(m)
+// removeGroup deletes a group whose window is empty.
+func (mt *matching) removeGroup(g *readyQueue) {
+	for _, m := range g.links {
+		m.class.removeLink(m)
 	}
-	g.members = nil
+	g.links = nil
 	delete(mt.groups, g.key)
 	delete(mt.budget.unverified, g)
-	mt.budget.charge(g.account(), -g.bytes)
-	if len(mt.pools.all) >= idlePools {
+	mt.budget.charge(g.budgetAccount(), -g.bytes)
+	if len(mt.pools.all) >= maxIdlePools {
 		kick(mt.budget.kick) // its pool may be idle now
 	}
-	mt.unlist(g)
-	if g.refused != nil {
-		g.refused.line.remove(&g.seat)
+	mt.unindexGroup(g)
+	if g.blockedBy != nil {
+		g.blockedBy.waiters.remove(&g.waitLink)
 	}
-	if g.shares != nil {
-		if x := g.shares.stick; x != nil {
-			x.groups = slices.DeleteFunc(x.groups, func(o *group) bool { return o == g })
+	if g.constraints != nil {
+		if x := g.constraints.sticky; x != nil {
+			x.queues = slices.DeleteFunc(x.queues, func(o *readyQueue) bool { return o == g })
 		}
-		mt.shared.letGo(g.shares)
+		mt.limiters.unref(g.constraints)
 	}
 }
 
-// unlist is the reverse of list, for a group that no agent serves any more.
-func (mt *matching) unlist(g *group) {
-	o := g.offer
-	list := mt.offers[o]
+// unindexGroup is the reverse of list, for a group that no agent serves any more.
+func (mt *matching) unindexGroup(g *readyQueue) {
+	o := g.requirement
+	list := mt.byRequirement[o]
 	last := len(list) - 1
-	list[g.nth], list[last].nth = list[last], g.nth
+	list[g.requirementIndex], list[last].requirementIndex = list[last], g.requirementIndex
 	list[last] = nil
-	if mt.offers[o] = list[:last]; last == 0 {
-		delete(mt.offers, o)
+	if mt.byRequirement[o] = list[:last]; last == 0 {
+		delete(mt.byRequirement, o)
 	}
 }
 
 // served reports whether a connected agent serves the group.
-func (g *group) served() bool { return len(g.members) > 0 }
+func (g *readyQueue) served() bool { return len(g.links) > 0 }
 
-// rest gives up a large window that nobody can take anything from. So memory is
+// shrinkIfUnserved gives up a large window that nobody can take anything from. So memory is
 // bounded by the groups that are served, however many others there are.
-func (g *group) rest() {
-	if !g.served() && (g.win.len() > windowIdle || g.win.len() > 0 && g.win.crowded()) {
-		g.win.clear()
+func (g *readyQueue) shrinkIfUnserved() {
+	if !g.served() && (g.window.len() > unservedWindowSize || g.window.len() > 0 && g.window.overBudget()) {
+		g.window.clear()
 	}
 }
 
-// feedGroup shows the group's work to its classes, and asks for more of it when
+// activateGroup shows the group's work to its classes, and asks for more of it when
 // the window runs low. It is called whenever a job is added, an agent comes, or
 // the group becomes free to run.
-func (mt *matching) feedGroup(g *group) {
-	if len(g.members) == 0 {
+func (mt *matching) activateGroup(g *readyQueue) {
+	if len(g.links) == 0 {
 		return
 	}
-	admitted := mt.admits(g)
-	if g.win.hungry() {
-		mt.refill(g)
+	admitted := mt.passesGates(g)
+	if g.window.needsRefill() {
+		mt.requestRefill(g)
 	}
-	first, ok := g.win.head()
+	first, ok := g.window.head()
 	if !ok || !admitted {
 		return
 	}
-	_, fair := mt.shared.fair[g.key.queue]
-	for _, m := range g.members {
+	_, fair := mt.limiters.virtualTime[g.key.queue]
+	for _, m := range g.links {
 		if fair {
-			m.class.offer(m, first)
+			m.class.addFair(m, first)
 		} else {
-			m.class.work.offer(m, first)
+			m.class.ready.push(m, first)
 		}
-		mt.wake(m.class)
+		mt.wakeClass(m.class)
 	}
 }
 
-// offer puts a group among those whose tenants take turns.
-func (c *class) offer(m *member, first entry) {
-	all := c.turns[m.group.key.queue]
+// addFair puts a group among those whose tenants take turns.
+func (c *agentClass) addFair(m *queueLink, first pendingJob) {
+	all := c.fairQueues[m.queue.key.queue]
 	if all == nil {
-		all = &member{class: c, rota: new(rota)}
-		if c.turns == nil {
-			c.turns = make(map[job.Key]*member)
+		all = &queueLink{class: c, fairQueue: new(fairQueue)}
+		if c.fairQueues == nil {
+			c.fairQueues = make(map[job.Key]*queueLink)
 		}
-		c.turns[m.group.key.queue] = all
+		c.fairQueues[m.queue.key.queue] = all
 	}
-	all.rota.offer(m, first)
-	c.work.offer(all, first)
+	all.fairQueue.push(m, first)
+	c.ready.push(all, first)
 }
 
-// drop takes a group out of the class's work.
-func (c *class) drop(m *member) {
-	if m.in != nil {
-		m.in.rota.remove(m)
+// removeLink takes a group out of the class's work.
+func (c *agentClass) removeLink(m *queueLink) {
+	if m.lane != nil {
+		m.lane.owner.remove(m)
 	} else {
-		c.work.remove(m)
+		c.ready.remove(m)
 	}
 }
 
-// wake has the dispatch loop look at a class that has both work and credit.
-func (mt *matching) wake(c *class) {
-	if c.hot || len(c.work) == 0 || len(c.free.posts) == 0 {
+// wakeClass has the dispatch loop look at a class that has both work and credit.
+func (mt *matching) wakeClass(c *agentClass) {
+	if c.active || len(c.ready) == 0 || len(c.available.entries) == 0 {
 		return
 	}
-	c.hot = true
-	mt.hot = append(mt.hot, c)
+	c.active = true
+	mt.activeClasses = append(mt.activeClasses, c)
 	kick(mt.dispatchKick)
 }

@@ -15,51 +15,51 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// bundle is a state machine with a log of one node, a scheduler that leads, and
+// harness is a state machine with a log of one node, a scheduler that leads, and
 // agents that are played by the test. It lives in a bubble of virtual time.
-type bundle struct {
+type harness struct {
 	t       *testing.T
 	machine *fsm.Machine
 	s       *Scheduler
 	stop    func()
 
-	logMu  mutex // the log
-	index  uint64
-	term   uint64
-	now    job.Time
-	refuse func(items []command.Item) error
+	logMu       chanMutex // the log
+	index       uint64
+	term        uint64
+	now         job.Time
+	proposeHook func(items []command.Item) error
 
 	mayFail bool // Lead may return an error
 	repairs []string
 	// mayRepair has differences that the leader finds in its own counts recorded in
 	// repairs; otherwise they fail the test.
 	mayRepair bool
-	led       error // what it returned
+	leadErr   error // what it returned
 
 	mu       sync.Mutex
-	sessions map[string]*player
+	sessions map[string]*fakeAgent
 	next     int
-	all      []*player
+	agents   []*fakeAgent
 }
 
-// mutex lets the time of a bubble pass while somebody waits for it; with sync.Mutex it stands.
-type mutex chan struct{}
+// chanMutex lets the time of a bubble pass while somebody waits for it; with sync.Mutex it stands.
+type chanMutex chan struct{}
 
-func (m mutex) Lock()   { m <- struct{}{} }
-func (m mutex) Unlock() { <-m }
+func (m chanMutex) Lock()   { m <- struct{}{} }
+func (m chanMutex) Unlock() { <-m }
 
-// play runs a test in a bubble, with a scheduler that leads.
-func play(t *testing.T, cfg Config, f func(b *bundle)) {
+// runTest runs a test in a bubble, with a scheduler that leads.
+func runTest(t *testing.T, cfg Config, f func(b *harness)) {
 	t.Helper()
-	playOn(t, cfg, func(m machine) machine { return m }, f)
+	runTestOn(t, cfg, func(m machine) machine { return m }, f)
 }
 
-// playOn does the same on a state machine with faults.
-func playOn(t *testing.T, cfg Config, wrap func(machine) machine, f func(b *bundle)) {
+// runTestOn does the same on a state machine with faults.
+func runTestOn(t *testing.T, cfg Config, wrap func(machine) machine, f func(b *harness)) {
 	t.Helper()
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		b := &bundle{t: t, logMu: make(mutex, 1), sessions: make(map[string]*player)}
+		b := &harness{t: t, logMu: make(chanMutex, 1), sessions: make(map[string]*fakeAgent)}
 		m, err := fsm.Open(t.Context(), fsm.Config{Dir: dir})
 		if err != nil {
 			t.Fatal(err)
@@ -90,7 +90,7 @@ func playOn(t *testing.T, cfg Config, wrap func(machine) machine, f func(b *bund
 	})
 }
 
-func (b *bundle) repaired(what string) {
+func (b *harness) repaired(what string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.repairs = append(b.repairs, what)
@@ -100,13 +100,13 @@ func (b *bundle) repaired(what string) {
 }
 
 // configure sets a setting of the cluster.
-func (b *bundle) configure(name string, value int64) {
+func (b *harness) configure(name string, value int64) {
 	b.t.Helper()
 	b.record(&command.SetSettings{Set: []job.SettingValue{{Name: name, Value: value}}})
 }
 
 // lead begins a term.
-func (b *bundle) lead() {
+func (b *harness) lead() {
 	ctx, cancel := context.WithCancel(context.Background()) //nolint:usetesting // stopped before the machine
 	done := make(chan struct{})
 	b.logMu.Lock()
@@ -115,8 +115,8 @@ func (b *bundle) lead() {
 	b.logMu.Unlock()
 	go func() {
 		defer close(done)
-		if b.led = b.s.Lead(ctx, term); b.led != nil && !b.mayFail {
-			b.t.Errorf("lead: %v", b.led)
+		if b.leadErr = b.s.Lead(ctx, term); b.leadErr != nil && !b.mayFail {
+			b.t.Errorf("lead: %v", b.leadErr)
 		}
 	}()
 	b.stop = sync.OnceFunc(func() {
@@ -127,26 +127,26 @@ func (b *bundle) lead() {
 }
 
 // lead again ends the term and begins the next, on the same node.
-func (b *bundle) leadAgain() {
+func (b *harness) restartTerm() {
 	b.stop()
 	b.lead()
 }
 
-// refusing has f asked before anything is recorded; nil ends that.
-func (b *bundle) refusing(f func(items []command.Item) error) {
+// setProposeHook has f asked before anything is recorded; nil ends that.
+func (b *harness) setProposeHook(f func(items []command.Item) error) {
 	b.logMu.Lock()
 	defer b.logMu.Unlock()
-	b.refuse = f
+	b.proposeHook = f
 }
 
-func (b *bundle) propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+func (b *harness) propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
 	b.logMu.Lock()
 	defer b.logMu.Unlock()
-	if b.refuse != nil {
-		if err := b.refuse(items); err != nil {
+	if b.proposeHook != nil {
+		if err := b.proposeHook(items); err != nil {
 			return nil, err
 		}
 	}
@@ -170,7 +170,7 @@ func (b *bundle) propose(ctx context.Context, items ...command.Item) ([]command.
 }
 
 // record has commands recorded, as one of the node's other parts would.
-func (b *bundle) record(commands ...command.Command) []command.Result {
+func (b *harness) record(commands ...command.Command) []command.Result {
 	b.t.Helper()
 	items := make([]command.Item, len(commands))
 	for i, c := range commands {
@@ -190,12 +190,12 @@ func (b *bundle) record(commands ...command.Command) []command.Result {
 }
 
 // submit records a job; spec may leave out what does not matter.
-func (b *bundle) submit(spec job.Spec) job.ID {
+func (b *harness) submit(spec job.Spec) job.ID {
 	b.t.Helper()
-	return b.record(&command.Submit{Spec: normal(spec)})[0].Job
+	return b.record(&command.Submit{Spec: normalizedSpec(spec)})[0].Job
 }
 
-func normal(spec job.Spec) job.Spec {
+func normalizedSpec(spec job.Spec) job.Spec {
 	if spec.Type == "" {
 		spec.Type = "work"
 	}
@@ -207,7 +207,7 @@ func normal(spec job.Spec) job.Spec {
 }
 
 // job returns the row as it is now.
-func (b *bundle) job(id job.ID) *job.Job {
+func (b *harness) job(id job.ID) *job.Job {
 	b.t.Helper()
 	j, err := b.machine.Job(b.t.Context(), id)
 	if err != nil {
@@ -216,8 +216,8 @@ func (b *bundle) job(id job.ID) *job.Job {
 	return j
 }
 
-// is fails the test unless the job is in this state.
-func (b *bundle) is(id job.ID, want job.State) *job.Job {
+// wantState fails the test unless the job is in this state.
+func (b *harness) wantState(id job.ID, want job.State) *job.Job {
 	b.t.Helper()
 	j := b.job(id)
 	if j.State != want {
@@ -226,7 +226,7 @@ func (b *bundle) is(id job.ID, want job.State) *job.Job {
 	return j
 }
 
-func (b *bundle) send(envelopes []wire.Envelope) {
+func (b *harness) send(envelopes []wire.Envelope) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, env := range envelopes {
@@ -249,16 +249,16 @@ func (b *bundle) send(envelopes []wire.Envelope) {
 	}
 }
 
-// player is an agent in the hands of the test.
-type player struct {
-	b       *bundle
+// fakeAgent is an agent in the hands of the test.
+type fakeAgent struct {
+	b       *harness
 	id      string
 	session string
 	hello   wire.Hello
 	// silent agents send no heartbeats while time passes.
 	silent bool
-	// blind agents don't take in what comes.
-	blind bool
+	// ignoresInput agents don't take in what comes.
+	ignoresInput bool
 	// heartbeat is what it was told last, in milliseconds.
 	heartbeat int64
 
@@ -279,26 +279,26 @@ type player struct {
 }
 
 // agent connects one that handles "work" in the default queue, and is welcomed.
-func (b *bundle) agent(id string, slots int) *player {
+func (b *harness) agent(id string, slots int) *fakeAgent {
 	b.t.Helper()
-	p := &player{b: b, id: id, hello: wire.Hello{
+	p := &fakeAgent{b: b, id: id, hello: wire.Hello{
 		Protocol: wire.Protocol, ID: id, Slots: slots, Queues: []string{"default"},
 		Capabilities: []job.Capability{{Type: "work"}},
 	}}
-	b.all = append(b.all, p)
+	b.agents = append(b.agents, p)
 	p.connect()
 	return p
 }
 
 // connect opens a new session, and returns the welcome.
-func (p *player) connect() *wire.Welcome {
+func (p *fakeAgent) connect() *wire.Welcome {
 	p.b.t.Helper()
 	p.newSession()
-	return p.up()
+	return p.announce()
 }
 
 // newSession switches to a new session without announcing it.
-func (p *player) newSession() {
+func (p *fakeAgent) newSession() {
 	p.b.mu.Lock()
 	p.b.next++
 	p.session = fmt.Sprint("session-", p.b.next)
@@ -308,8 +308,8 @@ func (p *player) newSession() {
 	p.b.mu.Unlock()
 }
 
-// up announces the session to the leader, as a node does.
-func (p *player) up() *wire.Welcome {
+// announce announces the session to the leader, as a node does.
+func (p *fakeAgent) announce() *wire.Welcome {
 	p.b.t.Helper()
 	p.b.mu.Lock()
 	h := p.hello
@@ -332,8 +332,8 @@ func (p *player) up() *wire.Welcome {
 	return nil
 }
 
-// cut takes the agent off the network, of which nobody is told.
-func (p *player) cut() {
+// partition takes the agent off the network, of which nobody is told.
+func (p *fakeAgent) partition() {
 	p.b.mu.Lock()
 	defer p.b.mu.Unlock()
 	delete(p.b.sessions, p.session)
@@ -341,8 +341,8 @@ func (p *player) cut() {
 }
 
 // welcome returns the newest that came, nil when there was none.
-func (p *player) welcome() (w *wire.Welcome) {
-	for _, m := range p.got() {
+func (p *fakeAgent) welcome() (w *wire.Welcome) {
+	for _, m := range p.takeInbox() {
 		if m.Welcome != nil {
 			w = m.Welcome
 		}
@@ -350,15 +350,15 @@ func (p *player) welcome() (w *wire.Welcome) {
 	return w
 }
 
-// pace is the time between its heartbeats, in seconds.
-func (p *player) pace() int64 {
+// heartbeatSeconds is the time between its heartbeats, in seconds.
+func (p *fakeAgent) heartbeatSeconds() int64 {
 	p.b.mu.Lock()
 	defer p.b.mu.Unlock()
 	return max(1, p.heartbeat/1000)
 }
 
-// drop is the connection going away.
-func (p *player) drop() {
+// disconnect is the connection going away.
+func (p *fakeAgent) disconnect() {
 	p.b.mu.Lock()
 	delete(p.b.sessions, p.session)
 	p.silent = true
@@ -367,14 +367,14 @@ func (p *player) drop() {
 	p.deliver(wire.Envelope{Down: &wire.Error{Code: "gone"}, Sent: sent})
 }
 
-func (p *player) deliver(env wire.Envelope) {
+func (p *fakeAgent) deliver(env wire.Envelope) {
 	env.Session, env.Node, env.Agent = p.session, "n1", p.id
 	p.b.s.Deliver([]wire.Envelope{env})
 	synctest.Wait()
 }
 
-// say sends messages.
-func (p *player) say(messages ...wire.Message) {
+// sendMessages sends messages.
+func (p *fakeAgent) sendMessages(messages ...wire.Message) {
 	p.b.mu.Lock()
 	for _, m := range messages {
 		if m.Reject != nil {
@@ -385,10 +385,10 @@ func (p *player) say(messages ...wire.Message) {
 	p.deliver(wire.Envelope{Messages: messages})
 }
 
-func (p *player) receive(m wire.Message) {
+func (p *fakeAgent) receive(m wire.Message) {
 	p.inbox = append(p.inbox, m)
 	if !slices.ContainsFunc(p.inbox, func(m wire.Message) bool { return m.Dispatch != nil }) {
-		p.look(m)
+		p.observeSeq(m)
 	}
 	drop := func(x wire.Held) {
 		is := func(h wire.Held) bool { return h.Job == x.Job && h.Fence == x.Fence }
@@ -408,7 +408,7 @@ func (p *player) receive(m wire.Message) {
 		}
 	case m.Welcome != nil:
 		p.welcomed = true
-		if !p.blind {
+		if !p.ignoresInput {
 			p.heartbeat = m.Welcome.Heartbeat
 		}
 		for _, x := range m.Welcome.Drop {
@@ -417,10 +417,10 @@ func (p *player) receive(m wire.Message) {
 	}
 }
 
-// look takes note of the number of a message.
-func (p *player) look(m wire.Message) {
+// observeSeq takes note of the number of a message.
+func (p *fakeAgent) observeSeq(m wire.Message) {
 	switch {
-	case p.blind:
+	case p.ignoresInput:
 	case m.Dispatch != nil:
 		p.seen = max(p.seen, m.Dispatch.Number)
 	case m.Welcome != nil:
@@ -430,27 +430,27 @@ func (p *player) look(m wire.Message) {
 	}
 }
 
-func (p *player) peek() []wire.Message {
+func (p *fakeAgent) peek() []wire.Message {
 	p.b.mu.Lock()
 	defer p.b.mu.Unlock()
 	return slices.Clone(p.inbox)
 }
 
-// got returns what came since it was called last.
-func (p *player) got() []wire.Message {
+// takeInbox returns what came since it was called last.
+func (p *fakeAgent) takeInbox() []wire.Message {
 	p.b.mu.Lock()
 	defer p.b.mu.Unlock()
 	inbox := p.inbox
 	p.inbox = nil
 	for _, m := range inbox {
-		p.look(m)
+		p.observeSeq(m)
 	}
 	return inbox
 }
 
 // dispatches returns the dispatches that came since, and leaves them unacknowledged.
-func (p *player) dispatches() (ds []*wire.Dispatch) {
-	for _, m := range p.got() {
+func (p *fakeAgent) dispatches() (ds []*wire.Dispatch) {
+	for _, m := range p.takeInbox() {
 		if m.Dispatch != nil {
 			ds = append(ds, m.Dispatch)
 		}
@@ -458,54 +458,54 @@ func (p *player) dispatches() (ds []*wire.Dispatch) {
 	return ds
 }
 
-// take returns the only new dispatch, acknowledged and from now on in the agent's
+// acceptOne returns the only new dispatch, acknowledged and from now on in the agent's
 // heartbeats.
-func (p *player) take() *wire.Dispatch {
+func (p *fakeAgent) acceptOne() *wire.Dispatch {
 	p.b.t.Helper()
 	ds := p.dispatches()
 	if len(ds) != 1 {
 		p.b.t.Fatalf("agent %s got %d dispatches, want 1", p.id, len(ds))
 	}
 	p.hold(ds[0])
-	p.say(wire.Message{Ack: &wire.Ack{Job: ds[0].Job, Fence: ds[0].Fence}})
+	p.sendMessages(wire.Message{Ack: &wire.Ack{Job: ds[0].Job, Fence: ds[0].Fence}})
 	return ds[0]
 }
 
 // holdAll takes in everything that has come, without a word.
-func (p *player) holdAll() {
+func (p *fakeAgent) holdAll() {
 	for _, d := range p.dispatches() {
 		p.hold(d)
 	}
 }
 
-func (p *player) hold(d *wire.Dispatch) {
+func (p *fakeAgent) hold(d *wire.Dispatch) {
 	p.b.mu.Lock()
 	defer p.b.mu.Unlock()
 	p.held = append(p.held, wire.Held{Job: d.Job, Fence: d.Fence})
 }
 
 // has reports whether the agent has a job, by a fence or, when that is 0, any.
-func (p *player) has(id job.ID, fence job.Fence) bool {
+func (p *fakeAgent) has(id job.ID, fence job.Fence) bool {
 	p.b.mu.Lock()
 	defer p.b.mu.Unlock()
 	return slices.ContainsFunc(p.held, func(h wire.Held) bool { return h.Job == id && (fence == 0 || h.Fence == fence) })
 }
 
 // stop makes the agent give up all that it has, without a word.
-func (p *player) stop() {
+func (p *fakeAgent) stop() {
 	p.b.mu.Lock()
 	defer p.b.mu.Unlock()
 	p.held = nil
 }
 
-// ended reports whether the leader has closed the session.
-func (p *player) ended() bool {
+// sessionClosed reports whether the leader has closed the session.
+func (p *fakeAgent) sessionClosed() bool {
 	p.b.mu.Lock()
 	defer p.b.mu.Unlock()
 	return p.closed != nil
 }
 
-func (p *player) release(id job.ID) {
+func (p *fakeAgent) release(id job.ID) {
 	p.b.mu.Lock()
 	defer p.b.mu.Unlock()
 	p.held = slices.DeleteFunc(p.held, func(h wire.Held) bool { return h.Job == id })
@@ -513,11 +513,11 @@ func (p *player) release(id job.ID) {
 
 // result sends the end of an attempt, and returns the answer, nil when there is
 // none.
-func (p *player) result(d *wire.Dispatch, outcome string, failure *wire.Failure) *wire.ResultAck {
+func (p *fakeAgent) result(d *wire.Dispatch, outcome string, failure *wire.Failure) *wire.ResultAck {
 	p.b.t.Helper()
 	p.release(d.Job)
-	p.got()
-	p.say(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: outcome, Error: failure}})
+	p.takeInbox()
+	p.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: outcome, Error: failure}})
 	for _, m := range p.peek() {
 		if m.ResultAck != nil && m.ResultAck.Job == d.Job && m.ResultAck.Fence == d.Fence {
 			return m.ResultAck
@@ -527,19 +527,19 @@ func (p *player) result(d *wire.Dispatch, outcome string, failure *wire.Failure)
 }
 
 // complete ends an attempt well.
-func (p *player) complete(d *wire.Dispatch) {
+func (p *fakeAgent) complete(d *wire.Dispatch) {
 	p.b.t.Helper()
 	if a := p.result(d, "completed", nil); a == nil || !a.Accepted {
 		p.b.t.Fatalf("result of job %d was answered with %+v", d.Job, a)
 	}
 }
 
-func (p *player) beat() *wire.Beat {
+func (p *fakeAgent) sendHeartbeat() *wire.Beat {
 	p.b.mu.Lock()
 	p.seq++
 	hb := &wire.Heartbeat{Seq: p.seq, Held: slices.Clone(p.held), Outbox: slices.Clone(p.outbox), Seen: p.seen}
 	p.b.mu.Unlock()
-	p.say(wire.Message{Heartbeat: hb})
+	p.sendMessages(wire.Message{Heartbeat: hb})
 	p.b.mu.Lock()
 	defer p.b.mu.Unlock()
 	for _, m := range slices.Backward(p.inbox) { // which may hold those of hours
@@ -550,16 +550,16 @@ func (p *player) beat() *wire.Beat {
 	return nil
 }
 
-// pass lets time go by; agents that are not silent send their heartbeats.
-func (b *bundle) pass(d time.Duration) {
+// advance lets time go by; agents that are not silent send their heartbeats.
+func (b *harness) advance(d time.Duration) {
 	for d > 0 {
 		step := min(d, time.Second)
 		time.Sleep(step)
 		synctest.Wait()
 		d -= step
-		for _, p := range b.all {
-			if !p.silent && !p.ended() && time.Now().Unix()%p.pace() == 0 {
-				p.beat()
+		for _, p := range b.agents {
+			if !p.silent && !p.sessionClosed() && time.Now().Unix()%p.heartbeatSeconds() == 0 {
+				p.sendHeartbeat()
 			}
 		}
 	}

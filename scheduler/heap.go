@@ -2,64 +2,64 @@ package scheduler
 
 // agentHeap has the places of the agents with credit, the one that gets the next job first.
 type agentHeap struct {
-	posts []*post
-	order *order // nil is the least loaded first
+	entries []*agentEntry
+	order   *placementOrder // nil is the least loaded first
 }
 
 // first returns the place in front, nil when there is none.
-func (h *agentHeap) first() *post {
-	if len(h.posts) == 0 {
+func (h *agentHeap) first() *agentEntry {
+	if len(h.entries) == 0 {
 		return nil
 	}
-	return h.posts[0]
+	return h.entries[0]
 }
 
 // fix puts p into its place, whether or not it was in the heap.
-func (h *agentHeap) fix(p *post) {
-	if p.place == 0 {
-		h.posts = append(h.posts, p)
-		p.place = len(h.posts)
-		h.up(p.place - 1)
+func (h *agentHeap) fix(p *agentEntry) {
+	if p.heapIndex == 0 {
+		h.entries = append(h.entries, p)
+		p.heapIndex = len(h.entries)
+		h.up(p.heapIndex - 1)
 		return
 	}
-	h.up(p.place - 1)
-	h.down(p.place - 1)
+	h.up(p.heapIndex - 1)
+	h.down(p.heapIndex - 1)
 }
 
-func (h *agentHeap) remove(p *post) {
-	if p.place == 0 {
+func (h *agentHeap) remove(p *agentEntry) {
+	if p.heapIndex == 0 {
 		return
 	}
-	s := h.posts
-	i, last := p.place-1, len(s)-1
-	p.place = 0
+	s := h.entries
+	i, last := p.heapIndex-1, len(s)-1
+	p.heapIndex = 0
 	moved := s[last]
 	s[last] = nil
-	h.posts = s[:last]
+	h.entries = s[:last]
 	if i < last {
 		s[i] = moved
-		moved.place = i + 1
+		moved.heapIndex = i + 1
 		h.fix(moved)
 	}
 }
 
 func (h *agentHeap) up(i int) {
-	s, p := h.posts, h.posts[i]
+	s, p := h.entries, h.entries[i]
 	for i > 0 {
 		parent := (i - 1) / 2
 		if !h.order.before(p, s[parent]) {
 			break
 		}
 		s[i] = s[parent]
-		s[i].place = i + 1
+		s[i].heapIndex = i + 1
 		i = parent
 	}
 	s[i] = p
-	p.place = i + 1
+	p.heapIndex = i + 1
 }
 
 func (h *agentHeap) down(i int) {
-	s, p := h.posts, h.posts[i]
+	s, p := h.entries, h.entries[i]
 	for {
 		child := 2*i + 1
 		if child >= len(s) {
@@ -72,83 +72,83 @@ func (h *agentHeap) down(i int) {
 			break
 		}
 		s[i] = s[child]
-		s[i].place = i + 1
+		s[i].heapIndex = i + 1
 		i = child
 	}
 	s[i] = p
-	p.place = i + 1
+	p.heapIndex = i + 1
 }
 
-// groupHeap has the groups with work, the one whose head comes first in front.
+// queueHeap has the groups with work, the one whose head comes first in front.
 // Places are exact when a head has become earlier (offer) and lag when it has
 // become later: class.best puts that right for the group in front.
-type groupHeap []*member
+type queueHeap []*queueLink
 
-// offer puts m into the heap, or forward in it when its head has become earlier.
-func (h *groupHeap) offer(m *member, first entry) {
-	if m.place == 0 {
-		m.first = first
+// push puts m into the heap, or forward in it when its head has become earlier.
+func (h *queueHeap) push(m *queueLink, first pendingJob) {
+	if m.heapIndex == 0 {
+		m.head = first
 		*h = append(*h, m)
-		m.place = len(*h)
-		h.up(m.place - 1)
+		m.heapIndex = len(*h)
+		h.up(m.heapIndex - 1)
 		return
 	}
-	if first.before(m.first) {
-		m.first = first
-		h.up(m.place - 1)
+	if first.before(m.head) {
+		m.head = first
+		h.up(m.heapIndex - 1)
 	}
 }
 
-func (h *groupHeap) remove(m *member) {
-	if m.place == 0 {
+func (h *queueHeap) remove(m *queueLink) {
+	if m.heapIndex == 0 {
 		return
 	}
 	s := *h
-	i, last := m.place-1, len(s)-1
-	m.place = 0
+	i, last := m.heapIndex-1, len(s)-1
+	m.heapIndex = 0
 	moved := s[last]
 	s[last] = nil
 	*h = s[:last]
 	if i < last {
 		s[i] = moved
-		moved.place = i + 1
+		moved.heapIndex = i + 1
 		h.up(i)
-		h.down(moved.place - 1)
+		h.down(moved.heapIndex - 1)
 	}
 }
 
-func (h groupHeap) up(i int) {
+func (h queueHeap) up(i int) {
 	m := h[i]
 	for i > 0 {
 		parent := (i - 1) / 2
-		if !m.first.before(h[parent].first) {
+		if !m.head.before(h[parent].head) {
 			break
 		}
 		h[i] = h[parent]
-		h[i].place = i + 1
+		h[i].heapIndex = i + 1
 		i = parent
 	}
 	h[i] = m
-	m.place = i + 1
+	m.heapIndex = i + 1
 }
 
-func (h groupHeap) down(i int) {
+func (h queueHeap) down(i int) {
 	m := h[i]
 	for {
 		child := 2*i + 1
 		if child >= len(h) {
 			break
 		}
-		if r := child + 1; r < len(h) && h[r].first.before(h[child].first) {
+		if r := child + 1; r < len(h) && h[r].head.before(h[child].head) {
 			child = r
 		}
-		if !h[child].first.before(m.first) {
+		if !h[child].head.before(m.head) {
 			break
 		}
 		h[i] = h[child]
-		h[i].place = i + 1
+		h[i].heapIndex = i + 1
 		i = child
 	}
 	h[i] = m
-	m.place = i + 1
+	m.heapIndex = i + 1
 }

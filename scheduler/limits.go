@@ -10,123 +10,123 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// limit is what a group waits for that one of those before it takes.
-type limit interface {
-	// fits reports whether a job of the group may have its part now.
-	fits(s *shares) bool
-	// wait has the limit say when it has room again.
-	wait(s *shares)
+// limiter is what a group waits for that one of those before it takes.
+type limiter interface {
+	// hasCapacity reports whether a job of the group may have its part now.
+	hasCapacity(s *constraints) bool
+	// armWakeup has the limit say when it has room again.
+	armWakeup(s *constraints)
 }
 
-// bound is the limit in force for the claim, 0 for none.
-func (c *claim) bound() int { return cmp.Or(c.declared, c.limit) }
+// effectiveLimit is the limit in force for the claim, 0 for none.
+func (c *semaphoreClaim) effectiveLimit() int { return cmp.Or(c.declared, c.limit) }
 
-// fits reports whether there is room. A job that wants more than there is at all takes
+// hasCapacity reports whether there is room. A job that wants more than there is at all takes
 // everything.
-func (c *claim) fits() bool {
-	b := c.bound()
+func (c *semaphoreClaim) hasCapacity() bool {
+	b := c.effectiveLimit()
 	return b == 0 || c.running+c.reserved+min(c.units, b) <= b
 }
 
-func (c *counter) fits(s *shares) bool {
-	i := slices.IndexFunc(s.claims, func(x claim) bool { return x.counter == c })
-	return i < 0 || s.claims[i].fits()
+func (c *semaphore) hasCapacity(s *constraints) bool {
+	i := slices.IndexFunc(s.semaphores, func(x semaphoreClaim) bool { return x.semaphore == c })
+	return i < 0 || s.semaphores[i].hasCapacity()
 }
 
-func (c *counter) wait(*shares) {}
+func (c *semaphore) armWakeup(*constraints) {}
 
-// rate is the pace in force for the charge; one without an interval is none.
-func (c *charge) rate() job.RateLimit {
+// effectiveRate is the pace in force for the charge; one without an interval is none.
+func (c *rateClaim) effectiveRate() job.RateLimit {
 	if c.declared != nil {
 		return *c.declared
 	}
 	return c.pace
 }
 
-func (c *charge) interval() int64 { return c.rate().Interval() }
+func (c *rateClaim) interval() int64 { return c.effectiveRate().Interval() }
 
-// due is when the next job may start.
-func (c *charge) due() int64 {
-	p := c.rate()
+// nextStart is when the next job may start.
+func (c *rateClaim) nextStart() int64 {
+	p := c.effectiveRate()
 	if p.Interval() == 0 {
 		return 0
 	}
 	return c.next + (c.units-p.EffectiveBurst())*p.Interval()
 }
 
-func (m *meter) charge(s *shares) *charge {
-	i := slices.IndexFunc(s.charges, func(x charge) bool { return x.meter == m })
+func (m *rateLimiter) claimOf(s *constraints) *rateClaim {
+	i := slices.IndexFunc(s.rates, func(x rateClaim) bool { return x.rateLimiter == m })
 	if i < 0 {
 		return nil
 	}
-	return &s.charges[i]
+	return &s.rates[i]
 }
 
-func (m *meter) fits(s *shares) bool {
-	c := m.charge(s)
-	return c == nil || c.due() <= m.x.marks()
+func (m *rateLimiter) hasCapacity(s *constraints) bool {
+	c := m.claimOf(s)
+	return c == nil || c.nextStart() <= m.owner.rateClock()
 }
 
-func (m *meter) wait(s *shares) {
-	if c := m.charge(s); c != nil {
-		in := time.Duration(max(0, c.due()-m.x.marks())) * time.Microsecond
-		m.x.t.setTimer(&m.timer, m.x.t.now()+in)
+func (m *rateLimiter) armWakeup(s *constraints) {
+	if c := m.claimOf(s); c != nil {
+		in := time.Duration(max(0, c.nextStart()-m.owner.rateClock())) * time.Microsecond
+		m.owner.t.setTimer(&m.timer, m.owner.t.now()+in)
 	}
 }
 
-// ask implements gate: a group waits for the first of its limits that is full, behind those
+// check implements gate: a group waits for the first of its limits that is full, behind those
 // that wait for it already.
-func (x *shared) ask(g *group) *refusal {
-	s := g.shares
+func (x *limiters) check(g *readyQueue) *blocker {
+	s := g.constraints
 	if s == nil {
 		return nil
 	}
-	for i := range s.claims {
-		if c := &s.claims[i]; !c.fits() || c.line.ahead(g) {
-			return &c.refusal
+	for i := range s.semaphores {
+		if c := &s.semaphores[i]; !c.hasCapacity() || c.waiters.hasEarlier(g) {
+			return &c.blocker
 		}
 	}
-	for i := range s.charges {
-		if c := &s.charges[i]; c.due() > x.marks() || c.line.ahead(g) {
-			return &c.refusal
+	for i := range s.rates {
+		if c := &s.rates[i]; c.nextStart() > x.rateClock() || c.waiters.hasEarlier(g) {
+			return &c.blocker
 		}
 	}
 	return nil
 }
 
-// relieve lets those that wait for a limit with room ask again, one after the other, until
+// unblockLimited lets those that wait for a limit with room ask again, one after the other, until
 // there is something to decide. It returns false when there is nothing.
-func (mt *matching) relieve() bool {
-	x := mt.shared
-	for len(x.roomy) > 0 {
-		r := x.roomy[len(x.roomy)-1]
-		m := r.line.first()
-		if m == nil || !r.limit.fits(m.group.shares) {
-			r.roomy = false
-			x.roomy = x.roomy[:len(x.roomy)-1]
+func (mt *matching) unblockLimited() bool {
+	x := mt.limiters
+	for len(x.recheck) > 0 {
+		r := x.recheck[len(x.recheck)-1]
+		m := r.waiters.first()
+		if m == nil || !r.limiter.hasCapacity(m.queue.constraints) {
+			r.recheckQueued = false
+			x.recheck = x.recheck[:len(x.recheck)-1]
 			if m != nil {
-				r.limit.wait(m.group.shares)
+				r.limiter.armWakeup(m.queue.constraints)
 			}
 			continue
 		}
-		r.line.remove(m)
-		m.group.refused = nil
-		if mt.feedGroup(m.group); len(mt.hot) > 0 {
+		r.waiters.remove(m)
+		m.queue.blockedBy = nil
+		if mt.activateGroup(m.queue); len(mt.activeClasses) > 0 {
 			return true
 		}
 	}
 	return false
 }
 
-// declared are the limits that people have declared.
-type declared struct {
+// declaredLimits are the limits that people have declared.
+type declaredLimits struct {
 	exact map[job.Key]*job.Limit
 	// patterns are those of each namespace, the longest first.
 	patterns map[string][]*job.Limit
 }
 
-func declaredOf(list []*job.Limit) declared {
-	d := declared{exact: make(map[job.Key]*job.Limit), patterns: make(map[string][]*job.Limit)}
+func indexLimits(list []*job.Limit) declaredLimits {
+	d := declaredLimits{exact: make(map[job.Key]*job.Limit), patterns: make(map[string][]*job.Limit)}
 	for _, l := range list {
 		if !l.Declared() {
 			continue
@@ -144,7 +144,7 @@ func declaredOf(list []*job.Limit) declared {
 }
 
 // find returns what is declared for a key, nil for nothing.
-func (d *declared) find(key job.Key) *job.Limit {
+func (d *declaredLimits) find(key job.Key) *job.Limit {
 	if l := d.exact[key]; l != nil {
 		return l
 	}
@@ -157,58 +157,58 @@ func (d *declared) find(key job.Key) *job.Limit {
 	return nil
 }
 
-// declare takes over what is declared now, also for what waits already.
-func (x *shared) declare(list []*job.Limit) {
-	x.declared = declaredOf(list)
-	for key, c := range x.counters {
+// setDeclared takes over what is declared now, also for what waits already.
+func (x *limiters) setDeclared(list []*job.Limit) {
+	x.declared = indexLimits(list)
+	for key, c := range x.semaphores {
 		c.declared = 0
 		if l := x.declared.find(key); l != nil {
 			c.declared = l.Concurrency
 		}
-		x.hasRoom(&c.refusal)
+		x.queueRecheck(&c.blocker)
 	}
-	for key, m := range x.meters {
+	for key, m := range x.rates {
 		m.declared = nil
 		if l := x.declared.find(key); l != nil {
 			m.declared = l.Rate
 		}
 		if m.declared != nil {
-			m.follow(*m.declared)
+			m.setRate(*m.declared)
 		} else {
-			m.follow(m.said)
+			m.setRate(m.requested)
 		}
-		x.hasRoom(&m.refusal)
+		x.queueRecheck(&m.blocker)
 	}
 	for key, a := range x.tenants {
-		if w := x.weight(key); w != a.weight {
+		if w := x.tenantWeight(key); w != a.weight {
 			a.weight = w
-			a.moved()
+			a.reorder()
 		}
 	}
 }
 
-// takeTurns has the tenants of a queue take turns from now on.
-func (mt *matching) takeTurns(queue job.Key) {
-	mt.shared.fair[queue] = 0
+// enableFairness has the tenants of a queue take turns from now on.
+func (mt *matching) enableFairness(queue job.Key) {
+	mt.limiters.virtualTime[queue] = 0
 	for _, g := range mt.groups {
 		if g.key.queue != queue {
 			continue
 		}
-		for _, m := range g.members {
-			m.class.drop(m)
+		for _, m := range g.links {
+			m.class.removeLink(m)
 		}
-		if g.shares == nil {
-			g.shares = mt.shared.of(g.key)
+		if g.constraints == nil {
+			g.constraints = mt.limiters.retain(g.key)
 		}
-		mt.feedGroup(g)
+		mt.activateGroup(g)
 	}
 }
 
-// whyFull says who has what a job waits for.
-func (x *shared) whyFull(c *counter) Reason {
+// explainSemaphore says who has what a job waits for.
+func (x *limiters) explainSemaphore(c *semaphore) Reason {
 	var holders []job.ID
 	for _, att := range x.t.attempts {
-		if att.shares != nil && slices.ContainsFunc(att.shares.claims, func(o claim) bool { return o.counter == c }) {
+		if att.constraints != nil && slices.ContainsFunc(att.constraints.semaphores, func(o semaphoreClaim) bool { return o.semaphore == c }) {
 			holders = append(holders, att.id)
 		}
 	}
@@ -219,12 +219,12 @@ func (x *shared) whyFull(c *counter) Reason {
 		text += fmt.Sprintf(" of %d", c.declared)
 	}
 	if len(holders) > 0 {
-		text += ", by " + jobList(holders)
+		text += ", by " + formatJobIDs(holders)
 	}
 	return Reason{Kind: LimitFull, Text: text, Key: name}
 }
 
-func jobList(ids []job.ID) string {
+func formatJobIDs(ids []job.ID) string {
 	const most = 3
 	words := make([]string, 0, most+1)
 	for _, id := range ids[:min(len(ids), most)] {
@@ -239,32 +239,32 @@ func jobList(ids []job.ID) string {
 	return "jobs " + strings.Join(words[:len(words)-1], ", ") + " and " + words[len(words)-1]
 }
 
-// whyPaced says when the next job may start.
-func (x *shared) whyPaced(m *meter) Reason {
+// explainRate says when the next job may start.
+func (x *limiters) explainRate(m *rateLimiter) Reason {
 	_, name := m.key.Split()
 	text := "rate " + name + " is used up"
 	if m.declared != nil {
 		text += ", " + m.declared.String()
 	}
-	if first := m.line.first(); first != nil {
-		in := time.Duration(max(0, m.charge(first.group.shares).due()-x.marks())) * time.Microsecond
+	if first := m.waiters.first(); first != nil {
+		in := time.Duration(max(0, m.claimOf(first.queue.constraints).nextStart()-x.rateClock())) * time.Microsecond
 		text += fmt.Sprintf("; the next job starts in %s", job.DurationOf(in))
 	}
 	return Reason{Kind: RateFull, Text: text, Key: name}
 }
 
-// whyOthers says whose turns in a rota come before those of the group's tenant, none for
+// explainFairness says whose turns in a rota come before those of the group's tenant, none for
 // nobody's.
-func (t *term) whyOthers(g *group, r *rota) []Reason {
+func (t *term) explainFairness(g *readyQueue, r *fairQueue) []Reason {
 	own := g.tenant()
-	if own == nil || !r.ahead(g) {
+	if own == nil || !r.hasEarlier(g) {
 		return nil
 	}
-	first := r.first().group.tenant()
+	first := r.first().queue.tenant()
 	if first == own {
 		return nil
 	}
-	return []Reason{{Kind: OthersTurn, Text: fmt.Sprintf("it is the turn of others in queue %s: %s has %d jobs with agents, %s has %d",
+	return []Reason{{Kind: FairnessWait, Text: fmt.Sprintf("it is the turn of others in queue %s: %s has %d jobs with agents, %s has %d",
 		nameOf(g.key.queue), tenantName(own), own.inflight, tenantName(first), first.inflight)}}
 }
 

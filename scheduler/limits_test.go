@@ -13,12 +13,12 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-func limited(key string, limit int) job.Spec {
+func limitedSpec(key string, limit int) job.Spec {
 	return job.Spec{Concurrency: []job.Concurrency{{Key: key, Limit: limit}}}
 }
 
 // running returns the jobs that agents have, by id.
-func (b *bundle) running(ids ...job.ID) (list []job.ID) {
+func (b *harness) running(ids ...job.ID) (list []job.ID) {
 	b.t.Helper()
 	for _, id := range ids {
 		if b.job(id).State.Active() {
@@ -28,22 +28,22 @@ func (b *bundle) running(ids ...job.ID) (list []job.ID) {
 	return list
 }
 
-// takeAll acknowledges all that has come.
-func (p *player) takeAll() {
+// acceptAll acknowledges all that has come.
+func (p *fakeAgent) acceptAll() {
 	for _, d := range p.dispatches() {
 		p.hold(d)
-		p.say(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}})
+		p.sendMessages(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}})
 	}
 }
 
-func (p *player) holding() []wire.Held {
+func (p *fakeAgent) holding() []wire.Held {
 	p.b.mu.Lock()
 	defer p.b.mu.Unlock()
 	return slices.Clone(p.held)
 }
 
 // finish has the agent complete a job that it has taken.
-func (p *player) finish(id job.ID) {
+func (p *fakeAgent) finish(id job.ID) {
 	p.b.t.Helper()
 	for _, x := range p.holding() {
 		if x.Job == id {
@@ -57,20 +57,20 @@ func (p *player) finish(id job.ID) {
 func TestConcurrency(t *testing.T) {
 	t.Parallel()
 	t.Run("no more run at once than the limit says, in order", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			a := b.agent("a", 10)
 			var ids []job.ID
 			for range 5 {
-				ids = append(ids, b.submit(limited("k", 2)))
+				ids = append(ids, b.submit(limitedSpec("k", 2)))
 			}
 			other := b.submit(job.Spec{})
-			b.is(other, job.Dispatched) // nobody waits for the limit of others
-			a.takeAll()
+			b.wantState(other, job.Dispatched) // nobody waits for the limit of others
+			a.acceptAll()
 			if got := b.running(ids...); !slices.Equal(got, ids[:2]) {
 				t.Fatalf("%v run", got)
 			}
 			a.finish(ids[0])
-			a.takeAll()
+			a.acceptAll()
 			if got := b.running(ids...); !slices.Equal(got, ids[1:3]) {
 				t.Fatalf("%v run after the first has ended", got)
 			}
@@ -78,10 +78,10 @@ func TestConcurrency(t *testing.T) {
 	})
 
 	t.Run("jobs that are there before the agents obey it too", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			var ids []job.ID
 			for range 5 {
-				ids = append(ids, b.submit(limited("k", 2)))
+				ids = append(ids, b.submit(limitedSpec("k", 2)))
 			}
 			b.agent("a", 10)
 			b.agent("b", 10)
@@ -92,18 +92,18 @@ func TestConcurrency(t *testing.T) {
 	})
 
 	t.Run("the next leader counts what runs", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			a := b.agent("a", 10)
-			ids := []job.ID{b.submit(limited("k", 2)), b.submit(limited("k", 2)), b.submit(limited("k", 2))}
-			a.takeAll()
-			b.leadAgain()
-			a.up()
-			ids = append(ids, b.submit(limited("k", 2)))
+			ids := []job.ID{b.submit(limitedSpec("k", 2)), b.submit(limitedSpec("k", 2)), b.submit(limitedSpec("k", 2))}
+			a.acceptAll()
+			b.restartTerm()
+			a.announce()
+			ids = append(ids, b.submit(limitedSpec("k", 2)))
 			if got := b.running(ids...); !slices.Equal(got, ids[:2]) {
 				t.Fatalf("%v run", got)
 			}
 			a.finish(ids[1])
-			a.takeAll()
+			a.acceptAll()
 			if got := b.running(ids...); !slices.Equal(got, []job.ID{ids[0], ids[2]}) {
 				t.Fatalf("%v run after one has ended", got)
 			}
@@ -111,14 +111,14 @@ func TestConcurrency(t *testing.T) {
 	})
 
 	t.Run("what is declared wins, and counts at once", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			b.agent("a", 10)
 			set := func(key string, n int) { b.record(&command.SetLimit{Limit: job.Limit{Key: key, Concurrency: n}}) }
 			set("tenant:*", 1)
 			var ids, others []job.ID
 			for range 6 {
-				ids = append(ids, b.submit(limited("tenant:a", 5)))
-				others = append(others, b.submit(limited("tenant:b", 5)))
+				ids = append(ids, b.submit(limitedSpec("tenant:a", 5)))
+				others = append(others, b.submit(limitedSpec("tenant:b", 5)))
 			}
 			if x, y := b.running(ids...), b.running(others...); len(x) != 1 || len(y) != 1 {
 				t.Fatalf("%v and %v run", x, y)
@@ -135,69 +135,69 @@ func TestConcurrency(t *testing.T) {
 	})
 
 	t.Run("a job that takes several units waits for them, and none passes it by", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			a := b.agent("a", 10)
-			one, two := b.submit(limited("k", 3)), b.submit(limited("k", 3))
-			big := limited("k", 3)
+			one, two := b.submit(limitedSpec("k", 3)), b.submit(limitedSpec("k", 3))
+			big := limitedSpec("k", 3)
 			big.Concurrency[0].Units = 2
 			large := b.submit(big)
-			small := b.submit(limited("k", 3))
-			a.takeAll()
+			small := b.submit(limitedSpec("k", 3))
+			a.acceptAll()
 			if got := b.running(one, two, large, small); !slices.Equal(got, []job.ID{one, two}) {
 				t.Fatalf("%v run", got)
 			}
 			a.finish(one)
-			a.takeAll()
+			a.acceptAll()
 			if got := b.running(two, large, small); !slices.Equal(got, []job.ID{two, large}) {
 				t.Fatalf("%v run after one has ended", got)
 			}
 			big.Concurrency[0].Units = 100
 			huge := b.submit(big)
 			for _, id := range []job.ID{two, large, small} {
-				b.is(huge, job.Pending)
+				b.wantState(huge, job.Pending)
 				a.finish(id)
-				a.takeAll()
+				a.acceptAll()
 			}
-			b.is(huge, job.Dispatched) // with more units than there are it takes all
+			b.wantState(huge, job.Dispatched) // with more units than there are it takes all
 		})
 	})
 
 	t.Run("a lost agent gives back what its jobs held, once", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			a := b.agent("a", 10)
-			ids := []job.ID{b.submit(limited("k", 1)), b.submit(limited("k", 1)), b.submit(limited("k", 1))}
-			a.takeAll()
-			a.cut()
+			ids := []job.ID{b.submit(limitedSpec("k", 1)), b.submit(limitedSpec("k", 1)), b.submit(limitedSpec("k", 1))}
+			a.acceptAll()
+			a.partition()
 			c := b.agent("c", 10)
 			for range 60 {
-				b.pass(time.Second)
-				c.takeAll()
+				b.advance(time.Second)
+				c.acceptAll()
 			}
 			if got := b.running(ids...); len(got) != 1 {
 				t.Fatalf("%v run", got)
 			}
 			for range ids {
-				c.takeAll()
+				c.acceptAll()
 				c.finish(b.running(ids...)[0])
 			}
 			if got := b.running(ids...); len(got) != 0 {
 				t.Errorf("%v run still", got)
 			}
-			if uses, _, _ := b.s.KeyUses("", "", 10); len(uses) != 0 {
+			if uses, _, _ := b.s.KeyUsage("", "", 10); len(uses) != 0 {
 				t.Errorf("nobody names a key any more, and these are known: %+v", uses)
 			}
 		})
 	})
 
 	t.Run("two limits", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			a := b.agent("a", 100)
 			var ids []job.ID
 			for i := range 12 {
 				ids = append(ids, b.submit(job.Spec{Concurrency: []job.Concurrency{{Key: fmt.Sprint("own", i%3), Limit: 2}, {Key: "all", Limit: 3}}}))
 			}
 			for len(ids) > 0 {
-				a.takeAll()
+				a.acceptAll()
 				got := b.running(ids...)
 				if len(got) != min(3, len(ids)) {
 					t.Fatalf("%v run of %v", got, ids)
@@ -212,47 +212,47 @@ func TestConcurrency(t *testing.T) {
 func TestWhenFull(t *testing.T) {
 	t.Parallel()
 	spec := func(w job.WhenFull) job.Spec {
-		s := limited("k", 1)
+		s := limitedSpec("k", 1)
 		s.Concurrency[0].WhenFull = w
 		return s
 	}
 	t.Run("drop", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			a := b.agent("a", 10)
 			first, second := b.submit(spec(job.DropWhenFull)), b.submit(spec(job.DropWhenFull))
-			a.takeAll()
-			b.is(first, job.Dispatched)
-			if j := b.is(second, job.Cancelled); !strings.Contains(j.CancelReason, "limit k was full") {
+			a.acceptAll()
+			b.wantState(first, job.Dispatched)
+			if j := b.wantState(second, job.Cancelled); !strings.Contains(j.CancelReason, "limit k was full") {
 				t.Errorf("it says %q", j.CancelReason)
 			}
 			a.finish(first)
-			b.is(b.submit(spec(job.DropWhenFull)), job.Dispatched)
+			b.wantState(b.submit(spec(job.DropWhenFull)), job.Dispatched)
 		})
 	})
 	t.Run("keep the newest", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			a := b.agent("a", 10)
 			ids := []job.ID{b.submit(spec(job.KeepNewest)), b.submit(spec(job.KeepNewest)), b.submit(spec(job.KeepNewest)), b.submit(spec(job.KeepNewest))}
-			a.takeAll()
-			b.is(ids[0], job.Dispatched)
-			b.is(ids[1], job.Cancelled)
-			b.is(ids[2], job.Cancelled)
-			b.is(ids[3], job.Pending)
+			a.acceptAll()
+			b.wantState(ids[0], job.Dispatched)
+			b.wantState(ids[1], job.Cancelled)
+			b.wantState(ids[2], job.Cancelled)
+			b.wantState(ids[3], job.Pending)
 			a.finish(ids[0])
-			b.is(ids[3], job.Dispatched)
+			b.wantState(ids[3], job.Dispatched)
 		})
 	})
 	t.Run("cancel the oldest", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			a := b.agent("a", 10)
 			old, next := b.submit(spec(job.CancelOldest)), b.submit(spec(job.CancelOldest))
-			a.takeAll()
+			a.acceptAll()
 			if j := b.job(old); !j.CancelRequested {
 				t.Fatalf("the oldest goes on: %+v", j)
 			}
-			b.is(next, job.Pending) // until the agent has stopped the other one
+			b.wantState(next, job.Pending) // until the agent has stopped the other one
 			a.finish(old)
-			b.is(next, job.Dispatched)
+			b.wantState(next, job.Dispatched)
 		})
 	})
 }
@@ -263,7 +263,7 @@ func TestRate(t *testing.T) {
 		return job.Spec{Rate: []job.Rate{{Key: "r", N: n, Per: per, Burst: burst}}}
 	}
 	// started is how many have been dispatched.
-	started := func(b *bundle, ids []job.ID) (n int) {
+	started := func(b *harness, ids []job.ID) (n int) {
 		for _, id := range ids {
 			if b.job(id).StartedAt != 0 {
 				n++
@@ -272,7 +272,7 @@ func TestRate(t *testing.T) {
 		return n
 	}
 	t.Run("starts are spread evenly", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			b.agent("a", 100)
 			var ids []job.ID
 			for range 10 {
@@ -282,12 +282,12 @@ func TestRate(t *testing.T) {
 				if got := started(b, ids); got != 1+i {
 					t.Fatalf("%d have started after %d half seconds", got, i)
 				}
-				b.pass(500 * time.Millisecond)
+				b.advance(500 * time.Millisecond)
 			}
 		})
 	})
 	t.Run("a burst after a pause, and through a change of leaders", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			a := b.agent("a", 100)
 			var ids []job.ID
 			for range 10 {
@@ -296,84 +296,84 @@ func TestRate(t *testing.T) {
 			if got := started(b, ids); got != 3 {
 				t.Fatalf("%d have started at once", got)
 			}
-			b.leadAgain()
-			a.up()
+			b.restartTerm()
+			a.announce()
 			if got := started(b, ids); got != 3 {
 				t.Fatalf("%d have started with the next leader", got)
 			}
-			b.pass(2100 * time.Millisecond)
+			b.advance(2100 * time.Millisecond)
 			if got := started(b, ids); got != 5 {
 				t.Fatalf("%d have started after two seconds", got)
 			}
 		})
 	})
 	t.Run("a faster one counts at once for what waits, also with the next leader", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			a := b.agent("a", 100)
 			var ids []job.ID
 			for range 3 {
 				ids = append(ids, b.submit(rate(1, job.Hour, 0)))
 			}
 			b.record(&command.SetLimit{Limit: job.Limit{Key: "r", Rate: &job.RateLimit{N: 1, Per: job.Second}}})
-			b.pass(1100 * time.Millisecond)
+			b.advance(1100 * time.Millisecond)
 			if got := started(b, ids); got != 2 {
 				t.Errorf("%d have started after a second", got)
 			}
-			b.leadAgain()
-			a.up()
-			b.pass(2100 * time.Millisecond)
+			b.restartTerm()
+			a.announce()
+			b.advance(2100 * time.Millisecond)
 			if got := started(b, ids); got != 3 {
 				t.Errorf("%d have started with the next leader", got)
 			}
 		})
 	})
 	t.Run("no new burst with a leader that comes after a quiet time", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			a := b.agent("a", 100)
 			b.submit(job.Spec{})
-			b.pass(time.Hour) // the log's clock stands
-			b.leadAgain()
-			a.up()
+			b.advance(time.Hour) // the log's clock stands
+			b.restartTerm()
+			a.announce()
 			var ids []job.ID
 			for range 10 {
 				ids = append(ids, b.submit(rate(1, job.Minute, 3)))
 			}
-			b.leadAgain()
-			a.up()
-			b.pass(time.Second)
+			b.restartTerm()
+			a.announce()
+			b.advance(time.Second)
 			if got := started(b, ids); got != 3 {
 				t.Errorf("%d have started", got)
 			}
 		})
 	})
 	t.Run("an idle period before a leader change does not delay later jobs", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			a := b.agent("a", 100)
-			b.pass(time.Hour)
-			b.leadAgain()
-			a.up()
+			b.advance(time.Hour)
+			b.restartTerm()
+			a.announce()
 			for i := range 3 {
 				id := b.submit(rate(1, job.Second, 0))
 				if started(b, []job.ID{id}) != 1 {
 					t.Fatalf("job %d did not start", i)
 				}
-				a.complete(a.take())
-				b.pass(15 * time.Second)
+				a.complete(a.acceptOne())
+				b.advance(15 * time.Second)
 			}
 		})
 	})
 	t.Run("an agent is told by when to begin, from its heartbeat on, and once", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			a := b.agent("a", 100)
-			b.pass(time.Second)
-			a.beat()
-			b.pass(time.Second)
+			b.advance(time.Second)
+			a.sendHeartbeat()
+			b.advance(time.Second)
 			plain, paced := b.submit(job.Spec{}), b.submit(rate(100, job.Second, 0))
 			within := func(id job.ID) int64 {
 				t.Helper()
 				for _, d := range a.dispatches() {
 					if d.Job == id {
-						a.say(wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence}})
+						a.sendMessages(wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence}})
 						return d.StartWithin
 					}
 				}
@@ -383,7 +383,7 @@ func TestRate(t *testing.T) {
 			if got := within(paced); got != 3000 {
 				t.Errorf("it may begin %d ms after the heartbeat", got)
 			}
-			b.pass(2 * time.Second)
+			b.advance(2 * time.Second)
 			if got := within(paced); got != 0 {
 				t.Errorf("the second time it has %d ms", got)
 			}
@@ -393,13 +393,13 @@ func TestRate(t *testing.T) {
 		})
 	})
 	t.Run("what bounds nothing any more is forgotten", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			b.agent("a", 100)
 			b.submit(rate(1, job.Second, 0))
 			if b.machine.RateNext("r") == 0 {
 				t.Error("the log does not know of the rate")
 			}
-			b.pass(time.Minute)
+			b.advance(time.Minute)
 			if b.machine.RateNext("r") != 0 {
 				t.Error("the log remembers the rate")
 			}
@@ -407,30 +407,30 @@ func TestRate(t *testing.T) {
 	})
 }
 
-func TestTurns(t *testing.T) {
+func TestFairQueuing(t *testing.T) {
 	t.Parallel()
 	tenant := func(name string) job.Spec { return job.Spec{FairnessKey: name} }
 	t.Run("a tenant with many jobs delays another one by a turn", func(t *testing.T) {
-		play(t, Config{MaxPrefetch: -1}, func(b *bundle) {
+		runTest(t, Config{MaxPrefetch: -1}, func(b *harness) {
 			a := b.agent("a", 2)
 			var many []job.ID
 			for range 100 {
 				many = append(many, b.submit(tenant("big")))
 			}
-			a.takeAll()
+			a.acceptAll()
 			few := []job.ID{b.submit(tenant("small")), b.submit(tenant("small")), b.submit(tenant("small"))}
 			a.finish(b.running(many...)[0])
-			b.is(few[0], job.Dispatched)
-			a.takeAll()
+			b.wantState(few[0], job.Dispatched)
+			a.acceptAll()
 			a.finish(few[0])
-			b.is(few[1], job.Dispatched)
+			b.wantState(few[1], job.Dispatched)
 			if got := b.running(many...); len(got) != 1 {
 				t.Errorf("%d of the larger one run", len(got))
 			}
 		})
 	})
 	t.Run("by weight, which may change while they wait", func(t *testing.T) {
-		play(t, Config{MaxPrefetch: -1}, func(b *bundle) {
+		runTest(t, Config{MaxPrefetch: -1}, func(b *harness) {
 			a := b.agent("a", 8)
 			b.record(&command.SetLimit{Limit: job.Limit{Key: "x", Weight: 3}})
 			own := map[string][]job.ID{}
@@ -441,7 +441,7 @@ func TestTurns(t *testing.T) {
 			}
 			turnOver := func() {
 				for range 40 {
-					a.takeAll()
+					a.acceptAll()
 					a.finish(a.holding()[0].Job)
 				}
 			}
@@ -457,17 +457,17 @@ func TestTurns(t *testing.T) {
 		})
 	})
 	t.Run("short jobs are not held up by long ones of others", func(t *testing.T) {
-		play(t, Config{MaxPrefetch: -1}, func(b *bundle) {
+		runTest(t, Config{MaxPrefetch: -1}, func(b *harness) {
 			a := b.agent("a", 2)
 			slow, fast := []job.ID{b.submit(tenant("slow"))}, []job.ID{b.submit(tenant("fast"))}
 			for range 10 {
 				slow, fast = append(slow, b.submit(tenant("slow"))), append(fast, b.submit(tenant("fast")))
 			}
 			// Whose turn is next is decided while the end of the last one is being recorded.
-			b.refusing(func([]command.Item) error { time.Sleep(time.Millisecond); return nil })
+			b.setProposeHook(func([]command.Item) error { time.Sleep(time.Millisecond); return nil })
 			for i := range 10 {
-				b.pass(10 * time.Millisecond)
-				a.takeAll()
+				b.advance(10 * time.Millisecond)
+				a.acceptAll()
 				if x, y := b.running(slow...), b.running(fast...); len(x) != 1 || len(y) != 1 {
 					t.Fatalf("%d and %d run after %d of the fast ones have ended", len(x), len(y), i)
 				}
@@ -479,18 +479,18 @@ func TestTurns(t *testing.T) {
 	})
 	t.Run("tenants that are as far as each other share several limits", func(t *testing.T) {
 		for seed := range uint64(6) {
-			play(t, Config{}, func(b *bundle) {
+			runTest(t, Config{}, func(b *harness) {
 				r := rand.New(rand.NewPCG(seed, 1))
 				a := b.agent("a", 8)
 				var all []job.ID
 				for range 16 {
 					s := tenant([]string{"x", "y"}[r.IntN(2)])
-					s.Concurrency = limited("one", 1).Concurrency
+					s.Concurrency = limitedSpec("one", 1).Concurrency
 					if r.IntN(2) == 0 {
-						s.Concurrency = limited("two", 2).Concurrency
+						s.Concurrency = limitedSpec("two", 2).Concurrency
 					}
 					if r.IntN(3) == 0 {
-						s.Concurrency = append(limited("one", 1).Concurrency, limited("two", 2).Concurrency...)
+						s.Concurrency = append(limitedSpec("one", 1).Concurrency, limitedSpec("two", 2).Concurrency...)
 					}
 					if r.IntN(2) == 0 {
 						s.Rate = []job.Rate{{Key: "r", N: 40, Per: job.Second}}
@@ -498,16 +498,16 @@ func TestTurns(t *testing.T) {
 					all = append(all, b.submit(s))
 				}
 				for len(b.running(all...)) > 0 {
-					a.takeAll()
+					a.acceptAll()
 					for _, h := range a.holding() {
 						if r.IntN(2) == 0 {
 							a.finish(h.Job)
 						}
 					}
-					b.pass(time.Duration(r.IntN(50)) * time.Millisecond)
+					b.advance(time.Duration(r.IntN(50)) * time.Millisecond)
 				}
-				b.pass(time.Second)
-				a.takeAll()
+				b.advance(time.Second)
+				a.acceptAll()
 				for _, h := range a.holding() {
 					a.finish(h.Job)
 				}
@@ -520,17 +520,17 @@ func TestTurns(t *testing.T) {
 		}
 	})
 	t.Run("priority counts within a tenant", func(t *testing.T) {
-		play(t, Config{MaxPrefetch: -1}, func(b *bundle) {
+		runTest(t, Config{MaxPrefetch: -1}, func(b *harness) {
 			a := b.agent("a", 1)
 			urgent := tenant("x")
 			urgent.Priority = 9
 			b.submit(tenant("x"))
-			a.takeAll()
+			a.acceptAll()
 			late, first, other := b.submit(tenant("x")), b.submit(urgent), b.submit(tenant("y"))
 			for _, want := range []job.ID{other, first, late} {
 				a.finish(a.holding()[0].Job)
-				b.is(want, job.Dispatched)
-				a.takeAll()
+				b.wantState(want, job.Dispatched)
+				a.acceptAll()
 			}
 		})
 	})
@@ -538,7 +538,7 @@ func TestTurns(t *testing.T) {
 
 func TestExplainLimits(t *testing.T) {
 	t.Parallel()
-	play(t, Config{}, func(b *bundle) {
+	runTest(t, Config{}, func(b *harness) {
 		b.agent("a", 100)
 		say := func(id job.ID) string {
 			reasons, err := b.s.Explain(t.Context(), id)
@@ -547,8 +547,8 @@ func TestExplainLimits(t *testing.T) {
 			}
 			return fmt.Sprint(reasons[0].Kind, " ", reasons[0].Key, ": ", reasons[0].Text)
 		}
-		one := b.submit(limited("k", 1))
-		if got := say(b.submit(limited("k", 1))); got != fmt.Sprintf("limit_full k: limit k is full: 1 in use, by job %d", one) {
+		one := b.submit(limitedSpec("k", 1))
+		if got := say(b.submit(limitedSpec("k", 1))); got != fmt.Sprintf("limit_full k: limit k is full: 1 in use, by job %d", one) {
 			t.Error(got)
 		}
 		paced := job.Spec{Rate: []job.Rate{{Key: "r", N: 1, Per: job.Minute}}}

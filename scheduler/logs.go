@@ -16,37 +16,37 @@ import (
 // Config.LogBytes bounds the log lines that wait to be recorded. What comes beyond is
 // counted and passed over: the agents keep it and send it again.
 const (
-	// resendPace is the least time between two requests to send an attempt's lines
+	// logResendInterval is the least time between two requests to send an attempt's lines
 	// again, unless its result waits for them.
-	resendPace = time.Second
-	// maxResends is how often in vain lines are asked for before a result is recorded
+	logResendInterval = time.Second
+	// maxLogResends is how often in vain lines are asked for before a result is recorded
 	// without them.
-	maxResends = 5
-	// lateLines is about for how long lines of an attempt that has ended are recorded.
-	lateLines = job.Minute
+	maxLogResends = 5
+	// lateLogWindow is about for how long lines of an attempt that has ended are recorded.
+	lateLogWindow = job.Minute
 )
 
-// logOf has the lines of an attempt's log recorded that follow the last one taken.
+// handleLog has the lines of an attempt's log recorded that follow the last one taken.
 // They come before its end, because the record loop keeps the order. When some are
 // missing in front of them the agent is asked for those.
-func (t *term) logOf(a *agent, m *wire.Log, now time.Duration, fx *effects) {
-	att := t.owns(a, m.Job, m.Fence)
+func (t *term) handleLog(a *agent, m *wire.Log, now time.Duration, fx *effects) {
+	att := t.ownedAttempt(a, m.Job, m.Fence)
 	if att == nil {
-		t.lateLog(a, m, fx)
+		t.handleLateLog(a, m, fx)
 		return
 	}
-	if att.phase.over() {
+	if att.phase.finishing() {
 		return // they came before the result, or come again for its answer
 	}
 	lines, size, gap := followingLines(m.Lines, att.logSeq)
 	if gap && now >= att.resendAt {
-		att.resendAt = now + resendPace
+		att.resendAt = now + logResendInterval
 		fx.send(a, wire.Message{LogAck: &wire.LogAck{Job: att.id, Fence: att.fence, Seq: att.logSeq, Resend: true}})
 	}
 	if len(lines) == 0 {
 		return
 	}
-	if t.logBacklog+size > t.s.cfg.LogBytes {
+	if t.reportBytes+size > t.s.cfg.LogBytes {
 		t.s.metrics.droppedLogLines.Add(float64(len(lines)))
 		return
 	}
@@ -55,10 +55,10 @@ func (t *term) logOf(a *agent, m *wire.Log, now time.Duration, fx *effects) {
 	t.appendLog(&command.AppendLog{Job: att.id, Fence: att.fence, Lines: lines}, size, fx, func(recorded int64, known bool, fx *effects) {
 		switch {
 		case !known, recorded < last:
-			att.logSeq = min(att.logSeq, max(recorded, att.logKept)) // the agent sends the rest again
+			att.logSeq = min(att.logSeq, max(recorded, att.committedLogSeq)) // the agent sends the rest again
 		default:
-			att.logKept = max(att.logKept, recorded)
-			if !att.phase.over() {
+			att.committedLogSeq = max(att.committedLogSeq, recorded)
+			if !att.phase.finishing() {
 				// Otherwise the answer to the result is one to its lines, too.
 				fx.send(att.agent, wire.Message{LogAck: &wire.LogAck{Job: att.id, Fence: att.fence, Seq: recorded}})
 			}
@@ -66,13 +66,13 @@ func (t *term) logOf(a *agent, m *wire.Log, now time.Duration, fx *effects) {
 	})
 }
 
-// lateLog takes lines of an attempt that is not the agent's any more, when it has been
+// handleLateLog takes lines of an attempt that is not the agent's any more, when it has been
 // a moment ago; nothing is proposed for any other.
-func (t *term) lateLog(a *agent, m *wire.Log, fx *effects) {
+func (t *term) handleLateLog(a *agent, m *wire.Log, fx *effects) {
 	if len(m.Lines) == 0 {
 		return
 	}
-	fx.after = append(fx.after, func(ctx context.Context) {
+	fx.afterUnlock = append(fx.afterUnlock, func(ctx context.Context) {
 		row, err := t.s.machine.Job(ctx, m.Job)
 		if err != nil && !errors.Is(err, job.ErrJobNotFound) {
 			t.log.WarnContext(ctx, "lines of a log not taken", obs.JobID(m.Job), obs.Fence(m.Fence), obs.Err(err))
@@ -84,15 +84,15 @@ func (t *term) lateLog(a *agent, m *wire.Log, fx *effects) {
 			if i >= 0 && row.Attempts[i].FinishedAt == 0 {
 				return // it has not ended, and the agent sends them again
 			}
-			was = i >= 0 && row.Attempts[i].FinishedAt.Add(lateLines) >= job.TimeOf(time.Now())
+			was = i >= 0 && row.Attempts[i].FinishedAt.Add(lateLogWindow) >= job.TimeOf(time.Now())
 		}
-		t.do(ctx, func(fx *effects) { t.takeLate(a, m, was, fx) })
+		t.withLock(ctx, func(fx *effects) { t.recordLateLog(a, m, was, fx) })
 	})
 }
 
-// takeLate has late lines recorded, or tells the agent to forget them. What becomes of
+// recordLateLog has late lines recorded, or tells the agent to forget them. What becomes of
 // them is for apply to decide, by the time of the log.
-func (t *term) takeLate(a *agent, m *wire.Log, was bool, fx *effects) {
+func (t *term) recordLateLog(a *agent, m *wire.Log, was bool, fx *effects) {
 	forget := func(fx *effects) {
 		fx.send(a, wire.Message{LogAck: &wire.LogAck{Job: m.Job, Fence: m.Fence, Seq: m.Lines[len(m.Lines)-1].Seq}})
 	}
@@ -103,10 +103,10 @@ func (t *term) takeLate(a *agent, m *wire.Log, was bool, fx *effects) {
 	c := &command.AppendLog{Job: m.Job, Fence: m.Fence, Agent: a.id, Lines: make([]job.LogLine, len(m.Lines))}
 	size := 0
 	for i := range m.Lines {
-		c.Lines[i] = lineOf(&m.Lines[i])
+		c.Lines[i] = logLineOf(&m.Lines[i])
 		size += lineCost(&m.Lines[i])
 	}
-	if t.logBacklog+size > t.s.cfg.LogBytes {
+	if t.reportBytes+size > t.s.cfg.LogBytes {
 		t.s.metrics.droppedLogLines.Add(float64(len(m.Lines)))
 		return
 	}
@@ -120,10 +120,10 @@ func (t *term) takeLate(a *agent, m *wire.Log, was bool, fx *effects) {
 // appendLog proposes lines, and tells done the last line that is recorded now; known
 // is false when nobody knows.
 func (t *term) appendLog(c *command.AppendLog, size int, fx *effects, done func(recorded int64, known bool, fx *effects)) {
-	t.logBacklog += size
+	t.reportBytes += size
 	last := c.Lines[len(c.Lines)-1].Seq
 	fx.propose(c, func(r command.Result, err error, fx *effects) {
-		t.logBacklog -= size
+		t.reportBytes -= size
 		if att := t.attempts[c.Job]; att != nil && att.fence == c.Fence {
 			att.withheld.log = leader.NoDiskSpace(err)
 		}
@@ -138,13 +138,13 @@ func (t *term) appendLog(c *command.AppendLog, size int, fx *effects, done func(
 	})
 }
 
-// awaitsLog reports whether a result has to wait for lines that were logged before
+// waitForLogLines reports whether a result has to wait for lines that were logged before
 // it, and asks the agent for them.
-func (t *term) awaitsLog(att *attempt, from wire.Envelope, res *wire.Result, fx *effects) bool {
+func (t *term) waitForLogLines(att *attempt, from wire.Envelope, res *wire.Result, fx *effects) bool {
 	if res.LogSeq <= att.logSeq || att.withheld.log {
 		return false
 	}
-	if att.resends++; att.resends > maxResends {
+	if att.resends++; att.resends > maxLogResends {
 		t.log.Warn("lines of a log did not come", obs.JobID(att.id), obs.Fence(att.fence), obs.Count(int(res.LogSeq-att.logSeq)))
 		return false
 	}
@@ -167,13 +167,13 @@ func followingLines(all []wire.LogLine, last int64) (lines []job.LogLine, size i
 			lines = make([]job.LogLine, 0, len(all)-i)
 		}
 		last = l.Seq
-		lines = append(lines, lineOf(l))
+		lines = append(lines, logLineOf(l))
 		size += lineCost(l)
 	}
 	return lines, size, false
 }
 
-func lineOf(l *wire.LogLine) job.LogLine {
+func logLineOf(l *wire.LogLine) job.LogLine {
 	return job.LogLine{
 		Seq: l.Seq, Time: job.Time(l.Time), Level: l.Level, Text: l.Text, Continued: l.More, DroppedLines: l.Cut, DroppedBytes: l.CutBytes,
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // logged returns the numbers of the kept lines.
-func (b *bundle) logged(id job.ID) (seqs []int64) {
+func (b *harness) logged(id job.ID) (seqs []int64) {
 	b.t.Helper()
 	rows, err := b.machine.JobLog(b.t.Context(), id, fsm.LogQuery{})
 	if err != nil {
@@ -32,8 +32,8 @@ func logLines(d *wire.Dispatch, from, to int64) wire.Message {
 }
 
 // logAcks returns the acknowledgements of lines that came since.
-func (p *player) logAcks() (acks []wire.LogAck) {
-	for _, m := range p.got() {
+func (p *fakeAgent) logAcks() (acks []wire.LogAck) {
+	for _, m := range p.takeInbox() {
 		if m.LogAck != nil {
 			acks = append(acks, *m.LogAck)
 		}
@@ -41,7 +41,7 @@ func (p *player) logAcks() (acks []wire.LogAck) {
 	return acks
 }
 
-func (p *player) wantAcks(what string, want ...wire.LogAck) {
+func (p *fakeAgent) wantAcks(what string, want ...wire.LogAck) {
 	p.b.t.Helper()
 	got := p.logAcks()
 	if len(got) != len(want) {
@@ -58,16 +58,16 @@ func (p *player) wantAcks(what string, want ...wire.LogAck) {
 func TestLogs(t *testing.T) {
 	t.Parallel()
 	t.Run("lines are acknowledged when they are recorded", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			x := b.agent("x", 1)
 			id := b.submit(job.Spec{})
-			d := x.take()
-			x.got()
-			b.refusing(func([]command.Item) error { return job.ErrNotLeader })
-			x.say(logLines(d, 1, 3))
+			d := x.acceptOne()
+			x.takeInbox()
+			b.setProposeHook(func([]command.Item) error { return job.ErrNotLeader })
+			x.sendMessages(logLines(d, 1, 3))
 			x.wantAcks("not recorded yet")
-			b.refusing(nil)
-			b.pass(time.Second)
+			b.setProposeHook(nil)
+			b.advance(time.Second)
 			x.wantAcks("recorded", wire.LogAck{Job: id, Fence: d.Fence, Seq: 3})
 			if got := b.logged(id); len(got) != 3 {
 				t.Errorf("lines %v", got)
@@ -76,15 +76,15 @@ func TestLogs(t *testing.T) {
 	})
 
 	t.Run("lines behind a gap are asked for again, at a pace", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			x := b.agent("x", 1)
 			id := b.submit(job.Spec{})
-			d := x.take()
-			x.got()
-			x.say(logLines(d, 3, 4))
-			x.say(logLines(d, 5, 6))
+			d := x.acceptOne()
+			x.takeInbox()
+			x.sendMessages(logLines(d, 3, 4))
+			x.sendMessages(logLines(d, 5, 6))
 			x.wantAcks("a gap", wire.LogAck{Job: id, Fence: d.Fence, Resend: true})
-			x.say(logLines(d, 1, 6))
+			x.sendMessages(logLines(d, 1, 6))
 			x.wantAcks("all of them", wire.LogAck{Job: id, Fence: d.Fence, Seq: 6})
 			if got := b.logged(id); len(got) != 6 {
 				t.Errorf("lines %v", got)
@@ -93,17 +93,17 @@ func TestLogs(t *testing.T) {
 	})
 
 	t.Run("a result waits for the lines before it", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			x := b.agent("x", 1)
 			id := b.submit(job.Spec{})
-			d := x.take()
-			x.got()
+			d := x.acceptOne()
+			x.takeInbox()
 			result := wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed", LogSeq: 2}}
-			x.say(result)
+			x.sendMessages(result)
 			x.wantAcks("without the lines", wire.LogAck{Job: id, Fence: d.Fence, Resend: true})
-			b.is(id, job.Dispatched)
-			x.say(logLines(d, 1, 2), result)
-			b.is(id, job.Completed)
+			b.wantState(id, job.Dispatched)
+			x.sendMessages(logLines(d, 1, 2), result)
+			b.wantState(id, job.Completed)
 			x.wantAcks("the result's answer is enough")
 			if got := b.logged(id); len(got) != 2 {
 				t.Errorf("lines %v", got)
@@ -112,16 +112,16 @@ func TestLogs(t *testing.T) {
 	})
 
 	t.Run("a result does not wait for ever", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			x := b.agent("x", 1)
 			id := b.submit(job.Spec{})
-			d := x.take()
-			for range maxResends {
-				x.say(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed", LogSeq: 2}})
-				b.is(id, job.Dispatched)
+			d := x.acceptOne()
+			for range maxLogResends {
+				x.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed", LogSeq: 2}})
+				b.wantState(id, job.Dispatched)
 			}
-			x.say(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed", LogSeq: 2}})
-			b.is(id, job.Completed)
+			x.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed", LogSeq: 2}})
+			b.wantState(id, job.Completed)
 			rows, err := b.machine.JobLog(t.Context(), id, fsm.LogQuery{})
 			if err != nil || len(rows) != 1 || rows[0].DroppedLines != 2 {
 				t.Errorf("the log has %+v, %v", rows, err)
@@ -130,16 +130,16 @@ func TestLogs(t *testing.T) {
 	})
 
 	t.Run("a new leader knows what is recorded", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			x := b.agent("x", 1)
 			id := b.submit(job.Spec{})
-			d := x.take()
-			x.say(logLines(d, 1, 2))
-			b.leadAgain()
-			x.up()
-			x.got()
-			x.say(logLines(d, 3, 4), wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed", LogSeq: 4}})
-			b.is(id, job.Completed)
+			d := x.acceptOne()
+			x.sendMessages(logLines(d, 1, 2))
+			b.restartTerm()
+			x.announce()
+			x.takeInbox()
+			x.sendMessages(logLines(d, 3, 4), wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed", LogSeq: 4}})
+			b.wantState(id, job.Completed)
 			if got := b.logged(id); len(got) != 4 {
 				t.Errorf("lines %v", got)
 			}
@@ -147,20 +147,20 @@ func TestLogs(t *testing.T) {
 	})
 
 	t.Run("lines come late, and only of the agent's own", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			x, y := b.agent("x", 1), b.agent("y", 0)
 			id := b.submit(job.Spec{MaxAttempts: 1})
-			d := x.take()
-			x.say(logLines(d, 1, 1))
+			d := x.acceptOne()
+			x.sendMessages(logLines(d, 1, 1))
 			x.complete(d)
-			y.got()
-			x.got()
-			y.say(logLines(d, 2, 2))
+			y.takeInbox()
+			x.takeInbox()
+			y.sendMessages(logLines(d, 2, 2))
 			y.wantAcks("never recorded, so forgotten", wire.LogAck{Job: id, Fence: d.Fence, Seq: 2})
 			if got := b.logged(id); len(got) != 1 {
 				t.Errorf("lines of another agent: %v", got)
 			}
-			x.say(logLines(d, 2, 3))
+			x.sendMessages(logLines(d, 2, 3))
 			x.wantAcks("late", wire.LogAck{Job: id, Fence: d.Fence, Seq: 3})
 			if got := b.logged(id); len(got) != 3 {
 				t.Errorf("lines %v", got)

@@ -12,7 +12,7 @@ import (
 // but for the type of its subscriptions: see stateMachine.
 type machine interface {
 	feedSource
-	backlog
+	pendingJobStore
 	Job(ctx context.Context, id job.ID) (*job.Job, error)
 	EachActive(ctx context.Context, f func(*job.Job) error) error
 	LogSeq(ctx context.Context, id job.ID, fence job.Fence) (int64, error)
@@ -47,8 +47,8 @@ type subscription interface {
 	Next(ctx context.Context) ([]job.Event, error)
 }
 
-// backlog is what waits in the database. Lists may be a flush old.
-type backlog interface {
+// pendingJobStore is what waits in the database. Lists may be a flush old.
+type pendingJobStore interface {
 	Flush(ctx context.Context) error
 	Weigh(id job.ID) int
 	NextReadyGroup(ctx context.Context, g *fsm.ReadyGroup) (found bool, err error)

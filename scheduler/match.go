@@ -8,76 +8,76 @@ import (
 // matching is what jobs and agents are matched by: the groups of waiting jobs, the classes
 // of agents, and what stands between them. It is used under the term's mutex.
 type matching struct {
-	groups map[demand]*group
-	// offers has the groups by what an agent must offer for them.
-	offers  map[offer][]*group
-	windows *windowRoom
-	shared  *shared
-	classes map[string]*class
-	// hot are the classes to be matched, refills the groups whose windows run low.
-	hot     []*class
-	refills []*group
-	// barred are groups that can be forgotten once the feed has come far enough.
-	barred []*group
+	groups map[groupKey]*readyQueue
+	// byRequirement has the groups by what an agent must offer for them.
+	byRequirement map[requirement][]*readyQueue
+	windowUsage   *windowUsage
+	limiters      *limiters
+	classes       map[string]*agentClass
+	// activeClasses are the classes to be matched, refills the groups whose windows run low.
+	activeClasses []*agentClass
+	refills       []*readyQueue
+	// removeAfterFeed are groups that can be forgotten once the feed has come far enough.
+	removeAfterFeed []*readyQueue
 	// gates are asked in this order; they are pauses, types, keys, restored and shared.
-	gates    []gate
-	pauses   pauses
-	types    pausedTypes
-	keys     *pausedKeys
-	restored *restored
-	paces    paces
-	pools    pools
-	budget   groupBudget
+	gates     []gate
+	pauses    queuePauseGate
+	types     typePauseGate
+	keys      *keyPauseGate
+	restored  *restoreGate
+	durations typeDurations
+	pools     pools
+	budget    groupBudget
 
 	dispatchKick, refillKick chan struct{} // see kick
 }
 
 func newMatching(groupLimit int) matching {
-	p, types, keys, r, x := make(pauses), make(pausedTypes), new(pausedKeys), new(restored), newShared()
+	p, types, keys, r, x := make(queuePauseGate), make(typePauseGate), new(keyPauseGate), new(restoreGate), newLimiters()
 	return matching{
-		groups: make(map[demand]*group), offers: make(map[offer][]*group), shared: x, windows: new(windowRoom), classes: make(map[string]*class),
-		gates: []gate{p, types, keys, r, x}, pauses: p, types: types, keys: keys, restored: r, paces: make(paces), pools: newPools(),
+		groups: make(map[groupKey]*readyQueue), byRequirement: make(map[requirement][]*readyQueue), limiters: x, windowUsage: new(windowUsage), classes: make(map[string]*agentClass),
+		gates: []gate{p, types, keys, r, x}, pauses: p, types: types, keys: keys, restored: r, durations: make(typeDurations), pools: newPools(),
 		budget: newGroupBudget(groupLimit), dispatchKick: make(chan struct{}, 1), refillKick: make(chan struct{}, 1),
 	}
 }
 
-// best returns the group whose head comes first of all that the class has and the gates
+// nextGroup returns the group whose head comes first of all that the class has and the gates
 // admit.
-func (mt *matching) best(c *class) *group {
-	for len(c.work) > 0 {
-		m := c.work[0]
-		g := m.group
-		if m.rota != nil {
-			g = mt.inTurn(m.rota)
-		} else if _, ok := g.win.head(); !ok || !mt.admits(g) {
+func (mt *matching) nextGroup(c *agentClass) *readyQueue {
+	for len(c.ready) > 0 {
+		m := c.ready[0]
+		g := m.queue
+		if m.fairQueue != nil {
+			g = mt.nextFairGroup(m.fairQueue)
+		} else if _, ok := g.window.head(); !ok || !mt.passesGates(g) {
 			g = nil
 		}
 		if g == nil {
-			c.work.remove(m)
+			c.ready.remove(m)
 			continue
 		}
-		first, _ := g.win.head()
-		if first == m.first {
+		first, _ := g.window.head()
+		if first == m.head {
 			return g
 		}
-		m.first = first
-		c.work.down(0)
+		m.head = first
+		c.ready.down(0)
 	}
 	return nil
 }
 
-// inTurn returns the group whose tenant has its turn, of those that the gates admit.
-func (mt *matching) inTurn(r *rota) *group {
+// nextFairGroup returns the group whose tenant has its turn, of those that the gates admit.
+func (mt *matching) nextFairGroup(r *fairQueue) *readyQueue {
 	for m := r.first(); m != nil; m = r.first() {
-		first, ok := m.group.win.head()
+		first, ok := m.queue.window.head()
 		switch {
-		case !ok || !mt.admits(m.group):
+		case !ok || !mt.passesGates(m.queue):
 			r.remove(m)
-		case first != m.first:
-			m.first = first
-			m.in.groups.down(0)
+		case first != m.head:
+			m.head = first
+			m.lane.queues.down(0)
 		default:
-			return m.group
+			return m.queue
 		}
 	}
 	return nil
@@ -85,27 +85,27 @@ func (mt *matching) inTurn(r *rota) *group {
 
 // decision gives a job to an agent. The agent's credit is reserved.
 type decision struct {
-	entry entry
-	group *group
-	agent *agent
-	stake stake
-	marks []command.RateMark
+	entry       pendingJob
+	queue       *readyQueue
+	agent       *agent
+	reservation reservation
+	rateMarks   []command.RateMark
 }
 
-// before returns the group that comes first of all from which the next agent of a class may get a
+// preferEarlierQueue returns the group that comes first of all from which the next agent of a class may get a
 // job: g, or one of a pool that it belongs to, or of its own class.
-func (t *term) before(g *group, c *class) *group {
-	a := c.free.posts[0].agent
+func (t *term) preferEarlierQueue(g *readyQueue, c *agentClass) *readyQueue {
+	a := c.available.entries[0].agent
 	if len(a.pools) == 0 {
 		return g
 	}
-	first, _ := g.win.head()
-	look := func(o *class) {
-		if o == c || len(o.work) == 0 {
+	first, _ := g.window.head()
+	look := func(o *agentClass) {
+		if o == c || len(o.ready) == 0 {
 			return
 		}
-		if other := t.best(o); other != nil {
-			if head, _ := other.win.head(); head.before(first) {
+		if other := t.nextGroup(o); other != nil {
+			if head, _ := other.window.head(); head.before(first) {
 				g, first = other, head
 			}
 		}
@@ -119,33 +119,33 @@ func (t *term) before(g *group, c *class) *group {
 
 // match makes at most limit decisions.
 func (t *term) match(decisions []decision, limit int, now job.Time) []decision {
-	for len(decisions) < limit && !t.choked() && (len(t.hot) > 0 || t.relieve()) {
-		c := t.hot[len(t.hot)-1]
-		g := t.best(c)
-		if g != nil && len(c.free.posts) > 0 {
-			g = t.before(g, c)
+	for len(decisions) < limit && !t.sendLimitReached() && (len(t.activeClasses) > 0 || t.unblockLimited()) {
+		c := t.activeClasses[len(t.activeClasses)-1]
+		g := t.nextGroup(c)
+		if g != nil && len(c.available.entries) > 0 {
+			g = t.preferEarlierQueue(g, c)
 		}
-		if g == nil || len(c.free.posts) == 0 || !t.takes(c.free.posts[0].agent, g.key.typ) {
-			c.hot = false
-			t.hot = t.hot[:len(t.hot)-1]
+		if g == nil || len(c.available.entries) == 0 || !t.acceptsType(c.available.entries[0].agent, g.key.typ) {
+			c.active = false
+			t.activeClasses = t.activeClasses[:len(t.activeClasses)-1]
 			continue
 		}
-		e, _ := g.win.pop()
-		if g.win.hungry() {
-			t.refill(g)
+		e, _ := g.window.pop()
+		if g.window.needsRefill() {
+			t.requestRefill(g)
 		}
 		if e.expires != 0 && e.expires <= now {
 			continue // the expiry loop ends it
 		}
-		a := t.choose(g, e.id)
+		a := t.chooseAgent(g, e.id)
 		if a == nil {
-			t.park(g, e)
+			t.parkJob(g, e)
 			continue
 		}
-		t.reserve(a, e.kib())
-		s, marks := t.shared.take(g.shares, a)
+		t.reserveCredit(a, e.kib())
+		s, marks := t.limiters.reserve(g.constraints, a)
 		decisions = append(decisions, decision{e, g, a, s, marks})
-		t.sticks(g, a)
+		t.assignSticky(g, a)
 	}
 	return decisions
 }

@@ -9,32 +9,32 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// matcher is a term without loops, machine or agents that speak.
-func matcher(tb testing.TB) *term {
+// newTestTerm is a term without loops, machine or agents that speak.
+func newTestTerm(tb testing.TB) *term {
 	tb.Helper()
 	s := newScheduler(Config{}, nil)
 	return newTerm(s, 1)
 }
 
-// standIn makes an agent that is ready for work.
-func standIn(t *term, id string, slots int, queues, types []string) *agent {
-	a := t.agentOf(job.Key(id))
+// addTestAgent makes an agent that is ready for work.
+func addTestAgent(t *term, id string, slots int, queues, types []string) *agent {
+	a := t.getOrAddAgent(job.Key(id))
 	a.row = job.Agent{ID: id, Slots: slots, Queues: queues}
 	for _, typ := range types {
 		a.row.Capabilities = append(a.row.Capabilities, job.Capability{Type: typ})
 	}
 	a.connected, a.welcomed = true, true
-	t.enlist(a)
+	t.enableAgent(a)
 	return a
 }
 
-func wait(t *term, queue, typ string, ids ...job.ID) {
+func addPendingJobs(t *term, queue, typ string, ids ...job.ID) {
 	for _, id := range ids {
-		t.waits(&job.Job{ID: id, ReadyAt: job.Time(id), State: job.Pending, Spec: &job.Spec{Queue: queue, Type: typ, Priority: 4}})
+		t.addPendingJob(&job.Job{ID: id, ReadyAt: job.Time(id), State: job.Pending, Spec: &job.Spec{Queue: queue, Type: typ, Priority: 4}})
 	}
 }
 
-func decided(t *term) (pairs []string) {
+func matchAll(t *term) (pairs []string) {
 	for _, d := range t.match(nil, 1000, 1) {
 		pairs = append(pairs, fmt.Sprintf("%d→%s", d.entry.id, d.agent.id))
 	}
@@ -50,130 +50,130 @@ func TestMatch(t *testing.T) {
 		want []string
 	}{
 		{"the agent with the least load for its slots gets the job", func(t *term) {
-			standIn(t, "busy", 4, q, []string{"a"}).reserved = 2
-			standIn(t, "idle", 1, q, []string{"a"})
-			wait(t, "default", "a", 1)
+			addTestAgent(t, "busy", 4, q, []string{"a"}).reserved = 2
+			addTestAgent(t, "idle", 1, q, []string{"a"})
+			addPendingJobs(t, "default", "a", 1)
 		}, []string{"1→idle"}},
 		{"equally loaded agents take turns", func(t *term) {
-			standIn(t, "x", 2, q, []string{"a"})
-			standIn(t, "y", 2, q, []string{"a"})
-			wait(t, "default", "a", 1, 2, 3, 4)
+			addTestAgent(t, "x", 2, q, []string{"a"})
+			addTestAgent(t, "y", 2, q, []string{"a"})
+			addPendingJobs(t, "default", "a", 1, 2, 3, 4)
 		}, []string{"1→x", "2→y", "3→x", "4→y"}},
 		{"nobody gets more than its slots", func(t *term) {
-			standIn(t, "x", 2, q, []string{"a"})
-			wait(t, "default", "a", 1, 2, 3)
+			addTestAgent(t, "x", 2, q, []string{"a"})
+			addPendingJobs(t, "default", "a", 1, 2, 3)
 		}, []string{"1→x", "2→x"}},
 		{"a group without an agent does not block another", func(t *term) {
-			wait(t, "default", "nobody", 1, 2)
-			wait(t, "default", "a", 3)
-			standIn(t, "x", 2, q, []string{"a"})
+			addPendingJobs(t, "default", "nobody", 1, 2)
+			addPendingJobs(t, "default", "a", 3)
+			addTestAgent(t, "x", 2, q, []string{"a"})
 		}, []string{"3→x"}},
 		{"a paused queue does not block another", func(t *term) {
-			standIn(t, "x", 2, []string{"slow", "fast"}, []string{"a"})
-			t.setPaused("slow", true)
-			wait(t, "slow", "a", 1)
-			wait(t, "fast", "a", 2)
+			addTestAgent(t, "x", 2, []string{"slow", "fast"}, []string{"a"})
+			t.setQueuePaused("slow", true)
+			addPendingJobs(t, "slow", "a", 1)
+			addPendingJobs(t, "fast", "a", 2)
 		}, []string{"2→x"}},
 		{"a queue that is resumed goes on", func(t *term) {
-			standIn(t, "x", 2, q, []string{"a"})
-			t.setPaused("default", true)
-			wait(t, "default", "a", 1)
-			if d := decided(t); len(d) > 0 {
+			addTestAgent(t, "x", 2, q, []string{"a"})
+			t.setQueuePaused("default", true)
+			addPendingJobs(t, "default", "a", 1)
+			if d := matchAll(t); len(d) > 0 {
 				panic(d)
 			}
-			t.setPaused("default", false)
+			t.setQueuePaused("default", false)
 		}, []string{"1→x"}},
 		{"a queue paused with its work already offered stands still", func(t *term) {
-			wait(t, "default", "a", 1)
-			standIn(t, "x", 2, q, []string{"a"})
-			t.setPaused("default", true)
+			addPendingJobs(t, "default", "a", 1)
+			addTestAgent(t, "x", 2, q, []string{"a"})
+			t.setQueuePaused("default", true)
 		}, nil},
 		{"jobs of several types keep their common order", func(t *term) {
-			wait(t, "default", "a", 1, 4)
-			wait(t, "default", "b", 2, 3)
-			standIn(t, "x", 3, q, []string{"a", "b"})
+			addPendingJobs(t, "default", "a", 1, 4)
+			addPendingJobs(t, "default", "b", 2, 3)
+			addTestAgent(t, "x", 3, q, []string{"a", "b"})
 		}, []string{"1→x", "2→x", "3→x"}},
 		{"an agent takes only from its own queues", func(t *term) {
-			standIn(t, "x", 3, []string{"mine"}, []string{"a"})
-			wait(t, "default", "a", 1)
-			wait(t, "mine", "a", 2)
+			addTestAgent(t, "x", 3, []string{"mine"}, []string{"a"})
+			addPendingJobs(t, "default", "a", 1)
+			addPendingJobs(t, "mine", "a", 2)
 		}, []string{"2→x"}},
 		{"a narrow and a wide agent share the work", func(t *term) {
-			standIn(t, "narrow", 1, q, []string{"a"})
-			standIn(t, "wide", 2, q, []string{"a", "b"})
-			wait(t, "default", "a", 1, 2)
-			wait(t, "default", "b", 3, 4)
+			addTestAgent(t, "narrow", 1, q, []string{"a"})
+			addTestAgent(t, "wide", 2, q, []string{"a", "b"})
+			addPendingJobs(t, "default", "a", 1, 2)
+			addPendingJobs(t, "default", "b", 3, 4)
 		}, []string{"1→narrow", "2→wide", "3→wide"}},
 		{"an agent that is withdrawn gets nothing", func(t *term) {
-			a := standIn(t, "x", 3, q, []string{"a"})
-			wait(t, "default", "a", 1)
-			t.withdraw(a)
+			a := addTestAgent(t, "x", 3, q, []string{"a"})
+			addPendingJobs(t, "default", "a", 1)
+			t.disableAgent(a)
 		}, nil},
 		{"a job whose deadline has passed is left to expire", func(t *term) {
-			standIn(t, "x", 3, q, []string{"a"})
-			t.waits(&job.Job{ID: 1, State: job.Pending, Spec: &job.Spec{Queue: "default", Type: "a", ExpiresAt: 1}})
-			wait(t, "default", "a", 2)
+			addTestAgent(t, "x", 3, q, []string{"a"})
+			t.addPendingJob(&job.Job{ID: 1, State: job.Pending, Spec: &job.Spec{Queue: "default", Type: "a", ExpiresAt: 1}})
+			addPendingJobs(t, "default", "a", 2)
 		}, []string{"2→x"}},
 		{"a job withdrawn from its window is not given to anybody", func(t *term) {
-			standIn(t, "x", 3, q, []string{"a"})
-			wait(t, "default", "a", 1, 2)
-			t.withdrawJob(demand{queue: "default", typ: "a"}, 1)
+			addTestAgent(t, "x", 3, q, []string{"a"})
+			addPendingJobs(t, "default", "a", 1, 2)
+			t.removeJob(groupKey{queue: "default", typ: "a"}, 1)
 		}, []string{"2→x"}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			m := matcher(t)
+			m := newTestTerm(t)
 			tt.set(m)
-			if got := decided(m); !slices.Equal(got, tt.want) {
+			if got := matchAll(m); !slices.Equal(got, tt.want) {
 				t.Errorf("got %v, want %v", got, tt.want)
 			}
 		})
 	}
 }
 
-func TestMatch_forgetsWhatNobodyNeeds(t *testing.T) {
+func TestMatchRemovesUnusedQueues(t *testing.T) {
 	t.Parallel()
-	m := matcher(t)
+	m := newTestTerm(t)
 	for id := range job.ID(1000) {
 		typ := fmt.Sprint("type-", id)
-		wait(m, "default", typ, id+1)
-		m.withdrawJob(demand{queue: "default", typ: typ}, id+1)
+		addPendingJobs(m, "default", typ, id+1)
+		m.removeJob(groupKey{queue: "default", typ: typ}, id+1)
 	}
-	a := standIn(m, "x", 1, []string{"default"}, []string{"a"})
-	wait(m, "default", "a", 5000)
-	if got := decided(m); !slices.Equal(got, []string{"5000→x"}) {
+	a := addTestAgent(m, "x", 1, []string{"default"}, []string{"a"})
+	addPendingJobs(m, "default", "a", 5000)
+	if got := matchAll(m); !slices.Equal(got, []string{"5000→x"}) {
 		t.Error(got)
 	}
-	m.withdraw(a)
-	m.setPaused("mail", true)
-	m.setPaused("mail", false)
+	m.disableAgent(a)
+	m.setQueuePaused("mail", true)
+	m.setQueuePaused("mail", false)
 	if len(m.groups) != 0 || len(m.classes) != 0 || len(m.pauses) != 0 {
 		t.Errorf("%d groups, %d classes and %d pauses are left", len(m.groups), len(m.classes), len(m.pauses))
 	}
 }
 
-func TestMatch_keepsNothingOfManyGroupsThatNobodyServes(t *testing.T) {
+func TestManyUnservedQueuesAreNotCached(t *testing.T) {
 	t.Parallel()
-	m := matcher(t)
-	for id := range job.ID(windowsAll + 1000) {
-		wait(m, "default", fmt.Sprint("type-", id%1000), id+1)
+	m := newTestTerm(t)
+	for id := range job.ID(totalWindowSize + 1000) {
+		addPendingJobs(m, "default", fmt.Sprint("type-", id%1000), id+1)
 	}
-	if m.windows.used > windowsAll {
-		t.Errorf("%d jobs are in memory", m.windows.used)
+	if m.windowUsage.used > totalWindowSize {
+		t.Errorf("%d jobs are in memory", m.windowUsage.used)
 	}
 }
 
-func TestMatch_keepsLittleOfWhatNobodyServes(t *testing.T) {
+func TestUnservedQueueHasSmallWindow(t *testing.T) {
 	t.Parallel()
-	m := matcher(t)
-	for id := range job.ID(10 * windowIdle) {
-		wait(m, "default", "a", id+1)
+	m := newTestTerm(t)
+	for id := range job.ID(10 * unservedWindowSize) {
+		addPendingJobs(m, "default", "a", id+1)
 	}
-	g := m.groups[demand{queue: "default", typ: "a"}]
-	if g.win.len() > windowIdle || g.win.complete {
-		t.Errorf("%d jobs in memory, complete %v", g.win.len(), g.win.complete)
+	g := m.groups[groupKey{queue: "default", typ: "a"}]
+	if g.window.len() > unservedWindowSize || g.window.complete {
+		t.Errorf("%d jobs in memory, complete %v", g.window.len(), g.window.complete)
 	}
-	standIn(m, "x", 1, []string{"default"}, []string{"a"})
+	addTestAgent(m, "x", 1, []string{"default"}, []string{"a"})
 	if !slices.Contains(m.refills, g) {
 		t.Error("the window is not filled for the agent that has come")
 	}
@@ -198,9 +198,9 @@ func TestPrefetch(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			a := &agent{row: job.Agent{Slots: tt.slots}}
 			for _, us := range tt.took {
-				a.ran(time.Duration(us)*time.Microsecond, 1)
+				a.observeDuration(time.Duration(us)*time.Microsecond, 1)
 			}
-			if got := a.limit(0); got != tt.want {
+			if got := a.maxInflight(0); got != tt.want {
 				t.Errorf("got %d, want %d", got, tt.want)
 			}
 		})
@@ -209,11 +209,11 @@ func TestPrefetch(t *testing.T) {
 
 func TestPrefetch_canBeBoundedOrSwitchedOff(t *testing.T) {
 	t.Parallel()
-	a := &agent{row: job.Agent{Slots: 10}, workload: workload{took: time.Microsecond}}
-	if got := a.limit(5); got != 15 {
+	a := &agent{row: job.Agent{Slots: 10}, agentWorkload: agentWorkload{avgDuration: time.Microsecond}}
+	if got := a.maxInflight(5); got != 15 {
 		t.Errorf("bounded: got %d", got)
 	}
-	if got := a.limit(-1); got != 10 {
+	if got := a.maxInflight(-1); got != 10 {
 		t.Errorf("switched off: got %d", got)
 	}
 }
@@ -221,19 +221,19 @@ func TestPrefetch_canBeBoundedOrSwitchedOff(t *testing.T) {
 func BenchmarkMatch(b *testing.B) {
 	for _, agents := range []int{1, 100, 10_000} {
 		b.Run(fmt.Sprintf("%d agents, 8 groups", agents), func(b *testing.B) {
-			t := matcher(b)
+			t := newTestTerm(b)
 			types := []string{"a", "b", "c", "d", "e", "f", "g", "h"}
 			for i := range agents {
-				standIn(t, fmt.Sprint("agent-", i), 100, []string{"default"}, types)
+				addTestAgent(t, fmt.Sprint("agent-", i), 100, []string{"default"}, types)
 			}
 			id := job.ID(0)
 			var decisions []decision
 			b.ReportAllocs()
 			for b.Loop() {
 				id++
-				t.restore(t.groupOf(demand{queue: "default", typ: types[id%8]}), entry{id: id, readyAt: job.Time(id)})
+				t.enqueue(t.getOrAddGroup(groupKey{queue: "default", typ: types[id%8]}), pendingJob{id: id, readyAt: job.Time(id)})
 				decisions = t.match(decisions[:0], 10, 1)
-				t.release(decisions[0].agent)
+				t.releaseReservation(decisions[0].agent)
 			}
 		})
 	}
@@ -241,16 +241,16 @@ func BenchmarkMatch(b *testing.B) {
 
 // BenchmarkMatch_keys has 10,000 groups whose jobs name keys of their own, half of them full.
 func BenchmarkMatch_keys(b *testing.B) {
-	t := matcher(b)
-	t.shared.t = t
-	standIn(t, "agent", 100, []string{"default"}, []string{"a"})
-	groups := make([]*group, 10_000)
+	t := newTestTerm(b)
+	t.limiters.t = t
+	addTestAgent(t, "agent", 100, []string{"default"}, []string{"a"})
+	groups := make([]*readyQueue, 10_000)
 	for i := range groups {
 		spec := job.Spec{Type: "a", Queue: "default", Concurrency: []job.Concurrency{{Key: fmt.Sprint("key-", i), Limit: 1}}}
-		groups[i] = t.groupOf(demandOf(&job.Job{Spec: &spec}))
+		groups[i] = t.getOrAddGroup(groupKeyOf(&job.Job{Spec: &spec}))
 		if i%2 == 0 {
-			groups[i].shares.claims[0].running = 1
-			t.restore(groups[i], entry{id: job.ID(i + 1), readyAt: 1})
+			groups[i].constraints.semaphores[0].running = 1
+			t.enqueue(groups[i], pendingJob{id: job.ID(i + 1), readyAt: 1})
 		}
 	}
 	id := job.ID(len(groups))
@@ -258,9 +258,9 @@ func BenchmarkMatch_keys(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		id++
-		t.restore(groups[int(id)%len(groups)|1], entry{id: id, readyAt: job.Time(id)})
+		t.enqueue(groups[int(id)%len(groups)|1], pendingJob{id: id, readyAt: job.Time(id)})
 		decisions = t.match(decisions[:0], 10, 1)
-		t.release(decisions[0].agent)
-		t.shared.settled(decisions[0].stake, 0)
+		t.releaseReservation(decisions[0].agent)
+		t.limiters.settle(decisions[0].reservation, 0)
 	}
 }

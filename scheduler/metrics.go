@@ -22,7 +22,7 @@ type metrics struct {
 	droppedLogLines   prometheus.Counter
 	refills           prometheus.Counter
 	repairs           *prometheus.CounterVec
-	heldBack          map[failing]prometheus.Counter
+	heldBack          map[deliveryFailure]prometheus.Counter
 	types             *typeMetrics
 }
 
@@ -33,7 +33,7 @@ func newMetrics(s *Scheduler, reg prometheus.Registerer) *metrics {
 	}
 	gauge := func(name, help string, value func(*term) int) {
 		f.NewGaugeFunc(prometheus.GaugeOpts{Name: "orrery_scheduler_" + name, Help: help}, func() float64 {
-			t := s.leading()
+			t := s.currentTerm()
 			if t == nil {
 				return 0
 			}
@@ -57,8 +57,8 @@ func newMetrics(s *Scheduler, reg prometheus.Registerer) *metrics {
 	}
 	m.repairs = f.NewCounterVec(prometheus.CounterOpts{Name: "orrery_scheduler_repairs_total", Help: "Differences between what the leader had counted for an agent and what there was; each is a fault of Orrery, and was repaired."}, []string{"what"})
 	held := f.NewCounterVec(prometheus.CounterOpts{Name: "orrery_scheduler_held_back_total", Help: "How often an agent was held back because it did not take what it was given, by what it did last."}, []string{"reason"})
-	m.heldBack = map[failing]prometheus.Counter{}
-	for _, how := range []failing{failedAck, failedReject, failedLost} {
+	m.heldBack = map[deliveryFailure]prometheus.Counter{}
+	for _, how := range []deliveryFailure{failureUnacked, failureRejected, failureLost} {
 		m.heldBack[how] = held.WithLabelValues(string(how))
 	}
 	m.types = newTypeMetrics(f, s.cfg.MetricNames)
@@ -71,7 +71,7 @@ func newMetrics(s *Scheduler, reg prometheus.Registerer) *metrics {
 		return t.countAgents(func(a *agent) bool { return a.connected })
 	})
 	gauge("agents_held_back", "Connected agents that get less than they have slots, because they did not take what they were given.", func(t *term) int {
-		return t.countAgents(func(a *agent) bool { return a.connected && a.trust.heldBack() })
+		return t.countAgents(func(a *agent) bool { return a.connected && a.breaker.tripped() })
 	})
 	gauge("credit", "How many more jobs all agents together would be given now; with jobs that are short, more than they have free slots, because some wait at the agents.", func(t *term) int {
 		n := 0
@@ -81,13 +81,13 @@ func newMetrics(s *Scheduler, reg prometheus.Registerer) *metrics {
 		return n
 	})
 	gauge("idle_agents_without_credit", "Agents that are ready, have nothing, and would be given nothing; more than a moment above agents_held_back is a fault.", func(t *term) int {
-		return t.countAgents(func(a *agent) bool { return a.class != nil && len(a.held) == 0 && t.credit(a) == 0 })
+		return t.countAgents(func(a *agent) bool { return a.class != nil && len(a.attempts) == 0 && t.credit(a) == 0 })
 	})
 	gauge("active_attempts", "Jobs that agents have.", func(t *term) int { return len(t.attempts) })
 	gauge("window_jobs", "Waiting jobs in memory.", func(t *term) int {
 		n := 0
 		for _, g := range t.groups {
-			n += g.win.len()
+			n += g.window.len()
 		}
 		return n
 	})
@@ -107,17 +107,17 @@ func (t *term) countAgents(f func(*agent) bool) (n int) {
 	return n
 }
 
-// dispatched counts a dispatch.
-func (m *metrics) dispatched(row *job.Job) {
+// observeDispatch counts a dispatch.
+func (m *metrics) observeDispatch(row *job.Job) {
 	m.dispatches.Inc()
 	m.latency.Observe((time.Duration(max(0, row.StartedAt.Sub(row.ReadyAt))) * time.Millisecond).Seconds())
 }
 
-// outcome counts the end of an attempt of a type, which took so long from when it was
+// observeOutcome counts the end of an attempt of a type, which took so long from when it was
 // sent; less than zero is not known.
-func (m *metrics) outcome(typ string, fin *command.Finish, took time.Duration) {
+func (m *metrics) observeOutcome(typ string, fin *command.Finish, took time.Duration) {
 	m.outcomes[fin.Outcome].Inc()
-	m.types.ended(typ, fin, took)
+	m.types.observeEnd(typ, fin, took)
 	switch fin.Outcome {
 	case job.OutcomeFailed, job.OutcomeTimedOut:
 		if fin.Next.Waiting() {

@@ -10,13 +10,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// busiest are the queues or types that have series of their own.
-type busiest map[job.Key]struct{}
+// namedSeries are the queues or types that have series of their own.
+type namedSeries map[job.Key]struct{}
 
 // choose divides all into those that are named, at most so many, and the others.
-func (b *busiest) choose(all []fsm.QueueInfo, most int) (named, others []fsm.QueueInfo) {
+func (b *namedSeries) choose(all []fsm.QueueInfo, most int) (named, others []fsm.QueueInfo) {
 	weight := func(x *fsm.QueueInfo) (n int64) {
-		if x.Key() == otherName {
+		if x.Key() == otherLabel {
 			return -1 // it would have the series of the others
 		}
 		for s := job.Scheduled; s <= job.Running; s++ {
@@ -43,13 +43,13 @@ func (b *busiest) choose(all []fsm.QueueInfo, most int) (named, others []fsm.Que
 		})
 	}
 	n := min(len(all), most)
-	if i := slices.IndexFunc(all[:n], func(x fsm.QueueInfo) bool { return x.Key() == otherName }); i >= 0 {
+	if i := slices.IndexFunc(all[:n], func(x fsm.QueueInfo) bool { return x.Key() == otherLabel }); i >= 0 {
 		last := len(all) - 1
 		all[i], all[last] = all[last], all[i]
 		n = min(n, last)
 	}
 	named, others = all[:n:n], all[n:]
-	*b = make(busiest, n)
+	*b = make(namedSeries, n)
 	for i := range named {
 		(*b)[named[i].Key()] = struct{}{}
 	}
@@ -63,7 +63,7 @@ type depthMetrics struct {
 	jobs, unnamed *prometheus.Desc
 
 	mu    sync.Mutex
-	names busiest
+	names namedSeries
 }
 
 var _ prometheus.Collector = (*depthMetrics)(nil)
@@ -84,7 +84,7 @@ func (d *depthMetrics) Describe(c chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (d *depthMetrics) Collect(c chan<- prometheus.Metric) {
-	if d.s.leading() == nil {
+	if d.s.currentTerm() == nil {
 		return
 	}
 	d.mu.Lock()
@@ -92,7 +92,7 @@ func (d *depthMetrics) Collect(c chan<- prometheus.Metric) {
 	named, others := d.names.choose(d.s.machine.TypeTotals(), d.s.cfg.MetricNames)
 	c <- prometheus.MustNewConstMetric(d.unnamed, prometheus.GaugeValue, float64(len(others)))
 	if len(others) > 0 {
-		rest := fsm.QueueInfo{Queue: job.Queue{Name: otherName}}
+		rest := fsm.QueueInfo{Queue: job.Queue{Name: otherLabel}}
 		for i := range others {
 			for s := job.Scheduled; s <= job.Running; s++ {
 				rest.Counts[s] += others[i].Counts[s]

@@ -11,12 +11,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// The age of what waits is read from the database, with at most agesSeeks seeks in the
-// index for a queue, and at most every agesEvery.
+// The age of what waits is read from the database, with at most maxAgeSeeks seeks in the
+// index for a queue, and at most every ageRefreshInterval.
 const (
-	agesEvery = 10 * time.Second
-	agesSeeks = 64
-	agesTime  = 2 * time.Second
+	ageRefreshInterval = 10 * time.Second
+	maxAgeSeeks        = 64
+	ageQueryTimeout    = 2 * time.Second
 )
 
 // queueMetrics collects how many jobs the queues have that have not ended, and how long
@@ -28,7 +28,7 @@ type queueMetrics struct {
 	jobs, oldest, unnamed *prometheus.Desc
 
 	mu    sync.Mutex
-	names busiest
+	names namedSeries
 	// ages are since when the oldest job of a named queue waits, as read at agesAt.
 	ages   map[job.Key]job.Time
 	agesAt time.Time
@@ -54,15 +54,15 @@ func (q *queueMetrics) Describe(c chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (q *queueMetrics) Collect(c chan<- prometheus.Metric) {
-	if q.s.leading() == nil {
+	if q.s.currentTerm() == nil {
 		return
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	named, others := q.names.choose(q.s.machine.Queues(), q.s.cfg.MetricNames)
 	now := time.Now()
-	if q.agesAt.IsZero() || now.Sub(q.agesAt) >= agesEvery {
-		q.read(named, now)
+	if q.agesAt.IsZero() || now.Sub(q.agesAt) >= ageRefreshInterval {
+		q.refreshAges(named, now)
 	}
 	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
 		c <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
@@ -74,7 +74,7 @@ func (q *queueMetrics) Collect(c chan<- prometheus.Metric) {
 		}
 	}
 	gauge(q.unnamed, float64(len(others)))
-	rest.Name = otherName
+	rest.Name = otherLabel
 	if len(others) > 0 {
 		named = append(named, rest)
 	}
@@ -93,17 +93,17 @@ func (q *queueMetrics) Collect(c chan<- prometheus.Metric) {
 	}
 }
 
-// read looks up how old what waits is. A queue that is named since has no age until the
+// refreshAges looks up how old what waits is. A queue that is named since has no age until the
 // next time.
-func (q *queueMetrics) read(named []fsm.QueueInfo, now time.Time) {
-	ctx, cancel := context.WithTimeout(context.Background(), agesTime)
+func (q *queueMetrics) refreshAges(named []fsm.QueueInfo, now time.Time) {
+	ctx, cancel := context.WithTimeout(context.Background(), ageQueryTimeout)
 	defer cancel()
 	q.ages, q.agesAt = make(map[job.Key]job.Time, len(named)), now
 	for i := range named {
 		var since job.Time
 		if named[i].Counts[job.Pending] > 0 {
 			var err error
-			if since, err = q.s.machine.OldestReady(ctx, named[i].Key(), agesSeeks); err != nil {
+			if since, err = q.s.machine.OldestReady(ctx, named[i].Key(), maxAgeSeeks); err != nil {
 				q.s.cfg.Log.WarnContext(ctx, "age of waiting jobs not read", obs.Err(err))
 				return
 			}

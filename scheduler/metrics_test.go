@@ -17,17 +17,17 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-// scraped are the values of a registry, by name and values of the labels; a histogram's
+// metricValues are the values of a registry, by name and values of the labels; a histogram's
 // value is its count.
-type scraped map[string]float64
+type metricValues map[string]float64
 
-func scrape(t *testing.T, reg *prometheus.Registry) scraped {
+func scrape(t *testing.T, reg *prometheus.Registry) metricValues {
 	t.Helper()
 	families, err := reg.Gather()
 	if err != nil {
 		t.Fatal(err)
 	}
-	values := make(scraped)
+	values := make(metricValues)
 	for _, f := range families {
 		for _, m := range f.GetMetric() {
 			var key strings.Builder
@@ -45,7 +45,7 @@ func scrape(t *testing.T, reg *prometheus.Registry) scraped {
 }
 
 // is checks values; -1 is that there is none.
-func (s scraped) is(t *testing.T, want scraped) {
+func (s metricValues) is(t *testing.T, want metricValues) {
 	t.Helper()
 	for key, v := range want {
 		got, ok := s[key]
@@ -61,7 +61,7 @@ func (s scraped) is(t *testing.T, want scraped) {
 func TestMetrics_queues(t *testing.T) {
 	t.Parallel()
 	reg := prometheus.NewRegistry()
-	play(t, Config{Registerer: reg, MetricNames: 2}, func(b *bundle) {
+	runTest(t, Config{Registerer: reg, MetricNames: 2}, func(b *harness) {
 		submit := func(queue string, n, priority int) {
 			for range n {
 				b.submit(job.Spec{Type: fmt.Sprintf("t%d", n), Queue: queue, Priority: priority})
@@ -69,8 +69,8 @@ func TestMetrics_queues(t *testing.T) {
 		}
 		submit("a", 1, 5)
 		submit("b", 2, 5)
-		b.pass(30 * time.Second)
-		scrape(t, reg).is(t, scraped{
+		b.advance(30 * time.Second)
+		scrape(t, reg).is(t, metricValues{
 			"queue_jobs a pending": 1, "queue_jobs b pending": 2, "queues_unnamed": 0, "queue_jobs _other pending": -1,
 			"queue_oldest_waiting_seconds a": 30,
 			"type_jobs pending t1":           1, "type_jobs pending t2": 2, "types_unnamed": 0, "type_jobs pending _other": -1,
@@ -78,18 +78,18 @@ func TestMetrics_queues(t *testing.T) {
 		submit("c", 3, 5)
 		submit("d", 1, 5)
 		submit("_other", 9, 5)
-		b.pass(30 * time.Second)
+		b.advance(30 * time.Second)
 		// c has more than twice as many as a, and not more than twice as many as b.
-		scrape(t, reg).is(t, scraped{
+		scrape(t, reg).is(t, metricValues{
 			"queue_jobs a pending": -1, "queue_jobs b pending": 2, "queue_jobs c pending": 3, "queue_jobs _other pending": 11, "queues_unnamed": 3,
 			"queue_oldest_waiting_seconds b": 60, "queue_oldest_waiting_seconds c": 30, "queue_oldest_waiting_seconds a": -1, "queue_oldest_waiting_seconds _other": -1,
 			"type_jobs pending t1": 2, "type_jobs pending t9": 9, "type_jobs pending _other": 5, "types_unnamed": 2,
 		})
 		submit("b", 1, 9) // comes first, and is not the oldest
-		b.pass(30 * time.Second)
-		scrape(t, reg).is(t, scraped{"queue_oldest_waiting_seconds b": 90, "queue_jobs b pending": 3})
+		b.advance(30 * time.Second)
+		scrape(t, reg).is(t, metricValues{"queue_oldest_waiting_seconds b": 90, "queue_jobs b pending": 3})
 		b.stop()
-		scrape(t, reg).is(t, scraped{"queue_jobs b pending": -1, "queue_oldest_waiting_seconds b": -1, "queues_unnamed": -1, "type_jobs pending t1": -1, "leading_terms": 0})
+		scrape(t, reg).is(t, metricValues{"queue_jobs b pending": -1, "queue_oldest_waiting_seconds b": -1, "queues_unnamed": -1, "type_jobs pending t1": -1, "leading_terms": 0})
 	})
 }
 
@@ -97,16 +97,16 @@ func TestMetrics_queue_ages_are_bounded(t *testing.T) {
 	t.Parallel()
 	reg := prometheus.NewRegistry()
 	counting := &seekCounter{}
-	playOn(t, Config{Registerer: reg}, func(m machine) machine {
+	runTestOn(t, Config{Registerer: reg}, func(m machine) machine {
 		counting.machine = m
 		return counting
-	}, func(b *bundle) {
-		for i := range 3 * agesSeeks {
+	}, func(b *harness) {
+		for i := range 3 * maxAgeSeeks {
 			b.submit(job.Spec{Type: fmt.Sprintf("t%d", i), Queue: "q"})
 		}
-		b.pass(30 * time.Second)
+		b.advance(30 * time.Second)
 		for range 3 {
-			scrape(t, reg).is(t, scraped{"queue_oldest_waiting_seconds q": 30})
+			scrape(t, reg).is(t, metricValues{"queue_oldest_waiting_seconds q": 30})
 		}
 		if counting.asked != 1 {
 			t.Errorf("the database was asked %d times by three scrapes", counting.asked)
@@ -117,16 +117,16 @@ func TestMetrics_queue_ages_are_bounded(t *testing.T) {
 func TestMetrics_many_queues(t *testing.T) {
 	t.Parallel()
 	reg := prometheus.NewRegistry()
-	crowd := &crowd{}
+	crowd := &manyQueuesMachine{}
 	for i := range 5000 {
 		info := fsm.QueueInfo{Queue: job.Queue{Name: fmt.Sprintf("q%04d", i)}}
 		info.Counts[job.Running] = int64(i)
 		crowd.queues = append(crowd.queues, info)
 	}
-	playOn(t, Config{Registerer: reg}, func(m machine) machine {
+	runTestOn(t, Config{Registerer: reg}, func(m machine) machine {
 		crowd.machine = m
 		return crowd
-	}, func(*bundle) {
+	}, func(*harness) {
 		series := 0
 		values := scrape(t, reg)
 		for key := range values {
@@ -137,31 +137,31 @@ func TestMetrics_many_queues(t *testing.T) {
 		if want := 100*5 + 4 + 1; series != want {
 			t.Errorf("5,000 queues are %d series, want %d", series, want)
 		}
-		values.is(t, scraped{"queue_jobs q4900 running": 4900, "queue_jobs q4899 running": -1, "queue_jobs _other running": 4899 * 4900 / 2, "queues_unnamed": 4900})
+		values.is(t, metricValues{"queue_jobs q4900 running": 4900, "queue_jobs q4899 running": -1, "queue_jobs _other running": 4899 * 4900 / 2, "queues_unnamed": 4900})
 		crowd.queues = crowd.queues[:4950] // removed are those with the most
-		scrape(t, reg).is(t, scraped{"queue_jobs q4999 running": -1, "queue_oldest_waiting_seconds q4999": -1, "queue_jobs q4850 running": 4850, "queues_unnamed": 4850})
+		scrape(t, reg).is(t, metricValues{"queue_jobs q4999 running": -1, "queue_oldest_waiting_seconds q4999": -1, "queue_jobs q4850 running": 4850, "queues_unnamed": 4850})
 	})
 }
 
-// crowd has other queues.
-type crowd struct {
+// manyQueuesMachine has other queues.
+type manyQueuesMachine struct {
 	machine
 	queues []fsm.QueueInfo
 }
 
-func (m *crowd) Queues() []fsm.QueueInfo { return slices.Clone(m.queues) }
+func (m *manyQueuesMachine) Queues() []fsm.QueueInfo { return slices.Clone(m.queues) }
 
 func TestMetrics_types(t *testing.T) {
 	t.Parallel()
 	reg := prometheus.NewRegistry()
-	play(t, Config{Registerer: reg, MetricNames: 2}, func(b *bundle) {
+	runTest(t, Config{Registerer: reg, MetricNames: 2}, func(b *harness) {
 		m := b.s.metrics
 		end := func(typ string, outcome job.Outcome, kind string) {
 			fin := &command.Finish{Outcome: outcome, Next: job.Completed}
 			if kind != "" {
 				fin.Error = &job.Failure{Kind: kind}
 			}
-			m.outcome(typ, fin, time.Second)
+			m.observeOutcome(typ, fin, time.Second)
 		}
 		end("a", job.OutcomeCompleted, "")
 		end("b", job.OutcomeFailed, "disk")
@@ -170,36 +170,36 @@ func TestMetrics_types(t *testing.T) {
 		for i := range 20 {
 			end("a", job.OutcomeFailed, fmt.Sprintf("kind%d", i))
 		}
-		scrape(t, reg).is(t, scraped{
+		scrape(t, reg).is(t, metricValues{
 			"type_attempts_total completed a": 1, "type_attempts_total failed a": 20, "type_attempts_total failed b": 1, "type_attempts_total failed _other": 1,
 			"type_attempts_total failed c": -1, "type_failures_total disk b": 1, "type_failures_total disk _other": 1, "type_failures_total kind9 a": 1,
 			"type_failures_total kind10 a": -1, "type_failures_total _other a": 10, "types_named": 2,
 			"attempt_duration_seconds a": 21, "attempt_duration_seconds _other": 1,
 		})
-		b.pass(quietFor / 2)
+		b.advance(typeIdleTimeout / 2)
 		end("a", job.OutcomeCompleted, "")
 		scrape(t, reg)
-		b.pass(quietFor / 2)
+		b.advance(typeIdleTimeout / 2)
 		scrape(t, reg) // the series may have been gathered before the place was taken
-		scrape(t, reg).is(t, scraped{"types_named": 1, "type_attempts_total failed b": -1, "type_failures_total disk b": -1, "attempt_duration_seconds b": -1})
+		scrape(t, reg).is(t, metricValues{"types_named": 1, "type_attempts_total failed b": -1, "type_failures_total disk b": -1, "attempt_duration_seconds b": -1})
 		end("c", job.OutcomeFailed, "disk")
-		b.pass(quietFor)
-		scrape(t, reg).is(t, scraped{"types_named": 2, "type_attempts_total failed c": 1, "type_attempts_total completed a": 2})
+		b.advance(typeIdleTimeout)
+		scrape(t, reg).is(t, metricValues{"types_named": 2, "type_attempts_total failed c": 1, "type_attempts_total completed a": 2})
 	})
 }
 
 func TestMetrics_types_of_real_attempts(t *testing.T) {
 	t.Parallel()
 	reg := prometheus.NewRegistry()
-	play(t, Config{Registerer: reg}, func(b *bundle) {
+	runTest(t, Config{Registerer: reg}, func(b *harness) {
 		p := b.agent("a1", 1)
 		b.submit(job.Spec{})
-		d := p.take()
-		b.pass(2 * time.Second)
+		d := p.acceptOne()
+		b.advance(2 * time.Second)
 		p.complete(d)
 		b.submit(job.Spec{MaxAttempts: 1})
-		p.result(p.take(), "failed", &wire.Failure{Kind: "disk", Message: "full"})
-		scrape(t, reg).is(t, scraped{
+		p.result(p.acceptOne(), "failed", &wire.Failure{Kind: "disk", Message: "full"})
+		scrape(t, reg).is(t, metricValues{
 			"type_attempts_total completed work": 1, "type_attempts_total failed work": 1, "type_failures_total disk work": 1, "attempt_duration_seconds work": 2,
 		})
 	})
@@ -229,7 +229,7 @@ func BenchmarkMetrics_ended(b *testing.B) {
 			i := 0
 			b.ReportAllocs()
 			for b.Loop() {
-				m.ended(names[i%types], fin, time.Millisecond)
+				m.observeEnd(names[i%types], fin, time.Millisecond)
 				i++
 			}
 		})

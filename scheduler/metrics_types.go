@@ -10,15 +10,15 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
-// otherName is the label of what has no series of its own. It is the name of no queue,
+// otherLabel is the label of what has no series of its own. It is the name of no queue,
 // and a type or a kind that is called so is counted with the others.
-const otherName = "_other"
+const otherLabel = "_other"
 
-// kindsPerType is how many kinds of failures a type names; the agents make them up.
-const kindsPerType = 10
+// maxKindsPerType is how many kinds of failures a type names; the agents make them up.
+const maxKindsPerType = 10
 
-// quietFor is after how long without an attempt a type gives up its place to another.
-const quietFor = time.Hour
+// typeIdleTimeout is after how long without an attempt a type gives up its place to another.
+const typeIdleTimeout = time.Hour
 
 // typeMetrics counts attempts by the type of their job. The first types that have any get
 // a place, as many as there are; the rest share one. A place is kept until its type has
@@ -26,13 +26,13 @@ const quietFor = time.Hour
 type typeMetrics struct {
 	attempts, failures *prometheus.CounterVec
 	durations          *prometheus.HistogramVec
-	most               int
+	maxTypes           int
 
-	mu     sync.Mutex
-	byName map[string]*typeCounts
-	last   *typeCounts // most attempts are of the same type as the one before
-	other  *typeCounts
-	wanted bool // an attempt was counted for other
+	mu         sync.Mutex
+	byName     map[string]*typeCounts
+	last       *typeCounts // most attempts are of the same type as the one before
+	other      *typeCounts
+	overflowed bool // an attempt was counted for other
 }
 
 // typeCounts are the series of one type.
@@ -44,8 +44,8 @@ type typeCounts struct {
 
 	// ended counts the attempts, seen as many of them as the last look saw, and quiet is
 	// since when there have been no more.
-	ended, seen uint64
-	quiet       time.Time
+	ended, endedAtLastScrape uint64
+	idleSince                time.Time
 }
 
 func newTypeMetrics(f promauto.Factory, most int) *typeMetrics {
@@ -60,46 +60,46 @@ func newTypeMetrics(f promauto.Factory, most int) *typeMetrics {
 			Name: "orrery_scheduler_attempt_duration_seconds", Help: "From sending an attempt to its agent to its end, by the type of its job; those that were lost or taken back are left out.",
 			Buckets: []float64{.001, .01, .1, .5, 1, 5, 30, 120, 600, 3600},
 		}, []string{"type"}),
-		most:   most,
-		byName: make(map[string]*typeCounts),
+		maxTypes: most,
+		byName:   make(map[string]*typeCounts),
 	}
-	m.other = m.make(otherName)
+	m.other = m.newCounts(otherLabel)
 	f.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "orrery_scheduler_types_named", Help: "Types of jobs that have series of their own; the others are summed as _other once --metric-names are taken.",
-	}, func() float64 { return float64(m.tidy(time.Now())) })
+	}, func() float64 { return float64(m.evictIdle(time.Now())) })
 	return m
 }
 
-func (m *typeMetrics) make(name string) *typeCounts {
+func (m *typeMetrics) newCounts(name string) *typeCounts {
 	return &typeCounts{name: name, duration: m.durations.WithLabelValues(name), kinds: make(map[string]prometheus.Counter)}
 }
 
-// of returns the counts for a type. The caller holds the mutex.
-func (m *typeMetrics) of(name string) *typeCounts {
+// countsFor returns the counts for a type. The caller holds the mutex.
+func (m *typeMetrics) countsFor(name string) *typeCounts {
 	if m.last != nil && m.last.name == name {
 		return m.last
 	}
 	c := m.byName[name]
 	switch {
 	case c != nil:
-	case name == otherName:
+	case name == otherLabel:
 		return m.other
-	case len(m.byName) >= m.most:
-		m.wanted = true
+	case len(m.byName) >= m.maxTypes:
+		m.overflowed = true
 		return m.other
 	default:
-		c = m.make(name)
+		c = m.newCounts(name)
 		m.byName[name] = c
 	}
 	m.last = c
 	return c
 }
 
-// ended counts the end of an attempt.
-func (m *typeMetrics) ended(typ string, fin *command.Finish, took time.Duration) {
+// observeEnd counts the end of an attempt.
+func (m *typeMetrics) observeEnd(typ string, fin *command.Finish, took time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	c := m.of(typ)
+	c := m.countsFor(typ)
 	c.ended++
 	n := c.outcomes[fin.Outcome]
 	if n == nil {
@@ -111,17 +111,17 @@ func (m *typeMetrics) ended(typ string, fin *command.Finish, took time.Duration)
 		c.duration.Observe(took.Seconds())
 	}
 	if fin.Error != nil {
-		m.kind(c, fin.Error.Kind).Inc()
+		m.failureCounter(c, fin.Error.Kind).Inc()
 	}
 }
 
-// kind returns the counter of a kind of failures. The caller holds the mutex.
-func (m *typeMetrics) kind(c *typeCounts, kind string) prometheus.Counter {
+// failureCounter returns the counter of a kind of failures. The caller holds the mutex.
+func (m *typeMetrics) failureCounter(c *typeCounts, kind string) prometheus.Counter {
 	if n := c.kinds[kind]; n != nil {
 		return n
 	}
-	if len(c.kinds) >= kindsPerType {
-		kind = otherName
+	if len(c.kinds) >= maxKindsPerType {
+		kind = otherLabel
 		if n := c.kinds[kind]; n != nil {
 			return n
 		}
@@ -131,17 +131,17 @@ func (m *typeMetrics) kind(c *typeCounts, kind string) prometheus.Counter {
 	return n
 }
 
-// tidy takes the places of quiet types when others want them, and returns how many are
+// evictIdle takes the places of quiet types when others want them, and returns how many are
 // taken. It is called with each scrape, so counting needs no clock.
-func (m *typeMetrics) tidy(now time.Time) int {
+func (m *typeMetrics) evictIdle(now time.Time) int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for name, c := range m.byName {
-		if c.quiet.IsZero() || c.ended != c.seen {
-			c.seen, c.quiet = c.ended, now
+		if c.idleSince.IsZero() || c.ended != c.endedAtLastScrape {
+			c.endedAtLastScrape, c.idleSince = c.ended, now
 			continue
 		}
-		if m.wanted && now.Sub(c.quiet) >= quietFor {
+		if m.overflowed && now.Sub(c.idleSince) >= typeIdleTimeout {
 			delete(m.byName, name)
 			labels := prometheus.Labels{"type": name}
 			m.attempts.DeletePartialMatch(labels)
@@ -150,6 +150,6 @@ func (m *typeMetrics) tidy(now time.Time) int {
 			m.last = nil
 		}
 	}
-	m.wanted = m.wanted && len(m.byName) >= m.most
+	m.overflowed = m.overflowed && len(m.byName) >= m.maxTypes
 	return len(m.byName)
 }

@@ -11,7 +11,7 @@ import (
 // TestNamespaces has two agents with one id, in two namespaces with the same queue.
 func TestNamespaces(t *testing.T) {
 	t.Parallel()
-	play(t, Config{}, func(b *bundle) {
+	runTest(t, Config{}, func(b *harness) {
 		b.record(&command.SetNamespace{Name: "team-a"})
 		within := func(namespace string, c command.Command) job.ID {
 			t.Helper()
@@ -26,31 +26,31 @@ func TestNamespaces(t *testing.T) {
 		for range 2 {
 			for _, tt := range []struct {
 				namespace   string
-				gets, other *player
+				gets, other *fakeAgent
 			}{{"", here, there}, {"team-a", there, here}} {
-				id := within(tt.namespace, &command.Submit{Spec: normal(job.Spec{})})
+				id := within(tt.namespace, &command.Submit{Spec: normalizedSpec(job.Spec{})})
 				if n := len(tt.other.dispatches()); n != 0 {
 					t.Errorf("a job of %q went into another namespace", tt.namespace)
 				}
-				d := tt.gets.take()
+				d := tt.gets.acceptOne()
 				if d.Job != id || d.Queue != job.DefaultQueue {
 					t.Errorf("the agent got %+v, want job %d", d, id)
 				}
 				tt.gets.complete(d)
-				b.is(id, job.Completed)
+				b.wantState(id, job.Completed)
 				if j := b.job(id); j.Agent != "x" || j.Namespace != tt.namespace {
 					t.Errorf("the job says %q in %q", j.Agent, j.Namespace)
 				}
 			}
-			b.leadAgain()
-			here.up()
-			there.up()
+			b.restartTerm()
+			here.announce()
+			there.announce()
 		}
 		within("team-a", &command.SetQueue{Queue: job.DefaultQueue, Paused: true})
-		waits := within("team-a", &command.Submit{Spec: normal(job.Spec{})})
-		within("", &command.Submit{Spec: normal(job.Spec{})})
-		here.complete(here.take())
-		b.is(waits, job.Pending)
+		waits := within("team-a", &command.Submit{Spec: normalizedSpec(job.Spec{})})
+		within("", &command.Submit{Spec: normalizedSpec(job.Spec{})})
+		here.complete(here.acceptOne())
+		b.wantState(waits, job.Pending)
 	})
 }
 
@@ -61,7 +61,7 @@ func TestRecreatedNamespaceInheritsNoPauses(t *testing.T) {
 		"limit": &command.PauseLimit{Key: "k", Paused: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			play(t, Config{}, func(b *bundle) {
+			runTest(t, Config{}, func(b *harness) {
 				within := func(c command.Command) job.ID {
 					results, err := b.propose(b.t.Context(), command.Item{Namespace: "team", Command: c})
 					if err != nil || results[0].Err != nil {
@@ -75,7 +75,7 @@ func TestRecreatedNamespaceInheritsNoPauses(t *testing.T) {
 				b.record(&command.DeleteNamespace{Name: "team"})
 				b.record(&command.SetNamespace{Name: "team"})
 				b.agent(string(job.KeyOf("team", "a")), 1)
-				b.is(within(&command.Submit{Spec: normal(limited("k", 1))}), job.Dispatched)
+				b.wantState(within(&command.Submit{Spec: normalizedSpec(limitedSpec("k", 1))}), job.Dispatched)
 			})
 		})
 	}

@@ -6,28 +6,28 @@ import "fmt"
 type phase uint8
 
 const (
-	// unsent is an attempt whose dispatch was not sent to anyone: attempt.unsent has the
+	// phaseUnsent is an attempt whose dispatch was not sent to anyone: attempt.unsent has the
 	// job.
-	unsent phase = iota + 1
-	// sent is on its way, or the agent has it and has not said so.
-	sent
-	// strayed did not reach the agent's node, and is to be sent again.
-	strayed
-	// unlisted is one that the agent has not named although it has seen the dispatch, or
+	phaseUnsent phase = iota + 1
+	// phaseSent is on its way, or the agent has it and has not said so.
+	phaseSent
+	// phaseLostInTransit did not reach the agent's node, and is to be sent again.
+	phaseLostInTransit
+	// phaseUnlisted is one that the agent has not named although it has seen the dispatch, or
 	// what came after it. It has until attempt.ackBy to do so.
-	unlisted
-	// unreached never reached the agent and never will.
-	unreached
-	// queued waits in the agent's own queue.
-	queued
-	// held is one that the agent has; it may execute it.
-	held
-	// running is executed, and the log knows or is being told so.
-	running
-	// ending is one whose end is being recorded.
-	ending
-	// ended is one that the log has ended.
-	ended
+	phaseUnlisted
+	// phaseUndelivered never reached the agent and never will.
+	phaseUndelivered
+	// phaseQueued waits in the agent's own queue.
+	phaseQueued
+	// phaseHeld is one that the agent has; it may execute it.
+	phaseHeld
+	// phaseRunning is executed, and the log knows or is being told so.
+	phaseRunning
+	// phaseFinishing is one whose end is being recorded.
+	phaseFinishing
+	// phaseFinished is one that the log has ended.
+	phaseFinished
 )
 
 var phaseNames = [...]string{"", "unsent", "sent", "strayed", "unlisted", "unreached", "queued", "held", "running", "ending", "ended"}
@@ -40,65 +40,65 @@ func (p phase) String() string {
 	return fmt.Sprintf("phase(%d)", uint8(p))
 }
 
-// away reports whether the agent may have the attempt, or have had it.
-func (p phase) away() bool { return p != unsent && p != unreached }
+// mayHaveReachedAgent reports whether the agent may have the attempt, or have had it.
+func (p phase) mayHaveReachedAgent() bool { return p != phaseUnsent && p != phaseUndelivered }
 
 // acknowledged reports whether the agent has said that it has the attempt.
-func (p phase) acknowledged() bool { return p >= queued && p <= running }
+func (p phase) acknowledged() bool { return p >= phaseQueued && p <= phaseRunning }
 
-// over reports whether nothing is awaited of the agent any more.
-func (p phase) over() bool { return p >= ending }
+// finishing reports whether nothing is awaited of the agent any more.
+func (p phase) finishing() bool { return p >= phaseFinishing }
 
-// step is what happens to an attempt. Together with its phase it selects a line of the
+// phaseEvent is what happens to an attempt. Together with its phase it selects a line of the
 // table.
-type step uint8
+type phaseEvent uint8
 
 const (
-	// stepSend is its dispatch being sent.
-	stepSend step = iota
-	// stepStray and stepReach are the word of the agent's node that it did not get the
+	// onSend is its dispatch being sent.
+	onSend phaseEvent = iota
+	// onLostInTransit and onReachedNode are the word of the agent's node that it did not get the
 	// dispatch, and that it did.
-	stepStray
-	stepReach
-	// stepMiss is a list of the agent that should name the attempt and does not.
-	stepMiss
-	// stepReturn is the word of the agent's node that the dispatch will never reach it.
-	stepReturn
-	// stepAck is the agent's word that it has the attempt, stepQueue that it waits there,
-	// stepTake that it waits no longer.
-	stepAck
-	stepQueue
-	stepTake
-	// stepStart is the log being told that it runs.
-	stepStart
-	// stepEnd is its end being proposed, stepForget that being recorded.
-	stepEnd
-	stepForget
-	steps
+	onLostInTransit
+	onReachedNode
+	// onUnlisted is a list of the agent that should name the attempt and does not.
+	onUnlisted
+	// onUndelivered is the word of the agent's node that the dispatch will never reach it.
+	onUndelivered
+	// onAck is the agent's word that it has the attempt, onQueued that it waits there,
+	// onDequeued that it waits no longer.
+	onAck
+	onQueued
+	onDequeued
+	// onStart is the log being told that it runs.
+	onStart
+	// onFinishProposed is its end being proposed, onFinishCommitted that being recorded.
+	onFinishProposed
+	onFinishCommitted
+	numPhaseEvents
 )
 
-var stepNames = [steps]string{"send", "stray", "reach", "miss", "return", "ack", "queue", "take", "start", "end", "forget"}
+var phaseEventNames = [numPhaseEvents]string{"send", "stray", "reach", "miss", "return", "ack", "queue", "take", "start", "end", "forget"}
 
 // String returns the step's name.
-func (s step) String() string { return stepNames[s] }
+func (s phaseEvent) String() string { return phaseEventNames[s] }
 
-// phaseTable has the phase that follows. What is not in it changes nothing.
-var phaseTable = [ended + 1][steps]phase{
-	unsent:    {stepSend: sent, stepEnd: ending, stepForget: ended},
-	sent:      {stepStray: strayed, stepMiss: unlisted, stepReturn: unreached, stepAck: held, stepEnd: ending, stepForget: ended},
-	strayed:   {stepSend: sent, stepReach: sent, stepReturn: unreached, stepAck: held, stepEnd: ending, stepForget: ended},
-	unlisted:  {stepStray: strayed, stepReturn: unreached, stepAck: held, stepEnd: ending, stepForget: ended},
-	unreached: {stepAck: held, stepEnd: ending, stepForget: ended},
-	queued:    {stepTake: held, stepStart: running, stepEnd: ending, stepForget: ended},
-	held:      {stepQueue: queued, stepStart: running, stepEnd: ending, stepForget: ended},
-	running:   {stepEnd: ending, stepForget: ended},
-	ending:    {stepForget: ended},
-	ended:     {},
+// phaseTransitions has the phase that follows. What is not in it changes nothing.
+var phaseTransitions = [phaseFinished + 1][numPhaseEvents]phase{
+	phaseUnsent:        {onSend: phaseSent, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
+	phaseSent:          {onLostInTransit: phaseLostInTransit, onUnlisted: phaseUnlisted, onUndelivered: phaseUndelivered, onAck: phaseHeld, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
+	phaseLostInTransit: {onSend: phaseSent, onReachedNode: phaseSent, onUndelivered: phaseUndelivered, onAck: phaseHeld, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
+	phaseUnlisted:      {onLostInTransit: phaseLostInTransit, onUndelivered: phaseUndelivered, onAck: phaseHeld, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
+	phaseUndelivered:   {onAck: phaseHeld, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
+	phaseQueued:        {onDequeued: phaseHeld, onStart: phaseRunning, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
+	phaseHeld:          {onQueued: phaseQueued, onStart: phaseRunning, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
+	phaseRunning:       {onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
+	phaseFinishing:     {onFinishCommitted: phaseFinished},
+	phaseFinished:      {},
 }
 
-// step takes the attempt to the phase that follows, and reports whether there is one.
-func (att *attempt) step(s step) bool {
-	next := phaseTable[att.phase][s]
+// transition takes the attempt to the phase that follows, and reports whether there is one.
+func (att *attempt) transition(s phaseEvent) bool {
+	next := phaseTransitions[att.phase][s]
 	if next == 0 {
 		return false
 	}

@@ -12,10 +12,10 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// placed gives n jobs with a placement to the agents of a term, and returns who got them.
-func placed(t *term, placement string, n int) (ids []string) {
+// placedSpec gives n jobs with a placement to the agents of a term, and returns who got them.
+func placedSpec(t *term, placement string, n int) (ids []string) {
 	for i := range n {
-		t.waits(&job.Job{ID: job.ID(i + 1), ReadyAt: job.Time(i + 1), State: job.Pending, Spec: &job.Spec{Queue: "default", Type: "work", Placement: placement}})
+		t.addPendingJob(&job.Job{ID: job.ID(i + 1), ReadyAt: job.Time(i + 1), State: job.Pending, Spec: &job.Spec{Queue: "default", Type: "work", Placement: placement}})
 	}
 	for _, d := range t.match(nil, 1000, 1) {
 		ids = append(ids, d.agent.id)
@@ -50,54 +50,54 @@ func TestPlacement(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.placement+" "+tt.want, func(t *testing.T) {
 			t.Parallel()
-			m := matcher(t)
+			m := newTestTerm(t)
 			for _, id := range []string{"a", "b", "c"} {
 				if s, ok := tt.agents[id]; ok {
-					a := m.agentOf(job.Key(id))
+					a := m.getOrAddAgent(job.Key(id))
 					a.row.Labels = job.LabelsOf(map[string]string{"zone": s.zone})
 					a.gauges, a.reserved = map[string]float64{"gpu": s.gpu}, s.load
 					a.row.Slots, a.row.Queues, a.row.Capabilities = s.slots, []string{"default"}, []job.Capability{{Type: "work"}}
 					a.connected, a.welcomed = true, true
-					m.enlist(a)
+					m.enableAgent(a)
 				}
 			}
-			if got := strings.Join(placed(m, tt.placement, tt.jobs), " "); got != tt.want {
+			if got := strings.Join(placedSpec(m, tt.placement, tt.jobs), " "); got != tt.want {
 				t.Errorf("the jobs went to %s, want %s", got, tt.want)
 			}
 		})
 	}
 }
 
-func TestSpread_counts_what_runs(t *testing.T) {
+func TestSpreadCountsRunningJobs(t *testing.T) {
 	t.Parallel()
-	play(t, Config{}, func(b *bundle) {
-		east := b.labelled("east", 10, map[string]string{"zone": "east"})
+	runTest(t, Config{}, func(b *harness) {
+		east := b.labeledAgent("east", 10, map[string]string{"zone": "east"})
 		var had []*wire.Dispatch
 		for range 3 {
 			b.submit(job.Spec{Placement: "spread zone"})
-			had = append(had, east.take())
+			had = append(had, east.acceptOne())
 		}
-		west := b.labelled("west", 10, map[string]string{"zone": "west"})
+		west := b.labeledAgent("west", 10, map[string]string{"zone": "west"})
 		for range 3 { // until there are as many
 			b.submit(job.Spec{Placement: "spread zone"})
-			west.take()
+			west.acceptOne()
 		}
 		for _, d := range had[:2] {
 			east.complete(d)
 		}
-		b.pass(time.Second)
+		b.advance(time.Second)
 		for range 2 {
 			b.submit(job.Spec{Placement: "spread zone"})
-			east.take()
+			east.acceptOne()
 		}
 		// The next leader knows where they are.
-		b.leadAgain()
-		east.up()
-		west.up()
+		b.restartTerm()
+		east.announce()
+		west.announce()
 		b.submit(job.Spec{Placement: "spread zone"})
 		b.submit(job.Spec{Placement: "spread zone"})
-		east.take()
-		west.take()
+		east.acceptOne()
+		west.acceptOne()
 	})
 }
 
@@ -105,41 +105,41 @@ func TestSticky(t *testing.T) {
 	t.Parallel()
 	one := job.Spec{Placement: "sticky user-1"}
 	t.Run("jobs with one key go to one agent, and wait for it", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			a := b.agent("a", 1)
 			b.submit(one)
-			d := a.take()
+			d := a.acceptOne()
 			other := b.agent("b", 5)
 			second := b.submit(one)
-			b.is(second, job.Pending)
+			b.wantState(second, job.Pending)
 			why, err := b.s.Explain(t.Context(), second)
 			if err != nil || len(why) != 1 || !strings.Contains(why[0].Text, "agent a is busy") || !strings.Contains(why[0].Text, `"user-1"`) {
 				t.Errorf("explained as %+v, %v", why, err)
 			}
 			b.submit(job.Spec{Placement: "sticky user-2"})
-			other.take()
-			b.pass(time.Second)
+			other.acceptOne()
+			b.advance(time.Second)
 			a.complete(d)
-			if d = a.take(); d.Job != second {
+			if d = a.acceptOne(); d.Job != second {
 				t.Errorf("a got job %d", d.Job)
 			}
 		})
 	})
 	t.Run("a new leader knows who has a key", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			a := b.agent("a", 2)
 			b.submit(one)
-			a.complete(a.take())
+			a.complete(a.acceptOne())
 			other := b.agent("b", 50)
-			b.leadAgain()
-			other.up()
+			b.restartTerm()
+			other.announce()
 			first := b.submit(one)
-			b.is(first, job.Pending) // a has not come yet
-			a.up()
-			a.complete(a.take())
+			b.wantState(first, job.Pending) // a has not come yet
+			a.announce()
+			a.complete(a.acceptOne())
 			for range 3 {
 				b.submit(one)
-				a.complete(a.take())
+				a.complete(a.acceptOne())
 			}
 			if len(other.dispatches()) > 0 {
 				t.Error("b got one")
@@ -147,22 +147,22 @@ func TestSticky(t *testing.T) {
 		})
 	})
 	t.Run("another agent takes the key over when the first is cordoned, drains or is gone", func(t *testing.T) {
-		for what, away := range map[string]func(b *bundle, a *player){
-			"cordoned": func(b *bundle, _ *player) { b.record(&command.CordonAgents{IDs: []string{"a"}, Cordoned: true}) },
-			"lost":     func(b *bundle, a *player) { a.cut(); b.pass(time.Minute) },
-			"label": func(b *bundle, _ *player) {
+		for what, away := range map[string]func(b *harness, a *fakeAgent){
+			"cordoned": func(b *harness, _ *fakeAgent) { b.record(&command.CordonAgents{IDs: []string{"a"}, Cordoned: true}) },
+			"lost":     func(b *harness, a *fakeAgent) { a.partition(); b.advance(time.Minute) },
+			"label": func(b *harness, _ *fakeAgent) {
 				b.record(&command.LabelAgents{IDs: []string{"a"}, Set: job.LabelsOf(map[string]string{"env": "test"})})
 			},
 		} {
 			t.Run(what, func(t *testing.T) {
-				play(t, Config{}, func(b *bundle) {
+				runTest(t, Config{}, func(b *harness) {
 					spec := job.Spec{Placement: "sticky user-1", Requires: "env!=test"}
 					a := b.agent("a", 1)
 					b.submit(spec)
-					a.take()
+					a.acceptOne()
 					other := b.agent("b", 2) // the job of a lost agent comes back, and may be first
 					second := b.submit(spec)
-					b.is(second, job.Pending)
+					b.wantState(second, job.Pending)
 					away(b, a)
 					got := other.dispatches()
 					if !slices.ContainsFunc(got, func(d *wire.Dispatch) bool { return d.Job == second }) {
@@ -182,17 +182,17 @@ func BenchmarkPlacement(b *testing.B) {
 				t := poolTerm(agents)
 				for i := range agents {
 					a := t.agents[job.Key(fmt.Sprint("agent-", i))]
-					a.row.Slots, a.gauges, a.trust.window = 1000, map[string]float64{"gpu": float64(i)}, 0
-					t.update(a)
+					a.row.Slots, a.gauges, a.breaker.window = 1000, map[string]float64{"gpu": float64(i)}, 0
+					t.updateCredit(a)
 				}
-				g := t.groupOf(demandOf(&job.Job{Spec: &job.Spec{Type: "work", Queue: "default", Placement: placement}}))
+				g := t.getOrAddGroup(groupKeyOf(&job.Job{Spec: &job.Spec{Type: "work", Queue: "default", Placement: placement}}))
 				b.ReportAllocs()
 				for b.Loop() {
-					a := t.choose(g, 0)
-					t.reserve(a, 1)
-					s, _ := t.shared.take(g.shares, a)
-					t.shared.settled(s, 0)
-					t.decided(a, 0)
+					a := t.chooseAgent(g, 0)
+					t.reserveCredit(a, 1)
+					s, _ := t.limiters.reserve(g.constraints, a)
+					t.limiters.settle(s, 0)
+					t.settleReservation(a, 0)
 				}
 			})
 		}

@@ -16,29 +16,29 @@ import (
 // Which agents a pool takes, and which pools an agent belongs to, is found by facts (see
 // selector.Fact): with ten thousand agents, a job for one of them costs a look at that one.
 
-// post is an agent's place among those of a class that have credit.
-type post struct {
+// agentEntry is an agent's place among those of a class that have credit.
+type agentEntry struct {
 	agent *agent
-	class *class
-	zone  *zone // nil where jobs are not spread
-	// place is the index in the class's heap plus one; 0 means not in it.
-	place int
+	class *agentClass
+	zone  *spreadZone // nil where jobs are not spread
+	// heapIndex is the index in the class's heap plus one; 0 means not in it.
+	heapIndex int
 }
 
 // pools finds them.
 type pools struct {
-	all map[offer]*class
+	all map[requirement]*agentClass
 	// byFact has them by a fact that holds for all of their agents; those without any are
 	// under the zero fact. agents has the agents by theirs.
-	byFact map[selector.IndexKey]map[*class]struct{}
+	byFact map[selector.IndexKey]map[*agentClass]struct{}
 	agents map[selector.IndexKey]map[*agent]struct{}
-	// gauged are those whose agents change with what heartbeats say.
-	gauged map[*class]struct{}
+	// usingGauges are those whose agents change with what heartbeats say.
+	usingGauges map[*agentClass]struct{}
 	// cache holds the compiled selectors. Pools do not keep them, because one can take over 100 KB.
 	// It is also used without the mutex.
 	cache selector.Cache
 	// waiting has the pools that wait for selectionLoop, by namespace.
-	waiting map[string][]*class
+	waiting map[string][]*agentClass
 	kick    chan struct{}
 	// sweepAt is how many pools there must be to look for idle ones.
 	sweepAt int
@@ -46,48 +46,48 @@ type pools struct {
 
 func newPools() pools {
 	return pools{
-		all: make(map[offer]*class), gauged: make(map[*class]struct{}),
-		waiting: make(map[string][]*class), kick: make(chan struct{}, 1),
-		byFact: make(map[selector.IndexKey]map[*class]struct{}), agents: make(map[selector.IndexKey]map[*agent]struct{}),
+		all: make(map[requirement]*agentClass), usingGauges: make(map[*agentClass]struct{}),
+		waiting: make(map[string][]*agentClass), kick: make(chan struct{}, 1),
+		byFact: make(map[selector.IndexKey]map[*agentClass]struct{}), agents: make(map[selector.IndexKey]map[*agent]struct{}),
 	}
 }
 
-// offerOf is what an agent must offer for a group.
-func offerOf(d demand) offer {
-	o := offer{queue: d.queue, typ: d.typ}
+// requirementOf is what an agent must offer for a group.
+func requirementOf(d groupKey) requirement {
+	o := requirement{queue: d.queue, typ: d.typ}
 	if d.claims != "" {
 		c, _ := d.claims.Constraints() // it was made by ConstraintKey
 		o.requires = c.Requires
-		if p, _ := job.ParsePlacement(c.Placement); orderOf(p) != nil {
+		if p, _ := job.ParsePlacement(c.Placement); placementOrderOf(p) != nil {
 			o.placement = c.Placement
 		}
 	}
 	return o
 }
 
-func add[K, V comparable](to map[K]map[V]struct{}, key K, v V) {
+func addToSet[K, V comparable](to map[K]map[V]struct{}, key K, v V) {
 	if to[key] == nil {
 		to[key] = make(map[V]struct{})
 	}
 	to[key][v] = struct{}{}
 }
 
-func drop[K, V comparable](from map[K]map[V]struct{}, key K, v V) {
+func removeFromSet[K, V comparable](from map[K]map[V]struct{}, key K, v V) {
 	if delete(from[key], v); len(from[key]) == 0 {
 		delete(from, key)
 	}
 }
 
-// poolOf returns the pool for an offer. A new pool may be empty until selectionLoop has filled it.
-func (t *term) poolOf(o offer) *class {
+// getOrAddPool returns the pool for an offer. A new pool may be empty until selectionLoop has filled it.
+func (t *term) getOrAddPool(o requirement) *agentClass {
 	p := &t.pools
 	if c := p.all[o]; c != nil {
 		return c
 	}
-	t.sweep()
-	c := &class{pool: &o, queues: map[job.Key]struct{}{o.queue: {}}, types: map[string]struct{}{o.typ: {}}}
+	t.sweepPools()
+	c := &agentClass{pool: &o, queues: map[job.Key]struct{}{o.queue: {}}, types: map[string]struct{}{o.typ: {}}}
 	way, _ := job.ParsePlacement(o.placement)
-	c.free.order, c.zones = orderOf(way), zonesFor(c, way)
+	c.available.order, c.zones = placementOrderOf(way), zonesFor(c, way)
 	p.all[o] = c
 	if c.simple = selector.IsSimple(o.requires); c.simple {
 		s, err := p.cache.Parse(o.requires)
@@ -104,7 +104,7 @@ const memberBytes = 100
 
 // chargeMembers updates the share of the group budget that a pool's members use. Until its selector
 // has been evaluated, a pool is assumed to contain every agent.
-func (mt *matching) chargeMembers(c *class) {
+func (mt *matching) chargeMembers(c *agentClass) {
 	members := len(c.members)
 	if c.closed {
 		members = 0
@@ -118,28 +118,28 @@ func (mt *matching) chargeMembers(c *class) {
 }
 
 // openPool indexes a pool whose selector has been parsed, and finds its members.
-func (t *term) openPool(c *class, s *selector.Selector, err error) {
+func (t *term) openPool(c *agentClass, s *selector.Selector, err error) {
 	p, o := &t.pools, c.pool
 	// A stored selector may exceed limits that were introduced later. Explain reports that.
-	c.nobody, c.compiled = err != nil, true
-	if s.NeedsGauges() || c.free.order.gauged() {
-		p.gauged[c] = struct{}{}
+	c.invalidSelector, c.compiled = err != nil, true
+	if s.NeedsGauges() || c.available.order.usesGauges() {
+		p.usingGauges[c] = struct{}{}
 	}
 	some := p.agents[selector.IndexKey{}]
 	facts := s.IndexKeys()
 	if o.agent != "" {
-		facts = []selector.IndexKey{factOf(o.agent)}
+		facts = []selector.IndexKey{agentIDFact(o.agent)}
 	}
 	for _, f := range facts {
 		if of := p.agents[f]; len(of) <= len(some) {
 			c.fact, some = f, of
 		}
 	}
-	add(p.byFact, c.fact, c)
+	addToSet(p.byFact, c.fact, c)
 	var members []*agent
 	b := budget.WithLimit(inlineSteps)
 	for a := range some {
-		member, decided := c.decide(a, &p.cache, b)
+		member, decided := c.matchInline(a, &p.cache, b)
 		if !decided {
 			c.allPending = true
 			p.enqueue(c)
@@ -154,125 +154,127 @@ func (t *term) openPool(c *class, s *selector.Selector, err error) {
 	}
 }
 
-// index keeps an agent by its facts.
-func (t *term) index(a *agent) {
+// indexAgent keeps an agent by its facts.
+func (t *term) indexAgent(a *agent) {
 	a.profile = new(a.row)
 	a.facts = append(a.facts[:0], selector.IndexKey{})
 	selector.EachIndexKey(&a.row, func(f selector.IndexKey) { a.facts = append(a.facts, f) })
 	for _, f := range a.facts {
-		add(t.pools.agents, f, a)
+		addToSet(t.pools.agents, f, a)
 	}
 }
 
-// enterPools makes an agent that has just got its class a member of the pools that it fits.
-func (t *term) enterPools(a *agent) {
-	t.index(a)
+// joinPools makes an agent that has just got its class a member of the pools that it fits.
+func (t *term) joinPools(a *agent) {
+	t.indexAgent(a)
 	b := budget.WithLimit(inlineSteps)
 	for _, f := range a.facts {
 		for c := range t.pools.byFact[f] {
-			c.rejected = c.nobody
-			t.reconsider(a, c, b)
+			c.rejected = c.invalidSelector
+			t.updateMembership(a, c, b)
 		}
 	}
 }
 
-// offeredBy reports whether an agent belongs to a pool, apart from the selector.
-func (c *class) offeredBy(a *agent) bool {
+// isCandidate reports whether an agent belongs to a pool, apart from the selector.
+func (c *agentClass) isCandidate(a *agent) bool {
 	_, queue := a.class.queues[c.pool.queue]
 	_, typ := a.class.types[c.pool.typ]
-	return queue && typ && !c.nobody && (c.pool.agent == "" || c.pool.agent == a.id)
+	return queue && typ && !c.invalidSelector && (c.pool.agent == "" || c.pool.agent == a.id)
 }
 
-// factOf is the fact that only one agent has.
-func factOf(id string) selector.IndexKey { return selector.IndexKey{Field: "id", Value: id} }
+// agentIDFact is the fact that only one agent has.
+func agentIDFact(id string) selector.IndexKey { return selector.IndexKey{Field: "id", Value: id} }
 
-// known is what selectors look at.
-func (a *agent) known() selector.Agent { return selector.Agent{Agent: &a.row, Gauges: a.gauges} }
+// selectorInput is what selectors look at.
+func (a *agent) selectorInput() selector.Agent {
+	return selector.Agent{Agent: &a.row, Gauges: a.gauges}
+}
 
 // setMember adds an agent to a pool or removes it.
-func (t *term) setMember(a *agent, c *class, member bool) {
+func (t *term) setMember(a *agent, c *agentClass, member bool) {
 	switch p := c.members[a]; {
 	case member && p == nil:
-		t.enter(a, c)
+		t.joinPool(a, c)
 	case !member && p != nil:
-		t.exit(a, slices.Index(a.pools, p))
+		t.leavePool(a, slices.Index(a.pools, p))
 	}
 }
 
-func (t *term) enter(a *agent, c *class) {
-	p := &post{agent: a, class: c}
+func (t *term) joinPool(a *agent, c *agentClass) {
+	p := &agentEntry{agent: a, class: c}
 	if c.members == nil {
-		c.members = make(map[*agent]*post)
+		c.members = make(map[*agent]*agentEntry)
 	}
 	c.members[a] = p
 	t.chargeMembers(c)
 	if c.zones != nil {
-		p.zone = c.zones.at(a)
+		p.zone = c.zones.zoneOf(a)
 	}
 	a.pools = append(a.pools, p)
-	if a.home.place > 0 { // it has credit
-		c.ready(p)
+	if a.classEntry.heapIndex > 0 { // it has credit
+		c.markAvailable(p)
 	}
-	t.join(c)
+	t.addClassMember(c)
 }
 
-func (t *term) exit(a *agent, i int) {
+func (t *term) leavePool(a *agent, i int) {
 	p := a.pools[i]
-	p.class.unready(p)
+	p.class.markUnavailable(p)
 	delete(p.class.members, a)
 	t.chargeMembers(p.class)
 	a.pools = slices.Delete(a.pools, i, i+1)
-	t.leave(p.class)
+	t.removeClassMember(p.class)
 }
 
 // leavePools is for an agent that gets no jobs any more.
 func (t *term) leavePools(a *agent) {
 	for len(a.pools) > 0 {
-		t.exit(a, len(a.pools)-1)
+		t.leavePool(a, len(a.pools)-1)
 	}
 	for _, f := range a.facts {
-		drop(t.pools.agents, f, a)
+		removeFromSet(t.pools.agents, f, a)
 	}
 	a.facts = nil
 }
 
-// gauged looks again at the pools that depend on what a heartbeat says.
-func (t *term) gauged(a *agent) {
-	if a.class == nil || len(t.pools.gauged) == 0 {
+// gaugesChanged looks again at the pools that depend on what a heartbeat says.
+func (t *term) gaugesChanged(a *agent) {
+	if a.class == nil || len(t.pools.usingGauges) == 0 {
 		return
 	}
 	b := budget.WithLimit(inlineSteps)
-	for c := range t.pools.gauged {
-		t.reconsider(a, c, b)
+	for c := range t.pools.usingGauges {
+		t.updateMembership(a, c, b)
 	}
-	t.update(a)
+	t.updateCredit(a)
 }
 
-// idlePools is how many pools without jobs may stay, so that the next job finds its own.
-const idlePools = 64
+// maxIdlePools is how many pools without jobs may stay, so that the next job finds its own.
+const maxIdlePools = 64
 
-// sweep closes the pools without jobs if there are many, or if sweepAt is negative.
-func (mt *matching) sweep() {
+// sweepPools closes the pools without jobs if there are many, or if sweepAt is negative.
+func (mt *matching) sweepPools() {
 	p := &mt.pools
-	if p.sweepAt >= 0 && len(p.all) < max(idlePools, p.sweepAt) {
+	if p.sweepAt >= 0 && len(p.all) < max(maxIdlePools, p.sweepAt) {
 		return
 	}
 	members := make(map[*agent]struct{})
 	for o, c := range p.all {
-		if len(mt.offers[o]) > 0 || c.zones != nil && c.zones.refs > 0 {
+		if len(mt.byRequirement[o]) > 0 || c.zones != nil && c.zones.refs > 0 {
 			continue
 		}
 		c.closed = true
 		mt.chargeMembers(c)
 		delete(p.all, o)
-		delete(p.gauged, c)
-		drop(p.byFact, c.fact, c)
+		delete(p.usingGauges, c)
+		removeFromSet(p.byFact, c.fact, c)
 		for a := range c.members {
 			members[a] = struct{}{}
 		}
 	}
 	for a := range members {
-		a.pools = slices.DeleteFunc(a.pools, func(x *post) bool { return x.class.closed })
+		a.pools = slices.DeleteFunc(a.pools, func(x *agentEntry) bool { return x.class.closed })
 	}
 	p.sweepAt = 2 * len(p.all)
 }

@@ -14,14 +14,14 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// labelled connects an agent with labels.
-func (b *bundle) labelled(id string, slots int, labels map[string]string) *player {
+// labeledAgent connects an agent with labels.
+func (b *harness) labeledAgent(id string, slots int, labels map[string]string) *fakeAgent {
 	b.t.Helper()
-	p := &player{b: b, id: id, hello: wire.Hello{
+	p := &fakeAgent{b: b, id: id, hello: wire.Hello{
 		Protocol: wire.Protocol, ID: id, Slots: slots, Queues: []string{"default"}, Labels: labels,
 		Capabilities: []job.Capability{{Type: "work"}},
 	}}
-	b.all = append(b.all, p)
+	b.agents = append(b.agents, p)
 	p.connect()
 	return p
 }
@@ -29,63 +29,63 @@ func (b *bundle) labelled(id string, slots int, labels map[string]string) *playe
 func TestRequires(t *testing.T) {
 	t.Parallel()
 	t.Run("a job goes to an agent that fits, whoever comes first", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			early := b.submit(job.Spec{Requires: "env=prod"})
-			dev := b.labelled("dev", 5, map[string]string{"env": "dev"})
+			dev := b.labeledAgent("dev", 5, map[string]string{"env": "dev"})
 			other := b.submit(job.Spec{})
-			if d := dev.take(); d.Job != other {
+			if d := dev.acceptOne(); d.Job != other {
 				t.Errorf("dev got job %d", d.Job)
 			}
-			prod := b.labelled("prod", 5, map[string]string{"env": "prod"})
-			if d := prod.take(); d.Job != early {
+			prod := b.labeledAgent("prod", 5, map[string]string{"env": "prod"})
+			if d := prod.acceptOne(); d.Job != early {
 				t.Errorf("prod got job %d", d.Job)
 			}
 			late := b.submit(job.Spec{Requires: `labels.env == "prod" && id != "x"`})
-			if d := prod.take(); d.Job != late {
+			if d := prod.acceptOne(); d.Job != late {
 				t.Errorf("prod got job %d", d.Job)
 			}
 		})
 	})
 	t.Run("an agent gets what comes first of all that it may have", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			a := b.agent("a", 1)
 			b.submit(job.Spec{})
-			d := a.take()
+			d := a.acceptOne()
 			low := b.submit(job.Spec{Priority: 2, Requires: "id=a"})
 			middle := b.submit(job.Spec{Priority: 3})
 			high := b.submit(job.Spec{Priority: 5, Requires: "name=a"})
 			for _, want := range []job.ID{high, middle, low} {
-				b.pass(time.Second) // short jobs would wait at the agent
+				b.advance(time.Second) // short jobs would wait at the agent
 				a.complete(d)
-				if d = a.take(); d.Job != want {
+				if d = a.acceptOne(); d.Job != want {
 					t.Fatalf("got job %d, want %d", d.Job, want)
 				}
 			}
 		})
 	})
 	t.Run("labels of the server count at once, and gauges with the next heartbeat", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			a := b.agent("a", 5)
 			first := b.submit(job.Spec{Requires: "env=prod"})
-			b.is(first, job.Pending)
+			b.wantState(first, job.Pending)
 			b.record(&command.LabelAgents{IDs: []string{"a"}, Set: job.LabelsOf(map[string]string{"env": "prod"})})
-			if d := a.take(); d.Job != first {
+			if d := a.acceptOne(); d.Job != first {
 				t.Errorf("got job %d", d.Job)
 			}
 			second := b.submit(job.Spec{Requires: "gpu<50"})
-			b.is(second, job.Pending)
-			a.say(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 100, Held: a.held, Seen: a.seen, Gauges: map[string]float64{"gpu": 40}}})
-			if d := a.take(); d.Job != second {
+			b.wantState(second, job.Pending)
+			a.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 100, Held: a.held, Seen: a.seen, Gauges: map[string]float64{"gpu": 40}}})
+			if d := a.acceptOne(); d.Job != second {
 				t.Errorf("got job %d", d.Job)
 			}
-			a.say(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 101, Held: a.held, Seen: a.seen, Gauges: map[string]float64{"gpu": 60}}})
-			b.is(b.submit(job.Spec{Requires: "gpu<50"}), job.Pending)
+			a.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 101, Held: a.held, Seen: a.seen, Gauges: map[string]float64{"gpu": 60}}})
+			b.wantState(b.submit(job.Spec{Requires: "gpu<50"}), job.Pending)
 		})
 	})
 	t.Run("explain says why nobody fits", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
-			b.labelled("a", 5, map[string]string{"env": "dev"})
-			b.labelled("b", 5, map[string]string{"env": "dev"})
+		runTest(t, Config{}, func(b *harness) {
+			b.labeledAgent("a", 5, map[string]string{"env": "dev"})
+			b.labeledAgent("b", 5, map[string]string{"env": "dev"})
 			for requires, want := range map[string]string{
 				"env=prod":             `none of the 2 connected agents that could have it is what it requires (env=prod): env is "dev" (a, b)`,
 				"evn=dev":              `(evn=dev): no agent has the label "evn"; did you mean "env"?`,
@@ -100,11 +100,11 @@ func TestRequires(t *testing.T) {
 	})
 }
 
-// TestRequires_as_a_reference_has_it lets agents and jobs come and go at random, and compares who
+// TestRequiresMatchesReferenceModel lets agents and jobs come and go at random, and compares who
 // may have what with a look at all of them.
-func TestRequires_as_a_reference_has_it(t *testing.T) {
+func TestRequiresMatchesReferenceModel(t *testing.T) {
 	t.Parallel()
-	play(t, Config{}, func(b *bundle) {
+	runTest(t, Config{}, func(b *harness) {
 		r := rand.New(rand.NewPCG(1, 2)) //nolint:gosec // a test repeats itself
 		label := func() string { return fmt.Sprint("v", r.IntN(4)) }
 		requires := func() string {
@@ -116,20 +116,20 @@ func TestRequires_as_a_reference_has_it(t *testing.T) {
 		for range 400 {
 			switch n := fmt.Sprint("a", r.IntN(12)); r.IntN(4) {
 			case 0:
-				var p *player
-				for _, x := range b.all {
+				var p *fakeAgent
+				for _, x := range b.agents {
 					if x.id == n {
 						p = x
 					}
 				}
 				if p == nil {
-					b.labelled(n, 1, map[string]string{"x": label(), "y": label()})
+					b.labeledAgent(n, 1, map[string]string{"x": label(), "y": label()})
 				} else {
 					p.hello.Labels, p.hello.Group = map[string]string{"x": label()}, label()
 					p.connect()
 				}
 			case 1:
-				for _, x := range b.all {
+				for _, x := range b.agents {
 					if x.id == n && x.welcomed {
 						for _, d := range x.dispatches() {
 							x.complete(d)
@@ -141,42 +141,42 @@ func TestRequires_as_a_reference_has_it(t *testing.T) {
 			default:
 				b.submit(job.Spec{Requires: requires(), Placement: placement(), Priority: 1 + r.IntN(8)})
 			}
-			b.checkPlaces()
+			b.checkPoolEntries()
 		}
 	})
 }
 
-// checkPlaces fails the test when a job waits that a free agent may have, or when an agent has
+// checkPoolEntries fails the test when a job waits that a free agent may have, or when an agent has
 // one that it may not have.
-func (b *bundle) checkPlaces() {
+func (b *harness) checkPoolEntries() {
 	b.t.Helper()
 	synctest.Wait()
 	t := b.s.term.Load()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, g := range t.groups {
-		if _, waits := g.win.head(); !waits {
+		if _, waits := g.window.head(); !waits {
 			continue
 		}
-		s, err := selector.Parse(g.offer.requires)
+		s, err := selector.Parse(g.requirement.requires)
 		if err != nil {
 			b.t.Fatal(err)
 		}
 		for _, a := range t.agents {
-			if a.class != nil && (g.offer.agent == "" || g.offer.agent == a.id) && s.Matches(a.known()) && t.credit(a) > 0 && t.takes(a, g.key.typ) {
+			if a.class != nil && (g.requirement.agent == "" || g.requirement.agent == a.id) && s.Matches(a.selectorInput()) && t.credit(a) > 0 && t.acceptsType(a, g.key.typ) {
 				b.t.Fatalf("a job that requires %q waits, and agent %s is free: %+v", s, a.id, a.row.Labels)
 			}
 		}
 	}
 	for o, c := range t.pools.all {
-		s, _ := selector.Parse(o.requires) // offeredBy covers invalid selectors
+		s, _ := selector.Parse(o.requires) // isCandidate covers invalid selectors
 		n := 0
 		for _, a := range t.agents {
 			in := false
 			for _, p := range a.pools {
 				in = in || p.class == c
 			}
-			if should := a.class != nil && c.offeredBy(a) && s.Matches(a.known()); in != should {
+			if should := a.class != nil && c.isCandidate(a) && s.Matches(a.selectorInput()); in != should {
 				b.t.Fatalf("agent %s is in the pool %q: %t", a.id, o.requires, in)
 			}
 			if in {
@@ -197,13 +197,13 @@ func BenchmarkRequires(b *testing.B) {
 			t := poolTerm(agents)
 			b.ReportAllocs()
 			for i := 0; b.Loop(); i++ {
-				d := demandOf(&job.Job{Spec: &job.Spec{Type: "work", Queue: "default", Requires: fmt.Sprint("serial=", i%agents)}})
-				g := t.groupOf(d)
-				a := t.choose(g, 0)
+				d := groupKeyOf(&job.Job{Spec: &job.Spec{Type: "work", Queue: "default", Requires: fmt.Sprint("serial=", i%agents)}})
+				g := t.getOrAddGroup(d)
+				a := t.chooseAgent(g, 0)
 				if a == nil || a.id != fmt.Sprint("agent-", i%agents) {
 					b.Fatal("the wrong agent")
 				}
-				t.tidy(g)
+				t.removeIfUnused(g)
 			}
 		})
 	}
@@ -212,13 +212,13 @@ func BenchmarkRequires(b *testing.B) {
 // poolTerm is a term with agents and nothing else.
 func poolTerm(agents int) *term {
 	t := newTerm(newScheduler(Config{}, nil), 1)
-	t.began = time.Now()
+	t.startedAt = time.Now()
 	for i := range agents {
 		id := fmt.Sprint("agent-", i)
-		a := t.agentOf(job.Key(id))
+		a := t.getOrAddAgent(job.Key(id))
 		a.row.Name, a.row.Queues, a.row.Capabilities = id, []string{"default"}, []job.Capability{{Type: "work"}}
 		a.row.Labels = job.LabelsOf(map[string]string{"serial": fmt.Sprint(i), "env": "prod"})
-		t.enlist(a)
+		t.enableAgent(a)
 	}
 	return t
 }

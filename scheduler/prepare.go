@@ -7,23 +7,23 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// nothing is what Prepare returns when it has not changed anything.
-func nothing([]command.Result, error) {}
+// noopDone is what Prepare returns when it has not changed anything.
+func noopDone([]command.Result, error) {}
 
 // preparation is what Prepare did to one entry.
 type preparation struct {
 	t *term
-	// after is an index that was applied before the entry was made.
-	after    uint64
-	assigned []assigned
-	// passed are the groups of which a submission was not assigned.
-	passed []*group
+	// appliedIndex is an index that was applied before the entry was made.
+	appliedIndex uint64
+	assigned     []assignment
+	// skipped are the groups of which a submission was not assigned.
+	skipped []*readyQueue
 }
 
-type assigned struct {
-	item  int
-	agent *agent
-	stake stake
+type assignment struct {
+	item        int
+	agent       *agent
+	reservation reservation
 }
 
 // Prepare is called by the proposer for an entry that is about to be encoded. It
@@ -35,7 +35,7 @@ type assigned struct {
 func (s *Scheduler) Prepare(items []command.Item) func([]command.Result, error) {
 	t := s.term.Load()
 	if t == nil || !t.loaded.Load() {
-		return nothing
+		return noopDone
 	}
 	var p *preparation
 	locked := false
@@ -52,7 +52,7 @@ func (s *Scheduler) Prepare(items []command.Item) func([]command.Result, error) 
 		}
 		if sub.Spec.RunAt != 0 {
 			if now == 0 {
-				now = wall()
+				now = wallNow()
 			}
 			if sub.Spec.RunAt > now {
 				return
@@ -61,9 +61,9 @@ func (s *Scheduler) Prepare(items []command.Item) func([]command.Result, error) 
 		if !locked {
 			locked = true
 			t.mu.Lock()
-			p = &preparation{t: t, after: t.seen}
+			p = &preparation{t: t, appliedIndex: t.feedIndex}
 		}
-		p.consider(i, items[i].Namespace, sub)
+		p.tryAssign(i, items[i].Namespace, sub)
 	}
 	begins := func(i int, c *command.AdvanceRun) {
 		if c != nil {
@@ -84,71 +84,71 @@ func (s *Scheduler) Prepare(items []command.Item) func([]command.Result, error) 
 			begins(i, c.Then)
 		}
 	}
-	if p == nil || len(p.assigned) == 0 && len(p.passed) == 0 {
-		return nothing
+	if p == nil || len(p.assigned) == 0 && len(p.skipped) == 0 {
+		return noopDone
 	}
 	return p.done
 }
 
-// consider assigns an agent to a submission if it may have one now.
-func (p *preparation) consider(item int, namespace string, sub *command.Submit) {
+// tryAssign assigns an agent to a submission if it may have one now.
+func (p *preparation) tryAssign(item int, namespace string, sub *command.Submit) {
 	t := p.t
-	d := demand{job.KeyOf(namespace, sub.Spec.Queue), sub.Spec.Type, sub.Spec.ConstraintKey()}
+	d := groupKey{job.KeyOf(namespace, sub.Spec.Queue), sub.Spec.Type, sub.Spec.ConstraintKey()}
 	g := t.groups[d]
 	if g == nil {
-		if g = t.serveable(d); g == nil {
+		if g = t.addGroupIfServed(d); g == nil {
 			return
 		}
 	}
 	if !g.served() {
 		return
 	}
-	if t.admits(g) && g.unseen == 0 && g.barred <= t.seen && !g.win.ahead(sub.Spec.Priority) && !t.choked() && !g.othersWait() {
-		if a := t.choose(g, 0); a != nil {
+	if t.passesGates(g) && g.proposing == 0 && g.waitForIndex <= t.feedIndex && !g.window.hasJobAhead(sub.Spec.Priority) && !t.sendLimitReached() && !g.tenantsWaiting() {
+		if a := t.chooseAgent(g, 0); a != nil {
 			kib := 1 + (len(sub.Spec.Payload)+len(sub.Spec.PayloadBytes))>>10
-			t.reserve(a, kib)
-			assign := a.assign()
-			s, marks := t.shared.take(g.shares, a)
+			t.reserveCredit(a, kib)
+			assign := a.assignment()
+			s, marks := t.limiters.reserve(g.constraints, a)
 			assign.Rates = marks
 			sub.Assign = &assign
-			p.assigned = append(p.assigned, assigned{item, a, s})
-			t.sticks(g, a)
+			p.assigned = append(p.assigned, assignment{item, a, s})
+			t.assignSticky(g, a)
 			return
 		}
 	}
-	if g.passedBy != p {
-		g.passedBy = p
-		g.unseen++
-		p.passed = append(p.passed, g)
+	if g.skippedBy != p {
+		g.skippedBy = p
+		g.proposing++
+		p.skipped = append(p.skipped, g)
 	}
 }
 
-// othersWait reports whether tenants wait for their turns, which nobody may pass by.
-func (g *group) othersWait() bool {
-	if g.shares == nil {
+// tenantsWaiting reports whether tenants wait for their turns, which nobody may pass by.
+func (g *readyQueue) tenantsWaiting() bool {
+	if g.constraints == nil {
 		return false
 	}
-	return slices.ContainsFunc(g.members, func(m *member) bool {
-		all := m.class.turns[g.key.queue]
-		return all != nil && all.rota.first() != nil
+	return slices.ContainsFunc(g.links, func(m *queueLink) bool {
+		all := m.class.fairQueues[g.key.queue]
+		return all != nil && all.fairQueue.first() != nil
 	})
 }
 
-// serveable returns a new group for the key if any class serves it.
-func (mt *matching) serveable(k demand) *group {
+// addGroupIfServed returns a new group for the key if any class serves it.
+func (mt *matching) addGroupIfServed(k groupKey) *readyQueue {
 	if k.claims != "" {
 		if mt.budget.mayBeSpilled(k) || !mt.budget.fits(k) {
 			return nil
 		}
-		g := mt.groupOf(k)
+		g := mt.getOrAddGroup(k)
 		if !g.served() {
-			mt.tidy(g)
+			mt.removeIfUnused(g)
 			return nil
 		}
 		return g
 	}
-	if mt.exempt(k) && !mt.budget.mayBeSpilled(k) {
-		return mt.groupOf(k)
+	if mt.exemptFromBudget(k) && !mt.budget.mayBeSpilled(k) {
+		return mt.getOrAddGroup(k)
 	}
 	return nil
 }
@@ -165,28 +165,28 @@ func (p *preparation) done(results []command.Result, err error) {
 		own = max(own, results[i].Index)
 	}
 	for _, x := range p.assigned {
-		if err == nil && x.item < len(results) && carriedOut(&results[x.item], own, p.after) {
-			t.decided(x.agent, own)
-			t.shared.settled(x.stake, own)
+		if err == nil && x.item < len(results) && dispatchedByEntry(&results[x.item], own, p.appliedIndex) {
+			t.settleReservation(x.agent, own)
+			t.limiters.settle(x.reservation, own)
 		} else {
-			t.decided(x.agent, 0)
-			t.shared.settled(x.stake, 0)
+			t.settleReservation(x.agent, 0)
+			t.limiters.settle(x.reservation, 0)
 		}
 	}
-	for _, g := range p.passed {
-		g.unseen--
-		if g.passedBy == p {
-			g.passedBy = nil
+	for _, g := range p.skipped {
+		g.proposing--
+		if g.skippedBy == p {
+			g.skippedBy = nil
 		}
 		if err == nil && len(results) > 0 {
-			g.barred = max(g.barred, results[0].Index)
+			g.waitForIndex = max(g.waitForIndex, results[0].Index)
 		}
-		t.tidy(g)
+		t.removeIfUnused(g)
 	}
 }
 
-// carriedOut reports whether the entry of index own, which was made after another one,
+// dispatchedByEntry reports whether the entry of index own, which was made after another one,
 // has dispatched what it submitted.
-func carriedOut(r *command.Result, own, after uint64) bool {
+func dispatchedByEntry(r *command.Result, own, after uint64) bool {
 	return r.Dispatched && !r.Repeated && r.Index == own && own > after
 }

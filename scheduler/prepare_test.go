@@ -12,7 +12,7 @@ import (
 
 // submission is an item as the proposer sees it.
 func submission(spec job.Spec) command.Item {
-	return command.Item{Command: &command.Submit{Spec: normal(spec)}}
+	return command.Item{Command: &command.Submit{Spec: normalizedSpec(spec)}}
 }
 
 func assignOf(item command.Item) *command.Assign { return item.Command.(*command.Submit).Assign }
@@ -32,11 +32,11 @@ func TestPrepare(t *testing.T) {
 	queues, types := []string{"default"}, []string{"work"}
 
 	t.Run("one log entry carries a submission and its dispatch when an agent is free", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			x := b.agent("x", 1)
 			index := b.index
 			id := b.submit(job.Spec{})
-			if d := x.take(); d.Job != id || uint64(d.Fence) != index+1 {
+			if d := x.acceptOne(); d.Job != id || uint64(d.Fence) != index+1 {
 				t.Errorf("dispatched by entry %d, submitted by %d", d.Fence, index+1)
 			}
 		})
@@ -44,8 +44,8 @@ func TestPrepare(t *testing.T) {
 
 	t.Run("what cannot run now is left alone", func(t *testing.T) {
 		s, m := prepared(t)
-		standIn(m, "x", 10, queues, types)
-		m.setPaused("paused", true)
+		addTestAgent(m, "x", 10, queues, types)
+		m.setQueuePaused("paused", true)
 		items := []command.Item{
 			submission(job.Spec{RunAt: job.TimeOf(time.Now().Add(time.Hour))}),
 			submission(job.Spec{Type: "other"}),
@@ -65,7 +65,7 @@ func TestPrepare(t *testing.T) {
 
 	t.Run("credit is not spent twice, and comes back when an assignment was not carried out", func(t *testing.T) {
 		s, m := prepared(t)
-		a := standIn(m, "x", 2, queues, types)
+		a := addTestAgent(m, "x", 2, queues, types)
 		items := []command.Item{submission(job.Spec{}), submission(job.Spec{}), submission(job.Spec{})}
 		done := s.Prepare(items)
 		if assignOf(items[0]) == nil || assignOf(items[1]) == nil || assignOf(items[2]) != nil || a.inflight() != 2 {
@@ -84,8 +84,8 @@ func TestPrepare(t *testing.T) {
 
 	t.Run("the answer of a request that was recorded before spends nothing", func(t *testing.T) {
 		s, m := prepared(t)
-		a := standIn(m, "x", 2, queues, types)
-		m.seen = 8
+		a := addTestAgent(m, "x", 2, queues, types)
+		m.feedIndex = 8
 		done := s.Prepare([]command.Item{submission(job.Spec{}), submission(job.Spec{})})
 		done([]command.Result{{Index: 7, Job: 1, Dispatched: true}, {Index: 9, Job: 2, Dispatched: true}}, nil)
 		if a.inflight() != 1 {
@@ -98,7 +98,7 @@ func TestPrepare(t *testing.T) {
 	})
 
 	t.Run("a request that is repeated again and again leaves its agent the slot", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			x := b.agent("x", 1)
 			item := submission(job.Spec{})
 			item.Request = command.NewRequest("once")
@@ -107,26 +107,26 @@ func TestPrepare(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			b.pass(time.Second)
-			x.complete(x.take())
+			b.advance(time.Second)
+			x.complete(x.acceptOne())
 			for range 5 {
 				if _, err := b.propose(t.Context(), item); err != nil {
 					t.Fatal(err)
 				}
 			}
-			b.pass(6 * time.Second)
+			b.advance(6 * time.Second)
 			if l, ok := b.s.AgentLoad("x"); !ok || l.Held != 0 || l.Credit < 1 {
 				t.Errorf("got %+v", l)
 			}
 			b.submit(job.Spec{})
-			x.complete(x.take())
+			x.complete(x.acceptOne())
 		})
 	})
 
 	t.Run("it does not overtake what waits", func(t *testing.T) {
 		s, m := prepared(t)
-		wait(m, "default", "work", 1)
-		standIn(m, "x", 2, queues, types)
+		addPendingJobs(m, "default", "work", 1)
+		addTestAgent(m, "x", 2, queues, types)
 		items := []command.Item{submission(job.Spec{Priority: 9}), submission(job.Spec{})}
 		s.Prepare(items)
 		if assignOf(items[0]) == nil || assignOf(items[1]) != nil {
@@ -136,10 +136,10 @@ func TestPrepare(t *testing.T) {
 
 	t.Run("it does not overtake a submission that the feed has not told of yet", func(t *testing.T) {
 		s, m := prepared(t)
-		a := standIn(m, "x", 1, queues, types)
+		a := addTestAgent(m, "x", 1, queues, types)
 		first := s.Prepare([]command.Item{submission(job.Spec{}), submission(job.Spec{})})
-		m.forget(m.hold(a, &job.Job{ID: 1, Spec: new(job.Spec)}))
-		m.release(a) // the agent is free again
+		m.removeAttempt(m.addAttempt(a, &job.Job{ID: 1, Spec: new(job.Spec)}))
+		m.releaseReservation(a) // the agent is free again
 		try := func() bool {
 			items := []command.Item{submission(job.Spec{})}
 			s.Prepare(items)(nil, errors.New("no"))
@@ -152,7 +152,7 @@ func TestPrepare(t *testing.T) {
 		if try() {
 			t.Error("overtook one that is recorded")
 		}
-		m.seen = 7
+		m.feedIndex = 7
 		if !try() {
 			t.Error("does not go on when the feed has told")
 		}
@@ -176,10 +176,10 @@ func BenchmarkPrepare(b *testing.B) {
 		set  func(t *term)
 	}{
 		{"nobody serves it", func(*term) {}},
-		{"all are busy", func(t *term) { standIn(t, "x", 1, queues, types).reserved = 1; t.update(t.agents["x"]) }},
+		{"all are busy", func(t *term) { addTestAgent(t, "x", 1, queues, types).reserved = 1; t.updateCredit(t.agents["x"]) }},
 		{"assigned", func(t *term) {
 			for i := range 100 {
-				standIn(t, fmt.Sprint("agent-", i), 1000, queues, types)
+				addTestAgent(t, fmt.Sprint("agent-", i), 1000, queues, types)
 			}
 		}},
 	} {

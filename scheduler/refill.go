@@ -9,12 +9,12 @@ import (
 	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
-// refill asks for more of a group's jobs from the database.
-func (mt *matching) refill(g *group) {
-	if g.filling || !g.served() || g.refused != nil && !g.overflowing() {
+// requestRefill asks for more of a group's jobs from the database.
+func (mt *matching) requestRefill(g *readyQueue) {
+	if g.refilling || !g.served() || g.blockedBy != nil && !g.hasOverflow() {
 		return
 	}
-	g.filling = true
+	g.refilling = true
 	mt.refills = append(mt.refills, g)
 	kick(mt.refillKick)
 }
@@ -43,7 +43,7 @@ func (t *term) refillLoop(ctx context.Context) error {
 				}
 				// Not a reason to end the term: other groups go on.
 				t.log.ErrorContext(ctx, "window not refilled", obs.Queue(string(g.key.queue)), obs.JobType(g.key.typ), obs.Err(err))
-				if !leader.Sleep(ctx, pause) {
+				if !leader.Sleep(ctx, retryDelay) {
 					return nil
 				}
 			}
@@ -60,60 +60,60 @@ func (t *term) refillLoop(ctx context.Context) error {
 //   - what was dispatched or ended since is left out by ReadyJobs, which knows the
 //     newest version of each row. That also has the jobs in the cache when their
 //     dispatch is applied.
-func (t *term) fillWindow(ctx context.Context, g *group, flushed error) error {
+func (t *term) fillWindow(ctx context.Context, g *readyQueue, flushed error) error {
 	t.mu.Lock()
-	after, limit := g.win.through, min(windowPage, max(1, g.win.size()-g.win.len()))
+	after, limit := g.window.through, min(refillPageSize, max(1, g.window.capacity()-g.window.len()))
 	t.mu.Unlock()
 
 	var (
-		entries []entry
-		reached entry
+		entries []pendingJob
+		reached pendingJob
 		all     bool
 	)
 	err := flushed
 	if err == nil {
-		entries, reached, all, err = t.read(ctx, g.key, after, limit)
+		entries, reached, all, err = t.readPending(ctx, g.key, after, limit)
 	}
 	t.s.metrics.refills.Inc()
 
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	late := g.late
-	g.filling, g.late = false, nil
+	late := g.lateArrivals
+	g.refilling, g.lateArrivals = false, nil
 	if err != nil {
 		// Another event, or the next agent, asks again.
 		return err
 	}
-	if g.win.through != after || g.win.complete {
+	if g.window.through != after || g.window.complete {
 		// The window was cut meanwhile: what was read lies behind it.
-		t.feedGroup(g)
+		t.activateGroup(g)
 		return nil
 	}
-	entries = slices.DeleteFunc(entries, func(e entry) bool { return t.attempts[e.id] != nil })
-	g.win.fill(entries, reached, all)
+	entries = slices.DeleteFunc(entries, func(e pendingJob) bool { return t.attempts[e.id] != nil })
+	g.window.fill(entries, reached, all)
 	for _, e := range late {
-		g.win.add(e)
+		g.window.add(e)
 	}
-	t.feedGroup(g)
-	t.tidy(g)
+	t.activateGroup(g)
+	t.removeIfUnused(g)
 	return nil
 }
 
-func (d demand) group() fsm.ReadyGroup {
+func (d groupKey) readyGroup() fsm.ReadyGroup {
 	return fsm.ReadyGroup{Queue: d.queue, Type: d.typ, Claims: d.claims}
 }
 
-// read returns the waiting jobs of a group behind after, where the read has come
+// readPending returns the waiting jobs of a group behind after, where the read has come
 // to, and whether that was all.
-func (t *term) read(ctx context.Context, k demand, after entry, limit int) (entries []entry, reached entry, all bool, err error) {
+func (t *term) readPending(ctx context.Context, k groupKey, after pendingJob, limit int) (entries []pendingJob, reached pendingJob, all bool, err error) {
 	pos := fsm.ReadyPos{Priority: int(after.priority), ReadyAt: after.readyAt, ID: after.id}
-	rows, err := t.s.machine.ReadyJobs(ctx, k.group(), pos, limit)
+	rows, err := t.s.machine.ReadyJobs(ctx, k.readyGroup(), pos, limit)
 	if err != nil {
-		return nil, entry{}, false, err
+		return nil, pendingJob{}, false, err
 	}
-	entries = make([]entry, len(rows))
+	entries = make([]pendingJob, len(rows))
 	for i, row := range rows {
-		entries[i] = entryOf(row)
+		entries[i] = pendingJobOf(row)
 		reached = entries[i]
 	}
 	return entries, reached, len(rows) < limit, nil

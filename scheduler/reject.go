@@ -9,44 +9,44 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// How long a job is kept from an agent that has failed to take it: rejectFirst, doubled
-// with each such failure of the job up to rejectMost.
+// How long a job is kept from an agent that has failed to take it: minRejectBackoff, doubled
+// with each such failure of the job up to maxRejectBackoff.
 const (
-	rejectFirst = time.Second
-	rejectMost  = 30 * time.Second
+	minRejectBackoff = time.Second
+	maxRejectBackoff = 30 * time.Second
 )
 
-// avoidance is which agents a job is not given to for a while, because they have
+// rejectBackoff is which agents a job is not given to for a while, because they have
 // rejected it, not acknowledged it or lost it.
-type avoidance struct {
+type rejectBackoff struct {
 	id         job.ID
 	until      map[string]time.Duration
 	rejections int
-	// group and entry are set while the job is parked: every agent that has credit for
+	// queue and entry are set while the job is parked: every agent that has credit for
 	// it has failed to take it.
-	group *group
-	entry entry
+	queue *readyQueue
+	entry pendingJob
 	timer timer
 }
 
-// rejected takes back an attempt that its agent will not execute. The handler has
+// handleReject takes back an attempt that its agent will not execute. The handler has
 // not begun, so this is safe for jobs that may be executed only once. When the agent has
 // said before that it has, only a result ends the attempt, or the end of its lease.
-func (t *term) rejected(a *agent, m *wire.Reject, now time.Duration, fx *effects) {
-	att := t.owns(a, m.Job, m.Fence)
-	if att == nil || att.phase.over() {
+func (t *term) handleReject(a *agent, m *wire.Reject, now time.Duration, fx *effects) {
+	att := t.ownedAttempt(a, m.Job, m.Fence)
+	if att == nil || att.phase.finishing() {
 		return
 	}
-	if att.hasBegun() {
+	if att.hasStarted() {
 		t.log.Warn("an agent rejects what it has begun; the attempt goes on",
 			obs.Agent(a.id), obs.JobID(att.id), obs.Fence(att.fence))
 		return
 	}
-	t.avoid(att, now)
+	t.avoidAgent(att, now)
 	if !att.phase.acknowledged() || a.running == 0 {
-		t.distrust(att, failedReject, now) // else it is busy, and another may be idle
+		t.countBreakerFailure(att, failureRejected, now) // else it is busy, and another may be idle
 	}
-	reason := clip(m.Reason, maxFailureMessage)
+	reason := truncateUTF8(m.Reason, maxFailureMessage)
 	if reason == "" {
 		reason = "the agent rejected the job"
 	}
@@ -57,53 +57,53 @@ func (t *term) rejected(a *agent, m *wire.Reject, now time.Duration, fx *effects
 	if att.cancelled {
 		fin.Next = job.Cancelled
 	}
-	t.finish(att, fin, fx, nil)
+	t.proposeFinish(att, fin, fx, nil)
 }
 
-// avoid has a job go to another agent than that of its attempt for a while.
-func (t *term) avoid(att *attempt, now time.Duration) {
+// avoidAgent has a job go to another agent than that of its attempt for a while.
+func (t *term) avoidAgent(att *attempt, now time.Duration) {
 	av := t.avoided[att.id]
 	if av == nil {
-		av = &avoidance{id: att.id, until: make(map[string]time.Duration)}
+		av = &rejectBackoff{id: att.id, until: make(map[string]time.Duration)}
 		av.timer.owner = av
 		t.avoided[att.id] = av
 	}
-	backOff := min(rejectFirst<<min(av.rejections, 10), rejectMost)
+	backOff := min(minRejectBackoff<<min(av.rejections, 10), maxRejectBackoff)
 	av.rejections++
 	av.until[att.agent.id] = now + backOff
 	// Kept for longer than it is heeded, so that the back-off grows.
-	t.setTimer(&av.timer, now+2*rejectMost)
+	t.setTimer(&av.timer, now+2*maxRejectBackoff)
 }
 
-// park keeps a job out of its window until the first of the agents that have
-// failed to take it may be tried again, or rejectFirst has passed: another agent may
+// parkJob keeps a job out of its window until the first of the agents that have
+// failed to take it may be tried again, or minRejectBackoff has passed: another agent may
 // have come free.
-func (t *term) park(g *group, e entry) {
+func (t *term) parkJob(g *readyQueue, e pendingJob) {
 	av := t.avoided[e.id]
 	now := t.now()
-	earliest := now + rejectFirst
+	earliest := now + minRejectBackoff
 	for _, at := range av.until {
 		if at > now {
 			earliest = min(earliest, at)
 		}
 	}
-	av.group, av.entry = g, e
+	av.queue, av.entry = g, e
 	t.setTimer(&av.timer, earliest)
 }
 
 // expire implements expirer.
-func (av *avoidance) expire(t *term, now time.Duration, _ *effects) {
-	if g := av.group; g != nil {
-		av.group = nil
-		t.setTimer(&av.timer, now+2*rejectMost)
-		t.restore(g, av.entry)
+func (av *rejectBackoff) expire(t *term, now time.Duration, _ *effects) {
+	if g := av.queue; g != nil {
+		av.queue = nil
+		t.setTimer(&av.timer, now+2*maxRejectBackoff)
+		t.enqueue(g, av.entry)
 		return
 	}
 	delete(t.avoided, av.id)
 }
 
-// unavoid forgets the rejections of a job that an agent has executed.
-func (t *term) unavoid(id job.ID) {
+// clearAvoidance forgets the rejections of a job that an agent has executed.
+func (t *term) clearAvoidance(id job.ID) {
 	if av := t.avoided[id]; av != nil {
 		t.timers.stop(&av.timer)
 		delete(t.avoided, id)

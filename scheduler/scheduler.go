@@ -68,7 +68,7 @@ func (cfg *Config) setDefaults() {
 	cfg.GroupBytes = cmp.Or(cfg.GroupBytes, 1<<30)
 	cfg.MetricNames = max(0, cmp.Or(cfg.MetricNames, 100))
 	cfg.StartAfter = cmp.Or(cfg.StartAfter, time.Second)
-	cfg.AuditEvery = cmp.Or(cfg.AuditEvery, auditEvery)
+	cfg.AuditEvery = cmp.Or(cfg.AuditEvery, defaultAuditInterval)
 }
 
 // Scheduler takes the leader's decisions. Its methods may be called by several
@@ -82,17 +82,17 @@ type Scheduler struct {
 	propose leader.Propose
 
 	term atomic.Pointer[term]
-	// number is the last that the term before gave. Only Lead uses it.
-	number uint64
+	// lastSeq is the last that the term before gave. Only Lead uses it.
+	lastSeq uint64
 
 	// early has what agents said while there was no term: a session's Up may come
 	// before Lead is called.
 	earlyMu sync.Mutex
-	early   []arrival
+	early   []earlyEnvelope
 }
 
-// arrival is an envelope that came before the term.
-type arrival struct {
+// earlyEnvelope is an envelope that came before the term.
+type earlyEnvelope struct {
 	at  time.Time
 	env wire.Envelope
 }
@@ -100,10 +100,10 @@ type arrival struct {
 // Early envelopes are kept for a moment, and not more than a bound: a node that is
 // not about to lead gets none.
 const (
-	earlyFor  = 10 * time.Second
-	earlyMost = 20_000
-	// earlyBytes bounds the results among them.
-	earlyBytes = 8 << 20
+	earlyEnvelopeTTL  = 10 * time.Second
+	maxEarlyEnvelopes = 20_000
+	// maxEarlyResultBytes bounds the results among them.
+	maxEarlyResultBytes = 8 << 20
 )
 
 // New returns a Scheduler. It starts nothing.
@@ -121,13 +121,13 @@ func newScheduler(cfg Config, m machine) *Scheduler {
 // again, for the same term as well.
 func (s *Scheduler) Lead(ctx context.Context, number uint64) error {
 	t := newTerm(s, number)
-	t.number = max(t.number, s.number)
-	defer func() { s.number = t.number }()
+	t.seq = max(t.seq, s.lastSeq)
+	defer func() { s.lastSeq = t.seq }()
 	s.earlyMu.Lock()
 	for _, a := range s.early {
-		if time.Since(a.at) < earlyFor {
+		if time.Since(a.at) < earlyEnvelopeTTL {
 			t.inbox.envelopes = append(t.inbox.envelopes, a.env)
-			t.arrived([]wire.Envelope{a.env})
+			t.countResultBytes([]wire.Envelope{a.env})
 		}
 	}
 	s.early = nil
@@ -137,16 +137,16 @@ func (s *Scheduler) Lead(ctx context.Context, number uint64) error {
 	return t.run(ctx)
 }
 
-// Heard returns the log index up to which this node's term has followed the feed, 0
+// FeedIndex returns the log index up to which this node's term has followed the feed, 0
 // when it does not lead.
-func (s *Scheduler) Heard() uint64 {
-	t := s.leading()
+func (s *Scheduler) FeedIndex() uint64 {
+	t := s.currentTerm()
 	if t == nil {
 		return 0
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.seen
+	return t.feedIndex
 }
 
 // Deliver takes what agents and their nodes say. It does not block.
@@ -162,14 +162,14 @@ func (s *Scheduler) Deliver(envelopes []wire.Envelope) {
 		return
 	}
 	now := time.Now()
-	s.early = slices.DeleteFunc(s.early, func(a arrival) bool { return now.Sub(a.at) >= earlyFor })
+	s.early = slices.DeleteFunc(s.early, func(a earlyEnvelope) bool { return now.Sub(a.at) >= earlyEnvelopeTTL })
 	size := int64(0)
 	for i := range s.early {
-		size += envelopeBytes(&s.early[i].env)
+		size += envelopeResultBytes(&s.early[i].env)
 	}
 	for _, env := range envelopes {
-		if size += envelopeBytes(&env); len(s.early) < earlyMost && size <= earlyBytes {
-			s.early = append(s.early, arrival{now, env})
+		if size += envelopeResultBytes(&env); len(s.early) < maxEarlyEnvelopes && size <= maxEarlyResultBytes {
+			s.early = append(s.early, earlyEnvelope{now, env})
 		}
 	}
 }

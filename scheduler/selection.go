@@ -21,9 +21,9 @@ const (
 	sliceSteps = 50_000
 )
 
-// selection is the state of a pool's membership.
-type selection struct {
-	members map[*agent]*post
+// poolMembership is the state of a pool's membership.
+type poolMembership struct {
+	members map[*agent]*agentEntry
 	// charged is the part of the group budget that the members use, in bytes.
 	charged int
 	// pending has the agents that wait for selectionLoop; allPending means all candidates.
@@ -42,10 +42,10 @@ type selection struct {
 	rejected bool
 }
 
-// decide reports whether an agent belongs to a pool, if that can be decided within b.
-func (c *class) decide(a *agent, cache *selector.Cache, b *budget.Budget) (member, decided bool) {
+// matchInline reports whether an agent belongs to a pool, if that can be decided within b.
+func (c *agentClass) matchInline(a *agent, cache *selector.Cache, b *budget.Budget) (member, decided bool) {
 	switch {
-	case !c.offeredBy(a):
+	case !c.isCandidate(a):
 		return false, true
 	case c.pool.requires == "":
 		return true, true
@@ -53,13 +53,13 @@ func (c *class) decide(a *agent, cache *selector.Cache, b *budget.Budget) (membe
 		return false, false
 	}
 	s, err := cache.ParseWithin(c.pool.requires, b)
-	member = err == nil && s.MatchesWithin(a.known(), b)
+	member = err == nil && s.MatchesWithin(a.selectorInput(), b)
 	return member, b.Err() == nil
 }
 
-// reconsider updates an agent's membership of a pool, now or by way of selectionLoop.
-func (t *term) reconsider(a *agent, c *class, b *budget.Budget) {
-	if member, decided := c.decide(a, &t.pools.cache, b); decided {
+// updateMembership updates an agent's membership of a pool, now or by way of selectionLoop.
+func (t *term) updateMembership(a *agent, c *agentClass, b *budget.Budget) {
+	if member, decided := c.matchInline(a, &t.pools.cache, b); decided {
 		t.setMember(a, c, member)
 		return
 	}
@@ -73,7 +73,7 @@ func (t *term) reconsider(a *agent, c *class, b *budget.Budget) {
 }
 
 // enqueue hands a pool to selectionLoop.
-func (p *pools) enqueue(c *class) {
+func (p *pools) enqueue(c *agentClass) {
 	if c.queued {
 		return
 	}
@@ -83,13 +83,13 @@ func (p *pools) enqueue(c *class) {
 	kick(p.kick)
 }
 
-// round is the work of selectionLoop for one pool: compiling its selector, or evaluating it for
+// selectionRound is the work of selectionLoop for one pool: compiling its selector, or evaluating it for
 // some agents. Its results take effect together, so placement never chooses from part of a new pool.
-type round struct {
-	pool    *class
-	compile bool
-	fits    *selector.Selector
-	err     error
+type selectionRound struct {
+	pool     *agentClass
+	compile  bool
+	selector *selector.Selector
+	err      error
 
 	agents    []*agent
 	snapshots []selector.Agent
@@ -99,7 +99,7 @@ type round struct {
 // selectionLoop runs one round per namespace at a time, in slices, so that expensive selectors
 // delay only the other selectors of their own namespace.
 func (t *term) selectionLoop(ctx context.Context) error {
-	rounds := make(map[string]*round)
+	rounds := make(map[string]*selectionRound)
 	for ctx.Err() == nil {
 		t.mu.Lock()
 		t.startRounds(rounds)
@@ -111,7 +111,7 @@ func (t *term) selectionLoop(ctx context.Context) error {
 			}
 		}
 		for namespace, r := range rounds {
-			if r.work(&t.pools.cache) {
+			if r.runSlice(&t.pools.cache) {
 				delete(rounds, namespace)
 				t.mu.Lock()
 				t.finishRound(r)
@@ -123,7 +123,7 @@ func (t *term) selectionLoop(ctx context.Context) error {
 }
 
 // startRounds starts a round for each namespace that has a waiting pool and no round.
-func (t *term) startRounds(rounds map[string]*round) {
+func (t *term) startRounds(rounds map[string]*selectionRound) {
 	p := &t.pools
 	for namespace, queue := range p.waiting {
 		for len(queue) > 0 && rounds[namespace] == nil {
@@ -138,15 +138,15 @@ func (t *term) startRounds(rounds map[string]*round) {
 	}
 }
 
-func (p *pools) newRound(c *class) *round {
-	r := &round{pool: c, compile: !c.compiled}
+func (p *pools) newRound(c *agentClass) *selectionRound {
+	r := &selectionRound{pool: c, compile: !c.compiled}
 	candidates := c.pending
 	if c.allPending {
 		candidates = p.agents[c.fact]
 	}
 	c.pending, c.allPending = nil, false
 	for a := range candidates {
-		if a.class != nil && c.offeredBy(a) {
+		if a.class != nil && c.isCandidate(a) {
 			r.agents = append(r.agents, a)
 			r.snapshots = append(r.snapshots, selector.Agent{Agent: a.profile, Gauges: a.gauges})
 		}
@@ -154,10 +154,10 @@ func (p *pools) newRound(c *class) *round {
 	return r
 }
 
-// work does one slice of a round, without the mutex, and reports whether the round is complete.
-func (r *round) work(cache *selector.Cache) bool {
-	if r.fits == nil && (r.compile || len(r.agents) > 0) {
-		r.fits, r.err = cache.Parse(r.pool.pool.requires)
+// runSlice does one slice of a round, without the mutex, and reports whether the round is complete.
+func (r *selectionRound) runSlice(cache *selector.Cache) bool {
+	if r.selector == nil && (r.compile || len(r.agents) > 0) {
+		r.selector, r.err = cache.Parse(r.pool.pool.requires)
 	}
 	if r.compile {
 		return true
@@ -165,20 +165,20 @@ func (r *round) work(cache *selector.Cache) bool {
 	// The selector's own limit ends each evaluation long before this budget does.
 	b := budget.WithLimit(2 * sliceSteps)
 	for len(r.results) < len(r.agents) && b.Used() < sliceSteps {
-		r.results = append(r.results, r.err == nil && r.fits.MatchesWithin(r.snapshots[len(r.results)], b))
+		r.results = append(r.results, r.err == nil && r.selector.MatchesWithin(r.snapshots[len(r.results)], b))
 	}
 	return len(r.results) == len(r.agents)
 }
 
 // finishRound applies the results of a round.
-func (t *term) finishRound(r *round) {
+func (t *term) finishRound(r *selectionRound) {
 	c := r.pool
 	if c.queued = false; c.closed {
 		return
 	}
 	if r.compile {
-		t.openPool(c, r.fits, r.err)
-		c.rejected = c.nobody
+		t.openPool(c, r.selector, r.err)
+		c.rejected = c.invalidSelector
 	} else {
 		c.evaluated = true
 	}
@@ -190,13 +190,13 @@ func (t *term) finishRound(r *round) {
 		}
 	}
 	t.chargeMembers(c)
-	t.wake(c)
+	t.wakeClass(c)
 	if len(c.pending) > 0 {
 		t.pools.enqueue(c)
 	}
 	if c.pool.agent != "" && c.rejected {
-		for _, g := range slices.Clone(t.offers[*c.pool]) {
-			t.reseat(g)
+		for _, g := range slices.Clone(t.byRequirement[*c.pool]) {
+			t.reindexGroup(g)
 		}
 	}
 }

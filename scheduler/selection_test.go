@@ -11,10 +11,10 @@ import (
 
 // runRounds does the work of selectionLoop until none is left.
 func (t *term) runRounds() {
-	rounds := make(map[string]*round)
+	rounds := make(map[string]*selectionRound)
 	for t.startRounds(rounds); len(rounds) > 0; t.startRounds(rounds) {
 		for namespace, r := range rounds {
-			if r.work(&t.pools.cache) {
+			if r.runSlice(&t.pools.cache) {
 				delete(rounds, namespace)
 				t.finishRound(r)
 			}
@@ -22,8 +22,8 @@ func (t *term) runRounds() {
 	}
 }
 
-func offerRequiring(requires string) offer {
-	return offerOf(demandOf(&job.Job{Spec: &job.Spec{Type: "work", Queue: "default", Requires: requires}}))
+func offerRequiring(requires string) requirement {
+	return requirementOf(groupKeyOf(&job.Job{Spec: &job.Spec{Type: "work", Queue: "default", Requires: requires}}))
 }
 
 func TestOnlyCheapSelectorsAreEvaluatedUnderTheMutex(t *testing.T) {
@@ -35,7 +35,7 @@ func TestOnlyCheapSelectorsAreEvaluatedUnderTheMutex(t *testing.T) {
 		"env=prod":               {0, agents},
 		`(labels.serial == "7")`: {0, 1},
 	} {
-		c := x.poolOf(offerRequiring(requires))
+		c := x.getOrAddPool(offerRequiring(requires))
 		inline := c.size
 		if x.runRounds(); inline != want.inline || c.size != want.later {
 			t.Errorf("%s: %d members under the mutex and %d later, want %+v", requires, inline, c.size, want)
@@ -48,11 +48,11 @@ func TestEnlistingAnAgentHasOneBudgetForAllPools(t *testing.T) {
 	x := poolTerm(1)
 	for i := range inlineSteps {
 		o := offerRequiring(fmt.Sprint("env!=", i))
-		x.offers[o] = []*group{{win: window{complete: true}, offer: o}}
-		x.poolOf(o)
+		x.byRequirement[o] = []*readyQueue{{window: window{complete: true}, requirement: o}}
+		x.getOrAddPool(o)
 	}
 	a := x.agents["agent-0"]
-	x.enlist(a)
+	x.enableAgent(a)
 	inline := len(a.pools)
 	if x.runRounds(); inline == inlineSteps || len(a.pools) != inlineSteps {
 		t.Errorf("the agent joined %d pools under the mutex and %d in total", inline, len(a.pools))
@@ -62,16 +62,16 @@ func TestEnlistingAnAgentHasOneBudgetForAllPools(t *testing.T) {
 func TestResultForAnOutdatedAgentIsDiscarded(t *testing.T) {
 	t.Parallel()
 	x := poolTerm(1)
-	c := x.poolOf(offerRequiring(`labels.env.startsWith("prod")`))
+	c := x.getOrAddPool(offerRequiring(`labels.env.startsWith("prod")`))
 	x.runRounds()
 	a := x.agents["agent-0"]
-	x.enlist(a)
-	rounds := make(map[string]*round)
+	x.enableAgent(a)
+	rounds := make(map[string]*selectionRound)
 	x.startRounds(rounds)
 	a.row.Labels = job.LabelsOf(map[string]string{"env": "dev"})
-	x.enlist(a)
+	x.enableAgent(a)
 	for _, r := range rounds {
-		r.work(&x.pools.cache)
+		r.runSlice(&x.pools.cache)
 		x.finishRound(r)
 	}
 	if len(rounds) != 1 || c.size != 0 {
@@ -81,14 +81,14 @@ func TestResultForAnOutdatedAgentIsDiscarded(t *testing.T) {
 
 func TestStoredSelectorOverTheLimitAffectsOnlyItsJob(t *testing.T) {
 	t.Parallel()
-	play(t, Config{}, func(b *bundle) {
+	runTest(t, Config{}, func(b *harness) {
 		poison := b.submit(job.Spec{Requires: "[[1]]" + strings.Repeat(".map(a,[a,a,a,a,a,a,a,a])", 12) + ".all(a,a==a)"})
-		b.leadAgain()
+		b.restartTerm()
 		if why, err := b.s.Explain(t.Context(), poison); err != nil || len(why) != 1 || why[0].Kind != InvalidSelector {
 			t.Errorf("explanation without agents: %+v, %v", why, err)
 		}
 		a := b.agent("a", 5)
-		if plain := b.submit(job.Spec{}); a.take().Job != plain {
+		if plain := b.submit(job.Spec{}); a.acceptOne().Job != plain {
 			t.Error("the plain job was not dispatched")
 		}
 		why, err := b.s.Explain(t.Context(), poison)
@@ -100,31 +100,31 @@ func TestStoredSelectorOverTheLimitAffectsOnlyItsJob(t *testing.T) {
 
 func TestDeferredSelectorFollowsGauges(t *testing.T) {
 	t.Parallel()
-	play(t, Config{}, func(b *bundle) {
+	runTest(t, Config{}, func(b *harness) {
 		a := b.agent("a", 5)
 		spec := job.Spec{Requires: "(gauges.gpu < 50)"}
 		id := b.submit(spec)
-		b.is(id, job.Pending)
-		a.say(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 100, Seen: a.seen, Gauges: map[string]float64{"gpu": 40}}})
-		if d := a.take(); d.Job != id {
+		b.wantState(id, job.Pending)
+		a.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 100, Seen: a.seen, Gauges: map[string]float64{"gpu": 40}}})
+		if d := a.acceptOne(); d.Job != id {
 			t.Errorf("got job %d", d.Job)
 		}
-		a.say(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 101, Held: a.held, Seen: a.seen, Gauges: map[string]float64{"gpu": 60}}})
-		b.is(b.submit(spec), job.Pending)
+		a.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 101, Held: a.held, Seen: a.seen, Gauges: map[string]float64{"gpu": 60}}})
+		b.wantState(b.submit(spec), job.Pending)
 	})
 }
 
 func TestStickyKeyMovesWhenADeferredSelectorRejectsItsAgent(t *testing.T) {
 	t.Parallel()
-	play(t, Config{}, func(b *bundle) {
-		dev := b.labelled("dev", 5, map[string]string{"env": "dev"})
+	runTest(t, Config{}, func(b *harness) {
+		dev := b.labeledAgent("dev", 5, map[string]string{"env": "dev"})
 		b.submit(job.Spec{Placement: "sticky k"})
-		dev.take()
-		prod := b.labelled("prod", 5, map[string]string{"env": "prod"})
-		if id := b.submit(job.Spec{Placement: "sticky k", Requires: `(labels.env != "x")`}); dev.take().Job != id {
+		dev.acceptOne()
+		prod := b.labeledAgent("prod", 5, map[string]string{"env": "prod"})
+		if id := b.submit(job.Spec{Placement: "sticky k", Requires: `(labels.env != "x")`}); dev.acceptOne().Job != id {
 			t.Error("a matching agent lost its key")
 		}
-		if id := b.submit(job.Spec{Placement: "sticky k", Requires: `(labels.env == "prod")`}); prod.take().Job != id {
+		if id := b.submit(job.Spec{Placement: "sticky k", Requires: `(labels.env == "prod")`}); prod.acceptOne().Job != id {
 			t.Error("the key did not move")
 		}
 	})

@@ -7,21 +7,21 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// schemaPolicies is the schema with which every node knows attempts that are put off.
-const schemaPolicies = 6
+// snoozeSchemaVersion is the schema with which every node knows attempts that are put off.
+const snoozeSchemaVersion = 6
 
-// policyFor returns what the job's type says of a failure, nil when that is nothing. It is
+// errorPolicyFor returns what the job's type says of a failure, nil when that is nothing. It is
 // asked now, so a change of the type counts for jobs that are there already.
-func (t *term) policyFor(att *attempt, failure *job.Failure) *job.ErrorPolicy {
+func (t *term) errorPolicyFor(att *attempt, failure *job.Failure) *job.ErrorPolicy {
 	namespace, _ := att.agent.key.Split()
-	if row := t.s.machine.Type(job.KeyOf(namespace, att.typ)); row != nil {
+	if row := t.s.machine.Type(job.KeyOf(namespace, att.jobType)); row != nil {
 		return row.ErrorPolicyFor(failure)
 	}
 	return nil
 }
 
-// delayBy is how long a policy has a job wait: as it says, or as the job's own does.
-func (t *term) delayBy(p *job.ErrorPolicy, att *attempt) job.Duration {
+// policyDelay is how long a policy has a job wait: as it says, or as the job's own does.
+func (t *term) policyDelay(p *job.ErrorPolicy, att *attempt) job.Duration {
 	delay := p.Delay
 	if delay == 0 {
 		delay = att.retry.Delay(att.failures + 1)
@@ -29,25 +29,25 @@ func (t *term) delayBy(p *job.ErrorPolicy, att *attempt) job.Duration {
 	return t.jittered(delay, att.retry.NoJitter)
 }
 
-// putOff ends an attempt with nothing done and no failure counted, and has the job wait. A
+// snooze ends an attempt with nothing done and no failure counted, and has the job wait. A
 // job that has been put off as often as the settings allow fails with the outcome instead,
 // each time, so that none goes on for ever without anybody seeing it.
-func (t *term) putOff(att *attempt, outcome job.Outcome, failure *job.Failure, wait job.Duration) *command.Finish {
+func (t *term) snooze(att *attempt, outcome job.Outcome, failure *job.Failure, wait job.Duration) *command.Finish {
 	wait = min(max(wait, job.MinSnooze), job.MaxDuration)
 	if int64(att.snoozed) >= t.settings.MaxSnoozes {
 		tired := *failure
-		tired.Message = clip(fmt.Sprintf("it was put off %d times before, and the setting max_snoozes is %d: %s", att.snoozed, t.settings.MaxSnoozes, failure.Message), maxFailureMessage)
-		return t.failedOnce(att, outcome, &tired, false, wait)
+		tired.Message = truncateUTF8(fmt.Sprintf("it was put off %d times before, and the setting max_snoozes is %d: %s", att.snoozed, t.settings.MaxSnoozes, failure.Message), maxFailureMessage)
+		return t.retryOrFail(att, outcome, &tired, false, wait)
 	}
-	if t.s.machine.SchemaVersion() < schemaPolicies {
-		return t.failedOnce(att, outcome, failure, false, wait)
+	if t.s.machine.SchemaVersion() < snoozeSchemaVersion {
+		return t.retryOrFail(att, outcome, failure, false, wait)
 	}
 	fin := &command.Finish{
 		Job: att.id, Fence: att.fence, Outcome: job.OutcomeSnoozed, Error: failure,
-		Next: job.Scheduled, RunAt: wall().Add(wait),
+		Next: job.Scheduled, RunAt: wallNow().Add(wait),
 	}
 	if att.cancelled {
-		return endCancelled(fin)
+		return asCancelled(fin)
 	}
 	return fin
 }

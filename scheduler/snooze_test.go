@@ -11,11 +11,11 @@ import (
 )
 
 // snooze has an agent put a job off.
-func (p *player) snooze(d *wire.Dispatch, wait job.Duration) *wire.ResultAck {
+func (p *fakeAgent) snooze(d *wire.Dispatch, wait job.Duration) *wire.ResultAck {
 	p.b.t.Helper()
 	p.release(d.Job)
-	p.got()
-	p.say(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "snoozed", Snooze: int64(wait)}})
+	p.takeInbox()
+	p.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "snoozed", Snooze: int64(wait)}})
 	for _, m := range p.peek() {
 		if m.ResultAck != nil {
 			return m.ResultAck
@@ -27,64 +27,64 @@ func (p *player) snooze(d *wire.Dispatch, wait job.Duration) *wire.ResultAck {
 func TestSnooze(t *testing.T) {
 	t.Parallel()
 	t.Run("it counts no failure, and the job waits as long as the handler says", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			x := b.agent("x", 1)
 			id := b.submit(job.Spec{MaxAttempts: 1})
-			d := x.take()
+			d := x.acceptOne()
 			if a := x.snooze(d, job.Minute); a == nil || !a.Accepted {
 				t.Errorf("answered with %+v", a)
 			}
 			if a := x.snooze(d, job.Minute); a == nil || !a.Accepted { // it comes again
 				t.Errorf("again answered with %+v", a)
 			}
-			b.pass(59 * time.Second)
-			if j := b.is(id, job.Scheduled); j.Failures != 0 || j.Snoozed != 1 {
+			b.advance(59 * time.Second)
+			if j := b.wantState(id, job.Scheduled); j.Failures != 0 || j.Snoozed != 1 {
 				t.Errorf("%+v", j)
 			}
-			b.pass(time.Second)
-			if d = x.take(); d.Snoozed != 1 || d.Attempt != 2 {
+			b.advance(time.Second)
+			if d = x.acceptOne(); d.Snoozed != 1 || d.Attempt != 2 {
 				t.Errorf("%+v", d)
 			}
 			x.snooze(d, 0)
-			if d := b.is(id, job.Scheduled).ReadyAt.Sub(job.TimeOf(time.Now())); d != job.MinSnooze {
+			if d := b.wantState(id, job.Scheduled).ReadyAt.Sub(job.TimeOf(time.Now())); d != job.MinSnooze {
 				t.Errorf("the least time is %s", d)
 			}
 		})
 	})
 
 	t.Run("as often as max_snoozes says, then each time is a failure", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			b.configure("max_snoozes", 2)
 			x := b.agent("x", 1)
 			id := b.submit(job.Spec{MaxAttempts: 2})
 			for range 3 {
-				x.snooze(x.take(), job.Second)
-				b.pass(time.Second)
+				x.snooze(x.acceptOne(), job.Second)
+				b.advance(time.Second)
 			}
-			j := b.is(id, job.Dispatched)
+			j := b.wantState(id, job.Dispatched)
 			if j.Failures != 1 || j.Snoozed != 2 || !strings.Contains(j.Error.Message, "max_snoozes is 2") {
 				t.Errorf("%+v, %+v", j, j.Error)
 			}
-			x.snooze(x.take(), job.Second)
-			b.is(id, job.Failed)
+			x.snooze(x.acceptOne(), job.Second)
+			b.wantState(id, job.Failed)
 		})
 	})
 
 	t.Run("one that was to be cancelled is", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			x := b.agent("x", 1)
 			id := b.submit(job.Spec{})
-			d := x.take()
+			d := x.acceptOne()
 			b.record(&command.Cancel{Job: id})
 			x.snooze(d, job.Minute)
-			b.is(id, job.Cancelled)
+			b.wantState(id, job.Cancelled)
 		})
 	})
 }
 
 func TestErrorPolicies(t *testing.T) {
 	t.Parallel()
-	play(t, Config{}, func(b *bundle) {
+	runTest(t, Config{}, func(b *harness) {
 		b.record(&command.SetType{Name: "work", Spec: job.TypeSpec{Errors: []job.ErrorPolicy{
 			{Match: "smtp: 4*", Action: job.ErrorSnooze, Delay: job.Hour},
 			{Match: "smtp", Action: job.ErrorFail},
@@ -95,8 +95,8 @@ func TestErrorPolicies(t *testing.T) {
 		after := func(outcome string, f *wire.Failure, want job.State, delay job.Duration, failures int) {
 			t.Helper()
 			id := b.submit(exact)
-			x.result(x.take(), outcome, f)
-			j := b.is(id, want)
+			x.result(x.acceptOne(), outcome, f)
+			j := b.wantState(id, want)
 			if j.Failures != failures {
 				t.Errorf("%+v: %d failures", f, j.Failures)
 			}
@@ -115,7 +115,7 @@ func TestErrorPolicies(t *testing.T) {
 		// A change counts for a job that is there already.
 		id := b.submit(exact)
 		b.record(&command.SetType{Name: "work"})
-		x.result(x.take(), "failed", &wire.Failure{Kind: "smtp", Message: "550 no such user"})
-		b.is(id, job.Scheduled)
+		x.result(x.acceptOne(), "failed", &wire.Failure{Kind: "smtp", Message: "550 no such user"})
+		b.wantState(id, job.Scheduled)
 	})
 }

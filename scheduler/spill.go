@@ -25,16 +25,16 @@ const (
 	// Strings are counted separately.
 	groupBytes, keyBytes, poolBytes = 1000, 400, 1500
 
-	// scanEvery is the interval between scans while a queue is spilled, and scanPage the number of
+	// scanInterval is the interval between scans while a queue is spilled, and scanPageSize the number of
 	// groups that are read from a queue before the next queue has its turn.
-	scanEvery = 50 * time.Millisecond
-	scanPage  = 128
-	// cleanEvery is the minimum interval between evictions and between searches for unused groups
+	scanInterval = 50 * time.Millisecond
+	scanPageSize = 128
+	// cleanupInterval is the minimum interval between evictions and between searches for unused groups
 	// and pools.
-	cleanEvery = time.Second
-	// A group survives blockedTurns evictions if it has no agent or a gate rejects it, and
-	// runnableTurns if it only waits for a busy agent.
-	blockedTurns, runnableTurns = 1, 10
+	cleanupInterval = time.Second
+	// A group survives blockedGraceEvictions evictions if it has no agent or a gate rejects it, and
+	// runnableGraceEvictions if it only waits for a busy agent.
+	blockedGraceEvictions, runnableGraceEvictions = 1, 10
 )
 
 // unservedAccount is the key in groupBudget.byQueue for groups without claims that had no agent
@@ -46,17 +46,17 @@ type groupBudget struct {
 	limit, used int
 	byQueue     map[job.Key]int
 	// spilled has the queues that may have pending jobs without a group.
-	spilled map[job.Key]*scan
+	spilled map[job.Key]*spillScan
 	// unservedSpilled is set for the rest of the term once a group without claims has been spilled.
 	unservedSpilled bool
 	// unverified has groups that may have no jobs left, but that no refill will read.
-	unverified map[*group]struct{}
+	unverified map[*readyQueue]struct{}
 	kick       chan struct{}
 }
 
-// scan is a pass over the groups of a spilled queue. Only missed is shared; the other fields belong
+// spillScan is a pass over the groups of a spilled queue. Only missed is shared; the other fields belong
 // to spillLoop.
-type scan struct {
+type spillScan struct {
 	// missed is set if a group was spilled since the pass started.
 	missed bool
 	// after is the last group that was handled. It is zero between passes.
@@ -69,8 +69,8 @@ type scan struct {
 
 func newGroupBudget(limit int) groupBudget {
 	return groupBudget{
-		limit: limit, byQueue: make(map[job.Key]int), spilled: make(map[job.Key]*scan),
-		unverified: make(map[*group]struct{}), kick: make(chan struct{}, 1),
+		limit: limit, byQueue: make(map[job.Key]int), spilled: make(map[job.Key]*spillScan),
+		unverified: make(map[*readyQueue]struct{}), kick: make(chan struct{}, 1),
 	}
 }
 
@@ -92,7 +92,7 @@ func (b *groupBudget) charge(queue job.Key, bytes int) {
 
 // fits reports whether a new group may be created outside a scan. In a spilled queue, part of the
 // space is reserved for the scan, so that new jobs cannot starve old ones.
-func (b *groupBudget) fits(d demand) bool {
+func (b *groupBudget) fits(d groupKey) bool {
 	if d.claims == "" {
 		return b.below(unservedAccount, 3)
 	}
@@ -103,7 +103,7 @@ func (b *groupBudget) fits(d demand) bool {
 }
 
 // mayBeSpilled reports whether the database may have jobs for d although there is no group.
-func (b *groupBudget) mayBeSpilled(d demand) bool {
+func (b *groupBudget) mayBeSpilled(d groupKey) bool {
 	if d.claims == "" {
 		return b.unservedSpilled
 	}
@@ -111,7 +111,7 @@ func (b *groupBudget) mayBeSpilled(d demand) bool {
 }
 
 // spillGroup records that d has pending jobs without a group.
-func (b *groupBudget) spillGroup(d demand) {
+func (b *groupBudget) spillGroup(d groupKey) {
 	if d.claims == "" {
 		b.unservedSpilled = true
 	} else {
@@ -119,8 +119,8 @@ func (b *groupBudget) spillGroup(d demand) {
 	}
 }
 
-// exempt reports whether d has no claims and an agent, so that its group is created in any case.
-func (mt *matching) exempt(d demand) bool {
+// exemptFromBudget reports whether d has no claims and an agent, so that its group is created in any case.
+func (mt *matching) exemptFromBudget(d groupKey) bool {
 	if d.claims != "" {
 		return false
 	}
@@ -132,8 +132,8 @@ func (mt *matching) exempt(d demand) bool {
 	return false
 }
 
-// account returns the key in groupBudget.byQueue that the group is charged to.
-func (g *group) account() job.Key {
+// budgetAccount returns the key in groupBudget.byQueue that the group is charged to.
+func (g *readyQueue) budgetAccount() job.Key {
 	if g.key.claims == "" {
 		return unservedAccount
 	}
@@ -143,43 +143,43 @@ func (g *group) account() job.Key {
 // spill records that a queue has pending jobs without a group.
 func (b *groupBudget) spill(queue job.Key) {
 	if b.spilled[queue] == nil {
-		b.spilled[queue] = new(scan)
+		b.spilled[queue] = new(spillScan)
 		kick(b.kick)
 	}
 	b.spilled[queue].missed = true
 }
 
 // estimateBytes returns the memory that a listed group keeps alive, apart from its window.
-func (g *group) estimateBytes() int {
-	if g.key.claims == "" || g.shares == nil {
+func (g *readyQueue) estimateBytes() int {
+	if g.key.claims == "" || g.constraints == nil {
 		if g.served() {
 			return 0
 		}
 		return groupBytes + 3*(len(g.key.queue)+len(g.key.typ))
 	}
 	// The claims are held encoded, decoded, and as keys of limiters or of a pool.
-	n := groupBytes + 3*(len(g.key.claims)+len(g.key.queue)+len(g.key.typ)) + keyBytes*(len(g.shares.claims)+len(g.shares.charges))
-	if g.offer.pooled() || g.shares.stick != nil {
+	n := groupBytes + 3*(len(g.key.claims)+len(g.key.queue)+len(g.key.typ)) + keyBytes*(len(g.constraints.semaphores)+len(g.constraints.rates))
+	if g.requirement.needsPool() || g.constraints.sticky != nil {
 		n += poolBytes
 	}
 	return n
 }
 
 // groupOrSpill returns the group for a pending job, or nil if the job is left to spillLoop.
-func (mt *matching) groupOrSpill(d demand) *group {
+func (mt *matching) groupOrSpill(d groupKey) *readyQueue {
 	if g := mt.groups[d]; g != nil {
 		return g
 	}
 	// A when_full policy must be applied now, so such a group may exceed its queue's share.
-	if b := &mt.budget; !b.fits(d) && !mt.exempt(d) && (b.used >= b.limit || !hasOverflowPolicy(d)) {
+	if b := &mt.budget; !b.fits(d) && !mt.exemptFromBudget(d) && (b.used >= b.limit || !hasOverflowPolicy(d)) {
 		b.spillGroup(d)
 		return nil
 	}
-	return mt.groupOf(d)
+	return mt.getOrAddGroup(d)
 }
 
 // hasOverflowPolicy reports whether any limit of d has a when_full policy other than waiting.
-func hasOverflowPolicy(d demand) bool {
+func hasOverflowPolicy(d groupKey) bool {
 	c, err := d.claims.Constraints()
 	return err == nil &&
 		(slices.ContainsFunc(c.Concurrency, func(x job.Concurrency) bool { return x.WhenFull != job.QueueWhenFull }) ||
@@ -193,8 +193,8 @@ func (t *term) loadGroups(ctx context.Context) error {
 		if found, err := t.s.machine.NextReadyGroup(ctx, &at); err != nil || !found {
 			return err
 		}
-		if d := (demand{at.Queue, at.Type, at.Claims}); t.budget.fits(d) || t.exempt(d) {
-			t.adopt(&group{key: d, win: window{through: start}})
+		if d := (groupKey{at.Queue, at.Type, at.Claims}); t.budget.fits(d) || t.exemptFromBudget(d) {
+			t.addGroup(&readyQueue{key: d, window: window{through: queueStart}})
 		} else {
 			t.budget.spillGroup(d)
 		}
@@ -210,12 +210,12 @@ func (t *term) spillLoop(ctx context.Context) error {
 		case <-t.budget.kick:
 		}
 		var err error
-		for until := t.now() + cleanEvery; t.now() < until; {
+		for until := t.now() + cleanupInterval; t.now() < until; {
 			more := false
 			if err == nil {
 				more, err = t.scanQueues(ctx)
 			}
-			if !more && !leader.Sleep(ctx, scanEvery) {
+			if !more && !leader.Sleep(ctx, scanInterval) {
 				return nil
 			}
 		}
@@ -230,7 +230,7 @@ func (t *term) spillLoop(ctx context.Context) error {
 		if t.pools.sweepAt = 0; len(t.budget.spilled) > 0 {
 			t.pools.sweepAt = -1 // the members of idle pools use the space that the scans need
 		}
-		t.sweep()
+		t.sweepPools()
 		if len(t.budget.spilled)+len(t.budget.unverified) > 0 {
 			kick(t.budget.kick)
 		}
@@ -241,7 +241,7 @@ func (t *term) spillLoop(ctx context.Context) error {
 // scanQueues advances the scan of each spilled queue by a page. It reports whether a scan can
 // continue immediately.
 func (t *term) scanQueues(ctx context.Context) (more bool, err error) {
-	due, flush := make(map[job.Key]*scan), false
+	due, flush := make(map[job.Key]*spillScan), false
 	t.mu.Lock()
 	for queue, s := range t.budget.spilled {
 		if s.notBefore > t.now() {
@@ -272,8 +272,8 @@ func (t *term) scanQueues(ctx context.Context) (more bool, err error) {
 }
 
 // scanQueue loads up to a page of groups, and reports whether the scan can continue immediately.
-func (t *term) scanQueue(ctx context.Context, queue job.Key, s *scan) (bool, error) {
-	for range scanPage {
+func (t *term) scanQueue(ctx context.Context, queue job.Key, s *spillScan) (bool, error) {
+	for range scanPageSize {
 		next := s.after
 		next.Queue = queue
 		found, err := t.s.machine.NextReadyGroup(ctx, &next)
@@ -284,7 +284,7 @@ func (t *term) scanQueue(ctx context.Context, queue job.Key, s *scan) (bool, err
 			t.finishScan(queue, s)
 			return false, nil
 		}
-		if !t.loadSpilled(demand{queue, next.Type, next.Claims}) {
+		if !t.loadSpilled(groupKey{queue, next.Type, next.Claims}) {
 			return false, nil
 		}
 		s.after = next
@@ -293,22 +293,22 @@ func (t *term) scanQueue(ctx context.Context, queue job.Key, s *scan) (bool, err
 }
 
 // loadSpilled creates the group for d if it is spilled. It returns false if there is no space.
-func (t *term) loadSpilled(d demand) bool {
+func (t *term) loadSpilled(d groupKey) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.groups[d] != nil || d.claims == "" && !t.exempt(d) {
+	if t.groups[d] != nil || d.claims == "" && !t.exemptFromBudget(d) {
 		return true
 	}
 	if d.claims != "" && !t.budget.below(d.queue, 1) {
 		return false
 	}
-	t.tidy(t.groupOf(d)) // its jobs may have been canceled since they were read
+	t.removeIfUnused(t.getOrAddGroup(d)) // its jobs may have been canceled since they were read
 	return true
 }
 
 // finishScan ends a pass. A pass that needed evictions is followed by a pause of the same length,
 // which limits the CPU time spent on jobs that stay blocked.
-func (t *term) finishScan(queue job.Key, s *scan) {
+func (t *term) finishScan(queue job.Key, s *spillScan) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !s.missed {
@@ -335,34 +335,34 @@ func (t *term) evict() {
 	if !stalled && excess <= 0 {
 		return
 	}
-	var victims []*group
+	var victims []*readyQueue
 	for _, g := range t.groups {
-		if g.key.claims == "" || t.budget.below(g.key.queue, 2) || g.filling || g.unseen > 0 {
+		if g.key.claims == "" || t.budget.below(g.key.queue, 2) || g.refilling || g.proposing > 0 {
 			continue
 		}
-		if c := t.pools.all[g.offer]; c != nil && c.queued && !c.evaluated {
+		if c := t.pools.all[g.requirement]; c != nil && c.queued && !c.evaluated {
 			continue // its agents are not known yet
 		}
-		if g.turns++; excess > 0 || g.turns > runnableTurns || g.turns > blockedTurns && g.blocked() {
+		if g.evictionsSurvived++; excess > 0 || g.evictionsSurvived > runnableGraceEvictions || g.evictionsSurvived > blockedGraceEvictions && g.blocked() {
 			victims, excess = append(victims, g), excess-g.bytes
-			if c := t.pools.all[g.offer]; c != nil && len(t.offers[g.offer]) == 1 {
+			if c := t.pools.all[g.requirement]; c != nil && len(t.byRequirement[g.requirement]) == 1 {
 				excess -= c.charged
 			}
 		}
 	}
 	for _, g := range victims {
-		g.win.clear()
-		t.remove(g)
+		g.window.clear()
+		t.removeGroup(g)
 		t.budget.spill(g.key.queue)
 	}
 }
 
 // blocked reports whether the group has no agent or is rejected by a gate.
-func (g *group) blocked() bool { return !g.served() || g.refused != nil }
+func (g *readyQueue) blocked() bool { return !g.served() || g.blockedBy != nil }
 
 // releaseEmpty removes the unverified groups that have no pending jobs in the database.
 func (t *term) releaseEmpty(ctx context.Context) error {
-	arrivals := make(map[*group]uint64)
+	arrivals := make(map[*readyQueue]uint64)
 	t.mu.Lock()
 	for g := range t.budget.unverified {
 		arrivals[g] = g.arrivals
@@ -382,14 +382,14 @@ func (t *term) releaseEmpty(ctx context.Context) error {
 		}
 		delete(t.budget.unverified, g)
 		t.mu.Unlock()
-		entries, _, _, err := t.read(ctx, g.key, start, 1)
+		entries, _, _, err := t.readPending(ctx, g.key, queueStart, 1)
 		if err != nil {
 			return err
 		}
 		t.mu.Lock()
-		if len(entries) == 0 && g.arrivals == before && !g.filling {
-			g.win.complete = true
-			t.tidy(g)
+		if len(entries) == 0 && g.arrivals == before && !g.refilling {
+			g.window.complete = true
+			t.removeIfUnused(g)
 		}
 		t.mu.Unlock()
 	}

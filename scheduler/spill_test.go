@@ -18,7 +18,7 @@ import (
 const smallBudget = 50_000
 
 // groupUsage returns the charged bytes and the numbers of pools and spilled queues.
-func (b *bundle) groupUsage() (bytes, pools, spilled int) {
+func (b *harness) groupUsage() (bytes, pools, spilled int) {
 	synctest.Wait()
 	t := b.s.term.Load()
 	t.mu.Lock()
@@ -29,7 +29,7 @@ func (b *bundle) groupUsage() (bytes, pools, spilled int) {
 func TestSpilledJobsAreDispatchedPastBlockedOnes(t *testing.T) {
 	t.Parallel()
 	for _, restart := range []bool{false, true} {
-		play(t, Config{GroupBytes: smallBudget}, func(b *bundle) {
+		runTest(t, Config{GroupBytes: smallBudget}, func(b *harness) {
 			runnable := make(map[job.ID]bool)
 			for i := range 30 {
 				b.submit(job.Spec{Requires: fmt.Sprintf(`(labels.env == "%d")`, i)})
@@ -38,9 +38,9 @@ func TestSpilledJobsAreDispatchedPastBlockedOnes(t *testing.T) {
 				runnable[b.submit(job.Spec{Requires: fmt.Sprintf(`(labels.env != "%d")`, i%20)})] = true
 			}
 			if restart {
-				b.leadAgain()
+				b.restartTerm()
 			}
-			a := b.labelled("a", 5, map[string]string{"env": "prod"})
+			a := b.labeledAgent("a", 5, map[string]string{"env": "prod"})
 			plain := b.submit(job.Spec{})
 			for second := 0; len(runnable) > 0; second++ {
 				for ds := a.dispatches(); len(ds) > 0; ds = a.dispatches() {
@@ -49,14 +49,14 @@ func TestSpilledJobsAreDispatchedPastBlockedOnes(t *testing.T) {
 							t.Fatalf("unexpected dispatch of job %d", d.Job)
 						}
 						delete(runnable, d.Job)
-						a.say(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed"}})
+						a.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed"}})
 					}
 				}
-				b.is(plain, job.Completed)
+				b.wantState(plain, job.Completed)
 				if bytes, _, _ := b.groupUsage(); bytes > smallBudget || second > 120 {
 					t.Fatalf("after %d s, groups use %d bytes and %d jobs wait", second, bytes, len(runnable))
 				}
-				b.pass(time.Second)
+				b.advance(time.Second)
 			}
 		})
 	}
@@ -65,15 +65,15 @@ func TestSpilledJobsAreDispatchedPastBlockedOnes(t *testing.T) {
 func TestUnservedGroupsAreSpilledUntilAnAgentConnects(t *testing.T) {
 	t.Parallel()
 	for _, restart := range []bool{false, true} {
-		play(t, Config{GroupBytes: smallBudget}, func(b *bundle) {
+		runTest(t, Config{GroupBytes: smallBudget}, func(b *harness) {
 			for i := range 60 {
 				b.submit(job.Spec{Queue: fmt.Sprint("q", i), Type: fmt.Sprint("t", i)})
 			}
 			first := b.submit(job.Spec{Queue: "z"})
 			if restart {
-				b.leadAgain()
+				b.restartTerm()
 			}
-			b.pass(time.Second)
+			b.advance(time.Second)
 			x := b.s.term.Load()
 			x.mu.Lock()
 			groups := len(x.groups)
@@ -81,24 +81,24 @@ func TestUnservedGroupsAreSpilledUntilAnAgentConnects(t *testing.T) {
 			if _, _, spilled := b.groupUsage(); groups > 15 || spilled != 0 {
 				t.Fatalf("%d groups and %d spilled queues are in memory", groups, spilled)
 			}
-			if why, err := b.s.Explain(t.Context(), first); err != nil || len(why) == 0 || why[0].Kind == OthersTurn {
+			if why, err := b.s.Explain(t.Context(), first); err != nil || len(why) == 0 || why[0].Kind == FairnessWait {
 				t.Errorf("explanation of a job without an agent: %+v, %v", why, err)
 			}
 			other := b.agent("other", 5)
 			for _, spec := range []job.Spec{{}, {FairnessKey: "k"}} {
 				id := b.submit(spec)
-				b.pass(time.Second)
-				if other.take().Job != id {
+				b.advance(time.Second)
+				if other.acceptOne().Job != id {
 					t.Errorf("job %d was not dispatched", id)
 				}
 			}
-			a := &player{b: b, id: "a", hello: wire.Hello{
+			a := &fakeAgent{b: b, id: "a", hello: wire.Hello{
 				Protocol: wire.Protocol, ID: "a", Slots: 5, Queues: []string{"z"}, Capabilities: []job.Capability{{Type: "work"}},
 			}}
-			b.all = append(b.all, a)
+			b.agents = append(b.agents, a)
 			a.connect()
-			b.pass(time.Second)
-			if d := a.take(); d.Job != first {
+			b.advance(time.Second)
+			if d := a.acceptOne(); d.Job != first {
 				t.Errorf("job %d was dispatched instead of %d", d.Job, first)
 			}
 		})
@@ -107,16 +107,16 @@ func TestUnservedGroupsAreSpilledUntilAnAgentConnects(t *testing.T) {
 
 func TestSpilledQueueLeavesSpaceForOtherQueues(t *testing.T) {
 	t.Parallel()
-	play(t, Config{GroupBytes: smallBudget}, func(b *bundle) {
+	runTest(t, Config{GroupBytes: smallBudget}, func(b *harness) {
 		var last job.ID
 		for i := range 30 {
 			last = b.submit(job.Spec{Queue: "crowded", Requires: fmt.Sprint("env=", i)})
 		}
-		if why, err := b.s.Explain(t.Context(), last); err != nil || len(why) == 0 || why[0].Kind != OthersTurn {
+		if why, err := b.s.Explain(t.Context(), last); err != nil || len(why) == 0 || why[0].Kind != FairnessWait {
 			t.Errorf("explanation of a spilled job: %+v, %v", why, err)
 		}
 		a := b.agent("a", 5)
-		if id := b.submit(job.Spec{FairnessKey: "k"}); a.take().Job != id {
+		if id := b.submit(job.Spec{FairnessKey: "k"}); a.acceptOne().Job != id {
 			t.Error("the job in the other queue was not dispatched")
 		}
 	})
@@ -128,18 +128,18 @@ func TestCanceledJobsReleaseTheirGroupsAndPools(t *testing.T) {
 		limit   int
 		restart bool
 	}{{0, false}, {0, true}, {smallBudget, false}} {
-		play(t, Config{GroupBytes: c.limit}, func(b *bundle) {
+		runTest(t, Config{GroupBytes: c.limit}, func(b *harness) {
 			var cancels []command.Command
-			for i := range 2 * idlePools {
+			for i := range 2 * maxIdlePools {
 				cancels = append(cancels, &command.Cancel{Job: b.submit(job.Spec{Requires: fmt.Sprint("env=", i)})})
 			}
 			if c.restart {
-				b.leadAgain()
+				b.restartTerm()
 			}
-			b.pass(5 * time.Second)
+			b.advance(5 * time.Second)
 			b.record(cancels...)
-			b.pass(time.Minute)
-			if bytes, pools, spilled := b.groupUsage(); bytes != 0 || pools >= idlePools || spilled != 0 {
+			b.advance(time.Minute)
+			if bytes, pools, spilled := b.groupUsage(); bytes != 0 || pools >= maxIdlePools || spilled != 0 {
 				t.Errorf("%+v: %d bytes, %d pools and %d spilled queues remain", c, bytes, pools, spilled)
 			}
 		})
@@ -176,13 +176,13 @@ func TestGroupEstimateCoversRetainedHeap(t *testing.T) { //nolint:paralleltest /
 			}
 		}},
 	} {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			x := newTerm(b.s, 1)
 			before := heap()
 			for i := range c.n {
 				spec := &job.Spec{Type: "work", Queue: "default"}
 				c.set(spec, i)
-				x.restore(x.groupOf(demandOf(&job.Job{Spec: spec})), entry{id: job.ID(i + 1)})
+				x.enqueue(x.getOrAddGroup(groupKeyOf(&job.Job{Spec: spec})), pendingJob{id: job.ID(i + 1)})
 			}
 			x.runRounds()
 			x.pools.cache = selector.Cache{}
@@ -198,16 +198,16 @@ func TestGroupEstimateCoversRetainedHeap(t *testing.T) { //nolint:paralleltest /
 
 func TestPoolMembersCountTowardTheBudget(t *testing.T) {
 	t.Parallel()
-	play(t, Config{GroupBytes: smallBudget}, func(b *bundle) {
+	runTest(t, Config{GroupBytes: smallBudget}, func(b *harness) {
 		const agents = 60
 		for i := range agents {
-			b.labelled(fmt.Sprint("a", i), 1, map[string]string{"env": "prod"}).holdAll()
+			b.labeledAgent(fmt.Sprint("a", i), 1, map[string]string{"env": "prod"}).holdAll()
 			b.submit(job.Spec{}) // occupies the agent
 		}
 		for i := range 40 {
 			b.submit(job.Spec{Requires: fmt.Sprintf(`(labels.env != "%d")`, i)})
 		}
-		b.pass(time.Second / 2)
+		b.advance(time.Second / 2)
 		if _, pools, _ := b.groupUsage(); pools == 0 || pools*agents*memberBytes > smallBudget/2 {
 			t.Errorf("there are %d pools of %d agents", pools, agents)
 		}
@@ -216,12 +216,12 @@ func TestPoolMembersCountTowardTheBudget(t *testing.T) {
 
 func TestErrorsCountTowardTheBacklogOfResults(t *testing.T) {
 	t.Parallel()
-	play(t, Config{}, func(b *bundle) {
+	runTest(t, Config{}, func(b *harness) {
 		a := b.agent("a", 1)
 		b.submit(job.Spec{})
-		d := a.take()
+		d := a.acceptOne()
 		var during int64
-		b.refusing(func([]command.Item) error {
+		b.setProposeHook(func([]command.Item) error {
 			during = max(during, b.s.Backlog())
 			return nil
 		})
@@ -234,7 +234,7 @@ func TestErrorsCountTowardTheBacklogOfResults(t *testing.T) {
 
 func TestGroupsAreEvictedWhenTheirPoolsGrow(t *testing.T) {
 	t.Parallel()
-	play(t, Config{GroupBytes: smallBudget}, func(b *bundle) {
+	runTest(t, Config{GroupBytes: smallBudget}, func(b *harness) {
 		const agents = 120
 		for range agents {
 			b.submit(job.Spec{Priority: 9}) // these occupy the agents
@@ -243,9 +243,9 @@ func TestGroupsAreEvictedWhenTheirPoolsGrow(t *testing.T) {
 			b.submit(job.Spec{Requires: fmt.Sprintf(`(labels.env != "%d")`, i)})
 		}
 		for i := range agents {
-			b.labelled(fmt.Sprint("a", i), 1, map[string]string{"env": "prod"}).holdAll()
+			b.labeledAgent(fmt.Sprint("a", i), 1, map[string]string{"env": "prod"}).holdAll()
 		}
-		b.pass(2 * cleanEvery)
+		b.advance(2 * cleanupInterval)
 		if bytes, _, _ := b.groupUsage(); bytes > smallBudget {
 			t.Errorf("groups and pools use %d bytes", bytes)
 		}

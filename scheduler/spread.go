@@ -7,106 +7,106 @@ import "github.com/orrery-io/orrery/api/job"
 // place, which is that of its first agent. So neither a job nor the end of one costs a look at
 // more than that line.
 
-// zones are those of a pool.
-type zones struct {
-	class *class
-	label string
-	all   map[string]*zone // by the value; "" is for agents without the label
+// spreadZones are those of a pool.
+type spreadZones struct {
+	class   *agentClass
+	label   string
+	byValue map[string]*spreadZone // by the value; "" is for agents without the label
 	// refs counts the groups and attempts that are spread over them; the pool stays for these.
 	refs int
 }
 
-// zone is the agents of a pool with the same value of a label.
-type zone struct {
-	of *zones
-	// seat is its place in the line of the pool, with the agent that is first in line here.
-	seat post
-	free agentHeap
+// spreadZone is the agents of a pool with the same value of a label.
+type spreadZone struct {
+	owner *spreadZones
+	// poolEntry is its place in the line of the pool, with the agent that is first in line here.
+	poolEntry agentEntry
+	available agentHeap
 	// jobs are those that the agents have, or are being given, of what the pool is for.
 	jobs int
 }
 
-// at returns the zone of an agent.
-func (x *zones) at(a *agent) *zone {
+// zoneOf returns the zone of an agent.
+func (x *spreadZones) zoneOf(a *agent) *spreadZone {
 	value, _ := a.row.Label(x.label)
-	z := x.all[value]
+	z := x.byValue[value]
 	if z == nil {
-		z = &zone{of: x}
-		z.seat.class, z.seat.zone = x.class, z
-		x.all[value] = z
+		z = &spreadZone{owner: x}
+		z.poolEntry.class, z.poolEntry.zone = x.class, z
+		x.byValue[value] = z
 	}
 	return z
 }
 
-// count counts one more job at an agent, and returns its zone; nil when there are none.
-func (x *zones) count(a *agent) *zone {
+// addJob counts one more job at an agent, and returns its zone; nil when there are none.
+func (x *spreadZones) addJob(a *agent) *spreadZone {
 	if x == nil {
 		return nil
 	}
-	z := x.at(a)
-	z.count(1)
+	z := x.zoneOf(a)
+	z.addJobs(1)
 	return z
 }
 
-// count counts n more jobs.
-func (z *zone) count(n int) {
+// addJobs counts n more jobs.
+func (z *spreadZone) addJobs(n int) {
 	if z == nil {
 		return
 	}
 	z.jobs += n
-	if z.seat.place > 0 {
-		z.of.class.free.fix(&z.seat)
+	if z.poolEntry.heapIndex > 0 {
+		z.owner.class.available.fix(&z.poolEntry)
 	}
 }
 
-// ready puts the place of an agent with credit into line, or where it belongs there.
-func (c *class) ready(p *post) {
+// markAvailable puts the place of an agent with credit into line, or where it belongs there.
+func (c *agentClass) markAvailable(p *agentEntry) {
 	if p.zone != nil {
-		p.zone.free.fix(p)
-		p.zone.sit()
+		p.zone.available.fix(p)
+		p.zone.updatePoolEntry()
 		return
 	}
-	c.free.fix(p)
+	c.available.fix(p)
 }
 
-// unready takes it out.
-func (c *class) unready(p *post) {
+// markUnavailable takes it out.
+func (c *agentClass) markUnavailable(p *agentEntry) {
 	if p.zone != nil {
-		p.zone.free.remove(p)
-		p.zone.sit()
+		p.zone.available.remove(p)
+		p.zone.updatePoolEntry()
 		return
 	}
-	c.free.remove(p)
+	c.available.remove(p)
 }
 
-// sit has the zone stand in line for its first agent.
-func (z *zone) sit() {
-	line := &z.of.class.free
-	if first := z.free.first(); first != nil {
-		z.seat.agent = first.agent
-		line.fix(&z.seat)
+// updatePoolEntry has the zone stand in line for its first agent.
+func (z *spreadZone) updatePoolEntry() {
+	line := &z.owner.class.available
+	if first := z.available.first(); first != nil {
+		z.poolEntry.agent = first.agent
+		line.fix(&z.poolEntry)
 	} else {
-		line.remove(&z.seat)
+		line.remove(&z.poolEntry)
 	}
 }
 
-// eachFree calls f with the places of all agents that have credit.
-func (c *class) eachFree(f func(*post)) {
-	for _, p := range c.free.posts {
+// forEachAvailable calls f with the places of all agents that have credit.
+func (c *agentClass) forEachAvailable(f func(*agentEntry)) {
+	for _, p := range c.available.entries {
 		if p.zone == nil {
 			f(p)
 			continue
 		}
-		for _, q := range p.zone.free.posts {
+		for _, q := range p.zone.available.entries {
 			f(q)
 		}
 	}
 }
 
 // zonesFor returns the zones of a pool, nil when its jobs are not spread.
-func zonesFor(c *class, p job.Placement) *zones {
+func zonesFor(c *agentClass, p job.Placement) *spreadZones {
 	if p.Strategy != job.Spread {
 		return nil
 	}
-	return &zones{class: c, label: p.By, all: make(map[string]*zone)}
+	return &spreadZones{class: c, label: p.By, byValue: make(map[string]*spreadZone)}
 }

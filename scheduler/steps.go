@@ -8,8 +8,8 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// stepsOf are the steps that the next attempt need not do.
-func stepsOf(row *job.Job) []wire.DoneStep {
+// completedSteps are the steps that the next attempt need not do.
+func completedSteps(row *job.Job) []wire.DoneStep {
 	if row.Steps == nil {
 		return nil
 	}
@@ -20,16 +20,16 @@ func stepsOf(row *job.Job) []wire.DoneStep {
 	return done
 }
 
-// stepOf has a step recorded, and tells the agent. One that is passed over comes again; one that
+// handleStep has a step recorded, and tells the agent. One that is passed over comes again; one that
 // is recorded twice counts once.
-func (t *term) stepOf(a *agent, m *wire.Step, fx *effects) {
-	att, size := t.owns(a, m.Job, m.Fence), len(m.Result)
-	if att == nil || att.phase.over() || t.logBacklog+size > t.s.cfg.LogBytes {
+func (t *term) handleStep(a *agent, m *wire.Step, fx *effects) {
+	att, size := t.ownedAttempt(a, m.Job, m.Fence), len(m.Result)
+	if att == nil || att.phase.finishing() || t.reportBytes+size > t.s.cfg.LogBytes {
 		return
 	}
-	t.logBacklog += size
+	t.reportBytes += size
 	fx.propose(&command.SaveStep{Job: m.Job, Fence: m.Fence, Name: m.Name, Result: m.Result}, func(r command.Result, err error, fx *effects) {
-		t.logBacklog -= size
+		t.reportBytes -= size
 		if err != nil {
 			return
 		}
@@ -41,25 +41,25 @@ func (t *term) stepOf(a *agent, m *wire.Step, fx *effects) {
 	})
 }
 
-// fullOfSteps reports whether a job has as many steps as it may have: a wait is one, too.
-func (t *term) fullOfSteps(att *attempt) bool {
+// atStepLimit reports whether a job has as many steps as it may have: a wait is one, too.
+func (t *term) atStepLimit(att *attempt) bool {
 	row, err := t.s.machine.Job(context.Background(), att.id) // in memory, as all that agents have
 	return err == nil && row.Steps != nil && len(row.Steps.Done) >= job.MaxSteps
 }
 
-// suspended ends an attempt of which a step waits. It is no failure, and max_snoozes does not
+// finishSuspended ends an attempt of which a step waits. It is no failure, and max_snoozes does not
 // bound it.
-func suspended(att *attempt, res *wire.Result) *command.Finish {
+func finishSuspended(att *attempt, res *wire.Result) *command.Finish {
 	fin := &command.Finish{
 		Job: att.id, Fence: att.fence, Outcome: job.OutcomeSnoozed, Next: job.Scheduled,
 		Wait: &job.StepWait{Step: res.Wait.Step, Signal: res.Wait.Signal},
 	}
 	if res.Snooze > 0 || res.Wait.Signal == "" {
-		fin.Wait.Until = wall().Add(job.Duration(res.Snooze))
+		fin.Wait.Until = wallNow().Add(job.Duration(res.Snooze))
 	}
 	if att.cancelled {
 		fin.Wait = nil
-		return endCancelled(fin)
+		return asCancelled(fin)
 	}
 	return fin
 }

@@ -9,20 +9,20 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// TestWait_of_a_job_with_too_many_steps ends it: a handler that sleeps in a loop would make its
+// TestWaitBeyondStepLimitFails ends it: a handler that sleeps in a loop would make its
 // row grow for ever.
-func TestWait_of_a_job_with_too_many_steps(t *testing.T) {
+func TestWaitBeyondStepLimitFails(t *testing.T) {
 	t.Parallel()
-	play(t, Config{}, func(b *bundle) {
+	runTest(t, Config{}, func(b *harness) {
 		x := b.agent("x", 1)
 		id := b.submit(job.Spec{MaxAttempts: 5})
-		d := x.take()
+		d := x.acceptOne()
 		for i := range job.MaxSteps {
 			b.record(&command.SaveStep{Job: id, Fence: d.Fence, Name: fmt.Sprint("step ", i), Result: job.JSON("1")})
 		}
 		x.release(d.Job)
-		x.say(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "snoozed", Snooze: 60_000, Wait: &wire.Wait{Step: "sleep 1"}}})
-		if j := b.is(id, job.Failed); j.Error == nil || j.Error.Kind != "too_many_steps" {
+		x.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "snoozed", Snooze: 60_000, Wait: &wire.Wait{Step: "sleep 1"}}})
+		if j := b.wantState(id, job.Failed); j.Error == nil || j.Error.Kind != "too_many_steps" {
 			t.Errorf("it failed for %+v", j.Error)
 		}
 	})

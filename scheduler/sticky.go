@@ -13,41 +13,41 @@ import (
 // while it is busy. When it is gone, or is not what a job needs, the job goes where it would go
 // without a key, and the key with it. Which agent has a key is recorded with the dispatch.
 
-// stick is a sticky key that some jobs name.
-type stick struct {
+// stickyKey is a sticky key that some jobs name.
+type stickyKey struct {
 	key job.Key
 	// holder is the id of the agent that has it, "" before the first job.
 	holder string
-	groups []*group
+	queues []*readyQueue
 	refs   int
 }
 
-// stick returns the one for a key, for one more that uses it.
-func (x *shared) stick(key job.Key) *stick {
-	s := x.sticks[key]
+// retainSticky returns the one for a key, for one more that uses it.
+func (x *limiters) retainSticky(key job.Key) *stickyKey {
+	s := x.stickyKeys[key]
 	if s == nil {
-		s = &stick{key: key, holder: x.t.s.machine.Sticky(key)}
-		x.sticks[key] = s
+		s = &stickyKey{key: key, holder: x.t.s.machine.Sticky(key)}
+		x.stickyKeys[key] = s
 	}
 	s.refs++
 	return s
 }
 
-// there reports whether the agent that has the key of a group may have its jobs.
-func (t *term) there(s *stick, o offer) bool {
+// stickyAgentEligible reports whether the agent that has the key of a group may have its jobs.
+func (t *term) stickyAgentEligible(s *stickyKey, o requirement) bool {
 	namespace, _ := s.key.Split()
 	a := t.agents[job.KeyOf(namespace, s.holder)]
-	if s.holder == "" || a == nil || a.gone || a.left || !a.row.AcceptsJobs() || a.row.Status == job.AgentDraining {
+	if s.holder == "" || a == nil || a.leaseExpired || a.left || !a.row.AcceptsJobs() || a.row.Status == job.AgentDraining {
 		return false
 	}
 	_, queue := o.queue.Split()
-	if !offers(&a.row, &job.Spec{Type: o.typ, Queue: queue}) {
+	if !handlesJob(&a.row, &job.Spec{Type: o.typ, Queue: queue}) {
 		return false
 	}
 	if selector.IsSimple(o.requires) {
 		b := budget.WithLimit(inlineSteps)
 		fits, err := t.pools.cache.Parse(o.requires)
-		if matches := err == nil && fits.MatchesWithin(a.known(), b); b.Err() == nil {
+		if matches := err == nil && fits.MatchesWithin(a.selectorInput(), b); b.Err() == nil {
 			return matches
 		}
 	}
@@ -57,63 +57,63 @@ func (t *term) there(s *stick, o offer) bool {
 	return c == nil || !c.rejected
 }
 
-// offerFor is what an agent must offer for a group, or which agent it must be.
-func (mt *matching) offerFor(g *group) offer {
-	o := offerOf(g.key)
-	if g.shares != nil && g.shares.stick != nil && mt.shared.t.there(g.shares.stick, o) {
-		o.agent = g.shares.stick.holder
+// requirementFor is what an agent must offer for a group, or which agent it must be.
+func (mt *matching) requirementFor(g *readyQueue) requirement {
+	o := requirementOf(g.key)
+	if g.constraints != nil && g.constraints.sticky != nil && mt.limiters.t.stickyAgentEligible(g.constraints.sticky, o) {
+		o.agent = g.constraints.sticky.holder
 	}
 	return o
 }
 
-// sticks notes that an agent gets a job of a group, and with it the group's sticky key.
-func (t *term) sticks(g *group, a *agent) {
-	if g.shares == nil || g.shares.stick == nil || g.shares.stick.holder == a.id {
+// assignSticky notes that an agent gets a job of a group, and with it the group's sticky key.
+func (t *term) assignSticky(g *readyQueue, a *agent) {
+	if g.constraints == nil || g.constraints.sticky == nil || g.constraints.sticky.holder == a.id {
 		return
 	}
-	g.shares.stick.holder = a.id
-	for _, o := range slices.Clone(g.shares.stick.groups) {
-		t.reseat(o)
+	g.constraints.sticky.holder = a.id
+	for _, o := range slices.Clone(g.constraints.sticky.queues) {
+		t.reindexGroup(o)
 	}
 }
 
-// restick looks again at the groups that wait for this agent alone, after something has changed
+// recheckSticky looks again at the groups that wait for this agent alone, after something has changed
 // with it.
-func (t *term) restick(a *agent) {
-	var groups []*group
-	for c := range t.pools.byFact[factOf(a.id)] {
+func (t *term) recheckSticky(a *agent) {
+	var groups []*readyQueue
+	for c := range t.pools.byFact[agentIDFact(a.id)] {
 		if c.pool.agent == a.id {
-			groups = append(groups, t.offers[*c.pool]...)
+			groups = append(groups, t.byRequirement[*c.pool]...)
 		}
 	}
 	for _, g := range groups {
-		t.reseat(g)
+		t.reindexGroup(g)
 	}
 }
 
-// reseat moves a group to the agents that may have its jobs now.
-func (mt *matching) reseat(g *group) {
-	o := mt.offerFor(g)
-	if o == g.offer {
+// reindexGroup moves a group to the agents that may have its jobs now.
+func (mt *matching) reindexGroup(g *readyQueue) {
+	o := mt.requirementFor(g)
+	if o == g.requirement {
 		return
 	}
-	for _, m := range g.members {
-		m.class.drop(m)
+	for _, m := range g.links {
+		m.class.removeLink(m)
 	}
-	g.members = nil
-	mt.unlist(g)
-	mt.list(g, o)
+	g.links = nil
+	mt.unindexGroup(g)
+	mt.indexGroup(g, o)
 }
 
-// holder returns the agent that a job with a sticky key is for, "" when any may have it.
-func (t *term) holder(row *job.Job) string {
-	d := demandOf(row)
+// stickyHolder returns the agent that a job with a sticky key is for, "" when any may have it.
+func (t *term) stickyHolder(row *job.Job) string {
+	d := groupKeyOf(row)
 	if row.Placement == "" {
 		return ""
 	}
-	shares := t.shared.of(d)
-	defer t.shared.letGo(shares)
-	if s := shares.stick; s != nil && t.there(s, offerOf(d)) {
+	shares := t.limiters.retain(d)
+	defer t.limiters.unref(shares)
+	if s := shares.sticky; s != nil && t.stickyAgentEligible(s, requirementOf(d)) {
 		return s.holder
 	}
 	return ""

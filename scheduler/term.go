@@ -18,10 +18,10 @@ import (
 // handle a batch of events or messages; never while proposing, sending or reading
 // the database.
 type term struct {
-	s     *Scheduler
-	log   *slog.Logger
-	term  uint64
-	began time.Time
+	s         *Scheduler
+	log       *slog.Logger
+	raftTerm  uint64
+	startedAt time.Time
 
 	// loaded means that the term knows enough to decide. Before that, the state
 	// below is the loader's alone.
@@ -34,50 +34,50 @@ type term struct {
 	attempts map[job.ID]*attempt
 	matching
 	// avoided are the jobs that an agent has rejected.
-	avoided map[job.ID]*avoidance
+	avoided map[job.ID]*rejectBackoff
 	wakeups
 	mail
 	confirmations
-	burden
-	marks uint64
-	turns uint64
-	// number is the last that was given to a dispatch, or to what vouches for those
+	inflightBytes
+	lastListID    uint64
+	dispatchCount uint64
+	// seq is the last that was given to a dispatch, or to what vouches for those
 	// before it. It has the term in its upper bits, so it grows over terms as well.
-	number uint64
-	// stored are the rows of agents from earlier terms that have not come Up yet.
-	stored map[job.Key]*job.Agent
-	// idle are agents whose last job has ended, and that were told to stop or to restart then.
-	idle []*agent
-	// seen is the log index up to which the feed has been handled.
-	seen uint64
+	seq uint64
+	// storedAgents are the rows of agents from earlier terms that have not come Up yet.
+	storedAgents map[job.Key]*job.Agent
+	// idleWithOrder are agents whose last job has ended, and that were told to stop or to restart then.
+	idleWithOrder []*agent
+	// feedIndex is the log index up to which the feed has been handled.
+	feedIndex uint64
 
-	records recorder
-	agenda  agenda
-	inbox   inbox
-	local   localSchedules
+	proposals proposalQueue
+	due       dueJobs
+	inbox     inbox
+	local     localSchedules
 }
 
 func newTerm(s *Scheduler, number uint64) *term {
 	signal := func() chan struct{} { return make(chan struct{}, 1) }
 	log := s.cfg.Log.With(obs.Term(number))
 	t := &term{
-		s: s, term: number, number: number << numberBits, began: time.Now(), log: log,
+		s: s, raftTerm: number, seq: number << seqBits, startedAt: time.Now(), log: log,
 		settings: (*job.SettingsRow)(nil).Settings(), // until load
 		agents:   make(map[job.Key]*agent), attempts: make(map[job.ID]*attempt), matching: newMatching(s.cfg.GroupBytes),
-		avoided: make(map[job.ID]*avoidance), stored: make(map[job.Key]*job.Agent),
-		records: recorder{wake: signal()}, wakeups: wakeups{timerKick: signal()}, confirmations: confirmations{confirmKick: signal()},
+		avoided: make(map[job.ID]*rejectBackoff), storedAgents: make(map[job.Key]*job.Agent),
+		proposals: proposalQueue{wake: signal()}, wakeups: wakeups{timerKick: signal()}, confirmations: confirmations{confirmKick: signal()},
 		inbox: inbox{kick: signal()},
-		agenda: agenda{
+		due: dueJobs{
 			machine: s.machine, propose: s.propose, log: log,
-			due: alarm{kick: signal()}, expiry: alarm{kick: signal()},
+			due: wallAlarm{kick: signal()}, expiry: wallAlarm{kick: signal()},
 		},
 	}
-	t.shared.t = t
+	t.limiters.t = t
 	return t
 }
 
 // now is the term's clock, which only goes forward.
-func (t *term) now() time.Duration { return time.Since(t.began) }
+func (t *term) now() time.Duration { return time.Since(t.startedAt) }
 
 // run loads the term and runs its loops until ctx ends or one of them fails.
 func (t *term) run(ctx context.Context) error {
@@ -98,10 +98,10 @@ func (t *term) run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	for _, loop := range []func(context.Context) error{
 		func(ctx context.Context) error { return t.feedLoop(ctx, sub) },
-		t.inboxLoop, t.confirmLoop, t.recordLoop,
+		t.inboxLoop, t.confirmLoop, t.proposeLoop,
 		// Two, so that decisions need not wait for the entry before theirs.
 		t.dispatchLoop, t.dispatchLoop,
-		t.timerLoop, t.refillLoop, t.overflowLoop, t.rateLoop, t.agenda.dueLoop, t.agenda.expiryLoop, t.auditLoop,
+		t.timerLoop, t.refillLoop, t.overflowLoop, t.pruneRatesLoop, t.due.dueLoop, t.due.expiryLoop, t.auditLoop,
 		t.selectionLoop, t.spillLoop,
 	} {
 		wg.Go(func() {
@@ -131,15 +131,15 @@ func (t *term) load(ctx context.Context) (subscription, error) {
 	if err := m.Flush(ctx); err != nil {
 		return nil, err
 	}
-	t.seen = last.Index
+	t.feedIndex = last.Index
 	t.settings = m.Settings().Settings()
-	t.awaitLeases(m.Settings())
+	t.holdAfterRestore(m.Settings())
 	t.watchDisk()
-	t.shared.begins(m.LastTime())
+	t.limiters.startClock(m.LastTime())
 	t.loadLimits()
 	for _, q := range m.Queues() {
 		if q.Paused {
-			t.setPaused(q.Key(), true)
+			t.setQueuePaused(q.Key(), true)
 		}
 	}
 	for _, row := range m.Types() {
@@ -152,13 +152,13 @@ func (t *term) load(ctx context.Context) (subscription, error) {
 		if row.Status == job.AgentLost {
 			continue
 		}
-		a := t.agentOf(row.Key())
+		a := t.getOrAddAgent(row.Key())
 		a.row, a.session, a.node = *row, row.Session, row.Node
 		a.row.Slots, a.row.History = max(1, row.Slots), nil // that is for the log to keep
-		a.since, a.left = row.ConnectedAt.Time(), row.Status == job.AgentLeft
-		t.stored[row.Key()] = row
+		a.connectedAt, a.left = row.ConnectedAt.Time(), row.Status == job.AgentLeft
+		t.storedAgents[row.Key()] = row
 	}
-	if err := m.EachActive(ctx, func(row *job.Job) error { return t.resume(ctx, row) }); err != nil {
+	if err := m.EachActive(ctx, func(row *job.Job) error { return t.resumeAttempt(ctx, row) }); err != nil {
 		return nil, fmt.Errorf("active jobs: %w", err)
 	}
 	if err := t.loadGroups(ctx); err != nil {
@@ -168,15 +168,15 @@ func (t *term) load(ctx context.Context) (subscription, error) {
 	return sub, nil
 }
 
-// resume takes over an attempt that was dispatched in a term before.
-func (t *term) resume(ctx context.Context, row *job.Job) (err error) {
-	a := t.agentOf(row.AgentKey())
-	att := t.hold(a, row)
+// resumeAttempt takes over an attempt that was dispatched in a term before.
+func (t *term) resumeAttempt(ctx context.Context, row *job.Job) (err error) {
+	a := t.getOrAddAgent(row.AgentKey())
+	att := t.addAttempt(a, row)
 	if row.Attempts[len(row.Attempts)-1].HasLog {
 		if att.logSeq, err = t.s.machine.LogSeq(ctx, row.ID, row.Fence); err != nil {
 			return fmt.Errorf("log of job %d: %w", row.ID, err)
 		}
-		att.logKept = att.logSeq
+		att.committedLogSeq = att.logSeq
 	}
 	if uint64(att.fence) > a.row.SessionIndex {
 		// If the agent is still on this connection, the dispatch may be on its way to it.
@@ -188,7 +188,7 @@ func (t *term) resume(ctx context.Context, row *job.Job) (err error) {
 // deliver takes envelopes into the inbox. It is bounded by what the agents may have
 // outstanding, which their credit limits.
 func (t *term) deliver(envelopes []wire.Envelope) {
-	t.arrived(envelopes)
+	t.countResultBytes(envelopes)
 	t.inbox.put(envelopes)
 }
 
@@ -216,9 +216,9 @@ func (t *term) timerLoop(ctx context.Context) error {
 		case <-alarm.C:
 		}
 		wait := never
-		t.do(ctx, func(fx *effects) {
+		t.withLock(ctx, func(fx *effects) {
 			now := t.now()
-			for tm := t.timers.due(now); tm != nil; tm = t.timers.due(now) {
+			for tm := t.timers.popDue(now); tm != nil; tm = t.timers.popDue(now) {
 				tm.owner.expire(t, now, fx)
 			}
 			t.armed = never

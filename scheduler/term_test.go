@@ -13,55 +13,55 @@ import (
 func TestTerm(t *testing.T) {
 	t.Parallel()
 	t.Run("a new leader lets agents go on with what they run", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			x := b.agent("x", 2)
 			id := b.submit(job.Spec{})
-			d := x.take()
-			b.leadAgain()
-			x.up()
-			b.pass(30 * time.Second)
+			d := x.acceptOne()
+			b.restartTerm()
+			x.announce()
+			b.advance(30 * time.Second)
 			x.complete(d)
-			if j := b.is(id, job.Completed); len(j.Attempts) != 1 {
+			if j := b.wantState(id, job.Completed); len(j.Attempts) != 1 {
 				t.Errorf("took %d attempts", len(j.Attempts))
 			}
 		})
 	})
 
 	t.Run("an Up that comes before Lead counts", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			x := b.agent("x", 2)
 			b.stop()
-			x.got()
+			x.takeInbox()
 			h := x.hello
 			x.deliver(wire.Envelope{Up: &h})
 			b.lead()
-			b.is(b.submit(job.Spec{}), job.Dispatched)
+			b.wantState(b.submit(job.Spec{}), job.Dispatched)
 		})
 	})
 
 	t.Run("an Up that came long before Lead does not", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			x := b.agent("x", 2)
 			b.stop()
 			h := x.hello
 			x.deliver(wire.Envelope{Up: &h})
 			time.Sleep(time.Minute)
 			b.lead()
-			b.is(b.submit(job.Spec{}), job.Pending)
+			b.wantState(b.submit(job.Spec{}), job.Pending)
 		})
 	})
 
 	t.Run("an agent that does not come to the new leader loses its work after a lease", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			x := b.agent("x", 2)
 			id := b.submit(job.Spec{})
-			x.take()
+			x.acceptOne()
 			x.silent = true
-			b.leadAgain()
-			b.pass(14 * time.Second)
-			b.is(id, job.Dispatched)
-			b.pass(2 * time.Second)
-			b.is(id, job.Pending)
+			b.restartTerm()
+			b.advance(14 * time.Second)
+			b.wantState(id, job.Dispatched)
+			b.advance(2 * time.Second)
+			b.wantState(id, job.Pending)
 			if row, _ := b.machine.Agent("x"); row.Status != job.AgentLost {
 				t.Errorf("the agent is %s", row.Status)
 			}
@@ -69,29 +69,29 @@ func TestTerm(t *testing.T) {
 	})
 
 	t.Run("a new leader finds the waiting jobs, the delayed ones and the paused queues", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			b.record(&command.SetQueue{Queue: "paused", Paused: true})
 			first, second := b.submit(job.Spec{}), b.submit(job.Spec{})
 			later := b.submit(job.Spec{RunAt: job.TimeOf(time.Now().Add(time.Minute))})
-			b.leadAgain()
+			b.restartTerm()
 			x := b.agent("x", 10)
 			x.hello.Queues = []string{"default", "paused"}
 			x.connect()
-			b.is(first, job.Dispatched)
-			b.is(second, job.Dispatched)
-			b.is(b.submit(job.Spec{Queue: "paused"}), job.Pending)
-			b.pass(6 * time.Second)
+			b.wantState(first, job.Dispatched)
+			b.wantState(second, job.Dispatched)
+			b.wantState(b.submit(job.Spec{Queue: "paused"}), job.Pending)
+			b.advance(6 * time.Second)
 			x.holdAll()
-			b.pass(time.Minute + time.Second)
-			b.is(later, job.Dispatched)
+			b.advance(time.Minute + time.Second)
+			b.wantState(later, job.Dispatched)
 		})
 	})
 
 	t.Run("without a term nothing is decided and nothing blocks", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
+		runTest(t, Config{}, func(b *harness) {
 			x := b.agent("x", 2)
 			b.stop()
-			b.is(b.submit(job.Spec{}), job.Pending)
+			b.wantState(b.submit(job.Spec{}), job.Pending)
 			if _, ok := b.s.AgentLoad(job.Key(x.id)); ok {
 				t.Error("knows an agent's load without leading")
 			}
@@ -99,16 +99,16 @@ func TestTerm(t *testing.T) {
 	})
 
 	t.Run("more than a window waits and all of it is done in order", func(t *testing.T) {
-		play(t, Config{}, func(b *bundle) {
-			n := testenv.Size(windowSize+1000, 2*windowSize+3000)
+		runTest(t, Config{}, func(b *harness) {
+			n := testenv.Size(maxWindowSize+1000, 2*maxWindowSize+3000)
 			batch := make([]command.Command, 500)
 			for id := 0; id < n; id += len(batch) {
 				for i := range batch {
-					batch[i] = &command.Submit{Spec: normal(job.Spec{})}
+					batch[i] = &command.Submit{Spec: normalizedSpec(job.Spec{})}
 				}
 				b.record(batch...)
 			}
-			b.leadAgain()
+			b.restartTerm()
 			x := b.agent("x", 200)
 			var expect job.ID
 			for done := 0; done < n; {
@@ -125,7 +125,7 @@ func TestTerm(t *testing.T) {
 					results[i] = wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed"}}
 				}
 				done += len(ds)
-				x.say(results...)
+				x.sendMessages(results...)
 			}
 			if q, err := b.machine.Queue("default"); err != nil || q.Counts[job.Completed] < int64(n) {
 				t.Errorf("got %+v, %v", q, err)

@@ -7,13 +7,13 @@ import "time"
 // not set.
 type timer struct {
 	at time.Duration
-	// place is the index in the heap plus one; 0 means not set.
-	place int
-	owner expirer
+	// heapIndex is the index in the heap plus one; 0 means not set.
+	heapIndex int
+	owner     timerHandler
 }
 
-// expirer is what a timer belongs to.
-type expirer interface {
+// timerHandler is what a timer belongs to.
+type timerHandler interface {
 	expire(t *term, now time.Duration, fx *effects)
 }
 
@@ -31,10 +31,10 @@ type timers struct {
 
 // set moves tm to at, whether or not it was set before.
 func (h *timers) set(tm *timer, at time.Duration) {
-	if tm.place == 0 {
+	if tm.heapIndex == 0 {
 		tm.at = at
 		h.heap = append(h.heap, tm)
-		tm.place = len(h.heap)
+		tm.heapIndex = len(h.heap)
 		h.up(len(h.heap) - 1)
 		return
 	}
@@ -44,22 +44,22 @@ func (h *timers) set(tm *timer, at time.Duration) {
 	earlier := at < tm.at
 	tm.at = at
 	if earlier {
-		h.up(tm.place - 1)
+		h.up(tm.heapIndex - 1)
 	} else {
-		h.down(tm.place - 1)
+		h.down(tm.heapIndex - 1)
 	}
 }
 
 // stop takes tm out; it does nothing when tm is not set.
 func (h *timers) stop(tm *timer) {
-	if tm.place == 0 {
+	if tm.heapIndex == 0 {
 		return
 	}
-	i, last := tm.place-1, len(h.heap)-1
-	tm.place = 0
+	i, last := tm.heapIndex-1, len(h.heap)-1
+	tm.heapIndex = 0
 	if i != last {
 		h.heap[i] = h.heap[last]
-		h.heap[i].place = i + 1
+		h.heap[i].heapIndex = i + 1
 	}
 	h.heap[last] = nil
 	h.heap = h.heap[:last]
@@ -77,9 +77,9 @@ func (h *timers) next() (time.Duration, bool) {
 	return h.heap[0].at, true
 }
 
-// due takes out and returns the earliest timer that is not later than now, nil
+// popDue takes out and returns the earliest timer that is not later than now, nil
 // when there is none.
-func (h *timers) due(now time.Duration) *timer {
+func (h *timers) popDue(now time.Duration) *timer {
 	if len(h.heap) == 0 || h.heap[0].at > now {
 		return nil
 	}
@@ -96,11 +96,11 @@ func (h *timers) up(i int) {
 			break
 		}
 		h.heap[i] = h.heap[parent]
-		h.heap[i].place = i + 1
+		h.heap[i].heapIndex = i + 1
 		i = parent
 	}
 	h.heap[i] = tm
-	tm.place = i + 1
+	tm.heapIndex = i + 1
 }
 
 func (h *timers) down(i int) {
@@ -117,9 +117,9 @@ func (h *timers) down(i int) {
 			break
 		}
 		h.heap[i] = h.heap[child]
-		h.heap[i].place = i + 1
+		h.heap[i].heapIndex = i + 1
 		i = child
 	}
 	h.heap[i] = tm
-	tm.place = i + 1
+	tm.heapIndex = i + 1
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestTimers_comeInOrderWhateverIsMovedOrStopped(t *testing.T) {
+func TestTimersFireInOrder(t *testing.T) {
 	t.Parallel()
 	rnd := rand.New(rand.NewPCG(5, 6)) //nolint:gosec // not a secret
 	var h timers
@@ -24,7 +24,7 @@ func TestTimers_comeInOrderWhateverIsMovedOrStopped(t *testing.T) {
 			delete(set, tm)
 		default:
 			now := time.Duration(rnd.IntN(1000))
-			got := h.due(now)
+			got := h.popDue(now)
 			if got == nil {
 				for _, at := range set {
 					if at <= now {
@@ -38,8 +38,8 @@ func TestTimers_comeInOrderWhateverIsMovedOrStopped(t *testing.T) {
 					t.Fatalf("got %d, but %d is earlier", set[got], at)
 				}
 			}
-			if set[got] > now || got.place != 0 {
-				t.Fatalf("got a timer for %d at %d, place %d", set[got], now, got.place)
+			if set[got] > now || got.heapIndex != 0 {
+				t.Fatalf("got a timer for %d at %d, place %d", set[got], now, got.heapIndex)
 			}
 			delete(set, got)
 		}

@@ -6,28 +6,28 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// twinSight is what an agent knows of what it should be, and how its reports stand.
-type twinSight struct {
-	// wants means that it asks for its desired state. has is the version that it has
+// twinSync is what an agent knows of what it should be, and how its reports stand.
+type twinSync struct {
+	// subscribed means that it asks for its desired state. has is the version that it has
 	// acknowledged, sent the newest that is on its way or there.
-	wants     bool
-	has, sent uint64
-	// late means that a heartbeat has come since sent was, without an acknowledgement.
-	late bool
+	subscribed  bool
+	acked, sent uint64
+	// ackOverdue means that a heartbeat has come since sent was, without an acknowledgement.
+	ackOverdue bool
 	// saving is set while a report is on its way into the log.
 	saving bool
 }
 
-func twinSightOf(h *wire.Hello) twinSight {
+func newTwinSync(h *wire.Hello) twinSync {
 	if h.Twin == nil {
-		return twinSight{}
+		return twinSync{}
 	}
-	return twinSight{wants: true, has: h.Twin.Version, sent: h.Twin.Version}
+	return twinSync{subscribed: true, acked: h.Twin.Version, sent: h.Twin.Version}
 }
 
-// tellTwin sends an agent its desired state, unless it has that version or is being sent it.
-func (t *term) tellTwin(a *agent, fx *effects) {
-	if !a.twin.wants || !a.welcomed {
+// sendTwin sends an agent its desired state, unless it has that version or is being sent it.
+func (t *term) sendTwin(a *agent, fx *effects) {
+	if !a.twin.subscribed || !a.welcomed {
 		return
 	}
 	m := wire.Twin{}
@@ -35,41 +35,41 @@ func (t *term) tellTwin(a *agent, fx *effects) {
 		m.Version, m.Desired, m.Difference = row.Desired.Version, row.Desired.State, row.Difference()
 	}
 	if m.Version != a.twin.sent {
-		a.twin.sent, a.twin.late = m.Version, false
+		a.twin.sent, a.twin.ackOverdue = m.Version, false
 		fx.send(a, wire.Message{Twin: &m})
 	}
 }
 
-// tellTwinAgain does so with each heartbeat: what was sent may have been lost on its way. An
+// resendTwin does so with each heartbeat: what was sent may have been lost on its way. An
 // acknowledgement can be behind the first one.
-func (t *term) tellTwinAgain(a *agent, fx *effects) {
+func (t *term) resendTwin(a *agent, fx *effects) {
 	switch {
-	case a.twin.sent == a.twin.has:
-	case !a.twin.late:
-		a.twin.late = true
+	case a.twin.sent == a.twin.acked:
+	case !a.twin.ackOverdue:
+		a.twin.ackOverdue = true
 	default:
-		a.twin.sent = a.twin.has
-		t.tellTwin(a, fx)
+		a.twin.sent = a.twin.acked
+		t.sendTwin(a, fx)
 	}
 }
 
-// twinReported has what an agent says of itself recorded, and tells the agent. One that is
+// handleTwinReport has what an agent says of itself recorded, and tells the agent. One that is
 // passed over comes again: there is one at a time of an agent, and they share the room of log
 // lines.
-func (t *term) twinReported(a *agent, m *wire.Twin, fx *effects) {
+func (t *term) handleTwinReport(a *agent, m *wire.Twin, fx *effects) {
 	size := len(m.Reported)
-	if a.twin.saving || t.logBacklog+size > t.s.cfg.LogBytes {
+	if a.twin.saving || t.reportBytes+size > t.s.cfg.LogBytes {
 		return
 	}
 	a.twin.saving = true
-	t.logBacklog += size
+	t.reportBytes += size
 	session := a.session
 	if size == 0 {
 		m.Reported = job.JSON("{}") // only how it went with the desired state
 	}
 	c := &command.ChangeTwin{Agents: []job.Key{a.key}, Side: job.TwinReported, Patch: m.Reported, Replace: m.Replace, Seen: m.Version, Error: m.Error}
 	fx.propose(c, func(r command.Result, err error, fx *effects) {
-		t.logBacklog -= size
+		t.reportBytes -= size
 		if a.session != session {
 			return // the agent says it again over its new one
 		}

@@ -12,24 +12,24 @@ import (
 // as many. A job that waits behind the window costs several times as much as one in it: it
 // is written, read and written again.
 const (
-	windowSize = 32 << 10
-	// windowsAll is about for all windows together: when many groups have many jobs each gets
-	// less, but never less than windowLeast.
-	windowsAll  = 256 << 10
-	windowLeast = 16
-	// windowPage is how many jobs a refill reads, so that the first ones go soon.
-	windowPage = 4 << 10
-	// windowIdle is what a window holds at most while no agent serves the group.
-	windowIdle = 256
+	maxWindowSize = 32 << 10
+	// totalWindowSize is about for all windows together: when many groups have many jobs each gets
+	// less, but never less than minWindowSize.
+	totalWindowSize = 256 << 10
+	minWindowSize   = 16
+	// refillPageSize is how many jobs a refill reads, so that the first ones go soon.
+	refillPageSize = 4 << 10
+	// unservedWindowSize is what a window holds at most while no agent serves the group.
+	unservedWindowSize = 256
 )
 
-// windowRoom is what the windows of all groups share.
-type windowRoom struct {
+// windowUsage is what the windows of all groups share.
+type windowUsage struct {
 	used int // jobs in all of them
 }
 
-// entry is a waiting job, as light as it can be: 32 bytes.
-type entry struct {
+// pendingJob is a waiting job, as light as it can be: 32 bytes.
+type pendingJob struct {
 	id      job.ID
 	readyAt job.Time
 	// expires is the deadline for the first start; 0 means none.
@@ -40,7 +40,7 @@ type entry struct {
 }
 
 // before is the order of a queue: higher priority first, then longer waiting.
-func (e entry) before(o entry) bool {
+func (e pendingJob) before(o pendingJob) bool {
 	if e.priority != o.priority {
 		return e.priority > o.priority
 	}
@@ -50,7 +50,7 @@ func (e entry) before(o entry) bool {
 	return e.id < o.id
 }
 
-func (e entry) compare(o entry) int {
+func (e pendingJob) compare(o pendingJob) int {
 	switch {
 	case e.before(o):
 		return -1
@@ -61,21 +61,23 @@ func (e entry) compare(o entry) int {
 	}
 }
 
-// entryOf makes the entry of a waiting job.
-func entryOf(r fsm.Ready) entry {
-	return entry{id: r.ID, readyAt: r.ReadyAt, expires: r.Expires, priority: int8(r.Priority), size: uint32(r.Bytes >> 10)} //nolint:gosec // 0 to 9; megabytes
+// pendingJobOf makes the entry of a waiting job.
+func pendingJobOf(r fsm.Ready) pendingJob {
+	return pendingJob{id: r.ID, readyAt: r.ReadyAt, expires: r.Expires, priority: int8(r.Priority), size: uint32(r.Bytes >> 10)} //nolint:gosec // 0 to 9; megabytes
 }
 
 // kib is the size of the job, at least one KiB.
-func (e entry) kib() int { return max(1, int(e.size)) }
+func (e pendingJob) kib() int { return max(1, int(e.size)) }
 
-// mark tells the places of one job apart: its ready_at and its priority.
-type mark int64
+// jobPosition tells the places of one job apart: its ready_at and its priority.
+type jobPosition int64
 
-func (e entry) mark() mark { return mark(e.readyAt)<<4 | mark(e.priority) }
+func (e pendingJob) position() jobPosition {
+	return jobPosition(e.readyAt)<<4 | jobPosition(e.priority)
+}
 
-// start is before every entry: a window that knows nothing yet.
-var start = entry{priority: job.MaxPriority + 1}
+// queueStart is before every entry: a window that knows nothing yet.
+var queueStart = pendingJob{priority: job.MaxPriority + 1}
 
 // window is the front of one group's waiting jobs. It holds exactly those that are
 // not behind through; or all of them, when it is complete. So a job that becomes
@@ -84,68 +86,68 @@ var start = entry{priority: job.MaxPriority + 1}
 //
 // A window is used under the term's mutex.
 type window struct {
-	heap []entry
+	heap []pendingJob
 	// live has the place of every job in the window. An entry of the heap that
 	// differs was removed, and is passed over when it comes to the top.
-	live     map[job.ID]mark
+	live     map[job.ID]jobPosition
 	complete bool
-	through  entry
-	room     *windowRoom // nil for one that is alone
+	through  pendingJob
+	usage    *windowUsage // nil for one that is alone
 }
 
 // len is the number of jobs in the window.
 func (w *window) len() int { return len(w.live) }
 
-// size is how many jobs it may hold: half of what the others leave. So one that comes late
+// capacity is how many jobs it may hold: half of what the others leave. So one that comes late
 // gets its part, and those that were there give it up as their jobs go.
-func (w *window) size() int {
-	if w.room == nil {
-		return windowSize
+func (w *window) capacity() int {
+	if w.usage == nil {
+		return maxWindowSize
 	}
-	free := windowsAll - w.room.used + len(w.live)
-	return min(windowSize, max(windowLeast, free/2))
+	free := totalWindowSize - w.usage.used + len(w.live)
+	return min(maxWindowSize, max(minWindowSize, free/2))
 }
 
-// crowded reports whether all windows together have more than they are to.
-func (w *window) crowded() bool { return w.room != nil && w.room.used > windowsAll }
+// overBudget reports whether all windows together have more than they are to.
+func (w *window) overBudget() bool { return w.usage != nil && w.usage.used > totalWindowSize }
 
-// took notes that the window has n more jobs.
-func (w *window) took(n int) {
-	if w.room != nil {
-		w.room.used += n
+// addUsage notes that the window has n more jobs.
+func (w *window) addUsage(n int) {
+	if w.usage != nil {
+		w.usage.used += n
 	}
 }
 
 // covers reports whether e's place is in the part of the group that the window
 // holds.
-func (w *window) covers(e entry) bool { return w.complete || !w.through.before(e) }
+func (w *window) covers(e pendingJob) bool { return w.complete || !w.through.before(e) }
 
 // add takes e in, and reports whether its place is in the window.
-func (w *window) add(e entry) bool {
+func (w *window) add(e pendingJob) bool {
 	if !w.covers(e) {
 		return false
 	}
 	w.put(e)
-	most := 2 * w.size()
-	if w.crowded() {
-		most = w.size() * 5 / 4
+	most := 2 * w.capacity()
+	if w.overBudget() {
+		most = w.capacity() * 5 / 4
 	}
 	if len(w.live) > most {
-		w.cut()
+		w.truncate()
 	}
 	return true
 }
 
-func (w *window) put(e entry) {
-	if at, ok := w.live[e.id]; ok && at == e.mark() {
+func (w *window) put(e pendingJob) {
+	if at, ok := w.live[e.id]; ok && at == e.position() {
 		return
 	}
 	if w.live == nil {
-		w.live = make(map[job.ID]mark)
+		w.live = make(map[job.ID]jobPosition)
 	}
 	before := len(w.live)
-	w.live[e.id] = e.mark()
-	w.took(len(w.live) - before)
+	w.live[e.id] = e.position()
+	w.addUsage(len(w.live) - before)
 	w.heap = append(w.heap, e)
 	w.up(len(w.heap) - 1)
 }
@@ -157,43 +159,43 @@ func (w *window) remove(id job.ID) {
 		return
 	}
 	delete(w.live, id)
-	w.took(len(w.live) - before)
+	w.addUsage(len(w.live) - before)
 	if len(w.heap) > 2*len(w.live)+64 {
-		w.heap = slices.DeleteFunc(w.heap, func(e entry) bool { return !w.has(e) })
+		w.heap = slices.DeleteFunc(w.heap, func(e pendingJob) bool { return !w.has(e) })
 		w.heapify()
 	}
 }
 
-func (w *window) has(e entry) bool {
+func (w *window) has(e pendingJob) bool {
 	at, ok := w.live[e.id]
-	return ok && at == e.mark()
+	return ok && at == e.position()
 }
 
 // head returns the job that comes first.
-func (w *window) head() (entry, bool) {
+func (w *window) head() (pendingJob, bool) {
 	for len(w.heap) > 0 {
 		if w.has(w.heap[0]) {
 			return w.heap[0], true
 		}
 		w.dropHead()
 	}
-	return entry{}, false
+	return pendingJob{}, false
 }
 
 // pop takes out the job that comes first.
-func (w *window) pop() (entry, bool) {
+func (w *window) pop() (pendingJob, bool) {
 	e, ok := w.head()
 	if ok {
 		delete(w.live, e.id)
-		w.took(-1)
+		w.addUsage(-1)
 		w.dropHead()
 	}
 	return e, ok
 }
 
-// ahead reports whether a job that came now with this priority would have to wait
+// hasJobAhead reports whether a job that came now with this priority would have to wait
 // for others of its group.
-func (w *window) ahead(priority int) bool {
+func (w *window) hasJobAhead(priority int) bool {
 	if !w.complete && int(w.through.priority) >= priority {
 		return true
 	}
@@ -201,13 +203,13 @@ func (w *window) ahead(priority int) bool {
 	return ok && int(e.priority) >= priority
 }
 
-// hungry reports whether the window should be refilled.
-func (w *window) hungry() bool { return !w.complete && len(w.live) <= w.size()/2 }
+// needsRefill reports whether the window should be refilled.
+func (w *window) needsRefill() bool { return !w.complete && len(w.live) <= w.capacity()/2 }
 
 // fill takes in what the database holds behind through. The window reaches to where
 // the read has come then, and is complete when that was all. A job that is in the window
 // already has got another place since the read.
-func (w *window) fill(rows []entry, reached entry, all bool) {
+func (w *window) fill(rows []pendingJob, reached pendingJob, all bool) {
 	for _, e := range rows {
 		if _, ok := w.live[e.id]; !ok {
 			w.put(e)
@@ -221,20 +223,20 @@ func (w *window) fill(rows []entry, reached entry, all bool) {
 
 // clear leaves everything to the database.
 func (w *window) clear() {
-	w.took(-len(w.live))
-	*w = window{through: start, room: w.room}
+	w.addUsage(-len(w.live))
+	*w = window{through: queueStart, usage: w.usage}
 }
 
-// cut leaves the last part of the window to the database.
-func (w *window) cut() {
-	w.heap = slices.DeleteFunc(w.heap, func(e entry) bool { return !w.has(e) })
-	slices.SortFunc(w.heap, entry.compare)
-	w.heap = slices.CompactFunc(w.heap, func(a, b entry) bool { return a.id == b.id })
-	size := w.size()
+// truncate leaves the last part of the window to the database.
+func (w *window) truncate() {
+	w.heap = slices.DeleteFunc(w.heap, func(e pendingJob) bool { return !w.has(e) })
+	slices.SortFunc(w.heap, pendingJob.compare)
+	w.heap = slices.CompactFunc(w.heap, func(a, b pendingJob) bool { return a.id == b.id })
+	size := w.capacity()
 	for _, e := range w.heap[size:] {
 		delete(w.live, e.id)
 	}
-	w.took(size - len(w.heap))
+	w.addUsage(size - len(w.heap))
 	w.heap = slices.Clip(w.heap[:size])
 	w.through, w.complete = w.heap[size-1], false
 }
@@ -245,7 +247,7 @@ func (w *window) dropHead() {
 	w.heap = w.heap[:last]
 	if last > 0 {
 		w.down(0)
-	} else if cap(w.heap) > windowLeast {
+	} else if cap(w.heap) > minWindowSize {
 		w.heap, w.live = nil, nil
 	}
 }

@@ -24,8 +24,8 @@ func (s *Server) leaderServices(workflows *runs.Service) []leader.Service {
 		{Name: "scheduler", Lead: s.sched.Lead},
 		{Name: "ticks", Lead: schedules.New(schedules.Config{
 			Machine: s.machine, Admitter: s.admitter, Propose: s.proposeBackground, Log: s.cfg.Log, Registerer: s.metrics,
-			Begin: func(ctx context.Context, namespace, workflow string, input job.JSON) (*job.RunSpec, error) {
-				return workflows.Definitions.Begin(ctx, namespace, workflow, 0, input)
+			NewRunSpec: func(ctx context.Context, namespace, workflow string, input job.JSON) (*job.RunSpec, error) {
+				return workflows.Definitions.NewRunSpec(ctx, namespace, workflow, 0, input)
 			},
 		}).Lead},
 		{Name: "batches", Lead: batches.New(batches.Config{
@@ -33,7 +33,7 @@ func (s *Server) leaderServices(workflows *runs.Service) []leader.Service {
 		}).Lead},
 		{Name: "pauses", Lead: pauses.New(pauses.Config{Machine: s.machine, Propose: s.proposeBackground, Log: s.cfg.Log}).Lead},
 		{Name: "retention", Lead: retention.New(retention.Config{
-			Machine: s.machine, Propose: s.proposeBackground, Heard: s.sched.Heard, WaitsSeen: workflows.WaitsSeen, Log: s.cfg.Log, Registerer: s.metrics,
+			Machine: s.machine, Propose: s.proposeBackground, FeedIndex: s.sched.FeedIndex, WaitsIndex: workflows.WaitsIndex, Log: s.cfg.Log, Registerer: s.metrics,
 		}).Lead},
 		{Name: "runs", Lead: workflows.Lead},
 		{Name: "operations", Lead: operations.New(operations.Config{

@@ -51,7 +51,7 @@ func runsMemory(b *memory.Budget, cfg runs.Config) runs.Config {
 	cfg.TriggerBytes = triggerBytes(b)
 	cfg.ConditionBytes = share(b, 64, 2, 32)
 	cfg.ListBytes = share(b, 64, 2, 64)
-	cfg.MaxActs = share(b, 16, 8, 1024) / runs.ActBytes
+	cfg.MaxActions = share(b, 16, 8, 1024) / runs.ActionBytes
 	cfg.Payloads = memory.NewPool("step_payloads", b.Share(32, 4*mib, 128*mib))
 	return cfg
 }
@@ -62,7 +62,7 @@ func notifyRequests(b *memory.Budget) int { return share(b, 16, 8, 256) / (64 <<
 // openCaches creates the caches that the API and the leader's services share.
 func (s *Server) openCaches() {
 	s.admitter = admission.NewSized(s.machine, 3*share(s.budget, 128, 1, 32))
-	s.definitions = runs.NewDefinitions(s.machine, workflow.Options{Submission: httpapi.DecodeStepTemplate}, share(s.budget, 32, 4, 128))
+	s.definitions = runs.NewDefinitions(s.machine, workflow.Options{ParseSubmission: httpapi.DecodeStepTemplate}, share(s.budget, 32, 4, 128))
 }
 
 // pruneCaches periodically releases the cached data of deleted workflows and job types, until ctx ends.

@@ -65,9 +65,9 @@ type relayScheduler interface {
 	AgentLoad(key job.Key) (scheduler.AgentLoad, bool)
 	AgentLoads() (map[job.Key]scheduler.AgentLoad, bool)
 	Explain(ctx context.Context, id job.ID) ([]scheduler.Reason, error)
-	Foresee(ctx context.Context, namespace string, s *job.Spec) (scheduler.Outlook, error)
-	KeyUses(namespace, prefix string, most int) (uses []scheduler.KeyUse, all int, err error)
-	Turns(queue job.Key, most int) (turns []scheduler.Turn, all int, err error)
+	DryRun(ctx context.Context, namespace string, s *job.Spec) (scheduler.Outlook, error)
+	KeyUsage(namespace, prefix string, most int) (uses []scheduler.KeyUse, all int, err error)
+	Tenants(queue job.Key, most int) (turns []scheduler.Turn, all int, err error)
 }
 
 // relay carries messages between agents and the leader, whichever node the agent is

@@ -30,5 +30,5 @@ func (r *relay) Foresee(ctx context.Context, namespace string, s *job.Spec) (sch
 }
 
 func (r *relay) foresee(ctx context.Context, q foreseeQuestion) (scheduler.Outlook, error) {
-	return r.sched.Foresee(ctx, q.Namespace, &q.Spec)
+	return r.sched.DryRun(ctx, q.Namespace, &q.Spec)
 }

@@ -42,12 +42,12 @@ func (r *relay) Turns(ctx context.Context, queue job.Key, most int) ([]scheduler
 
 // keys and turns are what the leader answers.
 func (r *relay) keys(_ context.Context, q keysQuestion) (a keysAnswer, err error) {
-	a.Uses, a.All, err = r.sched.KeyUses(q.Namespace, q.Prefix, q.Most)
+	a.Uses, a.All, err = r.sched.KeyUsage(q.Namespace, q.Prefix, q.Most)
 	return a, err
 }
 
 func (r *relay) turns(_ context.Context, q turnsQuestion) (a turnsAnswer, err error) {
-	a.Turns, a.All, err = r.sched.Turns(q.Queue, q.Most)
+	a.Turns, a.All, err = r.sched.Tenants(q.Queue, q.Most)
 	return a, err
 }
 

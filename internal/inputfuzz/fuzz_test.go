@@ -69,7 +69,7 @@ func (c *checker) workflow(source, input string) {
 		return
 	}
 	c.run("plan", func() string {
-		d.Input(job.JSON(input))
+		d.ValidateInput(job.JSON(input))
 		d.Plan(c.t.Context(), job.JSON(input))
 		return ""
 	})

@@ -7,15 +7,15 @@ import (
 
 // Advance returns what comes next for a run that was told something, that has begun, or whose Wake has
 // come. It takes the messages that are there, up to its work limit. A turn that changes nothing is one, too: it takes them.
-func Advance(d *Definition, r *job.Run, w World) *Turn { return AdvanceUpTo(d, r, w, MaxStarts) }
+func Advance(d *Definition, r *job.Run, w Env) *Transition { return AdvanceUpTo(d, r, w, MaxStarts) }
 
 // AdvanceUpTo is like Advance, but leaves further steps and items to the next transition once it has
 // started the given number of jobs and runs. With zero, only steps that are already open can start again.
-func AdvanceUpTo(d *Definition, r *job.Run, w World, starts int) *Turn {
-	t := &turn{
-		view: viewOf(d, r, w), clock: w.Now(), own: make([]bool, len(d.steps)), closed: make([]bool, len(d.steps)),
-		bytes: turnBytes, left: starts,
-		out: &Turn{RunTransition: job.RunTransition{Consumed: len(r.Inbox), Status: r.RunStatus}},
+func AdvanceUpTo(d *Definition, r *job.Run, w Env, starts int) *Transition {
+	t := &evaluator{
+		runView: newRunView(d, r, w), clock: w.Now(), copied: make([]bool, len(d.steps)), closedGroups: make([]bool, len(d.steps)),
+		bytesLeft: maxStartBytes, startsLeft: starts,
+		out: &Transition{RunTransition: job.RunTransition{Consumed: len(r.Inbox), Status: r.RunStatus}},
 	}
 	if t.total == nil {
 		t.total = budget.WithLimit(maxTransitionSteps)
@@ -23,33 +23,33 @@ func AdvanceUpTo(d *Definition, r *job.Run, w World, starts int) *Turn {
 	t.head = &t.out.Status
 	before := r.RunStatus.State
 	if before == job.RunRunning && t.head.StartedAt == 0 {
-		t.begin()
+		t.startRun()
 	}
-	t.look()
+	t.collectFailures()
 	timersChecked := false
 	for i := range r.Inbox {
 		// A run that waits for admission takes all messages, because the last one may admit it.
 		if i > 0 && t.total.Used() >= yieldSteps && before != job.RunPending && !before.Ended() {
-			t.out.Consumed, t.again = i, true
+			t.out.Consumed, t.hasMore = i, true
 			break
 		}
 		// An earlier leader may have cancelled the jobs of a timeout without recording the timeout.
 		if !timersChecked && r.Inbox[i].State == job.StepCancelled {
-			t.timers()
+			t.fireTimers()
 			timersChecked = true
 		}
-		t.told(&r.Inbox[i])
+		t.handleMessage(&r.Inbox[i])
 	}
-	t.timers()
+	t.fireTimers()
 	for state := job.RunState(0); state != t.head.State; {
 		state = t.head.State
-		t.phase()
+		t.runPhase()
 	}
-	t.wake()
-	t.clipSteps()
+	t.setWakeTime()
+	t.truncateSteps()
 	t.out.Steps = make([]job.RunStep, 0, len(t.changed))
 	for _, s := range t.changed {
-		if st := t.stands[s.index]; st != nil {
+		if st := t.stepStates[s.index]; st != nil {
 			t.out.Steps = append(t.out.Steps, *st)
 		} else {
 			t.out.Steps = append(t.out.Steps, job.RunStep{ID: s.id}) // forgotten
@@ -58,57 +58,57 @@ func AdvanceUpTo(d *Definition, r *job.Run, w World, starts int) *Turn {
 	return t.out
 }
 
-// begin has the time of the run begin.
-func (t *turn) begin() {
+// startRun has the time of the run begin.
+func (t *evaluator) startRun() {
 	t.head.State, t.head.StartedAt = job.RunRunning, t.clock
 	if t.d.owner == nil && t.d.Timeout > 0 {
 		t.head.Deadline = t.clock.Add(t.d.Timeout)
 	}
 }
 
-// look finds out what has failed in earlier turns.
-func (t *turn) look() {
+// collectFailures finds out what has failed in earlier turns.
+func (t *evaluator) collectFailures() {
 	for i := range t.r.Steps {
 		if st := &t.r.Steps[i]; st.State.Unsuccessful() {
-			if s := t.d.own(st.ID); s != nil {
-				t.broken(s, st)
+			if s := t.d.ownStep(st.ID); s != nil {
+				t.propagateFailure(s, st)
 			}
 		}
 	}
 }
 
-// phase does what a run in its state does.
-func (t *turn) phase() {
+// runPhase does what a run in its state does.
+func (t *evaluator) runPhase() {
 	switch t.head.State {
 	case job.RunRunning:
-		t.running()
+		t.runSteps()
 	case job.RunStopping:
-		if t.pass(false) == 0 {
-			t.undo()
+		if t.scheduleSteps(false) == 0 {
+			t.startCompensation()
 		}
 	case job.RunCompensating:
-		t.compensating()
+		t.runCompensation()
 	case job.RunFinishing:
-		if t.pass(true) == 0 {
-			t.finished()
+		if t.scheduleSteps(true) == 0 {
+			t.finishRun()
 		}
 	case job.RunPaused:
-		t.pass(false)
+		t.scheduleSteps(false)
 	case job.RunPending, job.RunCompleted, job.RunFailed, job.RunCancelled, job.RunTimedOut:
 	}
 }
 
-// running does steps until nothing more can begin.
-func (t *turn) running() {
-	open := t.pass(false)
+// runSteps does steps until nothing more can begin.
+func (t *evaluator) runSteps() {
+	open := t.scheduleSteps(false)
 	switch {
-	case t.cause != nil && (t.d.fails != carryOn || open == 0):
-		t.stop(job.RunFailed, t.cause.Error)
-	case open > 0 || t.again:
+	case t.cause != nil && (t.d.onFailure != continueOnFailure || open == 0):
+		t.stopRun(job.RunFailed, t.cause.Error)
+	case open > 0 || t.hasMore:
 	default:
-		out, wrong := t.result()
+		out, wrong := t.runOutput()
 		if wrong != nil {
-			t.stop(job.RunFailed, wrong)
+			t.stopRun(job.RunFailed, wrong)
 			return
 		}
 		t.head.Outcome, t.head.Output = job.RunCompleted, out
@@ -116,69 +116,69 @@ func (t *turn) running() {
 	}
 }
 
-// result computes what the run hands on.
-func (t *turn) result() (job.JSON, *job.RunError) {
+// runOutput computes what the run hands on.
+func (t *evaluator) runOutput() (job.JSON, *job.RunError) {
 	if t.d.output == nil {
-		out := t.lastOf(t.d.first.steps, 0)
+		out := t.lastOutput(t.d.main.steps, 0)
 		if len(out) > job.MaxOutput {
 			return nil, nil // nobody has asked for it
 		}
 		return out, nil
 	}
-	out, wrong := t.d.output.render(&scope{view: t.view})
+	out, wrong := t.d.output.render(&scope{runView: t.runView})
 	switch {
 	case wrong != nil:
-		return nil, &job.RunError{Kind: expressionKind, Message: "the output of the run: " + wrong.text}
+		return nil, &job.RunError{Kind: expressionErrorKind, Message: "the output of the run: " + wrong.text}
 	case len(out) > job.MaxOutput:
-		return nil, TooLarge("")
+		return nil, OutputTooLargeError("")
 	}
 	return out, nil
 }
 
-// stop has a run end without completing, once what has begun has ended. What waits doesn't any more.
-func (t *turn) stop(outcome job.RunState, why *job.RunError) {
+// stopRun has a run end without completing, once what has begun has ended. What waits doesn't any more.
+func (t *evaluator) stopRun(outcome job.RunState, why *job.RunError) {
 	t.head.State, t.head.Outcome, t.head.Error = job.RunStopping, outcome, why
 	t.head.PausedAt, t.head.PausedBy = 0, ""
 	for _, s := range t.d.steps {
-		if st := t.stands[s.index]; st != nil && st.State == job.StepWaiting {
-			st = t.edit(s)
-			t.end(s, st, job.StepCancelled, &job.RunError{Step: s.id, Kind: "stopped", Message: "the run stopped while it waited"})
+		if st := t.stepStates[s.index]; st != nil && st.State == job.StepWaiting {
+			st = t.mutableStep(s)
+			t.endStep(s, st, job.StepCancelled, &job.RunError{Step: s.id, Kind: "stopped", Message: "the run stopped while it waited"})
 		}
 	}
 }
 
-// ask stops all open steps and records message as their error. Child runs receive reason, which must
+// stopOpenSteps stops all open steps and records message as their error. Child runs receive reason, which must
 // not contain user text, because every descendant stores it.
-func (t *turn) ask(message, reason string) {
+func (t *evaluator) stopOpenSteps(message, reason string) {
 	for _, s := range t.d.steps {
-		if st := t.stands[s.index]; st != nil && !st.State.Ended() && s.within == nil && s.undoes == nil {
-			t.halt(s, t.edit(s), job.StepCancelled, &job.RunError{Step: s.id, Kind: "stopped", Message: message}, reason)
+		if st := t.stepStates[s.index]; st != nil && !st.State.Ended() && s.within == nil && s.compensates == nil {
+			t.stopStep(s, t.mutableStep(s), job.StepCancelled, &job.RunError{Step: s.id, Kind: "stopped", Message: message}, reason)
 		}
 	}
 }
 
-// finished ends a run.
-func (t *turn) finished() {
-	if t.lastCause != nil && t.head.Outcome == job.RunCompleted {
-		t.head.Outcome, t.head.Error, t.head.Output = job.RunFailed, t.lastCause.Error, nil
+// finishRun ends a run.
+func (t *evaluator) finishRun() {
+	if t.finallyCause != nil && t.head.Outcome == job.RunCompleted {
+		t.head.Outcome, t.head.Error, t.head.Output = job.RunFailed, t.finallyCause.Error, nil
 	}
-	t.conclude(t.head.Outcome)
+	t.setFinalState(t.head.Outcome)
 }
 
-func (t *turn) conclude(state job.RunState) {
+func (t *evaluator) setFinalState(state job.RunState) {
 	t.head.State, t.head.Outcome, t.head.EndedAt, t.head.Deadline = state, state, t.clock, 0
 	t.head.Signals = nil
 	t.out.Ended = true
 }
 
-// wake says when the run has to be looked at if nothing happens before.
-func (t *turn) wake() {
+// setWakeTime says when the run has to be looked at if nothing happens before.
+func (t *evaluator) setWakeTime() {
 	h := t.head
 	h.WakeAt = 0
 	if h.State.Ended() || h.State == job.RunPending {
 		return
 	}
-	if t.again {
+	if t.hasMore {
 		h.WakeAt = job.WakeImmediately
 		return
 	}
@@ -188,7 +188,7 @@ func (t *turn) wake() {
 	if h.State == job.RunRunning {
 		h.WakeAt = h.Deadline
 	}
-	for _, st := range t.stands {
+	for _, st := range t.stepStates {
 		if st != nil && !st.State.Ended() && st.Until > 0 && (h.WakeAt == 0 || st.Until < h.WakeAt) {
 			h.WakeAt = st.Until
 		}

@@ -24,17 +24,17 @@ func must(t testing.TB, text string) *workflow.Definition {
 	return d
 }
 
-// nothing is a world in which nothing is found.
-type nothing struct{ now job.Time }
+// emptyEnv is a world in which nothing is found.
+type emptyEnv struct{ now job.Time }
 
-func (n nothing) Now() job.Time                                          { return n.now }
-func (nothing) Parent() (*workflow.Definition, *job.Run, workflow.World) { return nil, nil, nil }
+func (n emptyEnv) Now() job.Time                                        { return n.now }
+func (emptyEnv) Parent() (*workflow.Definition, *job.Run, workflow.Env) { return nil, nil, nil }
 
-func (nothing) Outputs(string) (job.JSON, *job.RunError)           { return job.JSON("[]"), nil }
-func (nothing) Items(string, job.RunStepState, int64, int) []int64 { return nil }
-func (nothing) Item(string, int64) *job.RunItem                    { return nil }
-func (nothing) Agents(string) []string                             { return nil }
-func (nothing) Memory() *workflow.Memory                           { return nil }
+func (emptyEnv) Outputs(string) (job.JSON, *job.RunError)           { return job.JSON("[]"), nil }
+func (emptyEnv) Items(string, job.RunStepState, int64, int) []int64 { return nil }
+func (emptyEnv) Item(string, int64) *job.RunItem                    { return nil }
+func (emptyEnv) Agents(string) []string                             { return nil }
+func (emptyEnv) LoopCache() *workflow.LoopCache                     { return nil }
 
 // BenchmarkAdvance makes the four turns of a run of three jobs.
 func BenchmarkAdvance(b *testing.B) {
@@ -60,7 +60,7 @@ steps:
 		d := must(b, tt.text)
 		b.Run(tt.name, func(b *testing.B) {
 			b.ReportAllocs()
-			w := nothing{workflowtest.StartTime}
+			w := emptyEnv{workflowtest.StartTime}
 			for b.Loop() {
 				r := &job.Run{ID: 1, RunSpec: job.RunSpec{Input: job.JSON(`{"name":"ann"}`)}, RunStatus: job.RunStatus{State: job.RunRunning}}
 				for turns := 0; r.State == job.RunRunning; turns++ {
@@ -101,7 +101,7 @@ func BenchmarkLoop(b *testing.B) {
 	d := must(b, "workflow: w\ninput: {all: {type: array}}\nsteps: [{id: each, foreach: \"${{ input.all }}\", job: noop, with: {of: \"${{ item }}\"}}]\n")
 	all := append(bytes.Repeat([]byte("1234567,"), 100_000-1), "1]"...)
 	r := &job.Run{ID: 1, RunSpec: job.RunSpec{Input: job.JSON(`{"all":[` + string(all) + `}`)}, RunStatus: job.RunStatus{State: job.RunRunning}}
-	w := &oneItem{nothing: nothing{workflowtest.StartTime}, it: &job.RunItem{State: job.StepRunning, Job: 7}}
+	w := &singleItemEnv{emptyEnv: emptyEnv{workflowtest.StartTime}, it: &job.RunItem{State: job.StepRunning, Job: 7}}
 	t := workflow.Advance(d, r, w)
 	if len(t.Jobs) != 100 {
 		b.Fatalf("%d jobs", len(t.Jobs))
@@ -117,12 +117,12 @@ func BenchmarkLoop(b *testing.B) {
 	}
 }
 
-// oneItem is a world in which every item is the same.
-type oneItem struct {
-	nothing
+// singleItemEnv is a world in which every item is the same.
+type singleItemEnv struct {
+	emptyEnv
 	it     *job.RunItem
-	memory workflow.Memory
+	memory workflow.LoopCache
 }
 
-func (o *oneItem) Item(string, int64) *job.RunItem { return o.it }
-func (o *oneItem) Memory() *workflow.Memory        { return &o.memory }
+func (o *singleItemEnv) Item(string, int64) *job.RunItem { return o.it }
+func (o *singleItemEnv) LoopCache() *workflow.LoopCache  { return &o.memory }

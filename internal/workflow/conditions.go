@@ -36,15 +36,15 @@ func (d *Definition) TriggerBytes() int {
 // not safe for concurrent use.
 type Conditions struct {
 	definitions map[*Definition]struct{}
-	views       map[viewKey]*view
+	views       map[viewKey]*runView
 	size        int
 	decodeSteps int
 }
 
 type viewKey struct {
-	d    *Definition
-	run  job.ID
-	turn uint64
+	d          *Definition
+	run        job.ID
+	transition uint64
 }
 
 // Condition is the event filter of one waiting step.
@@ -60,39 +60,39 @@ func (c *Conditions) DecodeSteps() int { return c.decodeSteps }
 
 // Add returns the condition of a step of the whole workflow d, or nil if the step does not wait for an
 // event. It calls load only if the condition reads the run, and returns the error of load.
-func (c *Conditions) Add(d *Definition, stepID string, load func() (*job.Run, World, error)) (*Condition, error) {
-	s := d.ids[stepID]
+func (c *Conditions) Add(d *Definition, stepID string, load func() (*job.Run, Env, error)) (*Condition, error) {
+	s := d.byID[stepID]
 	if s == nil || !s.waitsForEvent() {
 		return nil, nil //nolint:nilnil // documented above
 	}
 	if c.views == nil {
-		c.definitions, c.views = make(map[*Definition]struct{}), make(map[viewKey]*view)
+		c.definitions, c.views = make(map[*Definition]struct{}), make(map[viewKey]*runView)
 	}
 	if _, ok := c.definitions[d]; !ok {
 		c.definitions[d], c.size = struct{}{}, c.size+d.size
 	}
-	x := &Condition{event: *s.do.(*waits).event} //nolint:forcetypeassert // checked by waitsForEvent
+	x := &Condition{event: *s.handler.(*waitStep).event} //nolint:forcetypeassert // checked by waitsForEvent
 	c.size += conditionBytes
 	if x.event.cond == nil || !x.event.cond.readsRun() {
-		x.event.of = c.view(s.scope, new(job.Run), nil)
+		x.event.waitingRun = c.view(s.scope, new(job.Run), nil)
 		return x, nil
 	}
 	r, w, err := load()
 	if err != nil {
 		return nil, err
 	}
-	x.event.of = c.view(s.scope, r, w)
+	x.event.waitingRun = c.view(s.scope, r, w)
 	return x, nil
 }
 
 // view returns the shared view of a run.
-func (c *Conditions) view(d *Definition, r *job.Run, w World) *view {
+func (c *Conditions) view(d *Definition, r *job.Run, w Env) *runView {
 	key := viewKey{d, r.ID, r.TransitionCount}
 	v := c.views[key]
 	if v == nil {
-		v = viewOf(d, r, w)
+		v = newRunView(d, r, w)
 		v.shared, c.views[key] = c, v
-		c.size += viewBytes + r.Msgsize() + 8*len(v.stands)
+		c.size += viewBytes + r.Msgsize() + 8*len(v.stepStates)
 	}
 	return v
 }
@@ -115,5 +115,5 @@ func (e *expression) readsRun() bool {
 	if e.variable != nil {
 		return e.variable.root != causeRoot
 	}
-	return slices.ContainsFunc(e.code.vars, func(n named) bool { return n.variable.root != causeRoot })
+	return slices.ContainsFunc(e.code.vars, func(n namedVariable) bool { return n.variable.root != causeRoot })
 }

@@ -7,23 +7,23 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// explainMost bounds the steps that are explained.
-const explainMost = 20
+// maxExplainedSteps bounds the steps that are explained.
+const maxExplainedSteps = 20
 
 // Explain says in sentences why a run has not ended, and what to do next. It is never empty for an
 // open run.
-func Explain(d *Definition, r *job.Run, w World) (said []string) {
+func Explain(d *Definition, r *job.Run, w Env) (said []string) {
 	say := func(format string, args ...any) { said = append(said, fmt.Sprintf(format, args...)) }
 	switch r.State {
 	case job.RunPending:
-		say("It waits for other runs with the key %q to end; the workflow lets %d go on at once.", r.Key, max(d.limit(), 1))
+		say("It waits for other runs with the key %q to end; the workflow lets %d go on at once.", r.Key, max(d.concurrencyLimit(), 1))
 		return said
 	case job.RunPaused:
-		say("It is paused%s since %s, and begins nothing new; orrery run resume %d lets it go on.", by(r.PausedBy, r.Reason), r.PausedAt, r.ID)
+		say("It is paused%s since %s, and begins nothing new; orrery run resume %d lets it go on.", describeActor(r.PausedBy, r.Reason), r.PausedAt, r.ID)
 	case job.RunStopping:
-		say("It %s and begins nothing new; it waits for the end of what has begun.", endedAs(r.Outcome))
+		say("It %s and begins nothing new; it waits for the end of what has begun.", describeOutcome(r.Outcome))
 	case job.RunCompensating:
-		say("It undoes what was done, the last step first, because it %s.", endedAs(r.Outcome))
+		say("It undoes what was done, the last step first, because it %s.", describeOutcome(r.Outcome))
 	case job.RunFinishing:
 		say("Its steps are done; what stands under finally is still done.")
 	case job.RunCompleted, job.RunFailed, job.RunCancelled, job.RunTimedOut:
@@ -31,26 +31,26 @@ func Explain(d *Definition, r *job.Run, w World) (said []string) {
 		if e := r.Error; e != nil {
 			say("%s%s", stepName(e.Step, e.Item), e.Message)
 		}
-		if d.Retry(r) == nil {
+		if d.CheckRetry(r) == nil {
 			say("orrery run retry %d has it go on where it failed.", r.ID)
 		}
 		return said
 	case job.RunRunning:
 	}
-	v := viewOf(d, r, w)
+	v := newRunView(d, r, w)
 	open := 0
 	for i := range r.Steps {
 		st := &r.Steps[i]
-		s := d.own(st.ID)
-		if s == nil || st.State.Ended() || len(s.lists) > 0 {
+		s := d.ownStep(st.ID)
+		if s == nil || st.State.Ended() || len(s.branches) > 0 {
 			continue
 		}
-		if open++; open <= explainMost {
+		if open++; open <= maxExplainedSteps {
 			said = append(said, v.explain(s, st))
 		}
 	}
-	if open > explainMost {
-		say("%d more steps are under way.", open-explainMost)
+	if open > maxExplainedSteps {
+		say("%d more steps are under way.", open-maxExplainedSteps)
 	}
 	if open == 0 && r.State != job.RunPaused {
 		say("It is about to go on: the leader has its next turn to make.")
@@ -61,14 +61,14 @@ func Explain(d *Definition, r *job.Run, w World) (said []string) {
 	return said
 }
 
-func (d *Definition) limit() int {
+func (d *Definition) concurrencyLimit() int {
 	if d.Concurrency == nil {
 		return 1
 	}
 	return d.Concurrency.Limit
 }
 
-func endedAs(outcome job.RunState) string {
+func describeOutcome(outcome job.RunState) string {
 	switch outcome {
 	case job.RunCancelled:
 		return "was cancelled"
@@ -90,21 +90,21 @@ func stepName(step string, item int64) string {
 }
 
 // explain says for what one step waits.
-func (v *view) explain(s *step, st *job.RunStep) string {
+func (v *runView) explain(s *step, st *job.RunStep) string {
 	name := stepName(s.id, 0)
 	until := ""
 	if st.Until > 0 {
 		until = ", until " + st.Until.String()
 	}
-	switch a := s.do.(type) {
-	case *pauses:
+	switch a := s.handler.(type) {
+	case *delayStep:
 		return name + "waits" + until + "."
-	case *waits:
+	case *waitStep:
 		if a.event != nil {
 			return name + "waits for the event " + strings.Join(a.event.Types, " or ") + until + "."
 		}
 		return fmt.Sprintf("%swaits for the signal %s%s; orrery run signal %d %[2]s sends it.", name, a.signal, until, v.r.ID)
-	case *approves:
+	case *approvalStep:
 		who := "somebody"
 		if len(a.By) > 0 {
 			who = strings.Join(a.By, ", ")
@@ -132,9 +132,9 @@ func (v *view) explain(s *step, st *job.RunStep) string {
 }
 
 // firstItem names what does the first item of a step that is under way, "" when none is.
-func (v *view) firstItem(s *step) string {
-	for _, n := range v.w.Items(s.id, job.StepRunning, 0, 1) {
-		switch it := v.w.Item(s.id, n); {
+func (v *runView) firstItem(s *step) string {
+	for _, n := range v.env.Items(s.id, job.StepRunning, 0, 1) {
+		switch it := v.env.Item(s.id, n); {
 		case it == nil:
 		case it.Job != 0:
 			return fmt.Sprintf(" Item %d is job %d; orrery job explain %[2]d says where that stands.", n, it.Job)

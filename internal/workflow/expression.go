@@ -25,71 +25,73 @@ type expression struct {
 	typ  *cel.Type
 	// variable and path are those of one that only names something; nil for others.
 	variable *variable
-	path     []segment
-	code     *code
+	path     []pathSegment
+	code     *celProgram
 }
 
-// code is a CEL expression. Those with the same text share it: reading one takes longer than all else of a step.
-type code struct {
+// celProgram is a CEL expression. Those with the same text share it: reading one takes longer than all else of a step.
+type celProgram struct {
 	// tree is nil once the expression is compiled, or if it has a syntax error.
 	tree *expr.Tree
 	// vars are what it names.
-	vars []named
-	// wrong says that it can't be used, and that this has been told.
-	wrong   bool
+	vars []namedVariable
+	// invalid says that it can't be used, and that this has been told.
+	invalid bool
 	typ     *cel.Type
 	program *expr.Program
 }
 
-// environment has all functions and no variables.
-var environment = sync.OnceValues(func() (*expr.Env, error) { return expr.NewEnv(expr.Language{Library: true}) })
+// baseCELEnv has all functions and no variables.
+var baseCELEnv = sync.OnceValues(func() (*expr.Env, error) { return expr.NewEnv(expr.Language{Library: true}) })
 
-// segment is a field, or a place in a list when name is "" and index counts.
-type segment struct {
+// pathSegment is a field, or a place in a list when name is "" and index counts.
+type pathSegment struct {
 	name  string
 	index int // -1 for a field
 }
 
-// named is a variable by the name that CEL asks for.
-type named struct {
+// namedVariable is a variable by the name that CEL asks for.
+type namedVariable struct {
 	name     string
 	variable *variable
 }
 
-// fault is why an expression gave nothing, in a sentence.
-type fault struct {
+// evalError is why an expression gave nothing, in a sentence.
+type evalError struct {
 	text string
 	// overBudget is set if the expression exceeded a work limit.
 	overBudget bool
 }
 
-func faultf(format string, args ...any) *fault { return &fault{text: fmt.Sprintf(format, args...)} }
+func evalErrorf(format string, args ...any) *evalError {
+	return &evalError{text: fmt.Sprintf(format, args...)}
+}
 
-// pending is an expression that is compiled when all steps are known.
-type pending struct {
+// pendingExpression is an expression that is compiled when all steps are known.
+type pendingExpression struct {
 	*expression
-	at place
+	at exprContext
 	// node is the scalar that contains the expression, starting at offset bytes.
 	node   *yaml.Node
 	offset int
 	where  string
 	// want is what it must give; nil is anything. in says so: "if".
-	want *cel.Type
-	in   string
+	want  *cel.Type
+	field string
 }
 
 // simplePath matches names behind one another, with numbers and texts in brackets.
 var simplePath = regexp.MustCompile(`^\s*[a-zA-Z_]\w*(?:\.[a-zA-Z_]\w*|\[\d{1,9}\]|\["[^"\\]*"\]|\['[^'\\]*'\])*\s*$`)
 
-// words are no names in CEL.
-var words = []string{"true", "false", "null", "in", "as", "break", "const", "continue", "else", "for", "function", "if", "import", "let", "loop", "package", "namespace", "return", "var", "void", "while"}
+// celReservedWords are no names in CEL.
+var celReservedWords = []string{"true", "false", "null", "in", "as", "break", "const", "continue", "else", "for", "function", "if", "import", "let", "loop", "package", "namespace", "return", "var", "void", "while"}
 
-// segments splits a simple path; nil means that the text is something else.
-func segments(text string) []segment {
+// splitPath splits a simple path; nil means that the text is something else.
+func splitPath(text string) []pathSegment {
 	if !simplePath.MatchString(text) {
 		return nil
 	}
-	var all []segment
+	var all []pathSegment
 	for rest := strings.TrimSpace(text); rest != ""; {
 		switch {
 		case rest[0] == '.':
@@ -100,19 +102,19 @@ func segments(text string) []segment {
 			if end < 0 {
 				end = len(rest)
 			}
-			if slices.Contains(words, rest[:end]) {
+			if slices.Contains(celReservedWords, rest[:end]) {
 				return nil
 			}
-			all = append(all, segment{rest[:end], -1})
+			all = append(all, pathSegment{rest[:end], -1})
 			rest = rest[end:]
 		case rest[0] == '[' && (rest[1] == '"' || rest[1] == '\''):
 			end := 2 + strings.IndexByte(rest[2:], rest[1])
-			all = append(all, segment{rest[2:end], -1})
+			all = append(all, pathSegment{rest[2:end], -1})
 			rest = rest[end+2:]
 		case rest[0] == '[':
 			end := strings.IndexByte(rest, ']')
 			n, _ := strconv.Atoi(rest[1:end]) // nine digits
-			all = append(all, segment{"", n})
+			all = append(all, pathSegment{"", n})
 			rest = rest[end+1:]
 		}
 	}
@@ -120,9 +122,9 @@ func segments(text string) []segment {
 }
 
 // compile reads an expression as far as its own text goes, and finds its variables.
-func (p *parser) compile(e *pending) {
+func (p *parser) compile(e *pendingExpression) {
 	p.spend(20 + len(e.text))
-	if path := segments(e.text); path != nil {
+	if path := splitPath(e.text); path != nil {
 		var names []string
 		for _, s := range path {
 			if s.index >= 0 {
@@ -130,28 +132,28 @@ func (p *parser) compile(e *pending) {
 			}
 			names = append(names, s.name)
 		}
-		v, own, wrong := p.named(e.at, names, "")
+		v, own, wrong := p.resolveVariable(e.at, names, "")
 		if wrong != "" {
-			p.at(e, 0, 0, "%s", wrong)
+			p.errorAt(e, 0, 0, "%s", wrong)
 			return
 		}
 		e.variable, e.path, e.typ = v, path[own:], v.typ
 		if len(e.path) > 0 {
-			e.typ = inner(v.typ, e.path)
+			e.typ = typeAtPath(v.typ, e.path)
 			if e.typ == nil {
-				p.at(e, 0, 0, "%s is %s and has no parts", strings.Join(names[:own], "."), typeWord(v.typ))
+				p.errorAt(e, 0, 0, "%s is %s and has no parts", strings.Join(names[:own], "."), typeName(v.typ))
 				return
 			}
 		}
-		p.fits(e)
+		p.checkResultType(e)
 		return
 	}
-	if e.code = p.codes[e.text]; e.code == nil {
-		e.code = new(code)
-		p.codes[e.text] = e.code
+	if e.code = p.programs[e.text]; e.code == nil {
+		e.code = new(celProgram)
+		p.programs[e.text] = e.code
 		var err *expr.Error
 		if e.code.tree, err = p.base.Parse(e.text, p.budget); err != nil {
-			p.invalid(e, err)
+			p.compileError(e, err)
 		}
 	}
 	if e.code.tree == nil {
@@ -159,13 +161,13 @@ func (p *parser) compile(e *pending) {
 	}
 	// What it may name is another matter at each place.
 	p.spend(3 * e.code.tree.Nodes)
-	w := walker{p: p, e: e, info: e.code.tree.SourceInfo()}
+	w := celWalker{p: p, e: e, info: e.code.tree.SourceInfo()}
 	w.walk(e.code.tree.Expr())
-	e.code.wrong = e.code.wrong || w.bad
+	e.code.invalid = e.code.invalid || w.failed
 }
 
-// inner is the type of a part of a value, nil when it can have none.
-func inner(t *cel.Type, path []segment) *cel.Type {
+// typeAtPath is the type of a part of a value, nil when it can have none.
+func typeAtPath(t *cel.Type, path []pathSegment) *cel.Type {
 	for _, s := range path {
 		switch {
 		case t.Kind() == types.DynKind:
@@ -181,25 +183,25 @@ func inner(t *cel.Type, path []segment) *cel.Type {
 	return t
 }
 
-// at adds a problem at a place within an expression.
-func (p *parser) at(e *pending, line, column int, format string, args ...any) {
-	startLine, startColumn := p.place(e.node, e.text, e.offset)
+// errorAt adds a problem at a place within an expression.
+func (p *parser) errorAt(e *pendingExpression, line, column int, format string, args ...any) {
+	startLine, startColumn := p.locate(e.node, e.text, e.offset)
 	if line <= 1 {
-		p.add(startLine, startColumn+max(column, 0), e.where, format, args...)
+		p.addProblem(startLine, startColumn+max(column, 0), e.where, format, args...)
 		return
 	}
-	p.add(startLine+line-1, column+1, e.where, format, args...)
+	p.addProblem(startLine+line-1, column+1, e.where, format, args...)
 }
 
-// invalid reports a compilation error.
-func (p *parser) invalid(e *pending, err *expr.Error) {
+// compileError reports a compilation error.
+func (p *parser) compileError(e *pendingExpression, err *expr.Error) {
 	p.spend(0) // an exhausted budget is a problem of the whole definition
-	p.at(e, err.Line, err.Column-1, "%s", said(err.Message))
-	e.code.wrong = true
+	p.errorAt(e, err.Line, err.Column-1, "%s", rewriteCELError(err.Message))
+	e.code.invalid = true
 }
 
-// check finds what doesn't fit together in an expression, once the variables of all are known.
-func (p *parser) check(env *expr.Env, e *pending) {
+// typeCheck finds what doesn't fit together in an expression, once the variables of all are known.
+func (p *parser) typeCheck(env *expr.Env, e *pendingExpression) {
 	c := e.code
 	if c.program == nil {
 		err := env.Check(c.tree)
@@ -208,26 +210,26 @@ func (p *parser) check(env *expr.Env, e *pending) {
 			c.program, err = env.Plan(c.tree)
 		}
 		if c.tree = nil; err != nil {
-			p.invalid(e, err)
+			p.compileError(e, err)
 			return
 		}
 	}
 	e.typ = c.typ
-	p.fits(e)
+	p.checkResultType(e)
 }
 
-// fits refuses an expression that gives something else than its place wants.
-func (p *parser) fits(e *pending) {
+// checkResultType refuses an expression that gives something else than its place wants.
+func (p *parser) checkResultType(e *pendingExpression) {
 	if e.want == nil || e.typ == nil || e.typ.Kind() == types.DynKind || e.typ.Kind() == e.want.Kind() {
 		return
 	}
 	if e.want.Kind() == types.DoubleKind && e.typ.Kind() == types.IntKind {
 		return
 	}
-	p.at(e, 0, 0, "%s must be %s, and this is %s", e.in, typeWord(e.want), typeWord(e.typ))
+	p.errorAt(e, 0, 0, "%s must be %s, and this is %s", e.field, typeName(e.want), typeName(e.typ))
 }
 
-func typeWord(t *cel.Type) string {
+func typeName(t *cel.Type) string {
 	switch t.Kind() {
 	case types.BoolKind:
 		return "true or false"
@@ -253,8 +255,8 @@ func typeWord(t *cel.Type) string {
 }
 
 var (
-	undeclared = regexp.MustCompile(`undeclared reference to '([^']*)'`)
-	overload   = regexp.MustCompile(`found no matching overload for '([^']*)' applied to '([^']*)'`)
+	undeclaredPattern = regexp.MustCompile(`undeclared reference to '([^']*)'`)
+	overloadPattern   = regexp.MustCompile(`found no matching overload for '([^']*)' applied to '([^']*)'`)
 )
 
 // functionNames are those that a wrong name is compared with.
@@ -263,12 +265,12 @@ var functionNames = []string{
 	"bool", "timestamp", "duration", "type", "split", "join", "replace", "lower", "upper", "trim", "json", "parse", "range", "flatten", "unique", "sort", "sum", "merge", "chunks", "keys",
 }
 
-// said makes of what CEL says what a person can follow.
-func said(message string) string {
-	if m := undeclared.FindStringSubmatch(message); m != nil {
+// rewriteCELError makes of what CEL says what a person can follow.
+func rewriteCELError(message string) string {
+	if m := undeclaredPattern.FindStringSubmatch(message); m != nil {
 		return "there is no \"" + m[1] + "\"" + spelling.DidYouMean(m[1], functionNames)
 	}
-	if m := overload.FindStringSubmatch(message); m != nil {
+	if m := overloadPattern.FindStringSubmatch(message); m != nil {
 		operator := strings.Trim(m[1], "_!")
 		if strings.Contains(m[2], "int") && strings.Contains(m[2], "double") {
 			return operator + " doesn't mix whole numbers with others; write double(x) for the whole one"
@@ -287,20 +289,20 @@ func said(message string) string {
 	return "can't be read: " + message
 }
 
-// value returns what an expression gives, as JSON.
-func (e *expression) value(sc *scope) (job.JSON, *fault) {
+// evalJSON returns what an expression gives, as JSON.
+func (e *expression) evalJSON(sc *scope) (job.JSON, *evalError) {
 	if sc.budget == nil {
-		sc = sc.metered(maxValueSteps)
+		sc = sc.withBudget(maxValueSteps)
 	}
 	if !sc.budget.Spend(1) {
 		return nil, e.overBudget(sc)
 	}
 	if e.variable != nil {
-		raw, wrong := sc.raw(e.variable)
+		raw, wrong := sc.variableJSON(e.variable)
 		if wrong != nil {
 			return nil, wrong
 		}
-		return e.follow(sc, raw)
+		return e.followPath(sc, raw)
 	}
 	v, wrong := e.eval(sc)
 	if wrong != nil {
@@ -311,50 +313,50 @@ func (e *expression) value(sc *scope) (job.JSON, *fault) {
 		return nil, e.overBudget(sc)
 	}
 	if err != nil {
-		return nil, faultf("%s: %v", e.short(), err)
+		return nil, evalErrorf("%s: %v", e.shortText(), err)
 	}
 	return out, nil
 }
 
-// follow goes down the path.
-func (e *expression) follow(sc *scope, raw job.JSON) (job.JSON, *fault) {
+// followPath goes down the path.
+func (e *expression) followPath(sc *scope, raw job.JSON) (job.JSON, *evalError) {
 	for i, s := range e.path {
 		if !sc.budget.Spend(1 + len(raw)/scannedBytesPerStep) {
 			return nil, e.overBudget(sc)
 		}
 		if s.index >= 0 {
-			l, ok := listOf(raw)
+			l, ok := parseArray(raw)
 			if !ok {
-				return nil, faultf("%s: %s is no list but %s", e.short(), e.upTo(i), wordOf(raw))
+				return nil, evalErrorf("%s: %s is no list but %s", e.shortText(), e.pathPrefix(i), jsonTypeName(raw))
 			}
-			if s.index >= len(l.at) {
-				return nil, faultf("%s: the list has only %d entries", e.short(), len(l.at))
+			if s.index >= len(l.offsets) {
+				return nil, evalErrorf("%s: the list has only %d entries", e.shortText(), len(l.offsets))
 			}
 			raw = l.value(s.index)
 			continue
 		}
 		next, ok := fieldOf(raw, s.name)
 		if !ok {
-			if kindOf(raw) != '{' {
-				return nil, faultf("%s: %s is no object but %s", e.short(), e.upTo(i), wordOf(raw))
+			if jsonKind(raw) != '{' {
+				return nil, evalErrorf("%s: %s is no object but %s", e.shortText(), e.pathPrefix(i), jsonTypeName(raw))
 			}
 			var names []string
 			if sc.budget.Spend(len(raw) / 2) {
-				names = namesOf(raw)
+				names = fieldNames(raw)
 			}
 			hint := spelling.DidYouMean(s.name, names[:min(len(names), 1000)])
 			if hint == "" && len(names) > 0 && len(names) <= 10 {
-				hint = "; it has " + clipped(strings.Join(names, ", "))
+				hint = "; it has " + truncateText(strings.Join(names, ", "))
 			}
-			return nil, faultf("%s: there is no %q in %s%s", e.short(), s.name, e.upTo(i), hint)
+			return nil, evalErrorf("%s: there is no %q in %s%s", e.shortText(), s.name, e.pathPrefix(i), hint)
 		}
 		raw = next
 	}
 	return raw, nil
 }
 
-// upTo is the text of the path before its nth segment.
-func (e *expression) upTo(n int) string {
+// pathPrefix is the text of the path before its nth segment.
+func (e *expression) pathPrefix(n int) string {
 	text := strings.TrimSpace(e.text)
 	for i := len(e.path) - 1; i >= n; i-- {
 		if at := strings.LastIndexAny(text, ".["); at > 0 {
@@ -364,7 +366,7 @@ func (e *expression) upTo(n int) string {
 	return text
 }
 
-func (e *expression) short() string {
+func (e *expression) shortText() string {
 	text := strings.TrimSpace(e.text)
 	if len(text) > 80 {
 		return strings.ToValidUTF8(text[:80], "") + "…"
@@ -373,14 +375,14 @@ func (e *expression) short() string {
 }
 
 // eval computes a CEL expression.
-func (e *expression) eval(sc *scope) (ref.Val, *fault) {
-	var missing *fault
+func (e *expression) eval(sc *scope) (ref.Val, *evalError) {
+	var missing *evalError
 	v, err := e.code.program.Eval(sc.budget, func(name string) (any, bool) {
-		i := slices.IndexFunc(e.code.vars, func(n named) bool { return n.name == name })
+		i := slices.IndexFunc(e.code.vars, func(n namedVariable) bool { return n.name == name })
 		if !sc.budget.Spend(len(e.code.vars)/10) || i < 0 {
 			return nil, false
 		}
-		v, wrong := sc.native(e.code.vars[i].variable)
+		v, wrong := sc.variableValue(e.code.vars[i].variable)
 		if missing == nil {
 			missing = wrong
 		}
@@ -390,16 +392,16 @@ func (e *expression) eval(sc *scope) (ref.Val, *fault) {
 		return nil, e.overBudget(sc)
 	}
 	if err != nil && missing != nil { // otherwise it didn't matter, as in a || b
-		return nil, faultf("%s: %s", e.short(), missing.text)
+		return nil, evalErrorf("%s: %s", e.shortText(), missing.text)
 	}
 	if err != nil {
-		return nil, faultf("%s: %s", e.short(), failed(err))
+		return nil, evalErrorf("%s: %s", e.shortText(), describeEvalError(err))
 	}
 	return v, nil
 }
 
-// failed says why an expression gave nothing.
-func failed(err error) string {
+// describeEvalError says why an expression gave nothing.
+func describeEvalError(err error) string {
 	message := err.Error()
 	switch {
 	case strings.Contains(message, "no such overload"):
@@ -411,12 +413,12 @@ func failed(err error) string {
 	return message
 }
 
-// yes returns what a condition says.
-func (e *expression) yes(sc *scope) (bool, *fault) {
-	if sc.view == nil { // a trigger
-		sc = sc.metered(maxTriggerSteps)
+// evalBool returns what a condition says.
+func (e *expression) evalBool(sc *scope) (bool, *evalError) {
+	if sc.runView == nil { // a trigger
+		sc = sc.withBudget(maxTriggerSteps)
 	} else {
-		sc = sc.metered(maxValueSteps)
+		sc = sc.withBudget(maxValueSteps)
 	}
 	if e.variable == nil {
 		v, wrong := e.eval(sc)
@@ -426,9 +428,9 @@ func (e *expression) yes(sc *scope) (bool, *fault) {
 		if b, ok := v.(types.Bool); ok {
 			return bool(b), nil
 		}
-		return false, faultf("%s must be true or false, and is %s", e.short(), typeWord(v.Type().(*cel.Type)))
+		return false, evalErrorf("%s must be true or false, and is %s", e.shortText(), typeName(v.Type().(*cel.Type)))
 	}
-	raw, wrong := e.value(sc)
+	raw, wrong := e.evalJSON(sc)
 	if wrong != nil {
 		return false, wrong
 	}
@@ -438,5 +440,5 @@ func (e *expression) yes(sc *scope) (bool, *fault) {
 	case "false":
 		return false, nil
 	}
-	return false, faultf("%s must be true or false, and is %s", e.short(), wordOf(raw))
+	return false, evalErrorf("%s must be true or false, and is %s", e.shortText(), jsonTypeName(raw))
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/workflowtest"
 )
 
-// compute returns what an expression gives with an input, or why it gives nothing.
-func compute(t *testing.T, text, input string) string {
+// evalExpression returns what an expression gives with an input, or why it gives nothing.
+func evalExpression(t *testing.T, text, input string) string {
 	t.Helper()
 	d, problems := workflow.Parse(fmt.Appendf(nil, `{"workflow":"w","steps":[{"id":"a","set":%q}]}`, "${{ "+text+" }}"), workflow.Options{})
 	if d == nil {
@@ -55,14 +55,14 @@ func TestExpressions(t *testing.T) {
 		"sise(input.list)":                         `there is no "sise"; did you mean "size"?`,
 		"range(9).map(a, range(100000).map(b, a))": "range(9).map(a, range(100000).map(b, a)): it exceeds the work limit; use fewer loops or smaller values, or move the work to a job",
 	} {
-		if got := compute(t, text, input); got != want {
+		if got := evalExpression(t, text, input); got != want {
 			t.Errorf("%s gives %s, want %s", text, got, want)
 		}
 	}
 }
 
-// TestExpressions_hideWork looks at work that CEL doesn't count by itself.
-func TestExpressions_hideWork(t *testing.T) {
+// TestExpressionsCannotHideWork looks at work that CEL doesn't count by itself.
+func TestExpressionsCannotHideWork(t *testing.T) {
 	long := strings.Repeat("a", 100_000)
 	shared := "[1]" + strings.Repeat(".map(a, [a, a, a, a])", 20)
 	input := fmt.Sprintf(`{"a":[["%s"]],"b":[["%[1]s"]],"x":"%[1]s","y":"%[1]s"}`, long)
@@ -90,7 +90,7 @@ func TestExpressions_hideWork(t *testing.T) {
 		"size(range(20000).map(i, i % 2 == 0 ? input.x : input.y).sort())",
 		"size(range(20000).map(i, i % 2 == 0 ? input.x : input.y).unique())",
 	} {
-		if got := compute(t, text, input); !strings.Contains(got, "exceeds the work limit") {
+		if got := evalExpression(t, text, input); !strings.Contains(got, "exceeds the work limit") {
 			t.Errorf("%s gives %s", text, got)
 		}
 	}

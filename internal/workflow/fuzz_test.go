@@ -41,11 +41,11 @@ func FuzzParse(f *testing.F) {
 			return
 		}
 		d.Graph()
-		in, faults := d.Input(nil)
+		in, faults := d.ValidateInput(nil)
 		if len(faults) > 0 {
 			return
 		}
-		if _, wrong := d.Key(in, nil); wrong != nil && wrong.Message == "" {
+		if _, wrong := d.ConcurrencyKey(in, nil); wrong != nil && wrong.Message == "" {
 			t.Error("the key can't be computed, and nobody says why")
 		}
 		m := &workflowtest.Simulator{Execute: func(w workflowtest.Work) workflowtest.Outcome {
@@ -123,7 +123,7 @@ steps: [{log: "${{ input.ref }}"}]`), workflow.Options{})
 		if failed != nil {
 			return
 		}
-		input, faults := d.Input(mapped)
+		input, faults := d.ValidateInput(mapped)
 		var got struct {
 			Ref string
 			IDs []string

@@ -15,8 +15,8 @@ import (
 	"github.com/orrery-io/orrery/internal/spelling"
 )
 
-// input is what a workflow wants to be told.
-type input struct {
+// inputSchema is what a workflow wants to be told.
+type inputSchema struct {
 	text   job.JSON
 	schema *schema.Schema
 	typ    *cel.Type
@@ -30,7 +30,7 @@ type input struct {
 	closed bool
 }
 
-func (in *input) has(name string) bool {
+func (in *inputSchema) has(name string) bool {
 	if in == nil {
 		return false
 	}
@@ -39,7 +39,7 @@ func (in *input) has(name string) bool {
 }
 
 // typeOf is what a field is, as far as that is declared.
-func (in *input) typeOf(name string) *cel.Type {
+func (in *inputSchema) typeOf(name string) *cel.Type {
 	if in != nil {
 		if i, ok := in.index[name]; ok {
 			return in.types[i]
@@ -50,32 +50,32 @@ func (in *input) typeOf(name string) *cel.Type {
 
 // readInput reads the short form, in which each field has its schema, or a whole JSON Schema. With open there may
 // be fields that nobody has declared, and that expressions can't name.
-func (p *parser) readInput(n *yaml.Node, path string, open bool) *input {
+func (p *parser) readInput(n *yaml.Node, path string, open bool) *inputSchema {
 	if n.Kind != yaml.MappingNode {
-		p.bad(n, path, "%s must be an object with a field for each thing, as in version: {type: string}", path)
+		p.errorf(n, path, "%s must be an object with a field for each thing, as in version: {type: string}", path)
 		return nil
 	}
-	in := &input{index: make(map[string]int)}
+	in := &inputSchema{index: make(map[string]int)}
 	whole := false
 	for _, word := range []string{"type", "properties", "$schema", "$ref", "additionalProperties"} {
 		if v := lookup(n, word); v != nil && (v.Kind == yaml.ScalarNode || word == "properties" && v.Kind == yaml.MappingNode && lookup(v, "type") == nil) {
 			whole = true
 		}
 	}
-	text, ok := p.json(n, path)
+	text, ok := p.readJSON(n, path)
 	if !ok {
 		return nil
 	}
 	if !whole {
-		text = p.shortInput(n, path, open)
+		text = p.expandShortInput(n, path, open)
 	}
-	s, faults := p.schema(text)
+	s, faults := p.compileSchema(text)
 	for _, f := range faults {
 		pointer := f.Pointer
 		if !whole {
 			pointer = strings.TrimPrefix(pointer, "/properties")
 		}
-		p.bad(at(n, pointer), path, "%s%s", describe(pointer, "the schema of the input "), f.Detail)
+		p.errorf(nodeAtPointer(n, pointer), path, "%s%s", describePointer(pointer, "the schema of the input "), f.Detail)
 	}
 	if len(faults) > 0 {
 		return nil
@@ -99,8 +99,8 @@ func (p *parser) readInput(n *yaml.Node, path string, open bool) *input {
 	return in
 }
 
-// schema compiles a schema, once for all steps that have the same one.
-func (p *parser) schema(text job.JSON) (*schema.Schema, []schema.FieldError) {
+// compileSchema compiles a schema, once for all steps that have the same one.
+func (p *parser) compileSchema(text job.JSON) (*schema.Schema, []schema.FieldError) {
 	if s := p.schemas[string(text)]; s != nil {
 		return s, nil
 	}
@@ -116,23 +116,23 @@ func (p *parser) checkDefault(n *yaml.Node, path, name string, own, def job.JSON
 	if bytes.Contains(own, []byte(`"$ref"`)) {
 		return // it is seen when a run begins
 	}
-	s, faults := p.schema(own)
+	s, faults := p.compileSchema(own)
 	if len(faults) > 0 {
 		return
 	}
 	for _, f := range s.CheckWithin(def, p.budget) {
-		p.bad(n, join(path, name), "the default of %s %s", name, f.Detail)
+		p.errorf(n, joinPath(path, name), "the default of %s %s", name, f.Detail)
 	}
 }
 
-// shortInput makes a schema of the short form.
-func (p *parser) shortInput(n *yaml.Node, path string, open bool) job.JSON {
+// expandShortInput makes a schema of the short form.
+func (p *parser) expandShortInput(n *yaml.Node, path string, open bool) job.JSON {
 	out := []byte(`{"type":"object","properties":{`)
 	var required []string
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key, v := n.Content[i], n.Content[i+1]
 		if v.Kind != yaml.MappingNode {
-			p.bad(v, join(path, key.Value), "say what %s is, as in %[1]s: {type: string}", key.Value)
+			p.errorf(v, joinPath(path, key.Value), "say what %s is, as in %[1]s: {type: string}", key.Value)
 			continue
 		}
 		must := lookup(v, "default") == nil
@@ -145,14 +145,14 @@ func (p *parser) shortInput(n *yaml.Node, path string, open bool) job.JSON {
 		if must {
 			required = append(required, key.Value)
 		}
-		text, ok := p.json(&own, join(path, key.Value))
+		text, ok := p.readJSON(&own, joinPath(path, key.Value))
 		if !ok {
 			continue
 		}
 		if len(out) > 0 && out[len(out)-1] != '{' {
 			out = append(out, ',')
 		}
-		out = append(append(quoted(out, key.Value), ':'), text...)
+		out = append(append(appendQuoted(out, key.Value), ':'), text...)
 	}
 	out = append(out, '}')
 	if !open {
@@ -168,7 +168,7 @@ func (p *parser) shortInput(n *yaml.Node, path string, open bool) job.JSON {
 // celType is what a schema says of a value's type.
 func celType(s job.JSON) *cel.Type {
 	raw, _ := fieldOf(s, "type")
-	word, _ := textOf(raw)
+	word, _ := jsonString(raw)
 	switch word {
 	case "string":
 		return cel.StringType
@@ -190,14 +190,14 @@ func celType(s job.JSON) *cel.Type {
 // maxSuggestions is the number of unknown fields of an input for which a similar name is looked up.
 const maxSuggestions = 10
 
-// Input returns the input of a run with its defaults, and what is wrong with it. The pointers are
+// ValidateInput returns the input of a run with its defaults, and what is wrong with it. The pointers are
 // those within the input.
-func (d *Definition) Input(given job.JSON) (job.JSON, []job.FieldError) {
-	return d.InputWithin(given, nil)
+func (d *Definition) ValidateInput(given job.JSON) (job.JSON, []job.FieldError) {
+	return d.ValidateInputWithin(given, nil)
 }
 
-// InputWithin is like Input and spends the work from b, which may be nil.
-func (d *Definition) InputWithin(given job.JSON, b *budget.Budget) (job.JSON, []job.FieldError) {
+// ValidateInputWithin is like Input and spends the work from b, which may be nil.
+func (d *Definition) ValidateInputWithin(given job.JSON, b *budget.Budget) (job.JSON, []job.FieldError) {
 	if len(given) > job.MaxPayload {
 		return nil, []job.FieldError{{Detail: "is larger than 1 MiB"}}
 	}
@@ -208,10 +208,10 @@ func (d *Definition) InputWithin(given job.JSON, b *budget.Budget) (job.JSON, []
 	if in == nil {
 		return given, nil
 	}
-	if len(given) == 0 || kindOf(given) == 'n' {
+	if len(given) == 0 || jsonKind(given) == 'n' {
 		given = job.JSON("{}")
 	}
-	filled := in.fill(given)
+	filled := in.applyDefaults(given)
 	var faults []job.FieldError
 	for i, f := range in.schema.CheckWithin(filled, b) {
 		detail := f.Detail
@@ -226,9 +226,9 @@ func (d *Definition) InputWithin(given job.JSON, b *budget.Budget) (job.JSON, []
 	return filled, nil
 }
 
-// fill adds the defaults of the fields that an object doesn't have.
-func (in *input) fill(given job.JSON) job.JSON {
-	if kindOf(given) != '{' {
+// applyDefaults adds the defaults of the fields that an object doesn't have.
+func (in *inputSchema) applyDefaults(given job.JSON) job.JSON {
+	if jsonKind(given) != '{' {
 		return given
 	}
 	present := make([]bool, len(in.names))
@@ -240,14 +240,14 @@ func (in *input) fill(given job.JSON) job.JSON {
 	var more []byte
 	for i, def := range in.defaults {
 		if def != nil && !present[i] {
-			more = append(append(append(quoted(more, in.names[i]), ':'), def...), ',')
+			more = append(append(append(appendQuoted(more, in.names[i]), ':'), def...), ',')
 		}
 	}
 	if more == nil {
 		return given
 	}
-	i := begin(given, 0)
-	rest := begin(given, i+1)
+	i := skipSeparators(given, 0)
+	rest := skipSeparators(given, i+1)
 	if rest < len(given) && given[rest] == '}' {
 		more = more[:len(more)-1]
 	}

@@ -22,9 +22,9 @@ const (
 	yieldSteps = 1_000_000
 	// maxTransitionSteps limits a transition or a plan. Expressions beyond it fail.
 	maxTransitionSteps = 3_000_000
-	// maxActSteps is divided among the templates of all call and notify steps, because Acts may
+	// maxActionSteps is divided among the templates of all call and notify steps, because Acts may
 	// evaluate all of them after every transition.
-	maxActSteps = 3_000_000
+	maxActionSteps = 3_000_000
 )
 
 // maxOutputDepth limits the nesting of a step's output. Without it, each step could wrap the previous
@@ -40,25 +40,25 @@ const (
 	copiedBytesPerStep  = 10
 )
 
-// InlineWorld is a World for a caller that must not be delayed, such as the proposer.
-type InlineWorld interface {
-	World
+// InlineEnv is a World for a caller that must not be delayed, such as the proposer.
+type InlineEnv interface {
+	Env
 	// InlineBudget returns the budget for all expressions and schemas that Advance and Acts evaluate,
 	// or nil for the usual limits. If it is exceeded, the caller must discard their results.
 	InlineBudget() *budget.Budget
 }
 
-func inlineBudget(w World) *budget.Budget {
-	if inline, ok := w.(InlineWorld); ok {
+func inlineBudget(w Env) *budget.Budget {
+	if inline, ok := w.(InlineEnv); ok {
 		return inline.InlineBudget()
 	}
 	return nil
 }
 
-// metered returns a copy of the scope with a budget for one condition or template.
-func (sc *scope) metered(steps int) *scope {
+// withBudget returns a copy of the scope with a budget for one condition or template.
+func (sc *scope) withBudget(steps int) *scope {
 	total := sc.triggerTotal
-	if total == nil && sc.view != nil {
+	if total == nil && sc.runView != nil {
 		total = sc.total
 	}
 	c := *sc
@@ -67,12 +67,12 @@ func (sc *scope) metered(steps int) *scope {
 }
 
 // overBudget returns the error of an expression that has exhausted its budget.
-func (e *expression) overBudget(sc *scope) *fault {
+func (e *expression) overBudget(sc *scope) *evalError {
 	problem := "it exceeds"
-	if sc.view != nil && sc.total.Err() != nil {
+	if sc.runView != nil && sc.total.Err() != nil {
 		problem = "the expressions that are evaluated together exceed"
 	}
-	return &fault{text: e.short() + ": " + problem + " the work limit; use fewer loops or smaller values, or move the work to a job", overBudget: true}
+	return &evalError{text: e.shortText() + ": " + problem + " the work limit; use fewer loops or smaller values, or move the work to a job", overBudget: true}
 }
 
 // parseAborted is the panic that ends Parse when its budget is exhausted.
@@ -91,7 +91,7 @@ func (s *source) aborted() []Problem {
 	case !errors.Is(s.budget.Err(), budget.ErrExceeded):
 		return []Problem{{Line: 1, Column: 1, Message: "the request was canceled"}}
 	case len(s.problems) > 0:
-		return s.found()
+		return s.sortedProblems()
 	}
 	return []Problem{{Line: 1, Column: 1, Message: "the definition is too complex: its expressions, schemas and values, with aliases and defaults expanded, exceed the work limit; split it into several workflows"}}
 }
@@ -113,7 +113,7 @@ func submissionCost(raw job.JSON) int {
 		switch {
 		case string(name) == "payload":
 		case string(name) == "requires":
-			text, _ := textOf(value)
+			text, _ := jsonString(value)
 			cost += selectorCost(text)
 		case strings.HasSuffix(string(name), "key_from"), bytes.Contains(value, []byte(`"key_from"`)):
 			cost += 200 + compileCostPerByte*len(value)

@@ -22,7 +22,7 @@ func TestLoopsVisitMapKeysInOrder(t *testing.T) {
 		"parse(json(input)).hosts.merge({'g': 1}).map(k, k).join('')": `"abcdefg"`,
 	} {
 		for range 10 {
-			if got := compute(t, text, input); got != want {
+			if got := evalExpression(t, text, input); got != want {
 				t.Fatalf("%s returned %s, want %s", text, got, want)
 			}
 		}
@@ -164,7 +164,7 @@ func TestApprovalFormsCountTowardTheRunSize(t *testing.T) {
 	rejected := 0
 	for i := range steps {
 		vote := job.RunMessage{Kind: job.RunVote, Step: fmt.Sprint("s", i), Approve: true, Payload: job.JSON(`"` + strings.Repeat("x", 64000) + `"`)}
-		if err := d.Vote(m.Run(id), &vote); err != nil && err.Kind == job.TooLarge {
+		if err := d.CheckVote(m.Run(id), &vote); err != nil && err.Kind == job.TooLarge {
 			rejected++
 		}
 		m.Send(id, vote) // as if it had been checked before the others arrived

@@ -11,38 +11,38 @@ import (
 	"github.com/orrery-io/orrery/internal/selector"
 )
 
-// Memory is what Advance keeps of a run from one turn to the next: the lists that it goes through. The zero value
+// LoopCache is what Advance keeps of a run from one turn to the next: the lists that it goes through. The zero value
 // is ready for use.
-type Memory struct {
+type LoopCache struct {
 	retries int
-	lists   map[string]*list
-	// found are numbers of items that are begun again or undone, in this order. They don't change while
+	lists   map[string]*jsonArray
+	// pages are numbers of items that are begun again or undone, in this order. They don't change while
 	// that is done, so they are looked up many at a time.
-	found map[found]chunk
+	pages map[itemQuery]itemPage
 }
 
-// found says which items were looked up: of which step, and whether backwards.
-type found struct {
-	step string
-	down bool
+// itemQuery says which items were looked up: of which step, and whether backwards.
+type itemQuery struct {
+	step       string
+	descending bool
 }
 
-// foundMost is how many are looked up at a time.
-const foundMost = 1000
+// itemPageSize is how many are looked up at a time.
+const itemPageSize = 1000
 
 // Size is about how many bytes it has. What is small is found again as fast.
-func (m *Memory) Size() (n int) {
+func (m *LoopCache) Size() (n int) {
 	for _, l := range m.lists {
-		n += len(l.raw) + 4*len(l.at)
+		n += len(l.raw) + 4*len(l.offsets)
 	}
-	for _, c := range m.found {
+	for _, c := range m.pages {
 		n += 8 * len(c.all)
 	}
 	return n
 }
 
-// number is the item of the scope, from 1; zero is none.
-func (sc *scope) number() int64 {
+// itemNumber is the item of the scope, from 1; zero is none.
+func (sc *scope) itemNumber() int64 {
 	if sc.item == nil {
 		return 0
 	}
@@ -50,31 +50,31 @@ func (sc *scope) number() int64 {
 }
 
 // startLoop finds the items of a step, and begins the first.
-func (t *turn) startLoop(s *step, st *job.RunStep) {
+func (t *evaluator) startLoop(s *step, st *job.RunStep) {
 	fail := func(kind, message string) {
-		t.end(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: kind, Message: message})
+		t.endStep(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: kind, Message: message})
 	}
 	st.Loop = &job.LoopProgress{Next: 1}
-	if s.undoes != nil {
-		of := t.stands[s.undoes.index].Loop
+	if s.compensates != nil {
+		of := t.stepStates[s.compensates.index].Loop
 		st.Loop.Total, st.Loop.Next = of.Completed, of.Total+1
-		t.fill(s, st)
+		t.advanceLoop(s, st)
 		return
 	}
 	if s.loop.agents != nil {
-		text, wrong := s.loop.agents.text(&scope{view: t.view})
+		text, wrong := s.loop.agents.renderText(&scope{runView: t.runView})
 		if wrong != nil {
-			fail(expressionKind, wrong.text)
+			fail(expressionErrorKind, wrong.text)
 			return
 		}
 		if len(text) > selector.MaxLength {
-			fail(expressionKind, fmt.Sprintf("the selector is %d bytes long; the limit is %d", len(text), selector.MaxLength))
+			fail(expressionErrorKind, fmt.Sprintf("the selector is %d bytes long; the limit is %d", len(text), selector.MaxLength))
 			return
 		}
-		agents := t.w.Agents(text)
-		if len(agents) == 0 && inlineBudget(t.w) == nil { // an inline caller discards this transition
+		agents := t.env.Agents(text)
+		if len(agents) == 0 && inlineBudget(t.env) == nil { // an inline caller discards this transition
 			if _, err := selector.Parse(text); err != nil {
-				fail(expressionKind, fmt.Sprintf("the selector %q is invalid: %v", text, err))
+				fail(expressionErrorKind, fmt.Sprintf("the selector %q is invalid: %v", text, err))
 				return
 			}
 		}
@@ -82,35 +82,35 @@ func (t *turn) startLoop(s *step, st *job.RunStep) {
 			fail("no_agents", fmt.Sprintf("no agent is connected that fits %q", text))
 			return
 		}
-		agents = agents[:min(int64(len(agents)), max(s.loop.target.up(int64(len(agents))), 1))]
+		agents = agents[:min(int64(len(agents)), max(s.loop.target.ceilOf(int64(len(agents))), 1))]
 		raw, err := json.Marshal(agents)
-		if err != nil || t.tooLarge(s, raw, len(raw)) != nil {
+		if err != nil || t.checkOutputSize(s, raw, len(raw)) != nil {
 			fail("too_many", fmt.Sprintf("%d agents fit, which is too many for one step; narrow the selector", len(agents)))
 			return
 		}
 		st.Loop.Targets = raw
 	} else if _, fixed := s.loop.items.static(); !fixed {
-		raw, wrong := s.loop.items.render(&scope{view: t.view})
+		raw, wrong := s.loop.items.render(&scope{runView: t.runView})
 		if wrong != nil {
-			fail(expressionKind, wrong.text)
+			fail(expressionErrorKind, wrong.text)
 			return
 		}
 		t.recordItems(s, raw)
 	}
-	items, wrong := t.items(s, st)
+	items, wrong := t.loopItems(s, st)
 	if wrong != nil {
-		fail(expressionKind, wrong.text)
+		fail(expressionErrorKind, wrong.text)
 		return
 	}
-	st.Loop.Total = int64(len(items.at))
-	t.fill(s, st)
+	st.Loop.Total = int64(len(items.offsets))
+	t.advanceLoop(s, st)
 }
 
-// items returns what a step is done for.
-func (t *turn) items(s *step, st *job.RunStep) (*list, *fault) {
-	m := t.w.Memory()
+// loopItems returns what a step is done for.
+func (t *evaluator) loopItems(s *step, st *job.RunStep) (*jsonArray, *evalError) {
+	m := t.env.LoopCache()
 	if m != nil && m.retries != t.head.Retries {
-		*m = Memory{retries: t.head.Retries}
+		*m = LoopCache{retries: t.head.Retries}
 	}
 	raw, wrong := t.recordedItems(s, st)
 	if wrong != nil {
@@ -120,13 +120,13 @@ func (t *turn) items(s *step, st *job.RunStep) (*list, *fault) {
 	if m != nil && m.lists[s.id] != nil && bytes.Equal(m.lists[s.id].raw, raw) {
 		return m.lists[s.id], nil
 	}
-	l, ok := listOf(raw)
+	l, ok := parseArray(raw)
 	if !ok {
-		return nil, faultf("foreach needs a list, and was given %s", wordOf(raw))
+		return nil, evalErrorf("foreach needs a list, and was given %s", jsonTypeName(raw))
 	}
 	if m != nil {
 		if m.lists == nil {
-			m.lists = make(map[string]*list)
+			m.lists = make(map[string]*jsonArray)
 		}
 		m.lists[s.id] = &l
 	}
@@ -134,7 +134,7 @@ func (t *turn) items(s *step, st *job.RunStep) (*list, *fault) {
 }
 
 // recordedItems returns the JSON array of a step's items as it was when the step started.
-func (t *turn) recordedItems(s *step, st *job.RunStep) (job.JSON, *fault) {
+func (t *evaluator) recordedItems(s *step, st *job.RunStep) (job.JSON, *evalError) {
 	if st.Loop.Targets != nil {
 		return st.Loop.Targets, nil
 	}
@@ -146,7 +146,7 @@ func (t *turn) recordedItems(s *step, st *job.RunStep) (job.JSON, *fault) {
 			return l.Items, nil
 		}
 	}
-	if row := t.w.Item(s.id, job.ListItem); row != nil {
+	if row := t.env.Item(s.id, job.ListItem); row != nil {
 		return row.Output, nil
 	}
 	return t.recordMissingItems(s, st)
@@ -154,124 +154,124 @@ func (t *turn) recordedItems(s *step, st *job.RunStep) (job.JSON, *fault) {
 
 // recordMissingItems evaluates and records the list of a step that an earlier version of Orrery
 // started. Those versions stored only the number of items.
-func (t *turn) recordMissingItems(s *step, st *job.RunStep) (job.JSON, *fault) {
-	raw, wrong := s.loop.items.render(&scope{view: t.view})
+func (t *evaluator) recordMissingItems(s *step, st *job.RunStep) (job.JSON, *evalError) {
+	raw, wrong := s.loop.items.render(&scope{runView: t.runView})
 	if wrong != nil {
 		return nil, wrong
 	}
-	switch l, ok := listOf(raw); {
+	switch l, ok := parseArray(raw); {
 	case !ok:
-		return nil, faultf("foreach needs a list, and was given %s", wordOf(raw))
-	case int64(len(l.at)) != st.Loop.Total:
-		return nil, faultf("the list has %d items but had %d when the step started; retry with the original input, or start a new run", len(l.at), st.Loop.Total)
+		return nil, evalErrorf("foreach needs a list, and was given %s", jsonTypeName(raw))
+	case int64(len(l.offsets)) != st.Loop.Total:
+		return nil, evalErrorf("the list has %d items but had %d when the step started; retry with the original input, or start a new run", len(l.offsets), st.Loop.Total)
 	}
 	t.recordItems(s, raw)
 	return raw, nil
 }
 
 // recordItems stores the list of a foreach step with this transition.
-func (t *turn) recordItems(s *step, raw job.JSON) {
+func (t *evaluator) recordItems(s *step, raw job.JSON) {
 	t.out.Lists = append(t.out.Lists, job.ItemList{Step: s.id, Items: raw})
-	t.bytes -= len(raw)
+	t.bytesLeft -= len(raw)
 }
 
-// fill begins as many items as may run at once, and ends the step when there are none left.
-func (t *turn) fill(s *step, st *job.RunStep) {
+// advanceLoop begins as many items as may run at once, and ends the step when there are none left.
+func (t *evaluator) advanceLoop(s *step, st *job.RunStep) {
 	if st.Loop == nil {
 		return
 	}
 	l := st.Loop
-	spent := s.spent(l)
-	if !spent && st.Stopping == 0 && t.begins(s) {
-		t.fillItems(s, t.edit(s))
-		st = t.stands[s.index]
+	spent := s.failureLimitExceeded(l)
+	if !spent && st.Stopping == 0 && t.mayStart(s) {
+		t.startItems(s, t.mutableStep(s))
+		st = t.stepStates[s.index]
 		l = st.Loop
-		spent = s.spent(l)
+		spent = s.failureLimitExceeded(l)
 	}
-	left := s.left(l)
+	left := s.hasUnstartedItems(l)
 	switch {
-	case st.State.Ended(), l.Running > 0, left && !spent && st.Stopping == 0 && (t.head.State == job.RunPaused || t.begins(s)):
+	case st.State.Ended(), l.Running > 0, left && !spent && st.Stopping == 0 && (t.head.State == job.RunPaused || t.mayStart(s)):
 		return
-	case t.fresh(s):
+	case t.itemsEndedNow(s):
 		// What its items have given can be read when it is recorded.
-		t.again = true
+		t.hasMore = true
 		return
 	}
-	st = t.edit(s)
+	st = t.mutableStep(s)
 	why := st.Error
 	switch {
 	case st.Stopping != 0:
-		t.end(s, st, st.Stopping, why)
-	case spent, s.undoes != nil && l.Failed > 0:
-		t.end(s, st, job.StepFailed, why)
+		t.endStep(s, st, st.Stopping, why)
+	case spent, s.compensates != nil && l.Failed > 0:
+		t.endStep(s, st, job.StepFailed, why)
 	case left:
-		t.end(s, st, job.StepCancelled, &job.RunError{Step: s.id, Kind: "stopped", Message: "it was stopped before all items were done"})
+		t.endStep(s, st, job.StepCancelled, &job.RunError{Step: s.id, Kind: "stopped", Message: "it was stopped before all items were done"})
 	default:
-		t.end(s, st, job.StepCompleted, nil)
+		t.endStep(s, st, job.StepCompleted, nil)
 	}
 }
 
-// spent reports whether more items have failed than may. What is to be undone is undone as far as it can be.
-func (s *step) spent(l *job.LoopProgress) bool {
-	return s.undoes == nil && l.Failed > s.loop.tolerate.down(l.Total)
+// failureLimitExceeded reports whether more items have failed than may. What is to be undone is undone as far as it can be.
+func (s *step) failureLimitExceeded(l *job.LoopProgress) bool {
+	return s.compensates == nil && l.Failed > s.loop.tolerate.floorOf(l.Total)
 }
 
-// left reports whether there are items that have not begun.
-func (s *step) left(l *job.LoopProgress) bool {
-	if s.undoes != nil {
+// hasUnstartedItems reports whether there are items that have not begun.
+func (s *step) hasUnstartedItems(l *job.LoopProgress) bool {
+	if s.compensates != nil {
 		return l.Completed+l.Failed+l.Running < l.Total
 	}
 	return l.Next <= l.Total || l.RetryFrom > 0
 }
 
-// fresh reports whether items of a step have ended in this turn.
-func (t *turn) fresh(s *step) bool {
+// itemsEndedNow reports whether items of a step have ended in this turn.
+func (t *evaluator) itemsEndedNow(s *step) bool {
 	return slices.ContainsFunc(t.out.Items, func(it job.RunItem) bool { return it.Step == s.id })
 }
 
-// fillItems begins items while there is room.
-func (t *turn) fillItems(s *step, st *job.RunStep) {
+// startItems begins items while there is room.
+func (t *evaluator) startItems(s *step, st *job.RunStep) {
 	l := st.Loop
-	source := cmp.Or(s.undoes, s)
+	source := cmp.Or(s.compensates, s)
 	limit := s.loop.limit
 	batch := int64(0)
 	if source.loop.agents != nil {
-		batch = max(source.loop.batch.up(t.stands[source.index].Loop.Total), 1)
+		batch = max(source.loop.batch.ceilOf(t.stepStates[source.index].Loop.Total), 1)
 		limit = batch
 	}
-	if l.Running >= limit || !s.left(l) {
+	if l.Running >= limit || !s.hasUnstartedItems(l) {
 		return
 	}
-	items, wrong := t.items(source, t.stands[source.index])
+	items, wrong := t.loopItems(source, t.stepStates[source.index])
 	if wrong != nil {
-		st.Error = &job.RunError{Step: s.id, Kind: expressionKind, Message: wrong.text}
+		st.Error = &job.RunError{Step: s.id, Kind: expressionErrorKind, Message: wrong.text}
 		st.Stopping = job.StepFailed
 		return
 	}
-	if s.undoes != nil {
-		t.fillUndo(s, st, items, limit)
+	if s.compensates != nil {
+		t.compensateItems(s, st, items, limit)
 		return
 	}
-	for l.Running < limit && !s.spent(l) && !t.full() {
-		n, again := t.next(s, l, batch)
+	for l.Running < limit && !s.failureLimitExceeded(l) && !t.atStartLimit() {
+		n, again := t.nextItem(s, l, batch)
 		if n == 0 {
 			return
 		}
 		if again {
-			if old := t.w.Item(s.id, n); old != nil && old.Child != 0 {
+			if old := t.env.Item(s.id, n); old != nil && old.Child != 0 {
 				l.Running++
 				t.out.Reopen = append(t.out.Reopen, Reopen{Step: s.id, Item: n, Run: old.Child, Word: job.RunRetry})
 				t.spend(0)
 				continue
 			}
 		}
-		t.item(s, st, &scope{view: t.view, item: items.value(int(n - 1)), index: n - 1})
+		t.startItem(s, st, &scope{runView: t.runView, item: items.value(int(n - 1)), index: n - 1})
 	}
 }
 
-// next takes the next item to begin, zero for none: first those that have failed before and are done again.
-func (t *turn) next(s *step, l *job.LoopProgress, batch int64) (n int64, again bool) {
-	if n = t.nextAgain(s, l); n > 0 {
+// nextItem takes the next item to begin, zero for none: first those that have failed before and are done again.
+func (t *evaluator) nextItem(s *step, l *job.LoopProgress, batch int64) (n int64, again bool) {
+	if n = t.nextRetryItem(s, l); n > 0 {
 		return n, true
 	}
 	if l.Next > l.Total || batch > 0 && l.Running > 0 && (l.Next-1)%batch == 0 {
@@ -281,12 +281,12 @@ func (t *turn) next(s *step, l *job.LoopProgress, batch int64) (n int64, again b
 	return l.Next - 1, false
 }
 
-// nextAgain takes the next item that has ended badly and is to be done again; zero is none.
-func (t *turn) nextAgain(s *step, l *job.LoopProgress) (n int64) {
+// nextRetryItem takes the next item that has ended badly and is to be done again; zero is none.
+func (t *evaluator) nextRetryItem(s *step, l *job.LoopProgress) (n int64) {
 	if l.RetryFrom == 0 {
 		return 0
 	}
-	if n = t.find(s.id, l.RetryFrom-1, false, job.StepFailed, job.StepCancelled); n == 0 {
+	if n = t.findItem(s.id, l.RetryFrom-1, false, job.StepFailed, job.StepCancelled); n == 0 {
 		l.RetryFrom = 0
 	} else {
 		l.RetryFrom = n + 1
@@ -294,26 +294,26 @@ func (t *turn) nextAgain(s *step, l *job.LoopProgress) (n int64) {
 	return n
 }
 
-// chunk are numbers of items behind from, or before it, in that order.
-type chunk struct {
+// itemPage are numbers of items behind from, or before it, in that order.
+type itemPage struct {
 	from int64
 	all  []int64
 }
 
-// find returns the next item of a step behind from that is in one of the states, or with down before from; zero is none.
-func (t *turn) find(id string, from int64, down bool, states ...job.RunStepState) int64 {
-	m := t.w.Memory()
+// findItem returns the next item of a step behind from that is in one of the states, or with down before from; zero is none.
+func (t *evaluator) findItem(id string, from int64, down bool, states ...job.RunStepState) int64 {
+	m := t.env.LoopCache()
 	if m == nil {
-		m = new(Memory)
+		m = new(LoopCache)
 	}
-	if m.found == nil {
-		m.found = make(map[found]chunk)
+	if m.pages == nil {
+		m.pages = make(map[itemQuery]itemPage)
 	}
-	key, sign := found{id, down}, int64(1)
+	key, sign := itemQuery{id, down}, int64(1)
 	if down {
 		sign = -1
 	}
-	next := func(c chunk) int64 {
+	next := func(c itemPage) int64 {
 		i := slices.IndexFunc(c.all, func(n int64) bool { return sign*n > sign*from })
 		if i < 0 {
 			return 0
@@ -321,43 +321,43 @@ func (t *turn) find(id string, from int64, down bool, states ...job.RunStepState
 		return c.all[i]
 	}
 	// A turn that was not recorded is made again, from further back.
-	if c, ok := m.found[key]; ok && sign*from >= sign*c.from {
+	if c, ok := m.pages[key]; ok && sign*from >= sign*c.from {
 		if n := next(c); n != 0 {
 			return n
 		}
 	}
-	c, last := chunk{from: from}, int64(0) // behind last a list that was full may have others
+	c, last := itemPage{from: from}, int64(0) // behind last a list that was full may have others
 	for _, state := range states {
-		all := t.w.Items(id, state, from, int(sign)*foundMost)
-		if n := len(all); n >= foundMost && (last == 0 || sign*all[n-1] < sign*last) {
+		all := t.env.Items(id, state, from, int(sign)*itemPageSize)
+		if n := len(all); n >= itemPageSize && (last == 0 || sign*all[n-1] < sign*last) {
 			last = all[n-1]
 		}
 		c.all = append(c.all, all...)
 	}
 	slices.SortFunc(c.all, func(a, b int64) int { return int(sign * (a - b)) })
 	c.all = slices.DeleteFunc(c.all, func(n int64) bool { return last != 0 && sign*n > sign*last })
-	m.found[key] = c
+	m.pages[key] = c
 	return next(c)
 }
 
-// fillUndo undoes items, the last ones first.
-func (t *turn) fillUndo(s *step, st *job.RunStep, items *list, limit int64) {
+// compensateItems undoes items, the last ones first.
+func (t *evaluator) compensateItems(s *step, st *job.RunStep, items *jsonArray, limit int64) {
 	l := st.Loop
 	undo := func(n int64) {
-		if done := t.w.Item(s.undoes.id, n); done != nil && n <= int64(len(items.at)) {
-			t.item(s, st, &scope{view: t.view, item: items.value(int(n - 1)), index: n - 1, output: done.Output})
+		if done := t.env.Item(s.compensates.id, n); done != nil && n <= int64(len(items.offsets)) {
+			t.startItem(s, st, &scope{runView: t.runView, item: items.value(int(n - 1)), index: n - 1, output: done.Output})
 		}
 	}
 	for l.RetryFrom > 0 && l.Running < limit {
-		if t.full() {
+		if t.atStartLimit() {
 			return
 		}
-		if n := t.nextAgain(s, l); n > 0 {
+		if n := t.nextRetryItem(s, l); n > 0 {
 			undo(n)
 		}
 	}
-	for l.Running < limit && !t.full() {
-		n := t.find(s.undoes.id, l.Next, true, job.StepCompleted)
+	for l.Running < limit && !t.atStartLimit() {
+		n := t.findItem(s.compensates.id, l.Next, true, job.StepCompleted)
 		if n == 0 { // there are no others
 			l.Total = l.Completed + l.Failed + l.Running
 			return
@@ -367,23 +367,23 @@ func (t *turn) fillUndo(s *step, st *job.RunStep, items *list, limit int64) {
 	}
 }
 
-// item begins one item. One that can't has failed.
-func (t *turn) item(s *step, st *job.RunStep, sc *scope) {
-	if wrong := s.do.begin(t, s, sc, st); wrong != nil {
-		why := &job.RunError{Step: s.id, Item: sc.number(), Kind: expressionKind, Message: wrong.text}
-		t.record(s, st, job.RunItem{State: job.StepFailed, Error: why}, sc.number())
+// startItem begins one item. One that can't has failed.
+func (t *evaluator) startItem(s *step, st *job.RunStep, sc *scope) {
+	if wrong := s.handler.start(t, s, sc, st); wrong != nil {
+		why := &job.RunError{Step: s.id, Item: sc.itemNumber(), Kind: expressionErrorKind, Message: wrong.text}
+		t.recordItem(s, st, job.RunItem{State: job.StepFailed, Error: why}, sc.itemNumber())
 		t.spend(len(wrong.text))
 		return
 	}
 	st.Loop.Running++
 }
 
-// record writes down how an item has ended.
-func (t *turn) record(s *step, st *job.RunStep, it job.RunItem, n int64) {
+// recordItem writes down how an item has ended.
+func (t *evaluator) recordItem(s *step, st *job.RunStep, it job.RunItem, n int64) {
 	it.StepRef = job.StepRef{Run: t.r.ID, Step: s.id, Item: n}
-	it.EndedAt, it.Error = t.clock, clipError(it.Error, maxText)
+	it.EndedAt, it.Error = t.clock, truncateErrorTo(it.Error, maxText)
 	if it.Error != nil {
-		t.bytes -= len(it.Error.Message)
+		t.bytesLeft -= len(it.Error.Message)
 	}
 	t.out.Items = append(t.out.Items, it)
 	if it.State == job.StepCompleted {
@@ -397,34 +397,34 @@ func (t *turn) record(s *step, st *job.RunStep, it job.RunItem, n int64) {
 }
 
 // itemEnded takes the end of an item.
-func (t *turn) itemEnded(s *step, st *job.RunStep, m *job.RunMessage) {
+func (t *evaluator) itemEnded(s *step, st *job.RunStep, m *job.RunMessage) {
 	key := job.StepRef{Run: t.r.ID, Step: s.id, Item: m.Item}
-	it := t.w.Item(s.id, m.Item)
-	if st.Loop == nil || it == nil || it.State != job.StepRunning || it.Job != m.Job || it.Child != m.Run || t.ended[key] {
+	it := t.env.Item(s.id, m.Item)
+	if st.Loop == nil || it == nil || it.State != job.StepRunning || it.Job != m.Job || it.Child != m.Run || t.endedItems[key] {
 		return // it came twice, or late
 	}
-	if t.ended == nil {
-		t.ended = make(map[job.StepRef]bool)
+	if t.endedItems == nil {
+		t.endedItems = make(map[job.StepRef]bool)
 	}
-	t.ended[key] = true
-	st = t.edit(s)
+	t.endedItems[key] = true
+	st = t.mutableStep(s)
 	st.Loop.Running--
-	if m.Error != nil && m.Error.Kind == undoneKind && t.begins(s) && st.Stopping == 0 {
-		if items, wrong := t.items(s, st); wrong == nil {
-			t.item(s, st, &scope{view: t.view, item: items.value(int(m.Item - 1)), index: m.Item - 1})
+	if m.Error != nil && m.Error.Kind == compensatedErrorKind && t.mayStart(s) && st.Stopping == 0 {
+		if items, wrong := t.loopItems(s, st); wrong == nil {
+			t.startItem(s, st, &scope{runView: t.runView, item: items.value(int(m.Item - 1)), index: m.Item - 1})
 			return
 		}
 	}
 	done := job.RunItem{State: m.State, Job: m.Job, Child: m.Run, Output: m.Payload, Error: m.Error}
 	switch {
-	case s.undoes != nil && m.State == job.StepCancelled && m.Run != 0:
+	case s.compensates != nil && m.State == job.StepCancelled && m.Run != 0:
 		done.State, done.Error = job.StepCompleted, nil // a run that has undone all ends as cancelled
 	case len(m.Payload) > job.MaxOutput:
-		done.State, done.Output, done.Error = job.StepFailed, nil, TooLarge(s.id)
+		done.State, done.Output, done.Error = job.StepFailed, nil, OutputTooLargeError(s.id)
 	case m.State == job.StepTimedOut:
 		done.State = job.StepFailed
 	case m.State == job.StepCompleted:
-		if wrong := t.unlike(s, m.Payload); wrong != "" {
+		if wrong := t.checkOutput(s, m.Payload); wrong != "" {
 			done.State, done.Error = job.StepFailed, &job.RunError{Kind: "output", Message: wrong}
 		}
 	}
@@ -435,5 +435,5 @@ func (t *turn) itemEnded(s *step, st *job.RunStep, m *job.RunMessage) {
 		done.Error = new(*done.Error)
 		done.Error.Step, done.Error.Item = s.id, m.Item
 	}
-	t.record(s, st, done, m.Item)
+	t.recordItem(s, st, done, m.Item)
 }

@@ -31,10 +31,10 @@ const (
 func (d *Definition) Plan(ctx context.Context, input job.JSON) []Planned {
 	defer budget.ClientParsing.Acquire()()
 	r := &job.Run{RunSpec: job.RunSpec{Workflow: d.Name, Input: input}}
-	p := planner{sc: &scope{view: viewOf(d, r, nil)}}
+	p := planner{sc: &scope{runView: newRunView(d, r, nil)}}
 	p.sc.total = budget.New(ctx, maxTransitionSteps)
-	p.list(&d.first, willRun, "")
-	p.list(&d.last, willRun, "")
+	p.planBranch(&d.main, willRun, "")
+	p.planBranch(&d.finally, willRun, "")
 	return p.all
 }
 
@@ -43,39 +43,39 @@ type planner struct {
 	all []Planned
 }
 
-// list plans steps whose group has a verdict.
-func (p *planner) list(b *branch, will, why string) {
+// planBranch plans steps whose group has a verdict.
+func (p *planner) planBranch(b *branch, will, why string) {
 	for _, s := range b.steps {
 		x := Planned{ID: s.id, Will: will, Reason: why}
 		if will == willRun || will == willMaybe {
-			if own, reason := p.holds(s.cond); own != willRun {
+			if own, reason := p.planCondition(s.cond); own != willRun {
 				x.Will, x.Reason = own, reason
 			}
 		}
-		if s.loop != nil && s.loop.items != nil && x.Will == willRun && s.loop.items.early() {
+		if s.loop != nil && s.loop.items != nil && x.Will == willRun && s.loop.items.readsOnlyInput() {
 			if raw, wrong := s.loop.items.render(p.sc); wrong != nil {
 				x.Will, x.Reason = p.failure(wrong)
-			} else if l, ok := listOf(raw); ok {
-				x.Items = int64(len(l.at))
+			} else if l, ok := parseArray(raw); ok {
+				x.Items = int64(len(l.offsets))
 			}
 		}
-		x.Reason = clipTo(x.Reason, 512) // it can quote the input, and every nested step repeats it
+		x.Reason = truncateTo(x.Reason, 512) // it can quote the input, and every nested step repeats it
 		p.all = append(p.all, x)
-		p.within(s, x)
+		p.planChildren(s, x)
 	}
 }
 
-// within plans the steps of a step.
-func (p *planner) within(s *step, x Planned) {
-	if a, ok := s.do.(*steps); ok {
-		p.list(&a.body.first, x.Will, x.Reason)
+// planChildren plans the steps of a step.
+func (p *planner) planChildren(s *step, x Planned) {
+	if a, ok := s.handler.(*bodyStep); ok {
+		p.planBranch(&a.body.main, x.Will, x.Reason)
 	}
-	a, ok := s.do.(*group)
+	a, ok := s.handler.(*groupStep)
 	left := x.Will == willRun || x.Will == willMaybe // a branch can still be chosen
-	for i := range s.lists {
+	for i := range s.branches {
 		will, why := x.Will, x.Reason
-		if ok && a.choose && (x.Will == willRun || x.Will == willMaybe) {
-			own, reason := p.holds(s.lists[i].cond)
+		if ok && a.isSwitch && (x.Will == willRun || x.Will == willMaybe) {
+			own, reason := p.planCondition(s.branches[i].cond)
 			switch {
 			case !left:
 				will, why = willSkip, "another branch is chosen"
@@ -85,41 +85,41 @@ func (p *planner) within(s *step, x Planned) {
 				will, why = own, reason
 			}
 		}
-		p.list(&s.lists[i], will, why)
+		p.planBranch(&s.branches[i], will, why)
 		if will == willMaybe && x.Will == willRun && left {
 			x.Will, x.Reason = willMaybe, why // so do the branches behind it
 		}
 	}
 }
 
-// holds says what a condition comes to.
-func (p *planner) holds(e *expression) (will, why string) {
+// planCondition says what a condition comes to.
+func (p *planner) planCondition(e *expression) (will, why string) {
 	if e == nil {
 		return willRun, ""
 	}
-	if !e.early() {
-		return willMaybe, "it depends on " + e.short()
+	if !e.readsOnlyInput() {
+		return willMaybe, "it depends on " + e.shortText()
 	}
-	yes, wrong := e.yes(p.sc)
+	yes, wrong := e.evalBool(p.sc)
 	switch {
 	case wrong != nil:
 		return p.failure(wrong)
 	case !yes:
-		return willSkip, "its condition does not hold: " + e.short()
+		return willSkip, "its condition does not hold: " + e.shortText()
 	}
 	return willRun, ""
 }
 
 // failure returns the verdict for an expression that failed. A run has more budget than its plan.
-func (p *planner) failure(wrong *fault) (will, why string) {
+func (p *planner) failure(wrong *evalError) (will, why string) {
 	if p.sc.total.Err() != nil {
 		return willMaybe, "the plan has reached its work limit"
 	}
 	return willFail, wrong.text
 }
 
-// early reports whether an expression only names the input.
-func (e *expression) early() bool {
+// readsOnlyInput reports whether an expression only names the input.
+func (e *expression) readsOnlyInput() bool {
 	if e.variable != nil {
 		return e.variable.root == inputRoot
 	}
@@ -131,9 +131,9 @@ func (e *expression) early() bool {
 	return true
 }
 
-func (t *template) early() bool {
+func (t *template) readsOnlyInput() bool {
 	for _, p := range t.parts {
-		if p.e != nil && !p.e.early() {
+		if p.e != nil && !p.e.readsOnlyInput() {
 			return false
 		}
 	}

@@ -29,7 +29,7 @@ steps:
   - {id: broken, if: "${{ input.names[7] == 'x' }}", job: x}
 finally: [{id: last, job: x}]
 `)
-	in, faults := d.Input(job.JSON(`{"n":3}`))
+	in, faults := d.ValidateInput(job.JSON(`{"n":3}`))
 	if len(faults) > 0 {
 		t.Fatal(faults)
 	}

@@ -4,24 +4,24 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// undoneKind is the kind of error of a run that can't go on, because nothing is left of what it did.
-const undoneKind = "undone"
+// compensatedErrorKind is the kind of error of a run that can't go on, because nothing is left of what it did.
+const compensatedErrorKind = "undone"
 
-// Retry returns why a run can't go on where it failed, nil when it can.
-func (d *Definition) Retry(r *job.Run) *job.Error {
+// CheckRetry returns why a run can't go on where it failed, nil when it can.
+func (d *Definition) CheckRetry(r *job.Run) *job.Error {
 	if !r.State.Ended() || r.State == job.RunCompleted {
 		return job.Errorf(job.Conflict, "not_failed", "the run is %s; only one that has failed, was cancelled or timed out can go on", r.State)
 	}
-	if undone, left := viewOf(d, r, nil).compensations(); undone && !left {
+	if undone, left := newRunView(d, r, nil).compensations(); undone && !left {
 		return job.Errorf(job.Conflict, "undone", "what the run did was undone, so there is nothing from where it could go on").WithHint("begin a new run with the same input")
 	}
 	return nil
 }
 
 // compensations reports whether steps were undone, and whether some could not be.
-func (v *view) compensations() (undone, left bool) {
+func (v *runView) compensations() (undone, left bool) {
 	for _, s := range v.d.steps {
-		if st := v.stands[s.index]; s.undoes != nil && st != nil {
+		if st := v.stepStates[s.index]; s.compensates != nil && st != nil {
 			undone = undone || st.State == job.StepCompleted || st.Loop != nil && st.Loop.Completed > 0
 			left = left || st.State.Unsuccessful()
 		}
@@ -31,7 +31,7 @@ func (v *view) compensations() (undone, left bool) {
 
 // retry has a run go on where it failed: what has completed keeps its result. One that was undone only undoes what
 // is left.
-func (t *turn) retry(m *job.RunMessage) {
+func (t *evaluator) retry(m *job.RunMessage) {
 	h := t.head
 	if h.State == job.RunCompleted && t.r.Parent != nil {
 		t.out.Ended = true // it was retried by itself, and now its parent waits for the result
@@ -42,15 +42,15 @@ func (t *turn) retry(m *job.RunMessage) {
 	undone, left := t.compensations()
 	if undone && !left {
 		if t.r.Parent != nil { // the run that waits for it begins another one
-			h.Error = &job.RunError{Kind: undoneKind, Message: "what it had done was undone"}
-			t.conclude(job.RunFailed)
+			h.Error = &job.RunError{Kind: compensatedErrorKind, Message: "what it had done was undone"}
+			t.setFinalState(job.RunFailed)
 		}
 		return
 	}
 	h.Retries++
 	h.EndedAt = 0
 	if left {
-		t.redoUndoing()
+		t.retryCompensation()
 		h.State = job.RunCompensating
 		return
 	}
@@ -63,47 +63,47 @@ func (t *turn) retry(m *job.RunMessage) {
 	}
 	for _, v := range t.d.order {
 		if !v.end {
-			t.redo(v.step)
+			t.retryStep(v.step)
 		}
 	}
-	t.cause, t.lastCause = nil, nil
-	clear(t.closed)
+	t.cause, t.finallyCause = nil, nil
+	clear(t.closedGroups)
 	for _, s := range t.d.steps {
-		if st := t.stands[s.index]; st != nil && st.State.Unsuccessful() {
-			t.broken(s, st)
+		if st := t.stepStates[s.index]; st != nil && st.State.Unsuccessful() {
+			t.propagateFailure(s, st)
 		}
 	}
 }
 
-// redoUndoing has what could not be undone tried again.
-func (t *turn) redoUndoing() {
+// retryCompensation has what could not be undone tried again.
+func (t *evaluator) retryCompensation() {
 	for _, s := range t.d.steps {
-		if st := t.stands[s.index]; s.undoes != nil && st != nil && st.State.Unsuccessful() {
-			t.redo(s)
+		if st := t.stepStates[s.index]; s.compensates != nil && st != nil && st.State.Unsuccessful() {
+			t.retryStep(s)
 		}
 	}
 }
 
-// redo has one step done again, if it is to be.
-func (t *turn) redo(s *step) {
-	st := t.stands[s.index]
+// retryStep has one step done again, if it is to be.
+func (t *evaluator) retryStep(s *step) {
+	st := t.stepStates[s.index]
 	if st == nil {
 		return
 	}
-	if in := s.within; in != nil && t.stands[in.index] != nil && t.stands[in.index].State.Ended() {
+	if in := s.within; in != nil && t.stepStates[in.index] != nil && t.stepStates[in.index].State.Ended() {
 		return // its group keeps what it has come to
 	}
-	if !s.last && (st.State == job.StepCompleted || st.State.Unsuccessful() && s.goOn) {
+	if !s.isFinally && (st.State == job.StepCompleted || st.State.Unsuccessful() && s.continueOnError) {
 		return
 	}
-	st = t.edit(s)
+	st = t.mutableStep(s)
 	st.EndOrder, st.EndedAt, st.Error, st.ConsecutiveFailures, st.Stopping = 0, 0, nil, 0, 0
-	_, runs := s.do.(*begins)
-	_, body := s.do.(*steps)
+	_, runs := s.handler.(*workflowStep)
+	_, body := s.handler.(*bodyStep)
 	switch {
-	case s.last, st.State == job.StepSkipped:
-		t.forget(s)
-	case len(s.lists) > 0 && st.StartedAt > 0 && (st.Branch > 0 || s.kind == "parallel"):
+	case s.isFinally, st.State == job.StepSkipped:
+		t.resetStep(s)
+	case len(s.branches) > 0 && st.StartedAt > 0 && (st.Branch > 0 || s.kind == "parallel"):
 		st.State = job.StepRunning // in the branch that was chosen
 	case s.loop != nil && st.Loop != nil && st.Loop.Total > 0:
 		st.State = job.StepRunning
@@ -113,16 +113,16 @@ func (t *turn) redo(s *step) {
 		st.StartCount++
 		t.out.Reopen = append(t.out.Reopen, Reopen{Step: s.id, Run: st.Run, Word: job.RunRetry})
 	default:
-		t.forget(s)
+		t.resetStep(s)
 		return
 	}
-	if s.timeout > 0 && t.stands[s.index] != nil {
+	if s.timeout > 0 && t.stepStates[s.index] != nil {
 		st.Until = t.clock.Add(s.timeout)
 	}
 }
 
-// forget takes a step out of the run, as if it had never begun.
-func (t *turn) forget(s *step) {
-	t.edit(s)
-	t.stands[s.index] = nil
+// resetStep takes a step out of the run, as if it had never begun.
+func (t *evaluator) resetStep(s *step) {
+	t.mutableStep(s)
+	t.stepStates[s.index] = nil
 }

@@ -14,17 +14,17 @@ import (
 
 func itoa(n int) string { return strconv.Itoa(n) }
 
-// view is a run as it stands in the middle of a turn, with what its expressions can see.
-type view struct {
+// runView is a run as it stands in the middle of a turn, with what its expressions can see.
+type runView struct {
 	d    *Definition
 	r    *job.Run
-	w    World
+	env  Env
 	head *job.RunStatus
-	// stands is how its steps do, by their index; nil has not begun.
-	stands []*job.RunStep
-	above  *view
+	// stepStates is how its steps do, by their index; nil has not begun.
+	stepStates []*job.RunStep
+	parent     *runView
 	// values are what expressions have named, for the turn.
-	values map[*variable]decoded
+	values map[*variable]decodedValue
 	// valuesCost is the cost of decoding all of them, which also measures their memory.
 	valuesCost int
 	// inputFields has the fields of indexed, a large input.
@@ -39,50 +39,50 @@ type view struct {
 	shared *Conditions
 }
 
-// decoded is the value of a variable and the cost of decoding it.
-type decoded struct {
+// decodedValue is the value of a variable and the cost of decoding it.
+type decodedValue struct {
 	value any
 	cost  int
 }
 
-// viewOf is a run as it was recorded.
-func viewOf(d *Definition, r *job.Run, w World) *view {
-	v := &view{d: d, r: r, w: w, head: &r.RunStatus, stands: make([]*job.RunStep, len(d.steps)), total: inlineBudget(w)}
+// newRunView is a run as it was recorded.
+func newRunView(d *Definition, r *job.Run, w Env) *runView {
+	v := &runView{d: d, r: r, env: w, head: &r.RunStatus, stepStates: make([]*job.RunStep, len(d.steps)), total: inlineBudget(w)}
 	v.total.Spend(len(d.steps))
 	for i := range r.Steps {
-		if s := d.own(r.Steps[i].ID); s != nil {
-			v.stands[s.index] = &r.Steps[i]
+		if s := d.ownStep(r.Steps[i].ID); s != nil {
+			v.stepStates[s.index] = &r.Steps[i]
 		}
 	}
 	return v
 }
 
-// outer is the run that this one is a part of; nil for the whole workflow.
-func (v *view) outer() *view {
-	if v.above == nil && v.d.owner != nil && v.w != nil {
-		if d, r, w := v.w.Parent(); d != nil && r != nil {
+// parentView is the run that this one is a part of; nil for the whole workflow.
+func (v *runView) parentView() *runView {
+	if v.parent == nil && v.d.owner != nil && v.env != nil {
+		if d, r, w := v.env.Parent(); d != nil && r != nil {
 			// d may come from another parse of the same source, whose steps v.d does not refer to.
 			if d = v.d.owner.scope; v.shared != nil {
-				v.above = v.shared.view(d, r, w)
+				v.parent = v.shared.view(d, r, w)
 			} else {
-				v.above = viewOf(d, r, w)
-				v.above.total = v.total
+				v.parent = newRunView(d, r, w)
+				v.parent.total = v.total
 			}
 		}
 	}
-	return v.above
+	return v.parent
 }
 
-// given is the input that counts.
-func (v *view) given() job.JSON {
+// effectiveInput is the input that counts.
+func (v *runView) effectiveInput() job.JSON {
 	if v.head.Input != nil {
 		return v.head.Input
 	}
 	return v.r.RunSpec.Input
 }
 
-func (v *view) top() *view {
-	for o := v.outer(); o != nil; o = v.outer() {
+func (v *runView) rootView() *runView {
+	for o := v.parentView(); o != nil; o = v.parentView() {
 		v = o
 	}
 	return v
@@ -90,7 +90,7 @@ func (v *view) top() *view {
 
 // scope is a view from one step, or one item of it.
 type scope struct {
-	*view
+	*runView
 	// item is the one at hand, and index its place from 0; nil is none, and that of the run counts.
 	item  job.JSON
 	index int64
@@ -105,84 +105,84 @@ type scope struct {
 	decoded map[*variable]any
 }
 
-// holder returns the view of the run that has an input or step variable, or nil if that run is gone.
-func (v *view) holder(of *variable) *view {
+// viewFor returns the view of the run that has an input or step variable, or nil if that run is gone.
+func (v *runView) viewFor(of *variable) *runView {
 	if of.root == inputRoot {
-		return v.top()
+		return v.rootView()
 	}
 	for v != nil && v.d != of.step.scope {
-		v = v.outer()
+		v = v.parentView()
 	}
 	return v
 }
 
-// raw returns a variable as JSON.
-func (sc *scope) raw(v *variable) (job.JSON, *fault) {
+// variableJSON returns a variable as JSON.
+func (sc *scope) variableJSON(v *variable) (job.JSON, *evalError) {
 	switch v.root {
 	case inputRoot:
-		in := sc.top().given()
+		in := sc.rootView().effectiveInput()
 		if v.name == "" {
 			if len(in) == 0 {
 				return job.JSON("{}"), nil
 			}
 			return in, nil
 		}
-		raw, ok := sc.top().inputField(v.name)
+		raw, ok := sc.rootView().inputField(v.name)
 		if !ok {
-			return nil, faultf("input.%s was not given; ask has(input.%[1]s) before", v.name)
+			return nil, evalErrorf("input.%s was not given; ask has(input.%[1]s) before", v.name)
 		}
 		return raw, nil
 	case stepRoot:
-		at := sc.holder(v)
+		at := sc.viewFor(v)
 		if at == nil {
-			return nil, faultf("the run to which step %q belongs is gone", v.step.id)
+			return nil, evalErrorf("the run to which step %q belongs is gone", v.step.id)
 		}
-		raw, wrong := at.ofStep(v.step, v.field)
+		raw, wrong := at.stepField(v.step, v.field)
 		sc.budget.Spend(len(raw) / scannedBytesPerStep)
 		if wrong != nil || v.name == "" {
 			return raw, wrong
 		}
 		part, ok := fieldOf(raw, v.name)
 		if !ok {
-			return nil, faultf("step %q gave no %s; ask has(steps.%[1]s.output.%[2]s) before", v.step.id, v.name)
+			return nil, evalErrorf("step %q gave no %s; ask has(steps.%[1]s.output.%[2]s) before", v.step.id, v.name)
 		}
 		return part, nil
 	case itemRoot:
 		if sc.item != nil {
 			return sc.item, nil
 		}
-		for at := sc.view; at != nil; at = at.outer() {
+		for at := sc.runView; at != nil; at = at.parentView() {
 			if at.d.owner != nil && at.d.owner.loop != nil {
-				return orNull(at.given()), nil
+				return orNull(at.effectiveInput()), nil
 			}
 		}
 	case indexRoot:
 		if sc.item != nil {
 			return strconv.AppendInt(nil, sc.index, 10), nil
 		}
-		for at := sc.view; at != nil; at = at.outer() {
+		for at := sc.runView; at != nil; at = at.parentView() {
 			switch {
 			case at.d.owner == nil:
 			case at.d.owner.loop == nil: // it is told how often it was done before
-				return orNull(at.given()), nil
+				return orNull(at.effectiveInput()), nil
 			case at.r.Parent != nil:
 				return strconv.AppendInt(nil, max(at.r.Parent.Item-1, 0), 10), nil
 			}
 		}
 	case runRoot:
-		return sc.ofRun(v.name), nil
+		return sc.runField(v.name), nil
 	case outputRoot:
 		return orNull(sc.output), nil
 	case causeRoot:
 		return orNull(sc.cause), nil
 	}
-	return nil, faultf("there is no item here")
+	return nil, evalErrorf("there is no item here")
 }
 
 // inputField returns a field of the input without scanning a large input more than once.
-func (v *view) inputField(name string) (job.JSON, bool) {
+func (v *runView) inputField(name string) (job.JSON, bool) {
 	const large = 2048
-	in := v.given()
+	in := v.effectiveInput()
 	if len(in) < large {
 		return fieldOf(in, name)
 	}
@@ -205,30 +205,30 @@ func orNull(raw job.JSON) job.JSON {
 	return raw
 }
 
-// native returns a variable as CEL wants it. What stays the same for a turn is read once.
-func (sc *scope) native(v *variable) (any, *fault) {
+// variableValue returns a variable as CEL wants it. What stays the same for a turn is read once.
+func (sc *scope) variableValue(v *variable) (any, *evalError) {
 	if x, ok := sc.decoded[v]; ok {
 		return x, nil
 	}
-	raw, wrong := sc.raw(v)
+	raw, wrong := sc.variableJSON(v)
 	if wrong != nil {
 		return nil, wrong
 	}
 	if v.typ.Kind() == cel.TimestampType.Kind() {
-		return sc.top().r.StartedAt.Time(), nil
+		return sc.rootView().r.StartedAt.Time(), nil
 	}
 	lasting := v.root == inputRoot || v.root == stepRoot && v.field == "output"
-	var x decoded
-	var at *view
+	var x decodedValue
+	var at *runView
 	if lasting {
-		at = sc.holder(v)
+		at = sc.viewFor(v)
 		x = at.values[v]
 	}
 	if x.cost > 0 {
 		sc.budget.SpendLocal(x.cost)
 	} else if x.cost = expr.DecodeCost(raw); sc.budget.Spend(x.cost) {
 		if lasting && (at.values == nil || at.valuesCost+x.cost > maxValueSteps) {
-			at.values, at.valuesCost = make(map[*variable]decoded), 0
+			at.values, at.valuesCost = make(map[*variable]decodedValue), 0
 		}
 		if x.value = expr.Decode(raw, v.typ); lasting {
 			at.values[v], at.valuesCost = x, at.valuesCost+x.cost
@@ -242,24 +242,24 @@ func (sc *scope) native(v *variable) (any, *fault) {
 	return x.value, nil
 }
 
-// ofRun returns a field of the run as the user knows it: of the whole workflow, also within a step.
-func (sc *scope) ofRun(field string) job.JSON {
-	top := sc.top()
+// runField returns a field of the run as the user knows it: of the whole workflow, also within a step.
+func (sc *scope) runField(field string) job.JSON {
+	top := sc.rootView()
 	switch field {
 	case "id":
 		return strconv.AppendInt(nil, int64(top.r.ID), 10)
 	case "version":
 		return strconv.AppendInt(nil, int64(top.r.Version), 10)
 	case "workflow":
-		return quoted(nil, top.r.Workflow)
+		return appendQuoted(nil, top.r.Workflow)
 	case "state":
 		state := top.head.Outcome
 		if state == 0 {
 			state = top.head.State
 		}
-		return quoted(nil, state.String())
+		return appendQuoted(nil, state.String())
 	case "started_at":
-		return quoted(nil, top.head.StartedAt.String())
+		return appendQuoted(nil, top.head.StartedAt.String())
 	}
 	return errorJSON(top.head.Error)
 }
@@ -277,15 +277,15 @@ func errorJSON(e *job.RunError) job.JSON {
 	return raw
 }
 
-// ofStep returns a field of a step; "" is an object with those that there are.
-func (v *view) ofStep(s *step, field string) (job.JSON, *fault) {
-	st := v.stands[s.index]
+// stepField returns a field of a step; "" is an object with those that there are.
+func (v *runView) stepField(s *step, field string) (job.JSON, *evalError) {
+	st := v.stepStates[s.index]
 	state := v.stateOf(s)
 	switch {
 	case state == 0:
-		return nil, faultf("step %q has not begun", s.id)
+		return nil, evalErrorf("step %q has not begun", s.id)
 	case field == "state":
-		return quoted(nil, state.String()), nil
+		return appendQuoted(nil, state.String()), nil
 	case field == "error":
 		if st == nil {
 			return errorJSON(nil), nil
@@ -300,14 +300,14 @@ func (v *view) ofStep(s *step, field string) (job.JSON, *fault) {
 		b = strconv.AppendInt(append(b, `,"failed":`...), st.Loop.Failed, 10)
 		return append(b, '}'), nil
 	case field == "":
-		return v.known(s, state), nil
+		return v.stepObject(s, state), nil
 	case state == job.StepSkipped:
-		return nil, faultf("step %q was skipped and gave nothing; ask has(steps.%[1]s.%s) before", s.id, field)
+		return nil, evalErrorf("step %q was skipped and gave nothing; ask has(steps.%[1]s.%s) before", s.id, field)
 	case field == "outputs" && st.Loop != nil:
 		if v.outputsOf != s {
-			raw, wrong := v.w.Outputs(s.id)
+			raw, wrong := v.env.Outputs(s.id)
 			if wrong != nil {
-				return nil, faultf("%s", wrong.Message)
+				return nil, evalErrorf("%s", wrong.Message)
 			}
 			v.total.Spend(10 * int(st.Loop.Total)) // each item is a row in the database
 			v.outputs, v.outputsOf = raw, s
@@ -315,15 +315,15 @@ func (v *view) ofStep(s *step, field string) (job.JSON, *fault) {
 		}
 		return v.outputs, nil
 	case state != job.StepCompleted:
-		return nil, faultf("step %q has not completed and gave nothing; its state is %s", s.id, state)
+		return nil, evalErrorf("step %q has not completed and gave nothing; its state is %s", s.id, state)
 	}
 	return orNull(v.outputOf(s, 0)), nil
 }
 
-// known is an object for has(): it has an output only when there is one.
-func (v *view) known(s *step, state job.RunStepState) job.JSON {
-	b := append(quoted([]byte(`{"state":`), state.String()), `,"error":`...)
-	st := v.stands[s.index]
+// stepObject is an object for has(): it has an output only when there is one.
+func (v *runView) stepObject(s *step, state job.RunStepState) job.JSON {
+	b := append(appendQuoted([]byte(`{"state":`), state.String()), `,"error":`...)
+	st := v.stepStates[s.index]
 	if st != nil {
 		b = append(b, errorJSON(st.Error)...)
 	} else {
@@ -340,12 +340,12 @@ func (v *view) known(s *step, state job.RunStepState) job.JSON {
 }
 
 // stateOf is where a step stands. One in a branch that was not chosen was skipped.
-func (v *view) stateOf(s *step) job.RunStepState {
-	if st := v.stands[s.index]; st != nil {
+func (v *runView) stateOf(s *step) job.RunStepState {
+	if st := v.stepStates[s.index]; st != nil {
 		return st.State
 	}
 	for in := s; in.within != nil; in = in.within {
-		st := v.stands[in.within.index]
+		st := v.stepStates[in.within.index]
 		if st == nil {
 			continue
 		}
@@ -359,9 +359,9 @@ func (v *view) stateOf(s *step) job.RunStepState {
 
 // outputOf is what a step has given: a group of steps gives what its last one did, and branches side by side an
 // object with what each gave.
-func (v *view) outputOf(s *step, depth int) job.JSON {
-	st := v.stands[s.index]
-	if st == nil || st.State != job.StepCompleted || len(s.lists) == 0 || depth > MaxNesting {
+func (v *runView) outputOf(s *step, depth int) job.JSON {
+	st := v.stepStates[s.index]
+	if st == nil || st.State != job.StepCompleted || len(s.branches) == 0 || depth > MaxNesting {
 		if st == nil {
 			return nil
 		}
@@ -369,24 +369,24 @@ func (v *view) outputOf(s *step, depth int) job.JSON {
 	}
 	if s.kind == "parallel" {
 		b := []byte{'{'}
-		for i := range s.lists {
+		for i := range s.branches {
 			if i > 0 {
 				b = append(b, ',')
 			}
-			b = append(append(quoted(b, s.lists[i].name), ':'), orNull(v.lastOf(s.lists[i].steps, depth))...)
+			b = append(append(appendQuoted(b, s.branches[i].name), ':'), orNull(v.lastOutput(s.branches[i].steps, depth))...)
 		}
 		return append(b, '}')
 	}
-	if st.Branch > 0 && st.Branch <= len(s.lists) {
-		return v.lastOf(s.lists[st.Branch-1].steps, depth)
+	if st.Branch > 0 && st.Branch <= len(s.branches) {
+		return v.lastOutput(s.branches[st.Branch-1].steps, depth)
 	}
 	return nil
 }
 
-// lastOf is what the last of some steps has given that was done.
-func (v *view) lastOf(steps []*step, depth int) job.JSON {
+// lastOutput is what the last of some steps has given that was done.
+func (v *runView) lastOutput(steps []*step, depth int) job.JSON {
 	for _, s := range slices.Backward(steps) {
-		if st := v.stands[s.index]; st != nil && st.State == job.StepCompleted && (st.Output != nil || len(s.lists) > 0) {
+		if st := v.stepStates[s.index]; st != nil && st.State == job.StepCompleted && (st.Output != nil || len(s.branches) > 0) {
 			if raw := v.outputOf(s, depth+1); raw != nil {
 				return raw
 			}

@@ -52,13 +52,13 @@ func TestScripts(t *testing.T) {
 				}
 				return
 			}
-			t.Errorf("%s says something else now; go test ./internal/workflow -run Scripts -update rewrites it:\n%s", name, difference(string(text), got))
+			t.Errorf("%s says something else now; go test ./internal/workflow -run Scripts -update rewrites it:\n%s", name, firstDifference(string(text), got))
 		})
 	}
 }
 
-// difference shows the first lines that differ.
-func difference(want, got string) string {
+// firstDifference shows the first lines that differ.
+func firstDifference(want, got string) string {
 	a, b := strings.Split(want, "\n"), strings.Split(got, "\n")
 	for i := range min(len(a), len(b)) {
 		if a[i] != b[i] {
@@ -199,7 +199,7 @@ func (s *script) define(text string) {
 }
 
 func (s *script) start(input job.JSON) {
-	in, faults := s.d.Input(input)
+	in, faults := s.d.ValidateInput(input)
 	for _, f := range faults {
 		s.say("%s", f.Error())
 	}
@@ -252,7 +252,7 @@ func (s *script) ended(id job.ID, words []string) job.RunMessage {
 }
 
 // turned says what a turn has changed.
-func (s *script) turned(_ *workflow.Definition, before, after *job.Run, t *workflow.Turn) {
+func (s *script) turned(_ *workflow.Definition, before, after *job.Run, t *workflow.Transition) {
 	s.say("run %d %s%s%s", after.ID, after.State, errorText(after.Error), valueText(" ->", after.Output))
 	for i := range t.Steps {
 		s.step(&t.Steps[i])

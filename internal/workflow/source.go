@@ -44,15 +44,15 @@ type source struct {
 func readSource(text []byte) (*source, *yaml.Node) {
 	s := &source{raw: text, lines: []int{0}}
 	if len(text) > job.MaxDefinition {
-		s.add(1, 1, "", "the definition has %d bytes; the limit is %d", len(text), job.MaxDefinition)
+		s.addProblem(1, 1, "", "the definition has %d bytes; the limit is %d", len(text), job.MaxDefinition)
 		return s, nil
 	}
 	if !utf8.Valid(text) {
-		s.add(1, 1, "", "the definition is no UTF-8 text")
+		s.addProblem(1, 1, "", "the definition is no UTF-8 text")
 		return s, nil
 	}
 	if begin := bytes.TrimLeft(text, " \t\r\n"); len(begin) > 0 && begin[0] == '{' {
-		text = pairs(text)
+		text = joinSurrogatePairs(text)
 		s.raw = text
 	}
 	for i, c := range text {
@@ -63,42 +63,42 @@ func readSource(text []byte) (*source, *yaml.Node) {
 	docs, err := yamldoc.Read(text, yamldoc.DefaultLimits())
 	switch {
 	case err != nil:
-		s.unreadable(err)
+		s.syntaxError(err)
 	case len(docs) == 0:
-		s.add(1, 1, "", "the definition is empty")
+		s.addProblem(1, 1, "", "the definition is empty")
 	case len(docs) > 1:
-		s.add(max(docs[1].Line, 1), 1, "", "there is more than one document; a workflow has a file of its own")
+		s.addProblem(max(docs[1].Line, 1), 1, "", "there is more than one document; a workflow has a file of its own")
 	default:
-		return s, plain(docs[0].Content[0])
+		return s, resolveAliases(docs[0].Content[0])
 	}
 	return s, nil
 }
 
-// pairs writes the halves of characters that some programs put into JSON as one character, which YAML wants.
-func pairs(text []byte) []byte {
-	return surrogates.ReplaceAllFunc(text, func(m []byte) []byte {
+// joinSurrogatePairs writes the halves of characters that some programs put into JSON as one character, which YAML wants.
+func joinSurrogatePairs(text []byte) []byte {
+	return surrogatePairPattern.ReplaceAllFunc(text, func(m []byte) []byte {
 		high, _ := strconv.ParseUint(string(m[2:6]), 16, 32)
 		low, _ := strconv.ParseUint(string(m[8:12]), 16, 32)
 		return utf8.AppendRune(nil, utf16.DecodeRune(rune(high), rune(low)))
 	})
 }
 
-var surrogates = regexp.MustCompile(`\\u[dD][89abAB][0-9a-fA-F]{2}\\u[dD][c-fC-F][0-9a-fA-F]{2}`)
+var surrogatePairPattern = regexp.MustCompile(`\\u[dD][89abAB][0-9a-fA-F]{2}\\u[dD][c-fC-F][0-9a-fA-F]{2}`)
 
-// atLine finds the line that the YAML reader names in its errors.
-var atLine = regexp.MustCompile(`^line (\d+): `)
+// yamlLinePattern finds the line that the YAML reader names in its errors.
+var yamlLinePattern = regexp.MustCompile(`^line (\d+): `)
 
-func (s *source) unreadable(err error) {
+func (s *source) syntaxError(err error) {
 	message, line := err.Error(), 1
-	if m := atLine.FindStringSubmatch(message); m != nil {
+	if m := yamlLinePattern.FindStringSubmatch(message); m != nil {
 		line, _ = strconv.Atoi(m[1])
 		message = message[len(m[0]):]
 	}
-	s.add(line, 1, "", "the definition can't be read: %s", message)
+	s.addProblem(line, 1, "", "the definition can't be read: %s", message)
 }
 
-// plain resolves aliases and merge keys ("<<") in place. Afterwards a node may have several parents.
-func plain(n *yaml.Node) *yaml.Node {
+// resolveAliases resolves aliases and merge keys ("<<") in place. Afterwards a node may have several parents.
+func resolveAliases(n *yaml.Node) *yaml.Node {
 	if n.Kind == yaml.AliasNode {
 		return n.Alias // an anchor precedes its aliases, so it is already resolved
 	}
@@ -106,10 +106,10 @@ func plain(n *yaml.Node) *yaml.Node {
 	n.Content = n.Content[:0]
 	var merged []*yaml.Node
 	for i, x := range content {
-		p := plain(x)
+		p := resolveAliases(x)
 		if last := len(n.Content) - 1; n.Kind == yaml.MappingNode && i%2 == 1 && n.Content[last].Tag == "!!merge" {
 			n.Content = n.Content[:last]
-			merged = append(merged, merges(p)...)
+			merged = append(merged, mergedFields(p)...)
 			continue
 		}
 		n.Content = append(n.Content, p)
@@ -129,8 +129,8 @@ func plain(n *yaml.Node) *yaml.Node {
 	return n
 }
 
-// merges returns the names and values of what "<<" names: an object, or several.
-func merges(n *yaml.Node) []*yaml.Node {
+// mergedFields returns the names and values of what "<<" names: an object, or several.
+func mergedFields(n *yaml.Node) []*yaml.Node {
 	if n.Kind != yaml.SequenceNode {
 		return n.Content
 	}
@@ -154,20 +154,20 @@ func lookup(n *yaml.Node, name string) *yaml.Node {
 	return nil
 }
 
-func (s *source) add(line, column int, path, format string, args ...any) {
+func (s *source) addProblem(line, column int, path, format string, args ...any) {
 	message := fmt.Sprintf(format, args...)
 	s.problems = append(s.problems, Problem{Line: line, Column: column, Path: path, Message: message})
 	// Finding the position and a suggestion has read the text and all names.
 	s.spend(1000 + len(message) + len(path) + len(s.raw)/20 + 100*s.names)
 }
 
-// bad adds a problem with a value.
-func (s *source) bad(n *yaml.Node, path, format string, args ...any) {
-	s.add(max(n.Line, 1), max(n.Column, 1), path, format, args...)
+// errorf adds a problem with a value.
+func (s *source) errorf(n *yaml.Node, path, format string, args ...any) {
+	s.addProblem(max(n.Line, 1), max(n.Column, 1), path, format, args...)
 }
 
-// found returns the problems in the order of the text.
-func (s *source) found() []Problem {
+// sortedProblems returns the problems in the order of the text.
+func (s *source) sortedProblems() []Problem {
 	slices.SortStableFunc(s.problems, func(a, b Problem) int {
 		return cmp.Or(cmp.Compare(a.Line, b.Line), cmp.Compare(a.Column, b.Column))
 	})
@@ -175,9 +175,9 @@ func (s *source) found() []Problem {
 	return s.problems[:min(len(s.problems), maxProblems)]
 }
 
-// place finds a part of a text value in the source: the text itself may be folded, quoted or indented there. at
+// locate finds a part of a text value in the source: the text itself may be folded, quoted or indented there. at
 // is where in the value the part begins, in bytes.
-func (s *source) place(n *yaml.Node, part string, at int) (line, column int) {
+func (s *source) locate(n *yaml.Node, part string, at int) (line, column int) {
 	line, column = max(n.Line, 1), max(n.Column, 1)
 	if line > len(s.lines) {
 		return line, column
@@ -201,43 +201,43 @@ func (s *source) place(n *yaml.Node, part string, at int) (line, column int) {
 	return line, utf8.RuneCount(s.raw[s.lines[line-1]:at]) + 1
 }
 
-// fields calls set for each field of an object. When that returns false the name is not known.
-func (s *source) fields(n *yaml.Node, path, what string, known []string, set func(name string, v *yaml.Node, path string) bool) {
+// forEachField calls set for each field of an object. When that returns false the name is not known.
+func (s *source) forEachField(n *yaml.Node, path, what string, known []string, set func(name string, v *yaml.Node, path string) bool) {
 	if n.Kind != yaml.MappingNode {
-		s.bad(n, path, "%s must be an object, not %s", what, wordOfNode(n))
+		s.errorf(n, path, "%s must be an object, not %s", what, nodeTypeName(n))
 		return
 	}
 	seen := make(map[string]bool, len(n.Content)/2)
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key, v := n.Content[i], n.Content[i+1]
-		at := join(path, key.Value)
+		at := joinPath(path, key.Value)
 		if seen[key.Value] {
-			s.bad(key, at, "%q is there twice", key.Value)
+			s.errorf(key, at, "%q is there twice", key.Value)
 			continue
 		}
 		seen[key.Value] = true
 		if !slices.Contains(known, key.Value) || !set(key.Value, v, at) {
-			s.unknown(key, at, what, known)
+			s.unknownField(key, at, what, known)
 		}
 	}
 }
 
-func (s *source) unknown(key *yaml.Node, path, what string, known []string) {
+func (s *source) unknownField(key *yaml.Node, path, what string, known []string) {
 	hint := spelling.DidYouMean(key.Value, known)
 	if hint == "" {
 		hint = "; it has " + strings.Join(known, ", ")
 	}
-	s.bad(key, path, "%s has no %q%s", what, key.Value, hint)
+	s.errorf(key, path, "%s has no %q%s", what, key.Value, hint)
 }
 
-func join(path, name string) string {
+func joinPath(path, name string) string {
 	if path == "" {
 		return name
 	}
 	return path + "." + name
 }
 
-func wordOfNode(n *yaml.Node) string {
+func nodeTypeName(n *yaml.Node) string {
 	switch {
 	case n.Kind == yaml.MappingNode:
 		return "an object"

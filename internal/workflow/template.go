@@ -15,17 +15,17 @@ import (
 
 // template is a JSON value with expressions in it. One without any is written once.
 type template struct {
-	parts []part
-	// actsOf is the definition whose maxActSteps the template shares, or nil.
-	actsOf *Definition
+	parts []templatePart
+	// budgetOwner is the definition whose maxActionSteps the template shares, or nil.
+	budgetOwner *Definition
 }
 
-// part is JSON text, or an expression behind it.
-type part struct {
+// templatePart is JSON text, or an expression behind it.
+type templatePart struct {
 	text []byte
 	// e is nil at the end. within means that it stands in a text and becomes a part of it.
-	e      *expression
-	within bool
+	e            *expression
+	interpolated bool
 }
 
 // static returns the value when there are no expressions in it.
@@ -40,22 +40,22 @@ func (t *template) static() (job.JSON, bool) {
 }
 
 // render returns the value.
-func (t *template) render(sc *scope) (job.JSON, *fault) {
+func (t *template) render(sc *scope) (job.JSON, *evalError) {
 	if raw, ok := t.static(); ok {
 		return raw, nil
 	}
 	limit := maxValueSteps
-	if t.actsOf != nil {
-		limit = min(limit, maxActSteps/t.actsOf.actTemplates)
+	if t.budgetOwner != nil {
+		limit = min(limit, maxActionSteps/t.budgetOwner.actionTemplates)
 	}
-	sc = sc.metered(limit)
+	sc = sc.withBudget(limit)
 	var out []byte
 	for _, p := range t.parts {
 		out = append(out, p.text...)
 		if p.e == nil {
 			continue
 		}
-		v, wrong := p.e.value(sc)
+		v, wrong := p.e.evalJSON(sc)
 		if wrong != nil {
 			return nil, wrong
 		}
@@ -63,20 +63,20 @@ func (t *template) render(sc *scope) (job.JSON, *fault) {
 			return nil, p.e.overBudget(sc)
 		}
 		if len(out)+len(v) > expr.MaxJSON {
-			return nil, faultf("%s: with it the value has more than 1 MiB", p.e.short())
+			return nil, evalErrorf("%s: with it the value has more than 1 MiB", p.e.shortText())
 		}
-		if !p.within {
+		if !p.interpolated {
 			out = append(out, v...)
 			continue
 		}
-		switch kindOf(v) {
+		switch jsonKind(v) {
 		case '"': // what is between its quotes can stand in another text as it is
 			v = bytes.TrimSpace(v)
 			out = append(out, v[1:len(v)-1]...)
 		case 'n':
-			return nil, faultf("%s is null and can't be a part of a text", p.e.short())
+			return nil, evalErrorf("%s is null and can't be a part of a text", p.e.shortText())
 		case '{', '[':
-			q := quoted(nil, string(v))
+			q := appendQuoted(nil, string(v))
 			out = append(out, q[1:len(q)-1]...)
 		default:
 			out = append(out, v...)
@@ -85,52 +85,52 @@ func (t *template) render(sc *scope) (job.JSON, *fault) {
 	return out, nil
 }
 
-// text returns the value as text: a number or an object becomes what it looks like.
-func (t *template) text(sc *scope) (string, *fault) {
+// renderText returns the value as text: a number or an object becomes what it looks like.
+func (t *template) renderText(sc *scope) (string, *evalError) {
 	raw, wrong := t.render(sc)
 	if wrong != nil {
 		return "", wrong
 	}
-	if s, ok := textOf(raw); ok {
+	if s, ok := jsonString(raw); ok {
 		return s, nil
 	}
 	return string(raw), nil
 }
 
-// template reads a value with expressions.
-func (p *parser) template(n *yaml.Node, at place, path string) *template {
-	b := builder{p: p, at: at}
+// readTemplate reads a value with expressions.
+func (p *parser) readTemplate(n *yaml.Node, at exprContext, path string) *template {
+	b := templateBuilder{p: p, at: at}
 	b.value(n, path)
 	b.flush()
 	t := &template{parts: b.parts}
 	if _, static := t.static(); !static && at.step != nil && (at.step.kind == "call" || at.step.kind == "notify") {
-		t.actsOf = p.top
-		p.top.actTemplates++
+		t.budgetOwner = p.top
+		p.top.actionTemplates++
 	}
 	return t
 }
 
-// builder gathers the parts of a template.
-type builder struct {
+// templateBuilder gathers the parts of a template.
+type templateBuilder struct {
 	p     *parser
-	at    place
-	parts []part
+	at    exprContext
+	parts []templatePart
 	text  []byte
 }
 
-func (b *builder) flush() {
+func (b *templateBuilder) flush() {
 	if len(b.text) > 0 || len(b.parts) == 0 {
-		b.parts = append(b.parts, part{text: b.text})
+		b.parts = append(b.parts, templatePart{text: b.text})
 		b.text = nil
 	}
 }
 
-func (b *builder) expression(e *expression, within bool) {
-	b.parts = append(b.parts, part{b.text, e, within})
+func (b *templateBuilder) expression(e *expression, within bool) {
+	b.parts = append(b.parts, templatePart{b.text, e, within})
 	b.text = nil
 }
 
-func (b *builder) value(n *yaml.Node, path string) {
+func (b *templateBuilder) value(n *yaml.Node, path string) {
 	b.p.spend(5 + (len(path)+len(n.Value))/4)
 	switch n.Kind {
 	case yaml.MappingNode:
@@ -138,20 +138,20 @@ func (b *builder) value(n *yaml.Node, path string) {
 		seen := make(map[string]bool, len(n.Content)/2)
 		for i := 0; i+1 < len(n.Content); i += 2 {
 			key := n.Content[i]
-			at := join(path, key.Value)
+			at := joinPath(path, key.Value)
 			switch {
 			case key.Kind != yaml.ScalarNode:
-				b.p.bad(key, path, "a name must be text")
+				b.p.errorf(key, path, "a name must be text")
 			case seen[key.Value]:
-				b.p.bad(key, at, "%q is there twice", key.Value)
+				b.p.errorf(key, at, "%q is there twice", key.Value)
 			case strings.Contains(key.Value, "${{"):
-				b.p.bad(key, at, "a name can't be computed; compute the whole object: ${{ {name: value} }}")
+				b.p.errorf(key, at, "a name can't be computed; compute the whole object: ${{ {name: value} }}")
 			}
 			seen[key.Value] = true
 			if i > 0 {
 				b.text = append(b.text, ',')
 			}
-			b.text = append(quoted(b.text, key.Value), ':')
+			b.text = append(appendQuoted(b.text, key.Value), ':')
 			b.value(n.Content[i+1], at)
 		}
 		b.text = append(b.text, '}')
@@ -169,7 +169,7 @@ func (b *builder) value(n *yaml.Node, path string) {
 	}
 }
 
-func (b *builder) scalar(n *yaml.Node, path string) {
+func (b *templateBuilder) scalar(n *yaml.Node, path string) {
 	switch n.Tag {
 	case "!!null":
 		b.text = append(b.text, "null"...)
@@ -185,22 +185,22 @@ func (b *builder) scalar(n *yaml.Node, path string) {
 		return
 	}
 	if !strings.Contains(n.Value, "${{") {
-		b.text = quoted(b.text, n.Value)
+		b.text = appendQuoted(b.text, n.Value)
 		return
 	}
-	pieces := b.p.pieces(n, path)
-	if len(pieces) == 1 && pieces[0].code {
-		if e := b.p.expression(n, pieces[0], b.at, path, nil, ""); e != nil {
+	pieces := b.p.splitText(n, path)
+	if len(pieces) == 1 && pieces[0].isExpression {
+		if e := b.p.readExpression(n, pieces[0], b.at, path, nil, ""); e != nil {
 			b.expression(e, false)
 		}
 		return
 	}
 	b.text = append(b.text, '"')
 	for _, x := range pieces {
-		if !x.code {
-			q := quoted(nil, x.text)
+		if !x.isExpression {
+			q := appendQuoted(nil, x.text)
 			b.text = append(b.text, q[1:len(q)-1]...)
-		} else if e := b.p.expression(n, x, b.at, path, nil, ""); e != nil {
+		} else if e := b.p.readExpression(n, x, b.at, path, nil, ""); e != nil {
 			b.expression(e, true)
 		}
 	}
@@ -208,33 +208,33 @@ func (b *builder) scalar(n *yaml.Node, path string) {
 }
 
 // number keeps a number as it is written when JSON writes it the same way.
-func (b *builder) number(n *yaml.Node, path string) {
+func (b *templateBuilder) number(n *yaml.Node, path string) {
 	if json.Valid([]byte(n.Value)) {
 		b.text = append(b.text, n.Value...)
 		return
 	}
 	var v any
 	if f, ok := v.(float64); n.Decode(&v) != nil || ok && (math.IsNaN(f) || math.IsInf(f, 0)) {
-		b.p.bad(n, path, "%s is no number that JSON has", n.Value)
+		b.p.errorf(n, path, "%s is no number that JSON has", n.Value)
 		return
 	}
 	text, err := json.Marshal(v)
 	if err != nil {
-		b.p.bad(n, path, "%s is no number that JSON has", n.Value)
+		b.p.errorf(n, path, "%s is no number that JSON has", n.Value)
 		return
 	}
 	b.text = append(b.text, text...)
 }
 
-// piece is a part of a text: an expression without its marks when code.
-type piece struct {
-	text string
-	code bool
-	at   int // where the expression begins in the text, in bytes
+// textPiece is a part of a text: an expression without its marks when code.
+type textPiece struct {
+	text         string
+	isExpression bool
+	at           int // where the expression begins in the text, in bytes
 }
 
-// pieces splits a text at its expressions. $${{ is ${{ itself.
-func (p *parser) pieces(n *yaml.Node, path string) (all []piece) {
+// splitText splits a text at its expressions. $${{ is ${{ itself.
+func (p *parser) splitText(n *yaml.Node, path string) (all []textPiece) {
 	text, from := n.Value, 0
 	var plain strings.Builder
 	for {
@@ -250,27 +250,27 @@ func (p *parser) pieces(n *yaml.Node, path string) (all []piece) {
 		}
 		plain.WriteString(text[from:i])
 		if plain.Len() > 0 {
-			all = append(all, piece{text: plain.String()})
+			all = append(all, textPiece{text: plain.String()})
 			plain.Reset()
 		}
-		end := closing(text, i+3)
+		end := findClosingBraces(text, i+3)
 		if end < 0 {
-			line, column := p.place(n, text[i:], i)
-			p.add(line, column, path, "the expression has no end; write ${{ … }}")
+			line, column := p.locate(n, text[i:], i)
+			p.addProblem(line, column, path, "the expression has no end; write ${{ … }}")
 			return all
 		}
-		all = append(all, piece{text: text[i+3 : end], code: true, at: i + 3})
+		all = append(all, textPiece{text: text[i+3 : end], isExpression: true, at: i + 3})
 		from = end + 2
 	}
 	plain.WriteString(text[from:])
 	if plain.Len() > 0 || len(all) == 0 {
-		all = append(all, piece{text: plain.String()})
+		all = append(all, textPiece{text: plain.String()})
 	}
 	return all
 }
 
-// closing finds the }} that ends an expression: not one within quotes or within an object.
-func closing(text string, i int) int {
+// findClosingBraces finds the }} that ends an expression: not one within quotes or within an object.
+func findClosingBraces(text string, i int) int {
 	depth := 0
 	for quote := byte(0); i < len(text); i++ {
 		switch c := text[i]; {
@@ -293,32 +293,32 @@ func closing(text string, i int) int {
 	return -1
 }
 
-// expression reads one that must give what want says; nil is anything.
-func (p *parser) expression(n *yaml.Node, x piece, at place, path string, want *cel.Type, in string) *expression {
+// readExpression reads one that must give what want says; nil is anything.
+func (p *parser) readExpression(n *yaml.Node, x textPiece, at exprContext, path string, want *cel.Type, in string) *expression {
 	p.spend(20 + len(x.text)/4)
 	if strings.TrimSpace(x.text) == "" {
-		line, column := p.place(n, x.text, x.at)
-		p.add(line, column, path, "the expression is empty")
+		line, column := p.locate(n, x.text, x.at)
+		p.addProblem(line, column, path, "the expression is empty")
 		return nil
 	}
 	e := &expression{text: x.text}
-	p.pending = append(p.pending, &pending{expression: e, at: at, node: n, offset: x.at, where: path, want: want, in: in})
+	p.pending = append(p.pending, &pendingExpression{expression: e, at: at, node: n, offset: x.at, where: path, want: want, field: in})
 	return e
 }
 
-// condition reads a value that has to be an expression, as that of if.
-func (p *parser) condition(n *yaml.Node, at place, path, in string, want *cel.Type) *expression {
+// readCondition reads a value that has to be an expression, as that of if.
+func (p *parser) readCondition(n *yaml.Node, at exprContext, path, in string, want *cel.Type) *expression {
 	if n.Kind != yaml.ScalarNode {
-		p.bad(n, path, "%s must be an expression, as in \"${{ input.ready }}\"", in)
+		p.errorf(n, path, "%s must be an expression, as in \"${{ input.ready }}\"", in)
 		return nil
 	}
 	if strings.Contains(n.Value, "${{") {
-		if pieces := p.pieces(n, path); len(pieces) == 1 && pieces[0].code {
-			return p.expression(n, pieces[0], at, path, want, in)
+		if pieces := p.splitText(n, path); len(pieces) == 1 && pieces[0].isExpression {
+			return p.readExpression(n, pieces[0], at, path, want, in)
 		}
-		p.bad(n, path, "%s must be one expression and nothing beside it", in)
+		p.errorf(n, path, "%s must be one expression and nothing beside it", in)
 		return nil
 	}
 	// An expression is meant in any case.
-	return p.expression(n, piece{text: n.Value, code: true}, at, path, want, in)
+	return p.readExpression(n, textPiece{text: n.Value, isExpression: true}, at, path, want, in)
 }

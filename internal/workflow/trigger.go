@@ -36,8 +36,8 @@ type Event struct {
 	Types []string
 
 	cond *expression
-	// of is the run that waits for the event, nil for a trigger.
-	of *view
+	// waitingRun is the run that waits for the event, nil for a trigger.
+	waitingRun *runView
 }
 
 // Matches reports whether an event, as the API shows it, is meant.
@@ -45,15 +45,15 @@ type Event struct {
 // limit is an error. Other errors, such as a field that this event lacks, mean that it does not match.
 func (e *Event) Matches(event job.JSON, b *budget.Budget) (bool, *job.RunError) {
 	raw, _ := fieldOf(event, "type")
-	if typ, _ := textOf(raw); len(e.Types) > 0 && !slices.Contains(e.Types, typ) {
+	if typ, _ := jsonString(raw); len(e.Types) > 0 && !slices.Contains(e.Types, typ) {
 		return false, nil
 	}
 	if e.cond == nil {
 		return true, nil
 	}
-	yes, wrong := e.cond.yes(&scope{view: e.of, cause: event, triggerTotal: b})
-	if wrong != nil && (e.of == nil || wrong.overBudget) {
-		return false, &job.RunError{Kind: expressionKind, Message: wrong.text}
+	yes, wrong := e.cond.evalBool(&scope{runView: e.waitingRun, cause: event, triggerTotal: b})
+	if wrong != nil && (e.waitingRun == nil || wrong.overBudget) {
+		return false, &job.RunError{Kind: expressionErrorKind, Message: wrong.text}
 	}
 	return yes, nil
 }
@@ -66,18 +66,18 @@ func (t *Trigger) Input(cause job.JSON, b *budget.Budget) (job.JSON, *job.RunErr
 	}
 	raw, wrong := t.input.render(&scope{cause: cause, triggerTotal: b})
 	if wrong != nil {
-		return nil, &job.RunError{Kind: expressionKind, Message: "the input of the trigger " + t.Name + ": " + wrong.text}
+		return nil, &job.RunError{Kind: expressionErrorKind, Message: "the input of the trigger " + t.Name + ": " + wrong.text}
 	}
 	return raw, nil
 }
 
-func (p *parser) triggers(n *yaml.Node, path string) {
+func (p *parser) readTriggers(n *yaml.Node, path string) {
 	if n.Kind != yaml.SequenceNode {
-		p.bad(n, path, "triggers must be a list")
+		p.errorf(n, path, "triggers must be a list")
 		return
 	}
 	if len(n.Content) > maxTriggers && !p.o.Stored {
-		p.bad(n, path, "the workflow has %d triggers, and the limit is %d; combine them by listing several event types in one trigger", len(n.Content), maxTriggers)
+		p.errorf(n, path, "the workflow has %d triggers, and the limit is %d; combine them by listing several event types in one trigger", len(n.Content), maxTriggers)
 		return
 	}
 	names := make(map[string]bool)
@@ -88,25 +88,25 @@ func (p *parser) triggers(n *yaml.Node, path string) {
 		if lookup(x, "webhook") != nil {
 			cause = "body"
 		}
-		p.fields(x, at, "a trigger", []string{"name", "event", "webhook", "input"}, func(name string, v *yaml.Node, path string) bool {
+		p.forEachField(x, at, "a trigger", []string{"name", "event", "webhook", "input"}, func(name string, v *yaml.Node, path string) bool {
 			switch name {
 			case "name":
 				t.Name = p.text(v, path)
 			case "event":
-				t.Event = p.event(v, place{}, path)
+				t.Event = p.readEvent(v, exprContext{}, path)
 				p.dropDeletions(t.Event, v, path)
 			case "webhook":
-				t.Webhook = p.webhook(v, path)
+				t.Webhook = p.readWebhook(v, path)
 			case "input":
-				t.input = p.template(v, place{cause: cause}, path)
+				t.input = p.readTemplate(v, exprContext{cause: cause}, path)
 			}
 			return true
 		})
 		if (t.Event == nil) == (t.Webhook == nil) {
-			p.bad(x, at, "a trigger needs event or webhook, and not both")
+			p.errorf(x, at, "a trigger needs event or webhook, and not both")
 		}
 		if wrong := job.ValidateName(t.Name); wrong != "" || names[t.Name] {
-			p.bad(x, at, "the name of the trigger %s", orWords(wrong, "is there twice"))
+			p.errorf(x, at, "the name of the trigger %s", joinWithOr(wrong, "is there twice"))
 		}
 		names[t.Name] = true
 		p.top.Triggers = append(p.top.Triggers, t)
@@ -120,19 +120,19 @@ func (p *parser) dropDeletions(e *Event, n *yaml.Node, path string) {
 	e.Types = slices.DeleteFunc(e.Types, func(typ string) bool {
 		deletion := typ == job.JobDeleted.String() || typ == job.RunDeleted.String()
 		if deletion && !p.o.Stored {
-			p.bad(n, path, "%s cannot trigger a workflow, because retention deletes the triggered runs too; use an event such as %s or %s", typ, job.JobCompleted, job.RunEnded)
+			p.errorf(n, path, "%s cannot trigger a workflow, because retention deletes the triggered runs too; use an event such as %s or %s", typ, job.JobCompleted, job.RunEnded)
 		}
 		return deletion
 	})
 }
 
-// event reads which events are meant, of a trigger or a step that waits.
-func (p *parser) event(n *yaml.Node, at place, path string) *Event {
+// readEvent reads which events are meant, of a trigger or a step that waits.
+func (p *parser) readEvent(n *yaml.Node, at exprContext, path string) *Event {
 	at.cause = "event"
 	e := new(Event)
-	p.fields(n, path, "event", []string{"type", "if"}, func(name string, v *yaml.Node, path string) bool {
+	p.forEachField(n, path, "event", []string{"type", "if"}, func(name string, v *yaml.Node, path string) bool {
 		if name == "if" {
-			e.cond = p.condition(v, at, path, "if", cel.BoolType)
+			e.cond = p.readCondition(v, at, path, "if", cel.BoolType)
 			return true
 		}
 		types := []*yaml.Node{v}
@@ -143,21 +143,21 @@ func (p *parser) event(n *yaml.Node, at place, path string) *Event {
 			typ := p.text(x, path)
 			if known := job.EventTypes(); !slices.Contains(known, typ) {
 				hint := spelling.DidYouMean(typ, known)
-				p.bad(x, path, "there is no event %q%s", typ, orWords(hint, "; there are "+strings.Join(known[:min(len(known), 8)], ", ")+" …"))
+				p.errorf(x, path, "there is no event %q%s", typ, joinWithOr(hint, "; there are "+strings.Join(known[:min(len(known), 8)], ", ")+" …"))
 			}
 			e.Types = append(e.Types, typ)
 		}
 		return true
 	})
 	if len(e.Types) == 0 && n.Kind == yaml.MappingNode {
-		p.bad(n, path, "say which events are meant, as in type: %s", job.JobCompleted)
+		p.errorf(n, path, "say which events are meant, as in type: %s", job.JobCompleted)
 	}
 	return e
 }
 
-func (p *parser) webhook(n *yaml.Node, path string) *Webhook {
+func (p *parser) readWebhook(n *yaml.Node, path string) *Webhook {
 	w := new(Webhook)
-	p.fields(n, path, "webhook", []string{"name", "secret"}, func(name string, v *yaml.Node, path string) bool {
+	p.forEachField(n, path, "webhook", []string{"name", "secret"}, func(name string, v *yaml.Node, path string) bool {
 		if name == "name" {
 			w.Name = p.text(v, path)
 		} else {
@@ -166,7 +166,7 @@ func (p *parser) webhook(n *yaml.Node, path string) *Webhook {
 		return true
 	})
 	if wrong := job.ValidateName(w.Name); wrong != "" {
-		p.bad(n, path, "the name of the webhook %s", wrong)
+		p.errorf(n, path, "the name of the webhook %s", wrong)
 	}
 	return w
 }

@@ -8,11 +8,11 @@ import (
 	"github.com/orrery-io/orrery/internal/spelling"
 )
 
-// root is what a variable belongs to.
-type root uint8
+// variableRoot is what a variable belongs to.
+type variableRoot uint8
 
 const (
-	inputRoot root = iota
+	inputRoot variableRoot = iota
 	stepRoot
 	itemRoot
 	indexRoot
@@ -23,7 +23,7 @@ const (
 
 // variable is something that expressions name: input.version, steps.fetch.output, item.
 type variable struct {
-	root root
+	root variableRoot
 	// name is the field of the input, of the run, or of an output that is declared; "" is all of it.
 	name string
 	// step is the one that is meant, field what of it; "" is all of it.
@@ -32,19 +32,19 @@ type variable struct {
 	typ   *cel.Type
 }
 
-// place is where an expression stands: it says what it can name.
-type place struct {
+// exprContext is where an expression stands: it says what it can name.
+type exprContext struct {
 	// step is the one whose expression it is, nil for one of the workflow as a whole.
 	step *step
 	// cause is "event" or "body" where there is one. In a trigger nothing else is known.
 	cause string
-	// begin means that the run has not begun: only its input is known.
-	begin bool
-	// each means that the step has an item of its own, output that its output is known: in repeat, and in
+	// beforeStart means that the run has not begun: only its input is known.
+	beforeStart bool
+	// hasItem means that the step has an item of its own, output that its output is known: in repeat, and in
 	// compensate.
-	each, output bool
-	// last means after everything: any step can be named, and how the run has ended.
-	last bool
+	hasItem, hasOutput bool
+	// afterAllSteps means after everything: any step can be named, and how the run has ended.
+	afterAllSteps bool
 }
 
 // The fields of steps and of runs that expressions may name.
@@ -53,8 +53,8 @@ var (
 	runFields  = []string{"id", "workflow", "version", "state", "error", "started_at"}
 )
 
-// typeOf is what a field of a step or of the run is.
-func typeOf(field string) *cel.Type {
+// fieldType is what a field of a step or of the run is.
+func fieldType(field string) *cel.Type {
 	switch field {
 	case "state", "workflow":
 		return cel.StringType
@@ -70,25 +70,25 @@ func typeOf(field string) *cel.Type {
 	return cel.DynType
 }
 
-// named returns the variable that the names at the beginning of an expression mean, and how many of them
+// resolveVariable returns the variable that the names at the beginning of an expression mean, and how many of them
 // are its own: steps.fetch.output.files has three. test is a field that has() asks for behind them, or "".
 // A text instead says what is wrong.
-func (p *parser) named(at place, names []string, test string) (v *variable, own int, wrong string) {
+func (p *parser) resolveVariable(at exprContext, names []string, test string) (v *variable, own int, wrong string) {
 	switch {
 	case at.cause != "" && names[0] == at.cause:
-		return p.variable(at.cause, variable{root: causeRoot, typ: cel.DynType}), 1, ""
+		return p.internVariable(at.cause, variable{root: causeRoot, typ: cel.DynType}), 1, ""
 	case at.cause != "" && at.step == nil:
 		return nil, 0, "only " + at.cause + " is known here" + spelling.DidYouMean(names[0], []string{at.cause})
 	}
 	switch names[0] {
 	case "input":
-		return p.inputNamed(names, test)
+		return p.resolveInput(names, test)
 	case "steps":
-		return p.stepNamed(at, names, test)
+		return p.resolveStep(at, names, test)
 	case "run":
-		return p.runNamed(at, names)
+		return p.resolveRun(at, names)
 	case "item", "index":
-		loop, repeated := at.each, false
+		loop, repeated := at.hasItem, false
 		for s := at.step; s != nil && !loop; s = s.scope.owner {
 			if o := s.scope.owner; o != nil {
 				loop, repeated = o.loop != nil, repeated || o.loop == nil
@@ -96,16 +96,16 @@ func (p *parser) named(at place, names []string, test string) (v *variable, own 
 		}
 		switch {
 		case names[0] == "item" && loop:
-			return p.variable("item", variable{root: itemRoot, typ: cel.DynType}), 1, ""
+			return p.internVariable("item", variable{root: itemRoot, typ: cel.DynType}), 1, ""
 		case names[0] == "index" && (loop || repeated):
-			return p.variable("index", variable{root: indexRoot, typ: cel.IntType}), 1, ""
+			return p.internVariable("index", variable{root: indexRoot, typ: cel.IntType}), 1, ""
 		}
 		return nil, 0, names[0] + " is only known in a step with foreach or agents, and in its steps"
 	case "output":
-		if !at.output {
+		if !at.hasOutput {
 			return nil, 0, "output is only known in repeat and compensate; the output of another step is steps.ID.output"
 		}
-		return p.variable("output", variable{root: outputRoot, typ: cel.DynType}), 1, ""
+		return p.internVariable("output", variable{root: outputRoot, typ: cel.DynType}), 1, ""
 	}
 	known := []string{"input", "steps", "run", "item", "index", "output"}
 	if s := p.steps[names[0]]; s != nil {
@@ -117,8 +117,8 @@ func (p *parser) named(at place, names []string, test string) (v *variable, own 
 	return nil, 0, "there is no \"" + names[0] + "\"" + spelling.DidYouMean(names[0], known)
 }
 
-// variable keeps each variable once: they are compared by address.
-func (p *parser) variable(name string, v variable) *variable {
+// internVariable keeps each variable once: they are compared by address.
+func (p *parser) internVariable(name string, v variable) *variable {
 	if known := p.variables[name]; known != nil {
 		return known
 	}
@@ -126,7 +126,7 @@ func (p *parser) variable(name string, v variable) *variable {
 	return &v
 }
 
-func (p *parser) inputNamed(names []string, test string) (*variable, int, string) {
+func (p *parser) resolveInput(names []string, test string) (*variable, int, string) {
 	field := test
 	if len(names) > 1 {
 		field = names[1]
@@ -142,12 +142,12 @@ func (p *parser) inputNamed(names []string, test string) (*variable, int, string
 		return nil, 0, "the input has no \"" + field + "\"" + hint
 	}
 	if len(names) == 1 {
-		return p.variable("input", variable{typ: typeOf("")}), 1, ""
+		return p.internVariable("input", variable{typ: fieldType("")}), 1, ""
 	}
-	return p.variable("input."+field, variable{name: field, typ: p.input.typeOf(field)}), 2, ""
+	return p.internVariable("input."+field, variable{name: field, typ: p.input.typeOf(field)}), 2, ""
 }
 
-func (p *parser) stepNamed(at place, names []string, test string) (*variable, int, string) {
+func (p *parser) resolveStep(at exprContext, names []string, test string) (*variable, int, string) {
 	if len(names) == 1 {
 		return nil, 0, "name the step: steps.ID.output"
 	}
@@ -161,7 +161,7 @@ func (p *parser) stepNamed(at place, names []string, test string) (*variable, in
 		return nil, 0, "there is no step \"" + id + "\"" + spelling.DidYouMean(id, known)
 	}
 	p.spend(10)
-	if wrong := seen(at, s, p.budget); wrong != "" {
+	if wrong := checkVisibility(at, s, p.budget); wrong != "" {
 		return nil, 0, wrong
 	}
 	field := test
@@ -173,48 +173,48 @@ func (p *parser) stepNamed(at place, names []string, test string) (*variable, in
 	case field == "":
 		return nil, 0, "name what of the step: steps." + id + ".output"
 	case field != "output" && field != "outputs" && field != "state" && field != "error" && field != "items":
-		return nil, 0, "a step has no \"" + field + "\"" + orWords(spelling.DidYouMean(field, stepFields), "; it has "+strings.Join(stepFields, ", ")+"; what it has given is steps."+id+".output."+field)
+		return nil, 0, "a step has no \"" + field + "\"" + joinWithOr(spelling.DidYouMean(field, stepFields), "; it has "+strings.Join(stepFields, ", ")+"; what it has given is steps."+id+".output."+field)
 	case loop && field == "output":
 		return nil, 0, "the step is done for many items: steps." + id + ".outputs is the list of what they have given"
 	case !loop && (field == "outputs" || field == "items"):
 		return nil, 0, "the step is done once: what it has given is steps." + id + ".output"
 	case len(names) == 2:
-		return p.variable("steps."+id, variable{root: stepRoot, step: s, typ: typeOf("")}), 2, ""
+		return p.internVariable("steps."+id, variable{root: stepRoot, step: s, typ: fieldType("")}), 2, ""
 	}
-	v := variable{root: stepRoot, step: s, field: field, typ: typeOf(field)}
-	if s.returns == nil || field != "output" && field != "outputs" {
-		return p.variable("steps."+id+"."+field, v), 3, ""
+	v := variable{root: stepRoot, step: s, field: field, typ: fieldType(field)}
+	if s.outputSchema == nil || field != "output" && field != "outputs" {
+		return p.internVariable("steps."+id+"."+field, v), 3, ""
 	}
-	v.typ = s.returns.typ
+	v.typ = s.outputSchema.typ
 	if field == "outputs" {
 		v.typ = cel.ListType(v.typ)
 	} else if len(names) > 3 {
-		if s.returns.closed && !s.returns.has(names[3]) {
-			return nil, 0, "the step returns no \"" + names[3] + "\"" + orWords(spelling.DidYouMean(names[3], s.returns.names), "; it returns "+strings.Join(s.returns.names, ", "))
+		if s.outputSchema.closed && !s.outputSchema.has(names[3]) {
+			return nil, 0, "the step returns no \"" + names[3] + "\"" + joinWithOr(spelling.DidYouMean(names[3], s.outputSchema.names), "; it returns "+strings.Join(s.outputSchema.names, ", "))
 		}
-		v.name, v.typ = names[3], s.returns.typeOf(names[3])
-		return p.variable("steps."+id+".output."+v.name, v), 4, ""
+		v.name, v.typ = names[3], s.outputSchema.typeOf(names[3])
+		return p.internVariable("steps."+id+".output."+v.name, v), 4, ""
 	}
-	return p.variable("steps."+id+"."+field, v), 3, ""
+	return p.internVariable("steps."+id+"."+field, v), 3, ""
 }
 
-func (p *parser) runNamed(at place, names []string) (*variable, int, string) {
+func (p *parser) resolveRun(at exprContext, names []string) (*variable, int, string) {
 	if len(names) == 1 {
 		return nil, 0, "name what of the run: run." + strings.Join(runFields, ", run.")
 	}
 	field := names[1]
 	switch {
-	case at.begin:
+	case at.beforeStart:
 		return nil, 0, "the run has not begun here: only input is known"
 	case field != "id" && field != "workflow" && field != "version" && field != "state" && field != "error" && field != "started_at":
-		return nil, 0, "a run has no \"" + field + "\"" + orWords(spelling.DidYouMean(field, runFields), "; it has "+strings.Join(runFields, ", "))
-	case !at.last && (at.step == nil || !at.step.inFinally()) && (field == "state" || field == "error"):
+		return nil, 0, "a run has no \"" + field + "\"" + joinWithOr(spelling.DidYouMean(field, runFields), "; it has "+strings.Join(runFields, ", "))
+	case !at.afterAllSteps && (at.step == nil || !at.step.inFinally()) && (field == "state" || field == "error"):
 		return nil, 0, "run." + field + " is only known in finally: before, the run is running"
 	}
-	return p.variable("run."+field, variable{root: runRoot, name: field, typ: typeOf(field)}), 2, ""
+	return p.internVariable("run."+field, variable{root: runRoot, name: field, typ: fieldType(field)}), 2, ""
 }
 
-func orWords(a, b string) string {
+func joinWithOr(a, b string) string {
 	if a != "" {
 		return a
 	}

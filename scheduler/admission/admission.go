@@ -24,8 +24,8 @@ type Types interface {
 type Admitter struct {
 	types Types
 	*caches
-	// work is nil unless the Admitter was returned by Within.
-	work *budget.Budget
+	// budget is nil unless the Admitter was returned by Within.
+	budget *budget.Budget
 }
 
 type caches struct {
@@ -40,7 +40,7 @@ func New(types Types) *Admitter { return NewSized(types, 96<<20) }
 // NewSized is like New and limits the estimated total size of the caches to cacheBytes.
 func NewSized(types Types, cacheBytes int) *Admitter {
 	return &Admitter{types: types, caches: &caches{
-		schemas:     schemaCache{memory.NewCache[job.Key, readySchema](cacheBytes / 3 * 2)},
+		schemas:     schemaCache{memory.NewCache[job.Key, compiledSchema](cacheBytes / 3 * 2)},
 		expressions: expression.KeyCache{MaxBytes: cacheBytes / 6},
 		selectors:   selector.Cache{MaxBytes: cacheBytes / 6},
 	}}
@@ -48,24 +48,24 @@ func NewSized(types Types, cacheBytes int) *Admitter {
 
 // Prune releases the compiled schemas that no job type has anymore.
 func (a *Admitter) Prune() {
-	a.schemas.ready.Prune(func(key job.Key) bool {
-		row, x := a.types.Type(key), a.schemas.ready.Peek(key)
-		return row == nil || x != nil && !sameText(x.text, row.Schema)
+	a.schemas.compiled.Prune(func(key job.Key) bool {
+		row, x := a.types.Type(key), a.schemas.compiled.Peek(key)
+		return row == nil || x != nil && !sameBacking(x.text, row.Schema)
 	})
 }
 
 // MaxRequestSteps limits admitting all jobs or runs of one request, in the steps of package budget.
 const MaxRequestSteps = 30_000_000
 
-// Within returns an Admitter that shares a's caches and spends its work from b, which may be nil.
+// WithBudget returns an Admitter that shares a's caches and spends its work from b, which may be nil.
 // It rejects every job once b is exhausted, and is not safe for concurrent use.
-func (a *Admitter) Within(b *budget.Budget) *Admitter {
-	return &Admitter{types: a.types, caches: a.caches, work: b}
+func (a *Admitter) WithBudget(b *budget.Budget) *Admitter {
+	return &Admitter{types: a.types, caches: a.caches, budget: b}
 }
 
 // Selector returns the compiled selector of an admitted job.
 func (a *Admitter) Selector(text string) (*selector.Selector, error) {
-	return a.selectors.ParseWithin(text, a.work)
+	return a.selectors.ParseWithin(text, a.budget)
 }
 
 // The values of Rejection.Code.
@@ -116,7 +116,7 @@ func (a *Admitter) Job(namespace string, t *job.Template, now job.Time) (*comman
 func (a *Admitter) SimpleJob(namespace string, t *job.Template, now job.Time) *command.Submit {
 	typ := a.typeOf(namespace, t)
 	spec, fairness := withDefaults(typ, t)
-	if len(typ.Schema) > 0 || spec.Requires != "" || hasKeysFrom(&spec, fairness) {
+	if len(typ.Schema) > 0 || spec.Requires != "" || hasKeyExpressions(&spec, fairness) {
 		return nil
 	}
 	c, rejection := a.admit(typ, t, now)
@@ -153,9 +153,9 @@ func (a *Admitter) CheckDefaults(d *job.Defaults) (faults []job.FieldError) {
 		return nil
 	}
 	s := job.Spec{Concurrency: d.Concurrency, Rate: d.Rate}
-	for _, x := range keysFrom(&s, &d.FairnessKeyFrom) {
+	for _, x := range keyExpressions(&s, &d.FairnessKeyFrom) {
 		if f := a.expressions.Check(*x.text); f != nil {
-			faults = append(faults, job.FieldError{Pointer: x.at, Detail: f.Detail, Position: f.Position})
+			faults = append(faults, job.FieldError{Pointer: x.pointer, Detail: f.Detail, Position: f.Position})
 		}
 	}
 	return append(faults, a.checkRequires(d.Requires)...)
@@ -188,13 +188,13 @@ func withDefaults(typ *job.Type, t *job.Template) (spec job.Spec, fairness strin
 
 // admit implements Job. Every exported method that admits something ends here.
 func (a *Admitter) admit(typ *job.Type, t *job.Template, now job.Time) (*command.Submit, *Rejection) {
-	if a.work.Err() != nil {
-		return nil, overBudget()
+	if a.budget.Err() != nil {
+		return nil, budgetRejection()
 	}
 	c := &command.Submit{Delay: t.Delay, ExpiresIn: t.ExpiresIn}
 	var fairness string
 	c.Spec, fairness = withDefaults(typ, t)
-	computed := slices.Concat(complete(&c.Spec), a.computeKeys(&c.Spec, fairness), a.checkRequires(c.Spec.Requires))
+	computed := slices.Concat(setUniqueDigest(&c.Spec), a.computeKeys(&c.Spec, fairness), a.checkRequires(c.Spec.Requires))
 
 	// The leader's clock determines the real times; now is an estimate of it.
 	spec := c.Spec
@@ -207,8 +207,8 @@ func (a *Admitter) admit(typ *job.Type, t *job.Template, now job.Time) (*command
 	if len(faults) == 0 {
 		mismatches = a.checkPayload(typ, &c.Spec)
 	}
-	if a.work.Err() != nil {
-		return nil, overBudget()
+	if a.budget.Err() != nil {
+		return nil, budgetRejection()
 	}
 	if len(faults) == 0 {
 		return c, reject(CodeInvalidPayload, mismatches)
@@ -220,7 +220,7 @@ func (a *Admitter) admit(typ *job.Type, t *job.Template, now job.Time) (*command
 	return c, reject(CodeInvalidValue, faults)
 }
 
-func overBudget() *Rejection {
+func budgetRejection() *Rejection {
 	return reject(CodeInvalidValue, []job.FieldError{{Pointer: "/payload", Detail: "was not validated, because the request exceeds its work limit; use a smaller payload, a simpler schema or fewer jobs"}})
 }
 
@@ -234,8 +234,8 @@ func (a *Admitter) checkRequires(text string) []job.FieldError {
 	return nil
 }
 
-// clip shortens user input for an error message.
-func clip(s string) string {
+// truncateInput shortens user input for an error message.
+func truncateInput(s string) string {
 	const most = 64
 	if len(s) > most {
 		s = s[:most] + "…"

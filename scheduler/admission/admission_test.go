@@ -9,21 +9,21 @@ import (
 	"github.com/orrery-io/orrery/internal/budget"
 )
 
-// oneType defines every job type in the same way.
-type oneType job.TypeSpec
+// singleType defines every job type in the same way.
+type singleType job.TypeSpec
 
-func (s oneType) Type(job.Key) *job.Type { return &job.Type{Name: "t", TypeSpec: job.TypeSpec(s)} }
+func (s singleType) Type(job.Key) *job.Type { return &job.Type{Name: "t", TypeSpec: job.TypeSpec(s)} }
 
 func TestSimpleJobEvaluatesNothing(t *testing.T) {
 	for name, tt := range map[string]struct {
-		typ  oneType
+		typ  singleType
 		want bool
 	}{
-		"plain defaults": {oneType{Defaults: &job.Defaults{Queue: "q"}}, true},
-		"schema":         {oneType{Schema: job.JSON(`{}`)}, false},
-		"selector":       {oneType{Defaults: &job.Defaults{Requires: "a=b"}}, false},
-		"limit key":      {oneType{Defaults: &job.Defaults{Concurrency: []job.Concurrency{{KeyFrom: "queue", Limit: 1}}}}, false},
-		"fairness key":   {oneType{Defaults: &job.Defaults{FairnessKeyFrom: "queue"}}, false},
+		"plain defaults": {singleType{Defaults: &job.Defaults{Queue: "q"}}, true},
+		"schema":         {singleType{Schema: job.JSON(`{}`)}, false},
+		"selector":       {singleType{Defaults: &job.Defaults{Requires: "a=b"}}, false},
+		"limit key":      {singleType{Defaults: &job.Defaults{Concurrency: []job.Concurrency{{KeyFrom: "queue", Limit: 1}}}}, false},
+		"fairness key":   {singleType{Defaults: &job.Defaults{FairnessKeyFrom: "queue"}}, false},
 	} {
 		a, template := New(tt.typ), &job.Template{Spec: job.Spec{Type: "t"}, Omitted: ^job.FieldSet(0)}
 		if _, rejection := a.Job("", template, 1); rejection != nil {
@@ -37,7 +37,7 @@ func TestSimpleJobEvaluatesNothing(t *testing.T) {
 
 // A job from a template must conflict with the same job submitted directly.
 func TestTemplateDigestIncludesDefaults(t *testing.T) {
-	a := New(oneType{Defaults: &job.Defaults{Queue: "mail"}})
+	a := New(singleType{Defaults: &job.Defaults{Queue: "mail"}})
 	spec := job.Spec{Type: "t", Unique: &job.Unique{By: []string{"queue"}}}
 	template := &job.Template{Spec: spec, Omitted: job.FieldQueue}
 	if rejection := a.Template("", template, 1); rejection != nil {
@@ -51,7 +51,7 @@ func TestTemplateDigestIncludesDefaults(t *testing.T) {
 }
 
 func TestEditOfCollectedJob(t *testing.T) {
-	a := New(oneType{Schema: job.JSON(`{"type":"integer"}`)})
+	a := New(singleType{Schema: job.JSON(`{"type":"integer"}`)})
 	j := &job.Job{Spec: &job.Spec{Type: "t", Collect: &job.Collect{}}}
 	for payload, want := range map[string]string{`[1, 2]`: "", `[1, "x"]`: "/payload/1", `1`: "/payload"} {
 		got := ""
@@ -66,7 +66,7 @@ func TestEditOfCollectedJob(t *testing.T) {
 
 // Stored data is not validated again: only the new values of an edit are.
 func TestEditIgnoresStoredValues(t *testing.T) {
-	a := New(oneType{Schema: job.JSON(`false`)})
+	a := New(singleType{Schema: job.JSON(`false`)})
 	j := &job.Job{Spec: &job.Spec{Type: "t", Tags: []string{" b"}}}
 	if rejection := a.Edit(&job.Change{Queue: "q"}).Admit(j); rejection != nil {
 		t.Error(rejection)
@@ -74,7 +74,7 @@ func TestEditIgnoresStoredValues(t *testing.T) {
 }
 
 func TestUnreadableSchemaRejects(t *testing.T) {
-	if New(oneType{Schema: job.JSON(`{"type":5}`)}).Payload("", "t", job.JSON(`1`), nil) == nil {
+	if New(singleType{Schema: job.JSON(`{"type":5}`)}).Payload("", "t", job.JSON(`1`), nil) == nil {
 		t.Error("a payload was admitted without being validated")
 	}
 }
@@ -85,7 +85,7 @@ func TestJobsShareABudget(t *testing.T) {
 	}
 	list := job.JSON("[" + strings.Repeat("1,", 100) + "1]")
 	for name, tt := range map[string]struct {
-		typ  oneType
+		typ  singleType
 		spec func(i string) job.Spec
 	}{
 		"compiling selectors": {spec: func(i string) job.Spec { return job.Spec{Requires: `(id == "` + i + `")`} }},
@@ -95,10 +95,10 @@ func TestJobsShareABudget(t *testing.T) {
 			s.Payload = list
 			return s
 		}},
-		"checking payloads": {oneType{Schema: job.JSON(`{"items":{"type":"integer"}}`)}, func(string) job.Spec { return job.Spec{Payload: list} }},
+		"checking payloads": {singleType{Schema: job.JSON(`{"items":{"type":"integer"}}`)}, func(string) job.Spec { return job.Spec{Payload: list} }},
 	} {
 		a := New(tt.typ)
-		limited := a.Within(budget.WithLimit(20_000))
+		limited := a.WithBudget(budget.WithLimit(20_000))
 		var rejection *Rejection
 		var template job.Template
 		admitted := 0
@@ -120,7 +120,7 @@ func TestJobsShareABudget(t *testing.T) {
 
 // The largest batch of ordinary jobs, each with a selector of its own, must fit into a request.
 func TestOrdinaryBatchFitsTheRequestBudget(t *testing.T) {
-	a := New(oneType{Schema: job.JSON(`{"type":"object","required":["tenant"],"properties":{"tenant":{"type":"string"},
+	a := New(singleType{Schema: job.JSON(`{"type":"object","required":["tenant"],"properties":{"tenant":{"type":"string"},
 		"lines":{"items":{"type":"object","properties":{"sku":{"type":"string","pattern":"^[a-z0-9-]+$"},"count":{"type":"integer"},"note":{"type":"string"}}}}}}`)})
 	line := `{"sku":"abc-123456","count":3,"note":"` + strings.Repeat("n", 30) + `"}`
 	payload := job.JSON(`{"tenant":"acme","lines":[` + strings.Repeat(line+",", 19) + line + `]}`)
@@ -131,7 +131,7 @@ func TestOrdinaryBatchFitsTheRequestBudget(t *testing.T) {
 			Type: "t", Payload: payload, Requires: `labels.host == "h` + strconv.Itoa(i) + `" && labels.env in ["dev", "test"]`,
 			Concurrency: []job.Concurrency{{KeyFrom: `"tenant:" + payload.tenant`, Limit: 1}},
 		}
-		if _, rejection := a.Within(b).Job("", &job.Template{Spec: spec}, 1); rejection != nil {
+		if _, rejection := a.WithBudget(b).Job("", &job.Template{Spec: spec}, 1); rejection != nil {
 			t.Fatal(rejection)
 		}
 	}
@@ -158,7 +158,7 @@ func TestEditCannotChangeKeys(t *testing.T) {
 		"fairness":       {template: job.Template{FairnessKeyFrom: "payload.tenant"}, rejected: other, admitted: same},
 		"type default":   {template: job.Template{Omitted: job.FieldConcurrency}, defaults: &job.Defaults{Concurrency: byTenant}, rejected: other, admitted: same},
 	} {
-		a, template := New(oneType{Defaults: tt.defaults}), &tt.template
+		a, template := New(singleType{Defaults: tt.defaults}), &tt.template
 		template.Type, template.Payload = "t", job.JSON(`{"tenant":"a","n":1}`)
 		submit, rejection := a.Job("", template, 1)
 		if rejection != nil || a.Template("", template, 1) != nil {
@@ -177,7 +177,7 @@ func TestEditCannotChangeKeys(t *testing.T) {
 }
 
 func TestKeysOfCollectedJobComeFromFirstPayload(t *testing.T) {
-	a := New(oneType{})
+	a := New(singleType{})
 	j := &job.Job{Spec: &job.Spec{Type: "t", Payload: job.JSON(`["a","b"]`), Collect: &job.Collect{}, KeyExpressions: []string{"payload"}}}
 	for payload, want := range map[string]bool{`["a"]`: true, `["b"]`: false} {
 		if r := a.Edit(&job.Change{Payload: job.JSON(payload)}).Admit(j); (r == nil) != want {

@@ -26,7 +26,7 @@ type editTarget struct {
 
 // Edit returns an Edit for the change c. All its validation shares MaxRequestSteps.
 func (a *Admitter) Edit(c *job.Change) *Edit {
-	return &Edit{admitter: a.Within(budget.WithLimit(MaxRequestSteps)), change: c, results: make(map[editTarget]*Rejection)}
+	return &Edit{admitter: a.WithBudget(budget.WithLimit(MaxRequestSteps)), change: c, results: make(map[editTarget]*Rejection)}
 }
 
 // Admit returns nil if the change may be applied to j.
@@ -70,8 +70,8 @@ func (e *Edit) checkKeys(stored *job.Spec) *Rejection {
 		}
 	}
 	if stored.Collect != nil { // its keys come from the first submission
-		before.Payload, _ = pointed(before.Payload, "/0")
-		after.Payload, _ = pointed(after.Payload, "/0")
+		before.Payload, _ = valueAtPointer(before.Payload, "/0")
+		after.Payload, _ = valueAtPointer(after.Payload, "/0")
 	}
 	if len(stored.KeyExpressions) == 0 {
 		return nil
@@ -82,7 +82,7 @@ func (e *Edit) checkKeys(stored *job.Spec) *Rejection {
 		// An expression that fails returns "", which is not a valid key.
 		old, _ := e.admitter.expressions.Eval(text, oldVars, nil)
 		if key, _ := e.admitter.expressions.Eval(text, newVars, nil); key != old {
-			return changes("the key " + strconv.Quote(clip(old)) + ", which is computed from " + clip(text))
+			return changes("the key " + strconv.Quote(truncateInput(old)) + ", which is computed from " + truncateInput(text))
 		}
 	}
 	return nil

@@ -12,33 +12,33 @@ import (
 // Keys of limits can be given as expressions over the submission. The node that takes the
 // request computes them, so that all others see plain keys.
 
-// givenFrom is a key that is given as an expression.
-type givenFrom struct {
-	at   string // of the expression
-	text *string
-	key  *string
+// keyExpression is a key that is given as an expression.
+type keyExpression struct {
+	pointer string // of the expression
+	text    *string
+	key     *string
 }
 
-// keysFrom lists those of a spec, and the fairness key when that has one.
-func keysFrom(s *job.Spec, fairness *string) (list []givenFrom) {
+// keyExpressions lists those of a spec, and the fairness key when that has one.
+func keyExpressions(s *job.Spec, fairness *string) (list []keyExpression) {
 	for i := range s.Concurrency {
 		if c := &s.Concurrency[i]; c.KeyFrom != "" {
-			list = append(list, givenFrom{fmt.Sprintf("/concurrency/%d/key_from", i), &c.KeyFrom, &c.Key})
+			list = append(list, keyExpression{fmt.Sprintf("/concurrency/%d/key_from", i), &c.KeyFrom, &c.Key})
 		}
 	}
 	for i := range s.Rate {
 		if r := &s.Rate[i]; r.KeyFrom != "" {
-			list = append(list, givenFrom{fmt.Sprintf("/rate/%d/key_from", i), &r.KeyFrom, &r.Key})
+			list = append(list, keyExpression{fmt.Sprintf("/rate/%d/key_from", i), &r.KeyFrom, &r.Key})
 		}
 	}
 	if *fairness != "" {
-		list = append(list, givenFrom{"/fairness_key_from", fairness, &s.FairnessKey})
+		list = append(list, keyExpression{"/fairness_key_from", fairness, &s.FairnessKey})
 	}
 	return list
 }
 
-// hasKeysFrom reports whether there are any.
-func hasKeysFrom(s *job.Spec, fairness string) bool {
+// hasKeyExpressions reports whether there are any.
+func hasKeyExpressions(s *job.Spec, fairness string) bool {
 	return fairness != "" ||
 		slices.ContainsFunc(s.Concurrency, func(c job.Concurrency) bool { return c.KeyFrom != "" }) ||
 		slices.ContainsFunc(s.Rate, func(r job.Rate) bool { return r.KeyFrom != "" })
@@ -47,13 +47,13 @@ func hasKeysFrom(s *job.Spec, fairness string) bool {
 // computeKeys replaces the expressions of a submission by the keys that they give. Those that
 // give none stay, and are returned as faults.
 func (a *Admitter) computeKeys(s *job.Spec, fairness string) []job.FieldError {
-	if !hasKeysFrom(s, fairness) {
+	if !hasKeyExpressions(s, fairness) {
 		return nil
 	}
 	// They may be those of the type.
 	s.Concurrency, s.Rate = slices.Clone(s.Concurrency), slices.Clone(s.Rate)
-	list := keysFrom(s, new(fairness)) // a copy, so that jobs without such keys allocate nothing
-	faults := a.evaluate(s, list)
+	list := keyExpressions(s, new(fairness)) // a copy, so that jobs without such keys allocate nothing
+	faults := a.evaluateKeys(s, list)
 	if len(faults) == 0 {
 		for _, x := range list {
 			s.KeyExpressions, *x.text = append(s.KeyExpressions, *x.text), ""
@@ -74,21 +74,21 @@ func keyVars(s *job.Spec) *expression.KeyVars {
 	return vars
 }
 
-// evaluate sets the keys that expressions over s give.
-func (a *Admitter) evaluate(s *job.Spec, list []givenFrom) (faults []job.FieldError) {
+// evaluateKeys sets the keys that expressions over s give.
+func (a *Admitter) evaluateKeys(s *job.Spec, list []keyExpression) (faults []job.FieldError) {
 	defer budget.AcquireForValue(len(s.Payload))()
 	vars := keyVars(s)
 	for _, x := range list {
-		key, fault := a.expressions.Eval(*x.text, vars, a.work)
+		key, fault := a.expressions.Eval(*x.text, vars, a.budget)
 		if fault == nil {
 			if wrong := job.ValidateLimitKey(key); wrong != "" {
-				fault = &expression.FieldError{Detail: fmt.Sprintf("gives %q, which %s", clip(key), wrong)}
+				fault = &expression.FieldError{Detail: fmt.Sprintf("gives %q, which %s", truncateInput(key), wrong)}
 			}
 		}
 		if fault != nil {
 			// Who has submitted the job may not have written it: the type may say it.
-			detail := fmt.Sprintf("%s; it is %s, for jobs of the type %s", fault.Detail, clip(*x.text), s.Type)
-			faults = append(faults, job.FieldError{Pointer: x.at, Detail: detail, Position: fault.Position})
+			detail := fmt.Sprintf("%s; it is %s, for jobs of the type %s", fault.Detail, truncateInput(*x.text), s.Type)
+			faults = append(faults, job.FieldError{Pointer: x.pointer, Detail: detail, Position: fault.Position})
 			continue
 		}
 		*x.key = key

@@ -9,8 +9,8 @@ import (
 	"github.com/orrery-io/orrery/internal/schema"
 )
 
-// maxPayloadFaults bounds the schema violations that are reported for one payload.
-const maxPayloadFaults = 20
+// maxPayloadErrors bounds the schema violations that are reported for one payload.
+const maxPayloadErrors = 20
 
 // checkPayload validates a job's payload against the schema of its type. A missing payload is
 // validated as null.
@@ -21,7 +21,7 @@ func (a *Admitter) checkPayload(typ *job.Type, s *job.Spec) (faults []job.FieldE
 	if len(s.PayloadBytes) > 0 {
 		return []job.FieldError{{Pointer: "/payload_bytes", Detail: "can't be used: the type " + typ.Name + " has a schema, which is for JSON in payload"}}
 	}
-	compiled := a.schemas.of(typ, a.work)
+	compiled := a.schemas.get(typ, a.budget)
 	if compiled == nil {
 		return []job.FieldError{{Pointer: "/payload", Detail: "cannot be validated, because this version of Orrery cannot compile the schema of type " + typ.Name + "; update the type"}}
 	}
@@ -29,8 +29,8 @@ func (a *Admitter) checkPayload(typ *job.Type, s *job.Spec) (faults []job.FieldE
 	if len(payload) == 0 {
 		payload = job.JSON("null")
 	}
-	for _, f := range compiled.CheckWithin(payload, a.work) {
-		if faults = append(faults, job.FieldError{Pointer: "/payload" + f.Pointer, Detail: f.Detail}); len(faults) == maxPayloadFaults {
+	for _, f := range compiled.CheckWithin(payload, a.budget) {
+		if faults = append(faults, job.FieldError{Pointer: "/payload" + f.Pointer, Detail: f.Detail}); len(faults) == maxPayloadErrors {
 			break
 		}
 	}
@@ -47,23 +47,23 @@ const (
 
 // schemaCache has the compiled schemas of job types. It is safe for concurrent use.
 type schemaCache struct {
-	ready *memory.Cache[job.Key, readySchema]
+	compiled *memory.Cache[job.Key, compiledSchema]
 }
 
-type readySchema struct {
+type compiledSchema struct {
 	text   job.JSON
 	once   sync.Once
 	schema *schema.Schema
 }
 
-// of returns the schema of a type that has one; nil for one that this version can't read,
+// get returns the schema of a type that has one; nil for one that this version can't read,
 // which was recorded by another. Compilation is spent from b.
-func (c *schemaCache) of(row *job.Type, b *budget.Budget) *schema.Schema {
+func (c *schemaCache) get(row *job.Type, b *budget.Budget) *schema.Schema {
 	size := schemaBytes + schemaBytesPerByte*len(row.Schema)
-	x := c.ready.Get(row.Key())
-	if x == nil || !sameText(x.text, row.Schema) {
-		x = &readySchema{text: row.Schema}
-		c.ready.Put(row.Key(), x, size)
+	x := c.compiled.Get(row.Key())
+	if x == nil || !sameBacking(x.text, row.Schema) {
+		x = &compiledSchema{text: row.Schema}
+		c.compiled.Put(row.Key(), x, size)
 	}
 	x.once.Do(func() {
 		defer budget.StoredParsing.Acquire()()
@@ -71,11 +71,11 @@ func (c *schemaCache) of(row *job.Type, b *budget.Budget) *schema.Schema {
 		work := budget.Unlimited()
 		x.schema, _ = schema.NewWithin(x.text, work)
 		b.Spend(work.Used())
-		c.ready.Put(row.Key(), x, size+schemaBytesPerStep*work.Used())
+		c.compiled.Put(row.Key(), x, size+schemaBytesPerStep*work.Used())
 	})
 	return x.schema
 }
 
-// sameText reports whether two rows share a text: versions of a row that was not given
+// sameBacking reports whether two rows share a text: versions of a row that was not given
 // another one do.
-func sameText(a, b job.JSON) bool { return len(a) == len(b) && len(a) > 0 && &a[0] == &b[0] }
+func sameBacking(a, b job.JSON) bool { return len(a) == len(b) && len(a) > 0 && &a[0] == &b[0] }

@@ -14,21 +14,21 @@ func TestSchemaCacheCountsCompiledPatterns(t *testing.T) {
 	for i := range n {
 		row := &job.Type{Name: fmt.Sprint("t", i)}
 		row.Schema = job.JSON(`{"pattern":"[a-z]{1000}[a-y]{1000}"}`)
-		if c.of(row, nil) == nil {
+		if c.get(row, nil) == nil {
 			t.Fatal("the schema does not compile")
 		}
 	}
 	retained := 0
 	for i := range n {
-		if c.ready.Peek((&job.Type{Name: fmt.Sprint("t", i)}).Key()) != nil {
+		if c.compiled.Peek((&job.Type{Name: fmt.Sprint("t", i)}).Key()) != nil {
 			retained++
 		}
 	}
 	if retained == 0 || retained > n/2 {
 		t.Errorf("the cache holds %d large patterns", retained)
 	}
-	if a.Prune(); c.ready.Bytes() != 0 {
-		t.Errorf("the schemas of deleted types take %d bytes", c.ready.Bytes())
+	if a.Prune(); c.compiled.Bytes() != 0 {
+		t.Errorf("the schemas of deleted types take %d bytes", c.compiled.Bytes())
 	}
 }
 

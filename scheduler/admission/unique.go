@@ -15,9 +15,9 @@ import (
 	"github.com/orrery-io/orrery/internal/jsonscan"
 )
 
-// complete fills in what the state machine shall not have to compute of a submission, and
+// setUniqueDigest fills in what the state machine shall not have to compute of a submission, and
 // returns what is wrong with it that only who reads the payload can tell.
-func complete(s *job.Spec) (wrong []job.FieldError) {
+func setUniqueDigest(s *job.Spec) (wrong []job.FieldError) {
 	if s.Unique != nil {
 		u := *s.Unique
 		u.Digest, wrong = uniqueDigest(s)
@@ -59,11 +59,11 @@ func uniqueDigest(s *job.Spec) (digest string, wrong []job.FieldError) {
 				hashPart(h, name, []byte(tag))
 			}
 		case strings.HasPrefix(name, "/"):
-			value, ok := pointed(s.Payload, name)
+			value, ok := valueAtPointer(s.Payload, name)
 			if !ok {
 				// As nothing, or null, it would be the same in all jobs that lack it.
 				pointer := "/unique/by/" + strconv.Itoa(slices.Index(by, name))
-				wrong = append(wrong, job.FieldError{Pointer: pointer, Detail: "is " + strconv.Quote(clip(name)) + ", and there is nothing in the payload"})
+				wrong = append(wrong, job.FieldError{Pointer: pointer, Detail: "is " + strconv.Quote(truncateInput(name)) + ", and there is nothing in the payload"})
 			}
 			hashPart(h, name, jsonscan.Canonical(value))
 		}
@@ -81,9 +81,9 @@ func hashPart(h hash.Hash, name string, value []byte) {
 	}
 }
 
-// pointed returns the value in valid JSON at a pointer (RFC 6901) that is not empty. Of
+// valueAtPointer returns the value in valid JSON at a pointer (RFC 6901) that is not empty. Of
 // fields with one name it is the last.
-func pointed(raw []byte, pointer string) (value []byte, ok bool) {
+func valueAtPointer(raw []byte, pointer string) (value []byte, ok bool) {
 	value = jsonscan.Trim(raw)
 	for name := range strings.SplitSeq(pointer[1:], "/") {
 		name = strings.ReplaceAll(strings.ReplaceAll(name, "~1", "/"), "~0", "~")

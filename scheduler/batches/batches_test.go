@@ -104,7 +104,7 @@ func TestCancelFindsRetriedJobs(t *testing.T) {
 		if b := state(t, l, r.Job); b.Jobs[job.Pending] != 1 {
 			t.Fatalf("counts after the retry: %v", b.Jobs)
 		}
-		time.Sleep(againAfter + time.Second)
+		time.Sleep(rescanInterval + time.Second)
 		synctest.Wait()
 		if b := state(t, l, r.Job); b.Jobs[job.Cancelled] != 1 {
 			t.Errorf("counts after the next scan: %v", b.Jobs)
@@ -112,8 +112,8 @@ func TestCancelFindsRetriedJobs(t *testing.T) {
 	})
 }
 
-// TestCancel_later: a leader that fails leaves the rest to itself, or to the next one.
-func TestCancel_later(t *testing.T) {
+// TestCancelResumesLater: a leader that fails leaves the rest to itself, or to the next one.
+func TestCancelResumesLater(t *testing.T) {
 	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
 		r := fill(l, pageSize+1, 0)
 		l.Record(&command.CancelBatch{Batch: r.Job})
@@ -155,7 +155,7 @@ func TestCancelOutlastsTheFeed(t *testing.T) {
 		synctest.Wait()
 		l.Record(&command.TrimFeed{Through: l.Record(&command.CancelBatch{Batch: second.Job})[0].Index})
 		l.Refuse(nil)
-		time.Sleep(2 * againAfter)
+		time.Sleep(2 * rescanInterval)
 		if b := state(t, l, second.Job); b.State != job.BatchCancelled {
 			t.Errorf("second batch is %s", b.State)
 		}

@@ -51,17 +51,17 @@ func New(cfg Config) *Service {
 func (s *Service) Lead(ctx context.Context, term uint64) error {
 	changes := s.machine.SubscribeTo(s.machine.LastEvent(), job.BatchCancelRequested)
 	return leader.Run(ctx, term, []leader.Service{
-		{Name: "requests", Lead: func(ctx context.Context, _ uint64) error { return s.follow(ctx, changes) }},
-		{Name: "rest", Lead: s.goOn},
+		{Name: "requests", Lead: func(ctx context.Context, _ uint64) error { return s.followFeed(ctx, changes) }},
+		{Name: "rest", Lead: s.rescanLoop},
 	})
 }
 
-// follow cancels batches as they are asked for.
-func (s *Service) follow(ctx context.Context, changes *fsm.Subscription) error {
+// followFeed cancels batches as they are asked for.
+func (s *Service) followFeed(ctx context.Context, changes *fsm.Subscription) error {
 	for {
 		events, err := changes.Next(ctx)
 		if fsm.IsTrimmed(err) {
-			// Canceling a large batch can outlast the feed. goOn finds the requests that were missed.
+			// Canceling a large batch can outlast the feed. rescanLoop finds the requests that were missed.
 			changes = s.machine.SubscribeTo(s.machine.LastEvent(), job.BatchCancelRequested)
 			continue
 		}
@@ -69,34 +69,34 @@ func (s *Service) follow(ctx context.Context, changes *fsm.Subscription) error {
 			return fmt.Errorf("feed: %w", err)
 		}
 		for i := range events {
-			s.try(ctx, events[i].Subject.ID)
+			s.tryCancel(ctx, events[i].Subject.ID)
 		}
 	}
 }
 
-// againAfter is how often the leader looks for batches that were left behind.
-const againAfter = 10 * time.Second
+// rescanInterval is how often the leader looks for batches that were left behind.
+const rescanInterval = 10 * time.Second
 
-// goOn cancels what a leader before has begun, and what could not be done when it was asked
+// rescanLoop cancels what a leader before has begun, and what could not be done when it was asked
 // for.
-func (s *Service) goOn(ctx context.Context, _ uint64) error {
+func (s *Service) rescanLoop(ctx context.Context, _ uint64) error {
 	for {
 		ids, err := s.machine.CancellingBatches(ctx)
 		if err != nil && ctx.Err() == nil {
 			s.log.ErrorContext(ctx, "batches that are being cancelled not read", obs.Err(err))
 		}
 		for _, id := range ids {
-			s.try(ctx, id)
+			s.tryCancel(ctx, id)
 		}
-		if !leader.Sleep(ctx, againAfter) {
+		if !leader.Sleep(ctx, rescanInterval) {
 			return nil
 		}
 	}
 }
 
-// try cancels a batch; what goes wrong is tried again later.
-func (s *Service) try(ctx context.Context, id job.ID) {
-	if err := s.cancel(ctx, id); err != nil && ctx.Err() == nil {
+// tryCancel cancels a batch; what goes wrong is tried again later.
+func (s *Service) tryCancel(ctx context.Context, id job.ID) {
+	if err := s.cancelBatch(ctx, id); err != nil && ctx.Err() == nil {
 		s.log.ErrorContext(ctx, "batch not cancelled", obs.BatchID(id), obs.Err(err))
 	}
 }
@@ -104,13 +104,13 @@ func (s *Service) try(ctx context.Context, id job.ID) {
 // pageSize is how many rows are read at once, and commands proposed.
 const pageSize = 500
 
-// entryBytes limits the rows that one proposal rewrites.
-const entryBytes = 4 << 20
+// maxEntryBytes limits the rows that one proposal rewrites.
+const maxEntryBytes = 4 << 20
 
-// cancel cancels all that has not ended of a batch that is being cancelled. It takes no jobs
+// cancelBatch cancels all that has not ended of a batch that is being cancelled. It takes no jobs
 // any more, so all of them are found once what was applied is flushed. The callbacks of batches
 // in it are left alone: they clean up.
-func (s *Service) cancel(ctx context.Context, id job.ID) error {
+func (s *Service) cancelBatch(ctx context.Context, id job.ID) error {
 	b, err := s.machine.Batch(ctx, id)
 	if job.KindOf(err) == job.NotFound || err == nil && b.State != job.BatchCancelling {
 		return nil // it has ended since
@@ -133,7 +133,7 @@ func (s *Service) cancel(ctx context.Context, id job.ID) error {
 				items = append(items, command.Item{Namespace: b.Namespace, Command: &command.Cancel{Job: j.ID, Reason: job.TruncateReason(b.CancelReason)}})
 			}
 		}
-		n, e := s.record(ctx, items)
+		n, e := s.proposeAll(ctx, items)
 		s.cancelled.Add(float64(n))
 		if err = e; after == 0 {
 			break
@@ -155,8 +155,8 @@ func (s *Service) cancelNested(ctx context.Context, b *job.Batch) error {
 		for i, child := range list {
 			items = append(items, command.Item{Namespace: b.Namespace, Command: &command.CancelBatch{Batch: child.ID, Reason: job.TruncateReason(b.CancelReason)}})
 			size += child.Msgsize()
-			if size > entryBytes || i == len(list)-1 {
-				if _, err := s.record(ctx, items); err != nil {
+			if size > maxEntryBytes || i == len(list)-1 {
+				if _, err := s.proposeAll(ctx, items); err != nil {
 					return err
 				}
 				items, size = nil, 0
@@ -169,9 +169,9 @@ func (s *Service) cancelNested(ctx context.Context, b *job.Batch) error {
 	}
 }
 
-// record proposes commands, and returns how many were carried out. One that is refused has
+// proposeAll proposes commands, and returns how many were carried out. One that is refused has
 // come too late, which is as good.
-func (s *Service) record(ctx context.Context, items []command.Item) (n int, err error) {
+func (s *Service) proposeAll(ctx context.Context, items []command.Item) (n int, err error) {
 	if len(items) == 0 {
 		return 0, nil
 	}

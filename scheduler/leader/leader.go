@@ -22,8 +22,8 @@ type Service struct {
 	Lead func(ctx context.Context, term uint64) error
 }
 
-// errEnded is the cause when a service returns although its term goes on.
-var errEnded = errors.New("it ended before its term")
+// errServiceExited is the cause when a service returns although its term goes on.
+var errServiceExited = errors.New("it ended before its term")
 
 // Run runs services for one term until ctx ends, and waits for all of them. When one
 // fails the others are stopped, and Run returns its error.
@@ -36,7 +36,7 @@ func Run(ctx context.Context, term uint64, services []Service) error {
 		wg.Go(func() {
 			err := s.Lead(ctx, term)
 			if err == nil {
-				err = errEnded
+				err = errServiceExited
 			}
 			cancel(fmt.Errorf("%s: %w", s.Name, err)) // does nothing when the term is over
 		})
@@ -52,12 +52,12 @@ func Run(ctx context.Context, term uint64, services []Service) error {
 // applied on this node.
 type Propose func(ctx context.Context, items ...command.Item) ([]command.Result, error)
 
-// retryPause is how long to wait before something that was refused for a passing reason
+// retryDelay is how long to wait before something that was refused for a passing reason
 // is proposed again.
-const retryPause = 50 * time.Millisecond
+const retryDelay = 50 * time.Millisecond
 
-// Permanent reports whether err rejects a command that can never succeed as it is.
-func Permanent(err error) bool {
+// IsPermanent reports whether err rejects a command that can never succeed as it is.
+func IsPermanent(err error) bool {
 	kind := job.KindOf(err)
 	return kind == job.Invalid || kind == job.TooLarge
 }
@@ -83,15 +83,15 @@ func RetryingExceptDisk(propose Propose, log *slog.Logger) Propose {
 // NoDiskSpace reports whether err rejects a command until the cluster has more disk space.
 func NoDiskSpace(err error) bool { return errors.Is(err, command.ErrDiskFull) }
 
-// maxDiskPause is the longest wait between two proposals of a command that needs disk space.
-const maxDiskPause = time.Second
+// maxDiskBackoff is the longest wait between two proposals of a command that needs disk space.
+const maxDiskBackoff = time.Second
 
 func (r retrier) waitForDisk(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 	results, err := r.propose(ctx, items...)
 	if err != nil {
 		return results, err
 	}
-	for pause := retryPause; ; pause = min(2*pause, maxDiskPause) {
+	for pause := retryDelay; ; pause = min(2*pause, maxDiskBackoff) {
 		var (
 			rejected []command.Item
 			indexes  []int
@@ -129,22 +129,22 @@ func (r retrier) propose(ctx context.Context, items ...command.Item) ([]command.
 			return results, err
 		}
 		if rejection, ok := errors.AsType[*job.Error](err); ok && NoDiskSpace(rejection) {
-			if len(items) > 1 && larger(items, minDiskSplit) {
+			if len(items) > 1 && exceedsSize(items, minDiskSplit) {
 				return r.bisect(ctx, items) // a part may fit
 			}
 			return slices.Repeat([]command.Result{{Err: rejection}}, len(items)), nil
 		}
 		if kind := job.KindOf(err); kind == job.Unavailable || kind == job.Overloaded {
-			if !Sleep(ctx, retryPause) {
+			if !Sleep(ctx, retryDelay) {
 				return nil, err
 			}
 			continue
 		}
-		if Permanent(err) && len(items) > 1 {
+		if IsPermanent(err) && len(items) > 1 {
 			return r.bisect(ctx, items)
 		}
 		r.log.ErrorContext(ctx, "proposal failed", obs.Count(len(items)), obs.Err(err))
-		if rejection, ok := errors.AsType[*job.Error](err); ok && Permanent(err) {
+		if rejection, ok := errors.AsType[*job.Error](err); ok && IsPermanent(err) {
 			return []command.Result{{Err: rejection}}, nil
 		}
 		return nil, err
@@ -154,8 +154,8 @@ func (r retrier) propose(ctx context.Context, items ...command.Item) ([]command.
 // minDiskSplit is the size, in bytes, above which a call that is rejected for lack of disk space is split.
 const minDiskSplit = 64 << 10
 
-// larger reports whether the encoded size of items exceeds limit.
-func larger(items []command.Item, limit int) bool {
+// exceedsSize reports whether the encoded size of items exceeds limit.
+func exceedsSize(items []command.Item, limit int) bool {
 	for i := range items {
 		if limit -= items[i].Size(); limit < 0 {
 			return true

@@ -15,8 +15,8 @@ import (
 	"github.com/orrery-io/orrery/fsm/fsmtest"
 )
 
-// play runs a test in a bubble, with a service that leads.
-func play(t *testing.T, f func(t *testing.T, l *fsmtest.Log)) {
+// runTest runs a test in a bubble, with a service that leads.
+func runTest(t *testing.T, f func(t *testing.T, l *fsmtest.Log)) {
 	t.Helper()
 	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
 		t.Helper()
@@ -52,8 +52,8 @@ func submit(l *fsmtest.Log, n int, change func(*job.Spec)) (ids []job.ID) {
 	return ids
 }
 
-// die makes n dead letters.
-func die(l *fsmtest.Log, n int) []job.ID {
+// deadLetter makes n dead letters.
+func deadLetter(l *fsmtest.Log, n int) []job.ID {
 	ids := submit(l, n, nil)
 	for part := range slices.Chunk(ids, 1000) {
 		commands := make([]command.Command, len(part))
@@ -104,14 +104,14 @@ func ended(t *testing.T, l *fsmtest.Log, id job.ID) *job.Operation {
 
 func counts(l *fsmtest.Log) [10]int64 { return l.Machine.Stats().Jobs }
 
-// TestRedriveLeavesNone redrives more failures than fit in any page or step.
-func TestRedriveLeavesNone(t *testing.T) {
-	play(t, func(t *testing.T, l *fsmtest.Log) {
+// TestRedriveCoversAllJobs redrives more failures than fit in any page or step.
+func TestRedriveCoversAllJobs(t *testing.T) {
+	runTest(t, func(t *testing.T, l *fsmtest.Log) {
 		const n = 10_050
-		ids := die(l, n)
+		ids := deadLetter(l, n)
 		submit(l, 7, nil)
 		id := start(t, l, command.StartOperation{Action: job.BulkRedrive, Total: n}, job.Filter{})
-		later := die(l, 3) // it is not about them
+		later := deadLetter(l, 3) // it is not about them
 		o := ended(t, l, id)
 		if o.State != job.OperationCompleted || o.Done != n || o.Skipped != 0 || o.Failed != 0 {
 			t.Errorf("it is %+v", o)
@@ -172,8 +172,8 @@ func TestLeadersChange(t *testing.T) {
 	})
 }
 
-// TestChangedMeanwhile has somebody else change jobs between each look and its step.
-func TestChangedMeanwhile(t *testing.T) {
+// TestConcurrentlyChangedJob has somebody else change jobs between each look and its step.
+func TestConcurrentlyChangedJob(t *testing.T) {
 	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
 		const n = 500
 		ids := submit(l, n, nil)
@@ -212,7 +212,7 @@ func TestChangedMeanwhile(t *testing.T) {
 }
 
 func TestCancelled(t *testing.T) {
-	play(t, func(t *testing.T, l *fsmtest.Log) {
+	runTest(t, func(t *testing.T, l *fsmtest.Log) {
 		const n = 1000
 		submit(l, n, nil)
 		id := start(t, l, command.StartOperation{Action: job.BulkCancel, PerSecond: 100}, job.Filter{})
@@ -228,8 +228,8 @@ func TestCancelled(t *testing.T) {
 	})
 }
 
-func TestSeveralTakeTurns(t *testing.T) {
-	play(t, func(t *testing.T, l *fsmtest.Log) {
+func TestOperationsAlternate(t *testing.T) {
+	runTest(t, func(t *testing.T, l *fsmtest.Log) {
 		submit(l, 20_000, nil)
 		submit(l, 10, func(s *job.Spec) { s.Type = "few" })
 		slow := start(t, l, command.StartOperation{Action: job.BulkCancel, PerSecond: 10}, job.Filter{Types: []string{"work"}})
@@ -243,8 +243,8 @@ func TestSeveralTakeTurns(t *testing.T) {
 	})
 }
 
-func TestAFilterThatNobodyKnows(t *testing.T) {
-	play(t, func(t *testing.T, l *fsmtest.Log) {
+func TestUnknownFilter(t *testing.T) {
+	runTest(t, func(t *testing.T, l *fsmtest.Log) {
 		submit(l, 3, nil)
 		id := l.Record(&command.StartOperation{Action: job.BulkCancel, Filter: "color=red"})[0].Job
 		if o := ended(t, l, id); o.State != job.OperationFailed || o.Done != 0 || o.Error == "" {
@@ -253,7 +253,7 @@ func TestAFilterThatNobodyKnows(t *testing.T) {
 	})
 }
 
-func TestErrorsHoldNothingUp(t *testing.T) {
+func TestErrorsDoNotBlockOtherOperations(t *testing.T) {
 	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
 		submit(l, 300, nil)
 		id := start(t, l, command.StartOperation{Action: job.BulkCancel}, job.Filter{})
@@ -271,8 +271,8 @@ func TestErrorsHoldNothingUp(t *testing.T) {
 	})
 }
 
-func TestOldOnesAreForgotten(t *testing.T) {
-	play(t, func(t *testing.T, l *fsmtest.Log) {
+func TestOldOperationsArePruned(t *testing.T) {
+	runTest(t, func(t *testing.T, l *fsmtest.Log) {
 		old := start(t, l, command.StartOperation{Action: job.BulkCancel}, job.Filter{})
 		ended(t, l, old)
 		time.Sleep(6 * 24 * time.Hour)
@@ -290,7 +290,7 @@ func TestOldOnesAreForgotten(t *testing.T) {
 }
 
 func TestPermanentErrorFailsTheOperation(t *testing.T) {
-	play(t, func(t *testing.T, l *fsmtest.Log) {
+	runTest(t, func(t *testing.T, l *fsmtest.Log) {
 		submit(l, 3, nil)
 		l.Refuse(func(items []command.Item) error {
 			if _, ok := items[0].Command.(*command.StepOperation); ok {

@@ -67,25 +67,25 @@ func New(cfg Config) *Service {
 	}, []string{"outcome"})
 	f.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "orrery_scheduler_operations", Help: "Operations under way, as this node knows.",
-	}, func() float64 { return float64(len(s.underWay())) })
+	}, func() float64 { return float64(len(s.runningOperations())) })
 	return s
 }
 
 const (
-	// keepFor is how long an operation that has ended is kept, and keepMost how many are.
-	keepFor  = 7 * job.Day
-	keepMost = 1000
-	// forgetEvery is how often old ones are looked for.
-	forgetEvery = time.Minute
+	// finishedRetention is how long an operation that has ended is kept, and maxFinishedKept how many are.
+	finishedRetention = 7 * job.Day
+	maxFinishedKept   = 1000
+	// pruneInterval is how often old ones are looked for.
+	pruneInterval = time.Minute
 )
 
 // Lead works for one term, until ctx ends.
 func (s *Service) Lead(ctx context.Context, term uint64) error {
-	return leader.Run(ctx, term, []leader.Service{{Name: "work", Lead: s.workLoop}, {Name: "forget", Lead: s.forgetLoop}})
+	return leader.Run(ctx, term, []leader.Service{{Name: "work", Lead: s.workLoop}, {Name: "forget", Lead: s.pruneLoop}})
 }
 
-// underWay lists the operations that are running, the oldest first.
-func (s *Service) underWay() (list []*job.Operation) {
+// runningOperations lists the operations that are running, the oldest first.
+func (s *Service) runningOperations() (list []*job.Operation) {
 	for _, o := range slices.Backward(s.machine.Operations()) {
 		if o.State == job.OperationRunning {
 			list = append(list, o)
@@ -96,10 +96,10 @@ func (s *Service) underWay() (list []*job.Operation) {
 
 // workLoop gives each operation a turn, again and again, and waits while there is none.
 func (s *Service) workLoop(ctx context.Context, _ uint64) error {
-	works := make(map[job.Key]*work)
+	works := make(map[job.Key]*worker)
 	started := s.machine.SubscribeTo(s.machine.LastEvent(), job.OperationStarted)
 	for ctx.Err() == nil {
-		list := s.underWay()
+		list := s.runningOperations()
 		if len(list) == 0 {
 			clear(works)
 			if _, err := started.Next(ctx); err != nil && ctx.Err() == nil {
@@ -114,30 +114,30 @@ func (s *Service) workLoop(ctx context.Context, _ uint64) error {
 				delete(works, key)
 			}
 		}
-		rest := idle
+		rest := maxStepDelay
 		for _, o := range list {
 			w := works[o.Key()]
 			if w == nil {
-				w = &work{s: s, key: o.Key()}
+				w = &worker{s: s, key: o.Key()}
 				works[w.key] = w
 			}
-			rest = min(rest, w.turn(ctx))
+			rest = min(rest, w.runOnce(ctx))
 		}
 		leader.Sleep(ctx, rest)
 	}
 	return nil
 }
 
-// forgetLoop removes what has ended long ago.
-func (s *Service) forgetLoop(ctx context.Context, _ uint64) error {
-	for leader.Sleep(ctx, forgetEvery) {
-		before, kept := job.TimeOf(wallclock.Now()).Add(-keepFor), 0
+// pruneLoop removes what has ended long ago.
+func (s *Service) pruneLoop(ctx context.Context, _ uint64) error {
+	for leader.Sleep(ctx, pruneInterval) {
+		before, kept := job.TimeOf(wallclock.Now()).Add(-finishedRetention), 0
 		var keys []string
 		for _, o := range s.machine.Operations() {
 			if o.State == job.OperationRunning {
 				continue
 			}
-			if kept++; kept > keepMost || o.FinishedAt <= before {
+			if kept++; kept > maxFinishedKept || o.FinishedAt <= before {
 				keys = append(keys, string(o.Key()))
 			}
 		}
@@ -151,8 +151,8 @@ func (s *Service) forgetLoop(ctx context.Context, _ uint64) error {
 	return nil
 }
 
-// errGone says that an operation is not under way any more.
-var errGone = errors.New("the operation has ended")
+// errOperationEnded says that an operation is not under way any more.
+var errOperationEnded = errors.New("the operation has ended")
 
-// operation is the key of an operation, in log records.
-func operation(key job.Key) slog.Attr { return slog.String("operation", string(key)) }
+// operationAttr is the key of an operation, in log records.
+func operationAttr(key job.Key) slog.Attr { return slog.String("operation", string(key)) }

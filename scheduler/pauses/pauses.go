@@ -15,9 +15,9 @@ import (
 	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
-// sleepMost bounds how long the end of a pause is waited for at once: the wall clock may be
+// maxSleep bounds how long the end of a pause is waited for at once: the wall clock may be
 // set.
-const sleepMost = 10 * time.Second
+const maxSleep = 10 * time.Second
 
 // Config says with whom a Service speaks.
 type Config struct {
@@ -58,15 +58,15 @@ func (s *Service) Lead(ctx context.Context, term uint64) error {
 				}
 			}
 		}},
-		{Name: "resume", Lead: func(ctx context.Context, _ uint64) error { return s.loop(ctx, kick) }},
+		{Name: "resume", Lead: func(ctx context.Context, _ uint64) error { return s.resumeLoop(ctx, kick) }},
 	})
 }
 
-// loop resumes what is over, and sleeps until the next end or the next pause.
-func (s *Service) loop(ctx context.Context, kick <-chan struct{}) error {
+// resumeLoop resumes what is over, and sleeps until the next end or the next pause.
+func (s *Service) resumeLoop(ctx context.Context, kick <-chan struct{}) error {
 	for {
 		now := job.TimeOf(wallclock.Now())
-		items, next := s.over(now)
+		items, next := s.expiredPauses(now)
 		if len(items) > 0 {
 			if _, err := s.propose(ctx, items...); err != nil && ctx.Err() == nil {
 				s.log.ErrorContext(ctx, "pauses not ended", obs.Count(len(items)), obs.Err(err))
@@ -75,7 +75,7 @@ func (s *Service) loop(ctx context.Context, kick <-chan struct{}) error {
 		}
 		var timer <-chan time.Time
 		if next != 0 {
-			timer = time.After(min(next.Sub(now).Duration(), sleepMost))
+			timer = time.After(min(next.Sub(now).Duration(), maxSleep))
 		}
 		select {
 		case <-ctx.Done():
@@ -86,9 +86,9 @@ func (s *Service) loop(ctx context.Context, kick <-chan struct{}) error {
 	}
 }
 
-// over returns the commands that end what is over by now, and when the next pause ends; zero
+// expiredPauses returns the commands that end what is over by now, and when the next pause ends; zero
 // when none does.
-func (s *Service) over(now job.Time) (items []command.Item, next job.Time) {
+func (s *Service) expiredPauses(now job.Time) (items []command.Item, next job.Time) {
 	look := func(until job.Time, namespace string, resume command.Command) {
 		switch {
 		case until == 0:

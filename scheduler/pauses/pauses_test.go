@@ -12,7 +12,7 @@ import (
 
 func in(d time.Duration) job.Time { return job.TimeOf(time.Now().Add(d)) }
 
-func pass(d time.Duration) {
+func advance(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
 }
@@ -26,36 +26,36 @@ func paused(t *testing.T, l *fsmtest.Log) (queue, typ bool) {
 	return q.Paused, l.Machine.Type("email.send").Paused
 }
 
-func TestPausesEnd(t *testing.T) {
+func TestPausesExpire(t *testing.T) {
 	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
 		stop := l.Lead(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)
 		l.Record(
 			&command.SetQueue{Queue: "mail", Paused: true, Until: in(time.Hour)},
 			&command.PauseType{Name: "email.send", Paused: true, Until: in(2 * time.Hour)},
 		)
-		pass(59 * time.Minute)
+		advance(59 * time.Minute)
 		if q, typ := paused(t, l); !q || !typ {
 			t.Errorf("after 59 minutes the queue is paused: %t, the type: %t", q, typ)
 		}
-		pass(2 * time.Minute)
+		advance(2 * time.Minute)
 		if q, typ := paused(t, l); q || !typ {
 			t.Errorf("after an hour the queue is paused: %t, the type: %t", q, typ)
 		}
 		// Whoever leads next knows it from the row, also when it is over already.
 		stop()
-		pass(2 * time.Hour)
+		advance(2 * time.Hour)
 		if _, typ := paused(t, l); !typ {
 			t.Error("the type went on although nobody leads")
 		}
 		defer l.Lead(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)()
-		pass(time.Second)
+		advance(time.Second)
 		if _, typ := paused(t, l); typ {
 			t.Error("the next leader does not end the pause")
 		}
 	})
 }
 
-func TestAPauseThatGotAnotherEndGoesOn(t *testing.T) {
+func TestExtendedPauseContinues(t *testing.T) {
 	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
 		first, later := in(time.Hour), in(3*time.Hour)
 		l.Record(
@@ -71,35 +71,35 @@ func TestAPauseThatGotAnotherEndGoesOn(t *testing.T) {
 			t.Errorf("it has ended: queue %t, type %t", !q, !typ)
 		}
 		defer l.Lead(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)()
-		pass(2 * time.Hour)
+		advance(2 * time.Hour)
 		if q, typ := paused(t, l); !q || !typ {
 			t.Errorf("after two hours it has ended: queue %t, type %t", !q, !typ)
 		}
 		// A pause without an end has none.
 		l.Record(&command.SetQueue{Queue: "mail", Paused: true})
-		pass(48 * time.Hour)
+		advance(48 * time.Hour)
 		if q, typ := paused(t, l); !q || typ {
 			t.Errorf("after two days the queue is paused: %t, the type: %t", q, typ)
 		}
 	})
 }
 
-func TestAPauseOfALimitEnds(t *testing.T) {
+func TestLimitPauseExpires(t *testing.T) {
 	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
 		defer l.Lead(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)()
 		l.Record(&command.PauseLimit{Key: "tenant:a", Paused: true, Until: in(time.Hour)})
-		pass(59 * time.Minute)
+		advance(59 * time.Minute)
 		if x, _ := l.Machine.Limit("tenant:a"); x == nil || x.Paused == nil {
 			t.Error("it has ended after 59 minutes")
 		}
-		pass(2 * time.Minute)
+		advance(2 * time.Minute)
 		if x, _ := l.Machine.Limit("tenant:a"); x != nil {
 			t.Errorf("after an hour it is %+v", x)
 		}
 	})
 }
 
-func TestACordonEnds(t *testing.T) {
+func TestCordonExpires(t *testing.T) {
 	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
 		defer l.Lead(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)()
 		l.Record(&command.SetAgent{Agent: job.Agent{ID: "a", Slots: 1, Session: "s", Status: job.AgentReady}})
@@ -108,7 +108,7 @@ func TestACordonEnds(t *testing.T) {
 			after    time.Duration
 			cordoned bool
 		}{{59 * time.Minute, true}, {2 * time.Minute, false}} {
-			pass(tt.after)
+			advance(tt.after)
 			if x, err := l.Machine.Agent("a"); err != nil || (x.Cordoned != nil) != tt.cordoned {
 				t.Errorf("after another %s: %+v, %v", tt.after, x, err)
 			}

@@ -10,7 +10,7 @@ import (
 )
 
 func TestEndedBatches(t *testing.T) {
-	play(t, func(t *testing.T, l *fsmtest.Log) {
+	runTest(t, func(t *testing.T, l *fsmtest.Log) {
 		set(l, "retention_completed", job.Hour)
 		set(l, "retention_cancelled", 3*job.Hour)
 		exists := func(id job.ID) bool {
@@ -27,15 +27,15 @@ func TestEndedBatches(t *testing.T) {
 			t.Fatal(results, err)
 		}
 		l.Record(&command.DeleteNamespace{Name: "a"})
-		pass(50 * time.Minute)
+		advance(50 * time.Minute)
 		if !exists(empty) || exists(results[0].Job) {
 			t.Error("before an hour only the one whose namespace is gone should be forgotten")
 		}
-		pass(20 * time.Minute)
+		advance(20 * time.Minute)
 		if exists(empty) || !exists(r.Job) {
 			t.Error("after an hour the one with a cancelled job should be left")
 		}
-		pass(2 * time.Hour)
+		advance(2 * time.Hour)
 		if exists(r.Job) || !exists(open) {
 			t.Error("after three hours the open one should be left")
 		}

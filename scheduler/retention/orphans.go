@@ -10,9 +10,9 @@ import (
 	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
-// deleteBytes limits the stored size of the runs that one entry deletes, because applying the
+// maxDeleteBytes limits the stored size of the runs that one entry deletes, because applying the
 // entry reads them. An entry can exceed it by one run.
-const deleteBytes = 4 << 20
+const maxDeleteBytes = 4 << 20
 
 // orphanLoop deletes the descendants of deleted runs. It stores no progress: a run whose parent is
 // missing is the record of the remaining work, so deletion resumes after a restart or a restore.
@@ -24,7 +24,7 @@ func (s *Service) orphanLoop(ctx context.Context, _ uint64) error {
 		}
 		pause := time.Second
 		if err != nil {
-			pause = sweepEvery
+			pause = sweepInterval
 		}
 		if !leader.Sleep(ctx, pause) {
 			return nil
@@ -48,7 +48,7 @@ func (s *Service) deleteOrphans(ctx context.Context) error {
 	deleteChildren := func(parents []job.ID) error {
 		skipped, err := s.deleteChildren(ctx, parents)
 		if skipped && timer == nil {
-			timer = time.AfterFunc(sweepEvery, rescan)
+			timer = time.AfterFunc(sweepInterval, rescan)
 		}
 		return err
 	}
@@ -57,7 +57,7 @@ func (s *Service) deleteOrphans(ctx context.Context) error {
 		return err
 	}
 	for after := job.ID(0); ; {
-		parents, next, err := s.machine.DeletedParents(ctx, after, sweepSlice)
+		parents, next, err := s.machine.DeletedParents(ctx, after, sweepPageSize)
 		if err == nil {
 			err = deleteChildren(parents)
 		}
@@ -107,14 +107,14 @@ func (s *Service) deleteChildren(ctx context.Context, parents []job.ID) (skipped
 	}
 	for _, parent := range parents {
 		for after, more := job.ID(0), true; more; {
-			children, err := s.machine.ChildRuns(ctx, parent, after, deleteMax)
+			children, err := s.machine.ChildRuns(ctx, parent, after, maxDeletesPerCommand)
 			if err != nil {
 				return false, err
 			}
-			more = len(children) == deleteMax
+			more = len(children) == maxDeletesPerCommand
 			for _, child := range children {
 				ids, size, after = append(ids, child.ID), size+child.Bytes, child.ID
-				if len(ids) < deleteMax && size < deleteBytes {
+				if len(ids) < maxDeletesPerCommand && size < maxDeleteBytes {
 					continue
 				}
 				if err := propose(); err != nil {

@@ -52,7 +52,7 @@ func TestDeletingRunDeletesDescendants(t *testing.T) {
 	for _, mode := range []string{"while leading", "interrupted and restored"} {
 		t.Run(mode, func(t *testing.T) {
 			fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
-				lead := New(Config{Machine: l.Machine, Propose: l.Propose, Heard: func() uint64 { return 0 }}).Lead
+				lead := New(Config{Machine: l.Machine, Propose: l.Propose, FeedIndex: func() uint64 { return 0 }}).Lead
 				stop := l.Lead(lead)
 				defer func() { stop() }()
 				l.Record(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
@@ -70,12 +70,12 @@ func TestDeletingRunDeletesDescendants(t *testing.T) {
 				}
 				l.Record(&command.DeleteRuns{Runs: roots[:1]})
 				if mode != "while leading" {
-					pass(sweepPause + time.Millisecond)
+					advance(sweepPause + time.Millisecond)
 					stop()
 					l.Restore(l.Backup())
 					stop = l.Lead(lead)
 				}
-				pass(time.Duration(rounds) * time.Second)
+				advance(time.Duration(rounds) * time.Second)
 				wantStoredRuns(t, l, 2)
 			})
 		})
@@ -83,16 +83,16 @@ func TestDeletingRunDeletesDescendants(t *testing.T) {
 }
 
 func TestOpenOrphanIsDeletedAfterItEnds(t *testing.T) {
-	play(t, func(t *testing.T, l *fsmtest.Log) {
+	runTest(t, func(t *testing.T, l *fsmtest.Log) {
 		l.Record(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 		root := startChildren(l, 0)
 		child := startChildren(l, root...)
 		completeRuns(l, root...)
 		l.Record(&command.DeleteRuns{Runs: root})
-		pass(3 * time.Minute)
+		advance(3 * time.Minute)
 		wantStoredRuns(t, l, 1)
 		completeRuns(l, child...)
-		pass(2 * time.Minute)
+		advance(2 * time.Minute)
 		wantStoredRuns(t, l, 0)
 	})
 }
@@ -101,7 +101,7 @@ func TestLargeOrphansAreDeletedInSeveralEntries(t *testing.T) {
 	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
 		l.Record(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 		root := startChildren(l, 0)
-		input := job.JSON(`"` + string(bytes.Repeat([]byte("x"), deleteBytes/16)) + `"`)
+		input := job.JSON(`"` + string(bytes.Repeat([]byte("x"), maxDeleteBytes/16)) + `"`)
 		for range 20 {
 			spec := job.RunSpec{Workflow: "w", Version: 1, Depth: 1, Input: input, Parent: &job.StepRef{Run: root[0], Step: "a"}}
 			completeRuns(l, l.Record(&command.StartRun{Spec: spec})[0].Job)
@@ -122,7 +122,7 @@ func TestLargeOrphansAreDeletedInSeveralEntries(t *testing.T) {
 }
 
 func TestLargeRunsAreSweptInSmallPages(t *testing.T) {
-	play(t, func(t *testing.T, l *fsmtest.Log) {
+	runTest(t, func(t *testing.T, l *fsmtest.Log) {
 		l.Record(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 		const n = 20
 		input := job.JSON(`"` + string(bytes.Repeat([]byte("x"), fsm.MaxSweepBytes/16)) + `"`)
@@ -139,7 +139,7 @@ func TestLargeRunsAreSweptInSmallPages(t *testing.T) {
 			t.Fatalf("a page has %d runs, want 16; error: %v", len(page), err)
 		}
 		completeRuns(l, ids[16:]...) // only those beyond the first page
-		pass(10 * time.Minute)
+		advance(10 * time.Minute)
 		for i, id := range ids {
 			if _, err := l.Machine.WorkflowRun(t.Context(), id); (err == nil) != (i < 16) {
 				t.Errorf("run %d: %v", id, err)

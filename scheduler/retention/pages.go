@@ -13,42 +13,42 @@ import (
 	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
-// table is a kind of rows that are swept in the order of their ids: runs, or batches. It remembers until when
+// tableSweeper is a kind of rows that are swept in the order of their ids: runs, or batches. It remembers until when
 // nothing of a page can be forgotten, so that a sweep costs what is new or due, and not what is stored.
-type table[T interface{ Msgsize() int }] struct {
+type tableSweeper[T interface{ Msgsize() int }] struct {
 	list func(ctx context.Context, after job.ID, limit int) ([]T, error)
-	// judge says of a row from when on it may be forgotten; a time after now is the earliest that it can come to.
-	judge  func(ctx context.Context, r *rules, row T, now job.Time) verdict
-	remove func(ids []job.ID) command.Command
+	// expiry says of a row from when on it may be forgotten; a time after now is the earliest that it can come to.
+	expiry        func(ctx context.Context, r *rules, row T, now job.Time) rowExpiry
+	deleteCommand func(ids []job.ID) command.Command
 
-	rules *rules // that the pages were judged by
-	pages []page // by after; they may overlap
+	rules *rules        // that the pages were judged by
+	pages []pageSummary // by after; they may overlap
 }
 
-type verdict struct {
+type rowExpiry struct {
 	id        job.ID
 	namespace string
-	due       job.Time
+	expiresAt job.Time
 }
 
-// page is what a sweep has found of the rows behind one id, up to another. No row comes between them later.
-type page struct {
+// pageSummary is what a sweep has found of the rows behind one id, up to another. No row comes between them later.
+type pageSummary struct {
 	after, last job.ID
-	due         job.Time
+	expiresAt   job.Time
 	namespaces  []string
 }
 
-func (p *page) add(v verdict) {
-	p.last, p.due = v.id, min(p.due, v.due)
+func (p *pageSummary) add(v rowExpiry) {
+	p.last, p.expiresAt = v.id, min(p.expiresAt, v.expiresAt)
 	if !slices.Contains(p.namespaces, v.namespace) {
 		p.namespaces = append(p.namespaces, v.namespace)
 	}
 }
 
 // sweep removes the rows that have been kept for long enough, and those whose namespace is there no more.
-func (t *table[T]) sweep(ctx context.Context, s *Service) error {
-	known := t.begin(s)
-	for after := job.ID(0); t.rules.same(s.rules()); {
+func (t *tableSweeper[T]) sweep(ctx context.Context, s *Service) error {
+	known := t.takeUnexpiredPages(s)
+	for after := job.ID(0); t.rules.equal(s.currentRules()); {
 		for ; len(known) > 0 && known[0].after <= after; known = known[1:] {
 			after, t.pages = max(after, known[0].last), append(t.pages, known[0])
 		}
@@ -61,41 +61,41 @@ func (t *table[T]) sweep(ctx context.Context, s *Service) error {
 	return nil // the next sweep goes by the new rules
 }
 
-// begin takes out the pages, and returns those that need not be read now.
-func (t *table[T]) begin(s *Service) (known []page) {
-	r, now := s.rules(), job.TimeOf(wallclock.Now())
-	if t.rules != nil && t.rules.same(r) {
+// takeUnexpiredPages takes out the pages, and returns those that need not be read now.
+func (t *tableSweeper[T]) takeUnexpiredPages(s *Service) (known []pageSummary) {
+	r, now := s.currentRules(), job.TimeOf(wallclock.Now())
+	if t.rules != nil && t.rules.equal(r) {
 		gone := func(namespace string) bool { return !s.machine.HasNamespace(namespace) }
-		known = slices.DeleteFunc(t.pages, func(p page) bool { return p.due <= now || slices.ContainsFunc(p.namespaces, gone) })
+		known = slices.DeleteFunc(t.pages, func(p pageSummary) bool { return p.expiresAt <= now || slices.ContainsFunc(p.namespaces, gone) })
 	}
 	t.rules, t.pages = r, nil
 	return known
 }
 
-func (t *table[T]) sweepPage(ctx context.Context, s *Service, after job.ID) (p page, full bool, err error) {
-	rows, err := t.list(ctx, after, deleteMax)
+func (t *tableSweeper[T]) sweepPage(ctx context.Context, s *Service, after job.ID) (p pageSummary, full bool, err error) {
+	rows, err := t.list(ctx, after, maxDeletesPerCommand)
 	if err != nil {
 		return p, false, err
 	}
-	p = page{after: after, due: math.MaxInt64}
+	p = pageSummary{after: after, expiresAt: math.MaxInt64}
 	now := job.TimeOf(wallclock.Now())
 	var ids []job.ID
 	size := 0
 	for _, row := range rows {
 		size += row.Msgsize()
-		v := t.judge(ctx, t.rules, row, now)
-		if p.add(v); v.due <= now || !s.machine.HasNamespace(v.namespace) {
+		v := t.expiry(ctx, t.rules, row, now)
+		if p.add(v); v.expiresAt <= now || !s.machine.HasNamespace(v.namespace) {
 			ids = append(ids, v.id)
 		}
 	}
 	if len(ids) > 0 {
-		_, err = s.propose(ctx, command.Item{Command: t.remove(ids)})
+		_, err = s.propose(ctx, command.Item{Command: t.deleteCommand(ids)})
 	}
-	return p, len(rows) == deleteMax || size >= fsm.MaxSweepBytes, err
+	return p, len(rows) == maxDeletesPerCommand || size >= fsm.MaxSweepBytes, err
 }
 
-// keptIn is how long a job of a namespace is kept that has ended so, unless it, its type or its queue say otherwise.
-func (r *rules) keptIn(namespace string, state job.State) job.Duration {
+// namespaceRetention is how long a job of a namespace is kept that has ended so, unless it, its type or its queue say otherwise.
+func (r *rules) namespaceRetention(namespace string, state job.State) job.Duration {
 	space := r.namespaces[namespace]
 	return cmp.Or(space.ForState(state), r.cluster[state])
 }

@@ -13,45 +13,45 @@ import (
 )
 
 const (
-	// sweepEvery is the pause between two searches for what may be forgotten.
-	sweepEvery = time.Minute
-	// sweepSlice is how many ended jobs are looked at between two pauses, and
-	// deleteMax how many one command removes.
-	sweepSlice = 4000
-	deleteMax  = 500
+	// sweepInterval is the pause between two searches for what may be forgotten.
+	sweepInterval = time.Minute
+	// sweepPageSize is how many ended jobs are looked at between two pauses, and
+	// maxDeletesPerCommand how many one command removes.
+	sweepPageSize        = 4000
+	maxDeletesPerCommand = 500
 	// sweepPause leaves the database to others between two slices.
 	sweepPause = 50 * time.Millisecond
 	// A sweep that has removed a quarter of what it looked at, or more, is followed by
 	// the next one so many times sooner: jobs end faster than they are forgotten.
-	sweepSooner = 10
-	// trimEvery is how often the stored feed is cut to its size.
-	trimEvery = 5 * time.Second
+	backlogSpeedup = 10
+	// trimInterval is how often the stored feed is cut to its size.
+	trimInterval = 5 * time.Second
 )
 
 // sweepLoop removes what has been kept for long enough: slowly, because nobody
 // waits for it.
 func (s *Service) sweepLoop(ctx context.Context, _ uint64) error {
-	wait, before := sweepEvery, new(looked)
-	runs, batches := s.runs(), s.batches()
+	wait, before := sweepInterval, new(blockCache)
+	runs, batches := s.runSweeper(), s.batchSweeper()
 	for {
 		if !leader.Sleep(ctx, wait) {
 			return nil
 		}
-		wait = sweepEvery
-		read, removed, err := s.sweep(ctx, before)
+		wait = sweepInterval
+		read, removed, err := s.sweepJobs(ctx, before)
 		if err != nil && ctx.Err() == nil {
 			s.log.ErrorContext(ctx, "ended jobs not swept", obs.Err(err))
 		}
-		if removed >= sweepSlice && removed >= read/4 {
-			wait /= sweepSooner
+		if removed >= sweepPageSize && removed >= read/4 {
+			wait /= backlogSpeedup
 		}
-		if err := s.forgetAgents(ctx); err != nil && ctx.Err() == nil {
+		if err := s.pruneAgents(ctx); err != nil && ctx.Err() == nil {
 			s.log.ErrorContext(ctx, "agents not forgotten", obs.Err(err))
 		}
 		if err := runs.sweep(ctx, s); err != nil && ctx.Err() == nil {
 			s.log.ErrorContext(ctx, "runs not forgotten", obs.Err(err))
 		}
-		if err := s.forgetSticky(ctx); err != nil && ctx.Err() == nil {
+		if err := s.pruneStickyKeys(ctx); err != nil && ctx.Err() == nil {
 			s.log.ErrorContext(ctx, "sticky keys not forgotten", obs.Err(err))
 		}
 		if err := batches.sweep(ctx, s); err != nil && ctx.Err() == nil {
@@ -60,18 +60,18 @@ func (s *Service) sweepLoop(ctx context.Context, _ uint64) error {
 	}
 }
 
-// sweep goes once through all ended jobs, and says how many it looked at and how many
+// sweepJobs goes once through all ended jobs, and says how many it looked at and how many
 // it removed.
-func (s *Service) sweep(ctx context.Context, before *looked) (read, removed int, err error) {
-	r, now := s.rules(), job.TimeOf(wallclock.Now())
-	before.begin(r, now)
-	q := fsm.EndedQuery{Limit: sweepSlice, Now: now, Keep: r.shortest(), Named: r.named(), Skip: before.skip}
+func (s *Service) sweepJobs(ctx context.Context, before *blockCache) (read, removed int, err error) {
+	r, now := s.currentRules(), job.TimeOf(wallclock.Now())
+	before.startSweep(r, now)
+	q := fsm.EndedQuery{Limit: sweepPageSize, Now: now, Keep: r.shortest(), Named: r.hasOverrides(), Skip: before.canSkip}
 	for {
 		rows, next, err := s.machine.EndedJobs(ctx, q)
 		if err != nil {
 			return read, removed, err
 		}
-		n, err := s.remove(ctx, rows, before)
+		n, err := s.deleteExpired(ctx, rows, before)
 		read, removed = read+len(rows), removed+n
 		if err != nil || next == 0 {
 			return read, removed, err
@@ -83,19 +83,19 @@ func (s *Service) sweep(ctx context.Context, before *looked) (read, removed int,
 	}
 }
 
-// remove proposes to delete those of rows that have been kept for long enough, and
+// deleteExpired proposes to delete those of rows that have been kept for long enough, and
 // returns how many were.
-func (s *Service) remove(ctx context.Context, rows []fsm.Ended, sweep *looked) (removed int, err error) {
+func (s *Service) deleteExpired(ctx context.Context, rows []fsm.Ended, sweep *blockCache) (removed int, err error) {
 	var ids []job.ID
 	for i := range rows {
-		until := sweep.rules.keepUntil(&rows[i])
-		sweep.note(&rows[i], until)
-		if rows[i].FinishedAt != 0 && until <= sweep.began {
+		until := sweep.rules.expiresAt(&rows[i])
+		sweep.observe(&rows[i], until)
+		if rows[i].FinishedAt != 0 && until <= sweep.startedAt {
 			ids = append(ids, rows[i].ID)
 		}
 	}
 	for len(ids) > 0 {
-		n := min(len(ids), deleteMax)
+		n := min(len(ids), maxDeletesPerCommand)
 		results, err := s.propose(ctx, command.Item{Command: &command.Delete{Jobs: ids[:n:n]}})
 		if err != nil {
 			return removed, err
@@ -107,9 +107,9 @@ func (s *Service) remove(ctx context.Context, rows []fsm.Ended, sweep *looked) (
 	return removed, nil
 }
 
-// forgetAgents removes the rows of agents that have been gone for long, and of all that are
+// pruneAgents removes the rows of agents that have been gone for long, and of all that are
 // gone when such rows take too much memory.
-func (s *Service) forgetAgents(ctx context.Context) error {
+func (s *Service) pruneAgents(ctx context.Context) error {
 	before := job.TimeOf(time.Now())
 	if !s.machine.Crowded() {
 		before = before.Add(-s.machine.Settings().Settings().AgentRetention)
@@ -129,13 +129,13 @@ func (s *Service) forgetAgents(ctx context.Context) error {
 	return err
 }
 
-// stickyFor is how long it is remembered which agent has a sticky key that is not used.
-const stickyFor = job.Day
+// stickyKeyTTL is how long it is remembered which agent has a sticky key that is not used.
+const stickyKeyTTL = job.Day
 
-// forgetSticky removes sticky keys that were not used for long, and sooner when rows take too much
+// pruneStickyKeys removes sticky keys that were not used for long, and sooner when rows take too much
 // memory.
-func (s *Service) forgetSticky(ctx context.Context) error {
-	keep := stickyFor
+func (s *Service) pruneStickyKeys(ctx context.Context) error {
+	keep := stickyKeyTTL
 	if s.machine.Crowded() {
 		keep = 2 * job.Hour
 	}
@@ -147,12 +147,12 @@ func (s *Service) forgetSticky(ctx context.Context) error {
 	return err
 }
 
-// trimLoop keeps the stored feed at its size.
-func (s *Service) trimLoop(ctx context.Context, _ uint64) error {
-	for leader.Sleep(ctx, trimEvery) {
-		through, ok := s.machine.FeedToTrim(s.waitsSeen())
+// trimFeedLoop keeps the stored feed at its size.
+func (s *Service) trimFeedLoop(ctx context.Context, _ uint64) error {
+	for leader.Sleep(ctx, trimInterval) {
+		through, ok := s.machine.FeedToTrim(s.waitsIndex())
 		// What the scheduler has not heard of yet is kept: without it the term would end.
-		through = min(through, max(s.heard(), 1)-1)
+		through = min(through, max(s.feedIndex(), 1)-1)
 		if !ok || through == 0 {
 			continue
 		}

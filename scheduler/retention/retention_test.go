@@ -13,17 +13,17 @@ import (
 	"github.com/orrery-io/orrery/fsm/fsmtest"
 )
 
-// play runs a test in a bubble, with a service that leads.
-func play(t *testing.T, f func(t *testing.T, l *fsmtest.Log)) {
+// runTest runs a test in a bubble, with a service that leads.
+func runTest(t *testing.T, f func(t *testing.T, l *fsmtest.Log)) {
 	t.Helper()
 	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
 		t.Helper()
-		defer l.Lead(New(Config{Machine: l.Machine, Propose: l.Propose, Heard: func() uint64 { return 0 }}).Lead)()
+		defer l.Lead(New(Config{Machine: l.Machine, Propose: l.Propose, FeedIndex: func() uint64 { return 0 }}).Lead)()
 		f(t, l)
 	})
 }
 
-func pass(d time.Duration) {
+func advance(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
 }
@@ -39,7 +39,7 @@ func set(l *fsmtest.Log, name string, value job.Duration) {
 }
 
 func TestEndedJobs(t *testing.T) {
-	play(t, func(t *testing.T, l *fsmtest.Log) {
+	runTest(t, func(t *testing.T, l *fsmtest.Log) {
 		set(l, "retention_completed", job.Hour)
 		end := func(spec job.Spec, outcome job.Outcome, next job.State) job.ID {
 			id := l.Record(submission(spec))[0].Job
@@ -58,33 +58,33 @@ func TestEndedJobs(t *testing.T) {
 			}
 			return err == nil
 		}
-		pass(5 * time.Minute)
+		advance(5 * time.Minute)
 		if exists(short) || !exists(long) || !exists(failed) || !exists(keyed) {
 			t.Error("after five minutes only the first should be gone")
 		}
-		pass(time.Hour)
+		advance(time.Hour)
 		if exists(long) || !exists(failed) {
 			t.Error("after an hour only the failed one should be left")
 		}
-		pass(22 * time.Hour)
+		advance(22 * time.Hour)
 		if !exists(keyed) {
 			t.Error("the job was forgotten with its key, which counts for a day")
 		}
 		set(l, "idempotency_key_lifetime", job.Hour)
-		pass(2 * time.Minute)
+		advance(2 * time.Minute)
 		if exists(keyed) {
 			t.Error("a shorter lifetime of keys has no effect")
 		}
 		set(l, "retention_failed", job.Day)
-		pass(2 * time.Hour)
+		advance(2 * time.Hour)
 		if exists(failed) {
 			t.Error("a shorter retention has no effect on what has ended already")
 		}
 	})
 }
 
-func TestSweepsSoonerWhenMuchIsToForget(t *testing.T) {
-	play(t, func(t *testing.T, l *fsmtest.Log) {
+func TestSweepsSoonerWithBacklog(t *testing.T) {
+	runTest(t, func(t *testing.T, l *fsmtest.Log) {
 		end := func(n int) {
 			submits, cancels := make([]command.Command, n), make([]command.Command, n)
 			for i := range submits {
@@ -102,58 +102,58 @@ func TestSweepsSoonerWhenMuchIsToForget(t *testing.T) {
 			}
 			return q.Counts[job.Cancelled]
 		}
-		end(sweepSlice)
-		pass(35 * time.Second)
+		end(sweepPageSize)
+		advance(35 * time.Second)
 		end(10)
-		pass(29 * time.Second)
+		advance(29 * time.Second)
 		if n := left(); n != 10 {
 			t.Errorf("after the first sweep %d are left, want the 10 whose time has not come", n)
 		}
-		pass(10 * time.Second)
+		advance(10 * time.Second)
 		if n := left(); n != 0 {
 			t.Errorf("%d are left", n)
 		}
 		end(10)
-		pass(40 * time.Second)
+		advance(40 * time.Second)
 		if n := left(); n != 10 {
 			t.Errorf("%d are left: a sweep that removed little is not followed by another one so soon", n)
 		}
 	})
 }
 
-func TestAnAgentGoneForMoreThanADayIsForgotten(t *testing.T) {
-	play(t, func(t *testing.T, l *fsmtest.Log) {
+func TestAgentIsPrunedAfterADay(t *testing.T) {
+	runTest(t, func(t *testing.T, l *fsmtest.Log) {
 		for _, id := range []string{"gone", "here"} {
 			l.Record(&command.SetAgent{Agent: job.Agent{ID: id, Name: id, Slots: 1, Status: job.AgentReady, Session: id, Node: "n1"}})
 		}
 		l.Record(&command.AgentGone{ID: "gone", Session: "gone", Status: job.AgentDisconnected})
-		pass(23 * time.Hour)
+		advance(23 * time.Hour)
 		if n := len(l.Machine.Agents()); n != 2 {
 			t.Errorf("%d agents are known after 23 hours", n)
 		}
-		pass(2 * time.Hour)
+		advance(2 * time.Hour)
 		if all := l.Machine.Agents(); len(all) != 1 || all[0].ID != "here" {
 			t.Errorf("got %+v", all)
 		}
 	})
 }
 
-// large is a state machine whose feed is always too large.
-type large struct{ *fsm.Machine }
+// largeFeedMachine is a state machine whose feed is always too large.
+type largeFeedMachine struct{ *fsm.Machine }
 
-func (large) FeedToTrim(uint64) (uint64, bool) { return 1000, true }
+func (largeFeedMachine) FeedToTrim(uint64) (uint64, bool) { return 1000, true }
 
-func TestTheFeedIsNeverCutBeforeTheLeaderHasHeardOfIt(t *testing.T) {
+func TestFeedIsNotTrimmedPastTheLeader(t *testing.T) {
 	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
 		last := l.Record(submission(job.Spec{}))[0].Index
 		var heard atomic.Uint64
-		defer l.Lead(New(Config{Machine: large{l.Machine}, Propose: l.Propose, Heard: heard.Load}).Lead)()
-		pass(20 * time.Second)
+		defer l.Lead(New(Config{Machine: largeFeedMachine{l.Machine}, Propose: l.Propose, FeedIndex: heard.Load}).Lead)()
+		advance(20 * time.Second)
 		if first := l.Machine.FirstEvent(); first.Index != 0 {
 			t.Errorf("the feed begins after %s, and the leader has heard of nothing", first)
 		}
 		heard.Store(last)
-		pass(20 * time.Second)
+		advance(20 * time.Second)
 		if first := l.Machine.FirstEvent(); first.Index != last-1 {
 			t.Errorf("the feed begins after %s, want %d", first, last-1)
 		}

@@ -13,17 +13,17 @@ import (
 // cluster. They are asked when a job may be forgotten, so a change counts for what has ended
 // before.
 type rules struct {
-	cluster       [10]job.Duration // by state
-	keys          job.Duration     // how long an idempotency key is known at least
-	types, queues map[job.Key]job.Retention
-	namespaces    map[string]job.Retention
+	cluster        [10]job.Duration // by state
+	idempotencyTTL job.Duration     // how long an idempotency key is known at least
+	types, queues  map[job.Key]job.Retention
+	namespaces     map[string]job.Retention
 }
 
-// rules are those that there are now.
-func (s *Service) rules() *rules {
+// currentRules are those that there are now.
+func (s *Service) currentRules() *rules {
 	settings := s.machine.Settings().Settings()
 	r := &rules{
-		cluster: settings.Retention, keys: settings.KeyLifetime,
+		cluster: settings.Retention, idempotencyTTL: settings.KeyLifetime,
 		types: map[job.Key]job.Retention{}, queues: map[job.Key]job.Retention{}, namespaces: map[string]job.Retention{},
 	}
 	for _, t := range s.machine.Types() {
@@ -44,11 +44,11 @@ func (s *Service) rules() *rules {
 	return r
 }
 
-// named reports whether it matters of which queue and type a job is.
-func (r *rules) named() bool { return len(r.types)+len(r.queues)+len(r.namespaces) > 0 }
+// hasOverrides reports whether it matters of which queue and type a job is.
+func (r *rules) hasOverrides() bool { return len(r.types)+len(r.queues)+len(r.namespaces) > 0 }
 
-func (r *rules) same(o *rules) bool {
-	return r.cluster == o.cluster && r.keys == o.keys &&
+func (r *rules) equal(o *rules) bool {
+	return r.cluster == o.cluster && r.idempotencyTTL == o.idempotencyTTL &&
 		maps.Equal(r.types, o.types) && maps.Equal(r.queues, o.queues) && maps.Equal(r.namespaces, o.namespaces)
 }
 
@@ -72,22 +72,22 @@ func (r *rules) shortest() job.Duration {
 	return least
 }
 
-// keepUntil is when an ended job may be forgotten: after its retention, not before its
+// expiresAt is when an ended job may be forgotten: after its retention, not before its
 // idempotency key, and not while it is in the way of others that are the same.
-func (r *rules) keepUntil(row *fsm.Ended) job.Time {
+func (r *rules) expiresAt(row *fsm.Ended) job.Time {
 	keep := row.Retention
-	if keep == 0 && r.named() {
-		keep = r.keptFor(row)
+	if keep == 0 && r.hasOverrides() {
+		keep = r.overrideFor(row)
 	}
 	until := max(row.FinishedAt.Add(cmp.Or(keep, r.cluster[row.State])), row.HeldUntil)
 	if row.Keyed {
-		until = max(until, row.CreatedAt.Add(r.keys))
+		until = max(until, row.CreatedAt.Add(r.idempotencyTTL))
 	}
 	return until
 }
 
-// keptFor is what type, queue and namespace say of a job; zero is nothing.
-func (r *rules) keptFor(row *fsm.Ended) job.Duration {
+// overrideFor is what type, queue and namespace say of a job; zero is nothing.
+func (r *rules) overrideFor(row *fsm.Ended) job.Duration {
 	namespace, _ := row.Queue.Split()
 	typ, queue, space := r.types[job.KeyOf(namespace, row.Type)], r.queues[row.Queue], r.namespaces[namespace]
 	return cmp.Or(typ.ForState(row.State), queue.ForState(row.State), space.ForState(row.State))

@@ -34,10 +34,10 @@ func end(l *fsmtest.Log, namespace string, spec job.Spec) job.ID {
 
 func keep(d job.Duration) *job.Retention { return &job.Retention{Completed: d} }
 
-// TestTheMostSpecificCounts ends jobs of which everybody says something, and looks in which
+// TestMostSpecificRuleWins ends jobs of which everybody says something, and looks in which
 // order they go.
-func TestTheMostSpecificCounts(t *testing.T) {
-	play(t, func(t *testing.T, l *fsmtest.Log) {
+func TestMostSpecificRuleWins(t *testing.T) {
+	runTest(t, func(t *testing.T, l *fsmtest.Log) {
 		set(l, "retention_completed", 5*job.Hour)
 		l.Record(&command.SetNamespace{Name: "team-a"})
 		within := func(c command.Command) {
@@ -59,44 +59,44 @@ func TestTheMostSpecificCounts(t *testing.T) {
 			_, err := l.Machine.Job(t.Context(), id)
 			return err == nil
 		}
-		pass(30 * time.Minute)
+		advance(30 * time.Minute)
 		for gone := 0; gone <= len(ids); gone++ {
 			for i, id := range ids {
 				if exists(id) != (i >= gone) {
 					t.Errorf("after %d hours and a half job %d exists: %t", gone, i+1, i < gone)
 				}
 			}
-			pass(time.Hour)
+			advance(time.Hour)
 		}
 		// A change counts for what has ended before.
 		id := end(l, "team-a", job.Spec{Queue: "mail"})
-		pass(10 * time.Minute)
+		advance(10 * time.Minute)
 		within(&command.SetRetention{Queue: "mail", Retention: keep(job.Minute)})
-		pass(2 * time.Minute)
+		advance(2 * time.Minute)
 		if exists(id) {
 			t.Error("a shorter retention of the queue has no effect")
 		}
 	})
 }
 
-// counting counts the jobs that are read.
-type counting struct {
+// countingMachine counts the jobs that are read.
+type countingMachine struct {
 	*fsm.Machine
 	read *atomic.Int64
 }
 
-func (m counting) EndedJobs(ctx context.Context, q fsm.EndedQuery) ([]fsm.Ended, job.ID, error) {
+func (m countingMachine) EndedJobs(ctx context.Context, q fsm.EndedQuery) ([]fsm.Ended, job.ID, error) {
 	rows, next, err := m.Machine.EndedJobs(ctx, q)
 	m.read.Add(int64(len(rows)))
 	return rows, next, err
 }
 
-// TestWhatIsKeptForLongIsNotReadAgain keeps jobs of one queue for longer than others: a sweep
+// TestLongRetainedJobsAreNotReread keeps jobs of one queue for longer than others: a sweep
 // must not read all of them every minute.
-func TestWhatIsKeptForLongIsNotReadAgain(t *testing.T) {
+func TestLongRetainedJobsAreNotReread(t *testing.T) {
 	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
 		var read atomic.Int64
-		defer l.Lead(New(Config{Machine: counting{l.Machine, &read}, Propose: l.Propose, Heard: func() uint64 { return 0 }}).Lead)()
+		defer l.Lead(New(Config{Machine: countingMachine{l.Machine, &read}, Propose: l.Propose, FeedIndex: func() uint64 { return 0 }}).Lead)()
 		l.Record(&command.SetRetention{Queue: "kept", Retention: keep(4 * job.Hour)})
 		set(l, "retention_completed", job.Minute)
 		const n = 3000 // enough for segments
@@ -112,19 +112,19 @@ func TestWhatIsKeptForLongIsNotReadAgain(t *testing.T) {
 			ends[i] = &command.Finish{Job: ids[i].Job, Fence: job.Fence(r.Index), Outcome: job.OutcomeCompleted, Next: job.Completed}
 		}
 		l.Record(ends...)
-		pass(10 * time.Minute)
+		advance(10 * time.Minute)
 		read.Store(0)
-		pass(time.Hour)
+		advance(time.Hour)
 		if got := read.Load(); got > n/10 {
 			t.Errorf("in an hour %d jobs were read, of which there are %d and none is to be forgotten", got, n)
 		}
-		pass(3 * time.Hour)
+		advance(3 * time.Hour)
 		if q, err := l.Machine.Queue("kept"); err != nil || q.Counts[job.Completed] != 0 {
 			t.Errorf("after four hours there are %+v, %v", q.Counts, err)
 		}
 		// Others of the same blocks are still found in time.
 		id := end(l, "", job.Spec{})
-		pass(3 * time.Minute)
+		advance(3 * time.Minute)
 		if _, err := l.Machine.Job(t.Context(), id); !errors.Is(err, job.ErrJobNotFound) {
 			t.Errorf("a job that is kept for a minute is there after three: %v", err)
 		}

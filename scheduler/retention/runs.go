@@ -8,15 +8,15 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-func (s *Service) runs() *table[*job.Run] {
-	return &table[*job.Run]{
-		list: s.machine.AllRuns, judge: s.judgeRun,
-		remove: func(ids []job.ID) command.Command { return &command.DeleteRuns{Runs: ids, Anywhere: true} },
+func (s *Service) runSweeper() *tableSweeper[*job.Run] {
+	return &tableSweeper[*job.Run]{
+		list: s.machine.AllRuns, expiry: s.runExpiry,
+		deleteCommand: func(ids []job.ID) command.Command { return &command.DeleteRuns{Runs: ids, Anywhere: true} },
 	}
 }
 
-// runEnds are the states of jobs that are kept as long as runs which have ended so.
-var runEnds = map[job.RunState]job.State{
+// runStateToJobState are the states of jobs that are kept as long as runs which have ended so.
+var runStateToJobState = map[job.RunState]job.State{
 	job.RunCompleted: job.Completed, job.RunFailed: job.Failed, job.RunCancelled: job.Cancelled, job.RunTimedOut: job.TimedOut,
 }
 
@@ -25,28 +25,28 @@ var runEnds = map[job.RunState]job.State{
 // would start a new chain and escape the limits.
 const minCausedRetention = 10 * job.Minute
 
-// judgeRun returns when a run may be deleted. The retention comes from its definition, or else is that
+// runExpiry returns when a run may be deleted. The retention comes from its definition, or else is that
 // of a job in the same state. A child is kept as long as its parent, which may need to compensate it.
-func (s *Service) judgeRun(ctx context.Context, r *rules, x *job.Run, now job.Time) verdict {
+func (s *Service) runExpiry(ctx context.Context, r *rules, x *job.Run, now job.Time) rowExpiry {
 	var least job.Duration
 	if x.Cause.Kind == "event" || x.Cause.Kind == "run" {
 		least = minCausedRetention
 	}
 	keep := func(state job.State) job.Duration {
-		return max(least, cmp.Or(x.Retention, r.keptIn(x.Namespace, state)))
+		return max(least, cmp.Or(x.Retention, r.namespaceRetention(x.Namespace, state)))
 	}
 	// It may end at any moment and in any way, also once more.
 	due := now.Add(max(1, min(keep(job.Completed), keep(job.Failed), keep(job.Cancelled), keep(job.TimedOut))))
 	if x.State.Ended() {
-		due = min(due, x.EndedAt.Add(keep(cmp.Or(runEnds[x.State], job.Failed))))
+		due = min(due, x.EndedAt.Add(keep(cmp.Or(runStateToJobState[x.State], job.Failed))))
 	}
 	if due <= now && x.Parent != nil {
 		switch parent, err := s.machine.WorkflowRun(ctx, x.Parent.Run); {
 		case err == nil:
-			due = max(now+1, s.judgeRun(ctx, r, parent, now).due)
+			due = max(now+1, s.runExpiry(ctx, r, parent, now).expiresAt)
 		case job.KindOf(err) != job.NotFound:
 			due = now + 1
 		}
 	}
-	return verdict{x.ID, x.Namespace, due}
+	return rowExpiry{x.ID, x.Namespace, due}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 func TestEndedRuns(t *testing.T) {
-	play(t, func(t *testing.T, l *fsmtest.Log) {
+	runTest(t, func(t *testing.T, l *fsmtest.Log) {
 		set(l, "retention_completed", job.Hour)
 		l.Record(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 		spec := job.RunSpec{Workflow: "w", Version: 1, Depth: 1}
@@ -36,11 +36,11 @@ func TestEndedRuns(t *testing.T) {
 		for _, id := range []job.ID{child, short, long} {
 			end(id)
 		}
-		pass(20 * time.Minute)
+		advance(20 * time.Minute)
 		if exists(short) || !exists(long) {
 			t.Error("after 20 minutes only the one that says so should be forgotten")
 		}
-		pass(time.Hour)
+		advance(time.Hour)
 		if exists(long) || !exists(child) || !exists(open) {
 			t.Error("after an hour the open one should be left, and the one that it has begun")
 		}
@@ -49,7 +49,7 @@ func TestEndedRuns(t *testing.T) {
 
 func TestRuns_areNotReadWithEverySweep(t *testing.T) {
 	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
-		const all = 2*deleteMax + 7
+		const all = 2*maxDeletesPerCommand + 7
 		l.Record(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 		var starts []command.Command
 		for range all {
@@ -57,7 +57,7 @@ func TestRuns_areNotReadWithEverySweep(t *testing.T) {
 		}
 		first := l.Record(starts...)[0].Job
 		s := New(Config{Machine: l.Machine, Propose: l.Propose})
-		runs, read := s.runs(), 0
+		runs, read := s.runSweeper(), 0
 		runs.list = func(ctx context.Context, after job.ID, limit int) ([]*job.Run, error) {
 			rows, err := l.Machine.AllRuns(ctx, after, limit)
 			read += len(rows)
@@ -76,18 +76,18 @@ func TestRuns_areNotReadWithEverySweep(t *testing.T) {
 		sweep("by other rules", all)
 		head := job.RunStatus{State: job.RunCompleted, EndedAt: job.TimeOf(time.Now())}
 		l.Record(&command.AdvanceRun{Run: first, Change: job.RunTransition{Status: head, Ended: true}})
-		pass(time.Hour)
+		advance(time.Hour)
 		sweep("when one that was open may be due", all)
 		if _, err := l.Machine.WorkflowRun(t.Context(), first); job.KindOf(err) != job.NotFound {
 			t.Errorf("the run that has ended an hour ago: %v", err)
 		}
-		sweep("after a page has changed", deleteMax+7)
+		sweep("after a page has changed", maxDeletesPerCommand+7)
 		sweep("at last", 7)
 	})
 }
 
 func TestCausedRunsOutliveShortRetention(t *testing.T) {
-	play(t, func(t *testing.T, l *fsmtest.Log) {
+	runTest(t, func(t *testing.T, l *fsmtest.Log) {
 		set(l, "retention_completed", job.Minute)
 		l.Record(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 		ids := map[string]job.ID{}
@@ -98,7 +98,7 @@ func TestCausedRunsOutliveShortRetention(t *testing.T) {
 			l.Record(&command.AdvanceRun{Run: ids[cause], Change: job.RunTransition{Status: head, Ended: true}})
 		}
 		for _, early := range []bool{true, false} {
-			pass(8 * time.Minute)
+			advance(8 * time.Minute)
 			for cause, id := range ids {
 				if _, err := l.Machine.WorkflowRun(t.Context(), id); (err == nil) != (early && cause != "") {
 					t.Errorf("cause %q, within ten minutes %t: got %v", cause, early, err)

@@ -40,12 +40,12 @@ type Config struct {
 	Machine Machine
 	// Propose hands decisions to the log.
 	Propose leader.Propose
-	// Heard is the log index up to which the leader has followed the feed: what comes
+	// FeedIndex is the log index up to which the leader has followed the feed: what comes
 	// after it is not trimmed.
-	Heard func() uint64
-	// WaitsSeen returns the log index up to which workflow steps that wait for events have processed
+	FeedIndex func() uint64
+	// WaitsIndex returns the log index up to which workflow steps that wait for events have processed
 	// the feed. Nil means that no step waits.
-	WaitsSeen func() uint64
+	WaitsIndex func() uint64
 	// Log is where to say what happens; nil is nowhere.
 	Log *slog.Logger
 	// Registerer is where the metrics go; nil is nowhere.
@@ -54,22 +54,22 @@ type Config struct {
 
 // Service forgets what has been kept for long enough.
 type Service struct {
-	machine   Machine
-	propose   leader.Propose
-	heard     func() uint64
-	waitsSeen func() uint64
-	log       *slog.Logger
-	deleted   prometheus.Counter
+	machine    Machine
+	propose    leader.Propose
+	feedIndex  func() uint64
+	waitsIndex func() uint64
+	log        *slog.Logger
+	deleted    prometheus.Counter
 }
 
 // New returns a Service. It starts nothing.
 func New(cfg Config) *Service {
 	log := cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
-	if cfg.WaitsSeen == nil {
-		cfg.WaitsSeen = func() uint64 { return math.MaxUint64 }
+	if cfg.WaitsIndex == nil {
+		cfg.WaitsIndex = func() uint64 { return math.MaxUint64 }
 	}
 	return &Service{
-		machine: cfg.Machine, propose: leader.Retrying(cfg.Propose, log), heard: cfg.Heard, waitsSeen: cfg.WaitsSeen, log: log,
+		machine: cfg.Machine, propose: leader.Retrying(cfg.Propose, log), feedIndex: cfg.FeedIndex, waitsIndex: cfg.WaitsIndex, log: log,
 		deleted: promauto.With(cfg.Registerer).NewCounter(prometheus.CounterOpts{
 			Name: "orrery_scheduler_deleted_jobs_total", Help: "Ended jobs removed at the end of their retention.",
 		}),
@@ -79,6 +79,6 @@ func New(cfg Config) *Service {
 // Lead works for one term, until ctx ends.
 func (s *Service) Lead(ctx context.Context, term uint64) error {
 	return leader.Run(ctx, term, []leader.Service{
-		{Name: "sweep", Lead: s.sweepLoop}, {Name: "trim", Lead: s.trimLoop}, {Name: "orphans", Lead: s.orphanLoop},
+		{Name: "sweep", Lead: s.sweepLoop}, {Name: "trim", Lead: s.trimFeedLoop}, {Name: "orphans", Lead: s.orphanLoop},
 	})
 }

@@ -18,9 +18,9 @@ var (
 		"the run would record more than %d MiB in one transition; store large values elsewhere and pass references", maxTransitionBytes>>20)
 )
 
-// permanent reports whether computing a transition again would return the same error.
-func permanent(err error) bool {
-	return leader.Permanent(err) || definitionError(err)
+// isPermanent reports whether computing a transition again would return the same error.
+func isPermanent(err error) bool {
+	return leader.IsPermanent(err) || isDefinitionError(err)
 }
 
 // maxPanics is how many consecutive panics abort a run. A single one may depend on passing state.
@@ -40,8 +40,8 @@ func (s *shard) panicsRepeatedly(id job.ID, err error) bool {
 	return n >= maxPanics
 }
 
-// definitionError reports whether a run's definition or parent is missing or cannot be parsed.
-func definitionError(err error) bool {
+// isDefinitionError reports whether a run's definition or parent is missing or cannot be parsed.
+func isDefinitionError(err error) bool {
 	e, ok := errors.AsType[*job.Error](err)
 	return ok && (e.Kind == job.NotFound || e.Code == codeUnreadable)
 }
@@ -49,9 +49,9 @@ func definitionError(err error) bool {
 // abort returns a transition that fails a run after a permanent error and cancels its open steps.
 // It does not use the definition, so compensation and finally steps do not run. A run that has
 // ended fails again only if it was asked to resume, because its parent may be waiting for that.
-func (t *term) abort(ctx context.Context, r *job.Run, cause error) (*turn, error) {
+func (t *term) abort(ctx context.Context, r *job.Run, cause error) (*transition, error) {
 	c := &command.AdvanceRun{Run: r.ID, Turn: r.TransitionCount, Change: job.RunTransition{Consumed: len(r.Inbox), Status: r.RunStatus}}
-	w := &world{term: t, ctx: ctx, run: r, now: t.wall()}
+	w := &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow()}
 	if h := &c.Change.Status; !h.State.Ended() || r.HasMessage(job.RunCompensate) || r.HasMessage(job.RunRetry) {
 		h.State, h.Outcome, h.EndedAt, h.Error = job.RunFailed, job.RunFailed, w.now, abortError(cause)
 		h.NeedsLeader, h.WakeAt, h.Deadline, h.PausedAt, h.PausedBy, h.Signals, h.Output = false, 0, 0, 0, "", nil, nil
@@ -62,16 +62,16 @@ func (t *term) abort(ctx context.Context, r *job.Run, cause error) (*turn, error
 			}
 		}
 	}
-	if w.fault != nil {
-		return nil, w.fault
+	if w.err != nil {
+		return nil, w.err
 	}
-	return &turn{run: r, next: r.WithTransition(&c.Change), command: c, aborts: true}, nil
+	return &transition{run: r, next: r.WithTransition(&c.Change), command: c, aborts: true}, nil
 }
 
 func abortError(cause error) *job.RunError {
 	e := &job.RunError{Kind: "internal", Message: cause.Error()}
 	switch {
-	case definitionError(cause):
+	case isDefinitionError(cause):
 		e.Kind = "definition"
 	case job.KindOf(cause) == job.TooLarge:
 		e.Kind = "too_large"
@@ -80,7 +80,7 @@ func abortError(cause error) *job.RunError {
 }
 
 // abortStep adds the cancellation of an open step, and of its jobs and runs, to c.
-func (t *term) abortStep(c *command.AdvanceRun, open *job.RunStep, w *world) {
+func (t *term) abortStep(c *command.AdvanceRun, open *job.RunStep, w *runEnv) {
 	const reason = "the run was aborted"
 	why := &job.RunError{Step: open.ID, Kind: "stopped", Message: reason}
 	c.Change.Status.EndedSteps++
@@ -89,14 +89,14 @@ func (t *term) abortStep(c *command.AdvanceRun, open *job.RunStep, w *world) {
 		StartedAt: open.StartedAt, EndedAt: w.now, EndOrder: c.Change.Status.EndedSteps, Error: why,
 	}
 	if open.Job != 0 || open.Run != 0 {
-		t.stop(c, &workflow.Stop{Job: open.Job, Run: open.Run, Reason: reason}, w)
+		t.addCancellation(c, &workflow.Cancellation{Job: open.Job, Run: open.Run, Reason: reason}, w)
 	}
 	if open.Loop != nil {
 		step.Loop = new(*open.Loop)
 		step.Loop.Failed, step.Loop.Running = open.Loop.Failed+open.Loop.Running, 0
-		for _, item := range w.running(open.ID) {
+		for _, item := range w.runningItems(open.ID) {
 			if item.Job != 0 || item.Child != 0 {
-				t.stop(c, &workflow.Stop{Job: item.Job, Run: item.Child, Reason: reason}, w)
+				t.addCancellation(c, &workflow.Cancellation{Job: item.Job, Run: item.Child, Reason: reason}, w)
 			}
 			cancelled := *item
 			cancelled.State, cancelled.EndedAt, cancelled.Error = job.StepCancelled, w.now, why

@@ -11,7 +11,7 @@ import (
 )
 
 // trackLargest records the size of the largest transition that is proposed from now on.
-func (b *bundle) trackLargest() *int {
+func (b *harness) trackLargest() *int {
 	largest := new(int)
 	b.Refuse(func(items []command.Item) error {
 		for i := range items {
@@ -25,7 +25,7 @@ func (b *bundle) trackLargest() *int {
 }
 
 func TestTransitionInflatedByDefaultsIsSplit(t *testing.T) {
-	play(t, `{workflow: w, steps: [{id: each, foreach: "${{ range(30) }}", workflow: child}]}`, func(b *bundle) {
+	runTest(t, `{workflow: w, steps: [{id: each, foreach: "${{ range(30) }}", workflow: child}]}`, func(b *harness) {
 		b.set("child", `input: {c: {default: "`+strings.Repeat("x", 200<<10)+`"}}, steps: [{log: x}]`)
 		synctest.Wait()
 		largest := b.trackLargest()
@@ -38,7 +38,7 @@ func TestTransitionInflatedByDefaultsIsSplit(t *testing.T) {
 }
 
 func TestLargeInboxIsConsumedInParts(t *testing.T) {
-	playOnce(t, `{workflow: w, steps: [{foreach: "${{ range(30) }}", job: one}]}`, false, func(b *bundle) {
+	runTestOnce(t, `{workflow: w, steps: [{foreach: "${{ range(30) }}", job: one}]}`, false, func(b *harness) {
 		id := b.start("{}")
 		synctest.Wait()
 		b.stop()
@@ -70,28 +70,28 @@ func TestLargeInboxIsConsumedInParts(t *testing.T) {
 }
 
 func TestOversizedTransitionAbortsTheRun(t *testing.T) {
-	playOnce(t, "{workflow: w, steps: [{delay: 1h}]}", false, func(b *bundle) {
+	runTestOnce(t, "{workflow: w, steps: [{delay: 1h}]}", false, func(b *harness) {
 		r := b.run(b.start("{}"))
 		synctest.Wait()
 		r = new(*b.run(r.ID))
 		r.Inbox = []job.RunMessage{{Kind: job.RunSignal, Name: "s", Payload: make(job.JSON, maxTransitionBytes)}}
 		leader := b.service.term.Load()
-		_, err := leader.turnOf(b.t.Context(), r, &world{term: leader, ctx: b.t.Context(), run: r, now: leader.wall()})
-		if !permanent(err) || abortError(err).Kind != "too_large" {
+		_, err := leader.transitionFor(b.t.Context(), r, &runEnv{term: leader, ctx: b.t.Context(), run: r, now: leader.wallNow()})
+		if !isPermanent(err) || abortError(err).Kind != "too_large" {
 			b.t.Errorf("error = %v", err)
 		}
 	})
 }
 
 func TestRejectedTransitionFailsOnlyItsRun(t *testing.T) {
-	playOnce(t, "{workflow: w, steps: [{job: one}]}", false, func(b *bundle) {
+	runTestOnce(t, "{workflow: w, steps: [{job: one}]}", false, func(b *harness) {
 		b.stop()
 		// Enough runs that the bad one shares its shard and its proposal with others.
 		var ids []job.ID
-		for range 3 * shards {
+		for range 3 * numShards {
 			ids = append(ids, b.start("{}"))
 		}
-		bad := ids[shards]
+		bad := ids[numShards]
 		b.Refuse(func(items []command.Item) error {
 			for _, it := range items {
 				if c, ok := it.Command.(*command.AdvanceRun); ok && c.Run == bad && len(c.Jobs) > 0 {
@@ -120,14 +120,14 @@ steps:
   - {id: go, needs: [], wait: go}
   - {agents: env=prod, job: three}
 `
-	playOnce(t, source, false, func(b *bundle) {
+	runTestOnce(t, source, false, func(b *harness) {
 		id := b.start("{}")
 		synctest.Wait()
 		agents := b.service.Agents
 		b.service.Agents = func(string, string) []string { panic("bug") }
 		signal := &command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunSignal, Name: "go"}}
 		b.Record(signal)
-		time.Sleep(maxPanics * lookAgain)
+		time.Sleep(maxPanics * retryDelay)
 		b.wantDone("[]")
 		b.wantEnd(id, job.RunFailed, "internal error")
 
@@ -140,7 +140,7 @@ steps:
 }
 
 func TestUnreadableDefinitionAbortsTheRun(t *testing.T) {
-	playOnce(t, "{workflow: w, steps: [{job: one}]}", false, func(b *bundle) {
+	runTestOnce(t, "{workflow: w, steps: [{job: one}]}", false, func(b *harness) {
 		b.set("w", "steps: [{unknown: 1}]")
 		id := b.Record(&command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 2, Depth: 1}})[0].Job
 		b.wantEnd(id, job.RunFailed, "can't read version 2")

@@ -13,7 +13,7 @@ const checkedStep = `{workflow: w, input: {n: {type: integer}}, steps: [{job: ch
 var checkedType = &command.SetType{Name: "checked", Spec: job.TypeSpec{Schema: job.JSON(`{"properties":{"n":{"maximum":1}}}`)}}
 
 func TestRejectedStepFailsAlone(t *testing.T) {
-	play(t, checkedStep, func(b *bundle) {
+	runTest(t, checkedStep, func(b *harness) {
 		b.Record(checkedType)
 		bad, good := b.start(`{"n":2}`), b.start(`{"n":1}`)
 		if done := b.work(); len(done) != 1 || b.run(good).State != job.RunCompleted {
@@ -26,7 +26,7 @@ func TestRejectedStepFailsAlone(t *testing.T) {
 }
 
 func TestProposerEvaluatesNoSchema(t *testing.T) {
-	playOnce(t, `{workflow: w, steps: [{job: checked}]}`, false, func(b *bundle) {
+	runTestOnce(t, `{workflow: w, steps: [{job: checked}]}`, false, func(b *harness) {
 		b.start(`{}`) // loads the definition
 		b.work()
 		prepared := func() bool {

@@ -13,12 +13,12 @@ import (
 	"github.com/orrery-io/orrery/internal/disk"
 )
 
-func (b *bundle) send(id job.ID, word job.RunMessageKind, text string) {
+func (b *harness) send(id job.ID, word job.RunMessageKind, text string) {
 	b.t.Helper()
 	b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Kind: word, Text: text}})
 }
 
-func (b *bundle) item(id job.ID, step string, n int64) *job.RunItem {
+func (b *harness) item(id job.ID, step string, n int64) *job.RunItem {
 	b.t.Helper()
 	item, err := b.Machine.RunItem(b.t.Context(), job.StepRef{Run: id, Step: step, Item: n})
 	if err != nil || item == nil {
@@ -28,12 +28,12 @@ func (b *bundle) item(id job.ID, step string, n int64) *job.RunItem {
 }
 
 // finishWithLargeResults completes the pending jobs and returns their results, which are all different.
-func (b *bundle) finishWithLargeResults() map[job.ID]string {
+func (b *harness) finishWithLargeResults() map[job.ID]string {
 	b.t.Helper()
 	if err := b.Machine.Flush(b.t.Context()); err != nil {
 		b.t.Fatal(err)
 	}
-	jobs, _, err := b.Machine.Jobs(b.t.Context(), jobsThatWait, 0, 100)
+	jobs, _, err := b.Machine.Jobs(b.t.Context(), pendingJobs, 0, 100)
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -53,7 +53,7 @@ func TestCancellationBehindLargeResults(t *testing.T) {
 		{id: one, job: a}, {id: each, needs: [], foreach: "${{ range(50) }}", limit: 24, job: a}]}]}`
 	for _, level := range []disk.Level{disk.Low, disk.Critical} {
 		t.Run(fmt.Sprint(level), func(t *testing.T) {
-			playOnce(t, source, false, func(b *bundle) {
+			runTestOnce(t, source, false, func(b *harness) {
 				id := b.start("{}")
 				time.Sleep(time.Minute)
 				b.diskLevel.Store(int32(level))
@@ -90,7 +90,7 @@ func TestCancellationBehindLargeResults(t *testing.T) {
 }
 
 func TestCancellationIsRecordedWhileFinallyWaitsForDisk(t *testing.T) {
-	play(t, `{workflow: w, steps: [{delay: 1h}], finally: [{job: tidy, with: 1}]}`, func(b *bundle) {
+	runTest(t, `{workflow: w, steps: [{delay: 1h}], finally: [{job: tidy, with: 1}]}`, func(b *harness) {
 		id := b.start("{}")
 		time.Sleep(time.Minute)
 		b.diskLevel.Store(int32(disk.Critical))
@@ -108,7 +108,7 @@ func TestCancellationIsRecordedWhileFinallyWaitsForDisk(t *testing.T) {
 }
 
 func TestFullInboxAcceptsCancellationAndPause(t *testing.T) {
-	playOnce(t, `{workflow: w, steps: [{delay: 1h}]}`, false, func(b *bundle) {
+	runTestOnce(t, `{workflow: w, steps: [{delay: 1h}]}`, false, func(b *harness) {
 		id := b.start("{}")
 		synctest.Wait()
 		b.stop()
@@ -133,7 +133,7 @@ func TestFullInboxAcceptsCancellationAndPause(t *testing.T) {
 }
 
 func TestPauseAfterResumeIsNotDeduplicated(t *testing.T) {
-	playOnce(t, `{workflow: w, steps: [{delay: 1h}]}`, false, func(b *bundle) {
+	runTestOnce(t, `{workflow: w, steps: [{delay: 1h}]}`, false, func(b *harness) {
 		id := b.start("{}")
 		synctest.Wait()
 		b.stop()
@@ -148,7 +148,7 @@ func TestPauseAfterResumeIsNotDeduplicated(t *testing.T) {
 const nestedLoops = `{workflow: w, steps: [{id: a, foreach: [1], steps: [{id: b, foreach: [1], steps: [{delay: 1h}]}]}]}`
 
 func TestDescendantsDoNotCopyTheReason(t *testing.T) {
-	playOnce(t, nestedLoops, false, func(b *bundle) {
+	runTestOnce(t, nestedLoops, false, func(b *harness) {
 		id := b.start("{}")
 		time.Sleep(time.Minute)
 		child := b.item(id, "a", 1).Child
@@ -172,7 +172,7 @@ func TestDescendantsDoNotCopyTheReason(t *testing.T) {
 }
 
 func TestDescendantOfDeletedRunCannotBeRetried(t *testing.T) {
-	playOnce(t, nestedLoops, false, func(b *bundle) {
+	runTestOnce(t, nestedLoops, false, func(b *harness) {
 		id := b.start("{}")
 		time.Sleep(time.Minute)
 		child := b.item(id, "a", 1).Child

@@ -12,7 +12,7 @@ import (
 )
 
 // allRuns returns all runs once the service is idle.
-func (b *bundle) allRuns() []*job.Run {
+func (b *harness) allRuns() []*job.Run {
 	b.t.Helper()
 	synctest.Wait()
 	if err := b.Machine.Flush(b.t.Context()); err != nil {
@@ -26,7 +26,7 @@ func (b *bundle) allRuns() []*job.Run {
 }
 
 // wantChain checks the number of runs, that all have ended, and that the limit was reported.
-func (b *bundle) wantChain(runs int, limit string) {
+func (b *harness) wantChain(runs int, limit string) {
 	b.t.Helper()
 	list := b.allRuns()
 	if len(list) != runs {
@@ -56,7 +56,7 @@ func TestChainDepthIsBounded(t *testing.T) {
 		{"step and trigger", "triggers: [{event: {type: run.ended}}], steps: [{workflow: other, wait: false}]", "steps: [{log: x}]"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			playOnce(t, "{workflow: w, "+tt.w+"}", true, func(b *bundle) {
+			runTestOnce(t, "{workflow: w, "+tt.w+"}", true, func(b *harness) {
 				b.set("other", tt.other)
 				synctest.Wait()
 				b.start("{}")
@@ -74,7 +74,7 @@ func TestChainRecursionIsBounded(t *testing.T) {
 		"foreach":  "[{workflow: w, foreach: [1, 2, 3]}]",
 	} {
 		t.Run(name, func(t *testing.T) {
-			playOnce(t, "{workflow: w, steps: "+steps+"}", false, func(b *bundle) {
+			runTestOnce(t, "{workflow: w, steps: "+steps+"}", false, func(b *harness) {
 				b.start("{}")
 				b.wantChain(1+job.MaxChainRecursion, "recursive runs")
 			})
@@ -89,7 +89,7 @@ func TestLoopsExceedChainLimits(t *testing.T) {
 		"foreach": fmt.Sprintf(`{steps: [{log: x}], foreach: "${{ range(%d) }}"}`, job.MaxChainRecursion+1),
 	} {
 		t.Run(name, func(t *testing.T) {
-			playOnce(t, "{workflow: w, steps: ["+step+", {job: one}]}", false, func(b *bundle) {
+			runTestOnce(t, "{workflow: w, steps: ["+step+", {job: one}]}", false, func(b *harness) {
 				b.start("{}")
 				var done []string
 				for range 2 * job.MaxChainDepth {
@@ -105,7 +105,7 @@ func TestLoopsExceedChainLimits(t *testing.T) {
 }
 
 func TestChainLimitSurvivesRestoreAndRetention(t *testing.T) {
-	playOnce(t, "{workflow: w, steps: [{delay: 1s}, {workflow: w, wait: false}, {workflow: w, wait: false}]}", false, func(b *bundle) {
+	runTestOnce(t, "{workflow: w, steps: [{delay: 1s}, {workflow: w, wait: false}, {workflow: w, wait: false}]}", false, func(b *harness) {
 		root := b.start("{}")
 		time.Sleep(3500 * time.Millisecond)
 		if r := b.Record(&command.DeleteRuns{Runs: []job.ID{root}})[0]; r.Count != 0 || !b.run(root).State.Ended() {
@@ -123,7 +123,7 @@ func TestChainLimitSurvivesRestoreAndRetention(t *testing.T) {
 }
 
 func TestWideRunIsNotRecursive(t *testing.T) {
-	playOnce(t, `{workflow: w, steps: [{foreach: "${{ range(1001) }}", limit: 1000, workflow: other}]}`, false, func(b *bundle) {
+	runTestOnce(t, `{workflow: w, steps: [{foreach: "${{ range(1001) }}", limit: 1000, workflow: other}]}`, false, func(b *harness) {
 		b.set("other", "steps: [{log: x}]")
 		id := b.start("{}")
 		time.Sleep(time.Minute)
@@ -132,7 +132,7 @@ func TestWideRunIsNotRecursive(t *testing.T) {
 }
 
 func TestSlowSelfRestartIsNotBounded(t *testing.T) {
-	playOnce(t, "{workflow: w, steps: [{delay: 1m}, {workflow: w, wait: false}]}", false, func(b *bundle) {
+	runTestOnce(t, "{workflow: w, steps: [{delay: 1m}, {workflow: w, wait: false}]}", false, func(b *harness) {
 		b.start("{}")
 		const generations = job.MaxChainDepth + 5
 		time.Sleep(generations*time.Minute + time.Second)
@@ -144,7 +144,7 @@ func TestSlowSelfRestartIsNotBounded(t *testing.T) {
 
 func TestTriggerErrorsDoNotFormACycle(t *testing.T) {
 	const onFault = "triggers: [{event: {type: workflow.untriggered}}], "
-	playOnce(t, "{workflow: w, triggers: [{event: {type: [queue.paused, run.ended]}, input: {unknown: 1}}], input: {a: {}}, steps: [{log: x}]}", false, func(b *bundle) {
+	runTestOnce(t, "{workflow: w, triggers: [{event: {type: [queue.paused, run.ended]}, input: {unknown: 1}}], input: {a: {}}, steps: [{log: x}]}", false, func(b *harness) {
 		b.set("alert", onFault+"steps: [{job: page}]")
 		b.set("broken1", onFault+"input: {a: {}}, steps: [{log: x}]")
 		b.set("broken2", onFault+"input: {a: {}}, steps: [{log: x}]")

@@ -14,22 +14,22 @@ const loadedBytesPerStep = 64
 // Only the holder of watch.slot uses it.
 type conditionCache struct {
 	data   workflow.Conditions
-	byWait map[*wait]*workflow.Condition
+	byWait map[*eventWait]*workflow.Condition
 	// reads collects the read errors of all worlds in data.
-	reads world
+	reads runEnv
 }
 
 func newConditionCache() *conditionCache {
-	return &conditionCache{byWait: make(map[*wait]*workflow.Condition)}
+	return &conditionCache{byWait: make(map[*eventWait]*workflow.Condition)}
 }
 
-// evaluate compares an event with the condition of a wait. An error means that the run could not be
+// evaluateCondition compares an event with the condition of a wait. An error means that the run could not be
 // read, and that the comparison must be repeated.
-func (t *term) evaluate(ctx context.Context, m *matcher, x *wait, e *job.Event, text job.JSON) (matches bool, failed *job.RunError, err error) {
-	c := t.watch.conditions
+func (t *term) evaluateCondition(ctx context.Context, m *eventMatcher, x *eventWait, e *job.Event, text job.JSON) (matches bool, failed *job.RunError, err error) {
+	c := t.waits.conditions
 	defer func() {
-		if c.data.Size() > t.ConditionBytes || c.reads.fault != nil {
-			t.watch.conditions = newConditionCache()
+		if c.data.Size() > t.ConditionBytes || c.reads.err != nil {
+			t.waits.conditions = newConditionCache()
 		}
 	}()
 	size, decoded := c.data.Size(), c.data.DecodeSteps()
@@ -40,28 +40,28 @@ func (t *term) evaluate(ctx context.Context, m *matcher, x *wait, e *job.Event, 
 		}
 		c.byWait[x] = condition
 	}
-	b := m.work.next(m.workflow, e)
+	b := m.budget.next(m.workflow, e)
 	matches, failed = condition.Matches(text, b)
 	// Other workflows cause evictions, so filling the cache uses up the matcher's slice but not its reserve.
-	m.work.refunded += c.data.DecodeSteps() - decoded
+	m.budget.refunded += c.data.DecodeSteps() - decoded
 	m.slice += compareSteps + b.Used() + min((c.data.Size()-size)/loadedBytesPerStep, sliceSteps)
 	switch {
-	case c.reads.fault != nil:
-		return false, nil, unlessDeleted(c.reads.fault)
+	case c.reads.err != nil:
+		return false, nil, unlessDeleted(c.reads.err)
 	case b.Err() != nil:
 		return false, &job.RunError{Kind: "expression", Message: waitWorkMessage}, nil //nolint:nilerr // only the step fails
 	}
 	return matches, failed, nil
 }
 
-func (t *term) loadCondition(ctx context.Context, c *conditionCache, x *wait) (*workflow.Condition, error) {
-	d, err := t.Definitions.Of(ctx, x.matcher.workflow, x.run.Version)
+func (t *term) loadCondition(ctx context.Context, c *conditionCache, x *eventWait) (*workflow.Condition, error) {
+	d, err := t.Definitions.Get(ctx, x.matcher.workflow, x.run.Version)
 	if err != nil {
 		return nil, err
 	}
-	return c.data.Add(d, x.step, func() (*job.Run, workflow.World, error) {
+	return c.data.Add(d, x.step, func() (*job.Run, workflow.Env, error) {
 		r, err := t.Machine.WorkflowRun(ctx, x.run.ID)
-		return r, &world{term: t, ctx: ctx, run: r, now: t.wall(), child: &c.reads}, err
+		return r, &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow(), child: &c.reads}, err
 	})
 }
 

@@ -22,22 +22,22 @@ import (
 type Definitions struct {
 	machine *fsm.Machine
 	options workflow.Options
-	ready   *memory.Cache[versionKey, definition]
+	cache   *memory.Cache[versionKey, cachedDefinition]
 }
 
-// definition is one that was read.
-type definition struct {
+// cachedDefinition is one that was read.
+type cachedDefinition struct {
 	*workflow.Definition
 	// source is the text that was parsed. A restore, or deleting and recreating a workflow, reuses
 	// names and version numbers, so an entry is valid only while the stored source is the same.
 	source []byte
-	// named means that it may ask for the id of its run.
-	named bool
+	// usesRunID means that it may ask for the id of its run.
+	usesRunID bool
 	// err is set instead of Definition if the stored source is invalid, for example under newer limits.
 	err error
 }
 
-func (d *definition) bytes() int {
+func (d *cachedDefinition) bytes() int {
 	const entryBytes = 512
 	if d.Definition == nil {
 		return entryBytes + len(d.source)
@@ -45,8 +45,8 @@ func (d *definition) bytes() int {
 	return entryBytes + len(d.source) + d.Size()
 }
 
-// asksID finds expressions that may have the id of their run. What it finds besides does no harm.
-var asksID = regexp.MustCompile(`\brun\b\s*([^.\s\w]|\.\s*id\b)`)
+// runIDPattern finds expressions that may have the id of their run. What it finds besides does no harm.
+var runIDPattern = regexp.MustCompile(`\brun\b\s*([^.\s\w]|\.\s*id\b)`)
 
 type versionKey struct {
 	workflow job.Key
@@ -56,12 +56,12 @@ type versionKey struct {
 // NewDefinitions returns the definitions that a state machine has. maxBytes limits the estimated
 // size of the cached definitions; zero means 64 MiB.
 func NewDefinitions(machine *fsm.Machine, options workflow.Options, maxBytes int) *Definitions {
-	return &Definitions{machine: machine, options: options, ready: memory.NewCache[versionKey, definition](cmp.Or(maxBytes, 64<<20))}
+	return &Definitions{machine: machine, options: options, cache: memory.NewCache[versionKey, cachedDefinition](cmp.Or(maxBytes, 64<<20))}
 }
 
 // Prune releases the cached definitions of deleted workflows.
 func (d *Definitions) Prune() {
-	d.ready.Prune(func(key versionKey) bool {
+	d.cache.Prune(func(key versionKey) bool {
 		w := d.machine.Workflow(key.workflow)
 		return w == nil || !w.HasVersion(key.version)
 	})
@@ -76,8 +76,8 @@ func (d *Definitions) Parse(ctx context.Context, source []byte) (*workflow.Defin
 	return workflow.ParseContext(ctx, source, d.options)
 }
 
-// Of returns a version of a workflow.
-func (d *Definitions) Of(ctx context.Context, name job.Key, version int) (*workflow.Definition, error) {
+// Get returns a version of a workflow.
+func (d *Definitions) Get(ctx context.Context, name job.Key, version int) (*workflow.Definition, error) {
 	x, err := d.load(ctx, name, version)
 	if err != nil {
 		return nil, err
@@ -86,7 +86,7 @@ func (d *Definitions) Of(ctx context.Context, name job.Key, version int) (*workf
 }
 
 // load is like Of and returns the cache entry. The version is not parsed again while the caller holds the entry.
-func (d *Definitions) load(ctx context.Context, name job.Key, version int) (*definition, error) {
+func (d *Definitions) load(ctx context.Context, name job.Key, version int) (*cachedDefinition, error) {
 	row, err := d.machine.Definition(ctx, name, version)
 	if err != nil {
 		return nil, err
@@ -101,8 +101,8 @@ func (d *Definitions) load(ctx context.Context, name job.Key, version int) (*def
 		return nil, fsm.ErrNoWorkflow(text)
 	}
 	key := versionKey{name, version}
-	lookUp := func() *definition {
-		if known := d.ready.Get(key); known.isOf(row) {
+	lookUp := func() *cachedDefinition {
+		if known := d.cache.Get(key); known.matchesSource(row) {
 			return known
 		}
 		return nil
@@ -120,40 +120,40 @@ func (d *Definitions) load(ctx context.Context, name job.Key, version int) (*def
 	if read == nil {
 		err = job.Errorf(job.Unavailable, codeUnreadable, "this node can't read version %d of workflow %s: %s", version, row.Name, problems[0].Message)
 	}
-	x := &definition{read, row.Source, asksID.Match(row.Source), err}
-	d.ready.Put(key, x, x.bytes())
+	x := &cachedDefinition{read, row.Source, runIDPattern.Match(row.Source), err}
+	d.cache.Put(key, x, x.bytes())
 	return x, err
 }
 
-// isOf reports whether d is the parsed form of row. Both may be nil.
-func (d *definition) isOf(row *job.WorkflowVersion) bool {
+// matchesSource reports whether d is the parsed form of row. Both may be nil.
+func (d *cachedDefinition) matchesSource(row *job.WorkflowVersion) bool {
 	return d != nil && row != nil && bytes.Equal(d.source, row.Source)
 }
 
 // cached returns the parsed form of a version if it is in memory, and nil otherwise.
-func (d *Definitions) cached(name job.Key, version int) *definition {
-	if known := d.ready.Peek(versionKey{name, version}); known.isOf(d.machine.DefinitionInMemory(name, version)) {
+func (d *Definitions) cached(name job.Key, version int) *cachedDefinition {
+	if known := d.cache.Peek(versionKey{name, version}); known.matchesSource(d.machine.DefinitionInMemory(name, version)) {
 		return known
 	}
 	return nil
 }
 
-// parsed reports whether Of would return a version without parsing it.
-func (d *Definitions) parsed(name job.Key, version int) bool { return d.cached(name, version) != nil }
+// isCached reports whether Of would return a version without parsing it.
+func (d *Definitions) isCached(name job.Key, version int) bool { return d.cached(name, version) != nil }
 
-// named reports whether a definition may ask for the id of its run, or isn't known yet.
-func (d *Definitions) named(name job.Key, version int) bool {
+// usesRunID reports whether a definition may ask for the id of its run, or isn't known yet.
+func (d *Definitions) usesRunID(name job.Key, version int) bool {
 	known := d.cached(name, version)
-	return known == nil || known.named
+	return known == nil || known.usesRunID
 }
 
-// OfRun returns what a run does: a workflow, or what a step of it does again and again.
-func (d *Definitions) OfRun(ctx context.Context, r *job.Run) (*workflow.Definition, error) {
+// ForRun returns what a run does: a workflow, or what a step of it does again and again.
+func (d *Definitions) ForRun(ctx context.Context, r *job.Run) (*workflow.Definition, error) {
 	key := job.KeyOf(r.Namespace, r.Workflow)
 	if w := d.machine.Workflow(key); w != nil && !w.OwnsRun(r) {
 		return nil, job.Errorf(job.NotFound, "workflow_not_found", "the workflow %q of the run was deleted, and there is another one with its name", r.Workflow)
 	}
-	whole, err := d.Of(ctx, key, r.Version)
+	whole, err := d.Get(ctx, key, r.Version)
 	if err != nil || r.LoopStep == "" {
 		return whole, err
 	}
@@ -163,15 +163,15 @@ func (d *Definitions) OfRun(ctx context.Context, r *job.Run) (*workflow.Definiti
 	return nil, job.Errorf(job.NotFound, "no_steps", "version %d of workflow %s has no steps in step %s", r.Version, r.Workflow, r.LoopStep)
 }
 
-// Begin returns what a run of a workflow is begun with, in its newest version when version is zero.
+// NewRunSpec returns what a run of a workflow is begun with, in its newest version when version is zero.
 // The input has been checked then, and has its defaults.
-func (d *Definitions) Begin(ctx context.Context, namespace, name string, version int, input job.JSON) (*job.RunSpec, error) {
-	return d.BeginWithin(ctx, namespace, name, version, input, nil)
+func (d *Definitions) NewRunSpec(ctx context.Context, namespace, name string, version int, input job.JSON) (*job.RunSpec, error) {
+	return d.NewRunSpecWithin(ctx, namespace, name, version, input, nil)
 }
 
-// BeginWithin is like Begin and spends the work from b, which may be nil. The result is meaningless
+// NewRunSpecWithin is like Begin and spends the work from b, which may be nil. The result is meaningless
 // if b.Err() is not nil afterwards.
-func (d *Definitions) BeginWithin(ctx context.Context, namespace, name string, version int, input job.JSON, b *budget.Budget) (*job.RunSpec, error) {
+func (d *Definitions) NewRunSpecWithin(ctx context.Context, namespace, name string, version int, input job.JSON, b *budget.Budget) (*job.RunSpec, error) {
 	key := job.KeyOf(namespace, name)
 	row := d.machine.Workflow(key)
 	if row == nil {
@@ -183,17 +183,17 @@ func (d *Definitions) BeginWithin(ctx context.Context, namespace, name string, v
 	if !row.HasVersion(version) {
 		return nil, fsm.ErrNoVersion(row, version)
 	}
-	def, err := d.Of(ctx, key, version)
+	def, err := d.Get(ctx, key, version)
 	if err != nil {
 		return nil, err
 	}
 	spec := &job.RunSpec{Workflow: name, Version: version, Depth: 1, Retention: def.Retention, StepCount: def.StepCount()}
 	var faults []job.FieldError
-	if spec.Input, faults = def.InputWithin(input, b); len(faults) > 0 {
+	if spec.Input, faults = def.ValidateInputWithin(input, b); len(faults) > 0 {
 		return nil, &InputError{faults}
 	}
 	var failed *job.RunError
-	if spec.Key, failed = def.Key(spec.Input, b); failed != nil {
+	if spec.Key, failed = def.ConcurrencyKey(spec.Input, b); failed != nil {
 		return nil, job.Errorf(job.Invalid, "invalid_key", "the key of the run can't be computed: %s", failed.Message)
 	}
 	return spec, nil
@@ -209,7 +209,7 @@ func (e *InputError) Error() string {
 
 // Explain says in sentences why a run has not ended.
 func (d *Definitions) Explain(ctx context.Context, r *job.Run) ([]string, error) {
-	def, err := d.OfRun(ctx, r)
+	def, err := d.ForRun(ctx, r)
 	if e, ok := errors.AsType[*job.Error](err); ok {
 		return []string{e.Message}, nil
 	}
@@ -217,14 +217,14 @@ func (d *Definitions) Explain(ctx context.Context, r *job.Run) ([]string, error)
 		return nil, err
 	}
 	defer budget.ClientParsing.Acquire()()
-	w := &world{term: &term{Service: &Service{Config: Config{Machine: d.machine, Definitions: d}}}, ctx: ctx, run: r, now: job.TimeOf(wallclock.Now())}
+	w := &runEnv{term: &term{Service: &Service{Config: Config{Machine: d.machine, Definitions: d}}}, ctx: ctx, run: r, now: job.TimeOf(wallclock.Now())}
 	reasons := workflow.Explain(def, r, w)
-	return reasons, w.fault
+	return reasons, w.err
 }
 
-// Hears says why a run can't be told something as it stands now; nil when it can. It adds the defaults to
+// CheckMessage says why a run can't be told something as it stands now; nil when it can. It adds the defaults to
 // the input of a retry.
-func (d *Definitions) Hears(ctx context.Context, r *job.Run, m *job.RunMessage) error {
+func (d *Definitions) CheckMessage(ctx context.Context, r *job.Run, m *job.RunMessage) error {
 	ended := r.State.Ended()
 	refused := func(why, hint string) error {
 		return job.Errorf(job.Conflict, "wrong_state", "run %d is %s, and %s", r.ID, r.State, why).WithHint("%s", hint)
@@ -243,11 +243,11 @@ func (d *Definitions) Hears(ctx context.Context, r *job.Run, m *job.RunMessage) 
 		if ended {
 			return refused("asks nobody any more", "GET /v1/runs/"+r.ID.String()+" has the answers that were given")
 		}
-		def, err := d.OfRun(ctx, r)
+		def, err := d.ForRun(ctx, r)
 		if err != nil {
 			return err
 		}
-		if why := def.Vote(r, m); why != nil {
+		if why := def.CheckVote(r, m); why != nil {
 			return why
 		}
 	case job.RunResume:
@@ -259,7 +259,7 @@ func (d *Definitions) Hears(ctx context.Context, r *job.Run, m *job.RunMessage) 
 			return refused("hears nothing any more", "begin another run instead, or have this one retried")
 		}
 		full := len(r.Signals) >= job.MaxRunSignals || r.SignalBytes()+len(m.Payload) > job.MaxRunSignalBytes
-		if m.Kind == job.RunSignal && full && !d.awaits(ctx, r, m.Name) {
+		if m.Kind == job.RunSignal && full && !d.awaitsSignal(ctx, r, m.Name) {
 			return refused(fmt.Sprintf("already holds %d signals (%d KiB) that no step has waited for", len(r.Signals), r.SignalBytes()>>10),
 				"send the signal when a step waits for it")
 		}
@@ -267,9 +267,9 @@ func (d *Definitions) Hears(ctx context.Context, r *job.Run, m *job.RunMessage) 
 	return nil
 }
 
-// awaits reports whether a step of a run waits for a signal now.
-func (d *Definitions) awaits(ctx context.Context, r *job.Run, signal string) bool {
-	def, err := d.OfRun(ctx, r)
+// awaitsSignal reports whether a step of a run waits for a signal now.
+func (d *Definitions) awaitsSignal(ctx context.Context, r *job.Run, signal string) bool {
+	def, err := d.ForRun(ctx, r)
 	find := r.StepFinder(len(r.Steps))
 	return err == nil && slices.ContainsFunc(def.Graph(), func(n workflow.Node) bool {
 		s := find(n.ID)
@@ -279,17 +279,17 @@ func (d *Definitions) awaits(ctx context.Context, r *job.Run, signal string) boo
 
 // checkRetry returns why a run can't go on where it failed. Another input is checked like the first one.
 func (d *Definitions) checkRetry(ctx context.Context, r *job.Run, m *job.RunMessage) error {
-	def, err := d.OfRun(ctx, r)
+	def, err := d.ForRun(ctx, r)
 	if err != nil {
 		return err
 	}
-	if why := def.Retry(r); why != nil {
+	if why := def.CheckRetry(r); why != nil {
 		return why
 	}
 	if m.Payload == nil || r.LoopStep != "" { // the input of an item has no schema
 		return nil
 	}
-	spec, err := d.Begin(ctx, r.Namespace, r.Workflow, r.Version, m.Payload)
+	spec, err := d.NewRunSpec(ctx, r.Namespace, r.Workflow, r.Version, m.Payload)
 	if err != nil {
 		return err
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 func TestDefinitionIsNotStaleAfterRestore(t *testing.T) {
-	play(t, "{workflow: w, steps: [{job: first}]}", func(b *bundle) {
+	runTest(t, "{workflow: w, steps: [{job: first}]}", func(b *harness) {
 		backup := b.Backup()
 		b.set("w", "steps: [{job: bad}]")
 		b.start("{}")
@@ -24,9 +24,9 @@ func TestDefinitionIsNotStaleAfterRestore(t *testing.T) {
 }
 
 func TestDefinitionIsNotStaleAfterRecreate(t *testing.T) {
-	play(t, "{workflow: w, steps: [{job: bad}]}", func(b *bundle) {
+	runTest(t, "{workflow: w, steps: [{job: bad}]}", func(b *harness) {
 		// Cache the definition without allocating an ID.
-		if _, err := b.defs.Of(b.t.Context(), "w", 1); err != nil {
+		if _, err := b.defs.Get(b.t.Context(), "w", 1); err != nil {
 			b.t.Fatal(err)
 		}
 		b.Record(&command.DeleteWorkflow{Name: "w"})

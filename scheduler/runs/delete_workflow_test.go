@@ -9,7 +9,7 @@ import (
 )
 
 // wantRejected proposes c and checks the code of its rejection.
-func (b *bundle) wantRejected(c command.Command, code string) {
+func (b *harness) wantRejected(c command.Command, code string) {
 	b.t.Helper()
 	results, err := b.Propose(b.t.Context(), command.Item{Command: c})
 	if err != nil {
@@ -21,7 +21,7 @@ func (b *bundle) wantRejected(c command.Command, code string) {
 }
 
 func TestOpenChildRunPreventsWorkflowDeletion(t *testing.T) {
-	playOnce(t, "{workflow: w, steps: [{workflow: other}]}", false, func(b *bundle) {
+	runTestOnce(t, "{workflow: w, steps: [{workflow: other}]}", false, func(b *harness) {
 		b.set("other", "steps: [{foreach: [1], steps: [{job: one}]}]")
 		id := b.start("{}")
 		synctest.Wait()
@@ -39,7 +39,7 @@ func TestOpenChildRunPreventsWorkflowDeletion(t *testing.T) {
 }
 
 func TestRetryOfChildOfDeletedWorkflowFailsStep(t *testing.T) {
-	playOnce(t, "{workflow: w, steps: [{id: a, workflow: other}]}", false, func(b *bundle) {
+	runTestOnce(t, "{workflow: w, steps: [{id: a, workflow: other}]}", false, func(b *harness) {
 		b.set("other", "steps: [{job: one}]")
 		b.fails["one"] = true
 		id := b.start("{}")
@@ -57,12 +57,12 @@ func TestRetryOfChildOfDeletedWorkflowFailsStep(t *testing.T) {
 }
 
 func TestChildStartAfterWorkflowDeletionFailsStep(t *testing.T) {
-	playOnce(t, "{workflow: w, steps: [{id: a, workflow: other}]}", false, func(b *bundle) {
+	runTestOnce(t, "{workflow: w, steps: [{id: a, workflow: other}]}", false, func(b *harness) {
 		b.set("other", "steps: [{job: one}]")
 		b.stop()
 		r := b.run(b.start("{}"))
 		leader := &term{Service: New(Config{Machine: b.Machine, Propose: b.Propose, Definitions: b.defs})}
-		x, err := leader.turnOf(b.t.Context(), r, &world{term: leader, ctx: b.t.Context(), run: r, now: r.CreatedAt})
+		x, err := leader.transitionFor(b.t.Context(), r, &runEnv{term: leader, ctx: b.t.Context(), run: r, now: r.CreatedAt})
 		if err != nil {
 			b.t.Fatal(err)
 		}

@@ -25,7 +25,7 @@ const (
 // transitions wait at the low level and all others at the critical level, because one run can
 // write any amount of data. Transitions that stop a run and store no new data wait only
 // at the full level, and only if the log would reject them.
-func waitsForDisk(x *turn, level disk.Level) bool {
+func waitsForDisk(x *transition, level disk.Level) bool {
 	c := x.command
 	if level == disk.Full && !command.AllowedWhenFull(c, command.Origin{Service: true}) {
 		return true
@@ -34,20 +34,20 @@ func waitsForDisk(x *turn, level disk.Level) bool {
 		return false
 	}
 	rows := len(c.Change.Steps) + len(c.Change.Items) + len(c.StopJobs) + len(c.StopRuns)
-	return !stopping(x.run) || len(c.Jobs)+len(c.Runs) > 0 || c.Msgsize() > stopBytes+rows*stopBytesPerRow
+	return !isStopping(x.run) || len(c.Jobs)+len(c.Runs) > 0 || c.Msgsize() > stopBytes+rows*stopBytesPerRow
 }
 
-// stopping reports whether r is stopping or has a cancellation in its inbox. Compensation and finally
+// isStopping reports whether r is stopping or has a cancellation in its inbox. Compensation and finally
 // steps cannot be cancelled.
-func stopping(r *job.Run) bool {
+func isStopping(r *job.Run) bool {
 	return r.State == job.RunStopping || r.State != job.RunCompensating && r.State != job.RunFinishing && r.HasMessage(job.RunCancel)
 }
 
 // minimalStop replaces full, a transition of a stopping run that would wait for disk space, with
 // one that never waits. It starts no new steps or items, and it records the results in the inbox
 // by reference, because compensation and retries need them.
-func (t *term) minimalStop(ctx context.Context, d *workflow.Definition, w *world, full *turn) (*turn, error) {
-	x, err := t.transition(ctx, d, w, 0)
+func (t *term) minimalStop(ctx context.Context, d *workflow.Definition, w *runEnv, full *transition) (*transition, error) {
+	x, err := t.computeTransition(ctx, d, w, 0)
 	if _, ok := errors.AsType[*overBudget](err); ok {
 		return nil, errTooLarge
 	}
@@ -108,7 +108,7 @@ func (t *term) resumeParked(ctx context.Context, _ uint64) error {
 				s.parked[level] = nil
 				s.mu.Unlock()
 				for id := range parked {
-					t.look(id)
+					t.enqueue(id)
 				}
 			}
 		}

@@ -15,7 +15,7 @@ func TestLoopOfStepsInFinally(t *testing.T) {
 		"nested":  {`steps: [{foreach: [1], steps: [{foreach: [1], ` + body + `}]}]`, `[a "failed"]`},
 	} {
 		t.Run(name, func(t *testing.T) {
-			play(t, `{workflow: w, steps: [{fail: planned}], finally: [{`+tc.step+`}]}`, func(b *bundle) {
+			runTest(t, `{workflow: w, steps: [{fail: planned}], finally: [{`+tc.step+`}]}`, func(b *harness) {
 				id := b.start("{}")
 				time.Sleep(time.Minute)
 				b.wantDone(tc.want)
@@ -26,7 +26,7 @@ func TestLoopOfStepsInFinally(t *testing.T) {
 }
 
 func TestWaitInLoopInFinallyNeedsTimeout(t *testing.T) {
-	playOnce(t, three, false, func(b *bundle) {
+	runTestOnce(t, threeSteps, false, func(b *harness) {
 		const source = `{workflow: w, steps: [{log: x}], finally: [{foreach: [1], steps: [{wait: {signal: s}}]}]}`
 		if d, _ := b.defs.Parse(b.t.Context(), []byte(source)); d != nil {
 			b.t.Error("the definition was accepted")

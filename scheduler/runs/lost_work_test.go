@@ -12,12 +12,12 @@ import (
 )
 
 func TestAcknowledgedSignalsAreKept(t *testing.T) {
-	playOnce(t, "{workflow: w, steps: [{wait: {signal: first}}, {wait: {signal: last}}]}", false, func(b *bundle) {
+	runTestOnce(t, "{workflow: w, steps: [{wait: {signal: first}}, {wait: {signal: last}}]}", false, func(b *harness) {
 		id := b.start("{}")
 		synctest.Wait()
 		signal := func(name string) {
 			m := job.RunMessage{Kind: job.RunSignal, Name: name}
-			if err := b.defs.Hears(b.t.Context(), b.run(id), &m); err != nil {
+			if err := b.defs.CheckMessage(b.t.Context(), b.run(id), &m); err != nil {
 				b.t.Fatal(err)
 			}
 			b.Record(&command.TellRun{Run: id, Message: m})
@@ -35,9 +35,9 @@ func TestAcknowledgedSignalsAreKept(t *testing.T) {
 }
 
 // leadWithStricterParser starts a leader that cannot parse definitions with job steps.
-func (b *bundle) leadWithStricterParser() {
+func (b *harness) leadWithStricterParser() {
 	b.stop()
-	b.defs = NewDefinitions(b.Machine, workflow.Options{Submission: func([]byte) (*job.Template, []job.FieldError) {
+	b.defs = NewDefinitions(b.Machine, workflow.Options{ParseSubmission: func([]byte) (*job.Template, []job.FieldError) {
 		return nil, []job.FieldError{{Pointer: "/type", Detail: "is no longer valid"}}
 	}}, 0)
 	b.lead()
@@ -45,7 +45,7 @@ func (b *bundle) leadWithStricterParser() {
 }
 
 func TestWaitingRunWithUnreadableDefinitionFailsAfterFailover(t *testing.T) {
-	playOnce(t, "{workflow: w, steps: [{wait: {event: {type: queue.paused}}}, {job: one}]}", false, func(b *bundle) {
+	runTestOnce(t, "{workflow: w, steps: [{wait: {event: {type: queue.paused}}}, {job: one}]}", false, func(b *harness) {
 		id := b.start("{}")
 		synctest.Wait()
 		b.leadWithStricterParser()
@@ -56,7 +56,7 @@ func TestWaitingRunWithUnreadableDefinitionFailsAfterFailover(t *testing.T) {
 }
 
 func TestUnreadableTriggersAreReportedOnTheWorkflow(t *testing.T) {
-	playOnce(t, "{workflow: w, triggers: [{event: {type: queue.paused}}], steps: [{job: one}]}", false, func(b *bundle) {
+	runTestOnce(t, "{workflow: w, triggers: [{event: {type: queue.paused}}], steps: [{job: one}]}", false, func(b *harness) {
 		b.leadWithStricterParser()
 		if fault := b.Machine.Workflow(job.KeyOf("", "w")).TriggerError; !strings.Contains(fault, "can't read version 1") {
 			b.t.Errorf("fault = %q, want the parse error", fault)

@@ -55,7 +55,7 @@ func TestWaitsRetainBoundedHeap(t *testing.T) {
 		{`{foreach: "${{ range(100) }}", limit: 100, steps: [` + step + `]}`, 1, 8 << 20},
 		{step, 100, defaultCacheBytes + 8<<20},
 	} {
-		playOnce(t, "{workflow: w, input: {x: {type: array}}, steps: ["+c.steps+"]}", false, func(b *bundle) {
+		runTestOnce(t, "{workflow: w, input: {x: {type: array}}, steps: ["+c.steps+"]}", false, func(b *harness) {
 			var ids []job.ID
 			for range c.runs {
 				ids = append(ids, b.start(input))
@@ -110,42 +110,42 @@ func TestSizeEstimatesCoverHeap(t *testing.T) {
 }
 
 func TestDefinitionCacheCountsBytes(t *testing.T) {
-	playOnce(t, "{workflow: w, steps: [{delay: 1s}]}", false, func(b *bundle) {
+	runTestOnce(t, "{workflow: w, steps: [{delay: 1s}]}", false, func(b *harness) {
 		const limit = 200 << 10
 		defs := NewDefinitions(b.Machine, workflow.Options{}, limit)
 		for i := range 20 {
 			name := fmt.Sprint("w", i)
 			b.set(name, "steps: [{job: t, with: "+strings.Repeat("a", 10_000)+"}]")
-			if _, err := defs.Of(b.t.Context(), job.KeyOf("", name), 1); err != nil {
+			if _, err := defs.Get(b.t.Context(), job.KeyOf("", name), 1); err != nil {
 				b.t.Fatal(err)
 			}
 		}
-		if n := defs.ready.Bytes(); n > limit || n < limit/2 {
+		if n := defs.cache.Bytes(); n > limit || n < limit/2 {
 			b.t.Errorf("%d bytes are cached, want nearly %d", n, limit)
 		}
 		for i := range 20 {
 			b.Record(&command.DeleteWorkflow{Name: fmt.Sprint("w", i)})
 		}
-		if defs.Prune(); defs.ready.Bytes() != 0 {
-			b.t.Errorf("deleted workflows take %d bytes", defs.ready.Bytes())
+		if defs.Prune(); defs.cache.Bytes() != 0 {
+			b.t.Errorf("deleted workflows take %d bytes", defs.cache.Bytes())
 		}
 	})
 }
 
 func TestTriggersWorkOnLeaderWithLessMemory(t *testing.T) {
-	play(t, "{workflow: w, "+onPause+"steps: [{job: one}]}", func(b *bundle) {
+	runTest(t, "{workflow: w, "+onPause+"steps: [{job: one}]}", func(b *harness) {
 		b.set("x", onPause+"steps: [{job: one}]")
-		d, err := b.defs.Of(b.t.Context(), "w", 1)
+		d, err := b.defs.Get(b.t.Context(), "w", 1)
 		if err != nil {
 			b.t.Fatal(err)
 		}
 		b.stop()
-		b.defs = NewDefinitions(b.Machine, workflow.Options{Submission: submission}, 1)
+		b.defs = NewDefinitions(b.Machine, workflow.Options{ParseSubmission: submission}, 1)
 		b.configure = func(c *Config) { c.TriggerBytes = d.Size() }
 		b.lead()
 		synctest.Wait()
 		runtime.GC()
-		if held, loaded := b.defs.ready.Get(versionKey{"w", 1}), b.defs.ready.Get(versionKey{"x", 1}); held == nil || loaded != nil {
+		if held, loaded := b.defs.cache.Get(versionKey{"w", 1}), b.defs.cache.Get(versionKey{"x", 1}); held == nil || loaded != nil {
 			b.t.Errorf("in memory: first %v, second %v; want only the first", held != nil, loaded != nil)
 		}
 		b.Record(&command.SetQueue{Queue: "q", Paused: true})
@@ -155,7 +155,7 @@ func TestTriggersWorkOnLeaderWithLessMemory(t *testing.T) {
 
 func TestStepPayloadsInFlightAreLimited(t *testing.T) {
 	source := "{workflow: w, steps: [{call: t, with: " + strings.Repeat("a", 2*freePayloadBytes) + "}]}"
-	play(t, source, func(b *bundle) {
+	runTest(t, source, func(b *harness) {
 		pool, reply := memory.NewPool("", freePayloadBytes), make(chan struct{})
 		b.stop()
 		b.configure = func(c *Config) {
@@ -181,12 +181,12 @@ func TestStepPayloadsInFlightAreLimited(t *testing.T) {
 }
 
 func TestNumberOfStepsInFlightIsLimited(t *testing.T) {
-	play(t, "{workflow: w, steps: [{call: t}]}", func(b *bundle) {
+	runTest(t, "{workflow: w, steps: [{call: t}]}", func(b *harness) {
 		reply := make(chan struct{})
 		b.stop()
 		var calls atomic.Int32
 		b.configure = func(c *Config) {
-			c.MaxActs = 1
+			c.MaxActions = 1
 			c.Call = func(context.Context, string, *workflow.Call) (job.JSON, *job.RunError) {
 				calls.Add(1)
 				<-reply
@@ -213,7 +213,7 @@ func TestNumberOfStepsInFlightIsLimited(t *testing.T) {
 
 func TestListCacheIsLimitedAndReleased(t *testing.T) {
 	const source = `{workflow: w, steps: [{job: t, foreach: "${{ range(2000) }}", limit: 1}]}`
-	playOnce(t, source, false, func(b *bundle) {
+	runTestOnce(t, source, false, func(b *harness) {
 		const limit = 40 << 10
 		b.stop()
 		b.configure = func(c *Config) { c.ListBytes = limit }

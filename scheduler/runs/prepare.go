@@ -11,8 +11,8 @@ import (
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
-// errLater says that a turn needs more than what is in memory.
-var errLater = errors.New("more than memory")
+// errNeedsStorage says that a turn needs more than what is in memory.
+var errNeedsStorage = errors.New("more than memory")
 
 // Prepare runs on the proposer's serial path, so all transitions of an entry share a small budget:
 // about 1 ms, and 20 µs per item. A transition that exceeds it is left to the run's shard.
@@ -21,10 +21,10 @@ const (
 	prepareStepsPerItem = 200
 )
 
-// prepared is a turn that is recorded together with what the run is told.
-type prepared struct {
-	item int
-	turn *turn
+// preparedTransition is a turn that is recorded together with what the run is told.
+type preparedTransition struct {
+	item       int
+	transition *transition
 }
 
 // Prepare is called by the proposer for an entry that is about to be encoded. With the end of a step,
@@ -37,29 +37,29 @@ func (s *Service) Prepare(items []command.Item) func([]command.Result, error) {
 	if t == nil {
 		return func([]command.Result, error) {}
 	}
-	var made []prepared
+	var made []preparedTransition
 	b := budget.WithLimit(prepareSteps + prepareStepsPerItem*len(items))
 	size := 0
 	for i := range items {
-		var x *turn
+		var x *transition
 		switch c := items[i].Command.(type) {
 		case *command.StartRun:
 			if c.First = nil; size < preparedBytes {
-				x = t.first(items[i].Namespace, &c.Spec, b)
+				x = t.firstTransition(items[i].Namespace, &c.Spec, b)
 			}
 			if x != nil {
 				c.First = x.command
 			}
 		case *command.Finish:
 			if c.Then = nil; size < preparedBytes {
-				x = t.then(c, made, b)
+				x = t.transitionAfterJob(c, made, b)
 			}
 			if x != nil {
 				c.Then = x.command
 			}
 		}
 		if x != nil {
-			made, size = append(made, prepared{i, x}), size+x.command.Msgsize()
+			made, size = append(made, preparedTransition{i, x}), size+x.command.Msgsize()
 		}
 	}
 	return func(results []command.Result, err error) {
@@ -67,27 +67,27 @@ func (s *Service) Prepare(items []command.Item) func([]command.Result, error) {
 			return
 		}
 		for _, p := range made {
-			if x := p.turn; p.item < len(results) && results[p.item].Turned && (x.next.WakeAt != 0 || len(x.acts) > 0 || x.run.NeedsLeader) {
+			if x := p.transition; p.item < len(results) && results[p.item].Turned && (x.next.WakeAt != 0 || len(x.actions) > 0 || x.run.NeedsLeader) {
 				t.adopt(x.run.Namespace, results[p.item].Run)
 			}
 		}
 	}
 }
 
-// first is the first turn of a run that is begun, nil when that has to wait.
-func (t *term) first(namespace string, spec *job.RunSpec, b *budget.Budget) *turn {
+// firstTransition is the first turn of a run that is begun, nil when that has to wait.
+func (t *term) firstTransition(namespace string, spec *job.RunSpec, b *budget.Budget) *transition {
 	if spec.Key != "" {
 		return nil
 	}
 	r := &job.Run{Namespace: namespace, RunSpec: *spec, RunStatus: job.RunStatus{State: job.RunRunning}}
-	if t.Definitions.named(job.KeyOf(namespace, spec.Workflow), spec.Version) {
+	if t.Definitions.usesRunID(job.KeyOf(namespace, spec.Workflow), spec.Version) {
 		return nil // nobody knows its id yet
 	}
-	return t.quickly(r, b)
+	return t.inlineTransition(r, b)
 }
 
-// then is the turn that follows from the end of a job, nil when there is none, or when it has to wait.
-func (t *term) then(c *command.Finish, made []prepared, b *budget.Budget) *turn {
+// transitionAfterJob is the turn that follows from the end of a job, nil when there is none, or when it has to wait.
+func (t *term) transitionAfterJob(c *command.Finish, made []preparedTransition, b *budget.Budget) *transition {
 	if !c.Next.Terminal() {
 		return nil
 	}
@@ -96,7 +96,7 @@ func (t *term) then(c *command.Finish, made []prepared, b *budget.Budget) *turn 
 		return nil
 	}
 	for _, p := range made {
-		if p.turn.run.ID == j.RunStep.Run {
+		if p.transition.run.ID == j.RunStep.Run {
 			return nil // one at a time
 		}
 	}
@@ -108,18 +108,18 @@ func (t *term) then(c *command.Finish, made []prepared, b *budget.Budget) *turn 
 	ended.State, ended.Result, ended.ResultBytes, ended.Error = c.Next, c.Result, c.ResultBytes, c.Error
 	r := new(*row)
 	m := fsm.StepEnded(ended)
-	m.At = t.wall()
+	m.At = t.wallNow()
 	r.Inbox = []job.RunMessage{*m}
-	return t.quickly(r, b)
+	return t.inlineTransition(r, b)
 }
 
-// quickly decides a turn from what is in memory, nil when that is not enough.
-func (t *term) quickly(r *job.Run, b *budget.Budget) *turn {
-	if b.Err() != nil || !t.Definitions.parsed(job.KeyOf(r.Namespace, r.Workflow), r.Version) {
+// inlineTransition decides a turn from what is in memory, nil when that is not enough.
+func (t *term) inlineTransition(r *job.Run, b *budget.Budget) *transition {
+	if b.Err() != nil || !t.Definitions.isCached(job.KeyOf(r.Namespace, r.Workflow), r.Version) {
 		return nil
 	}
 	ctx := context.Background()
-	x, err := t.turnOf(ctx, r, &world{term: t, ctx: ctx, run: r, now: t.wall(), quick: true, inline: b})
+	x, err := t.transitionFor(ctx, r, &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow(), memoryOnly: true, inline: b})
 	if err != nil || b.Err() != nil || x == nil || waitsForDisk(x, t.DiskLevel()) || len(x.command.StopJobs)+len(x.command.StopRuns) > stopsPerEntry {
 		return nil
 	}
@@ -128,6 +128,6 @@ func (t *term) quickly(r *job.Run, b *budget.Budget) *turn {
 
 // compile-time proof that a world is one.
 var (
-	_ workflow.InlineWorld = (*world)(nil)
-	_ workflow.EventWorld  = (*world)(nil)
+	_ workflow.InlineEnv = (*runEnv)(nil)
+	_ workflow.EventEnv  = (*runEnv)(nil)
 )

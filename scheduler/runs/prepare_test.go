@@ -14,8 +14,8 @@ func TestPrepareLeavesExpensiveTransitionsToTheShard(t *testing.T) {
 		`{job: j, agents: "env=prod"}`:                false,
 		`{workflow: other}`:                           false,
 	} {
-		playOnce(t, "workflow: w\nsteps: ["+step+"]", false, func(b *bundle) {
-			spec, err := b.defs.Begin(b.t.Context(), "", "w", 0, nil)
+		runTestOnce(t, "workflow: w\nsteps: ["+step+"]", false, func(b *harness) {
+			spec, err := b.defs.NewRunSpec(b.t.Context(), "", "w", 0, nil)
 			if err != nil {
 				b.t.Fatal(err)
 			}

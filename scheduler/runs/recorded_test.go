@@ -22,7 +22,7 @@ steps:
 `
 
 func TestForeachVisitsEachKeyOnceAcrossLeadersAndRestore(t *testing.T) {
-	playOnce(t, fmt.Sprintf(eachHost, "input.hosts.filter(h, input.hosts[h])"), true, func(b *bundle) {
+	runTestOnce(t, fmt.Sprintf(eachHost, "input.hosts.filter(h, input.hosts[h])"), true, func(b *harness) {
 		id := b.start(`{"hosts":{"a":true,"b":true,"c":true,"d":true,"e":true,"f":true}}`)
 		visited := []string{"visit " + string(b.round()[0].Payload)}
 		synctest.Wait()
@@ -39,7 +39,7 @@ func TestForeachVisitsEachKeyOnceAcrossLeadersAndRestore(t *testing.T) {
 }
 
 func TestForeachKeepsItsItemsWhenTheInputChanges(t *testing.T) {
-	play(t, fmt.Sprintf(eachHost, "input.hosts"), func(b *bundle) {
+	runTest(t, fmt.Sprintf(eachHost, "input.hosts"), func(b *harness) {
 		id := b.start(`{"hosts":[1,2,3]}`)
 		b.round()
 		b.fails["visit"] = true
@@ -51,7 +51,7 @@ func TestForeachKeepsItsItemsWhenTheInputChanges(t *testing.T) {
 }
 
 func TestForeachWritesItsItemsOnce(t *testing.T) {
-	playOnce(t, fmt.Sprintf(eachHost, "input.hosts"), false, func(b *bundle) {
+	runTestOnce(t, fmt.Sprintf(eachHost, "input.hosts"), false, func(b *harness) {
 		lists := 0
 		b.Refuse(func(items []command.Item) error {
 			if c, ok := items[0].Command.(*command.AdvanceRun); ok {
@@ -68,7 +68,7 @@ func TestForeachWritesItsItemsOnce(t *testing.T) {
 
 // dropFirstList stores the first foreach step without its list, as earlier versions did. It returns
 // the number of lists that are written after that.
-func (b *bundle) dropFirstList() *atomic.Int64 {
+func (b *harness) dropFirstList() *atomic.Int64 {
 	var written atomic.Int64
 	dropped := false
 	b.Refuse(func(items []command.Item) error {
@@ -87,7 +87,7 @@ func TestForeachWithoutAStoredListContinuesAndCompensates(t *testing.T) {
 	// With a limit of 3, all items start at once and only compensation needs the list again.
 	for _, limit := range []string{"limit: 1", "limit: 3"} {
 		t.Run(limit, func(t *testing.T) {
-			playOnce(t, strings.Replace(three, "limit: 2", limit, 1), false, func(b *bundle) {
+			runTestOnce(t, strings.Replace(threeSteps, "limit: 2", limit, 1), false, func(b *harness) {
 				written := b.dropFirstList()
 				b.fails["three"] = true
 				b.start("{}")
@@ -101,7 +101,7 @@ func TestForeachWithoutAStoredListContinuesAndCompensates(t *testing.T) {
 }
 
 func TestForeachWithoutAStoredListRejectsAnotherLength(t *testing.T) {
-	playOnce(t, fmt.Sprintf(eachHost, "input.hosts"), false, func(b *bundle) {
+	runTestOnce(t, fmt.Sprintf(eachHost, "input.hosts"), false, func(b *harness) {
 		written := b.dropFirstList()
 		b.fails["visit"] = true
 		id := b.start(`{"hosts":[1,2,3]}`)
@@ -118,7 +118,7 @@ func TestForeachWithoutAStoredListRejectsAnotherLength(t *testing.T) {
 }
 
 func TestAgentsStepUsesTheTargetsThatWereCommitted(t *testing.T) {
-	playOnce(t, `{workflow: w, steps: [{agents: "env=prod", job: visit, with: "${{ item }}"}]}`, false, func(b *bundle) {
+	runTestOnce(t, `{workflow: w, steps: [{agents: "env=prod", job: visit, with: "${{ item }}"}]}`, false, func(b *harness) {
 		synctest.Wait()
 		// The first lookup is large enough to be cached, and its transition is lost.
 		agents := []string{strings.Repeat("x", minListBytes)}
@@ -137,14 +137,14 @@ func TestAgentsStepUsesTheTargetsThatWereCommitted(t *testing.T) {
 }
 
 func TestRetryCannotChangeAnApprovedInput(t *testing.T) {
-	playOnce(t, "{workflow: w, input: {a: {}, b: {}}, steps: [{id: ask, approval: deploy}, {job: deploy}]}", false, func(b *bundle) {
+	runTestOnce(t, "{workflow: w, input: {a: {}, b: {}}, steps: [{id: ask, approval: deploy}, {job: deploy}]}", false, func(b *harness) {
 		b.fails["deploy"] = true
 		id := b.start(`{"a":1,"b":2}`)
 		synctest.Wait()
 		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunVote, Approve: true}})
 		b.wantEnd(id, job.RunFailed, "")
 		retry := func(input string) error {
-			return b.defs.Hears(b.t.Context(), b.run(id), &job.RunMessage{Kind: job.RunRetry, Payload: job.JSON(input)})
+			return b.defs.CheckMessage(b.t.Context(), b.run(id), &job.RunMessage{Kind: job.RunRetry, Payload: job.JSON(input)})
 		}
 		if err := retry(`{"b": 2, "a": 1}`); err != nil {
 			b.t.Errorf("retry with the same input: %v", err)
@@ -161,7 +161,7 @@ func TestCallThatCannotBeEvaluatedAgainIsReported(t *testing.T) {
 		t.Fatal(problems)
 	}
 	r := &job.Run{RunStatus: job.RunStatus{State: job.RunRunning}, Steps: []job.RunStep{{ID: "ask", State: job.StepRunning}}}
-	if acts := d.Acts(r, &world{run: r}); len(acts) != 1 || acts[0].Failed == nil {
+	if acts := d.Actions(r, &runEnv{run: r}); len(acts) != 1 || acts[0].Failed == nil {
 		t.Errorf("acts = %+v", acts)
 	}
 }

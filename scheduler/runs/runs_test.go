@@ -17,8 +17,8 @@ import (
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
-// bundle is a log with a leader that has runs go on, and agents that do what it begins.
-type bundle struct {
+// harness is a log with a leader that has runs go on, and agents that do what it begins.
+type harness struct {
 	// configure changes the configuration of the next leader. It may be nil.
 	configure func(*Config)
 	*fsmtest.Log
@@ -50,17 +50,17 @@ func submission(raw []byte) (*job.Template, []job.FieldError) {
 	return t, nil
 }
 
-// play runs a test twice: with turns that are recorded together with what a run is told, and without.
-func play(t *testing.T, source string, f func(b *bundle)) {
+// runTest runs a test twice: with turns that are recorded together with what a run is told, and without.
+func runTest(t *testing.T, source string, f func(b *harness)) {
 	t.Helper()
-	t.Run("alone", func(t *testing.T) { playOnce(t, source, false, f) })
-	t.Run("prepared", func(t *testing.T) { playOnce(t, source, true, f) })
+	t.Run("alone", func(t *testing.T) { runTestOnce(t, source, false, f) })
+	t.Run("prepared", func(t *testing.T) { runTestOnce(t, source, true, f) })
 }
 
-func playOnce(t *testing.T, source string, prepared bool, f func(b *bundle)) {
+func runTestOnce(t *testing.T, source string, prepared bool, f func(b *harness)) {
 	t.Helper()
 	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
-		b := &bundle{Log: l, t: t, prepared: prepared, fails: map[string]bool{}, defs: NewDefinitions(l.Machine, workflow.Options{Submission: submission}, 0)}
+		b := &harness{Log: l, t: t, prepared: prepared, fails: map[string]bool{}, defs: NewDefinitions(l.Machine, workflow.Options{ParseSubmission: submission}, 0)}
 		d, problems := b.defs.Parse(t.Context(), []byte(source))
 		if d == nil {
 			t.Fatal(problems)
@@ -72,7 +72,7 @@ func playOnce(t *testing.T, source string, prepared bool, f func(b *bundle)) {
 	})
 }
 
-func (b *bundle) lead() {
+func (b *harness) lead() {
 	s := New(Config{Machine: b.Machine, Propose: b.Propose, Definitions: b.defs, Agents: func(string, string) []string {
 		if b.away.Load() {
 			return nil
@@ -90,16 +90,16 @@ func (b *bundle) lead() {
 	b.service, b.stop = s, b.Lead(s.Lead)
 }
 
-func (b *bundle) start(input string) job.ID {
+func (b *harness) start(input string) job.ID {
 	b.t.Helper()
-	spec, err := b.defs.Begin(b.t.Context(), "", "w", 0, job.JSON(input))
+	spec, err := b.defs.NewRunSpec(b.t.Context(), "", "w", 0, job.JSON(input))
 	if err != nil {
 		b.t.Fatal(err)
 	}
 	return b.Record(&command.StartRun{Spec: *spec})[0].Job
 }
 
-func (b *bundle) run(id job.ID) *job.Run {
+func (b *harness) run(id job.ID) *job.Run {
 	b.t.Helper()
 	r, err := b.Machine.WorkflowRun(b.t.Context(), id)
 	if err != nil {
@@ -109,7 +109,7 @@ func (b *bundle) run(id job.ID) *job.Run {
 }
 
 // work does all jobs that wait, one round after the other, until there are none.
-func (b *bundle) work() (done []string) {
+func (b *harness) work() (done []string) {
 	b.t.Helper()
 	for {
 		jobs := b.round()
@@ -123,13 +123,13 @@ func (b *bundle) work() (done []string) {
 }
 
 // round does the jobs that wait now, and returns them.
-func (b *bundle) round() []*job.Job {
+func (b *harness) round() []*job.Job {
 	b.t.Helper()
 	synctest.Wait()
 	if err := b.Machine.Flush(b.t.Context()); err != nil {
 		b.t.Fatal(err)
 	}
-	jobs, _, err := b.Machine.Jobs(b.t.Context(), jobsThatWait, 0, 100)
+	jobs, _, err := b.Machine.Jobs(b.t.Context(), pendingJobs, 0, 100)
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -146,13 +146,13 @@ func (b *bundle) round() []*job.Job {
 }
 
 // dispatch gives a job to an agent, and returns how that completes it.
-func (b *bundle) dispatch(id job.ID) *command.Finish {
+func (b *harness) dispatch(id job.ID) *command.Finish {
 	b.t.Helper()
 	fence := job.Fence(b.Record(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "a", Session: "s", Node: "n"}})[0].Index)
 	return &command.Finish{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, Next: job.Completed}
 }
 
-const three = `
+const threeSteps = `
 workflow: w
 on_failure: compensate
 steps:
@@ -167,7 +167,7 @@ steps:
 `
 
 func TestRun(t *testing.T) {
-	play(t, three, func(b *bundle) {
+	runTest(t, threeSteps, func(b *harness) {
 		t := b.t
 		id := b.start("{}")
 		if got, want := fmt.Sprint(b.work()), "[one 1 two 10 two 20 two 30 three [10,20,30]]"; got != want {
@@ -191,8 +191,8 @@ func TestRun(t *testing.T) {
 	})
 }
 
-func TestRun_undone(t *testing.T) {
-	play(t, three, func(b *bundle) {
+func TestRunCompensation(t *testing.T) {
+	runTest(t, threeSteps, func(b *harness) {
 		t := b.t
 		b.fails["three"] = true
 		id := b.start("{}")
@@ -205,15 +205,15 @@ func TestRun_undone(t *testing.T) {
 	})
 }
 
-// TestLeaders: whatever a run was told while nobody led, the next leader hears.
-func TestLeaders(t *testing.T) {
-	play(t, three, func(b *bundle) {
+// TestLeaderChange: whatever a run was told while nobody led, the next leader hears.
+func TestLeaderChange(t *testing.T) {
+	runTest(t, threeSteps, func(b *harness) {
 		t := b.t
 		id := b.start("{}")
 		synctest.Wait()
 		for range 10 {
 			b.stop()
-			jobs, _, err := b.Machine.Jobs(t.Context(), jobsThatWait, 0, 1)
+			jobs, _, err := b.Machine.Jobs(t.Context(), pendingJobs, 0, 1)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -241,7 +241,7 @@ func TestKeys(t *testing.T) {
 	} {
 		t.Run(tt.full, func(t *testing.T) {
 			source := "workflow: w\nconcurrency: {key: \"${{ input.k }}\", limit: 1, when_full: " + tt.full + "}\ninput: {k: {type: string}}\nsteps: [{id: a, job: one}]\n"
-			play(t, source, func(b *bundle) {
+			runTest(t, source, func(b *harness) {
 				t := b.t
 				var ids []job.ID
 				states := func() string {
@@ -258,7 +258,7 @@ func TestKeys(t *testing.T) {
 						t.Fatal(err)
 					}
 					if len(ids) == 1 { // it has an agent, which is asked to stop and does so late
-						j, _, err := b.Machine.Jobs(t.Context(), jobsThatWait, 0, 1)
+						j, _, err := b.Machine.Jobs(t.Context(), pendingJobs, 0, 1)
 						if err != nil || len(j) != 1 {
 							t.Fatal(j, err)
 						}
@@ -287,7 +287,7 @@ func TestKeys(t *testing.T) {
 
 // TestWaits: a run that waits for an event hears of it, also when the leader has changed since.
 func TestWaits(t *testing.T) {
-	play(t, "workflow: w\nsteps:\n  - {id: a, wait: {event: {type: queue.paused, if: \"${{ event.subject.name == 'q' }}\"}, timeout: 1h}}\n", func(b *bundle) {
+	runTest(t, "workflow: w\nsteps:\n  - {id: a, wait: {event: {type: queue.paused, if: \"${{ event.subject.name == 'q' }}\"}, timeout: 1h}}\n", func(b *harness) {
 		t := b.t
 		one, two := b.start("{}"), b.start("{}")
 		synctest.Wait()
@@ -315,7 +315,7 @@ func TestWaits(t *testing.T) {
 	})
 }
 
-var jobsThatWait = fsm.JobFilter{States: []job.State{job.Pending}}
+var pendingJobs = fsm.JobFilter{States: []job.State{job.Pending}}
 
 // TestTriggers: each event begins one run, whoever leads.
 func TestTriggers(t *testing.T) {
@@ -331,7 +331,7 @@ triggers:
     input: {nothing: 1}
 steps: [{id: a, job: one, with: "${{ input.queue }}"}]
 `
-	play(t, source, func(b *bundle) {
+	runTest(t, source, func(b *harness) {
 		t := b.t
 		synctest.Wait()
 		b.Record(&command.SetQueue{Queue: "quiet", Paused: true}, &command.SetQueue{Queue: "loud", Paused: true})
@@ -355,7 +355,7 @@ steps: [{id: a, job: one, with: "${{ input.queue }}"}]
 
 // TestKeys_retry: a run that goes on where it failed takes its turn like one that begins.
 func TestKeys_retry(t *testing.T) {
-	play(t, "workflow: w\nconcurrency: {key: same, limit: 1}\nsteps: [{id: a, job: one}]\n", func(b *bundle) {
+	runTest(t, "workflow: w\nconcurrency: {key: same, limit: 1}\nsteps: [{id: a, job: one}]\n", func(b *harness) {
 		b.fails["one"] = true
 		first := b.start("{}")
 		b.work()
@@ -376,11 +376,11 @@ func TestKeys_retry(t *testing.T) {
 
 func TestWaitingSignalsAreLimitedBySize(t *testing.T) {
 	t.Parallel()
-	play(t, "workflow: w\nsteps: [{wait: {signal: wanted}}]", func(b *bundle) {
+	runTest(t, "workflow: w\nsteps: [{wait: {signal: wanted}}]", func(b *harness) {
 		id := b.start("")
 		signal := func(name string) error {
 			m := job.RunMessage{Kind: job.RunSignal, Name: name, Payload: job.JSON(`"` + strings.Repeat("x", 250_000) + `"`)}
-			err := b.defs.Hears(b.t.Context(), b.run(id), &m)
+			err := b.defs.CheckMessage(b.t.Context(), b.run(id), &m)
 			if err == nil {
 				b.Record(&command.TellRun{Run: id, Message: m})
 				synctest.Wait()

@@ -45,8 +45,8 @@ type Config struct {
 	TriggerBytes, ConditionBytes, ListBytes int
 	// Payloads limits the payloads of call and notify steps in flight. Nil means no limit.
 	Payloads *memory.Pool
-	// MaxActs limits the number of those steps, 16,384 by default. Further steps wait.
-	MaxActs int
+	// MaxActions limits the number of those steps, 16,384 by default. Further steps wait.
+	MaxActions int
 	// Log is where to say what happens; nil is nowhere.
 	Log *slog.Logger
 	// Registerer is where the metrics go; nil is nowhere.
@@ -72,7 +72,7 @@ func New(cfg Config) *Service {
 	cfg.TriggerBytes = cmp.Or(cfg.TriggerBytes, defaultCacheBytes)
 	cfg.ConditionBytes = cmp.Or(cfg.ConditionBytes, defaultCacheBytes)
 	cfg.ListBytes = cmp.Or(cfg.ListBytes, defaultCacheBytes)
-	cfg.MaxActs = cmp.Or(cfg.MaxActs, 1<<14)
+	cfg.MaxActions = cmp.Or(cfg.MaxActions, 1<<14)
 	if cfg.DiskLevel == nil {
 		cfg.DiskLevel = func() disk.Level { return disk.OK }
 	}
@@ -83,58 +83,58 @@ func New(cfg Config) *Service {
 // term is what the service knows in one term of leadership.
 type term struct {
 	*Service
-	log    *slog.Logger
-	shards [shards]*shard
-	due    *due
-	keys   *keys
-	acts   *acts
-	watch  *watch
-	lists  listCache
-	// lastOther is the job.Time of the last turn for which steps with many items make way.
-	lastOther atomic.Int64
+	log         *slog.Logger
+	shards      [numShards]*shard
+	wakeups     *wakeupQueue
+	concurrency *keyQueue
+	actions     *actionSet
+	waits       *waitRegistry
+	lists       listCache
+	// lastSmallRunAt is the job.Time of the last turn for which steps with many items make way.
+	lastSmallRunAt atomic.Int64
 	// lastChainLimit is the last message that chainLimited logged.
 	lastChainLimit atomic.Pointer[string]
 }
 
-// shards is how many goroutines look at runs: while one waits for its entry to be recorded, others
+// numShards is how many goroutines look at runs: while one waits for its entry to be recorded, others
 // decide.
-const shards = 4
+const numShards = 4
 
 // Lead has runs go on for one term, until ctx ends.
 func (s *Service) Lead(ctx context.Context, number uint64) error {
-	t := &term{Service: s, log: s.Log.With(obs.Term(number)), due: newDue(), keys: newKeys(), acts: newActs(), watch: newWatch(s.Machine.LastEvent())}
+	t := &term{Service: s, log: s.Log.With(obs.Term(number)), wakeups: newWakeupQueue(), concurrency: newKeyQueue(), actions: newActionSet(), waits: newWaitRegistry(s.Machine.LastEvent())}
 	// First the place in the feed, so that nothing falls between it and the rows.
 	told := s.Machine.SubscribeTo(s.Machine.LastEvent(), job.RunSubmitted, job.RunNotified, job.RunEnded)
 	for i := range t.shards {
 		t.shards[i] = newShard()
 	}
-	if err := t.resume(ctx); err != nil {
+	if err := t.resumeActions(ctx); err != nil {
 		if ctx.Err() != nil {
 			return nil //nolint:nilerr // it leads no more
 		}
 		return err
 	}
 	services := []leader.Service{
-		{Name: "told", Lead: func(ctx context.Context, _ uint64) error { return t.follow(ctx, told) }},
-		{Name: "due", Lead: t.lookAhead},
-		{Name: "timer", Lead: t.wait},
-		{Name: "keys", Lead: t.admit},
-		{Name: "acts", Lead: t.act},
-		{Name: "events", Lead: t.listen},
+		{Name: "told", Lead: func(ctx context.Context, _ uint64) error { return t.followFeed(ctx, told) }},
+		{Name: "due", Lead: t.lookaheadLoop},
+		{Name: "timer", Lead: t.wakeupLoop},
+		{Name: "keys", Lead: t.admitLoop},
+		{Name: "acts", Lead: t.actionLoop},
+		{Name: "events", Lead: t.waitFeedLoop},
 		{Name: "waits", Lead: t.runMatchers},
-		{Name: "triggers", Lead: t.trigger},
+		{Name: "triggers", Lead: t.triggerLoop},
 		{Name: "parked", Lead: t.resumeParked},
 	}
 	for i := range t.shards {
-		services = append(services, leader.Service{Name: "turns", Lead: func(ctx context.Context, _ uint64) error { return t.turns(ctx, t.shards[i]) }})
+		services = append(services, leader.Service{Name: "turns", Lead: func(ctx context.Context, _ uint64) error { return t.shardLoop(ctx, t.shards[i]) }})
 	}
 	s.term.Store(t)
 	defer s.term.CompareAndSwap(t, nil)
 	return leader.Run(ctx, number, services)
 }
 
-// follow has runs looked at that were told something.
-func (t *term) follow(ctx context.Context, told *fsm.Subscription) error {
+// followFeed has runs looked at that were told something.
+func (t *term) followFeed(ctx context.Context, told *fsm.Subscription) error {
 	for {
 		events, err := told.Next(ctx)
 		if err != nil {
@@ -142,34 +142,34 @@ func (t *term) follow(ctx context.Context, told *fsm.Subscription) error {
 		}
 		for i := range events {
 			if events[i].Type != job.RunEnded {
-				t.lookIn(events[i].Subject.Namespace, events[i].Subject.ID)
+				t.enqueueIn(events[i].Subject.Namespace, events[i].Subject.ID)
 			} else {
 				t.lists.take(events[i].Subject.ID) // releases them
 			}
 			if events[i].Type != job.RunNotified {
-				t.changed(ctx, events[i].Subject.ID)
+				t.recheckKey(ctx, events[i].Subject.ID)
 			}
 		}
 	}
 }
 
-// look has a run looked at soon.
-func (t *term) look(id job.ID) {
+// enqueue has a run looked at soon.
+func (t *term) enqueue(id job.ID) {
 	namespace := ""
 	if r := t.Machine.RunInMemory(id); r != nil {
 		namespace = r.Namespace
 	}
-	t.lookIn(namespace, id)
+	t.enqueueIn(namespace, id)
 }
 
-// lookIn is like look for a caller that knows the run's namespace.
-func (t *term) lookIn(namespace string, id job.ID) {
+// enqueueIn is like look for a caller that knows the run's namespace.
+func (t *term) enqueueIn(namespace string, id job.ID) {
 	t.shardOf(id).add(namespace, id)
 }
 
 func (t *term) shardOf(id job.ID) *shard {
-	return t.shards[uint64(id)%shards] //nolint:gosec // ids are positive
+	return t.shards[uint64(id)%numShards] //nolint:gosec // ids are positive
 }
 
-// wall is the wall clock in the words of the log.
-func (s *Service) wall() job.Time { return job.TimeOf(s.clock()) }
+// wallNow is the wall clock in the words of the log.
+func (s *Service) wallNow() job.Time { return job.TimeOf(s.clock()) }

@@ -10,12 +10,12 @@ import (
 	"github.com/orrery-io/orrery/internal/disk"
 )
 
-// turnsAtOnce bounds how many runs are looked at for one proposal.
-const turnsAtOnce = 500
+// maxBatchRuns bounds how many runs are looked at for one proposal.
+const maxBatchRuns = 500
 
-// batchTime is how long a shard computes transitions before it proposes them, so that a cheap
+// maxBatchTime is how long a shard computes transitions before it proposes them, so that a cheap
 // transition does not wait for hundreds of costly ones.
-const batchTime = 20 * time.Millisecond
+const maxBatchTime = 20 * time.Millisecond
 
 // queuedRun is a run in the queue of a shard.
 type queuedRun struct {
@@ -33,21 +33,21 @@ type shard struct {
 	kick       chan struct{}
 	// adopted are runs that had a turn elsewhere, and wait for something that the leader has to know.
 	adopted map[job.ID]struct{}
-	// resting are runs that make way for others (fair.go).
-	resting map[job.ID]struct{}
+	// throttled are runs that make way for others (fair.go).
+	throttled map[job.ID]struct{}
 
 	// parked holds the runs that wait for disk space, by the level at which they were parked.
 	parked [disk.Full + 1]map[job.ID]struct{}
 	// panics counts the consecutive panics of each run; the goroutine's.
 	panics map[job.ID]int
-	// paced is when the items that were begun would all have been at itemPace; the goroutine's.
-	paced time.Time
+	// bulkClock is when the items that were begun would all have been at bulkItemInterval; the goroutine's.
+	bulkClock time.Time
 }
 
 func newShard() *shard {
 	return &shard{
 		waiting: make(map[job.ID]struct{}), kick: make(chan struct{}, 1), adopted: make(map[job.ID]struct{}),
-		queues: make(map[string][]job.ID), resting: make(map[job.ID]struct{}), panics: make(map[job.ID]int),
+		queues: make(map[string][]job.ID), throttled: make(map[job.ID]struct{}), panics: make(map[job.ID]int),
 	}
 }
 
@@ -74,15 +74,15 @@ func (s *shard) add(namespace string, id job.ID) {
 
 // adopt has a run looked at for what it waits for.
 func (t *term) adopt(namespace string, id job.ID) {
-	s := t.shards[uint64(id)%shards] //nolint:gosec // ids are positive
+	s := t.shards[uint64(id)%numShards] //nolint:gosec // ids are positive
 	s.mu.Lock()
 	s.adopted[id] = struct{}{}
 	s.mu.Unlock()
 	s.add(namespace, id)
 }
 
-// isAdopted reports whether a run is to be looked at for what it waits for, once.
-func (s *shard) isAdopted(id job.ID) bool {
+// takeAdopted reports whether a run is to be looked at for what it waits for, once.
+func (s *shard) takeAdopted(id job.ID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	_, is := s.adopted[id]

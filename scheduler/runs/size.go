@@ -51,10 +51,10 @@ type sizeLimit struct {
 	maxWork int
 }
 
-func sizeLimitFor(w *world, starts int) sizeLimit {
+func sizeLimitFor(w *runEnv, starts int) sizeLimit {
 	limit := sizeLimit{total: maxTransitionBytes, left: startBytes, work: budget.Unlimited(), maxWork: admissionSteps}
 	switch {
-	case w.quick:
+	case w.memoryOnly:
 		limit.total, limit.left = preparedBytes, preparedBytes
 	case starts <= 1: // it cannot be split further
 		limit.left, limit.maxWork = maxTransitionBytes, math.MaxInt
@@ -85,9 +85,9 @@ type overBudget struct{ fit int }
 // Error implements error.
 func (*overBudget) Error() string { return "the transition exceeds its size budget" }
 
-// startsFor returns the number of jobs and runs that the next transition of r may start. In a chain
+// maxStartsFor returns the number of jobs and runs that the next transition of r may start. In a chain
 // that is at its limit, one failed start ends a loop, so there is no need to store a thousand.
-func (t *term) startsFor(r *job.Run) int {
+func (t *term) maxStartsFor(r *job.Run) int {
 	if r.Chain != nil && r.Chain.Root != 0 {
 		if root := t.Machine.RunInMemory(r.Chain.Root); root != nil && root.ChainTotals != nil &&
 			(root.ChainTotals.Open >= job.MaxChainOpen || root.ChainTotals.OpenSteps+workflow.MaxSteps > job.MaxChainOpenSteps) {
@@ -125,9 +125,9 @@ func (t *term) withInboxPrefix(ctx context.Context, r *job.Run) (*job.Run, error
 	return &prefix, nil
 }
 
-// stopsTooMuch reports whether the jobs and runs that c stops are too large to be rewritten by one
+// stopsExceedEntry reports whether the jobs and runs that c stops are too large to be rewritten by one
 // log entry.
-func (t *term) stopsTooMuch(ctx context.Context, c *command.AdvanceRun) bool {
+func (t *term) stopsExceedEntry(ctx context.Context, c *command.AdvanceRun) bool {
 	if len(c.StopJobs)+len(c.StopRuns) <= stopsPerEntry {
 		return false
 	}
@@ -149,9 +149,9 @@ func (t *term) stopsTooMuch(ctx context.Context, c *command.AdvanceRun) bool {
 // and proposes them ahead of it in small entries. If leadership changes before the transition is
 // committed, the next leader sees its cause followed by the cancellations. The result is false if
 // the outcome of a proposal is unknown.
-func (t *term) stopInParts(ctx context.Context, x *turn) bool {
+func (t *term) stopInParts(ctx context.Context, x *transition) bool {
 	c := x.command
-	if !t.stopsTooMuch(ctx, c) {
+	if !t.stopsExceedEntry(ctx, c) {
 		return true
 	}
 	var items []command.Item

@@ -14,7 +14,7 @@ import (
 
 func TestLargeTransitionWaitsForDiskSpace(t *testing.T) {
 	source := `{workflow: w, steps: [{id: each, foreach: "${{ range(100) }}", limit: 100, job: a, with: "` + strings.Repeat("x", 20<<10) + `"}]}`
-	play(t, source, func(b *bundle) {
+	runTest(t, source, func(b *harness) {
 		b.diskLevel.Store(int32(disk.Low))
 		waiting, cancelled := b.start("{}"), b.start("{}")
 		time.Sleep(time.Minute)
@@ -33,9 +33,9 @@ func TestLargeTransitionWaitsForDiskSpace(t *testing.T) {
 
 func TestSmallTransitionsOfLargeRunsAreSplit(t *testing.T) {
 	const size = 200 << 10
-	playOnce(t, `{workflow: w, input: {a: {default: `+strings.Repeat("x", size)+`}}, steps: [{delay: 1h}]}`, false, func(b *bundle) {
+	runTestOnce(t, `{workflow: w, input: {a: {default: `+strings.Repeat("x", size)+`}}, steps: [{delay: 1h}]}`, false, func(b *harness) {
 		b.stop()
-		spec, err := b.defs.Begin(b.t.Context(), "", "w", 0, job.JSON("{}"))
+		spec, err := b.defs.NewRunSpec(b.t.Context(), "", "w", 0, job.JSON("{}"))
 		if err != nil {
 			b.t.Fatal(err)
 		}
@@ -51,7 +51,7 @@ func TestSmallTransitionsOfLargeRunsAreSplit(t *testing.T) {
 }
 
 func TestSmallTransitionsWaitOnCriticalDisk(t *testing.T) {
-	play(t, `{workflow: w, steps: [{id: each, foreach: "${{ range(20) }}", limit: 1, steps: [{log: x}]}]}`, func(b *bundle) {
+	runTest(t, `{workflow: w, steps: [{id: each, foreach: "${{ range(20) }}", limit: 1, steps: [{log: x}]}]}`, func(b *harness) {
 		b.diskLevel.Store(int32(disk.Critical))
 		id := b.start("{}")
 		time.Sleep(time.Minute)
@@ -65,7 +65,7 @@ func TestSmallTransitionsWaitOnCriticalDisk(t *testing.T) {
 }
 
 func TestLargeRunCanBeCancelledOnCriticalDisk(t *testing.T) {
-	play(t, `{workflow: w, steps: [{id: each, foreach: "${{ range(500) }}", limit: 500, job: a}]}`, func(b *bundle) {
+	runTest(t, `{workflow: w, steps: [{id: each, foreach: "${{ range(500) }}", limit: 500, job: a}]}`, func(b *harness) {
 		id := b.start("{}")
 		time.Sleep(time.Minute)
 		b.diskLevel.Store(int32(disk.Critical))
@@ -75,7 +75,7 @@ func TestLargeRunCanBeCancelledOnCriticalDisk(t *testing.T) {
 }
 
 func TestLargeFinallyWaitsForDiskSpace(t *testing.T) {
-	play(t, `{workflow: w, steps: [{delay: 1h}], finally: [{job: a, with: "`+strings.Repeat("x", 100<<10)+`"}]}`, func(b *bundle) {
+	runTest(t, `{workflow: w, steps: [{delay: 1h}], finally: [{job: a, with: "`+strings.Repeat("x", 100<<10)+`"}]}`, func(b *harness) {
 		id := b.start("{}")
 		time.Sleep(time.Minute)
 		b.diskLevel.Store(int32(disk.Low))
@@ -88,7 +88,7 @@ func TestLargeFinallyWaitsForDiskSpace(t *testing.T) {
 }
 
 func TestManyJobsAreCancelledInParts(t *testing.T) {
-	play(t, `{workflow: w, steps: [{id: each, foreach: "${{ range(100) }}", limit: 100, job: a, with: "`+strings.Repeat("x", 100<<10)+`"}]}`, func(b *bundle) {
+	runTest(t, `{workflow: w, steps: [{id: each, foreach: "${{ range(100) }}", limit: 100, job: a, with: "`+strings.Repeat("x", 100<<10)+`"}]}`, func(b *harness) {
 		id := b.start("{}")
 		time.Sleep(time.Minute)
 		b.Refuse(func(items []command.Item) error {
@@ -106,8 +106,8 @@ func TestManyJobsAreCancelledInParts(t *testing.T) {
 }
 
 func TestPrepareLimitsTheWholeEntry(t *testing.T) {
-	playOnce(t, `{workflow: w, steps: [{job: a, with: "`+strings.Repeat("x", 400<<10)+`"}]}`, true, func(b *bundle) {
-		spec, err := b.defs.Begin(b.t.Context(), "", "w", 0, job.JSON("{}"))
+	runTestOnce(t, `{workflow: w, steps: [{job: a, with: "`+strings.Repeat("x", 400<<10)+`"}]}`, true, func(b *harness) {
+		spec, err := b.defs.NewRunSpec(b.t.Context(), "", "w", 0, job.JSON("{}"))
 		if err != nil {
 			b.t.Fatal(err)
 		}
@@ -128,7 +128,7 @@ func TestPrepareLimitsTheWholeEntry(t *testing.T) {
 }
 
 func TestRunTreeCanBeCancelledOnCriticalDisk(t *testing.T) {
-	playOnce(t, `{workflow: w, steps: [{foreach: "${{ range(200) }}", limit: 200, steps: [{foreach: "${{ range(2) }}", steps: [{delay: 1h}]}]}]}`, false, func(b *bundle) {
+	runTestOnce(t, `{workflow: w, steps: [{foreach: "${{ range(200) }}", limit: 200, steps: [{foreach: "${{ range(2) }}", steps: [{delay: 1h}]}]}]}`, false, func(b *harness) {
 		id := b.start("{}")
 		time.Sleep(time.Minute)
 		if open := b.run(id).ChainTotals.Open; open != 600 {
@@ -158,7 +158,7 @@ func TestTimeoutIsReportedAfterLeaderChangeBetweenParts(t *testing.T) {
 		{"step", `{workflow: w, steps: [{id: group, timeout: 1h, steps: [{id: each, ` + loop + `}]}]}`, job.RunFailed},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			playOnce(t, tc.source, false, func(b *bundle) {
+			runTestOnce(t, tc.source, false, func(b *harness) {
 				id := b.start("{}")
 				time.Sleep(time.Minute)
 				b.Refuse(func(items []command.Item) error {
@@ -183,7 +183,7 @@ func TestTimeoutIsReportedAfterLeaderChangeBetweenParts(t *testing.T) {
 func TestLargeItemsAreListedInSmallPages(t *testing.T) {
 	const n = 30
 	source := `{workflow: w, steps: [{id: each, foreach: "${{ range(30) }}", limit: 30, job: a, with: "` + strings.Repeat("x", 100<<10) + `"}, {delay: 1h}]}`
-	playOnce(t, source, false, func(b *bundle) {
+	runTestOnce(t, source, false, func(b *harness) {
 		id := b.start("{}")
 		b.work()
 		pages, after := 0, int64(0)

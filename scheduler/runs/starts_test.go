@@ -11,18 +11,18 @@ import (
 )
 
 // set records a version of a workflow.
-func (b *bundle) set(name, fields string) {
+func (b *harness) set(name, fields string) {
 	b.t.Helper()
 	source := "{workflow: " + name + ", " + fields + "}"
 	b.Record(&command.SetWorkflow{Name: name, Source: []byte(source), Triggered: strings.Contains(fields, "triggers")})
 }
 
-func (b *bundle) retry(id job.ID) {
+func (b *harness) retry(id job.ID) {
 	b.t.Helper()
 	b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunRetry}})
 }
 
-func (b *bundle) wantDone(want string) {
+func (b *harness) wantDone(want string) {
 	b.t.Helper()
 	if got := fmt.Sprint(b.work()); got != want {
 		b.t.Errorf("done %s, want %s", got, want)
@@ -30,7 +30,7 @@ func (b *bundle) wantDone(want string) {
 }
 
 // wantEnd does all jobs, and checks the state of a run and a part of its error.
-func (b *bundle) wantEnd(id job.ID, state job.RunState, message string) {
+func (b *harness) wantEnd(id job.ID, state job.RunState, message string) {
 	b.t.Helper()
 	b.work()
 	if r := b.run(id); r.State != state || !strings.Contains(fmt.Sprint(r.Error), message) {
@@ -41,7 +41,7 @@ func (b *bundle) wantEnd(id job.ID, state job.RunState, message string) {
 func TestStepThatCannotBeginFails(t *testing.T) {
 	for name, fields := range map[string]string{"plain": "id: a", "items": "foreach: [1, 2]", "without waiting": "wait: false"} {
 		t.Run(name, func(t *testing.T) {
-			play(t, "{workflow: w, steps: [{workflow: other, "+fields+"}]}", func(b *bundle) {
+			runTest(t, "{workflow: w, steps: [{workflow: other, "+fields+"}]}", func(b *harness) {
 				synctest.Wait()
 				id := b.start("{}")
 				b.wantEnd(id, job.RunFailed, `no workflow "other"`)
@@ -57,7 +57,7 @@ func TestStepThatCannotBeginFails(t *testing.T) {
 }
 
 func TestItemThatFailsInTheFirstTurnIsKept(t *testing.T) {
-	play(t, `{workflow: w, steps: [{id: a, foreach: [{}], job: one, with: "${{ item.x }}"}]}`, func(b *bundle) {
+	runTest(t, `{workflow: w, steps: [{id: a, foreach: [{}], job: one, with: "${{ item.x }}"}]}`, func(b *harness) {
 		synctest.Wait()
 		id := b.start("{}")
 		b.wantEnd(id, job.RunFailed, "item.x")
@@ -67,7 +67,7 @@ func TestItemThatFailsInTheFirstTurnIsKept(t *testing.T) {
 }
 
 func TestRetryAfterTheChildWasRetried(t *testing.T) {
-	play(t, "{workflow: w, steps: [{workflow: other}]}", func(b *bundle) {
+	runTest(t, "{workflow: w, steps: [{workflow: other}]}", func(b *harness) {
 		b.set("other", "steps: [{job: one}]")
 		b.fails["one"] = true
 		id := b.start("{}")
@@ -82,7 +82,7 @@ func TestRetryAfterTheChildWasRetried(t *testing.T) {
 }
 
 func TestUndoOfADeletedWorkflowFails(t *testing.T) {
-	play(t, "{workflow: w, on_failure: compensate, steps: [{workflow: other}, {job: two}]}", func(b *bundle) {
+	runTest(t, "{workflow: w, on_failure: compensate, steps: [{workflow: other}, {job: two}]}", func(b *harness) {
 		b.set("other", "steps: [{job: one, compensate: {job: undo}}]")
 		b.fails["two"] = true
 		id := b.start("{}")
@@ -94,13 +94,13 @@ func TestUndoOfADeletedWorkflowFails(t *testing.T) {
 }
 
 func TestComputedOutputIsBounded(t *testing.T) {
-	playOnce(t, `{workflow: w, steps: [{set: "${{ range(60000) }}"}]}`, false, func(b *bundle) {
+	runTestOnce(t, `{workflow: w, steps: [{set: "${{ range(60000) }}"}]}`, false, func(b *harness) {
 		b.wantEnd(b.start("{}"), job.RunFailed, "256 KiB")
 	})
 }
 
-// TestHears: what a run would ignore, or can't use, is refused and not acknowledged.
-func TestHears(t *testing.T) {
+// TestCheckMessage: what a run would ignore, or can't use, is refused and not acknowledged.
+func TestCheckMessage(t *testing.T) {
 	source := `
 workflow: w
 input: {k: {type: string, default: x}, n: {type: integer, default: 1}}
@@ -111,7 +111,7 @@ steps: [{id: a, job: one, compensate: {job: undo}}]`
 	undone, full := in(job.RunFailed), in(job.RunRunning)
 	undone.Steps = []job.RunStep{{ID: "~a", State: job.StepCompleted}}
 	full.Signals = make([]job.Signal, job.MaxRunSignals)
-	playOnce(t, source, false, func(b *bundle) {
+	runTestOnce(t, source, false, func(b *harness) {
 		for _, tt := range []struct {
 			name    string
 			run     job.Run
@@ -126,7 +126,7 @@ steps: [{id: a, job: one, compensate: {job: undo}}]`
 			{"one signal too many", full, job.RunMessage{Kind: job.RunSignal, Name: "s"}, "100 signals"},
 		} {
 			tt.run.RunSpec = job.RunSpec{Workflow: "w", Version: 1, Key: "x"}
-			err := b.defs.Hears(b.t.Context(), &tt.run, &tt.message)
+			err := b.defs.CheckMessage(b.t.Context(), &tt.run, &tt.message)
 			if got := fmt.Sprintf("%v %s", err, tt.message.Payload); !strings.Contains(got, tt.want) {
 				b.t.Errorf("%s: got %s, want %s", tt.name, got, tt.want)
 			}
@@ -135,7 +135,7 @@ steps: [{id: a, job: one, compensate: {job: undo}}]`
 }
 
 func TestJobOfAStepIsNotRetriedByItself(t *testing.T) {
-	playOnce(t, "{workflow: w, steps: [{job: one}]}", false, func(b *bundle) {
+	runTestOnce(t, "{workflow: w, steps: [{job: one}]}", false, func(b *harness) {
 		b.fails["one"] = true
 		b.start("{}")
 		id := b.round()[0].ID

@@ -12,21 +12,21 @@ import (
 	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
-// targetsEvery is how often the leader checks that the agents of a step are still there.
-const targetsEvery = 5 * time.Second
+// targetCheckInterval is how often the leader checks that the agents of a step are still there.
+const targetCheckInterval = 5 * time.Second
 
 // watchTargets cancels the jobs of a step that wait for an agent which stays away, until ctx ends. No other
 // agent may do them, so the step would never end. A new leader counts the absence from zero.
-func (t *term) watchTargets(ctx context.Context, a *act) {
+func (t *term) watchTargets(ctx context.Context, a *action) {
 	var agents []string
-	if err := json.Unmarshal(a.what.Targets.Agents, &agents); err != nil {
+	if err := json.Unmarshal(a.spec.Targets.Agents, &agents); err != nil {
 		t.log.ErrorContext(ctx, "agents of a step not read", obs.RunID(a.run.ID), obs.Err(err))
 		return
 	}
-	after := a.what.Targets.UnreachableAfter
+	after := a.spec.Targets.UnreachableAfter
 	awaySince := make([]time.Time, len(agents))
-	for leader.Sleep(ctx, targetsEvery) {
-		w := &world{term: t, ctx: ctx, run: a.run}
+	for leader.Sleep(ctx, targetCheckInterval) {
+		w := &runEnv{term: t, ctx: ctx, run: a.run}
 		ready := make(map[string]bool)
 		for _, id := range w.Agents("") {
 			ready[id] = true
@@ -39,7 +39,7 @@ func (t *term) watchTargets(ctx context.Context, a *act) {
 			case awaySince[i].IsZero():
 				awaySince[i] = time.Now()
 			case time.Since(awaySince[i]) >= after.Duration():
-				if j := w.waitingJob(a.what.Step, int64(i+1)); j != 0 {
+				if j := w.waitingJob(a.spec.Step, int64(i+1)); j != 0 {
 					reason := fmt.Sprintf("agent %s has been unreachable for %s", id, after)
 					items = append(items, command.Item{Namespace: a.run.Namespace, Command: &command.Cancel{Job: j, Reason: reason}})
 				}
@@ -47,23 +47,23 @@ func (t *term) watchTargets(ctx context.Context, a *act) {
 		}
 		if len(items) > 0 {
 			_, err := t.Propose(ctx, items...)
-			w.failed(err)
+			w.setErr(err)
 		}
-		if w.fault != nil && ctx.Err() == nil {
-			t.log.ErrorContext(ctx, "jobs of unreachable agents not cancelled", obs.RunID(a.run.ID), obs.Err(w.fault))
+		if w.err != nil && ctx.Err() == nil {
+			t.log.ErrorContext(ctx, "jobs of unreachable agents not cancelled", obs.RunID(a.run.ID), obs.Err(w.err))
 		}
 	}
 }
 
 // waitingJob returns the job of an item if it waits for its agent, else zero. One that the agent has is left to
 // its lease.
-func (w *world) waitingJob(step string, item int64) job.ID {
+func (w *runEnv) waitingJob(step string, item int64) job.ID {
 	x := w.Item(step, item)
 	if x == nil || x.State != job.StepRunning || x.Job == 0 {
 		return 0
 	}
 	j, err := w.Machine.Job(w.ctx, x.Job)
-	w.failed(err)
+	w.setErr(err)
 	if err != nil || j.State != job.Pending {
 		return 0
 	}

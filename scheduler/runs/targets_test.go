@@ -17,7 +17,7 @@ on_failure: compensate
 steps:
   - {id: a, agents: {unreachable_after: 1m}, job: one, compensate: {job: undo}}
   - {id: b, agents: {unreachable_after: 1m}, job: two}`
-	play(t, source, func(b *bundle) {
+	runTest(t, source, func(b *harness) {
 		after := func(d time.Duration, id job.ID, want job.RunState) {
 			time.Sleep(d)
 			synctest.Wait()

@@ -9,8 +9,8 @@ import (
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
-// firing is one event that matched one trigger.
-type firing struct {
+// triggerFiring is one event that matched one trigger.
+type triggerFiring struct {
 	workflow job.Key
 	trigger  string
 	event    job.EventID
@@ -23,7 +23,7 @@ type firing struct {
 type triggerOutput struct {
 	term    *term
 	starts  []command.Item
-	firings []firing // of starts
+	firings []triggerFiring // of starts
 	faults  []command.TriggerFault
 	size    int // of starts and faults, in bytes
 	// dirty is set if there was output since the position in the feed was last recorded.
@@ -32,21 +32,21 @@ type triggerOutput struct {
 	limits map[job.Key]string
 }
 
-func (o *triggerOutput) start(f firing, c *command.StartRun) {
+func (o *triggerOutput) start(f triggerFiring, c *command.StartRun) {
 	namespace, _ := f.workflow.Split()
 	o.starts, o.firings = append(o.starts, command.Item{Namespace: namespace, Command: c}), append(o.firings, f)
 	o.size, o.dirty = o.size+c.Msgsize(), true
 }
 
-func (o *triggerOutput) fail(f firing, err error) {
+func (o *triggerOutput) fail(f triggerFiring, err error) {
 	text := fmt.Sprintf("trigger %s, event %s: %.1000s", f.trigger, f.event, err)
 	o.fault(command.TriggerFault{Workflow: f.workflow, Text: text, Quiet: f.afterFault})
 }
 
 // rejected reports a start that the state machine rejected. Repeats of a chain limit are only counted.
-func (o *triggerOutput) rejected(ctx context.Context, f firing, err *job.Error) {
+func (o *triggerOutput) rejected(ctx context.Context, f triggerFiring, err *job.Error) {
 	if err.Code == job.CodeChainLimit {
-		o.term.chainLimited(ctx, err.Message)
+		o.term.reportChainLimit(ctx, err.Message)
 		if o.limits[f.workflow] == err.Message {
 			return
 		}
@@ -79,7 +79,7 @@ func (o *triggerOutput) gap(ctx context.Context, list []trigger, from, to job.Ev
 // the log index through. Zero leaves the position unchanged. It returns false if ctx ends first.
 func (o *triggerOutput) flush(ctx context.Context, through uint64) bool {
 	// Two proposals: an overloaded node rejects new runs, but would record the position.
-	results, ok := o.term.record(ctx, o.starts...)
+	results, ok := o.term.proposeIdempotent(ctx, o.starts...)
 	if !ok {
 		return false
 	}
@@ -89,7 +89,7 @@ func (o *triggerOutput) flush(ctx context.Context, through uint64) bool {
 		}
 	}
 	if through > 0 || len(o.faults) > 0 {
-		_, ok = o.term.record(ctx, command.Item{Command: &command.SeenEvents{Through: through, Faults: o.faults}})
+		_, ok = o.term.proposeIdempotent(ctx, command.Item{Command: &command.SeenEvents{Through: through, Faults: o.faults}})
 	}
 	o.starts, o.firings, o.faults, o.size, o.dirty = nil, nil, nil, 0, through == 0
 	return ok

@@ -23,13 +23,13 @@ import (
 // event. How far the feed was looked at is recorded now and then, and a new leader begins there.
 
 const (
-	// seenEvery is how often that is recorded while there are triggers.
-	seenEvery = 10 * time.Second
-	// triggersAgain is how long to wait after something could not be recorded.
-	triggersAgain = time.Second
-	// leastRetention is for how long a run that a trigger has begun is kept, whatever its definition says. Its
+	// cursorSaveInterval is how often that is recorded while there are triggers.
+	cursorSaveInterval = 10 * time.Second
+	// triggerRetryDelay is how long to wait after something could not be recorded.
+	triggerRetryDelay = time.Second
+	// minTriggeredRetention is for how long a run that a trigger has begun is kept, whatever its definition says. Its
 	// idempotency key goes with it, and the signed time of a webhook is good for up to ten minutes.
-	leastRetention = 10 * job.Minute
+	minTriggeredRetention = 10 * job.Minute
 )
 
 // trigger is one that listens to events.
@@ -40,18 +40,18 @@ type trigger struct {
 	version   int
 	name      string
 	types     []job.EventType
-	// held is the parsed definition. It is nil beyond Config.TriggerBytes, for example on a leader with
+	// definition is the parsed definition. It is nil beyond Config.TriggerBytes, for example on a leader with
 	// less memory than the one that accepted the workflow. The definition is then loaded for each event.
-	held *definition
+	definition *cachedDefinition
 }
 
-// changesTriggers are the events after which there may be others.
-var changesTriggers = []job.EventType{job.WorkflowSet, job.WorkflowDeleted}
+// triggerChangeEvents are the events after which there may be others.
+var triggerChangeEvents = []job.EventType{job.WorkflowSet, job.WorkflowDeleted}
 
-// triggers returns the event triggers, the log index from which they need the feed, and their event
+// loadTriggers returns the event triggers, the log index from which they need the feed, and their event
 // types. It records a fault on each workflow whose definition cannot be loaded.
-func (t *term) triggers(ctx context.Context) (list []trigger, from uint64, types []job.EventType) {
-	types = slices.Clone(changesTriggers)
+func (t *term) loadTriggers(ctx context.Context) (list []trigger, from uint64, types []job.EventType) {
+	types = slices.Clone(triggerChangeEvents)
 	from, _ = t.Machine.Applied()
 	heldBytes := 0
 	for _, w := range t.Machine.Workflows() {
@@ -63,10 +63,10 @@ func (t *term) triggers(ctx context.Context) (list []trigger, from uint64, types
 			t.log.ErrorContext(ctx, "triggers of a workflow not read", obs.Workflow(w.Name), obs.Err(err))
 			// The fault is quiet because it recurs whenever any workflow changes.
 			fault := command.TriggerFault{Workflow: w.Key(), Text: fmt.Sprintf("its triggers skip all events: %.1000s", err), Quiet: true}
-			t.record(ctx, command.Item{Command: &command.SeenEvents{Faults: []command.TriggerFault{fault}}})
+			t.proposeIdempotent(ctx, command.Item{Command: &command.SeenEvents{Faults: []command.TriggerFault{fault}}})
 			continue
 		}
-		var held *definition
+		var held *cachedDefinition
 		if n := heldBytes + d.TriggerBytes(); n <= t.TriggerBytes {
 			held, heldBytes = d, n
 		}
@@ -76,8 +76,8 @@ func (t *term) triggers(ctx context.Context) (list []trigger, from uint64, types
 				continue
 			}
 			x := trigger{
-				workflow: w.Key(), namespace: cmp.Or(w.Namespace, job.DefaultNamespace), since: t.since(ctx, w, of),
-				version: w.Version, name: strings.Clone(of.Name), held: held,
+				workflow: w.Key(), namespace: cmp.Or(w.Namespace, job.DefaultNamespace), since: t.triggerStartIndex(ctx, w, of),
+				version: w.Version, name: strings.Clone(of.Name), definition: held,
 			}
 			for _, name := range of.Event.Types {
 				typ, err := job.ParseEventType(name)
@@ -94,21 +94,21 @@ func (t *term) triggers(ctx context.Context) (list []trigger, from uint64, types
 	return list, from, types
 }
 
-// since returns the index of the log behind which a trigger listens. One that the newest version has added does
+// triggerStartIndex returns the index of the log behind which a trigger listens. One that the newest version has added does
 // not see what happened before that.
-func (t *term) since(ctx context.Context, w *job.Workflow, of *workflow.Trigger) uint64 {
+func (t *term) triggerStartIndex(ctx context.Context, w *job.Workflow, of *workflow.Trigger) uint64 {
 	if w.TriggerIndex >= w.Rev {
 		return w.TriggerIndex
 	}
-	before, err := t.Definitions.Of(ctx, w.Key(), w.VersionBefore(w.Version))
+	before, err := t.Definitions.Get(ctx, w.Key(), w.VersionBefore(w.Version))
 	if err == nil && slices.ContainsFunc(before.Triggers, func(x workflow.Trigger) bool { return x.Name == of.Name && x.Event != nil }) {
 		return w.TriggerIndex
 	}
 	return w.Rev
 }
 
-// trigger begins runs because of events.
-func (t *term) trigger(ctx context.Context, _ uint64) error {
+// triggerLoop begins runs because of events.
+func (t *term) triggerLoop(ctx context.Context, _ uint64) error {
 	for ctx.Err() == nil {
 		if err := t.followTriggers(ctx); err != nil {
 			return err
@@ -119,17 +119,17 @@ func (t *term) trigger(ctx context.Context, _ uint64) error {
 
 // followTriggers serves the triggers that there are, and returns when there may be others.
 func (t *term) followTriggers(ctx context.Context) error {
-	list, from, types := t.triggers(ctx)
+	list, from, types := t.loadTriggers(ctx)
 	feed := t.Machine.SubscribeStored(job.EventID{Index: from, N: 1<<32 - 1}, types...)
 	out := &triggerOutput{term: t, limits: make(map[job.Key]string)}
 	byNamespace := make(map[string][]trigger)
 	for _, x := range list {
 		byNamespace[x.namespace] = append(byNamespace[x.namespace], x)
 	}
-	var work triggerWork
+	var work triggerBudget
 	for recorded := time.Now(); ; {
 		// The position must also advance while no event matches: it holds back trimming.
-		wait, cancel := context.WithTimeout(ctx, seenEvery)
+		wait, cancel := context.WithTimeout(ctx, cursorSaveInterval)
 		events, err := feed.Next(wait)
 		timedOut := wait.Err() != nil
 		cancel()
@@ -149,12 +149,12 @@ func (t *term) followTriggers(ctx context.Context) error {
 			if changed && e.ID.Index > through {
 				break // the rest is for the new triggers
 			}
-			if !changed && slices.Contains(changesTriggers, e.Type) {
+			if !changed && slices.Contains(triggerChangeEvents, e.Type) {
 				through, changed = e.ID.Index, true
 			}
-			t.triggered(ctx, byNamespace[e.Subject.Namespace], e, &work, out)
+			t.fireTriggers(ctx, byNamespace[e.Subject.Namespace], e, &work, out)
 		}
-		if out.dirty || (changed || time.Since(recorded) >= seenEvery) && t.Machine.TriggersSeen() < through {
+		if out.dirty || (changed || time.Since(recorded) >= cursorSaveInterval) && t.Machine.TriggersSeen() < through {
 			if !out.flush(ctx, through) {
 				return nil
 			}
@@ -166,9 +166,9 @@ func (t *term) followTriggers(ctx context.Context) error {
 	}
 }
 
-// record proposes idempotent items until each is applied or rejected for a lasting reason. It
+// proposeIdempotent proposes idempotent items until each is applied or rejected for a lasting reason. It
 // returns false if ctx ends first.
-func (t *term) record(ctx context.Context, items ...command.Item) ([]command.Result, bool) {
+func (t *term) proposeIdempotent(ctx context.Context, items ...command.Item) ([]command.Result, bool) {
 	transient := func(r command.Result) bool {
 		return r.Err != nil && (r.Err.Kind == job.Overloaded || r.Err.Kind == job.Unavailable)
 	}
@@ -176,7 +176,7 @@ func (t *term) record(ctx context.Context, items ...command.Item) ([]command.Res
 		if results, err := t.Propose(ctx, items...); err == nil && !slices.ContainsFunc(results, transient) {
 			return results, true
 		}
-		if !leader.Sleep(ctx, triggersAgain) {
+		if !leader.Sleep(ctx, triggerRetryDelay) {
 			return nil, false
 		}
 	}
@@ -226,9 +226,9 @@ func (t *term) causedBy(ctx context.Context, e *job.Event, origin *job.Run, name
 	return false
 }
 
-// ofItem reports whether an event is about a run that does the steps of one item. It has the name of the whole
+// isItemRunEvent reports whether an event is about a run that does the steps of one item. It has the name of the whole
 // workflow, and is not what somebody means who waits for that.
-func (t *term) ofItem(ctx context.Context, e *job.Event) bool {
+func (t *term) isItemRunEvent(ctx context.Context, e *job.Event) bool {
 	if e.Subject.Kind != job.KindRun {
 		return false
 	}
@@ -236,9 +236,9 @@ func (t *term) ofItem(ctx context.Context, e *job.Event) bool {
 	return err == nil && r.LoopStep != ""
 }
 
-// triggered adds the runs that an event starts to out, or the reasons why they cannot start.
+// fireTriggers adds the runs that an event starts to out, or the reasons why they cannot start.
 // list has the triggers of the event's namespace.
-func (t *term) triggered(ctx context.Context, list []trigger, e *job.Event, work *triggerWork, out *triggerOutput) {
+func (t *term) fireTriggers(ctx context.Context, list []trigger, e *job.Event, work *triggerBudget, out *triggerOutput) {
 	var text job.JSON
 	var origin *job.Run
 	for _, x := range list {
@@ -247,7 +247,7 @@ func (t *term) triggered(ctx context.Context, list []trigger, e *job.Event, work
 			continue
 		}
 		if text == nil {
-			if t.ofItem(ctx, e) {
+			if t.isItemRunEvent(ctx, e) {
 				return
 			}
 			origin = t.originOf(ctx, e)
@@ -256,7 +256,7 @@ func (t *term) triggered(ctx context.Context, list []trigger, e *job.Event, work
 		if t.causedBy(ctx, e, origin, name) {
 			continue
 		}
-		f := firing{workflow: x.workflow, trigger: x.name, event: e.ID, afterFault: e.Type == job.WorkflowTriggerFailed}
+		f := triggerFiring{workflow: x.workflow, trigger: x.name, event: e.ID, afterFault: e.Type == job.WorkflowTriggerFailed}
 		if origin != nil {
 			f.origin, f.afterFault = origin.ID, origin.Chain != nil && origin.Chain.AfterTriggerError
 		}
@@ -264,7 +264,7 @@ func (t *term) triggered(ctx context.Context, list []trigger, e *job.Event, work
 		if b.Err() != nil {
 			continue // an earlier trigger of the workflow has reported it
 		}
-		switch spec, err := t.because(ctx, &x, text, b); {
+		switch spec, err := t.triggerRunSpec(ctx, &x, text, b); {
 		case b.Err() != nil:
 			out.fail(f, errTriggerWork)
 		case err != nil:
@@ -282,9 +282,9 @@ func (t *term) triggered(ctx context.Context, list []trigger, e *job.Event, work
 	}
 }
 
-// because returns what a trigger begins because of an event, nil when it doesn't want it.
-func (t *term) because(ctx context.Context, x *trigger, event job.JSON, b *budget.Budget) (*job.RunSpec, error) {
-	d := x.held
+// triggerRunSpec returns what a trigger begins because of an event, nil when it doesn't want it.
+func (t *term) triggerRunSpec(ctx context.Context, x *trigger, event job.JSON, b *budget.Budget) (*job.RunSpec, error) {
+	d := x.definition
 	if d == nil {
 		var err error
 		if d, err = t.Definitions.load(ctx, x.workflow, x.version); err != nil {
@@ -304,19 +304,19 @@ func (t *term) because(ctx context.Context, x *trigger, event job.JSON, b *budge
 		return nil, nil //nolint:nilnil // it wants others
 	}
 	namespace, name := x.workflow.Split()
-	return t.Definitions.Because(ctx, namespace, name, of, event, b)
+	return t.Definitions.TriggeredRunSpec(ctx, namespace, name, of, event, b)
 }
 
-// Because returns what a trigger begins a run with, because of an event or the body of a request.
+// TriggeredRunSpec returns what a trigger begins a run with, because of an event or the body of a request.
 // The work is spent from b, which may be nil.
-func (d *Definitions) Because(ctx context.Context, namespace, name string, of *workflow.Trigger, cause job.JSON, b *budget.Budget) (*job.RunSpec, error) {
+func (d *Definitions) TriggeredRunSpec(ctx context.Context, namespace, name string, of *workflow.Trigger, cause job.JSON, b *budget.Budget) (*job.RunSpec, error) {
 	input, failed := of.Input(cause, b)
 	if failed != nil {
 		return nil, errors.New(failed.Message)
 	}
-	spec, err := d.BeginWithin(ctx, namespace, name, 0, input, b)
+	spec, err := d.NewRunSpecWithin(ctx, namespace, name, 0, input, b)
 	if err == nil && spec.Retention > 0 {
-		spec.Retention = max(spec.Retention, leastRetention)
+		spec.Retention = max(spec.Retention, minTriggeredRetention)
 	}
 	return spec, err
 }

@@ -16,7 +16,7 @@ import (
 const onPause = "triggers: [{name: paused, event: {type: queue.paused}}], "
 
 func TestTriggerIgnoresThePast(t *testing.T) {
-	play(t, "{workflow: w, triggers: [{webhook: {name: h}}], steps: [{job: one}]}", func(b *bundle) {
+	runTest(t, "{workflow: w, triggers: [{webhook: {name: h}}], steps: [{job: one}]}", func(b *harness) {
 		b.Record(&command.SetQueue{Queue: "before", Paused: true})
 		b.set("w", onPause+"steps: [{job: one}]")
 		b.Record(&command.SetQueue{Queue: "after", Paused: true})
@@ -25,7 +25,7 @@ func TestTriggerIgnoresThePast(t *testing.T) {
 }
 
 func TestTriggerOutlivesAVersion(t *testing.T) {
-	play(t, "{workflow: w, "+onPause+"steps: [{job: one}]}", func(b *bundle) {
+	runTest(t, "{workflow: w, "+onPause+"steps: [{job: one}]}", func(b *harness) {
 		b.stop()
 		b.Record(&command.SetQueue{Queue: "q", Paused: true})
 		b.set("w", onPause+"steps: [{job: two}]")
@@ -36,7 +36,7 @@ func TestTriggerOutlivesAVersion(t *testing.T) {
 
 // A new workflow and its first event are read from the feed together.
 func TestTriggerSetWhileTheLeaderIsBehind(t *testing.T) {
-	play(t, "{workflow: w, "+onPause+"steps: [{log: x}]}", func(b *bundle) {
+	runTest(t, "{workflow: w, "+onPause+"steps: [{log: x}]}", func(b *harness) {
 		synctest.Wait()
 		b.Refuse(func(items []command.Item) error {
 			if _, ok := items[0].Command.(*command.StartRun); ok {
@@ -58,7 +58,7 @@ func TestTriggerSetWhileTheLeaderIsBehind(t *testing.T) {
 }
 
 func TestTriggerIgnoresItsOwnJobs(t *testing.T) {
-	play(t, "{workflow: w, triggers: [{event: {type: [job.completed, run.ended]}}], steps: [{workflow: other}]}", func(b *bundle) {
+	runTest(t, "{workflow: w, triggers: [{event: {type: [job.completed, run.ended]}}], steps: [{workflow: other}]}", func(b *harness) {
 		b.set("other", "steps: [{job: one}]")
 		b.start("{}")
 		b.round()
@@ -69,7 +69,7 @@ func TestTriggerIgnoresItsOwnJobs(t *testing.T) {
 }
 
 func TestRunWithItemsEndsOnce(t *testing.T) {
-	play(t, "{workflow: w, steps: [{foreach: [1, 2], steps: [{log: x}]}]}", func(b *bundle) {
+	runTest(t, "{workflow: w, steps: [{foreach: [1, 2], steps: [{log: x}]}]}", func(b *harness) {
 		b.set("other", `triggers: [{event: {type: run.ended, if: "${{ event.subject.name == 'w' && event.detail == 'completed' }}"}}], steps: [{job: after}]`)
 		synctest.Wait()
 		b.start("{}")
@@ -78,7 +78,7 @@ func TestRunWithItemsEndsOnce(t *testing.T) {
 }
 
 func TestTriggerBacklogSurvivesARestore(t *testing.T) {
-	playOnce(t, "{workflow: w, "+onPause+"steps: [{job: one}]}", true, func(b *bundle) {
+	runTestOnce(t, "{workflow: w, "+onPause+"steps: [{job: one}]}", true, func(b *harness) {
 		b.set("waiter", "steps: [{wait: {event: {type: queue.resumed}}}]")
 		waiter := b.Record(&command.StartRun{Spec: job.RunSpec{Workflow: "waiter", Version: 1, Depth: 1}})[0].Job
 		b.Record(&command.SetQueue{Queue: "processed", Paused: true})
@@ -106,7 +106,7 @@ func TestTriggerBacklogSurvivesARestore(t *testing.T) {
 }
 
 // growFeed stores about the given number of bytes of events that no trigger matches.
-func (b *bundle) growFeed(size int64) {
+func (b *harness) growFeed(size int64) {
 	b.t.Helper()
 	for target, n := b.Machine.Stats().FeedBytes+size, 0; b.Machine.Stats().FeedBytes < target; {
 		commands := make([]command.Command, 500)
@@ -122,7 +122,7 @@ func (b *bundle) growFeed(size int64) {
 }
 
 // trimFeed trims the feed as the retention service does, and returns the feed's size.
-func (b *bundle) trimFeed(waitsSeen uint64) int64 {
+func (b *harness) trimFeed(waitsSeen uint64) int64 {
 	b.t.Helper()
 	if through, ok := b.Machine.FeedToTrim(waitsSeen); ok {
 		b.Record(&command.TrimFeed{Through: through})
@@ -135,8 +135,8 @@ func (b *bundle) trimFeed(waitsSeen uint64) int64 {
 
 func TestFeedIsKeptForLaggingTriggers(t *testing.T) {
 	const limit = 1 << 20
-	lagging := func(t *testing.T, f func(b *bundle)) {
-		playOnce(t, "{workflow: w, "+onPause+"steps: [{job: one}]}", false, func(b *bundle) {
+	lagging := func(t *testing.T, f func(b *harness)) {
+		runTestOnce(t, "{workflow: w, "+onPause+"steps: [{job: one}]}", false, func(b *harness) {
 			b.stop()
 			b.Record(&command.SetSettings{Set: []job.SettingValue{{Name: "event_feed_size", Value: limit}}}, &command.SetQueue{Queue: "q", Paused: true})
 			f(b)
@@ -144,7 +144,7 @@ func TestFeedIsKeptForLaggingTriggers(t *testing.T) {
 	}
 	for _, restore := range []bool{false, true} {
 		t.Run(fmt.Sprintf("within the backlog limit, restore %t", restore), func(t *testing.T) {
-			lagging(t, func(b *bundle) {
+			lagging(t, func(b *harness) {
 				b.growFeed(limit + 1)
 				if restore {
 					b.Restore(b.Backup())
@@ -154,7 +154,7 @@ func TestFeedIsKeptForLaggingTriggers(t *testing.T) {
 				b.wantDone("[one ]")
 
 				b.growFeed(1)
-				time.Sleep(2 * seenEvery)
+				time.Sleep(2 * cursorSaveInterval)
 				if size := b.trimFeed(math.MaxUint64); size > limit {
 					b.t.Errorf("the feed still has %d bytes after the trigger caught up", size)
 				}
@@ -162,7 +162,7 @@ func TestFeedIsKeptForLaggingTriggers(t *testing.T) {
 		})
 	}
 	t.Run("beyond the backlog limit", func(t *testing.T) {
-		lagging(t, func(b *bundle) {
+		lagging(t, func(b *harness) {
 			b.growFeed(4*limit + 1)
 			b.Restore(b.Backup()) // empties the in-memory feed
 			b.growFeed(1)
@@ -182,7 +182,7 @@ func TestFeedIsKeptForLaggingTriggers(t *testing.T) {
 func TestFeedIsKeptForWaitSteps(t *testing.T) {
 	const limit = 1 << 20
 	source := "{workflow: w, steps: [{wait: {event: {type: queue.paused}}}, {job: one}, {wait: {event: {type: queue.resumed}}}]}"
-	playOnce(t, source, false, func(b *bundle) {
+	runTestOnce(t, source, false, func(b *harness) {
 		b.Record(&command.SetSettings{Set: []job.SettingValue{{Name: "event_feed_size", Value: limit}}})
 		b.start("{}")
 		synctest.Wait()
@@ -190,7 +190,7 @@ func TestFeedIsKeptForWaitSteps(t *testing.T) {
 		b.Record(&command.SetQueue{Queue: "q", Paused: true})
 		b.growFeed(limit + 1)
 		b.Restore(b.Backup()) // empties the in-memory feed
-		b.trimFeed(b.service.WaitsSeen())
+		b.trimFeed(b.service.WaitsIndex())
 		b.lead()
 		b.wantDone("[one ]")
 
@@ -198,7 +198,7 @@ func TestFeedIsKeptForWaitSteps(t *testing.T) {
 		b.growFeed(limit + 1)
 		b.growFeed(1) // the entry at the position is kept
 		synctest.Wait()
-		if size := b.trimFeed(b.service.WaitsSeen()); size > limit {
+		if size := b.trimFeed(b.service.WaitsIndex()); size > limit {
 			b.t.Errorf("the feed still has %d bytes after the step caught up", size)
 		}
 	})
@@ -208,10 +208,10 @@ func TestTriggerLimitAppliesOnlyToNewDefinitions(t *testing.T) {
 	source := func(triggers int) string {
 		return "workflow: w\nsteps: [{log: x}]\ntriggers:\n" + strings.Repeat("- event: {type: queue.paused}\n", triggers)
 	}
-	playOnce(t, source(20), false, func(b *bundle) {
+	runTestOnce(t, source(20), false, func(b *harness) {
 		tooMany := []byte(source(21))
 		b.Record(&command.SetWorkflow{Name: "w", Source: tooMany, Triggered: true})
-		if d, err := b.defs.Of(b.t.Context(), "w", 2); err != nil || len(d.Triggers) != 21 {
+		if d, err := b.defs.Get(b.t.Context(), "w", 2); err != nil || len(d.Triggers) != 21 {
 			b.t.Errorf("the stored definition did not load with all its triggers: %v", err)
 		}
 		_, problems := b.defs.Parse(b.t.Context(), tooMany)

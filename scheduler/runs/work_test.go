@@ -17,7 +17,7 @@ const costlyText = `{type: string, pattern: "^b|a{1000}"}`
 var costlyValue = strings.Repeat("b", 100)
 
 func TestCostlyTriggersLoseOnlyTheirOwnEvents(t *testing.T) {
-	playOnce(t, "{workflow: w, "+onPause+"steps: [{log: x}]}", false, func(b *bundle) {
+	runTestOnce(t, "{workflow: w, "+onPause+"steps: [{log: x}]}", false, func(b *harness) {
 		// The condition is charged about 15,000 steps and is never true.
 		condition := `"${{ range(70).exists(i, '` + strings.Repeat("a", 2000) + `'.size() == i) }}"`
 		b.set("costly", "triggers: ["+strings.Repeat("{event: {type: queue.paused, if: "+condition+"}}, ", 19)+"{event: {type: queue.paused}}], steps: [{log: x}]")
@@ -50,7 +50,7 @@ func TestCostlyTriggersLoseOnlyTheirOwnEvents(t *testing.T) {
 }
 
 // largestTransition returns a function that reports the maximum of size over all transitions.
-func (b *bundle) largestTransition(size func(*command.AdvanceRun) int) func() int64 {
+func (b *harness) largestTransition(size func(*command.AdvanceRun) int) func() int64 {
 	var largest atomic.Int64
 	b.Refuse(func(items []command.Item) error {
 		for _, item := range items {
@@ -64,14 +64,14 @@ func (b *bundle) largestTransition(size func(*command.AdvanceRun) int) func() in
 }
 
 func TestCostlyOutputChecksAreSpreadOverTransitions(t *testing.T) {
-	playOnce(t, `{workflow: w, steps: [{foreach: "${{ range(100) }}", limit: 100, job: one, returns: {a: `+costlyText+`}}]}`, false, func(b *bundle) {
+	runTestOnce(t, `{workflow: w, steps: [{foreach: "${{ range(100) }}", limit: 100, job: one, returns: {a: `+costlyText+`}}]}`, false, func(b *harness) {
 		id := b.start("{}")
 		synctest.Wait()
 		b.stop()
 		if err := b.Machine.Flush(b.t.Context()); err != nil {
 			b.t.Fatal(err)
 		}
-		jobs, _, err := b.Machine.Jobs(b.t.Context(), jobsThatWait, 0, 100)
+		jobs, _, err := b.Machine.Jobs(b.t.Context(), pendingJobs, 0, 100)
 		if err != nil || len(jobs) != 100 {
 			b.t.Fatal(len(jobs), err)
 		}
@@ -90,7 +90,7 @@ func TestCostlyOutputChecksAreSpreadOverTransitions(t *testing.T) {
 }
 
 func TestCostlyAdmissionIsSpreadOverTransitions(t *testing.T) {
-	playOnce(t, `{workflow: w, steps: [{foreach: "${{ range(100) }}", limit: 100, workflow: other, with: {a: `+costlyValue+`}}]}`, false, func(b *bundle) {
+	runTestOnce(t, `{workflow: w, steps: [{foreach: "${{ range(100) }}", limit: 100, workflow: other, with: {a: `+costlyValue+`}}]}`, false, func(b *harness) {
 		b.set("other", "input: {a: "+costlyText+"}, steps: [{log: x}]")
 		largest := b.largestTransition(func(c *command.AdvanceRun) int { return len(c.Runs) })
 		b.wantEnd(b.start("{}"), job.RunCompleted, "")

@@ -23,7 +23,7 @@ func planMany(b *testing.B, n int) (t *term, start job.Time) {
 	for i := range n {
 		s := job.ScheduleSpec{
 			Expressions: []string{"* * * * *"}, Timezone: "Europe/Berlin",
-			Template: job.Template{Spec: normal(job.Spec{Payload: payload})},
+			Template: job.Template{Spec: normalizedSpec(job.Spec{Payload: payload})},
 		}
 		s.Normalize()
 		commands = append(commands, &command.SetSchedule{
@@ -42,12 +42,12 @@ func planMany(b *testing.B, n int) (t *term, start job.Time) {
 func BenchmarkTicks(b *testing.B) {
 	const n = 10_000
 	t, at := planMany(b, n)
-	t.loadPlans()
+	t.loadSchedules()
 	for b.Loop() {
 		at = at.Add(job.Minute)
 		for {
-			r, _ := t.nextRound(b.Context(), at)
-			if len(r.plans) == 0 {
+			r, _ := t.nextBatch(b.Context(), at)
+			if len(r.entries) == 0 {
 				break
 			}
 			t.commit(b.Context(), r)
@@ -66,8 +66,8 @@ func BenchmarkLoadPlans(b *testing.B) {
 	loaded, _ := planMany(b, n)
 	for b.Loop() {
 		t := loaded.newTerm(1)
-		t.loadPlans()
-		if t.plans.count() != n {
+		t.loadSchedules()
+		if t.queue.count() != n {
 			b.Fatal("plans are missing")
 		}
 	}
@@ -84,7 +84,7 @@ func BenchmarkDecide(b *testing.B) {
 	row.Cursor = job.TimeOf(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC))
 	b.ReportAllocs()
 	for b.Loop() {
-		d := deciding{row: row, rule: rule, now: row.Cursor.Add(job.Minute)}
+		d := tickDecider{row: row, rule: rule, now: row.Cursor.Add(job.Minute)}
 		if len(d.decide()) != 1 {
 			b.Fatal("it doesn't fire")
 		}

@@ -10,8 +10,8 @@ import (
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
-// cancelPage is the number of jobs or runs that one proposal cancels.
-const cancelPage = 200
+// cancelPageSize is the number of jobs or runs that one proposal cancels.
+const cancelPageSize = 200
 
 // cancelReason is stored in the jobs and runs that a tick of the schedule replaces.
 func cancelReason(row *job.Schedule) string {
@@ -71,7 +71,7 @@ func (t *term) cancelBacklog(ctx context.Context, key job.Key) {
 // schedule with the same name.
 func (t *term) jobsToCancel(ctx context.Context, row *job.Schedule, after job.ID) (cancels []command.Command, next job.ID, err error) {
 	open := []job.State{job.Scheduled, job.Pending, job.Dispatched, job.Running}
-	jobs, next, err := t.machine.Jobs(ctx, job.Filter{Namespace: row.Namespace, States: open, Schedules: []string{row.Name}}, after, cancelPage)
+	jobs, next, err := t.machine.Jobs(ctx, job.Filter{Namespace: row.Namespace, States: open, Schedules: []string{row.Name}}, after, cancelPageSize)
 	for _, j := range jobs {
 		if j.ID > row.ID && !j.CancelRequested {
 			cancels = append(cancels, &command.Cancel{Job: j.ID, Reason: cancelReason(row)})
@@ -84,7 +84,7 @@ func (t *term) jobsToCancel(ctx context.Context, row *job.Schedule, after job.ID
 // have changed it.
 func (t *term) runsToCancel(ctx context.Context, row *job.Schedule, after job.ID) (cancels []command.Command, next job.ID, err error) {
 	open := []job.RunState{job.RunPending, job.RunRunning, job.RunPaused}
-	runs, next, err := t.machine.Runs(ctx, fsm.RunFilter{Namespace: row.Namespace, States: open}, after, cancelPage)
+	runs, next, err := t.machine.Runs(ctx, fsm.RunFilter{Namespace: row.Namespace, States: open}, after, cancelPageSize)
 	for _, r := range runs {
 		if r.ID > row.ID && r.Cause.Kind == fsm.CauseSchedule && r.Cause.Name == row.Name {
 			cancels = append(cancels, &command.TellRun{Run: r.ID, Message: job.RunMessage{Kind: job.RunCancel, Text: cancelReason(row)}})

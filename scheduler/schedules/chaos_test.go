@@ -10,7 +10,7 @@ import (
 
 // exactlyOnce lets schedules of every catch-up policy fire under leaders that come
 // and go, and a log that refuses.
-func exactlyOnce(b *bundle, seed uint64) {
+func exactlyOnce(b *harness, seed uint64) {
 	b.t.Helper()
 	r := rand.New(rand.NewPCG(seed, 7))
 	which := rand.New(rand.NewPCG(seed, 8)) // by whoever proposes, one at a time
@@ -40,18 +40,18 @@ func exactlyOnce(b *bundle, seed uint64) {
 					return job.ErrOutcomeUnknown
 				}
 			})
-			b.pass(time.Duration(r.IntN(2000)) * time.Millisecond)
+			b.advance(time.Duration(r.IntN(2000)) * time.Millisecond)
 			b.Refuse(nil)
 		default:
-			b.pass(time.Duration(r.IntN(4000)) * time.Millisecond)
+			b.advance(time.Duration(r.IntN(4000)) * time.Millisecond)
 		}
 		work()
 	}
-	b.pass(2 * time.Second)
+	b.advance(2 * time.Second)
 	for name, p := range policies {
 		row := b.row(name)
 		var fired int64
-		for at, jobs := range b.made(name) {
+		for at, jobs := range b.createdJobs(name) {
 			fired++
 			if len(jobs) != 1 || at%1000 != 0 {
 				b.t.Errorf("%s: tick %s has %d jobs", name, clock(at), len(jobs))

@@ -10,8 +10,8 @@ import (
 	"github.com/orrery-io/orrery/internal/due"
 )
 
-// deciding decides about one schedule at one moment. It is a function of its fields.
-type deciding struct {
+// tickDecider decides about one schedule at one moment. It is a function of its fields.
+type tickDecider struct {
 	row  *job.Schedule
 	rule *cron.Rule
 	now  job.Time
@@ -25,7 +25,7 @@ type deciding struct {
 
 // decide returns what is to be recorded, in order; nothing when nothing is due. Not
 // all that is due need be decided at once: the schedule is looked at again.
-func (d *deciding) decide() []command.Command {
+func (d *tickDecider) decide() []command.Command {
 	row := d.row
 	if row.Paused {
 		if row.PausedUntil != 0 && row.PausedUntil <= d.now {
@@ -39,9 +39,9 @@ func (d *deciding) decide() []command.Command {
 	for _, t := range due.Ticks(row, d.rule, d.now) {
 		exclusive := t.Action.Fires() && row.Overlap != job.OverlapAllow
 		if exclusive && row.Open > 0 {
-			d.giveWay(t.Planned)
+			d.applyOverlapPolicy(t.Planned)
 		} else {
-			d.tick(&command.Tick{Planned: t.Planned, Through: t.Through, Count: t.Count, AtLeast: t.AtLeast, Action: t.Action, Reason: t.Reason})
+			d.addTick(&command.Tick{Planned: t.Planned, Through: t.Through, Count: t.Count, AtLeast: t.AtLeast, Action: t.Action, Reason: t.Reason})
 		}
 		if exclusive {
 			break // what follows depends on what this one does
@@ -50,29 +50,29 @@ func (d *deciding) decide() []command.Command {
 	return d.commands
 }
 
-// giveWay decides a tick by the overlap policy, while jobs of the schedule have not ended.
-func (d *deciding) giveWay(planned job.Time) {
+// applyOverlapPolicy decides a tick by the overlap policy, while jobs of the schedule have not ended.
+func (d *tickDecider) applyOverlapPolicy(planned job.Time) {
 	row := d.row
 	switch {
 	case row.Overlap == job.OverlapSkip:
-		d.tick(&command.Tick{Planned: planned, Action: job.TickSkipped, Reason: d.openReason() + " not ended"})
+		d.addTick(&command.Tick{Planned: planned, Action: job.TickSkipped, Reason: d.openReason() + " not ended"})
 	case row.Overlap == job.OverlapQueueOne && row.Queued != 0:
-		d.tick(&command.Tick{Planned: planned, Action: job.TickSkipped, Reason: "the tick of " + row.Queued.String() + " waits already"})
+		d.addTick(&command.Tick{Planned: planned, Action: job.TickSkipped, Reason: "the tick of " + row.Queued.String() + " waits already"})
 	case row.Overlap == job.OverlapCancelRunning:
 		// First the tick, so that it is there when the last job ends.
-		d.tick(&command.Tick{Planned: planned, Action: job.TickQueued, Reason: "it waits: " + d.openReason() + " not ended, and cancelling was asked for"})
+		d.addTick(&command.Tick{Planned: planned, Action: job.TickQueued, Reason: "it waits: " + d.openReason() + " not ended, and cancelling was asked for"})
 		for _, id := range row.OpenJobs {
 			if !d.cancelling(id) {
 				d.add(&command.Cancel{Job: id, Reason: cancelReason(row)})
 			}
 		}
 	default:
-		d.tick(&command.Tick{Planned: planned, Action: job.TickQueued, Reason: "it waits: " + d.openReason() + " not ended"})
+		d.addTick(&command.Tick{Planned: planned, Action: job.TickQueued, Reason: "it waits: " + d.openReason() + " not ended"})
 	}
 }
 
 // openReason names the open jobs, up to the verb: "job 4 has", "jobs 4, 5 have".
-func (d *deciding) openReason() string {
+func (d *tickDecider) openReason() string {
 	row := d.row
 	const most = 3
 	names := make([]string, 0, most)
@@ -94,12 +94,12 @@ func (d *deciding) openReason() string {
 	return noun + "s " + text + " have"
 }
 
-// tick fills in the fields that all ticks have, and adds c to the commands.
-func (d *deciding) tick(c *command.Tick) {
+// addTick fills in the fields that all ticks have, and adds c to the commands.
+func (d *tickDecider) addTick(c *command.Tick) {
 	c.Schedule, c.Rev, c.Count = d.row.Name, d.row.Rev, max(1, c.Count)
 	c.After, d.cursor = d.cursor, max(c.Planned, c.Through)
 	c.Next = due.Next(d.rule, d.cursor)
 	d.add(c)
 }
 
-func (d *deciding) add(c command.Command) { d.commands = append(d.commands, c) }
+func (d *tickDecider) add(c command.Command) { d.commands = append(d.commands, c) }

@@ -11,21 +11,21 @@ import (
 	"github.com/orrery-io/orrery/fsm/fsmtest"
 )
 
-// bundle is a log of one node, a service that leads, and an agent that is played by the
+// harness is a log of one node, a service that leads, and an agent that is played by the
 // test. It lives in a bubble of virtual time.
-type bundle struct {
+type harness struct {
 	*fsmtest.Log
 	t    *testing.T
 	s    *Service
 	stop func()
 }
 
-// play runs a test in a bubble, with a service that leads.
-func play(t *testing.T, f func(b *bundle)) {
+// runTest runs a test in a bubble, with a service that leads.
+func runTest(t *testing.T, f func(b *harness)) {
 	t.Helper()
 	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
 		t.Helper()
-		b := &bundle{Log: l, t: t, s: New(Config{Machine: l.Machine, Propose: l.Propose})}
+		b := &harness{Log: l, t: t, s: New(Config{Machine: l.Machine, Propose: l.Propose})}
 		b.lead()
 		defer func() { b.stop() }()
 		f(b)
@@ -33,32 +33,32 @@ func play(t *testing.T, f func(b *bundle)) {
 }
 
 // lead begins a term.
-func (b *bundle) lead() {
+func (b *harness) lead() {
 	b.stop = b.Lead(b.s.Lead)
 	synctest.Wait()
 }
 
-// leadAgain ends the term and begins the next, on the same node.
-func (b *bundle) leadAgain() {
+// restartTerm ends the term and begins the next, on the same node.
+func (b *harness) restartTerm() {
 	b.stop()
 	b.lead()
 }
 
-// pass lets time go by.
-func (b *bundle) pass(d time.Duration) {
+// advance lets time go by.
+func (b *harness) advance(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
 }
 
 // record has commands recorded, as one of the node's other parts would.
-func (b *bundle) record(commands ...command.Command) {
+func (b *harness) record(commands ...command.Command) {
 	b.t.Helper()
 	b.Record(commands...)
 	synctest.Wait()
 }
 
-// is fails the test unless the job is in this state.
-func (b *bundle) is(id job.ID, want job.State) *job.Job {
+// wantState fails the test unless the job is in this state.
+func (b *harness) wantState(id job.ID, want job.State) *job.Job {
 	b.t.Helper()
 	j, err := b.Machine.Job(b.t.Context(), id)
 	if err != nil {
@@ -71,7 +71,7 @@ func (b *bundle) is(id job.ID, want job.State) *job.Job {
 }
 
 // waiting returns the first job that is pending, 0 when there is none.
-func (b *bundle) waiting() job.ID {
+func (b *harness) waiting() job.ID {
 	b.t.Helper()
 	if err := b.Machine.Flush(b.t.Context()); err != nil {
 		b.t.Fatal(err)
@@ -87,28 +87,28 @@ func (b *bundle) waiting() job.ID {
 }
 
 // take gives the job that waits to the agent.
-func (b *bundle) take() *job.Job {
+func (b *harness) take() *job.Job {
 	b.t.Helper()
 	id := b.waiting()
 	if id == 0 {
 		b.t.Fatal("no job waits")
 	}
 	b.record(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "x", Session: "1", Node: "n1"}})
-	return b.is(id, job.Dispatched)
+	return b.wantState(id, job.Dispatched)
 }
 
 // end records the end of an attempt.
-func (b *bundle) end(j *job.Job, outcome job.Outcome, next job.State) {
+func (b *harness) end(j *job.Job, outcome job.Outcome, next job.State) {
 	b.t.Helper()
 	b.record(&command.Finish{Job: j.ID, Fence: j.Fence, Outcome: outcome, Next: next})
 }
 
-func (b *bundle) complete(j *job.Job) {
+func (b *harness) complete(j *job.Job) {
 	b.t.Helper()
 	b.end(j, job.OutcomeCompleted, job.Completed)
 }
 
-func normal(spec job.Spec) job.Spec {
+func normalizedSpec(spec job.Spec) job.Spec {
 	spec.Type, spec.Priority = "work", job.DefaultPriority
 	spec.Normalize()
 	return spec

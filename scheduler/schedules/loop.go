@@ -26,79 +26,79 @@ const (
 	// maxCachedParts limits the expressions and exclusions of a rule that stays in memory between
 	// ticks. A parsed rule is much larger than its row, and only the row counts toward the memory budget.
 	maxCachedParts = 4
-	// sleepMost bounds how long a loop sleeps: the wall clock may be set.
-	sleepMost = time.Second
-	// pause is how long to wait after decisions were not recorded.
-	pause = 50 * time.Millisecond
-	// diskPause is how long schedules wait after a rejection for lack of disk space.
-	diskPause = time.Second
+	// maxSleep bounds how long a loop sleeps: the wall clock may be set.
+	maxSleep = time.Second
+	// retryDelay is how long to wait after decisions were not recorded.
+	retryDelay = 50 * time.Millisecond
+	// diskRetryDelay is how long schedules wait after a rejection for lack of disk space.
+	diskRetryDelay = time.Second
 )
 
-// loadPlans takes in all schedules. Their rules are made when they are needed.
-func (t *term) loadPlans() {
+// loadSchedules takes in all schedules. Their rules are made when they are needed.
+func (t *term) loadSchedules() {
 	for _, row := range t.machine.Schedules() {
-		t.plans.load(row)
+		t.queue.load(row)
 	}
-	t.plans.init()
+	t.queue.init()
 }
 
-// loop decides ticks as they come due, one round at a time.
-func (t *term) loop(ctx context.Context, _ uint64) error {
-	tm := time.NewTimer(sleepMost)
+// tickLoop decides ticks as they come due, one round at a time.
+func (t *term) tickLoop(ctx context.Context, _ uint64) error {
+	tm := time.NewTimer(maxSleep)
 	defer tm.Stop()
 	for ctx.Err() == nil {
-		r, wait := t.nextRound(ctx, wall())
-		if len(r.plans) > 0 {
+		r, wait := t.nextBatch(ctx, wallNow())
+		if len(r.entries) > 0 {
 			t.commit(ctx, r)
 			continue
 		}
-		tm.Reset(min(wait, sleepMost))
+		tm.Reset(min(wait, maxSleep))
 		select {
 		case <-ctx.Done():
 		case <-tm.C:
-		case <-t.plans.kick:
+		case <-t.queue.kick:
 		}
 	}
 	return nil
 }
 
-// round holds the commands of one proposal.
-type round struct {
-	plans   []*plan
+// tickBatch holds the commands of one proposal.
+type tickBatch struct {
+	entries []*scheduleEntry
 	items   []command.Item
-	sources []source // one for each item
+	sources []commandSource // one for each item
 	bytes   int
 }
 
-// source describes where a command of a round came from.
-type source struct {
-	plan *plan
+// commandSource describes where a command of a round came from.
+type commandSource struct {
+	entry *scheduleEntry
 	// at is when the tick should have fired, or zero if the command is not a punctual tick.
 	at job.Time
 }
 
-func (r *round) full() bool {
+func (r *tickBatch) full() bool {
 	return len(r.items) >= maxItems || r.bytes >= maxRoundBytes
 }
 
-// nextRound decides due schedules until the round is full. If none is due, it returns an empty
+// nextBatch decides due schedules until the round is full. If none is due, it returns an empty
 // round and how long to wait.
-func (t *term) nextRound(ctx context.Context, now job.Time) (*round, time.Duration) {
-	r := new(round)
-	for len(r.plans) < maxSchedules && !r.full() {
-		x, wait := t.plans.take(now)
+func (t *term) nextBatch(ctx context.Context, now job.Time) (*tickBatch, time.Duration) {
+	r := new(tickBatch)
+	for len(r.entries) < maxSchedules && !r.full() {
+		x, wait := t.queue.popDue(now)
 		if x == nil {
 			return r, wait
 		}
-		r.plans = append(r.plans, x)
+		r.entries = append(r.entries, x)
 		t.decide(ctx, x, now, r)
 	}
 	return r, 0
 }
 
 // commit proposes a round, waits until it is applied, and puts its schedules back.
-func (t *term) commit(ctx context.Context, r *round) {
-	t.plans.wake() // the other loop takes the schedules that are due meanwhile
+func (t *term) commit(ctx context.Context, r *tickBatch) {
+	t.queue.wake() // the other loop takes the schedules that are due meanwhile
 	if len(r.items) > 0 {
 		results, err := t.propose(ctx, r.items...)
 		switch {
@@ -107,31 +107,31 @@ func (t *term) commit(ctx context.Context, r *round) {
 		case err != nil:
 			// The outcome is unknown, so the schedules are decided again from their rows.
 			t.log.WarnContext(ctx, "ticks not recorded", obs.Count(len(r.items)), obs.Err(err))
-			leader.Sleep(ctx, pause)
-		case t.ticked(ctx, r, results):
-			leader.Sleep(ctx, pause)
+			leader.Sleep(ctx, retryDelay)
+		case t.handleResults(ctx, r, results):
+			leader.Sleep(ctx, retryDelay)
 		}
 	}
-	for _, x := range r.plans {
-		t.replan(x)
+	for _, x := range r.entries {
+		t.reschedule(x)
 	}
-	t.plans.give(r.plans)
+	t.queue.requeue(r.entries)
 }
 
 // decide adds the commands of one schedule to r, as far as they fit.
-func (t *term) decide(ctx context.Context, x *plan, now job.Time, r *round) {
+func (t *term) decide(ctx context.Context, x *scheduleEntry, now job.Time, r *tickBatch) {
 	row, err := t.machine.Schedule(x.key)
 	if err != nil {
 		return // replan sees it, too
 	}
-	rule, err := x.ruleOf(row)
+	rule, err := x.cachedRule(row)
 	if err != nil {
 		// It was checked when it was recorded, by this version or another.
 		t.log.ErrorContext(ctx, "schedule can't be read, it doesn't fire", obs.Schedule(string(x.key)), obs.Err(err))
 		return
 	}
-	d := deciding{row: row, rule: rule, now: now, cancelling: func(id job.ID) bool { return t.cancelling(ctx, id) }}
-	var admitted *target // shared by all ticks of this pass
+	d := tickDecider{row: row, rule: rule, now: now, cancelling: func(id job.ID) bool { return t.cancelling(ctx, id) }}
+	var admitted *admittedTarget // shared by all ticks of this pass
 	for _, c := range d.decide() {
 		at := job.Time(0)
 		switch v := c.(type) {
@@ -155,7 +155,7 @@ func (t *term) decide(ctx context.Context, x *plan, now job.Time, r *round) {
 			}
 		}
 		item := command.Item{Namespace: row.Namespace, Command: c}
-		r.items, r.sources = append(r.items, item), append(r.sources, source{x, at})
+		r.items, r.sources = append(r.items, item), append(r.sources, commandSource{x, at})
 		r.bytes += item.Size() + t.machine.Expansion(&item)
 	}
 }
@@ -178,8 +178,8 @@ func (t *term) cancelCommand(ctx context.Context, c *command.Cancel) command.Com
 	return &command.TellRun{Run: c.Job, Message: job.RunMessage{Kind: job.RunCancel, Text: c.Reason}}
 }
 
-// target is the result of admitting the job or run that a schedule starts.
-type target struct {
+// admittedTarget is the result of admitting the job or run that a schedule starts.
+type admittedTarget struct {
 	run  *job.RunSpec
 	keys *command.TemplateKeys
 	// problem is why the job or run was not admitted. It is empty if it was.
@@ -187,7 +187,7 @@ type target struct {
 }
 
 // addTo completes a tick that fires or is queued, or turns it into a skipped one.
-func (x *target) addTo(c *command.Tick) {
+func (x *admittedTarget) addTo(c *command.Tick) {
 	if x.problem != "" {
 		c.Action, c.Reason = job.TickSkipped, x.problem
 		return
@@ -197,8 +197,8 @@ func (x *target) addTo(c *command.Tick) {
 
 // admit admits a schedule's job or run. Its type or workflow may have changed since the schedule
 // was saved. A queued run is stored in the schedule's row, which always stays in memory.
-func (t *term) admit(ctx context.Context, row *job.Schedule, now job.Time, queued bool) *target {
-	x := new(target)
+func (t *term) admit(ctx context.Context, row *job.Schedule, now job.Time, queued bool) *admittedTarget {
+	x := new(admittedTarget)
 	if row.Workflow == "" {
 		template := row.Template
 		if rejection := t.admitter.Template(row.Namespace, &template, now); rejection != nil {
@@ -207,8 +207,8 @@ func (t *term) admit(ctx context.Context, row *job.Schedule, now job.Time, queue
 		x.keys = command.ChangedKeys(&row.Template, &template)
 	} else {
 		err := errNoWorkflows
-		if t.begin != nil {
-			x.run, err = t.begin(ctx, row.Namespace, row.Workflow, row.Input)
+		if t.newRunSpec != nil {
+			x.run, err = t.newRunSpec(ctx, row.Namespace, row.Workflow, row.Input)
 		}
 		if err != nil {
 			x.problem = "workflow " + row.Workflow + " can't run: " + err.Error()
@@ -224,14 +224,14 @@ func (t *term) admit(ctx context.Context, row *job.Schedule, now job.Time, queue
 
 var errNoWorkflows = errors.New("this node knows no workflows")
 
-// ticked processes the results of a round. It reports whether a tick was rejected because the
+// handleResults processes the results of a round. It reports whether a tick was rejected because the
 // cluster is overloaded.
-func (t *term) ticked(ctx context.Context, r *round, results []command.Result) (overloaded bool) {
-	now := wall()
+func (t *term) handleResults(ctx context.Context, r *tickBatch, results []command.Result) (overloaded bool) {
+	now := wallNow()
 	for i, item := range r.items {
 		from := r.sources[i]
 		if leader.NoDiskSpace(results[i].Error()) {
-			from.plan.noSpace = true
+			from.entry.noSpace = true
 			continue
 		}
 		c, ok := item.Command.(*command.Tick)
@@ -240,7 +240,7 @@ func (t *term) ticked(ctx context.Context, r *round, results []command.Result) (
 		}
 		if err := results[i].Err; err != nil {
 			t.metrics.refused.Inc()
-			if leader.Permanent(err) {
+			if leader.IsPermanent(err) {
 				t.skipRejected(ctx, item.Namespace, c, err)
 				continue
 			}
@@ -251,7 +251,7 @@ func (t *term) ticked(ctx context.Context, r *round, results []command.Result) (
 		}
 		t.metrics.ticks[c.Action].Add(float64(c.Count))
 		if c.Action == job.TickMissed {
-			t.log.WarnContext(ctx, "ticks missed", obs.Schedule(string(from.plan.key)), obs.Count(c.Count), obs.Reason(c.Reason))
+			t.log.WarnContext(ctx, "ticks missed", obs.Schedule(string(from.entry.key)), obs.Count(c.Count), obs.Reason(c.Reason))
 		}
 		if from.at != 0 {
 			t.metrics.lag.Observe(max(0, now.Sub(from.at).Duration().Seconds()))
@@ -267,26 +267,26 @@ func (t *term) skipRejected(ctx context.Context, namespace string, c *command.Ti
 	skip.Action, skip.Reason, skip.Run = job.TickSkipped, why.Message, nil
 	t.log.WarnContext(ctx, "tick rejected and skipped", obs.Schedule(c.Schedule), obs.Err(why))
 	if results, err := t.propose(ctx, command.Item{Namespace: namespace, Command: &skip}); err != nil || results[0].Err != nil {
-		leader.Sleep(ctx, pause)
+		leader.Sleep(ctx, retryDelay)
 		return
 	}
 	t.metrics.ticks[job.TickSkipped].Add(float64(c.Count))
 }
 
-// replan says when to look at a schedule next.
-func (t *term) replan(x *plan) {
+// reschedule says when to look at a schedule next.
+func (t *term) reschedule(x *scheduleEntry) {
 	row, err := t.machine.Schedule(x.key)
 	if err != nil {
-		x.gone = true
+		x.deleted = true
 		return
 	}
 	if row.Paused || row.Agent != "" {
-		x.due = rowDue(row)
+		x.due = nextDueTime(row)
 		return
 	}
-	rule, err := x.ruleOf(row)
+	rule, err := x.cachedRule(row)
 	if err != nil {
-		x.due = noMoment // decide has said so
+		x.due = maxTime // decide has said so
 		return
 	}
 	next := due.Next(rule, max(row.Cursor, row.PausedThrough))
@@ -294,14 +294,14 @@ func (t *term) replan(x *plan) {
 	case row.PausedThrough > row.Cursor && due.Next(rule, row.Cursor) != next:
 		x.due = 0 // what fell into the pause is to be recorded
 	case next == 0:
-		x.due = noMoment
+		x.due = maxTime
 	default:
 		x.due = due.FireAt(row, next)
 	}
 }
 
-// ruleOf returns the rule of a row.
-func (x *plan) ruleOf(row *job.Schedule) (*cron.Rule, error) {
+// cachedRule returns the rule of a row.
+func (x *scheduleEntry) cachedRule(row *job.Schedule) (*cron.Rule, error) {
 	if x.rule != nil && x.rev == row.Rev {
 		return x.rule, nil
 	}

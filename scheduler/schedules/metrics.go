@@ -30,14 +30,14 @@ func newMetrics(s *Service, reg prometheus.Registerer) *metrics {
 	for a := job.TickFired; a <= job.TickPaused; a++ {
 		m.ticks[a] = ticks.WithLabelValues(a.String())
 	}
-	f.NewGaugeFunc(prometheus.GaugeOpts{Name: "orrery_scheduler_schedules", Help: "Schedules, paused ones included."}, func() float64 { return float64(s.count()) })
+	f.NewGaugeFunc(prometheus.GaugeOpts{Name: "orrery_scheduler_schedules", Help: "Schedules, paused ones included."}, func() float64 { return float64(s.scheduleCount()) })
 	return m
 }
 
-// count is how many schedules the leader knows; 0 on a node that does not lead.
-func (s *Service) count() int {
+// scheduleCount is how many schedules the leader knows; 0 on a node that does not lead.
+func (s *Service) scheduleCount() int {
 	if t := s.term.Load(); t != nil {
-		return t.plans.count()
+		return t.queue.count()
 	}
 	return 0
 }

@@ -9,12 +9,12 @@ import (
 
 func TestOnlySmallRulesStayInMemory(t *testing.T) {
 	t.Parallel()
-	var x plan
+	var x scheduleEntry
 	for rev, exclusions := range []int{1, job.MaxExclusions} {
 		row := &job.Schedule{Rev: uint64(rev), ScheduleSpec: job.ScheduleSpec{
 			Expressions: []string{"* * * * *"}, Exclude: slices.Repeat([]string{"2030-01-01"}, exclusions),
 		}}
-		if rule, err := x.ruleOf(row); rule == nil || (x.rule != nil) != (exclusions == 1) {
+		if rule, err := x.cachedRule(row); rule == nil || (x.rule != nil) != (exclusions == 1) {
 			t.Errorf("%d exclusions: cached %t, error %v", exclusions, x.rule != nil, err)
 		}
 	}

@@ -24,8 +24,8 @@ type Config struct {
 	Admitter *admission.Admitter
 	// Propose hands decisions to the log.
 	Propose leader.Propose
-	// Begin returns what a run of a workflow is begun with, or why none can be. Nil knows no workflows.
-	Begin func(ctx context.Context, namespace, workflow string, input job.JSON) (*job.RunSpec, error)
+	// NewRunSpec returns what a run of a workflow is begun with, or why none can be. Nil knows no workflows.
+	NewRunSpec func(ctx context.Context, namespace, workflow string, input job.JSON) (*job.RunSpec, error)
 	// Log is where to say what happens; nil is nowhere.
 	Log *slog.Logger
 	// Registerer is where the metrics go; nil is nowhere.
@@ -34,12 +34,12 @@ type Config struct {
 
 // Service has schedules fire.
 type Service struct {
-	machine  *fsm.Machine
-	admitter *admission.Admitter
-	propose  leader.Propose
-	begin    func(ctx context.Context, namespace, workflow string, input job.JSON) (*job.RunSpec, error)
-	log      *slog.Logger
-	metrics  *metrics
+	machine    *fsm.Machine
+	admitter   *admission.Admitter
+	propose    leader.Propose
+	newRunSpec func(ctx context.Context, namespace, workflow string, input job.JSON) (*job.RunSpec, error)
+	log        *slog.Logger
+	metrics    *metrics
 	// term is nil on a node that does not lead.
 	term atomic.Pointer[term]
 }
@@ -47,7 +47,7 @@ type Service struct {
 // New returns a Service. It starts nothing.
 func New(cfg Config) *Service {
 	log := cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
-	s := &Service{machine: cfg.Machine, propose: leader.RetryingExceptDisk(cfg.Propose, log), begin: cfg.Begin, log: log}
+	s := &Service{machine: cfg.Machine, propose: leader.RetryingExceptDisk(cfg.Propose, log), newRunSpec: cfg.NewRunSpec, log: log}
 	s.admitter = cmp.Or(cfg.Admitter, admission.New(cfg.Machine))
 	s.metrics = newMetrics(s, cfg.Registerer)
 	return s
@@ -57,11 +57,11 @@ func New(cfg Config) *Service {
 type term struct {
 	*Service
 	log   *slog.Logger
-	plans plans
+	queue scheduleQueue
 }
 
 func (s *Service) newTerm(number uint64) *term {
-	return &term{Service: s, log: s.log.With(obs.Term(number)), plans: newPlans()}
+	return &term{Service: s, log: s.log.With(obs.Term(number)), queue: newScheduleQueue()}
 }
 
 // Lead decides the ticks of one term, until ctx ends.
@@ -70,30 +70,30 @@ func (s *Service) Lead(ctx context.Context, number uint64) error {
 	// First the place in the feed, so that nothing falls between it and the rows.
 	changes := s.machine.SubscribeTo(s.machine.LastEvent(), job.ScheduleSet, job.ScheduleDeleted, job.SchedulePaused, job.ScheduleResumed)
 	queued := s.machine.SubscribeTo(s.machine.LastEvent(), job.ScheduleQueued)
-	t.loadPlans()
+	t.loadSchedules()
 	s.term.Store(t)
 	defer s.term.CompareAndSwap(t, nil)
 	return leader.Run(ctx, number, []leader.Service{
-		{Name: "changes", Lead: func(ctx context.Context, _ uint64) error { return t.follow(ctx, changes) }},
+		{Name: "changes", Lead: func(ctx context.Context, _ uint64) error { return t.followFeed(ctx, changes) }},
 		{Name: "backlogs", Lead: func(ctx context.Context, _ uint64) error { return t.cancelBacklogs(ctx, queued) }},
 		// Two: while one waits for its entry to be recorded, the other decides.
-		{Name: "ticks", Lead: t.loop},
-		{Name: "ticks", Lead: t.loop},
+		{Name: "ticks", Lead: t.tickLoop},
+		{Name: "ticks", Lead: t.tickLoop},
 	})
 }
 
-// follow has schedules looked at that were made or changed.
-func (t *term) follow(ctx context.Context, changes *fsm.Subscription) error {
+// followFeed has schedules looked at that were made or changed.
+func (t *term) followFeed(ctx context.Context, changes *fsm.Subscription) error {
 	for {
 		events, err := changes.Next(ctx)
 		if err != nil {
 			return fmt.Errorf("feed: %w", err)
 		}
 		for i := range events {
-			t.plans.look(events[i].Subject.Key())
+			t.queue.markChanged(events[i].Subject.Key())
 		}
 	}
 }
 
-// wall is the wall clock in the words of the log.
-func wall() job.Time { return job.TimeOf(wallclock.Now()) }
+// wallNow is the wall clock in the words of the log.
+func wallNow() job.Time { return job.TimeOf(wallclock.Now()) }

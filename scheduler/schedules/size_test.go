@@ -24,17 +24,17 @@ func catchUpAll(s *job.ScheduleSpec) { s.CatchUp.Policy = job.CatchUpAll }
 
 // restartAfter stops the service for d, and then leads with another way to propose. Every run has
 // a large input, as if from a default.
-func (b *bundle) restartAfter(d time.Duration, propose leader.Propose) {
+func (b *harness) restartAfter(d time.Duration, propose leader.Propose) {
 	b.stop()
 	time.Sleep(d)
-	b.s = New(Config{Machine: b.Machine, Propose: propose, Begin: func(_ context.Context, _, name string, _ job.JSON) (*job.RunSpec, error) {
+	b.s = New(Config{Machine: b.Machine, Propose: propose, NewRunSpec: func(_ context.Context, _, name string, _ job.JSON) (*job.RunSpec, error) {
 		return &job.RunSpec{Workflow: name, Version: 1, Input: largeJSON}, nil
 	}})
 	b.lead()
 }
 
 // rejecting returns a Propose that rejects the ticks for which noSpace is true, and records the rest.
-func (b *bundle) rejecting(noSpace func(*command.Tick) bool) leader.Propose {
+func (b *harness) rejecting(noSpace func(*command.Tick) bool) leader.Propose {
 	return func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 		var all []command.Result
 		for _, item := range items {
@@ -59,7 +59,7 @@ func TestSimultaneousLargeTicksAreSplit(t *testing.T) {
 		"input default": func(s *job.ScheduleSpec) { s.Template, s.Workflow = job.Template{}, "w" },
 	} {
 		t.Run(name, func(t *testing.T) {
-			play(t, func(b *bundle) {
+			runTest(t, func(b *harness) {
 				for i := range schedules {
 					b.schedule(fmt.Sprint("s", i), "@every 10s", change)
 				}
@@ -80,7 +80,7 @@ func TestSimultaneousLargeTicksAreSplit(t *testing.T) {
 }
 
 func TestLargeCatchUpsTakeTurnsWithOtherSchedules(t *testing.T) {
-	play(t, func(b *bundle) {
+	runTest(t, func(b *harness) {
 		for _, name := range []string{"large1", "large2"} { // one for each loop
 			b.schedule(name, "@every 1s", func(s *job.ScheduleSpec) { largeTemplate(s); catchUpAll(s) })
 		}
@@ -89,7 +89,7 @@ func TestLargeCatchUpsTakeTurnsWithOtherSchedules(t *testing.T) {
 			leader.Sleep(ctx, 10*time.Millisecond)
 			return b.Propose(ctx, items...)
 		})
-		b.pass(25 * time.Millisecond) // two rounds of each loop
+		b.advance(25 * time.Millisecond) // two rounds of each loop
 		if small, large := b.row("small").Ticks, b.row("large1").Ticks; small.Fired != 1 || large.Fired == 12 {
 			t.Errorf("small: %+v, large: %+v; want the small one to fire during the catch-up", small, large)
 		}
@@ -97,7 +97,7 @@ func TestLargeCatchUpsTakeTurnsWithOtherSchedules(t *testing.T) {
 }
 
 func TestTicksWaitForDiskSpace(t *testing.T) {
-	play(t, func(b *bundle) {
+	runTest(t, func(b *harness) {
 		large := []string{"large1", "large2", "large3"}
 		for i, name := range large {
 			b.schedule(name, fmt.Sprintf("@every %ds", 10+i), catchUpAll)
@@ -112,7 +112,7 @@ func TestTicksWaitForDiskSpace(t *testing.T) {
 			rejected.Add(1)
 			return true
 		}))
-		b.pass(31 * time.Second)
+		b.advance(31 * time.Second)
 		if got := b.row("small").Ticks; got.Fired != 3 {
 			t.Errorf("the small schedule has %+v, want 3 fired ticks", got)
 		}
@@ -120,7 +120,7 @@ func TestTicksWaitForDiskSpace(t *testing.T) {
 			t.Errorf("%d ticks were rejected, want a few per second", n)
 		}
 		space.Store(true)
-		b.pass(6 * time.Second)
+		b.advance(6 * time.Second)
 		for _, name := range large {
 			if got := b.row(name).Ticks; got.Fired != 3 || got.Missed+got.Skipped != 0 {
 				t.Errorf("%s has %+v, want 3 fired ticks", name, got)
@@ -130,7 +130,7 @@ func TestTicksWaitForDiskSpace(t *testing.T) {
 }
 
 func TestSmallTickDoesNotWaitWithItsRound(t *testing.T) {
-	play(t, func(b *bundle) {
+	runTest(t, func(b *harness) {
 		b.schedule("large", "@every 10s", func(s *job.ScheduleSpec) { s.Template, s.Workflow = job.Template{}, "w" })
 		b.schedule("small", "@every 10s", nil)
 		b.Refuse(func(items []command.Item) error {
@@ -147,11 +147,11 @@ func TestSmallTickDoesNotWaitWithItsRound(t *testing.T) {
 }
 
 func TestTickDoesNotOvertakeRejectedTick(t *testing.T) {
-	play(t, func(b *bundle) {
+	runTest(t, func(b *harness) {
 		b.schedule("s", "@every 10s", catchUpAll)
 		var seen atomic.Int64
 		b.restartAfter(31*time.Second, b.rejecting(func(*command.Tick) bool { return seen.Add(1) == 2 }))
-		b.pass(5 * time.Second)
+		b.advance(5 * time.Second)
 		if got := b.row("s").Ticks; got.Fired != 3 {
 			t.Errorf("the schedule has %+v, want 3 fired ticks", got)
 		}

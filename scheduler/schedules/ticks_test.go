@@ -15,9 +15,9 @@ import (
 )
 
 // schedule records one that makes jobs of type "work"; change may be nil.
-func (b *bundle) schedule(name, expression string, change func(*job.ScheduleSpec)) *job.Schedule {
+func (b *harness) schedule(name, expression string, change func(*job.ScheduleSpec)) *job.Schedule {
 	b.t.Helper()
-	s := job.ScheduleSpec{Expressions: []string{expression}, Template: job.Template{Spec: normal(job.Spec{})}}
+	s := job.ScheduleSpec{Expressions: []string{expression}, Template: job.Template{Spec: normalizedSpec(job.Spec{})}}
 	if change != nil {
 		change(&s)
 	}
@@ -37,7 +37,7 @@ func (b *bundle) schedule(name, expression string, change func(*job.ScheduleSpec
 }
 
 // row returns a schedule as it is now.
-func (b *bundle) row(name string) *job.Schedule {
+func (b *harness) row(name string) *job.Schedule {
 	b.t.Helper()
 	s, err := b.Machine.Schedule(job.Key(name))
 	if err != nil {
@@ -48,7 +48,7 @@ func (b *bundle) row(name string) *job.Schedule {
 
 // history returns what the ticks of a schedule did, oldest first, as words such as
 // "fired 00:00:05" and "missed 00:00:05-00:00:09 5".
-func (b *bundle) history(name string) (all []string) {
+func (b *harness) history(name string) (all []string) {
 	b.t.Helper()
 	if err := b.Machine.Flush(b.t.Context()); err != nil {
 		b.t.Fatal(err)
@@ -76,15 +76,15 @@ func (b *bundle) history(name string) (all []string) {
 func clock(t job.Time) string { return t.Time().Format("15:04:05") }
 
 // expectHistory fails the test unless the history of a schedule is this.
-func (b *bundle) expectHistory(name string, want ...string) {
+func (b *harness) expectHistory(name string, want ...string) {
 	b.t.Helper()
 	if got := b.history(name); !slices.Equal(got, want) {
 		b.t.Errorf("the history of %s is\n\t%s\nwant\n\t%s", name, strings.Join(got, "\n\t"), strings.Join(want, "\n\t"))
 	}
 }
 
-// made returns the jobs that a schedule made, by the planned time.
-func (b *bundle) made(name string) map[job.Time][]*job.Job {
+// createdJobs returns the jobs that a schedule made, by the planned time.
+func (b *harness) createdJobs(name string) map[job.Time][]*job.Job {
 	b.t.Helper()
 	all := make(map[job.Time][]*job.Job)
 	for id := job.ID(1); id <= b.row(name).LastJob; id++ {
@@ -98,28 +98,28 @@ func (b *bundle) made(name string) map[job.Time][]*job.Job {
 // The bubble begins at midnight of 2000-01-01 UTC.
 func TestTicks(t *testing.T) {
 	t.Run("each makes one job, at its time", func(t *testing.T) {
-		play(t, func(b *bundle) {
+		runTest(t, func(b *harness) {
 			b.schedule("s", "*/5 * * * * *", nil)
-			b.pass(5*time.Second - time.Millisecond)
+			b.advance(5*time.Second - time.Millisecond)
 			b.expectHistory("s")
-			b.pass(time.Millisecond)
+			b.advance(time.Millisecond)
 			b.expectHistory("s", "fired 00:00:05")
-			b.pass(10 * time.Second)
+			b.advance(10 * time.Second)
 			b.expectHistory("s", "fired 00:00:05", "fired 00:00:10", "fired 00:00:15")
 			s := b.row("s")
 			if s.Ticks.Fired != 3 || s.Open != 3 || clock(s.Next) != "00:00:20" || clock(s.LastTick) != "00:00:15" {
 				t.Errorf("row %+v", s)
 			}
-			j := b.is(s.LastJob, job.Pending)
+			j := b.wantState(s.LastJob, job.Pending)
 			if j.Schedule != "s" || j.Tick != s.LastTick || j.CreatedAt != j.Tick {
 				t.Errorf("job %+v", j)
 			}
 		})
 	})
 	t.Run("a time that comes once", func(t *testing.T) {
-		play(t, func(b *bundle) {
+		runTest(t, func(b *harness) {
 			b.schedule("s", "@at 2000-01-01T00:01:00Z", nil)
-			b.pass(time.Hour)
+			b.advance(time.Hour)
 			b.expectHistory("s", "fired 00:01:00")
 			if s := b.row("s"); s.Next != 0 {
 				t.Errorf("next is %s", s.Next)
@@ -127,12 +127,12 @@ func TestTicks(t *testing.T) {
 		})
 	})
 	t.Run("jitter delays the job and not the planned time", func(t *testing.T) {
-		play(t, func(b *bundle) {
+		runTest(t, func(b *harness) {
 			b.schedule("s", "@every 10s", func(s *job.ScheduleSpec) { s.Jitter = 30 * job.Second })
-			b.pass(3 * time.Minute)
+			b.advance(3 * time.Minute)
 			var last job.Time
 			late := false
-			ticks := b.made("s")
+			ticks := b.createdJobs("s")
 			for at := b.row("s").IntervalAnchor + 10_000; at <= job.TimeOf(time.Now())-30_000; at += 10_000 {
 				if len(ticks[at]) != 1 {
 					t.Fatalf("tick %s has %d jobs", clock(at), len(ticks[at]))
@@ -150,51 +150,51 @@ func TestTicks(t *testing.T) {
 		})
 	})
 	t.Run("a template's delay and expiry count from the tick", func(t *testing.T) {
-		play(t, func(b *bundle) {
+		runTest(t, func(b *harness) {
 			b.schedule("s", "@every 10s", func(s *job.ScheduleSpec) {
 				s.Template.Delay, s.Template.ExpiresIn = 3*job.Second, 7*job.Second
 			})
-			b.pass(10 * time.Second)
-			j := b.is(b.row("s").LastJob, job.Scheduled)
+			b.advance(10 * time.Second)
+			j := b.wantState(b.row("s").LastJob, job.Scheduled)
 			if j.RunAt != j.Tick+3000 || j.ExpiresAt != j.Tick+7000 {
 				t.Errorf("runs at %s, expires at %s", j.RunAt, j.ExpiresAt)
 			}
 		})
 	})
 	t.Run("other times count from the change on", func(t *testing.T) {
-		play(t, func(b *bundle) {
+		runTest(t, func(b *harness) {
 			b.schedule("s", "0 30 * * * *", nil)
-			b.pass(20 * time.Minute)
+			b.advance(20 * time.Minute)
 			b.schedule("s", "0 */10 * * * *", func(s *job.ScheduleSpec) { s.CatchUp.Policy = job.CatchUpAll })
-			b.pass(11 * time.Minute)
+			b.advance(11 * time.Minute)
 			b.expectHistory("s", "fired 00:30:00")
 			b.schedule("s", "0 0 12 * * *", nil)
-			b.pass(time.Hour)
+			b.advance(time.Hour)
 			b.expectHistory("s", "fired 00:30:00")
 		})
 	})
 	t.Run("one that was deleted doesn't fire", func(t *testing.T) {
-		play(t, func(b *bundle) {
+		runTest(t, func(b *harness) {
 			b.schedule("s", "@every 10s", nil)
-			b.pass(15 * time.Second)
+			b.advance(15 * time.Second)
 			b.record(&command.DeleteSchedule{Name: "s"})
-			b.pass(time.Minute)
+			b.advance(time.Minute)
 			b.schedule("s", "@every 1h", nil)
-			b.pass(time.Minute)
+			b.advance(time.Minute)
 			b.expectHistory("s")
-			if n := b.s.count(); n != 1 {
+			if n := b.s.scheduleCount(); n != 1 {
 				t.Errorf("%d plans", n)
 			}
 		})
 	})
 	t.Run("one whose expressions no node can read leaves the others alone", func(t *testing.T) {
-		play(t, func(b *bundle) {
-			b.record(&command.SetSchedule{Name: "bad", Cursor: 1, Next: 2, Spec: job.ScheduleSpec{Expressions: []string{"nonsense"}, Template: job.Template{Spec: normal(job.Spec{})}}})
+		runTest(t, func(b *harness) {
+			b.record(&command.SetSchedule{Name: "bad", Cursor: 1, Next: 2, Spec: job.ScheduleSpec{Expressions: []string{"nonsense"}, Template: job.Template{Spec: normalizedSpec(job.Spec{})}}})
 			b.schedule("s", "@every 10s", nil)
-			b.pass(10 * time.Second)
+			b.advance(10 * time.Second)
 			b.expectHistory("s", "fired 00:00:10")
-			b.leadAgain()
-			b.pass(10 * time.Second)
+			b.restartTerm()
+			b.advance(10 * time.Second)
 			b.expectHistory("s", "fired 00:00:10", "fired 00:00:20")
 		})
 	})
@@ -239,20 +239,20 @@ func TestCatchUp(t *testing.T) {
 		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			play(t, func(b *bundle) {
+			runTest(t, func(b *harness) {
 				b.schedule("s", "@every 10s", tt.change)
-				b.pass(11 * time.Second)
+				b.advance(11 * time.Second)
 				b.stop()
 				time.Sleep(tt.away)
 				b.lead()
-				b.pass(10 * time.Second)
+				b.advance(10 * time.Second)
 				b.expectHistory("s", tt.want...)
 			})
 		})
 	}
 
 	t.Run("none passes over a single one that is more than a minute late", func(t *testing.T) {
-		play(t, func(b *bundle) {
+		runTest(t, func(b *harness) {
 			b.schedule("s", "0 0 * * * *", func(s *job.ScheduleSpec) { s.CatchUp.Policy = job.CatchUpNone })
 			b.stop()
 			time.Sleep(time.Hour + time.Minute)
@@ -265,7 +265,7 @@ func TestCatchUp(t *testing.T) {
 		})
 	})
 	t.Run("last catches up a single one within its window", func(t *testing.T) {
-		play(t, func(b *bundle) {
+		runTest(t, func(b *harness) {
 			b.schedule("s", "0 0 1 * * *", nil)
 			b.stop()
 			time.Sleep(20 * time.Hour)
@@ -286,16 +286,16 @@ func TestCatchUp(t *testing.T) {
 
 func TestPause(t *testing.T) {
 	t.Run("what falls into it is recorded when it ends, and never fires", func(t *testing.T) {
-		play(t, func(b *bundle) {
+		runTest(t, func(b *harness) {
 			b.schedule("s", "@every 10s", func(s *job.ScheduleSpec) { s.CatchUp.Policy = job.CatchUpAll })
-			b.pass(15 * time.Second)
+			b.advance(15 * time.Second)
 			b.record(&command.PauseSchedule{Name: "s", Paused: true, Reason: "maintenance"})
-			b.pass(time.Minute)
+			b.advance(time.Minute)
 			b.expectHistory("s", "fired 00:00:10")
-			b.leadAgain()
-			b.pass(time.Minute)
+			b.restartTerm()
+			b.advance(time.Minute)
 			b.record(&command.PauseSchedule{Name: "s"})
-			b.pass(10 * time.Second)
+			b.advance(10 * time.Second)
 			b.expectHistory("s", "fired 00:00:10", "paused 00:00:20-00:02:10 12", "fired 00:02:20")
 			if s := b.row("s"); s.Ticks.Paused != 12 || s.Paused || s.PauseReason != "" {
 				t.Errorf("row %+v", s)
@@ -303,24 +303,24 @@ func TestPause(t *testing.T) {
 		})
 	})
 	t.Run("it ends by itself, also under another leader", func(t *testing.T) {
-		play(t, func(b *bundle) {
+		runTest(t, func(b *harness) {
 			b.schedule("s", "@every 10s", nil)
 			until := job.TimeOf(time.Now().Add(25 * time.Second))
 			b.record(&command.PauseSchedule{Name: "s", Paused: true, Until: until})
-			b.pass(5 * time.Second)
-			b.leadAgain()
-			b.pass(26 * time.Second)
+			b.advance(5 * time.Second)
+			b.restartTerm()
+			b.advance(26 * time.Second)
 			b.expectHistory("s", "paused 00:00:10-00:00:20 2", "fired 00:00:30")
 		})
 	})
 	t.Run("without a tick in it nothing is recorded", func(t *testing.T) {
-		play(t, func(b *bundle) {
+		runTest(t, func(b *harness) {
 			b.schedule("s", "@every 10s", nil)
 			b.record(&command.PauseSchedule{Name: "s", Paused: true})
-			b.pass(3 * time.Second)
+			b.advance(3 * time.Second)
 			b.record(&command.PauseSchedule{Name: "s"})
-			b.leadAgain()
-			b.pass(8 * time.Second)
+			b.restartTerm()
+			b.advance(8 * time.Second)
 			b.expectHistory("s", "fired 00:00:10")
 		})
 	})
@@ -331,24 +331,24 @@ func TestOverlap(t *testing.T) {
 		return func(s *job.ScheduleSpec) { s.Overlap = p }
 	}
 	t.Run("allow makes the job all the same", func(t *testing.T) {
-		play(t, func(b *bundle) {
+		runTest(t, func(b *harness) {
 			b.schedule("s", "@every 10s", policy(job.OverlapAllow))
-			b.pass(30 * time.Second)
+			b.advance(30 * time.Second)
 			if s := b.row("s"); s.Open != 3 || len(s.OpenJobs) != 3 {
 				t.Errorf("row %+v", s)
 			}
 		})
 	})
 	t.Run("skip makes none while one is open, also under another leader", func(t *testing.T) {
-		play(t, func(b *bundle) {
+		runTest(t, func(b *harness) {
 			b.schedule("s", "@every 10s", policy(job.OverlapSkip))
-			b.pass(10 * time.Second)
+			b.advance(10 * time.Second)
 			d := b.take()
-			b.pass(10 * time.Second)
-			b.leadAgain()
-			b.pass(10 * time.Second)
+			b.advance(10 * time.Second)
+			b.restartTerm()
+			b.advance(10 * time.Second)
 			b.complete(d)
-			b.pass(10 * time.Second)
+			b.advance(10 * time.Second)
 			b.expectHistory("s", "fired 00:00:10", "skipped 00:00:20", "skipped 00:00:30", "fired 00:00:40")
 			if s := b.row("s"); s.Ticks.Fired != 2 || s.Ticks.Skipped != 2 || s.Open != 1 {
 				t.Errorf("row %+v", s)
@@ -356,51 +356,51 @@ func TestOverlap(t *testing.T) {
 		})
 	})
 	t.Run("a failed attempt with another to come is open", func(t *testing.T) {
-		play(t, func(b *bundle) {
+		runTest(t, func(b *harness) {
 			b.schedule("s", "@every 10s", policy(job.OverlapSkip))
-			b.pass(10 * time.Second)
+			b.advance(10 * time.Second)
 			b.end(b.take(), job.OutcomeFailed, job.Pending)
-			b.pass(16 * time.Second)
+			b.advance(16 * time.Second)
 			b.complete(b.take())
-			b.pass(5 * time.Second)
+			b.advance(5 * time.Second)
 			b.expectHistory("s", "fired 00:00:10", "skipped 00:00:20", "fired 00:00:30")
 		})
 	})
 	t.Run("queue_one has one wait until the job has ended", func(t *testing.T) {
-		play(t, func(b *bundle) {
+		runTest(t, func(b *harness) {
 			b.schedule("s", "@every 10s", policy(job.OverlapQueueOne))
-			b.pass(10 * time.Second)
+			b.advance(10 * time.Second)
 			d := b.take()
-			b.pass(25 * time.Second)
+			b.advance(25 * time.Second)
 			b.expectHistory("s", "fired 00:00:10", "queued 00:00:20", "skipped 00:00:30")
 			b.complete(d)
 			b.expectHistory("s", "fired 00:00:10", "queued 00:00:20", "skipped 00:00:30", "fired 00:00:20")
 			d = b.take()
-			if j := b.is(d.ID, job.Dispatched); clock(j.Tick) != "00:00:20" || clock(j.CreatedAt) != "00:00:35" {
+			if j := b.wantState(d.ID, job.Dispatched); clock(j.Tick) != "00:00:20" || clock(j.CreatedAt) != "00:00:35" {
 				t.Errorf("job of %s, made at %s", clock(j.Tick), clock(j.CreatedAt))
 			}
 		})
 	})
 	t.Run("cancel_running cancels, and fires when that has ended", func(t *testing.T) {
-		play(t, func(b *bundle) {
+		runTest(t, func(b *harness) {
 			b.schedule("s", "@every 10s", policy(job.OverlapCancelRunning))
-			b.pass(10 * time.Second)
+			b.advance(10 * time.Second)
 			d := b.take()
-			b.pass(12 * time.Second)
+			b.advance(12 * time.Second)
 			b.expectHistory("s", "fired 00:00:10", "queued 00:00:20")
-			if j := b.is(d.ID, job.Dispatched); !j.CancelRequested || !strings.Contains(j.CancelReason, "schedule s") {
+			if j := b.wantState(d.ID, job.Dispatched); !j.CancelRequested || !strings.Contains(j.CancelReason, "schedule s") {
 				t.Errorf("job %+v", j)
 			}
 			b.end(d, job.OutcomeCancelled, job.Cancelled)
-			b.is(d.ID, job.Cancelled)
+			b.wantState(d.ID, job.Cancelled)
 			b.expectHistory("s", "fired 00:00:10", "queued 00:00:20", "fired 00:00:20")
 			b.take()
 		})
 	})
 	t.Run("cancel_running replaces a job that nobody has begun at once", func(t *testing.T) {
-		play(t, func(b *bundle) {
+		runTest(t, func(b *harness) {
 			b.schedule("s", "@every 10s", policy(job.OverlapCancelRunning))
-			b.pass(20 * time.Second)
+			b.advance(20 * time.Second)
 			b.expectHistory("s", "fired 00:00:10", "queued 00:00:20", "fired 00:00:20")
 			if s := b.row("s"); s.Open != 1 || s.Queued != 0 {
 				t.Errorf("row %+v", s)
@@ -408,7 +408,7 @@ func TestOverlap(t *testing.T) {
 		})
 	})
 	t.Run("what is caught up doesn't overlap either", func(t *testing.T) {
-		play(t, func(b *bundle) {
+		runTest(t, func(b *harness) {
 			b.schedule("s", "@every 10s", func(s *job.ScheduleSpec) {
 				s.Overlap, s.CatchUp.Policy = job.OverlapQueueOne, job.CatchUpAll
 			})
@@ -419,14 +419,14 @@ func TestOverlap(t *testing.T) {
 		})
 	})
 	t.Run("a pause drops what waits", func(t *testing.T) {
-		play(t, func(b *bundle) {
+		runTest(t, func(b *harness) {
 			b.schedule("s", "@every 10s", policy(job.OverlapQueueOne))
-			b.pass(10 * time.Second)
+			b.advance(10 * time.Second)
 			d := b.take()
-			b.pass(10 * time.Second)
+			b.advance(10 * time.Second)
 			b.record(&command.PauseSchedule{Name: "s", Paused: true})
 			b.complete(d)
-			b.pass(time.Minute)
+			b.advance(time.Minute)
 			b.expectHistory("s", "fired 00:00:10", "queued 00:00:20", "paused 00:00:20")
 		})
 	})
@@ -437,20 +437,20 @@ func TestOverlap(t *testing.T) {
 func TestTicksExactlyOnce(t *testing.T) {
 	for seed := range testenv.Size[uint64](2, 6) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			play(t, func(b *bundle) { exactlyOnce(b, seed) })
+			runTest(t, func(b *harness) { exactlyOnce(b, seed) })
 		})
 	}
 }
 
 func TestCancelRunningAfterChangeToWorkflow(t *testing.T) {
-	play(t, func(b *bundle) {
+	runTest(t, func(b *harness) {
 		b.stop()
-		b.s.begin = func(_ context.Context, _, workflow string, _ job.JSON) (*job.RunSpec, error) {
+		b.s.newRunSpec = func(_ context.Context, _, workflow string, _ job.JSON) (*job.RunSpec, error) {
 			return &job.RunSpec{Workflow: workflow, Version: 1}, nil
 		}
 		b.lead()
 		b.schedule("s", "@every 10s", func(s *job.ScheduleSpec) { s.Overlap = job.OverlapCancelRunning })
-		b.pass(10 * time.Second)
+		b.advance(10 * time.Second)
 		open := b.waiting()
 		row, err := b.Machine.Schedule("s")
 		if err != nil {
@@ -461,14 +461,14 @@ func TestCancelRunningAfterChangeToWorkflow(t *testing.T) {
 		b.record(&command.SetWorkflow{Name: "w", Source: []byte("workflow: w")})
 		b.record(&command.SetSchedule{Name: "s", Rev: row.Rev, Spec: spec})
 
-		b.pass(10 * time.Second)
-		b.is(open, job.Cancelled)
+		b.advance(10 * time.Second)
+		b.wantState(open, job.Cancelled)
 		b.expectHistory("s", "fired 00:00:10", "queued 00:00:20", "fired 00:00:20")
 	})
 }
 
 func TestPermanentlyRejectedTickIsSkipped(t *testing.T) {
-	play(t, func(b *bundle) {
+	runTest(t, func(b *harness) {
 		b.Refuse(func(items []command.Item) error {
 			for _, it := range items {
 				if c, ok := it.Command.(*command.Tick); ok && c.Schedule == "bad" && c.Action.Fires() {
@@ -479,7 +479,7 @@ func TestPermanentlyRejectedTickIsSkipped(t *testing.T) {
 		})
 		b.schedule("bad", "* * * * *", nil)
 		b.schedule("good", "* * * * *", nil)
-		b.pass(time.Minute + time.Second)
+		b.advance(time.Minute + time.Second)
 		if bad, good := b.row("bad").Ticks, b.row("good").Ticks; bad.Skipped != 1 || good.Fired != 1 {
 			b.t.Errorf("bad: %+v, good: %+v", bad, good)
 		}
@@ -487,15 +487,15 @@ func TestPermanentlyRejectedTickIsSkipped(t *testing.T) {
 }
 
 func TestRejectedTickIsSkipped(t *testing.T) {
-	play(t, func(b *bundle) {
+	runTest(t, func(b *harness) {
 		b.schedule("bad", "@every 10s", func(s *job.ScheduleSpec) { s.Overlap = job.OverlapCancelRunning })
 		b.schedule("good", "@every 10s", func(s *job.ScheduleSpec) { s.Template.Payload = job.JSON(`{}`) })
-		b.pass(10 * time.Second)
+		b.advance(10 * time.Second)
 		b.record(&command.SetType{Name: "work", Spec: job.TypeSpec{Schema: job.JSON(`{"type":"object"}`)}})
-		b.pass(10 * time.Second)
-		b.is(b.row("bad").LastJob, job.Pending) // a skipped tick cancels nothing
+		b.advance(10 * time.Second)
+		b.wantState(b.row("bad").LastJob, job.Pending) // a skipped tick cancels nothing
 		b.record(&command.Cancel{Job: b.row("bad").LastJob})
-		b.pass(10 * time.Second)
+		b.advance(10 * time.Second)
 
 		b.expectHistory("good", "fired 00:00:10", "fired 00:00:20", "fired 00:00:30")
 		b.expectHistory("bad", "fired 00:00:10", "skipped 00:00:20", "skipped 00:00:30")
@@ -506,21 +506,21 @@ func TestRejectedTickIsSkipped(t *testing.T) {
 }
 
 func TestTickUsesLimitAddedToType(t *testing.T) {
-	play(t, func(b *bundle) {
+	runTest(t, func(b *harness) {
 		b.schedule("s", "@every 10s", func(s *job.ScheduleSpec) { s.Template.Omitted = job.FieldConcurrency })
 		defaults := &job.Defaults{Concurrency: []job.Concurrency{{KeyFrom: `"in:" + queue`, Limit: 1}}}
 		b.record(&command.SetType{Name: "work", Spec: job.TypeSpec{Defaults: defaults}})
-		b.pass(10 * time.Second)
-		if got := b.is(b.row("s").LastJob, job.Pending).Concurrency; len(got) != 1 || got[0].Key != "in:default" {
+		b.advance(10 * time.Second)
+		if got := b.wantState(b.row("s").LastJob, job.Pending).Concurrency; len(got) != 1 || got[0].Key != "in:default" {
 			b.t.Errorf("limits %+v", got)
 		}
 	})
 }
 
 func TestSkippedTickExplainsAnInvalidSelector(t *testing.T) {
-	play(t, func(b *bundle) {
+	runTest(t, func(b *harness) {
 		b.schedule("s", "@every 10s", func(s *job.ScheduleSpec) { s.Template.Requires = `queues.filter(q, q == "a").size() > 0` })
-		b.pass(10 * time.Second)
+		b.advance(10 * time.Second)
 		ticks, err := b.Machine.Ticks(b.t.Context(), "s", 0, 1)
 		if err != nil || len(ticks) != 1 || !strings.Contains(ticks[0].Reason, "map and filter") || !strings.Contains(ticks[0].Reason, "update the schedule") {
 			b.t.Errorf("history %+v, %v", ticks, err)
@@ -529,7 +529,7 @@ func TestSkippedTickExplainsAnInvalidSelector(t *testing.T) {
 }
 
 func TestLargeCatchUpIsSplit(t *testing.T) {
-	play(t, func(b *bundle) {
+	runTest(t, func(b *harness) {
 		b.schedule("s", "@every 10s", func(s *job.ScheduleSpec) {
 			s.CatchUp.Policy = job.CatchUpAll
 			s.Template.Payload = job.JSON(`"` + strings.Repeat("x", job.MaxPayload-2) + `"`)
@@ -552,9 +552,9 @@ func TestLargeCatchUpIsSplit(t *testing.T) {
 // A schedule's row lists only its newest open jobs. The policy applies to all of them.
 func TestCancelRunningAfterALargeBackfill(t *testing.T) {
 	for _, workflow := range []string{"", "w"} {
-		play(t, func(b *bundle) {
+		runTest(t, func(b *harness) {
 			b.stop()
-			b.s.begin = func(context.Context, string, string, job.JSON) (*job.RunSpec, error) {
+			b.s.newRunSpec = func(context.Context, string, string, job.JSON) (*job.RunSpec, error) {
 				return &job.RunSpec{Workflow: workflow, Version: 1}, nil
 			}
 			b.lead()
@@ -565,22 +565,22 @@ func TestCancelRunningAfterALargeBackfill(t *testing.T) {
 					s.Template, s.Workflow, backfill.Run = job.Template{}, workflow, &job.RunSpec{Workflow: workflow, Version: 1}
 				}
 			})
-			const open = job.MaxOpenJobs + cancelPage + 1
+			const open = job.MaxOpenJobs + cancelPageSize + 1
 			for i := range open {
 				backfill.Times = append(backfill.Times, job.Time(1000*(i+1)))
 			}
 			b.record(backfill)
 			first := b.row("s").ID + 1
-			b.pass(11 * time.Second)
+			b.advance(11 * time.Second)
 			for id := first; id < first+open; id++ {
 				if workflow == "" {
-					b.is(id, job.Cancelled)
+					b.wantState(id, job.Cancelled)
 				} else if r, err := b.Machine.WorkflowRun(b.t.Context(), id); err != nil || !r.HasMessage(job.RunCancel) {
 					b.t.Fatalf("run %d was not cancelled: %v", id, err)
 				}
 			}
 			if workflow == "" {
-				b.is(first+open, job.Pending) // the job of the tick
+				b.wantState(first+open, job.Pending) // the job of the tick
 			}
 		})
 	}

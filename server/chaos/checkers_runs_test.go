@@ -12,7 +12,7 @@ import (
 
 func TestFlows(t *testing.T) {
 	for _, f := range flows() {
-		if d, problems := workflow.Parse([]byte(f.definition()), workflow.Options{Submission: workflow.Submission}); d == nil {
+		if d, problems := workflow.Parse([]byte(f.definition()), workflow.Options{ParseSubmission: workflow.ParseSubmission}); d == nil {
 			t.Errorf("%s: %v\n%s", f.name, problems, f.definition())
 		}
 	}

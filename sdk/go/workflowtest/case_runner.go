@@ -20,7 +20,7 @@ const maxEvents = 1_000_000
 func (c *Case) Run(d *workflow.Definition, others map[string]*workflow.Definition) Result {
 	res := Result{Name: c.Name}
 	wrong := func(format string, args ...any) { res.Failures = append(res.Failures, fmt.Sprintf(format, args...)) }
-	in, faults := d.Input(toJSON(c.Input))
+	in, faults := d.ValidateInput(toJSON(c.Input))
 	if len(faults) > 0 {
 		for _, f := range faults {
 			if c.Want.State != "refused" || !strings.Contains(f.Error(), c.Want.Error) {
@@ -85,7 +85,7 @@ func (p *caseRunner) executeStub(w Work) Outcome {
 }
 
 // onTransition tells the run what was waiting for one of its steps.
-func (p *caseRunner) onTransition(_ *workflow.Definition, _, after *job.Run, _ *workflow.Turn) {
+func (p *caseRunner) onTransition(_ *workflow.Definition, _, after *job.Run, _ *workflow.Transition) {
 	if after.ID != p.runID {
 		return
 	}

@@ -138,7 +138,7 @@ func Load(path string, o Options) (f *CaseFile, d *workflow.Definition, others m
 		if err != nil {
 			return nil, err
 		}
-		d, problems := workflow.Parse(text, workflow.Options{Submission: o.Submission})
+		d, problems := workflow.Parse(text, workflow.Options{ParseSubmission: o.Submission})
 		var all []error
 		for _, p := range problems {
 			all = append(all, fmt.Errorf("%s:%d:%d: %s", name, p.Line, p.Column, p.Message))

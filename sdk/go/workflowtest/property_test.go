@@ -160,7 +160,7 @@ func runRandom(t *testing.T, seed uint64) (job.RunState, int) {
 		return o
 	}
 	var id job.ID
-	m.OnTransition = func(_ *workflow.Definition, before, after *job.Run, turn *workflow.Turn) {
+	m.OnTransition = func(_ *workflow.Definition, before, after *job.Run, turn *workflow.Transition) {
 		if !after.State.Ended() && len(m.Explain(after.ID)) == 0 {
 			t.Errorf("seed %d: nothing explains why run %d has not ended", seed, after.ID)
 		}
@@ -195,7 +195,7 @@ func runRandom(t *testing.T, seed uint64) (job.RunState, int) {
 	checkEffects(t, seed, m, text)
 	state, undone := r.State, countCompensated(m)
 	// What has failed goes on, and now nothing fails.
-	if failing = 0; d.Retry(r) == nil {
+	if failing = 0; d.CheckRetry(r) == nil {
 		m.Send(id, job.RunMessage{Kind: job.RunRetry})
 		if n := m.RunEvents(200_000); n == 200_000 || !m.Run(id).State.Ended() {
 			t.Fatalf("seed %d: told to go on the run is %s: %q\n%s\n%s", seed, m.Run(id).State, m.Explain(id), formatRun(m.Run(id)), text)

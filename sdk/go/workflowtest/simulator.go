@@ -27,7 +27,7 @@ type Simulator struct {
 	// LoseTransition says that a turn was not recorded, because something else was first: it is made again; nil is never.
 	LoseTransition func() bool
 	// OnTransition is told every turn; nil is nobody.
-	OnTransition func(d *workflow.Definition, before, after *job.Run, t *workflow.Turn)
+	OnTransition func(d *workflow.Definition, before, after *job.Run, t *workflow.Transition)
 
 	now         job.Time
 	lastID      job.ID
@@ -84,7 +84,7 @@ type simulatedRun struct {
 	row        *job.Run
 	items      map[string]map[int64]*job.RunItem
 	lists      map[string]job.JSON
-	memory     workflow.Memory
+	memory     workflow.LoopCache
 	attempts   map[string]int
 	// openJobs are jobs that end when they are asked to.
 	openJobs map[job.ID]job.StepRef
@@ -251,7 +251,7 @@ func (m *Simulator) advance(r *simulatedRun) {
 }
 
 // applyEffects does what a turn has decided besides the run's own part.
-func (r *simulatedRun) applyEffects(t *workflow.Turn) {
+func (r *simulatedRun) applyEffects(t *workflow.Transition) {
 	for _, j := range t.Jobs {
 		r.sim.lastID++
 		id := r.sim.lastID
@@ -268,9 +268,9 @@ func (r *simulatedRun) applyEffects(t *workflow.Turn) {
 	for _, s := range t.Cancel {
 		r.cancel(s)
 	}
-	if t.Pass != 0 {
+	if t.Propagate != 0 {
 		for _, id := range r.runningChildren() {
-			r.sim.Send(id, job.RunMessage{Kind: t.Pass})
+			r.sim.Send(id, job.RunMessage{Kind: t.Propagate})
 		}
 	}
 }
@@ -325,14 +325,14 @@ func (r *simulatedRun) executeWork(w Work, end job.RunMessage) {
 }
 
 // startChild begins another run.
-func (r *simulatedRun) startChild(c workflow.Child) {
+func (r *simulatedRun) startChild(c workflow.ChildRun) {
 	d, spec := r.definition.Body(c.Body), job.RunSpec{Workflow: c.Workflow, Version: max(c.Version, 1), LoopStep: c.Body, Input: c.Input, Depth: r.row.Depth + 1}
 	spec.Parent = &job.StepRef{Run: r.row.ID, Step: c.Step, Item: c.Item}
 	fail := ""
 	if c.Body == "" {
 		if d = r.sim.Workflows[c.Workflow]; d == nil {
 			fail = "there is no workflow " + c.Workflow
-		} else if in, faults := d.Input(c.Input); len(faults) > 0 {
+		} else if in, faults := d.ValidateInput(c.Input); len(faults) > 0 {
 			fail = "the input is refused: " + faults[0].Error()
 		} else {
 			spec.Input = in
@@ -372,7 +372,7 @@ func (r *simulatedRun) runningChildren() (all []job.ID) {
 }
 
 // cancel asks jobs and runs to stop. Jobs do at once.
-func (r *simulatedRun) cancel(s workflow.Stop) {
+func (r *simulatedRun) cancel(s workflow.Cancellation) {
 	if s.Run != 0 {
 		r.sim.Send(s.Run, job.RunMessage{Kind: job.RunCancel, Text: s.Reason})
 		return
@@ -417,8 +417,8 @@ func (r *simulatedRun) notifyParent() {
 
 // performActions does what a node does itself: calls and requests.
 func (r *simulatedRun) performActions() {
-	for _, a := range r.definition.Acts(r.row, r) {
-		key := fmt.Sprint(a.Step, "/", a.Times)
+	for _, a := range r.definition.Actions(r.row, r) {
+		key := fmt.Sprint(a.Step, "/", a.Attempt)
 		if a.Call == nil && a.Notify == nil || r.performedActions[key] {
 			continue
 		}
@@ -430,7 +430,7 @@ func (r *simulatedRun) performActions() {
 		} else {
 			w.Type, w.Payload = a.Notify.URL, a.Notify.Body
 		}
-		r.executeWork(w, job.RunMessage{Step: a.Step, StartCount: a.Times})
+		r.executeWork(w, job.RunMessage{Step: a.Step, StartCount: a.Attempt})
 	}
 }
 
@@ -443,7 +443,7 @@ func (m *Simulator) PublishEvent(e job.JSON) {
 	slices.Sort(ids)
 	for _, id := range ids {
 		r := m.runs[id]
-		for _, a := range r.definition.Acts(r.row, r) {
+		for _, a := range r.definition.Actions(r.row, r) {
 			if a.Event == nil {
 				continue
 			}
@@ -459,11 +459,11 @@ func (m *Simulator) PublishEvent(e job.JSON) {
 // Now implements workflow.World.
 func (r *simulatedRun) Now() job.Time { return r.sim.Now() }
 
-// Memory implements workflow.World.
-func (r *simulatedRun) Memory() *workflow.Memory { return &r.memory }
+// LoopCache implements workflow.World.
+func (r *simulatedRun) LoopCache() *workflow.LoopCache { return &r.memory }
 
 // Parent implements workflow.World.
-func (r *simulatedRun) Parent() (*workflow.Definition, *job.Run, workflow.World) {
+func (r *simulatedRun) Parent() (*workflow.Definition, *job.Run, workflow.Env) {
 	if r.row.Parent == nil || r.sim.runs[r.row.Parent.Run] == nil {
 		return nil, nil, nil
 	}
@@ -490,7 +490,7 @@ func (r *simulatedRun) Outputs(step string) (job.JSON, *job.RunError) {
 			b.WriteString("null")
 		}
 		if b.Len() > job.MaxOutput {
-			return nil, workflow.TooLarge(step)
+			return nil, workflow.OutputTooLargeError(step)
 		}
 	}
 	b.WriteByte(']')

@@ -35,7 +35,7 @@ func TestSimulator(t *testing.T) {
 	if d == nil {
 		t.Fatal(problems)
 	}
-	in, faults := d.Input(job.JSON(`{"version":"1.2"}`))
+	in, faults := d.ValidateInput(job.JSON(`{"version":"1.2"}`))
 	if len(faults) > 0 {
 		t.Fatal(faults)
 	}

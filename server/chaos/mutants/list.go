@@ -82,12 +82,12 @@ var mutants = []mutant{
 	{
 		name: "limit", missing: "what agents have does not count for a limit",
 		invariants: "14", faults: "transfer", duration: "20s",
-		edits: []edit{{"scheduler/shares.go", "		c.running += c.units\n", "		c.running += 0 * c.units\n"}},
+		edits: []edit{{"scheduler/limiters.go", "		c.running += c.units\n", "		c.running += 0 * c.units\n"}},
 	},
 	{
 		name: "pace", missing: "a new leader does not know what has started",
 		invariants: "15", faults: "transfer", duration: "20s",
-		edits: []edit{{"scheduler/shares.go", "next = x.t.s.machine.RateNext(key) -", "next = 0*x.t.s.machine.RateNext(key) -"}},
+		edits: []edit{{"scheduler/limiters.go", "next = x.t.s.machine.RateNext(key) -", "next = 0*x.t.s.machine.RateNext(key) -"}},
 	},
 	{
 		name: "callback", missing: "the end of a batch does not look whether it has ended before",
@@ -102,7 +102,7 @@ var mutants = []mutant{
 	{
 		name: "step", missing: "the third turn of a run submits the jobs of its steps twice",
 		invariants: "21", faults: "agent-kill", duration: "8s",
-		edits: []edit{{"scheduler/runs/turn.go", `for i := range what.Runs {`, `if r.Turn == 2 { c.Jobs = append(c.Jobs, c.Jobs...) }; for i := range what.Runs {`}},
+		edits: []edit{{"scheduler/runs/transition.go", `for i := range what.Runs {`, `if r.Turn == 2 { c.Jobs = append(c.Jobs, c.Jobs...) }; for i := range what.Runs {`}},
 	},
 	{
 		name: "turn", missing: "a turn of a run is recorded although the run has had another one since",
@@ -128,7 +128,7 @@ var mutants = []mutant{
 	},
 	{
 		name: "list", missing: "what a heartbeat does not name is missing, whatever the agent had seen",
-		pkg: "./scheduler", test: "TestNumber",
+		pkg: "./scheduler", test: "TestSequenceNumbers",
 		edits: []edit{{"scheduler/lease.go", `return att.number != 0 && att.number <= seen`, `return true`}},
 	},
 	{
@@ -179,7 +179,7 @@ var mutants = []mutant{
 	{
 		name: "away", missing: "an agent is not told what was changed while it was away",
 		invariants: "19", faults: "transfer", duration: "5s",
-		edits: []edit{{"scheduler/agents.go", "	t.tellTwin(a, fx)\n", ""}},
+		edits: []edit{{"scheduler/agent.go", "	t.tellTwin(a, fx)\n", ""}},
 	},
 	{
 		name: "nosync", missing: "the log is not synced",

@@ -1,0 +1,114 @@
+package workflow
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// Actions returns what the engine itself does for the steps of a run that are running, and the events
+// that they wait for.
+func (d *Definition) Actions(r *job.Run, w Env) (acts []Action) {
+	if !d.hasActions || r.State.Ended() {
+		return nil
+	}
+	v := newRunView(d, r, w)
+	sc := &scope{runView: v}
+	for i := range r.Steps {
+		st := &r.Steps[i]
+		s := d.ownStep(st.ID)
+		if s == nil || st.State.Ended() {
+			continue
+		}
+		act := Action{Step: s.id, Attempt: st.StartCount}
+		var wrong *evalError
+		switch a := s.handler.(type) {
+		case *jobStep:
+			if st.Loop != nil && s.loop.perAgent && r.State != job.RunPaused {
+				act.Targets = &Targets{Agents: v.stepStates[cmp.Or(s.compensates, s).index].Loop.Targets, UnreachableAfter: s.loop.unreachableAfter}
+			}
+		case *callStep:
+			if st.State == job.StepRunning {
+				act.Call, wrong = a.call(sc)
+			}
+		case *notifyStep:
+			if st.State == job.StepRunning {
+				act.Notify, wrong = a.notify(sc)
+			}
+		case *waitStep:
+			if a.event != nil {
+				act.Event = &Event{Types: a.event.Types, cond: a.event.cond, waitingRun: v}
+			}
+		}
+		if wrong != nil {
+			act.Failed = &job.RunError{Step: s.id, Kind: expressionErrorKind, Message: wrong.text}
+		}
+		if act.Failed != nil || act.Call != nil || act.Notify != nil || act.Event != nil || act.Targets != nil {
+			acts = append(acts, act)
+		}
+	}
+	return acts
+}
+
+// Graph returns all steps, also those within others, in the order of the definition.
+func (d *Definition) Graph() []Node {
+	var nodes []Node
+	var list func(b *branch, within *step, last bool)
+	list = func(b *branch, within *step, last bool) {
+		for _, s := range b.steps {
+			n := Node{ID: s.id, Kind: s.kind, Name: s.title(), Branch: b.name, Each: s.loop != nil, Undo: s.compensation != nil, Finally: last}
+			if within != nil {
+				n.Within = within.id
+				if n.Branch == "" && len(within.branches) > 1 {
+					n.Branch = itoa(s.branch + 1)
+				}
+			}
+			for _, need := range s.needs {
+				n.Needs = append(n.Needs, need.id)
+			}
+			switch a := s.handler.(type) {
+			case *approvalStep:
+				n.Approval = &a.Approval
+			case *waitStep:
+				n.Signal = a.signal
+			}
+			nodes = append(nodes, n)
+			for i := range s.branches {
+				list(&s.branches[i], s, last)
+			}
+			if a, ok := s.handler.(*bodyStep); ok {
+				list(&a.body.main, s, last)
+			}
+		}
+	}
+	list(&d.main, nil, false)
+	list(&d.finally, nil, true)
+	return nodes
+}
+
+// title says what a step does, beside its kind.
+func (s *step) title() string {
+	if s.name != "" {
+		return s.name
+	}
+	switch a := s.handler.(type) {
+	case *jobStep:
+		if a.static != nil && a.static.Type != "computed" {
+			return a.static.Type
+		}
+	case *workflowStep:
+		return a.workflow
+	case *waitStep:
+		if a.event != nil {
+			return strings.Join(a.event.Types, ", ")
+		}
+		return a.signal
+	case *callStep:
+		if raw, ok := a.typ.static(); ok {
+			text, _ := jsonString(raw)
+			return text
+		}
+	}
+	return ""
+}

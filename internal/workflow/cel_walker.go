@@ -1,0 +1,104 @@
+package workflow
+
+import (
+	"slices"
+	"strings"
+
+	"cel.dev/cel-go/common/ast"
+)
+
+// celWalker finds the variables of a CEL expression, and what it may not do.
+type celWalker struct {
+	p    *parser
+	e    *pendingExpression
+	info *ast.SourceInfo
+	// bound are the names that macros such as map(x, …) have given.
+	bound  []string
+	failed bool
+}
+
+func (w *celWalker) errorf(e ast.Expr, format string, args ...any) {
+	w.failed = true
+	l := w.info.GetStartLocation(e.ID())
+	w.p.errorAt(w.e, l.Line(), l.Column(), format, args...)
+}
+
+func (w *celWalker) walk(e ast.Expr) {
+	switch e.Kind() {
+	case ast.IdentKind, ast.SelectKind:
+		w.walkSelectChain(e)
+	case ast.CallKind:
+		call := e.AsCall()
+		if call.IsMemberFunction() {
+			w.walk(call.Target())
+		}
+		for _, arg := range call.Args() {
+			w.walk(arg)
+		}
+	case ast.ListKind:
+		for _, x := range e.AsList().Elements() {
+			w.walk(x)
+		}
+	case ast.MapKind:
+		for _, x := range e.AsMap().Entries() {
+			w.walk(x.AsMapEntry().Key())
+			w.walk(x.AsMapEntry().Value())
+		}
+	case ast.ComprehensionKind:
+		c := e.AsComprehension()
+		w.walk(c.IterRange())
+		w.walk(c.AccuInit())
+		n := len(w.bound)
+		w.bound = append(w.bound, c.IterVar(), c.AccuVar())
+		if c.HasIterVar2() {
+			w.bound = append(w.bound, c.IterVar2())
+		}
+		if slices.Contains([]string{"input", "steps", "run"}, c.IterVar()) {
+			w.errorf(e, "%s has a meaning already; use another name, such as x", c.IterVar())
+		}
+		w.walk(c.LoopCondition())
+		w.walk(c.LoopStep())
+		w.walk(c.Result())
+		w.bound = w.bound[:n]
+	case ast.LiteralKind, ast.StructKind, ast.UnspecifiedExprKind:
+	}
+}
+
+// walkSelectChain looks at names behind one another, as in steps.fetch.output.files.
+func (w *celWalker) walkSelectChain(e ast.Expr) {
+	var names []string
+	test := ""
+	x := e
+	for ; x.Kind() == ast.SelectKind; x = x.AsSelect().Operand() {
+		if x.AsSelect().IsTestOnly() {
+			test = x.AsSelect().FieldName()
+		} else {
+			names = append(names, x.AsSelect().FieldName())
+		}
+	}
+	if x.Kind() != ast.IdentKind {
+		w.walk(x)
+		return
+	}
+	if slices.Contains(w.bound, x.AsIdent()) {
+		return
+	}
+	names = append(names, x.AsIdent())
+	slices.Reverse(names)
+	if test != "" && len(names) > 2 {
+		test = "" // has(steps.a.output.x) asks nothing of the variable itself
+	}
+	if test != "" && len(names) == 2 && names[0] != "steps" {
+		test = ""
+	}
+	v, own, wrong := w.p.resolveVariable(w.e.at, names, test)
+	if wrong != "" {
+		w.errorf(x, "%s", wrong)
+		return
+	}
+	w.p.spend(len(w.e.code.vars) / 10)
+	name := strings.Join(names[:own], ".")
+	if !slices.ContainsFunc(w.e.code.vars, func(n namedVariable) bool { return n.name == name }) {
+		w.e.code.vars = append(w.e.code.vars, namedVariable{name, v})
+	}
+}

@@ -1,0 +1,252 @@
+package workflow
+
+import (
+	"encoding/json"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// handleMessage takes one message.
+func (t *evaluator) handleMessage(m *job.RunMessage) {
+	switch m.Kind {
+	case job.RunStepEnded:
+		t.handleStepEnded(m)
+	case job.RunSignal:
+		t.handleSignal(m)
+	case job.RunVote:
+		t.handleVote(m)
+	case job.RunEvent:
+		t.handleEvent(m)
+	case job.RunPause:
+		t.pause(m)
+	case job.RunResume:
+		t.resume(m)
+	case job.RunCancel:
+		t.cancel(m)
+	case job.RunRetry:
+		t.retry(m)
+	case job.RunCompensate:
+		if t.head.State.Ended() {
+			t.head.State, t.head.Outcome, t.head.RollingBack, t.head.EndedAt = job.RunCompensating, job.RunCancelled, true, 0
+			t.head.Reason, t.head.Output = "undone by the run that began it", nil
+			t.retryCompensation()
+		}
+	case job.RunAdmit:
+		if t.head.State == job.RunPending {
+			t.startRun()
+		}
+	}
+}
+
+func (v *runView) isWaiting(s *step) bool {
+	st := v.stepStates[s.index]
+	return st != nil && st.State == job.StepWaiting
+}
+
+// handleStepEnded takes the end of what did a step. What comes twice, or from something that doesn't do it any more,
+// is ignored.
+func (t *evaluator) handleStepEnded(m *job.RunMessage) {
+	s := t.d.ownStep(m.Step)
+	if s == nil {
+		return
+	}
+	if u := s.compensation; u != nil && m.Run != 0 { // a run undoes what it did, and still names its own step
+		if _, ok := u.handler.(*compensateChildStep); ok && t.stepStates[u.index] != nil {
+			s = u
+		}
+	}
+	st := t.stepStates[s.index]
+	if st == nil || st.State != job.StepRunning {
+		return
+	}
+	if m.Item > 0 {
+		t.itemEnded(s, st, m)
+		return
+	}
+	if st.Job != m.Job || st.Run != m.Run || m.StartCount != 0 && m.StartCount != st.StartCount || st.Loop != nil {
+		return
+	}
+	st = t.mutableStep(s)
+	if st.JobSteps = m.JobSteps; st.JobSteps != nil && t.size() > job.MaxRunSize/2 {
+		st.JobSteps = nil // it is only displayed, so it must not take the space of outputs
+	}
+	switch {
+	case m.State == job.StepCompleted, s.compensates != nil && m.Run != 0 && m.State == job.StepCancelled:
+		t.completeStep(s, st, m.Payload)
+	case m.Error != nil && m.Error.Kind == compensatedErrorKind && t.mayStart(s):
+		t.startStep(s)
+	default:
+		t.failStep(s, st, m.State, m.Error)
+	}
+}
+
+// handleEvent ends a waiting step with the first event that matched, or with the matcher's error.
+func (t *evaluator) handleEvent(m *job.RunMessage) {
+	s := t.d.ownStep(m.Step)
+	if s == nil || !s.waitsForEvent() || !t.isWaiting(s) {
+		return
+	}
+	switch st := t.stepStates[s.index]; {
+	case m.StartCount != 0 && m.StartCount != st.StartCount:
+	case m.Error != nil:
+		t.endStep(s, t.mutableStep(s), job.StepFailed, &job.RunError{Step: s.id, Kind: m.Error.Kind, Message: m.Error.Message})
+	case t.head.State != job.RunPaused && st.Until > 0 && st.Until <= t.clock && eventTime(m.Payload) > st.Until:
+		t.fireStepTimer(s, st)
+	default:
+		t.completeStep(s, t.mutableStep(s), m.Payload)
+	}
+}
+
+// eventTime returns the timestamp of an event, or zero if it has none.
+func eventTime(event job.JSON) (at job.Time) {
+	raw, _ := fieldOf(event, "time")
+	text, _ := jsonString(raw)
+	if at.UnmarshalText([]byte(text)) != nil {
+		return 0
+	}
+	return at
+}
+
+// handleSignal delivers a signal to the first step that waits for it, or stores it. The API enforces
+// job.MaxRunSignals. Signals that were already in the inbox have been acknowledged, so they are
+// stored even beyond that limit.
+func (t *evaluator) handleSignal(m *job.RunMessage) {
+	if t.head.State.Ended() {
+		return
+	}
+	for _, s := range t.d.steps {
+		if a, ok := s.handler.(*waitStep); ok && a.signal == m.Name && t.isWaiting(s) && (m.Step == "" || m.Step == s.id) {
+			t.completeStep(s, t.mutableStep(s), orNull(m.Payload))
+			return
+		}
+	}
+	t.head.Signals = append(slices.Clip(t.head.Signals), job.Signal{Name: m.Name, Payload: m.Payload, At: m.At, By: m.By})
+}
+
+// handleVote takes an answer to an approval.
+func (t *evaluator) handleVote(m *job.RunMessage) {
+	s := t.waitingApproval(m.Step)
+	if s == nil {
+		return
+	}
+	a := s.handler.(*approvalStep)
+	st := t.stepStates[s.index]
+	if a.checkVote(st, m) != nil {
+		return
+	}
+	if a.form != nil && m.Approve {
+		m = new(*m)
+		m.Payload = a.form.applyDefaults(a.formData(m))
+	}
+	st = t.mutableStep(s)
+	if why := t.checkOutputSize(s, m.Payload, len(m.Payload)); why != nil { // Definition.Vote misses concurrent answers
+		t.endStep(s, st, job.StepFailed, why)
+		return
+	}
+	st.Votes = append(slices.Clip(st.Votes), job.Vote{By: m.By, At: m.At, Approve: m.Approve, Reason: m.Text, Form: m.Payload})
+	if !m.Approve {
+		t.endStep(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: "rejected", Message: "it was rejected" + describeActor(m.By, m.Text)})
+		return
+	}
+	if len(st.Votes) >= a.Count {
+		t.completeStep(s, st, approvalOutput(st.Votes))
+	}
+}
+
+func describeActor(name, reason string) (text string) {
+	if name != "" {
+		text = " by " + name
+	}
+	if reason != "" {
+		text += ": " + truncateText(reason)
+	}
+	return text
+}
+
+// approvalOutput is the output of an approval: who has approved, and what the last one has filled in.
+func approvalOutput(votes []job.Vote) job.JSON {
+	var out struct {
+		By     []string `json:"by"`
+		Reason string   `json:"reason"`
+		Form   job.JSON `json:"form"`
+	}
+	out.By = []string{}
+	for i := range votes {
+		out.By = append(out.By, votes[i].By)
+		out.Reason = joinWithOr(votes[i].Reason, out.Reason)
+		if votes[i].Form != nil {
+			out.Form = votes[i].Form
+		}
+	}
+	raw, err := json.Marshal(out)
+	if err != nil {
+		return job.JSON("null")
+	}
+	return raw
+}
+
+// waitingApproval returns the approval that waits: the named one, or the only one.
+func (v *runView) waitingApproval(id string) (found *step) {
+	for _, s := range v.d.steps {
+		st := v.stepStates[s.index]
+		if _, ok := s.handler.(*approvalStep); !ok || st == nil || st.State != job.StepWaiting || id != "" && s.id != id {
+			continue
+		}
+		if found != nil {
+			return nil
+		}
+		found = s
+	}
+	return found
+}
+
+// checkVote says why an answer doesn't count; nil means that it does.
+func (a *approvalStep) checkVote(st *job.RunStep, m *job.RunMessage) *job.Error {
+	if len(a.By) > 0 && !slices.Contains(a.By, m.By) {
+		return job.Errorf(job.Forbidden, "not_asked", "%s is not among those who are asked", joinWithOr(m.By, "somebody without a name"))
+	}
+	if slices.ContainsFunc(st.Votes, func(v job.Vote) bool { return v.By == m.By }) {
+		return job.Errorf(job.Conflict, "already_answered", "%s has answered already", joinWithOr(m.By, "somebody without a name"))
+	}
+	if a.form != nil && m.Approve {
+		if faults := a.form.schema.Check(a.form.applyDefaults(a.formData(m))); len(faults) > 0 {
+			return job.Errorf(job.Invalid, "invalid_form", "%s%s", describePointer(faults[0].Pointer, "the form "), faults[0].Detail)
+		}
+	}
+	return nil
+}
+
+// formData is what was filled in; nothing is an empty form.
+func (*approvalStep) formData(m *job.RunMessage) job.JSON {
+	if len(m.Payload) == 0 {
+		return job.JSON("{}")
+	}
+	return m.Payload
+}
+
+// CheckVote returns why an answer to an approval can't be taken, nil when it can. The step may be left open when only one
+// waits.
+func (d *Definition) CheckVote(r *job.Run, m *job.RunMessage) *job.Error {
+	v := newRunView(d, r, nil)
+	s := v.waitingApproval(m.Step)
+	if s == nil {
+		return job.Errorf(job.Conflict, "not_waiting", "no such step of the run waits for an approval").WithHint("orrery run explain %d says for what it waits; name the step when it is more than one", r.ID)
+	}
+	// The form is stored twice: with the answer and in the step's output.
+	if v.checkOutputSize(s, m.Payload, 2*len(m.Payload)) != nil {
+		return job.Errorf(job.TooLarge, "run_too_large", "with this form the run would exceed its limit of %d MiB", job.MaxRunSize>>20).
+			WithHint("send a smaller form; store large data elsewhere and pass a reference")
+	}
+	return s.handler.(*approvalStep).checkVote(v.stepStates[s.index], m)
+}
+
+// Approval returns what a step asks for, nil when it is no approval.
+func (d *Definition) Approval(step string) *Approval {
+	if s := d.byID[step]; s != nil {
+		if a, ok := s.handler.(*approvalStep); ok {
+			return &a.Approval
+		}
+	}
+	return nil
+}

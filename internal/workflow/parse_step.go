@@ -1,0 +1,321 @@
+package workflow
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"cel.dev/cel-go/cel"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/spelling"
+)
+
+// stepFieldsOfAll are the fields that every step may have.
+var commonStepFields = []string{"id", "name", "needs", "if", "on_error"}
+
+// stepKind is a word that makes a step what it is.
+type stepKind struct {
+	name string
+	// fields are those that it may have beside those of all.
+	fields []string
+	read   func(p *parser, s *step, n, v *yaml.Node, path string) stepHandler
+}
+
+// stepKinds are those that there are. What a step says besides is read by who reads the kind.
+func stepKinds() []stepKind {
+	work := []string{"with", "repeat", "compensate", "foreach", "limit", "tolerate", "returns"}
+	return []stepKind{
+		{"job", append([]string{"agents"}, work...), (*parser).readJob},
+		{"workflow", append([]string{"wait", "version", "timeout", "retry"}, work...), (*parser).readWorkflow},
+		{"steps", []string{"else", "timeout", "repeat", "foreach", "limit", "tolerate"}, (*parser).readSteps},
+		{"parallel", []string{"timeout"}, (*parser).readParallel},
+		{"switch", []string{"timeout"}, (*parser).readSwitch},
+		{"delay", nil, (*parser).readDelay},
+		{"until", nil, (*parser).readUntil},
+		{"wait", nil, (*parser).readWait},
+		{"approval", nil, (*parser).readApproval},
+		{"call", []string{"with", "agents", "timeout", "retry", "repeat", "compensate", "returns"}, (*parser).readCall},
+		{"notify", []string{"timeout", "retry", "compensate"}, (*parser).readNotify},
+		{"set", nil, (*parser).readSet},
+		{"log", nil, (*parser).readLog},
+		{"fail", nil, (*parser).readFail},
+	}
+}
+
+var kindNames = []string{"job", "workflow", "steps", "parallel", "switch", "delay", "until", "wait", "approval", "call", "notify", "set", "log", "fail"}
+
+// Kinds lists the words that make a step what it is.
+func Kinds() []string { return slices.Clone(kindNames) }
+
+// kindOfStep finds the word that makes a step what it is; nil when there is none, or several.
+func (p *parser) kindOfStep(n *yaml.Node, path string) *stepKind {
+	var found []string
+	for _, word := range kindNames {
+		// Some words mean something else beside others: whether to wait for a run, when a job may begin.
+		beside := map[string]string{"wait": "workflow", "delay": "job"}[word]
+		if lookup(n, word) != nil && (beside == "" || lookup(n, beside) == nil) {
+			found = append(found, word)
+		}
+	}
+	switch len(found) {
+	case 0:
+		for i := 0; i+1 < len(n.Content); i += 2 {
+			if key := n.Content[i]; !slices.Contains(commonStepFields, key.Value) && spelling.Nearest(key.Value, kindNames) != "" {
+				p.errorf(key, path, "a step has no %q%s", key.Value, spelling.DidYouMean(key.Value, kindNames))
+				return nil
+			}
+		}
+		p.errorf(n, path, "the step does nothing; it needs one of %s", strings.Join(kindNames, ", "))
+		return nil
+	case 1:
+		for _, k := range stepKinds() {
+			if k.name == found[0] {
+				return &k
+			}
+		}
+	}
+	p.errorf(n, path, "the step is both %s; make two steps of it", strings.Join(found, " and "))
+	return nil
+}
+
+// readStepList reads steps that stand in one list: at is what the ids of steps without one go on with.
+func (p *parser) readStepList(n *yaml.Node, path, at string) branch {
+	b := branch{sequential: true}
+	if n.Kind != yaml.SequenceNode || len(n.Content) == 0 {
+		p.errorf(n, path, "%s must be a list of steps", path)
+		return b
+	}
+	if p.nesting++; p.nesting > MaxNesting {
+		if p.nesting == MaxNesting+1 {
+			p.errorf(n, path, "steps are nested more than %d deep; make a workflow of the inner ones", MaxNesting)
+		}
+		p.nesting--
+		return b
+	}
+	for i, x := range n.Content {
+		own := itoa(i + 1)
+		if at != "" {
+			own = at + "_" + own
+		}
+		if s := p.readStep(x, path+"["+itoa(i)+"]", own); s != nil {
+			s.listIndex = len(b.steps)
+			b.steps = append(b.steps, s)
+			if lookup(x, "needs") != nil {
+				b.sequential = false
+			}
+		}
+	}
+	p.nesting--
+	return b
+}
+
+// linkSteps gives the steps of a list their list, once it stands where it stays.
+func (p *parser) linkSteps(b *branch, within *step, number int, nodes *yaml.Node) {
+	for _, s := range b.steps {
+		s.list, s.within, s.branch = b, within, number
+	}
+	if nodes == nil || nodes.Kind != yaml.SequenceNode {
+		return
+	}
+	byID := make(map[string]*step, len(b.steps))
+	for _, s := range b.steps {
+		byID[s.id] = s
+	}
+	for i, s := range b.steps {
+		if i < len(nodes.Content) {
+			p.resolveNeeds(b, s, byID, nodes.Content[i])
+		}
+	}
+	p.checkCycles(b, nodes)
+	p.checkUnreachable(b, nodes)
+}
+
+var idPattern = regexp.MustCompile(`^[a-zA-Z_][a-zA-Z0-9_]{0,63}$`)
+
+// readStep reads one step, nil when it has none of what makes one.
+func (p *parser) readStep(n *yaml.Node, path, auto string) *step {
+	if n.Kind != yaml.MappingNode {
+		p.errorf(n, path, "a step must be an object, not %s", nodeTypeName(n))
+		return nil
+	}
+	p.spend(50 + len(n.Content))
+	k := p.kindOfStep(n, path)
+	if k == nil {
+		return nil
+	}
+	if len(p.all) >= MaxSteps {
+		if len(p.all) == MaxSteps {
+			p.errorf(n, path, "the workflow has more than %d steps; make several of it", MaxSteps)
+			p.all = append(p.all, nil)
+		}
+		return nil
+	}
+	s := &step{kind: k.name, scope: p.d, index: len(p.d.steps), isFinally: p.inFinally && p.d.owner == nil}
+	s.id = p.readID(n, path, k.name+"_"+auto)
+	p.steps[s.id] = s
+	p.names++
+	p.all = append(p.all, s)
+	p.d.steps = append(p.d.steps, s)
+	at := exprContext{step: s}
+	known := slices.Concat([]string{k.name}, k.fields, commonStepFields)
+	if k.name != "job" { // what a job has beside these are fields of a submission
+		p.forEachField(n, path, "a step with "+k.name, known, func(string, *yaml.Node, string) bool { return true })
+	}
+	if v := lookup(n, "name"); v != nil {
+		s.name = p.text(v, joinPath(path, "name"))
+	}
+	if v := lookup(n, "on_error"); v != nil {
+		s.continueOnError = p.enum(v, joinPath(path, "on_error"), "on_error", "fail", "continue") == 1
+	}
+	if v := lookup(n, "if"); v != nil {
+		s.cond = p.readCondition(v, at, joinPath(path, "if"), "if", cel.BoolType)
+	}
+	if v := lookup(n, "timeout"); v != nil && k.name != "job" {
+		s.timeout = p.duration(v, joinPath(path, "timeout"))
+	}
+	if v := lookup(n, "retry"); v != nil && k.name != "job" {
+		p.readRetry(s, v, joinPath(path, "retry"))
+	}
+	if v := lookup(n, "returns"); v != nil {
+		s.outputSchema = p.readInput(v, joinPath(path, "returns"), true)
+	}
+	p.readLoop(s, n, path)
+	if v := lookup(n, "repeat"); v != nil {
+		s.repeat = p.readRepeat(s, v, joinPath(path, "repeat"))
+	}
+	s.handler = k.read(p, s, n, lookup(n, k.name), path)
+	if v := lookup(n, "compensate"); v != nil {
+		p.readCompensation(s, v, joinPath(path, "compensate"))
+	}
+	return s
+}
+
+// readID returns the id of a step, the given one when it has none.
+func (p *parser) readID(n *yaml.Node, path, auto string) string {
+	v, id := lookup(n, "id"), auto
+	at := n
+	if v != nil {
+		id, at = p.text(v, joinPath(path, "id")), v
+	}
+	switch {
+	case strings.Contains(id, "-") && idPattern.MatchString(strings.ReplaceAll(id, "-", "_")):
+		p.errorf(at, path, "the id %q can't have a -, which is a minus in expressions; write %s", id, strings.ReplaceAll(id, "-", "_"))
+	case !idPattern.MatchString(id), slices.Contains(celReservedWords, id):
+		p.errorf(at, path, "the id %q must be a word of up to 64 letters, digits and _, and none of the language", id)
+	case p.steps[id] != nil:
+		p.errorf(at, path, "there are two steps with the id %q", id)
+	}
+	return id
+}
+
+func (p *parser) readRetry(s *step, n *yaml.Node, path string) {
+	s.maxAttempts = job.DefaultMaxAttempts
+	p.forEachField(n, path, "retry", []string{"max_attempts", "backoff", "initial", "max", "multiplier", "delays"}, func(name string, v *yaml.Node, path string) bool {
+		switch name {
+		case "max_attempts":
+			s.maxAttempts = p.integer(v, path, job.MaxAttempts)
+		case "backoff":
+			s.retry.Backoff = []job.Backoff{job.BackoffExponential, job.BackoffLinear, job.BackoffFixed, job.BackoffList}[p.enum(v, path, "backoff", "exponential", "linear", "fixed", "list")]
+		case "initial":
+			s.retry.Initial = p.duration(v, path)
+		case "max":
+			s.retry.Max = p.duration(v, path)
+		case "multiplier":
+			s.retry.Multiplier = float64(p.integer(v, path, 100))
+		case "delays":
+			for _, x := range v.Content {
+				s.retry.Delays = append(s.retry.Delays, p.duration(x, path))
+			}
+		}
+		return true
+	})
+}
+
+func (p *parser) readRepeat(s *step, n *yaml.Node, path string) *repeatSpec {
+	r := &repeatSpec{maxTimes: 1000, delay: job.Second}
+	at := exprContext{step: s, hasOutput: true}
+	p.forEachField(n, path, "repeat", []string{"until", "delay", "max"}, func(name string, v *yaml.Node, path string) bool {
+		switch name {
+		case "until":
+			r.until = p.readCondition(v, at, path, "until", cel.BoolType)
+		case "delay":
+			r.delay = p.duration(v, path)
+		case "max":
+			r.maxTimes = p.integer(v, path, 100_000)
+		}
+		return true
+	})
+	if r.until == nil && n.Kind == yaml.MappingNode {
+		p.errorf(n, path, "say until when the step is repeated, as in until: \"${{ output.ready }}\"")
+	}
+	if s.loop != nil {
+		p.errorf(n, path, "a step with foreach or agents can't be repeated; put it into steps, and repeat these")
+	}
+	return r
+}
+
+// readLoop reads for what a step is done many times.
+func (p *parser) readLoop(s *step, n *yaml.Node, path string) {
+	each, agents := lookup(n, "foreach"), lookup(n, "agents")
+	if s.kind == "call" {
+		agents = nil
+	}
+	if each == nil && agents == nil {
+		for _, word := range []string{"limit", "tolerate"} {
+			if v := lookup(n, word); v != nil {
+				p.errorf(v, joinPath(path, word), "%s is for steps with foreach", word)
+			}
+		}
+		return
+	}
+	l := &loopSpec{limit: 100}
+	at := exprContext{step: s}
+	if each != nil && agents != nil {
+		p.errorf(agents, joinPath(path, "agents"), "a step has foreach or agents, not both")
+	}
+	if each != nil {
+		switch each.Kind {
+		case yaml.SequenceNode:
+			l.items = p.readTemplate(each, at, joinPath(path, "foreach"))
+		default:
+			if e := p.readCondition(each, at, joinPath(path, "foreach"), "foreach", cel.ListType(cel.DynType)); e != nil {
+				l.items = &template{parts: []templatePart{{e: e}}}
+			}
+		}
+		if v := lookup(n, "limit"); v != nil {
+			l.limit = int64(p.integer(v, joinPath(path, "limit"), 10_000))
+		}
+		if v := lookup(n, "tolerate"); v != nil {
+			l.tolerate = p.quantity(v, joinPath(path, "tolerate"))
+		}
+		s.loop = l
+		return
+	}
+	s.loop = l
+	l.perAgent, l.unreachableAfter = true, 5*job.Minute
+	l.target, l.batch = quantity{percent: 100}, quantity{percent: 100}
+	if agents.Kind == yaml.ScalarNode {
+		l.agents = p.readSelector(agents, at, joinPath(path, "agents"))
+		return
+	}
+	p.forEachField(agents, joinPath(path, "agents"), "agents", []string{"match", "target", "batch", "tolerate", "unreachable_after"}, func(name string, v *yaml.Node, path string) bool {
+		switch name {
+		case "match":
+			l.agents = p.readSelector(v, at, path)
+		case "target":
+			l.target = p.quantity(v, path)
+		case "unreachable_after":
+			l.unreachableAfter = p.duration(v, path)
+		case "batch":
+			l.batch = p.quantity(v, path)
+		case "tolerate":
+			l.tolerate = p.quantity(v, path)
+		}
+		return true
+	})
+	if l.agents == nil {
+		l.agents = &template{parts: []templatePart{{text: []byte(`""`)}}}
+	}
+}

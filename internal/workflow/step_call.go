@@ -1,0 +1,135 @@
+package workflow
+
+import (
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// defaultCallTimeout is how long calls and requests may take that say nothing of it.
+const defaultCallTimeout = 30 * job.Second
+
+// callStep is a step that calls an agent.
+type callStep struct {
+	typ, payload, agents *template
+	timeout              job.Duration
+}
+
+// start leaves the call to the engine, which asks Acts.
+func (a *callStep) start(_ *evaluator, _ *step, sc *scope, _ *job.RunStep) *evalError {
+	_, wrong := a.call(sc)
+	return wrong
+}
+
+func (a *callStep) call(sc *scope) (*Call, *evalError) {
+	c := &Call{Timeout: a.timeout}
+	var wrong *evalError
+	if c.Type, wrong = a.typ.renderText(sc); wrong != nil {
+		return nil, wrong
+	}
+	if a.payload != nil {
+		if c.Payload, wrong = a.payload.render(sc); wrong != nil {
+			return nil, wrong
+		}
+	}
+	if a.agents != nil {
+		if c.Agents, wrong = a.agents.renderText(sc); wrong != nil {
+			return nil, wrong
+		}
+	}
+	return c, nil
+}
+
+func (p *parser) readCall(s *step, n, v *yaml.Node, path string) stepHandler {
+	at := exprContext{step: s}
+	a := &callStep{typ: p.readTemplate(v, at, joinPath(path, "call")), timeout: s.timeout}
+	if a.timeout == 0 {
+		a.timeout = defaultCallTimeout
+	}
+	s.timeout = 0 // it is that of the call
+	if with := lookup(n, "with"); with != nil {
+		a.payload = p.readTemplate(with, at, joinPath(path, "with"))
+	}
+	if agents := lookup(n, "agents"); agents != nil {
+		a.agents = p.readSelector(agents, at, joinPath(path, "agents"))
+	}
+	return a
+}
+
+// notifyStep is a step that sends a request.
+type notifyStep struct {
+	url, body *template
+	method    string
+	headers   []header
+	timeout   job.Duration
+}
+
+type header struct {
+	name  string
+	value *template
+}
+
+func (a *notifyStep) start(_ *evaluator, _ *step, sc *scope, _ *job.RunStep) *evalError {
+	_, wrong := a.notify(sc)
+	return wrong
+}
+
+func (a *notifyStep) notify(sc *scope) (*Notify, *evalError) {
+	x := &Notify{Method: a.method, Timeout: a.timeout}
+	var wrong *evalError
+	if x.URL, wrong = a.url.renderText(sc); wrong != nil {
+		return nil, wrong
+	}
+	if !strings.HasPrefix(x.URL, "http://") && !strings.HasPrefix(x.URL, "https://") {
+		return nil, evalErrorf("the address %.100q must begin with https:// or http://", x.URL)
+	}
+	if a.body != nil {
+		if x.Body, wrong = a.body.render(sc); wrong != nil {
+			return nil, wrong
+		}
+	}
+	headers := make(map[string]string, len(a.headers))
+	for _, h := range a.headers {
+		if headers[h.name], wrong = h.value.renderText(sc); wrong != nil {
+			return nil, wrong
+		}
+	}
+	x.Headers = job.LabelsOf(headers)
+	return x, nil
+}
+
+func (p *parser) readNotify(s *step, _, v *yaml.Node, path string) stepHandler {
+	path = joinPath(path, "notify")
+	at := exprContext{step: s}
+	a := &notifyStep{method: "POST", timeout: s.timeout}
+	if a.timeout == 0 {
+		a.timeout = defaultCallTimeout
+	}
+	s.timeout = 0 // it is that of the request
+	if v.Kind == yaml.ScalarNode {
+		a.url = p.readTemplate(v, at, path)
+		return a
+	}
+	p.forEachField(v, path, "notify", []string{"url", "method", "headers", "body"}, func(name string, v *yaml.Node, path string) bool {
+		switch name {
+		case "url":
+			a.url = p.readTemplate(v, at, path)
+		case "method":
+			words := []string{"POST", "PUT", "PATCH", "GET", "DELETE"}
+			a.method = words[p.enum(v, path, "method", words...)]
+		case "headers":
+			for i := 0; i+1 < len(v.Content); i += 2 {
+				a.headers = append(a.headers, header{v.Content[i].Value, p.readTemplate(v.Content[i+1], at, path)})
+			}
+		case "body":
+			a.body = p.readTemplate(v, at, path)
+		}
+		return true
+	})
+	if a.url == nil {
+		p.errorf(v, path, "notify needs the url to which the request goes")
+	}
+	return a
+}

@@ -1,0 +1,125 @@
+package workflow
+
+import (
+	"cel.dev/cel-go/cel"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// groupStep is a step that has steps: all of them, or one of several lists.
+type groupStep struct {
+	// isSwitch means that only the first branch is done whose condition holds.
+	isSwitch bool
+}
+
+func (a *groupStep) start(_ *evaluator, s *step, sc *scope, st *job.RunStep) *evalError {
+	if !a.isSwitch {
+		return nil
+	}
+	for i := range s.branches {
+		if s.branches[i].cond != nil {
+			yes, wrong := s.branches[i].cond.evalBool(sc)
+			if wrong != nil {
+				return wrong
+			}
+			if !yes {
+				continue
+			}
+		}
+		st.Branch = i + 1
+		return nil
+	}
+	st.State, st.Reason = job.StepSkipped, "none of its conditions holds"
+	return nil
+}
+
+// attachBranches puts lists of steps into their step.
+func (p *parser) attachBranches(s *step, lists []branch, nodes []*yaml.Node) {
+	s.branches = lists
+	for i := range s.branches {
+		p.linkSteps(&s.branches[i], s, i, nodes[i])
+	}
+}
+
+// readGroup reads steps that are done once, and what is done otherwise.
+func (p *parser) readGroup(s *step, n, v *yaml.Node, path string) stepHandler {
+	lists := []branch{p.readStepList(v, joinPath(path, "steps"), s.id)}
+	nodes := []*yaml.Node{v}
+	a := &groupStep{isSwitch: true}
+	if other := lookup(n, "else"); other != nil {
+		if s.cond == nil {
+			p.errorf(other, joinPath(path, "else"), "else needs an if beside it")
+		}
+		lists = append(lists, p.readStepList(other, joinPath(path, "else"), s.id+"_else"))
+		nodes = append(nodes, other)
+		// The condition chooses now, it doesn't skip.
+		lists[0].cond, s.cond = s.cond, nil
+	}
+	p.attachBranches(s, lists, nodes)
+	return a
+}
+
+func (p *parser) readParallel(s *step, _, v *yaml.Node, path string) stepHandler {
+	path = joinPath(path, "parallel")
+	if v.Kind != yaml.MappingNode || len(v.Content) == 0 {
+		p.errorf(v, path, "parallel must be an object with a list of steps for each branch")
+		return &groupStep{}
+	}
+	var lists []branch
+	var nodes []*yaml.Node
+	for i := 0; i+1 < len(v.Content); i += 2 {
+		name := v.Content[i].Value
+		at := joinPath(path, name)
+		if !idPattern.MatchString(name) {
+			p.errorf(v.Content[i], at, "the name of a branch must be a word of letters, digits and _")
+		}
+		b := p.readStepList(v.Content[i+1], at, s.id+"_"+name)
+		b.name = name
+		lists, nodes = append(lists, b), append(nodes, v.Content[i+1])
+	}
+	p.attachBranches(s, lists, nodes)
+	return &groupStep{}
+}
+
+func (p *parser) readSwitch(s *step, _, v *yaml.Node, path string) stepHandler {
+	path = joinPath(path, "switch")
+	if v.Kind != yaml.SequenceNode || len(v.Content) == 0 {
+		p.errorf(v, path, "switch must be a list of if and steps, with else at the end")
+		return &groupStep{isSwitch: true}
+	}
+	var lists []branch
+	var nodes []*yaml.Node
+	for i, x := range v.Content {
+		at := path + "[" + itoa(i) + "]"
+		own := s.id + "_" + itoa(i+1)
+		var b branch
+		var cond *expression
+		steps := lookup(x, "steps")
+		other := lookup(x, "else")
+		p.forEachField(x, at, "a branch of switch", []string{"if", "steps", "else"}, func(name string, v *yaml.Node, path string) bool {
+			if name == "if" {
+				cond = p.readCondition(v, exprContext{step: s}, path, "if", cel.BoolType)
+			} else {
+				b = p.readStepList(v, path, own)
+			}
+			return true
+		})
+		switch {
+		case x.Kind != yaml.MappingNode:
+		case other != nil && (cond != nil || steps != nil):
+			p.errorf(other, at, "else stands alone: [{if: …, steps: […]}, {else: […]}]")
+		case other != nil && i < len(v.Content)-1:
+			p.errorf(other, at, "what follows else can't be reached")
+		case other == nil && (cond == nil || steps == nil):
+			p.errorf(x, at, "a branch of switch needs if and steps")
+		}
+		b.cond = cond
+		if other != nil {
+			steps = other
+		}
+		lists, nodes = append(lists, b), append(nodes, steps)
+	}
+	p.attachBranches(s, lists, nodes)
+	return &groupStep{isSwitch: true}
+}

@@ -1,0 +1,236 @@
+package workflow
+
+import (
+	"bytes"
+	"encoding/json"
+	"slices"
+	"strconv"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/selector"
+)
+
+// jobStep is a step that is done by a job.
+type jobStep struct {
+	// static is the job without its payload, or with it when that is always the same.
+	static  *job.Template
+	payload *template
+	// dynamic is the submission when more of it than the payload is computed; it is read by read then.
+	dynamic *template
+	parse   func(raw []byte) (*job.Template, []job.FieldError)
+}
+
+func (a *jobStep) start(t *evaluator, s *step, sc *scope, st *job.RunStep) *evalError {
+	made := a.static
+	switch {
+	case a.dynamic != nil:
+		raw, wrong := a.dynamic.render(sc)
+		if wrong != nil {
+			return wrong
+		}
+		t.total.Spend(submissionCost(raw))
+		if inlineBudget(t.env).Err() != nil {
+			return evalErrorf("the job exceeds the work limit")
+		}
+		var faults []job.FieldError
+		if made, faults = a.parse(raw); len(faults) > 0 {
+			return evalErrorf("the job can't be submitted: %s %s", strings.TrimPrefix(faults[0].Pointer, "/"), faults[0].Detail)
+		}
+	case a.payload != nil:
+		raw, wrong := a.payload.render(sc)
+		if wrong != nil {
+			return wrong
+		}
+		made = new(*a.static)
+		made.Payload = raw
+	}
+	if s.loop != nil && s.loop.perAgent {
+		id, _ := jsonString(sc.item)
+		if made == a.static {
+			made = new(*a.static)
+		}
+		made.Requires = "id=" + strconv.Quote(id)
+	}
+	t.submitJob(s, sc, made)
+	return nil
+}
+
+// payloadDependentFields are fields that depend on the payload: with one of them the submission is read anew for each.
+var payloadDependentFields = []string{"unique", "key_from", "fairness_key_from"}
+
+func (p *parser) readJob(s *step, n, v *yaml.Node, path string) stepHandler {
+	mine := slices.Concat([]string{"job", "with", "repeat", "compensate", "foreach", "limit", "tolerate", "agents", "returns"}, commonStepFields)
+	return p.readSubmission(n, v, path, mine, exprContext{step: s, hasItem: s.loop != nil})
+}
+
+// readSubmission reads a submission: all fields of n that are not mine, with the type v and the payload "with".
+func (p *parser) readSubmission(n, v *yaml.Node, path string, mine []string, at exprContext) stepHandler {
+	fields := []*yaml.Node{{Kind: yaml.ScalarNode, Tag: "!!str", Value: "type", Line: v.Line, Column: v.Column}, v}
+	add := func(key, value *yaml.Node) {
+		if key.Value != "retry" || value.Kind != yaml.MappingNode {
+			fields = append(fields, key, value)
+			return
+		}
+		// How often is a field of the job itself, but reads better here.
+		rest := *value
+		rest.Content = nil
+		for i := 0; i+1 < len(value.Content); i += 2 {
+			if value.Content[i].Value == "max_attempts" {
+				fields = append(fields, value.Content[i], value.Content[i+1])
+			} else {
+				rest.Content = append(rest.Content, value.Content[i], value.Content[i+1])
+			}
+		}
+		if len(rest.Content) > 0 {
+			fields = append(fields, key, &rest)
+		}
+	}
+	own := make(map[string]bool)
+	for i := 0; i+1 < len(n.Content); i += 2 {
+		key := n.Content[i]
+		if own[key.Value] = true; !slices.Contains(mine, key.Value) {
+			if key.Value == "payload" || key.Value == "type" {
+				p.errorf(key, joinPath(path, key.Value), "a step says its %s with %q", key.Value, map[string]string{"payload": "with", "type": "job"}[key.Value])
+				continue
+			}
+			add(key, n.Content[i+1])
+		}
+	}
+	if p.defaults != nil {
+		for i := 0; i+1 < len(p.defaults.Content); i += 2 {
+			if key := p.defaults.Content[i]; !own[key.Value] {
+				add(key, p.defaults.Content[i+1])
+			}
+		}
+	}
+	a := &jobStep{parse: p.o.ParseSubmission}
+	node := &yaml.Node{Kind: yaml.MappingNode, Content: fields, Line: n.Line, Column: n.Column}
+	p.checkSubmission(node, path, a)
+	before := len(p.pending)
+	whole := p.readTemplate(node, at, path)
+	fixed := len(p.pending) == before
+	with := lookup(n, "with")
+	if raw, _ := whole.static(); fixed && !slices.ContainsFunc(payloadDependentFields, func(name string) bool { return bytes.Contains(raw, []byte(`"`+name+`"`)) }) {
+		if with == nil || a.static == nil {
+			return a
+		}
+		a.payload = p.readTemplate(with, at, joinPath(path, "with"))
+		if raw, ok := a.payload.static(); ok {
+			a.static.Payload, a.payload = raw, nil
+		}
+		return a
+	}
+	if with != nil {
+		payload := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: "payload", Line: with.Line, Column: with.Column}
+		p.pending = p.pending[:before]
+		node.Content = append(node.Content, payload, with)
+		whole = p.readTemplate(node, at, path)
+	}
+	a.dynamic = whole
+	return a
+}
+
+// checkSubmission reads what of a submission is not computed, and keeps the job.
+func (p *parser) checkSubmission(n *yaml.Node, path string, a *jobStep) {
+	fixed := *n
+	fixed.Content = nil
+	for i := 0; i+1 < len(n.Content); i += 2 {
+		switch {
+		case !hasExpression(n.Content[i+1]):
+			fixed.Content = append(fixed.Content, n.Content[i], n.Content[i+1])
+		case n.Content[i].Value == "type":
+			fixed.Content = append(fixed.Content, n.Content[i], &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: "computed"})
+		}
+	}
+	raw, ok := p.readJSON(&fixed, path)
+	if !ok {
+		return
+	}
+	p.spend(submissionCost(raw))
+	made, faults := a.parse(raw)
+	for _, f := range faults {
+		name := strings.TrimPrefix(f.Pointer, "/")
+		if name == "type" {
+			name = "job"
+		}
+		p.errorf(nodeAtPointer(n, f.Pointer), joinPath(path, name), "%s %s", name, f.Detail)
+	}
+	a.static = made
+}
+
+// hasExpression reports whether a value has expressions.
+func hasExpression(n *yaml.Node) bool {
+	return n.Kind == yaml.ScalarNode && strings.Contains(n.Value, "${{") || slices.ContainsFunc(n.Content, hasExpression)
+}
+
+// checkDefaults reads what all jobs have, as if it were a job.
+func (p *parser) checkDefaults(n *yaml.Node, path string) {
+	if n.Kind != yaml.MappingNode {
+		p.errorf(n, path, "defaults must be an object with fields of jobs, such as queue")
+		return
+	}
+	for _, word := range []string{"with", "payload", "type"} {
+		if v := lookup(n, word); v != nil {
+			p.errorf(v, joinPath(path, word), "defaults can't have %s: each job has its own", word)
+		}
+	}
+}
+
+// nodeAtPointer finds the value that a JSON pointer names, or the nearest around it.
+func nodeAtPointer(n *yaml.Node, pointer string) *yaml.Node {
+	for name := range strings.SplitSeq(strings.TrimPrefix(pointer, "/"), "/") {
+		name = strings.NewReplacer("~1", "/", "~0", "~").Replace(name)
+		next := lookup(n, name)
+		if i, err := strconv.Atoi(name); err == nil && n.Kind == yaml.SequenceNode && i >= 0 && i < len(n.Content) {
+			next = n.Content[i]
+		}
+		if next == nil || next.Line == 0 {
+			break
+		}
+		n = next
+	}
+	return n
+}
+
+// describePointer is a pointer as the beginning of a sentence.
+func describePointer(pointer, whole string) string {
+	if pointer == "" {
+		return whole
+	}
+	return strings.ReplaceAll(strings.TrimPrefix(pointer, "/"), "/", ".") + " "
+}
+
+// readSelector reads which agents are meant.
+func (p *parser) readSelector(n *yaml.Node, at exprContext, path string) *template {
+	t := p.readTemplate(n, at, path)
+	if raw, ok := t.static(); ok {
+		text, isText := jsonString(raw)
+		p.spend(selectorCost(text))
+		if !isText {
+			p.errorf(n, path, "%s must be a selector such as env=prod", path)
+		} else if _, err := selector.Parse(text); err != nil {
+			p.errorf(n, path, "the selector %v", err)
+		}
+	}
+	return t
+}
+
+// ParseSubmission reads the plain fields of a submission: those that need nobody to look anything up. It is for
+// programs that test workflows without a node.
+func ParseSubmission(raw []byte) (*job.Template, []job.FieldError) {
+	made := new(job.Template)
+	made.Priority = job.DefaultPriority
+	d := json.NewDecoder(bytes.NewReader(raw))
+	d.DisallowUnknownFields()
+	if err := d.Decode(made); err != nil {
+		if _, after, ok := strings.Cut(err.Error(), "unknown field "); ok {
+			return nil, []job.FieldError{{Pointer: "/" + strings.Trim(after, `"`), Detail: "is no field of a job"}}
+		}
+		return nil, []job.FieldError{{Detail: err.Error()}}
+	}
+	made.Normalize()
+	return made, made.Validate()
+}

@@ -1,0 +1,228 @@
+package workflow
+
+import (
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// delayStep is a step that goes on at a time.
+type delayStep struct {
+	length *template
+	until  *expression
+}
+
+func (a *delayStep) start(t *evaluator, _ *step, sc *scope, st *job.RunStep) *evalError {
+	st.State = job.StepWaiting
+	if a.until != nil {
+		raw, wrong := a.until.evalJSON(sc)
+		if wrong != nil {
+			return wrong
+		}
+		text, _ := jsonString(raw)
+		if err := st.Until.UnmarshalText([]byte(text)); err != nil || st.Until == 0 {
+			return evalErrorf("%s must be a time such as 2027-01-31T08:00:00Z, and is %.100s", a.until.shortText(), raw)
+		}
+		if st.Until <= t.clock {
+			st.State = job.StepCompleted
+		}
+		return nil
+	}
+	text, wrong := a.length.renderText(sc)
+	if wrong != nil {
+		return wrong
+	}
+	d, err := job.ParseDuration(text)
+	if err != nil {
+		return evalErrorf("the delay %v", err)
+	}
+	st.Until = t.clock.Add(d)
+	return nil
+}
+
+func (p *parser) readDelay(s *step, _, v *yaml.Node, path string) stepHandler {
+	path = joinPath(path, "delay")
+	a := &delayStep{length: p.readTemplate(v, exprContext{step: s}, path)}
+	if _, fixed := a.length.static(); fixed {
+		p.duration(v, path)
+	}
+	return a
+}
+
+func (p *parser) readUntil(s *step, _, v *yaml.Node, path string) stepHandler {
+	path = joinPath(path, "until")
+	if !strings.Contains(v.Value, "${{") {
+		var t job.Time
+		if err := t.UnmarshalText([]byte(v.Value)); err != nil || t == 0 {
+			p.errorf(v, path, "until must be a time such as 2027-01-31T08:00:00Z, or an expression that gives one")
+		}
+		return &delayStep{until: p.readExpression(v, textPiece{text: `"` + v.Value + `"`, isExpression: true}, exprContext{step: s}, path, nil, "until")}
+	}
+	return &delayStep{until: p.readCondition(v, exprContext{step: s}, path, "until", nil)}
+}
+
+// waitStep is a step that goes on when the run is told something: a signal, or an event.
+type waitStep struct {
+	signal            string
+	event             *Event
+	timeout           job.Duration
+	continueOnTimeout bool // when nothing comes in time
+}
+
+func (a *waitStep) start(t *evaluator, _ *step, _ *scope, st *job.RunStep) *evalError {
+	st.State, st.WaitIndex = job.StepWaiting, 0
+	if a.timeout > 0 {
+		st.Until = t.clock.Add(a.timeout)
+	}
+	if a.event != nil {
+		st.Reason = "waits for the event " + strings.Join(a.event.Types, " or ")
+		return nil
+	}
+	st.Reason = "waits for the signal " + a.signal
+	for i, s := range t.head.Signals {
+		if s.Name == a.signal {
+			t.head.Signals = without(t.head.Signals, i)
+			st.State, st.Output, st.Reason = job.StepCompleted, orNull(s.Payload), ""
+			return nil
+		}
+	}
+	return nil
+}
+
+func (s *step) waitsForEvent() bool {
+	a, ok := s.handler.(*waitStep)
+	return ok && a.event != nil
+}
+
+// EventEnv is a World in which events reach waiting steps asynchronously.
+type EventEnv interface {
+	Env
+	// MayTimeOut reports whether it is certain that no event matched a waiting step before st.Until,
+	// which has passed. If not, the world must later send the event or advance the run again.
+	MayTimeOut(st *job.RunStep) bool
+}
+
+// eventMayBePending reports whether the timeout of a step must wait for the event matcher.
+func (t *evaluator) eventMayBePending(s *step, st *job.RunStep) bool {
+	w, ok := t.env.(EventEnv)
+	return ok && s.waitsForEvent() && !w.MayTimeOut(st)
+}
+
+// without returns a list without one of its values; the list itself is not touched.
+func without[T any](all []T, i int) []T {
+	rest := append(make([]T, 0, len(all)-1), all[:i]...)
+	return append(rest, all[i+1:]...)
+}
+
+func (p *parser) readWait(s *step, _, v *yaml.Node, path string) stepHandler {
+	path = joinPath(path, "wait")
+	a := new(waitStep)
+	if v.Kind == yaml.ScalarNode { // the short form
+		a.signal = p.text(v, path)
+		if _, err := job.ParseDuration(a.signal); err == nil {
+			p.errorf(v, path, "this would wait for a signal with the name %s; to wait for so long, write delay: %[1]s", a.signal)
+		}
+	} else {
+		p.forEachField(v, path, "wait", []string{"signal", "event", "timeout", "on_timeout"}, func(name string, v *yaml.Node, path string) bool {
+			switch name {
+			case "signal":
+				a.signal = p.text(v, path)
+			case "event":
+				a.event = p.readEvent(v, exprContext{step: s}, path)
+			case "timeout":
+				a.timeout = p.duration(v, path)
+			case "on_timeout":
+				a.continueOnTimeout = p.enum(v, path, "on_timeout", "fail", "continue") == 1
+			}
+			return true
+		})
+	}
+	switch wrong := job.ValidateName(a.signal); {
+	case (a.signal == "") == (a.event == nil):
+		p.errorf(v, path, "wait needs signal or event, and not both")
+	case a.signal != "" && wrong != "":
+		p.errorf(v, path, "the name of the signal %s", wrong)
+	}
+	p.requireTimeoutInFinally(s, v, path, a.timeout)
+	return a
+}
+
+// requireTimeoutInFinally refuses what could keep a run from its end for ever, after all else has ended.
+func (p *parser) requireTimeoutInFinally(s *step, v *yaml.Node, path string, timeout job.Duration) {
+	if s.inFinally() && timeout == 0 {
+		p.errorf(v, path, "in finally a step that waits needs a timeout: a run has to end")
+	}
+}
+
+// approvalStep is a step that waits for people.
+type approvalStep struct {
+	Approval
+	form    *inputSchema
+	message *template
+	timeout job.Duration
+	// onTimeout is what a vote that nobody gave counts as: "fail", "approve" or "reject".
+	onTimeout string
+}
+
+func (a *approvalStep) start(t *evaluator, _ *step, sc *scope, st *job.RunStep) *evalError {
+	st.State, st.Reason = job.StepWaiting, "waits for an approval"
+	if a.message != nil {
+		text, wrong := a.message.renderText(sc)
+		if wrong != nil {
+			return wrong
+		}
+		st.Reason = truncateText(text)
+	}
+	if a.timeout > 0 {
+		st.Until = t.clock.Add(a.timeout)
+	}
+	return nil
+}
+
+func (p *parser) readApproval(s *step, _, v *yaml.Node, path string) stepHandler {
+	path = joinPath(path, "approval")
+	a := &approvalStep{Approval: Approval{Count: 1}, onTimeout: "fail"}
+	if v.Kind == yaml.ScalarNode { // only what is asked
+		a.message = p.readTemplate(v, exprContext{step: s}, path)
+		p.requireTimeoutInFinally(s, v, path, 0)
+		return a
+	}
+	names := func(v *yaml.Node, path string) (all []string) {
+		if v.Kind == yaml.ScalarNode {
+			return []string{p.text(v, path)}
+		}
+		for _, x := range v.Content {
+			all = append(all, p.text(x, path))
+		}
+		return all
+	}
+	p.forEachField(v, path, "approval", []string{"by", "roles", "count", "form", "message", "timeout", "on_timeout"}, func(name string, v *yaml.Node, path string) bool {
+		switch name {
+		case "by":
+			a.By = names(v, path)
+		case "roles":
+			a.Roles = names(v, path)
+		case "count":
+			a.Count = p.integer(v, path, 100)
+		case "form":
+			if in := p.readInput(v, path, false); in != nil {
+				a.form, a.Form = in, in.text
+			}
+		case "message":
+			a.message = p.readTemplate(v, exprContext{step: s}, path)
+		case "timeout":
+			a.timeout = p.duration(v, path)
+		case "on_timeout":
+			words := []string{"fail", "approve", "reject"}
+			a.onTimeout = words[p.enum(v, path, "on_timeout", words...)]
+		}
+		return true
+	})
+	if len(a.By) > 0 && a.Count > len(a.By) {
+		p.errorf(v, path, "%d have to approve, and only %d may", a.Count, len(a.By))
+	}
+	p.requireTimeoutInFinally(s, v, path, a.timeout)
+	return a
+}

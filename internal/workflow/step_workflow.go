@@ -1,0 +1,91 @@
+package workflow
+
+import (
+	"strconv"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// workflowStep is a step that is done by a run of another workflow.
+type workflowStep struct {
+	workflow string
+	version  int
+	input    *template
+	// detached means that nobody waits for its end.
+	detached bool
+}
+
+func (a *workflowStep) start(t *evaluator, s *step, sc *scope, _ *job.RunStep) *evalError {
+	var in job.JSON
+	if a.input != nil {
+		var wrong *evalError
+		if in, wrong = a.input.render(sc); wrong != nil {
+			return wrong
+		}
+	}
+	return t.startChild(s, sc, ChildRun{Workflow: a.workflow, Version: a.version, Input: in, Detached: a.detached})
+}
+
+func (p *parser) readWorkflow(s *step, n, v *yaml.Node, path string) stepHandler {
+	a := &workflowStep{workflow: p.text(v, joinPath(path, "workflow"))}
+	if wrong := job.ValidateName(a.workflow); wrong != "" {
+		p.errorf(v, joinPath(path, "workflow"), "the name of the workflow %s", wrong)
+	}
+	if with := lookup(n, "with"); with != nil {
+		a.input = p.readTemplate(with, exprContext{step: s, hasItem: s.loop != nil}, joinPath(path, "with"))
+	}
+	if w := lookup(n, "version"); w != nil {
+		a.version = p.integer(w, joinPath(path, "version"), job.HighestVersion)
+	}
+	if w := lookup(n, "wait"); w != nil {
+		a.detached = !p.boolean(w, joinPath(path, "wait"))
+	}
+	if a.detached && (s.loop != nil || s.repeat != nil) {
+		p.errorf(n, path, "with foreach, agents or repeat a step has to wait for its runs")
+	}
+	return a
+}
+
+// bodyStep is a step that does others again and again, each time in a run of its own.
+type bodyStep struct{ body *Definition }
+
+func (a *bodyStep) start(t *evaluator, s *step, sc *scope, st *job.RunStep) *evalError {
+	in := sc.item
+	if in == nil { // the steps are repeated
+		in = strconv.AppendInt(nil, int64(st.StartCount-1), 10)
+	}
+	return t.startChild(s, sc, ChildRun{Body: s.id, Workflow: t.r.Workflow, Version: t.r.Version, Input: in, StepCount: a.body.StepCount()})
+}
+
+// readSteps reads a list of steps: done once they are a group, otherwise a definition of their own.
+func (p *parser) readSteps(s *step, n, v *yaml.Node, path string) stepHandler {
+	if s.loop == nil && s.repeat == nil {
+		return p.readGroup(s, n, v, path)
+	}
+	if e := lookup(n, "else"); e != nil {
+		p.errorf(e, joinPath(path, "else"), "else is for steps with if that are done once")
+	}
+	outer := p.d
+	d := &Definition{Name: outer.Name, onFailure: p.top.onFailure, byID: p.steps, owner: s, input: p.top.input}
+	p.d = d
+	p.bodies = append(p.bodies, d)
+	d.main = p.readStepList(v, joinPath(path, "steps"), s.id)
+	p.linkSteps(&d.main, nil, 0, v)
+	p.d = outer
+	return &bodyStep{d}
+}
+
+// Body returns what a step does again and again, when that is steps; nil when it is not.
+func (d *Definition) Body(step string) *Definition {
+	if s := d.byID[step]; s != nil {
+		if a, ok := s.handler.(*bodyStep); ok {
+			return a.body
+		}
+	}
+	return nil
+}
+
+// StepCount returns the number of steps that a run of d can have, without those of its child runs.
+func (d *Definition) StepCount() int64 { return int64(len(d.steps)) }

@@ -1,0 +1,66 @@
+package workflow
+
+import (
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// Limits of a step's reason and of its error message, in bytes. Both can quote user input, and are
+// stored with the run. maxShortText applies once the run has reached job.MaxRunSize.
+const maxText, maxShortText = 4096, 256
+
+func truncateText(text string) string { return truncateTo(text, maxText) }
+
+// needsLongEscape reports whether JSON needs six bytes for r. A run full of such characters would be
+// six times its size limit in an API response.
+func needsLongEscape(r rune) bool { return r < ' ' && r != '\n' && r != '\t' && r != '\r' }
+
+// truncateTo shortens text to limit bytes and an ellipsis, and replaces control characters with spaces.
+// It leaves its own results unchanged.
+func truncateTo(text string, limit int) string {
+	const ellipsis = "…"
+	if strings.ContainsFunc(text, needsLongEscape) {
+		text = strings.Map(func(r rune) rune {
+			if needsLongEscape(r) {
+				return ' '
+			}
+			return r
+		}, text)
+	}
+	if len(text) <= limit+len(ellipsis) {
+		return text
+	}
+	return strings.ToValidUTF8(text[:limit], "") + ellipsis
+}
+
+// TruncateError returns e, which may be nil, with its message shortened to the length that a run stores.
+func TruncateError(e *job.RunError) *job.RunError { return truncateErrorTo(e, maxText) }
+
+// truncateErrorTo returns e, which may be nil, or a copy whose message has passed through truncateTo.
+func truncateErrorTo(e *job.RunError, limit int) *job.RunError {
+	if e == nil {
+		return nil
+	}
+	message := truncateTo(e.Message, limit)
+	if message == e.Message {
+		return e
+	}
+	short := *e
+	short.Message = message
+	return &short
+}
+
+// truncateSteps applies the limits to the steps that the transition has changed.
+func (t *evaluator) truncateSteps() {
+	clip := func(limit int) {
+		for _, s := range t.changed {
+			if st := t.stepStates[s.index]; st != nil {
+				st.Reason, st.Error = truncateTo(st.Reason, limit), truncateErrorTo(st.Error, limit)
+			}
+		}
+	}
+	if clip(maxText); t.size() > job.MaxRunSize {
+		clip(maxShortText)
+	}
+}

@@ -1,0 +1,92 @@
+package scheduler
+
+import (
+	"maps"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// AgentLoad is how busy an agent is, as the leader knows at this moment. It is not
+// recorded anywhere.
+type AgentLoad struct {
+	Connected bool     `json:"connected"`
+	Session   string   `json:"session,omitempty"`
+	Node      string   `json:"node,omitempty"`
+	Since     job.Time `json:"since,omitempty,omitzero"`
+	// Held is what the agent has; Waiting how much of it is in the agent's own
+	// queue, by its last heartbeat.
+	Held    int `json:"held"`
+	Waiting int `json:"waiting"`
+	// Credit is how much more it would be given now: with prefetch, more than it has slots.
+	Credit int `json:"credit"`
+	// HeldBack is why that is less than its slots; absent otherwise.
+	HeldBack      *HeldBack          `json:"held_back,omitempty"`
+	LastHeartbeat job.Time           `json:"last_heartbeat,omitempty,omitzero"`
+	Gauges        map[string]float64 `json:"gauges,omitempty"`
+}
+
+// currentTerm returns the term in which this node takes the decisions, nil when it
+// does not.
+func (s *Scheduler) currentTerm() *term {
+	if t := s.term.Load(); t != nil && t.loaded.Load() {
+		return t
+	}
+	return nil
+}
+
+// AgentLoad returns the load of an agent; false when this node does not lead, or
+// the agent has been gone for longer than its lease.
+func (s *Scheduler) AgentLoad(key job.Key) (AgentLoad, bool) {
+	t := s.currentTerm()
+	if t == nil {
+		return AgentLoad{}, false
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	a := t.agents[key]
+	if a == nil {
+		return AgentLoad{}, false
+	}
+	return t.agentLoad(a), true
+}
+
+// AgentLoads returns the load of all agents, by key; false when this node does not
+// lead.
+func (s *Scheduler) AgentLoads() (map[job.Key]AgentLoad, bool) {
+	t := s.currentTerm()
+	if t == nil {
+		return nil, false
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	all := make(map[job.Key]AgentLoad, len(t.agents))
+	for key, a := range t.agents {
+		all[key] = t.agentLoad(a)
+	}
+	return all, true
+}
+
+// credit is how much more an agent would be given now.
+func (t *term) credit(a *agent) int {
+	switch {
+	case a.class == nil || !t.breakerAllows(a):
+		return 0
+	case a.breaker.window > 0:
+		return min(a.running+a.breaker.window, a.maxInflight(t.s.cfg.MaxPrefetch)) - a.inflight()
+	}
+	return max(0, a.maxInflight(t.s.cfg.MaxPrefetch)-a.inflight())
+}
+
+func (t *term) agentLoad(a *agent) AgentLoad {
+	l := AgentLoad{
+		Connected: a.connected, Session: a.session, Node: a.node, Since: job.TimeOf(a.connectedAt),
+		Held: len(a.attempts) - a.finishing, LastHeartbeat: job.TimeOf(a.renewedAtWall), Gauges: maps.Clone(a.gauges),
+	}
+	l.Credit, l.HeldBack = t.credit(a), t.heldBackStatus(a)
+	for _, att := range a.attempts {
+		if att.phase == phaseQueued {
+			l.Waiting++
+		}
+	}
+	return l
+}

@@ -1,0 +1,187 @@
+package scheduler
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// completeAll completes what the agent is given, until there is nothing.
+func (p *fakeAgent) completeAll() {
+	for ds := p.dispatches(); len(ds) > 0; ds = p.dispatches() {
+		for _, d := range ds {
+			p.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed"}})
+		}
+	}
+}
+
+// TestCircuitBreaker is about agents that say that they live and do not take what they get.
+func TestCircuitBreaker(t *testing.T) {
+	t.Parallel()
+	const jobs, slots = 200, 1000
+	for _, tt := range []struct {
+		name string
+		// live takes what the agent has been given.
+		live   func(b *harness, x *fakeAgent)
+		reason string
+	}{
+		{"acknowledges", func(_ *harness, x *fakeAgent) { x.takeInbox() }, "unacknowledged"},
+		{"rejects", func(_ *harness, x *fakeAgent) {
+			for _, d := range x.dispatches() {
+				x.sendMessages(wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence}})
+			}
+		}, "rejected"},
+		{"loses", func(_ *harness, x *fakeAgent) {
+			for _, d := range x.dispatches() {
+				x.sendMessages(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}})
+			}
+		}, "lost"},
+	} {
+		name := map[string]string{
+			"acknowledges": "an agent that never acknowledges does not starve a queue",
+			"rejects":      "nor one that rejects everything",
+			"loses":        "nor one that loses everything",
+		}[tt.name]
+		t.Run(name, func(t *testing.T) {
+			runTest(t, Config{}, func(b *harness) {
+				bad := b.agent("bad", slots)
+				ids := make([]job.ID, jobs)
+				for i := range ids {
+					ids[i] = b.submit(job.Spec{})
+				}
+				good := b.agent("good", 10)
+				for range 60 {
+					tt.live(b, bad)
+					good.completeAll()
+					b.advance(time.Second)
+				}
+				for _, id := range ids {
+					b.wantState(id, job.Completed)
+				}
+				h, _ := b.s.AgentLoad("bad")
+				if h.HeldBack == nil || h.HeldBack.Reason != tt.reason || h.Credit > 1 {
+					t.Errorf("it is shown as %+v of %+v", h.HeldBack, h)
+				}
+				before := b.s.term.Load().agents["bad"].breaker.failures
+				for range 3 * 60 {
+					b.submit(job.Spec{})
+					tt.live(b, bad)
+					good.completeAll()
+					b.advance(time.Second)
+				}
+				if n := b.s.term.Load().agents["bad"].breaker.failures - before; n > 12 {
+					t.Errorf("in three minutes it failed %d times more", n)
+				}
+			})
+		})
+	}
+
+	t.Run("one that has come to its senses gets all its slots again", func(t *testing.T) {
+		runTest(t, Config{}, func(b *harness) {
+			x := b.agent("x", 8)
+			var ids []job.ID
+			for range 30 {
+				ids = append(ids, b.submit(job.Spec{}))
+			}
+			x.takeInbox()
+			b.advance(12 * time.Second)
+			if l, _ := b.s.AgentLoad("x"); l.HeldBack == nil {
+				t.Fatalf("got %+v", l)
+			}
+			for range 120 {
+				x.completeAll()
+				b.advance(time.Second)
+			}
+			for _, id := range ids {
+				b.wantState(id, job.Completed)
+			}
+			if l, _ := b.s.AgentLoad("x"); l.HeldBack != nil || l.Credit < 8 {
+				t.Errorf("got %+v", l)
+			}
+		})
+	})
+
+	t.Run("one that nobody knows does not end all jobs that may be executed only once", func(t *testing.T) {
+		runTest(t, Config{}, func(b *harness) {
+			bad := b.agent("bad", 10_000)
+			var ids []job.ID
+			for range 2000 {
+				ids = append(ids, b.submit(job.Spec{MaxAttempts: 1}))
+			}
+			bad.takeInbox()
+			b.advance(12 * time.Second)
+			good := b.agent("good", 100)
+			for range 60 {
+				bad.takeInbox()
+				good.completeAll()
+				b.advance(time.Second)
+			}
+			failed := 0
+			for _, id := range ids {
+				if b.job(id).State == job.Failed {
+					failed++
+				}
+			}
+			if failed == 0 || failed > 100 {
+				t.Errorf("%d of %d jobs have failed", failed, len(ids))
+			}
+		})
+	})
+
+	t.Run("one that nobody knows gets all its slots with its first jobs", func(t *testing.T) {
+		runTest(t, Config{}, func(b *harness) {
+			x := b.agent("x", 1000)
+			for range 2000 {
+				b.submit(job.Spec{})
+			}
+			begun := 0
+			for range 5 {
+				for _, d := range x.dispatches() {
+					x.sendMessages(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}}, wire.Message{Start: &wire.Start{Job: d.Job, Fence: d.Fence}})
+					begun++
+				}
+				synctest.Wait()
+			}
+			if begun < 1000 {
+				t.Errorf("%d have begun", begun)
+			}
+		})
+	})
+
+	t.Run("one that is busy and hands back what waits is not blamed", func(t *testing.T) {
+		runTest(t, Config{}, func(b *harness) {
+			x := b.agent("x", 4)
+			b.submit(job.Spec{})
+			x.acceptOne()
+			b.advance(6 * time.Second) // it runs, as a heartbeat tells
+			for range 9 {
+				b.submit(job.Spec{})
+			}
+			for range 5 {
+				for _, d := range x.dispatches() {
+					x.sendMessages(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}}, wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence}})
+				}
+				b.advance(time.Second)
+			}
+			if l, _ := b.s.AgentLoad("x"); l.HeldBack != nil {
+				t.Errorf("got %+v", l.HeldBack)
+			}
+		})
+	})
+
+	t.Run("a job that one agent failed to take goes to another first", func(t *testing.T) {
+		runTest(t, Config{}, func(b *harness) {
+			bad := b.agent("bad", 10)
+			id := b.submit(job.Spec{})
+			bad.takeInbox()
+			good := b.agent("good", 1)
+			b.advance(11 * time.Second)
+			if d := good.acceptOne(); d.Job != id {
+				t.Errorf("got job %d", d.Job)
+			}
+		})
+	})
+}

@@ -1,0 +1,61 @@
+package scheduler
+
+import (
+	"fmt"
+	"hash/maphash"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// Each class of agents is linked to every group that it serves, and a class can serve one group for
+// each combination of its queues and types. Those groups cannot be spilled, so the links are limited
+// when agents connect. Agents with the same queues and types share a class and count once.
+
+const (
+	// linkBytes is the estimated memory for one group in one class.
+	linkBytes = 96
+	// uncountedLinks is the number of combinations up to which a class is not counted.
+	uncountedLinks = 256
+)
+
+var classHashSeed = maphash.MakeSeed()
+
+// classCost describes the class of an agent that serves more than uncountedLinks combinations of queue and
+// type. It is zero for other agents.
+type classCost struct {
+	classHash uint64 // a hash of the class's signature
+	links     int
+}
+
+func classCostOf(row *job.Agent) classCost {
+	links := len(row.Queues) * len(row.Capabilities)
+	if links <= uncountedLinks {
+		return classCost{}
+	}
+	return classCost{maphash.String(classHashSeed, classSignature(row)), links}
+}
+
+// checkClassCost returns an error if a connecting agent would take the links of all classes beyond
+// Config.GroupBytes. The first class is always accepted.
+func (t *term) checkClassCost(key job.Key, b classCost) *wire.Error {
+	if b.links == 0 {
+		return nil
+	}
+	counted, links := make(map[uint64]bool), b.links
+	for _, other := range t.agents {
+		switch x := other.classCost; {
+		case x.links == 0 || !other.connected || counted[x.classHash]:
+		case x.classHash == b.classHash:
+			return nil
+		case other.key != key:
+			counted[x.classHash], links = true, links+x.links
+		}
+	}
+	if len(counted) == 0 || links*linkBytes <= t.budget.limit {
+		return nil
+	}
+	return &wire.Error{Code: "memory_full", Message: fmt.Sprintf(
+		"the leader has no memory for another distinct set of %d combinations of queue and job type; "+
+			"give the agent fewer queues or types, or the same ones as a connected agent, or raise --memory", b.links)}
+}

@@ -1,0 +1,36 @@
+package scheduler
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+func TestDistinctSetsOfQueuesAndTypesAreLimited(t *testing.T) {
+	t.Parallel()
+	const types = 2 * uncountedLinks
+	runTest(t, Config{GroupBytes: 2 * types * linkBytes}, func(b *harness) {
+		broad := func(id, queue string) *fakeAgent {
+			p := &fakeAgent{b: b, id: id, hello: wire.Hello{Protocol: wire.Protocol, ID: id, Slots: 1, Queues: []string{queue}}}
+			for i := range types {
+				p.hello.Capabilities = append(p.hello.Capabilities, job.Capability{Type: fmt.Sprint("t", i)})
+			}
+			b.agents = append(b.agents, p)
+			return p
+		}
+		broad("a", "q1").connect()
+		second := broad("b", "q2")
+		second.connect()
+		third := broad("c", "q3")
+		third.connectRejected("memory_full")
+		broad("like-a", "q1").connect()
+		b.agent("narrow", 1)
+
+		second.hello.Queues = []string{"q4"} // its old set no longer counts
+		second.connect()
+		second.disconnect()
+		third.connect()
+	})
+}

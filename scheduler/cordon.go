@@ -1,0 +1,85 @@
+package scheduler
+
+import (
+	"slices"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// What operators say of an agent is in its row: the leader reads it there whenever the feed tells
+// of a change, and when the agent connects. So it holds for one that was away, and whoever leads.
+
+// handleAgentChange takes over what operators have said of an agent.
+func (t *term) handleAgentChange(key job.Key, fx *effects) {
+	a := t.agents[key]
+	if a == nil {
+		return
+	}
+	was := a.row.ServerLabels
+	t.loadOperatorState(a)
+	switch {
+	case !a.welcomed:
+	case !a.row.AcceptsJobs():
+		t.disableAgent(a)
+		t.recheckSticky(a)
+		t.executeOrder(a, fx)
+	case a.row.Status == job.AgentReady && (a.class == nil || !slices.Equal(was, a.row.ServerLabels)):
+		t.enableAgent(a)
+	}
+}
+
+func (t *term) loadOperatorState(a *agent) {
+	if row, err := t.s.machine.Agent(a.key); err == nil {
+		a.row.CopyOperatorSettings(row)
+	}
+}
+
+// applyOperatorState takes over what was said while the agent was away. An order was for the process that was
+// there then: another one has nothing to do any more.
+func (t *term) applyOperatorState(a *agent, env *wire.Envelope, fx *effects) {
+	t.loadOperatorState(a)
+	if o := a.row.Order; o != nil && !env.Again && env.Up.Seen == 0 {
+		a.row.Order = nil
+		fx.propose(&command.OrderAgents{IDs: []string{string(a.key)}, Done: o.Index}, nil)
+	}
+}
+
+// executeOrder has an agent do what it was told to do, once its jobs have ended or should not be
+// waited for.
+func (t *term) executeOrder(a *agent, fx *effects) {
+	o := a.row.Order
+	if o == nil || !a.welcomed || a.sentOrder == o.Index {
+		return
+	}
+	if !o.Immediate && a.inflight()+a.finishing > 0 {
+		left := o.Deadline.Sub(wallNow()).Duration()
+		if o.Deadline == 0 || left > 0 {
+			if o.Deadline != 0 {
+				a.drainTimer.owner = (*drainDeadline)(a)
+				t.setTimer(&a.drainTimer, t.now()+left)
+			}
+			return
+		}
+	}
+	a.sentOrder = o.Index
+	fx.send(a, wire.Message{Drain: &wire.Drain{Reason: o.Reason, Restart: o.Action == job.OrderRestart}})
+}
+
+// drainDeadline is an agent that is not waited for much longer.
+type drainDeadline agent
+
+// expire implements expirer.
+func (p *drainDeadline) expire(t *term, _ time.Duration, fx *effects) {
+	t.executeOrder((*agent)(p), fx)
+}
+
+// executeIdleOrders does so for agents of which the last job has just ended.
+func (t *term) executeIdleOrders(fx *effects) {
+	for _, a := range t.idleWithOrder {
+		t.executeOrder(a, fx)
+	}
+	t.idleWithOrder = slices.Delete(t.idleWithOrder, 0, len(t.idleWithOrder))
+}

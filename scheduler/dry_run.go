@@ -1,0 +1,61 @@
+package scheduler
+
+import (
+	"context"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// Outlook is what would become of a job that is not there.
+type Outlook struct {
+	// Reasons are why it would wait, as Explain gives them; none when an agent would get it at
+	// once, and Agent is that one.
+	Reasons []Reason `json:"reasons,omitempty"`
+	Agent   string   `json:"agent,omitempty"`
+	// Placed says in a clause why its placement takes that agent; "" for the least loaded.
+	Placed string `json:"placed,omitempty"`
+}
+
+// DryRun says what would become of a job of a namespace if it was ready now. Nothing is
+// changed by it.
+//
+// Errors: job.ErrNotLeader on a node that does not lead.
+func (s *Scheduler) DryRun(ctx context.Context, namespace string, spec *job.Spec) (Outlook, error) {
+	t := s.currentTerm()
+	if t == nil {
+		return Outlook{}, job.ErrNotLeader
+	}
+	row := &job.Job{Namespace: namespace, Spec: spec}
+	matches, err := t.matchSelector(ctx, row)
+	if err != nil {
+		return Outlook{}, err
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.dryRun(row, matches), nil
+}
+
+func (t *term) dryRun(row *job.Job, matches selectorMatches) (x Outlook) {
+	d := groupKeyOf(row)
+	// It would be behind all that waits: that is where a group without any jobs stands.
+	g := &readyQueue{key: d, window: window{complete: true}, constraints: t.limiters.retain(d)}
+	if g.constraints != nil {
+		defer t.limiters.unref(g.constraints)
+	}
+	x.Reasons = t.explainGates(g)
+	for _, c := range t.classes {
+		all := c.fairQueues[d.queue]
+		if all == nil || !c.serves(d) {
+			continue
+		}
+		if why := t.explainFairness(g, all.fairQueue); len(why) > 0 {
+			x.Reasons = append(x.Reasons, why...)
+			break
+		}
+	}
+	about, free := t.explainAgents(row, matches)
+	if x.Reasons = append(x.Reasons, about...); len(x.Reasons) == 0 && free != nil {
+		x.Agent, x.Placed = free.id, t.explainPlacement(row, free)
+	}
+	return x
+}

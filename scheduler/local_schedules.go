@@ -1,0 +1,196 @@
+package scheduler
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"hash/fnv"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// localSchedules finds the local schedules of an agent, and the agent of one that was deleted.
+// The zero value has none.
+type localSchedules struct {
+	ofAgent map[job.Key][]job.Key // sorted
+	agentOf map[job.Key]job.Key
+}
+
+func (l *localSchedules) add(row *job.Schedule) {
+	if l.ofAgent == nil {
+		l.ofAgent, l.agentOf = make(map[job.Key][]job.Key), make(map[job.Key]job.Key)
+	}
+	agent := job.KeyOf(row.Namespace, row.Agent)
+	l.agentOf[row.Key()] = agent
+	l.ofAgent[agent] = append(l.ofAgent[agent], row.Key())
+	slices.Sort(l.ofAgent[agent])
+}
+
+func (l *localSchedules) remove(key job.Key) {
+	agent, ok := l.agentOf[key]
+	if !ok {
+		return
+	}
+	delete(l.agentOf, key)
+	l.ofAgent[agent] = slices.DeleteFunc(l.ofAgent[agent], func(k job.Key) bool { return k == key })
+	if len(l.ofAgent[agent]) == 0 {
+		delete(l.ofAgent, agent)
+	}
+}
+
+// localScheduleSync is what an agent knows of its local schedules.
+type localScheduleSync struct {
+	// version is that of the list that it has, or that is on its way.
+	version string
+	// subscribed means that its session has asked for them. sending is set while an answer waits for
+	// the confirmation of a majority, saving while a report is on its way into the log.
+	subscribed, sending, saving bool
+}
+
+// scheduleChanged tells the agent that had a schedule, and the one that has it.
+func (t *term) scheduleChanged(key job.Key) {
+	t.sendSchedules(t.agents[t.local.agentOf[key]])
+	t.local.remove(key)
+	if row, err := t.s.machine.Schedule(key); err == nil && row.Agent != "" {
+		t.local.add(row)
+		t.sendSchedules(t.agents[t.local.agentOf[key]])
+	}
+}
+
+// maxScheduleBytes limits the definitions that are encoded in one round of confirmations. Each
+// has its own copy of its job type's defaults, and all agents may ask at the same time.
+const maxScheduleBytes = 4 << 20
+
+// sendSchedules sends an agent its local schedules, unless it already has them. The agent deletes
+// schedules that are not in the list, so only a leader that a majority has confirmed sends one.
+func (t *term) sendSchedules(a *agent) {
+	if a == nil || !a.local.subscribed || a.local.sending {
+		return
+	}
+	a.local.sending = true
+	t.whenConfirmed(func(_ time.Duration, fx *effects) {
+		a.local.sending = false
+		if fx.scheduleBytes >= maxScheduleBytes {
+			t.sendSchedules(a) // in the next round
+			return
+		}
+		m, err := t.encodeSchedules(a)
+		if err != nil {
+			t.log.Error("local schedules not sent", obs.Agent(a.id), obs.Err(err))
+			return
+		}
+		for i := range m.List {
+			fx.scheduleBytes += len(m.List[i].Schedule)
+		}
+		if a.local.subscribed && m.Version != a.local.version {
+			a.local.version = m.Version
+			fx.send(a, wire.Message{Schedules: m})
+		}
+	})
+}
+
+// encodeSchedules returns the definitions of an agent's local schedules, with the defaults of their
+// types. The version is a checksum of them.
+func (t *term) encodeSchedules(a *agent) (*wire.Schedules, error) {
+	m, sum := &wire.Schedules{Now: int64(wallNow())}, fnv.New64a()
+	for _, key := range t.local.ofAgent[a.key] {
+		row, err := t.s.machine.Schedule(key)
+		if err != nil || row.Agent != a.id {
+			continue // it was deleted, as the feed is about to tell
+		}
+		def := job.Schedule{
+			ID: row.ID, Namespace: row.Namespace, Name: row.Name, ScheduleSpec: row.ScheduleSpec, Rev: row.Rev,
+			CreatedAt: row.CreatedAt, UpdatedAt: row.UpdatedAt, IntervalAnchor: row.IntervalAnchor, Paused: row.Paused, PausedUntil: row.PausedUntil,
+		}
+		if of := t.s.machine.Type(job.KeyOf(row.Namespace, row.Template.Type)); of != nil {
+			def.Template.Spec = row.Template.WithDefaults(of.Defaults)
+		}
+		var text bytes.Buffer
+		enc := json.NewEncoder(&text)
+		enc.SetEscapeHTML(false)
+		if err := enc.Encode(&def); err != nil {
+			return nil, fmt.Errorf("encode schedule %s: %w", key, err)
+		}
+		sum.Write(text.Bytes())
+		m.List = append(m.List, wire.LocalSchedule{Schedule: bytes.TrimSpace(text.Bytes()), Cursor: int64(row.Cursor)})
+	}
+	m.Version = strconv.FormatUint(sum.Sum64(), 16)
+	return m, nil
+}
+
+// handleTicks proposes a report of ticks and acknowledges it. Each agent has one report in flight,
+// and reports share the budget for log lines at the size of the jobs that they create. A report that
+// does not fit is dropped, and the agent sends it again.
+func (t *term) handleTicks(a *agent, m *wire.Ticks, fx *effects) {
+	if a.local.saving || t.reportBytes > 0 && t.reportBytes+m.Msgsize() > t.s.cfg.LogBytes {
+		return
+	}
+	c := &command.ReportTicks{Schedule: m.Schedule, ID: m.ID, Agent: a.id, Rev: m.Revision, Next: job.Time(m.Next)}
+	namespace, _ := a.key.Split()
+	item := command.Item{Namespace: namespace, Command: c}
+	for i := range m.Ticks {
+		c.Ticks = append(c.Ticks, localTick(&m.Ticks[i]))
+	}
+	size := m.Msgsize() + t.s.machine.Expansion(&item)
+	a.local.saving = true
+	t.reportBytes += size
+	session := a.session
+	done := func(r command.Result, err error, fx *effects) {
+		t.reportBytes -= size
+		a.local.saving = false
+		ack := wire.TicksAck{Seq: m.Seq}
+		switch {
+		case a.session != session, err != nil, r.Err != nil && r.Err.Kind != job.NotFound:
+			return // it comes again
+		case r.Err != nil:
+			ack.Reason = r.Err.Message
+		}
+		fx.send(a, wire.Message{TicksAck: &ack})
+	}
+	fx.proposals = append(fx.proposals, pendingProposal{item, done})
+}
+
+// localTick converts a tick that the agent's node has checked.
+func localTick(m *wire.Tick) command.LocalTick {
+	c := command.LocalTick{
+		After: job.Time(m.After),
+		Tick:  job.Tick{Planned: job.Time(m.Planned), Through: job.Time(m.Through), Count: m.Count, AtLeast: m.AtLeast, Reason: m.Reason},
+	}
+	_ = c.Tick.Action.UnmarshalText([]byte(m.Action))
+	j := m.Job
+	if j == nil {
+		return c
+	}
+	c.Type, c.Payload, c.PayloadBytes, c.MaxAttempts = j.Type, j.Payload, j.PayloadBytes, j.MaxAttempts
+	c.Result, c.ResultBytes = j.Result, j.ResultBytes
+	var last job.Attempt
+	for _, at := range j.Attempts {
+		last = job.Attempt{Number: at.Number, DispatchedAt: job.Time(at.Started), FinishedAt: job.Time(max(at.Started, at.Finished, 1))}
+		_ = last.Outcome.UnmarshalText([]byte(at.Outcome))
+		last.Error, _ = failureOf(at.Error)
+		c.Attempts = append(c.Attempts, last)
+	}
+	switch last.Outcome {
+	case job.OutcomeCompleted:
+		c.State = job.Completed
+	case job.OutcomeTimedOut:
+		c.State = job.TimedOut
+	case job.OutcomeCancelled:
+		c.State = job.Cancelled
+	default:
+		c.State = job.Failed
+	}
+	if last.Error != nil {
+		c.Pattern = job.ErrorPattern(last.Error.Message)
+	}
+	for i := range j.Lines {
+		c.Lines = append(c.Lines, logLineOf(&j.Lines[i]))
+	}
+	return c
+}

@@ -1,0 +1,244 @@
+package operations
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/scheduler/leader"
+)
+
+const (
+	// jobsPerStep is how many jobs a step changes, and selectPageSize how many are selected at a time:
+	// each selection takes a flush.
+	jobsPerStep    = 100
+	selectPageSize = 5000
+	// maxStepBytes bounds the rows that a step brings into memory.
+	maxStepBytes = 2 << 20
+	// maxQueueNameOnLowDisk is the longest queue name, in bytes, that jobs are moved to while disk space is low.
+	maxQueueNameOnLowDisk = 32
+	// selectTimeout bounds one selection, in which no job may fit.
+	selectTimeout = 50 * time.Millisecond
+	// throttleFactor is how many times as long as a turn took the next one waits, and minStepDelay the
+	// shortest wait.
+	throttleFactor = 3
+	minStepDelay   = time.Millisecond
+	// maxStepDelay is the longest wait between two turns.
+	maxStepDelay = time.Second
+	// checkpointInterval is how often the position is recorded while no job fits.
+	checkpointInterval = 5 * time.Second
+)
+
+// worker is what the leader knows of an operation under way. It is soft: a new one begins at
+// what the row says.
+type worker struct {
+	s   *Service
+	key job.Key
+	// filter is that of the row, once read.
+	filter *job.Filter
+	// rev is the revision of the row for which the rest holds.
+	rev uint64
+	// jobs are to be changed next; all up to reached were looked at.
+	jobs           []fsm.Selected
+	scannedThrough job.ID
+	checkpointedAt time.Time
+	// notBefore is when the operation may go on.
+	notBefore time.Time
+	// warned is true once a pause for disk space has been logged.
+	warned bool
+}
+
+// runOnce takes an operation one step further, and returns how long to wait until its next one.
+// What goes wrong is logged, and tried again: one operation must not end the service.
+func (w *worker) runOnce(ctx context.Context) time.Duration {
+	if wait := time.Until(w.notBefore); wait > 0 {
+		return wait
+	}
+	began := time.Now()
+	pace, err := w.step(ctx)
+	took := time.Since(began)
+	switch {
+	case errors.Is(err, errOperationEnded), ctx.Err() != nil:
+		return 0
+	case leader.NoDiskSpace(err):
+		if !w.warned {
+			w.s.log.WarnContext(ctx, "operation paused until disk space is available", operationAttr(w.key))
+		}
+		w.warned, pace = true, maxStepDelay
+	case err != nil:
+		w.s.log.ErrorContext(ctx, "operation held up", operationAttr(w.key), obs.Err(err))
+		w.reset()
+		pace = maxStepDelay
+	}
+	wait := max(minStepDelay, throttleFactor*took, pace-took)
+	w.notBefore = time.Now().Add(wait)
+	return wait
+}
+
+// reset has the row read again.
+func (w *worker) reset() { w.jobs, w.rev = nil, 0 }
+
+// step looks at the next jobs, or has some of them changed. pace is how long it is to take
+// at least.
+func (w *worker) step(ctx context.Context) (pace time.Duration, err error) {
+	o, err := w.s.machine.Operation(w.key)
+	if err != nil || o.State != job.OperationRunning {
+		return 0, errOperationEnded
+	}
+	if (o.Set.SetsPayload() || len(o.Set.Queue) > maxQueueNameOnLowDisk) && w.s.diskLow != nil && w.s.diskLow() {
+		return maxStepDelay, nil // every job would receive a copy of the payload or queue name
+	}
+	if w.filter == nil {
+		f, err := job.ParseFilter(o.Filter)
+		if err != nil {
+			return 0, w.fail(ctx, o, err)
+		}
+		f.Namespace = o.Namespace
+		w.filter = &f
+	}
+	if o.Rev != w.rev {
+		// Somebody else has proposed a step, or this begins.
+		w.jobs, w.scannedThrough, w.rev, w.checkpointedAt = nil, o.Position, o.Rev, time.Now()
+	}
+	again, err := w.reselectConflicts(ctx, o)
+	if err != nil {
+		return 0, err
+	}
+	if len(w.jobs) == 0 && w.scannedThrough < o.MaxJobID {
+		if err := w.selectJobs(ctx, o); err != nil {
+			return 0, err
+		}
+	}
+	last := w.scannedThrough >= o.MaxJobID
+	if len(w.jobs)+len(o.Revisit) == 0 && !last && time.Since(w.checkpointedAt) < checkpointInterval {
+		return 0, nil // none fits so far
+	}
+	return w.proposeStep(ctx, o, again)
+}
+
+// selectJobs selects the next jobs.
+func (w *worker) selectJobs(ctx context.Context, o *job.Operation) (err error) {
+	if err := w.s.machine.Flush(ctx); err != nil {
+		return err
+	}
+	w.jobs, w.scannedThrough, err = w.s.machine.SelectJobs(ctx, *w.filter, w.scannedThrough, o.MaxJobID, selectPageSize, selectTimeout)
+	return err
+}
+
+// reselectConflicts returns those jobs that fit of which the row says that somebody else has changed
+// them.
+func (w *worker) reselectConflicts(ctx context.Context, o *job.Operation) (again []fsm.Selected, err error) {
+	for _, id := range o.Revisit {
+		j, err := w.s.machine.Job(ctx, id)
+		if errors.Is(err, job.ErrJobNotFound) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		if w.filter.Matches(j) {
+			again = append(again, fsm.Selected{ID: id, Rev: j.Rev})
+		}
+	}
+	return again, nil
+}
+
+// proposeStep proposes a step: the jobs that were looked at again, and the next ones.
+func (w *worker) proposeStep(ctx context.Context, o *job.Operation, again []fsm.Selected) (pace time.Duration, err error) {
+	n := w.batchSize(o, len(again))
+	c := &command.StepOperation{Operation: o.ID, Rev: o.Rev, Position: w.scannedThrough}
+	if err := w.admit(ctx, o, append(again, w.jobs[:n]...), c); err != nil {
+		return 0, err
+	}
+	if n < len(w.jobs) {
+		c.Position = max(o.Position, w.jobs[n].ID-1)
+	} else {
+		c.Last = w.scannedThrough >= o.MaxJobID
+	}
+	results, err := w.s.propose(ctx, command.Item{Namespace: o.Namespace, Command: c})
+	if err == nil {
+		err = results[0].Error()
+	}
+	if err != nil {
+		// Whether it was recorded says the row.
+		w.reset()
+		if leader.IsPermanent(err) {
+			return 0, w.fail(ctx, o, err)
+		}
+		if job.KindOf(err) == job.Conflict || job.KindOf(err) == job.NotFound {
+			err = nil
+		}
+		return 0, err
+	}
+	w.jobs, w.rev, w.checkpointedAt = w.jobs[n:], o.Rev+1, time.Now()
+	w.updateMetrics(o)
+	if o.PerSecond > 0 {
+		pace = time.Duration(len(c.Jobs)) * time.Second / time.Duration(o.PerSecond)
+	}
+	return pace, nil
+}
+
+// admit adds the selected jobs to a step: to Jobs if the operation's change is admitted for them,
+// and to Rejected otherwise. A new time does not depend on the job; it was validated when the
+// operation started.
+func (w *worker) admit(ctx context.Context, o *job.Operation, selected []fsm.Selected, c *command.StepOperation) error {
+	edit := w.s.admitter.Edit(&o.Set)
+	for _, x := range selected {
+		if o.Set.MayChangeKeys() {
+			j, err := w.s.machine.Job(ctx, x.ID)
+			switch {
+			case errors.Is(err, job.ErrJobNotFound): // apply counts it as skipped
+			case err != nil:
+				return err
+			default:
+				if rejection := edit.Admit(j); rejection != nil {
+					c.Rejected = append(c.Rejected, job.JobError{Job: x.ID, Message: rejection.Error()})
+					continue
+				}
+			}
+		}
+		c.Jobs, c.Revs = append(c.Jobs, x.ID), append(c.Revs, x.Rev)
+	}
+	return nil
+}
+
+// batchSize is how many of the next jobs a step changes, beside some others.
+func (w *worker) batchSize(o *job.Operation, others int) int {
+	most := jobsPerStep
+	if o.PerSecond > 0 {
+		most = min(most, max(1, o.PerSecond/10))
+	}
+	most = min(len(w.jobs), max(0, most-others))
+	var weight fsm.Weight
+	for i, x := range w.jobs[:most] {
+		related := weight.Related
+		w.s.machine.AddWeight(&weight, x.ID)
+		weight.Own += len(o.Set.Payload) + len(o.Set.PayloadBytes)
+		// Dependencies that the step already rewrites are no reason to end it.
+		if i > 0 && (weight.Own > maxStepBytes || weight.Related > max(maxStepBytes, related)) {
+			return i
+		}
+	}
+	return most
+}
+
+// updateMetrics counts what a step has done, by the row as it was before.
+func (w *worker) updateMetrics(before *job.Operation) {
+	o, err := w.s.machine.Operation(w.key)
+	if err != nil {
+		return
+	}
+	w.s.jobs.WithLabelValues("done").Add(float64(o.Done - before.Done))
+	w.s.jobs.WithLabelValues("skipped").Add(float64(o.Skipped - before.Skipped))
+	w.s.jobs.WithLabelValues("failed").Add(float64(o.Failed - before.Failed))
+}
+
+// fail records that an operation can't go on.
+func (w *worker) fail(ctx context.Context, o *job.Operation, why error) error {
+	_, err := w.s.propose(ctx, command.Item{Namespace: o.Namespace, Command: &command.EndOperation{Operation: o.ID, Error: why.Error()}})
+	return err
+}

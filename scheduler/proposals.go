@@ -1,0 +1,105 @@
+package scheduler
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/scheduler/leader"
+)
+
+// pendingProposal is a command on its way into the log.
+type pendingProposal struct {
+	item command.Item
+	done func(r command.Result, err error, fx *effects)
+}
+
+// maxProposalItems bounds one proposal; the proposer makes entries of it as it likes.
+const maxProposalItems = 2000
+
+// retryDelay is how long to wait before something that was refused for a passing reason
+// is tried again.
+const retryDelay = 50 * time.Millisecond
+
+// proposalQueue is the queue of commands that the record loop proposes, in the order in
+// which they were pushed. It is not bounded by itself: of results the nodes take only a
+// little more while Scheduler.Backlog is large, logs are bounded by Config.LogBytes, and
+// the rest by the agents' number.
+type proposalQueue struct {
+	mu      sync.Mutex
+	pending []pendingProposal
+	wake    chan struct{} // capacity 1
+}
+
+func (r *proposalQueue) push(records []pendingProposal) {
+	if len(records) == 0 {
+		return
+	}
+	r.mu.Lock()
+	r.pending = append(r.pending, records...)
+	r.mu.Unlock()
+	kick(r.wake)
+}
+
+// take returns what waits, and keeps the emptied slice free for the next.
+func (r *proposalQueue) take(free []pendingProposal) []pendingProposal {
+	clear(free)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	taken := r.pending
+	r.pending = free[:0]
+	return taken
+}
+
+// proposeLoop proposes what has been pushed, all of it at once, as soon as the
+// proposal before has returned.
+func (t *term) proposeLoop(ctx context.Context) error {
+	var batch []pendingProposal
+	// Waiting for disk space would also hold up small results and agent registrations.
+	propose := leader.RetryingExceptDisk(t.s.cfg.Propose, t.s.cfg.Log)
+	items := make([]command.Item, 0, maxProposalItems)
+	for {
+		batch = t.proposals.take(batch)
+		if len(batch) == 0 {
+			select {
+			case <-ctx.Done():
+				return nil
+			case <-t.proposals.wake:
+				continue
+			}
+		}
+		for rest := batch; len(rest) > 0; {
+			part := rest[:min(len(rest), maxProposalItems)]
+			rest = rest[len(part):]
+			items = items[:0]
+			for i := range part {
+				items = append(items, part[i].item)
+			}
+			results, err := propose(ctx, items...)
+			if ctx.Err() != nil {
+				return nil //nolint:nilerr // the term is over; agents report again to the next leader
+			}
+			t.completeProposals(ctx, part, results, err)
+		}
+	}
+}
+
+// completeProposals tells each record its outcome.
+func (t *term) completeProposals(ctx context.Context, part []pendingProposal, results []command.Result, err error) {
+	t.withLock(ctx, func(fx *effects) {
+		for i := range part {
+			var r command.Result
+			if err == nil {
+				r = results[i]
+			}
+			err := err
+			if leader.NoDiskSpace(r.Error()) {
+				r, err = command.Result{}, r.Err // the agent sends the report again
+			}
+			if part[i].done != nil {
+				part[i].done(r, err, fx)
+			}
+		}
+	})
+}

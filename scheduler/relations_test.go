@@ -1,0 +1,136 @@
+package scheduler
+
+import (
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+)
+
+func TestDebounce(t *testing.T) {
+	t.Parallel()
+	runTest(t, Config{}, func(b *harness) {
+		x := b.agent("x", 10)
+		submit := func(payload string) command.Result {
+			return b.record(&command.Submit{Spec: normalizedSpec(job.Spec{Payload: job.JSON(payload), Debounce: &job.Debounce{Wait: 10 * job.Second}})})[0]
+		}
+		id := submit(`1`).Job
+		for _, payload := range []string{`2`, `3`} {
+			b.advance(9 * time.Second)
+			if r := submit(payload); r.Job != id {
+				t.Errorf("got %+v", r)
+			}
+		}
+		b.advance(9 * time.Second)
+		b.wantState(id, job.Scheduled)
+		b.advance(time.Second)
+		if d := x.acceptOne(); d.Job != id || string(d.Payload) != `3` {
+			t.Errorf("the agent got job %d with %s", d.Job, d.Payload)
+		}
+	})
+}
+
+// TestUnique_assigned has submissions for which an agent was reserved meet a job that is
+// there: the leader must get the reservation back, or the bundle says that it has counted
+// wrong.
+func TestUnique_assigned(t *testing.T) {
+	t.Parallel()
+	runTest(t, Config{}, func(b *harness) {
+		x := b.agent("x", 3)
+		submit := func(x job.OnConflict) command.Result {
+			return b.record(&command.Submit{Spec: normalizedSpec(job.Spec{Unique: &job.Unique{Digest: "d", OnConflict: x}})})[0]
+		}
+		first := submit(job.ConflictReturn).Job
+		for range 20 {
+			if r := submit(job.ConflictReturn); r.Job != first || r.Dispatched {
+				t.Fatalf("got %+v", r)
+			}
+		}
+		second := submit(job.ConflictReplace).Job
+		b.wantState(second, job.Scheduled)
+		x.complete(x.acceptOne())
+		b.wantState(second, job.Dispatched)
+		x.complete(x.acceptOne())
+		for range 3 {
+			b.submit(job.Spec{})
+		}
+		if n := len(x.dispatches()); n != 3 {
+			t.Errorf("the agent has 3 slots, and got %d jobs", n)
+		}
+	})
+}
+
+// TestUnique_replaced has a job that waits in the leader's window get another priority.
+func TestUnique_replaced(t *testing.T) {
+	t.Parallel()
+	runTest(t, Config{}, func(b *harness) {
+		submit := func(priority int, payload string) job.ID {
+			return b.submit(job.Spec{Priority: priority, Payload: job.JSON(payload), Unique: &job.Unique{Digest: "d", OnConflict: job.ConflictReplace}})
+		}
+		id := submit(1, `1`)
+		other := b.submit(job.Spec{Priority: 5})
+		b.advance(time.Second)
+		if submit(9, `2`) != id {
+			t.Error("it was not replaced")
+		}
+		x := b.agent("x", 1)
+		d := x.acceptOne()
+		if d.Job != id || string(d.Payload) != `2` {
+			t.Errorf("the first one is %d with %s", d.Job, d.Payload)
+		}
+		x.complete(d)
+		if d := x.acceptOne(); d.Job != other {
+			t.Errorf("the second one is %d", d.Job)
+		}
+	})
+}
+
+func TestDependsOn(t *testing.T) {
+	t.Parallel()
+	t.Run("a job begins when the one before has ended", func(t *testing.T) {
+		runTest(t, Config{}, func(b *harness) {
+			x := b.agent("x", 10)
+			first := b.submit(job.Spec{})
+			second := b.submit(job.Spec{DependsOn: &job.DependsOn{Jobs: []job.ID{first}}})
+			d := x.acceptOne()
+			b.advance(time.Minute)
+			b.wantState(second, job.Scheduled)
+			x.complete(d)
+			b.wantState(second, job.Dispatched)
+		})
+	})
+	t.Run("many hear of it in steps, without a pause", func(t *testing.T) {
+		runTest(t, Config{}, func(b *harness) {
+			first := b.submit(job.Spec{})
+			all := &command.SubmitAll{Jobs: make([]command.Submit, 3000)}
+			for i := range all.Jobs {
+				all.Jobs[i].Spec = normalizedSpec(job.Spec{Type: "nobody's", DependsOn: &job.DependsOn{Jobs: []job.ID{first}}})
+			}
+			b.record(all)
+			x := b.agent("x", 1)
+			x.complete(x.acceptOne())
+			b.advance(time.Second)
+			if q, err := b.machine.Queue("default"); err != nil || q.Counts[job.Pending] != 3000 {
+				t.Errorf("got %v, %v", q.Counts, err)
+			}
+		})
+	})
+	t.Run("a new leader goes on with it", func(t *testing.T) {
+		runTest(t, Config{}, func(b *harness) {
+			first := b.submit(job.Spec{})
+			all := &command.SubmitAll{Jobs: make([]command.Submit, 3000)}
+			for i := range all.Jobs {
+				all.Jobs[i].Spec = normalizedSpec(job.Spec{DependsOn: &job.DependsOn{Jobs: []job.ID{first}}})
+			}
+			b.record(all)
+			b.stop()
+			b.record(&command.Cancel{Job: first})
+			b.lead()
+			b.advance(time.Second)
+			if q, err := b.machine.Queue("default"); err != nil || q.Counts[job.Failed] != 3000 {
+				t.Errorf("got %v, %v", q.Counts, err)
+			}
+		})
+	})
+}

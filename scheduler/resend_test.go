@@ -1,0 +1,204 @@
+package scheduler
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// loseDispatches makes the agent's node forget a dispatch: it was lost on its way there.
+func (p *fakeAgent) loseDispatches() {
+	p.b.mu.Lock()
+	defer p.b.mu.Unlock()
+	p.reached = nil
+}
+
+// TestDispatchLostInTransit is about what is lost between the leader and the agent's node.
+func TestDispatchLostInTransit(t *testing.T) {
+	t.Parallel()
+	t.Run("a dispatch that did not reach the node is sent again", func(t *testing.T) {
+		runTest(t, Config{}, func(b *harness) {
+			x := b.agent("x", 1)
+			id := b.submit(job.Spec{MaxAttempts: 1})
+			first := x.dispatches()[0]
+			x.loseDispatches()
+			b.advance(2 * time.Second)
+			x.announce()
+			d := x.acceptOne()
+			if d.Fence != first.Fence || d.Job != id {
+				t.Errorf("got %+v", d)
+			}
+			b.advance(20 * time.Second)
+			x.complete(d)
+			if j := b.wantState(id, job.Completed); len(j.Attempts) != 1 {
+				t.Errorf("took %+v", j.Attempts)
+			}
+		})
+	})
+
+	t.Run("one with a rate that is sent again long after the decision comes too late", func(t *testing.T) {
+		m := new(faultyMachine)
+		wrap := func(real machine) machine {
+			m.machine = real
+			return m
+		}
+		runTestOn(t, Config{}, wrap, func(b *harness) {
+			x := b.agent("x", 1)
+			b.advance(time.Second)
+			x.sendHeartbeat()
+			b.submit(job.Spec{Rate: []job.Rate{{Key: "k", N: 100, Per: job.Second}}})
+			if d := x.dispatches()[0]; d.StartWithin < maxRateLimitedStartDelay.Milliseconds() {
+				t.Errorf("at first it may begin within %d ms", d.StartWithin)
+			}
+			x.loseDispatches()
+			m.unread.Store(true)
+			x.announce()
+			x.takeInbox()
+			b.advance(8 * time.Second)
+			m.unread.Store(false)
+			b.advance(8 * time.Second)
+			// Heartbeats were answered since; the time counts from the decision all the same.
+			if d := x.acceptOne(); d.StartWithin != 1 {
+				t.Errorf("sent again, it may begin within %d ms", d.StartWithin)
+			}
+		})
+	})
+
+	t.Run("also when it could not be read at first", func(t *testing.T) {
+		m := new(faultyMachine)
+		wrap := func(real machine) machine {
+			m.machine = real
+			return m
+		}
+		runTestOn(t, Config{}, wrap, func(b *harness) {
+			x := b.agent("x", 1)
+			id := b.submit(job.Spec{MaxAttempts: 1})
+			x.takeInbox()
+			x.loseDispatches()
+			m.unread.Store(true)
+			x.announce()
+			x.takeInbox()
+			b.advance(8 * time.Second)
+			m.unread.Store(false)
+			b.advance(8 * time.Second)
+			x.complete(x.acceptOne())
+			if j := b.wantState(id, job.Completed); len(j.Attempts) != 1 {
+				t.Errorf("took %+v", j.Attempts)
+			}
+		})
+	})
+
+	t.Run("also by a new leader, who never sent it", func(t *testing.T) {
+		runTest(t, Config{}, func(b *harness) {
+			x := b.agent("x", 1)
+			id := b.submit(job.Spec{MaxAttempts: 1})
+			x.takeInbox()
+			x.loseDispatches()
+			b.restartTerm()
+			x.announce()
+			x.complete(x.acceptOne())
+			if j := b.wantState(id, job.Completed); len(j.Attempts) != 1 {
+				t.Errorf("took %+v", j.Attempts)
+			}
+		})
+	})
+
+	t.Run("one that reached it is not sent again", func(t *testing.T) {
+		runTest(t, Config{}, func(b *harness) {
+			x := b.agent("x", 1)
+			id := b.submit(job.Spec{})
+			d := x.dispatches()[0]
+			x.announce()
+			if again := x.dispatches(); len(again) != 0 {
+				t.Errorf("got %+v", again)
+			}
+			x.hold(d)
+			x.sendMessages(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}})
+			x.complete(d)
+			b.wantState(id, job.Completed)
+		})
+	})
+
+	t.Run("one that is not the agent's any more is dropped", func(t *testing.T) {
+		runTest(t, Config{}, func(b *harness) {
+			x := b.agent("x", 1)
+			b.submit(job.Spec{})
+			d := x.dispatches()[0]
+			b.advance(20 * time.Second) // taken back
+			x.b.mu.Lock()
+			x.reached = []wire.Held{{Job: d.Job, Fence: d.Fence}} // the cancel got lost
+			x.b.mu.Unlock()
+			if w := x.announce(); !slices.Contains(w.Drop, wire.Held{Job: d.Job, Fence: d.Fence}) {
+				t.Errorf("got %+v", w)
+			}
+		})
+	})
+
+	t.Run("one that never reached the agent costs nothing when its session ends", func(t *testing.T) {
+		runTest(t, Config{}, func(b *harness) {
+			x := b.agent("x", 1)
+			id := b.submit(job.Spec{MaxAttempts: 1})
+			x.loseDispatches()
+			x.disconnect()
+			b.wantState(id, job.Pending)
+			x.connect()
+			x.complete(x.acceptOne())
+			if j := b.wantState(id, job.Completed); j.Lost != 0 {
+				t.Errorf("lost %d times", j.Lost)
+			}
+		})
+	})
+
+	t.Run("also when the agent has connected elsewhere before that is known", func(t *testing.T) {
+		runTest(t, Config{}, func(b *harness) {
+			x := b.agent("x", 1)
+			id := b.submit(job.Spec{MaxAttempts: 1})
+			old := x.session
+			x.connect()
+			b.wantState(id, job.Dispatched)
+			b.s.Deliver([]wire.Envelope{{Session: old, Node: "n1", Agent: "x", Down: &wire.Error{Code: "drain"}}})
+			b.advance(time.Second)
+			x.complete(x.acceptOne())
+			if j := b.wantState(id, job.Completed); j.Lost != 0 {
+				t.Errorf("lost %d times", j.Lost)
+			}
+		})
+	})
+
+	t.Run("a node that tells of an older connection ends that one", func(t *testing.T) {
+		runTest(t, Config{}, func(b *harness) {
+			x := b.agent("x", 1)
+			id := b.submit(job.Spec{})
+			d := x.acceptOne()
+			ghost := &fakeAgent{b: b, id: "x", hello: x.hello, session: "ghost", welcomed: true}
+			b.sessions["ghost"] = ghost
+			ghost.deliver(wire.Envelope{Up: &ghost.hello, Again: true})
+			if ghost.closed == nil || ghost.closed.Code != "replaced" || x.closed != nil {
+				t.Errorf("the older: %+v, the newer: %+v", ghost.closed, x.closed)
+			}
+			b.advance(time.Minute)
+			x.complete(d)
+			b.wantState(id, job.Completed)
+		})
+	})
+
+	t.Run("what is not listed while two connections seem open is not lost before a heartbeat", func(t *testing.T) {
+		runTest(t, Config{}, func(b *harness) {
+			x := b.agent("x", 1)
+			id := b.submit(job.Spec{})
+			x.acceptOne()
+			late := &fakeAgent{b: b, id: "x", hello: x.hello, silent: true} // it said so long ago
+			b.agents = append(b.agents, late)
+			late.connect()
+			b.advance(2 * time.Second)
+			b.wantState(id, job.Dispatched)
+			late.sendHeartbeat()
+			if j := b.job(id); j.Attempts[0].Outcome != job.OutcomeLost {
+				t.Errorf("got %+v", j.Attempts)
+			}
+		})
+	})
+}

@@ -1,0 +1,302 @@
+package runs
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/workflow"
+)
+
+// What the leader does itself for a run, a call or a request, is begun once its step is recorded, and is
+// made at most once: when the leader dies meanwhile nobody knows what became of it, and the step is told
+// that.
+
+// actionSet are those under way.
+type actionSet struct {
+	mu      sync.Mutex
+	byRun   map[job.ID][]*action
+	started chan *action
+	// resumed are those that are taken over from the leader before.
+	resumed []*action
+}
+
+// action is one thing that the leader does.
+type action struct {
+	// run has only the ID and namespace, because the row can be large.
+	run  *job.Run
+	spec workflow.Action
+	// cancel ends it; nil until it has begun.
+	cancel context.CancelFunc
+	ended  bool
+}
+
+func newAction(r *job.Run, what workflow.Action) *action {
+	return &action{run: &job.Run{ID: r.ID, Namespace: r.Namespace}, spec: what}
+}
+
+func newActionSet() *actionSet {
+	return &actionSet{byRun: make(map[job.ID][]*action), started: make(chan *action, 1024)}
+}
+
+// sameAttempt reports whether it is the same try of the same step.
+func (a *action) sameAttempt(x *workflow.Action) bool {
+	return a.spec.Step == x.Step && a.spec.Attempt == x.Attempt
+}
+
+// syncActions begins what a run wants from the leader now, and ends what it wants no more.
+func (t *term) syncActions(ctx context.Context, r *job.Run, want []workflow.Action) {
+	if slices.ContainsFunc(want, func(a workflow.Action) bool { return a.Event != nil }) {
+		row, err := t.Machine.WorkflowRun(ctx, r.ID)
+		if err != nil || row.TransitionCount != r.TransitionCount {
+			return // there is another turn, which says what is wanted now
+		}
+		r = row // since when it waits is known once it is recorded
+	}
+	t.waits.set(r, want, false)
+	for _, a := range t.actions.reconcile(r, want) {
+		select {
+		case t.actions.started <- a:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// add records that something is under way.
+func (s *actionSet) add(r *job.Run, what workflow.Action) *action {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	a := newAction(r, what)
+	s.byRun[r.ID] = append(s.byRun[r.ID], a)
+	return a
+}
+
+// reconcile returns what is to be begun.
+func (s *actionSet) reconcile(r *job.Run, want []workflow.Action) (fresh []*action) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	old := s.byRun[r.ID]
+	if len(old) == 0 && len(want) == 0 {
+		return nil
+	}
+	var next []*action
+	for i := range want {
+		if want[i].Event != nil {
+			continue
+		}
+		found := false
+		for _, a := range old {
+			if a.sameAttempt(&want[i]) {
+				next, found = append(next, a), true
+			}
+		}
+		if !found {
+			a := newAction(r, want[i])
+			next, fresh = append(next, a), append(fresh, a)
+		}
+	}
+	for _, a := range old {
+		still := false
+		for _, b := range next {
+			still = still || a == b
+		}
+		if a.ended = a.ended || !still; a.ended && a.cancel != nil {
+			a.cancel()
+		}
+	}
+	if s.byRun[r.ID] = next; len(next) == 0 {
+		delete(s.byRun, r.ID)
+	}
+	return fresh
+}
+
+// tooManyActionsMessage is the error message of a step that can neither start nor wait.
+const tooManyActionsMessage = "the leader has no memory for more call and notify steps: %d are in flight and %d are waiting; start fewer at a time, or raise --memory"
+
+// ActionBytes is the memory that a step in flight needs: a goroutine and a small payload.
+const ActionBytes = 16 << 10
+
+// waitingBytes returns the memory that a step needs while it waits for a slot. A watch of agents
+// counts as nothing, because it shares its data with the run and must not fail.
+func (a *action) waitingBytes() int {
+	const overhead = 512
+	if a.spec.Targets != nil {
+		return 0
+	}
+	return overhead + payloadSize(&a.spec)
+}
+
+// actionLoop executes the steps that have started, each in its own goroutine. Beyond Config.MaxActions they
+// wait in order. A step fails if the waiting ones use as much memory as those in flight.
+func (t *term) actionLoop(ctx context.Context, _ uint64) error {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	slots := make(chan struct{}, t.MaxActions)
+	start := func(a *action) { // the caller has taken a slot
+		ctx, stop := context.WithCancel(ctx)
+		t.actions.mu.Lock()
+		a.cancel = stop
+		if a.ended {
+			stop()
+		}
+		t.actions.mu.Unlock()
+		wg.Go(func() {
+			defer func() { <-slots }()
+			defer stop()
+			t.executeAction(ctx, a)
+		})
+	}
+	waiting := t.actions.resumed
+	t.actions.resumed = nil
+	waitingBytes := 0
+	var failures []command.Item
+	for {
+		if len(failures) > 0 && (len(t.actions.started) == 0 || len(failures) == cap(t.actions.started)) {
+			t.proposeResults(ctx, failures...)
+			failures = nil
+		}
+		var free chan<- struct{}
+		if len(waiting) > 0 {
+			free = slots
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case free <- struct{}{}:
+			waitingBytes -= waiting[0].waitingBytes()
+			start(waiting[0])
+			waiting[0], waiting = nil, waiting[1:]
+		case a := <-t.actions.started:
+			if size := a.waitingBytes(); size == 0 || waitingBytes < t.MaxActions*ActionBytes {
+				waiting, waitingBytes = append(waiting, a), waitingBytes+size
+				continue
+			}
+			why := &job.RunError{Kind: "memory_full", Message: fmt.Sprintf(tooManyActionsMessage, len(slots), len(waiting))}
+			failures = append(failures, a.result(nil, why))
+		}
+	}
+}
+
+// freePayloadBytes is the size up to which a payload does not count toward Config.Payloads, so that
+// large payloads cannot make ordinary steps fail.
+const freePayloadBytes = 4 << 10
+
+// payloadSize returns the size of what a call or request sends, in bytes.
+func payloadSize(a *workflow.Action) (n int) {
+	switch {
+	case a.Call != nil:
+		n = len(a.Call.Payload) + len(a.Call.Agents)
+	case a.Notify != nil:
+		n = len(a.Notify.Body) + len(a.Notify.URL)
+		for _, h := range a.Notify.Headers {
+			n += len(h.Key) + len(h.Value)
+		}
+	}
+	return n
+}
+
+// executeAction does one thing, and tells the run how it ended.
+func (t *term) executeAction(ctx context.Context, a *action) {
+	var output job.JSON
+	failed := &job.RunError{Kind: "unsupported", Message: "this node can't do that"}
+	size := int64(max(payloadSize(&a.spec)-freePayloadBytes, 0))
+	fits := t.Payloads.Acquire(size)
+	if fits {
+		defer t.Payloads.Release(size)
+	}
+	switch {
+	case a.spec.Failed != nil:
+		failed = a.spec.Failed
+	case !fits:
+		failed = &job.RunError{
+			Kind:    "memory_full",
+			Message: "the payloads of call and notify steps in flight have reached the leader's limit; retry the step, send less data, or raise --memory",
+		}
+	case a.spec.Targets != nil:
+		t.watchTargets(ctx, a)
+		return
+	case a.spec.Call != nil && t.Call != nil:
+		output, failed = t.Call(ctx, a.run.Namespace, a.spec.Call)
+	case a.spec.Notify != nil && t.Notify != nil:
+		output, failed = t.Notify(ctx, a.spec.Notify)
+	}
+	if ctx.Err() != nil {
+		return // nobody wants to know, or it is the next leader who says so
+	}
+	if len(output) > job.MaxOutput {
+		output, failed = nil, workflow.OutputTooLargeError(a.spec.Step)
+	}
+	t.proposeResults(ctx, a.result(output, failed))
+}
+
+// result returns the command that records the result of the step. The error can quote a remote
+// server, so it is shortened before it enters the log.
+func (a *action) result(output job.JSON, failed *job.RunError) command.Item {
+	m := job.RunMessage{Kind: job.RunStepEnded, Step: a.spec.Step, StartCount: a.spec.Attempt, State: job.StepCompleted, Payload: output}
+	if failed != nil {
+		failed.Step = a.spec.Step
+		m.State, m.Payload, m.Error = job.StepFailed, nil, workflow.TruncateError(failed)
+	}
+	return command.Item{Namespace: a.run.Namespace, Command: &command.TellRun{Run: a.run.ID, Message: m}}
+}
+
+// proposeResults records the results of steps that the leader executed.
+func (t *term) proposeResults(ctx context.Context, results ...command.Item) {
+	if _, err := t.Propose(ctx, results...); err != nil && ctx.Err() == nil {
+		t.log.ErrorContext(ctx, "failed to record the results of call and notify steps", obs.Count(len(results)), obs.Err(err))
+	}
+}
+
+// resumeActions takes over the steps that the previous leader was executing. Event waits continue, and calls
+// and requests fail with an unknown outcome. A run whose definition is permanently unreadable is
+// aborted, because nothing else would end those steps.
+func (t *term) resumeActions(ctx context.Context) error {
+	ids, err := t.Machine.ActingRuns(ctx)
+	if err != nil {
+		return err
+	}
+	for _, id := range ids {
+		r, err := t.Machine.WorkflowRun(ctx, id)
+		if err != nil {
+			if unlessDeleted(err) == nil {
+				continue
+			}
+			return err
+		}
+		d, err := t.Definitions.ForRun(ctx, r)
+		if isPermanent(err) {
+			var x *transition
+			if x, err = t.abort(ctx, r, err); err == nil {
+				if !t.commit(ctx, t.shardOf(id), []*transition{x}) {
+					return fmt.Errorf("aborting run %d: the outcome is unknown", id)
+				}
+				continue
+			}
+		}
+		if err != nil {
+			t.log.ErrorContext(ctx, "run not taken over", obs.RunID(r.ID), obs.Err(err))
+			continue
+		}
+		want := d.Actions(r, &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow()})
+		t.waits.set(r, want, true)
+		var unknown []command.Item
+		for i := range want {
+			switch {
+			case want[i].Targets != nil:
+				t.actions.resumed = append(t.actions.resumed, t.actions.add(r, want[i]))
+			case want[i].Event == nil:
+				unknown = append(unknown, newAction(r, want[i]).result(nil, &job.RunError{
+					Kind: "unknown", Message: "the leader that did it has gone, and nobody knows whether it was done",
+				}))
+			}
+		}
+		if len(unknown) > 0 {
+			t.proposeResults(ctx, unknown...)
+		}
+	}
+	return nil
+}

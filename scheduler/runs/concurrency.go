@@ -1,0 +1,219 @@
+package runs
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/scheduler/leader"
+)
+
+// Runs that share a key wait in their rows until they are told to begin. How many go on is read when one
+// of them comes or ends, so nothing is counted beside what is recorded.
+
+// concurrencyKey is a key of runs that has to be looked at.
+type concurrencyKey struct {
+	workflow job.Key
+	key      string
+}
+
+// keyQueue are those to look at.
+type keyQueue struct {
+	mu      sync.Mutex
+	pending map[concurrencyKey]struct{}
+	all     bool // those of all runs that wait
+	// needsFlush means that a run waits of which queries may not know yet.
+	needsFlush bool
+	kick       chan struct{}
+}
+
+func newKeyQueue() *keyQueue {
+	return &keyQueue{pending: make(map[concurrencyKey]struct{}), kick: make(chan struct{}, 1)}
+}
+
+func concurrencyKeyOf(r *job.Run) concurrencyKey {
+	return concurrencyKey{job.KeyOf(r.Namespace, r.Workflow), r.Key}
+}
+
+func (k *keyQueue) add(x concurrencyKey, fresh bool) {
+	k.mu.Lock()
+	k.pending[x] = struct{}{}
+	k.needsFlush = k.needsFlush || fresh
+	k.mu.Unlock()
+	k.wake()
+}
+
+// addAll has the keys of all runs looked at that wait for theirs.
+func (k *keyQueue) addAll() {
+	k.mu.Lock()
+	k.all = true
+	k.mu.Unlock()
+	k.wake()
+}
+
+func (k *keyQueue) wake() {
+	select {
+	case k.kick <- struct{}{}:
+	default:
+	}
+}
+
+// takeAll reports whether all keys have to be looked at, once.
+func (k *keyQueue) takeAll() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	all := k.all
+	k.all = false
+	return all
+}
+
+func (k *keyQueue) take() (list []concurrencyKey, fresh bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	fresh, k.needsFlush = k.needsFlush, false
+	list = make([]concurrencyKey, 0, len(k.pending))
+	for x := range k.pending {
+		list = append(list, x)
+	}
+	clear(k.pending)
+	slices.SortFunc(list, func(a, b concurrencyKey) int {
+		return cmp.Or(a.workflow.Compare(b.workflow), cmp.Compare(a.key, b.key))
+	})
+	return list, fresh
+}
+
+// waitsForKey reports whether a run has to wait until it is admitted, whatever else it was told: it has yet to
+// begin, or is to go on where it failed.
+func waitsForKey(r *job.Run) bool {
+	if r.Key == "" || r.HasMessage(job.RunAdmit) {
+		return false
+	}
+	return r.State == job.RunPending || r.State.Ended() && r.State != job.RunCompleted && r.HasMessage(job.RunRetry) && !r.RetryCancelled()
+}
+
+// recheckKey has the key of a run looked at, because the run has come or ended. Of one that is there no more
+// nobody knows the key.
+func (t *term) recheckKey(ctx context.Context, id job.ID) {
+	switch r, err := t.Machine.WorkflowRun(ctx, id); {
+	case err != nil:
+		t.concurrency.addAll()
+	case r.Key != "":
+		t.concurrency.add(concurrencyKeyOf(r), waitsForKey(r))
+	}
+}
+
+// admitLoop lets runs begin that wait for their key.
+func (t *term) admitLoop(ctx context.Context, _ uint64) error {
+	t.concurrency.addAll()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-t.concurrency.kick:
+		}
+		if t.concurrency.takeAll() {
+			waiting, err := t.Machine.PendingRuns(ctx)
+			if err != nil {
+				return err
+			}
+			for _, r := range waiting {
+				t.concurrency.add(concurrencyKeyOf(r), false)
+			}
+		}
+		list, fresh := t.concurrency.take()
+		var err error
+		if fresh {
+			err = t.Machine.Flush(ctx)
+		}
+		flushed := err == nil
+		for _, key := range list {
+			if !flushed {
+				t.concurrency.add(key, true)
+			} else if keyErr := t.admitKey(ctx, key); keyErr != nil { // the other keys are not affected
+				err = keyErr
+				t.concurrency.add(key, true)
+			}
+		}
+		if err != nil && ctx.Err() == nil {
+			t.log.ErrorContext(ctx, "runs that wait for their key not admitted", obs.Err(err))
+			leader.Sleep(ctx, time.Second)
+		}
+	}
+}
+
+// How many runs of a key are read: at first, and at most.
+const (
+	keyHeadSize   = 128
+	maxRunsPerKey = 20_000
+)
+
+// openRuns returns the runs of a key, oldest first. Of a long queue it returns only the head, which has more than
+// may begin: runs are admitted in order, so none goes on behind one that is pending.
+func (t *term) openRuns(ctx context.Context, x concurrencyKey) ([]*job.Run, error) {
+	read := func(limit int) ([]*job.Run, error) {
+		open, err := t.Machine.RunsOfKey(ctx, x.workflow, x.key, limit)
+		return slices.DeleteFunc(open, func(r *job.Run) bool { return r.State.Ended() && !waitsForKey(r) }), err // since the last flush
+	}
+	if w := t.Machine.Workflow(x.workflow); w != nil {
+		d, err := t.Definitions.Get(ctx, x.workflow, w.Version)
+		if err == nil && d.Concurrency != nil && d.Concurrency.WhenFull == job.QueueWhenFull {
+			head, err := read(keyHeadSize + d.Concurrency.Limit)
+			if n := len(head); err != nil || n > d.Concurrency.Limit && head[n-1].State == job.RunPending && len(head[n-1].Inbox) == 0 {
+				return head, err
+			}
+		}
+	}
+	return read(maxRunsPerKey)
+}
+
+// admitKey decides for the runs of a key: which begin, and what becomes of others while it is full.
+func (t *term) admitKey(ctx context.Context, x concurrencyKey) error {
+	open, err := t.openRuns(ctx, x)
+	if err != nil || len(open) == 0 {
+		return err
+	}
+	var items []command.Item
+	tell := func(r *job.Run, word job.RunMessageKind, text string) {
+		items = append(items, command.Item{Namespace: r.Namespace, Command: &command.TellRun{Run: r.ID, Message: job.RunMessage{Kind: word, Text: text}}})
+	}
+	going, queued := 0, false
+	for _, r := range open {
+		if !waitsForKey(r) {
+			going++
+		}
+	}
+	for i, r := range open {
+		d, err := t.Definitions.ForRun(ctx, r)
+		limit, full := 1, job.QueueWhenFull
+		if err == nil && d.Concurrency != nil {
+			limit, full = d.Concurrency.Limit, d.Concurrency.WhenFull
+		}
+		switch waits := waitsForKey(r); {
+		case full == job.CancelOldest && i < len(open)-limit:
+			if r.State != job.RunStopping && !r.HasMessage(job.RunCancel) {
+				tell(r, job.RunCancel, fmt.Sprintf("run %d has the same key and is newer", open[len(open)-1].ID))
+			}
+		case !waits:
+		case going < limit && !queued:
+			tell(r, job.RunAdmit, "")
+			going++
+		case full == job.KeepNewest && i < len(open)-1:
+			tell(r, job.RunCancel, fmt.Sprintf("run %d has the same key and is newer", open[len(open)-1].ID))
+		case full == job.DropWhenFull:
+			tell(r, job.RunCancel, fmt.Sprintf("run %d goes on with the same key", open[0].ID))
+		default:
+			queued = true // not even a run of a version with a higher limit passes it
+		}
+	}
+	if len(items) == 0 {
+		return nil
+	}
+	_, err = t.Propose(ctx, items...)
+	return err
+}

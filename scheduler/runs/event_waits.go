@@ -1,0 +1,278 @@
+package runs
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"slices"
+	"sync"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/workflow"
+)
+
+// The waiting steps of each workflow have their own position in the feed, so a workflow that lags
+// does not hold back the others. One goroutine follows the feed without evaluating anything, and
+// starts the matcher (match.go) of each workflow that has new events.
+
+// waitRegistry is the registry of steps that wait for events.
+type waitRegistry struct {
+	// slot is held by the one matcher that is working.
+	slot chan struct{}
+	// kick signals that ready is not empty.
+	kick chan struct{}
+	// conditions belongs to the holder of slot.
+	conditions *conditionCache
+
+	mu       sync.Mutex
+	waits    map[job.ID][]*eventWait
+	matchers map[job.Key]*eventMatcher
+	// namespaces has the matchers by namespace.
+	namespaces map[string]*namespaceMatchers
+	// ready has the matchers that need a goroutine.
+	ready []*eventMatcher
+	// position is the position of follow. A matcher that is not running has no events to process up to it.
+	position job.EventID
+}
+
+// namespaceMatchers are the matchers of one namespace. Only the holder of slot may queue for
+// watch.slot, so a namespace does not get a larger share by having more workflows.
+type namespaceMatchers struct {
+	slot     chan struct{}
+	matchers map[*eventMatcher]struct{}
+}
+
+// waitingRun identifies the run of a wait.
+type waitingRun struct {
+	ID                  job.ID
+	Namespace, Workflow string
+	Version             int
+}
+
+// eventWait is a step that waits for an event. It must not refer to the run's row or definition, which
+// can be large; see conditionCache.
+type eventWait struct {
+	run     waitingRun
+	step    string
+	attempt int
+	since   uint64
+	types   []job.EventType
+	matcher *eventMatcher
+
+	// lastEvent is the last event that was compared with the condition. Only the matcher uses it.
+	lastEvent job.EventID
+	// round is matcher.rounds when the wait joined. After a later round, it has processed matcher.reached.
+	round int
+	// inherited is set if an earlier leader may have processed events for the step.
+	inherited bool
+
+	// The remaining fields are guarded by watch.mu.
+
+	// closed is set once the step has a result or no longer waits.
+	closed bool
+	// reachedDeadline is the latest deadline that the run has reached, and cleared the latest deadline before
+	// which no event matched.
+	reachedDeadline, clearedDeadline job.Time
+}
+
+func newWaitRegistry(at job.EventID) *waitRegistry {
+	return &waitRegistry{
+		slot: make(chan struct{}, 1), kick: make(chan struct{}, 1), position: at, conditions: newConditionCache(),
+		waits: make(map[job.ID][]*eventWait), matchers: make(map[job.Key]*eventMatcher), namespaces: make(map[string]*namespaceMatchers),
+	}
+}
+
+// set replaces the waits of a run. inherited means that they are taken over from an earlier leader.
+func (w *waitRegistry) set(r *job.Run, want []workflow.Action, inherited bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	old := w.waits[r.ID]
+	var next []*eventWait
+	find := r.StepFinder(len(want))
+	for i := range want {
+		if want[i].Event == nil {
+			continue
+		}
+		st := find(want[i].Step)
+		x := w.find(r.ID, st)
+		if x == nil {
+			x = &eventWait{run: waitingRun{r.ID, r.Namespace, r.Workflow, r.Version}, step: st.ID, attempt: st.StartCount, since: st.WaitIndex, inherited: inherited}
+			w.add(x, want[i].Event.Types)
+		}
+		next = append(next, x)
+	}
+	for _, x := range old {
+		if !slices.Contains(next, x) {
+			w.close(x)
+		}
+	}
+	if w.waits[r.ID] = next; len(next) == 0 {
+		delete(w.waits, r.ID)
+	}
+}
+
+// find returns the wait of a step, or nil. The caller holds w.mu.
+func (w *waitRegistry) find(run job.ID, st *job.RunStep) *eventWait {
+	for _, x := range w.waits[run] {
+		if x.step == st.ID && x.attempt == st.StartCount && x.since == st.WaitIndex {
+			return x
+		}
+	}
+	return nil
+}
+
+// add gives a new wait to the matcher of its workflow. The caller holds w.mu.
+func (w *waitRegistry) add(x *eventWait, types []string) {
+	x.lastEvent = job.EventID{Index: x.since, N: math.MaxUint32}
+	for _, name := range types {
+		if typ, err := job.ParseEventType(name); err == nil {
+			x.types = append(x.types, typ)
+		}
+	}
+	key := job.KeyOf(x.run.Namespace, x.run.Workflow)
+	m := w.matchers[key]
+	if m == nil {
+		name := cmp.Or(x.run.Namespace, job.DefaultNamespace)
+		if w.namespaces[name] == nil {
+			w.namespaces[name] = &namespaceMatchers{slot: make(chan struct{}, 1), matchers: make(map[*eventMatcher]struct{})}
+		}
+		m = &eventMatcher{workflow: key, namespace: name, peers: w.namespaces[name], waits: make(map[job.EventType]map[*eventWait]struct{})}
+		w.matchers[key], m.peers.matchers[m] = m, struct{}{}
+	}
+	x.matcher, m.added = m, append(m.added, x)
+	w.wake(m)
+}
+
+// close stops matching events for a wait. The caller holds w.mu.
+func (w *waitRegistry) close(x *eventWait) {
+	if x.closed {
+		return
+	}
+	x.closed = true
+	m := x.matcher
+	for _, typ := range x.types {
+		if delete(m.waits[typ], x); len(m.waits[typ]) == 0 {
+			delete(m.waits, typ)
+		}
+	}
+	w.prune(m)
+}
+
+// prune removes a matcher that is idle and has no waits. The caller holds w.mu.
+func (w *waitRegistry) prune(m *eventMatcher) {
+	if m.running || len(m.waits) > 0 {
+		return
+	}
+	delete(w.matchers, m.workflow)
+	if delete(m.peers.matchers, m); len(m.peers.matchers) == 0 {
+		delete(w.namespaces, m.namespace)
+	}
+	if len(w.matchers) == 0 {
+		w.conditions = newConditionCache() // no matcher is left that could hold slot
+	}
+}
+
+// wake makes a matcher read the feed to its end. The caller holds w.mu.
+func (w *waitRegistry) wake(m *eventMatcher) {
+	m.woken = true
+	if m.running {
+		return
+	}
+	if m.position.Less(w.position) {
+		m.position = w.position
+	}
+	m.running, w.ready = true, append(w.ready, m)
+	select {
+	case w.kick <- struct{}{}:
+	default:
+	}
+}
+
+// mayTimeOut reports whether it is certain that no event matched a step before its deadline, which
+// has passed. Otherwise the matcher finds out, and then wakes the run or sends it the event.
+// registered is false if the step is unknown.
+func (w *waitRegistry) mayTimeOut(run job.ID, st *job.RunStep) (yes, registered bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	x := w.find(run, st)
+	if x == nil {
+		return false, false
+	}
+	if !x.closed && x.reachedDeadline < st.Until {
+		x.reachedDeadline, x.matcher.expired = st.Until, append(x.matcher.expired, expiredWait{x, st.Until})
+		w.wake(x.matcher)
+	}
+	return !x.closed && x.clearedDeadline >= st.Until, true
+}
+
+// WaitsIndex returns the log index up to which steps that wait for events have processed the feed,
+// or math.MaxUint64 if no step waits. It returns 0 until the leader has loaded the waiting steps.
+func (s *Service) WaitsIndex() uint64 {
+	t := s.term.Load()
+	if t == nil {
+		return 0
+	}
+	w := t.waits
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	seen := uint64(math.MaxUint64)
+	for _, m := range w.matchers {
+		at := w.position
+		if m.running {
+			at = m.position
+		}
+		seen = min(seen, max(at.Index, 1)-1) // the position may be inside an entry
+		for _, x := range m.added {
+			seen = min(seen, x.since)
+		}
+	}
+	return seen
+}
+
+// waitFeedLoop follows the feed and wakes the matchers that have new events, until ctx ends.
+func (t *term) waitFeedLoop(ctx context.Context, _ uint64) error {
+	w := t.waits
+	feed := t.Machine.SubscribeStored(w.position) // only this goroutine changes w.at
+	for {
+		events, err := feed.Next(ctx)
+		switch {
+		case ctx.Err() != nil:
+			return nil //nolint:nilerr // the term is over
+		case fsm.IsTrimmed(err):
+			feed = t.Machine.SubscribeStored(t.Machine.LastEvent())
+		case err != nil:
+			return err
+		}
+		w.mu.Lock()
+		if err != nil {
+			for _, m := range w.matchers {
+				w.wake(m) // it handles the gap
+			}
+		}
+		w.wakeFor(events)
+		w.position = feed.Cursor()
+		w.mu.Unlock()
+	}
+}
+
+// wakeFor wakes the matchers that have waits for any of the events. The caller holds w.mu.
+func (w *waitRegistry) wakeFor(events []job.Event) {
+	type topic struct {
+		namespace *namespaceMatchers
+		typ       job.EventType
+	}
+	topics := make(map[topic]struct{})
+	for i := range events {
+		if namespace := w.namespaces[events[i].Subject.Namespace]; namespace != nil {
+			topics[topic{namespace, events[i].Type}] = struct{}{}
+		}
+	}
+	for x := range topics {
+		for m := range x.namespace.matchers {
+			if m.waits[x.typ] != nil {
+				w.wake(m)
+			}
+		}
+	}
+}

@@ -1,0 +1,53 @@
+package runs
+
+import (
+	"sync"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/workflow"
+)
+
+// minListBytes is the size below which reading the lists of a run again is cheaper than caching them.
+const minListBytes = 4 << 10
+
+// listCache keeps the lists of a run's loops between its transitions. The zero value is ready for
+// use. It is safe for concurrent use.
+type listCache struct {
+	mu    sync.Mutex
+	byRun map[job.ID]*workflow.LoopCache
+	bytes int
+}
+
+// take removes and returns the lists of a run. They are empty if they were not cached.
+func (c *listCache) take(id job.ID) *workflow.LoopCache {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	m := c.byRun[id]
+	if m == nil {
+		return new(workflow.LoopCache)
+	}
+	delete(c.byRun, id)
+	c.bytes -= m.Size()
+	return m
+}
+
+// put returns lists to the cache after take, and evicts random others to stay within limit bytes.
+func (c *listCache) put(id job.ID, m *workflow.LoopCache, limit int) {
+	n := m.Size()
+	if n < minListBytes || n > limit {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for other, old := range c.byRun {
+		if c.bytes+n <= limit {
+			break
+		}
+		delete(c.byRun, other)
+		c.bytes -= old.Size()
+	}
+	if c.byRun == nil {
+		c.byRun = make(map[job.ID]*workflow.LoopCache)
+	}
+	c.byRun[id], c.bytes = m, c.bytes+n
+}

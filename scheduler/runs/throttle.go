@@ -1,0 +1,65 @@
+package runs
+
+import (
+	"slices"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// A step for many items that take no time would fill every entry of the log, and each step of another run would wait
+// behind a hundred of them. So it makes way while there are others; alone it is as fast as it can be.
+const (
+	// bulkItemThreshold is above how many items a step does so.
+	bulkItemThreshold = 1000
+	// bulkItemInterval is how often a shard begins one of them then: about three times what an item costs.
+	bulkItemInterval = 150 * time.Microsecond
+	// minThrottleDelay is the shortest rest that is worth a timer.
+	minThrottleDelay = time.Millisecond
+	// smallRunWindow is for how long after its turn a run counts as being there.
+	smallRunWindow = time.Second
+)
+
+// isBulk reports whether a turn goes on with a step for many items.
+func (x *transition) isBulk() bool {
+	return slices.ContainsFunc(x.command.Change.Steps, func(s job.RunStep) bool { return s.Loop != nil && s.Loop.Total > bulkItemThreshold })
+}
+
+// noteSmallRun takes note of a turn for which bulk makes way. A run with a parent may be an item itself.
+func (t *term) noteSmallRun(x *transition, now job.Time) {
+	if x.run.Parent == nil && !x.isBulk() {
+		t.lastSmallRunAt.Store(int64(now))
+	}
+}
+
+// throttleBulk has a run rest after a turn, when its shard is ahead of the pace.
+func (t *term) throttleBulk(s *shard, x *transition) {
+	if !x.isBulk() || t.wallNow().Sub(job.Time(t.lastSmallRunAt.Load())).Duration().Abs() > smallRunWindow { // the wall clock may jump
+		return
+	}
+	ahead := max(0, time.Until(s.bulkClock)) + time.Duration(len(x.command.Jobs)+len(x.command.Runs))*bulkItemInterval
+	s.bulkClock = time.Now().Add(ahead)
+	if ahead >= minThrottleDelay {
+		s.throttle(x.run.Namespace, x.run.ID, ahead)
+	}
+}
+
+// throttle has a run passed over for a while, and looked at then.
+func (s *shard) throttle(namespace string, id job.ID, d time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.throttled[id] = struct{}{}
+	time.AfterFunc(d, func() {
+		s.mu.Lock()
+		delete(s.throttled, id)
+		s.mu.Unlock()
+		s.add(namespace, id)
+	})
+}
+
+func (s *shard) isThrottled(id job.ID) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_, is := s.throttled[id]
+	return is
+}

@@ -1,0 +1,403 @@
+package runs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"reflect"
+	"runtime/debug"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/disk"
+	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/workflow"
+	"github.com/orrery-io/orrery/scheduler/leader"
+)
+
+// shardLoop looks at the runs of a shard for one term.
+func (t *term) shardLoop(ctx context.Context, s *shard) error {
+	var taken []queuedRun
+	for s.wait(ctx) {
+		var batch []*transition
+		if batch, taken = t.nextBatch(ctx, s, taken[:0]); t.commit(ctx, s, batch) {
+			continue
+		}
+		for _, r := range taken {
+			s.add(r.namespace, r.id)
+		}
+		if !leader.Sleep(ctx, time.Second) {
+			break
+		}
+	}
+	return nil
+}
+
+// nextBatch computes the transitions of queued runs for one proposal, and appends these runs to taken.
+func (t *term) nextBatch(ctx context.Context, s *shard, taken []queuedRun) ([]*transition, []queuedRun) {
+	var batch []*transition
+	size, runBytes := 0, 0
+	for start := time.Now(); len(taken) < maxBatchRuns && size <= batchBytes && runBytes <= batchRunBytes && time.Since(start) < maxBatchTime; {
+		r, ok := s.next(taken)
+		if !ok {
+			break
+		}
+		taken = append(taken, r)
+		id := r.id
+		if s.isThrottled(id) {
+			continue
+		}
+		level := t.DiskLevel()
+		x, err := t.nextTransition(ctx, s, id, level)
+		switch {
+		case err != nil && ctx.Err() == nil:
+			t.log.ErrorContext(ctx, "run not looked at", obs.RunID(id), obs.Err(err))
+			t.enqueueLater(id)
+		case err == nil && x != nil && waitsForDisk(x, level):
+			s.park(id, level)
+		case err == nil && x != nil:
+			batch, size, runBytes = append(batch, x), size+x.command.Msgsize(), runBytes+x.run.Msgsize()
+		}
+	}
+	return batch, taken
+}
+
+// commit proposes transitions. It returns false if the outcome is unknown.
+func (t *term) commit(ctx context.Context, s *shard, batch []*transition) bool {
+	if len(batch) == 0 {
+		return true
+	}
+	items := make([]command.Item, len(batch))
+	for i, x := range batch {
+		if !t.stopInParts(ctx, x) {
+			return ctx.Err() != nil
+		}
+		items[i] = x.item()
+	}
+	results, err := t.Propose(ctx, items...)
+	if err != nil {
+		return ctx.Err() != nil
+	}
+	var aborts []*transition
+	for i, x := range batch {
+		err := results[i].Error()
+		switch e := results[i].Err; {
+		case e == nil:
+			t.throttleBulk(s, x)
+			t.metrics.transitions.Inc()
+			t.reportFailures(ctx, x)
+			t.afterCommit(ctx, x)
+			if len(x.next.Inbox) > 0 {
+				s.add(x.run.Namespace, x.run.ID) // see inboxBytes
+			}
+			continue
+		case e.Code == "run_advanced", e.Code == "run_not_found", e.Code == "workflow_not_found":
+			s.add(x.run.Namespace, x.run.ID) // it is another one now
+			continue
+		case (leader.IsPermanent(e) || e.Code == "parent_deleted") && !x.aborts:
+			var abort *transition
+			if abort, err = t.abort(ctx, x.run, e); err == nil {
+				aborts = append(aborts, abort)
+				continue
+			}
+		}
+		t.log.ErrorContext(ctx, "turn of a run refused", obs.RunID(x.run.ID), obs.Err(err))
+		t.enqueueLater(x.run.ID)
+	}
+	return t.commit(ctx, s, aborts)
+}
+
+// reportFailures logs and counts the failures in a committed transition that operators should know about.
+func (t *term) reportFailures(ctx context.Context, x *transition) {
+	if x.aborts && x.command.Change.Ended {
+		t.metrics.aborted.Inc()
+		level := slog.LevelError
+		if x.run.State.Ended() && x.next.Error.Kind == "definition" {
+			level = slog.LevelWarn // a retry or compensation can follow the deletion of the workflow
+		}
+		t.log.Log(ctx, level, "run aborted", obs.RunID(x.run.ID), obs.Workflow(x.run.Workflow), obs.Reason(x.next.Error.Message))
+	}
+	for i := range x.run.Inbox[:x.command.Change.Consumed] {
+		// A message from a child run only passes the child's error on.
+		if m := &x.run.Inbox[i]; m.Run == 0 && m.Job == 0 && m.Error != nil && m.Error.Kind == job.CodeChainLimit {
+			t.reportChainLimit(ctx, m.Error.Message)
+		}
+	}
+}
+
+// reportChainLimit counts a run that a chain limit kept from starting. One chain can reach its limit
+// thousands of times, so a message that repeats the previous one is not logged.
+func (t *term) reportChainLimit(ctx context.Context, message string) {
+	t.metrics.chainLimited.Inc()
+	if last := t.lastChainLimit.Swap(&message); last == nil || *last != message {
+		t.log.WarnContext(ctx, "run chain reached its limit", obs.Reason(message))
+	}
+}
+
+// transition is a turn with the command that records it.
+type transition struct {
+	run     *job.Run
+	next    *job.Run // as the turn leaves it, without the ids of what it begins
+	actions []workflow.Action
+	command *command.AdvanceRun
+	// aborts is set if the transition fails the run because of a permanent error.
+	aborts bool
+	// minimal is set on transitions from minimalStop, which never wait for disk space.
+	minimal bool
+}
+
+func (x *transition) item() command.Item {
+	return command.Item{Namespace: x.run.Namespace, Command: x.command}
+}
+
+// afterCommit does what follows from a turn that was recorded.
+func (t *term) afterCommit(ctx context.Context, x *transition) {
+	if x.next.WakeAt != 0 && !x.next.State.Ended() {
+		t.wakeups.schedule(x.next.WakeAt, t.wallNow(), x.run.ID)
+	}
+	t.syncActions(ctx, x.next, x.actions)
+}
+
+// nextTransition returns the next turn of a run, nil when there is none.
+func (t *term) nextTransition(ctx context.Context, s *shard, id job.ID, level disk.Level) (x *transition, err error) {
+	r, err := t.Machine.WorkflowRun(ctx, id)
+	if err != nil {
+		if job.KindOf(err) == job.NotFound {
+			err = nil // it was deleted
+		}
+		return nil, err
+	}
+	now := t.wallNow()
+	if len(r.Inbox) == 0 && r.TransitionCount > 0 && (r.WakeAt == 0 || r.WakeAt > now || r.State.Ended()) || len(r.Inbox) == 0 && waitsForKey(r) {
+		if s.takeAdopted(id) {
+			return nil, t.afterAdoption(ctx, r, now)
+		}
+		return nil, nil //nolint:nilnil // there is nothing to do
+	}
+	if r.State.Ended() && waitsForKey(r) {
+		t.concurrency.add(concurrencyKeyOf(r), true)
+		return nil, nil //nolint:nilnil // others with its key may go on
+	}
+	memory := t.lists.take(id)
+	w := &runEnv{term: t, ctx: ctx, cache: memory, run: r, now: now, diskLevel: level}
+	if x, err = t.transitionFor(ctx, r, w); x != nil && !x.next.State.Ended() {
+		t.lists.put(id, memory, t.ListBytes)
+	}
+	if x == nil && err == nil && w.unregisteredWait {
+		err = t.afterAdoption(ctx, r, now)
+	}
+	if s.panicsRepeatedly(id, err) || isPermanent(err) {
+		return t.abort(ctx, r, err)
+	}
+	return x, err
+}
+
+// afterAdoption does what follows from a turn that was recorded elsewhere.
+func (t *term) afterAdoption(ctx context.Context, r *job.Run, now job.Time) error {
+	x := &transition{run: r, next: r}
+	if !r.State.Ended() {
+		d, err := t.Definitions.ForRun(ctx, r)
+		if err != nil {
+			return err
+		}
+		x.actions = d.Actions(r, &runEnv{term: t, ctx: ctx, run: r, now: now})
+	}
+	t.afterCommit(ctx, x)
+	return nil
+}
+
+// transitionFor returns what comes next for a run, nil when nothing does.
+func (t *term) transitionFor(ctx context.Context, r *job.Run, w *runEnv) (x *transition, err error) {
+	defer func() {
+		if p := recover(); p != nil { // of one run; the others go on
+			t.log.ErrorContext(ctx, "transition of a run panicked", obs.RunID(r.ID), obs.Err(fmt.Errorf("%v\n%s", p, debug.Stack())))
+			x, err = nil, errPanicked
+		}
+	}()
+	d, err := t.Definitions.ForRun(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	// Defaults are added to jobs and inputs after Advance has counted their size. If that makes the
+	// transition too large, compute it again with fewer starts.
+	for starts := t.maxStartsFor(r); ; {
+		x, err = t.computeTransition(ctx, d, w, starts)
+		if x != nil && isStopping(r) && waitsForDisk(x, w.diskLevel) {
+			return t.minimalStop(ctx, d, w, x)
+		}
+		over, ok := errors.AsType[*overBudget](err)
+		if !ok || w.memoryOnly {
+			return x, err
+		}
+		if starts == 1 {
+			return nil, errTooLarge
+		}
+		starts = max(1, min(over.fit, starts/2))
+	}
+}
+
+// computeTransition computes the next transition of w.run with a limited number of starts, which is zero
+// for minimalStop. It returns nil if nothing changes.
+func (t *term) computeTransition(ctx context.Context, d *workflow.Definition, w *runEnv, starts int) (*transition, error) {
+	r := w.run
+	prefix, err := t.withInboxPrefix(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	what := workflow.AdvanceUpTo(d, prefix, w, starts)
+	if w.err != nil {
+		return nil, w.err
+	}
+	next := r.WithTransition(&what.RunTransition)
+	x := &transition{run: r, next: next, actions: d.Actions(next, w)}
+	what.Status.NeedsLeader = len(x.actions) > 0
+	if isNoop(r, what) {
+		return nil, nil //nolint:nilnil // nothing has changed
+	}
+	limit := sizeLimitFor(w, starts)
+	if err := t.buildCommand(ctx, x, what, w, limit); err != nil {
+		return nil, err
+	}
+	if x.command.Msgsize() > limit.total {
+		return nil, &overBudget{}
+	}
+	if starts == 0 {
+		referToInbox(x.command, prefix.Inbox)
+	}
+	t.noteSmallRun(x, w.now)
+	return x, nil
+}
+
+// isNoop reports whether a turn changes nothing.
+func isNoop(r *job.Run, t *workflow.Transition) bool {
+	return r.TransitionCount > 0 && t.Consumed == 0 && len(t.Steps)+len(t.Items)+len(t.Jobs)+len(t.Runs)+len(t.Reopen)+len(t.Cancel) == 0 && t.Propagate == 0 &&
+		reflect.DeepEqual(t.Status, r.RunStatus)
+}
+
+// buildCommand makes the command of a turn.
+func (t *term) buildCommand(ctx context.Context, x *transition, what *workflow.Transition, w *runEnv, limit sizeLimit) error {
+	r := x.run
+	c := &command.AdvanceRun{Run: r.ID, Turn: r.TransitionCount, Change: what.RunTransition}
+	x.command = c
+	fail := func(step string, item int64, e *job.RunError) {
+		e.Step, e.Item = step, item
+		c.Ended = append(c.Ended, job.RunMessage{Kind: job.RunStepEnded, Step: step, Item: item, State: job.StepFailed, Error: workflow.TruncateError(e)})
+	}
+	for i := range what.Jobs {
+		j := &what.Jobs[i]
+		if err := limit.checkWork(i); err != nil {
+			return err
+		}
+		submit, err := t.admitStep(r, j.Template, w, limit.work)
+		if err != nil {
+			fail(j.Step, j.Item, &job.RunError{Kind: "invalid", Message: err.Error()})
+			continue
+		}
+		submit.Of = &job.StepRef{Run: r.ID, Step: j.Step, Item: j.Item}
+		c.Jobs = append(c.Jobs, *submit)
+		if err := limit.spend(c.Jobs[len(c.Jobs)-1].Msgsize()); err != nil {
+			return err
+		}
+	}
+	for i := range what.Runs {
+		child := &what.Runs[i]
+		if w.memoryOnly && child.Body == "" {
+			return errNeedsStorage // it parses another definition and evaluates its schema and key
+		}
+		if err := limit.checkWork(len(what.Jobs) + i); err != nil {
+			return err
+		}
+		spec, e := t.childRunSpec(ctx, r, child, limit.work)
+		if e != nil {
+			fail(child.Step, child.Item, e)
+			continue
+		}
+		c.Runs = append(c.Runs, *spec)
+		if err := limit.spend(spec.Msgsize()); err != nil {
+			return err
+		}
+		if child.Detached {
+			c.Ended = append(c.Ended, job.RunMessage{Kind: job.RunStepEnded, Step: child.Step, State: job.StepCompleted})
+		}
+	}
+	for _, again := range what.Reopen {
+		of := &job.StepRef{Run: r.ID, Step: again.Step, Item: again.Item}
+		c.StopRuns = append(c.StopRuns, command.RunStop{Run: again.Run, Word: again.Word, Of: of})
+	}
+	for i := range what.Cancel {
+		t.addCancellation(c, &what.Cancel[i], w)
+	}
+	if what.Propagate != 0 {
+		reason := "" // never the user's text, because every descendant would store it
+		if what.Propagate == job.RunPause {
+			reason = fmt.Sprintf("run %d was paused", r.ID)
+		}
+		for _, id := range w.openChildren() {
+			c.StopRuns = append(c.StopRuns, command.RunStop{Run: id, Word: what.Propagate, Text: reason})
+		}
+	}
+	return w.err
+}
+
+// addCancellation asks what does a step to end.
+func (t *term) addCancellation(c *command.AdvanceRun, x *workflow.Cancellation, w *runEnv) {
+	add := func(id, run job.ID) {
+		if id != 0 {
+			c.StopJobs = append(c.StopJobs, id)
+		}
+		if run != 0 {
+			c.StopRuns = append(c.StopRuns, command.RunStop{Run: run, Word: job.RunCancel, Text: x.Reason})
+		}
+	}
+	if x.Job != 0 || x.Run != 0 {
+		add(x.Job, x.Run)
+		return
+	}
+	for _, item := range w.runningItems(x.Step) {
+		add(item.Job, item.Child)
+	}
+}
+
+// admitStep returns the command that submits the job of a step. In the proposer, a job that needs a
+// schema, expression or selector evaluated defers the whole transition to the run's shard.
+func (t *term) admitStep(r *job.Run, template *job.Template, w *runEnv, work *budget.Budget) (*command.Submit, error) {
+	if w.memoryOnly {
+		if c := t.Admitter.SimpleJob(r.Namespace, template, w.now); c != nil {
+			return c, nil
+		}
+		w.setErr(errNeedsStorage)
+		return nil, errNeedsStorage
+	}
+	c, rejection := t.Admitter.WithBudget(work).Job(r.Namespace, template, w.now)
+	if rejection != nil {
+		return nil, rejection
+	}
+	return c, nil
+}
+
+// childRunSpec is the spec of a run that a run begins.
+func (t *term) childRunSpec(ctx context.Context, r *job.Run, c *workflow.ChildRun, work *budget.Budget) (*job.RunSpec, *job.RunError) {
+	spec := &job.RunSpec{Workflow: r.Workflow, Version: r.Version, LoopStep: c.Body, Input: c.Input, Depth: r.Depth + 1, Tags: r.Tags, Retention: r.Retention}
+	if spec.Depth > job.MaxRunDepth {
+		return nil, &job.RunError{Kind: "run", Message: fmt.Sprintf("runs are nested %d levels deep, which is the limit", job.MaxRunDepth)}
+	}
+	if c.Detached {
+		spec.Depth, spec.Cause = 1, job.RunCause{Kind: "run", Name: c.Step, ID: r.ID.String()}
+	} else {
+		spec.Parent = &job.StepRef{Run: r.ID, Step: c.Step, Item: c.Item}
+	}
+	if c.Body != "" {
+		spec.StepCount = c.StepCount
+		return spec, nil
+	}
+	asked, err := t.Definitions.NewRunSpecWithin(ctx, r.Namespace, c.Workflow, c.Version, c.Input, work)
+	if err != nil {
+		return nil, &job.RunError{Kind: "run", Message: err.Error()}
+	}
+	spec.Workflow, spec.Version, spec.Input, spec.Key, spec.Retention = asked.Workflow, asked.Version, asked.Input, asked.Key, asked.Retention
+	spec.StepCount = asked.StepCount
+	return spec, nil
+}

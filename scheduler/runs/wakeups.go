@@ -1,0 +1,156 @@
+package runs
+
+import (
+	"container/heap"
+	"context"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/scheduler/leader"
+)
+
+const (
+	// lookahead is how far the leader looks: runs that wait for longer take no memory.
+	lookahead = job.Minute
+	// lookaheadInterval is how often it does.
+	lookaheadInterval = 20 * time.Second
+	// wakeupPageSize is how many of them are read at once.
+	wakeupPageSize = 1000
+	// retryDelay is how long a run waits that could not be looked at.
+	retryDelay = 5 * time.Second
+)
+
+// wakeupQueue has the runs whose time comes soon.
+type wakeupQueue struct {
+	mu      sync.Mutex
+	heap    wakeupHeap
+	horizon job.Time // all that come before it are there
+	kick    chan struct{}
+}
+
+func newWakeupQueue() *wakeupQueue { return &wakeupQueue{kick: make(chan struct{}, 1)} }
+
+// wakeupHeap is a heap, the earliest first.
+type wakeupHeap []fsm.Woken
+
+func (w wakeupHeap) Len() int           { return len(w) }
+func (w wakeupHeap) Less(i, j int) bool { return w[i].At < w[j].At }
+func (w wakeupHeap) Swap(i, j int)      { w[i], w[j] = w[j], w[i] }
+
+// Push and Pop implement heap.Interface.
+func (w *wakeupHeap) Push(x any) { *w = append(*w, x.(fsm.Woken)) } //nolint:forcetypeassert // by this file only
+
+func (w *wakeupHeap) Pop() any {
+	last := (*w)[len(*w)-1]
+	*w = (*w)[:len(*w)-1]
+	return last
+}
+
+// schedule has a run looked at when its time comes. The horizon alone would not do: the clock may have been set
+// forward since it was reckoned.
+func (d *wakeupQueue) schedule(when, now job.Time, id job.ID) {
+	d.mu.Lock()
+	first := false
+	if when < max(d.horizon, now.Add(lookahead)) {
+		heap.Push(&d.heap, fsm.Woken{ID: id, At: when})
+		first = d.heap[0].ID == id
+	}
+	d.mu.Unlock()
+	if first {
+		select {
+		case d.kick <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// popDue takes out a run whose time has come, or says how long that takes.
+func (d *wakeupQueue) popDue(now job.Time) (id job.ID, wait time.Duration) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if len(d.heap) == 0 {
+		return 0, time.Hour
+	}
+	if left := d.heap[0].At.Sub(now); left > 0 {
+		return 0, min(left.Duration(), time.Second) // the wall clock may jump
+	}
+	return heap.Pop(&d.heap).(fsm.Woken).ID, 0 //nolint:forcetypeassert // by this file only
+}
+
+// enqueueLater has a run looked at after retryDelay, by no clock that can be set.
+func (t *term) enqueueLater(id job.ID) { time.AfterFunc(retryDelay, func() { t.enqueue(id) }) }
+
+// wakeupLoop has runs looked at when their time comes.
+func (t *term) wakeupLoop(ctx context.Context, _ uint64) error {
+	for {
+		id, wait := t.wakeups.popDue(t.wallNow())
+		if id != 0 {
+			t.enqueue(id)
+			continue
+		}
+		timer := time.NewTimer(wait)
+		select {
+		case <-ctx.Done():
+			timer.Stop()
+			return nil
+		case <-t.wakeups.kick:
+			timer.Stop()
+		case <-timer.C:
+		}
+	}
+}
+
+// lookaheadLoop finds the runs whose time comes soon. First it has those looked at that were told
+// something while nobody led.
+func (t *term) lookaheadLoop(ctx context.Context, _ uint64) error {
+	after := fsm.Woken{}
+	for {
+		horizon := t.wallNow() + job.Time(lookahead)
+		err := t.loadWakeups(ctx, &after, horizon)
+		if err != nil && ctx.Err() == nil {
+			t.log.ErrorContext(ctx, "runs that wait not read", obs.Err(err))
+		}
+		wait := lookaheadInterval
+		if err != nil {
+			wait = time.Second
+		}
+		if !leader.Sleep(ctx, wait) {
+			return nil
+		}
+	}
+}
+
+// loadWakeups reads the runs that have to be looked at behind one, up to a time.
+func (t *term) loadWakeups(ctx context.Context, after *fsm.Woken, horizon job.Time) error {
+	t.wakeups.mu.Lock()
+	t.wakeups.horizon = horizon // whoever is recorded from now on comes by itself
+	t.wakeups.mu.Unlock()
+	if err := t.Machine.Flush(ctx); err != nil {
+		return err
+	}
+	for {
+		list, err := t.Machine.WokenRuns(ctx, horizon, *after, wakeupPageSize)
+		if err != nil {
+			return err
+		}
+		now := t.wallNow()
+		for _, x := range list {
+			if x.At <= now {
+				t.enqueue(x.ID)
+			} else {
+				t.wakeups.schedule(x.At, now, x.ID)
+			}
+			*after = x
+		}
+		if len(list) < wakeupPageSize {
+			// All that wait for a time are read again, also those whose time has come: by a clock
+			// that is set back it hasn't. Those that had their turn are not among them.
+			*after = fsm.Woken{At: job.WakeImmediately, ID: math.MaxInt64}
+			return nil
+		}
+	}
+}

@@ -1,0 +1,199 @@
+package schedules
+
+import (
+	"container/heap"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/cron"
+	"github.com/orrery-io/orrery/internal/due"
+)
+
+// scheduleEntry is when a schedule is to be looked at next. What it plans is in its row.
+type scheduleEntry struct {
+	key job.Key
+	// due is wall time; 0 means at once, maxTime never.
+	due job.Time
+	// heapIndex is the index in the heap plus one; 0 means that the plan is queued or a loop has it.
+	heapIndex int
+	// changed means that the schedule was changed while the plan was not in the heap.
+	changed bool
+	deleted bool
+	// noSpace means that a command of its latest turn was rejected for lack of disk space.
+	noSpace bool
+
+	// rule is that of revision rev; nil before it was needed, or if it is too large to cache.
+	rule *cron.Rule
+	rev  uint64
+}
+
+// maxTime is later than every time, and never longer than every duration.
+const (
+	maxTime     = job.Time(1<<63 - 1)
+	maxDuration = time.Duration(1<<63 - 1)
+)
+
+// scheduleQueue are the schedules of a term, the one that is due first in front. They go by
+// the wall clock, because what is planned does; so they are no timers of the term.
+type scheduleQueue struct {
+	mu    sync.Mutex
+	byKey map[job.Key]*scheduleEntry
+	heap  entryHeap
+	kick  chan struct{} // capacity 1
+
+	// ready holds the due plans in the order of their turns. A plan that is still due after its
+	// turn goes to the end, so a long catch-up does not starve other schedules.
+	ready []*scheduleEntry
+	// blocked holds the plans that wait for disk space. From retryAt on they alternate with the
+	// ready ones, until there is another rejection.
+	blocked       []*scheduleEntry
+	retryAt       time.Time
+	blockedIsNext bool
+}
+
+func newScheduleQueue() scheduleQueue {
+	return scheduleQueue{byKey: make(map[job.Key]*scheduleEntry), kick: make(chan struct{}, 1)}
+}
+
+// wake has a loop look at what is due.
+func (p *scheduleQueue) wake() {
+	select {
+	case p.kick <- struct{}{}:
+	default:
+	}
+}
+
+// load takes in a row that the term begins with. The first moment to look at it is
+// known without its rule, which is expensive to make.
+func (p *scheduleQueue) load(row *job.Schedule) {
+	x := &scheduleEntry{key: row.Key(), due: nextDueTime(row)}
+	p.byKey[x.key] = x
+	p.heap = append(p.heap, x)
+	x.heapIndex = len(p.heap)
+}
+
+// init puts what was loaded in order.
+func (p *scheduleQueue) init() { heap.Init(&p.heap) }
+
+// nextDueTime is when a schedule is to be looked at, as far as its row tells.
+func nextDueTime(row *job.Schedule) job.Time {
+	switch {
+	case row.Paused && row.PausedUntil == 0:
+		return maxTime
+	case row.Paused:
+		return row.PausedUntil
+	case row.Agent != "":
+		return maxTime
+	case row.PausedThrough > row.Cursor && row.Next != 0 && row.Next <= row.PausedThrough:
+		return 0
+	case row.Next == 0:
+		return maxTime
+	default:
+		return due.FireAt(row, row.Next)
+	}
+}
+
+// markChanged has a schedule looked at now, because it was made or changed.
+func (p *scheduleQueue) markChanged(key job.Key) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	x := p.byKey[key]
+	switch {
+	case x == nil:
+		x = &scheduleEntry{key: key}
+		p.byKey[key] = x
+		heap.Push(&p.heap, x)
+	case x.heapIndex == 0:
+		x.changed = true
+	default:
+		x.due = 0
+		heap.Fix(&p.heap, x.heapIndex-1)
+	}
+	p.wake()
+}
+
+// popDue returns the plan whose turn it is. If none is due, it returns nil and how long to wait.
+func (p *scheduleQueue) popDue(now job.Time) (x *scheduleEntry, wait time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for len(p.heap) > 0 && p.heap[0].due <= now {
+		p.ready = append(p.ready, heap.Pop(&p.heap).(*scheduleEntry))
+	}
+	wait = maxDuration
+	if len(p.blocked) > 0 {
+		wait = time.Until(p.retryAt)
+	}
+	queue := &p.ready
+	if p.blockedIsNext = !p.blockedIsNext; wait <= 0 && (p.blockedIsNext || len(p.ready) == 0) {
+		queue = &p.blocked
+	}
+	if len(*queue) > 0 {
+		x, (*queue)[0] = (*queue)[0], nil
+		*queue = (*queue)[1:]
+		return x, 0
+	}
+	if len(p.heap) > 0 && p.heap[0].due != maxTime {
+		wait = min(wait, p.heap[0].due.Sub(now).Duration())
+	}
+	return nil, wait
+}
+
+// requeue puts plans back after their turn.
+func (p *scheduleQueue) requeue(back []*scheduleEntry) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, x := range back {
+		noSpace := x.noSpace
+		x.noSpace = false
+		switch {
+		case x.changed:
+			x.changed, x.deleted, x.due = false, false, 0
+		case x.deleted:
+			delete(p.byKey, x.key)
+			continue
+		case noSpace:
+			p.blocked = append(p.blocked, x)
+			if now := time.Now(); !p.retryAt.After(now) {
+				p.retryAt = now.Add(diskRetryDelay)
+			}
+			continue
+		}
+		heap.Push(&p.heap, x)
+	}
+}
+
+// count is how many schedules there are.
+func (p *scheduleQueue) count() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.byKey)
+}
+
+// entryHeap implements heap.Interface.
+type entryHeap []*scheduleEntry
+
+func (h entryHeap) Len() int           { return len(h) }
+func (h entryHeap) Less(i, j int) bool { return h[i].due < h[j].due }
+
+func (h entryHeap) Swap(i, j int) {
+	h[i], h[j] = h[j], h[i]
+	h[i].heapIndex, h[j].heapIndex = i+1, j+1
+}
+
+// Push implements heap.Interface.
+func (h *entryHeap) Push(x any) {
+	p := x.(*scheduleEntry)
+	*h = append(*h, p)
+	p.heapIndex = len(*h)
+}
+
+// Pop implements heap.Interface.
+func (h *entryHeap) Pop() any {
+	s := *h
+	p := s[len(s)-1]
+	s[len(s)-1] = nil
+	*h = s[:len(s)-1]
+	p.heapIndex = 0
+	return p
+}

@@ -1,0 +1,220 @@
+package scheduler
+
+import (
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// TestSequenceNumbers is about lists that are older than what they are compared with.
+func TestSequenceNumbers(t *testing.T) {
+	t.Parallel()
+	// stale is a heartbeat that the agent makes now, and that is on its way for long.
+	stale := func(p *fakeAgent) wire.Message {
+		p.seq++
+		return wire.Message{Heartbeat: &wire.Heartbeat{Seq: p.seq, Held: p.held, Seen: p.seen}}
+	}
+	single := func(t *testing.T, b *harness, id job.ID, fence job.Fence) {
+		t.Helper()
+		if j := b.job(id); len(j.Attempts) != 1 || j.Attempts[0].Outcome != 0 || j.Fence != fence {
+			t.Errorf("a list that is older than the dispatch has ended it: %+v", j.Attempts)
+		}
+	}
+
+	t.Run("a heartbeat from before a dispatch says nothing about it, however late it comes", func(t *testing.T) {
+		runTest(t, Config{}, func(b *harness) {
+			x := b.agent("x", 1)
+			x.silent = true
+			late := stale(x)
+			id := b.submit(job.Spec{})
+			d := x.dispatches()[0]
+			x.hold(d) // and it runs; the acknowledgement comes behind the heartbeat
+			b.advance(7 * time.Second)
+			x.sendMessages(late)
+			x.sendMessages(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}})
+			single(t, b, id, d.Fence)
+			x.complete(d)
+			b.wantState(id, job.Completed)
+		})
+	})
+
+	t.Run("nor when the dispatch was acknowledged over another way before", func(t *testing.T) {
+		runTest(t, Config{}, func(b *harness) {
+			x := b.agent("x", 1)
+			x.silent = true
+			late := stale(x)
+			id := b.submit(job.Spec{})
+			d := x.acceptOne()
+			b.advance(7 * time.Second)
+			x.sendMessages(late)
+			single(t, b, id, d.Fence)
+		})
+	})
+
+	t.Run("a hello from before a dispatch over another connection says nothing about it", func(t *testing.T) {
+		runTest(t, Config{}, func(b *harness) {
+			x := b.agent("x", 1)
+			x.silent = true
+			early := x.hello // on its way over a connection that the agent gave up
+			id := b.submit(job.Spec{})
+			d := x.acceptOne()
+			x.disconnect()
+			b.advance(2 * time.Second)
+			ghost := &fakeAgent{b: b, id: "x", session: "ghost"}
+			ghost.deliver(wire.Envelope{Up: &early})
+			single(t, b, id, d.Fence)
+			ghost.deliver(wire.Envelope{Down: &wire.Error{Code: "gone"}})
+			x.connect()
+			x.complete(d)
+			b.wantState(id, job.Completed)
+		})
+	})
+
+	t.Run("a number that was never given proves nothing", func(t *testing.T) {
+		runTest(t, Config{}, func(b *harness) {
+			x := b.agent("x", 1)
+			id := b.submit(job.Spec{})
+			d := x.acceptOne()
+			for _, seen := range []uint64{0, 1 << 60} {
+				x.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 99, Seen: seen}})
+				single(t, b, id, d.Fence)
+			}
+		})
+	})
+
+	t.Run("a missing attempt is detected when the agent has seen a higher term of a lost cluster", func(t *testing.T) {
+		runTest(t, Config{}, func(b *harness) {
+			x := b.agent("x", 1)
+			x.seen = 100 << seqBits
+			x.disconnect()
+			x.connect()
+			late := stale(x)
+			id := b.submit(job.Spec{})
+			d := x.acceptOne()
+			x.sendMessages(late)
+			single(t, b, id, d.Fence)
+			x.held = nil
+			x.sendHeartbeat()
+			if j := b.job(id); j.Attempts[0].Outcome != job.OutcomeLost {
+				t.Errorf("the attempt that the agent no longer has is %+v", j.Attempts[0])
+			}
+		})
+	})
+
+	t.Run("a number of the leader before says nothing of what this one has given", func(t *testing.T) {
+		runTest(t, Config{}, func(b *harness) {
+			x := b.agent("x", 2)
+			b.submit(job.Spec{})
+			x.acceptOne()
+			x.silent = true
+			late := stale(x)
+			b.restartTerm()
+			x.announce()
+			id := b.submit(job.Spec{})
+			d := x.acceptOne()
+			b.advance(7 * time.Second)
+			x.sendMessages(late)
+			single(t, b, id, d.Fence)
+		})
+	})
+
+	t.Run("what a list should have and does not is lost at once", func(t *testing.T) {
+		runTest(t, Config{}, func(b *harness) {
+			x := b.agent("x", 1)
+			id := b.submit(job.Spec{})
+			d := x.acceptOne()
+			x.release(d.Job)
+			x.sendHeartbeat()
+			if j := b.job(id); j.Attempts[0].Outcome != job.OutcomeLost {
+				t.Errorf("got %+v", j.Attempts)
+			}
+		})
+	})
+
+	t.Run("an agent whose heartbeats never see what it is given loses its connection, and its lease ends", func(t *testing.T) {
+		runTest(t, Config{}, func(b *harness) {
+			x := b.agent("x", 1)
+			id := b.submit(job.Spec{})
+			b.advance(27 * time.Second) // it reads nothing
+			b.wantState(id, job.Dispatched)
+			if x.closed == nil || x.closed.Code != "stalled" {
+				t.Errorf("closed with %+v", x.closed)
+			}
+			x.stop()
+			x.connect()
+			x.seen = 1
+			if beat := x.sendHeartbeat(); beat != nil {
+				t.Errorf("a heartbeat that has not seen the welcome is answered with %+v", beat)
+			}
+			b.advance(20 * time.Second)
+			if at := b.job(id).Attempts[0]; at.Outcome != job.OutcomeLost {
+				t.Errorf("got %+v", at)
+			}
+		})
+	})
+
+	t.Run("also one that takes and does what it is given, and never says how far it has seen", func(t *testing.T) {
+		for _, does := range []string{"runs", "waits"} {
+			runTest(t, Config{}, func(b *harness) {
+				x := b.agent("x", 1)
+				x.ignoresInput = true
+				if does == "runs" {
+					b.submit(job.Spec{})
+					x.acceptOne()
+				}
+				b.advance(14 * time.Second)
+				if x.closed != nil {
+					t.Errorf("%s: closed already with %+v", does, x.closed)
+				}
+				b.advance(13 * time.Second)
+				if x.closed == nil || x.closed.Code != "stalled" {
+					t.Errorf("%s: closed with %+v", does, x.closed)
+				}
+			})
+		}
+	})
+
+	t.Run("a dispatch that nobody has got is taken back, although no other follows it", func(t *testing.T) {
+		runTest(t, Config{}, func(b *harness) {
+			x := b.agent("x", 1)
+			id := b.submit(job.Spec{})
+			b.mu.Lock()
+			x.inbox = nil // it was lost between its node and the agent
+			b.mu.Unlock()
+			b.advance(16 * time.Second)
+			if j := b.job(id); j.Attempts[0].Outcome != job.OutcomeRevoked {
+				t.Errorf("got %+v", j.Attempts)
+			}
+		})
+	})
+}
+
+// TestHelloRenewsOnlyListedAttempts has a process connect again and again that never comes as far as a heartbeat.
+func TestHelloRenewsOnlyListedAttempts(t *testing.T) {
+	t.Parallel()
+	runTest(t, Config{}, func(b *harness) {
+		x := b.agent("x", 2)
+		x.silent = true
+		b.submit(job.Spec{})
+		omitted := x.acceptOne()
+		b.submit(job.Spec{})
+		listed := x.acceptOne()
+		x.disconnect()
+		hello := x.hello
+		hello.Seen, hello.Held = 0, []wire.Held{{Job: listed.Job, Fence: listed.Fence}}
+		for since := time.Duration(0); since < 20*time.Second; since += 2 * time.Second {
+			ghost := &fakeAgent{b: b, id: "x", session: since.String()}
+			ghost.deliver(wire.Envelope{Up: &hello})
+			ghost.deliver(wire.Envelope{Down: &wire.Error{Code: "gone"}})
+			if lost := b.job(omitted.Job).Attempts[0].Outcome == job.OutcomeLost; lost != (since > 15*time.Second) {
+				t.Errorf("after %s of a lease of 15s the attempt that is left out is lost: %t", since, lost)
+			}
+			b.advance(2 * time.Second)
+		}
+		if at := b.job(listed.Job).Attempts[0]; at.Outcome != 0 {
+			t.Errorf("the attempt that is listed has ended: %+v", at)
+		}
+	})
+}

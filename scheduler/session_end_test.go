@@ -1,0 +1,97 @@
+package scheduler
+
+import (
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// The end of a session may be lost on its way to the leader, which goes on sending there.
+func TestSessionEnd(t *testing.T) {
+	t.Parallel()
+	end := func(again bool, messages ...wire.Message) wire.Envelope {
+		return wire.Envelope{Again: again, Down: &wire.Error{Code: "gone"}, Messages: messages}
+	}
+	rejectOf := func(d *wire.Dispatch) wire.Message {
+		return wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence}}
+	}
+
+	t.Run("of which the node knows nothing gives back what has just come too late, and no more", func(t *testing.T) {
+		runTest(t, Config{}, func(b *harness) {
+			x := b.agent("x", 2)
+			first := b.submit(job.Spec{MaxAttempts: 1})
+			given := x.dispatches()[0]
+			second := b.submit(job.Spec{MaxAttempts: 1})
+			late := x.dispatches()[0]
+			y := b.agent("y", 2)
+			x.deliver(end(true, rejectOf(late)))
+			if j := b.wantState(first, job.Dispatched); j.Fence != given.Fence {
+				t.Errorf("the first was given to another agent: %+v", j.Attempts)
+			}
+			y.complete(y.acceptOne())
+			b.wantState(second, job.Completed)
+			if load, _ := b.s.AgentLoad("x"); load.Connected {
+				t.Error("it still counts as connected")
+			}
+		})
+	})
+
+	t.Run("says nothing of a dispatch that was sent twice", func(t *testing.T) {
+		runTest(t, Config{}, func(b *harness) {
+			x := b.agent("x", 1)
+			id := b.submit(job.Spec{MaxAttempts: 1})
+			x.dispatches()
+			x.loseDispatches()
+			x.announce() // again: the node has not seen the dispatch
+			again := x.dispatches()
+			if len(again) != 1 {
+				t.Fatalf("sent %d times more", len(again))
+			}
+			b.agent("y", 1)
+			x.deliver(end(true, rejectOf(again[0])))
+			if j := b.wantState(id, job.Dispatched); len(j.Attempts) != 1 {
+				t.Errorf("got %+v", j.Attempts)
+			}
+		})
+	})
+}
+
+// An agent that has said that a handler runs can't hand the attempt back: it may have
+// done its work.
+func TestRejectAfterStartIsIgnored(t *testing.T) {
+	t.Parallel()
+	for name, say := range map[string]func(x *fakeAgent, d *wire.Dispatch){
+		"start": func(x *fakeAgent, d *wire.Dispatch) {
+			x.sendMessages(wire.Message{Start: &wire.Start{Job: d.Job, Fence: d.Fence}})
+		},
+		"progress": func(x *fakeAgent, d *wire.Dispatch) {
+			x.sendMessages(wire.Message{Progress: &wire.Progress{Job: d.Job, Fence: d.Fence}})
+		},
+		"a line": func(x *fakeAgent, d *wire.Dispatch) {
+			x.sendMessages(wire.Message{Log: &wire.Log{Job: d.Job, Fence: d.Fence, Lines: []wire.LogLine{{Seq: 1, Text: "begun"}}}})
+		},
+		"a heartbeat": func(x *fakeAgent, d *wire.Dispatch) { x.hold(d); x.sendHeartbeat() },
+		"what a leader before has recorded": func(x *fakeAgent, d *wire.Dispatch) {
+			x.sendMessages(wire.Message{Start: &wire.Start{Job: d.Job, Fence: d.Fence}})
+			x.b.restartTerm()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runTest(t, Config{}, func(b *harness) {
+				x := b.agent("x", 1)
+				id := b.submit(job.Spec{MaxAttempts: 1})
+				d := x.dispatches()[0]
+				x.sendMessages(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}})
+				say(x, d)
+				b.agent("y", 1)
+				x.sendMessages(wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence}})
+				if j := b.job(id); len(j.Attempts) != 1 || !j.State.Active() {
+					t.Errorf("got %s, %+v", j.State, j.Attempts)
+				}
+				x.complete(d)
+				b.wantState(id, job.Completed)
+			})
+		})
+	}
+}

@@ -1,0 +1,68 @@
+package scheduler
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// Turn is how a tenant of a queue stands among the others.
+type Turn struct {
+	// Tenant is a fairness key; "" stands for all jobs without one.
+	Tenant string `json:"tenant"`
+	Weight int    `json:"weight"`
+	// Running is how many of its jobs agents have.
+	Running int `json:"running"`
+	// Waiting is how many others are ready; More means that there are more than that.
+	Waiting int  `json:"waiting"`
+	More    bool `json:"more,omitempty"`
+}
+
+// Tenants returns the tenants of a queue that have jobs which run or are ready: up to most of
+// them, in the order in which they have their turns, and those for which nothing waits last.
+// all is how many there are; it is 0 for a queue whose jobs name no tenants. It returns
+// job.ErrNotLeader on a node that does not lead.
+func (s *Scheduler) Tenants(queue job.Key, most int) (turns []Turn, all int, err error) {
+	t := s.currentTerm()
+	if t == nil {
+		return nil, 0, job.ErrNotLeader
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if _, fair := t.limiters.virtualTime[queue]; !fair {
+		return nil, 0, nil
+	}
+	by := make(map[*tenant]*Turn)
+	for key, x := range t.limiters.tenants {
+		if key.queue == queue {
+			by[x] = &Turn{Tenant: x.name, Weight: x.weight, Running: x.inflight}
+		}
+	}
+	for _, g := range t.groups {
+		if at := by[g.tenant()]; at != nil {
+			at.Waiting += g.window.len()
+			at.More = at.More || !g.window.complete
+		}
+	}
+	maps.DeleteFunc(by, func(_ *tenant, at *Turn) bool { return at.Running == 0 && !at.hasWaiting() })
+	list := slices.SortedFunc(maps.Keys(by), func(a, b *tenant) int {
+		switch x, y := by[a].hasWaiting(), by[b].hasWaiting(); {
+		case x && !y, x == y && a.before(b):
+			return -1
+		case y && !x, x == y && b.before(a):
+			return 1
+		}
+		return strings.Compare(a.name, b.name)
+	})
+	if len(list) == 1 && list[0].name == "" {
+		return nil, 0, nil
+	}
+	for _, x := range list[:min(len(list), most)] {
+		turns = append(turns, *by[x])
+	}
+	return turns, len(list), nil
+}
+
+func (x *Turn) hasWaiting() bool { return x.Waiting > 0 || x.More }

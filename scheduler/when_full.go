@@ -1,0 +1,197 @@
+package scheduler
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/scheduler/leader"
+)
+
+// queueOverflow has a group looked at that waits for a limit, if its jobs are not to wait.
+func (x *limiters) queueOverflow(g *readyQueue) {
+	if g.constraints.hasOverflowPolicy {
+		x.overflowing = append(x.overflowing, g)
+		kick(x.overflowKick)
+	}
+}
+
+// hasOverflow reports whether the group waits for a limit and has a when_full policy. The policy
+// applies only to jobs in the window, so such a group is refilled although it is blocked.
+func (g *readyQueue) hasOverflow() bool {
+	return g.blockedBy != nil && g.blockedBy.limiter != nil && g.constraints.hasOverflowPolicy
+}
+
+// overflowLoop ends jobs that are not to wait for a limit, or for which others make room.
+func (t *term) overflowLoop(ctx context.Context) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-t.limiters.overflowKick:
+		}
+		t.withLock(ctx, func(fx *effects) {
+			groups := t.limiters.overflowing
+			t.limiters.overflowing = nil
+			for _, g := range groups {
+				if g.hasOverflow() {
+					t.applyWhenFull(g, g.blockedBy.limiter, fx)
+					if g.window.needsRefill() {
+						t.requestRefill(g)
+					}
+				}
+			}
+		})
+	}
+}
+
+// applyWhenFull does what the group's jobs say for when the limit that they wait for is full.
+func (t *term) applyWhenFull(g *readyQueue, l limiter, fx *effects) {
+	waiting := slices.Sorted(maps.Keys(g.window.live))
+	if len(waiting) == 0 {
+		return
+	}
+	switch l := l.(type) {
+	case *rateLimiter:
+		if l.claimOf(g.constraints).whenFull == job.DropWhenFull {
+			t.cancelWaiting(g, waiting, "rate "+nameOf(l.key)+" was used up", fx)
+		}
+	case *semaphore:
+		i := slices.IndexFunc(g.constraints.semaphores, func(c semaphoreClaim) bool { return c.semaphore == l })
+		c := &g.constraints.semaphores[i]
+		switch c.whenFull {
+		case job.DropWhenFull:
+			t.cancelWaiting(g, waiting, "limit "+nameOf(l.key)+" was full", fx)
+		case job.KeepNewest:
+			t.keepNewest(g, c, waiting, fx)
+		case job.CancelOldest:
+			t.cancelOldest(g, c, waiting, fx)
+		case job.QueueWhenFull:
+		}
+	}
+}
+
+func nameOf(key job.Key) string {
+	_, name := key.Split()
+	return name
+}
+
+// cancelWaiting cancels waiting jobs of a group. They leave its window at once, so that nobody gets
+// them meanwhile.
+func (t *term) cancelWaiting(g *readyQueue, ids []job.ID, why string, fx *effects) {
+	for _, id := range ids {
+		g.window.remove(id)
+		t.proposeCancel(g, id, why, fx)
+	}
+}
+
+func (t *term) proposeCancel(g *readyQueue, id job.ID, why string, fx *effects) {
+	namespace, _ := g.key.queue.Split()
+	fx.proposals = append(fx.proposals, pendingProposal{
+		item: command.Item{Namespace: namespace, Command: &command.Cancel{Job: id, Reason: why}},
+		done: func(_ command.Result, err error, _ *effects) {
+			if err != nil {
+				t.log.Warn("job not cancelled for a limit", obs.JobID(id), obs.Err(err))
+			}
+		},
+	})
+}
+
+// limitContender is a job that holds units of a concurrency limit, or waits for them.
+type limitContender struct {
+	id      job.ID
+	units   int
+	attempt *attempt // nil for a waiting job
+}
+
+// semaphoreHolders returns the jobs that hold units of c, except those that are already being canceled.
+func (t *term) semaphoreHolders(c *semaphoreClaim) (list []limitContender) {
+	for _, att := range t.attempts {
+		if att.constraints == nil || att.cancelled || att.displaced {
+			continue
+		}
+		if i := slices.IndexFunc(att.constraints.semaphores, func(o semaphoreClaim) bool { return o.semaphore == c.semaphore }); i >= 0 {
+			list = append(list, limitContender{id: att.id, units: att.constraints.semaphores[i].units, attempt: att})
+		}
+	}
+	return list
+}
+
+// keepNewest cancels all waiting jobs but the newest, and that one too if a newer job is running.
+func (t *term) keepNewest(g *readyQueue, c *semaphoreClaim, waiting []job.ID, fx *effects) {
+	newest := waiting[len(waiting)-1]
+	for _, h := range t.semaphoreHolders(c) {
+		newest = max(newest, h.id)
+	}
+	older := slices.DeleteFunc(waiting, func(id job.ID) bool { return id == newest })
+	t.cancelWaiting(g, older, fmt.Sprintf("job %d came after it, and of those that wait for limit %s only the newest is kept", newest, nameOf(c.key)), fx)
+}
+
+// cancelOldest gives the limit to the newest jobs, running or waiting, and cancels the others.
+// Age is submission order. A job that waits again after a retry, snooze or redrive keeps its age,
+// so it never displaces a newer job.
+func (t *term) cancelOldest(g *readyQueue, c *semaphoreClaim, waiting []job.ID, fx *effects) {
+	all := t.semaphoreHolders(c)
+	for _, id := range waiting {
+		all = append(all, limitContender{id: id, units: c.units})
+	}
+	slices.SortFunc(all, func(a, b limitContender) int { return cmp.Compare(b.id, a.id) })
+	why := "a newer job took its place in limit " + nameOf(c.key)
+	bound := c.effectiveLimit()
+	free, displacing := bound, false
+	for _, x := range all {
+		switch units := min(x.units, bound); {
+		case units <= free:
+			free -= units
+			displacing = displacing || x.attempt == nil
+		case x.attempt == nil:
+			t.cancelWaiting(g, []job.ID{x.id}, why, fx)
+		default:
+			free = 0 // older jobs do not outlive this one
+			if displacing {
+				x.attempt.displaced = true
+				t.proposeCancel(g, x.id, why, fx)
+			}
+		}
+	}
+}
+
+// recheckOverflow applies the age-based policies again to the jobs that wait for c. Those policies
+// compare against attempts, so they cannot see a job while its dispatch is being committed.
+func (x *limiters) recheckOverflow(c *semaphoreClaim) {
+	if c.whenFull != job.CancelOldest && c.whenFull != job.KeepNewest {
+		return
+	}
+	for _, p := range c.waiters.lanes {
+		for _, m := range p.queues {
+			x.queueOverflow(m.queue)
+		}
+	}
+}
+
+// pruneRatesInterval is how often the log forgets rates that bound nothing any more.
+const pruneRatesInterval = 10 * time.Second
+
+// pruneRatesLoop has them forgotten.
+func (t *term) pruneRatesLoop(ctx context.Context) error {
+	for leader.Sleep(ctx, pruneRatesInterval) {
+		t.mu.Lock()
+		now := t.limiters.rateClock()
+		maps.DeleteFunc(t.limiters.idleRates, func(_ job.Key, next int64) bool { return next <= now })
+		before := now + t.limiters.updateLogSkew() - pruneRatesInterval.Microseconds()
+		t.mu.Unlock()
+		if !t.s.machine.HasRatesBefore(before) {
+			continue
+		}
+		if _, err := t.s.propose(ctx, command.Item{Command: &command.ForgetRates{Before: before}}); err != nil && ctx.Err() == nil {
+			t.log.WarnContext(ctx, "old rates not forgotten", obs.Err(err))
+		}
+	}
+	return nil
+}

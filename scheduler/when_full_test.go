@@ -1,0 +1,94 @@
+package scheduler
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+)
+
+func TestRequeuedJobNeverDisplacesANewerOne(t *testing.T) {
+	t.Parallel()
+	// Each case ends the first attempt of the old job, and later makes the job pending again.
+	cases := []struct {
+		name    string
+		outcome job.Outcome
+		next    job.State
+		requeue func(job.ID) command.Command
+	}{
+		{"backoff", job.OutcomeFailed, job.Scheduled, nil},
+		{"snooze", job.OutcomeSnoozed, job.Scheduled, nil},
+		{"manual retry", job.OutcomeFailed, job.Failed, func(id job.ID) command.Command { return &command.Retry{Job: id} }},
+		{"redrive", job.OutcomeFailed, job.Failed, func(id job.ID) command.Command { return &command.Redrive{Jobs: []job.ID{id}} }},
+	}
+	for _, policy := range []job.WhenFull{job.CancelOldest, job.KeepNewest} {
+		for _, tt := range cases {
+			t.Run(policy.String()+"/"+tt.name, func(t *testing.T) {
+				runTest(t, Config{}, func(b *harness) {
+					spec := limitedSpec("k", 1)
+					spec.Concurrency[0].WhenFull = policy
+					a := b.agent("a", 10)
+					old := b.submit(spec)
+					end := &command.Finish{Job: old, Fence: a.acceptOne().Fence, Outcome: tt.outcome, Next: tt.next}
+					if tt.next == job.Scheduled {
+						end.RunAt = job.TimeOf(time.Now().Add(time.Second))
+					}
+					a.release(old)
+					b.record(end)
+
+					newer := b.submit(spec)
+					a.acceptOne()
+					if tt.requeue != nil {
+						b.record(tt.requeue(old))
+					}
+					b.advance(2 * time.Second)
+					if j := b.job(newer); !j.State.Active() || j.CancelRequested {
+						b.t.Errorf("newer job: state %s, cancel requested %t", j.State, j.CancelRequested)
+					}
+					b.wantState(old, job.Cancelled)
+				})
+			})
+		}
+	}
+}
+
+func TestWhenFullAppliesToJobsThatAreNotInMemory(t *testing.T) {
+	t.Parallel()
+	for _, policy := range []job.WhenFull{job.DropWhenFull, job.KeepNewest, job.CancelOldest} {
+		for _, cause := range []string{"spilled queue", "leader change"} {
+			t.Run(policy.String()+"/"+cause, func(t *testing.T) {
+				runTest(t, Config{GroupBytes: smallBudget}, func(b *harness) {
+					spec := limitedSpec("k", 1)
+					spec.Concurrency[0].WhenFull = policy
+					a := b.agent("a", 10)
+					first := limitedSpec("k", 1) // in a group of its own
+					running := b.submit(first)
+					a.acceptOne()
+					if cause == "spilled queue" {
+						for i := range 100 {
+							b.submit(job.Spec{Requires: fmt.Sprint("env=", i)})
+						}
+					} else {
+						b.record(&command.SetQueue{Queue: job.DefaultQueue, Paused: true})
+					}
+					older, newer := b.submit(spec), b.submit(spec)
+					if cause == "leader change" {
+						b.restartTerm()
+						a.announce()
+						b.record(&command.SetQueue{Queue: job.DefaultQueue})
+					}
+					b.advance(time.Second)
+					b.wantState(older, job.Cancelled)
+					if policy == job.DropWhenFull {
+						b.wantState(newer, job.Cancelled)
+					}
+					if got := b.job(running).CancelRequested; got != (policy == job.CancelOldest) {
+						b.t.Errorf("cancellation of the running job was requested: %t", got)
+					}
+				})
+			})
+		}
+	}
+}
