@@ -389,7 +389,7 @@ func (a *admissionControl) currentFilter(service bool, size, unmeasured int64) (
 	case a.throttling.Load():
 		s.memoryErr = errFollowersLagging
 	}
-	if a.cfg.Machine.Crowded() {
+	if a.cfg.Machine.ResidentMemoryFull() {
 		s.residentChecker = a.cfg.Machine
 	}
 	if have := a.cfg.Machine.SchemaVersion(); have < a.cfg.newestSchema {
@@ -411,7 +411,7 @@ func (s commandFilter) check(it *command.Item) *job.Error {
 	switch k := it.Command.Kind(); {
 	case s.clusterSchema != 0 && command.Since(it.Command) > s.clusterSchema:
 		return command.ErrTooNew(k)
-	case s.residentChecker != nil && s.residentChecker.Stays(it):
+	case s.residentChecker != nil && s.residentChecker.GrowsResidentMemory(it):
 		return errResidentMemoryFull
 	case s.cleanupBytes != nil && command.ConfiguresCleanup(it.Command) && (s.diskFull != nil || k.Creates()):
 		return s.chargeCleanup(it.Command)

@@ -98,7 +98,7 @@ func TestActor(t *testing.T) {
 				t.Errorf("node %d has %+v, %v", i, q, err)
 			}
 		}
-		long := command.Item{Actor: strings.Repeat("x", command.MaxName+1), Command: &command.Verify{}}
+		long := command.Item{Actor: strings.Repeat("x", command.MaxNameBytes+1), Command: &command.Verify{}}
 		for i := range 3 {
 			if _, err := c.node(i).Propose(t.Context(), long); job.KindOf(err) != job.Invalid {
 				t.Errorf("node %d says %v", i, err)

@@ -130,7 +130,7 @@ func (s *restorer) restoreOnLeader(ctx context.Context, path string, how Restore
 		_, err = fsm.PauseSchedules(ctx, path, "restored from a backup")
 	}
 	if err == nil {
-		info.Anomalies, err = fsm.Trial(ctx, path, info)
+		info.Anomalies, err = fsm.DryRunRestore(ctx, path, info)
 		fsm.LogAnomalies(ctx, s.log, info.Anomalies)
 	}
 	if err != nil {

@@ -153,7 +153,7 @@ func TestRestore(t *testing.T) {
 		// The next fence of a job is higher than its last one.
 		fence := j.Fence
 		if _, err := c.node(l).Propose(t.Context(),
-			command.Item{Command: &command.Finish{Job: j.ID, Fence: fence, Outcome: job.OutcomeLost, Next: job.Pending}},
+			command.Item{Command: &command.Finish{Job: j.ID, Fence: fence, Outcome: job.OutcomeLost, NextState: job.Pending}},
 			command.Item{Command: &command.Dispatch{Job: j.ID, Assign: command.Assign{Agent: "b", Session: "s", Node: "n1"}}}); err != nil {
 			t.Fatal(err)
 		}

@@ -86,7 +86,7 @@ func oneJob(ctx context.Context, n *Node, spec job.Spec) error {
 	if err != nil {
 		return err
 	}
-	_, err = propose(&command.Finish{Job: made.Job, Fence: job.Fence(given.Index), Outcome: job.OutcomeCompleted, Next: job.Completed})
+	_, err = propose(&command.Finish{Job: made.Job, Fence: job.Fence(given.Index), Outcome: job.OutcomeCompleted, NextState: job.Completed})
 	return err
 }
 

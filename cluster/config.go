@@ -29,21 +29,21 @@ type Machine interface {
 	ClusterID() string
 	SchemaVersion() int
 	Settings() *job.SettingsRow
-	Crowded() bool
-	Stays(it *command.Item) bool
-	Expansion(it *command.Item) int
+	ResidentMemoryFull() bool
+	GrowsResidentMemory(it *command.Item) bool
+	ExpandedBytes(it *command.Item) int
 	CheckTriggers(it *command.Item) *job.Error
 	Operation(key job.Key) (*job.Operation, error)
 
-	Marker() (fsm.Marker, bool)
-	Mark(ctx context.Context, m fsm.Marker) error
+	Marker() (fsm.SnapshotMarker, bool)
+	MarkSnapshot(ctx context.Context, m fsm.SnapshotMarker) error
 	StoreConfiguration(index uint64, conf []byte)
 	Configuration() (index uint64, conf []byte)
 	CopyTo(ctx context.Context, path string) (size int64, err error)
-	Install(ctx context.Context, path string, at fsm.Marker) (fsm.Marker, error)
+	Install(ctx context.Context, path string, at fsm.SnapshotMarker) (fsm.SnapshotMarker, error)
 	Reset(ctx context.Context) (quarantined string, err error)
 	Backup(ctx context.Context, path string, madeAt time.Time, version string) (fsm.BackupInfo, error)
-	Synced() uint64
+	SyncedIndex() uint64
 	Flushing() bool
 	Hash(ctx context.Context, index uint64) ([]byte, error)
 	Anomalies(index uint64) job.AnomalyReport

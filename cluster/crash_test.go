@@ -222,13 +222,13 @@ func TestLostDatabase(t *testing.T) {
 			c.start(t, lost)
 			n := c.node(lost)
 			_, err := n.machine.Job(t.Context(), id)
-			if !fsm.Lost(err) {
+			if !fsm.IsDatabaseLost(err) {
 				t.Fatalf("reading says %v", err)
 			}
 			n.fails = true
 			n.ReportCorruption(err)
 			n.ReportCorruption(err) // another reader
-			if err := n.stop(); !fsm.Lost(err) {
+			if err := n.stop(); !fsm.IsDatabaseLost(err) {
 				t.Errorf("the node ends with %v", err)
 			}
 			c.start(t, lost)
@@ -255,7 +255,7 @@ func TestLostDatabase(t *testing.T) {
 				check(t, m.Close())
 				t.Fatal("it was opened")
 			}
-			if !fsm.Lost(err) {
+			if !fsm.IsDatabaseLost(err) {
 				t.Errorf("it says %v", err)
 			}
 			if _, err := os.Stat(file); err != nil {

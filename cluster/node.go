@@ -248,7 +248,7 @@ type Status struct {
 // Status returns how the node stands. Before Run and after it most of it is empty.
 // It never waits for apply, which may be stuck.
 func (n *Node) Status() Status {
-	st := Status{ID: n.cfg.ID, ClusterID: n.cfg.Machine.ClusterID(), State: "starting", Synced: n.cfg.Machine.Synced()}
+	st := Status{ID: n.cfg.ID, ClusterID: n.cfg.Machine.ClusterID(), State: "starting", Synced: n.cfg.Machine.SyncedIndex()}
 	st.Applied, _ = n.cfg.Machine.Applied()
 	st.Snapshot, st.Stuck = n.snapshots.Marker(), n.lifecycle.stalls.cause()
 	st.Refetching = st.ClusterID == "" && n.voteFloor.Load() != nil

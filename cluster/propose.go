@@ -279,9 +279,9 @@ func (n *Node) awaitLeaderReady(ctx context.Context) error {
 // touchedRowsEstimator returns the machine's estimate of the rows that commands load; see proposer.Config.Touches.
 func touchedRowsEstimator(m Machine) func([]command.Item, int) (int, int) {
 	if w, ok := m.(interface {
-		Touches(items []command.Item, limit int) (n, bytes int)
+		FitEntry(items []command.Item, limit int) (n, bytes int)
 	}); ok {
-		return w.Touches
+		return w.FitEntry
 	}
 	return func(items []command.Item, _ int) (int, int) { return len(items), 0 }
 }

@@ -228,7 +228,7 @@ func replayLog(ctx context.Context, cfg Config, in Inspection) error {
 	}
 	index, conf := m.Configuration()
 	applied, term := m.Applied()
-	return m.Mark(ctx, fsm.Marker{Index: applied, Term: term, ConfigurationIndex: index, Configuration: conf})
+	return m.MarkSnapshot(ctx, fsm.SnapshotMarker{Index: applied, Term: term, ConfigurationIndex: index, Configuration: conf})
 }
 
 // startRecoveredCluster starts the new cluster, with a new ID and this node as its only member, at a log index above
@@ -281,7 +281,7 @@ func (n *Node) startRecoveredCluster(ctx context.Context, rec *Recovery) error {
 		return err
 	}
 	n.cfg.Machine.StoreConfiguration(base, conf)
-	if err := n.snapshots.Mark(ctx, fsm.Marker{Index: base, Term: term, ConfigurationIndex: base, Configuration: conf}); err != nil {
+	if err := n.snapshots.Mark(ctx, fsm.SnapshotMarker{Index: base, Term: term, ConfigurationIndex: base, Configuration: conf}); err != nil {
 		return err
 	}
 	if err := n.cfg.failpoint("marked"); err != nil {

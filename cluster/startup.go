@@ -21,7 +21,7 @@ type persistedState struct {
 	firstIndex, lastIndex         uint64 // the log; zero when it is empty
 	term, lastVoteTerm            uint64 // raft's
 	applied, appliedTerm          uint64 // the database
-	marker                        fsm.Marker
+	marker                        fsm.SnapshotMarker
 	hasMarker                     bool
 	highestMarker, installedIndex uint64 // logstore.KeyMarker, logstore.KeyInstalled
 	highestMarkerTerm             uint64 // logstore.KeyMarkerTerm
@@ -296,7 +296,7 @@ func (s *startupChecker) executePlan(ctx context.Context, p startupPlan) error {
 	if conf == nil {
 		return nil
 	}
-	return s.node.snapshots.Mark(ctx, fsm.Marker{Index: applied, Term: term, ConfigurationIndex: index, Configuration: conf})
+	return s.node.snapshots.Mark(ctx, fsm.SnapshotMarker{Index: applied, Term: term, ConfigurationIndex: index, Configuration: conf})
 }
 
 // lastCommand finds the newest command up to index, because markers are also set at

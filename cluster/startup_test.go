@@ -129,7 +129,7 @@ func TestStart(t *testing.T) {
 			name: "older database put in place",
 			change: func(_ *testing.T, _ string, disk *machinetest.Disk) {
 				disk.State.Applied = 5
-				disk.State.Marker = &fsm.Marker{Index: 5, Term: 2}
+				disk.State.Marker = &fsm.SnapshotMarker{Index: 5, Term: 2}
 			},
 			want: []string{"the database is older than the log", "ends at entry 5", "orrery cluster recover"},
 		},
@@ -168,7 +168,7 @@ func TestStart(t *testing.T) {
 			name: "killed between a new database and the wipe of the old log",
 			change: func(t *testing.T, dir string, disk *machinetest.Disk) {
 				disk.State.Applied, disk.State.Term = 1000, 7
-				disk.State.Marker = &fsm.Marker{Index: 990, Term: 7, Configuration: disk.State.Conf, ConfigurationIndex: 1}
+				disk.State.Marker = &fsm.SnapshotMarker{Index: 990, Term: 7, Configuration: disk.State.Conf, ConfigurationIndex: 1}
 				edit(t, dir, func(s *editedLog) {
 					if err := s.file.SetUint64(logstore.KeyInstalled, 1<<63); err != nil {
 						t.Fatal(err)
@@ -211,7 +211,7 @@ func TestStart(t *testing.T) {
 	t.Run("the old log is dropped after an interrupted install", func(t *testing.T) {
 		dir, disk := used(t)
 		disk.State.Applied, disk.State.Term = 1000, 7
-		disk.State.Marker = &fsm.Marker{Index: 990, Term: 7, Configuration: disk.State.Conf, ConfigurationIndex: 1}
+		disk.State.Marker = &fsm.SnapshotMarker{Index: 990, Term: 7, Configuration: disk.State.Conf, ConfigurationIndex: 1}
 		edit(t, dir, func(s *editedLog) {
 			if err := s.file.SetUint64(logstore.KeyInstalled, 1<<63); err != nil {
 				t.Fatal(err)

@@ -151,7 +151,7 @@ func (n *Node) otherServers() ([]raft.Server, error) {
 // has no way to the others: then nothing is quarantined.
 func OpenMachine(ctx context.Context, cfg fsm.Config, raftDir, id string, alone bool) (*fsm.Machine, error) {
 	m, err := fsm.Open(ctx, cfg)
-	if err == nil || alone || !fsm.Lost(err) {
+	if err == nil || alone || !fsm.IsDatabaseLost(err) {
 		return m, err
 	}
 	conf, failed := loggedConfiguration(raftDir)

@@ -13,17 +13,17 @@ func TestAgentHistory(t *testing.T) {
 	t.Parallel()
 	b := setupNewest(t)
 	here := func(session, node, version string, status job.AgentStatus) {
-		b.do(&command.SetAgent{Agent: job.Agent{ID: "a", Session: session, Node: node, Version: version, Status: status}})
+		b.mustApply(&command.SetAgent{Agent: job.Agent{ID: "a", Session: session, Node: node, Version: version, Status: status}})
 	}
 	here("1", "n1", "1.0", job.AgentReady)
 	here("1", "n1", "1.0", job.AgentReady) // nothing new
 	here("2", "n2", "1.0", job.AgentReady)
-	b.do(&command.CordonAgents{IDs: []string{"a"}, Cordoned: true, Reason: "disk"})
-	b.do(&command.AgentGone{ID: "a", Session: "2", Status: job.AgentLost})
+	b.mustApply(&command.CordonAgents{IDs: []string{"a"}, Cordoned: true, Reason: "disk"})
+	b.mustApply(&command.AgentGone{ID: "a", Session: "2", Status: job.AgentLost})
 	here("3", "n2", "1.1", job.AgentReady)
-	b.do(&command.OrderAgents{IDs: []string{"a"}, To: job.OrderDrain, Reason: "old"})
+	b.mustApply(&command.OrderAgents{IDs: []string{"a"}, Action: job.OrderDrain, Reason: "old"})
 	here("3", "n2", "1.1", job.AgentDraining)
-	b.do(&command.AgentGone{ID: "a", Session: "3", Status: job.AgentLeft})
+	b.mustApply(&command.AgentGone{ID: "a", Session: "3", Status: job.AgentLeft})
 	history := func() []job.AgentChange {
 		t.Helper()
 		row, err := b.m.Agent("a")

@@ -22,8 +22,8 @@ import (
 // under older validation rules or because of a bug, and it already runs with it. A new check must
 // report an anomaly unless no input can possibly influence its outcome.
 
-// findings are the anomalies of a database.
-type findings struct {
+// anomalyLog are the anomalies of a database.
+type anomalyLog struct {
 	job.AnomalyReport
 	// corrections rewrite the counters that are wrong. A restore applies them.
 	corrections []func(context.Context, *sql.Tx) error
@@ -32,21 +32,21 @@ type findings struct {
 // repairByRestore is the repair for data that is derived from other rows.
 const repairByRestore = "stop submitting work, then run `orrery backup FILE` and `orrery restore FILE`; a restore recomputes it"
 
-func (f *findings) report(resource, problem, repair string) {
-	f.Add(job.Anomaly{Resource: resource, Problem: detail(problem), Repair: repair})
+func (f *anomalyLog) report(resource, problem, repair string) {
+	f.Add(job.Anomaly{Resource: resource, Problem: truncateDetail(problem), Repair: repair})
 }
 
 // reportKey reports an anomaly of a named resource, unless problem is empty.
-func (f *findings) reportKey(kind string, key job.Key, problem, repair string) {
+func (f *anomalyLog) reportKey(kind string, key job.Key, problem, repair string) {
 	if problem != "" {
 		namespace, name := key.Split()
-		f.report(inNamespace(fmt.Sprintf("%s %.200q", kind, name), namespace), problem, repair)
+		f.report(withNamespace(fmt.Sprintf("%s %.200q", kind, name), namespace), problem, repair)
 	}
 }
 
 // reportID reports an anomaly of a job, batch or run, unless problem is empty. kind is also the CLI
 // command, and remove is its subcommand for deleting.
-func (f *findings) reportID(kind, remove, namespace string, id job.ID, problem string) {
+func (f *anomalyLog) reportID(kind, remove, namespace string, id job.ID, problem string) {
 	if problem == "" {
 		return
 	}
@@ -54,11 +54,11 @@ func (f *findings) reportID(kind, remove, namespace string, id job.ID, problem s
 	if namespace != "" {
 		flag = " --namespace " + namespace
 	}
-	f.report(inNamespace(fmt.Sprintf("%s %d", kind, id), namespace), problem,
+	f.report(withNamespace(fmt.Sprintf("%s %d", kind, id), namespace), problem,
 		fmt.Sprintf("if it has not finished, wait or run `orrery %s cancel %d%s`; then run `orrery %[1]s %[4]s %[2]d%[3]s`", kind, id, flag, remove))
 }
 
-func inNamespace(resource, namespace string) string {
+func withNamespace(resource, namespace string) string {
 	if namespace == "" {
 		return resource
 	}
@@ -71,25 +71,25 @@ const (
 	problemName      = "has a name that is no longer valid"
 )
 
-// invalidInput describes the first validation error of a stored row, or returns "".
-func invalidInput(faults []job.FieldError) string {
+// validationProblem describes the first validation error of a stored row, or returns "".
+func validationProblem(faults []job.FieldError) string {
 	if len(faults) == 0 {
 		return ""
 	}
 	return "would be rejected as new input: " + faults[0].Error()
 }
 
-// when returns problem if found is true, and "" otherwise.
-func when(found bool, problem string) string {
+// problemIf returns problem if found is true, and "" otherwise.
+func problemIf(found bool, problem string) string {
 	if found {
 		return problem
 	}
 	return ""
 }
 
-// correct registers a correction of the row with the given key columns. change receives the zero
+// addCorrection registers a correction of the row with the given key columns. change receives the zero
 // value if the row does not exist, and returns false to delete it.
-func correct[T any, P document[T]](f *findings, table, columns string, key []any, change func(*T) (keep bool)) {
+func addCorrection[T any, P document[T]](f *anomalyLog, table, columns string, key []any, change func(*T) (keep bool)) {
 	marks := "?" + strings.Repeat(", ?", len(key)-1)
 	where := fmt.Sprintf(" WHERE (%s) = (%s)", columns, marks)
 	f.corrections = append(f.corrections, func(ctx context.Context, tx *sql.Tx) error {
@@ -98,7 +98,7 @@ func correct[T any, P document[T]](f *findings, table, columns string, key []any
 		err := tx.QueryRowContext(ctx, "SELECT doc FROM "+table+where, key...).Scan(&doc)
 		if err == nil {
 			write = "UPDATE " + table + " SET doc = ?" + where
-			if doc, err = unseal(doc); err == nil {
+			if doc, err = verifyChecksum(doc); err == nil {
 				x, err = decodeDoc[T, P](doc)
 			}
 		}
@@ -112,13 +112,13 @@ func correct[T any, P document[T]](f *findings, table, columns string, key []any
 		if doc, err = P(x).MarshalMsg(nil); err != nil {
 			return err
 		}
-		_, err = tx.ExecContext(ctx, write, append([]any{seal(doc)}, key...)...)
+		_, err = tx.ExecContext(ctx, write, append([]any{appendChecksum(doc)}, key...)...)
 		return err
 	})
 }
 
 // applyCorrections rewrites the wrong counters in a backup file that nothing else uses.
-func (f *findings) applyCorrections(ctx context.Context, path string) error {
+func (f *anomalyLog) applyCorrections(ctx context.Context, path string) error {
 	if len(f.corrections) == 0 {
 		return nil
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 // check is like inspect, but treats an anomaly as an error.
-func (s *contents) check(ctx context.Context, index uint64) error {
+func (s *dbView) check(ctx context.Context, index uint64) error {
 	found, err := s.inspect(ctx, index)
 	if err == nil && found.Count > 0 {
 		return fmt.Errorf("anomalies: %+v", found.AnomalyReport)
@@ -23,24 +23,24 @@ func (s *contents) check(ctx context.Context, index uint64) error {
 	return err
 }
 
-// strictTrial is like Trial, but treats an anomaly as an error.
-func strictTrial(ctx context.Context, path string, info BackupInfo) error {
-	found, err := Trial(ctx, path, info)
+// strictDryRunRestore is like Trial, but treats an anomaly as an error.
+func strictDryRunRestore(ctx context.Context, path string, info BackupInfo) error {
+	found, err := DryRunRestore(ctx, path, info)
 	if err == nil && found.Count > 0 {
 		return fmt.Errorf("anomalies: %+v", found)
 	}
 	return err
 }
 
-// restored restores a backup into a new machine and returns it with the anomalies that were reported.
-func restored(t *testing.T, path string) (*bundle, job.AnomalyReport) {
+// restoreIntoNew restores a backup into a new machine and returns it with the anomalies that were reported.
+func restoreIntoNew(t *testing.T, path string) (*harness, job.AnomalyReport) {
 	t.Helper()
 	info, err := tryBackup(t, path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	b := setup(t, Config{})
-	if _, err := b.m.Install(t.Context(), path, Marker{Index: info.Index + 1, Term: 1}); err != nil {
+	if _, err := b.m.Install(t.Context(), path, SnapshotMarker{Index: info.Index + 1, Term: 1}); err != nil {
 		t.Fatal(err)
 	}
 	b.index, b.now = info.Index+1, b.m.LastTime()
@@ -52,12 +52,12 @@ func TestCommittedRowsNeverBlockBackups(t *testing.T) {
 	t.Parallel()
 	b := setupNewest(t)
 	b.allowAnomalies = true
-	typeless := b.do(&command.Submit{}).Job
-	tagged := b.do(submission(func(s *job.Spec) { s.Tags = []string{" b"} })).Job
-	ancient := b.do(submission(func(s *job.Spec) { s.RunAt = -5 })).Job
-	b.do(&command.SetSchedule{Name: "s", Spec: job.ScheduleSpec{Template: job.Template{Spec: job.Spec{Type: "x"}}}})
-	b.do(&command.SetType{Name: "t", Spec: job.TypeSpec{Defaults: &job.Defaults{Tags: []string{" b"}}}})
-	batch := b.do(&command.CreateBatch{Spec: job.BatchSpec{Tags: []string{" b"}}}).Job
+	typeless := b.mustApply(&command.Submit{}).Job
+	tagged := b.mustApply(submission(func(s *job.Spec) { s.Tags = []string{" b"} })).Job
+	ancient := b.mustApply(submission(func(s *job.Spec) { s.RunAt = -5 })).Job
+	b.mustApply(&command.SetSchedule{Name: "s", Spec: job.ScheduleSpec{Template: job.Template{Spec: job.Spec{Type: "x"}}}})
+	b.mustApply(&command.SetType{Name: "t", Spec: job.TypeSpec{Defaults: &job.Defaults{Tags: []string{" b"}}}})
+	batch := b.mustApply(&command.CreateBatch{Spec: job.BatchSpec{Tags: []string{" b"}}}).Job
 	const want = 6
 
 	b.verify()
@@ -67,7 +67,7 @@ func TestCommittedRowsNeverBlockBackups(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, found := restored(t, path)
+	c, found := restoreIntoNew(t, path)
 	if verified.Count != want || info.Anomalies.Count != want || found.Count != want {
 		t.Fatalf("verify %+v\nbackup %+v\nrestore %+v", verified, info.Anomalies, found)
 	}
@@ -76,56 +76,56 @@ func TestCommittedRowsNeverBlockBackups(t *testing.T) {
 	}
 
 	// Follow the repairs. verify then fails the test if an anomaly is left.
-	c.end(tagged)
-	c.do(&command.Cancel{Job: typeless})
-	c.do(&command.Cancel{Job: ancient})
-	c.do(&command.Delete{Jobs: []job.ID{typeless, tagged, ancient}})
-	c.do(&command.DeleteSchedule{Name: "s"})
-	c.do(&command.DeleteType{Name: "t"})
-	c.do(&command.DeleteBatches{Batches: []job.ID{batch}})
-	c.do(submission(nil))
+	c.completeJob(tagged)
+	c.mustApply(&command.Cancel{Job: typeless})
+	c.mustApply(&command.Cancel{Job: ancient})
+	c.mustApply(&command.Delete{Jobs: []job.ID{typeless, tagged, ancient}})
+	c.mustApply(&command.DeleteSchedule{Name: "s"})
+	c.mustApply(&command.DeleteType{Name: "t"})
+	c.mustApply(&command.DeleteBatches{Batches: []job.ID{batch}})
+	c.mustApply(submission(nil))
 	c.reopen()
 	c.verify()
 }
 
 func TestRestoreRecomputesCounters(t *testing.T) {
 	t.Parallel()
-	b := scheduled(t, job.OverlapSkip)
-	spec := b.row("s").ScheduleSpec
+	b := harnessWithSchedule(t, job.OverlapSkip)
+	spec := b.scheduleRow("s").ScheduleSpec
 	spec.Normalize()
-	b.do(&command.SetSchedule{Name: "s", Rev: b.row("s").Rev, Spec: spec})
-	b.do(&command.SetWorkflow{Name: "w", Source: []byte("x")})
-	b.do(&command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 1}})
-	b.do(b.tick("s", 10, job.TickFired))
-	id := b.do(submission(nil)).Job
-	b.do(&command.Finish{Job: id, Fence: b.dispatch(id), Outcome: job.OutcomeFailed, Next: job.Failed})
+	b.mustApply(&command.SetSchedule{Name: "s", Rev: b.scheduleRow("s").Rev, Spec: spec})
+	b.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("x")})
+	b.mustApply(&command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 1}})
+	b.mustApply(b.nextTick("s", 10, job.TickFired))
+	id := b.mustApply(submission(nil)).Job
+	b.mustApply(&command.Finish{Job: id, Fence: b.dispatch(id), Outcome: job.OutcomeFailed, NextState: job.Failed})
 	content, err := os.ReadFile(b.backup())
 	if err != nil {
 		t.Fatal(err)
 	}
-	path := altered(t, content, func(db *sql.DB) {
-		exec(t, db, "DELETE FROM runs; DELETE FROM queues; DELETE FROM error_groups; DELETE FROM type_counts WHERE queue <> ''")
-		exec(t, db, "DELETE FROM jobs WHERE id <> ?", id)
+	path := alteredBackup(t, content, func(db *sql.DB) {
+		execMutation(t, db, "DELETE FROM runs; DELETE FROM queues; DELETE FROM error_groups; DELETE FROM type_counts WHERE queue <> ''")
+		execMutation(t, db, "DELETE FROM jobs WHERE id <> ?", id)
 	})
-	c, found := restored(t, path)
+	c, found := restoreIntoNew(t, path)
 	if found.Count != 5 {
 		t.Errorf("report %+v", found)
 	}
 	c.verify()
-	c.do(c.tick("s", 10, job.TickFired)) // the job that blocked this tick no longer exists
+	c.mustApply(c.nextTick("s", 10, job.TickFired)) // the job that blocked this tick no longer exists
 }
 
 func TestPauseSchedulesInNamespaces(t *testing.T) {
 	t.Parallel()
-	b := scheduled(t, job.OverlapAllow)
-	b.do(&command.SetNamespace{Name: "shop"})
-	spec := b.row("s").ScheduleSpec
-	b.items(command.Item{Namespace: "shop", Command: &command.SetSchedule{Name: "s", Spec: spec}})
+	b := harnessWithSchedule(t, job.OverlapAllow)
+	b.mustApply(&command.SetNamespace{Name: "shop"})
+	spec := b.scheduleRow("s").ScheduleSpec
+	b.applyItems(command.Item{Namespace: "shop", Command: &command.SetSchedule{Name: "s", Spec: spec}})
 	path := b.backup()
 	if n, err := PauseSchedules(t.Context(), path, "restored"); err != nil || n != 2 {
 		t.Fatalf("%d paused, %v", n, err)
 	}
-	c, _ := restored(t, path)
+	c, _ := restoreIntoNew(t, path)
 	for _, s := range c.m.Schedules() {
 		if !s.Paused {
 			t.Errorf("%s is not paused", s.Key())

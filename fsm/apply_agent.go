@@ -11,9 +11,9 @@ import (
 )
 
 // setAgent records an agent's row.
-func (a *apply) setAgent(c *command.SetAgent) error {
+func (a *entryApplier) setAgent(c *command.SetAgent) error {
 	if !a.hasNamespace(c.Agent.Namespace) {
-		return refuse(ErrNoNamespace(c.Agent.Namespace)) // it was removed while the agent connected
+		return reject(ErrNoNamespace(c.Agent.Namespace)) // it was removed while the agent connected
 	}
 	old, err := a.agents.Get(context.Background(), c.Agent.Key())
 	if err != nil {
@@ -40,47 +40,47 @@ func (a *apply) setAgent(c *command.SetAgent) error {
 	if next.FirstSeenAt == 0 {
 		next.FirstSeenAt = a.now
 	}
-	a.came(old, &next)
+	a.recordConnection(old, &next)
 	a.agents.Put(next.Key(), &next)
 	a.emit(t, next.Key(), next.Status.String())
 	return nil
 }
 
-// came remembers what is new with an agent that has said who it is.
-func (a *apply) came(old, next *job.Agent) {
+// recordConnection remembers what is new with an agent that has said who it is.
+func (a *entryApplier) recordConnection(old, next *job.Agent) {
 	if old != nil && old.Version != next.Version {
-		a.remember(next, "upgraded", fmt.Sprintf("from version %s to %s", cmp.Or(old.Version, "unknown"), cmp.Or(next.Version, "unknown")))
+		a.appendAgentHistory(next, "upgraded", fmt.Sprintf("from version %s to %s", cmp.Or(old.Version, "unknown"), cmp.Or(next.Version, "unknown")))
 	}
 	switch {
 	case old == nil:
-		a.remember(next, "connected", "for the first time")
+		a.appendAgentHistory(next, "connected", "for the first time")
 	case old.Session == next.Session && !old.Status.Offline():
 		if old.Status != next.Status {
-			a.remember(next, next.Status.String(), "the agent said so")
+			a.appendAgentHistory(next, next.Status.String(), "the agent said so")
 		}
 	case old.Node != next.Node:
-		a.remember(next, "moved", "from node "+old.Node)
+		a.appendAgentHistory(next, "moved", "from node "+old.Node)
 	default:
-		a.remember(next, "connected", "")
+		a.appendAgentHistory(next, "connected", "")
 	}
 }
 
-// remember adds to the history of an agent. Nodes of a version before that schema don't know it.
-func (a *apply) remember(next *job.Agent, what, why string) {
+// appendAgentHistory adds to the history of an agent. Nodes of a version before that schema don't know it.
+func (a *entryApplier) appendAgentHistory(next *job.Agent, what, why string) {
 	if a.schema >= schemaPlacement {
-		next.History = job.AppendAgentHistory(next.History, job.AgentChange{At: a.now, Event: what, Detail: detail(why), Node: next.Node, By: a.actor})
+		next.History = job.AppendAgentHistory(next.History, job.AgentChange{At: a.now, Event: what, Detail: truncateDetail(why), Node: next.Node, By: a.actor})
 	}
 }
 
-// whyGone says of each status why an agent has it.
-var whyGone = map[job.AgentStatus]string{
+// disconnectReasons says of each status why an agent has it.
+var disconnectReasons = map[job.AgentStatus]string{
 	job.AgentDisconnected: "its connection ended",
 	job.AgentLost:         "nothing was heard of it for longer than its lease",
 	job.AgentLeft:         "it said goodbye",
 }
 
 // agentGone records that a session ended, unless there is a newer one.
-func (a *apply) agentGone(c *command.AgentGone) error {
+func (a *entryApplier) agentGone(c *command.AgentGone) error {
 	old, err := a.agents.Get(context.Background(), job.Key(c.ID))
 	if err != nil {
 		return err
@@ -96,14 +96,14 @@ func (a *apply) agentGone(c *command.AgentGone) error {
 	if next.DisconnectedAt < next.ConnectedAt || next.DisconnectedAt == 0 {
 		next.DisconnectedAt = a.now
 	}
-	a.remember(&next, next.Status.String(), whyGone[next.Status])
+	a.appendAgentHistory(&next, next.Status.String(), disconnectReasons[next.Status])
 	a.agents.Put(next.Key(), &next)
 	a.emit(job.AgentGone, next.Key(), next.Status.String())
 	return nil
 }
 
-// forgetAgents removes the rows of agents that are gone.
-func (a *apply) forgetAgents(c *command.ForgetAgents, r *command.Result) error {
+// deleteAgents removes the rows of agents that are gone.
+func (a *entryApplier) deleteAgents(c *command.ForgetAgents, r *command.Result) error {
 	for _, id := range c.IDs {
 		key := job.Key(id)
 		old, err := a.agents.Get(context.Background(), key)
@@ -114,7 +114,7 @@ func (a *apply) forgetAgents(c *command.ForgetAgents, r *command.Result) error {
 			continue
 		}
 		a.agents.Remove(key)
-		a.forgetTwin(key)
+		a.deleteUnconfiguredTwin(key)
 		r.Count++
 	}
 	return nil

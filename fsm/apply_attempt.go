@@ -7,58 +7,58 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// dispatch gives a pending job to an agent.
-func (a *apply) dispatch(c *command.Dispatch, r *command.Result) error {
-	old, err := a.job(c.Job)
+// dispatchJob gives a pending job to an agent.
+func (a *entryApplier) dispatchJob(c *command.Dispatch, r *command.Result) error {
+	old, err := a.requireJob(c.Job)
 	if err != nil {
 		return err
 	}
 	if !job.TransitionAllowed(old.State, job.ActDispatch, job.Dispatched) {
-		return refuse(job.WrongStateError(c.Job, old.State, job.ActDispatch))
+		return reject(job.WrongStateError(c.Job, old.State, job.ActDispatch))
 	}
-	if why := a.held(old); why != nil {
-		return refuse(why)
+	if why := a.checkNotPaused(old); why != nil {
+		return reject(why)
 	}
-	if movedAway(old, c) {
-		return refuse(job.Errorf(job.Conflict, "job_moved", "job %d is in queue %s now", old.ID, old.Queue))
+	if movedToOtherQueue(old, c) {
+		return reject(job.Errorf(job.Conflict, "job_moved", "job %d is in queue %s now", old.ID, old.Queue))
 	}
 	if len(old.Attempts) >= job.MaxAttemptsKept {
-		if err := a.dropLog(old.ID, &old.Attempts[0]); err != nil {
+		if err := a.deleteLog(old.ID, &old.Attempts[0]); err != nil {
 			return err
 		}
 	}
 	j := new(*old)
-	a.assign(j, &c.Assign)
-	a.store(old, j)
+	a.openAttempt(j, &c.Assign)
+	a.storeJob(old, j)
 	a.emitAttempt(job.JobDispatched, j)
 	r.Job, r.Dispatched = j.ID, true
 	return nil
 }
 
-// Held is the code with which a dispatch is refused because of a pause: the job goes on waiting.
-const Held = "held"
+// CodeHeld is the code with which a dispatch is refused because of a pause: the job goes on waiting.
+const CodeHeld = "held"
 
-// held says which pause keeps a job from its dispatch, nil for none.
-func (a *apply) held(j *job.Job) *job.Error {
+// checkNotPaused says which pause keeps a job from its dispatch, nil for none.
+func (a *entryApplier) checkNotPaused(j *job.Job) *job.Error {
 	what := ""
-	if l := a.keyPaused(j); l != nil {
+	if l := a.pausedLimitFor(j); l != nil {
 		what = "limit " + l.Key
 	}
 	if a.typePaused(j) {
 		what = "type " + j.Type
 	}
-	if a.queues.paused(j.QueueKey()) {
+	if a.queues.isPaused(j.QueueKey()) {
 		what = "queue " + j.Queue
 	}
 	if what == "" {
 		return nil
 	}
-	return job.Errorf(job.Conflict, Held, "%s is paused", what)
+	return job.Errorf(job.Conflict, CodeHeld, "%s is paused", what)
 }
 
-// assign opens an attempt on a row that is not stored yet. The log index is its
+// openAttempt opens an attempt on a row that is not stored yet. The log index is its
 // fence.
-func (a *apply) assign(j *job.Job, to *command.Assign) {
+func (a *entryApplier) openAttempt(j *job.Job, to *command.Assign) {
 	number := j.Attempt() + 1
 	kept := j.Attempts
 	if len(kept) >= job.MaxAttemptsKept {
@@ -79,39 +79,39 @@ func (a *apply) assign(j *job.Job, to *command.Assign) {
 	j.Agent = to.Agent
 	j.StartedAt = a.now
 	j.Progress = nil
-	a.awake(j)
+	a.endStepWait(j)
 	for _, m := range to.Rates {
-		a.charge(m)
+		a.chargeRate(m)
 	}
-	a.stick(j)
+	a.recordStickyAgent(j)
 	j.QueueChanged = false
 }
 
-// start records that an attempt has been running for a while.
-func (a *apply) start(c *command.Start, r *command.Result) error {
-	old, err := a.attempt(c.Job, c.Fence)
+// startAttempt records that an attempt has been running for a while.
+func (a *entryApplier) startAttempt(c *command.Start, r *command.Result) error {
+	old, err := a.requireAttempt(c.Job, c.Fence)
 	if err != nil {
 		return err
 	}
 	if !job.TransitionAllowed(old.State, job.ActStart, job.Running) {
-		return refuse(job.WrongStateError(c.Job, old.State, job.ActStart))
+		return reject(job.WrongStateError(c.Job, old.State, job.ActStart))
 	}
 	j := new(*old)
 	j.State = job.Running
-	a.store(old, j)
+	a.storeJob(old, j)
 	a.emitAttempt(job.JobStarted, j)
 	r.Job = j.ID
 	return nil
 }
 
-// progress records how far an attempt is.
-func (a *apply) progress(c *command.Progress, r *command.Result) error {
-	old, err := a.attempt(c.Job, c.Fence)
+// recordProgress records how far an attempt is.
+func (a *entryApplier) recordProgress(c *command.Progress, r *command.Result) error {
+	old, err := a.requireAttempt(c.Job, c.Fence)
 	if err != nil {
 		return err
 	}
 	if !job.TransitionAllowed(old.State, job.ActReport, old.State) {
-		return refuse(job.WrongStateError(c.Job, old.State, job.ActReport))
+		return reject(job.WrongStateError(c.Job, old.State, job.ActReport))
 	}
 	j := new(*old)
 	p := c.Progress
@@ -119,16 +119,16 @@ func (a *apply) progress(c *command.Progress, r *command.Result) error {
 		p.At = a.now
 	}
 	j.Progress = &p
-	a.store(old, j)
-	a.emitAttempt(job.JobProgressed, j).Detail = detail(p.Message)
+	a.storeJob(old, j)
+	a.emitAttempt(job.JobProgressed, j).Detail = truncateDetail(p.Message)
 	r.Job = j.ID
 	return nil
 }
 
 // saveCheckpoint keeps what the next attempt is to know. Nobody waits for it, so there is no
 // event, nor another revision.
-func (a *apply) saveCheckpoint(c *command.SaveCheckpoint) error {
-	old, err := a.attempt(c.Job, c.Fence)
+func (a *entryApplier) saveCheckpoint(c *command.SaveCheckpoint) error {
+	old, err := a.requireAttempt(c.Job, c.Fence)
 	if err != nil {
 		return err
 	}
@@ -141,8 +141,8 @@ func (a *apply) saveCheckpoint(c *command.SaveCheckpoint) error {
 	return nil
 }
 
-// actions are what the outcomes of an attempt do to its job.
-var actions = [...]job.Action{
+// outcomeActions are what the outcomes of an attempt do to its job.
+var outcomeActions = [...]job.Action{
 	job.OutcomeCompleted: job.ActComplete,
 	job.OutcomeFailed:    job.ActFail,
 	job.OutcomeTimedOut:  job.ActTimeOut,
@@ -152,70 +152,70 @@ var actions = [...]job.Action{
 	job.OutcomeSnoozed:   job.ActSnooze,
 }
 
-// finish ends an attempt.
-func (a *apply) finish(c *command.Finish, r *command.Result) error {
-	old, err := a.attempt(c.Job, c.Fence)
+// finishAttempt ends an attempt.
+func (a *entryApplier) finishAttempt(c *command.Finish, r *command.Result) error {
+	old, err := a.requireAttempt(c.Job, c.Fence)
 	if err != nil {
 		return err
 	}
-	if c.Outcome == 0 || int(c.Outcome) >= len(actions) {
-		return refuse(job.Errorf(job.Invalid, "unknown_outcome", "an attempt cannot end with outcome %d", c.Outcome))
+	if c.Outcome == 0 || int(c.Outcome) >= len(outcomeActions) {
+		return reject(job.Errorf(job.Invalid, "unknown_outcome", "an attempt cannot end with outcome %d", c.Outcome))
 	}
-	action, next := actions[c.Outcome], c.Next
+	action, next := outcomeActions[c.Outcome], c.NextState
 	if old.CancelRequested && next.Waiting() {
 		// The request came after the leader had decided: there is no next attempt.
 		action, next = job.ActConfirmCancel, job.Cancelled
 	}
 	if !job.TransitionAllowed(old.State, action, next) {
-		return refuse(job.WrongStateError(c.Job, old.State, action))
+		return reject(job.WrongStateError(c.Job, old.State, action))
 	}
 	j := new(*old)
 	j.Attempts = slices.Clone(old.Attempts)
 	a.closeAttempt(j, c)
 	if c.LogSeq > 0 {
-		if err := a.endLog(j, c.LogSeq); err != nil {
+		if err := a.markMissingLogTail(j, c.LogSeq); err != nil {
 			return err
 		}
 	}
 	j.State = next
 	switch {
 	case next.Waiting():
-		a.waitAgain(j, c)
+		a.requeue(j, c)
 	default:
 		j.FinishedAt = a.now
 		if next == job.Completed {
 			j.Checkpoint, j.Steps = nil, j.Steps.WithoutResults()
 		}
 	}
-	a.outcome(j, c)
-	a.groupError(j, c.Pattern)
-	a.store(old, j)
-	e := a.emitAttempt(finishEvent(c.Outcome, next), j)
+	a.storeOutcome(j, c)
+	a.assignErrorGroup(j, c.ErrorPattern)
+	a.storeJob(old, j)
+	e := a.emitAttempt(finishEventType(c.Outcome, next), j)
 	if c.Error != nil {
-		e.Detail = detail(c.Error.Message)
+		e.Detail = truncateDetail(c.Error.Message)
 	}
 	r.Job = j.ID
 	if j.RunStep == nil {
 		return nil
 	}
-	return a.turnNow(c.Then, j.RunStep.Run, r)
+	return a.applyInlineTransition(c.NextTransition, j.RunStep.Run, r)
 }
 
-func (a *apply) closeAttempt(j *job.Job, c *command.Finish) {
+func (a *entryApplier) closeAttempt(j *job.Job, c *command.Finish) {
 	last := &j.Attempts[len(j.Attempts)-1]
 	last.FinishedAt = a.now
 	last.Outcome = c.Outcome
 	last.Error = c.Error
-	last.OutputBytes = c.Sent
+	last.OutputBytes = c.OutputBytes
 	shortenOldErrors(j.Attempts)
 	if c.Outcome != job.OutcomeSnoozed || c.Wait == nil {
 		countOutcome(j, c.Outcome)
 	}
 }
 
-// fullErrors is the number of attempts that keep their complete error. With 200 stack traces, one job
+// maxFullErrors is the number of attempts that keep their complete error. With 200 stack traces, one job
 // could take hundreds of megabytes to read.
-const fullErrors = 5
+const maxFullErrors = 5
 
 // shortenOldErrors removes the stack trace and shortens the message of all but the latest errors.
 // The caller must own the slice, but not the errors.
@@ -226,9 +226,9 @@ func shortenOldErrors(attempts []job.Attempt) {
 		if e == nil {
 			continue
 		}
-		if newer++; newer > fullErrors && (e.Stack != "" || len(e.Message) > detailBytes+len("…")) {
+		if newer++; newer > maxFullErrors && (e.Stack != "" || len(e.Message) > maxDetailBytes+len("…")) {
 			short := *e
-			short.Message, short.Stack = detail(e.Message), ""
+			short.Message, short.Stack = truncateDetail(e.Message), ""
 			attempts[i].Error = &short
 		}
 	}
@@ -246,12 +246,12 @@ func countOutcome(j *job.Job, o job.Outcome) {
 	}
 }
 
-// waitAgain puts a job back. One that was revoked or lost keeps its place in the
+// requeue puts a job back. One that was revoked or lost keeps its place in the
 // queue: that was not its fault.
-func (a *apply) waitAgain(j *job.Job, c *command.Finish) {
+func (a *entryApplier) requeue(j *job.Job, c *command.Finish) {
 	switch {
 	case c.Wait != nil:
-		a.suspend(j, c.Wait)
+		a.startStepWait(j, c.Wait)
 	case c.RunAt != 0:
 		j.ReadyAt = c.RunAt
 	case c.Outcome == job.OutcomeRevoked || c.Outcome == job.OutcomeLost:
@@ -260,8 +260,8 @@ func (a *apply) waitAgain(j *job.Job, c *command.Finish) {
 	}
 }
 
-// outcome stores what the attempt gave.
-func (a *apply) outcome(j *job.Job, c *command.Finish) {
+// storeOutcome stores what the attempt gave.
+func (a *entryApplier) storeOutcome(j *job.Job, c *command.Finish) {
 	if c.Outcome == job.OutcomeCompleted {
 		j.Result, j.ResultBytes, j.Error = c.Result, c.ResultBytes, nil
 	} else if c.Error != nil {
@@ -273,8 +273,8 @@ func (a *apply) outcome(j *job.Job, c *command.Finish) {
 	}
 }
 
-// finishEvent is the event for an attempt that ended, by what became of its job.
-func finishEvent(o job.Outcome, next job.State) job.EventType {
+// finishEventType is the event for an attempt that ended, by what became of its job.
+func finishEventType(o job.Outcome, next job.State) job.EventType {
 	switch next {
 	case job.Completed:
 		return job.JobCompleted

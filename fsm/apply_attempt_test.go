@@ -9,23 +9,23 @@ import (
 )
 
 // finish ends the current attempt of a job.
-func (b *bundle) finish(id job.ID, o job.Outcome, next job.State, change func(*command.Finish)) {
+func (b *harness) finish(id job.ID, o job.Outcome, next job.State, change func(*command.Finish)) {
 	b.t.Helper()
-	c := &command.Finish{Job: id, Fence: b.job(id).Fence, Outcome: o, Next: next}
+	c := &command.Finish{Job: id, Fence: b.job(id).Fence, Outcome: o, NextState: next}
 	if change != nil {
 		change(c)
 	}
-	b.do(c)
+	b.mustApply(c)
 }
 
-func (b *bundle) dispatch(id job.ID) job.Fence {
+func (b *harness) dispatch(id job.ID) job.Fence {
 	b.t.Helper()
-	b.do(&command.Dispatch{Job: id, Assign: assign()})
+	b.mustApply(&command.Dispatch{Job: id, Assign: assign()})
 	return b.job(id).Fence
 }
 
 // lastEvent is the newest event about a job.
-func (b *bundle) lastEvent(id job.ID) job.Event {
+func (b *harness) lastEvent(id job.ID) job.Event {
 	b.t.Helper()
 	events, err := b.m.JobEvents(b.t.Context(), id)
 	if err != nil || len(events) == 0 {
@@ -34,10 +34,10 @@ func (b *bundle) lastEvent(id job.ID) job.Event {
 	return events[len(events)-1]
 }
 
-func TestFence(t *testing.T) {
+func TestStaleFenceIsRejected(t *testing.T) {
 	t.Parallel()
 	b := setupNewest(t)
-	id := b.do(submission(nil)).Job
+	id := b.mustApply(submission(nil)).Job
 	old := b.dispatch(id)
 	b.finish(id, job.OutcomeLost, job.Pending, nil)
 	if j := b.job(id); j.Fence != old {
@@ -49,31 +49,31 @@ func TestFence(t *testing.T) {
 			&command.Progress{Job: id, Fence: f},
 			&command.SaveCheckpoint{Job: id, Fence: f, Seq: 1},
 			&command.AppendLog{Job: id, Fence: f, Lines: []job.LogLine{{Seq: 1, Text: "x"}}},
-			&command.Finish{Job: id, Fence: f, Outcome: job.OutcomeCompleted, Next: job.Completed},
+			&command.Finish{Job: id, Fence: f, Outcome: job.OutcomeCompleted, NextState: job.Completed},
 		}
 	}
 	for _, c := range commands(old) {
-		b.refused(c, "stale_fence") // the attempt has ended
+		b.mustReject(c, "stale_fence") // the attempt has ended
 	}
 	now := b.dispatch(id)
 	if now <= old {
 		t.Errorf("fence %d after %d", now, old)
 	}
 	for _, c := range commands(old) {
-		b.refused(c, "stale_fence") // there is a newer one
+		b.mustReject(c, "stale_fence") // there is a newer one
 	}
-	b.refused(&command.Finish{Job: 99, Fence: now, Outcome: job.OutcomeCompleted, Next: job.Completed}, "job_not_found")
+	b.mustReject(&command.Finish{Job: 99, Fence: now, Outcome: job.OutcomeCompleted, NextState: job.Completed}, "job_not_found")
 	b.finish(id, job.OutcomeCompleted, job.Completed, nil)
-	b.refused(&command.Finish{Job: id, Fence: now, Outcome: job.OutcomeCompleted, Next: job.Completed}, "stale_fence")
+	b.mustReject(&command.Finish{Job: id, Fence: now, Outcome: job.OutcomeCompleted, NextState: job.Completed}, "stale_fence")
 }
 
 func TestSaveCheckpoint(t *testing.T) {
 	t.Parallel()
 	b := setupNewest(t)
-	id := b.do(submission(nil)).Job
+	id := b.mustApply(submission(nil)).Job
 	save := func(seq int64, data string) {
 		t.Helper()
-		b.do(&command.SaveCheckpoint{Job: id, Fence: b.job(id).Fence, Seq: seq, Data: []byte(data)})
+		b.mustApply(&command.SaveCheckpoint{Job: id, Fence: b.job(id).Fence, Seq: seq, Data: []byte(data)})
 	}
 	b.dispatch(id)
 	before := b.job(id).Rev
@@ -93,7 +93,7 @@ func TestSaveCheckpoint(t *testing.T) {
 	if s := b.job(id).CheckpointData(); string(s) != "three" {
 		t.Errorf("a dead letter has %q, for a retry", s)
 	}
-	b.do(&command.Retry{Job: id})
+	b.mustApply(&command.Retry{Job: id})
 	b.dispatch(id)
 	b.finish(id, job.OutcomeCompleted, job.Completed, nil)
 	if j := b.job(id); j.Checkpoint != nil {
@@ -106,7 +106,7 @@ func TestFinish(t *testing.T) {
 	failure := &job.Failure{Kind: "error", Message: "no route to host"}
 	t.Run("a failure is counted and retried later", func(t *testing.T) {
 		b := setup(t, Config{})
-		id := b.do(submission(nil)).Job
+		id := b.mustApply(submission(nil)).Job
 		b.dispatch(id)
 		at := b.now.Add(job.Minute)
 		b.finish(id, job.OutcomeFailed, job.Scheduled, func(c *command.Finish) { c.RunAt, c.Error = at, failure })
@@ -124,7 +124,7 @@ func TestFinish(t *testing.T) {
 	})
 	t.Run("lost is counted apart and keeps the place in the queue", func(t *testing.T) {
 		b := setup(t, Config{})
-		id := b.do(submission(nil)).Job
+		id := b.mustApply(submission(nil)).Job
 		ready := b.job(id).ReadyAt
 		b.dispatch(id)
 		b.finish(id, job.OutcomeLost, job.Pending, nil)
@@ -137,7 +137,7 @@ func TestFinish(t *testing.T) {
 	})
 	t.Run("revoked counts for nothing", func(t *testing.T) {
 		b := setup(t, Config{})
-		id := b.do(submission(nil)).Job
+		id := b.mustApply(submission(nil)).Job
 		b.dispatch(id)
 		b.finish(id, job.OutcomeRevoked, job.Pending, nil)
 		if j := b.job(id); j.Lost != 0 || j.Failures != 0 || j.EverStarted() {
@@ -149,9 +149,9 @@ func TestFinish(t *testing.T) {
 	})
 	t.Run("a result after failures clears the error", func(t *testing.T) {
 		b := setup(t, Config{})
-		id := b.do(submission(nil)).Job
+		id := b.mustApply(submission(nil)).Job
 		b.dispatch(id)
-		b.do(&command.Progress{Job: id, Fence: b.job(id).Fence, Progress: job.Progress{Percent: 10}})
+		b.mustApply(&command.Progress{Job: id, Fence: b.job(id).Fence, Progress: job.Progress{Percent: 10}})
 		b.finish(id, job.OutcomeFailed, job.Pending, func(c *command.Finish) { c.Error = failure })
 		b.dispatch(id)
 		if j := b.job(id); j.Progress != nil {
@@ -164,9 +164,9 @@ func TestFinish(t *testing.T) {
 	})
 	t.Run("a cancel that came after the leader's decision wins", func(t *testing.T) {
 		b := setup(t, Config{})
-		id := b.do(submission(nil)).Job
+		id := b.mustApply(submission(nil)).Job
 		b.dispatch(id)
-		b.do(&command.Cancel{Job: id, Reason: "not needed"})
+		b.mustApply(&command.Cancel{Job: id, Reason: "not needed"})
 		b.finish(id, job.OutcomeFailed, job.Scheduled, func(c *command.Finish) { c.RunAt = b.now + 1000 })
 		j := b.job(id)
 		if j.State != job.Cancelled || j.CancelRequested || j.CancelReason != "not needed" || j.Attempts[0].Outcome != job.OutcomeFailed {
@@ -178,9 +178,9 @@ func TestFinish(t *testing.T) {
 	})
 	t.Run("a result wins over a cancel", func(t *testing.T) {
 		b := setup(t, Config{})
-		id := b.do(submission(nil)).Job
+		id := b.mustApply(submission(nil)).Job
 		b.dispatch(id)
-		b.do(&command.Cancel{Job: id, Reason: "late"})
+		b.mustApply(&command.Cancel{Job: id, Reason: "late"})
 		b.finish(id, job.OutcomeCompleted, job.Completed, nil)
 		if j := b.job(id); j.State != job.Completed || j.CancelRequested || j.CancelReason != "" {
 			t.Errorf("got %+v", j)
@@ -188,19 +188,19 @@ func TestFinish(t *testing.T) {
 	})
 	t.Run("an unknown outcome is refused", func(t *testing.T) {
 		b := setup(t, Config{})
-		id := b.do(submission(nil)).Job
+		id := b.mustApply(submission(nil)).Job
 		f := b.dispatch(id)
 		for _, o := range []job.Outcome{0, 8, 255} {
-			b.refused(&command.Finish{Job: id, Fence: f, Outcome: o, Next: job.Completed}, "unknown_outcome")
+			b.mustReject(&command.Finish{Job: id, Fence: f, Outcome: o, NextState: job.Completed}, "unknown_outcome")
 		}
 	})
 	t.Run("a long message is shortened in the event only", func(t *testing.T) {
 		b := setup(t, Config{})
-		id := b.do(submission(nil)).Job
+		id := b.mustApply(submission(nil)).Job
 		b.dispatch(id)
 		long := strings.Repeat("é", 400)
 		b.finish(id, job.OutcomeFailed, job.Failed, func(c *command.Finish) { c.Error = &job.Failure{Kind: "error", Message: long} })
-		if d := b.lastEvent(id).Detail; len(d) > detailBytes+3 || !strings.HasPrefix(long, strings.TrimSuffix(d, "…")) {
+		if d := b.lastEvent(id).Detail; len(d) > maxDetailBytes+3 || !strings.HasPrefix(long, strings.TrimSuffix(d, "…")) {
 			t.Errorf("detail of %d bytes", len(d))
 		}
 		if b.job(id).Error.Message != long {
@@ -212,12 +212,12 @@ func TestFinish(t *testing.T) {
 func TestAttemptsAreBounded(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
-	id := b.do(submission(nil)).Job
+	id := b.mustApply(submission(nil)).Job
 	const more = 5
 	for i := range job.MaxAttemptsKept + more {
 		f := b.dispatch(id)
 		if i == 0 {
-			b.do(&command.AppendLog{Job: id, Fence: f, Lines: []job.LogLine{{Seq: 1, Text: "first"}}})
+			b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: []job.LogLine{{Seq: 1, Text: "first"}}})
 		}
 		b.finish(id, job.OutcomeRevoked, job.Pending, nil)
 	}
@@ -230,7 +230,7 @@ func TestAttemptsAreBounded(t *testing.T) {
 	}
 	b.flush()
 	var n int
-	if err := b.m.store.lists.QueryRowContext(t.Context(), "SELECT (SELECT count(*) FROM log_heads) + (SELECT count(*) FROM log_chunks)").Scan(&n); err != nil || n != 0 {
+	if err := b.m.store.listPool.QueryRowContext(t.Context(), "SELECT (SELECT count(*) FROM log_heads) + (SELECT count(*) FROM log_chunks)").Scan(&n); err != nil || n != 0 {
 		t.Errorf("the log of a dropped attempt was kept: %d rows, %v", n, err)
 	}
 }
@@ -238,16 +238,16 @@ func TestAttemptsAreBounded(t *testing.T) {
 func TestOnlyTheLatestErrorsAreKeptInFull(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
-	id := b.do(submission(nil)).Job
+	id := b.mustApply(submission(nil)).Job
 	full := job.Failure{Kind: "panic", Message: strings.Repeat("m", 8000), Stack: strings.Repeat("s", 32000)}
 	const shortened = 3
-	for range fullErrors + shortened {
-		b.do(&command.Finish{Job: id, Fence: b.dispatch(id), Outcome: job.OutcomeFailed, Next: job.Pending, Error: new(full)})
+	for range maxFullErrors + shortened {
+		b.mustApply(&command.Finish{Job: id, Fence: b.dispatch(id), Outcome: job.OutcomeFailed, NextState: job.Pending, Error: new(full)})
 	}
 	for i, at := range b.job(id).Attempts {
 		want := full
 		if i < shortened {
-			want.Message, want.Stack = full.Message[:detailBytes]+"…", ""
+			want.Message, want.Stack = full.Message[:maxDetailBytes]+"…", ""
 		}
 		if *at.Error != want {
 			t.Errorf("attempt %d has a message of %d bytes and a stack of %d", at.Number, len(at.Error.Message), len(at.Error.Stack))

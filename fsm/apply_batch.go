@@ -9,15 +9,15 @@ import (
 )
 
 // createBatch records a batch with its first jobs.
-func (a *apply) createBatch(c *command.CreateBatch, r *command.Result) error {
+func (a *entryApplier) createBatch(c *command.CreateBatch, r *command.Result) error {
 	depth := 1
 	if c.Spec.Parent != 0 {
-		parent, err := a.taking(c.Spec.Parent, c.From)
+		parent, err := a.requireAcceptingBatch(c.Spec.Parent, c.Caller)
 		if err != nil {
 			return err
 		}
 		if depth = parent.Depth + 1; depth > job.MaxBatchDepth {
-			return refuse(job.Errorf(job.Conflict, "batch_too_deep", "batch %d is nested %d levels deep, which is the limit", parent.ID, parent.Depth).
+			return reject(job.Errorf(job.Conflict, "batch_too_deep", "batch %d is nested %d levels deep, which is the limit", parent.ID, parent.Depth).
 				WithHint("make the new batch without a parent, or give it one that is nested less"))
 		}
 	}
@@ -28,19 +28,19 @@ func (a *apply) createBatch(c *command.CreateBatch, r *command.Result) error {
 	if !c.Open {
 		b.State, b.ClosedAt = job.BatchRunning, a.now
 	}
-	err := a.allNew(b.ID, c.Jobs)
+	err := a.checkBatchJobs(b.ID, c.Jobs)
 	if err != nil {
 		return err
 	}
 	a.lastID++
-	if err = a.newBatch(b); err != nil {
+	if err = a.insertBatch(b); err != nil {
 		return err
 	}
 	r.Jobs = make([]job.ID, len(c.Jobs))
 	for i := range c.Jobs {
 		s := &c.Jobs[i]
-		dependOnItems(s, r.Jobs)
-		if r.Jobs[i], _, err = a.add(s, 0); err != nil {
+		resolveItemDependencies(s, r.Jobs)
+		if r.Jobs[i], _, err = a.insertJob(s, 0); err != nil {
 			return err
 		}
 	}
@@ -48,83 +48,83 @@ func (a *apply) createBatch(c *command.CreateBatch, r *command.Result) error {
 	return nil
 }
 
-// allNew puts jobs into a batch that is not there yet. It refuses those whose idempotency
+// checkBatchJobs puts jobs into a batch that is not there yet. It refuses those whose idempotency
 // keys stand for other jobs: the batch would not wait for them.
-func (a *apply) allNew(batch job.ID, jobs []command.Submit) error {
+func (a *entryApplier) checkBatchJobs(batch job.ID, jobs []command.Submit) error {
 	seen := make(map[string]bool) // keys; only looked up
 	var same map[string]int       // claims; only looked up
 	for i := range jobs {
 		s := &jobs[i]
 		s.Spec.Batch = batch
-		err := a.mayTie(s, i)
+		err := a.checkRelations(s, i)
 		if err == nil {
-			same, err = sameInBatch(same, i, &s.Spec)
+			same, err = checkDuplicateInBatch(same, i, &s.Spec)
 		}
 		if err != nil {
-			return inBatch(i, err)
+			return wrapBatchItemError(i, err)
 		}
 		if s.Spec.IdempotencyKey == "" {
 			continue
 		}
-		if _, err := a.existing(s); err != nil {
-			return inBatch(i, err)
+		if _, err := a.findByIdempotencyKey(s); err != nil {
+			return wrapBatchItemError(i, err)
 		}
 		if seen[s.Spec.IdempotencyKey] {
-			return inBatch(i, refuse(errKeyReused(s.Spec.IdempotencyKey)))
+			return wrapBatchItemError(i, reject(errKeyReused(s.Spec.IdempotencyKey)))
 		}
 		seen[s.Spec.IdempotencyKey] = true
 	}
 	return nil
 }
 
-// newBatch stores a batch that was not there, and has its parent wait for it.
-func (a *apply) newBatch(b *job.Batch) error {
-	a.saveTally()
-	a.tally = b
+// insertBatch stores a batch that was not there, and has its parent wait for it.
+func (a *entryApplier) insertBatch(b *job.Batch) error {
+	a.storeOpenBatch()
+	a.openBatch = b
 	a.batches.count(b, 1)
 	a.emitBatch(job.BatchSubmitted, b, b.Description)
-	a.mayHaveEnded(b)
+	a.scheduleBatchCheck(b)
 	if b.Parent == 0 {
 		return nil
 	}
-	parent, err := a.changing(b.Parent)
+	parent, err := a.editBatch(b.Parent)
 	if parent != nil {
 		parent.Batches.Unfinished++
 	}
 	return err
 }
 
-// taking returns the batch to which somebody adds; the error is a refusal when it takes
+// requireAcceptingBatch returns the batch to which somebody adds; the error is a refusal when it takes
 // nothing from them: a closed one only takes what an attempt of one of its jobs adds, and
 // such a job keeps it from ending.
-func (a *apply) taking(id job.ID, from *command.Attempt) (*job.Batch, error) {
+func (a *entryApplier) requireAcceptingBatch(id job.ID, from *command.Attempt) (*job.Batch, error) {
 	b, err := a.findBatch(id)
 	switch {
 	case err != nil:
 		return nil, err
 	case b == nil || b.Namespace != a.namespace:
-		return nil, refuse(errNoBatch(id))
+		return nil, reject(errNoBatch(id))
 	case b.State == job.BatchOpen:
 		return b, nil
 	case b.State == job.BatchCancelling, b.State == job.BatchCancelled:
-		return nil, refuse(job.Errorf(job.Conflict, "batch_cancelled", "batch %d was cancelled, and takes nothing more", id))
+		return nil, reject(job.Errorf(job.Conflict, "batch_cancelled", "batch %d was cancelled, and takes nothing more", id))
 	case from == nil:
-		return nil, refuse(job.Errorf(job.Conflict, "batch_closed", "batch %d is closed", id).
+		return nil, reject(job.Errorf(job.Conflict, "batch_closed", "batch %d is closed", id).
 			WithHint("add to a batch before it is closed; a running job of it may add later, when it says which one it is (from)"))
 	}
-	j, err := a.attemptOf(from)
+	j, err := a.requireCallerAttempt(from)
 	if err == nil && j.Batch != id {
-		err = refuse(job.Errorf(job.Conflict, "batch_closed", "batch %d is closed, and job %d, which adds to it, is not one of its own", id, j.ID).
+		err = reject(job.Errorf(job.Conflict, "batch_closed", "batch %d is closed, and job %d, which adds to it, is not one of its own", id, j.ID).
 			WithHint("name a running job of the batch"))
 	}
 	return b, err
 }
 
-// attemptOf reads the job of an attempt, which must be the current one.
-func (a *apply) attemptOf(at *command.Attempt) (*job.Job, error) {
-	j, err := a.job(at.Job)
+// requireCallerAttempt reads the job of an attempt, which must be the current one.
+func (a *entryApplier) requireCallerAttempt(at *command.Attempt) (*job.Job, error) {
+	j, err := a.requireJob(at.Job)
 	if err == nil && (j.Namespace != a.namespace || !j.State.Active() || at.Fence != 0 && at.Fence != j.Fence) {
-		err = refuse(job.ErrStaleFence)
+		err = reject(job.ErrStaleFence)
 	}
 	return j, err
 }
@@ -135,71 +135,71 @@ func errNoBatch(id job.ID) *job.Error {
 	return &e
 }
 
-// joins refuses a new job whose batch takes none.
-func (a *apply) joins(c *command.Submit) error {
+// checkBatchAccepts refuses a new job whose batch takes none.
+func (a *entryApplier) checkBatchAccepts(c *command.Submit) error {
 	switch {
 	case c.Spec.Batch == 0:
 		return nil
 	case a.schema < schemaPolicies:
-		return refuse(command.ErrTooNew(c.Kind()))
+		return reject(command.ErrTooNew(c.Kind()))
 	}
-	_, err := a.taking(c.Spec.Batch, c.From)
+	_, err := a.requireAcceptingBatch(c.Spec.Batch, c.Caller)
 	return err
 }
 
-// sameBatch refuses a submission to a batch whose idempotency key stands for a job that is
+// checkSameBatch refuses a submission to a batch whose idempotency key stands for a job that is
 // not in it: who believes that the batch waits for the job would be wrong.
-func (a *apply) sameBatch(c *command.Submit, id job.ID) error {
+func (a *entryApplier) checkSameBatch(c *command.Submit, id job.ID) error {
 	if c.Spec.Batch == 0 {
 		return nil
 	}
-	j, err := a.find(id)
+	j, err := a.findJob(id)
 	if err != nil || j != nil && j.Batch == c.Spec.Batch {
 		return err
 	}
-	return refuse(job.Errorf(job.IdempotencyMismatch, "idempotency_key_reused", "the idempotency key %q is that of job %d, which is not in the batch", c.Spec.IdempotencyKey, id).
+	return reject(job.Errorf(job.IdempotencyMismatch, "idempotency_key_reused", "the idempotency key %q is that of job %d, which is not in the batch", c.Spec.IdempotencyKey, id).
 		WithHint("use a new key for a new job"))
 }
 
-// ownBatch reads a batch of the command's namespace; the error is a refusal when there is
+// requireBatch reads a batch of the command's namespace; the error is a refusal when there is
 // none.
-func (a *apply) ownBatch(id job.ID) (*job.Batch, error) {
+func (a *entryApplier) requireBatch(id job.ID) (*job.Batch, error) {
 	b, err := a.findBatch(id)
 	if err == nil && (b == nil || b.Namespace != a.namespace) {
-		err = refuse(errNoBatch(id))
+		err = reject(errNoBatch(id))
 	}
 	return b, err
 }
 
 // closeBatch has a batch end with the last of its jobs.
-func (a *apply) closeBatch(c *command.CloseBatch) error {
-	old, err := a.ownBatch(c.Batch)
+func (a *entryApplier) closeBatch(c *command.CloseBatch) error {
+	old, err := a.requireBatch(c.Batch)
 	if err != nil || old.State != job.BatchOpen {
 		return err
 	}
-	b, err := a.changing(c.Batch)
+	b, err := a.editBatch(c.Batch)
 	if err != nil {
 		return err
 	}
 	b.ClosedAt = a.now
-	a.turn(b, job.BatchRunning)
+	a.setBatchState(b, job.BatchRunning)
 	a.emitBatch(job.BatchClosed, b, "")
-	a.mayHaveEnded(b)
+	a.scheduleBatchCheck(b)
 	return nil
 }
 
 // cancelBatch closes a batch for good, and leaves its jobs to the leader.
-func (a *apply) cancelBatch(c *command.CancelBatch) error {
-	old, err := a.ownBatch(c.Batch)
+func (a *entryApplier) cancelBatch(c *command.CancelBatch) error {
+	old, err := a.requireBatch(c.Batch)
 	switch {
 	case err != nil:
 		return err
 	case old.State == job.BatchCancelling:
 		return nil // once is enough
 	case old.State.Ended():
-		return refuse(job.Errorf(job.Conflict, "batch_ended", "batch %d has ended: it is %s", c.Batch, old.State))
+		return reject(job.Errorf(job.Conflict, "batch_ended", "batch %d has ended: it is %s", c.Batch, old.State))
 	}
-	b, err := a.changing(c.Batch)
+	b, err := a.editBatch(c.Batch)
 	if err != nil {
 		return err
 	}
@@ -207,24 +207,24 @@ func (a *apply) cancelBatch(c *command.CancelBatch) error {
 		b.ClosedAt = a.now
 	}
 	b.CancelReason = c.Reason
-	a.turn(b, job.BatchCancelling)
+	a.setBatchState(b, job.BatchCancelling)
 	a.emitBatch(job.BatchCancelRequested, b, c.Reason)
-	a.mayHaveEnded(b)
+	a.scheduleBatchCheck(b)
 	return nil
 }
 
 // deleteBatches removes batches that have ended.
-func (a *apply) deleteBatches(c *command.DeleteBatches, r *command.Result) error {
-	a.saveTally()
+func (a *entryApplier) deleteBatches(c *command.DeleteBatches, r *command.Result) error {
+	a.storeOpenBatch()
 	for _, id := range c.Batches {
 		b, err := a.batches.Get(context.Background(), id)
 		if err != nil {
 			return err
 		}
-		if b == nil || !c.Anywhere && b.Namespace != a.namespace {
+		if b == nil || !c.AllNamespaces && b.Namespace != a.namespace {
 			continue
 		}
-		if orphan := c.Anywhere && !a.hasNamespace(b.Namespace); !orphan && (!b.State.Ended() || b.Unfinished() > 0) {
+		if orphan := c.AllNamespaces && !a.hasNamespace(b.Namespace); !orphan && (!b.State.Ended() || b.Unfinished() > 0) {
 			continue
 		}
 		a.batches.Remove(id)
@@ -237,7 +237,7 @@ func (a *apply) deleteBatches(c *command.DeleteBatches, r *command.Result) error
 }
 
 // emitBatch appends an event about a batch.
-func (a *apply) emitBatch(t job.EventType, b *job.Batch, text string) {
+func (a *entryApplier) emitBatch(t job.EventType, b *job.Batch, text string) {
 	e := a.emit(t, job.KeyOf(b.Namespace, ""), text)
 	e.Subject.ID = b.ID
 }

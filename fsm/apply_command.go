@@ -6,85 +6,85 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// applier applies commands of one kind. It returns a refusal before it has changed
+// commandHandler applies commands of one kind. It returns a refusal before it has changed
 // anything, or changes everything.
-type applier func(*apply, command.Command, *command.Result) error
+type commandHandler func(*entryApplier, command.Command, *command.Result) error
 
-// appliers has one for every kind of command.
-var appliers = [...]applier{
-	command.KindSubmit:           answering((*apply).submit),
-	command.KindSubmitAll:        answering((*apply).submitAll),
-	command.KindReady:            answering((*apply).ready),
-	command.KindDispatch:         answering((*apply).dispatch),
-	command.KindStart:            answering((*apply).start),
-	command.KindProgress:         answering((*apply).progress),
-	command.KindAppendLog:        answering((*apply).appendLog),
-	command.KindFinish:           answering((*apply).finish),
-	command.KindCancel:           answering((*apply).cancel),
-	command.KindExpire:           answering((*apply).expire),
-	command.KindRetry:            answering((*apply).retry),
-	command.KindPromote:          answering((*apply).promote),
-	command.KindRedrive:          answering((*apply).redrive),
-	command.KindDelete:           answering((*apply).delete),
-	command.KindSetQueue:         applying((*apply).setQueue),
-	command.KindSetAgent:         applying((*apply).setAgent),
-	command.KindAgentGone:        applying((*apply).agentGone),
-	command.KindForgetAgents:     answering((*apply).forgetAgents),
-	command.KindInit:             applying((*apply).initialize),
-	command.KindMigrate:          applying((*apply).migrateSchema),
-	command.KindTrimFeed:         applying((*apply).trimFeed),
-	command.KindSetSchedule:      answering((*apply).setSchedule),
-	command.KindPauseSchedule:    applying((*apply).pauseSchedule),
-	command.KindDeleteSchedule:   applying((*apply).deleteSchedule),
-	command.KindTick:             answering((*apply).tick),
-	command.KindReportTicks:      applying((*apply).reportTicks),
-	command.KindRunSchedule:      answering((*apply).runSchedule),
-	command.KindSetSettings:      applying((*apply).setSettings),
-	command.KindNarrowLease:      applying((*apply).narrowLease),
-	command.KindDeleteQueue:      applying((*apply).deleteQueue),
-	command.KindSetNamespace:     answering((*apply).setNamespace),
-	command.KindDeleteNamespace:  applying((*apply).deleteNamespace),
-	command.KindCreateBatch:      answering((*apply).createBatch),
-	command.KindCloseBatch:       applying((*apply).closeBatch),
-	command.KindCancelBatch:      applying((*apply).cancelBatch),
-	command.KindDeleteBatches:    answering((*apply).deleteBatches),
-	command.KindVerify:           applying((*apply).wantHash),
-	command.KindRelease:          applying((*apply).release),
-	command.KindSetType:          answering((*apply).setType),
-	command.KindDeleteType:       applying((*apply).deleteType),
-	command.KindPauseType:        applying((*apply).pauseType),
-	command.KindPauseJob:         answering((*apply).pauseJob),
-	command.KindSetRetention:     applying((*apply).setRetention),
-	command.KindSetJob:           answering((*apply).setJob),
-	command.KindStartOperation:   answering((*apply).startOperation),
-	command.KindStepOperation:    answering((*apply).stepOperation),
-	command.KindEndOperation:     answering((*apply).endOperation),
-	command.KindForgetOperations: answering((*apply).forgetOperations),
-	command.KindSetLimit:         answering((*apply).setLimit),
-	command.KindDeleteLimit:      applying((*apply).deleteLimit),
-	command.KindForgetRates:      applying((*apply).forgetRates),
-	command.KindForgetSticky:     applying((*apply).forgetSticky),
-	command.KindSaveCheckpoint:   applying((*apply).saveCheckpoint),
-	command.KindPauseLimit:       applying((*apply).pauseLimit),
-	command.KindLabelAgents:      answering((*apply).labelAgents),
-	command.KindCordonAgents:     answering((*apply).cordonAgents),
-	command.KindOrderAgents:      answering((*apply).orderAgents),
-	command.KindChangeTwin:       answering((*apply).changeTwin),
-	command.KindSaveStep:         applying((*apply).saveStep),
-	command.KindSignalJob:        answering((*apply).signalJob),
-	command.KindDeleteTwin:       applying((*apply).deleteTwin),
-	command.KindSetWorkflow:      answering((*apply).setWorkflow),
-	command.KindDeleteWorkflow:   applying((*apply).deleteWorkflow),
-	command.KindStartRun:         answering((*apply).startRun),
-	command.KindTellRun:          answering((*apply).tellRun),
-	command.KindAdvanceRun:       answering((*apply).advanceRun),
-	command.KindDeleteRuns:       answering((*apply).deleteRuns),
-	command.KindSeenEvents:       applying((*apply).seenEvents),
+// commandHandlers has one for every kind of command.
+var commandHandlers = [...]commandHandler{
+	command.KindSubmit:           withResult((*entryApplier).submitJob),
+	command.KindSubmitAll:        withResult((*entryApplier).submitAll),
+	command.KindReady:            withResult((*entryApplier).markJobsReady),
+	command.KindDispatch:         withResult((*entryApplier).dispatchJob),
+	command.KindStart:            withResult((*entryApplier).startAttempt),
+	command.KindProgress:         withResult((*entryApplier).recordProgress),
+	command.KindAppendLog:        withResult((*entryApplier).appendLog),
+	command.KindFinish:           withResult((*entryApplier).finishAttempt),
+	command.KindCancel:           withResult((*entryApplier).cancelJob),
+	command.KindExpire:           withResult((*entryApplier).expireJob),
+	command.KindRetry:            withResult((*entryApplier).retryJob),
+	command.KindPromote:          withResult((*entryApplier).promoteJob),
+	command.KindRedrive:          withResult((*entryApplier).redriveJobs),
+	command.KindDelete:           withResult((*entryApplier).deleteJobs),
+	command.KindSetQueue:         withoutResult((*entryApplier).setQueue),
+	command.KindSetAgent:         withoutResult((*entryApplier).setAgent),
+	command.KindAgentGone:        withoutResult((*entryApplier).agentGone),
+	command.KindForgetAgents:     withResult((*entryApplier).deleteAgents),
+	command.KindInit:             withoutResult((*entryApplier).initCluster),
+	command.KindMigrate:          withoutResult((*entryApplier).migrateSchema),
+	command.KindTrimFeed:         withoutResult((*entryApplier).trimFeed),
+	command.KindSetSchedule:      withResult((*entryApplier).setSchedule),
+	command.KindPauseSchedule:    withoutResult((*entryApplier).pauseSchedule),
+	command.KindDeleteSchedule:   withoutResult((*entryApplier).deleteSchedule),
+	command.KindTick:             withResult((*entryApplier).recordTick),
+	command.KindReportTicks:      withoutResult((*entryApplier).reportTicks),
+	command.KindRunSchedule:      withResult((*entryApplier).runSchedule),
+	command.KindSetSettings:      withoutResult((*entryApplier).setSettings),
+	command.KindNarrowLease:      withoutResult((*entryApplier).narrowLease),
+	command.KindDeleteQueue:      withoutResult((*entryApplier).deleteQueue),
+	command.KindSetNamespace:     withResult((*entryApplier).setNamespace),
+	command.KindDeleteNamespace:  withoutResult((*entryApplier).deleteNamespace),
+	command.KindCreateBatch:      withResult((*entryApplier).createBatch),
+	command.KindCloseBatch:       withoutResult((*entryApplier).closeBatch),
+	command.KindCancelBatch:      withoutResult((*entryApplier).cancelBatch),
+	command.KindDeleteBatches:    withResult((*entryApplier).deleteBatches),
+	command.KindVerify:           withoutResult((*entryApplier).requestVerification),
+	command.KindRelease:          withoutResult((*entryApplier).releaseDependents),
+	command.KindSetType:          withResult((*entryApplier).setType),
+	command.KindDeleteType:       withoutResult((*entryApplier).deleteType),
+	command.KindPauseType:        withoutResult((*entryApplier).pauseType),
+	command.KindPauseJob:         withResult((*entryApplier).pauseJob),
+	command.KindSetRetention:     withoutResult((*entryApplier).setRetention),
+	command.KindSetJob:           withResult((*entryApplier).setJob),
+	command.KindStartOperation:   withResult((*entryApplier).startOperation),
+	command.KindStepOperation:    withResult((*entryApplier).stepOperation),
+	command.KindEndOperation:     withResult((*entryApplier).endOperation),
+	command.KindForgetOperations: withResult((*entryApplier).deleteOperations),
+	command.KindSetLimit:         withResult((*entryApplier).setLimit),
+	command.KindDeleteLimit:      withoutResult((*entryApplier).deleteLimit),
+	command.KindForgetRates:      withoutResult((*entryApplier).pruneRates),
+	command.KindForgetSticky:     withoutResult((*entryApplier).pruneStickyKeys),
+	command.KindSaveCheckpoint:   withoutResult((*entryApplier).saveCheckpoint),
+	command.KindPauseLimit:       withoutResult((*entryApplier).pauseLimit),
+	command.KindLabelAgents:      withResult((*entryApplier).labelAgents),
+	command.KindCordonAgents:     withResult((*entryApplier).cordonAgents),
+	command.KindOrderAgents:      withResult((*entryApplier).orderAgents),
+	command.KindChangeTwin:       withResult((*entryApplier).changeTwin),
+	command.KindSaveStep:         withoutResult((*entryApplier).saveStep),
+	command.KindSignalJob:        withResult((*entryApplier).signalJob),
+	command.KindDeleteTwin:       withoutResult((*entryApplier).deleteTwin),
+	command.KindSetWorkflow:      withResult((*entryApplier).setWorkflow),
+	command.KindDeleteWorkflow:   withoutResult((*entryApplier).deleteWorkflow),
+	command.KindStartRun:         withResult((*entryApplier).startRun),
+	command.KindTellRun:          withResult((*entryApplier).sendRunMessage),
+	command.KindAdvanceRun:       withResult((*entryApplier).advanceRun),
+	command.KindDeleteRuns:       withResult((*entryApplier).deleteRuns),
+	command.KindSeenEvents:       withoutResult((*entryApplier).advanceTriggerCursors),
 }
 
-// answering makes an applier of a function that fills in the result.
-func answering[C command.Command](f func(*apply, C, *command.Result) error) applier {
-	return func(a *apply, c command.Command, r *command.Result) error {
+// withResult makes an applier of a function that fills in the result.
+func withResult[C command.Command](f func(*entryApplier, C, *command.Result) error) commandHandler {
+	return func(a *entryApplier, c command.Command, r *command.Result) error {
 		own, ok := c.(C)
 		if !ok {
 			return errUnknownCommand(c)
@@ -93,25 +93,25 @@ func answering[C command.Command](f func(*apply, C, *command.Result) error) appl
 	}
 }
 
-// applying makes an applier of a function whose success says everything.
-func applying[C command.Command](f func(*apply, C) error) applier {
-	return answering(func(a *apply, c C, _ *command.Result) error { return f(a, c) })
+// withoutResult makes an applier of a function whose success says everything.
+func withoutResult[C command.Command](f func(*entryApplier, C) error) commandHandler {
+	return withResult(func(a *entryApplier, c C, _ *command.Result) error { return f(a, c) })
 }
 
-// command applies one command.
-func (a *apply) command(it *command.Item, r *command.Result) error {
+// applyCommand applies one command.
+func (a *entryApplier) applyCommand(it *command.Item, r *command.Result) error {
 	if !a.hasNamespace(it.Namespace) {
-		return refuse(ErrNoNamespace(it.Namespace))
+		return reject(ErrNoNamespace(it.Namespace))
 	}
 	c := it.Command
 	k := c.Kind()
-	if int(k) >= len(appliers) || appliers[k] == nil {
+	if int(k) >= len(commandHandlers) || commandHandlers[k] == nil {
 		return errUnknownCommand(c)
 	}
-	if a.schema < a.newest && a.schema < command.Since(c) {
-		return refuse(command.ErrTooNew(k))
+	if a.schema < a.newestSchema && a.schema < command.Since(c) {
+		return reject(command.ErrTooNew(k))
 	}
-	return appliers[k](a, c, r)
+	return commandHandlers[k](a, c, r)
 }
 
 func errUnknownCommand(c command.Command) error {

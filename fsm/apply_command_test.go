@@ -8,34 +8,34 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// TestAppliers proves that every kind of command is applied, by the function for its
+// TestEveryCommandHasHandler proves that every kind of command is applied, by the function for its
 // type: with another one it would stop the machine.
-func TestAppliers(t *testing.T) {
+func TestEveryCommandHasHandler(t *testing.T) {
 	t.Parallel()
-	single(t)
-	if n := len(command.Kinds()) + 1; len(appliers) != n {
-		t.Errorf("%d appliers, want %d", len(appliers), n)
+	skipIfShort(t)
+	if n := len(command.Kinds()) + 1; len(commandHandlers) != n {
+		t.Errorf("%d appliers, want %d", len(commandHandlers), n)
 	}
 	for _, k := range command.Kinds() {
 		b := setup(t, Config{})
-		b.configure("lease", 20_000) // the newest schema
+		b.setSetting("lease", 20_000) // the newest schema
 		b.apply(command.New(k))
 	}
 }
 
-// TestNewKinds lets a database of each schema meet what came with later ones.
-func TestNewKinds(t *testing.T) {
+// TestCommandsRequireTheirSchema lets a database of each schema meet what came with later ones.
+func TestCommandsRequireTheirSchema(t *testing.T) {
 	t.Parallel()
 	for schema := 1; schema <= NewestSchema; schema++ {
 		b := setup(t, Config{})
 		if schema > 1 {
-			b.do(&command.Migrate{To: schema})
+			b.mustApply(&command.Migrate{To: schema})
 		}
 		for _, k := range command.Kinds() {
 			if k == command.KindMigrate || k.Since() <= schema {
 				continue
 			}
-			b.refused(command.New(k), "schema_too_old")
+			b.mustReject(command.New(k), "schema_too_old")
 		}
 	}
 	for _, k := range command.Kinds() {
@@ -45,11 +45,11 @@ func TestNewKinds(t *testing.T) {
 	}
 }
 
-func TestScope(t *testing.T) {
+func TestCommandNamespaceAndActor(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
-	b.configure("lease", 20_000)
-	one := func(it command.Item) command.Result { return b.items(it)[0] }
+	b.setSetting("lease", 20_000)
+	one := func(it command.Item) command.Result { return b.applyItems(it)[0] }
 
 	t.Run("another namespace than the default is refused, and again when it is repeated", func(t *testing.T) {
 		it := command.Item{Namespace: "other", Command: &command.SetQueue{Queue: "q", Paused: true}, Request: command.NewRequest("r")}
@@ -65,7 +65,7 @@ func TestScope(t *testing.T) {
 	t.Run("who paused a queue", func(t *testing.T) {
 		pause := &command.SetQueue{Queue: "q", Paused: true}
 		// Every item has its own actor, whatever was applied before it.
-		b.items(command.Item{Namespace: job.DefaultNamespace, Actor: "ci", Command: pause}, command.Item{Command: &command.SetQueue{Queue: "q2", Paused: true}})
+		b.applyItems(command.Item{Namespace: job.DefaultNamespace, Actor: "ci", Command: pause}, command.Item{Command: &command.SetQueue{Queue: "q2", Paused: true}})
 		for name, want := range map[string]string{"q": "ci", "q2": ""} {
 			if q, err := b.m.Queue(job.Key(name)); err != nil || !q.Paused || q.PausedBy != want {
 				t.Errorf("queue %+v, %v", q, err)
@@ -81,7 +81,7 @@ func TestScope(t *testing.T) {
 		}
 	})
 	t.Run("who paused a schedule", func(t *testing.T) {
-		b.do(&command.SetSchedule{Name: "s"})
+		b.mustApply(&command.SetSchedule{Name: "s"})
 		for _, paused := range []bool{true, false} {
 			if r := one(command.Item{Actor: "ci", Command: &command.PauseSchedule{Name: "s", Paused: paused}}); r.Err != nil {
 				t.Fatal(r.Err)

@@ -18,12 +18,12 @@ type Digest struct {
 // extendDigest adds the entry's results, events and allocated IDs to the digest. It leaves out
 // payloads and messages to stay cheap; Hash covers those. Nodes compare digests across builds, so
 // a change here needs a new cluster version.
-func (a *apply) extendDigest(term uint64, results []command.Result) {
-	sum := digestSum(a.digest.Sum).add(a.index).add(uint64(a.lastID)).add(uint64(a.lastChunk))
+func (a *entryApplier) extendDigest(term uint64, results []command.Result) {
+	sum := digestSum(a.digest.Sum).add(a.index).add(uint64(a.lastID)).add(uint64(a.lastChunkID))
 	for i := range results {
 		r := &results[i]
 		sum = sum.add(r.Index).add(uint64(r.Job)).add(uint64(r.Run)).add(uint64(r.Count)).add(uint64(r.LogSeq))
-		sum = sum.add(uint64(r.Joined)<<4 | bit(r.Existing)<<3 | bit(r.Dispatched)<<2 | bit(r.Turned)<<1 | bit(r.Repeated))
+		sum = sum.add(uint64(r.Joined)<<4 | boolBit(r.Existing)<<3 | boolBit(r.Dispatched)<<2 | boolBit(r.Transitioned)<<1 | boolBit(r.Replayed))
 		for _, id := range r.Jobs {
 			sum = sum.add(uint64(id))
 		}
@@ -53,7 +53,7 @@ func (c digestSum) add(x uint64) digestSum {
 	return c ^ c>>32
 }
 
-func bit(b bool) uint64 {
+func boolBit(b bool) uint64 {
 	if b {
 		return 1
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-func (b *bundle) digest() Digest { return b.m.Digest(math.MaxUint64) }
+func (b *harness) digest() Digest { return b.m.Digest(math.MaxUint64) }
 
 // See TestReplicas for equal digests across flushes, restarts and snapshots.
 func TestDigest(t *testing.T) {
@@ -17,8 +17,8 @@ func TestDigest(t *testing.T) {
 	t.Run("a damaged idempotency key changes it permanently", func(t *testing.T) {
 		sound, damaged := setupNewest(t), setupNewest(t)
 		both := func(c command.Command) (equal bool) {
-			sound.do(c)
-			damaged.do(c)
+			sound.mustApply(c)
+			damaged.mustApply(c)
 			return sound.digest() == damaged.digest()
 		}
 		both(keyed)
@@ -34,13 +34,13 @@ func TestDigest(t *testing.T) {
 	})
 	t.Run("it starts at the migration", func(t *testing.T) {
 		b := setup(t, Config{})
-		b.do(&command.Migrate{To: schemaDigest - 1})
-		b.do(keyed)
+		b.mustApply(&command.Migrate{To: schemaDigest - 1})
+		b.mustApply(keyed)
 		b.reopen()
 		if got := b.digest(); got != (Digest{}) {
 			t.Errorf("the digest before the migration is %+v", got)
 		}
-		b.do(&command.Migrate{To: schemaDigest})
+		b.mustApply(&command.Migrate{To: schemaDigest})
 		if got := b.digest(); got.Index != b.index || got.Term != 1 {
 			t.Errorf("the digest after the migration at %d is %+v", b.index, got)
 		}
@@ -48,7 +48,7 @@ func TestDigest(t *testing.T) {
 	t.Run("a marker does not move it", func(t *testing.T) {
 		b := setupNewest(t)
 		want := b.digest()
-		b.mark(b.index + 5)
+		b.markSnapshot(b.index + 5)
 		b.reopen()
 		if got := b.digest(); got != want {
 			t.Errorf("got %+v, want %+v", got, want)
@@ -56,8 +56,8 @@ func TestDigest(t *testing.T) {
 	})
 	t.Run("a restore clears it", func(t *testing.T) {
 		source, target := setupNewest(t), setupNewest(t)
-		source.do(keyed)
-		if _, err := target.m.Install(t.Context(), source.backup(), Marker{Index: 10, Term: 1}); err != nil {
+		source.mustApply(keyed)
+		if _, err := target.m.Install(t.Context(), source.backup(), SnapshotMarker{Index: 10, Term: 1}); err != nil {
 			t.Fatal(err)
 		}
 		if got := target.digest(); got != (Digest{}) {
@@ -83,7 +83,7 @@ func TestDigestHistory(t *testing.T) {
 
 // BenchmarkDigest measures the digest's share of BenchmarkApply: three results and three events per job.
 func BenchmarkDigest(b *testing.B) {
-	a := apply{state: new(state), events: make([]job.Event, 3*jobsPerEntry)}
+	a := entryApplier{state: new(state), events: make([]job.Event, 3*jobsPerEntry)}
 	for i := range a.events {
 		a.events[i].Row = new(job.Job)
 	}

@@ -5,48 +5,48 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// ready makes jobs pending whose time has come.
-func (a *apply) ready(c *command.Ready, r *command.Result) error {
+// markJobsReady makes jobs pending whose time has come.
+func (a *entryApplier) markJobsReady(c *command.Ready, r *command.Result) error {
 	for _, id := range c.Jobs {
-		old, err := a.find(id)
+		old, err := a.findJob(id)
 		if err != nil {
 			return err
 		}
 		// A job may have been scheduled anew, for later, since the leader looked.
-		if old == nil || !job.TransitionAllowed(old.State, job.ActReady, job.Pending) || readyAt(old) > a.now {
+		if old == nil || !job.TransitionAllowed(old.State, job.ActReady, job.Pending) || indexedReadyAt(old) > a.now {
 			continue
 		}
 		if old.Paused != nil {
-			a.resume(old, "its pause is over")
+			a.resumeJob(old, "its pause is over")
 			r.Count++
 			continue
 		}
 		j := new(*old)
 		j.State = job.Pending
-		a.store(old, j)
+		a.storeJob(old, j)
 		a.emitJob(job.JobReady, j)
 		r.Count++
 	}
 	return nil
 }
 
-// jobAt reads a job of the command's namespace; the error is a refusal when there is none,
+// requireJobAtRev reads a job of the command's namespace; the error is a refusal when there is none,
 // or when rev is neither zero nor its revision.
-func (a *apply) jobAt(id job.ID, rev uint64) (*job.Job, error) {
-	j, err := a.job(id)
+func (a *entryApplier) requireJobAtRev(id job.ID, rev uint64) (*job.Job, error) {
+	j, err := a.requireJob(id)
 	if err == nil && j.Namespace != a.namespace {
-		return nil, refuse(job.ErrJobNotFound)
+		return nil, reject(job.ErrJobNotFound)
 	}
 	if err == nil && rev != 0 && rev != j.Rev {
-		err = refuse(job.Errorf(job.Conflict, "revision_conflict", "job %d was changed meanwhile, its revision is %d", id, j.Rev).
+		err = reject(job.Errorf(job.Conflict, "revision_conflict", "job %d was changed meanwhile, its revision is %d", id, j.Rev).
 			WithHint("read it again, and decide by what it is now"))
 	}
 	return j, err
 }
 
-// cancel ends a waiting job, and asks an active one to stop.
-func (a *apply) cancel(c *command.Cancel, r *command.Result) error {
-	old, err := a.jobAt(c.Job, c.Rev)
+// cancelJob ends a waiting job, and asks an active one to stop.
+func (a *entryApplier) cancelJob(c *command.Cancel, r *command.Result) error {
+	old, err := a.requireJobAtRev(c.Job, c.Rev)
 	if err != nil {
 		return err
 	}
@@ -56,51 +56,51 @@ func (a *apply) cancel(c *command.Cancel, r *command.Result) error {
 	switch {
 	case job.TransitionAllowed(old.State, job.ActCancel, job.Cancelled):
 		j.State, j.FinishedAt = job.Cancelled, a.now
-		a.store(old, j)
-		a.emitJob(job.JobCancelled, j).Detail = detail(c.Reason)
+		a.storeJob(old, j)
+		a.emitJob(job.JobCancelled, j).Detail = truncateDetail(c.Reason)
 	case job.TransitionAllowed(old.State, job.ActCancel, old.State):
 		if old.CancelRequested {
 			return nil // once is enough
 		}
 		j.CancelRequested = true
-		a.store(old, j)
-		a.emitAttempt(job.JobCancelRequested, j).Detail = detail(c.Reason)
+		a.storeJob(old, j)
+		a.emitAttempt(job.JobCancelRequested, j).Detail = truncateDetail(c.Reason)
 	default:
-		return refuse(job.WrongStateError(c.Job, old.State, job.ActCancel))
+		return reject(job.WrongStateError(c.Job, old.State, job.ActCancel))
 	}
 	return nil
 }
 
-// expire ends a job that was not started by its deadline.
-func (a *apply) expire(c *command.Expire, r *command.Result) error {
-	old, err := a.job(c.Job)
+// expireJob ends a job that was not started by its deadline.
+func (a *entryApplier) expireJob(c *command.Expire, r *command.Result) error {
+	old, err := a.requireJob(c.Job)
 	if err != nil {
 		return err
 	}
 	if !job.TransitionAllowed(old.State, job.ActExpire, job.Expired) {
-		return refuse(job.WrongStateError(c.Job, old.State, job.ActExpire))
+		return reject(job.WrongStateError(c.Job, old.State, job.ActExpire))
 	}
-	if d := deadline(old); d == 0 || d > a.now {
-		return refuse(job.Errorf(job.Conflict, "not_expired", "job %d has no deadline that has passed", c.Job))
+	if d := startDeadline(old); d == 0 || d > a.now {
+		return reject(job.Errorf(job.Conflict, "not_expired", "job %d has no deadline that has passed", c.Job))
 	}
 	j := new(*old)
 	j.State, j.FinishedAt = job.Expired, a.now
-	a.store(old, j)
+	a.storeJob(old, j)
 	a.emitJob(job.JobExpired, j)
 	r.Job = j.ID
 	return nil
 }
 
-// retry makes an ended job run again, or one between two attempts run now.
-func (a *apply) retry(c *command.Retry, r *command.Result) error {
-	old, err := a.jobAt(c.Job, c.Rev)
+// retryJob makes an ended job run again, or one between two attempts run now.
+func (a *entryApplier) retryJob(c *command.Retry, r *command.Result) error {
+	old, err := a.requireJobAtRev(c.Job, c.Rev)
 	if err != nil {
 		return err
 	}
 	if !job.TransitionAllowed(old.State, job.ActRetry, job.Pending) {
-		return refuse(job.WrongStateError(c.Job, old.State, job.ActRetry))
+		return reject(job.WrongStateError(c.Job, old.State, job.ActRetry))
 	}
-	if err := notPaused(old); err != nil {
+	if err := rejectIfPaused(old); err != nil {
 		return err
 	}
 	if old.RunStep != nil && old.State.Terminal() {
@@ -109,27 +109,27 @@ func (a *apply) retry(c *command.Retry, r *command.Result) error {
 	if old.Unadmitted {
 		return errUnadmitted(old)
 	}
-	other, err := a.successor(old)
+	other, err := a.findSuccessor(old)
 	if err == nil && other != 0 {
 		err = errNotUnique(other, "has taken the place of job %d", old.ID)
 	}
 	if err != nil {
 		return err
 	}
-	j, err := a.again(old)
+	j, err := a.resetForRetry(old)
 	if err != nil {
 		return err
 	}
-	a.store(old, j)
+	a.storeJob(old, j)
 	a.emitJob(job.JobRetried, j)
 	r.Job = j.ID
 	return nil
 }
 
-// again returns a version of a job that is pending now. One that had ended gets a
+// resetForRetry returns a version of a job that is pending now. One that had ended gets a
 // full set of attempts; what it did before stays in its history. If it ended while it waited
 // for others it waits for them again.
-func (a *apply) again(old *job.Job) (*job.Job, error) {
+func (a *entryApplier) resetForRetry(old *job.Job) (*job.Job, error) {
 	j := new(*old)
 	j.State, j.ReadyAt = job.Pending, a.now
 	if !old.State.Terminal() {
@@ -138,54 +138,54 @@ func (a *apply) again(old *job.Job) (*job.Job, error) {
 	j.FinishedAt = 0
 	j.Failures, j.Lost, j.Snoozed = 0, 0, 0
 	j.CancelReason = ""
-	if j.ExpiresAt != 0 && j.ExpiresAt <= a.clock {
+	if j.ExpiresAt != 0 && j.ExpiresAt <= a.leaderClock {
 		j.MutableSpec().ExpiresAt = 0 // else it would expire at once
 	}
 	if len(old.WaitingFor) == 0 {
 		return j, nil
 	}
-	return j, a.depend(j, old.WaitingFor, true)
+	return j, a.linkDependencies(j, old.WaitingFor, true)
 }
 
-// promote makes a delayed job run now.
-func (a *apply) promote(c *command.Promote, r *command.Result) error {
-	old, err := a.jobAt(c.Job, c.Rev)
+// promoteJob makes a delayed job run now.
+func (a *entryApplier) promoteJob(c *command.Promote, r *command.Result) error {
+	old, err := a.requireJobAtRev(c.Job, c.Rev)
 	if err != nil {
 		return err
 	}
 	if !job.TransitionAllowed(old.State, job.ActPromote, job.Pending) {
-		return refuse(job.WrongStateError(c.Job, old.State, job.ActPromote))
+		return reject(job.WrongStateError(c.Job, old.State, job.ActPromote))
 	}
-	if err := notPaused(old); err != nil {
+	if err := rejectIfPaused(old); err != nil {
 		return err
 	}
 	j := new(*old)
 	j.State, j.ReadyAt = job.Pending, a.now
-	a.store(old, j)
+	a.storeJob(old, j)
 	a.emitJob(job.JobPromoted, j)
 	r.Job = j.ID
 	return nil
 }
 
-// redrive takes jobs out of the dead letters. It passes over steps of runs: see errStepOfRun.
+// redriveJobs takes jobs out of the dead letters. It passes over steps of runs: see errStepOfRun.
 // It also skips unadmitted jobs: see errUnadmitted.
-func (a *apply) redrive(c *command.Redrive, r *command.Result) error {
+func (a *entryApplier) redriveJobs(c *command.Redrive, r *command.Result) error {
 	r.Jobs = c.Jobs // of use to a request that is repeated
 	for _, id := range c.Jobs {
-		old, err := a.find(id)
+		old, err := a.findJob(id)
 		if err != nil {
 			return err
 		}
 		if old == nil || old.Namespace != a.namespace || old.RunStep != nil || old.Unadmitted || !job.TransitionAllowed(old.State, job.ActRedrive, job.Pending) {
 			continue
 		}
-		if other, err := a.successor(old); err != nil || other != 0 {
+		if other, err := a.findSuccessor(old); err != nil || other != 0 {
 			if err != nil {
 				return err
 			}
 			continue
 		}
-		j, err := a.again(old)
+		j, err := a.resetForRetry(old)
 		if err != nil {
 			return err
 		}
@@ -196,21 +196,21 @@ func (a *apply) redrive(c *command.Redrive, r *command.Result) error {
 		if c.Queue != "" {
 			j.MutableSpec().Queue = c.Queue
 		}
-		a.store(old, j)
+		a.storeJob(old, j)
 		a.emitJob(job.JobRedriven, j)
 		r.Count++
-		if err := a.followUp(); err != nil { // the next one may be the same
+		if err := a.drainFollowUps(); err != nil { // the next one may be the same
 			return err
 		}
 	}
 	return nil
 }
 
-// delete removes ended jobs with all that belongs to them.
-func (a *apply) delete(c *command.Delete, r *command.Result) error {
+// deleteJobs removes ended jobs with all that belongs to them.
+func (a *entryApplier) deleteJobs(c *command.Delete, r *command.Result) error {
 	r.Jobs = c.Jobs // of use to a request that is repeated
 	for _, id := range c.Jobs {
-		old, err := a.find(id)
+		old, err := a.findJob(id)
 		if err != nil {
 			return err
 		}
@@ -221,17 +221,17 @@ func (a *apply) delete(c *command.Delete, r *command.Result) error {
 			continue // others wait until it has been run again
 		}
 		for i := range old.Attempts {
-			if err := a.dropLog(id, &old.Attempts[i]); err != nil {
+			if err := a.deleteLog(id, &old.Attempts[i]); err != nil {
 				return err
 			}
 		}
-		if err := a.forgetClaim(old); err != nil {
+		if err := a.deleteDedupKey(old); err != nil {
 			return err
 		}
 		if old.IdempotencyKey != "" {
 			a.keys.Remove(job.KeyOf(old.Namespace, old.IdempotencyKey))
 		}
-		a.move(old, nil)
+		a.updateCounters(old, nil)
 		a.jobs.Remove(id)
 		e := a.emitJob(job.JobDeleted, old)
 		e.State, e.Row = 0, nil

@@ -12,11 +12,11 @@ func TestReady(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	at := b.now.Add(job.Second)
-	due := b.do(submission(func(x *job.Spec) { x.RunAt = at })).Job
-	later := b.do(submission(func(x *job.Spec) { x.RunAt = at.Add(job.Hour) })).Job
-	pending := b.do(submission(nil)).Job
+	due := b.mustApply(submission(func(x *job.Spec) { x.RunAt = at })).Job
+	later := b.mustApply(submission(func(x *job.Spec) { x.RunAt = at.Add(job.Hour) })).Job
+	pending := b.mustApply(submission(nil)).Job
 	b.now = at
-	if r := b.do(&command.Ready{Jobs: []job.ID{due, later, pending, 99}}); r.Count != 1 {
+	if r := b.mustApply(&command.Ready{Jobs: []job.ID{due, later, pending, 99}}); r.Count != 1 {
 		t.Errorf("counted %d", r.Count)
 	}
 	if j := b.job(due); j.State != job.Pending || j.ReadyAt != at {
@@ -31,10 +31,10 @@ func TestCancel(t *testing.T) {
 	t.Parallel()
 	t.Run("a running job is asked once", func(t *testing.T) {
 		b := setup(t, Config{})
-		id := b.do(submission(nil)).Job
+		id := b.mustApply(submission(nil)).Job
 		f := b.dispatch(id)
-		b.do(&command.Cancel{Job: id, Reason: "a"})
-		b.do(&command.Cancel{Job: id, Reason: "b"})
+		b.mustApply(&command.Cancel{Job: id, Reason: "a"})
+		b.mustApply(&command.Cancel{Job: id, Reason: "b"})
 		j := b.job(id)
 		if !j.CancelRequested || j.CancelReason != "a" || j.State != job.Dispatched {
 			t.Errorf("got %+v", j)
@@ -49,7 +49,7 @@ func TestCancel(t *testing.T) {
 	})
 	t.Run("an unknown job is not found", func(t *testing.T) {
 		b := setup(t, Config{})
-		b.refused(&command.Cancel{Job: 5}, "job_not_found")
+		b.mustReject(&command.Cancel{Job: 5}, "job_not_found")
 	})
 }
 
@@ -57,35 +57,35 @@ func TestCancel(t *testing.T) {
 func TestJobRevision(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
-	id := b.do(submission(func(x *job.Spec) { x.RunAt = b.now.Add(job.Hour) })).Job
+	id := b.mustApply(submission(func(x *job.Spec) { x.RunAt = b.now.Add(job.Hour) })).Job
 	rev := b.job(id).Rev
-	b.refused(&command.Promote{Job: id, Rev: rev + 1}, "revision_conflict")
-	b.do(&command.Promote{Job: id, Rev: rev})
-	b.refused(&command.Cancel{Job: id, Rev: rev}, "revision_conflict")
-	b.do(&command.Cancel{Job: id, Rev: rev + 1})
-	b.refused(&command.Retry{Job: id, Rev: rev + 1}, "revision_conflict")
-	b.refused(&command.Retry{Job: 99, Rev: 1}, "job_not_found")
+	b.mustReject(&command.Promote{Job: id, Rev: rev + 1}, "revision_conflict")
+	b.mustApply(&command.Promote{Job: id, Rev: rev})
+	b.mustReject(&command.Cancel{Job: id, Rev: rev}, "revision_conflict")
+	b.mustApply(&command.Cancel{Job: id, Rev: rev + 1})
+	b.mustReject(&command.Retry{Job: id, Rev: rev + 1}, "revision_conflict")
+	b.mustReject(&command.Retry{Job: 99, Rev: 1}, "job_not_found")
 	if j := b.job(id); j.State != job.Cancelled || j.Rev != rev+2 {
 		t.Errorf("it is %s at revision %d", j.State, j.Rev)
 	}
-	b.do(&command.Retry{Job: id, Rev: rev + 2})
+	b.mustApply(&command.Retry{Job: id, Rev: rev + 2})
 }
 
 func TestExpire(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
-	none := b.do(submission(nil)).Job
-	b.refused(&command.Expire{Job: none}, "not_expired")
-	soon := b.do(submission(func(x *job.Spec) { x.ExpiresAt = b.now.Add(job.Hour) })).Job
-	b.refused(&command.Expire{Job: soon}, "not_expired")
-	begun := b.do(submission(func(x *job.Spec) { x.ExpiresAt = b.now + 5 })).Job
+	none := b.mustApply(submission(nil)).Job
+	b.mustReject(&command.Expire{Job: none}, "not_expired")
+	soon := b.mustApply(submission(func(x *job.Spec) { x.ExpiresAt = b.now.Add(job.Hour) })).Job
+	b.mustReject(&command.Expire{Job: soon}, "not_expired")
+	begun := b.mustApply(submission(func(x *job.Spec) { x.ExpiresAt = b.now + 5 })).Job
 	b.dispatch(begun)
 	b.finish(begun, job.OutcomeFailed, job.Pending, nil)
 	b.now += 10
-	b.refused(&command.Expire{Job: begun}, "not_expired") // it was started in time
+	b.mustReject(&command.Expire{Job: begun}, "not_expired") // it was started in time
 	b.now = b.now.Add(job.Hour)
-	b.do(&command.Expire{Job: soon})
-	b.do(&command.Retry{Job: soon})
+	b.mustApply(&command.Expire{Job: soon})
+	b.mustApply(&command.Retry{Job: soon})
 	if j := b.job(soon); j.ExpiresAt != 0 || j.State != job.Pending {
 		t.Errorf("after retry of an expired job: %s, expires %s", j.State, j.ExpiresAt)
 	}
@@ -95,12 +95,12 @@ func TestRetry(t *testing.T) {
 	t.Parallel()
 	t.Run("an ended job gets a full set of attempts and keeps its history", func(t *testing.T) {
 		b := setup(t, Config{})
-		id := b.do(submission(nil)).Job
+		id := b.mustApply(submission(nil)).Job
 		b.dispatch(id)
 		b.finish(id, job.OutcomeLost, job.Pending, nil)
 		b.dispatch(id)
 		b.finish(id, job.OutcomeFailed, job.Failed, nil)
-		b.do(&command.Retry{Job: id})
+		b.mustApply(&command.Retry{Job: id})
 		j := b.job(id)
 		if j.State != job.Pending || j.Failures != 0 || j.Lost != 0 || len(j.Attempts) != 2 || j.FinishedAt != 0 || j.ReadyAt != b.now {
 			t.Errorf("got %+v", j)
@@ -112,10 +112,10 @@ func TestRetry(t *testing.T) {
 	})
 	t.Run("one between attempts runs now, its failures still count", func(t *testing.T) {
 		b := setup(t, Config{})
-		id := b.do(submission(nil)).Job
+		id := b.mustApply(submission(nil)).Job
 		b.dispatch(id)
 		b.finish(id, job.OutcomeFailed, job.Scheduled, func(c *command.Finish) { c.RunAt = b.now.Add(job.Hour) })
-		b.do(&command.Retry{Job: id})
+		b.mustApply(&command.Retry{Job: id})
 		if j := b.job(id); j.State != job.Pending || j.Failures != 1 || j.ReadyAt != b.now {
 			t.Errorf("got %+v", j)
 		}
@@ -125,10 +125,10 @@ func TestRetry(t *testing.T) {
 func TestRedrive(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
-	dead := b.in(job.Failed).ID
-	timed := b.in(job.TimedOut).ID
-	cancelled := b.in(job.Cancelled).ID
-	r := b.do(&command.Redrive{Jobs: []job.ID{dead, timed, cancelled, 99, dead}, Payload: job.JSON(`2`), Queue: "repaired"})
+	dead := b.jobInState(job.Failed).ID
+	timed := b.jobInState(job.TimedOut).ID
+	cancelled := b.jobInState(job.Cancelled).ID
+	r := b.mustApply(&command.Redrive{Jobs: []job.ID{dead, timed, cancelled, 99, dead}, Payload: job.JSON(`2`), Queue: "repaired"})
 	if r.Count != 2 {
 		t.Errorf("counted %d", r.Count)
 	}
@@ -146,23 +146,23 @@ func TestRedrive(t *testing.T) {
 func TestDelete(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
-	done := b.in(job.Completed).ID
-	dead := b.in(job.Failed).ID
-	waiting := b.in(job.Pending).ID
+	done := b.jobInState(job.Completed).ID
+	dead := b.jobInState(job.Failed).ID
+	waiting := b.jobInState(job.Pending).ID
 	f := b.dispatch(waiting)
-	b.do(&command.AppendLog{Job: waiting, Fence: f, Lines: []job.LogLine{{Seq: 1, Text: "x"}}})
+	b.mustApply(&command.AppendLog{Job: waiting, Fence: f, Lines: []job.LogLine{{Seq: 1, Text: "x"}}})
 	all := []job.ID{done, dead, waiting, 99}
-	if r := b.do(&command.Delete{Jobs: all, OnlyDead: true}); r.Count != 1 {
+	if r := b.mustApply(&command.Delete{Jobs: all, OnlyDead: true}); r.Count != 1 {
 		t.Errorf("counted %d dead letters", r.Count)
 	}
 	b.finish(waiting, job.OutcomeCompleted, job.Completed, nil)
 	b.flush()
 	feed := b.m.Subscribe(b.m.LastEvent())
-	if r := b.do(&command.Delete{Jobs: all}); r.Count != 2 {
+	if r := b.mustApply(&command.Delete{Jobs: all}); r.Count != 2 {
 		t.Errorf("counted %d", r.Count)
 	}
 	events, err := feed.Next(t.Context())
-	if err != nil || !slices.Equal(types(events), []job.EventType{job.JobDeleted, job.JobDeleted}) || events[0].Job != done || events[0].Row != nil {
+	if err != nil || !slices.Equal(eventTypes(events), []job.EventType{job.JobDeleted, job.JobDeleted}) || events[0].Job != done || events[0].Row != nil {
 		t.Errorf("events %v, %v", events, err)
 	}
 	for range 2 {
@@ -173,7 +173,7 @@ func TestDelete(t *testing.T) {
 		}
 		b.reopen()
 		var n int
-		err := b.m.store.lists.QueryRowContext(t.Context(),
+		err := b.m.store.listPool.QueryRowContext(t.Context(),
 			"SELECT (SELECT count(*) FROM jobs) + (SELECT count(*) FROM log_heads) + (SELECT count(*) FROM log_chunks) + (SELECT count(*) FROM keys)").Scan(&n)
 		if err != nil || n != 0 {
 			t.Errorf("%d rows left, %v", n, err)
@@ -188,9 +188,9 @@ func TestSetQueue(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	feed := b.m.Subscribe(job.EventID{})
-	b.do(&command.SetQueue{Queue: "q", Paused: true, Reason: "maintenance"})
+	b.mustApply(&command.SetQueue{Queue: "q", Paused: true, Reason: "maintenance"})
 	at := b.now
-	b.do(&command.SetQueue{Queue: "q", Paused: true, Reason: "longer"})
+	b.mustApply(&command.SetQueue{Queue: "q", Paused: true, Reason: "longer"})
 	for range 2 {
 		q, err := b.m.Queue("q")
 		if err != nil || !q.Paused || q.Reason != "longer" || q.PausedAt != at {
@@ -198,9 +198,9 @@ func TestSetQueue(t *testing.T) {
 		}
 		b.reopen()
 	}
-	id := b.do(submission(func(x *job.Spec) { x.Queue = "q" })).Job
-	b.refused(&command.Dispatch{Job: id, Assign: assign()}, Held)
-	b.do(&command.SetQueue{Queue: "q"})
+	id := b.mustApply(submission(func(x *job.Spec) { x.Queue = "q" })).Job
+	b.mustReject(&command.Dispatch{Job: id, Assign: assign()}, CodeHeld)
+	b.mustApply(&command.SetQueue{Queue: "q"})
 	b.dispatch(id)
 	if q, _ := b.m.Queue("q"); q.Paused || q.Reason != "" || q.PausedAt != 0 {
 		t.Errorf("got %+v", q)
@@ -212,7 +212,7 @@ func TestSetQueue(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got = append(got, types(events)...)
+		got = append(got, eventTypes(events)...)
 	}
 	if !slices.Equal(got, []job.EventType{job.QueuePaused, job.JobSubmitted, job.QueueResumed, job.JobDispatched}) {
 		t.Errorf("events %v", got)
@@ -226,21 +226,21 @@ func TestAgents(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	row := job.Agent{ID: "a", Name: "A", Slots: 2, Status: job.AgentReady, Session: "s1", ConnectedAt: b.now}
-	b.do(&command.SetAgent{Agent: row})
+	b.mustApply(&command.SetAgent{Agent: row})
 	seen := b.now
-	b.do(&command.SetAgent{Agent: func() job.Agent { r := row; r.FirstSeenAt = seen; return r }()}) // nothing new
+	b.mustApply(&command.SetAgent{Agent: func() job.Agent { r := row; r.FirstSeenAt = seen; return r }()}) // nothing new
 	row.Session, row.ConnectedAt = "s2", b.now+1
-	b.do(&command.SetAgent{Agent: row})
+	b.mustApply(&command.SetAgent{Agent: row})
 	row.Status = job.AgentDraining
-	b.do(&command.SetAgent{Agent: row})
-	b.do(&command.AgentGone{ID: "a", Session: "s1", Status: job.AgentDisconnected}) // an old session
-	b.do(&command.AgentGone{ID: "x", Session: "s1", Status: job.AgentDisconnected}) // nobody
-	if r := b.do(&command.ForgetAgents{IDs: []string{"a", "x"}}); r.Count != 0 {
+	b.mustApply(&command.SetAgent{Agent: row})
+	b.mustApply(&command.AgentGone{ID: "a", Session: "s1", Status: job.AgentDisconnected}) // an old session
+	b.mustApply(&command.AgentGone{ID: "x", Session: "s1", Status: job.AgentDisconnected}) // nobody
+	if r := b.mustApply(&command.ForgetAgents{IDs: []string{"a", "x"}}); r.Count != 0 {
 		t.Errorf("forgot %d connected agents", r.Count)
 	}
-	b.do(&command.AgentGone{ID: "a", Session: "s2", Status: job.AgentDisconnected})
+	b.mustApply(&command.AgentGone{ID: "a", Session: "s2", Status: job.AgentDisconnected})
 	gone := b.now
-	b.do(&command.AgentGone{ID: "a", Session: "s2", Status: job.AgentLost})
+	b.mustApply(&command.AgentGone{ID: "a", Session: "s2", Status: job.AgentLost})
 	for range 2 {
 		a, err := b.m.Agent("a")
 		if err != nil || a.FirstSeenAt != seen || a.Session != "s2" || a.Status != job.AgentLost || a.DisconnectedAt != gone {
@@ -252,10 +252,10 @@ func TestAgents(t *testing.T) {
 		b.reopen()
 	}
 	events, err := b.m.Subscribe(job.EventID{}).Next(t.Context())
-	if err != nil || !slices.Equal(types(events), []job.EventType{job.AgentConnected, job.AgentConnected, job.AgentChanged, job.AgentGone, job.AgentGone}) {
+	if err != nil || !slices.Equal(eventTypes(events), []job.EventType{job.AgentConnected, job.AgentConnected, job.AgentChanged, job.AgentGone, job.AgentGone}) {
 		t.Errorf("events %v, %v", events, err)
 	}
-	if r := b.do(&command.ForgetAgents{IDs: []string{"a"}}); r.Count != 1 {
+	if r := b.mustApply(&command.ForgetAgents{IDs: []string{"a"}}); r.Count != 1 {
 		t.Errorf("forgot %d", r.Count)
 	}
 	b.reopen()
@@ -267,8 +267,8 @@ func TestAgents(t *testing.T) {
 func TestInit(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
-	b.do(&command.Init{ClusterID: "c1"})
-	b.refused(&command.Init{ClusterID: "c2"}, "already_initialized")
+	b.mustApply(&command.Init{ClusterID: "c1"})
+	b.mustReject(&command.Init{ClusterID: "c2"}, "already_initialized")
 	b.reopen()
 	if id := b.m.ClusterID(); id != "c1" {
 		t.Errorf("cluster id %q", id)

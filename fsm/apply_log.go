@@ -9,32 +9,32 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// chunkBytes is the size at which a chunk of log lines is full. Small additions
+// maxChunkBytes is the size at which a chunk of log lines is full. Small additions
 // go to the newest chunk until then.
-const chunkBytes = 16 << 10
+const maxChunkBytes = 16 << 10
 
-// lineBytes is what a line counts beyond its text.
-const lineBytes = 16
+// logLineOverhead is what a line counts beyond its text.
+const logLineOverhead = 16
 
-// lateLines is for how long after its end lines of an attempt are still taken, in
+// lateLogGraceMillis is for how long after its end lines of an attempt are still taken, in
 // milliseconds of the log's time.
-const lateLines = 60_000
+const lateLogGraceMillis = 60_000
 
 // appendLog stores lines of an attempt's log: the first half of the cap is kept
 // for good, after it the newest lines that fit into the second half. What falls
 // out between them is counted.
-func (a *apply) appendLog(c *command.AppendLog, r *command.Result) error {
-	old, at, err := a.logged(c)
+func (a *entryApplier) appendLog(c *command.AppendLog, r *command.Result) error {
+	old, at, err := a.requireLogAttempt(c)
 	if err != nil {
 		return err
 	}
-	head, err := a.headOf(c.Job, at)
+	head, err := a.loadLogHead(c.Job, at)
 	if err != nil {
 		return err
 	}
-	w := logWriter{apply: a, head: head, fence: c.Fence}
+	w := logWriter{entryApplier: a, head: head, fence: c.Fence}
 	for i := range c.Lines {
-		if err := w.add(c.Lines[i]); err != nil {
+		if err := w.addLine(c.Lines[i]); err != nil {
 			return err
 		}
 	}
@@ -52,39 +52,39 @@ func (a *apply) appendLog(c *command.AppendLog, r *command.Result) error {
 	return nil
 }
 
-// logged returns the job and the attempt that lines are of; the error is a refusal
+// requireLogAttempt returns the job and the attempt that lines are of; the error is a refusal
 // when they are not to be stored.
-func (a *apply) logged(c *command.AppendLog) (*job.Job, *job.Attempt, error) {
+func (a *entryApplier) requireLogAttempt(c *command.AppendLog) (*job.Job, *job.Attempt, error) {
 	if c.Agent == "" {
-		j, err := a.attempt(c.Job, c.Fence)
+		j, err := a.requireAttempt(c.Job, c.Fence)
 		if err != nil {
 			return nil, nil, err
 		}
 		if !job.TransitionAllowed(j.State, job.ActReport, j.State) {
-			return nil, nil, refuse(job.WrongStateError(c.Job, j.State, job.ActReport))
+			return nil, nil, reject(job.WrongStateError(c.Job, j.State, job.ActReport))
 		}
 		return j, &j.Attempts[len(j.Attempts)-1], nil
 	}
-	j, err := a.job(c.Job)
+	j, err := a.requireJob(c.Job)
 	if err != nil {
 		return nil, nil, err
 	}
 	for i := range j.Attempts {
 		at := &j.Attempts[i]
-		if at.Fence == c.Fence && at.Agent == c.Agent && (at.FinishedAt == 0 || a.now-at.FinishedAt <= lateLines) {
+		if at.Fence == c.Fence && at.Agent == c.Agent && (at.FinishedAt == 0 || a.now-at.FinishedAt <= lateLogGraceMillis) {
 			return j, at, nil
 		}
 	}
-	return nil, nil, refuse(job.ErrStaleFence)
+	return nil, nil, reject(job.ErrStaleFence)
 }
 
-// headOf returns a copy of the head of an attempt's log, an empty one when there is
+// loadLogHead returns a copy of the head of an attempt's log, an empty one when there is
 // none yet.
-func (a *apply) headOf(id job.ID, at *job.Attempt) (*logHead, error) {
+func (a *entryApplier) loadLogHead(id job.ID, at *job.Attempt) (*logHead, error) {
 	if !at.HasLog {
 		return new(logHead), nil
 	}
-	h, err := a.heads.Get(context.Background(), attemptKey{id, at.Fence})
+	h, err := a.logHeads.Get(context.Background(), attemptKey{id, at.Fence})
 	if err != nil {
 		return nil, err
 	}
@@ -96,16 +96,16 @@ func (a *apply) headOf(id job.ID, at *job.Attempt) (*logHead, error) {
 	return &head, nil
 }
 
-// endLog says at the end of an attempt's log how many lines never came: those up to
+// markMissingLogTail says at the end of an attempt's log how many lines never came: those up to
 // last. j is not stored yet, and has attempts of its own.
-func (a *apply) endLog(j *job.Job, last int64) error {
+func (a *entryApplier) markMissingLogTail(j *job.Job, last int64) error {
 	at := &j.Attempts[len(j.Attempts)-1]
-	head, err := a.headOf(j.ID, at)
+	head, err := a.loadLogHead(j.ID, at)
 	if err != nil || head.LastSeq >= last {
 		return err
 	}
-	w := logWriter{apply: a, head: head, fence: at.Fence}
-	err = w.add(job.LogLine{
+	w := logWriter{entryApplier: a, head: head, fence: at.Fence}
+	err = w.addLine(job.LogLine{
 		Seq: last + 1, Time: a.now, Level: "warn", Text: "[the last lines did not arrive]", DroppedLines: last - head.LastSeq,
 	})
 	if err != nil {
@@ -117,27 +117,27 @@ func (a *apply) endLog(j *job.Job, last int64) error {
 
 // logWriter adds lines to an attempt's log.
 type logWriter struct {
-	*apply
-	head  *logHead
-	fence job.Fence
-	lines int // added
+	*entryApplier
+	head       *logHead
+	fence      job.Fence
+	linesAdded int // added
 
-	open *job.LogChunk // the newest chunk, being written; nil when not loaded
-	ref  *chunkRef
+	openChunk *job.LogChunk // the newest chunk, being written; nil when not loaded
+	openRef   *chunkRef
 }
 
 // save stores what was added, and reports whether anything was.
 func (w *logWriter) save(id job.ID) bool {
-	w.close()
-	if w.lines == 0 {
+	w.closeChunk()
+	if w.linesAdded == 0 {
 		return false
 	}
-	w.heads.Put(attemptKey{id, w.fence}, w.head)
+	w.logHeads.Put(attemptKey{id, w.fence}, w.head)
 	return true
 }
 
-// add stores a line that follows the last one, or a gap that its Cut explains.
-func (w *logWriter) add(line job.LogLine) error {
+// addLine stores a line that follows the last one, or a gap that its Cut explains.
+func (w *logWriter) addLine(line job.LogLine) error {
 	h := w.head
 	if line.Seq == 0 {
 		line.Seq = h.LastSeq + 1
@@ -151,107 +151,107 @@ func (w *logWriter) add(line job.LogLine) error {
 		line.DroppedLines = missing
 	}
 	h.LastSeq = line.Seq
-	w.lines++
-	size := int64(len(line.Text)) + lineBytes
-	half := w.inForce.LogSize / 2
+	w.linesAdded++
+	size := int64(len(line.Text)) + logLineOverhead
+	half := w.activeSettings.LogSize / 2
 	if !h.HeadFull && h.HeadBytes+size > half {
 		h.HeadFull = true
-		w.close()
+		w.closeChunk()
 	}
-	if err := w.room(int(size)); err != nil {
+	if err := w.ensureChunk(int(size)); err != nil {
 		return err
 	}
-	w.open.Lines = append(w.open.Lines, line)
-	w.ref.Lines++
-	w.ref.Bytes += int(size)
-	w.ref.Cut += line.DroppedLines
-	w.ref.CutBytes += line.DroppedBytes
+	w.openChunk.Lines = append(w.openChunk.Lines, line)
+	w.openRef.Lines++
+	w.openRef.Bytes += int(size)
+	w.openRef.Cut += line.DroppedLines
+	w.openRef.CutBytes += line.DroppedBytes
 	if !h.HeadFull {
 		h.HeadBytes += size
 		return nil
 	}
 	h.TailBytes += size
 	for h.TailBytes > half && len(h.Chunks) > h.Head+1 {
-		w.cut()
+		w.dropOldestTailChunk()
 	}
 	return nil
 }
 
-// room makes sure that there is a chunk that takes size more bytes.
-func (w *logWriter) room(size int) error {
-	if w.open != nil {
-		if w.ref.Bytes+size <= chunkBytes {
+// ensureChunk makes sure that there is a chunk that takes size more bytes.
+func (w *logWriter) ensureChunk(size int) error {
+	if w.openChunk != nil {
+		if w.openRef.Bytes+size <= maxChunkBytes {
 			return nil
 		}
-		w.close()
+		w.closeChunk()
 	}
 	h := w.head
-	if n := len(h.Chunks); n > 0 && n > w.sealed() && h.Chunks[n-1].Bytes+size <= chunkBytes {
-		old, err := w.chunks.Get(context.Background(), h.Chunks[n-1].ID)
+	if n := len(h.Chunks); n > 0 && n > w.frozenChunks() && h.Chunks[n-1].Bytes+size <= maxChunkBytes {
+		old, err := w.logChunks.Get(context.Background(), h.Chunks[n-1].ID)
 		if err != nil {
 			return err
 		}
 		if old == nil {
 			return fmt.Errorf("log chunk %d is missing", h.Chunks[n-1].ID)
 		}
-		w.open = &job.LogChunk{Fence: w.fence, Lines: slices.Clone(old.Lines)}
-		w.ref = &h.Chunks[n-1]
+		w.openChunk = &job.LogChunk{Fence: w.fence, Lines: slices.Clone(old.Lines)}
+		w.openRef = &h.Chunks[n-1]
 		return nil
 	}
-	w.lastChunk++
-	h.Chunks = append(h.Chunks, chunkRef{ID: w.lastChunk})
+	w.lastChunkID++
+	h.Chunks = append(h.Chunks, chunkRef{ID: w.lastChunkID})
 	if !h.HeadFull {
 		h.Head++
 	}
-	w.open = &job.LogChunk{Fence: w.fence}
-	w.ref = &h.Chunks[len(h.Chunks)-1]
+	w.openChunk = &job.LogChunk{Fence: w.fence}
+	w.openRef = &h.Chunks[len(h.Chunks)-1]
 	return nil
 }
 
-// sealed is how many chunks take no more lines: those of the head, once the tail
+// frozenChunks is how many chunks take no more lines: those of the head, once the tail
 // has begun.
-func (w *logWriter) sealed() int {
+func (w *logWriter) frozenChunks() int {
 	if w.head.HeadFull {
 		return w.head.Head
 	}
 	return 0
 }
 
-// close stores the chunk being written.
-func (w *logWriter) close() {
-	if w.open != nil {
-		w.chunks.Put(w.ref.ID, w.open)
-		w.open, w.ref = nil, nil
+// closeChunk stores the chunk being written.
+func (w *logWriter) closeChunk() {
+	if w.openChunk != nil {
+		w.logChunks.Put(w.openRef.ID, w.openChunk)
+		w.openChunk, w.openRef = nil, nil
 	}
 }
 
-// cut drops the oldest chunk of the tail.
-func (w *logWriter) cut() {
+// dropOldestTailChunk drops the oldest chunk of the tail.
+func (w *logWriter) dropOldestTailChunk() {
 	h := w.head
 	old := h.Chunks[h.Head]
 	h.CutLines += int64(old.Lines) + old.Cut
-	h.CutBytes += int64(old.Bytes) - lineBytes*int64(old.Lines) + old.CutBytes
+	h.CutBytes += int64(old.Bytes) - logLineOverhead*int64(old.Lines) + old.CutBytes
 	h.TailBytes -= int64(old.Bytes)
 	h.Chunks = slices.Delete(h.Chunks, h.Head, h.Head+1)
-	w.chunks.Remove(old.ID)
-	if w.ref != nil {
-		w.ref = &h.Chunks[len(h.Chunks)-1]
+	w.logChunks.Remove(old.ID)
+	if w.openRef != nil {
+		w.openRef = &h.Chunks[len(h.Chunks)-1]
 	}
 }
 
-// dropLog removes the log of an attempt.
-func (a *apply) dropLog(id job.ID, t *job.Attempt) error {
+// deleteLog removes the log of an attempt.
+func (a *entryApplier) deleteLog(id job.ID, t *job.Attempt) error {
 	if !t.HasLog {
 		return nil
 	}
 	key := attemptKey{id, t.Fence}
-	h, err := a.heads.Get(context.Background(), key)
+	h, err := a.logHeads.Get(context.Background(), key)
 	if err != nil || h == nil {
 		return err
 	}
 	for _, c := range h.Chunks {
-		a.chunks.Remove(c.ID)
+		a.logChunks.Remove(c.ID)
 	}
-	a.heads.Remove(key)
+	a.logHeads.Remove(key)
 	return nil
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// gapsOf writes a log as "1 2 +3 6": the numbers of the lines, and before them with a
+// formatLogGaps writes a log as "1 2 +3 6": the numbers of the lines, and before them with a
 // plus how many are said to be missing.
-func gapsOf(rows []LogRow) string {
+func formatLogGaps(rows []LogRow) string {
 	var s strings.Builder
 	for _, r := range rows {
 		if r.DroppedLines > 0 {
@@ -24,18 +24,18 @@ func gapsOf(rows []LogRow) string {
 
 func TestLogGaps(t *testing.T) {
 	t.Parallel()
-	begin := func(t *testing.T) (b *bundle, id job.ID, f job.Fence) {
+	begin := func(t *testing.T) (b *harness, id job.ID, f job.Fence) {
 		b = setup(t, Config{})
-		id = b.do(submission(nil)).Job
+		id = b.mustApply(submission(nil)).Job
 		return b, id, b.dispatch(id)
 	}
 	cut := func(l []job.LogLine, n int64) []job.LogLine {
 		l[0].DroppedLines, l[0].DroppedBytes = n, 10*n
 		return l
 	}
-	want := func(t *testing.T, b *bundle, id job.ID, want string) {
+	want := func(t *testing.T, b *harness, id job.ID, want string) {
 		t.Helper()
-		if got := gapsOf(b.logOf(id, LogQuery{})); got != want {
+		if got := formatLogGaps(b.logOf(id, LogQuery{})); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
@@ -45,13 +45,13 @@ func TestLogGaps(t *testing.T) {
 			lines []job.LogLine
 			last  int64
 		}{
-			{lines(1, 2, 10), 2},
-			{lines(4, 2, 10), 2},
-			{cut(lines(6, 1, 10), 2), 2},
-			{lines(3, 1, 10), 3},
-			{lines(3, 3, 10), 5},
+			{logLines(1, 2, 10), 2},
+			{logLines(4, 2, 10), 2},
+			{cut(logLines(6, 1, 10), 2), 2},
+			{logLines(3, 1, 10), 3},
+			{logLines(3, 3, 10), 5},
 		} {
-			if r := b.do(&command.AppendLog{Job: id, Fence: f, Lines: step.lines}); r.LogSeq != step.last {
+			if r := b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: step.lines}); r.LogSeq != step.last {
 				t.Errorf("after lines from %d the last one is %d, want %d", step.lines[0].Seq, r.LogSeq, step.last)
 			}
 		}
@@ -59,8 +59,8 @@ func TestLogGaps(t *testing.T) {
 	})
 	t.Run("a gap that is explained is kept, as far as it is one", func(t *testing.T) {
 		b, id, f := begin(t)
-		b.do(&command.AppendLog{Job: id, Fence: f, Lines: cut(lines(3, 2, 10), 2)})
-		b.do(&command.AppendLog{Job: id, Fence: f, Lines: cut(lines(10, 1, 10), 8)})
+		b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: cut(logLines(3, 2, 10), 2)})
+		b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: cut(logLines(10, 1, 10), 8)})
 		want(t, b, id, "+2 3 4 +5 10 ")
 		if rows := b.logOf(id, LogQuery{Before: 10, Tail: 1}); len(rows) != 1 || rows[0].Seq != 4 {
 			t.Errorf("before the last line: %v", rows)
@@ -71,12 +71,12 @@ func TestLogGaps(t *testing.T) {
 	})
 	t.Run("gaps in what is left out of the middle are counted", func(t *testing.T) {
 		b := setup(t, Config{})
-		b.configure("attempt_log_size", 100<<10)
-		id := b.do(submission(nil)).Job
+		b.setSetting("attempt_log_size", 100<<10)
+		id := b.mustApply(submission(nil)).Job
 		f := b.dispatch(id)
 		const total = 3000
 		for seq := 1; seq <= total; seq += 10 {
-			b.do(&command.AppendLog{Job: id, Fence: f, Lines: cut(lines(seq+4, 6, 100), 4)})
+			b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: cut(logLines(seq+4, 6, 100), 4)})
 		}
 		last := int64(0)
 		for _, r := range b.logOf(id, LogQuery{}) {
@@ -91,7 +91,7 @@ func TestLogGaps(t *testing.T) {
 	})
 	t.Run("an end that did not come is stated", func(t *testing.T) {
 		b, id, f := begin(t)
-		b.do(&command.AppendLog{Job: id, Fence: f, Lines: lines(1, 2, 10)})
+		b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(1, 2, 10)})
 		b.finish(id, job.OutcomeFailed, job.Pending, func(c *command.Finish) { c.LogSeq = 5 })
 		want(t, b, id, "1 2 +3 6 ")
 		b.dispatch(id)
@@ -107,17 +107,17 @@ func TestLogGaps(t *testing.T) {
 		b.finish(id, job.OutcomeLost, job.Pending, nil)
 		second := b.dispatch(id)
 		late := func(agent string, from int) *command.AppendLog {
-			return &command.AppendLog{Job: id, Fence: f, Agent: agent, Lines: lines(from, 1, 10)}
+			return &command.AppendLog{Job: id, Fence: f, Agent: agent, Lines: logLines(from, 1, 10)}
 		}
-		b.refused(late("", 1), job.ErrStaleFence.Code)
-		b.refused(late("agent-2", 1), job.ErrStaleFence.Code)
-		b.do(late("agent-1", 1))
-		b.do(&command.AppendLog{Job: id, Fence: second, Lines: lines(1, 2, 10)})
-		b.now += lateLines - 10
-		b.do(late("agent-1", 2))
+		b.mustReject(late("", 1), job.ErrStaleFence.Code)
+		b.mustReject(late("agent-2", 1), job.ErrStaleFence.Code)
+		b.mustApply(late("agent-1", 1))
+		b.mustApply(&command.AppendLog{Job: id, Fence: second, Lines: logLines(1, 2, 10)})
+		b.now += lateLogGraceMillis - 10
+		b.mustApply(late("agent-1", 2))
 		b.now += 10
-		b.refused(late("agent-1", 3), job.ErrStaleFence.Code)
-		if got := gapsOf(b.logOf(id, LogQuery{Attempt: 1})); got != "1 2 " {
+		b.mustReject(late("agent-1", 3), job.ErrStaleFence.Code)
+		if got := formatLogGaps(b.logOf(id, LogQuery{Attempt: 1})); got != "1 2 " {
 			t.Errorf("the first attempt has %q", got)
 		}
 		want(t, b, id, "1 2 ")

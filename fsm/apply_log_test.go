@@ -9,7 +9,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-func lines(from, n int, size int) []job.LogLine {
+func logLines(from, n int, size int) []job.LogLine {
 	list := make([]job.LogLine, n)
 	for i := range list {
 		seq := int64(from + i)
@@ -19,7 +19,7 @@ func lines(from, n int, size int) []job.LogLine {
 	return list
 }
 
-func (b *bundle) logOf(id job.ID, q LogQuery) []LogRow {
+func (b *harness) logOf(id job.ID, q LogQuery) []LogRow {
 	b.t.Helper()
 	rows, err := b.m.JobLog(b.t.Context(), id, q)
 	if err != nil {
@@ -28,7 +28,7 @@ func (b *bundle) logOf(id job.ID, q LogQuery) []LogRow {
 	return rows
 }
 
-func seqs(rows []LogRow) []int64 {
+func lineSeqs(rows []LogRow) []int64 {
 	list := make([]int64, len(rows))
 	for i := range rows {
 		list[i] = rows[i].Seq
@@ -40,14 +40,14 @@ func TestLog(t *testing.T) {
 	t.Parallel()
 	t.Run("lines are kept in order, and read before and after a flush", func(t *testing.T) {
 		b := setup(t, Config{})
-		id := b.do(submission(nil)).Job
+		id := b.mustApply(submission(nil)).Job
 		f := b.dispatch(id)
 		if rows := b.logOf(id, LogQuery{}); len(rows) != 0 {
 			t.Errorf("a log before the first line: %v", rows)
 		}
 		rev := b.job(id).Rev
 		for i := range 10 {
-			b.do(&command.AppendLog{Job: id, Fence: f, Lines: lines(i*10+1, 10, 50)})
+			b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(i*10+1, 10, 50)})
 			if i == 4 {
 				b.reopen()
 			}
@@ -67,31 +67,31 @@ func TestLog(t *testing.T) {
 			}
 			b.reopen()
 		}
-		if head := b.head(id, f); len(head.Chunks) != 1 {
+		if head := b.logHead(id, f); len(head.Chunks) != 1 {
 			t.Errorf("small additions made %d chunks", len(head.Chunks))
 		}
 	})
 	t.Run("lines that come again are dropped", func(t *testing.T) {
 		b := setup(t, Config{})
-		id := b.do(submission(nil)).Job
+		id := b.mustApply(submission(nil)).Job
 		f := b.dispatch(id)
-		b.do(&command.AppendLog{Job: id, Fence: f, Lines: lines(1, 5, 10)})
-		b.do(&command.AppendLog{Job: id, Fence: f, Lines: lines(1, 5, 10)})
-		b.do(&command.AppendLog{Job: id, Fence: f, Lines: lines(3, 5, 10)})
-		b.do(&command.AppendLog{Job: id, Fence: f, Lines: []job.LogLine{{Text: "without a number"}}})
-		if got := fmt.Sprint(seqs(b.logOf(id, LogQuery{}))); got != "[1 2 3 4 5 6 7 8]" {
+		b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(1, 5, 10)})
+		b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(1, 5, 10)})
+		b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(3, 5, 10)})
+		b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: []job.LogLine{{Text: "without a number"}}})
+		if got := fmt.Sprint(lineSeqs(b.logOf(id, LogQuery{}))); got != "[1 2 3 4 5 6 7 8]" {
 			t.Errorf("got %v", got)
 		}
 	})
 	t.Run("over the cap the middle is cut, and the cut is stated", func(t *testing.T) {
 		const limit = 200 << 10
 		b := setup(t, Config{})
-		b.configure("attempt_log_size", limit)
-		id := b.do(submission(nil)).Job
+		b.setSetting("attempt_log_size", limit)
+		id := b.mustApply(submission(nil)).Job
 		f := b.dispatch(id)
 		const total = 5000
 		for i := 0; i < total; i += 100 {
-			b.do(&command.AppendLog{Job: id, Fence: f, Lines: lines(i+1, 100, 100)})
+			b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(i+1, 100, 100)})
 			if i%1000 == 0 {
 				b.reopen()
 			}
@@ -99,7 +99,7 @@ func TestLog(t *testing.T) {
 		rows := b.logOf(id, LogQuery{})
 		kept, gaps := int64(0), 0
 		for i, r := range rows {
-			kept += int64(len(r.Text)) + lineBytes
+			kept += int64(len(r.Text)) + logLineOverhead
 			if r.DroppedLines == 0 {
 				if i > 0 && r.Seq != rows[i-1].Seq+1 {
 					t.Fatalf("a gap before line %d that is not stated", r.Seq)
@@ -114,33 +114,33 @@ func TestLog(t *testing.T) {
 		if gaps != 1 || rows[0].Seq != 1 || rows[len(rows)-1].Seq != total {
 			t.Errorf("%d gaps, lines %d to %d", gaps, rows[0].Seq, rows[len(rows)-1].Seq)
 		}
-		if kept > limit || kept < limit-2*chunkBytes {
+		if kept > limit || kept < limit-2*maxChunkBytes {
 			t.Errorf("%d bytes kept, the cap is %d", kept, limit)
 		}
 		b.flush()
 		var n int
-		if err := b.m.store.lists.QueryRowContext(t.Context(), "SELECT count(*) FROM log_chunks").Scan(&n); err != nil || n != len(b.head(id, f).Chunks) {
-			t.Errorf("%d chunks are stored, %v; the head knows %d", n, err, len(b.head(id, f).Chunks))
+		if err := b.m.store.listPool.QueryRowContext(t.Context(), "SELECT count(*) FROM log_chunks").Scan(&n); err != nil || n != len(b.logHead(id, f).Chunks) {
+			t.Errorf("%d chunks are stored, %v; the head knows %d", n, err, len(b.logHead(id, f).Chunks))
 		}
 	})
 	t.Run("a line larger than half the cap", func(t *testing.T) {
 		b := setup(t, Config{})
-		b.configure("attempt_log_size", 10<<10)
-		id := b.do(submission(nil)).Job
+		b.setSetting("attempt_log_size", 10<<10)
+		id := b.mustApply(submission(nil)).Job
 		f := b.dispatch(id)
-		b.do(&command.AppendLog{Job: id, Fence: f, Lines: lines(1, 3, 6<<10)})
+		b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(1, 3, 6<<10)})
 		rows := b.logOf(id, LogQuery{})
 		if len(rows) != 1 || rows[0].Seq != 3 || rows[0].DroppedLines != 2 {
-			t.Errorf("got lines %v, cut %d", seqs(rows), rows[0].DroppedLines)
+			t.Errorf("got lines %v, cut %d", lineSeqs(rows), rows[0].DroppedLines)
 		}
 	})
 	t.Run("each attempt has its own", func(t *testing.T) {
 		b := setup(t, Config{})
-		id := b.do(submission(nil)).Job
+		id := b.mustApply(submission(nil)).Job
 		for i := range 3 {
 			f := b.dispatch(id)
 			if i != 1 {
-				b.do(&command.AppendLog{Job: id, Fence: f, Lines: lines(1, i+1, 20)})
+				b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(1, i+1, 20)})
 			}
 			b.finish(id, job.OutcomeFailed, job.Pending, nil)
 		}
@@ -159,7 +159,7 @@ func TestLog(t *testing.T) {
 			{"limit", LogQuery{Limit: 2}, "[1 2]"},
 			{"tail and limit", LogQuery{Tail: 2, Limit: 1}, "[2]"},
 		} {
-			if got := fmt.Sprint(seqs(b.logOf(id, tt.q))); got != tt.want {
+			if got := fmt.Sprint(lineSeqs(b.logOf(id, tt.q))); got != tt.want {
 				t.Errorf("%s: got %v, want %s", tt.name, got, tt.want)
 			}
 		}
@@ -169,9 +169,9 @@ func TestLog(t *testing.T) {
 	})
 }
 
-func (b *bundle) head(id job.ID, f job.Fence) *logHead {
+func (b *harness) logHead(id job.ID, f job.Fence) *logHead {
 	b.t.Helper()
-	h, err := b.m.state.heads.Get(b.t.Context(), attemptKey{id, f})
+	h, err := b.m.state.logHeads.Get(b.t.Context(), attemptKey{id, f})
 	if err != nil || h == nil {
 		b.t.Fatalf("head %v, %v", h, err)
 	}

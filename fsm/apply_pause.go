@@ -9,8 +9,8 @@ import (
 // the leader with it. When it may run stays in the row, so that it gets its place back.
 
 // pauseJob keeps a waiting job from its dispatch, or ends that.
-func (a *apply) pauseJob(c *command.PauseJob, r *command.Result) error {
-	old, err := a.jobAt(c.Job, c.Rev)
+func (a *entryApplier) pauseJob(c *command.PauseJob, r *command.Result) error {
+	old, err := a.requireJobAtRev(c.Job, c.Rev)
 	if err != nil {
 		return err
 	}
@@ -27,10 +27,10 @@ func (a *apply) pauseJob(c *command.PauseJob, r *command.Result) error {
 		if old.State.Active() {
 			why = why.WithHint("cancel it, or pause its queue or its type: then it waits before a next attempt")
 		}
-		return refuse(why)
+		return reject(why)
 	}
 	if !c.Paused {
-		a.resume(old, "")
+		a.resumeJob(old, "")
 		return nil
 	}
 	j := new(*old)
@@ -39,36 +39,36 @@ func (a *apply) pauseJob(c *command.PauseJob, r *command.Result) error {
 	if old.Paused != nil {
 		j.Paused.At = old.Paused.At
 	}
-	a.store(old, j)
-	a.emitJob(job.JobPaused, j).Detail = detail(c.Reason)
+	a.storeJob(old, j)
+	a.emitJob(job.JobPaused, j).Detail = truncateDetail(c.Reason)
 	return nil
 }
 
-// resume ends the pause of a job, which waits for its time or for others then, or is ready.
-func (a *apply) resume(old *job.Job, why string) {
+// resumeJob ends the pause of a job, which waits for its time or for others then, or is ready.
+func (a *entryApplier) resumeJob(old *job.Job, why string) {
 	j := new(*old)
 	j.Paused = nil
 	if j.ReadyAt != 0 && j.ReadyAt <= a.now {
 		j.State = job.Pending
 	}
-	a.store(old, j)
+	a.storeJob(old, j)
 	a.emitJob(job.JobResumed, j).Detail = why
 }
 
 // makeReady makes a job that is not stored yet ready. One that is paused stays so, and is
 // ready when that ends.
-func (a *apply) makeReady(j *job.Job) {
+func (a *entryApplier) makeReady(j *job.Job) {
 	j.ReadyAt = a.now
 	if j.Paused == nil {
 		j.State = job.Pending
 	}
 }
 
-// notPaused refuses to run a paused job now: whoever asks may not know that somebody holds it.
-func notPaused(j *job.Job) error {
+// rejectIfPaused refuses to run a paused job now: whoever asks may not know that somebody holds it.
+func rejectIfPaused(j *job.Job) error {
 	if j.Paused == nil {
 		return nil
 	}
-	return refuse(job.Errorf(job.Conflict, "job_paused", "job %d is paused", j.ID).
+	return reject(job.Errorf(job.Conflict, "job_paused", "job %d is paused", j.ID).
 		WithHint("resume it first: POST /v1/jobs/%d/resume", j.ID))
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-func (b *bundle) ready() (ids []job.ID) {
+func (b *harness) readyJobs() (ids []job.ID) {
 	b.t.Helper()
 	b.flush()
 	rows, err := b.m.ReadyJobs(b.t.Context(), ReadyGroup{Queue: "default", Type: "email.send"}, ReadyPos{}, 10)
@@ -20,7 +20,7 @@ func (b *bundle) ready() (ids []job.ID) {
 	return ids
 }
 
-func (b *bundle) due() (due []job.ID, next job.Time) {
+func (b *harness) dueJobs() (due []job.ID, next job.Time) {
 	b.t.Helper()
 	b.flush()
 	due, next, err := b.m.DueJobs(b.t.Context(), b.now, 10)
@@ -33,52 +33,52 @@ func (b *bundle) due() (due []job.ID, next job.Time) {
 func TestPauseJob(t *testing.T) {
 	t.Parallel()
 	pause := func(id job.ID) *command.PauseJob { return &command.PauseJob{Job: id, Paused: true, Reason: "wait"} }
-	begin := func(t *testing.T) (b *bundle, first, second job.ID) {
+	begin := func(t *testing.T) (b *harness, first, second job.ID) {
 		t.Helper()
 		b = setup(t, Config{})
-		b.do(&command.Migrate{To: NewestSchema})
-		return b, b.do(submission(nil)).Job, b.do(submission(nil)).Job
+		b.mustApply(&command.Migrate{To: NewestSchema})
+		return b, b.mustApply(submission(nil)).Job, b.mustApply(submission(nil)).Job
 	}
 
 	t.Run("it leaves those that are ready, and gets its place back", func(t *testing.T) {
 		b, first, second := begin(t)
-		b.do(pause(first))
+		b.mustApply(pause(first))
 		if j := b.job(first); j.State != job.Scheduled || j.Paused == nil || j.Paused.Reason != "wait" || j.Paused.At != b.now {
 			t.Errorf("%+v", j)
 		}
-		if ids := b.ready(); len(ids) != 1 || ids[0] != second {
+		if ids := b.readyJobs(); len(ids) != 1 || ids[0] != second {
 			t.Errorf("ready are %v", ids)
 		}
-		if due, next := b.due(); len(due) != 0 || next != 0 {
+		if due, next := b.dueJobs(); len(due) != 0 || next != 0 {
 			t.Errorf("due are %v, next at %s", due, next)
 		}
 		b.reopen() // now the database tells, not memory
-		if due, next := b.due(); len(due) != 0 || next != 0 {
+		if due, next := b.dueJobs(); len(due) != 0 || next != 0 {
 			t.Errorf("after a restart due are %v, next at %s", due, next)
 		}
-		if r := b.do(&command.Ready{Jobs: []job.ID{first}}); r.Count != 0 {
+		if r := b.mustApply(&command.Ready{Jobs: []job.ID{first}}); r.Count != 0 {
 			t.Error("it was made ready")
 		}
-		b.do(&command.PauseJob{Job: first})
-		if ids := b.ready(); len(ids) != 2 || ids[0] != first || b.job(first).Paused != nil {
+		b.mustApply(&command.PauseJob{Job: first})
+		if ids := b.readyJobs(); len(ids) != 2 || ids[0] != first || b.job(first).Paused != nil {
 			t.Errorf("ready are %v", ids)
 		}
-		b.do(&command.PauseJob{Job: first}) // nothing to do
+		b.mustApply(&command.PauseJob{Job: first}) // nothing to do
 	})
 
 	t.Run("its end is when it comes due", func(t *testing.T) {
 		b, first, _ := begin(t)
 		c := pause(first)
 		c.Until = b.now + 1000
-		b.do(c)
-		if due, next := b.due(); len(due) != 0 || next != c.Until {
+		b.mustApply(c)
+		if due, next := b.dueJobs(); len(due) != 0 || next != c.Until {
 			t.Errorf("due are %v, next at %s", due, next)
 		}
 		b.now = c.Until
-		if due, _ := b.due(); len(due) != 1 || due[0] != first {
+		if due, _ := b.dueJobs(); len(due) != 1 || due[0] != first {
 			t.Errorf("due are %v", due)
 		}
-		b.do(&command.Ready{Jobs: []job.ID{first}})
+		b.mustApply(&command.Ready{Jobs: []job.ID{first}})
 		if j := b.job(first); j.State != job.Pending || j.Paused != nil || j.ReadyAt != j.CreatedAt {
 			t.Errorf("%+v", j)
 		}
@@ -90,15 +90,15 @@ func TestPauseJob(t *testing.T) {
 	t.Run("a delayed one waits for its time as well", func(t *testing.T) {
 		b, _, _ := begin(t)
 		at := b.now + 5000
-		id := b.do(submission(func(x *job.Spec) { x.RunAt = at })).Job
-		b.do(pause(id))
-		b.refused(&command.Promote{Job: id}, "job_paused")
-		b.refused(&command.Retry{Job: id}, "job_paused")
-		b.do(&command.PauseJob{Job: id})
+		id := b.mustApply(submission(func(x *job.Spec) { x.RunAt = at })).Job
+		b.mustApply(pause(id))
+		b.mustReject(&command.Promote{Job: id}, "job_paused")
+		b.mustReject(&command.Retry{Job: id}, "job_paused")
+		b.mustApply(&command.PauseJob{Job: id})
 		if j := b.job(id); j.State != job.Scheduled || j.ReadyAt != at {
 			t.Errorf("%+v", j)
 		}
-		if _, next := b.due(); next != at {
+		if _, next := b.dueJobs(); next != at {
 			t.Errorf("next is at %s", next)
 		}
 	})
@@ -106,27 +106,27 @@ func TestPauseJob(t *testing.T) {
 	t.Run("a running one is refused, an ended one too", func(t *testing.T) {
 		b, first, second := begin(t)
 		b.dispatch(first)
-		if e := b.refused(pause(first), "wrong_state"); e.Hint == "" {
+		if e := b.mustReject(pause(first), "wrong_state"); e.Hint == "" {
 			t.Error("it is not said what to do")
 		}
-		b.do(pause(second))
-		b.do(&command.Cancel{Job: second})
+		b.mustApply(pause(second))
+		b.mustApply(&command.Cancel{Job: second})
 		if j := b.job(second); j.Paused != nil {
 			t.Errorf("cancelled it is still paused: %+v", j)
 		}
-		b.refused(pause(second), "wrong_state")
-		b.refused(&command.PauseJob{Job: second}, "wrong_state")
+		b.mustReject(pause(second), "wrong_state")
+		b.mustReject(&command.PauseJob{Job: second}, "wrong_state")
 	})
 }
 
-func TestSnoozed(t *testing.T) {
+func TestSnoozedJob(t *testing.T) {
 	t.Parallel()
 	b := setupNewest(t)
-	id := b.do(submission(nil)).Job
+	id := b.mustApply(submission(nil)).Job
 	f := b.dispatch(id)
 	at := b.now + 60_000
-	c := &command.Finish{Job: id, Fence: f, Outcome: job.OutcomeSnoozed, Next: job.Scheduled, RunAt: at, Error: &job.Failure{Kind: "snoozed", Message: "not yet"}}
-	b.do(c)
+	c := &command.Finish{Job: id, Fence: f, Outcome: job.OutcomeSnoozed, NextState: job.Scheduled, RunAt: at, Error: &job.Failure{Kind: "snoozed", Message: "not yet"}}
+	b.mustApply(c)
 	j := b.job(id)
 	if j.State != job.Scheduled || j.ReadyAt != at || j.Snoozed != 1 || j.Failures != 0 || j.Attempts[0].Outcome != job.OutcomeSnoozed {
 		t.Errorf("%+v", j)
@@ -134,7 +134,7 @@ func TestSnoozed(t *testing.T) {
 	if e := b.lastEvent(id); e.Type != job.JobSnoozed || e.Detail != "not yet" || e.Attempt != 1 {
 		t.Errorf("event %+v", e)
 	}
-	b.do(&command.Retry{Job: id})
-	c.Fence, c.Next = b.dispatch(id), job.Failed
-	b.refused(c, "wrong_state")
+	b.mustApply(&command.Retry{Job: id})
+	c.Fence, c.NextState = b.dispatch(id), job.Failed
+	b.mustReject(c, "wrong_state")
 }

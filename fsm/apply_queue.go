@@ -9,21 +9,21 @@ import (
 )
 
 // setQueue pauses or resumes a queue.
-func (a *apply) setQueue(c *command.SetQueue) error {
-	key := a.named(c.Queue)
+func (a *entryApplier) setQueue(c *command.SetQueue) error {
+	key := a.namespacedKey(c.Queue)
 	// Before that schema a node may have a version that makes the queue.
 	if !c.Paused && a.schema >= schemaSettings {
 		if _, ok := a.queues.get(key); !ok {
-			return refuse(unknownQueue(c.Queue))
+			return reject(errNoQueue(c.Queue))
 		}
 	}
-	q := a.queues.of(key)
+	q := a.queues.edit(key)
 	q.removed.Store(false)
 	old := q.info.Load()
 	if !c.Paused && c.Until != 0 && c.Until != old.PausedUntil {
 		return nil // it got another pause since the leader looked
 	}
-	next := queueOf(key)
+	next := emptyQueue(key)
 	next.Paused, next.Retention = c.Paused, old.Retention
 	if c.Paused {
 		next.Reason, next.PausedAt, next.PausedBy, next.PausedUntil = c.Reason, a.now, a.actor, c.Until
@@ -44,23 +44,23 @@ func (a *apply) setQueue(c *command.SetQueue) error {
 }
 
 // deleteQueue removes a queue that is empty.
-func (a *apply) deleteQueue(c *command.DeleteQueue) error {
-	key := a.named(c.Queue)
+func (a *entryApplier) deleteQueue(c *command.DeleteQueue) error {
+	key := a.namespacedKey(c.Queue)
 	info, ok := a.queues.get(key)
 	if !ok {
-		return refuse(unknownQueue(c.Queue))
+		return reject(errNoQueue(c.Queue))
 	}
-	if err := notEmpty(&info); err != nil {
-		return refuse(err)
+	if err := checkQueueEmpty(&info); err != nil {
+		return reject(err)
 	}
 	a.queues.remove(key)
 	a.emit(job.QueueDeleted, key, "")
 	return nil
 }
 
-// notEmpty says what keeps a queue from being removed, nil when nothing does: jobs that
+// checkQueueEmpty says what keeps a queue from being removed, nil when nothing does: jobs that
 // have not ended, and dead letters, which may be redriven.
-func notEmpty(q *QueueInfo) *job.Error {
+func checkQueueEmpty(q *QueueInfo) *job.Error {
 	var has []string
 	open, dead := false, false
 	for _, s := range job.States {
@@ -83,7 +83,7 @@ func notEmpty(q *QueueInfo) *job.Error {
 		WithHint("%s, then remove it", strings.Join(then, ", "))
 }
 
-func unknownQueue(name string) *job.Error {
+func errNoQueue(name string) *job.Error {
 	e := *job.ErrQueueNotFound
 	e.Message = fmt.Sprintf("there is no queue %q", name)
 	return &e

@@ -10,10 +10,10 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// mail submits a job to the queue of the tests.
-func (b *bundle) mail(change func(*job.Spec)) job.ID {
+// submitToMailQueue submits a job to the queue of the tests.
+func (b *harness) submitToMailQueue(change func(*job.Spec)) job.ID {
 	b.t.Helper()
-	return b.do(submission(func(x *job.Spec) {
+	return b.mustApply(submission(func(x *job.Spec) {
 		x.Queue = "mail"
 		if change != nil {
 			change(x)
@@ -22,23 +22,23 @@ func (b *bundle) mail(change func(*job.Spec)) job.ID {
 }
 
 // endAs ends a job.
-func (b *bundle) endAs(id job.ID, outcome job.Outcome, next job.State) {
+func (b *harness) endAs(id job.ID, outcome job.Outcome, next job.State) {
 	b.t.Helper()
-	b.do(&command.Finish{Job: id, Fence: b.dispatch(id), Outcome: outcome, Next: next})
+	b.mustApply(&command.Finish{Job: id, Fence: b.dispatch(id), Outcome: outcome, NextState: next})
 }
 
 // queueRows is what SQLite has of queues.
-func (b *bundle) queueRows() (n int) {
+func (b *harness) queueRows() (n int) {
 	b.t.Helper()
 	b.flush()
-	if err := b.m.store.lists.QueryRowContext(b.t.Context(), "SELECT count(*) FROM queues").Scan(&n); err != nil {
+	if err := b.m.store.listPool.QueryRowContext(b.t.Context(), "SELECT count(*) FROM queues").Scan(&n); err != nil {
 		b.t.Fatal(err)
 	}
 	return n
 }
 
-// noQueue wants that there is no queue to be seen.
-func (b *bundle) noQueue() {
+// wantNoQueue wants that there is no queue to be seen.
+func (b *harness) wantNoQueue() {
 	b.t.Helper()
 	if q, err := b.m.Queue("mail"); err == nil {
 		b.t.Errorf("there is the queue %+v", q)
@@ -52,21 +52,24 @@ func TestDeleteQueue(t *testing.T) {
 	t.Parallel()
 	tests := []struct {
 		name string
-		fill func(b *bundle)
+		fill func(b *harness)
 		want string // in the refusal; "" when it is removed
 		hint string
 	}{
-		{"only paused", func(b *bundle) { b.do(&command.SetQueue{Queue: "mail", Paused: true}) }, "", ""},
-		{"a completed job", func(b *bundle) { b.endAs(b.mail(nil), job.OutcomeCompleted, job.Completed) }, "", ""},
-		{"a cancelled job", func(b *bundle) { b.do(&command.Cancel{Job: b.mail(nil)}) }, "", ""},
-		{"a pending job", func(b *bundle) { b.mail(nil) }, "1 pending", "let its jobs end or cancel them, then remove it"},
-		{"a delayed job", func(b *bundle) { b.mail(func(x *job.Spec) { x.RunAt = b.now + 1000 }) }, "1 scheduled", "let its jobs end"},
-		{"a job that runs", func(b *bundle) { id := b.mail(nil); b.do(&command.Start{Job: id, Fence: b.dispatch(id)}) }, "1 running", "let its jobs end"},
-		{"a dead letter", func(b *bundle) { b.endAs(b.mail(nil), job.OutcomeFailed, job.Failed) }, "1 failed", "redrive or purge its dead letters, then remove it"},
-		{"all of it", func(b *bundle) {
-			b.endAs(b.mail(nil), job.OutcomeTimedOut, job.TimedOut)
-			b.mail(nil)
-			b.dispatch(b.mail(nil))
+		{"only paused", func(b *harness) { b.mustApply(&command.SetQueue{Queue: "mail", Paused: true}) }, "", ""},
+		{"a completed job", func(b *harness) { b.endAs(b.submitToMailQueue(nil), job.OutcomeCompleted, job.Completed) }, "", ""},
+		{"a cancelled job", func(b *harness) { b.mustApply(&command.Cancel{Job: b.submitToMailQueue(nil)}) }, "", ""},
+		{"a pending job", func(b *harness) { b.submitToMailQueue(nil) }, "1 pending", "let its jobs end or cancel them, then remove it"},
+		{"a delayed job", func(b *harness) { b.submitToMailQueue(func(x *job.Spec) { x.RunAt = b.now + 1000 }) }, "1 scheduled", "let its jobs end"},
+		{"a job that runs", func(b *harness) {
+			id := b.submitToMailQueue(nil)
+			b.mustApply(&command.Start{Job: id, Fence: b.dispatch(id)})
+		}, "1 running", "let its jobs end"},
+		{"a dead letter", func(b *harness) { b.endAs(b.submitToMailQueue(nil), job.OutcomeFailed, job.Failed) }, "1 failed", "redrive or purge its dead letters, then remove it"},
+		{"all of it", func(b *harness) {
+			b.endAs(b.submitToMailQueue(nil), job.OutcomeTimedOut, job.TimedOut)
+			b.submitToMailQueue(nil)
+			b.dispatch(b.submitToMailQueue(nil))
 		}, `queue "mail" is not empty: it has jobs that are 1 pending, 1 dispatched, 1 timed_out`, "let its jobs end or cancel them, redrive or purge its dead letters, then remove it"},
 	}
 	for _, tt := range tests {
@@ -74,7 +77,7 @@ func TestDeleteQueue(t *testing.T) {
 			b := setupNewest(t)
 			tt.fill(b)
 			if tt.want != "" {
-				e := b.refused(&command.DeleteQueue{Queue: "mail"}, "queue_not_empty")
+				e := b.mustReject(&command.DeleteQueue{Queue: "mail"}, "queue_not_empty")
 				if e.Kind != job.Conflict || !strings.Contains(e.Message, tt.want) || !strings.Contains(e.Hint, tt.hint) {
 					t.Errorf("refused with %q, %q", e.Message, e.Hint)
 				}
@@ -83,24 +86,24 @@ func TestDeleteQueue(t *testing.T) {
 				}
 				return
 			}
-			b.do(&command.DeleteQueue{Queue: "mail"})
+			b.mustApply(&command.DeleteQueue{Queue: "mail"})
 			for range 2 {
-				b.noQueue()
+				b.wantNoQueue()
 				b.reopen()
 			}
-			b.refused(&command.DeleteQueue{Queue: "mail"}, "queue_not_found")
-			b.refused(&command.SetQueue{Queue: "mail"}, "queue_not_found")
+			b.mustReject(&command.DeleteQueue{Queue: "mail"}, "queue_not_found")
+			b.mustReject(&command.SetQueue{Queue: "mail"}, "queue_not_found")
 		})
 	}
 	t.Run("of an old schema", func(t *testing.T) {
 		b := setup(t, Config{})
-		b.mail(nil)
-		b.refused(&command.DeleteQueue{Queue: "mail"}, "schema_too_old")
+		b.submitToMailQueue(nil)
+		b.mustReject(&command.DeleteQueue{Queue: "mail"}, "schema_too_old")
 	})
 	t.Run("is told by the feed", func(t *testing.T) {
 		b := setupNewest(t)
-		b.do(&command.SetQueue{Queue: "mail", Paused: true})
-		b.do(&command.DeleteQueue{Queue: "mail"})
+		b.mustApply(&command.SetQueue{Queue: "mail", Paused: true})
+		b.mustApply(&command.DeleteQueue{Queue: "mail"})
 		events := feedOf(t, b.m)
 		if e := events[len(events)-1]; e.Type != job.QueueDeleted || e.Subject != (job.Subject{Kind: job.KindQueue, Namespace: job.DefaultNamespace, Name: "mail"}) || e.Time != b.now {
 			t.Errorf("got %+v", events)
@@ -108,10 +111,10 @@ func TestDeleteQueue(t *testing.T) {
 	})
 	t.Run("a repeated request gets the first answer", func(t *testing.T) {
 		b := setupNewest(t)
-		b.do(&command.SetQueue{Queue: "mail", Paused: true})
+		b.mustApply(&command.SetQueue{Queue: "mail", Paused: true})
 		item := command.Item{Request: command.NewRequest("r", []byte("remove")), Command: &command.DeleteQueue{Queue: "mail"}}
 		for range 2 {
-			if r := b.items(item)[0]; r.Err != nil {
+			if r := b.applyItems(item)[0]; r.Err != nil {
 				t.Fatal(r.Err)
 			}
 		}
@@ -122,13 +125,13 @@ func TestRemovedQueue(t *testing.T) {
 	t.Parallel()
 	t.Run("counts the jobs that ended until they are gone", func(t *testing.T) {
 		b := setupNewest(t)
-		kept, other := b.mail(nil), b.mail(nil)
+		kept, other := b.submitToMailQueue(nil), b.submitToMailQueue(nil)
 		b.endAs(kept, job.OutcomeCompleted, job.Completed)
 		b.endAs(other, job.OutcomeCompleted, job.Completed)
-		b.do(&command.DeleteQueue{Queue: "mail"})
-		b.do(&command.Delete{Jobs: []job.ID{other}})
+		b.mustApply(&command.DeleteQueue{Queue: "mail"})
+		b.mustApply(&command.Delete{Jobs: []job.ID{other}})
 		for range 2 {
-			b.noQueue()
+			b.wantNoQueue()
 			if n, err := b.m.CountJobs(t.Context(), JobFilter{Queues: []string{"mail"}}); n != 1 || err != nil || b.m.Stats().Jobs[job.Completed] != 1 {
 				t.Errorf("%d jobs are counted, %v, and %v", n, err, b.m.Stats().Jobs)
 			}
@@ -137,31 +140,31 @@ func TestRemovedQueue(t *testing.T) {
 			}
 			b.reopen()
 		}
-		b.do(&command.Delete{Jobs: []job.ID{kept}})
+		b.mustApply(&command.Delete{Jobs: []job.ID{kept}})
 		for range 2 {
-			b.noQueue()
+			b.wantNoQueue()
 			if n := b.queueRows(); n != 0 || b.m.Stats().Jobs != [10]int64{} {
 				t.Errorf("SQLite has %d rows, counted are %v", n, b.m.Stats().Jobs)
 			}
 			b.reopen()
 		}
 	})
-	revive := map[string]func(b *bundle, ended job.ID){
-		"a submission": func(b *bundle, _ job.ID) { b.mail(nil) },
-		"a retry":      func(b *bundle, ended job.ID) { b.do(&command.Retry{Job: ended}) },
-		"a redrive": func(b *bundle, _ job.ID) {
-			id := b.do(submission(nil)).Job
+	revive := map[string]func(b *harness, ended job.ID){
+		"a submission": func(b *harness, _ job.ID) { b.submitToMailQueue(nil) },
+		"a retry":      func(b *harness, ended job.ID) { b.mustApply(&command.Retry{Job: ended}) },
+		"a redrive": func(b *harness, _ job.ID) {
+			id := b.mustApply(submission(nil)).Job
 			b.endAs(id, job.OutcomeFailed, job.Failed)
-			b.do(&command.Redrive{Jobs: []job.ID{id}, Queue: "mail"})
+			b.mustApply(&command.Redrive{Jobs: []job.ID{id}, Queue: "mail"})
 		},
 	}
 	for name, do := range revive {
 		t.Run(name+" makes it anew", func(t *testing.T) {
 			b := setupNewest(t)
-			id := b.mail(nil)
-			b.do(&command.Cancel{Job: id})
-			b.do(&command.SetQueue{Queue: "mail", Paused: true, Reason: "maintenance"})
-			b.do(&command.DeleteQueue{Queue: "mail"})
+			id := b.submitToMailQueue(nil)
+			b.mustApply(&command.Cancel{Job: id})
+			b.mustApply(&command.SetQueue{Queue: "mail", Paused: true, Reason: "maintenance"})
+			b.mustApply(&command.DeleteQueue{Queue: "mail"})
 			do(b, id)
 			for range 2 {
 				q, err := b.m.Queue("mail")
@@ -174,9 +177,9 @@ func TestRemovedQueue(t *testing.T) {
 	}
 	t.Run("a pause makes it anew", func(t *testing.T) {
 		b := setupNewest(t)
-		b.do(&command.Cancel{Job: b.mail(nil)})
-		b.do(&command.DeleteQueue{Queue: "mail"})
-		b.do(&command.SetQueue{Queue: "mail", Paused: true})
+		b.mustApply(&command.Cancel{Job: b.submitToMailQueue(nil)})
+		b.mustApply(&command.DeleteQueue{Queue: "mail"})
+		b.mustApply(&command.SetQueue{Queue: "mail", Paused: true})
 		if q, err := b.m.Queue("mail"); err != nil || !q.Paused || q.Counts[job.Cancelled] != 1 {
 			t.Errorf("got %+v, %v", q, err)
 		}
@@ -200,29 +203,29 @@ func TestRemovedQueue(t *testing.T) {
 	})
 	t.Run("stays so after a kill", func(t *testing.T) {
 		b := setupNewest(t)
-		b.endAs(b.mail(nil), job.OutcomeCompleted, job.Completed)
-		b.do(&command.SetQueue{Queue: "other", Paused: true})
+		b.endAs(b.submitToMailQueue(nil), job.OutcomeCompleted, job.Completed)
+		b.mustApply(&command.SetQueue{Queue: "other", Paused: true})
 		b.flush()
-		b.do(&command.DeleteQueue{Queue: "mail"})
-		b.do(&command.DeleteQueue{Queue: "other"})
+		b.mustApply(&command.DeleteQueue{Queue: "mail"})
+		b.mustApply(&command.DeleteQueue{Queue: "other"})
 		want := b.verify()
 		log := b.log
 		for _, flushed := range []bool{false, true} {
 			other := setup(t, Config{})
 			other.stop()
 			other.kill()
-			other.openKilled()
+			other.reopenAndReplay()
 			other.replay(log[:len(log)-2])
 			if flushed {
 				other.flush()
 			}
 			other.kill()
-			other.openKilled()
+			other.reopenAndReplay()
 			other.replay(log[other.index:])
 			if got := other.hash(log[len(log)-1].Index); !bytes.Equal(got, want) {
 				t.Errorf("flushed %v: the hash is %x, want %x", flushed, got, want)
 			}
-			other.noQueue()
+			other.wantNoQueue()
 		}
 	})
 }
@@ -230,11 +233,11 @@ func TestRemovedQueue(t *testing.T) {
 func TestResumeOfNoQueue(t *testing.T) {
 	t.Parallel()
 	b := setupNewest(t)
-	e := b.refused(&command.SetQueue{Queue: "mail"}, "queue_not_found")
+	e := b.mustReject(&command.SetQueue{Queue: "mail"}, "queue_not_found")
 	if e.Message != `there is no queue "mail"` {
 		t.Errorf("refused with %q", e.Message)
 	}
-	if len(b.m.Queues()) != 0 || slices.Contains(types(feedOf(t, b.m)), job.QueueResumed) {
+	if len(b.m.Queues()) != 0 || slices.Contains(eventTypes(feedOf(t, b.m)), job.QueueResumed) {
 		t.Errorf("there are %+v", b.m.Queues())
 	}
 }

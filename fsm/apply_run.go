@@ -30,35 +30,35 @@ const (
 	maxBacklogOutput = 128
 )
 
-func spills(output, messages int) bool {
+func shouldSpill(output, messages int) bool {
 	return output > maxInlineOutput && messages >= inlineMessages || output > maxBacklogOutput && messages >= backlogMessages
 }
 
-// longInbox is the number of messages from which further step results are shortened. A run can have
+// longInboxMessages is the number of messages from which further step results are shortened. A run can have
 // thousands of steps and items in flight, and each result can have 4 KiB of error text and 4 KiB of
 // durable steps.
-const longInbox = 256
+const longInboxMessages = 256
 
 // ErrNoRun says that there is no such run.
 func ErrNoRun(id job.ID) *job.Error {
 	return job.Errorf(job.NotFound, "run_not_found", "there is no run %d", id)
 }
 
-// ownRun reads a run of the command's namespace; the error is a refusal when there is none.
-func (a *apply) ownRun(id job.ID) (*job.Run, error) {
+// requireRun reads a run of the command's namespace; the error is a refusal when there is none.
+func (a *entryApplier) requireRun(id job.ID) (*job.Run, error) {
 	r, err := a.runs.Get(context.Background(), id)
 	if err == nil && (r == nil || r.Namespace != a.namespace) {
-		err = refuse(ErrNoRun(id))
+		err = reject(ErrNoRun(id))
 	}
 	return r, err
 }
 
-// runKey is the key of an idempotency key of a run. No job has such a one.
-func runKey(namespace, key string) job.Key { return job.KeyOf(namespace, "\x02"+key) }
+// runIdempotencyKey is the key of an idempotency key of a run. No job has such a one.
+func runIdempotencyKey(namespace, key string) job.Key { return job.KeyOf(namespace, "\x02"+key) }
 
 // startRun begins a run that somebody asks for.
-func (a *apply) startRun(c *command.StartRun, r *command.Result) error {
-	key := runKey(a.namespace, c.IdempotencyKey)
+func (a *entryApplier) startRun(c *command.StartRun, r *command.Result) error {
+	key := runIdempotencyKey(a.namespace, c.IdempotencyKey)
 	if c.IdempotencyKey != "" {
 		row, err := a.keys.Get(context.Background(), key)
 		if err != nil {
@@ -66,14 +66,14 @@ func (a *apply) startRun(c *command.StartRun, r *command.Result) error {
 		}
 		if row != nil {
 			if !bytes.Equal(row.Hash, c.BodyHash) {
-				return refuse(errKeyReused(c.IdempotencyKey))
+				return reject(errKeyReused(c.IdempotencyKey))
 			}
 			r.Job, r.Existing = row.Job, true
 			return nil
 		}
 	}
-	if missing := a.checkStart(a.namespace, &c.Spec); missing != nil {
-		return refuse(missing)
+	if missing := a.checkWorkflowExists(a.namespace, &c.Spec); missing != nil {
+		return reject(missing)
 	}
 	link, err := a.joinChain(c)
 	if err != nil {
@@ -87,17 +87,17 @@ func (a *apply) startRun(c *command.StartRun, r *command.Result) error {
 	a.storeRun(nil, run)
 	a.emitRun(job.RunSubmitted, run, run.Workflow)
 	r.Job = run.ID
-	return a.turnNow(c.First, run.ID, r)
+	return a.applyInlineTransition(c.FirstTransition, run.ID, r)
 }
 
-// turnNow records the next turn of a run together with what it was told, unless it has heard something
+// applyInlineTransition records the next turn of a run together with what it was told, unless it has heard something
 // else since that was decided.
-func (a *apply) turnNow(c *command.AdvanceRun, id job.ID, r *command.Result) error {
+func (a *entryApplier) applyInlineTransition(c *command.AdvanceRun, id job.ID, r *command.Result) error {
 	if c == nil {
 		return nil
 	}
 	run, err := a.runs.Get(context.Background(), id)
-	if err != nil || run == nil || run.TransitionCount != c.Turn || len(run.Inbox) != c.Change.Consumed || a.reopensOrphan(run, c) {
+	if err != nil || run == nil || run.TransitionCount != c.ExpectedTransition || len(run.Inbox) != c.Change.Consumed || a.reopensOrphan(run, c) {
 		return err
 	}
 	c.Run = id
@@ -105,7 +105,7 @@ func (a *apply) turnNow(c *command.AdvanceRun, id job.ID, r *command.Result) err
 		c.Change.Items[i].Run = id
 	}
 	for i := range c.Jobs {
-		c.Jobs[i].Of.Run = id
+		c.Jobs[i].Step.Run = id
 	}
 	for i := range c.Runs {
 		if p := c.Runs[i].Parent; p != nil {
@@ -115,7 +115,7 @@ func (a *apply) turnNow(c *command.AdvanceRun, id job.ID, r *command.Result) err
 		}
 	}
 	for i := range c.StopRuns {
-		if of := c.StopRuns[i].Of; of != nil {
+		if of := c.StopRuns[i].Step; of != nil {
 			of.Run = id
 		}
 	}
@@ -123,12 +123,12 @@ func (a *apply) turnNow(c *command.AdvanceRun, id job.ID, r *command.Result) err
 	if err := a.advanceRun(c, &own); err != nil {
 		return err
 	}
-	r.Run, r.Turned, r.Dispatched = id, true, own.Dispatched
+	r.Run, r.Transitioned, r.Dispatched = id, true, own.Dispatched
 	return nil
 }
 
 // newRun makes a row that is not stored yet.
-func (a *apply) newRun(spec *job.RunSpec, key string) *job.Run {
+func (a *entryApplier) newRun(spec *job.RunSpec, key string) *job.Run {
 	a.lastID++
 	state := job.RunRunning
 	if spec.Key != "" {
@@ -141,7 +141,7 @@ func (a *apply) newRun(spec *job.RunSpec, key string) *job.Run {
 }
 
 // storeRun makes next the newest version of the run that was old; either may be nil.
-func (a *apply) storeRun(old, next *job.Run) {
+func (a *entryApplier) storeRun(old, next *job.Run) {
 	run := cmp.Or(next, old)
 	if old == nil || next == nil || old.State != next.State {
 		if w := a.workflowOf(run); w != nil {
@@ -156,7 +156,7 @@ func (a *apply) storeRun(old, next *job.Run) {
 		}
 	}
 	if run.Cause.Kind == CauseSchedule && old != nil && next != nil && old.State.Ended() != next.State.Ended() {
-		a.openOf(job.KeyOf(run.Namespace, run.Cause.Name), run.ID, next.State.Ended())
+		a.updateOpenCount(job.KeyOf(run.Namespace, run.Cause.Name), run.ID, next.State.Ended())
 	}
 	a.countOpenInChain(old, next)
 	switch {
@@ -170,7 +170,7 @@ func (a *apply) storeRun(old, next *job.Run) {
 }
 
 // workflowOf returns the workflow of a run, or nil if it was deleted.
-func (a *apply) workflowOf(r *job.Run) *job.Workflow {
+func (a *entryApplier) workflowOf(r *job.Run) *job.Workflow {
 	if w, _ := a.workflows.Peek(job.KeyOf(r.Namespace, r.Workflow)); w != nil && w.OwnsRun(r) {
 		return w
 	}
@@ -179,20 +179,20 @@ func (a *apply) workflowOf(r *job.Run) *job.Workflow {
 
 // reopensOrphan reports whether c would reopen a finished run whose workflow was deleted after the
 // leader computed c.
-func (a *apply) reopensOrphan(r *job.Run, c *command.AdvanceRun) bool {
+func (a *entryApplier) reopensOrphan(r *job.Run, c *command.AdvanceRun) bool {
 	return r.State.Ended() && !c.Change.Status.State.Ended() && a.workflowOf(r) == nil
 }
 
 // checkAncestors returns a rejection if an ancestor of r was deleted. Descendants are deleted in the
 // background, and reopening one in the meantime would leave it without a parent.
-func (a *apply) checkAncestors(r *job.Run) error {
+func (a *entryApplier) checkAncestors(r *job.Run) error {
 	for ref := r.Parent; ref != nil; {
 		parent, err := a.runs.Get(context.Background(), ref.Run)
 		if err != nil {
 			return err
 		}
 		if parent == nil {
-			return refuse(job.Errorf(job.NotFound, "parent_deleted", "run %d is part of run %d, which was deleted", r.ID, ref.Run).
+			return reject(job.Errorf(job.NotFound, "parent_deleted", "run %d is part of run %d, which was deleted", r.ID, ref.Run).
 				WithHint("start a new run instead"))
 		}
 		ref = parent.Parent
@@ -200,8 +200,8 @@ func (a *apply) checkAncestors(r *job.Run) error {
 	return nil
 }
 
-// checkStart returns an error if the workflow version that spec names does not exist.
-func (a *apply) checkStart(namespace string, spec *job.RunSpec) *job.Error {
+// checkWorkflowExists returns an error if the workflow version that spec names does not exist.
+func (a *entryApplier) checkWorkflowExists(namespace string, spec *job.RunSpec) *job.Error {
 	if w, _ := a.workflows.Peek(job.KeyOf(namespace, spec.Workflow)); w == nil || spec.Version != 0 && !w.HasVersion(spec.Version) {
 		return ErrNoWorkflow(spec.Workflow)
 	}
@@ -213,23 +213,23 @@ const CauseSchedule = "schedule"
 
 // emitRun appends an event about a run.
 // Its subject has the name of the workflow, too.
-func (a *apply) emitRun(t job.EventType, r *job.Run, text string) {
+func (a *entryApplier) emitRun(t job.EventType, r *job.Run, text string) {
 	a.emit(t, job.KeyOf(r.Namespace, r.Workflow), text).Subject.ID = r.ID
 }
 
-// inform appends a message to the inbox of a run. It does nothing if the run was deleted.
-func (a *apply) inform(id job.ID, m *job.RunMessage, text string) error {
+// appendToInbox appends a message to the inbox of a run. It does nothing if the run was deleted.
+func (a *entryApplier) appendToInbox(id job.ID, m *job.RunMessage, text string) error {
 	old, err := a.runs.Get(context.Background(), id)
-	if err != nil || old == nil || redundant(old.Inbox, m.Kind) {
+	if err != nil || old == nil || isRedundantMessage(old.Inbox, m.Kind) {
 		return err
 	}
 	next := new(*old)
 	m.At = a.now
-	if m.Kind == job.RunStepEnded && spills(len(m.Payload), len(old.Inbox)) {
-		m = a.spill(old, *m)
+	if m.Kind == job.RunStepEnded && shouldSpill(len(m.Payload), len(old.Inbox)) {
+		m = a.spillOutput(old, *m)
 	}
-	if m.Kind == job.RunStepEnded && len(old.Inbox) >= longInbox {
-		m = shortened(*m)
+	if m.Kind == job.RunStepEnded && len(old.Inbox) >= longInboxMessages {
+		m = shortenMessage(*m)
 	}
 	next.Inbox = append(old.Inbox, *m) //nolint:gocritic // versions share the array, of which each sees its own part
 	a.runs.Put(id, next)
@@ -237,19 +237,19 @@ func (a *apply) inform(id job.ID, m *job.RunMessage, text string) error {
 	return nil
 }
 
-// shortened returns m with a short error message and without its durable steps, which are only displayed.
-func shortened(m job.RunMessage) *job.RunMessage {
+// shortenMessage returns m with a short error message and without its durable steps, which are only displayed.
+func shortenMessage(m job.RunMessage) *job.RunMessage {
 	m.JobSteps = nil
 	if m.Error != nil {
 		m.Error = new(*m.Error)
-		m.Error.Message = detail(m.Error.Message)
+		m.Error.Message = truncateDetail(m.Error.Message)
 	}
 	return &m
 }
 
-// redundant reports whether word is a cancellation or pause that is already in the inbox, with no
+// isRedundantMessage reports whether word is a cancellation or pause that is already in the inbox, with no
 // later message that could resume the run.
-func redundant(inbox []job.RunMessage, word job.RunMessageKind) bool {
+func isRedundantMessage(inbox []job.RunMessage, word job.RunMessageKind) bool {
 	if word != job.RunCancel && word != job.RunPause {
 		return false
 	}
@@ -265,9 +265,9 @@ func redundant(inbox []job.RunMessage, word job.RunMessageKind) bool {
 	return false
 }
 
-// limited reports whether a message counts toward maxInbox. The others have bounds of their own:
+// countsTowardInboxLimit reports whether a message counts toward maxInbox. The others have bounds of their own:
 // a step ends once, a run is admitted once, and redundant cancellations and pauses are dropped.
-func limited(word job.RunMessageKind) bool {
+func countsTowardInboxLimit(word job.RunMessageKind) bool {
 	return word == job.RunSignal || word == job.RunVote || word == job.RunResume || word == job.RunRetry || word == job.RunCompensate
 }
 
@@ -276,28 +276,28 @@ func limited(word job.RunMessageKind) bool {
 func inboxFull(inbox []job.RunMessage, size int) bool {
 	n := 0
 	for i := range inbox {
-		if limited(inbox[i].Kind) {
+		if countsTowardInboxLimit(inbox[i].Kind) {
 			n, size = n+1, size+len(inbox[i].Payload)
 		}
 	}
 	return n >= maxInbox || n > 0 && size > job.MaxRunSignalBytes
 }
 
-// spill stores the payload of m in a row of its own and returns a message that refers to it.
-func (a *apply) spill(run *job.Run, m job.RunMessage) *job.RunMessage {
+// spillOutput stores the payload of m in a row of its own and returns a message that refers to it.
+func (a *entryApplier) spillOutput(run *job.Run, m job.RunMessage) *job.RunMessage {
 	m.Spilled = 1
 	for i := len(run.Inbox) - 1; i >= 0 && m.Spilled == 1; i-- {
 		m.Spilled = run.Inbox[i].Spilled + 1
 	}
 	ref := job.SpillRef(run.ID, m.Spilled)
-	a.items.Put(ref, &job.RunItem{StepRef: ref, State: job.StepCompleted, Output: m.Payload})
+	a.runItems.Put(ref, &job.RunItem{StepRef: ref, State: job.StepCompleted, Output: m.Payload})
 	m.Payload = nil
 	return &m
 }
 
-// tellRun tells a run what somebody says.
-func (a *apply) tellRun(c *command.TellRun, r *command.Result) error {
-	old, err := a.ownRun(c.Run)
+// sendRunMessage tells a run what somebody says.
+func (a *entryApplier) sendRunMessage(c *command.TellRun, r *command.Result) error {
+	old, err := a.requireRun(c.Run)
 	if err != nil {
 		return err
 	}
@@ -306,27 +306,27 @@ func (a *apply) tellRun(c *command.TellRun, r *command.Result) error {
 			return err
 		}
 	}
-	if limited(c.Message.Kind) && inboxFull(old.Inbox, len(c.Message.Payload)) {
-		return refuse(job.Errorf(job.Overloaded, "run_busy", "run %d has not heard yet what it was told before", old.ID).
+	if countsTowardInboxLimit(c.Message.Kind) && inboxFull(old.Inbox, len(c.Message.Payload)) {
+		return reject(job.Errorf(job.Overloaded, "run_busy", "run %d has not heard yet what it was told before", old.ID).
 			WithHint("try again in a moment"))
 	}
 	m := c.Message
 	m.By = a.actor
 	r.Job = old.ID
-	return a.inform(old.ID, &m, m.Kind.String())
+	return a.appendToInbox(old.ID, &m, m.Kind.String())
 }
 
 // advanceRun records a turn with all that it begins and stops.
-func (a *apply) advanceRun(c *command.AdvanceRun, r *command.Result) error {
-	old, err := a.ownRun(c.Run)
+func (a *entryApplier) advanceRun(c *command.AdvanceRun, r *command.Result) error {
+	old, err := a.requireRun(c.Run)
 	if err != nil {
 		return err
 	}
-	if old.TransitionCount != c.Turn {
-		return refuse(job.Errorf(job.Conflict, "run_advanced", "run %d has had another turn since", old.ID))
+	if old.TransitionCount != c.ExpectedTransition {
+		return reject(job.Errorf(job.Conflict, "run_advanced", "run %d has had another turn since", old.ID))
 	}
 	if a.reopensOrphan(old, c) {
-		return refuse(ErrNoWorkflow(old.Workflow))
+		return reject(ErrNoWorkflow(old.Workflow))
 	}
 	if old.State.Ended() && !c.Change.Status.State.Ended() {
 		if err := a.checkAncestors(old); err != nil {
@@ -339,7 +339,7 @@ func (a *apply) advanceRun(c *command.AdvanceRun, r *command.Result) error {
 	next := old.WithTransition(&c.Change)
 	for i := range len(old.Inbox) - len(next.Inbox) {
 		if n := old.Inbox[i].Spilled; n != 0 {
-			a.items.Remove(job.SpillRef(old.ID, n))
+			a.runItems.Remove(job.SpillRef(old.ID, n))
 		}
 	}
 	for i := range next.Steps {
@@ -348,34 +348,34 @@ func (a *apply) advanceRun(c *command.AdvanceRun, r *command.Result) error {
 		}
 	}
 	for i := range c.Change.Items {
-		a.items.Put(c.Change.Items[i].StepRef, &c.Change.Items[i])
+		a.runItems.Put(c.Change.Items[i].StepRef, &c.Change.Items[i])
 	}
 	for _, list := range c.Change.Lists {
 		ref := job.StepRef{Run: next.ID, Step: list.Step, Item: job.ListItem}
-		a.items.Put(ref, &job.RunItem{StepRef: ref, Output: list.Items})
+		a.runItems.Put(ref, &job.RunItem{StepRef: ref, Output: list.Items})
 	}
 	r.Job, r.Dispatched = next.ID, len(c.Jobs) > 0
-	find := next.StepFinder(len(c.Jobs) + len(c.Runs) + len(c.StopRuns) + len(c.Ended))
+	find := next.StepFinder(len(c.Jobs) + len(c.Runs) + len(c.StopRuns) + len(c.EndedSteps))
 	for i := range c.Jobs {
-		id, dispatched, err := a.add(&c.Jobs[i], 0)
+		id, dispatched, err := a.insertJob(&c.Jobs[i], 0)
 		if err != nil {
 			return err
 		}
 		r.Dispatched = r.Dispatched && dispatched == (c.Jobs[i].Assign != nil)
-		a.does(find, c.Jobs[i].Of, id, 0)
+		a.linkStep(find, c.Jobs[i].Step, id, 0)
 	}
 	for i := range c.StopRuns {
-		a.does(find, c.StopRuns[i].Of, 0, c.StopRuns[i].Run)
+		a.linkStep(find, c.StopRuns[i].Step, 0, c.StopRuns[i].Run)
 	}
-	chain, children, ended, err := a.newChildren(next, c)
+	chain, children, ended, err := a.newChildRuns(next, c)
 	if err != nil {
 		return err
 	}
 	for _, child := range children {
-		a.does(find, child.Parent, 0, child.ID)
+		a.linkStep(find, child.Parent, 0, child.ID)
 	}
 	for i := range ended {
-		a.does(find, &job.StepRef{Run: next.ID, Step: ended[i].Step, Item: ended[i].Item}, 0, 0)
+		a.linkStep(find, &job.StepRef{Run: next.ID, Step: ended[i].Step, Item: ended[i].Item}, 0, 0)
 	}
 	// Store the run first: it may be the root of the chain, whose totals the children change.
 	a.storeRun(old, next)
@@ -384,7 +384,7 @@ func (a *apply) advanceRun(c *command.AdvanceRun, r *command.Result) error {
 	}
 	a.saveChain(chain)
 	for i := range ended {
-		if err := a.inform(next.ID, &ended[i], stepText(&ended[i])); err != nil {
+		if err := a.appendToInbox(next.ID, &ended[i], stepDetail(&ended[i])); err != nil {
 			return err
 		}
 	}
@@ -392,7 +392,7 @@ func (a *apply) advanceRun(c *command.AdvanceRun, r *command.Result) error {
 		return err
 	}
 	if !c.Change.Ended {
-		a.emitRun(job.RunAdvanced, next, turnText(c.Change.Steps, next))
+		a.emitRun(job.RunAdvanced, next, transitionDetail(c.Change.Steps, next))
 		return nil
 	}
 	text := next.State.String()
@@ -400,11 +400,11 @@ func (a *apply) advanceRun(c *command.AdvanceRun, r *command.Result) error {
 		text += ": " + next.Error.Message
 	}
 	a.emitRun(job.RunEnded, next, text)
-	return a.tellParentRun(next)
+	return a.notifyParentRun(next)
 }
 
 // resolveOutputs copies the payloads that c.Outputs refers to into c.Change.
-func (a *apply) resolveOutputs(run *job.Run, c *command.AdvanceRun) error {
+func (a *entryApplier) resolveOutputs(run *job.Run, c *command.AdvanceRun) error {
 	for _, ref := range c.Outputs {
 		var output *job.JSON
 		switch {
@@ -415,11 +415,11 @@ func (a *apply) resolveOutputs(run *job.Run, c *command.AdvanceRun) error {
 			output = &c.Change.Steps[ref.Index].Output
 		}
 		if output == nil || ref.Message < 0 || ref.Message >= len(run.Inbox) {
-			return refuse(job.Errorf(job.Invalid, "invalid_transition", "a transition of run %d has an invalid output reference: %+v", run.ID, ref))
+			return reject(job.Errorf(job.Invalid, "invalid_transition", "a transition of run %d has an invalid output reference: %+v", run.ID, ref))
 		}
 		m := &run.Inbox[ref.Message]
 		if *output = m.Payload; m.Spilled != 0 {
-			row, err := a.items.Get(context.Background(), job.SpillRef(run.ID, m.Spilled))
+			row, err := a.runItems.Get(context.Background(), job.SpillRef(run.ID, m.Spilled))
 			if err != nil {
 				return err
 			}
@@ -431,13 +431,13 @@ func (a *apply) resolveOutputs(run *job.Run, c *command.AdvanceRun) error {
 	return nil
 }
 
-// does notes which job or run does a step. The run is being stored: nobody else has seen it yet.
-func (a *apply) does(find func(string) *job.RunStep, ref *job.StepRef, id, child job.ID) {
+// linkStep notes which job or run does a step. The run is being stored: nobody else has seen it yet.
+func (a *entryApplier) linkStep(find func(string) *job.RunStep, ref *job.StepRef, id, child job.ID) {
 	if ref == nil {
 		return
 	}
 	if ref.Item > 0 {
-		a.items.Put(*ref, &job.RunItem{StepRef: *ref, State: job.StepRunning, Job: id, Child: child})
+		a.runItems.Put(*ref, &job.RunItem{StepRef: *ref, State: job.StepRunning, Job: id, Child: child})
 		return
 	}
 	if s := find(ref.Step); s != nil {
@@ -447,28 +447,28 @@ func (a *apply) does(find func(string) *job.RunStep, ref *job.StepRef, id, child
 
 // stopSteps asks what a run has begun to end, or to undo what it did. What has ended already has told
 // the run so.
-func (a *apply) stopSteps(c *command.AdvanceRun) error {
+func (a *entryApplier) stopSteps(c *command.AdvanceRun) error {
 	for _, id := range c.StopJobs {
-		err := a.cancel(&command.Cancel{Job: id, Reason: fmt.Sprintf("run %d stops", c.Run)}, new(command.Result))
-		if _, refused := errors.AsType[refusal](err); err != nil && !refused {
+		err := a.cancelJob(&command.Cancel{Job: id, Reason: fmt.Sprintf("run %d stops", c.Run)}, new(command.Result))
+		if _, refused := errors.AsType[rejection](err); err != nil && !refused {
 			return err
 		}
 	}
 	for i := range c.StopRuns {
 		x := &c.StopRuns[i]
-		if err := a.goesOn(x); err != nil {
+		if err := a.reparentRun(x); err != nil {
 			return err
 		}
-		if err := a.inform(x.Run, &job.RunMessage{Kind: x.Word, Text: x.Text, By: a.actor}, x.Word.String()); err != nil {
+		if err := a.appendToInbox(x.Run, &job.RunMessage{Kind: x.Kind, Text: x.Text, By: a.actor}, x.Kind.String()); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// goesOn has a run that has ended do a step again: it undoes what it did, or goes on where it failed.
-func (a *apply) goesOn(x *command.RunStop) error {
-	if x.Of == nil {
+// reparentRun has a run that has ended do a step again: it undoes what it did, or goes on where it failed.
+func (a *entryApplier) reparentRun(x *command.ChildRunMessage) error {
+	if x.Step == nil {
 		return nil
 	}
 	old, err := a.runs.Get(context.Background(), x.Run)
@@ -476,13 +476,13 @@ func (a *apply) goesOn(x *command.RunStop) error {
 		return err
 	}
 	next := new(*old)
-	next.Parent = x.Of
+	next.Parent = x.Step
 	a.storeRun(old, next)
 	return nil
 }
 
-// tellParentRun says to the run that has begun another one how that has ended.
-func (a *apply) tellParentRun(r *job.Run) error {
+// notifyParentRun says to the run that has begun another one how that has ended.
+func (a *entryApplier) notifyParentRun(r *job.Run) error {
 	if r.Parent == nil {
 		return nil
 	}
@@ -497,11 +497,11 @@ func (a *apply) tellParentRun(r *job.Run) error {
 	default:
 		m.State = job.StepFailed
 	}
-	return a.inform(r.Parent.Run, m, stepText(m))
+	return a.appendToInbox(r.Parent.Run, m, stepDetail(m))
 }
 
-// turnText names the steps that a turn has changed.
-func turnText(steps []job.RunStep, r *job.Run) string {
+// transitionDetail names the steps that a turn has changed.
+func transitionDetail(steps []job.RunStep, r *job.Run) string {
 	if len(steps) == 0 {
 		return r.State.String()
 	}
@@ -510,7 +510,7 @@ func turnText(steps []job.RunStep, r *job.Run) string {
 		if i > 0 {
 			b.WriteString(", ")
 		}
-		if b.Len() > detailBytes {
+		if b.Len() > maxDetailBytes {
 			break
 		}
 		b.WriteString(steps[i].ID)
@@ -521,16 +521,16 @@ func turnText(steps []job.RunStep, r *job.Run) string {
 }
 
 // deleteRuns removes runs that have ended.
-func (a *apply) deleteRuns(c *command.DeleteRuns, r *command.Result) error {
+func (a *entryApplier) deleteRuns(c *command.DeleteRuns, r *command.Result) error {
 	for _, id := range c.Runs {
 		run, err := a.runs.Get(context.Background(), id)
 		if err != nil {
 			return err
 		}
-		if run == nil || !c.Anywhere && run.Namespace != a.namespace {
+		if run == nil || !c.AllNamespaces && run.Namespace != a.namespace {
 			continue
 		}
-		if orphan := c.Anywhere && !a.hasNamespace(run.Namespace); !orphan && (!run.State.Ended() || run.ChainTotals != nil && run.ChainTotals.Open > 0) {
+		if orphan := c.AllNamespaces && !a.hasNamespace(run.Namespace); !orphan && (!run.State.Ended() || run.ChainTotals != nil && run.ChainTotals.Open > 0) {
 			continue
 		}
 		if run.Parent != nil {
@@ -542,17 +542,17 @@ func (a *apply) deleteRuns(c *command.DeleteRuns, r *command.Result) error {
 			}
 		}
 		if run.IdempotencyKey != "" {
-			a.keys.Remove(runKey(run.Namespace, run.IdempotencyKey))
+			a.keys.Remove(runIdempotencyKey(run.Namespace, run.IdempotencyKey))
 		}
 		for i := range run.Steps {
 			if run.Steps[i].Loop != nil {
-				a.items.removeRun(id)
+				a.runItems.removeRun(id)
 				break
 			}
 		}
 		for i := range run.Inbox {
 			if n := run.Inbox[i].Spilled; n != 0 {
-				a.items.Remove(job.SpillRef(id, n))
+				a.runItems.Remove(job.SpillRef(id, n))
 			}
 		}
 		a.storeRun(run, nil)

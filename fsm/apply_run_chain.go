@@ -8,9 +8,9 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// chain checks the runs that one run causes against the limits of its chain. The totals are stored
+// runChain checks the runs that one run causes against the limits of its chain. The totals are stored
 // in the root's row, so they survive leader changes and restores.
-type chain struct {
+type runChain struct {
 	origin *job.Run
 	// link is the position of the runs that origin causes.
 	link   *job.RunChain
@@ -18,7 +18,7 @@ type chain struct {
 }
 
 // chainOf returns the chain of origin. If the root was deleted, origin takes its place.
-func (a *apply) chainOf(origin *job.Run) (*chain, error) {
+func (a *entryApplier) chainOf(origin *job.Run) (*runChain, error) {
 	root, link := origin, new(job.RunChain)
 	if origin.Chain != nil {
 		*link = *origin.Chain
@@ -36,7 +36,7 @@ func (a *apply) chainOf(origin *job.Run) (*chain, error) {
 	if !slices.Contains(link.Workflows, origin.Workflow) {
 		link.Workflows = append(slices.Clip(link.Workflows), origin.Workflow)
 	}
-	c := &chain{origin: origin, link: link}
+	c := &runChain{origin: origin, link: link}
 	if root.ChainTotals != nil {
 		c.totals = *root.ChainTotals
 	}
@@ -47,7 +47,7 @@ func (a *apply) chainOf(origin *job.Run) (*chain, error) {
 const cycleAdvice = "check for a cycle of steps and triggers; if the repetition is intended, use repeat or foreach within one run, or a schedule"
 
 // admit counts a new run and returns its position, or the limit that it would exceed.
-func (c *chain) admit(spec *job.RunSpec, now job.Time) (*job.RunChain, *job.Error) {
+func (c *runChain) admit(spec *job.RunSpec, now job.Time) (*job.RunChain, *job.Error) {
 	if c.restarts(spec, now) {
 		c.totals.Recursive++ // only one successor
 		return c.origin.Chain, nil
@@ -80,7 +80,7 @@ func (c *chain) admit(spec *job.RunSpec, now job.Time) (*job.RunChain, *job.Erro
 
 // restarts reports whether spec succeeds a root run as the root of a new chain: see
 // job.ChainRestartAfter.
-func (c *chain) restarts(spec *job.RunSpec, now job.Time) bool {
+func (c *runChain) restarts(spec *job.RunSpec, now job.Time) bool {
 	return c.link.Depth == 1 && c.totals.Recursive == 0 && spec.Cause.Kind == causeRun && spec.Workflow == c.origin.Workflow &&
 		now.Sub(c.origin.StartedAt) >= job.ChainRestartAfter
 }
@@ -89,30 +89,30 @@ func (c *chain) restarts(spec *job.RunSpec, now job.Time) bool {
 const causeRun = "run"
 
 // saveChain stores what admit has counted. A nil chain has counted nothing.
-func (a *apply) saveChain(c *chain) {
+func (a *entryApplier) saveChain(c *runChain) {
 	if c != nil {
-		a.updateTotals(c.link.Root, func(t *job.ChainTotals) { t.Runs, t.Recursive = c.totals.Runs, c.totals.Recursive })
+		a.updateChainTotals(c.link.Root, func(t *job.ChainTotals) { t.Runs, t.Recursive = c.totals.Runs, c.totals.Recursive })
 	}
 }
 
 // countOpenInChain maintains job.ChainTotals.Open and OpenSteps when a run changes. Either version may be nil.
-func (a *apply) countOpenInChain(old, next *job.Run) {
+func (a *entryApplier) countOpenInChain(old, next *job.Run) {
 	open := func(r *job.Run) bool {
 		return r != nil && r.Chain != nil && r.Chain.Root != 0 && !r.State.Ended()
 	}
 	switch was, is := open(old), open(next); {
 	case is && !was:
-		a.updateTotals(next.Chain.Root, func(t *job.ChainTotals) { t.Open, t.OpenSteps = t.Open+1, t.OpenSteps+next.StepCount })
+		a.updateChainTotals(next.Chain.Root, func(t *job.ChainTotals) { t.Open, t.OpenSteps = t.Open+1, t.OpenSteps+next.StepCount })
 	case was && !is:
-		a.updateTotals(old.Chain.Root, func(t *job.ChainTotals) { t.Open, t.OpenSteps = t.Open-1, t.OpenSteps-old.StepCount })
+		a.updateChainTotals(old.Chain.Root, func(t *job.ChainTotals) { t.Open, t.OpenSteps = t.Open-1, t.OpenSteps-old.StepCount })
 	}
 }
 
-// updateTotals changes the totals of a root run, unless it was deleted.
-func (a *apply) updateTotals(root job.ID, change func(*job.ChainTotals)) {
+// updateChainTotals changes the totals of a root run, unless it was deleted.
+func (a *entryApplier) updateChainTotals(root job.ID, change func(*job.ChainTotals)) {
 	old, err := a.runs.Get(context.Background(), root)
 	if err != nil {
-		a.fault = err
+		a.fatalErr = err
 	}
 	if err != nil || old == nil {
 		return
@@ -128,7 +128,7 @@ func (a *apply) updateTotals(root job.ID, change func(*job.ChainTotals)) {
 
 // joinChain returns the position of the run that c starts, or nil if no run caused it. The error is
 // a refusal if the chain is at its limit.
-func (a *apply) joinChain(c *command.StartRun) (link *job.RunChain, err error) {
+func (a *entryApplier) joinChain(c *command.StartRun) (link *job.RunChain, err error) {
 	var origin *job.Run
 	if c.Origin != 0 {
 		if origin, err = a.runs.Get(context.Background(), c.Origin); err != nil {
@@ -136,7 +136,7 @@ func (a *apply) joinChain(c *command.StartRun) (link *job.RunChain, err error) {
 		}
 	}
 	if origin == nil {
-		if c.AfterFault {
+		if c.AfterTriggerError {
 			link = &job.RunChain{AfterTriggerError: true}
 		}
 		return link, nil
@@ -145,32 +145,32 @@ func (a *apply) joinChain(c *command.StartRun) (link *job.RunChain, err error) {
 	if err != nil {
 		return nil, err
 	}
-	link, limit := chain.admit(&c.Spec, a.clock)
+	link, limit := chain.admit(&c.Spec, a.leaderClock)
 	if limit != nil {
-		return nil, refuse(limit)
+		return nil, reject(limit)
 	}
 	a.saveChain(chain)
 	return link, nil
 }
 
-// newChildren creates, but does not store, the runs that a transition of parent starts. It returns
+// newChildRuns creates, but does not store, the runs that a transition of parent starts. It returns
 // them with the updated chain and with c.Ended, in which a step fails if its run exceeds a limit or
 // its workflow was deleted after the leader computed c.
-func (a *apply) newChildren(parent *job.Run, c *command.AdvanceRun) (ch *chain, children []*job.Run, ended []job.RunMessage, err error) {
+func (a *entryApplier) newChildRuns(parent *job.Run, c *command.AdvanceRun) (ch *runChain, children []*job.Run, ended []job.RunMessage, err error) {
 	if len(c.Runs) == 0 {
-		return nil, nil, c.Ended, nil
+		return nil, nil, c.EndedSteps, nil
 	}
 	if ch, err = a.chainOf(parent); err != nil {
 		return nil, nil, nil, err
 	}
-	ended = slices.Clone(c.Ended)
+	ended = slices.Clone(c.EndedSteps)
 	for i := range c.Runs {
 		spec := &c.Runs[i]
-		if missing := a.checkStart(parent.Namespace, spec); missing != nil {
+		if missing := a.checkWorkflowExists(parent.Namespace, spec); missing != nil {
 			ended = failStart(ended, spec, "run", missing.Message)
 			continue
 		}
-		link, limit := ch.admit(spec, a.clock)
+		link, limit := ch.admit(spec, a.leaderClock)
 		if limit != nil {
 			ended = failStart(ended, spec, limit.Code, limit.Message)
 			continue

@@ -8,20 +8,20 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// stepEnded tells a run that a job has ended which does a step of it.
-func (a *apply) stepEnded(j *job.Job) {
-	m := StepEnded(j)
-	if err := a.inform(j.RunStep.Run, m, stepText(m)); err != nil {
-		a.fault = err
+// notifyStepEnded tells a run that a job has ended which does a step of it.
+func (a *entryApplier) notifyStepEnded(j *job.Job) {
+	m := StepEndedMessage(j)
+	if err := a.appendToInbox(j.RunStep.Run, m, stepDetail(m)); err != nil {
+		a.fatalErr = err
 	}
 }
 
-// StepEnded is what a run is told when a job has ended that does a step of it.
-func StepEnded(j *job.Job) *job.RunMessage {
+// StepEndedMessage is what a run is told when a job has ended that does a step of it.
+func StepEndedMessage(j *job.Job) *job.RunMessage {
 	m := &job.RunMessage{Kind: job.RunStepEnded, Step: j.RunStep.Step, Item: j.RunStep.Item, Job: j.ID, State: job.StepFailed}
 	switch j.State { //nolint:exhaustive // those that are ends
 	case job.Completed:
-		m.State, m.Payload = job.StepCompleted, outputOf(j)
+		m.State, m.Payload = job.StepCompleted, stepOutput(j)
 		if len(m.Payload) > job.MaxOutput {
 			m.State, m.Error = job.StepFailed, &job.RunError{Kind: "output_too_large", Message: fmt.Sprintf(
 				"job %d returned %d bytes, but the output of a step is limited to %d; store large data elsewhere and return a reference", j.ID, len(m.Payload), job.MaxOutput)}
@@ -35,7 +35,7 @@ func StepEnded(j *job.Job) *job.RunMessage {
 	if m.State != job.StepCompleted && m.Error == nil {
 		m.Error = &job.RunError{Kind: j.State.String(), Message: cmp.Or(j.CancelReason, fmt.Sprintf("job %d is %s", j.ID, j.State))}
 		if j.Error != nil && j.State != job.Cancelled {
-			m.Error = &job.RunError{Kind: j.Error.Kind, Message: detail(j.Error.Message)}
+			m.Error = &job.RunError{Kind: j.Error.Kind, Message: truncateDetail(j.Error.Message)}
 		}
 	}
 	if m.Error != nil {
@@ -47,7 +47,7 @@ func StepEnded(j *job.Job) *job.RunMessage {
 	return m
 }
 
-func outputOf(j *job.Job) job.JSON {
+func stepOutput(j *job.Job) job.JSON {
 	if len(j.ResultBytes) == 0 {
 		return j.Result
 	}
@@ -58,7 +58,7 @@ func outputOf(j *job.Job) job.JSON {
 	return text
 }
 
-func stepText(m *job.RunMessage) string {
+func stepDetail(m *job.RunMessage) string {
 	if m.Item > 0 {
 		return fmt.Sprintf("item %d of %s %s", m.Item, m.Step, m.State)
 	}
@@ -68,6 +68,6 @@ func stepText(m *job.RunMessage) string {
 // errStepOfRun refuses to run a job again whose run has recorded its end. The run would neither see the
 // new result nor undo it, and would do the step once more when it is retried itself.
 func errStepOfRun(j *job.Job) error {
-	return refuse(job.Errorf(job.Conflict, "step_of_run", "job %d did step %s of run %d, which has recorded its end", j.ID, j.RunStep.Step, j.RunStep.Run).
+	return reject(job.Errorf(job.Conflict, "step_of_run", "job %d did step %s of run %d, which has recorded its end", j.ID, j.RunStep.Step, j.RunStep.Run).
 		WithHint("`orrery run retry %d` does the step again", j.RunStep.Run))
 }

@@ -7,50 +7,50 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// schedule reads a schedule; the error is a refusal when there is none, or when rev
+// requireSchedule reads a schedule; the error is a refusal when there is none, or when rev
 // is neither zero nor its revision.
-func (a *apply) schedule(name string, rev uint64) (*job.Schedule, error) {
-	s, err := a.schedules.Get(context.Background(), a.named(name))
+func (a *entryApplier) requireSchedule(name string, rev uint64) (*job.Schedule, error) {
+	s, err := a.schedules.Get(context.Background(), a.namespacedKey(name))
 	switch {
 	case err != nil:
 		return nil, err
 	case s == nil:
-		return nil, refuse(job.ErrScheduleNotFound)
+		return nil, reject(job.ErrScheduleNotFound)
 	case rev != 0 && rev != s.Rev:
-		return nil, refuse(errRevision(s))
+		return nil, reject(errScheduleRevision(s))
 	}
 	return s, nil
 }
 
-func errRevision(s *job.Schedule) *job.Error {
+func errScheduleRevision(s *job.Schedule) *job.Error {
 	return job.Errorf(job.Conflict, "revision_conflict", "schedule %s was changed meanwhile, its revision is %d", s.Name, s.Rev).
 		WithHint("read it again, and repeat your change on what it is now")
 }
 
 // setSchedule makes a schedule or gives it another definition.
-func (a *apply) setSchedule(c *command.SetSchedule, r *command.Result) error {
-	old, err := a.schedules.Get(context.Background(), a.named(c.Name))
+func (a *entryApplier) setSchedule(c *command.SetSchedule, r *command.Result) error {
+	old, err := a.schedules.Get(context.Background(), a.namespacedKey(c.Name))
 	if err != nil {
 		return err
 	}
-	if err := a.checkLocal(old, c); err != nil {
+	if err := a.checkLocalSchedule(old, c); err != nil {
 		return err
 	}
 	var next *job.Schedule
 	if old == nil {
 		if c.Rev != 0 {
-			return refuse(job.ErrScheduleNotFound)
+			return reject(job.ErrScheduleNotFound)
 		}
 		a.lastID++
 		next = &job.Schedule{ID: a.lastID, Namespace: a.namespace, Name: c.Name, CreatedAt: a.now, IntervalAnchor: c.Anchor}
 	} else {
 		if c.Rev != old.Rev {
-			return refuse(errRevision(old))
+			return reject(errScheduleRevision(old))
 		}
 		if c.Cursor != 0 && c.Cursor < old.Cursor {
 			// A tick came between: the next time was reckoned from before it, and what is
 			// due from now on would be told by nobody.
-			return refuse(errRevision(old))
+			return reject(errScheduleRevision(old))
 		}
 		if c.Cursor == 0 && old.Equal(&c.Spec) {
 			r.Existing = true
@@ -69,7 +69,7 @@ func (a *apply) setSchedule(c *command.SetSchedule, r *command.Result) error {
 		next.Next = c.Next // the cursor stays: the agent may have ticks of the old times to report
 	default:
 		if old != nil && old.Next > old.Cursor && old.Next <= c.Cursor {
-			a.overtaken(old, next)
+			a.recordSupersededTicks(old, next)
 		}
 		next.Cursor, next.Next = max(next.Cursor, c.Cursor), c.Next
 	}
@@ -83,22 +83,22 @@ func (a *apply) setSchedule(c *command.SetSchedule, r *command.Result) error {
 	return nil
 }
 
-// overtaken tells of ticks that were due under the old times of a schedule, and of which
+// recordSupersededTicks tells of ticks that were due under the old times of a schedule, and of which
 // nobody had decided: it was paused, there was no leader, or the change came between.
 // Only a rule could count them.
-func (a *apply) overtaken(old, next *job.Schedule) {
+func (a *entryApplier) recordSupersededTicks(old, next *job.Schedule) {
 	t := job.Tick{Planned: old.Next, Count: 1, AtLeast: true, Action: job.TickChanged, Reason: "the schedule got other times before it fired"}
 	if old.Paused || old.Next <= old.PausedThrough {
 		t.Action, t.Reason = job.TickPaused, "the schedule was paused, and then got other times"
 		next.Ticks.Paused++
 	}
-	a.skipped(job.ScheduleSkipped, next, &t)
-	a.history(next, t)
+	a.emitUnfiredTicks(job.ScheduleSkipped, next, &t)
+	a.appendTickHistory(next, t)
 }
 
 // pauseSchedule pauses or resumes a schedule.
-func (a *apply) pauseSchedule(c *command.PauseSchedule) error {
-	old, err := a.schedule(c.Name, c.Rev)
+func (a *entryApplier) pauseSchedule(c *command.PauseSchedule) error {
+	old, err := a.requireSchedule(c.Name, c.Rev)
 	if err != nil {
 		return err
 	}
@@ -116,14 +116,14 @@ func (a *apply) pauseSchedule(c *command.PauseSchedule) error {
 		}
 		if next.Queued != 0 {
 			gone := job.Tick{Planned: next.Queued, Count: 1, Action: job.TickPaused, Reason: "the schedule was paused while the tick waited"}
-			a.skipped(job.ScheduleSkipped, next, &gone)
-			a.history(next, gone)
+			a.emitUnfiredTicks(job.ScheduleSkipped, next, &gone)
+			a.appendTickHistory(next, gone)
 			next.Queued, next.QueuedRun = 0, nil
 			next.Ticks.Paused++
 		}
 	} else {
 		next.PausedAt, next.PauseReason, next.PausedUntil, next.PausedBy = 0, "", 0, ""
-		next.PausedThrough = a.clock
+		next.PausedThrough = a.leaderClock
 	}
 	a.schedules.Put(next.Key(), next)
 	a.emit(t, next.Key(), c.Reason)
@@ -131,8 +131,8 @@ func (a *apply) pauseSchedule(c *command.PauseSchedule) error {
 }
 
 // deleteSchedule removes a schedule with its history.
-func (a *apply) deleteSchedule(c *command.DeleteSchedule) error {
-	old, err := a.schedule(c.Name, c.Rev)
+func (a *entryApplier) deleteSchedule(c *command.DeleteSchedule) error {
+	old, err := a.requireSchedule(c.Name, c.Rev)
 	if err != nil {
 		return err
 	}
@@ -144,9 +144,9 @@ func (a *apply) deleteSchedule(c *command.DeleteSchedule) error {
 	return nil
 }
 
-// history appends to the history of a schedule that is not stored yet, and forgets
+// appendTickHistory appends to the history of a schedule that is not stored yet, and forgets
 // the oldest entry.
-func (a *apply) history(s *job.Schedule, t job.Tick) {
+func (a *entryApplier) appendTickHistory(s *job.Schedule, t job.Tick) {
 	s.Seq++
 	t.Seq, t.At = s.Seq, a.now
 	a.ticks.Put(tickKey{s.Key(), s.Seq}, &t)
@@ -155,17 +155,17 @@ func (a *apply) history(s *job.Schedule, t job.Tick) {
 	}
 }
 
-// openJobs keeps what a schedule knows of its open jobs: a job was old and is next.
+// trackScheduleJob keeps what a schedule knows of its open jobs: a job was old and is next.
 // The last one to end makes way for the tick that waits.
-func (a *apply) openJobs(old, next *job.Job) {
+func (a *entryApplier) trackScheduleJob(old, next *job.Job) {
 	if next.Schedule == "" || old.State.Terminal() == next.State.Terminal() {
 		return
 	}
-	a.openOf(next.ScheduleKey(), next.ID, next.State.Terminal())
+	a.updateOpenCount(next.ScheduleKey(), next.ID, next.State.Terminal())
 }
 
-// openOf keeps the count of what a schedule has made and has not ended: one has, or is open again.
-func (a *apply) openOf(key job.Key, id job.ID, ended bool) {
+// updateOpenCount keeps the count of what a schedule has made and has not ended: one has, or is open again.
+func (a *entryApplier) updateOpenCount(key job.Key, id job.ID, ended bool) {
 	row, _ := a.schedules.Peek(key)
 	if row == nil || id < row.ID {
 		return // the schedule was deleted, and perhaps made anew
@@ -173,18 +173,18 @@ func (a *apply) openOf(key job.Key, id job.ID, ended bool) {
 	s := new(*row)
 	if ended {
 		s.Open--
-		s.OpenJobs = without(s.OpenJobs, id)
+		s.OpenJobs = withoutID(s.OpenJobs, id)
 		if s.Open == 0 && s.Queued != 0 {
-			a.freed = append(a.freed, s.Key())
+			a.idleSchedules = append(a.idleSchedules, s.Key())
 		}
 	} else { // retried or redriven
-		opened(s, id)
+		addOpenJob(s, id)
 	}
 	a.schedules.Put(s.Key(), s)
 }
 
-// opened counts a job that has not ended.
-func opened(s *job.Schedule, id job.ID) {
+// addOpenJob counts a job that has not ended.
+func addOpenJob(s *job.Schedule, id job.ID) {
 	s.Open++
 	keep := s.OpenJobs
 	if len(keep) >= job.MaxOpenJobs {
@@ -193,8 +193,8 @@ func opened(s *job.Schedule, id job.ID) {
 	s.OpenJobs = append(append(make([]job.ID, 0, len(keep)+1), keep...), id)
 }
 
-// without returns a list without one id.
-func without(ids []job.ID, id job.ID) []job.ID {
+// withoutID returns a list without one id.
+func withoutID(ids []job.ID, id job.ID) []job.ID {
 	var rest []job.ID
 	for _, x := range ids {
 		if x != id {

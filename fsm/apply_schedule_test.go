@@ -9,16 +9,16 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// scheduled makes a machine whose schema knows schedules, with one named "s".
-func scheduled(t *testing.T, overlap job.OverlapPolicy) *bundle {
+// harnessWithSchedule makes a machine whose schema knows schedules, with one named "s".
+func harnessWithSchedule(t *testing.T, overlap job.OverlapPolicy) *harness {
 	t.Helper()
 	b := setupNewest(t)
-	b.set("s", overlap)
+	b.setSchedule("s", overlap)
 	return b
 }
 
-// set records a schedule, from what it is now.
-func (b *bundle) set(name string, overlap job.OverlapPolicy) *job.Schedule {
+// setSchedule records a schedule, from what it is now.
+func (b *harness) setSchedule(name string, overlap job.OverlapPolicy) *job.Schedule {
 	b.t.Helper()
 	c := &command.SetSchedule{Name: name, Anchor: 1000, Spec: job.ScheduleSpec{
 		Expressions: []string{"@daily"}, Overlap: overlap, Template: job.Template{Spec: submission(nil).Spec},
@@ -28,11 +28,11 @@ func (b *bundle) set(name string, overlap job.OverlapPolicy) *job.Schedule {
 	} else {
 		c.Cursor, c.Next = b.now, b.now+100
 	}
-	b.do(c)
-	return b.row(name)
+	b.mustApply(c)
+	return b.scheduleRow(name)
 }
 
-func (b *bundle) row(name string) *job.Schedule {
+func (b *harness) scheduleRow(name string) *job.Schedule {
 	b.t.Helper()
 	s, err := b.m.Schedule(job.Key(name))
 	if err != nil {
@@ -41,23 +41,23 @@ func (b *bundle) row(name string) *job.Schedule {
 	return s
 }
 
-// tick is a decision about the planned time that comes n milliseconds behind the
+// nextTick is a decision about the planned time that comes n milliseconds behind the
 // cursor.
-func (b *bundle) tick(name string, n job.Time, action job.TickAction) *command.Tick {
+func (b *harness) nextTick(name string, n job.Time, action job.TickAction) *command.Tick {
 	b.t.Helper()
-	s := b.row(name)
+	s := b.scheduleRow(name)
 	return &command.Tick{Schedule: name, Rev: s.Rev, Planned: s.Cursor + n, Count: 1, Action: action, Next: s.Cursor + n + 50}
 }
 
-// end ends a job well.
-func (b *bundle) end(id job.ID) {
+// completeJob ends a job well.
+func (b *harness) completeJob(id job.ID) {
 	b.t.Helper()
 	b.dispatch(id)
-	b.do(&command.Finish{Job: id, Fence: b.job(id).Fence, Outcome: job.OutcomeCompleted, Next: job.Completed})
+	b.mustApply(&command.Finish{Job: id, Fence: b.job(id).Fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
 }
 
-// ticks returns the actions of a schedule's history, oldest first.
-func (b *bundle) ticks(name string) (all []job.TickAction) {
+// tickActions returns the actions of a schedule's history, oldest first.
+func (b *harness) tickActions(name string) (all []job.TickAction) {
 	b.t.Helper()
 	b.flush()
 	list, err := b.m.Ticks(b.t.Context(), job.Key(name), 0, 1000)
@@ -73,63 +73,63 @@ func (b *bundle) ticks(name string) (all []job.TickAction) {
 func TestTick(t *testing.T) {
 	t.Parallel()
 	t.Run("makes its job once", func(t *testing.T) {
-		b := scheduled(t, job.OverlapAllow)
-		c := b.tick("s", 10, job.TickFired)
-		r := b.do(c)
-		s := b.row("s")
+		b := harnessWithSchedule(t, job.OverlapAllow)
+		c := b.nextTick("s", 10, job.TickFired)
+		r := b.mustApply(c)
+		s := b.scheduleRow("s")
 		if r.Job == 0 || s.LastJob != r.Job || s.Cursor != c.Planned || s.Next != c.Next || s.Open != 1 || s.Ticks.Fired != 1 {
 			t.Fatalf("result %+v, row %+v", r, s)
 		}
 		if j := b.job(r.Job); j.Schedule != "s" || j.Tick != c.Planned || j.Type != "email.send" || j.State != job.Pending {
 			t.Errorf("job %+v", j)
 		}
-		b.refused(c, "tick_decided")
+		b.mustReject(c, "tick_decided")
 		c.Planned--
-		b.refused(c, "tick_decided")
+		b.mustReject(c, "tick_decided")
 		b.reopen()
-		b.refused(c, "tick_decided")
-		if got := b.row("s"); !reflect.DeepEqual(got, s) {
+		b.mustReject(c, "tick_decided")
+		if got := b.scheduleRow("s"); !reflect.DeepEqual(got, s) {
 			t.Errorf("after opening again %+v, want %+v", got, s)
 		}
 	})
 	t.Run("that was decided for another definition is refused", func(t *testing.T) {
-		b := scheduled(t, job.OverlapAllow)
-		c := b.tick("s", 10, job.TickFired)
-		b.do(&command.PauseSchedule{Name: "s", Paused: true})
-		b.refused(c, "revision_conflict")
-		b.do(&command.PauseSchedule{Name: "s"})
-		b.refused(c, "revision_conflict")
-		b.set("s", job.OverlapSkip)
-		b.refused(c, "revision_conflict")
-		b.do(b.tick("s", 10, job.TickFired))
-		b.do(&command.DeleteSchedule{Name: "s"})
-		b.refused(c, "schedule_not_found")
+		b := harnessWithSchedule(t, job.OverlapAllow)
+		c := b.nextTick("s", 10, job.TickFired)
+		b.mustApply(&command.PauseSchedule{Name: "s", Paused: true})
+		b.mustReject(c, "revision_conflict")
+		b.mustApply(&command.PauseSchedule{Name: "s"})
+		b.mustReject(c, "revision_conflict")
+		b.setSchedule("s", job.OverlapSkip)
+		b.mustReject(c, "revision_conflict")
+		b.mustApply(b.nextTick("s", 10, job.TickFired))
+		b.mustApply(&command.DeleteSchedule{Name: "s"})
+		b.mustReject(c, "schedule_not_found")
 	})
 	t.Run("may not fire over open jobs", func(t *testing.T) {
-		b := scheduled(t, job.OverlapSkip)
-		id := b.do(b.tick("s", 10, job.TickFired)).Job
-		b.refused(b.tick("s", 10, job.TickFired), "jobs_open")
-		b.refused(b.tick("s", 10, job.TickCaughtUp), "jobs_open")
-		b.do(b.tick("s", 10, job.TickSkipped))
-		b.end(id)
-		b.do(b.tick("s", 10, job.TickFired))
-		if got, want := b.ticks("s"), []job.TickAction{job.TickFired, job.TickSkipped, job.TickFired}; !slices.Equal(got, want) {
+		b := harnessWithSchedule(t, job.OverlapSkip)
+		id := b.mustApply(b.nextTick("s", 10, job.TickFired)).Job
+		b.mustReject(b.nextTick("s", 10, job.TickFired), "jobs_open")
+		b.mustReject(b.nextTick("s", 10, job.TickCaughtUp), "jobs_open")
+		b.mustApply(b.nextTick("s", 10, job.TickSkipped))
+		b.completeJob(id)
+		b.mustApply(b.nextTick("s", 10, job.TickFired))
+		if got, want := b.tickActions("s"), []job.TickAction{job.TickFired, job.TickSkipped, job.TickFired}; !slices.Equal(got, want) {
 			t.Errorf("history %v, want %v", got, want)
 		}
 	})
 	t.Run("that waits fires in the entry that ends the last open job", func(t *testing.T) {
-		b := scheduled(t, job.OverlapQueueOne)
-		first := b.do(b.tick("s", 10, job.TickFired)).Job
-		second := b.do(&command.RunSchedule{Schedule: "s"}).Job
-		queued := b.tick("s", 10, job.TickQueued)
-		b.do(queued)
-		b.end(first)
-		if s := b.row("s"); s.Open != 1 || s.Queued != queued.Planned {
+		b := harnessWithSchedule(t, job.OverlapQueueOne)
+		first := b.mustApply(b.nextTick("s", 10, job.TickFired)).Job
+		second := b.mustApply(&command.RunSchedule{Schedule: "s"}).Job
+		queued := b.nextTick("s", 10, job.TickQueued)
+		b.mustApply(queued)
+		b.completeJob(first)
+		if s := b.scheduleRow("s"); s.Open != 1 || s.Queued != queued.Planned {
 			t.Fatalf("row %+v", s)
 		}
 		b.reopen()
-		r := b.apply(&command.Cancel{Job: second}, b.tick("s", 10, job.TickSkipped))
-		s := b.row("s")
+		r := b.apply(&command.Cancel{Job: second}, b.nextTick("s", 10, job.TickSkipped))
+		s := b.scheduleRow("s")
 		if r[1].Err != nil || s.Queued != 0 || s.Open != 1 || s.LastJob <= second {
 			t.Fatalf("results %+v, row %+v", r, s)
 		}
@@ -137,44 +137,44 @@ func TestTick(t *testing.T) {
 			t.Errorf("job %+v", j)
 		}
 		want := []job.TickAction{job.TickFired, job.TickManual, job.TickQueued, job.TickFired, job.TickSkipped}
-		if got := b.ticks("s"); !slices.Equal(got, want) {
+		if got := b.tickActions("s"); !slices.Equal(got, want) {
 			t.Errorf("history %v, want %v", got, want)
 		}
 	})
 	t.Run("that is queued when nothing is open any more fires at once", func(t *testing.T) {
-		b := scheduled(t, job.OverlapQueueOne)
-		b.do(b.tick("s", 10, job.TickQueued))
-		if s := b.row("s"); s.Queued != 0 || s.Open != 1 {
+		b := harnessWithSchedule(t, job.OverlapQueueOne)
+		b.mustApply(b.nextTick("s", 10, job.TickQueued))
+		if s := b.scheduleRow("s"); s.Queued != 0 || s.Open != 1 {
 			t.Errorf("row %+v", s)
 		}
 	})
 	t.Run("replaces one that waits", func(t *testing.T) {
-		b := scheduled(t, job.OverlapCancelRunning)
-		b.do(b.tick("s", 10, job.TickFired))
-		b.do(b.tick("s", 10, job.TickQueued))
-		b.do(b.tick("s", 10, job.TickQueued))
-		if s := b.row("s"); s.Queued != s.Cursor || s.Ticks.Skipped != 1 {
+		b := harnessWithSchedule(t, job.OverlapCancelRunning)
+		b.mustApply(b.nextTick("s", 10, job.TickFired))
+		b.mustApply(b.nextTick("s", 10, job.TickQueued))
+		b.mustApply(b.nextTick("s", 10, job.TickQueued))
+		if s := b.scheduleRow("s"); s.Queued != s.Cursor || s.Ticks.Skipped != 1 {
 			t.Errorf("row %+v", s)
 		}
-		if got, want := b.ticks("s"), []job.TickAction{job.TickFired, job.TickQueued, job.TickSkipped, job.TickQueued}; !slices.Equal(got, want) {
+		if got, want := b.tickActions("s"), []job.TickAction{job.TickFired, job.TickQueued, job.TickSkipped, job.TickQueued}; !slices.Equal(got, want) {
 			t.Errorf("history %v, want %v", got, want)
 		}
 	})
 	t.Run("with an action that no decision has is refused", func(t *testing.T) {
-		b := scheduled(t, job.OverlapAllow)
+		b := harnessWithSchedule(t, job.OverlapAllow)
 		for _, action := range []job.TickAction{0, job.TickManual, job.TickBackfilled, job.TickChanged, 99} {
-			b.refused(b.tick("s", 10, action), "unknown_action")
+			b.mustReject(b.nextTick("s", 10, action), "unknown_action")
 		}
-		if s := b.row("s"); s.Seq != 0 || s.Next == 0 {
+		if s := b.scheduleRow("s"); s.Seq != 0 || s.Next == 0 {
 			t.Errorf("row %+v", s)
 		}
 	})
 	t.Run("tells the feed", func(t *testing.T) {
-		b := scheduled(t, job.OverlapAllow)
+		b := harnessWithSchedule(t, job.OverlapAllow)
 		from := b.m.LastEvent()
-		fired := b.tick("s", 10, job.TickFired)
-		id := b.do(fired).Job
-		b.do(b.tick("s", 10, job.TickMissed))
+		fired := b.nextTick("s", 10, job.TickFired)
+		id := b.mustApply(fired).Job
+		b.mustApply(b.nextTick("s", 10, job.TickMissed))
 		b.flush()
 		for _, sub := range []*Subscription{b.m.Subscribe(from), b.m.Subscribe(from)} {
 			var got []job.Event
@@ -197,59 +197,59 @@ func TestTick(t *testing.T) {
 }
 
 // Whatever becomes of a planned time is told, in the feed as in the history.
-func TestTicksAreTold(t *testing.T) {
+func TestTicksEmitEvents(t *testing.T) {
 	t.Parallel()
 	planned := func(t job.Time) string { return t.String() }
 	tests := []struct {
 		name    string
 		overlap job.OverlapPolicy
-		do      func(b *bundle) (want []string)
+		do      func(b *harness) (want []string)
 	}{
-		{"several that were missed", job.OverlapAllow, func(b *bundle) []string {
-			c := b.tick("s", 10, job.TickMissed)
+		{"several that were missed", job.OverlapAllow, func(b *harness) []string {
+			c := b.nextTick("s", 10, job.TickMissed)
 			c.Through, c.Count, c.Reason = c.Planned+20, 3, "late"
-			b.do(c)
+			b.mustApply(c)
 			return []string{"missed " + planned(c.Planned) + " to " + planned(c.Through) + ", 3 ticks: late"}
 		}},
-		{"more than were counted", job.OverlapAllow, func(b *bundle) []string {
-			c := b.tick("s", 10, job.TickPaused)
+		{"more than were counted", job.OverlapAllow, func(b *harness) []string {
+			c := b.nextTick("s", 10, job.TickPaused)
 			c.Through, c.Count, c.AtLeast = c.Planned+20, 2, true
-			b.do(c)
+			b.mustApply(c)
 			return []string{"paused " + planned(c.Planned) + " to " + planned(c.Through) + ", at least 2 ticks"}
 		}},
-		{"one that waits makes way for a newer one", job.OverlapCancelRunning, func(b *bundle) []string {
-			b.do(b.tick("s", 10, job.TickFired))
-			first, second := b.tick("s", 10, job.TickQueued), b.tick("s", 20, job.TickQueued)
-			b.do(first)
-			b.do(second)
+		{"one that waits makes way for a newer one", job.OverlapCancelRunning, func(b *harness) []string {
+			b.mustApply(b.nextTick("s", 10, job.TickFired))
+			first, second := b.nextTick("s", 10, job.TickQueued), b.nextTick("s", 20, job.TickQueued)
+			b.mustApply(first)
+			b.mustApply(second)
 			return []string{
 				"queued " + planned(first.Planned),
 				"skipped " + planned(first.Planned) + ": a newer tick took its place while it waited",
 				"queued " + planned(second.Planned),
 			}
 		}},
-		{"one that waits when the schedule is paused", job.OverlapQueueOne, func(b *bundle) []string {
-			b.do(b.tick("s", 10, job.TickFired))
-			c := b.tick("s", 10, job.TickQueued)
-			b.do(c)
-			b.do(&command.PauseSchedule{Name: "s", Paused: true})
+		{"one that waits when the schedule is paused", job.OverlapQueueOne, func(b *harness) []string {
+			b.mustApply(b.nextTick("s", 10, job.TickFired))
+			c := b.nextTick("s", 10, job.TickQueued)
+			b.mustApply(c)
+			b.mustApply(&command.PauseSchedule{Name: "s", Paused: true})
 			return []string{"queued " + planned(c.Planned), "paused " + planned(c.Planned) + ": the schedule was paused while the tick waited"}
 		}},
-		{"one that was due when the schedule gets other times", job.OverlapAllow, func(b *bundle) []string {
-			s := b.row("s")
-			b.do(&command.SetSchedule{Name: "s", Rev: s.Rev, Spec: s.ScheduleSpec, Cursor: s.Next + 5, Next: s.Next + 20})
+		{"one that was due when the schedule gets other times", job.OverlapAllow, func(b *harness) []string {
+			s := b.scheduleRow("s")
+			b.mustApply(&command.SetSchedule{Name: "s", Rev: s.Rev, Spec: s.ScheduleSpec, Cursor: s.Next + 5, Next: s.Next + 20})
 			return []string{"changed " + planned(s.Next) + ", at least 1 tick: the schedule got other times before it fired"}
 		}},
-		{"one that was due in a pause, when the schedule gets other times", job.OverlapAllow, func(b *bundle) []string {
-			b.do(&command.PauseSchedule{Name: "s", Paused: true})
-			s := b.row("s")
-			b.do(&command.SetSchedule{Name: "s", Rev: s.Rev, Spec: s.ScheduleSpec, Cursor: s.Next + 5, Next: s.Next + 20})
+		{"one that was due in a pause, when the schedule gets other times", job.OverlapAllow, func(b *harness) []string {
+			b.mustApply(&command.PauseSchedule{Name: "s", Paused: true})
+			s := b.scheduleRow("s")
+			b.mustApply(&command.SetSchedule{Name: "s", Rev: s.Rev, Spec: s.ScheduleSpec, Cursor: s.Next + 5, Next: s.Next + 20})
 			return []string{"paused " + planned(s.Next) + ", at least 1 tick: the schedule was paused, and then got other times"}
 		}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			b := scheduled(t, tt.overlap)
+			b := harnessWithSchedule(t, tt.overlap)
 			want := tt.do(b)
 			b.flush()
 			sub := b.m.Subscribe(job.EventID{})
@@ -268,7 +268,7 @@ func TestTicksAreTold(t *testing.T) {
 			if !slices.Equal(got, want) {
 				t.Errorf("the feed says %q, want %q", got, want)
 			}
-			if n := len(b.ticks("s")); n < len(want) {
+			if n := len(b.tickActions("s")); n < len(want) {
 				t.Errorf("the history has %d entries", n)
 			}
 		})
@@ -278,46 +278,46 @@ func TestTicksAreTold(t *testing.T) {
 func TestOpenJobs(t *testing.T) {
 	t.Parallel()
 	t.Run("a job that runs again is open again", func(t *testing.T) {
-		b := scheduled(t, job.OverlapSkip)
-		id := b.do(b.tick("s", 10, job.TickFired)).Job
-		b.end(id)
-		b.do(b.tick("s", 10, job.TickFired))
-		id = b.row("s").LastJob
-		b.do(&command.Cancel{Job: id})
-		if s := b.row("s"); s.Open != 0 || len(s.OpenJobs) != 0 {
+		b := harnessWithSchedule(t, job.OverlapSkip)
+		id := b.mustApply(b.nextTick("s", 10, job.TickFired)).Job
+		b.completeJob(id)
+		b.mustApply(b.nextTick("s", 10, job.TickFired))
+		id = b.scheduleRow("s").LastJob
+		b.mustApply(&command.Cancel{Job: id})
+		if s := b.scheduleRow("s"); s.Open != 0 || len(s.OpenJobs) != 0 {
 			t.Errorf("row %+v", s)
 		}
-		b.do(&command.Retry{Job: id})
-		if s := b.row("s"); s.Open != 1 || !slices.Equal(s.OpenJobs, []job.ID{id}) {
+		b.mustApply(&command.Retry{Job: id})
+		if s := b.scheduleRow("s"); s.Open != 1 || !slices.Equal(s.OpenJobs, []job.ID{id}) {
 			t.Errorf("row %+v", s)
 		}
-		b.do(&command.Cancel{Job: id})
-		b.do(&command.Delete{Jobs: []job.ID{id}})
-		if s := b.row("s"); s.Open != 0 {
+		b.mustApply(&command.Cancel{Job: id})
+		b.mustApply(&command.Delete{Jobs: []job.ID{id}})
+		if s := b.scheduleRow("s"); s.Open != 0 {
 			t.Errorf("row %+v", s)
 		}
 	})
 	t.Run("jobs of a schedule that was deleted don't count for one of the same name", func(t *testing.T) {
-		b := scheduled(t, job.OverlapSkip)
-		old := b.do(b.tick("s", 10, job.TickFired)).Job
-		b.do(&command.DeleteSchedule{Name: "s"})
-		b.set("s", job.OverlapSkip)
-		b.do(b.tick("s", 10, job.TickFired))
-		b.end(old)
-		if s := b.row("s"); s.Open != 1 {
+		b := harnessWithSchedule(t, job.OverlapSkip)
+		old := b.mustApply(b.nextTick("s", 10, job.TickFired)).Job
+		b.mustApply(&command.DeleteSchedule{Name: "s"})
+		b.setSchedule("s", job.OverlapSkip)
+		b.mustApply(b.nextTick("s", 10, job.TickFired))
+		b.completeJob(old)
+		if s := b.scheduleRow("s"); s.Open != 1 {
 			t.Errorf("row %+v", s)
 		}
 	})
 	t.Run("the count is exact beyond the ids that are kept", func(t *testing.T) {
-		b := scheduled(t, job.OverlapAllow)
-		r := b.do(&command.RunSchedule{Schedule: "s", Times: make([]job.Time, job.MaxOpenJobs+50)})
-		if s := b.row("s"); s.Open != job.MaxOpenJobs+50 || len(s.OpenJobs) != job.MaxOpenJobs || s.OpenJobs[0] != r.Jobs[50] {
+		b := harnessWithSchedule(t, job.OverlapAllow)
+		r := b.mustApply(&command.RunSchedule{Schedule: "s", Times: make([]job.Time, job.MaxOpenJobs+50)})
+		if s := b.scheduleRow("s"); s.Open != job.MaxOpenJobs+50 || len(s.OpenJobs) != job.MaxOpenJobs || s.OpenJobs[0] != r.Jobs[50] {
 			t.Errorf("open %d, ids %v", s.Open, s.OpenJobs)
 		}
 		for _, id := range r.Jobs {
-			b.do(&command.Cancel{Job: id})
+			b.mustApply(&command.Cancel{Job: id})
 		}
-		if s := b.row("s"); s.Open != 0 || len(s.OpenJobs) != 0 {
+		if s := b.scheduleRow("s"); s.Open != 0 || len(s.OpenJobs) != 0 {
 			t.Errorf("open %d, ids %v", s.Open, s.OpenJobs)
 		}
 	})
@@ -327,51 +327,51 @@ func TestSetSchedule(t *testing.T) {
 	t.Parallel()
 	t.Run("before the schema has them they are refused", func(t *testing.T) {
 		b := setup(t, Config{})
-		b.refused(&command.SetSchedule{Name: "s"}, "schema_too_old")
+		b.mustReject(&command.SetSchedule{Name: "s"}, "schema_too_old")
 		b.reopen()
 	})
 	t.Run("with another revision it is refused", func(t *testing.T) {
-		b := scheduled(t, job.OverlapAllow)
-		rev := b.row("s").Rev
-		b.refused(&command.SetSchedule{Name: "s"}, "revision_conflict")
-		b.refused(&command.SetSchedule{Name: "s", Rev: rev + 1}, "revision_conflict")
-		b.refused(&command.SetSchedule{Name: "other", Rev: rev}, "schedule_not_found")
-		b.refused(&command.PauseSchedule{Name: "s", Paused: true, Rev: rev - 1}, "revision_conflict")
-		b.refused(&command.DeleteSchedule{Name: "s", Rev: rev - 1}, "revision_conflict")
-		b.do(&command.SetSchedule{Name: "s", Rev: rev})
-		b.refused(&command.SetSchedule{Name: "s", Rev: rev}, "revision_conflict")
+		b := harnessWithSchedule(t, job.OverlapAllow)
+		rev := b.scheduleRow("s").Rev
+		b.mustReject(&command.SetSchedule{Name: "s"}, "revision_conflict")
+		b.mustReject(&command.SetSchedule{Name: "s", Rev: rev + 1}, "revision_conflict")
+		b.mustReject(&command.SetSchedule{Name: "other", Rev: rev}, "schedule_not_found")
+		b.mustReject(&command.PauseSchedule{Name: "s", Paused: true, Rev: rev - 1}, "revision_conflict")
+		b.mustReject(&command.DeleteSchedule{Name: "s", Rev: rev - 1}, "revision_conflict")
+		b.mustApply(&command.SetSchedule{Name: "s", Rev: rev})
+		b.mustReject(&command.SetSchedule{Name: "s", Rev: rev}, "revision_conflict")
 	})
 	t.Run("keeps what the ticks have done", func(t *testing.T) {
-		b := scheduled(t, job.OverlapAllow)
-		b.do(b.tick("s", 10, job.TickFired))
-		old := b.row("s")
-		s := b.set("s", job.OverlapSkip)
+		b := harnessWithSchedule(t, job.OverlapAllow)
+		b.mustApply(b.nextTick("s", 10, job.TickFired))
+		old := b.scheduleRow("s")
+		s := b.setSchedule("s", job.OverlapSkip)
 		if s.ID != old.ID || s.Cursor != old.Cursor || s.Next != old.Next || s.Open != 1 || s.CreatedAt != old.CreatedAt || s.IntervalAnchor != old.IntervalAnchor || s.Rev <= old.Rev {
 			t.Errorf("row %+v, before %+v", s, old)
 		}
 	})
 	t.Run("a tick that was due under the old times is told", func(t *testing.T) {
-		b := scheduled(t, job.OverlapAllow)
-		s := b.row("s")
-		b.do(&command.SetSchedule{Name: "s", Rev: s.Rev, Spec: s.ScheduleSpec, Cursor: s.Next + 5, Next: s.Next + 20})
-		if got, want := b.ticks("s"), []job.TickAction{job.TickChanged}; !slices.Equal(got, want) {
+		b := harnessWithSchedule(t, job.OverlapAllow)
+		s := b.scheduleRow("s")
+		b.mustApply(&command.SetSchedule{Name: "s", Rev: s.Rev, Spec: s.ScheduleSpec, Cursor: s.Next + 5, Next: s.Next + 20})
+		if got, want := b.tickActions("s"), []job.TickAction{job.TickChanged}; !slices.Equal(got, want) {
 			t.Errorf("history %v, want %v", got, want)
 		}
 	})
 	t.Run("other times that were reckoned before a tick are refused", func(t *testing.T) {
-		b := scheduled(t, job.OverlapAllow)
-		old := b.row("s")
-		tick := b.tick("s", 10, job.TickFired)
+		b := harnessWithSchedule(t, job.OverlapAllow)
+		old := b.scheduleRow("s")
+		tick := b.nextTick("s", 10, job.TickFired)
 		late := &command.SetSchedule{Name: "s", Rev: old.Rev, Spec: old.ScheduleSpec, Cursor: tick.Planned - 1, Next: tick.Planned}
-		b.do(tick)
-		b.refused(late, "revision_conflict")
-		if s := b.row("s"); s.Next <= s.Cursor {
+		b.mustApply(tick)
+		b.mustReject(late, "revision_conflict")
+		if s := b.scheduleRow("s"); s.Next <= s.Cursor {
 			t.Errorf("the next tick is %s, and all are decided up to %s", s.Next, s.Cursor)
 		}
 	})
 	t.Run("a deleted one leaves nothing but its jobs", func(t *testing.T) {
-		b := scheduled(t, job.OverlapAllow)
-		id := b.do(&command.RunSchedule{Schedule: "s", Times: []job.Time{5, 7, 9}, Reason: "why"}).Jobs[0]
+		b := harnessWithSchedule(t, job.OverlapAllow)
+		id := b.mustApply(&command.RunSchedule{Schedule: "s", Times: []job.Time{5, 7, 9}, Reason: "why"}).Jobs[0]
 		b.flush()
 		history, err := b.m.Ticks(t.Context(), "s", 0, 9)
 		if err != nil || len(history) != 1 {
@@ -380,8 +380,8 @@ func TestSetSchedule(t *testing.T) {
 		if got := history[0]; got.Planned != 5 || got.Through != 9 || got.Count != 3 || got.Job != id || got.Reason != "why" || got.Action != job.TickBackfilled {
 			t.Errorf("history %+v", got)
 		}
-		b.do(&command.DeleteSchedule{Name: "s"})
-		if got := b.ticks("s"); len(got) != 0 {
+		b.mustApply(&command.DeleteSchedule{Name: "s"})
+		if got := b.tickActions("s"); len(got) != 0 {
 			t.Errorf("history %v", got)
 		}
 		b.job(id)
@@ -394,10 +394,10 @@ func TestSetSchedule(t *testing.T) {
 
 func TestTickHistory(t *testing.T) {
 	t.Parallel()
-	b := scheduled(t, job.OverlapAllow)
+	b := harnessWithSchedule(t, job.OverlapAllow)
 	const extra = 30
 	for range job.MaxTicksKept + extra {
-		b.do(b.tick("s", 1, job.TickMissed))
+		b.mustApply(b.nextTick("s", 1, job.TickMissed))
 	}
 	b.flush()
 	first, err := b.m.Ticks(t.Context(), "s", 0, 50)
@@ -413,19 +413,19 @@ func TestTickHistory(t *testing.T) {
 // A schedule that names a workflow has no template, so it must never create a job.
 func TestScheduleChangedToWorkflow(t *testing.T) {
 	t.Parallel()
-	b := scheduled(t, job.OverlapQueueOne)
-	open := b.do(b.tick("s", 10, job.TickFired)).Job
-	b.do(b.tick("s", 10, job.TickQueued))
-	before := b.row("s").Rev
-	b.do(&command.SetSchedule{Name: "s", Rev: before, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Overlap: job.OverlapQueueOne, Workflow: "w"}})
+	b := harnessWithSchedule(t, job.OverlapQueueOne)
+	open := b.mustApply(b.nextTick("s", 10, job.TickFired)).Job
+	b.mustApply(b.nextTick("s", 10, job.TickQueued))
+	before := b.scheduleRow("s").Rev
+	b.mustApply(&command.SetSchedule{Name: "s", Rev: before, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Overlap: job.OverlapQueueOne, Workflow: "w"}})
 
-	b.refused(&command.RunSchedule{Schedule: "s"}, "revision_conflict")
-	b.refused(&command.RunSchedule{Schedule: "s", Times: []job.Time{5}, Run: &job.RunSpec{Workflow: "other"}}, "revision_conflict")
-	b.refused(&command.RunSchedule{Schedule: "s", Rev: before, Run: &job.RunSpec{Workflow: "w"}}, "revision_conflict")
+	b.mustReject(&command.RunSchedule{Schedule: "s"}, "revision_conflict")
+	b.mustReject(&command.RunSchedule{Schedule: "s", Times: []job.Time{5}, Run: &job.RunSpec{Workflow: "other"}}, "revision_conflict")
+	b.mustReject(&command.RunSchedule{Schedule: "s", Rev: before, Run: &job.RunSpec{Workflow: "w"}}, "revision_conflict")
 
-	b.end(open)
+	b.completeJob(open)
 	want := []job.TickAction{job.TickFired, job.TickQueued, job.TickSkipped}
-	if s, got := b.row("s"), b.ticks("s"); s.Open != 0 || s.Ticks.Skipped != 1 || !slices.Equal(got, want) {
+	if s, got := b.scheduleRow("s"), b.tickActions("s"); s.Open != 0 || s.Ticks.Skipped != 1 || !slices.Equal(got, want) {
 		t.Errorf("history %v, row %+v", got, s)
 	}
 }
@@ -434,20 +434,20 @@ func TestScheduleChangedToWorkflow(t *testing.T) {
 func TestScheduleDoesNotStartDeletedWorkflow(t *testing.T) {
 	t.Parallel()
 	b := setupNewest(t)
-	b.do(&command.SetWorkflow{Name: "w", Source: []byte("x")})
-	b.do(&command.SetSchedule{Name: "s", Cursor: b.now, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Overlap: job.OverlapQueueOne, Workflow: "w"}})
-	b.do(&command.DeleteWorkflow{Name: "w"})
+	b.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("x")})
+	b.mustApply(&command.SetSchedule{Name: "s", Cursor: b.now, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Overlap: job.OverlapQueueOne, Workflow: "w"}})
+	b.mustApply(&command.DeleteWorkflow{Name: "w"})
 	run := &job.RunSpec{Workflow: "w", Version: 1}
 
 	for _, action := range []job.TickAction{job.TickFired, job.TickCaughtUp, job.TickQueued} {
-		c := b.tick("s", 10, action)
+		c := b.nextTick("s", 10, action)
 		c.Run = run
-		b.do(c)
+		b.mustApply(c)
 	}
 	want := []job.TickAction{job.TickSkipped, job.TickSkipped, job.TickQueued, job.TickSkipped}
-	if s, got := b.row("s"), b.ticks("s"); s.Open != 0 || !slices.Equal(got, want) {
+	if s, got := b.scheduleRow("s"), b.tickActions("s"); s.Open != 0 || !slices.Equal(got, want) {
 		t.Errorf("history %v, want %v; row %+v", got, want, s)
 	}
-	b.refused(&command.RunSchedule{Schedule: "s", Run: run}, ErrNoWorkflow("w").Code)
-	b.refused(&command.RunSchedule{Schedule: "s", Run: run, Times: []job.Time{5}}, ErrNoWorkflow("w").Code)
+	b.mustReject(&command.RunSchedule{Schedule: "s", Run: run}, ErrNoWorkflow("w").Code)
+	b.mustReject(&command.RunSchedule{Schedule: "s", Run: run, Times: []job.Time{5}}, ErrNoWorkflow("w").Code)
 }

@@ -13,10 +13,10 @@ const settingsKey = "cluster"
 
 // setSettings changes the settings of the cluster. The event and the revision are left
 // out when nothing becomes different.
-func (a *apply) setSettings(c *command.SetSettings) error {
+func (a *entryApplier) setSettings(c *command.SetSettings) error {
 	old := a.settingsRow()
-	if c.Match && c.Rev != old.Rev {
-		return refuse(job.Errorf(job.Conflict, "revision_conflict", "the settings were changed meanwhile, their revision is %d", old.Rev).
+	if c.CheckRev && c.Rev != old.Rev {
+		return reject(job.Errorf(job.Conflict, "revision_conflict", "the settings were changed meanwhile, their revision is %d", old.Rev).
 			WithHint("read them again, and repeat your change on what they are now"))
 	}
 	next := new(*old)
@@ -30,25 +30,25 @@ func (a *apply) setSettings(c *command.SetSettings) error {
 	if slices.Equal(old.Values, next.Values) {
 		return nil
 	}
-	if next.Settings().Lease != a.inForce.Lease {
-		next.LongestLease = max(a.inForce.LongestLease, next.Settings().Lease)
+	if next.Settings().Lease != a.activeSettings.Lease {
+		next.LongestLease = max(a.activeSettings.LongestLease, next.Settings().Lease)
 	}
 	a.settings.Put(settingsKey, next)
-	a.inForce = next.Settings()
-	a.emit(job.SettingsChanged, "", difference(old, next)).Subject.Namespace = "" // they are the cluster's
+	a.activeSettings = next.Settings()
+	a.emit(job.SettingsChanged, "", describeSettingsChange(old, next)).Subject.Namespace = "" // they are the cluster's
 	return nil
 }
 
 // narrowLease forgets that agents may hold a longer lease than the one in force.
-func (a *apply) narrowLease(c *command.NarrowLease) error {
+func (a *entryApplier) narrowLease(c *command.NarrowLease) error {
 	old := a.settingsRow()
-	if old.Rev != c.Rev || a.inForce.LongestLease == a.inForce.Lease {
+	if old.Rev != c.Rev || a.activeSettings.LongestLease == a.activeSettings.Lease {
 		return nil
 	}
 	next := new(*old)
 	next.LongestLease = 0
 	a.settings.Put(settingsKey, next)
-	a.inForce = next.Settings()
+	a.activeSettings = next.Settings()
 	return nil
 }
 
@@ -60,8 +60,8 @@ func (s *state) settingsRow() *job.SettingsRow {
 	return new(job.SettingsRow)
 }
 
-// difference says which settings differ, and how.
-func difference(old, next *job.SettingsRow) string {
+// describeSettingsChange says which settings differ, and how.
+func describeSettingsChange(old, next *job.SettingsRow) string {
 	var parts []string
 	for _, x := range job.AllSettings() {
 		was, set := old.Value(x.Name)
@@ -69,13 +69,13 @@ func difference(old, next *job.SettingsRow) string {
 		if was == is && set == still {
 			continue
 		}
-		part := x.Name + " " + textOr(&x, was, set) + " → " + textOr(&x, is, still)
+		part := x.Name + " " + formatSetting(&x, was, set) + " → " + formatSetting(&x, is, still)
 		parts = append(parts, part)
 	}
 	return strings.Join(parts, ", ")
 }
 
-func textOr(x *job.Setting, v int64, set bool) string {
+func formatSetting(x *job.Setting, v int64, set bool) string {
 	if !set {
 		return x.Format(x.Default) + " (default)"
 	}
@@ -85,7 +85,7 @@ func textOr(x *job.Setting, v int64, set bool) string {
 // Settings returns the settings of the cluster as they were set; Settings of the row
 // are those in force.
 func (m *Machine) Settings() *job.SettingsRow {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	return m.state.settingsRow()
 }

@@ -20,15 +20,15 @@ func TestSettings(t *testing.T) {
 	})
 	t.Run("what was set is there after a restart, and the event says what changed", func(t *testing.T) {
 		b := setup(t, Config{})
-		b.configure("max_lost", 2)
-		b.do(set("attempt_log_size", 1<<15))
+		b.setSetting("max_lost", 2)
+		b.mustApply(set("attempt_log_size", 1<<15))
 		rev := b.index
 		b.reopen()
 		row := b.m.Settings()
 		if s := row.Settings(); row.Rev != rev || row.UpdatedAt != b.now || s.MaxLost != 2 || s.LogSize != 1<<15 || s.FeedSize != 64<<20 {
 			t.Errorf("got %+v", row)
 		}
-		if b.m.state.inForce.LogSize != 1<<15 {
+		if b.m.state.activeSettings.LogSize != 1<<15 {
 			t.Error("apply does not work by what was loaded")
 		}
 		events := feedOf(t, b.m)
@@ -38,8 +38,8 @@ func TestSettings(t *testing.T) {
 	})
 	t.Run("a reset returns to the default", func(t *testing.T) {
 		b := setup(t, Config{})
-		b.configure("max_lost", 2)
-		b.do(&command.SetSettings{Reset: []string{"max_lost"}})
+		b.setSetting("max_lost", 2)
+		b.mustApply(&command.SetSettings{Reset: []string{"max_lost"}})
 		row := b.m.Settings()
 		if _, is := row.Value("max_lost"); is || row.Rev != b.index || row.Settings().MaxLost != 5 {
 			t.Errorf("got %+v", row)
@@ -47,30 +47,30 @@ func TestSettings(t *testing.T) {
 	})
 	t.Run("what changes nothing leaves the revision and the feed alone", func(t *testing.T) {
 		b := setup(t, Config{})
-		b.configure("max_lost", 2)
+		b.setSetting("max_lost", 2)
 		rev, events := b.m.Settings().Rev, len(feedOf(t, b.m))
-		b.do(set("max_lost", 2))
-		b.do(&command.SetSettings{Reset: []string{"ack_timeout"}})
+		b.mustApply(set("max_lost", 2))
+		b.mustApply(&command.SetSettings{Reset: []string{"ack_timeout"}})
 		if b.m.Settings().Rev != rev || len(feedOf(t, b.m)) != events {
 			t.Errorf("got %+v", b.m.Settings())
 		}
 	})
 	t.Run("another revision than the one that is meant is refused", func(t *testing.T) {
 		b := setup(t, Config{})
-		b.configure("max_lost", 2)
+		b.setSetting("max_lost", 2)
 		c := set("max_lost", 3)
-		c.Match, c.Rev = true, b.index-1
-		b.refused(c, "revision_conflict")
+		c.CheckRev, c.Rev = true, b.index-1
+		b.mustReject(c, "revision_conflict")
 		c.Rev = b.m.Settings().Rev
-		b.do(c)
+		b.mustApply(c)
 		if b.m.Settings().Settings().MaxLost != 3 {
 			t.Errorf("got %+v", b.m.Settings())
 		}
 	})
 	t.Run("a setting of a newer version is kept", func(t *testing.T) {
 		b := setup(t, Config{})
-		b.configure("from_the_future", 7)
-		b.do(set("max_lost", 3))
+		b.setSetting("from_the_future", 7)
+		b.mustApply(set("max_lost", 3))
 		b.reopen()
 		if v, is := b.m.Settings().Value("from_the_future"); !is || v != 7 {
 			t.Errorf("got %+v", b.m.Settings())
@@ -78,7 +78,7 @@ func TestSettings(t *testing.T) {
 	})
 	t.Run("a cluster whose nodes do not all know settings refuses", func(t *testing.T) {
 		b := setup(t, Config{})
-		b.refused(set("max_lost", 2), "schema_too_old")
+		b.mustReject(set("max_lost", 2), "schema_too_old")
 	})
 }
 
@@ -86,25 +86,25 @@ func TestLongestLease(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	longest := func() job.Duration { return b.m.Settings().Settings().LongestLease }
-	b.configure("lease", int64(6*job.Second))
+	b.setSetting("lease", int64(6*job.Second))
 	first := b.m.Settings().Rev
-	b.configure("lease", int64(3*job.Second))
-	b.configure("max_lost", 2)
+	b.setSetting("lease", int64(3*job.Second))
+	b.setSetting("max_lost", 2)
 	b.reopen()
 	if longest() != 15*job.Second {
 		t.Errorf("after two shorter leases an agent may hold one of %s", longest())
 	}
-	b.do(&command.NarrowLease{Rev: first})
+	b.mustApply(&command.NarrowLease{Rev: first})
 	if longest() != 15*job.Second {
 		t.Errorf("narrowed to %s for a revision that is out of date", longest())
 	}
 	rev, events := b.m.Settings().Rev, len(feedOf(t, b.m))
-	b.do(&command.NarrowLease{Rev: rev})
+	b.mustApply(&command.NarrowLease{Rev: rev})
 	b.reopen()
 	if longest() != 3*job.Second || b.m.Settings().Rev != rev || len(feedOf(t, b.m)) != events {
 		t.Errorf("narrowed to %s, %+v", longest(), b.m.Settings())
 	}
-	b.configure("lease", int64(job.Minute))
+	b.setSetting("lease", int64(job.Minute))
 	if longest() != job.Minute {
 		t.Errorf("a longer lease counts as %s", longest())
 	}

@@ -9,8 +9,8 @@ import (
 
 // saveStep keeps what a step has returned. Like a checkpoint it makes no event, nor another
 // revision.
-func (a *apply) saveStep(c *command.SaveStep) error {
-	old, err := a.attempt(c.Job, c.Fence)
+func (a *entryApplier) saveStep(c *command.SaveStep) error {
+	old, err := a.requireAttempt(c.Job, c.Fence)
 	if err != nil {
 		return err
 	}
@@ -19,7 +19,7 @@ func (a *apply) saveStep(c *command.SaveStep) error {
 		return nil // it was sent again
 	}
 	steps.Done = append(steps.Done, job.Step{Name: c.Name, Result: c.Result, At: a.now})
-	if err := fits(steps); err != nil {
+	if err := checkStepLimits(steps); err != nil {
 		return err
 	}
 	j := new(*old)
@@ -28,40 +28,40 @@ func (a *apply) saveStep(c *command.SaveStep) error {
 	return nil
 }
 
-func fits(s *job.Steps) error {
+func checkStepLimits(s *job.Steps) error {
 	if len(s.Done) <= job.MaxSteps && len(s.Signals) <= job.MaxSignals && s.Size() <= job.MaxStepsSize {
 		return nil
 	}
-	return refuse(job.Errorf(job.TooLarge, "too_many_steps", "a job has at most %d steps and %d signals that wait, with %d KiB together", job.MaxSteps, job.MaxSignals, job.MaxStepsSize>>10))
+	return reject(job.Errorf(job.TooLarge, "too_many_steps", "a job has at most %d steps and %d signals that wait, with %d KiB together", job.MaxSteps, job.MaxSignals, job.MaxStepsSize>>10))
 }
 
 // signalJob tells a job something. When it waits for that the step has ended, and the job goes on.
-func (a *apply) signalJob(c *command.SignalJob, r *command.Result) error {
-	old, err := a.jobAt(c.Job, c.Rev)
+func (a *entryApplier) signalJob(c *command.SignalJob, r *command.Result) error {
+	old, err := a.requireJobAtRev(c.Job, c.Rev)
 	if err != nil {
 		return err
 	}
 	if old.State.Terminal() {
-		return refuse(job.Errorf(job.Conflict, "wrong_state", "job %d is %s and hears no signals", old.ID, old.State))
+		return reject(job.Errorf(job.Conflict, "wrong_state", "job %d is %s and hears no signals", old.ID, old.State))
 	}
 	j := new(*old)
 	j.Steps = job.CopySteps(old)
 	j.Steps.Signals = append(j.Steps.Signals, job.Signal{Name: c.Name, Payload: c.Payload, At: a.now, By: a.actor})
-	if err := fits(j.Steps); err != nil {
+	if err := checkStepLimits(j.Steps); err != nil {
 		return err
 	}
 	if old.State == job.Scheduled {
-		a.takeSignal(j)
+		a.consumeSignal(j)
 	}
-	a.store(old, j)
+	a.storeJob(old, j)
 	a.emitJob(job.JobSignalled, j).Detail = c.Name
 	r.Job = j.ID
 	return nil
 }
 
-// takeSignal ends the step in which a job waits for a signal, if the signal is there. j is not stored
+// consumeSignal ends the step in which a job waits for a signal, if the signal is there. j is not stored
 // yet, and its steps are its own.
-func (a *apply) takeSignal(j *job.Job) {
+func (a *entryApplier) consumeSignal(j *job.Job) {
 	if !j.Steps.Waiting() || j.Steps.Wait.Signal == "" {
 		return
 	}
@@ -75,16 +75,16 @@ func (a *apply) takeSignal(j *job.Job) {
 	j.ReadyAt = a.now
 }
 
-// suspend has a job wait for what a step names, between two attempts.
-func (a *apply) suspend(j *job.Job, w *job.StepWait) {
+// startStepWait has a job wait for what a step names, between two attempts.
+func (a *entryApplier) startStepWait(j *job.Job, w *job.StepWait) {
 	j.Steps = job.CopySteps(j)
 	j.Steps.Wait = w
 	j.ReadyAt = w.Until
-	a.takeSignal(j) // it may have come before anybody waited
+	a.consumeSignal(j) // it may have come before anybody waited
 }
 
-// awake ends the step in which a job has waited: its time has come, or somebody runs it now.
-func (a *apply) awake(j *job.Job) {
+// endStepWait ends the step in which a job has waited: its time has come, or somebody runs it now.
+func (a *entryApplier) endStepWait(j *job.Job) {
 	if !j.Steps.Waiting() {
 		return
 	}

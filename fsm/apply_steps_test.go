@@ -10,39 +10,39 @@ import (
 func TestSteps(t *testing.T) {
 	t.Parallel()
 	b := setupNewest(t)
-	id := b.do(submission(nil)).Job
+	id := b.mustApply(submission(nil)).Job
 	suspend := func(w job.StepWait) {
 		t.Helper()
-		b.do(&command.Finish{Job: id, Fence: b.job(id).Fence, Outcome: job.OutcomeSnoozed, Next: job.Scheduled, Wait: &w})
+		b.mustApply(&command.Finish{Job: id, Fence: b.job(id).Fence, Outcome: job.OutcomeSnoozed, NextState: job.Scheduled, Wait: &w})
 	}
 	again := func() {
 		t.Helper()
-		b.do(&command.Ready{Jobs: []job.ID{id}})
-		b.do(&command.Dispatch{Job: id, Assign: assign()})
+		b.mustApply(&command.Ready{Jobs: []job.ID{id}})
+		b.mustApply(&command.Dispatch{Job: id, Assign: assign()})
 	}
-	b.do(&command.Dispatch{Job: id, Assign: assign()})
+	b.mustApply(&command.Dispatch{Job: id, Assign: assign()})
 	first := b.job(id).Fence
 	save := func(result string) {
 		t.Helper()
-		b.do(&command.SaveStep{Job: id, Fence: b.job(id).Fence, Name: "charge", Result: job.JSON(result)})
+		b.mustApply(&command.SaveStep{Job: id, Fence: b.job(id).Fence, Name: "charge", Result: job.JSON(result)})
 	}
 	save(`1`)
 	save(`2`) // a repetition counts for nothing
 
 	// A signal that nobody waits for yet is kept, and ends the wait at once that comes later.
-	b.do(&command.SignalJob{Job: id, Name: "go", Payload: job.JSON(`"one"`)})
-	b.do(&command.SignalJob{Job: id, Name: "go", Payload: job.JSON(`"two"`)})
+	b.mustApply(&command.SignalJob{Job: id, Name: "go", Payload: job.JSON(`"one"`)})
+	b.mustApply(&command.SignalJob{Job: id, Name: "go", Payload: job.JSON(`"two"`)})
 	suspend(job.StepWait{Step: "w1", Signal: "go"})
 	again()
-	b.refused(&command.SaveStep{Job: id, Fence: first, Name: "late", Result: job.JSON(`1`)}, "stale_fence")
+	b.mustReject(&command.SaveStep{Job: id, Fence: first, Name: "late", Result: job.JSON(`1`)}, "stale_fence")
 
 	// One that waits without an end goes on with a signal of the right name.
 	suspend(job.StepWait{Step: "w2", Signal: "stop"})
-	b.do(&command.SignalJob{Job: id, Name: "other", Payload: job.JSON(`0`)})
+	b.mustApply(&command.SignalJob{Job: id, Name: "other", Payload: job.JSON(`0`)})
 	if j := b.job(id); j.ReadyAt != 0 || !j.Steps.Waiting() {
 		t.Errorf("%+v, ready at %d", j.Steps, j.ReadyAt)
 	}
-	b.do(&command.SignalJob{Job: id, Name: "stop", Payload: job.JSON(`null`)})
+	b.mustApply(&command.SignalJob{Job: id, Name: "stop", Payload: job.JSON(`null`)})
 	again()
 
 	// A sleep is over when the job is dispatched.
@@ -59,48 +59,48 @@ func TestSteps(t *testing.T) {
 			t.Errorf("step %d is %s with %s", i, s.Name, s.Result)
 		}
 	}
-	b.refused(&command.SaveStep{Job: id, Fence: j.Fence, Name: "large", Result: make(job.JSON, job.MaxStepsSize)}, "too_many_steps")
-	b.do(&command.Finish{Job: id, Fence: j.Fence, Outcome: job.OutcomeCompleted, Next: job.Completed})
+	b.mustReject(&command.SaveStep{Job: id, Fence: j.Fence, Name: "large", Result: make(job.JSON, job.MaxStepsSize)}, "too_many_steps")
+	b.mustApply(&command.Finish{Job: id, Fence: j.Fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
 	if s := b.job(id).Steps; len(s.Done) != 4 || s.Size() != len("chargew1w2sleep") {
 		t.Errorf("%+v is kept", s)
 	}
-	b.refused(&command.SignalJob{Job: id, Name: "go", Payload: job.JSON(`1`)}, "wrong_state")
+	b.mustReject(&command.SignalJob{Job: id, Name: "go", Payload: job.JSON(`1`)}, "wrong_state")
 }
 
 func TestTwins(t *testing.T) {
 	t.Parallel()
 	b := setupNewest(t)
 	patch := func(side job.TwinSide, text string, when command.Condition) *command.ChangeTwin {
-		return &command.ChangeTwin{Agents: []job.Key{"a"}, Side: side, Patch: job.JSON(text), When: when}
+		return &command.ChangeTwin{Agents: []job.Key{"a"}, Side: side, Patch: job.JSON(text), Precondition: when}
 	}
-	b.do(patch(job.TwinDesired, `{"a":1,"b":null}`, command.Condition{}))
+	b.mustApply(patch(job.TwinDesired, `{"a":1,"b":null}`, command.Condition{}))
 	first := b.m.Twin("a").Desired.Version
-	b.do(patch(job.TwinDesired, `{"b":{"c":2}}`, command.Condition{Rev: first}))
-	b.refused(patch(job.TwinDesired, `{"b":3}`, command.Condition{Rev: first}), "revision_conflict")
-	b.refused(patch(job.TwinReported, `{"b":3}`, command.Condition{Exists: true}), "twin_not_found")
+	b.mustApply(patch(job.TwinDesired, `{"b":{"c":2}}`, command.Condition{Rev: first}))
+	b.mustReject(patch(job.TwinDesired, `{"b":3}`, command.Condition{Rev: first}), "revision_conflict")
+	b.mustReject(patch(job.TwinReported, `{"b":3}`, command.Condition{Exists: true}), "twin_not_found")
 	now := b.m.Twin("a").Desired
-	b.do(patch(job.TwinDesired, `{"a":1}`, command.Condition{}))
+	b.mustApply(patch(job.TwinDesired, `{"a":1}`, command.Condition{}))
 	if x := b.m.Twin("a"); string(x.Desired.State) != `{"a":1,"b":{"c":2}}` || x.Desired.Version != now.Version {
 		t.Errorf("%s, version %d", x.Desired.State, x.Desired.Version)
 	}
 
 	for _, seen := range []uint64{now.Version, 1 << 32} {
-		b.do(&command.ChangeTwin{Agents: []job.Key{"a"}, Side: job.TwinReported, Patch: job.JSON(`{"a":1}`), Seen: seen})
+		b.mustApply(&command.ChangeTwin{Agents: []job.Key{"a"}, Side: job.TwinReported, Patch: job.JSON(`{"a":1}`), SeenVersion: seen})
 		if got := b.m.Twin("a").SeenVersion; got != now.Version {
 			t.Errorf("after the agent reported version %d, Seen = %d, want %d", seen, got, now.Version)
 		}
 	}
 
 	// What only an agent has said goes with it; what somebody desires stays.
-	b.do(&command.ChangeTwin{Agents: []job.Key{"b"}, Side: job.TwinReported, Patch: job.JSON(`{"a":1}`)})
+	b.mustApply(&command.ChangeTwin{Agents: []job.Key{"b"}, Side: job.TwinReported, Patch: job.JSON(`{"a":1}`)})
 	for _, id := range []string{"a", "b"} {
-		b.do(&command.SetAgent{Agent: job.Agent{ID: id, Session: "s", Status: job.AgentReady}})
-		b.do(&command.AgentGone{ID: id, Session: "s", Status: job.AgentLeft})
+		b.mustApply(&command.SetAgent{Agent: job.Agent{ID: id, Session: "s", Status: job.AgentReady}})
+		b.mustApply(&command.AgentGone{ID: id, Session: "s", Status: job.AgentLeft})
 	}
-	b.do(&command.ForgetAgents{IDs: []string{"a", "b"}})
+	b.mustApply(&command.ForgetAgents{IDs: []string{"a", "b"}})
 	if b.m.Twin("a") == nil || b.m.Twin("b") != nil {
 		t.Errorf("%d twins are left", len(b.m.Twins()))
 	}
-	b.do(&command.DeleteTwin{Agent: "a"})
-	b.refused(&command.DeleteTwin{Agent: "a"}, "twin_not_found")
+	b.mustApply(&command.DeleteTwin{Agent: "a"})
+	b.mustReject(&command.DeleteTwin{Agent: "a"}, "twin_not_found")
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// submit records a job, or finds the one that its idempotency key stands for.
-func (a *apply) submit(c *command.Submit, r *command.Result) error {
-	first, err := a.mayRecord(c)
+// submitJob records a job, or finds the one that its idempotency key stands for.
+func (a *entryApplier) submitJob(c *command.Submit, r *command.Result) error {
+	first, err := a.checkSubmission(c)
 	if err != nil {
 		return err
 	}
@@ -20,52 +20,52 @@ func (a *apply) submit(c *command.Submit, r *command.Result) error {
 		r.Job, r.Existing = first, true
 		return nil
 	}
-	return a.record(c, r)
+	return a.recordSubmission(c, r)
 }
 
-// mayRecord refuses a submission that can't be recorded, or returns the job that its
+// checkSubmission refuses a submission that can't be recorded, or returns the job that its
 // idempotency key stands for; zero when there is none.
-func (a *apply) mayRecord(c *command.Submit) (first job.ID, err error) {
-	if first, err = a.existing(c); err != nil || first != 0 {
+func (a *entryApplier) checkSubmission(c *command.Submit) (first job.ID, err error) {
+	if first, err = a.findByIdempotencyKey(c); err != nil || first != 0 {
 		return first, err
 	}
-	if err := a.joins(c); err != nil {
+	if err := a.checkBatchAccepts(c); err != nil {
 		return 0, err
 	}
-	return 0, a.mayTie(c, 0)
+	return 0, a.checkRelations(c, 0)
 }
 
-// mayTie refuses a submission for what it says of other jobs. place is where it stands in
+// checkRelations refuses a submission for what it says of other jobs. place is where it stands in
 // its batch.
-func (a *apply) mayTie(c *command.Submit, place int) error {
+func (a *entryApplier) checkRelations(c *command.Submit, place int) error {
 	if !c.Spec.Deduplicates() && !c.Spec.Deferred() {
 		return nil
 	}
 	if s := &c.Spec; s.Batch != 0 && s.Deduplicates() && (s.Unique == nil || s.Unique.OnConflict != job.ConflictReject) {
-		return refuse(job.Errorf(job.Invalid, "shared_in_batch", "a job of a batch can't become a part of another one, for which the batch would not wait").
+		return reject(job.Errorf(job.Invalid, "shared_in_batch", "a job of a batch can't become a part of another one, for which the batch would not wait").
 			WithHint("leave out debounce and collect, and say on_conflict: reject with unique"))
 	}
-	if err := a.clash(&c.Spec); err != nil {
+	if err := a.checkUniqueConflict(&c.Spec); err != nil {
 		return err
 	}
-	return a.mayDepend(c, place)
+	return a.checkDependencies(c, place)
 }
 
-// record makes a job of a submission that was not refused, or a part of the one that it
+// recordSubmission makes a job of a submission that was not refused, or a part of the one that it
 // meets.
-func (a *apply) record(c *command.Submit, r *command.Result) (err error) {
+func (a *entryApplier) recordSubmission(c *command.Submit, r *command.Result) (err error) {
 	var behind job.ID
 	if c.Spec.Deduplicates() {
-		if behind, err = a.join(c, r); err != nil || r.Existing {
+		if behind, err = a.mergeIntoDuplicate(c, r); err != nil || r.Existing {
 			return err
 		}
 	}
-	r.Job, r.Dispatched, err = a.add(c, behind)
+	r.Job, r.Dispatched, err = a.insertJob(c, behind)
 	return err
 }
 
 // submitAll records all jobs or none.
-func (a *apply) submitAll(c *command.SubmitAll, r *command.Result) error {
+func (a *entryApplier) submitAll(c *command.SubmitAll, r *command.Result) error {
 	if len(c.Jobs) == 0 {
 		return nil // an empty list would become none when it is read back
 	}
@@ -74,17 +74,17 @@ func (a *apply) submitAll(c *command.SubmitAll, r *command.Result) error {
 	var same map[string]int // first job of this command with the claim; only looked up
 	for i := range c.Jobs {
 		s := &c.Jobs[i]
-		first, err := a.existing(s)
+		first, err := a.findByIdempotencyKey(s)
 		if err == nil && first == 0 {
-			if err = a.joins(s); err == nil {
-				err = a.mayTie(s, i)
+			if err = a.checkBatchAccepts(s); err == nil {
+				err = a.checkRelations(s, i)
 			}
 			if err == nil {
-				same, err = sameInBatch(same, i, &s.Spec)
+				same, err = checkDuplicateInBatch(same, i, &s.Spec)
 			}
 		}
 		if err != nil {
-			return inBatch(i, err)
+			return wrapBatchItemError(i, err)
 		}
 		ids[i] = first
 		if s.Spec.IdempotencyKey == "" {
@@ -97,7 +97,7 @@ func (a *apply) submitAll(c *command.SubmitAll, r *command.Result) error {
 		if !again {
 			keys[s.Spec.IdempotencyKey] = i
 		} else if !bytes.Equal(c.Jobs[k].BodyHash, s.BodyHash) || c.Jobs[k].Spec.Batch != s.Spec.Batch {
-			return inBatch(i, refuse(errKeyReused(s.Spec.IdempotencyKey)))
+			return wrapBatchItemError(i, reject(errKeyReused(s.Spec.IdempotencyKey)))
 		}
 	}
 	found := 0
@@ -111,9 +111,9 @@ func (a *apply) submitAll(c *command.SubmitAll, r *command.Result) error {
 			found++
 			continue
 		}
-		dependOnItems(s, ids)
+		resolveItemDependencies(s, ids)
 		one = command.Result{}
-		if err := a.record(s, &one); err != nil {
+		if err := a.recordSubmission(s, &one); err != nil {
 			return err
 		}
 		ids[i] = one.Job
@@ -125,17 +125,17 @@ func (a *apply) submitAll(c *command.SubmitAll, r *command.Result) error {
 	return nil
 }
 
-// sameInBatch remembers the claim of a job of a batch, and refuses one that another job of it
+// checkDuplicateInBatch remembers the claim of a job of a batch, and refuses one that another job of it
 // would be in the way of.
-func sameInBatch(same map[string]int, i int, s *job.Spec) (map[string]int, error) {
-	claim := claimOf(s)
+func checkDuplicateInBatch(same map[string]int, i int, s *job.Spec) (map[string]int, error) {
+	claim := dedupKeyOf(s)
 	if claim == "" {
 		return same, nil
 	}
 	k, again := same[claim]
 	switch {
 	case again && s.Unique != nil && s.Unique.OnConflict == job.ConflictReject:
-		return same, refuse(job.Errorf(job.Conflict, "not_unique", "job %d of the batch is the same", k))
+		return same, reject(job.Errorf(job.Conflict, "not_unique", "job %d of the batch is the same", k))
 	case again:
 		return same, nil
 	case same == nil:
@@ -145,8 +145,8 @@ func sameInBatch(same map[string]int, i int, s *job.Spec) (map[string]int, error
 	return same, nil
 }
 
-// dependOnItems turns the places in a batch that a job depends on into the ids of their jobs.
-func dependOnItems(c *command.Submit, ids []job.ID) {
+// resolveItemDependencies turns the places in a batch that a job depends on into the ids of their jobs.
+func resolveItemDependencies(c *command.Submit, ids []job.ID) {
 	if c.Spec.DependsOn == nil || len(c.Spec.DependsOn.Items) == 0 {
 		return
 	}
@@ -160,32 +160,32 @@ func dependOnItems(c *command.Submit, ids []job.ID) {
 	c.Spec.DependsOn = &d
 }
 
-// inBatch says which job of a batch was refused.
-func inBatch(i int, err error) error {
-	no, ok := err.(refusal) //nolint:errorlint // made by the callee, never wrapped
+// wrapBatchItemError says which job of a batch was refused.
+func wrapBatchItemError(i int, err error) error {
+	no, ok := err.(rejection) //nolint:errorlint // made by the callee, never wrapped
 	if !ok {
 		return err
 	}
-	why := *no.why
+	why := *no.cause
 	why.Message = fmt.Sprintf("job %d of the batch: %s", i, why.Message)
-	return refuse(&why)
+	return reject(&why)
 }
 
-// existing returns the job that a submission's idempotency key already stands
+// findByIdempotencyKey returns the job that a submission's idempotency key already stands
 // for, 0 when there is none. The same key with another body is refused.
-func (a *apply) existing(c *command.Submit) (job.ID, error) {
+func (a *entryApplier) findByIdempotencyKey(c *command.Submit) (job.ID, error) {
 	key := c.Spec.IdempotencyKey
 	if key == "" {
 		return 0, nil
 	}
-	row, err := a.keys.Get(context.Background(), a.named(key))
+	row, err := a.keys.Get(context.Background(), a.namespacedKey(key))
 	if err != nil || row == nil {
 		return 0, err
 	}
 	if !bytes.Equal(row.Hash, c.BodyHash) {
-		return 0, refuse(errKeyReused(key))
+		return 0, reject(errKeyReused(key))
 	}
-	return row.Job, a.sameBatch(c, row.Job)
+	return row.Job, a.checkSameBatch(c, row.Job)
 }
 
 func errKeyReused(key string) *job.Error {
@@ -194,36 +194,36 @@ func errKeyReused(key string) *job.Error {
 		WithHint("use a new key for a new job, or send exactly the same body again")
 }
 
-// times makes moments of what counts from the entry.
-func (a *apply) times(c *command.Submit) {
-	c.Spec.ResolveDelays(a.clock, c.Delay, c.ExpiresIn)
+// resolveDelays makes moments of what counts from the entry.
+func (a *entryApplier) resolveDelays(c *command.Submit) {
+	c.Spec.ResolveDelays(a.leaderClock, c.Delay, c.ExpiresIn)
 }
 
-// add makes the row of a new job. With an assignment it is dispatched at once,
+// insertJob makes the row of a new job. With an assignment it is dispatched at once,
 // unless it has to wait, or its queue, its type or a limit is paused. It begins after the end of
 // behind, if that is not zero.
-func (a *apply) add(c *command.Submit, behind job.ID) (id job.ID, dispatched bool, err error) {
-	a.times(c)
+func (a *entryApplier) insertJob(c *command.Submit, behind job.ID) (id job.ID, dispatched bool, err error) {
+	a.resolveDelays(c)
 	j := a.newJob(a.namespace, &c.Spec)
 	if c.Spec.Deduplicates() || c.Spec.Deferred() {
-		if err := a.tie(j, behind, c.Done); err != nil {
+		if err := a.linkNewJob(j, behind, c.CompletedDeps); err != nil {
 			return 0, false, err
 		}
 	}
-	j.RunStep = c.Of
+	j.RunStep = c.Step
 	if j.IdempotencyKey != "" {
-		a.keys.Put(a.named(j.IdempotencyKey), &keyRow{Job: j.ID, Hash: c.BodyHash})
+		a.keys.Put(a.namespacedKey(j.IdempotencyKey), &keyRow{Job: j.ID, Hash: c.BodyHash})
 	}
 	a.emitJob(job.JobSubmitted, j)
-	if c.Assign != nil && j.State == job.Pending && a.held(j) == nil {
-		a.assign(j, c.Assign)
+	if c.Assign != nil && j.State == job.Pending && a.checkNotPaused(j) == nil {
+		a.openAttempt(j, c.Assign)
 		j.Rev++
 		dispatched = true
 	}
-	a.groupError(j, "")
-	a.move(nil, j)
+	a.assignErrorGroup(j, "")
+	a.updateCounters(nil, j)
 	if j.Batch != 0 {
-		a.countJob(nil, j)
+		a.countJobInBatch(nil, j)
 	}
 	a.jobs.Insert(j.ID, j)
 	switch {
@@ -236,15 +236,15 @@ func (a *apply) add(c *command.Submit, behind job.ID) (id job.ID, dispatched boo
 }
 
 // newJob makes a row that is not stored yet, with a copy of a spec.
-func (a *apply) newJob(namespace string, spec *job.Spec) *job.Job {
+func (a *entryApplier) newJob(namespace string, spec *job.Spec) *job.Job {
 	a.lastID++
-	j := a.unborn(namespace, spec)
-	j.ID, j.EventIndexes = a.lastID, trail(nil, a.index)
+	j := a.draftJob(namespace, spec)
+	j.ID, j.EventIndexes = a.lastID, appendTrail(nil, a.index)
 	return j
 }
 
-// unborn is a new row that has no id.
-func (a *apply) unborn(namespace string, spec *job.Spec) *job.Job {
+// draftJob is a new row that has no id.
+func (a *entryApplier) draftJob(namespace string, spec *job.Spec) *job.Job {
 	j := &job.Job{
 		Namespace: namespace,
 		Spec:      new(*spec),
@@ -253,7 +253,7 @@ func (a *apply) unborn(namespace string, spec *job.Spec) *job.Job {
 		CreatedAt: a.now,
 		ReadyAt:   a.now,
 	}
-	if j.RunAt > a.clock {
+	if j.RunAt > a.leaderClock {
 		j.State, j.ReadyAt = job.Scheduled, j.RunAt
 	}
 	return j

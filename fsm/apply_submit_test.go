@@ -9,13 +9,13 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-func keyed(key, hash string) *command.Submit {
+func keyedSubmit(key, hash string) *command.Submit {
 	s := submission(func(x *job.Spec) { x.IdempotencyKey = key })
 	s.BodyHash = []byte(hash)
 	return s
 }
 
-func types(events []job.Event) []job.EventType {
+func eventTypes(events []job.Event) []job.EventType {
 	list := make([]job.EventType, len(events))
 	for i := range events {
 		list[i] = events[i].Type
@@ -28,7 +28,7 @@ func TestSubmit(t *testing.T) {
 	t.Run("ids come from one sequence", func(t *testing.T) {
 		b := setup(t, Config{})
 		for want := job.ID(1); want < 4; want++ {
-			if r := b.do(submission(nil)); r.Job != want {
+			if r := b.mustApply(submission(nil)); r.Job != want {
 				t.Errorf("got id %d, want %d", r.Job, want)
 			}
 			b.reopen()
@@ -37,14 +37,14 @@ func TestSubmit(t *testing.T) {
 	t.Run("a time in the future makes it scheduled", func(t *testing.T) {
 		b := setup(t, Config{})
 		at := b.now.Add(job.Minute)
-		j := b.job(b.do(submission(func(x *job.Spec) { x.RunAt = at })).Job)
+		j := b.job(b.mustApply(submission(func(x *job.Spec) { x.RunAt = at })).Job)
 		if j.State != job.Scheduled || j.ReadyAt != at {
 			t.Errorf("got %s at %s", j.State, j.ReadyAt)
 		}
 	})
 	t.Run("a time in the past doesn't jump the queue", func(t *testing.T) {
 		b := setup(t, Config{})
-		j := b.job(b.do(submission(func(x *job.Spec) { x.RunAt = 5 })).Job)
+		j := b.job(b.mustApply(submission(func(x *job.Spec) { x.RunAt = 5 })).Job)
 		if j.State != job.Pending || j.ReadyAt != b.now {
 			t.Errorf("got %s at %s", j.State, j.ReadyAt)
 		}
@@ -55,13 +55,13 @@ func TestSubmit(t *testing.T) {
 		s := submission(nil)
 		a := assign()
 		s.Assign = &a
-		r := b.do(s)
+		r := b.mustApply(s)
 		j := b.job(r.Job)
 		if !r.Dispatched || j.State != job.Dispatched || j.Fence != job.Fence(b.index) || j.Agent != "agent-1" || j.Rev != 2 {
 			t.Errorf("got %+v, %+v", r, j)
 		}
 		events, err := feed.Next(t.Context())
-		if err != nil || !slices.Equal(types(events), []job.EventType{job.JobSubmitted, job.JobDispatched}) {
+		if err != nil || !slices.Equal(eventTypes(events), []job.EventType{job.JobSubmitted, job.JobDispatched}) {
 			t.Fatalf("events %v, %v", events, err)
 		}
 		if events[0].State != job.Pending || events[1].State != job.Dispatched || events[1].Row != j || events[1].Fence != j.Fence {
@@ -76,13 +76,13 @@ func TestSubmit(t *testing.T) {
 		a := assign()
 		s := submission(func(x *job.Spec) { x.RunAt = b.now.Add(job.Hour) })
 		s.Assign = &a
-		if r := b.do(s); r.Dispatched {
+		if r := b.mustApply(s); r.Dispatched {
 			t.Error("a delayed job was dispatched")
 		}
-		b.do(&command.SetQueue{Queue: "default", Paused: true})
+		b.mustApply(&command.SetQueue{Queue: "default", Paused: true})
 		s = submission(nil)
 		s.Assign = &a
-		if r := b.do(s); r.Dispatched || b.job(r.Job).State != job.Pending {
+		if r := b.mustApply(s); r.Dispatched || b.job(r.Job).State != job.Pending {
 			t.Error("a job of a paused queue was dispatched")
 		}
 	})
@@ -93,25 +93,25 @@ func TestIdempotencyKey(t *testing.T) {
 	for _, flushed := range []bool{false, true} {
 		t.Run(fmt.Sprintf("flushed %v", flushed), func(t *testing.T) {
 			b := setup(t, Config{})
-			first := b.do(keyed("k", "h")).Job
+			first := b.mustApply(keyedSubmit("k", "h")).Job
 			if flushed {
 				b.reopen()
 			}
-			if r := b.do(keyed("k", "h")); r.Job != first || !r.Existing {
+			if r := b.mustApply(keyedSubmit("k", "h")); r.Job != first || !r.Existing {
 				t.Errorf("the same key and body gave %+v", r)
 			}
-			if err := b.refused(keyed("k", "other"), "idempotency_key_reused"); err.Kind != job.IdempotencyMismatch {
+			if err := b.mustReject(keyedSubmit("k", "other"), "idempotency_key_reused"); err.Kind != job.IdempotencyMismatch {
 				t.Errorf("kind %v", err.Kind)
 			}
-			if r := b.do(keyed("k2", "h")); r.Job == first {
+			if r := b.mustApply(keyedSubmit("k2", "h")); r.Job == first {
 				t.Error("another key gave the same job")
 			}
-			b.do(&command.Cancel{Job: first})
-			b.do(&command.Delete{Jobs: []job.ID{first}})
+			b.mustApply(&command.Cancel{Job: first})
+			b.mustApply(&command.Delete{Jobs: []job.ID{first}})
 			if flushed {
 				b.reopen()
 			}
-			if r := b.do(keyed("k", "other")); r.Existing {
+			if r := b.mustApply(keyedSubmit("k", "other")); r.Existing {
 				t.Error("the key outlived its job")
 			}
 		})
@@ -129,47 +129,47 @@ func TestSubmitAll(t *testing.T) {
 	}
 	t.Run("records all jobs", func(t *testing.T) {
 		b := setup(t, Config{})
-		r := b.do(all(submission(nil), submission(nil)))
+		r := b.mustApply(all(submission(nil), submission(nil)))
 		if !slices.Equal(r.Jobs, []job.ID{1, 2}) || r.Count != 2 || r.Existing {
 			t.Errorf("got %+v", r)
 		}
 	})
 	t.Run("records none when one is refused", func(t *testing.T) {
 		b := setup(t, Config{})
-		b.do(keyed("k", "h"))
-		err := b.refused(all(submission(nil), keyed("new", "x"), keyed("k", "other")), "idempotency_key_reused")
+		b.mustApply(keyedSubmit("k", "h"))
+		err := b.mustReject(all(submission(nil), keyedSubmit("new", "x"), keyedSubmit("k", "other")), "idempotency_key_reused")
 		if want := "job 2 of the batch: "; len(err.Message) < len(want) || err.Message[:len(want)] != want {
 			t.Errorf("message %q", err.Message)
 		}
 		if n := b.m.Stats().Jobs[job.Pending]; n != 1 {
 			t.Errorf("%d jobs, want 1", n)
 		}
-		if r := b.do(keyed("new", "y")); r.Existing || r.Job != 2 {
+		if r := b.mustApply(keyedSubmit("new", "y")); r.Existing || r.Job != 2 {
 			t.Errorf("the refused batch left something: %+v", r)
 		}
 	})
 	t.Run("finds the jobs of keys that it has seen", func(t *testing.T) {
 		b := setup(t, Config{})
-		first := b.do(keyed("k", "h")).Job
-		r := b.do(all(keyed("k", "h"), submission(nil), keyed("two", "h"), keyed("two", "h")))
+		first := b.mustApply(keyedSubmit("k", "h")).Job
+		r := b.mustApply(all(keyedSubmit("k", "h"), submission(nil), keyedSubmit("two", "h"), keyedSubmit("two", "h")))
 		if !slices.Equal(r.Jobs, []job.ID{first, 2, 3, 3}) || r.Count != 2 || r.Existing {
 			t.Errorf("got %+v", r)
 		}
-		r = b.do(all(keyed("k", "h"), keyed("two", "h")))
+		r = b.mustApply(all(keyedSubmit("k", "h"), keyedSubmit("two", "h")))
 		if !slices.Equal(r.Jobs, []job.ID{first, 3}) || !r.Existing {
 			t.Errorf("again: %+v", r)
 		}
 	})
 	t.Run("refuses one key with two bodies in the same batch", func(t *testing.T) {
 		b := setup(t, Config{})
-		b.refused(all(keyed("k", "1"), keyed("k", "2")), "idempotency_key_reused")
+		b.mustReject(all(keyedSubmit("k", "1"), keyedSubmit("k", "2")), "idempotency_key_reused")
 		if n := b.m.Stats().Queues; n != 0 {
 			t.Errorf("%d queues, want none", n)
 		}
 	})
 	t.Run("nothing gives nothing", func(t *testing.T) {
 		b := setup(t, Config{})
-		if r := b.do(all()); len(r.Jobs) != 0 || r.Existing {
+		if r := b.mustApply(all()); len(r.Jobs) != 0 || r.Existing {
 			t.Errorf("got %+v", r)
 		}
 	})
@@ -180,33 +180,33 @@ func TestSubmitAll(t *testing.T) {
 func TestDelay_with_a_log_ahead_of_the_clock(t *testing.T) {
 	t.Parallel()
 	const day, hour = 24 * 3600 * 1000, 3600 * 1000
-	b := scheduled(t, job.OverlapSkip)
+	b := harnessWithSchedule(t, job.OverlapSkip)
 	right := b.now
 	b.now += day
-	b.do(submission(nil))
+	b.mustApply(submission(nil))
 	b.now = right
-	id := b.do(submission(func(s *job.Spec) { s.RunAt = right + hour })).Job
+	id := b.mustApply(submission(func(s *job.Spec) { s.RunAt = right + hour })).Job
 	if j := b.job(id); j.State != job.Scheduled || j.ReadyAt != right+hour || j.CreatedAt < right+day {
 		t.Errorf("the job is %s, ready at %d, made at %d", j.State, j.ReadyAt-right, j.CreatedAt-right)
 	}
 	// A delay counts from the clock of the leader, not from that of who was asked.
 	delayed := submission(nil)
 	delayed.Delay, delayed.ExpiresIn = hour, 2*hour
-	if j := b.job(b.do(delayed).Job); j.State != job.Scheduled || j.RunAt != b.now+hour || j.ReadyAt != j.RunAt || j.ExpiresAt != b.now+2*hour {
+	if j := b.job(b.mustApply(delayed).Job); j.State != job.Scheduled || j.RunAt != b.now+hour || j.ReadyAt != j.RunAt || j.ExpiresAt != b.now+2*hour {
 		t.Errorf("the delayed job is %s, to run at %d, by %d", j.State, j.RunAt-right, j.ExpiresAt-right)
 	}
 	// A schedule that is resumed goes on now, not when the clock has reached the log.
-	b.do(&command.PauseSchedule{Name: "s", Paused: true})
-	b.do(&command.PauseSchedule{Name: "s"})
-	if s := b.row("s"); s.PausedThrough > right+hour {
+	b.mustApply(&command.PauseSchedule{Name: "s", Paused: true})
+	b.mustApply(&command.PauseSchedule{Name: "s"})
+	if s := b.scheduleRow("s"); s.PausedThrough > right+hour {
 		t.Errorf("paused through %d", s.PausedThrough-right)
 	}
 	// So does the delay of what a schedule makes.
-	s := b.row("s")
+	s := b.scheduleRow("s")
 	s = new(*s)
 	s.Template.Delay, s.Template.ExpiresIn = hour, 2*hour
-	b.do(&command.SetSchedule{Name: "s", Rev: s.Rev, Spec: s.ScheduleSpec})
-	made := b.job(b.do(&command.RunSchedule{Schedule: "s"}).Job)
+	b.mustApply(&command.SetSchedule{Name: "s", Rev: s.Rev, Spec: s.ScheduleSpec})
+	made := b.job(b.mustApply(&command.RunSchedule{Schedule: "s"}).Job)
 	if made.State != job.Scheduled || made.RunAt > b.now+hour || made.ExpiresAt > b.now+2*hour {
 		t.Errorf("it made a job that is %s, to run at %d, by %d", made.State, made.RunAt-right, made.ExpiresAt-right)
 	}

@@ -7,22 +7,22 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// tick records the outcome of one planned time, or of several consecutive ones. The cursor only
+// recordTick records the outcome of one planned time, or of several consecutive ones. The cursor only
 // moves forward and leaves no gaps, so each is decided exactly once.
-func (a *apply) tick(c *command.Tick, r *command.Result) error {
-	old, err := a.schedule(c.Schedule, c.Rev)
+func (a *entryApplier) recordTick(c *command.Tick, r *command.Result) error {
+	old, err := a.requireSchedule(c.Schedule, c.Rev)
 	if err != nil {
 		return err
 	}
 	if c.Planned <= old.Cursor {
-		return refuse(job.Errorf(job.Conflict, "tick_decided", "schedule %s has decided its ticks up to %s", c.Schedule, old.Cursor))
+		return reject(job.Errorf(job.Conflict, "tick_decided", "schedule %s has decided its ticks up to %s", c.Schedule, old.Cursor))
 	}
 	if c.After > old.Cursor {
-		return refuse(job.Errorf(job.Conflict, "tick_out_of_order", "schedule %s has undecided ticks before %s", c.Schedule, c.Planned))
+		return reject(job.Errorf(job.Conflict, "tick_out_of_order", "schedule %s has undecided ticks before %s", c.Schedule, c.Planned))
 	}
 	fires := c.Action.Fires()
 	if fires && old.Overlap != job.OverlapAllow && old.Open > 0 {
-		return refuse(job.Errorf(job.Conflict, "jobs_open", "schedule %s has %d open jobs", c.Schedule, old.Open))
+		return reject(job.Errorf(job.Conflict, "jobs_open", "schedule %s has %d open jobs", c.Schedule, old.Open))
 	}
 	if fires {
 		reason, err := a.skipReason(old, c.Run)
@@ -40,25 +40,25 @@ func (a *apply) tick(c *command.Tick, r *command.Result) error {
 	t := job.Tick{Planned: c.Planned, Through: c.Through, Count: max(1, c.Count), AtLeast: c.AtLeast, Action: c.Action, Reason: c.Reason}
 	switch c.Action {
 	case job.TickFired, job.TickCaughtUp:
-		a.fire(s, &t, c.Run)
+		a.fireTick(s, &t, c.Run)
 		r.Job, r.Run = t.Job, t.Run
-		a.history(s, t)
+		a.appendTickHistory(s, t)
 	case job.TickQueued:
 		a.queueTick(s, c.Planned)
 		s.QueuedRun = c.Run
-		a.skipped(job.ScheduleQueued, s, &t)
-		a.history(s, t)
+		a.emitUnfiredTicks(job.ScheduleQueued, s, &t)
+		a.appendTickHistory(s, t)
 	case job.TickSkipped, job.TickMissed, job.TickPaused:
-		a.passed(s, t)
+		a.recordUnfiredTicks(s, t)
 	default:
-		return refuse(job.Errorf(job.Invalid, "unknown_action", "a tick cannot be recorded as %s", c.Action))
+		return reject(job.Errorf(job.Invalid, "unknown_action", "a tick cannot be recorded as %s", c.Action))
 	}
 	a.schedules.Put(s.Key(), s)
 	return nil
 }
 
-// passed records ticks that make no job, for a row that is not stored yet.
-func (a *apply) passed(s *job.Schedule, t job.Tick) {
+// recordUnfiredTicks records ticks that make no job, for a row that is not stored yet.
+func (a *entryApplier) recordUnfiredTicks(s *job.Schedule, t job.Tick) {
 	switch n := int64(t.Count); t.Action {
 	case job.TickSkipped:
 		s.Ticks.Skipped += n
@@ -70,22 +70,22 @@ func (a *apply) passed(s *job.Schedule, t job.Tick) {
 		s.Ticks.Unknown += n
 	default:
 	}
-	a.skipped(job.ScheduleSkipped, s, &t)
-	a.history(s, t)
+	a.emitUnfiredTicks(job.ScheduleSkipped, s, &t)
+	a.appendTickHistory(s, t)
 }
 
 // skipReason returns why a tick of s cannot create its job or start run, or "" if it can. The
 // leader's decision may be out of date, in particular for a tick that was queued.
-func (a *apply) skipReason(s *job.Schedule, run *job.RunSpec) (string, error) {
+func (a *entryApplier) skipReason(s *job.Schedule, run *job.RunSpec) (string, error) {
 	if !matchesTarget(s, run) {
 		return "the schedule's target changed while the tick was queued", nil
 	}
 	if run != nil {
-		if missing := a.checkStart(s.Namespace, run); missing != nil {
+		if missing := a.checkWorkflowExists(s.Namespace, run); missing != nil {
 			return missing.Message, nil //nolint:nilerr // the tick is skipped, not rejected
 		}
 	}
-	other, err := a.holder(s.Namespace, &s.Template.Spec)
+	other, err := a.dedupKeyHolder(s.Namespace, &s.Template.Spec)
 	if err != nil || other == 0 {
 		return "", err
 	}
@@ -94,21 +94,21 @@ func (a *apply) skipReason(s *job.Schedule, run *job.RunSpec) (string, error) {
 
 // queueTick has a planned time wait for open jobs to end. When none is open any more
 // it fires with this very command.
-func (a *apply) queueTick(s *job.Schedule, planned job.Time) {
+func (a *entryApplier) queueTick(s *job.Schedule, planned job.Time) {
 	if s.Queued != 0 {
 		gone := job.Tick{Planned: s.Queued, Count: 1, Action: job.TickSkipped, Reason: "a newer tick took its place while it waited"}
-		a.skipped(job.ScheduleSkipped, s, &gone)
-		a.history(s, gone)
+		a.emitUnfiredTicks(job.ScheduleSkipped, s, &gone)
+		a.appendTickHistory(s, gone)
 		s.Ticks.Skipped++
 	}
 	s.Queued = planned
 	if s.Open == 0 {
-		a.freed = append(a.freed, s.Key())
+		a.idleSchedules = append(a.idleSchedules, s.Key())
 	}
 }
 
-// skipped appends an event about ticks that made no job, or none yet.
-func (a *apply) skipped(t job.EventType, s *job.Schedule, x *job.Tick) {
+// emitUnfiredTicks appends an event about ticks that made no job, or none yet.
+func (a *entryApplier) emitUnfiredTicks(t job.EventType, s *job.Schedule, x *job.Tick) {
 	text := x.Action.String() + " " + x.Planned.String()
 	if x.Through != 0 {
 		text += " to " + x.Through.String()
@@ -127,10 +127,10 @@ func (a *apply) skipped(t job.EventType, s *job.Schedule, x *job.Tick) {
 	a.emit(t, s.Key(), text)
 }
 
-// fireQueued fires the ticks whose schedules have no open job any more since the last
+// fireQueuedTicks fires the ticks whose schedules have no open job any more since the last
 // command. That was decided when they were queued.
-func (a *apply) fireQueued() error {
-	for _, key := range a.freed {
+func (a *entryApplier) fireQueuedTicks() error {
+	for _, key := range a.idleSchedules {
 		old, _ := a.schedules.Peek(key)
 		if old == nil || old.Queued == 0 || old.Open > 0 || old.Paused {
 			continue
@@ -145,14 +145,14 @@ func (a *apply) fireQueued() error {
 		s.Queued, s.QueuedRun = 0, nil
 		if reason != "" {
 			t.Action, t.Reason = job.TickSkipped, reason
-			a.passed(s, t)
+			a.recordUnfiredTicks(s, t)
 		} else {
-			a.fire(s, &t, run)
-			a.history(s, t)
+			a.fireTick(s, &t, run)
+			a.appendTickHistory(s, t)
 		}
 		a.schedules.Put(s.Key(), s)
 	}
-	a.freed = a.freed[:0]
+	a.idleSchedules = a.idleSchedules[:0]
 	return nil
 }
 
@@ -165,19 +165,19 @@ func matchesTarget(s *job.Schedule, run *job.RunSpec) bool {
 	return run.Workflow == s.Workflow
 }
 
-// fire makes the job of a tick, or begins its run, for a row that is not stored yet.
-func (a *apply) fire(s *job.Schedule, t *job.Tick, run *job.RunSpec) {
+// fireTick makes the job of a tick, or begins its run, for a row that is not stored yet.
+func (a *entryApplier) fireTick(s *job.Schedule, t *job.Tick, run *job.RunSpec) {
 	s.Ticks.Fired++
 	s.LastTick = max(s.LastTick, t.Planned)
 	if run != nil {
-		t.Run = a.beginRun(s, t.Planned, run)
+		t.Run = a.startScheduledRun(s, t.Planned, run)
 		return
 	}
-	t.Job = a.make(s, t.Planned)
+	t.Job = a.insertScheduledJob(s, t.Planned)
 }
 
-// beginRun begins a run of a schedule.
-func (a *apply) beginRun(s *job.Schedule, planned job.Time, spec *job.RunSpec) job.ID {
+// startScheduledRun begins a run of a schedule.
+func (a *entryApplier) startScheduledRun(s *job.Schedule, planned job.Time, spec *job.RunSpec) job.ID {
 	own := *spec
 	own.Cause = job.RunCause{Kind: CauseSchedule, Name: s.Name, ID: planned.String()}
 	was := a.namespace
@@ -187,29 +187,29 @@ func (a *apply) beginRun(s *job.Schedule, planned job.Time, spec *job.RunSpec) j
 	a.storeRun(nil, run)
 	a.emitRun(job.RunSubmitted, run, run.Workflow)
 	a.emit(job.ScheduleFired, s.Key(), planned.String())
-	opened(s, run.ID)
+	addOpenJob(s, run.ID)
 	return run.ID
 }
 
-// make makes a job of a schedule.
-func (a *apply) make(s *job.Schedule, planned job.Time) job.ID {
-	j := a.newOf(s, planned)
+// insertScheduledJob makes a job of a schedule.
+func (a *entryApplier) insertScheduledJob(s *job.Schedule, planned job.Time) job.ID {
+	j := a.newScheduledJob(s, planned)
 	if j.Unique != nil {
-		a.claim(j)
+		a.acquireDedupKey(j)
 	}
-	a.move(nil, j)
+	a.updateCounters(nil, j)
 	a.jobs.Insert(j.ID, j)
 	a.emitJob(job.JobSubmitted, j)
 	a.emitFired(s, j)
-	opened(s, j.ID)
+	addOpenJob(s, j.ID)
 	s.LastJob = j.ID
 	return j.ID
 }
 
-// newOf makes the row of a job of a schedule. That of a local one is for its agent alone, also when
+// newScheduledJob makes the row of a job of a schedule. That of a local one is for its agent alone, also when
 // it is made by hand or run again.
-func (a *apply) newOf(s *job.Schedule, planned job.Time) *job.Job {
-	j := a.newFrom(s.Namespace, &s.Template)
+func (a *entryApplier) newScheduledJob(s *job.Schedule, planned job.Time) *job.Job {
+	j := a.newJobFromTemplate(s.Namespace, &s.Template)
 	j.Schedule, j.Tick = s.Name, planned
 	if s.Agent != "" {
 		j.Requires = "id=" + s.Agent
@@ -217,52 +217,52 @@ func (a *apply) newOf(s *job.Schedule, planned job.Time) *job.Job {
 	return j
 }
 
-func (a *apply) emitFired(s *job.Schedule, j *job.Job) {
+func (a *entryApplier) emitFired(s *job.Schedule, j *job.Job) {
 	e := a.emit(job.ScheduleFired, s.Key(), j.Tick.String())
 	e.Job, e.JobType, e.Queue, e.State, e.Row = j.ID, j.Type, j.Queue, j.State, j
 }
 
-// newFrom makes the row of a job of a template, with what that leaves to the job's type.
-func (a *apply) newFrom(namespace string, t *job.Template) *job.Job {
+// newJobFromTemplate makes the row of a job of a template, with what that leaves to the job's type.
+func (a *entryApplier) newJobFromTemplate(namespace string, t *job.Template) *job.Job {
 	var defaults *job.Defaults
 	if of := a.typeOf(job.KeyOf(namespace, t.Type)); of != nil {
 		defaults = of.Defaults
 	}
-	spec := t.Instantiate(a.clock, defaults)
+	spec := t.Instantiate(a.leaderClock, defaults)
 	return a.newJob(namespace, &spec)
 }
 
 // runSchedule makes jobs of a schedule by hand.
-func (a *apply) runSchedule(c *command.RunSchedule, r *command.Result) error {
-	old, err := a.schedule(c.Schedule, c.Rev)
+func (a *entryApplier) runSchedule(c *command.RunSchedule, r *command.Result) error {
+	old, err := a.requireSchedule(c.Schedule, c.Rev)
 	if err != nil {
 		return err
 	}
 	if !matchesTarget(old, c.Run) {
-		return refuse(errRevision(old))
+		return reject(errScheduleRevision(old))
 	}
 	if c.Run != nil {
-		if missing := a.checkStart(old.Namespace, c.Run); missing != nil {
-			return refuse(missing)
+		if missing := a.checkWorkflowExists(old.Namespace, c.Run); missing != nil {
+			return reject(missing)
 		}
 	}
-	if other, err := a.holder(old.Namespace, &old.Template.Spec); err != nil || other != 0 {
+	if other, err := a.dedupKeyHolder(old.Namespace, &old.Template.Spec); err != nil || other != 0 {
 		if err == nil {
 			err = errNotUnique(other, "in the way")
 		}
 		return err
 	}
 	if len(c.Times) > 1 && old.Template.Unique != nil {
-		return refuse(job.Errorf(job.Conflict, "not_unique", "the jobs of schedule %s are unique, so only one can be made at a time", c.Schedule).
+		return reject(job.Errorf(job.Conflict, "not_unique", "the jobs of schedule %s are unique, so only one can be made at a time", c.Schedule).
 			WithHint("backfill one time after the other, or take unique out of the template"))
 	}
 	s := new(*old)
 	c.Keys.StoreIn(&s.Template)
 	make := func(planned job.Time) job.ID {
 		if c.Run != nil {
-			return a.beginRun(s, planned, c.Run)
+			return a.startScheduledRun(s, planned, c.Run)
 		}
-		return a.make(s, planned)
+		return a.insertScheduledJob(s, planned)
 	}
 	record := func(t job.Tick, made job.ID) {
 		if c.Run != nil {
@@ -270,7 +270,7 @@ func (a *apply) runSchedule(c *command.RunSchedule, r *command.Result) error {
 		} else {
 			t.Job = made
 		}
-		a.history(s, t)
+		a.appendTickHistory(s, t)
 	}
 	if len(c.Times) == 0 {
 		r.Job = make(0)

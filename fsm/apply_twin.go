@@ -9,13 +9,13 @@ import (
 )
 
 // changeTwin changes one document of some twins. All are computed before one is stored.
-func (a *apply) changeTwin(c *command.ChangeTwin, r *command.Result) error {
+func (a *entryApplier) changeTwin(c *command.ChangeTwin, r *command.Result) error {
 	if wrong := job.ValidateTwinState(c.Patch); wrong != "" {
-		return refuse(job.Errorf(job.Invalid, "invalid_twin", "the state %s", wrong))
+		return reject(job.Errorf(job.Invalid, "invalid_twin", "the state %s", wrong))
 	}
 	changed := make([]*job.Twin, 0, len(c.Agents))
 	for _, key := range c.Agents {
-		next, err := a.nextTwin(key, c)
+		next, err := a.patchedTwin(key, c)
 		if err != nil {
 			return err
 		}
@@ -37,22 +37,22 @@ func (a *apply) changeTwin(c *command.ChangeTwin, r *command.Result) error {
 	return nil
 }
 
-// nextTwin is what becomes of a twin, nil when it stays as it is.
-func (a *apply) nextTwin(key job.Key, c *command.ChangeTwin) (*job.Twin, error) {
+// patchedTwin is what becomes of a twin, nil when it stays as it is.
+func (a *entryApplier) patchedTwin(key job.Key, c *command.ChangeTwin) (*job.Twin, error) {
 	namespace, id := key.Split()
 	if !a.hasNamespace(namespace) {
-		return nil, refuse(ErrNoNamespace(namespace))
+		return nil, reject(ErrNoNamespace(namespace))
 	}
 	next := &job.Twin{Namespace: namespace, Agent: id}
 	if old, _ := a.twins.Peek(key); old != nil {
 		*next = *old
 	}
 	side := next.Side(c.Side)
-	if !c.When.Holds(side.Version) {
+	if !c.Precondition.Holds(side.Version) {
 		if side.Version == 0 {
-			return nil, refuse(ErrNoTwin(id))
+			return nil, reject(ErrNoTwin(id))
 		}
-		return nil, refuse(job.Errorf(job.Conflict, "revision_conflict", "the %s state of agent %s was changed meanwhile, its version is %d", c.Side, id, side.Version).
+		return nil, reject(job.Errorf(job.Conflict, "revision_conflict", "the %s state of agent %s was changed meanwhile, its version is %d", c.Side, id, side.Version).
 			WithHint("read it again, and repeat your change on what it is now"))
 	}
 	before := side.State
@@ -61,15 +61,15 @@ func (a *apply) nextTwin(key job.Key, c *command.ChangeTwin) (*job.Twin, error) 
 	}
 	state := before.MergePatch(c.Patch)
 	if len(state) > job.MaxTwin {
-		return nil, refuse(job.Errorf(job.TooLarge, "twin_too_large", "the %s state of agent %s would have %d bytes; the limit is %d", c.Side, id, len(state), job.MaxTwin))
+		return nil, reject(job.Errorf(job.TooLarge, "twin_too_large", "the %s state of agent %s would have %d bytes; the limit is %d", c.Side, id, len(state), job.MaxTwin))
 	}
 	same := side.Version != 0 && bytes.Equal(side.State, state) || side.Version == 0 && !c.Replace && len(state) == len("{}")
 	if !same {
 		*side = job.TwinState{Version: a.index, State: state, UpdatedAt: a.now, UpdatedBy: a.actor}
 	}
-	if c.Seen != 0 && c.Seen <= a.index { // the agent supplies Seen, so ignore a version that was never issued
-		same = same && next.SeenVersion == c.Seen && next.Error == c.Error
-		next.SeenVersion, next.Error = c.Seen, c.Error
+	if c.SeenVersion != 0 && c.SeenVersion <= a.index { // the agent supplies Seen, so ignore a version that was never issued
+		same = same && next.SeenVersion == c.SeenVersion && next.Error == c.Error
+		next.SeenVersion, next.Error = c.SeenVersion, c.Error
 	}
 	if same || next.Desired.Version == 0 && next.Reported.Version == 0 {
 		return nil, nil //nolint:nilnil // nothing to store is no fault
@@ -78,20 +78,20 @@ func (a *apply) nextTwin(key job.Key, c *command.ChangeTwin) (*job.Twin, error) 
 }
 
 // deleteTwin forgets a twin.
-func (a *apply) deleteTwin(c *command.DeleteTwin) error {
+func (a *entryApplier) deleteTwin(c *command.DeleteTwin) error {
 	old, _ := a.twins.Peek(c.Agent)
 	if old == nil {
 		_, id := c.Agent.Split()
-		return refuse(ErrNoTwin(id))
+		return reject(ErrNoTwin(id))
 	}
 	a.twins.Remove(c.Agent)
 	a.emit(job.TwinDeleted, c.Agent, "")
 	return nil
 }
 
-// forgetTwin removes the twin of an agent that is forgotten, unless somebody has said what the
+// deleteUnconfiguredTwin removes the twin of an agent that is forgotten, unless somebody has said what the
 // agent should be.
-func (a *apply) forgetTwin(key job.Key) {
+func (a *entryApplier) deleteUnconfiguredTwin(key job.Key) {
 	if old, _ := a.twins.Peek(key); old != nil && old.Desired.Version == 0 {
 		a.twins.Remove(key)
 	}

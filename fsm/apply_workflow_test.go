@@ -10,7 +10,7 @@ func TestTriggerMemoryIsLimitedAcrossWorkflows(t *testing.T) {
 	t.Parallel()
 	const half = 1 << 20
 	b := setup(t, Config{TriggerBytes: 2 * half})
-	b.do(&command.Migrate{To: NewestSchema})
+	b.mustApply(&command.Migrate{To: NewestSchema})
 	set := func(name, source string, bytes int) *command.SetWorkflow {
 		return &command.SetWorkflow{Name: name, Source: []byte(source), Triggered: bytes > 0, TriggerBytes: bytes}
 	}
@@ -21,16 +21,16 @@ func TestTriggerMemoryIsLimitedAcrossWorkflows(t *testing.T) {
 		}
 	}
 	want(false, set("a", "1", 2*half+1))
-	b.do(set("a", "1", half))
+	b.mustApply(set("a", "1", half))
 	want(true, set("b", "1", half))
-	b.do(set("b", "1", half))
+	b.mustApply(set("b", "1", half))
 	want(false, set("c", "1", 1))
 	want(false, set("a", "2", half+1))
 
-	b.do(set("d", "1", 3*half)) // accepted by a leader with more memory
+	b.mustApply(set("d", "1", 3*half)) // accepted by a leader with more memory
 	want(true, set("c", "1", 0))
 	want(true, set("a", "2", half))
-	b.do(&command.DeleteWorkflow{Name: "d"})
-	b.do(&command.DeleteWorkflow{Name: "b"})
+	b.mustApply(&command.DeleteWorkflow{Name: "d"})
+	b.mustApply(&command.DeleteWorkflow{Name: "b"})
 	want(true, set("c", "2", half))
 }

@@ -20,7 +20,7 @@ import (
 
 // BackupInfo is what a backup says of itself.
 type BackupInfo struct {
-	MadeAt job.Time
+	CreatedAt job.Time
 	// ClusterID is that of the cluster it was made in.
 	ClusterID string
 	// Index and Term are those of the last log entry that it holds.
@@ -51,7 +51,7 @@ UPDATE meta SET stamp = NULL, applied_index = 0, applied_term = 0, conf_index = 
 	// given again; whoever follows the events learns that some are missing. The backup's events
 	// stay in the table until the next trim, for triggers that had not processed them: see
 	// SubscribeStored.
-	sqlUseBackup = `DROP TABLE backup;
+	sqlRestoreBackup = `DROP TABLE backup;
 DELETE FROM feed WHERE idx >= ?1;
 UPDATE meta SET applied_index = ?1, applied_term = ?2, marker_index = ?1, marker_term = ?2, conf_index = ?3, conf = ?4, marker_conf_index = ?3, marker_conf = ?4,
 	cluster_id = CASE ?5 WHEN '' THEN cluster_id ELSE ?5 END,
@@ -59,8 +59,8 @@ UPDATE meta SET applied_index = ?1, applied_term = ?2, marker_index = ?1, marker
 	feed_trimmed = ?1, feed_bytes = (SELECT coalesce(sum(length(doc)), 0) FROM feed)`
 )
 
-// backupRoom is the bytes that must be free after a backup if there is no disk reserve.
-const backupRoom = 32 << 20
+// backupHeadroom is the bytes that must be free after a backup if there is no disk reserve.
+const backupHeadroom = 32 << 20
 
 // Backup writes everything that was applied before the call to one file, fsynced,
 // and checks its rows as a restore will (CodeInconsistent). One that is damaged is an error
@@ -68,7 +68,7 @@ const backupRoom = 32 << 20
 // whole; after an error nothing is left behind. Apply goes on meanwhile. madeAt and
 // version are kept in it.
 func (m *Machine) Backup(ctx context.Context, path string, madeAt time.Time, version string) (BackupInfo, error) {
-	if err := m.checkRoom(path); err != nil {
+	if err := m.checkBackupSpace(path); err != nil {
 		return BackupInfo{}, err
 	}
 	return m.writeBackup(ctx, path, madeAt, version, func(part string) error {
@@ -77,23 +77,23 @@ func (m *Machine) Backup(ctx context.Context, path string, madeAt time.Time, ver
 	})
 }
 
-// Rescue is like Backup, but reads through the writer's open connection, so it works after the
+// RescueBackup is like Backup, but reads through the writer's open connection, so it works after the
 // database files have been deleted. It blocks flushes. Call it after Run and before Close.
-func (m *Machine) Rescue(ctx context.Context, path string, madeAt time.Time, version string) error {
+func (m *Machine) RescueBackup(ctx context.Context, path string, madeAt time.Time, version string) error {
 	_, err := m.writeBackup(ctx, path, madeAt, version, func(part string) error {
 		m.flushMu.Lock()
 		defer m.flushMu.Unlock()
-		if err := m.flushLocked(flushReason{whole: true}); err != nil {
+		if err := m.flushLocked(flushOptions{allRows: true}); err != nil {
 			return err
 		}
 		var size int64
 		if err := m.store.conn.QueryRowContext(ctx, "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size").Scan(&size); err != nil {
 			return err
 		}
-		if err := CheckRoom(part, size, 0); err != nil {
+		if err := CheckFreeSpace(part, size, 0); err != nil {
 			return err
 		}
-		return m.store.conn.Raw(func(raw any) error { return backup(ctx, raw, part) })
+		return m.store.conn.Raw(func(raw any) error { return copyDatabase(ctx, raw, part) })
 	})
 	return err
 }
@@ -111,18 +111,18 @@ func (m *Machine) writeBackup(ctx context.Context, path string, madeAt time.Time
 	if err := copyTo(part); err != nil {
 		return info, err
 	}
-	if err := makeBackup(ctx, part, madeAt, version); err != nil {
-		return info, fmt.Errorf("make a backup of the copy: %w", explain(part, err))
+	if err := convertToBackup(ctx, part, madeAt, version); err != nil {
+		return info, fmt.Errorf("make a backup of the copy: %w", explainError(part, err))
 	}
-	if info, err = readBackup(ctx, part); err != nil {
+	if info, err = readBackupInfo(ctx, part); err != nil {
 		return info, err
 	}
 	consistent := func(ctx context.Context, tx *sql.Tx) (err error) {
 		info.Anomalies, err = checkConsistent(ctx, tx, info.Index)
 		return err
 	}
-	if err := checkFile(ctx, part, checkSeals, consistent); err != nil {
-		return info, m.readError(explain(m.store.path, err)) // what was copied is
+	if err := runFileChecks(ctx, part, checkRowChecksums, consistent); err != nil {
+		return info, m.readError(explainError(m.store.path, err)) // what was copied is
 	}
 	if err := addTrailer(ctx, part); err != nil {
 		return info, err
@@ -139,57 +139,57 @@ func (m *Machine) writeBackup(ctx context.Context, path string, madeAt time.Time
 	return info, syncPath(filepath.Dir(path))
 }
 
-// checkRoom refuses a copy of the database that the disk cannot hold.
-func (m *Machine) checkRoom(path string) error {
-	m.gate.RLock()
+// checkBackupSpace refuses a copy of the database that the disk cannot hold.
+func (m *Machine) checkBackupSpace(path string) error {
+	m.swapMu.RLock()
 	db := m.store.path
-	m.gate.RUnlock()
+	m.swapMu.RUnlock()
 	info, err := os.Stat(db)
 	if err != nil {
 		return err
 	}
-	return CheckRoom(path, info.Size(), m.cfg.DiskReserve())
+	return CheckFreeSpace(path, info.Size(), m.cfg.DiskReserve())
 }
 
-// CheckRoom returns an error of code "disk_full" when the disk of path has no room
-// for a file of that size: see RoomFor.
-func CheckRoom(path string, size, reserve int64) error {
+// CheckFreeSpace returns an error of code "disk_full" when the disk of path has no room
+// for a file of that size: see SpaceNeeded.
+func CheckFreeSpace(path string, size, reserve int64) error {
 	free, err := disk.Free(filepath.Dir(path))
 	if err != nil {
 		return job.Errorf(job.Invalid, "backup_folder", "the folder %s cannot be used (%v)", filepath.Dir(path), err)
 	}
-	if need := RoomFor(size, reserve); free < need {
+	if need := SpaceNeeded(size, reserve); free < need {
 		return job.Errorf(job.Unavailable, "disk_full", "the disk that holds %s has %d MiB free, and %d MiB are needed; add disk space",
 			path, free>>20, disk.CeilMiB(need))
 	}
 	return nil
 }
 
-// RoomFor returns the free bytes that a backup file of the given size needs. The file may use most
+// SpaceNeeded returns the free bytes that a backup file of the given size needs. The file may use most
 // of the disk reserve, because a backup must still fit when the cluster stops accepting work.
-func RoomFor(size, reserve int64) int64 {
+func SpaceNeeded(size, reserve int64) int64 {
 	if reserve == 0 {
-		return size + backupRoom
+		return size + backupHeadroom
 	}
 	return size + disk.KeepFree(reserve)
 }
 
-func makeBackup(ctx context.Context, path string, madeAt time.Time, version string) error {
-	return rewrite(ctx, path, sqlMakeBackup, int64(job.TimeOf(madeAt)), version)
+func convertToBackup(ctx context.Context, path string, madeAt time.Time, version string) error {
+	return execOnFile(ctx, path, sqlMakeBackup, int64(job.TimeOf(madeAt)), version)
 }
 
-// rewrite runs statements on a file that nobody else has open, in one transaction.
+// execOnFile runs statements on a file that nobody else has open, in one transaction.
 // Every statement gets the arguments that it names.
-func rewrite(ctx context.Context, path, query string, args ...any) error {
-	return edit(ctx, path, func(tx *sql.Tx) error {
+func execOnFile(ctx context.Context, path, query string, args ...any) error {
+	return editFile(ctx, path, func(tx *sql.Tx) error {
 		_, err := tx.ExecContext(ctx, query, args...)
 		return err
 	})
 }
 
-// edit changes a file that nobody else has open, in one transaction.
-func edit(ctx context.Context, path string, change func(*sql.Tx) error) (err error) {
-	address, err := dsn(path, "rw", "journal_mode(DELETE)", "synchronous(FULL)")
+// editFile changes a file that nobody else has open, in one transaction.
+func editFile(ctx context.Context, path string, change func(*sql.Tx) error) (err error) {
+	address, err := fileDSN(path, "rw", "journal_mode(DELETE)", "synchronous(FULL)")
 	if err != nil {
 		return err
 	}
@@ -213,27 +213,27 @@ func edit(ctx context.Context, path string, change func(*sql.Tx) error) (err err
 // backup that this program can restore: undamaged, ours, and of a schema that it
 // knows. The file is not changed.
 func CheckBackup(ctx context.Context, path string) (BackupInfo, error) {
-	if err := likeBackup(path); err != nil {
+	if err := checkBackupHeader(path); err != nil {
 		return BackupInfo{}, err
 	}
 	if _, err := checkTrailer(ctx, path); err != nil {
 		return BackupInfo{}, err
 	}
-	info, err := readBackup(ctx, path)
+	info, err := readBackupInfo(ctx, path)
 	if err != nil {
 		return info, err
 	}
-	if err := checkFile(ctx, path, checkSeals); err != nil {
-		return info, damagedBackup(ctx, err)
+	if err := runFileChecks(ctx, path, checkRowChecksums); err != nil {
+		return info, errDamagedBackup(ctx, err)
 	}
 	return info, nil
 }
 
-// likeBackup refuses what is something else altogether, and says what.
-func likeBackup(path string) error {
+// checkBackupHeader refuses what is something else altogether, and says what.
+func checkBackupHeader(path string) error {
 	f, err := os.Open(path)
 	if err != nil {
-		return job.Errorf(job.Invalid, "backup_unreadable", "the file %s cannot be read (%s)", path, pathReason(err))
+		return job.Errorf(job.Invalid, "backup_unreadable", "the file %s cannot be read (%s)", path, pathErrorReason(err))
 	}
 	defer f.Close()
 	header := make([]byte, 72)
@@ -257,24 +257,24 @@ func errNewerBackup(version int) error {
 		"the file has schema version %d and this program knows only up to %d; restore it with the version of Orrery that made it, or a newer one", version, NewestSchema)
 }
 
-// damagedBackup explains an error from reading a backup. A file that cannot be opened is not damaged.
-func damagedBackup(ctx context.Context, err error) error {
+// errDamagedBackup explains an error from reading a backup. A file that cannot be opened is not damaged.
+func errDamagedBackup(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	if cannotOpen(err) {
+	if isOpenError(err) {
 		return job.Errorf(job.Unavailable, "backup_unreadable", "the file cannot be opened (%v); check its permissions and the limit on open files, and try again", err)
 	}
 	return job.Errorf(job.Invalid, "backup_damaged", "the file is damaged (%v); give another backup", err)
 }
 
-func readBackup(ctx context.Context, path string) (info BackupInfo, err error) {
+func readBackupInfo(ctx context.Context, path string) (info BackupInfo, err error) {
 	stat, err := os.Stat(path)
 	if err != nil {
-		return info, job.Errorf(job.Invalid, "backup_unreadable", "the file %s cannot be read (%s)", path, pathReason(err))
+		return info, job.Errorf(job.Invalid, "backup_unreadable", "the file %s cannot be read (%s)", path, pathErrorReason(err))
 	}
 	info.Size = stat.Size()
-	address, err := dsn(path, "ro", "cache_size(-8000)")
+	address, err := fileDSN(path, "ro", "cache_size(-8000)")
 	if err != nil {
 		return info, err
 	}
@@ -283,7 +283,7 @@ func readBackup(ctx context.Context, path string) (info BackupInfo, err error) {
 		return info, err
 	}
 	defer db.Close()
-	bad := func(err error) error { return damagedBackup(ctx, err) }
+	bad := func(err error) error { return errDamagedBackup(ctx, err) }
 	var app, version, at, index, term int64
 	if err := db.QueryRowContext(ctx, "SELECT (SELECT * FROM pragma_application_id), (SELECT * FROM pragma_user_version)").Scan(&app, &version); err != nil {
 		return info, bad(err)
@@ -302,8 +302,8 @@ func readBackup(ctx context.Context, path string) (info BackupInfo, err error) {
 		return info, bad(errors.New(answer))
 	}
 	for _, check := range []func() (string, error){
-		func() (string, error) { return checkObjects(ctx, db, migrations(), sqlBackupTable) },
-		func() (string, error) { return checkRules(ctx, db, backupRules) },
+		func() (string, error) { return checkSchemaObjects(ctx, db, migrations(), sqlBackupTable) },
+		func() (string, error) { return checkInvariants(ctx, db, backupInvariants) },
 	} {
 		if detail, err := check(); err != nil || detail != "" {
 			return info, bad(cmp.Or(err, errors.New(detail)))
@@ -312,14 +312,14 @@ func readBackup(ctx context.Context, path string) (info BackupInfo, err error) {
 	if err := db.QueryRowContext(ctx, sqlReadBackup).Scan(&at, &info.ClusterID, &index, &term, &info.Version, &info.LastID); err != nil {
 		return info, bad(err)
 	}
-	info.MadeAt, info.Index, info.Term = job.Time(at), uint64(index), uint64(term) //nolint:gosec // log indexes
+	info.CreatedAt, info.Index, info.Term = job.Time(at), uint64(index), uint64(term) //nolint:gosec // log indexes
 	return info, nil
 }
 
 // isBackup reports whether a received file is a backup; Install refuses what is
 // neither that nor a snapshot.
 func isBackup(ctx context.Context, path string) bool {
-	address, err := dsn(path, "ro")
+	address, err := fileDSN(path, "ro")
 	if err != nil {
 		return false
 	}
@@ -332,9 +332,9 @@ func isBackup(ctx context.Context, path string) bool {
 	return db.QueryRowContext(ctx, sqlIsBackup).Scan(&marked) == nil && marked == 1
 }
 
-// useBackup turns a backup into a snapshot at the given log index, which becomes the base of all
+// backupToSnapshot turns a backup into a snapshot at the given log index, which becomes the base of all
 // counters (see NextBase).
-func (m *Machine) useBackup(ctx context.Context, path string, at Marker) error {
+func (m *Machine) backupToSnapshot(ctx context.Context, path string, at SnapshotMarker) error {
 	size, err := checkTrailer(ctx, path)
 	if err != nil {
 		return err
@@ -343,21 +343,21 @@ func (m *Machine) useBackup(ctx context.Context, path string, at Marker) error {
 		return err
 	}
 	now := job.TimeOf(time.Now())
-	silent, err := m.silentFor(ctx)
+	silent, err := m.longestActiveLease(ctx)
 	if err != nil {
 		return err
 	}
 	m.applyMu.Lock()
-	cluster, id, chunk, last := m.state.clusterID, m.state.lastID, m.state.lastChunk, m.state.lastTime
-	schema, longest := m.state.schema, m.state.inForce.LongestLease
+	cluster, id, chunk, last := m.state.clusterID, m.state.lastID, m.state.lastChunkID, m.state.lastTime
+	schema, longest := m.state.schema, m.state.activeSettings.LongestLease
 	m.applyMu.Unlock()
 	silent = max(silent, m.Settings().RestoreHoldRemaining(now))
-	err = edit(ctx, path, func(tx *sql.Tx) error {
+	err = editFile(ctx, path, func(tx *sql.Tx) error {
 		var foreign bool
 		if err := tx.QueryRowContext(ctx, "SELECT cluster_id <> ? FROM meta", cluster).Scan(&foreign); err != nil {
 			return err
 		}
-		_, err := tx.ExecContext(ctx, sqlUseBackup, int64(at.Index), int64(at.Term), int64(at.ConfigurationIndex), sealCopy(at.Configuration), //nolint:gosec // log indexes
+		_, err := tx.ExecContext(ctx, sqlRestoreBackup, int64(at.Index), int64(at.Term), int64(at.ConfigurationIndex), copyWithChecksum(at.Configuration), //nolint:gosec // log indexes
 			cluster, int64(id), chunk, int64(last), int64(now))
 		if err != nil {
 			return err
@@ -374,14 +374,14 @@ func (m *Machine) useBackup(ctx context.Context, path string, at Marker) error {
 		}))
 	})
 	if err != nil {
-		return fmt.Errorf("make a snapshot of the backup: %w", explain(path, err))
+		return fmt.Errorf("make a snapshot of the backup: %w", explainError(path, err))
 	}
 	return nil
 }
 
-// silentFor returns for how long an agent that nobody hears may go on executing what it has
+// longestActiveLease returns for how long an agent that nobody hears may go on executing what it has
 // now; 0 when no agent has anything.
-func (m *Machine) silentFor(ctx context.Context) (longest job.Duration, err error) {
+func (m *Machine) longestActiveLease(ctx context.Context) (longest job.Duration, err error) {
 	lease := m.Settings().Settings().LongestLease
 	m.state.jobs.Each(func(_ job.ID, j *job.Job) { // SQLite may not know yet that an agent has them
 		if j.State.Active() {
@@ -411,7 +411,7 @@ func editSettings(ctx context.Context, tx *sql.Tx, schema int, change func(*job.
 			return err
 		}
 		if err == nil {
-			if doc, err = unseal(doc); err != nil {
+			if doc, err = verifyChecksum(doc); err != nil {
 				return err
 			}
 			if row, err = decodeDoc[job.SettingsRow](doc); err != nil {
@@ -433,6 +433,6 @@ func editSettings(ctx context.Context, tx *sql.Tx, schema int, change func(*job.
 	if err != nil {
 		return err
 	}
-	_, err = tx.ExecContext(ctx, "INSERT OR REPLACE INTO settings (name, doc) VALUES (?, ?)", settingsKey, seal(doc))
+	_, err = tx.ExecContext(ctx, "INSERT OR REPLACE INTO settings (name, doc) VALUES (?, ?)", settingsKey, appendChecksum(doc))
 	return err
 }

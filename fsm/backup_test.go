@@ -15,7 +15,7 @@ import (
 	"github.com/orrery-io/orrery/internal/disk"
 )
 
-func (b *bundle) backup() string {
+func (b *harness) backup() string {
 	b.t.Helper()
 	path := filepath.Join(b.t.TempDir(), "backup.db")
 	if _, err := b.m.Backup(b.t.Context(), path, time.UnixMilli(int64(b.now)), "v9"); err != nil {
@@ -24,12 +24,12 @@ func (b *bundle) backup() string {
 	return path
 }
 
-// rows returns what a backup and what came of it must have in common.
-func (b *bundle) rows() (all []string) {
+// logicalRows returns what a backup and what came of it must have in common.
+func (b *harness) logicalRows() (all []string) {
 	b.t.Helper()
 	b.flush()
-	for _, query := range logical(b.m.SchemaVersion())[2:] { // neither meta nor the feed
-		err := b.m.store.each(b.t.Context(), query, func(r row) error {
+	for _, query := range replicatedRowQueries(b.m.SchemaVersion())[2:] { // neither meta nor the feed
+		err := b.m.store.eachRow(b.t.Context(), query, func(r resultRow) error {
 			cols, err := r.Columns()
 			if err != nil {
 				return err
@@ -52,36 +52,36 @@ func (b *bundle) rows() (all []string) {
 func TestBackup(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
-	b.do(&command.Init{ClusterID: "old"})
+	b.mustApply(&command.Init{ClusterID: "old"})
 	for range 20 {
-		id := b.do(submission(nil)).Job
+		id := b.mustApply(submission(nil)).Job
 		b.dispatch(id)
 	}
-	b.do(keyed("k", "h"))
-	b.mark(b.index)
-	want, index := b.rows(), b.index
+	b.mustApply(keyedSubmit("k", "h"))
+	b.markSnapshot(b.index)
+	want, index := b.logicalRows(), b.index
 	path := b.backup()
 	info, err := CheckBackup(t.Context(), path)
-	if err != nil || info.Index != index || info.Term != 1 || info.ClusterID != "old" || info.Version != "v9" || info.MadeAt != b.now {
+	if err != nil || info.Index != index || info.Term != 1 || info.ClusterID != "old" || info.Version != "v9" || info.CreatedAt != b.now {
 		t.Fatalf("%+v, %v", info, err)
 	}
 	if left, err := filepath.Glob(path + "*"); err != nil || len(left) != 1 {
 		t.Errorf("there are %q, %v", left, err)
 	}
-	if _, err := b.m.Install(t.Context(), path, Marker{}); err == nil {
+	if _, err := b.m.Install(t.Context(), path, SnapshotMarker{}); err == nil {
 		t.Error("a backup was taken for a snapshot")
 	}
 
-	restore := func(t *testing.T, c *bundle, at Marker) {
+	restore := func(t *testing.T, c *harness, at SnapshotMarker) {
 		t.Helper()
 		before := c.m.LastTime()
 		feed := c.m.Subscribe(c.m.LastEvent())
-		got, err := c.m.Install(t.Context(), slicesClone(t, path), at)
+		got, err := c.m.Install(t.Context(), copyFile(t, path), at)
 		if err != nil || got.Index != at.Index || got.Term != at.Term || string(got.Configuration) != string(at.Configuration) {
 			t.Fatalf("%+v, %v", got, err)
 		}
 		c.index = at.Index
-		if got := c.rows(); !slices.Equal(got, want) {
+		if got := c.logicalRows(); !slices.Equal(got, want) {
 			t.Errorf("%d rows, want %d", len(got), len(want))
 		}
 		if index, term := c.m.Applied(); index != at.Index || term != at.Term {
@@ -93,7 +93,7 @@ func TestBackup(t *testing.T) {
 		if i, conf := c.m.Configuration(); i != at.ConfigurationIndex || string(conf) != string(at.Configuration) {
 			t.Errorf("configuration %d %q", i, conf)
 		}
-		if c.m.LastTime() < before || c.m.LastTime() < info.MadeAt {
+		if c.m.LastTime() < before || c.m.LastTime() < info.CreatedAt {
 			t.Error("time went back")
 		}
 		_, err = feed.Next(t.Context())
@@ -101,16 +101,16 @@ func TestBackup(t *testing.T) {
 	}
 
 	t.Run("into the cluster where it was made", func(t *testing.T) {
-		b.do(submission(nil))
-		lost := b.do(submission(nil)).Job
+		b.mustApply(submission(nil))
+		lost := b.mustApply(submission(nil)).Job
 		b.now += 1000
-		b.do(&command.SetQueue{Queue: "gone"})
-		restore(t, b, Marker{Index: b.index + 1, Term: 1, ConfigurationIndex: 3, Configuration: []byte("conf")})
+		b.mustApply(&command.SetQueue{Queue: "gone"})
+		restore(t, b, SnapshotMarker{Index: b.index + 1, Term: 1, ConfigurationIndex: 3, Configuration: []byte("conf")})
 		if _, err := b.m.Job(t.Context(), lost); err == nil {
 			t.Errorf("job %d is still there", lost)
 		}
 		sub := b.m.Subscribe(b.m.LastEvent())
-		next := b.do(submission(nil)).Job
+		next := b.mustApply(submission(nil)).Job
 		if next <= lost {
 			t.Errorf("job %d got the id of another: %d", next, lost)
 		}
@@ -121,13 +121,13 @@ func TestBackup(t *testing.T) {
 		if b.m.ClusterID() != "old" {
 			t.Error("the cluster has another id")
 		}
-		b.do(submission(nil))
+		b.mustApply(submission(nil))
 	})
 
 	t.Run("into a new cluster", func(t *testing.T) {
 		c := setup(t, Config{})
-		c.do(&command.Init{ClusterID: "new"})
-		restore(t, c, Marker{Index: info.Index + 1, Term: 2, ConfigurationIndex: 1, Configuration: []byte("conf")})
+		c.mustApply(&command.Init{ClusterID: "new"})
+		restore(t, c, SnapshotMarker{Index: info.Index + 1, Term: 2, ConfigurationIndex: 1, Configuration: []byte("conf")})
 		if c.m.ClusterID() != "new" {
 			t.Errorf("its id is %q", c.m.ClusterID())
 		}
@@ -138,26 +138,26 @@ func TestBackup(t *testing.T) {
 	})
 }
 
-// slicesClone copies a file, because Install moves it away.
-func slicesClone(t *testing.T, path string) string {
+// copyFile copies a file, because Install moves it away.
+func copyFile(t *testing.T, path string) string {
 	t.Helper()
 	b, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	to := filepath.Join(t.TempDir(), "clone.db")
-	write(t, to, string(b))
+	writeFile(t, to, string(b))
 	return to
 }
 
-func TestBackupRefuses(t *testing.T) {
+func TestBackupRejectsBadInput(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	for range 300 {
-		b.do(submission(nil))
+		b.mustApply(submission(nil))
 	}
-	b.items(command.Item{Request: command.NewRequest("r"), Command: submission(nil)})
-	b.mark(b.index)
+	b.applyItems(command.Item{Request: command.NewRequest("r"), Command: submission(nil)})
+	b.markSnapshot(b.index)
 	good := b.backup()
 	content, err := os.ReadFile(good)
 	if err != nil {
@@ -165,9 +165,9 @@ func TestBackupRefuses(t *testing.T) {
 	}
 	file := func(t *testing.T, content []byte, change string) string {
 		path := filepath.Join(t.TempDir(), "x")
-		write(t, path, string(content))
+		writeFile(t, path, string(content))
 		if change != "" {
-			reseal(t, path, func() { execFile(t, path, change) })
+			editBackupFile(t, path, func() { execFile(t, path, change) })
 		}
 		return path
 	}
@@ -176,9 +176,9 @@ func TestBackupRefuses(t *testing.T) {
 		flipped[i] ^= 0xff
 	}
 	turned := file(t, content, "")
-	reseal(t, turned, func() { turnBit(t, turned, "jobs") })
+	editBackupFile(t, turned, func() { flipBit(t, turned, "jobs") })
 	request := file(t, content, "")
-	reseal(t, request, func() { turnBit(t, request, "requests") })
+	editBackupFile(t, request, func() { flipBit(t, request, "requests") })
 	for _, tt := range []struct {
 		name, path, code string
 	}{
@@ -191,7 +191,7 @@ func TestBackupRefuses(t *testing.T) {
 		{"damaged", file(t, flipped, ""), "backup_damaged"},
 		{"another program's", file(t, content, "PRAGMA application_id = 1"), "backup_foreign"},
 		{"of a newer version", file(t, content, "PRAGMA user_version = 50"), "schema_too_new"},
-		{"a snapshot", b.copy(), "backup_incomplete"},
+		{"a snapshot", b.copyDatabase(), "backup_incomplete"},
 		{"one bit of a job is wrong", turned, "backup_damaged"},
 		{"one bit of a request is wrong", request, "backup_damaged"},
 		{"a table is missing", file(t, content, "DROP TABLE queues"), "backup_damaged"},
@@ -221,19 +221,19 @@ func TestBackupRefuses(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		wantCode(t, strictTrial(t.Context(), path, info), "backup_unusable")
+		wantCode(t, strictDryRunRestore(t.Context(), path, info), "backup_unusable")
 		if left, err := filepath.Glob(path + "*"); err != nil || len(left) != 1 {
 			t.Errorf("there are %q, %v", left, err)
 		}
 	})
 
 	t.Run("no backup is made of a damaged row", func(t *testing.T) {
-		dir := someDatabase(t)
-		turnBit(t, statePath(dir), "jobs")
+		dir := databaseWithJob(t)
+		flipBit(t, statePath(dir), "jobs")
 		var told []error
 		b := setup(t, Config{Dir: dir, OnDamage: func(err error) { told = append(told, err) }})
 		to := t.TempDir()
-		if _, err := b.m.Backup(t.Context(), filepath.Join(to, "b"), time.Now(), ""); !Lost(err) {
+		if _, err := b.m.Backup(t.Context(), filepath.Join(to, "b"), time.Now(), ""); !IsDatabaseLost(err) {
 			t.Errorf("it says %v", err)
 		}
 		if len(told) != 1 {
@@ -257,12 +257,12 @@ func TestBackupRefuses(t *testing.T) {
 	t.Run("no folder, no room", func(t *testing.T) {
 		_, err := b.m.Backup(t.Context(), filepath.Join(t.TempDir(), "none", "b"), time.Now(), "")
 		wantCode(t, err, "backup_folder")
-		wantCode(t, CheckRoom(good, 1<<60, 0), "disk_full")
+		wantCode(t, CheckFreeSpace(good, 1<<60, 0), "disk_full")
 	})
 }
 
-// reseal changes a backup, and gives it the digest of what it is then.
-func reseal(t *testing.T, path string, change func()) {
+// editBackupFile changes a backup, and gives it the digest of what it is then.
+func editBackupFile(t *testing.T, path string, change func()) {
 	t.Helper()
 	info, err := os.Stat(path)
 	if err != nil {
@@ -282,18 +282,18 @@ func reseal(t *testing.T, path string, change func()) {
 func TestDamagedBackups(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
-	b.do(&command.Init{ClusterID: "c"})
+	b.mustApply(&command.Init{ClusterID: "c"})
 	for i := range 60 {
-		id := b.do(submission(nil)).Job
+		id := b.mustApply(submission(nil)).Job
 		if i%3 == 0 {
 			b.dispatch(id)
 		}
 	}
-	b.do(keyed("k", "h"))
-	b.items(command.Item{Request: command.NewRequest("r"), Command: submission(nil)})
-	b.do(&command.SetQueue{Queue: "q", Paused: true})
-	b.mark(b.index)
-	want := b.rows()
+	b.mustApply(keyedSubmit("k", "h"))
+	b.applyItems(command.Item{Request: command.NewRequest("r"), Command: submission(nil)})
+	b.mustApply(&command.SetQueue{Queue: "q", Paused: true})
+	b.markSnapshot(b.index)
+	want := b.logicalRows()
 	content, err := os.ReadFile(b.backup())
 	if err != nil {
 		t.Fatal(err)
@@ -302,7 +302,7 @@ func TestDamagedBackups(t *testing.T) {
 	t.Logf("seed %d", s)
 	random := rand.New(rand.NewPCG(s, 0))
 	refused, same := 0, 0
-	for range tries(t, 60) {
+	for range mutationAttempts(t, 60) {
 		damaged := slices.Clone(content)
 		switch random.IntN(4) {
 		case 0:
@@ -313,14 +313,14 @@ func TestDamagedBackups(t *testing.T) {
 			}
 		}
 		path := filepath.Join(t.TempDir(), "b")
-		write(t, path, string(damaged))
+		writeFile(t, path, string(damaged))
 		fits := random.IntN(3) == 0 && len(damaged) > int(trailerSize)
 		if fits {
-			reseal(t, path, func() {})
+			editBackupFile(t, path, func() {})
 		}
 		info, err := CheckBackup(t.Context(), path)
 		if err == nil {
-			_, err = Trial(t.Context(), path, info)
+			_, err = DryRunRestore(t.Context(), path, info)
 		}
 		if err != nil {
 			if job.KindOf(err) != job.Invalid && job.KindOf(err) != job.Unavailable {
@@ -330,15 +330,15 @@ func TestDamagedBackups(t *testing.T) {
 			continue
 		}
 		c := setup(t, Config{})
-		c.do(&command.Init{ClusterID: "c"})
-		if _, err := c.m.Install(t.Context(), path, Marker{Index: info.Index + 1, Term: 1}); err != nil {
+		c.mustApply(&command.Init{ClusterID: "c"})
+		if _, err := c.m.Install(t.Context(), path, SnapshotMarker{Index: info.Index + 1, Term: 1}); err != nil {
 			t.Fatal(err)
 		}
 		c.index = info.Index + 1
-		if got := c.rows(); !slices.Equal(got, want) && !fits {
+		if got := c.logicalRows(); !slices.Equal(got, want) && !fits {
 			t.Fatal("it has other rows")
 		}
-		c.do(submission(nil))
+		c.mustApply(submission(nil))
 		c.close()
 		same++
 	}
@@ -351,9 +351,9 @@ func TestPauseSchedules(t *testing.T) {
 	for _, name := range []string{"active", "paused"} {
 		spec := job.ScheduleSpec{Expressions: []string{"@daily"}, Template: job.Template{Spec: job.Spec{Type: "echo"}}}
 		spec.Normalize()
-		b.do(&command.SetSchedule{Name: name, Spec: spec})
+		b.mustApply(&command.SetSchedule{Name: name, Spec: spec})
 	}
-	b.do(&command.PauseSchedule{Name: "paused", Paused: true, Reason: "by hand"})
+	b.mustApply(&command.PauseSchedule{Name: "paused", Paused: true, Reason: "by hand"})
 	path := b.backup()
 	n, err := PauseSchedules(t.Context(), path, "restored")
 	if err != nil || n != 1 {
@@ -363,10 +363,10 @@ func TestPauseSchedules(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := strictTrial(t.Context(), path, info); err != nil {
+	if err := strictDryRunRestore(t.Context(), path, info); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := b.m.Install(t.Context(), path, Marker{Index: b.index + 1, Term: 1}); err != nil {
+	if _, err := b.m.Install(t.Context(), path, SnapshotMarker{Index: b.index + 1, Term: 1}); err != nil {
 		t.Fatal(err)
 	}
 	for name, reason := range map[string]string{"active": "restored", "paused": "by hand"} {
@@ -382,12 +382,12 @@ func TestRestoreResetsTime(t *testing.T) {
 	t.Parallel()
 	from := setup(t, Config{})
 	from.now = job.TimeOf(time.Now().Add(24 * time.Hour))
-	from.do(submission(nil))
+	from.mustApply(submission(nil))
 	path := from.backup()
 	b := setup(t, Config{})
 	b.now = from.now
-	b.do(&command.Init{ClusterID: "new"})
-	if _, err := b.m.Install(t.Context(), path, Marker{Index: 1000, Term: 2, Configuration: []byte("conf")}); err != nil {
+	b.mustApply(&command.Init{ClusterID: "new"})
+	if _, err := b.m.Install(t.Context(), path, SnapshotMarker{Index: 1000, Term: 2, Configuration: []byte("conf")}); err != nil {
 		t.Fatal(err)
 	}
 	if got := b.m.LastTime(); got > job.TimeOf(time.Now()) {
@@ -402,18 +402,18 @@ func TestRestoreKeepsLongestLease(t *testing.T) {
 	for name, schema := range map[string]int{"a backup with settings": NewestSchema, "one from before there were any": schemaSettings - 1} {
 		t.Run(name, func(t *testing.T) {
 			from := setup(t, Config{})
-			from.do(&command.Migrate{To: schema})
+			from.mustApply(&command.Migrate{To: schema})
 			if schema >= schemaSettings {
-				from.configure("lease", int64(3*job.Second))
-				from.do(&command.NarrowLease{Rev: from.m.Settings().Rev})
+				from.setSetting("lease", int64(3*job.Second))
+				from.mustApply(&command.NarrowLease{Rev: from.m.Settings().Rev})
 			}
-			from.do(submission(nil))
+			from.mustApply(submission(nil))
 			path := from.backup()
 			b := setup(t, Config{})
-			b.do(&command.Migrate{To: NewestSchema})
-			b.configure("lease", int64(40*job.Second))
-			b.configure("lease", int64(20*job.Second))
-			if _, err := b.m.Install(t.Context(), path, Marker{Index: 1000, Term: 1, Configuration: []byte("conf")}); err != nil {
+			b.mustApply(&command.Migrate{To: NewestSchema})
+			b.setSetting("lease", int64(40*job.Second))
+			b.setSetting("lease", int64(20*job.Second))
+			if _, err := b.m.Install(t.Context(), path, SnapshotMarker{Index: 1000, Term: 1, Configuration: []byte("conf")}); err != nil {
 				t.Fatal(err)
 			}
 			b.index = 1000
@@ -424,12 +424,12 @@ func TestRestoreKeepsLongestLease(t *testing.T) {
 			path = b.backup()
 			info, err := CheckBackup(t.Context(), path)
 			if err == nil {
-				err = strictTrial(t.Context(), path, info)
+				err = strictDryRunRestore(t.Context(), path, info)
 			}
 			if err != nil {
 				t.Error(err)
 			}
-			b.do(&command.NarrowLease{Rev: before.Rev})
+			b.mustApply(&command.NarrowLease{Rev: before.Rev})
 			if s := b.m.Settings().Settings(); s.LongestLease != s.Lease {
 				t.Errorf("the longest lease stays at %s", s.LongestLease)
 			}
@@ -445,7 +445,7 @@ func TestRestoreRemembersLeases(t *testing.T) {
 	silent := func() job.Duration {
 		t.Helper()
 		b.index += 1000
-		if _, err := b.m.Install(t.Context(), path, Marker{Index: b.index, Term: 1, Configuration: []byte("conf")}); err != nil {
+		if _, err := b.m.Install(t.Context(), path, SnapshotMarker{Index: b.index, Term: 1, Configuration: []byte("conf")}); err != nil {
 			t.Fatal(err)
 		}
 		return b.m.Settings().RestoreHold
@@ -454,12 +454,12 @@ func TestRestoreRemembersLeases(t *testing.T) {
 		t.Errorf("nobody had anything, and agents may be silent for %s", got)
 	}
 	path = b.backup() // a copy is used up
-	id := b.do(submission(func(s *job.Spec) { s.Lease = job.Minute })).Job
-	b.do(&command.Dispatch{Job: id, Assign: assign()}) // a moment before
+	id := b.mustApply(submission(func(s *job.Spec) { s.Lease = job.Minute })).Job
+	b.mustApply(&command.Dispatch{Job: id, Assign: assign()}) // a moment before
 	if got := silent(); got != job.Minute {
 		t.Errorf("an agent has a job for a minute, and may be silent for %s", got)
 	}
-	b.configure("cancel_grace", 20_000)
+	b.setSetting("cancel_grace", 20_000)
 	if got := b.m.Settings().RestoreHold; got != job.Minute {
 		t.Errorf("after a change of the settings agents may be silent for %s", got)
 	}

@@ -10,15 +10,15 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 )
 
-// cachedBatches bounds the rows of batches that are kept in memory although SQLite has them.
+// maxCachedBatches bounds the rows of batches that are kept in memory although SQLite has them.
 // All in memory take at most a sixteenth of what jobs may.
-const cachedBatches = 4096
+const maxCachedBatches = 4096
 
-// batchRows are batches. Only those that change or were asked for lately are in memory, and
+// batchTable are batches. Only those that change or were asked for lately are in memory, and
 // how many there are in each state.
-type batchRows struct {
+type batchTable struct {
 	*rowcache.Table[job.ID, job.Batch]
-	rowKind
+	stateTable
 	counts [job.BatchCancelled + 1]atomic.Int64
 	// callbackBytes estimates the jobs that the callbacks of all batches may still create.
 	callbackBytes atomic.Int64
@@ -41,33 +41,33 @@ func callbackBytes(b *job.Batch) (n int64) {
 }
 
 // count adds b to the totals if sign is 1, and subtracts it if sign is -1.
-func (r *batchRows) count(b *job.Batch, sign int64) {
+func (r *batchTable) count(b *job.Batch, sign int64) {
 	r.counts[b.State].Add(sign)
 	r.callbackBytes.Add(sign * callbackBytes(b))
 }
 
-func beginBatches(s *state, k *kind, m *memory) rowKind {
+func newBatchTable(s *state, k *tableSpec, m *tableEnv) stateTable {
 	t := rowcache.New(rowcache.Config[job.ID, job.Batch]{
-		Hash: hashID[job.ID], Size: batchWeight, Load: m.load.batch,
-		MaxRows: cachedBatches, MaxBytes: int64(m.cfg.CachedBytes) / 16,
+		Hash: hashID[job.ID], Size: batchSize, Load: m.load.batch,
+		MaxRows: maxCachedBatches, MaxBytes: int64(m.cfg.CachedBytes) / 16,
 	})
-	s.batches = &batchRows{Table: t, rowKind: cached(k, t, rowWriter[job.ID, job.Batch]{
+	s.batches = &batchTable{Table: t, stateTable: newCachedTable(k, t, rowWriter[job.ID, job.Batch]{
 		key: func(id job.ID) []driver.Value { return []driver.Value{int64(id), nil, nil, nil, nil}[:1] },
-		value: func(f *flush, columns []driver.Value, row *job.Batch) ([]driver.Value, error) {
+		value: func(f *flushBatch, columns []driver.Value, row *job.Batch) ([]driver.Value, error) {
 			doc, err := f.encode(row)
-			return append(columns, row.Namespace, int64(row.State), orNull(int64(row.Parent)), doc), err
+			return append(columns, row.Namespace, int64(row.State), nullIfZero(int64(row.Parent)), doc), err
 		},
 	})}
 	return s.batches
 }
 
-// batchWeight counts a batch's text, and the headers of it.
-func batchWeight(b *job.Batch) int { return 500 + b.Msgsize() }
+// batchSize counts a batch's text, and the headers of it.
+func batchSize(b *job.Batch) int { return 500 + b.Msgsize() }
 
 // load counts the batches that there are.
-func (r *batchRows) load(ctx context.Context, st *store) error {
+func (r *batchTable) load(ctx context.Context, st *store) error {
 	query := fmt.Sprintf("SELECT doc FROM batches WHERE state IN (%d, %d, %d, %d)", job.BatchOpen, job.BatchRunning, job.BatchCancelling, job.BatchFailed)
-	err := st.each(ctx, query, func(x row) error {
+	err := st.eachRow(ctx, query, func(x resultRow) error {
 		doc, err := x.scanDoc()
 		if err != nil {
 			return err
@@ -81,7 +81,7 @@ func (r *batchRows) load(ctx context.Context, st *store) error {
 	if err != nil {
 		return err
 	}
-	return st.each(ctx, "SELECT state, count(*) FROM batches GROUP BY state", func(x row) error {
+	return st.eachRow(ctx, "SELECT state, count(*) FROM batches GROUP BY state", func(x resultRow) error {
 		var state job.BatchState
 		var n int64
 		err := x.Scan(&state, &n)

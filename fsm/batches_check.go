@@ -10,13 +10,13 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// readBatches reads the batches of a backup.
-func (c *crossCheck) readBatches(ctx context.Context, s *contents) error {
+// checkBatches reads the batches of a backup.
+func (c *consistencyChecker) checkBatches(ctx context.Context, s *dbView) error {
 	if s.version < schemaPolicies {
 		return nil
 	}
 	unfinished := make(map[job.ID]int64)
-	err := s.each(ctx, "SELECT id, namespace, state, coalesce(parent, 0), doc FROM batches ORDER BY id", func(r row) error {
+	err := s.each(ctx, "SELECT id, namespace, state, coalesce(parent, 0), doc FROM batches ORDER BY id", func(r resultRow) error {
 		var id, parent job.ID
 		var namespace string
 		var state job.BatchState
@@ -49,7 +49,7 @@ func (c *crossCheck) readBatches(ctx context.Context, s *contents) error {
 	for _, id := range slices.Sorted(maps.Keys(unfinished)) {
 		if excess := unfinished[id]; excess != 0 && c.batches[id] != nil {
 			c.report("batch "+id.String(), "has a wrong count of unfinished child batches", repairByRestore)
-			correct(&c.findings, "batches", "id", []any{id}, func(b *job.Batch) bool {
+			addCorrection(&c.anomalyLog, "batches", "id", []any{id}, func(b *job.Batch) bool {
 				b.Batches.Unfinished -= excess
 				return true
 			})
@@ -59,7 +59,7 @@ func (c *crossCheck) readBatches(ctx context.Context, s *contents) error {
 }
 
 // batchCorruption is like jobCorruption, for a batch.
-func (c *crossCheck) batchCorruption(b *job.Batch) string {
+func (c *consistencyChecker) batchCorruption(b *job.Batch) string {
 	for _, t := range []*job.Template{b.OnSuccess, b.OnFailure, b.OnComplete} {
 		if t != nil && (t.Priority < 0 || t.Priority > job.MaxPriority) {
 			return "has a callback with an unknown priority"
@@ -79,24 +79,24 @@ func batchAnomaly(b *job.Batch) string {
 	contradicts := b.State.Ended() != (b.EndedAt != 0) || b.State == job.BatchSucceeded && (b.Unfinished() > 0 || !b.NoFailures()) ||
 		!b.State.Ended() && b.State != job.BatchOpen && b.Unfinished() == 0
 	return cmp.Or(
-		invalidInput(b.Validate()),
-		when(b.Depth < 1 || b.Depth > job.MaxBatchDepth, "is nested too deeply"),
-		when(min(b.Batches.Succeeded, b.Batches.Failed) < 0, "has a negative count of child batches"),
-		when(contradicts, "is "+b.State.String()+", which contradicts its counts"),
-		when(!areTimes(b.CreatedAt, b.ClosedAt, b.EndedAt), problemTimestamp),
+		validationProblem(b.Validate()),
+		problemIf(b.Depth < 1 || b.Depth > job.MaxBatchDepth, "is nested too deeply"),
+		problemIf(min(b.Batches.Succeeded, b.Batches.Failed) < 0, "has a negative count of child batches"),
+		problemIf(contradicts, "is "+b.State.String()+", which contradicts its counts"),
+		problemIf(!validTimes(b.CreatedAt, b.ClosedAt, b.EndedAt), problemTimestamp),
 	)
 }
 
-// countJob takes a job off those that its batch counts.
-func (c *crossCheck) countJob(j *job.Job) {
+// subtractFromBatch takes a job off those that its batch counts.
+func (c *consistencyChecker) subtractFromBatch(j *job.Job) {
 	if counts := c.batches[j.Batch]; counts != nil {
 		counts[j.State]--
 	}
 }
 
-// balanceBatches reports batches with wrong job counts. Finished jobs stay counted after they are
+// reconcileBatches reports batches with wrong job counts. Finished jobs stay counted after they are
 // deleted, so only a shortfall is wrong for those.
-func (c *crossCheck) balanceBatches() {
+func (c *consistencyChecker) reconcileBatches() {
 	for _, id := range slices.Sorted(maps.Keys(c.batches)) {
 		excess := *c.batches[id]
 		for _, state := range job.States {
@@ -108,7 +108,7 @@ func (c *crossCheck) balanceBatches() {
 			continue
 		}
 		c.report("batch "+id.String(), "has wrong job counts", repairByRestore)
-		correct(&c.findings, "batches", "id", []any{id}, func(b *job.Batch) bool {
+		addCorrection(&c.anomalyLog, "batches", "id", []any{id}, func(b *job.Batch) bool {
 			for state, n := range excess {
 				b.Jobs[state] -= n
 			}

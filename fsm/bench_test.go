@@ -23,15 +23,15 @@ var payload200 = func() job.JSON {
 	return p
 }()
 
-// cycle makes the three entries that take jobsPerEntry jobs from submission to
+// lifecycleGenerator makes the three entries that take jobsPerEntry jobs from submission to
 // their end.
-type cycle struct {
+type lifecycleGenerator struct {
 	index uint64
 	id    job.ID
 	now   job.Time
 }
 
-func (c *cycle) entry(b testing.TB, items []command.Item) Entry {
+func (c *lifecycleGenerator) entry(b testing.TB, items []command.Item) Entry {
 	c.index++
 	c.now++
 	e := command.Entry{Time: c.now, Version: "test", Items: items}
@@ -42,12 +42,12 @@ func (c *cycle) entry(b testing.TB, items []command.Item) Entry {
 	return Entry{Index: c.index, Term: 1, Data: data}
 }
 
-func (c *cycle) next(b testing.TB) []Entry {
+func (c *lifecycleGenerator) next(b testing.TB) []Entry {
 	return c.nextWith(b, func() job.JSON { return payload200 })
 }
 
 // nextWith is next for jobs with payloads of their own.
-func (c *cycle) nextWith(b testing.TB, payload func() job.JSON) []Entry {
+func (c *lifecycleGenerator) nextWith(b testing.TB, payload func() job.JSON) []Entry {
 	submit := make([]command.Item, jobsPerEntry)
 	dispatch := make([]command.Item, jobsPerEntry)
 	finish := make([]command.Item, jobsPerEntry)
@@ -55,7 +55,7 @@ func (c *cycle) nextWith(b testing.TB, payload func() job.JSON) []Entry {
 		id := c.id + job.ID(i) + 1
 		submit[i].Command = &command.Submit{Spec: job.Spec{Type: "email.send", Queue: "default", Payload: payload(), Priority: 4, MaxAttempts: 5}}
 		dispatch[i].Command = &command.Dispatch{Job: id, Assign: command.Assign{Agent: "agent-1", Session: "01J9ZQ3", Node: "node-1"}}
-		finish[i].Command = &command.Finish{Job: id, Fence: job.Fence(c.index + 2), Outcome: job.OutcomeCompleted, Next: job.Completed, Result: job.JSON("null")}
+		finish[i].Command = &command.Finish{Job: id, Fence: job.Fence(c.index + 2), Outcome: job.OutcomeCompleted, NextState: job.Completed, Result: job.JSON("null")}
 	}
 	c.id += jobsPerEntry
 	return []Entry{c.entry(b, submit), c.entry(b, dispatch), c.entry(b, finish)}
@@ -79,25 +79,25 @@ func benchMachine(b *testing.B) *Machine {
 	return m
 }
 
-// meter counts the time between start and stop, on the wall and on the cores.
-type meter struct {
+// benchTimer counts the time between start and stop, on the wall and on the cores.
+type benchTimer struct {
 	b    *testing.B
 	cpu  time.Duration
 	from time.Duration
 	jobs int
 }
 
-func (m *meter) start() {
+func (m *benchTimer) start() {
 	m.from = cpuTime()
 	m.b.StartTimer()
 }
 
-func (m *meter) stop() {
+func (m *benchTimer) stop() {
 	m.b.StopTimer()
 	m.cpu += cpuTime() - m.from
 }
 
-func (m *meter) report() {
+func (m *benchTimer) report() {
 	m.b.ReportMetric(0, "ns/op") // an op is many jobs
 	m.b.ReportMetric(float64(m.b.Elapsed().Nanoseconds())/float64(m.jobs), "ns/job")
 	m.b.ReportMetric(float64(m.cpu.Nanoseconds())/float64(m.jobs), "cpu-ns/job")
@@ -111,8 +111,8 @@ func BenchmarkApply(b *testing.B) {
 	ctx, cancel := context.WithCancel(b.Context())
 	done := make(chan error, 1)
 	go func() { done <- m.Run(ctx) }()
-	c := &cycle{index: 1, now: 1_700_000_000_000}
-	t := &meter{b: b}
+	c := &lifecycleGenerator{index: 1, now: 1_700_000_000_000}
+	t := &benchTimer{b: b}
 	b.ReportAllocs()
 	for b.Loop() {
 		b.StopTimer()
@@ -136,8 +136,8 @@ func BenchmarkApply(b *testing.B) {
 // timed.
 func BenchmarkApplyOnly(b *testing.B) {
 	m := benchMachine(b)
-	c := &cycle{index: 1, now: 1_700_000_000_000}
-	t := &meter{b: b}
+	c := &lifecycleGenerator{index: 1, now: 1_700_000_000_000}
+	t := &benchTimer{b: b}
 	b.ReportAllocs()
 	for b.Loop() {
 		b.StopTimer()
@@ -157,10 +157,10 @@ func BenchmarkApplyOnly(b *testing.B) {
 }
 
 // timeFlushes measures a flush of what prepare has applied to that many jobs.
-func timeFlushes(b *testing.B, prepare func(m *Machine, c *cycle) (jobs int)) {
+func timeFlushes(b *testing.B, prepare func(m *Machine, c *lifecycleGenerator) (jobs int)) {
 	m := benchMachine(b)
-	c := &cycle{index: 1, now: 1_700_000_000_000}
-	t := &meter{b: b}
+	c := &lifecycleGenerator{index: 1, now: 1_700_000_000_000}
+	t := &benchTimer{b: b}
 	b.ReportAllocs()
 	for b.Loop() {
 		b.StopTimer()
@@ -184,7 +184,7 @@ func applyAll(b *testing.B, m *Machine, entries []Entry) {
 // BenchmarkFlush writes jobs that are new and completed, about as many as come
 // together in 20 ms at 100,000 jobs/s, with their events.
 func BenchmarkFlush(b *testing.B) {
-	timeFlushes(b, func(m *Machine, c *cycle) int {
+	timeFlushes(b, func(m *Machine, c *lifecycleGenerator) int {
 		for range 4 {
 			applyAll(b, m, c.next(b))
 		}
@@ -196,7 +196,7 @@ func BenchmarkFlush(b *testing.B) {
 // of the flush before.
 func BenchmarkFlushWaiting(b *testing.B) {
 	var rest []Entry
-	timeFlushes(b, func(m *Machine, c *cycle) int {
+	timeFlushes(b, func(m *Machine, c *lifecycleGenerator) int {
 		applyAll(b, m, rest)
 		entries := c.next(b)
 		applyAll(b, m, entries[:1])
@@ -208,7 +208,7 @@ func BenchmarkFlushWaiting(b *testing.B) {
 // BenchmarkFlushWaited writes the end of jobs that have waited for longer than a flush, so
 // that they have rows.
 func BenchmarkFlushWaited(b *testing.B) {
-	timeFlushes(b, func(m *Machine, c *cycle) int {
+	timeFlushes(b, func(m *Machine, c *lifecycleGenerator) int {
 		entries := c.next(b)
 		applyAll(b, m, entries[:1])
 		if err := m.Flush(b.Context()); err != nil {
@@ -222,7 +222,7 @@ func BenchmarkFlushWaited(b *testing.B) {
 // BenchmarkJob reads jobs by id while apply works.
 func BenchmarkJob(b *testing.B) {
 	m := benchMachine(b)
-	c := &cycle{index: 1, now: 1_700_000_000_000}
+	c := &lifecycleGenerator{index: 1, now: 1_700_000_000_000}
 	for range 8 {
 		if _, err := m.Apply(c.next(b)); err != nil {
 			b.Fatal(err)
@@ -248,7 +248,7 @@ func BenchmarkLatency(b *testing.B) {
 	s := bb.m.Subscribe(bb.m.LastEvent())
 	b.ReportAllocs()
 	for b.Loop() {
-		bb.do(submission(nil))
+		bb.mustApply(submission(nil))
 		if _, err := s.Next(b.Context()); err != nil {
 			b.Fatal(err)
 		}
@@ -259,8 +259,8 @@ func BenchmarkLatency(b *testing.B) {
 // does: their rows are no longer in memory.
 func BenchmarkDelete(b *testing.B) {
 	m := benchMachine(b)
-	c := &cycle{index: 1, now: 1_700_000_000_000}
-	t := &meter{b: b}
+	c := &lifecycleGenerator{index: 1, now: 1_700_000_000_000}
+	t := &benchTimer{b: b}
 	b.ReportAllocs()
 	for b.Loop() {
 		b.StopTimer()
@@ -294,7 +294,7 @@ func BenchmarkDelete(b *testing.B) {
 // BenchmarkVerify hashes a database of 20,000 jobs.
 func BenchmarkVerify(b *testing.B) {
 	m := benchMachine(b)
-	c := &cycle{index: 1, now: 1_700_000_000_000}
+	c := &lifecycleGenerator{index: 1, now: 1_700_000_000_000}
 	for range 40 {
 		if _, err := m.Apply(c.next(b)); err != nil {
 			b.Fatal(err)
@@ -303,11 +303,11 @@ func BenchmarkVerify(b *testing.B) {
 	if err := m.Flush(b.Context()); err != nil {
 		b.Fatal(err)
 	}
-	t := &meter{b: b}
+	t := &benchTimer{b: b}
 	for index := uint64(1 << 40); b.Loop(); index++ {
 		b.StopTimer()
 		t.start()
-		if err := m.beginHash(index); err != nil { // apply waits for this only
+		if err := m.startVerification(index); err != nil { // apply waits for this only
 			b.Fatal(err)
 		}
 		if _, err := m.Hash(b.Context(), index); err != nil {

@@ -12,22 +12,22 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// TestReaders asks everything that can be asked, from many goroutines, while the
+// TestConcurrentReaders asks everything that can be asked, from many goroutines, while the
 // machine applies, flushes, marks, copies, and installs a snapshot. The race
 // detector and the answers are the judges.
-func TestReaders(t *testing.T) {
+func TestConcurrentReaders(t *testing.T) {
 	t.Parallel()
 	model := setup(t, Config{})
-	work := func(b *bundle, n int) {
+	work := func(b *harness, n int) {
 		for range n {
-			id := b.do(submission(nil)).Job
+			id := b.mustApply(submission(nil)).Job
 			b.dispatch(id)
 			b.finish(id, job.OutcomeCompleted, job.Completed, nil)
 		}
 	}
 	work(model, 100)
-	model.mark(model.index)
-	snapshot := model.copy()
+	model.markSnapshot(model.index)
+	snapshot := model.copyDatabase()
 
 	b := setup(t, Config{FlushEvery: 1, CachedJobs: 64, DirtyRows: 20})
 	b.replay(model.log[:30])
@@ -79,9 +79,9 @@ func TestReaders(t *testing.T) {
 		}
 		b.m.Queues()
 		b.m.Agents()
-		b.m.Synced()
+		b.m.SyncedIndex()
 		b.m.Marker()
-		b.m.FeedToTrim(math.MaxUint64)
+		b.m.FeedTrimIndex(math.MaxUint64)
 		return b.m.WaitApplied(ctx, index)
 	})
 	feed := b.m.Subscribe(job.EventID{})
@@ -98,14 +98,14 @@ func TestReaders(t *testing.T) {
 		return err
 	})
 	b.replay(model.log[30:60])
-	if _, err := b.m.Install(t.Context(), snapshot, Marker{}); err != nil {
+	if _, err := b.m.Install(t.Context(), snapshot, SnapshotMarker{}); err != nil {
 		t.Fatal(err)
 	}
 	b.index = model.index
 	b.now = model.now
 	for range 3 {
 		work(b, 30)
-		b.mark(b.index)
+		b.markSnapshot(b.index)
 		if _, err := b.m.CopyTo(t.Context(), filepath.Join(t.TempDir(), "copy")); err != nil {
 			t.Fatal(err)
 		}
@@ -114,9 +114,9 @@ func TestReaders(t *testing.T) {
 	wg.Wait()
 }
 
-// TestClusterIDWhileItIsGiven asks for the id while Init is applied: the race detector
+// TestClusterIDDuringInit asks for the id while Init is applied: the race detector
 // is the judge. Whoever sees that entry applied sees the id.
-func TestClusterIDWhileItIsGiven(t *testing.T) {
+func TestClusterIDDuringInit(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	var wg sync.WaitGroup
@@ -124,7 +124,7 @@ func TestClusterIDWhileItIsGiven(t *testing.T) {
 		for b.m.ClusterID() == "" && t.Context().Err() == nil {
 		}
 	})
-	b.do(&command.Init{ClusterID: "c1"})
+	b.mustApply(&command.Init{ClusterID: "c1"})
 	wg.Wait()
 	if id := b.m.ClusterID(); id != "c1" {
 		t.Errorf("the id is %q", id)

@@ -46,7 +46,7 @@ type Config struct {
 	OnDamage func(error)
 	// Pins receives the files of the database that is in use. It may be nil.
 	Pins *atomicfs.Pins
-	// DiskReserve returns the disk reserve in bytes; see RoomFor. Nil means none.
+	// DiskReserve returns the disk reserve in bytes; see SpaceNeeded. Nil means none.
 	DiskReserve func() int64
 
 	migrations   []migration // for tests; nil means those of this program

@@ -16,23 +16,23 @@ import (
 // could be a bug, and then all nodes would discard their databases at the same time.
 const CodeInconsistent = "database_inconsistent"
 
-// contents are the rows of a database that doesn't change, or of a read transaction.
-type contents struct {
+// dbView are the rows of a database that doesn't change, or of a read transaction.
+type dbView struct {
 	queryer
 	version int // of the schema
 }
 
-// contents is for a store to which nothing is written.
-func (s *store) contents() *contents { return &contents{s.lists, s.version} }
+// readOnlyView is for a store to which nothing is written.
+func (s *store) readOnlyView() *dbView { return &dbView{s.listPool, s.version} }
 
 // each calls f for every row of a query.
-func (s *contents) each(ctx context.Context, query string, f func(row) error) error {
-	return selectRows(ctx, s, query, nil, func(r row) (bool, error) { return true, f(r) })
+func (s *dbView) each(ctx context.Context, query string, f func(resultRow) error) error {
+	return selectRows(ctx, s, query, nil, func(r resultRow) (bool, error) { return true, f(r) })
 }
 
 // checkConsistent is contents.inspect for a node's own rows, whose seals have been checked.
 func checkConsistent(ctx context.Context, q queryer, index uint64) (job.AnomalyReport, error) {
-	s := &contents{queryer: q}
+	s := &dbView{queryer: q}
 	if err := q.QueryRowContext(ctx, "PRAGMA user_version").Scan(&s.version); err != nil {
 		return job.AnomalyReport{}, err
 	}
@@ -47,9 +47,9 @@ func checkConsistent(ctx context.Context, q queryer, index uint64) (job.AnomalyR
 		WithHint("check the disk and keep the data directory; `orrery cluster verify` shows whether another node has an intact copy")
 }
 
-// checkFile runs checks on a file that nobody changes, up to the first that fails.
-func checkFile(ctx context.Context, path string, checks ...func(context.Context, *sql.Tx) error) error {
-	address, err := dsn(path, "ro", "cache_size(-8000)")
+// runFileChecks runs checks on a file that nobody changes, up to the first that fails.
+func runFileChecks(ctx context.Context, path string, checks ...func(context.Context, *sql.Tx) error) error {
+	address, err := fileDSN(path, "ro", "cache_size(-8000)")
 	if err != nil {
 		return err
 	}
@@ -71,8 +71,8 @@ func checkFile(ctx context.Context, path string, checks ...func(context.Context,
 	return nil
 }
 
-// checkSeals reads all rows.
-func checkSeals(ctx context.Context, tx *sql.Tx) error {
-	h := &rowHash{w: bufio.NewWriter(io.Discard)}
-	return h.rows(ctx, tx)
+// checkRowChecksums reads all rows.
+func checkRowChecksums(ctx context.Context, tx *sql.Tx) error {
+	h := &rowHasher{w: bufio.NewWriter(io.Discard)}
+	return h.hashAll(ctx, tx)
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// TestInconsistent: what has no checksum, and would make a restore refuse, is found by a verification and
+// TestInconsistentDatabaseIsReported: what has no checksum, and would make a restore refuse, is found by a verification and
 // when the backup is made.
-func TestInconsistent(t *testing.T) {
+func TestInconsistentDatabaseIsReported(t *testing.T) {
 	t.Parallel()
 	for _, change := range []string{
 		"UPDATE keys SET key = 'j'",
@@ -25,18 +25,18 @@ func TestInconsistent(t *testing.T) {
 		t.Run(change, func(t *testing.T) {
 			b := setupNewest(t)
 			b.m.cfg.OnDamage = func(err error) { t.Errorf("the node would give up its database: %v", err) }
-			b.complete(segmentLeast)
-			b.do(keyed("k", "h"))
+			b.completeJobs(minSegmentJobs)
+			b.mustApply(keyedSubmit("k", "h"))
 			b.verify()
 			db, err := sql.Open("sqlite", b.m.store.path)
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer db.Close()
-			exec(t, db, change)
+			execMutation(t, db, change)
 
 			path := filepath.Join(t.TempDir(), "backup")
-			_, verified := b.m.Hash(t.Context(), b.do(&command.Verify{}).Index)
+			_, verified := b.m.Hash(t.Context(), b.mustApply(&command.Verify{}).Index)
 			_, saved := b.m.Backup(t.Context(), path, time.Now(), "v")
 			for _, err := range []error{verified, saved} {
 				if e, ok := errors.AsType[*job.Error](err); !ok || e.Code != CodeInconsistent {

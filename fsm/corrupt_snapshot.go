@@ -15,7 +15,7 @@ import (
 // corruptFile exists next to a database that was already corrupt when it arrived as a snapshot.
 const corruptFile = "CORRUPT"
 
-func (g generations) corruptPath() string { return filepath.Join(g.folder, g.name(), corruptFile) }
+func (g generation) corruptPath() string { return filepath.Join(g.dir, g.name(), corruptFile) }
 
 // CorruptSnapshot reports whether the database came from a snapshot whose rows contradict each
 // other, and no verification has succeeded since. The result survives restarts.
@@ -25,8 +25,8 @@ func (g generations) corruptPath() string { return filepath.Join(g.folder, g.nam
 func (m *Machine) CorruptSnapshot() bool { return m.corruptSnapshot.Load() }
 
 // markIfCorrupt checks the rows of a generation that is not in use yet.
-func (m *Machine) markIfCorrupt(ctx context.Context, g generations) error {
-	err := checkFile(ctx, g.path(), func(ctx context.Context, tx *sql.Tx) error {
+func (m *Machine) markIfCorrupt(ctx context.Context, g generation) error {
+	err := runFileChecks(ctx, g.path(), func(ctx context.Context, tx *sql.Tx) error {
 		var index uint64
 		if err := tx.QueryRowContext(ctx, "SELECT applied_index FROM meta").Scan(&index); err != nil {
 			return err

@@ -56,7 +56,7 @@ func (s *store) writeDigest(d Digest) error {
 		return nil
 	}
 	if s.stmts.putDigest == nil { // older schemas do not have the column
-		err := s.stmts.prepareAll(context.Background(), s.raw, []preparation{{&s.stmts.putDigest, "UPDATE meta SET digest = ?"}})
+		err := s.stmts.prepareAll(context.Background(), s.raw, []statementSpec{{&s.stmts.putDigest, "UPDATE meta SET digest = ?"}})
 		if err != nil {
 			return err
 		}
@@ -65,7 +65,7 @@ func (s *store) writeDigest(d Digest) error {
 	if err != nil {
 		return err
 	}
-	return s.stmts.putDigest.exec(seal(doc))
+	return s.stmts.putDigest.exec(appendChecksum(doc))
 }
 
 func (s *store) loadDigest(ctx context.Context) (d Digest, err error) {
@@ -73,10 +73,10 @@ func (s *store) loadDigest(ctx context.Context) (d Digest, err error) {
 		return d, nil
 	}
 	var doc []byte
-	if err := s.keyed.QueryRowContext(ctx, "SELECT digest FROM meta").Scan(&doc); err != nil || doc == nil {
+	if err := s.lookupPool.QueryRowContext(ctx, "SELECT digest FROM meta").Scan(&doc); err != nil || doc == nil {
 		return d, err
 	}
-	if doc, err = unseal(doc); err != nil {
+	if doc, err = verifyChecksum(doc); err != nil {
 		return d, err
 	}
 	_, err = binary.Decode(doc, binary.BigEndian, &d)

@@ -9,25 +9,25 @@ import (
 	"github.com/orrery-io/orrery/internal/disk"
 )
 
-// leastFree is what SQLite needs to open a database, in bytes.
-const leastFree = 256 << 10
+// minFreeBytes is what SQLite needs to open a database, in bytes.
+const minFreeBytes = 256 << 10
 
-// diskFull reports whether the file system that holds path has hardly any room.
-func diskFull(path string) bool {
+// isDiskFull reports whether the file system that holds path has hardly any room.
+func isDiskFull(path string) bool {
 	free, err := disk.Free(filepath.Dir(path))
-	return err == nil && free < leastFree
+	return err == nil && free < minFreeBytes
 }
 
 // DiskUsage returns the space that the database uses and is about to use.
 func (m *Machine) DiskUsage(ctx context.Context) (disk.DatabaseUsage, error) {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	d := disk.DatabaseUsage{Promised: m.state.batches.callbackBytes.Load()}
-	err := m.store.keyed.QueryRowContext(ctx, `SELECT (page_count - freelist_count) * page_size, freelist_count * page_size
+	err := m.store.lookupPool.QueryRowContext(ctx, `SELECT (page_count - freelist_count) * page_size, freelist_count * page_size
 FROM pragma_page_count, pragma_freelist_count, pragma_page_size`).Scan(&d.Used, &d.Reusable)
 	m.applyMu.Lock()
 	defer m.applyMu.Unlock()
-	_, bytes := m.state.weight()
+	_, bytes := m.state.dirtyTotals()
 	d.Unflushed = int64(bytes)
 	return d, err
 }
@@ -41,11 +41,11 @@ const shrinkPages = 1024
 func (m *Machine) Shrink() error {
 	m.flushMu.Lock()
 	defer m.flushMu.Unlock()
-	if err := m.failed(); err != nil {
+	if err := m.fatalError(); err != nil {
 		return err
 	}
 	if err := m.store.conn.Raw(func(any) error { return m.store.shrink() }); err != nil {
-		return fmt.Errorf("shrink the database: %w", explain(m.store.path, err))
+		return fmt.Errorf("shrink the database: %w", explainError(m.store.path, err))
 	}
 	return nil
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/orrery-io/orrery/internal/disk"
 )
 
-func (b *bundle) diskUsage() disk.DatabaseUsage {
+func (b *harness) diskUsage() disk.DatabaseUsage {
 	b.t.Helper()
 	d, err := b.m.DiskUsage(b.t.Context())
 	if err != nil {
@@ -23,14 +23,14 @@ func TestShrinkReturnsFreePages(t *testing.T) {
 	b := setupNewest(t)
 	var ids []job.ID
 	for range 50 {
-		ids = append(ids, b.do(submission(func(s *job.Spec) { s.PayloadBytes = make([]byte, 128<<10) })).Job)
+		ids = append(ids, b.mustApply(submission(func(s *job.Spec) { s.PayloadBytes = make([]byte, 128<<10) })).Job)
 	}
-	kept := b.do(submission(nil)).Job
+	kept := b.mustApply(submission(nil)).Job
 	b.flush()
 	for _, id := range ids {
-		b.do(&command.Cancel{Job: id})
+		b.mustApply(&command.Cancel{Job: id})
 	}
-	b.do(&command.Delete{Jobs: ids})
+	b.mustApply(&command.Delete{Jobs: ids})
 	b.flush()
 	if d := b.diskUsage(); d.Reusable < 6<<20 {
 		t.Fatalf("before shrinking: %+v", d)
@@ -52,12 +52,12 @@ func TestShrinkReturnsFreePages(t *testing.T) {
 }
 
 // largeCallbacks creates n batches whose only job depends on gate.
-func (b *bundle) largeCallbacks(n int, gate job.ID) (jobs []job.ID) {
-	large := callback("large")
+func (b *harness) largeCallbacks(n int, gate job.ID) (jobs []job.ID) {
+	large := callbackTemplate("large")
 	large.PayloadBytes = make([]byte, 512<<10)
 	for range n {
-		c := &command.CreateBatch{Spec: job.BatchSpec{OnComplete: large}, Jobs: []command.Submit{*after(gate)}}
-		jobs = append(jobs, b.do(c).Jobs...)
+		c := &command.CreateBatch{Spec: job.BatchSpec{OnComplete: large}, Jobs: []command.Submit{*dependentSubmit(gate)}}
+		jobs = append(jobs, b.mustApply(c).Jobs...)
 	}
 	return jobs
 }
@@ -66,13 +66,13 @@ func TestCallbacksCountBeforeTheyAreCreated(t *testing.T) {
 	t.Parallel()
 	const n = 20
 	b := setupNewest(t)
-	gate := b.do(submission(nil)).Job
+	gate := b.mustApply(submission(nil)).Job
 	jobs := b.largeCallbacks(n, gate)
 	promised := b.diskUsage().Promised
 	if promised < n*512<<10 {
 		t.Errorf("%d bytes are promised", promised)
 	}
-	if got := b.m.Weigh(jobs[n-1]); got < 1<<20 {
+	if got := b.m.JobCost(jobs[n-1]); got < 1<<20 {
 		t.Errorf("the last job of a batch weighs %d bytes", got)
 	}
 	b.reopen()
@@ -80,12 +80,12 @@ func TestCallbacksCountBeforeTheyAreCreated(t *testing.T) {
 		t.Errorf("%d bytes are promised after a restart, want %d", got, promised)
 	}
 
-	b.do(&command.Cancel{Job: gate})
+	b.mustApply(&command.Cancel{Job: gate})
 	if got := b.diskUsage().Promised; got < promised/2 || got == promised {
 		t.Errorf("one entry left %d of %d bytes; it should create some callbacks but not most", got, promised)
 	}
 	for range n {
-		b.do(&command.Release{Job: gate})
+		b.mustApply(&command.Release{Job: gate})
 	}
 	if got := b.diskUsage().Promised; got != 0 {
 		t.Errorf("%d bytes are promised after all batches ended", got)

@@ -24,7 +24,7 @@ func (m *Machine) Apply(entries []Entry) ([][]command.Result, error) {
 		results, err := m.applyEntry(&entries[i])
 		if err != nil {
 			m.fail(err)
-			return nil, m.failed()
+			return nil, m.fatalError()
 		}
 		all[i] = results
 	}
@@ -32,7 +32,7 @@ func (m *Machine) Apply(entries []Entry) ([][]command.Result, error) {
 }
 
 func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
-	if err := m.failed(); err != nil {
+	if err := m.fatalError(); err != nil {
 		return nil, err
 	}
 	if e.Index <= m.applied.Load() {
@@ -43,11 +43,11 @@ func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
 	if err != nil {
 		return nil, fmt.Errorf("log entry %d: %w", e.Index, err)
 	}
-	if err := m.makeRoom(); err != nil {
+	if err := m.flushIfOverBudget(); err != nil {
 		return nil, err
 	}
-	a := apply{index: e.Index, clock: decoded.Time, now: decoded.Time, events: m.events[:0]}
-	results, jobs, err := m.change(e, &a, decoded.Items)
+	a := entryApplier{index: e.Index, leaderClock: decoded.Time, now: decoded.Time, events: m.eventBuf[:0]}
+	results, jobs, err := m.applyLocked(e, &a, decoded.Items)
 	if err != nil {
 		return nil, err
 	}
@@ -55,20 +55,20 @@ func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
 	decoded.Release()
 	m.publish(&a)
 	clear(a.events)
-	m.events = a.events[:0]
+	m.eventBuf = a.events[:0]
 	m.metrics.entries.Inc()
-	m.nudge(jobs)
-	if a.verify || m.state.schema != int(m.schema.Load()) {
-		if err := m.complete(&a); err != nil {
+	m.wakeFlusher(jobs)
+	if a.verifyRequested || m.state.schema != int(m.schema.Load()) {
+		if err := m.flushAndVerify(&a); err != nil {
 			return nil, err
 		}
 	}
 	return results, nil
 }
 
-// change applies the items under the lock that keeps the flusher out. It returns
+// applyLocked applies the items under the lock that keeps the flusher out. It returns
 // how many jobs are dirty afterwards.
-func (m *Machine) change(e *Entry, a *apply, items []command.Item) ([]command.Result, int, error) {
+func (m *Machine) applyLocked(e *Entry, a *entryApplier, items []command.Item) ([]command.Result, int, error) {
 	m.applyMu.Lock()
 	defer m.applyMu.Unlock()
 	if e.Term < m.state.term {
@@ -78,11 +78,11 @@ func (m *Machine) change(e *Entry, a *apply, items []command.Item) ([]command.Re
 	// Recorded times never fall: not with a leader whose clock is behind, or was set
 	// back.
 	a.now = max(a.now, m.state.lastTime)
-	results, err := a.run(items)
+	results, err := a.applyItems(items)
 	if err != nil {
 		return nil, 0, err
 	}
-	if err := m.state.requests.complete(e.Index, a.now); err != nil {
+	if err := m.state.requests.finishEntry(e.Index, a.now); err != nil {
 		return nil, 0, err
 	}
 	m.state.lastTime = a.now
@@ -93,48 +93,48 @@ func (m *Machine) change(e *Entry, a *apply, items []command.Item) ([]command.Re
 	if id := a.clusterID; id != *m.clusterID.Load() {
 		m.clusterID.Store(&id)
 	}
-	m.moveTo(e.Index, e.Term)
+	m.setPosition(e.Index, e.Term)
 	if len(a.events) > 0 {
-		a.batch = newBatch(a)
-		m.state.feed = append(m.state.feed, a.batch)
-		m.state.feedSize += a.batch.own
+		a.feedEntry = newFeedEntry(a)
+		m.state.unflushedFeed = append(m.state.unflushedFeed, a.feedEntry)
+		m.state.unflushedFeedBytes += a.feedEntry.exclusiveBytes
 	}
-	jobs, bytes := m.state.weight()
+	jobs, bytes := m.state.dirtyTotals()
 	if bytes > m.cfg.DirtyBytes/2 {
 		jobs = m.cfg.DirtyRows
 	}
 	return results, jobs, nil
 }
 
-// newBatch copies the events out of the buffer in which they were collected: a
+// newFeedEntry copies the events out of the buffer in which they were collected: a
 // batch stays in memory for long, and shall not be larger than it must.
-func newBatch(a *apply) *batch {
-	x := &batch{index: a.index, time: a.now, events: make([]job.Event, len(a.events))}
+func newFeedEntry(a *entryApplier) *feedEntry {
+	x := &feedEntry{index: a.index, time: a.now, events: make([]job.Event, len(a.events))}
 	x.bytes = 200 * len(a.events)
-	x.own = x.bytes + a.replaced
+	x.exclusiveBytes = x.bytes + a.replacedSpecBytes
 	copy(x.events, a.events)
 	for i := range a.events {
 		if j := a.events[i].Row; j != nil {
-			x.bytes += jobWeight(j)
-			x.own += versionWeight(j)
+			x.bytes += jobSize(j)
+			x.exclusiveBytes += jobVersionSize(j)
 		}
 	}
 	return x
 }
 
 // publish tells everybody about an entry.
-func (m *Machine) publish(a *apply) {
-	if a.trimmed != m.trimmed.Load() {
-		m.trimmed.Store(a.trimmed)
+func (m *Machine) publish(a *entryApplier) {
+	if a.feedTrimmed != m.feedTrimmed.Load() {
+		m.feedTrimmed.Store(a.feedTrimmed)
 	}
 	if len(a.events) > 0 {
-		m.ring.add(a.batch, m.stored.Load())
+		m.ring.add(a.feedEntry, m.stored.Load())
 	}
-	m.advanced.broadcast()
+	m.appliedSignal.broadcast()
 }
 
-// nudge tells the flusher that there is work.
-func (m *Machine) nudge(jobs int) {
+// wakeFlusher tells the flusher that there is work.
+func (m *Machine) wakeFlusher(jobs int) {
 	select {
 	case m.wake <- struct{}{}:
 	default:
@@ -143,33 +143,33 @@ func (m *Machine) nudge(jobs int) {
 		return
 	}
 	select {
-	case m.urgent <- struct{}{}:
+	case m.wakeUrgent <- struct{}{}:
 	default:
 	}
 }
 
-// makeRoom holds apply up while too much is dirty.
-func (m *Machine) makeRoom() error {
+// flushIfOverBudget holds apply up while too much is dirty.
+func (m *Machine) flushIfOverBudget() error {
 	m.applyMu.Lock()
-	jobs, bytes := m.state.weight()
+	jobs, bytes := m.state.dirtyTotals()
 	m.applyMu.Unlock()
 	if jobs < m.cfg.DirtyRows && bytes < m.cfg.DirtyBytes {
 		return nil
 	}
-	m.metrics.waits.Inc()
-	return m.flushNow(flushReason{})
+	m.metrics.applyWaits.Inc()
+	return m.flushNow(flushOptions{})
 }
 
-// complete does what an entry asked for beyond the rows: a migration takes place
+// flushAndVerify does what an entry asked for beyond the rows: a migration takes place
 // with a flush, and a hash is that of what was flushed.
-func (m *Machine) complete(a *apply) error {
-	if err := m.flushNow(flushReason{whole: true}); err != nil {
+func (m *Machine) flushAndVerify(a *entryApplier) error {
+	if err := m.flushNow(flushOptions{allRows: true}); err != nil {
 		return err
 	}
-	if !a.verify {
+	if !a.verifyRequested {
 		return nil
 	}
-	if err := m.beginHash(a.index); err != nil {
+	if err := m.startVerification(a.index); err != nil {
 		return fmt.Errorf("verify at log entry %d: %w", a.index, err)
 	}
 	return nil

@@ -5,10 +5,10 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// Expansion estimates the bytes that applying an item writes in addition to its own encoded size:
+// ExpandedBytes estimates the bytes that applying an item writes in addition to its own encoded size:
 // copies of stored templates and defaults, repeated copies of its payload, and the schedule or twins
 // that it rewrites. It reads only rows that are always in memory, and is safe for concurrent use.
-func (m *Machine) Expansion(it *command.Item) int {
+func (m *Machine) ExpandedBytes(it *command.Item) int {
 	switch c := it.Command.(type) {
 	case *command.Tick:
 		row, template := m.scheduleSizes(it.Namespace, c.Schedule)

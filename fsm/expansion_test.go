@@ -15,8 +15,8 @@ func TestSmallCommandsCountAtExpandedSize(t *testing.T) {
 	text := job.JSON(`{"a":"` + strings.Repeat("x", size) + `"}`)
 	spec := job.ScheduleSpec{Expressions: []string{"* * * * *"}, Template: job.Template{Spec: submission(func(s *job.Spec) { s.Payload = text }).Spec}}
 	spec.Normalize()
-	b.do(&command.SetSchedule{Name: "s", Spec: spec})
-	b.do(&command.ChangeTwin{Agents: []job.Key{"a", "b"}, Side: job.TwinDesired, Patch: text})
+	b.mustApply(&command.SetSchedule{Name: "s", Spec: spec})
+	b.mustApply(&command.ChangeTwin{Agents: []job.Key{"a", "b"}, Side: job.TwinDesired, Patch: text})
 	fired := command.LocalTick{Attempts: make([]job.Attempt, 1)}
 	for name, c := range map[string]struct {
 		command command.Command
@@ -32,7 +32,7 @@ func TestSmallCommandsCountAtExpandedSize(t *testing.T) {
 		"twins":            {&command.ChangeTwin{Agents: []job.Key{"a", "b"}, Patch: job.JSON("{}")}, 2},
 		"redrive":          {&command.Redrive{Jobs: make([]job.ID, 4), Payload: text}, 3},
 	} {
-		if _, got := b.m.Touches([]command.Item{{Command: c.command}}, MaxRelatedBytes); got/size != c.copies {
+		if _, got := b.m.FitEntry([]command.Item{{Command: c.command}}, MaxRelatedBytes); got/size != c.copies {
 			t.Errorf("%s touches %d bytes, want %d copies of %d", name, got, c.copies, size)
 		}
 	}

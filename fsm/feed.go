@@ -14,81 +14,81 @@ import (
 
 // The bounds of the ring, which is bounded in bytes too: Config.RingBytes.
 const (
-	ringEvents = 16_384
-	// nextEvents is how many events Next gives at most, but for one whole entry.
-	nextEvents = 4096
-	// lightEvents is the same for SubscribeLight.
-	lightEvents = 512
+	maxRingEvents = 16_384
+	// maxEventsPerRead is how many events Next gives at most, but for one whole entry.
+	maxEventsPerRead = 4096
+	// maxEventsWithoutRows is the same for SubscribeWithoutRows.
+	maxEventsWithoutRows = 512
 )
 
-// endOf is after all events of an entry.
-func endOf(index uint64) job.EventID { return job.EventID{Index: index, N: math.MaxUint32} }
+// endOfEntry is after all events of an entry.
+func endOfEntry(index uint64) job.EventID { return job.EventID{Index: index, N: math.MaxUint32} }
 
-// ring holds the newest batches of the feed. It has every batch after base;
+// eventRing holds the newest batches of the feed. It has every batch after base;
 // older ones are in SQLite. What is not flushed yet is never dropped.
-type ring struct {
-	most    int // bytes
-	mu      sync.RWMutex
-	batches []*batch // oldest first, from head on
-	head    int
-	base    uint64
-	last    job.EventID
-	events  int
-	bytes   int
-	arrival signal
+type eventRing struct {
+	maxBytes   int // bytes
+	mu         sync.RWMutex
+	entries    []*feedEntry // oldest first, from head on
+	head       int
+	base       uint64
+	last       job.EventID
+	eventCount int
+	bytes      int
+	appended   broadcaster
 }
 
 // add appends a batch and drops old ones that SQLite has.
-func (r *ring) add(x *batch, flushed uint64) {
+func (r *eventRing) add(x *feedEntry, flushed uint64) {
 	r.mu.Lock()
-	r.batches = append(r.batches, x)
-	r.events += len(x.events)
+	r.entries = append(r.entries, x)
+	r.eventCount += len(x.events)
 	r.bytes += x.bytes
 	r.last = x.events[len(x.events)-1].ID
-	for r.head < len(r.batches)-1 && (r.events > ringEvents || r.bytes > r.most) && r.batches[r.head].index <= flushed {
-		old := r.batches[r.head]
-		r.batches[r.head] = nil
+	for r.head < len(r.entries)-1 && (r.eventCount > maxRingEvents || r.bytes > r.maxBytes) && r.entries[r.head].index <= flushed {
+		old := r.entries[r.head]
+		r.entries[r.head] = nil
 		r.head++
-		r.events -= len(old.events)
+		r.eventCount -= len(old.events)
 		r.bytes -= old.bytes
 		r.base = old.index
 	}
-	if r.head > 1024 && r.head > len(r.batches)/2 {
-		n := copy(r.batches, r.batches[r.head:])
-		clear(r.batches[n:])
-		r.batches, r.head = r.batches[:n], 0
+	if r.head > 1024 && r.head > len(r.entries)/2 {
+		n := copy(r.entries, r.entries[r.head:])
+		clear(r.entries[n:])
+		r.entries, r.head = r.entries[:n], 0
 	}
 	r.mu.Unlock()
-	r.arrival.broadcast()
+	r.appended.broadcast()
 }
 
 // reset empties the ring: everything up to base is in SQLite.
-func (r *ring) reset(base uint64) {
+func (r *eventRing) reset(base uint64) {
 	r.mu.Lock()
-	r.batches, r.head, r.events, r.bytes = nil, 0, 0, 0
-	r.base, r.last = base, endOf(base)
+	r.entries, r.head, r.eventCount, r.bytes = nil, 0, 0, 0
+	r.base, r.last = base, endOfEntry(base)
 	r.mu.Unlock()
-	r.arrival.broadcast()
+	r.appended.broadcast()
 }
 
-// after returns events that follow the cursor, whole entries but perhaps the
+// eventsAfter returns events that follow the cursor, whole entries but perhaps the
 // first, up to most. ok is false when the ring no longer reaches back to the
 // cursor; base is where it begins.
-func (r *ring) after(cursor job.EventID, most int) (events []job.Event, base uint64, ok bool) {
+func (r *eventRing) eventsAfter(cursor job.EventID, most int) (events []job.Event, base uint64, ok bool) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	if !r.reaches(cursor) {
+	if !r.covers(cursor) {
 		return nil, r.base, false
 	}
-	live := r.batches[r.head:]
+	live := r.entries[r.head:]
 	i := sort.Search(len(live), func(i int) bool { return live[i].index >= cursor.Index })
-	if i < len(live) && len(following(live[i], cursor)) == 0 {
+	if i < len(live) && len(eventsAfterCursor(live[i], cursor)) == 0 {
 		i++ // the cursor is at its end
 	}
 	if i == len(live) {
 		return nil, r.base, true
 	}
-	events = following(live[i], cursor)
+	events = eventsAfterCursor(live[i], cursor)
 	if i == len(live)-1 || len(events) >= most {
 		return events, r.base, true // shared with other subscriptions, and never changed
 	}
@@ -99,11 +99,11 @@ func (r *ring) after(cursor job.EventID, most int) (events []job.Event, base uin
 	return events, r.base, true
 }
 
-// at returns the batch of an entry, nil when the ring does not have it.
-func (r *ring) at(index uint64) *batch {
+// entryAt returns the batch of an entry, nil when the ring does not have it.
+func (r *eventRing) entryAt(index uint64) *feedEntry {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	live := r.batches[r.head:]
+	live := r.entries[r.head:]
 	i := sort.Search(len(live), func(i int) bool { return live[i].index >= index })
 	if i == len(live) || live[i].index != index {
 		return nil
@@ -111,42 +111,42 @@ func (r *ring) at(index uint64) *batch {
 	return live[i]
 }
 
-// pick returns events of some types that follow the cursor, up to about most, and moves
+// eventsOfTypes returns events of some types that follow the cursor, up to about most, and moves
 // the cursor over those that it has passed over. ok and base are as with after.
-func (r *ring) pick(cursor *job.EventID, only typeSet, most int) (events []job.Event, base uint64, ok bool) {
+func (r *eventRing) eventsOfTypes(cursor *job.EventID, only eventTypeSet, most int) (events []job.Event, base uint64, ok bool) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	if !r.reaches(*cursor) {
+	if !r.covers(*cursor) {
 		return nil, r.base, false
 	}
-	live := r.batches[r.head:]
+	live := r.entries[r.head:]
 	i := sort.Search(len(live), func(i int) bool { return live[i].index >= cursor.Index })
 	for ; i < len(live) && len(events) < most; i++ {
-		if rest := following(live[i], *cursor); len(rest) > 0 {
-			events = only.appendTo(events, rest)
+		if rest := eventsAfterCursor(live[i], *cursor); len(rest) > 0 {
+			events = only.appendMatching(events, rest)
 			*cursor = rest[len(rest)-1].ID
 		}
 	}
 	return events, r.base, true
 }
 
-// reaches reports whether the ring has all that follows the cursor.
-func (r *ring) reaches(cursor job.EventID) bool {
+// covers reports whether the ring has all that follows the cursor.
+func (r *eventRing) covers(cursor job.EventID) bool {
 	return cursor.Index > r.base || cursor.Index == r.base && (cursor.N == math.MaxUint32 || r.base == 0)
 }
 
-// typeSet has a bit for each type of event; the zero one is all.
-type typeSet [256 / 64]uint64
+// eventTypeSet has a bit for each type of event; the zero one is all.
+type eventTypeSet [256 / 64]uint64
 
-func typesOf(types []job.EventType) (s typeSet) {
+func newEventTypeSet(types []job.EventType) (s eventTypeSet) {
 	for _, t := range types {
 		s[t/64] |= 1 << (t % 64)
 	}
 	return s
 }
 
-// appendTo appends those of from that are of the set's types.
-func (s typeSet) appendTo(events, from []job.Event) []job.Event {
+// appendMatching appends those of from that are of the set's types.
+func (s eventTypeSet) appendMatching(events, from []job.Event) []job.Event {
 	for i := range from {
 		if t := from[i].Type; s[t/64]&(1<<(t%64)) != 0 {
 			events = append(events, from[i])
@@ -155,8 +155,8 @@ func (s typeSet) appendTo(events, from []job.Event) []job.Event {
 	return events
 }
 
-// following are the events of a batch after the cursor.
-func following(x *batch, cursor job.EventID) []job.Event {
+// eventsAfterCursor are the events of a batch after the cursor.
+func eventsAfterCursor(x *feedEntry, cursor job.EventID) []job.Event {
 	switch {
 	case x.index > cursor.Index:
 		return x.events
@@ -171,12 +171,12 @@ func following(x *batch, cursor job.EventID) []job.Event {
 // it is a cursor over the ring, and over SQLite when it is slower than the ring.
 // One goroutine uses it.
 type Subscription struct {
-	m      *Machine
-	cursor job.EventID
-	light  bool
-	copies []job.Event // what a light one gave last
-	only   typeSet
-	stored bool // see SubscribeStored
+	m              *Machine
+	cursor         job.EventID
+	withoutRows    bool
+	buf            []job.Event // what a light one gave last
+	types          eventTypeSet
+	includeTrimmed bool // see SubscribeStored
 }
 
 // Subscribe returns a subscription to all events after the given one. The zero
@@ -186,24 +186,24 @@ func (m *Machine) Subscribe(after job.EventID) *Subscription {
 	return &Subscription{m: m, cursor: after}
 }
 
-// SubscribeLight is Subscribe for whoever may take long over what Next returns: that
+// SubscribeWithoutRows is Subscribe for whoever may take long over what Next returns: that
 // is little, and has no rows, which would stay in memory meanwhile. The slice is valid
 // until the next call.
-func (m *Machine) SubscribeLight(after job.EventID) *Subscription {
-	return &Subscription{m: m, cursor: after, light: true}
+func (m *Machine) SubscribeWithoutRows(after job.EventID) *Subscription {
+	return &Subscription{m: m, cursor: after, withoutRows: true}
 }
 
-// SubscribeTo is Subscribe for whoever wants events of a few types: the others cost
+// SubscribeTypes is Subscribe for whoever wants events of a few types: the others cost
 // nearly nothing.
-func (m *Machine) SubscribeTo(after job.EventID, types ...job.EventType) *Subscription {
-	return &Subscription{m: m, cursor: after, only: typesOf(types)}
+func (m *Machine) SubscribeTypes(after job.EventID, types ...job.EventType) *Subscription {
+	return &Subscription{m: m, cursor: after, types: newEventTypeSet(types)}
 }
 
-// SubscribeStored is like SubscribeTo, but also returns trimmed events that are still stored. A
+// SubscribeStored is like SubscribeTypes, but also returns trimmed events that are still stored. A
 // restore hides the backup's events from clients. Triggers and waiting steps must still process
 // them, because the restored state includes the jobs and runs that those events describe.
 func (m *Machine) SubscribeStored(after job.EventID, types ...job.EventType) *Subscription {
-	return &Subscription{m: m, cursor: after, only: typesOf(types), stored: true}
+	return &Subscription{m: m, cursor: after, types: newEventTypeSet(types), includeTrimmed: true}
 }
 
 // Cursor is the id after which Next goes on.
@@ -222,7 +222,7 @@ func (s *Subscription) Next(ctx context.Context) ([]job.Event, error) {
 		if err := ctx.Err(); err != nil {
 			return nil, context.Cause(ctx)
 		}
-		arrival := s.m.ring.arrival.wait()
+		arrival := s.m.ring.appended.wait()
 		before := s.cursor
 		if events, err := s.Poll(ctx); err != nil || len(events) > 0 {
 			return events, err
@@ -230,7 +230,7 @@ func (s *Subscription) Next(ctx context.Context) ([]job.Event, error) {
 		if s.cursor != before {
 			continue
 		}
-		if err := s.m.failed(); err != nil {
+		if err := s.m.fatalError(); err != nil {
 			return nil, err
 		}
 		select {
@@ -243,12 +243,12 @@ func (s *Subscription) Next(ctx context.Context) ([]job.Event, error) {
 // Poll is like Next, but reads only one part of the feed and does not wait. It may return no events
 // and still advance the cursor. If the cursor does not move, it is at the end of the feed.
 func (s *Subscription) Poll(ctx context.Context) ([]job.Event, error) {
-	if trimmed := s.m.trimmed.Load(); !s.stored && s.behind(trimmed) {
+	if trimmed := s.m.feedTrimmed.Load(); !s.includeTrimmed && s.isBehindTrim(trimmed) {
 		return nil, cmp.Or(s.m.CheckCursor(s.cursor), errTrimmed(s.cursor, trimmed))
 	}
-	most := nextEvents
-	if s.light {
-		most = lightEvents
+	most := maxEventsPerRead
+	if s.withoutRows {
+		most = maxEventsWithoutRows
 	}
 	events, base, ok := s.fromRing(most)
 	if !ok {
@@ -257,21 +257,21 @@ func (s *Subscription) Poll(ctx context.Context) ([]job.Event, error) {
 			return nil, err
 		}
 		if len(events) == 0 {
-			s.cursor = endOf(base) // nothing happened in between
+			s.cursor = endOfEntry(base) // nothing happened in between
 			return nil, nil
 		}
-		if s.only != (typeSet{}) {
+		if s.types != (eventTypeSet{}) {
 			s.cursor = events[len(events)-1].ID
-			events = s.only.appendTo(nil, events)
+			events = s.types.appendMatching(nil, events)
 		}
 	}
 	if len(events) == 0 {
 		return nil, nil
 	}
 	s.cursor = events[len(events)-1].ID
-	if s.light && ok {
-		s.copies = append(s.copies[:0], events...)
-		events = s.copies
+	if s.withoutRows && ok {
+		s.buf = append(s.buf[:0], events...)
+		events = s.buf
 		for i := range events {
 			events[i].Row = nil
 		}
@@ -279,9 +279,9 @@ func (s *Subscription) Poll(ctx context.Context) ([]job.Event, error) {
 	return events, nil
 }
 
-// behind reports whether the cursor is before the end of the trimmed events.
-func (s *Subscription) behind(trimmed uint64) bool {
-	return trimmed > 0 && s.cursor.Less(endOf(trimmed))
+// isBehindTrim reports whether the cursor is before the end of the trimmed events.
+func (s *Subscription) isBehindTrim(trimmed uint64) bool {
+	return trimmed > 0 && s.cursor.Less(endOfEntry(trimmed))
 }
 
 // fromStore reads the next events from SQLite, up to entry last.
@@ -289,7 +289,7 @@ func (s *Subscription) fromStore(ctx context.Context, last uint64, most int) ([]
 	events, err := s.m.storedEvents(ctx, s.cursor, last, most)
 	// Check after reading, because a flush may delete trimmed events at any time. It deletes all of
 	// them together. Trimmed events that cannot be read count as deleted.
-	if trimmed := s.m.trimmed.Load(); s.behind(trimmed) {
+	if trimmed := s.m.feedTrimmed.Load(); s.isBehindTrim(trimmed) {
 		kept := false
 		if err == nil {
 			kept, err = s.m.storesEventsThrough(ctx, trimmed)
@@ -302,10 +302,10 @@ func (s *Subscription) fromStore(ctx context.Context, last uint64, most int) ([]
 }
 
 func (s *Subscription) fromRing(most int) (events []job.Event, base uint64, ok bool) {
-	if s.only != (typeSet{}) {
-		return s.m.ring.pick(&s.cursor, s.only, most)
+	if s.types != (eventTypeSet{}) {
+		return s.m.ring.eventsOfTypes(&s.cursor, s.types, most)
 	}
-	return s.m.ring.after(s.cursor, most)
+	return s.m.ring.eventsAfter(s.cursor, most)
 }
 
 const codeTrimmed = "events_trimmed"
@@ -334,8 +334,8 @@ func (m *Machine) CheckCursor(after job.EventID) error {
 
 // FirstEvent is the place before the oldest event that is kept.
 func (m *Machine) FirstEvent() job.EventID {
-	if t := m.trimmed.Load(); t > 0 {
-		return endOf(t)
+	if t := m.feedTrimmed.Load(); t > 0 {
+		return endOfEntry(t)
 	}
 	return job.EventID{}
 }
@@ -348,14 +348,14 @@ func (m *Machine) LastEvent() job.EventID {
 	return m.ring.last
 }
 
-// signal wakes everybody who waits. The zero signal is ready.
-type signal struct {
+// broadcaster wakes everybody who waits. The zero signal is ready.
+type broadcaster struct {
 	mu sync.Mutex
 	ch chan struct{}
 }
 
 // wait returns a channel that the next broadcast closes.
-func (s *signal) wait() <-chan struct{} {
+func (s *broadcaster) wait() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.ch == nil {
@@ -364,7 +364,7 @@ func (s *signal) wait() <-chan struct{} {
 	return s.ch
 }
 
-func (s *signal) broadcast() {
+func (s *broadcaster) broadcast() {
 	s.mu.Lock()
 	if s.ch != nil {
 		close(s.ch)

@@ -21,8 +21,8 @@ const (
 // whole entries, up to most.
 func (m *Machine) storedEvents(ctx context.Context, cursor job.EventID, last uint64, most int) ([]job.Event, error) {
 	var events []job.Event
-	err := m.batches(ctx, cursor.Index, last, func(x *batch) bool {
-		events = append(events, following(x, cursor)...)
+	err := m.eachStoredFeedEntry(ctx, cursor.Index, last, func(x *feedEntry) bool {
+		events = append(events, eventsAfterCursor(x, cursor)...)
 		return len(events) < most
 	})
 	return events, err
@@ -30,22 +30,22 @@ func (m *Machine) storedEvents(ctx context.Context, cursor job.EventID, last uin
 
 // storesEventsThrough reports whether SQLite has events of an entry up to index.
 func (m *Machine) storesEventsThrough(ctx context.Context, index uint64) (found bool, err error) {
-	err = m.list(ctx, sqlFeedHas, []any{int64(index)}, func(row) (bool, error) { //nolint:gosec // a log index
+	err = m.queryRows(ctx, sqlFeedHas, []any{int64(index)}, func(resultRow) (bool, error) { //nolint:gosec // a log index
 		found = true
 		return false, nil
 	})
 	return found, err
 }
 
-// batches reads the stored batches of a range of entries, until f returns false.
-func (m *Machine) batches(ctx context.Context, first, last uint64, f func(*batch) bool) error {
-	return m.list(ctx, sqlReadFeed, []any{int64(first), int64(min(last, 1<<63-1))}, func(r row) (bool, error) { //nolint:gosec // log indexes
+// eachStoredFeedEntry reads the stored batches of a range of entries, until f returns false.
+func (m *Machine) eachStoredFeedEntry(ctx context.Context, first, last uint64, f func(*feedEntry) bool) error {
+	return m.queryRows(ctx, sqlReadFeed, []any{int64(first), int64(min(last, 1<<63-1))}, func(r resultRow) (bool, error) { //nolint:gosec // log indexes
 		var index int64
 		doc, err := r.scanDoc(&index)
 		if err != nil {
 			return false, err
 		}
-		x, err := decodeBatch(uint64(index), doc) //nolint:gosec // a log index
+		x, err := decodeFeedEntry(uint64(index), doc) //nolint:gosec // a log index
 		if err != nil {
 			return false, err
 		}
@@ -60,7 +60,7 @@ func (m *Machine) JobEvents(ctx context.Context, id job.ID) ([]job.Event, error)
 		return nil, err
 	}
 	var events []job.Event
-	pick := func(x *batch) {
+	pick := func(x *feedEntry) {
 		for _, e := range x.events {
 			if e.Job == id {
 				e.Row = nil
@@ -70,14 +70,14 @@ func (m *Machine) JobEvents(ctx context.Context, id job.ID) ([]job.Event, error)
 	}
 	trail := slices.Compact(slices.Clone(j.EventIndexes))
 	for _, index := range trail {
-		if index <= m.trimmed.Load() {
+		if index <= m.feedTrimmed.Load() {
 			continue
 		}
-		if x := m.ring.at(index); x != nil {
+		if x := m.ring.entryAt(index); x != nil {
 			pick(x)
 			continue
 		}
-		err := m.batches(ctx, index, index, func(x *batch) bool { pick(x); return true })
+		err := m.eachStoredFeedEntry(ctx, index, index, func(x *feedEntry) bool { pick(x); return true })
 		if err != nil {
 			return nil, fmt.Errorf("read events of job %d: %w", id, err)
 		}
@@ -89,26 +89,26 @@ func (m *Machine) JobEvents(ctx context.Context, id job.ID) ([]job.Event, error)
 // events that triggers or wait steps have not processed.
 const triggerBacklogFactor = 4
 
-// FeedToTrim tells the leader that the stored feed is over its bound, and up to
+// FeedTrimIndex tells the leader that the stored feed is over its bound, and up to
 // which entry it should be dropped (TrimFeed). Events that triggers have not processed, and
 // those after the log index waitsIndex, are kept within triggerBacklogFactor.
-func (m *Machine) FeedToTrim(waitsSeen uint64) (through uint64, ok bool) {
+func (m *Machine) FeedTrimIndex(waitsSeen uint64) (through uint64, ok bool) {
 	limit := m.Settings().Settings().FeedSize
-	through = m.feedCut(limit)
-	if seen := min(m.TriggersSeen(), waitsSeen); seen < through {
-		through = max(seen, m.feedCut(triggerBacklogFactor*limit))
+	through = m.feedTrimPoint(limit)
+	if seen := min(m.TriggerCursor(), waitsSeen); seen < through {
+		through = max(seen, m.feedTrimPoint(triggerBacklogFactor*limit))
 	}
-	return through, through > m.trimmed.Load()
+	return through, through > m.feedTrimmed.Load()
 }
 
-// feedCut returns the entry up to which events must be dropped to fit into limit bytes, or zero.
-func (m *Machine) feedCut(limit int64) (through uint64) {
+// feedTrimPoint returns the entry up to which events must be dropped to fit into limit bytes, or zero.
+func (m *Machine) feedTrimPoint(limit int64) (through uint64) {
 	over := m.feedSize.Load() - limit
 	if over <= 0 {
 		return 0
 	}
 	over += limit / 16 // so that it is not needed again at once
-	err := m.list(context.Background(), sqlFeedSize, nil, func(r row) (bool, error) {
+	err := m.queryRows(context.Background(), sqlFeedSize, nil, func(r resultRow) (bool, error) {
 		var index, n int64
 		if err := r.Scan(&index, &n); err != nil {
 			return false, err
@@ -122,14 +122,14 @@ func (m *Machine) feedCut(limit int64) (through uint64) {
 		return 0
 	}
 	// Restored events already count as trimmed. Only a later cut deletes them.
-	return max(through, m.trimmed.Load()+1)
+	return max(through, m.feedTrimmed.Load()+1)
 }
 
-// TriggersSeen returns the log index up to which the triggers of all workflows have processed the
+// TriggerCursor returns the log index up to which the triggers of all workflows have processed the
 // feed, or math.MaxUint64 if no workflow has triggers.
-func (m *Machine) TriggersSeen() uint64 {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+func (m *Machine) TriggerCursor() uint64 {
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	seen := uint64(math.MaxUint64)
 	m.state.workflows.Each(func(_ job.Key, w *job.Workflow) {
 		if w.HasTriggers {

@@ -14,8 +14,8 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// read takes events until it has n.
-func read(t *testing.T, s *Subscription, n int) []job.Event {
+// readEvents takes events until it has n.
+func readEvents(t *testing.T, s *Subscription, n int) []job.Event {
 	t.Helper()
 	var all []job.Event
 	for len(all) < n {
@@ -34,8 +34,8 @@ func read(t *testing.T, s *Subscription, n int) []job.Event {
 	return all
 }
 
-// plain takes away what is not stored.
-func plain(events []job.Event) []job.Event {
+// withoutRows takes away what is not stored.
+func withoutRows(events []job.Event) []job.Event {
 	out := make([]job.Event, len(events))
 	for i, e := range events {
 		e.Row = nil
@@ -47,7 +47,7 @@ func plain(events []job.Event) []job.Event {
 func TestFeed(t *testing.T) {
 	t.Parallel()
 	// fill makes entries of several events each.
-	fill := func(b *bundle, entries int) {
+	fill := func(b *harness, entries int) {
 		for range entries {
 			b.apply(submission(nil), submission(nil), submission(nil))
 		}
@@ -55,24 +55,24 @@ func TestFeed(t *testing.T) {
 	t.Run("the ring, SQLite and a restart tell the same", func(t *testing.T) {
 		b := setup(t, Config{})
 		fill(b, 50)
-		live := plain(read(t, b.m.Subscribe(job.EventID{}), 150))
+		live := withoutRows(readEvents(t, b.m.Subscribe(job.EventID{}), 150))
 		for i := 1; i < len(live); i++ {
 			if !live[i-1].ID.Less(live[i].ID) {
 				t.Fatalf("%s before %s", live[i-1].ID, live[i].ID)
 			}
 		}
 		b.reopen()
-		if stored := read(t, b.m.Subscribe(job.EventID{}), 150); !reflect.DeepEqual(live, stored) {
+		if stored := readEvents(t, b.m.Subscribe(job.EventID{}), 150); !reflect.DeepEqual(live, stored) {
 			t.Errorf("stored events differ:\n%+v\n%+v", live[0], stored[0])
 		}
 	})
 	t.Run("a listener resumes anywhere without a gap or a repeat", func(t *testing.T) {
 		b := setup(t, Config{})
 		fill(b, 5)
-		all := plain(read(t, b.m.Subscribe(job.EventID{}), 15))
+		all := withoutRows(readEvents(t, b.m.Subscribe(job.EventID{}), 15))
 		for range 2 {
 			for i, e := range all[:14] {
-				if got := plain(read(t, b.m.Subscribe(e.ID), 14-i)); !reflect.DeepEqual(got, all[i+1:]) {
+				if got := withoutRows(readEvents(t, b.m.Subscribe(e.ID), 14-i)); !reflect.DeepEqual(got, all[i+1:]) {
 					t.Errorf("after %s: %v", e.ID, got)
 				}
 			}
@@ -84,7 +84,7 @@ func TestFeed(t *testing.T) {
 		fill(b, 30)
 		b.reopen()
 		fill(b, 30) // these are in the ring
-		all := read(t, b.m.Subscribe(job.EventID{}), 180)
+		all := readEvents(t, b.m.Subscribe(job.EventID{}), 180)
 		for i, e := range all {
 			if want := (job.EventID{Index: uint64(i/3 + 1), N: uint32(i % 3)}); e.ID != want {
 				t.Fatalf("event %d has id %s, want %s", i, e.ID, want)
@@ -98,16 +98,16 @@ func TestFeed(t *testing.T) {
 			batch[i] = submission(nil)
 		}
 		slow := b.m.Subscribe(job.EventID{})
-		const entries = ringEvents/1000 + 20
+		const entries = maxRingEvents/1000 + 20
 		for range entries {
 			b.apply(batch...)
 			b.flush()
 		}
 		r := &b.m.ring
-		if r.events > ringEvents || r.base == 0 {
-			t.Errorf("the ring holds %d events, its base is %d", r.events, r.base)
+		if r.eventCount > maxRingEvents || r.base == 0 {
+			t.Errorf("the ring holds %d events, its base is %d", r.eventCount, r.base)
 		}
-		seen := read(t, slow, 1000*entries)
+		seen := readEvents(t, slow, 1000*entries)
 		for i, e := range seen {
 			if want := (job.EventID{Index: uint64(i/1000 + 1), N: uint32(i % 1000)}); e.ID != want {
 				t.Fatalf("event %d has id %s, want %s", i, e.ID, want)
@@ -118,13 +118,13 @@ func TestFeed(t *testing.T) {
 		b := setup(t, Config{})
 		big := job.JSON(`"` + string(make([]byte, job.MaxPayload-2)) + `"`)
 		for range 2 * b.m.cfg.RingBytes / job.MaxPayload {
-			b.do(submission(func(x *job.Spec) { x.Payload = big }))
+			b.mustApply(submission(func(x *job.Spec) { x.Payload = big }))
 			b.flush()
 		}
 		if b.m.ring.bytes > b.m.cfg.RingBytes {
 			t.Errorf("the ring holds %d bytes", b.m.ring.bytes)
 		}
-		read(t, b.m.Subscribe(job.EventID{}), 2*b.m.cfg.RingBytes/job.MaxPayload)
+		readEvents(t, b.m.Subscribe(job.EventID{}), 2*b.m.cfg.RingBytes/job.MaxPayload)
 	})
 	t.Run("waits for the next event and for its context", func(t *testing.T) {
 		b := setup(t, Config{})
@@ -134,7 +134,7 @@ func TestFeed(t *testing.T) {
 			events, _ := s.Next(t.Context())
 			got <- events
 		}()
-		b.do(submission(nil))
+		b.mustApply(submission(nil))
 		if events := <-got; len(events) != 1 || events[0].Row == nil {
 			t.Errorf("got %+v", events)
 		}
@@ -148,16 +148,16 @@ func TestFeed(t *testing.T) {
 	t.Run("what is trimmed is refused, what is kept is not", func(t *testing.T) {
 		b := setup(t, Config{})
 		fill(b, 10)
-		b.do(&command.TrimFeed{Through: 4})
+		b.mustApply(&command.TrimFeed{Through: 4})
 		for range 2 {
 			for _, after := range []job.EventID{{}, {Index: 2, N: math.MaxUint32}, {Index: 4, N: 1}} {
 				_, err := b.m.Subscribe(after).Next(t.Context())
 				wantCode(t, err, "events_trimmed")
 			}
-			if first := b.m.FirstEvent(); first != endOf(4) {
+			if first := b.m.FirstEvent(); first != endOfEntry(4) {
 				t.Errorf("first event %s", first)
 			}
-			events := read(t, b.m.Subscribe(b.m.FirstEvent()), 18)
+			events := readEvents(t, b.m.Subscribe(b.m.FirstEvent()), 18)
 			if events[0].ID.Index != 5 {
 				t.Errorf("begins with %s", events[0].ID)
 			}
@@ -166,10 +166,10 @@ func TestFeed(t *testing.T) {
 			}
 			b.reopen()
 		}
-		b.do(&command.TrimFeed{Through: 2}) // backwards: nothing happens
-		b.do(&command.TrimFeed{Through: math.MaxUint64})
+		b.mustApply(&command.TrimFeed{Through: 2}) // backwards: nothing happens
+		b.mustApply(&command.TrimFeed{Through: math.MaxUint64})
 		b.flush()
-		if got := b.m.FirstEvent(); got != endOf(b.index-1) {
+		if got := b.m.FirstEvent(); got != endOfEntry(b.index-1) {
 			t.Errorf("first event %s, a trim reaches up to the entry before its own", got)
 		}
 		if n := b.m.Stats().FeedBytes; n != 0 {
@@ -178,27 +178,27 @@ func TestFeed(t *testing.T) {
 	})
 	t.Run("the leader is asked to trim when it is over its size", func(t *testing.T) {
 		b := setup(t, Config{})
-		b.configure("event_feed_size", 2000)
-		if _, ok := b.m.FeedToTrim(math.MaxUint64); ok {
+		b.setSetting("event_feed_size", 2000)
+		if _, ok := b.m.FeedTrimIndex(math.MaxUint64); ok {
 			t.Error("an empty feed is to be trimmed")
 		}
 		fill(b, 200)
 		b.flush()
 		size := b.m.Stats().FeedBytes
-		through, ok := b.m.FeedToTrim(math.MaxUint64)
+		through, ok := b.m.FeedTrimIndex(math.MaxUint64)
 		if !ok || through == 0 || through >= b.index {
 			t.Fatalf("through %d, %v; the feed has %d bytes", through, ok, size)
 		}
-		b.do(&command.TrimFeed{Through: through})
+		b.mustApply(&command.TrimFeed{Through: through})
 		b.flush()
 		if n := b.m.Stats().FeedBytes; n > 2000 || n < 1000 {
 			t.Errorf("%d bytes are left", n)
 		}
 		var sum int64
-		if err := b.m.store.lists.QueryRowContext(t.Context(), "SELECT sum(length(doc)) FROM feed").Scan(&sum); err != nil || sum != b.m.Stats().FeedBytes {
+		if err := b.m.store.listPool.QueryRowContext(t.Context(), "SELECT sum(length(doc)) FROM feed").Scan(&sum); err != nil || sum != b.m.Stats().FeedBytes {
 			t.Errorf("the size is kept as %d, and is %d, %v", b.m.Stats().FeedBytes, sum, err)
 		}
-		if _, ok := b.m.FeedToTrim(math.MaxUint64); ok {
+		if _, ok := b.m.FeedTrimIndex(math.MaxUint64); ok {
 			t.Error("it is to be trimmed again")
 		}
 	})
@@ -207,14 +207,17 @@ func TestFeed(t *testing.T) {
 func TestFeed_ofSomeTypes(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
-	changed := func() { b.do(&command.SetQueue{Queue: "q", Paused: true}); b.do(&command.SetQueue{Queue: "q"}) }
+	changed := func() {
+		b.mustApply(&command.SetQueue{Queue: "q", Paused: true})
+		b.mustApply(&command.SetQueue{Queue: "q"})
+	}
 	types := []job.EventType{job.QueuePaused, job.QueueResumed}
-	live := b.m.SubscribeTo(b.m.LastEvent(), types...)
+	live := b.m.SubscribeTypes(b.m.LastEvent(), types...)
 	for range 3 {
 		b.apply(submission(nil), submission(nil))
 		changed()
 	}
-	got := read(t, live, 6)
+	got := readEvents(t, live, 6)
 	for i := range got {
 		if want := types[i%2]; got[i].Type != want {
 			t.Errorf("event %d is %s, want %s", i, got[i].Type, want)
@@ -223,19 +226,19 @@ func TestFeed_ofSomeTypes(t *testing.T) {
 	// The same from the store, and what follows from the ring.
 	b.flush()
 	b.m.ring.reset(b.index)
-	late := b.m.SubscribeTo(job.EventID{}, types...)
-	if again := read(t, late, 6); !reflect.DeepEqual(plain(got), plain(again)) {
+	late := b.m.SubscribeTypes(job.EventID{}, types...)
+	if again := readEvents(t, late, 6); !reflect.DeepEqual(withoutRows(got), withoutRows(again)) {
 		t.Errorf("got %v, want %v", again, got)
 	}
 	b.apply(submission(nil))
 	changed()
-	read(t, late, 2)
+	readEvents(t, late, 2)
 }
 
-func TestSignal(t *testing.T) {
+func TestBroadcaster(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		var s signal
+		var s broadcaster
 		s.broadcast() // nobody listens
 		var woken atomic.Int64
 		for range 5 {
@@ -254,9 +257,9 @@ func TestSignal(t *testing.T) {
 	})
 }
 
-func TestBatchCode(t *testing.T) {
+func TestFeedEntryEncoding(t *testing.T) {
 	t.Parallel()
-	x := &batch{index: 77, time: 123456, events: []job.Event{
+	x := &feedEntry{index: 77, time: 123456, events: []job.Event{
 		{Type: job.JobSubmitted, Job: 5, JobType: "a", Queue: "default", State: job.Pending},
 		{Type: job.JobDispatched, Job: 5, JobType: "a", Queue: "default", State: job.Dispatched, Fence: 77, Attempt: 1, Agent: "g"},
 		{Type: job.JobFailed, Job: 2, JobType: "b", Queue: "default", State: job.Failed, Fence: 9, Attempt: 300, Agent: "g", Detail: "no"},
@@ -282,31 +285,31 @@ func TestBatchCode(t *testing.T) {
 			s.Namespace = job.DefaultNamespace
 		}
 	}
-	doc := appendBatch(nil, x)
-	got, err := decodeBatch(77, doc)
+	doc := appendFeedEntry(nil, x)
+	got, err := decodeFeedEntry(77, doc)
 	if err != nil || !reflect.DeepEqual(got.events, x.events) || got.time != x.time {
 		t.Fatalf("got %+v, %v", got, err)
 	}
 	for n := range doc {
-		if _, err := decodeBatch(77, doc[:n]); err == nil {
+		if _, err := decodeFeedEntry(77, doc[:n]); err == nil {
 			t.Errorf("%d of %d bytes were decoded", n, len(doc))
 		}
 	}
-	if _, err := decodeBatch(77, append(doc, 0)); err == nil {
+	if _, err := decodeFeedEntry(77, append(doc, 0)); err == nil {
 		t.Error("a byte too many was decoded")
 	}
 }
 
-func FuzzDecodeBatch(f *testing.F) {
-	f.Add(appendBatch(nil, &batch{time: 1, events: []job.Event{{Type: job.JobReady, Job: 1, JobType: "a", Queue: "a"}, {Job: 3, Detail: "x"}}}))
-	f.Add(appendBatch(nil, &batch{time: 1, events: []job.Event{{Type: job.QueuePaused, Subject: job.Subject{Namespace: "n", Name: "q", ID: 7}}}}))
+func FuzzDecodeFeedEntry(f *testing.F) {
+	f.Add(appendFeedEntry(nil, &feedEntry{time: 1, events: []job.Event{{Type: job.JobReady, Job: 1, JobType: "a", Queue: "a"}, {Job: 3, Detail: "x"}}}))
+	f.Add(appendFeedEntry(nil, &feedEntry{time: 1, events: []job.Event{{Type: job.QueuePaused, Subject: job.Subject{Namespace: "n", Name: "q", ID: 7}}}}))
 	f.Add([]byte{feedFormat, 0, 0xdd, 0xff, 0xff, 0xff, 0xff})
 	f.Fuzz(func(t *testing.T, doc []byte) {
-		x, err := decodeBatch(1, doc)
+		x, err := decodeFeedEntry(1, doc)
 		if err != nil {
 			return
 		}
-		again, err := decodeBatch(1, appendBatch(nil, x))
+		again, err := decodeFeedEntry(1, appendFeedEntry(nil, x))
 		if err != nil || !reflect.DeepEqual(x, again) {
 			t.Errorf("%+v became %+v, %v", x, again, err)
 		}

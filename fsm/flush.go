@@ -9,56 +9,56 @@ import (
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
-// flush is everything that one transaction writes: the state between two entries,
+// flushBatch is everything that one transaction writes: the state between two entries,
 // as far as it changed since the flush before.
-type flush struct {
-	index, term uint64
-	before      uint64 // the index of the flush before
-	lastTime    job.Time
-	lastID      job.ID
-	lastChunk   int64
-	clusterID   string
-	trimmed     uint64
-	base        uint64
-	digest      Digest
-	conf        configuration
-	marker      *Marker
-	migrate     int
-	young       bool // some jobs have no row yet
+type flushBatch struct {
+	index, term   uint64
+	previousIndex uint64 // the index of the flush before
+	lastTime      job.Time
+	lastID        job.ID
+	lastChunk     int64
+	clusterID     string
+	feedTrimmed   uint64
+	base          uint64
+	digest        Digest
+	conf          raftConfiguration
+	marker        *SnapshotMarker
+	migrateTo     int
+	hasStagedJobs bool // some jobs have no row yet
 
-	kinds    []rowKind // with the rows that they have taken
-	feed     []*batch
+	tables   []stateTable // with the rows that they have taken
+	feed     []*feedEntry
 	requests []requestRow
 	// Rows of requests up to drop are deleted if dropRequests is set.
-	drop         int64
-	dropRequests bool
+	expiredRequestRow int64
+	dropRequests      bool
 
-	doc []byte // buffer
+	buf []byte // buffer
 }
 
-// rows is how many rows are written.
-func (f *flush) rows() int {
+// rowCount is how many rows are written.
+func (f *flushBatch) rowCount() int {
 	n := len(f.feed) + len(f.requests)
-	for _, k := range f.kinds {
-		n += k.taken()
+	for _, k := range f.tables {
+		n += k.takenCount()
 	}
 	return n
 }
 
-// flushReason says what a flush is for, beyond writing what is dirty.
-type flushReason struct {
-	marker *Marker // to store
-	sync   bool    // and fsync
-	force  bool    // even when nothing changed
-	whole  bool    // so that queries find every job
+// flushOptions says what a flush is for, beyond writing what is dirty.
+type flushOptions struct {
+	marker  *SnapshotMarker // to store
+	sync    bool            // and fsync
+	force   bool            // even when nothing changed
+	allRows bool            // so that queries find every job
 }
 
-// With more than busyRows changed rows a second there are busyFlush between two flushes: most
+// With more than busyRowsPerSecond changed rows a second there are busyFlushInterval between two flushes: most
 // jobs end before the next one then, and are written once instead of three times. Who must
 // see everything calls Flush.
 const (
-	busyRows  = 3000
-	busyFlush = 500 * time.Millisecond
+	busyRowsPerSecond = 3000
+	busyFlushInterval = 500 * time.Millisecond
 )
 
 // Run writes what apply changes to SQLite until ctx ends, then once more with
@@ -69,29 +69,29 @@ func (m *Machine) Run(ctx context.Context) error {
 	defer pace.Stop()
 	for {
 		if m.flushed.Load() < m.stored.Load() { // young jobs are left
-			m.nudge(0)
+			m.wakeFlusher(0)
 		}
 		select {
 		case <-ctx.Done():
-			return m.flushNow(flushReason{sync: true, force: true, whole: true})
-		case <-m.dead:
-			return m.failed()
+			return m.flushNow(flushOptions{sync: true, force: true, allRows: true})
+		case <-m.stopped:
+			return m.fatalError()
 		case <-m.wake:
 		}
 		start := time.Now()
-		if err := m.flushNow(flushReason{}); err != nil {
+		if err := m.flushNow(flushOptions{}); err != nil {
 			return err
 		}
 		every := m.cfg.FlushEvery
 		if m.busy.Load() {
-			every = max(every, busyFlush)
+			every = max(every, busyFlushInterval)
 		}
 		pace.Reset(max(0, every-time.Since(start)))
 		select {
 		case <-ctx.Done():
-		case <-m.dead:
+		case <-m.stopped:
 		case <-pace.C:
-		case <-m.urgent:
+		case <-m.wakeUrgent:
 		}
 	}
 }
@@ -100,14 +100,14 @@ func (m *Machine) Run(ctx context.Context) error {
 func (m *Machine) Flush(context.Context) error {
 	index := m.applied.Load()
 	if m.flushed.Load() >= index {
-		return m.failed()
+		return m.fatalError()
 	}
 	m.flushMu.Lock()
 	defer m.flushMu.Unlock()
 	if m.flushed.Load() >= index {
-		return m.failed() // the flush that was under way had it
+		return m.fatalError() // the flush that was under way had it
 	}
-	return m.flushLocked(flushReason{whole: true})
+	return m.flushLocked(flushOptions{allRows: true})
 }
 
 // WaitFlushed blocks until queries see everything that was applied before the call. Unlike Flush
@@ -122,8 +122,8 @@ func (m *Machine) WaitFlushed(ctx context.Context) error {
 		}
 		select {
 		case <-flushed:
-		case <-m.dead:
-			return m.failed()
+		case <-m.stopped:
+			return m.fatalError()
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -134,55 +134,55 @@ func (m *Machine) WaitFlushed(ctx context.Context) error {
 func (m *Machine) Flushing() bool { return m.writing.Load() }
 
 // flushNow writes what is dirty now. It waits for a flush under way.
-func (m *Machine) flushNow(why flushReason) error {
+func (m *Machine) flushNow(why flushOptions) error {
 	m.flushMu.Lock()
 	defer m.flushMu.Unlock()
 	return m.flushLocked(why)
 }
 
-func (m *Machine) flushLocked(why flushReason) error {
-	if err := m.failed(); err != nil {
+func (m *Machine) flushLocked(why flushOptions) error {
+	if err := m.fatalError(); err != nil {
 		return err
 	}
 	start := time.Now()
-	f := &m.pending
-	if !m.take(f, why) {
+	f := &m.flushBuf
+	if !m.collectDirty(f, why) {
 		return nil
 	}
-	m.busy.Store(float64(f.rows()) > busyRows*start.Sub(m.last).Seconds())
-	m.last = start
+	m.busy.Store(float64(f.rowCount()) > busyRowsPerSecond*start.Sub(m.lastFlush).Seconds())
+	m.lastFlush = start
 	m.writing.Store(true)
-	if f.migrate != 0 { // readers ask for the columns that there are
-		m.gate.Lock()
-		defer m.gate.Unlock()
+	if f.migrateTo != 0 { // readers ask for the columns that there are
+		m.swapMu.Lock()
+		defer m.swapMu.Unlock()
 	}
 	var feedBytes int64
 	err := m.store.conn.Raw(func(any) (err error) {
 		if err := m.store.paceCheckpoints(m.busy.Load()); err != nil {
 			return err
 		}
-		feedBytes, err = m.store.write(f, m.feedSize.Load(), why.sync, m.cfg.migrations)
+		feedBytes, err = m.store.writeFlush(f, m.feedSize.Load(), why.sync, m.cfg.migrations)
 		return err
 	})
 	m.writing.Store(false)
 	if err != nil {
-		err = fmt.Errorf("flush up to log index %d: %w", f.index, explain(m.store.path, err))
+		err = fmt.Errorf("flush up to log index %d: %w", f.index, explainError(m.store.path, err))
 		m.fail(err)
 		m.log.Error("the database can't be written; this node stops", obs.Err(err))
 		return err
 	}
-	if f.migrate != 0 {
-		m.schema.Store(int64(f.migrate))
+	if f.migrateTo != 0 {
+		m.schema.Store(int64(f.migrateTo))
 	}
-	m.wrote(f, feedBytes, why)
-	m.metrics.flushed(f.rows(), time.Since(start))
+	m.finishFlush(f, feedBytes, why)
+	m.metrics.observeFlush(f.rowCount(), time.Since(start))
 	f.release()
 	return nil
 }
 
-// take collects what is dirty, between two entries. It reports whether there is
+// collectDirty collects what is dirty, between two entries. It reports whether there is
 // anything to write.
-func (m *Machine) take(f *flush, why flushReason) bool {
+func (m *Machine) collectDirty(f *flushBatch, why flushOptions) bool {
 	m.applyMu.Lock()
 	defer m.applyMu.Unlock()
 	s := m.state
@@ -190,66 +190,66 @@ func (m *Machine) take(f *flush, why flushReason) bool {
 		m.marker = *why.marker
 		if why.marker.Index > s.index {
 			// Entries that never reach apply, such as a barrier, move the log too.
-			m.moveTo(why.marker.Index, max(s.term, why.marker.Term))
+			m.setPosition(why.marker.Index, max(s.term, why.marker.Term))
 		}
-		m.configure(m.marker)
+		m.adoptConfiguration(m.marker)
 	}
-	if s.index == m.stored.Load() && s.migrate == 0 && !why.force && !s.jobs.young {
+	if s.index == m.stored.Load() && s.pendingMigration == 0 && !why.force && !s.jobs.hasStaged {
 		return false
 	}
 	select {
-	case <-m.urgent: // it was about these rows, and another flush at once would write the young ones
+	case <-m.wakeUrgent: // it was about these rows, and another flush at once would write the young ones
 	default:
 	}
 	f.index, f.term, f.lastTime = s.index, s.term, s.lastTime
-	f.before = m.stored.Load()
-	f.lastID, f.lastChunk, f.clusterID, f.trimmed = s.lastID, s.lastChunk, s.clusterID, s.trimmed
-	f.conf, f.digest, f.base = s.conf, s.digest, s.inForce.RestoreIndex
-	f.marker, f.migrate = why.marker, s.migrate
-	s.migrate = 0
-	f.kinds = s.rows
-	s.jobs.whole = why.whole || !m.busy.Load() || s.schema < schemaYoung
-	for _, k := range f.kinds {
-		k.take()
+	f.previousIndex = m.stored.Load()
+	f.lastID, f.lastChunk, f.clusterID, f.feedTrimmed = s.lastID, s.lastChunkID, s.clusterID, s.feedTrimmed
+	f.conf, f.digest, f.base = s.raftConfig, s.digest, s.activeSettings.RestoreIndex
+	f.marker, f.migrateTo = why.marker, s.pendingMigration
+	s.pendingMigration = 0
+	f.tables = s.tables
+	s.jobs.writeAllRows = why.allRows || !m.busy.Load() || s.schema < schemaStagedJobs
+	for _, k := range f.tables {
+		k.takeDirty()
 	}
-	f.young = s.jobs.young
-	s.jobs.seen = s.lastID
-	f.feed, s.feed, s.feedSize = s.feed, f.feed[:0], 0
+	f.hasStagedJobs = s.jobs.hasStaged
+	s.jobs.lastFlushedID = s.lastID
+	f.feed, s.unflushedFeed, s.unflushedFeedBytes = s.unflushedFeed, f.feed[:0], 0
 	f.requests, s.requests.pending = s.requests.pending, f.requests[:0]
-	f.drop, f.dropRequests = s.requests.drop, s.requests.drop != s.requests.dropped
-	s.requests.dropped = f.drop
+	f.expiredRequestRow, f.dropRequests = s.requests.expiredThrough, s.requests.expiredThrough != s.requests.deletedThrough
+	s.requests.deletedThrough = f.expiredRequestRow
 	return true
 }
 
-// wrote tells everybody that SQLite has what the flush held.
-func (m *Machine) wrote(f *flush, feedBytes int64, why flushReason) {
+// finishFlush tells everybody that SQLite has what the flush held.
+func (m *Machine) finishFlush(f *flushBatch, feedBytes int64, why flushOptions) {
 	m.feedSize.Store(feedBytes)
 	m.stored.Store(f.index)
-	if f.young {
-		m.flushed.Store(f.before) // what was young then has rows now
+	if f.hasStagedJobs {
+		m.flushed.Store(f.previousIndex) // what was young then has rows now
 	} else {
 		m.flushed.Store(f.index)
 	}
 	if why.sync {
 		m.synced.Store(f.index)
 	}
-	for _, k := range f.kinds {
-		k.wrote()
+	for _, k := range f.tables {
+		k.markFlushed()
 	}
 	m.applyMu.Lock()
-	m.state.requests.flushed(f.index)
+	m.state.requests.markFlushed(f.index)
 	m.applyMu.Unlock()
 	m.flushDone.broadcast()
 }
 
 // release lets go of rows, and keeps the room.
-func (f *flush) release() {
-	for _, k := range f.kinds {
-		k.forget()
+func (f *flushBatch) release() {
+	for _, k := range f.tables {
+		k.releaseTaken()
 	}
 	clear(f.feed)
 	clear(f.requests)
-	if cap(f.doc) > 1<<20 {
-		f.doc = nil
+	if cap(f.buf) > 1<<20 {
+		f.buf = nil
 	}
 }

@@ -10,15 +10,15 @@ import (
 	"github.com/tinylib/msgp/msgp"
 )
 
-// write writes a flush in one transaction and returns the size of the feed after
+// writeFlush writes a flush in one transaction and returns the size of the feed after
 // it. It runs inside the connection's Raw.
-func (s *store) write(f *flush, feedBytes int64, sync bool, list []migration) (_ int64, err error) {
+func (s *store) writeFlush(f *flushBatch, feedBytes int64, sync bool, list []migration) (_ int64, err error) {
 	if sync {
-		if err := s.synchronous("FULL"); err != nil {
+		if err := s.setSynchronous("FULL"); err != nil {
 			return 0, err
 		}
 		defer func() {
-			if e := s.synchronous("NORMAL"); err == nil {
+			if e := s.setSynchronous("NORMAL"); err == nil {
 				err = e
 			}
 		}()
@@ -26,14 +26,14 @@ func (s *store) write(f *flush, feedBytes int64, sync bool, list []migration) (_
 	if err := s.stmts.begin.exec(); err != nil {
 		return 0, err
 	}
-	if f.migrate > s.version {
+	if f.migrateTo > s.version {
 		// Rows may need the new tables and columns.
-		if err = migrateTo(s.execRaw, list, s.version, f.migrate); err == nil {
-			err = s.stmts.prepareJobs(context.Background(), s.raw, f.migrate)
+		if err = migrateTo(s.execRaw, list, s.version, f.migrateTo); err == nil {
+			err = s.stmts.prepareJobs(context.Background(), s.raw, f.migrateTo)
 		}
 	}
 	if err == nil {
-		feedBytes, err = s.writeRows(f, feedBytes)
+		feedBytes, err = s.writeFlushRows(f, feedBytes)
 	}
 	if err == nil {
 		err = s.stmts.commit.exec()
@@ -42,26 +42,26 @@ func (s *store) write(f *flush, feedBytes int64, sync bool, list []migration) (_
 		_ = s.stmts.rollback.exec() // SQLite may have done so itself
 		return 0, err
 	}
-	if f.migrate > s.version {
-		s.version = f.migrate
+	if f.migrateTo > s.version {
+		s.version = f.migrateTo
 	}
-	s.upgraded()
+	s.publishSchemaVersion()
 	if s.segments.rewritten {
 		s.segments.rewritten = false
-		s.unpacked.clear()
+		s.blockCache.clear()
 	}
 	return feedBytes, nil
 }
 
-// upgraded notes what tables and columns there are, for those who read.
-func (s *store) upgraded() {
-	s.segmented.Store(s.version >= schemaSegments)
+// publishSchemaVersion notes what tables and columns there are, for those who read.
+func (s *store) publishSchemaVersion() {
+	s.hasSegments.Store(s.version >= schemaSegments)
 }
 
-// synchronous sets what a commit waits for. SQLite does that when it compiles the
+// setSynchronous sets what a commit waits for. SQLite does that when it compiles the
 // PRAGMA, not when it runs it: as a prepared statement it would do nothing. It runs
 // inside the connection's Raw.
-func (s *store) synchronous(level string) error { return s.execRaw("PRAGMA synchronous = " + level) }
+func (s *store) setSynchronous(level string) error { return s.execRaw("PRAGMA synchronous = " + level) }
 
 // execRaw runs SQL, also several statements, inside the connection's Raw.
 func (s *store) execRaw(query string) error {
@@ -103,8 +103,8 @@ func (s *store) queryRaw(query string, args []int64, f func([]driver.Value) erro
 	return err
 }
 
-// feedSum is the size of what a trim drops.
-func (s *store) feedSum(through uint64) (n int64, err error) {
+// feedBytesThrough is the size of what a trim drops.
+func (s *store) feedBytesThrough(through uint64) (n int64, err error) {
 	err = s.queryRaw(sqlFeedSum, []int64{int64(through)}, func(row []driver.Value) error { //nolint:gosec // a log index
 		n, _ = row[0].(int64)
 		return nil
@@ -112,14 +112,14 @@ func (s *store) feedSum(through uint64) (n int64, err error) {
 	return n, err
 }
 
-func (s *store) writeRows(f *flush, feedBytes int64) (int64, error) {
-	for _, k := range f.kinds {
+func (s *store) writeFlushRows(f *flushBatch, feedBytes int64) (int64, error) {
+	for _, k := range f.tables {
 		if err := k.write(s, f); err != nil {
 			return 0, err
 		}
 	}
-	if f.rows() < quietFlush && s.segments.put != nil {
-		if err := s.packOne(f.lastID); err != nil {
+	if f.rowCount() < maxRowsForCompaction && s.segments.put != nil {
+		if err := s.compactOneRange(f.lastID); err != nil {
 			return 0, err
 		}
 	}
@@ -128,7 +128,7 @@ func (s *store) writeRows(f *flush, feedBytes int64) (int64, error) {
 		return 0, err
 	}
 	if m := f.marker; m != nil {
-		if err := s.stmts.putMarker.exec(int64(m.Index), int64(m.Term), int64(m.ConfigurationIndex), sealCopy(m.Configuration)); err != nil { //nolint:gosec // log indexes
+		if err := s.stmts.putMarker.exec(int64(m.Index), int64(m.Term), int64(m.ConfigurationIndex), copyWithChecksum(m.Configuration)); err != nil { //nolint:gosec // log indexes
 			return 0, err
 		}
 	}
@@ -137,49 +137,49 @@ func (s *store) writeRows(f *flush, feedBytes int64) (int64, error) {
 	}
 	next := s.stamp.next()
 	err = s.stmts.putMeta.exec(int64(f.index), int64(f.term), int64(f.lastTime), int64(f.lastID), f.lastChunk, f.clusterID, //nolint:gosec // log indexes
-		int64(f.trimmed), feedBytes, int64(f.conf.index), sealCopy(f.conf.data), next[:]) //nolint:gosec // log indexes
+		int64(f.feedTrimmed), feedBytes, int64(f.conf.index), copyWithChecksum(f.conf.data), next[:]) //nolint:gosec // log indexes
 	s.stamp = next // after an error the machine is at its end
 	return feedBytes, err
 }
 
 // encode encodes a document into the flush's buffer, which the next one reuses.
-func (f *flush) encode(v msgp.Marshaler) ([]byte, error) {
-	doc, err := v.MarshalMsg(f.doc[:0])
+func (f *flushBatch) encode(v msgp.Marshaler) ([]byte, error) {
+	doc, err := v.MarshalMsg(f.buf[:0])
 	if err != nil {
 		return nil, err
 	}
-	f.doc = seal(doc)
-	return f.doc, nil
+	f.buf = appendChecksum(doc)
+	return f.buf, nil
 }
 
-func (s *store) writeFeed(f *flush, size int64) (int64, error) {
+func (s *store) writeFeed(f *flushBatch, size int64) (int64, error) {
 	for _, x := range f.feed {
-		f.doc = seal(appendBatch(f.doc[:0], x))
-		size += int64(len(f.doc))
-		if err := s.stmts.putFeed.exec(int64(x.index), f.doc); err != nil { //nolint:gosec // a log index
+		f.buf = appendChecksum(appendFeedEntry(f.buf[:0], x))
+		size += int64(len(f.buf))
+		if err := s.stmts.putFeed.exec(int64(x.index), f.buf); err != nil { //nolint:gosec // a log index
 			return 0, err
 		}
 	}
 	// A recovery hides the stored events but keeps them until the next trim: see SubscribeStored.
-	if f.trimmed > max(s.trimmed, f.base) {
-		gone, err := s.feedSum(f.trimmed)
+	if f.feedTrimmed > max(s.feedTrimmed, f.base) {
+		gone, err := s.feedBytesThrough(f.feedTrimmed)
 		if err != nil {
 			return 0, err
 		}
-		if err := s.stmts.trimFeed.exec(int64(f.trimmed)); err != nil { //nolint:gosec // a log index
+		if err := s.stmts.trimFeed.exec(int64(f.feedTrimmed)); err != nil { //nolint:gosec // a log index
 			return 0, err
 		}
 		size -= gone
-		s.trimmed = f.trimmed
+		s.feedTrimmed = f.feedTrimmed
 	}
 	for i := range f.requests {
-		f.doc = seal(append(f.doc[:0], f.requests[i].doc...))
-		if err := s.stmts.putRequests.exec(f.requests[i].row, f.doc); err != nil {
+		f.buf = appendChecksum(append(f.buf[:0], f.requests[i].doc...))
+		if err := s.stmts.putRequests.exec(f.requests[i].row, f.buf); err != nil {
 			return 0, err
 		}
 	}
 	if f.dropRequests {
-		if err := s.stmts.trimRequests.exec(f.drop); err != nil {
+		if err := s.stmts.trimRequests.exec(f.expiredRequestRow); err != nil {
 			return 0, err
 		}
 	}

@@ -15,34 +15,34 @@ import (
 	"github.com/orrery-io/orrery/internal/remedy"
 )
 
-// generations is the folder with the databases: gen-N/state.db, and CURRENT that
+// generation is the folder with the databases: gen-N/state.db, and CURRENT that
 // names the generation in use. A received snapshot becomes the next generation,
 // and CURRENT is renamed over atomically. Renaming the file itself would put it
 // beside the old one's -wal, and SQLite would show the old content.
-type generations struct {
-	folder string
-	number int
-	fresh  bool // CURRENT has not been written yet
+type generation struct {
+	dir         string
+	number      int
+	uncommitted bool // CURRENT has not been written yet
 }
 
 const (
-	currentFile  = "CURRENT"
-	databaseFile = "state.db"
-	genPrefix    = "gen-"
+	currentFile      = "CURRENT"
+	databaseFile     = "state.db"
+	generationPrefix = "gen-"
 )
 
-func (g generations) name() string { return genPrefix + strconv.Itoa(g.number) }
-func (g generations) path() string { return filepath.Join(g.folder, g.name(), databaseFile) }
+func (g generation) name() string { return generationPrefix + strconv.Itoa(g.number) }
+func (g generation) path() string { return filepath.Join(g.dir, g.name(), databaseFile) }
 
-// openGenerations finds the generation in use, or prepares the first one in an
+// openCurrentGeneration finds the generation in use, or prepares the first one in an
 // empty folder.
-func openGenerations(folder string) (generations, error) {
-	g := generations{folder: folder}
+func openCurrentGeneration(folder string) (generation, error) {
+	g := generation{dir: folder}
 	if err := durable.MkdirAll(folder); err != nil {
 		return g, job.Errorf(job.Unavailable, "data_unreadable",
-			"the directory %s cannot be created (%s); make the data directory writable for the user that runs this node, and move aside any file of that name", folder, pathReason(err))
+			"the directory %s cannot be created (%s); make the data directory writable for the user that runs this node, and move aside any file of that name", folder, pathErrorReason(err))
 	}
-	found, err := g.list()
+	found, err := g.listNumbers()
 	if err != nil {
 		return g, err
 	}
@@ -53,13 +53,13 @@ func openGenerations(folder string) (generations, error) {
 			return g, job.Errorf(job.Unavailable, "current_missing",
 				"the file %s is missing; %s", filepath.Join(folder, currentFile), g.currentRemedy(found))
 		}
-		g.number, g.fresh = 1, true
+		g.number, g.uncommitted = 1, true
 		return g, durable.MkdirAll(filepath.Join(folder, g.name()))
 	case err != nil:
 		return g, job.Errorf(job.Unavailable, "data_unreadable",
-			"the file %s cannot be read (%s); make the data folder readable for the user that runs this node", filepath.Join(folder, currentFile), pathReason(err))
+			"the file %s cannot be read (%s); make the data folder readable for the user that runs this node", filepath.Join(folder, currentFile), pathErrorReason(err))
 	}
-	if g.number = genNumber(strings.TrimSpace(string(current))); g.number == 0 {
+	if g.number = parseGeneration(strings.TrimSpace(string(current))); g.number == 0 {
 		return g, job.Errorf(job.Unavailable, "current_damaged",
 			"the file %s holds %.40q instead of the name of a gen- directory; %s", filepath.Join(folder, currentFile), current, g.currentRemedy(found))
 	}
@@ -72,25 +72,25 @@ func openGenerations(folder string) (generations, error) {
 
 // currentRemedy returns the advice for a CURRENT file that names no database: point it to the
 // newest generation that has one.
-func (g generations) currentRemedy(found []int) string {
+func (g generation) currentRemedy(found []int) string {
 	for _, g.number = range slices.Backward(found) {
 		if _, err := os.Stat(g.path()); err == nil {
-			return fmt.Sprintf("write %s into %s and try again", g.name(), filepath.Join(g.folder, currentFile))
+			return fmt.Sprintf("write %s into %s and try again", g.name(), filepath.Join(g.dir, currentFile))
 		}
 	}
 	return remedy.LostDatabase
 }
 
-// list returns the numbers of the gen- folders.
-func (g generations) list() ([]int, error) {
-	entries, err := os.ReadDir(g.folder)
+// listNumbers returns the numbers of the gen- folders.
+func (g generation) listNumbers() ([]int, error) {
+	entries, err := os.ReadDir(g.dir)
 	if err != nil {
 		return nil, job.Errorf(job.Unavailable, "data_unreadable",
-			"the folder %s cannot be read (%s); make it readable for the user that runs this node", g.folder, pathReason(err))
+			"the folder %s cannot be read (%s); make it readable for the user that runs this node", g.dir, pathErrorReason(err))
 	}
 	var found []int
 	for _, e := range entries {
-		if n := genNumber(e.Name()); n > 0 && e.IsDir() {
+		if n := parseGeneration(e.Name()); n > 0 && e.IsDir() {
 			found = append(found, n)
 		}
 	}
@@ -98,9 +98,9 @@ func (g generations) list() ([]int, error) {
 	return found, nil
 }
 
-// genNumber is N for "gen-N", 0 for everything else.
-func genNumber(name string) int {
-	text, ok := strings.CutPrefix(name, genPrefix)
+// parseGeneration is N for "gen-N", 0 for everything else.
+func parseGeneration(name string) int {
+	text, ok := strings.CutPrefix(name, generationPrefix)
 	n, err := strconv.Atoi(text)
 	if !ok || err != nil || n < 1 || strconv.Itoa(n) != text {
 		return 0
@@ -108,21 +108,21 @@ func genNumber(name string) int {
 	return n
 }
 
-// clean deletes what an interrupted Install left. The one in use has been opened.
-func (g generations) clean() error {
-	found, err := g.list()
+// removeLeftovers deletes what an interrupted Install left. The one in use has been opened.
+func (g generation) removeLeftovers() error {
+	found, err := g.listNumbers()
 	if err != nil {
 		return err
 	}
 	return g.removeOthers(found)
 }
 
-func (g generations) removeOthers(found []int) error {
+func (g generation) removeOthers(found []int) error {
 	for _, n := range found {
 		if n == g.number {
 			continue
 		}
-		if err := os.RemoveAll(filepath.Join(g.folder, genPrefix+strconv.Itoa(n))); err != nil {
+		if err := os.RemoveAll(filepath.Join(g.dir, generationPrefix+strconv.Itoa(n))); err != nil {
 			return fmt.Errorf("remove old generation: %w", err)
 		}
 	}
@@ -131,9 +131,9 @@ func (g generations) removeOthers(found []int) error {
 
 // adopt moves a database file into the next generation, and returns that. It is
 // not in use before commit.
-func (g generations) adopt(file string) (generations, error) {
-	next := generations{folder: g.folder, number: g.number + 1}
-	folder := filepath.Join(next.folder, next.name())
+func (g generation) adopt(file string) (generation, error) {
+	next := generation{dir: g.dir, number: g.number + 1}
+	folder := filepath.Join(next.dir, next.name())
 	if err := os.RemoveAll(folder); err != nil {
 		return next, err
 	}
@@ -143,12 +143,12 @@ func (g generations) adopt(file string) (generations, error) {
 	if err := os.Rename(file, next.path()); err != nil {
 		return next, err
 	}
-	return next, errors.Join(syncPath(next.path()), syncPath(folder), syncPath(next.folder))
+	return next, errors.Join(syncPath(next.path()), syncPath(folder), syncPath(next.dir))
 }
 
 // commit makes g the generation in use, whatever happens afterwards.
-func (g *generations) commit() error {
-	current := filepath.Join(g.folder, currentFile)
+func (g *generation) commit() error {
+	current := filepath.Join(g.dir, currentFile)
 	f, err := os.OpenFile(current+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
@@ -160,8 +160,8 @@ func (g *generations) commit() error {
 	if err := os.Rename(current+".new", current); err != nil {
 		return err
 	}
-	g.fresh = false
-	return syncPath(g.folder)
+	g.uncommitted = false
+	return syncPath(g.dir)
 }
 
 // syncPath flushes a file or folder to the disk.
@@ -176,7 +176,7 @@ func syncPath(path string) error {
 // pinFiles adds the files of the generation in use to Config.Pins.
 func (m *Machine) pinFiles() {
 	db := m.dir.path()
-	m.cfg.Pins.Set("database", db, db+"-wal", db+"-shm", filepath.Join(m.dir.folder, currentFile))
+	m.cfg.Pins.Set("database", db, db+"-wal", db+"-shm", filepath.Join(m.dir.dir, currentFile))
 }
 
 // unpinFiles must be called before the generation in use changes.

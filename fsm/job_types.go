@@ -10,21 +10,21 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-func typeWeight(t *job.Type) int {
+func jobTypeSize(t *job.Type) int {
 	return 500 + t.Msgsize() + 48*len(t.Errors)
 }
 
 // Type returns what is said of a type of jobs, nil when that is nothing.
 func (m *Machine) Type(key job.Key) *job.Type {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	return m.state.typeOf(key)
 }
 
 // Types returns all types of jobs of which something is said, in the order of their keys.
 func (m *Machine) Types() []*job.Type {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	var list []*job.Type
 	m.state.types.Each(func(_ job.Key, t *job.Type) { list = append(list, t) })
 	slices.SortFunc(list, func(a, b *job.Type) int { return a.Key().Compare(b.Key()) })
@@ -45,10 +45,10 @@ func (s *state) typePaused(j *job.Job) bool {
 	return t != nil && t.Paused
 }
 
-// typeWhen reads a type for a command that changes it, nil when nothing is said of it; the
+// typeIfMatch reads a type for a command that changes it, nil when nothing is said of it; the
 // error is a refusal when the condition does not hold.
-func (a *apply) typeWhen(name string, when command.Condition) (*job.Type, error) {
-	t := a.typeOf(a.named(name))
+func (a *entryApplier) typeIfMatch(name string, when command.Condition) (*job.Type, error) {
+	t := a.typeOf(a.namespacedKey(name))
 	rev := uint64(0)
 	if t != nil {
 		rev = t.Rev
@@ -57,27 +57,27 @@ func (a *apply) typeWhen(name string, when command.Condition) (*job.Type, error)
 	case when.Holds(rev):
 		return t, nil
 	case t == nil:
-		return nil, refuse(UnknownType(name))
+		return nil, reject(ErrNoType(name))
 	default:
-		return nil, refuse(job.Errorf(job.Conflict, "revision_conflict", "type %s was changed meanwhile, its revision is %d", name, rev).
+		return nil, reject(job.Errorf(job.Conflict, "revision_conflict", "type %s was changed meanwhile, its revision is %d", name, rev).
 			WithHint("read it again, and repeat your change on what it is now"))
 	}
 }
 
-// UnknownType says that nothing is said of a type of jobs.
-func UnknownType(name string) *job.Error {
+// ErrNoType says that nothing is said of a type of jobs.
+func ErrNoType(name string) *job.Error {
 	e := *job.ErrTypeNotFound
 	e.Message = fmt.Sprintf("nothing is said of the type of jobs %q", name)
 	return &e
 }
 
 // setType gives a type a definition.
-func (a *apply) setType(c *command.SetType, r *command.Result) error {
-	old, err := a.typeWhen(c.Name, c.When)
+func (a *entryApplier) setType(c *command.SetType, r *command.Result) error {
+	old, err := a.typeIfMatch(c.Name, c.Precondition)
 	if err != nil {
 		return err
 	}
-	next, what := a.nextType(c.Name, old), "changed"
+	next, what := a.newTypeVersion(c.Name, old), "changed"
 	r.Existing = old != nil
 	if old == nil {
 		what = "created"
@@ -90,8 +90,8 @@ func (a *apply) setType(c *command.SetType, r *command.Result) error {
 	return nil
 }
 
-// nextType is a version of a type that is not stored yet, of one that old is or of a new one.
-func (a *apply) nextType(name string, old *job.Type) *job.Type {
+// newTypeVersion is a version of a type that is not stored yet, of one that old is or of a new one.
+func (a *entryApplier) newTypeVersion(name string, old *job.Type) *job.Type {
 	next := &job.Type{Namespace: a.namespace, Name: name, CreatedAt: a.now}
 	if old != nil {
 		*next = *old
@@ -101,10 +101,10 @@ func (a *apply) nextType(name string, old *job.Type) *job.Type {
 }
 
 // deleteType forgets what was said of a type.
-func (a *apply) deleteType(c *command.DeleteType) error {
-	when := c.When
+func (a *entryApplier) deleteType(c *command.DeleteType) error {
+	when := c.Precondition
 	when.Exists = true
-	old, err := a.typeWhen(c.Name, when)
+	old, err := a.typeIfMatch(c.Name, when)
 	if err != nil {
 		return err
 	}
@@ -114,17 +114,17 @@ func (a *apply) deleteType(c *command.DeleteType) error {
 }
 
 // pauseType pauses or resumes a type.
-func (a *apply) pauseType(c *command.PauseType) error {
-	when := c.When
+func (a *entryApplier) pauseType(c *command.PauseType) error {
+	when := c.Precondition
 	when.Exists = when.Exists || !c.Paused
-	old, err := a.typeWhen(c.Name, when)
+	old, err := a.typeIfMatch(c.Name, when)
 	if err != nil {
 		return err
 	}
 	if !c.Paused && (!old.Paused || c.Until != 0 && c.Until != old.PausedUntil) {
 		return nil
 	}
-	next, event := a.nextType(c.Name, old), job.TypeResumed
+	next, event := a.newTypeVersion(c.Name, old), job.TypeResumed
 	next.Paused, next.PauseReason, next.PausedUntil, next.PausedBy = c.Paused, c.Reason, c.Until, a.actor
 	if c.Paused {
 		event = job.TypePaused
@@ -139,12 +139,12 @@ func (a *apply) pauseType(c *command.PauseType) error {
 	return nil
 }
 
-// readTypes reads the types of a backup.
-func (c *crossCheck) readTypes(ctx context.Context, s *contents) error {
+// checkTypes reads the types of a backup.
+func (c *consistencyChecker) checkTypes(ctx context.Context, s *dbView) error {
 	if s.version < schemaPolicies {
 		return nil
 	}
-	return named(ctx, s, "SELECT name, doc FROM types", func(key job.Key, x *job.Type) error {
+	return eachNamedDoc(ctx, s, "SELECT name, doc FROM types", func(key job.Key, x *job.Type) error {
 		switch d := x.Defaults; {
 		case x.Key() != key:
 			return fmt.Errorf("type %.40q has another name", key)
@@ -155,8 +155,8 @@ func (c *crossCheck) readTypes(ctx context.Context, s *contents) error {
 		case x.Rev > c.index:
 			return fmt.Errorf("type %.40q was changed after the backup was made", key)
 		}
-		problem := cmp.Or(invalidInput(x.Validate()), when(job.ValidateName(x.Name) != "", problemName),
-			when(!areTimes(x.CreatedAt, x.UpdatedAt, x.PausedAt, x.PausedUntil), problemTimestamp))
+		problem := cmp.Or(validationProblem(x.Validate()), problemIf(job.ValidateName(x.Name) != "", problemName),
+			problemIf(!validTimes(x.CreatedAt, x.UpdatedAt, x.PausedAt, x.PausedUntil), problemTimestamp))
 		c.reportKey("type", key, problem, "replace it with `orrery type apply`, or delete it with `orrery type rm`")
 		return nil
 	})

@@ -11,75 +11,75 @@ func TestTypes(t *testing.T) {
 	t.Parallel()
 	b := setupNewest(t)
 	set := &command.SetType{Name: "email.send", Spec: job.TypeSpec{Description: "mail", Schema: job.JSON(`{"type":"object"}`)}}
-	if r := b.do(set); r.Existing {
+	if r := b.mustApply(set); r.Existing {
 		t.Error("it was there")
 	}
 	row := b.m.Type("email.send")
 	if row == nil || row.Description != "mail" || row.Rev != b.index || row.CreatedAt != b.now {
 		t.Fatalf("%+v", row)
 	}
-	if r := b.do(set); !r.Existing || b.m.Type("email.send") != row {
+	if r := b.mustApply(set); !r.Existing || b.m.Type("email.send") != row {
 		t.Error("the same once more changes it")
 	}
-	set.When = command.Condition{Rev: row.Rev + 1}
-	b.refused(set, "revision_conflict")
-	set.When = command.Condition{Absent: true}
-	b.refused(set, "revision_conflict")
-	b.refused(&command.SetType{Name: "other", When: command.Condition{Exists: true}}, "type_not_found")
+	set.Precondition = command.Condition{Rev: row.Rev + 1}
+	b.mustReject(set, "revision_conflict")
+	set.Precondition = command.Condition{Absent: true}
+	b.mustReject(set, "revision_conflict")
+	b.mustReject(&command.SetType{Name: "other", Precondition: command.Condition{Exists: true}}, "type_not_found")
 
-	b.do(&command.PauseType{Name: "email.send", Paused: true, Reason: "wrong", Until: b.now + 1000})
-	b.do(&command.SetType{Name: "email.send", Spec: job.TypeSpec{Description: "letters"}})
+	b.mustApply(&command.PauseType{Name: "email.send", Paused: true, Reason: "wrong", Until: b.now + 1000})
+	b.mustApply(&command.SetType{Name: "email.send", Spec: job.TypeSpec{Description: "letters"}})
 	b.reopen()
 	if row = b.m.Type("email.send"); !row.Paused || row.PauseReason != "wrong" || row.Description != "letters" || row.PausedUntil == 0 {
 		t.Errorf("described anew and after a restart it is %+v", row)
 	}
-	b.refused(&command.PauseType{Name: "other"}, "type_not_found")
-	b.do(&command.PauseType{Name: "other", Paused: true})
+	b.mustReject(&command.PauseType{Name: "other"}, "type_not_found")
+	b.mustApply(&command.PauseType{Name: "other", Paused: true})
 	if all := b.m.Types(); len(all) != 2 || all[0].Name != "email.send" || !all[1].Paused {
 		t.Errorf("%+v", all)
 	}
-	b.do(&command.DeleteType{Name: "other"})
-	b.refused(&command.DeleteType{Name: "other"}, "type_not_found")
+	b.mustApply(&command.DeleteType{Name: "other"})
+	b.mustReject(&command.DeleteType{Name: "other"}, "type_not_found")
 	if b.m.Type("other") != nil {
 		t.Error("it is still there")
 	}
 
-	b.do(&command.SetNamespace{Name: "team-a"})
-	b.within("team-a", &command.SetType{Name: "email.send"})
+	b.mustApply(&command.SetNamespace{Name: "team-a"})
+	b.inNamespace("team-a", &command.SetType{Name: "email.send"})
 	if b.m.Type("email.send").Description != "letters" {
 		t.Error("a type of another namespace was changed")
 	}
-	b.refused(&command.DeleteNamespace{Name: "team-a"}, "namespace_not_empty")
+	b.mustReject(&command.DeleteNamespace{Name: "team-a"}, "namespace_not_empty")
 }
 
 func TestAPausedTypeIsNotDispatched(t *testing.T) {
 	t.Parallel()
 	b := setupNewest(t)
-	id := b.do(submission(nil)).Job
-	b.do(&command.PauseType{Name: "email.send", Paused: true})
+	id := b.mustApply(submission(nil)).Job
+	b.mustApply(&command.PauseType{Name: "email.send", Paused: true})
 	to := command.Assign{Agent: "a", Session: "s", Node: "n"}
-	b.refused(&command.Dispatch{Job: id, Assign: to}, Held)
+	b.mustReject(&command.Dispatch{Job: id, Assign: to}, CodeHeld)
 	c := submission(nil)
 	c.Assign = &to
-	if r := b.do(c); r.Dispatched {
+	if r := b.mustApply(c); r.Dispatched {
 		t.Error("a submission was dispatched")
 	}
-	b.do(&command.PauseType{Name: "email.send"})
-	b.do(&command.Dispatch{Job: id, Assign: to})
+	b.mustApply(&command.PauseType{Name: "email.send"})
+	b.mustApply(&command.Dispatch{Job: id, Assign: to})
 }
 
 // TestDefaultsOfAType gives a schedule's jobs what their type says, if the schedule doesn't.
 func TestDefaultsOfAType(t *testing.T) {
 	t.Parallel()
 	b := setupNewest(t)
-	s := nightly()
+	s := nightlySchedule()
 	s.Spec.Template.Priority, s.Spec.Template.Omitted = 2, job.FieldQueue|job.FieldTimeout
-	b.do(s)
-	run := func() *job.Job { return b.job(b.do(&command.RunSchedule{Schedule: "nightly"}).Job) }
+	b.mustApply(s)
+	run := func() *job.Job { return b.job(b.mustApply(&command.RunSchedule{Schedule: "nightly"}).Job) }
 	if j := run(); j.Queue != "default" || j.Timeout != 0 {
 		t.Errorf("without a type it is %+v", j.Spec)
 	}
-	b.do(&command.SetType{Name: "email.send", Spec: job.TypeSpec{Defaults: &job.Defaults{Queue: "mail", Priority: new(8), Timeout: job.Minute}}})
+	b.mustApply(&command.SetType{Name: "email.send", Spec: job.TypeSpec{Defaults: &job.Defaults{Queue: "mail", Priority: new(8), Timeout: job.Minute}}})
 	if j := run(); j.Queue != "mail" || j.Timeout != job.Minute || j.Priority != 2 {
 		t.Errorf("it is %+v", j.Spec)
 	}
@@ -88,17 +88,17 @@ func TestDefaultsOfAType(t *testing.T) {
 func TestQueuePausedUntil(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
-	b.refused(&command.SetQueue{Queue: "mail", Paused: true, Until: 5}, "schema_too_old")
-	b.do(&command.Migrate{To: NewestSchema})
+	b.mustReject(&command.SetQueue{Queue: "mail", Paused: true, Until: 5}, "schema_too_old")
+	b.mustApply(&command.Migrate{To: NewestSchema})
 	until := b.now + 1000
-	b.do(&command.SetRetention{Queue: "mail", Retention: &job.Retention{Completed: job.Hour}})
-	b.do(&command.SetQueue{Queue: "mail", Paused: true, Until: until})
-	b.do(&command.SetQueue{Queue: "mail", Until: until + 1})
+	b.mustApply(&command.SetRetention{Queue: "mail", Retention: &job.Retention{Completed: job.Hour}})
+	b.mustApply(&command.SetQueue{Queue: "mail", Paused: true, Until: until})
+	b.mustApply(&command.SetQueue{Queue: "mail", Until: until + 1})
 	b.reopen()
 	if q, err := b.m.Queue("mail"); err != nil || !q.Paused || q.PausedUntil != until || q.Retention.ForState(job.Completed) != job.Hour {
 		t.Errorf("%+v, %v", q, err)
 	}
-	b.do(&command.SetQueue{Queue: "mail", Until: until})
+	b.mustApply(&command.SetQueue{Queue: "mail", Until: until})
 	if q, _ := b.m.Queue("mail"); q.Paused || q.PausedUntil != 0 || q.Retention == nil {
 		t.Errorf("resumed it is %+v", q)
 	}
@@ -108,16 +108,16 @@ func TestSetRetention(t *testing.T) {
 	t.Parallel()
 	b := setupNewest(t)
 	keep := &job.Retention{Failed: job.Day}
-	b.refused(&command.SetRetention{Queue: "mail"}, "queue_not_found")
-	b.refused(&command.SetRetention{Retention: keep}, "default_namespace")
-	b.do(&command.SetNamespace{Name: "team-a"})
-	b.within("team-a", &command.SetRetention{Retention: keep})
-	b.do(&command.SetNamespace{Name: "team-a", Description: "of team A"})
+	b.mustReject(&command.SetRetention{Queue: "mail"}, "queue_not_found")
+	b.mustReject(&command.SetRetention{Retention: keep}, "default_namespace")
+	b.mustApply(&command.SetNamespace{Name: "team-a"})
+	b.inNamespace("team-a", &command.SetRetention{Retention: keep})
+	b.mustApply(&command.SetNamespace{Name: "team-a", Description: "of team A"})
 	b.reopen()
 	if n := b.m.Namespaces()[1]; n.Retention.ForState(job.Failed) != job.Day || n.Description != "of team A" {
 		t.Errorf("%+v", n)
 	}
-	b.within("team-a", &command.SetRetention{Retention: &job.Retention{}})
+	b.inNamespace("team-a", &command.SetRetention{Retention: &job.Retention{}})
 	if n := b.m.Namespaces()[1]; n.Retention != nil {
 		t.Errorf("it still says %+v", n.Retention)
 	}

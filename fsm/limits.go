@@ -14,7 +14,7 @@ import (
 // looked at for a new key.
 const maxLimits = 10_000
 
-func limitWeight(l *job.Limit) int {
+func limitSize(l *job.Limit) int {
 	n := 400 + len(l.Key) + len(l.Description)
 	if l.Paused != nil {
 		n += 100 + len(l.Paused.Reason)
@@ -22,12 +22,12 @@ func limitWeight(l *job.Limit) int {
 	return n
 }
 
-func rateWeight(*rateRow) int { return 200 }
+func rateSize(*rateRow) int { return 200 }
 
 // Limits returns all limits that are declared or paused, by namespace and key.
 func (m *Machine) Limits() []*job.Limit {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	return m.state.allLimits()
 }
 
@@ -40,17 +40,17 @@ func (s *state) allLimits() (list []*job.Limit) {
 // Limit returns a limit that is declared, or paused, by its own key, not by one that fits its
 // pattern.
 func (m *Machine) Limit(id job.Key) (*job.Limit, bool) {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	l, _ := m.state.limits.Peek(id)
 	return l, l != nil
 }
 
-// RateNext returns from when on more may start of what names the key of a rate, in the
+// NextRateStart returns from when on more may start of what names the key of a rate, in the
 // microseconds of the log's clock; zero is at any time.
-func (m *Machine) RateNext(key job.Key) int64 {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+func (m *Machine) NextRateStart(key job.Key) int64 {
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	if r, _ := m.state.rates.Peek(key); r != nil {
 		return r.Next
 	}
@@ -59,15 +59,15 @@ func (m *Machine) RateNext(key job.Key) int64 {
 
 // HasRatesBefore reports whether command.ForgetRates would find something.
 func (m *Machine) HasRatesBefore(next int64) (found bool) {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	m.state.rates.Each(func(_ job.Key, r *rateRow) { found = found || r.Next < next })
 	return found
 }
 
-// charge notes that something has started that names the key of a rate. Nodes of a version
+// chargeRate notes that something has started that names the key of a rate. Nodes of a version
 // before that schema pass over it.
-func (a *apply) charge(m command.RateMark) {
+func (a *entryApplier) chargeRate(m command.RateCharge) {
 	if a.schema < schemaPolicies {
 		return
 	}
@@ -77,24 +77,24 @@ func (a *apply) charge(m command.RateMark) {
 	}
 }
 
-// forgetRates removes rows that bound nothing any more.
-func (a *apply) forgetRates(c *command.ForgetRates) error {
-	forget(a.rates, func(r *rateRow) bool { return r.Next < c.Before })
+// pruneRates removes rows that bound nothing any more.
+func (a *entryApplier) pruneRates(c *command.ForgetRates) error {
+	removeWhere(a.rates, func(r *rateRow) bool { return r.Next < c.Before })
 	return nil
 }
 
 // setLimit declares a limit, or changes it.
-func (a *apply) setLimit(c *command.SetLimit, r *command.Result) error {
+func (a *entryApplier) setLimit(c *command.SetLimit, r *command.Result) error {
 	next := c.Limit
 	next.Namespace = a.namespace
 	if faults := next.Validate(); len(faults) > 0 {
-		return refuse(job.Errorf(job.Invalid, "invalid_limit", "%s", faults[0].Error()))
+		return reject(job.Errorf(job.Invalid, "invalid_limit", "%s", faults[0].Error()))
 	}
 	old, _ := a.limits.Peek(next.ID())
-	if err := unchanged(old, c.Rev, next.Key); err != nil {
+	if err := checkLimitRevision(old, c.Rev, next.Key); err != nil {
 		return err
 	}
-	if err := a.roomForLimit(old); err != nil {
+	if err := a.checkLimitCount(old); err != nil {
 		return err
 	}
 	next.Paused = nil
@@ -108,8 +108,8 @@ func (a *apply) setLimit(c *command.SetLimit, r *command.Result) error {
 	return nil
 }
 
-// roomForLimit refuses a new row when there are too many.
-func (a *apply) roomForLimit(old *job.Limit) error {
+// checkLimitCount refuses a new row when there are too many.
+func (a *entryApplier) checkLimitCount(old *job.Limit) error {
 	if old != nil {
 		return nil
 	}
@@ -118,12 +118,12 @@ func (a *apply) roomForLimit(old *job.Limit) error {
 	if n < maxLimits {
 		return nil
 	}
-	return refuse(job.Errorf(job.Overloaded, "too_many_limits", "%d limits are declared, and there can't be more", n).
+	return reject(job.Errorf(job.Overloaded, "too_many_limits", "%d limits are declared, and there can't be more", n).
 		WithHint("one with a pattern such as tenant:* stands for many"))
 }
 
 // putLimit stores a limit, or forgets one of which nothing is said any more.
-func (a *apply) putLimit(l *job.Limit) {
+func (a *entryApplier) putLimit(l *job.Limit) {
 	if l.Declared() || l.Paused != nil {
 		a.limits.Put(l.ID(), l)
 	} else {
@@ -133,19 +133,19 @@ func (a *apply) putLimit(l *job.Limit) {
 }
 
 // pauseLimit has nothing start that names a key, or ends that.
-func (a *apply) pauseLimit(c *command.PauseLimit) error {
+func (a *entryApplier) pauseLimit(c *command.PauseLimit) error {
 	probe := job.Limit{Namespace: a.namespace, Key: c.Key}
 	if faults := probe.Validate(); len(faults) > 0 {
-		return refuse(job.Errorf(job.Invalid, "invalid_limit", "%s", faults[0].Error()))
+		return reject(job.Errorf(job.Invalid, "invalid_limit", "%s", faults[0].Error()))
 	}
 	old, _ := a.limits.Peek(probe.ID())
-	if err := unchanged(old, c.Rev, c.Key); err != nil {
+	if err := checkLimitRevision(old, c.Rev, c.Key); err != nil {
 		return err
 	}
 	if !c.Paused && (old == nil || old.Paused == nil || c.Until != 0 && c.Until != old.Paused.Until) {
 		return nil
 	}
-	if err := a.roomForLimit(old); err != nil {
+	if err := a.checkLimitCount(old); err != nil {
 		return err
 	}
 	next := &probe
@@ -168,9 +168,9 @@ func (a *apply) pauseLimit(c *command.PauseLimit) error {
 	return nil
 }
 
-// keyPaused returns the limit that keeps a job from its dispatch because it is paused, nil when
+// pausedLimitFor returns the limit that keeps a job from its dispatch because it is paused, nil when
 // none does.
-func (a *apply) keyPaused(j *job.Job) *job.Limit {
+func (a *entryApplier) pausedLimitFor(j *job.Job) *job.Limit {
 	if len(j.Concurrency)+len(j.Rate) == 0 && j.FairnessKey == "" {
 		return nil
 	}
@@ -181,13 +181,13 @@ func (a *apply) keyPaused(j *job.Job) *job.Limit {
 }
 
 // deleteLimit takes back a declaration: what jobs carry counts again. A pause stays.
-func (a *apply) deleteLimit(c *command.DeleteLimit) error {
-	id := a.named(c.Key)
+func (a *entryApplier) deleteLimit(c *command.DeleteLimit) error {
+	id := a.namespacedKey(c.Key)
 	old, _ := a.limits.Peek(id)
 	if old == nil || !old.Declared() {
-		return refuse(ErrNoLimit(c.Key))
+		return reject(ErrNoLimit(c.Key))
 	}
-	if err := unchanged(old, c.Rev, c.Key); err != nil {
+	if err := checkLimitRevision(old, c.Rev, c.Key); err != nil {
 		return err
 	}
 	a.putLimit(&job.Limit{Namespace: a.namespace, Key: c.Key, Paused: old.Paused, Rev: a.index})
@@ -195,15 +195,15 @@ func (a *apply) deleteLimit(c *command.DeleteLimit) error {
 	return nil
 }
 
-// unchanged refuses a change of a limit that is not as the caller knows it.
-func unchanged(old *job.Limit, rev uint64, key string) error {
+// checkLimitRevision refuses a change of a limit that is not as the caller knows it.
+func checkLimitRevision(old *job.Limit, rev uint64, key string) error {
 	switch {
 	case rev == 0:
 		return nil
 	case old == nil:
-		return refuse(ErrNoLimit(key))
+		return reject(ErrNoLimit(key))
 	case old.Rev != rev:
-		return refuse(job.Errorf(job.Conflict, "revision_conflict", "limit %s was changed meanwhile, its revision is %d", key, old.Rev).
+		return reject(job.Errorf(job.Conflict, "revision_conflict", "limit %s was changed meanwhile, its revision is %d", key, old.Rev).
 			WithHint("read it again, and decide by what it is now"))
 	}
 	return nil
@@ -215,26 +215,26 @@ func ErrNoLimit(key string) *job.Error {
 		WithHint("declare it with PUT /v1/limits/KEY; what jobs carry themselves needs no declaration")
 }
 
-// readLimits reads the limits of a backup.
-func (c *crossCheck) readLimits(ctx context.Context, s *contents) error {
+// checkLimits reads the limits of a backup.
+func (c *consistencyChecker) checkLimits(ctx context.Context, s *dbView) error {
 	if s.version < schemaPolicies {
 		return nil
 	}
-	err := named(ctx, s, "SELECT key, doc FROM limits", func(id job.Key, l *job.Limit) error {
+	err := eachNamedDoc(ctx, s, "SELECT key, doc FROM limits", func(id job.Key, l *job.Limit) error {
 		if l.ID() != id || l.Rev > c.index {
 			return fmt.Errorf("limit %.40q has another key or a revision from the future", id)
 		}
-		problem := cmp.Or(invalidInput(l.Validate()), when(!areTimes(l.UpdatedAt) || l.Paused != nil && !areTimes(l.Paused.At, l.Paused.Until), problemTimestamp))
+		problem := cmp.Or(validationProblem(l.Validate()), problemIf(!validTimes(l.UpdatedAt) || l.Paused != nil && !validTimes(l.Paused.At, l.Paused.Until), problemTimestamp))
 		c.reportKey("limit", id, problem, "delete it with `orrery limit rm` and set it again")
 		return nil
 	})
 	if err != nil {
 		return err
 	}
-	return named(ctx, s, "SELECT key, doc FROM rates", func(key job.Key, r *rateRow) error {
-		if r.Next < 0 || r.Next/1000 > int64(latest) {
+	return eachNamedDoc(ctx, s, "SELECT key, doc FROM rates", func(key job.Key, r *rateRow) error {
+		if r.Next < 0 || r.Next/1000 > int64(maxTimestamp) {
 			c.reportKey("rate limiter", key, problemTimestamp, repairByRestore)
-			correct(&c.findings, "rates", "key", []any{key}, func(*rateRow) bool { return false })
+			addCorrection(&c.anomalyLog, "rates", "key", []any{key}, func(*rateRow) bool { return false })
 		}
 		return nil
 	})

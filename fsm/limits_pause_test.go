@@ -24,27 +24,27 @@ func TestPauseLimit(t *testing.T) {
 		named(func(s *job.Spec) { s.FairnessKey = "tenant:a" }),
 	}
 	for _, key := range []string{"tenant:a", "tenant:*"} {
-		b.do(&command.PauseLimit{Key: key, Paused: true, Reason: "moving"})
+		b.mustApply(&command.PauseLimit{Key: key, Paused: true, Reason: "moving"})
 		b.reopen()
 		for _, c := range jobs {
-			r := b.do(new(*c))
+			r := b.mustApply(new(*c))
 			if r.Dispatched {
 				t.Errorf("%s: job %d was dispatched with its submission", key, r.Job)
 			}
-			b.refused(&command.Dispatch{Job: r.Job, Assign: *c.Assign}, Held)
+			b.mustReject(&command.Dispatch{Job: r.Job, Assign: *c.Assign}, CodeHeld)
 		}
-		if r := b.do(named(func(s *job.Spec) { s.FairnessKey = "b" })); !r.Dispatched {
+		if r := b.mustApply(named(func(s *job.Spec) { s.FairnessKey = "b" })); !r.Dispatched {
 			t.Errorf("%s holds up others", key)
 		}
-		b.do(&command.PauseLimit{Key: key, Until: 7}) // decided for another end
+		b.mustApply(&command.PauseLimit{Key: key, Until: 7}) // decided for another end
 		if l, _ := b.m.Limit(job.Key(key)); l == nil || l.Paused == nil {
 			t.Errorf("%s goes on too early", key)
 		}
-		b.do(&command.PauseLimit{Key: key})
+		b.mustApply(&command.PauseLimit{Key: key})
 		if l, there := b.m.Limit(job.Key(key)); there {
 			t.Errorf("of %s there is still %+v", key, l)
 		}
-		if r := b.do(new(*jobs[0])); !r.Dispatched {
+		if r := b.mustApply(new(*jobs[0])); !r.Dispatched {
 			t.Errorf("%s is resumed, and the job isn't dispatched", key)
 		}
 	}

@@ -13,38 +13,38 @@ const (
 )
 
 // loadState reads what is resident.
-func (s *store) loadState(ctx context.Context, to *state) (marker Marker, feedBytes int64, err error) {
+func (s *store) loadState(ctx context.Context, to *state) (marker SnapshotMarker, feedBytes int64, err error) {
 	marker, feedBytes, err = s.loadMeta(ctx, to)
 	if err != nil {
-		return marker, 0, fmt.Errorf("load state: %w", explain(s.path, err))
+		return marker, 0, fmt.Errorf("load state: %w", explainError(s.path, err))
 	}
 	if to.index < marker.Index {
 		return marker, 0, errDamaged(s.path, fmt.Sprintf("it ends at log index %d, before its own snapshot marker %d", to.index, marker.Index))
 	}
 	if to.digest, err = s.loadDigest(ctx); err != nil {
-		return marker, 0, fmt.Errorf("load digest: %w", explain(s.path, err))
+		return marker, 0, fmt.Errorf("load digest: %w", explainError(s.path, err))
 	}
-	to.schema, s.trimmed = s.version, to.trimmed
-	for _, k := range to.rows {
-		if k.about().since > s.version {
+	to.schema, s.feedTrimmed = s.version, to.feedTrimmed
+	for _, k := range to.tables {
+		if k.spec().sinceVersion > s.version {
 			continue
 		}
 		if err := k.load(ctx, s); err != nil {
-			return marker, 0, fmt.Errorf("load %s: %w", k.about().name, err)
+			return marker, 0, fmt.Errorf("load %s: %w", k.spec().name, err)
 		}
 	}
-	to.jobs.seen = to.lastID
-	if err := s.loadYoung(ctx, to.jobs); err != nil {
+	to.jobs.lastFlushedID = to.lastID
+	if err := s.loadStagedJobs(ctx, to.jobs); err != nil {
 		return marker, 0, fmt.Errorf("load young jobs: %w", err)
 	}
-	to.inForce = to.settingsRow().Settings()
-	err = s.each(ctx, sqlReadRequests, func(r row) error {
+	to.activeSettings = to.settingsRow().Settings()
+	err = s.eachRow(ctx, sqlReadRequests, func(r resultRow) error {
 		var index int64
 		doc, err := r.scanDoc(&index)
 		if err != nil {
 			return err
 		}
-		return to.requests.fill(index, doc)
+		return to.requests.loadRow(index, doc)
 	})
 	if err != nil {
 		return marker, 0, fmt.Errorf("load request ids: %w", err)
@@ -52,19 +52,19 @@ func (s *store) loadState(ctx context.Context, to *state) (marker Marker, feedBy
 	return marker, feedBytes, nil
 }
 
-func (s *store) loadMeta(ctx context.Context, to *state) (marker Marker, feedBytes int64, err error) {
+func (s *store) loadMeta(ctx context.Context, to *state) (marker SnapshotMarker, feedBytes int64, err error) {
 	var index, term, id, trimmed, conf, markerIndex, markerTerm, markerConf int64
-	err = s.keyed.QueryRowContext(ctx, sqlReadMeta).Scan(
-		&index, &term, &to.lastTime, &id, &to.lastChunk, &to.clusterID, &trimmed, &feedBytes, &conf, &to.conf.data,
+	err = s.lookupPool.QueryRowContext(ctx, sqlReadMeta).Scan(
+		&index, &term, &to.lastTime, &id, &to.lastChunkID, &to.clusterID, &trimmed, &feedBytes, &conf, &to.raftConfig.data,
 		&markerIndex, &markerTerm, &markerConf, &marker.Configuration,
 	)
-	to.index, to.term, to.lastID, to.trimmed, to.conf.index = uint64(index), uint64(term), job.ID(id), uint64(trimmed), uint64(conf) //nolint:gosec // log indexes
-	marker.Index, marker.Term, marker.ConfigurationIndex = uint64(markerIndex), uint64(markerTerm), uint64(markerConf)               //nolint:gosec // log indexes
+	to.index, to.term, to.lastID, to.feedTrimmed, to.raftConfig.index = uint64(index), uint64(term), job.ID(id), uint64(trimmed), uint64(conf) //nolint:gosec // log indexes
+	marker.Index, marker.Term, marker.ConfigurationIndex = uint64(markerIndex), uint64(markerTerm), uint64(markerConf)                         //nolint:gosec // log indexes
 	if err != nil {
 		return marker, feedBytes, err
 	}
-	if to.conf.data, err = unseal(to.conf.data); err == nil {
-		marker.Configuration, err = unseal(marker.Configuration)
+	if to.raftConfig.data, err = verifyChecksum(to.raftConfig.data); err == nil {
+		marker.Configuration, err = verifyChecksum(marker.Configuration)
 	}
-	return marker, feedBytes, explain(s.path, err)
+	return marker, feedBytes, explainError(s.path, err)
 }

@@ -20,62 +20,62 @@ type Machine struct {
 	cfg     Config
 	log     *slog.Logger
 	metrics *metrics
-	dir     generations
+	dir     generation
 
-	// gate keeps readers out while Install replaces store and state.
-	gate  sync.RWMutex
-	store *store
-	state *state // apply's; of readers only what is safe for them
+	// swapMu keeps readers out while Install replaces store and state.
+	swapMu sync.RWMutex
+	store  *store
+	state  *state // apply's; of readers only what is safe for them
 
 	// applyMu is held by apply for one entry, and by the flusher while it takes
 	// what is dirty: it sees the state between entries only.
 	applyMu sync.Mutex
-	marker  Marker // under applyMu
+	marker  SnapshotMarker // under applyMu
 
-	applied   atomic.Uint64            // index of position, for those who need no more
-	position  atomic.Pointer[position] // changed under applyMu
-	trimmed   atomic.Uint64
-	loads     atomic.Uint64 // see Loads
-	schema    atomic.Int64
-	clusterID atomic.Pointer[string]
-	advanced  signal      // applied has moved
-	events    []job.Event // buffer of apply
-	ring      ring
+	applied       atomic.Uint64               // index of position, for those who need no more
+	position      atomic.Pointer[logPosition] // changed under applyMu
+	feedTrimmed   atomic.Uint64
+	loadCount     atomic.Uint64 // see Loads
+	schema        atomic.Int64
+	clusterID     atomic.Pointer[string]
+	appliedSignal broadcaster // applied has moved
+	eventBuf      []job.Event // buffer of apply
+	ring          eventRing
 
-	flushing
-	feedSize atomic.Int64
-	hashes   hashes
-	digests  digestHistory
+	flushState
+	feedSize      atomic.Int64
+	verifications verificationLog
+	digests       digestHistory
 
 	corruptSnapshot atomic.Bool
 
-	dead   chan struct{} // closed by fail
-	fault  atomic.Pointer[error]
-	failMu sync.Mutex
+	stopped  chan struct{} // closed by fail
+	fatalErr atomic.Pointer[error]
+	failMu   sync.Mutex
 
-	closing sync.Once
+	closeOnce sync.Once
 }
 
-// flushing is how far the database is, and what the flusher works with.
-type flushing struct {
+// flushState is how far the database is, and what the flusher works with.
+type flushState struct {
 	// flushMu is held during a flush. Lock order: flushMu, gate, applyMu.
-	flushMu sync.Mutex
-	pending flush         // buffers, used again
-	last    time.Time     // a flush began
-	busy    atomic.Bool   // so much changes that flushes are to be fewer
-	writing atomic.Bool   // see Flushing
-	stored  atomic.Uint64 // entries up to it are in SQLite
-	flushed atomic.Uint64 // and queries find all that they have changed
-	synced  atomic.Uint64 // fsynced
+	flushMu   sync.Mutex
+	flushBuf  flushBatch    // buffers, used again
+	lastFlush time.Time     // a flush began
+	busy      atomic.Bool   // so much changes that flushes are to be fewer
+	writing   atomic.Bool   // see Flushing
+	stored    atomic.Uint64 // entries up to it are in SQLite
+	flushed   atomic.Uint64 // and queries find all that they have changed
+	synced    atomic.Uint64 // fsynced
 
-	flushDone signal // flushed has advanced
+	flushDone broadcaster // flushed has advanced
 
-	wake   chan struct{} // something is dirty
-	urgent chan struct{} // much is
+	wake       chan struct{} // something is dirty
+	wakeUrgent chan struct{} // much is
 }
 
-// loaders are the by-id reads of the overlay tables.
-type loaders struct {
+// rowLoaders are the by-id reads of the overlay tables.
+type rowLoaders struct {
 	job     func(context.Context, job.ID) (*job.Job, error)
 	key     func(context.Context, job.Key) (*keyRow, error)
 	head    func(context.Context, attemptKey) (*logHead, error)
@@ -94,23 +94,23 @@ func Open(ctx context.Context, cfg Config) (*Machine, error) {
 	cfg.normalize()
 	start := time.Now()
 	m := &Machine{
-		cfg:      cfg,
-		log:      cfg.Log,
-		ring:     ring{most: cfg.RingBytes},
-		flushing: flushing{wake: make(chan struct{}, 1), urgent: make(chan struct{}, 1)},
-		dead:     make(chan struct{}),
+		cfg:        cfg,
+		log:        cfg.Log,
+		ring:       eventRing{maxBytes: cfg.RingBytes},
+		flushState: flushState{wake: make(chan struct{}, 1), wakeUrgent: make(chan struct{}, 1)},
+		stopped:    make(chan struct{}),
 	}
 	var err error
-	if m.dir, err = openGenerations(cfg.Dir); err != nil {
+	if m.dir, err = openCurrentGeneration(cfg.Dir); err != nil {
 		return nil, err
 	}
-	if err := m.open(ctx); err != nil {
+	if err := m.openGeneration(ctx); err != nil {
 		return nil, err
 	}
-	if m.dir.fresh {
-		err = m.begin()
+	if m.dir.uncommitted {
+		err = m.commitFirstGeneration()
 	} else {
-		err = m.dir.clean()
+		err = m.dir.removeLeftovers()
 	}
 	if err != nil {
 		m.store.close()
@@ -122,8 +122,8 @@ func Open(ctx context.Context, cfg Config) (*Machine, error) {
 	return m, nil
 }
 
-// begin names the first generation in CURRENT, once its database is there.
-func (m *Machine) begin() error {
+// commitFirstGeneration names the first generation in CURRENT, once its database is there.
+func (m *Machine) commitFirstGeneration() error {
 	if m.applied.Load() > 0 {
 		return job.Errorf(job.Unavailable, "current_missing",
 			"the file %s/%s is missing, but there is a database; %s", m.cfg.Dir, currentFile, m.dir.currentRemedy([]int{m.dir.number}))
@@ -134,9 +134,9 @@ func (m *Machine) begin() error {
 	return nil
 }
 
-// open opens the current generation and loads what is resident. The caller has
+// openGeneration opens the current generation and loads what is resident. The caller has
 // exclusive use of the machine.
-func (m *Machine) open(ctx context.Context) error {
+func (m *Machine) openGeneration(ctx context.Context) error {
 	st, err := openStore(ctx, m.dir.path(), m.cfg.migrations)
 	if err != nil {
 		return err
@@ -144,28 +144,28 @@ func (m *Machine) open(ctx context.Context) error {
 	m.store = st
 	// The loaders look up the store each time: Install replaces it. They are
 	// called by readers and by apply, which both keep Install away.
-	s := newState(&m.cfg, loaders{
-		job:   func(ctx context.Context, id job.ID) (*job.Job, error) { return m.store.job(ctx, id) },
-		key:   func(ctx context.Context, key job.Key) (*keyRow, error) { return m.store.key(ctx, key) },
-		head:  func(ctx context.Context, k attemptKey) (*logHead, error) { return m.store.head(ctx, k) },
-		chunk: func(ctx context.Context, id int64) (*job.LogChunk, error) { return m.store.chunk(ctx, id) },
+	s := newState(&m.cfg, rowLoaders{
+		job:   func(ctx context.Context, id job.ID) (*job.Job, error) { return m.store.readJob(ctx, id) },
+		key:   func(ctx context.Context, key job.Key) (*keyRow, error) { return m.store.readKey(ctx, key) },
+		head:  func(ctx context.Context, k attemptKey) (*logHead, error) { return m.store.readLogHead(ctx, k) },
+		chunk: func(ctx context.Context, id int64) (*job.LogChunk, error) { return m.store.readLogChunk(ctx, id) },
 		batch: func(ctx context.Context, id job.ID) (*job.Batch, error) {
-			return readDoc[job.Batch](ctx, m.store, "batch", sqlGetBatch, int64(id))
+			return queryDoc[job.Batch](ctx, m.store, "batch", sqlGetBatch, int64(id))
 		},
 		version: func(ctx context.Context, key job.Key) (*job.WorkflowVersion, error) {
-			return readDoc[job.WorkflowVersion](ctx, m.store, "workflow", sqlGetVersion, string(key))
+			return queryDoc[job.WorkflowVersion](ctx, m.store, "workflow", sqlGetVersion, string(key))
 		},
 		run: func(ctx context.Context, id job.ID) (*job.Run, error) {
-			return readDoc[job.Run](ctx, m.store, "run", sqlGetRun, int64(id))
+			return queryDoc[job.Run](ctx, m.store, "run", sqlGetRun, int64(id))
 		},
 		item: func(ctx context.Context, x job.StepRef) (*job.RunItem, error) {
-			return readDoc[job.RunItem](ctx, m.store, "item", sqlGetItem, int64(x.Run), x.Step, x.Item)
+			return queryDoc[job.RunItem](ctx, m.store, "item", sqlGetItem, int64(x.Run), x.Step, x.Item)
 		},
-		request: func(ctx context.Context, row int64) ([]byte, error) { return m.store.requests(ctx, row) },
+		request: func(ctx context.Context, row int64) ([]byte, error) { return m.store.readRequestRow(ctx, row) },
 	})
 	marker, feedBytes, err := st.loadState(ctx, s)
 	if err == nil {
-		err = st.settle(ctx)
+		err = st.syncWAL(ctx)
 	}
 	if err != nil {
 		st.close()
@@ -173,24 +173,24 @@ func (m *Machine) open(ctx context.Context) error {
 	}
 	m.applyMu.Lock()
 	m.state, m.marker = s, marker
-	m.configure(marker)
+	m.adoptConfiguration(marker)
 	m.digests.reset(s.digest)
-	m.moveTo(s.index, s.term)
+	m.setPosition(s.index, s.term)
 	m.applyMu.Unlock()
 	m.loadCorruptMark()
-	m.pending = flush{}
+	m.flushBuf = flushBatch{}
 	m.stored.Store(s.index)
 	m.flushed.Store(s.index)
-	if s.jobs.young {
+	if s.jobs.hasStaged {
 		m.flushed.Store(0)
 	}
 	m.synced.Store(s.index)
-	m.trimmed.Store(s.trimmed)
+	m.feedTrimmed.Store(s.feedTrimmed)
 	m.schema.Store(int64(s.schema))
 	id := s.clusterID // apply writes to the state
 	m.clusterID.Store(&id)
 	m.feedSize.Store(feedBytes)
-	m.loads.Add(1)
+	m.loadCount.Add(1)
 	m.ring.reset(s.index)
 	m.flushDone.broadcast()
 	return nil
@@ -199,13 +199,13 @@ func (m *Machine) open(ctx context.Context) error {
 // Close closes the database. Call it after Run has returned; what Run did not
 // flush comes again from the log.
 func (m *Machine) Close() error {
-	m.closing.Do(func() {
+	m.closeOnce.Do(func() {
 		m.flushMu.Lock()
 		defer m.flushMu.Unlock()
 		m.fail(job.ErrClosed)
-		m.hashes.stop()
-		m.gate.Lock()
-		defer m.gate.Unlock()
+		m.verifications.stop()
+		m.swapMu.Lock()
+		defer m.swapMu.Unlock()
 		m.store.close()
 		m.metrics.unregister(m.cfg.Registerer)
 	})
@@ -217,24 +217,24 @@ func (m *Machine) Close() error {
 func (m *Machine) fail(err error) {
 	m.failMu.Lock()
 	defer m.failMu.Unlock()
-	if m.fault.Load() == nil {
-		m.fault.Store(&err)
-		close(m.dead)
-		m.advanced.broadcast()
-		m.ring.arrival.broadcast()
+	if m.fatalErr.Load() == nil {
+		m.fatalErr.Store(&err)
+		close(m.stopped)
+		m.appliedSignal.broadcast()
+		m.ring.appended.broadcast()
 	}
 }
 
-// failed returns what fail was told.
-func (m *Machine) failed() error {
-	if p := m.fault.Load(); p != nil {
+// fatalError returns what fail was told.
+func (m *Machine) fatalError() error {
+	if p := m.fatalErr.Load(); p != nil {
 		return *p
 	}
 	return nil
 }
 
-// position is a place in the log.
-type position struct {
+// logPosition is a place in the log.
+type logPosition struct {
 	index, term uint64
 	time        job.Time
 }
@@ -246,28 +246,28 @@ func (m *Machine) Applied() (index, term uint64) {
 	return p.index, p.term
 }
 
-// Loads returns how many times the whole state was loaded. It increases with every restore, snapshot
+// LoadCount returns how many times the whole state was loaded. It increases with every restore, snapshot
 // installation and reset, so a cache of query results must be dropped when it changes.
-func (m *Machine) Loads() uint64 { return m.loads.Load() }
+func (m *Machine) LoadCount() uint64 { return m.loadCount.Load() }
 
-// moveTo says which entry was applied. The caller holds applyMu.
-func (m *Machine) moveTo(index, term uint64) {
+// setPosition says which entry was applied. The caller holds applyMu.
+func (m *Machine) setPosition(index, term uint64) {
 	m.state.index, m.state.term = index, term
-	m.position.Store(&position{index, term, m.state.lastTime})
+	m.position.Store(&logPosition{index, term, m.state.lastTime})
 	m.applied.Store(index)
 }
 
 // WaitApplied blocks until entry index was applied here.
 func (m *Machine) WaitApplied(ctx context.Context, index uint64) error {
 	for {
-		moved := m.advanced.wait()
+		moved := m.appliedSignal.wait()
 		if m.applied.Load() >= index {
 			return nil
 		}
 		select {
 		case <-moved:
-		case <-m.dead:
-			return m.failed()
+		case <-m.stopped:
+			return m.fatalError()
 		case <-ctx.Done():
 			return fmt.Errorf("wait for log index %d: %w", index, context.Cause(ctx))
 		}
@@ -284,12 +284,12 @@ func (m *Machine) LastTime() job.Time { return m.position.Load().time }
 // SchemaVersion is the version that the newest Migrate brought the schema to.
 func (m *Machine) SchemaVersion() int { return int(m.schema.Load()) }
 
-// Synced is the index up to which everything is in SQLite and fsynced: the log
+// SyncedIndex is the index up to which everything is in SQLite and fsynced: the log
 // may be truncated up to it.
-func (m *Machine) Synced() uint64 { return m.synced.Load() }
+func (m *Machine) SyncedIndex() uint64 { return m.synced.Load() }
 
 // Marker returns the newest snapshot marker; false when there never was one.
-func (m *Machine) Marker() (Marker, bool) {
+func (m *Machine) Marker() (SnapshotMarker, bool) {
 	m.applyMu.Lock()
 	defer m.applyMu.Unlock()
 	return m.marker, m.marker.Index > 0
@@ -300,16 +300,16 @@ func (m *Machine) Marker() (Marker, bool) {
 func (m *Machine) StoreConfiguration(index uint64, conf []byte) {
 	m.applyMu.Lock()
 	defer m.applyMu.Unlock()
-	if index >= m.state.conf.index {
-		m.state.conf = configuration{index, append([]byte(nil), conf...)}
+	if index >= m.state.raftConfig.index {
+		m.state.raftConfig = raftConfiguration{index, append([]byte(nil), conf...)}
 	}
 }
 
-// configure takes the configuration of a marker, when it is the newest. The caller
+// adoptConfiguration takes the configuration of a marker, when it is the newest. The caller
 // holds applyMu.
-func (m *Machine) configure(x Marker) {
-	if x.ConfigurationIndex > m.state.conf.index {
-		m.state.conf = configuration{x.ConfigurationIndex, x.Configuration}
+func (m *Machine) adoptConfiguration(x SnapshotMarker) {
+	if x.ConfigurationIndex > m.state.raftConfig.index {
+		m.state.raftConfig = raftConfiguration{x.ConfigurationIndex, x.Configuration}
 	}
 }
 
@@ -318,13 +318,13 @@ func (m *Machine) configure(x Marker) {
 func (m *Machine) Configuration() (index uint64, conf []byte) {
 	m.applyMu.Lock()
 	defer m.applyMu.Unlock()
-	return m.state.conf.index, m.state.conf.data
+	return m.state.raftConfig.index, m.state.raftConfig.data
 }
 
 // Job returns the newest version of a job, or job.ErrJobNotFound.
 func (m *Machine) Job(ctx context.Context, id job.ID) (*job.Job, error) {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	j, err := m.state.jobs.Get(ctx, id)
 	if err != nil {
 		return nil, m.readError(err)
@@ -337,10 +337,10 @@ func (m *Machine) Job(ctx context.Context, id job.ID) (*job.Job, error) {
 
 // readError replaces what a read says after Close, and tells of damage.
 func (m *Machine) readError(err error) error {
-	if errors.Is(m.failed(), job.ErrClosed) {
+	if errors.Is(m.fatalError(), job.ErrClosed) {
 		return job.ErrClosed
 	}
-	if Lost(err) {
+	if IsDatabaseLost(err) {
 		m.cfg.OnDamage(err)
 	}
 	return err

@@ -15,18 +15,18 @@ func TestMachine(t *testing.T) {
 	t.Parallel()
 	t.Run("a job goes from submission to its result, and survives a restart", func(t *testing.T) {
 		b := setup(t, Config{})
-		id := b.do(submission(nil)).Job
+		id := b.mustApply(submission(nil)).Job
 		if got := b.job(id).State; got != job.Pending {
 			t.Fatalf("after submit: %s", got)
 		}
 		a := assign()
-		b.do(&command.Dispatch{Job: id, Assign: a})
+		b.mustApply(&command.Dispatch{Job: id, Assign: a})
 		fence := b.job(id).Fence
 		if fence != job.Fence(b.index) {
 			t.Errorf("fence %d, want the log index %d", fence, b.index)
 		}
-		b.do(&command.Start{Job: id, Fence: fence})
-		b.do(&command.Finish{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, Next: job.Completed, Result: job.JSON(`1`)})
+		b.mustApply(&command.Start{Job: id, Fence: fence})
+		b.mustApply(&command.Finish{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed, Result: job.JSON(`1`)})
 		for range 2 {
 			j := b.job(id)
 			if j.State != job.Completed || string(j.Result) != "1" || j.Rev != 4 || len(j.Attempts) != 1 || len(j.EventIndexes) != 4 {
@@ -52,7 +52,7 @@ func TestBackPressure(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		b := &bundle{t: t, m: m, now: 1, stop: func() {}}
+		b := &harness{t: t, m: m, now: 1, stop: func() {}}
 		t.Cleanup(b.close)
 		for range 50 {
 			b.apply(submission(nil), submission(nil), submission(nil))
@@ -66,29 +66,29 @@ func TestBackPressure(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		b := &bundle{t: t, m: m, now: 1, stop: func() {}}
+		b := &harness{t: t, m: m, now: 1, stop: func() {}}
 		t.Cleanup(b.close)
-		b.do(&command.Migrate{To: NewestSchema})
+		b.mustApply(&command.Migrate{To: NewestSchema})
 		big := submission(func(x *job.Spec) { x.Payload = make([]byte, 10_000) })
 		for range 50 {
-			b.do(big)
+			b.mustApply(big)
 			if n := m.Stats().DirtyBytes; n > 130_000 {
 				t.Fatalf("%d bytes are dirty", n)
 			}
 		}
-		id := b.do(big).Job
+		id := b.mustApply(big).Job
 		for i := range 50 {
-			b.do(&command.SetJob{Job: id, Set: job.Change{Payload: job.JSON(fmt.Sprintf("%10000d", i))}})
+			b.mustApply(&command.SetJob{Job: id, Set: job.Change{Payload: job.JSON(fmt.Sprintf("%10000d", i))}})
 			if x := m.Stats(); x.Applied-x.Flushed > 12 { // each event keeps the payload of its time
 				t.Fatalf("%d payloads of one job are in memory", x.Applied-x.Flushed)
 			}
 		}
 		b.flush()
-		id = b.do(submission(nil)).Job
-		before := m.state.jobs.unflushed()
+		id = b.mustApply(submission(nil)).Job
+		before := m.state.jobs.dirtyBytes()
 		b.dispatch(id)
 		b.finish(id, job.OutcomeCompleted, job.Completed, nil)
-		if after := m.state.jobs.unflushed(); after > 2*before {
+		if after := m.state.jobs.dirtyBytes(); after > 2*before {
 			t.Errorf("one job weighs %d bytes in its third version, %d in its first", after, before)
 		}
 	})
@@ -98,7 +98,7 @@ func TestMetrics(t *testing.T) {
 	t.Parallel()
 	r := prometheus.NewPedanticRegistry()
 	b := setup(t, Config{Registerer: r})
-	b.do(submission(nil))
+	b.mustApply(submission(nil))
 	b.flush()
 	families, err := r.Gather()
 	if err != nil {

@@ -10,14 +10,14 @@ import (
 
 // metrics are all that this package measures.
 type metrics struct {
-	entries   prometheus.Counter
-	skipped   prometheus.Counter
-	commands  prometheus.Counter
-	waits     prometheus.Counter
-	flushes   prometheus.Histogram
-	flushRows prometheus.Counter
+	entries       prometheus.Counter
+	skipped       prometheus.Counter
+	commands      prometheus.Counter
+	applyWaits    prometheus.Counter
+	flushDuration prometheus.Histogram
+	flushRows     prometheus.Counter
 
-	all []prometheus.Collector
+	collectors []prometheus.Collector
 }
 
 func newMetrics(m *Machine, r prometheus.Registerer) *metrics {
@@ -31,45 +31,45 @@ func newMetrics(m *Machine, r prometheus.Registerer) *metrics {
 		return prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, f)
 	}
 	x := &metrics{
-		entries:  counter("orrery_fsm_applied_entries_total", "Log entries applied."),
-		skipped:  counter("orrery_fsm_skipped_entries_total", "Log entries that came again and were passed over."),
-		commands: counter("orrery_fsm_applied_commands_total", "Commands applied."),
-		waits:    counter("orrery_fsm_apply_waits_total", "Times that apply waited for the flusher, because too much was dirty."),
-		flushes: prometheus.NewHistogram(prometheus.HistogramOpts{
+		entries:    counter("orrery_fsm_applied_entries_total", "Log entries applied."),
+		skipped:    counter("orrery_fsm_skipped_entries_total", "Log entries that came again and were passed over."),
+		commands:   counter("orrery_fsm_applied_commands_total", "Commands applied."),
+		applyWaits: counter("orrery_fsm_apply_waits_total", "Times that apply waited for the flusher, because too much was dirty."),
+		flushDuration: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:    "orrery_fsm_flush_duration_seconds",
 			Help:    "How long it took to write what had changed to SQLite.",
 			Buckets: prometheus.ExponentialBuckets(0.0005, 2, 14),
 		}),
 		flushRows: counter("orrery_fsm_flushed_rows_total", "Rows written to SQLite."),
 	}
-	x.all = []prometheus.Collector{
-		x.entries, x.skipped, x.commands, x.waits, x.flushes, x.flushRows,
+	x.collectors = []prometheus.Collector{
+		x.entries, x.skipped, x.commands, x.applyWaits, x.flushDuration, x.flushRows,
 		gauge("orrery_fsm_applied_index", "Log index of the newest entry applied.", func() float64 { return float64(m.applied.Load()) }),
 		gauge("orrery_fsm_flushed_index", "Log index up to which SQLite has everything.", func() float64 { return float64(m.flushed.Load()) }),
 		gauge("orrery_fsm_feed_bytes", "Size of the stored event feed.", func() float64 { return float64(m.feedSize.Load()) }),
-		gauge("orrery_fsm_database_bytes", "Size of the database with its write-ahead log.", func() float64 { return float64(m.fileBytes()) }),
+		gauge("orrery_fsm_database_bytes", "Size of the database with its write-ahead log.", func() float64 { return float64(m.lockedDatabaseBytes()) }),
 		gauge("orrery_fsm_wal_bytes", "Size of the write-ahead log of the database alone.", func() float64 { return float64(m.walBytes()) }),
-		gauge("orrery_fsm_request_answers", "Answers to requests with an id that are remembered; a batch is one.", func() float64 { return float64(m.Requests().Answers) }),
-		gauge("orrery_fsm_request_bytes", "Size of the remembered answers in the database; new ids are refused when it reaches 768 MiB.", func() float64 { return float64(m.Requests().Bytes) }),
-		gauge("orrery_fsm_request_age_seconds", "Age of the oldest remembered answer, by the log's time.", func() float64 { return m.Requests().Age.Duration().Seconds() }),
-		sum("orrery_fsm_requests_refused_total", "Commands refused because no more ids of requests can be remembered.", func() float64 { return float64(m.Requests().Refused) }),
-		sum("orrery_fsm_requests_mismatched_total", "Commands refused because their request's id belonged to another request.", func() float64 { return float64(m.Requests().Mismatched) }),
-		sum("orrery_fsm_job_cache_hits_total", "Jobs read from memory.", func() float64 { hits, _ := m.cacheCounts(); return float64(hits) }),
-		sum("orrery_fsm_job_cache_misses_total", "Jobs read from SQLite.", func() float64 { _, misses := m.cacheCounts(); return float64(misses) }),
+		gauge("orrery_fsm_request_answers", "Answers to requests with an id that are remembered; a batch is one.", func() float64 { return float64(m.RequestStats().Results) }),
+		gauge("orrery_fsm_request_bytes", "Size of the remembered answers in the database; new ids are refused when it reaches 768 MiB.", func() float64 { return float64(m.RequestStats().Bytes) }),
+		gauge("orrery_fsm_request_age_seconds", "Age of the oldest remembered answer, by the log's time.", func() float64 { return m.RequestStats().Age.Duration().Seconds() }),
+		sum("orrery_fsm_requests_refused_total", "Commands refused because no more ids of requests can be remembered.", func() float64 { return float64(m.RequestStats().Rejected) }),
+		sum("orrery_fsm_requests_mismatched_total", "Commands refused because their request's id belonged to another request.", func() float64 { return float64(m.RequestStats().Mismatched) }),
+		sum("orrery_fsm_job_cache_hits_total", "Jobs read from memory.", func() float64 { hits, _ := m.jobCacheLookups(); return float64(hits) }),
+		sum("orrery_fsm_job_cache_misses_total", "Jobs read from SQLite.", func() float64 { _, misses := m.jobCacheLookups(); return float64(misses) }),
 	}
 	for _, state := range job.BatchStates {
-		x.all = append(x.all, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		x.collectors = append(x.collectors, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "orrery_fsm_batches", Help: "Batches, by state.", ConstLabels: prometheus.Labels{"state": state.String()},
 		}, func() float64 { return float64(m.CountBatches()[state]) }))
 	}
 	if r != nil {
-		r.MustRegister(x.all...)
+		r.MustRegister(x.collectors...)
 	}
 	return x
 }
 
-func (x *metrics) flushed(rows int, took time.Duration) {
-	x.flushes.Observe(took.Seconds())
+func (x *metrics) observeFlush(rows int, took time.Duration) {
+	x.flushDuration.Observe(took.Seconds())
 	x.flushRows.Add(float64(rows))
 }
 
@@ -77,7 +77,7 @@ func (x *metrics) unregister(r prometheus.Registerer) {
 	if r == nil {
 		return
 	}
-	for _, c := range x.all {
+	for _, c := range x.collectors {
 		r.Unregister(c)
 	}
 }

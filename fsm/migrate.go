@@ -18,14 +18,14 @@ type migration struct {
 }
 
 //go:embed schema
-var schemas embed.FS
+var schemaFiles embed.FS
 
 // migrations are all that this program knows, in order, without gaps: the files of the
 // folder schema.
 func migrations() []migration {
 	var list []migration
 	for version := 1; ; version++ {
-		text, err := schemas.ReadFile(fmt.Sprintf("schema/%04d.sql", version))
+		text, err := schemaFiles.ReadFile(fmt.Sprintf("schema/%04d.sql", version))
 		if err != nil {
 			return list // that was the last one
 		}
@@ -35,7 +35,7 @@ func migrations() []migration {
 
 // NewestSchema is the schema version that this program writes; a new cluster
 // begins with it, and a Migrate command brings an older one there.
-var NewestSchema = newest(migrations())
+var NewestSchema = newestVersion(migrations())
 
 // The versions that brought tables are also those since which there are the commands for
 // them, see the table of package command.
@@ -51,8 +51,8 @@ const schemaSettings = 3
 // and counters of types and dead letters.
 const schemaPolicies = 6
 
-// newest is the highest version that a list of migrations reaches.
-func newest(list []migration) int { return list[len(list)-1].version }
+// newestVersion is the highest version that a list of migrations reaches.
+func newestVersion(list []migration) int { return list[len(list)-1].version }
 
 // applicationID marks a SQLite file as ours ("Orry"), so that somebody else's is
 // not written to.

@@ -10,8 +10,8 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// later are migrations that a later version could have.
-func later() []migration {
+// futureMigrations are migrations that a later version could have.
+func futureMigrations() []migration {
 	return append(
 		migrations(),
 		migration{version: NewestSchema + 1, sql: "CREATE TABLE two (id INTEGER PRIMARY KEY); INSERT INTO two VALUES (7);"},
@@ -30,28 +30,28 @@ func TestMigrationsAreInOrder(t *testing.T) {
 
 func TestMigrate(t *testing.T) {
 	t.Parallel()
-	version := func(b *bundle) (v int) {
-		if err := b.m.store.lists.QueryRowContext(b.t.Context(), "PRAGMA user_version").Scan(&v); err != nil {
+	version := func(b *harness) (v int) {
+		if err := b.m.store.listPool.QueryRowContext(b.t.Context(), "PRAGMA user_version").Scan(&v); err != nil {
 			b.t.Fatal(err)
 		}
 		return v
 	}
 	t.Run("an empty database begins with version 1", func(t *testing.T) {
-		b := setup(t, Config{migrations: later()})
+		b := setup(t, Config{migrations: futureMigrations()})
 		if b.m.SchemaVersion() != 1 || version(b) != 1 {
 			t.Errorf("version %d, stored %d", b.m.SchemaVersion(), version(b))
 		}
 	})
 	t.Run("the command migrates with the rows of its entry, in one transaction", func(t *testing.T) {
-		b := setup(t, Config{migrations: later()})
-		first := b.do(submission(nil)).Job
+		b := setup(t, Config{migrations: futureMigrations()})
+		first := b.mustApply(submission(nil)).Job
 		r := b.apply(submission(nil), &command.Migrate{To: NewestSchema + 2}, submission(nil))
 		if r[1].Err != nil || b.m.SchemaVersion() != NewestSchema+2 {
 			t.Fatalf("%+v, version %d", r, b.m.SchemaVersion())
 		}
 		for range 2 {
 			var name string
-			if err := b.m.store.lists.QueryRowContext(t.Context(), "SELECT name FROM two WHERE id = 7").Scan(&name); err != nil || name != "seven" {
+			if err := b.m.store.listPool.QueryRowContext(t.Context(), "SELECT name FROM two WHERE id = 7").Scan(&name); err != nil || name != "seven" {
 				t.Errorf("got %q, %v", name, err)
 			}
 			if version(b) != NewestSchema+2 || b.m.SchemaVersion() != NewestSchema+2 {
@@ -62,7 +62,7 @@ func TestMigrate(t *testing.T) {
 			}
 			b.reopen()
 		}
-		b.do(&command.Migrate{To: NewestSchema + 1}) // backwards: nothing happens
+		b.mustApply(&command.Migrate{To: NewestSchema + 1}) // backwards: nothing happens
 		if b.m.SchemaVersion() != NewestSchema+2 {
 			t.Errorf("version %d", b.m.SchemaVersion())
 		}
@@ -70,18 +70,18 @@ func TestMigrate(t *testing.T) {
 		b.reopen()
 	})
 	t.Run("step by step", func(t *testing.T) {
-		b := setup(t, Config{migrations: later()})
-		b.do(&command.Migrate{To: NewestSchema + 1})
+		b := setup(t, Config{migrations: futureMigrations()})
+		b.mustApply(&command.Migrate{To: NewestSchema + 1})
 		b.reopen()
-		b.do(&command.Migrate{To: NewestSchema + 2})
+		b.mustApply(&command.Migrate{To: NewestSchema + 2})
 		b.reopen()
 		if b.m.SchemaVersion() != NewestSchema+2 {
 			t.Errorf("version %d", b.m.SchemaVersion())
 		}
 	})
 	t.Run("a program that doesn't know the version refuses the database", func(t *testing.T) {
-		b := setup(t, Config{migrations: later()})
-		b.do(&command.Migrate{To: NewestSchema + 2})
+		b := setup(t, Config{migrations: futureMigrations()})
+		b.mustApply(&command.Migrate{To: NewestSchema + 2})
 		b.close()
 		_, err := Open(t.Context(), Config{Dir: b.cfg.Dir})
 		wantCode(t, err, "schema_too_new")
@@ -96,8 +96,8 @@ func TestMigrate(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		b := &bundle{t: t, m: m, now: 1}
-		b.do(submission(nil))
+		b := &harness{t: t, m: m, now: 1}
+		b.mustApply(submission(nil))
 		b.flush()
 		e := command.Entry{Time: 5, Items: []command.Item{{Command: submission(nil)}, {Command: &command.Migrate{To: NewestSchema + 1}}}}
 		data, err := e.Append(nil)
@@ -126,7 +126,7 @@ func TestMigrate_while_reading(t *testing.T) {
 	t.Parallel()
 	for range 10 {
 		b := setup(t, Config{})
-		group := ReadyGroupOf(b.job(b.do(submission(nil)).Job))
+		group := ReadyGroupOf(b.job(b.mustApply(submission(nil)).Job))
 		b.flush()
 		done, failed := make(chan struct{}), make(chan error, 1)
 		go func() {
@@ -135,7 +135,7 @@ func TestMigrate_while_reading(t *testing.T) {
 				_, _, jobs := b.m.Jobs(t.Context(), JobFilter{Queues: []string{"default"}}, 0, 10)
 				_, ready := b.m.ReadyJobs(t.Context(), group, ReadyPos{}, 10)
 				_, groups := b.m.ReadyGroups(t.Context())
-				_, _, ended := b.m.EndedJobs(t.Context(), EndedQuery{Limit: 10, Named: true})
+				_, _, ended := b.m.FinishedJobs(t.Context(), FinishedJobsQuery{Limit: 10, WithNames: true})
 				if err := errors.Join(jobs, ready, groups, ended); err != nil {
 					failed <- err
 					return
@@ -147,7 +147,7 @@ func TestMigrate_while_reading(t *testing.T) {
 				}
 			}
 		}()
-		b.do(&command.Migrate{To: NewestSchema})
+		b.mustApply(&command.Migrate{To: NewestSchema})
 		close(done)
 		if err := <-failed; err != nil {
 			t.Fatal(err)

@@ -18,7 +18,7 @@ const schemaNamespaces = 4
 // maxNamespaces bounds how many there may be: their rows stay in memory.
 const maxNamespaces = 10_000
 
-func namespaceWeight(n *job.Namespace) int { return 300 + len(n.Description) }
+func namespaceSize(n *job.Namespace) int { return 300 + len(n.Description) }
 
 // hasNamespace reports whether there is a namespace; "" is the default one.
 func (s *state) hasNamespace(name string) bool {
@@ -31,8 +31,8 @@ func (s *state) hasNamespace(name string) bool {
 
 // HasNamespace reports whether there is a namespace, as far as this node has applied.
 func (m *Machine) HasNamespace(name string) bool {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	return m.state.hasNamespace(name)
 }
 
@@ -42,8 +42,8 @@ func ErrNoNamespace(name string) *job.Error {
 		WithHint("make it with PUT /v1/namespaces/%s, or leave it out for the default one", name)
 }
 
-// Namespace is a namespace with what it holds.
-type Namespace struct {
+// NamespaceInfo is a namespace with what it holds.
+type NamespaceInfo struct {
 	job.Namespace
 	// Jobs counts jobs by state, as QueueInfo does; Agents those that are connected.
 	Jobs                                [10]int64
@@ -52,19 +52,19 @@ type Namespace struct {
 
 // Namespaces returns every namespace with what it holds, the default one first, then by
 // name.
-func (m *Machine) Namespaces() []Namespace {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
-	list := []Namespace{{Namespace: job.Namespace{Name: job.DefaultNamespace}}}
-	m.state.namespaces.Each(func(_ job.Key, row *job.Namespace) { list = append(list, Namespace{Namespace: *row}) })
-	slices.SortFunc(list[1:], func(a, b Namespace) int { return strings.Compare(a.Name, b.Name) })
-	m.state.hold(list)
+func (m *Machine) Namespaces() []NamespaceInfo {
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
+	list := []NamespaceInfo{{Namespace: job.Namespace{Name: job.DefaultNamespace}}}
+	m.state.namespaces.Each(func(_ job.Key, row *job.Namespace) { list = append(list, NamespaceInfo{Namespace: *row}) })
+	slices.SortFunc(list[1:], func(a, b NamespaceInfo) int { return strings.Compare(a.Name, b.Name) })
+	m.state.countContents(list)
 	return list
 }
 
-// hold counts what namespaces hold.
-func (s *state) hold(list []Namespace) {
-	byName := make(map[string]*Namespace, len(list))
+// countContents counts what namespaces hold.
+func (s *state) countContents(list []NamespaceInfo) {
+	byName := make(map[string]*NamespaceInfo, len(list))
 	for i := range list {
 		byName[list[i].Name] = &list[i]
 	}
@@ -99,13 +99,13 @@ func (s *state) hold(list []Namespace) {
 }
 
 // setNamespace makes a namespace, or describes it anew.
-func (a *apply) setNamespace(c *command.SetNamespace, r *command.Result) error {
+func (a *entryApplier) setNamespace(c *command.SetNamespace, r *command.Result) error {
 	key := job.Key(c.Name)
 	old, _ := a.namespaces.Peek(key)
 	next := &job.Namespace{Name: c.Name, Description: c.Description, CreatedAt: a.now, CreatedBy: a.actor}
 	switch r.Existing = old != nil; {
 	case c.Name == job.DefaultNamespace:
-		return refuse(job.Errorf(job.Conflict, "default_namespace", "the namespace %s is always there", c.Name))
+		return reject(job.Errorf(job.Conflict, "default_namespace", "the namespace %s is always there", c.Name))
 	case old != nil && old.Description == c.Description:
 		return nil
 	case old != nil:
@@ -114,7 +114,7 @@ func (a *apply) setNamespace(c *command.SetNamespace, r *command.Result) error {
 		n := 0
 		a.namespaces.Each(func(job.Key, *job.Namespace) { n++ })
 		if n >= maxNamespaces {
-			return refuse(job.Errorf(job.Overloaded, "too_many_namespaces", "there are %d namespaces, and there can't be more", n).
+			return reject(job.Errorf(job.Overloaded, "too_many_namespaces", "there are %d namespaces, and there can't be more", n).
 				WithHint("remove one that is not needed any more"))
 		}
 	}
@@ -125,37 +125,37 @@ func (a *apply) setNamespace(c *command.SetNamespace, r *command.Result) error {
 
 // deleteNamespace removes a namespace that holds nothing, with what is known of queues
 // without jobs and of agents that have gone, and with its limits, twins and operations.
-func (a *apply) deleteNamespace(c *command.DeleteNamespace) error {
+func (a *entryApplier) deleteNamespace(c *command.DeleteNamespace) error {
 	key := job.Key(c.Name)
 	row, _ := a.namespaces.Peek(key)
 	switch {
 	case c.Name == job.DefaultNamespace:
-		return refuse(job.Errorf(job.Conflict, "default_namespace", "the namespace %s can't be removed", c.Name))
+		return reject(job.Errorf(job.Conflict, "default_namespace", "the namespace %s can't be removed", c.Name))
 	case row == nil:
-		return refuse(ErrNoNamespace(c.Name))
+		return reject(ErrNoNamespace(c.Name))
 	}
-	has := []Namespace{{Namespace: *row}}
-	a.hold(has)
-	if err := has[0].notEmpty(); err != nil {
-		return refuse(err)
+	has := []NamespaceInfo{{Namespace: *row}}
+	a.countContents(has)
+	if err := has[0].checkEmpty(); err != nil {
+		return reject(err)
 	}
 	for _, q := range a.queues.all() {
 		if q.Namespace == c.Name {
 			a.queues.remove(q.Key())
 		}
 	}
-	forget(a.agents.Table, func(x *job.Agent) bool { return x.Namespace == c.Name })
-	forget(a.operations, func(x *job.Operation) bool { return x.Namespace == c.Name })
-	forget(a.limits, func(x *job.Limit) bool { return x.Namespace == c.Name })
-	forget(a.twins, func(x *job.Twin) bool { return x.Namespace == c.Name })
+	removeWhere(a.agents.Table, func(x *job.Agent) bool { return x.Namespace == c.Name })
+	removeWhere(a.operations, func(x *job.Operation) bool { return x.Namespace == c.Name })
+	removeWhere(a.limits, func(x *job.Limit) bool { return x.Namespace == c.Name })
+	removeWhere(a.twins, func(x *job.Twin) bool { return x.Namespace == c.Name })
 	a.pausedKeys = nil
 	a.namespaces.Remove(key)
 	a.emit(job.NamespaceDeleted, key, "").Subject.Namespace = ""
 	return nil
 }
 
-// forget removes those resident rows of a kind that are to go.
-func forget[V any](r *rowcache.Table[job.Key, V], goes func(*V) bool) {
+// removeWhere removes those resident rows of a kind that are to go.
+func removeWhere[V any](r *rowcache.Table[job.Key, V], goes func(*V) bool) {
 	var keys []job.Key
 	r.Each(func(k job.Key, x *V) {
 		if goes(x) {
@@ -167,8 +167,8 @@ func forget[V any](r *rowcache.Table[job.Key, V], goes func(*V) bool) {
 	}
 }
 
-// notEmpty says what keeps a namespace from being removed, nil when nothing does.
-func (n *Namespace) notEmpty() *job.Error {
+// checkEmpty says what keeps a namespace from being removed, nil when nothing does.
+func (n *NamespaceInfo) checkEmpty() *job.Error {
 	var has []string
 	say := func(count int64, what string) {
 		if count > 0 {
@@ -189,18 +189,18 @@ func (n *Namespace) notEmpty() *job.Error {
 		WithHint("remove its schedules, workflows and types, stop its agents, cancel what waits and purge its dead letters; other jobs go when their retention is over")
 }
 
-// readNamespaces reads the namespaces of a backup. Everything else must be in one of them.
-func (c *crossCheck) readNamespaces(ctx context.Context, s *contents) error {
+// checkNamespaces reads the namespaces of a backup. Everything else must be in one of them.
+func (c *consistencyChecker) checkNamespaces(ctx context.Context, s *dbView) error {
 	if s.version < schemaNamespaces {
 		return nil
 	}
-	return named(ctx, s, "SELECT name, doc FROM namespaces", func(key job.Key, x *job.Namespace) error {
+	return eachNamedDoc(ctx, s, "SELECT name, doc FROM namespaces", func(key job.Key, x *job.Namespace) error {
 		if job.Key(x.Name) != key || x.Name == "" || x.Name == job.DefaultNamespace {
 			return fmt.Errorf("namespace %.40q has another name", key)
 		}
-		problem := cmp.Or(when(job.ValidateNamespace(x.Name) != "", problemName), when(!areTimes(x.CreatedAt), problemTimestamp))
+		problem := cmp.Or(problemIf(job.ValidateNamespace(x.Name) != "", problemName), problemIf(!validTimes(x.CreatedAt), problemTimestamp))
 		c.reportKey("namespace", key, problem, "move its work to another namespace and run `orrery namespace rm`")
-		c.reportKey("namespace", key, invalidInput(x.Retention.Validate("/retention")), "set it again with `orrery namespace retention`")
+		c.reportKey("namespace", key, validationProblem(x.Retention.Validate("/retention")), "set it again with `orrery namespace retention`")
 		return nil
 	})
 }

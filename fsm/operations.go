@@ -11,14 +11,14 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-func operationWeight(o *job.Operation) int {
+func operationSize(o *job.Operation) int {
 	return 500 + len(o.Filter) + len(o.Reason) + len(o.Error) + len(o.Set.Payload) + len(o.Set.PayloadBytes) + 8*len(o.Revisit) + 300*len(o.Errors)
 }
 
 // Operations returns all operations, the newest first.
 func (m *Machine) Operations() []*job.Operation {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	var list []*job.Operation
 	m.state.operations.Each(func(_ job.Key, o *job.Operation) { list = append(list, o) })
 	slices.SortFunc(list, func(a, b *job.Operation) int { return int(b.ID - a.ID) })
@@ -27,8 +27,8 @@ func (m *Machine) Operations() []*job.Operation {
 
 // Operation returns one operation, or job.ErrOperationNotFound.
 func (m *Machine) Operation(key job.Key) (*job.Operation, error) {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	o, _ := m.state.operations.Peek(key)
 	if o == nil {
 		return nil, job.ErrOperationNotFound
@@ -37,9 +37,9 @@ func (m *Machine) Operation(key job.Key) (*job.Operation, error) {
 }
 
 // startOperation records an operation. Nothing is done to any job yet.
-func (a *apply) startOperation(c *command.StartOperation, r *command.Result) error {
+func (a *entryApplier) startOperation(c *command.StartOperation, r *command.Result) error {
 	if c.Action < job.BulkCancel || c.Action > job.BulkSet {
-		return refuse(job.Errorf(job.Invalid, "unknown_action", "there is no operation of the kind %d", c.Action))
+		return reject(job.Errorf(job.Invalid, "unknown_action", "there is no operation of the kind %d", c.Action))
 	}
 	running := 0
 	a.operations.Each(func(_ job.Key, o *job.Operation) {
@@ -49,7 +49,7 @@ func (a *apply) startOperation(c *command.StartOperation, r *command.Result) err
 		}
 	})
 	if running >= job.MaxOperations {
-		return refuse(job.Errorf(job.Overloaded, "too_many_operations", "%d operations are under way, and there can't be more", running).
+		return reject(job.Errorf(job.Overloaded, "too_many_operations", "%d operations are under way, and there can't be more", running).
 			WithHint("wait until one has ended, or cancel one"))
 	}
 	a.lastID++
@@ -63,40 +63,40 @@ func (a *apply) startOperation(c *command.StartOperation, r *command.Result) err
 	return nil
 }
 
-func (a *apply) emitOperation(t job.EventType, o *job.Operation, text string) {
+func (a *entryApplier) emitOperation(t job.EventType, o *job.Operation, text string) {
 	e := a.emit(t, job.KeyOf(o.Namespace, ""), text)
 	e.Subject.ID = o.ID
 }
 
-// underWay reads an operation of the command's namespace that is running.
-func (a *apply) underWay(id job.ID) (*job.Operation, error) {
+// requireRunningOperation reads an operation of the command's namespace that is running.
+func (a *entryApplier) requireRunningOperation(id job.ID) (*job.Operation, error) {
 	o, _ := a.operations.Peek(job.OperationKey(a.namespace, id))
 	switch {
 	case o == nil:
-		return nil, refuse(job.ErrOperationNotFound)
+		return nil, reject(job.ErrOperationNotFound)
 	case o.State != job.OperationRunning:
-		return nil, refuse(job.Errorf(job.Conflict, "operation_ended", "operation %d is %s", id, o.State))
+		return nil, reject(job.Errorf(job.Conflict, "operation_ended", "operation %d is %s", id, o.State))
 	}
 	return o, nil
 }
 
 // stepOperation does what the operation is for to some jobs, and moves its position.
-func (a *apply) stepOperation(c *command.StepOperation, r *command.Result) error {
-	old, err := a.underWay(c.Operation)
+func (a *entryApplier) stepOperation(c *command.StepOperation, r *command.Result) error {
+	old, err := a.requireRunningOperation(c.Operation)
 	if err != nil {
 		return err
 	}
 	if old.Rev != c.Rev || len(c.Jobs) != len(c.Revs) || len(c.Jobs) > job.MaxOperationStepJobs {
-		return refuse(job.Errorf(job.Conflict, "revision_conflict", "operation %d has gone on, its revision is %d", old.ID, old.Rev))
+		return reject(job.Errorf(job.Conflict, "revision_conflict", "operation %d has gone on, its revision is %d", old.ID, old.Rev))
 	}
 	o := new(*old)
 	o.Rev = a.nextRev(o.ID, o.Rev)
 	o.Position, o.Revisit = min(max(old.Position, c.Position), old.MaxJobID), nil
 	for _, x := range c.Rejected {
-		countFailure(o, x.Job, x.Message)
+		recordOperationFailure(o, x.Job, x.Message)
 	}
 	for i, id := range c.Jobs {
-		j, err := a.find(id)
+		j, err := a.findJob(id)
 		if err != nil {
 			return err
 		}
@@ -104,71 +104,71 @@ func (a *apply) stepOperation(c *command.StepOperation, r *command.Result) error
 			o.Revisit = append(o.Revisit, id)
 			continue
 		}
-		if err := a.operate(o, id); err != nil {
+		if err := a.applyOperationToJob(o, id); err != nil {
 			return err
 		}
-		if err := a.followUp(); err != nil { // the next one may be the same, or wait for it
+		if err := a.drainFollowUps(); err != nil { // the next one may be the same, or wait for it
 			return err
 		}
 	}
 	r.Job, r.Count = o.ID, int(o.Done-old.Done)
 	if c.Last && len(o.Revisit) == 0 {
-		a.endWith(o, job.OperationCompleted)
+		a.finishOperation(o, job.OperationCompleted)
 	}
 	a.operations.Put(o.Key(), o)
 	return nil
 }
 
-// operate does it to one job, by the command that does it to a single one, and counts what
+// applyOperationToJob does it to one job, by the command that does it to a single one, and counts what
 // became of it.
-func (a *apply) operate(o *job.Operation, id job.ID) error {
+func (a *entryApplier) applyOperationToJob(o *job.Operation, id job.ID) error {
 	r := command.Result{Count: 1} // of those that change one job or refuse
 	var err error
 	switch o.Action {
 	case job.BulkCancel:
 		before := len(a.events)
-		err = a.cancel(&command.Cancel{Job: id, Reason: job.TruncateReason(o.Reason)}, &r)
+		err = a.cancelJob(&command.Cancel{Job: id, Reason: job.TruncateReason(o.Reason)}, &r)
 		r.Count = len(a.events) - before // it may have been asked to stop already
 	case job.BulkRetry:
-		err = a.retry(&command.Retry{Job: id}, &r)
+		err = a.retryJob(&command.Retry{Job: id}, &r)
 	case job.BulkRedrive:
 		r.Count = 0
-		err = a.redrive(&command.Redrive{Jobs: []job.ID{id}, Payload: o.Set.Payload, Queue: o.Set.Queue}, &r)
+		err = a.redriveJobs(&command.Redrive{Jobs: []job.ID{id}, Payload: o.Set.Payload, Queue: o.Set.Queue}, &r)
 	case job.BulkDelete:
 		r.Count = 0
-		err = a.delete(&command.Delete{Jobs: []job.ID{id}}, &r)
+		err = a.deleteJobs(&command.Delete{Jobs: []job.ID{id}}, &r)
 	case job.BulkSet:
 		r.Count = 0
 		err = a.setJob(&command.SetJob{Job: id, Set: o.Set}, &r)
 	}
-	no, refused := errors.AsType[refusal](err)
+	no, refused := errors.AsType[rejection](err)
 	switch {
 	case err != nil && !refused:
 		return err
-	case refused && (no.why.Code == "wrong_state" || no.why.Kind == job.NotFound), !refused && r.Count == 0:
+	case refused && (no.cause.Code == "wrong_state" || no.cause.Kind == job.NotFound), !refused && r.Count == 0:
 		o.Skipped++
 	case refused:
-		countFailure(o, id, no.why.Message)
+		recordOperationFailure(o, id, no.cause.Message)
 	default:
 		o.Done++
 	}
 	return nil
 }
 
-// countFailure records that an operation could not change a job.
-func countFailure(o *job.Operation, id job.ID, message string) {
+// recordOperationFailure records that an operation could not change a job.
+func recordOperationFailure(o *job.Operation, id job.ID, message string) {
 	o.Failed++
 	if len(o.Errors) < job.MaxOperationErrors {
-		o.Errors = append(slices.Clip(o.Errors), job.JobError{Job: id, Message: detail(message)})
+		o.Errors = append(slices.Clip(o.Errors), job.JobError{Job: id, Message: truncateDetail(message)})
 	}
 }
 
 // maxEndedPayload is the largest payload, in bytes, that an operation keeps after it has ended.
 const maxEndedPayload = 1 << 10
 
-// endWith ends an operation in a row that is not stored yet. The row stays in memory for a week, so it
+// finishOperation ends an operation in a row that is not stored yet. The row stays in memory for a week, so it
 // keeps only a small payload.
-func (a *apply) endWith(o *job.Operation, s job.OperationState) {
+func (a *entryApplier) finishOperation(o *job.Operation, s job.OperationState) {
 	o.State, o.FinishedAt, o.Revisit = s, a.now, nil
 	if len(o.Set.Payload)+len(o.Set.PayloadBytes) > maxEndedPayload {
 		o.Set.Payload, o.Set.PayloadBytes = nil, nil
@@ -181,8 +181,8 @@ func (a *apply) endWith(o *job.Operation, s job.OperationState) {
 }
 
 // endOperation cancels an operation, or says why it can't go on.
-func (a *apply) endOperation(c *command.EndOperation, r *command.Result) error {
-	old, err := a.underWay(c.Operation)
+func (a *entryApplier) endOperation(c *command.EndOperation, r *command.Result) error {
+	old, err := a.requireRunningOperation(c.Operation)
 	if err != nil {
 		return err
 	}
@@ -190,16 +190,16 @@ func (a *apply) endOperation(c *command.EndOperation, r *command.Result) error {
 	o.Rev = a.nextRev(o.ID, o.Rev)
 	state := job.OperationCancelled
 	if c.Error != "" {
-		state, o.Error = job.OperationFailed, detail(c.Error)
+		state, o.Error = job.OperationFailed, truncateDetail(c.Error)
 	}
-	a.endWith(o, state)
+	a.finishOperation(o, state)
 	a.operations.Put(o.Key(), o)
 	r.Job = o.ID
 	return nil
 }
 
-// forgetOperations removes operations that have ended.
-func (a *apply) forgetOperations(c *command.ForgetOperations, r *command.Result) error {
+// deleteOperations removes operations that have ended.
+func (a *entryApplier) deleteOperations(c *command.ForgetOperations, r *command.Result) error {
 	for _, key := range c.Keys {
 		if o, _ := a.operations.Peek(job.Key(key)); o != nil && o.State != job.OperationRunning {
 			a.operations.Remove(job.Key(key))
@@ -209,12 +209,12 @@ func (a *apply) forgetOperations(c *command.ForgetOperations, r *command.Result)
 	return nil
 }
 
-// readOperations reads the operations of a backup.
-func (c *crossCheck) readOperations(ctx context.Context, s *contents) error {
+// checkOperations reads the operations of a backup.
+func (c *consistencyChecker) checkOperations(ctx context.Context, s *dbView) error {
 	if s.version < schemaPolicies {
 		return nil
 	}
-	return named(ctx, s, "SELECT name, doc FROM operations", func(key job.Key, o *job.Operation) error {
+	return eachNamedDoc(ctx, s, "SELECT name, doc FROM operations", func(key job.Key, o *job.Operation) error {
 		_, err := job.ParseFilter(o.Filter)
 		switch {
 		case o.Key() != key || o.ID < 1 || o.ID > c.lastID || o.MaxJobID >= o.ID || o.Position > o.MaxJobID:
@@ -224,7 +224,7 @@ func (c *crossCheck) readOperations(ctx context.Context, s *contents) error {
 			o.Set.Priority != nil && (*o.Set.Priority < 0 || *o.Set.Priority > job.MaxPriority):
 			return fmt.Errorf("operation %.40q is none that can be", key)
 		}
-		problem := cmp.Or(when(err != nil, "has a filter that is no longer valid"), invalidInput(o.Set.Validate()), when(!areTimes(o.CreatedAt, o.FinishedAt), problemTimestamp))
+		problem := cmp.Or(problemIf(err != nil, "has a filter that is no longer valid"), validationProblem(o.Set.Validate()), problemIf(!validTimes(o.CreatedAt, o.FinishedAt), problemTimestamp))
 		c.reportKey("operation", key, problem, "if it is running, run `orrery operation cancel`; it is deleted a week after it finishes")
 		return nil
 	})

@@ -8,7 +8,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-func (b *bundle) operation(id job.ID) *job.Operation {
+func (b *harness) operation(id job.ID) *job.Operation {
 	b.t.Helper()
 	o, err := b.m.Operation(job.OperationKey("", id))
 	if err != nil {
@@ -18,7 +18,7 @@ func (b *bundle) operation(id job.ID) *job.Operation {
 }
 
 // stepAll is a step with jobs as they are now.
-func (b *bundle) stepAll(id job.ID, jobs ...job.ID) *command.StepOperation {
+func (b *harness) stepAll(id job.ID, jobs ...job.ID) *command.StepOperation {
 	b.t.Helper()
 	o := b.operation(id)
 	c := &command.StepOperation{Operation: id, Rev: o.Rev, Jobs: jobs, Position: o.Position}
@@ -33,9 +33,9 @@ func TestOperation(t *testing.T) {
 	b := setupNewest(t)
 	var ids []job.ID
 	for range 6 {
-		ids = append(ids, b.do(submission(nil)).Job)
+		ids = append(ids, b.mustApply(submission(nil)).Job)
 	}
-	r := b.items(command.Item{Actor: "ops", Command: &command.StartOperation{Action: job.BulkCancel, Filter: "state=pending", Reason: "why", Total: 6}})[0]
+	r := b.applyItems(command.Item{Actor: "ops", Command: &command.StartOperation{Action: job.BulkCancel, Filter: "state=pending", Reason: "why", Total: 6}})[0]
 	id := r.Job
 	o := b.operation(id)
 	if o.ID != 7 || o.MaxJobID != 6 || o.State != job.OperationRunning || o.Rev != 1 || o.CreatedBy != "ops" || o.Total != 6 {
@@ -44,8 +44,8 @@ func TestOperation(t *testing.T) {
 
 	// One job was changed between the look and the step, and another one ended by itself.
 	step := b.stepAll(id, ids[0], ids[1], ids[2])
-	b.do(&command.SetJob{Job: ids[1], Set: job.Change{Priority: new(9)}})
-	if r := b.do(step); r.Count != 2 {
+	b.mustApply(&command.SetJob{Job: ids[1], Set: job.Change{Priority: new(9)}})
+	if r := b.mustApply(step); r.Count != 2 {
 		t.Errorf("the step has changed %d jobs", r.Count)
 	}
 	o = b.operation(id)
@@ -56,7 +56,7 @@ func TestOperation(t *testing.T) {
 		t.Errorf("the first job is %+v", j)
 	}
 	t.Run("a step that comes twice is refused", func(t *testing.T) {
-		b.refused(step, "revision_conflict")
+		b.mustReject(step, "revision_conflict")
 		if now := b.operation(id); now != o {
 			t.Errorf("it is %+v", now)
 		}
@@ -64,24 +64,24 @@ func TestOperation(t *testing.T) {
 
 	last := b.stepAll(id, ids[1], ids[3], ids[4], ids[5])
 	last.Last = true
-	b.do(&command.Cancel{Job: ids[5]})
-	b.do(last)
+	b.mustApply(&command.Cancel{Job: ids[5]})
+	b.mustApply(last)
 	o = b.operation(id)
 	if o.State != job.OperationRunning || o.Done != 5 || len(o.Revisit) != 1 {
 		t.Errorf("with a job to be looked at again it is %+v", o)
 	}
-	b.do(&command.StepOperation{Operation: id, Rev: o.Rev, Position: ids[5], Last: true})
+	b.mustApply(&command.StepOperation{Operation: id, Rev: o.Rev, Position: ids[5], Last: true})
 	o = b.operation(id)
 	if o.State != job.OperationCompleted || o.FinishedAt != b.now || o.Done != 5 || o.Skipped != 0 {
 		t.Errorf("it is %+v", o)
 	}
-	b.refused(&command.EndOperation{Operation: id}, "operation_ended")
-	b.refused(&command.StepOperation{Operation: id, Rev: o.Rev}, "operation_ended")
+	b.mustReject(&command.EndOperation{Operation: id}, "operation_ended")
+	b.mustReject(&command.StepOperation{Operation: id, Rev: o.Rev}, "operation_ended")
 	b.reopen()
 	if again := b.operation(id); again.Done != 5 || again.State != job.OperationCompleted {
 		t.Errorf("after a restart it is %+v", again)
 	}
-	if r := b.do(&command.ForgetOperations{Keys: []string{string(o.Key())}}); r.Count != 1 || len(b.m.Operations()) != 0 {
+	if r := b.mustApply(&command.ForgetOperations{Keys: []string{string(o.Key())}}); r.Count != 1 || len(b.m.Operations()) != 0 {
 		t.Errorf("%d were forgotten, there are %+v", r.Count, b.m.Operations())
 	}
 }
@@ -112,12 +112,12 @@ func TestOperation_actions(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			b := setupNewest(t)
-			j := b.in(tt.in)
+			j := b.jobInState(tt.in)
 			if tt.counts[2] > 0 {
-				j = b.job(b.do(submission(func(s *job.Spec) { s.ExpiresAt = b.now.Add(job.Hour) })).Job)
+				j = b.job(b.mustApply(submission(func(s *job.Spec) { s.ExpiresAt = b.now.Add(job.Hour) })).Job)
 			}
-			id := b.do(&command.StartOperation{Action: tt.action, Set: tt.set}).Job
-			b.do(b.stepAll(id, j.ID))
+			id := b.mustApply(&command.StartOperation{Action: tt.action, Set: tt.set}).Job
+			b.mustApply(b.stepAll(id, j.ID))
 			o := b.operation(id)
 			if got := [3]int64{o.Done, o.Skipped, o.Failed}; got != tt.counts || len(o.Errors) != int(o.Failed) {
 				t.Errorf("counted %v, %v", got, o.Errors)
@@ -133,25 +133,25 @@ func TestOperation_actions(t *testing.T) {
 	}
 }
 
-func TestOperation_refused(t *testing.T) {
+func TestOperationRejections(t *testing.T) {
 	t.Parallel()
 	b := setupNewest(t)
-	b.refused(&command.StartOperation{Action: 99}, "unknown_action")
-	b.refused(&command.EndOperation{Operation: 99}, "operation_not_found")
-	b.do(&command.SetNamespace{Name: "team-a"})
-	id := b.within("team-a", &command.StartOperation{Action: job.BulkCancel}).Job
-	b.refused(&command.EndOperation{Operation: id}, "operation_not_found") // it is another namespace's
-	b.within("team-a", &command.EndOperation{Operation: id, Error: "no way"})
+	b.mustReject(&command.StartOperation{Action: 99}, "unknown_action")
+	b.mustReject(&command.EndOperation{Operation: 99}, "operation_not_found")
+	b.mustApply(&command.SetNamespace{Name: "team-a"})
+	id := b.inNamespace("team-a", &command.StartOperation{Action: job.BulkCancel}).Job
+	b.mustReject(&command.EndOperation{Operation: id}, "operation_not_found") // it is another namespace's
+	b.inNamespace("team-a", &command.EndOperation{Operation: id, Error: "no way"})
 	o, err := b.m.Operation(job.OperationKey("team-a", id))
 	if err != nil || o.State != job.OperationFailed || o.Error != "no way" {
 		t.Errorf("it is %+v, %v", o, err)
 	}
 	for range job.MaxOperations {
-		b.do(&command.StartOperation{Action: job.BulkCancel})
+		b.mustApply(&command.StartOperation{Action: job.BulkCancel})
 	}
-	b.refused(&command.StartOperation{Action: job.BulkCancel}, "too_many_operations")
+	b.mustReject(&command.StartOperation{Action: job.BulkCancel}, "too_many_operations")
 	// With the namespace they go.
-	b.do(&command.DeleteNamespace{Name: "team-a"})
+	b.mustApply(&command.DeleteNamespace{Name: "team-a"})
 	if _, err := b.m.Operation(job.OperationKey("team-a", id)); err == nil {
 		t.Error("an operation outlives its namespace")
 	}

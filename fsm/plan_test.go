@@ -11,16 +11,16 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-var update = flag.Bool("update", false, "rewrite the golden files")
+var updatePlans = flag.Bool("update", false, "rewrite the golden files")
 
-// TestPlans pins how SQLite executes every hot query. A plan that changes is a
+// TestQueryPlans pins how SQLite executes every hot query. A plan that changes is a
 // decision: look at it, then run the test with -update.
-func TestPlans(t *testing.T) {
+func TestQueryPlans(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
-	b.do(submission(nil))
-	b.do(&command.Migrate{To: NewestSchema})
-	b.do(submission(func(x *job.Spec) { x.Queue = "b" }))
+	b.mustApply(submission(nil))
+	b.mustApply(&command.Migrate{To: NewestSchema})
+	b.mustApply(submission(func(x *job.Spec) { x.Queue = "b" }))
 	b.flush()
 	// The rest of a filter never changes which index is walked.
 	others := JobFilter{Tags: []string{"x"}, Agents: []string{"g"}, FinishedAfter: 3, FinishedBefore: 4, ErrorKinds: []string{"e"}}
@@ -29,12 +29,12 @@ func TestPlans(t *testing.T) {
 	list := func(change func(*JobFilter), up bool) (list, part string) {
 		f := others
 		change(&f)
-		x := &search{filter: &f, up: up}
-		if err := b.m.searching(t.Context(), x, func() error { return nil }); err != nil {
+		x := &jobSearch{filter: &f, ascending: up}
+		if err := b.m.withSearch(t.Context(), x, func() error { return nil }); err != nil {
 			t.Fatal(err)
 		}
 		s := x.streams[0]
-		return "SELECT id, doc" + s.sql + s.where + x.way(), "SELECT count(*), min(id) FROM (SELECT id" + s.sql + x.way() + " LIMIT ?)"
+		return "SELECT id, doc" + s.sql + s.where + x.orderedRangeSQL(), "SELECT count(*), min(id) FROM (SELECT id" + s.sql + x.orderedRangeSQL() + " LIMIT ?)"
 	}
 	byState := func(states ...job.State) func(*JobFilter) { return func(f *JobFilter) { f.States = states } }
 	all, allParts := list(byState(), false)
@@ -57,11 +57,11 @@ func TestPlans(t *testing.T) {
 		{"ready jobs, lower priorities", sqlReadyBelow},
 		{"next claims of ready jobs of a type", sqlNextClaims},
 		{"next queue or type of ready jobs", sqlNextReady},
-		{"oldest ready job of a lower priority", sqlOldest},
-		{"due jobs", sqlDue},
-		{"expiring jobs", sqlExpiring},
-		{"active jobs", sqlActive + "3" + sqlActiveBy},
-		{"ended jobs", sqlEnded},
+		{"oldest ready job of a lower priority", sqlOldestReady},
+		{"due jobs", sqlDueJobs},
+		{"expiring jobs", sqlExpiringJobs},
+		{"active jobs", sqlActiveJobs + "3" + sqlActiveOrder},
+		{"ended jobs", sqlFinishedJobs},
 		{"list of all jobs", all},
 		{"a part of all jobs", allParts},
 		{"list of pending jobs", open},
@@ -74,14 +74,14 @@ func TestPlans(t *testing.T) {
 		{"list of batches in a state", sqlBatchesInState + sqlBatchesOrder},
 		{"list of the batches of a parent", sqlBatchesOfParent + sqlBatchesOrder},
 		{"a batch by id", sqlGetBatch},
-		{"batches that are being cancelled", sqlCancelling},
+		{"batches that are being cancelled", sqlCancellingBatches},
 		{"batches, for retention", sqlBatchRows},
 		{"a run by id", sqlGetRun},
 		{"list of the runs of a parent", sqlRunsOfParent + sqlRunsOrder},
 		{"list of the runs of a workflow", sqlRunsOfWorkflow + sqlRunsOrder},
 		{"list of the runs in a state", sqlRunsInState + sqlRunsOrder},
 		{"list of all runs", sqlAllRuns + sqlRunsOrder},
-		{"runs to look at", sqlWokenRuns},
+		{"runs to look at", sqlDueRuns},
 		{"runs with a key", sqlRunsOfKey},
 		{"runs that wait for their key", sqlPendingRuns},
 		{"runs for which the leader acts", sqlActingRuns},
@@ -107,9 +107,9 @@ func TestPlans(t *testing.T) {
 		{"trim of the feed", sqlTrimFeed},
 		{"trim of request ids", sqlTrimRequests},
 		{"delete of jobs", sqlDropJobs},
-		{"delete of the head of a log", kindNamed(t, "log_heads").dropSQL()},
+		{"delete of the head of a log", tableNamed(t, "log_heads").deleteSQL()},
 		{"history of a schedule", sqlTicks},
-		{"delete of an entry of a history", kindNamed(t, "ticks").dropSQL()},
+		{"delete of an entry of a history", tableNamed(t, "ticks").deleteSQL()},
 	}
 	var out strings.Builder
 	for _, q := range queries {
@@ -118,7 +118,7 @@ func TestPlans(t *testing.T) {
 		for i := range args {
 			args[i] = 1
 		}
-		for _, step := range plan(t, b.m.store, q.sql, args) {
+		for _, step := range queryPlan(t, b.m.store, q.sql, args) {
 			fmt.Fprintf(&out, "\t%s\n", step)
 			if strings.Contains(step, "TEMP B-TREE") {
 				t.Errorf("%s sorts: %s", q.name, step)
@@ -126,11 +126,11 @@ func TestPlans(t *testing.T) {
 		}
 	}
 	const golden = "testdata/plans.txt"
-	if *update {
+	if *updatePlans {
 		if err := os.MkdirAll("testdata", 0o755); err != nil {
 			t.Fatal(err)
 		}
-		write(t, golden, out.String())
+		writeFile(t, golden, out.String())
 	}
 	want, err := os.ReadFile(golden)
 	if err != nil {
@@ -141,10 +141,10 @@ func TestPlans(t *testing.T) {
 	}
 }
 
-// plan asks SQLite how it would execute a query.
-func plan(t *testing.T, s *store, query string, args []any) (steps []string) {
+// queryPlan asks SQLite how it would execute a query.
+func queryPlan(t *testing.T, s *store, query string, args []any) (steps []string) {
 	t.Helper()
-	rows, err := s.lists.QueryContext(t.Context(), "EXPLAIN QUERY PLAN "+query, args...)
+	rows, err := s.listPool.QueryContext(t.Context(), "EXPLAIN QUERY PLAN "+query, args...)
 	if err != nil {
 		t.Fatalf("%s: %v", query, err)
 	}

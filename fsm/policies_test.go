@@ -11,96 +11,96 @@ import (
 
 // Where policies meet. TestReplicas has all of them in any combination.
 
-func TestOperation_same(t *testing.T) {
+func TestOperationOnDuplicateJobs(t *testing.T) {
 	t.Parallel()
 	b := setupNewest(t)
 	var ids []job.ID
 	for range 2 {
-		id := b.do(unique("a", nil)).Job
-		b.do(&command.Cancel{Job: id})
+		id := b.mustApply(uniqueSubmit("a", nil)).Job
+		b.mustApply(&command.Cancel{Job: id})
 		ids = append(ids, id)
 	}
 	for _, action := range []job.BulkAction{job.BulkRetry, job.BulkRedrive} {
 		if action == job.BulkRedrive {
 			b.endAs(ids[0], job.OutcomeFailed, job.Failed)
 		}
-		id := b.do(&command.StartOperation{Action: action}).Job
-		b.do(b.stepAll(id, ids...))
+		id := b.mustApply(&command.StartOperation{Action: action}).Job
+		b.mustApply(b.stepAll(id, ids...))
 		if one, two := b.job(ids[0]).State, b.job(ids[1]).State; one != job.Pending || two != job.Cancelled {
 			t.Errorf("after a %s of two that are the same they are %s and %s", action, one, two)
 		}
 	}
-	b.sound()
+	b.checkConsistency()
 }
 
-func TestReplace_keeps(t *testing.T) {
+func TestReplaceKeepsJobIdentity(t *testing.T) {
 	t.Parallel()
 	b := setupNewest(t)
-	on := b.do(submission(nil)).Job
-	first := b.do(submission(func(s *job.Spec) {
+	on := b.mustApply(submission(nil)).Job
+	first := b.mustApply(submission(func(s *job.Spec) {
 		s.Unique = &job.Unique{Digest: "a", Period: job.Hour}
 		s.DependsOn = &job.DependsOn{Jobs: []job.ID{on}}
 	})).Job
-	b.do(&command.PauseJob{Job: first, Paused: true})
-	b.do(unique("a", onConflict(job.ConflictReplace)))
+	b.mustApply(&command.PauseJob{Job: first, Paused: true})
+	b.mustApply(uniqueSubmit("a", onConflict(job.ConflictReplace)))
 	j := b.job(first)
 	if j.Paused == nil || !slices.Equal(j.WaitingFor, []job.ID{on}) || j.Unique.Period != job.Hour || j.Unique.OnConflict != job.ConflictReplace {
 		t.Errorf("replaced it is %+v, unique %+v", j, j.Unique)
 	}
-	b.sound()
+	b.checkConsistency()
 	b.endAs(on, job.OutcomeCompleted, job.Completed)
 	if j := b.job(first); j.State != job.Scheduled || j.ReadyAt == 0 || len(j.WaitingFor) > 0 {
 		t.Errorf("it is paused, and waits for nobody: %+v", j)
 	}
-	b.do(&command.PauseJob{Job: first})
+	b.mustApply(&command.PauseJob{Job: first})
 	b.endAs(first, job.OutcomeCompleted, job.Completed)
-	if r := b.do(unique("a", nil)); r.Job != first {
+	if r := b.mustApply(uniqueSubmit("a", nil)); r.Job != first {
 		t.Errorf("within the hour job %d was made", r.Job)
 	}
-	b.sound()
+	b.checkConsistency()
 }
 
-// TestCollected_changed gives a job that has collected its payload another one.
-func TestCollected_changed(t *testing.T) {
+// TestEditCollectingJob gives a job that has collected its payload another one.
+func TestEditCollectingJob(t *testing.T) {
 	t.Parallel()
 	b := setupNewest(t)
 	c := submission(func(s *job.Spec) { s.Collect = &job.Collect{Max: 2, Wait: job.Hour} })
-	id := b.do(c).Job
-	b.refused(&command.SetJob{Job: id, Set: job.Change{PayloadBytes: []byte{1}}}, "collecting")
-	b.do(&command.SetJob{Job: id, Set: job.Change{Queue: "other"}})
-	if r := b.do(c); r.Job != id { // the key is that of the submissions
+	id := b.mustApply(c).Job
+	b.mustReject(&command.SetJob{Job: id, Set: job.Change{PayloadBytes: []byte{1}}}, "collecting")
+	b.mustApply(&command.SetJob{Job: id, Set: job.Change{Queue: "other"}})
+	if r := b.mustApply(c); r.Job != id { // the key is that of the submissions
 		t.Errorf("the second payload made job %d", r.Job)
 	}
 	if j := b.job(id); j.State != job.Pending || j.Queue != "other" || !j.QueueChanged {
 		t.Errorf("it is %+v", j)
 	}
-	b.do(&command.SetJob{Job: id, Set: job.Change{PayloadBytes: []byte{1}}})
-	b.sound()
+	b.mustApply(&command.SetJob{Job: id, Set: job.Change{PayloadBytes: []byte{1}}})
+	b.checkConsistency()
 }
 
-// TestCallback_type gives a callback what is said of its type when it is made.
-func TestCallback_type(t *testing.T) {
+// TestCallbackUsesTypeDefaults gives a callback what is said of its type when it is made.
+func TestCallbackUsesTypeDefaults(t *testing.T) {
 	t.Parallel()
 	b := setupNewest(t)
-	c := &command.CreateBatch{Open: true, Spec: job.BatchSpec{OnComplete: callback("report")}}
+	c := &command.CreateBatch{Open: true, Spec: job.BatchSpec{OnComplete: callbackTemplate("report")}}
 	c.Spec.OnComplete.Omitted = job.FieldQueue
-	id := b.do(c).Job
-	b.do(&command.SetType{Name: "report", Spec: job.TypeSpec{Defaults: &job.Defaults{Queue: "reports", Priority: new(9)}}})
-	b.do(&command.CloseBatch{Batch: id})
+	id := b.mustApply(c).Job
+	b.mustApply(&command.SetType{Name: "report", Spec: job.TypeSpec{Defaults: &job.Defaults{Queue: "reports", Priority: new(9)}}})
+	b.mustApply(&command.CloseBatch{Batch: id})
 	j := b.job(b.batch(id).Callbacks.Complete)
 	if j.Queue != "reports" || j.Priority != job.DefaultPriority {
 		t.Errorf("the callback is %+v", j)
 	}
 }
 
-// TestTell_large bounds what the end of one job brings into memory.
-func TestTell_large(t *testing.T) {
+// TestNotifyLargeDependents bounds what the end of one job brings into memory.
+func TestNotifyLargeDependents(t *testing.T) {
 	t.Parallel()
 	b := setupNewest(t)
-	on := b.do(submission(nil)).Job
+	on := b.mustApply(submission(nil)).Job
 	const size, n = 512 << 10, 40
 	for range n {
-		b.do(submission(func(s *job.Spec) {
+		b.mustApply(submission(func(s *job.Spec) {
 			s.Payload = job.JSON(`"` + strings.Repeat("x", size) + `"`)
 			s.DependsOn = &job.DependsOn{Jobs: []job.ID{on}}
 		}))
@@ -108,29 +108,29 @@ func TestTell_large(t *testing.T) {
 	b.endAs(on, job.OutcomeCompleted, job.Completed)
 	told := 0
 	for b.job(on).NotifyingDependents() {
-		if now := b.m.Stats().Jobs[job.Pending]; now-int64(told) < 1 || (now-int64(told))*size > 2*toldMost*toldBytes {
+		if now := b.m.Stats().Jobs[job.Pending]; now-int64(told) < 1 || (now-int64(told))*size > 2*maxNotifiedPerEntry*notifyUnitBytes {
 			t.Fatalf("%d jobs have heard of it in one entry", now-int64(told))
 		} else {
 			told = int(now)
 		}
-		b.do(&command.Release{Job: on})
+		b.mustApply(&command.Release{Job: on})
 	}
 	if got := b.m.Stats().Jobs[job.Pending]; told == 0 || got != n {
 		t.Errorf("%d are ready", got)
 	}
-	b.sound()
+	b.checkConsistency()
 }
 
-// TestRates_before is an entry that a leader of this version writes before the upgrade.
-func TestRates_before(t *testing.T) {
+// TestRatesBeforeTheirSchema is an entry that a leader of this version writes before the upgrade.
+func TestRatesBeforeTheirSchema(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
-	id := b.do(submission(nil)).Job
+	id := b.mustApply(submission(nil)).Job
 	to := assign()
-	to.Rates = []command.RateMark{{Key: "k", After: 5}}
-	b.do(&command.Dispatch{Job: id, Assign: to})
+	to.Rates = []command.RateCharge{{Key: "k", After: 5}}
+	b.mustApply(&command.Dispatch{Job: id, Assign: to})
 	b.flush()
-	if b.m.RateNext("k") != 0 {
+	if b.m.NextRateStart("k") != 0 {
 		t.Error("there is a row that other nodes don't have")
 	}
 }

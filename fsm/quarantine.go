@@ -22,10 +22,10 @@ import (
 // quarantinePrefix begins the names of folders with databases that are no longer used.
 const quarantinePrefix = "quarantine-"
 
-// Lost reports whether err, from Open or from a Machine, says that the database in
+// IsDatabaseLost reports whether err, from Open or from a Machine, says that the database in
 // the folder is missing or damaged. What another node has can replace it then; see
 // Quarantine.
-func Lost(err error) bool {
+func IsDatabaseLost(err error) bool {
 	if e, ok := errors.AsType[*sqlite.Error](err); ok && (e.Code()&0xff == sqlite3.SQLITE_CORRUPT || e.Code()&0xff == sqlite3.SQLITE_NOTADB) {
 		return true
 	}
@@ -53,7 +53,7 @@ func Quarantine(dir string) (path string, err error) {
 	for _, e := range entries {
 		name := e.Name()
 		last = max(last, quarantineNumber(name))
-		if name == currentFile || name == currentFile+".new" || genNumber(name) > 0 {
+		if name == currentFile || name == currentFile+".new" || parseGeneration(name) > 0 {
 			move = append(move, name)
 		}
 	}
@@ -129,27 +129,27 @@ func PruneQuarantine(ctx context.Context, dir string, log *slog.Logger) {
 func (m *Machine) Reset(ctx context.Context) (quarantined string, err error) {
 	m.flushMu.Lock()
 	defer m.flushMu.Unlock()
-	if err := m.failed(); err != nil {
+	if err := m.fatalError(); err != nil {
 		return "", err
 	}
-	m.hashes.stop()
-	m.gate.Lock()
-	defer m.gate.Unlock()
+	m.verifications.stop()
+	m.swapMu.Lock()
+	defer m.swapMu.Unlock()
 	m.unpinFiles()
 	m.store.close()
-	if quarantined, err = m.restart(ctx); err != nil {
+	if quarantined, err = m.replaceWithEmpty(ctx); err != nil {
 		err = fmt.Errorf("begin with an empty database: %w", err)
 		m.fail(err)
 		return "", err
 	}
 	m.pinFiles()
-	m.advanced.broadcast()
+	m.appliedSignal.broadcast()
 	m.log.InfoContext(ctx, "database quarantined, an empty one begun", obs.Path(quarantined))
 	return quarantined, nil
 }
 
-// restart replaces the closed database by an empty one.
-func (m *Machine) restart(ctx context.Context) (quarantined string, err error) {
+// replaceWithEmpty replaces the closed database by an empty one.
+func (m *Machine) replaceWithEmpty(ctx context.Context) (quarantined string, err error) {
 	if quarantined, err = Quarantine(m.cfg.Dir); err != nil {
 		return "", err
 	}
@@ -161,11 +161,11 @@ func (m *Machine) restart(ctx context.Context) (quarantined string, err error) {
 		}
 		quarantined = ""
 	}
-	if m.dir, err = openGenerations(m.cfg.Dir); err != nil {
+	if m.dir, err = openCurrentGeneration(m.cfg.Dir); err != nil {
 		return "", err
 	}
-	if err := m.open(ctx); err != nil {
+	if err := m.openGeneration(ctx); err != nil {
 		return "", err
 	}
-	return quarantined, m.begin()
+	return quarantined, m.commitFirstGeneration()
 }

@@ -13,11 +13,11 @@ import (
 func TestQuarantine(t *testing.T) {
 	t.Parallel()
 	t.Run("a damaged database is kept, and an empty one takes its place", func(t *testing.T) {
-		dir := someDatabase(t)
+		dir := databaseWithJob(t)
 		file := filepath.Join(dir, "gen-1", databaseFile)
-		write(t, file, strings.Repeat("damaged ", 1000))
+		writeFile(t, file, strings.Repeat("damaged ", 1000))
 		_, err := Open(t.Context(), Config{Dir: dir})
-		if !Lost(err) {
+		if !IsDatabaseLost(err) {
 			t.Fatalf("Open says %v", err)
 		}
 		path, err := Quarantine(dir)
@@ -31,7 +31,7 @@ func TestQuarantine(t *testing.T) {
 		if index, _ := b.m.Applied(); index != 0 {
 			t.Errorf("applied %d", index)
 		}
-		b.do(submission(nil))
+		b.mustApply(submission(nil))
 		b.reopen()
 		b.job(1)
 	})
@@ -44,7 +44,7 @@ func TestQuarantine(t *testing.T) {
 	})
 	t.Run("interrupted at every step", func(t *testing.T) {
 		for _, moved := range [][]string{{}, {"CURRENT"}, {"CURRENT", "gen-1"}} {
-			dir := someDatabase(t)
+			dir := databaseWithJob(t)
 			if err := os.Mkdir(filepath.Join(dir, "quarantine-1"), 0o700); err != nil {
 				t.Fatal(err)
 			}
@@ -60,7 +60,7 @@ func TestQuarantine(t *testing.T) {
 				if err := m.Close(); err != nil {
 					t.Error(err)
 				}
-			} else if !Lost(err) {
+			} else if !IsDatabaseLost(err) {
 				t.Errorf("after %q: %v", moved, err)
 			}
 			if _, err := Quarantine(dir); err != nil {
@@ -77,8 +77,8 @@ func TestQuarantine(t *testing.T) {
 func TestReset(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
-	b.do(submission(nil))
-	b.mark(1)
+	b.mustApply(submission(nil))
+	b.markSnapshot(1)
 	quarantined, err := b.m.Reset(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -100,7 +100,7 @@ func TestReset(t *testing.T) {
 		}
 		b.reopen()
 	}
-	b.do(submission(nil))
+	b.mustApply(submission(nil))
 	b.flush()
 	b.reopen()
 	b.job(1)
@@ -110,14 +110,14 @@ func TestTimeNeverGoesBack(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	first := b.now + 1
-	id := b.do(submission(nil)).Job
+	id := b.mustApply(submission(nil)).Job
 	b.now -= 1000 // another leader's clock
-	again := b.do(submission(nil)).Job
+	again := b.mustApply(submission(nil)).Job
 	if got := b.job(again).CreatedAt; got != first || b.m.LastTime() != first {
 		t.Errorf("job %d was made at %d, job %d before it at %d", again, got, id, first)
 	}
 	b.now += 5000
-	b.do(&command.SetQueue{Queue: "q"})
+	b.mustApply(&command.SetQueue{Queue: "q"})
 	if got := b.m.LastTime(); got != b.now || got <= first {
 		t.Errorf("the time is %v", got)
 	}
@@ -132,7 +132,7 @@ func TestResetKeepsEveryQuarantine(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	b.do(submission(nil))
+	b.mustApply(submission(nil))
 	for range 2 { // the second time, the database is empty
 		if _, err := b.m.Reset(t.Context()); err != nil {
 			t.Fatal(err)

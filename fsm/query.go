@@ -5,48 +5,48 @@ import (
 	"database/sql"
 )
 
-// row is one row of a result.
-type row struct{ *sql.Rows }
+// resultRow is one row of a result.
+type resultRow struct{ *sql.Rows }
 
 // scanDoc reads a row whose last column is a document. The document is valid
 // until the next row.
-func (r row) scanDoc(cols ...any) ([]byte, error) {
+func (r resultRow) scanDoc(cols ...any) ([]byte, error) {
 	var doc sql.RawBytes
 	if err := r.Scan(append(cols, &doc)...); err != nil {
 		return nil, err
 	}
-	return unseal(doc)
+	return verifyChecksum(doc)
 }
 
-// each calls f for every row of a query, on the pool for lists.
-func (s *store) each(ctx context.Context, query string, f func(row) error) error {
-	return s.some(ctx, query, nil, func(r row) (bool, error) { return true, f(r) })
+// eachRow calls f for every row of a query, on the pool for lists.
+func (s *store) eachRow(ctx context.Context, query string, f func(resultRow) error) error {
+	return s.queryRows(ctx, query, nil, func(r resultRow) (bool, error) { return true, f(r) })
 }
 
-// some calls f for the rows of a query until it returns false.
-func (s *store) some(ctx context.Context, query string, args []any, f func(row) (bool, error)) error {
-	return explain(s.path, selectRows(ctx, s.lists, query, args, f))
+// queryRows calls f for the rows of a query until it returns false.
+func (s *store) queryRows(ctx context.Context, query string, args []any, f func(resultRow) (bool, error)) error {
+	return explainError(s.path, selectRows(ctx, s.listPool, query, args, f))
 }
 
-// view calls f with one state of the database, from which it may read several queries.
-func (s *store) view(ctx context.Context, f func(queryer) error) error {
-	tx, err := s.lists.BeginTx(ctx, nil)
+// inReadTx calls f with one state of the database, from which it may read several queries.
+func (s *store) inReadTx(ctx context.Context, f func(queryer) error) error {
+	tx, err := s.listPool.BeginTx(ctx, nil)
 	if err == nil {
 		err = f(tx)
 		_ = tx.Rollback() // nothing was written
 	}
-	return explain(s.path, err)
+	return explainError(s.path, err)
 }
 
 // selectRows calls f for the rows of a query until it returns false.
-func selectRows(ctx context.Context, q queryer, query string, args []any, f func(row) (bool, error)) error {
+func selectRows(ctx context.Context, q queryer, query string, args []any, f func(resultRow) (bool, error)) error {
 	rows, err := q.QueryContext(ctx, query, args...)
 	if err != nil {
 		return err
 	}
 	defer rows.Close()
 	for rows.Next() {
-		more, err := f(row{rows})
+		more, err := f(resultRow{rows})
 		if err != nil {
 			return err
 		}
@@ -63,12 +63,12 @@ func selectRows(ctx context.Context, q queryer, query string, args []any, f func
 	return rows.Close()
 }
 
-// list reads a query for one of the machine's questions. f must not ask the
+// queryRows reads a query for one of the machine's questions. f must not ask the
 // machine anything.
-func (m *Machine) list(ctx context.Context, query string, args []any, f func(row) (bool, error)) error {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
-	if err := m.store.some(ctx, query, args, f); err != nil {
+func (m *Machine) queryRows(ctx context.Context, query string, args []any, f func(resultRow) (bool, error)) error {
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
+	if err := m.store.queryRows(ctx, query, args, f); err != nil {
 		return m.readError(err)
 	}
 	return nil

@@ -13,8 +13,8 @@ func (m *Machine) Batch(ctx context.Context, id job.ID) (*job.Batch, error) {
 	if m.SchemaVersion() < schemaPolicies {
 		return nil, job.ErrBatchNotFound
 	}
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	b, err := m.state.batches.Get(ctx, id)
 	if err != nil {
 		return nil, m.readError(err)
@@ -48,21 +48,21 @@ func (f *BatchFilter) matches(b *job.Batch) bool {
 // The parts of the queries for lists of batches, which walk an index: of those in a state, or
 // of those with a parent. The last two are for the leader.
 const (
-	sqlBatchesOfParent = "SELECT id FROM batches INDEXED BY batches_parent WHERE parent = ?"
-	sqlBatchesInState  = "SELECT id FROM batches INDEXED BY batches_state WHERE state = ? AND namespace = ?"
-	sqlBatchesOrder    = " AND id < ? ORDER BY id DESC LIMIT ?"
-	sqlCancelling      = "SELECT id FROM batches INDEXED BY batches_state WHERE state = 3"
-	sqlBatchRows       = "SELECT id, doc FROM batches NOT INDEXED WHERE id > ? ORDER BY id LIMIT ?"
+	sqlBatchesOfParent   = "SELECT id FROM batches INDEXED BY batches_parent WHERE parent = ?"
+	sqlBatchesInState    = "SELECT id FROM batches INDEXED BY batches_state WHERE state = ? AND namespace = ?"
+	sqlBatchesOrder      = " AND id < ? ORDER BY id DESC LIMIT ?"
+	sqlCancellingBatches = "SELECT id FROM batches INDEXED BY batches_state WHERE state = 3"
+	sqlBatchRows         = "SELECT id, doc FROM batches NOT INDEXED WHERE id > ? ORDER BY id LIMIT ?"
 )
 
-// ids returns up to limit ids below another one, newest first, among which are those of the
+// candidateIDs returns up to limit ids below another one, newest first, among which are those of the
 // filter.
-func (f *BatchFilter) ids(ctx context.Context, s *store, before job.ID, limit int) (ids []job.ID, err error) {
+func (f *BatchFilter) candidateIDs(ctx context.Context, s *store, before job.ID, limit int) (ids []job.ID, err error) {
 	read := func(query string, args ...any) {
 		if err != nil {
 			return
 		}
-		err = s.some(ctx, query+sqlBatchesOrder, append(args, int64(before), limit), func(r row) (bool, error) {
+		err = s.queryRows(ctx, query+sqlBatchesOrder, append(args, int64(before), limit), func(r resultRow) (bool, error) {
 			ids = append(ids, 0)
 			return true, r.Scan(&ids[len(ids)-1])
 		})
@@ -97,10 +97,10 @@ func (m *Machine) Batches(ctx context.Context, f BatchFilter, after job.ID, limi
 	if next = after; next <= 0 {
 		next = 1<<63 - 1
 	}
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	for size := 0; len(list) < limit && size < batchPageBytes; {
-		ids, err := f.ids(ctx, m.store, next, chunk)
+		ids, err := f.candidateIDs(ctx, m.store, next, chunk)
 		if err != nil {
 			return nil, 0, m.readError(err)
 		}
@@ -114,7 +114,7 @@ func (m *Machine) Batches(ctx context.Context, f BatchFilter, after job.ID, limi
 			}
 			if next = id; b != nil && f.matches(b) {
 				list = append(list, b)
-				size += batchWeight(b)
+				size += batchSize(b)
 			}
 		}
 		if len(ids) < chunk {
@@ -133,7 +133,7 @@ func (m *Machine) CancellingBatches(ctx context.Context) (ids []job.ID, err erro
 	if err := m.Flush(ctx); err != nil {
 		return nil, err
 	}
-	err = m.list(ctx, sqlCancelling, nil, func(r row) (bool, error) {
+	err = m.queryRows(ctx, sqlCancellingBatches, nil, func(r resultRow) (bool, error) {
 		ids = append(ids, 0)
 		return true, r.Scan(&ids[len(ids)-1])
 	})
@@ -146,7 +146,7 @@ func (m *Machine) AllBatches(ctx context.Context, after job.ID, limit int) (list
 		return nil, nil
 	}
 	size := 0
-	err = m.list(ctx, sqlBatchRows, []any{int64(after), limit}, func(r row) (bool, error) {
+	err = m.queryRows(ctx, sqlBatchRows, []any{int64(after), limit}, func(r resultRow) (bool, error) {
 		var id int64
 		doc, err := r.scanDoc(&id)
 		if err != nil {
@@ -164,8 +164,8 @@ func (m *Machine) AllBatches(ctx context.Context, after job.ID, limit int) (list
 
 // CountBatches returns how many batches there are in each state, in all namespaces.
 func (m *Machine) CountBatches() (n [job.BatchCancelled + 1]int64) {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	for i := range n {
 		n[i] = m.state.batches.counts[i].Load()
 	}

@@ -13,9 +13,9 @@ import (
 // JobFilter says which jobs a question is about.
 type JobFilter = job.Filter
 
-// pageBytes ends a list of jobs early: whoever asks for many must not get them all at
+// maxPageBytes ends a list of jobs early: whoever asks for many must not get them all at
 // once when they are large.
-const pageBytes = 1 << 20
+const maxPageBytes = 1 << 20
 
 // JobPage is a part of a list of jobs, newest first.
 type JobPage struct {
@@ -32,14 +32,14 @@ type JobPage struct {
 // and may return none although there are more; zero is no bound.
 func (m *Machine) ListJobs(ctx context.Context, f JobFilter, after job.ID, limit int, most time.Duration) (*JobPage, error) {
 	limit = max(limit, 1)
-	x := &search{filter: &f, high: max(after, 0), most: limit + 1, bytes: pageBytes}
+	x := &jobSearch{filter: &f, high: max(after, 0), maxJobs: limit + 1, maxBytes: maxPageBytes}
 	if most > 0 {
-		x.until = time.Now().Add(most)
+		x.deadline = time.Now().Add(most)
 	}
 	page := &JobPage{}
-	err := m.searching(ctx, x, func() error {
+	err := m.withSearch(ctx, x, func() error {
 		for size := 0; ; {
-			if n := len(page.Jobs); n > 0 && most > 0 && x.scanned > 0 && (n == limit || size >= pageBytes) {
+			if n := len(page.Jobs); n > 0 && most > 0 && x.scanned > 0 && (n == limit || size >= maxPageBytes) {
 				page.Next = page.Jobs[n-1].ID // whether there is another one may take long to find out
 				return nil
 			}
@@ -50,12 +50,12 @@ func (m *Machine) ListJobs(ctx context.Context, f JobFilter, after job.ID, limit
 			case j == nil:
 				page.Next = at
 				return nil
-			case n > 0 && (n == limit || size >= pageBytes):
+			case n > 0 && (n == limit || size >= maxPageBytes):
 				page.Next = page.Jobs[n-1].ID
 				return nil
 			}
 			page.Jobs = append(page.Jobs, j)
-			size += jobWeight(j)
+			size += jobSize(j)
 		}
 	})
 	page.Scanned = x.scanned
@@ -74,8 +74,8 @@ func (m *Machine) Jobs(ctx context.Context, f JobFilter, after job.ID, limit int
 	return page.Jobs, page.Next, nil
 }
 
-// Selected is a job that a filter selects, with the revision that it had then.
-type Selected struct {
+// JobRevision is a job that a filter selects, with the revision that it had then.
+type JobRevision struct {
 	ID  job.ID
 	Rev uint64
 }
@@ -84,9 +84,9 @@ type Selected struct {
 // now and not as a flush left them; one that fits only since the last Flush may be missing.
 // It looks for most of the time given at most. reached is up to where it found all, through
 // at the end.
-func (m *Machine) SelectJobs(ctx context.Context, f JobFilter, after, through job.ID, limit int, most time.Duration) (jobs []Selected, reached job.ID, err error) {
-	x := &search{filter: &f, up: true, low: after, high: through + 1, most: limit, bytes: pageBytes, until: time.Now().Add(most), newest: true}
-	err = m.searching(ctx, x, func() error {
+func (m *Machine) SelectJobs(ctx context.Context, f JobFilter, after, through job.ID, limit int, most time.Duration) (jobs []JobRevision, reached job.ID, err error) {
+	x := &jobSearch{filter: &f, ascending: true, low: after, high: through + 1, maxJobs: limit, maxBytes: maxPageBytes, deadline: time.Now().Add(most), pinCache: true}
+	err = m.withSearch(ctx, x, func() error {
 		for {
 			j, at, more, err := x.next(ctx)
 			switch {
@@ -101,7 +101,7 @@ func (m *Machine) SelectJobs(ctx context.Context, f JobFilter, after, through jo
 			}
 			reached = j.ID
 			if j = m.state.jobs.Fill(j.ID, j); j != nil && f.Matches(j) {
-				jobs = append(jobs, Selected{j.ID, j.Rev})
+				jobs = append(jobs, JobRevision{j.ID, j.Rev})
 			}
 			if len(jobs) == limit {
 				return nil
@@ -111,35 +111,35 @@ func (m *Machine) SelectJobs(ctx context.Context, f JobFilter, after, through jo
 	return jobs, reached, err
 }
 
-// counted reports whether the maintained counters of queues can answer for a filter.
-func counted(f JobFilter) bool {
+// answerableByCounters reports whether the maintained counters of queues can answer for a filter.
+func answerableByCounters(f JobFilter) bool {
 	f.States, f.Queues = nil, nil
 	return f.String() == ""
 }
 
 // CountJobs counts jobs. It costs nothing when the filter names states and queues only.
 func (m *Machine) CountJobs(ctx context.Context, f JobFilter) (int64, error) {
-	n, _, err := m.CountJobsFor(ctx, f, 0)
+	n, _, err := m.CountJobsWithin(ctx, f, 0)
 	return n, err
 }
 
-// CountJobsFor is CountJobs for who does not want to wait for longer than most; zero is no
+// CountJobsWithin is CountJobs for who does not want to wait for longer than most; zero is no
 // bound. all is false when there are more than those n.
-func (m *Machine) CountJobsFor(ctx context.Context, f JobFilter, most time.Duration) (n int64, all bool, err error) {
-	if counted(f) {
+func (m *Machine) CountJobsWithin(ctx context.Context, f JobFilter, most time.Duration) (n int64, all bool, err error) {
+	if answerableByCounters(f) {
 		return m.countFromCounters(&f), true, nil
 	}
 	if n, ok := m.countFromTypes(f); ok {
 		return n, true, nil
 	}
-	x := &search{filter: &f, most: math.MaxInt, bytes: 4 * pageBytes}
+	x := &jobSearch{filter: &f, maxJobs: math.MaxInt, maxBytes: 4 * maxPageBytes}
 	if most > 0 {
-		x.until = time.Now().Add(most)
+		x.deadline = time.Now().Add(most)
 	}
-	err = m.searching(ctx, x, func() error {
+	err = m.withSearch(ctx, x, func() error {
 		for _, s := range x.streams {
-			for !s.done || len(s.block) > 0 {
-				if x.over() {
+			for !s.done || len(s.packed) > 0 {
+				if x.pastDeadline() {
 					return nil
 				}
 				some, err := x.count(ctx, s)
@@ -156,33 +156,33 @@ func (m *Machine) CountJobsFor(ctx context.Context, f JobFilter, most time.Durat
 }
 
 // count counts the next part of a source.
-func (x *search) count(ctx context.Context, s *stream) (n int64, err error) {
-	if s.blocks != nil || x.inDoc() {
-		if err = x.read(ctx, s); err == nil {
-			err = x.unpack(s)
+func (x *jobSearch) count(ctx context.Context, s *sourceCursor) (n int64, err error) {
+	if s.segmentScan != nil || x.needsDocument() {
+		if err = x.readNext(ctx, s); err == nil {
+			err = x.scanPacked(s)
 		}
 		n, s.found = int64(len(s.found)), nil
 		return n, err
 	}
 	began := time.Now()
-	n, last, err := x.part(ctx, s, s.at, s.end, s.each)
-	all := n < int64(s.each)
+	n, last, err := x.countIndexRange(ctx, s, s.position, s.end, s.scanLimit)
+	all := n < int64(s.scanLimit)
 	if all {
 		last = s.end
 	}
 	if err == nil && s.where != "" {
-		query := "SELECT count(*)" + s.sql + s.where + x.span()
-		err = x.q.QueryRowContext(ctx, query, slices.Concat(s.args, s.left, []any{int64(s.at), int64(last)})...).Scan(&n)
+		query := "SELECT count(*)" + s.sql + s.where + x.rangeSQL()
+		err = x.q.QueryRowContext(ctx, query, slices.Concat(s.args, s.whereArgs, []any{int64(s.position), int64(last)})...).Scan(&n)
 	}
-	s.at, s.done = last, all
-	s.pace(time.Since(began))
+	s.position, s.done = last, all
+	s.adjustScanLimit(time.Since(began))
 	return n, err
 }
 
 func (m *Machine) countFromCounters(f *JobFilter) (n int64) {
 	for _, q := range m.AllQueues() {
 		if q.Namespace == f.Namespace && (len(f.Queues) == 0 || slices.Contains(f.Queues, q.Name)) {
-			n += sumOf(&q.Counts, f.States)
+			n += sumStates(&q.Counts, f.States)
 		}
 	}
 	return n
@@ -193,11 +193,11 @@ func (m *Machine) countFromCounters(f *JobFilter) (n int64) {
 func (m *Machine) countFromTypes(f JobFilter) (n int64, ok bool) {
 	types := f.Types
 	f.Types = nil
-	if !counted(f) {
+	if !answerableByCounters(f) {
 		return 0, false
 	}
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	m.applyMu.Lock() // both kinds of counters between the same two entries
 	defer m.applyMu.Unlock()
 	missing := int64(0)
@@ -224,8 +224,8 @@ func (m *Machine) countFromTypes(f JobFilter) (n int64, ok bool) {
 	return n, missing == 0
 }
 
-// sumOf adds up the counts of some states; none means all.
-func sumOf(counts *[10]int64, states []job.State) (n int64) {
+// sumStates adds up the counts of some states; none means all.
+func sumStates(counts *[10]int64, states []job.State) (n int64) {
 	for _, s := range job.States {
 		if len(states) == 0 || slices.Contains(states, s) {
 			n += counts[s]

@@ -39,8 +39,8 @@ func (m *Machine) JobLog(ctx context.Context, id job.ID, q LogQuery) ([]LogRow, 
 	if err != nil {
 		return nil, err
 	}
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	var rows []LogRow
 	for i := range j.Attempts {
 		a := &j.Attempts[i]
@@ -66,7 +66,7 @@ func (m *Machine) JobLog(ctx context.Context, id job.ID, q LogQuery) ([]LogRow, 
 func (m *Machine) tailStart(ctx context.Context, head *logHead, q LogQuery) (int64, error) {
 	left := q.Tail
 	for _, c := range slices.Backward(head.Chunks) {
-		chunk, err := m.state.chunks.Get(ctx, c.ID)
+		chunk, err := m.state.logChunks.Get(ctx, c.ID)
 		if err != nil {
 			return 0, err
 		}
@@ -87,7 +87,7 @@ func (m *Machine) tailStart(ctx context.Context, head *logHead, q LogQuery) (int
 
 // attemptLog appends the lines of one attempt.
 func (m *Machine) attemptLog(ctx context.Context, rows []LogRow, id job.ID, a *job.Attempt, q LogQuery) ([]LogRow, error) {
-	head, err := m.state.heads.Get(ctx, attemptKey{id, a.Fence})
+	head, err := m.state.logHeads.Get(ctx, attemptKey{id, a.Fence})
 	if err != nil || head == nil {
 		return rows, err
 	}
@@ -98,7 +98,7 @@ func (m *Machine) attemptLog(ctx context.Context, rows []LogRow, id job.ID, a *j
 	}
 	size := 0
 	for i, c := range head.Chunks {
-		chunk, err := m.state.chunks.Get(ctx, c.ID)
+		chunk, err := m.state.logChunks.Get(ctx, c.ID)
 		if err != nil {
 			return nil, err
 		}
@@ -130,9 +130,9 @@ func (m *Machine) attemptLog(ctx context.Context, rows []LogRow, id job.ID, a *j
 // LogSeq returns the number of the last line that is stored of an attempt's log, 0
 // when there is none.
 func (m *Machine) LogSeq(ctx context.Context, id job.ID, fence job.Fence) (int64, error) {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
-	head, err := m.state.heads.Get(ctx, attemptKey{id, fence})
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
+	head, err := m.state.logHeads.Get(ctx, attemptKey{id, fence})
 	switch {
 	case err != nil:
 		return 0, m.readError(err)
@@ -145,15 +145,15 @@ func (m *Machine) LogSeq(ctx context.Context, id job.ID, fence job.Fence) (int64
 
 // Agents returns every agent that is known, in the order of their keys.
 func (m *Machine) Agents() []*job.Agent {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	return slices.Collect(m.state.agents.From(""))
 }
 
 // Agent returns one agent, or job.ErrAgentNotFound.
 func (m *Machine) Agent(key job.Key) (*job.Agent, error) {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	a, ok := m.state.agents.Peek(key)
 	if !ok || a == nil {
 		return nil, job.ErrAgentNotFound

@@ -17,13 +17,13 @@ const (
 	sqlReadyBelow = `SELECT id, doc FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND place = ? AND claims IS ? AND priority < ?
 		ORDER BY priority DESC, ready_at, id LIMIT ?`
 	// Two seeks instead of (place, claims) > (?, ?), which walks all of the place.
-	sqlNextClaims = `SELECT place, claims FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND place = ? AND claims > ? ORDER BY claims LIMIT 1`
-	sqlNextReady  = `SELECT place, claims FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND place > ? AND place < ? ORDER BY place, claims LIMIT 1`
-	sqlOldest     = `SELECT priority, ready_at FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND place = ? AND claims IS ? AND priority < ? ORDER BY priority DESC, ready_at LIMIT 1`
+	sqlNextClaims  = `SELECT place, claims FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND place = ? AND claims > ? ORDER BY claims LIMIT 1`
+	sqlNextReady   = `SELECT place, claims FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND place > ? AND place < ? ORDER BY place, claims LIMIT 1`
+	sqlOldestReady = `SELECT priority, ready_at FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND place = ? AND claims IS ? AND priority < ? ORDER BY priority DESC, ready_at LIMIT 1`
 )
 
-// afterAll is behind all places.
-const afterAll = "\x7f"
+// afterAllPlaces is behind all places.
+const afterAllPlaces = "\x7f"
 
 // ReadyPos is a place in the order of ready jobs: behind the job it names. The
 // zero ReadyPos is before all.
@@ -33,8 +33,8 @@ type ReadyPos struct {
 	ID       job.ID
 }
 
-// PosOf is the place of a job in the order of ready jobs.
-func PosOf(j *job.Job) ReadyPos { return ReadyPos{j.Priority, j.ReadyAt, j.ID} }
+// ReadyPosOf is the place of a job in the order of ready jobs.
+func ReadyPosOf(j *job.Job) ReadyPos { return ReadyPos{j.Priority, j.ReadyAt, j.ID} }
 
 // ReadyGroup is a queue, a type, and claims, of which jobs are pending.
 type ReadyGroup struct {
@@ -48,7 +48,7 @@ func ReadyGroupOf(j *job.Job) ReadyGroup { return ReadyGroup{j.QueueKey(), j.Typ
 
 // args begins the arguments of a query about the group.
 func (g *ReadyGroup) args(more ...any) []any {
-	return append([]any{placeOf(g.Queue, g.Type), claimsColumn(g.Claims)}, more...)
+	return append([]any{placeColumn(g.Queue, g.Type), claimsColumn(g.Claims)}, more...)
 }
 
 // claimsColumn is NULL for none.
@@ -59,30 +59,30 @@ func claimsColumn(k job.ConstraintKey) any {
 	return []byte(k)
 }
 
-// nextReady moves g to the group that follows it before a place, and reports whether there is
+// advanceReadyGroup moves g to the group that follows it before a place, and reports whether there is
 // one.
-func (m *Machine) nextReady(ctx context.Context, g *ReadyGroup, end string) (found bool, err error) {
+func (m *Machine) advanceReadyGroup(ctx context.Context, g *ReadyGroup, end string) (found bool, err error) {
 	if g.Type != "" {
-		found, err = m.readyGroup(ctx, g, sqlNextClaims, placeOf(g.Queue, g.Type), append([]byte{}, g.Claims...))
+		found, err = m.seekReadyGroup(ctx, g, sqlNextClaims, placeColumn(g.Queue, g.Type), append([]byte{}, g.Claims...))
 	}
 	if err == nil && !found {
-		found, err = m.readyGroup(ctx, g, sqlNextReady, placeOf(g.Queue, g.Type), end)
+		found, err = m.seekReadyGroup(ctx, g, sqlNextReady, placeColumn(g.Queue, g.Type), end)
 	}
 	return found, err
 }
 
-// ready is list for a query of this file.
-func (m *Machine) ready(ctx context.Context, query string, args []any, f func(row) (bool, error)) error {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
-	if err := m.store.some(ctx, ofSchema(m.store.version, query), args, f); err != nil {
+// queryReady is list for a query of this file.
+func (m *Machine) queryReady(ctx context.Context, query string, args []any, f func(resultRow) (bool, error)) error {
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
+	if err := m.store.queryRows(ctx, adaptToSchema(m.store.version, query), args, f); err != nil {
 		return m.readError(err)
 	}
 	return nil
 }
 
-func (m *Machine) readyGroup(ctx context.Context, g *ReadyGroup, query string, args ...any) (found bool, err error) {
-	err = m.ready(ctx, query, args, func(r row) (bool, error) {
+func (m *Machine) seekReadyGroup(ctx context.Context, g *ReadyGroup, query string, args ...any) (found bool, err error) {
+	err = m.queryReady(ctx, query, args, func(r resultRow) (bool, error) {
 		found = true
 		var place string
 		var claims []byte
@@ -97,7 +97,7 @@ func (m *Machine) readyGroup(ctx context.Context, g *ReadyGroup, query string, a
 // NextReadyGroup advances g to the next group of pending jobs, and reports whether there is one.
 // A queue's groups are adjacent. Start with the zero group, or with only Queue set to start at that queue.
 func (m *Machine) NextReadyGroup(ctx context.Context, g *ReadyGroup) (found bool, err error) {
-	return m.nextReady(ctx, g, afterAll)
+	return m.advanceReadyGroup(ctx, g, afterAllPlaces)
 }
 
 // OldestReady returns since when the pending job of a queue waits that has waited
@@ -107,11 +107,11 @@ func (m *Machine) OldestReady(ctx context.Context, queue job.Key, seeks int) (ol
 	group := ReadyGroup{Queue: queue}
 	for seeks > 0 {
 		seeks -= 2
-		found, err := m.nextReady(ctx, &group, endOfQueue(queue))
+		found, err := m.advanceReadyGroup(ctx, &group, endOfQueue(queue))
 		if err != nil || !found {
 			return oldest, err
 		}
-		first, err := m.oldestOf(ctx, &group, &seeks)
+		first, err := m.oldestInGroup(ctx, &group, &seeks)
 		if err != nil {
 			return 0, err
 		}
@@ -126,26 +126,26 @@ func (m *Machine) OldestReady(ctx context.Context, queue job.Key, seeks int) (ol
 func (m *Machine) OldestOfType(ctx context.Context, queue job.Key, typ string, seeks int) (oldest job.Time, err error) {
 	group := ReadyGroup{Queue: queue, Type: typ}
 	for found := true; found && seeks > 0; seeks-- {
-		first, err := m.oldestOf(ctx, &group, &seeks)
+		first, err := m.oldestInGroup(ctx, &group, &seeks)
 		if err != nil {
 			return 0, err
 		}
 		if oldest == 0 || first != 0 && first < oldest {
 			oldest = first
 		}
-		if found, err = m.readyGroup(ctx, &group, sqlNextClaims, placeOf(queue, typ), append([]byte{}, group.Claims...)); err != nil {
+		if found, err = m.seekReadyGroup(ctx, &group, sqlNextClaims, placeColumn(queue, typ), append([]byte{}, group.Claims...)); err != nil {
 			return 0, err
 		}
 	}
 	return oldest, nil
 }
 
-// oldestOf does it for one group, and takes off seeks what it took.
-func (m *Machine) oldestOf(ctx context.Context, g *ReadyGroup, seeks *int) (oldest job.Time, err error) {
+// oldestInGroup does it for one group, and takes off seeks what it took.
+func (m *Machine) oldestInGroup(ctx context.Context, g *ReadyGroup, seeks *int) (oldest job.Time, err error) {
 	found := true
 	for priority := job.MaxPriority + 1; found && *seeks > 0; *seeks-- {
 		found = false
-		err = m.ready(ctx, sqlOldest, g.args(priority), func(r row) (bool, error) {
+		err = m.queryReady(ctx, sqlOldestReady, g.args(priority), func(r resultRow) (bool, error) {
 			found = true
 			var at job.Time
 			err := r.Scan(&priority, &at)
@@ -160,7 +160,7 @@ func (m *Machine) oldestOf(ctx context.Context, g *ReadyGroup, seeks *int) (olde
 }
 
 // scanJob reads a row of an id and a document.
-func (r row) scanJob() (*job.Job, error) {
+func (r resultRow) scanJob() (*job.Job, error) {
 	var id int64
 	doc, err := r.scanDoc(&id)
 	if err != nil {
@@ -169,9 +169,9 @@ func (r row) scanJob() (*job.Job, error) {
 	return decodeDoc[job.Job](doc)
 }
 
-// Ready is what the scheduler keeps of a job that waits: thousands are listed at once,
+// ReadyJob is what the scheduler keeps of a job that waits: thousands are listed at once,
 // and a job may be large.
-type Ready struct {
+type ReadyJob struct {
 	ReadyPos
 	// Expires is the deadline for the first start; 0 means none.
 	Expires job.Time
@@ -179,31 +179,31 @@ type Ready struct {
 	Bytes int
 }
 
-// ReadyOf is that of a job.
-func ReadyOf(j *job.Job) Ready { return Ready{PosOf(j), deadline(j), jobWeight(j)} }
+// ReadyJobOf is that of a job.
+func ReadyJobOf(j *job.Job) ReadyJob { return ReadyJob{ReadyPosOf(j), startDeadline(j), jobSize(j)} }
 
 // ReadyJobs lists up to limit pending jobs of a group behind a place, in
 // the order in which they are to be dispatched: highest priority first, then
 // oldest. Fewer than limit means that there are no more. Jobs that have got another
 // place since the last flush are left out: the feed tells of them.
-func (m *Machine) ReadyJobs(ctx context.Context, group ReadyGroup, after ReadyPos, limit int) ([]Ready, error) {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+func (m *Machine) ReadyJobs(ctx context.Context, group ReadyGroup, after ReadyPos, limit int) ([]ReadyJob, error) {
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	t := m.state.jobs
 	unpin := t.Pin()
 	defer unpin()
-	var jobs []Ready
+	var jobs []ReadyJob
 	last, scanned := after, 0
-	collect := func(r row) (bool, error) {
+	collect := func(r resultRow) (bool, error) {
 		j, err := r.scanJob()
 		if err != nil {
 			return false, err
 		}
-		last = PosOf(j)
+		last = ReadyPosOf(j)
 		scanned++
 		j = t.Fill(j.ID, j)
-		if j != nil && j.State == job.Pending && ReadyGroupOf(j) == group && PosOf(j) == last {
-			jobs = append(jobs, ReadyOf(j))
+		if j != nil && j.State == job.Pending && ReadyGroupOf(j) == group && ReadyPosOf(j) == last {
+			jobs = append(jobs, ReadyJobOf(j))
 		}
 		return len(jobs) < limit, nil
 	}
@@ -223,7 +223,7 @@ func (m *Machine) ReadyJobs(ctx context.Context, group ReadyGroup, after ReadyPo
 			{sqlReadyLater, group.args(last.Priority, int64(last.ReadyAt), limit)},
 			{sqlReadyBelow, group.args(last.Priority, limit)},
 		} {
-			if err := m.store.some(ctx, ofSchema(m.store.version, step.query), step.args, collect); err != nil {
+			if err := m.store.queryRows(ctx, adaptToSchema(m.store.version, step.query), step.args, collect); err != nil {
 				return nil, m.readError(err)
 			}
 			if more = scanned > 0; more {

@@ -21,7 +21,7 @@ func (m *Machine) DeletedParents(ctx context.Context, after job.ID, limit int) (
 		return nil, 0, nil
 	}
 	examined := 0
-	err = m.list(ctx, sqlRunParents, []any{int64(after), limit}, func(r row) (bool, error) {
+	err = m.queryRows(ctx, sqlRunParents, []any{int64(after), limit}, func(r resultRow) (bool, error) {
 		var exists int64
 		if err := r.Scan(&next, &exists); err != nil {
 			return false, err
@@ -46,7 +46,7 @@ type ChildRun struct {
 // ChildRuns lists up to limit direct children of a run, in ID order after the given ID. Only flushed
 // rows are considered.
 func (m *Machine) ChildRuns(ctx context.Context, parent, after job.ID, limit int) (list []ChildRun, err error) {
-	err = m.list(ctx, sqlChildRuns, []any{int64(parent), int64(after), limit}, func(r row) (bool, error) {
+	err = m.queryRows(ctx, sqlChildRuns, []any{int64(parent), int64(after), limit}, func(r resultRow) (bool, error) {
 		var id, size int64
 		err := r.Scan(&id, &size)
 		list = append(list, ChildRun{ID: job.ID(id), Bytes: int(size)})
@@ -65,7 +65,7 @@ func (m *Machine) OpenRuns(ctx context.Context, workflow job.Key, limit int) (li
 		if state.Ended() || len(list) == limit {
 			continue
 		}
-		found, err := m.runsOf(ctx, sqlWorkflowRunsByState, int64(state), namespace, name, limit-len(list))
+		found, err := m.runSummaries(ctx, sqlWorkflowRunsByState, int64(state), namespace, name, limit-len(list))
 		if err != nil {
 			return nil, err
 		}

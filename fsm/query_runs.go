@@ -9,16 +9,16 @@ import (
 
 // Workflow returns a workflow, nil when there is none.
 func (m *Machine) Workflow(key job.Key) *job.Workflow {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	w, _ := m.state.workflows.Peek(key)
 	return w
 }
 
 // Workflows returns all workflows, by namespace and name.
 func (m *Machine) Workflows() []*job.Workflow {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	var list []*job.Workflow
 	m.state.workflows.Each(func(_ job.Key, w *job.Workflow) { list = append(list, w) })
 	slices.SortFunc(list, func(a, b *job.Workflow) int { return a.Key().Compare(b.Key()) })
@@ -30,18 +30,18 @@ func (m *Machine) Definition(ctx context.Context, workflow job.Key, version int)
 	if m.SchemaVersion() < schemaRuns {
 		return nil, nil //nolint:nilnil // there is none
 	}
-	m.gate.RLock()
-	defer m.gate.RUnlock()
-	v, err := m.state.definitions.Get(ctx, job.VersionKey(workflow, version))
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
+	v, err := m.state.workflowVersions.Get(ctx, job.VersionKey(workflow, version))
 	return v, m.readError(err)
 }
 
 // DefinitionInMemory is like Definition but never reads from disk. It returns nil if the version
 // is not in memory.
 func (m *Machine) DefinitionInMemory(workflow job.Key, version int) *job.WorkflowVersion {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
-	v, _ := m.state.definitions.Peek(job.VersionKey(workflow, version))
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
+	v, _ := m.state.workflowVersions.Peek(job.VersionKey(workflow, version))
 	return v
 }
 
@@ -50,8 +50,8 @@ func (m *Machine) WorkflowRun(ctx context.Context, id job.ID) (*job.Run, error) 
 	if m.SchemaVersion() < schemaRuns {
 		return nil, ErrNoRun(id)
 	}
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	r, err := m.state.runs.Get(ctx, id)
 	if err != nil {
 		return nil, m.readError(err)
@@ -64,25 +64,25 @@ func (m *Machine) WorkflowRun(ctx context.Context, id job.ID) (*job.Run, error) 
 
 // RunInMemory returns the newest version of a run if that is in memory, else nil.
 func (m *Machine) RunInMemory(id job.ID) *job.Run {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	r, _ := m.state.runs.Peek(id)
 	return r
 }
 
 // JobInMemory returns the newest version of a job if that is in memory, else nil.
 func (m *Machine) JobInMemory(id job.ID) *job.Job {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	j, _ := m.state.jobs.Peek(id)
 	return j
 }
 
 // RunItem returns one item of a step, nil when it has not begun.
 func (m *Machine) RunItem(ctx context.Context, ref job.StepRef) (*job.RunItem, error) {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
-	x, err := m.state.items.Get(ctx, ref)
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
+	x, err := m.state.runItems.Get(ctx, ref)
 	return x, m.readError(err)
 }
 
@@ -100,7 +100,7 @@ type RunFilter struct {
 
 // matches decides by the newest version of a row.
 func (f *RunFilter) matches(r *job.Run) bool {
-	return r.Namespace == f.Namespace && parentOf(r) == f.Parent && (f.Workflow == "" || r.Workflow == f.Workflow) &&
+	return r.Namespace == f.Namespace && parentRunID(r) == f.Parent && (f.Workflow == "" || r.Workflow == f.Workflow) &&
 		(len(f.States) == 0 || slices.Contains(f.States, r.State)) &&
 		!slices.ContainsFunc(f.Tags, func(t string) bool { return !slices.Contains(r.Tags, t) })
 }
@@ -112,7 +112,7 @@ const (
 	sqlRunsInState    = "SELECT id FROM runs INDEXED BY runs_state WHERE state <> 7 AND state = ?"
 	sqlAllRuns        = "SELECT id FROM runs WHERE parent IS NULL"
 	sqlRunsOrder      = " AND id < ? ORDER BY id DESC LIMIT ?"
-	sqlWokenRuns      = "SELECT id, wake FROM runs INDEXED BY runs_wake WHERE wake IS NOT NULL AND wake <= ? AND (wake, id) > (?, ?) ORDER BY wake, id LIMIT ?"
+	sqlDueRuns        = "SELECT id, wake FROM runs INDEXED BY runs_wake WHERE wake IS NOT NULL AND wake <= ? AND (wake, id) > (?, ?) ORDER BY wake, id LIMIT ?"
 	sqlRunsOfKey      = "SELECT id FROM runs INDEXED BY runs_key WHERE key = ? ORDER BY id LIMIT ?"
 	sqlPendingRuns    = "SELECT id FROM runs INDEXED BY runs_state WHERE state <> 7 AND state = 1"
 	sqlActingRuns     = "SELECT id FROM runs INDEXED BY runs_acts WHERE acts IS NOT NULL"
@@ -122,13 +122,13 @@ const (
 	sqlItemsDown      = " AND item > 0 AND item < ? ORDER BY item DESC LIMIT ?"
 )
 
-// ids returns up to limit ids below another one, newest first, among which are those of the filter.
-func (f *RunFilter) ids(ctx context.Context, s *store, before job.ID, limit int) (ids []job.ID, err error) {
+// candidateIDs returns up to limit ids below another one, newest first, among which are those of the filter.
+func (f *RunFilter) candidateIDs(ctx context.Context, s *store, before job.ID, limit int) (ids []job.ID, err error) {
 	read := func(query string, args ...any) {
 		if err != nil {
 			return
 		}
-		err = s.some(ctx, query+sqlRunsOrder, append(args, int64(before), limit), func(r row) (bool, error) {
+		err = s.queryRows(ctx, query+sqlRunsOrder, append(args, int64(before), limit), func(r resultRow) (bool, error) {
 			ids = append(ids, 0)
 			return true, r.Scan(&ids[len(ids)-1])
 		})
@@ -163,10 +163,10 @@ func (m *Machine) Runs(ctx context.Context, f RunFilter, after job.ID, limit int
 	if next = after; next <= 0 {
 		next = 1<<63 - 1
 	}
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	for size, looked := 0, 0; len(list) < limit && size < runPageBytes && looked < most; {
-		ids, err := f.ids(ctx, m.store, next, chunk)
+		ids, err := f.candidateIDs(ctx, m.store, next, chunk)
 		if err != nil {
 			return nil, 0, m.readError(err)
 		}
@@ -180,7 +180,7 @@ func (m *Machine) Runs(ctx context.Context, f RunFilter, after job.ID, limit int
 			}
 			if next = id; r != nil && f.matches(r) {
 				list = append(list, r)
-				size += runWeight(r)
+				size += runSize(r)
 			}
 		}
 		if looked += len(ids); len(ids) < chunk {
@@ -212,7 +212,7 @@ func (m *Machine) RunItems(ctx context.Context, run job.ID, step string, states 
 		which += ")"
 	}
 	size := 0
-	err = m.list(ctx, sqlRunItems+which+way, append(args, after, limit), func(r row) (bool, error) {
+	err = m.queryRows(ctx, sqlRunItems+which+way, append(args, after, limit), func(r resultRow) (bool, error) {
 		doc, err := r.scanDoc()
 		if err != nil {
 			return false, err
@@ -227,20 +227,20 @@ func (m *Machine) RunItems(ctx context.Context, run job.ID, step string, states 
 	return list, len(list) == limit || size >= runPageBytes, nil
 }
 
-// Woken is a run that has to be looked at, and when.
-type Woken struct {
+// DueRun is a run that has to be looked at, and when.
+type DueRun struct {
 	ID job.ID
 	At job.Time // 1 is at once
 }
 
-// WokenRuns lists up to limit runs of all namespaces that have to be looked at by a time, behind
+// DueRuns lists up to limit runs of all namespaces that have to be looked at by a time, behind
 // another one. It may be a flush old.
-func (m *Machine) WokenRuns(ctx context.Context, until job.Time, after Woken, limit int) (list []Woken, err error) {
+func (m *Machine) DueRuns(ctx context.Context, until job.Time, after DueRun, limit int) (list []DueRun, err error) {
 	if m.SchemaVersion() < schemaRuns {
 		return nil, nil
 	}
-	err = m.list(ctx, sqlWokenRuns, []any{int64(until), int64(after.At), int64(after.ID), limit}, func(r row) (bool, error) {
-		list = append(list, Woken{})
+	err = m.queryRows(ctx, sqlDueRuns, []any{int64(until), int64(after.At), int64(after.ID), limit}, func(r resultRow) (bool, error) {
+		list = append(list, DueRun{})
 		x := &list[len(list)-1]
 		return true, r.Scan(&x.ID, &x.At)
 	})
@@ -249,7 +249,7 @@ func (m *Machine) WokenRuns(ctx context.Context, until job.Time, after Woken, li
 
 // RunsOfKey returns summaries of the oldest open runs of a workflow that share a key, up to limit. It may be a flush old.
 func (m *Machine) RunsOfKey(ctx context.Context, workflow job.Key, key string, limit int) ([]*job.Run, error) {
-	return m.runsOf(ctx, sqlRunsOfKey, keyOfRuns(workflow, key), limit)
+	return m.runSummaries(ctx, sqlRunsOfKey, runConcurrencyKey(workflow, key), limit)
 }
 
 // PendingRuns returns summaries of the runs of all namespaces that wait for their key, after a flush.
@@ -260,30 +260,30 @@ func (m *Machine) PendingRuns(ctx context.Context) ([]*job.Run, error) {
 	if err := m.Flush(ctx); err != nil {
 		return nil, err
 	}
-	return m.runsOf(ctx, sqlPendingRuns)
+	return m.runSummaries(ctx, sqlPendingRuns)
 }
 
-// ActingRuns flushes, and returns the IDs of the runs in all namespaces for which the leader does
+// RunsWithLeaderActions flushes, and returns the IDs of the runs in all namespaces for which the leader does
 // something itself. Their rows may not fit in memory together.
-func (m *Machine) ActingRuns(ctx context.Context) (ids []job.ID, err error) {
+func (m *Machine) RunsWithLeaderActions(ctx context.Context) (ids []job.ID, err error) {
 	if m.SchemaVersion() < schemaRuns {
 		return nil, nil
 	}
 	if err := m.Flush(ctx); err != nil {
 		return nil, err
 	}
-	err = m.list(ctx, sqlActingRuns, nil, func(r row) (bool, error) {
+	err = m.queryRows(ctx, sqlActingRuns, nil, func(r resultRow) (bool, error) {
 		ids = append(ids, 0)
 		return true, r.Scan(&ids[len(ids)-1])
 	})
 	return ids, err
 }
 
-// runsOf returns summaries of the newest versions of the runs that a query names. Their full rows
+// runSummaries returns summaries of the newest versions of the runs that a query names. Their full rows
 // may not fit in memory together.
-func (m *Machine) runsOf(ctx context.Context, query string, args ...any) (list []*job.Run, err error) {
+func (m *Machine) runSummaries(ctx context.Context, query string, args ...any) (list []*job.Run, err error) {
 	var ids []job.ID
-	err = m.list(ctx, query, args, func(r row) (bool, error) {
+	err = m.queryRows(ctx, query, args, func(r resultRow) (bool, error) {
 		ids = append(ids, 0)
 		return true, r.Scan(&ids[len(ids)-1])
 	})
@@ -291,7 +291,7 @@ func (m *Machine) runsOf(ctx context.Context, query string, args ...any) (list [
 		r, e := m.WorkflowRun(ctx, id)
 		switch {
 		case e == nil:
-			list = append(list, summaryOf(r))
+			list = append(list, runSummary(r))
 		case job.KindOf(e) != job.NotFound:
 			return nil, e
 		}
@@ -299,8 +299,8 @@ func (m *Machine) runsOf(ctx context.Context, query string, args ...any) (list [
 	return list, err
 }
 
-// summaryOf returns the identity, position and state of a run, and the kinds of its inbox messages.
-func summaryOf(r *job.Run) *job.Run {
+// runSummary returns the identity, position and state of a run, and the kinds of its inbox messages.
+func runSummary(r *job.Run) *job.Run {
 	s := &job.Run{
 		ID: r.ID, Namespace: r.Namespace, RunStatus: job.RunStatus{State: r.State},
 		RunSpec: job.RunSpec{Workflow: r.Workflow, Version: r.Version, LoopStep: r.LoopStep, Parent: r.Parent, Key: r.Key},
@@ -324,7 +324,7 @@ func (m *Machine) AllRuns(ctx context.Context, after job.ID, limit int) (list []
 		return nil, nil
 	}
 	size := 0
-	err = m.list(ctx, sqlRunsFrom, []any{int64(after), limit}, func(r row) (bool, error) {
+	err = m.queryRows(ctx, sqlRunsFrom, []any{int64(after), limit}, func(r resultRow) (bool, error) {
 		var id int64
 		doc, err := r.scanDoc(&id)
 		if err != nil {

@@ -13,22 +13,22 @@ import (
 // they no longer belong. A row that belongs only since the last flush is missing:
 // call Flush first, or follow the feed.
 const (
-	sqlDue      = `SELECT id, ready_at FROM jobs INDEXED BY jobs_due WHERE state = 1 ORDER BY ready_at, id LIMIT ?`
-	sqlExpiring = `SELECT id, expires_at FROM jobs INDEXED BY jobs_expiring WHERE expires_at > 0 ORDER BY expires_at, id LIMIT ?`
-	sqlActive   = `SELECT id, doc FROM jobs INDEXED BY jobs_open WHERE state <> 2 AND state <> 5 AND state = `
-	sqlActiveBy = ` AND id > ? ORDER BY id LIMIT ?`
+	sqlDueJobs      = `SELECT id, ready_at FROM jobs INDEXED BY jobs_due WHERE state = 1 ORDER BY ready_at, id LIMIT ?`
+	sqlExpiringJobs = `SELECT id, expires_at FROM jobs INDEXED BY jobs_expiring WHERE expires_at > 0 ORDER BY expires_at, id LIMIT ?`
+	sqlActiveJobs   = `SELECT id, doc FROM jobs INDEXED BY jobs_open WHERE state <> 2 AND state <> 5 AND state = `
+	sqlActiveOrder  = ` AND id > ? ORDER BY id LIMIT ?`
 )
 
 // DueJobs lists up to limit scheduled jobs whose time has come by until, and the
 // time of the first one after those (0 when there is none).
 func (m *Machine) DueJobs(ctx context.Context, until job.Time, limit int) (due []job.ID, next job.Time, err error) {
-	due, next, err = m.timed(ctx, sqlDue, until, limit, func(j *job.Job) job.Time {
+	due, next, err = m.scanTimeIndex(ctx, sqlDueJobs, until, limit, func(j *job.Job) job.Time {
 		if j.State != job.Scheduled {
 			return 0
 		}
-		return readyAt(j)
+		return indexedReadyAt(j)
 	})
-	if next == never {
+	if next == neverReady {
 		next = 0
 	}
 	return due, next, err
@@ -38,15 +38,15 @@ func (m *Machine) DueJobs(ctx context.Context, until job.Time, limit int) (due [
 // and the deadline of the first one after those (0 when there is none). Among them are
 // ended jobs of which others are still to be told (job.Telling).
 func (m *Machine) ExpiringJobs(ctx context.Context, until job.Time, limit int) (ids []job.ID, next job.Time, err error) {
-	return m.timed(ctx, sqlExpiring, until, limit, alarm)
+	return m.scanTimeIndex(ctx, sqlExpiringJobs, until, limit, nextCheckTime)
 }
 
-// timed reads an index of times from its beginning. at is the time of a row as
+// scanTimeIndex reads an index of times from its beginning. at is the time of a row as
 // memory has it, 0 when the row no longer belongs.
-func (m *Machine) timed(ctx context.Context, query string, until job.Time, limit int, at func(*job.Job) job.Time) (ids []job.ID, next job.Time, err error) {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
-	err = m.store.some(ctx, query, []any{-1}, func(r row) (bool, error) {
+func (m *Machine) scanTimeIndex(ctx context.Context, query string, until job.Time, limit int, at func(*job.Job) job.Time) (ids []job.ID, next job.Time, err error) {
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
+	err = m.store.queryRows(ctx, query, []any{-1}, func(r resultRow) (bool, error) {
 		var id, t int64
 		if err := r.Scan(&id, &t); err != nil {
 			return false, err
@@ -91,14 +91,14 @@ func (m *Machine) EachActive(ctx context.Context, f func(*job.Job) error) error 
 	}
 }
 
-// activeBytes ends a page of active jobs early.
-const activeBytes = 4 << 20
+// maxActivePageBytes ends a page of active jobs early.
+const maxActivePageBytes = 4 << 20
 
 // activePage lists up to limit jobs that an agent has, by id, behind a job; fewer when
 // they are large, and none only when there are no more.
 func (m *Machine) activePage(ctx context.Context, after job.ID, limit int) ([]*job.Job, error) {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	t := m.state.jobs
 	unpin := t.Pin()
 	defer unpin()
@@ -107,13 +107,13 @@ func (m *Machine) activePage(ctx context.Context, after job.ID, limit int) ([]*j
 		end := job.ID(math.MaxInt64) // behind it not all is read
 		for i, s := range []string{"3", "4"} {
 			size := 0
-			err := m.store.some(ctx, sqlActive+s+sqlActiveBy, []any{int64(after), limit}, func(r row) (bool, error) {
+			err := m.store.queryRows(ctx, sqlActiveJobs+s+sqlActiveOrder, []any{int64(after), limit}, func(r resultRow) (bool, error) {
 				j, err := r.scanJob()
 				if err != nil {
 					return false, err
 				}
 				parts[i] = append(parts[i], j)
-				if size += jobWeight(j); size >= activeBytes/2 {
+				if size += jobSize(j); size >= maxActivePageBytes/2 {
 					end = min(end, j.ID)
 					return false, nil
 				}

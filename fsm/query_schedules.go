@@ -15,15 +15,15 @@ func (m *Machine) Schedules() []*job.Schedule { return slices.Collect(m.Schedule
 
 // SchedulesFrom returns the schedules from a key on, by namespace and name.
 func (m *Machine) SchedulesFrom(key job.Key) iter.Seq[*job.Schedule] {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	return m.state.schedules.From(key)
 }
 
 // LocalSchedules returns those that name an agent, in no order.
 func (m *Machine) LocalSchedules() []*job.Schedule {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	var list []*job.Schedule
 	m.state.schedules.Each(func(_ job.Key, s *job.Schedule) {
 		if s.Agent != "" {
@@ -35,8 +35,8 @@ func (m *Machine) LocalSchedules() []*job.Schedule {
 
 // Schedule returns the newest version of a schedule, or job.ErrScheduleNotFound.
 func (m *Machine) Schedule(key job.Key) (*job.Schedule, error) {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	s, ok := m.state.schedules.Peek(key)
 	if !ok || s == nil {
 		return nil, job.ErrScheduleNotFound
@@ -54,7 +54,7 @@ func (m *Machine) Ticks(ctx context.Context, schedule job.Key, before int64, lim
 		before = 1<<63 - 1
 	}
 	var list []*job.Tick
-	err := m.list(ctx, sqlTicks, []any{string(schedule), before, limit}, func(r row) (bool, error) {
+	err := m.queryRows(ctx, sqlTicks, []any{string(schedule), before, limit}, func(r resultRow) (bool, error) {
 		doc, err := r.scanDoc()
 		if err != nil {
 			return false, err

@@ -14,7 +14,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-func ids(jobs []*job.Job) []job.ID {
+func listIDs(jobs []*job.Job) []job.ID {
 	list := make([]job.ID, len(jobs))
 	for i, j := range jobs {
 		list[i] = j.ID
@@ -22,18 +22,18 @@ func ids(jobs []*job.Job) []job.ID {
 	return list
 }
 
-// zoo is a database with jobs of all kinds, among them many of each state.
-func zoo(t *testing.T) *bundle {
+// mixedJobs is a database with jobs of all kinds, among them many of each state.
+func mixedJobs(t *testing.T) *harness {
 	b := setup(t, Config{})
 	for i := range 3 {
 		for _, s := range job.States {
 			b.now += 1000
-			j := b.in(s)
+			j := b.jobInState(s)
 			_ = j
 			_ = i
 		}
 	}
-	id := b.do(submission(func(x *job.Spec) {
+	id := b.mustApply(submission(func(x *job.Spec) {
 		x.Type, x.Queue, x.Tags, x.CorrelationID = "report.make", "reports", []string{"big", "q3"}, "order-7"
 		x.Metadata = job.Labels{{Key: "env", Value: "prod"}, {Key: "team", Value: "Blue"}}
 		x.Payload = job.JSON(`{"title":"Quarterly Figures"}`)
@@ -48,7 +48,7 @@ func zoo(t *testing.T) *bundle {
 
 func TestJobs(t *testing.T) {
 	t.Parallel()
-	b := zoo(t)
+	b := mixedJobs(t)
 	const last = 28
 	all := make(map[job.ID]*job.Job)
 	for id := job.ID(1); id <= last; id++ {
@@ -104,7 +104,7 @@ func TestJobs(t *testing.T) {
 					if len(jobs) > limit || pages > last {
 						t.Fatalf("page %d has %d jobs, the limit is %d", pages, len(jobs), limit)
 					}
-					got = append(got, ids(jobs)...)
+					got = append(got, listIDs(jobs)...)
 					if next == 0 {
 						break
 					}
@@ -131,9 +131,9 @@ func TestJobs(t *testing.T) {
 
 func TestDeadLetterGroups(t *testing.T) {
 	t.Parallel()
-	b := zoo(t)
+	b := mixedJobs(t)
 	for range 2 { // more of the same kind; the newest one's message is shown
-		j := b.in(job.Pending)
+		j := b.jobInState(job.Pending)
 		b.dispatch(j.ID)
 		b.finish(j.ID, job.OutcomeFailed, job.Failed, func(c *command.Finish) {
 			c.Error = &job.Failure{Kind: "error", Message: fmt.Sprint("message ", j.ID)}
@@ -148,7 +148,7 @@ func TestDeadLetterGroups(t *testing.T) {
 	if g := groups[0]; g.Type != "email.send" || g.ErrorKind != "" || g.Count != 6 || g.Oldest >= g.Newest {
 		t.Errorf("first %+v", g)
 	}
-	if g := groups[1]; g.ErrorKind != "error" || g.Count != 2 || g.Message != fmt.Sprint("message ", g.Last) {
+	if g := groups[1]; g.ErrorKind != "error" || g.Count != 2 || g.Message != fmt.Sprint("message ", g.NewestJob) {
 		t.Errorf("second %+v", g)
 	}
 	for _, tt := range []struct {
@@ -176,7 +176,7 @@ func TestReadyJobs(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	for i := range 60 {
-		b.do(submission(func(x *job.Spec) {
+		b.mustApply(submission(func(x *job.Spec) {
 			x.Priority = i % 4
 			x.Type = []string{"a", "b"}[i%3%2]
 			if i%5 == 0 {
@@ -184,7 +184,7 @@ func TestReadyJobs(t *testing.T) {
 			}
 		}))
 	}
-	b.do(submission(func(x *job.Spec) { x.RunAt = b.now.Add(job.Hour); x.Type = "delayed" }))
+	b.mustApply(submission(func(x *job.Spec) { x.RunAt = b.now.Add(job.Hour); x.Type = "delayed" }))
 	b.flush()
 	want := func(queue, typ string) []job.ID {
 		var list []*job.Job
@@ -196,7 +196,7 @@ func TestReadyJobs(t *testing.T) {
 		slices.SortFunc(list, func(x, y *job.Job) int {
 			return cmp.Or(y.Priority-x.Priority, cmp.Compare(x.ReadyAt, y.ReadyAt), cmp.Compare(x.ID, y.ID))
 		})
-		return ids(list)
+		return listIDs(list)
 	}
 	check := func(t *testing.T) {
 		t.Helper()
@@ -241,17 +241,17 @@ func TestReadyJobs(t *testing.T) {
 	t.Run("the rows that were read are in memory for apply", func(t *testing.T) {
 		b := setup(t, Config{})
 		for range 100 {
-			b.do(submission(nil))
+			b.mustApply(submission(nil))
 		}
 		b.reopen()
 		if _, err := b.m.ReadyJobs(t.Context(), ReadyGroup{Queue: "default", Type: "email.send"}, ReadyPos{}, 100); err != nil {
 			t.Fatal(err)
 		}
-		_, before := b.m.cacheCounts()
+		_, before := b.m.jobCacheLookups()
 		for id := job.ID(1); id <= 100; id++ {
 			b.dispatch(id)
 		}
-		if _, after := b.m.cacheCounts(); after != before {
+		if _, after := b.m.jobCacheLookups(); after != before {
 			t.Errorf("%d rows were read again", after-before)
 		}
 	})
@@ -262,7 +262,7 @@ func TestDueJobs(t *testing.T) {
 	b := setup(t, Config{})
 	base := b.now.Add(job.Hour)
 	for i := range 10 {
-		b.do(submission(func(x *job.Spec) { x.RunAt = base + job.Time(10*((i*7)%10)) }))
+		b.mustApply(submission(func(x *job.Spec) { x.RunAt = base + job.Time(10*((i*7)%10)) }))
 	}
 	b.flush()
 	due, next, err := b.m.DueJobs(t.Context(), base+35, 100)
@@ -275,7 +275,7 @@ func TestDueJobs(t *testing.T) {
 	if due, next, _ := b.m.DueJobs(t.Context(), base+35, 2); len(due) != 2 || next != base+20 {
 		t.Errorf("limited: due %v, next %d", due, next-base)
 	}
-	b.do(&command.Promote{Job: due[0]}) // not flushed, perhaps
+	b.mustApply(&command.Promote{Job: due[0]}) // not flushed, perhaps
 	if again, _, _ := b.m.DueJobs(t.Context(), base+35, 100); slices.Contains(again, due[0]) {
 		t.Errorf("a promoted job is due: %v", again)
 	}
@@ -292,7 +292,7 @@ func TestExpiringJobs(t *testing.T) {
 	b := setup(t, Config{})
 	at := b.now.Add(job.Hour)
 	submit := func(when job.Time) job.ID {
-		return b.do(submission(func(x *job.Spec) { x.ExpiresAt = when })).Job
+		return b.mustApply(submission(func(x *job.Spec) { x.ExpiresAt = when })).Job
 	}
 	first, second, begun, revoked, later := submit(at), submit(at+1), submit(at+2), submit(at+3), submit(at+100)
 	submit(0)
@@ -310,7 +310,7 @@ func TestExpiringJobs(t *testing.T) {
 
 func TestActiveAndEndedJobs(t *testing.T) {
 	t.Parallel()
-	b := zoo(t)
+	b := mixedJobs(t)
 	var active, ended []job.ID
 	for id := job.ID(1); id <= 28; id++ {
 		switch s := b.job(id).State; {
@@ -331,7 +331,7 @@ func TestActiveAndEndedJobs(t *testing.T) {
 			if len(jobs) == 0 {
 				break
 			}
-			got = append(got, ids(jobs)...)
+			got = append(got, listIDs(jobs)...)
 			after = got[len(got)-1]
 		}
 		if !slices.Equal(got, active) {
@@ -339,7 +339,7 @@ func TestActiveAndEndedJobs(t *testing.T) {
 		}
 		got, after = nil, 0
 		for {
-			rows, next, err := b.m.EndedJobs(t.Context(), EndedQuery{After: after, Limit: limit, Now: b.now})
+			rows, next, err := b.m.FinishedJobs(t.Context(), FinishedJobsQuery{After: after, Limit: limit, Now: b.now})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -364,12 +364,12 @@ func TestActiveAndEndedJobs(t *testing.T) {
 // TestCounters compares the maintained counters with a count of the rows.
 func TestCounters(t *testing.T) {
 	t.Parallel()
-	b := zoo(t)
+	b := mixedJobs(t)
 	for range 2 {
 		for _, q := range b.m.Queues() {
 			for _, s := range job.States {
 				var n int64
-				err := b.m.store.lists.QueryRowContext(t.Context(), "SELECT count(*) FROM jobs WHERE queue = ? AND state = ?", q.Name, s).Scan(&n)
+				err := b.m.store.listPool.QueryRowContext(t.Context(), "SELECT count(*) FROM jobs WHERE queue = ? AND state = ?", q.Name, s).Scan(&n)
 				if err != nil || n != q.Counts[s] {
 					t.Errorf("queue %s: %d jobs are %s, counted %d, %v", q.Name, n, s, q.Counts[s], err)
 				}
@@ -383,17 +383,17 @@ func TestCounters(t *testing.T) {
 	}
 }
 
-// TestProjection compares the columns of every job with what its document says.
-func TestProjection(t *testing.T) {
+// TestColumnsMatchDocuments compares the columns of every job with what its document says.
+func TestColumnsMatchDocuments(t *testing.T) {
 	t.Parallel()
 	for _, version := range []int{1, schemaSchedules, NewestSchema} {
 		t.Run(fmt.Sprint("schema ", version), func(t *testing.T) {
-			b := zoo(t)
-			b.do(&command.Migrate{To: version})
+			b := mixedJobs(t)
+			b.mustApply(&command.Migrate{To: version})
 			if version >= schemaSchedules {
-				b.do(&command.SetSchedule{Name: "nightly", Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Template: job.Template{Spec: submission(nil).Spec}}})
-				b.do(&command.RunSchedule{Schedule: "nightly", Times: []job.Time{5, 6}})
-				b.do(&command.RunSchedule{Schedule: "nightly"})
+				b.mustApply(&command.SetSchedule{Name: "nightly", Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Template: job.Template{Spec: submission(nil).Spec}}})
+				b.mustApply(&command.RunSchedule{Schedule: "nightly", Times: []job.Time{5, 6}})
+				b.mustApply(&command.RunSchedule{Schedule: "nightly"})
 			}
 			b.flush()
 			compareProjection(t, b, 28+3*min(version-1, 1))
@@ -401,10 +401,10 @@ func TestProjection(t *testing.T) {
 	}
 }
 
-func compareProjection(t *testing.T, b *bundle, rows int) {
+func compareProjection(t *testing.T, b *harness, rows int) {
 	t.Helper()
 	n, jobColumns := 0, len(b.m.store.stmts.jobRow)
-	err := b.m.store.each(t.Context(), "SELECT * FROM jobs ORDER BY id", func(r row) error {
+	err := b.m.store.eachRow(t.Context(), "SELECT * FROM jobs ORDER BY id", func(r resultRow) error {
 		n++
 		got := make([]any, jobColumns)
 		to := make([]any, jobColumns)
@@ -435,7 +435,7 @@ func compareProjection(t *testing.T, b *bundle, rows int) {
 
 func TestJobs_of_schedules(t *testing.T) {
 	t.Parallel()
-	b := zoo(t)
+	b := mixedJobs(t)
 	list := func(f JobFilter, after job.ID, limit int) ([]job.ID, job.ID) {
 		t.Helper()
 		b.flush()
@@ -443,7 +443,7 @@ func TestJobs_of_schedules(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return ids(jobs), next
+		return listIDs(jobs), next
 	}
 	if got, _ := list(JobFilter{Schedules: []string{"a"}}, 0, 9); len(got) != 0 {
 		t.Errorf("before there were schedules: %v", got)
@@ -451,23 +451,23 @@ func TestJobs_of_schedules(t *testing.T) {
 	if n, err := b.m.CountJobs(t.Context(), JobFilter{Schedules: []string{"a"}}); n != 0 || err != nil {
 		t.Errorf("before there were schedules: %d, %v", n, err)
 	}
-	b.do(&command.Migrate{To: NewestSchema})
+	b.mustApply(&command.Migrate{To: NewestSchema})
 	made := map[string][]job.ID{}
 	for _, name := range []string{"a", "b", "c"} {
-		b.do(&command.SetSchedule{Name: name, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Template: job.Template{Spec: submission(nil).Spec}}})
+		b.mustApply(&command.SetSchedule{Name: name, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Template: job.Template{Spec: submission(nil).Spec}}})
 	}
 	for range 3 {
 		for _, name := range []string{"a", "b", "c"} {
-			made[name] = append(made[name], b.do(&command.RunSchedule{Schedule: name, Times: []job.Time{5, 6}}).Jobs...)
+			made[name] = append(made[name], b.mustApply(&command.RunSchedule{Schedule: name, Times: []job.Time{5, 6}}).Jobs...)
 		}
-		b.do(submission(nil))
+		b.mustApply(submission(nil))
 	}
 	for _, x := range made {
 		slices.Reverse(x)
 	}
 	both := slices.Concat(made["a"], made["c"])
 	slices.SortFunc(both, func(x, y job.ID) int { return cmp.Compare(y, x) })
-	b.do(&command.Cancel{Job: made["a"][2]})
+	b.mustApply(&command.Cancel{Job: made["a"][2]})
 	tests := []struct {
 		name   string
 		filter JobFilter

@@ -13,16 +13,16 @@ import (
 // queueTable holds all queues, with their counters. Apply is the only one who
 // changes it; anybody may read.
 type queueTable struct {
-	*kind
+	*tableSpec
 	writer  rowWriter[job.Key, QueueInfo]
 	changes []rowcache.Change[job.Key, QueueInfo] // taken by a flush
 
-	mu    sync.RWMutex // guards the map, not what it points to
-	byKey map[job.Key]*queueRow
-	last  *queueRow // most commands are for the same queue as the one before
+	mu       sync.RWMutex // guards the map, not what it points to
+	byKey    map[job.Key]*queueRow
+	lastUsed *queueRow // most commands are for the same queue as the one before
 
-	dirty []*queueRow
-	gen   uint64
+	dirty    []*queueRow
+	flushGen uint64
 }
 
 type queueRow struct {
@@ -30,37 +30,37 @@ type queueRow struct {
 	info   atomic.Pointer[job.Queue]
 	counts [10]atomic.Int64
 	// removed is as in QueueInfo.
-	removed atomic.Bool
-	gen     uint64 // of the flush that writes it
+	removed  atomic.Bool
+	flushGen uint64 // of the flush that writes it
 }
 
-// queueOf is a queue of which nothing is known but its key.
-func queueOf(key job.Key) (q job.Queue) {
+// emptyQueue is a queue of which nothing is known but its key.
+func emptyQueue(key job.Key) (q job.Queue) {
 	q.Namespace, q.Name = key.Split()
 	return q
 }
 
-func newQueueTable(k *kind) *queueTable {
+func newQueueTable(k *tableSpec) *queueTable {
 	return &queueTable{
-		kind:   k,
-		writer: documents[job.Key, QueueInfo](textKey),
-		byKey:  make(map[job.Key]*queueRow),
-		gen:    1,
+		tableSpec: k,
+		writer:    documentWriter[job.Key, QueueInfo](textKey),
+		byKey:     make(map[job.Key]*queueRow),
+		flushGen:  1,
 	}
 }
 
-// of returns a queue for a change, and makes it when it is new. Only apply calls
+// edit returns a queue for a change, and makes it when it is new. Only apply calls
 // it.
-func (t *queueTable) of(key job.Key) *queueRow {
-	q := t.last
+func (t *queueTable) edit(key job.Key) *queueRow {
+	q := t.lastUsed
 	if q == nil || q.key != key {
 		if q = t.byKey[key]; q == nil {
-			q = t.add(QueueInfo{Queue: queueOf(key)})
+			q = t.add(QueueInfo{Queue: emptyQueue(key)})
 		}
-		t.last = q
+		t.lastUsed = q
 	}
-	if q.gen != t.gen {
-		q.gen = t.gen
+	if q.flushGen != t.flushGen {
+		q.flushGen = t.flushGen
 		t.dirty = append(t.dirty, q)
 	}
 	return q
@@ -68,15 +68,15 @@ func (t *queueTable) of(key job.Key) *queueRow {
 
 // remove takes a queue away, with its pause. Only apply calls it, with one that it has.
 func (t *queueTable) remove(key job.Key) {
-	q := t.of(key)
-	fresh := queueOf(key)
+	q := t.edit(key)
+	fresh := emptyQueue(key)
 	q.info.Store(&fresh)
 	q.removed.Store(true)
-	t.drop(q)
+	t.dropIfEmpty(q)
 }
 
-// drop drops the row of a removed queue that counts no job any more.
-func (t *queueTable) drop(q *queueRow) {
+// dropIfEmpty drops the row of a removed queue that counts no job any more.
+func (t *queueTable) dropIfEmpty(q *queueRow) {
 	for i := range q.counts {
 		if q.counts[i].Load() != 0 {
 			return
@@ -85,11 +85,11 @@ func (t *queueTable) drop(q *queueRow) {
 	t.mu.Lock()
 	delete(t.byKey, q.key)
 	t.mu.Unlock()
-	t.last = nil
+	t.lastUsed = nil
 }
 
-// paused reports whether a queue is. Only apply calls it.
-func (t *queueTable) paused(key job.Key) bool {
+// isPaused reports whether a queue is. Only apply calls it.
+func (t *queueTable) isPaused(key job.Key) bool {
 	q := t.byKey[key]
 	return q != nil && q.info.Load().Paused
 }
@@ -107,7 +107,7 @@ func (t *queueTable) add(x QueueInfo) *queueRow {
 	return q
 }
 
-func (q *queueRow) row() QueueInfo {
+func (q *queueRow) snapshot() QueueInfo {
 	x := QueueInfo{Queue: *q.info.Load(), Removed: q.removed.Load()}
 	for i := range x.Counts {
 		x.Counts[i] = q.counts[i].Load()
@@ -116,16 +116,16 @@ func (q *queueRow) row() QueueInfo {
 }
 
 func (t *queueTable) load(ctx context.Context, s *store) error {
-	return loadDocs(ctx, s, t.kind, func(_ job.Key, q *QueueInfo) { t.add(*q) })
+	return loadDocs(ctx, s, t.tableSpec, func(_ job.Key, q *QueueInfo) { t.add(*q) })
 }
 
-// take takes what is dirty for a flush. The caller excludes apply.
-func (t *queueTable) take() {
+// takeDirty takes what is dirty for a flush. The caller excludes apply.
+func (t *queueTable) takeDirty() {
 	t.changes = t.changes[:0]
 	for _, q := range t.dirty {
 		switch t.byKey[q.key] {
 		case q:
-			x := q.row()
+			x := q.snapshot()
 			t.changes = append(t.changes, rowcache.Change[job.Key, QueueInfo]{Key: q.key, Row: &x, Stored: true})
 		case nil:
 			t.changes = append(t.changes, rowcache.Change[job.Key, QueueInfo]{Key: q.key, Stored: true})
@@ -134,18 +134,18 @@ func (t *queueTable) take() {
 	}
 	clear(t.dirty)
 	t.dirty = t.dirty[:0]
-	t.gen++
+	t.flushGen++
 }
 
-func (t *queueTable) write(s *store, f *flush) error {
-	return writeChanges(s, f, t.kind, &t.writer, t.changes)
+func (t *queueTable) write(s *store, f *flushBatch) error {
+	return writeChanges(s, f, t.tableSpec, &t.writer, t.changes)
 }
 
-func (t *queueTable) unflushed() int { return 300 * len(t.dirty) }
-func (t *queueTable) stays() int64   { return queueBytes * int64(t.count()) }
-func (t *queueTable) taken() int     { return len(t.changes) }
-func (t *queueTable) wrote()         {}
-func (t *queueTable) forget()        { clear(t.changes) }
+func (t *queueTable) dirtyBytes() int      { return 300 * len(t.dirty) }
+func (t *queueTable) residentBytes() int64 { return queueRowSize * int64(t.count()) }
+func (t *queueTable) takenCount() int      { return len(t.changes) }
+func (t *queueTable) markFlushed()         {}
+func (t *queueTable) releaseTaken()        { clear(t.changes) }
 
 func (t *queueTable) get(key job.Key) (QueueInfo, bool) {
 	t.mu.RLock()
@@ -154,7 +154,7 @@ func (t *queueTable) get(key job.Key) (QueueInfo, bool) {
 	if q == nil || q.removed.Load() {
 		return QueueInfo{}, false
 	}
-	return q.row(), true
+	return q.snapshot(), true
 }
 
 // all returns every queue, the removed ones that still count jobs among them, in the order
@@ -163,7 +163,7 @@ func (t *queueTable) all() []QueueInfo {
 	t.mu.RLock()
 	list := make([]QueueInfo, 0, len(t.byKey))
 	for _, q := range t.byKey {
-		list = append(list, q.row())
+		list = append(list, q.snapshot())
 	}
 	t.mu.RUnlock()
 	slices.SortFunc(list, func(a, b QueueInfo) int { return a.Key().Compare(b.Key()) })
@@ -184,15 +184,15 @@ func (m *Machine) Queues() []QueueInfo {
 
 // AllQueues is like Queues, but includes deleted queues that still count finished jobs.
 func (m *Machine) AllQueues() []QueueInfo {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	return m.state.queues.all()
 }
 
 // Queue returns one queue, or job.ErrQueueNotFound.
 func (m *Machine) Queue(key job.Key) (QueueInfo, error) {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	q, ok := m.state.queues.get(key)
 	if !ok {
 		return QueueInfo{}, job.ErrQueueNotFound

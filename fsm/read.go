@@ -22,10 +22,10 @@ const (
 	sqlGetRequests = "SELECT doc FROM requests WHERE idx = ?"
 )
 
-// lookups are the prepared by-id reads.
-type lookups struct{ job, size, key, head, chunk, requests *sql.Stmt }
+// lookupStatements are the prepared by-id reads.
+type lookupStatements struct{ job, size, key, head, chunk, requests *sql.Stmt }
 
-func (l *lookups) prepare(ctx context.Context, db *sql.DB) (err error) {
+func (l *lookupStatements) prepare(ctx context.Context, db *sql.DB) (err error) {
 	for _, x := range []struct {
 		to  **sql.Stmt
 		sql string
@@ -37,7 +37,7 @@ func (l *lookups) prepare(ctx context.Context, db *sql.DB) (err error) {
 	return nil
 }
 
-func (l *lookups) close() {
+func (l *lookupStatements) close() {
 	for _, s := range []*sql.Stmt{l.job, l.size, l.key, l.head, l.chunk, l.requests} {
 		if s != nil {
 			_ = s.Close()
@@ -52,8 +52,8 @@ type document[T any] interface {
 	msgp.Unmarshaler
 }
 
-// getDoc reads one row that is a document, nil when there is none.
-func getDoc[T any, P document[T]](ctx context.Context, s *sql.Stmt, args ...any) (*T, error) {
+// lookupDoc reads one row that is a document, nil when there is none.
+func lookupDoc[T any, P document[T]](ctx context.Context, s *sql.Stmt, args ...any) (*T, error) {
 	var doc sql.RawBytes
 	// A cancelable context would cost a goroutine per lookup of a few µs.
 	rows, err := s.QueryContext(context.WithoutCancel(ctx), args...)
@@ -67,7 +67,7 @@ func getDoc[T any, P document[T]](ctx context.Context, s *sql.Stmt, args ...any)
 	if err := rows.Scan(&doc); err != nil {
 		return nil, err
 	}
-	raw, err := unseal(doc)
+	raw, err := verifyChecksum(doc)
 	if err != nil {
 		return nil, err
 	}
@@ -92,62 +92,62 @@ func decodeDoc[T any, P document[T]](doc []byte) (*T, error) {
 	return (*T)(v), nil
 }
 
-func (s *store) job(ctx context.Context, id job.ID) (*job.Job, error) {
+func (s *store) readJob(ctx context.Context, id job.ID) (*job.Job, error) {
 	// What is in a segment has no row, and is often asked for with its neighbours.
-	p, times := s.unpacked.find(id)
+	p, times := s.blockCache.find(id)
 	if p != nil {
-		return p.job()
+		return p.decode()
 	}
-	j, err := getDoc[job.Job](ctx, s.get.job, int64(id))
-	if err == nil && j == nil && s.segmented.Load() {
-		j, err = s.packedJob(ctx, id, times)
+	j, err := lookupDoc[job.Job](ctx, s.lookups.job, int64(id))
+	if err == nil && j == nil && s.hasSegments.Load() {
+		j, err = s.readPackedJob(ctx, id, times)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read job %d: %w", id, explain(s.path, err))
+		return nil, fmt.Errorf("read job %d: %w", id, explainError(s.path, err))
 	}
 	return j, nil
 }
 
-func (s *store) key(ctx context.Context, key job.Key) (*keyRow, error) {
+func (s *store) readKey(ctx context.Context, key job.Key) (*keyRow, error) {
 	var row keyRow
 	var id int64
-	err := s.get.key.QueryRowContext(context.WithoutCancel(ctx), string(key)).Scan(&id, &row.Hash)
+	err := s.lookups.key.QueryRowContext(context.WithoutCancel(ctx), string(key)).Scan(&id, &row.Hash)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read idempotency key: %w", explain(s.path, err))
+		return nil, fmt.Errorf("read idempotency key: %w", explainError(s.path, err))
 	}
 	row.Job = job.ID(id)
 	return &row, nil
 }
 
-func (s *store) head(ctx context.Context, k attemptKey) (*logHead, error) {
-	h, err := getDoc[logHead](ctx, s.get.head, int64(k.job), int64(k.fence)) //nolint:gosec // a log index
+func (s *store) readLogHead(ctx context.Context, k attemptKey) (*logHead, error) {
+	h, err := lookupDoc[logHead](ctx, s.lookups.head, int64(k.job), int64(k.fence)) //nolint:gosec // a log index
 	if err != nil {
-		return nil, fmt.Errorf("read log of job %d: %w", k.job, explain(s.path, err))
+		return nil, fmt.Errorf("read log of job %d: %w", k.job, explainError(s.path, err))
 	}
 	return h, nil
 }
 
-func (s *store) chunk(ctx context.Context, id int64) (*job.LogChunk, error) {
-	c, err := getDoc[job.LogChunk](ctx, s.get.chunk, id)
+func (s *store) readLogChunk(ctx context.Context, id int64) (*job.LogChunk, error) {
+	c, err := lookupDoc[job.LogChunk](ctx, s.lookups.chunk, id)
 	if err != nil {
-		return nil, fmt.Errorf("read log chunk %d: %w", id, explain(s.path, err))
+		return nil, fmt.Errorf("read log chunk %d: %w", id, explainError(s.path, err))
 	}
 	return c, nil
 }
 
-// requests reads the answers of one log entry, as they are encoded; nil when there are
+// readRequestRow reads the answers of one log entry, as they are encoded; nil when there are
 // none.
-func (s *store) requests(ctx context.Context, row int64) ([]byte, error) {
+func (s *store) readRequestRow(ctx context.Context, row int64) ([]byte, error) {
 	var doc []byte
-	err := s.get.requests.QueryRowContext(context.WithoutCancel(ctx), row).Scan(&doc)
+	err := s.lookups.requests.QueryRowContext(context.WithoutCancel(ctx), row).Scan(&doc)
 	if err == nil {
-		doc, err = unseal(doc)
+		doc, err = verifyChecksum(doc)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read request ids: %w", explain(s.path, err))
+		return nil, fmt.Errorf("read request ids: %w", explainError(s.path, err))
 	}
 	return doc, nil
 }

@@ -18,7 +18,7 @@ import (
 
 // kill stops the machine as the end of its process would: nothing more is
 // flushed.
-func (b *bundle) kill() {
+func (b *harness) kill() {
 	b.t.Helper()
 	if err := b.m.Close(); err != nil {
 		b.t.Error(err)
@@ -27,8 +27,8 @@ func (b *bundle) kill() {
 	b.m = nil
 }
 
-// openKilled opens the database again, and gives it what it has missed.
-func (b *bundle) openKilled() {
+// reopenAndReplay opens the database again, and gives it what it has missed.
+func (b *harness) reopenAndReplay() {
 	b.t.Helper()
 	m, err := Open(context.Background(), b.cfg)
 	if err != nil {
@@ -38,7 +38,7 @@ func (b *bundle) openKilled() {
 	go func() { done <- m.Run(context.Background()) }()
 	b.m = m
 	b.stop = func() {
-		if err := m.flushNow(flushReason{sync: true, force: true}); err != nil {
+		if err := m.flushNow(flushOptions{sync: true, force: true}); err != nil {
 			b.t.Error(err)
 		}
 		if err := m.Close(); err != nil {
@@ -66,7 +66,7 @@ func feedOf(t *testing.T, m *Machine) []job.Event {
 		if len(events) == 0 {
 			break
 		}
-		all = append(all, plain(events)...)
+		all = append(all, withoutRows(events)...)
 	}
 	return all
 }
@@ -74,14 +74,14 @@ func feedOf(t *testing.T, m *Machine) []job.Event {
 // drain is Next without waiting.
 func (s *Subscription) drain(ctx context.Context) ([]job.Event, error) {
 	for {
-		events, base, ok := s.m.ring.after(s.cursor, nextEvents)
+		events, base, ok := s.m.ring.eventsAfter(s.cursor, maxEventsPerRead)
 		if !ok {
 			var err error
-			if events, err = s.m.storedEvents(context.WithoutCancel(ctx), s.cursor, base, nextEvents); err != nil {
+			if events, err = s.m.storedEvents(context.WithoutCancel(ctx), s.cursor, base, maxEventsPerRead); err != nil {
 				return nil, err
 			}
 			if len(events) == 0 {
-				s.cursor = endOf(base)
+				s.cursor = endOfEntry(base)
 				continue
 			}
 		}
@@ -113,19 +113,19 @@ func TestReplicas(t *testing.T) {
 			replica := setup(t, cfg(40))
 			replica.stop()
 			replica.kill()
-			replica.openKilled()
+			replica.reopenAndReplay()
 			third := setup(t, cfg(10))
-			a := newAuthor(seed, model)
+			a := newLogGenerator(seed, model)
 			if seed%4 == 3 { // an upgrade in the middle
-				model.do(&command.Migrate{To: schemaPolicies - 1})
+				model.mustApply(&command.Migrate{To: schemaPolicies - 1})
 			} else {
-				model.configure("attempt_log_size", 20<<10)
+				model.setSetting("attempt_log_size", 20<<10)
 			}
 			for round := range 8 {
 				if round == 2 {
-					model.do(&command.Migrate{To: NewestSchema})
+					model.mustApply(&command.Migrate{To: NewestSchema})
 				}
-				a.write(50)
+				a.generate(50)
 				// The replica gets the entries in pieces, dies in between, and gets what it
 				// had not flushed again.
 				for range 3 {
@@ -135,7 +135,7 @@ func TestReplicas(t *testing.T) {
 					if err != nil {
 						t.Fatal(err)
 					}
-					if want := model.gave[replica.index:][:n]; n > 0 && !reflect.DeepEqual(results, want) {
+					if want := model.results[replica.index:][:n]; n > 0 && !reflect.DeepEqual(results, want) {
 						t.Fatalf("entries after %d gave %+v, want %+v", replica.index, results, want)
 					}
 					if a.r.IntN(2) == 0 {
@@ -143,7 +143,7 @@ func TestReplicas(t *testing.T) {
 					}
 					if a.r.IntN(2) == 0 {
 						replica.kill()
-						replica.openKilled()
+						replica.reopenAndReplay()
 					} else {
 						replica.index, _ = replica.m.Applied()
 					}
@@ -152,12 +152,12 @@ func TestReplicas(t *testing.T) {
 				// The third one lags behind, and gets a snapshot at times.
 				if round%4 == 3 {
 					model.m.StoreConfiguration(model.index, []byte("conf"))
-					model.mark(model.index)
+					model.markSnapshot(model.index)
 					path := filepath.Join(t.TempDir(), "snapshot")
 					if _, err := model.m.CopyTo(t.Context(), path); err != nil {
 						t.Fatal(err)
 					}
-					if _, err := third.m.Install(t.Context(), path, Marker{}); err != nil {
+					if _, err := third.m.Install(t.Context(), path, SnapshotMarker{}); err != nil {
 						t.Fatal(err)
 					}
 					third.index = model.index
@@ -167,18 +167,18 @@ func TestReplicas(t *testing.T) {
 				if round%4 == 2 {
 					continue
 				}
-				compare(t, model, replica, third)
-				if err := model.m.store.contents().check(t.Context(), model.index); err != nil {
+				compareReplicas(t, model, replica, third)
+				if err := model.m.store.readOnlyView().check(t.Context(), model.index); err != nil {
 					t.Fatalf("a backup of this would be refused: %v", err)
 				}
 			}
-			t.Logf("refused were %v", a.refused)
+			t.Logf("refused were %v", a.rejected)
 		})
 	}
 }
 
-// compare applies a Verify to all machines, and looks at what they answer.
-func compare(t *testing.T, bundles ...*bundle) {
+// compareReplicas applies a Verify to all machines, and looks at what they answer.
+func compareReplicas(t *testing.T, bundles ...*harness) {
 	t.Helper()
 	first := bundles[0]
 	want := first.verify()
@@ -192,7 +192,7 @@ func compare(t *testing.T, bundles ...*bundle) {
 		b.index = entry.Index
 		if got := b.hash(entry.Index); !bytes.Equal(got, want) {
 			t.Errorf("machine %d: hash %x, want %x", i+1, got, want)
-			tell(t, first, b)
+			diffTables(t, first, b)
 			t.FailNow()
 		}
 		if got, want := b.digest(), first.digest(); got != want {
@@ -223,12 +223,12 @@ func compare(t *testing.T, bundles ...*bundle) {
 	}
 }
 
-// tell says in which tables two machines differ.
-func tell(t *testing.T, a, b *bundle) {
+// diffTables says in which tables two machines differ.
+func diffTables(t *testing.T, a, b *harness) {
 	t.Helper()
-	for _, query := range logical(a.m.SchemaVersion()) {
-		dump := func(x *bundle) (rows []string) {
-			err := x.m.store.each(t.Context(), query, func(r row) error {
+	for _, query := range replicatedRowQueries(a.m.SchemaVersion()) {
+		dump := func(x *harness) (rows []string) {
+			err := x.m.store.eachRow(t.Context(), query, func(r resultRow) error {
 				cols, err := r.Columns()
 				if err != nil {
 					return err

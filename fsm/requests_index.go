@@ -18,37 +18,37 @@ type requestIndex struct{ generations []*requestGeneration }
 // request's key and, in the lower half, the place of the row: one more than its
 // distance from base, so that 0 is an empty slot.
 type requestGeneration struct {
-	began job.Duration // by the clock of the requestLog
-	base  int64        // the first row
-	last  int64        // the newest
-	slots []uint64
-	used  int
+	startedAt job.Duration // by the clock of the requestLog
+	firstRow  int64        // the first row
+	lastRow   int64        // the newest
+	slots     []uint64
+	used      int
 }
 
 // add takes note that a row holds a request.
 func (x *requestIndex) add(key requestKey, row int64, now job.Duration) {
 	n := len(x.generations)
-	if n == 0 || now-x.generations[n-1].began >= generationSpan || row-x.generations[n-1].base >= math.MaxUint32-1 {
-		x.generations = append(x.generations, &requestGeneration{began: now, base: row, slots: make([]uint64, 16)})
+	if n == 0 || now-x.generations[n-1].startedAt >= generationSpan || row-x.generations[n-1].firstRow >= math.MaxUint32-1 {
+		x.generations = append(x.generations, &requestGeneration{startedAt: now, firstRow: row, slots: make([]uint64, 16)})
 		n++
 	}
 	g := x.generations[n-1]
 	if g.used >= len(g.slots)/8*7 {
 		g.grow()
 	}
-	g.put(uint64(key.hash())<<32 | uint64(row-g.base+1)) //nolint:gosec // rows only grow
+	g.put(uint64(key.hash())<<32 | uint64(row-g.firstRow+1)) //nolint:gosec // rows only grow
 	g.used++
-	g.last = row
+	g.lastRow = row
 }
 
-// home is where a key's slots begin: in the order of the keys, so that growing reads
+// homeSlot is where a key's slots begin: in the order of the keys, so that growing reads
 // and writes memory from one end to the other.
-func (g *requestGeneration) home(hash uint32) int {
+func (g *requestGeneration) homeSlot(hash uint32) int {
 	return int(uint64(hash) * uint64(len(g.slots)) >> 32) //nolint:gosec // less than the length
 }
 
 func (g *requestGeneration) put(slot uint64) {
-	i := g.home(uint32(slot >> 32))
+	i := g.homeSlot(uint32(slot >> 32))
 	for g.slots[i] != 0 {
 		if i++; i == len(g.slots) {
 			i = 0
@@ -67,13 +67,13 @@ func (g *requestGeneration) grow() {
 	}
 }
 
-// rows appends those that may hold a key, none twice, without those up to dropped.
-func (x *requestIndex) rows(to []int64, key requestKey, dropped int64) []int64 {
+// candidateRows appends those that may hold a key, none twice, without those up to dropped.
+func (x *requestIndex) candidateRows(to []int64, key requestKey, dropped int64) []int64 {
 	for _, g := range x.generations {
 		hash := key.hash()
-		for i := g.home(hash); g.slots[i] != 0; {
+		for i := g.homeSlot(hash); g.slots[i] != 0; {
 			if slot := g.slots[i]; uint32(slot>>32) == hash {
-				row := g.base + int64(uint32(slot)) - 1
+				row := g.firstRow + int64(uint32(slot)) - 1
 				if n := len(to); row > dropped && (n == 0 || to[n-1] != row) {
 					to = append(to, row)
 				}
@@ -88,7 +88,7 @@ func (x *requestIndex) rows(to []int64, key requestKey, dropped int64) []int64 {
 
 // drop forgets generations whose rows are all gone.
 func (x *requestIndex) drop(dropped int64) {
-	for len(x.generations) > 0 && x.generations[0].last <= dropped {
+	for len(x.generations) > 0 && x.generations[0].lastRow <= dropped {
 		x.generations[0] = nil
 		x.generations = x.generations[1:]
 	}

@@ -29,13 +29,13 @@ func TestRequestIndex(t *testing.T) {
 		t.Errorf("%d slots for %d keys", slots, n)
 	}
 	for i := range n {
-		if got := x.rows(nil, key(i), 0); !slices.Contains(got, int64(i/10)) && i >= 10 {
+		if got := x.candidateRows(nil, key(i), 0); !slices.Contains(got, int64(i/10)) && i >= 10 {
 			t.Fatalf("key %d: rows %v", i, got)
 		}
 	}
 	false1 := 0
 	for i := range n {
-		false1 += len(x.rows(nil, key(n+i), 0))
+		false1 += len(x.candidateRows(nil, key(n+i), 0))
 	}
 	if false1 > 20 {
 		t.Errorf("%d rows for keys that are not there", false1)
@@ -54,8 +54,8 @@ func BenchmarkRequests(b *testing.B) {
 			ctx, cancel := context.WithCancel(b.Context())
 			done := make(chan error, 1)
 			go func() { done <- m.Run(ctx) }()
-			c := &cycle{index: 1, now: 1_700_000_000_000}
-			t := &meter{b: b}
+			c := &lifecycleGenerator{index: 1, now: 1_700_000_000_000}
+			t := &benchTimer{b: b}
 			n := 0
 			for b.Loop() {
 				b.StopTimer()
@@ -82,7 +82,7 @@ func BenchmarkRequests(b *testing.B) {
 			}
 			b.StopTimer()
 			t.start()
-			if err := m.flushNow(flushReason{}); err != nil {
+			if err := m.flushNow(flushOptions{}); err != nil {
 				b.Fatal(err)
 			}
 			t.stop()
@@ -91,9 +91,9 @@ func BenchmarkRequests(b *testing.B) {
 			if err := <-done; err != nil {
 				b.Fatal(err)
 			}
-			s := m.Requests()
-			if s.Answers > 0 {
-				b.ReportMetric(float64(s.Bytes)/float64(s.Answers), "bytes/request")
+			s := m.RequestStats()
+			if s.Results > 0 {
+				b.ReportMetric(float64(s.Bytes)/float64(s.Results), "bytes/request")
 			}
 		})
 	}

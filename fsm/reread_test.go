@@ -10,23 +10,23 @@ import (
 	"github.com/tinylib/msgp/msgp"
 )
 
-// reread proves, after each entry of each test, that the newest rows are the same when they are read back. Else the
+// checkRowsRoundTrip proves, after each entry of each test, that the newest rows are the same when they are read back. Else the
 // next version depends on whether a node had the row in memory. An empty list is read back as none, for one.
-func (b *bundle) reread() {
+func (b *harness) checkRowsRoundTrip() {
 	b.m.applyMu.Lock()
 	defer b.m.applyMu.Unlock()
 	rereadDirty(b.t, "jobs", b.m.state.jobs.Table)
 	rereadDirty(b.t, "batches", b.m.state.batches.Table)
-	rereadDirty(b.t, "run_items", b.m.state.items.Table)
-	rereadDirty(b.t, "error_groups", b.m.state.errors.Table)
-	for _, k := range b.m.state.rows {
+	rereadDirty(b.t, "run_items", b.m.state.runItems.Table)
+	rereadDirty(b.t, "error_groups", b.m.state.errorGroups.Table)
+	for _, k := range b.m.state.tables {
 		if k, ok := k.(interface{ reread(testing.TB) }); ok {
 			k.reread(b.t)
 		}
 	}
 }
 
-func (r *cachedRows[K, V]) reread(t testing.TB) { rereadDirty(t, r.kind.name, r.table) }
+func (r *cachedTable[K, V]) reread(t testing.TB) { rereadDirty(t, r.tableSpec.name, r.table) }
 
 func rereadDirty[K comparable, V any](t testing.TB, name string, table *rowcache.Table[K, V]) {
 	skip, _ := table.Stats.Dirty()
@@ -36,7 +36,7 @@ func rereadDirty[K comparable, V any](t testing.TB, name string, table *rowcache
 			return
 		}
 		row, ok := any(c.Row).(msgp.Marshaler)
-		if size, _ := table.SizeOf(c.Key); !ok || size > packedBytes {
+		if size, _ := table.SizeOf(c.Key); !ok || size > maxPackedJobBytes {
 			return
 		}
 		doc, _ := row.MarshalMsg(nil)
@@ -54,15 +54,15 @@ func TestRun_isTheSameAfterARestart(t *testing.T) {
 	t.Parallel()
 	ended := func(restart bool) []byte {
 		b := setupNewest(t)
-		b.do(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
-		id := b.do(&command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 1, Depth: 1}}).Job
-		b.do(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunCancel}})
-		b.do(&command.AdvanceRun{Run: id, Change: job.RunTransition{Consumed: 1, Status: job.RunStatus{State: job.RunRunning}}})
+		b.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
+		id := b.mustApply(&command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 1, Depth: 1}}).Job
+		b.mustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunCancel}})
+		b.mustApply(&command.AdvanceRun{Run: id, Change: job.RunTransition{Consumed: 1, Status: job.RunStatus{State: job.RunRunning}}})
 		if restart {
 			b.close()
 			b.open()
 		}
-		b.do(&command.AdvanceRun{Run: id, Turn: 1, Change: job.RunTransition{Status: job.RunStatus{State: job.RunCancelled}, Ended: true}})
+		b.mustApply(&command.AdvanceRun{Run: id, ExpectedTransition: 1, Change: job.RunTransition{Status: job.RunStatus{State: job.RunCancelled}, Ended: true}})
 		r, err := b.m.WorkflowRun(t.Context(), id)
 		if err != nil {
 			t.Fatal(err)

@@ -5,22 +5,22 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// queueBytes is about what a queue keeps in memory.
-const queueBytes = 400
+// queueRowSize is about what a queue keeps in memory.
+const queueRowSize = 400
 
-// Crowded reports whether the rows that stay in memory for as long as they exist, such as
+// ResidentMemoryFull reports whether the rows that stay in memory for as long as they exist, such as
 // schedules, queues and agents, have taken the part that they may have. Apply goes on
 // all the same: it is for the leader to take no more of them.
-func (m *Machine) Crowded() bool {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+func (m *Machine) ResidentMemoryFull() bool {
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	return m.residentBytes() >= int64(m.cfg.ResidentBytes)
 }
 
 // residentBytes returns the size of the rows that always stay in memory. The caller holds m.gate.
 func (m *Machine) residentBytes() (bytes int64) {
-	for _, k := range m.state.rows {
-		bytes += k.stays()
+	for _, k := range m.state.tables {
+		bytes += k.residentBytes()
 	}
 	return bytes
 }
@@ -32,8 +32,8 @@ func (m *Machine) CheckTriggers(it *command.Item) *job.Error {
 	if !ok {
 		return nil
 	}
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	own, left := 0, m.cfg.TriggerBytes
 	key := job.KeyOf(it.Namespace, c.Name)
 	m.state.workflows.Each(func(k job.Key, w *job.Workflow) {
@@ -52,9 +52,9 @@ func (m *Machine) CheckTriggers(it *command.Item) *job.Error {
 		WithHint("move its steps to a workflow that it calls, delete other workflows with event triggers, or raise --memory on all nodes")
 }
 
-// Stays reports whether a command creates a row that stays in memory, or may enlarge one without
+// GrowsResidentMemory reports whether a command creates a row that stays in memory, or may enlarge one without
 // a limit. A new or edited job does so if it is the first in its queue.
-func (m *Machine) Stays(it *command.Item) bool {
+func (m *Machine) GrowsResidentMemory(it *command.Item) bool {
 	switch c := it.Command.(type) {
 	case *command.SetSchedule, *command.SetType, *command.ChangeTwin:
 		return true
@@ -93,16 +93,16 @@ func (m *Machine) Stays(it *command.Item) bool {
 		return !known
 	case *command.SetAgent:
 		_, err := m.Agent(c.Agent.Key())
-		return err != nil && m.agentsUsedTheirShare()
+		return err != nil && m.agentMemoryFull()
 	}
 	return false
 }
 
-// agentsUsedTheirShare reports whether there is no memory for new agents. Accepted jobs need them, so
+// agentMemoryFull reports whether there is no memory for new agents. Accepted jobs need them, so
 // they may exceed Config.ResidentBytes by a quarter, and may always use that much themselves.
-func (m *Machine) agentsUsedTheirShare() bool {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+func (m *Machine) agentMemoryFull() bool {
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	limit := int64(m.cfg.ResidentBytes)
 	return m.state.agents.Stats.Bytes() >= limit/4 && m.residentBytes() >= limit+limit/4
 }

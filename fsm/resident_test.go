@@ -9,19 +9,19 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-func TestCrowded(t *testing.T) {
+func TestResidentMemoryFull(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{ResidentBytes: 20_000})
 	agent := func(id string, bytes int) *command.SetAgent {
 		return &command.SetAgent{Agent: job.Agent{ID: id, Session: "s", Status: job.AgentLost, Labels: job.Labels{{Key: "k", Value: strings.Repeat("x", bytes)}}}}
 	}
-	b.do(agent("a", 9_000))
-	b.do(&command.SetQueue{Queue: "q", Paused: true})
-	if b.m.Crowded() {
+	b.mustApply(agent("a", 9_000))
+	b.mustApply(&command.SetQueue{Queue: "q", Paused: true})
+	if b.m.ResidentMemoryFull() {
 		t.Error("half of the room is too much")
 	}
-	b.do(agent("b", 17_000))
-	if !b.m.Crowded() {
+	b.mustApply(agent("b", 17_000))
+	if !b.m.ResidentMemoryFull() {
 		t.Error("more than the room is not too much")
 	}
 	for c, want := range map[command.Command]bool{
@@ -38,20 +38,20 @@ func TestCrowded(t *testing.T) {
 		&command.Submit{Spec: job.Spec{Queue: job.DefaultQueue}}:                                                 false,
 		&command.CreateBatch{Jobs: []command.Submit{{Spec: job.Spec{Queue: "new"}}}}:                             true,
 	} {
-		if got := b.m.Stays(&command.Item{Command: c}); got != want {
+		if got := b.m.GrowsResidentMemory(&command.Item{Command: c}); got != want {
 			t.Errorf("%s: stays %v, want %v", c.Kind(), got, want)
 		}
 	}
-	b.do(&command.ForgetAgents{IDs: []string{"a", "b"}})
+	b.mustApply(&command.ForgetAgents{IDs: []string{"a", "b"}})
 	b.flush()
-	if b.m.Crowded() {
+	if b.m.ResidentMemoryFull() {
 		t.Error("what was forgotten counts")
 	}
-	b.do(&command.Migrate{To: NewestSchema})
+	b.mustApply(&command.Migrate{To: NewestSchema})
 	for i := range 60 {
-		b.do(&command.SetNamespace{Name: fmt.Sprint("n", i), Description: strings.Repeat("x", 200)})
+		b.mustApply(&command.SetNamespace{Name: fmt.Sprint("n", i), Description: strings.Repeat("x", 200)})
 	}
-	if !b.m.Crowded() {
+	if !b.m.ResidentMemoryFull() {
 		t.Error("namespaces do not count")
 	}
 }
@@ -59,10 +59,10 @@ func TestCrowded(t *testing.T) {
 func TestOtherRowsCannotLockOutAgents(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{ResidentBytes: 20 << 10})
-	for i := 0; !b.m.Crowded(); i++ {
-		b.do(&command.SetQueue{Queue: fmt.Sprint("q", i), Paused: true})
+	for i := 0; !b.m.ResidentMemoryFull(); i++ {
+		b.mustApply(&command.SetQueue{Queue: fmt.Sprint("q", i), Paused: true})
 	}
-	if b.m.Stays(&command.Item{Command: &command.SetAgent{Agent: job.Agent{ID: "first"}}}) {
+	if b.m.GrowsResidentMemory(&command.Item{Command: &command.SetAgent{Agent: job.Agent{ID: "first"}}}) {
 		t.Error("the first agent is rejected")
 	}
 }

@@ -36,8 +36,8 @@ func rowTypes(t *testing.T) []reflect.Type {
 			types = append(types, put.Type.In(1).Elem())
 		}
 	}
-	if len(types) != len(kinds) {
-		t.Fatalf("found %d row types for %d kinds of rows; add the new type to rowTypes", len(types), len(kinds))
+	if len(types) != len(tableSpecs) {
+		t.Fatalf("found %d row types for %d kinds of rows; add the new type to rowTypes", len(types), len(tableSpecs))
 	}
 	return types
 }
@@ -170,15 +170,15 @@ func TestEmptyValuesHashEquallyAfterRestart(t *testing.T) {
 	t.Parallel()
 	hash := func(restart bool) []byte {
 		b := setupNewest(t)
-		running, failed := b.do(submission(nil)).Job, b.do(submission(nil)).Job
+		running, failed := b.mustApply(submission(nil)).Job, b.mustApply(submission(nil)).Job
 		b.dispatch(running)
 		b.dispatch(failed)
-		b.do(&command.SaveCheckpoint{Job: running, Fence: b.job(running).Fence, Seq: 1, Data: []byte{}})
-		b.do(&command.SaveCheckpoint{Job: failed, Fence: b.job(failed).Fence, Seq: 1, Data: []byte{}})
+		b.mustApply(&command.SaveCheckpoint{Job: running, Fence: b.job(running).Fence, Seq: 1, Data: []byte{}})
+		b.mustApply(&command.SaveCheckpoint{Job: failed, Fence: b.job(failed).Fence, Seq: 1, Data: []byte{}})
 		if restart {
 			b.reopen()
 		}
-		b.do(&command.SignalJob{Job: running, Name: "x", Payload: job.JSON("1")})
+		b.mustApply(&command.SignalJob{Job: running, Name: "x", Payload: job.JSON("1")})
 		b.finish(failed, job.OutcomeFailed, job.Failed, nil)
 		return b.verify()
 	}

@@ -1,7 +1,7 @@
 package fsm
 
-//msgp:replace job.ID with:int64
-//msgp:replace job.Time with:int64
+//msgp:switchGeneration decode.ID with:int64
+//msgp:switchGeneration decode.Time with:int64
 
 import (
 	"github.com/orrery-io/orrery/api/job"

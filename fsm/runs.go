@@ -15,17 +15,17 @@ const schemaRuns = 9
 // The rows of runs, versions and items that are kept in memory although SQLite has them. Runs take
 // at most an eighth of what jobs may.
 const (
-	cachedRuns     = 16_384
-	cachedVersions = 1024
-	cachedItems    = 16_384
+	maxCachedRuns     = 16_384
+	maxCachedVersions = 1024
+	maxCachedItems    = 16_384
 )
 
-func workflowWeight(w *job.Workflow) int {
+func workflowSize(w *job.Workflow) int {
 	return 400 + len(w.Name) + len(w.Description) + len(w.TriggerError)
 }
 
-// runWeight estimates the bytes of a run in memory, including its steps, signals and inbox.
-func runWeight(r *job.Run) int {
+// runSize estimates the bytes of a run in memory, including its steps, signals and inbox.
+func runSize(r *job.Run) int {
 	n := 900 + len(r.RunSpec.Input) + len(r.RunStatus.Input) + len(r.Output) + 320*len(r.Steps) + 240*len(r.Inbox) + r.SignalBytes()
 	n += len(r.Reason) + r.Error.Size() + 64*len(r.Signals)
 	for _, tag := range r.Tags {
@@ -45,34 +45,34 @@ func runWeight(r *job.Run) int {
 	return n
 }
 
-func beginRuns(s *state, k *kind, m *memory) rowKind {
+func newRunTable(s *state, k *tableSpec, m *tableEnv) stateTable {
 	s.runs = rowcache.New(rowcache.Config[job.ID, job.Run]{
-		Hash: hashID[job.ID], Size: runWeight, Load: m.load.run,
+		Hash: hashID[job.ID], Size: runSize, Load: m.load.run,
 		Cold:    func(r *job.Run) bool { return r.State.Ended() },
-		MaxRows: cachedRuns, MaxBytes: int64(m.cfg.CachedBytes) / 8,
+		MaxRows: maxCachedRuns, MaxBytes: int64(m.cfg.CachedBytes) / 8,
 	})
-	return cached(k, s.runs, rowWriter[job.ID, job.Run]{
+	return newCachedTable(k, s.runs, rowWriter[job.ID, job.Run]{
 		key: func(id job.ID) []driver.Value {
 			return []driver.Value{int64(id), nil, nil, nil, nil, nil, nil, nil, nil}[:1]
 		},
-		value: func(f *flush, columns []driver.Value, r *job.Run) ([]driver.Value, error) {
+		value: func(f *flushBatch, columns []driver.Value, r *job.Run) ([]driver.Value, error) {
 			doc, err := f.encode(r)
-			return append(columns, r.Namespace, r.Workflow, int64(r.State), orNull(int64(parentOf(r))), orNull(int64(wakeOf(r))), sharedKey(r), orNull(actsOf(r)), doc), err
+			return append(columns, r.Namespace, r.Workflow, int64(r.State), nullIfZero(int64(parentRunID(r))), nullIfZero(int64(runWakeTime(r))), runKeyColumn(r), nullIfZero(actsColumn(r)), doc), err
 		},
 	})
 }
 
-// parentOf is the run that has begun another one, 0 for none.
-func parentOf(r *job.Run) job.ID {
+// parentRunID is the run that has begun another one, 0 for none.
+func parentRunID(r *job.Run) job.ID {
 	if r.Parent == nil {
 		return 0
 	}
 	return r.Parent.Run
 }
 
-// wakeOf is when the leader has to look at a run: at once when it was told something, or has had
+// runWakeTime is when the leader has to look at a run: at once when it was told something, or has had
 // no turn yet; 0 is never.
-func wakeOf(r *job.Run) job.Time {
+func runWakeTime(r *job.Run) job.Time {
 	switch {
 	case len(r.Inbox) > 0 || r.TransitionCount == 0:
 		return job.WakeImmediately
@@ -83,65 +83,65 @@ func wakeOf(r *job.Run) job.Time {
 	}
 }
 
-// sharedKey is what open runs share that have a key; nil for others.
-func sharedKey(r *job.Run) any {
+// runKeyColumn is what open runs share that have a key; nil for others.
+func runKeyColumn(r *job.Run) any {
 	if r.Key == "" || r.State.Ended() && !r.HasMessage(job.RunRetry) {
 		return nil
 	}
-	return keyOfRuns(job.KeyOf(r.Namespace, r.Workflow), r.Key)
+	return runConcurrencyKey(job.KeyOf(r.Namespace, r.Workflow), r.Key)
 }
 
-// keyOfRuns is the key of the runs of a workflow. No name has the character between the two.
-func keyOfRuns(workflow job.Key, key string) string { return string(workflow) + "\n" + key }
+// runConcurrencyKey is the key of the runs of a workflow. No name has the character between the two.
+func runConcurrencyKey(workflow job.Key, key string) string { return string(workflow) + "\n" + key }
 
-func actsOf(r *job.Run) int64 {
+func actsColumn(r *job.Run) int64 {
 	if r.NeedsLeader {
 		return 1
 	}
 	return 0
 }
 
-func beginVersions(s *state, k *kind, m *memory) rowKind {
-	s.definitions = rowcache.New(rowcache.Config[job.Key, job.WorkflowVersion]{
-		Hash: m.spread, Load: m.load.version,
+func newWorkflowVersionTable(s *state, k *tableSpec, m *tableEnv) stateTable {
+	s.workflowVersions = rowcache.New(rowcache.Config[job.Key, job.WorkflowVersion]{
+		Hash: m.hashKey, Load: m.load.version,
 		Size:    func(v *job.WorkflowVersion) int { return 300 + len(v.Source) },
-		MaxRows: cachedVersions, MaxBytes: int64(m.cfg.CachedBytes) / 16,
+		MaxRows: maxCachedVersions, MaxBytes: int64(m.cfg.CachedBytes) / 16,
 	})
-	return cached(k, s.definitions, documents[job.Key, job.WorkflowVersion](textKey))
+	return newCachedTable(k, s.workflowVersions, documentWriter[job.Key, job.WorkflowVersion](textKey))
 }
 
-// itemRows is the table of loop items. Deleting a run deletes all its items with one statement.
-type itemRows struct {
+// runItemTable is the table of loop items. Deleting a run deletes all its items with one statement.
+type runItemTable struct {
 	*rowcache.Table[job.StepRef, job.RunItem]
-	rowKind
-	gone, going []job.ID // runs deleted since the last flush, and those of the current flush
-	drop        *statement
+	stateTable
+	deletedRuns, flushingRuns []job.ID // runs deleted since the last flush, and those of the current flush
+	deleteByRun               *statement
 }
 
-func beginItems(s *state, k *kind, m *memory) rowKind {
+func newRunItemTable(s *state, k *tableSpec, m *tableEnv) stateTable {
 	t := rowcache.New(rowcache.Config[job.StepRef, job.RunItem]{
 		Hash: func(ref job.StepRef) uint32 {
-			return m.spread(job.Key(ref.Step)) + hashID(ref.Run)*0x9e3779b1 + uint32(ref.Item) //nolint:gosec // only a hash
+			return m.hashKey(job.Key(ref.Step)) + hashID(ref.Run)*0x9e3779b1 + uint32(ref.Item) //nolint:gosec // only a hash
 		},
 		Size:    func(x *job.RunItem) int { return 300 + len(x.Output) + x.Error.Size() },
 		Cold:    func(x *job.RunItem) bool { return x.State.Ended() },
 		Load:    m.load.item,
-		MaxRows: cachedItems, MaxBytes: int64(m.cfg.CachedBytes) / 16,
+		MaxRows: maxCachedItems, MaxBytes: int64(m.cfg.CachedBytes) / 16,
 	})
-	s.items = &itemRows{Table: t, rowKind: cached(k, t, rowWriter[job.StepRef, job.RunItem]{
+	s.runItems = &runItemTable{Table: t, stateTable: newCachedTable(k, t, rowWriter[job.StepRef, job.RunItem]{
 		key: func(ref job.StepRef) []driver.Value {
 			return []driver.Value{int64(ref.Run), ref.Step, ref.Item, nil, nil}[:3]
 		},
-		value: func(f *flush, columns []driver.Value, x *job.RunItem) ([]driver.Value, error) {
+		value: func(f *flushBatch, columns []driver.Value, x *job.RunItem) ([]driver.Value, error) {
 			doc, err := f.encode(x)
 			return append(columns, int64(x.State), doc), err
 		},
 	})}
-	return s.items
+	return s.runItems
 }
 
 // removeRun removes the items of a run.
-func (r *itemRows) removeRun(id job.ID) {
+func (r *runItemTable) removeRun(id job.ID) {
 	var mine []job.StepRef
 	r.EachDirty(func(c rowcache.Change[job.StepRef, job.RunItem]) {
 		if c.Key.Run == id && c.Row != nil {
@@ -151,28 +151,28 @@ func (r *itemRows) removeRun(id job.ID) {
 	for _, key := range mine {
 		r.Remove(key)
 	}
-	r.gone = append(r.gone, id)
+	r.deletedRuns = append(r.deletedRuns, id)
 }
 
-func (r *itemRows) take() {
-	r.rowKind.take()
-	r.gone, r.going = r.going[:0], r.gone
+func (r *runItemTable) takeDirty() {
+	r.stateTable.takeDirty()
+	r.deletedRuns, r.flushingRuns = r.flushingRuns[:0], r.deletedRuns
 }
 
-func (r *itemRows) taken() int { return r.rowKind.taken() + len(r.going) }
+func (r *runItemTable) takenCount() int { return r.stateTable.takenCount() + len(r.flushingRuns) }
 
-func (r *itemRows) write(st *store, f *flush) error {
-	if len(r.going) > 0 && r.drop == nil {
-		if err := st.stmts.prepareAll(context.Background(), st.raw, []preparation{{&r.drop, "DELETE FROM run_items WHERE run = ?"}}); err != nil {
+func (r *runItemTable) write(st *store, f *flushBatch) error {
+	if len(r.flushingRuns) > 0 && r.deleteByRun == nil {
+		if err := st.stmts.prepareAll(context.Background(), st.raw, []statementSpec{{&r.deleteByRun, "DELETE FROM run_items WHERE run = ?"}}); err != nil {
 			return err
 		}
 	}
-	for _, id := range r.going {
-		if err := r.drop.exec(int64(id)); err != nil {
+	for _, id := range r.flushingRuns {
+		if err := r.deleteByRun.exec(int64(id)); err != nil {
 			return err
 		}
 	}
-	return r.rowKind.write(st, f)
+	return r.stateTable.write(st, f)
 }
 
 const (
@@ -181,10 +181,10 @@ const (
 	sqlGetItem    = "SELECT doc FROM run_items WHERE run = ? AND step = ? AND item = ?"
 )
 
-// readDoc reads the one document that a query finds, nil when there is none. It is not a prepared
+// queryDoc reads the one document that a query finds, nil when there is none. It is not a prepared
 // statement: an old schema may not have the table.
-func readDoc[V any, P document[V]](ctx context.Context, s *store, what, query string, args ...any) (v *V, err error) {
-	err = selectRows(context.WithoutCancel(ctx), s.keyed, query, args, func(r row) (bool, error) {
+func queryDoc[V any, P document[V]](ctx context.Context, s *store, what, query string, args ...any) (v *V, err error) {
+	err = selectRows(context.WithoutCancel(ctx), s.lookupPool, query, args, func(r resultRow) (bool, error) {
 		doc, err := r.scanDoc()
 		if err == nil {
 			v, err = decodeDoc[V, P](doc)
@@ -192,7 +192,7 @@ func readDoc[V any, P document[V]](ctx context.Context, s *store, what, query st
 		return false, err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("read %s %v: %w", what, args, explain(s.path, err))
+		return nil, fmt.Errorf("read %s %v: %w", what, args, explainError(s.path, err))
 	}
 	return v, nil
 }

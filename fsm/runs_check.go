@@ -10,19 +10,19 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// readWorkflows reads the workflows of a backup, with all their definitions.
-func (c *crossCheck) readWorkflows(ctx context.Context, s *contents) error {
+// checkWorkflows reads the workflows of a backup, with all their definitions.
+func (c *consistencyChecker) checkWorkflows(ctx context.Context, s *dbView) error {
 	if s.version < schemaRuns {
 		return nil
 	}
 	c.workflows = make(map[job.Key]*job.Workflow)
 	const repair = "delete it with `orrery workflow rm` and apply it again"
 	versions := make(map[job.Key]int)
-	err := named(ctx, s, "SELECT name, doc FROM workflow_versions", func(key job.Key, v *job.WorkflowVersion) error {
+	err := eachNamedDoc(ctx, s, "SELECT name, doc FROM workflow_versions", func(key job.Key, v *job.WorkflowVersion) error {
 		if v.Key() != key || v.Version < 1 {
 			return fmt.Errorf("workflow version %.40q has another name or number", key)
 		}
-		problem := cmp.Or(when(len(v.Source) > job.MaxDefinition, "has a version that is too large"), when(!areTimes(v.CreatedAt), problemTimestamp))
+		problem := cmp.Or(problemIf(len(v.Source) > job.MaxDefinition, "has a version that is too large"), problemIf(!validTimes(v.CreatedAt), problemTimestamp))
 		c.reportKey("workflow", job.KeyOf(v.Namespace, v.Name), problem, repair)
 		versions[job.KeyOf(v.Namespace, v.Name)]++
 		return nil
@@ -30,7 +30,7 @@ func (c *crossCheck) readWorkflows(ctx context.Context, s *contents) error {
 	if err != nil {
 		return err
 	}
-	return named(ctx, s, "SELECT name, doc FROM workflows", func(key job.Key, w *job.Workflow) error {
+	return eachNamedDoc(ctx, s, "SELECT name, doc FROM workflows", func(key job.Key, w *job.Workflow) error {
 		if w.Key() != key || w.Rev > c.index {
 			return fmt.Errorf("workflow %.40q has another name or a revision from the future", key)
 		}
@@ -44,19 +44,19 @@ func (c *crossCheck) readWorkflows(ctx context.Context, s *contents) error {
 		if versions[key] != want {
 			return fmt.Errorf("of the %d definitions of workflow %.40q there are %d", want, key, versions[key])
 		}
-		c.reportKey("workflow", key, cmp.Or(when(job.ValidateName(w.Name) != "", problemName), when(!areTimes(w.CreatedAt, w.UpdatedAt), problemTimestamp)), repair)
+		c.reportKey("workflow", key, cmp.Or(problemIf(job.ValidateName(w.Name) != "", problemName), problemIf(!validTimes(w.CreatedAt, w.UpdatedAt), problemTimestamp)), repair)
 		own := *w
 		c.workflows[key] = &own
 		return nil
 	})
 }
 
-// readRuns reads the runs of a backup. Their workflows count them.
-func (c *crossCheck) readRuns(ctx context.Context, s *contents) error {
+// checkRuns reads the runs of a backup. Their workflows count them.
+func (c *consistencyChecker) checkRuns(ctx context.Context, s *dbView) error {
 	if s.version < schemaRuns {
 		return nil
 	}
-	err := s.each(ctx, "SELECT id, namespace, workflow, state, coalesce(parent, 0), coalesce(wake, 0), doc FROM runs ORDER BY id", func(r row) error {
+	err := s.each(ctx, "SELECT id, namespace, workflow, state, coalesce(parent, 0), coalesce(wake, 0), doc FROM runs ORDER BY id", func(r resultRow) error {
 		var id, parent job.ID
 		var wake job.Time
 		var namespace, workflow string
@@ -69,7 +69,7 @@ func (c *crossCheck) readRuns(ctx context.Context, s *contents) error {
 		if err != nil {
 			return err
 		}
-		if run.ID != id || run.Namespace != namespace || run.Workflow != workflow || run.State != state || parentOf(run) != parent || wakeOf(run) != wake {
+		if run.ID != id || run.Namespace != namespace || run.Workflow != workflow || run.State != state || parentRunID(run) != parent || runWakeTime(run) != wake {
 			return fmt.Errorf("run %d is another one in its columns", id)
 		}
 		if fault := c.runCorruption(run); fault != "" {
@@ -77,7 +77,7 @@ func (c *crossCheck) readRuns(ctx context.Context, s *contents) error {
 		}
 		c.reportID("run", "rm", namespace, id, c.runAnomaly(run))
 		if run.IdempotencyKey != "" {
-			add(&c.keys, keyOfJob{runKey(run.Namespace, run.IdempotencyKey), run.ID})
+			addToHash(&c.keys, jobKeyPair{runIdempotencyKey(run.Namespace, run.IdempotencyKey), run.ID})
 		}
 		if s := c.schedules[job.KeyOf(namespace, run.Cause.Name)]; s != nil && run.Cause.Kind == CauseSchedule && run.ID > s.id && !run.State.Ended() {
 			s.open--
@@ -93,7 +93,7 @@ func (c *crossCheck) readRuns(ctx context.Context, s *contents) error {
 	if err != nil {
 		return err
 	}
-	return s.each(ctx, "SELECT run, step, item, state, doc FROM run_items", func(r row) error {
+	return s.each(ctx, "SELECT run, step, item, state, doc FROM run_items", func(r resultRow) error {
 		var ref job.StepRef
 		var state job.RunStepState
 		doc, err := r.scanDoc(&ref.Run, &ref.Step, &ref.Item, &state)
@@ -106,7 +106,7 @@ func (c *crossCheck) readRuns(ctx context.Context, s *contents) error {
 			return err
 		case x.StepRef != ref || x.State != state:
 			return fmt.Errorf("item %d of a step of run %d differs from its columns", ref.Item, ref.Run)
-		case ref.Item < job.ListItem || x.Job > c.lastID || x.Child > c.lastID || !areTimes(x.EndedAt):
+		case ref.Item < job.ListItem || x.Job > c.lastID || x.Child > c.lastID || !validTimes(x.EndedAt):
 			c.reportID("run", "rm", "", ref.Run, fmt.Sprintf("has an ID or timestamp that is out of range in item %d of step %.200q", ref.Item, ref.Step))
 		}
 		return nil
@@ -114,9 +114,9 @@ func (c *crossCheck) readRuns(ctx context.Context, s *contents) error {
 }
 
 // runCorruption is like jobCorruption, for a run.
-func (c *crossCheck) runCorruption(r *job.Run) string {
+func (c *consistencyChecker) runCorruption(r *job.Run) string {
 	switch {
-	case r.ID < 1 || r.ID > c.lastID || parentOf(r) < 0 || parentOf(r) >= r.ID:
+	case r.ID < 1 || r.ID > c.lastID || parentRunID(r) < 0 || parentRunID(r) >= r.ID:
 		return "has an id that was never given"
 	case r.State < job.RunPending || r.State > job.RunTimedOut:
 		return "has an unknown state"
@@ -125,30 +125,30 @@ func (c *crossCheck) runCorruption(r *job.Run) string {
 }
 
 // runAnomaly is like jobAnomaly, for a run.
-func (c *crossCheck) runAnomaly(r *job.Run) string {
+func (c *consistencyChecker) runAnomaly(r *job.Run) string {
 	switch {
 	case r.Depth < 0 || r.Depth > job.MaxRunDepth:
 		return "is nested too deeply"
-	case !areTimes(r.CreatedAt, r.StartedAt, r.EndedAt, r.Deadline, r.PausedAt):
+	case !validTimes(r.CreatedAt, r.StartedAt, r.EndedAt, r.Deadline, r.PausedAt):
 		return problemTimestamp
 	}
 	for i := range r.Steps {
-		if s := &r.Steps[i]; s.State < job.StepRunning || s.State > job.StepTimedOut || s.Job > c.lastID || s.Run > c.lastID || !areTimes(s.StartedAt, s.EndedAt, s.Until) {
+		if s := &r.Steps[i]; s.State < job.StepRunning || s.State > job.StepTimedOut || s.Job > c.lastID || s.Run > c.lastID || !validTimes(s.StartedAt, s.EndedAt, s.Until) {
 			return "has a step with a state, ID or timestamp that is out of range"
 		}
 	}
 	return ""
 }
 
-// balanceRuns reports workflows with wrong run counts.
-func (c *crossCheck) balanceRuns() {
+// reconcileRuns reports workflows with wrong run counts.
+func (c *consistencyChecker) reconcileRuns() {
 	for _, key := range slices.Sorted(maps.Keys(c.workflows)) {
 		excess := c.workflows[key]
 		if excess.Runs == (job.RunCounts{}) && excess.OpenChildren == 0 {
 			continue
 		}
 		c.reportKey("workflow", key, "has wrong run counts", repairByRestore)
-		correct(&c.findings, "workflows", "name", []any{key}, func(w *job.Workflow) bool {
+		addCorrection(&c.anomalyLog, "workflows", "name", []any{key}, func(w *job.Workflow) bool {
 			for state, n := range excess.Runs {
 				w.Runs[state] -= n
 			}

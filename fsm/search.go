@@ -11,76 +11,76 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// search walks the jobs that a filter selects, by id: down from the newest, or up. It reads
+// jobSearch walks the jobs that a filter selects, by id: down from the newest, or up. It reads
 // several sources at once, each a part at a time, and merges what it finds. Where no index
 // answers for all of the filter it looks at one job after the other, and may stop in time:
 // what was found up to there is complete.
-type search struct {
-	filter *job.Filter
-	up     bool
+type jobSearch struct {
+	filter    *job.Filter
+	ascending bool
 	// low and high bound the ids, both excluded. A high of zero is no bound.
 	low, high job.ID
-	// most is how many jobs are wanted, and bytes about how large they may be.
-	most, bytes int
-	// until is when to stop; zero is never.
-	until time.Time
-	// newest means that the caller asks the overlay for the newest versions of jobs.
-	newest bool
+	// maxJobs is how many jobs are wanted, and bytes about how large they may be.
+	maxJobs, maxBytes int
+	// deadline is when to stop; zero is never.
+	deadline time.Time
+	// pinCache means that the caller asks the overlay for the newest versions of jobs.
+	pinCache bool
 
-	q      queryer
-	schema int
-	alone  bool // the default namespace is the only one
-	// narrow means that the filter asks for more than states: then jobs in segments are
+	q               queryer
+	schema          int
+	singleNamespace bool // the default namespace is the only one
+	// filtersBeyondState means that the filter asks for more than states: then jobs in segments are
 	// looked at one by one.
-	narrow  bool
-	streams []*stream
+	filtersBeyondState bool
+	streams            []*sourceCursor
 	// scanned counts the jobs that were looked at one by one.
 	scanned int64
-	// folded is a reusable buffer for hasFold.
-	folded []byte
+	// lowerBuf is a reusable buffer for containsFold.
+	lowerBuf []byte
 }
 
-// stream is one source being read.
-type stream struct {
-	source
-	where string // what is left of the filter for SQL
-	left  []any  // its arguments
-	// at is up to where the source was read: what comes next is behind it. end is the last
+// sourceCursor is one source being read.
+type sourceCursor struct {
+	indexSource
+	where     string // what is left of the filter for SQL
+	whereArgs []any  // its arguments
+	// position is up to where the source was read: what comes next is behind it. end is the last
 	// id that may be read.
-	at, end job.ID
-	done    bool
-	found   []*job.Job
-	blocks  *jobScan // of a packed source
-	block   []packed // of it, not looked at yet
-	// want is how many jobs are read at a time, and each how many rows are looked at before
+	position, end job.ID
+	done          bool
+	found         []*job.Job
+	segmentScan   *jobScan    // of a packed source
+	packed        []packedJob // of it, not looked at yet
+	// readLimit is how many jobs are read at a time, and each how many rows are looked at before
 	// the clock is.
-	want, each int
-	// unchecked counts the document bytes scanned since the deadline and context were checked.
-	unchecked int
+	readLimit, scanLimit int
+	// uncheckedBytes counts the document bytes scanned since the deadline and context were checked.
+	uncheckedBytes int
 }
 
-// checkBytes is how many document bytes a stream scans between checks of the deadline and context.
-const checkBytes = 1 << 20
+// deadlineCheckBytes is how many document bytes a stream scans between checks of the deadline and context.
+const deadlineCheckBytes = 1 << 20
 
 // How many rows are looked at in one go, where an index does not answer for all of the
 // filter: as many as take 10 to 40 ms.
 const (
-	eachLeast = 1000
-	eachMost  = 64_000
-	eachTime  = 10 * time.Millisecond
+	minScanRows    = 1000
+	maxScanRows    = 64_000
+	targetScanTime = 10 * time.Millisecond
 )
 
-// searching calls f with a search that has its sources.
-func (m *Machine) searching(ctx context.Context, x *search, f func() error) error {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
-	x.schema, x.alone = m.SchemaVersion(), true
-	m.state.namespaces.Each(func(job.Key, *job.Namespace) { x.alone = false })
-	if t := m.state.jobs; x.newest {
+// withSearch calls f with a search that has its sources.
+func (m *Machine) withSearch(ctx context.Context, x *jobSearch, f func() error) error {
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
+	x.schema, x.singleNamespace = m.SchemaVersion(), true
+	m.state.namespaces.Each(func(job.Key, *job.Namespace) { x.singleNamespace = false })
+	if t := m.state.jobs; x.pinCache {
 		unpin := t.Pin()
 		defer unpin()
 	}
-	err := m.store.view(ctx, func(q queryer) error {
+	err := m.store.inReadTx(ctx, func(q queryer) error {
 		x.q = q
 		if err := x.open(ctx); err != nil {
 			return err
@@ -94,161 +94,163 @@ func (m *Machine) searching(ctx context.Context, x *search, f func() error) erro
 }
 
 // open makes the streams.
-func (x *search) open(ctx context.Context) error {
+func (x *jobSearch) open(ctx context.Context) error {
 	if x.high == 0 {
 		x.high = math.MaxInt64
 	}
 	beyond := *x.filter
 	beyond.States = nil
-	x.narrow = beyond.String() != ""
-	low, high, err := x.created(ctx, sqlCreated)
+	x.filtersBeyondState = beyond.String() != ""
+	low, high, err := x.idBoundsByCreation(ctx, sqlCreated)
 	if err != nil {
 		return err
 	}
 	sources, err := x.sources(ctx)
 	for _, from := range sources {
-		s := &stream{source: from, at: high, end: low + 1, want: x.most/len(sources) + 1, each: eachLeast}
-		if x.up {
-			s.at, s.end = low, high-1
+		s := &sourceCursor{indexSource: from, position: high, end: low + 1, readLimit: x.maxJobs/len(sources) + 1, scanLimit: minScanRows}
+		if x.ascending {
+			s.position, s.end = low, high-1
 		}
-		if from.packed {
+		if from.isSegments {
 			if err := x.openSegments(ctx, s); err != nil {
 				return err
 			}
 		} else {
-			s.where, s.left = x.conditions(&from)
+			s.where, s.whereArgs = x.conditions(&from)
 		}
 		x.streams = append(x.streams, s)
 	}
-	x.bytes /= max(1, len(sources))
+	x.maxBytes /= max(1, len(sources))
 	return err
 }
 
 // openSegments has a stream read the segments that may have jobs which were created when the
 // filter says.
-func (x *search) openSegments(ctx context.Context, s *stream) error {
-	low, high, err := x.created(ctx, sqlSegmentCreated)
+func (x *jobSearch) openSegments(ctx context.Context, s *sourceCursor) error {
+	low, high, err := x.idBoundsByCreation(ctx, sqlSegmentCreated)
 	if err != nil {
 		return err
 	}
-	s.at = high
-	if x.up {
-		s.at = low
+	s.position = high
+	if x.ascending {
+		s.position = low
 	}
-	s.blocks = &jobScan{q: x.q, up: x.up, from: s.at, plain: x.schema < schemaBrief}
-	s.blocks.where, s.blocks.args = segmentConditions(x.filter, x.schema)
-	s.blocks.where += " AND id >= ? AND id < ?"
-	s.blocks.args = append(s.blocks.args, int64(blockOf(low+1)), int64(high))
+	s.segmentScan = &jobScan{q: x.q, ascending: x.ascending, from: s.position, noSegmentIndex: x.schema < schemaSegmentIndex}
+	s.segmentScan.where, s.segmentScan.args = segmentConditions(x.filter, x.schema)
+	s.segmentScan.where += " AND id >= ? AND id < ?"
+	s.segmentScan.args = append(s.segmentScan.args, int64(idRangeStart(low+1)), int64(high))
 	return nil
 }
 
-// begin is before the first id on the way.
-func (x *search) begin() job.ID {
-	if x.up {
+// startID is before the first id on the way.
+func (x *jobSearch) startID() job.ID {
+	if x.ascending {
 		return x.low
 	}
 	return x.high
 }
 
-// before reports whether a comes before b on the way.
-func (x *search) before(a, b job.ID) bool { return a != b && (a < b) == x.up }
+// precedes reports whether a comes before b on the way.
+func (x *jobSearch) precedes(a, b job.ID) bool { return a != b && (a < b) == x.ascending }
 
 // next returns the next job. Without one it is the end, or with more, the time is over: then
 // at is up to where everything was found.
-func (x *search) next(ctx context.Context) (j *job.Job, at job.ID, more bool, err error) {
+func (x *jobSearch) next(ctx context.Context) (j *job.Job, at job.ID, more bool, err error) {
 	for {
-		var first, behind *stream
+		var first, behind *sourceCursor
 		for _, s := range x.streams {
-			if err := x.unpack(s); err != nil {
+			if err := x.scanPacked(s); err != nil {
 				return nil, 0, false, err
 			}
 			switch {
 			case len(s.found) > 0:
-				if first == nil || x.before(s.found[0].ID, first.found[0].ID) {
+				if first == nil || x.precedes(s.found[0].ID, first.found[0].ID) {
 					first = s
 				}
-			case !s.done && (behind == nil || x.before(s.at, behind.at)):
+			case !s.done && (behind == nil || x.precedes(s.position, behind.position)):
 				behind = s
 			}
 		}
 		switch {
 		case behind == nil && first == nil:
 			return nil, 0, false, nil
-		case behind == nil || first != nil && !x.before(behind.at, first.found[0].ID):
+		case behind == nil || first != nil && !x.precedes(behind.position, first.found[0].ID):
 			j, first.found = first.found[0], first.found[1:]
 			return j, j.ID, true, nil
-		case x.over() && x.before(x.begin(), behind.at):
-			return nil, behind.at, true, nil
+		case x.pastDeadline() && x.precedes(x.startID(), behind.position):
+			return nil, behind.position, true, nil
 		}
-		if err := x.read(ctx, behind); err != nil {
+		if err := x.readNext(ctx, behind); err != nil {
 			return nil, 0, false, err
 		}
 	}
 }
 
-func (x *search) over() bool { return !x.until.IsZero() && !time.Now().Before(x.until) }
+func (x *jobSearch) pastDeadline() bool {
+	return !x.deadline.IsZero() && !time.Now().Before(x.deadline)
+}
 
-// read reads the next part of a source.
-func (x *search) read(ctx context.Context, s *stream) error {
+// readNext reads the next part of a source.
+func (x *jobSearch) readNext(ctx context.Context, s *sourceCursor) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	s.unchecked = 0
-	if s.blocks == nil {
+	s.uncheckedBytes = 0
+	if s.segmentScan == nil {
 		return x.readRows(ctx, s)
 	}
-	if len(s.block) > 0 {
+	if len(s.packed) > 0 {
 		return nil // unpack resumes the current block
 	}
-	if err := s.blocks.load(ctx); err != nil {
+	if err := s.segmentScan.loadNextRange(ctx); err != nil {
 		return err
 	}
-	s.block, s.blocks.block = s.blocks.block, nil
-	s.at, s.done = s.blocks.from, len(s.block) == 0
-	return x.skip(s)
+	s.packed, s.segmentScan.pending = s.segmentScan.pending, nil
+	s.position, s.done = s.segmentScan.from, len(s.packed) == 0
+	return x.skipByCreationTime(s)
 }
 
-// skip drops the jobs at the beginning of a block that were created at another time than the
+// skipByCreationTime drops the jobs at the beginning of a block that were created at another time than the
 // filter says, without a look at each.
-func (x *search) skip(s *stream) (err error) {
+func (x *jobSearch) skipByCreationTime(s *sourceCursor) (err error) {
 	outside := func(i int) bool {
-		j, bad := s.block[i].job()
+		j, bad := s.packed[i].decode()
 		if bad != nil {
 			err = bad
 			return false
 		}
-		if x.up {
+		if x.ascending {
 			return j.CreatedAt < x.filter.CreatedAfter
 		}
 		return x.filter.CreatedBefore != 0 && j.CreatedAt >= x.filter.CreatedBefore
 	}
-	if len(s.block) > 0 && outside(0) {
-		s.block = s.block[sort.Search(len(s.block), func(i int) bool { return !outside(i) }):]
+	if len(s.packed) > 0 && outside(0) {
+		s.packed = s.packed[sort.Search(len(s.packed), func(i int) bool { return !outside(i) }):]
 	}
 	return err
 }
 
-// unpack looks at the jobs of a segment until one is found.
-// It pauses after checkBytes until read is called.
-func (x *search) unpack(s *stream) error {
-	for len(s.found) == 0 && len(s.block) > 0 && s.unchecked < checkBytes {
-		p := s.block[0]
-		s.block, s.at = s.block[1:], p.id
-		if len(s.block) == 0 {
-			s.at = s.blocks.from
+// scanPacked looks at the jobs of a segment until one is found.
+// It pauses after deadlineCheckBytes until read is called.
+func (x *jobSearch) scanPacked(s *sourceCursor) error {
+	for len(s.found) == 0 && len(s.packed) > 0 && s.uncheckedBytes < deadlineCheckBytes {
+		p := s.packed[0]
+		s.packed, s.position = s.packed[1:], p.id
+		if len(s.packed) == 0 {
+			s.position = s.segmentScan.from
 		}
 		if p.id <= x.low || p.id >= x.high {
 			continue
 		}
-		if x.narrow {
+		if x.filtersBeyondState {
 			x.scanned++
 		}
 		doc, err := p.doc()
 		if err != nil {
 			return err
 		}
-		s.unchecked += len(doc)
-		if !x.mayHave(doc) {
+		s.uncheckedBytes += len(doc)
+		if !x.mayMatch(doc) {
 			continue
 		}
 		j, err := decodeDoc[job.Job](doc)
@@ -262,119 +264,119 @@ func (x *search) unpack(s *stream) error {
 	return nil
 }
 
-// inDoc reports whether the filter needs the documents of rows.
-func (x *search) inDoc() bool { return len(x.filter.Metadata) > 0 || x.filter.Text != "" }
+// needsDocument reports whether the filter needs the documents of rows.
+func (x *jobSearch) needsDocument() bool { return len(x.filter.Metadata) > 0 || x.filter.Text != "" }
 
-// scans reports whether a source may have rows that the filter does not select.
-func (x *search) scans(s *stream) bool { return s.where != "" || x.inDoc() }
+// needsScan reports whether a source may have rows that the filter does not select.
+func (x *jobSearch) needsScan(s *sourceCursor) bool { return s.where != "" || x.needsDocument() }
 
-// span is the condition for what lies between two ids on the way, the first excluded, and
+// rangeSQL is the condition for what lies between two ids on the way, the first excluded, and
 // way has it in order.
-func (x *search) span() string {
-	if x.up {
+func (x *jobSearch) rangeSQL() string {
+	if x.ascending {
 		return " AND id > ? AND id <= ?"
 	}
 	return " AND id < ? AND id >= ?"
 }
 
-func (x *search) way() string {
-	if x.up {
-		return x.span() + " ORDER BY id"
+func (x *jobSearch) orderedRangeSQL() string {
+	if x.ascending {
+		return x.rangeSQL() + " ORDER BY id"
 	}
-	return x.span() + " ORDER BY id DESC"
+	return x.rangeSQL() + " ORDER BY id DESC"
 }
 
-// part returns how many rows an index has between two ids, up to most, and the last of them.
-func (x *search) part(ctx context.Context, s *stream, from, to job.ID, most int) (n int64, last job.ID, err error) {
+// countIndexRange returns how many rows an index has between two ids, up to most, and the last of them.
+func (x *jobSearch) countIndexRange(ctx context.Context, s *sourceCursor, from, to job.ID, most int) (n int64, last job.ID, err error) {
 	end := "min"
-	if x.up {
+	if x.ascending {
 		end = "max"
 	}
-	query := "SELECT count(*), coalesce(" + end + "(id), 0) FROM (SELECT id" + s.sql + x.way() + " LIMIT ?)"
+	query := "SELECT count(*), coalesce(" + end + "(id), 0) FROM (SELECT id" + s.sql + x.orderedRangeSQL() + " LIMIT ?)"
 	err = x.q.QueryRowContext(ctx, query, slices.Concat(s.args, []any{int64(from), int64(to), most})...).Scan(&n, &last)
 	return n, last, err
 }
 
-// chunk returns up to where a source is to be read in one go. all means that it ends there.
-func (x *search) chunk(ctx context.Context, s *stream) (end job.ID, all bool, err error) {
-	if !x.scans(s) {
+// nextChunkEnd returns up to where a source is to be read in one go. all means that it ends there.
+func (x *jobSearch) nextChunkEnd(ctx context.Context, s *sourceCursor) (end job.ID, all bool, err error) {
+	if !x.needsScan(s) {
 		return s.end, true, nil
 	}
-	n, last, err := x.part(ctx, s, s.at, s.end, s.each)
+	n, last, err := x.countIndexRange(ctx, s, s.position, s.end, s.scanLimit)
 	x.scanned += n
-	if err != nil || n < int64(s.each) {
+	if err != nil || n < int64(s.scanLimit) {
 		return s.end, true, err
 	}
 	return last, false, nil
 }
 
 // readRows reads the next rows of a source.
-func (x *search) readRows(ctx context.Context, s *stream) error {
+func (x *jobSearch) readRows(ctx context.Context, s *sourceCursor) error {
 	began := time.Now()
-	end, all, err := x.chunk(ctx, s)
+	end, all, err := x.nextChunkEnd(ctx, s)
 	if err != nil {
 		return err
 	}
 	size, stopped := 0, false
 	var id job.ID // the last row scanned
-	query := "SELECT id, doc" + s.sql + s.where + x.way()
-	err = selectRows(ctx, x.q, query, slices.Concat(s.args, s.left, []any{int64(s.at), int64(end)}), func(r row) (bool, error) {
-		if s.unchecked >= checkBytes {
-			s.unchecked = 0
-			if stopped = x.over() || ctx.Err() != nil; stopped {
+	query := "SELECT id, doc" + s.sql + s.where + x.orderedRangeSQL()
+	err = selectRows(ctx, x.q, query, slices.Concat(s.args, s.whereArgs, []any{int64(s.position), int64(end)}), func(r resultRow) (bool, error) {
+		if s.uncheckedBytes >= deadlineCheckBytes {
+			s.uncheckedBytes = 0
+			if stopped = x.pastDeadline() || ctx.Err() != nil; stopped {
 				return false, context.Cause(ctx)
 			}
 		}
 		doc, err := r.scanDoc(&id)
-		s.unchecked += len(doc)
-		if err != nil || !x.mayHave(doc) {
+		s.uncheckedBytes += len(doc)
+		if err != nil || !x.mayMatch(doc) {
 			return true, err
 		}
 		j, err := decodeDoc[job.Job](doc)
-		if err != nil || x.inDoc() && !x.filter.Matches(j) {
+		if err != nil || x.needsDocument() && !x.filter.Matches(j) {
 			return true, err
 		}
 		s.found = append(s.found, j)
-		size += jobWeight(j)
-		stopped = len(s.found) >= s.want || size >= x.bytes
+		size += jobSize(j)
+		stopped = len(s.found) >= s.readLimit || size >= x.maxBytes
 		return !stopped, nil
 	})
 	if err != nil {
 		return err
 	}
-	if s.want < x.most/2 {
-		s.want *= 2
+	if s.readLimit < x.maxJobs/2 {
+		s.readLimit *= 2
 	}
 	if !stopped {
-		s.at, s.done = end, all
-		s.pace(time.Since(began))
+		s.position, s.done = end, all
+		s.adjustScanLimit(time.Since(began))
 		return nil
 	}
-	s.at = id
-	if x.scans(s) { // the rest of the chunk was not looked at
-		left, _, err := x.part(ctx, s, s.at, end, math.MaxInt32)
+	s.position = id
+	if x.needsScan(s) { // the rest of the chunk was not looked at
+		left, _, err := x.countIndexRange(ctx, s, s.position, end, math.MaxInt32)
 		x.scanned -= left
 		return err
 	}
 	return nil
 }
 
-// pace has more rows looked at in one go while that is quick.
-func (s *stream) pace(took time.Duration) {
+// adjustScanLimit has more rows looked at in one go while that is quick.
+func (s *sourceCursor) adjustScanLimit(took time.Duration) {
 	switch {
-	case took < eachTime:
-		s.each = min(2*s.each, eachMost)
-	case took > 4*eachTime:
-		s.each = max(s.each/2, eachLeast)
+	case took < targetScanTime:
+		s.scanLimit = min(2*s.scanLimit, maxScanRows)
+	case took > 4*targetScanTime:
+		s.scanLimit = max(s.scanLimit/2, minScanRows)
 	}
 }
 
-// mayHave reports whether a document may be that of a job that the filter selects. Texts
+// mayMatch reports whether a document may be that of a job that the filter selects. Texts
 // stand in it as they are, so most others need not be decoded.
-func (x *search) mayHave(doc []byte) bool {
+func (x *jobSearch) mayMatch(doc []byte) bool {
 	f := x.filter
 	has := func(text string) bool { return bytes.Contains(doc, []byte(text)) }
-	if !has(f.CorrelationID) || !x.hasFold(doc, f.Text) {
+	if !has(f.CorrelationID) || !x.containsFold(doc, f.Text) {
 		return false
 	}
 	if len(f.Types) > 0 && !slices.ContainsFunc(f.Types, has) {
@@ -393,9 +395,9 @@ func (x *search) mayHave(doc []byte) bool {
 	return true
 }
 
-// hasFold reports whether a text may be in a document, without regard to the case of the
+// containsFold reports whether a text may be in a document, without regard to the case of the
 // letters a to z. Of a text with others it does not know.
-func (x *search) hasFold(doc []byte, text string) bool {
+func (x *jobSearch) containsFold(doc []byte, text string) bool {
 	for i := range len(text) {
 		if text[i] >= 0x80 {
 			return true
@@ -404,15 +406,15 @@ func (x *search) hasFold(doc []byte, text string) bool {
 	if text == "" {
 		return true
 	}
-	b := append(append(x.folded[:0], text...), doc...)
+	b := append(append(x.lowerBuf[:0], text...), doc...)
 	for i, c := range b {
-		b[i] = lower(c)
+		b[i] = lowerASCII(c)
 	}
-	x.folded = b
+	x.lowerBuf = b
 	return bytes.Contains(b[len(text):], b[:len(text)])
 }
 
-func lower(c byte) byte {
+func lowerASCII(c byte) byte {
 	if c >= 'A' && c <= 'Z' {
 		return c + 'a' - 'A'
 	}

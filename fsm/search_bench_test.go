@@ -19,7 +19,7 @@ func BenchmarkList(b *testing.B) {
 		n = 100_000
 	}
 	m := benchMachine(b)
-	c := cycle{index: 1}
+	c := lifecycleGenerator{index: 1}
 	for done := 0; done < n; done += jobsPerEntry {
 		items := make([]command.Item, jobsPerEntry)
 		for i := range items {

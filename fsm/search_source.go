@@ -40,11 +40,11 @@ const (
 // sqlSegmentCreated is the same for segments, by their first jobs.
 var sqlSegmentCreated = strings.NewReplacer("jobs", "segments", "created_at", "created_from").Replace(sqlCreated)
 
-// part is a part of a filter that a source may see to.
-type part uint8
+// filterFields is a part of a filter that a source may see to.
+type filterFields uint8
 
 const (
-	byNamespace part = 1 << iota
+	byNamespace filterFields = 1 << iota
 	byQueue
 	byType
 	byState
@@ -52,25 +52,25 @@ const (
 	byPlace = byNamespace | byQueue | byType | byState
 )
 
-// source is the part of a query that says where the filter's jobs are looked for.
-type source struct {
+// indexSource is the part of a query that says where the filter's jobs are looked for.
+type indexSource struct {
 	sql  string
 	args []any
-	// sees are the parts of the filter that hold for all that is found there.
-	sees part
-	// packed stands for the jobs in segments: they have completed, no schedule has made
+	// covers are the parts of the filter that hold for all that is found there.
+	covers filterFields
+	// isSegments stands for the jobs in segments: they have completed, no schedule has made
 	// them, and no batch counts them.
-	packed bool
+	isSegments bool
 }
 
 // The most places that a list walks at once, and seeks to find them.
 const (
-	mostPlaces = 128
-	mostSeeks  = 400
+	maxPlaces = 128
+	maxSeeks  = 400
 )
 
 // sources are where the filter's jobs are looked for.
-func (x *search) sources(ctx context.Context) ([]source, error) {
+func (x *jobSearch) sources(ctx context.Context) ([]indexSource, error) {
 	f := x.filter
 	switch {
 	case len(f.Schedules) > 0:
@@ -81,14 +81,14 @@ func (x *search) sources(ctx context.Context) ([]source, error) {
 		if x.schema < schemaPolicies {
 			return nil, nil
 		}
-		return []source{{sql: sqlFromErrorGroup, args: []any{string(job.KeyOf(f.Namespace, f.ErrorGroup))}, sees: byNamespace}}, nil
+		return []indexSource{{sql: sqlFromErrorGroup, args: []any{string(job.KeyOf(f.Namespace, f.ErrorGroup))}, covers: byNamespace}}, nil
 	}
-	packed := x.schema >= schemaSegments && amongStates(f.States, job.Completed)
-	var list []source
+	packed := x.schema >= schemaSegments && matchesAnyState(f.States, job.Completed)
+	var list []indexSource
 	switch {
 	case f.CorrelationID != "" && x.schema >= schemaPolicies:
-		list = []source{{sql: sqlFromCorrelation, args: []any{f.CorrelationID}, sees: byCorrelation}}
-	case x.schema >= schemaPolicies && (len(f.Queues)+len(f.Types) > 0 || f.Namespace != "" || !x.alone || slices.Contains(f.States, job.Pending) || slices.Contains(f.States, job.Completed)):
+		list = []indexSource{{sql: sqlFromCorrelation, args: []any{f.CorrelationID}, covers: byCorrelation}}
+	case x.schema >= schemaPolicies && (len(f.Queues)+len(f.Types) > 0 || f.Namespace != "" || !x.singleNamespace || slices.Contains(f.States, job.Pending) || slices.Contains(f.States, job.Completed)):
 		var err error
 		if list, err = x.byPlaces(ctx); err != nil {
 			return nil, err
@@ -97,44 +97,44 @@ func (x *search) sources(ctx context.Context) ([]source, error) {
 		list = x.byStates()
 	}
 	if packed {
-		list = append(list, source{packed: true})
+		list = append(list, indexSource{isSegments: true})
 	}
 	return list, nil
 }
 
-func amongStates(list []job.State, s job.State) bool {
+func matchesAnyState(list []job.State, s job.State) bool {
 	return len(list) == 0 || slices.Contains(list, s)
 }
 
 // bySchedule walks the jobs of schedules, which there are since a version of the schema.
-func (x *search) bySchedule() (list []source) {
+func (x *jobSearch) bySchedule() (list []indexSource) {
 	if x.schema < schemaSchedules {
 		return nil
 	}
-	names := texts(job.KeysOf(x.filter.Namespace, x.filter.Schedules))
+	names := keyStrings(job.KeysOf(x.filter.Namespace, x.filter.Schedules))
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
-		list = append(list, source{sql: sqlFromSchedule, args: []any{name}, sees: byNamespace})
+		list = append(list, indexSource{sql: sqlFromSchedule, args: []any{name}, covers: byNamespace})
 	}
 	return list
 }
 
 // byBatch walks the jobs of batches, which there are since a version of the schema.
-func (x *search) byBatch() (list []source) {
+func (x *jobSearch) byBatch() (list []indexSource) {
 	if x.schema < schemaPolicies {
 		return nil
 	}
 	ids := slices.Clone(x.filter.Batches)
 	slices.Sort(ids)
 	for _, id := range slices.Compact(ids) {
-		list = append(list, source{sql: sqlFromBatch, args: []any{int64(id)}})
+		list = append(list, indexSource{sql: sqlFromBatch, args: []any{int64(id)}})
 	}
 	return list
 }
 
 // byPlaces walks the jobs of each queue and type in each state, but for the few that agents
 // have: those are looked at one by one.
-func (x *search) byPlaces(ctx context.Context) (list []source, err error) {
+func (x *jobSearch) byPlaces(ctx context.Context) (list []indexSource, err error) {
 	rest := job.StatesOf(job.States...)
 	if len(x.filter.States) > 0 {
 		rest = job.StatesOf(x.filter.States...)
@@ -153,16 +153,16 @@ func (x *search) byPlaces(ctx context.Context) (list []source, err error) {
 		return x.byStates(), err
 	}
 	for _, p := range places {
-		list = append(list, source{sql: sqlFromPlace + strconv.Itoa(int(p.state)), args: []any{placeOf(p.queue, p.typ)}, sees: byPlace})
+		list = append(list, indexSource{sql: sqlFromPlace + strconv.Itoa(int(p.state)), args: []any{placeColumn(p.queue, p.typ)}, covers: byPlace})
 	}
 	return list, nil
 }
 
 // byStates walks the jobs in each state, or all of them.
-func (x *search) byStates() (list []source) {
+func (x *jobSearch) byStates() (list []indexSource) {
 	states := job.StatesOf(x.filter.States...)
 	if states == 0 || states.Has(job.Completed) || states.Has(job.Pending) && x.schema >= schemaPolicies {
-		return []source{{sql: sqlFromTable}}
+		return []indexSource{{sql: sqlFromTable}}
 	}
 	for _, s := range states.List() {
 		list = append(list, x.byState(s))
@@ -170,15 +170,15 @@ func (x *search) byStates() (list []source) {
 	return list
 }
 
-func (x *search) byState(s job.State) source {
+func (x *jobSearch) byState(s job.State) indexSource {
 	if s == job.Pending {
-		return source{sql: sqlFromPending, sees: byState}
+		return indexSource{sql: sqlFromPending, covers: byState}
 	}
-	return source{sql: sqlFromState + strconv.Itoa(int(s)), sees: byState}
+	return indexSource{sql: sqlFromState + strconv.Itoa(int(s)), covers: byState}
 }
 
-// place is what jobs_place orders by.
-type place struct {
+// placeKey is what jobs_place orders by.
+type placeKey struct {
 	queue job.Key
 	typ   string
 	state job.State
@@ -186,16 +186,16 @@ type place struct {
 
 // places lists those in which there are jobs that the filter may select; false when they
 // are too many to walk each on its own.
-func (x *search) places(ctx context.Context) (list []place, ok bool, err error) {
-	w := placeWalk{x: x, ctx: ctx, seeks: mostSeeks}
+func (x *jobSearch) places(ctx context.Context) (list []placeKey, ok bool, err error) {
+	w := placeWalk{search: x, ctx: ctx, seeks: maxSeeks}
 	f := x.filter
 	if len(f.Queues) > 0 {
 		queues := job.KeysOf(f.Namespace, f.Queues)
 		slices.Sort(queues)
 		for _, q := range slices.Compact(queues) {
-			w.queue(q)
+			w.walkQueue(q)
 		}
-		return w.found, w.good(), w.err
+		return w.found, w.withinBudget(), w.err
 	}
 	// Names of other namespaces stand between those of the default one.
 	at, prefix := job.Key(""), ""
@@ -203,17 +203,17 @@ func (x *search) places(ctx context.Context) (list []place, ok bool, err error) 
 		prefix = string(job.KeyOf(f.Namespace, ""))
 		at = job.Key(prefix)
 	}
-	for w.good() {
-		p, found := w.next(sqlNextPlace, string(at), afterAll)
+	for w.withinBudget() {
+		p, found := w.seek(sqlNextPlace, string(at), afterAllPlaces)
 		namespace, _ := p.queue.Split()
 		switch {
 		case !found || prefix != "" && !strings.HasPrefix(string(p.queue), prefix):
-			return w.found, w.good(), w.err
+			return w.found, w.withinBudget(), w.err
 		case namespace != f.Namespace:
 			at = job.Key(namespace + "\x7f")
 			continue
 		}
-		w.queue(p.queue)
+		w.walkQueue(p.queue)
 		at = job.Key(endOfQueue(p.queue))
 	}
 	return nil, false, w.err
@@ -221,21 +221,23 @@ func (x *search) places(ctx context.Context) (list []place, ok bool, err error) 
 
 // placeWalk finds places with a bounded number of seeks.
 type placeWalk struct {
-	x     *search
-	ctx   context.Context //nolint:containedctx // of one call of places
-	seeks int
-	found []place
-	err   error
+	search *jobSearch
+	ctx    context.Context //nolint:containedctx // of one call of places
+	seeks  int
+	found  []placeKey
+	err    error
 }
 
-func (w *placeWalk) good() bool { return w.err == nil && w.seeks > 0 && len(w.found) <= mostPlaces }
+func (w *placeWalk) withinBudget() bool {
+	return w.err == nil && w.seeks > 0 && len(w.found) <= maxPlaces
+}
 
-func (w *placeWalk) next(query string, args ...any) (p place, found bool) {
-	if !w.good() {
+func (w *placeWalk) seek(query string, args ...any) (p placeKey, found bool) {
+	if !w.withinBudget() {
 		return p, false
 	}
 	w.seeks--
-	w.err = selectRows(w.ctx, w.x.q, query, args, func(r row) (bool, error) {
+	w.err = selectRows(w.ctx, w.search.q, query, args, func(r resultRow) (bool, error) {
 		found = true
 		var at string
 		err := r.Scan(&at, &p.state)
@@ -245,43 +247,43 @@ func (w *placeWalk) next(query string, args ...any) (p place, found bool) {
 	return p, found && w.err == nil
 }
 
-// queue finds the places of a queue.
-func (w *placeWalk) queue(queue job.Key) {
-	f := w.x.filter
+// walkQueue finds the places of a queue.
+func (w *placeWalk) walkQueue(queue job.Key) {
+	f := w.search.filter
 	if len(f.Types) > 0 {
 		types := slices.Clone(f.Types)
 		slices.Sort(types)
 		for _, t := range slices.Compact(types) {
-			w.states(place{queue: queue, typ: t})
+			w.walkStates(placeKey{queue: queue, typ: t})
 		}
 		return
 	}
-	p, found := w.next(sqlNextPlace, placeOf(queue, ""), endOfQueue(queue))
+	p, found := w.seek(sqlNextPlace, placeColumn(queue, ""), endOfQueue(queue))
 	for found {
 		w.add(p)
-		w.states(p)
-		p, found = w.next(sqlNextPlace, placeOf(queue, p.typ), endOfQueue(queue))
+		w.walkStates(p)
+		p, found = w.seek(sqlNextPlace, placeColumn(queue, p.typ), endOfQueue(queue))
 	}
 }
 
-// states finds the places of a queue and type behind one.
-func (w *placeWalk) states(p place) {
-	p, found := w.next(sqlNextPlaceState, placeOf(p.queue, p.typ), int64(p.state))
+// walkStates finds the places of a queue and type behind one.
+func (w *placeWalk) walkStates(p placeKey) {
+	p, found := w.seek(sqlNextPlaceState, placeColumn(p.queue, p.typ), int64(p.state))
 	for found {
 		w.add(p)
-		p, found = w.next(sqlNextPlaceState, placeOf(p.queue, p.typ), int64(p.state))
+		p, found = w.seek(sqlNextPlaceState, placeColumn(p.queue, p.typ), int64(p.state))
 	}
 }
 
-func (w *placeWalk) add(p place) {
-	if amongStates(w.x.filter.States, p.state) {
+func (w *placeWalk) add(p placeKey) {
+	if matchesAnyState(w.search.filter.States, p.state) {
 		w.found = append(w.found, p)
 	}
 }
 
-// created returns the bounds of the ids that were created when the filter says, both excluded.
+// idBoundsByCreation returns the bounds of the ids that were created when the filter says, both excluded.
 // query is that for rows or for segments.
-func (x *search) created(ctx context.Context, query string) (low, high job.ID, err error) {
+func (x *jobSearch) idBoundsByCreation(ctx context.Context, query string) (low, high job.ID, err error) {
 	low, high = x.low, x.high
 	around := func(t job.Time) (before, next job.ID) {
 		if t != 0 && err == nil {
@@ -297,7 +299,7 @@ func (x *search) created(ctx context.Context, query string) (low, high job.ID, e
 
 // conditions are what SQL has to see to of a filter, beyond what a source does. When a job
 // was created is in the bounds of the ids.
-func (x *search) conditions(s *source) (text string, args []any) {
+func (x *jobSearch) conditions(s *indexSource) (text string, args []any) {
 	f := x.filter
 	var b strings.Builder
 	cond := func(on bool, text string, values ...any) {
@@ -308,20 +310,20 @@ func (x *search) conditions(s *source) (text string, args []any) {
 	}
 	in := func(column string, values []string) {
 		if len(values) > 0 {
-			cond(true, column+" IN ("+strings.Repeat("?, ", len(values)-1)+"?)", anys(values)...)
+			cond(true, column+" IN ("+strings.Repeat("?, ", len(values)-1)+"?)", toAnySlice(values)...)
 		}
 	}
-	if s.sees&byNamespace == 0 {
-		cond(f.Namespace == "" && !x.alone, "instr(place, '~') = 0") // see job.Key
+	if s.covers&byNamespace == 0 {
+		cond(f.Namespace == "" && !x.singleNamespace, "instr(place, '~') = 0") // see job.Key
 		cond(f.Namespace != "", "place >= ? || '~' AND place < ? || x'7f'", f.Namespace, f.Namespace)
 	}
-	if s.sees&byQueue == 0 {
-		in("substr(place, 1, instr(place, ' ') - 1)", texts(job.KeysOf(f.Namespace, f.Queues)))
+	if s.covers&byQueue == 0 {
+		in("substr(place, 1, instr(place, ' ') - 1)", keyStrings(job.KeysOf(f.Namespace, f.Queues)))
 	}
-	if s.sees&byType == 0 {
+	if s.covers&byType == 0 {
 		in("type", f.Types)
 	}
-	cond(s.sees&byState == 0 && len(f.States) > 0, stateList(f.States))
+	cond(s.covers&byState == 0 && len(f.States) > 0, stateInSQL(f.States))
 	if len(f.Batches) > 0 && len(f.Schedules) > 0 { // else the source says it
 		ids := make([]string, len(f.Batches))
 		for i, id := range f.Batches {
@@ -329,18 +331,18 @@ func (x *search) conditions(s *source) (text string, args []any) {
 		}
 		cond(true, "batch IN ("+strings.Join(ids, ", ")+")")
 	}
-	in("agent", texts(job.KeysOf(f.Namespace, f.Agents)))
+	in("agent", keyStrings(job.KeysOf(f.Namespace, f.Agents)))
 	in("error_kind", f.ErrorKinds)
 	for _, t := range f.Tags {
 		cond(true, "instr(tags, ?) > 0", "|"+t+"|")
 	}
-	cond(f.CorrelationID != "" && s.sees&byCorrelation == 0, "correlation_id = ?", f.CorrelationID)
+	cond(f.CorrelationID != "" && s.covers&byCorrelation == 0, "correlation_id = ?", f.CorrelationID)
 	cond(f.FinishedAfter != 0, "finished_at >= ?", int64(f.FinishedAfter))
 	cond(f.FinishedBefore != 0, "finished_at < ?", int64(f.FinishedBefore))
-	return ofSchema(x.schema, b.String()), args
+	return adaptToSchema(x.schema, b.String()), args
 }
 
-func anys(list []string) []any {
+func toAnySlice(list []string) []any {
 	out := make([]any, len(list))
 	for i, s := range list {
 		out[i] = s
@@ -348,8 +350,8 @@ func anys(list []string) []any {
 	return out
 }
 
-// texts are keys for a query.
-func texts(keys []job.Key) []string {
+// keyStrings are keys for a query.
+func keyStrings(keys []job.Key) []string {
 	list := make([]string, len(keys))
 	for i, k := range keys {
 		list[i] = string(k)
@@ -357,8 +359,8 @@ func texts(keys []job.Key) []string {
 	return list
 }
 
-// stateList is a condition; the numbers are ours, so they may stand in the text.
-func stateList(states []job.State) string {
+// stateInSQL is a condition; the numbers are ours, so they may stand in the text.
+func stateInSQL(states []job.State) string {
 	text := make([]string, len(states))
 	for i, s := range states {
 		text[i] = strconv.Itoa(int(s))

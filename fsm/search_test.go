@@ -15,13 +15,13 @@ import (
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
-// crowd is a machine with jobs of many kinds, in rows and in segments, in two namespaces.
-func crowd(t *testing.T, n int) (b *bundle, all []*job.Job) {
+// searchFixture is a machine with jobs of many kinds, in rows and in segments, in two namespaces.
+func searchFixture(t *testing.T, n int) (b *harness, all []*job.Job) {
 	t.Helper()
 	b = setupNewest(t)
 	r := rand.New(rand.NewPCG(3, 4))
-	b.do(&command.SetNamespace{Name: "team"})
-	b.do(&command.SetSchedule{Name: "nightly", Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Template: job.Template{Spec: submission(nil).Spec}}})
+	b.mustApply(&command.SetNamespace{Name: "team"})
+	b.mustApply(&command.SetSchedule{Name: "nightly", Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Template: job.Template{Spec: submission(nil).Spec}}})
 	var ids []job.ID
 	for len(ids) < n {
 		items := make([]command.Item, 500)
@@ -44,10 +44,10 @@ func crowd(t *testing.T, n int) (b *bundle, all []*job.Job) {
 				}
 			})}
 		}
-		for _, x := range b.items(items...) {
+		for _, x := range b.applyItems(items...) {
 			ids = append(ids, x.Job)
 		}
-		ids = append(ids, b.do(&command.RunSchedule{Schedule: "nightly"}).Job)
+		ids = append(ids, b.mustApply(&command.RunSchedule{Schedule: "nightly"}).Job)
 		b.now += job.Time(r.IntN(5000))
 		var dispatches, ends []command.Command
 		for _, id := range ids[max(0, len(ids)-501):] {
@@ -57,10 +57,10 @@ func crowd(t *testing.T, n int) (b *bundle, all []*job.Job) {
 		}
 		fence := job.Fence(b.apply(dispatches...)[0].Index)
 		for _, c := range dispatches {
-			end := &command.Finish{Job: c.(*command.Dispatch).Job, Fence: fence, Outcome: job.OutcomeCompleted, Next: job.Completed}
+			end := &command.Finish{Job: c.(*command.Dispatch).Job, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed}
 			switch r.IntN(10) {
 			case 0, 1:
-				end.Outcome, end.Next, end.Error = job.OutcomeFailed, job.Failed, &job.Failure{Kind: []string{"exit", "smtp"}[r.IntN(2)], Message: "Printer on fire"}
+				end.Outcome, end.NextState, end.Error = job.OutcomeFailed, job.Failed, &job.Failure{Kind: []string{"exit", "smtp"}[r.IntN(2)], Message: "Printer on fire"}
 			case 2:
 				continue
 			}
@@ -80,8 +80,8 @@ func crowd(t *testing.T, n int) (b *bundle, all []*job.Job) {
 
 func TestSearch(t *testing.T) {
 	t.Parallel()
-	single(t)
-	b, all := crowd(t, testenv.Size(1000, 6000))
+	skipIfShort(t)
+	b, all := searchFixture(t, testenv.Size(1000, 6000))
 	mid := all[len(all)/2]
 	group := all[slices.IndexFunc(all, func(j *job.Job) bool { return j.ErrorGroup != "" && j.Namespace == "" })].ErrorGroup
 	var found int
@@ -124,7 +124,7 @@ func TestSearch(t *testing.T) {
 		}
 		found += len(want)
 		for _, most := range []time.Duration{0, 1, time.Minute} {
-			if got := b.listed(f, most); !slices.Equal(got, want) {
+			if got := b.listAllPages(f, most); !slices.Equal(got, want) {
 				t.Errorf("%q of %q in %s: %d jobs, want %d", f.String(), f.Namespace, most, len(got), len(want))
 			}
 		}
@@ -132,7 +132,7 @@ func TestSearch(t *testing.T) {
 			t.Errorf("%q of %q: counted %d, %v, want %d", f.String(), f.Namespace, n, err, len(want))
 		}
 		slices.Reverse(want)
-		if got := b.selected(f); !slices.Equal(got, want) {
+		if got := b.selectAll(f); !slices.Equal(got, want) {
 			t.Errorf("%q of %q upwards: %d jobs, want %d", f.String(), f.Namespace, len(got), len(want))
 		}
 	}
@@ -141,8 +141,8 @@ func TestSearch(t *testing.T) {
 	}
 }
 
-// listed lists jobs page by page.
-func (b *bundle) listed(f JobFilter, most time.Duration) (ids []job.ID) {
+// listAllPages lists jobs page by page.
+func (b *harness) listAllPages(f JobFilter, most time.Duration) (ids []job.ID) {
 	b.t.Helper()
 	for after, pages := job.ID(0), 0; ; pages++ {
 		page, err := b.m.ListJobs(b.t.Context(), f, after, 97, most)
@@ -162,8 +162,8 @@ func (b *bundle) listed(f JobFilter, most time.Duration) (ids []job.ID) {
 	}
 }
 
-// selected selects jobs as an operation does.
-func (b *bundle) selected(f JobFilter) (ids []job.ID) {
+// selectAll selects jobs as an operation does.
+func (b *harness) selectAll(f JobFilter) (ids []job.ID) {
 	b.t.Helper()
 	through := b.m.state.lastID
 	for after := job.ID(0); after < through; {
@@ -187,15 +187,15 @@ func TestSearch_newest(t *testing.T) {
 	t.Parallel()
 	b := setupNewest(t)
 	for range 10 {
-		b.do(submission(nil))
+		b.mustApply(submission(nil))
 	}
 	b.flush()
 	b.stop() // nothing is flushed from here on
 	b.stop = func() {}
-	b.do(&command.Cancel{Job: 3})
-	b.do(&command.SetJob{Job: 4, Set: job.Change{Priority: new(9)}})
-	b.do(&command.SetJob{Job: 5, Set: job.Change{Queue: "mail"}})
-	if got := b.selected(JobFilter{States: []job.State{job.Pending}, Queues: []string{"default"}}); !slices.Equal(got, []job.ID{1, 2, 4, 6, 7, 8, 9, 10}) {
+	b.mustApply(&command.Cancel{Job: 3})
+	b.mustApply(&command.SetJob{Job: 4, Set: job.Change{Priority: new(9)}})
+	b.mustApply(&command.SetJob{Job: 5, Set: job.Change{Queue: "mail"}})
+	if got := b.selectAll(JobFilter{States: []job.State{job.Pending}, Queues: []string{"default"}}); !slices.Equal(got, []job.ID{1, 2, 4, 6, 7, 8, 9, 10}) {
 		t.Errorf("selected %v", got)
 	}
 }
@@ -203,8 +203,8 @@ func TestSearch_newest(t *testing.T) {
 // TestSearch_scanned says how many jobs were looked at one by one.
 func TestSearch_scanned(t *testing.T) {
 	t.Parallel()
-	single(t)
-	b, all := crowd(t, 4000)
+	skipIfShort(t)
+	b, all := searchFixture(t, 4000)
 	for _, tt := range []struct {
 		f     JobFilter
 		scans bool
@@ -226,22 +226,22 @@ func TestSearch_scanned(t *testing.T) {
 // TestSearch_manyPlaces has more queues than a list walks one by one.
 func TestSearch_manyPlaces(t *testing.T) {
 	t.Parallel()
-	single(t)
+	skipIfShort(t)
 	b := setupNewest(t)
 	var want []job.ID
-	for i := range 3 * mostSeeks {
-		id := b.do(submission(func(s *job.Spec) { s.Queue, s.Type = fmt.Sprint("q", i), fmt.Sprint("t", i%2) })).Job
+	for i := range 3 * maxSeeks {
+		id := b.mustApply(submission(func(s *job.Spec) { s.Queue, s.Type = fmt.Sprint("q", i), fmt.Sprint("t", i%2) })).Job
 		if i%2 == 0 {
 			want = append([]job.ID{id}, want...)
 		}
 	}
 	b.flush()
-	if got := b.listed(JobFilter{Types: []string{"t0"}}, time.Minute); !slices.Equal(got, want) {
+	if got := b.listAllPages(JobFilter{Types: []string{"t0"}}, time.Minute); !slices.Equal(got, want) {
 		t.Errorf("listed %d jobs, want %d", len(got), len(want))
 	}
 }
 
-func TestHasFold(t *testing.T) {
+func TestContainsFold(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		doc, text string
@@ -254,7 +254,7 @@ func TestHasFold(t *testing.T) {
 		{"aab", "ab", true},
 		{"x", "ü", true}, // it does not know
 	} {
-		if got := new(search).hasFold([]byte(tt.doc), tt.text); got != tt.want {
+		if got := new(jobSearch).containsFold([]byte(tt.doc), tt.text); got != tt.want {
 			t.Errorf("%q in %q: %t", tt.text, tt.doc, got)
 		}
 	}
@@ -262,7 +262,7 @@ func TestHasFold(t *testing.T) {
 
 func TestSearchChecksDeadlineByBytes(t *testing.T) {
 	t.Parallel()
-	single(t)
+	skipIfShort(t)
 	for name, tt := range map[string]struct {
 		jobs, size int
 		complete   bool
@@ -282,7 +282,7 @@ func TestSearchChecksDeadlineByBytes(t *testing.T) {
 		if tt.complete {
 			fence := job.Fence(b.apply(dispatches...)[0].Index)
 			for i := range tt.jobs {
-				ends = append(ends, &command.Finish{Job: job.ID(i + 1), Fence: fence, Outcome: job.OutcomeCompleted, Next: job.Completed})
+				ends = append(ends, &command.Finish{Job: job.ID(i + 1), Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
 			}
 			b.apply(ends...)
 		}
@@ -292,10 +292,10 @@ func TestSearchChecksDeadlineByBytes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if page.Next == 0 || page.Scanned*int64(tt.size) > 2*checkBytes {
+		if page.Next == 0 || page.Scanned*int64(tt.size) > 2*deadlineCheckBytes {
 			t.Errorf("%s: scanned %d jobs after the deadline, next is %d", name, page.Scanned, page.Next)
 		}
-		for _, got := range [][]job.ID{b.listed(f, time.Nanosecond), b.listed(f, 0), b.selected(f)} {
+		for _, got := range [][]job.ID{b.listAllPages(f, time.Nanosecond), b.listAllPages(f, 0), b.selectAll(f)} {
 			if !slices.Equal(got, []job.ID{1}) {
 				t.Errorf("%s: found %v, want job 1", name, got)
 			}
@@ -305,8 +305,8 @@ func TestSearchChecksDeadlineByBytes(t *testing.T) {
 		}
 
 		ctx, cancel := context.WithCancel(t.Context())
-		x := &search{filter: &f, most: 10, bytes: pageBytes}
-		err = b.m.searching(ctx, x, func() error {
+		x := &jobSearch{filter: &f, maxJobs: 10, maxBytes: maxPageBytes}
+		err = b.m.withSearch(ctx, x, func() error {
 			cancel()
 			_, _, _, err := x.next(ctx)
 			return err

@@ -20,7 +20,7 @@ func BenchmarkPacked(b *testing.B) {
 	}
 	m := benchMachine(b)
 	r := rand.New(rand.NewPCG(1, 2)) //nolint:gosec // a benchmark
-	c := &cycle{index: 1, now: 1_700_000_000_000}
+	c := &lifecycleGenerator{index: 1, now: 1_700_000_000_000}
 	for done := 0; done < n; done += jobsPerEntry {
 		applyAll(b, m, c.nextWith(b, func() job.JSON {
 			bytes := make([]byte, 148)

@@ -25,30 +25,30 @@ const (
 
 // jobScan reads jobs by id, rows and those in segments.
 type jobScan struct {
-	q     queryer
-	up    bool                        // from low ids to high ones, else from high to low
-	from  job.ID                      // behind which job it begins
-	where string                      // a condition on the columns of segments; others are passed over
-	args  []any                       // of where
-	none  bool                        // without segments
-	plain bool                        // the schema has no index of segments
-	visit func(*packed) (bool, error) // gets each job of a segment, until it returns false
-	// skip reports whether to pass over a block, by its first id, of which a segment has no
+	q              queryer
+	ascending      bool                           // from low ids to high ones, else from high to low
+	from           job.ID                         // behind which job it begins
+	where          string                         // a condition on the columns of segments; others are passed over
+	args           []any                          // of where
+	skipSegments   bool                           // without segments
+	noSegmentIndex bool                           // the schema has no index of segments
+	visit          func(*packedJob) (bool, error) // gets each job of a segment, until it returns false
+	// skipRange reports whether to pass over a block, by its first id, of which a segment has no
 	// job that ended later; nil passes over none.
-	skip func(job.ID, job.Time) bool
+	skipRange func(job.ID, job.Time) bool
 
-	block   []packed // what is left of a block, the next one first
+	pending []packedJob // what is left of a block, the next one first
 	stopped bool
 }
 
-// rows reads a query for rows of jobs, which must be in the order of the scan unless no
+// mergeWithRows reads a query for rows of jobs, which must be in the order of the scan unless no
 // order is asked for, and visits the jobs of segments between them. f returns the id of a
 // row, and what visits it and reports whether to go on.
-func (x *jobScan) rows(ctx context.Context, query string, args []any, f func(row) (job.ID, func() (bool, error), error)) error {
-	err := selectRows(ctx, x.q, query, args, func(r row) (bool, error) {
+func (x *jobScan) mergeWithRows(ctx context.Context, query string, args []any, f func(resultRow) (job.ID, func() (bool, error), error)) error {
+	err := selectRows(ctx, x.q, query, args, func(r resultRow) (bool, error) {
 		id, visit, err := f(r)
 		if err == nil {
-			err = x.until(ctx, id)
+			err = x.visitPackedBefore(ctx, id)
 		}
 		if err != nil || x.stopped {
 			return false, err
@@ -60,53 +60,53 @@ func (x *jobScan) rows(ctx context.Context, query string, args []any, f func(row
 	if err != nil {
 		return err
 	}
-	if x.up {
-		return x.until(ctx, math.MaxInt64)
+	if x.ascending {
+		return x.visitPackedBefore(ctx, math.MaxInt64)
 	}
-	return x.until(ctx, 0)
+	return x.visitPackedBefore(ctx, 0)
 }
 
-// until visits the jobs of segments that come before id.
-func (x *jobScan) until(ctx context.Context, id job.ID) error {
-	for !x.none && !x.stopped {
-		if len(x.block) == 0 {
-			if err := x.load(ctx); err != nil {
+// visitPackedBefore visits the jobs of segments that come before id.
+func (x *jobScan) visitPackedBefore(ctx context.Context, id job.ID) error {
+	for !x.skipSegments && !x.stopped {
+		if len(x.pending) == 0 {
+			if err := x.loadNextRange(ctx); err != nil {
 				return err
 			}
-			if len(x.block) == 0 {
-				x.none = true // that was the last one
+			if len(x.pending) == 0 {
+				x.skipSegments = true // that was the last one
 				return nil
 			}
 		}
-		next := &x.block[0]
-		if x.up && next.id > id || !x.up && next.id < id {
+		next := &x.pending[0]
+		if x.ascending && next.id > id || !x.ascending && next.id < id {
 			return nil
 		}
 		more, err := x.visit(next)
 		if err != nil {
 			return err
 		}
-		x.block, x.stopped = x.block[1:], !more
+		x.pending, x.stopped = x.pending[1:], !more
 	}
 	return nil
 }
 
-// load reads the next block that has jobs to visit.
-func (x *jobScan) load(ctx context.Context) error {
+// loadNextRange reads the next block that has jobs to visit.
+func (x *jobScan) loadNextRange(ctx context.Context) error {
 	for {
 		query, args, order := sqlSegmentsDown, []any{int64(x.from)}, " ORDER BY id DESC"
-		if x.up {
-			query, args, order = sqlSegmentsUp, []any{int64(blockOf(x.from + 1)), int64(x.from)}, " ORDER BY id"
+		if x.ascending {
+			query, args, order = sqlSegmentsUp, []any{int64(idRangeStart(x.from + 1)), int64(x.from)}, " ORDER BY id"
 		}
-		if x.plain {
+		if x.noSegmentIndex {
 			query = strings.Replace(query, "INDEXED BY segments_brief ", "", 1)
 		}
 		found := job.ID(-1)
-		err := selectRows(ctx, x.q, query+x.where+order, slices.Concat(args, x.args), func(r row) (bool, error) {
+		err := selectRows(ctx, x.q, query+x.where+order, slices.Concat(args, x.args), func(r resultRow) (bool, error) {
 			var id job.ID
 			var newest job.Time
 			err := r.Scan(&id, &newest)
-			if x.skip != nil && x.skip(blockOf(id), newest) {
+			if x.skipRange != nil && x.skipRange(idRangeStart(id), newest) {
 				return true, err
 			}
 			found = id
@@ -115,31 +115,31 @@ func (x *jobScan) load(ctx context.Context) error {
 		if err != nil || found < 0 {
 			return err
 		}
-		block := blockOf(found)
-		end := block + 1<<blockBits
-		err = selectRows(ctx, x.q, sqlSegmentsIn+x.where, slices.Concat([]any{int64(block), int64(end)}, x.args), func(r row) (bool, error) {
+		block := idRangeStart(found)
+		end := block + 1<<idRangeBits
+		err = selectRows(ctx, x.q, sqlSegmentsIn+x.where, slices.Concat([]any{int64(block), int64(end)}, x.args), func(r resultRow) (bool, error) {
 			var id job.ID
 			var doc []byte
 			if err := r.Scan(&id, &doc); err != nil {
 				return false, err
 			}
-			jobs, err := unpack(id, doc)
-			x.block = append(x.block, jobs...)
+			jobs, err := decodeSegment(id, doc)
+			x.pending = append(x.pending, jobs...)
 			return true, err
 		})
 		if err != nil {
 			return err
 		}
-		if x.up {
-			x.block = slices.DeleteFunc(x.block, func(p packed) bool { return p.id <= x.from })
-			byID(x.block)
+		if x.ascending {
+			x.pending = slices.DeleteFunc(x.pending, func(p packedJob) bool { return p.id <= x.from })
+			sortPackedByID(x.pending)
 			x.from = end - 1
 		} else {
-			x.block = slices.DeleteFunc(x.block, func(p packed) bool { return p.id >= x.from })
-			slices.SortFunc(x.block, func(a, b packed) int { return cmp.Compare(b.id, a.id) })
+			x.pending = slices.DeleteFunc(x.pending, func(p packedJob) bool { return p.id >= x.from })
+			slices.SortFunc(x.pending, func(a, b packedJob) int { return cmp.Compare(b.id, a.id) })
 			x.from = block
 		}
-		if len(x.block) > 0 {
+		if len(x.pending) > 0 {
 			return nil
 		}
 	}
@@ -148,7 +148,7 @@ func (x *jobScan) load(ctx context.Context) error {
 // segmentConditions are the part of a filter that the columns of a segment can decide.
 func segmentConditions(f *job.Filter, schema int) (where string, args []any) {
 	if schema >= schemaPolicies {
-		where, args = wordConditions(f)
+		where, args = termConditions(f)
 	}
 	cond := func(on bool, text string, values ...any) {
 		if on {
@@ -168,21 +168,21 @@ func segmentConditions(f *job.Filter, schema int) (where string, args []any) {
 	cond(f.FinishedAfter != 0, "finished_to >= ?", int64(f.FinishedAfter))
 	cond(f.FinishedBefore != 0, "finished_from < ?", int64(f.FinishedBefore))
 	cond(f.Namespace != "", "(queues IS NULL OR instr(queues, ?) > 0)", "|"+string(job.KeyOf(f.Namespace, "")))
-	among("queues", texts(job.KeysOf(f.Namespace, f.Queues)))
+	among("queues", keyStrings(job.KeysOf(f.Namespace, f.Queues)))
 	among("types", f.Types)
 	return where, args
 }
 
-// packedJob reads a job that is in a segment, nil when it is in none. times is from before the
+// readPackedJob reads a job that is in a segment, nil when it is in none. times is from before the
 // search for it.
-func (s *store) packedJob(ctx context.Context, id job.ID, times uint64) (j *job.Job, err error) {
-	err = selectRows(context.WithoutCancel(ctx), s.keyed, sqlFindSegments, []any{int64(blockOf(id)), int64(id), int64(id)}, func(r row) (bool, error) {
+func (s *store) readPackedJob(ctx context.Context, id job.ID, times uint64) (j *job.Job, err error) {
+	err = selectRows(context.WithoutCancel(ctx), s.lookupPool, sqlFindSegments, []any{int64(idRangeStart(id)), int64(id), int64(id)}, func(r resultRow) (bool, error) {
 		var first job.ID
 		var doc sql.RawBytes
 		if err := r.Scan(&first, &doc); err != nil {
 			return false, err
 		}
-		jobs, err := unpack(first, doc)
+		jobs, err := decodeSegment(first, doc)
 		if err != nil {
 			return false, err
 		}
@@ -190,16 +190,16 @@ func (s *store) packedJob(ctx context.Context, id job.ID, times uint64) (j *job.
 		if p == nil {
 			return true, nil
 		}
-		if j, err = p.job(); err != nil {
+		if j, err = p.decode(); err != nil {
 			return false, err
 		}
-		var kept []packed
+		var kept []packedJob
 		for _, other := range jobs {
-			if other.in == p.in {
+			if other.block == p.block {
 				kept = append(kept, other)
 			}
 		}
-		s.unpacked.put(kept, times)
+		s.blockCache.put(kept, times)
 		return false, nil
 	})
 	return j, err
@@ -207,18 +207,18 @@ func (s *store) packedJob(ctx context.Context, id job.ID, times uint64) (j *job.
 
 // checkSegments compares the columns of all segments with the jobs that they have, sees to
 // it that none has a job of another one or of a row, and calls f for each job.
-func (s *contents) checkSegments(ctx context.Context, f func(*job.Job) error) error {
+func (s *dbView) checkSegments(ctx context.Context, f func(*job.Job) error) error {
 	if s.version < schemaSegments {
 		return nil
 	}
 	var block job.ID
 	seen := make(map[job.ID]bool) // of the block
-	var again segment             // as the jobs would be written now
+	var again segmentBuilder      // as the jobs would be written now
 	last := "NULL"
 	if s.version >= schemaPolicies {
 		last = "words"
 	}
-	return s.each(ctx, "SELECT id, last, created_from, created_to, finished_from, finished_to, due, queues, types, doc, "+last+" FROM segments ORDER BY id", func(r row) error {
+	return s.each(ctx, "SELECT id, last, created_from, created_to, finished_from, finished_to, due, queues, types, doc, "+last+" FROM segments ORDER BY id", func(r resultRow) error {
 		have, to := make([]any, segmentColumns+1), make([]any, segmentColumns+1)
 		for i := range have {
 			to[i] = &have[i]
@@ -228,21 +228,21 @@ func (s *contents) checkSegments(ctx context.Context, f func(*job.Job) error) er
 		}
 		id, _ := have[0].(int64)
 		doc, _ := have[segmentColumns-1].([]byte)
-		jobs, err := unpack(job.ID(id), doc)
+		jobs, err := decodeSegment(job.ID(id), doc)
 		if err != nil {
 			return err
 		}
-		if b := blockOf(job.ID(id)); b != block {
+		if b := idRangeStart(job.ID(id)); b != block {
 			block = b
 			clear(seen)
 		}
 		again.reset()
 		for _, p := range jobs {
-			j, err := p.job()
+			j, err := p.decode()
 			if err != nil {
 				return err
 			}
-			if j.ID != p.id || seen[j.ID] || blockOf(j.ID) != block || !packs(j) {
+			if j.ID != p.id || seen[j.ID] || idRangeStart(j.ID) != block || !isPackable(j) {
 				return fmt.Errorf("segment %d has job %d, which does not belong there", id, p.id)
 			}
 			seen[j.ID] = true
@@ -252,7 +252,7 @@ func (s *contents) checkSegments(ctx context.Context, f func(*job.Job) error) er
 				return err
 			}
 		}
-		if w, ok := have[segmentColumns].([]byte); ok && !bytes.Equal(w, again.words) {
+		if w, ok := have[segmentColumns].([]byte); ok && !bytes.Equal(w, again.terms) {
 			return fmt.Errorf("segment %d has other words than its jobs", id)
 		}
 		columns := again.columns()

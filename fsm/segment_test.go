@@ -16,27 +16,27 @@ import (
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
-// twins are two machines that apply the same: one has every job in a row of its own, the
+// segmentComparison are two machines that apply the same: one has every job in a row of its own, the
 // other has completed ones in segments.
-type twins struct {
+type segmentComparison struct {
 	t       *testing.T
 	r       *rand.Rand
-	rows    *bundle
-	packed  *bundle
+	rows    *harness
+	packed  *harness
 	open    map[job.ID]job.Fence // with an agent
 	lastID  job.ID
 	waiting []job.ID
 }
 
-func newTwins(t *testing.T) *twins {
+func newSegmentComparison(t *testing.T) *segmentComparison {
 	t.Helper()
-	x := &twins{t: t, r: rand.New(rand.NewPCG(1, 2)), rows: setup(t, Config{}), packed: setup(t, Config{}), open: map[job.ID]job.Fence{}}
-	x.rows.do(&command.Migrate{To: schemaSegments - 1})
-	x.packed.do(&command.Migrate{To: schemaSegments})
+	x := &segmentComparison{t: t, r: rand.New(rand.NewPCG(1, 2)), rows: setup(t, Config{}), packed: setup(t, Config{}), open: map[job.ID]job.Fence{}}
+	x.rows.mustApply(&command.Migrate{To: schemaSegments - 1})
+	x.packed.mustApply(&command.Migrate{To: schemaSegments})
 	return x
 }
 
-func (x *twins) apply(commands ...command.Command) []command.Result {
+func (x *segmentComparison) apply(commands ...command.Command) []command.Result {
 	x.t.Helper()
 	a, b := x.rows.apply(commands...), x.packed.apply(commands...)
 	if !reflect.DeepEqual(a, b) {
@@ -45,8 +45,8 @@ func (x *twins) apply(commands ...command.Command) []command.Result {
 	return a
 }
 
-// live submits jobs of many kinds, and ends most of them in some order.
-func (x *twins) live(n int) {
+// runWorkload submits jobs of many kinds, and ends most of them in some order.
+func (x *segmentComparison) runWorkload(n int) {
 	x.t.Helper()
 	var submits []command.Command
 	for range n {
@@ -89,7 +89,7 @@ func (x *twins) live(n int) {
 		if x.r.IntN(15) == 0 {
 			outcome, next = job.OutcomeFailed, job.Failed
 		}
-		ends = append(ends, &command.Finish{Job: id, Fence: fence, Outcome: outcome, Next: next, Result: job.JSON(`{"n":1}`)})
+		ends = append(ends, &command.Finish{Job: id, Fence: fence, Outcome: outcome, NextState: next, Result: job.JSON(`{"n":1}`)})
 	}
 	x.apply(ends...)
 	if x.r.IntN(2) == 0 {
@@ -104,10 +104,10 @@ func (x *twins) live(n int) {
 }
 
 // segments counts those of the twin that has them, and the completed jobs outside.
-func (x *twins) segments() (segments, loose int) {
+func (x *segmentComparison) segments() (segments, loose int) {
 	x.t.Helper()
 	x.packed.flush()
-	err := x.packed.m.store.lists.QueryRowContext(x.t.Context(), "SELECT (SELECT count(*) FROM segments), (SELECT count(*) FROM jobs WHERE state = 5)").Scan(&segments, &loose)
+	err := x.packed.m.store.listPool.QueryRowContext(x.t.Context(), "SELECT (SELECT count(*) FROM segments), (SELECT count(*) FROM jobs WHERE state = 5)").Scan(&segments, &loose)
 	if err != nil {
 		x.t.Fatal(err)
 	}
@@ -115,7 +115,7 @@ func (x *twins) segments() (segments, loose int) {
 }
 
 // compare asks both twins everything that can be asked about many jobs.
-func (x *twins) compare() {
+func (x *segmentComparison) compare() {
 	x.t.Helper()
 	x.rows.flush()
 	x.packed.flush()
@@ -177,7 +177,7 @@ func (x *twins) compare() {
 		}
 	}
 	for _, keep := range []job.Duration{0, 10, 1e9} {
-		if a, b := due(x.rows, keep), due(x.packed, keep); !slices.Equal(a, b) {
+		if a, b := expiredJobs(x.rows, keep), expiredJobs(x.packed, keep); !slices.Equal(a, b) {
 			x.t.Errorf("kept for %d: %d and %d jobs are to be forgotten", keep, len(a), len(b))
 		}
 	}
@@ -191,11 +191,11 @@ func (x *twins) compare() {
 	}
 }
 
-// due lists the completed jobs that may be forgotten when they are kept for so long.
-func due(b *bundle, keep job.Duration) (ids []job.ID) {
+// expiredJobs lists the completed jobs that may be forgotten when they are kept for so long.
+func expiredJobs(b *harness, keep job.Duration) (ids []job.ID) {
 	b.t.Helper()
 	for after := job.ID(0); ; {
-		rows, next, err := b.m.EndedJobs(b.t.Context(), EndedQuery{After: after, Limit: 700, Now: b.now, Keep: keep})
+		rows, next, err := b.m.FinishedJobs(b.t.Context(), FinishedJobsQuery{After: after, Limit: 700, Now: b.now, MinRetention: keep})
 		if err != nil {
 			b.t.Fatal(err)
 		}
@@ -216,10 +216,10 @@ func due(b *bundle, keep job.Duration) (ids []job.ID) {
 
 func TestSegments(t *testing.T) {
 	t.Parallel()
-	single(t)
-	x := newTwins(t)
+	skipIfShort(t)
+	x := newSegmentComparison(t)
 	for range testenv.Size(2, 12) {
-		x.live(1000)
+		x.runWorkload(1000)
 	}
 	x.compare()
 	if n, loose := x.segments(); n == 0 || loose > 2000 {
@@ -251,7 +251,7 @@ func TestSegments(t *testing.T) {
 	for i := range testenv.Size(2000, 6000) {
 		id := x.apply(submission(nil))[0].Job
 		fence := x.apply(&command.Dispatch{Job: id, Assign: assign()})[0].Index
-		x.apply(&command.Finish{Job: id, Fence: job.Fence(fence), Outcome: job.OutcomeCompleted, Next: job.Completed})
+		x.apply(&command.Finish{Job: id, Fence: job.Fence(fence), Outcome: job.OutcomeCompleted, NextState: job.Completed})
 		x.lastID = id
 		if i%20 == 0 {
 			x.packed.flush()
@@ -271,14 +271,14 @@ func TestSegments(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := strictTrial(t.Context(), path, info); err != nil {
+	if err := strictDryRunRestore(t.Context(), path, info); err != nil {
 		t.Error(err)
 	}
 }
 
-// FuzzUnpack reads segments that somebody else has made.
-func FuzzUnpack(f *testing.F) {
-	var s segment
+// FuzzDecodeSegment reads segments that somebody else has made.
+func FuzzDecodeSegment(f *testing.F) {
+	var s segmentBuilder
 	for i := range 3 {
 		if _, err := s.add(&job.Job{ID: job.ID(10 + 7*i), Spec: new(job.Spec), State: job.Completed}); err != nil {
 			f.Fatal(err)
@@ -288,22 +288,22 @@ func FuzzUnpack(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	plain, err := unseal(sealed)
+	plain, err := verifyChecksum(sealed)
 	if err != nil {
 		f.Fatal(err)
 	}
 	f.Add(plain)
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, doc []byte) {
-		jobs, err := unpack(10, seal(bytes.Clone(doc)))
+		jobs, err := decodeSegment(10, appendChecksum(bytes.Clone(doc)))
 		if err == nil && (len(jobs) == 0 || jobs[0].id < 10) {
 			t.Errorf("%d jobs", len(jobs))
 		}
-		if err == nil && !slices.IsSortedFunc(jobs, func(a, b packed) int { return int(a.id - b.id) }) {
+		if err == nil && !slices.IsSortedFunc(jobs, func(a, b packedJob) int { return int(a.id - b.id) }) {
 			t.Error("not in order")
 		}
 		for i := range jobs {
-			if j, err := jobs[i].job(); err == nil && j == nil {
+			if j, err := jobs[i].decode(); err == nil && j == nil {
 				t.Errorf("job %d is nothing", jobs[i].id)
 			}
 		}

@@ -19,29 +19,29 @@ const (
 	// Those of a block that may have a job between two ids.
 	sqlSegmentsOf = "SELECT id, doc FROM segments WHERE id >= ? AND id <= ? AND last >= ? ORDER BY id"
 	// The rows of a block that could be in a segment.
-	sqlLooseJobs = "SELECT id, doc FROM jobs NOT INDEXED WHERE id >= ? AND id < ? AND state = 5 AND schedule IS NULL AND length(doc) <= ? ORDER BY id"
+	sqlUnpackedJobs = "SELECT id, doc FROM jobs NOT INDEXED WHERE id >= ? AND id < ? AND state = 5 AND schedule IS NULL AND length(doc) <= ? ORDER BY id"
 )
 
 const (
-	// A block of which looseMost completed jobs are rows, or which has segmentsMost
+	// A block of which compactAtRows completed jobs are rows, or which has compactAtSegments
 	// segments, is packed anew when no more ids of it are given. Both count.
-	looseMost    = 512
-	segmentsMost = 16
-	// quietFlush is up to how many rows a flush has time for packing.
-	quietFlush = 4096
+	compactAtRows     = 512
+	compactAtSegments = 16
+	// maxRowsForCompaction is up to how many rows a flush has time for packing.
+	maxRowsForCompaction = 4096
 )
 
 // segmentWriter writes the completed jobs of a flush.
 type segmentWriter struct {
-	segment   segment
-	put, drop *statement     // nil before there is the table
-	version   int            // of the schema for which they are prepared
-	before    uint64         // the log index of the flush before
-	rows      []job.ID       // of jobs that are in a segment now
-	deleted   []job.ID       // of jobs that were deleted
-	gone      []job.ID       // of jobs that may be in a segment, and no longer belong there
-	rewritten bool           // a segment is no longer what it was
-	loose     map[job.ID]int // by block: what there is to pack, since the start
+	builder        segmentBuilder
+	put, drop      *statement     // nil before there is the table
+	version        int            // of the schema for which they are prepared
+	previousIndex  uint64         // the log index of the flush before
+	supersededRows []job.ID       // of jobs that are in a segment now
+	deleted        []job.ID       // of jobs that were deleted
+	staleJobs      []job.ID       // of jobs that may be in a segment, and no longer belong there
+	rewritten      bool           // a segment is no longer what it was
+	compactionDebt map[job.ID]int // by block: what there is to pack, since the start
 }
 
 // prepare prepares the statements for a version of the schema that has the table.
@@ -49,68 +49,68 @@ func (w *segmentWriter) prepare(s *store, version int) error {
 	if w.version == version {
 		return nil
 	}
-	if w.loose == nil {
-		w.loose = make(map[job.ID]int)
+	if w.compactionDebt == nil {
+		w.compactionDebt = make(map[job.ID]int)
 	}
 	w.version = version
 	put := sqlPutSegment
 	if version >= schemaPolicies {
 		put = sqlPutSegmentWords
 	}
-	return s.stmts.prepareAll(context.Background(), s.raw, []preparation{{&w.put, put}, {&w.drop, sqlDropSegment}})
+	return s.stmts.prepareAll(context.Background(), s.raw, []statementSpec{{&w.put, put}, {&w.drop, sqlDropSegment}})
 }
 
 // writeJobs writes the jobs of a flush: those that have completed in segments, if there are
 // enough of them, and all others as rows.
-func (s *store) writeJobs(f *flush, changes []jobChange) error {
+func (s *store) writeJobs(f *flushBatch, changes []jobChange) error {
 	// In the order of the ids the B-tree is walked once.
 	slices.SortFunc(changes, func(a, b jobChange) int { return int(a.Key - b.Key) })
 	s.jobs.begin(&s.stmts)
 	w := &s.segments
-	w.before = f.before
-	version := max(s.version, f.migrate)
+	w.previousIndex = f.previousIndex
+	version := max(s.version, f.migrateTo)
 	if version >= schemaSegments {
 		if err := w.prepare(s, version); err != nil {
 			return err
 		}
 	}
-	if err := s.young.begin(s, version); err != nil {
+	if err := s.staging.begin(s, version); err != nil {
 		return err
 	}
 	for len(changes) > 0 {
-		block := blockOf(changes[0].Key)
+		block := idRangeStart(changes[0].Key)
 		n, packable := 0, 0
-		for n < len(changes) && blockOf(changes[n].Key) == block {
-			if j := changes[n].Row; w.put != nil && j != nil && packs(j) && !w.hadEnded(j) {
+		for n < len(changes) && idRangeStart(changes[n].Key) == block {
+			if j := changes[n].Row; w.put != nil && j != nil && isPackable(j) && !w.completedEarlier(j) {
 				packable++
 			}
 			n++
 		}
-		if err := s.writeBlock(changes[:n], packable >= segmentLeast); err != nil {
+		if err := s.writeRange(changes[:n], packable >= minSegmentJobs); err != nil {
 			return err
 		}
 		if packable > 0 {
-			w.note(block, packable)
+			w.addCompactionDebt(block, packable)
 		}
 		changes = changes[n:]
 	}
-	if err := s.young.finish(); err != nil {
+	if err := s.staging.finish(); err != nil {
 		return err
 	}
 	return s.jobs.finish()
 }
 
-// note counts what there is to pack in a block: a segment as so many rows that it takes
-// segmentsMost of them.
-func (w *segmentWriter) note(block job.ID, jobs int) {
-	if jobs >= segmentLeast {
-		jobs = looseMost / segmentsMost
+// addCompactionDebt counts what there is to pack in a block: a segment as so many rows that it takes
+// compactAtSegments of them.
+func (w *segmentWriter) addCompactionDebt(block job.ID, jobs int) {
+	if jobs >= minSegmentJobs {
+		jobs = compactAtRows / compactAtSegments
 	}
-	w.loose[block] += jobs
+	w.compactionDebt[block] += jobs
 }
 
-// writeBlock writes the jobs of one block.
-func (s *store) writeBlock(changes []jobChange, pack bool) error {
+// writeRange writes the jobs of one block.
+func (s *store) writeRange(changes []jobChange, pack bool) error {
 	w := &s.segments
 	for i := range changes {
 		c := &changes[i]
@@ -121,21 +121,21 @@ func (s *store) writeBlock(changes []jobChange, pack bool) error {
 			continue
 		}
 		if c.Postponed {
-			if err := s.young.add(c.Row); err != nil {
+			if err := s.staging.add(c.Row); err != nil {
 				return err
 			}
 			continue
 		}
-		if w.put != nil && w.hadEnded(c.Row) {
-			w.gone = append(w.gone, c.Key)
-		} else if pack && packs(c.Row) {
+		if w.put != nil && w.completedEarlier(c.Row) {
+			w.staleJobs = append(w.staleJobs, c.Key)
+		} else if pack && isPackable(c.Row) {
 			done, err := w.add(c.Row)
 			if err != nil {
 				return err
 			}
 			if done {
 				if c.Stored {
-					w.rows = append(w.rows, c.Key)
+					w.supersededRows = append(w.supersededRows, c.Key)
 				}
 				continue
 			}
@@ -144,57 +144,57 @@ func (s *store) writeBlock(changes []jobChange, pack bool) error {
 			return err
 		}
 	}
-	if _, err := s.dropRows(w.rows); err != nil {
+	if _, err := s.deleteJobRows(w.supersededRows); err != nil {
 		return err
 	}
-	n, err := s.dropRows(w.deleted)
+	n, err := s.deleteJobRows(w.deleted)
 	if err == nil && n < len(w.deleted) && w.put != nil {
-		w.gone = append(w.gone, w.deleted...) // some of them had no rows
-		slices.Sort(w.gone)
+		w.staleJobs = append(w.staleJobs, w.deleted...) // some of them had no rows
+		slices.Sort(w.staleJobs)
 	}
-	w.rows, w.deleted = w.rows[:0], w.deleted[:0]
+	w.supersededRows, w.deleted = w.supersededRows[:0], w.deleted[:0]
 	if err == nil {
 		err = w.finish()
 	}
-	if err == nil && len(w.gone) > 0 {
-		err = s.deletePacked()
+	if err == nil && len(w.staleJobs) > 0 {
+		err = s.deleteFromSegments()
 	}
 	return err
 }
 
-// dropRows deletes rows of jobs, and returns how many there were. The ids are in order: jobs
+// deleteJobRows deletes rows of jobs, and returns how many there were. The ids are in order: jobs
 // that were submitted together often end together, and a range costs less than its ids.
-func (s *store) dropRows(ids []job.ID) (n int, err error) {
+func (s *store) deleteJobRows(ids []job.ID) (n int, err error) {
 	for len(ids) > 0 && err == nil {
 		row := 1
 		for row < len(ids) && ids[row] == ids[0]+job.ID(row) {
 			row++
 		}
 		var dropped int64
-		dropped, err = s.stmts.dropJobs.affect(int64(ids[0]), int64(ids[row-1]))
+		dropped, err = s.stmts.dropJobs.execCount(int64(ids[0]), int64(ids[row-1]))
 		n, ids = n+int(dropped), ids[row:]
 	}
 	return n, err
 }
 
-// hadEnded reports whether a job had completed before this flush already: only the first
+// completedEarlier reports whether a job had completed before this flush already: only the first
 // lines of its log came late. It is a row from now on.
-func (w *segmentWriter) hadEnded(j *job.Job) bool {
+func (w *segmentWriter) completedEarlier(j *job.Job) bool {
 	n := len(j.EventIndexes)
-	return j.State == job.Completed && (n == 0 || j.EventIndexes[n-1] <= w.before)
+	return j.State == job.Completed && (n == 0 || j.EventIndexes[n-1] <= w.previousIndex)
 }
 
 // add puts a job into the open segment; false means that it has to be a row.
 func (w *segmentWriter) add(j *job.Job) (bool, error) {
-	if err := w.room(); err != nil {
+	if err := w.finishIfFull(); err != nil {
 		return false, err
 	}
-	return w.segment.add(j)
+	return w.builder.add(j)
 }
 
-// room writes the open segment if it is full.
-func (w *segmentWriter) room() error {
-	if len(w.segment.docs) < segmentBytes {
+// finishIfFull writes the open segment if it is full.
+func (w *segmentWriter) finishIfFull() error {
+	if len(w.builder.docs) < maxSegmentBytes {
 		return nil
 	}
 	return w.finish()
@@ -202,8 +202,8 @@ func (w *segmentWriter) room() error {
 
 // finish writes the open segment.
 func (w *segmentWriter) finish() error {
-	g := &w.segment
-	if g.n == 0 {
+	g := &w.builder
+	if g.count == 0 {
 		return nil
 	}
 	defer g.reset()
@@ -214,35 +214,35 @@ func (w *segmentWriter) finish() error {
 	columns := g.columns()
 	columns[segmentColumns-1] = doc
 	if w.version >= schemaPolicies {
-		return w.put.exec(append(columns[:], g.words.column())...)
+		return w.put.exec(append(columns[:], g.terms.column())...)
 	}
 	return w.put.exec(columns[:]...)
 }
 
-// deletePacked deletes the jobs of gone, which are of one block and in order, from the
+// deleteFromSegments deletes the jobs of gone, which are of one block and in order, from the
 // segments that have them.
-func (s *store) deletePacked() error {
+func (s *store) deleteFromSegments() error {
 	w := &s.segments
-	defer func() { w.gone = w.gone[:0] }()
-	isGone := func(p packed) bool {
-		_, found := slices.BinarySearch(w.gone, p.id)
+	defer func() { w.staleJobs = w.staleJobs[:0] }()
+	isGone := func(p packedJob) bool {
+		_, found := slices.BinarySearch(w.staleJobs, p.id)
 		return found
 	}
-	list, err := s.readSegments(w.gone[0], w.gone[len(w.gone)-1])
+	list, err := s.readSegments(w.staleJobs[0], w.staleJobs[len(w.staleJobs)-1])
 	for _, jobs := range list {
 		if err == nil && slices.ContainsFunc(jobs, isGone) {
-			err = s.rewrite(jobs[:1], slices.DeleteFunc(slices.Clone(jobs), isGone))
+			err = s.rewriteSegments(jobs[:1], slices.DeleteFunc(slices.Clone(jobs), isGone))
 		}
 	}
 	return err
 }
 
 // readSegments returns the jobs of each segment that may have one between two ids of a block.
-func (s *store) readSegments(first, last job.ID) (list [][]packed, err error) {
-	err = s.queryRaw(sqlSegmentsOf, []int64{int64(blockOf(first)), int64(last), int64(first)}, func(row []driver.Value) error {
+func (s *store) readSegments(first, last job.ID) (list [][]packedJob, err error) {
+	err = s.queryRaw(sqlSegmentsOf, []int64{int64(idRangeStart(first)), int64(last), int64(first)}, func(row []driver.Value) error {
 		id, _ := row[0].(int64)
 		doc, _ := row[1].([]byte)
-		jobs, err := unpack(job.ID(id), doc)
+		jobs, err := decodeSegment(job.ID(id), doc)
 		list = append(list, jobs)
 		return err
 	})
@@ -252,9 +252,9 @@ func (s *store) readSegments(first, last job.ID) (list [][]packed, err error) {
 	return list, err
 }
 
-// rewrite puts segments with these jobs, in order, in the place of those that begin with
+// rewriteSegments puts segments with these jobs, in order, in the place of those that begin with
 // the others.
-func (s *store) rewrite(old, jobs []packed) error {
+func (s *store) rewriteSegments(old, jobs []packedJob) error {
 	w := &s.segments
 	w.rewritten = true
 	for _, p := range old {
@@ -263,53 +263,53 @@ func (s *store) rewrite(old, jobs []packed) error {
 		}
 	}
 	for _, p := range jobs {
-		j, err := p.job()
+		j, err := p.decode()
 		if err != nil {
 			return err
 		}
-		if err := w.room(); err != nil {
+		if err := w.finishIfFull(); err != nil {
 			return err
 		}
 		doc, _ := p.doc() // as for the job
-		w.segment.addDoc(j, doc)
+		w.builder.addDoc(j, doc)
 	}
 	return w.finish()
 }
 
-// packOne packs one block of which there is much to pack, and of which no more ids are given.
-func (s *store) packOne(lastID job.ID) error {
+// compactOneRange packs one block of which there is much to pack, and of which no more ids are given.
+func (s *store) compactOneRange(lastID job.ID) error {
 	w := &s.segments
-	for block, n := range w.loose {
-		if n >= looseMost && block < blockOf(lastID) {
-			delete(w.loose, block)
-			return s.packBlock(block)
+	for block, n := range w.compactionDebt {
+		if n >= compactAtRows && block < idRangeStart(lastID) {
+			delete(w.compactionDebt, block)
+			return s.compactRange(block)
 		}
 	}
 	return nil
 }
 
-// packBlock brings the completed jobs of a block, rows and small segments, into few segments.
-func (s *store) packBlock(block job.ID) error {
-	end := block + 1<<blockBits
+// compactRange brings the completed jobs of a block, rows and small segments, into few segments.
+func (s *store) compactRange(block job.ID) error {
+	end := block + 1<<idRangeBits
 	list, err := s.readSegments(block, end-1)
 	if err != nil {
 		return err
 	}
-	var old, jobs []packed
+	var old, jobs []packedJob
 	for _, x := range list {
 		old, jobs = append(old, x[0]), append(jobs, x...)
 	}
 	packedBefore := len(jobs)
-	err = s.queryRaw(sqlLooseJobs, []int64{int64(block), int64(end), packedBytes + sealBytes}, func(row []driver.Value) error {
+	err = s.queryRaw(sqlUnpackedJobs, []int64{int64(block), int64(end), maxPackedJobBytes + checksumBytes}, func(row []driver.Value) error {
 		id, _ := row[0].(int64)
 		sealed, _ := row[1].([]byte)
-		doc, err := unseal(sealed)
+		doc, err := verifyChecksum(sealed)
 		if err != nil {
 			return err
 		}
-		p := packedDoc(job.ID(id), doc)
-		j, err := p.job()
-		if err == nil && packs(j) {
+		p := packedFromDoc(job.ID(id), doc)
+		j, err := p.decode()
+		if err == nil && isPackable(j) {
 			jobs = append(jobs, p)
 		}
 		return err
@@ -321,9 +321,9 @@ func (s *store) packBlock(block job.ID) error {
 	for i, p := range jobs[packedBefore:] {
 		rows[i] = p.id
 	}
-	if _, err := s.dropRows(rows); err != nil {
+	if _, err := s.deleteJobRows(rows); err != nil {
 		return err
 	}
-	byID(jobs)
-	return s.rewrite(old, jobs)
+	sortPackedByID(jobs)
+	return s.rewriteSegments(old, jobs)
 }

@@ -17,19 +17,19 @@ import (
 	"modernc.org/sqlite"
 )
 
-// Mark makes the database stand for a snapshot: everything dirty and the marker
+// MarkSnapshot makes the database stand for a snapshot: everything dirty and the marker
 // are written in one transaction and fsynced. Apply goes on meanwhile. Applied is
 // at least the marker's index afterwards, because a barrier or the like moves the
 // log without reaching apply.
-func (m *Machine) Mark(ctx context.Context, marker Marker) error {
+func (m *Machine) MarkSnapshot(ctx context.Context, marker SnapshotMarker) error {
 	if old, ok := m.Marker(); ok && marker.Index < old.Index {
 		return fmt.Errorf("marker %d is older than %d", marker.Index, old.Index)
 	}
 	start := time.Now()
-	if err := m.flushNow(flushReason{marker: &marker, sync: true, force: true}); err != nil {
+	if err := m.flushNow(flushOptions{marker: &marker, sync: true, force: true}); err != nil {
 		return fmt.Errorf("mark snapshot %d: %w", marker.Index, err)
 	}
-	m.advanced.broadcast()
+	m.appliedSignal.broadcast()
 	m.log.DebugContext(ctx, "snapshot marked", obs.Index(marker.Index), obs.Term(marker.Term), obs.Took(time.Since(start)))
 	return nil
 }
@@ -44,7 +44,7 @@ func (m *Machine) CopyTo(ctx context.Context, path string) (size int64, err erro
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return 0, err
 	}
-	c, done, err := m.view(ctx)
+	c, done, err := m.beginReadSnapshot(ctx)
 	if err != nil {
 		return 0, m.readError(err)
 	}
@@ -53,13 +53,13 @@ func (m *Machine) CopyTo(ctx context.Context, path string) (size int64, err erro
 		return 0, err
 	} else if err := disk.CheckSnapshot(filepath.Dir(path), before.Size(), m.cfg.DiskReserve()); err != nil {
 		return 0, err
-	} else if err := reserve(path, before.Size()); err != nil {
+	} else if err := preallocate(path, before.Size()); err != nil {
 		_ = os.Remove(path)
 		return 0, err
 	}
-	if err := c.Raw(func(raw any) error { return backup(ctx, raw, path) }); err != nil {
+	if err := c.Raw(func(raw any) error { return copyDatabase(ctx, raw, path) }); err != nil {
 		_ = os.Remove(path)
-		return 0, fmt.Errorf("copy the database to %s: %w", path, explain(path, err))
+		return 0, fmt.Errorf("copy the database to %s: %w", path, explainError(path, err))
 	}
 	if err := syncPath(path); err != nil {
 		return 0, err
@@ -71,29 +71,29 @@ func (m *Machine) CopyTo(ctx context.Context, path string) (size int64, err erro
 	return info.Size(), os.Truncate(path, info.Size()) // gives back what was reserved in vain
 }
 
-// view returns a connection inside a read transaction, which sees everything that was applied
+// beginReadSnapshot returns a connection inside a read transaction, which sees everything that was applied
 // before, each job with its row. Without a transaction a copy would begin again after every
 // flush, and never end. Install waits until done was called.
-func (m *Machine) view(ctx context.Context) (c *sql.Conn, done func() error, err error) {
+func (m *Machine) beginReadSnapshot(ctx context.Context) (c *sql.Conn, done func() error, err error) {
 	m.flushMu.Lock()
 	defer m.flushMu.Unlock()
-	if err := m.flushLocked(flushReason{whole: true}); err != nil {
+	if err := m.flushLocked(flushOptions{allRows: true}); err != nil {
 		return nil, nil, err
 	}
-	m.gate.RLock()
+	m.swapMu.RLock()
 	// A connection of its own: those of the pool may be busy, and the flusher waits.
 	address, err := readerDSN(m.store.path)
 	if err != nil {
-		m.gate.RUnlock()
+		m.swapMu.RUnlock()
 		return nil, nil, err
 	}
 	db, err := sql.Open("sqlite", address)
 	if err != nil {
-		m.gate.RUnlock()
+		m.swapMu.RUnlock()
 		return nil, nil, err
 	}
 	done = func() error {
-		defer m.gate.RUnlock()
+		defer m.swapMu.RUnlock()
 		if c != nil {
 			_ = c.Close()
 		}
@@ -107,20 +107,20 @@ func (m *Machine) view(ctx context.Context) (c *sql.Conn, done func() error, err
 		err = c.QueryRowContext(ctx, "SELECT applied_index FROM meta").Scan(&index) // now it has its view
 	}
 	if err != nil {
-		return nil, nil, errors.Join(explain(m.store.path, err), done())
+		return nil, nil, errors.Join(explainError(m.store.path, err), done())
 	}
 	return c, done, nil
 }
 
-// backup copies the database of a driver connection to a file.
-func backup(ctx context.Context, raw any, path string) error {
+// copyDatabase copies the database of a driver connection to a file.
+func copyDatabase(ctx context.Context, raw any, path string) error {
 	src, ok := raw.(interface {
 		NewBackup(string) (*sqlite.Backup, error)
 	})
 	if !ok {
 		return fmt.Errorf("the SQLite driver's %T cannot copy", raw)
 	}
-	to, err := dsn(path, "rwc", "journal_mode(OFF)", "synchronous(OFF)")
+	to, err := fileDSN(path, "rwc", "journal_mode(OFF)", "synchronous(OFF)")
 	if err != nil {
 		return err
 	}
@@ -146,57 +146,57 @@ func backup(ctx context.Context, raw any, path string) error {
 // cluster keeps its ID. New IDs are above at.Index, and earlier events count as trimmed.
 //
 // A file that is refused leaves everything as it was.
-func (m *Machine) Install(ctx context.Context, path string, at Marker) (Marker, error) {
+func (m *Machine) Install(ctx context.Context, path string, at SnapshotMarker) (SnapshotMarker, error) {
 	m.flushMu.Lock()
 	defer m.flushMu.Unlock()
-	if err := m.failed(); err != nil {
-		return Marker{}, err
+	if err := m.fatalError(); err != nil {
+		return SnapshotMarker{}, err
 	}
 	start := time.Now()
-	if err := checkLog(path); err != nil {
-		return Marker{}, err
+	if err := checkWALMatches(path); err != nil {
+		return SnapshotMarker{}, err
 	}
 	restoring := at.Index > 0 && isBackup(ctx, path)
 	if restoring {
-		if err := m.useBackup(ctx, path, at); err != nil {
-			return Marker{}, err
+		if err := m.backupToSnapshot(ctx, path, at); err != nil {
+			return SnapshotMarker{}, err
 		}
 	}
-	marker, err := m.checkFile(ctx, path)
+	marker, err := m.checkSnapshotFile(ctx, path)
 	if err != nil {
-		return Marker{}, err
+		return SnapshotMarker{}, err
 	}
 	// It is another file than the one that it is a copy of.
-	if err := restamp(ctx, path); err != nil {
-		return Marker{}, fmt.Errorf("install snapshot %d: %w", marker.Index, explain(path, err))
+	if err := assignNewStamp(ctx, path); err != nil {
+		return SnapshotMarker{}, fmt.Errorf("install snapshot %d: %w", marker.Index, explainError(path, err))
 	}
 	next, err := m.dir.adopt(path)
 	if err == nil && !restoring { // a backup has been checked already
 		err = m.markIfCorrupt(ctx, next)
 	}
 	if err != nil {
-		return Marker{}, fmt.Errorf("install snapshot %d: %w", marker.Index, err)
+		return SnapshotMarker{}, fmt.Errorf("install snapshot %d: %w", marker.Index, err)
 	}
-	m.hashes.stop()
-	m.gate.Lock()
-	defer m.gate.Unlock()
-	if err := m.replace(ctx, next); err != nil {
-		return Marker{}, fmt.Errorf("install snapshot %d: %w", marker.Index, err)
+	m.verifications.stop()
+	m.swapMu.Lock()
+	defer m.swapMu.Unlock()
+	if err := m.switchGeneration(ctx, next); err != nil {
+		return SnapshotMarker{}, fmt.Errorf("install snapshot %d: %w", marker.Index, err)
 	}
-	m.advanced.broadcast()
+	m.appliedSignal.broadcast()
 	m.log.InfoContext(ctx, "snapshot installed", obs.Index(m.applied.Load()), obs.Path(m.store.path), obs.Took(time.Since(start)))
 	return marker, nil
 }
 
-// replace switches to a generation once that has been opened, loaded and synced. The
+// switchGeneration switches to a generation once that has been opened, loaded and synced. The
 // caller has exclusive use of the machine. What was there is deleted last: an error
 // before leaves it in use, and a crash leaves one of the two to the next start.
-func (m *Machine) replace(ctx context.Context, next generations) error {
+func (m *Machine) switchGeneration(ctx context.Context, next generation) error {
 	m.unpinFiles()
 	defer m.pinFiles()
 	old, before := m.dir, m.store
 	m.dir = next
-	if err := m.open(ctx); err != nil {
+	if err := m.openGeneration(ctx); err != nil {
 		m.dir, m.store = old, before
 		return errors.Join(err, old.removeOthers([]int{next.number}))
 	}
@@ -208,13 +208,13 @@ func (m *Machine) replace(ctx context.Context, next generations) error {
 	return m.dir.removeOthers([]int{old.number})
 }
 
-// checkFile looks at a received database before it is used: every page, the
+// checkSnapshotFile looks at a received database before it is used: every page, the
 // schema, that it is a snapshot, and that it does not take this node back.
-func (m *Machine) checkFile(ctx context.Context, path string) (marker Marker, err error) {
-	if err := probe(path); err != nil {
+func (m *Machine) checkSnapshotFile(ctx context.Context, path string) (marker SnapshotMarker, err error) {
+	if err := checkOpenable(path); err != nil {
 		return marker, err
 	}
-	address, err := dsn(path, "rw", "journal_mode(DELETE)", "cache_size(-8000)")
+	address, err := fileDSN(path, "rw", "journal_mode(DELETE)", "cache_size(-8000)")
 	if err != nil {
 		return marker, err
 	}
@@ -226,40 +226,40 @@ func (m *Machine) checkFile(ctx context.Context, path string) (marker Marker, er
 	db.SetMaxOpenConns(1)
 	c, err := db.Conn(ctx)
 	if err != nil {
-		return marker, explain(path, err)
+		return marker, explainError(path, err)
 	}
 	defer c.Close()
-	if err := wholeCheck(ctx, c, path); err != nil {
+	if err := integrityCheck(ctx, c, path); err != nil {
 		// One turned bit of the sender may be in an index, which can be made anew.
 		m.log.WarnContext(ctx, "the received database is damaged; its indexes are made anew", obs.Err(err))
-		if _, e := c.ExecContext(ctx, "REINDEX"); e != nil || wholeCheck(ctx, c, path) != nil {
-			return marker, explain(path, err)
+		if _, e := c.ExecContext(ctx, "REINDEX"); e != nil || integrityCheck(ctx, c, path) != nil {
+			return marker, explainError(path, err)
 		}
 	}
 	var app, version int
 	if err := c.QueryRowContext(ctx, "SELECT (SELECT * FROM pragma_application_id), (SELECT * FROM pragma_user_version)").Scan(&app, &version); err != nil {
-		return marker, explain(path, err)
+		return marker, explainError(path, err)
 	}
 	if app != applicationID || version < 1 {
 		return marker, job.Errorf(job.Unavailable, "database_foreign", "%s is not a snapshot of Orrery", path)
 	}
-	if version > newest(m.cfg.migrations) {
-		return marker, errNewerSchema(version, newest(m.cfg.migrations))
+	if version > newestVersion(m.cfg.migrations) {
+		return marker, errNewerSchema(version, newestVersion(m.cfg.migrations))
 	}
-	if detail, err := checkObjects(ctx, c, m.cfg.migrations); err != nil || detail != "" {
-		return marker, cmp.Or(explain(path, err), errDamaged(path, detail))
+	if detail, err := checkSchemaObjects(ctx, c, m.cfg.migrations); err != nil || detail != "" {
+		return marker, cmp.Or(explainError(path, err), errDamaged(path, detail))
 	}
-	if detail, err := checkRules(ctx, c, rules); err != nil || detail != "" {
-		return marker, cmp.Or(explain(path, err), errDamaged(path, detail))
+	if detail, err := checkInvariants(ctx, c, databaseInvariants); err != nil || detail != "" {
+		return marker, cmp.Or(explainError(path, err), errDamaged(path, detail))
 	}
 	var applied, index, term, confIndex int64
 	err = c.QueryRowContext(ctx, "SELECT applied_index, marker_index, marker_term, marker_conf_index, marker_conf FROM meta").
 		Scan(&applied, &index, &term, &confIndex, &marker.Configuration)
 	if err != nil {
-		return marker, explain(path, err)
+		return marker, explainError(path, err)
 	}
-	if marker.Configuration, err = unseal(marker.Configuration); err != nil {
-		return marker, explain(path, err)
+	if marker.Configuration, err = verifyChecksum(marker.Configuration); err != nil {
+		return marker, explainError(path, err)
 	}
 	marker.Index, marker.Term, marker.ConfigurationIndex = uint64(index), uint64(term), uint64(confIndex) //nolint:gosec // log indexes
 	switch have := m.applied.Load(); {

@@ -14,16 +14,16 @@ import (
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
-func (b *bundle) mark(index uint64) Marker {
+func (b *harness) markSnapshot(index uint64) SnapshotMarker {
 	b.t.Helper()
-	m := Marker{Index: index, Term: 1, ConfigurationIndex: 1, Configuration: []byte("conf")}
-	if err := b.m.Mark(b.t.Context(), m); err != nil {
+	m := SnapshotMarker{Index: index, Term: 1, ConfigurationIndex: 1, Configuration: []byte("conf")}
+	if err := b.m.MarkSnapshot(b.t.Context(), m); err != nil {
 		b.t.Fatal(err)
 	}
 	return m
 }
 
-func (b *bundle) copy() (path string) {
+func (b *harness) copyDatabase() (path string) {
 	b.t.Helper()
 	path = filepath.Join(b.t.TempDir(), "copy.db")
 	size, err := b.m.CopyTo(b.t.Context(), path)
@@ -37,12 +37,12 @@ func (b *bundle) copy() (path string) {
 	return path
 }
 
-func (b *bundle) verify() []byte {
+func (b *harness) verify() []byte {
 	b.t.Helper()
-	return b.hash(b.do(&command.Verify{}).Index)
+	return b.hash(b.mustApply(&command.Verify{}).Index)
 }
 
-func (b *bundle) hash(index uint64) []byte {
+func (b *harness) hash(index uint64) []byte {
 	b.t.Helper()
 	sum, err := b.m.Hash(b.t.Context(), index)
 	if err != nil || len(sum) == 0 {
@@ -55,7 +55,7 @@ func (b *bundle) hash(index uint64) []byte {
 }
 
 // replay applies log entries from another bundle.
-func (b *bundle) replay(log []Entry) {
+func (b *harness) replay(log []Entry) {
 	b.t.Helper()
 	if _, err := b.m.Apply(log); err != nil {
 		b.t.Fatal(err)
@@ -65,21 +65,21 @@ func (b *bundle) replay(log []Entry) {
 	}
 }
 
-func TestMark(t *testing.T) {
+func TestMarkSnapshot(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	if _, ok := b.m.Marker(); ok {
 		t.Error("an empty database has a marker")
 	}
-	b.do(submission(nil))
-	synced := b.m.Synced()
-	b.do(submission(nil))
+	b.mustApply(submission(nil))
+	synced := b.m.SyncedIndex()
+	b.mustApply(submission(nil))
 	b.flush()
-	if b.m.Synced() != synced {
+	if b.m.SyncedIndex() != synced {
 		t.Error("a plain flush says that it synced")
 	}
 	b.m.StoreConfiguration(2, []byte("newer"))
-	b.mark(5) // with a barrier before it
+	b.markSnapshot(5) // with a barrier before it
 	b.index = 5
 	for range 2 {
 		m, ok := b.m.Marker()
@@ -89,21 +89,21 @@ func TestMark(t *testing.T) {
 		if index, term := b.m.Applied(); index != 5 || term != 1 {
 			t.Errorf("applied %d, %d", index, term)
 		}
-		if b.m.Synced() != 5 {
-			t.Errorf("synced %d", b.m.Synced())
+		if b.m.SyncedIndex() != 5 {
+			t.Errorf("synced %d", b.m.SyncedIndex())
 		}
 		if i, conf := b.m.Configuration(); i != 2 || string(conf) != "newer" {
 			t.Errorf("configuration %d %q", i, conf)
 		}
 		b.reopen()
 	}
-	if err := b.m.Mark(t.Context(), Marker{Index: 4}); err == nil {
+	if err := b.m.MarkSnapshot(t.Context(), SnapshotMarker{Index: 4}); err == nil {
 		t.Error("a marker went back")
 	}
 	if err := b.m.WaitApplied(t.Context(), 5); err != nil {
 		t.Error(err)
 	}
-	b.do(submission(nil))
+	b.mustApply(submission(nil))
 	b.m.StoreConfiguration(1, []byte("old")) // passed over
 	if i, _ := b.m.Configuration(); i != 2 {
 		t.Errorf("configuration went back to %d", i)
@@ -115,18 +115,18 @@ func TestCopyAndInstall(t *testing.T) {
 	leader := setup(t, Config{})
 	work := func(n int) {
 		for range n {
-			id := leader.do(submission(nil)).Job
+			id := leader.mustApply(submission(nil)).Job
 			leader.dispatch(id)
 			leader.finish(id, job.OutcomeCompleted, job.Completed, nil)
 		}
 	}
 	work(20)
-	marker := leader.mark(leader.index)
+	marker := leader.markSnapshot(leader.index)
 	work(20) // the copy may be newer than its marker
-	leader.do(keyed("k", "h"))
-	leader.items(command.Item{Request: command.NewRequest("r"), Command: submission(nil)})
+	leader.mustApply(keyedSubmit("k", "h"))
+	leader.applyItems(command.Item{Request: command.NewRequest("r"), Command: submission(nil)})
 	leader.flush()
-	path := leader.copy()
+	path := leader.copyDatabase()
 	work(5)
 	want := leader.verify()
 
@@ -134,7 +134,7 @@ func TestCopyAndInstall(t *testing.T) {
 	follower.replay(leader.log[:3]) // it was there before, and fell behind
 	old := follower.job(1)
 	feed := follower.m.Subscribe(follower.m.LastEvent())
-	got, err := follower.m.Install(t.Context(), path, Marker{})
+	got, err := follower.m.Install(t.Context(), path, SnapshotMarker{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -200,24 +200,24 @@ func TestCopyAndInstall(t *testing.T) {
 	}
 }
 
-func TestInstallRefuses(t *testing.T) {
+func TestInstallRejectsBadFiles(t *testing.T) {
 	t.Parallel()
 	leader := setup(t, Config{})
-	leader.do(submission(nil))
-	unmarked := leader.copy()
-	leader.mark(1)
-	old := leader.copy()
-	leader.do(submission(nil))
-	leader.do(submission(nil))
-	leader.mark(3)
-	good := leader.copy()
+	leader.mustApply(submission(nil))
+	unmarked := leader.copyDatabase()
+	leader.markSnapshot(1)
+	old := leader.copyDatabase()
+	leader.mustApply(submission(nil))
+	leader.mustApply(submission(nil))
+	leader.markSnapshot(3)
+	good := leader.copyDatabase()
 	variant := func(t *testing.T, change string) string {
 		path := filepath.Join(t.TempDir(), "variant.db")
 		content, err := os.ReadFile(good)
 		if err != nil {
 			t.Fatal(err)
 		}
-		write(t, path, string(content))
+		writeFile(t, path, string(content))
 		if change != "" {
 			execFile(t, path, change)
 		}
@@ -242,12 +242,12 @@ func TestInstallRefuses(t *testing.T) {
 		}, "database_damaged"},
 		{"no database", func(t *testing.T) string {
 			path := filepath.Join(t.TempDir(), "x")
-			write(t, path, "hello hello hello hello")
+			writeFile(t, path, "hello hello hello hello")
 			return path
 		}, "database_damaged"},
 		{"empty", func(t *testing.T) string {
 			path := filepath.Join(t.TempDir(), "x")
-			write(t, path, "")
+			writeFile(t, path, "")
 			return path
 		}, "database_foreign"},
 	}
@@ -255,7 +255,7 @@ func TestInstallRefuses(t *testing.T) {
 	b.replay(leader.log[:2])
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			_, err := b.m.Install(t.Context(), tt.path(t), Marker{})
+			_, err := b.m.Install(t.Context(), tt.path(t), SnapshotMarker{})
 			wantCode(t, err, tt.code)
 			if index, _ := b.m.Applied(); index != 2 {
 				t.Errorf("applied %d", index)
@@ -266,10 +266,10 @@ func TestInstallRefuses(t *testing.T) {
 		})
 	}
 	b.reopen()
-	if _, err := b.m.Install(t.Context(), filepath.Join(t.TempDir(), "none"), Marker{}); err == nil {
+	if _, err := b.m.Install(t.Context(), filepath.Join(t.TempDir(), "none"), SnapshotMarker{}); err == nil {
 		t.Error("a missing file was installed")
 	}
-	if _, err := b.m.Install(t.Context(), good, Marker{}); err != nil {
+	if _, err := b.m.Install(t.Context(), good, SnapshotMarker{}); err != nil {
 		t.Error(err)
 	}
 	if index, _ := b.m.Applied(); index != 3 {
@@ -281,9 +281,9 @@ func TestInstallRefuses(t *testing.T) {
 func TestInstall_index(t *testing.T) {
 	t.Parallel()
 	leader := setup(t, Config{})
-	leader.do(submission(nil))
-	leader.mark(1)
-	path := leader.copy()
+	leader.mustApply(submission(nil))
+	leader.markSnapshot(1)
+	path := leader.copyDatabase()
 	for _, change := range []string{
 		`PRAGMA writable_schema = on; UPDATE sqlite_schema SET sql = replace(sql, 'state = 2', 'state = 1') WHERE name = 'jobs_ready'`,
 		`REINDEX jobs_ready`,
@@ -292,7 +292,7 @@ func TestInstall_index(t *testing.T) {
 		execFile(t, path, change)
 	}
 	b := setup(t, Config{})
-	if _, err := b.m.Install(t.Context(), path, Marker{}); err != nil {
+	if _, err := b.m.Install(t.Context(), path, SnapshotMarker{}); err != nil {
 		t.Fatal(err)
 	}
 	if jobs, err := b.m.ReadyJobs(t.Context(), ReadyGroup{Queue: "default", Type: "email.send"}, ReadyPos{}, 10); err != nil || len(jobs) != 1 {
@@ -303,12 +303,12 @@ func TestInstall_index(t *testing.T) {
 func TestInstallInterrupted(t *testing.T) {
 	t.Parallel()
 	t.Run("before CURRENT was renamed", func(t *testing.T) {
-		dir := someDatabase(t)
+		dir := databaseWithJob(t)
 		if err := os.Mkdir(filepath.Join(dir, "gen-2"), 0o700); err != nil {
 			t.Fatal(err)
 		}
-		write(t, filepath.Join(dir, "gen-2", databaseFile), "half a file")
-		write(t, filepath.Join(dir, "CURRENT.new"), "gen-")
+		writeFile(t, filepath.Join(dir, "gen-2", databaseFile), "half a file")
+		writeFile(t, filepath.Join(dir, "CURRENT.new"), "gen-")
 		b := setup(t, Config{Dir: dir})
 		b.job(1)
 		if _, err := os.Stat(filepath.Join(dir, "gen-2")); !errors.Is(err, os.ErrNotExist) {
@@ -316,11 +316,11 @@ func TestInstallInterrupted(t *testing.T) {
 		}
 	})
 	t.Run("after it", func(t *testing.T) {
-		dir := someDatabase(t)
+		dir := databaseWithJob(t)
 		if err := os.CopyFS(filepath.Join(dir, "gen-2"), os.DirFS(filepath.Join(dir, "gen-1"))); err != nil {
 			t.Fatal(err)
 		}
-		write(t, filepath.Join(dir, currentFile), "gen-2\n")
+		writeFile(t, filepath.Join(dir, currentFile), "gen-2\n")
 		b := setup(t, Config{Dir: dir})
 		b.job(1)
 		if _, err := os.Stat(filepath.Join(dir, "gen-1")); !errors.Is(err, os.ErrNotExist) {
@@ -334,7 +334,7 @@ func TestInstallInterrupted(t *testing.T) {
 func TestCopyWhileWriting(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{FlushEvery: 1})
-	b.mark(1)
+	b.markSnapshot(1)
 	b.index = 1
 	stop := make(chan struct{})
 	done := make(chan struct{})
@@ -350,9 +350,9 @@ func TestCopyWhileWriting(t *testing.T) {
 		}
 	}()
 	for range testenv.Size(2, 5) { // each copy is larger than the last
-		path := b.copy()
+		path := b.copyDatabase()
 		f := setup(t, Config{})
-		if _, err := f.m.Install(t.Context(), path, Marker{}); err != nil {
+		if _, err := f.m.Install(t.Context(), path, SnapshotMarker{}); err != nil {
 			t.Fatal(err)
 		}
 		applied, _ := f.m.Applied()
@@ -380,7 +380,7 @@ func TestCopyWhileWriting(t *testing.T) {
 func TestClose(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
-	b.do(submission(nil))
+	b.mustApply(submission(nil))
 	m := b.m
 	b.close()
 	if err := m.Close(); err != nil {
@@ -404,7 +404,7 @@ func TestClose(t *testing.T) {
 	if err := m.Flush(t.Context()); !errors.Is(err, job.ErrClosed) {
 		t.Errorf("flush: %v", err)
 	}
-	if _, err := m.Install(t.Context(), "x", Marker{}); !errors.Is(err, job.ErrClosed) {
+	if _, err := m.Install(t.Context(), "x", SnapshotMarker{}); !errors.Is(err, job.ErrClosed) {
 		t.Errorf("install: %v", err)
 	}
 	if _, err := m.CopyTo(t.Context(), filepath.Join(t.TempDir(), "x")); !errors.Is(err, job.ErrClosed) {
@@ -416,29 +416,29 @@ func TestClose(t *testing.T) {
 func TestInstallThatCannotBeOpenedChangesNothing(t *testing.T) {
 	t.Parallel()
 	leader := setup(t, Config{})
-	leader.do(&command.SetAgent{Agent: job.Agent{ID: "a", Session: "s"}})
-	leader.do(submission(nil))
-	leader.mark(leader.index)
-	received := leader.copy()
-	turnBit(t, received, "agents")
+	leader.mustApply(&command.SetAgent{Agent: job.Agent{ID: "a", Session: "s"}})
+	leader.mustApply(submission(nil))
+	leader.markSnapshot(leader.index)
+	received := leader.copyDatabase()
+	flipBit(t, received, "agents")
 
 	b := setup(t, Config{})
-	first := b.do(submission(nil)).Job
-	want := b.rows()
-	if _, err := b.m.Install(t.Context(), received, Marker{}); !Lost(err) {
+	first := b.mustApply(submission(nil)).Job
+	want := b.logicalRows()
+	if _, err := b.m.Install(t.Context(), received, SnapshotMarker{}); !IsDatabaseLost(err) {
 		t.Fatalf("it says %v", err)
 	}
-	if got := b.rows(); !slices.Equal(got, want) {
+	if got := b.logicalRows(); !slices.Equal(got, want) {
 		t.Error("the rows are others")
 	}
-	if next := b.do(submission(nil)).Job; next != first+1 {
+	if next := b.mustApply(submission(nil)).Job; next != first+1 {
 		t.Errorf("the next job is %d", next)
 	}
 	b.reopen()
 	if b.job(first).State != job.Pending {
 		t.Error("the job is not there")
 	}
-	if left, err := filepath.Glob(filepath.Join(b.cfg.Dir, genPrefix+"*")); err != nil || len(left) != 1 {
+	if left, err := filepath.Glob(filepath.Join(b.cfg.Dir, generationPrefix+"*")); err != nil || len(left) != 1 {
 		t.Errorf("there are %q, %v", left, err)
 	}
 }

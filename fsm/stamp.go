@@ -28,20 +28,20 @@ import (
 // stampSize is the length of a stamp: an id of 16 bytes, and the count.
 const stampSize = 24
 
-type stamp [stampSize]byte
+type fileStamp [stampSize]byte
 
 // newStamp is for a file that has no log beside it.
-func newStamp() (s stamp) {
+func newStamp() (s fileStamp) {
 	_, _ = rand.Read(s[:16]) // never fails
 	return s
 }
 
-func (s stamp) count() uint64 { return binary.BigEndian.Uint64(s[16:]) }
+func (s fileStamp) count() uint64 { return binary.BigEndian.Uint64(s[16:]) }
 
-func (s stamp) sameFile(t stamp) bool { return bytes.Equal(s[:16], t[:16]) }
+func (s fileStamp) sameFile(t fileStamp) bool { return bytes.Equal(s[:16], t[:16]) }
 
 // next is the stamp for the next transaction.
-func (s stamp) next() stamp {
+func (s fileStamp) next() fileStamp {
 	binary.BigEndian.PutUint64(s[16:], s.count()+1)
 	return s
 }
@@ -61,63 +61,63 @@ func (s *store) readStamp(ctx context.Context) error {
 		return err
 	}
 	if len(b) != stampSize {
-		return errInPlace(s.path)
+		return errBackupAsDatabase(s.path)
 	}
-	s.stamp = stamp(b)
+	s.stamp = fileStamp(b)
 	return nil
 }
 
-// errInPlace is for a backup that lies where the database of a node should.
-func errInPlace(path string) error {
+// errBackupAsDatabase is for a backup that lies where the database of a node should.
+func errBackupAsDatabase(path string) error {
 	return job.Errorf(job.Unavailable, "database_damaged",
 		"%s is a backup, not the database of a node; move it out of the data directory, then put the original file back if you have it; otherwise, %s", path, remedy.LostDatabase)
 }
 
-// restamp makes a file that nobody has open one of its own.
-func restamp(ctx context.Context, path string) error {
+// assignNewStamp makes a file that nobody has open one of its own.
+func assignNewStamp(ctx context.Context, path string) error {
 	s := newStamp()
-	return rewrite(ctx, path, sqlStamp, s[:])
+	return execOnFile(ctx, path, sqlStamp, s[:])
 }
 
-// checkLog refuses a database whose write-ahead log belongs to another one. Nobody
+// checkWALMatches refuses a database whose write-ahead log belongs to another one. Nobody
 // has it open.
-func checkLog(path string) error {
-	first, last, ok, err := logStamps(path + "-wal")
+func checkWALMatches(path string) error {
+	first, last, ok, err := readWALStamps(path + "-wal")
 	switch {
 	case err != nil:
-		return explainLog(path, err)
-	case !ok, first.count() == 0 && first != stamp{}:
+		return errUnreadableWAL(path, err)
+	case !ok, first.count() == 0 && first != fileStamp{}:
 		return nil // there is nothing in it; or all of the database is
 	}
-	have, err := fileStamp(path)
+	have, err := readFileStamp(path)
 	if err != nil {
-		return explainLog(path, err)
+		return errUnreadableWAL(path, err)
 	}
-	if first == (stamp{}) || !have.sameFile(first) || !have.sameFile(last) || have.count()+1 < first.count() || have.count() > last.count() {
+	if first == (fileStamp{}) || !have.sameFile(first) || !have.sameFile(last) || have.count()+1 < first.count() || have.count() > last.count() {
 		return job.Errorf(job.Unavailable, "database_damaged",
 			"the write-ahead log %s-wal belongs to another database than %s; one of the two was replaced: put the original back if you have it; otherwise, %s", path, path, remedy.LostDatabase)
 	}
 	return nil
 }
 
-func explainLog(path string, err error) error {
+func errUnreadableWAL(path string, err error) error {
 	return job.Errorf(job.Unavailable, "database_unreadable",
-		"the database %s and its write-ahead log cannot be read (%s); check the disk, and make the data folder readable for the user that runs this node", path, pathReason(err))
+		"the database %s and its write-ahead log cannot be read (%s); check the disk, and make the data folder readable for the user that runs this node", path, pathErrorReason(err))
 }
 
-// fileStamp is the stamp in the file itself, without its log; zero when it has none.
-func fileStamp(path string) (stamp, error) {
+// readFileStamp is the stamp in the file itself, without its log; zero when it has none.
+func readFileStamp(path string) (fileStamp, error) {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return stamp{}, nil
+		return fileStamp{}, nil
 	}
 	if err != nil {
-		return stamp{}, err
+		return fileStamp{}, err
 	}
 	defer f.Close()
 	header := make([]byte, 18)
 	if _, err := f.ReadAt(header, 0); err != nil {
-		return stamp{}, notEOF(err)
+		return fileStamp{}, ignoreEOF(err)
 	}
 	size := int64(binary.BigEndian.Uint16(header[16:]))
 	if size == 1 {
@@ -126,28 +126,28 @@ func fileStamp(path string) (stamp, error) {
 	page := make([]byte, size)
 	for n := int64(firstMetaPage); n <= lastMetaPage; n++ {
 		if _, err := f.ReadAt(page, (n-1)*size); err != nil {
-			return stamp{}, notEOF(err)
+			return fileStamp{}, ignoreEOF(err)
 		}
-		if s := pageStamp(page); s != (stamp{}) {
+		if s := pageStamp(page); s != (fileStamp{}) {
 			return s, nil
 		}
 	}
-	return stamp{}, nil
+	return fileStamp{}, nil
 }
 
-// notEOF makes no error of a file that is too short.
-func notEOF(err error) error {
+// ignoreEOF makes no error of a file that is too short.
+func ignoreEOF(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return nil
 	}
 	return err
 }
 
-// logStamps are what the first and the last transaction in a write-ahead log have
+// readWALStamps are what the first and the last transaction in a write-ahead log have
 // stamped, zero when that is nothing. It returns false when there is no whole
 // transaction, so that SQLite passes over the log. The format is in
 // https://www.sqlite.org/fileformat2.html#walformat.
-func logStamps(path string) (first, last stamp, ok bool, err error) {
+func readWALStamps(path string) (first, last fileStamp, ok bool, err error) {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return first, last, false, nil
@@ -159,26 +159,26 @@ func logStamps(path string) (first, last stamp, ok bool, err error) {
 	r := bufio.NewReaderSize(f, 1<<20)
 	header := make([]byte, 32)
 	if _, err := io.ReadFull(r, header); err != nil {
-		return first, last, false, notEOF(err)
+		return first, last, false, ignoreEOF(err)
 	}
 	const magic = 0x377f0682 // or one more
 	word, size := binary.BigEndian.Uint32(header), binary.BigEndian.Uint32(header[8:])
-	sum := checksum{order: binary.LittleEndian}
+	sum := walChecksum{order: binary.LittleEndian}
 	if word&1 == 1 {
 		sum.order = binary.BigEndian
 	}
-	if sum.add(header[:24]); word&^1 != magic || size < 512 || size > 1<<16 || !sum.is(header[24:]) {
+	if sum.add(header[:24]); word&^1 != magic || size < 512 || size > 1<<16 || !sum.matches(header[24:]) {
 		return first, last, false, nil
 	}
 	frame := make([]byte, 24+size)
-	var now stamp
+	var now fileStamp
 	for {
 		if _, err := io.ReadFull(r, frame); err != nil {
-			return first, last, ok, notEOF(err)
+			return first, last, ok, ignoreEOF(err)
 		}
 		sum.add(frame[:8])
 		sum.add(frame[24:])
-		if !bytes.Equal(frame[8:16], header[16:24]) || !sum.is(frame[16:]) {
+		if !bytes.Equal(frame[8:16], header[16:24]) || !sum.matches(frame[16:]) {
 			return first, last, ok, nil
 		}
 		if n := binary.BigEndian.Uint32(frame); n >= firstMetaPage && n <= lastMetaPage {
@@ -194,26 +194,26 @@ func logStamps(path string) (first, last stamp, ok bool, err error) {
 	}
 }
 
-// checksum is that of write-ahead logs.
-type checksum struct {
+// walChecksum is that of write-ahead logs.
+type walChecksum struct {
 	order  binary.ByteOrder
 	s0, s1 uint32
 }
 
-func (c *checksum) add(b []byte) {
+func (c *walChecksum) add(b []byte) {
 	for p := range slices.Chunk(b, 8) {
 		c.s0 += c.order.Uint32(p) + c.s1
 		c.s1 += c.order.Uint32(p[4:]) + c.s0
 	}
 }
 
-func (c *checksum) is(b []byte) bool {
+func (c *walChecksum) matches(b []byte) bool {
 	return c.s0 == binary.BigEndian.Uint32(b) && c.s1 == binary.BigEndian.Uint32(b[4:])
 }
 
 // pageStamp reads the stamp from the page of meta: a leaf with one row, whose first
 // value in the record is the stamp. It is zero when the page is another one.
-func pageStamp(page []byte) (s stamp) {
+func pageStamp(page []byte) (s fileStamp) {
 	const leaf, blob = 0x0d, 12 + 2*stampSize
 	if page[0] != leaf || binary.BigEndian.Uint16(page[3:]) != 1 {
 		return s
@@ -228,5 +228,5 @@ func pageStamp(page []byte) (s stamp) {
 	if len(cell) < 3 || cell[0] >= 0x80 || cell[1] != 0 || cell[2] != blob || len(cell) < int(cell[0])+stampSize {
 		return s
 	}
-	return stamp(cell[cell[0]:][:stampSize])
+	return fileStamp(cell[cell[0]:][:stampSize])
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// killed is a folder as it is when the process is killed now, with everything flushed.
-func (b *bundle) killed() (dir string) {
+// crashImage is a folder as it is when the process is killed now, with everything flushed.
+func (b *harness) crashImage() (dir string) {
 	b.t.Helper()
 	b.flush()
 	dir = b.t.TempDir()
@@ -24,11 +24,11 @@ func (b *bundle) killed() (dir string) {
 }
 
 // path is the database of b in a copy of its folder.
-func (b *bundle) path(dir string) string {
+func (b *harness) path(dir string) string {
 	return filepath.Join(dir, b.m.dir.name(), databaseFile)
 }
 
-func content(t *testing.T, path string) string {
+func fileContent(t *testing.T, path string) string {
 	t.Helper()
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -43,32 +43,32 @@ func TestSwappedDatabase(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{Dir: t.TempDir()})
 	for range 60 {
-		b.do(submission(nil))
+		b.mustApply(submission(nil))
 	}
-	b.mark(60)
-	received := b.copy()
-	early := b.killed()
+	b.markSnapshot(60)
+	received := b.copyDatabase()
+	early := b.crashImage()
 	b.close()
-	older := content(t, statePath(b.cfg.Dir))
+	older := fileContent(t, statePath(b.cfg.Dir))
 	// In place, so that the pages look alike.
 	b.open()
 	for id := job.ID(1); id <= 30; id++ {
-		b.do(&command.Cancel{Job: id})
+		b.mustApply(&command.Cancel{Job: id})
 	}
 	b.reopen()
-	fits := content(t, statePath(b.cfg.Dir))
-	b.do(&command.SetQueue{Queue: "q", Paused: true})
+	fits := fileContent(t, statePath(b.cfg.Dir))
+	b.mustApply(&command.SetQueue{Queue: "q", Paused: true})
 	want := b.verify()
 	index := b.index
-	dir := b.killed()
-	log := content(t, statePath(dir)+"-wal")
-	copied := content(t, b.copy())
+	dir := b.crashImage()
+	log := fileContent(t, statePath(dir)+"-wal")
+	copied := fileContent(t, b.copyDatabase())
 	backup := filepath.Join(t.TempDir(), "backup.db")
 	if _, err := b.m.Backup(t.Context(), backup, b.now.Time(), "test"); err != nil {
 		t.Fatal(err)
 	}
 	other := setup(t, Config{})
-	if _, err := other.m.Install(t.Context(), received, Marker{}); err != nil {
+	if _, err := other.m.Install(t.Context(), received, SnapshotMarker{}); err != nil {
 		t.Fatal(err)
 	}
 	other.replay(b.log[60:])
@@ -80,15 +80,15 @@ func TestSwappedDatabase(t *testing.T) {
 		file, log string
 		refused   bool
 	}{
-		{name: "nothing was swapped", file: content(t, statePath(dir)), log: log},
+		{name: "nothing was swapped", file: fileContent(t, statePath(dir)), log: log},
 		{name: "the file from when its log began", file: fits, log: log},
 		{name: "an older copy of itself", file: older, log: log, refused: true},
 		{name: "an older copy without a log", file: older},
-		{name: "a copy from another node", file: content(t, filepath.Join(other.cfg.Dir, "gen-2", databaseFile)), log: log, refused: true},
-		{name: "a backup", file: content(t, backup), log: log, refused: true},
-		{name: "a backup without a log", file: content(t, backup), refused: true},
-		{name: "an older log of itself", file: copied, log: content(t, statePath(early)+"-wal")},
-		{name: "a log of another database", file: copied, log: logOfAnother(t), refused: true},
+		{name: "a copy from another node", file: fileContent(t, filepath.Join(other.cfg.Dir, "gen-2", databaseFile)), log: log, refused: true},
+		{name: "a backup", file: fileContent(t, backup), log: log, refused: true},
+		{name: "a backup without a log", file: fileContent(t, backup), refused: true},
+		{name: "an older log of itself", file: copied, log: fileContent(t, statePath(early)+"-wal")},
+		{name: "a log of another database", file: copied, log: foreignWAL(t), refused: true},
 		{name: "another file", file: "x", log: log, refused: true},
 		{name: "a log that is none", file: copied, log: "garbage, longer than the header of a write-ahead log is"},
 		{name: "a log with a damaged first page", file: copied, log: log[:100] + "damaged" + log[107:]},
@@ -98,12 +98,12 @@ func TestSwappedDatabase(t *testing.T) {
 			if err := os.CopyFS(dir, os.DirFS(early)); err != nil { // with an old -shm
 				t.Fatal(err)
 			}
-			write(t, statePath(dir), tt.file)
-			write(t, statePath(dir)+"-wal", tt.log)
+			writeFile(t, statePath(dir), tt.file)
+			writeFile(t, statePath(dir)+"-wal", tt.log)
 			if tt.refused {
 				_, err := Open(t.Context(), Config{Dir: dir})
 				wantCode(t, err, "database_damaged")
-				if got := content(t, statePath(dir)); got != tt.file && tt.log != "" {
+				if got := fileContent(t, statePath(dir)); got != tt.file && tt.log != "" {
 					t.Error("the file was changed")
 				}
 				return
@@ -128,29 +128,29 @@ func TestSwappedDatabase(t *testing.T) {
 	}
 }
 
-// logOfAnother is the write-ahead log of a database that is not new.
-func logOfAnother(t *testing.T) string {
+// foreignWAL is the write-ahead log of a database that is not new.
+func foreignWAL(t *testing.T) string {
 	t.Helper()
 	b := setup(t, Config{})
-	b.do(submission(nil))
+	b.mustApply(submission(nil))
 	b.reopen()
-	b.do(submission(nil))
-	return content(t, statePath(b.killed())+"-wal")
+	b.mustApply(submission(nil))
+	return fileContent(t, statePath(b.crashImage())+"-wal")
 }
 
-// TestGenerationsAreApart looks for the write-ahead log of one generation in the next
+// TestGenerationsHaveDistinctStamps looks for the write-ahead log of one generation in the next
 // one, also after a kill between the steps of changing over.
-func TestGenerationsAreApart(t *testing.T) {
+func TestGenerationsHaveDistinctStamps(t *testing.T) {
 	t.Parallel()
 	source := setup(t, Config{})
 	for range 20 {
-		source.do(submission(nil))
+		source.mustApply(submission(nil))
 	}
-	source.mark(20)
-	fresh := func(t *testing.T) (b *bundle, received string) {
+	source.markSnapshot(20)
+	fresh := func(t *testing.T) (b *harness, received string) {
 		b = setup(t, Config{Dir: t.TempDir()})
 		b.replay(source.log[:10])
-		return b, source.copy()
+		return b, source.copyDatabase()
 	}
 	whole := func(t *testing.T, dir string, jobs uint64) {
 		t.Helper()
@@ -165,11 +165,11 @@ func TestGenerationsAreApart(t *testing.T) {
 	}
 	t.Run("an install that was killed before its commit", func(t *testing.T) {
 		b, received := fresh(t)
-		dir := b.killed()
-		if _, err := (generations{folder: dir, number: 1}).adopt(received); err != nil {
+		dir := b.crashImage()
+		if _, err := (generation{dir: dir, number: 1}).adopt(received); err != nil {
 			t.Fatal(err)
 		}
-		write(t, filepath.Join(dir, "gen-2", databaseFile+"-wal"), content(t, statePath(dir)+"-wal"))
+		writeFile(t, filepath.Join(dir, "gen-2", databaseFile+"-wal"), fileContent(t, statePath(dir)+"-wal"))
 		whole(t, dir, 10)
 		if _, err := os.Stat(filepath.Join(dir, "gen-2")); err == nil {
 			t.Error("the other generation is still there")
@@ -177,20 +177,20 @@ func TestGenerationsAreApart(t *testing.T) {
 	})
 	t.Run("an install after one that was killed", func(t *testing.T) {
 		b, received := fresh(t)
-		log := content(t, statePath(b.killed())+"-wal")
+		log := fileContent(t, statePath(b.crashImage())+"-wal")
 		if err := os.Mkdir(filepath.Join(b.cfg.Dir, "gen-2"), 0o700); err != nil {
 			t.Fatal(err)
 		}
-		write(t, filepath.Join(b.cfg.Dir, "gen-2", databaseFile+"-wal"), log)
-		if _, err := b.m.Install(t.Context(), received, Marker{}); err != nil {
+		writeFile(t, filepath.Join(b.cfg.Dir, "gen-2", databaseFile+"-wal"), log)
+		if _, err := b.m.Install(t.Context(), received, SnapshotMarker{}); err != nil {
 			t.Fatal(err)
 		}
-		whole(t, b.killed(), 20)
+		whole(t, b.crashImage(), 20)
 	})
 	t.Run("an install that was killed after its commit", func(t *testing.T) {
 		b, received := fresh(t)
-		dir := b.killed()
-		next, err := (generations{folder: dir, number: 1}).adopt(received)
+		dir := b.crashImage()
+		next, err := (generation{dir: dir, number: 1}).adopt(received)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -201,13 +201,13 @@ func TestGenerationsAreApart(t *testing.T) {
 	})
 	t.Run("a received file beside a log", func(t *testing.T) {
 		b, received := fresh(t)
-		write(t, received+"-wal", logOfAnother(t))
-		_, err := b.m.Install(t.Context(), received, Marker{})
+		writeFile(t, received+"-wal", foreignWAL(t))
+		_, err := b.m.Install(t.Context(), received, SnapshotMarker{})
 		wantCode(t, err, "database_damaged")
 	})
 	t.Run("quarantined with its log", func(t *testing.T) {
 		b, _ := fresh(t)
-		dir := b.killed()
+		dir := b.crashImage()
 		quarantined, err := Quarantine(dir)
 		if err != nil {
 			t.Fatal(err)
@@ -222,6 +222,6 @@ func TestGenerationsAreApart(t *testing.T) {
 			t.Fatal(err)
 		}
 		b.replay(source.log[:5])
-		whole(t, b.killed(), 5)
+		whole(t, b.crashImage(), 5)
 	})
 }

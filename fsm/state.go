@@ -8,8 +8,8 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 )
 
-// Marker says which point of the log the database stands for as a snapshot.
-type Marker struct {
+// SnapshotMarker says which point of the log the database stands for as a snapshot.
+type SnapshotMarker struct {
 	// Index and Term are those of the last log entry that the snapshot covers. The
 	// rows may be newer than that, never older.
 	Index, Term uint64
@@ -25,98 +25,98 @@ type state struct {
 	index, term uint64   // applied
 	lastTime    job.Time // of the newest applied entry
 	lastID      job.ID
-	lastChunk   int64
+	lastChunkID int64
 	clusterID   string
-	trimmed     uint64 // the feed no longer has entries up to this one
+	feedTrimmed uint64 // the feed no longer has entries up to this one
 	digest      Digest // of the results of all applied entries
-	versions
+	schemaVersions
 
-	conf configuration
+	raftConfig raftConfiguration
 
-	// rows are all kinds, in the order of the table (kinds.go); the fields below are the
+	// tables are all kinds, in the order of the table (kinds.go); the fields below are the
 	// single ones.
-	rows []rowKind
+	tables []stateTable
 
-	jobs        *jobRows
-	keys        *rowcache.Table[job.Key, keyRow]
-	heads       *rowcache.Table[attemptKey, logHead]
-	chunks      *rowcache.Table[int64, job.LogChunk]
-	queues      *queueTable
-	agents      rowcache.SortedTable[job.Key, job.Agent]
-	schedules   rowcache.SortedTable[job.Key, job.Schedule]
-	ticks       *rowcache.Table[tickKey, job.Tick] // only what is not flushed yet
-	namespaces  *rowcache.Table[job.Key, job.Namespace]
-	limits      *rowcache.Table[job.Key, job.Limit]
-	twins       *rowcache.Table[job.Key, job.Twin]
-	workflows   *rowcache.Table[job.Key, job.Workflow]
-	definitions *rowcache.Table[job.Key, job.WorkflowVersion]
-	runs        *rowcache.Table[job.ID, job.Run]
-	items       *itemRows
-	pausedKeys  *job.PausedKeys // of limits; nil until apply asks, after each change of them
-	rates       *rowcache.Table[job.Key, rateRow]
-	sticky      *rowcache.Table[job.Key, stickyRow]
-	types       *rowcache.Table[job.Key, job.Type]
-	settings    *rowcache.Table[job.Key, job.SettingsRow]
-	operations  *rowcache.Table[job.Key, job.Operation]
-	typeCounts  *typeTable
-	errors      *errorGroupRows
-	inForce     *job.Settings // of the newest version of settings
-	batches     *batchRows
+	jobs             *jobTable
+	keys             *rowcache.Table[job.Key, keyRow]
+	logHeads         *rowcache.Table[attemptKey, logHead]
+	logChunks        *rowcache.Table[int64, job.LogChunk]
+	queues           *queueTable
+	agents           rowcache.SortedTable[job.Key, job.Agent]
+	schedules        rowcache.SortedTable[job.Key, job.Schedule]
+	ticks            *rowcache.Table[tickKey, job.Tick] // only what is not flushed yet
+	namespaces       *rowcache.Table[job.Key, job.Namespace]
+	limits           *rowcache.Table[job.Key, job.Limit]
+	twins            *rowcache.Table[job.Key, job.Twin]
+	workflows        *rowcache.Table[job.Key, job.Workflow]
+	workflowVersions *rowcache.Table[job.Key, job.WorkflowVersion]
+	runs             *rowcache.Table[job.ID, job.Run]
+	runItems         *runItemTable
+	pausedKeys       *job.PausedKeys // of limits; nil until apply asks, after each change of them
+	rates            *rowcache.Table[job.Key, rateRow]
+	sticky           *rowcache.Table[job.Key, stickyRow]
+	types            *rowcache.Table[job.Key, job.Type]
+	settings         *rowcache.Table[job.Key, job.SettingsRow]
+	operations       *rowcache.Table[job.Key, job.Operation]
+	typeCounts       *typeCountTable
+	errorGroups      *errorGroupTable
+	activeSettings   *job.Settings // of the newest version of settings
+	batches          *batchTable
 
-	requests *requestLog
-	feed     []*batch // not taken by a flush yet
-	feedSize int      // of those, in memory
+	requests           *requestLog
+	unflushedFeed      []*feedEntry // not taken by a flush yet
+	unflushedFeedBytes int          // of those, in memory
 }
 
-// versions are those of the schema.
-type versions struct {
-	schema  int // in force
-	migrate int // to which the next flush migrates, 0 for none
-	newest  int // that this program knows
+// schemaVersions are those of the schema.
+type schemaVersions struct {
+	schema           int // in force
+	pendingMigration int // to which the next flush migrates, 0 for none
+	newestSchema     int // that this program knows
 }
 
-// configuration is that of Raft, who the members are, and the entry that it came with.
-type configuration struct {
+// raftConfiguration is that of Raft, who the members are, and the entry that it came with.
+type raftConfiguration struct {
 	index uint64
 	data  []byte
 }
 
 // newState makes an empty state that loads rows by id with the given functions.
-func newState(cfg *Config, load loaders) *state {
+func newState(cfg *Config, load rowLoaders) *state {
 	s := &state{
-		versions: versions{newest: newest(cfg.migrations)},
-		inForce:  (*job.SettingsRow)(nil).Settings(),
-		requests: newRequestLog(cfg.requestBytes, load.request),
+		schemaVersions: schemaVersions{newestSchema: newestVersion(cfg.migrations)},
+		activeSettings: (*job.SettingsRow)(nil).Settings(),
+		requests:       newRequestLog(cfg.requestBytes, load.request),
 	}
 	seed := maphash.MakeSeed() // it never shows in a row
-	m := &memory{cfg: cfg, load: load, spread: func(k job.Key) uint32 { return uint32(maphash.String(seed, string(k))) }}
-	for i := range kinds {
-		s.rows = append(s.rows, kinds[i].begin(s, &kinds[i], m))
+	m := &tableEnv{cfg: cfg, load: load, hashKey: func(k job.Key) uint32 { return uint32(maphash.String(seed, string(k))) }}
+	for i := range tableSpecs {
+		s.tables = append(s.tables, tableSpecs[i].newTable(s, &tableSpecs[i], m))
 	}
 	return s
 }
 
-// weight is what is not flushed yet: how many jobs, and how many bytes of all.
-func (s *state) weight() (jobs, bytes int) {
-	bytes = s.feedSize
-	for _, k := range s.rows {
-		bytes += k.unflushed()
+// dirtyTotals is what is not flushed yet: how many jobs, and how many bytes of all.
+func (s *state) dirtyTotals() (jobs, bytes int) {
+	bytes = s.unflushedFeedBytes
+	for _, k := range s.tables {
+		bytes += k.dirtyBytes()
 	}
 	jobs, _ = s.jobs.Stats.Dirty()
 	return jobs, bytes
 }
 
-// move keeps the counters: a job was old and is next; either may be nil.
-func (s *state) move(old, next *job.Job) {
+// updateQueueCounts keeps the counters: a job was old and is next; either may be nil.
+func (s *state) updateQueueCounts(old, next *job.Job) {
 	if old != nil {
-		q := s.queues.of(old.QueueKey())
+		q := s.queues.edit(old.QueueKey())
 		q.counts[old.State].Add(-1)
 		if next == nil && q.removed.Load() {
-			s.queues.drop(q)
+			s.queues.dropIfEmpty(q)
 		}
 	}
 	if next != nil {
-		q := s.queues.of(next.QueueKey())
+		q := s.queues.edit(next.QueueKey())
 		q.counts[next.State].Add(1)
 		if q.removed.Load() {
 			q.removed.Store(false)
@@ -124,9 +124,9 @@ func (s *state) move(old, next *job.Job) {
 	}
 }
 
-// trail appends a log index. Versions of a row share the array behind it: each
+// appendTrail appends a log index. Versions of a row share the array behind it: each
 // grows from the newest only, into room that older ones do not look at.
-func trail(t []uint64, index uint64) []uint64 {
+func appendTrail(t []uint64, index uint64) []uint64 {
 	if n := len(t); n > 0 && t[n-1] == index {
 		return t
 	}

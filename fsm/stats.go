@@ -26,8 +26,8 @@ type Stats struct {
 
 // Stats returns how the machine stands.
 func (m *Machine) Stats() Stats {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	s := Stats{
 		Applied:       m.applied.Load(),
 		Flushed:       m.flushed.Load(),
@@ -48,7 +48,7 @@ func (m *Machine) Stats() Stats {
 	}
 	m.state.agents.Each(func(job.Key, *job.Agent) { s.Agents++ })
 	m.applyMu.Lock()
-	s.DirtyJobs, s.DirtyBytes = m.state.weight()
+	s.DirtyJobs, s.DirtyBytes = m.state.dirtyTotals()
 	m.applyMu.Unlock()
 	return s
 }
@@ -56,8 +56,8 @@ func (m *Machine) Stats() Stats {
 // walBytes is what the write-ahead log of the database takes on disk; zero when there
 // is none.
 func (m *Machine) walBytes() int64 {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	info, err := os.Stat(m.dir.path() + "-wal")
 	if err != nil {
 		return 0
@@ -65,10 +65,10 @@ func (m *Machine) walBytes() int64 {
 	return info.Size()
 }
 
-// fileBytes is databaseBytes for those who don't hold the gate.
-func (m *Machine) fileBytes() int64 {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+// lockedDatabaseBytes is databaseBytes for those who don't hold the gate.
+func (m *Machine) lockedDatabaseBytes() int64 {
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	return m.databaseBytes()
 }
 
@@ -86,8 +86,8 @@ func (m *Machine) databaseBytes() int64 {
 	return n
 }
 
-func (m *Machine) cacheCounts() (hits, misses int64) {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+func (m *Machine) jobCacheLookups() (hits, misses int64) {
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	return m.state.jobs.Stats.Lookups()
 }

@@ -24,37 +24,37 @@ import (
 // store is one open database: a connection that writes, and pools that read.
 type store struct {
 	path    string
-	version int   // of the schema; changed by the flusher only, under the machine's gate
-	stamp   stamp // of the newest transaction; the flusher's
+	version int       // of the schema; changed by the flusher only, under the machine's gate
+	stamp   fileStamp // of the newest transaction; the flusher's
 
-	writer    *sql.DB
-	conn      *sql.Conn // the writer's only connection
-	raw       driver.Conn
-	stmts     statements
-	jobs      jobWriter
-	segments  segmentWriter
-	young     youngWriter
-	segmented atomic.Bool // there is the table
-	unpacked  foldCache
+	writer      *sql.DB
+	conn        *sql.Conn // the writer's only connection
+	raw         driver.Conn
+	stmts       statements
+	jobs        jobWriter
+	segments    segmentWriter
+	staging     stagingWriter
+	hasSegments atomic.Bool // there is the table
+	blockCache  blockCache
 
-	trimmed  uint64 // entries up to it are gone from feed; the flusher's
-	walPages int    // see paceCheckpoints; the flusher's
+	feedTrimmed uint64 // entries up to it are gone from feed; the flusher's
+	walPages    int    // see paceCheckpoints; the flusher's
 
-	keyed *sql.DB // by-id reads, also those of apply; never long
-	lists *sql.DB // everything else
-	get   lookups
+	lookupPool *sql.DB // by-id reads, also those of apply; never long
+	listPool   *sql.DB // everything else
+	lookups    lookupStatements
 }
 
 // The shape of the pools. Lists may take long; they must not keep apply from
 // reading a row.
 const (
-	keyedConns = 2
-	listConns  = 4
+	lookupConns = 2
+	listConns   = 4
 )
 
-// dsn is the address of a database file for the driver. PRAGMAs belong here: as
+// fileDSN is the address of a database file for the driver. PRAGMAs belong here: as
 // statements they would reach one pooled connection only.
-func dsn(path, mode string, pragmas ...string) (string, error) {
+func fileDSN(path, mode string, pragmas ...string) (string, error) {
 	abs, err := filepath.Abs(path)
 	if err != nil {
 		return "", err
@@ -80,20 +80,20 @@ func writerDSN(path string) (string, error) {
 	if info, err := os.Stat(path); err != nil || info.Size() == 0 {
 		pragmas = slices.Insert(pragmas, 1, "auto_vacuum(INCREMENTAL)")
 	}
-	return dsn(path, "rwc", pragmas...)
+	return fileDSN(path, "rwc", pragmas...)
 }
 
 func readerDSN(path string) (string, error) {
-	return dsn(path, "rw", busyTimeout, "cache_size(-2000)", "foreign_keys(0)", "query_only(1)", "temp_store(MEMORY)")
+	return fileDSN(path, "rw", busyTimeout, "cache_size(-2000)", "foreign_keys(0)", "query_only(1)", "temp_store(MEMORY)")
 }
 
 // openStore opens the database at path and makes one there when the file is
 // missing. It refuses what is damaged, foreign or newer.
 func openStore(ctx context.Context, path string, list []migration) (_ *store, err error) {
-	if err := probe(path); err != nil {
+	if err := checkOpenable(path); err != nil {
 		return nil, err
 	}
-	if err := checkLog(path); err != nil {
+	if err := checkWALMatches(path); err != nil {
 		return nil, err
 	}
 	s := &store{path: path}
@@ -115,32 +115,32 @@ func openStore(ctx context.Context, path string, list []migration) (_ *store, er
 	}
 	s.writer.SetMaxOpenConns(1)
 	if s.conn, err = s.writer.Conn(ctx); err != nil {
-		return nil, explain(path, err)
+		return nil, explainError(path, err)
 	}
 	if s.version, err = s.checkSchema(ctx, list); err != nil {
-		return nil, explain(path, err)
+		return nil, explainError(path, err)
 	}
-	s.upgraded()
+	s.publishSchemaVersion()
 	if err = s.checkPages(ctx); err != nil {
-		return nil, explain(path, err)
+		return nil, explainError(path, err)
 	}
 	if err = s.readStamp(ctx); err != nil {
-		return nil, explain(path, err)
+		return nil, explainError(path, err)
 	}
 	if err = s.conn.Raw(func(c any) error {
 		s.raw = c.(driver.Conn)
 		return s.stmts.prepare(ctx, s.raw, s.version)
 	}); err != nil {
-		return nil, explain(path, err)
+		return nil, explainError(path, err)
 	}
-	if s.keyed, err = openReaders(rdsn, keyedConns); err != nil {
+	if s.lookupPool, err = openReaders(rdsn, lookupConns); err != nil {
 		return nil, err
 	}
-	if s.lists, err = openReaders(rdsn, listConns); err != nil {
+	if s.listPool, err = openReaders(rdsn, listConns); err != nil {
 		return nil, err
 	}
-	if err = s.get.prepare(ctx, s.keyed); err != nil {
-		return nil, explain(path, err)
+	if err = s.lookups.prepare(ctx, s.lookupPool); err != nil {
+		return nil, explainError(path, err)
 	}
 	return s, nil
 }
@@ -155,22 +155,22 @@ func openReaders(rdsn string, n int) (*sql.DB, error) {
 	return db, nil
 }
 
-// probe finds out, before SQLite opens the file, whether it can be opened at all:
+// checkOpenable finds out, before SQLite opens the file, whether it can be opened at all:
 // SQLite says "out of memory" and the like for that.
-func probe(path string) error {
+func checkOpenable(path string) error {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
 		return job.Errorf(job.Unavailable, "database_unreadable",
-			"the database %s cannot be opened (%s); make the data folder readable and writable for the user that runs this node", path, pathReason(err))
+			"the database %s cannot be opened (%s); make the data folder readable and writable for the user that runs this node", path, pathErrorReason(err))
 	}
 	return f.Close()
 }
 
-// cannotOpen reports whether err is a failure to open a file, which says nothing about its contents.
-func cannotOpen(err error) bool {
+// isOpenError reports whether err is a failure to open a file, which says nothing about its contents.
+func isOpenError(err error) bool {
 	if e, ok := errors.AsType[*sqlite.Error](err); ok {
 		return e.Code()&0xff == sqlite3.SQLITE_CANTOPEN
 	}
@@ -178,7 +178,7 @@ func cannotOpen(err error) bool {
 	return ok && e.Op == "open"
 }
 
-func pathReason(err error) string {
+func pathErrorReason(err error) string {
 	if pe, ok := errors.AsType[*fs.PathError](err); ok {
 		return pe.Err.Error()
 	}
@@ -207,15 +207,15 @@ func (s *store) checkSchema(ctx context.Context, list []migration) (int, error) 
 		return 0, job.Errorf(job.Unavailable, "database_foreign",
 			"%s is a SQLite database of another program; put the original file back if you have it; otherwise, %s", s.path, remedy.LostDatabase)
 	}
-	if version > newest(list) {
-		return 0, errNewerSchema(version, newest(list))
+	if version > newestVersion(list) {
+		return 0, errNewerSchema(version, newestVersion(list))
 	}
-	detail, err := checkObjects(ctx, s.conn, list)
+	detail, err := checkSchemaObjects(ctx, s.conn, list)
 	switch {
 	case err != nil || detail == "":
 		return version, err
 	case isBackup(ctx, s.path):
-		return 0, errInPlace(s.path)
+		return 0, errBackupAsDatabase(s.path)
 	}
 	return 0, errDamaged(s.path, detail)
 }
@@ -254,11 +254,11 @@ func (s *store) transaction(ctx context.Context, f func() error) error {
 	return err
 }
 
-// settle fsyncs what the process before this one may have left to the system: a
+// syncWAL fsyncs what the process before this one may have left to the system: a
 // commit with synchronous=FULL syncs the write-ahead log as a whole.
-func (s *store) settle(ctx context.Context) error {
+func (s *store) syncWAL(ctx context.Context) error {
 	if _, err := s.conn.ExecContext(ctx, "PRAGMA synchronous = FULL"); err != nil {
-		return explain(s.path, err)
+		return explainError(s.path, err)
 	}
 	next := s.stamp.next()
 	err := s.transaction(ctx, func() error {
@@ -266,29 +266,29 @@ func (s *store) settle(ctx context.Context) error {
 		return err
 	})
 	if err != nil {
-		return explain(s.path, err)
+		return explainError(s.path, err)
 	}
 	s.stamp = next
 	_, err = s.conn.ExecContext(ctx, "PRAGMA synchronous = NORMAL")
 	return err
 }
 
-// cheapCheck is up to which size a database is checked page by page when it is
+// maxCheckOnOpenBytes is up to which size a database is checked page by page when it is
 // opened. Beyond it the check would delay the start by more than it is worth.
-const cheapCheck = 16 << 20
+const maxCheckOnOpenBytes = 16 << 20
 
 func (s *store) checkPages(ctx context.Context) error {
 	info, err := os.Stat(s.path)
-	if err != nil || info.Size() > cheapCheck {
+	if err != nil || info.Size() > maxCheckOnOpenBytes {
 		return err
 	}
-	return wholeCheck(ctx, s.conn, s.path)
+	return integrityCheck(ctx, s.conn, s.path)
 }
 
-// wholeCheck reads every page of a database, and compares its indexes with the rows: a job
+// integrityCheck reads every page of a database, and compares its indexes with the rows: a job
 // that an index lacks would never be found by it. So one turned bit is noticed where no
 // document has it.
-func wholeCheck(ctx context.Context, c queryer, path string) error {
+func integrityCheck(ctx context.Context, c queryer, path string) error {
 	var answer string
 	if err := c.QueryRowContext(ctx, "PRAGMA integrity_check(1)").Scan(&answer); err != nil {
 		return err
@@ -306,8 +306,8 @@ func (s *store) close() {
 		}
 		_ = s.conn.Close()
 	}
-	s.get.close()
-	for _, db := range []*sql.DB{s.keyed, s.lists, s.writer} {
+	s.lookups.close()
+	for _, db := range []*sql.DB{s.lookupPool, s.listPool, s.writer} {
 		if db != nil {
 			_ = db.Close()
 		}
@@ -319,10 +319,10 @@ func errDamaged(path, detail string) error {
 		"the database %s is damaged (%s); %s", path, strings.Join(strings.Fields(detail), " "), remedy.LostDatabase)
 }
 
-// explain turns what SQLite says into a sentence with a remedy. Other errors stay
+// explainError turns what SQLite says into a sentence with a remedy. Other errors stay
 // as they are.
-func explain(path string, err error) error {
-	if errors.Is(err, errSeal) || errors.Is(err, errSegment) {
+func explainError(path string, err error) error {
+	if errors.Is(err, errBadChecksum) || errors.Is(err, errDamagedSegment) {
 		return errDamaged(path, err.Error())
 	}
 	e, ok := errors.AsType[*sqlite.Error](err)
@@ -336,7 +336,7 @@ func explain(path string, err error) error {
 	case sqlite3.SQLITE_IOERR:
 		// With its own files SQLite says so when there is no room for the shared
 		// memory of the write-ahead log.
-		if diskFull(path) {
+		if isDiskFull(path) {
 			return fmt.Errorf("%w (%s)", errDiskFull(path), text)
 		}
 		return fmt.Errorf("%w (%s)", job.Errorf(job.Unavailable, "disk_error",

@@ -13,12 +13,12 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// someDatabase is a data folder with a job in it.
-func someDatabase(t *testing.T) (dir string) {
+// databaseWithJob is a data folder with a job in it.
+func databaseWithJob(t *testing.T) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
 	b := setup(t, Config{Dir: dir})
-	b.do(submission(nil))
+	b.mustApply(submission(nil))
 	b.close()
 	return dir
 }
@@ -38,7 +38,7 @@ func execFile(t *testing.T, path, query string) {
 
 func statePath(dir string) string { return filepath.Join(dir, "gen-1", databaseFile) }
 
-func TestOpenRefuses(t *testing.T) {
+func TestOpenRejectsBadDatabases(t *testing.T) {
 	t.Parallel()
 	tests := []struct {
 		name   string
@@ -46,7 +46,7 @@ func TestOpenRefuses(t *testing.T) {
 		code   string
 	}{
 		{"a file that is no database", func(t *testing.T, dir string) {
-			write(t, statePath(dir), strings.Repeat("this is not a database\n", 1000))
+			writeFile(t, statePath(dir), strings.Repeat("this is not a database\n", 1000))
 		}, "database_damaged"},
 		{"a database whose pages are damaged", func(t *testing.T, dir string) {
 			b, err := os.ReadFile(statePath(dir))
@@ -56,7 +56,7 @@ func TestOpenRefuses(t *testing.T) {
 			for i := 4096; i < len(b); i++ {
 				b[i] ^= 0x5a
 			}
-			write(t, statePath(dir), string(b))
+			writeFile(t, statePath(dir), string(b))
 		}, "database_damaged"},
 		{"a database that was cut short", func(t *testing.T, dir string) {
 			if err := os.Truncate(statePath(dir), 8192); err != nil {
@@ -94,10 +94,10 @@ func TestOpenRefuses(t *testing.T) {
 			}
 		}, "current_missing"},
 		{"a CURRENT with something else in it", func(t *testing.T, dir string) {
-			write(t, filepath.Join(dir, currentFile), "../../etc")
+			writeFile(t, filepath.Join(dir, currentFile), "../../etc")
 		}, "current_damaged"},
 		{"an empty CURRENT", func(t *testing.T, dir string) {
-			write(t, filepath.Join(dir, currentFile), "")
+			writeFile(t, filepath.Join(dir, currentFile), "")
 		}, "current_damaged"},
 		{"a folder in the place of the database", func(t *testing.T, dir string) {
 			if err := errors.Join(os.Remove(statePath(dir)), os.Mkdir(statePath(dir), 0o700)); err != nil {
@@ -108,12 +108,12 @@ func TestOpenRefuses(t *testing.T) {
 			if err := os.RemoveAll(dir); err != nil {
 				t.Fatal(err)
 			}
-			write(t, dir, "")
+			writeFile(t, dir, "")
 		}, "data_unreadable"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			dir := someDatabase(t)
+			dir := databaseWithJob(t)
 			tt.damage(t, dir)
 			m, err := Open(t.Context(), Config{Dir: dir})
 			if err == nil {
@@ -128,7 +128,7 @@ func TestOpenRefuses(t *testing.T) {
 	}
 }
 
-func write(t *testing.T, path, content string) {
+func writeFile(t *testing.T, path, content string) {
 	t.Helper()
 	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
 		t.Fatal(err)
@@ -137,7 +137,7 @@ func write(t *testing.T, path, content string) {
 
 func TestOpenUnreadable(t *testing.T) {
 	t.Parallel()
-	dir := someDatabase(t)
+	dir := databaseWithJob(t)
 	path := statePath(dir)
 	if err := os.Chmod(path, 0o400); err != nil {
 		t.Fatal(err)
@@ -177,8 +177,8 @@ func TestFullDisk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := &bundle{t: t, m: m, now: 1}
-	b.do(submission(nil))
+	b := &harness{t: t, m: m, now: 1}
+	b.mustApply(submission(nil))
 	b.flush()
 	var pages int
 	if err := m.store.conn.QueryRowContext(t.Context(), "PRAGMA page_count").Scan(&pages); err != nil {
@@ -216,7 +216,7 @@ func TestFullDisk(t *testing.T) {
 	if index, _ := b.m.Applied(); index != 1 {
 		t.Errorf("applied %d after the restart, want 1: what was not written comes again", index)
 	}
-	if err := wholeCheck(t.Context(), b.m.store.conn, dir); err != nil {
+	if err := integrityCheck(t.Context(), b.m.store.conn, dir); err != nil {
 		t.Error(err)
 	}
 }
@@ -225,7 +225,7 @@ func TestPathsWithOddCharacters(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "a b?c#d%20'e")
 	b := setup(t, Config{Dir: dir})
-	id := b.do(submission(nil)).Job
+	id := b.mustApply(submission(nil)).Job
 	b.reopen()
 	b.job(id)
 	if _, err := os.Stat(statePath(dir)); err != nil {

@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// TestSynchronous checks that the PRAGMA acts when it is asked for. A prepared one
+// TestSynchronousPragma checks that the PRAGMA acts when it is asked for. A prepared one
 // acted when it was prepared, and a flush that was to be on disk was not.
-func TestSynchronous(t *testing.T) {
+func TestSynchronousPragma(t *testing.T) {
 	t.Parallel()
 	s := setup(t, Config{}).m.store
 	level := func() (n int64) {
@@ -31,7 +31,7 @@ func TestSynchronous(t *testing.T) {
 				word   string
 				number int64
 			}{{"FULL", 2}, {"NORMAL", 1}} {
-				if err := s.synchronous(want.word); err != nil {
+				if err := s.setSynchronous(want.word); err != nil {
 					return err
 				}
 				if got := level(); got != want.number {

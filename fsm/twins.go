@@ -11,22 +11,22 @@ import (
 // schemaTwins is the first version that has twins.
 const schemaTwins = 8
 
-func twinWeight(t *job.Twin) int {
+func twinSize(t *job.Twin) int {
 	return 400 + len(t.Desired.State) + len(t.Reported.State) + len(t.Error)
 }
 
 // Twin returns the twin of an agent, nil when there is none.
 func (m *Machine) Twin(agent job.Key) *job.Twin {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	t, _ := m.state.twins.Peek(agent)
 	return t
 }
 
 // Twins returns all twins, by namespace and agent.
 func (m *Machine) Twins() []*job.Twin {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
 	var list []*job.Twin
 	m.state.twins.Each(func(_ job.Key, t *job.Twin) { list = append(list, t) })
 	slices.SortFunc(list, func(a, b *job.Twin) int { return a.Key().Compare(b.Key()) })
@@ -39,21 +39,21 @@ func ErrNoTwin(agent string) *job.Error {
 		WithHint("PATCH /v1/agents/%s/twin/desired makes one, also before the agent comes", agent)
 }
 
-// readTwins reads the twins of a backup.
-func (c *crossCheck) readTwins(ctx context.Context, s *contents) error {
+// checkTwins reads the twins of a backup.
+func (c *consistencyChecker) checkTwins(ctx context.Context, s *dbView) error {
 	if s.version < schemaTwins {
 		return nil
 	}
-	return named(ctx, s, "SELECT name, doc FROM twins", func(key job.Key, t *job.Twin) error {
+	return eachNamedDoc(ctx, s, "SELECT name, doc FROM twins", func(key job.Key, t *job.Twin) error {
 		invalid := job.ValidateName(t.Agent) != "" || t.SeenVersion > c.index || len(t.Error) > job.MaxTwinError
 		for _, side := range []*job.TwinState{&t.Desired, &t.Reported} {
 			if t.Key() != key || side.Version > c.index || len(side.State) > 0 && !side.State.Valid() {
 				return fmt.Errorf("twin %.40q has another name, a version from the future or a state that is not JSON", key)
 			}
-			invalid = invalid || !areTimes(side.UpdatedAt) || (side.Version == 0) != (len(side.State) == 0) ||
+			invalid = invalid || !validTimes(side.UpdatedAt) || (side.Version == 0) != (len(side.State) == 0) ||
 				side.Version != 0 && job.ValidateTwinState(side.State) != ""
 		}
-		c.reportKey("twin", key, when(invalid, "has an invalid name, version, timestamp or state"), "delete it with `orrery twin rm` and set it again")
+		c.reportKey("twin", key, problemIf(invalid, "has an invalid name, version, timestamp or state"), "delete it with `orrery twin rm` and set it again")
 		return nil
 	})
 }

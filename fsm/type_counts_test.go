@@ -10,12 +10,12 @@ import (
 
 // compareCounters compares the counters of types and of groups of dead letters with all
 // jobs that there are.
-func (b *bundle) compareCounters() {
+func (b *harness) compareCounters() {
 	b.t.Helper()
 	b.flush()
-	types, groups := map[typeKey]*[10]int64{}, map[job.Key]int64{}
-	err := b.m.store.contents().checkColumns(b.t.Context(), func(j *job.Job) error {
-		key := typeKey{j.QueueKey(), j.Type}
+	types, groups := map[queueTypeKey]*[10]int64{}, map[job.Key]int64{}
+	err := b.m.store.readOnlyView().checkJobColumns(b.t.Context(), func(j *job.Job) error {
+		key := queueTypeKey{j.QueueKey(), j.Type}
 		if types[key] == nil {
 			types[key] = new([10]int64)
 		}
@@ -24,7 +24,7 @@ func (b *bundle) compareCounters() {
 			b.t.Errorf("job %d is %s, in group %q", j.ID, j.State, j.ErrorGroup)
 		}
 		if j.ErrorGroup != "" {
-			groups[groupKey(j.QueueKey(), j.ErrorGroup)]++
+			groups[errorGroupKey(j.QueueKey(), j.ErrorGroup)]++
 		}
 		return nil
 	})
@@ -39,7 +39,7 @@ func (b *bundle) compareCounters() {
 		}
 		for _, x := range b.m.TypeCounts(name) {
 			n++
-			if want := types[typeKey{job.KeyOf(x.Namespace, x.Queue), x.Type}]; want == nil || x.Counts != *want {
+			if want := types[queueTypeKey{job.KeyOf(x.Namespace, x.Queue), x.Type}]; want == nil || x.Counts != *want {
 				b.t.Errorf("%s in %s counts %v, want %v", x.Type, x.Queue, x.Counts, want)
 			}
 		}
@@ -48,42 +48,42 @@ func (b *bundle) compareCounters() {
 		b.t.Errorf("%d types are counted, there are %d", n, len(types))
 	}
 	n = 0
-	b.m.state.errors.Each(func(key job.Key, g *ErrorGroup) {
+	b.m.state.errorGroups.Each(func(key job.Key, g *ErrorGroup) {
 		n++
 		if g.Count != groups[key] {
 			b.t.Errorf("group %s counts %d dead letters, there are %d", key, g.Count, groups[key])
 		}
 	})
-	if n != len(groups) || n != b.m.state.errors.count {
-		b.t.Errorf("%d groups are counted, and %d kept in mind; there are %d", n, b.m.state.errors.count, len(groups))
+	if n != len(groups) || n != b.m.state.errorGroups.count {
+		b.t.Errorf("%d groups are counted, and %d kept in mind; there are %d", n, b.m.state.errorGroups.count, len(groups))
 	}
 }
 
 func TestTypeCounts(t *testing.T) {
 	t.Parallel()
 	b := setupNewest(t)
-	b.do(&command.SetNamespace{Name: "team-a"})
-	b.within("team-a", submission(nil))
+	b.mustApply(&command.SetNamespace{Name: "team-a"})
+	b.inNamespace("team-a", submission(nil))
 	var all []job.ID
 	for range 2 {
 		for _, s := range job.States {
-			all = append(all, b.in(s).ID)
+			all = append(all, b.jobInState(s).ID)
 		}
 	}
 	b.compareCounters()
 	b.reopen()
 	b.compareCounters()
-	b.do(&command.SetJob{Job: all[1], Set: job.Change{Queue: "mail"}})
-	b.do(&command.Redrive{Jobs: all, Queue: "again"})
+	b.mustApply(&command.SetJob{Job: all[1], Set: job.Change{Queue: "mail"}})
+	b.mustApply(&command.Redrive{Jobs: all, Queue: "again"})
 	b.compareCounters()
-	b.do(&command.Delete{Jobs: all})
+	b.mustApply(&command.Delete{Jobs: all})
 	b.compareCounters()
 
 	t.Run("a backup whose counters are right is taken", func(t *testing.T) {
 		path := b.backup()
 		info, err := CheckBackup(t.Context(), path)
 		if err == nil {
-			err = strictTrial(t.Context(), path, info)
+			err = strictDryRunRestore(t.Context(), path, info)
 		}
 		if err != nil {
 			t.Error(err)
@@ -91,14 +91,14 @@ func TestTypeCounts(t *testing.T) {
 	})
 }
 
-// TestTypeCounts_later begins to count when there are jobs.
-func TestTypeCounts_later(t *testing.T) {
+// TestTypeCountsAfterMigration begins to count when there are jobs.
+func TestTypeCountsAfterMigration(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
-	old := b.in(job.Pending)
-	dead := b.in(job.Failed)
-	b.do(&command.Migrate{To: NewestSchema})
-	fresh := b.in(job.Pending)
+	old := b.jobInState(job.Pending)
+	dead := b.jobInState(job.Failed)
+	b.mustApply(&command.Migrate{To: NewestSchema})
+	fresh := b.jobInState(job.Pending)
 	b.flush()
 	for range 2 {
 		if all := b.m.TypeCounts(""); len(all) != 1 || all[0].Counts[job.Pending] != 1 {
@@ -113,29 +113,29 @@ func TestTypeCounts_later(t *testing.T) {
 		}
 		b.reopen()
 	}
-	b.do(&command.Cancel{Job: old.ID})
-	b.do(&command.Redrive{Jobs: []job.ID{dead.ID}})
-	b.do(&command.Cancel{Job: fresh.ID})
+	b.mustApply(&command.Cancel{Job: old.ID})
+	b.mustApply(&command.Redrive{Jobs: []job.ID{dead.ID}})
+	b.mustApply(&command.Cancel{Job: fresh.ID})
 	if all := b.m.TypeCounts(""); len(all) != 1 || all[0].Counts[job.Pending] != 0 || all[0].Counts[job.Cancelled] != 1 {
 		t.Errorf("counted %+v", all)
 	}
 	path := b.backup()
 	info, err := CheckBackup(t.Context(), path)
 	if err == nil {
-		err = strictTrial(t.Context(), path, info)
+		err = strictDryRunRestore(t.Context(), path, info)
 	}
 	if err != nil {
 		t.Error(err)
 	}
 }
 
-func TestRecent(t *testing.T) {
+func TestRecentCounts(t *testing.T) {
 	t.Parallel()
 	b := setupNewest(t)
 	b.now = 1_700_000_000_000
 	end := func(n int, outcome job.Outcome, next job.State) {
 		for range n {
-			id := b.do(submission(nil)).Job
+			id := b.mustApply(submission(nil)).Job
 			b.dispatch(id)
 			b.finish(id, outcome, next, nil)
 		}
@@ -143,23 +143,23 @@ func TestRecent(t *testing.T) {
 	is := func(completed, failed int64) {
 		t.Helper()
 		x := b.m.TypeCounts("")[0]
-		if c, f := Recent(x.Completed).LastMinute(b.now), Recent(x.Failed).LastMinute(b.now); c != completed || f != failed {
+		if c, f := RecentCounts(x.Completed).LastMinute(b.now), RecentCounts(x.Failed).LastMinute(b.now); c != completed || f != failed {
 			t.Errorf("%d completed and %d failed, want %d and %d", c, f, completed, failed)
 		}
 	}
 	end(3, job.OutcomeCompleted, job.Completed)
 	end(2, job.OutcomeFailed, job.Pending)
 	is(0, 0) // this slot is being filled
-	b.now = b.now.Add(recentSlot)
+	b.now = b.now.Add(recentSlotWidth)
 	is(3, 2)
 	end(1, job.OutcomeCompleted, job.Completed)
-	b.now = b.now.Add(5 * recentSlot)
+	b.now = b.now.Add(5 * recentSlotWidth)
 	is(4, 2)
 	b.reopen()
-	b.now = b.now.Add(recentSlot)
+	b.now = b.now.Add(recentSlotWidth)
 	is(1, 0)
 	end(1, job.OutcomeFailed, job.Failed) // takes the place of the oldest slot
-	b.now = b.now.Add(recentSlot)
+	b.now = b.now.Add(recentSlotWidth)
 	is(0, 1)
 	b.now = b.now.Add(job.Day)
 	is(0, 0)
@@ -169,11 +169,11 @@ func TestErrorGroups(t *testing.T) {
 	t.Parallel()
 	b := setupNewest(t)
 	die := func(queue, kind, message string) job.ID {
-		id := b.do(submission(func(s *job.Spec) { s.Queue = queue })).Job
+		id := b.mustApply(submission(func(s *job.Spec) { s.Queue = queue })).Job
 		b.dispatch(id)
 		b.finish(id, job.OutcomeFailed, job.Failed, func(c *command.Finish) {
 			c.Error = &job.Failure{Kind: kind, Message: message}
-			c.Pattern = job.ErrorPattern(message)
+			c.ErrorPattern = job.ErrorPattern(message)
 		})
 		return id
 	}
@@ -188,7 +188,7 @@ func TestErrorGroups(t *testing.T) {
 		t.Fatalf("%+v, %v", groups, err)
 	}
 	g := groups.Groups[0]
-	if g.Count != 4 || g.ErrorKind != "smtp" || g.Message != "user 7 is unknown" || g.Last != last || g.Newest != b.job(last).FinishedAt {
+	if g.Count != 4 || g.ErrorKind != "smtp" || g.Message != "user 7 is unknown" || g.NewestJob != last || g.Newest != b.job(last).FinishedAt {
 		t.Errorf("the largest is %+v", g)
 	}
 	for _, tt := range []struct {
@@ -214,12 +214,12 @@ func TestErrorGroups(t *testing.T) {
 	b.compareCounters()
 
 	t.Run("there are only so many", func(t *testing.T) {
-		b.m.state.errors.count = mostPatterns
+		b.m.state.errorGroups.count = maxErrorPatterns
 		a, c := b.job(die("mail", "smtp", "no route")), b.job(die("mail", "smtp", "no disk"))
 		if a.ErrorGroup != c.ErrorGroup || a.ErrorGroup == "" {
 			t.Errorf("their groups are %q and %q", a.ErrorGroup, c.ErrorGroup)
 		}
-		b.m.state.errors.count = mostGroups
+		b.m.state.errorGroups.count = maxErrorGroups
 		if x := b.job(die("mail", "other", "x")); x.ErrorGroup != "" {
 			t.Errorf("its group is %q", x.ErrorGroup)
 		}

@@ -15,35 +15,35 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// logical reads the rows that must be equal on every node, each table in the order of its
+// replicatedRowQueries reads the rows that must be equal on every node, each table in the order of its
 // key. What a node knows for itself (applied index, marker, sizes) is not among them, and
 // neither are columns that are projected from the document.
-func logical(schema int) []string {
+func replicatedRowQueries(schema int) []string {
 	all := []string{
 		"SELECT last_id, last_chunk, cluster_id, feed_trimmed FROM meta",
 		"SELECT idx, doc FROM feed ORDER BY idx",
 		"SELECT idx, doc FROM requests ORDER BY idx",
 	}
-	for i := range kinds {
-		if kinds[i].since <= schema {
-			all = append(all, kinds[i].allSQL())
+	for i := range tableSpecs {
+		if tableSpecs[i].sinceVersion <= schema {
+			all = append(all, tableSpecs[i].selectAllSQL())
 		}
 	}
 	return all
 }
 
-// keptHashes is how many verifications are remembered.
-const keptHashes = 8
+// maxVerifications is how many verifications are remembered.
+const maxVerifications = 8
 
-// hashes are the newest verifications of this machine.
-type hashes struct {
-	mu   sync.Mutex
-	list []*hashing // oldest first
-	more signal     // list has grown
+// verificationLog are the newest verifications of this machine.
+type verificationLog struct {
+	mu    sync.Mutex
+	list  []*verification // oldest first
+	added broadcaster     // list has grown
 }
 
-// hashing is a verification under way, or over.
-type hashing struct {
+// verification is a verification under way, or over.
+type verification struct {
 	index     uint64
 	done      chan struct{} // closed when sum or err is there
 	sum       []byte
@@ -53,7 +53,7 @@ type hashing struct {
 }
 
 // stop ends what is under way, and waits for it.
-func (h *hashes) stop() {
+func (h *verificationLog) stop() {
 	h.mu.Lock()
 	list := slices.Clone(h.list)
 	h.mu.Unlock()
@@ -73,9 +73,9 @@ var errNoHash = job.Errorf(job.NotFound, "hash_not_found", "this node has no has
 // that is damaged is an error of which Config.OnDamage is told; see also CodeInconsistent.
 func (m *Machine) Hash(ctx context.Context, index uint64) ([]byte, error) {
 	for {
-		more := m.hashes.more.wait()
+		more := m.verifications.added.wait()
 		applied := m.applied.Load() // before the look at the list
-		if x := m.hashes.find(index); x != nil {
+		if x := m.verifications.find(index); x != nil {
 			select {
 			case <-x.done:
 				return x.sum, x.err
@@ -89,8 +89,8 @@ func (m *Machine) Hash(ctx context.Context, index uint64) ([]byte, error) {
 		}
 		select {
 		case <-more:
-		case <-m.dead:
-			return nil, m.failed()
+		case <-m.stopped:
+			return nil, m.fatalError()
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
 		}
@@ -100,7 +100,7 @@ func (m *Machine) Hash(ctx context.Context, index uint64) ([]byte, error) {
 // Anomalies returns the anomalies that were found while the rows were hashed at a log index. Call it
 // after Hash has succeeded for that index.
 func (m *Machine) Anomalies(index uint64) job.AnomalyReport {
-	x := m.hashes.find(index)
+	x := m.verifications.find(index)
 	if x == nil {
 		return job.AnomalyReport{}
 	}
@@ -108,7 +108,7 @@ func (m *Machine) Anomalies(index uint64) job.AnomalyReport {
 	return x.anomalies
 }
 
-func (h *hashes) find(index uint64) *hashing {
+func (h *verificationLog) find(index uint64) *verification {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, x := range h.list {
@@ -119,11 +119,11 @@ func (h *hashes) find(index uint64) *hashing {
 	return nil
 }
 
-// beginHash begins to hash the rows as SQLite has them, inside a read transaction, so
+// startVerification begins to hash the rows as SQLite has them, inside a read transaction, so
 // that apply may go on. Apply calls it between two entries, and has flushed.
-func (m *Machine) beginHash(index uint64) error {
+func (m *Machine) startVerification(index uint64) error {
 	sum := sha256.New()
-	w := &rowHash{w: bufio.NewWriterSize(sum, 64<<10)}
+	w := &rowHasher{w: bufio.NewWriterSize(sum, 64<<10)}
 	// A connection of its own: the pool's may be busy, and apply must not wait.
 	address, err := readerDSN(m.store.path)
 	if err != nil {
@@ -141,31 +141,31 @@ func (m *Machine) beginHash(index uint64) error {
 	}
 	if err != nil {
 		cancel()
-		return errors.Join(explain(m.store.path, err), db.Close())
+		return errors.Join(explainError(m.store.path, err), db.Close())
 	}
-	x := &hashing{index: index, done: make(chan struct{}), cancel: cancel}
-	m.hashes.mu.Lock()
-	if len(m.hashes.list) == keptHashes {
-		m.hashes.list[0].cancel()
-		m.hashes.list = m.hashes.list[1:]
+	x := &verification{index: index, done: make(chan struct{}), cancel: cancel}
+	m.verifications.mu.Lock()
+	if len(m.verifications.list) == maxVerifications {
+		m.verifications.list[0].cancel()
+		m.verifications.list = m.verifications.list[1:]
 	}
-	m.hashes.list = append(m.hashes.list, x)
-	m.hashes.mu.Unlock()
-	m.hashes.more.broadcast()
+	m.verifications.list = append(m.verifications.list, x)
+	m.verifications.mu.Unlock()
+	m.verifications.added.broadcast()
 	go func() {
 		defer close(x.done)
 		defer cancel()
 		defer db.Close()
 		defer func() { _ = tx.Rollback() }()
-		err := w.rows(ctx, tx)
+		err := w.hashAll(ctx, tx)
 		if err == nil {
-			err = wholeCheck(ctx, tx, m.store.path)
+			err = integrityCheck(ctx, tx, m.store.path)
 		}
 		if err == nil {
 			x.anomalies, err = checkConsistent(ctx, tx, index)
 		}
 		if err != nil {
-			x.err = m.readError(explain(m.store.path, err))
+			x.err = m.readError(explainError(m.store.path, err))
 			return
 		}
 		LogAnomalies(ctx, m.log, x.anomalies)
@@ -175,20 +175,20 @@ func (m *Machine) beginHash(index uint64) error {
 	return nil
 }
 
-// rows hashes all logical rows.
-func (h *rowHash) rows(ctx context.Context, tx *sql.Tx) error {
+// hashAll hashes all logical rows.
+func (h *rowHasher) hashAll(ctx context.Context, tx *sql.Tx) error {
 	var schema int
 	if err := tx.QueryRowContext(ctx, "PRAGMA user_version").Scan(&schema); err != nil {
 		return err
 	}
-	for i, query := range logical(schema) {
-		h.number('t', int64(i))
-		h.to = h.to[:0]
+	for i, query := range replicatedRowQueries(schema) {
+		h.writeNumber('t', int64(i))
+		h.scanTargets = h.scanTargets[:0]
 		var err error
-		if query == kinds[0].allSQL() && schema >= schemaSegments {
-			err = h.jobs(ctx, tx, query)
+		if query == tableSpecs[0].selectAllSQL() && schema >= schemaSegments {
+			err = h.hashJobs(ctx, tx, query)
 		} else {
-			err = h.table(ctx, tx, query)
+			err = h.hashTable(ctx, tx, query)
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", query, err)
@@ -197,91 +197,91 @@ func (h *rowHash) rows(ctx context.Context, tx *sql.Tx) error {
 	return h.w.Flush()
 }
 
-func (h *rowHash) table(ctx context.Context, tx *sql.Tx, query string) error {
-	return selectRows(ctx, tx, query, nil, func(r row) (bool, error) { return true, h.row(r) })
+func (h *rowHasher) hashTable(ctx context.Context, tx *sql.Tx, query string) error {
+	return selectRows(ctx, tx, query, nil, func(r resultRow) (bool, error) { return true, h.hashRow(r) })
 }
 
-// jobs hashes all jobs as if each had a row.
-func (h *rowHash) jobs(ctx context.Context, tx *sql.Tx, query string) error {
+// hashJobs hashes all jobs as if each had a row.
+func (h *rowHasher) hashJobs(ctx context.Context, tx *sql.Tx, query string) error {
 	var sealed []byte
-	x := jobScan{q: tx, up: true, plain: true, visit: func(p *packed) (bool, error) {
+	x := jobScan{q: tx, ascending: true, noSegmentIndex: true, visit: func(p *packedJob) (bool, error) {
 		doc, err := p.doc()
 		if err != nil {
 			return false, err
 		}
-		sealed = seal(append(sealed[:0], doc...))
-		h.bytes('v', strconv.AppendInt(nil, int64(p.id), 10))
-		h.bytes('v', sealed)
+		sealed = appendChecksum(append(sealed[:0], doc...))
+		h.writeBytes('v', strconv.AppendInt(nil, int64(p.id), 10))
+		h.writeBytes('v', sealed)
 		return true, nil
 	}}
-	return x.rows(ctx, query, nil, func(r row) (job.ID, func() (bool, error), error) {
+	return x.mergeWithRows(ctx, query, nil, func(r resultRow) (job.ID, func() (bool, error), error) {
 		if err := h.scan(r); err != nil {
 			return 0, nil, err
 		}
 		id, err := strconv.ParseInt(string(h.values[0]), 10, 64)
-		return job.ID(id), func() (bool, error) { h.add(); return true, nil }, err
+		return job.ID(id), func() (bool, error) { h.writeRow(); return true, nil }, err
 	})
 }
 
-// rowHash feeds rows to a hash, every value with its length.
-type rowHash struct {
-	w      *bufio.Writer
-	values []sql.RawBytes
-	to     []any
-	doc    int // which of them is the document, -1 for none
+// rowHasher feeds rows to a hash, every value with its length.
+type rowHasher struct {
+	w           *bufio.Writer
+	values      []sql.RawBytes
+	scanTargets []any
+	docColumn   int // which of them is the document, -1 for none
 }
 
-func (h *rowHash) row(r row) error {
+func (h *rowHasher) hashRow(r resultRow) error {
 	err := h.scan(r)
 	if err == nil {
-		h.add()
+		h.writeRow()
 	}
 	return err
 }
 
 // scan reads a row, and checks its document.
-func (h *rowHash) scan(r row) error {
-	if len(h.to) == 0 {
+func (h *rowHasher) scan(r resultRow) error {
+	if len(h.scanTargets) == 0 {
 		cols, err := r.Columns()
 		if err != nil {
 			return err
 		}
-		h.values, h.doc = make([]sql.RawBytes, len(cols)), slices.Index(cols, "doc")
+		h.values, h.docColumn = make([]sql.RawBytes, len(cols)), slices.Index(cols, "doc")
 		for i := range h.values {
-			h.to = append(h.to, &h.values[i])
+			h.scanTargets = append(h.scanTargets, &h.values[i])
 		}
 	}
-	if err := r.Scan(h.to...); err != nil {
+	if err := r.Scan(h.scanTargets...); err != nil {
 		return err
 	}
-	if h.doc >= 0 {
-		if _, err := unseal(h.values[h.doc]); err != nil {
+	if h.docColumn >= 0 {
+		if _, err := verifyChecksum(h.values[h.docColumn]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// add feeds the row that was read to the hash.
-func (h *rowHash) add() {
+// writeRow feeds the row that was read to the hash.
+func (h *rowHasher) writeRow() {
 	for _, v := range h.values {
 		if v == nil {
-			h.number('n', 0)
+			h.writeNumber('n', 0)
 		} else {
-			h.bytes('v', v)
+			h.writeBytes('v', v)
 		}
 	}
 }
 
-// number and bytes ignore errors: bufio keeps the first one for Flush.
-func (h *rowHash) number(kind byte, n int64) {
+// writeNumber and bytes ignore errors: bufio keeps the first one for Flush.
+func (h *rowHasher) writeNumber(kind byte, n int64) {
 	var b [9]byte
 	b[0] = kind
 	binary.BigEndian.PutUint64(b[1:], uint64(n)) //nolint:gosec // the bits count
 	_, _ = h.w.Write(b[:])
 }
 
-func (h *rowHash) bytes(kind byte, b []byte) {
-	h.number(kind, int64(len(b)))
+func (h *rowHasher) writeBytes(kind byte, b []byte) {
+	h.writeNumber(kind, int64(len(b)))
 	_, _ = h.w.Write(b)
 }

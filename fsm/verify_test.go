@@ -11,14 +11,14 @@ func TestHash(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	for range 50 {
-		b.do(submission(nil))
+		b.mustApply(submission(nil))
 	}
-	first := b.do(&command.Verify{}).Index
+	first := b.mustApply(&command.Verify{}).Index
 	for range 200 { // while it is made
-		b.do(submission(nil))
+		b.mustApply(submission(nil))
 	}
-	second := b.do(&command.Verify{}).Index
-	third := b.do(&command.Verify{}).Index // nothing has changed but the index
+	second := b.mustApply(&command.Verify{}).Index
+	third := b.mustApply(&command.Verify{}).Index // nothing has changed but the index
 	a := b.hash(first)
 	if c := b.hash(second); bytes.Equal(a, c) {
 		t.Error("rows were added, and the hash is the same")
@@ -36,10 +36,10 @@ func TestHash(t *testing.T) {
 		_, err := b.m.Hash(t.Context(), index)
 		wantCode(t, err, "hash_not_found")
 	}
-	for range keptHashes {
-		b.do(&command.Verify{})
+	for range maxVerifications {
+		b.mustApply(&command.Verify{})
 	}
 	_, err := b.m.Hash(t.Context(), first)
 	wantCode(t, err, "hash_not_found")
-	b.do(&command.Verify{}) // nobody asks for it
+	b.mustApply(&command.Verify{}) // nobody asks for it
 }

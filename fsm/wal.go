@@ -8,15 +8,15 @@ import "strconv"
 // syncs little at a time, which nobody notices. A busy one saves more by doing it seldom
 // (docs/performance.md).
 const (
-	quietPages = 250
-	busyPages  = 4000
+	idleCheckpointPages = 250
+	busyCheckpointPages = 4000
 )
 
 // paceCheckpoints sets when the next checkpoint is due. It runs inside the connection's Raw.
 func (s *store) paceCheckpoints(busy bool) error {
-	pages := quietPages
+	pages := idleCheckpointPages
 	if busy {
-		pages = busyPages
+		pages = busyCheckpointPages
 	}
 	if pages == s.walPages {
 		return nil

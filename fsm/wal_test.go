@@ -22,7 +22,7 @@ func TestPaceCheckpoints(t *testing.T) {
 					list[i] = submission(nil)
 				}
 				b.apply(list...)
-				time.Sleep(busyFlush)
+				time.Sleep(busyFlushInterval)
 				synctest.Wait()
 			}
 			info, err := os.Stat(b.m.store.path + "-wal") // it doesn't shrink
@@ -31,10 +31,10 @@ func TestPaceCheckpoints(t *testing.T) {
 			}
 			return info.Size() / 4096
 		}
-		if n := longest(150, 1); n > 2*quietPages {
+		if n := longest(150, 1); n > 2*idleCheckpointPages {
 			t.Errorf("quiet: %d pages", n)
 		}
-		if n := longest(6, busyRows); n < 2*quietPages {
+		if n := longest(6, busyRowsPerSecond); n < 2*idleCheckpointPages {
 			t.Errorf("busy: %d pages", n)
 		}
 	})

@@ -13,8 +13,8 @@ import (
 // The statements of the flusher, besides those that a kind has made from its columns. Rows
 // are replaced whole; jobs, which are the bulk, go in many at once.
 const (
-	colsOfJob       = "id, state, queue, type, priority, ready_at, created_at, finished_at, expires_at, retention, agent, error_kind, tags, correlation_id, doc"
-	jobsAtOnce      = 16
+	baseJobColumns  = "id, state, queue, type, priority, ready_at, created_at, finished_at, expires_at, retention, agent, error_kind, tags, correlation_id, doc"
+	jobsPerInsert   = 16
 	sqlDropJobs     = "DELETE FROM jobs WHERE id BETWEEN ? AND ?"
 	sqlPutFeed      = "INSERT INTO feed (idx, doc) VALUES (?, ?)"
 	sqlTrimFeed     = "DELETE FROM feed WHERE idx <= ?"
@@ -51,10 +51,10 @@ type statement struct {
 	args []driver.NamedValue
 }
 
-// preparation is a statement to be prepared.
-type preparation struct {
-	to  **statement
-	sql string
+// statementSpec is a statement to be prepared.
+type statementSpec struct {
+	target **statement
+	sql    string
 }
 
 // prepare prepares the statements that go with a version of the schema.
@@ -62,7 +62,7 @@ func (s *statements) prepare(ctx context.Context, raw driver.Conn, version int) 
 	if err := s.prepareJobs(ctx, raw, version); err != nil {
 		return err
 	}
-	return s.prepareAll(ctx, raw, []preparation{
+	return s.prepareAll(ctx, raw, []statementSpec{
 		{&s.dropJobs, sqlDropJobs},
 		{&s.putFeed, sqlPutFeed},
 		{&s.trimFeed, sqlTrimFeed},
@@ -84,20 +84,20 @@ func (s *statements) prepareJobs(ctx context.Context, raw driver.Conn, version i
 	for i, column := range plainColumns {
 		plain[i] = all[column]
 	}
-	return s.prepareAll(ctx, raw, []preparation{
-		{&s.putJob, insertJobs(all, 1)},
-		{&s.putJobs, insertJobs(all, jobsAtOnce)},
-		{&s.putPlainJob, insertJobs(plain, 1)},
-		{&s.putPlainJobs, insertJobs(plain, jobsAtOnce)},
+	return s.prepareAll(ctx, raw, []statementSpec{
+		{&s.putJob, insertJobsSQL(all, 1)},
+		{&s.putJobs, insertJobsSQL(all, jobsPerInsert)},
+		{&s.putPlainJob, insertJobsSQL(plain, 1)},
+		{&s.putPlainJobs, insertJobsSQL(plain, jobsPerInsert)},
 	})
 }
 
-func insertJobs(columns []string, rows int) string {
+func insertJobsSQL(columns []string, rows int) string {
 	row := "(" + strings.Repeat("?, ", len(columns)-1) + "?)"
 	return "INSERT OR REPLACE INTO jobs (" + strings.Join(columns, ", ") + ") VALUES " + strings.Repeat(row+", ", rows-1) + row
 }
 
-func (s *statements) prepareAll(ctx context.Context, raw driver.Conn, list []preparation) error {
+func (s *statements) prepareAll(ctx context.Context, raw driver.Conn, list []statementSpec) error {
 	c, ok := raw.(driver.ConnPrepareContext)
 	if !ok {
 		return fmt.Errorf("the SQLite driver's %T cannot prepare", raw)
@@ -117,7 +117,7 @@ func (s *statements) prepareAll(ctx context.Context, raw driver.Conn, list []pre
 		for i := range args {
 			args[i].Ordinal = i + 1
 		}
-		*x.to = &statement{stmt: exec, args: args}
+		*x.target = &statement{stmt: exec, args: args}
 	}
 	return nil
 }
@@ -136,8 +136,8 @@ func (s *statement) exec(values ...driver.Value) error {
 	return err
 }
 
-// affect is exec, and says how many rows were changed.
-func (s *statement) affect(values ...driver.Value) (int64, error) {
+// execCount is exec, and says how many rows were changed.
+func (s *statement) execCount(values ...driver.Value) (int64, error) {
 	result, err := s.run(values)
 	if err != nil {
 		return 0, err
@@ -161,37 +161,37 @@ type jobWriter struct {
 // jobBuffer is for rows of the same columns: all of them, or those that every job has. SQLite
 // takes as long to bind a NULL as a number.
 type jobBuffer struct {
-	one, many *statement
-	columns   []int // what the statement has of those of bindJob; nil for all
-	n         int
-	docs      [jobsAtOnce][]byte // buffers, used again
+	insertOne, insertMany *statement
+	columns               []int // what the statement has of those of bindJob; nil for all
+	count                 int
+	docs                  [jobsPerInsert][]byte // buffers, used again
 }
 
 // begin prepares for a flush.
 func (w *jobWriter) begin(s *statements) {
 	w.row = s.jobRow
-	w.full.one, w.full.many = s.putJob, s.putJobs
-	w.plain.one, w.plain.many, w.plain.columns = s.putPlainJob, s.putPlainJobs, plainColumns
+	w.full.insertOne, w.full.insertMany = s.putJob, s.putJobs
+	w.plain.insertOne, w.plain.insertMany, w.plain.columns = s.putPlainJob, s.putPlainJobs, plainColumns
 }
 
 func (w *jobWriter) put(j *job.Job) error {
 	bindJob(w.row, j, nil)
 	b := &w.full
-	if isPlain(w.row) {
+	if hasOnlyPlainColumns(w.row) {
 		b = &w.plain
 	}
-	doc, err := j.MarshalMsg(b.docs[b.n][:0])
+	doc, err := j.MarshalMsg(b.docs[b.count][:0])
 	if err != nil {
 		return fmt.Errorf("encode job %d: %w", j.ID, err)
 	}
-	doc = seal(doc)
-	b.docs[b.n] = doc
+	doc = appendChecksum(doc)
+	b.docs[b.count] = doc
 	w.row[docColumn].Value = doc
 	return b.put(w.row)
 }
 
-// isPlain reports whether a row has no more than what every job has.
-func isPlain(row []driver.NamedValue) bool {
+// hasOnlyPlainColumns reports whether a row has no more than what every job has.
+func hasOnlyPlainColumns(row []driver.NamedValue) bool {
 	for i := range row {
 		if row[i].Value != nil && !slices.Contains(plainColumns, i) {
 			return false
@@ -202,19 +202,19 @@ func isPlain(row []driver.NamedValue) bool {
 
 // put adds a row, and writes those that there are when they are enough.
 func (b *jobBuffer) put(row []driver.NamedValue) error {
-	width := len(b.one.args)
-	for i, to := 0, b.many.args[b.n*width:][:width]; i < width; i++ {
+	width := len(b.insertOne.args)
+	for i, to := 0, b.insertMany.args[b.count*width:][:width]; i < width; i++ {
 		from := i
 		if b.columns != nil {
 			from = b.columns[i]
 		}
 		to[i].Value = row[from].Value
 	}
-	if b.n++; b.n < jobsAtOnce {
+	if b.count++; b.count < jobsPerInsert {
 		return nil
 	}
-	b.n = 0
-	return b.many.exec()
+	b.count = 0
+	return b.insertMany.exec()
 }
 
 // finish writes what is left.
@@ -226,16 +226,16 @@ func (w *jobWriter) finish() error {
 }
 
 func (b *jobBuffer) finish() error {
-	width := len(b.one.args)
-	for i := range b.n {
-		for k, from := range b.many.args[i*width:][:width] {
-			b.one.args[k].Value = from.Value
+	width := len(b.insertOne.args)
+	for i := range b.count {
+		for k, from := range b.insertMany.args[i*width:][:width] {
+			b.insertOne.args[k].Value = from.Value
 		}
-		if err := b.one.exec(); err != nil {
+		if err := b.insertOne.exec(); err != nil {
 			return err
 		}
 	}
-	b.n = 0
+	b.count = 0
 	for i, doc := range b.docs {
 		if cap(doc) > 64<<10 {
 			b.docs[i] = nil
@@ -246,7 +246,7 @@ func (b *jobBuffer) finish() error {
 
 // jobColumns lists the columns of jobs in the order of bindJob.
 func jobColumns(version int) string {
-	columns := colsOfJob
+	columns := baseJobColumns
 	if version >= schemaPolicies {
 		columns = strings.Replace(columns, "queue", "place", 1)
 	}
@@ -269,33 +269,33 @@ func bindJob(args []driver.NamedValue, j *job.Job, doc []byte) {
 	args[2].Value = string(j.QueueKey())
 	args[3].Value = j.Type
 	args[4].Value = int64(j.Priority)
-	args[5].Value = int64(readyAt(j))
+	args[5].Value = int64(indexedReadyAt(j))
 	args[6].Value = int64(j.CreatedAt)
-	args[7].Value = orNull(int64(j.FinishedAt))
-	args[8].Value = orNull(int64(alarm(j)))
-	args[9].Value = orNull(int64(j.Retention))
+	args[7].Value = nullIfZero(int64(j.FinishedAt))
+	args[8].Value = nullIfZero(int64(nextCheckTime(j)))
+	args[9].Value = nullIfZero(int64(j.Retention))
 	args[10].Value = nil
 	if j.Agent != "" {
 		args[10].Value = string(j.AgentKey())
 	}
 	args[11].Value, args[12].Value = nil, nil
 	if j.Error != nil {
-		args[11].Value = orNull(j.Error.Kind)
+		args[11].Value = nullIfZero(j.Error.Kind)
 	}
 	if len(j.Tags) > 0 {
 		args[12].Value = "|" + strings.Join(j.Tags, "|") + "|"
 	}
-	args[13].Value = orNull(j.CorrelationID)
+	args[13].Value = nullIfZero(j.CorrelationID)
 	args[docColumn].Value = doc
 	if len(args) > 15 { // since schema 2; before it no schedule has made a job
-		args[15].Value = orNull(string(j.ScheduleKey()))
+		args[15].Value = nullIfZero(string(j.ScheduleKey()))
 	}
 	if len(args) > 16 { // since schema 3
-		args[16].Value = orNull(keptFor(j))
+		args[16].Value = nullIfZero(keyedColumn(j))
 	}
 	if len(args) > 17 { // since schema 6
-		args[2].Value = placeOf(j.QueueKey(), j.Type)
-		args[17].Value = orNull(int64(j.Batch))
+		args[2].Value = placeColumn(j.QueueKey(), j.Type)
+		args[17].Value = nullIfZero(int64(j.Batch))
 		args[18].Value = nil
 		if j.ErrorGroup != "" {
 			args[18].Value = string(job.KeyOf(j.Namespace, j.ErrorGroup))
@@ -304,11 +304,11 @@ func bindJob(args []driver.NamedValue, j *job.Job, doc []byte) {
 	}
 }
 
-// placeOf is the column place: what a job is found by, whether it waits or is listed. No name
+// placeColumn is the column place: what a job is found by, whether it waits or is listed. No name
 // has a blank, which comes before all that they have.
-func placeOf(queue job.Key, typ string) string { return string(queue) + " " + typ }
+func placeColumn(queue job.Key, typ string) string { return string(queue) + " " + typ }
 
-// splitPlace is the reverse of placeOf.
+// splitPlace is the reverse of placeColumn.
 func splitPlace(place string) (queue job.Key, typ string) {
 	q, typ, _ := strings.Cut(place, " ")
 	return job.Key(q), typ
@@ -317,58 +317,58 @@ func splitPlace(place string) (queue job.Key, typ string) {
 // endOfQueue comes behind all places of a queue, and before those of the next one.
 func endOfQueue(queue job.Key) string { return string(queue) + "!" }
 
-// ofSchema is a query about jobs for the schema that a database has: before there was place,
+// adaptToSchema is a query about jobs for the schema that a database has: before there was place,
 // queue was a column, and no job had claims. That is so until all nodes have this version, so
 // it need not be fast.
-func ofSchema(version int, query string) string {
+func adaptToSchema(version int, query string) string {
 	if version >= schemaPolicies {
 		return query
 	}
 	return strings.NewReplacer("place", "(queue || ' ' || type)", "claims", "NULL").Replace(query)
 }
 
-// keptFor says for how long a job must be kept for the sake of its keys: 1 is for that of an
+// keyedColumn says for how long a job must be kept for the sake of its keys: 1 is for that of an
 // idempotency key, and twice a time is until then; see Ended.
-func keptFor(j *job.Job) (n int64) {
+func keyedColumn(j *job.Job) (n int64) {
 	if j.IdempotencyKey != "" {
 		n = 1
 	}
-	return n | int64(heldUntil(j))<<1
+	return n | int64(dedupKeyExpiry(j))<<1
 }
 
-// never is behind every time that there is.
-const never = latest + 1
+// neverReady is behind every time that there is.
+const neverReady = maxTimestamp + 1
 
-// readyAt is where the indexes have a job among those of its state: what is ready by how long
+// indexedReadyAt is where the indexes have a job among those of its state: what is ready by how long
 // it waits, and what is scheduled by when it is to be looked at. One that waits for others, or
 // is paused without an end, comes behind all that wait for their time.
-func readyAt(j *job.Job) job.Time {
+func indexedReadyAt(j *job.Job) job.Time {
 	at := j.WakesAt()
 	if at == 0 && j.State == job.Scheduled {
-		return never
+		return neverReady
 	}
 	return at
 }
 
-// alarm is when the leader is to look at a job, 0 for never: at its deadline, and at once
+// nextCheckTime is when the leader is to look at a job, 0 for never: at its deadline, and at once
 // when it has ended and others are still to be told.
-func alarm(j *job.Job) job.Time {
+func nextCheckTime(j *job.Job) job.Time {
 	if j.NotifyingDependents() {
 		return 1
 	}
-	return deadline(j)
+	return startDeadline(j)
 }
 
-// deadline is when a job expires, 0 when no deadline counts (any more).
-func deadline(j *job.Job) job.Time {
+// startDeadline is when a job expires, 0 when no deadline counts (any more).
+func startDeadline(j *job.Job) job.Time {
 	if j.ExpiresAt == 0 || !j.State.Waiting() || j.EverStarted() {
 		return 0
 	}
 	return j.ExpiresAt
 }
 
-// orNull is nil for the zero value: NULL takes no room in a row.
-func orNull[T int64 | string](v T) driver.Value {
+// nullIfZero is nil for the zero value: NULL takes no room in a row.
+func nullIfZero[T int64 | string](v T) driver.Value {
 	var zero T
 	if v == zero {
 		return nil

@@ -167,11 +167,11 @@ func (a *API) cordonDecoder(on bool) agentActionDecoder {
 
 func (a *API) stopDecoder(to job.OrderAction) agentActionDecoder {
 	return func(w *response, r *http.Request) (func(ids []string) command.Command, error) {
-		c := command.OrderAgents{To: to}
+		c := command.OrderAgents{Action: to}
 		err := a.decodeBody(w, r, maxSmallBody, true, []string{"reason", "now", "within"}, func(d *decoder, p fieldPath, name string, value []byte) {
 			switch name {
 			case "now":
-				c.Now = d.boolean(p, value)
+				c.Immediate = d.boolean(p, value)
 			case "within":
 				c.Until = job.TimeOf(time.Now()).Add(d.duration(p, value, false))
 			default:

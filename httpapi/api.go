@@ -96,7 +96,7 @@ type Config struct {
 	// TempDir is a folder for bodies that are too large for memory, on the disk of the
 	// data folder; "" means the system's. What is found in it at a start can be removed.
 	TempDir string
-	// DiskReserve returns the disk reserve in bytes; see fsm.RoomFor. Nil means none.
+	// DiskReserve returns the disk reserve in bytes; see fsm.SpaceNeeded. Nil means none.
 	DiskReserve func() int64
 	// DiskLow reports whether disk space is low. Nil means never.
 	DiskLow func() bool

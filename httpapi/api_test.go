@@ -257,7 +257,7 @@ func (b *testAPI) dispatch(id job.ID) job.Fence {
 // finish ends a job.
 func (b *testAPI) finish(id job.ID, fence job.Fence, state job.State) {
 	b.t.Helper()
-	c := &command.Finish{Job: id, Fence: fence, Next: state}
+	c := &command.Finish{Job: id, Fence: fence, NextState: state}
 	switch state {
 	case job.Completed:
 		c.Outcome, c.Result = job.OutcomeCompleted, job.JSON(`{"ok":true}`)

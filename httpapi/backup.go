@@ -320,7 +320,7 @@ func (a *API) checkDiskSpace(more int64, hint string) error {
 		return err
 	}
 	more = max(more, 0)
-	if need := fsm.RoomFor(more, a.diskReserve()); free < need {
+	if need := fsm.SpaceNeeded(more, a.diskReserve()); free < need {
 		return errDiskFull(hint, "the disk of this node has %s free and needs %s: %s for the file, and %s that must remain free",
 			formatBytes(free), formatBytes(need), formatBytes(more), formatBytes(need-more))
 	}

@@ -137,7 +137,7 @@ func (a *API) createBatch(w *response, r *http.Request, q *query) error {
 	if err != nil && (c == nil || !a.alreadyRecorded(w, r, 0, "")) {
 		return err
 	}
-	c.From = from
+	c.Caller = from
 	item, err := w.commandItem(r, c)
 	if err != nil {
 		return err

@@ -249,7 +249,7 @@ func (a *API) decodeBatchItem(w *response, b *bulkSubmission, p fieldPath, raw [
 	}
 	c, err := a.admitSubmission(w, s, p, now)
 	if c != nil {
-		c.From = to.from
+		c.Caller = to.from
 	}
 	return c, err
 }
@@ -348,7 +348,7 @@ func (a *API) proposeEach(ctx context.Context, w *response, b *bulkSubmission, r
 	again := true
 	for i, res := range results {
 		place := b.indexes[i]
-		again = again && res.Repeated
+		again = again && res.Replayed
 		if err := res.Error(); err != nil {
 			if isRequestIDError(err) || b.response.Accepted == 0 && b.target.rejectsRequest(err) {
 				return err

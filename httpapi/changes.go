@@ -73,7 +73,7 @@ func (a *API) followChanges(w *response, r *http.Request, q *query) error {
 		return err
 	}
 	// Before the answer begins: what happens after that is in it.
-	sum := &changeAggregator{namespace: namespace, sub: a.machine.SubscribeLight(a.machine.LastEvent())}
+	sum := &changeAggregator{namespace: namespace, sub: a.machine.SubscribeWithoutRows(a.machine.LastEvent())}
 	if format == mediaJSON {
 		return a.writeJSON(w, http.StatusOK, a.changesMessage(sum))
 	}

@@ -326,7 +326,7 @@ func (a *API) updateDeadLetters(w *response, r *http.Request, s *deadLetterSelec
 // was everything.
 func (a *API) resumeDeadLetterUpdate(c *deadLetterUpdate) (done bool, err error) {
 	for c.request != nil && !c.selection.dryRun {
-		res, found, err := a.machine.Answer(c.request, c.part)
+		res, found, err := a.machine.RecordedResult(c.request, c.part)
 		if err == nil {
 			err = res.Error()
 		}
@@ -354,7 +354,7 @@ func (c *deadLetterUpdate) recordChunk(ids []job.ID, changed int) {
 func (a *API) applyDeadLetterUpdate(ctx context.Context, w *response, c *deadLetterUpdate) error {
 	record := func(ids []job.ID) (command.Result, error) {
 		res, err := a.proposeOne(ctx, w, command.Item{Request: c.request, Part: c.part, Command: c.newCommand(ids)})
-		if err == nil && res.Repeated {
+		if err == nil && res.Replayed {
 			err = errConcurrentRetry
 		}
 		return res, err

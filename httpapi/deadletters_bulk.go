@@ -26,13 +26,13 @@ func (a *API) startBulkIfLarge(w *response, r *http.Request, s *deadLetterSelect
 	if err := a.machine.Flush(r.Context()); err != nil {
 		return false, err
 	}
-	n, all, err := a.machine.CountJobsFor(r.Context(), s.filter, maxCountTime)
+	n, all, err := a.machine.CountJobsWithin(r.Context(), s.filter, maxCountTime)
 	if err != nil {
 		return false, err
 	}
 	if q != nil {
 		// What a request has begun it goes on with, whatever there is by now.
-		if first, found, err := a.machine.Answer(q, 0); err == nil && found {
+		if first, found, err := a.machine.RecordedResult(q, 0); err == nil && found {
 			if first.Job == 0 {
 				return false, nil
 			}

@@ -81,11 +81,11 @@ func (a *API) dryRunSubmission(r *http.Request, w *response, body []byte, now jo
 	if err != nil {
 		return nil, err
 	}
-	p, err := a.machine.Foresee(r.Context(), w.namespace, c, now)
+	p, err := a.machine.DryRunSubmit(r.Context(), w.namespace, c, now)
 	if err != nil {
 		return nil, err
 	}
-	x := &SubmissionDryRun{Outcome: "joins", Reasons: []string{}, Next: []string{}, Job: p.Found}
+	x := &SubmissionDryRun{Outcome: "joins", Reasons: []string{}, Next: []string{}, Job: p.Existing}
 	if p.Job != nil {
 		a.dryRunNewJob(r.Context(), x, p.Job, now)
 		return x, nil
@@ -93,8 +93,8 @@ func (a *API) dryRunSubmission(r *http.Request, w *response, body []byte, now jo
 	if p.Joined != 0 {
 		x.Joined = p.Joined.String()
 	}
-	x.Reasons = append(x.Reasons, describeJoin(p.Found, p.Joined))
-	x.Next = append(x.Next, "GET /v1/jobs/"+p.Found.String()+"/explain says where that one stands")
+	x.Reasons = append(x.Reasons, describeJoin(p.Existing, p.Joined))
+	x.Next = append(x.Next, "GET /v1/jobs/"+p.Existing.String()+"/explain says where that one stands")
 	return x, nil
 }
 

@@ -317,7 +317,7 @@ func (a *API) followEvents(w *response, r *http.Request, format string, after jo
 		return err
 	}
 	defer stop()
-	sub := a.machine.SubscribeLight(after)
+	sub := a.machine.SubscribeWithoutRows(after)
 	s := newStream(w, r, format)
 	if s == nil {
 		return nil
@@ -343,7 +343,7 @@ const pageWaitTimeout = 250 * time.Millisecond
 // to go on.
 func (a *API) forEachEvent(ctx context.Context, after job.EventID, filter eventFilter, limit int, each func(*job.Event) error) (place string, err error) {
 	end := a.machine.LastEvent()
-	sub := a.machine.SubscribeLight(after)
+	sub := a.machine.SubscribeWithoutRows(after)
 	for n := 0; after.Less(end); {
 		next, cancel := context.WithTimeout(ctx, pageWaitTimeout)
 		events, err := sub.Next(next)

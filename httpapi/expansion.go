@@ -136,7 +136,7 @@ func (a *API) startedRunBytes(items []command.Item) (size int64) {
 	for i := range items {
 		switch c := items[i].Command.(type) {
 		case *command.StartRun, *command.RunSchedule:
-			size += int64(c.Msgsize() + a.machine.Expansion(&items[i]))
+			size += int64(c.Msgsize() + a.machine.ExpandedBytes(&items[i]))
 		}
 	}
 	return size

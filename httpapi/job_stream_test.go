@@ -16,7 +16,7 @@ func TestJobStreamReportsMissingTail(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	id := b.submit()
-	b.propose(&command.Finish{Job: id, Fence: b.dispatch(id), Next: job.Completed, Outcome: job.OutcomeCompleted, Sent: 500})
+	b.propose(&command.Finish{Job: id, Fence: b.dispatch(id), NextState: job.Completed, Outcome: job.OutcomeCompleted, OutputBytes: 500})
 	for _, tt := range []struct{ after, want string }{
 		{"", `"missing":500`},
 		{"1.0.200", `"missing":300`},
@@ -48,7 +48,7 @@ func TestJobStreamRetriesBusyNode(t *testing.T) {
 	b := newTestAPI(t)
 	b.API.hub = &busyHub{localHub: localHub{b.hub}}
 	id := b.submit()
-	b.propose(&command.Finish{Job: id, Fence: b.dispatch(id), Next: job.Completed, Outcome: job.OutcomeCompleted, Sent: 9})
+	b.propose(&command.Finish{Job: id, Fence: b.dispatch(id), NextState: job.Completed, Outcome: job.OutcomeCompleted, OutputBytes: 9})
 	if got := b.send("GET", "/v1/jobs/1/stream", "", "Accept", mediaBinary); string(got.body) != "all of it" {
 		t.Errorf("%d %s", got.status, got.body)
 	}

@@ -209,7 +209,7 @@ func (a *API) getType(w *response, r *http.Request, q *query) error {
 func (a *API) writeType(w *response, status int, name string) error {
 	row := a.machine.Type(w.namespacedKey(name))
 	if row == nil {
-		return fsm.UnknownType(name)
+		return fsm.ErrNoType(name)
 	}
 	applied, _ := a.machine.Applied()
 	w.raiseIndex(applied)
@@ -225,7 +225,7 @@ func (a *API) putType(w *response, r *http.Request, _ *query) error {
 	}
 	c.Spec = *spec
 	res, name, err := a.proposeTypeChange(w, r, func(name string, when command.Condition) command.Command {
-		c.Name, c.When = name, when
+		c.Name, c.Precondition = name, when
 		return c
 	})
 	if err != nil {
@@ -244,7 +244,7 @@ func (a *API) deleteType(w *response, r *http.Request, _ *query) error {
 		return err
 	}
 	_, _, err := a.proposeTypeChange(w, r, func(name string, when command.Condition) command.Command {
-		return &command.DeleteType{Name: name, When: when}
+		return &command.DeleteType{Name: name, Precondition: when}
 	})
 	if err == nil {
 		w.WriteHeader(http.StatusNoContent)
@@ -269,7 +269,7 @@ func (a *API) resumeType(w *response, r *http.Request, _ *query) error {
 
 func (a *API) setTypePaused(w *response, r *http.Request, c *command.PauseType) error {
 	_, name, err := a.proposeTypeChange(w, r, func(name string, when command.Condition) command.Command {
-		c.Name, c.When = name, when
+		c.Name, c.Precondition = name, when
 		return c
 	})
 	if err != nil {

@@ -221,7 +221,7 @@ func TestLogsFollow(t *testing.T) {
 		t.Errorf("%+v", ev)
 	}
 	// The next attempt is followed too.
-	b.propose(&command.Finish{Job: id, Fence: fence, Outcome: job.OutcomeFailed, Next: job.Pending, Error: &job.Failure{Kind: "error"}})
+	b.propose(&command.Finish{Job: id, Fence: fence, Outcome: job.OutcomeFailed, NextState: job.Pending, Error: &job.Failure{Kind: "error"}})
 	second := b.dispatch(id)
 	b.dispatchToAgent(c, session, id, second)
 	logged(second, 1, "again")

@@ -81,7 +81,7 @@ func (a *API) namespaceResource() resource {
 	}
 }
 
-func namespaceView(n *fsm.Namespace) Namespace {
+func namespaceView(n *fsm.NamespaceInfo) Namespace {
 	s := Namespace{Namespace: n.Namespace, Jobs: map[string]int64{}, Schedules: n.Schedules, Types: n.Types, Agents: n.Agents}
 	for _, state := range job.States {
 		if count := n.Jobs[state]; count != 0 {
@@ -126,7 +126,7 @@ func pathNamespace(r *http.Request) (string, error) {
 
 func (a *API) writeNamespace(w *response, status int, name string) error {
 	all := a.machine.Namespaces()
-	i := slices.IndexFunc(all, func(n fsm.Namespace) bool { return n.Name == name })
+	i := slices.IndexFunc(all, func(n fsm.NamespaceInfo) bool { return n.Name == name })
 	if i < 0 {
 		return fsm.ErrNoNamespace(name)
 	}

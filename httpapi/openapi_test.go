@@ -257,7 +257,7 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 	check("OperationList", get("/v1/operations"))
 	check("AgentList", get("/v1/agents"))
 	check("AgentInfo", get("/v1/agents/a1"))
-	b.propose(&command.ChangeTwin{Agents: []job.Key{"a1"}, Side: job.TwinReported, Patch: job.JSON(`{"a":0}`), Seen: 1, Error: "e"})
+	b.propose(&command.ChangeTwin{Agents: []job.Key{"a1"}, Side: job.TwinReported, Patch: job.JSON(`{"a":0}`), SeenVersion: 1, Error: "e"})
 	b.send("PATCH", "/v1/agents/a1/twin/desired", `{"a":1}`).wantStatus(200)
 	twin := get("/v1/agents/a1/twin")
 	check("Twin", twin)

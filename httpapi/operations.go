@@ -202,7 +202,7 @@ func (a *API) getOperation(w *response, r *http.Request, q *query) error {
 // awaitOperation returns an operation once it has ended, or as it is when the time has
 // passed or the node closes.
 func (a *API) awaitOperation(ctx context.Context, o *job.Operation, d time.Duration) (*job.Operation, error) {
-	ended := a.machine.SubscribeTo(a.machine.LastEvent(), job.OperationEnded)
+	ended := a.machine.SubscribeTypes(a.machine.LastEvent(), job.OperationEnded)
 	waiting, stop, err := a.openLongRequest(ctx, waitMemory)
 	if err != nil {
 		return nil, err
@@ -262,7 +262,7 @@ func (a *API) countAndStartOperation(w *response, r *http.Request, c *command.St
 	if err := a.machine.Flush(r.Context()); err != nil {
 		return err
 	}
-	n, all, err := a.machine.CountJobsFor(r.Context(), *f, maxCountTime)
+	n, all, err := a.machine.CountJobsWithin(r.Context(), *f, maxCountTime)
 	if err != nil {
 		return err
 	}

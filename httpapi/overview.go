@@ -77,9 +77,9 @@ func (a *API) getOverview(w *response, r *http.Request, q *query) error {
 	}
 	o := Overview{Attention: []Attention{}}
 	for _, m := range a.machine.LastHour(w.namespace, job.TimeOf(time.Now())) {
-		one := MinuteStats{At: m.At, Submitted: m.Submitted, Completed: m.Completed, Failed: m.Failed, Started: m.Started, LongestWait: m.Longest}
+		one := MinuteStats{At: m.Start, Submitted: m.Submitted, Completed: m.Completed, Failed: m.Failed, Started: m.Started, LongestWait: m.MaxWait}
 		if m.Started > 0 {
-			one.Waited = m.Waited / job.Duration(m.Started)
+			one.Waited = m.TotalWait / job.Duration(m.Started)
 		}
 		o.Minutes = append(o.Minutes, one)
 	}

@@ -37,7 +37,7 @@ func (a *API) pendingApprovals(ctx context.Context, namespace string) ([]Attenti
 	c := &a.approvals
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if loads := a.machine.Loads(); loads != c.loads {
+	if loads := a.machine.LoadCount(); loads != c.loads {
 		c.scans, c.loads = nil, loads
 	}
 	now := time.Now()

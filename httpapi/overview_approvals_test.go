@@ -29,7 +29,7 @@ func TestRestoreDropsCachedApprovals(t *testing.T) {
 	wantApprovals("while cached", 1)
 
 	index, term := m.Applied()
-	if _, err := m.Install(ctx, backup, fsm.Marker{Index: index + 1, Term: term}); err != nil {
+	if _, err := m.Install(ctx, backup, fsm.SnapshotMarker{Index: index + 1, Term: term}); err != nil {
 		t.Fatal(err)
 	}
 	wantApprovals("after the restore", 0)

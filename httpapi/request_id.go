@@ -27,7 +27,7 @@ const maxRequestIDBytes = 100
 func requestIDParam() param {
 	return param{
 		name: requestIDHeader, in: "header", kind: "string",
-		doc: "Up to 100 characters that the client chose for this request. Repeated with the same id within " + command.RequestKeep.String() + " of when it was recorded, on any node, it happens once: it gets the first one's result, with Orrery-Repeated: true. Another method, path, query, condition or body with the id is refused (422, request_id_reused). When the cluster can't remember more ids it refuses new ones (429, request_ids_full).",
+		doc: "Up to 100 characters that the client chose for this request. Repeated with the same id within " + command.RequestTTL.String() + " of when it was recorded, on any node, it happens once: it gets the first one's result, with Orrery-Repeated: true. Another method, path, query, condition or body with the id is refused (422, request_id_reused). When the cluster can't remember more ids it refuses new ones (429, request_ids_full).",
 	}
 }
 
@@ -110,20 +110,20 @@ func (a *API) alreadyRecorded(w *response, r *http.Request, part uint32, key str
 	}
 	if q != nil {
 		// The error may be that the id belongs to another request: that is said then.
-		if _, found, err := a.machine.Answer(q, part); found || err != nil {
+		if _, found, err := a.machine.RecordedResult(q, part); found || err != nil {
 			return true
 		}
 	}
 	if key == "" {
 		return false
 	}
-	found, err := a.machine.HasKey(r.Context(), w.namespacedKey(key))
+	found, err := a.machine.HasIdempotencyKey(r.Context(), w.namespacedKey(key))
 	return found && err == nil
 }
 
 // wrapDeletedSince says what became of the job of a request that was repeated.
 func wrapDeletedSince(res *command.Result, err error) error {
-	if res.Repeated && errors.Is(err, job.ErrJobNotFound) {
+	if res.Replayed && errors.Is(err, job.ErrJobNotFound) {
 		e := *job.ErrJobNotFound
 		e.Message = "the request was recorded before, as job " + res.Job.String() + ", which was deleted since"
 		return &e

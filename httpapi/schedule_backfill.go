@@ -98,7 +98,7 @@ func (a *API) replayBackfill(w *response, r *http.Request, b *backfillRequest) (
 	if request == nil || err != nil || b.dryRun {
 		return false, err
 	}
-	res, found, err := a.machine.Answer(request, 0)
+	res, found, err := a.machine.RecordedResult(request, 0)
 	if err == nil {
 		err = res.Error()
 	}

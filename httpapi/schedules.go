@@ -356,7 +356,7 @@ func (a *API) replaySetSchedule(w *response, r *http.Request, name string, part 
 	if part.Request == nil {
 		return false, false, nil
 	}
-	res, known, err := a.machine.Answer(part.Request, part.Part)
+	res, known, err := a.machine.RecordedResult(part.Request, part.Part)
 	if err != nil || !known {
 		return false, err != nil, err
 	}

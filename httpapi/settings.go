@@ -150,7 +150,7 @@ func (a *API) patchSettings(w *response, r *http.Request, _ *query) error {
 		return err
 	}
 	_, err = a.proposeOne(r.Context(), w, item)
-	if isRevisionConflict(err) && c.Match {
+	if isRevisionConflict(err) && c.CheckRev {
 		e := job.Errorf(job.Conflict, "precondition_failed", "the settings were changed meanwhile: their revision is not %d any more", c.Rev).
 			WithHint("read them again, and repeat your change on what they are now")
 		return &httpError{cause: e, status: http.StatusPreconditionFailed, revision: a.machine.Settings().Rev}
@@ -175,7 +175,7 @@ func settingsCondition(r *http.Request) (*command.SetSettings, error) {
 	if !ok || len(match) > 1 {
 		return nil, errInvalidHeader("If-Match", `must be * or one revision as in an ETag, such as "1234" with its quotes`)
 	}
-	c.Match, c.Rev = true, rev
+	c.CheckRev, c.Rev = true, rev
 	return c, nil
 }
 

@@ -22,8 +22,8 @@ type QueueActivity struct {
 
 // addCounts adds up what has ended.
 func (f *QueueActivity) addCounts(x *fsm.TypeCounts, now job.Time) {
-	f.CompletedLastMinute += fsm.Recent(x.Completed).LastMinute(now)
-	f.FailedLastMinute += fsm.Recent(x.Failed).LastMinute(now)
+	f.CompletedLastMinute += fsm.RecentCounts(x.Completed).LastMinute(now)
+	f.FailedLastMinute += fsm.RecentCounts(x.Failed).LastMinute(now)
 }
 
 // TypeStats is how the jobs of a type stand.

@@ -165,7 +165,7 @@ func (a *API) resolveDependencies(ctx context.Context, w *response, p fieldPath,
 			}
 		}
 		if state == job.Completed {
-			c.Done = append(c.Done, id)
+			c.CompletedDeps = append(c.CompletedDeps, id)
 		}
 	}
 	if len(wrong) > 0 {

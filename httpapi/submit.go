@@ -78,7 +78,7 @@ func (a *API) proposeOne(ctx context.Context, w *response, item command.Item) (c
 		return command.Result{}, err
 	}
 	res := results[0]
-	if res.Repeated {
+	if res.Replayed {
 		w.markRepeated()
 	}
 	if err := res.Error(); err != nil {

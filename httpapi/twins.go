@@ -231,7 +231,7 @@ func (a *API) twinUpdateHandler(side job.TwinSide, replace bool) handlerFunc {
 		}
 		c := &command.ChangeTwin{
 			Agents: []job.Key{w.namespacedKey(id)}, Side: side, Replace: replace,
-			When: command.Condition{Exists: when.exists, Absent: when.absent, Rev: when.rev},
+			Precondition: command.Condition{Exists: when.exists, Absent: when.absent, Rev: when.rev},
 		}
 		if c.Patch, err = a.readTwinState(w, r, types); err != nil {
 			return err

@@ -398,13 +398,13 @@ func (a *API) putWorkflow(w *response, r *http.Request, _ *query) error {
 	}
 	set := command.SetWorkflow{
 		Name: name, Description: d.Description, Source: source, Triggered: len(d.Triggers) > 0, TriggerBytes: d.TriggerBytes(),
-		When: command.Condition{Exists: when.exists, Absent: when.absent, Rev: when.rev},
+		Precondition: command.Condition{Exists: when.exists, Absent: when.absent, Rev: when.rev},
 	}
 	res, err := a.proposeWorkflowChange(w, r, name, when, new(set))
 	if errors.Is(err, command.ErrDiskFull) && !set.Triggered && !when.exists && !when.absent {
 		// Removing triggers is allowed at every disk level, if the command cannot create a workflow.
 		if old := a.machine.Workflow(w.namespacedKey(name)); old != nil && old.HasTriggers {
-			set.When.Exists = true
+			set.Precondition.Exists = true
 			res, err = a.proposeWorkflowChange(w, r, name, when, &set)
 		}
 	}
@@ -435,7 +435,7 @@ func (a *API) deleteWorkflow(w *response, r *http.Request, _ *query) error {
 	if err != nil {
 		return err
 	}
-	c := &command.DeleteWorkflow{Name: name, When: command.Condition{Exists: when.exists, Absent: when.absent, Rev: when.rev}}
+	c := &command.DeleteWorkflow{Name: name, Precondition: command.Condition{Exists: when.exists, Absent: when.absent, Rev: when.rev}}
 	if _, err := a.proposeWorkflowChange(w, r, name, when, c); err != nil {
 		if e, ok := errors.AsType[*job.Error](err); ok && e.Code == "runs_open" {
 			return a.withOpenRuns(r.Context(), e, job.KeyOf(w.namespace, name))

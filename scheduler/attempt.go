@@ -361,8 +361,8 @@ func (t *term) sendDrop(att *attempt, reason string, fx *effects) {
 func (t *term) proposeFinish(att *attempt, fin *command.Finish, fx *effects, answer func(accepted bool, reason string, fx *effects)) {
 	before := att.phase
 	att.transition(onFinishProposed)
-	if fin.Next.DeadLetter() && fin.Error != nil {
-		fin.Pattern = job.ErrorPattern(fin.Error.Message)
+	if fin.NextState.DeadLetter() && fin.Error != nil {
+		fin.ErrorPattern = job.ErrorPattern(fin.Error.Message)
 	}
 	took := time.Duration(-1)
 	if att.sentAt > 0 {
@@ -420,11 +420,11 @@ func (t *term) revoke(att *attempt, why string, fx *effects) {
 	}
 	t.sendDrop(att, why, fx)
 	fin := &command.Finish{
-		Job: att.id, Fence: att.fence, Outcome: job.OutcomeRevoked, Next: job.Pending,
+		Job: att.id, Fence: att.fence, Outcome: job.OutcomeRevoked, NextState: job.Pending,
 		Error: &job.Failure{Kind: "revoked", Message: why},
 	}
 	if att.cancelled {
-		fin.Next = job.Cancelled
+		fin.NextState = job.Cancelled
 	}
 	t.proposeFinish(att, fin, fx, nil)
 }
@@ -437,14 +437,14 @@ func (t *term) markLost(att *attempt, why string, fx *effects) {
 	}
 	t.sendDrop(att, why, fx)
 	fin := &command.Finish{
-		Job: att.id, Fence: att.fence, Outcome: job.OutcomeLost, Next: job.Pending,
+		Job: att.id, Fence: att.fence, Outcome: job.OutcomeLost, NextState: job.Pending,
 		Error: &job.Failure{Kind: "lost", Message: why},
 	}
 	switch {
 	case att.cancelled:
-		fin.Next = job.Cancelled
+		fin.NextState = job.Cancelled
 	case att.maxAttempts == 1, int64(att.lost) >= t.settings.MaxLost:
-		fin.Next = job.Failed
+		fin.NextState = job.Failed
 	}
 	t.proposeFinish(att, fin, fx, nil)
 }

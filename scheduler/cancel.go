@@ -58,7 +58,7 @@ func (t *term) finishIfOverdue(att *attempt, fx *effects) bool {
 		return false
 	case att.cancelled:
 		t.proposeFinish(att, &command.Finish{
-			Job: att.id, Fence: att.fence, Outcome: job.OutcomeCancelled, Next: job.Cancelled,
+			Job: att.id, Fence: att.fence, Outcome: job.OutcomeCancelled, NextState: job.Cancelled,
 			Error: &job.Failure{Kind: "cancelled", Message: att.overdueReason},
 		}, fx, nil)
 	default:

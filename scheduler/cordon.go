@@ -43,7 +43,7 @@ func (t *term) applyOperatorState(a *agent, env *wire.Envelope, fx *effects) {
 	t.loadOperatorState(a)
 	if o := a.row.Order; o != nil && !env.Again && env.Up.Seen == 0 {
 		a.row.Order = nil
-		fx.propose(&command.OrderAgents{IDs: []string{string(a.key)}, Done: o.Index}, nil)
+		fx.propose(&command.OrderAgents{IDs: []string{string(a.key)}, CompletedIndex: o.Index}, nil)
 	}
 }
 

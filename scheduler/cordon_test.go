@@ -74,7 +74,7 @@ func TestCordon(t *testing.T) {
 
 func TestStopAndRestartOrders(t *testing.T) {
 	t.Parallel()
-	restart := &command.OrderAgents{IDs: []string{"a"}, To: job.OrderRestart, Reason: "upgrade"}
+	restart := &command.OrderAgents{IDs: []string{"a"}, Action: job.OrderRestart, Reason: "upgrade"}
 	t.Run("an agent restarts when its jobs have ended", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			a := b.agent("a", 5)
@@ -106,7 +106,7 @@ func TestStopAndRestartOrders(t *testing.T) {
 			a := b.agent("a", 5)
 			b.submit(job.Spec{})
 			a.acceptOne()
-			b.record(&command.OrderAgents{IDs: []string{"a"}, To: job.OrderShutdown, Now: true})
+			b.record(&command.OrderAgents{IDs: []string{"a"}, Action: job.OrderShutdown, Immediate: true})
 			if got := a.drainMessages(); got == nil || got.Restart {
 				t.Fatalf("told %+v", got)
 			}
@@ -117,7 +117,7 @@ func TestStopAndRestartOrders(t *testing.T) {
 			a := b.agent("a", 5)
 			first := b.submit(job.Spec{})
 			a.acceptOne()
-			b.record(&command.OrderAgents{IDs: []string{"a"}, To: job.OrderDrain, Until: job.TimeOf(time.Now().Add(time.Minute))})
+			b.record(&command.OrderAgents{IDs: []string{"a"}, Action: job.OrderDrain, Until: job.TimeOf(time.Now().Add(time.Minute))})
 			b.advance(50 * time.Second)
 			if a.drainMessages() != nil {
 				t.Fatal("it is to go before the time is over")

@@ -86,7 +86,7 @@ func (t *term) settleDispatches(ctx context.Context, decisions []decision, resul
 				t.enqueue(d.queue, d.entry)
 			case results[i].Err == nil:
 				t.settleReservation(d.agent, results[i].Index)
-			case results[i].Err.Code == fsm.Held:
+			case results[i].Err.Code == fsm.CodeHeld:
 				t.settleReservation(d.agent, 0)
 				t.enqueue(d.queue, d.entry)
 			default:

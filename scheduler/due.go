@@ -158,7 +158,7 @@ func (g *dueJobs) readyDueJobs(ctx context.Context) (job.Time, error) {
 func (g *dueJobs) readyBatchSize(ids []job.ID) int {
 	size := 0
 	for i, id := range ids[:min(len(ids), maxReadyJobs)] {
-		if size += g.machine.Weigh(id); size > maxReadyBytes && i > 0 {
+		if size += g.machine.JobCost(id); size > maxReadyBytes && i > 0 {
 			return i
 		}
 	}

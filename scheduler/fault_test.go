@@ -25,7 +25,7 @@ type faultyMachine struct {
 
 var errDisk = errors.New("the disk is on fire")
 
-func (m *faultyMachine) ReadyJobs(ctx context.Context, group fsm.ReadyGroup, after fsm.ReadyPos, limit int) ([]fsm.Ready, error) {
+func (m *faultyMachine) ReadyJobs(ctx context.Context, group fsm.ReadyGroup, after fsm.ReadyPos, limit int) ([]fsm.ReadyJob, error) {
 	if group.Type == m.unreadable {
 		return nil, errDisk
 	}

@@ -219,7 +219,7 @@ func (t *term) handleActiveEvent(e *job.Event, now time.Duration, fx *effects) {
 func (t *term) addPendingJob(row *job.Job) {
 	t.due.watchExpiry(row)
 	if g := t.groupOrSpill(groupKeyOf(row)); g != nil {
-		t.enqueue(g, pendingJobOf(fsm.ReadyOf(row)))
+		t.enqueue(g, pendingJobOf(fsm.ReadyJobOf(row)))
 	}
 }
 

@@ -68,7 +68,7 @@ func (t *term) withholdResult(att *attempt, fx *effects) {
 // discardResult ends a cancelled attempt without its withheld result, so that the job can be deleted.
 func (t *term) discardResult(att *attempt, fx *effects) {
 	t.proposeFinish(att, &command.Finish{
-		Job: att.id, Fence: att.fence, Outcome: job.OutcomeCancelled, Next: job.Cancelled,
+		Job: att.id, Fence: att.fence, Outcome: job.OutcomeCancelled, NextState: job.Cancelled,
 		Error: &job.Failure{Kind: "cancelled", Message: "the job was cancelled while its result was waiting for disk space"},
 	}, fx, nil)
 }

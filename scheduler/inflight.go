@@ -22,7 +22,7 @@ type inflightBytes struct {
 }
 
 // dispatchKiB is what a dispatch keeps in memory, in KiB, by the row; at least one.
-func dispatchKiB(row *job.Job) int { return max(1, fsm.ReadyOf(row).Bytes>>10) }
+func dispatchKiB(row *job.Job) int { return max(1, fsm.ReadyJobOf(row).Bytes>>10) }
 
 // agentSendLimitReached reports whether so much is on its way to a that it gets nothing more.
 func (t *term) agentSendLimitReached(a *agent) bool {

@@ -202,7 +202,7 @@ func (x *limiters) retainRate(key job.Key) *rateLimiter {
 	if m == nil {
 		next, ok := x.idleRates[key]
 		if !ok {
-			next = x.t.s.machine.RateNext(key) - x.updateLogSkew()
+			next = x.t.s.machine.NextRateStart(key) - x.updateLogSkew()
 		}
 		delete(x.idleRates, key)
 		m = &rateLimiter{key: key, owner: x, next: next}
@@ -284,7 +284,7 @@ func (x *limiters) unref(s *constraints) {
 
 // reserve counts the decision to give a job of a group to an agent, and returns what the log must
 // know of it.
-func (x *limiters) reserve(s *constraints, to *agent) (counted reservation, marks []command.RateMark) {
+func (x *limiters) reserve(s *constraints, to *agent) (counted reservation, marks []command.RateCharge) {
 	if s == nil {
 		return counted, nil
 	}
@@ -296,7 +296,7 @@ func (x *limiters) reserve(s *constraints, to *agent) (counted reservation, mark
 	for _, c := range s.rates {
 		if interval := c.interval(); interval > 0 {
 			c.next = max(c.next, x.rateClock()) + c.units*interval
-			marks = append(marks, command.RateMark{Key: c.rateLimiter.key, After: c.next - x.rateClock()})
+			marks = append(marks, command.RateCharge{Key: c.rateLimiter.key, After: c.next - x.rateClock()})
 		}
 	}
 	if a := s.tenant; a != nil {

@@ -396,11 +396,11 @@ func TestRate(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			b.agent("a", 100)
 			b.submit(rate(1, job.Second, 0))
-			if b.machine.RateNext("r") == 0 {
+			if b.machine.NextRateStart("r") == 0 {
 				t.Error("the log does not know of the rate")
 			}
 			b.advance(time.Minute)
-			if b.machine.RateNext("r") != 0 {
+			if b.machine.NextRateStart("r") != 0 {
 				t.Error("the log remembers the rate")
 			}
 		})

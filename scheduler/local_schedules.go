@@ -137,7 +137,7 @@ func (t *term) handleTicks(a *agent, m *wire.Ticks, fx *effects) {
 	for i := range m.Ticks {
 		c.Ticks = append(c.Ticks, localTick(&m.Ticks[i]))
 	}
-	size := m.Msgsize() + t.s.machine.Expansion(&item)
+	size := m.Msgsize() + t.s.machine.ExpandedBytes(&item)
 	a.local.saving = true
 	t.reportBytes += size
 	session := a.session
@@ -187,7 +187,7 @@ func localTick(m *wire.Tick) command.LocalTick {
 		c.State = job.Failed
 	}
 	if last.Error != nil {
-		c.Pattern = job.ErrorPattern(last.Error.Message)
+		c.ErrorPattern = job.ErrorPattern(last.Error.Message)
 	}
 	for i := range j.Lines {
 		c.Lines = append(c.Lines, logLineOf(&j.Lines[i]))

@@ -23,9 +23,9 @@ type machine interface {
 	Agent(key job.Key) (*job.Agent, error)
 	Settings() *job.SettingsRow
 	Limits() []*job.Limit
-	RateNext(key job.Key) int64
+	NextRateStart(key job.Key) int64
 	HasRatesBefore(next int64) bool
-	Sticky(key job.Key) string
+	StickyAgent(key job.Key) string
 	LastTime() job.Time
 	Types() []*job.Type
 	Type(key job.Key) *job.Type
@@ -33,7 +33,7 @@ type machine interface {
 	Schedule(key job.Key) (*job.Schedule, error)
 	LocalSchedules() []*job.Schedule
 	SchemaVersion() int
-	Expansion(it *command.Item) int
+	ExpandedBytes(it *command.Item) int
 }
 
 // feedSource is the change feed.
@@ -50,9 +50,9 @@ type subscription interface {
 // pendingJobStore is what waits in the database. Lists may be a flush old.
 type pendingJobStore interface {
 	Flush(ctx context.Context) error
-	Weigh(id job.ID) int
+	JobCost(id job.ID) int
 	NextReadyGroup(ctx context.Context, g *fsm.ReadyGroup) (found bool, err error)
-	ReadyJobs(ctx context.Context, group fsm.ReadyGroup, after fsm.ReadyPos, limit int) ([]fsm.Ready, error)
+	ReadyJobs(ctx context.Context, group fsm.ReadyGroup, after fsm.ReadyPos, limit int) ([]fsm.ReadyJob, error)
 	OldestReady(ctx context.Context, queue job.Key, seeks int) (job.Time, error)
 	DueJobs(ctx context.Context, until job.Time, limit int) (due []job.ID, next job.Time, err error)
 	ExpiringJobs(ctx context.Context, until job.Time, limit int) (ids []job.ID, next job.Time, err error)

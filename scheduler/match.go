@@ -89,7 +89,7 @@ type decision struct {
 	queue       *readyQueue
 	agent       *agent
 	reservation reservation
-	rateMarks   []command.RateMark
+	rateMarks   []command.RateCharge
 }
 
 // preferEarlierQueue returns the group that comes first of all from which the next agent of a class may get a

@@ -120,11 +120,11 @@ func (m *metrics) observeOutcome(typ string, fin *command.Finish, took time.Dura
 	m.types.observeEnd(typ, fin, took)
 	switch fin.Outcome {
 	case job.OutcomeFailed, job.OutcomeTimedOut:
-		if fin.Next.Waiting() {
+		if fin.NextState.Waiting() {
 			m.retries.Inc()
 		}
 	case job.OutcomeLost:
-		if fin.Next == job.Failed {
+		if fin.NextState == job.Failed {
 			m.poison.Inc()
 		}
 	default:

@@ -157,7 +157,7 @@ func TestMetrics_types(t *testing.T) {
 	runTest(t, Config{Registerer: reg, MetricNames: 2}, func(b *harness) {
 		m := b.s.metrics
 		end := func(typ string, outcome job.Outcome, kind string) {
-			fin := &command.Finish{Outcome: outcome, Next: job.Completed}
+			fin := &command.Finish{Outcome: outcome, NextState: job.Completed}
 			if kind != "" {
 				fin.Error = &job.Failure{Kind: kind}
 			}
@@ -225,7 +225,7 @@ func BenchmarkMetrics_ended(b *testing.B) {
 			for i := range names {
 				names[i] = fmt.Sprintf("type%d", i)
 			}
-			fin := &command.Finish{Outcome: job.OutcomeCompleted, Next: job.Completed}
+			fin := &command.Finish{Outcome: job.OutcomeCompleted, NextState: job.Completed}
 			i := 0
 			b.ReportAllocs()
 			for b.Loop() {

@@ -79,9 +79,9 @@ func (s *Scheduler) Prepare(items []command.Item) func([]command.Result, error) 
 		case *command.AdvanceRun:
 			begins(i, c)
 		case *command.StartRun:
-			begins(i, c.First)
+			begins(i, c.FirstTransition)
 		case *command.Finish:
-			begins(i, c.Then)
+			begins(i, c.NextTransition)
 		}
 	}
 	if p == nil || len(p.assigned) == 0 && len(p.skipped) == 0 {
@@ -188,5 +188,5 @@ func (p *preparation) done(results []command.Result, err error) {
 // dispatchedByEntry reports whether the entry of index own, which was made after another one,
 // has dispatched what it submitted.
 func dispatchedByEntry(r *command.Result, own, after uint64) bool {
-	return r.Dispatched && !r.Repeated && r.Index == own && own > after
+	return r.Dispatched && !r.Replayed && r.Index == own && own > after
 }

@@ -51,11 +51,11 @@ func (t *term) handleReject(a *agent, m *wire.Reject, now time.Duration, fx *eff
 		reason = "the agent rejected the job"
 	}
 	fin := &command.Finish{
-		Job: att.id, Fence: att.fence, Outcome: job.OutcomeRevoked, Next: job.Pending,
+		Job: att.id, Fence: att.fence, Outcome: job.OutcomeRevoked, NextState: job.Pending,
 		Error: &job.Failure{Kind: "rejected", Message: reason},
 	}
 	if att.cancelled {
-		fin.Next = job.Cancelled
+		fin.NextState = job.Cancelled
 	}
 	t.proposeFinish(att, fin, fx, nil)
 }

@@ -57,7 +57,7 @@ func (t *term) handleResult(env wire.Envelope, res *wire.Result, now time.Durati
 		t.recordProgress(att, now, fx)
 	}
 	fin := t.finishFromResult(att, res)
-	fin.LogSeq, fin.Sent = res.LogSeq, res.Sent
+	fin.LogSeq, fin.OutputBytes = res.LogSeq, res.Sent
 	t.proposeFinish(att, fin, fx, func(accepted bool, reason string, fx *effects) {
 		if !accepted {
 			t.s.metrics.refusedResults.Inc()
@@ -72,7 +72,7 @@ func (t *term) finishFromResult(att *attempt, res *wire.Result) *command.Finish 
 	switch res.Outcome {
 	case job.OutcomeCompleted.String():
 		return &command.Finish{
-			Job: att.id, Fence: att.fence, Outcome: job.OutcomeCompleted, Next: job.Completed,
+			Job: att.id, Fence: att.fence, Outcome: job.OutcomeCompleted, NextState: job.Completed,
 			Result: res.Result, ResultBytes: res.ResultBytes,
 		}
 	case job.OutcomeTimedOut.String():
@@ -130,9 +130,9 @@ func (t *term) retryOrFail(att *attempt, outcome job.Outcome, failure *job.Failu
 		return asCancelled(fin)
 	}
 	if last || att.failures+1 >= att.maxAttempts {
-		fin.Next = job.Failed
+		fin.NextState = job.Failed
 		if outcome == job.OutcomeTimedOut {
-			fin.Next = job.TimedOut
+			fin.NextState = job.TimedOut
 		}
 		return fin
 	}
@@ -140,9 +140,9 @@ func (t *term) retryOrFail(att *attempt, outcome job.Outcome, failure *job.Failu
 	if delay <= 0 {
 		delay = t.jittered(att.retry.Delay(att.failures+1), att.retry.NoJitter)
 	}
-	fin.Next = job.Pending
+	fin.NextState = job.Pending
 	if delay > 0 {
-		fin.Next, fin.RunAt = job.Scheduled, wallNow().Add(delay)
+		fin.NextState, fin.RunAt = job.Scheduled, wallNow().Add(delay)
 	}
 	return fin
 }
@@ -151,7 +151,7 @@ func (t *term) retryOrFail(att *attempt, outcome job.Outcome, failure *job.Failu
 // stop.
 func asCancelled(fin *command.Finish) *command.Finish {
 	c := *fin
-	c.Next, c.RunAt = job.Cancelled, 0
+	c.NextState, c.RunAt = job.Cancelled, 0
 	switch fin.Outcome {
 	case job.OutcomeLost, job.OutcomeRevoked:
 	default:

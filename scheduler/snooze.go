@@ -44,7 +44,7 @@ func (t *term) snooze(att *attempt, outcome job.Outcome, failure *job.Failure, w
 	}
 	fin := &command.Finish{
 		Job: att.id, Fence: att.fence, Outcome: job.OutcomeSnoozed, Error: failure,
-		Next: job.Scheduled, RunAt: wallNow().Add(wait),
+		NextState: job.Scheduled, RunAt: wallNow().Add(wait),
 	}
 	if att.cancelled {
 		return asCancelled(fin)

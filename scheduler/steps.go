@@ -51,7 +51,7 @@ func (t *term) atStepLimit(att *attempt) bool {
 // bound it.
 func finishSuspended(att *attempt, res *wire.Result) *command.Finish {
 	fin := &command.Finish{
-		Job: att.id, Fence: att.fence, Outcome: job.OutcomeSnoozed, Next: job.Scheduled,
+		Job: att.id, Fence: att.fence, Outcome: job.OutcomeSnoozed, NextState: job.Scheduled,
 		Wait: &job.StepWait{Step: res.Wait.Step, Signal: res.Wait.Signal},
 	}
 	if res.Snooze > 0 || res.Wait.Signal == "" {

@@ -26,7 +26,7 @@ type stickyKey struct {
 func (x *limiters) retainSticky(key job.Key) *stickyKey {
 	s := x.stickyKeys[key]
 	if s == nil {
-		s = &stickyKey{key: key, holder: x.t.s.machine.Sticky(key)}
+		s = &stickyKey{key: key, holder: x.t.s.machine.StickyAgent(key)}
 		x.stickyKeys[key] = s
 	}
 	s.refs++

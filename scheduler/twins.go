@@ -67,7 +67,7 @@ func (t *term) handleTwinReport(a *agent, m *wire.Twin, fx *effects) {
 	if size == 0 {
 		m.Reported = job.JSON("{}") // only how it went with the desired state
 	}
-	c := &command.ChangeTwin{Agents: []job.Key{a.key}, Side: job.TwinReported, Patch: m.Reported, Replace: m.Replace, Seen: m.Version, Error: m.Error}
+	c := &command.ChangeTwin{Agents: []job.Key{a.key}, Side: job.TwinReported, Patch: m.Reported, Replace: m.Replace, SeenVersion: m.Version, Error: m.Error}
 	fx.propose(c, func(r command.Result, err error, fx *effects) {
 		t.reportBytes -= size
 		if a.session != session {

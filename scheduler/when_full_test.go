@@ -31,7 +31,7 @@ func TestRequeuedJobNeverDisplacesANewerOne(t *testing.T) {
 					spec.Concurrency[0].WhenFull = policy
 					a := b.agent("a", 10)
 					old := b.submit(spec)
-					end := &command.Finish{Job: old, Fence: a.acceptOne().Fence, Outcome: tt.outcome, Next: tt.next}
+					end := &command.Finish{Job: old, Fence: a.acceptOne().Fence, Outcome: tt.outcome, NextState: tt.next}
 					if tt.next == job.Scheduled {
 						end.RunAt = job.TimeOf(time.Now().Add(time.Second))
 					}

@@ -62,7 +62,7 @@ func (e pendingJob) compare(o pendingJob) int {
 }
 
 // pendingJobOf makes the entry of a waiting job.
-func pendingJobOf(r fsm.Ready) pendingJob {
+func pendingJobOf(r fsm.ReadyJob) pendingJob {
 	return pendingJob{id: r.ID, readyAt: r.ReadyAt, expires: r.Expires, priority: int8(r.Priority), size: uint32(r.Bytes >> 10)} //nolint:gosec // 0 to 9; megabytes
 }
 

@@ -48,7 +48,7 @@ func (s *Server) runBackups(ctx context.Context) error {
 func (s *Server) makeBackup(ctx context.Context, path string, madeAt time.Time) (fsm.BackupInfo, error) {
 	scratch := s.data.sub(scratchName)
 	staged := filepath.Join(scratch, filepath.Base(path))
-	if sameFileSystem(scratch, filepath.Dir(path)) || fsm.CheckRoom(staged, s.backupSpace(), s.disk.Reserve()) != nil {
+	if sameFileSystem(scratch, filepath.Dir(path)) || fsm.CheckFreeSpace(staged, s.backupSpace(), s.disk.Reserve()) != nil {
 		return s.machine.Backup(ctx, path, madeAt, s.cfg.Version)
 	}
 	ctx, stop := disk.Watch(ctx, scratch, s.disk.Reserve)

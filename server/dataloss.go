@@ -39,7 +39,7 @@ func (s *Server) rescue(ctx context.Context) (path string, err error) {
 			continue
 		}
 		path = filepath.Join(dir, "backup.db")
-		if err = s.machine.Rescue(ctx, path, time.Now(), s.cfg.Version); err == nil {
+		if err = s.machine.RescueBackup(ctx, path, time.Now(), s.cfg.Version); err == nil {
 			return path, nil
 		}
 		_ = os.RemoveAll(dir)

@@ -39,7 +39,7 @@ var _ cluster.Machine = (*Machine)(nil)
 type machineState struct {
 	Applied, Term uint64
 	Time          job.Time
-	Marker        *fsm.Marker
+	Marker        *fsm.SnapshotMarker
 	ConfIndex     uint64
 	Conf          []byte
 	Cluster       string
@@ -112,7 +112,7 @@ func (s *machineState) apply(index uint64, items []command.Item) []command.Resul
 		}
 		if first, ok := s.Answers[id]; ok && id != "" {
 			results[i] = first
-			results[i].Repeated, results[i].Dispatched = true, false
+			results[i].Replayed, results[i].Dispatched = true, false
 			continue
 		}
 		results[i].Index = index
@@ -245,17 +245,17 @@ func (m *Machine) ClusterID() string {
 // Settings implements cluster.Machine.
 func (m *Machine) Settings() *job.SettingsRow { return nil }
 
-// Crowded implements cluster.Machine.
-func (m *Machine) Crowded() bool { return false }
+// ResidentMemoryFull implements cluster.Machine.
+func (m *Machine) ResidentMemoryFull() bool { return false }
 
 // CheckTriggers implements cluster.Machine.
 func (m *Machine) CheckTriggers(*command.Item) *job.Error { return nil }
 
-// Expansion implements cluster.Machine.
-func (m *Machine) Expansion(*command.Item) int { return 0 }
+// ExpandedBytes implements cluster.Machine.
+func (m *Machine) ExpandedBytes(*command.Item) int { return 0 }
 
-// Stays implements cluster.Machine.
-func (m *Machine) Stays(*command.Item) bool { return false }
+// GrowsResidentMemory implements cluster.Machine.
+func (m *Machine) GrowsResidentMemory(*command.Item) bool { return false }
 
 // Operation reports that there are no operations.
 func (m *Machine) Operation(job.Key) (*job.Operation, error) { return nil, job.ErrOperationNotFound }
@@ -271,17 +271,17 @@ func (m *Machine) SchemaVersion() int {
 }
 
 // Marker implements cluster.Machine.
-func (m *Machine) Marker() (fsm.Marker, bool) {
+func (m *Machine) Marker() (fsm.SnapshotMarker, bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.state.Marker == nil {
-		return fsm.Marker{}, false
+		return fsm.SnapshotMarker{}, false
 	}
 	return *m.state.Marker, true
 }
 
-// Mark implements cluster.Machine.
-func (m *Machine) Mark(_ context.Context, marker fsm.Marker) error {
+// MarkSnapshot implements cluster.Machine.
+func (m *Machine) MarkSnapshot(_ context.Context, marker fsm.SnapshotMarker) error {
 	m.mu.Lock()
 	if marker.Index > m.state.Applied {
 		m.state.Applied, m.state.Term = marker.Index, marker.Term
@@ -319,14 +319,14 @@ func (m *Machine) CopyTo(_ context.Context, path string) (int64, error) {
 }
 
 // Install implements cluster.Machine.
-func (m *Machine) Install(_ context.Context, path string, at fsm.Marker) (fsm.Marker, error) {
+func (m *Machine) Install(_ context.Context, path string, at fsm.SnapshotMarker) (fsm.SnapshotMarker, error) {
 	b, err := os.ReadFile(path) //nolint:gosec // the node's own file
 	if err != nil {
-		return fsm.Marker{}, err
+		return fsm.SnapshotMarker{}, err
 	}
 	var s machineState
 	if err := json.Unmarshal(b, &s); err != nil {
-		return fsm.Marker{}, err
+		return fsm.SnapshotMarker{}, err
 	}
 	m.mu.Lock()
 	if s.Marker == nil { // a backup
@@ -349,8 +349,8 @@ func (m *Machine) Reset(context.Context) (quarantined string, err error) {
 	return "nowhere", nil
 }
 
-// Synced implements cluster.Machine.
-func (m *Machine) Synced() uint64 {
+// SyncedIndex implements cluster.Machine.
+func (m *Machine) SyncedIndex() uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.synced

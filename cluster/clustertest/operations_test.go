@@ -108,7 +108,7 @@ func failures(t *testing.T, x *Cluster, n int) (ids []job.ID) {
 		}
 		for i, r := range record(dispatches) {
 			ends = append(ends, command.Item{Command: &command.Finish{
-				Job: dispatches[i].Command.(*command.Dispatch).Job, Fence: job.Fence(r.Index), Outcome: job.OutcomeFailed, Next: job.Failed,
+				Job: dispatches[i].Command.(*command.Dispatch).Job, Fence: job.Fence(r.Index), Outcome: job.OutcomeFailed, NextState: job.Failed,
 			}})
 		}
 		record(ends)

@@ -18,7 +18,7 @@ import (
 type State struct {
 	Applied, Term uint64
 	Time          job.Time
-	Marker        *fsm.Marker
+	Marker        *fsm.SnapshotMarker
 	ConfIndex     uint64
 	Conf          []byte
 	Cluster       string
@@ -163,17 +163,17 @@ func (m *Machine) ClusterID() string {
 // Settings implements cluster.Machine.
 func (m *Machine) Settings() *job.SettingsRow { return nil }
 
-// Crowded implements cluster.Machine: there is always room.
-func (m *Machine) Crowded() bool { return false }
+// ResidentMemoryFull implements cluster.Machine: there is always room.
+func (m *Machine) ResidentMemoryFull() bool { return false }
 
 // CheckTriggers implements cluster.Machine.
 func (m *Machine) CheckTriggers(*command.Item) *job.Error { return nil }
 
-// Expansion implements cluster.Machine.
-func (m *Machine) Expansion(*command.Item) int { return 0 }
+// ExpandedBytes implements cluster.Machine.
+func (m *Machine) ExpandedBytes(*command.Item) int { return 0 }
 
-// Stays implements cluster.Machine.
-func (m *Machine) Stays(*command.Item) bool { return false }
+// GrowsResidentMemory implements cluster.Machine.
+func (m *Machine) GrowsResidentMemory(*command.Item) bool { return false }
 
 // Operation reports that there are no operations.
 func (m *Machine) Operation(job.Key) (*job.Operation, error) { return nil, job.ErrOperationNotFound }
@@ -189,17 +189,17 @@ func (m *Machine) SchemaVersion() int {
 }
 
 // Marker implements cluster.Machine.
-func (m *Machine) Marker() (fsm.Marker, bool) {
+func (m *Machine) Marker() (fsm.SnapshotMarker, bool) {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
 	if m.State.Marker == nil {
-		return fsm.Marker{}, false
+		return fsm.SnapshotMarker{}, false
 	}
 	return *m.State.Marker, true
 }
 
-// Mark implements cluster.Machine.
-func (m *Machine) Mark(_ context.Context, marker fsm.Marker) error {
+// MarkSnapshot implements cluster.Machine.
+func (m *Machine) MarkSnapshot(_ context.Context, marker fsm.SnapshotMarker) error {
 	m.Mu.Lock()
 	if marker.Index > m.State.Applied {
 		m.State.Applied, m.State.Term = marker.Index, marker.Term
@@ -279,14 +279,14 @@ func (m *Machine) Reset(context.Context) (string, error) {
 }
 
 // Install implements cluster.Machine.
-func (m *Machine) Install(_ context.Context, path string, at fsm.Marker) (fsm.Marker, error) {
+func (m *Machine) Install(_ context.Context, path string, at fsm.SnapshotMarker) (fsm.SnapshotMarker, error) {
 	b, err := os.ReadFile(path)
 	if err != nil {
-		return fsm.Marker{}, err
+		return fsm.SnapshotMarker{}, err
 	}
 	var s State
 	if err := json.Unmarshal(b, &s); err != nil {
-		return fsm.Marker{}, err
+		return fsm.SnapshotMarker{}, err
 	}
 	m.Mu.Lock()
 	if s.Marker == nil { // a backup
@@ -300,8 +300,8 @@ func (m *Machine) Install(_ context.Context, path string, at fsm.Marker) (fsm.Ma
 	return *s.Marker, nil
 }
 
-// Synced implements cluster.Machine.
-func (m *Machine) Synced() uint64 {
+// SyncedIndex implements cluster.Machine.
+func (m *Machine) SyncedIndex() uint64 {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
 	return m.synced

@@ -188,8 +188,8 @@ func validatedSize(items []command.Item) (int, error) {
 		case items[i].Request != nil && (items[i].Request.ID == "" || len(items[i].Request.ID) > command.MaxRequestID):
 			return 0, job.Errorf(job.Invalid, "request_id_too_long", "a request id may have 1 to %d bytes, this one has %d",
 				command.MaxRequestID, len(items[i].Request.ID))
-		case len(items[i].Namespace) > command.MaxName || len(items[i].Actor) > command.MaxName:
-			return 0, job.Errorf(job.Invalid, "name_too_long", "the name of a namespace or a token may have %d bytes", command.MaxName)
+		case len(items[i].Namespace) > command.MaxNameBytes || len(items[i].Actor) > command.MaxNameBytes:
+			return 0, job.Errorf(job.Invalid, "name_too_long", "the name of a namespace or a token may have %d bytes", command.MaxNameBytes)
 		}
 		n := items[i].Size()
 		if n > maxItemBytes {
@@ -236,7 +236,7 @@ func (p *Proposer) encode(items []command.Item) ([]byte, error) {
 	if cap(b) > 4*p.cfg.MaxEntryBytes {
 		p.scratch = nil
 	}
-	return command.Pack(b), nil
+	return command.Compress(b), nil
 }
 
 // completeLoop answers entries in the order of the log until propose has returned.

@@ -119,7 +119,7 @@ func (a *Applier) apply(logs []*raft.Log, out []any) {
 // fail makes sure that nothing is applied after what failed, and ends the node.
 func (a *Applier) fail(err error) {
 	if a.failed.CompareAndSwap(false, true) {
-		if fsm.Lost(err) {
+		if fsm.IsDatabaseLost(err) {
 			err = a.cfg.OnCorruption(err)
 		}
 		a.cfg.Fail(err)
@@ -185,7 +185,7 @@ func (a *Applier) restore(r *receivedFile) error {
 		// the file was tried out before.
 		ctx = context.WithoutCancel(ctx)
 	}
-	marker, err := a.machine.Install(ctx, r.path, fsm.Marker{
+	marker, err := a.machine.Install(ctx, r.path, fsm.SnapshotMarker{
 		Index: r.meta.Index, Term: r.meta.Term,
 		ConfigurationIndex: r.meta.ConfigurationIndex, Configuration: raft.EncodeConfiguration(r.meta.Configuration),
 	})
@@ -225,7 +225,7 @@ func (a *Applier) failpoint(name string) error {
 }
 
 // checkInstalled asserts what must be true of an installed database.
-func (a *Applier) checkInstalled(r *receivedFile, marker fsm.Marker, before uint64) error {
+func (a *Applier) checkInstalled(r *receivedFile, marker fsm.SnapshotMarker, before uint64) error {
 	applied, _ := a.machine.Applied()
 	switch {
 	case marker.Index < r.meta.Index:

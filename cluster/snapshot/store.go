@@ -28,12 +28,12 @@ import (
 type Machine interface {
 	Apply(entries []fsm.Entry) ([][]command.Result, error)
 	Applied() (index, term uint64)
-	Synced() uint64
-	Marker() (fsm.Marker, bool)
-	Mark(ctx context.Context, m fsm.Marker) error
+	SyncedIndex() uint64
+	Marker() (fsm.SnapshotMarker, bool)
+	MarkSnapshot(ctx context.Context, m fsm.SnapshotMarker) error
 	StoreConfiguration(index uint64, conf []byte)
 	CopyTo(ctx context.Context, path string) (size int64, err error)
-	Install(ctx context.Context, path string, at fsm.Marker) (fsm.Marker, error)
+	Install(ctx context.Context, path string, at fsm.SnapshotMarker) (fsm.SnapshotMarker, error)
 }
 
 // Config describes the snapshots of a node. Everything but Gate and Registerer is required.
@@ -124,7 +124,7 @@ func (s *Store) ResetDir() error {
 
 // Trimmable is the highest index that the log need not keep.
 func (s *Store) Trimmable() uint64 {
-	limit := s.machine.Synced()
+	limit := s.machine.SyncedIndex()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for p := range s.pins {
@@ -165,7 +165,7 @@ func (s *Store) ClearMarker() { s.marker.Store(nil) }
 
 // recordMarker remembers the marker where it can be had without waiting, and beside the log,
 // so that a database that was lost or put back is noticed.
-func (s *Store) recordMarker(m fsm.Marker) error {
+func (s *Store) recordMarker(m fsm.SnapshotMarker) error {
 	if !bytes.Equal(m.Configuration, s.servers) {
 		if err := s.logStore.Set(logstore.KeyServers, m.Configuration); err != nil {
 			return err
@@ -183,10 +183,10 @@ func (s *Store) recordMarker(m fsm.Marker) error {
 }
 
 // Mark sets the marker, and remembers beside the log that the database had it.
-func (s *Store) Mark(ctx context.Context, m fsm.Marker) error {
+func (s *Store) Mark(ctx context.Context, m fsm.SnapshotMarker) error {
 	s.markerMu.Lock()
 	defer s.markerMu.Unlock()
-	if err := s.machine.Mark(ctx, m); err != nil {
+	if err := s.machine.MarkSnapshot(ctx, m); err != nil {
 		return fmt.Errorf("set the marker at %d: %w", m.Index, err)
 	}
 	s.metrics.markers.Inc()
@@ -337,7 +337,7 @@ func (s *sink) closeLocal() error {
 	if err := s.local.commitIfCurrent(); err != nil {
 		return err
 	}
-	return s.store.Mark(s.store.cfg.Context(), fsm.Marker{
+	return s.store.Mark(s.store.cfg.Context(), fsm.SnapshotMarker{
 		Index: s.meta.Index, Term: s.meta.Term,
 		ConfigurationIndex: s.meta.ConfigurationIndex, Configuration: raft.EncodeConfiguration(s.meta.Configuration),
 	})
@@ -377,7 +377,7 @@ func (s *Store) List() ([]*raft.SnapshotMeta, error) {
 	return []*raft.SnapshotMeta{snapshotMeta(m)}, nil
 }
 
-func snapshotMeta(m fsm.Marker) *raft.SnapshotMeta {
+func snapshotMeta(m fsm.SnapshotMarker) *raft.SnapshotMeta {
 	return &raft.SnapshotMeta{
 		Version: raft.SnapshotVersionMax, ID: fmt.Sprintf("%d-%d", m.Term, m.Index), Index: m.Index, Term: m.Term,
 		Configuration: raft.DecodeConfiguration(m.Configuration), ConfigurationIndex: m.ConfigurationIndex,

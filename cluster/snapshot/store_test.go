@@ -97,7 +97,7 @@ func (w wrapped) WrappedReadCloser() io.ReadCloser { return w.ReadCloser }
 func other(t *testing.T) []byte {
 	t.Helper()
 	m := machinetest.New(nil)
-	m.State = machinetest.State{Applied: 60, Term: 1, Jobs: []string{"x"}, Marker: &fsm.Marker{Index: 50, Term: 1, Configuration: raft.EncodeConfiguration(raft.Configuration{})}}
+	m.State = machinetest.State{Applied: 60, Term: 1, Jobs: []string{"x"}, Marker: &fsm.SnapshotMarker{Index: 50, Term: 1, Configuration: raft.EncodeConfiguration(raft.Configuration{})}}
 	path := t.TempDir() + "/copy"
 	if _, err := m.CopyTo(t.Context(), path); err != nil {
 		t.Fatal(err)

@@ -39,12 +39,12 @@ func (*CordonAgents) Kind() Kind { return KindCordonAgents }
 // OrderAgents tells agents to stop or to restart. Those that have left are passed over.
 type OrderAgents struct {
 	IDs []string `msg:"i"`
-	// To is zero for an order that has been carried out, of which Done is the index.
-	To     job.OrderAction `msg:"t,omitempty"`
-	Now    bool            `msg:"n,omitempty"`
-	Until  job.Time        `msg:"u,omitempty"` // see job.Order
-	Reason string          `msg:"r,omitempty"`
-	Done   uint64          `msg:"d,omitempty"`
+	// Action is zero for an order that has been carried out, of which Done is the index.
+	Action         job.OrderAction `msg:"t,omitempty"`
+	Immediate      bool            `msg:"n,omitempty"`
+	Until          job.Time        `msg:"u,omitempty"` // see job.Order
+	Reason         string          `msg:"r,omitempty"`
+	CompletedIndex uint64          `msg:"d,omitempty"`
 }
 
 // Kind implements Command.
@@ -52,5 +52,5 @@ func (*OrderAgents) Kind() Kind { return KindOrderAgents }
 
 // Since implements Newer.
 func (c *OrderAgents) Since() int {
-	return sinceIf(c.To == job.OrderDrain || c.Until != 0, schemaPlacement)
+	return sinceIf(c.Action == job.OrderDrain || c.Until != 0, schemaPlacement)
 }

@@ -307,11 +307,11 @@ func (z *OrderAgents) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(6)
 	var zb0001Mask uint8 /* 6 bits */
 	_ = zb0001Mask
-	if z.To == 0 {
+	if z.Action == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.Now == false {
+	if z.Immediate == false {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
@@ -323,7 +323,7 @@ func (z *OrderAgents) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.Done == 0 {
+	if z.CompletedIndex == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
@@ -344,12 +344,12 @@ func (z *OrderAgents) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "t"
 			o = append(o, 0xa1, 0x74)
-			o = msgp.AppendUint8(o, uint8(z.To))
+			o = msgp.AppendUint8(o, uint8(z.Action))
 		}
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "n"
 			o = append(o, 0xa1, 0x6e)
-			o = msgp.AppendBool(o, z.Now)
+			o = msgp.AppendBool(o, z.Immediate)
 		}
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "u"
@@ -364,7 +364,7 @@ func (z *OrderAgents) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "d"
 			o = append(o, 0xa1, 0x64)
-			o = msgp.AppendUint64(o, z.Done)
+			o = msgp.AppendUint64(o, z.CompletedIndex)
 		}
 	}
 	return
@@ -423,10 +423,10 @@ func (z *OrderAgents) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "To")
 					return
 				}
-				z.To = job.OrderAction(zb0003)
+				z.Action = job.OrderAction(zb0003)
 			}
 		case "n":
-			z.Now, bts, err = msgp.ReadBoolBytes(bts)
+			z.Immediate, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Now")
 				return
@@ -448,7 +448,7 @@ func (z *OrderAgents) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "d":
-			z.Done, bts, err = msgp.ReadUint64Bytes(bts)
+			z.CompletedIndex, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Done")
 				return

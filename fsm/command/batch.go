@@ -16,8 +16,8 @@ type CreateBatch struct {
 	Open bool `msg:"o,omitempty"`
 	// Jobs belong to the batch, whatever their specs say of one.
 	Jobs []Submit `msg:"j,omitempty"`
-	// From is as in Submit, for a batch whose parent is closed.
-	From *Attempt `msg:"f,omitempty"`
+	// Caller is as in Submit, for a batch whose parent is closed.
+	Caller *Attempt `msg:"f,omitempty"`
 }
 
 // Kind implements Command.
@@ -53,9 +53,9 @@ func (*CancelBatch) Kind() Kind { return KindCancelBatch }
 // not counted in the Result.
 type DeleteBatches struct {
 	Batches []job.ID `msg:"b"`
-	// Anywhere removes them in whatever namespace they are, and all of a namespace that is
+	// AllNamespaces removes them in whatever namespace they are, and all of a namespace that is
 	// there no more.
-	Anywhere bool `msg:"a,omitempty"`
+	AllNamespaces bool `msg:"a,omitempty"`
 }
 
 // Kind implements Command.

@@ -172,7 +172,7 @@ func (z *CreateBatch) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.From == nil {
+	if z.Caller == nil {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
@@ -211,10 +211,10 @@ func (z *CreateBatch) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "f"
 			o = append(o, 0xa1, 0x66)
-			if z.From == nil {
+			if z.Caller == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.From.MarshalMsg(o)
+				o, err = z.Caller.MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "From")
 					return
@@ -288,12 +288,12 @@ func (z *CreateBatch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if err != nil {
 					return
 				}
-				z.From = nil
+				z.Caller = nil
 			} else {
-				if z.From == nil {
-					z.From = new(Attempt)
+				if z.Caller == nil {
+					z.Caller = new(Attempt)
 				}
-				bts, err = z.From.UnmarshalMsg(bts)
+				bts, err = z.Caller.UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "From")
 					return
@@ -318,10 +318,10 @@ func (z *CreateBatch) Msgsize() (s int) {
 		s += z.Jobs[za0001].Msgsize()
 	}
 	s += 2
-	if z.From == nil {
+	if z.Caller == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.From.Msgsize()
+		s += z.Caller.Msgsize()
 	}
 	return
 }
@@ -333,7 +333,7 @@ func (z *DeleteBatches) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(2)
 	var zb0001Mask uint8 /* 2 bits */
 	_ = zb0001Mask
-	if z.Anywhere == false {
+	if z.AllNamespaces == false {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
@@ -354,7 +354,7 @@ func (z *DeleteBatches) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "a"
 			o = append(o, 0xa1, 0x61)
-			o = msgp.AppendBool(o, z.Anywhere)
+			o = msgp.AppendBool(o, z.AllNamespaces)
 		}
 	}
 	return
@@ -410,7 +410,7 @@ func (z *DeleteBatches) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 			}
 		case "a":
-			z.Anywhere, bts, err = msgp.ReadBoolBytes(bts)
+			z.AllNamespaces, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Anywhere")
 				return

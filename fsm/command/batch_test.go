@@ -6,16 +6,16 @@ func callback() *job.Template {
 	return &job.Template{Spec: job.Spec{Type: "t", Queue: "q", Metadata: job.Labels{{Key: "k", Value: "v"}}}, Delay: 1, ExpiresIn: 2}
 }
 
-var _ = sampled(
+var _ = hasSample(
 	&CreateBatch{
 		Spec: job.BatchSpec{
 			Description: "d", Tags: []string{"t"}, Metadata: job.Labels{{Key: "k", Value: "v"}}, Parent: 7,
 			OnSuccess: callback(), OnFailure: callback(), OnComplete: callback(),
 		},
 		Open: true, Jobs: []Submit{{Spec: job.Spec{Type: "x", Queue: "q", Metadata: job.Labels{{Key: "k", Value: "v"}}}, Assign: &Assign{Agent: "a"}}},
-		From: &Attempt{Job: 3, Fence: 4},
+		Caller: &Attempt{Job: 3, Fence: 4},
 	},
 	&CloseBatch{Batch: 7},
 	&CancelBatch{Batch: 7, Reason: "r"},
-	&DeleteBatches{Batches: []job.ID{7}, Anywhere: true},
+	&DeleteBatches{Batches: []job.ID{7}, AllNamespaces: true},
 )

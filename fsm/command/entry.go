@@ -44,8 +44,8 @@ type Entry struct {
 // MaxItems bounds what the decoder takes, far above what the proposer makes.
 const MaxItems = 100_000
 
-// format is the first byte of an entry. A new layout gets a new number.
-const format = 3
+// entryFormat is the first byte of an entry. A new layout gets a new number.
+const entryFormat = 3
 
 // UnknownKindError is returned by Decode when an entry holds a command that this
 // program does not know. The node must stop: passing over it would let its state
@@ -67,7 +67,7 @@ var errTruncated = errors.New("entry: truncated or malformed")
 // (see Item.appendScope), its kind, its request (see Item.appendRequest), and its command
 // as a map.
 func (e *Entry) Append(b []byte) ([]byte, error) {
-	b = append(b, format)
+	b = append(b, entryFormat)
 	b = msgp.AppendInt64(b, int64(e.Time))
 	b = msgp.AppendString(b, e.Version)
 	b = msgp.AppendArrayHeader(b, uint32(len(e.Items))) //nolint:gosec // bounded by MaxItems
@@ -100,10 +100,10 @@ func Decode(b []byte) (*Entry, error) {
 	if len(b) == 0 {
 		return nil, errTruncated
 	}
-	if b[0] == packed {
-		return decodePacked(b[1:])
+	if b[0] == compressedFormat {
+		return decodeCompressed(b[1:])
 	}
-	if b[0] != format {
+	if b[0] != entryFormat {
 		return nil, fmt.Errorf("entry: layout %d is not known to this version; start this node with the version that wrote it or a newer one", b[0])
 	}
 	t, b, err := msgp.ReadInt64Bytes(b[1:])
@@ -147,7 +147,7 @@ func (it *Item) decode(b []byte, before *Item, version string) ([]byte, error) {
 	if b, err = it.decodeRequest(b, before); err != nil {
 		return nil, err
 	}
-	if it.Command = used(Kind(k)); it.Command == nil {
+	if it.Command = newPooled(Kind(k)); it.Command == nil {
 		return nil, &UnknownKindError{Kind: Kind(k), Version: version}
 	}
 	return it.Command.UnmarshalMsg(b)

@@ -16,7 +16,7 @@ import (
 // moreSamples are those that tests of single resources add.
 var moreSamples []Command
 
-func sampled(c ...Command) int {
+func hasSample(c ...Command) int {
 	moreSamples = append(moreSamples, c...)
 	return len(moreSamples)
 }
@@ -37,15 +37,15 @@ func samples() []Command {
 		Collect:   &job.Collect{Key: "k", Max: 2, Wait: 1},
 		DependsOn: &job.DependsOn{Jobs: []job.ID{1}, Items: []int{2}, OnFailure: job.DependencyFailureWait},
 	}
-	assign := Assign{Agent: "a", Session: "s", Node: "n", Rates: []RateMark{{Key: "k", After: 1}}}
-	submit := Submit{Spec: spec, Delay: 12, ExpiresIn: 13, BodyHash: []byte{9}, Assign: &assign, Done: []job.ID{1}, From: &Attempt{Job: 1, Fence: 2}, Of: &job.StepRef{Run: 1, Step: "s", Item: 2}}
+	assign := Assign{Agent: "a", Session: "s", Node: "n", Rates: []RateCharge{{Key: "k", After: 1}}}
+	submit := Submit{Spec: spec, Delay: 12, ExpiresIn: 13, BodyHash: []byte{9}, Assign: &assign, CompletedDeps: []job.ID{1}, Caller: &Attempt{Job: 1, Fence: 2}, Step: &job.StepRef{Run: 1, Step: "s", Item: 2}}
 	return append(moreSamples, []Command{
 		&submit,
 		&SubmitAll{Jobs: []Submit{submit, {Spec: job.Spec{Type: "x", Queue: "q", Metadata: job.Labels{{Key: "k", Value: "v"}}}}}},
 		&AdvanceRun{
-			Run: 1, Turn: 2, Change: job.RunTransition{Consumed: 1, Status: job.RunStatus{State: job.RunRunning}, Steps: []job.RunStep{{ID: "s", State: job.StepRunning}}}, Jobs: []Submit{submit},
-			Runs: []job.RunSpec{{Workflow: "w", Version: 1, Parent: &job.StepRef{Run: 1, Step: "s"}}}, Ended: []job.RunMessage{{Kind: job.RunStepEnded, Step: "a"}}, StopJobs: []job.ID{3},
-			StopRuns: []RunStop{{Run: 4, Word: job.RunCompensate, Text: "t", Of: &job.StepRef{Run: 1, Step: "~s"}}},
+			Run: 1, ExpectedTransition: 2, Change: job.RunTransition{Consumed: 1, Status: job.RunStatus{State: job.RunRunning}, Steps: []job.RunStep{{ID: "s", State: job.StepRunning}}}, Jobs: []Submit{submit},
+			Runs: []job.RunSpec{{Workflow: "w", Version: 1, Parent: &job.StepRef{Run: 1, Step: "s"}}}, EndedSteps: []job.RunMessage{{Kind: job.RunStepEnded, Step: "a"}}, StopJobs: []job.ID{3},
+			StopRuns: []ChildRunMessage{{Run: 4, Kind: job.RunCompensate, Text: "t", Step: &job.StepRef{Run: 1, Step: "~s"}}},
 			Outputs:  []InboxOutput{{Message: 1, Index: 2, Item: true}},
 		},
 		&Ready{Jobs: []job.ID{1, 2}},
@@ -54,7 +54,7 @@ func samples() []Command {
 		&Progress{Job: 1, Fence: 2, Progress: job.Progress{Percent: 50.5, Step: 1, Steps: 2, Message: "m", At: 5}},
 		&SaveCheckpoint{Job: 1, Fence: 2, Seq: 3, Data: []byte{4}},
 		&AppendLog{Job: 1, Fence: 2, Lines: []job.LogLine{{Seq: 1, Time: 2, Level: "info", Text: "hello"}}, Agent: "a"},
-		&Finish{Job: 1, Fence: 2, Outcome: job.OutcomeFailed, Next: job.Scheduled, RunAt: 5, Result: job.JSON(`1`), ResultBytes: []byte{1}, Error: failure, LogSeq: 3, Sent: 4, Pattern: "p", Wait: &job.StepWait{Step: "s", Signal: "n", Until: 5}, Then: &AdvanceRun{Run: 1, Jobs: []Submit{submit}}},
+		&Finish{Job: 1, Fence: 2, Outcome: job.OutcomeFailed, NextState: job.Scheduled, RunAt: 5, Result: job.JSON(`1`), ResultBytes: []byte{1}, Error: failure, LogSeq: 3, OutputBytes: 4, ErrorPattern: "p", Wait: &job.StepWait{Step: "s", Signal: "n", Until: 5}, NextTransition: &AdvanceRun{Run: 1, Jobs: []Submit{submit}}},
 		&Cancel{Job: 1, Reason: "r", Rev: 3},
 		&Expire{Job: 1},
 		&Retry{Job: 1, Rev: 3},
@@ -70,7 +70,7 @@ func samples() []Command {
 		&ForgetAgents{IDs: []string{"a"}},
 		&LabelAgents{IDs: []string{"a"}, Set: job.Labels{{Key: "k", Value: "v"}}, Reset: []string{"b"}},
 		&CordonAgents{IDs: []string{"a"}, Cordoned: true, Reason: "r", Until: 1},
-		&OrderAgents{IDs: []string{"a"}, To: job.OrderRestart, Now: true, Until: 2, Reason: "r", Done: 1},
+		&OrderAgents{IDs: []string{"a"}, Action: job.OrderRestart, Immediate: true, Until: 2, Reason: "r", CompletedIndex: 1},
 		&Init{ClusterID: "c", Replaces: "before", Recovered: true},
 		&Migrate{To: 2},
 		&TrimFeed{Through: 1 << 40},
@@ -88,7 +88,7 @@ func samples() []Command {
 		&Tick{Schedule: "n", Keys: &TemplateKeys{Concurrency: []job.Concurrency{{Key: "c"}}, Rate: []job.Rate{{Key: "r"}}, FairnessKey: "f", FairnessKeyFrom: "queue"}, Rev: 1, After: 1, Planned: 2, Through: 3, Count: 4, AtLeast: true, Action: job.TickMissed, Reason: "r", Next: 5, Run: &job.RunSpec{Workflow: "w", Version: 1}},
 		&RunSchedule{Schedule: "n", Keys: &TemplateKeys{Concurrency: []job.Concurrency{{Key: "c"}}, Rate: []job.Rate{{Key: "r"}}, FairnessKey: "f", FairnessKeyFrom: "queue"}, Rev: 3, Times: []job.Time{1, 2}, Reason: "r", Run: &job.RunSpec{Workflow: "w", Version: 1}},
 		&ReportTicks{Schedule: "n", ID: 1, Agent: "a", Rev: 2, Next: 5, Ticks: []LocalTick{{After: 3, Tick: job.Tick{Planned: 4}, Attempts: []job.Attempt{{Number: 1}}}}},
-		&SetSettings{Match: true, Rev: 1, Set: []job.SettingValue{{Name: "n", Value: 2}}, Reset: []string{"m"}},
+		&SetSettings{CheckRev: true, Rev: 1, Set: []job.SettingValue{{Name: "n", Value: 2}}, Reset: []string{"m"}},
 		&NarrowLease{Rev: 1},
 		&DeleteQueue{Queue: "q"},
 		&Release{Job: 1},
@@ -159,9 +159,9 @@ func TestEntry(t *testing.T) {
 	})
 }
 
-// TestEncodedIsDecoded makes every list and every byte string of every command
+// TestEverythingEncodableDecodes makes every list and every byte string of every command
 // long: an entry that was encoded and cannot be decoded stops all nodes for good.
-func TestEncodedIsDecoded(t *testing.T) {
+func TestEverythingEncodableDecodes(t *testing.T) {
 	if testing.Short() {
 		t.Skip("skipped with -short: has no concurrency, and takes minutes with the race detector")
 	}
@@ -213,7 +213,7 @@ func slicesOf(v reflect.Value, seen map[string]bool) []reflect.Value {
 	}
 }
 
-func TestDecodeRefuses(t *testing.T) {
+func TestDecodeRejectsMalformedEntries(t *testing.T) {
 	good := encode(t, &Entry{Time: 1, Version: "v7", Items: []Item{{Request: NewRequest("r"), Command: &Expire{Job: 7}}}})
 	t.Run("an unknown kind, with the version that wrote it", func(t *testing.T) {
 		b := encode(t, &Entry{Version: "v7", Items: []Item{{Command: &Verify{}}}})
@@ -244,7 +244,7 @@ func TestDecodeRefuses(t *testing.T) {
 		}
 	})
 	t.Run("more items than there can be", func(t *testing.T) {
-		if _, err := Decode([]byte{format, 0, 0xa0, 0xdd, 0xff, 0xff, 0xff, 0xff}); err == nil {
+		if _, err := Decode([]byte{entryFormat, 0, 0xa0, 0xdd, 0xff, 0xff, 0xff, 0xff}); err == nil {
 			t.Error("was decoded")
 		}
 	})
@@ -253,7 +253,7 @@ func TestDecodeRefuses(t *testing.T) {
 		if _, err := e.Append(nil); err == nil {
 			t.Error("was encoded")
 		}
-		b := []byte{format, 0, 0xa0, 0x91, byte(KindSubmitAll), 0xc0, 0x81, 0xa1, 'j', 0xdd, 0xff, 0xff, 0xff, 0xff}
+		b := []byte{entryFormat, 0, 0xa0, 0x91, byte(KindSubmitAll), 0xc0, 0x81, 0xa1, 'j', 0xdd, 0xff, 0xff, 0xff, 0xff}
 		if _, err := Decode(b); err == nil {
 			t.Error("was decoded")
 		}
@@ -280,9 +280,9 @@ func FuzzDecode(f *testing.F) {
 		all.Items = append(all.Items, Item{Command: c}, Item{Request: NewRequest("q"), Part: uint32(i), Command: c}) //nolint:gosec // small
 	}
 	f.Add(encode(f, all))
-	f.Add(encode(f, scoped()))
+	f.Add(encode(f, scopedEntry()))
 	f.Add([]byte{})
-	f.Add([]byte{format, 0, 0xa0, 0xdd, 0, 1, 0, 0})
+	f.Add([]byte{entryFormat, 0, 0xa0, 0xdd, 0, 1, 0, 0})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		e, err := Decode(b)
 		if err != nil {

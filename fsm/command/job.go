@@ -26,14 +26,14 @@ type Submit struct {
 	BodyHash []byte `msg:"h,omitempty,limit=67108864"`
 	// Assign dispatches the job in the same entry, because an agent is free.
 	Assign *Assign `msg:"a,omitempty"`
-	// Done are those of Spec.DependsOn that had completed when the submission was taken.
+	// CompletedDeps are those of Spec.DependsOn that had completed when the submission was taken.
 	// That is final, so apply need not read them.
-	Done []job.ID `msg:"dn,omitempty"`
-	// From is the attempt that submits it: one of a job of the same batch may do so after
+	CompletedDeps []job.ID `msg:"dn,omitempty"`
+	// Caller is the attempt that submits it: one of a job of the same batch may do so after
 	// the batch was closed. Nil is anybody.
-	From *Attempt `msg:"f,omitempty"`
-	// Of is the step of a run that the job does; nil for one of its own.
-	Of *job.StepRef `msg:"of,omitempty"`
+	Caller *Attempt `msg:"f,omitempty"`
+	// Step is the step of a run that the job does; nil for one of its own.
+	Step *job.StepRef `msg:"of,omitempty"`
 }
 
 // Kind implements Command.
@@ -81,12 +81,12 @@ type Assign struct {
 	Session string `msg:"s"`
 	Node    string `msg:"n"`
 	// Rates say from when on more may start of what shares a rate with the job.
-	Rates []RateMark `msg:"r,omitempty"`
+	Rates []RateCharge `msg:"r,omitempty"`
 }
 
-// RateMark moves the moment from which more may start of what names a key: to so long after the
+// RateCharge moves the moment from which more may start of what names a key: to so long after the
 // entry's time. The clocks of leaders differ, and that of the log never falls.
-type RateMark struct {
+type RateCharge struct {
 	Key job.Key `msg:"k"`
 	// After is in microseconds. A moment before the one that the key has changes nothing.
 	After int64 `msg:"n"`
@@ -171,10 +171,10 @@ type Finish struct {
 	Job     job.ID      `msg:"j"`
 	Fence   job.Fence   `msg:"f"`
 	Outcome job.Outcome `msg:"o"`
-	// Next is the job's state afterwards: an end state, Pending, or Scheduled
+	// NextState is the job's state afterwards: an end state, Pending, or Scheduled
 	// together with RunAt. The leader decides it; the state table checks it.
-	Next  job.State `msg:"n"`
-	RunAt job.Time  `msg:"r,omitempty"`
+	NextState job.State `msg:"n"`
+	RunAt     job.Time  `msg:"r,omitempty"`
 
 	Result      job.JSON     `msg:"re,omitempty,limit=67108864"`
 	ResultBytes []byte       `msg:"rb,omitempty,limit=67108864"`
@@ -183,24 +183,24 @@ type Finish struct {
 	// LogSeq is the number of the attempt's last line, as its agent says; when the
 	// log ends before it, the log says how many are missing. Zero is not known.
 	LogSeq int64 `msg:"ls,omitempty"`
-	// Sent is how long the attempt's output was.
-	Sent int64 `msg:"s,omitempty"`
-	// Pattern is what the message of the error has in common with others, for a job that
+	// OutputBytes is how long the attempt's output was.
+	OutputBytes int64 `msg:"s,omitempty"`
+	// ErrorPattern is what the message of the error has in common with others, for a job that
 	// becomes a dead letter.
-	Pattern string `msg:"pt,omitempty"`
+	ErrorPattern string `msg:"pt,omitempty"`
 	// Wait is what a snoozed job waits for, nil when only for its time. Next is Scheduled then,
 	// and RunAt zero.
 	Wait *job.StepWait `msg:"w,omitempty"`
-	// Then is the next turn of the run that the job does a step of, which counts when the run has heard
+	// NextTransition is the next turn of the run that the job does a step of, which counts when the run has heard
 	// everything else. Nil leaves it to another entry.
-	Then *AdvanceRun `msg:"th,omitempty"`
+	NextTransition *AdvanceRun `msg:"th,omitempty"`
 }
 
 // Kind implements Command.
 func (*Finish) Kind() Kind { return KindFinish }
 
 // Unassign implements Assignable.
-func (c *Finish) Unassign() { c.Then = nil }
+func (c *Finish) Unassign() { c.NextTransition = nil }
 
 // Since implements Newer.
 func (c *Finish) Since() int {

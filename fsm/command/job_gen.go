@@ -250,7 +250,7 @@ func (z *Assign) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			if cap(z.Rates) >= int(zb0002) {
 				z.Rates = (z.Rates)[:zb0002]
 			} else {
-				z.Rates = make([]RateMark, zb0002)
+				z.Rates = make([]RateCharge, zb0002)
 			}
 			for za0001 := range z.Rates {
 				var zb0003 uint32
@@ -851,11 +851,11 @@ func (z *Finish) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.Sent == 0 {
+	if z.OutputBytes == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.Pattern == "" {
+	if z.ErrorPattern == "" {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
@@ -863,7 +863,7 @@ func (z *Finish) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.Then == nil {
+	if z.NextTransition == nil {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
@@ -883,7 +883,7 @@ func (z *Finish) MarshalMsg(b []byte) (o []byte, err error) {
 		o = msgp.AppendUint8(o, uint8(z.Outcome))
 		// string "n"
 		o = append(o, 0xa1, 0x6e)
-		o = msgp.AppendUint8(o, uint8(z.Next))
+		o = msgp.AppendUint8(o, uint8(z.NextState))
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "r"
 			o = append(o, 0xa1, 0x72)
@@ -920,12 +920,12 @@ func (z *Finish) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "s"
 			o = append(o, 0xa1, 0x73)
-			o = msgp.AppendInt64(o, z.Sent)
+			o = msgp.AppendInt64(o, z.OutputBytes)
 		}
 		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "pt"
 			o = append(o, 0xa2, 0x70, 0x74)
-			o = msgp.AppendString(o, z.Pattern)
+			o = msgp.AppendString(o, z.ErrorPattern)
 		}
 		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "w"
@@ -943,10 +943,10 @@ func (z *Finish) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "th"
 			o = append(o, 0xa2, 0x74, 0x68)
-			if z.Then == nil {
+			if z.NextTransition == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Then.MarshalMsg(o)
+				o, err = z.NextTransition.MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Then")
 					return
@@ -1017,7 +1017,7 @@ func (z *Finish) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "Next")
 					return
 				}
-				z.Next = job.State(zb0005)
+				z.NextState = job.State(zb0005)
 			}
 		case "r":
 			{
@@ -1102,13 +1102,13 @@ func (z *Finish) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "s":
-			z.Sent, bts, err = msgp.ReadInt64Bytes(bts)
+			z.OutputBytes, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Sent")
 				return
 			}
 		case "pt":
-			z.Pattern, bts, err = msgp.ReadStringBytes(bts)
+			z.ErrorPattern, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Pattern")
 				return
@@ -1136,12 +1136,12 @@ func (z *Finish) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if err != nil {
 					return
 				}
-				z.Then = nil
+				z.NextTransition = nil
 			} else {
-				if z.Then == nil {
-					z.Then = new(AdvanceRun)
+				if z.NextTransition == nil {
+					z.NextTransition = new(AdvanceRun)
 				}
-				bts, err = z.Then.UnmarshalMsg(bts)
+				bts, err = z.NextTransition.UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Then")
 					return
@@ -1167,17 +1167,17 @@ func (z *Finish) Msgsize() (s int) {
 	} else {
 		s += z.Error.Msgsize()
 	}
-	s += 3 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.Pattern) + 2
+	s += 3 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.ErrorPattern) + 2
 	if z.Wait == nil {
 		s += msgp.NilSize
 	} else {
 		s += z.Wait.Msgsize()
 	}
 	s += 3
-	if z.Then == nil {
+	if z.NextTransition == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Then.Msgsize()
+		s += z.NextTransition.Msgsize()
 	}
 	return
 }
@@ -1353,7 +1353,7 @@ func (z Promote) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z RateMark) MarshalMsg(b []byte) (o []byte, err error) {
+func (z RateCharge) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// map header, size 2
 	// string "k"
@@ -1366,7 +1366,7 @@ func (z RateMark) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *RateMark) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *RateCharge) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -1416,7 +1416,7 @@ func (z *RateMark) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z RateMark) Msgsize() (s int) {
+func (z RateCharge) Msgsize() (s int) {
 	s = 1 + 2 + msgp.StringPrefixSize + len(string(z.Key)) + 2 + msgp.Int64Size
 	return
 }
@@ -2123,15 +2123,15 @@ func (z *Submit) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if len(z.Done) == 0 {
+	if len(z.CompletedDeps) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.From == nil {
+	if z.Caller == nil {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.Of == nil {
+	if z.Step == nil {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
@@ -2178,25 +2178,25 @@ func (z *Submit) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "dn"
 			o = append(o, 0xa2, 0x64, 0x6e)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Done)))
-			if uint32(len(z.Done)) > zbb7e218elimitArrays {
+			o = msgp.AppendArrayHeader(o, uint32(len(z.CompletedDeps)))
+			if uint32(len(z.CompletedDeps)) > zbb7e218elimitArrays {
 				return nil, msgp.ErrLimitExceeded
 			}
-			for za0001 := range z.Done {
-				o = msgp.AppendInt64(o, int64(z.Done[za0001]))
+			for za0001 := range z.CompletedDeps {
+				o = msgp.AppendInt64(o, int64(z.CompletedDeps[za0001]))
 			}
 		}
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "f"
 			o = append(o, 0xa1, 0x66)
-			if z.From == nil {
+			if z.Caller == nil {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
 				zb0002Len := uint32(2)
 				var zb0002Mask uint8 /* 2 bits */
 				_ = zb0002Mask
-				if z.From.Fence == 0 {
+				if z.Caller.Fence == 0 {
 					zb0002Len--
 					zb0002Mask |= 0x2
 				}
@@ -2207,11 +2207,11 @@ func (z *Submit) MarshalMsg(b []byte) (o []byte, err error) {
 				if zb0002Len != 0 {
 					// string "j"
 					o = append(o, 0xa1, 0x6a)
-					o = msgp.AppendInt64(o, int64(z.From.Job))
+					o = msgp.AppendInt64(o, int64(z.Caller.Job))
 					if (zb0002Mask & 0x2) == 0 { // if not omitted
 						// string "f"
 						o = append(o, 0xa1, 0x66)
-						o = msgp.AppendUint64(o, uint64(z.From.Fence))
+						o = msgp.AppendUint64(o, uint64(z.Caller.Fence))
 					}
 				}
 			}
@@ -2219,10 +2219,10 @@ func (z *Submit) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "of"
 			o = append(o, 0xa2, 0x6f, 0x66)
-			if z.Of == nil {
+			if z.Step == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Of.MarshalMsg(o)
+				o, err = z.Step.MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Of")
 					return
@@ -2331,12 +2331,12 @@ func (z *Submit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.ErrLimitExceeded
 				return
 			}
-			if cap(z.Done) >= int(zb0005) {
-				z.Done = (z.Done)[:zb0005]
+			if cap(z.CompletedDeps) >= int(zb0005) {
+				z.CompletedDeps = (z.CompletedDeps)[:zb0005]
 			} else {
-				z.Done = make([]job.ID, zb0005)
+				z.CompletedDeps = make([]job.ID, zb0005)
 			}
-			for za0001 := range z.Done {
+			for za0001 := range z.CompletedDeps {
 				{
 					var zb0006 int64
 					zb0006, bts, err = msgp.ReadInt64Bytes(bts)
@@ -2344,7 +2344,7 @@ func (z *Submit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 						err = msgp.WrapError(err, "Done", za0001)
 						return
 					}
-					z.Done[za0001] = job.ID(zb0006)
+					z.CompletedDeps[za0001] = job.ID(zb0006)
 				}
 			}
 		case "f":
@@ -2353,10 +2353,10 @@ func (z *Submit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if err != nil {
 					return
 				}
-				z.From = nil
+				z.Caller = nil
 			} else {
-				if z.From == nil {
-					z.From = new(Attempt)
+				if z.Caller == nil {
+					z.Caller = new(Attempt)
 				}
 				var zb0007 uint32
 				zb0007, bts, err = msgp.ReadMapHeaderBytes(bts)
@@ -2384,7 +2384,7 @@ func (z *Submit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 								err = msgp.WrapError(err, "From", "Job")
 								return
 							}
-							z.From.Job = job.ID(zb0008)
+							z.Caller.Job = job.ID(zb0008)
 						}
 					case "f":
 						{
@@ -2394,7 +2394,7 @@ func (z *Submit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 								err = msgp.WrapError(err, "From", "Fence")
 								return
 							}
-							z.From.Fence = job.Fence(zb0009)
+							z.Caller.Fence = job.Fence(zb0009)
 						}
 					default:
 						bts, err = msgp.Skip(bts)
@@ -2411,12 +2411,12 @@ func (z *Submit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if err != nil {
 					return
 				}
-				z.Of = nil
+				z.Step = nil
 			} else {
-				if z.Of == nil {
-					z.Of = new(job.StepRef)
+				if z.Step == nil {
+					z.Step = new(job.StepRef)
 				}
-				bts, err = z.Of.UnmarshalMsg(bts)
+				bts, err = z.Step.UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Of")
 					return
@@ -2442,17 +2442,17 @@ func (z *Submit) Msgsize() (s int) {
 	} else {
 		s += z.Assign.Msgsize()
 	}
-	s += 3 + msgp.ArrayHeaderSize + (len(z.Done) * (msgp.Int64Size)) + 2
-	if z.From == nil {
+	s += 3 + msgp.ArrayHeaderSize + (len(z.CompletedDeps) * (msgp.Int64Size)) + 2
+	if z.Caller == nil {
 		s += msgp.NilSize
 	} else {
 		s += 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size
 	}
 	s += 3
-	if z.Of == nil {
+	if z.Step == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Of.Msgsize()
+		s += z.Step.Msgsize()
 	}
 	return
 }

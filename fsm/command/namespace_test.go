@@ -1,3 +1,3 @@
 package command
 
-var _ = sampled(&SetNamespace{Name: "team-a", Description: "of team A"}, &DeleteNamespace{Name: "team-a"})
+var _ = hasSample(&SetNamespace{Name: "team-a", Description: "of team A"}, &DeleteNamespace{Name: "team-a"})

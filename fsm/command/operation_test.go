@@ -4,7 +4,7 @@ import "github.com/orrery-io/orrery/api/job"
 
 var change = job.Change{Priority: new(7), Queue: "q", RunAt: 1, Delay: 2, Payload: job.JSON(`1`), PayloadBytes: []byte{1}}
 
-var _ = sampled(
+var _ = hasSample(
 	&SetJob{Job: 1, Rev: 2, Set: change},
 	&StartOperation{Action: job.BulkSet, Filter: "type=a", Set: change, Reason: "r", PerSecond: 5, Total: 6, AtLeast: true},
 	&StepOperation{Operation: 1, Rev: 2, Jobs: []job.ID{3}, Revs: []uint64{4}, Position: 5, Last: true, Rejected: []job.JobError{{Job: 6, Message: "m"}}},

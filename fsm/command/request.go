@@ -8,9 +8,9 @@ import (
 	"github.com/tinylib/msgp/msgp"
 )
 
-// RequestKeep is how long a request is remembered from when it was recorded, by the
+// RequestTTL is how long a request is remembered from when it was recorded, by the
 // log's time. It goes into each request as a fact, so nodes need not agree on it.
-const RequestKeep = 10 * job.Minute
+const RequestTTL = 10 * job.Minute
 
 // MaxRequestID is how long the id of a request may be, in bytes.
 const MaxRequestID = 192
@@ -22,14 +22,14 @@ type Request struct {
 	ID string
 	// Digest tells what is asked for: the operation and all that it is given.
 	Digest [16]byte
-	// Keep is how long it is remembered; RequestKeep.
-	Keep job.Duration
+	// TTL is how long it is remembered; RequestTTL.
+	TTL job.Duration
 }
 
 // NewRequest makes a request of an id and everything that it asks for, each part with
 // its length, so that no two that differ have the same digest.
 func NewRequest(id string, asks ...[]byte) *Request {
-	r := &Request{ID: id, Keep: RequestKeep}
+	r := &Request{ID: id, TTL: RequestTTL}
 	var room [256]byte
 	b := room[:0]
 	for _, part := range asks {
@@ -62,7 +62,7 @@ func (it *Item) appendRequest(b []byte, before *Item) []byte {
 	b = msgp.AppendString(b, r.ID)
 	b = msgp.AppendBytes(b, r.Digest[:])
 	b = msgp.AppendUint32(b, it.Part)
-	return msgp.AppendInt64(b, int64(r.Keep))
+	return msgp.AppendInt64(b, int64(r.TTL))
 }
 
 func (it *Item) decodeRequest(b []byte, before *Item) ([]byte, error) {
@@ -98,7 +98,7 @@ func (it *Item) decodeRequest(b []byte, before *Item) ([]byte, error) {
 		return nil, err
 	}
 	keep, b, err := msgp.ReadInt64Bytes(b)
-	r.Keep = job.Duration(keep)
+	r.TTL = job.Duration(keep)
 	it.Request = r
 	return b, err
 }

@@ -28,11 +28,11 @@ type Result struct {
 	Dispatched bool `msg:"d,omitempty"`
 	// Run is the run that was begun, or told of the end of a step, with its next turn in the same
 	// entry if Turned says so. A repeated result says neither.
-	Run    job.ID `msg:"ru,omitempty"`
-	Turned bool   `msg:"tu,omitempty"`
-	// Repeated means that the request was recorded before, by the entry of Index, and
+	Run          job.ID `msg:"ru,omitempty"`
+	Transitioned bool   `msg:"tu,omitempty"`
+	// Replayed means that the request was recorded before, by the entry of Index, and
 	// that nothing happened now: this is the answer of then.
-	Repeated bool `msg:"rp,omitempty"`
+	Replayed bool `msg:"rp,omitempty"`
 	// Count is how many jobs a command on many of them changed.
 	Count int `msg:"c,omitempty"`
 	// LogSeq is the last line that is stored of the log after an AppendLog.

@@ -38,11 +38,11 @@ func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.Turned == false {
+	if z.Transitioned == false {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.Repeated == false {
+	if z.Replayed == false {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
@@ -102,12 +102,12 @@ func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "tu"
 			o = append(o, 0xa2, 0x74, 0x75)
-			o = msgp.AppendBool(o, z.Turned)
+			o = msgp.AppendBool(o, z.Transitioned)
 		}
 		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "rp"
 			o = append(o, 0xa2, 0x72, 0x70)
-			o = msgp.AppendBool(o, z.Repeated)
+			o = msgp.AppendBool(o, z.Replayed)
 		}
 		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "c"
@@ -226,13 +226,13 @@ func (z *Result) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Run = job.ID(zb0006)
 			}
 		case "tu":
-			z.Turned, bts, err = msgp.ReadBoolBytes(bts)
+			z.Transitioned, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Turned")
 				return
 			}
 		case "rp":
-			z.Repeated, bts, err = msgp.ReadBoolBytes(bts)
+			z.Replayed, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Repeated")
 				return

@@ -23,8 +23,8 @@ type SetWorkflow struct {
 	// Triggered and TriggerBytes are as in job.Workflow.
 	Triggered    bool `msg:"t,omitempty"`
 	TriggerBytes int  `msg:"tb,omitempty"`
-	// When is compared with the revision.
-	When Condition `msg:"w,omitempty"`
+	// Precondition is compared with the revision.
+	Precondition Condition `msg:"w,omitempty"`
 }
 
 // Kind implements Command.
@@ -33,8 +33,8 @@ func (*SetWorkflow) Kind() Kind { return KindSetWorkflow }
 // DeleteWorkflow removes a workflow with all versions. It is refused while runs of it are open; ended
 // ones stay.
 type DeleteWorkflow struct {
-	Name string    `msg:"n"`
-	When Condition `msg:"w,omitempty"`
+	Name         string    `msg:"n"`
+	Precondition Condition `msg:"w,omitempty"`
 }
 
 // Kind implements Command.
@@ -49,17 +49,17 @@ type StartRun struct {
 	// Origin is the run whose event, or whose job's event, triggered this one. The new run joins its
 	// chain. It is zero if no run caused the event.
 	Origin job.ID `msg:"o,omitempty"`
-	// AfterFault is as in job.RunChain.
-	AfterFault bool `msg:"af,omitempty"`
-	// First is its first turn, without the id that it gets; nil leaves that to another entry.
-	First *AdvanceRun `msg:"f,omitempty"`
+	// AfterTriggerError is as in job.RunChain.
+	AfterTriggerError bool `msg:"af,omitempty"`
+	// FirstTransition is its first turn, without the id that it gets; nil leaves that to another entry.
+	FirstTransition *AdvanceRun `msg:"f,omitempty"`
 }
 
 // Kind implements Command.
 func (*StartRun) Kind() Kind { return KindStartRun }
 
 // Unassign implements Assignable.
-func (c *StartRun) Unassign() { c.First = nil }
+func (c *StartRun) Unassign() { c.FirstTransition = nil }
 
 // TellRun tells a run something. Who says it and when is that of the entry.
 type TellRun struct {
@@ -73,18 +73,18 @@ func (*TellRun) Kind() Kind { return KindTellRun }
 // AdvanceRun records a turn of a run with all that it begins and stops.
 type AdvanceRun struct {
 	Run job.ID `msg:"r"`
-	// Turn is how many the run had when this one was decided; with another number it is refused.
-	Turn   uint64            `msg:"t,omitempty"`
-	Change job.RunTransition `msg:"c"`
+	// ExpectedTransition is how many the run had when this one was decided; with another number it is refused.
+	ExpectedTransition uint64            `msg:"t,omitempty"`
+	Change             job.RunTransition `msg:"c"`
 	// Jobs and Runs do steps, which their Of and their Parent name.
 	Jobs []Submit      `msg:"j,omitempty"`
 	Runs []job.RunSpec `msg:"rs,omitempty"`
-	// Ended are steps and items that end without a job or run to say so: what could not begin, and
+	// EndedSteps are steps and items that end without a job or run to say so: what could not begin, and
 	// what has begun a run for which nobody waits. The run is told of them in the same entry.
-	Ended []job.RunMessage `msg:"e,omitempty"`
+	EndedSteps []job.RunMessage `msg:"e,omitempty"`
 	// StopJobs are cancelled, and StopRuns are told Word.
-	StopJobs []job.ID  `msg:"sj,omitempty"`
-	StopRuns []RunStop `msg:"sr,omitempty"`
+	StopJobs []job.ID          `msg:"sj,omitempty"`
+	StopRuns []ChildRunMessage `msg:"sr,omitempty"`
 	// Outputs lists the outputs that were left out of Change to keep the log entry small.
 	Outputs []InboxOutput `msg:"o,omitempty"`
 }
@@ -98,13 +98,13 @@ type InboxOutput struct {
 	Item  bool `msg:"t,omitempty"`
 }
 
-// RunStop is what a run says to one that it has begun: to end, or to undo what it did.
-type RunStop struct {
+// ChildRunMessage is what a run says to one that it has begun: to end, or to undo what it did.
+type ChildRunMessage struct {
 	Run  job.ID             `msg:"r"`
-	Word job.RunMessageKind `msg:"w"`
+	Kind job.RunMessageKind `msg:"w"`
 	Text string             `msg:"t,omitempty"`
-	// Of is the step that the run does from now on, when it has ended and is to go on; nil leaves that.
-	Of *job.StepRef `msg:"of,omitempty"`
+	// Step is the step that the run does from now on, when it has ended and is to go on; nil leaves that.
+	Step *job.StepRef `msg:"of,omitempty"`
 }
 
 // Kind implements Command.
@@ -121,8 +121,8 @@ func (c *AdvanceRun) Unassign() {
 // and not counted in the Result.
 type DeleteRuns struct {
 	Runs []job.ID `msg:"r"`
-	// Anywhere is as in DeleteBatches.
-	Anywhere bool `msg:"a,omitempty"`
+	// AllNamespaces is as in DeleteBatches.
+	AllNamespaces bool `msg:"a,omitempty"`
 }
 
 // Kind implements Command.
@@ -133,14 +133,14 @@ func (*DeleteRuns) Kind() Kind { return KindDeleteRuns }
 type SeenEvents struct {
 	// Through is the index of the last entry whose events were looked at.
 	Through uint64         `msg:"t"`
-	Faults  []TriggerFault `msg:"f,omitempty"`
+	Errors  []TriggerError `msg:"f,omitempty"`
 }
 
-// TriggerFault is a trigger that should have begun a run and could not.
-type TriggerFault struct {
+// TriggerError is a trigger that should have begun a run and could not.
+type TriggerError struct {
 	Workflow job.Key `msg:"w"`
 	Text     string  `msg:"t"`
-	// Quiet records the error without an event. See job.RunChain.AfterFault.
+	// Quiet records the error without an event. See job.RunChain.AfterTriggerError.
 	Quiet bool `msg:"q,omitempty"`
 }
 

@@ -14,7 +14,7 @@ func (z *AdvanceRun) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(9)
 	var zb0001Mask uint16 /* 9 bits */
 	_ = zb0001Mask
-	if z.Turn == 0 {
+	if z.ExpectedTransition == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
@@ -26,7 +26,7 @@ func (z *AdvanceRun) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if len(z.Ended) == 0 {
+	if len(z.EndedSteps) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
@@ -53,7 +53,7 @@ func (z *AdvanceRun) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "t"
 			o = append(o, 0xa1, 0x74)
-			o = msgp.AppendUint64(o, z.Turn)
+			o = msgp.AppendUint64(o, z.ExpectedTransition)
 		}
 		// string "c"
 		o = append(o, 0xa1, 0x63)
@@ -89,9 +89,9 @@ func (z *AdvanceRun) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "e"
 			o = append(o, 0xa1, 0x65)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Ended)))
-			for za0003 := range z.Ended {
-				o, err = z.Ended[za0003].MarshalMsg(o)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.EndedSteps)))
+			for za0003 := range z.EndedSteps {
+				o, err = z.EndedSteps[za0003].MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Ended", za0003)
 					return
@@ -195,7 +195,7 @@ func (z *AdvanceRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Run = job.ID(zb0002)
 			}
 		case "t":
-			z.Turn, bts, err = msgp.ReadUint64Bytes(bts)
+			z.ExpectedTransition, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Turn")
 				return
@@ -251,13 +251,13 @@ func (z *AdvanceRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Ended")
 				return
 			}
-			if cap(z.Ended) >= int(zb0005) {
-				z.Ended = (z.Ended)[:zb0005]
+			if cap(z.EndedSteps) >= int(zb0005) {
+				z.EndedSteps = (z.EndedSteps)[:zb0005]
 			} else {
-				z.Ended = make([]job.RunMessage, zb0005)
+				z.EndedSteps = make([]job.RunMessage, zb0005)
 			}
-			for za0003 := range z.Ended {
-				bts, err = z.Ended[za0003].UnmarshalMsg(bts)
+			for za0003 := range z.EndedSteps {
+				bts, err = z.EndedSteps[za0003].UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Ended", za0003)
 					return
@@ -296,7 +296,7 @@ func (z *AdvanceRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			if cap(z.StopRuns) >= int(zb0008) {
 				z.StopRuns = (z.StopRuns)[:zb0008]
 			} else {
-				z.StopRuns = make([]RunStop, zb0008)
+				z.StopRuns = make([]ChildRunMessage, zb0008)
 			}
 			for za0005 := range z.StopRuns {
 				bts, err = z.StopRuns[za0005].UnmarshalMsg(bts)
@@ -382,8 +382,8 @@ func (z *AdvanceRun) Msgsize() (s int) {
 		s += z.Runs[za0002].Msgsize()
 	}
 	s += 2 + msgp.ArrayHeaderSize
-	for za0003 := range z.Ended {
-		s += z.Ended[za0003].Msgsize()
+	for za0003 := range z.EndedSteps {
+		s += z.EndedSteps[za0003].Msgsize()
 	}
 	s += 3 + msgp.ArrayHeaderSize + (len(z.StopJobs) * (msgp.Int64Size)) + 3 + msgp.ArrayHeaderSize
 	for za0005 := range z.StopRuns {
@@ -400,7 +400,7 @@ func (z *DeleteRuns) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(2)
 	var zb0001Mask uint8 /* 2 bits */
 	_ = zb0001Mask
-	if z.Anywhere == false {
+	if z.AllNamespaces == false {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
@@ -418,7 +418,7 @@ func (z *DeleteRuns) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "a"
 			o = append(o, 0xa1, 0x61)
-			o = msgp.AppendBool(o, z.Anywhere)
+			o = msgp.AppendBool(o, z.AllNamespaces)
 		}
 	}
 	return
@@ -466,7 +466,7 @@ func (z *DeleteRuns) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 			}
 		case "a":
-			z.Anywhere, bts, err = msgp.ReadBoolBytes(bts)
+			z.AllNamespaces, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Anywhere")
 				return
@@ -506,7 +506,7 @@ func (z *DeleteWorkflow) MarshalMsg(b []byte) (o []byte, err error) {
 		o = msgp.AppendString(o, z.Name)
 		// string "w"
 		o = append(o, 0xa1, 0x77)
-		o, err = z.When.MarshalMsg(o)
+		o, err = z.Precondition.MarshalMsg(o)
 		if err != nil {
 			err = msgp.WrapError(err, "When")
 			return
@@ -540,7 +540,7 @@ func (z *DeleteWorkflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "w":
-			bts, err = z.When.UnmarshalMsg(bts)
+			bts, err = z.Precondition.UnmarshalMsg(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "When")
 				return
@@ -559,7 +559,7 @@ func (z *DeleteWorkflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *DeleteWorkflow) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + z.When.Msgsize()
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + z.Precondition.Msgsize()
 	return
 }
 
@@ -661,7 +661,7 @@ func (z InboxOutput) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z *RunStop) MarshalMsg(b []byte) (o []byte, err error) {
+func (z *ChildRunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
 	zb0001Len := uint32(4)
@@ -671,7 +671,7 @@ func (z *RunStop) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.Of == nil {
+	if z.Step == nil {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
@@ -685,7 +685,7 @@ func (z *RunStop) MarshalMsg(b []byte) (o []byte, err error) {
 		o = msgp.AppendInt64(o, int64(z.Run))
 		// string "w"
 		o = append(o, 0xa1, 0x77)
-		o = msgp.AppendUint8(o, uint8(z.Word))
+		o = msgp.AppendUint8(o, uint8(z.Kind))
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "t"
 			o = append(o, 0xa1, 0x74)
@@ -694,10 +694,10 @@ func (z *RunStop) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "of"
 			o = append(o, 0xa2, 0x6f, 0x66)
-			if z.Of == nil {
+			if z.Step == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Of.MarshalMsg(o)
+				o, err = z.Step.MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Of")
 					return
@@ -709,7 +709,7 @@ func (z *RunStop) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *RunStop) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *ChildRunMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -744,7 +744,7 @@ func (z *RunStop) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "Word")
 					return
 				}
-				z.Word = job.RunMessageKind(zb0003)
+				z.Kind = job.RunMessageKind(zb0003)
 			}
 		case "t":
 			z.Text, bts, err = msgp.ReadStringBytes(bts)
@@ -758,12 +758,12 @@ func (z *RunStop) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if err != nil {
 					return
 				}
-				z.Of = nil
+				z.Step = nil
 			} else {
-				if z.Of == nil {
-					z.Of = new(job.StepRef)
+				if z.Step == nil {
+					z.Step = new(job.StepRef)
 				}
-				bts, err = z.Of.UnmarshalMsg(bts)
+				bts, err = z.Step.UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Of")
 					return
@@ -782,12 +782,12 @@ func (z *RunStop) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *RunStop) Msgsize() (s int) {
+func (z *ChildRunMessage) Msgsize() (s int) {
 	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint8Size + 2 + msgp.StringPrefixSize + len(z.Text) + 3
-	if z.Of == nil {
+	if z.Step == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Of.Msgsize()
+		s += z.Step.Msgsize()
 	}
 	return
 }
@@ -799,7 +799,7 @@ func (z *SeenEvents) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(2)
 	var zb0001Mask uint8 /* 2 bits */
 	_ = zb0001Mask
-	if len(z.Faults) == 0 {
+	if len(z.Errors) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
@@ -814,13 +814,13 @@ func (z *SeenEvents) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "f"
 			o = append(o, 0xa1, 0x66)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Faults)))
-			for za0001 := range z.Faults {
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Errors)))
+			for za0001 := range z.Errors {
 				// check for omitted fields
 				zb0002Len := uint32(3)
 				var zb0002Mask uint8 /* 3 bits */
 				_ = zb0002Mask
-				if z.Faults[za0001].Quiet == false {
+				if z.Errors[za0001].Quiet == false {
 					zb0002Len--
 					zb0002Mask |= 0x4
 				}
@@ -831,14 +831,14 @@ func (z *SeenEvents) MarshalMsg(b []byte) (o []byte, err error) {
 				if zb0002Len != 0 {
 					// string "w"
 					o = append(o, 0xa1, 0x77)
-					o = msgp.AppendString(o, string(z.Faults[za0001].Workflow))
+					o = msgp.AppendString(o, string(z.Errors[za0001].Workflow))
 					// string "t"
 					o = append(o, 0xa1, 0x74)
-					o = msgp.AppendString(o, z.Faults[za0001].Text)
+					o = msgp.AppendString(o, z.Errors[za0001].Text)
 					if (zb0002Mask & 0x4) == 0 { // if not omitted
 						// string "q"
 						o = append(o, 0xa1, 0x71)
-						o = msgp.AppendBool(o, z.Faults[za0001].Quiet)
+						o = msgp.AppendBool(o, z.Errors[za0001].Quiet)
 					}
 				}
 			}
@@ -878,12 +878,12 @@ func (z *SeenEvents) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Faults")
 				return
 			}
-			if cap(z.Faults) >= int(zb0002) {
-				z.Faults = (z.Faults)[:zb0002]
+			if cap(z.Errors) >= int(zb0002) {
+				z.Errors = (z.Errors)[:zb0002]
 			} else {
-				z.Faults = make([]TriggerFault, zb0002)
+				z.Errors = make([]TriggerError, zb0002)
 			}
-			for za0001 := range z.Faults {
+			for za0001 := range z.Errors {
 				var zb0003 uint32
 				zb0003, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
@@ -906,16 +906,16 @@ func (z *SeenEvents) UnmarshalMsg(bts []byte) (o []byte, err error) {
 								err = msgp.WrapError(err, "Faults", za0001, "Workflow")
 								return
 							}
-							z.Faults[za0001].Workflow = job.Key(zb0004)
+							z.Errors[za0001].Workflow = job.Key(zb0004)
 						}
 					case "t":
-						z.Faults[za0001].Text, bts, err = msgp.ReadStringBytes(bts)
+						z.Errors[za0001].Text, bts, err = msgp.ReadStringBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "Faults", za0001, "Text")
 							return
 						}
 					case "q":
-						z.Faults[za0001].Quiet, bts, err = msgp.ReadBoolBytes(bts)
+						z.Errors[za0001].Quiet, bts, err = msgp.ReadBoolBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "Faults", za0001, "Quiet")
 							return
@@ -944,8 +944,8 @@ func (z *SeenEvents) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *SeenEvents) Msgsize() (s int) {
 	s = 1 + 2 + msgp.Uint64Size + 2 + msgp.ArrayHeaderSize
-	for za0001 := range z.Faults {
-		s += 1 + 2 + msgp.StringPrefixSize + len(string(z.Faults[za0001].Workflow)) + 2 + msgp.StringPrefixSize + len(z.Faults[za0001].Text) + 2 + msgp.BoolSize
+	for za0001 := range z.Errors {
+		s += 1 + 2 + msgp.StringPrefixSize + len(string(z.Errors[za0001].Workflow)) + 2 + msgp.StringPrefixSize + len(z.Errors[za0001].Text) + 2 + msgp.BoolSize
 	}
 	return
 }
@@ -997,7 +997,7 @@ func (z *SetWorkflow) MarshalMsg(b []byte) (o []byte, err error) {
 		}
 		// string "w"
 		o = append(o, 0xa1, 0x77)
-		o, err = z.When.MarshalMsg(o)
+		o, err = z.Precondition.MarshalMsg(o)
 		if err != nil {
 			err = msgp.WrapError(err, "When")
 			return
@@ -1055,7 +1055,7 @@ func (z *SetWorkflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "w":
-			bts, err = z.When.UnmarshalMsg(bts)
+			bts, err = z.Precondition.UnmarshalMsg(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "When")
 				return
@@ -1074,7 +1074,7 @@ func (z *SetWorkflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *SetWorkflow) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.StringPrefixSize + len(z.Description) + 2 + msgp.BytesPrefixSize + len(z.Source) + 2 + msgp.BoolSize + 3 + msgp.IntSize + 2 + z.When.Msgsize()
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.StringPrefixSize + len(z.Description) + 2 + msgp.BytesPrefixSize + len(z.Source) + 2 + msgp.BoolSize + 3 + msgp.IntSize + 2 + z.Precondition.Msgsize()
 	return
 }
 
@@ -1097,11 +1097,11 @@ func (z *StartRun) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.AfterFault == false {
+	if z.AfterTriggerError == false {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.First == nil {
+	if z.FirstTransition == nil {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
@@ -1135,15 +1135,15 @@ func (z *StartRun) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "af"
 			o = append(o, 0xa2, 0x61, 0x66)
-			o = msgp.AppendBool(o, z.AfterFault)
+			o = msgp.AppendBool(o, z.AfterTriggerError)
 		}
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "f"
 			o = append(o, 0xa1, 0x66)
-			if z.First == nil {
+			if z.FirstTransition == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.First.MarshalMsg(o)
+				o, err = z.FirstTransition.MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "First")
 					return
@@ -1201,7 +1201,7 @@ func (z *StartRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Origin = job.ID(zb0002)
 			}
 		case "af":
-			z.AfterFault, bts, err = msgp.ReadBoolBytes(bts)
+			z.AfterTriggerError, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "AfterFault")
 				return
@@ -1212,12 +1212,12 @@ func (z *StartRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if err != nil {
 					return
 				}
-				z.First = nil
+				z.FirstTransition = nil
 			} else {
-				if z.First == nil {
-					z.First = new(AdvanceRun)
+				if z.FirstTransition == nil {
+					z.FirstTransition = new(AdvanceRun)
 				}
-				bts, err = z.First.UnmarshalMsg(bts)
+				bts, err = z.FirstTransition.UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "First")
 					return
@@ -1238,10 +1238,10 @@ func (z *StartRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *StartRun) Msgsize() (s int) {
 	s = 1 + 2 + z.Spec.Msgsize() + 2 + msgp.StringPrefixSize + len(z.IdempotencyKey) + 2 + msgp.BytesPrefixSize + len(z.BodyHash) + 2 + msgp.Int64Size + 3 + msgp.BoolSize + 2
-	if z.First == nil {
+	if z.FirstTransition == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.First.Msgsize()
+		s += z.FirstTransition.Msgsize()
 	}
 	return
 }
@@ -1316,7 +1316,7 @@ func (z *TellRun) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z TriggerFault) MarshalMsg(b []byte) (o []byte, err error) {
+func (z TriggerError) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
 	zb0001Len := uint32(3)
@@ -1347,7 +1347,7 @@ func (z TriggerFault) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *TriggerFault) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *TriggerError) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -1399,7 +1399,7 @@ func (z *TriggerFault) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z TriggerFault) Msgsize() (s int) {
+func (z TriggerError) Msgsize() (s int) {
 	s = 1 + 2 + msgp.StringPrefixSize + len(string(z.Workflow)) + 2 + msgp.StringPrefixSize + len(z.Text) + 2 + msgp.BoolSize
 	return
 }

@@ -180,8 +180,8 @@ type LocalTick struct {
 	PayloadBytes []byte   `msg:"pb,omitempty"`
 	MaxAttempts  int      `msg:"ma,omitempty"`
 	// These are of the last attempt, as in Finish and AppendLog.
-	Result      job.JSON      `msg:"re,omitempty,limit=67108864"`
-	ResultBytes []byte        `msg:"rb,omitempty,limit=67108864"`
-	Pattern     string        `msg:"pt,omitempty"`
-	Lines       []job.LogLine `msg:"l,omitempty"`
+	Result       job.JSON      `msg:"re,omitempty,limit=67108864"`
+	ResultBytes  []byte        `msg:"rb,omitempty,limit=67108864"`
+	ErrorPattern string        `msg:"pt,omitempty"`
+	Lines        []job.LogLine `msg:"l,omitempty"`
 }

@@ -132,7 +132,7 @@ func (z *LocalTick) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.Pattern == "" {
+	if z.ErrorPattern == "" {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
@@ -208,7 +208,7 @@ func (z *LocalTick) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "pt"
 			o = append(o, 0xa2, 0x70, 0x74)
-			o = msgp.AppendString(o, z.Pattern)
+			o = msgp.AppendString(o, z.ErrorPattern)
 		}
 		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "l"
@@ -411,7 +411,7 @@ func (z *LocalTick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			copy(z.ResultBytes, bts[:zb0010])
 			bts = bts[zb0010:]
 		case "pt":
-			z.Pattern, bts, err = msgp.ReadStringBytes(bts)
+			z.ErrorPattern, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Pattern")
 				return
@@ -457,7 +457,7 @@ func (z *LocalTick) Msgsize() (s int) {
 	for za0001 := range z.Attempts {
 		s += z.Attempts[za0001].Msgsize()
 	}
-	s += 3 + msgp.Uint8Size + 2 + msgp.StringPrefixSize + len(z.Type) + 2 + msgp.BytesPrefixSize + len([]byte(z.Payload)) + 3 + msgp.BytesPrefixSize + len(z.PayloadBytes) + 3 + msgp.IntSize + 3 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 3 + msgp.BytesPrefixSize + len(z.ResultBytes) + 3 + msgp.StringPrefixSize + len(z.Pattern) + 2 + msgp.ArrayHeaderSize
+	s += 3 + msgp.Uint8Size + 2 + msgp.StringPrefixSize + len(z.Type) + 2 + msgp.BytesPrefixSize + len([]byte(z.Payload)) + 3 + msgp.BytesPrefixSize + len(z.PayloadBytes) + 3 + msgp.IntSize + 3 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 3 + msgp.BytesPrefixSize + len(z.ResultBytes) + 3 + msgp.StringPrefixSize + len(z.ErrorPattern) + 2 + msgp.ArrayHeaderSize
 	for za0002 := range z.Lines {
 		s += z.Lines[za0002].Msgsize()
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/tinylib/msgp/msgp"
 )
 
-// MaxName is how long the name of a namespace or an actor may be, in bytes.
-const MaxName = 128
+// MaxNameBytes is how long the name of a namespace or an actor may be, in bytes.
+const MaxNameBytes = 128
 
 // namespace is the namespace as it is encoded: the default one as none.
 func (it *Item) namespace() string {
@@ -33,8 +33,8 @@ func (it *Item) appendScope(b []byte, before *Item) ([]byte, error) {
 	if it.Actor == before.Actor && name == before.namespace() {
 		return b, nil
 	}
-	if len(name) > MaxName || len(it.Actor) > MaxName {
-		return nil, fmt.Errorf("a name of more than %d bytes", MaxName)
+	if len(name) > MaxNameBytes || len(it.Actor) > MaxNameBytes {
+		return nil, fmt.Errorf("a name of more than %d bytes", MaxNameBytes)
 	}
 	var n uint32
 	if name != "" {
@@ -91,7 +91,7 @@ func (it *Item) decodeScope(b []byte, before *Item) ([]byte, error) {
 
 func readName(b []byte) (string, []byte, error) {
 	name, b, err := msgp.ReadStringBytes(b)
-	if err == nil && len(name) > MaxName {
+	if err == nil && len(name) > MaxNameBytes {
 		err = errTruncated
 	}
 	return name, b, err

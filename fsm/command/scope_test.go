@@ -11,8 +11,8 @@ import (
 	"github.com/tinylib/msgp/msgp"
 )
 
-// scoped is an entry in which the namespace and the actor change.
-func scoped() *Entry {
+// scopedEntry is an entry in which the namespace and the actor change.
+func scopedEntry() *Entry {
 	e := &Entry{Time: 1, Version: "v"}
 	for _, x := range []Item{
 		{}, {}, {Actor: "ci"}, {Actor: "ci"}, {Namespace: "n", Actor: "ci"}, {Namespace: "n"}, {Namespace: "n", Request: NewRequest("r")}, {Actor: "ops"}, {}, {},
@@ -25,7 +25,7 @@ func scoped() *Entry {
 
 func TestScope(t *testing.T) {
 	t.Run("comes back as it was", func(t *testing.T) {
-		e := scoped()
+		e := scopedEntry()
 		got, err := Decode(encode(t, e))
 		if err != nil || !reflect.DeepEqual(got, e) {
 			t.Errorf("got %+v, %v", got, err)
@@ -50,7 +50,7 @@ func TestScope(t *testing.T) {
 		}
 	})
 	t.Run("Size is an upper bound", func(t *testing.T) {
-		long := strings.Repeat("x", MaxName)
+		long := strings.Repeat("x", MaxNameBytes)
 		before := Item{Namespace: "n", Actor: "a"}
 		for _, it := range []Item{{}, {Namespace: long}, {Actor: long}, {Namespace: long, Actor: long}} {
 			it.Command = &Verify{}
@@ -60,7 +60,7 @@ func TestScope(t *testing.T) {
 		}
 	})
 	t.Run("a name that is too long is neither encoded nor decoded", func(t *testing.T) {
-		long := strings.Repeat("x", MaxName)
+		long := strings.Repeat("x", MaxNameBytes)
 		for _, it := range []Item{{Namespace: long}, {Actor: long}} {
 			it.Command = &Verify{}
 			b := encode(t, &Entry{Items: []Item{it}})

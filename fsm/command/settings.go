@@ -7,9 +7,9 @@ import "github.com/orrery-io/orrery/api/job"
 // SetSettings changes settings of the cluster. Whether the values may be is for
 // whoever proposes it to check.
 type SetSettings struct {
-	// Match means that it is refused unless Rev is the revision of the settings.
-	Match bool   `msg:"m,omitempty"`
-	Rev   uint64 `msg:"rv,omitempty"`
+	// CheckRev means that it is refused unless Rev is the revision of the settings.
+	CheckRev bool   `msg:"m,omitempty"`
+	Rev      uint64 `msg:"rv,omitempty"`
 	// Set gets these values, and Reset returns to the defaults.
 	Set   []job.SettingValue `msg:"s,omitempty"`
 	Reset []string           `msg:"r,omitempty"`

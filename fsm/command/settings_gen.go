@@ -76,7 +76,7 @@ func (z *SetSettings) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(4)
 	var zb0001Mask uint8 /* 4 bits */
 	_ = zb0001Mask
-	if z.Match == false {
+	if z.CheckRev == false {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
@@ -100,7 +100,7 @@ func (z *SetSettings) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x1) == 0 { // if not omitted
 			// string "m"
 			o = append(o, 0xa1, 0x6d)
-			o = msgp.AppendBool(o, z.Match)
+			o = msgp.AppendBool(o, z.CheckRev)
 		}
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "rv"
@@ -160,7 +160,7 @@ func (z *SetSettings) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		}
 		switch msgp.UnsafeString(field) {
 		case "m":
-			z.Match, bts, err = msgp.ReadBoolBytes(bts)
+			z.CheckRev, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Match")
 				return

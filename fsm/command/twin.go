@@ -20,11 +20,11 @@ type ChangeTwin struct {
 	// Patch is a merge patch; with Replace it becomes the document instead.
 	Patch   job.JSON `msg:"p"`
 	Replace bool     `msg:"r,omitempty"`
-	// When is about the version of the document.
-	When Condition `msg:"w"`
-	// Seen and Error come with what an agent reports: see job.Twin.
-	Seen  uint64 `msg:"s,omitempty"`
-	Error string `msg:"e,omitempty"`
+	// Precondition is about the version of the document.
+	Precondition Condition `msg:"w"`
+	// SeenVersion and Error come with what an agent reports: see job.Twin.
+	SeenVersion uint64 `msg:"s,omitempty"`
+	Error       string `msg:"e,omitempty"`
 }
 
 // Kind implements Command.

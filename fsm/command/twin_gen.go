@@ -22,7 +22,7 @@ func (z *ChangeTwin) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.Seen == 0 {
+	if z.SeenVersion == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
@@ -56,7 +56,7 @@ func (z *ChangeTwin) MarshalMsg(b []byte) (o []byte, err error) {
 		}
 		// string "w"
 		o = append(o, 0xa1, 0x77)
-		o, err = z.When.MarshalMsg(o)
+		o, err = z.Precondition.MarshalMsg(o)
 		if err != nil {
 			err = msgp.WrapError(err, "When")
 			return
@@ -64,7 +64,7 @@ func (z *ChangeTwin) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "s"
 			o = append(o, 0xa1, 0x73)
-			o = msgp.AppendUint64(o, z.Seen)
+			o = msgp.AppendUint64(o, z.SeenVersion)
 		}
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "e"
@@ -143,13 +143,13 @@ func (z *ChangeTwin) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "w":
-			bts, err = z.When.UnmarshalMsg(bts)
+			bts, err = z.Precondition.UnmarshalMsg(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "When")
 				return
 			}
 		case "s":
-			z.Seen, bts, err = msgp.ReadUint64Bytes(bts)
+			z.SeenVersion, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Seen")
 				return
@@ -178,7 +178,7 @@ func (z *ChangeTwin) Msgsize() (s int) {
 	for za0001 := range z.Agents {
 		s += msgp.StringPrefixSize + len(string(z.Agents[za0001]))
 	}
-	s += 2 + msgp.Uint8Size + 2 + msgp.BytesPrefixSize + len([]byte(z.Patch)) + 2 + msgp.BoolSize + 2 + z.When.Msgsize() + 2 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.Error)
+	s += 2 + msgp.Uint8Size + 2 + msgp.BytesPrefixSize + len([]byte(z.Patch)) + 2 + msgp.BoolSize + 2 + z.Precondition.Msgsize() + 2 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.Error)
 	return
 }
 

@@ -2,10 +2,10 @@ package command
 
 import "github.com/orrery-io/orrery/api/job"
 
-var _ = sampled(
+var _ = hasSample(
 	&ChangeTwin{
 		Agents: []job.Key{"a"}, Side: job.TwinReported, Patch: job.JSON(`{"a":1}`), Replace: true,
-		When: Condition{Exists: true, Rev: 1}, Seen: 2, Error: "e",
+		Precondition: Condition{Exists: true, Rev: 1}, SeenVersion: 2, Error: "e",
 	},
 	&DeleteTwin{Agent: "a"},
 )

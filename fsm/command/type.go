@@ -26,9 +26,9 @@ func (c Condition) Holds(rev uint64) bool {
 
 // SetType gives a type of jobs a definition. A pause stays.
 type SetType struct {
-	Name string       `msg:"n"`
-	Spec job.TypeSpec `msg:"s"`
-	When Condition    `msg:"w"`
+	Name         string       `msg:"n"`
+	Spec         job.TypeSpec `msg:"s"`
+	Precondition Condition    `msg:"w"`
 }
 
 // Kind implements Command.
@@ -36,8 +36,8 @@ func (*SetType) Kind() Kind { return KindSetType }
 
 // DeleteType forgets what was said of a type of jobs, with its pause.
 type DeleteType struct {
-	Name string    `msg:"n"`
-	When Condition `msg:"w"`
+	Name         string    `msg:"n"`
+	Precondition Condition `msg:"w"`
 }
 
 // Kind implements Command.
@@ -50,8 +50,8 @@ type PauseType struct {
 	Paused bool   `msg:"p,omitempty"`
 	Reason string `msg:"r,omitempty"`
 	// Until is as in SetQueue.
-	Until job.Time  `msg:"u,omitempty"`
-	When  Condition `msg:"w"`
+	Until        job.Time  `msg:"u,omitempty"`
+	Precondition Condition `msg:"w"`
 }
 
 // Kind implements Command.

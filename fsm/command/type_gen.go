@@ -117,15 +117,15 @@ func (z *DeleteType) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0002Len := uint32(3)
 	var zb0002Mask uint8 /* 3 bits */
 	_ = zb0002Mask
-	if z.When.Exists == false {
+	if z.Precondition.Exists == false {
 		zb0002Len--
 		zb0002Mask |= 0x1
 	}
-	if z.When.Absent == false {
+	if z.Precondition.Absent == false {
 		zb0002Len--
 		zb0002Mask |= 0x2
 	}
-	if z.When.Rev == 0 {
+	if z.Precondition.Rev == 0 {
 		zb0002Len--
 		zb0002Mask |= 0x4
 	}
@@ -137,17 +137,17 @@ func (z *DeleteType) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0002Mask & 0x1) == 0 { // if not omitted
 			// string "e"
 			o = append(o, 0xa1, 0x65)
-			o = msgp.AppendBool(o, z.When.Exists)
+			o = msgp.AppendBool(o, z.Precondition.Exists)
 		}
 		if (zb0002Mask & 0x2) == 0 { // if not omitted
 			// string "a"
 			o = append(o, 0xa1, 0x61)
-			o = msgp.AppendBool(o, z.When.Absent)
+			o = msgp.AppendBool(o, z.Precondition.Absent)
 		}
 		if (zb0002Mask & 0x4) == 0 { // if not omitted
 			// string "r"
 			o = append(o, 0xa1, 0x72)
-			o = msgp.AppendUint64(o, z.When.Rev)
+			o = msgp.AppendUint64(o, z.Precondition.Rev)
 		}
 	}
 	return
@@ -193,19 +193,19 @@ func (z *DeleteType) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				switch msgp.UnsafeString(field) {
 				case "e":
-					z.When.Exists, bts, err = msgp.ReadBoolBytes(bts)
+					z.Precondition.Exists, bts, err = msgp.ReadBoolBytes(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "When", "Exists")
 						return
 					}
 				case "a":
-					z.When.Absent, bts, err = msgp.ReadBoolBytes(bts)
+					z.Precondition.Absent, bts, err = msgp.ReadBoolBytes(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "When", "Absent")
 						return
 					}
 				case "r":
-					z.When.Rev, bts, err = msgp.ReadUint64Bytes(bts)
+					z.Precondition.Rev, bts, err = msgp.ReadUint64Bytes(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "When", "Rev")
 						return
@@ -284,15 +284,15 @@ func (z *PauseType) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0002Len := uint32(3)
 		var zb0002Mask uint8 /* 3 bits */
 		_ = zb0002Mask
-		if z.When.Exists == false {
+		if z.Precondition.Exists == false {
 			zb0002Len--
 			zb0002Mask |= 0x1
 		}
-		if z.When.Absent == false {
+		if z.Precondition.Absent == false {
 			zb0002Len--
 			zb0002Mask |= 0x2
 		}
-		if z.When.Rev == 0 {
+		if z.Precondition.Rev == 0 {
 			zb0002Len--
 			zb0002Mask |= 0x4
 		}
@@ -304,17 +304,17 @@ func (z *PauseType) MarshalMsg(b []byte) (o []byte, err error) {
 			if (zb0002Mask & 0x1) == 0 { // if not omitted
 				// string "e"
 				o = append(o, 0xa1, 0x65)
-				o = msgp.AppendBool(o, z.When.Exists)
+				o = msgp.AppendBool(o, z.Precondition.Exists)
 			}
 			if (zb0002Mask & 0x2) == 0 { // if not omitted
 				// string "a"
 				o = append(o, 0xa1, 0x61)
-				o = msgp.AppendBool(o, z.When.Absent)
+				o = msgp.AppendBool(o, z.Precondition.Absent)
 			}
 			if (zb0002Mask & 0x4) == 0 { // if not omitted
 				// string "r"
 				o = append(o, 0xa1, 0x72)
-				o = msgp.AppendUint64(o, z.When.Rev)
+				o = msgp.AppendUint64(o, z.Precondition.Rev)
 			}
 		}
 	}
@@ -383,19 +383,19 @@ func (z *PauseType) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				switch msgp.UnsafeString(field) {
 				case "e":
-					z.When.Exists, bts, err = msgp.ReadBoolBytes(bts)
+					z.Precondition.Exists, bts, err = msgp.ReadBoolBytes(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "When", "Exists")
 						return
 					}
 				case "a":
-					z.When.Absent, bts, err = msgp.ReadBoolBytes(bts)
+					z.Precondition.Absent, bts, err = msgp.ReadBoolBytes(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "When", "Absent")
 						return
 					}
 				case "r":
-					z.When.Rev, bts, err = msgp.ReadUint64Bytes(bts)
+					z.Precondition.Rev, bts, err = msgp.ReadUint64Bytes(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "When", "Rev")
 						return
@@ -446,15 +446,15 @@ func (z *SetType) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0002Len := uint32(3)
 	var zb0002Mask uint8 /* 3 bits */
 	_ = zb0002Mask
-	if z.When.Exists == false {
+	if z.Precondition.Exists == false {
 		zb0002Len--
 		zb0002Mask |= 0x1
 	}
-	if z.When.Absent == false {
+	if z.Precondition.Absent == false {
 		zb0002Len--
 		zb0002Mask |= 0x2
 	}
-	if z.When.Rev == 0 {
+	if z.Precondition.Rev == 0 {
 		zb0002Len--
 		zb0002Mask |= 0x4
 	}
@@ -466,17 +466,17 @@ func (z *SetType) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0002Mask & 0x1) == 0 { // if not omitted
 			// string "e"
 			o = append(o, 0xa1, 0x65)
-			o = msgp.AppendBool(o, z.When.Exists)
+			o = msgp.AppendBool(o, z.Precondition.Exists)
 		}
 		if (zb0002Mask & 0x2) == 0 { // if not omitted
 			// string "a"
 			o = append(o, 0xa1, 0x61)
-			o = msgp.AppendBool(o, z.When.Absent)
+			o = msgp.AppendBool(o, z.Precondition.Absent)
 		}
 		if (zb0002Mask & 0x4) == 0 { // if not omitted
 			// string "r"
 			o = append(o, 0xa1, 0x72)
-			o = msgp.AppendUint64(o, z.When.Rev)
+			o = msgp.AppendUint64(o, z.Precondition.Rev)
 		}
 	}
 	return
@@ -528,19 +528,19 @@ func (z *SetType) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				switch msgp.UnsafeString(field) {
 				case "e":
-					z.When.Exists, bts, err = msgp.ReadBoolBytes(bts)
+					z.Precondition.Exists, bts, err = msgp.ReadBoolBytes(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "When", "Exists")
 						return
 					}
 				case "a":
-					z.When.Absent, bts, err = msgp.ReadBoolBytes(bts)
+					z.Precondition.Absent, bts, err = msgp.ReadBoolBytes(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "When", "Absent")
 						return
 					}
 				case "r":
-					z.When.Rev, bts, err = msgp.ReadUint64Bytes(bts)
+					z.Precondition.Rev, bts, err = msgp.ReadUint64Bytes(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "When", "Rev")
 						return

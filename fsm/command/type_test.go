@@ -7,24 +7,24 @@ import (
 )
 
 var (
-	sampleKept = &job.Retention{Completed: 1, Failed: 2, TimedOut: 3, Cancelled: 4, Expired: 5}
+	sampleRetention = &job.Retention{Completed: 1, Failed: 2, TimedOut: 3, Cancelled: 4, Expired: 5}
 
-	_ = sampled(
+	_ = hasSample(
 		&SetType{
 			Name: "email.send",
 			Spec: job.TypeSpec{
-				Description: "mail", Schema: job.JSON(`{"type":"object"}`), Retention: sampleKept,
+				Description: "mail", Schema: job.JSON(`{"type":"object"}`), Retention: sampleRetention,
 				Defaults: &job.Defaults{
 					Queue: "mail", Priority: new(7), MaxAttempts: 3, Retry: &job.Retry{Backoff: job.BackoffFixed, Initial: 5}, Timeout: 6, Lease: 7, Tags: []string{"t"},
 				},
 				Errors: []job.ErrorPolicy{{Match: "smtp*", Action: job.ErrorSnooze, Delay: 8}},
 			},
-			When: Condition{Exists: true, Rev: 9},
+			Precondition: Condition{Exists: true, Rev: 9},
 		},
-		&DeleteType{Name: "email.send", When: Condition{Exists: true}},
-		&PauseType{Name: "email.send", Paused: true, Reason: "r", Until: 10, When: Condition{Absent: true}},
+		&DeleteType{Name: "email.send", Precondition: Condition{Exists: true}},
+		&PauseType{Name: "email.send", Paused: true, Reason: "r", Until: 10, Precondition: Condition{Absent: true}},
 		&PauseJob{Job: 11, Paused: true, Reason: "r", Until: 12, Rev: 13},
-		&SetRetention{Queue: "mail", Retention: sampleKept},
+		&SetRetention{Queue: "mail", Retention: sampleRetention},
 	)
 )
 

@@ -18,12 +18,12 @@ type Log struct {
 	Machine *fsm.Machine
 	t       testing.TB
 
-	mu     sync.Mutex
-	index  uint64
-	now    job.Time
-	refuse func(items []command.Item) error
-	// prepare is asked for each entry, as by the proposer; nil is not.
-	prepare func(items []command.Item) func([]command.Result, error)
+	mu         sync.Mutex
+	index      uint64
+	now        job.Time
+	rejectHook func(items []command.Item) error
+	// prepareHook is asked for each entry, as by the proposer; nil is not.
+	prepareHook func(items []command.Item) func([]command.Result, error)
 }
 
 // Open returns a log on a new state machine in dir, which ends with stop. In a bubble
@@ -42,7 +42,7 @@ func Open(t testing.TB, dir string) (l *Log, stop func()) {
 			t.Error(err)
 		}
 	})
-	l.Record(&command.Migrate{To: fsm.NewestSchema}, &command.Init{ClusterID: "test"})
+	l.MustApply(&command.Migrate{To: fsm.NewestSchema}, &command.Init{ClusterID: "test"})
 	return l, func() {
 		cancel()
 		wg.Wait()
@@ -52,8 +52,8 @@ func Open(t testing.TB, dir string) (l *Log, stop func()) {
 	}
 }
 
-// Play runs a test in a bubble of virtual time.
-func Play(t *testing.T, f func(t *testing.T, l *Log)) {
+// RunInBubble runs a test in a bubble of virtual time.
+func RunInBubble(t *testing.T, f func(t *testing.T, l *Log)) {
 	t.Helper()
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
@@ -63,18 +63,18 @@ func Play(t *testing.T, f func(t *testing.T, l *Log)) {
 	})
 }
 
-// Refuse has f asked before anything is applied; nil ends that.
-func (l *Log) Refuse(f func(items []command.Item) error) {
+// SetRejectHook has f asked before anything is applied; nil ends that.
+func (l *Log) SetRejectHook(f func(items []command.Item) error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.refuse = f
+	l.rejectHook = f
 }
 
-// Prepare has f asked for each entry, as the proposer does; nil ends that.
-func (l *Log) Prepare(f func(items []command.Item) func([]command.Result, error)) {
+// SetPrepareHook has f asked for each entry, as the proposer does; nil ends that.
+func (l *Log) SetPrepareHook(f func(items []command.Item) func([]command.Result, error)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.prepare = f
+	l.prepareHook = f
 }
 
 // Propose is a leader.Propose.
@@ -84,14 +84,14 @@ func (l *Log) Propose(ctx context.Context, items ...command.Item) ([]command.Res
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.refuse != nil {
-		if err := l.refuse(items); err != nil {
+	if l.rejectHook != nil {
+		if err := l.rejectHook(items); err != nil {
 			return nil, err
 		}
 	}
 	done := func([]command.Result, error) {}
-	if l.prepare != nil {
-		done = l.prepare(items)
+	if l.prepareHook != nil {
+		done = l.prepareHook(items)
 	}
 	l.index++
 	l.now = max(l.now, job.TimeOf(time.Now()))
@@ -109,8 +109,8 @@ func (l *Log) Propose(ctx context.Context, items ...command.Item) ([]command.Res
 	return results[0], nil
 }
 
-// Record has commands applied, each of which must succeed.
-func (l *Log) Record(commands ...command.Command) []command.Result {
+// MustApply has commands applied, each of which must succeed.
+func (l *Log) MustApply(commands ...command.Command) []command.Result {
 	l.t.Helper()
 	items := make([]command.Item, len(commands))
 	for i, c := range commands {
@@ -145,13 +145,13 @@ func (l *Log) Restore(path string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.index++
-	if _, err := l.Machine.Install(l.t.Context(), path, fsm.Marker{Index: l.index, Term: 1}); err != nil {
+	if _, err := l.Machine.Install(l.t.Context(), path, fsm.SnapshotMarker{Index: l.index, Term: 1}); err != nil {
 		l.t.Fatal(err)
 	}
 }
 
-// Lead has a service lead until stop is called; it must not fail.
-func (l *Log) Lead(lead func(ctx context.Context, term uint64) error) (stop func()) {
+// StartService has a service lead until stop is called; it must not fail.
+func (l *Log) StartService(lead func(ctx context.Context, term uint64) error) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background()) //nolint:usetesting // stopped before the machine
 	done := make(chan struct{})
 	go func() {

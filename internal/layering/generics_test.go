@@ -9,7 +9,7 @@ import (
 )
 
 // genericMethod matches the symbol of a compiled method of a generic type that is declared in fsm
-// or one of its subpackages, such as ".../fsm.(*cachedRows[go.shape.string,...]).take".
+// or one of its subpackages, such as ".../fsm.(*cachedTable[go.shape.string,...]).take".
 var genericMethod = regexp.MustCompile(regexp.QuoteMeta(module) + `/fsm[\w/]*\.\(\*?\w+\[go\.shape\.`)
 
 // TestGenericCodeIsCompiledOnce guards the build time. The compiler compiles the methods of a

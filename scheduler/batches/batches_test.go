@@ -23,7 +23,7 @@ func fill(l *fsmtest.Log, n int, parent job.ID) command.Result {
 	for range n {
 		c.Jobs = append(c.Jobs, *submission(0))
 	}
-	return l.Record(c)[0]
+	return l.MustApply(c)[0]
 }
 
 func state(t *testing.T, l *fsmtest.Log, id job.ID) *job.Batch {
@@ -36,17 +36,17 @@ func state(t *testing.T, l *fsmtest.Log, id job.ID) *job.Batch {
 }
 
 func lead(l *fsmtest.Log) (stop func()) {
-	return l.Lead(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)
+	return l.StartService(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)
 }
 
 func TestCancel(t *testing.T) {
-	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
 		defer lead(l)()
 		const n = 2*pageSize + 10
 		r := fill(l, n, 0)
 		other := fill(l, 1, 0)
-		fence := job.Fence(l.Record(&command.Dispatch{Job: r.Jobs[5], Assign: command.Assign{Agent: "x", Session: "1", Node: "n1"}})[0].Index)
-		l.Record(&command.CancelBatch{Batch: r.Job, Reason: "wrong file"})
+		fence := job.Fence(l.MustApply(&command.Dispatch{Job: r.Jobs[5], Assign: command.Assign{Agent: "x", Session: "1", Node: "n1"}})[0].Index)
+		l.MustApply(&command.CancelBatch{Batch: r.Job, Reason: "wrong file"})
 		synctest.Wait()
 		b := state(t, l, r.Job)
 		if b.State != job.BatchCancelling || b.Jobs[job.Cancelled] != n-1 || b.Jobs[job.Dispatched] != 1 {
@@ -56,7 +56,7 @@ func TestCancel(t *testing.T) {
 		if err != nil || !j.CancelRequested || j.CancelReason != "wrong file" {
 			t.Errorf("the running job is %+v, %v", j, err)
 		}
-		l.Record(&command.Finish{Job: j.ID, Fence: fence, Outcome: job.OutcomeCancelled, Next: job.Cancelled})
+		l.MustApply(&command.Finish{Job: j.ID, Fence: fence, Outcome: job.OutcomeCancelled, NextState: job.Cancelled})
 		if b := state(t, l, r.Job); b.State != job.BatchCancelled {
 			t.Errorf("it is %s", b.State)
 		}
@@ -68,14 +68,14 @@ func TestCancel(t *testing.T) {
 
 // TestCancel_nested: what is in a batch is cancelled with it, but for its callbacks.
 func TestCancel_nested(t *testing.T) {
-	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
 		defer lead(l)()
 		outer := fill(l, 0, 0).Job
 		clean := &job.Template{Spec: job.Spec{Type: "clean", Priority: job.DefaultPriority}}
 		clean.Normalize()
 		c := &command.CreateBatch{Spec: job.BatchSpec{Parent: outer, OnComplete: clean}, Jobs: []command.Submit{*submission(0), *submission(0)}}
-		inner := l.Record(c)[0].Job
-		l.Record(&command.CancelBatch{Batch: outer})
+		inner := l.MustApply(c)[0].Job
+		l.MustApply(&command.CancelBatch{Batch: outer})
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		b := state(t, l, inner)
@@ -94,13 +94,13 @@ func TestCancel_nested(t *testing.T) {
 
 // A job that is retried after the cancellation has passed it is cancelled by the next scan.
 func TestCancelFindsRetriedJobs(t *testing.T) {
-	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
 		defer lead(l)()
 		r := fill(l, 2, 0)
-		l.Record(&command.Dispatch{Job: r.Jobs[0], Assign: command.Assign{Agent: "x", Session: "1", Node: "n1"}})
-		l.Record(&command.CancelBatch{Batch: r.Job})
+		l.MustApply(&command.Dispatch{Job: r.Jobs[0], Assign: command.Assign{Agent: "x", Session: "1", Node: "n1"}})
+		l.MustApply(&command.CancelBatch{Batch: r.Job})
 		synctest.Wait()
-		l.Record(&command.Retry{Job: r.Jobs[1]})
+		l.MustApply(&command.Retry{Job: r.Jobs[1]})
 		if b := state(t, l, r.Job); b.Jobs[job.Pending] != 1 {
 			t.Fatalf("counts after the retry: %v", b.Jobs)
 		}
@@ -114,11 +114,11 @@ func TestCancelFindsRetriedJobs(t *testing.T) {
 
 // TestCancelResumesLater: a leader that fails leaves the rest to itself, or to the next one.
 func TestCancelResumesLater(t *testing.T) {
-	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
 		r := fill(l, pageSize+1, 0)
-		l.Record(&command.CancelBatch{Batch: r.Job})
+		l.MustApply(&command.CancelBatch{Batch: r.Job})
 		fails := errors.New("the disk is on fire")
-		l.Refuse(func(items []command.Item) error {
+		l.SetRejectHook(func(items []command.Item) error {
 			if len(items) < pageSize {
 				return fails
 			}
@@ -130,7 +130,7 @@ func TestCancelResumesLater(t *testing.T) {
 			t.Errorf("counts %v", b.Jobs)
 		}
 		stop()
-		l.Refuse(nil)
+		l.SetRejectHook(nil)
 		defer lead(l)()
 		synctest.Wait()
 		if b := state(t, l, r.Job); b.State != job.BatchCancelled {
@@ -141,20 +141,20 @@ func TestCancelResumesLater(t *testing.T) {
 
 // A service that returns an error restarts all services of the leader; Lead fails the test then.
 func TestCancelOutlastsTheFeed(t *testing.T) {
-	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
 		first, second := fill(l, 1, 0), fill(l, 1, 0)
 		defer lead(l)()
 		synctest.Wait()
-		l.Refuse(func(items []command.Item) error {
+		l.SetRejectHook(func(items []command.Item) error {
 			if _, ok := items[0].Command.(*command.Cancel); ok {
 				return job.Errorf(job.Overloaded, "busy", "not now")
 			}
 			return nil
 		})
-		l.Record(&command.CancelBatch{Batch: first.Job})
+		l.MustApply(&command.CancelBatch{Batch: first.Job})
 		synctest.Wait()
-		l.Record(&command.TrimFeed{Through: l.Record(&command.CancelBatch{Batch: second.Job})[0].Index})
-		l.Refuse(nil)
+		l.MustApply(&command.TrimFeed{Through: l.MustApply(&command.CancelBatch{Batch: second.Job})[0].Index})
+		l.SetRejectHook(nil)
 		time.Sleep(2 * rescanInterval)
 		if b := state(t, l, second.Job); b.State != job.BatchCancelled {
 			t.Errorf("second batch is %s", b.State)

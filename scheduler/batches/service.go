@@ -49,7 +49,7 @@ func New(cfg Config) *Service {
 
 // Lead works for one term, until ctx ends.
 func (s *Service) Lead(ctx context.Context, term uint64) error {
-	changes := s.machine.SubscribeTo(s.machine.LastEvent(), job.BatchCancelRequested)
+	changes := s.machine.SubscribeTypes(s.machine.LastEvent(), job.BatchCancelRequested)
 	return leader.Run(ctx, term, []leader.Service{
 		{Name: "requests", Lead: func(ctx context.Context, _ uint64) error { return s.followFeed(ctx, changes) }},
 		{Name: "rest", Lead: s.rescanLoop},
@@ -62,7 +62,7 @@ func (s *Service) followFeed(ctx context.Context, changes *fsm.Subscription) err
 		events, err := changes.Next(ctx)
 		if fsm.IsTrimmed(err) {
 			// Canceling a large batch can outlast the feed. rescanLoop finds the requests that were missed.
-			changes = s.machine.SubscribeTo(s.machine.LastEvent(), job.BatchCancelRequested)
+			changes = s.machine.SubscribeTypes(s.machine.LastEvent(), job.BatchCancelRequested)
 			continue
 		}
 		if err != nil {

@@ -10,7 +10,7 @@
 //   - It decides by what the state machine of this node has applied, and proposes
 //     commands that apply refuses when they are out of date. So it does no harm that a
 //     leader before has proposed the same and does not know what became of it.
-//   - It learns of changes from the feed (fsm.Machine.SubscribeTo), not from other services.
+//   - It learns of changes from the feed (fsm.Machine.SubscribeTypes), not from other services.
 //   - A row that it cannot work on is logged and passed over. An error from Lead ends all
 //     services, not the node: another node leads then, or Lead is called again, perhaps for
 //     the same term, and loads anew.

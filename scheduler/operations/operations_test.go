@@ -18,7 +18,7 @@ import (
 // runTest runs a test in a bubble, with a service that leads.
 func runTest(t *testing.T, f func(t *testing.T, l *fsmtest.Log)) {
 	t.Helper()
-	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
 		t.Helper()
 		defer lead(l)()
 		f(t, l)
@@ -26,7 +26,7 @@ func runTest(t *testing.T, f func(t *testing.T, l *fsmtest.Log)) {
 }
 
 func lead(l *fsmtest.Log) (stop func()) {
-	return l.Lead(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)
+	return l.StartService(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)
 }
 
 func submission(change func(*job.Spec)) *command.Submit {
@@ -45,7 +45,7 @@ func submit(l *fsmtest.Log, n int, change func(*job.Spec)) (ids []job.ID) {
 		for i := range commands {
 			commands[i] = submission(change)
 		}
-		for _, r := range l.Record(commands...) {
+		for _, r := range l.MustApply(commands...) {
 			ids = append(ids, r.Job)
 		}
 	}
@@ -60,11 +60,11 @@ func deadLetter(l *fsmtest.Log, n int) []job.ID {
 		for i, id := range part {
 			commands[i] = &command.Dispatch{Job: id, Assign: command.Assign{Agent: "x", Session: "1", Node: "n1"}}
 		}
-		fence := job.Fence(l.Record(commands...)[0].Index)
+		fence := job.Fence(l.MustApply(commands...)[0].Index)
 		for i, id := range part {
-			commands[i] = &command.Finish{Job: id, Fence: fence, Outcome: job.OutcomeFailed, Next: job.Failed, Error: &job.Failure{Kind: "exit", Message: "no"}}
+			commands[i] = &command.Finish{Job: id, Fence: fence, Outcome: job.OutcomeFailed, NextState: job.Failed, Error: &job.Failure{Kind: "exit", Message: "no"}}
 		}
-		l.Record(commands...)
+		l.MustApply(commands...)
 	}
 	return ids
 }
@@ -76,7 +76,7 @@ func start(t *testing.T, l *fsmtest.Log, c command.StartOperation, f job.Filter)
 		t.Fatal(err)
 	}
 	c.Filter = f.String()
-	return l.Record(&c)[0].Job
+	return l.MustApply(&c)[0].Job
 }
 
 func get(t *testing.T, l *fsmtest.Log, id job.ID) *job.Operation {
@@ -133,7 +133,7 @@ func TestRedriveCoversAllJobs(t *testing.T) {
 // TestLeadersChange ends the leader again and again, and has the outcome of proposals be
 // unknown: recorded or not.
 func TestLeadersChange(t *testing.T) {
-	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
 		const n = 3000
 		ids := submit(l, n, nil)
 		id := start(t, l, command.StartOperation{Action: job.BulkSet, Set: job.Change{Priority: new(9)}, Total: n}, job.Filter{})
@@ -154,7 +154,7 @@ func TestLeadersChange(t *testing.T) {
 				}
 				return results, err
 			}
-			stop := l.Lead(New(Config{Machine: l.Machine, Propose: propose}).Lead)
+			stop := l.StartService(New(Config{Machine: l.Machine, Propose: propose}).Lead)
 			for proposals.Load() < end && get(t, l, id).State == job.OperationRunning {
 				time.Sleep(10 * time.Millisecond)
 				synctest.Wait()
@@ -174,7 +174,7 @@ func TestLeadersChange(t *testing.T) {
 
 // TestConcurrentlyChangedJob has somebody else change jobs between each look and its step.
 func TestConcurrentlyChangedJob(t *testing.T) {
-	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
 		const n = 500
 		ids := submit(l, n, nil)
 		id := start(t, l, command.StartOperation{Action: job.BulkCancel, Total: n}, job.Filter{States: []job.State{job.Pending}, Queues: []string{"default"}})
@@ -184,15 +184,15 @@ func TestConcurrentlyChangedJob(t *testing.T) {
 				for i, j := range c.Jobs {
 					switch turn++; {
 					case turn%5 == 0 && i < 50: // it still fits
-						l.Record(&command.SetJob{Job: j, Set: job.Change{Priority: new(turn % 10)}})
+						l.MustApply(&command.SetJob{Job: j, Set: job.Change{Priority: new(turn % 10)}})
 					case turn%7 == 0: // it does not any more
-						l.Record(&command.SetJob{Job: j, Set: job.Change{Queue: "other"}})
+						l.MustApply(&command.SetJob{Job: j, Set: job.Change{Queue: "other"}})
 					}
 				}
 			}
 			return l.Propose(ctx, items...)
 		}
-		defer l.Lead(New(Config{Machine: l.Machine, Propose: propose}).Lead)()
+		defer l.StartService(New(Config{Machine: l.Machine, Propose: propose}).Lead)()
 		o := ended(t, l, id)
 		moved, cancelled := 0, 0
 		for _, id := range ids {
@@ -218,7 +218,7 @@ func TestCancelled(t *testing.T) {
 		id := start(t, l, command.StartOperation{Action: job.BulkCancel, PerSecond: 100}, job.Filter{})
 		time.Sleep(3 * time.Second)
 		synctest.Wait()
-		l.Record(&command.EndOperation{Operation: id})
+		l.MustApply(&command.EndOperation{Operation: id})
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		o := get(t, l, id)
@@ -246,7 +246,7 @@ func TestOperationsAlternate(t *testing.T) {
 func TestUnknownFilter(t *testing.T) {
 	runTest(t, func(t *testing.T, l *fsmtest.Log) {
 		submit(l, 3, nil)
-		id := l.Record(&command.StartOperation{Action: job.BulkCancel, Filter: "color=red"})[0].Job
+		id := l.MustApply(&command.StartOperation{Action: job.BulkCancel, Filter: "color=red"})[0].Job
 		if o := ended(t, l, id); o.State != job.OperationFailed || o.Done != 0 || o.Error == "" {
 			t.Errorf("it is %+v", o)
 		}
@@ -254,7 +254,7 @@ func TestUnknownFilter(t *testing.T) {
 }
 
 func TestErrorsDoNotBlockOtherOperations(t *testing.T) {
-	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
 		submit(l, 300, nil)
 		id := start(t, l, command.StartOperation{Action: job.BulkCancel}, job.Filter{})
 		failures := 0
@@ -264,7 +264,7 @@ func TestErrorsDoNotBlockOtherOperations(t *testing.T) {
 			}
 			return l.Propose(ctx, items...)
 		}
-		defer l.Lead(New(Config{Machine: l.Machine, Propose: propose}).Lead)()
+		defer l.StartService(New(Config{Machine: l.Machine, Propose: propose}).Lead)()
 		if o := ended(t, l, id); o.Done != 300 {
 			t.Errorf("it is %+v", o)
 		}
@@ -292,7 +292,7 @@ func TestOldOperationsArePruned(t *testing.T) {
 func TestPermanentErrorFailsTheOperation(t *testing.T) {
 	runTest(t, func(t *testing.T, l *fsmtest.Log) {
 		submit(l, 3, nil)
-		l.Refuse(func(items []command.Item) error {
+		l.SetRejectHook(func(items []command.Item) error {
 			if _, ok := items[0].Command.(*command.StepOperation); ok {
 				return job.Errorf(job.TooLarge, "command_too_large", "too large")
 			}
@@ -306,10 +306,10 @@ func TestPermanentErrorFailsTheOperation(t *testing.T) {
 }
 
 func TestPayloadEditWaitsForDiskSpace(t *testing.T) {
-	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
 		var low atomic.Bool
 		low.Store(true)
-		defer l.Lead(New(Config{Machine: l.Machine, Propose: l.Propose, DiskLow: low.Load}).Lead)()
+		defer l.StartService(New(Config{Machine: l.Machine, Propose: l.Propose, DiskLow: low.Load}).Lead)()
 		submit(l, 3, nil)
 		submit(l, 2, func(s *job.Spec) { s.Type = "other" })
 		edit := start(t, l, command.StartOperation{Action: job.BulkSet, Set: job.Change{Payload: job.JSON(`1`)}}, job.Filter{Types: []string{"work"}})

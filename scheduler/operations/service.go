@@ -26,10 +26,10 @@ type Machine interface {
 	Operations() []*job.Operation
 	Operation(key job.Key) (*job.Operation, error)
 	Job(ctx context.Context, id job.ID) (*job.Job, error)
-	AddWeight(w *fsm.Weight, ids ...job.ID)
-	SelectJobs(ctx context.Context, f job.Filter, after, through job.ID, limit int, most time.Duration) ([]fsm.Selected, job.ID, error)
+	AddJobCost(w *fsm.EntryCost, ids ...job.ID)
+	SelectJobs(ctx context.Context, f job.Filter, after, through job.ID, limit int, most time.Duration) ([]fsm.JobRevision, job.ID, error)
 	LastEvent() job.EventID
-	SubscribeTo(after job.EventID, types ...job.EventType) *fsm.Subscription
+	SubscribeTypes(after job.EventID, types ...job.EventType) *fsm.Subscription
 }
 
 // Config says with whom a Service speaks.
@@ -97,7 +97,7 @@ func (s *Service) runningOperations() (list []*job.Operation) {
 // workLoop gives each operation a turn, again and again, and waits while there is none.
 func (s *Service) workLoop(ctx context.Context, _ uint64) error {
 	works := make(map[job.Key]*worker)
-	started := s.machine.SubscribeTo(s.machine.LastEvent(), job.OperationStarted)
+	started := s.machine.SubscribeTypes(s.machine.LastEvent(), job.OperationStarted)
 	for ctx.Err() == nil {
 		list := s.runningOperations()
 		if len(list) == 0 {
@@ -105,7 +105,7 @@ func (s *Service) workLoop(ctx context.Context, _ uint64) error {
 			if _, err := started.Next(ctx); err != nil && ctx.Err() == nil {
 				// The feed was cut before this had read it: what there is now is in the rows.
 				s.log.WarnContext(ctx, "feed of operations broke off", obs.Err(err))
-				started = s.machine.SubscribeTo(s.machine.LastEvent(), job.OperationStarted)
+				started = s.machine.SubscribeTypes(s.machine.LastEvent(), job.OperationStarted)
 			}
 			continue
 		}

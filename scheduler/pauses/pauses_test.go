@@ -27,9 +27,9 @@ func paused(t *testing.T, l *fsmtest.Log) (queue, typ bool) {
 }
 
 func TestPausesExpire(t *testing.T) {
-	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
-		stop := l.Lead(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)
-		l.Record(
+	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
+		stop := l.StartService(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)
+		l.MustApply(
 			&command.SetQueue{Queue: "mail", Paused: true, Until: in(time.Hour)},
 			&command.PauseType{Name: "email.send", Paused: true, Until: in(2 * time.Hour)},
 		)
@@ -47,7 +47,7 @@ func TestPausesExpire(t *testing.T) {
 		if _, typ := paused(t, l); !typ {
 			t.Error("the type went on although nobody leads")
 		}
-		defer l.Lead(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)()
+		defer l.StartService(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)()
 		advance(time.Second)
 		if _, typ := paused(t, l); typ {
 			t.Error("the next leader does not end the pause")
@@ -56,9 +56,9 @@ func TestPausesExpire(t *testing.T) {
 }
 
 func TestExtendedPauseContinues(t *testing.T) {
-	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
 		first, later := in(time.Hour), in(3*time.Hour)
-		l.Record(
+		l.MustApply(
 			&command.SetQueue{Queue: "mail", Paused: true, Until: first},
 			&command.PauseType{Name: "email.send", Paused: true, Until: first},
 			&command.SetQueue{Queue: "mail", Paused: true, Until: later},
@@ -70,13 +70,13 @@ func TestExtendedPauseContinues(t *testing.T) {
 		if q, typ := paused(t, l); !q || !typ {
 			t.Errorf("it has ended: queue %t, type %t", !q, !typ)
 		}
-		defer l.Lead(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)()
+		defer l.StartService(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)()
 		advance(2 * time.Hour)
 		if q, typ := paused(t, l); !q || !typ {
 			t.Errorf("after two hours it has ended: queue %t, type %t", !q, !typ)
 		}
 		// A pause without an end has none.
-		l.Record(&command.SetQueue{Queue: "mail", Paused: true})
+		l.MustApply(&command.SetQueue{Queue: "mail", Paused: true})
 		advance(48 * time.Hour)
 		if q, typ := paused(t, l); !q || typ {
 			t.Errorf("after two days the queue is paused: %t, the type: %t", q, typ)
@@ -85,9 +85,9 @@ func TestExtendedPauseContinues(t *testing.T) {
 }
 
 func TestLimitPauseExpires(t *testing.T) {
-	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
-		defer l.Lead(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)()
-		l.Record(&command.PauseLimit{Key: "tenant:a", Paused: true, Until: in(time.Hour)})
+	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
+		defer l.StartService(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)()
+		l.MustApply(&command.PauseLimit{Key: "tenant:a", Paused: true, Until: in(time.Hour)})
 		advance(59 * time.Minute)
 		if x, _ := l.Machine.Limit("tenant:a"); x == nil || x.Paused == nil {
 			t.Error("it has ended after 59 minutes")
@@ -100,10 +100,10 @@ func TestLimitPauseExpires(t *testing.T) {
 }
 
 func TestCordonExpires(t *testing.T) {
-	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
-		defer l.Lead(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)()
-		l.Record(&command.SetAgent{Agent: job.Agent{ID: "a", Slots: 1, Session: "s", Status: job.AgentReady}})
-		l.Record(&command.CordonAgents{IDs: []string{"a"}, Cordoned: true, Until: in(time.Hour)})
+	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
+		defer l.StartService(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)()
+		l.MustApply(&command.SetAgent{Agent: job.Agent{ID: "a", Slots: 1, Session: "s", Status: job.AgentReady}})
+		l.MustApply(&command.CordonAgents{IDs: []string{"a"}, Cordoned: true, Until: in(time.Hour)})
 		for _, tt := range []struct {
 			after    time.Duration
 			cordoned bool

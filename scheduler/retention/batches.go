@@ -10,7 +10,7 @@ import (
 func (s *Service) batchSweeper() *tableSweeper[*job.Batch] {
 	return &tableSweeper[*job.Batch]{
 		list: s.machine.AllBatches, expiry: batchExpiry,
-		deleteCommand: func(ids []job.ID) command.Command { return &command.DeleteBatches{Batches: ids, Anywhere: true} },
+		deleteCommand: func(ids []job.ID) command.Command { return &command.DeleteBatches{Batches: ids, AllNamespaces: true} },
 	}
 }
 

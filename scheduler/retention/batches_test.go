@@ -17,16 +17,16 @@ func TestEndedBatches(t *testing.T) {
 			_, err := l.Machine.Batch(t.Context(), id)
 			return err == nil
 		}
-		empty := l.Record(&command.CreateBatch{})[0].Job
-		open := l.Record(&command.CreateBatch{Open: true})[0].Job
-		r := l.Record(&command.CreateBatch{Jobs: []command.Submit{*submission(job.Spec{})}})[0]
-		l.Record(&command.Cancel{Job: r.Jobs[0]})
-		l.Record(&command.SetNamespace{Name: "a"})
+		empty := l.MustApply(&command.CreateBatch{})[0].Job
+		open := l.MustApply(&command.CreateBatch{Open: true})[0].Job
+		r := l.MustApply(&command.CreateBatch{Jobs: []command.Submit{*submission(job.Spec{})}})[0]
+		l.MustApply(&command.Cancel{Job: r.Jobs[0]})
+		l.MustApply(&command.SetNamespace{Name: "a"})
 		results, err := l.Propose(t.Context(), command.Item{Namespace: "a", Command: &command.CreateBatch{Open: true}})
 		if err != nil || results[0].Err != nil {
 			t.Fatal(results, err)
 		}
-		l.Record(&command.DeleteNamespace{Name: "a"})
+		l.MustApply(&command.DeleteNamespace{Name: "a"})
 		advance(50 * time.Minute)
 		if !exists(empty) || exists(results[0].Job) {
 			t.Error("before an hour only the one whose namespace is gone should be forgotten")

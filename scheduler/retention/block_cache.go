@@ -59,11 +59,11 @@ func (l *blockCache) canSkip(block job.ID, newest job.Time) bool {
 }
 
 // observe takes in a job that was read.
-func (l *blockCache) observe(row *fsm.Ended, until job.Time) {
+func (l *blockCache) observe(row *fsm.FinishedJob, until job.Time) {
 	if row.State != job.Completed {
 		return // those are read with every sweep
 	}
-	block := row.Block()
+	block := row.IDRange()
 	x, ok := l.blocks[block]
 	if !ok && len(l.blocks) >= maxCachedBlocks {
 		return

@@ -35,7 +35,7 @@ func (s *Service) orphanLoop(ctx context.Context, _ uint64) error {
 // deleteOrphans scans for orphans and then follows deletions in the feed. Deleting an orphan emits
 // an event too, which leads to the next level of the tree. It returns nil if a new scan is needed.
 func (s *Service) deleteOrphans(ctx context.Context) error {
-	deletions := s.machine.SubscribeTo(s.machine.LastEvent(), job.RunDeleted)
+	deletions := s.machine.SubscribeTypes(s.machine.LastEvent(), job.RunDeleted)
 	// An orphan that is still open cannot be deleted. A later scan finds it again.
 	follow, rescan := context.WithCancel(ctx)
 	defer rescan()
@@ -96,7 +96,7 @@ func (s *Service) deleteChildren(ctx context.Context, parents []job.ID) (skipped
 		if len(ids) == 0 {
 			return nil
 		}
-		results, err := s.propose(ctx, command.Item{Command: &command.DeleteRuns{Runs: ids, Anywhere: true}})
+		results, err := s.propose(ctx, command.Item{Command: &command.DeleteRuns{Runs: ids, AllNamespaces: true}})
 		if err != nil {
 			return err
 		}

@@ -23,7 +23,7 @@ func startChildren(l *fsmtest.Log, parents ...job.ID) (ids []job.ID) {
 		}
 		starts = append(starts, &command.StartRun{Spec: spec})
 	}
-	for _, r := range l.Record(starts...) {
+	for _, r := range l.MustApply(starts...) {
 		ids = append(ids, r.Job)
 	}
 	return ids
@@ -35,7 +35,7 @@ func completeRuns(l *fsmtest.Log, ids ...job.ID) {
 		head := job.RunStatus{State: job.RunCompleted, EndedAt: job.TimeOf(time.Now())}
 		ends = append(ends, &command.AdvanceRun{Run: id, Change: job.RunTransition{Status: head, Ended: true}})
 	}
-	l.Record(ends...)
+	l.MustApply(ends...)
 }
 
 func wantStoredRuns(t *testing.T, l *fsmtest.Log, want int) {
@@ -51,11 +51,11 @@ func wantStoredRuns(t *testing.T, l *fsmtest.Log, want int) {
 func TestDeletingRunDeletesDescendants(t *testing.T) {
 	for _, mode := range []string{"while leading", "interrupted and restored"} {
 		t.Run(mode, func(t *testing.T) {
-			fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
+			fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
 				lead := New(Config{Machine: l.Machine, Propose: l.Propose, FeedIndex: func() uint64 { return 0 }}).Lead
-				stop := l.Lead(lead)
+				stop := l.StartService(lead)
 				defer func() { stop() }()
-				l.Record(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
+				l.MustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 				roots := startChildren(l, 0, 0)
 				completeRuns(l, append(startChildren(l, roots[1]), roots...)...)
 				parents := make([]job.ID, 300)
@@ -68,12 +68,12 @@ func TestDeletingRunDeletesDescendants(t *testing.T) {
 					grandchildren := startChildren(l, children...)
 					completeRuns(l, append(grandchildren, children...)...)
 				}
-				l.Record(&command.DeleteRuns{Runs: roots[:1]})
+				l.MustApply(&command.DeleteRuns{Runs: roots[:1]})
 				if mode != "while leading" {
 					advance(sweepPause + time.Millisecond)
 					stop()
 					l.Restore(l.Backup())
-					stop = l.Lead(lead)
+					stop = l.StartService(lead)
 				}
 				advance(time.Duration(rounds) * time.Second)
 				wantStoredRuns(t, l, 2)
@@ -84,11 +84,11 @@ func TestDeletingRunDeletesDescendants(t *testing.T) {
 
 func TestOpenOrphanIsDeletedAfterItEnds(t *testing.T) {
 	runTest(t, func(t *testing.T, l *fsmtest.Log) {
-		l.Record(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
+		l.MustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 		root := startChildren(l, 0)
 		child := startChildren(l, root...)
 		completeRuns(l, root...)
-		l.Record(&command.DeleteRuns{Runs: root})
+		l.MustApply(&command.DeleteRuns{Runs: root})
 		advance(3 * time.Minute)
 		wantStoredRuns(t, l, 1)
 		completeRuns(l, child...)
@@ -98,16 +98,16 @@ func TestOpenOrphanIsDeletedAfterItEnds(t *testing.T) {
 }
 
 func TestLargeOrphansAreDeletedInSeveralEntries(t *testing.T) {
-	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
-		l.Record(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
+	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
+		l.MustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 		root := startChildren(l, 0)
 		input := job.JSON(`"` + string(bytes.Repeat([]byte("x"), maxDeleteBytes/16)) + `"`)
 		for range 20 {
 			spec := job.RunSpec{Workflow: "w", Version: 1, Depth: 1, Input: input, Parent: &job.StepRef{Run: root[0], Step: "a"}}
-			completeRuns(l, l.Record(&command.StartRun{Spec: spec})[0].Job)
+			completeRuns(l, l.MustApply(&command.StartRun{Spec: spec})[0].Job)
 		}
 		completeRuns(l, root...)
-		l.Record(&command.DeleteRuns{Runs: root})
+		l.MustApply(&command.DeleteRuns{Runs: root})
 		wantStoredRuns(t, l, 20)
 		entries := 0
 		s := New(Config{Machine: l.Machine, Propose: func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
@@ -123,13 +123,13 @@ func TestLargeOrphansAreDeletedInSeveralEntries(t *testing.T) {
 
 func TestLargeRunsAreSweptInSmallPages(t *testing.T) {
 	runTest(t, func(t *testing.T, l *fsmtest.Log) {
-		l.Record(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
+		l.MustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 		const n = 20
 		input := job.JSON(`"` + string(bytes.Repeat([]byte("x"), fsm.MaxSweepBytes/16)) + `"`)
 		var ids []job.ID
 		for range n {
 			spec := job.RunSpec{Workflow: "w", Version: 1, Depth: 1, Input: input, Key: "k", Retention: job.Second}
-			ids = append(ids, l.Record(&command.StartRun{Spec: spec})[0].Job)
+			ids = append(ids, l.MustApply(&command.StartRun{Spec: spec})[0].Job)
 		}
 		pending, err := l.Machine.PendingRuns(t.Context())
 		if err != nil || len(pending) != n || pending[0].Key != "k" || pending[0].Msgsize() > 1<<10 {

@@ -16,9 +16,9 @@ import (
 // runTest runs a test in a bubble, with a service that leads.
 func runTest(t *testing.T, f func(t *testing.T, l *fsmtest.Log)) {
 	t.Helper()
-	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
 		t.Helper()
-		defer l.Lead(New(Config{Machine: l.Machine, Propose: l.Propose, FeedIndex: func() uint64 { return 0 }}).Lead)()
+		defer l.StartService(New(Config{Machine: l.Machine, Propose: l.Propose, FeedIndex: func() uint64 { return 0 }}).Lead)()
 		f(t, l)
 	})
 }
@@ -35,16 +35,16 @@ func submission(spec job.Spec) *command.Submit {
 }
 
 func set(l *fsmtest.Log, name string, value job.Duration) {
-	l.Record(&command.SetSettings{Set: []job.SettingValue{{Name: name, Value: int64(value)}}})
+	l.MustApply(&command.SetSettings{Set: []job.SettingValue{{Name: name, Value: int64(value)}}})
 }
 
 func TestEndedJobs(t *testing.T) {
 	runTest(t, func(t *testing.T, l *fsmtest.Log) {
 		set(l, "retention_completed", job.Hour)
 		end := func(spec job.Spec, outcome job.Outcome, next job.State) job.ID {
-			id := l.Record(submission(spec))[0].Job
-			r := l.Record(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "x", Session: "1", Node: "n1"}})[0]
-			l.Record(&command.Finish{Job: id, Fence: job.Fence(r.Index), Outcome: outcome, Next: next})
+			id := l.MustApply(submission(spec))[0].Job
+			r := l.MustApply(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "x", Session: "1", Node: "n1"}})[0]
+			l.MustApply(&command.Finish{Job: id, Fence: job.Fence(r.Index), Outcome: outcome, NextState: next})
 			return id
 		}
 		short := end(job.Spec{Retention: job.Minute}, job.OutcomeCompleted, job.Completed)
@@ -90,10 +90,10 @@ func TestSweepsSoonerWithBacklog(t *testing.T) {
 			for i := range submits {
 				submits[i] = submission(job.Spec{Retention: 30 * job.Second})
 			}
-			for i, r := range l.Record(submits...) {
+			for i, r := range l.MustApply(submits...) {
 				cancels[i] = &command.Cancel{Job: r.Job}
 			}
-			l.Record(cancels...)
+			l.MustApply(cancels...)
 		}
 		left := func() int64 {
 			q, err := l.Machine.Queue("default")
@@ -124,9 +124,9 @@ func TestSweepsSoonerWithBacklog(t *testing.T) {
 func TestAgentIsPrunedAfterADay(t *testing.T) {
 	runTest(t, func(t *testing.T, l *fsmtest.Log) {
 		for _, id := range []string{"gone", "here"} {
-			l.Record(&command.SetAgent{Agent: job.Agent{ID: id, Name: id, Slots: 1, Status: job.AgentReady, Session: id, Node: "n1"}})
+			l.MustApply(&command.SetAgent{Agent: job.Agent{ID: id, Name: id, Slots: 1, Status: job.AgentReady, Session: id, Node: "n1"}})
 		}
-		l.Record(&command.AgentGone{ID: "gone", Session: "gone", Status: job.AgentDisconnected})
+		l.MustApply(&command.AgentGone{ID: "gone", Session: "gone", Status: job.AgentDisconnected})
 		advance(23 * time.Hour)
 		if n := len(l.Machine.Agents()); n != 2 {
 			t.Errorf("%d agents are known after 23 hours", n)
@@ -141,13 +141,13 @@ func TestAgentIsPrunedAfterADay(t *testing.T) {
 // largeFeedMachine is a state machine whose feed is always too large.
 type largeFeedMachine struct{ *fsm.Machine }
 
-func (largeFeedMachine) FeedToTrim(uint64) (uint64, bool) { return 1000, true }
+func (largeFeedMachine) FeedTrimIndex(uint64) (uint64, bool) { return 1000, true }
 
 func TestFeedIsNotTrimmedPastTheLeader(t *testing.T) {
-	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
-		last := l.Record(submission(job.Spec{}))[0].Index
+	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
+		last := l.MustApply(submission(job.Spec{}))[0].Index
 		var heard atomic.Uint64
-		defer l.Lead(New(Config{Machine: largeFeedMachine{l.Machine}, Propose: l.Propose, FeedIndex: heard.Load}).Lead)()
+		defer l.StartService(New(Config{Machine: largeFeedMachine{l.Machine}, Propose: l.Propose, FeedIndex: heard.Load}).Lead)()
 		advance(20 * time.Second)
 		if first := l.Machine.FirstEvent(); first.Index != 0 {
 			t.Errorf("the feed begins after %s, and the leader has heard of nothing", first)

@@ -74,20 +74,20 @@ func (r *rules) shortest() job.Duration {
 
 // expiresAt is when an ended job may be forgotten: after its retention, not before its
 // idempotency key, and not while it is in the way of others that are the same.
-func (r *rules) expiresAt(row *fsm.Ended) job.Time {
+func (r *rules) expiresAt(row *fsm.FinishedJob) job.Time {
 	keep := row.Retention
 	if keep == 0 && r.hasOverrides() {
 		keep = r.overrideFor(row)
 	}
-	until := max(row.FinishedAt.Add(cmp.Or(keep, r.cluster[row.State])), row.HeldUntil)
-	if row.Keyed {
+	until := max(row.FinishedAt.Add(cmp.Or(keep, r.cluster[row.State])), row.UniqueUntil)
+	if row.HasIdempotencyKey {
 		until = max(until, row.CreatedAt.Add(r.idempotencyTTL))
 	}
 	return until
 }
 
 // overrideFor is what type, queue and namespace say of a job; zero is nothing.
-func (r *rules) overrideFor(row *fsm.Ended) job.Duration {
+func (r *rules) overrideFor(row *fsm.FinishedJob) job.Duration {
 	namespace, _ := row.Queue.Split()
 	typ, queue, space := r.types[job.KeyOf(namespace, row.Type)], r.queues[row.Queue], r.namespaces[namespace]
 	return cmp.Or(typ.ForState(row.State), queue.ForState(row.State), space.ForState(row.State))

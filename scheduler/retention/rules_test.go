@@ -28,7 +28,7 @@ func end(l *fsmtest.Log, namespace string, spec job.Spec) job.ID {
 	}
 	id := do(c).Job
 	r := do(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "x", Session: "1", Node: "n1"}})
-	do(&command.Finish{Job: id, Fence: job.Fence(r.Index), Outcome: job.OutcomeCompleted, Next: job.Completed})
+	do(&command.Finish{Job: id, Fence: job.Fence(r.Index), Outcome: job.OutcomeCompleted, NextState: job.Completed})
 	return id
 }
 
@@ -39,7 +39,7 @@ func keep(d job.Duration) *job.Retention { return &job.Retention{Completed: d} }
 func TestMostSpecificRuleWins(t *testing.T) {
 	runTest(t, func(t *testing.T, l *fsmtest.Log) {
 		set(l, "retention_completed", 5*job.Hour)
-		l.Record(&command.SetNamespace{Name: "team-a"})
+		l.MustApply(&command.SetNamespace{Name: "team-a"})
 		within := func(c command.Command) {
 			if r, err := l.Propose(t.Context(), command.Item{Namespace: "team-a", Command: c}); err != nil || r[0].Err != nil {
 				t.Fatal(err, r)
@@ -85,8 +85,8 @@ type countingMachine struct {
 	read *atomic.Int64
 }
 
-func (m countingMachine) EndedJobs(ctx context.Context, q fsm.EndedQuery) ([]fsm.Ended, job.ID, error) {
-	rows, next, err := m.Machine.EndedJobs(ctx, q)
+func (m countingMachine) FinishedJobs(ctx context.Context, q fsm.FinishedJobsQuery) ([]fsm.FinishedJob, job.ID, error) {
+	rows, next, err := m.Machine.FinishedJobs(ctx, q)
 	m.read.Add(int64(len(rows)))
 	return rows, next, err
 }
@@ -94,24 +94,24 @@ func (m countingMachine) EndedJobs(ctx context.Context, q fsm.EndedQuery) ([]fsm
 // TestLongRetainedJobsAreNotReread keeps jobs of one queue for longer than others: a sweep
 // must not read all of them every minute.
 func TestLongRetainedJobsAreNotReread(t *testing.T) {
-	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
 		var read atomic.Int64
-		defer l.Lead(New(Config{Machine: countingMachine{l.Machine, &read}, Propose: l.Propose, FeedIndex: func() uint64 { return 0 }}).Lead)()
-		l.Record(&command.SetRetention{Queue: "kept", Retention: keep(4 * job.Hour)})
+		defer l.StartService(New(Config{Machine: countingMachine{l.Machine, &read}, Propose: l.Propose, FeedIndex: func() uint64 { return 0 }}).Lead)()
+		l.MustApply(&command.SetRetention{Queue: "kept", Retention: keep(4 * job.Hour)})
 		set(l, "retention_completed", job.Minute)
 		const n = 3000 // enough for segments
 		submits, dispatches, ends := make([]command.Command, n), make([]command.Command, n), make([]command.Command, n)
 		for i := range submits {
 			submits[i] = submission(job.Spec{Queue: "kept"})
 		}
-		ids := l.Record(submits...)
+		ids := l.MustApply(submits...)
 		for i, r := range ids {
 			dispatches[i] = &command.Dispatch{Job: r.Job, Assign: command.Assign{Agent: "x", Session: "1", Node: "n1"}}
 		}
-		for i, r := range l.Record(dispatches...) {
-			ends[i] = &command.Finish{Job: ids[i].Job, Fence: job.Fence(r.Index), Outcome: job.OutcomeCompleted, Next: job.Completed}
+		for i, r := range l.MustApply(dispatches...) {
+			ends[i] = &command.Finish{Job: ids[i].Job, Fence: job.Fence(r.Index), Outcome: job.OutcomeCompleted, NextState: job.Completed}
 		}
-		l.Record(ends...)
+		l.MustApply(ends...)
 		advance(10 * time.Minute)
 		read.Store(0)
 		advance(time.Hour)

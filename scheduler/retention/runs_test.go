@@ -14,16 +14,16 @@ import (
 func TestEndedRuns(t *testing.T) {
 	runTest(t, func(t *testing.T, l *fsmtest.Log) {
 		set(l, "retention_completed", job.Hour)
-		l.Record(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
+		l.MustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 		spec := job.RunSpec{Workflow: "w", Version: 1, Depth: 1}
 		begin := func(change func(*job.RunSpec)) job.ID {
 			own := spec
 			change(&own)
-			return l.Record(&command.StartRun{Spec: own})[0].Job
+			return l.MustApply(&command.StartRun{Spec: own})[0].Job
 		}
 		end := func(id job.ID) {
 			head := job.RunStatus{State: job.RunCompleted, EndedAt: job.TimeOf(time.Now())}
-			l.Record(&command.AdvanceRun{Run: id, Change: job.RunTransition{Status: head, Ended: true}})
+			l.MustApply(&command.AdvanceRun{Run: id, Change: job.RunTransition{Status: head, Ended: true}})
 		}
 		exists := func(id job.ID) bool {
 			_, err := l.Machine.WorkflowRun(t.Context(), id)
@@ -48,14 +48,14 @@ func TestEndedRuns(t *testing.T) {
 }
 
 func TestRuns_areNotReadWithEverySweep(t *testing.T) {
-	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
 		const all = 2*maxDeletesPerCommand + 7
-		l.Record(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
+		l.MustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 		var starts []command.Command
 		for range all {
 			starts = append(starts, &command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 1, Depth: 1}})
 		}
-		first := l.Record(starts...)[0].Job
+		first := l.MustApply(starts...)[0].Job
 		s := New(Config{Machine: l.Machine, Propose: l.Propose})
 		runs, read := s.runSweeper(), 0
 		runs.list = func(ctx context.Context, after job.ID, limit int) ([]*job.Run, error) {
@@ -75,7 +75,7 @@ func TestRuns_areNotReadWithEverySweep(t *testing.T) {
 		set(l, "retention_completed", job.Hour)
 		sweep("by other rules", all)
 		head := job.RunStatus{State: job.RunCompleted, EndedAt: job.TimeOf(time.Now())}
-		l.Record(&command.AdvanceRun{Run: first, Change: job.RunTransition{Status: head, Ended: true}})
+		l.MustApply(&command.AdvanceRun{Run: first, Change: job.RunTransition{Status: head, Ended: true}})
 		advance(time.Hour)
 		sweep("when one that was open may be due", all)
 		if _, err := l.Machine.WorkflowRun(t.Context(), first); job.KindOf(err) != job.NotFound {
@@ -89,13 +89,13 @@ func TestRuns_areNotReadWithEverySweep(t *testing.T) {
 func TestCausedRunsOutliveShortRetention(t *testing.T) {
 	runTest(t, func(t *testing.T, l *fsmtest.Log) {
 		set(l, "retention_completed", job.Minute)
-		l.Record(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
+		l.MustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 		ids := map[string]job.ID{}
 		for _, cause := range []string{"", "event", "run"} {
 			spec := job.RunSpec{Workflow: "w", Version: 1, Depth: 1, Cause: job.RunCause{Kind: cause}}
-			ids[cause] = l.Record(&command.StartRun{Spec: spec})[0].Job
+			ids[cause] = l.MustApply(&command.StartRun{Spec: spec})[0].Job
 			head := job.RunStatus{State: job.RunCompleted, EndedAt: job.TimeOf(time.Now())}
-			l.Record(&command.AdvanceRun{Run: ids[cause], Change: job.RunTransition{Status: head, Ended: true}})
+			l.MustApply(&command.AdvanceRun{Run: ids[cause], Change: job.RunTransition{Status: head, Ended: true}})
 		}
 		for _, early := range []bool{true, false} {
 			advance(8 * time.Minute)

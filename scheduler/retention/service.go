@@ -22,16 +22,16 @@ type Machine interface {
 	ChildRuns(ctx context.Context, parent, after job.ID, limit int) ([]fsm.ChildRun, error)
 	Flush(ctx context.Context) error
 	LastEvent() job.EventID
-	SubscribeTo(after job.EventID, types ...job.EventType) *fsm.Subscription
+	SubscribeTypes(after job.EventID, types ...job.EventType) *fsm.Subscription
 	HasNamespace(name string) bool
-	EndedJobs(ctx context.Context, q fsm.EndedQuery) (rows []fsm.Ended, next job.ID, err error)
+	FinishedJobs(ctx context.Context, q fsm.FinishedJobsQuery) (rows []fsm.FinishedJob, next job.ID, err error)
 	Agents() []*job.Agent
-	Crowded() bool
+	ResidentMemoryFull() bool
 	Settings() *job.SettingsRow
 	Types() []*job.Type
 	Queues() []fsm.QueueInfo
-	Namespaces() []fsm.Namespace
-	FeedToTrim(waitsSeen uint64) (through uint64, ok bool)
+	Namespaces() []fsm.NamespaceInfo
+	FeedTrimIndex(waitsSeen uint64) (through uint64, ok bool)
 	HasStickyBefore(at job.Time) bool
 }
 

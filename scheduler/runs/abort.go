@@ -50,7 +50,7 @@ func isDefinitionError(err error) bool {
 // It does not use the definition, so compensation and finally steps do not run. A run that has
 // ended fails again only if it was asked to resume, because its parent may be waiting for that.
 func (t *term) abort(ctx context.Context, r *job.Run, cause error) (*transition, error) {
-	c := &command.AdvanceRun{Run: r.ID, Turn: r.TransitionCount, Change: job.RunTransition{Consumed: len(r.Inbox), Status: r.RunStatus}}
+	c := &command.AdvanceRun{Run: r.ID, ExpectedTransition: r.TransitionCount, Change: job.RunTransition{Consumed: len(r.Inbox), Status: r.RunStatus}}
 	w := &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow()}
 	if h := &c.Change.Status; !h.State.Ended() || r.HasMessage(job.RunCompensate) || r.HasMessage(job.RunRetry) {
 		h.State, h.Outcome, h.EndedAt, h.Error = job.RunFailed, job.RunFailed, w.now, abortError(cause)

@@ -13,7 +13,7 @@ import (
 // trackLargest records the size of the largest transition that is proposed from now on.
 func (b *harness) trackLargest() *int {
 	largest := new(int)
-	b.Refuse(func(items []command.Item) error {
+	b.SetRejectHook(func(items []command.Item) error {
 		for i := range items {
 			if _, ok := items[i].Command.(*command.AdvanceRun); ok {
 				*largest = max(*largest, items[i].Size())
@@ -46,7 +46,7 @@ func TestLargeInboxIsConsumedInParts(t *testing.T) {
 		for item := range job.ID(30) {
 			end := b.dispatch(id + 1 + item)
 			end.Result = result
-			b.Record(end)
+			b.MustApply(end)
 		}
 		if size := b.run(id).Msgsize(); size > 10*len(result) {
 			b.t.Errorf("the run's row has %d bytes", size)
@@ -92,7 +92,7 @@ func TestRejectedTransitionFailsOnlyItsRun(t *testing.T) {
 			ids = append(ids, b.start("{}"))
 		}
 		bad := ids[numShards]
-		b.Refuse(func(items []command.Item) error {
+		b.SetRejectHook(func(items []command.Item) error {
 			for _, it := range items {
 				if c, ok := it.Command.(*command.AdvanceRun); ok && c.Run == bad && len(c.Jobs) > 0 {
 					return job.Errorf(job.TooLarge, "command_too_large", "too large")
@@ -126,14 +126,14 @@ steps:
 		agents := b.service.Agents
 		b.service.Agents = func(string, string) []string { panic("bug") }
 		signal := &command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunSignal, Name: "go"}}
-		b.Record(signal)
+		b.MustApply(signal)
 		time.Sleep(maxPanics * retryDelay)
 		b.wantDone("[]")
 		b.wantEnd(id, job.RunFailed, "internal error")
 
 		b.service.Agents = agents
 		b.retry(id)
-		b.Record(signal)
+		b.MustApply(signal)
 		b.wantDone("[one  two 1 two 2 three ]")
 		b.wantEnd(id, job.RunCompleted, "")
 	})
@@ -142,7 +142,7 @@ steps:
 func TestUnreadableDefinitionAbortsTheRun(t *testing.T) {
 	runTestOnce(t, "{workflow: w, steps: [{job: one}]}", false, func(b *harness) {
 		b.set("w", "steps: [{unknown: 1}]")
-		id := b.Record(&command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 2, Depth: 1}})[0].Job
+		id := b.MustApply(&command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 2, Depth: 1}})[0].Job
 		b.wantEnd(id, job.RunFailed, "can't read version 2")
 	})
 }

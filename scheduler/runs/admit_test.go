@@ -14,7 +14,7 @@ var checkedType = &command.SetType{Name: "checked", Spec: job.TypeSpec{Schema: j
 
 func TestRejectedStepFailsAlone(t *testing.T) {
 	runTest(t, checkedStep, func(b *harness) {
-		b.Record(checkedType)
+		b.MustApply(checkedType)
 		bad, good := b.start(`{"n":2}`), b.start(`{"n":1}`)
 		if done := b.work(); len(done) != 1 || b.run(good).State != job.RunCompleted {
 			b.t.Errorf("jobs %q, run %+v", done, b.run(good))
@@ -32,12 +32,12 @@ func TestProposerEvaluatesNoSchema(t *testing.T) {
 		prepared := func() bool {
 			c := &command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 1, Input: job.JSON(`{}`)}}
 			b.service.Prepare([]command.Item{{Command: c}})
-			return c.First != nil
+			return c.FirstTransition != nil
 		}
 		if !prepared() {
 			b.t.Fatal("the proposer did not start a step without a schema")
 		}
-		b.Record(checkedType)
+		b.MustApply(checkedType)
 		if prepared() {
 			b.t.Error("the proposer validated a payload")
 		}

@@ -15,7 +15,7 @@ import (
 
 func (b *harness) send(id job.ID, word job.RunMessageKind, text string) {
 	b.t.Helper()
-	b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Kind: word, Text: text}})
+	b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: word, Text: text}})
 }
 
 func (b *harness) item(id job.ID, step string, n int64) *job.RunItem {
@@ -42,7 +42,7 @@ func (b *harness) finishWithLargeResults() map[job.ID]string {
 		end := b.dispatch(j.ID)
 		results[j.ID] = fmt.Sprintf(`"%d%s"`, j.ID, strings.Repeat("x", 200<<10))
 		end.Result = job.JSON(results[j.ID])
-		b.Record(end)
+		b.MustApply(end)
 	}
 	return results
 }
@@ -59,7 +59,7 @@ func TestCancellationBehindLargeResults(t *testing.T) {
 				b.diskLevel.Store(int32(level))
 				results := b.finishWithLargeResults()
 				var written atomic.Int64
-				b.Refuse(func(items []command.Item) error {
+				b.SetRejectHook(func(items []command.Item) error {
 					for i := range items {
 						written.Add(int64(items[i].Size()))
 					}
@@ -117,7 +117,7 @@ func TestFullInboxAcceptsCancellationAndPause(t *testing.T) {
 			for i := range messages {
 				messages[i] = &command.TellRun{Run: id, Message: job.RunMessage{Kind: word}}
 			}
-			b.Record(messages...)
+			b.MustApply(messages...)
 		}
 		b.wantRejected(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunSignal}}, "run_busy")
 		for range 3 {
@@ -183,7 +183,7 @@ func TestDescendantOfDeletedRunCannotBeRetried(t *testing.T) {
 		// The first retry is accepted, but the leader processes it only after the deletion.
 		b.stop()
 		b.retry(grandchild)
-		b.Record(&command.DeleteRuns{Runs: []job.ID{id}})
+		b.MustApply(&command.DeleteRuns{Runs: []job.ID{id}})
 		for _, run := range []job.ID{child, grandchild} {
 			b.wantRejected(&command.TellRun{Run: run, Message: job.RunMessage{Kind: job.RunRetry}}, "parent_deleted")
 		}

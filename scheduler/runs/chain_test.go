@@ -108,7 +108,7 @@ func TestChainLimitSurvivesRestoreAndRetention(t *testing.T) {
 	runTestOnce(t, "{workflow: w, steps: [{delay: 1s}, {workflow: w, wait: false}, {workflow: w, wait: false}]}", false, func(b *harness) {
 		root := b.start("{}")
 		time.Sleep(3500 * time.Millisecond)
-		if r := b.Record(&command.DeleteRuns{Runs: []job.ID{root}})[0]; r.Count != 0 || !b.run(root).State.Ended() {
+		if r := b.MustApply(&command.DeleteRuns{Runs: []job.ID{root}})[0]; r.Count != 0 || !b.run(root).State.Ended() {
 			b.t.Errorf("%d runs deleted; want the finished root to be kept", r.Count)
 		}
 		b.stop()
@@ -116,7 +116,7 @@ func TestChainLimitSurvivesRestoreAndRetention(t *testing.T) {
 		b.lead()
 		time.Sleep(time.Minute)
 		b.wantChain(1+job.MaxChainRecursion, "recursive runs")
-		if r := b.Record(&command.DeleteRuns{Runs: []job.ID{root}})[0]; r.Count != 1 {
+		if r := b.MustApply(&command.DeleteRuns{Runs: []job.ID{root}})[0]; r.Count != 1 {
 			b.t.Error("the root of a finished chain was not deleted")
 		}
 	})
@@ -148,7 +148,7 @@ func TestTriggerErrorsDoNotFormACycle(t *testing.T) {
 		b.set("alert", onFault+"steps: [{job: page}]")
 		b.set("broken1", onFault+"input: {a: {}}, steps: [{log: x}]")
 		b.set("broken2", onFault+"input: {a: {}}, steps: [{log: x}]")
-		b.Record(&command.SetQueue{Queue: "q", Paused: true})
+		b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
 		b.wantDone("[page ]")
 		if b.Machine.Workflow("broken1").TriggerError == "" {
 			b.t.Error("the error of the second trigger was not recorded")

@@ -34,7 +34,7 @@ func TestImmediateTransitionIgnoresClock(t *testing.T) {
 		if err != nil || last == nil || last.next.State.Ended() {
 			b.t.Fatalf("no turn after which another one follows: %+v, %v", last, err)
 		}
-		b.Record(last.command)
+		b.MustApply(last.command)
 		b.setClock(0)
 		b.lead()
 		b.wantCompleted(id)

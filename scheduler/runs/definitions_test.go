@@ -29,7 +29,7 @@ func TestDefinitionIsNotStaleAfterRecreate(t *testing.T) {
 		if _, err := b.defs.Get(b.t.Context(), "w", 1); err != nil {
 			b.t.Fatal(err)
 		}
-		b.Record(&command.DeleteWorkflow{Name: "w"})
+		b.MustApply(&command.DeleteWorkflow{Name: "w"})
 		b.set("w", "steps: [{job: good}]")
 		synctest.Wait()
 		b.start("{}")

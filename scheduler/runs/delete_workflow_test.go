@@ -34,7 +34,7 @@ func TestOpenChildRunPreventsWorkflowDeletion(t *testing.T) {
 			b.t.Errorf("runs = %v, open children = %d; want none and 2", w.Runs, w.OpenChildren)
 		}
 		b.wantEnd(id, job.RunCompleted, "")
-		b.Record(&command.DeleteWorkflow{Name: "other"})
+		b.MustApply(&command.DeleteWorkflow{Name: "other"})
 	})
 }
 
@@ -44,11 +44,11 @@ func TestRetryOfChildOfDeletedWorkflowFailsStep(t *testing.T) {
 		b.fails["one"] = true
 		id := b.start("{}")
 		b.wantEnd(id, job.RunFailed, "")
-		b.Record(&command.DeleteWorkflow{Name: "other"})
+		b.MustApply(&command.DeleteWorkflow{Name: "other"})
 
 		// A transition that was computed before the deletion cannot reopen the child.
 		child := b.run(b.run(id).Step("a").Run)
-		reopen := &command.AdvanceRun{Run: child.ID, Turn: child.TransitionCount, Change: job.RunTransition{Status: job.RunStatus{State: job.RunRunning}}}
+		reopen := &command.AdvanceRun{Run: child.ID, ExpectedTransition: child.TransitionCount, Change: job.RunTransition{Status: job.RunStatus{State: job.RunRunning}}}
 		b.wantRejected(reopen, "workflow_not_found")
 
 		b.retry(id)
@@ -66,7 +66,7 @@ func TestChildStartAfterWorkflowDeletionFailsStep(t *testing.T) {
 		if err != nil {
 			b.t.Fatal(err)
 		}
-		b.Record(&command.DeleteWorkflow{Name: "other"}, x.command)
+		b.MustApply(&command.DeleteWorkflow{Name: "other"}, x.command)
 		if child := b.run(r.ID).Step("a").Run; child != 0 {
 			b.t.Errorf("run %d of the deleted workflow was started", child)
 		}

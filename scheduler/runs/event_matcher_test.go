@@ -51,7 +51,7 @@ func TestWaitDeadlineUsesEventTime(t *testing.T) {
 				synctest.Wait()
 				catchUp := lag(b)
 				time.Sleep(40 * time.Second)
-				b.Record(&command.SetQueue{Queue: "q", Paused: true})
+				b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
 				time.Sleep(time.Minute)
 				catchUp()
 				b.wantWait(inTime, job.RunCompleted, "")
@@ -60,7 +60,7 @@ func TestWaitDeadlineUsesEventTime(t *testing.T) {
 				none := b.start("{}")
 				synctest.Wait()
 				catchUp = lag(b)
-				b.Record(&command.SetQueue{Queue: "other", Paused: true})
+				b.MustApply(&command.SetQueue{Queue: "other", Paused: true})
 				time.Sleep(2 * time.Minute)
 				catchUp()
 				b.wantWait(none, job.RunFailed, "nothing came within")
@@ -80,7 +80,7 @@ func TestCostlyWaitsFailAlone(t *testing.T) {
 		}
 		cheap := b.startWorkflow("cheap")
 		synctest.Wait()
-		b.Record(&command.SetQueue{Queue: "q", Paused: true})
+		b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
 		b.wantWait(cheap, job.RunCompleted, "")
 		failed := 0
 		for _, id := range costly {
@@ -103,7 +103,7 @@ func TestWaitConditionErrors(t *testing.T) {
 		runTestOnce(t, `{workflow: w, steps: [{wait: {event: {type: queue.paused, if: "`+condition+`"}}}]}`, false, func(b *harness) {
 			id := b.start("{}")
 			synctest.Wait()
-			b.Record(&command.SetQueue{Queue: "q", Paused: true})
+			b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
 			b.wantWait(id, want, "")
 		})
 	}
@@ -122,7 +122,7 @@ func TestManyCheapWaitsNeitherFailNorDelayOthers(t *testing.T) {
 		other := b.startWorkflow("other")
 		synctest.Wait()
 		var first atomic.Int64
-		b.Refuse(func(items []command.Item) error {
+		b.SetRejectHook(func(items []command.Item) error {
 			if c, ok := items[0].Command.(*command.TellRun); ok {
 				first.CompareAndSwap(0, int64(c.Run))
 			}
@@ -134,9 +134,9 @@ func TestManyCheapWaitsNeitherFailNorDelayOthers(t *testing.T) {
 		}
 		slot := b.service.term.Load().waits.slot
 		slot <- struct{}{}
-		b.Record(append(commands, &command.SetQueue{Queue: "last", Paused: true})...)
+		b.MustApply(append(commands, &command.SetQueue{Queue: "last", Paused: true})...)
 		synctest.Wait()
-		b.Record(&command.SetQueue{Queue: "last"})
+		b.MustApply(&command.SetQueue{Queue: "last"})
 		synctest.Wait()
 		<-slot
 		for _, id := range append(ids, other) {
@@ -151,12 +151,12 @@ func TestManyCheapWaitsNeitherFailNorDelayOthers(t *testing.T) {
 func TestWaitFailsIfItsEventsWereTrimmed(t *testing.T) {
 	runTestOnce(t, waitForPause, false, func(b *harness) {
 		const limit = 1 << 20
-		b.Record(&command.SetSettings{Set: []job.SettingValue{{Name: "event_feed_size", Value: limit}}})
+		b.MustApply(&command.SetSettings{Set: []job.SettingValue{{Name: "event_feed_size", Value: limit}}})
 		id := b.start("{}")
 		synctest.Wait()
 		slot := b.service.term.Load().waits.slot
 		slot <- struct{}{}
-		b.Record(&command.SetQueue{Queue: "q", Paused: true})
+		b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
 		synctest.Wait()
 		b.growFeed(6 * limit) // more than the feed keeps in memory
 		b.growFeed(1)
@@ -172,5 +172,5 @@ func (b *harness) startWorkflow(name string) job.ID {
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	return b.Record(&command.StartRun{Spec: *spec})[0].Job
+	return b.MustApply(&command.StartRun{Spec: *spec})[0].Job
 }

@@ -20,7 +20,7 @@ func TestAcknowledgedSignalsAreKept(t *testing.T) {
 			if err := b.defs.CheckMessage(b.t.Context(), b.run(id), &m); err != nil {
 				b.t.Fatal(err)
 			}
-			b.Record(&command.TellRun{Run: id, Message: m})
+			b.MustApply(&command.TellRun{Run: id, Message: m})
 		}
 		b.stop() // the signals collect in the inbox
 		for i := range job.MaxRunSignals {

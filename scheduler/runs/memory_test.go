@@ -62,14 +62,14 @@ func TestWaitsRetainBoundedHeap(t *testing.T) {
 			}
 			synctest.Wait()
 			before := liveHeap()
-			b.Record(&command.SetQueue{Queue: "q", Paused: true})
+			b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
 			synctest.Wait()
 			grown := liveHeap() - before
 			t.Logf("%d runs: the heap grew by %d bytes", c.runs, grown)
 			if grown > c.limit {
 				t.Errorf("want at most %d bytes", c.limit)
 			}
-			b.Record(&command.SetQueue{Queue: "last", Paused: true})
+			b.MustApply(&command.SetQueue{Queue: "last", Paused: true})
 			for _, id := range ids {
 				b.wantWait(id, job.RunCompleted, "")
 			}
@@ -124,7 +124,7 @@ func TestDefinitionCacheCountsBytes(t *testing.T) {
 			b.t.Errorf("%d bytes are cached, want nearly %d", n, limit)
 		}
 		for i := range 20 {
-			b.Record(&command.DeleteWorkflow{Name: fmt.Sprint("w", i)})
+			b.MustApply(&command.DeleteWorkflow{Name: fmt.Sprint("w", i)})
 		}
 		if defs.Prune(); defs.cache.Bytes() != 0 {
 			b.t.Errorf("deleted workflows take %d bytes", defs.cache.Bytes())
@@ -148,7 +148,7 @@ func TestTriggersWorkOnLeaderWithLessMemory(t *testing.T) {
 		if held, loaded := b.defs.cache.Get(versionKey{"w", 1}), b.defs.cache.Get(versionKey{"x", 1}); held == nil || loaded != nil {
 			b.t.Errorf("in memory: first %v, second %v; want only the first", held != nil, loaded != nil)
 		}
-		b.Record(&command.SetQueue{Queue: "q", Paused: true})
+		b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
 		b.wantDone("[one  one ]")
 	})
 }
@@ -229,7 +229,7 @@ func TestListCacheIsLimitedAndReleased(t *testing.T) {
 			b.t.Errorf("%d bytes are cached, want 1 to %d", lists.bytes, limit)
 		}
 		for _, id := range ids {
-			b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunCancel}})
+			b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunCancel}})
 		}
 		b.work()
 		synctest.Wait()

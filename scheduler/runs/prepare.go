@@ -44,18 +44,18 @@ func (s *Service) Prepare(items []command.Item) func([]command.Result, error) {
 		var x *transition
 		switch c := items[i].Command.(type) {
 		case *command.StartRun:
-			if c.First = nil; size < preparedBytes {
+			if c.FirstTransition = nil; size < preparedBytes {
 				x = t.firstTransition(items[i].Namespace, &c.Spec, b)
 			}
 			if x != nil {
-				c.First = x.command
+				c.FirstTransition = x.command
 			}
 		case *command.Finish:
-			if c.Then = nil; size < preparedBytes {
+			if c.NextTransition = nil; size < preparedBytes {
 				x = t.transitionAfterJob(c, made, b)
 			}
 			if x != nil {
-				c.Then = x.command
+				c.NextTransition = x.command
 			}
 		}
 		if x != nil {
@@ -67,7 +67,7 @@ func (s *Service) Prepare(items []command.Item) func([]command.Result, error) {
 			return
 		}
 		for _, p := range made {
-			if x := p.transition; p.item < len(results) && results[p.item].Turned && (x.next.WakeAt != 0 || len(x.actions) > 0 || x.run.NeedsLeader) {
+			if x := p.transition; p.item < len(results) && results[p.item].Transitioned && (x.next.WakeAt != 0 || len(x.actions) > 0 || x.run.NeedsLeader) {
 				t.adopt(x.run.Namespace, results[p.item].Run)
 			}
 		}
@@ -88,7 +88,7 @@ func (t *term) firstTransition(namespace string, spec *job.RunSpec, b *budget.Bu
 
 // transitionAfterJob is the turn that follows from the end of a job, nil when there is none, or when it has to wait.
 func (t *term) transitionAfterJob(c *command.Finish, made []preparedTransition, b *budget.Budget) *transition {
-	if !c.Next.Terminal() {
+	if !c.NextState.Terminal() {
 		return nil
 	}
 	j := t.Machine.JobInMemory(c.Job)
@@ -105,9 +105,9 @@ func (t *term) transitionAfterJob(c *command.Finish, made []preparedTransition, 
 		return nil
 	}
 	ended := new(*j)
-	ended.State, ended.Result, ended.ResultBytes, ended.Error = c.Next, c.Result, c.ResultBytes, c.Error
+	ended.State, ended.Result, ended.ResultBytes, ended.Error = c.NextState, c.Result, c.ResultBytes, c.Error
 	r := new(*row)
-	m := fsm.StepEnded(ended)
+	m := fsm.StepEndedMessage(ended)
 	m.At = t.wallNow()
 	r.Inbox = []job.RunMessage{*m}
 	return t.inlineTransition(r, b)

@@ -22,7 +22,7 @@ func TestPrepareLeavesExpensiveTransitionsToTheShard(t *testing.T) {
 			synctest.Wait()
 			start := &command.StartRun{Spec: *spec}
 			b.service.Prepare([]command.Item{{Command: start}})(nil, nil)
-			if (start.First != nil) != prepared {
+			if (start.FirstTransition != nil) != prepared {
 				b.t.Errorf("%s: prepared is %t", step, !prepared)
 			}
 		})

@@ -24,7 +24,7 @@ func TestKeyedRunReceivesMessages(t *testing.T) {
 	runTestOnce(t, singleKeyWorkflow, false, func(b *harness) {
 		b.stop() // so that it has not heard it
 		id := b.start("{}")
-		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunSignal, Name: "early"}})
+		b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunSignal, Name: "early"}})
 		if err := b.Machine.Flush(b.t.Context()); err != nil {
 			b.t.Fatal(err)
 		}
@@ -44,7 +44,7 @@ func TestKeys_deleted(t *testing.T) {
 		first, second := b.start("{}"), b.start("{}")
 		synctest.Wait()
 		end := b.dispatch(b.run(first).Steps[0].Job)
-		if r := b.Record(end, &command.DeleteRuns{Runs: []job.ID{first}}); r[1].Count != 1 {
+		if r := b.MustApply(end, &command.DeleteRuns{Runs: []job.ID{first}}); r[1].Count != 1 {
 			b.t.Fatal("it had not ended yet")
 		}
 		b.work()
@@ -62,7 +62,7 @@ func TestDeleted_child(t *testing.T) {
 		id := b.start("{}")
 		child := b.round()[0].RunStep.Run
 		synctest.Wait()
-		if r := b.Record(&command.DeleteRuns{Runs: []job.ID{child}})[0]; r.Count != 0 {
+		if r := b.MustApply(&command.DeleteRuns{Runs: []job.ID{child}})[0]; r.Count != 0 {
 			b.t.Error("it was deleted")
 		}
 		if got, want := fmt.Sprint(b.work()), "[two  undo ]"; got != want {
@@ -71,7 +71,7 @@ func TestDeleted_child(t *testing.T) {
 		if r := b.run(id); r.State != job.RunFailed {
 			b.t.Errorf("the run is %s", r.State)
 		}
-		if r := b.Record(&command.DeleteRuns{Runs: []job.ID{id}}, &command.DeleteRuns{Runs: []job.ID{child}}); r[0].Count+r[1].Count != 2 {
+		if r := b.MustApply(&command.DeleteRuns{Runs: []job.ID{id}}, &command.DeleteRuns{Runs: []job.ID{child}}); r[0].Count+r[1].Count != 2 {
 			b.t.Error("they can't be deleted afterwards")
 		}
 	})
@@ -82,12 +82,12 @@ func TestDeleted_workflow(t *testing.T) {
 	runTest(t, "workflow: w\nsteps: [{job: one}]\n", func(b *harness) {
 		old := b.start("{}")
 		b.work()
-		b.Record(&command.DeleteWorkflow{Name: "w"}, &command.SetWorkflow{Name: "w", Source: []byte("workflow: w\nsteps: [{job: two}]\n")})
+		b.MustApply(&command.DeleteWorkflow{Name: "w"}, &command.SetWorkflow{Name: "w", Source: []byte("workflow: w\nsteps: [{job: two}]\n")})
 		b.start("{}")
 		if got, want := fmt.Sprint(b.work()), "[two ]"; got != want {
 			b.t.Errorf("done %s, want %s", got, want)
 		}
-		b.Record(&command.DeleteRuns{Runs: []job.ID{old}})
+		b.MustApply(&command.DeleteRuns{Runs: []job.ID{old}})
 		if got := b.Machine.Workflow("w").Runs; got != (job.RunCounts{job.RunCompleted: 1}) {
 			b.t.Errorf("it counts %v", got)
 		}
@@ -105,7 +105,7 @@ func TestRunIsRequeuedAfterError(t *testing.T) {
 			}
 			return []string{"a"}
 		}})
-		b.stop = b.Lead(s.Lead)
+		b.stop = b.StartService(s.Lead)
 		id := b.start("{}")
 		synctest.Wait()
 		time.Sleep(retryDelay)
@@ -189,13 +189,13 @@ func TestWaits_many(t *testing.T) {
 			b.start("{}")
 		}
 		synctest.Wait()
-		b.Refuse(func(items []command.Item) error {
+		b.SetRejectHook(func(items []command.Item) error {
 			if len(items) > maxBatchRuns {
 				b.t.Errorf("a proposal has %d items", len(items))
 			}
 			return nil
 		})
-		b.Record(&command.SetQueue{Queue: "q", Paused: true})
+		b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
 		synctest.Wait()
 		if n := b.Machine.Workflow("w").Runs.Open(); n > 0 {
 			b.t.Errorf("%d runs still wait", n)
@@ -228,7 +228,7 @@ func TestRejectedTransition(t *testing.T) {
 			}
 			return b.Propose(ctx, items...)
 		}
-		b.stop = b.Lead(New(Config{Machine: b.Machine, Propose: propose, Definitions: b.defs}).Lead)
+		b.stop = b.StartService(New(Config{Machine: b.Machine, Propose: propose, Definitions: b.defs}).Lead)
 		synctest.Wait()
 		b.start("{}")
 		synctest.Wait()

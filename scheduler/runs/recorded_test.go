@@ -45,7 +45,7 @@ func TestForeachKeepsItsItemsWhenTheInputChanges(t *testing.T) {
 		b.fails["visit"] = true
 		b.wantEnd(id, job.RunFailed, "")
 		b.fails["visit"] = false
-		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunRetry, Payload: job.JSON(`{"hosts":[3,1,1]}`)}})
+		b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunRetry, Payload: job.JSON(`{"hosts":[3,1,1]}`)}})
 		b.wantDone("[visit 2 visit 3]")
 	})
 }
@@ -53,7 +53,7 @@ func TestForeachKeepsItsItemsWhenTheInputChanges(t *testing.T) {
 func TestForeachWritesItsItemsOnce(t *testing.T) {
 	runTestOnce(t, fmt.Sprintf(eachHost, "input.hosts"), false, func(b *harness) {
 		lists := 0
-		b.Refuse(func(items []command.Item) error {
+		b.SetRejectHook(func(items []command.Item) error {
 			if c, ok := items[0].Command.(*command.AdvanceRun); ok {
 				lists += len(c.Change.Lists)
 			}
@@ -71,7 +71,7 @@ func TestForeachWritesItsItemsOnce(t *testing.T) {
 func (b *harness) dropFirstList() *atomic.Int64 {
 	var written atomic.Int64
 	dropped := false
-	b.Refuse(func(items []command.Item) error {
+	b.SetRejectHook(func(items []command.Item) error {
 		if c, ok := items[0].Command.(*command.AdvanceRun); ok && len(c.Change.Lists) > 0 {
 			if !dropped {
 				c.Change.Lists, dropped = nil, true
@@ -107,12 +107,12 @@ func TestForeachWithoutAStoredListRejectsAnotherLength(t *testing.T) {
 		id := b.start(`{"hosts":[1,2,3]}`)
 		b.wantEnd(id, job.RunFailed, "")
 		b.fails["visit"] = false
-		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunRetry, Payload: job.JSON(`{"hosts":[1]}`)}})
+		b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunRetry, Payload: job.JSON(`{"hosts":[1]}`)}})
 		b.wantDone("[]")
 		if r := b.run(id); r.Error == nil || !strings.Contains(r.Error.Message, "had 3 when") || written.Load() != 0 {
 			b.t.Errorf("error = %+v, lists written = %d", r.Error, written.Load())
 		}
-		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunRetry, Payload: job.JSON(`{"hosts":[1,2,3]}`)}})
+		b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunRetry, Payload: job.JSON(`{"hosts":[1,2,3]}`)}})
 		b.wantDone("[visit 1 visit 2 visit 3]")
 	})
 }
@@ -123,7 +123,7 @@ func TestAgentsStepUsesTheTargetsThatWereCommitted(t *testing.T) {
 		// The first lookup is large enough to be cached, and its transition is lost.
 		agents := []string{strings.Repeat("x", minListBytes)}
 		b.service.Agents = func(string, string) []string { return agents }
-		b.Refuse(func(items []command.Item) error {
+		b.SetRejectHook(func(items []command.Item) error {
 			if _, ok := items[0].Command.(*command.AdvanceRun); ok && agents[0] != "a" {
 				agents = []string{"a"}
 				return job.ErrOutcomeUnknown
@@ -141,7 +141,7 @@ func TestRetryCannotChangeAnApprovedInput(t *testing.T) {
 		b.fails["deploy"] = true
 		id := b.start(`{"a":1,"b":2}`)
 		synctest.Wait()
-		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunVote, Approve: true}})
+		b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunVote, Approve: true}})
 		b.wantEnd(id, job.RunFailed, "")
 		retry := func(input string) error {
 			return b.defs.CheckMessage(b.t.Context(), b.run(id), &job.RunMessage{Kind: job.RunRetry, Payload: job.JSON(input)})

@@ -59,13 +59,13 @@ func runTest(t *testing.T, source string, f func(b *harness)) {
 
 func runTestOnce(t *testing.T, source string, prepared bool, f func(b *harness)) {
 	t.Helper()
-	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
 		b := &harness{Log: l, t: t, prepared: prepared, fails: map[string]bool{}, defs: NewDefinitions(l.Machine, workflow.Options{ParseSubmission: submission}, 0)}
 		d, problems := b.defs.Parse(t.Context(), []byte(source))
 		if d == nil {
 			t.Fatal(problems)
 		}
-		l.Record(&command.SetWorkflow{Name: "w", Source: []byte(source), Triggered: len(d.Triggers) > 0})
+		l.MustApply(&command.SetWorkflow{Name: "w", Source: []byte(source), Triggered: len(d.Triggers) > 0})
 		b.lead()
 		defer func() { b.stop() }()
 		f(b)
@@ -85,9 +85,9 @@ func (b *harness) lead() {
 	s.DiskLevel = func() disk.Level { return disk.Level(b.diskLevel.Load()) }
 	s.clock = func() time.Time { return time.Now().Add(time.Duration(b.ahead.Load())) }
 	if b.prepared {
-		b.Prepare(s.Prepare)
+		b.SetPrepareHook(s.Prepare)
 	}
-	b.service, b.stop = s, b.Lead(s.Lead)
+	b.service, b.stop = s, b.StartService(s.Lead)
 }
 
 func (b *harness) start(input string) job.ID {
@@ -96,7 +96,7 @@ func (b *harness) start(input string) job.ID {
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	return b.Record(&command.StartRun{Spec: *spec})[0].Job
+	return b.MustApply(&command.StartRun{Spec: *spec})[0].Job
 }
 
 func (b *harness) run(id job.ID) *job.Run {
@@ -138,9 +138,9 @@ func (b *harness) round() []*job.Job {
 		end := b.dispatch(j.ID)
 		end.Result = j.Payload
 		if b.fails[j.Type] {
-			end.Outcome, end.Next, end.Error = job.OutcomeFailed, job.Failed, &job.Failure{Kind: "error", Message: "no"}
+			end.Outcome, end.NextState, end.Error = job.OutcomeFailed, job.Failed, &job.Failure{Kind: "error", Message: "no"}
 		}
-		b.Record(end)
+		b.MustApply(end)
 	}
 	return jobs
 }
@@ -148,8 +148,8 @@ func (b *harness) round() []*job.Job {
 // dispatch gives a job to an agent, and returns how that completes it.
 func (b *harness) dispatch(id job.ID) *command.Finish {
 	b.t.Helper()
-	fence := job.Fence(b.Record(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "a", Session: "s", Node: "n"}})[0].Index)
-	return &command.Finish{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, Next: job.Completed}
+	fence := job.Fence(b.MustApply(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "a", Session: "s", Node: "n"}})[0].Index)
+	return &command.Finish{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed}
 }
 
 const threeSteps = `
@@ -179,7 +179,7 @@ func TestRun(t *testing.T) {
 		if w := b.Machine.Workflow("w"); w.Runs[job.RunCompleted] != 1 || w.Runs.Open() != 0 {
 			t.Errorf("counts %v", w.Runs)
 		}
-		if r := b.Record(&command.DeleteRuns{Runs: []job.ID{id}})[0]; r.Count != 1 {
+		if r := b.MustApply(&command.DeleteRuns{Runs: []job.ID{id}})[0]; r.Count != 1 {
 			t.Errorf("%d deleted", r.Count)
 		}
 		if err := b.Machine.Flush(t.Context()); err != nil {
@@ -218,8 +218,8 @@ func TestLeaderChange(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, j := range jobs {
-				fence := job.Fence(b.Record(&command.Dispatch{Job: j.ID, Assign: command.Assign{Agent: "a", Session: "s", Node: "n"}})[0].Index)
-				b.Record(&command.Finish{Job: j.ID, Fence: fence, Outcome: job.OutcomeCompleted, Next: job.Completed, Result: j.Payload})
+				fence := job.Fence(b.MustApply(&command.Dispatch{Job: j.ID, Assign: command.Assign{Agent: "a", Session: "s", Node: "n"}})[0].Index)
+				b.MustApply(&command.Finish{Job: j.ID, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed, Result: j.Payload})
 			}
 			b.lead()
 			time.Sleep(time.Second)
@@ -262,7 +262,7 @@ func TestKeys(t *testing.T) {
 						if err != nil || len(j) != 1 {
 							t.Fatal(j, err)
 						}
-						b.Record(&command.Dispatch{Job: j[0].ID, Assign: command.Assign{Agent: "a", Session: "s", Node: "n"}})
+						b.MustApply(&command.Dispatch{Job: j[0].ID, Assign: command.Assign{Agent: "a", Session: "s", Node: "n"}})
 					}
 				}
 				got := states()
@@ -271,11 +271,11 @@ func TestKeys(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				end := &command.Finish{Job: first, Fence: j.Fence, Outcome: job.OutcomeCompleted, Next: job.Completed}
+				end := &command.Finish{Job: first, Fence: j.Fence, Outcome: job.OutcomeCompleted, NextState: job.Completed}
 				if j.CancelRequested {
-					end.Outcome, end.Next = job.OutcomeCancelled, job.Cancelled
+					end.Outcome, end.NextState = job.OutcomeCancelled, job.Cancelled
 				}
-				b.Record(end)
+				b.MustApply(end)
 				b.work()
 				if got += " / " + states(); got != tt.want {
 					t.Errorf("got %s, want %s", got, tt.want)
@@ -291,7 +291,7 @@ func TestWaits(t *testing.T) {
 		t := b.t
 		one, two := b.start("{}"), b.start("{}")
 		synctest.Wait()
-		b.Record(&command.SetQueue{Queue: "other", Paused: true}, &command.SetNamespace{Name: "elsewhere"})
+		b.MustApply(&command.SetQueue{Queue: "other", Paused: true}, &command.SetNamespace{Name: "elsewhere"})
 		if _, err := b.Propose(t.Context(), command.Item{Namespace: "elsewhere", Command: &command.SetQueue{Queue: "q", Paused: true}}); err != nil {
 			t.Fatal(err)
 		}
@@ -300,7 +300,7 @@ func TestWaits(t *testing.T) {
 			t.Fatalf("run %+v", r)
 		}
 		b.stop()
-		b.Record(&command.SetQueue{Queue: "q", Paused: true})
+		b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
 		b.lead()
 		synctest.Wait()
 		if a, c := b.run(one), b.run(two); a.State != job.RunCompleted || c.State != job.RunCompleted {
@@ -334,10 +334,10 @@ steps: [{id: a, job: one, with: "${{ input.queue }}"}]
 	runTest(t, source, func(b *harness) {
 		t := b.t
 		synctest.Wait()
-		b.Record(&command.SetQueue{Queue: "quiet", Paused: true}, &command.SetQueue{Queue: "loud", Paused: true})
+		b.MustApply(&command.SetQueue{Queue: "quiet", Paused: true}, &command.SetQueue{Queue: "loud", Paused: true})
 		synctest.Wait()
 		b.stop()
-		b.Record(&command.SetQueue{Queue: "late", Paused: true})
+		b.MustApply(&command.SetQueue{Queue: "late", Paused: true})
 		b.lead()
 		synctest.Wait()
 		b.stop()
@@ -345,7 +345,7 @@ steps: [{id: a, job: one, with: "${{ input.queue }}"}]
 		if got, want := fmt.Sprint(b.work()), `[one "loud" one "late"]`; got != want {
 			t.Errorf("done %s, want %s", got, want)
 		}
-		b.Record(&command.SetQueue{Queue: "late"})
+		b.MustApply(&command.SetQueue{Queue: "late"})
 		synctest.Wait()
 		if w := b.Machine.Workflow("w"); w.Runs[job.RunCompleted] != 2 || !strings.Contains(w.TriggerError, "trigger wrong") {
 			t.Errorf("workflow %+v", w)
@@ -362,7 +362,7 @@ func TestKeys_retry(t *testing.T) {
 		b.fails["one"] = false
 		second := b.start("{}")
 		synctest.Wait()
-		b.Record(&command.TellRun{Run: first, Message: job.RunMessage{Kind: job.RunRetry}})
+		b.MustApply(&command.TellRun{Run: first, Message: job.RunMessage{Kind: job.RunRetry}})
 		synctest.Wait()
 		if r, s := b.run(first), b.run(second); r.State != job.RunFailed || s.State != job.RunRunning {
 			b.t.Errorf("while the second one runs the first is %s, the second %s", r.State, s.State)
@@ -382,7 +382,7 @@ func TestWaitingSignalsAreLimitedBySize(t *testing.T) {
 			m := job.RunMessage{Kind: job.RunSignal, Name: name, Payload: job.JSON(`"` + strings.Repeat("x", 250_000) + `"`)}
 			err := b.defs.CheckMessage(b.t.Context(), b.run(id), &m)
 			if err == nil {
-				b.Record(&command.TellRun{Run: id, Message: m})
+				b.MustApply(&command.TellRun{Run: id, Message: m})
 				synctest.Wait()
 			}
 			return err

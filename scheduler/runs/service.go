@@ -104,7 +104,7 @@ const numShards = 4
 func (s *Service) Lead(ctx context.Context, number uint64) error {
 	t := &term{Service: s, log: s.Log.With(obs.Term(number)), wakeups: newWakeupQueue(), concurrency: newKeyQueue(), actions: newActionSet(), waits: newWaitRegistry(s.Machine.LastEvent())}
 	// First the place in the feed, so that nothing falls between it and the rows.
-	told := s.Machine.SubscribeTo(s.Machine.LastEvent(), job.RunSubmitted, job.RunNotified, job.RunEnded)
+	told := s.Machine.SubscribeTypes(s.Machine.LastEvent(), job.RunSubmitted, job.RunNotified, job.RunEnded)
 	for i := range t.shards {
 		t.shards[i] = newShard()
 	}

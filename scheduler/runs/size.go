@@ -160,11 +160,11 @@ func (t *term) stopInParts(ctx context.Context, x *transition) bool {
 		add(&command.Cancel{Job: id, Reason: fmt.Sprintf("run %d stops", c.Run)})
 	}
 	c.StopJobs = nil
-	c.StopRuns = slices.DeleteFunc(c.StopRuns, func(s command.RunStop) bool {
-		if s.Of == nil { // others become the child of a step, atomically with the transition
-			add(&command.TellRun{Run: s.Run, Message: job.RunMessage{Kind: s.Word, Text: s.Text}})
+	c.StopRuns = slices.DeleteFunc(c.StopRuns, func(s command.ChildRunMessage) bool {
+		if s.Step == nil { // others become the child of a step, atomically with the transition
+			add(&command.TellRun{Run: s.Run, Message: job.RunMessage{Kind: s.Kind, Text: s.Text}})
 		}
-		return s.Of == nil
+		return s.Step == nil
 	})
 	for part := range slices.Chunk(items, stopsPerEntry) {
 		results, err := t.Propose(ctx, part...)

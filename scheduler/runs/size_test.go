@@ -21,7 +21,7 @@ func TestLargeTransitionWaitsForDiskSpace(t *testing.T) {
 		if n := b.Machine.Stats().Jobs[job.Pending]; n != 0 {
 			b.t.Fatalf("%d jobs were created while disk space was low", n)
 		}
-		b.Record(&command.TellRun{Run: cancelled, Message: job.RunMessage{Kind: job.RunCancel}})
+		b.MustApply(&command.TellRun{Run: cancelled, Message: job.RunMessage{Kind: job.RunCancel}})
 		b.wantEnd(cancelled, job.RunCancelled, "")
 
 		b.diskLevel.Store(int32(disk.OK))
@@ -41,7 +41,7 @@ func TestSmallTransitionsOfLargeRunsAreSplit(t *testing.T) {
 		}
 		shard := newShard()
 		for range batchRunBytes/size + 5 {
-			shard.add("", b.Record(&command.StartRun{Spec: *spec})[0].Job)
+			shard.add("", b.MustApply(&command.StartRun{Spec: *spec})[0].Job)
 		}
 		leading := &term{Service: b.service, log: b.service.Log}
 		if batch, _ := leading.nextBatch(b.t.Context(), shard, nil); len(batch) != batchRunBytes/size+1 {
@@ -69,7 +69,7 @@ func TestLargeRunCanBeCancelledOnCriticalDisk(t *testing.T) {
 		id := b.start("{}")
 		time.Sleep(time.Minute)
 		b.diskLevel.Store(int32(disk.Critical))
-		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunCancel}})
+		b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunCancel}})
 		b.wantEnd(id, job.RunCancelled, "")
 	})
 }
@@ -79,7 +79,7 @@ func TestLargeFinallyWaitsForDiskSpace(t *testing.T) {
 		id := b.start("{}")
 		time.Sleep(time.Minute)
 		b.diskLevel.Store(int32(disk.Low))
-		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunCancel}})
+		b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunCancel}})
 		time.Sleep(time.Minute)
 		if n := b.Machine.Stats().Jobs[job.Pending]; n != 0 {
 			b.t.Errorf("%d jobs were created while disk space was low", n)
@@ -91,13 +91,13 @@ func TestManyJobsAreCancelledInParts(t *testing.T) {
 	runTest(t, `{workflow: w, steps: [{id: each, foreach: "${{ range(100) }}", limit: 100, job: a, with: "`+strings.Repeat("x", 100<<10)+`"}]}`, func(b *harness) {
 		id := b.start("{}")
 		time.Sleep(time.Minute)
-		b.Refuse(func(items []command.Item) error {
+		b.SetRejectHook(func(items []command.Item) error {
 			if c, ok := items[0].Command.(*command.AdvanceRun); len(items) > stopsPerEntry || ok && len(c.StopJobs) > stopsPerEntry {
 				b.t.Errorf("too many jobs are cancelled in one entry")
 			}
 			return nil
 		})
-		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunCancel}})
+		b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunCancel}})
 		b.wantEnd(id, job.RunCancelled, "")
 		if n := b.Machine.Stats().Jobs[job.Cancelled]; n != 100 {
 			b.t.Errorf("%d jobs were cancelled, want 100", n)
@@ -138,7 +138,7 @@ func TestRunTreeCanBeCancelledOnCriticalDisk(t *testing.T) {
 			b.t.Errorf("the chain has %d steps in open runs, want 600", steps)
 		}
 		b.diskLevel.Store(int32(disk.Critical))
-		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunCancel}})
+		b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunCancel}})
 		b.wantEnd(id, job.RunCancelled, "")
 		if totals := b.run(id).ChainTotals; totals.Open != 0 || totals.OpenSteps != 0 {
 			b.t.Errorf("the chain still has open runs: %+v", totals)
@@ -161,7 +161,7 @@ func TestTimeoutIsReportedAfterLeaderChangeBetweenParts(t *testing.T) {
 			runTestOnce(t, tc.source, false, func(b *harness) {
 				id := b.start("{}")
 				time.Sleep(time.Minute)
-				b.Refuse(func(items []command.Item) error {
+				b.SetRejectHook(func(items []command.Item) error {
 					if _, ok := items[0].Command.(*command.AdvanceRun); ok {
 						return errors.New("leadership lost")
 					}
@@ -172,7 +172,7 @@ func TestTimeoutIsReportedAfterLeaderChangeBetweenParts(t *testing.T) {
 				if n := b.Machine.Stats().Jobs[job.Cancelled]; n != 100 {
 					b.t.Fatalf("%d jobs were cancelled ahead of the transition, want 100", n)
 				}
-				b.Refuse(nil)
+				b.SetRejectHook(nil)
 				b.lead()
 				b.wantEnd(id, tc.state, "took longer than 1h")
 			})

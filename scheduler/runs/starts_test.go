@@ -14,12 +14,12 @@ import (
 func (b *harness) set(name, fields string) {
 	b.t.Helper()
 	source := "{workflow: " + name + ", " + fields + "}"
-	b.Record(&command.SetWorkflow{Name: name, Source: []byte(source), Triggered: strings.Contains(fields, "triggers")})
+	b.MustApply(&command.SetWorkflow{Name: name, Source: []byte(source), Triggered: strings.Contains(fields, "triggers")})
 }
 
 func (b *harness) retry(id job.ID) {
 	b.t.Helper()
-	b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunRetry}})
+	b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunRetry}})
 }
 
 func (b *harness) wantDone(want string) {
@@ -88,7 +88,7 @@ func TestUndoOfADeletedWorkflowFails(t *testing.T) {
 		id := b.start("{}")
 		b.round()
 		synctest.Wait()
-		b.Record(&command.DeleteWorkflow{Name: "other"})
+		b.MustApply(&command.DeleteWorkflow{Name: "other"})
 		b.wantEnd(id, job.RunFailed, "could not be undone")
 	})
 }

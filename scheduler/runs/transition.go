@@ -280,11 +280,11 @@ func isNoop(r *job.Run, t *workflow.Transition) bool {
 // buildCommand makes the command of a turn.
 func (t *term) buildCommand(ctx context.Context, x *transition, what *workflow.Transition, w *runEnv, limit sizeLimit) error {
 	r := x.run
-	c := &command.AdvanceRun{Run: r.ID, Turn: r.TransitionCount, Change: what.RunTransition}
+	c := &command.AdvanceRun{Run: r.ID, ExpectedTransition: r.TransitionCount, Change: what.RunTransition}
 	x.command = c
 	fail := func(step string, item int64, e *job.RunError) {
 		e.Step, e.Item = step, item
-		c.Ended = append(c.Ended, job.RunMessage{Kind: job.RunStepEnded, Step: step, Item: item, State: job.StepFailed, Error: workflow.TruncateError(e)})
+		c.EndedSteps = append(c.EndedSteps, job.RunMessage{Kind: job.RunStepEnded, Step: step, Item: item, State: job.StepFailed, Error: workflow.TruncateError(e)})
 	}
 	for i := range what.Jobs {
 		j := &what.Jobs[i]
@@ -296,7 +296,7 @@ func (t *term) buildCommand(ctx context.Context, x *transition, what *workflow.T
 			fail(j.Step, j.Item, &job.RunError{Kind: "invalid", Message: err.Error()})
 			continue
 		}
-		submit.Of = &job.StepRef{Run: r.ID, Step: j.Step, Item: j.Item}
+		submit.Step = &job.StepRef{Run: r.ID, Step: j.Step, Item: j.Item}
 		c.Jobs = append(c.Jobs, *submit)
 		if err := limit.spend(c.Jobs[len(c.Jobs)-1].Msgsize()); err != nil {
 			return err
@@ -320,12 +320,12 @@ func (t *term) buildCommand(ctx context.Context, x *transition, what *workflow.T
 			return err
 		}
 		if child.Detached {
-			c.Ended = append(c.Ended, job.RunMessage{Kind: job.RunStepEnded, Step: child.Step, State: job.StepCompleted})
+			c.EndedSteps = append(c.EndedSteps, job.RunMessage{Kind: job.RunStepEnded, Step: child.Step, State: job.StepCompleted})
 		}
 	}
 	for _, again := range what.Reopen {
 		of := &job.StepRef{Run: r.ID, Step: again.Step, Item: again.Item}
-		c.StopRuns = append(c.StopRuns, command.RunStop{Run: again.Run, Word: again.Word, Of: of})
+		c.StopRuns = append(c.StopRuns, command.ChildRunMessage{Run: again.Run, Kind: again.Word, Step: of})
 	}
 	for i := range what.Cancel {
 		t.addCancellation(c, &what.Cancel[i], w)
@@ -336,7 +336,7 @@ func (t *term) buildCommand(ctx context.Context, x *transition, what *workflow.T
 			reason = fmt.Sprintf("run %d was paused", r.ID)
 		}
 		for _, id := range w.openChildren() {
-			c.StopRuns = append(c.StopRuns, command.RunStop{Run: id, Word: what.Propagate, Text: reason})
+			c.StopRuns = append(c.StopRuns, command.ChildRunMessage{Run: id, Kind: what.Propagate, Text: reason})
 		}
 	}
 	return w.err
@@ -349,7 +349,7 @@ func (t *term) addCancellation(c *command.AdvanceRun, x *workflow.Cancellation, 
 			c.StopJobs = append(c.StopJobs, id)
 		}
 		if run != 0 {
-			c.StopRuns = append(c.StopRuns, command.RunStop{Run: run, Word: job.RunCancel, Text: x.Reason})
+			c.StopRuns = append(c.StopRuns, command.ChildRunMessage{Run: run, Kind: job.RunCancel, Text: x.Reason})
 		}
 	}
 	if x.Job != 0 || x.Run != 0 {

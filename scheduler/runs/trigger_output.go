@@ -24,7 +24,7 @@ type triggerOutput struct {
 	term    *term
 	starts  []command.Item
 	firings []triggerFiring // of starts
-	faults  []command.TriggerFault
+	faults  []command.TriggerError
 	size    int // of starts and faults, in bytes
 	// dirty is set if there was output since the position in the feed was last recorded.
 	dirty bool
@@ -40,7 +40,7 @@ func (o *triggerOutput) start(f triggerFiring, c *command.StartRun) {
 
 func (o *triggerOutput) fail(f triggerFiring, err error) {
 	text := fmt.Sprintf("trigger %s, event %s: %.1000s", f.trigger, f.event, err)
-	o.fault(command.TriggerFault{Workflow: f.workflow, Text: text, Quiet: f.afterFault})
+	o.fault(command.TriggerError{Workflow: f.workflow, Text: text, Quiet: f.afterFault})
 }
 
 // rejected reports a start that the state machine rejected. Repeats of a chain limit are only counted.
@@ -55,7 +55,7 @@ func (o *triggerOutput) rejected(ctx context.Context, f triggerFiring, err *job.
 	o.fail(f, err)
 }
 
-func (o *triggerOutput) fault(x command.TriggerFault) {
+func (o *triggerOutput) fault(x command.TriggerError) {
 	o.faults = append(o.faults, x)
 	o.size, o.dirty = o.size+x.Msgsize(), true
 }
@@ -65,7 +65,7 @@ func (o *triggerOutput) gap(ctx context.Context, list []trigger, from, to job.Ev
 	before := len(o.faults)
 	for _, x := range list {
 		if x.since < to.Index {
-			o.fault(command.TriggerFault{Workflow: x.workflow, Text: fmt.Sprintf(
+			o.fault(command.TriggerError{Workflow: x.workflow, Text: fmt.Sprintf(
 				"trigger %s fell behind and may have missed events between %d and %d; consider raising event_feed_size", x.name, from.Index, to.Index)})
 		}
 	}
@@ -89,7 +89,7 @@ func (o *triggerOutput) flush(ctx context.Context, through uint64) bool {
 		}
 	}
 	if through > 0 || len(o.faults) > 0 {
-		_, ok = o.term.proposeIdempotent(ctx, command.Item{Command: &command.SeenEvents{Through: through, Faults: o.faults}})
+		_, ok = o.term.proposeIdempotent(ctx, command.Item{Command: &command.SeenEvents{Through: through, Errors: o.faults}})
 	}
 	o.starts, o.firings, o.faults, o.size, o.dirty = nil, nil, nil, 0, through == 0
 	return ok

@@ -62,8 +62,8 @@ func (t *term) loadTriggers(ctx context.Context) (list []trigger, from uint64, t
 		if err != nil {
 			t.log.ErrorContext(ctx, "triggers of a workflow not read", obs.Workflow(w.Name), obs.Err(err))
 			// The fault is quiet because it recurs whenever any workflow changes.
-			fault := command.TriggerFault{Workflow: w.Key(), Text: fmt.Sprintf("its triggers skip all events: %.1000s", err), Quiet: true}
-			t.proposeIdempotent(ctx, command.Item{Command: &command.SeenEvents{Faults: []command.TriggerFault{fault}}})
+			fault := command.TriggerError{Workflow: w.Key(), Text: fmt.Sprintf("its triggers skip all events: %.1000s", err), Quiet: true}
+			t.proposeIdempotent(ctx, command.Item{Command: &command.SeenEvents{Errors: []command.TriggerError{fault}}})
 			continue
 		}
 		var held *cachedDefinition
@@ -154,7 +154,7 @@ func (t *term) followTriggers(ctx context.Context) error {
 			}
 			t.fireTriggers(ctx, byNamespace[e.Subject.Namespace], e, &work, out)
 		}
-		if out.dirty || (changed || time.Since(recorded) >= cursorSaveInterval) && t.Machine.TriggersSeen() < through {
+		if out.dirty || (changed || time.Since(recorded) >= cursorSaveInterval) && t.Machine.TriggerCursor() < through {
 			if !out.flush(ctx, through) {
 				return nil
 			}
@@ -273,7 +273,7 @@ func (t *term) fireTriggers(ctx context.Context, list []trigger, e *job.Event, w
 			work.refund(spec)
 			spec.Cause = job.RunCause{Kind: "event", Name: x.name, ID: e.ID.String()}
 			out.start(f, &command.StartRun{
-				Spec: *spec, IdempotencyKey: "trigger/" + name + "/" + x.name + "/" + e.ID.String(), Origin: f.origin, AfterFault: f.afterFault,
+				Spec: *spec, IdempotencyKey: "trigger/" + name + "/" + x.name + "/" + e.ID.String(), Origin: f.origin, AfterTriggerError: f.afterFault,
 			})
 		}
 		if out.size > batchBytes && !out.flush(ctx, 0) {

@@ -17,9 +17,9 @@ const onPause = "triggers: [{name: paused, event: {type: queue.paused}}], "
 
 func TestTriggerIgnoresThePast(t *testing.T) {
 	runTest(t, "{workflow: w, triggers: [{webhook: {name: h}}], steps: [{job: one}]}", func(b *harness) {
-		b.Record(&command.SetQueue{Queue: "before", Paused: true})
+		b.MustApply(&command.SetQueue{Queue: "before", Paused: true})
 		b.set("w", onPause+"steps: [{job: one}]")
-		b.Record(&command.SetQueue{Queue: "after", Paused: true})
+		b.MustApply(&command.SetQueue{Queue: "after", Paused: true})
 		b.wantDone("[one ]")
 	})
 }
@@ -27,7 +27,7 @@ func TestTriggerIgnoresThePast(t *testing.T) {
 func TestTriggerOutlivesAVersion(t *testing.T) {
 	runTest(t, "{workflow: w, "+onPause+"steps: [{job: one}]}", func(b *harness) {
 		b.stop()
-		b.Record(&command.SetQueue{Queue: "q", Paused: true})
+		b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
 		b.set("w", onPause+"steps: [{job: two}]")
 		b.lead()
 		b.wantDone("[two ]")
@@ -38,7 +38,7 @@ func TestTriggerOutlivesAVersion(t *testing.T) {
 func TestTriggerSetWhileTheLeaderIsBehind(t *testing.T) {
 	runTest(t, "{workflow: w, "+onPause+"steps: [{log: x}]}", func(b *harness) {
 		synctest.Wait()
-		b.Refuse(func(items []command.Item) error {
+		b.SetRejectHook(func(items []command.Item) error {
 			if _, ok := items[0].Command.(*command.StartRun); ok {
 				if len(items) > 1 {
 					b.t.Error("the place in the feed is proposed with a run that may be refused")
@@ -47,11 +47,11 @@ func TestTriggerSetWhileTheLeaderIsBehind(t *testing.T) {
 			}
 			return nil
 		})
-		b.Record(&command.SetQueue{Queue: "first", Paused: true})
+		b.MustApply(&command.SetQueue{Queue: "first", Paused: true})
 		synctest.Wait()
 		b.set("other", onPause+"steps: [{job: two}]")
-		b.Record(&command.SetQueue{Queue: "second", Paused: true})
-		b.Refuse(nil)
+		b.MustApply(&command.SetQueue{Queue: "second", Paused: true})
+		b.SetRejectHook(nil)
 		time.Sleep(time.Minute)
 		b.wantDone("[two ]")
 	})
@@ -80,11 +80,11 @@ func TestRunWithItemsEndsOnce(t *testing.T) {
 func TestTriggerBacklogSurvivesARestore(t *testing.T) {
 	runTestOnce(t, "{workflow: w, "+onPause+"steps: [{job: one}]}", true, func(b *harness) {
 		b.set("waiter", "steps: [{wait: {event: {type: queue.resumed}}}]")
-		waiter := b.Record(&command.StartRun{Spec: job.RunSpec{Workflow: "waiter", Version: 1, Depth: 1}})[0].Job
-		b.Record(&command.SetQueue{Queue: "processed", Paused: true})
+		waiter := b.MustApply(&command.StartRun{Spec: job.RunSpec{Workflow: "waiter", Version: 1, Depth: 1}})[0].Job
+		b.MustApply(&command.SetQueue{Queue: "processed", Paused: true})
 		b.wantDone("[one ]")
 		b.stop()
-		b.Record(&command.SetQueue{Queue: "a", Paused: true}, &command.SetQueue{Queue: "b", Paused: true}, &command.SetQueue{Queue: "b"})
+		b.MustApply(&command.SetQueue{Queue: "a", Paused: true}, &command.SetQueue{Queue: "b", Paused: true}, &command.SetQueue{Queue: "b"})
 
 		// The second backup is made before any leader has seen the first restore.
 		b.Restore(b.Backup())
@@ -114,7 +114,7 @@ func (b *harness) growFeed(size int64) {
 			n++
 			commands[i] = &command.SetNamespace{Name: "filler", Description: fmt.Sprintf("%0250d", n)}
 		}
-		b.Record(commands...)
+		b.MustApply(commands...)
 		if err := b.Machine.Flush(b.t.Context()); err != nil {
 			b.t.Fatal(err)
 		}
@@ -124,8 +124,8 @@ func (b *harness) growFeed(size int64) {
 // trimFeed trims the feed as the retention service does, and returns the feed's size.
 func (b *harness) trimFeed(waitsSeen uint64) int64 {
 	b.t.Helper()
-	if through, ok := b.Machine.FeedToTrim(waitsSeen); ok {
-		b.Record(&command.TrimFeed{Through: through})
+	if through, ok := b.Machine.FeedTrimIndex(waitsSeen); ok {
+		b.MustApply(&command.TrimFeed{Through: through})
 	}
 	if err := b.Machine.Flush(b.t.Context()); err != nil {
 		b.t.Fatal(err)
@@ -138,7 +138,7 @@ func TestFeedIsKeptForLaggingTriggers(t *testing.T) {
 	lagging := func(t *testing.T, f func(b *harness)) {
 		runTestOnce(t, "{workflow: w, "+onPause+"steps: [{job: one}]}", false, func(b *harness) {
 			b.stop()
-			b.Record(&command.SetSettings{Set: []job.SettingValue{{Name: "event_feed_size", Value: limit}}}, &command.SetQueue{Queue: "q", Paused: true})
+			b.MustApply(&command.SetSettings{Set: []job.SettingValue{{Name: "event_feed_size", Value: limit}}}, &command.SetQueue{Queue: "q", Paused: true})
 			f(b)
 		})
 	}
@@ -183,11 +183,11 @@ func TestFeedIsKeptForWaitSteps(t *testing.T) {
 	const limit = 1 << 20
 	source := "{workflow: w, steps: [{wait: {event: {type: queue.paused}}}, {job: one}, {wait: {event: {type: queue.resumed}}}]}"
 	runTestOnce(t, source, false, func(b *harness) {
-		b.Record(&command.SetSettings{Set: []job.SettingValue{{Name: "event_feed_size", Value: limit}}})
+		b.MustApply(&command.SetSettings{Set: []job.SettingValue{{Name: "event_feed_size", Value: limit}}})
 		b.start("{}")
 		synctest.Wait()
 		b.stop()
-		b.Record(&command.SetQueue{Queue: "q", Paused: true})
+		b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
 		b.growFeed(limit + 1)
 		b.Restore(b.Backup()) // empties the in-memory feed
 		b.trimFeed(b.service.WaitsIndex())
@@ -210,7 +210,7 @@ func TestTriggerLimitAppliesOnlyToNewDefinitions(t *testing.T) {
 	}
 	runTestOnce(t, source(20), false, func(b *harness) {
 		tooMany := []byte(source(21))
-		b.Record(&command.SetWorkflow{Name: "w", Source: tooMany, Triggered: true})
+		b.MustApply(&command.SetWorkflow{Name: "w", Source: tooMany, Triggered: true})
 		if d, err := b.defs.Get(b.t.Context(), "w", 2); err != nil || len(d.Triggers) != 21 {
 			b.t.Errorf("the stored definition did not load with all its triggers: %v", err)
 		}

@@ -22,7 +22,7 @@ func TestCostlyTriggersLoseOnlyTheirOwnEvents(t *testing.T) {
 		condition := `"${{ range(70).exists(i, '` + strings.Repeat("a", 2000) + `'.size() == i) }}"`
 		b.set("costly", "triggers: ["+strings.Repeat("{event: {type: queue.paused, if: "+condition+"}}, ", 19)+"{event: {type: queue.paused}}], steps: [{log: x}]")
 		runs := map[string]*atomic.Int64{"w": {}, "costly": {}}
-		b.Refuse(func(items []command.Item) error {
+		b.SetRejectHook(func(items []command.Item) error {
 			for _, item := range items {
 				if c, ok := item.Command.(*command.StartRun); ok {
 					runs[c.Spec.Workflow].Add(1)
@@ -32,7 +32,7 @@ func TestCostlyTriggersLoseOnlyTheirOwnEvents(t *testing.T) {
 		})
 		pause := func(times int) {
 			for range times {
-				b.Record(&command.SetQueue{Queue: "q", Paused: true}, &command.SetQueue{Queue: "q"})
+				b.MustApply(&command.SetQueue{Queue: "q", Paused: true}, &command.SetQueue{Queue: "q"})
 			}
 			synctest.Wait()
 		}
@@ -52,7 +52,7 @@ func TestCostlyTriggersLoseOnlyTheirOwnEvents(t *testing.T) {
 // largestTransition returns a function that reports the maximum of size over all transitions.
 func (b *harness) largestTransition(size func(*command.AdvanceRun) int) func() int64 {
 	var largest atomic.Int64
-	b.Refuse(func(items []command.Item) error {
+	b.SetRejectHook(func(items []command.Item) error {
 		for _, item := range items {
 			if c, ok := item.Command.(*command.AdvanceRun); ok && c.Run == 1 {
 				largest.Store(max(largest.Load(), int64(size(c))))
@@ -78,7 +78,7 @@ func TestCostlyOutputChecksAreSpreadOverTransitions(t *testing.T) {
 		for _, j := range jobs {
 			end := b.dispatch(j.ID)
 			end.Result = job.JSON(`{"a":"` + costlyValue + `"}`)
-			b.Record(end)
+			b.MustApply(end)
 		}
 		largest := b.largestTransition(func(c *command.AdvanceRun) int { return c.Change.Consumed })
 		b.lead()

@@ -30,7 +30,7 @@ func planMany(b *testing.B, n int) (t *term, start job.Time) {
 			Name: fmt.Sprint("schedule-", i), Spec: s, Anchor: start, Cursor: start, Next: start.Add(job.Minute),
 		})
 		if len(commands) == cap(commands) || i == n-1 {
-			l.Record(commands...)
+			l.MustApply(commands...)
 			commands = commands[:0]
 		}
 	}

@@ -30,7 +30,7 @@ func exactlyOnce(b *harness, seed uint64) {
 			time.Sleep(time.Duration(r.IntN(5000)) * time.Millisecond)
 			b.lead()
 		case 1:
-			b.Refuse(func(items []command.Item) error {
+			b.SetRejectHook(func(items []command.Item) error {
 				switch {
 				case items[0].Command.Kind() != command.KindTick:
 					return nil
@@ -41,7 +41,7 @@ func exactlyOnce(b *harness, seed uint64) {
 				}
 			})
 			b.advance(time.Duration(r.IntN(2000)) * time.Millisecond)
-			b.Refuse(nil)
+			b.SetRejectHook(nil)
 		default:
 			b.advance(time.Duration(r.IntN(4000)) * time.Millisecond)
 		}

@@ -23,7 +23,7 @@ type harness struct {
 // runTest runs a test in a bubble, with a service that leads.
 func runTest(t *testing.T, f func(b *harness)) {
 	t.Helper()
-	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
 		t.Helper()
 		b := &harness{Log: l, t: t, s: New(Config{Machine: l.Machine, Propose: l.Propose})}
 		b.lead()
@@ -34,7 +34,7 @@ func runTest(t *testing.T, f func(b *harness)) {
 
 // lead begins a term.
 func (b *harness) lead() {
-	b.stop = b.Lead(b.s.Lead)
+	b.stop = b.StartService(b.s.Lead)
 	synctest.Wait()
 }
 
@@ -53,7 +53,7 @@ func (b *harness) advance(d time.Duration) {
 // record has commands recorded, as one of the node's other parts would.
 func (b *harness) record(commands ...command.Command) {
 	b.t.Helper()
-	b.Record(commands...)
+	b.MustApply(commands...)
 	synctest.Wait()
 }
 
@@ -100,7 +100,7 @@ func (b *harness) take() *job.Job {
 // end records the end of an attempt.
 func (b *harness) end(j *job.Job, outcome job.Outcome, next job.State) {
 	b.t.Helper()
-	b.record(&command.Finish{Job: j.ID, Fence: j.Fence, Outcome: outcome, Next: next})
+	b.record(&command.Finish{Job: j.ID, Fence: j.Fence, Outcome: outcome, NextState: next})
 }
 
 func (b *harness) complete(j *job.Job) {

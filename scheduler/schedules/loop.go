@@ -156,7 +156,7 @@ func (t *term) decide(ctx context.Context, x *scheduleEntry, now job.Time, r *ti
 		}
 		item := command.Item{Namespace: row.Namespace, Command: c}
 		r.items, r.sources = append(r.items, item), append(r.sources, commandSource{x, at})
-		r.bytes += item.Size() + t.machine.Expansion(&item)
+		r.bytes += item.Size() + t.machine.ExpandedBytes(&item)
 	}
 }
 
@@ -212,7 +212,7 @@ func (t *term) admit(ctx context.Context, row *job.Schedule, now job.Time, queue
 		}
 		if err != nil {
 			x.problem = "workflow " + row.Workflow + " can't run: " + err.Error()
-		} else if queued && row.QueuedRun == nil && len(x.run.Input) > maxQueuedInput && t.machine.Crowded() {
+		} else if queued && row.QueuedRun == nil && len(x.run.Input) > maxQueuedInput && t.machine.ResidentMemoryFull() {
 			x.problem = "there is no memory left to queue the run's input; use a smaller input or raise --memory"
 		}
 	}

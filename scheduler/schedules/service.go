@@ -68,8 +68,8 @@ func (s *Service) newTerm(number uint64) *term {
 func (s *Service) Lead(ctx context.Context, number uint64) error {
 	t := s.newTerm(number)
 	// First the place in the feed, so that nothing falls between it and the rows.
-	changes := s.machine.SubscribeTo(s.machine.LastEvent(), job.ScheduleSet, job.ScheduleDeleted, job.SchedulePaused, job.ScheduleResumed)
-	queued := s.machine.SubscribeTo(s.machine.LastEvent(), job.ScheduleQueued)
+	changes := s.machine.SubscribeTypes(s.machine.LastEvent(), job.ScheduleSet, job.ScheduleDeleted, job.SchedulePaused, job.ScheduleResumed)
+	queued := s.machine.SubscribeTypes(s.machine.LastEvent(), job.ScheduleQueued)
 	t.loadSchedules()
 	s.term.Store(t)
 	defer s.term.CompareAndSwap(t, nil)

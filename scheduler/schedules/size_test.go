@@ -133,7 +133,7 @@ func TestSmallTickDoesNotWaitWithItsRound(t *testing.T) {
 	runTest(t, func(b *harness) {
 		b.schedule("large", "@every 10s", func(s *job.ScheduleSpec) { s.Template, s.Workflow = job.Template{}, "w" })
 		b.schedule("small", "@every 10s", nil)
-		b.Refuse(func(items []command.Item) error {
+		b.SetRejectHook(func(items []command.Item) error {
 			if slices.ContainsFunc(items, func(it command.Item) bool { return it.Size() > largeSize }) {
 				return command.ErrDiskFull
 			}

@@ -469,7 +469,7 @@ func TestCancelRunningAfterChangeToWorkflow(t *testing.T) {
 
 func TestPermanentlyRejectedTickIsSkipped(t *testing.T) {
 	runTest(t, func(b *harness) {
-		b.Refuse(func(items []command.Item) error {
+		b.SetRejectHook(func(items []command.Item) error {
 			for _, it := range items {
 				if c, ok := it.Command.(*command.Tick); ok && c.Schedule == "bad" && c.Action.Fires() {
 					return job.Errorf(job.TooLarge, "command_too_large", "too large")
@@ -536,7 +536,7 @@ func TestLargeCatchUpIsSplit(t *testing.T) {
 		})
 		b.stop()
 		time.Sleep(125 * time.Second)
-		b.Refuse(func(items []command.Item) error {
+		b.SetRejectHook(func(items []command.Item) error {
 			if len(items)*job.MaxPayload > maxRoundBytes+job.MaxPayload {
 				t.Errorf("%d ticks were proposed together", len(items))
 			}

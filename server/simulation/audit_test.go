@@ -27,7 +27,7 @@ func (e *episode) audit() {
 	}
 	info, err := fsm.CheckBackup(e.t.Context(), path)
 	if err == nil {
-		info.Anomalies, err = fsm.Trial(e.t.Context(), path, info)
+		info.Anomalies, err = fsm.DryRunRestore(e.t.Context(), path, info)
 	}
 	if err != nil {
 		e.failf("the backup cannot be restored: %v", err)

@@ -251,7 +251,7 @@ func (v *view) pendingCauses(j *job.Job) (causes []string) {
 	}
 	for _, r := range j.Rate {
 		gates = append(gates, "/v1/limits/"+url.PathEscape(r.Key))
-		if v.node.Load().machine.RateNext(job.KeyOf(j.Namespace, r.Key)) > time.Now().Add(time.Minute).UnixMicro() {
+		if v.node.Load().machine.NextRateStart(job.KeyOf(j.Namespace, r.Key)) > time.Now().Add(time.Minute).UnixMicro() {
 			causes = append(causes, r.Key)
 		}
 	}

@@ -154,7 +154,7 @@ func (l *recordedLog) restore(ctx context.Context, m cluster.Machine, path strin
 		return err
 	}
 	l.index = base
-	if _, err := m.Install(ctx, path, fsm.Marker{Index: l.index, Term: l.term}); err != nil {
+	if _, err := m.Install(ctx, path, fsm.SnapshotMarker{Index: l.index, Term: l.term}); err != nil {
 		return err
 	}
 	r := &record{Index: l.index, Term: l.term, Snapshot: filepath.Join(l.dir, fmt.Sprintf("snapshot-%d.db", l.index))}

@@ -124,11 +124,11 @@ func (r *replica) installFrom(source *replica) {
 		return
 	}
 	index, term := source.m.Applied()
-	source.check(source.m.Mark(r.t.Context(), fsm.Marker{Index: index, Term: term}))
+	source.check(source.m.MarkSnapshot(r.t.Context(), fsm.SnapshotMarker{Index: index, Term: term}))
 	path := filepath.Join(r.cfg.Dir, "received.db")
 	_, err := source.m.CopyTo(r.t.Context(), path)
 	source.check(err)
-	_, err = r.m.Install(r.t.Context(), path, fsm.Marker{})
+	_, err = r.m.Install(r.t.Context(), path, fsm.SnapshotMarker{})
 	r.check(err)
 	r.seek()
 }
@@ -156,7 +156,7 @@ func (r *replica) apply(rec *record) outcome {
 	if rec.Snapshot != "" {
 		path := filepath.Join(r.cfg.Dir, "received.db")
 		r.check(copyFile(rec.Snapshot, path))
-		_, err := r.m.Install(r.t.Context(), path, fsm.Marker{})
+		_, err := r.m.Install(r.t.Context(), path, fsm.SnapshotMarker{})
 		r.check(err)
 		return outcome{}
 	}

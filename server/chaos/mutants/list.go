@@ -77,7 +77,7 @@ var mutants = []mutant{
 	{
 		name: "unique", missing: "apply makes a job whatever holds its key",
 		invariants: "13", faults: "transfer", duration: "8s",
-		edits: []edit{{"fsm/apply_meet.go", "	return row.Job, nil\n", "	return 0, nil\n"}},
+		edits: []edit{{"fsm/apply_dedup.go", "	return row.Job, nil\n", "	return 0, nil\n"}},
 	},
 	{
 		name: "limit", missing: "what agents have does not count for a limit",
@@ -91,8 +91,8 @@ var mutants = []mutant{
 	},
 	{
 		name: "callback", missing: "the end of a batch does not look whether it has ended before",
-		pkg: "./fsm", test: "TestBatch_again",
-		edits: []edit{{"fsm/apply_batch_end.go", "	first := !old.State.Ended()\n", "	first := true\n"}},
+		pkg: "./fsm", test: "TestBatchEndsAgainAfterRetry",
+		edits: []edit{{"fsm/apply_batch_completion.go", "	first := !old.State.Ended()\n", "	first := true\n"}},
 	},
 	{
 		name: "wake", missing: "the leader does not hear what runs of workflows are told",

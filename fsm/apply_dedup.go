@@ -1,0 +1,284 @@
+package fsm
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+)
+
+// A job that is unique, debounced or collecting holds a key, its claim, by which newer
+// submissions find it. Claims are rows beside those of the idempotency keys: there is one
+// exactly as long as a job holds it, and a job names its own (job.Ties).
+
+// dedupKeyPrefix begins every claim. No idempotency key has a character that can't be printed.
+const dedupKeyPrefix = '\x01'
+
+// dedupKeyOf returns the key by which a submission meets others, "" for none.
+func dedupKeyOf(s *job.Spec) string {
+	switch {
+	case s.Unique != nil:
+		return string(dedupKeyPrefix) + "u" + s.Unique.Digest
+	case s.Debounce != nil:
+		return string(dedupKeyPrefix) + "d" + s.Type + " " + s.Debounce.Key
+	case s.Collect != nil:
+		return string(dedupKeyPrefix) + "c" + s.Type + " " + s.Queue + " " + s.Collect.Key
+	}
+	return ""
+}
+
+// expiresAt is when a claim ends by itself, zero for one that ends with a state of its job.
+func (k *keyRow) expiresAt() job.Time {
+	if len(k.Hash) != 8 {
+		return 0
+	}
+	return job.Time(binary.BigEndian.Uint64(k.Hash)) //nolint:gosec // as it was written
+}
+
+// dedupKeyExpiry is when the claim of a job ends by itself.
+func dedupKeyExpiry(j *job.Job) job.Time {
+	if j.Unique == nil || j.Unique.Period == 0 {
+		return 0
+	}
+	return j.CreatedAt.Add(j.Unique.Period)
+}
+
+// retainsDedupKey reports whether a job that has a claim keeps it in the state that it is in.
+func retainsDedupKey(j *job.Job) bool {
+	if u := j.Unique; u != nil {
+		return u.Period > 0 || u.BlocksDuplicatesIn(j.State)
+	}
+	return j.State == job.Scheduled
+}
+
+func hasDedupKey(j *job.Job) bool { return j.Relations != nil && j.Relations.DedupKey != "" }
+
+// acquireDedupKey gives a job that is not stored yet the key by which others meet it.
+func (a *entryApplier) acquireDedupKey(j *job.Job) {
+	ties := j.CopyRelations()
+	ties.DedupKey = dedupKeyOf(j.Spec)
+	j.SetRelations(ties)
+	row := &keyRow{Job: j.ID}
+	if until := dedupKeyExpiry(j); until != 0 {
+		row.Hash = binary.BigEndian.AppendUint64(nil, uint64(until)) //nolint:gosec // not negative
+	}
+	a.keys.Put(job.KeyOf(j.Namespace, ties.DedupKey), row)
+}
+
+// releaseDedupKey takes the key from a job that is not stored yet.
+func (a *entryApplier) releaseDedupKey(j *job.Job) {
+	ties := j.CopyRelations()
+	a.keys.Remove(job.KeyOf(j.Namespace, ties.DedupKey))
+	ties.DedupKey = ""
+	j.SetRelations(ties)
+}
+
+// deleteDedupKey frees the key of a job that is deleted. One that was unique for a period may
+// have lost it to another.
+func (a *entryApplier) deleteDedupKey(j *job.Job) error {
+	if !hasDedupKey(j) {
+		return nil
+	}
+	key := job.KeyOf(j.Namespace, j.Relations.DedupKey)
+	row, err := a.keys.Get(context.Background(), key)
+	if err == nil && row != nil && row.Job == j.ID {
+		a.keys.Remove(key)
+	}
+	return err
+}
+
+// dedupKeyHolder returns the job that has the claim of a submission, zero when none has.
+func (a *entryApplier) dedupKeyHolder(namespace string, s *job.Spec) (job.ID, error) {
+	claim := dedupKeyOf(s)
+	if claim == "" {
+		return 0, nil
+	}
+	row, err := a.keys.Get(context.Background(), job.KeyOf(namespace, claim))
+	if err != nil || row == nil || row.expiresAt() != 0 && row.expiresAt() <= a.now {
+		return 0, err
+	}
+	return row.Job, nil
+}
+
+func errNotUnique(id job.ID, format string, args ...any) error {
+	e := job.Errorf(job.Conflict, "not_unique", "job %d is the same, and %s", id, fmt.Sprintf(format, args...)).
+		WithHint("GET /v1/jobs/%d shows it; unique.on_conflict says what becomes of a submission like this", id)
+	e.Job = id
+	return reject(e)
+}
+
+// checkUniqueConflict refuses a submission when a job that it can't join is in its way.
+func (a *entryApplier) checkUniqueConflict(s *job.Spec) error {
+	id, err := a.dedupKeyHolder(a.namespace, s)
+	if err != nil || id == 0 || s.Unique == nil || s.Unique.OnConflict == job.ConflictReturn {
+		return err
+	}
+	if s.Unique.OnConflict == job.ConflictReject {
+		return errNotUnique(id, "in the way")
+	}
+	j, err := a.findJob(id)
+	switch {
+	case err != nil || j == nil:
+		return err
+	case j.State.Terminal():
+		return errNotUnique(id, "can't be replaced any more: it has ended as %s", j.State)
+	case j.State == job.Pending && j.ConstraintKey() != s.ConstraintKey():
+		return errNotUnique(id, "waits by other limits: one can replace it that names the same")
+	}
+	return nil
+}
+
+// duplicateMatch is a submission that meets a job which is there.
+type duplicateMatch struct {
+	id job.ID // zero when it meets none
+	// mergeKind says how it becomes a part of that job; zero when it becomes one that begins after
+	// the end of that one. old is the job, nil when nothing of it changes.
+	mergeKind job.DedupOutcome
+	existing  *job.Job
+}
+
+// findDuplicate says what becomes of a submission that was not refused. It changes nothing.
+func (a *entryApplier) findDuplicate(s *job.Spec) (m duplicateMatch, err error) {
+	id, err := a.dedupKeyHolder(a.namespace, s)
+	if err != nil || id == 0 {
+		return m, err
+	}
+	if u := s.Unique; u != nil && u.OnConflict != job.ConflictReplace {
+		return duplicateMatch{id: id, mergeKind: job.DedupReturned}, nil
+	}
+	old, err := a.findJob(id)
+	switch {
+	case err != nil || old == nil || s.Collect != nil && old.Collected == nil:
+		return m, err
+	case s.Collect != nil:
+		return duplicateMatch{id, job.DedupCollected, old}, nil
+	case !job.ActionAllowed(old.State, job.ActReplace):
+		return duplicateMatch{id: id, existing: old}, nil
+	case s.Debounce != nil:
+		return duplicateMatch{id, job.DedupDebounced, old}, nil
+	}
+	return duplicateMatch{id, job.DedupReplaced, old}, nil
+}
+
+// mergeIntoDuplicate makes a submission that was not refused a part of the job that it meets. When r has
+// none afterwards it gets a job of its own, which begins after the end of behind.
+func (a *entryApplier) mergeIntoDuplicate(c *command.Submit, r *command.Result) (behind job.ID, err error) {
+	m, err := a.findDuplicate(&c.Spec)
+	if err != nil || m.id == 0 {
+		return 0, err
+	}
+	switch m.mergeKind {
+	case job.DedupReturned:
+	case job.DedupCollected:
+		if !a.collectPayload(m.existing, c.Spec.Payload) {
+			return 0, nil
+		}
+	case job.DedupReplaced, job.DedupDebounced:
+		a.replaceJob(m.existing, c)
+	default:
+		j := new(*m.existing)
+		a.releaseDedupKey(j) // its successor gets the key
+		a.jobs.Put(j.ID, j)
+		return j.ID, nil
+	}
+	r.Job, r.Existing, r.Joined = m.id, true, m.mergeKind
+	return 0, nil
+}
+
+// replaceJob gives a waiting job what a newer submission says. It keeps its id, its history,
+// its idempotency key, its batch, what it depends on, a pause, and how long it is in the way
+// of others. It gets a full set of attempts.
+func (a *entryApplier) replaceJob(old *job.Job, c *command.Submit) {
+	a.resolveDelays(c)
+	j := new(*old)
+	spec := c.Spec
+	spec.IdempotencyKey, spec.DependsOn, spec.Batch = old.IdempotencyKey, old.DependsOn, old.Batch
+	if u := old.Unique; u != nil {
+		spec.Unique = new(*c.Spec.Unique)
+		spec.Unique.States, spec.Unique.Period = u.States, u.Period
+	}
+	j.Spec = &spec
+	j.Failures, j.Lost, j.Snoozed = 0, 0, 0
+	switch {
+	case j.Debounce != nil:
+		j.ReadyAt = a.leaderClock.Add(j.Debounce.Wait)
+		if most := j.Debounce.MaxWait; most != 0 {
+			j.ReadyAt = min(j.ReadyAt, j.CreatedAt.Add(most))
+		}
+	case len(j.WaitingFor) > 0: // as before
+	case j.RunAt > a.leaderClock:
+		j.State, j.ReadyAt = job.Scheduled, j.RunAt
+	case old.State != job.Pending || old.Priority != j.Priority:
+		a.makeReady(j)
+	}
+	a.storeJob(old, j)
+	e := a.emitJob(job.JobMerged, j)
+	e.Detail = "a newer submission has taken its place"
+	if j.Queue != old.Queue {
+		e.FromQueue = old.Queue
+	}
+}
+
+// collectPayload adds a payload to those that a job has collected, and makes it ready when there are
+// enough. When there is no room for it the job is ready without it, and false is returned.
+func (a *entryApplier) collectPayload(old *job.Job, payload job.JSON) bool {
+	j := new(*old)
+	got := *old.Collected
+	size, fits := collectedSize(old, payload)
+	if fits {
+		got.Payloads, got.Bytes = append(got.Payloads, jsonOrNull(payload)), size
+		j.Collected = &got
+	}
+	n := len(got.Payloads)
+	full := !fits || old.Collect == nil || n >= old.Collect.Max
+	if full {
+		if a.makeReady(j); j.Paused != nil { // it gathers no more
+			a.releaseDedupKey(j)
+			j.MutableSpec().Payload, j.Collected = collectedPayload(j.Collected), nil
+		}
+	}
+	a.storeJob(old, j)
+	if fits {
+		e := a.emitJob(job.JobMerged, j)
+		e.Detail = fmt.Sprintf("it has collected %d payloads", n)
+		e.Row = nil // there is one such event for each of them, and the row may be large
+	}
+	if j.State == job.Pending {
+		a.emitJob(job.JobReady, j)
+	}
+	return fits
+}
+
+// collectedSize is how many bytes a job has collected with one more payload; fits means that they
+// may be as many.
+func collectedSize(j *job.Job, payload job.JSON) (size int, fits bool) {
+	size = j.Collected.Bytes + 1 + len(jsonOrNull(payload))
+	return size, size <= job.MaxPayload
+}
+
+// startCollecting has a new job wait for more payloads besides its own.
+func (a *entryApplier) startCollecting(j *job.Job) {
+	first := jsonOrNull(j.Payload)
+	j.Collected = &job.Collected{Payloads: []job.JSON{first}, Bytes: len(first) + 2}
+	j.MutableSpec().Payload = nil
+	j.State, j.ReadyAt = job.Scheduled, a.leaderClock.Add(j.Collect.Wait)
+}
+
+// jsonOrNull is a payload as it stands in a list.
+func jsonOrNull(payload job.JSON) job.JSON {
+	if len(payload) == 0 {
+		return job.JSON("null")
+	}
+	return payload
+}
+
+// collectedPayload is what a job has collected as one payload.
+func collectedPayload(c *job.Collected) job.JSON {
+	b := make([]byte, 0, c.Bytes)
+	for i, p := range c.Payloads {
+		b = append(append(b, "[,"[min(i, 1)]), p...)
+	}
+	return append(b, ']')
+}

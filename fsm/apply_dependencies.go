@@ -1,0 +1,436 @@
+package fsm
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+)
+
+// A job that depends on others is scheduled, without a time, until it waits for none of them
+// any more. Both sides know of it: WaitingFor lists the others, whose Ties list it in turn.
+// So the end of a job tells exactly those that wait for it, in the same entry.
+
+// maxNotifiedPerEntry is how many jobs hear in one entry of the log that one which they wait for has
+// ended, when they are small: what an entry brings into memory is bounded, so a larger one
+// counts for one more with each notifyUnitBytes. When there are more, the leader has the rest told
+// (command.Release).
+const (
+	maxNotifiedPerEntry = 500
+	notifyUnitBytes     = 16 << 10
+)
+
+// maxUnlinkedBytes limits followUps.parted. It exceeds the dependencies of any one request, including
+// their in-memory overhead, so that dependents which share them can fail in the same entry.
+const maxUnlinkedBytes = MaxRelatedBytes + 1<<20
+
+// followUps are what a command has left to do for jobs that are tied to others.
+type followUps struct {
+	finishedJobs      []job.ID // others wait for them
+	pendingUnlinks    []pendingUnlink
+	reclaimCandidates []job.ID // may claim their keys again
+	notifyCost        int      // jobs that heard of an end in this entry, see maxNotifiedPerEntry
+	notifyingJob      job.ID   // the one that they hear of
+
+	// unlinkCost counts the dependencies that are rewritten in this entry because a dependent failed.
+	unlinkCost EntryCost
+	// dependencyCache holds the dependencies that this entry has loaded, and dependencyCacheBytes is their size.
+	dependencyCache      map[job.ID]*job.Job
+	dependencyCacheBytes int
+}
+
+// pendingUnlink is a job that no longer waits for others; it is off the list of except already.
+type pendingUnlink struct {
+	job          job.ID
+	dependencies []job.ID
+	except       job.ID
+}
+
+// updateRelations keeps what binds a job to others when its state changes. next is not stored yet.
+func (a *entryApplier) updateRelations(old, next *job.Job) {
+	if next.Collected != nil && next.State != job.Scheduled {
+		next.MutableSpec().Payload, next.Collected = collectedPayload(next.Collected), nil
+	}
+	switch {
+	case hasDedupKey(next) && !retainsDedupKey(next):
+		a.releaseDedupKey(next)
+	case next.Unique != nil && next.Unique.Period == 0 && !hasDedupKey(next) && retainsDedupKey(next):
+		a.reclaimCandidates = append(a.reclaimCandidates, next.ID)
+	}
+	if len(old.WaitingFor) > 0 && old.State == job.Scheduled && next.State != job.Scheduled {
+		a.pendingUnlinks = append(a.pendingUnlinks, pendingUnlink{next.ID, old.WaitingFor, a.notifyingJob})
+		if !next.State.Terminal() {
+			next.WaitingFor = nil
+		}
+	}
+	if next.HasDependents() && old.State.Terminal() != next.State.Terminal() {
+		if next.State.Terminal() {
+			a.finishedJobs = append(a.finishedJobs, next.ID)
+		} else { // those that know of its failure hear of the next end, too
+			ties := next.CopyRelations()
+			ties.Dependents, ties.AwaitingRetry = slices.Concat(ties.AwaitingRetry, ties.Dependents), nil
+			next.SetRelations(ties)
+		}
+	}
+}
+
+// drainFollowUps does what a command has left to do.
+func (a *entryApplier) drainFollowUps() (err error) {
+	for err == nil {
+		switch {
+		case len(a.pendingUnlinks) > 0:
+			x := a.pendingUnlinks[0]
+			a.pendingUnlinks = a.pendingUnlinks[1:]
+			err = a.unlinkDependent(x)
+		case len(a.reclaimCandidates) > 0:
+			id := a.reclaimCandidates[0]
+			a.reclaimCandidates = a.reclaimCandidates[1:]
+			err = a.reacquireDedupKey(id)
+		case len(a.finishedJobs) > 0:
+			id := a.finishedJobs[0]
+			a.finishedJobs = a.finishedJobs[1:]
+			err = a.notifyDependents(id)
+		default:
+			return nil
+		}
+	}
+	return err
+}
+
+// unlinkDependent takes a job off the lists of those that it has waited for.
+func (a *entryApplier) unlinkDependent(x pendingUnlink) error {
+	for _, id := range x.dependencies {
+		if id == x.except {
+			continue
+		}
+		old, err := a.findJob(id)
+		if err != nil {
+			return err
+		}
+		if old == nil || !old.HasDependents() {
+			continue
+		}
+		ties := old.CopyRelations()
+		ties.Dependents, ties.AwaitingRetry = withoutID(ties.Dependents, x.job), withoutID(ties.AwaitingRetry, x.job)
+		a.storeRelations(old, ties)
+		if old.Unique != nil {
+			a.reclaimCandidates = append(a.reclaimCandidates, id) // x was its successor, and had its key
+		}
+	}
+	return nil
+}
+
+// storeRelations stores the ties of a job, of which nothing else has changed.
+func (a *entryApplier) storeRelations(old *job.Job, ties job.Relations) {
+	j := new(*old)
+	j.SetRelations(ties)
+	a.jobs.Put(j.ID, j)
+}
+
+// reacquireDedupKey gives a job the key back that it held before, unless another has it.
+func (a *entryApplier) reacquireDedupKey(id job.ID) error {
+	old, err := a.findJob(id)
+	if err != nil || old == nil || hasDedupKey(old) || !retainsDedupKey(old) {
+		return err
+	}
+	if other, err := a.dedupKeyHolder(old.Namespace, old.Spec); err != nil || other != 0 {
+		return err
+	}
+	j := new(*old)
+	a.acquireDedupKey(j)
+	a.jobs.Put(j.ID, j)
+	return nil
+}
+
+// findSuccessor returns the job that keeps one which has ended from being run again, because
+// both are unique by the same; zero when none does.
+func (a *entryApplier) findSuccessor(j *job.Job) (job.ID, error) {
+	if j.Unique == nil || j.Unique.Period > 0 || hasDedupKey(j) || !j.State.Terminal() {
+		return 0, nil
+	}
+	return a.dedupKeyHolder(j.Namespace, j.Spec)
+}
+
+// notifyDependents tells the jobs that wait for one that it has ended.
+func (a *entryApplier) notifyDependents(id job.ID) error {
+	done, err := a.findJob(id)
+	if err != nil || done == nil || !done.NotifyingDependents() {
+		return err
+	}
+	ties := done.CopyRelations()
+	a.notifyingJob = id
+	for len(ties.Dependents) > 0 && a.notifyCost < maxNotifiedPerEntry && a.unlinkCost.Related <= maxUnlinkedBytes {
+		next := ties.Dependents[0]
+		ties.Dependents = ties.Dependents[1:]
+		waits, err := a.notifyDependent(next, done)
+		if err == nil {
+			err = a.endBatches() // now, so that the batches and their parents count toward maxNotifiedPerEntry
+		}
+		if err != nil {
+			return err
+		}
+		if waits {
+			ties.AwaitingRetry = append(ties.AwaitingRetry, next)
+		}
+	}
+	a.notifyingJob = 0
+	j := new(*done)
+	j.SetRelations(ties)
+	if rest := len(ties.Dependents); rest > 0 {
+		j.EventIndexes = appendTrail(j.EventIndexes, a.index)
+		a.emitJob(job.JobReleasingDependents, j).Detail = fmt.Sprintf("%d more jobs wait to hear of its end", rest)
+	}
+	a.jobs.Put(id, j)
+	return nil
+}
+
+// notifyDependent tells a job that one which it waits for has ended, and reports whether it goes on
+// waiting for the same one.
+func (a *entryApplier) notifyDependent(id job.ID, done *job.Job) (waits bool, err error) {
+	old, err := a.findJob(id)
+	if err != nil || old == nil || !job.TransitionAllowed(old.State, job.ActReady, job.Pending) || !slices.Contains(old.WaitingFor, done.ID) {
+		return false, err
+	}
+	a.notifyCost += 1 + jobSize(old)/notifyUnitBytes
+	j := new(*old)
+	event := job.JobWaiting
+	text := fmt.Sprintf("job %d has ended as %s", done.ID, done.State)
+	switch statusOfDependency(done, old.Spec) {
+	case dependencyPending:
+		waits = true
+		text += ", and is waited for until it has completed"
+	case dependencyFailed:
+		a.failByDependency(j, done)
+		event = job.JobFailed
+		if err := a.chargeDependencies(old, done.ID); err != nil {
+			return false, err
+		}
+	case dependencySatisfied:
+		if j.WaitingFor = withoutID(old.WaitingFor, done.ID); len(j.WaitingFor) > 0 {
+			break
+		}
+		if j.RunAt > a.leaderClock {
+			j.ReadyAt = j.RunAt
+			break
+		}
+		if a.makeReady(j); j.State == job.Pending {
+			event = job.JobReady
+		}
+	}
+	a.storeJob(old, j)
+	a.emitJob(event, j).Detail = text
+	return waits, nil
+}
+
+// chargeDependencies counts the other jobs that j waits for toward maxUnlinkedBytes, because they
+// are rewritten when j fails.
+func (a *entryApplier) chargeDependencies(j *job.Job, except job.ID) error {
+	for _, id := range j.WaitingFor {
+		if id == except || !a.unlinkCost.markCounted(id) {
+			continue
+		}
+		other, err := a.findJob(id)
+		if err != nil {
+			return err
+		}
+		if other != nil {
+			a.unlinkCost.Related += jobSize(other)
+		}
+	}
+	return nil
+}
+
+// dependencyStatus is what the state of a job means for one that depends on it.
+type dependencyStatus uint8
+
+const (
+	dependencyPending dependencyStatus = iota // it has not ended as it must
+	dependencySatisfied
+	dependencyFailed
+)
+
+// statusOfDependency says what the state of a job means for one that waits for it. A job that is not
+// there any more had ended, and nobody can do anything about it.
+func statusOfDependency(on *job.Job, s *job.Spec) dependencyStatus {
+	switch {
+	case on == nil || on.State == job.Completed:
+		return dependencySatisfied
+	case !on.State.Terminal():
+		return dependencyPending
+	case s.DependsOn == nil || !slices.Contains(s.DependsOn.Jobs, on.ID):
+		return dependencySatisfied // its successor: any end will do
+	}
+	switch s.DependsOn.OnFailure {
+	case job.DependencyFailureContinue:
+		return dependencySatisfied
+	case job.DependencyFailureWait:
+		return dependencyPending
+	default:
+		return dependencyFailed
+	}
+}
+
+// failByDependency ends a job that is not stored yet, because one that it depends on has not
+// completed.
+func (a *entryApplier) failByDependency(j, on *job.Job) {
+	j.State, j.FinishedAt = job.Failed, a.now
+	j.Error = &job.Failure{Kind: "dependency", Message: fmt.Sprintf("job %d, which it depends on, has ended as %s", on.ID, on.State)}
+}
+
+// loadDependency is like find, but keeps the rows that it loads until the end of the entry. A batch
+// whose dependencies exceed the row cache would otherwise load them again for each of its jobs.
+func (a *entryApplier) loadDependency(id job.ID) (*job.Job, error) {
+	// A row that this entry has changed or deleted stays in the cache, so a.read is never stale.
+	if j, ok := a.jobs.Peek(id); ok {
+		return j, nil
+	}
+	if j := a.dependencyCache[id]; j != nil {
+		return j, nil
+	}
+	j, err := a.findJob(id)
+	if j != nil && a.dependencyCacheBytes <= maxUnlinkedBytes {
+		if a.dependencyCache == nil {
+			a.dependencyCache = map[job.ID]*job.Job{}
+		}
+		a.dependencyCache[id] = j
+		a.dependencyCacheBytes += jobSize(j)
+	}
+	return j, err
+}
+
+// pendingDependencies returns those of some jobs for whose end another one has to wait. lost is the first
+// of them that has ended and must have completed.
+func (a *entryApplier) pendingDependencies(s *job.Spec, on []job.ID) (waits []*job.Job, lost *job.Job, err error) {
+	for _, id := range on {
+		x, err := a.loadDependency(id)
+		if err != nil {
+			return nil, nil, err
+		}
+		switch statusOfDependency(x, s) {
+		case dependencySatisfied:
+			continue
+		case dependencyFailed:
+			lost = cmp.Or(lost, x)
+		case dependencyPending:
+		}
+		waits = append(waits, x)
+	}
+	return waits, lost, nil
+}
+
+// linkDependencies has a job that is not stored yet wait for others. One that runs again waits for
+// those that have failed, too: somebody is about to run them again, or can.
+func (a *entryApplier) linkDependencies(j *job.Job, on []job.ID, again bool) error {
+	waits, lost, err := a.pendingDependencies(j.Spec, on)
+	if err != nil {
+		return err
+	}
+	if again {
+		lost = nil
+	}
+	j.WaitingFor = jobIDs(waits)
+	switch {
+	case lost != nil:
+		a.failByDependency(j, lost)
+		return nil
+	case len(waits) == 0:
+		return nil
+	}
+	for _, x := range waits {
+		ties := x.CopyRelations()
+		if x.State.Terminal() {
+			ties.AwaitingRetry = append(ties.AwaitingRetry, j.ID)
+		} else {
+			ties.Dependents = append(ties.Dependents, j.ID)
+		}
+		a.storeRelations(x, ties)
+	}
+	j.State, j.ReadyAt = job.Scheduled, 0
+	return nil
+}
+
+func jobIDs(jobs []*job.Job) (ids []job.ID) {
+	for _, j := range jobs {
+		ids = append(ids, j.ID)
+	}
+	return ids
+}
+
+// linkNewJob binds a new job, which is not stored yet, to others: it may wait for the end of behind
+// and of those that it depends on but for done, hold a key, and collect.
+func (a *entryApplier) linkNewJob(j *job.Job, behind job.ID, done []job.ID) error {
+	if err := a.linkDependencies(j, prerequisites(j.Spec, behind, done), false); err != nil {
+		return err
+	}
+	a.startMergeWindow(j)
+	if j.Deduplicates() && retainsDedupKey(j) {
+		a.acquireDedupKey(j)
+	}
+	return nil
+}
+
+// prerequisites are the jobs whose end a new one may have to wait for: behind, unless it is zero, and
+// those that it depends on but for done.
+func prerequisites(s *job.Spec, behind job.ID, done []job.ID) (on []job.ID) {
+	if behind != 0 {
+		on = append(on, behind)
+	}
+	if s.DependsOn == nil {
+		return on
+	}
+	for _, id := range s.DependsOn.Jobs {
+		if !slices.Contains(done, id) {
+			on = append(on, id)
+		}
+	}
+	return on
+}
+
+// startMergeWindow has a new job, which is not stored yet, wait for more submissions.
+func (a *entryApplier) startMergeWindow(j *job.Job) {
+	switch {
+	case j.Collect != nil:
+		a.startCollecting(j)
+	case j.Debounce != nil:
+		j.State, j.ReadyAt = job.Scheduled, a.leaderClock.Add(j.Debounce.Wait)
+	}
+}
+
+// checkDependencies refuses a submission that depends on what is not there. place is where it stands
+// in its batch, of which it may depend on earlier ones.
+func (a *entryApplier) checkDependencies(c *command.Submit, place int) error {
+	d := c.Spec.DependsOn
+	if d == nil {
+		return nil
+	}
+	for _, i := range d.Items {
+		if i < 0 || i >= place {
+			return reject(job.Errorf(job.Invalid, "unknown_dependency", "depends_on.items names place %d, which is not before its own in an atomic batch", i))
+		}
+	}
+	for _, id := range d.Jobs {
+		if slices.Contains(c.CompletedDeps, id) {
+			continue
+		}
+		x, err := a.loadDependency(id)
+		switch {
+		case err != nil:
+			return err
+		case x == nil || x.Namespace != a.namespace:
+			return reject(job.Errorf(job.Invalid, "unknown_dependency", "depends_on names job %d, which is not there", id).
+				WithHint("submit the jobs that others depend on first, or all of them in one atomic batch; jobs are deleted some time after they ended"))
+		case x.Relations != nil && len(x.Relations.Dependents)+len(x.Relations.AwaitingRetry) >= job.MaxDependents:
+			return reject(job.Errorf(job.Overloaded, "too_many_dependents", "%d jobs wait for job %d already, which is the limit", job.MaxDependents, id).
+				WithHint("have one job wait for it, and the others for that one"))
+		}
+	}
+	return nil
+}
+
+// releaseDependents tells more of the jobs that wait for one which has ended.
+func (a *entryApplier) releaseDependents(c *command.Release) error {
+	a.finishedJobs = append(a.finishedJobs, c.Job)
+	return nil
+}

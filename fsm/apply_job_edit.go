@@ -1,0 +1,87 @@
+package fsm
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+)
+
+// setJob changes a job that waits. Count is 0 when it was like that already.
+func (a *entryApplier) setJob(c *command.SetJob, r *command.Result) error {
+	old, err := a.requireJobAtRev(c.Job, c.Rev)
+	if err != nil {
+		return err
+	}
+	if !job.ActionAllowed(old.State, job.ActChange) {
+		return reject(job.WrongStateError(c.Job, old.State, job.ActChange).WithHint("only jobs that wait can be changed; cancel it, or wait until it has ended"))
+	}
+	if old.Collected != nil && c.Set.SetsPayload() {
+		return reject(job.Errorf(job.Conflict, "collecting", "job %d still collects its payload", c.Job).
+			WithHint("promote it first: then it has what it has collected"))
+	}
+	r.Job = old.ID
+	j := new(*old)
+	what := a.editJob(j, &c.Set)
+	if len(what) == 0 {
+		return nil
+	}
+	if d := startDeadline(j); d != 0 && j.ReadyAt >= d {
+		return reject(job.Errorf(job.Conflict, "expires_before", "job %d expires at %s, before it could run", j.ID, d).
+			WithHint("give it an earlier time, or submit it anew"))
+	}
+	a.storeJob(old, j)
+	e := a.emitJob(job.JobChanged, j)
+	e.Detail = truncateDetail(strings.Join(what, ", "))
+	if j.Queue != old.Queue {
+		e.FromQueue = old.Queue
+	}
+	r.Count = 1
+	return nil
+}
+
+// editJob makes the changes in a new version of a waiting job, and says what is different.
+func (a *entryApplier) editJob(j *job.Job, c *job.Change) (what []string) {
+	say := func(format string, args ...any) { what = append(what, fmt.Sprintf(format, args...)) }
+	if c.Priority != nil && *c.Priority != j.Priority {
+		say("priority %d, was %d", *c.Priority, j.Priority)
+		j.MutableSpec().Priority = *c.Priority
+	}
+	if c.Queue != "" && c.Queue != j.Queue {
+		say("queue %s, was %s", c.Queue, j.Queue)
+		j.MutableSpec().Queue = c.Queue
+	}
+	if c.SetsPayload() {
+		say("another payload")
+		own := j.MutableSpec()
+		own.Payload, own.PayloadBytes = c.Payload, c.PayloadBytes
+	}
+	at := c.RunAt
+	if c.Delay > 0 {
+		at = a.leaderClock.Add(c.Delay)
+	}
+	switch {
+	case at == 0:
+	case len(j.WaitingFor) > 0: // it has no time before that is over
+		if at != j.RunAt {
+			say("runs at %s at the earliest", at)
+			j.MutableSpec().RunAt = at
+		}
+	case at > a.leaderClock && at != j.ReadyAt:
+		say("runs at %s", at)
+		j.State, j.MutableSpec().RunAt, j.ReadyAt = job.Scheduled, at, at
+	case at <= a.leaderClock && j.State == job.Scheduled && (j.Paused == nil || j.ReadyAt > a.now):
+		say("runs now")
+		j.MutableSpec().RunAt = at
+		a.makeReady(j)
+	}
+	return what
+}
+
+// movedToOtherQueue reports whether a job has been put into another queue than the one for which
+// the leader has chosen an agent.
+func movedToOtherQueue(j *job.Job, c *command.Dispatch) bool {
+	return j.QueueChanged && j.Queue != cmp.Or(c.Queue, job.DefaultQueue)
+}

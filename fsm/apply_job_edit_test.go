@@ -1,0 +1,84 @@
+package fsm
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+)
+
+// setupNewest is a machine with the newest schema.
+func TestSetJob(t *testing.T) {
+	t.Parallel()
+	b := setupNewest(t)
+	submit := func(change func(*job.Spec)) job.ID { return b.mustApply(submission(change)).Job }
+	set := func(id job.ID, c job.Change) *job.Job {
+		t.Helper()
+		b.mustApply(&command.SetJob{Job: id, Set: c})
+		return b.job(id)
+	}
+
+	t.Run("priority, queue and payload, at once", func(t *testing.T) {
+		id := submit(nil)
+		before := b.job(id)
+		j := set(id, job.Change{Priority: new(0), Queue: "mail", Payload: job.JSON(`{"b":2}`)})
+		if j.Priority != 0 || j.Queue != "mail" || string(j.Payload) != `{"b":2}` || j.State != job.Pending || j.Rev != 2 || j.ReadyAt != before.ReadyAt {
+			t.Errorf("it is %+v", j)
+		}
+		e := b.lastEvent(id)
+		if e.Type != job.JobChanged || e.Queue != "mail" || e.FromQueue != "default" || e.Detail != "priority 0, was 4, queue mail, was default, another payload" {
+			t.Errorf("the event is %+v", e)
+		}
+		if q, err := b.m.Queue("mail"); err != nil || q.Counts[job.Pending] != 1 {
+			t.Errorf("the new queue is %+v, %v", q, err)
+		}
+	})
+	t.Run("later, and now", func(t *testing.T) {
+		id := submit(nil)
+		at := b.now.Add(job.Day)
+		if j := set(id, job.Change{RunAt: at}); j.State != job.Scheduled || j.ReadyAt != at || j.RunAt != at {
+			t.Errorf("it is %+v", j)
+		}
+		b.flush()
+		if _, next, err := b.m.DueJobs(t.Context(), b.now, 10); next != at || err != nil {
+			t.Errorf("next is due at %s, %v", next, err)
+		}
+		if j := set(id, job.Change{RunAt: 1}); j.State != job.Pending || j.ReadyAt != b.now {
+			t.Errorf("it is %+v", j)
+		}
+		if j := set(id, job.Change{Delay: job.Minute}); j.State != job.Scheduled || j.ReadyAt != b.now.Add(job.Minute) {
+			t.Errorf("it is %+v", j)
+		}
+	})
+	t.Run("nothing new is no change", func(t *testing.T) {
+		id := submit(nil)
+		if r := b.mustApply(&command.SetJob{Job: id, Set: job.Change{Priority: new(job.DefaultPriority), Queue: "default"}}); r.Count != 0 || b.job(id).Rev != 1 {
+			t.Errorf("counted %d, revision %d", r.Count, b.job(id).Rev)
+		}
+	})
+	t.Run("refused", func(t *testing.T) {
+		id := submit(nil)
+		b.mustReject(&command.SetJob{Job: id, Rev: 7, Set: job.Change{Priority: new(9)}}, "revision_conflict")
+		b.dispatch(id)
+		if e := b.mustReject(&command.SetJob{Job: id, Set: job.Change{Priority: new(9)}}, "wrong_state"); !strings.Contains(e.Message, "is dispatched and cannot be changed") || e.Hint == "" {
+			t.Errorf("%+v", e)
+		}
+		b.mustReject(&command.SetJob{Job: 999, Set: job.Change{Priority: new(9)}}, "job_not_found")
+		expiring := submit(func(s *job.Spec) { s.ExpiresAt = b.now.Add(job.Hour) })
+		b.mustReject(&command.SetJob{Job: expiring, Set: job.Change{Delay: 2 * job.Hour}}, "expires_before")
+		if j := b.job(expiring); j.Rev != 1 || j.State != job.Pending {
+			t.Errorf("a refused change has changed it: %+v", j)
+		}
+	})
+	t.Run("an agent that was chosen for the queue before does not get it", func(t *testing.T) {
+		id := submit(nil)
+		b.mustApply(&command.SetJob{Job: id, Set: job.Change{Queue: "mail"}})
+		b.mustReject(&command.Dispatch{Job: id, Assign: assign()}, "job_moved")
+		b.mustReject(&command.Dispatch{Job: id, Assign: assign(), Queue: "other"}, "job_moved")
+		b.mustApply(&command.Dispatch{Job: id, Assign: assign(), Queue: "mail"})
+		// From then on it is a job like any other.
+		b.finish(id, job.OutcomeRevoked, job.Pending, nil)
+		b.mustApply(&command.Dispatch{Job: id, Assign: assign()})
+	})
+}

@@ -1,0 +1,138 @@
+package fsm
+
+import (
+	"bytes"
+	"encoding/json"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+)
+
+// checkLocalSchedule refuses a definition that would give the ticks of a schedule to somebody else, or
+// an agent too many schedules. old is nil for a new schedule.
+func (a *entryApplier) checkLocalSchedule(old *job.Schedule, c *command.SetSchedule) error {
+	if old != nil && old.Agent != c.Spec.Agent {
+		return reject(job.Errorf(job.Conflict, "agent_fixed", "the agent of schedule %s can't be changed: two could execute the same tick", c.Name).
+			WithHint("make another schedule, and remove this one"))
+	}
+	if old != nil || c.Spec.Agent == "" {
+		return nil
+	}
+	n := 0
+	a.schedules.Each(func(_ job.Key, s *job.Schedule) {
+		if s.Agent == c.Spec.Agent && s.Namespace == a.namespace {
+			n++
+		}
+	})
+	if n >= job.MaxLocalSchedules {
+		return reject(job.Errorf(job.Conflict, "too_many_schedules", "agent %s has %d local schedules, which is the limit", c.Spec.Agent, n))
+	}
+	return nil
+}
+
+// reportTicks records what an agent has made of ticks of its local schedule. Those up to the
+// cursor were reported before, and are passed over.
+func (a *entryApplier) reportTicks(c *command.ReportTicks) error {
+	old, err := a.requireSchedule(c.Schedule, 0)
+	if err != nil {
+		return err
+	}
+	if old.ID != c.ID || old.Agent != c.Agent {
+		return reject(job.ErrScheduleNotFound)
+	}
+	s := new(*old)
+	s.AgentRev = max(s.AgentRev, min(c.Rev, s.Rev))
+	for i := range c.Ticks {
+		if err := a.recordLocalTick(s, &c.Ticks[i]); err != nil {
+			return err
+		}
+	}
+	if c.Rev == s.Rev && (c.Next == 0 || c.Next > s.Cursor) {
+		s.Next = c.Next
+	}
+	a.schedules.Put(s.Key(), s)
+	return nil
+}
+
+func (a *entryApplier) recordLocalTick(s *job.Schedule, c *command.LocalTick) error {
+	t := c.Tick
+	if t.Planned <= s.Cursor {
+		return nil
+	}
+	if c.After > s.Cursor {
+		a.recordUnfiredTicks(s, job.Tick{
+			Planned: c.After, Count: 1, AtLeast: true, Action: job.TickUnknown,
+			Reason: "the agent has decided ticks up to this one whose reports are lost",
+		})
+	}
+	s.Cursor = max(t.Planned, t.Through)
+	if len(c.Attempts) == 0 {
+		a.recordUnfiredTicks(s, t)
+		return nil
+	}
+	j, err := a.insertLocalJob(s, c)
+	if err != nil {
+		return err
+	}
+	t.Job = j.ID
+	s.Ticks.Fired++
+	s.LastTick, s.LastJob = t.Planned, j.ID
+	a.appendTickHistory(s, t)
+
+	// No event shows the job waiting or dispatched: the scheduler would give it to an agent.
+	a.emitJob(job.JobSubmitted, j)
+	a.emitFired(s, j)
+	e := a.emitAttempt(finishEventType(0, j.State), j)
+	if j.Error != nil {
+		e.Detail = truncateDetail(j.Error.Message)
+	}
+	return nil
+}
+
+// insertLocalJob stores the job of a tick, which has ended already.
+func (a *entryApplier) insertLocalJob(s *job.Schedule, c *command.LocalTick) (*job.Job, error) {
+	born := a.newScheduledJob(s, c.Tick.Planned)
+	born.Unadmitted = c.Type != born.Type || !samePayload(c.Payload, born.Payload) || !bytes.Equal(c.PayloadBytes, born.PayloadBytes)
+	born.Type, born.Payload, born.PayloadBytes, born.MaxAttempts = c.Type, c.Payload, c.PayloadBytes, c.MaxAttempts
+	a.updateCounters(nil, born)
+
+	j := new(*born)
+	j.Attempts, j.AttemptsDropped = slices.Clone(c.Attempts), c.Attempts[len(c.Attempts)-1].Number-len(c.Attempts)
+	j.State, j.Agent, j.Fence, j.StartedAt, j.FinishedAt = c.State, s.Agent, job.Fence(a.index), a.now, a.now
+	// The last attempt has this entry's index as its fence, those before it the numbers below.
+	fence := j.Fence
+	for i := range slices.Backward(j.Attempts) {
+		at := &j.Attempts[i]
+		at.Agent, at.Fence = s.Agent, fence
+		fence = max(fence-1, 1)
+		countOutcome(j, at.Outcome)
+	}
+	shortenOldErrors(j.Attempts)
+	last := &j.Attempts[len(j.Attempts)-1]
+	j.Result, j.ResultBytes, j.Error = c.Result, c.ResultBytes, last.Error
+	w := logWriter{entryApplier: a, head: new(logHead), fence: j.Fence}
+	for _, line := range c.Lines {
+		if err := w.addLine(line); err != nil {
+			return nil, err
+		}
+	}
+	last.HasLog = w.save(j.ID)
+	a.assignErrorGroup(j, c.ErrorPattern)
+	a.updateCounters(born, j)
+	a.jobs.Insert(j.ID, j)
+	return j, nil
+}
+
+// samePayload reports whether two payloads are equal apart from whitespace, which is removed when a
+// schedule is sent to its agent.
+func samePayload(a, b job.JSON) bool {
+	var x, y bytes.Buffer
+	return bytes.Equal(a, b) || json.Compact(&x, a) == nil && json.Compact(&y, b) == nil && bytes.Equal(x.Bytes(), y.Bytes())
+}
+
+// errUnadmitted rejects a retry of a job whose input came from an agent. See job.Job.Unadmitted.
+func errUnadmitted(j *job.Job) error {
+	return reject(job.Errorf(job.Conflict, "schedule_mismatch", "job %d cannot be retried: its agent reported a type or payload that differs from schedule %s", j.ID, j.Schedule).
+		WithHint("run the current definition with `orrery schedule run %s`, or submit a new job", j.Schedule))
+}

@@ -1,0 +1,101 @@
+package fsm
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+)
+
+// executedTick is one whose job has failed once, and then ended in a state.
+func executedTick(after, planned job.Time, end job.State) command.LocalTick {
+	failed := job.Attempt{Number: 1, DispatchedAt: planned, FinishedAt: planned, Outcome: job.OutcomeFailed, Error: &job.Failure{Kind: "error"}}
+	last := failed
+	if last.Number = 2; end == job.Completed {
+		last.Outcome, last.Error = job.OutcomeCompleted, nil
+	}
+	return command.LocalTick{
+		After: after, Tick: job.Tick{Planned: planned, Count: 1, Action: job.TickFired}, Type: "measure", MaxAttempts: 2,
+		State: end, Attempts: []job.Attempt{failed, last}, Lines: []job.LogLine{{Seq: 1, Level: "info", Text: "done"}},
+	}
+}
+
+func TestLocalSchedule(t *testing.T) {
+	t.Parallel()
+	b := setupNewest(t)
+	set := func(name, agent string, rev uint64, cursor job.Time) *command.SetSchedule {
+		c := &command.SetSchedule{Name: name, Rev: rev, Cursor: cursor, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Agent: agent}}
+		c.Spec.Template.Type = "other"
+		c.Spec.Normalize()
+		return c
+	}
+	b.mustApply(set("s", "edge", 0, 10))
+	first, _ := b.m.Schedule("s")
+	report := func(agent string, ticks ...command.LocalTick) *command.ReportTicks {
+		return &command.ReportTicks{Schedule: "s", ID: first.ID, Agent: agent, Rev: first.Rev, Ticks: ticks}
+	}
+	b.mustReject(set("s", "", first.Rev, 0), "agent_fixed")
+	b.mustReject(report("stranger", executedTick(10, 20, job.Completed)), job.ErrScheduleNotFound.Code)
+
+	// The schedule gets other times while the agent is away; an answer is lost, and then a report.
+	b.mustApply(set("s", "edge", first.Rev, 1000))
+	b.mustApply(report("edge", executedTick(10, 20, job.Completed)))
+	b.mustApply(report("edge", executedTick(10, 20, job.Completed), executedTick(20, 30, job.Completed)))
+	b.mustApply(report("edge", executedTick(40, 50, job.Failed)))
+	s, _ := b.m.Schedule("s")
+	if s.Ticks != (job.TickCounts{Fired: 3, Unknown: 1}) || s.Open != 0 || s.AgentRev != first.Rev {
+		t.Errorf("got %+v", s)
+	}
+	j, err := b.m.Job(t.Context(), s.LastJob)
+	if err != nil || j.Type != "measure" || j.Tick != 50 || j.Failures != 2 || j.ErrorGroup == "" || j.Requires != "id=edge" {
+		t.Errorf("got %+v, %v", j, err)
+	}
+
+	b.mustApply(&command.DeleteSchedule{Name: "s"})
+	b.mustApply(set("s", "edge", 0, 10))
+	b.mustReject(report("edge", executedTick(40, 50, job.Failed)), job.ErrScheduleNotFound.Code)
+	for i := 1; i < job.MaxLocalSchedules; i++ {
+		b.mustApply(set(fmt.Sprint("s", i), "edge", 0, 10))
+	}
+	b.mustReject(set("more", "edge", 0, 10), "too_many_schedules")
+}
+
+func TestReportedJobMustMatchScheduleToRunAgain(t *testing.T) {
+	t.Parallel()
+	b := setupNewest(t)
+	set := &command.SetSchedule{Name: "s", Cursor: 10, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Agent: "edge"}}
+	set.Spec.Template.Type, set.Spec.Template.Payload = "measure", job.JSON(`{"a": 1}`)
+	set.Spec.Normalize()
+	b.mustApply(set)
+	for name, tt := range map[string]struct {
+		edit    func(*command.LocalTick)
+		allowed bool
+	}{
+		"same input":    {func(*command.LocalTick) {}, true},
+		"other type":    {func(c *command.LocalTick) { c.Type = "exec" }, false},
+		"other payload": {func(c *command.LocalTick) { c.Payload = job.JSON(`{"a":2}`) }, false},
+		"binary":        {func(c *command.LocalTick) { c.Payload, c.PayloadBytes = nil, []byte("x") }, false},
+	} {
+		report := func() job.ID {
+			s, _ := b.m.Schedule("s")
+			tick := executedTick(s.Cursor, s.Cursor+10, job.Failed)
+			tick.Payload = job.JSON(`{"a":1}`)
+			tt.edit(&tick)
+			b.mustApply(&command.ReportTicks{Schedule: "s", ID: s.ID, Agent: "edge", Rev: s.Rev, Ticks: []command.LocalTick{tick}})
+			b.flush()
+			s, _ = b.m.Schedule("s")
+			return s.LastJob
+		}
+		if retry := (&command.Retry{Job: report()}); tt.allowed {
+			b.mustApply(retry)
+		} else {
+			b.mustReject(retry, "schedule_mismatch")
+		}
+		id := report()
+		b.mustApply(&command.Redrive{Jobs: []job.ID{id}})
+		if state := b.job(id).State; (state == job.Pending) != tt.allowed {
+			t.Errorf("%s: state is %s after a redrive", name, state)
+		}
+	}
+}

@@ -1,0 +1,202 @@
+package fsm
+
+import (
+	"database/sql"
+	"encoding/hex"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/tinylib/msgp/msgp"
+)
+
+// rowMutator changes rows of a backup at random.
+type rowMutator struct {
+	t  *testing.T
+	r  *rand.Rand
+	db *sql.DB
+}
+
+// mutableTables are the tables with their columns; a document is the last one.
+var mutableTables = []struct {
+	table   string
+	columns []string
+}{
+	{"jobs", []string{"id", "state", "place", "priority", "ready_at", "keyed", "agent", "doc"}},
+	{"segments", []string{"id", "last", "created_to", "finished_from", "due", "queues", "types", "doc"}},
+	{"keys", []string{"key", "job", "hash"}},
+	{"log_heads", []string{"job", "fence", "doc"}},
+	{"log_chunks", []string{"id", "doc"}},
+	{"queues", []string{"name", "doc"}},
+	{"agents", []string{"id", "doc"}},
+	{"requests", []string{"idx", "doc"}},
+	{"feed", []string{"idx", "doc"}},
+	{"schedules", []string{"name", "doc"}},
+	{"ticks", []string{"schedule", "seq", "doc"}},
+	{"settings", []string{"name", "doc"}},
+	{"operations", []string{"name", "doc"}},
+	{"type_counts", []string{"queue", "type", "doc"}},
+	{"error_groups", []string{"name", "doc"}},
+	{"meta", []string{"applied_index", "applied_term", "last_time", "last_id", "last_chunk", "cluster_id", "feed_trimmed", "feed_bytes", "marker_index", "conf"}},
+	{"backup", []string{"made_at", "cluster_id", "applied_index", "applied_term", "version"}},
+}
+
+// number is one that is likely to be at a bound.
+func (a *rowMutator) number() int64 {
+	list := []int64{0, 1, -1, 2, 5, 9, 10, 200, 255, 1 << 31, 1<<32 - 1, 1 << 47, 1 << 62, 1<<63 - 1, -1 << 63}
+	if a.r.IntN(3) == 0 {
+		return a.r.Int64N(1000)
+	}
+	return list[a.r.IntN(len(list))]
+}
+
+// value is what may stand in a column.
+func (a *rowMutator) value() any {
+	switch a.r.IntN(6) {
+	case 0:
+		return nil
+	case 1:
+		return []byte("queue-1")
+	case 2:
+		return []string{"", "queue-1", "agent-1", "every", "k1", "x/../y", "\xff"}[a.r.IntN(7)]
+	default:
+		return a.number()
+	}
+}
+
+// alter changes one row of one table, and says how. What SQLite doesn't allow (NULL, two
+// rows of one key) is left as it was.
+func (a *rowMutator) alter() string {
+	x := mutableTables[a.r.IntN(len(mutableTables))]
+	column := x.columns[a.r.IntN(len(x.columns))]
+	key := x.columns[0]
+	where := fmt.Sprintf("(%s) = (SELECT %[1]s FROM %s ORDER BY random() LIMIT 1)", key, x.table)
+	run := func(query string, args ...any) string {
+		_, err := a.db.ExecContext(a.t.Context(), query, args...)
+		return fmt.Sprintf("%s %v: %v", query, args, err)
+	}
+	switch kind := a.r.IntN(8); {
+	case kind == 0:
+		return run("DELETE FROM " + x.table + " WHERE " + where)
+	case kind == 1:
+		return run(fmt.Sprintf("UPDATE %s SET %s = (SELECT %[2]s FROM %[1]s ORDER BY random() LIMIT 1) WHERE %s", x.table, column, where))
+	case column == "doc":
+		var id any
+		var sealed []byte
+		if err := a.db.QueryRowContext(a.t.Context(), fmt.Sprintf("SELECT %s, doc FROM %s ORDER BY random() LIMIT 1", key, x.table)).Scan(&id, &sealed); err != nil {
+			return err.Error()
+		}
+		doc := a.document(sealed[:len(sealed)-checksumBytes])
+		run(fmt.Sprintf("UPDATE %s SET doc = ? WHERE %s = ?", x.table, key), appendChecksum(doc), id)
+		return fmt.Sprintf("%s of %v becomes %s", x.table, id, hex.EncodeToString(doc))
+	default:
+		return run(fmt.Sprintf("UPDATE %s SET %s = ? WHERE %s", x.table, column, where), a.value())
+	}
+}
+
+// document changes a document: a value of it, or some bytes.
+func (a *rowMutator) document(doc []byte) []byte {
+	if tree, rest, err := msgp.ReadIntfBytes(doc); err == nil && len(rest) == 0 && a.r.IntN(4) > 0 {
+		leaves := 0
+		a.visit(tree, func(any) any { leaves++; return nil })
+		chosen := a.r.IntN(max(1, leaves))
+		tree = a.visit(tree, func(any) any {
+			if chosen--; chosen == -1 {
+				return a.value()
+			}
+			return nil
+		})
+		if b, err := msgp.AppendIntf(nil, tree); err == nil {
+			return b
+		}
+	}
+	b := append([]byte(nil), doc...)
+	for range 1 + a.r.IntN(3) {
+		if len(b) > 0 {
+			b[a.r.IntN(len(b))] ^= 1 << a.r.IntN(8)
+		}
+	}
+	return b
+}
+
+// visit calls f for every value, which replaces it unless it returns nil.
+func (a *rowMutator) visit(x any, f func(any) any) any {
+	switch x := x.(type) {
+	case map[string]any:
+		for _, k := range slices.Sorted(maps.Keys(x)) {
+			x[k] = a.visit(x[k], f)
+		}
+	case []any:
+		for i := range x {
+			x[i] = a.visit(x[i], f)
+		}
+	}
+	if y := f(x); y != nil {
+		return y
+	}
+	return x
+}
+
+// mutationAttempts is how often a test damages a backup: ORRERY_BACKUP_TRIES, or n without it.
+func mutationAttempts(t *testing.T, n int) int {
+	t.Helper()
+	if x, err := strconv.Atoi(os.Getenv("ORRERY_BACKUP_TRIES")); err == nil {
+		return x
+	}
+	return n
+}
+
+// Whatever rows somebody changes, also with a digest that fits: the backup is refused, or
+// what is restored starts, can be verified, and does its work.
+func TestRandomlyAlteredBackups(t *testing.T) {
+	t.Parallel()
+	skipIfShort(t)
+	n := mutationAttempts(t, testenv.Size(15, 60))
+	s := uint64(time.Now().UnixNano())
+	t.Logf("seed %d", s)
+	b := populatedHarness(t, s)
+	content, err := os.ReadFile(b.backup())
+	if err != nil {
+		t.Fatal(err)
+	}
+	random := rand.New(rand.NewPCG(s, 0))
+	refused, restored := 0, 0
+	for i := range n {
+		var did []string
+		path := alteredBackup(t, content, func(db *sql.DB) {
+			a := &rowMutator{t: t, r: random, db: db}
+			for range 1 + random.IntN(2) {
+				did = append(did, a.alter())
+			}
+		})
+		// A panic of a goroutine would not say which.
+		ok := t.Run(fmt.Sprint(i), func(t *testing.T) {
+			defer func() {
+				if r := recover(); r != nil {
+					t.Errorf("panic: %v", r)
+				}
+				if t.Failed() {
+					t.Logf("with %q", did)
+				}
+			}()
+			info, err := tryBackup(t, path)
+			if err != nil {
+				refused++
+				return
+			}
+			useAltered(t, path, info)
+			restored++
+		})
+		if !ok {
+			t.FailNow()
+		}
+		_ = os.Remove(path)
+	}
+	t.Logf("%d refused, %d restored", refused, restored)
+}

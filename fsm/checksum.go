@@ -1,0 +1,44 @@
+package fsm
+
+import (
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+	"slices"
+)
+
+// SQLite's pages have no checksum: a bit that the disk has turned inside a row would
+// be read as if it had been written. So every document ends with one (CRC-32C, big
+// endian), which is checked whenever the document is read.
+
+// checksumBytes is how long a seal is.
+const checksumBytes = 4
+
+// errBadChecksum says that a document is not what was written.
+var errBadChecksum = errors.New("the checksum of a row is wrong")
+
+// appendChecksum ends a document.
+func appendChecksum(doc []byte) []byte {
+	return binary.BigEndian.AppendUint32(doc, crc32.Checksum(doc, crc32.MakeTable(crc32.Castagnoli)))
+}
+
+// copyWithChecksum returns a copy of a document with its seal; nil stays nil. It is for the
+// configurations in the row of meta, which raft takes for granted.
+func copyWithChecksum(doc []byte) []byte {
+	if doc == nil {
+		return nil
+	}
+	return appendChecksum(slices.Clone(doc))
+}
+
+// verifyChecksum checks a document and returns it without its seal; nil stays nil.
+func verifyChecksum(sealed []byte) ([]byte, error) {
+	if sealed == nil {
+		return nil, nil
+	}
+	n := len(sealed) - checksumBytes
+	if n < 0 || crc32.Checksum(sealed[:n], crc32.MakeTable(crc32.Castagnoli)) != binary.BigEndian.Uint32(sealed[n:]) {
+		return nil, errBadChecksum
+	}
+	return sealed[:n:n], nil
+}

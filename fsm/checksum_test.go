@@ -1,0 +1,178 @@
+package fsm
+
+import (
+	"database/sql"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+)
+
+// flipBit changes one bit in the middle of the first document of a table.
+func flipBit(t *testing.T, path, table string) {
+	t.Helper()
+	db, err := sql.Open("sqlite", path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	var doc []byte
+	if err := db.QueryRowContext(t.Context(), "SELECT doc FROM "+table+" LIMIT 1").Scan(&doc); err != nil {
+		t.Fatal(err)
+	}
+	was := string(doc)
+	doc[len(doc)/2] ^= 4
+	if _, err := db.ExecContext(t.Context(), "UPDATE "+table+" SET doc = ? WHERE doc = ?", doc, []byte(was)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestRowChecksums(t *testing.T) {
+	t.Parallel()
+	t.Run("a bit that was turned in a job is noticed when it is read", func(t *testing.T) {
+		dir := databaseWithJob(t)
+		flipBit(t, statePath(dir), "jobs")
+		var told []error
+		b := setup(t, Config{Dir: dir, OnDamage: func(err error) { told = append(told, err) }})
+		if _, err := b.m.Job(t.Context(), 1); !IsDatabaseLost(err) {
+			t.Errorf("reading the job says %v", err)
+		}
+		if _, _, err := b.m.Jobs(t.Context(), JobFilter{}, 0, 10); !IsDatabaseLost(err) {
+			t.Errorf("listing jobs says %v", err)
+		}
+		if len(told) != 2 || !IsDatabaseLost(told[0]) {
+			t.Errorf("told of %v", told)
+		}
+	})
+	t.Run("an index that differs from its rows is noticed when the rows of all nodes are compared", func(t *testing.T) {
+		var told []error
+		b := setup(t, Config{OnDamage: func(err error) { told = append(told, err) }})
+		b.mustApply(submission(nil))
+		b.flush()
+		// Whoever opens the database now looks for jobs that are pending in an index without them.
+		execFile(t, statePath(b.m.cfg.Dir), `PRAGMA writable_schema = on; UPDATE sqlite_schema SET sql = 'CREATE INDEX jobs_due ON jobs (ready_at) WHERE state = 2' WHERE name = 'jobs_due'`)
+		if _, err := b.m.Hash(t.Context(), b.mustApply(&command.Verify{}).Index); !IsDatabaseLost(err) {
+			t.Errorf("the hash says %v", err)
+		}
+		if len(told) != 1 || !IsDatabaseLost(told[0]) {
+			t.Errorf("told of %v", told)
+		}
+	})
+	t.Run("and when the rows of all nodes are compared", func(t *testing.T) {
+		dir := databaseWithJob(t)
+		flipBit(t, statePath(dir), "jobs")
+		var told []error
+		b := setup(t, Config{Dir: dir, OnDamage: func(err error) { told = append(told, err) }})
+		b.index, _ = b.m.Applied()
+		if _, err := b.m.Hash(t.Context(), b.mustApply(&command.Verify{}).Index); !IsDatabaseLost(err) {
+			t.Errorf("the hash says %v", err)
+		}
+		if len(told) != 1 || !IsDatabaseLost(told[0]) {
+			t.Errorf("told of %v", told)
+		}
+	})
+	t.Run("and one in a segment", func(t *testing.T) {
+		b := setup(t, Config{})
+		b.mustApply(&command.Migrate{To: NewestSchema})
+		id := b.completeJobs(minSegmentJobs)[3]
+		b.close()
+		flipBit(t, statePath(b.cfg.Dir), "segments")
+		b.open()
+		if _, err := b.m.Job(t.Context(), id); !IsDatabaseLost(err) {
+			t.Errorf("reading the job says %v", err)
+		}
+		if _, _, err := b.m.Jobs(t.Context(), JobFilter{}, 0, 10); !IsDatabaseLost(err) {
+			t.Errorf("listing jobs says %v", err)
+		}
+		if _, err := b.m.Hash(t.Context(), b.mustApply(&command.Verify{}).Index); !IsDatabaseLost(err) {
+			t.Errorf("the hash says %v", err)
+		}
+	})
+	t.Run("and one in an event", func(t *testing.T) {
+		dir := databaseWithJob(t)
+		flipBit(t, statePath(dir), "feed")
+		b := setup(t, Config{Dir: dir})
+		s := b.m.Subscribe(job.EventID{})
+		if _, err := s.Next(t.Context()); !IsDatabaseLost(err) {
+			t.Errorf("the feed says %v", err)
+		}
+	})
+	t.Run("one in what is resident is noticed at the start", func(t *testing.T) {
+		dir := databaseWithJob(t)
+		flipBit(t, statePath(dir), "queues")
+		m, err := Open(t.Context(), Config{Dir: dir})
+		if err == nil {
+			_ = m.Close()
+		}
+		if !IsDatabaseLost(err) {
+			t.Errorf("opening says %v", err)
+		}
+	})
+}
+
+func FuzzVerifyChecksum(f *testing.F) {
+	f.Add([]byte("a document"), 3, byte(1))
+	f.Fuzz(func(t *testing.T, doc []byte, at int, flip byte) {
+		sealed := appendChecksum(append([]byte(nil), doc...))
+		if got, err := verifyChecksum(sealed); err != nil || string(got) != string(doc) {
+			t.Fatalf("got %q, %v", got, err)
+		}
+		if flip == 0 {
+			return
+		}
+		sealed[uint(at)%uint(len(sealed))] ^= flip
+		if _, err := verifyChecksum(sealed); err == nil {
+			t.Fatal("a byte that was changed passes")
+		}
+		_, _ = verifyChecksum(doc) // anything may come, and must not panic
+	})
+}
+
+// Raft takes the configuration of the cluster for granted, and ends the process when it
+// can't be read.
+func TestRaftConfigurationChecksum(t *testing.T) {
+	t.Parallel()
+	for _, column := range []string{"conf", "marker_conf"} {
+		t.Run(column, func(t *testing.T) {
+			b := setup(t, Config{Dir: t.TempDir()})
+			b.mustApply(submission(nil))
+			b.m.StoreConfiguration(1, []byte("servers"))
+			b.markSnapshot(b.index)
+			b.close()
+			execFile(t, statePath(b.cfg.Dir), "UPDATE meta SET "+column+" = x'736572766572730a0a0a0a'")
+			_, err := Open(t.Context(), b.cfg)
+			wantCode(t, err, "database_damaged")
+			if !IsDatabaseLost(err) {
+				t.Error("it is not taken for lost")
+			}
+		})
+	}
+}
+
+// What was there before an install goes when what came has been opened, not before.
+func TestGenerationsAreKeptUntilOneOpens(t *testing.T) {
+	t.Parallel()
+	dir := databaseWithJob(t)
+	other := filepath.Join(dir, "gen-7")
+	if err := os.Mkdir(other, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	good, err := os.ReadFile(statePath(dir))
+	if err != nil {
+		t.Fatal(err)
+	}
+	writeFile(t, statePath(dir), "this is no database, and too short for one")
+	if _, err := Open(t.Context(), Config{Dir: dir}); !IsDatabaseLost(err) {
+		t.Fatalf("it says %v", err)
+	}
+	if _, err := os.Stat(other); err != nil {
+		t.Error("the other generation is gone although this one can't be opened")
+	}
+	writeFile(t, statePath(dir), string(good))
+	setup(t, Config{Dir: dir})
+	if _, err := os.Stat(other); err == nil {
+		t.Error("the other generation was left")
+	}
+}

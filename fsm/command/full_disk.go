@@ -1,0 +1,102 @@
+package command
+
+import "github.com/orrery-io/orrery/api/job"
+
+// ErrDiskFull rejects a command that is not allowed while the disk is full. With errors.Is it
+// matches every rejection for lack of disk space, because they share one code.
+var ErrDiskFull = job.Errorf(job.Overloaded, "disk_low",
+	"the cluster's disks are almost full; it accepts only deletions, and single cancellations with a reason of at most %d bytes", job.MaxShortReason).
+	WithHint("delete finished jobs and runs, shorten retention or add disk space; `orrery cluster status` names the nodes")
+
+// Limits that apply while the disk is full.
+const (
+	maxResultWhenFull = 1 << 10  // bytes of a result or failure
+	maxStopWhenFull   = 16 << 10 // estimated bytes of a transition that stops a run
+	maxJobsWhenFull   = 100      // jobs that such a transition cancels
+)
+
+// Origin describes where a command came from, for the rules that apply to a full disk.
+type Origin struct {
+	// Service is true if a leader service generated the command, and false if a client sent it.
+	Service bool
+	// Action is the action of the operation that a StepOperation belongs to.
+	Action job.BulkAction
+}
+
+// AllowedWhenFull reports whether c may be written to the log while the disk is full.
+func AllowedWhenFull(c Command, from Origin) bool {
+	rule := c.Kind().info().whenFull
+	return rule != nil && rule(c, from)
+}
+
+// ConfiguresCleanup reports whether c stores settings or an operation that may free disk space
+// later, or replaces a workflow with a version that has no triggers. A client can send any number
+// of these, so the leader limits their total size.
+func ConfiguresCleanup(c Command) bool {
+	switch c := c.(type) {
+	case *SetSettings, *SetRetention:
+		return true
+	case *SetType:
+		return c.Spec.Retention != nil
+	case *SetWorkflow:
+		return c.Precondition.Exists && !c.Triggered
+	case *StartOperation:
+		return c.Action == job.BulkDelete
+	}
+	return false
+}
+
+// fullDiskRule is an entry of the allow-list for a full disk.
+type fullDiskRule func(Command, Origin) bool
+
+func allowNever(Command, Origin) bool { return false }
+
+func allowAlways(Command, Origin) bool { return true }
+
+// allowSmallResult lets running jobs finish. Their number is bounded, because dispatching has stopped.
+func allowSmallResult(c Command, _ Origin) bool {
+	f, ok := c.(*Finish)
+	if !ok {
+		return false
+	}
+	size := len(f.Result) + len(f.ResultBytes)
+	if f.Error != nil {
+		size += f.Error.Msgsize()
+	}
+	return size <= maxResultWhenFull
+}
+
+// allowClientCancel lets an operator make one job, batch or run deletable. Services generate
+// cancellations in unbounded numbers, so theirs wait.
+func allowClientCancel(c Command, from Origin) bool {
+	var size int
+	switch c := c.(type) {
+	case *Cancel:
+		size = len(c.Reason)
+	case *CancelBatch:
+		size = len(c.Reason)
+	case *TellRun:
+		if c.Message.Kind != job.RunCancel {
+			return false
+		}
+		size = len(c.Message.Text) + len(c.Message.Payload)
+	}
+	return !from.Service && size <= job.MaxShortReason
+}
+
+func allowCleanup(c Command, _ Origin) bool { return ConfiguresCleanup(c) }
+
+func allowBulkDelete(_ Command, from Origin) bool { return from.Action == job.BulkDelete }
+
+// allowSmallStop lets a cancelled run end, so that it can be deleted. The transition must start nothing
+// and must not cascade to child runs.
+func allowSmallStop(c Command, _ Origin) bool {
+	a, ok := c.(*AdvanceRun)
+	return ok && len(a.Jobs)+len(a.Runs)+len(a.StopRuns) == 0 && len(a.StopJobs) <= maxJobsWhenFull && a.Msgsize() <= maxStopWhenFull
+}
+
+// allowBookkeeping lets the leader advance a position that it overwrites in place.
+func allowBookkeeping(c Command, from Origin) bool {
+	seen, ok := c.(*SeenEvents)
+	return from.Service && (!ok || len(seen.Errors) == 0)
+}

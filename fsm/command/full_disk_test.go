@@ -1,0 +1,49 @@
+package command
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+func TestFullDiskAllowList(t *testing.T) {
+	allowed := []Kind{
+		KindStart, KindDelete, KindAgentGone, KindForgetAgents, KindInit,
+		KindMigrate, KindTrimFeed, KindVerify, KindDeleteSchedule, KindSetSettings, KindNarrowLease,
+		KindDeleteQueue, KindDeleteNamespace, KindDeleteBatches, KindDeleteType, KindSetRetention, KindEndOperation,
+		KindForgetOperations, KindDeleteLimit, KindForgetRates, KindDeleteTwin, KindDeleteWorkflow, KindDeleteRuns,
+		KindForgetSticky, KindFinish, KindCancel, KindCancelBatch, KindAdvanceRun,
+	}
+	for _, k := range Kinds() {
+		if got := AllowedWhenFull(New(k), Origin{}); got != slices.Contains(allowed, k) {
+			t.Errorf("%s: allowed = %v", k, got)
+		}
+	}
+	long := strings.Repeat("é", job.MaxShortReason)
+	for i, c := range []struct {
+		command Command
+		from    Origin
+		want    bool
+	}{
+		{&Finish{Result: make(job.JSON, maxResultWhenFull+1)}, Origin{}, false},
+		{&Finish{Error: &job.Failure{Message: strings.Repeat("x", maxResultWhenFull)}}, Origin{}, false},
+		{&SetWorkflow{Precondition: Condition{Exists: true}}, Origin{}, true},
+		{&SetWorkflow{Precondition: Condition{Exists: true}, Triggered: true}, Origin{}, false},
+		{&SetAgent{}, Origin{Service: true}, false},
+		{&Cancel{}, Origin{Service: true}, false},
+		{&Cancel{Reason: long}, Origin{}, false},
+		{&Cancel{Reason: job.TruncateReason(long)}, Origin{}, true},
+		{&TellRun{Message: job.RunMessage{Kind: job.RunCancel}}, Origin{}, true},
+		{&StartOperation{Action: job.BulkDelete}, Origin{}, true},
+		{&StepOperation{}, Origin{Service: true, Action: job.BulkDelete}, true},
+		{&StepOperation{}, Origin{Service: true, Action: job.BulkCancel}, false},
+		{&AdvanceRun{Jobs: []Submit{{}}}, Origin{Service: true}, false},
+		{&AdvanceRun{StopRuns: []ChildRunMessage{{}}}, Origin{Service: true}, false},
+	} {
+		if got := AllowedWhenFull(c.command, c.from); got != c.want {
+			t.Errorf("case %d (%s): allowed = %v", i, c.command.Kind(), got)
+		}
+	}
+}

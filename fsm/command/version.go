@@ -1,0 +1,30 @@
+package command
+
+// schemaPolicies is the version of the schema that came with what may be said of types,
+// queues and jobs to have them treated differently.
+const schemaPolicies = 6
+
+// Versioned is implemented by commands that may have fields which came later than their kind. A
+// node of a version before would pass over them, and its rows would differ from then on.
+type Versioned interface {
+	Command
+	// Since is the first version of the schema with which every node knows the fields that
+	// the command has; zero when all are as old as its kind.
+	Since() int
+}
+
+// Since is the first version of the schema with which every node knows all of a command.
+func Since(c Command) int {
+	since := c.Kind().Since()
+	if x, ok := c.(Versioned); ok {
+		since = max(since, x.Since())
+	}
+	return since
+}
+
+func sinceIf(newer bool, schema int) int {
+	if newer {
+		return schema
+	}
+	return 0
+}

@@ -1,0 +1,77 @@
+package fsm
+
+import (
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// A restore or a recovery discards history, and with it the record of the numbers that were
+// issued. The cluster therefore continues from a base that is above all of them. The log index
+// moves to the base, which covers fencing tokens, event IDs and most revisions. IDs, job and
+// operation revisions and workflow versions follow. See docs/decisions/0028-counter-base.md.
+
+const (
+	// baseEpoch is 2026-01-01 UTC in Unix milliseconds.
+	baseEpoch = 1_767_225_600_000
+	// basePerMilli is above the average rate at which a cluster can issue IDs or log indexes.
+	basePerMilli = 250
+	// baseGap is the least distance from the known numbers when the clock cannot be used. It is
+	// 19 hours at basePerMilli.
+	baseGap = 1 << 34
+	// maxClockBase is reached in 2052. A later clock is not used, so that a wrong one cannot
+	// exhaust the 48 bits of an ID.
+	maxClockBase = 3 << 46
+	// maxRestorableID leaves room for the IDs that are issued after the last possible restore.
+	maxRestorableID = 1<<48 - 1<<44
+)
+
+// NextBase returns the log index at which a cluster continues after a restore or a recovery. known
+// is the highest log index or ID in the surviving state.
+//
+// With a correct clock, the result is above every number that any earlier history has issued. If the
+// clock is evidently wrong, the result is at least baseGap above known.
+func NextBase(known uint64, now time.Time) (uint64, error) {
+	if known > maxRestorableID {
+		return 0, job.Errorf(job.Invalid, "ids_exhausted", "the state has reached ID or log index %d, which leaves too few IDs to continue", known).
+			WithHint("use an earlier backup and a new cluster")
+	}
+	ticks := uint64(now.UnixMilli()-baseEpoch) * basePerMilli //nolint:gosec // a time before the epoch wraps to above maxClockBase
+	if ticks > max(known, baseGap) && ticks <= maxClockBase {
+		return ticks, nil
+	}
+	// Even a wrong clock advances, which separates two restores of the same backup.
+	return known + baseGap + ticks%baseGap, nil
+}
+
+// LastID returns the highest ID that has been issued or skipped.
+func (m *Machine) LastID() job.ID {
+	m.applyMu.Lock()
+	defer m.applyMu.Unlock()
+	return m.state.lastID
+}
+
+// nextRev returns the revision that follows rev for the job or operation with the given ID. A row
+// from before the base skips the revisions that it may have had in a discarded history.
+func (s *state) nextRev(id job.ID, rev uint64) uint64 {
+	if base := s.activeSettings.RestoreIndex; uint64(id) <= base { //nolint:gosec // IDs are positive
+		return max(rev+1, base)
+	}
+	return rev + 1
+}
+
+// startRecovered makes this entry's index the base. It does for a recovery what backupToSnapshot does
+// for a restore.
+func (a *entryApplier) startRecovered() {
+	a.lastID = max(a.lastID, job.ID(a.index)) //nolint:gosec // see maxRestorableID
+	a.feedTrimmed = a.index
+	if a.schema < schemaSettings {
+		return
+	}
+	next := new(*a.settingsRow())
+	next.RestoreIndex = a.index
+	// Agents may still run attempts that only the lost nodes knew about.
+	next.RestoredAt, next.RestoreHold = a.leaderClock, max(a.activeSettings.LongestLease, next.RestoreHoldRemaining(a.leaderClock))
+	a.settings.Put(settingsKey, next)
+	a.activeSettings = next.Settings()
+}

@@ -1,0 +1,76 @@
+package fsm
+
+import (
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+)
+
+func TestNextBase(t *testing.T) {
+	next := func(known uint64, now time.Time) uint64 {
+		t.Helper()
+		base, err := NextBase(known, now)
+		if err != nil || base <= known || job.ID(base).RaftGroup() != 0 {
+			t.Fatalf("NextBase(%d, %s) = %d, %v", known, now, base, err)
+		}
+		return base
+	}
+	const perSecond = 200_000
+	for _, year := range []int{1970, 2000, 2027, 2051, 2060, 9999} {
+		now := time.Date(year, 6, 1, 0, 0, 0, 0, time.UTC)
+		first := next(1000, now)
+		if first < 1000+baseGap {
+			t.Errorf("%d: base %d leaves no room for the lost history", year, first)
+		}
+		if second := next(1000, now.Add(time.Second)); second <= first+perSecond {
+			t.Errorf("%d: two restores of one backup start at %d and %d", year, first, second)
+		}
+		next(maxRestorableID, now)
+	}
+
+	now := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
+	first := next(1000, now)
+	repeated := next(first+10, now.Add(time.Second))
+	if old := next(1000, now.Add(2*time.Second)); old <= repeated+perSecond {
+		t.Errorf("an old backup starts at %d after a repeated recovery reached %d", old, repeated)
+	}
+	if behind := next(first, now.Add(-time.Hour)); behind < first+baseGap {
+		t.Errorf("a clock that is behind gives %d after %d", behind, first)
+	}
+	_, err := NextBase(maxRestorableID+1, now)
+	wantCode(t, err, "ids_exhausted")
+}
+
+func TestRecoveredInit(t *testing.T) {
+	b := setupNewest(t)
+	b.mustApply(&command.Init{ClusterID: "old"})
+	id := b.mustApply(submission(nil)).Job
+	cursor := b.m.LastEvent()
+
+	const base = 1 << 42
+	b.index = base - 1
+	b.mustApply(&command.Init{ClusterID: "new", Replaces: "old", Recovered: true})
+	b.reopen()
+
+	_, err := b.m.Subscribe(cursor).Next(t.Context())
+	wantCode(t, err, "events_trimmed")
+	events, err := b.m.SubscribeStored(job.EventID{}, job.JobSubmitted).Poll(t.Context())
+	if err != nil || len(events) != 1 || events[0].Job != id {
+		t.Errorf("triggers get %v, %v; want the submission of job %d", events, err, id)
+	}
+	if row := b.m.Settings(); row.RestoreHold != row.Settings().Lease {
+		t.Errorf("dispatch is on hold for %s, want one lease", row.RestoreHold)
+	}
+	fresh := b.mustApply(submission(nil)).Job
+	if fresh <= base {
+		t.Errorf("new ID %d is not above the base", fresh)
+	}
+	for id, want := range map[job.ID]uint64{id: base, fresh: 2} {
+		b.dispatch(id)
+		if j, err := b.m.Job(t.Context(), id); err != nil || j.Rev != want {
+			t.Errorf("job %d: %+v, %v; want revision %d", id, j, err, want)
+		}
+	}
+}

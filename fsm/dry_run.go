@@ -1,0 +1,79 @@
+package fsm
+
+import (
+	"context"
+	"errors"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+)
+
+// DryRunResult is what apply would make of a submission.
+type DryRunResult struct {
+	// Existing is the job that the submission would be answered with instead of a new one; zero
+	// when there would be a new one. Joined says how it becomes a part of it, and is zero when
+	// its idempotency key stands for it.
+	Existing job.ID
+	Joined   job.DedupOutcome
+	// Job is the new one as it would be recorded, without an id; nil when there is none.
+	Job *job.Job
+}
+
+// DryRunSubmit returns what would become of a submission if it was applied at now, by the state
+// as this node knows it. The error is the refusal that it would get. Nothing is changed.
+func (m *Machine) DryRunSubmit(ctx context.Context, namespace string, c *command.Submit, now job.Time) (*DryRunResult, error) {
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
+	m.applyMu.Lock() // between two entries
+	defer m.applyMu.Unlock()
+	if err := ctx.Err(); err != nil {
+		return nil, context.Cause(ctx)
+	}
+	a := &entryApplier{state: m.state, namespace: namespace, leaderClock: now, now: max(now, m.state.lastTime)}
+	own := *c
+	p, err := a.dryRunSubmit(&own)
+	if no, ok := errors.AsType[rejection](err); ok {
+		return nil, no.cause
+	}
+	if err != nil {
+		return nil, m.readError(err)
+	}
+	return p, nil
+}
+
+// dryRunSubmit does what submit does, but for storing anything.
+func (a *entryApplier) dryRunSubmit(c *command.Submit) (*DryRunResult, error) {
+	first, err := a.checkSubmission(c)
+	if err != nil || first != 0 {
+		return &DryRunResult{Existing: first}, err
+	}
+	behind := job.ID(0)
+	if c.Spec.Deduplicates() {
+		switch m, err := a.findDuplicate(&c.Spec); {
+		case err != nil:
+			return nil, err
+		case m.mergeKind == job.DedupCollected:
+			if _, fits := collectedSize(m.existing, c.Spec.Payload); fits {
+				return &DryRunResult{Existing: m.id, Joined: m.mergeKind}, nil
+			}
+		case m.mergeKind != 0:
+			return &DryRunResult{Existing: m.id, Joined: m.mergeKind}, nil
+		default:
+			behind = m.id
+		}
+	}
+	a.resolveDelays(c)
+	j := a.draftJob(a.namespace, &c.Spec)
+	waits, lost, err := a.pendingDependencies(j.Spec, prerequisites(j.Spec, behind, c.CompletedDeps))
+	if err != nil {
+		return nil, err
+	}
+	switch j.WaitingFor = jobIDs(waits); {
+	case lost != nil:
+		a.failByDependency(j, lost)
+	case len(waits) > 0:
+		j.State, j.ReadyAt = job.Scheduled, 0
+	}
+	a.startMergeWindow(j)
+	return &DryRunResult{Job: j}, nil
+}

@@ -1,0 +1,129 @@
+package fsm
+
+import (
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+)
+
+// TestFitEntry finds a command that names jobs and whose entry would not be bounded by
+// how large they are.
+func TestFitEntry(t *testing.T) {
+	t.Parallel()
+	b := setup(t, Config{})
+	id := b.mustApply(submission(func(s *job.Spec) { s.Payload = job.JSON(`"` + strings.Repeat("x", 2*largeRowBytes) + `"`) })).Job
+	for _, k := range command.Kinds() {
+		c := command.New(k)
+		v := reflect.ValueOf(c).Elem()
+		want := 0
+		if f := v.FieldByName("Job"); f.IsValid() && f.Type() == reflect.TypeFor[job.ID]() {
+			f.Set(reflect.ValueOf(id))
+			want = largeRowBytes
+		}
+		if f := v.FieldByName("Jobs"); f.IsValid() && f.Type() == reflect.TypeFor[[]job.ID]() {
+			f.Set(reflect.ValueOf([]job.ID{id, id}))
+			want = 2 * largeRowBytes
+		}
+		if k == command.KindAppendLog || k == command.KindDelete {
+			want = 0 // they leave no row of a job in memory
+		}
+		if _, got := b.m.FitEntry([]command.Item{{Command: c}}, MaxRelatedBytes); got < want || want == 0 && got != 0 {
+			t.Errorf("%s touches %d bytes, want %d or more", k, got, want)
+		}
+	}
+}
+
+func TestFitEntryCountsRelatedJobs(t *testing.T) {
+	t.Parallel()
+	b := setupNewest(t)
+	const size = 2 * largeRowBytes
+	payload := job.JSON(`"` + strings.Repeat("x", size) + `"`)
+	debounce := &job.Debounce{Key: "k", Wait: job.Hour}
+	large := b.mustApply(submission(func(s *job.Spec) { s.Payload, s.Debounce = payload, debounce })).Job
+	dependent := func() *command.Submit {
+		return submission(func(s *job.Spec) { s.DependsOn = &job.DependsOn{Jobs: []job.ID{large}} })
+	}
+	for name, c := range map[string]command.Command{
+		"dependent":    dependent(),
+		"debounced":    submission(func(s *job.Spec) { s.Debounce = debounce }),
+		"atomic batch": &command.SubmitAll{Jobs: []command.Submit{*dependent(), *dependent()}},
+		"new batch":    &command.CreateBatch{Jobs: []command.Submit{*dependent(), *dependent()}},
+		"cancellation": &command.Cancel{Job: b.mustApply(dependent()).Job},
+	} {
+		if _, got := b.m.FitEntry([]command.Item{{Command: c}}, MaxRelatedBytes); got < size || got >= 2*size {
+			t.Errorf("%s touches %d bytes, want one row of about %d", name, got, size)
+		}
+	}
+}
+
+func TestFitEntryCountsSharedJobsOnce(t *testing.T) {
+	t.Parallel()
+	b := setupNewest(t)
+	const size = 1_000_000
+	const fit = MaxRelatedBytes / size
+	payload := job.JSON(`"` + strings.Repeat("x", size) + `"`)
+	var submits, cancels []command.Item
+	for range fit + 1 {
+		large := b.mustApply(submission(func(s *job.Spec) { s.Payload = payload })).Job
+		c := submission(func(s *job.Spec) { s.DependsOn = &job.DependsOn{Jobs: []job.ID{large}} })
+		submits = append(submits, command.Item{Command: c})
+		cancels = append(cancels, command.Item{Command: &command.Cancel{Job: b.mustApply(c).Job}})
+	}
+	for name, items := range map[string][]command.Item{"submissions": submits, "cancellations": cancels} {
+		const limit, rounds = 2 << 20, 20
+		items = append(slices.Repeat(items[:fit], rounds), items[fit])
+		if got, _ := b.m.FitEntry(items, limit); got != fit*rounds {
+			t.Errorf("%d %s share an entry, want %d", got, name, fit*rounds)
+		}
+	}
+}
+
+func TestFailureCascadeCountsOtherDependencies(t *testing.T) {
+	t.Parallel()
+	b := setupNewest(t)
+	const size, sharing = 1_000_000, 3
+	const perEntry = maxUnlinkedBytes / size // the first dependent of the next job exceeds the limit
+	root := b.mustApply(submission(nil)).Job
+	payload := job.JSON(`"` + strings.Repeat("x", size) + `"`)
+	for range perEntry + 1 {
+		large := b.mustApply(submission(func(s *job.Spec) { s.Payload = payload })).Job
+		for range sharing {
+			b.mustApply(submission(func(s *job.Spec) { s.DependsOn = &job.DependsOn{Jobs: []job.ID{root, large}} }))
+		}
+	}
+	b.mustApply(&command.Cancel{Job: root})
+	j, err := b.m.Job(t.Context(), root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if left := len(j.CopyRelations().Dependents); left != sharing-1 {
+		t.Errorf("%d dependents are left for later entries, want %d", left, sharing-1)
+	}
+}
+
+func TestEntryLoadsDependencyOnce(t *testing.T) {
+	t.Parallel()
+	b := setup(t, Config{CachedBytes: 1 << 20})
+	payload := job.JSON(`"` + strings.Repeat("x", 100_000) + `"`)
+	var ids []job.ID
+	for range 40 {
+		ids = append(ids, b.mustApply(submission(func(s *job.Spec) { s.Payload = payload })).Job)
+	}
+	b.reopen()
+	a := entryApplier{state: b.m.state}
+	loaded := map[*job.Job]bool{}
+	for _, id := range slices.Repeat(ids, 3) {
+		j, err := a.loadDependency(id)
+		if err != nil {
+			t.Fatal(err)
+		}
+		loaded[j] = true
+	}
+	if len(loaded) != len(ids) {
+		t.Errorf("loaded %d rows for %d dependencies", len(loaded), len(ids))
+	}
+}

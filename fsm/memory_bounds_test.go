@@ -1,0 +1,110 @@
+package fsm
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+)
+
+// largeSubmit is a payload of the largest size.
+var largeSubmit = job.JSON(`"` + strings.Repeat("x", job.MaxPayload-2) + `"`)
+
+func TestLargeJobsAreBoundedInBytes(t *testing.T) {
+	t.Parallel()
+	skipIfShort(t)
+	const count = 40
+	b := setup(t, Config{CachedBytes: 8 << 20, DirtyBytes: 4 << 20, RingBytes: 4 << 20})
+	var all []job.ID
+	for range count {
+		all = append(all, b.mustApply(submission(func(s *job.Spec) { s.Payload = largeSubmit })).Job)
+	}
+	b.flush()
+	slices.Reverse(all)
+	within := func(t *testing.T, when string) {
+		t.Helper()
+		b.flush()
+		if held := b.m.state.jobs.Stats.Bytes(); held > 9<<20 || held < 0 {
+			t.Errorf("%s: %d bytes of jobs are in memory", when, held)
+		}
+		sum := int64(0)
+		b.m.state.jobs.Each(func(_ job.ID, j *job.Job) { sum += int64(jobSize(j)) })
+		if held := b.m.state.jobs.Stats.Bytes(); sum != held {
+			t.Errorf("%s: %d bytes are counted, there are %d", when, held, sum)
+		}
+	}
+	within(t, "submitted")
+	t.Run("read one by one", func(t *testing.T) {
+		for _, id := range all {
+			if j := b.job(id); len(j.Payload) != job.MaxPayload {
+				t.Fatalf("job %d has %d bytes", id, len(j.Payload))
+			}
+		}
+		within(t, "read")
+	})
+	for _, f := range []JobFilter{{}, {States: []job.State{job.Pending}}, {States: []job.State{job.Pending, job.Dispatched, job.Scheduled}}, {Text: "xx"}} {
+		t.Run("listed", func(t *testing.T) {
+			var got []job.ID
+			for after := job.ID(0); ; {
+				page, next, err := b.m.Jobs(t.Context(), f, after, 1000)
+				if err != nil {
+					t.Fatal(err)
+				}
+				size := 0
+				for _, j := range page {
+					got, size = append(got, j.ID), size+jobSize(j)
+				}
+				if size > 2*maxPageBytes+job.MaxPayload {
+					t.Fatalf("a page has %d bytes", size)
+				}
+				if after = next; next == 0 {
+					break
+				}
+			}
+			if !slices.Equal(got, all) {
+				t.Errorf("got %v, want %v", got, all)
+			}
+		})
+	}
+	t.Run("ready", func(t *testing.T) {
+		ready, err := b.m.ReadyJobs(t.Context(), ReadyGroup{Queue: "default", Type: "email.send"}, ReadyPos{}, 1000)
+		if err != nil || len(ready) != count || ready[0].Bytes < job.MaxPayload {
+			t.Fatalf("got %d, %v", len(ready), err)
+		}
+		within(t, "listed as ready")
+	})
+	t.Run("active", func(t *testing.T) {
+		for i, id := range all {
+			fence := b.dispatch(id)
+			if i%2 == 0 {
+				b.mustApply(&command.Start{Job: id, Fence: fence})
+			}
+		}
+		b.flush()
+		var got []job.ID
+		for after := job.ID(0); ; {
+			page, err := b.m.activePage(t.Context(), after, 1000)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if len(page) == 0 {
+				break
+			}
+			size := 0
+			for _, j := range page {
+				after, got, size = j.ID, append(got, j.ID), size+jobSize(j)
+			}
+			if size > maxActivePageBytes+2*job.MaxPayload {
+				t.Fatalf("a page has %d bytes", size)
+			}
+		}
+		want := slices.Clone(all)
+		slices.Reverse(want)
+		if !slices.Equal(got, want) {
+			t.Errorf("got %v, want %v", got, want)
+		}
+		within(t, "dispatched")
+	})
+}

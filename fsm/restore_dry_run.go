@@ -1,0 +1,182 @@
+package fsm
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/ctxio"
+)
+
+// DryRunRestore uses a backup as a cluster would after restoring it, on a copy beside it that
+// is gone afterwards: a machine opens it, compares every row with what others say of it
+// (consistencyChecker), takes a job through its life, and finds it again. A backup with which that
+// doesn't work is an error of kind Invalid, and nothing was replaced by it. The caller
+// has checked the file with CheckBackup, and that the disk has space for the copy.
+//
+// Anomalies do not fail the trial. Trial returns them and corrects wrong counters in the file, so
+// the caller must own the file.
+func DryRunRestore(ctx context.Context, path string, info BackupInfo) (anomalies job.AnomalyReport, err error) {
+	folder := path + ".trial"
+	if err := os.RemoveAll(folder); err != nil {
+		return anomalies, err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(folder)) }()
+	dir := generation{dir: folder, number: 1}
+	if err := os.MkdirAll(filepath.Join(folder, dir.name()), 0o700); err != nil {
+		return anomalies, err
+	}
+	if err := copyBackup(ctx, path, dir.path()); err != nil {
+		return anomalies, err
+	}
+	found, err := restoreAndExercise(ctx, &dir, info)
+	switch {
+	case err == nil:
+		return found.AnomalyReport, found.applyCorrections(ctx, path)
+	case ctx.Err() != nil:
+		return anomalies, context.Cause(ctx)
+	}
+	return anomalies, job.Errorf(job.Invalid, "backup_unusable", "the file is no state that a cluster can go on from (%v); give another backup", err)
+}
+
+func copyBackup(ctx context.Context, from, to string) (err error) {
+	size, err := checkTrailer(ctx, from)
+	if err != nil {
+		return err
+	}
+	src, err := os.Open(from)
+	if err != nil {
+		return err
+	}
+	defer src.Close()
+	dst, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(dst, ctxio.NewReader(ctx, io.LimitReader(src, size)))
+	return errors.Join(err, dst.Close())
+}
+
+// restoreAndExercise does it, in a folder that has the file as its first generation.
+func restoreAndExercise(ctx context.Context, dir *generation, info BackupInfo) (found *anomalyLog, err error) {
+	at := info.Index + 1
+	err = execOnFile(ctx, dir.path(), sqlRestoreBackup, int64(at), int64(info.Term), int64(0), nil, "", int64(0), int64(0), int64(0), int64(job.TimeOf(time.Now()))) //nolint:gosec // log indexes
+	if err != nil {
+		return nil, err
+	}
+	if err := errors.Join(assignNewStamp(ctx, dir.path()), dir.commit()); err != nil {
+		return nil, err
+	}
+	m, err := Open(ctx, Config{Dir: dir.dir, Log: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, m.Close()) }()
+	if found, err = m.store.readOnlyView().inspect(ctx, info.Index); err != nil {
+		return nil, err
+	}
+	run, cancel := context.WithCancel(ctx)
+	done := make(chan error, 1)
+	go func() { done <- m.Run(run) }()
+	defer func() {
+		cancel()
+		err = errors.Join(err, <-done)
+	}()
+	return found, m.runSmokeTest(ctx, at, info.Term)
+}
+
+// smokeTestQueue is a name that no queue of a user can have: that may be paused.
+const smokeTestQueue = "trial of a backup"
+
+// runSmokeTest takes a job through its life, and reads it from the disk.
+func (m *Machine) runSmokeTest(ctx context.Context, index, term uint64) error {
+	now := m.LastTime()
+	apply := func(c command.Command) (command.Result, error) {
+		index++
+		now++
+		e := command.Entry{Time: now, Items: []command.Item{{Command: c}}}
+		data, err := e.Append(nil)
+		if err != nil {
+			return command.Result{}, err
+		}
+		results, err := m.Apply([]Entry{{Index: index, Term: term, Data: data}})
+		if err != nil {
+			return command.Result{}, err
+		}
+		if r := results[0][0]; r.Err != nil {
+			return r, r.Err
+		}
+		return results[0][0], m.Flush(ctx)
+	}
+	spec := job.Spec{Type: "trial", Queue: smokeTestQueue, IdempotencyKey: fmt.Sprint("trial-", index)}
+	spec.Normalize()
+	made, err := apply(&command.Submit{Spec: spec, Assign: &command.Assign{Agent: "trial"}})
+	if err != nil {
+		return err
+	}
+	fence := job.Fence(index)
+	for _, c := range []command.Command{
+		&command.Start{Job: made.Job, Fence: fence},
+		&command.AppendLog{Job: made.Job, Fence: fence, Lines: []job.LogLine{{Seq: 1, Time: now, Text: "trial"}}},
+		&command.Finish{Job: made.Job, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed},
+	} {
+		if _, err := apply(c); err != nil {
+			return fmt.Errorf("%T: %w", c, err)
+		}
+	}
+	row, err := m.store.readJob(ctx, made.Job)
+	if err != nil {
+		return err
+	}
+	if row == nil || row.State != job.Completed {
+		return fmt.Errorf("job %d was completed, and is not on the disk as such", made.Job)
+	}
+	return nil
+}
+
+// checkJobColumns compares the columns of all jobs that repeat what a document says with
+// the document, and calls f for each job.
+func (s *dbView) checkJobColumns(ctx context.Context, f func(*job.Job) error) error {
+	names := strings.Split(jobColumns(s.version), ", ")
+	args := make([]driver.NamedValue, len(names))
+	if err := s.checkSegments(ctx, f); err != nil {
+		return err
+	}
+	return s.each(ctx, "SELECT "+jobColumns(s.version)+" FROM jobs", func(r resultRow) error {
+		have, to := make([]any, len(args)), make([]any, len(args))
+		var doc sql.RawBytes
+		for i := range have {
+			to[i] = &have[i]
+		}
+		to[docColumn] = &doc
+		if err := r.Scan(to...); err != nil {
+			return err
+		}
+		plain, err := verifyChecksum(doc)
+		if err != nil {
+			return err
+		}
+		j, err := decodeDoc[job.Job](plain)
+		if err != nil {
+			return err
+		}
+		bindJob(args, j, nil)
+		for i := range args {
+			if i != docColumn && !reflect.DeepEqual(have[i], args[i].Value) {
+				return fmt.Errorf("column %s of job %d says %v, and the job %v", names[i], j.ID, have[i], args[i].Value)
+			}
+		}
+		return f(j)
+	})
+}

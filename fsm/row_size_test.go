@@ -1,0 +1,79 @@
+package fsm
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+)
+
+func TestSizesCountVariableFields(t *testing.T) {
+	t.Parallel()
+	const size = 20_000
+	text := strings.Repeat("x", size)
+	spec := func(s job.Spec) int { return jobSize(&job.Job{Spec: &s}) }
+	version := func(j job.Job) int { return jobVersionSize(&j) }
+	message := func(m job.RunMessage) int { return runSize(&job.Run{Inbox: []job.RunMessage{m}}) }
+	for field, weight := range map[string]int{
+		"tags":            spec(job.Spec{Tags: []string{text}}),
+		"requires":        spec(job.Spec{Requires: text}),
+		"key expressions": spec(job.Spec{KeyExpressions: []string{text}}),
+		"unique":          spec(job.Spec{Unique: &job.Unique{By: []string{text}}}),
+		"error":           version(job.Job{Error: &job.Failure{Stack: text}}),
+		"attempt agents":  version(job.Job{Attempts: slices.Repeat([]job.Attempt{{Agent: text[:size/10]}}, 10)}),
+		"inbox error":     message(job.RunMessage{Error: &job.RunError{Message: text}}),
+		"inbox reason":    message(job.RunMessage{Text: text}),
+		"inbox steps":     message(job.RunMessage{JobSteps: &job.Steps{Done: []job.Step{{Name: text}}}}),
+		"trigger error":   workflowSize(&job.Workflow{TriggerError: text}),
+	} {
+		if weight < size {
+			t.Errorf("%s: %d bytes have a weight of %d", field, size, weight)
+		}
+	}
+}
+
+func TestLongInboxShortensStepResults(t *testing.T) {
+	t.Parallel()
+	b := setup(t, Config{})
+	b.mustApply(&command.Migrate{To: schemaRuns})
+	b.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
+	id := b.mustApply(&command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 1, Depth: 1}}).Job
+	text := strings.Repeat("m", 4096)
+	for range longInboxMessages + 1 {
+		b.mustApply(&command.TellRun{Run: id, Message: job.RunMessage{
+			Kind: job.RunStepEnded, Step: "a", State: job.StepFailed,
+			Error: &job.RunError{Kind: "error", Message: text}, JobSteps: &job.Steps{Done: []job.Step{{Name: "s"}}},
+		}})
+	}
+	r, err := b.m.WorkflowRun(t.Context(), id)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if m := r.Inbox[longInboxMessages-1]; m.Error.Message != text || m.JobSteps == nil {
+		t.Error("a result was shortened before the inbox was long")
+	}
+	if m := r.Inbox[longInboxMessages]; m.Error.Message != truncateDetail(text) || m.Error.Kind != "error" || m.JobSteps != nil {
+		t.Errorf("the last result has %d bytes", m.Size())
+	}
+}
+
+func TestBacklogSpillsSmallOutputs(t *testing.T) {
+	t.Parallel()
+	b := setup(t, Config{})
+	b.mustApply(&command.Migrate{To: schemaRuns})
+	b.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
+	id := b.mustApply(&command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 1, Depth: 1}}).Job
+	output := job.JSON(`"` + strings.Repeat("x", maxBacklogOutput) + `"`)
+	for range backlogMessages + 1 {
+		b.mustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunStepEnded, Step: "a", State: job.StepCompleted, Payload: output}})
+	}
+	r, err := b.m.WorkflowRun(t.Context(), id)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if before, last := r.Inbox[backlogMessages-1], r.Inbox[backlogMessages]; before.Spilled != 0 || last.Spilled == 0 || last.Payload != nil {
+		t.Errorf("only the last output should be spilled: %+v, %+v", before, last)
+	}
+}
