@@ -9,242 +9,244 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// attempt names one. A fence alone doesn't: one entry of the log dispatches many
+// attemptKey names one. A fence alone doesn't: one entry of the log dispatches many
 // jobs.
-type attempt struct {
+type attemptKey struct {
 	job   job.ID
 	fence job.Fence
 }
 
-// holding is how an agent has an attempt.
-type holding uint8
+// attemptState is how an agent has an attempt.
+type attemptState uint8
 
 const (
-	holdsWaiting holding = iota + 1 // acknowledged, not begun
-	holdsRunning
-	holdsResult // in its outbox: sent, and not acknowledged by the leader
-	holdsSent   // the dispatch was written to the socket, and nothing heard since
-	holdsGone   // the agent had it, and no longer lists it
+	attemptQueued attemptState = iota + 1 // acknowledged, not begun
+	attemptRunning
+	attemptResultPending // in its outbox: sent, and not acknowledged by the leader
+	attemptDispatched    // the dispatch was written to the socket, and nothing heard since
+	attemptUnlisted      // the agent had it, and no longer lists it
 )
 
-// maxAttempts bounds what is remembered of one agent, far above what the largest
+// maxTrackedAttempts bounds what is remembered of one agent, far above what the largest
 // one has been given: its slots, as many waiting, and results on their way.
-const maxAttempts = 1 << 17
+const maxTrackedAttempts = 1 << 17
 
-// maxReleased bounds how many are remembered that an agent no longer has.
-const maxReleased = 256
+// maxRecentlyReleased bounds how many are remembered that an agent no longer has.
+const maxRecentlyReleased = 256
 
-// attempts is what a node knows of the attempts that an agent has. session.mu guards it.
-type attempts struct {
-	state map[attempt]holding
-	// claimed are those of state that only the agent has spoken of: they were neither given
+// attemptTracker is what a node knows of the attempts that an agent has. session.mu guards it.
+type attemptTracker struct {
+	state map[attemptKey]attemptState
+	// unverified are those of state that only the agent has spoken of: they were neither given
 	// to it in this session, nor in its hello.
-	claimed map[attempt]struct{}
-	// released are the last ones that the agent no longer has, as many as may be on their way once
+	unverified map[attemptKey]struct{}
+	// recentlyReleased are the last ones that the agent no longer has, as many as may be on their way once
 	// more; at is the place of the next one. strange counts claims that are not among them.
-	released []attempt
-	at       int
-	strange  int
+	recentlyReleased []attemptKey
+	releasedNext     int
+	unknownClaims    int
 }
 
-// track updates what the agent has by what it says. It returns false when that cannot be
+// trackAttempts updates what the agent has by what it says. It returns false when that cannot be
 // true.
-func (s *session) track(msgs []wire.Message) bool {
+func (s *session) trackAttempts(msgs []wire.Message) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.attempts.strange = 0
+	s.attempts.unknownClaims = 0
 	for i := range msgs {
 		if h := msgs[i].Heartbeat; h != nil {
-			s.beats.last = h.Seq
+			s.heartbeats.lastReceived = h.Seq
 			now := time.Now()
-			if now.Sub(s.beat) < beatEvery {
-				s.useless++
+			if now.Sub(s.lastHeartbeatAt) < minHeartbeatInterval {
+				s.penalty++
 			}
-			s.beat = now
+			s.lastHeartbeatAt = now
 		}
 		s.attempts.track(&msgs[i])
 	}
-	s.useless += claimNoise * s.attempts.strange
-	return len(s.attempts.state) <= maxAttempts
+	s.penalty += unknownAttemptPenalty * s.attempts.unknownClaims
+	return len(s.attempts.state) <= maxTrackedAttempts
 }
 
-func (l *attempts) track(m *wire.Message) {
+func (l *attemptTracker) track(m *wire.Message) {
 	if l.state == nil {
-		l.state = make(map[attempt]holding)
+		l.state = make(map[attemptKey]attemptState)
 	}
 	switch {
 	case m.Ack != nil:
-		a := attempt{m.Ack.Job, m.Ack.Fence}
-		l.claim(a)
-		if h := l.state[a]; h == 0 || h == holdsSent {
-			l.state[a] = holdsWaiting
+		a := attemptKey{m.Ack.Job, m.Ack.Fence}
+		l.markUnverified(a)
+		if h := l.state[a]; h == 0 || h == attemptDispatched {
+			l.state[a] = attemptQueued
 		}
 	case m.Result != nil:
-		a := attempt{m.Result.Job, m.Result.Fence}
-		l.claim(a)
-		l.state[a] = holdsResult
+		a := attemptKey{m.Result.Job, m.Result.Fence}
+		l.markUnverified(a)
+		l.state[a] = attemptResultPending
 	case m.Start != nil:
-		a := attempt{m.Start.Job, m.Start.Fence}
-		l.claim(a)
-		if l.state[a] != holdsResult {
-			l.state[a] = holdsRunning
+		a := attemptKey{m.Start.Job, m.Start.Fence}
+		l.markUnverified(a)
+		if l.state[a] != attemptResultPending {
+			l.state[a] = attemptRunning
 		}
 	case m.Reject != nil:
-		l.release(wire.Held{Job: m.Reject.Job, Fence: m.Reject.Fence})
+		l.release(wire.HeldAttempt{Job: m.Reject.Job, Fence: m.Reject.Fence})
 	case m.Heartbeat != nil:
 		for a, h := range l.state {
-			if h == holdsWaiting || h == holdsRunning {
-				l.state[a] = holdsGone // until the leader has drawn its conclusions
+			if h == attemptQueued || h == attemptRunning {
+				l.state[a] = attemptUnlisted // until the leader has drawn its conclusions
 			}
 		}
 		for _, h := range m.Heartbeat.Held {
-			l.claim(attempt{h.Job, h.Fence})
+			l.markUnverified(attemptKey{h.Job, h.Fence})
 		}
-		l.hold(m.Heartbeat.Held)
-		l.holdResults(m.Heartbeat.Outbox)
+		l.markHeld(m.Heartbeat.Held)
+		l.markResultsPending(m.Heartbeat.Outbox)
 	case m.Hello != nil:
-		l.hold(m.Hello.Held)
-		l.holdResults(m.Hello.Outbox)
+		l.markHeld(m.Hello.Held)
+		l.markResultsPending(m.Hello.Outbox)
 	}
 }
 
-// holdResults adds attempts whose results the agent lists. The leader does not deny those
+// markResultsPending adds attempts whose results the agent lists. The leader does not deny those
 // that are not the agent's, but refuses their results.
-func (l *attempts) holdResults(list []wire.Held) {
+func (l *attemptTracker) markResultsPending(list []wire.HeldAttempt) {
 	for _, h := range list {
-		a := attempt{h.Job, h.Fence}
-		l.claim(a)
-		l.state[a] = holdsResult
+		a := attemptKey{h.Job, h.Fence}
+		l.markUnverified(a)
+		l.state[a] = attemptResultPending
 	}
 }
 
-// claim marks an attempt as claimed if it is not known yet.
-func (l *attempts) claim(a attempt) {
+// markUnverified marks an attempt as claimed if it is not known yet.
+func (l *attemptTracker) markUnverified(a attemptKey) {
 	if l.state[a] == 0 {
-		if l.claimed == nil {
-			l.claimed = make(map[attempt]struct{})
+		if l.unverified == nil {
+			l.unverified = make(map[attemptKey]struct{})
 		}
-		l.claimed[a] = struct{}{}
-		if !slices.Contains(l.released, a) {
-			l.strange++
+		l.unverified[a] = struct{}{}
+		if !slices.Contains(l.recentlyReleased, a) {
+			l.unknownClaims++
 		}
 	}
 }
 
-// given reports whether the attempt was given to the agent: in this session, or the leader
+// isAssigned reports whether the attempt was given to the agent: in this session, or the leader
 // has not denied it since the agent listed it in its hello.
-func (l *attempts) given(a attempt) bool {
-	_, claimed := l.claimed[a]
+func (l *attemptTracker) isAssigned(a attemptKey) bool {
+	_, claimed := l.unverified[a]
 	return l.state[a] != 0 && !claimed
 }
 
-// sent marks an attempt whose dispatch is about to be written to the agent.
-func (l *attempts) sent(a attempt) {
-	delete(l.claimed, a)
+// markDispatched marks an attempt whose dispatch is about to be written to the agent.
+func (l *attemptTracker) markDispatched(a attemptKey) {
+	delete(l.unverified, a)
 	if l.state[a] == 0 {
-		l.state[a] = holdsSent
+		l.state[a] = attemptDispatched
 	}
 }
 
-// hold adds attempts that the agent lists. Some may be there with their results already.
-func (l *attempts) hold(list []wire.Held) {
+// markHeld adds attempts that the agent lists. Some may be there with their results already.
+func (l *attemptTracker) markHeld(list []wire.HeldAttempt) {
 	for _, h := range list {
-		a := attempt{h.Job, h.Fence}
+		a := attemptKey{h.Job, h.Fence}
 		switch {
-		case l.state[a] == holdsResult:
+		case l.state[a] == attemptResultPending:
 		case h.Waiting:
-			l.state[a] = holdsWaiting
+			l.state[a] = attemptQueued
 		default:
-			l.state[a] = holdsRunning
+			l.state[a] = attemptRunning
 		}
 	}
 }
 
 // release removes attempts that the agent no longer has.
-func (l *attempts) release(list ...wire.Held) {
+func (l *attemptTracker) release(list ...wire.HeldAttempt) {
 	for _, h := range list {
-		a := attempt{h.Job, h.Fence}
-		if _, claimed := l.claimed[a]; !claimed && l.state[a] == holdsResult {
-			l.remember(a)
+		a := attemptKey{h.Job, h.Fence}
+		if _, claimed := l.unverified[a]; !claimed && l.state[a] == attemptResultPending {
+			l.rememberReleased(a)
 		}
 		delete(l.state, a)
-		delete(l.claimed, a)
+		delete(l.unverified, a)
 	}
 }
 
-// remember keeps an attempt whose result the agent may send once more.
-func (l *attempts) remember(a attempt) {
-	if len(l.released) < maxReleased {
-		l.released = append(l.released, a)
+// rememberReleased keeps an attempt whose result the agent may send once more.
+func (l *attemptTracker) rememberReleased(a attemptKey) {
+	if len(l.recentlyReleased) < maxRecentlyReleased {
+		l.recentlyReleased = append(l.recentlyReleased, a)
 		return
 	}
-	l.released[l.at] = a
-	l.at = (l.at + 1) % maxReleased
+	l.recentlyReleased[l.releasedNext] = a
+	l.releasedNext = (l.releasedNext + 1) % maxRecentlyReleased
 }
 
-// holdings is what the agent has, for a leader that doesn't know.
-type holdings struct {
-	held, outbox []wire.Held
-	// sent are dispatches that are on their way to it, or were and it does not list.
-	sent []wire.Held
+// attemptSnapshot is what the agent has, for a leader that doesn't know.
+type attemptSnapshot struct {
+	held, outbox []wire.HeldAttempt
+	// unackedDispatches are dispatches that are on their way to it, or were and it does not list.
+	unackedDispatches []wire.HeldAttempt
 	// welcomed means that the agent has got its welcome.
 	welcomed bool
-	// number is the highest number that the agent can have seen in this session.
-	number uint64
+	// dispatchNumber is the highest number that the agent can have seen in this session.
+	dispatchNumber uint64
 }
 
-func (s *session) holdings() (all holdings) {
+func (s *session) snapshotAttempts() (all attemptSnapshot) {
 	s.mu.Lock()
-	all.welcomed, all.number = s.welcomed, s.beats.number
+	all.welcomed, all.dispatchNumber = s.welcomed, s.heartbeats.dispatchNumber
 	for a, h := range s.attempts.state {
-		x := wire.Held{Job: a.job, Fence: a.fence, Waiting: h == holdsWaiting}
+		x := wire.HeldAttempt{Job: a.job, Fence: a.fence, Waiting: h == attemptQueued}
 		switch h {
-		case holdsResult:
+		case attemptResultPending:
 			all.outbox = append(all.outbox, x)
-		case holdsSent, holdsGone:
-			all.sent = append(all.sent, x)
+		case attemptDispatched, attemptUnlisted:
+			all.unackedDispatches = append(all.unackedDispatches, x)
 		default:
 			all.held = append(all.held, x)
 		}
 	}
 	for i := range s.queue.msgs {
-		if d := s.queue.msgs[i].Dispatch; d != nil && s.attempts.state[attempt{d.Job, d.Fence}] == 0 {
-			all.sent = append(all.sent, wire.Held{Job: d.Job, Fence: d.Fence})
+		if d := s.queue.msgs[i].Dispatch; d != nil && s.attempts.state[attemptKey{d.Job, d.Fence}] == 0 {
+			all.unackedDispatches = append(all.unackedDispatches, wire.HeldAttempt{Job: d.Job, Fence: d.Fence})
 		}
 	}
 	s.mu.Unlock()
 	sortHeld(all.held)
 	sortHeld(all.outbox)
-	sortHeld(all.sent)
+	sortHeld(all.unackedDispatches)
 	return all
 }
 
-// numbered reports whether the agent was sent a number to tell of in its lists.
-func (s *session) numbered() bool {
+// usesDispatchNumbers reports whether the agent was sent a number to tell of in its lists.
+func (s *session) usesDispatchNumbers() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.beats.numbered
+	return s.heartbeats.numbersRequired
 }
 
-// answered is the last heartbeat that the leader has answered.
-func (s *session) answered() uint64 {
+// lastAckedHeartbeat is the last heartbeat that the leader has answered.
+func (s *session) lastAckedHeartbeat() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.beats.answered
+	return s.heartbeats.lastAcked
 }
 
-// reached lists every attempt that the agent may have got and has not handed back,
+// deliveredAttempts lists every attempt that the agent may have got and has not handed back,
 // when nothing more is written to it.
-func (s *session) reached() (list []wire.Held) {
+func (s *session) deliveredAttempts() (list []wire.HeldAttempt) {
 	s.mu.Lock()
 	for a := range s.attempts.state {
-		list = append(list, wire.Held{Job: a.job, Fence: a.fence})
+		list = append(list, wire.HeldAttempt{Job: a.job, Fence: a.fence})
 	}
 	s.mu.Unlock()
 	sortHeld(list)
 	return list
 }
 
-func sortHeld(list []wire.Held) {
-	slices.SortFunc(list, func(a, b wire.Held) int { return cmp.Or(cmp.Compare(a.Job, b.Job), cmp.Compare(a.Fence, b.Fence)) })
+func sortHeld(list []wire.HeldAttempt) {
+	slices.SortFunc(list, func(a, b wire.HeldAttempt) int {
+		return cmp.Or(cmp.Compare(a.Job, b.Job), cmp.Compare(a.Fence, b.Fence))
+	})
 }

@@ -11,23 +11,23 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-// welcomed connects an agent that holds attempt 2 of job 1, as a leader that agrees.
-func (b *bundle) welcomed(t *testing.T, id string) *peer {
+// connectWelcomed connects an agent that holds attempt 2 of job 1, as a leader that agrees.
+func (b *hubFixture) connectWelcomed(t *testing.T, id string) *fakeAgent {
 	t.Helper()
 	p := b.dial(t, wire.Msgpack)
-	h := hello(id)
-	h.Held, h.Posts = []wire.Held{{Job: 1, Fence: 2}}, true
+	h := newHello(id)
+	h.Held, h.Posts = []wire.HeldAttempt{{Job: 1, Fence: 2}}, true
 	p.send(t, wire.Message{Hello: h})
-	up := b.leader.up(t)
+	up := b.leader.waitSessionUp(t)
 	b.hub.Deliver([]wire.Envelope{{Session: up.Session, Messages: []wire.Message{{Welcome: &wire.Welcome{Lease: 15000, Heartbeat: 60000}}}}})
 	if got := p.receive(t); len(got) != 1 || got[0].Welcome == nil {
-		t.Fatalf("got %s, want a welcome", show(got))
+		t.Fatalf("got %s, want a welcome", formatValue(got))
 	}
 	return p
 }
 
-// called has an agent called, and returns the exchange and the call's number.
-func (b *bundle) called(t *testing.T, p *peer, id job.Key) (*Exchange, uint64) {
+// startCall has an agent called, and returns the exchange and the call's number.
+func (b *hubFixture) startCall(t *testing.T, p *fakeAgent, id job.Key) (*ActiveCall, uint64) {
 	t.Helper()
 	x, err := b.hub.Call(t.Context(), id, wire.Call{Type: "echo"})
 	if err != nil {
@@ -36,68 +36,68 @@ func (b *bundle) called(t *testing.T, p *peer, id job.Key) (*Exchange, uint64) {
 	return x, p.receive(t)[0].Call.Call
 }
 
-// read waits until the node has read all that an agent has sent.
-func (b *bundle) read(t *testing.T, p *peer) {
+// waitUntilRead waits until the node has read all that an agent has sent.
+func (b *hubFixture) waitUntilRead(t *testing.T, p *fakeAgent) {
 	t.Helper()
 	p.send(t, wire.Message{Ack: &wire.Ack{Job: 1, Fence: 2}})
 	if env := b.leader.next(t); len(env.Messages) != 1 || env.Messages[0].Ack == nil {
-		t.Fatalf("the leader was told %s", show(env))
+		t.Fatalf("the leader was told %s", formatValue(env))
 	}
 }
 
-// TestBadAgent_answers_calls_of_others, which have the same number on another connection.
-func TestBadAgent_answers_calls_of_others(t *testing.T) {
-	b := setup(t)
-	good, bad := b.welcomed(t, "good"), b.welcomed(t, "bad")
-	x, call := b.called(t, good, "good")
+// TestAgentCannotAnswerOtherAgentsCalls, which have the same number on another connection.
+func TestAgentCannotAnswerOtherAgentsCalls(t *testing.T) {
+	b := newHubFixture(t)
+	good, bad := b.connectWelcomed(t, "good"), b.connectWelcomed(t, "bad")
+	x, call := b.startCall(t, good, "good")
 	defer x.Close("")
 	bad.send(t, wire.Message{Chunk: &wire.Chunk{Call: call, Bytes: []byte("forged")}}, wire.Message{Credit: &wire.Credit{Call: call, Bytes: 1 << 60}},
 		wire.Message{Reply: &wire.Reply{Call: call, Outcome: "completed", Result: job.JSON(`"forged"`)}})
-	b.read(t, bad)
-	own, its := b.called(t, bad, "bad")
+	b.waitUntilRead(t, bad)
+	own, its := b.startCall(t, bad, "bad")
 	defer own.Close("")
 	bad.send(t, wire.Message{Reply: &wire.Reply{Call: its, Outcome: "completed"}})
 	if m, err := own.Next(t.Context()); err != nil || m.Reply == nil {
-		t.Fatalf("%s, %v", show(m), err)
+		t.Fatalf("%s, %v", formatValue(m), err)
 	}
 	good.send(t, wire.Message{Reply: &wire.Reply{Call: call, Outcome: "completed", Result: job.JSON(`"true"`)}})
 	if m, err := x.Next(t.Context()); err != nil || m.Reply == nil || string(m.Reply.Result) != `"true"` {
-		t.Errorf("the caller got %s, %v", show(m), err)
+		t.Errorf("the caller got %s, %v", formatValue(m), err)
 	}
 	var counted dto.Metric
-	if err := b.hub.metrics.callsUnknown.Write(&counted); err != nil || counted.Counter.GetValue() != 3 {
+	if err := b.hub.metrics.unknownCallMessages.Write(&counted); err != nil || counted.Counter.GetValue() != 3 {
 		t.Errorf("%v messages were counted, want 3", counted.Counter.GetValue())
 	}
 }
 
-// TestBadAgent_ignores_its_credit: it is told so and cut off, and others go on.
-func TestBadAgent_ignores_its_credit(t *testing.T) {
+// TestAgentExceedingCreditIsDisconnected: it is told so and cut off, and others go on.
+func TestAgentExceedingCreditIsDisconnected(t *testing.T) {
 	part := make([]byte, 100_000)
 	for name, flood := range map[string]func(call uint64) *wire.Chunk{
 		"of a call": func(call uint64) *wire.Chunk { return &wire.Chunk{Call: call, Bytes: part} },
 		"of a job":  func(uint64) *wire.Chunk { return &wire.Chunk{Job: 1, Fence: 2, Bytes: part} },
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := setup(t)
-			good, bad := b.welcomed(t, "good"), b.welcomed(t, "bad")
-			x, call := b.called(t, bad, "bad")
+			b := newHubFixture(t)
+			good, bad := b.connectWelcomed(t, "good"), b.connectWelcomed(t, "bad")
+			x, call := b.startCall(t, bad, "bad")
 			defer x.Close("")
 			out := b.hub.Output(OutputOptions{Job: 1, Fence: 2}) // who reads nothing
 			defer out.Close()
 			for range 10 {
 				bad.send(t, wire.Message{Chunk: flood(call)})
 			}
-			if e, _ := bad.refused(t); e == nil || e.Code != "credit_exceeded" || !e.Fatal {
-				t.Errorf("it was told %s", show(e))
+			if e, _ := bad.waitForError(t); e == nil || e.Code != "credit_exceeded" || !e.Fatal {
+				t.Errorf("it was told %s", formatValue(e))
 			}
-			if kept := b.hub.outputs.kept; kept > wire.OutputCredit+2*int64(len(part)) {
+			if kept := b.hub.outputs.totalBytes; kept > wire.InitialOutputCredit+2*int64(len(part)) {
 				t.Errorf("%d bytes are kept", kept)
 			}
-			y, its := b.called(t, good, "good")
+			y, its := b.startCall(t, good, "good")
 			defer y.Close("")
 			good.send(t, wire.Message{Reply: &wire.Reply{Call: its, Outcome: "completed"}})
 			if m, err := y.Next(t.Context()); err != nil || m.Reply == nil {
-				t.Errorf("the other agent's caller got %s, %v", show(m), err)
+				t.Errorf("the other agent's caller got %s, %v", formatValue(m), err)
 			}
 			for { // its own caller learns that it has gone
 				m, err := x.Next(t.Context())
@@ -105,19 +105,19 @@ func TestBadAgent_ignores_its_credit(t *testing.T) {
 					break
 				}
 				if err != nil || m.Chunk == nil {
-					t.Fatalf("its caller got %s, %v", show(m), err)
+					t.Fatalf("its caller got %s, %v", formatValue(m), err)
 				}
 			}
 		})
 	}
 }
 
-// TestOutput_is_bounded while nobody reads, and none of it is lost on one who does.
-func TestOutput_is_bounded(t *testing.T) {
+// TestUnreadOutputIsBounded while nobody reads, and none of it is lost on one who does.
+func TestUnreadOutputIsBounded(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	p := b.welcomed(t, "a")
-	part, credit, sent := make([]byte, 50_000), int64(wire.OutputCredit), int64(0)
+	b := newHubFixture(t)
+	p := b.connectWelcomed(t, "a")
+	part, credit, sent := make([]byte, 50_000), int64(wire.InitialOutputCredit), int64(0)
 	write := func(n int) {
 		for range n {
 			c := &wire.Chunk{Job: 1, Fence: 2, At: sent, Bytes: part}
@@ -127,20 +127,20 @@ func TestOutput_is_bounded(t *testing.T) {
 				}
 			}
 			p.send(t, wire.Message{Chunk: c})
-			sent += c.Length()
-			credit -= c.Cost()
+			sent += c.OutputLength()
+			credit -= c.CreditCost()
 		}
 	}
 	write(100)
-	b.read(t, p)
+	b.waitUntilRead(t, p)
 	b.hub.outputs.mu.Lock()
-	if kept := b.hub.outputs.kept; kept > outputKept+wire.OutputCredit {
+	if kept := b.hub.outputs.totalBytes; kept > outputRetainedBytes+wire.InitialOutputCredit {
 		t.Errorf("%d bytes are kept for nobody", kept)
 	}
 	b.hub.outputs.mu.Unlock()
 
 	read := func(at int64) (first, length int64) {
-		out := b.hub.Output(OutputOptions{Job: 1, Fence: 2, At: at, Over: true})
+		out := b.hub.Output(OutputOptions{Job: 1, Fence: 2, Offset: at, AttemptEnded: true})
 		defer out.Close()
 		first = -1
 		for {
@@ -151,7 +151,7 @@ func TestOutput_is_bounded(t *testing.T) {
 			if first < 0 {
 				first = c.At
 			}
-			length += c.Length()
+			length += c.OutputLength()
 		}
 	}
 	if first, length := read(sent - 123_456); first != sent-123_456 || length != 123_456 {
@@ -161,7 +161,7 @@ func TestOutput_is_bounded(t *testing.T) {
 		t.Errorf("who comes late gets %d bytes from %d on, of %d", length, first, sent)
 	}
 
-	out := b.hub.Output(OutputOptions{Job: 1, Fence: 2, At: sent})
+	out := b.hub.Output(OutputOptions{Job: 1, Fence: 2, Offset: sent})
 	defer out.Close()
 	lost, at := make(chan int64), sent
 	go func() {
@@ -172,7 +172,7 @@ func TestOutput_is_bounded(t *testing.T) {
 			if err != nil || c.At != at {
 				break
 			}
-			at += c.Length()
+			at += c.OutputLength()
 		}
 		lost <- at
 	}()
@@ -185,18 +185,18 @@ func TestOutput_is_bounded(t *testing.T) {
 func TestOutputOfFinishedJobsIsLimited(t *testing.T) {
 	t.Parallel()
 	const limit = 1 << 20
-	l := outputs{limit: limit}
+	l := outputRegistry{limit: limit}
 	for id := range job.ID(2 * limit / outputOverhead) {
-		l.of(attempt{id, 1})
-		l.end(attempt{id, 1})
+		l.getOrCreate(attemptKey{id, 1})
+		l.finish(attemptKey{id, 1})
 	}
-	if l.kept > limit || len(l.all) != limit/outputOverhead {
-		t.Errorf("%d outputs with %d bytes are kept", len(l.all), l.kept)
+	if l.totalBytes > limit || len(l.byAttempt) != limit/outputOverhead {
+		t.Errorf("%d outputs with %d bytes are kept", len(l.byAttempt), l.totalBytes)
 	}
-	for _, o := range l.all {
-		l.forget(o)
+	for _, o := range l.byAttempt {
+		l.expire(o)
 	}
-	if l.kept != 0 {
-		t.Errorf("%d bytes are still counted", l.kept)
+	if l.totalBytes != 0 {
+		t.Errorf("%d bytes are still counted", l.totalBytes)
 	}
 }

@@ -18,19 +18,19 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// BenchmarkRelay passes jobs through one connection: dispatch, acknowledgement,
+// BenchmarkJobRoundTrip passes jobs through one connection: dispatch, acknowledgement,
 // result, acknowledgement of the result. The leader keeps so many in flight.
-func BenchmarkRelay(b *testing.B) {
+func BenchmarkJobRoundTrip(b *testing.B) {
 	for _, f := range []wire.Format{wire.Msgpack, wire.JSON} {
 		for _, inFlight := range []int{1, 16, 256} {
-			b.Run(fmt.Sprintf("format=%s/in_flight=%d", f, inFlight), func(b *testing.B) { benchmarkRelay(b, f, inFlight) })
+			b.Run(fmt.Sprintf("format=%s/in_flight=%d", f, inFlight), func(b *testing.B) { benchmarkJobRoundTrip(b, f, inFlight) })
 		}
 	}
 }
 
-func benchmarkRelay(b *testing.B, f wire.Format, inFlight int) {
+func benchmarkJobRoundTrip(b *testing.B, f wire.Format, inFlight int) {
 	results := make(chan int, inFlight)
-	hub := New(Config{Node: "n1", Log: slog.New(slog.DiscardHandler), ToLeader: func(envs []wire.Envelope) {
+	hub := New(Config{NodeID: "n1", Log: slog.New(slog.DiscardHandler), SendToLeader: func(envs []wire.Envelope) {
 		n := 0
 		for i := range envs {
 			for j := range envs[i].Messages {
@@ -38,7 +38,7 @@ func benchmarkRelay(b *testing.B, f wire.Format, inFlight int) {
 					n++
 				}
 			}
-			if envs[i].Up != nil {
+			if envs[i].SessionUp != nil {
 				n = -1
 			}
 		}
@@ -64,7 +64,7 @@ func benchmarkRelay(b *testing.B, f wire.Format, inFlight int) {
 		b.Fatal("no Up")
 	}
 	var session string
-	for _, s := range hub.list() {
+	for _, s := range hub.listSessions() {
 		session = s.id
 	}
 
@@ -101,7 +101,7 @@ func dialBench(b *testing.B, url string, f wire.Format) *websocket.Conn {
 	for {
 		conn, resp, err := websocket.Dial(b.Context(), url, &websocket.DialOptions{Subprotocols: []string{f.Subprotocol()}})
 		if err == nil {
-			conn.SetReadLimit(wire.MaxFrame)
+			conn.SetReadLimit(wire.MaxFrameSize)
 			return conn
 		}
 		if resp == nil || resp.StatusCode != http.StatusServiceUnavailable { // Run has not begun
@@ -118,7 +118,7 @@ func echoAgent(conn *websocket.Conn, f wire.Format) {
 	if f.Binary() {
 		typ = websocket.MessageBinary
 	}
-	out := []wire.Message{{Hello: hello("a1")}}
+	out := []wire.Message{{Hello: newHello("a1")}}
 	var buf []byte
 	for {
 		var err error
@@ -134,7 +134,7 @@ func echoAgent(conn *websocket.Conn, f wire.Format) {
 		if err != nil {
 			return
 		}
-		msgs, err := wire.DecodeFrame(f, b, wire.Limits{})
+		msgs, err := wire.DecodeFrame(f, b, wire.DecodeLimits{})
 		if err != nil {
 			return
 		}
@@ -155,9 +155,9 @@ func BenchmarkIdleAgent(b *testing.B) {
 	const agents = 1000
 	var ups atomic.Int64
 	all := make(chan struct{})
-	hub := New(Config{Node: "n1", ToLeader: func(envs []wire.Envelope) {
+	hub := New(Config{NodeID: "n1", SendToLeader: func(envs []wire.Envelope) {
 		for i := range envs {
-			if envs[i].Up != nil && ups.Add(1) == agents {
+			if envs[i].SessionUp != nil && ups.Add(1) == agents {
 				close(all)
 			}
 		}
@@ -182,12 +182,12 @@ func BenchmarkIdleAgent(b *testing.B) {
 			c.Close()
 		}
 	}()
-	before := inUse()
+	before := memoryInUse()
 	for i := range agents {
-		conns = append(conns, bareAgent(b, srv.Listener.Addr().String(), fmt.Sprint("agent-", i)))
+		conns = append(conns, dialBareAgent(b, srv.Listener.Addr().String(), fmt.Sprint("agent-", i)))
 	}
 	<-all
-	for _, s := range hub.list() {
+	for _, s := range hub.listSessions() {
 		s.deliver([]wire.Message{{Welcome: &wire.Welcome{Lease: 15000, Margin: 3000, Heartbeat: 5000}}})
 	}
 	buf := make([]byte, 200)
@@ -196,15 +196,15 @@ func BenchmarkIdleAgent(b *testing.B) {
 			b.Fatal(err)
 		}
 	}
-	used := float64(inUse() - before)
+	used := float64(memoryInUse() - before)
 	for b.Loop() { //nolint:revive // what is measured is memory
 	}
 	b.ReportMetric(used/agents, "B/agent")
 	b.ReportMetric(0, "ns/op")
 }
 
-// inUse returns the bytes of heap and stacks after a collection.
-func inUse() int64 {
+// memoryInUse returns the bytes of heap and stacks after a collection.
+func memoryInUse() int64 {
 	runtime.GC()
 	runtime.GC()
 	var m runtime.MemStats
@@ -212,7 +212,7 @@ func inUse() int64 {
 	return int64(m.HeapInuse + m.StackInuse)
 }
 
-func bareAgent(b *testing.B, addr, id string) net.Conn {
+func dialBareAgent(b *testing.B, addr, id string) net.Conn {
 	b.Helper()
 	c, err := net.Dial("tcp", addr)
 	if err != nil {
@@ -226,7 +226,7 @@ func bareAgent(b *testing.B, addr, id string) net.Conn {
 		b.Fatal("not upgraded", err)
 	}
 	resp.Body.Close()
-	frame, err := wire.AppendFrame(nil, wire.Msgpack, []wire.Message{{Hello: hello(id)}})
+	frame, err := wire.AppendFrame(nil, wire.Msgpack, []wire.Message{{Hello: newHello(id)}})
 	if err != nil {
 		b.Fatal(err)
 	}

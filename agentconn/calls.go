@@ -11,47 +11,47 @@ import (
 )
 
 const (
-	// callWindow is how much of a call's answer may wait for its reader, in bytes, apart from
+	// callWindowBytes is how much of a call's answer may wait for its reader, in bytes, apart from
 	// the last chunk.
-	callWindow = 256 << 10
-	// maxCalls bounds the calls that one agent answers at once.
-	maxCalls = 1000
+	callWindowBytes = 256 << 10
+	// maxCallsPerAgent bounds the calls that one agent answers at once.
+	maxCallsPerAgent = 1000
 )
 
-// Exchange is a call that an agent of this node answers. It belongs to one goroutine.
-type Exchange struct {
-	s    *session
-	call uint64
-	wake chan struct{} // capacity 1
-	more chan struct{} // capacity 1; there is new credit, or the exchange is over
-	// read is what was read since the agent was given credit.
-	read int64
+// ActiveCall is a call that an agent of this node answers. It belongs to one goroutine.
+type ActiveCall struct {
+	session         *session
+	id              uint64
+	readable        chan struct{} // capacity 1
+	creditAvailable chan struct{} // capacity 1; there is new credit, or the exchange is over
+	// readSinceCredit is what was read since the agent was given credit.
+	readSinceCredit int64
 
-	mu    sync.Mutex
-	parts []wire.Message
-	size  int64 // of the chunks among them
-	// unread is the size of parts and of the part that Next returned last, which is lent bytes.
-	unread, lent int64
-	// credit is how much of the caller's input the agent still takes, at most callWindow.
-	credit int64
-	// over means that nothing more comes: there was a reply, or err.
-	over bool
-	err  error
-	// dropped means that a chunk did not fit into memory, so the handler is still running.
-	dropped bool
+	mu         sync.Mutex
+	parts      []wire.Message
+	chunkBytes int64 // of the chunks among them
+	// unreadBytes is the size of parts and of the part that Next returned last, which is lent bytes.
+	unreadBytes, lastPartBytes int64
+	// inputCredit is how much of the caller's input the agent still takes, at most callWindowBytes.
+	inputCredit int64
+	// finished means that nothing more comes: there was a reply, or err.
+	finished bool
+	err      error
+	// chunkDropped means that a chunk did not fit into memory, so the handler is still running.
+	chunkDropped bool
 }
 
-// exchanges are the calls that an agent answers; session.mu guards them.
-type exchanges struct {
-	newest uint64
-	open   map[uint64]*Exchange
+// callTable are the calls that an agent answers; session.mu guards them.
+type callTable struct {
+	lastID uint64
+	open   map[uint64]*ActiveCall
 }
 
 // Call has an agent that is connected here answer a call, whose number and credit it fills in.
 // The caller closes the exchange, which is nil for a call that is to be forgotten. Errors are
 // of kind job.Unavailable or job.Overloaded, and mean that the agent has not got the call. A large
 // payload may wait for memory until ctx ends.
-func (h *Hub) Call(ctx context.Context, agent job.Key, c wire.Call) (_ *Exchange, err error) {
+func (h *Hub) Call(ctx context.Context, agent job.Key, c wire.Call) (_ *ActiveCall, err error) {
 	cancel, err := h.payloads.reserveCopy(ctx, c.Payload, c.PayloadBytes)
 	if err != nil {
 		return nil, err
@@ -68,27 +68,27 @@ func (h *Hub) Call(ctx context.Context, agent job.Key, c wire.Call) (_ *Exchange
 	if s == nil {
 		return nil, job.Errorf(job.Unavailable, "agent_not_connected", "agent %q is not connected", id)
 	}
-	x := &Exchange{s: s, wake: make(chan struct{}, 1), more: make(chan struct{}, 1)}
+	x := &ActiveCall{session: s, readable: make(chan struct{}, 1), creditAvailable: make(chan struct{}, 1)}
 	s.mu.Lock()
 	switch {
-	case s.ending != nil || !s.welcomed:
+	case s.closeReason != nil || !s.welcomed:
 		s.mu.Unlock()
 		return nil, job.Errorf(job.Unavailable, "agent_not_connected", "agent %q is not connected", id)
-	case len(s.exchanges.open) >= maxCalls, s.queue.bytes > 0 && s.queue.bytes+len(c.Payload)+len(c.PayloadBytes) > h.cfg.QueueBytes:
+	case len(s.calls.open) >= maxCallsPerAgent, s.queue.bytes > 0 && s.queue.bytes+len(c.Payload)+len(c.PayloadBytes) > h.cfg.QueueBytes:
 		s.mu.Unlock()
 		return nil, job.Errorf(job.Overloaded, "agent_busy", "agent %q has as many calls as it takes", id)
 	case !h.payloads.acquire(&s.queuedPayloads, c.Payload, c.PayloadBytes, h.cfg.PayloadBytes):
 		s.mu.Unlock()
 		return nil, errPayloadsFull
 	}
-	s.exchanges.newest++
-	c.Call = s.exchanges.newest
-	if x.call = c.Call; !c.Forget {
-		c.Credit = callWindow
-		if s.exchanges.open == nil {
-			s.exchanges.open = make(map[uint64]*Exchange)
+	s.calls.lastID++
+	c.Call = s.calls.lastID
+	if x.id = c.Call; !c.Forget {
+		c.Credit = callWindowBytes
+		if s.calls.open == nil {
+			s.calls.open = make(map[uint64]*ActiveCall)
 		}
-		s.exchanges.open[c.Call] = x
+		s.calls.open[c.Call] = x
 	}
 	s.mu.Unlock()
 	h.metrics.calls.Inc()
@@ -102,68 +102,68 @@ func (h *Hub) Call(ctx context.Context, agent job.Key, c wire.Call) (_ *Exchange
 // Next returns the next chunk or, as the last, the reply. The error is the cause of ctx's end,
 // or of kind job.Unavailable when the agent has gone: whether the handler did its work nobody
 // knows then. An error of kind job.Overloaded means that the rest of the reply was discarded.
-func (x *Exchange) Next(ctx context.Context) (wire.Message, error) {
+func (x *ActiveCall) Next(ctx context.Context) (wire.Message, error) {
 	for {
 		x.mu.Lock()
-		x.resize(x.unread - x.lent)
-		x.lent = 0
+		x.setUnreadBytes(x.unreadBytes - x.lastPartBytes)
+		x.lastPartBytes = 0
 		if len(x.parts) > 0 {
 			m := x.parts[0]
 			x.parts[0] = wire.Message{}
 			x.parts = x.parts[1:]
-			x.lent = partSize(&m)
+			x.lastPartBytes = partSize(&m)
 			if m.Chunk != nil {
-				x.size -= m.Chunk.Cost()
+				x.chunkBytes -= m.Chunk.CreditCost()
 			}
 			x.mu.Unlock()
-			x.allow(&m)
+			x.grantCredit(&m)
 			return m, nil
 		}
-		over, err := x.over, x.err
+		over, err := x.finished, x.err
 		x.mu.Unlock()
 		if over {
 			return wire.Message{}, err
 		}
 		select {
-		case <-x.wake:
+		case <-x.readable:
 		case <-ctx.Done():
 			return wire.Message{}, context.Cause(ctx)
 		}
 	}
 }
 
-// allow gives the agent new credit once half of it was read.
-func (x *Exchange) allow(m *wire.Message) {
+// grantCredit gives the agent new credit once half of it was read.
+func (x *ActiveCall) grantCredit(m *wire.Message) {
 	if m.Chunk == nil {
 		return
 	}
-	if x.read += m.Chunk.Cost(); x.read >= callWindow/2 {
-		x.s.deliver([]wire.Message{{Credit: &wire.Credit{Call: x.call, Bytes: x.read}}})
-		x.read = 0
+	if x.readSinceCredit += m.Chunk.CreditCost(); x.readSinceCredit >= callWindowBytes/2 {
+		x.session.deliver([]wire.Message{{Credit: &wire.Credit{Call: x.id, Bytes: x.readSinceCredit}}})
+		x.readSinceCredit = 0
 	}
 }
 
 // Close ends the exchange; a handler that has not answered is told to stop.
-func (x *Exchange) Close(reason string) {
-	x.s.mu.Lock()
-	delete(x.s.exchanges.open, x.call)
-	x.s.mu.Unlock()
+func (x *ActiveCall) Close(reason string) {
+	x.session.mu.Lock()
+	delete(x.session.calls.open, x.id)
+	x.session.mu.Unlock()
 	x.mu.Lock()
-	over := x.over && !x.dropped
-	x.dropped = false
-	x.over, x.parts, x.lent = true, nil, 0
-	x.resize(0)
+	over := x.finished && !x.chunkDropped
+	x.chunkDropped = false
+	x.finished, x.parts, x.lastPartBytes = true, nil, 0
+	x.setUnreadBytes(0)
 	x.signal()
 	x.mu.Unlock()
 	if !over {
-		x.s.deliver([]wire.Message{{Hangup: &wire.Hangup{Call: x.call, Reason: reason}}})
+		x.session.deliver([]wire.Message{{Hangup: &wire.Hangup{Call: x.id, Reason: reason}}})
 	}
 }
 
-// exchanged takes what an agent says to a call. What comes after its end is passed over.
-func (s *session) exchanged(m *wire.Message) *ending {
+// handleCallMessage takes what an agent says to a call. What comes after its end is passed over.
+func (s *session) handleCallMessage(m *wire.Message) *closeReason {
 	if m.Chunk != nil && m.Chunk.Job != 0 {
-		return s.sent(m.Chunk)
+		return s.handleOutputChunk(m.Chunk)
 	}
 	var call uint64
 	switch {
@@ -173,72 +173,72 @@ func (s *session) exchanged(m *wire.Message) *ending {
 		call = m.Credit.Call
 	default:
 		call = m.Reply.Call
-		boundReply(m.Reply)
+		sanitizeReply(m.Reply)
 	}
 	s.mu.Lock()
-	x := s.exchanges.open[call]
+	x := s.calls.open[call]
 	s.mu.Unlock()
 	if x == nil {
-		s.hub.metrics.callsUnknown.Inc()
-		s.useless++
+		s.hub.metrics.unknownCallMessages.Inc()
+		s.penalty++
 		return nil
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.over {
+	if x.finished {
 		return nil
 	}
 	if m.Credit != nil {
-		x.allowed(m.Credit)
+		x.addInputCredit(m.Credit)
 		return nil
 	}
 	if c := m.Chunk; c != nil {
-		if x.size > callWindow {
-			return fault("credit_exceeded", "the agent has sent more of an answer than it had credit for", websocket.StatusPolicyViolation, true)
+		if x.chunkBytes > callWindowBytes {
+			return protocolViolation("credit_exceeded", "the agent has sent more of an answer than it had credit for", websocket.StatusPolicyViolation, true)
 		}
-		boundChunk(c)
+		sanitizeChunk(c)
 	}
-	if !x.resize(x.unread + partSize(m)) {
-		x.over, x.err, x.dropped = true, errRepliesFull, m.Chunk != nil
+	if !x.setUnreadBytes(x.unreadBytes + partSize(m)) {
+		x.finished, x.err, x.chunkDropped = true, errRepliesFull, m.Chunk != nil
 		x.signal()
 		return nil
 	}
 	if m.Chunk != nil {
-		x.size += m.Chunk.Cost()
+		x.chunkBytes += m.Chunk.CreditCost()
 	}
 	x.parts = append(x.parts, *m)
-	x.over = m.Reply != nil
+	x.finished = m.Reply != nil
 	x.signal()
 	return nil
 }
 
 // signal wakes who reads and, when it is over, who sends input; x.mu is held.
-func (x *Exchange) signal() {
+func (x *ActiveCall) signal() {
 	select {
-	case x.wake <- struct{}{}:
+	case x.readable <- struct{}{}:
 	default:
 	}
-	if !x.over {
+	if !x.finished {
 		return
 	}
 	select {
-	case x.more <- struct{}{}:
+	case x.creditAvailable <- struct{}{}:
 	default:
 	}
 }
 
-// hangUp ends all exchanges, because the agent has gone.
-func (s *session) hangUp() {
+// failOpenCalls ends all exchanges, because the agent has gone.
+func (s *session) failOpenCalls() {
 	s.mu.Lock()
-	all := s.exchanges.open
-	s.exchanges.open = nil
+	all := s.calls.open
+	s.calls.open = nil
 	s.hub.payloads.release(&s.queuedPayloads)
 	s.hub.payloads.release(&s.writingPayloads)
 	s.mu.Unlock()
 	for _, x := range all {
 		x.mu.Lock()
-		if !x.over {
-			x.over, x.err = true, job.Errorf(job.Unavailable, "agent_gone", "the agent's connection has ended before it answered")
+		if !x.finished {
+			x.finished, x.err = true, job.Errorf(job.Unavailable, "agent_gone", "the agent's connection has ended before it answered")
 		}
 		x.signal()
 		x.mu.Unlock()
@@ -249,25 +249,25 @@ func (s *session) hangUp() {
 // them make the caller retry, so a handler that returned one would run twice.
 var nodeErrorKinds = []string{"agent_busy", "agent_gone", "agent_not_connected", "too_many_streams"}
 
-// boundReply turns an invalid or oversized reply into a failure, and renames reserved error kinds.
-func boundReply(r *wire.Reply) {
+// sanitizeReply turns an invalid or oversized reply into a failure, and renames reserved error kinds.
+func sanitizeReply(r *wire.Reply) {
 	same := wire.Result{Outcome: r.Outcome, Result: r.Result, ResultBytes: r.ResultBytes, Error: r.Error}
-	boundResult(&same)
+	sanitizeResult(&same)
 	r.Outcome, r.Result, r.ResultBytes, r.Error = same.Outcome, same.Result, same.ResultBytes, same.Error
 	if r.Error != nil && slices.Contains(nodeErrorKinds, r.Error.Kind) {
 		r.Error.Kind = "handler_" + r.Error.Kind
 	}
 }
 
-func boundChunk(c *wire.Chunk) {
+func sanitizeChunk(c *wire.Chunk) {
 	switch {
 	case c.Line != nil:
 		lines := []wire.LogLine{*c.Line}
 		lines[0].Seq = 0
-		boundLines(lines)
+		sanitizeLogLines(lines)
 		c.Line = &lines[0]
 	case c.Progress != nil:
-		boundProgress(c.Progress)
+		sanitizeProgress(c.Progress)
 	case len(c.Data) > 0 && !c.Data.Valid():
 		c.Data, c.Bytes = nil, c.Data
 	}

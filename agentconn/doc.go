@@ -13,7 +13,7 @@
 //
 // A session has a reader, and a writer while there is something to write:
 //
-//	socket ──▶ reader ──▶ check, bound, gather ──▶ Config.ToLeader
+//	socket ──▶ reader ──▶ check, bound, gather ──▶ Config.SendToLeader
 //	socket ◀── writer ◀── bounded queue ◀───────── Hub.Deliver
 //
 // The reader sends the leader one envelope for each frame. The writer sends everything

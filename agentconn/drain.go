@@ -15,17 +15,17 @@ func (h *Hub) Drain(on bool) {
 	h.draining = on
 	h.mu.Unlock()
 	if on {
-		h.sendAway("drain", "the node is being drained")
+		h.disconnectAll("drain", "the node is being drained")
 	}
 }
 
-// sendAway ends all sessions in good order; the agents go elsewhere.
-func (h *Hub) sendAway(code, reason string) {
-	for _, s := range h.list() {
-		s.end(ending{
+// disconnectAll ends all sessions in good order; the agents go elsewhere.
+func (h *Hub) disconnectAll(code, reason string) {
+	for _, s := range h.listSessions() {
+		s.beginClose(closeReason{
 			code: code, reason: reason, status: websocket.StatusGoingAway,
-			last:   wire.Message{Bye: &wire.Bye{Reason: reason, Reconnect: true}},
-			linger: true,
+			finalMessage: wire.Message{Bye: &wire.Bye{Reason: reason, Reconnect: true}},
+			linger:       true,
 		})
 	}
 }
@@ -33,15 +33,15 @@ func (h *Hub) sendAway(code, reason string) {
 // NodesChanged tells all agents the addresses of Config.Nodes, if they are others than
 // when it was called last.
 func (h *Hub) NodesChanged() {
-	nodes := h.cfg.Nodes()
+	nodes := h.cfg.NodeURLs()
 	h.mu.Lock()
-	same := slices.Equal(h.announced, nodes)
-	h.announced = nodes
+	same := slices.Equal(h.announcedNodes, nodes)
+	h.announcedNodes = nodes
 	h.mu.Unlock()
 	if same {
 		return
 	}
-	for _, s := range h.list() {
+	for _, s := range h.listSessions() {
 		s.deliver([]wire.Message{{Nodes: &wire.Nodes{Nodes: nodes}}})
 	}
 }

@@ -16,24 +16,24 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// bundle is a running hub behind a real HTTP server, with a leader that records.
-type bundle struct {
+// hubFixture is a running hub behind a real HTTP server, with a leader that records.
+type hubFixture struct {
 	hub    *Hub
-	leader *leader
+	leader *fakeLeader
 	url    string
 	stop   context.CancelFunc
 	done   chan struct{} // Run has returned
 }
 
-func setup(t testing.TB, change ...func(*Config)) *bundle {
+func newHubFixture(t testing.TB, change ...func(*Config)) *hubFixture {
 	t.Helper()
-	b := &bundle{leader: newLeader(), done: make(chan struct{})}
+	b := &hubFixture{leader: newFakeLeader(), done: make(chan struct{})}
 	cfg := Config{
-		Node:       "n1",
-		Cluster:    func() string { return "c1" },
-		ToLeader:   b.leader.take,
-		Nodes:      func() []string { return []string{"http://127.0.0.1:7700"} },
-		Registerer: prometheus.NewRegistry(),
+		NodeID:       "n1",
+		ClusterID:    func() string { return "c1" },
+		SendToLeader: b.leader.receive,
+		NodeURLs:     func() []string { return []string{"http://127.0.0.1:7700"} },
+		Registerer:   prometheus.NewRegistry(),
 	}
 	for _, f := range change {
 		f(&cfg)
@@ -54,31 +54,31 @@ func setup(t testing.TB, change ...func(*Config)) *bundle {
 		cancel()
 		<-b.done
 	})
-	<-b.hub.begun
+	<-b.hub.started
 	return b
 }
 
-// leader records what it is told, and waits for it.
-type leader struct {
-	mu   sync.Mutex
-	envs []wire.Envelope
-	more chan struct{}
+// fakeLeader records what it is told, and waits for it.
+type fakeLeader struct {
+	mu       sync.Mutex
+	envs     []wire.Envelope
+	received chan struct{}
 }
 
-func newLeader() *leader { return &leader{more: make(chan struct{}, 1)} }
+func newFakeLeader() *fakeLeader { return &fakeLeader{received: make(chan struct{}, 1)} }
 
-func (l *leader) take(envs []wire.Envelope) {
+func (l *fakeLeader) receive(envs []wire.Envelope) {
 	l.mu.Lock()
 	l.envs = append(l.envs, envs...)
 	l.mu.Unlock()
 	select {
-	case l.more <- struct{}{}:
+	case l.received <- struct{}{}:
 	default:
 	}
 }
 
 // next returns the next envelope.
-func (l *leader) next(t testing.TB) wire.Envelope {
+func (l *fakeLeader) next(t testing.TB) wire.Envelope {
 	t.Helper()
 	for {
 		l.mu.Lock()
@@ -90,78 +90,78 @@ func (l *leader) next(t testing.TB) wire.Envelope {
 		}
 		l.mu.Unlock()
 		select {
-		case <-l.more:
+		case <-l.received:
 		case <-time.After(20 * time.Second):
 			t.Fatal("the leader was told nothing more")
 		}
 	}
 }
 
-// up waits for the session of a new connection.
-func (l *leader) up(t testing.TB) wire.Envelope {
+// waitSessionUp waits for the session of a new connection.
+func (l *fakeLeader) waitSessionUp(t testing.TB) wire.Envelope {
 	t.Helper()
 	env := l.next(t)
-	for env.Up == nil && len(env.Messages) == 1 && env.Messages[0].Heartbeat != nil {
+	for env.SessionUp == nil && len(env.Messages) == 1 && env.Messages[0].Heartbeat != nil {
 		env = l.next(t)
 	}
-	if env.Up == nil {
-		t.Fatalf("got %s, want Up", show(env))
+	if env.SessionUp == nil {
+		t.Fatalf("got %s, want Up", formatValue(env))
 	}
 	return env
 }
 
-// ended waits for the session's Down and returns its code.
-func (l *leader) ended(t testing.TB) string {
+// waitSessionDown waits for the session's Down and returns its code.
+func (l *fakeLeader) waitSessionDown(t testing.TB) string {
 	t.Helper()
 	for {
-		if env := l.next(t); env.Down != nil {
-			if env.Down.Message == "" {
+		if env := l.next(t); env.SessionDown != nil {
+			if env.SessionDown.Message == "" {
 				t.Error("Down without a reason")
 			}
-			return env.Down.Code
+			return env.SessionDown.Code
 		}
 	}
 }
 
-// peer is an agent that does just what a test tells it.
-type peer struct {
+// fakeAgent is an agent that does just what a test tells it.
+type fakeAgent struct {
 	conn   *websocket.Conn
 	format wire.Format
 }
 
-func (b *bundle) dial(t testing.TB, f wire.Format) *peer {
+func (b *hubFixture) dial(t testing.TB, f wire.Format) *fakeAgent {
 	t.Helper()
 	conn, _, err := websocket.Dial(t.Context(), b.url, &websocket.DialOptions{Subprotocols: []string{f.Subprotocol()}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	conn.SetReadLimit(wire.MaxFrame)
+	conn.SetReadLimit(wire.MaxFrameSize)
 	t.Cleanup(func() { conn.CloseNow() })
-	return &peer{conn, f}
+	return &fakeAgent{conn, f}
 }
 
 // connect dials, says hello, and returns when the leader knows.
-func (b *bundle) connect(t testing.TB, f wire.Format, id string) (*peer, wire.Envelope) {
+func (b *hubFixture) connect(t testing.TB, f wire.Format, id string) (*fakeAgent, wire.Envelope) {
 	t.Helper()
 	p := b.dial(t, f)
-	p.send(t, wire.Message{Hello: hello(id)})
-	return p, b.leader.up(t)
+	p.send(t, wire.Message{Hello: newHello(id)})
+	return p, b.leader.waitSessionUp(t)
 }
 
-func hello(id string) *wire.Hello {
+func newHello(id string) *wire.Hello {
 	return &wire.Hello{Protocol: 1, ID: id, Capabilities: []job.Capability{{Type: "echo"}}, Slots: 2}
 }
 
-func (p *peer) send(t testing.TB, msgs ...wire.Message) {
+func (p *fakeAgent) send(t testing.TB, msgs ...wire.Message) {
 	t.Helper()
 	b, err := wire.AppendFrame(nil, p.format, msgs)
 	if err != nil {
 		t.Fatal(err)
 	}
-	p.raw(t, p.format.Binary(), b)
+	p.sendRaw(t, p.format.Binary(), b)
 }
 
-func (p *peer) raw(t testing.TB, binary bool, b []byte) {
+func (p *fakeAgent) sendRaw(t testing.TB, binary bool, b []byte) {
 	t.Helper()
 	typ := websocket.MessageText
 	if binary {
@@ -173,7 +173,7 @@ func (p *peer) raw(t testing.TB, binary bool, b []byte) {
 }
 
 // receive returns the messages of the next frame.
-func (p *peer) receive(t testing.TB) []wire.Message {
+func (p *fakeAgent) receive(t testing.TB) []wire.Message {
 	t.Helper()
 	msgs, err := p.read(t.Context())
 	if err != nil {
@@ -182,7 +182,7 @@ func (p *peer) receive(t testing.TB) []wire.Message {
 	return msgs
 }
 
-func (p *peer) read(ctx context.Context) ([]wire.Message, error) {
+func (p *fakeAgent) read(ctx context.Context) ([]wire.Message, error) {
 	typ, b, err := p.conn.Read(ctx)
 	if err != nil {
 		return nil, err
@@ -190,11 +190,11 @@ func (p *peer) read(ctx context.Context) ([]wire.Message, error) {
 	if (typ == websocket.MessageBinary) != p.format.Binary() {
 		return nil, errors.New("a frame of the wrong type")
 	}
-	return wire.DecodeFrame(p.format, b, wire.Limits{})
+	return wire.DecodeFrame(p.format, b, wire.DecodeLimits{})
 }
 
-// refused waits for the error with which the node closes.
-func (p *peer) refused(t testing.TB) (*wire.Error, websocket.StatusCode) {
+// waitForError waits for the error with which the node closes.
+func (p *fakeAgent) waitForError(t testing.TB) (*wire.Error, websocket.StatusCode) {
 	t.Helper()
 	var last *wire.Error
 	for {
@@ -210,7 +210,7 @@ func (p *peer) refused(t testing.TB) (*wire.Error, websocket.StatusCode) {
 	}
 }
 
-func show(v any) string {
+func formatValue(v any) string {
 	b, err := json.Marshal(v)
 	if err != nil {
 		return fmt.Sprint(v)
@@ -218,34 +218,34 @@ func show(v any) string {
 	return string(b)
 }
 
-func equal(t testing.TB, what string, got, want any) {
+func assertEqual(t testing.TB, what string, got, want any) {
 	t.Helper()
-	if g, w := show(got), show(want); g != w {
+	if g, w := formatValue(got), formatValue(want); g != w {
 		t.Errorf("%s:\n got %s\nwant %s", what, g, w)
 	}
 }
 
-func formats(t *testing.T, run func(t *testing.T, f wire.Format)) {
+func forEachFormat(t *testing.T, run func(t *testing.T, f wire.Format)) {
 	for _, f := range []wire.Format{wire.Msgpack, wire.JSON} {
 		t.Run(f.String(), func(t *testing.T) { run(t, f) })
 	}
 }
 
-// give has the leader welcome the agent and give it attempts, and waits until the agent
+// assignAttempts has the leader welcome the agent and give it attempts, and waits until the agent
 // has them.
-func (b *bundle) give(t testing.TB, p *peer, env wire.Envelope, attempts ...wire.Held) {
+func (b *hubFixture) assignAttempts(t testing.TB, p *fakeAgent, env wire.Envelope, attempts ...wire.HeldAttempt) {
 	t.Helper()
 	msgs := []wire.Message{{Welcome: &wire.Welcome{Lease: 15000, Margin: 3000, Heartbeat: 5000}}}
 	for _, a := range attempts {
 		msgs = append(msgs, wire.Message{Dispatch: &wire.Dispatch{Job: a.Job, Fence: a.Fence, Type: "echo", Queue: "default", Attempt: 1}})
 	}
-	b.to(env, msgs...)
+	b.deliverTo(env, msgs...)
 	for n := len(msgs); n > 0; {
 		n -= len(p.receive(t))
 	}
 }
 
-// to delivers messages to the session of env.
-func (b *bundle) to(env wire.Envelope, msgs ...wire.Message) {
+// deliverTo delivers messages to the session of env.
+func (b *hubFixture) deliverTo(env wire.Envelope, msgs ...wire.Message) {
 	b.hub.Deliver([]wire.Envelope{{Session: env.Session, Node: env.Node, Agent: env.Agent, Messages: msgs}})
 }

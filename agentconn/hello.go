@@ -14,16 +14,16 @@ import (
 const (
 	maxCapabilities = 1000
 	maxQueues       = 100
-	maxVersion      = 100 // bytes
-	// maxIdentity bounds what is kept of each agent, on every node, in bytes.
-	maxIdentity = 64 << 10
+	maxVersionBytes = 100 // bytes
+	// maxIdentityBytes bounds what is kept of each agent, on every node, in bytes.
+	maxIdentityBytes = 64 << 10
 )
 
-// checkHello returns how to end a session whose hello cannot be taken, nil when it
+// validateHello returns how to end a session whose hello cannot be taken, nil when it
 // can; then its defaults are filled in.
-func checkHello(h *wire.Hello) *ending {
-	if h.Protocol != wire.Protocol {
-		return fault("protocol_version", fmt.Sprintf("this node speaks version %d of the agents' protocol, not %d; use a fitting version of the agent", wire.Protocol, h.Protocol),
+func validateHello(h *wire.Hello) *closeReason {
+	if h.Protocol != wire.ProtocolVersion {
+		return protocolViolation("protocol_version", fmt.Sprintf("this node speaks version %d of the agents' protocol, not %d; use a fitting version of the agent", wire.ProtocolVersion, h.Protocol),
 			websocket.StatusPolicyViolation, true)
 	}
 	if h.Name == "" {
@@ -32,14 +32,14 @@ func checkHello(h *wire.Hello) *ending {
 	if len(h.Queues) == 0 {
 		h.Queues = []string{job.DefaultQueue}
 	}
-	if wrong := helloFault(h); wrong != "" {
-		return fault("invalid_hello", "hello."+wrong, websocket.StatusPolicyViolation, true)
+	if wrong := helloProblem(h); wrong != "" {
+		return protocolViolation("invalid_hello", "hello."+wrong, websocket.StatusPolicyViolation, true)
 	}
 	return nil
 }
 
-// helloFault says in a sentence that begins with the field what is wrong.
-func helloFault(h *wire.Hello) string {
+// helloProblem says in a sentence that begins with the field what is wrong.
+func helloProblem(h *wire.Hello) string {
 	for _, n := range []struct{ field, value string }{{"id", h.ID}, {"name", h.Name}, {"group", h.Group}} {
 		if n.field == "group" && n.value == "" {
 			continue
@@ -61,8 +61,8 @@ func helloFault(h *wire.Hello) string {
 		if wrong := job.ValidateName(c.Type); wrong != "" {
 			return fmt.Sprintf("capabilities[%d].type %s", i, wrong)
 		}
-		if !isVersion(c.Version) {
-			return fmt.Sprintf("capabilities[%d].version must be at most %d printable bytes", i, maxVersion)
+		if !isValidVersion(c.Version) {
+			return fmt.Sprintf("capabilities[%d].version must be at most %d printable bytes", i, maxVersionBytes)
 		}
 	}
 	if n := len(h.Queues); n > maxQueues {
@@ -73,20 +73,20 @@ func helloFault(h *wire.Hello) string {
 			return fmt.Sprintf("queues[%d] %s", i, wrong)
 		}
 	}
-	if n := identity(h); n > maxIdentity {
-		return fmt.Sprintf("id, name, group, labels, capabilities and queues have %d bytes together; the limit is %d; name fewer, or shorter ones", n, maxIdentity)
+	if n := identityBytes(h); n > maxIdentityBytes {
+		return fmt.Sprintf("id, name, group, labels, capabilities and queues have %d bytes together; the limit is %d; name fewer, or shorter ones", n, maxIdentityBytes)
 	}
-	if !isVersion(h.Version) || !isVersion(h.SDK) {
-		return fmt.Sprintf("version and sdk must be at most %d printable bytes", maxVersion)
+	if !isValidVersion(h.Version) || !isValidVersion(h.SDK) {
+		return fmt.Sprintf("version and sdk must be at most %d printable bytes", maxVersionBytes)
 	}
-	if !areAttempts(h.Held) || !areAttempts(h.Outbox) {
+	if !areValidAttempts(h.Held) || !areValidAttempts(h.Outbox) {
 		return "held and outbox must name a job and a fence in each entry"
 	}
 	return ""
 }
 
-// identity is how many bytes of text a hello says about who its agent is.
-func identity(h *wire.Hello) int {
+// identityBytes is how many bytes of text a hello says about who its agent is.
+func identityBytes(h *wire.Hello) int {
 	n := len(h.ID) + len(h.Name) + len(h.Group)
 	for k, v := range h.Labels {
 		n += len(k) + len(v)
@@ -100,19 +100,19 @@ func identity(h *wire.Hello) int {
 	return n
 }
 
-func isVersion(s string) bool {
-	return len(s) <= maxVersion && strings.IndexFunc(s, func(r rune) bool {
+func isValidVersion(s string) bool {
+	return len(s) <= maxVersionBytes && strings.IndexFunc(s, func(r rune) bool {
 		return r == unicode.ReplacementChar || !unicode.IsPrint(r)
 	}) < 0
 }
 
-func areAttempts(list []wire.Held) bool {
+func areValidAttempts(list []wire.HeldAttempt) bool {
 	for _, h := range list {
-		if !isAttempt(h.Job, h.Fence) {
+		if !isValidAttempt(h.Job, h.Fence) {
 			return false
 		}
 	}
 	return true
 }
 
-func isAttempt(id job.ID, fence job.Fence) bool { return id > 0 && fence > 0 }
+func isValidAttempt(id job.ID, fence job.Fence) bool { return id > 0 && fence > 0 }

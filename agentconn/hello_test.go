@@ -10,28 +10,28 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// TestLargeHello has an agent say more of itself than is kept.
-func TestLargeHello(t *testing.T) {
+// TestOversizedHelloIsRejected has an agent say more of itself than is kept.
+func TestOversizedHelloIsRejected(t *testing.T) {
 	t.Parallel()
-	h := &wire.Hello{Protocol: wire.Protocol, ID: "a", Slots: 1}
+	h := &wire.Hello{Protocol: wire.ProtocolVersion, ID: "a", Slots: 1}
 	for i := range maxCapabilities {
 		h.Capabilities = append(h.Capabilities, job.Capability{Type: fmt.Sprintf("t%d", i), Version: strings.Repeat("v", 60)})
 	}
-	if e := checkHello(h); e != nil {
+	if e := validateHello(h); e != nil {
 		t.Fatalf("a hello within the bound ends with %+v", e)
 	}
 	for i := range h.Capabilities {
-		h.Capabilities[i].Version = strings.Repeat("v", maxVersion)
+		h.Capabilities[i].Version = strings.Repeat("v", maxVersionBytes)
 	}
-	if e := checkHello(h); e == nil || !strings.Contains(e.reason, "the limit is 65536") {
-		t.Fatalf("a hello of %d bytes ends with %+v", identity(h), e)
+	if e := validateHello(h); e == nil || !strings.Contains(e.reason, "the limit is 65536") {
+		t.Fatalf("a hello of %d bytes ends with %+v", identityBytes(h), e)
 	}
 }
 
 func TestLargeFrameBeforeHelloIsCharged(t *testing.T) {
 	t.Parallel()
 	pool := memory.NewPool("in", 8<<20)
-	s := &session{hub: New(Config{In: pool})}
+	s := &session{hub: New(Config{InboundMemory: pool})}
 	if _, err := s.readAll(t.Context(), strings.NewReader(strings.Repeat(" ", 1<<20)), nil); err != nil {
 		t.Fatal(err)
 	}

@@ -17,22 +17,22 @@ import (
 
 // Config is what a Hub needs. Zero durations and sizes mean the defaults.
 type Config struct {
-	// Node is this node's id.
-	Node string
-	// Cluster returns the cluster's id, for the agents' information; nil means none.
-	Cluster func() string
-	// ToLeader passes envelopes on to the leader. It is called by many goroutines,
+	// NodeID is this node's id.
+	NodeID string
+	// ClusterID returns the cluster's id, for the agents' information; nil means none.
+	ClusterID func() string
+	// SendToLeader passes envelopes on to the leader. It is called by many goroutines,
 	// but for one session by one at a time, and must not block. What it is given is
 	// not changed afterwards.
-	ToLeader func([]wire.Envelope)
-	// Nodes returns the addresses of all nodes that agents may connect to, in an order
+	SendToLeader func([]wire.Envelope)
+	// NodeURLs returns the addresses of all nodes that agents may connect to, in an order
 	// that stays; nil means that agents get none. NodesChanged calls it again.
-	Nodes      func() []string
+	NodeURLs   func() []string
 	Log        *slog.Logger
 	Registerer prometheus.Registerer
 
-	// MaxFrame bounds a frame from an agent, in bytes; wire.MaxFrame by default.
-	MaxFrame int
+	// MaxFrameSize bounds a frame from an agent, in bytes; wire.MaxFrameSize by default.
+	MaxFrameSize int
 	// MaxSessions bounds the connections of this node; 20,000 by default.
 	MaxSessions int
 	// HelloTimeout is how long a new connection may be silent; 10 s by default.
@@ -45,13 +45,13 @@ type Config struct {
 	// StopTimeout bounds how long Run takes to end; 500 ms by default. Connections that
 	// are open then are cut.
 	StopTimeout time.Duration
-	// Silence is how many heartbeats may be missed in a row before the connection
+	// MaxMissedHeartbeats is how many heartbeats may be missed in a row before the connection
 	// is taken for dead; 3 by default.
-	Silence int
-	// In is the memory for large frames, from the first of their bytes until what they
+	MaxMissedHeartbeats int
+	// InboundMemory is the memory for large frames, from the first of their bytes until what they
 	// say is on its way; agents wait for it, because nothing more is read from them. Nil
 	// means that there is no bound.
-	In *memory.Pool
+	InboundMemory *memory.Pool
 	// Congested reports whether the leader, or the way to it, has more results than it
 	// can record: then no more large frames are read for a moment. Nil means never.
 	Congested func() bool
@@ -72,11 +72,11 @@ type Config struct {
 }
 
 func (c Config) withDefaults() Config {
-	if c.Cluster == nil {
-		c.Cluster = func() string { return "" }
+	if c.ClusterID == nil {
+		c.ClusterID = func() string { return "" }
 	}
-	if c.Nodes == nil {
-		c.Nodes = func() []string { return nil }
+	if c.NodeURLs == nil {
+		c.NodeURLs = func() []string { return nil }
 	}
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
@@ -84,13 +84,13 @@ func (c Config) withDefaults() Config {
 	if c.Congested == nil {
 		c.Congested = func() bool { return false }
 	}
-	c.MaxFrame = cmp.Or(c.MaxFrame, wire.MaxFrame)
+	c.MaxFrameSize = cmp.Or(c.MaxFrameSize, wire.MaxFrameSize)
 	c.MaxSessions = cmp.Or(c.MaxSessions, 20_000)
 	c.HelloTimeout = cmp.Or(c.HelloTimeout, 10*time.Second)
 	c.WriteTimeout = cmp.Or(c.WriteTimeout, 30*time.Second)
 	c.CloseTimeout = cmp.Or(c.CloseTimeout, 2*time.Second)
 	c.StopTimeout = cmp.Or(c.StopTimeout, 500*time.Millisecond)
-	c.Silence = cmp.Or(c.Silence, 3)
+	c.MaxMissedHeartbeats = cmp.Or(c.MaxMissedHeartbeats, 3)
 	c.PayloadBytes = cmp.Or(c.PayloadBytes, 64<<20)
 	c.OutputBytes = cmp.Or(c.OutputBytes, 64<<20)
 	c.ReplyBytes = cmp.Or(c.ReplyBytes, 256<<20)
@@ -102,33 +102,33 @@ func (c Config) withDefaults() Config {
 // Hub holds the agents' sockets of one node. Its methods may be called by any
 // goroutine. It takes connections while Run runs.
 type Hub struct {
-	payloads payloadSet
+	payloads payloadBudget
 	replies  replyBudget
 
 	cfg       Config
 	log       *slog.Logger
 	metrics   *metrics
-	followers followers
-	outputs   outputs
-	listeners listeners
-	noise     noise
+	followers followerRegistry
+	outputs   outputRegistry
+	listeners listenerRegistry
+	throttle  abuseThrottle
 	buffers   sync.Pool // *[]byte, shared by all sessions so that an idle one has none
 
-	ended    endedSessions
-	sessions sync.WaitGroup // their readers
+	closedSessions closedSessionCache
+	readers        sync.WaitGroup // their readers
 
-	begun chan struct{} // closed when Run has begun
+	started chan struct{} // closed when Run has begun
 
-	mu      sync.RWMutex
-	ran     bool
-	running bool
+	mu        sync.RWMutex
+	runCalled bool
+	running   bool
 	// draining means that agents are sent to other nodes; announced are the addresses that
 	// NodesChanged has sent them last.
-	draining  bool
-	announced []string
-	all       map[*session]struct{} // also those before their hello
-	byID      map[string]*session
-	byAgent   map[string]*session // the newest of each agent
+	draining       bool
+	announcedNodes []string
+	sessions       map[*session]struct{} // also those before their hello
+	byID           map[string]*session
+	byAgent        map[string]*session // the newest of each agent
 }
 
 // New returns a Hub that does nothing yet.
@@ -136,14 +136,14 @@ func New(cfg Config) *Hub {
 	cfg = cfg.withDefaults()
 	m := newMetrics(cfg.Registerer)
 	h := &Hub{
-		cfg:     cfg,
-		log:     cfg.Log,
-		metrics: m,
-		buffers: sync.Pool{New: func() any { return new([]byte) }},
-		all:     make(map[*session]struct{}),
-		byID:    make(map[string]*session),
-		byAgent: make(map[string]*session),
-		begun:   make(chan struct{}),
+		cfg:      cfg,
+		log:      cfg.Log,
+		metrics:  m,
+		buffers:  sync.Pool{New: func() any { return new([]byte) }},
+		sessions: make(map[*session]struct{}),
+		byID:     make(map[string]*session),
+		byAgent:  make(map[string]*session),
+		started:  make(chan struct{}),
 	}
 	h.followers.dropped = m.followerDropped
 	h.payloads.copies = memory.NewPool("payload_copies", int64(cfg.PayloadBytes))
@@ -156,22 +156,22 @@ func New(cfg Config) *Hub {
 // once.
 func (h *Hub) Run(ctx context.Context) error {
 	h.mu.Lock()
-	if h.ran {
+	if h.runCalled {
 		h.mu.Unlock()
 		return errors.New("agentconn: Run was called twice")
 	}
-	h.ran, h.running = true, true
+	h.runCalled, h.running = true, true
 	h.mu.Unlock()
-	close(h.begun)
+	close(h.started)
 
 	<-ctx.Done()
 
 	h.mu.Lock()
 	h.running = false
 	h.mu.Unlock()
-	h.sendAway("shutdown", "the node is shutting down")
-	cut := time.AfterFunc(h.cfg.StopTimeout, h.cut)
-	h.sessions.Wait()
+	h.disconnectAll("shutdown", "the node is shutting down")
+	cut := time.AfterFunc(h.cfg.StopTimeout, h.closeAllSockets)
+	h.readers.Wait()
 	cut.Stop()
 	h.followers.closeAll()
 	return nil
@@ -186,16 +186,16 @@ func (h *Hub) Deliver(envs []wire.Envelope) {
 		s := h.byID[env.Session]
 		h.mu.RUnlock()
 		if s == nil {
-			h.undelivered(env)
+			h.handleUnknownSession(env)
 			continue
 		}
 		if len(env.Messages) > 0 {
 			s.deliver(env.Messages)
 		}
-		if env.Down != nil {
-			s.end(ending{
-				code: cmp.Or(env.Down.Code, "closed_by_leader"), reason: env.Down.Message,
-				status: websocket.StatusPolicyViolation, last: wire.Message{Error: env.Down},
+		if env.SessionDown != nil {
+			s.beginClose(closeReason{
+				code: cmp.Or(env.SessionDown.Code, "closed_by_leader"), reason: env.SessionDown.Message,
+				status: websocket.StatusPolicyViolation, finalMessage: wire.Message{Error: env.SessionDown},
 			})
 		}
 	}
@@ -204,51 +204,51 @@ func (h *Hub) Deliver(envs []wire.Envelope) {
 // LeaderChanged announces every session to the leader again, with the attempts that its agent
 // has now, and repeats the Down of those that have ended lately.
 func (h *Hub) LeaderChanged() {
-	if downs := h.ended.all(time.Now()); len(downs) > 0 {
-		h.cfg.ToLeader(downs)
+	if downs := h.closedSessions.all(time.Now()); len(downs) > 0 {
+		h.cfg.SendToLeader(downs)
 	}
-	for _, s := range h.list() {
+	for _, s := range h.listSessions() {
 		s.announce()
 	}
 }
 
 // FollowLog returns what the job's attempts log and report from now on, as far as
 // they run on agents of this node. The caller closes the Follower.
-func (h *Hub) FollowLog(id job.ID) *Follower { return h.followers.add(id) }
+func (h *Hub) FollowLog(id job.ID) *LogFollower { return h.followers.add(id) }
 
-// Followers returns how many there are.
-func (h *Hub) Followers() int { return int(h.followers.count.Load()) }
+// FollowerCount returns how many there are.
+func (h *Hub) FollowerCount() int { return int(h.followers.count.Load()) }
 
-// cut closes all connections without a message.
-func (h *Hub) cut() {
+// closeAllSockets closes all connections without a message.
+func (h *Hub) closeAllSockets() {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	for s := range h.all {
-		_ = s.net.Close()
+	for s := range h.sessions {
+		_ = s.socket.Close()
 	}
 }
 
-func (h *Hub) list() []*session {
+func (h *Hub) listSessions() []*session {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	l := make([]*session, 0, len(h.all))
-	for s := range h.all {
+	l := make([]*session, 0, len(h.sessions))
+	for s := range h.sessions {
 		l = append(l, s)
 	}
 	return l
 }
 
-// start takes a new connection in and runs its reader; false means that the
+// startSession takes a new connection in and runs its reader; false means that the
 // hub is not taking any.
-func (h *Hub) start(ctx context.Context, s *session) bool {
+func (h *Hub) startSession(ctx context.Context, s *session) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if !h.running || h.draining {
 		return false
 	}
-	h.all[s] = struct{}{}
-	h.metrics.sessions.Set(float64(len(h.all)))
-	h.sessions.Go(func() { s.read(ctx) })
+	h.sessions[s] = struct{}{}
+	h.metrics.sessions.Set(float64(len(h.sessions)))
+	h.readers.Go(func() { s.readLoop(ctx) })
 	return true
 }
 
@@ -260,46 +260,46 @@ func (h *Hub) register(s *session) {
 	h.byAgent[s.agent] = s
 }
 
-func (h *Hub) forget(s *session) {
+func (h *Hub) unregister(s *session) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	delete(h.all, s)
+	delete(h.sessions, s)
 	delete(h.byID, s.id)
 	if h.byAgent[s.agent] == s {
 		delete(h.byAgent, s.agent)
 	}
-	h.metrics.sessions.Set(float64(len(h.all)))
+	h.metrics.sessions.Set(float64(len(h.sessions)))
 }
 
-// room reports whether another connection can be taken, and otherwise why not.
-func (h *Hub) room() (code, reason string) {
+// rejectionReason reports whether another connection can be taken, and otherwise why not.
+func (h *Hub) rejectionReason() (code, reason string) {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	switch {
 	case !h.running:
 		return "shutting_down", "this node does not take agents at the moment; use another node, or try again in a few seconds"
 	case h.draining:
-		return "draining", "this node is being drained and takes no agents; use " + h.otherNode()
-	case len(h.all) >= h.cfg.MaxSessions:
+		return "draining", "this node is being drained and takes no agents; use " + h.suggestOtherNode()
+	case len(h.sessions) >= h.cfg.MaxSessions:
 		return "too_many_agents", "this node has as many agents as it takes; use another node"
 	default:
 		return "", ""
 	}
 }
 
-// otherNode names a node for agents that cannot be taken here. While a node drains,
+// suggestOtherNode names a node for agents that cannot be taken here. While a node drains,
 // Config.Nodes leaves it out.
-func (h *Hub) otherNode() string {
-	if nodes := h.cfg.Nodes(); len(nodes) > 0 {
+func (h *Hub) suggestOtherNode() string {
+	if nodes := h.cfg.NodeURLs(); len(nodes) > 0 {
 		return "another node, such as " + nodes[0]
 	}
 	return "another node"
 }
 
-func (h *Hub) buffer() *[]byte { return h.buffers.Get().(*[]byte) }
+func (h *Hub) getBuffer() *[]byte { return h.buffers.Get().(*[]byte) }
 
-// release gives a buffer back. Very large ones are left to the collector.
-func (h *Hub) release(b *[]byte) {
+// putBuffer gives a buffer back. Very large ones are left to the collector.
+func (h *Hub) putBuffer(b *[]byte) {
 	if cap(*b) <= 256<<10 {
 		*b = (*b)[:0]
 		h.buffers.Put(b)

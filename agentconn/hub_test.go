@@ -52,7 +52,7 @@ func TestHandshake(t *testing.T) {
 		}
 		return h
 	}
-	b := setup(t)
+	b := newHubFixture(t)
 	for _, tt := range []struct {
 		name   string
 		header map[string]string
@@ -88,7 +88,7 @@ func TestHandshake(t *testing.T) {
 	})
 
 	t.Run("is_refused_when_the_node_is_full", func(t *testing.T) {
-		b := setup(t, func(c *Config) { c.MaxSessions = 1 })
+		b := newHubFixture(t, func(c *Config) { c.MaxSessions = 1 })
 		b.connect(t, wire.JSON, "a1")
 		resp, problem := ask(t, b.url, with("Sec-WebSocket-Protocol", wire.SubprotocolJSON))
 		if resp.StatusCode != http.StatusServiceUnavailable || problem["code"] != "too_many_agents" || resp.Header.Get("Retry-After") == "" {
@@ -97,7 +97,7 @@ func TestHandshake(t *testing.T) {
 	})
 
 	t.Run("is_refused_when_the_hub_does_not_run", func(t *testing.T) {
-		srv := httptest.NewServer(New(Config{Node: "n1", ToLeader: func([]wire.Envelope) {}}))
+		srv := httptest.NewServer(New(Config{NodeID: "n1", SendToLeader: func([]wire.Envelope) {}}))
 		defer srv.Close()
 		resp, problem := ask(t, srv.URL, with("Sec-WebSocket-Protocol", wire.SubprotocolJSON))
 		if resp.StatusCode != http.StatusServiceUnavailable || problem["code"] != "shutting_down" {
@@ -106,21 +106,21 @@ func TestHandshake(t *testing.T) {
 	})
 }
 
-func TestSession(t *testing.T) {
+func TestSessionLifecycle(t *testing.T) {
 	t.Parallel()
-	formats(t, func(t *testing.T, f wire.Format) {
-		b := setup(t)
+	forEachFormat(t, func(t *testing.T, f wire.Format) {
+		b := newHubFixture(t)
 		p, up := b.connect(t, f, "a1")
 		if up.Session == "" || up.Node != "n1" || up.Agent != "a1" {
-			t.Errorf("up: %s", show(up))
+			t.Errorf("up: %s", formatValue(up))
 		}
-		want := hello("a1")
+		want := newHello("a1")
 		want.Name, want.Queues = "a1", []string{"default"}
-		equal(t, "hello with its defaults", up.Up, want)
+		assertEqual(t, "hello with its defaults", up.SessionUp, want)
 
-		given := &wire.Welcome{Lease: 15000, Margin: 2000, Heartbeat: 5000, Drop: []wire.Held{{Job: 1, Fence: 2}}}
-		b.to(up, wire.Message{Welcome: given})
-		equal(t, "welcome", p.receive(t), []wire.Message{{Welcome: &wire.Welcome{
+		given := &wire.Welcome{Lease: 15000, Margin: 2000, Heartbeat: 5000, Drop: []wire.HeldAttempt{{Job: 1, Fence: 2}}}
+		b.deliverTo(up, wire.Message{Welcome: given})
+		assertEqual(t, "welcome", p.receive(t), []wire.Message{{Welcome: &wire.Welcome{
 			Session: up.Session, Node: "n1", Cluster: "c1", Lease: 15000, Margin: 2000, Heartbeat: 5000,
 			Nodes: []string{"http://127.0.0.1:7700"}, Drop: given.Drop,
 		}}})
@@ -135,8 +135,8 @@ func TestSession(t *testing.T) {
 			{Beat: &wire.Beat{Seq: 1}},
 			{Cancel: &wire.Cancel{Job: 1, Fence: 7, Grace: 10}},
 		}
-		b.to(up, down...)
-		equal(t, "frame", p.receive(t), down)
+		b.deliverTo(up, down...)
+		assertEqual(t, "frame", p.receive(t), down)
 
 		// What comes in one frame goes on in one envelope.
 		said := []wire.Message{
@@ -150,57 +150,57 @@ func TestSession(t *testing.T) {
 		}
 		p.send(t, said...)
 		env := b.leader.next(t)
-		equal(t, "envelope", env, wire.Envelope{Session: up.Session, Node: "n1", Agent: "a1", Messages: said})
+		assertEqual(t, "envelope", env, wire.Envelope{Session: up.Session, Node: "n1", Agent: "a1", Messages: said})
 
 		p.send(t, wire.Message{Bye: &wire.Bye{Reason: "done"}})
-		equal(t, "bye", b.leader.next(t).Messages, []wire.Message{{Bye: &wire.Bye{Reason: "done"}}})
-		if _, status := p.refused(t); status != websocket.StatusNormalClosure {
+		assertEqual(t, "bye", b.leader.next(t).Messages, []wire.Message{{Bye: &wire.Bye{Reason: "done"}}})
+		if _, status := p.waitForError(t); status != websocket.StatusNormalClosure {
 			t.Errorf("closed with %v", status)
 		}
-		if code := b.leader.ended(t); code != "bye" {
+		if code := b.leader.waitSessionDown(t); code != "bye" {
 			t.Errorf("down with %s", code)
 		}
 	})
 
 	t.Run("ends_when_the_agent_closes", func(t *testing.T) {
-		b := setup(t)
+		b := newHubFixture(t)
 		p, _ := b.connect(t, wire.JSON, "a1")
 		p.conn.Close(websocket.StatusNormalClosure, "")
-		if code := b.leader.ended(t); code != "closed" {
+		if code := b.leader.waitSessionDown(t); code != "closed" {
 			t.Errorf("down with %s", code)
 		}
 	})
 
 	t.Run("ends_when_the_connection_breaks", func(t *testing.T) {
-		b := setup(t)
+		b := newHubFixture(t)
 		p, _ := b.connect(t, wire.JSON, "a1")
 		p.conn.CloseNow()
-		if code := b.leader.ended(t); code != "lost" {
+		if code := b.leader.waitSessionDown(t); code != "lost" {
 			t.Errorf("down with %s", code)
 		}
 	})
 
 	t.Run("of_an_agent_that_falls_silent_ends", func(t *testing.T) {
-		b := setup(t)
+		b := newHubFixture(t)
 		p, up := b.connect(t, wire.JSON, "a1")
-		b.to(up, wire.Message{Welcome: &wire.Welcome{Heartbeat: 5}})
-		if e, _ := p.refused(t); e == nil || e.Code != "silent" || e.Fatal {
-			t.Errorf("got %s", show(e))
+		b.deliverTo(up, wire.Message{Welcome: &wire.Welcome{Heartbeat: 5}})
+		if e, _ := p.waitForError(t); e == nil || e.Code != "silent" || e.Fatal {
+			t.Errorf("got %s", formatValue(e))
 		}
-		if code := b.leader.ended(t); code != "silent" {
+		if code := b.leader.waitSessionDown(t); code != "silent" {
 			t.Errorf("down with %s", code)
 		}
 	})
 
 	t.Run("without_a_hello_ends", func(t *testing.T) {
-		b := setup(t, func(c *Config) { c.HelloTimeout = 10 * time.Millisecond })
-		if e, _ := b.dial(t, wire.JSON).refused(t); e == nil || e.Code != "hello_timeout" || e.Fatal {
-			t.Errorf("got %s", show(e))
+		b := newHubFixture(t, func(c *Config) { c.HelloTimeout = 10 * time.Millisecond })
+		if e, _ := b.dial(t, wire.JSON).waitForError(t); e == nil || e.Code != "hello_timeout" || e.Fatal {
+			t.Errorf("got %s", formatValue(e))
 		}
 	})
 
 	t.Run("answers_pings", func(t *testing.T) {
-		b := setup(t)
+		b := newHubFixture(t)
 		p, _ := b.connect(t, wire.JSON, "a1")
 		ctx := p.conn.CloseRead(t.Context())
 		if err := p.conn.Ping(ctx); err != nil {
@@ -211,37 +211,37 @@ func TestSession(t *testing.T) {
 
 func TestReplacedSession(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newHubFixture(t)
 	old, first := b.connect(t, wire.Msgpack, "a1")
 	now, second := b.connect(t, wire.Msgpack, "a1")
 	if first.Session == second.Session {
 		t.Fatal("two connections have one session")
 	}
 	why := &wire.Error{Code: "replaced", Message: "the agent connected again", Fatal: true}
-	b.hub.Deliver([]wire.Envelope{{Session: first.Session, Messages: []wire.Message{{Beat: &wire.Beat{Seq: 3}}}, Down: why}})
+	b.hub.Deliver([]wire.Envelope{{Session: first.Session, Messages: []wire.Message{{Beat: &wire.Beat{Seq: 3}}}, SessionDown: why}})
 	if msgs := old.receive(t); len(msgs) != 2 || msgs[0].Beat == nil {
-		t.Errorf("got %s before the end", show(msgs))
+		t.Errorf("got %s before the end", formatValue(msgs))
 	} else {
-		equal(t, "error", msgs[1].Error, why)
+		assertEqual(t, "error", msgs[1].Error, why)
 	}
 	if _, err := old.read(t.Context()); websocket.CloseStatus(err) != websocket.StatusPolicyViolation {
 		t.Errorf("the old connection ended with %v", err)
 	}
-	if code := b.leader.ended(t); code != "replaced" {
+	if code := b.leader.waitSessionDown(t); code != "replaced" {
 		t.Errorf("down with %s", code)
 	}
-	b.to(second, wire.Message{Beat: &wire.Beat{Seq: 4}})
-	equal(t, "the new connection", now.receive(t), []wire.Message{{Beat: &wire.Beat{Seq: 4}}})
-	b.to(first, wire.Message{Beat: &wire.Beat{Seq: 5}}) // to nobody
+	b.deliverTo(second, wire.Message{Beat: &wire.Beat{Seq: 4}})
+	assertEqual(t, "the new connection", now.receive(t), []wire.Message{{Beat: &wire.Beat{Seq: 4}}})
+	b.deliverTo(first, wire.Message{Beat: &wire.Beat{Seq: 5}}) // to nobody
 }
 
 func TestShutdown(t *testing.T) {
 	t.Parallel()
-	b := setup(t, func(c *Config) { c.CloseTimeout, c.StopTimeout = time.Minute, time.Minute })
-	var peers []*peer
+	b := newHubFixture(t, func(c *Config) { c.CloseTimeout, c.StopTimeout = time.Minute, time.Minute })
+	var peers []*fakeAgent
 	for i := range 20 {
 		p, up := b.connect(t, wire.Format(i%2), fmt.Sprintf("a%d", i))
-		b.to(up, wire.Message{Welcome: &wire.Welcome{Heartbeat: 5000}})
+		b.deliverTo(up, wire.Message{Welcome: &wire.Welcome{Heartbeat: 5000}})
 		p.receive(t) // or it may share its frame with the last words
 		peers = append(peers, p)
 	}
@@ -253,7 +253,7 @@ func TestShutdown(t *testing.T) {
 	follower := b.hub.FollowLog(1)
 	b.stop()
 	for _, p := range peers {
-		equal(t, "last words", p.receive(t), []wire.Message{{Bye: &wire.Bye{Reason: "the node is shutting down", Reconnect: true}}})
+		assertEqual(t, "last words", p.receive(t), []wire.Message{{Bye: &wire.Bye{Reason: "the node is shutting down", Reconnect: true}}})
 		// A result that was under way is still taken.
 		p.send(t, wire.Message{Result: &wire.Result{Job: 1, Fence: 2, Outcome: "completed"}})
 		p.conn.Close(websocket.StatusNormalClosure, "")
@@ -265,10 +265,10 @@ func TestShutdown(t *testing.T) {
 	results, downs := 0, 0
 	for range 2 * len(peers) {
 		env := b.leader.next(t)
-		if env.Down != nil {
+		if env.SessionDown != nil {
 			downs++
-			if env.Down.Code != "shutdown" {
-				t.Errorf("down with %s", env.Down.Code)
+			if env.SessionDown.Code != "shutdown" {
+				t.Errorf("down with %s", env.SessionDown.Code)
 			}
 		}
 		results += len(env.Messages)
@@ -276,24 +276,24 @@ func TestShutdown(t *testing.T) {
 	if downs != len(peers) || results != len(peers) {
 		t.Errorf("%d downs and %d results, want %d of each", downs, results, len(peers))
 	}
-	if n := len(b.hub.list()); n != 0 {
+	if n := len(b.hub.listSessions()); n != 0 {
 		t.Errorf("%d sessions are left", n)
 	}
 }
 
-func TestShutdownDoesNotWaitForADeafAgent(t *testing.T) {
+func TestShutdownDoesNotWaitForUnresponsiveAgent(t *testing.T) {
 	t.Parallel()
-	b := setup(t, func(c *Config) { c.CloseTimeout, c.StopTimeout = 300*time.Millisecond, time.Minute })
+	b := newHubFixture(t, func(c *Config) { c.CloseTimeout, c.StopTimeout = 300*time.Millisecond, time.Minute })
 	b.connect(t, wire.JSON, "a1") // and never reads
 	p, _ := b.connect(t, wire.JSON, "a2")
 	b.stop()
-	equal(t, "last words", p.receive(t)[0].Bye, &wire.Bye{Reason: "the node is shutting down", Reconnect: true})
+	assertEqual(t, "last words", p.receive(t)[0].Bye, &wire.Bye{Reason: "the node is shutting down", Reconnect: true})
 	if _, err := p.read(t.Context()); websocket.CloseStatus(err) != websocket.StatusGoingAway {
 		t.Errorf("an agent that does not close was closed with %v", err)
 	}
 	<-b.done
 	for range 2 {
-		if code := b.leader.ended(t); code != "shutdown" {
+		if code := b.leader.waitSessionDown(t); code != "shutdown" {
 			t.Errorf("down with %s", code)
 		}
 	}
@@ -301,38 +301,38 @@ func TestShutdownDoesNotWaitForADeafAgent(t *testing.T) {
 
 func TestShutdownIsBounded(t *testing.T) {
 	t.Parallel()
-	b := setup(t, func(c *Config) {
+	b := newHubFixture(t, func(c *Config) {
 		c.CloseTimeout, c.WriteTimeout, c.HelloTimeout, c.StopTimeout = time.Hour, time.Hour, time.Hour, 10*time.Millisecond
 	})
 	b.connect(t, wire.JSON, "a1") // and never reads
 	b.dial(t, wire.JSON)          // and never says hello
 	b.stop()
 	<-b.done
-	if code := b.leader.ended(t); code != "shutdown" {
+	if code := b.leader.waitSessionDown(t); code != "shutdown" {
 		t.Errorf("down with %s", code)
 	}
 }
 
 func TestShutdownDoesNotWaitForASlowAgent(t *testing.T) {
 	t.Parallel()
-	b := setup(t, func(c *Config) { c.CloseTimeout, c.WriteTimeout = 10*time.Millisecond, time.Hour })
+	b := newHubFixture(t, func(c *Config) { c.CloseTimeout, c.WriteTimeout = 10*time.Millisecond, time.Hour })
 	_, up := b.connect(t, wire.Msgpack, "a1") // and never reads
-	b.to(up, wire.Message{Welcome: &wire.Welcome{}})
+	b.deliverTo(up, wire.Message{Welcome: &wire.Welcome{}})
 	for range 40 {
-		b.to(up, wire.Message{Dispatch: &wire.Dispatch{Job: 1, Fence: 1, PayloadBytes: make([]byte, job.MaxPayload)}})
+		b.deliverTo(up, wire.Message{Dispatch: &wire.Dispatch{Job: 1, Fence: 1, PayloadBytes: make([]byte, job.MaxPayload)}})
 	}
 	b.stop()
 	<-b.done
-	if code := b.leader.ended(t); code != "shutdown" {
+	if code := b.leader.waitSessionDown(t); code != "shutdown" {
 		t.Errorf("down with %s", code)
 	}
 }
 
-func TestLargeFrameIsASignOfLife(t *testing.T) {
+func TestLargeFrameExtendsReadDeadline(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newHubFixture(t)
 	p, up := b.connect(t, wire.Msgpack, "a1")
-	b.to(up, wire.Message{Welcome: &wire.Welcome{Heartbeat: 400}})
+	b.deliverTo(up, wire.Message{Welcome: &wire.Welcome{Heartbeat: 400}})
 	p.receive(t)
 	frame, err := wire.AppendFrame(nil, wire.Msgpack, []wire.Message{{Result: &wire.Result{
 		Job: 1, Fence: 2, Outcome: "completed", ResultBytes: make([]byte, job.MaxPayload),
@@ -359,49 +359,49 @@ func TestLargeFrameIsASignOfLife(t *testing.T) {
 		t.Fatal(err)
 	}
 	if env := b.leader.next(t); len(env.Messages) != 1 {
-		t.Errorf("got %s", show(env))
+		t.Errorf("got %s", formatValue(env))
 	}
 }
 
-func TestSlowAgent(t *testing.T) {
+func TestSlowAgentIsDisconnected(t *testing.T) {
 	t.Parallel()
 	big := wire.Message{Dispatch: &wire.Dispatch{Job: 1, Fence: 1, PayloadBytes: make([]byte, job.MaxPayload)}}
 	t.Run("that_takes_no_frame_in_time_is_disconnected", func(t *testing.T) {
-		b := setup(t, func(c *Config) { c.WriteTimeout = 20 * time.Millisecond })
+		b := newHubFixture(t, func(c *Config) { c.WriteTimeout = 20 * time.Millisecond })
 		_, up := b.connect(t, wire.Msgpack, "a1")
-		b.to(up, wire.Message{Welcome: &wire.Welcome{}})
+		b.deliverTo(up, wire.Message{Welcome: &wire.Welcome{}})
 		for range 40 { // more than the sockets' buffers hold
-			b.to(up, big)
+			b.deliverTo(up, big)
 		}
-		if code := b.leader.ended(t); code != "slow_agent" {
+		if code := b.leader.waitSessionDown(t); code != "slow_agent" {
 			t.Errorf("down with %s", code)
 		}
 	})
 
 	t.Run("that_has_too_much_waiting_is_disconnected", func(t *testing.T) {
-		b := setup(t, func(c *Config) { c.QueueMessages = 1000 })
+		b := newHubFixture(t, func(c *Config) { c.QueueMessages = 1000 })
 		_, up := b.connect(t, wire.Msgpack, "a1")
-		b.to(up, wire.Message{Welcome: &wire.Welcome{}})
+		b.deliverTo(up, wire.Message{Welcome: &wire.Welcome{}})
 		for range 40 {
-			b.to(up, big)
+			b.deliverTo(up, big)
 		}
 		for range 1100 {
-			b.to(up, wire.Message{Beat: &wire.Beat{}})
+			b.deliverTo(up, wire.Message{Beat: &wire.Beat{}})
 		}
-		if code := b.leader.ended(t); code != "slow_agent" {
+		if code := b.leader.waitSessionDown(t); code != "slow_agent" {
 			t.Errorf("down with %s", code)
 		}
 	})
 
 	t.Run("does_not_fill_the_memory_with_dispatches", func(t *testing.T) {
-		b := setup(t, func(c *Config) { c.QueueBytes = 3 << 20 })
+		b := newHubFixture(t, func(c *Config) { c.QueueBytes = 3 << 20 })
 		p, up := b.connect(t, wire.Msgpack, "a1")
-		b.to(up, wire.Message{Welcome: &wire.Welcome{}})
+		b.deliverTo(up, wire.Message{Welcome: &wire.Welcome{}})
 		p.receive(t)
 		for range 100 {
-			b.to(up, big)
+			b.deliverTo(up, big)
 		}
-		b.to(up, wire.Message{Beat: &wire.Beat{Seq: 9}})
+		b.deliverTo(up, wire.Message{Beat: &wire.Beat{Seq: 9}})
 		got := 0
 		for {
 			msgs := p.receive(t)
@@ -416,7 +416,7 @@ func TestSlowAgent(t *testing.T) {
 		}
 		// What was written makes room again.
 		for range 10 {
-			b.to(up, big)
+			b.deliverTo(up, big)
 			if msgs := p.receive(t); len(msgs) != 1 || msgs[0].Dispatch == nil {
 				t.Fatalf("got %d messages", len(msgs))
 			}
@@ -425,12 +425,12 @@ func TestSlowAgent(t *testing.T) {
 }
 
 // The node closes in order although it must not take long.
-func TestShutdownSaysThatItCloses(t *testing.T) {
+func TestShutdownSendsCloseFrame(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newHubFixture(t)
 	p, _ := b.connect(t, wire.JSON, "a1")
 	b.stop()
-	equal(t, "last words", p.receive(t)[0].Bye, &wire.Bye{Reason: "the node is shutting down", Reconnect: true})
+	assertEqual(t, "last words", p.receive(t)[0].Bye, &wire.Bye{Reason: "the node is shutting down", Reconnect: true})
 	if _, err := p.read(t.Context()); websocket.CloseStatus(err) != websocket.StatusGoingAway {
 		t.Errorf("an agent that waits was closed with %v", err)
 	}

@@ -12,8 +12,8 @@ import (
 
 // Bounds of a listener: how many messages wait for it, and how long they are together, in bytes.
 const (
-	listenerPosts = 1000
-	listenerBytes = 256 << 10
+	maxListenerPosts = 1000
+	maxListenerBytes = 256 << 10
 )
 
 // Post gives a message to an agent that is connected here. Errors are of kind job.Unavailable,
@@ -36,16 +36,16 @@ func (h *Hub) Post(ctx context.Context, agent job.Key, p *wire.Post) (err error)
 	if s == nil {
 		return job.Errorf(job.Unavailable, "agent_not_connected", "agent %q is not connected", id)
 	}
-	s.up.Lock()
+	s.upstreamMu.Lock()
 	takes := s.hello != nil && s.hello.Posts
-	s.up.Unlock()
+	s.upstreamMu.Unlock()
 	if !takes {
 		return job.Errorf(job.Conflict, "takes_no_messages", "agent %q has nothing that takes messages", id)
 	}
 	m := wire.Message{Post: p}
 	s.mu.Lock()
 	size := m.Msgsize()
-	there, full := s.ending == nil && s.welcomed, s.queue.bytes > 0 && s.queue.bytes+size > h.cfg.QueueBytes
+	there, full := s.closeReason == nil && s.welcomed, s.queue.bytes > 0 && s.queue.bytes+size > h.cfg.QueueBytes
 	acquired := there && !full && h.payloads.acquire(&s.queuedPayloads, p.Data, p.Bytes, h.cfg.PayloadBytes)
 	s.mu.Unlock()
 	switch {
@@ -60,8 +60,8 @@ func (h *Hub) Post(ctx context.Context, agent job.Key, p *wire.Post) (err error)
 	return nil
 }
 
-// Listener gets the messages that an agent sends.
-type Listener struct {
+// PostListener gets the messages that an agent sends.
+type PostListener struct {
 	agent string
 	wake  chan struct{} // capacity 1
 
@@ -72,11 +72,11 @@ type Listener struct {
 }
 
 // Wake returns a channel that has a token when there is something to take.
-func (l *Listener) Wake() <-chan struct{} { return l.wake }
+func (l *PostListener) Wake() <-chan struct{} { return l.wake }
 
 // Take returns the messages that have come, and how many before them were dropped because this was
 // called too rarely.
-func (l *Listener) Take() (posts []*wire.Post, dropped int) {
+func (l *PostListener) Take() (posts []*wire.Post, dropped int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	posts, dropped = l.posts, l.dropped
@@ -85,12 +85,12 @@ func (l *Listener) Take() (posts []*wire.Post, dropped int) {
 }
 
 // add returns how many older messages were dropped for it.
-func (l *Listener) add(p *wire.Post) (dropped int) {
+func (l *PostListener) add(p *wire.Post) (dropped int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.posts = append(l.posts, p)
 	l.size += postSize(p)
-	for len(l.posts) > listenerPosts || l.size > listenerBytes && len(l.posts) > 1 {
+	for len(l.posts) > maxListenerPosts || l.size > maxListenerBytes && len(l.posts) > 1 {
 		l.size -= postSize(l.posts[0])
 		l.posts[0] = nil
 		l.posts = l.posts[1:]
@@ -104,24 +104,26 @@ func (l *Listener) add(p *wire.Post) (dropped int) {
 	return dropped
 }
 
-func postSize(p *wire.Post) int { return len(p.Topic) + len(p.Data) + len(p.Bytes) + wire.ChunkCost }
+func postSize(p *wire.Post) int {
+	return len(p.Topic) + len(p.Data) + len(p.Bytes) + wire.ChunkOverhead
+}
 
-// listeners are all of a Hub, by agent.
-type listeners struct {
+// listenerRegistry are all of a Hub, by agent.
+type listenerRegistry struct {
 	count atomic.Int64
 
 	mu      sync.RWMutex
-	byAgent map[string][]*Listener
+	byAgent map[string][]*PostListener
 }
 
 // Listen returns what an agent sends from now on while it is connected here. The caller ends it with
 // StopListening.
-func (h *Hub) Listen(agent job.Key) *Listener {
-	l := &Listener{agent: string(agent), wake: make(chan struct{}, 1)}
+func (h *Hub) Listen(agent job.Key) *PostListener {
+	l := &PostListener{agent: string(agent), wake: make(chan struct{}, 1)}
 	h.listeners.mu.Lock()
 	defer h.listeners.mu.Unlock()
 	if h.listeners.byAgent == nil {
-		h.listeners.byAgent = make(map[string][]*Listener)
+		h.listeners.byAgent = make(map[string][]*PostListener)
 	}
 	h.listeners.byAgent[l.agent] = append(slices.Clip(h.listeners.byAgent[l.agent]), l)
 	h.listeners.count.Add(1)
@@ -129,10 +131,10 @@ func (h *Hub) Listen(agent job.Key) *Listener {
 }
 
 // StopListening ends a listener.
-func (h *Hub) StopListening(l *Listener) {
+func (h *Hub) StopListening(l *PostListener) {
 	h.listeners.mu.Lock()
 	defer h.listeners.mu.Unlock()
-	left := slices.DeleteFunc(slices.Clone(h.listeners.byAgent[l.agent]), func(x *Listener) bool { return x == l })
+	left := slices.DeleteFunc(slices.Clone(h.listeners.byAgent[l.agent]), func(x *PostListener) bool { return x == l })
 	if len(left) == 0 {
 		delete(h.listeners.byAgent, l.agent)
 	} else {
@@ -141,12 +143,12 @@ func (h *Hub) StopListening(l *Listener) {
 	h.listeners.count.Add(-1)
 }
 
-// posted gives a message of the agent to who listens; without anybody it is gone.
-func (s *session) posted(p *wire.Post) {
+// handlePost gives a message of the agent to who listens; without anybody it is gone.
+func (s *session) handlePost(p *wire.Post) {
 	if s.hub.listeners.count.Load() == 0 {
 		return
 	}
-	p.Topic = bound(p.Topic, maxReason)
+	p.Topic = sanitizeText(p.Topic, maxReasonBytes)
 	if len(p.Data) > 0 && !p.Data.Valid() {
 		p.Data, p.Bytes = nil, p.Data
 	}

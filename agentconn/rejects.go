@@ -7,24 +7,24 @@ import "github.com/orrery-io/orrery/internal/wire"
 // lost the attempt. So the node repeats it, before each heartbeat and whenever the session is
 // announced, until the leader has answered a heartbeat that came after it.
 
-// maxReasons bounds how many rejects are kept with their reasons; the others are kept without.
+// maxRejectsWithReason bounds how many rejects are kept with their reasons; the others are kept without.
 // There are never more than an agent can have attempts.
-const maxReasons = 4096
+const maxRejectsWithReason = 4096
 
-// rejects are guarded by session.up.
-type rejects struct {
-	list []rejected
+// rejectTracker are guarded by session.up.
+type rejectTracker struct {
+	list []trackedReject
 }
 
-type rejected struct {
+type trackedReject struct {
 	reject *wire.Reject
 	// seq is that of the first heartbeat that came after it; 0 is none yet.
 	seq uint64
 }
 
-// repeat remembers the rejects of a frame, and returns the frame with older ones added that
+// trackAndResend remembers the rejects of a frame, and returns the frame with older ones added that
 // the leader may not have got. answered is the last heartbeat that the leader has answered.
-func (r *rejects) repeat(msgs []wire.Message, answered uint64) []wire.Message {
+func (r *rejectTracker) trackAndResend(msgs []wire.Message, answered uint64) []wire.Message {
 	done := 0
 	for done < len(r.list) && r.list[done].seq != 0 && r.list[done].seq <= answered {
 		done++
@@ -38,10 +38,10 @@ func (r *rejects) repeat(msgs []wire.Message, answered uint64) []wire.Message {
 		switch {
 		case m.Reject != nil:
 			x := m.Reject
-			if len(r.list) >= maxReasons {
+			if len(r.list) >= maxRejectsWithReason {
 				x = &wire.Reject{Job: x.Job, Fence: x.Fence}
 			}
-			r.list = append(r.list, rejected{reject: x})
+			r.list = append(r.list, trackedReject{reject: x})
 		case m.Heartbeat != nil && len(r.list) > 0:
 			if out == nil {
 				out = append(make([]wire.Message, 0, len(msgs)+known), msgs[:i]...)
@@ -60,7 +60,7 @@ func (r *rejects) repeat(msgs []wire.Message, answered uint64) []wire.Message {
 			out = append(out, m)
 		}
 	}
-	if over := len(r.list) - maxAttempts; over > 0 {
+	if over := len(r.list) - maxTrackedAttempts; over > 0 {
 		r.list = r.list[over:]
 	}
 	if out == nil {
@@ -70,7 +70,7 @@ func (r *rejects) repeat(msgs []wire.Message, answered uint64) []wire.Message {
 }
 
 // all returns them as messages.
-func (r *rejects) all() []wire.Message {
+func (r *rejectTracker) all() []wire.Message {
 	var msgs []wire.Message
 	for _, x := range r.list {
 		msgs = append(msgs, wire.Message{Reject: x.reject})

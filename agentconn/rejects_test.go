@@ -9,9 +9,9 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-func TestRejects(t *testing.T) {
+func TestRejectsAreResentUntilAcked(t *testing.T) {
 	t.Parallel()
-	var r rejects
+	var r rejectTracker
 	reject := func(id job.ID) wire.Message { return wire.Message{Reject: &wire.Reject{Job: id, Fence: 1}} }
 	beat := func(seq uint64) wire.Message { return wire.Message{Heartbeat: &wire.Heartbeat{Seq: seq}} }
 	ack := wire.Message{Ack: &wire.Ack{Job: 9, Fence: 1}}
@@ -41,23 +41,23 @@ func TestRejects(t *testing.T) {
 		{[]wire.Message{beat(5)}, 3, []string{"beat 5"}},
 		{nil, 3, nil},
 	} {
-		if got := show(r.repeat(step.in, step.beaten)); !slices.Equal(got, step.want) {
+		if got := show(r.trackAndResend(step.in, step.beaten)); !slices.Equal(got, step.want) {
 			t.Errorf("step %d: got %q, want %q", i, got, step.want)
 		}
 	}
 	// An agent with many slots may hand them all back at once.
-	for i := range maxReasons + 9 {
+	for i := range maxRejectsWithReason + 9 {
 		m := reject(job.ID(i + 1))
 		m.Reject.Reason = "drains"
-		r.repeat([]wire.Message{m}, 0)
+		r.trackAndResend([]wire.Message{m}, 0)
 	}
-	if all := r.all(); len(all) != maxReasons+9 || all[maxReasons-1].Reject.Reason == "" || all[maxReasons].Reject.Reason != "" {
+	if all := r.all(); len(all) != maxRejectsWithReason+9 || all[maxRejectsWithReason-1].Reject.Reason == "" || all[maxRejectsWithReason].Reject.Reason != "" {
 		t.Errorf("%d are kept", len(all))
 	}
-	for i := range maxAttempts + 9 {
-		r.repeat([]wire.Message{reject(job.ID(i + 1))}, 0)
+	for i := range maxTrackedAttempts + 9 {
+		r.trackAndResend([]wire.Message{reject(job.ID(i + 1))}, 0)
 	}
-	if all := r.all(); len(all) != maxAttempts || all[0].Reject.Job != 10 {
+	if all := r.all(); len(all) != maxTrackedAttempts || all[0].Reject.Job != 10 {
 		t.Errorf("%d are kept, from job %d on", len(all), all[0].Reject.Job)
 	}
 }

@@ -7,87 +7,87 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// relay passes on what the agent sent to where the table of package wire says. What it
+// handleMessages passes on what the agent sent to where the table of package wire says. What it
 // returns is how to end the session when not all was right.
-func (s *session) relay(msgs []wire.Message) *ending {
+func (s *session) handleMessages(msgs []wire.Message) *closeReason {
 	jobs, followed, e := s.route(msgs)
 	if len(jobs) == 0 {
 		return e
 	}
-	if !s.track(jobs) {
-		return fault("too_many_attempts", "the agent speaks of more attempts than it can have", websocket.StatusPolicyViolation, true)
+	if !s.trackAttempts(jobs) {
+		return protocolViolation("too_many_attempts", "the agent speaks of more attempts than it can have", websocket.StatusPolicyViolation, true)
 	}
 	if followed {
-		s.show(jobs)
+		s.publishToFollowers(jobs)
 	}
-	s.report(jobs)
+	s.forwardToLeader(jobs)
 	return e
 }
 
 // route returns what of msgs goes to the leader, checked and in order, and whether some of
 // it is for followers too.
-func (s *session) route(msgs []wire.Message) (jobs []wire.Message, followed bool, e *ending) {
+func (s *session) route(msgs []wire.Message) (jobs []wire.Message, followed bool, e *closeReason) {
 	n := 0
 	for i := range msgs {
 		m := &msgs[i]
 		kind := m.Kind()
 		to := kind.Route()
 		if to&wire.ToCaller != 0 {
-			if e := s.exchanged(m); e != nil {
+			if e := s.handleCallMessage(m); e != nil {
 				return msgs[:n], followed, e
 			}
 			continue
 		}
 		if to&wire.ToListeners != 0 {
-			s.posted(m.Post)
+			s.handlePost(m.Post)
 			continue
 		}
 		if to&wire.ToLeader == 0 {
-			s.ignore(kind)
+			s.ignoreUnexpected(kind)
 			continue
 		}
-		if e := s.check(kind, m); e != nil {
+		if e := s.validateMessage(kind, m); e != nil {
 			return msgs[:n], followed, e
 		}
 		followed = followed || to&wire.ToFollowers != 0
 		if kind == wire.KindResult {
-			s.hub.outputs.end(attempt{m.Result.Job, m.Result.Fence})
+			s.hub.outputs.finish(attemptKey{m.Result.Job, m.Result.Fence})
 		}
 		if n < i {
 			msgs[n] = *m
 		}
 		n++
 		if kind == wire.KindBye {
-			return msgs[:n], followed, &ending{code: "bye", reason: "the agent said goodbye", status: websocket.StatusNormalClosure}
+			return msgs[:n], followed, &closeReason{code: "bye", reason: "the agent said goodbye", status: websocket.StatusNormalClosure}
 		}
 	}
 	return msgs[:n], followed, nil
 }
 
-// ignore counts a message that an agent does not send, or not now, and tells the agent of
+// ignoreUnexpected counts a message that an agent does not send, or not now, and tells the agent of
 // the first one of each kind.
-func (s *session) ignore(kind wire.Kind) {
+func (s *session) ignoreUnexpected(kind wire.Kind) {
 	name := kind.String()
-	s.hub.metrics.unexpected.WithLabelValues(name).Inc()
-	s.useless++
-	if s.ignored&(1<<kind) != 0 {
+	s.hub.metrics.unexpectedMessages.WithLabelValues(name).Inc()
+	s.penalty++
+	if s.ignoredKinds&(1<<kind) != 0 {
 		return
 	}
-	s.ignored |= 1 << kind
+	s.ignoredKinds |= 1 << kind
 	s.deliver([]wire.Message{{Error: &wire.Error{
 		Code: "unexpected_message", Message: "an agent does not send " + name + " here; the node has ignored it", Ignored: name,
 	}}})
 }
 
-// report gives the leader what the agent said of its jobs: log lines and progress after at
-// most gatherFor, but always before the result of their attempt, the rest at once.
-func (s *session) report(msgs []wire.Message) {
-	s.up.Lock()
-	defer s.up.Unlock()
-	if refusals := s.takeRefusals(); len(refusals) > 0 {
+// forwardToLeader gives the leader what the agent said of its jobs: log lines and progress after at
+// most logFlushInterval, but always before the result of their attempt, the rest at once.
+func (s *session) forwardToLeader(msgs []wire.Message) {
+	s.upstreamMu.Lock()
+	defer s.upstreamMu.Unlock()
+	if refusals := s.takeQueuedRejects(); len(refusals) > 0 {
 		msgs = slices.Concat(refusals, msgs)
 	}
-	if out := s.batchLogs(s.rejects.repeat(msgs, s.answered())); len(out) > 0 {
-		s.toLeader(wire.Envelope{Messages: out})
+	if out := s.batchLogs(s.unackedRejects.trackAndResend(msgs, s.lastAckedHeartbeat())); len(out) > 0 {
+		s.sendToLeader(wire.Envelope{Messages: out})
 	}
 }

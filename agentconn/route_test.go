@@ -11,8 +11,8 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-// everyKind returns a message of each kind, about attempt 2 of job 1 where it is about one.
-func everyKind() []wire.Message {
+// messagesOfEveryKind returns a message of each kind, about attempt 2 of job 1 where it is about one.
+func messagesOfEveryKind() []wire.Message {
 	var all []wire.Message
 	for i := range reflect.TypeFor[wire.Message]().NumField() {
 		var m wire.Message
@@ -36,29 +36,29 @@ func everyKind() []wire.Message {
 	return all
 }
 
-// TestRoute has an agent send every kind of message, and looks where it arrives.
-func TestRoute(t *testing.T) {
+// TestEveryMessageKindIsRouted has an agent send every kind of message, and looks where it arrives.
+func TestEveryMessageKindIsRouted(t *testing.T) {
 	t.Parallel()
-	for _, m := range everyKind() {
+	for _, m := range messagesOfEveryKind() {
 		kind := m.Kind()
 		t.Run(kind.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s, l := unwired(wire.Msgpack)
+				s, l := newDetachedSession(wire.Msgpack)
 				s.welcomed = true
-				s.attempts.state = map[attempt]holding{{1, 2}: holdsRunning}
+				s.attempts.state = map[attemptKey]attemptState{{1, 2}: attemptRunning}
 				f := s.hub.FollowLog(1)
 				defer f.Close()
 
-				e := s.relay([]wire.Message{m, m})
-				s.up.Lock()
-				s.flush()
-				s.stopGathering()
-				s.up.Unlock()
+				e := s.handleMessages([]wire.Message{m, m})
+				s.upstreamMu.Lock()
+				s.sendBufferedLogs()
+				s.stopLogTimer()
+				s.upstreamMu.Unlock()
 
 				if e != nil && e.code != "bye" {
 					t.Errorf("the connection ends: %s", e.reason)
 				}
-				told := strings.Contains(strings.Join(l.said(), "\n"), kind.String())
+				told := strings.Contains(strings.Join(l.receivedMessages(), "\n"), kind.String())
 				if want := kind.Route()&wire.ToLeader != 0; told != want {
 					t.Errorf("the leader was told: %t, want %t", told, want)
 				}
@@ -69,7 +69,7 @@ func TestRoute(t *testing.T) {
 				if shown { // and so are those at other nodes
 					u := <-f.C
 					again := u.Message()
-					equal(t, "update", UpdateOf(&again), u)
+					assertEqual(t, "update", LogUpdateFromMessage(&again), u)
 				}
 				var answers []wire.Message
 				ignored := 0.0
@@ -80,9 +80,9 @@ func TestRoute(t *testing.T) {
 						Message: "an agent does not send " + kind.String() + " here; the node has ignored it",
 					}}}
 				}
-				equal(t, "answers", s.queue.msgs, answers)
+				assertEqual(t, "answers", s.queue.msgs, answers)
 				var counted dto.Metric
-				if err := s.hub.metrics.unexpected.WithLabelValues(kind.String()).Write(&counted); err != nil {
+				if err := s.hub.metrics.unexpectedMessages.WithLabelValues(kind.String()).Write(&counted); err != nil {
 					t.Fatal(err)
 				}
 				if n := counted.Counter.GetValue(); n != ignored {
@@ -93,19 +93,19 @@ func TestRoute(t *testing.T) {
 	}
 }
 
-// TestRoute_what_else_is_in_the_frame is not lost with a message that is ignored.
-func TestRoute_what_else_is_in_the_frame(t *testing.T) {
+// TestIgnoredMessageKeepsRestOfFrame is not lost with a message that is ignored.
+func TestIgnoredMessageKeepsRestOfFrame(t *testing.T) {
 	t.Parallel()
-	formats(t, func(t *testing.T, f wire.Format) {
-		b := setup(t)
+	forEachFormat(t, func(t *testing.T, f wire.Format) {
+		b := newHubFixture(t)
 		p, _ := b.connect(t, f, "a1")
 		before, after := wire.Message{Ack: &wire.Ack{Job: 1, Fence: 2}}, wire.Message{Ack: &wire.Ack{Job: 3, Fence: 4}}
-		p.send(t, before, wire.Message{Hello: hello("a2")}, after)
-		equal(t, "to the leader", b.leader.next(t).Messages, []wire.Message{before, after})
+		p.send(t, before, wire.Message{Hello: newHello("a2")}, after)
+		assertEqual(t, "to the leader", b.leader.next(t).Messages, []wire.Message{before, after})
 		if got := p.receive(t); len(got) != 1 || got[0].Error == nil || got[0].Error.Ignored != "hello" {
-			t.Errorf("the agent was told %s", show(got))
+			t.Errorf("the agent was told %s", formatValue(got))
 		}
 		p.send(t, after)
-		equal(t, "afterwards", b.leader.next(t).Messages, []wire.Message{after})
+		assertEqual(t, "afterwards", b.leader.next(t).Messages, []wire.Message{after})
 	})
 }

@@ -17,10 +17,10 @@ import (
 // its result is not acknowledged, and the node going away.
 func TestGoSDK(t *testing.T) {
 	t.Parallel()
-	formats(t, func(t *testing.T, f wire.Format) {
-		b := setup(t)
+	forEachFormat(t, func(t *testing.T, f wire.Format) {
+		b := newHubFixture(t)
 		mux := http.NewServeMux()
-		mux.Handle(wire.Path, b.hub)
+		mux.Handle(wire.ConnectPath, b.hub)
 		srv := httptest.NewServer(mux)
 		defer srv.Close()
 
@@ -38,12 +38,12 @@ func TestGoSDK(t *testing.T) {
 		ran := make(chan error, 1)
 		go func() { ran <- a.Run(ctx) }()
 
-		up := b.leader.up(t)
-		if up.Agent != "sdk" || up.Up.Capabilities[0].Type != "greet" || up.Up.Slots != 2 {
-			t.Errorf("up: %s", show(up.Up))
+		up := b.leader.waitSessionUp(t)
+		if up.Agent != "sdk" || up.SessionUp.Capabilities[0].Type != "greet" || up.SessionUp.Slots != 2 {
+			t.Errorf("up: %s", formatValue(up.SessionUp))
 		}
 		welcome := wire.Message{Welcome: &wire.Welcome{Lease: 15000, Margin: 3000, Heartbeat: 5000}}
-		b.to(up, welcome, wire.Message{Dispatch: &wire.Dispatch{
+		b.deliverTo(up, welcome, wire.Message{Dispatch: &wire.Dispatch{
 			Job: 7, Fence: 9, Type: "greet", Queue: "default", Attempt: 1, MaxAttempts: 1, Payload: job.JSON(`{"Name":"you"}`),
 			Schedule: "nightly", Tick: 1798761600000,
 		}})
@@ -61,24 +61,24 @@ func TestGoSDK(t *testing.T) {
 		}
 		isResult := func(m wire.Message) bool { return m.Result != nil }
 		m, before := until(isResult)
-		equal(t, "result", m.Result, &wire.Result{Job: 7, Fence: 9, Outcome: "completed", Result: job.JSON(`"hello you at 2027-01-01T00:00:00Z by nightly"`), LogSeq: 1})
+		assertEqual(t, "result", m.Result, &wire.Result{Job: 7, Fence: 9, Outcome: "completed", Result: job.JSON(`"hello you at 2027-01-01T00:00:00Z by nightly"`), LogSeq: 1})
 		if !before["ack"] || !before["log"] || !before["progress"] || before["start"] {
 			t.Errorf("before the result came %v", before)
 		}
 
 		b.hub.LeaderChanged()
-		again := b.leader.up(t)
-		equal(t, "outbox", again.Up.Outbox, []wire.Held{{Job: 7, Fence: 9}})
-		b.to(up, welcome)
+		again := b.leader.waitSessionUp(t)
+		assertEqual(t, "outbox", again.SessionUp.Outbox, []wire.HeldAttempt{{Job: 7, Fence: 9}})
+		b.deliverTo(up, welcome)
 		m, _ = until(isResult)
-		b.to(up, wire.Message{ResultAck: &wire.ResultAck{Job: m.Result.Job, Fence: m.Result.Fence, Accepted: true}})
+		b.deliverTo(up, wire.Message{ResultAck: &wire.ResultAck{Job: m.Result.Job, Fence: m.Result.Fence, Accepted: true}})
 
 		cancel()
 		until(func(m wire.Message) bool { return m.Bye != nil })
 		if err := <-ran; err != nil {
 			t.Errorf("run: %v", err)
 		}
-		if code := b.leader.ended(t); code != "bye" {
+		if code := b.leader.waitSessionDown(t); code != "bye" {
 			t.Errorf("down with %s", code)
 		}
 	})

@@ -26,79 +26,79 @@ const welcomeTimeout = time.Minute
 type session struct {
 	hub    *Hub
 	conn   *websocket.Conn
-	net    *socket // under conn; only for its deadlines, and to close it hard
+	socket *socket // under conn; only for its deadlines, and to close it hard
 	format wire.Format
-	origin
+	sessionOrigin
 
-	greeted
+	sessionIdentity
 
-	written chan struct{} // closed when nothing more is written
-	unread  chan struct{} // closed when nothing more is read
+	writerDone chan struct{} // closed when nothing more is written
+	readerDone chan struct{} // closed when nothing more is read
 
-	frame largeFrame // of the reader
-	heard            // of the reader
+	frame         frameReservation // of the reader
+	throttleState                  // of the reader
 
-	// up is held while anything is sent to the leader, which keeps the order.
-	up    sync.Mutex
-	hello *wire.Hello // as last announced, never changed in place; nil before
-	down  bool        // Down was sent; nothing may follow
-	gather
-	rejects rejects
+	// upstreamMu is held while anything is sent to the leader, which keeps the order.
+	upstreamMu sync.Mutex
+	hello      *wire.Hello // as last announced, never changed in place; nil before
+	downSent   bool        // Down was sent; nothing may follow
+	logBatcher
+	unackedRejects rejectTracker
 
 	mu       sync.Mutex
-	attempts attempts
+	attempts attemptTracker
 	queue    sendQueue
 	// queuedPayloads and writingPayloads are the session's references in Hub.payloads.
 	queuedPayloads, writingPayloads []payloadKey
-	refusals                        refusals
-	beats                           beats
-	exchanges                       exchanges
-	ignored                         uint64 // a bit for each kind of message that was answered as unexpected
+	undeliverable                   undeliverableDispatches
+	heartbeats                      heartbeatState
+	calls                           callTable
+	ignoredKinds                    uint64 // a bit for each kind of message that was answered as unexpected
 	welcomed                        bool
-	ending                          *ending // set once; why the session ends
+	closeReason                     *closeReason // set once; why the session ends
 }
 
-// heard is what the reader makes of what the agent says.
-type heard struct {
-	// useless counts messages of no use since the last pause; restrained means that there was one.
-	useless    int
-	restrained bool
-	beat       time.Time // the last heartbeat
-	surplus    int       // bytes of log lines that were left out since the last pause
+// throttleState is what the reader makes of what the agent says.
+type throttleState struct {
+	// penalty counts messages of no use since the last pause; restrained means that there was one.
+	penalty         int
+	throttled       bool
+	lastHeartbeatAt time.Time // the last heartbeat
+	droppedLogBytes int       // bytes of log lines that were left out since the last pause
 }
 
-// greeted is what a session is called and whose it is. The reader sets it when it has the hello,
+// sessionIdentity is what a session is called and whose it is. The reader sets it when it has the hello,
 // and it is fixed from then on.
-type greeted struct {
+type sessionIdentity struct {
 	id    string
 	agent string
 	slots int
 }
 
-// origin is where a session comes from.
-type origin struct {
+// sessionOrigin is where a session comes from.
+type sessionOrigin struct {
 	remote string // address
 	// namespace is that of the agent; "" is the default one.
 	namespace string
 }
 
-// beats is what is known of the agent's heartbeats.
-type beats struct {
-	last     uint64        // that the agent has sent
-	answered uint64        // the last one that the leader has answered
-	silence  time.Duration // after which the agent is taken for dead
-	number   uint64        // the highest number that was queued for the agent
-	numbered bool          // the welcome had a number, so heartbeats must say what they have seen
+// heartbeatState is what is known of the agent's heartbeats.
+type heartbeatState struct {
+	lastReceived    uint64        // that the agent has sent
+	lastAcked       uint64        // the last one that the leader has answered
+	timeout         time.Duration // after which the agent is taken for dead
+	dispatchNumber  uint64        // the highest number that was queued for the agent
+	numbersRequired bool          // the welcome had a number, so heartbeats must say what they have seen
 }
 
-// ending is why a session ends, and how.
-type ending struct {
+// closeReason is why a session ends, and how.
+type closeReason struct {
 	// code and reason are for the log, the metrics and the leader's Down.
 	code, reason string
 	// status is that of the WebSocket's close.
 	status websocket.StatusCode
-	// last is sent to the agent before the close, unless it is empty.
-	last wire.Message
+	// finalMessage is sent to the agent before the close, unless it is empty.
+	finalMessage wire.Message
 	// linger gives the agent half of CloseTimeout, or of StopTimeout when that is less, to
 	// send what it has and to close the connection itself.
 	linger bool
@@ -106,32 +106,32 @@ type ending struct {
 	abrupt bool
 }
 
-// fault returns the ending for a violation of the protocol.
-func fault(code, reason string, status websocket.StatusCode, fatal bool) *ending {
-	return &ending{code: code, reason: reason, status: status, last: wire.Message{
+// protocolViolation returns the ending for a violation of the protocol.
+func protocolViolation(code, reason string, status websocket.StatusCode, fatal bool) *closeReason {
+	return &closeReason{code: code, reason: reason, status: status, finalMessage: wire.Message{
 		Error: &wire.Error{Code: code, Message: reason, Fatal: fatal},
 	}}
 }
 
-// end makes the session end. The first call counts.
-func (s *session) end(e ending) {
+// beginClose makes the session end. The first call counts.
+func (s *session) beginClose(e closeReason) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.endLocked(e)
+	s.beginCloseLocked(e)
 }
 
-func (s *session) endLocked(e ending) {
-	if s.ending != nil {
+func (s *session) beginCloseLocked(e closeReason) {
+	if s.closeReason != nil {
 		return
 	}
-	s.ending = &e
+	s.closeReason = &e
 	if e.abrupt {
 		s.queue.msgs = nil
-		_ = s.net.SetDeadline(time.Unix(1, 0)) // never blocks, as Close may
+		_ = s.socket.SetDeadline(time.Unix(1, 0)) // never blocks, as Close may
 	} else {
-		_ = s.net.SetWriteDeadline(time.Now().Add(s.hub.cfg.CloseTimeout))
-		if e.last.Kind() != 0 {
-			s.queue.msgs = append(s.queue.msgs, e.last)
+		_ = s.socket.SetWriteDeadline(time.Now().Add(s.hub.cfg.CloseTimeout))
+		if e.finalMessage.Kind() != 0 {
+			s.queue.msgs = append(s.queue.msgs, e.finalMessage)
 		}
 	}
 	s.startWriter()
@@ -142,22 +142,22 @@ func (s *session) endLocked(e ending) {
 func (s *session) startWriter() {
 	if !s.queue.writing {
 		s.queue.writing = true
-		go s.write(context.Background())
+		go s.writeLoop(context.Background())
 	}
 }
 
-// touch extends the read deadline: the agent is alive.
-func (s *session) touch() {
+// extendReadDeadline extends the read deadline: the agent is alive.
+func (s *session) extendReadDeadline() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.ending == nil {
-		_ = s.net.SetReadDeadline(time.Now().Add(s.beats.silence))
+	if s.closeReason == nil {
+		_ = s.socket.SetReadDeadline(time.Now().Add(s.heartbeats.timeout))
 	}
 }
 
-// read takes the hello and then frame after frame until the session ends.
-func (s *session) read(ctx context.Context) {
-	defer s.finish(ctx)
+// readLoop takes the hello and then frame after frame until the session ends.
+func (s *session) readLoop(ctx context.Context) {
+	defer s.cleanUp(ctx)
 	for {
 		msgs, e := s.readFrame(ctx)
 		if e == nil && s.hello == nil && len(msgs) > 0 {
@@ -165,101 +165,101 @@ func (s *session) read(ctx context.Context) {
 			msgs = msgs[1:]
 		}
 		if e == nil {
-			e = s.relay(msgs)
+			e = s.handleMessages(msgs)
 		}
 		s.finishFrame(ctx)
 		if e != nil {
-			s.end(*e)
+			s.beginClose(*e)
 			return
 		}
 		if s.hello != nil {
-			if s.useless > 0 {
-				s.restrain(ctx)
+			if s.penalty > 0 {
+				s.throttle(ctx)
 			}
-			s.paceLogs(s.written)
-			s.touch()
+			s.throttleLogs(s.writerDone)
+			s.extendReadDeadline()
 		}
 	}
 }
 
 // openSession opens the session with the agent's first message.
-func (s *session) openSession(ctx context.Context, m wire.Message) *ending {
+func (s *session) openSession(ctx context.Context, m wire.Message) *closeReason {
 	if m.Hello == nil {
-		return fault("hello_expected", "the first message must be hello, and was "+m.Kind().String(), websocket.StatusPolicyViolation, true)
+		return protocolViolation("hello_expected", "the first message must be hello, and was "+m.Kind().String(), websocket.StatusPolicyViolation, true)
 	}
-	if e := checkHello(m.Hello); e != nil {
+	if e := validateHello(m.Hello); e != nil {
 		return e
 	}
 	s.id, s.agent, s.slots = rand.Text(), string(job.KeyOf(s.namespace, m.Hello.ID)), m.Hello.Slots
-	s.restrain(ctx) // it may have been here before
-	s.track([]wire.Message{m})
+	s.throttle(ctx) // it may have been here before
+	s.trackAttempts([]wire.Message{m})
 	s.hub.register(s)
-	s.up.Lock()
+	s.upstreamMu.Lock()
 	s.hello = m.Hello
-	s.up.Unlock()
+	s.upstreamMu.Unlock()
 	s.announce()
-	s.hub.log.LogAttrs(ctx, slog.LevelInfo, "agent connected", s.logged()...)
+	s.hub.log.LogAttrs(ctx, slog.LevelInfo, "agent connected", s.logAttrs()...)
 	return nil
 }
 
 // announce opens the session at the leader.
 func (s *session) announce() {
-	s.up.Lock()
-	defer s.up.Unlock()
-	if s.hello == nil || s.down {
+	s.upstreamMu.Lock()
+	defer s.upstreamMu.Unlock()
+	if s.hello == nil || s.downSent {
 		return
 	}
-	s.collectRefusals()
-	hello, has := *s.hello, s.holdings()
+	s.collectQueuedRejects()
+	hello, has := *s.hello, s.snapshotAttempts()
 	hello.Held, hello.Outbox = has.held, has.outbox
-	hello.Seen = max(hello.Seen, has.number) // a new leader must continue above it
-	s.toLeader(wire.Envelope{Up: &hello, Again: has.welcomed, Sent: has.sent, Messages: s.rejects.all()})
+	hello.Seen = max(hello.Seen, has.dispatchNumber) // a new leader must continue above it
+	s.sendToLeader(wire.Envelope{SessionUp: &hello, Reannounced: has.welcomed, UnackedDispatches: has.unackedDispatches, Messages: s.unackedRejects.all()})
 }
 
-// toLeader sends an envelope; s.up is held.
-func (s *session) toLeader(env wire.Envelope) {
-	env.Session, env.Node, env.Agent = s.id, s.hub.cfg.Node, s.agent
-	s.hub.cfg.ToLeader([]wire.Envelope{env})
+// sendToLeader sends an envelope; s.up is held.
+func (s *session) sendToLeader(env wire.Envelope) {
+	env.Session, env.Node, env.Agent = s.id, s.hub.cfg.NodeID, s.agent
+	s.hub.cfg.SendToLeader([]wire.Envelope{env})
 }
 
 // readFrame reads and decodes the next frame.
-func (s *session) readFrame(ctx context.Context) ([]wire.Message, *ending) {
+func (s *session) readFrame(ctx context.Context) ([]wire.Message, *closeReason) {
 	typ, r, err := s.conn.Reader(ctx)
 	if err != nil {
-		return nil, s.readEnding(err)
+		return nil, s.closeReasonForReadError(err)
 	}
 	if binary := typ == websocket.MessageBinary; binary != s.format.Binary() {
 		want := "text"
 		if s.format.Binary() {
 			want = "binary"
 		}
-		return nil, fault("wrong_frame_type", "with "+s.format.Subprotocol()+" frames are "+want+" messages", websocket.StatusUnsupportedData, true)
+		return nil, protocolViolation("wrong_frame_type", "with "+s.format.Subprotocol()+" frames are "+want+" messages", websocket.StatusUnsupportedData, true)
 	}
-	buf := s.hub.buffer()
-	defer s.hub.release(buf)
+	buf := s.hub.getBuffer()
+	defer s.hub.putBuffer(buf)
 	if *buf, err = s.readAll(ctx, r, *buf); err != nil {
-		return nil, s.readEnding(err)
+		return nil, s.closeReasonForReadError(err)
 	}
 	s.frame.size = len(*buf)
 	s.hub.metrics.framesIn.Inc()
 	s.hub.metrics.bytesIn.Add(float64(len(*buf)))
-	msgs, err := wire.DecodeFrame(s.format, *buf, wire.Limits{Bytes: s.hub.cfg.MaxFrame})
+	msgs, err := wire.DecodeFrame(s.format, *buf, wire.DecodeLimits{Bytes: s.hub.cfg.MaxFrameSize})
 	switch {
 	case errors.Is(err, wire.ErrTooLarge):
-		return nil, fault("frame_too_large", err.Error(), websocket.StatusMessageTooBig, true)
+		return nil, protocolViolation("frame_too_large", err.Error(), websocket.StatusMessageTooBig, true)
 	case err != nil:
-		return nil, fault("malformed_frame", err.Error(), websocket.StatusInvalidFramePayloadData, true)
+		return nil, protocolViolation("malformed_frame", err.Error(), websocket.StatusInvalidFramePayloadData, true)
 	}
 	s.hub.metrics.messagesIn.Add(float64(len(msgs)))
 	return msgs, nil
 }
 
-// readAll reads r into b, which it may replace. It reads at most MaxFrame+1 bytes, so that the decoder
+// readAll reads r into b, which it may replace. It reads at most MaxFrameSize+1 bytes, so that the decoder
 // detects an oversized frame. Every large frame, including the hello, waits for Config.In. After the
 // hello, each part of a large frame extends the read deadline.
 func (s *session) readAll(ctx context.Context, r io.Reader, b []byte) ([]byte, error) {
 	const part = 64 << 10
-	limit := s.hub.cfg.MaxFrame
+	limit := s.hub.cfg.MaxFrameSize
 	b = b[:0]
 	if cap(b) == 0 {
 		b = make([]byte, 0, 4<<10)
@@ -277,75 +277,75 @@ func (s *session) readAll(ctx context.Context, r io.Reader, b []byte) ([]byte, e
 			return b, err
 		}
 		if len(b) >= part {
-			if s.hello != nil && (s.frame.taken == 0 || time.Now().Before(s.frame.by)) {
-				s.touch()
+			if s.hello != nil && (s.frame.reserved == 0 || time.Now().Before(s.frame.deadline)) {
+				s.extendReadDeadline()
 			}
-			if err := s.takeLarge(ctx); err != nil {
+			if err := s.reserveLargeFrame(ctx); err != nil {
 				return b, err
 			}
 		}
 	}
 }
 
-// readEnding returns how the session ends after an error of a read.
-func (s *session) readEnding(err error) *ending {
+// closeReasonForReadError returns how the session ends after an error of a read.
+func (s *session) closeReasonForReadError(err error) *closeReason {
 	switch status := websocket.CloseStatus(err); {
 	case status == websocket.StatusNormalClosure || status == websocket.StatusGoingAway:
-		return &ending{code: "closed", reason: "the agent closed the connection", abrupt: true}
+		return &closeReason{code: "closed", reason: "the agent closed the connection", abrupt: true}
 	case status != -1:
-		return &ending{code: "closed", reason: "the agent closed the connection with status " + status.String(), abrupt: true}
+		return &closeReason{code: "closed", reason: "the agent closed the connection with status " + status.String(), abrupt: true}
 	case errors.Is(err, os.ErrDeadlineExceeded) && s.hello == nil:
-		return fault("hello_timeout", "no hello came within "+s.hub.cfg.HelloTimeout.String(), websocket.StatusPolicyViolation, false)
+		return protocolViolation("hello_timeout", "no hello came within "+s.hub.cfg.HelloTimeout.String(), websocket.StatusPolicyViolation, false)
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return fault("silent", "no heartbeat came for too long", websocket.StatusPolicyViolation, false)
+		return protocolViolation("silent", "no heartbeat came for too long", websocket.StatusPolicyViolation, false)
 	case errors.Is(err, token.ErrRevoked):
-		return &ending{code: "token_withdrawn", reason: "the token that the agent came with was withdrawn", abrupt: true}
+		return &closeReason{code: "token_withdrawn", reason: "the token that the agent came with was withdrawn", abrupt: true}
 	default:
-		return &ending{code: "lost", reason: "the connection broke", abrupt: true}
+		return &closeReason{code: "lost", reason: "the connection broke", abrupt: true}
 	}
 }
 
-// finish runs when nothing more is read: it waits for the writer and ends the
+// cleanUp runs when nothing more is read: it waits for the writer and ends the
 // session at the leader.
-func (s *session) finish(ctx context.Context) {
-	close(s.unread)
-	<-s.written
-	_ = s.net.Close()
+func (s *session) cleanUp(ctx context.Context) {
+	close(s.readerDone)
+	<-s.writerDone
+	_ = s.socket.Close()
 	_ = s.conn.CloseNow()
 	s.mu.Lock()
-	e := s.ending
+	e := s.closeReason
 	s.mu.Unlock()
 
-	s.up.Lock()
+	s.upstreamMu.Lock()
 	if s.hello != nil {
-		s.flush()
-		s.collectRefusals()
+		s.sendBufferedLogs()
+		s.collectQueuedRejects()
 		last := wire.Envelope{
-			Session: s.id, Node: s.hub.cfg.Node, Agent: s.agent,
-			Messages: s.rejects.all(), Down: &wire.Error{Code: e.code, Message: e.reason}, Sent: s.reached(),
+			Session: s.id, Node: s.hub.cfg.NodeID, Agent: s.agent,
+			Messages: s.unackedRejects.all(), SessionDown: &wire.Error{Code: e.code, Message: e.reason}, UnackedDispatches: s.deliveredAttempts(),
 		}
-		s.hub.ended.add(last, time.Now())
-		s.toLeader(last)
+		s.hub.closedSessions.add(last, time.Now())
+		s.sendToLeader(last)
 	}
-	s.down = true
-	s.stopGathering()
-	s.up.Unlock()
-	s.hangUp()
-	s.hub.outputs.left(s)
+	s.downSent = true
+	s.stopLogTimer()
+	s.upstreamMu.Unlock()
+	s.failOpenCalls()
+	s.hub.outputs.detachSession(s)
 
-	s.hub.forget(s)
+	s.hub.unregister(s)
 	s.hub.metrics.closed.WithLabelValues(e.code).Inc()
-	if e.last.Error != nil {
-		s.hub.noise.blame(s.agent, s.remote, e.last.Error)
+	if e.finalMessage.Error != nil {
+		s.hub.throttle.penalizeProtocolError(s.agent, s.remote, e.finalMessage.Error)
 	}
 	level := slog.LevelInfo
-	if e.last.Error != nil {
+	if e.finalMessage.Error != nil {
 		level = slog.LevelWarn
 	}
-	s.hub.log.LogAttrs(ctx, level, "agent disconnected", s.logged(slog.String("code", e.code), obs.Reason(e.reason))...)
+	s.hub.log.LogAttrs(ctx, level, "agent disconnected", s.logAttrs(slog.String("code", e.code), obs.Reason(e.reason))...)
 }
 
-// logged are the attributes that name a session in the log.
-func (s *session) logged(more ...slog.Attr) []slog.Attr {
+// logAttrs are the attributes that name a session in the log.
+func (s *session) logAttrs(more ...slog.Attr) []slog.Attr {
 	return slices.Concat([]slog.Attr{obs.Agent(s.agent), obs.Session(s.id), obs.Addr(s.remote)}, more)
 }

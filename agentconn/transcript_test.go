@@ -19,34 +19,34 @@ import (
 )
 
 const (
-	transcripts = "testdata/agent-protocol"
-	protocolDoc = "../docs/agent-protocol.md"
+	transcriptDir = "testdata/agent-protocol"
+	protocolDoc   = "../docs/agent-protocol.md"
 )
 
-// step is one line of a transcript, with the lines that continue it:
+// transcriptStep is one line of a transcript, with the lines that continue it:
 //
 //	> frame        the agent sends it
 //	< frame        the node sends it
 //	-- event       something happens
 //	= closed with  the node closes the connection with this status
 //	# comment
-type step struct {
+type transcriptStep struct {
 	line int
 	mark string
 	text string
 }
 
-func steps(t *testing.T, file string) []step {
+func parseTranscript(t *testing.T, file string) []transcriptStep {
 	t.Helper()
 	b, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var all []step
+	var all []transcriptStep
 	for i, line := range strings.Split(strings.TrimRight(string(b), "\n"), "\n") {
 		switch mark, text, _ := strings.Cut(line, " "); mark {
 		case ">", "<", "--", "=":
-			all = append(all, step{i + 1, mark, text})
+			all = append(all, transcriptStep{i + 1, mark, text})
 		case "#":
 		case "":
 			if len(all) > 0 {
@@ -59,29 +59,29 @@ func steps(t *testing.T, file string) []step {
 	return all
 }
 
-// replay acts as the agent and as the leader of a transcript.
-type replay struct {
-	*bundle
-	peer    *peer
-	up      wire.Envelope
-	talks   bool           // the hub itself says the next thing to the agent
-	ends    bool           // the leader does, ending the session
-	sent    []wire.Message // by the agent, without hello
-	arrived []wire.Message // at the leader
+// transcriptReplay acts as the agent and as the leader of a transcript.
+type transcriptReplay struct {
+	*hubFixture
+	peer              *fakeAgent
+	sessionUp         wire.Envelope
+	hubSendsNext      bool           // the hub itself says the next thing to the agent
+	leaderEndsSession bool           // the leader does, ending the session
+	sent              []wire.Message // by the agent, without hello
+	arrived           []wire.Message // at the leader
 }
 
 func TestTranscript(t *testing.T) {
 	t.Parallel()
-	files, err := filepath.Glob(transcripts + "/*.txt")
+	files, err := filepath.Glob(transcriptDir + "/*.txt")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no transcripts: %v", err)
 	}
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
-			formats(t, func(t *testing.T, f wire.Format) {
-				r := &replay{bundle: setup(t, func(c *Config) { c.StopTimeout = time.Minute })}
+			forEachFormat(t, func(t *testing.T, f wire.Format) {
+				r := &transcriptReplay{hubFixture: newHubFixture(t, func(c *Config) { c.StopTimeout = time.Minute })}
 				r.peer = r.dial(t, f)
-				for _, s := range steps(t, file) {
+				for _, s := range parseTranscript(t, file) {
 					if !r.step(t, s) {
 						t.Fatalf("%s:%d", file, s.line)
 					}
@@ -92,13 +92,13 @@ func TestTranscript(t *testing.T) {
 	}
 }
 
-func (r *replay) step(t *testing.T, s step) bool {
+func (r *transcriptReplay) step(t *testing.T, s transcriptStep) bool {
 	t.Helper()
 	switch s.mark {
 	case ">":
-		r.agentSends(t, frame(t, s.text))
+		r.agentSends(t, parseFrame(t, s.text))
 	case "<":
-		r.nodeSends(t, frame(t, s.text))
+		r.nodeSends(t, parseFrame(t, s.text))
 	case "=":
 		want, err := strconv.Atoi(strings.TrimPrefix(s.text, "closed with "))
 		if err != nil {
@@ -111,12 +111,12 @@ func (r *replay) step(t *testing.T, s step) bool {
 		switch s.text {
 		case "the leader changes":
 			r.hub.LeaderChanged()
-			r.up = r.leader.up(t)
+			r.sessionUp = r.leader.waitSessionUp(t)
 		case "the node shuts down":
 			r.stop()
-			r.talks = true
+			r.hubSendsNext = true
 		case "the leader ends the session":
-			r.ends = true
+			r.leaderEndsSession = true
 		default:
 			t.Errorf("nobody knows how %q happens", s.text)
 		}
@@ -124,8 +124,8 @@ func (r *replay) step(t *testing.T, s step) bool {
 	return !t.Failed()
 }
 
-// frame reads a frame strictly: a field that does not exist is a mistake here.
-func frame(t *testing.T, text string) []wire.Message {
+// parseFrame reads a frame strictly: a field that does not exist is a mistake here.
+func parseFrame(t *testing.T, text string) []wire.Message {
 	t.Helper()
 	d := json.NewDecoder(strings.NewReader(text))
 	d.DisallowUnknownFields()
@@ -136,17 +136,17 @@ func frame(t *testing.T, text string) []wire.Message {
 	return msgs
 }
 
-func (r *replay) agentSends(t *testing.T, msgs []wire.Message) {
+func (r *transcriptReplay) agentSends(t *testing.T, msgs []wire.Message) {
 	t.Helper()
 	r.peer.send(t, msgs...)
 	if h := msgs[0].Hello; h != nil {
-		if h.Protocol != wire.Protocol {
-			r.talks = true
+		if h.Protocol != wire.ProtocolVersion {
+			r.hubSendsNext = true
 			return
 		}
-		r.up = r.leader.up(t)
-		equal(t, "held", r.up.Up.Held, h.Held)
-		equal(t, "outbox", r.up.Up.Outbox, h.Outbox)
+		r.sessionUp = r.leader.waitSessionUp(t)
+		assertEqual(t, "held", r.sessionUp.SessionUp.Held, h.Held)
+		assertEqual(t, "outbox", r.sessionUp.SessionUp.Outbox, h.Outbox)
 		return
 	}
 	msgs = slices.DeleteFunc(msgs, func(m wire.Message) bool { return m.Kind().Route()&wire.ToLeader == 0 })
@@ -157,7 +157,7 @@ func (r *replay) agentSends(t *testing.T, msgs []wire.Message) {
 		case m.Log != nil, m.Progress != nil:
 			waits++
 		case m.Bye != nil:
-			r.talks = true
+			r.hubSendsNext = true
 		}
 	}
 	if waits < len(msgs) {
@@ -165,13 +165,13 @@ func (r *replay) agentSends(t *testing.T, msgs []wire.Message) {
 	}
 }
 
-func (r *replay) nodeSends(t *testing.T, want []wire.Message) {
+func (r *transcriptReplay) nodeSends(t *testing.T, want []wire.Message) {
 	t.Helper()
 	switch {
-	case r.ends:
-		r.hub.Deliver([]wire.Envelope{{Session: r.up.Session, Down: want[0].Error}})
+	case r.leaderEndsSession:
+		r.hub.Deliver([]wire.Envelope{{Session: r.sessionUp.Session, SessionDown: want[0].Error}})
 	case want[0].Error != nil && want[0].Error.Ignored != "": // the hub says so by itself
-	case !r.talks:
+	case !r.hubSendsNext:
 		msgs := make([]wire.Message, len(want))
 		for i, m := range want {
 			if m.Welcome != nil { // the node fills it in
@@ -181,26 +181,26 @@ func (r *replay) nodeSends(t *testing.T, want []wire.Message) {
 			}
 			msgs[i] = m
 		}
-		r.to(r.up, msgs...)
+		r.deliverTo(r.sessionUp, msgs...)
 	}
 	got := r.peer.receive(t)
 	for i := range got {
-		if w := got[i].Welcome; w != nil && w.Session == r.up.Session {
+		if w := got[i].Welcome; w != nil && w.Session == r.sessionUp.Session {
 			w.Session = "SESSION"
 		}
 	}
-	equal(t, "frame", got, want)
+	assertEqual(t, "frame", got, want)
 }
 
 // compare checks that the leader was told everything, each attempt's log and
 // progress before its result.
-func (r *replay) compare(t *testing.T) {
+func (r *transcriptReplay) compare(t *testing.T) {
 	t.Helper()
-	r.sent, r.arrived = spread(r.sent), spread(r.arrived)
+	r.sent, r.arrived = splitLogLines(r.sent), splitLogLines(r.arrived)
 	for _, m := range r.sent {
 		i := indexOf(r.arrived, m)
 		if i < 0 {
-			t.Errorf("the leader was not told %s", show(m))
+			t.Errorf("the leader was not told %s", formatValue(m))
 			continue
 		}
 		if m.Log == nil && m.Progress == nil {
@@ -208,7 +208,7 @@ func (r *replay) compare(t *testing.T) {
 		}
 		for j, x := range r.arrived {
 			if x.Result != nil && jobOf(m) == any(x.Result.Job) && j < i {
-				t.Errorf("the result came before %s", show(m))
+				t.Errorf("the result came before %s", formatValue(m))
 			}
 		}
 	}
@@ -217,8 +217,8 @@ func (r *replay) compare(t *testing.T) {
 	}
 }
 
-// spread makes a message of each line: the hub may gather those of several.
-func spread(msgs []wire.Message) (all []wire.Message) {
+// splitLogLines makes a message of each line: the hub may gather those of several.
+func splitLogLines(msgs []wire.Message) (all []wire.Message) {
 	for _, m := range msgs {
 		if m.Log == nil {
 			all = append(all, m)
@@ -240,7 +240,7 @@ func jobOf(m wire.Message) any {
 
 func indexOf(all []wire.Message, m wire.Message) int {
 	for i := range all {
-		if show(all[i]) == show(m) {
+		if formatValue(all[i]) == formatValue(m) {
 			return i
 		}
 	}
@@ -258,7 +258,7 @@ func TestProtocolDoc(t *testing.T) {
 	for _, m := range regexp.MustCompile("(?s)<!-- transcript: (\\S+) -->\n```text\n(.*?)```\n").FindAllSubmatch(doc, -1) {
 		quoted[string(m[1])] = string(m[2])
 	}
-	files, _ := filepath.Glob(transcripts + "/*.txt")
+	files, _ := filepath.Glob(transcriptDir + "/*.txt")
 	for _, file := range files {
 		b, err := os.ReadFile(file)
 		if err != nil {
@@ -283,7 +283,7 @@ func TestProtocolDoc(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		want, err := wire.AppendFrame(nil, wire.Msgpack, frame(t, string(m[1])))
+		want, err := wire.AppendFrame(nil, wire.Msgpack, parseFrame(t, string(m[1])))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -293,7 +293,7 @@ func TestProtocolDoc(t *testing.T) {
 	})
 
 	t.Run("names_every_error_code", func(t *testing.T) {
-		for _, code := range codes(t) {
+		for _, code := range errorCodesInSource(t) {
 			if !bytes.Contains(doc, fmt.Appendf(nil, "`%s`", code)) {
 				t.Errorf("%s says nothing of %s", protocolDoc, code)
 			}
@@ -301,8 +301,8 @@ func TestProtocolDoc(t *testing.T) {
 	})
 }
 
-// codes finds the codes with which this package refuses, in its source.
-func codes(t *testing.T) []string {
+// errorCodesInSource finds the codes with which this package refuses, in its source.
+func errorCodesInSource(t *testing.T) []string {
 	t.Helper()
 	files, err := filepath.Glob("*.go")
 	if err != nil {

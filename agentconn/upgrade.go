@@ -21,61 +21,61 @@ import (
 // namespace in job.NamespaceHeader; none is the default one.
 // Requests of web pages from elsewhere are refused.
 func (h *Hub) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if code, reason := h.room(); code != "" {
+	if code, reason := h.rejectionReason(); code != "" {
 		w.Header().Set("Retry-After", "2")
-		h.refuse(w, http.StatusServiceUnavailable, code, reason)
+		h.rejectUpgrade(w, http.StatusServiceUnavailable, code, reason)
 		return
 	}
 	if !strings.EqualFold(r.Header.Get("Upgrade"), "websocket") {
 		w.Header().Set("Connection", "Upgrade")
 		w.Header().Set("Upgrade", "websocket")
-		h.refuse(w, http.StatusUpgradeRequired, "websocket_required",
+		h.rejectUpgrade(w, http.StatusUpgradeRequired, "websocket_required",
 			"this address speaks WebSocket with the subprotocol "+strings.Join(wire.Subprotocols(), " or "))
 		return
 	}
-	if !offers(r) {
-		h.refuse(w, http.StatusBadRequest, "subprotocol_required",
+	if !offersSubprotocol(r) {
+		h.rejectUpgrade(w, http.StatusBadRequest, "subprotocol_required",
 			"offer the subprotocol "+strings.Join(wire.Subprotocols(), " or ")+" in Sec-WebSocket-Protocol")
 		return
 	}
-	h.holdAtDoor(r.RemoteAddr)
+	h.delayAbusiveHost(r.RemoteAddr)
 	s := &session{
-		hub:     h,
-		origin:  origin{remote: r.RemoteAddr, namespace: r.Header.Get(job.NamespaceHeader)},
-		written: make(chan struct{}),
-		unread:  make(chan struct{}),
-		beats:   beats{silence: welcomeTimeout},
+		hub:           h,
+		sessionOrigin: sessionOrigin{remote: r.RemoteAddr, namespace: r.Header.Get(job.NamespaceHeader)},
+		writerDone:    make(chan struct{}),
+		readerDone:    make(chan struct{}),
+		heartbeats:    heartbeatState{timeout: welcomeTimeout},
 	}
-	grab := &hijacked{ResponseWriter: w}
+	grab := &hijackRecorder{ResponseWriter: w}
 	conn, err := websocket.Accept(grab, r, &websocket.AcceptOptions{
 		Subprotocols:    wire.Subprotocols(),
 		CompressionMode: websocket.CompressionDisabled,
 		OnPingReceived: func(context.Context, []byte) bool {
-			s.armWrite()
+			s.setWriteDeadline()
 			return true
 		},
 	})
 	if err != nil {
-		h.metrics.refused.WithLabelValues("handshake").Inc()
+		h.metrics.upgradesRejected.WithLabelValues("handshake").Inc()
 		h.log.DebugContext(r.Context(), "agent refused", obs.Addr(r.RemoteAddr), obs.Err(err))
 		return
 	}
 	conn.SetReadLimit(-1) // readFrame has the limit, and says so to the agent
-	s.conn, s.net = conn, grab.conn
-	s.format, _ = wire.FormatOf(conn.Subprotocol())
-	keepAlive(s.net.Conn)
-	_ = s.net.SetReadDeadline(time.Now().Add(h.cfg.HelloTimeout))
+	s.conn, s.socket = conn, grab.conn
+	s.format, _ = wire.FormatForSubprotocol(conn.Subprotocol())
+	enableTCPKeepAlive(s.socket.Conn)
+	_ = s.socket.SetReadDeadline(time.Now().Add(h.cfg.HelloTimeout))
 	h.metrics.connected.Inc()
 	// The session outlives the request, and its reads are ended by deadlines: a
 	// context that can end would cost the library a timer for each read.
-	if !h.start(context.Background(), s) {
+	if !h.startSession(context.Background(), s) {
 		_ = conn.Close(websocket.StatusGoingAway, "the node takes no agents at the moment")
 	}
 }
 
-// refuse answers a request that is not upgraded with a problem (RFC 9457).
-func (h *Hub) refuse(w http.ResponseWriter, status int, code, detail string) {
-	h.metrics.refused.WithLabelValues(code).Inc()
+// rejectUpgrade answers a request that is not upgraded with a problem (RFC 9457).
+func (h *Hub) rejectUpgrade(w http.ResponseWriter, status int, code, detail string) {
+	h.metrics.upgradesRejected.WithLabelValues(code).Inc()
 	w.Header().Set("Content-Type", "application/problem+json")
 	w.WriteHeader(status)
 	_ = json.NewEncoder(w).Encode(struct {
@@ -87,11 +87,11 @@ func (h *Hub) refuse(w http.ResponseWriter, status int, code, detail string) {
 	}{"urn:orrery:problem:" + code, http.StatusText(status), status, code, detail})
 }
 
-// offers reports whether the request offers a subprotocol that we speak.
-func offers(r *http.Request) bool {
+// offersSubprotocol reports whether the request offers a subprotocol that we speak.
+func offersSubprotocol(r *http.Request) bool {
 	for _, v := range r.Header.Values("Sec-WebSocket-Protocol") {
 		for p := range strings.SplitSeq(v, ",") {
-			if _, ok := wire.FormatOf(strings.TrimSpace(p)); ok {
+			if _, ok := wire.FormatForSubprotocol(strings.TrimSpace(p)); ok {
 				return true
 			}
 		}
@@ -99,9 +99,9 @@ func offers(r *http.Request) bool {
 	return false
 }
 
-// hijacked keeps the connection that the WebSocket library takes over, for its
+// hijackRecorder keeps the connection that the WebSocket library takes over, for its
 // deadlines.
-type hijacked struct {
+type hijackRecorder struct {
 	http.ResponseWriter
 	conn *socket
 }
@@ -110,51 +110,51 @@ type hijacked struct {
 type socket struct {
 	net.Conn
 
-	// refused means that the agent has broken a rule. While the library waits for its close it discards
+	// discarding means that the agent has broken a rule. While the library waits for its close it discards
 	// what comes, byte by byte; discarded counts that.
-	refused   atomic.Bool
-	discarded atomic.Int64
+	discarding atomic.Bool
+	discarded  atomic.Int64
 }
 
-// maxDiscarded is after how many such bytes the agent is cut off.
-const maxDiscarded = 2 * wire.MaxFrame
+// maxDiscardedBytes is after how many such bytes the agent is cut off.
+const maxDiscardedBytes = 2 * wire.MaxFrameSize
 
 // Read implements io.Reader.
 func (c *socket) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	if !c.refused.Load() {
+	if !c.discarding.Load() {
 		return n, err
 	}
 	all := c.discarded.Add(int64(n))
-	if all > maxDiscarded {
+	if all > maxDiscardedBytes {
 		return 0, net.ErrClosed
 	}
-	if all%(surplusRate/1000) < int64(n) { // a millisecond's worth is full
+	if all%(droppedLogReadRate/1000) < int64(n) { // a millisecond's worth is full
 		time.Sleep(time.Millisecond)
 	}
 	return n, err
 }
 
-// socketBuffer is the size in bytes of the two buffers that each connection has for as long as it lasts. A heartbeat,
+// socketBufferSize is the size in bytes of the two buffers that each connection has for as long as it lasts. A heartbeat,
 // or a small job, fits; the most of a larger frame goes past them.
-const socketBuffer = 1 << 10
+const socketBufferSize = 1 << 10
 
 // Hijack implements http.Hijacker.
-func (w *hijacked) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+func (w *hijackRecorder) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	conn, rw, err := http.NewResponseController(w.ResponseWriter).Hijack()
 	if err != nil {
 		return nil, nil, err
 	}
 	w.conn = &socket{Conn: conn}
 	if rw.Reader.Buffered()+rw.Writer.Buffered() == 0 {
-		rw = bufio.NewReadWriter(bufio.NewReaderSize(w.conn, socketBuffer), bufio.NewWriterSize(conn, socketBuffer))
+		rw = bufio.NewReadWriter(bufio.NewReaderSize(w.conn, socketBufferSize), bufio.NewWriterSize(conn, socketBufferSize))
 	}
 	return w.conn, rw, nil
 }
 
-// keepAlive lets the system notice a peer that vanished without a word even before
+// enableTCPKeepAlive lets the system notice a peer that vanished without a word even before
 // the heartbeats do.
-func keepAlive(c net.Conn) {
+func enableTCPKeepAlive(c net.Conn) {
 	for { // TLS, and what counts connections
 		t, ok := c.(interface{ NetConn() net.Conn })
 		if !ok {

@@ -22,12 +22,12 @@ type sendQueue struct {
 	writing bool
 }
 
-// attempts are those whose dispatches are in the queue.
-func (q *sendQueue) attempts() map[attempt]bool {
-	all := make(map[attempt]bool)
+// dispatchedAttempts are those whose dispatches are in the queue.
+func (q *sendQueue) dispatchedAttempts() map[attemptKey]bool {
+	all := make(map[attemptKey]bool)
 	for i := range q.msgs {
 		if d := q.msgs[i].Dispatch; d != nil {
-			all[attempt{d.Job, d.Fence}] = true
+			all[attemptKey{d.Job, d.Fence}] = true
 		}
 	}
 	return all
@@ -37,7 +37,7 @@ func (q *sendQueue) attempts() map[attempt]bool {
 // passes the bounds ends the session, or, of dispatches, is handed back.
 func (s *session) deliver(msgs []wire.Message) {
 	if s.enqueue(msgs) {
-		s.handBack()
+		s.sendQueuedRejects()
 	}
 }
 
@@ -45,24 +45,24 @@ func (s *session) deliver(msgs []wire.Message) {
 func (s *session) enqueue(msgs []wire.Message) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.ending != nil {
+	if s.closeReason != nil {
 		return false // Down tells what the agent has got
 	}
-	var queued map[attempt]bool // once there is no room
+	var queued map[attemptKey]bool // once there is no room
 	for _, m := range msgs {
 		switch {
 		case m.Welcome != nil:
-			s.welcomed, s.beats.numbered = true, m.Welcome.Number != 0
-			m.Welcome = s.welcome(*m.Welcome)
+			s.welcomed, s.heartbeats.numbersRequired = true, m.Welcome.Number != 0
+			m.Welcome = s.completeWelcome(*m.Welcome)
 			s.attempts.release(m.Welcome.Drop...)
 		case m.Beat != nil:
-			s.beats.answered = max(s.beats.answered, m.Beat.Seq)
-			s.refusals.forgetBefore(m.Beat.Seq)
+			s.heartbeats.lastAcked = max(s.heartbeats.lastAcked, m.Beat.Seq)
+			s.undeliverable.pruneBefore(m.Beat.Seq)
 			s.attempts.release(m.Beat.Drop...)
 		case m.ResultAck != nil:
-			s.attempts.release(wire.Held{Job: m.ResultAck.Job, Fence: m.ResultAck.Fence})
+			s.attempts.release(wire.HeldAttempt{Job: m.ResultAck.Job, Fence: m.ResultAck.Fence})
 		case m.Cancel != nil && m.Cancel.Drop:
-			s.attempts.release(wire.Held{Job: m.Cancel.Job, Fence: m.Cancel.Fence})
+			s.attempts.release(wire.HeldAttempt{Job: m.Cancel.Job, Fence: m.Cancel.Fence})
 		case m.Nodes != nil && !s.welcomed:
 			continue // the welcome has them
 		case m.Dispatch != nil && !s.welcomed:
@@ -70,16 +70,16 @@ func (s *session) enqueue(msgs []wire.Message) bool {
 			// again when the session is announced again.
 			continue
 		case m.Dispatch != nil:
-			size, a := m.Msgsize(), attempt{m.Dispatch.Job, m.Dispatch.Fence}
-			if _, refused := s.refusals.last[a]; refused {
+			size, a := m.Msgsize(), attemptKey{m.Dispatch.Job, m.Dispatch.Fence}
+			if _, refused := s.undeliverable.heartbeatSeq[a]; refused {
 				continue
 			}
 			if s.queue.bytes > 0 && s.queue.bytes+size > s.hub.cfg.QueueBytes {
 				if queued == nil {
-					queued = s.queue.attempts()
+					queued = s.queue.dispatchedAttempts()
 				}
 				if !queued[a] && s.attempts.state[a] == 0 { // else it was sent twice
-					s.refuse(m.Dispatch, noRoom)
+					s.queueReject(m.Dispatch, reasonQueueFull)
 				}
 				continue
 			}
@@ -87,19 +87,19 @@ func (s *session) enqueue(msgs []wire.Message) bool {
 		case m.Call != nil, m.Post != nil:
 			s.queue.bytes += m.Msgsize()
 		}
-		s.beats.number = max(s.beats.number, numberOf(&m))
-		s.queue.msgs = wire.Append(s.queue.msgs, &m)
+		s.heartbeats.dispatchNumber = max(s.heartbeats.dispatchNumber, dispatchNumberOf(&m))
+		s.queue.msgs = wire.AppendPooled(s.queue.msgs, &m)
 		s.queue.count++
 	}
 	if s.queue.count > s.hub.cfg.QueueMessages+2*s.slots {
-		s.endLocked(ending{code: "slow_agent", reason: "the agent does not read fast enough", abrupt: true})
+		s.beginCloseLocked(closeReason{code: "slow_agent", reason: "the agent does not read fast enough", abrupt: true})
 	}
 	s.startWriter()
-	return len(s.refusals.unsent) > 0
+	return len(s.undeliverable.unsent) > 0
 }
 
-// numberOf returns the number of a message, or zero if it has none.
-func numberOf(m *wire.Message) uint64 {
+// dispatchNumberOf returns the number of a message, or zero if it has none.
+func dispatchNumberOf(m *wire.Message) uint64 {
 	switch {
 	case m.Dispatch != nil:
 		return m.Dispatch.Number
@@ -111,71 +111,71 @@ func numberOf(m *wire.Message) uint64 {
 	return 0
 }
 
-// welcome fills in what only this node knows, and takes note of the heartbeat.
-func (s *session) welcome(w wire.Welcome) *wire.Welcome {
-	w.Session, w.Node, w.Cluster, w.Nodes = s.id, s.hub.cfg.Node, s.hub.cfg.Cluster(), s.hub.cfg.Nodes()
+// completeWelcome fills in what only this node knows, and takes note of the heartbeat.
+func (s *session) completeWelcome(w wire.Welcome) *wire.Welcome {
+	w.Session, w.Node, w.Cluster, w.Nodes = s.id, s.hub.cfg.NodeID, s.hub.cfg.ClusterID(), s.hub.cfg.NodeURLs()
 	if w.Heartbeat > 0 {
-		s.beats.silence = time.Duration(s.hub.cfg.Silence) * time.Duration(w.Heartbeat) * time.Millisecond
-		_ = s.net.SetReadDeadline(time.Now().Add(s.beats.silence))
+		s.heartbeats.timeout = time.Duration(s.hub.cfg.MaxMissedHeartbeats) * time.Duration(w.Heartbeat) * time.Millisecond
+		_ = s.socket.SetReadDeadline(time.Now().Add(s.heartbeats.timeout))
 	}
 	return &w
 }
 
-// take returns what is to be written now, and how to end after that, if so. What it
+// takeQueued returns what is to be written now, and how to end after that, if so. What it
 // returned the last time has been written.
-func (s *session) take() ([]wire.Message, *ending) {
+func (s *session) takeQueued() ([]wire.Message, *closeReason) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	msgs := s.queue.msgs
 	s.queue = sendQueue{count: len(msgs), writing: true}
 	s.hub.payloads.release(&s.writingPayloads)
 	s.writingPayloads, s.queuedPayloads = s.queuedPayloads, nil
-	s.refusals.logged = false
+	s.undeliverable.logged = false
 	for i := range msgs {
 		switch m := &msgs[i]; {
 		case m.Dispatch != nil:
 			s.queue.bytes += m.Msgsize()
-			s.attempts.sent(attempt{m.Dispatch.Job, m.Dispatch.Fence})
+			s.attempts.markDispatched(attemptKey{m.Dispatch.Job, m.Dispatch.Fence})
 		case m.Call != nil, m.Post != nil:
 			s.queue.bytes += m.Msgsize()
 		}
 	}
-	return msgs, s.ending
+	return msgs, s.closeReason
 }
 
-// armWrite gives the next write its time.
-func (s *session) armWrite() {
+// setWriteDeadline gives the next write its time.
+func (s *session) setWriteDeadline() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case s.ending == nil:
-		_ = s.net.SetWriteDeadline(time.Now().Add(s.hub.cfg.WriteTimeout))
-	case !s.ending.abrupt:
-		_ = s.net.SetWriteDeadline(time.Now().Add(s.hub.cfg.CloseTimeout))
+	case s.closeReason == nil:
+		_ = s.socket.SetWriteDeadline(time.Now().Add(s.hub.cfg.WriteTimeout))
+	case !s.closeReason.abrupt:
+		_ = s.socket.SetWriteDeadline(time.Now().Add(s.hub.cfg.CloseTimeout))
 	}
 }
 
-// write sends what is queued, until there is no more or the session ends.
-func (s *session) write(ctx context.Context) {
+// writeLoop sends what is queued, until there is no more or the session ends.
+func (s *session) writeLoop(ctx context.Context) {
 	for more := true; more; {
-		msgs, e := s.take()
-		if s.writeOut(ctx, msgs, e) {
-			close(s.written)
+		msgs, e := s.takeQueued()
+		if s.writeBatch(ctx, msgs, e) {
+			close(s.writerDone)
 			return
 		}
-		wire.Release(msgs)
+		wire.ReleaseList(msgs)
 		s.mu.Lock()
 		s.hub.payloads.release(&s.writingPayloads)
-		if more = len(s.queue.msgs) > 0 || s.ending != nil; !more {
+		if more = len(s.queue.msgs) > 0 || s.closeReason != nil; !more {
 			s.queue = sendQueue{} // the next message starts a new writer
 		}
 		s.mu.Unlock()
 	}
 }
 
-// writeOut writes msgs, then ends the session when e says so; true means that
+// writeBatch writes msgs, then ends the session when e says so; true means that
 // nothing more is to be written.
-func (s *session) writeOut(ctx context.Context, msgs []wire.Message, e *ending) bool {
+func (s *session) writeBatch(ctx context.Context, msgs []wire.Message, e *closeReason) bool {
 	if e != nil && e.abrupt {
 		return true
 	}
@@ -184,8 +184,8 @@ func (s *session) writeOut(ctx context.Context, msgs []wire.Message, e *ending) 
 		if errors.Is(err, os.ErrDeadlineExceeded) {
 			code, reason = "slow_agent", "the agent does not read fast enough"
 		}
-		s.end(ending{code: code, reason: reason, abrupt: true})
-		_ = s.net.SetDeadline(time.Unix(1, 0)) // also when it was ending already
+		s.beginClose(closeReason{code: code, reason: reason, abrupt: true})
+		_ = s.socket.SetDeadline(time.Unix(1, 0)) // also when it was ending already
 		return true
 	}
 	if e == nil {
@@ -193,7 +193,7 @@ func (s *session) writeOut(ctx context.Context, msgs []wire.Message, e *ending) 
 	}
 	if e.linger {
 		select {
-		case <-s.unread:
+		case <-s.readerDone:
 		case <-time.After(min(s.hub.cfg.CloseTimeout, s.hub.cfg.StopTimeout) / 2):
 		}
 	}
@@ -202,12 +202,12 @@ func (s *session) writeOut(ctx context.Context, msgs []wire.Message, e *ending) 
 }
 
 // close is the orderly end: both sides say that they close, within CloseTimeout.
-func (s *session) close(e *ending) {
-	_ = s.net.SetDeadline(time.Now().Add(s.hub.cfg.CloseTimeout))
+func (s *session) close(e *closeReason) {
+	_ = s.socket.SetDeadline(time.Now().Add(s.hub.cfg.CloseTimeout))
 	// An agent that sends too large a frame may not read the reason before it has sent all of it.
-	s.net.refused.Store(e.last.Error != nil && e.status != websocket.StatusMessageTooBig)
-	_ = s.conn.Close(e.status, cut(e.reason, 120))
-	_ = s.net.SetDeadline(time.Unix(1, 0))
+	s.socket.discarding.Store(e.finalMessage.Error != nil && e.status != websocket.StatusMessageTooBig)
+	_ = s.conn.Close(e.status, truncate(e.reason, 120))
+	_ = s.socket.SetDeadline(time.Unix(1, 0))
 }
 
 // writeAll writes msgs in as few frames as are reasonable.
@@ -215,10 +215,10 @@ func (s *session) writeAll(ctx context.Context, msgs []wire.Message) error {
 	if len(msgs) == 0 {
 		return nil
 	}
-	buf := s.hub.buffer()
-	defer s.hub.release(buf)
+	buf := s.hub.getBuffer()
+	defer s.hub.putBuffer(buf)
 	for len(msgs) > 0 {
-		n := wire.Batch(msgs)
+		n := wire.BatchLen(msgs)
 		if err := s.writeFrame(ctx, buf, msgs[:n]); err != nil {
 			return err
 		}
@@ -233,7 +233,7 @@ func (s *session) writeFrame(ctx context.Context, buf *[]byte, msgs []wire.Messa
 	if *buf, err = wire.AppendFrame((*buf)[:0], s.format, msgs); err != nil {
 		if len(msgs) == 1 {
 			s.hub.log.ErrorContext(ctx, "message left out", obs.Agent(s.agent), slog.String("kind", msgs[0].Kind().String()), obs.Err(err))
-			s.notWritten(msgs[0].Dispatch)
+			s.rejectUnwritable(msgs[0].Dispatch)
 			return nil
 		}
 		for i := range msgs {
@@ -247,7 +247,7 @@ func (s *session) writeFrame(ctx context.Context, buf *[]byte, msgs []wire.Messa
 	if s.format.Binary() {
 		typ = websocket.MessageBinary
 	}
-	s.armWrite()
+	s.setWriteDeadline()
 	if err := s.conn.Write(ctx, typ, *buf); err != nil {
 		return err
 	}
@@ -257,8 +257,8 @@ func (s *session) writeFrame(ctx context.Context, buf *[]byte, msgs []wire.Messa
 	return nil
 }
 
-// cut shortens s to at most n bytes of valid UTF-8.
-func cut(s string, n int) string {
+// truncate shortens s to at most n bytes of valid UTF-8.
+func truncate(s string, n int) string {
 	if len(s) > n {
 		s = s[:n]
 	}

@@ -60,7 +60,7 @@ func (a *app) recoverCluster(cmd *cobra.Command, cfg server.RecoveryConfig, yes,
 	switch {
 	case dryRun && a.json:
 		return a.printJSON(map[string]any{
-			"node": r.Node, "cluster_id": r.Cluster, "term": r.Term, "index": r.Index, "recorded_at": r.Last,
+			"node": r.Node, "cluster_id": r.Cluster, "term": r.Term, "index": r.Index, "recorded_at": r.LastCommandTime,
 			"others": r.OtherServers, "log_problem": r.LogProblem, "warnings": r.Warnings,
 		})
 	case dryRun:
@@ -98,8 +98,8 @@ func (a *app) recoverCluster(cmd *cobra.Command, cfg server.RecoveryConfig, yes,
 func recoveryText(r *server.Recovery) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "Node %s of cluster %s has data up to term %d, index %d.\n", r.Node, r.Cluster, r.Term, r.Index)
-	if r.Last != 0 {
-		fmt.Fprintf(&b, "The last change in its database was recorded at %s.\n", localTimeText(r.Last))
+	if r.LastCommandTime != 0 {
+		fmt.Fprintf(&b, "The last change in its database was recorded at %s.\n", localTimeText(r.LastCommandTime))
 	}
 	if r.LogProblem != "" {
 		fmt.Fprintf(&b, "The log will be moved aside: %s.\n", r.LogProblem)

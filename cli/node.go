@@ -52,7 +52,7 @@ func (a *app) runWithRestart(ctx context.Context, run func() error) error {
 	for first := true; ; first = false {
 		began := time.Now()
 		err := run()
-		if !errors.Is(err, server.ErrStartAgain) || ctx.Err() != nil || !first && time.Since(began) < minUptimeForRestart {
+		if !errors.Is(err, server.ErrRestartRequired) || ctx.Err() != nil || !first && time.Since(began) < minUptimeForRestart {
 			return err
 		}
 		a.notef("%s; it does so now\n", err)

@@ -13,7 +13,7 @@ import (
 
 // TestRunWithRestart runs a node that has to begin anew as often as times says, after so long each.
 func TestRunWithRestart(t *testing.T) {
-	again := fmt.Errorf("consensus: %w", server.ErrStartAgain)
+	again := fmt.Errorf("consensus: %w", server.ErrRestartRequired)
 	for _, tt := range []struct {
 		name  string
 		after time.Duration

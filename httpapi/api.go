@@ -51,7 +51,7 @@ type Scheduler interface {
 // Hub reaches the agents' sockets, on whichever node they are.
 type Hub interface {
 	http.Handler
-	FollowLog(id job.ID) *agentconn.Follower
+	FollowLog(id job.ID) *agentconn.LogFollower
 	// Output gives each what an attempt sends whose agent is connected to a node, until the
 	// attempt has ended. The error is that of each, or says why there is no more for now.
 	Output(ctx context.Context, node string, opts agentconn.OutputOptions, each func(c *wire.Chunk) error) error
@@ -67,7 +67,7 @@ type Caller interface {
 	// Ask gives a call to agents, and what its caller sends meanwhile, and tells what each of them says, which ends with a reply;
 	// one that can't be reached has a reply that says so. tell is called by one goroutine at
 	// a time, and its error ends it all. Ask returns when all have answered, or why not.
-	Ask(ctx context.Context, req *agentconn.Request, tell func(agent job.Key, m *wire.Message) error) error
+	Ask(ctx context.Context, req *agentconn.CallRequest, tell func(agent job.Key, m *wire.Message) error) error
 }
 
 // Config is what an API is made of. Machine, Node, Scheduler and Hub are needed.

@@ -190,7 +190,7 @@ func newTestAPIWithMachine(t testing.TB, conf fsm.Config, change ...func(*Config
 	})
 	b := &testAPI{t: t, node: &testNode{machine: m}, loads: fakeAgentLoads{}, explainer: fakeExplainer{}, keys: new(fakeKeyUsage), reg: prometheus.NewRegistry()}
 	b.node.status = cluster.Status{ID: "n1", ClusterID: "c1", Leader: "n1", State: "leader", Servers: []cluster.Server{{ID: "n1", Voter: true}}}
-	b.hub = agentconn.New(agentconn.Config{Node: "n1", ToLeader: func(envs []wire.Envelope) {}})
+	b.hub = agentconn.New(agentconn.Config{NodeID: "n1", SendToLeader: func(envs []wire.Envelope) {}})
 	sched := struct {
 		fakeAgentLoads
 		fakeExplainer

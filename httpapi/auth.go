@@ -72,7 +72,7 @@ func (g *authenticator) authenticated(r *http.Request) bool {
 // an upgrade changes things, and lists, waits and streams cost. A link that somebody
 // follows is fine.
 func (g *authenticator) checkOrigin(r *http.Request) error {
-	asked := r.URL.Path == wire.Path || strings.HasPrefix(r.URL.Path, "/v1/") && r.Header.Get("Sec-Fetch-Mode") != "navigate"
+	asked := r.URL.Path == wire.ConnectPath || strings.HasPrefix(r.URL.Path, "/v1/") && r.Header.Get("Sec-Fetch-Mode") != "navigate"
 	if asked && (r.Method == http.MethodGet || r.Method == http.MethodHead) {
 		c := *r
 		c.Method = http.MethodPost

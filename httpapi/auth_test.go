@@ -112,7 +112,7 @@ func TestAuthRejectsCrossOrigin(t *testing.T) {
 		b.post("/v1/jobs", good, headers...).problem(403, "cross_origin")
 		b.post("/v1/queues/default/pause", "", headers...).problem(403, "cross_origin")
 		// An upgrade is a GET that does things.
-		b.get(wire.Path, headers...).problem(403, "cross_origin")
+		b.get(wire.ConnectPath, headers...).problem(403, "cross_origin")
 		// So do lists, waits and streams, which cost something; a link is no danger.
 		b.get("/v1/jobs", headers...).problem(403, "cross_origin")
 		b.get("/v1/events", headers...).problem(403, "cross_origin")
@@ -142,7 +142,7 @@ func TestAuthChecksToken(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			for _, path := range []string{"/v1/jobs", "/v1/cluster", "/metrics", "/nowhere", wire.Path} {
+			for _, path := range []string{"/v1/jobs", "/v1/cluster", "/metrics", "/nowhere", wire.ConnectPath} {
 				r := b.get(path, "Authorization", tt.header)
 				r.t = t
 				r.problem(401, tt.code)

@@ -45,7 +45,7 @@ func (c *callRequest) memoryNeeded() int64 {
 // prepareInput prepares a call whose body is what the handler reads while it runs.
 func (c *callRequest) prepareInput(r *http.Request) error {
 	c.call.Input = true
-	c.input = agentconn.NewInput()
+	c.input = agentconn.NewCallInput()
 	if media, err := checkContentType(r, mediaNDJSON); err == nil {
 		c.inputIsNDJSON = media == mediaNDJSON
 	}
@@ -77,7 +77,7 @@ func (c *callRequest) streamInput(ctx context.Context, w *response, r *http.Requ
 	long := &inputReservation{pool: streams}
 	go func() {
 		defer close(done)
-		if c.input.Wanted(ctx) != nil {
+		if c.input.WaitForReader(ctx) != nil {
 			return
 		}
 		copyTo := copyBytes
@@ -101,7 +101,7 @@ func (c *callRequest) streamInput(ctx context.Context, w *response, r *http.Requ
 var errBrokenInput = &httpError{cause: job.Errorf(job.Invalid, "broken_body", "the body ended early"), status: http.StatusBadRequest}
 
 // copyBytes passes on raw bytes as they come.
-func copyBytes(ctx context.Context, in *agentconn.Input, body io.Reader) error {
+func copyBytes(ctx context.Context, in *agentconn.CallInput, body io.Reader) error {
 	buf := make([]byte, inputChunkSize)
 	for {
 		n, err := body.Read(buf)
@@ -142,7 +142,7 @@ func (l *inputReservation) reserve(size int) bool {
 }
 
 // copyValues copies JSON values, one per line, from body to in.
-func (l *inputReservation) copyValues(ctx context.Context, in *agentconn.Input, body io.Reader) error {
+func (l *inputReservation) copyValues(ctx context.Context, in *agentconn.CallInput, body io.Reader) error {
 	lines := bufio.NewReaderSize(body, inputChunkSize)
 	var line []byte
 	for {

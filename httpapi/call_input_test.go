@@ -17,10 +17,10 @@ func TestLongInputValuesAreCharged(t *testing.T) {
 	const size = 512 << 10
 	pool := memory.NewPool("streams", 2<<20)
 	start := func() (context.Context, func(), error) {
-		c := &callRequest{input: agentconn.NewInput(), inputIsNDJSON: true}
+		c := &callRequest{input: agentconn.NewCallInput(), inputIsNDJSON: true}
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", strings.NewReader(`"`+strings.Repeat("x", size)+`"`))
 		ctx, stop := c.streamInput(t.Context(), &response{ResponseWriter: httptest.NewRecorder()}, r, pool)
-		_, err := c.input.Reader().Next(ctx)
+		_, err := c.input.NewReader().Next(ctx)
 		return ctx, stop, err
 	}
 	_, stopFirst, err := start()

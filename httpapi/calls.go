@@ -141,7 +141,7 @@ type callRequest struct {
 	minReplies   int
 	sentinel     *sentinel
 	// input is what the caller sends meanwhile, nil for nothing: JSON values a line each, or bytes.
-	input         *agentconn.Input
+	input         *agentconn.CallInput
 	inputIsNDJSON bool
 	// fallbackAgents are agents that are as good as the one in to, should that not take the call.
 	fallbackAgents []*job.Agent
@@ -287,7 +287,7 @@ func (a *API) executeCall(ctx context.Context, stop context.CancelCauseFunc, c *
 	var err error
 	for again {
 		again = false
-		err = a.caller.Ask(ctx, &agentconn.Request{To: c.agents, Call: c.call, Input: c.input}, func(agent job.Key, m *wire.Message) error {
+		err = a.caller.Ask(ctx, &agentconn.CallRequest{Agents: c.agents, Call: c.call, Input: c.input}, func(agent job.Key, m *wire.Message) error {
 			heard()
 			if m.Reply != nil {
 				if again = len(c.fallbackAgents) > 0 && canTryAnotherAgent(m.Reply); again {

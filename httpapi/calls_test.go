@@ -22,10 +22,10 @@ import (
 // testCaller answers as agents would: by what the type says.
 type testCaller struct{ asked atomic.Int64 }
 
-func (c *testCaller) Ask(ctx context.Context, req *agentconn.Request, tell func(job.Key, *wire.Message) error) error {
+func (c *testCaller) Ask(ctx context.Context, req *agentconn.CallRequest, tell func(job.Key, *wire.Message) error) error {
 	c.asked.Add(1)
 	call := &req.Call
-	for _, a := range req.To {
+	for _, a := range req.Agents {
 		r := &wire.Reply{Outcome: "completed", Result: call.Payload, ResultBytes: call.PayloadBytes}
 		var chunks []*wire.Chunk
 		switch call.Type {
@@ -192,12 +192,12 @@ type busyCaller struct {
 	rejections int
 }
 
-func (c *busyCaller) Ask(ctx context.Context, req *agentconn.Request, tell func(job.Key, *wire.Message) error) error {
+func (c *busyCaller) Ask(ctx context.Context, req *agentconn.CallRequest, tell func(job.Key, *wire.Message) error) error {
 	if c.rejections == 0 {
 		return c.Caller.Ask(ctx, req, tell)
 	}
 	c.rejections--
-	return tell(req.To[0].Key(), &wire.Message{Reply: &wire.Reply{Outcome: "failed", Error: &wire.Failure{Kind: "too_many_streams"}}})
+	return tell(req.Agents[0].Key(), &wire.Message{Reply: &wire.Reply{Outcome: "failed", Error: &wire.Failure{Kind: "too_many_streams"}}})
 }
 
 func TestCallStepWaitsForCapacity(t *testing.T) {

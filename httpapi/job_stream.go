@@ -127,7 +127,7 @@ type jobStream struct {
 	api          *API
 	stream       *stream
 	logs         logFollower
-	live         *agentconn.Follower
+	live         *agentconn.LogFollower
 	watch        *watcher
 	skipWhenSlow bool
 	// state is the one that was shown last, at how much of the attempt's output was. resumed means
@@ -212,7 +212,7 @@ func (f *jobStream) streamAttempt(ctx context.Context, j *job.Job, alive <-chan 
 	parts := make(chan *wire.Chunk)
 	go func(j *job.Job, attempt int, at int64) {
 		defer close(parts)
-		f.api.fetchOutput(ctx, recorded, j, attempt, agentconn.OutputOptions{Job: j.ID, At: at, Skips: f.skipWhenSlow}, parts)
+		f.api.fetchOutput(ctx, recorded, j, attempt, agentconn.OutputOptions{Job: j.ID, Offset: at, Lossy: f.skipWhenSlow}, parts)
 	}(j, f.logs.attempt, f.outputOffset)
 	look := time.NewTicker(logPollInterval)
 	defer look.Stop()
@@ -291,26 +291,26 @@ func (a *API) fetchOutput(ctx, recorded context.Context, j *job.Job, number int,
 			at = j.Attempts[i]
 		}
 	}
-	if opts.Fence, opts.Over = at.Fence, at.FinishedAt != 0; at.Fence == 0 {
+	if opts.Fence, opts.AttemptEnded = at.Fence, at.FinishedAt != 0; at.Fence == 0 {
 		return // so old that it is no longer kept
 	}
 	for tries := 0; ctx.Err() == nil; {
-		if x, err := a.machine.Agent(job.KeyOf(j.Namespace, at.Agent)); err == nil && x.Node != "" && (!opts.Over || at.FinishedAt != 0) {
+		if x, err := a.machine.Agent(job.KeyOf(j.Namespace, at.Agent)); err == nil && x.Node != "" && (!opts.AttemptEnded || at.FinishedAt != 0) {
 			at.Node = x.Node
 		}
 		err := a.fetchOutputFromNode(ctx, recorded, at.Node, &opts, parts)
 		e, _ := errors.AsType[*job.Error](err)
-		if err == nil || opts.Over && (tries == maxOutputRetries || e == nil || e.Code != "too_many_streams") {
+		if err == nil || opts.AttemptEnded && (tries == maxOutputRetries || e == nil || e.Code != "too_many_streams") {
 			return
 		}
 		next := recorded
-		if opts.Over {
+		if opts.AttemptEnded {
 			next, tries = ctx, tries+1
 		}
 		again := time.NewTimer(outputRetryInterval)
 		select {
 		case <-next.Done():
-			opts.Over = true
+			opts.AttemptEnded = true
 		case <-again.C:
 		}
 		again.Stop()
@@ -325,17 +325,17 @@ func (a *API) fetchOutputFromNode(ctx, recorded context.Context, node string, op
 	silent := time.AfterFunc(outputGracePeriod, stop)
 	silent.Stop()
 	defer silent.Stop()
-	if !opts.Over {
+	if !opts.AttemptEnded {
 		defer context.AfterFunc(recorded, func() { silent.Reset(outputGracePeriod) })()
 	}
 	return a.hub.Output(ctx, node, *opts, func(c *wire.Chunk) error {
 		select {
 		case parts <- c:
-			opts.At = c.At + c.Length()
+			opts.Offset = c.At + c.OutputLength()
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		if recorded.Err() != nil && !opts.Over {
+		if recorded.Err() != nil && !opts.AttemptEnded {
 			silent.Reset(outputGracePeriod)
 		}
 		return nil
@@ -386,7 +386,7 @@ func (f *jobStream) sendChunk(c *wire.Chunk) error {
 		}
 	}
 	f.resumed = true
-	f.outputOffset += c.Length()
+	f.outputOffset += c.OutputLength()
 	if f.stream.format == mediaBinary {
 		return f.stream.writeChunk(c)
 	}

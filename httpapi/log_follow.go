@@ -90,7 +90,7 @@ func (a *API) followLog(w *response, r *http.Request, format string, req logRequ
 	return nil
 }
 
-func (f *logFollower) run(ctx context.Context, s *stream, live <-chan agentconn.Update, wake <-chan struct{}) error {
+func (f *logFollower) run(ctx context.Context, s *stream, live <-chan agentconn.LogUpdate, wake <-chan struct{}) error {
 	alive, look := newKeepAliveTicker(), time.NewTicker(logPollInterval)
 	defer alive.Stop()
 	defer look.Stop()
@@ -194,7 +194,7 @@ func (f *logFollower) sendStoredLines(ctx context.Context, j *job.Job) error {
 
 // handleLiveUpdate takes a live update. Lines that do not follow what was shown wait until the
 // kept log has closed the gap.
-func (f *logFollower) handleLiveUpdate(ctx context.Context, j *job.Job, u agentconn.Update) (*job.Job, bool, error) {
+func (f *logFollower) handleLiveUpdate(ctx context.Context, j *job.Job, u agentconn.LogUpdate) (*job.Job, bool, error) {
 	number, over := attemptForFence(j, u.Fence), false
 	if number == 0 || f.onlyAttempt == 0 && number > f.attempt {
 		var err error

@@ -127,7 +127,7 @@ func (b *testAPI) connectTestAgent(url string) *websocket.Conn {
 	var c *websocket.Conn
 	for {
 		// The hub takes connections as soon as Run has begun.
-		conn, resp, err := websocket.Dial(b.t.Context(), url+wire.Path, &websocket.DialOptions{Subprotocols: []string{wire.SubprotocolJSON}})
+		conn, resp, err := websocket.Dial(b.t.Context(), url+wire.ConnectPath, &websocket.DialOptions{Subprotocols: []string{wire.SubprotocolJSON}})
 		if err == nil {
 			c = conn
 			break
@@ -137,7 +137,7 @@ func (b *testAPI) connectTestAgent(url string) *websocket.Conn {
 		}
 	}
 	b.t.Cleanup(func() { _ = c.CloseNow() })
-	b.sendAgentMessage(c, wire.Message{Hello: &wire.Hello{Protocol: wire.Protocol, ID: "a1", Slots: 4, Capabilities: []job.Capability{{Type: "echo"}}}})
+	b.sendAgentMessage(c, wire.Message{Hello: &wire.Hello{Protocol: wire.ProtocolVersion, ID: "a1", Slots: 4, Capabilities: []job.Capability{{Type: "echo"}}}})
 	return c
 }
 
@@ -174,8 +174,8 @@ func TestLogsFollow(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t, func(c *Config) { c.Hub = nil })
 	sessions := make(chan string, 10)
-	b.hub = agentconn.New(agentconn.Config{Node: "n1", ToLeader: func(envs []wire.Envelope) {
-		if envs[0].Up != nil {
+	b.hub = agentconn.New(agentconn.Config{NodeID: "n1", SendToLeader: func(envs []wire.Envelope) {
+		if envs[0].SessionUp != nil {
 			sessions <- envs[0].Session
 		}
 	}})

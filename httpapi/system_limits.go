@@ -54,7 +54,7 @@ func (a *API) systemLimitRoutes() []route {
 			if _, err := negotiate(r, mediaJSON); err != nil {
 				return err
 			}
-			all := slices.Concat(job.SystemLimits(), agentconn.Bounds(), fsm.Bounds(), requestLimits())
+			all := slices.Concat(job.SystemLimits(), agentconn.Limits(), fsm.Bounds(), requestLimits())
 			slices.SortFunc(all, func(a, b job.SystemLimit) int { return strings.Compare(a.Name, b.Name) })
 			return a.writeJSON(w, http.StatusOK, &SystemLimits{Limits: all})
 		},

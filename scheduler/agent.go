@@ -297,11 +297,11 @@ func (t *term) openSession(env wire.Envelope, now time.Duration, fx *effects) {
 	}
 	_, met := t.agents[job.Key(env.Agent)]
 	a := t.getOrAddAgent(job.Key(env.Agent))
-	if !met && !env.Again && env.Up.Seen == 0 && t.isNewAgent(a.key) {
+	if !met && !env.Reannounced && env.SessionUp.Seen == 0 && t.isNewAgent(a.key) {
 		a.grantedLease = t.settings.Lease.Duration()
 		a.leaseEnd = now + a.grantedLease
 	}
-	if env.Again && a.session != "" && a.session != env.Session {
+	if env.Reannounced && a.session != "" && a.session != env.Session {
 		// The node tells of a connection that the agent has left for a newer one, and
 		// what it says of the agent's attempts is out of date.
 		fx.closeSession(env, sessionReplacedError())
@@ -318,8 +318,8 @@ func (t *term) openSession(env wire.Envelope, now time.Duration, fx *effects) {
 	}
 	a.session, a.node, a.connected, a.welcomed, a.leaseExpired, a.left = env.Session, env.Node, true, false, false, false
 	a.welcomeSeq, a.unseenSeq, a.lastBeatAck, a.sentOrder = 0, 0, 0, 0
-	t.skipSeqPast(a, env.Up.Seen)
-	a.twin = newTwinSync(env.Up)
+	t.skipSeqPast(a, env.SessionUp.Seen)
+	a.twin = newTwinSync(env.SessionUp)
 	a.local.subscribed = false // it asks after each welcome
 	lastBeat, leaseEnd := a.renewedAt, a.leaseEnd
 	t.renewLease(a, now)
@@ -340,7 +340,7 @@ func (t *term) openSession(env wire.Envelope, now time.Duration, fx *effects) {
 		delete(t.storedAgents, a.key)
 		t.whenConfirmed(func(_ time.Duration, fx *effects) {
 			if a.connected && a.session == session {
-				t.welcome(a, env.Again, drop, fx)
+				t.welcome(a, env.Reannounced, drop, fx)
 			}
 		})
 		return
@@ -350,7 +350,7 @@ func (t *term) openSession(env wire.Envelope, now time.Duration, fx *effects) {
 		if err == nil || leader.NoDiskSpace(err) && len(a.attempts) > 0 {
 			// On a full disk the agent may deliver its results and learn of cancellations, but
 			// nothing is written: an agent can reconnect any number of times.
-			t.welcome(a, env.Again, drop, fx)
+			t.welcome(a, env.Reannounced, drop, fx)
 			return
 		}
 		if a.renewedAt == now {
@@ -442,7 +442,7 @@ func sessionReplacedError() *wire.Error {
 
 // agentRowFromHello makes the agent's row from its hello.
 func agentRowFromHello(env wire.Envelope) job.Agent {
-	h := env.Up
+	h := env.SessionUp
 	queues := h.Queues
 	if len(queues) == 0 {
 		queues = []string{job.DefaultQueue}
@@ -467,7 +467,7 @@ func sameRegistration(a, b *job.Agent) bool {
 }
 
 // welcome tells the agent that it is registered, and lets work go to it.
-func (t *term) welcome(a *agent, again bool, drop []wire.Held, fx *effects) {
+func (t *term) welcome(a *agent, again bool, drop []wire.HeldAttempt, fx *effects) {
 	a.welcomed = true
 	number := t.grantLease(a, drop, fx)
 	if !again {

@@ -187,7 +187,7 @@ func BenchmarkJobs(b *testing.B) {
 			b.ResetTimer()
 			for i := range bb.agents {
 				id := fmt.Sprint("agent-", i)
-				p.s.Deliver([]wire.Envelope{{Session: id, Node: "n", Agent: id, Up: &wire.Hello{
+				p.s.Deliver([]wire.Envelope{{Session: id, Node: "n", Agent: id, SessionUp: &wire.Hello{
 					ID: id, Slots: bb.slots, Queues: []string{"default"}, Capabilities: []job.Capability{{Type: "work"}},
 				}}})
 			}

@@ -13,7 +13,7 @@ func TestDistinctSetsOfQueuesAndTypesAreLimited(t *testing.T) {
 	const types = 2 * uncountedLinks
 	runTest(t, Config{GroupBytes: 2 * types * linkBytes}, func(b *harness) {
 		broad := func(id, queue string) *fakeAgent {
-			p := &fakeAgent{b: b, id: id, hello: wire.Hello{Protocol: wire.Protocol, ID: id, Slots: 1, Queues: []string{queue}}}
+			p := &fakeAgent{b: b, id: id, hello: wire.Hello{Protocol: wire.ProtocolVersion, ID: id, Slots: 1, Queues: []string{queue}}}
 			for i := range types {
 				p.hello.Capabilities = append(p.hello.Capabilities, job.Capability{Type: fmt.Sprint("t", i)})
 			}

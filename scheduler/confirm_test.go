@@ -81,7 +81,7 @@ func TestConfirm(t *testing.T) {
 			x := b.agent("x", 1)
 			v.deaf.Store(true)
 			x.takeInbox()
-			x.deliver(wire.Envelope{Up: &x.hello, Again: true})
+			x.deliver(wire.Envelope{SessionUp: &x.hello, Reannounced: true})
 			time.Sleep(time.Second)
 			if msgs := x.takeInbox(); len(msgs) != 0 {
 				t.Errorf("it is told %+v", msgs)

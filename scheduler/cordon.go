@@ -41,7 +41,7 @@ func (t *term) loadOperatorState(a *agent) {
 // there then: another one has nothing to do any more.
 func (t *term) applyOperatorState(a *agent, env *wire.Envelope, fx *effects) {
 	t.loadOperatorState(a)
-	if o := a.row.Order; o != nil && !env.Again && env.Up.Seen == 0 {
+	if o := a.row.Order; o != nil && !env.Reannounced && env.SessionUp.Seen == 0 {
 		a.row.Order = nil
 		fx.propose(&command.OrderAgents{IDs: []string{string(a.key)}, CompletedIndex: o.Index}, nil)
 	}

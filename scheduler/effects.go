@@ -62,7 +62,7 @@ func (t *term) flushOutbox() {
 		}
 		t.s.cfg.Send(envelopes)
 		for i := range envelopes {
-			wire.Release(envelopes[i].Messages)
+			wire.ReleaseList(envelopes[i].Messages)
 		}
 	}
 }
@@ -76,12 +76,12 @@ func (fx *effects) send(a *agent, m wire.Message) {
 
 // sendTo gives a message to the session that to names.
 func (fx *effects) sendTo(to wire.Envelope, m wire.Message) {
-	if n := len(fx.envelopes); n > 0 && fx.envelopes[n-1].Session == to.Session && fx.envelopes[n-1].Down == nil {
-		fx.envelopes[n-1].Messages = wire.Append(fx.envelopes[n-1].Messages, &m)
+	if n := len(fx.envelopes); n > 0 && fx.envelopes[n-1].Session == to.Session && fx.envelopes[n-1].SessionDown == nil {
+		fx.envelopes[n-1].Messages = wire.AppendPooled(fx.envelopes[n-1].Messages, &m)
 		return
 	}
 	if i, ok := fx.envelopeBySession[to.Session]; ok {
-		fx.envelopes[i].Messages = wire.Append(fx.envelopes[i].Messages, &m)
+		fx.envelopes[i].Messages = wire.AppendPooled(fx.envelopes[i].Messages, &m)
 		return
 	}
 	if fx.envelopeBySession == nil {
@@ -89,14 +89,14 @@ func (fx *effects) sendTo(to wire.Envelope, m wire.Message) {
 	}
 	fx.envelopeBySession[to.Session] = len(fx.envelopes)
 	fx.envelopes = append(fx.envelopes, wire.Envelope{
-		Session: to.Session, Node: to.Node, Agent: to.Agent, Messages: wire.Append(nil, &m),
+		Session: to.Session, Node: to.Node, Agent: to.Agent, Messages: wire.AppendPooled(nil, &m),
 	})
 }
 
 // closeSession has the node close a session, telling the agent why.
 func (fx *effects) closeSession(to wire.Envelope, why *wire.Error) {
 	delete(fx.envelopeBySession, to.Session)
-	fx.envelopes = append(fx.envelopes, wire.Envelope{Session: to.Session, Node: to.Node, Agent: to.Agent, Down: why})
+	fx.envelopes = append(fx.envelopes, wire.Envelope{Session: to.Session, Node: to.Node, Agent: to.Agent, SessionDown: why})
 }
 
 // propose has c recorded. done, which may be nil, is told the outcome under the

@@ -58,7 +58,7 @@ func (p *fakeAgent) connectRejected(code string) {
 	p.newSession()
 	hello := p.hello
 	hello.Held = p.held
-	p.deliver(wire.Envelope{Up: &hello})
+	p.deliver(wire.Envelope{SessionUp: &hello})
 	if !p.sessionClosed() || p.closed.Code != code {
 		p.b.t.Fatalf("the session was closed with %v, want %s", p.closed, code)
 	}

@@ -240,9 +240,9 @@ func (b *harness) send(envelopes []wire.Envelope) {
 		for _, m := range env.Messages {
 			p.receive(m)
 		}
-		if env.Down != nil {
+		if env.SessionDown != nil {
 			if p.session == env.Session {
-				p.closed = env.Down
+				p.closed = env.SessionDown
 			}
 			delete(b.sessions, env.Session)
 		}
@@ -264,12 +264,12 @@ type fakeAgent struct {
 
 	// Guarded by the bundle's mutex.
 	inbox []wire.Message
-	held  []wire.Held
+	held  []wire.HeldAttempt
 	// outbox are results without an answer.
-	outbox []wire.Held
+	outbox []wire.HeldAttempt
 	// reached are the attempts that its node has given to it in this session, and that
 	// neither side has ended.
-	reached  []wire.Held
+	reached  []wire.HeldAttempt
 	welcomed bool
 	closed   *wire.Error
 	seq      uint64
@@ -282,7 +282,7 @@ type fakeAgent struct {
 func (b *harness) agent(id string, slots int) *fakeAgent {
 	b.t.Helper()
 	p := &fakeAgent{b: b, id: id, hello: wire.Hello{
-		Protocol: wire.Protocol, ID: id, Slots: slots, Queues: []string{"default"},
+		Protocol: wire.ProtocolVersion, ID: id, Slots: slots, Queues: []string{"default"},
 		Capabilities: []job.Capability{{Type: "work"}},
 	}}
 	b.agents = append(b.agents, p)
@@ -315,14 +315,14 @@ func (p *fakeAgent) announce() *wire.Welcome {
 	h := p.hello
 	h.Held, h.Seen = slices.Clone(p.held), p.seen
 	again := p.welcomed
-	var sent []wire.Held
+	var sent []wire.HeldAttempt
 	for _, x := range p.reached {
 		if !slices.Contains(p.held, x) {
 			sent = append(sent, x)
 		}
 	}
 	p.b.mu.Unlock()
-	p.deliver(wire.Envelope{Up: &h, Again: again, Sent: sent})
+	p.deliver(wire.Envelope{SessionUp: &h, Reannounced: again, UnackedDispatches: sent})
 	for _, m := range p.peek() {
 		if m.Welcome != nil {
 			return m.Welcome
@@ -364,7 +364,7 @@ func (p *fakeAgent) disconnect() {
 	p.silent = true
 	sent := slices.Concat(p.reached, p.held)
 	p.b.mu.Unlock()
-	p.deliver(wire.Envelope{Down: &wire.Error{Code: "gone"}, Sent: sent})
+	p.deliver(wire.Envelope{SessionDown: &wire.Error{Code: "gone"}, UnackedDispatches: sent})
 }
 
 func (p *fakeAgent) deliver(env wire.Envelope) {
@@ -378,7 +378,7 @@ func (p *fakeAgent) sendMessages(messages ...wire.Message) {
 	p.b.mu.Lock()
 	for _, m := range messages {
 		if m.Reject != nil {
-			p.reached = slices.DeleteFunc(p.reached, func(h wire.Held) bool { return h.Job == m.Reject.Job && h.Fence == m.Reject.Fence })
+			p.reached = slices.DeleteFunc(p.reached, func(h wire.HeldAttempt) bool { return h.Job == m.Reject.Job && h.Fence == m.Reject.Fence })
 		}
 	}
 	p.b.mu.Unlock()
@@ -390,18 +390,18 @@ func (p *fakeAgent) receive(m wire.Message) {
 	if !slices.ContainsFunc(p.inbox, func(m wire.Message) bool { return m.Dispatch != nil }) {
 		p.observeSeq(m)
 	}
-	drop := func(x wire.Held) {
-		is := func(h wire.Held) bool { return h.Job == x.Job && h.Fence == x.Fence }
+	drop := func(x wire.HeldAttempt) {
+		is := func(h wire.HeldAttempt) bool { return h.Job == x.Job && h.Fence == x.Fence }
 		p.held = slices.DeleteFunc(p.held, is)
 		p.reached = slices.DeleteFunc(p.reached, is)
 	}
 	switch {
 	case m.Dispatch != nil:
-		p.reached = append(p.reached, wire.Held{Job: m.Dispatch.Job, Fence: m.Dispatch.Fence})
+		p.reached = append(p.reached, wire.HeldAttempt{Job: m.Dispatch.Job, Fence: m.Dispatch.Fence})
 	case m.ResultAck != nil:
-		drop(wire.Held{Job: m.ResultAck.Job, Fence: m.ResultAck.Fence})
+		drop(wire.HeldAttempt{Job: m.ResultAck.Job, Fence: m.ResultAck.Fence})
 	case m.Cancel != nil && m.Cancel.Drop:
-		drop(wire.Held{Job: m.Cancel.Job, Fence: m.Cancel.Fence})
+		drop(wire.HeldAttempt{Job: m.Cancel.Job, Fence: m.Cancel.Fence})
 	case m.Beat != nil:
 		for _, x := range m.Beat.Drop {
 			drop(x)
@@ -481,14 +481,14 @@ func (p *fakeAgent) holdAll() {
 func (p *fakeAgent) hold(d *wire.Dispatch) {
 	p.b.mu.Lock()
 	defer p.b.mu.Unlock()
-	p.held = append(p.held, wire.Held{Job: d.Job, Fence: d.Fence})
+	p.held = append(p.held, wire.HeldAttempt{Job: d.Job, Fence: d.Fence})
 }
 
 // has reports whether the agent has a job, by a fence or, when that is 0, any.
 func (p *fakeAgent) has(id job.ID, fence job.Fence) bool {
 	p.b.mu.Lock()
 	defer p.b.mu.Unlock()
-	return slices.ContainsFunc(p.held, func(h wire.Held) bool { return h.Job == id && (fence == 0 || h.Fence == fence) })
+	return slices.ContainsFunc(p.held, func(h wire.HeldAttempt) bool { return h.Job == id && (fence == 0 || h.Fence == fence) })
 }
 
 // stop makes the agent give up all that it has, without a word.
@@ -508,7 +508,7 @@ func (p *fakeAgent) sessionClosed() bool {
 func (p *fakeAgent) release(id job.ID) {
 	p.b.mu.Lock()
 	defer p.b.mu.Unlock()
-	p.held = slices.DeleteFunc(p.held, func(h wire.Held) bool { return h.Job == id })
+	p.held = slices.DeleteFunc(p.held, func(h wire.HeldAttempt) bool { return h.Job == id })
 }
 
 // result sends the end of an attempt, and returns the answer, nil when there is

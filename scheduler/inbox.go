@@ -65,17 +65,17 @@ func (t *term) inboxLoop(ctx context.Context) error {
 
 // handleEnvelope handles one envelope.
 func (t *term) handleEnvelope(env *wire.Envelope, now time.Duration, fx *effects) {
-	if env.Up != nil {
+	if env.SessionUp != nil {
 		t.openSession(*env, now, fx)
 	}
 	for i := range env.Messages {
-		if m := &env.Messages[i]; env.Down == nil || !env.Again || !t.isAmbiguousReject(m.Reject) {
+		if m := &env.Messages[i]; env.SessionDown == nil || !env.Reannounced || !t.isAmbiguousReject(m.Reject) {
 			t.handleMessage(env, m, now, fx)
 		}
 	}
-	if env.Down != nil {
+	if env.SessionDown != nil {
 		a := t.agents[job.Key(env.Agent)]
-		if a != nil && !env.Again {
+		if a != nil && !env.Reannounced {
 			t.revokeUndelivered(a, env, fx)
 			t.revokeAfterBye(a, env, fx)
 		}

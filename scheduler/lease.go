@@ -87,7 +87,7 @@ func (t *term) ownedAttempt(a *agent, id job.ID, fence job.Fence) *attempt {
 // reconcileHeld compares what the agent says it has with what it should have: those that it
 // names are acknowledged, those held that are not its own are returned. Nobody needs
 // to say that of a result: it is answered when it comes.
-func (t *term) reconcileHeld(a *agent, held, outbox []wire.Held, now time.Duration, fx *effects) (drop []wire.Held) {
+func (t *term) reconcileHeld(a *agent, held, outbox []wire.HeldAttempt, now time.Duration, fx *effects) (drop []wire.HeldAttempt) {
 	t.lastListID++
 	a.lastListID = t.lastListID
 	for _, x := range held {
@@ -214,14 +214,14 @@ func (t *term) provenMissing(att *attempt, seen uint64) bool {
 // rebindAttempts ties what the agent has kept to its new session, and ends what it certainly
 // has not kept. For the rest its first heartbeat over the session tells: this hello may
 // be older than a session that has ended already.
-func (t *term) rebindAttempts(a *agent, env wire.Envelope, now time.Duration, fx *effects) (drop []wire.Held) {
-	drop = t.reconcileHeld(a, env.Up.Held, env.Up.Outbox, now, fx)
-	for _, x := range env.Up.Outbox {
+func (t *term) rebindAttempts(a *agent, env wire.Envelope, now time.Duration, fx *effects) (drop []wire.HeldAttempt) {
+	drop = t.reconcileHeld(a, env.SessionUp.Held, env.SessionUp.Outbox, now, fx)
+	for _, x := range env.SessionUp.Outbox {
 		if att := t.ownedAttempt(a, x.Job, x.Fence); att != nil {
 			att.outboxUntil = now + t.settings.Lease.Duration()
 		}
 	}
-	reached, foreign := t.partitionHeld(a, env.Sent)
+	reached, foreign := t.partitionHeld(a, env.UnackedDispatches)
 	drop = append(drop, foreign...)
 	for _, att := range a.attempts {
 		switch {
@@ -231,9 +231,9 @@ func (t *term) rebindAttempts(a *agent, env wire.Envelope, now time.Duration, fx
 			}
 		case att.phase.finishing(), att.phase == phaseUnsent:
 			continue
-		case !env.Again && t.expireIfOmitted(att, now, fx):
+		case !env.Reannounced && t.expireIfOmitted(att, now, fx):
 			continue
-		case env.Again || !t.provenMissing(att, env.Up.Seen):
+		case env.Reannounced || !t.provenMissing(att, env.SessionUp.Seen):
 			// What was sent over this connection, perhaps by the leader before, may have
 			// been lost on its way to the node.
 			if !att.phase.acknowledged() && att.session == a.session {
@@ -281,7 +281,7 @@ func (t *term) startAckTimeout(att *attempt, now time.Duration) {
 
 // partitionHeld returns the agent's attempts among those that are listed, and what of the list
 // is not its own.
-func (t *term) partitionHeld(a *agent, list []wire.Held) (own map[*attempt]bool, foreign []wire.Held) {
+func (t *term) partitionHeld(a *agent, list []wire.HeldAttempt) (own map[*attempt]bool, foreign []wire.HeldAttempt) {
 	own = make(map[*attempt]bool, len(list))
 	for _, x := range list {
 		if att := t.ownedAttempt(a, x.Job, x.Fence); att != nil {
@@ -296,7 +296,7 @@ func (t *term) partitionHeld(a *agent, list []wire.Held) (own map[*attempt]bool,
 // revokeUndelivered takes back what a session that has ended did not bring to the agent any
 // more: its node knows.
 func (t *term) revokeUndelivered(a *agent, env *wire.Envelope, fx *effects) {
-	reached, _ := t.partitionHeld(a, env.Sent)
+	reached, _ := t.partitionHeld(a, env.UnackedDispatches)
 	for _, att := range a.attempts {
 		if att.session == env.Session && !reached[att] && att.transition(onUndelivered) {
 			t.revoke(att, "the agent disconnected before the dispatch reached it", fx)

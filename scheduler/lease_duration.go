@@ -18,7 +18,7 @@ import (
 // agent is left that may have had a longer one.
 
 // grantLease welcomes the agent with the lease in force, and returns the welcome's number.
-func (t *term) grantLease(a *agent, drop []wire.Held, fx *effects) uint64 {
+func (t *term) grantLease(a *agent, drop []wire.HeldAttempt, fx *effects) uint64 {
 	s := t.settings
 	a.offeredLease, a.offerSeq = s.Lease.Duration(), t.seqForMessage(a, t.now())
 	a.grantedLease = max(a.grantedLease, a.offeredLease)

@@ -187,8 +187,8 @@ func TestHeartbeat(t *testing.T) {
 			y := b.agent("y", 1)
 			b.submit(job.Spec{})
 			d := x.acceptOne()
-			foreign := wire.Held{Job: d.Job, Fence: d.Fence}
-			y.held = []wire.Held{foreign, {Job: 999, Fence: 1}}
+			foreign := wire.HeldAttempt{Job: d.Job, Fence: d.Fence}
+			y.held = []wire.HeldAttempt{foreign, {Job: 999, Fence: 1}}
 			beat := y.sendHeartbeat()
 			if beat == nil || len(beat.Drop) != 2 || beat.Drop[0] != foreign {
 				t.Errorf("got %+v", beat)
@@ -199,7 +199,7 @@ func TestHeartbeat(t *testing.T) {
 	t.Run("a session that the leader does not know is closed so that it comes again", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.agent("x", 1)
-			x.deliver(wire.Envelope{Down: &wire.Error{}})
+			x.deliver(wire.Envelope{SessionDown: &wire.Error{}})
 			x.sendHeartbeat()
 			if x.closed == nil || x.closed.Code != "unknown_session" || x.closed.Fatal {
 				t.Errorf("got %+v", x.closed)

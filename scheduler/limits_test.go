@@ -36,7 +36,7 @@ func (p *fakeAgent) acceptAll() {
 	}
 }
 
-func (p *fakeAgent) holding() []wire.Held {
+func (p *fakeAgent) holding() []wire.HeldAttempt {
 	p.b.mu.Lock()
 	defer p.b.mu.Unlock()
 	return slices.Clone(p.held)
@@ -472,7 +472,7 @@ func TestFairQueuing(t *testing.T) {
 					t.Fatalf("%d and %d run after %d of the fast ones have ended", len(x), len(y), i)
 				}
 				h := a.holding()
-				h = h[slices.IndexFunc(h, func(h wire.Held) bool { return h.Job == fast[i] }):]
+				h = h[slices.IndexFunc(h, func(h wire.HeldAttempt) bool { return h.Job == fast[i] }):]
 				a.result(&wire.Dispatch{Job: h[0].Job, Fence: h[0].Fence}, "completed", nil) // answered later
 			}
 		})

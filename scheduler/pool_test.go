@@ -18,7 +18,7 @@ import (
 func (b *harness) labeledAgent(id string, slots int, labels map[string]string) *fakeAgent {
 	b.t.Helper()
 	p := &fakeAgent{b: b, id: id, hello: wire.Hello{
-		Protocol: wire.Protocol, ID: id, Slots: slots, Queues: []string{"default"}, Labels: labels,
+		Protocol: wire.ProtocolVersion, ID: id, Slots: slots, Queues: []string{"default"}, Labels: labels,
 		Capabilities: []job.Capability{{Type: "work"}},
 	}}
 	b.agents = append(b.agents, p)

@@ -157,7 +157,7 @@ func TestTimeout(t *testing.T) {
 			b.advance(2 * time.Minute)
 			b.wantState(id, job.Running)
 			x.release(id)
-			x.hello.Outbox = []wire.Held{{Job: d.Job, Fence: d.Fence}}
+			x.hello.Outbox = []wire.HeldAttempt{{Job: d.Job, Fence: d.Fence}}
 			x.connect()
 			x.complete(d)
 			b.wantState(id, job.Completed)

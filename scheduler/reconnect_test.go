@@ -42,7 +42,7 @@ func TestReconnect(t *testing.T) {
 			d := x.acceptOne()
 			x.disconnect()
 			x.release(id)
-			x.hello.Outbox = []wire.Held{{Job: id, Fence: d.Fence}}
+			x.hello.Outbox = []wire.HeldAttempt{{Job: id, Fence: d.Fence}}
 			x.connect()
 			b.advance(6 * time.Second)
 			b.wantState(id, job.Dispatched)

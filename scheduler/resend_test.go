@@ -129,9 +129,9 @@ func TestDispatchLostInTransit(t *testing.T) {
 			d := x.dispatches()[0]
 			b.advance(20 * time.Second) // taken back
 			x.b.mu.Lock()
-			x.reached = []wire.Held{{Job: d.Job, Fence: d.Fence}} // the cancel got lost
+			x.reached = []wire.HeldAttempt{{Job: d.Job, Fence: d.Fence}} // the cancel got lost
 			x.b.mu.Unlock()
-			if w := x.announce(); !slices.Contains(w.Drop, wire.Held{Job: d.Job, Fence: d.Fence}) {
+			if w := x.announce(); !slices.Contains(w.Drop, wire.HeldAttempt{Job: d.Job, Fence: d.Fence}) {
 				t.Errorf("got %+v", w)
 			}
 		})
@@ -159,7 +159,7 @@ func TestDispatchLostInTransit(t *testing.T) {
 			old := x.session
 			x.connect()
 			b.wantState(id, job.Dispatched)
-			b.s.Deliver([]wire.Envelope{{Session: old, Node: "n1", Agent: "x", Down: &wire.Error{Code: "drain"}}})
+			b.s.Deliver([]wire.Envelope{{Session: old, Node: "n1", Agent: "x", SessionDown: &wire.Error{Code: "drain"}}})
 			b.advance(time.Second)
 			x.complete(x.acceptOne())
 			if j := b.wantState(id, job.Completed); j.Lost != 0 {
@@ -175,7 +175,7 @@ func TestDispatchLostInTransit(t *testing.T) {
 			d := x.acceptOne()
 			ghost := &fakeAgent{b: b, id: "x", hello: x.hello, session: "ghost", welcomed: true}
 			b.sessions["ghost"] = ghost
-			ghost.deliver(wire.Envelope{Up: &ghost.hello, Again: true})
+			ghost.deliver(wire.Envelope{SessionUp: &ghost.hello, Reannounced: true})
 			if ghost.closed == nil || ghost.closed.Code != "replaced" || x.closed != nil {
 				t.Errorf("the older: %+v, the newer: %+v", ghost.closed, x.closed)
 			}

@@ -236,7 +236,7 @@ func TestResult(t *testing.T) {
 			d := x.acceptOne()
 			x.complete(d)
 			b.restartTerm()
-			x.hello.Outbox = []wire.Held{{Job: id, Fence: d.Fence}}
+			x.hello.Outbox = []wire.HeldAttempt{{Job: id, Fence: d.Fence}}
 			x.announce()
 			x.complete(d)
 		})
@@ -253,7 +253,7 @@ func TestOutbox(t *testing.T) {
 		d := x.acceptOne()
 		res := wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed"}}
 		x.release(id)
-		x.outbox = []wire.Held{{Job: d.Job, Fence: d.Fence}}
+		x.outbox = []wire.HeldAttempt{{Job: d.Job, Fence: d.Fence}}
 		x.sendMessages(res)
 		b.wantState(id, job.Completed)
 		x.takeInbox() // the acknowledgement does not arrive

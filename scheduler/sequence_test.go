@@ -63,9 +63,9 @@ func TestSequenceNumbers(t *testing.T) {
 			x.disconnect()
 			b.advance(2 * time.Second)
 			ghost := &fakeAgent{b: b, id: "x", session: "ghost"}
-			ghost.deliver(wire.Envelope{Up: &early})
+			ghost.deliver(wire.Envelope{SessionUp: &early})
 			single(t, b, id, d.Fence)
-			ghost.deliver(wire.Envelope{Down: &wire.Error{Code: "gone"}})
+			ghost.deliver(wire.Envelope{SessionDown: &wire.Error{Code: "gone"}})
 			x.connect()
 			x.complete(d)
 			b.wantState(id, job.Completed)
@@ -203,11 +203,11 @@ func TestHelloRenewsOnlyListedAttempts(t *testing.T) {
 		listed := x.acceptOne()
 		x.disconnect()
 		hello := x.hello
-		hello.Seen, hello.Held = 0, []wire.Held{{Job: listed.Job, Fence: listed.Fence}}
+		hello.Seen, hello.Held = 0, []wire.HeldAttempt{{Job: listed.Job, Fence: listed.Fence}}
 		for since := time.Duration(0); since < 20*time.Second; since += 2 * time.Second {
 			ghost := &fakeAgent{b: b, id: "x", session: since.String()}
-			ghost.deliver(wire.Envelope{Up: &hello})
-			ghost.deliver(wire.Envelope{Down: &wire.Error{Code: "gone"}})
+			ghost.deliver(wire.Envelope{SessionUp: &hello})
+			ghost.deliver(wire.Envelope{SessionDown: &wire.Error{Code: "gone"}})
 			if lost := b.job(omitted.Job).Attempts[0].Outcome == job.OutcomeLost; lost != (since > 15*time.Second) {
 				t.Errorf("after %s of a lease of 15s the attempt that is left out is lost: %t", since, lost)
 			}

@@ -93,7 +93,7 @@ func TestUnservedGroupsAreSpilledUntilAnAgentConnects(t *testing.T) {
 				}
 			}
 			a := &fakeAgent{b: b, id: "a", hello: wire.Hello{
-				Protocol: wire.Protocol, ID: "a", Slots: 5, Queues: []string{"z"}, Capabilities: []job.Capability{{Type: "work"}},
+				Protocol: wire.ProtocolVersion, ID: "a", Slots: 5, Queues: []string{"z"}, Capabilities: []job.Capability{{Type: "work"}},
 			}}
 			b.agents = append(b.agents, a)
 			a.connect()

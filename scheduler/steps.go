@@ -9,13 +9,13 @@ import (
 )
 
 // completedSteps are the steps that the next attempt need not do.
-func completedSteps(row *job.Job) []wire.DoneStep {
+func completedSteps(row *job.Job) []wire.CompletedStep {
 	if row.Steps == nil {
 		return nil
 	}
-	done := make([]wire.DoneStep, len(row.Steps.Done))
+	done := make([]wire.CompletedStep, len(row.Steps.Done))
 	for i, s := range row.Steps.Done {
-		done[i] = wire.DoneStep{Name: s.Name, Result: s.Result}
+		done[i] = wire.CompletedStep{Name: s.Name, Result: s.Result}
 	}
 	return done
 }

@@ -33,7 +33,7 @@ func TestTerm(t *testing.T) {
 			b.stop()
 			x.takeInbox()
 			h := x.hello
-			x.deliver(wire.Envelope{Up: &h})
+			x.deliver(wire.Envelope{SessionUp: &h})
 			b.lead()
 			b.wantState(b.submit(job.Spec{}), job.Dispatched)
 		})
@@ -44,7 +44,7 @@ func TestTerm(t *testing.T) {
 			x := b.agent("x", 2)
 			b.stop()
 			h := x.hello
-			x.deliver(wire.Envelope{Up: &h})
+			x.deliver(wire.Envelope{SessionUp: &h})
 			time.Sleep(time.Minute)
 			b.lead()
 			b.wantState(b.submit(job.Spec{}), job.Pending)

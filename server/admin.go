@@ -17,16 +17,18 @@ import (
 // methodDrain asks a node to drain itself, or to stop doing so.
 const methodDrain = "server.drain"
 
-// admin is what operators do with the cluster, behind the API of this node.
-type admin struct{ *Server }
+// clusterAdmin is what operators do with the cluster, behind the API of this node.
+type clusterAdmin struct{ *Server }
 
-var _ httpapi.Cluster = admin{}
+var _ httpapi.Cluster = clusterAdmin{}
 
 // Members implements httpapi.Cluster.
-func (a admin) Members(ctx context.Context) ([]cluster.Member, error) { return a.node.Members(ctx) }
+func (a clusterAdmin) Members(ctx context.Context) ([]cluster.Member, error) {
+	return a.node.Members(ctx)
+}
 
 // Join implements httpapi.Cluster: this node looks for a cluster at addr.
-func (a admin) Join(ctx context.Context, addr string) error {
+func (a clusterAdmin) Join(ctx context.Context, addr string) error {
 	if a.net == nil {
 		return httpapi.ErrStandalone
 	}
@@ -34,7 +36,7 @@ func (a admin) Join(ctx context.Context, addr string) error {
 }
 
 // Remove implements httpapi.Cluster.
-func (a admin) Remove(ctx context.Context, id string, force bool) error {
+func (a clusterAdmin) Remove(ctx context.Context, id string, force bool) error {
 	if a.net == nil {
 		return httpapi.ErrStandalone
 	}
@@ -42,7 +44,7 @@ func (a admin) Remove(ctx context.Context, id string, force bool) error {
 }
 
 // Transfer implements httpapi.Cluster.
-func (a admin) Transfer(ctx context.Context, to string) (string, error) {
+func (a clusterAdmin) Transfer(ctx context.Context, to string) (string, error) {
 	if a.net == nil {
 		return "", httpapi.ErrStandalone
 	}
@@ -55,7 +57,7 @@ type drainRequest struct {
 }
 
 // Drain implements httpapi.Cluster.
-func (a admin) Drain(ctx context.Context, id string, on bool) error {
+func (a clusterAdmin) Drain(ctx context.Context, id string, on bool) error {
 	if a.net == nil {
 		return httpapi.ErrStandalone
 	}
@@ -78,8 +80,8 @@ func (a admin) Drain(ctx context.Context, id string, on bool) error {
 	return err
 }
 
-// answerDrain is the other side of Drain.
-func (s *Server) answerDrain(ctx context.Context, _ string, body []byte) ([]byte, error) {
+// handleDrain is the other side of Drain.
+func (s *Server) handleDrain(ctx context.Context, _ string, body []byte) ([]byte, error) {
 	var q drainRequest
 	if err := json.Unmarshal(body, &q); err != nil {
 		return nil, job.Errorf(job.Invalid, "malformed_request", "the request to drain cannot be read: %s", err)
@@ -106,14 +108,16 @@ func (s *Server) drain(ctx context.Context, on bool) error {
 }
 
 // Verify implements httpapi.Cluster.
-func (a admin) Verify(ctx context.Context) (cluster.Verification, error) { return a.node.Verify(ctx) }
+func (a clusterAdmin) Verify(ctx context.Context) (cluster.Verification, error) {
+	return a.node.Verify(ctx)
+}
 
 // Snapshot implements httpapi.Cluster.
-func (a admin) Snapshot(ctx context.Context) (uint64, error) { return a.node.Snapshot(ctx) }
+func (a clusterAdmin) Snapshot(ctx context.Context) (uint64, error) { return a.node.Snapshot(ctx) }
 
 // Backup implements httpapi.Cluster.
-func (a admin) Backup(ctx context.Context) (file *os.File, anomalies int, err error) {
-	path := a.data.sub(scratchName) + "/backup-" + time.Now().UTC().Format("20060102T150405.000000000") + ".db"
+func (a clusterAdmin) Backup(ctx context.Context) (file *os.File, anomalies int, err error) {
+	path := a.data.join(scratchDirName) + "/backup-" + time.Now().UTC().Format("20060102T150405.000000000") + ".db"
 	info, err := a.node.Backup(ctx, path)
 	if err != nil {
 		return nil, 0, err
@@ -126,6 +130,6 @@ func (a admin) Backup(ctx context.Context) (file *os.File, anomalies int, err er
 }
 
 // Restore implements httpapi.Cluster.
-func (a admin) Restore(ctx context.Context, path string, how cluster.RestoreOptions) (anomalies int, err error) {
+func (a clusterAdmin) Restore(ctx context.Context, path string, how cluster.RestoreOptions) (anomalies int, err error) {
 	return a.node.Restore(ctx, path, how)
 }

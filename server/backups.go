@@ -37,7 +37,7 @@ func (s *Server) runBackups(ctx context.Context) error {
 	case err := <-done:
 		return err
 	case <-time.After(backupStopTimeout):
-		s.log.WarnContext(ctx, "the backups directory is not responding; stopping without waiting for it", obs.Path(s.data.sub("backups")))
+		s.log.WarnContext(ctx, "the backups directory is not responding; stopping without waiting for it", obs.Path(s.data.join("backups")))
 		return nil
 	}
 }
@@ -46,7 +46,7 @@ func (s *Server) runBackups(ctx context.Context) error {
 // installation and shutdown, so a backup for another file system is first written to the data
 // disk, if it fits there.
 func (s *Server) makeBackup(ctx context.Context, path string, madeAt time.Time) (fsm.BackupInfo, error) {
-	scratch := s.data.sub(scratchName)
+	scratch := s.data.join(scratchDirName)
 	staged := filepath.Join(scratch, filepath.Base(path))
 	if sameFileSystem(scratch, filepath.Dir(path)) || fsm.CheckFreeSpace(staged, s.backupSpace(), s.disk.Reserve()) != nil {
 		return s.machine.Backup(ctx, path, madeAt, s.cfg.Version)

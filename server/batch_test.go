@@ -11,12 +11,12 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// TestBatchEndsOnce kills the leader three times while the jobs of a batch end, some of which
+// TestBatchCallbacksFireOnceAcrossFailovers kills the leader three times while the jobs of a batch end, some of which
 // add others to it after it was closed. Its callbacks are made once.
-func TestBatchEndsOnce(t *testing.T) {
+func TestBatchCallbacksFireOnceAcrossFailovers(t *testing.T) {
 	t.Parallel()
 	const first, more = 2000, 200
-	ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*testTimeout)
 	defer cancel()
 	f := newTestCluster(t)
 	nodes := f.bootstrap(3)
@@ -76,11 +76,11 @@ func TestBatchEndsOnce(t *testing.T) {
 				t.Fatal("no job ends any more")
 			}
 		}
-		leader := f.agree(3, nodes...).Leader
+		leader := f.waitForAgreement(3, nodes...).Leader
 		for _, v := range nodes {
 			if v.id() == leader {
 				v.kill()
-				v.spawn(joins(nodes...), expects(3))
+				v.spawn(joinSetting(nodes...), expectSetting(3))
 				mustBeReady(t, v)
 				break
 			}

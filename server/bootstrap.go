@@ -86,9 +86,9 @@ func (s *Server) admitPeer(node, address string) bool {
 	return false
 }
 
-// bootstrapHold returns why this node may not bootstrap a cluster yet, or "" if it may. waited is the
+// bootstrapDelayReason returns why this node may not bootstrap a cluster yet, or "" if it may. waited is the
 // time since it started looking for other nodes.
-func (s *Server) bootstrapHold(waited time.Duration) string {
+func (s *Server) bootstrapDelayReason(waited time.Duration) string {
 	if peer, ok := s.net.claim.get(); ok {
 		return fmt.Sprintf("cluster %s has a member at this address; contacting node %s at %s to join it", peer.Cluster, peer.Node, peer.Address)
 	}
@@ -101,32 +101,32 @@ func (s *Server) bootstrapHold(waited time.Duration) string {
 	return ""
 }
 
-// splitCluster returns an error while this node is a cluster of one that may duplicate another cluster.
-func (s *Server) splitCluster() error {
+// checkSplitBrain returns an error while this node is a cluster of one that may duplicate another cluster.
+func (s *Server) checkSplitBrain() error {
 	if s.net == nil {
 		return nil
 	}
 	// Check the search first: when it has finished, its result has been recorded.
-	if !s.net.gossip.TriedAllSeeds() && time.Since(s.net.opened) < cloneSearchLimit && len(s.otherNodes()) == 0 {
+	if !s.net.gossip.TriedAllSeeds() && time.Since(s.net.opened) < cloneSearchLimit && len(s.peerIDs()) == 0 {
 		return job.Errorf(job.Unavailable, "joining", "this node is starting and has not tried its --join addresses yet").WithHint("try again in a few seconds")
 	}
-	if s.net.conflicts.HasOlderClone() && len(s.otherNodes()) == 0 {
+	if s.net.conflicts.HasOlderClone() && len(s.peerIDs()) == 0 {
 		return job.Errorf(job.Unavailable, "duplicate_node", "this node is a copy of another running node, and is about to stop").WithHint("use the other node")
 	}
 	if err := s.net.outdated.Load(); err != nil {
 		return job.Errorf(job.Unavailable, "second_cluster", "%s", *err)
 	}
-	return s.secondCluster()
+	return s.checkSecondCluster()
 }
 
-// secondCluster returns an error if this node is a cluster of its own at the address of another cluster's
+// checkSecondCluster returns an error if this node is a cluster of its own at the address of another cluster's
 // member. That happens if it started empty without --cluster, or while the other cluster was unreachable.
-func (s *Server) secondCluster() error {
+func (s *Server) checkSecondCluster() error {
 	peer, ok := s.net.claim.get()
 	if !ok {
 		return nil
 	}
-	if mine := s.clusterID(); mine == "" || mine == peer.Cluster || len(s.otherNodes()) > 0 {
+	if mine := s.clusterID(); mine == "" || mine == peer.Cluster || len(s.peerIDs()) > 0 {
 		return nil
 	}
 	return job.Errorf(job.Unavailable, "second_cluster", "this node has started a new cluster, but node %s at %s expects member %s of cluster %s at this address",

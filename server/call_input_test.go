@@ -146,17 +146,17 @@ func TestCallInput(t *testing.T) {
 	})
 }
 
-// TestRelay_call_input gives agents on two nodes the same input, at the pace of the slowest.
-func TestRelay_call_input(t *testing.T) {
+// TestCallInputReachesAllNodes gives agents on two nodes the same input, at the pace of the slowest.
+func TestCallInputReachesAllNodes(t *testing.T) {
 	t.Parallel()
-	simulate(t, 2, func(w *simulation) {
+	runSimCluster(t, 2, func(w *simCluster) {
 		const parts, size = 200, 32 << 10
 		var mu sync.Mutex
 		read := map[string]int{}
 		step := make(chan struct{})
 		var agents []*job.Agent
 		for i, id := range []string{"here", "there", "slow"} {
-			w.agent(id, 1, []string{w.nodes[i%2].url}, func(_ context.Context, j *agent.Job[job.JSON]) error {
+			w.startAgent(id, 1, []string{w.nodes[i%2].url}, func(_ context.Context, j *agent.Job[job.JSON]) error {
 				buf := make([]byte, size)
 				for n := 0; ; n++ {
 					if id == "slow" {
@@ -173,14 +173,14 @@ func TestRelay_call_input(t *testing.T) {
 					mu.Unlock()
 				}
 			})
-			w.until(id+" is connected", func() bool { return w.nodeOf(id) != "" })
+			w.waitUntil(id+" is connected", func() bool { return w.nodeOf(id) != "" })
 			row, err := w.machine.Agent(job.Key(id))
 			if err != nil {
 				t.Fatal(err)
 			}
 			agents = append(agents, row)
 		}
-		in := agentconn.NewInput()
+		in := agentconn.NewCallInput()
 		go func() {
 			for i := range parts {
 				if err := in.Put(w.t.Context(), wire.Chunk{Bytes: bytes.Repeat([]byte{byte(i)}, size)}); err != nil {
@@ -201,7 +201,7 @@ func TestRelay_call_input(t *testing.T) {
 			}
 		}()
 		answers := 0
-		err := w.nodes[0].relay.Ask(w.t.Context(), &agentconn.Request{To: agents, Call: wire.Call{Type: "work", Input: true}, Input: in}, func(by job.Key, m *wire.Message) error {
+		err := w.nodes[0].relay.Ask(w.t.Context(), &agentconn.CallRequest{Agents: agents, Call: wire.Call{Type: "work", Input: true}, Input: in}, func(by job.Key, m *wire.Message) error {
 			if m.Reply == nil || m.Reply.Error == nil || m.Reply.Error.Message != fmt.Sprint(parts, " parts: EOF") {
 				t.Errorf("%s: %+v", by, m.Reply)
 			}

@@ -12,9 +12,9 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// TestCalls_withoutAMajority kills two nodes of three. The agent of the third answers calls long after its heartbeats
+// TestCallsWorkWithoutQuorum kills two nodes of three. The agent of the third answers calls long after its heartbeats
 // were answered last, and takes jobs again when there is a leader.
-func TestCalls_withoutAMajority(t *testing.T) {
+func TestCallsWorkWithoutQuorum(t *testing.T) {
 	t.Parallel()
 	f := newTestCluster(t)
 	nodes := f.bootstrap(3)
@@ -27,7 +27,7 @@ func TestCalls_withoutAMajority(t *testing.T) {
 	go a.Run(t.Context())
 	defer a.Close()
 	answers := func() (bool, string) {
-		got, err := client.Ask[string](bounded(t), c, "ping", nil, client.CallOptions{Agent: "stays"})
+		got, err := client.Ask[string](timeoutContext(t), c, "ping", nil, client.CallOptions{Agent: "stays"})
 		return got == "pong", fmt.Sprint(err)
 	}
 	f.eventually("the agent answers", answers)
@@ -39,7 +39,7 @@ func TestCalls_withoutAMajority(t *testing.T) {
 	}
 	nodes[1].spawn()
 	f.eventually("the agent executes a job", func() (bool, string) {
-		j, err := c.SubmitAndWait(bounded(t), client.Submission{Type: "ping"})
+		j, err := c.SubmitAndWait(timeoutContext(t), client.Submission{Type: "ping"})
 		return err == nil && j.State == job.Completed, fmt.Sprint(err)
 	})
 }

@@ -21,15 +21,15 @@ import (
 
 // testCluster is nodes in processes of their own, which have the same cluster key.
 type testCluster struct {
-	t   *testing.T
-	key string
-	all []*testNode
+	t       *testing.T
+	keyFile string
+	nodes   []*testNode
 }
 
 // testNode is one of them, over all its starts.
 type testNode struct {
-	*child
-	f             *testCluster
+	*childProcess
+	parent        *testCluster
 	data          string
 	http, cluster string // addresses
 	client        *client.Client
@@ -37,7 +37,7 @@ type testNode struct {
 
 func newTestCluster(t *testing.T) *testCluster {
 	t.Helper()
-	return &testCluster{t: t, key: newKeyFile(t)}
+	return &testCluster{t: t, keyFile: newKeyFile(t)}
 }
 
 func newKeyFile(t *testing.T) string {
@@ -49,22 +49,22 @@ func newKeyFile(t *testing.T) string {
 	return file
 }
 
-// add makes n nodes, which are not started.
-func (f *testCluster) add(n int) []*testNode {
+// addNodes makes n nodes, which are not started.
+func (f *testCluster) addNodes(n int) []*testNode {
 	f.t.Helper()
 	for range n {
-		f.all = append(f.all, &testNode{f: f, data: dataFolder(f.t), http: freeAddr(f.t), cluster: freeAddr(f.t)})
+		f.nodes = append(f.nodes, &testNode{parent: f, data: newDataDir(f.t), http: freeAddr(f.t), cluster: freeAddr(f.t)})
 	}
-	return f.all[len(f.all)-n:]
+	return f.nodes[len(f.nodes)-n:]
 }
 
 // spawn starts a node with what it is told in the environment, on the addresses it has
 // now.
 func (v *testNode) spawn(env ...string) {
-	v.f.t.Helper()
-	v.client = newClient(v.f.t, "http://"+v.http)
-	v.child = spawn(v.f.t, "node", slices.Concat([]string{
-		dataEnv + "=" + v.data, httpEnv + "=" + v.http, clusterEnv + "=" + v.cluster, keyEnv + "=" + v.f.key, levelEnv + "=info",
+	v.parent.t.Helper()
+	v.client = newClient(v.parent.t, "http://"+v.http)
+	v.childProcess = spawnChild(v.parent.t, "node", slices.Concat([]string{
+		dataEnv + "=" + v.data, httpEnv + "=" + v.http, clusterEnv + "=" + v.cluster, keyEnv + "=" + v.parent.keyFile, levelEnv + "=info",
 	}, env)...)
 }
 
@@ -72,13 +72,13 @@ func (v *testNode) spawn(env ...string) {
 func mustBeReady(t *testing.T, list ...*testNode) {
 	t.Helper()
 	for _, v := range list {
-		if !v.await() {
+		if !v.waitReady() {
 			t.FailNow()
 		}
 	}
 }
 
-func joins(list ...*testNode) string {
+func joinSetting(list ...*testNode) string {
 	var addrs []string
 	for _, v := range list {
 		addrs = append(addrs, v.cluster)
@@ -86,28 +86,28 @@ func joins(list ...*testNode) string {
 	return joinEnv + "=" + strings.Join(addrs, ",")
 }
 
-func expects(n int) string { return fmt.Sprintf("%s=%d", expectEnv, n) }
+func expectSetting(n int) string { return fmt.Sprintf("%s=%d", expectEnv, n) }
 
 // bootstrap starts n nodes, each with the same command, and waits until they are a cluster.
 func (f *testCluster) bootstrap(n int) []*testNode {
 	f.t.Helper()
-	list := f.add(n)
+	list := f.addNodes(n)
 	for _, v := range list {
 		if n == 1 {
-			v.spawn(expects(n))
+			v.spawn(expectSetting(n))
 		} else {
-			v.spawn(joins(list...), expects(n))
+			v.spawn(joinSetting(list...), expectSetting(n))
 		}
 	}
 	mustBeReady(f.t, list...)
-	f.agree(n, list...)
+	f.waitForAgreement(n, list...)
 	return list
 }
 
 // eventually waits until ok, which is asked again and again.
 func (f *testCluster) eventually(what string, ok func() (bool, string)) {
 	f.t.Helper()
-	limit := time.After(patience)
+	limit := time.After(testTimeout)
 	for {
 		good, state := ok()
 		if good {
@@ -116,8 +116,8 @@ func (f *testCluster) eventually(what string, ok func() (bool, string)) {
 		select {
 		case <-time.After(100 * time.Millisecond):
 		case <-limit:
-			for _, v := range f.all {
-				if v.child != nil {
+			for _, v := range f.nodes {
+				if v.childProcess != nil {
 					f.t.Logf("node at %s:\n%s", v.http, v.stderr)
 				}
 			}
@@ -127,21 +127,23 @@ func (f *testCluster) eventually(what string, ok func() (bool, string)) {
 }
 
 // status is how a node sees the cluster.
-func (v *testNode) status() (*client.Cluster, error) { return v.client.Cluster(bounded(v.f.t)) }
+func (v *testNode) status() (*client.Cluster, error) {
+	return v.client.Cluster(timeoutContext(v.parent.t))
+}
 
 // id of the node, which must answer.
 func (v *testNode) id() string {
-	v.f.t.Helper()
+	v.parent.t.Helper()
 	c, err := v.status()
 	if err != nil {
-		v.f.t.Fatal(err)
+		v.parent.t.Fatal(err)
 	}
 	return c.Node
 }
 
-// agree waits until these nodes see the same cluster with that many voters, all at
+// waitForAgreement waits until these nodes see the same cluster with that many voters, all at
 // their addresses and alive, and the same leader.
-func (f *testCluster) agree(voters int, list ...*testNode) *client.Cluster {
+func (f *testCluster) waitForAgreement(voters int, list ...*testNode) *client.Cluster {
 	f.t.Helper()
 	var seen *client.Cluster
 	f.eventually(fmt.Sprintf("%d voters", voters), func() (bool, string) {
@@ -176,32 +178,32 @@ func (f *testCluster) agree(voters int, list ...*testNode) *client.Cluster {
 func submitToEach(t *testing.T, list ...*testNode) {
 	t.Helper()
 	for i, v := range list {
-		j, err := v.client.Submit(bounded(t), client.Submission{Type: "none", Payload: i})
+		j, err := v.client.Submit(timeoutContext(t), client.Submission{Type: "none", Payload: i})
 		if err != nil {
 			t.Fatalf("submit to %s: %v", v.http, err)
 		}
 		for _, other := range list {
-			other.has(j.ID)
+			other.waitForJob(j.ID)
 		}
 	}
 }
 
-// has waits until the node shows the job.
-func (v *testNode) has(id job.ID) {
-	v.f.t.Helper()
-	v.f.eventually(fmt.Sprintf("job %d on %s", id, v.http), func() (bool, string) {
-		_, err := v.client.Get(bounded(v.f.t), id)
+// waitForJob waits until the node shows the job.
+func (v *testNode) waitForJob(id job.ID) {
+	v.parent.t.Helper()
+	v.parent.eventually(fmt.Sprintf("job %d on %s", id, v.http), func() (bool, string) {
+		_, err := v.client.Get(timeoutContext(v.parent.t), id)
 		return err == nil, fmt.Sprint(err)
 	})
 }
 
-// says waits until the process has said the text.
-func (v *testNode) says(text string) {
-	v.f.t.Helper()
-	v.f.eventually(v.http+" says "+text, func() (bool, string) { return strings.Contains(v.stderr.String(), text), "" })
+// waitForOutput waits until the process has said the text.
+func (v *testNode) waitForOutput(text string) {
+	v.parent.t.Helper()
+	v.parent.eventually(v.http+" says "+text, func() (bool, string) { return strings.Contains(v.stderr.String(), text), "" })
 }
 
-func TestNodesBeginACluster(t *testing.T) {
+func TestClusterBootstrap(t *testing.T) {
 	t.Parallel()
 	for _, n := range []int{1, 3, 5} {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
@@ -210,16 +212,16 @@ func TestNodesBeginACluster(t *testing.T) {
 				testenv.RequireLong(t, "starts five nodes twice")
 			}
 			f := newTestCluster(t)
-			list := f.add(n)
+			list := f.addNodes(n)
 			for i, v := range list {
-				env := []string{expects(n)}
+				env := []string{expectSetting(n)}
 				if i > 0 {
-					env = append(env, joins(list[0])) // one address is enough
+					env = append(env, joinSetting(list[0])) // one address is enough
 				}
 				v.spawn(env...)
 			}
 			mustBeReady(t, list...)
-			f.agree(n, list...)
+			f.waitForAgreement(n, list...)
 			submitToEach(t, list...)
 			for _, v := range list {
 				v.stop()
@@ -229,15 +231,15 @@ func TestNodesBeginACluster(t *testing.T) {
 				v.spawn()
 			}
 			mustBeReady(t, list...)
-			f.agree(n, list...)
+			f.waitForAgreement(n, list...)
 			submitToEach(t, list...)
 		})
 	}
 }
 
-// TestNodesAreKilledWhileTheyBegin kills nodes at any moment of the founding: in the end
+// TestNodesKilledDuringBootstrap kills nodes at any moment of the founding: in the end
 // all are one cluster, and nobody has founded another.
-func TestNodesAreKilledWhileTheyBegin(t *testing.T) {
+func TestNodesKilledDuringBootstrap(t *testing.T) {
 	t.Parallel()
 	for round := range testenv.Size(1, 4) {
 		t.Run(fmt.Sprint(round), func(t *testing.T) {
@@ -245,8 +247,8 @@ func TestNodesAreKilledWhileTheyBegin(t *testing.T) {
 			t.Logf("seed %d", seed)
 			rng := rand.New(rand.NewPCG(seed, 0))
 			f := newTestCluster(t)
-			list := f.add(3)
-			start := func(v *testNode) { v.spawn(joins(list...), expects(3)) }
+			list := f.addNodes(3)
+			start := func(v *testNode) { v.spawn(joinSetting(list...), expectSetting(3)) }
 			for _, v := range list {
 				start(v)
 			}
@@ -257,13 +259,13 @@ func TestNodesAreKilledWhileTheyBegin(t *testing.T) {
 				start(v)
 			}
 			mustBeReady(t, list...)
-			f.agree(3, list...)
+			f.waitForAgreement(3, list...)
 			submitToEach(t, list...)
 		})
 	}
 }
 
-func TestANodeThatIsKilledComesBackAtAnotherAddress(t *testing.T) {
+func TestKilledNodeRejoinsAtNewAddress(t *testing.T) {
 	t.Parallel()
 	f := newTestCluster(t)
 	list := f.bootstrap(3)
@@ -273,25 +275,25 @@ func TestANodeThatIsKilledComesBackAtAnotherAddress(t *testing.T) {
 		v.http, v.cluster = freeAddr(t), freeAddr(t)
 		v.spawn()
 		mustBeReady(t, v)
-		f.agree(3, list...)
+		f.waitForAgreement(3, list...)
 		submitToEach(t, list...)
 	}
 }
 
-func TestAFourthNodeJoins(t *testing.T) {
+func TestFourthNodeJoins(t *testing.T) {
 	t.Parallel()
 	f := newTestCluster(t)
 	list := f.bootstrap(3)
 	submitToEach(t, list...)
-	fourth := f.add(1)[0]
-	fourth.spawn(joins(list[1]))
+	fourth := f.addNodes(1)[0]
+	fourth.spawn(joinSetting(list[1]))
 	mustBeReady(t, fourth)
 	list = append(list, fourth)
-	f.agree(4, list...)
+	f.waitForAgreement(4, list...)
 	submitToEach(t, list...)
 }
 
-func TestANodeIsRemovedAndReplaced(t *testing.T) {
+func TestNodeIsRemovedAndReplaced(t *testing.T) {
 	t.Parallel()
 	f := newTestCluster(t)
 	list := f.bootstrap(3)
@@ -301,7 +303,7 @@ func TestANodeIsRemovedAndReplaced(t *testing.T) {
 	gone.kill()
 	unknown := false
 	f.eventually("removed", func() (bool, string) {
-		_, err := list[0].client.RemoveMember(bounded(t), id, false)
+		_, err := list[0].client.RemoveMember(timeoutContext(t), id, false)
 		e, ok := errors.AsType[*client.Error](err)
 		switch {
 		case err == nil || unknown && ok && e.Code == "member_not_found":
@@ -313,30 +315,30 @@ func TestANodeIsRemovedAndReplaced(t *testing.T) {
 		t.Fatal(err)
 		return false, ""
 	})
-	f.agree(2, list[:2]...)
-	fresh := f.add(1)[0]
-	fresh.spawn(joins(list[:2]...))
+	f.waitForAgreement(2, list[:2]...)
+	fresh := f.addNodes(1)[0]
+	fresh.spawn(joinSetting(list[:2]...))
 	mustBeReady(t, fresh)
 	now := []*testNode{list[0], list[1], fresh}
-	f.agree(3, now...)
+	f.waitForAgreement(3, now...)
 	submitToEach(t, now...)
 
 	// The one that was removed doesn't come back.
-	gone.spawn(joins(list[:2]...))
+	gone.spawn(joinSetting(list[:2]...))
 	select {
 	case <-gone.exited:
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Fatalf("a removed node goes on:\n%s", gone.stderr)
 	}
-	if text := gone.stderr.String(); gone.child.err == nil || !strings.Contains(text, "removed") {
+	if text := gone.stderr.String(); gone.childProcess.err == nil || !strings.Contains(text, "removed") {
 		t.Errorf("a removed node says:\n%s", text)
 	}
-	f.agree(3, now...)
+	f.waitForAgreement(3, now...)
 }
 
-// TestAReplacedDatabaseIsNotShown has a node start with a database that is older than its
+// TestOutdatedDatabaseIsNeverServed has a node start with a database that is older than its
 // log says: it gets another one, and nobody sees what was in the old.
-func TestAReplacedDatabaseIsNotShown(t *testing.T) {
+func TestOutdatedDatabaseIsNeverServed(t *testing.T) {
 	t.Parallel()
 	f := newTestCluster(t)
 	list := f.bootstrap(3)
@@ -359,7 +361,7 @@ func TestAReplacedDatabaseIsNotShown(t *testing.T) {
 	f.eventually("it has a database again", func() (bool, string) {
 		// Much more often than eventually looks.
 		for end := time.Now().Add(time.Second); time.Now().Before(end); {
-			c, err := look(t, stale)
+			c, err := clusterStatus(t, stale)
 			if err != nil {
 				continue
 			}
@@ -371,12 +373,12 @@ func TestAReplacedDatabaseIsNotShown(t *testing.T) {
 		return strings.Contains(stale.stderr.String(), "has again what it had"), ""
 	})
 	mustBeReady(t, stale)
-	f.agree(3, list...)
+	f.waitForAgreement(3, list...)
 	submitToEach(t, list...)
 }
 
-// look is what a node says of the cluster at this moment.
-func look(t *testing.T, v *testNode) (*client.Cluster, error) {
+// clusterStatus is what a node says of the cluster at this moment.
+func clusterStatus(t *testing.T, v *testNode) (*client.Cluster, error) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+v.http+"/v1/cluster", http.NoBody)
 	if err != nil {
@@ -391,67 +393,67 @@ func look(t *testing.T, v *testNode) (*client.Cluster, error) {
 	return c, json.NewDecoder(resp.Body).Decode(c)
 }
 
-func TestANodeAloneOpensUp(t *testing.T) {
+func TestStandaloneNodeGrowsIntoCluster(t *testing.T) {
 	t.Parallel()
 	f := newTestCluster(t)
-	first := f.add(1)[0]
+	first := f.addNodes(1)[0]
 	// It has worked alone, without a cluster port.
 	first.spawn(clusterEnv+"=", keyEnv+"=")
 	mustBeReady(t, first)
-	j, err := first.client.Submit(bounded(t), client.Submission{Type: "none", Payload: "alone"})
+	j, err := first.client.Submit(timeoutContext(t), client.Submission{Type: "none", Payload: "alone"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	first.stop()
-	first.spawn(expects(1))
+	first.spawn(expectSetting(1))
 	mustBeReady(t, first)
-	second := f.add(1)[0]
-	second.spawn(joins(first))
+	second := f.addNodes(1)[0]
+	second.spawn(joinSetting(first))
 	mustBeReady(t, second)
-	f.agree(2, first, second)
-	second.has(j.ID)
+	f.waitForAgreement(2, first, second)
+	second.waitForJob(j.ID)
 	submitToEach(t, first, second)
 
 	// And alone again it can't be: the other half of the votes is elsewhere.
 	first.stop()
-	if text := refusal(bounded(t), t, dataEnv+"="+first.data, httpEnv+"="+first.http); !strings.Contains(text, "--cluster") {
+	if text := startupError(timeoutContext(t), t, dataEnv+"="+first.data, httpEnv+"="+first.http); !strings.Contains(text, "--cluster") {
 		t.Errorf("a member without its cluster port says:\n%s", text)
 	}
 }
 
-func TestStrangersAreRefused(t *testing.T) {
+func TestForeignNodesAreRejected(t *testing.T) {
 	t.Parallel()
 	f := newTestCluster(t)
 	list := f.bootstrap(1)
 	t.Run("with another key", func(t *testing.T) {
-		g := &testCluster{t: t, key: newKeyFile(t)}
-		v := g.add(1)[0]
-		v.spawn(joins(list[0]))
-		v.says("cluster key")
+		g := &testCluster{t: t, keyFile: newKeyFile(t)}
+		v := g.addNodes(1)[0]
+		v.spawn(joinSetting(list[0]))
+		v.waitForOutput("cluster key")
 	})
 	t.Run("of another cluster", func(t *testing.T) {
-		g := &testCluster{t: t, key: f.key}
+		g := &testCluster{t: t, keyFile: f.keyFile}
 		v := g.bootstrap(1)[0]
 		v.stop()
-		v.spawn(joins(list[0]))
+		v.spawn(joinSetting(list[0]))
 		mustBeReady(t, v)
-		v.says("belongs to another cluster")
-		g.agree(1, v)
+		v.waitForOutput("belongs to another cluster")
+		g.waitForAgreement(1, v)
 		submitToEach(t, v)
 	})
-	f.agree(1, list...)
+	f.waitForAgreement(1, list...)
 	submitToEach(t, list...)
 }
 
-func TestHalvesDontBegin(t *testing.T) {
+func TestSplitGroupsDoNotBootstrap(t *testing.T) {
 	t.Parallel()
 	f := newTestCluster(t)
-	four := f.add(4)
+	four := f.addNodes(4)
 	for i := range four {
-		four[i].spawn(joins(four[i^1]), expects(3)) // two that know each other, and two
+		four[i].spawn(joinSetting(four[i^1]), expectSetting(3)) // two that know each other, and two
 	}
 	for _, v := range four {
-		v.says("waiting for 3 nodes to begin the cluster, 2 seen")
+		v.waitForOutput("waiting for 3 nodes to begin the cluster, 2 seen")
 	}
 	for _, v := range four {
 		if c, err := v.status(); err == nil && (c.ClusterID != "" || len(c.Servers) > 0) {
@@ -460,8 +462,8 @@ func TestHalvesDontBegin(t *testing.T) {
 	}
 	// One of them is told of one of the others: now all see all.
 	four[0].kill()
-	four[0].spawn(joins(four[1], four[2]), expects(3))
+	four[0].spawn(joinSetting(four[1], four[2]), expectSetting(3))
 	mustBeReady(t, four...)
-	f.agree(4, four...)
+	f.waitForAgreement(4, four...)
 	submitToEach(t, four...)
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// connectionRoom is what a connection that does nothing needs, in bytes.
-const connectionRoom = 32 << 10
+// idleConnectionBytes is what a connection that does nothing needs, in bytes.
+const idleConnectionBytes = 32 << 10
 
 // limitConnections applies the limits on all connections, including those of agents, and on
 // unauthenticated traffic.

@@ -25,9 +25,9 @@ import (
 // and cancelled. Every acknowledged job must exist afterwards and must have finished exactly once.
 func TestNodeKilled(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 5*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 5*testTimeout)
 	defer cancel()
-	data, addr := dataFolder(t), freeAddr(t)
+	data, addr := newDataDir(t), freeAddr(t)
 	// The lease is longer than the agent takes to come back: no job counts as lost
 	// because the node was killed, and the agent resumes what it has.
 	env := []string{dataEnv + "=" + data, httpEnv + "=" + addr, leaseEnv + "=1m"}
@@ -115,7 +115,7 @@ func TestNodeKilled(t *testing.T) {
 		}
 		node.kill()
 		node = startChild(t, "node", env...)
-		restarts = append(restarts, node.ready)
+		restarts = append(restarts, node.startupTime)
 	}
 	stopSubmit()
 	submitters.Wait()
@@ -176,9 +176,9 @@ func checkDatabase(t *testing.T, data string) {
 // TestAgentKilled kills an agent in the middle of a job. Another one finishes it.
 func TestAgentKilled(t *testing.T) {
 	t.Parallel()
-	ctx := bounded(t)
+	ctx := timeoutContext(t)
 	addr := freeAddr(t)
-	startChild(t, "node", dataEnv+"="+dataFolder(t), httpEnv+"="+addr)
+	startChild(t, "node", dataEnv+"="+newDataDir(t), httpEnv+"="+addr)
 	c := newClient(t, addr)
 	file := filepath.Join(t.TempDir(), "go-on")
 
@@ -191,7 +191,7 @@ func TestAgentKilled(t *testing.T) {
 	first.kill()
 	startChild(t, "agent", httpEnv+"="+addr, idEnv+"=second")
 	waitForEvent(ctx, t, c, j.ID, job.JobLost)
-	write(t, file, "")
+	writeFile(t, file, "")
 	if j, err = c.Wait(ctx, j.ID); err != nil {
 		t.Fatal(err)
 	}
@@ -204,9 +204,9 @@ func TestAgentKilled(t *testing.T) {
 // has to say when it goes on is refused, and changes nothing.
 func TestAgentPaused(t *testing.T) {
 	t.Parallel()
-	ctx := bounded(t)
+	ctx := timeoutContext(t)
 	addr := freeAddr(t)
-	startChild(t, "node", dataEnv+"="+dataFolder(t), httpEnv+"="+addr)
+	startChild(t, "node", dataEnv+"="+newDataDir(t), httpEnv+"="+addr)
 	c := newClient(t, addr)
 	file := filepath.Join(t.TempDir(), "go-on")
 
@@ -219,7 +219,7 @@ func TestAgentPaused(t *testing.T) {
 	paused.signal(sigstop)
 	startChild(t, "agent", httpEnv+"="+addr, idEnv+"=healthy")
 	waitForEvent(ctx, t, c, j.ID, job.JobLost)
-	write(t, file, "")
+	writeFile(t, file, "")
 	ended, err := c.Wait(ctx, j.ID)
 	if err != nil {
 		t.Fatal(err)
@@ -280,9 +280,9 @@ func TestFullDisk(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root, to mount a small file system")
 	}
-	ctx := bounded(t)
+	ctx := timeoutContext(t)
 	disk := t.TempDir()
-	if err := mountSmall(ctx, t, disk, "48m"); err != nil {
+	if err := mountSmallDisk(ctx, t, disk, "48m"); err != nil {
 		t.Skipf("no small file system can be mounted here: %v", err)
 	}
 	addr := freeAddr(t)
@@ -335,7 +335,7 @@ func startOnFullDisk(ctx context.Context, t *testing.T, disk, addr string, env [
 		t.Fatal("the disk is not full")
 	}
 	empty := []string{dataEnv + "=" + filepath.Join(disk, "new"), httpEnv + "=" + addr}
-	if says := refusal(ctx, t, empty...); !containsAll(says, "full", "space") {
+	if says := startupError(ctx, t, empty...); !containsAll(says, "full", "space") {
 		t.Errorf("started in an empty folder of a full disk it says:\n%s", says)
 	}
 	// Its own files may have room left for a start. Then it says so at the first
@@ -350,7 +350,7 @@ func startOnFullDisk(ctx context.Context, t *testing.T, disk, addr string, env [
 			}
 		}
 	})
-	says := refusal(ctx, t, env...)
+	says := startupError(ctx, t, env...)
 	stopWriting()
 	writer.Wait()
 	if !containsAll(says, "full", "space") {

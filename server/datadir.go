@@ -19,12 +19,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// layout is the version of the data folder's layout. A node refuses a folder of
+// layoutVersion is the version of the data folder's layout. A node refuses a folder of
 // a newer layout, because it could damage what it does not understand.
-const layout = 1
+const layoutVersion = 1
 
-// identity is what node.json holds.
-type identity struct {
+// nodeIdentity is what node.json holds.
+type nodeIdentity struct {
 	Layout int `json:"layout"`
 	// Node is the node's id: made once, kept for ever, whatever its address is.
 	Node string `json:"node"`
@@ -48,9 +48,9 @@ type dataDir struct {
 	// pins holds every file that a restart needs.
 	pins atomicfs.Pins
 
-	mu      sync.Mutex // setCluster and setPeers
-	unsaved bool       // the last save failed
-	id      identity   // Node never changes
+	mu      sync.Mutex   // setCluster and setPeers
+	unsaved bool         // the last save failed
+	id      nodeIdentity // Node never changes
 }
 
 // identityError reports that a data directory has a damaged node.json, or data without a node.json.
@@ -70,7 +70,7 @@ func openDataDir(path, version string) (*dataDir, error) {
 		return nil, err
 	}
 	d.pins.Set("lock", d.lock.Name())
-	d.pins.Set("identity", d.sub("node.json"))
+	d.pins.Set("identity", d.join("node.json"))
 	return d, nil
 }
 
@@ -87,24 +87,24 @@ func lockDataDir(path string) (*dataDir, error) {
 		return nil, err
 	}
 	if err := atomicfs.MkdirAll(abs); err != nil {
-		return nil, explainPath(abs, err)
+		return nil, explainPathError(abs, err)
 	}
 	// A folder that is somebody else's gets no file of ours.
-	if err := checkOurs(abs); err != nil {
+	if err := checkEmptyOrDataDir(abs); err != nil {
 		return nil, err
 	}
 	lock, err := os.OpenFile(filepath.Join(abs, "LOCK"), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
-		return nil, explainPath(abs, err)
+		return nil, explainPathError(abs, err)
 	}
 	d := &dataDir{path: abs, lock: lock}
 	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
-		holder := d.holder()
+		holder := d.lockHolder()
 		_ = lock.Close()
 		if errors.Is(err, unix.EWOULDBLOCK) {
 			return nil, fmt.Errorf("the data folder %s is in use by another node%s; stop that one, or give this one another folder with --data DIR", abs, holder)
 		}
-		return nil, explainPath(abs, err)
+		return nil, explainPathError(abs, err)
 	}
 	// The process id only helps a person to find the holder; the lock itself is
 	// the kernel's.
@@ -114,8 +114,8 @@ func lockDataDir(path string) (*dataDir, error) {
 	return d, nil
 }
 
-// holder says which process wrote its id into the lock file.
-func (d *dataDir) holder() string {
+// lockHolder says which process wrote its id into the lock file.
+func (d *dataDir) lockHolder() string {
 	b, err := os.ReadFile(d.lock.Name())
 	if pid := strings.TrimSpace(string(b)); err == nil && pid != "" {
 		return " (process " + pid + ")"
@@ -130,17 +130,17 @@ func (d *dataDir) loadIdentity(version string) error {
 	case errors.Is(err, fs.ErrNotExist) && hasData(d.path):
 		return &identityError{fmt.Sprintf("the data directory %s has a db or raft directory but no node.json", d.path), d.path}
 	case errors.Is(err, fs.ErrNotExist):
-		d.id = identity{Layout: layout, Node: newNodeID(), Version: version}
+		d.id = nodeIdentity{Layout: layoutVersion, Node: newNodeID(), Version: version}
 		d.created = true
 		return d.save()
 	case err != nil:
-		return explainPath(file, err)
+		return explainPathError(file, err)
 	}
 	if err := json.Unmarshal(b, &d.id); err != nil || d.id.Node == "" || d.id.Layout == 0 {
 		return &identityError{file + " is damaged", d.path}
 	}
-	if d.id.Layout > layout {
-		return fmt.Errorf("the data folder %s was written by Orrery %s with layout %d, and this version (%s) knows only layout %d; start it with that version or a newer one", d.path, d.id.Version, d.id.Layout, version, layout)
+	if d.id.Layout > layoutVersion {
+		return fmt.Errorf("the data folder %s was written by Orrery %s with layout %d, and this version (%s) knows only layout %d; start it with that version or a newer one", d.path, d.id.Version, d.id.Layout, version, layoutVersion)
 	}
 	return nil
 }
@@ -155,11 +155,11 @@ func hasData(path string) bool {
 	})
 }
 
-// checkOurs rejects a directory that is neither empty nor a node's data directory.
-func checkOurs(path string) error {
+// checkEmptyOrDataDir rejects a directory that is neither empty nor a node's data directory.
+func checkEmptyOrDataDir(path string) error {
 	entries, err := os.ReadDir(path)
 	if err != nil {
-		return explainPath(path, err)
+		return explainPathError(path, err)
 	}
 	if hasData(path) || slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == "node.json" }) {
 		return nil
@@ -185,14 +185,14 @@ func (d *dataDir) setCluster(id, version string) error {
 		return nil
 	}
 	if d.id.Cluster != "" {
-		return fmt.Errorf("%s; put the original db directory back if you have it; %s", d.mixedClusters(id), remedy.RejoinOrRecover(d.path))
+		return fmt.Errorf("%s; put the original db directory back if you have it; %s", d.clusterMismatchMessage(id), remedy.RejoinOrRecover(d.path))
 	}
 	d.id.Cluster, d.id.Version = id, version
 	return d.save()
 }
 
-// mixedClusters describes a database that belongs to another cluster than the data directory.
-func (d *dataDir) mixedClusters(database string) string {
+// clusterMismatchMessage describes a database that belongs to another cluster than the data directory.
+func (d *dataDir) clusterMismatchMessage(database string) string {
 	return fmt.Sprintf("parts of two clusters were mixed: the data directory %s belongs to cluster %s, but its database belongs to cluster %s", d.path, d.id.Cluster, database)
 }
 
@@ -216,8 +216,8 @@ func (d *dataDir) hasSeen(node string) bool {
 	return slices.Contains(d.id.Members, node)
 }
 
-// cluster is the cluster that the folder belongs to, "" while there is none.
-func (d *dataDir) cluster() string {
+// clusterID is the cluster that the folder belongs to, "" while there is none.
+func (d *dataDir) clusterID() string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.id.Cluster
@@ -244,34 +244,34 @@ func (d *dataDir) save() error {
 	err = atomicfs.WriteFile(file, append(b, '\n'))
 	d.pins.Set("identity", file)
 	if d.unsaved = err != nil; err != nil {
-		return explainPath(file, err)
+		return explainPathError(file, err)
 	}
 	return nil
 }
 
-// scratchName is the folder for files that nobody needs after a restart.
-const scratchName = "scratch"
+// scratchDirName is the folder for files that nobody needs after a restart.
+const scratchDirName = "scratch"
 
-// emptyFolder makes a folder of the data folder, or empties it.
-func (d *dataDir) emptyFolder(name string) error {
-	path := d.sub(name)
+// resetSubdir makes a folder of the data folder, or empties it.
+func (d *dataDir) resetSubdir(name string) error {
+	path := d.join(name)
 	if err := os.RemoveAll(path); err != nil {
-		return explainPath(path, err)
+		return explainPathError(path, err)
 	}
 	if err := os.MkdirAll(path, 0o700); err != nil {
-		return explainPath(path, err)
+		return explainPathError(path, err)
 	}
 	return nil
 }
 
-func (d *dataDir) sub(name string) string { return filepath.Join(d.path, name) }
+func (d *dataDir) join(name string) string { return filepath.Join(d.path, name) }
 
 // close releases the lock.
 func (d *dataDir) close() error { return d.lock.Close() }
 
-// explainPath adds advice to a file system error. The directory may hold data, so the advice must
+// explainPathError adds advice to a file system error. The directory may hold data, so the advice must
 // not lead an existing node to start with an empty one.
-func explainPath(path string, err error) error {
+func explainPathError(path string, err error) error {
 	switch {
 	case errors.Is(err, fs.ErrPermission):
 		return fmt.Errorf("the data directory cannot be used: no permission for %s; make the user that runs Orrery the owner of the directory and its contents, or, for a new node, choose another directory with --data DIR", path)

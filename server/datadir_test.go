@@ -76,7 +76,7 @@ func TestDataDir(t *testing.T) {
 		t.Parallel()
 		path := t.TempDir()
 		content := `{"layout":99,"node":"n-x","version":"v9"}`
-		write(t, filepath.Join(path, "node.json"), content)
+		writeFile(t, filepath.Join(path, "node.json"), content)
 		refused(t, path, "v9", "layout 99", "newer")
 		if b, err := os.ReadFile(filepath.Join(path, "node.json")); err != nil || string(b) != content {
 			t.Fatalf("node.json became %q, %v", b, err)
@@ -85,13 +85,13 @@ func TestDataDir(t *testing.T) {
 	t.Run("a damaged identity is refused", func(t *testing.T) {
 		t.Parallel()
 		path := t.TempDir()
-		write(t, filepath.Join(path, "node.json"), "{")
+		writeFile(t, filepath.Join(path, "node.json"), "{")
 		refused(t, path, "damaged", "orrery cluster recover")
 	})
 	t.Run("a folder with something else in it is refused", func(t *testing.T) {
 		t.Parallel()
 		path := t.TempDir()
-		write(t, filepath.Join(path, "thesis.txt"), "")
+		writeFile(t, filepath.Join(path, "thesis.txt"), "")
 		refused(t, path, "not empty", "thesis.txt", "--data")
 		if left, err := os.ReadDir(path); err != nil || len(left) != 1 {
 			t.Fatalf("the folder has %v, %v; nothing may be left in it", left, err)
@@ -108,12 +108,12 @@ func TestDataDir(t *testing.T) {
 	t.Run("a file instead of a folder is refused", func(t *testing.T) {
 		t.Parallel()
 		path := filepath.Join(t.TempDir(), "file")
-		write(t, path, "")
+		writeFile(t, path, "")
 		refused(t, path, "not a folder")
 	})
 }
 
-func write(t *testing.T, path, content string) {
+func writeFile(t *testing.T, path, content string) {
 	t.Helper()
 	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
 		t.Fatal(err)

@@ -22,7 +22,7 @@ func (s *Server) explainLostFiles(ctx context.Context, lost error) error {
 	switch {
 	case err != nil:
 		advice += fmt.Sprintf(". Otherwise use another node's data or a backup, because the open database could not be saved (%v)", err)
-	case !s.alone(): // not the stored peers, which lag behind the membership
+	case !s.standalone(): // not the stored peers, which lag behind the membership
 		advice += fmt.Sprintf(". Otherwise move the rest of the directory aside and let the node join again, provided that a majority of the nodes still have their data. If only a minority do, run `orrery cluster recover` on one of those. If none does, start a new cluster and use the newest rescued database; this node's was saved to %s for `orrery restore`", path)
 	default:
 		advice += fmt.Sprintf(". Otherwise move the rest of the directory aside, start the node, and run `orrery restore %s`; that backup was just saved from the open database", path)

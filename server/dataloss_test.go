@@ -44,17 +44,17 @@ func TestNodeStopsWhenItLosesFiles(t *testing.T) {
 				testenv.RequireLong(t, "starts two processes for each file")
 			}
 			t.Parallel()
-			data, addr := dataFolder(t), freeAddr(t)
+			data, addr := newDataDir(t), freeAddr(t)
 			env := []string{dataEnv + "=" + data, httpEnv + "=" + addr}
 			node, api := startChild(t, "node", env...), newClient(t, addr)
-			before, err := api.Submit(bounded(t), client.Submission{Type: "before"})
+			before, err := api.Submit(timeoutContext(t), client.Submission{Type: "before"})
 			if err != nil {
 				t.Fatal(err)
 			}
 			if err := c.lose(filepath.Join(data, c.path)); err != nil {
 				t.Fatal(err)
 			}
-			ctx, cancel := context.WithCancel(bounded(t))
+			ctx, cancel := context.WithCancel(timeoutContext(t))
 			defer cancel()
 			go func() { <-node.exited; cancel() }()
 			if !c.idle {
@@ -64,7 +64,7 @@ func TestNodeStopsWhenItLosesFiles(t *testing.T) {
 			}
 			select {
 			case <-node.exited:
-			case <-time.After(patience):
+			case <-time.After(testTimeout):
 				t.Fatal("the node is still running")
 			}
 			backup := regexp.MustCompile("`orrery restore (.+)`").FindStringSubmatch(node.stderr.String())
@@ -76,10 +76,10 @@ func TestNodeStopsWhenItLosesFiles(t *testing.T) {
 				t.Fatal(err)
 			}
 			startChild(t, "node", env...)
-			if _, err := api.Restore(bounded(t), backup[1], client.RestoreOptions{}); err != nil {
+			if _, err := api.Restore(timeoutContext(t), backup[1], client.RestoreOptions{}); err != nil {
 				t.Fatal(err)
 			}
-			if j, err := api.Get(bounded(t), before.ID); err != nil || j.Type != "before" {
+			if j, err := api.Get(timeoutContext(t), before.ID); err != nil || j.Type != "before" {
 				t.Errorf("after the restore: %+v, %v", j, err)
 			}
 		})

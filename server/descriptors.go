@@ -34,18 +34,18 @@ type socketLimits struct {
 	notify     int // notify requests in flight
 }
 
-// divideDescriptors derives the socket limits from the memory budget and from the open file
+// computeSocketLimits derives the socket limits from the memory budget and from the open file
 // limit, of which inUse descriptors are taken. clients is the desired number of connections.
-func divideDescriptors(b *memory.Budget, limit, inUse, clients int) (socketLimits, error) {
+func computeSocketLimits(b *memory.Budget, limit, inUse, clients int) (socketLimits, error) {
 	shared := limit - inUse - reservedDescriptors
 	if shared < minSharedDescriptors {
 		return socketLimits{}, fmt.Errorf("the limit on open files is %d, and a node needs at least %d; raise it with `ulimit -n %[3]d`, or with LimitNOFILE=%[3]d in a systemd unit",
 			limit, inUse+reservedDescriptors+minSharedDescriptors, recommendedDescriptors)
 	}
 	l := socketLimits{
-		spare:      min(anonymousConnections(b), shared/5),
-		handshakes: min(anonymousConnections(b), shared/8),
-		notify:     min(notifyRequests(b), shared/8/notifyDescriptors),
+		spare:      min(maxAnonymousConnections(b), shared/5),
+		handshakes: min(maxAnonymousConnections(b), shared/8),
+		notify:     min(maxNotifyRequests(b), shared/8/notifyDescriptors),
 	}
 	l.clients = min(clients, shared-l.spare-l.handshakes-l.notify*notifyDescriptors)
 	return l, nil
@@ -59,8 +59,8 @@ func (s *Server) limitSockets(ctx context.Context) (err error) {
 	}
 	limit := int(min(rlimit.Cur, 1<<30))
 	open, _ := os.ReadDir("/dev/fd") // inherited, or opened by a program that embeds the node
-	desired := cmp.Or(s.cfg.MaxConnections, connectionsFor(s.budget))
-	if s.sockets, err = divideDescriptors(s.budget, limit, len(open), desired); err != nil {
+	desired := cmp.Or(s.cfg.MaxConnections, maxConnections(s.memory))
+	if s.sockets, err = computeSocketLimits(s.memory, limit, len(open), desired); err != nil {
 		return err
 	}
 	attrs := []any{slog.Int("open_file_limit", limit), slog.Int("max_connections", s.sockets.clients)}
@@ -74,7 +74,7 @@ func (s *Server) limitSockets(ctx context.Context) (err error) {
 	return nil
 }
 
-// outOfDescriptors reports whether err means that the process or the system has too many open files.
-func outOfDescriptors(err error) bool {
+// isOutOfDescriptors reports whether err means that the process or the system has too many open files.
+func isOutOfDescriptors(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }

@@ -20,7 +20,7 @@ func TestSocketLimitsFitTheOpenFileLimit(t *testing.T) {
 	for _, bytes := range []int64{256 * mib, 64 << 30} {
 		for _, limit := range []int{256, 1024, 4096, 65536, 1 << 20} {
 			const inUse = 10
-			l, err := divideDescriptors(memory.New(bytes), limit, inUse, 1_000_000)
+			l, err := computeSocketLimits(memory.New(bytes), limit, inUse, 1_000_000)
 			total := inUse + reservedDescriptors + l.clients + l.spare + l.handshakes + l.notify*notifyDescriptors
 			if err != nil || total > limit || min(l.clients, l.spare, l.handshakes, l.notify) < 4 {
 				t.Errorf("limit %d, memory %d: %+v, %v", limit, bytes, l, err)
@@ -31,16 +31,16 @@ func TestSocketLimitsFitTheOpenFileLimit(t *testing.T) {
 
 func TestOpenFileLimitTooLow(t *testing.T) {
 	t.Parallel()
-	out := refusal(bounded(t), t, dataEnv+"="+dataFolder(t), httpEnv+"="+freeAddr(t), openFilesEnv+"=100")
+	out := startupError(timeoutContext(t), t, dataEnv+"="+newDataDir(t), httpEnv+"="+freeAddr(t), openFilesEnv+"=100")
 	if !strings.Contains(out, "the limit on open files is 100") || !strings.Contains(out, "ulimit -n") {
 		t.Error(out)
 	}
 }
 
-// exchange sends one request with a body of size bytes on conn, and returns the response and its body.
-func exchange(t *testing.T, conn net.Conn, method, path, token string, size int64) (*http.Response, string) {
+// roundTrip sends one request with a body of size bytes on conn, and returns the response and its body.
+func roundTrip(t *testing.T, conn net.Conn, method, path, token string, size int64) (*http.Response, string) {
 	t.Helper()
-	_ = conn.SetDeadline(time.Now().Add(patience))
+	_ = conn.SetDeadline(time.Now().Add(testTimeout))
 	if token != "" {
 		token = "Authorization: Bearer " + token + "\r\n"
 	}
@@ -88,7 +88,7 @@ func TestHealthChecksAtTheConnectionLimit(t *testing.T) {
 			}
 			expect := func(conn net.Conn, path, token string, want int) string {
 				t.Helper()
-				resp, body := exchange(t, conn, "GET", path, token, 0)
+				resp, body := roundTrip(t, conn, "GET", path, token, 0)
 				if resp.StatusCode != want {
 					t.Fatalf("%s: %s: %s", path, resp.Status, body)
 				}
@@ -104,7 +104,7 @@ func TestHealthChecksAtTheConnectionLimit(t *testing.T) {
 				expect(dial(), "/readyz", token, http.StatusOK)
 			}
 			// A client that writes its whole request before it reads still receives the rejection.
-			resp, body := exchange(t, dial(), "POST", "/v1/jobs", cfg.Token, 8*mib)
+			resp, body := roundTrip(t, dial(), "POST", "/v1/jobs", cfg.Token, 8*mib)
 			if resp.StatusCode != http.StatusServiceUnavailable || !resp.Close || resp.Header.Get("Retry-After") == "" || !strings.Contains(body, "too_many_connections") {
 				t.Errorf("%s, %v: %s", resp.Status, resp.Header, body)
 			}
@@ -115,7 +115,7 @@ func TestHealthChecksAtTheConnectionLimit(t *testing.T) {
 
 			_ = held.Close()
 			newTestCluster(t).eventually("a closed connection frees its slot", func() (bool, string) {
-				resp, body := exchange(t, dial(), "GET", "/v1/jobs", cfg.Token, 0)
+				resp, body := roundTrip(t, dial(), "GET", "/v1/jobs", cfg.Token, 0)
 				return resp.StatusCode == http.StatusOK, body
 			})
 		})
@@ -126,21 +126,21 @@ func TestFollowerRejoinsWhileClientsHoldEveryConnection(t *testing.T) {
 	t.Parallel()
 	const limit = 256
 	f := newTestCluster(t)
-	list := f.add(3)
-	env := []string{joins(list...), expects(3), fmt.Sprint(openFilesEnv, "=", limit), maxConnectionsEnv + "=5000"}
+	list := f.addNodes(3)
+	env := []string{joinSetting(list...), expectSetting(3), fmt.Sprint(openFilesEnv, "=", limit), maxConnectionsEnv + "=5000"}
 	for _, v := range list {
 		v.spawn(env...)
 	}
 	mustBeReady(t, list...)
 	restarted := list[0]
-	if f.agree(3, list...).Leader == restarted.id() {
+	if f.waitForAgreement(3, list...).Leader == restarted.id() {
 		restarted = list[1]
 	}
-	restarted.says("--max-connections was lowered")
+	restarted.waitForOutput("--max-connections was lowered")
 	restarted.kill()
 	for _, v := range list {
 		for i := 0; v != restarted && i < limit; i++ {
-			exchange(t, dialIdle(t, v.http), "GET", "/healthz", "", 0)
+			roundTrip(t, dialIdle(t, v.http), "GET", "/healthz", "", 0)
 		}
 		for i := 0; v != restarted && i < limit; i++ {
 			dialIdle(t, v.http)
@@ -151,7 +151,7 @@ func TestFollowerRejoinsWhileClientsHoldEveryConnection(t *testing.T) {
 	mustBeReady(t, restarted)
 	for _, v := range list {
 		f.eventually("the node is ready", func() (bool, string) {
-			resp, body := exchange(t, dialIdle(t, v.http), "GET", "/readyz", "", 0)
+			resp, body := roundTrip(t, dialIdle(t, v.http), "GET", "/readyz", "", 0)
 			return resp.StatusCode == http.StatusOK, body
 		})
 		if log := v.stderr.String(); strings.Contains(log, "too many open files") {

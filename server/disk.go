@@ -19,7 +19,7 @@ func (s *Server) openDisk(context.Context) (err error) {
 	}
 	s.disk, err = disk.New(disk.Config{
 		Dir:        s.data.path,
-		Scratch:    s.data.sub(scratchName),
+		Scratch:    s.data.join(scratchDirName),
 		Reserve:    s.cfg.DiskReserve,
 		Database:   func(ctx context.Context) (disk.DatabaseUsage, error) { return s.machine.DiskUsage(ctx) },
 		Shrink:     func() error { return s.machine.Shrink() },
@@ -60,12 +60,12 @@ func (s *Server) snapshotThreshold(byMemory int64) int64 {
 	if s.cfg.SnapshotThreshold != 0 {
 		return byMemory
 	}
-	return s.fitReserve(byMemory)
+	return s.capToDiskReserve(byMemory)
 }
 
-// fitReserve lowers a limit on data that is waiting to be written or truncated to an eighth of the
+// capToDiskReserve lowers a limit on data that is waiting to be written or truncated to an eighth of the
 // disk reserve, so that all such data fits into the reserve of a small disk.
-func (s *Server) fitReserve(limit int64) int64 {
+func (s *Server) capToDiskReserve(limit int64) int64 {
 	if s.disk.Reserve() == 0 {
 		return limit
 	}

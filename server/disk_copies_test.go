@@ -28,10 +28,10 @@ func smallDiskCluster(t *testing.T, n, size int) (*testCluster, []*testNode) {
 		t.Skip("needs root to mount a small file system")
 	}
 	f := newTestCluster(t)
-	nodes := f.add(n)
+	nodes := f.addNodes(n)
 	for _, v := range nodes {
 		mount := t.TempDir()
-		if err := mountSmall(t.Context(), t, mount, fmt.Sprint(size, "m")); err != nil {
+		if err := mountSmallDisk(t.Context(), t, mount, fmt.Sprint(size, "m")); err != nil {
 			t.Skipf("cannot mount a small file system: %v", err)
 		}
 		v.data = filepath.Join(mount, "data")
@@ -40,7 +40,7 @@ func smallDiskCluster(t *testing.T, n, size int) (*testCluster, []*testNode) {
 		if n == 1 {
 			v.spawn(clusterEnv+"=", keyEnv+"=")
 		} else {
-			v.spawn(joins(nodes...), expects(n))
+			v.spawn(joinSetting(nodes...), expectSetting(n))
 		}
 	}
 	mustBeReady(t, nodes...)
@@ -84,7 +84,7 @@ func TestBackupAtLowDiskRestoresOnSameSizeDisks(t *testing.T) {
 	_, source := smallDiskCluster(t, 1, size)
 	last := fillUntilLow(t, source[0])
 	path := filepath.Join(t.TempDir(), "backup.db")
-	written, err := source[0].client.Backup(bounded(t), path, nil)
+	written, err := source[0].client.Backup(timeoutContext(t), path, nil)
 	if err != nil {
 		t.Fatalf("backup at the first disk_low: %v", err)
 	}
@@ -104,11 +104,11 @@ func TestBackupAtLowDiskRestoresOnSameSizeDisks(t *testing.T) {
 				leader := f.leader(nodes...)
 				target = nodes[slices.IndexFunc(nodes, func(v *testNode) bool { return (v == leader) == (via == "leader") })]
 			}
-			if _, err := target.client.Restore(bounded(t), path, client.RestoreOptions{}); err != nil {
+			if _, err := target.client.Restore(timeoutContext(t), path, client.RestoreOptions{}); err != nil {
 				t.Fatal(err)
 			}
 			for _, v := range nodes {
-				v.has(last)
+				v.waitForJob(last)
 			}
 		})
 	}
@@ -158,5 +158,5 @@ func TestStatusExplainsSnapshotThatDoesNotFit(t *testing.T) {
 	reports(followerID, "this node cannot catch up")
 	releaseFollower()
 	mustBeReady(t, follower)
-	follower.has(last)
+	follower.waitForJob(last)
 }

@@ -27,13 +27,13 @@ func TestFullDiskWithholdsResults(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root to mount a small file system")
 	}
-	ctx := bounded(t)
+	ctx := timeoutContext(t)
 	mount, jobs := t.TempDir(), testenv.Size(40, 150)
-	if err := mountSmall(ctx, t, mount, "256m"); err != nil {
+	if err := mountSmallDisk(ctx, t, mount, "256m"); err != nil {
 		t.Skipf("cannot mount a small file system: %v", err)
 	}
 	f := newTestCluster(t)
-	v := f.add(1)[0]
+	v := f.addNodes(1)[0]
 	v.data = filepath.Join(mount, "data")
 	v.spawn(clusterEnv+"=", keyEnv+"=")
 	mustBeReady(t, v)

@@ -25,13 +25,13 @@ func TestDiskBudget(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root to mount a small file system")
 	}
-	ctx := bounded(t)
+	ctx := timeoutContext(t)
 	mount, size := t.TempDir(), testenv.Size(128, 512)
-	if err := mountSmall(ctx, t, mount, fmt.Sprint(size, "m")); err != nil {
+	if err := mountSmallDisk(ctx, t, mount, fmt.Sprint(size, "m")); err != nil {
 		t.Skipf("cannot mount a small file system: %v", err)
 	}
 	f := newTestCluster(t)
-	v := f.add(1)[0]
+	v := f.addNodes(1)[0]
 	v.data = filepath.Join(mount, "data")
 	v.spawn(clusterEnv+"=", keyEnv+"=")
 	mustBeReady(t, v)
@@ -108,9 +108,9 @@ func TestDiskBudget(t *testing.T) {
 	if _, err := os.Stat(backup); err == nil {
 		t.Error("new work was rejected while an automatic backup still used space")
 	}
-	v.says("deleted an automatic backup")
+	v.waitForOutput("deleted an automatic backup")
 
-	write(t, release, "")
+	writeFile(t, release, "")
 	if j, err := v.client.Wait(ctx, running.ID); err != nil || j.State != job.Completed {
 		t.Fatalf("the running job did not complete: %+v, %v", j, err)
 	}

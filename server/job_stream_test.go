@@ -80,11 +80,11 @@ func TestJobStream(t *testing.T) {
 				step <- struct{}{}
 			}
 			if p.State == 0 {
-				got, ids = append(got, told(&p)), append(ids, p.ID)
+				got, ids = append(got, describePart(&p)), append(ids, p.ID)
 			} else if len(got) == 0 {
 				got, ids = append(got, "begins"), append(ids, p.ID)
 			}
-			if told(&p) == "1 raw 2" || told(&p) == "2 raw 2" {
+			if describePart(&p) == "1 raw 2" || describePart(&p) == "2 raw 2" {
 				go func() { step <- struct{}{} }()
 			}
 		}
@@ -115,7 +115,7 @@ func TestJobStream(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				rest = append(rest, told(&p))
+				rest = append(rest, describePart(&p))
 			}
 			if !slices.Equal(sorted(rest), sorted(got[i+1:])) {
 				t.Errorf("after %s: %q, want %q", ids[i], rest, got[i+1:])
@@ -176,8 +176,8 @@ func TestJobStream(t *testing.T) {
 	})
 }
 
-// told is a part in a few words: the attempt and what there is.
-func told(p *client.JobPart) string {
+// describePart is a part in a few words: the attempt and what there is.
+func describePart(p *client.JobPart) string {
 	text := fmt.Sprint(p.Attempt, " ")
 	switch {
 	case p.Line != nil:

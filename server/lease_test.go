@@ -11,9 +11,9 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// execution is a program that leaves its process id in a folder, and notes there when the
+// overlapDetectorScript is a program that leaves its process id in a folder, and notes there when the
 // program of another attempt still runs. It ends when it is told so.
-const execution = `
+const overlapDetectorScript = `
 echo $$ >"$1/attempt-$ORRERY_FENCE.new" && mv "$1/attempt-$ORRERY_FENCE.new" "$1/attempt-$ORRERY_FENCE"
 for f in "$1"/attempt-*; do
 	p=$(cat "$f")
@@ -21,19 +21,19 @@ for f in "$1"/attempt-*; do
 done
 while [ ! -e "$1/end" ]; do sleep 0.05; done`
 
-// TestAShorterLeaseAndARestart: an agent that has not heard of a shorter lease keeps the
+// TestGrantedLeaseSurvivesShorterSettingAndRestart: an agent that has not heard of a shorter lease keeps the
 // one that it was granted, also from nodes that were all killed meanwhile and never granted
 // it anything.
-func TestAShorterLeaseAndARestart(t *testing.T) {
+func TestGrantedLeaseSurvivesShorterSettingAndRestart(t *testing.T) {
 	t.Parallel()
-	ctx := bounded(t)
+	ctx := timeoutContext(t)
 	f := newTestCluster(t)
-	list := f.add(3)
+	list := f.addNodes(3)
 	for _, v := range list {
-		v.spawn(joins(list...), expects(3), leaseEnv+"=7s")
+		v.spawn(joinSetting(list...), expectSetting(3), leaseEnv+"=7s")
 	}
 	mustBeReady(t, list...)
-	f.agree(3, list...)
+	f.waitForAgreement(3, list...)
 
 	dir := t.TempDir()
 	begun := func(n int) func() (bool, string) {
@@ -47,7 +47,7 @@ func TestAShorterLeaseAndARestart(t *testing.T) {
 	}
 	first := startChild(t, "worker", httpEnv+"="+list[0].http, idEnv+"=first")
 	j, err := list[0].client.Submit(ctx, client.Submission{
-		Type: "exec", Payload: map[string]any{"argv": []string{"sh", "-c", execution, "sh", dir}},
+		Type: "exec", Payload: map[string]any{"argv": []string{"sh", "-c", overlapDetectorScript, "sh", dir}},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -80,7 +80,7 @@ func TestAShorterLeaseAndARestart(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(dir, "overlap")); err == nil {
 		t.Error("two agents executed the job at the same time")
 	}
-	write(t, filepath.Join(dir, "end"), "")
+	writeFile(t, filepath.Join(dir, "end"), "")
 	var ended *job.Job
 	f.eventually("the job has ended", func() (bool, string) {
 		ended, err = list[1].client.Get(ctx, j.ID)

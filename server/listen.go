@@ -10,12 +10,12 @@ import (
 	"github.com/orrery-io/orrery/internal/trust"
 )
 
-// access is how an address is guarded.
-type access struct{ token, tls, insecure bool }
+// listenerSecurity is how an address is guarded.
+type listenerSecurity struct{ token, tls, insecure bool }
 
-// listen opens the HTTP address. One that others can reach needs a token, and TLS lest
+// listenHTTP opens the HTTP address. One that others can reach needs a token, and TLS lest
 // the token be read on its way.
-func listen(ctx context.Context, addr string, a access) (net.Listener, error) {
+func listenHTTP(ctx context.Context, addr string, a listenerSecurity) (net.Listener, error) {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
 		return nil, configErrorf("%q is not an address such as 127.0.0.1:7700 or :7700; give one with --http", addr)

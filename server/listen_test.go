@@ -7,7 +7,7 @@ import (
 
 func TestListen(t *testing.T) {
 	t.Parallel()
-	first, err := listen(t.Context(), "127.0.0.1:0", access{})
+	first, err := listenHTTP(t.Context(), "127.0.0.1:0", listenerSecurity{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -32,7 +32,7 @@ func TestListen(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			l, err := listen(t.Context(), tt.addr, access{token: tt.token, tls: tt.tls, insecure: tt.insecure})
+			l, err := listenHTTP(t.Context(), tt.addr, listenerSecurity{token: tt.token, tls: tt.tls, insecure: tt.insecure})
 			if tt.want == "" {
 				if err != nil {
 					t.Fatal(err)

@@ -5,9 +5,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// queueLog puts a bounded queue in front of Config.Log, so that no part of the node waits for the
+// installLogQueue puts a bounded queue in front of Config.Log, so that no part of the node waits for the
 // handler. It must run before any part is created.
-func (s *Server) queueLog() {
+func (s *Server) installLogQueue() {
 	s.log, s.logQueue = logqueue.Wrap(s.cfg.Log)
 	s.cfg.Log = s.log
 	if onHang := s.cfg.OnHang; onHang != nil {

@@ -19,7 +19,7 @@ func TestEmbeddedNodeWithBlockedHandler(t *testing.T) {
 	r, w := io.Pipe() // never read
 	defer r.Close()
 	s, err := New(Config{
-		Data: dataFolder(t), HTTP: "127.0.0.1:0",
+		Data: newDataDir(t), HTTP: "127.0.0.1:0",
 		Log: slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: slog.LevelDebug})),
 	})
 	if err != nil {
@@ -31,10 +31,10 @@ func TestEmbeddedNodeWithBlockedHandler(t *testing.T) {
 	go func() { stopped <- s.Run(ctx) }()
 	select {
 	case <-s.Ready():
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Fatal("the node did not become ready")
 	}
-	if _, err := newClient(t, s.URL()).Submit(bounded(t), client.Submission{Type: "echo"}); err != nil {
+	if _, err := newClient(t, s.URL()).Submit(timeoutContext(t), client.Submission{Type: "echo"}); err != nil {
 		t.Error(err)
 	}
 	t.Run("backup to another file system", func(t *testing.T) {
@@ -50,7 +50,7 @@ func TestEmbeddedNodeWithBlockedHandler(t *testing.T) {
 		if _, err := fsm.CheckBackup(ctx, path); err != nil {
 			t.Error(err)
 		}
-		if left, _ := os.ReadDir(s.data.sub(scratchName)); len(left) > 0 {
+		if left, _ := os.ReadDir(s.data.join(scratchDirName)); len(left) > 0 {
 			t.Errorf("left on the data disk: %v", left)
 		}
 	})
@@ -60,7 +60,7 @@ func TestEmbeddedNodeWithBlockedHandler(t *testing.T) {
 		if err != nil {
 			t.Error(err)
 		}
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Fatal("the node did not stop")
 	}
 }

@@ -20,9 +20,9 @@ import (
 
 const mib = 1 << 20
 
-// share is one part in so many of the node's memory, but at least and at most so many
+// memoryShare is one part in so many of the node's memory, but at least and at most so many
 // MiB. The most is what serves best, however much there is.
-func share(b *memory.Budget, parts, least, most int64) int {
+func memoryShare(b *memory.Budget, parts, least, most int64) int {
 	return int(b.Share(parts, least*mib, most*mib))
 }
 
@@ -34,35 +34,35 @@ func share(b *memory.Budget, parts, least, most int64) int {
 
 // fsmMemory bounds the state machine.
 func fsmMemory(b *memory.Budget, cfg fsm.Config) fsm.Config {
-	cfg.CachedBytes = share(b, 16, 8, 256)
-	cfg.DirtyBytes = share(b, 32, 4, 64)
-	cfg.RingBytes = share(b, 32, 4, 32)
-	cfg.ChunkBytes = share(b, 64, 2, 32)
-	cfg.ResidentBytes = share(b, 8, 16, 1024)
+	cfg.CachedBytes = memoryShare(b, 16, 8, 256)
+	cfg.DirtyBytes = memoryShare(b, 32, 4, 64)
+	cfg.RingBytes = memoryShare(b, 32, 4, 32)
+	cfg.ChunkBytes = memoryShare(b, 64, 2, 32)
+	cfg.ResidentBytes = memoryShare(b, 8, 16, 1024)
 	cfg.TriggerBytes = triggerBytes(b)
 	return cfg
 }
 
 // triggerBytes limits the parsed definitions of workflows with event triggers.
-func triggerBytes(b *memory.Budget) int { return share(b, 32, 4, 128) }
+func triggerBytes(b *memory.Budget) int { return memoryShare(b, 32, 4, 128) }
 
 // runsMemory sets the memory limits of the workflow run service.
 func runsMemory(b *memory.Budget, cfg runs.Config) runs.Config {
 	cfg.TriggerBytes = triggerBytes(b)
-	cfg.ConditionBytes = share(b, 64, 2, 32)
-	cfg.ListBytes = share(b, 64, 2, 64)
-	cfg.MaxActions = share(b, 16, 8, 1024) / runs.ActionBytes
+	cfg.ConditionBytes = memoryShare(b, 64, 2, 32)
+	cfg.ListBytes = memoryShare(b, 64, 2, 64)
+	cfg.MaxActions = memoryShare(b, 16, 8, 1024) / runs.ActionBytes
 	cfg.Payloads = memory.NewPool("step_payloads", b.Share(32, 4*mib, 128*mib))
 	return cfg
 }
 
-// notifyRequests is how many requests of notify steps may be in flight, at 64 KiB per connection.
-func notifyRequests(b *memory.Budget) int { return share(b, 16, 8, 256) / (64 << 10) }
+// maxNotifyRequests is how many requests of notify steps may be in flight, at 64 KiB per connection.
+func maxNotifyRequests(b *memory.Budget) int { return memoryShare(b, 16, 8, 256) / (64 << 10) }
 
 // openCaches creates the caches that the API and the leader's services share.
 func (s *Server) openCaches() {
-	s.admitter = admission.NewSized(s.machine, 3*share(s.budget, 128, 1, 32))
-	s.definitions = runs.NewDefinitions(s.machine, workflow.Options{ParseSubmission: httpapi.DecodeStepTemplate}, share(s.budget, 32, 4, 128))
+	s.admitter = admission.NewSized(s.machine, 3*memoryShare(s.memory, 128, 1, 32))
+	s.definitions = runs.NewDefinitions(s.machine, workflow.Options{ParseSubmission: httpapi.DecodeStepTemplate}, memoryShare(s.memory, 32, 4, 128))
 }
 
 // pruneCaches periodically releases the cached data of deleted workflows and job types, until ctx ends.
@@ -82,13 +82,13 @@ func (s *Server) pruneCaches(ctx context.Context) error {
 
 // clusterMemory bounds consensus.
 func clusterMemory(b *memory.Budget, cfg cluster.Config) cluster.Config {
-	cfg.MaxQueuedBytes = share(b, 16, 8, 64)
+	cfg.MaxQueuedBytes = memoryShare(b, 16, 8, 64)
 	// Entries are read before it is known how large they are: one may have 2 MiB, as a
 	// rule.
 	cfg.MaxAppendEntries = int(min(max(b.Limit()/32/(2*mib), 4), 64))
-	cfg.MaxAppendBytes = share(b, 64, 2, 32)
-	cfg.MaxCachedBytes = share(b, 64, 2, 32)
-	cfg.MaxTouchedBytes = share(b, 64, 2, 32)
+	cfg.MaxAppendBytes = memoryShare(b, 64, 2, 32)
+	cfg.MaxCachedBytes = memoryShare(b, 64, 2, 32)
+	cfg.MaxTouchedBytes = memoryShare(b, 64, 2, 32)
 	cfg.MemoryFull = b.Full
 	cfg.Memory = func() cluster.Memory { return cluster.Memory{Limit: b.Limit(), Used: b.LiveHeap(), Full: b.Full()} }
 	if cfg.SnapshotThreshold == 0 {
@@ -111,59 +111,61 @@ func requestMemory(b *memory.Budget) httpapi.MemoryBudget {
 
 // agentMemory bounds what agents need.
 func agentMemory(b *memory.Budget, cfg agentconn.Config) agentconn.Config {
-	cfg.In = b.Pool("agents_in", b.Share(16, 8*mib, 256*mib))
-	cfg.QueueBytes = share(b, 32, 4, 64)
-	cfg.PayloadBytes = share(b, 16, 8, 256)
-	cfg.OutputBytes = share(b, 16, 8, 64)
-	cfg.ReplyBytes = share(b, 4, 16, 2048)
+	cfg.InboundMemory = b.Pool("agents_in", b.Share(16, 8*mib, 256*mib))
+	cfg.QueueBytes = memoryShare(b, 32, 4, 64)
+	cfg.PayloadBytes = memoryShare(b, 16, 8, 256)
+	cfg.OutputBytes = memoryShare(b, 16, 8, 64)
+	cfg.ReplyBytes = memoryShare(b, 4, 16, 2048)
 	return cfg
 }
 
-// connectionsFor is how many connections there is memory for.
-func connectionsFor(b *memory.Budget) int {
-	return int(min(max(b.Limit()/16/connectionRoom, 256), 1<<16))
+// maxConnections is how many connections there is memory for.
+func maxConnections(b *memory.Budget) int {
+	return int(min(max(b.Limit()/16/idleConnectionBytes, 256), 1<<16))
 }
 
-// anonymousConnections is how many unauthenticated connections each port may have.
-func anonymousConnections(b *memory.Budget) int { return share(b, 32, 8, 64) / connlimit.ConnBytes }
+// maxAnonymousConnections is how many unauthenticated connections each port may have.
+func maxAnonymousConnections(b *memory.Budget) int {
+	return memoryShare(b, 32, 8, 64) / connlimit.ConnBytes
+}
 
 // connectionLimits bounds the connections and the unauthenticated traffic of the HTTP port.
 func connectionLimits(b *memory.Budget, sockets socketLimits) connlimit.Config {
-	return connlimit.Config{MaxConns: sockets.clients, SpareConns: sockets.spare, MaxAnonymous: anonymousConnections(b), MaxBytes: b.Share(16, 12*mib, 128*mib)}
+	return connlimit.Config{MaxConns: sockets.clients, SpareConns: sockets.spare, MaxAnonymous: maxAnonymousConnections(b), MaxBytes: b.Share(16, 12*mib, 128*mib)}
 }
 
 // linkMemory bounds what nodes say to each other.
 func linkMemory(b *memory.Budget, cfg link.Config) link.Config {
-	cfg.QueueBytes = share(b, 32, 8, 64)
-	cfg.MaxRequestBytes = share(b, 16, 16, 128)
+	cfg.QueueBytes = memoryShare(b, 32, 8, 64)
+	cfg.MaxRequestBytes = memoryShare(b, 16, 16, 128)
 	return cfg
 }
 
 // congested reports whether more results are on their way to the log than agents should
 // add to at the moment.
 func (s *Server) congested() bool {
-	if most := s.budget.Share(32, 4*mib, 64*mib); s.net == nil || s.node.IsLeader() {
+	if most := s.memory.Share(32, 4*mib, 64*mib); s.net == nil || s.node.IsLeader() {
 		return s.sched.Backlog() > most
 	}
-	return int64(s.net.mesh.QueuedBytes(s.node.Leader())) > s.budget.Share(64, 2*mib, 32*mib)
+	return int64(s.net.mesh.QueuedBytes(s.node.Leader())) > s.memory.Share(64, 2*mib, 32*mib)
 }
 
-// congestedFor bounds how long the messages of another node's agents wait: the node must
+// maxCongestionWait bounds how long the messages of another node's agents wait: the node must
 // not be taken for dead meanwhile, and its agents have more than one such wait in their
 // leases.
-const congestedFor = time.Second
+const maxCongestionWait = time.Second
 
-// awaitRoom waits a moment while this node has more results than it can record.
-func (r *relay) awaitRoom() {
-	for until := time.Now().Add(congestedFor); r.congested != nil && r.congested() && time.Now().Before(until); {
+// waitWhileCongested waits a moment while this node has more results than it can record.
+func (r *relay) waitWhileCongested() {
+	for until := time.Now().Add(maxCongestionWait); r.congested != nil && r.congested() && time.Now().Before(until); {
 		time.Sleep(5 * time.Millisecond)
 	}
 }
 
 // schedulerMemory bounds the leader's decisions.
 func schedulerMemory(b *memory.Budget, cfg scheduler.Config) scheduler.Config {
-	cfg.OutBytes = share(b, 32, 4, 64)
-	cfg.LogBytes = share(b, 64, 2, 64)
-	cfg.GroupBytes = cmp.Or(cfg.GroupBytes, share(b, 8, 16, 1024))
+	cfg.OutBytes = memoryShare(b, 32, 4, 64)
+	cfg.LogBytes = memoryShare(b, 64, 2, 64)
+	cfg.GroupBytes = cmp.Or(cfg.GroupBytes, memoryShare(b, 8, 16, 1024))
 	return cfg
 }

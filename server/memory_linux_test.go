@@ -24,117 +24,117 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// small is the memory of the nodes under test.
-const small = 256 << 20
+// smallMemoryBytes is the memory of the nodes under test.
+const smallMemoryBytes = 256 << 20
 
-// largeJobs is how many jobs of the maximum size a node with little memory receives. Even the
+// largeJobCount is how many jobs of the maximum size a node with little memory receives. Even the
 // smaller number would kill a node that kept them all in memory.
-var largeJobs = testenv.Size(96, 800)
+var largeJobCount = testenv.Size(96, 800)
 
-// smallNode is a node with little memory, and what it has acknowledged.
-type smallNode struct {
+// lowMemoryNode is a node with little memory, and what it has acknowledged.
+type lowMemoryNode struct {
 	*testNode
 	env  []string // beyond that of a node alone
 	peak func() int64
 
-	mu      sync.Mutex
-	ids     []job.ID
-	refused map[string]int
+	mu         sync.Mutex
+	ids        []job.ID
+	rejections map[string]int
 }
 
-func newSmallNode(t *testing.T) *smallNode {
+func newLowMemoryNode(t *testing.T) *lowMemoryNode {
 	t.Helper()
 	if raceEnabled {
 		t.Skip("the race detector multiplies what a node needs")
 	}
-	v := newTestCluster(t).add(1)[0]
+	v := newTestCluster(t).addNodes(1)[0]
 	v.client = newClient(t, "http://"+v.http)
-	n := &smallNode{testNode: v, refused: map[string]int{}}
+	n := &lowMemoryNode{testNode: v, rejections: map[string]int{}}
 	n.start()
 	return n
 }
 
 // launch starts the node with its limit, and does not wait for it.
-func (n *smallNode) launch() {
-	n.child = spawn(n.f.t, "node", append([]string{
-		dataEnv + "=" + n.data, httpEnv + "=" + n.http, memoryEnv + "=" + strconv.Itoa(small), leaseEnv + "=15s", levelEnv + "=error",
+func (n *lowMemoryNode) launch() {
+	n.childProcess = spawnChild(n.parent.t, "node", append([]string{
+		dataEnv + "=" + n.data, httpEnv + "=" + n.http, memoryEnv + "=" + strconv.Itoa(smallMemoryBytes), leaseEnv + "=15s", levelEnv + "=error",
 	}, n.env...)...)
-	n.limitMemory(small)
-	n.peak = n.watch()
+	n.limitMemory(smallMemoryBytes)
+	n.peak = n.watchMemory()
 }
 
-func (n *smallNode) start() {
+func (n *lowMemoryNode) start() {
 	n.launch()
-	mustBeReady(n.f.t, n.testNode)
+	mustBeReady(n.parent.t, n.testNode)
 }
 
-// lives reports that the node is there, within its memory, and has what it has
+// checkSurvived reports that the node is there, within its memory, and has what it has
 // acknowledged, also after a start.
-func (n *smallNode) lives() {
-	n.f.t.Helper()
-	n.fits("at the end")
+func (n *lowMemoryNode) checkSurvived() {
+	n.parent.t.Helper()
+	n.checkWithinMemory("at the end")
 	n.stop()
 	n.start()
-	n.shows(n.ids)
-	n.fits("after a start")
-	n.refusedWell()
+	n.checkHasJobs(n.ids)
+	n.checkWithinMemory("after a start")
+	n.checkRejectionCodes()
 }
 
-// fits reports that the node is there, and within its memory.
-func (n *smallNode) fits(when string) {
-	t := n.f.t
+// checkWithinMemory reports that the node is there, and within its memory.
+func (n *lowMemoryNode) checkWithinMemory(when string) {
+	t := n.parent.t
 	t.Helper()
-	n.mustLive(when)
-	if peak := n.peak(); peak > small {
+	n.requireAlive(when)
+	if peak := n.peak(); peak > smallMemoryBytes {
 		t.Errorf("%s: the node has used %d MiB", when, peak>>20)
 	} else {
-		t.Logf("%s: the node has used %d MiB; %d jobs taken, refusals %v", when, peak>>20, len(n.ids), n.refused)
+		t.Logf("%s: the node has used %d MiB; %d jobs taken, refusals %v", when, peak>>20, len(n.ids), n.rejections)
 	}
 }
 
-// mustLive ends the test when the node has died.
-func (n *smallNode) mustLive(when string) {
-	n.f.t.Helper()
+// requireAlive ends the test when the node has died.
+func (n *lowMemoryNode) requireAlive(when string) {
+	n.parent.t.Helper()
 	select {
 	case <-n.exited:
-		n.f.t.Fatalf("%s: the node has died, having used %d MiB: %v\n%s", when, n.peak()>>20, n.err, n.stderr)
+		n.parent.t.Fatalf("%s: the node has died, having used %d MiB: %v\n%s", when, n.peak()>>20, n.err, n.stderr)
 	default:
 	}
 }
 
-// shows reports that the node has these jobs.
-func (n *smallNode) shows(ids []job.ID) {
-	n.f.t.Helper()
+// checkHasJobs reports that the node has these jobs.
+func (n *lowMemoryNode) checkHasJobs(ids []job.ID) {
+	n.parent.t.Helper()
 	for _, id := range ids {
-		if _, err := n.client.Get(bounded(n.f.t), id); err != nil {
-			n.f.t.Errorf("job %d was acknowledged: %v", id, err)
+		if _, err := n.client.Get(timeoutContext(n.parent.t), id); err != nil {
+			n.parent.t.Errorf("job %d was acknowledged: %v", id, err)
 		}
 	}
 }
 
-// refusedWell reports that all that was refused was refused for want of room, or one of
+// checkRejectionCodes reports that all that was refused was refused for want of room, or one of
 // these.
-func (n *smallNode) refusedWell(also ...string) {
-	n.f.t.Helper()
-	for code := range n.refused {
+func (n *lowMemoryNode) checkRejectionCodes(also ...string) {
+	n.parent.t.Helper()
+	for code := range n.rejections {
 		if !slices.Contains(append(also, "memory_full", "too_many_streams", "overloaded", "too_many_connections"), code) {
-			n.f.t.Errorf("refused with %q", code)
+			n.parent.t.Errorf("refused with %q", code)
 		}
 	}
 }
 
 // post sends a body and notes what became of it.
-func (n *smallNode) post(ctx context.Context, path, body string) {
+func (n *lowMemoryNode) post(ctx context.Context, path, body string) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+n.http+path, strings.NewReader(body))
 	if err != nil {
-		n.f.t.Error(err)
+		n.parent.t.Error(err)
 		return
 	}
 	req.Header.Set("Content-Type", "application/json")
 	res, err := http.DefaultClient.Do(req)
 	if err != nil {
 		if ctx.Err() == nil {
-			n.f.t.Errorf("POST %s: %v", path, err)
+			n.parent.t.Errorf("POST %s: %v", path, err)
 		}
 		return
 	}
@@ -148,7 +148,7 @@ func (n *smallNode) post(ctx context.Context, path, body string) {
 		}
 	}
 	if err := json.NewDecoder(res.Body).Decode(&answer); err != nil && ctx.Err() == nil {
-		n.f.t.Errorf("POST %s: %d, %v", path, res.StatusCode, err)
+		n.parent.t.Errorf("POST %s: %d, %v", path, res.StatusCode, err)
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -156,22 +156,22 @@ func (n *smallNode) post(ctx context.Context, path, body string) {
 		if x.ID != 0 {
 			n.ids = append(n.ids, x.ID)
 		} else {
-			n.refused[x.Problem.Code]++
+			n.rejections[x.Problem.Code]++
 		}
 	}
 	switch {
 	case res.StatusCode >= 400:
-		n.refused[answer.Code]++
+		n.rejections[answer.Code]++
 		if res.Header.Get("Retry-After") == "" && res.StatusCode != http.StatusGatewayTimeout { // an unknown outcome is no refusal
-			n.f.t.Errorf("%d %s without Retry-After", res.StatusCode, answer.Code)
+			n.parent.t.Errorf("%d %s without Retry-After", res.StatusCode, answer.Code)
 		}
 	case answer.ID != 0:
 		n.ids = append(n.ids, answer.ID)
 	}
 }
 
-// many calls f so many times, a number of them at once.
-func many(times, atOnce int, f func(i int)) {
+// runConcurrently calls f so many times, a number of them at once.
+func runConcurrently(times, atOnce int, f func(i int)) {
 	var next atomic.Int64
 	var all sync.WaitGroup
 	for range atOnce {
@@ -184,40 +184,40 @@ func many(times, atOnce int, f func(i int)) {
 	all.Wait()
 }
 
-// payload returns a JSON string of n bytes. It is random, because the Raft log is compressed.
-func payload(n int) string {
+// randomPayload returns a JSON string of n bytes. It is random, because the Raft log is compressed.
+func randomPayload(n int) string {
 	random := make([]byte, n)
 	_, _ = rand.Read(random)
 	return `"` + base64.RawURLEncoding.EncodeToString(random)[:n-2] + `"`
 }
 
 // submission of a job with a payload of so many bytes.
-func submissionOf(typ string, n int) string {
-	return `{"type":"` + typ + `","payload":` + payload(n) + `}`
+func submissionJSON(typ string, n int) string {
+	return `{"type":"` + typ + `","payload":` + randomPayload(n) + `}`
 }
 
-func TestLittleMemory_large_submissions(t *testing.T) {
+func TestLowMemoryLargeSubmissions(t *testing.T) {
 	t.Parallel()
-	n := newSmallNode(t)
-	one := submissionOf("none", job.MaxPayload)
-	many(largeJobs, 16, func(int) { n.post(t.Context(), "/v1/jobs", one) })
+	n := newLowMemoryNode(t)
+	one := submissionJSON("none", job.MaxPayload)
+	runConcurrently(largeJobCount, 16, func(int) { n.post(t.Context(), "/v1/jobs", one) })
 	batch := "[" + strings.Repeat(one+",", 14) + one + "]"
-	many(largeJobs/25, 8, func(int) { n.post(t.Context(), "/v1/jobs/batch", batch) })
-	if len(n.ids) < largeJobs/4 {
+	runConcurrently(largeJobCount/25, 8, func(int) { n.post(t.Context(), "/v1/jobs/batch", batch) })
+	if len(n.ids) < largeJobCount/4 {
 		t.Errorf("only %d were taken", len(n.ids))
 	}
-	n.lives()
+	n.checkSurvived()
 }
 
-func TestLittleMemory_readers(t *testing.T) {
+func TestLowMemorySlowReaders(t *testing.T) {
 	t.Parallel()
-	n := newSmallNode(t)
-	one := submissionOf("none", job.MaxPayload)
-	many(largeJobs/8, 4, func(int) { n.post(t.Context(), "/v1/jobs", one) })
+	n := newLowMemoryNode(t)
+	one := submissionJSON("none", job.MaxPayload)
+	runConcurrently(largeJobCount/8, 4, func(int) { n.post(t.Context(), "/v1/jobs", one) })
 	ctx, cancel := context.WithCancel(t.Context())
 	var slow sync.WaitGroup
 	// Those who ask and do not read, who announce and do not send, and who do nothing.
-	for i := range 2 * largeJobs {
+	for i := range 2 * largeJobCount {
 		slow.Go(func() {
 			c, err := (&net.Dialer{}).DialContext(ctx, "tcp", n.http)
 			if err != nil {
@@ -237,17 +237,17 @@ func TestLittleMemory_readers(t *testing.T) {
 			<-ctx.Done()
 		})
 	}
-	many(largeJobs/3, 8, func(int) { n.post(t.Context(), "/v1/jobs", one) })
+	runConcurrently(largeJobCount/3, 8, func(int) { n.post(t.Context(), "/v1/jobs", one) })
 	cancel()
 	slow.Wait()
-	n.lives()
+	n.checkSurvived()
 }
 
-func TestLittleMemory_agents(t *testing.T) {
+func TestLowMemoryManyAgents(t *testing.T) {
 	t.Parallel()
-	n := newSmallNode(t)
-	one := submissionOf("echo", job.MaxPayload)
-	many(largeJobs/4, 8, func(int) { n.post(t.Context(), "/v1/jobs", one) })
+	n := newLowMemoryNode(t)
+	one := submissionJSON("echo", job.MaxPayload)
+	runConcurrently(largeJobCount/4, 8, func(int) { n.post(t.Context(), "/v1/jobs", one) })
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var all sync.WaitGroup
@@ -264,12 +264,12 @@ func TestLittleMemory_agents(t *testing.T) {
 		})
 		all.Go(func() { _ = a.Run(ctx) })
 	}
-	many(largeJobs/8, 8, func(int) { n.post(t.Context(), "/v1/jobs", one) })
+	runConcurrently(largeJobCount/8, 8, func(int) { n.post(t.Context(), "/v1/jobs", one) })
 	open := slices.Clone(n.ids)
-	n.f.eventually("all jobs have ended", func() (bool, string) {
+	n.parent.eventually("all jobs have ended", func() (bool, string) {
 		for len(open) > 0 {
-			n.mustLive("as agents work")
-			j, err := n.client.Get(bounded(t), open[0])
+			n.requireAlive("as agents work")
+			j, err := n.client.Get(timeoutContext(t), open[0])
 			if err != nil || !j.State.Terminal() {
 				break
 			}
@@ -282,22 +282,22 @@ func TestLittleMemory_agents(t *testing.T) {
 	})
 	cancel()
 	all.Wait()
-	n.lives()
+	n.checkSurvived()
 }
 
-// TestLittleMemory_what_stays makes rows that are always in memory: schedules with large
+// TestLowMemoryResidentRows makes rows that are always in memory: schedules with large
 // payloads, and agents that come once and say much of themselves.
-func TestLittleMemory_what_stays(t *testing.T) {
+func TestLowMemoryResidentRows(t *testing.T) {
 	t.Parallel()
-	n := newSmallNode(t)
+	n := newLowMemoryNode(t)
 	full := func(err error) bool {
 		e, ok := errors.AsType[*client.Error](err)
 		return ok && e.Code == "resident_memory_full"
 	}
 	taken := 0
 	for i := range 60 {
-		_, err := n.client.PutSchedule(bounded(t), fmt.Sprintf("s%d", i), client.ScheduleDefinition{
-			Expressions: []string{"@daily"}, Template: client.Submission{Type: "none", Payload: json.RawMessage(payload(job.MaxPayload))},
+		_, err := n.client.PutSchedule(timeoutContext(t), fmt.Sprintf("s%d", i), client.ScheduleDefinition{
+			Expressions: []string{"@daily"}, Template: client.Submission{Type: "none", Payload: json.RawMessage(randomPayload(job.MaxPayload))},
 		}, client.Precondition{})
 		switch {
 		case err == nil:
@@ -310,7 +310,7 @@ func TestLittleMemory_what_stays(t *testing.T) {
 		t.Errorf("%d schedules of a MiB were taken", taken)
 	}
 	for i := range 4 {
-		if err := n.client.DeleteSchedule(bounded(t), fmt.Sprintf("s%d", i), client.Precondition{}); err != nil {
+		if err := n.client.DeleteSchedule(timeoutContext(t), fmt.Sprintf("s%d", i), client.Precondition{}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -320,9 +320,9 @@ func TestLittleMemory_what_stays(t *testing.T) {
 		labels[fmt.Sprint("label-", i)] = strings.Repeat("x", job.MaxLabelValue)
 	}
 	var rejected atomic.Int64
-	many(260, 8, func(i int) {
+	runConcurrently(260, 8, func(i int) {
 		// A rejected agent keeps trying, so stop it when it logs the rejection.
-		ctx, cancel := context.WithCancel(bounded(t))
+		ctx, cancel := context.WithCancel(timeoutContext(t))
 		defer cancel()
 		log := rejectionLog(func() { rejected.Add(1); cancel() })
 		a, err := agent.New(agent.Config{
@@ -339,12 +339,12 @@ func TestLittleMemory_what_stays(t *testing.T) {
 	if rejected.Load() == 0 {
 		t.Error("260 agents with 55 KiB of labels each were accepted, although there is room for 12 MiB")
 	}
-	if _, err := n.client.Submit(bounded(t), client.Submission{Type: "none"}); err != nil {
+	if _, err := n.client.Submit(timeoutContext(t), client.Submission{Type: "none"}); err != nil {
 		t.Error("a small job is refused: ", err)
 	}
 	n.stop()
 	n.start()
-	n.fits("after a start")
+	n.checkWithinMemory("after a start")
 }
 
 // rejectionLog is an agent's log. It is called when the agent reports that the cluster has no

@@ -12,8 +12,8 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// TestMessages has an agent tell everybody who listens what it is told.
-func TestMessages(t *testing.T) {
+// TestAgentMessagesReachListeners has an agent tell everybody who listens what it is told.
+func TestAgentMessagesReachListeners(t *testing.T) {
 	t.Parallel()
 	s := startNode(t, Config{})
 	c, err := client.New(client.Config{Addrs: []string{s.URL()}})
@@ -71,12 +71,12 @@ func TestMessages(t *testing.T) {
 	}
 }
 
-// TestRelay_post sends messages from node to node, both ways.
-func TestRelay_post(t *testing.T) {
+// TestPostsCrossNodes sends messages from node to node, both ways.
+func TestPostsCrossNodes(t *testing.T) {
 	t.Parallel()
-	simulate(t, 2, func(w *simulation) {
-		w.agent("a", 1, []string{w.nodes[1].url}, func(context.Context, *agent.Job[job.JSON]) error { return nil })
-		w.until("the agent is connected", func() bool { return w.nodeOf("a") != "" })
+	runSimCluster(t, 2, func(w *simCluster) {
+		w.startAgent("a", 1, []string{w.nodes[1].url}, func(context.Context, *agent.Job[job.JSON]) error { return nil })
+		w.waitUntil("the agent is connected", func() bool { return w.nodeOf("a") != "" })
 		row, err := w.machine.Agent("a")
 		if err != nil {
 			t.Fatal(err)

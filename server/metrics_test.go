@@ -25,12 +25,12 @@ import (
 	"github.com/prometheus/common/model"
 )
 
-var update = flag.Bool("update", false, "rewrite docs/metrics.md")
+var updateDocs = flag.Bool("update", false, "rewrite docs/metrics.md")
 
 const metricsDocument = "../docs/metrics.md"
 
-// metric is what the document says of one.
-type metric struct {
+// metricDoc is what the document says of one.
+type metricDoc struct {
 	name, kind, help string
 	labels           []string
 }
@@ -53,7 +53,7 @@ func TestMetricsDocument(t *testing.T) {
 	defer wg.Wait()
 	defer stop()
 	<-s.Ready()
-	workOn(ctx, t, s)
+	exerciseNode(ctx, t, s)
 	families := scrapeNode(ctx, t, s)
 	// This node has no certificate.
 	certificates := prometheus.NewRegistry()
@@ -66,7 +66,7 @@ func TestMetricsDocument(t *testing.T) {
 		families[f.GetName()] = f
 	}
 	lintMetrics(t, families)
-	all := declared(s.metrics, certificates)
+	all := declaredMetrics(s.metrics, certificates)
 	for name, f := range families {
 		m := all[name]
 		if m == nil {
@@ -85,8 +85,8 @@ func TestMetricsDocument(t *testing.T) {
 			}
 		}
 	}
-	text := describe(t, all)
-	if *update {
+	text := renderMetricsDocument(t, all)
+	if *updateDocs {
 		if err := os.WriteFile(metricsDocument, text, 0o644); err != nil { //nolint:gosec // a document
 			t.Fatal(err)
 		}
@@ -100,8 +100,8 @@ func TestMetricsDocument(t *testing.T) {
 	}
 }
 
-// workOn has a node do what its metrics tell of.
-func workOn(ctx context.Context, t *testing.T, s *Server) {
+// exerciseNode has a node do what its metrics tell of.
+func exerciseNode(ctx context.Context, t *testing.T, s *Server) {
 	t.Helper()
 	a, err := agent.New(agent.Config{Addrs: []string{s.URL()}, ID: "metrics", Slots: 1})
 	if err != nil {
@@ -172,14 +172,14 @@ func labelsOf(m *dto.Metric) []string {
 	return names
 }
 
-// description reads the text of a prometheus.Desc, which shows its parts in no other way.
+// descPattern reads the text of a prometheus.Desc, which shows its parts in no other way.
 var (
-	description = regexp.MustCompile(`^Desc\{fqName: "([^"]*)", help: "(.*?)"(?:, unit: "[^"]*")?, constLabels: \{(.*)\}, variableLabels: \{(.*)\}\}$`)
-	constLabel  = regexp.MustCompile(`(\w+)="`)
+	descPattern       = regexp.MustCompile(`^Desc\{fqName: "([^"]*)", help: "(.*?)"(?:, unit: "[^"]*")?, constLabels: \{(.*)\}, variableLabels: \{(.*)\}\}$`)
+	constLabelPattern = regexp.MustCompile(`(\w+)="`)
 )
 
-// declared are all metrics of Orrery that registries have, those that have no series yet, too.
-func declared(registries ...*prometheus.Registry) map[string]*metric {
+// declaredMetrics are all metrics of Orrery that registries have, those that have no series yet, too.
+func declaredMetrics(registries ...*prometheus.Registry) map[string]*metricDoc {
 	c := make(chan *prometheus.Desc)
 	go func() {
 		defer close(c)
@@ -187,14 +187,14 @@ func declared(registries ...*prometheus.Registry) map[string]*metric {
 			r.Describe(c)
 		}
 	}()
-	all := make(map[string]*metric)
+	all := make(map[string]*metricDoc)
 	for d := range c {
-		parts := description.FindStringSubmatch(d.String())
+		parts := descPattern.FindStringSubmatch(d.String())
 		if parts == nil || !strings.HasPrefix(parts[1], "orrery_") {
 			continue
 		}
-		m := &metric{name: parts[1], help: strings.ReplaceAll(parts[2], `\"`, `"`), labels: []string{}}
-		for _, l := range constLabel.FindAllStringSubmatch(parts[3], -1) {
+		m := &metricDoc{name: parts[1], help: strings.ReplaceAll(parts[2], `\"`, `"`), labels: []string{}}
+		for _, l := range constLabelPattern.FindAllStringSubmatch(parts[3], -1) {
 			m.labels = append(m.labels, l[1])
 		}
 		if parts[4] != "" {
@@ -209,8 +209,8 @@ func declared(registries ...*prometheus.Registry) map[string]*metric {
 	return all
 }
 
-// where says on which nodes the metrics of a package are set, by the start of their names.
-var where = []struct{ prefix, title, text string }{
+// metricSections says on which nodes the metrics of a package are set, by the start of their names.
+var metricSections = []struct{ prefix, title, text string }{
 	{"orrery_agentconn_", "Agents' connections", "On the nodes to which the agents are connected."},
 	{"orrery_batches_", "Batches", "On the leader, which cancels their jobs."},
 	{"orrery_cluster_", "Consensus", "On every node. `orrery_cluster_throttled` and what counts proposals, entries, refusals and terms tell of the time in which the node led."},
@@ -226,8 +226,8 @@ var where = []struct{ prefix, title, text string }{
 	{"orrery_server_", "Server", "On every node; what is said of the certificate on nodes that have one (`--tls-cert`)."},
 }
 
-// describe writes the document.
-func describe(t *testing.T, all map[string]*metric) []byte {
+// renderMetricsDocument writes the document.
+func renderMetricsDocument(t *testing.T, all map[string]*metricDoc) []byte {
 	t.Helper()
 	var b bytes.Buffer
 	b.WriteString(`# Metrics
@@ -245,7 +245,7 @@ those that had an attempt first; one that is quiet for an hour gives up its plac
 another wants it, and starts again from 0 when it comes back.
 `)
 	done := 0
-	for _, w := range where {
+	for _, w := range metricSections {
 		fmt.Fprintf(&b, "\n## %s\n\n%s\n\n| metric | type | unit | labels | meaning |\n|---|---|---|---|---|\n", w.title, w.text)
 		for _, name := range slices.Sorted(maps.Keys(all)) {
 			if !strings.HasPrefix(name, w.prefix) {

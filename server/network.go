@@ -20,8 +20,8 @@ import (
 	"github.com/orrery-io/orrery/cluster/transport"
 )
 
-// foundingName is the file in which founding keeps its promises.
-const foundingName = "founding.json"
+// bootstrapFileName is the file in which founding keeps its promises.
+const bootstrapFileName = "founding.json"
 
 // network is what joins this node with others: the cluster port, and what runs over
 // it. A node alone has none.
@@ -39,10 +39,10 @@ type network struct {
 	claim     addressClaim
 }
 
-// joinNetwork opens the cluster port and makes s.net. It starts nothing.
-func (s *Server) joinNetwork() (err error) {
+// openNetwork opens the cluster port and makes s.net. It starts nothing.
+func (s *Server) openNetwork() (err error) {
 	cfg := &s.cfg
-	if err := s.checkNetwork(); err != nil {
+	if err := s.validateNetworkConfig(); err != nil {
 		return err
 	}
 	n := &network{node: s.data.id.Node, opened: time.Now(), conflicts: membership.NewConflicts(cfg.Log)}
@@ -68,11 +68,11 @@ func (s *Server) joinNetwork() (err error) {
 	}); err != nil {
 		return err
 	}
-	n.mesh = link.New(linkMemory(s.budget, link.Config{
+	n.mesh = link.New(linkMemory(s.memory, link.Config{
 		Node:       id,
 		Dial:       s.dialLink,
 		Listener:   n.port.Listener(port.ProtoLink),
-		PeerID:     peerOf,
+		PeerID:     peerNodeID,
 		Log:        cfg.Log,
 		Registerer: s.metrics,
 	}))
@@ -89,7 +89,7 @@ func (s *Server) joinNetwork() (err error) {
 		Listener:       n.port.Listener(port.ProtoGossip),
 		Dial:           s.dialGossip,
 		Keys:           n.ring.GossipKeys,
-		Meta:           s.meta,
+		Meta:           s.gossipMeta,
 		Join:           cfg.Join,
 		KnownAddresses: s.data.peers,
 		OnDuplicate:    n.conflicts.DuplicateID,
@@ -101,10 +101,10 @@ func (s *Server) joinNetwork() (err error) {
 	n.founding, err = bootstrap.New(bootstrap.Config{
 		Node:       id,
 		Address:    n.port.Advertise(),
-		File:       s.data.sub(foundingName),
+		File:       s.data.join(bootstrapFileName),
 		Expect:     cfg.BootstrapExpect,
-		Cluster:    s.memberOf,
-		HoldReason: s.bootstrapHold,
+		Cluster:    s.storedClusterID,
+		HoldReason: s.bootstrapDelayReason,
 		Peers:      n.gossip.Peers,
 		OnChange:   n.gossip.OnChange,
 		Call:       n.mesh.Call,
@@ -116,8 +116,8 @@ func (s *Server) joinNetwork() (err error) {
 	return err
 }
 
-// checkNetwork says what is wrong with what the node was told about others.
-func (s *Server) checkNetwork() error {
+// validateNetworkConfig says what is wrong with what the node was told about others.
+func (s *Server) validateNetworkConfig() error {
 	cfg := &s.cfg
 	switch {
 	case cfg.KeyFile == "":
@@ -153,29 +153,29 @@ func (s *Server) dialGossip(ctx context.Context, addr, node string) (net.Conn, e
 	return s.net.port.Dial(ctx, port.ProtoGossip, addr, node)
 }
 
-// peerOf is the node at the other end of a connection of the cluster port.
-func peerOf(c net.Conn) string {
+// peerNodeID is the node at the other end of a connection of the cluster port.
+func peerNodeID(c net.Conn) string {
 	if c, ok := c.(*port.Conn); ok {
 		return c.Peer().Node
 	}
 	return ""
 }
 
-// memberOf is the cluster that this node has been a member of, "" for none.
-func (s *Server) memberOf() string { return cmp.Or(s.machine.ClusterID(), s.data.cluster()) }
+// storedClusterID is the cluster that this node has been a member of, "" for none.
+func (s *Server) storedClusterID() string { return cmp.Or(s.machine.ClusterID(), s.data.clusterID()) }
 
 // clusterID is the cluster that this node belongs to, or is about to begin; "" while
 // there is none.
 func (s *Server) clusterID() string {
-	id := s.memberOf()
+	id := s.storedClusterID()
 	if id == "" && s.net != nil && s.net.founding != nil {
 		id = s.net.founding.ClusterID()
 	}
 	return id
 }
 
-// meta is what this node tells the others about itself.
-func (s *Server) meta() gossip.Meta {
+// gossipMeta is what this node tells the others about itself.
+func (s *Server) gossipMeta() gossip.Meta {
 	fresh := s.net != nil && s.net.founding != nil && s.net.founding.Undecided()
 	return gossip.Meta{
 		Cluster: s.clusterID(), HTTP: s.url, Version: s.cfg.Version,
@@ -233,7 +233,7 @@ func (s *Server) newRelay() *relay {
 	if s.net == nil {
 		return newRelay(s.data.id.Node, nil, nil, s.log)
 	}
-	return newRelay(s.data.id.Node, s.net.mesh, s.otherNodes, s.log)
+	return newRelay(s.data.id.Node, s.net.mesh, s.peerIDs, s.log)
 }
 
 // serve registers what other nodes may ask of this one.
@@ -244,7 +244,7 @@ func (n *network) serve(s *Server) {
 	for method, h := range n.founding.Handlers() {
 		n.mesh.Handle(method, h)
 	}
-	n.mesh.Handle(methodDrain, s.answerDrain)
+	n.mesh.Handle(methodDrain, s.handleDrain)
 }
 
 // run starts what the nodes speak over, lowest first.
@@ -268,5 +268,5 @@ func (n *network) close() {
 	}
 }
 
-// waiting says what this node waits for before it belongs to a cluster.
-func (s *Server) waiting() string { return s.net.founding.WaitReason() }
+// bootstrapStatus says what this node waits for before it belongs to a cluster.
+func (s *Server) bootstrapStatus() string { return s.net.founding.WaitReason() }

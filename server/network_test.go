@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestRefusedSettings has settings of a cluster that can't be meant.
-func TestRefusedSettings(t *testing.T) {
+// TestInvalidClusterConfigIsRejected has settings of a cluster that can't be meant.
+func TestInvalidClusterConfigIsRejected(t *testing.T) {
 	t.Parallel()
 	key := newKeyFile(t)
 	for _, tt := range []struct {

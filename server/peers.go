@@ -11,8 +11,8 @@ import (
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
-// otherNodes are the ids of the other servers.
-func (s *Server) otherNodes() []string {
+// peerIDs are the ids of the other servers.
+func (s *Server) peerIDs() []string {
 	var ids []string
 	for _, m := range s.node.Status().Servers {
 		if m.ID != s.data.id.Node {
@@ -22,9 +22,9 @@ func (s *Server) otherNodes() []string {
 	return ids
 }
 
-// urls are the addresses of the API on all nodes that take agents. This node's own
+// agentURLs are the addresses of the API on all nodes that take agents. This node's own
 // comes first.
-func (s *Server) urls() []string {
+func (s *Server) agentURLs() []string {
 	var own, others []string
 	if !s.draining.Load() {
 		own = append(own, s.url)
@@ -40,13 +40,13 @@ func (s *Server) urls() []string {
 	return append(own, others...)
 }
 
-// lookAtPeers is how often the servers are looked at, beside each change that gossip
+// peerSyncInterval is how often the servers are looked at, beside each change that gossip
 // tells of.
-const lookAtPeers = 2 * time.Second
+const peerSyncInterval = 2 * time.Second
 
-// keepPeers holds links to all other servers, remembers where they are for the next
+// syncPeers holds links to all other servers, remembers where they are for the next
 // start, and tells agents when the nodes have changed.
-func (s *Server) keepPeers(ctx context.Context) error {
+func (s *Server) syncPeers(ctx context.Context) error {
 	changed := make(chan struct{}, 1)
 	s.net.gossip.OnChange(func() {
 		select {
@@ -54,7 +54,7 @@ func (s *Server) keepPeers(ctx context.Context) error {
 		default:
 		}
 	})
-	tick := time.NewTicker(lookAtPeers)
+	tick := time.NewTicker(peerSyncInterval)
 	defer tick.Stop()
 	var linked, told []string
 	warned := false
@@ -62,7 +62,7 @@ func (s *Server) keepPeers(ctx context.Context) error {
 		if err := s.net.outdated.Load(); err != nil {
 			return *err
 		}
-		nodes := s.otherNodes()
+		nodes := s.peerIDs()
 		for _, id := range nodes {
 			if !slices.Contains(linked, id) {
 				s.net.mesh.Connect(id)
@@ -74,7 +74,7 @@ func (s *Server) keepPeers(ctx context.Context) error {
 			}
 		}
 		linked = nodes
-		if urls := s.urls(); !slices.Equal(urls, told) {
+		if urls := s.agentURLs(); !slices.Equal(urls, told) {
 			told = urls
 			s.hub.NodesChanged()
 		}
@@ -82,7 +82,7 @@ func (s *Server) keepPeers(ctx context.Context) error {
 			warned = true
 			s.log.WarnContext(ctx, "replace --bootstrap-expect 1 with --join now that the cluster has other nodes; if this node loses its data while they are unreachable, it starts a second cluster")
 		}
-		if err := s.rememberPeers(nodes); outOfDescriptors(err) {
+		if err := s.savePeers(nodes); isOutOfDescriptors(err) {
 			s.log.WarnContext(ctx, "node.json could not be updated; retrying", obs.Err(err))
 		} else if err != nil {
 			return err
@@ -90,7 +90,7 @@ func (s *Server) keepPeers(ctx context.Context) error {
 		s.net.gossip.UpdateMeta()
 		select {
 		case <-ctx.Done():
-			s.rememberPeersNow(ctx)
+			s.savePeersOrWarn(ctx)
 			return nil
 		case <-tick.C:
 		case <-changed:
@@ -98,8 +98,8 @@ func (s *Server) keepPeers(ctx context.Context) error {
 	}
 }
 
-// rememberPeers writes down the cluster and where its servers are.
-func (s *Server) rememberPeers(nodes []string) error {
+// savePeers writes down the cluster and where its servers are.
+func (s *Server) savePeers(nodes []string) error {
 	if len(nodes) > 0 {
 		var addrs []string
 		for _, id := range nodes {
@@ -114,13 +114,13 @@ func (s *Server) rememberPeers(nodes []string) error {
 	return s.data.setCluster(s.machine.ClusterID(), s.cfg.Version)
 }
 
-// rememberPeersNow does not wait for the next round of keepPeers. Until node.json names the cluster, a
+// savePeersOrWarn does not wait for the next round of syncPeers. Until node.json names the cluster, a
 // node that loses its log and database would look new, and vote again under its old ID.
-func (s *Server) rememberPeersNow(ctx context.Context) {
+func (s *Server) savePeersOrWarn(ctx context.Context) {
 	if s.net == nil {
 		return
 	}
-	if err := s.rememberPeers(s.otherNodes()); err != nil {
+	if err := s.savePeers(s.peerIDs()); err != nil {
 		s.log.WarnContext(ctx, "node.json could not be updated", obs.Err(err))
 	}
 }
@@ -134,10 +134,10 @@ func (s *Server) awaitReady(ctx context.Context) error {
 		_, err := s.node.ReadIndex(ctx)
 		switch {
 		case err == nil:
-			s.rememberPeersNow(ctx)
-			s.onReady.Do(func() { close(s.ready) })
-			if len(s.otherNodes()) > 0 {
-				fsm.PruneQuarantine(ctx, s.data.sub("db"), s.log)
+			s.savePeersOrWarn(ctx)
+			s.readyOnce.Do(func() { close(s.ready) })
+			if len(s.peerIDs()) > 0 {
+				fsm.PruneQuarantine(ctx, s.data.join("db"), s.log)
 			}
 			<-ctx.Done()
 			return nil

@@ -60,9 +60,9 @@ const (
 	levelEnv = "ORRERY_TEST_LEVEL"
 )
 
-// patience bounds every wait for another process. It is far longer than anything
+// testTimeout bounds every wait for another process. It is far longer than anything
 // takes, because machines are slow at times.
-const patience = 2 * time.Minute
+const testTimeout = 2 * time.Minute
 
 // testLease is the lease of the nodes under test: short, so that a lost agent is
 // noticed soon.
@@ -79,14 +79,14 @@ func TestMain(m *testing.M) {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
 	defer stop()
-	run := map[string]func(context.Context) error{"node": childNode, "agent": childAgent, "worker": childWorker, "stepper": childStepper}[role]
+	run := map[string]func(context.Context) error{"node": runChildNode, "agent": runChildAgent, "worker": runChildExecAgent, "stepper": runChildStepAgent}[role]
 	if err := run(ctx); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 }
 
-func childNode(ctx context.Context) error {
+func runChildNode(ctx context.Context) error {
 	lease := testLease
 	if text := os.Getenv(leaseEnv); text != "" {
 		var err error
@@ -177,7 +177,7 @@ type heldJob struct {
 	File string `json:"file"`
 }
 
-func childAgent(ctx context.Context) error {
+func runChildAgent(ctx context.Context) error {
 	id := os.Getenv(idEnv)
 	a, err := agent.New(agent.Config{Addrs: []string{"http://" + os.Getenv(httpEnv)}, ID: id, Slots: 1})
 	if err != nil {
@@ -191,8 +191,8 @@ func childAgent(ctx context.Context) error {
 	return a.Run(ctx)
 }
 
-// childWorker is an agent that runs programs.
-func childWorker(ctx context.Context) error {
+// runChildExecAgent is an agent that runs programs.
+func runChildExecAgent(ctx context.Context) error {
 	a, err := agent.New(agent.Config{Addrs: []string{"http://" + os.Getenv(httpEnv)}, ID: os.Getenv(idEnv), Slots: 1})
 	if err != nil {
 		return err
@@ -219,64 +219,64 @@ func waitForFile(ctx context.Context, file string) error {
 	}
 }
 
-// child is a process of the test. It is killed when the test ends.
-type child struct {
+// childProcess is a process of the test. It is killed when the test ends.
+type childProcess struct {
 	t   *testing.T
 	cmd *exec.Cmd
 	// exited is closed once the process is gone; err is how.
-	exited chan struct{}
-	err    error
-	stderr *said
-	begin  time.Time
-	// told gets a value when the process says that it is ready; ready is how long that
+	exited    chan struct{}
+	err       error
+	stderr    *syncBuffer
+	startedAt time.Time
+	// readySignal gets a value when the process says that it is ready; ready is how long that
 	// took.
-	told  chan bool
-	ready time.Duration
+	readySignal chan bool
+	startupTime time.Duration
 }
 
-// said is what a process has said so far.
-type said struct {
+// syncBuffer is what a process has said so far.
+type syncBuffer struct {
 	mu   sync.Mutex
 	text strings.Builder
 }
 
-func (s *said) Write(b []byte) (int, error) {
+func (s *syncBuffer) Write(b []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.text.Write(b)
 }
 
-func (s *said) String() string {
+func (s *syncBuffer) String() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.text.String()
 }
 
 // startChild starts the test binary in a role and waits until it is ready.
-func startChild(t *testing.T, role string, env ...string) *child {
+func startChild(t *testing.T, role string, env ...string) *childProcess {
 	t.Helper()
-	c := launch(t, role, env...)
+	c := tryStartChild(t, role, env...)
 	if c == nil {
 		t.FailNow()
 	}
 	return c
 }
 
-// launch is startChild for a process that may end before it is ready: then it
+// tryStartChild is startChild for a process that may end before it is ready: then it
 // returns nil after reporting what the process said.
-func launch(t *testing.T, role string, env ...string) *child {
+func tryStartChild(t *testing.T, role string, env ...string) *childProcess {
 	t.Helper()
-	c := spawn(t, role, env...)
-	if !c.await() {
+	c := spawnChild(t, role, env...)
+	if !c.waitReady() {
 		return nil
 	}
 	return c
 }
 
-// spawn starts the test binary in a role.
-func spawn(t *testing.T, role string, env ...string) *child {
+// spawnChild starts the test binary in a role.
+func spawnChild(t *testing.T, role string, env ...string) *childProcess {
 	t.Helper()
-	c := &child{t: t, exited: make(chan struct{}), stderr: new(said), begin: time.Now(), told: make(chan bool, 1)}
+	c := &childProcess{t: t, exited: make(chan struct{}), stderr: new(syncBuffer), startedAt: time.Now(), readySignal: make(chan bool, 1)}
 	c.cmd = exec.CommandContext(context.WithoutCancel(t.Context()), os.Args[0])
 	c.cmd.Env = append(os.Environ(), append(env, roleEnv+"="+role)...)
 	c.cmd.Stderr = c.stderr
@@ -291,7 +291,7 @@ func spawn(t *testing.T, role string, env ...string) *child {
 		lines := bufio.NewScanner(out)
 		for lines.Scan() {
 			if lines.Text() == "ready" {
-				c.told <- true
+				c.readySignal <- true
 			}
 		}
 		c.err = c.cmd.Wait()
@@ -301,25 +301,25 @@ func spawn(t *testing.T, role string, env ...string) *child {
 	return c
 }
 
-// await waits until the process is ready. It reports false, and what the process said,
+// waitReady waits until the process is ready. It reports false, and what the process said,
 // when it ends before, or takes too long.
-func (c *child) await() bool {
+func (c *childProcess) waitReady() bool {
 	c.t.Helper()
 	select {
-	case <-c.told:
-		c.ready = time.Since(c.begin)
+	case <-c.readySignal:
+		c.startupTime = time.Since(c.startedAt)
 		return true
 	case <-c.exited:
 		c.t.Errorf("a process ended before it was ready: %v\n%s", c.err, c.stderr)
-	case <-time.After(patience):
-		c.t.Errorf("a process was not ready in %s\n%s", patience, c.stderr)
+	case <-time.After(testTimeout):
+		c.t.Errorf("a process was not ready in %s\n%s", testTimeout, c.stderr)
 	}
 	return false
 }
 
-// refusal runs a node that is expected to refuse to start, and returns what it
+// startupError runs a node that is expected to refuse to start, and returns what it
 // says.
-func refusal(ctx context.Context, t *testing.T, env ...string) string {
+func startupError(ctx context.Context, t *testing.T, env ...string) string {
 	t.Helper()
 	cmd := exec.CommandContext(ctx, os.Args[0])
 	cmd.Env = append(os.Environ(), append(env, roleEnv+"=node")...)
@@ -331,12 +331,12 @@ func refusal(ctx context.Context, t *testing.T, env ...string) string {
 }
 
 // kill is kill -9, and waits until the process is gone.
-func (c *child) kill() {
+func (c *childProcess) kill() {
 	_ = c.cmd.Process.Kill()
 	<-c.exited
 }
 
-func (c *child) signal(sig os.Signal) {
+func (c *childProcess) signal(sig os.Signal) {
 	c.t.Helper()
 	if err := c.cmd.Process.Signal(sig); err != nil {
 		c.t.Fatal(err)
@@ -344,12 +344,12 @@ func (c *child) signal(sig os.Signal) {
 }
 
 // stop ends the process as an operator would and wants it to end well.
-func (c *child) stop() {
+func (c *childProcess) stop() {
 	c.t.Helper()
 	c.signal(syscall.SIGTERM)
 	select {
 	case <-c.exited:
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		c.t.Fatal("the process did not end")
 	}
 	if exit, ok := errors.AsType[*exec.ExitError](c.err); ok {
@@ -370,7 +370,7 @@ func freeAddr(t *testing.T) string {
 			continue
 		}
 		_ = l.Close()
-		if _, given := givenPorts.LoadOrStore(port, true); !given {
+		if _, given := allocatedPorts.LoadOrStore(port, true); !given {
 			return l.Addr().String()
 		}
 	}
@@ -378,12 +378,12 @@ func freeAddr(t *testing.T) string {
 	return ""
 }
 
-// givenPorts are those that freeAddr has returned.
-var givenPorts sync.Map
+// allocatedPorts are those that freeAddr has returned.
+var allocatedPorts sync.Map
 
-// dataFolder is a folder on a real disk: the test folder may be in memory, where
+// newDataDir is a folder on a real disk: the test folder may be in memory, where
 // fsync means nothing.
-func dataFolder(t *testing.T) string {
+func newDataDir(t *testing.T) string {
 	t.Helper()
 	return filepath.Join(t.TempDir(), "data")
 }
@@ -397,10 +397,10 @@ func newClient(t *testing.T, addr string) *client.Client {
 	return c
 }
 
-// bounded is the test's context with the patience of the tests.
-func bounded(t *testing.T) context.Context {
+// timeoutContext is the test's context with the patience of the tests.
+func timeoutContext(t *testing.T) context.Context {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }

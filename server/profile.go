@@ -15,12 +15,12 @@ import (
 // How much is sampled while profiles can be had: one contention of a mutex in 50, and
 // one goroutine that has waited for each 100 µs of waiting.
 const (
-	mutexFraction = 50
-	blockRate     = 100_000
+	mutexProfileFraction = 50
+	blockProfileRate     = 100_000
 )
 
-// profileConnections is the connection limit of the profiling port, where no client authenticates.
-const profileConnections = 16
+// maxProfileConnections is the connection limit of the profiling port, where no client authenticates.
+const maxProfileConnections = 16
 
 // listenProfile opens the address of the profiles. They show what is in memory and
 // need no token, so others can't reach them.
@@ -33,20 +33,20 @@ func listenProfile(ctx context.Context, addr string) (net.Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--profile %s: %w", addr, err)
 	}
-	return connlimit.NewListener(l, connlimit.Config{MaxConns: profileConnections, MaxAnonymous: profileConnections, MaxBytes: 2 * mib}), nil
+	return connlimit.NewListener(l, connlimit.Config{MaxConns: maxProfileConnections, MaxAnonymous: maxProfileConnections, MaxBytes: 2 * mib}), nil
 }
 
 // serveProfile answers /debug/pprof until ctx ends.
 func (s *Server) serveProfile(ctx context.Context) error {
-	runtime.SetMutexProfileFraction(mutexFraction)
-	runtime.SetBlockProfileRate(blockRate)
+	runtime.SetMutexProfileFraction(mutexProfileFraction)
+	runtime.SetBlockProfileRate(blockProfileRate)
 	mux := http.NewServeMux()
 	mux.HandleFunc("/debug/pprof/", pprof.Index)
 	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
 	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
 	srv := newHTTPServer(mux)
 	defer context.AfterFunc(ctx, func() { _ = srv.Close() })()
-	err := srv.Serve(s.profile)
+	err := srv.Serve(s.profileListener)
 	if ctx.Err() != nil {
 		return nil //nolint:nilerr // closed by the end of ctx
 	}

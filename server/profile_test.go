@@ -29,7 +29,7 @@ func TestProfile(t *testing.T) {
 	})
 	<-s.Ready()
 	for _, path := range []string{"goroutine?debug=1", "heap?debug=1", "mutex?debug=1", "block?debug=1", "profile?seconds=1"} {
-		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+s.profile.Addr().String()+"/debug/pprof/"+path, nil)
+		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+s.profileListener.Addr().String()+"/debug/pprof/"+path, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

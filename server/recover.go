@@ -34,8 +34,8 @@ type Recovery struct {
 	cluster.Inspection
 	// Node and Cluster are the IDs in the data directory.
 	Node, Cluster string
-	// Last is the time of the newest command in the database. The log may have newer ones.
-	Last job.Time
+	// LastCommandTime is the time of the newest command in the database. The log may have newer ones.
+	LastCommandTime job.Time
 
 	cfg           RecoveryConfig
 	data          *dataDir
@@ -58,7 +58,7 @@ func OpenRecovery(ctx context.Context, cfg RecoveryConfig) (_ *Recovery, err err
 			_ = r.Close()
 		}
 	}()
-	if err := isNode(cfg.Data); err != nil {
+	if err := checkIsDataDir(cfg.Data); err != nil {
 		return nil, err
 	}
 	if r.data, err = lockDataDir(cfg.Data); err != nil {
@@ -66,7 +66,7 @@ func OpenRecovery(ctx context.Context, cfg RecoveryConfig) (_ *Recovery, err err
 	}
 	err = r.data.loadIdentity(cfg.Version)
 	if _, r.lostIdentity = errors.AsType[*identityError](err); r.lostIdentity {
-		r.data.id = identity{Layout: layout, Node: cmp.Or(logstore.Owner(r.data.sub("raft")), newNodeID()), Version: cfg.Version}
+		r.data.id = nodeIdentity{Layout: layoutVersion, Node: cmp.Or(logstore.Owner(r.data.join("raft")), newNodeID()), Version: cfg.Version}
 	} else if err != nil {
 		return nil, err
 	}
@@ -74,16 +74,16 @@ func OpenRecovery(ctx context.Context, cfg RecoveryConfig) (_ *Recovery, err err
 	if err := r.chooseDatabase(ctx); err != nil {
 		return nil, err
 	}
-	r.Cluster, r.Last = cmp.Or(r.machine.ClusterID(), r.data.id.Cluster), r.machine.LastTime()
+	r.Cluster, r.LastCommandTime = cmp.Or(r.machine.ClusterID(), r.data.id.Cluster), r.machine.LastTime()
 	if r.foreignLog = r.data.id.Cluster != "" && r.data.id.Cluster != r.Cluster; r.foreignLog {
 		// The terms and indexes of two clusters can match by chance, so the log is never replayed.
-		r.Inspection = cluster.Inspection{LogProblem: r.data.mixedClusters(r.Cluster), OtherServers: r.OtherServers}
+		r.Inspection = cluster.Inspection{LogProblem: r.data.clusterMismatchMessage(r.Cluster), OtherServers: r.OtherServers}
 		r.Index, r.Term = r.machine.Applied()
 	}
 	if r.lostIdentity {
 		r.Warnings = append(r.Warnings, "node.json is missing or damaged and will be written again.")
 	}
-	if r.dbDir != r.data.sub("db") {
+	if r.dbDir != r.data.join("db") {
 		r.Warnings = append(r.Warnings, fmt.Sprintf("The recovery uses %s, which this node quarantined because it was damaged, outdated or different from the majority's. "+
 			"Run `orrery cluster verify` after the recovery.", r.dbDir))
 	}
@@ -93,7 +93,7 @@ func OpenRecovery(ctx context.Context, cfg RecoveryConfig) (_ *Recovery, err err
 // chooseDatabase opens and inspects the live database. If that is empty because the node was waiting
 // for a copy from the leader, it uses the quarantined database, unless the log alone reaches further.
 func (r *Recovery) chooseDatabase(ctx context.Context) error {
-	live := r.data.sub("db")
+	live := r.data.join("db")
 	err := r.inspect(ctx, live)
 	if err != nil && !errors.Is(err, cluster.ErrNothingToRecover) {
 		return err
@@ -105,7 +105,7 @@ func (r *Recovery) chooseDatabase(ctx context.Context) error {
 	if err != nil {
 		return r.inspect(ctx, quarantined)
 	}
-	if fromLog := position(r.Inspection); r.inspect(ctx, quarantined) == nil && fromLog.Before(position(r.Inspection)) {
+	if fromLog := logPosition(r.Inspection); r.inspect(ctx, quarantined) == nil && fromLog.Before(logPosition(r.Inspection)) {
 		return nil
 	}
 	return r.inspect(ctx, live)
@@ -120,19 +120,19 @@ func (r *Recovery) inspect(ctx context.Context, dbDir string) (err error) {
 	if r.machine, err = fsm.Open(ctx, fsm.Config{Dir: dbDir, Log: r.cfg.Log}); err != nil {
 		return err
 	}
-	r.dbDir, r.logDir = dbDir, r.data.sub("raft")
+	r.dbDir, r.logDir = dbDir, r.data.join("raft")
 	r.Inspection, err = cluster.Inspect(r.clusterConfig(r.logDir))
 	quarantined := filepath.Join(r.logDir, logstore.QuarantineDir)
 	if err != nil && !errors.Is(err, cluster.ErrNothingToRecover) || logstore.FileSize(quarantined) == 0 {
 		return err
 	}
-	if in, failed := cluster.Inspect(r.clusterConfig(quarantined)); failed == nil && position(r.Inspection).Before(position(in)) {
+	if in, failed := cluster.Inspect(r.clusterConfig(quarantined)); failed == nil && logPosition(r.Inspection).Before(logPosition(in)) {
 		r.Inspection, r.logDir, err = in, quarantined, nil
 	}
 	return err
 }
 
-func position(in cluster.Inspection) logstore.Position {
+func logPosition(in cluster.Inspection) logstore.Position {
 	return logstore.Position{Term: in.Term, Index: in.Index}
 }
 
@@ -143,7 +143,7 @@ func (r *Recovery) clusterConfig(logDir string) cluster.Config {
 // Run makes the node the only member of a new cluster. Files that it cannot use are moved aside,
 // not deleted. After an interruption, open the recovery and run it again.
 func (r *Recovery) Run(ctx context.Context) (cluster.Recovery, error) {
-	moved, err := r.arrange(ctx)
+	moved, err := r.moveFilesIntoPlace(ctx)
 	if err != nil {
 		return cluster.Recovery{}, err
 	}
@@ -152,35 +152,35 @@ func (r *Recovery) Run(ctx context.Context) (cluster.Recovery, error) {
 	if err := r.data.leaveCluster(); err != nil {
 		return cluster.Recovery{}, err
 	}
-	done, err := cluster.Recover(ctx, r.clusterConfig(r.data.sub("raft")))
+	done, err := cluster.Recover(ctx, r.clusterConfig(r.data.join("raft")))
 	done.MovedAside = append(moved, done.MovedAside...)
 	if err != nil {
 		return done, err
 	}
 	// The bootstrap record refers to the former cluster and holds no user data.
-	if err := os.Remove(r.data.sub(foundingName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return done, explainPath(r.data.sub(foundingName), err)
+	if err := os.Remove(r.data.join(bootstrapFileName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return done, explainPathError(r.data.join(bootstrapFileName), err)
 	}
 	return done, r.data.setCluster(done.ClusterID, r.cfg.Version)
 }
 
-// arrange puts the selected database and log in place, and returns the paths that it moved aside.
-func (r *Recovery) arrange(ctx context.Context) (moved []string, err error) {
+// moveFilesIntoPlace puts the selected database and log in place, and returns the paths that it moved aside.
+func (r *Recovery) moveFilesIntoPlace(ctx context.Context) (moved []string, err error) {
 	// replace moves name aside. If from is one of its subdirectories, that takes its place.
 	replace := func(name, from string) {
 		if err != nil {
 			return
 		}
 		var aside string
-		if aside, err = atomicfs.MoveAside(r.data.sub(name)); err != nil || aside == "" {
+		if aside, err = atomicfs.MoveAside(r.data.join(name)); err != nil || aside == "" {
 			return
 		}
 		moved = append(moved, aside)
 		if from != "" {
-			err = errors.Join(os.Rename(filepath.Join(aside, filepath.Base(from)), r.data.sub(name)), atomicfs.SyncDir(r.data.path))
+			err = errors.Join(os.Rename(filepath.Join(aside, filepath.Base(from)), r.data.join(name)), atomicfs.SyncDir(r.data.path))
 		}
 	}
-	if live := r.data.sub("db"); r.dbDir != live {
+	if live := r.data.join("db"); r.dbDir != live {
 		err = r.closeMachine()
 		if replace("db", r.dbDir); err == nil {
 			r.machine, err = fsm.Open(ctx, fsm.Config{Dir: live, Log: r.cfg.Log})
@@ -189,7 +189,7 @@ func (r *Recovery) arrange(ctx context.Context) (moved []string, err error) {
 	switch {
 	case r.foreignLog:
 		replace("raft", "")
-	case r.logDir != r.data.sub("raft"):
+	case r.logDir != r.data.join("raft"):
 		replace("raft", r.logDir)
 	}
 	if r.lostIdentity {
@@ -216,9 +216,9 @@ func (r *Recovery) Close() error {
 	return err
 }
 
-// isNode refuses a folder in which no node was before: a typing error must not make
+// checkIsDataDir refuses a folder in which no node was before: a typing error must not make
 // one.
-func isNode(path string) error {
+func checkIsDataDir(path string) error {
 	if path == "" {
 		return errors.New("no data folder was given; name that of the node with --data DIR")
 	}

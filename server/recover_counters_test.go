@@ -39,7 +39,7 @@ func TestCountersSurviveDisasters(t *testing.T) {
 
 	get := func(path, lastEventID string) string {
 		t.Helper()
-		r, err := http.NewRequestWithContext(bounded(t), http.MethodGet, "http://"+node.http+path, nil)
+		r, err := http.NewRequestWithContext(timeoutContext(t), http.MethodGet, "http://"+node.http+path, nil)
 		must(r, err)
 		if lastEventID != "" {
 			r.Header.Set("Last-Event-ID", lastEventID)
@@ -122,7 +122,7 @@ func TestCountersSurviveDisasters(t *testing.T) {
 	check("recovered")
 
 	for _, stage := range []string{"new_cluster", "second_new_cluster"} {
-		replace(f.add(1)[0], expects(1))
+		replace(f.addNodes(1)[0], expectSetting(1))
 		must(node.client.Restore(ctx, backup, client.RestoreOptions{}))
 		check(stage)
 	}

@@ -11,9 +11,9 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// runAlone runs a node alone on a folder until the test, or the function that is
+// runStandalone runs a node alone on a folder until the test, or the function that is
 // returned, ends it.
-func runAlone(t *testing.T, dir string) (c *client.Client, stop func()) {
+func runStandalone(t *testing.T, dir string) (c *client.Client, stop func()) {
 	t.Helper()
 	s, err := New(Config{Data: dir, HTTP: "127.0.0.1:0", OnRepair: failOnRepair(t)})
 	if err != nil {
@@ -48,7 +48,7 @@ func runAlone(t *testing.T, dir string) (c *client.Client, stop func()) {
 func TestRecovery(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	c, stop := runAlone(t, dir)
+	c, stop := runStandalone(t, dir)
 	j, err := c.Submit(t.Context(), client.Submission{Type: "echo"})
 	if err != nil {
 		t.Fatal(err)
@@ -67,7 +67,7 @@ func TestRecovery(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if r.Node != before.Node || r.Last == 0 || len(r.OtherServers) != 0 {
+		if r.Node != before.Node || r.LastCommandTime == 0 || len(r.OtherServers) != 0 {
 			t.Errorf("%+v", r)
 		}
 		done, err := r.Run(t.Context())
@@ -79,7 +79,7 @@ func TestRecovery(t *testing.T) {
 		}
 	}
 
-	c, _ = runAlone(t, dir)
+	c, _ = runStandalone(t, dir)
 	if got, err := c.Get(t.Context(), j.ID); err != nil || got.Type != "echo" {
 		t.Errorf("%v %v", got, err)
 	}
@@ -87,13 +87,13 @@ func TestRecovery(t *testing.T) {
 	if err != nil || after.ClusterID == before.ClusterID || after.Node != before.Node {
 		t.Errorf("%+v %v", after, err)
 	}
-	var id identity
+	var id nodeIdentity
 	if b, err := os.ReadFile(filepath.Join(dir, "node.json")); err != nil || json.Unmarshal(b, &id) != nil || id.Cluster != after.ClusterID {
 		t.Errorf("%+v %v", id, err)
 	}
 }
 
-func TestRecovery_of_what_is_no_node(t *testing.T) {
+func TestRecoveryRejectsNonDataDirectory(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	for _, path := range []string{dir, filepath.Join(dir, "no"), ""} {

@@ -21,42 +21,42 @@ import (
 
 // What the nodes say to each other about agents.
 const (
-	methodUp       = "agents.up"       // to the leader: envelopes
-	methodDown     = "agents.down"     // from the leader: its term and envelopes
-	methodAnnounce = "agents.announce" // from the leader: its term; tell what sessions there are
-	methodFollow   = "agents.follow"   // a stream of what a job logs
-	methodOutput   = "agents.output"   // a stream of what a job sends to those who follow it
-	methodPost     = "agents.post"     // to an agent's node: a message for it
-	methodListen   = "agents.listen"   // a stream of the messages of an agent
-	methodLoad     = "agents.load"     // to the leader: how busy all agents are
-	methodExplain  = "jobs.explain"    // to the leader: why a job waits
-	methodForesee  = "jobs.foresee"    // to the leader: what would become of one
-	methodKeys     = "keys.use"        // to the leader: what is going on with the keys that jobs share
-	methodTurns    = "queues.turns"    // to the leader: how the tenants of a queue stand
-	methodCall     = "agents.call"     // a stream of what agents answer to a call
-	methodInput    = "agents.input"    // a stream of what a caller sends meanwhile
+	methodToLeader   = "agents.up"       // to the leader: envelopes
+	methodFromLeader = "agents.down"     // from the leader: its term and envelopes
+	methodAnnounce   = "agents.announce" // from the leader: its term; tell what sessions there are
+	methodFollowLog  = "agents.follow"   // a stream of what a job logs
+	methodOutput     = "agents.output"   // a stream of what a job sends to those who follow it
+	methodPost       = "agents.post"     // to an agent's node: a message for it
+	methodListen     = "agents.listen"   // a stream of the messages of an agent
+	methodAgentLoad  = "agents.load"     // to the leader: how busy all agents are
+	methodExplain    = "jobs.explain"    // to the leader: why a job waits
+	methodDryRun     = "jobs.foresee"    // to the leader: what would become of one
+	methodKeyUsage   = "keys.use"        // to the leader: what is going on with the keys that jobs share
+	methodTenants    = "queues.turns"    // to the leader: how the tenants of a queue stand
+	methodCall       = "agents.call"     // a stream of what agents answer to a call
+	methodCallInput  = "agents.input"    // a stream of what a caller sends meanwhile
 )
 
-// relayLimits are for what comes from other nodes, which have checked what agents
+// peerDecodeLimits are for what comes from other nodes, which have checked what agents
 // sent them.
-func relayLimits() wire.Limits {
-	return wire.Limits{Bytes: 8 << 20, Messages: 100_000, Values: 4 << 20}
+func peerDecodeLimits() wire.DecodeLimits {
+	return wire.DecodeLimits{Bytes: 8 << 20, Messages: 100_000, Values: 4 << 20}
 }
 
-// retryEvery is the time between two attempts to repair what was dropped.
-const retryEvery = 200 * time.Millisecond
+// resyncRetryInterval is the time between two attempts to repair what was dropped.
+const resyncRetryInterval = 200 * time.Millisecond
 
 // relayHub is what the relay needs of this node's sockets; *agentconn.Hub has it.
 type relayHub interface {
 	http.Handler
 	Deliver(envelopes []wire.Envelope)
 	LeaderChanged()
-	FollowLog(id job.ID) *agentconn.Follower
+	FollowLog(id job.ID) *agentconn.LogFollower
 	Output(opts agentconn.OutputOptions) *agentconn.OutputReader
 	Post(ctx context.Context, agent job.Key, p *wire.Post) error
-	Listen(agent job.Key) *agentconn.Listener
-	StopListening(l *agentconn.Listener)
-	Call(ctx context.Context, agent job.Key, c wire.Call) (*agentconn.Exchange, error)
+	Listen(agent job.Key) *agentconn.PostListener
+	StopListening(l *agentconn.PostListener)
+	Call(ctx context.Context, agent job.Key, c wire.Call) (*agentconn.ActiveCall, error)
 }
 
 // relayScheduler is what it needs of the leader; *scheduler.Scheduler has it.
@@ -79,10 +79,10 @@ type relayScheduler interface {
 // hold. It does so when a term begins, when a link between the node and the leader has come
 // up again, in either direction, and when something had to be dropped.
 type relay struct {
-	node  string
-	mesh  relayMesh
-	nodes func() []string
-	log   *slog.Logger
+	node    string
+	mesh    relayMesh
+	peerIDs func() []string
+	log     *slog.Logger
 
 	// hub and sched are set by bind.
 	hub   relayHub
@@ -91,16 +91,16 @@ type relay struct {
 	// congested reports whether there are more results here than can be recorded; nil means
 	// never.
 	congested func() bool
-	// streams is the memory for followers at other nodes.
-	streams *memory.Pool
+	// streamMemory is the memory for followers at other nodes.
+	streamMemory *memory.Pool
 
 	leadership atomic.Pointer[leadership]
-	loads      loads
-	inputs     inputs
-	beats      beats
+	loads      loadCache
+	inputs     inputRegistry
+	heartbeats heartbeatBatch
 
-	// repairSoon has Run repair what was dropped after retryEvery, repairNow at once.
-	repairSoon, repairNow chan struct{}
+	// resyncSoon has Run repair what was dropped after resyncRetryInterval, resyncNow at once.
+	resyncSoon, resyncNow chan struct{}
 
 	mu      sync.Mutex
 	leader  string // as others say
@@ -114,9 +114,9 @@ type relay struct {
 
 // leadership is who leads, as far as this node knows.
 type leadership struct {
-	leader string // "" is unknown
-	term   uint64
-	here   bool // this node leads
+	leader  string // "" is unknown
+	term    uint64
+	isLocal bool // this node leads
 }
 
 // relayMesh are the links to the other nodes; *link.Mesh has them.
@@ -136,29 +136,29 @@ type relayMesh interface {
 // to hub and scheduler before the mesh runs.
 func newRelay(node string, mesh relayMesh, nodes func() []string, log *slog.Logger) *relay {
 	r := &relay{
-		node: node, mesh: mesh, nodes: nodes, log: log,
-		repairSoon: make(chan struct{}, 1), repairNow: make(chan struct{}, 1), staleNodes: make(map[string]bool),
+		node: node, mesh: mesh, peerIDs: nodes, log: log,
+		resyncSoon: make(chan struct{}, 1), resyncNow: make(chan struct{}, 1), staleNodes: make(map[string]bool),
 	}
 	r.leadership.Store(new(leadership))
 	if nodes == nil {
-		r.nodes = func() []string { return nil }
+		r.peerIDs = func() []string { return nil }
 	}
 	if mesh != nil {
-		mesh.HandleSend(methodUp, r.fromNode)
-		mesh.HandleSend(methodDown, r.fromLeader)
-		mesh.HandleSend(methodAnnounce, r.announceRequested)
-		mesh.HandleStream(methodFollow, r.serveFollow)
+		mesh.HandleSend(methodToLeader, r.handleFromNode)
+		mesh.HandleSend(methodFromLeader, r.handleFromLeader)
+		mesh.HandleSend(methodAnnounce, r.handleAnnounceRequest)
+		mesh.HandleStream(methodFollowLog, r.serveFollow)
 		mesh.HandleStream(methodOutput, r.serveOutput)
 		mesh.HandleStream(methodCall, r.serveCall)
 		mesh.HandleStream(methodListen, r.serveListen)
 		mesh.Handle(methodPost, r.servePost)
-		mesh.HandleStream(methodInput, r.serveInput)
-		mesh.Handle(methodLoad, r.serveLoad)
-		mesh.Handle(methodExplain, serve(r.explain))
-		mesh.Handle(methodForesee, serve(r.foresee))
-		mesh.Handle(methodKeys, serve(r.keys))
-		mesh.Handle(methodTurns, serve(r.turns))
-		mesh.OnUp(r.linkUp)
+		mesh.HandleStream(methodCallInput, r.serveInput)
+		mesh.Handle(methodAgentLoad, r.serveLoad)
+		mesh.Handle(methodExplain, jsonHandler(r.explainLocal))
+		mesh.Handle(methodDryRun, jsonHandler(r.dryRunLocal))
+		mesh.Handle(methodKeyUsage, jsonHandler(r.keyUsageLocal))
+		mesh.Handle(methodTenants, jsonHandler(r.tenantsLocal))
+		mesh.OnUp(r.onLinkUp)
 	}
 	return r
 }
@@ -166,19 +166,19 @@ func newRelay(node string, mesh relayMesh, nodes func() []string, log *slog.Logg
 // bind sets the two ends of the relay: the sockets of this node, and its scheduler.
 func (r *relay) bind(hub relayHub, sched relayScheduler) { r.hub, r.sched = hub, sched }
 
-// ToLeader is agentconn.Config.ToLeader.
-func (r *relay) ToLeader(envs []wire.Envelope) {
-	if len(envs) != 1 || !isIdleBeat(&envs[0]) || !r.gather(&envs[0]) {
-		r.pass(envs)
+// SendToLeader is agentconn.Config.SendToLeader.
+func (r *relay) SendToLeader(envs []wire.Envelope) {
+	if len(envs) != 1 || !isIdleHeartbeat(&envs[0]) || !r.batchHeartbeat(&envs[0]) {
+		r.forwardToLeader(envs)
 	}
 }
 
-// pass gives envelopes to the leader.
-func (r *relay) pass(envs []wire.Envelope) {
+// forwardToLeader gives envelopes to the leader.
+func (r *relay) forwardToLeader(envs []wire.Envelope) {
 	switch l := r.leadership.Load(); {
 	case l.leader == r.node:
 		r.sched.Deliver(envs)
-	case l.leader == "" || !r.transmit(l.leader, methodUp, 0, envs):
+	case l.leader == "" || !r.sendEnvelopes(l.leader, methodToLeader, 0, envs):
 		r.markStale()
 	}
 }
@@ -199,22 +199,22 @@ func (r *relay) Deliver(envs []wire.Envelope) {
 		switch {
 		case node == r.node:
 			r.hub.Deliver(envs)
-		case r.mesh == nil || !r.transmit(node, methodDown, term, envs):
+		case r.mesh == nil || !r.sendEnvelopes(node, methodFromLeader, term, envs):
 			r.markNodeStale(node)
 		}
 	}
 }
 
-// transmit sends envelopes to a node, in pieces of a good size. false means that not
+// sendEnvelopes sends envelopes to a node, in pieces of a good size. false means that not
 // all of them are on their way.
-func (r *relay) transmit(node, method string, term uint64, envs []wire.Envelope) bool {
+func (r *relay) sendEnvelopes(node, method string, term uint64, envs []wire.Envelope) bool {
 	if r.mesh == nil {
 		return false
 	}
 	all := true
-	for piece, size := range pieces(envs) {
+	for piece, size := range splitEnvelopes(envs) {
 		body := make([]byte, 0, size+binary.MaxVarintLen64)
-		if method == methodDown {
+		if method == methodFromLeader {
 			body = binary.AppendUvarint(body, term)
 		}
 		body, err := wire.AppendEnvelopes(body, piece)
@@ -227,24 +227,24 @@ func (r *relay) transmit(node, method string, term uint64, envs []wire.Envelope)
 	return all
 }
 
-// pieces cuts envelopes so that none is much larger than a frame should be, in order, and says how large a piece is at
+// splitEnvelopes cuts envelopes so that none is much larger than a frame should be, in order, and says how large a piece is at
 // most.
-func pieces(envs []wire.Envelope) iter.Seq2[[]wire.Envelope, int] {
+func splitEnvelopes(envs []wire.Envelope) iter.Seq2[[]wire.Envelope, int] {
 	return func(yield func([]wire.Envelope, int) bool) {
 		piece := make([]wire.Envelope, 0, len(envs))
 		size := 0
 		for _, e := range envs {
 			for first := true; first || len(e.Messages) > 0; first = false {
 				part := e
-				n := wire.Batch(e.Messages)
+				n := wire.BatchLen(e.Messages)
 				part.Messages, e.Messages = e.Messages[:n:n], e.Messages[n:]
 				if !first {
-					part.Up, part.Again = nil, false
+					part.SessionUp, part.Reannounced = nil, false
 				}
 				if len(e.Messages) > 0 {
-					part.Down = nil // it comes after the messages
+					part.SessionDown = nil // it comes after the messages
 				}
-				if s := part.Msgsize(); size > 0 && size+s > wire.SoftFrame {
+				if s := part.Msgsize(); size > 0 && size+s > wire.TargetFrameSize {
 					if !yield(piece, size) {
 						return
 					}
@@ -260,12 +260,12 @@ func pieces(envs []wire.Envelope) iter.Seq2[[]wire.Envelope, int] {
 	}
 }
 
-// fromNode takes envelopes of another node's agents.
-func (r *relay) fromNode(from string, body []byte) {
+// handleFromNode takes envelopes of another node's agents.
+func (r *relay) handleFromNode(from string, body []byte) {
 	if l := r.leadership.Load(); l.leader != r.node && l.leader != "" {
 		return // the other node will learn who leads, and announce its sessions there
 	}
-	envs, err := wire.DecodeEnvelopes(body, relayLimits())
+	envs, err := wire.DecodeEnvelopes(body, peerDecodeLimits())
 	if err != nil {
 		r.log.Error("message of a node not understood", obs.Node(from), obs.Err(err))
 		return
@@ -273,17 +273,17 @@ func (r *relay) fromNode(from string, body []byte) {
 	for i := range envs {
 		envs[i].Node = from
 	}
-	r.awaitRoom()
+	r.waitWhileCongested()
 	r.sched.Deliver(envs)
 }
 
-// fromLeader takes envelopes for this node's agents.
-func (r *relay) fromLeader(from string, body []byte) {
+// handleFromLeader takes envelopes for this node's agents.
+func (r *relay) handleFromLeader(from string, body []byte) {
 	term, n := binary.Uvarint(body)
 	if n <= 0 || term < r.leadership.Load().term {
 		return // from a leader of an earlier term
 	}
-	envs, err := wire.DecodeEnvelopes(body[n:], relayLimits())
+	envs, err := wire.DecodeEnvelopes(body[n:], peerDecodeLimits())
 	if err != nil {
 		r.log.Error("message of the leader not understood", obs.Node(from), obs.Err(err))
 		return
@@ -291,8 +291,8 @@ func (r *relay) fromLeader(from string, body []byte) {
 	r.hub.Deliver(envs)
 }
 
-// announceRequested announces all sessions to the leader, which has asked for it.
-func (r *relay) announceRequested(from string, body []byte) {
+// handleAnnounceRequest announces all sessions to the leader, which has asked for it.
+func (r *relay) handleAnnounceRequest(from string, body []byte) {
 	term, n := binary.Uvarint(body)
 	r.mu.Lock()
 	if n <= 0 || term < r.term || r.leading {
@@ -300,14 +300,14 @@ func (r *relay) announceRequested(from string, body []byte) {
 		return
 	}
 	r.leader, r.term, r.stale = from, term, true
-	r.update()
+	r.publishLeadership()
 	r.mu.Unlock()
-	wake(r.repairNow)
+	notifyNonBlocking(r.resyncNow)
 }
 
-// update publishes who leads; r.mu is held.
-func (r *relay) update() {
-	l := &leadership{leader: r.leader, term: r.term, here: r.leading}
+// publishLeadership publishes who leads; r.mu is held.
+func (r *relay) publishLeadership() {
+	l := &leadership{leader: r.leader, term: r.term, isLocal: r.leading}
 	if r.leading {
 		l.leader = r.node
 	}
@@ -319,20 +319,20 @@ func (r *relay) LeaderChanged(id string) {
 	r.mu.Lock()
 	r.leader = id
 	r.stale = r.stale || id != "" && id != r.node
-	r.update()
+	r.publishLeadership()
 	r.mu.Unlock()
-	wake(r.repairNow)
+	notifyNonBlocking(r.resyncNow)
 }
 
-// Lead begins a term in which this node leads, and has all nodes announce their
+// BeginTerm begins a term in which this node leads, and has all nodes announce their
 // sessions. Whoever calls it calls end when the term is over.
-func (r *relay) Lead(term uint64) (end func()) {
+func (r *relay) BeginTerm(term uint64) (end func()) {
 	r.mu.Lock()
 	r.leading, r.term, r.stale = true, max(term, r.term), false
-	r.update()
+	r.publishLeadership()
 	r.mu.Unlock()
 	r.hub.LeaderChanged()
-	for _, node := range r.nodes() {
+	for _, node := range r.peerIDs() {
 		if node != r.node {
 			r.requestAnnounce(node)
 		}
@@ -343,22 +343,22 @@ func (r *relay) Lead(term uint64) (end func()) {
 		r.leading = false
 		clear(r.staleNodes)
 		r.stale = r.stale || r.leader != "" && r.leader != r.node
-		r.update()
-		wake(r.repairSoon)
+		r.publishLeadership()
+		notifyNonBlocking(r.resyncSoon)
 	}
 }
 
 // requestAnnounce has a node announce its sessions.
 func (r *relay) requestAnnounce(node string) {
 	l := r.leadership.Load()
-	if l.here && !r.mesh.Send(node, methodAnnounce, binary.AppendUvarint(nil, l.term)) {
+	if l.isLocal && !r.mesh.Send(node, methodAnnounce, binary.AppendUvarint(nil, l.term)) {
 		r.markNodeStale(node)
 	}
 }
 
-// linkUp is called when there is a new connection to a node. Messages may have been lost with
+// onLinkUp is called when there is a new connection to a node. Messages may have been lost with
 // the one before.
-func (r *relay) linkUp(node string) {
+func (r *relay) onLinkUp(node string) {
 	r.mu.Lock()
 	switch {
 	case r.leading:
@@ -367,7 +367,7 @@ func (r *relay) linkUp(node string) {
 		r.stale = true
 	}
 	r.mu.Unlock()
-	wake(r.repairNow)
+	notifyNonBlocking(r.resyncNow)
 }
 
 // markStale has the repair announce the sessions of this node to the leader.
@@ -376,7 +376,7 @@ func (r *relay) markStale() {
 	defer r.mu.Unlock()
 	if !r.stale {
 		r.stale = true
-		wake(r.repairSoon)
+		notifyNonBlocking(r.resyncSoon)
 	}
 }
 
@@ -386,7 +386,7 @@ func (r *relay) markNodeStale(node string) {
 	defer r.mu.Unlock()
 	if r.leading && !r.staleNodes[node] {
 		r.staleNodes[node] = true
-		wake(r.repairSoon)
+		notifyNonBlocking(r.resyncSoon)
 	}
 }
 
@@ -398,20 +398,20 @@ func (r *relay) Run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-r.repairSoon:
-			retry.Reset(retryEvery)
+		case <-r.resyncSoon:
+			retry.Reset(resyncRetryInterval)
 			continue
-		case <-r.repairNow:
+		case <-r.resyncNow:
 		case <-retry.C:
 		}
-		if r.repair() {
-			retry.Reset(retryEvery)
+		if r.resync() {
+			retry.Reset(resyncRetryInterval)
 		}
 	}
 }
 
-// repair announces what can be announced now. It reports whether something is left.
-func (r *relay) repair() bool {
+// resync announces what can be announced now. It reports whether something is left.
+func (r *relay) resync() bool {
 	r.mu.Lock()
 	l := *r.leadership.Load()
 	announce := r.stale && l.leader != "" && (l.leader == r.node || r.mesh != nil && r.mesh.Connected(l.leader))
@@ -420,7 +420,7 @@ func (r *relay) repair() bool {
 	}
 	var nodes []string
 	for node := range r.staleNodes {
-		if !l.here || r.mesh.Connected(node) {
+		if !l.isLocal || r.mesh.Connected(node) {
 			nodes = append(nodes, node)
 			delete(r.staleNodes, node)
 		}
@@ -429,7 +429,7 @@ func (r *relay) repair() bool {
 	if announce {
 		r.hub.LeaderChanged()
 	}
-	if l.here {
+	if l.isLocal {
 		for _, node := range nodes {
 			r.requestAnnounce(node)
 		}
@@ -439,8 +439,8 @@ func (r *relay) repair() bool {
 	return r.stale && l.leader != "" || len(r.staleNodes) > 0
 }
 
-// wake puts a token into c, unless there is one.
-func wake(c chan struct{}) {
+// notifyNonBlocking puts a token into c, unless there is one.
+func notifyNonBlocking(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:

@@ -7,53 +7,53 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// gatherBeats is for how long heartbeats are gathered. They are the most of what very many idle agents say, and no
+// heartbeatBatchInterval is for how long heartbeats are gathered. They are the most of what very many idle agents say, and no
 // one waits for them.
-const gatherBeats = 50 * time.Millisecond
+const heartbeatBatchInterval = 50 * time.Millisecond
 
-// beats are heartbeats for the leader of agents that have nothing. The first one goes at once, those that follow within
-// gatherBeats together. Other messages of their agents may overtake them: such a heartbeat says nothing of what
+// heartbeatBatch are heartbeats for the leader of agents that have nothing. The first one goes at once, those that follow within
+// heartbeatBatchInterval together. Other messages of their agents may overtake them: such a heartbeat says nothing of what
 // the agent was given after it.
-type beats struct {
-	mu        sync.Mutex
-	gathering bool
-	envs      []wire.Envelope
+type heartbeatBatch struct {
+	mu           sync.Mutex
+	timerRunning bool
+	envs         []wire.Envelope
 }
 
-// isIdleBeat reports whether an envelope has nothing but such a heartbeat.
-func isIdleBeat(e *wire.Envelope) bool {
-	if e.Up != nil || e.Down != nil || len(e.Messages) != 1 {
+// isIdleHeartbeat reports whether an envelope has nothing but such a heartbeat.
+func isIdleHeartbeat(e *wire.Envelope) bool {
+	if e.SessionUp != nil || e.SessionDown != nil || len(e.Messages) != 1 {
 		return false
 	}
 	h := e.Messages[0].Heartbeat
 	return h != nil && len(h.Held)+len(h.Outbox) == 0
 }
 
-// gather keeps a heartbeat for later. False means that it goes at once.
-func (r *relay) gather(e *wire.Envelope) bool {
-	b := &r.beats
+// batchHeartbeat keeps a heartbeat for later. False means that it goes at once.
+func (r *relay) batchHeartbeat(e *wire.Envelope) bool {
+	b := &r.heartbeats
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.gathering {
+	if b.timerRunning {
 		b.envs = append(b.envs, *e)
 		return true
 	}
-	b.gathering = true
-	time.AfterFunc(gatherBeats, r.passBeats)
+	b.timerRunning = true
+	time.AfterFunc(heartbeatBatchInterval, r.flushHeartbeats)
 	return false
 }
 
-// passBeats gives the leader what was gathered.
-func (r *relay) passBeats() {
-	b := &r.beats
+// flushHeartbeats gives the leader what was gathered.
+func (r *relay) flushHeartbeats() {
+	b := &r.heartbeats
 	b.mu.Lock()
 	envs := b.envs
 	b.envs = make([]wire.Envelope, 0, len(envs))
-	if b.gathering = len(envs) > 0; b.gathering {
-		time.AfterFunc(gatherBeats, r.passBeats)
+	if b.timerRunning = len(envs) > 0; b.timerRunning {
+		time.AfterFunc(heartbeatBatchInterval, r.flushHeartbeats)
 	}
 	b.mu.Unlock()
 	if len(envs) > 0 {
-		r.pass(envs)
+		r.forwardToLeader(envs)
 	}
 }

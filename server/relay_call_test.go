@@ -17,31 +17,31 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
-// TestRelay_call has agents on all nodes answer whoever asks, on any node, with a leader or not.
-func TestRelay_call(t *testing.T) {
+// TestCallsReachAgentsOnEveryNode has agents on all nodes answer whoever asks, on any node, with a leader or not.
+func TestCallsReachAgentsOnEveryNode(t *testing.T) {
 	t.Parallel()
-	simulate(t, 3, func(w *simulation) {
+	runSimCluster(t, 3, func(w *simCluster) {
 		var agents []*job.Agent
 		for i, x := range w.nodes {
 			id := fmt.Sprint("a", i)
-			w.agent(id, 1, []string{x.url}, func(_ context.Context, j *agent.Job[job.JSON]) error {
+			w.startAgent(id, 1, []string{x.url}, func(_ context.Context, j *agent.Job[job.JSON]) error {
 				j.Logf("%s at %s", j.Args, id)
 				if !j.IsCall() || j.ID != 0 {
 					t.Errorf("it is job %d", j.ID)
 				}
 				return agent.Permanent(errors.New(id))
 			})
-			w.until(id+" is connected", func() bool { return w.nodeOf(id) != "" })
+			w.waitUntil(id+" is connected", func() bool { return w.nodeOf(id) != "" })
 			row, err := w.machine.Agent(job.Key(id))
 			if err != nil {
 				t.Fatal(err)
 			}
 			agents = append(agents, row)
 		}
-		w.lead(nil) // nobody leads
+		w.setLeader(nil) // nobody leads
 		for _, x := range w.nodes {
 			said := map[string]int{}
-			err := x.relay.Ask(w.t.Context(), &agentconn.Request{To: agents, Call: wire.Call{Type: "work", Payload: job.JSON(`"hello"`), Timeout: 1000}}, func(by job.Key, m *wire.Message) error {
+			err := x.relay.Ask(w.t.Context(), &agentconn.CallRequest{Agents: agents, Call: wire.Call{Type: "work", Payload: job.JSON(`"hello"`), Timeout: 1000}}, func(by job.Key, m *wire.Message) error {
 				switch {
 				case m.Chunk != nil && m.Chunk.Line != nil:
 					said[m.Chunk.Line.Text]++
@@ -57,7 +57,7 @@ func TestRelay_call(t *testing.T) {
 		// One that is not where the record says it is has an answer, too.
 		gone := *agents[1]
 		gone.ID = "gone"
-		if err := w.nodes[0].relay.Ask(w.t.Context(), &agentconn.Request{To: []*job.Agent{&gone}, Call: wire.Call{Type: "work"}}, func(_ job.Key, m *wire.Message) error {
+		if err := w.nodes[0].relay.Ask(w.t.Context(), &agentconn.CallRequest{Agents: []*job.Agent{&gone}, Call: wire.Call{Type: "work"}}, func(_ job.Key, m *wire.Message) error {
 			if m.Reply.Error.Kind != "agent_not_connected" {
 				t.Errorf("%+v", m.Reply.Error)
 			}
@@ -68,13 +68,13 @@ func TestRelay_call(t *testing.T) {
 	})
 }
 
-// TestRelay_call_bounded reads slowly what a handler sends fast, over two nodes, and leaves.
-func TestRelay_call_bounded(t *testing.T) {
+// TestRemoteCallAppliesBackpressure reads slowly what a handler sends fast, over two nodes, and leaves.
+func TestRemoteCallAppliesBackpressure(t *testing.T) {
 	t.Parallel()
-	simulate(t, 2, func(w *simulation) {
+	runSimCluster(t, 2, func(w *simCluster) {
 		var sent atomic.Int64
 		ended := make(chan error, 1)
-		w.agent("a", 1, []string{w.nodes[1].url}, func(ctx context.Context, j *agent.Job[job.JSON]) error {
+		w.startAgent("a", 1, []string{w.nodes[1].url}, func(ctx context.Context, j *agent.Job[job.JSON]) error {
 			part := bytes.Repeat([]byte{'x'}, 32<<10)
 			for {
 				if err := j.Send(part); err != nil {
@@ -84,13 +84,13 @@ func TestRelay_call_bounded(t *testing.T) {
 				sent.Add(int64(len(part)))
 			}
 		})
-		w.until("the agent is connected", func() bool { return w.nodeOf("a") != "" })
+		w.waitUntil("the agent is connected", func() bool { return w.nodeOf("a") != "" })
 		row, err := w.machine.Agent("a")
 		if err != nil {
 			t.Fatal(err)
 		}
 		enough, read := errors.New("enough"), 0
-		err = w.nodes[0].relay.Ask(w.t.Context(), &agentconn.Request{To: []*job.Agent{row}, Call: wire.Call{Type: "work"}}, func(_ job.Key, m *wire.Message) error {
+		err = w.nodes[0].relay.Ask(w.t.Context(), &agentconn.CallRequest{Agents: []*job.Agent{row}, Call: wire.Call{Type: "work"}}, func(_ job.Key, m *wire.Message) error {
 			synctest.Wait()
 			if ahead := int(sent.Load()) - read; ahead > 2<<20 {
 				t.Errorf("%d bytes were sent before they were read", ahead)

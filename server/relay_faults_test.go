@@ -18,8 +18,8 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
-// breakThings severs connections of all kinds now and then until ctx ends.
-func (w *simulation) breakThings(ctx context.Context, random *rand.Rand) {
+// injectFaults severs connections of all kinds now and then until ctx ends.
+func (w *simCluster) injectFaults(ctx context.Context, random *rand.Rand) {
 	for ctx.Err() == nil {
 		time.Sleep(time.Duration(random.IntN(300)) * time.Millisecond)
 		from := byte("na"[random.IntN(2)]) // between nodes, or those of agents
@@ -27,19 +27,19 @@ func (w *simulation) breakThings(ctx context.Context, random *rand.Rand) {
 	}
 }
 
-// TestRelay_calls_through_faults has callers at all nodes ask agents at all nodes while connections
+// TestCallsUnderConnectionFaults has callers at all nodes ask agents at all nodes while connections
 // break. Each answer is the one to its own question, and who has none is told so.
-func TestRelay_calls_through_faults(t *testing.T) {
+func TestCallsUnderConnectionFaults(t *testing.T) {
 	t.Parallel()
-	simulate(t, 3, func(w *simulation) {
+	runSimCluster(t, 3, func(w *simCluster) {
 		var agents []*job.Agent
 		for i, x := range w.nodes {
 			id := fmt.Sprint("a", i)
-			w.agent(id, 1, []string{x.url}, func(_ context.Context, j *agent.Job[job.JSON]) error {
+			w.startAgent(id, 1, []string{x.url}, func(_ context.Context, j *agent.Job[job.JSON]) error {
 				time.Sleep(50 * time.Millisecond)
 				return agent.Permanent(errors.New(id + string(j.Args)))
 			})
-			w.until(id+" is connected", func() bool { return w.nodeOf(id) != "" })
+			w.waitUntil(id+" is connected", func() bool { return w.nodeOf(id) != "" })
 			row, err := w.machine.Agent(job.Key(id))
 			if err != nil {
 				t.Fatal(err)
@@ -49,7 +49,7 @@ func TestRelay_calls_through_faults(t *testing.T) {
 		ctx, stop := context.WithTimeout(w.t.Context(), 5*time.Second)
 		defer stop()
 		var all sync.WaitGroup
-		all.Go(func() { w.breakThings(ctx, rand.New(rand.NewPCG(3, 4))) })
+		all.Go(func() { w.injectFaults(ctx, rand.New(rand.NewPCG(3, 4))) })
 		var mu sync.Mutex
 		good, bad := 0, 0
 		for i := range 12 {
@@ -57,7 +57,7 @@ func TestRelay_calls_through_faults(t *testing.T) {
 				for n := i; ctx.Err() == nil; n += 12 {
 					question := strconv.Itoa(n)
 					heard := map[job.Key]int{}
-					err := w.nodes[i%3].relay.Ask(w.t.Context(), &agentconn.Request{To: agents, Call: wire.Call{Type: "work", Payload: job.JSON(question), Timeout: 5000}}, func(by job.Key, m *wire.Message) error {
+					err := w.nodes[i%3].relay.Ask(w.t.Context(), &agentconn.CallRequest{Agents: agents, Call: wire.Call{Type: "work", Payload: job.JSON(question), Timeout: 5000}}, func(by job.Key, m *wire.Message) error {
 						heard[by]++
 						mu.Lock()
 						defer mu.Unlock()
@@ -85,13 +85,13 @@ func TestRelay_calls_through_faults(t *testing.T) {
 	})
 }
 
-// TestRelay_output_through_faults follows a job from another node while connections break. What comes
+// TestOutputUnderConnectionFaults follows a job from another node while connections break. What comes
 // is in order, and what does not come is missing by its length.
-func TestRelay_output_through_faults(t *testing.T) {
+func TestOutputUnderConnectionFaults(t *testing.T) {
 	t.Parallel()
 	const parts, size = 1000, 1000
-	simulate(t, 3, func(w *simulation) {
-		w.agent("a", 1, []string{"http://n2", "http://n3"}, func(_ context.Context, j *agent.Job[job.JSON]) error {
+	runSimCluster(t, 3, func(w *simCluster) {
+		w.startAgent("a", 1, []string{"http://n2", "http://n3"}, func(_ context.Context, j *agent.Job[job.JSON]) error {
 			for i := range parts {
 				if err := j.Send(bytes.Repeat(binary.BigEndian.AppendUint32(nil, uint32(i)), size/4)); err != nil {
 					return err
@@ -100,24 +100,24 @@ func TestRelay_output_through_faults(t *testing.T) {
 			}
 			return nil
 		})
-		w.until("the agent is connected", func() bool { return w.nodeOf("a") != "" })
+		w.waitUntil("the agent is connected", func() bool { return w.nodeOf("a") != "" })
 		id := w.submit(job.Spec{MaxAttempts: 1})
-		w.until("the job runs", func() bool { return w.job(id).Attempt() == 1 })
+		w.waitUntil("the job runs", func() bool { return w.job(id).Attempt() == 1 })
 		ctx, stop := context.WithCancel(w.t.Context())
 		var breaking sync.WaitGroup
-		breaking.Go(func() { w.breakThings(ctx, rand.New(rand.NewPCG(5, 6))) })
+		breaking.Go(func() { w.injectFaults(ctx, rand.New(rand.NewPCG(5, 6))) })
 
 		opts := agentconn.OutputOptions{Job: id, Fence: w.job(id).Attempts[0].Fence}
 		var read, missing int64
 		for {
 			over := w.job(id).State.Terminal()
-			opts.Over = over
+			opts.AttemptEnded = over
 			look, enough := context.WithTimeout(ctx, time.Second)
-			err := w.nodes[0].relay.Output(look, w.holderOr("a", w.nodes[0].id), opts, func(c *wire.Chunk) error {
-				if c.At < opts.At {
-					t.Errorf("byte %d comes after %d", c.At, opts.At)
+			err := w.nodes[0].relay.Output(look, w.agentNodeOr("a", w.nodes[0].id), opts, func(c *wire.Chunk) error {
+				if c.At < opts.Offset {
+					t.Errorf("byte %d comes after %d", c.At, opts.Offset)
 				}
-				missing += c.At - opts.At
+				missing += c.At - opts.Offset
 				for i := 0; i < len(c.Bytes); i++ {
 					at := c.At + int64(i)
 					if want := binary.BigEndian.AppendUint32(nil, uint32(at/size))[at%4]; c.Bytes[i] != want {
@@ -125,7 +125,7 @@ func TestRelay_output_through_faults(t *testing.T) {
 					}
 				}
 				read += int64(len(c.Bytes))
-				opts.At = c.At + c.Length()
+				opts.Offset = c.At + c.OutputLength()
 				return nil
 			})
 			enough()
@@ -137,7 +137,7 @@ func TestRelay_output_through_faults(t *testing.T) {
 		stop()
 		breaking.Wait()
 		sent := w.job(id).Attempts[0].OutputBytes
-		missing += sent - opts.At
+		missing += sent - opts.Offset
 		if read == 0 || sent != parts*size || read+missing != sent {
 			t.Errorf("%d bytes were read and %d missing, of %d", read, missing, sent)
 		}
@@ -145,8 +145,8 @@ func TestRelay_output_through_faults(t *testing.T) {
 	})
 }
 
-// holderOr is the node that an agent is connected to, or another one when there is none.
-func (w *simulation) holderOr(id, other string) string {
+// agentNodeOr is the node that an agent is connected to, or another one when there is none.
+func (w *simCluster) agentNodeOr(id, other string) string {
 	if node := w.nodeOf(id); node != "" {
 		return node
 	}

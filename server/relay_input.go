@@ -11,30 +11,30 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// inputs are what callers of this node send to agents of other nodes, until those fetch it.
-type inputs struct {
-	mu  sync.Mutex
-	all map[string]*agentconn.InputReader
+// inputRegistry are what callers of this node send to agents of other nodes, until those fetch it.
+type inputRegistry struct {
+	mu   sync.Mutex
+	byID map[string]*agentconn.CallInputReader
 }
 
 // add returns the name under which another node can take r.
-func (l *inputs) add(r *agentconn.InputReader) string {
+func (l *inputRegistry) add(r *agentconn.CallInputReader) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.all == nil {
-		l.all = make(map[string]*agentconn.InputReader)
+	if l.byID == nil {
+		l.byID = make(map[string]*agentconn.CallInputReader)
 	}
 	id := rand.Text()
-	l.all[id] = r
+	l.byID[id] = r
 	return id
 }
 
 // take returns the reader of that name once; after that, and when there is none, nil.
-func (l *inputs) take(id string) *agentconn.InputReader {
+func (l *inputRegistry) take(id string) *agentconn.CallInputReader {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	r := l.all[id]
-	delete(l.all, id)
+	r := l.byID[id]
+	delete(l.byID, id)
 	return r
 }
 
@@ -64,16 +64,16 @@ func (r *relay) serveInput(ctx context.Context, _ string, body []byte, send func
 
 // fetchInput fills in with what a caller of another node sends, once an agent wants it. When that
 // breaks off it ends the call.
-func (r *relay) fetchInput(ctx context.Context, node, id string, in *agentconn.Input, end context.CancelCauseFunc) {
-	if in.Wanted(ctx) != nil {
+func (r *relay) fetchInput(ctx context.Context, node, id string, in *agentconn.CallInput, end context.CancelCauseFunc) {
+	if in.WaitForReader(ctx) != nil {
 		return
 	}
-	for b, err := range r.mesh.Stream(ctx, node, methodInput, []byte(id)) {
+	for b, err := range r.mesh.Stream(ctx, node, methodCallInput, []byte(id)) {
 		if err != nil {
 			end(err)
 			return
 		}
-		msgs, err := wire.DecodeFrame(wire.Msgpack, b, relayLimits())
+		msgs, err := wire.DecodeFrame(wire.Msgpack, b, peerDecodeLimits())
 		if err != nil {
 			end(err)
 			return

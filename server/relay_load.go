@@ -20,16 +20,16 @@ type caller interface {
 // How long the agents' load that the leader told counts as new, and how long to wait
 // for it. A list of agents asks for each of them.
 const (
-	loadFresh = 250 * time.Millisecond
-	loadWait  = 2 * time.Second
+	loadCacheTTL       = 250 * time.Millisecond
+	leaderQueryTimeout = 2 * time.Second
 )
 
-// loads is what the leader told of the agents' load.
-type loads struct {
-	mu    sync.Mutex
-	asked time.Time
-	from  string
-	all   map[job.Key]scheduler.AgentLoad
+// loadCache is what the leader told of the agents' load.
+type loadCache struct {
+	mu        sync.Mutex
+	fetchedAt time.Time
+	leader    string
+	byAgent   map[job.Key]scheduler.AgentLoad
 }
 
 // AgentLoad implements httpapi.Scheduler on every node: the leader knows, the others
@@ -41,19 +41,19 @@ func (r *relay) AgentLoad(key job.Key) (scheduler.AgentLoad, bool) {
 	}
 	r.loads.mu.Lock()
 	defer r.loads.mu.Unlock()
-	if r.loads.from != leader || time.Since(r.loads.asked) > loadFresh {
-		r.loads.all, r.loads.from = r.askLoads(leader), leader
-		r.loads.asked = time.Now()
+	if r.loads.leader != leader || time.Since(r.loads.fetchedAt) > loadCacheTTL {
+		r.loads.byAgent, r.loads.leader = r.fetchLoads(leader), leader
+		r.loads.fetchedAt = time.Now()
 	}
-	load, ok := r.loads.all[key]
+	load, ok := r.loads.byAgent[key]
 	return load, ok
 }
 
-// askLoads asks the leader; nil when it does not answer.
-func (r *relay) askLoads(leader string) map[job.Key]scheduler.AgentLoad {
-	ctx, cancel := context.WithTimeout(context.Background(), loadWait)
+// fetchLoads asks the leader; nil when it does not answer.
+func (r *relay) fetchLoads(leader string) map[job.Key]scheduler.AgentLoad {
+	ctx, cancel := context.WithTimeout(context.Background(), leaderQueryTimeout)
 	defer cancel()
-	b, err := r.mesh.Call(ctx, leader, methodLoad, nil)
+	b, err := r.mesh.Call(ctx, leader, methodAgentLoad, nil)
 	var all map[job.Key]scheduler.AgentLoad
 	if err == nil {
 		err = gob.NewDecoder(bytes.NewReader(b)).Decode(&all)

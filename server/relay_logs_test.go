@@ -13,9 +13,9 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
-// logged reads the log of a job's attempt and checks that every line is there once and
+// checkLog reads the log of a job's attempt and checks that every line is there once and
 // in order, or said to be missing. It returns how many there are and how many not.
-func (w *simulation) logged(id job.ID, attempt int) (lines, missing int64) {
+func (w *simCluster) checkLog(id job.ID, attempt int) (lines, missing int64) {
 	w.t.Helper()
 	rows, err := w.machine.JobLog(w.t.Context(), id, fsm.LogQuery{Attempt: attempt})
 	if err != nil {
@@ -31,8 +31,8 @@ func (w *simulation) logged(id job.ID, attempt int) (lines, missing int64) {
 	return lines, missing
 }
 
-// holder returns the node that an agent is connected to.
-func (w *simulation) holder(id string) *simNode {
+// agentNode returns the node that an agent is connected to.
+func (w *simCluster) agentNode(id string) *simNode {
 	for _, x := range w.nodes {
 		if x.id == w.nodeOf(id) {
 			return x
@@ -42,8 +42,8 @@ func (w *simulation) holder(id string) *simNode {
 	return nil
 }
 
-// writes logs numbered lines at a pace.
-func writes(count int, pace time.Duration) func(context.Context, *agent.Job[job.JSON]) error {
+// loggingHandler logs numbered lines at a pace.
+func loggingHandler(count int, pace time.Duration) func(context.Context, *agent.Job[job.JSON]) error {
 	return func(ctx context.Context, j *agent.Job[job.JSON]) error {
 		for i := range count {
 			j.Logf("line %d", i+1)
@@ -57,25 +57,25 @@ func writes(count int, pace time.Duration) func(context.Context, *agent.Job[job.
 	}
 }
 
-// TestLogs_complete takes away nodes and messages while a job logs: no line is lost,
+// TestLogsSurviveNodeAndMessageLoss takes away nodes and messages while a job logs: no line is lost,
 // none comes twice.
-func TestLogs_complete(t *testing.T) {
+func TestLogsSurviveNodeAndMessageLoss(t *testing.T) {
 	t.Parallel()
 	const count, pace = 1000, 10 * time.Millisecond
 	for _, tt := range []struct {
 		name  string
-		fault func(w *simulation, random *rand.Rand)
+		fault func(w *simCluster, random *rand.Rand)
 	}{
-		{"nothing happens", func(*simulation, *rand.Rand) {}},
-		{"the leader is killed", func(w *simulation, _ *rand.Rand) {
+		{"nothing happens", func(*simCluster, *rand.Rand) {}},
+		{"the leader is killed", func(w *simCluster, _ *rand.Rand) {
 			w.kill(w.nodes[0])
 			time.Sleep(2 * time.Second)
-			w.lead(w.nodes[2])
+			w.setLeader(w.nodes[2])
 		}},
-		{"the agent's node is killed", func(w *simulation, _ *rand.Rand) { w.kill(w.holder("a")) }},
-		{"the agent's node shuts down", func(w *simulation, _ *rand.Rand) { w.stopHub(w.holder("a")) }},
-		{"the lead moves", func(w *simulation, _ *rand.Rand) { w.lead(w.nodes[1]) }},
-		{"messages and links are lost", func(w *simulation, random *rand.Rand) {
+		{"the agent's node is killed", func(w *simCluster, _ *rand.Rand) { w.kill(w.agentNode("a")) }},
+		{"the agent's node shuts down", func(w *simCluster, _ *rand.Rand) { w.stopHub(w.agentNode("a")) }},
+		{"the lead moves", func(w *simCluster, _ *rand.Rand) { w.setLeader(w.nodes[1]) }},
+		{"messages and links are lost", func(w *simCluster, random *rand.Rand) {
 			for range 10 {
 				w.nodes[random.IntN(3)].lossy.Store(20)
 				time.Sleep(100 * time.Millisecond)
@@ -88,19 +88,19 @@ func TestLogs_complete(t *testing.T) {
 		}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			simulate(t, 3, func(w *simulation) {
-				w.agent("a", 1, []string{"http://n2", "http://n3"}, writes(count, pace))
+			runSimCluster(t, 3, func(w *simCluster) {
+				w.startAgent("a", 1, []string{"http://n2", "http://n3"}, loggingHandler(count, pace))
 				for w.nodeOf("a") == "" {
 					time.Sleep(10 * time.Millisecond)
 				}
 				id := w.submit(job.Spec{MaxAttempts: 1})
 				time.Sleep(3*time.Second + 300*time.Millisecond)
 				tt.fault(w, rand.New(rand.NewPCG(1, 2)))
-				w.until("the job has ended", func() bool { return w.job(id).State.Terminal() })
+				w.waitUntil("the job has ended", func() bool { return w.job(id).State.Terminal() })
 				if j := w.job(id); j.State != job.Completed {
 					t.Errorf("the job is %s: %+v", j.State, j.Error)
 				}
-				if lines, missing := w.logged(id, 1); lines != count || missing != 0 {
+				if lines, missing := w.checkLog(id, 1); lines != count || missing != 0 {
 					t.Errorf("%d lines, %d missing", lines, missing)
 				}
 			})
@@ -108,27 +108,27 @@ func TestLogs_complete(t *testing.T) {
 	}
 }
 
-// TestLogs_flood logs more than anybody keeps while there is no leader: the beginning
+// TestLogFloodWithoutLeaderIsTruncated logs more than anybody keeps while there is no leader: the beginning
 // and the end are there, and it is said how many lines are not.
-func TestLogs_flood(t *testing.T) {
+func TestLogFloodWithoutLeaderIsTruncated(t *testing.T) {
 	t.Parallel()
-	simulate(t, 3, func(w *simulation) {
+	runSimCluster(t, 3, func(w *simCluster) {
 		const count = 50_000
-		w.agent("a", 1, []string{"http://n2"}, func(_ context.Context, j *agent.Job[job.JSON]) error {
+		w.startAgent("a", 1, []string{"http://n2"}, func(_ context.Context, j *agent.Job[job.JSON]) error {
 			time.Sleep(time.Second)
 			for i := range count {
 				j.Logf("line %d", i+1)
 			}
 			return errors.New("the end")
 		})
-		w.until("the agent is connected", func() bool { return w.nodeOf("a") != "" })
+		w.waitUntil("the agent is connected", func() bool { return w.nodeOf("a") != "" })
 		id := w.submit(job.Spec{MaxAttempts: 1})
 		time.Sleep(500 * time.Millisecond)
-		w.lead(nil)
+		w.setLeader(nil)
 		time.Sleep(5 * time.Second)
-		w.lead(w.nodes[2])
-		w.until("the job has ended", func() bool { return w.job(id).State.Terminal() })
-		lines, missing := w.logged(id, 1)
+		w.setLeader(w.nodes[2])
+		w.waitUntil("the job has ended", func() bool { return w.job(id).State.Terminal() })
+		lines, missing := w.checkLog(id, 1)
 		if lines+missing != count || lines < 5000 {
 			t.Errorf("%d lines, %d missing", lines, missing)
 		}
@@ -138,22 +138,22 @@ func TestLogs_flood(t *testing.T) {
 	})
 }
 
-// TestLogs_late has a job time out on an agent that is cut off: what it logged until
+// TestLateLogsReachFinishedAttempt has a job time out on an agent that is cut off: what it logged until
 // then comes when it is back, to the attempt that has ended.
-func TestLogs_late(t *testing.T) {
+func TestLateLogsReachFinishedAttempt(t *testing.T) {
 	t.Parallel()
-	simulate(t, 3, func(w *simulation) {
-		w.agent("a", 1, []string{"http://n2"}, writes(1000, 10*time.Millisecond))
-		w.until("the agent is connected", func() bool { return w.nodeOf("a") != "" })
+	runSimCluster(t, 3, func(w *simCluster) {
+		w.startAgent("a", 1, []string{"http://n2"}, loggingHandler(1000, 10*time.Millisecond))
+		w.waitUntil("the agent is connected", func() bool { return w.nodeOf("a") != "" })
 		id := w.submit(job.Spec{MaxAttempts: 1, Lease: job.DurationOf(10 * time.Second)})
 		time.Sleep(3 * time.Second)
 		w.network.isolate("a")
-		w.until("the job has ended", func() bool { return w.job(id).State.Terminal() })
-		before, _ := w.logged(id, 1)
-		w.network.admit("a")
-		w.until("the agent is back", func() bool { return w.nodeOf("a") != "" })
+		w.waitUntil("the job has ended", func() bool { return w.job(id).State.Terminal() })
+		before, _ := w.checkLog(id, 1)
+		w.network.rejoin("a")
+		w.waitUntil("the agent is back", func() bool { return w.nodeOf("a") != "" })
 		time.Sleep(5 * time.Second)
-		if lines, missing := w.logged(id, 1); lines < before+200 || missing != 0 {
+		if lines, missing := w.checkLog(id, 1); lines < before+200 || missing != 0 {
 			t.Errorf("%d lines, %d missing, where there were %d", lines, missing, before)
 		}
 	})

@@ -14,7 +14,7 @@ import (
 // node, until the attempt has ended.
 func (r *relay) Output(ctx context.Context, node string, opts agentconn.OutputOptions, each func(c *wire.Chunk) error) error {
 	if node == r.node || node == "" || r.mesh == nil {
-		return r.outputHere(ctx, opts, each)
+		return r.streamLocalOutput(ctx, opts, each)
 	}
 	body, err := json.Marshal(opts)
 	if err != nil {
@@ -24,7 +24,7 @@ func (r *relay) Output(ctx context.Context, node string, opts agentconn.OutputOp
 		if err != nil {
 			return err
 		}
-		msgs, err := wire.DecodeFrame(wire.Msgpack, b, relayLimits())
+		msgs, err := wire.DecodeFrame(wire.Msgpack, b, peerDecodeLimits())
 		if err != nil {
 			return err
 		}
@@ -39,7 +39,7 @@ func (r *relay) Output(ctx context.Context, node string, opts agentconn.OutputOp
 	return nil
 }
 
-func (r *relay) outputHere(ctx context.Context, opts agentconn.OutputOptions, each func(c *wire.Chunk) error) error {
+func (r *relay) streamLocalOutput(ctx context.Context, opts agentconn.OutputOptions, each func(c *wire.Chunk) error) error {
 	out := r.hub.Output(opts)
 	defer out.Close()
 	for {
@@ -62,11 +62,11 @@ func (r *relay) serveOutput(ctx context.Context, _ string, body []byte, send fun
 	if err := json.Unmarshal(body, &opts); err != nil {
 		return job.Errorf(job.Invalid, "invalid_request", "the request names no attempt")
 	}
-	if !r.streams.Acquire(followRoom) {
+	if !r.streamMemory.Acquire(streamMemoryBytes) {
 		return job.Errorf(job.Unavailable, "too_many_streams", "node %s has reached its memory limit for streams and calls", r.node)
 	}
-	defer r.streams.Release(followRoom)
-	return r.outputHere(ctx, opts, func(c *wire.Chunk) error {
+	defer r.streamMemory.Release(streamMemoryBytes)
+	return r.streamLocalOutput(ctx, opts, func(c *wire.Chunk) error {
 		b, err := wire.AppendFrame(nil, wire.Msgpack, []wire.Message{{Chunk: c}})
 		if err != nil {
 			return err

@@ -10,7 +10,7 @@ import (
 
 // Post implements httpapi.Hub: it gives a message to an agent, on whichever node that is.
 func (r *relay) Post(ctx context.Context, to *job.Agent, p *wire.Post) error {
-	node := r.holding(to)
+	node := r.nodeOf(to)
 	if node == r.node {
 		return r.hub.Post(ctx, to.Key(), p)
 	}
@@ -23,7 +23,7 @@ func (r *relay) Post(ctx context.Context, to *job.Agent, p *wire.Post) error {
 }
 
 func (r *relay) servePost(ctx context.Context, _ string, body []byte) ([]byte, error) {
-	envs, err := wire.DecodeEnvelopes(body, relayLimits())
+	envs, err := wire.DecodeEnvelopes(body, peerDecodeLimits())
 	if err != nil || len(envs) != 1 || len(envs[0].Messages) != 1 || envs[0].Messages[0].Post == nil {
 		return nil, job.Errorf(job.Invalid, "invalid_request", "the request has no message")
 	}
@@ -34,7 +34,7 @@ func (r *relay) servePost(ctx context.Context, _ string, body []byte) ([]byte, e
 // ends, and how many messages are missing before that.
 func (r *relay) Listen(ctx context.Context, node string, agent job.Key, each func(posts []*wire.Post, dropped int) error) error {
 	if node == r.node || node == "" || r.mesh == nil {
-		return r.listenHere(ctx, agent, each)
+		return r.listenLocal(ctx, agent, each)
 	}
 	for b, err := range r.mesh.Stream(ctx, node, methodListen, []byte(agent)) {
 		if err != nil {
@@ -44,7 +44,7 @@ func (r *relay) Listen(ctx context.Context, node string, agent job.Key, each fun
 		if n <= 0 {
 			return job.Errorf(job.Invalid, "invalid_answer", "the number of dropped messages is missing")
 		}
-		msgs, err := wire.DecodeFrame(wire.Msgpack, b[n:], relayLimits())
+		msgs, err := wire.DecodeFrame(wire.Msgpack, b[n:], peerDecodeLimits())
 		if err != nil {
 			return err
 		}
@@ -61,7 +61,7 @@ func (r *relay) Listen(ctx context.Context, node string, agent job.Key, each fun
 	return nil
 }
 
-func (r *relay) listenHere(ctx context.Context, agent job.Key, each func(posts []*wire.Post, dropped int) error) error {
+func (r *relay) listenLocal(ctx context.Context, agent job.Key, each func(posts []*wire.Post, dropped int) error) error {
 	l := r.hub.Listen(agent)
 	defer r.hub.StopListening(l)
 	for {
@@ -80,11 +80,11 @@ func (r *relay) listenHere(ctx context.Context, agent job.Key, each func(posts [
 
 // serveListen sends another node what an agent of this one sends.
 func (r *relay) serveListen(ctx context.Context, _ string, body []byte, send func([]byte) error) error {
-	if !r.streams.Acquire(followRoom) {
+	if !r.streamMemory.Acquire(streamMemoryBytes) {
 		return job.Errorf(job.Unavailable, "too_many_streams", "node %s has reached its memory limit for streams and calls", r.node)
 	}
-	defer r.streams.Release(followRoom)
-	return r.listenHere(ctx, job.Key(body), func(posts []*wire.Post, dropped int) error {
+	defer r.streamMemory.Release(streamMemoryBytes)
+	return r.listenLocal(ctx, job.Key(body), func(posts []*wire.Post, dropped int) error {
 		msgs := make([]wire.Message, len(posts))
 		for i, p := range posts {
 			msgs[i].Post = p

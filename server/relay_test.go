@@ -17,29 +17,29 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
-// handlerLog is what the agents' handlers do.
-type handlerLog struct {
-	t       *testing.T
-	mu      sync.Mutex
-	running map[job.ID]string
-	times   map[job.ID]int
-	begun   int
+// executionTracker is what the agents' handlers do.
+type executionTracker struct {
+	t          *testing.T
+	mu         sync.Mutex
+	running    map[job.ID]string
+	executions map[job.ID]int
+	started    int
 }
 
-func newHandlerLog(t *testing.T) *handlerLog {
-	return &handlerLog{t: t, running: make(map[job.ID]string), times: make(map[job.ID]int)}
+func newExecutionTracker(t *testing.T) *executionTracker {
+	return &executionTracker{t: t, running: make(map[job.ID]string), executions: make(map[job.ID]int)}
 }
 
-// do is a handler that takes a while, and writes down what else runs at that time.
-func (d *handlerLog) do(id string, least, most time.Duration) func(context.Context, *agent.Job[job.JSON]) error {
+// handler is a handler that takes a while, and writes down what else runs at that time.
+func (d *executionTracker) handler(id string, least, most time.Duration) func(context.Context, *agent.Job[job.JSON]) error {
 	return func(ctx context.Context, j *agent.Job[job.JSON]) error {
 		d.mu.Lock()
 		if other := d.running[j.ID]; other != "" {
 			d.t.Errorf("job %d is executed by %s while %s executes it", j.ID, id, other)
 		}
 		d.running[j.ID] = fmt.Sprintf("%s as attempt %d", id, j.Attempt)
-		d.times[j.ID]++
-		d.begun++
+		d.executions[j.ID]++
+		d.started++
 		d.mu.Unlock()
 		defer func() {
 			d.mu.Lock()
@@ -55,8 +55,8 @@ func (d *handlerLog) do(id string, least, most time.Duration) func(context.Conte
 	}
 }
 
-// ended reports whether all of the jobs have.
-func (w *simulation) ended(ids []job.ID) bool {
+// allFinished reports whether all of the jobs have.
+func (w *simCluster) allFinished(ids []job.ID) bool {
 	for _, id := range ids {
 		if !w.job(id).State.Terminal() {
 			return false
@@ -65,15 +65,15 @@ func (w *simulation) ended(ids []job.ID) bool {
 	return true
 }
 
-// TestRelay_everyNode has agents on all nodes do the work of a leader.
-func TestRelay_everyNode(t *testing.T) {
+// TestJobsRunOnAgentsOfEveryNode has agents on all nodes do the work of a leader.
+func TestJobsRunOnAgentsOfEveryNode(t *testing.T) {
 	t.Parallel()
-	simulate(t, 3, func(w *simulation) {
-		d := newHandlerLog(t)
+	runSimCluster(t, 3, func(w *simCluster) {
+		d := newExecutionTracker(t)
 		for i, x := range w.nodes {
-			w.agent(fmt.Sprint("a", i), 2, []string{x.url}, d.do(fmt.Sprint("a", i), 0, 100*time.Millisecond))
+			w.startAgent(fmt.Sprint("a", i), 2, []string{x.url}, d.handler(fmt.Sprint("a", i), 0, 100*time.Millisecond))
 		}
-		w.until("all agents are connected", func() bool { return w.nodeOf("a0") != "" && w.nodeOf("a1") != "" && w.nodeOf("a2") != "" })
+		w.waitUntil("all agents are connected", func() bool { return w.nodeOf("a0") != "" && w.nodeOf("a1") != "" && w.nodeOf("a2") != "" })
 		if w.nodeOf("a2") != "n3" {
 			t.Errorf("agent a2 is at %q", w.nodeOf("a2"))
 		}
@@ -81,7 +81,7 @@ func TestRelay_everyNode(t *testing.T) {
 		for range 60 {
 			ids = append(ids, w.submit(job.Spec{MaxAttempts: 1}))
 		}
-		w.until("all jobs have ended", func() bool { return w.ended(ids) })
+		w.waitUntil("all jobs have ended", func() bool { return w.allFinished(ids) })
 		by := map[string]int{}
 		for _, id := range ids {
 			j := w.job(id)
@@ -119,19 +119,19 @@ func TestRelay_everyNode(t *testing.T) {
 	})
 }
 
-// TestRelay_follow follows a job from every node; its agent is on one of them.
-func TestRelay_follow(t *testing.T) {
+// TestFollowLogFromEveryNode follows a job from every node; its agent is on one of them.
+func TestFollowLogFromEveryNode(t *testing.T) {
 	t.Parallel()
-	simulate(t, 3, func(w *simulation) {
+	runSimCluster(t, 3, func(w *simCluster) {
 		begin, end := make(chan struct{}), make(chan struct{})
-		w.agent("a", 1, []string{"http://n2"}, func(_ context.Context, j *agent.Job[job.JSON]) error {
+		w.startAgent("a", 1, []string{"http://n2"}, func(_ context.Context, j *agent.Job[job.JSON]) error {
 			<-begin
 			j.Logf("hello")
 			j.Progress(50, "half")
 			<-end
 			return nil
 		})
-		w.until("the agent is connected", func() bool { return w.nodeOf("a") != "" })
+		w.waitUntil("the agent is connected", func() bool { return w.nodeOf("a") != "" })
 		id := w.submit(job.Spec{})
 		var followers sync.WaitGroup
 		for _, x := range w.nodes {
@@ -160,63 +160,63 @@ func TestRelay_follow(t *testing.T) {
 		followers.Wait()
 		synctest.Wait()
 		for _, x := range w.nodes {
-			if n := x.hub.Followers(); n != 0 {
+			if n := x.hub.FollowerCount(); n != 0 {
 				t.Errorf("%s still has %d followers", x.id, n)
 			}
 		}
 		close(end)
-		w.until("the job has ended", func() bool { return w.job(id).State == job.Completed })
+		w.waitUntil("the job has ended", func() bool { return w.job(id).State == job.Completed })
 	})
 }
 
-// TestRelay_follow_bounded follows from elsewhere more often than a node has memory for.
-func TestRelay_follow_bounded(t *testing.T) {
+// TestRemoteFollowersAreLimited follows from elsewhere more often than a node has memory for.
+func TestRemoteFollowersAreLimited(t *testing.T) {
 	t.Parallel()
-	simulate(t, 2, func(w *simulation) {
+	runSimCluster(t, 2, func(w *simCluster) {
 		at, from := w.nodes[1], w.nodes[0]
-		at.relay.streams = memory.NewPool("streams", 2*followRoom)
-		var all []*agentconn.Follower
+		at.relay.streamMemory = memory.NewPool("streams", 2*streamMemoryBytes)
+		var all []*agentconn.LogFollower
 		for range 5 {
 			all = append(all, from.relay.FollowLog(1))
 		}
-		time.Sleep(10 * followEvery)
-		if n := at.hub.Followers(); n != 2 {
+		time.Sleep(10 * followRetryInterval)
+		if n := at.hub.FollowerCount(); n != 2 {
 			t.Errorf("%d followers at the other node", n)
 		}
 		for _, f := range all[:3] {
 			f.Close()
 		}
-		w.until("the others follow", func() bool { return at.hub.Followers() == 2 })
+		w.waitUntil("the others follow", func() bool { return at.hub.FollowerCount() == 2 })
 		for _, f := range all[3:] {
 			f.Close()
 		}
-		w.until("nobody follows", func() bool { return at.hub.Followers() == 0 })
-		if used := at.relay.streams.Used(); used != 0 {
+		w.waitUntil("nobody follows", func() bool { return at.hub.FollowerCount() == 0 })
+		if used := at.relay.streamMemory.Used(); used != 0 {
 			t.Errorf("%d bytes are taken in the end", used)
 		}
 	})
 }
 
-// TestRelay_lossy loses messages between the nodes, breaks their links, and changes
+// TestLossyLinksLoseNoAttempts loses messages between the nodes, breaks their links, and changes
 // the leader, while agents on all nodes work. Their own connections stay. Nothing may
 // come of it but a delay: no attempt is lost, not even of a job that may be executed
 // once only, and none is executed twice at a time.
-func TestRelay_lossy(t *testing.T) {
+func TestLossyLinksLoseNoAttempts(t *testing.T) {
 	t.Parallel()
 	for seed := range testenv.Size[uint64](2, 8) {
 		t.Run(fmt.Sprintf("seed_%d", seed), func(t *testing.T) {
-			simulate(t, 3, func(w *simulation) { lossy(w, rand.New(rand.NewPCG(seed, 1))) })
+			runSimCluster(t, 3, func(w *simCluster) { runLossyScenario(w, rand.New(rand.NewPCG(seed, 1))) })
 		})
 	}
 }
 
-func lossy(w *simulation, random *rand.Rand) {
-	d := newHandlerLog(w.t)
+func runLossyScenario(w *simCluster, random *rand.Rand) {
+	d := newExecutionTracker(w.t)
 	for i := range 6 {
 		id := fmt.Sprint("a", i)
-		w.agent(id, 3, []string{w.nodes[i%3].url}, d.do(id, 0, 3*time.Second))
+		w.startAgent(id, 3, []string{w.nodes[i%3].url}, d.handler(id, 0, 3*time.Second))
 	}
-	w.until("all agents are connected", func() bool { return len(w.machine.Agents()) == 6 })
+	w.waitUntil("all agents are connected", func() bool { return len(w.machine.Agents()) == 6 })
 	var ids []job.ID
 	for round := range 40 {
 		for range 10 {
@@ -232,18 +232,18 @@ func lossy(w *simulation, random *rand.Rand) {
 		case 2:
 			w.network.sever(func(f, t string) bool { return f[0] == 'n' && t[0] == 'n' })
 		case 3:
-			w.lead(x)
+			w.setLeader(x)
 		}
 		time.Sleep(time.Duration(random.IntN(1500)) * time.Millisecond)
 	}
 	for _, x := range w.nodes {
 		x.lossy.Store(0)
 	}
-	w.until("all jobs have ended", func() bool { return w.ended(ids) })
+	w.waitUntil("all jobs have ended", func() bool { return w.allFinished(ids) })
 	for _, id := range ids {
 		j := w.job(id)
-		if j.State != job.Completed || d.times[id] != 1 {
-			w.t.Errorf("job %d (at most %d attempts) is %s, executed %d times: %+v", id, j.MaxAttempts, j.State, d.times[id], j.Error)
+		if j.State != job.Completed || d.executions[id] != 1 {
+			w.t.Errorf("job %d (at most %d attempts) is %s, executed %d times: %+v", id, j.MaxAttempts, j.State, d.executions[id], j.Error)
 		}
 		for _, a := range j.Attempts {
 			// Agents hand back what waits behind long jobs.

@@ -8,15 +8,15 @@ import (
 
 // Thousands of goroutines that become runnable at once keep Raft's own waiting for longer than the leader's
 // lease. So the agents of a node are called in waves of waveSize; the next one begins when the one before has
-// answered, or after waveWait.
+// answered, or after waveTimeout.
 const (
-	waveSize = 128
-	waveWait = 20 * time.Millisecond
+	waveSize    = 128
+	waveTimeout = 20 * time.Millisecond
 )
 
-// inWaves calls f for 0 to n-1, each in a goroutine, and returns when all have returned. No wave begins after
+// runInWaves calls f for 0 to n-1, each in a goroutine, and returns when all have returned. No wave begins after
 // ctx has ended.
-func inWaves(ctx context.Context, n int, f func(i int)) {
+func runInWaves(ctx context.Context, n int, f func(i int)) {
 	var all sync.WaitGroup
 	defer all.Wait()
 	for first := 0; first < n && ctx.Err() == nil; first += waveSize {
@@ -24,7 +24,7 @@ func inWaves(ctx context.Context, n int, f func(i int)) {
 		for i := first; i < min(n, first+waveSize); i++ {
 			wave.Go(func() { f(i) })
 		}
-		next, done := context.WithTimeout(ctx, waveWait)
+		next, done := context.WithTimeout(ctx, waveTimeout)
 		all.Go(func() {
 			wave.Wait()
 			done()

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestInWaves(t *testing.T) {
+func TestRunInWaves(t *testing.T) {
 	t.Parallel()
 	const agents = 2*waveSize + 1
 	for _, tt := range []struct {
@@ -18,8 +18,8 @@ func TestInWaves(t *testing.T) {
 		took            time.Duration
 	}{
 		{"a wave follows the answers of the one before", time.Millisecond, time.Hour, agents, 3 * time.Millisecond},
-		{"slow agents answer side by side", time.Minute, time.Hour, agents, time.Minute + 2*waveWait},
-		{"nobody is called after the end", time.Minute, waveWait / 2, waveSize, time.Minute},
+		{"slow agents answer side by side", time.Minute, time.Hour, agents, time.Minute + 2*waveTimeout},
+		{"nobody is called after the end", time.Minute, waveTimeout / 2, waveSize, time.Minute},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -27,7 +27,7 @@ func TestInWaves(t *testing.T) {
 				defer cancel()
 				var called atomic.Int64
 				began := time.Now()
-				inWaves(ctx, agents, func(int) {
+				runInWaves(ctx, agents, func(int) {
 					<-time.After(tt.answer)
 					called.Add(1)
 				})

@@ -51,12 +51,12 @@ func (s *Server) onChange(name string, read func() (changed bool, err error), pa
 	s.reloads.list = append(s.reloads.list, r)
 }
 
-// lookAtFiles is how often files are read again that may have changed.
-const lookAtFiles = 2 * time.Second
+// filePollInterval is how often files are read again that may have changed.
+const filePollInterval = 2 * time.Second
 
 // watchFiles follows the files until ctx ends. What is wrong with one is logged once.
 func (s *Server) watchFiles(ctx context.Context) error {
-	tick := time.NewTicker(lookAtFiles)
+	tick := time.NewTicker(filePollInterval)
 	defer tick.Stop()
 	for {
 		select {

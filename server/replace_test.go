@@ -22,9 +22,9 @@ import (
 
 // readyz returns the node's response to GET /readyz, and whether it is ready.
 func (v *testNode) readyz() (bool, string) {
-	req, err := http.NewRequestWithContext(bounded(v.f.t), http.MethodGet, "http://"+v.http+"/readyz", nil)
+	req, err := http.NewRequestWithContext(timeoutContext(v.parent.t), http.MethodGet, "http://"+v.http+"/readyz", nil)
 	if err != nil {
-		v.f.t.Fatal(err)
+		v.parent.t.Fatal(err)
 	}
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
@@ -35,19 +35,19 @@ func (v *testNode) readyz() (bool, string) {
 	return resp.StatusCode == http.StatusOK, string(body)
 }
 
-// unready waits until /readyz fails with text.
-func (v *testNode) unready(text string) {
-	v.f.t.Helper()
-	v.f.eventually("/readyz reports "+text, func() (bool, string) {
+// waitUntilUnready waits until /readyz fails with text.
+func (v *testNode) waitUntilUnready(text string) {
+	v.parent.t.Helper()
+	v.parent.eventually("/readyz reports "+text, func() (bool, string) {
 		ready, body := v.readyz()
 		return !ready && strings.Contains(body, text), body
 	})
 }
 
-// reportsConflict waits until the node's cluster status has a conflict that contains text.
-func (v *testNode) reportsConflict(text string) {
-	v.f.t.Helper()
-	v.f.eventually("the status reports "+text, func() (bool, string) {
+// waitForConflict waits until the node's cluster status has a conflict that contains text.
+func (v *testNode) waitForConflict(text string) {
+	v.parent.t.Helper()
+	v.parent.eventually("the status reports "+text, func() (bool, string) {
 		c, err := v.status()
 		if err != nil {
 			return false, err.Error()
@@ -61,7 +61,7 @@ func (v *testNode) reportsConflict(text string) {
 // wipe kills the node and gives it an empty data directory.
 func (v *testNode) wipe() {
 	v.kill()
-	v.data = dataFolder(v.f.t)
+	v.data = newDataDir(v.parent.t)
 }
 
 // submitContinuously submits jobs to any of the nodes. stop returns the payload of each acknowledged job.
@@ -106,18 +106,18 @@ func TestRollingReplacement(t *testing.T) {
 		// flags returns the configuration of node i. It may prepare the node's first start.
 		flags func(nodes []*testNode, i int) []string
 	}{
-		{"bootstrap three", true, func(nodes []*testNode, _ int) []string { return []string{expects(3), joins(nodes...)} }},
+		{"bootstrap three", true, func(nodes []*testNode, _ int) []string { return []string{expectSetting(3), joinSetting(nodes...)} }},
 		{"grow a single node", true, func(nodes []*testNode, i int) []string {
 			if i == 0 {
-				startChild(nodes[0].f.t, "node", dataEnv+"="+nodes[0].data, httpEnv+"="+nodes[0].http).stop()
+				startChild(nodes[0].parent.t, "node", dataEnv+"="+nodes[0].data, httpEnv+"="+nodes[0].http).stop()
 			}
-			return []string{joins(nodes...)}
+			return []string{joinSetting(nodes...)}
 		}},
 		{"bootstrap one", false, func(nodes []*testNode, i int) []string {
 			if i == 0 {
-				return []string{expects(1)}
+				return []string{expectSetting(1)}
 			}
-			return []string{joins(nodes[0])}
+			return []string{joinSetting(nodes[0])}
 		}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -126,7 +126,7 @@ func TestRollingReplacement(t *testing.T) {
 				testenv.RequireLong(t, "replaces three nodes")
 			}
 			f := newTestCluster(t)
-			nodes := f.add(3)
+			nodes := f.addNodes(3)
 			var flags [][]string
 			for i, v := range nodes {
 				flags = append(flags, tt.flags(nodes, i))
@@ -135,7 +135,7 @@ func TestRollingReplacement(t *testing.T) {
 			for _, v := range nodes {
 				f.eventually("ready", v.readyz)
 			}
-			before := f.agree(3, nodes...)
+			before := f.waitForAgreement(3, nodes...)
 			stop := submitContinuously(t, nodes)
 			for i, v := range nodes {
 				v.wipe()
@@ -143,14 +143,14 @@ func TestRollingReplacement(t *testing.T) {
 				f.eventually("ready after the replacement", v.readyz)
 			}
 			acked := stop()
-			if after := f.agree(3, nodes...); after.ClusterID != before.ClusterID {
+			if after := f.waitForAgreement(3, nodes...); after.ClusterID != before.ClusterID {
 				t.Errorf("the cluster ID changed from %s to %s", before.ClusterID, after.ClusterID)
 			}
 			if len(acked) == 0 {
 				t.Fatal("no job was acknowledged")
 			}
 			for id, n := range acked {
-				if j, err := nodes[0].client.Get(bounded(t), id); err != nil || string(j.Payload) != fmt.Sprint(n) {
+				if j, err := nodes[0].client.Get(timeoutContext(t), id); err != nil || string(j.Payload) != fmt.Sprint(n) {
 					t.Fatalf("job %d with payload %d: got %+v, %v", id, n, j, err)
 				}
 			}
@@ -166,13 +166,13 @@ func TestReplacementAtNewAddressWaitsForRemoval(t *testing.T) {
 	v, old := nodes[2], nodes[2].id()
 	v.wipe()
 	v.cluster = freeAddr(t)
-	v.spawn(joins(nodes[0]))
-	v.unready("orrery cluster remove " + old)
-	if _, err := v.client.RemoveMember(bounded(t), old, false); err != nil {
+	v.spawn(joinSetting(nodes[0]))
+	v.waitUntilUnready("orrery cluster remove " + old)
+	if _, err := v.client.RemoveMember(timeoutContext(t), old, false); err != nil {
 		t.Fatal(err)
 	}
 	f.eventually("ready", v.readyz)
-	f.agree(3, nodes...)
+	f.waitForAgreement(3, nodes...)
 }
 
 // A wiped founder cannot find its cluster while the other nodes are down.
@@ -186,13 +186,13 @@ func TestSecondClusterIsReportedAndRejectsWrites(t *testing.T) {
 	}
 	founder := nodes[0]
 	founder.wipe()
-	founder.spawn(expects(1))
+	founder.spawn(expectSetting(1))
 	mustBeReady(t, founder)
 	for _, v := range nodes[1:] {
 		v.spawn()
 	}
-	founder.unready("second_cluster")
-	req, err := http.NewRequestWithContext(bounded(t), http.MethodPost, "http://"+founder.http+"/v1/jobs", strings.NewReader(`{"type":"none"}`))
+	founder.waitUntilUnready("second_cluster")
+	req, err := http.NewRequestWithContext(timeoutContext(t), http.MethodPost, "http://"+founder.http+"/v1/jobs", strings.NewReader(`{"type":"none"}`))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -205,22 +205,22 @@ func TestSecondClusterIsReportedAndRejectsWrites(t *testing.T) {
 		t.Errorf("a submission to the second cluster got %s", resp.Status)
 	}
 	for _, v := range nodes {
-		v.reportsConflict("belongs to another cluster")
+		v.waitForConflict("belongs to another cluster")
 	}
 
 	// Follow the hint.
 	founder.wipe()
-	founder.spawn(joins(nodes[1]))
+	founder.spawn(joinSetting(nodes[1]))
 	f.eventually("ready", founder.readyz)
-	f.agree(3, nodes...)
-	founder.has(1)
+	f.waitForAgreement(3, nodes...)
+	founder.waitForJob(1)
 }
 
 func TestClonedDataDirectory(t *testing.T) {
 	t.Parallel()
 	f := newTestCluster(t)
 	nodes := f.bootstrap(3)
-	original, clone := nodes[0], f.add(1)[0]
+	original, clone := nodes[0], f.addNodes(1)[0]
 	id := original.id()
 	original.stop()
 	if err := os.CopyFS(clone.data, os.DirFS(original.data)); err != nil {
@@ -228,49 +228,49 @@ func TestClonedDataDirectory(t *testing.T) {
 	}
 	original.spawn()
 	mustBeReady(t, original)
-	f.agree(3, nodes...)
+	f.waitForAgreement(3, nodes...)
 
 	clone.spawn()
-	nodes[1].reportsConflict("duplicate node ID " + id)
-	clone.says("this data directory is a copy")
+	nodes[1].waitForConflict("duplicate node ID " + id)
+	clone.waitForOutput("this data directory is a copy")
 	<-clone.exited
-	f.agree(3, nodes...)
+	f.waitForAgreement(3, nodes...)
 	submitToEach(t, nodes...)
 
 	// The copy lacks acknowledged entries, so it may not take over when the original is down.
 	original.stop()
 	clone.spawn()
-	clone.says("this data directory is a copy")
+	clone.waitForOutput("this data directory is a copy")
 	<-clone.exited
 	original.spawn()
 
 	// Follow the hint.
 	clone.wipe()
-	clone.spawn(joins(nodes...))
-	f.agree(4, f.all...)
+	clone.spawn(joinSetting(nodes...))
+	f.waitForAgreement(4, f.nodes...)
 }
 
 // Cloning the machine is a tempting way to grow a single node. Each clone would lead its own cluster.
 func TestCloneOfSingleNode(t *testing.T) {
 	t.Parallel()
 	f := newTestCluster(t)
-	nodes := f.add(2)
+	nodes := f.addNodes(2)
 	original, clone := nodes[0], nodes[1]
 	startChild(t, "node", dataEnv+"="+original.data, httpEnv+"="+original.http).stop()
 	if err := os.CopyFS(clone.data, os.DirFS(original.data)); err != nil {
 		t.Fatal(err)
 	}
-	original.spawn(joins(nodes...))
+	original.spawn(joinSetting(nodes...))
 	f.eventually("ready", original.readyz)
-	clone.spawn(joins(nodes...))
-	clone.says("this data directory is a copy")
+	clone.spawn(joinSetting(nodes...))
+	clone.waitForOutput("this data directory is a copy")
 	<-clone.exited
-	original.reportsConflict("duplicate node ID")
+	original.waitForConflict("duplicate node ID")
 
 	// Follow the hint.
 	clone.wipe()
-	clone.spawn(joins(nodes...))
-	f.agree(2, nodes...)
+	clone.spawn(joinSetting(nodes...))
+	f.waitForAgreement(2, nodes...)
 }
 
 // A rolled-back node and a lagging one can elect a leader that lacks committed entries. The node that
@@ -281,7 +281,7 @@ func TestRolledBackMajority(t *testing.T) {
 	nodes := f.bootstrap(3)
 	rolledBack, lagging, intact := nodes[0], nodes[1], nodes[2]
 	rolledBack.stop()
-	old := dataFolder(t)
+	old := newDataDir(t)
 	if err := os.CopyFS(old, os.DirFS(rolledBack.data)); err != nil {
 		t.Fatal(err)
 	}
@@ -290,13 +290,13 @@ func TestRolledBackMajority(t *testing.T) {
 	mustBeReady(t, rolledBack)
 	var last job.ID
 	for range 20 {
-		j, err := intact.client.Submit(bounded(t), client.Submission{Type: "none"})
+		j, err := intact.client.Submit(timeoutContext(t), client.Submission{Type: "none"})
 		if err != nil {
 			t.Fatal(err)
 		}
 		last = j.ID
 	}
-	intact.has(last)
+	intact.waitForJob(last)
 	rolledBack.kill()
 	intact.stop()
 	rolledBack.data = old
@@ -307,7 +307,7 @@ func TestRolledBackMajority(t *testing.T) {
 		intact.spawn()
 		select {
 		case <-intact.exited:
-		case <-time.After(patience):
+		case <-time.After(testTimeout):
 		}
 		if !strings.Contains(intact.stderr.String(), "committed changes that the current leader lacks") {
 			t.Fatalf("the node with the lost entries logged:\n%s", intact.stderr)
@@ -326,33 +326,33 @@ func TestRolledBackMajority(t *testing.T) {
 		t.Fatal(err)
 	}
 	intact.spawn()
-	intact.has(last)
+	intact.waitForJob(last)
 }
 
 // Restoring a follower's rescue backup would roll back the whole cluster.
 func TestNewMemberThatLosesItsDirectoryIsToldToRejoin(t *testing.T) {
 	t.Parallel()
 	f := newTestCluster(t)
-	nodes := f.add(3)
+	nodes := f.addNodes(3)
 	for _, v := range nodes {
-		v.spawn(joins(nodes...), expects(3))
+		v.spawn(joinSetting(nodes...), expectSetting(3))
 	}
 	mustBeReady(t, nodes...)
 	v := nodes[2]
 	if err := os.Rename(v.data, v.data+".moved"); err != nil {
 		t.Fatal(err)
 	}
-	v.says("provided that a majority of the nodes still have their data")
+	v.waitForOutput("provided that a majority of the nodes still have their data")
 	<-v.exited
-	v.spawn(joins(nodes...), expects(3))
-	f.agree(3, nodes...)
+	v.spawn(joinSetting(nodes...), expectSetting(3))
+	f.waitForAgreement(3, nodes...)
 }
 
 func TestRestoreEndsOpenJobStreams(t *testing.T) {
 	t.Parallel()
 	addr := freeAddr(t)
-	startChild(t, "node", dataEnv+"="+dataFolder(t), httpEnv+"="+addr)
-	c, ctx := newClient(t, addr), bounded(t)
+	startChild(t, "node", dataEnv+"="+newDataDir(t), httpEnv+"="+addr)
+	c, ctx := newClient(t, addr), timeoutContext(t)
 	j, err := c.Submit(ctx, client.Submission{Type: "none"})
 	if err != nil {
 		t.Fatal(err)
@@ -399,44 +399,44 @@ func TestCopyFromBeforeTheClusterGrew(t *testing.T) {
 	t.Parallel()
 	f := newTestCluster(t)
 	pair := f.bootstrap(2)
-	first, removed, old := pair[0], pair[1], dataFolder(t)
+	first, removed, old := pair[0], pair[1], newDataDir(t)
 	removedID := removed.id()
 	f.eventually("the member is recorded", func() (bool, string) {
 		b, err := os.ReadFile(filepath.Join(first.data, "node.json"))
 		return strings.Contains(string(b), removedID), fmt.Sprint(string(b), err)
 	})
-	if _, err := first.client.RemoveMember(bounded(t), removedID, false); err != nil {
+	if _, err := first.client.RemoveMember(timeoutContext(t), removedID, false); err != nil {
 		t.Fatal(err)
 	}
-	removed.says("removed from its cluster")
+	removed.waitForOutput("removed from its cluster")
 	first.stop()
-	nodes := append([]*testNode{first}, f.add(2)...)
+	nodes := append([]*testNode{first}, f.addNodes(2)...)
 	if err := os.CopyFS(old, os.DirFS(first.data)); err != nil {
 		t.Fatal(err)
 	}
 	for _, v := range nodes {
-		v.spawn(joins(nodes...))
+		v.spawn(joinSetting(nodes...))
 	}
-	f.agree(3, nodes...)
+	f.waitForAgreement(3, nodes...)
 	submitToEach(t, nodes...)
 	for _, v := range nodes {
 		v.kill()
 	}
 	first.data = old
-	first.spawn(joins(nodes...))
+	first.spawn(joinSetting(nodes...))
 	f.eventually("ready", first.readyz) // it cannot know while the others are down
 	for _, v := range nodes[1:] {
-		v.spawn(joins(nodes...))
+		v.spawn(joinSetting(nodes...))
 	}
-	first.says("this data directory is a copy from before node")
+	first.waitForOutput("this data directory is a copy from before node")
 	<-first.exited
 
 	// Follow the hint.
 	first.wipe()
-	first.spawn(joins(nodes...))
+	first.spawn(joinSetting(nodes...))
 	f.eventually("ready", first.readyz)
-	f.agree(3, nodes...)
-	first.has(3)
+	f.waitForAgreement(3, nodes...)
+	first.waitForJob(3)
 }
 
 // An old copy that has admitted a new node is not alone any more, but must not evict the real members.
@@ -444,24 +444,24 @@ func TestOldCopyDoesNotEvictUnknownMembers(t *testing.T) {
 	t.Parallel()
 	testenv.RequireLong(t, "grows a cluster twice")
 	f := newTestCluster(t)
-	nodes := f.add(3)
-	first, member, late, old := nodes[0], nodes[1], nodes[2], dataFolder(t)
+	nodes := f.addNodes(3)
+	first, member, late, old := nodes[0], nodes[1], nodes[2], newDataDir(t)
 	startChild(t, "node", dataEnv+"="+first.data, httpEnv+"="+first.http).stop()
 	if err := os.CopyFS(old, os.DirFS(first.data)); err != nil {
 		t.Fatal(err)
 	}
-	first.spawn(joins(nodes...))
-	member.spawn(joins(nodes...))
-	f.agree(2, first, member)
-	member.says("this node is a member of the cluster")
+	first.spawn(joinSetting(nodes...))
+	member.spawn(joinSetting(nodes...))
+	f.waitForAgreement(2, first, member)
+	member.waitForOutput("this node is a member of the cluster")
 	first.kill()
 	member.kill()
 	first.data = old
-	first.spawn(joins(nodes...))
-	late.spawn(joins(nodes...))
-	f.agree(2, first, late)
+	first.spawn(joinSetting(nodes...))
+	late.spawn(joinSetting(nodes...))
+	f.waitForAgreement(2, first, late)
 	member.spawn()
-	first.reportsConflict("the leader has no record of it")
-	member.says("the leader has no record of it")
+	first.waitForConflict("the leader has no record of it")
+	member.waitForOutput("the leader has no record of it")
 	member.stop() // fails if it has exited with an error
 }

@@ -12,31 +12,31 @@ import (
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
-// ErrStartAgain is in the error of Run when the node has to begin anew with what the leader
+// ErrRestartRequired is in the error of Run when the node has to begin anew with what the leader
 // has: whoever runs it makes another one of the same Config. The program orrery does.
-var ErrStartAgain = cluster.ErrRestartToResync
+var ErrRestartRequired = cluster.ErrRestartToResync
 
-// requestsLimit bounds how long requests under way may take once the node stops. What
+// httpShutdownTimeout bounds how long requests under way may take once the node stops. What
 // waits for something is told so at once; this is for those that are being carried out,
 // and for clients that are slow, or silent.
-const requestsLimit = 400 * time.Millisecond
+const httpShutdownTimeout = 400 * time.Millisecond
 
-// part is one of the node's services while it runs.
-type part struct {
+// component is one of the node's services while it runs.
+type component struct {
 	name string
-	// soon is for a part that serves others: it begins to end when the node does, beside
+	// stopEarly is for a part that serves others: it begins to end when the node does, beside
 	// those that it needs.
-	soon bool
-	stop context.CancelFunc
-	done chan struct{}
-	err  error
+	stopEarly bool
+	cancel    context.CancelFunc
+	done      chan struct{}
+	err       error
 }
 
-// start runs a part until its stop is called. A part that ends earlier ends the
+// startComponent runs a part until its stop is called. A part that ends earlier ends the
 // node: its error becomes the cause with which fail is called.
-func start(name string, run func(context.Context) error, fail context.CancelCauseFunc) *part {
+func startComponent(name string, run func(context.Context) error, fail context.CancelCauseFunc) *component {
 	ctx, stop := context.WithCancel(context.Background())
-	p := &part{name: name, stop: stop, done: make(chan struct{})}
+	p := &component{name: name, cancel: stop, done: make(chan struct{})}
 	go func() {
 		defer close(p.done)
 		p.err = run(ctx)
@@ -50,9 +50,9 @@ func start(name string, run func(context.Context) error, fail context.CancelCaus
 	return p
 }
 
-// end stops the part, waits for it, and returns what it returned.
-func (p *part) end() error {
-	p.stop()
+// stopAndWait stops the part, waits for it, and returns what it returned.
+func (p *component) stopAndWait() error {
+	p.cancel()
 	<-p.done
 	return p.err
 }
@@ -67,13 +67,13 @@ func (s *Server) Run(ctx context.Context) error {
 
 	// In the order in which they need each other; they end in the opposite one, so that
 	// whatever is under way can still be finished, and told to the other nodes.
-	parts := []*part{start("memory", s.budget.Watch, fail), start("database", s.machine.Run, fail), start("caches", s.pruneCaches, fail)}
+	parts := []*component{startComponent("memory", s.memory.Watch, fail), startComponent("database", s.machine.Run, fail), startComponent("caches", s.pruneCaches, fail)}
 	begin := func(name string, run func(context.Context) error) {
-		parts = append(parts, start(name, run, fail))
+		parts = append(parts, startComponent(name, run, fail))
 	}
 	serve := func(name string, run func(context.Context) error) {
 		begin(name, run)
-		parts[len(parts)-1].soon = true
+		parts[len(parts)-1].stopEarly = true
 	}
 	begin("disk", s.disk.Run)
 	begin("data directory", s.data.pins.Watch)
@@ -85,14 +85,14 @@ func (s *Server) Run(ctx context.Context) error {
 	begin("relay", s.relay.Run)
 	serve("agents", s.hub.Run)
 	if s.net != nil {
-		begin("members", s.keepPeers)
+		begin("members", s.syncPeers)
 	}
 	serve("backups", s.runBackups)
-	if s.profile != nil {
+	if s.profileListener != nil {
 		serve("profiles", s.serveProfile)
 	}
 	begin("files", s.watchFiles)
-	serve("http", s.serve)
+	serve("http", s.serveHTTP)
 	s.log.InfoContext(ctx, "node started", obs.Node(s.data.id.Node), obs.Addr(s.Addr()), obs.Path(s.data.path))
 
 	<-ctx.Done()
@@ -111,19 +111,19 @@ func (s *Server) Run(ctx context.Context) error {
 }
 
 // stop ends the parts, and returns what is wrong with that.
-func (s *Server) stop(ctx context.Context, parts []*part) (err error) {
+func (s *Server) stop(ctx context.Context, parts []*component) (err error) {
 	began := time.Now()
-	s.leaving.Store(true)
+	s.stopping.Store(true)
 	s.api.Close()
 	for _, p := range parts {
-		if p.soon {
-			p.stop()
+		if p.stopEarly {
+			p.cancel()
 		}
 	}
 	for _, p := range slices.Backward(parts) {
 		since := time.Now()
-		err = errors.Join(err, p.end())
-		if took := time.Since(since); took > slowStop {
+		err = errors.Join(err, p.stopAndWait())
+		if took := time.Since(since); took > slowStopThreshold {
 			s.log.WarnContext(ctx, "a part of this node took long to stop", obs.Component(p.name), obs.Took(took))
 		}
 	}
@@ -131,12 +131,12 @@ func (s *Server) stop(ctx context.Context, parts []*part) (err error) {
 	return err
 }
 
-// slowStop is from when on the log names a part that holds up the end of the node.
-const slowStop = time.Second
+// slowStopThreshold is from when on the log names a part that holds up the end of the node.
+const slowStopThreshold = time.Second
 
-// serve answers HTTP until ctx ends. Who comes before it is known that the database
+// serveHTTP answers HTTP until ctx ends. Who comes before it is known that the database
 // stays has to wait.
-func (s *Server) serve(ctx context.Context) error {
+func (s *Server) serveHTTP(ctx context.Context) error {
 	select {
 	case <-s.node.StartupChecked():
 	case <-ctx.Done():
@@ -158,7 +158,7 @@ func (s *Server) serve(ctx context.Context) error {
 		return err
 	case <-ctx.Done():
 	}
-	limit, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestsLimit)
+	limit, cancel := context.WithTimeout(context.WithoutCancel(ctx), httpShutdownTimeout)
 	defer cancel()
 	if err := srv.Shutdown(limit); err != nil {
 		// Somebody is still reading slowly; their request was answered or will be
@@ -168,8 +168,8 @@ func (s *Server) serve(ctx context.Context) error {
 	return nil
 }
 
-// damaged ends a node whose database is damaged, when others have what it had.
-func (s *Server) damaged(err error) {
+// onDatabaseDamage ends a node whose database is damaged, when others have what it had.
+func (s *Server) onDatabaseDamage(err error) {
 	if s.node != nil {
 		go s.node.ReportCorruption(err) // the reader may hold what reading the log needs
 	}
@@ -203,13 +203,13 @@ func (s *Server) Ready() <-chan struct{} { return s.ready }
 
 // Close releases the resources that New opened and flushes the log. Run calls it before returning.
 func (s *Server) Close() {
-	s.onClose.Do(func() {
+	s.closeOnce.Do(func() {
 		defer s.logQueue.Flush()
 		if s.listener != nil {
 			_ = s.listener.Close()
 		}
-		if s.profile != nil {
-			_ = s.profile.Close()
+		if s.profileListener != nil {
+			_ = s.profileListener.Close()
 		}
 		if s.node != nil {
 			s.node.Close()

@@ -15,14 +15,14 @@ import (
 	"github.com/orrery-io/orrery/scheduler/runs"
 )
 
-// runs makes the service that has runs of workflows go on. What it asks of agents goes the way of those
+// newRunService makes the service that has runs of workflows go on. What it asks of agents goes the way of those
 // who use the API, which is made later.
-func (s *Server) runs() (*runs.Service, error) {
+func (s *Server) newRunService() (*runs.Service, error) {
 	send, err := notifier(s.cfg.NotifyAllow, s.sockets.notify)
 	if err != nil {
 		return nil, fmt.Errorf("%w: notify-allow: %w", ErrConfig, err)
 	}
-	return runs.New(runsMemory(s.budget, runs.Config{
+	return runs.New(runsMemory(s.memory, runs.Config{
 		Machine: s.machine, Propose: s.proposeBackground, Log: s.cfg.Log, Registerer: s.metrics,
 		Definitions: s.definitions,
 		Admitter:    s.admitter,
@@ -35,9 +35,9 @@ func (s *Server) runs() (*runs.Service, error) {
 	})), nil
 }
 
-// prepare returns what is done to each entry before it is encoded: first runs get their next turns, then the
+// prepareEntryFunc returns what is done to each entry before it is encoded: first runs get their next turns, then the
 // jobs that begin get agents.
-func (s *Server) prepare(workflows *runs.Service) func([]command.Item) func([]command.Result, error) {
+func (s *Server) prepareEntryFunc(workflows *runs.Service) func([]command.Item) func([]command.Result, error) {
 	return func(items []command.Item) func([]command.Result, error) {
 		turned, assigned := workflows.Prepare(items), s.sched.Prepare(items)
 		return func(results []command.Result, err error) {

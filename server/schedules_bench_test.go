@@ -17,7 +17,7 @@ func BenchmarkRestart(b *testing.B) {
 	for _, n := range []int{0, 100_000} {
 		b.Run(fmt.Sprint("schedules=", n), func(b *testing.B) {
 			dir := b.TempDir()
-			stop, s := startIn(b, dir)
+			stop, s := startNodeInDir(b, dir)
 			now := job.TimeOf(time.Now())
 			spec := job.ScheduleSpec{Expressions: []string{"0 3 1 1 *"}, Timezone: "Europe/Berlin", Template: job.Template{Spec: job.Spec{Type: "report", Payload: job.JSON(`{"for":"everybody"}`)}}}
 			spec.Normalize()
@@ -32,7 +32,7 @@ func BenchmarkRestart(b *testing.B) {
 			}
 			stop()
 			for b.Loop() {
-				stop, s = startIn(b, dir)
+				stop, s = startNodeInDir(b, dir)
 				b.StopTimer()
 				if got := len(s.machine.Schedules()); got != n {
 					b.Fatalf("%d schedules, want %d", got, n)
@@ -44,9 +44,9 @@ func BenchmarkRestart(b *testing.B) {
 	}
 }
 
-// startIn starts a node in a folder, waits until it is ready, and returns what stops
+// startNodeInDir starts a node in a folder, waits until it is ready, and returns what stops
 // it.
-func startIn(b *testing.B, dir string) (stop func(), s *Server) {
+func startNodeInDir(b *testing.B, dir string) (stop func(), s *Server) {
 	b.Helper()
 	s, err := New(Config{Data: dir, HTTP: "127.0.0.1:0", Version: "bench"})
 	if err != nil {

@@ -43,7 +43,7 @@ func (s *Server) loadSecrets(ctx context.Context) (err error) {
 	s.warnOpen(ctx, "the key of the certificate", cfg.TLSKey)
 	leaf := c.pair.Load().Leaf
 	s.log.InfoContext(ctx, "the API speaks https", obs.Path(cfg.TLSCert), obs.Pin(trust.Pin(leaf)), obs.Expires(leaf.NotAfter))
-	if err := usable(leaf, time.Now()); err != nil {
+	if err := validateCertificate(leaf, time.Now()); err != nil {
 		// The cluster needs the node nevertheless.
 		s.log.ErrorContext(ctx, "nobody will accept the certificate", obs.Path(cfg.TLSCert), obs.Err(err))
 	}
@@ -97,7 +97,7 @@ func (c *certificate) read() (changed bool, err error) {
 	pair, err := tls.LoadX509KeyPair(c.certFile, c.keyFile)
 	old := c.pair.Load()
 	if err == nil && old != nil {
-		err = usable(pair.Leaf, time.Now())
+		err = validateCertificate(pair.Leaf, time.Now())
 	}
 	if err != nil {
 		c.failures.Inc()
@@ -110,8 +110,8 @@ func (c *certificate) read() (changed bool, err error) {
 	return true, nil
 }
 
-// usable returns why nobody would accept the certificate.
-func usable(leaf *x509.Certificate, now time.Time) error {
+// validateCertificate returns why nobody would accept the certificate.
+func validateCertificate(leaf *x509.Certificate, now time.Time) error {
 	switch {
 	case now.After(leaf.NotAfter):
 		return fmt.Errorf("it expired at %s; renew it", leaf.NotAfter.UTC().Format(time.RFC3339))

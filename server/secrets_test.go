@@ -43,8 +43,8 @@ func writeCertificate(t *testing.T, dir string, serial int64, expires time.Durat
 		t.Fatal(err)
 	}
 	certFile, keyFile = filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
-	write(t, certFile, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})))
-	write(t, keyFile, string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: raw})))
+	writeFile(t, certFile, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})))
+	writeFile(t, keyFile, string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: raw})))
 	return certFile, keyFile
 }
 
@@ -85,7 +85,7 @@ func TestTLS(t *testing.T) {
 	dir := t.TempDir()
 	certFile, keyFile := writeCertificate(t, dir, 1, 24*time.Hour)
 	tokens := filepath.Join(dir, "tokens")
-	write(t, tokens, "a: "+tokenA+"\n")
+	writeFile(t, tokens, "a: "+tokenA+"\n")
 	s := startNode(t, Config{TLSCert: certFile, TLSKey: keyFile, TokenFile: tokens})
 	if !strings.HasPrefix(s.URL(), "https://") || s.url != s.URL() {
 		t.Fatalf("it is at %s and advertises %s", s.URL(), s.url)
@@ -136,7 +136,7 @@ func TestTLS(t *testing.T) {
 	<-connected
 
 	// A certificate that can't be used changes nothing; another one is taken.
-	write(t, certFile, "nonsense")
+	writeFile(t, certFile, "nonsense")
 	s.readChanges(t.Context())
 	if get(tokenA).TLS.PeerCertificates[0].SerialNumber.Int64() != 1 {
 		t.Error("the old certificate is gone")
@@ -153,17 +153,17 @@ func TestTLS(t *testing.T) {
 	}
 	// Tokens are exchanged without a moment at which nobody gets in, and what a withdrawn
 	// one had opened ends.
-	write(t, tokens, "a: "+tokenA+"\nb: "+tokenB+"\n")
+	writeFile(t, tokens, "a: "+tokenA+"\nb: "+tokenB+"\n")
 	s.readChanges(t.Context())
 	if get(tokenA).StatusCode != 200 || get(tokenB).StatusCode != 200 || len(gone) != 0 {
 		t.Error("both tokens should be taken")
 	}
-	write(t, tokens, "")
+	writeFile(t, tokens, "")
 	s.readChanges(t.Context())
 	if get(tokenA).StatusCode != 200 {
 		t.Error("an empty file takes the tokens away")
 	}
-	write(t, tokens, "b: "+tokenB+"\n")
+	writeFile(t, tokens, "b: "+tokenB+"\n")
 	s.readChanges(t.Context())
 	<-gone
 	if get(tokenA).StatusCode != 401 || get(tokenB).StatusCode != 200 {
@@ -171,8 +171,8 @@ func TestTLS(t *testing.T) {
 	}
 }
 
-// TestTLS_plain: who speaks plain HTTP to the port is told.
-func TestTLS_plain(t *testing.T) {
+// TestPlainHTTPOnTLSPort: who speaks plain HTTP to the port is told.
+func TestPlainHTTPOnTLSPort(t *testing.T) {
 	t.Parallel()
 	certFile, keyFile := writeCertificate(t, t.TempDir(), 1, time.Hour)
 	s := startNode(t, Config{TLSCert: certFile, TLSKey: keyFile})
@@ -188,7 +188,7 @@ func TestTLS_plain(t *testing.T) {
 	}
 }
 
-func TestRefusedSecrets(t *testing.T) {
+func TestInvalidSecretsAreRejected(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	certFile, keyFile := writeCertificate(t, dir, 1, time.Hour)
@@ -217,12 +217,12 @@ func TestRefusedSecrets(t *testing.T) {
 	}
 }
 
-// TestWithdrawnToken_stream: a stream ends with its token, and one that ends by itself
+// TestRevokedTokenEndsStream: a stream ends with its token, and one that ends by itself
 // leaves everything as it was.
-func TestWithdrawnToken_stream(t *testing.T) {
+func TestRevokedTokenEndsStream(t *testing.T) {
 	t.Parallel()
 	tokens := filepath.Join(t.TempDir(), "tokens")
-	write(t, tokens, "a: "+tokenA+"\nb: "+tokenB+"\n")
+	writeFile(t, tokens, "a: "+tokenA+"\nb: "+tokenB+"\n")
 	s := startNode(t, Config{TokenFile: tokens})
 	follow := func(secret string) (io.ReadCloser, context.CancelFunc) {
 		t.Helper()
@@ -245,18 +245,18 @@ func TestWithdrawnToken_stream(t *testing.T) {
 	body, stop = follow(tokenA)
 	defer stop()
 	defer body.Close()
-	write(t, tokens, "b: "+tokenB+"\n")
+	writeFile(t, tokens, "b: "+tokenB+"\n")
 	s.readChanges(t.Context())
 	if _, err := io.Copy(io.Discard, body); err != nil { // it ends
 		t.Logf("the stream was cut: %v", err)
 	}
 }
 
-// TestWithdrawnToken_agent: it is said why an agent whose token was withdrawn has gone.
-func TestWithdrawnToken_agent(t *testing.T) {
+// TestRevokedTokenDisconnectsAgent: it is said why an agent whose token was withdrawn has gone.
+func TestRevokedTokenDisconnectsAgent(t *testing.T) {
 	t.Parallel()
 	tokens := filepath.Join(t.TempDir(), "tokens")
-	write(t, tokens, "a: "+tokenA+"\nb: "+tokenB+"\n")
+	writeFile(t, tokens, "a: "+tokenA+"\nb: "+tokenB+"\n")
 	s := startNode(t, Config{TokenFile: tokens})
 	connected := make(chan string, 8)
 	ag, err := agent.New(agent.Config{
@@ -270,7 +270,7 @@ func TestWithdrawnToken_agent(t *testing.T) {
 	go func() { running <- ag.Run(t.Context()) }()
 	t.Cleanup(func() { _ = ag.Close(); <-running })
 	<-connected
-	write(t, tokens, "b: "+tokenB+"\n")
+	writeFile(t, tokens, "b: "+tokenB+"\n")
 	s.readChanges(t.Context())
 
 	for by := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {

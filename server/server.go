@@ -32,16 +32,16 @@ import (
 
 // Server is one node.
 type Server struct {
-	cfg      Config
-	log      *slog.Logger
-	logQueue *logqueue.Queue
-	data     *dataDir
-	listener net.Listener
-	certs    *certificate // nil for plain HTTP
-	tokens   *token.Set   // nil for none
-	profile  net.Listener // nil without profiles
-	machine  *fsm.Machine
-	admitter *admission.Admitter
+	cfg             Config
+	log             *slog.Logger
+	logQueue        *logqueue.Queue
+	data            *dataDir
+	listener        net.Listener
+	certs           *certificate // nil for plain HTTP
+	tokens          *token.Set   // nil for none
+	profileListener net.Listener // nil without profiles
+	machine         *fsm.Machine
+	admitter        *admission.Admitter
 	// definitions caches parsed workflows for the API and the runs service.
 	definitions *runs.Definitions
 	net         *network // nil on a node alone
@@ -53,16 +53,16 @@ type Server struct {
 	backups     *backups.Service
 	api         *httpapi.API
 	url         string // of the API, as others reach it
-	budget      *memory.Budget
+	memory      *memory.Budget
 	disk        *disk.Budget
 	sockets     socketLimits
 	metrics     *prometheus.Registry
 	draining    atomic.Bool
-	leaving     atomic.Bool // set when shutdown starts
+	stopping    atomic.Bool // set when shutdown starts
 	ready       chan struct{}
 	reloads     reloads
-	onReady     sync.Once
-	onClose     sync.Once
+	readyOnce   sync.Once
+	closeOnce   sync.Once
 }
 
 // New checks cfg, opens the data folder and the address, and builds the node. It
@@ -74,31 +74,31 @@ func New(cfg Config) (_ *Server, err error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	s := &Server{cfg: cfg, budget: memory.New(cfg.Memory), ready: make(chan struct{}), metrics: prometheus.NewRegistry()}
-	s.queueLog()
+	s := &Server{cfg: cfg, memory: memory.New(cfg.Memory), ready: make(chan struct{}), metrics: prometheus.NewRegistry()}
+	s.installLogQueue()
 	defer func() {
 		if err != nil {
 			s.Close()
 		}
 	}()
 	ctx := context.Background()
-	for _, open := range []func(context.Context) error{s.limitSockets, s.loadSecrets, s.openHTTP, s.openData, s.openDisk, s.openMachine, s.openNode, s.openAgents, s.openBackups} {
+	for _, open := range []func(context.Context) error{s.limitSockets, s.loadSecrets, s.openHTTP, s.openData, s.openDisk, s.openMachine, s.openNode, s.openAgentHub, s.openBackups} {
 		if err = open(ctx); err != nil {
 			return nil, err
 		}
 	}
-	room := requestMemory(s.budget)
-	s.relay.streams = room.Streams
+	room := requestMemory(s.memory)
+	s.relay.streamMemory = room.Streams
 	if s.net != nil {
 		s.net.serve(s)
 	}
 	s.api = s.newAPI(room)
-	s.budget.Register(s.metrics)
+	s.memory.Register(s.metrics)
 	return s, nil
 }
 
-// alone reports whether the node is meant to have no others.
-func (s *Server) alone() bool { return s.cfg.Cluster == "" }
+// standalone reports whether the node is meant to have no others.
+func (s *Server) standalone() bool { return s.cfg.Cluster == "" }
 
 // openHTTP listens for clients and agents.
 func (s *Server) openHTTP(ctx context.Context) (err error) {
@@ -106,11 +106,11 @@ func (s *Server) openHTTP(ctx context.Context) (err error) {
 		return err
 	}
 	if s.cfg.Profile != "" {
-		if s.profile, err = listenProfile(ctx, s.cfg.Profile); err != nil {
+		if s.profileListener, err = listenProfile(ctx, s.cfg.Profile); err != nil {
 			return err
 		}
 	}
-	s.listener = limitConnections(s.listener, connectionLimits(s.budget, s.sockets), s.metrics)
+	s.listener = limitConnections(s.listener, connectionLimits(s.memory, s.sockets), s.metrics)
 	return nil
 }
 
@@ -127,21 +127,21 @@ func (s *Server) openMachine(ctx context.Context) (err error) {
 	// What the heap has in use includes the headroom of the collector; this does not.
 	live := collectors.GoRuntimeMetricsRule{Matcher: regexp.MustCompile("^/gc/heap/live:bytes$")}
 	s.metrics.MustRegister(collectors.NewGoCollector(collectors.WithGoCollectorRuntimeMetrics(live)), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	conf := fsmMemory(s.budget, fsm.Config{Dir: s.data.sub("db"), Pins: &s.data.pins, OnDamage: s.damaged, DiskReserve: s.disk.Reserve, Log: s.log, Registerer: s.metrics})
-	conf.DirtyBytes = int(s.fitReserve(int64(conf.DirtyBytes)))
-	if s.machine, err = cluster.OpenMachine(ctx, conf, s.data.sub("raft"), s.data.id.Node, s.alone()); err != nil {
+	conf := fsmMemory(s.memory, fsm.Config{Dir: s.data.join("db"), Pins: &s.data.pins, OnDamage: s.onDatabaseDamage, DiskReserve: s.disk.Reserve, Log: s.log, Registerer: s.metrics})
+	conf.DirtyBytes = int(s.capToDiskReserve(int64(conf.DirtyBytes)))
+	if s.machine, err = cluster.OpenMachine(ctx, conf, s.data.join("raft"), s.data.id.Node, s.standalone()); err != nil {
 		return err
 	}
 	if err = s.data.setCluster(s.machine.ClusterID(), s.cfg.Version); err != nil {
 		return err
 	}
-	return s.data.emptyFolder(scratchName)
+	return s.data.resetSubdir(scratchDirName)
 }
 
 // openNode makes this node's part in the cluster, and what it does when it leads.
 func (s *Server) openNode(context.Context) (err error) {
-	if !s.alone() {
-		if err = s.joinNetwork(); err != nil {
+	if !s.standalone() {
+		if err = s.openNetwork(); err != nil {
 			return err
 		}
 	}
@@ -149,7 +149,7 @@ func (s *Server) openNode(context.Context) (err error) {
 		return err
 	}
 	s.relay = s.newRelay()
-	s.sched = scheduler.New(schedulerMemory(s.budget, scheduler.Config{
+	s.sched = scheduler.New(schedulerMemory(s.memory, scheduler.Config{
 		GroupBytes:   s.cfg.parts.GroupBytes,
 		Machine:      s.machine,
 		Propose:      s.propose,
@@ -162,12 +162,12 @@ func (s *Server) openNode(context.Context) (err error) {
 		Registerer:   s.metrics,
 	}))
 	s.openCaches()
-	workflows, err := s.runs()
+	workflows, err := s.newRunService()
 	if err != nil {
 		return err
 	}
 	s.services = s.leaderServices(workflows)
-	conf := clusterMemory(s.budget, s.clusterConfig(s.prepare(workflows)))
+	conf := clusterMemory(s.memory, s.clusterConfig(s.prepareEntryFunc(workflows)))
 	conf.DiskReserve, conf.DiskAllowance = s.disk.Reserve, s.disk.Allowance
 	if s.cfg.DiskReserve >= 0 { // a disabled budget measures too rarely
 		conf.DiskFree = s.disk.Free
@@ -183,14 +183,14 @@ func (s *Server) openNode(context.Context) (err error) {
 func (s *Server) clusterConfig(prepare func([]command.Item) func([]command.Result, error)) cluster.Config {
 	conf := cluster.Config{
 		ID:                    s.data.id.Node,
-		Dir:                   s.data.sub("raft"),
+		Dir:                   s.data.join("raft"),
 		Machine:               s.machine,
 		Version:               s.cfg.Version,
 		Prepare:               prepare,
-		OnLeadership:          s.lead,
+		OnLeadership:          s.runLeaderTerm,
 		Pins:                  &s.data.pins,
 		OnHang:                s.cfg.OnHang,
-		JoinedBefore:          s.data.cluster() != "",
+		JoinedBefore:          s.data.clusterID() != "",
 		HeartbeatTimeout:      s.cfg.ElectionTimeout,
 		ElectionTimeout:       s.cfg.ElectionTimeout,
 		LeaseTimeout:          s.cfg.ElectionTimeout / 2,
@@ -205,22 +205,22 @@ func (s *Server) clusterConfig(prepare func([]command.Item) func([]command.Resul
 		conf.Bootstrap, conf.SeedNodes = s.net.founding.Run, s.net.founding.SeedNodes
 		conf.WasMember = s.data.hasSeen
 		conf.Peers, conf.Address, conf.Conflicts = s.net.mesh, s.net.port.Advertise(), s.net.conflicts
-		conf.HTTP, conf.Draining, conf.Stopping = s.url, s.draining.Load, s.leaving.Load
+		conf.HTTP, conf.Draining, conf.Stopping = s.url, s.draining.Load, s.stopping.Load
 	}
 	return conf
 }
 
-// openAgents makes the hub of the agents that connect here, and binds it to the leader's
+// openAgentHub makes the hub of the agents that connect here, and binds it to the leader's
 // scheduler, wherever that is.
-func (s *Server) openAgents(context.Context) error {
-	s.hub = agentconn.New(agentMemory(s.budget, agentconn.Config{
-		Node:      s.data.id.Node,
-		Cluster:   s.machine.ClusterID,
-		ToLeader:  s.relay.ToLeader,
-		Congested: s.congested,
+func (s *Server) openAgentHub(context.Context) error {
+	s.hub = agentconn.New(agentMemory(s.memory, agentconn.Config{
+		NodeID:       s.data.id.Node,
+		ClusterID:    s.machine.ClusterID,
+		SendToLeader: s.relay.SendToLeader,
+		Congested:    s.congested,
 		// Others than agents must get in, too.
 		MaxSessions: min(20_000, s.sockets.clients/4*3),
-		Nodes:       s.urls,
+		NodeURLs:    s.agentURLs,
 		Log:         s.log,
 		Registerer:  s.metrics,
 	}))
@@ -231,7 +231,7 @@ func (s *Server) openAgents(context.Context) error {
 
 func (s *Server) openBackups(context.Context) (err error) {
 	s.backups, err = backups.New(backups.Config{
-		Dir:           s.data.sub("backups"),
+		Dir:           s.data.join("backups"),
 		Write:         s.makeBackup,
 		Interval:      s.cfg.BackupEvery,
 		Keep:          s.cfg.BackupKeep,
@@ -243,8 +243,8 @@ func (s *Server) openBackups(context.Context) (err error) {
 }
 
 func (s *Server) newAPI(room httpapi.MemoryBudget) *httpapi.API {
-	waiting := s.waiting
-	if s.alone() {
+	waiting := s.bootstrapStatus
+	if s.standalone() {
 		waiting = nil // it waits for nobody
 	}
 	var expiry func() time.Time
@@ -256,7 +256,7 @@ func (s *Server) newAPI(room httpapi.MemoryBudget) *httpapi.API {
 		Node:              s.node,
 		Admitter:          s.admitter,
 		Definitions:       s.definitions,
-		Cluster:           admin{s},
+		Cluster:           clusterAdmin{s},
 		Scheduler:         s.relay,
 		Hub:               s.relay,
 		Caller:            s.relay,
@@ -265,9 +265,9 @@ func (s *Server) newAPI(room httpapi.MemoryBudget) *httpapi.API {
 		Version:           s.cfg.Version,
 		Draining:          s.draining.Load,
 		BootstrapStatus:   waiting,
-		ReadOnly:          s.splitCluster,
+		ReadOnly:          s.checkSplitBrain,
 		CertificateExpiry: expiry,
-		TempDir:           s.data.sub(scratchName),
+		TempDir:           s.data.join(scratchDirName),
 		DiskReserve:       s.disk.Reserve,
 		DiskLow:           s.diskLow,
 		Memory:            room,

@@ -25,7 +25,7 @@ func (s *Server) newListener(ctx context.Context) (net.Listener, error) {
 	if l := s.cfg.parts.Listener; l != nil {
 		return l, nil
 	}
-	return listen(ctx, s.cfg.HTTP, access{token: s.tokens != nil, tls: s.certs != nil, insecure: s.cfg.Insecure})
+	return listenHTTP(ctx, s.cfg.HTTP, listenerSecurity{token: s.tokens != nil, tls: s.certs != nil, insecure: s.cfg.Insecure})
 }
 
 // newNode creates this server's member of the Raft cluster.

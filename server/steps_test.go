@@ -16,12 +16,12 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// stepsOfTest is how many steps the job of TestSteps has.
-const stepsOfTest = 30
+// testStepCount is how many steps the job of TestCompletedStepsAreNotRepeated has.
+const testStepCount = 30
 
-// childStepper is an agent whose handler writes down when it begins a step, and when the step
+// runChildStepAgent is an agent whose handler writes down when it begins a step, and when the step
 // has returned.
-func childStepper(ctx context.Context) error {
+func runChildStepAgent(ctx context.Context) error {
 	a, err := agent.New(agent.Config{Addrs: strings.Split(os.Getenv(httpEnv), ","), ID: os.Getenv(idEnv), Slots: 1})
 	if err != nil {
 		return err
@@ -33,7 +33,7 @@ func childStepper(ctx context.Context) error {
 		}
 		defer file.Close()
 		sum := 0
-		for i := range stepsOfTest {
+		for i := range testStepCount {
 			n, err := agent.Step(ctx, fmt.Sprint("add ", i), func(context.Context) (int, error) {
 				_, err := fmt.Fprintln(file, "begun", i)
 				return i, err
@@ -62,9 +62,9 @@ func childStepper(ctx context.Context) error {
 	return a.Run(ctx)
 }
 
-// TestSteps kills the agents of a job again and again while it does its steps, and the leader
+// TestCompletedStepsAreNotRepeated kills the agents of a job again and again while it does its steps, and the leader
 // once. No step that had returned is done again, and the result is that of all.
-func TestSteps(t *testing.T) {
+func TestCompletedStepsAreNotRepeated(t *testing.T) {
 	t.Parallel()
 	f := newTestCluster(t)
 	nodes := f.bootstrap(3)
@@ -76,7 +76,7 @@ func TestSteps(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 4*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 4*testTimeout)
 	defer cancel()
 	file := filepath.Join(t.TempDir(), "steps")
 	j, err := c.Submit(ctx, client.Submission{Type: "steps", Payload: file})
@@ -108,7 +108,7 @@ func TestSteps(t *testing.T) {
 		j, err = c.Get(ctx, j.ID)
 		return err == nil && j.State.Terminal(), fmt.Sprint(err)
 	})
-	if j.State != job.Completed || string(j.Result) != fmt.Sprint(stepsOfTest*(stepsOfTest-1)/2) || j.Failures != 0 || j.Snoozed != 0 {
+	if j.State != job.Completed || string(j.Result) != fmt.Sprint(testStepCount*(testStepCount-1)/2) || j.Failures != 0 || j.Snoozed != 0 {
 		t.Errorf("the job is %s with %s, %d failures, snoozed %d times: %v", j.State, j.Result, j.Failures, j.Snoozed, j.Error)
 	}
 	ended := map[string]bool{}
@@ -119,7 +119,7 @@ func TestSteps(t *testing.T) {
 		}
 		ended[step] = ended[step] || what == "ended"
 	}
-	if len(ended) != stepsOfTest {
+	if len(ended) != testStepCount {
 		t.Errorf("%d steps were done", len(ended))
 	}
 }

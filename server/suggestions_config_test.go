@@ -61,10 +61,10 @@ func TestSuggestionsForConfiguration(t *testing.T) {
 			v := in.nodes[0]
 			in.stop(v)
 			in.env = []string{clusterEnv + "=" + strings.Replace(v.cluster, "127.0.0.1", "", 1)}
-			if out, err := exec.CommandContext(bounded(in.t), "unshare", "-n", "ip", "link", "set", "lo", "up").CombinedOutput(); err != nil {
+			if out, err := exec.CommandContext(timeoutContext(in.t), "unshare", "-n", "ip", "link", "set", "lo", "up").CombinedOutput(); err != nil {
 				in.t.Skipf("cannot create a network namespace: %v: %s", err, out)
 			}
-			cmd := exec.CommandContext(bounded(in.t), "unshare", "-n", "sh", "-c", `ip link set lo up && exec "$0"`, os.Args[0])
+			cmd := exec.CommandContext(timeoutContext(in.t), "unshare", "-n", "sh", "-c", `ip link set lo up && exec "$0"`, os.Args[0])
 			cmd.Env = slices.Concat(os.Environ(), in.flags(v), []string{roleEnv + "=node"})
 			out, _ := cmd.CombinedOutput()
 			return string(out)
@@ -130,10 +130,10 @@ func TestSuggestionsForConfiguration(t *testing.T) {
 		}}},
 
 		{
-			"--bootstrap-expect 1 with --join", 3, true, withFlags(expects(1)), "use only one",
+			"--bootstrap-expect 1 with --join", 3, true, withFlags(expectSetting(1)), "use only one",
 			restartWith(`--join, if the cluster already exists`, expectEnv+"="),
 		},
-		{"negative --bootstrap-expect", 3, true, withFlags(expects(-1)), "no number of nodes", restartWith(`such as 3`, expects(3))},
+		{"negative --bootstrap-expect", 3, true, withFlags(expectSetting(-1)), "no number of nodes", restartWith(`such as 3`, expectSetting(3))},
 		{"--join without a port", 3, true, withFlags(joinEnv + "=127.0.0.1"), "no address of a cluster port", restartWith(`such as 10.0.0.1:7701`)},
 		{
 			"unspecified advertised address", 3, true, withFlags(configEnv + `={"Advertise":"0.0.0.0:7701"}`), "can't be advertised",
@@ -143,34 +143,34 @@ func TestSuggestionsForConfiguration(t *testing.T) {
 		{"key file empty on one node", 3, true, withKeyFile([]byte("\n")), "there is no key", undoAndRestart(`copy the file from another node`)},
 		{"key file missing on every node", 3, true, func(in *incident) string {
 			in.stop(in.nodes...)
-			in.must(os.Remove(in.nodes[0].f.key))
+			in.must(os.Remove(in.nodes[0].parent.keyFile))
 			return in.refusal(in.nodes[0])
 		}, "does not exist", suggestion{"if no node has one, create it with `orrery cluster key --out (\\S+)` and copy it to every node", func(in *incident, m []string) {
-			write(in.t, m[1], keyring.Generate())
+			writeFile(in.t, m[1], keyring.Generate())
 			in.start(in.nodes...)
 		}}},
 		{"key file empty on every node", 3, true, func(in *incident) string {
 			in.stop(in.nodes...)
-			write(in.t, in.nodes[0].f.key, "")
+			writeFile(in.t, in.nodes[0].parent.keyFile, "")
 			return in.refusal(in.nodes[0])
 		}, "there is no key", suggestion{"if no node has a key, create one with `orrery cluster key` and copy it to every node", func(in *incident, _ []string) {
-			write(in.t, in.nodes[0].f.key, keyring.Generate())
+			writeFile(in.t, in.nodes[0].parent.keyFile, keyring.Generate())
 			in.start(in.nodes...)
 		}}},
 		{"wrong key", 3, true, func(in *incident) string {
 			v := in.nodes[0]
 			in.stop(v)
-			v.spawn(keyEnv+"="+newKeyFile(in.t), joins(in.nodes...))
-			v.says("another cluster key")
+			v.spawn(keyEnv+"="+newKeyFile(in.t), joinSetting(in.nodes...))
+			v.waitForOutput("another cluster key")
 			in.stop(v)
 			return v.stderr.String()
 		}, "another cluster key", restartWith(`all nodes need the same key file`)},
 		{"member of another cluster", 3, true, func(in *incident) string {
-			v := in.nodes[0].f.bootstrap(1)[0]
+			v := in.nodes[0].parent.bootstrap(1)[0]
 			in.stop(v)
-			v.spawn(joins(in.nodes...))
+			v.spawn(joinSetting(in.nodes...))
 			in.nodes = append(in.nodes, v)
-			v.says("another cluster")
+			v.waitForOutput("another cluster")
 			in.stop(v)
 			return v.stderr.String()
 		}, "another cluster", suggestion{`move the data directory of the node that should join it aside`, func(in *incident, _ []string) {
@@ -192,10 +192,10 @@ func withKeyFile(content []byte) func(*incident) string {
 	return func(in *incident) string {
 		file := filepath.Join(in.t.TempDir(), "key")
 		if content != nil {
-			write(in.t, file, string(content))
+			writeFile(in.t, file, string(content))
 		}
 		in.env = []string{keyEnv + "=" + file}
-		in.undo = func() { in.run("cp", in.nodes[0].f.key, file) }
+		in.undo = func() { in.run("cp", in.nodes[0].parent.keyFile, file) }
 		return withFlags()(in)
 	}
 }
@@ -217,7 +217,7 @@ func undoAndRestart(pattern string) suggestion {
 }
 
 func inEmptyDirectory(in *incident, _ []string) {
-	in.nodes[0].data = dataFolder(in.t)
+	in.nodes[0].data = newDataDir(in.t)
 	in.start(in.nodes[0])
 	in.awaitVoters(in.nodes[0])
 }
@@ -238,31 +238,31 @@ func TestSuggestionsForBootstrap(t *testing.T) {
 		d, err := openDataDir(v.data, "test")
 		in.must(err)
 		in.must(d.close())
-		write(in.t, filepath.Join(v.data, foundingName), strings.ReplaceAll(content, "SELF", d.id.Node))
+		writeFile(in.t, filepath.Join(v.data, bootstrapFileName), strings.ReplaceAll(content, "SELF", d.id.Node))
 		return v
 	}
 	// Each function provokes the message and follows it until the nodes only need to be started.
 	for name, follow := range map[string]func(in *incident){
 		"no --bootstrap-expect": func(in *incident) {
 			v := in.nodes[0]
-			v.spawn(joins(in.nodes...))
-			v.unready("start every one of its nodes with --bootstrap-expect N")
+			v.spawn(joinSetting(in.nodes...))
+			v.waitUntilUnready("start every one of its nodes with --bootstrap-expect N")
 			in.stop(v)
 		},
 		"too few nodes": func(in *incident) {
 			v := in.nodes[0]
-			v.spawn(expects(3))
-			v.unready("start the others with --bootstrap-expect 3 --join " + v.cluster)
+			v.spawn(expectSetting(3))
+			v.waitUntilUnready("start the others with --bootstrap-expect 3 --join " + v.cluster)
 			for _, other := range in.nodes[1:] {
-				other.spawn(expects(3), joins(v))
+				other.spawn(expectSetting(3), joinSetting(v))
 			}
 			mustBeReady(in.t, in.nodes...)
 			in.stop(in.nodes...)
 		},
 		"different numbers": func(in *incident) {
 			in.spawn(in.nodes[:2]...)
-			in.nodes[2].spawn(joins(in.nodes...), expects(5))
-			in.nodes[0].unready("start all of them with the same number")
+			in.nodes[2].spawn(joinSetting(in.nodes...), expectSetting(5))
+			in.nodes[0].waitUntilUnready("start all of them with the same number")
 			in.stop(in.nodes...)
 		},
 		"founding.json damaged": func(in *incident) {
@@ -276,14 +276,14 @@ func TestSuggestionsForBootstrap(t *testing.T) {
 			v := withFounding(in, fmt.Sprintf(`{"layout":1,"promised":{"proposer":"n-lost","number":1,"cluster":"LOST","servers":[`+
 				`{"id":"n-lost","address":%q},{"id":"SELF","address":%q},{"id":"n-third","address":%q}]}}`, in.nodes[1].cluster, in.nodes[0].cluster, in.nodes[2].cluster))
 			in.spawn(v)
-			v.unready("if it is gone for good and the cluster has never started, stop this node, move its data directory aside and start it again")
+			v.waitUntilUnready("if it is gone for good and the cluster has never started, stop this node, move its data directory aside and start it again")
 			in.stop(v)
 			in.moveAside(v.data)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			in := &incident{t: t, nodes: newTestCluster(t).add(3), jobs: map[job.ID]string{}}
+			in := &incident{t: t, nodes: newTestCluster(t).addNodes(3), jobs: map[job.ID]string{}}
 			follow(in)
 			in.start(in.nodes...)
 			in.check()

@@ -56,19 +56,19 @@ func TestSuggestionsForStorage(t *testing.T) {
 			in.run("chmod", "644", filepath.Join(in.nodes[0].data, stateFile))
 			return in.refusal(in.nodes[0])
 		}, "permission denied", undoAndRestart(forUser)},
-		{"database locked", 1, true, onAll(func(in *incident, dir string) {
+		{"database locked", 1, true, damageAllNodes(func(in *incident, dir string) {
 			db, err := sql.Open("sqlite", "file:"+filepath.Join(dir, stateFile)+"?_pragma=locking_mode(exclusive)&_txlock=exclusive")
 			in.must(err)
 			tx, err := db.BeginTx(in.t.Context(), nil)
 			in.must(err)
 			in.undo = func() { in.must(errors.Join(tx.Rollback(), db.Close())) }
 		}), "in use by another program", undoAndRestart(`stop that one first`)},
-		{"file in place of db", 3, true, onFirst(func(in *incident, dir string) {
-			remove("db")(in, dir)
-			overwrite("db")(in, dir)
+		{"file in place of db", 3, true, damageFirstNode(func(in *incident, dir string) {
+			removeFiles("db")(in, dir)
+			overwriteFiles("db")(in, dir)
 			in.undo = func() { in.moveAside(filepath.Join(dir, "db")) }
 		}), "cannot be created", undoAndRestart(`move aside any file of that name`)},
-		{"journal lost after a crash", 3, true, afterCrash(onFirst(remove("raft/journal-0"))), "is missing or truncated", rejoinCluster},
+		{"journal lost after a crash", 3, true, afterCrash(damageFirstNode(removeFiles("raft/journal-0"))), "is missing or truncated", rejoinCluster},
 		{"privileged port", 1, true, func(in *incident) string {
 			if first, _ := os.ReadFile("/proc/sys/net/ipv4/ip_unprivileged_port_start"); string(first) != "1024\n" {
 				in.t.Skip("low ports need no privileges on this system")
@@ -81,7 +81,7 @@ func TestSuggestionsForStorage(t *testing.T) {
 		{
 			"read-only disk, copied", 1, true, readOnlyDisk, "is read-only",
 			suggestion{`copy the data directory to a writable file system and name the copy with --data DIR`, func(in *incident, _ []string) {
-				in.copyData(dataFolder(in.t))
+				in.copyData(newDataDir(in.t))
 				in.start(in.nodes[0])
 			}},
 		},
@@ -93,7 +93,7 @@ func TestSuggestionsForStorage(t *testing.T) {
 			return in.refusal(in.nodes[0])
 		}, "input/output error", undoAndRestart(`check the disk`)},
 		{"volume not mounted", 1, true, unmountedVolume, "is not mounted", undoAndRestart(`mount it and start the node again`)},
-		{"log in use", 1, true, onAll(func(in *incident, dir string) {
+		{"log in use", 1, true, damageAllNodes(func(in *incident, dir string) {
 			log, err := logstore.Open(filepath.Join(dir, "raft"))
 			in.must(err)
 			in.undo = func() { in.must(log.Close()) }
@@ -101,29 +101,29 @@ func TestSuggestionsForStorage(t *testing.T) {
 
 		// These cases show that the refusal leaves the data usable for a version that knows the
 		// format, by putting the original version number back.
-		{"newer layout", 1, true, onAll(replaceText("node.json", `"layout": 1`, `"layout": 2`)), "layout 2", undoAndRestart(`start it with that version or a newer one`)},
-		{"newer founding.json", 3, true, onFirst(replaceText(foundingName, `"layout": 1`, `"layout": 2`)), "newer version", undoAndRestart(`start this node with that version`)},
+		{"newer layout", 1, true, damageAllNodes(replaceText("node.json", `"layout": 1`, `"layout": 2`)), "layout 2", undoAndRestart(`start it with that version or a newer one`)},
+		{"newer founding.json", 3, true, damageFirstNode(replaceText(bootstrapFileName, `"layout": 1`, `"layout": 2`)), "newer version", undoAndRestart(`start this node with that version`)},
 
-		{"database of another program, original put back", 1, true, onAll(foreignDatabase), "another program", undoAndRestart(`put the original file back`)},
-		{"database of another program, original lost", 1, true, onAll(foreignDatabase), "another program", restoreBackup},
-		{"backup copied over the database, original put back", 1, true, onAll(keeping(stateFile, backupInPlace)), "is a backup", undoAndRestart(`put the original file back`)},
+		{"database of another program, original put back", 1, true, damageAllNodes(foreignDatabase), "another program", undoAndRestart(`put the original file back`)},
+		{"database of another program, original lost", 1, true, damageAllNodes(foreignDatabase), "another program", restoreBackup},
+		{"backup copied over the database, original put back", 1, true, damageAllNodes(withSavedCopy(stateFile, backupInPlace)), "is a backup", undoAndRestart(`put the original file back`)},
 		{
 			"write-ahead log of another database, original put back", 1, true,
 			func(in *incident) string {
 				in.stop(in.nodes...) // the first write-ahead log holds the whole database
 				in.start(in.nodes...)
 				in.snapshot()
-				return afterCrash(onAll(keeping(stateFile, backupInPlace)))(in)
+				return afterCrash(damageAllNodes(withSavedCopy(stateFile, backupInPlace)))(in)
 			},
 			"belongs to another database", undoAndRestart(`put the original back if you have it`),
 		},
-		{"database of another cluster, original put back", 1, true, onAll(keeping("db", func(in *incident, dir string) {
+		{"database of another cluster, original put back", 1, true, damageAllNodes(withSavedCopy("db", func(in *incident, dir string) {
 			other := newIncident(in.t, 1)
 			other.stop(other.nodes...)
-			remove("db")(in, dir)
+			removeFiles("db")(in, dir)
 			in.run("cp", "-a", filepath.Join(other.nodes[0].data, "db"), dir)
 		})), "two clusters were mixed", undoAndRestart(`put the original db directory back`)},
-		{"database missing, put back", 1, true, compacted(onAll(keeping("db", remove("db")))), "is missing", undoAndRestart(`put the db directory back`)},
+		{"database missing, put back", 1, true, afterCompaction(damageAllNodes(withSavedCopy("db", removeFiles("db")))), "is missing", undoAndRestart(`put the db directory back`)},
 		{"log moved at run time, put back", 1, true, movedAtRunTime, "can no longer keep its data", undoAndRestart(`put them back or mount the volume, and start the node again`)},
 		{
 			"log moved at run time on one node", 3, true, movedAtRunTime, "can no longer keep its data",
@@ -165,7 +165,7 @@ func TestSuggestionsForStorage(t *testing.T) {
 			"in use by another node", recoverRight(`stop that one`),
 		},
 		{"recover a node without data", 3, true, func(in *incident) string {
-			onFirst(remove("raft", "db"))(in)
+			damageFirstNode(removeFiles("raft", "db"))(in)
 			return in.recoveryError(in.nodes[0])
 		}, "no usable database", suggestion{`recover another node of the cluster instead`, func(in *incident, _ []string) {
 			in.stop(in.nodes...)
@@ -210,15 +210,15 @@ func TestQuarantinesArePrunedOnlyAfterCatchingUp(t *testing.T) {
 	for _, name := range []string{"db/quarantine-2", "db/quarantine-9"} {
 		in.must(os.Mkdir(filepath.Join(v.data, name), 0o700))
 	}
-	overwrite(stateFile)(in, v.data)
+	overwriteFiles(stateFile)(in, v.data)
 	in.spawn(v)
-	v.unready("database_lost")
+	v.waitUntilUnready("database_lost")
 	if got, want := kept(), []string{"10", "2", "9"}; !slices.Equal(got, want) {
 		t.Fatalf("without a leader, kept %v, want %v", got, want)
 	}
 	in.start(in.nodes[1:]...)
 	mustBeReady(t, v)
-	v.f.eventually("only the first and the latest are kept", func() (bool, string) {
+	v.parent.eventually("only the first and the latest are kept", func() (bool, string) {
 		got := kept()
 		return slices.Equal(got, []string{"10", "2"}), strings.Join(got, " ")
 	})
@@ -249,7 +249,7 @@ func afterCrash(provoke func(*incident) string) func(*incident) string {
 
 // ownedByRoot runs the node as a user who owns everything in the data directory except name.
 func ownedByRoot(name string) func(*incident) string {
-	return onAll(func(in *incident, dir string) {
+	return damageAllNodes(func(in *incident, dir string) {
 		in.requireRoot("run the node as another user")
 		in.env = []string{userEnv + "=65534"}
 		in.undo = func() { in.run("chown", "-R", "65534", dir) }
@@ -271,7 +271,7 @@ func (in *incident) onVolume() string {
 	in.requireRoot("mount a file system")
 	in.stop(in.nodes[0])
 	mount := in.t.TempDir()
-	if err := mountSmall(in.t.Context(), in.t, mount, "256m"); err != nil {
+	if err := mountSmallDisk(in.t.Context(), in.t, mount, "256m"); err != nil {
 		in.t.Skipf("cannot mount a file system: %v", err)
 	}
 	in.copyData(filepath.Join(mount, "data"))
@@ -284,7 +284,7 @@ func (in *incident) onExt4() (image, mount string) {
 	in.requireRoot("mount a file system")
 	image, mount = filepath.Join(in.t.TempDir(), "image"), in.t.TempDir()
 	const create = `truncate -s 1G "$0" && mkfs.ext4 -q "$0" && mount -o loop "$0" "$1"`
-	if out, err := exec.CommandContext(bounded(in.t), "sh", "-c", create, image, mount).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(timeoutContext(in.t), "sh", "-c", create, image, mount).CombinedOutput(); err != nil {
 		in.t.Skipf("cannot mount an ext4 image: %v: %s", err, out)
 	}
 	in.t.Cleanup(func() { in.run("umount", mount) })
@@ -312,7 +312,7 @@ func hungDisk(in *incident) string {
 	in.run("fsfreeze", "--freeze", mount)
 	defer in.run("fsfreeze", "--unfreeze", mount)
 	in.submitToBrokenDisk()
-	v.says("the disk has held up")
+	v.waitForOutput("the disk has held up")
 	in.undo = func() { <-v.exited } // the kernel keeps the process until its writes return
 	return v.stderr.String()
 }
@@ -357,9 +357,9 @@ func fullDisk(in *incident) string {
 // unmountedVolume starts the node on an empty mount point, in a mount namespace with its own /etc/fstab.
 func unmountedVolume(in *incident) string {
 	volume, point, fstab := in.onVolume(), in.t.TempDir(), filepath.Join(in.t.TempDir(), "fstab")
-	write(in.t, fstab, volume+" "+point+" none bind\n")
+	writeFile(in.t, fstab, volume+" "+point+" none bind\n")
 	const bind = `mount --bind "$0" /etc/fstab && exec "$1"`
-	if out, err := exec.CommandContext(bounded(in.t), "unshare", "-m", "sh", "-c", bind, fstab, "true").CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(timeoutContext(in.t), "unshare", "-m", "sh", "-c", bind, fstab, "true").CombinedOutput(); err != nil {
 		in.t.Skipf("cannot replace /etc/fstab in a mount namespace: %v: %s", err, out)
 	}
 	in.nodes[0].data = filepath.Join(point, "data")
@@ -367,14 +367,14 @@ func unmountedVolume(in *incident) string {
 		in.run("mount", "--bind", volume, point)
 		in.t.Cleanup(func() { in.run("umount", point) })
 	}
-	cmd := exec.CommandContext(bounded(in.t), "unshare", "-m", "sh", "-c", bind, fstab, os.Args[0])
+	cmd := exec.CommandContext(timeoutContext(in.t), "unshare", "-m", "sh", "-c", bind, fstab, os.Args[0])
 	cmd.Env = slices.Concat(os.Environ(), in.flags(in.nodes[0]), []string{roleEnv + "=node"})
 	out, _ := cmd.CombinedOutput()
 	return string(out)
 }
 
-// keeping saves a copy of name before the damage, for undo to put back.
-func keeping(name string, d damage) damage {
+// withSavedCopy saves a copy of name before the damage, for undo to put back.
+func withSavedCopy(name string, d damageFunc) damageFunc {
 	return func(in *incident, dir string) {
 		path, saved := filepath.Join(dir, name), filepath.Join(in.t.TempDir(), "saved")
 		in.run("cp", "-a", path, saved)
@@ -386,12 +386,12 @@ func keeping(name string, d damage) damage {
 	}
 }
 
-func replaceText(name, from, to string) damage {
+func replaceText(name, from, to string) damageFunc {
 	return func(in *incident, dir string) {
 		replace := func(from, to string) {
 			b, err := os.ReadFile(filepath.Join(dir, name))
 			in.must(err)
-			write(in.t, filepath.Join(dir, name), strings.Replace(string(b), from, to, 1))
+			writeFile(in.t, filepath.Join(dir, name), strings.Replace(string(b), from, to, 1))
 		}
 		replace(from, to)
 		in.undo = func() { replace(to, from) }
@@ -411,8 +411,8 @@ func (in *incident) query(dir, statement string) (value string) {
 }
 
 func foreignDatabase(in *incident, dir string) {
-	keeping(stateFile, func(in *incident, dir string) {
-		remove(stateFile)(in, dir)
+	withSavedCopy(stateFile, func(in *incident, dir string) {
+		removeFiles(stateFile)(in, dir)
 		in.query(dir, "CREATE TABLE other (id INTEGER)")
 	})(in, dir)
 }
@@ -423,7 +423,7 @@ func movedAtRunTime(in *incident) string {
 	path := filepath.Join(v.data, "raft")
 	in.moveAside(path)
 	in.undo = func() { in.must(os.Rename(path+".old", path)) }
-	v.says("can no longer keep its data")
+	v.waitForOutput("can no longer keep its data")
 	<-v.exited
 	return v.stderr.String()
 }
@@ -431,32 +431,32 @@ func movedAtRunTime(in *incident) string {
 // damagedRow damages a finished job, which the first node does not read at startup, and then reads it.
 func damagedRow(in *incident) string {
 	v := in.nodes[0]
-	j, err := v.client.Submit(bounded(in.t), client.Submission{Type: "damaged"})
+	j, err := v.client.Submit(timeoutContext(in.t), client.Submission{Type: "damaged"})
 	in.must(err)
-	_, err = v.client.Cancel(bounded(in.t), j.ID, "")
+	_, err = v.client.Cancel(timeoutContext(in.t), j.ID, "")
 	in.must(err)
 	in.stop(v)
 	if in.query(v.data, "UPDATE jobs SET doc = zeroblob(length(doc)) WHERE id = (SELECT max(id) FROM jobs) RETURNING id") != fmt.Sprint(j.ID) {
 		in.t.Fatalf("job %d is not the last row", j.ID)
 	}
 	in.start(v)
-	ctx, cancel := context.WithCancel(bounded(in.t))
+	ctx, cancel := context.WithCancel(timeoutContext(in.t))
 	defer cancel()
 	go func(exited <-chan struct{}) { <-exited; cancel() }(v.exited)
 	if _, err := v.client.Get(ctx, j.ID); err == nil {
 		in.t.Fatal("the damaged job was returned")
 	}
-	v.says("is damaged")
+	v.waitForOutput("is damaged")
 	if len(in.nodes) > 1 {
 		<-v.exited
 	} else {
-		v.says("no other node has it")
+		v.waitForOutput("no other node has it")
 	}
 	return v.stderr.String()
 }
 
 func (in *incident) restoreFile(path string) error {
-	_, err := in.nodes[0].client.Restore(bounded(in.t), path, client.RestoreOptions{})
+	_, err := in.nodes[0].client.Restore(timeoutContext(in.t), path, client.RestoreOptions{})
 	return err
 }
 
@@ -466,7 +466,7 @@ func badBackup(change func([]byte) []byte) func(*incident) string {
 		b, err := os.ReadFile(filepath.Join(in.nodes[0].data, incidentBackup))
 		in.must(err)
 		path := filepath.Join(in.t.TempDir(), "backup.db")
-		write(in.t, path, string(change(b)))
+		writeFile(in.t, path, string(change(b)))
 		return fmt.Sprint(in.restoreFile(path))
 	}
 }
@@ -478,7 +478,7 @@ func contradictoryBackup(in *incident) string {
 		dir, oldSum := in.t.TempDir(), sha256.Sum256(b[:size])
 		path := filepath.Join(dir, stateFile)
 		in.must(os.MkdirAll(filepath.Dir(path), 0o700))
-		write(in.t, path, string(b[:size]))
+		writeFile(in.t, path, string(b[:size]))
 		in.query(dir, "UPDATE jobs SET state = 5")
 		edited, err := os.ReadFile(path)
 		in.must(err)

@@ -40,7 +40,7 @@ var (
 	restoreBackup = suggestion{"move the data directory of every node aside, start the nodes again and run `orrery restore` with the latest backup " +
 		`\(automatic backups are in backups/ in the old directories\)`, (*incident).restore}
 	writeCurrent = suggestion{`write (gen-\d+) into (\S+) and try again`, func(in *incident, m []string) {
-		write(in.t, m[2], m[1])
+		writeFile(in.t, m[2], m[1])
 		in.start(in.nodes...)
 	}}
 )
@@ -60,45 +60,45 @@ type suggestionCase struct {
 func TestSuggestions(t *testing.T) {
 	t.Parallel()
 	followSuggestions(t, []suggestionCase{
-		{"single node, log missing", 1, false, onAll(remove("raft")), "log of this node is missing", recoverAlone},
-		{"single node, log damaged", 1, false, onAll(truncate("raft/raft.db")), "raft.db is damaged", recoverAlone},
-		{"single node, log cut", 1, false, onAll(cutLog), "was cut", recoverAlone},
-		{"single node, log of another node", 1, false, onAll(changeLogOwner), "belongs to node n-other", recoverAlone},
-		{"single node, log file missing beside its journal", 1, true, onAll(remove("raft/raft.db")), "log of this node is missing", recoverAlone},
-		{"single node, database missing", 1, false, onAll(remove("db")), "the log still has the missing entries", recoverAlone},
-		{"single node, database missing and log compacted", 1, true, compacted(onAll(remove("db"))), "is missing", restoreBackup},
+		{"single node, log missing", 1, false, damageAllNodes(removeFiles("raft")), "log of this node is missing", recoverAlone},
+		{"single node, log damaged", 1, false, damageAllNodes(truncateFile("raft/raft.db")), "raft.db is damaged", recoverAlone},
+		{"single node, log cut", 1, false, damageAllNodes(cutLog), "was cut", recoverAlone},
+		{"single node, log of another node", 1, false, damageAllNodes(changeLogOwner), "belongs to node n-other", recoverAlone},
+		{"single node, log file missing beside its journal", 1, true, damageAllNodes(removeFiles("raft/raft.db")), "log of this node is missing", recoverAlone},
+		{"single node, database missing", 1, false, damageAllNodes(removeFiles("db")), "the log still has the missing entries", recoverAlone},
+		{"single node, database missing and log compacted", 1, true, afterCompaction(damageAllNodes(removeFiles("db"))), "is missing", restoreBackup},
 		{"single node, database outdated", 1, true, outdatedDatabase(false), "older than the log", recoverAlone},
 		{
 			"single node, database outdated and log compacted", 1, true, outdatedDatabase(true), "older than the log",
 			suggestion{"if you have neither the current db directory nor a newer backup, run `orrery cluster recover --data (\\S+)`", (*incident).recoverNamed},
 		},
-		{"single node, database damaged", 1, false, onAll(truncate("db/gen-1/state.db")), "is damaged", restoreBackup},
-		{"single node, database file missing", 1, true, onAll(remove("db/gen-1")), "state.db is missing", restoreBackup},
-		{"single node, database overwritten", 1, true, onAll(overwrite("db/gen-1/state.db")), "not a SQLite database", restoreBackup},
-		{"single node, backup copied over the database", 1, true, onAll(backupInPlace), "is a backup", restoreBackup},
+		{"single node, database damaged", 1, false, damageAllNodes(truncateFile("db/gen-1/state.db")), "is damaged", restoreBackup},
+		{"single node, database file missing", 1, true, damageAllNodes(removeFiles("db/gen-1")), "state.db is missing", restoreBackup},
+		{"single node, database overwritten", 1, true, damageAllNodes(overwriteFiles("db/gen-1/state.db")), "not a SQLite database", restoreBackup},
+		{"single node, backup copied over the database", 1, true, damageAllNodes(backupInPlace), "is a backup", restoreBackup},
 		{"single node, write-ahead log of another database", 1, true, func(in *incident) string {
 			in.stop(in.nodes...) // the first write-ahead log holds the whole database
 			in.start(in.nodes...)
 			in.snapshot()
 			in.nodes[0].kill()
-			return onAll(backupInPlace)(in)
+			return damageAllNodes(backupInPlace)(in)
 		}, "belongs to another database", restoreBackup},
 		{"single node, entry damaged", 1, true, func(in *incident) string {
 			in.snapshot()
-			return onAll(appendDamagedEntry)(in)
+			return damageAllNodes(appendDamagedEntry)(in)
 		}, "the disk has changed it", recoverAny},
-		{"single node, log and database missing", 1, true, onAll(remove("raft", "db")), "log of this node is missing", restoreBackup},
-		{"single node, CURRENT missing", 1, false, onAll(remove("db/CURRENT")), "CURRENT is missing", writeCurrent},
-		{"single node, CURRENT damaged", 1, true, compacted(onAll(overwrite("db/CURRENT"))), "instead of the name", writeCurrent},
-		{"single node, node.json missing", 1, false, onAll(remove("node.json")), "no node.json", recoverAny},
-		{"single node, node.json damaged", 1, true, onAll(overwrite("node.json")), "node.json is damaged", recoverAny},
-		{"single node, database of another cluster", 1, true, onAll(changeCluster), "two clusters were mixed", recoverAny},
+		{"single node, log and database missing", 1, true, damageAllNodes(removeFiles("raft", "db")), "log of this node is missing", restoreBackup},
+		{"single node, CURRENT missing", 1, false, damageAllNodes(removeFiles("db/CURRENT")), "CURRENT is missing", writeCurrent},
+		{"single node, CURRENT damaged", 1, true, afterCompaction(damageAllNodes(overwriteFiles("db/CURRENT"))), "instead of the name", writeCurrent},
+		{"single node, node.json missing", 1, false, damageAllNodes(removeFiles("node.json")), "no node.json", recoverAny},
+		{"single node, node.json damaged", 1, true, damageAllNodes(overwriteFiles("node.json")), "node.json is damaged", recoverAny},
+		{"single node, database of another cluster", 1, true, damageAllNodes(changeCluster), "two clusters were mixed", recoverAny},
 		{"single node, nothing to recover", 1, true, func(in *incident) string {
-			onAll(remove("raft", "db"))(in)
+			damageAllNodes(removeFiles("raft", "db"))(in)
 			return in.recoveryError(in.nodes[0])
 		}, "no usable database", restoreBackup},
 		{"single node, data directory in use", 1, true, func(in *incident) string {
-			return refusal(bounded(in.t), in.t, dataEnv+"="+in.nodes[0].data, httpEnv+"=127.0.0.1:0")
+			return startupError(timeoutContext(in.t), in.t, dataEnv+"="+in.nodes[0].data, httpEnv+"=127.0.0.1:0")
 		}, "in use by another node", suggestion{`\(process (\d+)\); stop that one`, func(in *incident, m []string) {
 			if pid := strconv.Itoa(in.nodes[0].cmd.Process.Pid); m[1] != pid {
 				in.t.Fatalf("the error names process %s, want %s", m[1], pid)
@@ -107,33 +107,33 @@ func TestSuggestions(t *testing.T) {
 			in.start(in.nodes...)
 		}}},
 
-		{"every log missing", 3, false, onAll(remove("raft")), "log of this node is missing", recoverAny},
-		{"every log damaged", 3, true, onAll(truncate("raft/raft.db")), "raft.db is damaged", recoverAny},
+		{"every log missing", 3, false, damageAllNodes(removeFiles("raft")), "log of this node is missing", recoverAny},
+		{"every log damaged", 3, true, damageAllNodes(truncateFile("raft/raft.db")), "raft.db is damaged", recoverAny},
 		{"every log missing, and the first node lags", 3, true, func(in *incident) string {
 			in.stop(in.nodes[0])
 			in.submit(in.nodes[1])
-			return onAll(remove("raft"))(in)
+			return damageAllNodes(removeFiles("raft"))(in)
 		}, "log of this node is missing", recoverAny},
-		{"every database missing", 3, true, allWaiting(remove("db")), "database_lost", recoverQuarantined},
-		{"every database damaged", 3, true, allWaiting(overwrite("db/gen-1/state.db", "db/gen-1/state.db-wal")), "database_lost", recoverQuarantined},
-		{"every database quarantined and the logs compacted", 3, true, compacted(allWaiting(markDiscarded)), "database_lost", recoverQuarantined},
+		{"every database missing", 3, true, damageUntilAllWait(removeFiles("db")), "database_lost", recoverQuarantined},
+		{"every database damaged", 3, true, damageUntilAllWait(overwriteFiles("db/gen-1/state.db", "db/gen-1/state.db-wal")), "database_lost", recoverQuarantined},
+		{"every database quarantined and the logs compacted", 3, true, afterCompaction(damageUntilAllWait(markDiscarded)), "database_lost", recoverQuarantined},
 		{"every CURRENT missing and the logs compacted", 3, true, func(in *incident) string {
-			compacted(allWaiting(remove("db/CURRENT")))(in)
+			afterCompaction(damageUntilAllWait(removeFiles("db/CURRENT")))(in)
 			in.stop(in.nodes...)
 			return in.recoveryError(in.nodes[0])
 		}, "CURRENT is missing", suggestion{writeCurrent.pattern, func(in *incident, m []string) {
-			write(in.t, m[2], m[1])
+			writeFile(in.t, m[2], m[1])
 			in.recoverNode(in.nodes[0])
 		}}},
-		{"one log missing", 3, true, onFirst(remove("raft")), "log of this node is missing", rejoinCluster},
-		{"one log damaged", 3, true, onFirst(truncate("raft/raft.db")), "raft.db is damaged", rejoinCluster},
-		{"one log cut", 3, true, onFirst(cutLog), "was cut", rejoinCluster},
-		{"one log of another node", 3, true, onFirst(changeLogOwner), "belongs to node n-other", rejoinCluster},
-		{"one node without log and database file", 3, true, onFirst(remove("raft", "db/gen-1")), "state.db is missing", rejoinCluster},
-		{"one node.json damaged", 3, true, onFirst(overwrite("node.json")), "node.json is damaged", rejoinCluster},
-		{"one database of another cluster", 3, true, onFirst(changeCluster), "two clusters were mixed", rejoinCluster},
+		{"one log missing", 3, true, damageFirstNode(removeFiles("raft")), "log of this node is missing", rejoinCluster},
+		{"one log damaged", 3, true, damageFirstNode(truncateFile("raft/raft.db")), "raft.db is damaged", rejoinCluster},
+		{"one log cut", 3, true, damageFirstNode(cutLog), "was cut", rejoinCluster},
+		{"one log of another node", 3, true, damageFirstNode(changeLogOwner), "belongs to node n-other", rejoinCluster},
+		{"one node without log and database file", 3, true, damageFirstNode(removeFiles("raft", "db/gen-1")), "state.db is missing", rejoinCluster},
+		{"one node.json damaged", 3, true, damageFirstNode(overwriteFiles("node.json")), "node.json is damaged", rejoinCluster},
+		{"one database of another cluster", 3, true, damageFirstNode(changeCluster), "two clusters were mixed", rejoinCluster},
 		{
-			"one founding.json damaged", 3, true, onFirst(overwrite(foundingName)), "founding.json is damaged",
+			"one founding.json damaged", 3, true, damageFirstNode(overwriteFiles(bootstrapFileName)), "founding.json is damaged",
 			suggestion{`(\S+) is damaged; if this node has already joined its cluster, move the file aside and start the node again`, func(in *incident, m []string) {
 				in.moveAside(m[1])
 				in.start(in.nodes[0])
@@ -141,7 +141,7 @@ func TestSuggestions(t *testing.T) {
 		},
 		{"node removed", 3, true, func(in *incident) string {
 			v := in.nodes[0]
-			_, err := in.nodes[1].client.RemoveMember(bounded(in.t), v.id(), false)
+			_, err := in.nodes[1].client.RemoveMember(timeoutContext(in.t), v.id(), false)
 			in.must(err)
 			<-v.exited
 			return in.refusal(v)
@@ -158,7 +158,7 @@ func TestSuggestions(t *testing.T) {
 			in.moveAside(in.nodes[0].data)
 			return in.refusal(in.nodes[0], joinEnv+"=", expectEnv+"=")
 		}, "knows no other", suggestion{`name one with --join HOST:PORT`, func(in *incident, _ []string) {
-			in.nodes[0].spawn(joins(in.nodes[1]))
+			in.nodes[0].spawn(joinSetting(in.nodes[1]))
 			mustBeReady(in.t, in.nodes[0])
 		}}},
 		{
@@ -210,14 +210,14 @@ const incidentBackup = "backups/orrery-20200101T000000Z.db"
 
 func newIncident(t *testing.T, nodes int) *incident {
 	t.Helper()
-	in := &incident{t: t, nodes: newTestCluster(t).add(nodes), jobs: map[job.ID]string{}}
+	in := &incident{t: t, nodes: newTestCluster(t).addNodes(nodes), jobs: map[job.ID]string{}}
 	in.start(in.nodes...)
 	first := in.nodes[0]
 	in.submit(first)
 	in.snapshot()
 	in.submit(first)
 	in.must(os.MkdirAll(filepath.Join(first.data, "backups"), 0o700))
-	_, err := first.client.Backup(bounded(t), filepath.Join(first.data, incidentBackup), nil)
+	_, err := first.client.Backup(timeoutContext(t), filepath.Join(first.data, incidentBackup), nil)
 	in.must(err)
 	return in
 }
@@ -232,7 +232,7 @@ func (in *incident) must(err error) {
 func (in *incident) submit(v *testNode) {
 	in.t.Helper()
 	kind := "job" + strconv.Itoa(len(in.jobs))
-	j, err := v.client.Submit(bounded(in.t), client.Submission{Type: kind})
+	j, err := v.client.Submit(timeoutContext(in.t), client.Submission{Type: kind})
 	in.must(err)
 	in.jobs[j.ID] = kind
 }
@@ -242,7 +242,7 @@ func (in *incident) snapshot() {
 	in.t.Helper()
 	in.checkJobs()
 	for _, v := range in.nodes {
-		_, err := v.client.Snapshot(bounded(in.t))
+		_, err := v.client.Snapshot(timeoutContext(in.t))
 		in.must(err)
 	}
 }
@@ -265,7 +265,7 @@ func (in *incident) checkJobs() {
 	in.t.Helper()
 	for _, v := range in.nodes {
 		for id, kind := range in.jobs {
-			if j, err := v.client.Get(bounded(in.t), id); err != nil || j.Type != kind {
+			if j, err := v.client.Get(timeoutContext(in.t), id); err != nil || j.Type != kind {
 				in.t.Fatalf("job %d on %s: got %+v, %v; want type %s", id, v.http, j, err, kind)
 			}
 		}
@@ -276,7 +276,7 @@ func (in *incident) checkJobs() {
 func (in *incident) flags(v *testNode) []string {
 	env := []string{dataEnv + "=" + v.data, httpEnv + "=" + v.http}
 	if len(in.nodes) > 1 {
-		env = append(env, clusterEnv+"="+v.cluster, keyEnv+"="+v.f.key, joins(in.nodes...), expects(len(in.nodes)))
+		env = append(env, clusterEnv+"="+v.cluster, keyEnv+"="+v.parent.keyFile, joinSetting(in.nodes...), expectSetting(len(in.nodes)))
 	}
 	return append(env, in.env...)
 }
@@ -290,7 +290,7 @@ func (in *incident) spawn(nodes ...*testNode) {
 		cfg.Token = in.token
 		c, err := client.New(cfg)
 		in.must(err)
-		v.client, v.child = c, spawn(in.t, "node", in.flags(v)...)
+		v.client, v.childProcess = c, spawnChild(in.t, "node", in.flags(v)...)
 	}
 }
 
@@ -307,7 +307,7 @@ func (in *incident) start(nodes ...*testNode) {
 func (in *incident) awaitVoters(nodes ...*testNode) {
 	in.t.Helper()
 	for _, v := range nodes {
-		v.f.eventually("a voter", func() (bool, string) {
+		v.parent.eventually("a voter", func() (bool, string) {
 			c, err := v.status()
 			return err == nil && slices.ContainsFunc(c.Servers, func(m client.Server) bool { return m.ID == c.Node && m.Voter }), v.http
 		})
@@ -329,7 +329,7 @@ func (in *incident) stop(nodes ...*testNode) {
 // refusal starts a node with env added to its flags, and returns its startup error.
 func (in *incident) refusal(v *testNode, env ...string) string {
 	in.t.Helper()
-	return refusal(bounded(in.t), in.t, append(in.flags(v), env...)...)
+	return startupError(timeoutContext(in.t), in.t, append(in.flags(v), env...)...)
 }
 
 func (in *incident) recoveryError(v *testNode) string {
@@ -349,7 +349,7 @@ func (in *incident) moveAside(path string) {
 func (in *incident) rejoin(v, healthy *testNode) {
 	in.t.Helper()
 	in.moveAside(v.data)
-	v.spawn(joins(healthy))
+	v.spawn(joinSetting(healthy))
 	mustBeReady(in.t, v)
 	in.awaitVoters(v)
 }
@@ -360,7 +360,7 @@ func (in *incident) restore([]string) {
 		in.moveAside(v.data)
 	}
 	in.start(in.nodes...)
-	_, err := in.nodes[0].client.Restore(bounded(in.t), filepath.Join(in.nodes[0].data+".old", incidentBackup), client.RestoreOptions{})
+	_, err := in.nodes[0].client.Restore(timeoutContext(in.t), filepath.Join(in.nodes[0].data+".old", incidentBackup), client.RestoreOptions{})
 	in.must(err)
 }
 
@@ -382,8 +382,8 @@ func (in *incident) recoverMostRecent([]string) {
 	for _, v := range in.nodes {
 		r, err := OpenRecovery(in.t.Context(), RecoveryConfig{Data: v.data})
 		in.must(err)
-		if latest.Before(position(r.Inspection)) {
-			best, latest = v, position(r.Inspection)
+		if latest.Before(logPosition(r.Inspection)) {
+			best, latest = v, logPosition(r.Inspection)
 		}
 		in.must(r.Close())
 	}
@@ -412,11 +412,11 @@ func (in *incident) recoverNode(v *testNode) {
 	}
 }
 
-// damage changes the data directory of a stopped node.
-type damage func(in *incident, dir string)
+// damageFunc changes the data directory of a stopped node.
+type damageFunc func(in *incident, dir string)
 
-// onAll stops and damages every node, and returns the first node's startup error.
-func onAll(d damage) func(*incident) string {
+// damageAllNodes stops and damages every node, and returns the first node's startup error.
+func damageAllNodes(d damageFunc) func(*incident) string {
 	return func(in *incident) string {
 		in.stop(in.nodes...)
 		for _, v := range in.nodes {
@@ -426,8 +426,8 @@ func onAll(d damage) func(*incident) string {
 	}
 }
 
-// onFirst stops and damages the first node, and returns its startup error.
-func onFirst(d damage) func(*incident) string {
+// damageFirstNode stops and damages the first node, and returns its startup error.
+func damageFirstNode(d damageFunc) func(*incident) string {
 	return func(in *incident) string {
 		in.stop(in.nodes[0])
 		d(in, in.nodes[0].data)
@@ -435,9 +435,9 @@ func onFirst(d damage) func(*incident) string {
 	}
 }
 
-// allWaiting damages every database so that each node drops its state and waits for a leader. It
+// damageUntilAllWait damages every database so that each node drops its state and waits for a leader. It
 // returns the response of /readyz.
-func allWaiting(d damage) func(*incident) string {
+func damageUntilAllWait(d damageFunc) func(*incident) string {
 	return func(in *incident) (body string) {
 		// These jobs are in the logs but probably not yet in the databases.
 		in.submit(in.nodes[0])
@@ -450,8 +450,8 @@ func allWaiting(d damage) func(*incident) string {
 		}
 		in.spawn(in.nodes...)
 		for _, v := range in.nodes {
-			v.f.eventually("waiting for a database", func() (bool, string) {
-				req, err := http.NewRequestWithContext(bounded(in.t), http.MethodGet, "http://"+v.http+"/readyz", nil)
+			v.parent.eventually("waiting for a database", func() (bool, string) {
+				req, err := http.NewRequestWithContext(timeoutContext(in.t), http.MethodGet, "http://"+v.http+"/readyz", nil)
 				in.must(err)
 				resp, err := http.DefaultClient.Do(req)
 				if err != nil {
@@ -467,8 +467,8 @@ func allWaiting(d damage) func(*incident) string {
 	}
 }
 
-// compacted first restores the backup, after which the logs no longer start at the first entry.
-func compacted(provoke func(*incident) string) func(*incident) string {
+// afterCompaction first restores the backup, after which the logs no longer start at the first entry.
+func afterCompaction(provoke func(*incident) string) func(*incident) string {
 	return func(in *incident) string {
 		in.compact()
 		return provoke(in)
@@ -478,14 +478,14 @@ func compacted(provoke func(*incident) string) func(*incident) string {
 func (in *incident) compact() {
 	in.t.Helper()
 	first := in.nodes[0]
-	_, err := first.client.Restore(bounded(in.t), filepath.Join(first.data, incidentBackup), client.RestoreOptions{})
+	_, err := first.client.Restore(timeoutContext(in.t), filepath.Join(first.data, incidentBackup), client.RestoreOptions{})
 	in.must(err)
 	for _, v := range in.nodes {
-		v.f.eventually("the restored database", func() (bool, string) {
+		v.parent.eventually("the restored database", func() (bool, string) {
 			current, err := os.ReadFile(filepath.Join(v.data, "db/CURRENT"))
 			return err == nil && !bytes.HasPrefix(current, []byte("gen-1\n")), string(current)
 		})
-		_, err := v.client.Backup(bounded(in.t), filepath.Join(in.t.TempDir(), "b"), nil) // waits until the node has caught up
+		_, err := v.client.Backup(timeoutContext(in.t), filepath.Join(in.t.TempDir(), "b"), nil) // waits until the node has caught up
 		in.must(err)
 	}
 }
@@ -503,8 +503,8 @@ func outdatedDatabase(compact bool) func(*incident) string {
 			in.submit(v)
 			in.snapshot()
 		}
-		return onAll(func(in *incident, dir string) {
-			remove("db")(in, dir)
+		return damageAllNodes(func(in *incident, dir string) {
+			removeFiles("db")(in, dir)
 			in.must(os.CopyFS(filepath.Join(dir, "db"), os.DirFS(old)))
 		})(in)
 	}
@@ -512,10 +512,10 @@ func outdatedDatabase(compact bool) func(*incident) string {
 
 func withoutCluster(in *incident) string {
 	in.stop(in.nodes...)
-	return refusal(bounded(in.t), in.t, dataEnv+"="+in.nodes[0].data, httpEnv+"="+in.nodes[0].http)
+	return startupError(timeoutContext(in.t), in.t, dataEnv+"="+in.nodes[0].data, httpEnv+"="+in.nodes[0].http)
 }
 
-func remove(names ...string) damage {
+func removeFiles(names ...string) damageFunc {
 	return func(in *incident, dir string) {
 		for _, name := range names {
 			in.must(os.RemoveAll(filepath.Join(dir, name)))
@@ -523,14 +523,14 @@ func remove(names ...string) damage {
 	}
 }
 
-func truncate(name string) damage {
+func truncateFile(name string) damageFunc {
 	return func(in *incident, dir string) { in.must(os.Truncate(filepath.Join(dir, name), 8192)) }
 }
 
-func overwrite(names ...string) damage {
+func overwriteFiles(names ...string) damageFunc {
 	return func(in *incident, dir string) {
 		for _, name := range names {
-			write(in.t, filepath.Join(dir, name), strings.Repeat("garbage ", 1024))
+			writeFile(in.t, filepath.Join(dir, name), strings.Repeat("garbage ", 1024))
 		}
 	}
 }
@@ -538,7 +538,7 @@ func overwrite(names ...string) damage {
 func backupInPlace(in *incident, dir string) {
 	b, err := os.ReadFile(filepath.Join(dir, incidentBackup))
 	in.must(err)
-	write(in.t, filepath.Join(dir, "db/gen-1/state.db"), string(b))
+	writeFile(in.t, filepath.Join(dir, "db/gen-1/state.db"), string(b))
 }
 
 // changeCluster makes node.json name another cluster than the database does.
@@ -549,7 +549,7 @@ func changeCluster(in *incident, dir string) {
 	in.must(errors.Join(d.save(), d.close()))
 }
 
-func editLog(edit func(logstore.Backend) error) damage {
+func editLog(edit func(logstore.Backend) error) damageFunc {
 	return func(in *incident, dir string) {
 		log, err := logstore.Open(filepath.Join(dir, "raft"))
 		in.must(err)

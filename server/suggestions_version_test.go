@@ -27,7 +27,7 @@ func TestSuggestionsForOtherSchema(t *testing.T) {
 		in.stop(in.nodes...)
 		in.env = []string{newer, levelEnv + "=info"}
 		in.start(in.nodes...)
-		in.nodes[0].f.eventually("the schema is migrated", func() (bool, string) {
+		in.nodes[0].parent.eventually("the schema is migrated", func() (bool, string) {
 			// A single node migrates before it is ready.
 			return len(in.nodes) == 1 || slices.ContainsFunc(in.nodes, func(v *testNode) bool {
 				return strings.Contains(v.stderr.String(), "every node knows the newer schema")
@@ -52,7 +52,7 @@ func TestSuggestionsForOtherSchema(t *testing.T) {
 			upgrade(in)
 			v := in.nodes[0]
 			backup = filepath.Join(in.t.TempDir(), "backup.db")
-			_, err := v.client.Backup(bounded(in.t), backup, nil)
+			_, err := v.client.Backup(timeoutContext(in.t), backup, nil)
 			in.must(err)
 			in.stop(v)
 			in.moveAside(v.data)
@@ -84,7 +84,7 @@ func TestSuggestionForOtherProtocol(t *testing.T) {
 		in.stop(v)
 		in.env = []string{newer}
 		in.spawn(v)
-		v.says("node protocol")
+		v.waitForOutput("node protocol")
 		return v.stderr.String()
 	}, "node protocol", suggestion{`stop all nodes, then start them all with the newer version`, func(in *incident, _ []string) {
 		in.stop(in.nodes...)
@@ -101,8 +101,8 @@ func buildVariant(t *testing.T, file, content string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	write(t, replacement, content)
-	write(t, overlay, string(b))
+	writeFile(t, replacement, content)
+	writeFile(t, overlay, string(b))
 	if out, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-overlay", overlay, "-o", binary).CombinedOutput(); err != nil {
 		t.Fatalf("go test -c: %v\n%s", err, out)
 	}
@@ -117,14 +117,14 @@ func TestSuggestionForLegacyJournal(t *testing.T) {
 	if exec.CommandContext(t.Context(), "git", "cat-file", "-e", commit).Run() != nil {
 		t.Skip("needs the git history")
 	}
-	in := &incident{t: t, nodes: newTestCluster(t).add(1), jobs: map[job.ID]string{}}
+	in := &incident{t: t, nodes: newTestCluster(t).addNodes(1), jobs: map[job.ID]string{}}
 	source, v := t.TempDir(), in.nodes[0]
 	in.run("sh", "-c", `git -C .. archive "$0" | tar -x -C "$1" && go -C "$1" build -o orrery .`, commit, source)
 	runOld := func(stop syscall.Signal) {
 		cmd := exec.CommandContext(t.Context(), filepath.Join(source, "orrery"), "server", "--data", v.data, "--http", v.http)
 		in.must(cmd.Start())
 		v.client = newClient(t, "http://"+v.http)
-		v.f.eventually("the old version is ready", v.readyz)
+		v.parent.eventually("the old version is ready", v.readyz)
 		in.submit(v)
 		in.must(cmd.Process.Signal(stop))
 		_ = cmd.Wait()

@@ -15,20 +15,20 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// gear is the state of the agent in TestTwin: a counter that all writers share, and a field for
+// twinState is the state of the agent in TestConcurrentTwinUpdatesSurviveFailover: a counter that all writers share, and a field for
 // each of them.
-type gear struct {
+type twinState struct {
 	Count int            `json:"count"`
 	Own   map[string]int `json:"own"`
 }
 
-// TestTwin has 64 writers change the desired state of one agent at three nodes while the leader
+// TestConcurrentTwinUpdatesSurviveFailover has 64 writers change the desired state of one agent at three nodes while the leader
 // is killed: by merge patches of fields of their own, and by If-Match on a counter that all have
 // in common. Nothing that was acknowledged is lost, and the agent becomes what is desired.
-func TestTwin(t *testing.T) {
+func TestConcurrentTwinUpdatesSurviveFailover(t *testing.T) {
 	t.Parallel()
 	const writers, rounds = 64, 2
-	ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*testTimeout)
 	defer cancel()
 	f := newTestCluster(t)
 	nodes := f.bootstrap(3)
@@ -41,7 +41,7 @@ func TestTwin(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	agent.HandleTwin(a, func(_ context.Context, desired gear) (gear, error) { return desired, nil })
+	agent.HandleTwin(a, func(_ context.Context, desired twinState) (twinState, error) { return desired, nil })
 	actx, stop := context.WithCancel(ctx)
 	var running, writing sync.WaitGroup
 	running.Go(func() {
@@ -64,11 +64,11 @@ func TestTwin(t *testing.T) {
 			for n := 1; n <= rounds; n++ {
 				own := map[string]any{"own": map[string]int{fmt.Sprint(i): n}}
 				_, err := c.PatchDesired(ctx, "pump", own, client.Precondition{})
-				for passes(err) {
+				for isTransient(err) {
 					_, err = c.PatchDesired(ctx, "pump", own, client.Precondition{})
 				}
 				if err == nil {
-					err = countUp(ctx, c, &doubtful)
+					err = incrementCounter(ctx, c, &doubtful)
 				}
 				if err != nil {
 					t.Error(err)
@@ -86,7 +86,7 @@ func TestTwin(t *testing.T) {
 	leader.kill()
 	writing.Wait()
 
-	want := gear{Count: writers * rounds, Own: map[string]int{}}
+	want := twinState{Count: writers * rounds, Own: map[string]int{}}
 	for i := range writers {
 		want.Own[fmt.Sprint(i)] = rounds
 	}
@@ -99,7 +99,7 @@ func TestTwin(t *testing.T) {
 		if err != nil {
 			return false, err.Error()
 		}
-		var desired, reported gear
+		var desired, reported twinState
 		if err := errors.Join(json.Unmarshal(twin.Desired.State, &desired), json.Unmarshal(twin.Reported.State, &reported)); err != nil {
 			return false, err.Error()
 		}
@@ -110,28 +110,28 @@ func TestTwin(t *testing.T) {
 	})
 }
 
-// passes reports whether a node could not answer for now.
-func passes(err error) bool {
+// isTransient reports whether a node could not answer for now.
+func isTransient(err error) bool {
 	e, ok := errors.AsType[*client.Error](err)
 	return ok && (e.Status == 0 || e.Status >= http.StatusInternalServerError || e.Status == http.StatusTooManyRequests)
 }
 
-// countUp adds one to the counter that all writers share.
-func countUp(ctx context.Context, c *client.Client, doubtful *atomic.Int64) error {
+// incrementCounter adds one to the counter that all writers share.
+func incrementCounter(ctx context.Context, c *client.Client, doubtful *atomic.Int64) error {
 	for {
 		twin, err := c.Twin(ctx, "pump")
-		if passes(err) {
+		if isTransient(err) {
 			continue
 		}
 		if err != nil {
 			return err
 		}
-		var now gear
+		var now twinState
 		if err := json.Unmarshal(twin.Desired.State, &now); err != nil {
 			return err
 		}
 		_, err = c.PatchDesired(ctx, "pump", map[string]int{"count": now.Count + 1}, client.Precondition{Revision: twin.Desired.Version})
-		if passes(err) {
+		if isTransient(err) {
 			doubtful.Add(1)
 			continue
 		}
@@ -144,7 +144,7 @@ func countUp(ctx context.Context, c *client.Client, doubtful *atomic.Int64) erro
 // leader is the one of these nodes that leads now.
 func (f *testCluster) leader(list ...*testNode) *testNode {
 	f.t.Helper()
-	c := f.agree(len(list), list...)
+	c := f.waitForAgreement(len(list), list...)
 	for _, v := range list {
 		if v.id() == c.Leader {
 			return v

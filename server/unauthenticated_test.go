@@ -123,7 +123,7 @@ func TestProfilingPortEvictsIdleConnections(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	for range profileConnections + 4 {
+	for range maxProfileConnections + 4 {
 		client, err := net.Dial("tcp", l.Addr().String())
 		if err != nil {
 			t.Fatal(err)
@@ -135,7 +135,7 @@ func TestProfilingPortEvictsIdleConnections(t *testing.T) {
 		}
 		defer conn.Close()
 	}
-	if s := l.(*connlimit.Listener).Stats(); s.Open != profileConnections || s.Evicted != 4 {
+	if s := l.(*connlimit.Listener).Stats(); s.Open != maxProfileConnections || s.Evicted != 4 {
 		t.Errorf("%+v", s)
 	}
 }

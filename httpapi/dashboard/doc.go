@@ -11,13 +11,13 @@
 //	import { html } from "../lib/ui.js";
 //	import { path } from "../lib/api.js";
 //	import { Actions } from "../lib/action.js";
-//	import { useResource } from "../lib/resource.js";
+//	import { writeFencedResource } from "../lib/resource.js";
 //	import { Card, Head, Loaded, State } from "../lib/states.js";
 //
 //	/** @param {{params: Record<string, string>, query: Record<string, string>}} props */
 //	export default function Queue({ params }) {
 //	  const name = params["name"] ?? "";
-//	  const queue = useResource(path`/v1/queues/${name}`, { watch: ["queue:" + name] });
+//	  const queue = writeFencedResource(path`/v1/queues/${name}`, { watch: ["queue:" + name] });
 //	  return html`<${Loaded} of=${queue}>
 //	    ${(q) => html`<${Head} title=${q.name}>
 //	        <${Actions} of=${[{
@@ -34,7 +34,7 @@
 // What stands in web/lib, each file with its own words at its head:
 //
 //   - ui.js: html`…`, hooks and signals, for everything that is drawn; recall and remember, for what a browser keeps
-//   - resource.js: useResource, one thing of the API, read again when the feed says that it has changed
+//   - resource.js: writeFencedResource, one thing of the API, read again when the feed says that it has changed
 //   - current.js: how soon that is
 //   - list.js and table.js: useList and Table, lists of any length with only the rows on the screen
 //   - states.js: Loaded, Failure, Head, Card, Facts, State; units.js: Time, Took, duration, bytes, number, count
@@ -44,7 +44,7 @@
 //   - form.js: SchemaField, a form from a JSON Schema (openapi.js has those of the API's bodies); json-view.js: JsonView
 //   - chart.js: Bars; ansi.js: lines of programs in their colours; follow.js: streams that are taken up again
 //   - dialog.js: openDialog, ask; toast.js: toast, failed; keys.js: useCommands, keys that are in the palette as well
-//   - router.js: link, go, setQuery; feed.js: onChanges, for what useResource can't do
+//   - router.js: link, go, setQuery; feed.js: onChanges, for what writeFencedResource can't do
 //
 // Some rules that keep it quick and safe. Nothing is asked again and again that the feed tells (GET /v1/changes): name
 // what a page is about in watch. Nothing is loaded that isn't on the screen. Texts of users are put into templates as

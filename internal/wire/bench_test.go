@@ -7,8 +7,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// batch is what passes between a busy agent and its node.
-func batch(n int) (down, up []Message) {
+// sampleBatch is what passes between a busy agent and its node.
+func sampleBatch(n int) (down, up []Message) {
 	payload := job.JSON(fmt.Sprintf(`{"to":"someone@example.com","body":"%0160d"}`, 0))
 	for i := range n {
 		id, fence := job.ID(1_000_000+i), job.Fence(5_000_000+i)
@@ -24,7 +24,7 @@ func batch(n int) (down, up []Message) {
 func benchmarkFrame(b *testing.B, run func(b *testing.B, f Format, msgs []Message)) {
 	for _, f := range []Format{Msgpack, JSON} {
 		for _, n := range []int{1, 100} {
-			down, up := batch(n)
+			down, up := sampleBatch(n)
 			b.Run(fmt.Sprintf("format=%s/messages=%d/kind=dispatch", f, n), func(b *testing.B) { run(b, f, down) })
 			b.Run(fmt.Sprintf("format=%s/messages=%d/kind=result", f, n), func(b *testing.B) { run(b, f, up) })
 		}
@@ -54,7 +54,7 @@ func BenchmarkDecodeFrame(b *testing.B) {
 		b.ReportAllocs()
 		b.SetBytes(int64(len(buf)))
 		for b.Loop() {
-			if _, err := DecodeFrame(f, buf, Limits{}); err != nil {
+			if _, err := DecodeFrame(f, buf, DecodeLimits{}); err != nil {
 				b.Fatal(err)
 			}
 		}

@@ -13,19 +13,19 @@ func (z *Envelope) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(8)
 	var zb0001Mask uint8 /* 8 bits */
 	_ = zb0001Mask
-	if z.Up == nil {
+	if z.SessionUp == nil {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.Again == false {
+	if z.Reannounced == false {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.Sent == nil {
+	if z.UnackedDispatches == nil {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.Down == nil {
+	if z.SessionDown == nil {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
@@ -50,10 +50,10 @@ func (z *Envelope) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "u"
 			o = append(o, 0xa1, 0x75)
-			if z.Up == nil {
+			if z.SessionUp == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Up.MarshalMsg(o)
+				o, err = z.SessionUp.MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Up")
 					return
@@ -63,14 +63,14 @@ func (z *Envelope) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "g"
 			o = append(o, 0xa1, 0x67)
-			o = msgp.AppendBool(o, z.Again)
+			o = msgp.AppendBool(o, z.Reannounced)
 		}
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "t"
 			o = append(o, 0xa1, 0x74)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Sent)))
-			for za0001 := range z.Sent {
-				o, err = z.Sent[za0001].MarshalMsg(o)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.UnackedDispatches)))
+			for za0001 := range z.UnackedDispatches {
+				o, err = z.UnackedDispatches[za0001].MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Sent", za0001)
 					return
@@ -80,10 +80,10 @@ func (z *Envelope) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "d"
 			o = append(o, 0xa1, 0x64)
-			if z.Down == nil {
+			if z.SessionDown == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Down.MarshalMsg(o)
+				o, err = z.SessionDown.MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Down")
 					return
@@ -148,19 +148,19 @@ func (z *Envelope) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if err != nil {
 					return
 				}
-				z.Up = nil
+				z.SessionUp = nil
 			} else {
-				if z.Up == nil {
-					z.Up = new(Hello)
+				if z.SessionUp == nil {
+					z.SessionUp = new(Hello)
 				}
-				bts, err = z.Up.UnmarshalMsg(bts)
+				bts, err = z.SessionUp.UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Up")
 					return
 				}
 			}
 		case "g":
-			z.Again, bts, err = msgp.ReadBoolBytes(bts)
+			z.Reannounced, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Again")
 				return
@@ -172,13 +172,13 @@ func (z *Envelope) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Sent")
 				return
 			}
-			if cap(z.Sent) >= int(zb0002) {
-				z.Sent = (z.Sent)[:zb0002]
+			if cap(z.UnackedDispatches) >= int(zb0002) {
+				z.UnackedDispatches = (z.UnackedDispatches)[:zb0002]
 			} else {
-				z.Sent = make([]Held, zb0002)
+				z.UnackedDispatches = make([]HeldAttempt, zb0002)
 			}
-			for za0001 := range z.Sent {
-				bts, err = z.Sent[za0001].UnmarshalMsg(bts)
+			for za0001 := range z.UnackedDispatches {
+				bts, err = z.UnackedDispatches[za0001].UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Sent", za0001)
 					return
@@ -190,12 +190,12 @@ func (z *Envelope) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if err != nil {
 					return
 				}
-				z.Down = nil
+				z.SessionDown = nil
 			} else {
-				if z.Down == nil {
-					z.Down = new(Error)
+				if z.SessionDown == nil {
+					z.SessionDown = new(Error)
 				}
-				bts, err = z.Down.UnmarshalMsg(bts)
+				bts, err = z.SessionDown.UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Down")
 					return
@@ -235,20 +235,20 @@ func (z *Envelope) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Envelope) Msgsize() (s int) {
 	s = 1 + 2 + msgp.StringPrefixSize + len(z.Session) + 2 + msgp.StringPrefixSize + len(z.Node) + 2 + msgp.StringPrefixSize + len(z.Agent) + 2
-	if z.Up == nil {
+	if z.SessionUp == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Up.Msgsize()
+		s += z.SessionUp.Msgsize()
 	}
 	s += 2 + msgp.BoolSize + 2 + msgp.ArrayHeaderSize
-	for za0001 := range z.Sent {
-		s += z.Sent[za0001].Msgsize()
+	for za0001 := range z.UnackedDispatches {
+		s += z.UnackedDispatches[za0001].Msgsize()
 	}
 	s += 2
-	if z.Down == nil {
+	if z.SessionDown == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Down.Msgsize()
+		s += z.SessionDown.Msgsize()
 	}
 	s += 2 + msgp.ArrayHeaderSize
 	for za0002 := range z.Messages {

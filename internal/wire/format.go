@@ -15,9 +15,9 @@ const (
 // preferred one first.
 func Subprotocols() []string { return []string{SubprotocolMsgpack, SubprotocolJSON} }
 
-// FormatOf returns the format of a negotiated subprotocol, and false for one that
+// FormatForSubprotocol returns the format of a negotiated subprotocol, and false for one that
 // is not Orrery's. As in the handshake, case does not matter.
-func FormatOf(subprotocol string) (Format, bool) {
+func FormatForSubprotocol(subprotocol string) (Format, bool) {
 	switch {
 	case strings.EqualFold(subprotocol, SubprotocolMsgpack):
 		return Msgpack, true

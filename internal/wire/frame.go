@@ -11,19 +11,19 @@ import (
 	"github.com/tinylib/msgp/msgp"
 )
 
-// MaxFrame bounds a frame in bytes, in both directions: one payload or result of
+// MaxFrameSize bounds a frame in bytes, in both directions: one payload or result of
 // the largest size (job.MaxPayload), the failure that may come with it, and the
 // framing. A WebSocket's read limit is set to it.
-const MaxFrame = 2 << 20
+const MaxFrameSize = 2 << 20
 
-// SoftFrame is where a sender begins a new frame when it has many messages: large
+// TargetFrameSize is where a sender begins a new frame when it has many messages: large
 // enough for the cost of a frame not to matter, small enough not to delay others.
-const SoftFrame = 128 << 10
+const TargetFrameSize = 128 << 10
 
-// Limits bounds what a decoder takes. They are checked before memory is given out
+// DecodeLimits bounds what a decoder takes. They are checked before memory is given out
 // in proportion to what the sender claims. Zero fields mean the defaults.
-type Limits struct {
-	// Bytes of the whole frame; MaxFrame by default.
+type DecodeLimits struct {
+	// Bytes of the whole frame; MaxFrameSize by default.
 	Bytes int
 	// Messages in the frame; 10,000 by default.
 	Messages int
@@ -37,8 +37,8 @@ type Limits struct {
 
 const maxDepth = 32
 
-func (l Limits) withDefaults() Limits {
-	l.Bytes = cmp.Or(l.Bytes, MaxFrame)
+func (l DecodeLimits) withDefaults() DecodeLimits {
+	l.Bytes = cmp.Or(l.Bytes, MaxFrameSize)
 	l.Messages = cmp.Or(l.Messages, 10_000)
 	l.Values = cmp.Or(l.Values, 1<<18)
 	l.Depth = min(cmp.Or(l.Depth, maxDepth), maxDepth)
@@ -90,13 +90,13 @@ func appendJSON(b []byte, msgs []Message) ([]byte, error) {
 // to b. Messages of kinds that this program does not know are left out, unknown
 // fields are ignored; anything else that is not right is an error, which wraps
 // ErrTooLarge or ErrMalformed and can be shown to the sender.
-func DecodeFrame(format Format, b []byte, limits Limits) ([]Message, error) {
+func DecodeFrame(format Format, b []byte, limits DecodeLimits) ([]Message, error) {
 	return DecodeFrameInto(nil, format, b, limits)
 }
 
 // DecodeFrameInto is DecodeFrame for who is done with the messages of the frame before: it
 // overwrites them, if there is room.
-func DecodeFrameInto(before []Message, format Format, b []byte, limits Limits) ([]Message, error) {
+func DecodeFrameInto(before []Message, format Format, b []byte, limits DecodeLimits) ([]Message, error) {
 	l := limits.withDefaults()
 	if len(b) > l.Bytes {
 		return nil, fmt.Errorf("the frame %w: %d bytes, at most %d", ErrTooLarge, len(b), l.Bytes)
@@ -107,7 +107,7 @@ func DecodeFrameInto(before []Message, format Format, b []byte, limits Limits) (
 	return decodeMsgpack(before[:0], b, l)
 }
 
-func decodeMsgpack(msgs []Message, b []byte, l Limits) ([]Message, error) {
+func decodeMsgpack(msgs []Message, b []byte, l DecodeLimits) ([]Message, error) {
 	if err := checkMsgpack(b, l); err != nil {
 		return nil, err
 	}
@@ -124,20 +124,20 @@ func decodeMsgpack(msgs []Message, b []byte, l Limits) ([]Message, error) {
 		if b, err = m.UnmarshalMsg(b); err != nil {
 			return nil, fmt.Errorf("message %d of the frame %w: %w", i, ErrMalformed, err)
 		}
-		if msgs, err = keep(msgs, &m, int(i)); err != nil {
+		if msgs, err = appendIfKnown(msgs, &m, int(i)); err != nil {
 			return nil, err
 		}
 	}
 	return msgs, nil
 }
 
-func decodeJSON(msgs []Message, b []byte, l Limits) ([]Message, error) {
-	s := splitter{b: b, limits: l}
-	if err := s.open(); err != nil {
+func decodeJSON(msgs []Message, b []byte, l DecodeLimits) ([]Message, error) {
+	s := jsonFrameSplitter{b: b, limits: l}
+	if err := s.readOpenBracket(); err != nil {
 		return nil, err
 	}
 	for i := 0; ; i++ {
-		raw, err := s.next()
+		raw, err := s.nextMessage()
 		if err != nil {
 			return nil, err
 		}
@@ -151,15 +151,15 @@ func decodeJSON(msgs []Message, b []byte, l Limits) ([]Message, error) {
 		if err := json.Unmarshal(raw, &m); err != nil {
 			return nil, fmt.Errorf("message %d of the frame %w: %w", i, ErrMalformed, err)
 		}
-		if msgs, err = keep(msgs, &m, i); err != nil {
+		if msgs, err = appendIfKnown(msgs, &m, i); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// keep appends m, message i of the frame, when its kind is known.
-func keep(msgs []Message, m *Message, i int) ([]Message, error) {
-	switch kind, n := m.kinds(); n {
+// appendIfKnown appends m, message i of the frame, when its kind is known.
+func appendIfKnown(msgs []Message, m *Message, i int) ([]Message, error) {
+	switch kind, n := m.countKinds(); n {
 	case 0:
 		return msgs, nil
 	case 1:
@@ -184,7 +184,7 @@ func AppendEnvelopes(b []byte, envs []Envelope) ([]byte, error) {
 
 // DecodeEnvelopes reads what AppendEnvelopes wrote, with the care that DecodeFrame
 // takes: Limits.Messages bounds the messages of each envelope, and the envelopes.
-func DecodeEnvelopes(b []byte, limits Limits) ([]Envelope, error) {
+func DecodeEnvelopes(b []byte, limits DecodeLimits) ([]Envelope, error) {
 	l := limits.withDefaults()
 	if len(b) > l.Bytes {
 		return nil, fmt.Errorf("the envelopes %w: %d bytes, at most %d", ErrTooLarge, len(b), l.Bytes)
@@ -211,13 +211,13 @@ func DecodeEnvelopes(b []byte, limits Limits) ([]Envelope, error) {
 	return envs, nil
 }
 
-// Batch returns how many of msgs, at least one of a non-empty slice, go into the
-// next frame so that it stays near SoftFrame. The estimate is on the high side.
-func Batch(msgs []Message) int {
+// BatchLen returns how many of msgs, at least one of a non-empty slice, go into the
+// next frame so that it stays near TargetFrameSize. The estimate is on the high side.
+func BatchLen(msgs []Message) int {
 	size := 0
 	for i := range msgs {
 		size += msgs[i].Msgsize()
-		if size > SoftFrame && i > 0 {
+		if size > TargetFrameSize && i > 0 {
 			return i
 		}
 	}

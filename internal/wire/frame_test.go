@@ -13,21 +13,21 @@ import (
 	"github.com/tinylib/msgp/msgp"
 )
 
-func formats(t *testing.T, run func(t *testing.T, f Format)) {
+func allFormats(t *testing.T, run func(t *testing.T, f Format)) {
 	for _, f := range []Format{Msgpack, JSON} {
 		t.Run(f.String(), func(t *testing.T) { run(t, f) })
 	}
 }
 
-// everyKind has one message of each kind with all its fields set.
-func everyKind() []Message {
+// messagesOfEveryKind has one message of each kind with all its fields set.
+func messagesOfEveryKind() []Message {
 	code := 3
-	held := []Held{{Job: 1, Fence: 2}, {Job: 3, Fence: 1 << 63, Waiting: true}}
+	held := []HeldAttempt{{Job: 1, Fence: 2}, {Job: 3, Fence: 1 << 63, Waiting: true}}
 	return []Message{
 		{Hello: &Hello{
 			Protocol: 1, ID: "a1", Name: "Anna's laptop", Group: "g", Labels: map[string]string{"env": "prod"},
 			Capabilities: []job.Capability{{Type: "email.send", Version: "2"}, {Type: "echo"}}, Queues: []string{"default"},
-			Slots: 4, Version: "1.2", SDK: "go/1", Held: held, Outbox: held[:1], Draining: true, Posts: true, Twin: &TwinSeen{Version: 7},
+			Slots: 4, Version: "1.2", SDK: "go/1", Held: held, Outbox: held[:1], Draining: true, Posts: true, Twin: &TwinVersion{Version: 7},
 		}},
 		{Ack: &Ack{Job: 1, Fence: 2}},
 		{Reject: &Reject{Job: 1, Fence: 2, Reason: "no room"}},
@@ -74,7 +74,7 @@ func everyKind() []Message {
 		{Bye: &Bye{Reason: "r", Reconnect: true}},
 		{Step: &Step{Job: 1, Fence: 2, Name: "charge", Result: job.JSON(`{"a":1}`)}},
 		{StepAck: &StepAck{Job: 1, Fence: 2, Name: "charge", Reason: "r"}},
-		{Result: &Result{Job: 1, Fence: 2, Outcome: "snoozed", Snooze: 5, Wait: &Wait{Step: "s", Signal: "n"}}},
+		{Result: &Result{Job: 1, Fence: 2, Outcome: "snoozed", Snooze: 5, Wait: &StepWait{Step: "s", Signal: "n"}}},
 		{Twin: &Twin{Version: 7, Desired: job.JSON(`{"a":1}`), Difference: job.JSON(`{"a":1}`)}},
 		{Twin: &Twin{Version: 7, Seq: 1, Reported: job.JSON(`{"a":[1]}`), Replace: true, Error: "e"}},
 		{TwinAck: &TwinAck{Version: 7, Seq: 1, Reason: "r"}},
@@ -90,15 +90,15 @@ func everyKind() []Message {
 	}
 }
 
-func TestFrame(t *testing.T) {
+func TestFrameRoundTrip(t *testing.T) {
 	t.Run("comes_back_as_it_was", func(t *testing.T) {
-		formats(t, func(t *testing.T, f Format) {
-			want := everyKind()
+		allFormats(t, func(t *testing.T, f Format) {
+			want := messagesOfEveryKind()
 			b, err := AppendFrame([]byte("before"), f, want)
 			if err != nil {
 				t.Fatal(err)
 			}
-			got, err := DecodeFrame(f, bytes.TrimPrefix(b, []byte("before")), Limits{})
+			got, err := DecodeFrame(f, bytes.TrimPrefix(b, []byte("before")), DecodeLimits{})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -107,7 +107,7 @@ func TestFrame(t *testing.T) {
 			}
 			for i := range want {
 				if !reflect.DeepEqual(got[i], want[i]) {
-					t.Errorf("message %d (%s):\n got %s\nwant %s", i, want[i].Kind(), show(got[i]), show(want[i]))
+					t.Errorf("message %d (%s):\n got %s\nwant %s", i, want[i].Kind(), formatValue(got[i]), formatValue(want[i]))
 				}
 			}
 		})
@@ -115,7 +115,7 @@ func TestFrame(t *testing.T) {
 
 	t.Run("test_covers_every_kind", func(t *testing.T) {
 		seen := map[string]bool{}
-		for _, m := range everyKind() {
+		for _, m := range messagesOfEveryKind() {
 			seen[m.Kind().String()] = true
 			if m.Kind().Route() == 0 {
 				t.Errorf("%s goes nowhere", m.Kind())
@@ -134,7 +134,7 @@ func TestFrame(t *testing.T) {
 	})
 
 	t.Run("names_are_the_same_in_both_formats", func(t *testing.T) {
-		want := everyKind()
+		want := messagesOfEveryKind()
 		b, err := AppendFrame(nil, Msgpack, want)
 		if err != nil {
 			t.Fatal(err)
@@ -151,18 +151,18 @@ func TestFrame(t *testing.T) {
 		if err := json.Unmarshal(b, &c); err != nil {
 			t.Fatal(err)
 		}
-		if p := difference("", a, c); p != "" {
+		if p := describeDifference("", a, c); p != "" {
 			t.Errorf("the formats differ at %s", p)
 		}
 	})
 
 	t.Run("may_be_empty", func(t *testing.T) {
-		formats(t, func(t *testing.T, f Format) {
+		allFormats(t, func(t *testing.T, f Format) {
 			b, err := AppendFrame(nil, f, nil)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got, err := DecodeFrame(f, b, Limits{}); err != nil || len(got) != 0 {
+			if got, err := DecodeFrame(f, b, DecodeLimits{}); err != nil || len(got) != 0 {
 				t.Errorf("got %v, %v", got, err)
 			}
 		})
@@ -170,45 +170,45 @@ func TestFrame(t *testing.T) {
 
 	t.Run("skips_unknown_kinds_and_fields", func(t *testing.T) {
 		in := []byte(`[{"shadow":{"a":[1,{"b":null}],"c":1.5}},{"ack":{"job":7,"fence":8,"later":{"x":[true]}}},{},{"ack":null}]`)
-		formats(t, func(t *testing.T, f Format) {
-			got, err := DecodeFrame(f, transcode(t, f, in), Limits{})
+		allFormats(t, func(t *testing.T, f Format) {
+			got, err := DecodeFrame(f, transcode(t, f, in), DecodeLimits{})
 			if err != nil {
 				t.Fatal(err)
 			}
 			if len(got) != 1 || got[0].Ack == nil || *got[0].Ack != (Ack{Job: 7, Fence: 8}) {
-				t.Errorf("got %s", show(got))
+				t.Errorf("got %s", formatValue(got))
 			}
 		})
 	})
 
 	t.Run("leaves_the_users_JSON_untouched", func(t *testing.T) {
 		const payload = `{"z":1,"a":"<&>","n":12345678901234567890.5}`
-		formats(t, func(t *testing.T, f Format) {
+		allFormats(t, func(t *testing.T, f Format) {
 			b, err := AppendFrame(nil, f, []Message{{Dispatch: &Dispatch{Payload: job.JSON(payload)}}})
 			if err != nil {
 				t.Fatal(err)
 			}
-			got, err := DecodeFrame(f, b, Limits{})
+			got, err := DecodeFrame(f, b, DecodeLimits{})
 			if err != nil || string(got[0].Dispatch.Payload) != payload {
-				t.Errorf("got %s, %v", show(got), err)
+				t.Errorf("got %s, %v", formatValue(got), err)
 			}
 		})
 	})
 
 	t.Run("keeps_no_reference_to_its_input", func(t *testing.T) {
-		formats(t, func(t *testing.T, f Format) {
-			b, err := AppendFrame(nil, f, everyKind())
+		allFormats(t, func(t *testing.T, f Format) {
+			b, err := AppendFrame(nil, f, messagesOfEveryKind())
 			if err != nil {
 				t.Fatal(err)
 			}
-			got, err := DecodeFrame(f, b, Limits{})
+			got, err := DecodeFrame(f, b, DecodeLimits{})
 			if err != nil {
 				t.Fatal(err)
 			}
 			for i := range b {
 				b[i] = 'x'
 			}
-			if !reflect.DeepEqual(got, everyKind()) {
+			if !reflect.DeepEqual(got, messagesOfEveryKind()) {
 				t.Error("the messages changed with the buffer")
 			}
 		})
@@ -222,51 +222,51 @@ func TestFrame(t *testing.T) {
 	})
 }
 
-func TestDecodeFrameRefuses(t *testing.T) {
+func TestDecodeFrameRejectsInvalidInput(t *testing.T) {
 	deep := strings.Repeat("[", 100_000)
 	for _, tt := range []struct {
 		name   string
 		format Format
 		in     string
-		limits Limits
+		limits DecodeLimits
 		want   error
 		says   string
 	}{
-		{"nothing", JSON, "", Limits{}, ErrMalformed, "array"},
-		{"nothing at all", Msgpack, "", Limits{}, ErrMalformed, "ends in the middle"},
-		{"an object", JSON, `{"ack":{}}`, Limits{}, ErrMalformed, "array"},
-		{"a map", Msgpack, "\x80", Limits{}, ErrMalformed, "array"},
-		{"text instead of messages", JSON, `["ack"]`, Limits{}, ErrMalformed, "object"},
-		{"numbers instead of messages", Msgpack, "\x91\x01", Limits{}, ErrMalformed, "message 0"},
-		{"half a frame", JSON, `[{"ack":{"job":1`, Limits{}, ErrMalformed, "ends in the middle"},
-		{"an open string", JSON, `[{"ack`, Limits{}, ErrMalformed, "ends in the middle"},
-		{"an open escape", JSON, `[{"ack\`, Limits{}, ErrMalformed, "ends in the middle"},
-		{"half a value", Msgpack, "\x91\x81\xa3ac", Limits{}, ErrMalformed, "ends in the middle"},
-		{"half a header", Msgpack, "\xdd\x00\x00", Limits{}, ErrMalformed, "ends in the middle"},
-		{"something after the frame", JSON, `[] x`, Limits{}, ErrMalformed, "1 bytes follow"},
-		{"something after the end", Msgpack, "\x90\xc0", Limits{}, ErrMalformed, "1 bytes follow"},
-		{"no comma", JSON, `[{} {}]`, Limits{}, ErrMalformed, "comma"},
-		{"a comma at the end", JSON, `[{},]`, Limits{}, ErrMalformed, "object"},
-		{"no bracket at the end", JSON, `[{}`, Limits{}, ErrMalformed, "ends in the middle"},
-		{"JSON that is not", JSON, `[{"ack":{"job":tru}}]`, Limits{}, ErrMalformed, "message 0"},
-		{"mixed brackets", JSON, `[{"ack":[}]]`, Limits{}, ErrMalformed, "message 0"},
-		{"another type", JSON, `[{},{"ack":{"job":"x"}}]`, Limits{}, ErrMalformed, "message 1"},
-		{"another type", Msgpack, "\x91\x81\xa3ack\x81\xa3job\xa1x", Limits{}, ErrMalformed, "Ack/Job"},
-		{"a byte that begins nothing", Msgpack, "\x91\xc1", Limits{}, ErrMalformed, "0xc1"},
-		{"two kinds at once", JSON, `[{"ack":{},"drain":{}}]`, Limits{}, ErrMalformed, "has 2 (ack"},
-		{"a claim of 4 billion messages", Msgpack, "\xdd\xff\xff\xff\xff", Limits{}, ErrMalformed, "ends in the middle"},
-		{"a claim of 4 billion pairs", Msgpack, "\x91\xdf\xff\xff\xff\xff", Limits{}, ErrMalformed, "ends in the middle"},
-		{"a claim of 4 GB of text", Msgpack, "\x91\x81\xdb\xff\xff\xff\xff", Limits{}, ErrMalformed, "ends in the middle"},
-		{"too many bytes", JSON, `[{"ack":{}}]`, Limits{Bytes: 5}, ErrTooLarge, "12 bytes, at most 5"},
-		{"too many messages", JSON, `[{},{},{}]`, Limits{Messages: 2}, ErrTooLarge, "at most 2 messages"},
-		{"too many messages", Msgpack, "\x93\x80\x80\x80", Limits{Messages: 2}, ErrTooLarge, "3 messages, at most 2"},
-		{"too many values", JSON, `[{"log":{"lines":[{},{},{},{},{},{}]}}]`, Limits{Values: 10}, ErrTooLarge, "more than 10 values"},
-		{"too many values", Msgpack, "\xdc\x00\x0c" + strings.Repeat("\x80", 12), Limits{Values: 10}, ErrTooLarge, "more than 10 values"},
-		{"too many values behind a result", JSON, `[{"result":{},"log":{"lines":[{},{},{},{},{},{}]}}]`, Limits{Values: 8}, ErrTooLarge, "more than 8 values"},
-		{"deep nesting of an unknown kind", JSON, `[{"new":` + deep, Limits{}, ErrTooLarge, "levels deep"},
-		{"deep nesting of an unknown kind", Msgpack, "\x91\x81\xa3new" + strings.Repeat("\x91", 100_000) + "\x01", Limits{}, ErrTooLarge, "levels deep"},
-		{"a result nested deeper than encoding/json takes", JSON, `[{"result":{"result":` + deep + strings.Repeat("]", 100_000) + `}}]`, Limits{}, ErrMalformed, "depth"},
-		{"too many entries", Msgpack, "\x91\x81\xa9heartbeat\x81\xa4held\xdd\x00\x05\x00\x00" + strings.Repeat("\x80", 0x50000), Limits{}, ErrTooLarge, "values"},
+		{"nothing", JSON, "", DecodeLimits{}, ErrMalformed, "array"},
+		{"nothing at all", Msgpack, "", DecodeLimits{}, ErrMalformed, "ends in the middle"},
+		{"an object", JSON, `{"ack":{}}`, DecodeLimits{}, ErrMalformed, "array"},
+		{"a map", Msgpack, "\x80", DecodeLimits{}, ErrMalformed, "array"},
+		{"text instead of messages", JSON, `["ack"]`, DecodeLimits{}, ErrMalformed, "object"},
+		{"numbers instead of messages", Msgpack, "\x91\x01", DecodeLimits{}, ErrMalformed, "message 0"},
+		{"half a frame", JSON, `[{"ack":{"job":1`, DecodeLimits{}, ErrMalformed, "ends in the middle"},
+		{"an open string", JSON, `[{"ack`, DecodeLimits{}, ErrMalformed, "ends in the middle"},
+		{"an open escape", JSON, `[{"ack\`, DecodeLimits{}, ErrMalformed, "ends in the middle"},
+		{"half a value", Msgpack, "\x91\x81\xa3ac", DecodeLimits{}, ErrMalformed, "ends in the middle"},
+		{"half a header", Msgpack, "\xdd\x00\x00", DecodeLimits{}, ErrMalformed, "ends in the middle"},
+		{"something after the frame", JSON, `[] x`, DecodeLimits{}, ErrMalformed, "1 bytes follow"},
+		{"something after the end", Msgpack, "\x90\xc0", DecodeLimits{}, ErrMalformed, "1 bytes follow"},
+		{"no comma", JSON, `[{} {}]`, DecodeLimits{}, ErrMalformed, "comma"},
+		{"a comma at the end", JSON, `[{},]`, DecodeLimits{}, ErrMalformed, "object"},
+		{"no bracket at the end", JSON, `[{}`, DecodeLimits{}, ErrMalformed, "ends in the middle"},
+		{"JSON that is not", JSON, `[{"ack":{"job":tru}}]`, DecodeLimits{}, ErrMalformed, "message 0"},
+		{"mixed brackets", JSON, `[{"ack":[}]]`, DecodeLimits{}, ErrMalformed, "message 0"},
+		{"another type", JSON, `[{},{"ack":{"job":"x"}}]`, DecodeLimits{}, ErrMalformed, "message 1"},
+		{"another type", Msgpack, "\x91\x81\xa3ack\x81\xa3job\xa1x", DecodeLimits{}, ErrMalformed, "Ack/Job"},
+		{"a byte that begins nothing", Msgpack, "\x91\xc1", DecodeLimits{}, ErrMalformed, "0xc1"},
+		{"two kinds at once", JSON, `[{"ack":{},"drain":{}}]`, DecodeLimits{}, ErrMalformed, "has 2 (ack"},
+		{"a claim of 4 billion messages", Msgpack, "\xdd\xff\xff\xff\xff", DecodeLimits{}, ErrMalformed, "ends in the middle"},
+		{"a claim of 4 billion pairs", Msgpack, "\x91\xdf\xff\xff\xff\xff", DecodeLimits{}, ErrMalformed, "ends in the middle"},
+		{"a claim of 4 GB of text", Msgpack, "\x91\x81\xdb\xff\xff\xff\xff", DecodeLimits{}, ErrMalformed, "ends in the middle"},
+		{"too many bytes", JSON, `[{"ack":{}}]`, DecodeLimits{Bytes: 5}, ErrTooLarge, "12 bytes, at most 5"},
+		{"too many messages", JSON, `[{},{},{}]`, DecodeLimits{Messages: 2}, ErrTooLarge, "at most 2 messages"},
+		{"too many messages", Msgpack, "\x93\x80\x80\x80", DecodeLimits{Messages: 2}, ErrTooLarge, "3 messages, at most 2"},
+		{"too many values", JSON, `[{"log":{"lines":[{},{},{},{},{},{}]}}]`, DecodeLimits{Values: 10}, ErrTooLarge, "more than 10 values"},
+		{"too many values", Msgpack, "\xdc\x00\x0c" + strings.Repeat("\x80", 12), DecodeLimits{Values: 10}, ErrTooLarge, "more than 10 values"},
+		{"too many values behind a result", JSON, `[{"result":{},"log":{"lines":[{},{},{},{},{},{}]}}]`, DecodeLimits{Values: 8}, ErrTooLarge, "more than 8 values"},
+		{"deep nesting of an unknown kind", JSON, `[{"new":` + deep, DecodeLimits{}, ErrTooLarge, "levels deep"},
+		{"deep nesting of an unknown kind", Msgpack, "\x91\x81\xa3new" + strings.Repeat("\x91", 100_000) + "\x01", DecodeLimits{}, ErrTooLarge, "levels deep"},
+		{"a result nested deeper than encoding/json takes", JSON, `[{"result":{"result":` + deep + strings.Repeat("]", 100_000) + `}}]`, DecodeLimits{}, ErrMalformed, "depth"},
+		{"too many entries", Msgpack, "\x91\x81\xa9heartbeat\x81\xa4held\xdd\x00\x05\x00\x00" + strings.Repeat("\x80", 0x50000), DecodeLimits{}, ErrTooLarge, "values"},
 	} {
 		t.Run(tt.format.String()+"/"+tt.name, func(t *testing.T) {
 			msgs, err := DecodeFrame(tt.format, []byte(tt.in), tt.limits)
@@ -280,8 +280,8 @@ func TestDecodeFrameRefuses(t *testing.T) {
 	}
 }
 
-func TestDecodeFrameTakesTheLargestPayload(t *testing.T) {
-	formats(t, func(t *testing.T, f Format) {
+func TestDecodeFrameAcceptsLargestPayload(t *testing.T) {
+	allFormats(t, func(t *testing.T, f Format) {
 		for _, m := range []Message{
 			{Dispatch: &Dispatch{Job: 1, Payload: job.JSON(`"` + strings.Repeat("x", job.MaxPayload-2) + `"`)}},
 			{Dispatch: &Dispatch{Job: 1, PayloadBytes: make([]byte, job.MaxPayload), Checkpoint: make([]byte, job.MaxCheckpoint)}},
@@ -292,14 +292,14 @@ func TestDecodeFrameTakesTheLargestPayload(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got, err := DecodeFrame(f, b, Limits{}); err != nil || len(got) != 1 {
+			if got, err := DecodeFrame(f, b, DecodeLimits{}); err != nil || len(got) != 1 {
 				t.Errorf("%s: %d messages, %v", m.Kind(), len(got), err)
 			}
 		}
 	})
 }
 
-func TestDecodeFrameTakesAResultOfAnyShape(t *testing.T) {
+func TestDecodeFrameAcceptsResultOfAnyShape(t *testing.T) {
 	for name, result := range map[string]string{
 		"many_values": "[" + strings.Repeat("0,", job.MaxPayload/2-2) + "0]",
 		"deep":        strings.Repeat("[", 5000) + strings.Repeat("]", 5000),
@@ -310,7 +310,7 @@ func TestDecodeFrameTakesAResultOfAnyShape(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			got, err := DecodeFrame(JSON, b, Limits{})
+			got, err := DecodeFrame(JSON, b, DecodeLimits{})
 			if err != nil || len(got) != 2 || string(got[0].Result.Result) != result {
 				t.Errorf("got %d messages, %v", len(got), err)
 			}
@@ -318,11 +318,11 @@ func TestDecodeFrameTakesAResultOfAnyShape(t *testing.T) {
 	}
 }
 
-func TestEnvelopes(t *testing.T) {
+func TestEnvelopeRoundTrip(t *testing.T) {
 	want := []Envelope{
 		{
-			Session: "s", Node: "n", Agent: "a", Up: everyKind()[0].Hello, Again: true,
-			Sent: []Held{{Job: 1, Fence: 2}}, Down: &Error{Code: "gone", Message: "m"}, Messages: everyKind(),
+			Session: "s", Node: "n", Agent: "a", SessionUp: messagesOfEveryKind()[0].Hello, Reannounced: true,
+			UnackedDispatches: []HeldAttempt{{Job: 1, Fence: 2}}, SessionDown: &Error{Code: "gone", Message: "m"}, Messages: messagesOfEveryKind(),
 		},
 		{Session: "t", Node: "n", Agent: "b"},
 	}
@@ -331,27 +331,27 @@ func TestEnvelopes(t *testing.T) {
 		t.Fatal(err)
 	}
 	b = b[1:]
-	got, err := DecodeEnvelopes(b, Limits{})
+	got, err := DecodeEnvelopes(b, DecodeLimits{})
 	if err != nil || !reflect.DeepEqual(got, want) {
-		t.Errorf("got %s, %v", show(got), err)
+		t.Errorf("got %s, %v", formatValue(got), err)
 	}
 	for i := range b {
-		if _, err := DecodeEnvelopes(b[:i], Limits{}); !errors.Is(err, ErrMalformed) {
+		if _, err := DecodeEnvelopes(b[:i], DecodeLimits{}); !errors.Is(err, ErrMalformed) {
 			t.Fatalf("cut at %d: %v", i, err)
 		}
 	}
-	for name, l := range map[string]Limits{"messages": {Messages: 3}, "envelopes": {Messages: 1}, "bytes": {Bytes: 10}, "values": {Values: 20}} {
+	for name, l := range map[string]DecodeLimits{"messages": {Messages: 3}, "envelopes": {Messages: 1}, "bytes": {Bytes: 10}, "values": {Values: 20}} {
 		if _, err := DecodeEnvelopes(b, l); !errors.Is(err, ErrTooLarge) {
 			t.Errorf("too many %s: %v", name, err)
 		}
 	}
-	if _, err := DecodeEnvelopes([]byte{0x80}, Limits{}); !errors.Is(err, ErrMalformed) {
+	if _, err := DecodeEnvelopes([]byte{0x80}, DecodeLimits{}); !errors.Is(err, ErrMalformed) {
 		t.Errorf("no array: %v", err)
 	}
 }
 
-func TestBatch(t *testing.T) {
-	big := Message{Result: &Result{ResultBytes: make([]byte, SoftFrame)}}
+func TestBatchLen(t *testing.T) {
+	big := Message{Result: &Result{ResultBytes: make([]byte, TargetFrameSize)}}
 	ack := Message{Ack: &Ack{}}
 	for _, tt := range []struct {
 		name string
@@ -362,31 +362,31 @@ func TestBatch(t *testing.T) {
 		{"a few go together", []Message{ack, ack, ack}, 3},
 		{"a big one goes alone", []Message{big, ack}, 1},
 		{"what came before a big one goes first", []Message{ack, ack, big}, 2},
-		{"many are cut", make([]Message, 10_000), SoftFrame / new(Message).Msgsize()},
+		{"many are cut", make([]Message, 10_000), TargetFrameSize / new(Message).Msgsize()},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			if got := Batch(tt.in); got != tt.want {
+			if got := BatchLen(tt.in); got != tt.want {
 				t.Errorf("got %d, want %d", got, tt.want)
 			}
 		})
 	}
 }
 
-func TestFormatOf(t *testing.T) {
+func TestFormatForSubprotocol(t *testing.T) {
 	for _, f := range []Format{Msgpack, JSON} {
-		if got, ok := FormatOf(f.Subprotocol()); !ok || got != f {
+		if got, ok := FormatForSubprotocol(f.Subprotocol()); !ok || got != f {
 			t.Errorf("%v comes back as %v", f, got)
 		}
 	}
-	if _, ok := FormatOf("mqtt"); ok {
+	if _, ok := FormatForSubprotocol("mqtt"); ok {
 		t.Error("mqtt was taken")
 	}
-	if f, _ := FormatOf(Subprotocols()[0]); f != Msgpack {
+	if f, _ := FormatForSubprotocol(Subprotocols()[0]); f != Msgpack {
 		t.Error("MessagePack is not preferred")
 	}
 }
 
-func show(v any) string {
+func formatValue(v any) string {
 	b, err := json.Marshal(v)
 	if err != nil {
 		return err.Error()
@@ -394,10 +394,10 @@ func show(v any) string {
 	return string(b)
 }
 
-// difference returns the path of the first difference between two values of
+// describeDifference returns the path of the first difference between two values of
 // encoding/json. Binary values and the user's JSON are text of different kinds in
 // the two formats, so leaves are not compared.
-func difference(path string, a, b any) string {
+func describeDifference(path string, a, b any) string {
 	am, ok := a.(map[string]any)
 	bm, ok2 := b.(map[string]any)
 	if ok && ok2 {
@@ -408,7 +408,7 @@ func difference(path string, a, b any) string {
 			if k == "result" && am["outcome"] != nil || k == "payload" {
 				continue
 			}
-			if p := difference(path+"/"+k, am[k], bm[k]); p != "" {
+			if p := describeDifference(path+"/"+k, am[k], bm[k]); p != "" {
 				return p
 			}
 		}
@@ -426,7 +426,7 @@ func difference(path string, a, b any) string {
 			return path
 		}
 		for i := range as {
-			if p := difference(fmt.Sprintf("%s/%d", path, i), as[i], bs[i]); p != "" {
+			if p := describeDifference(fmt.Sprintf("%s/%d", path, i), as[i], bs[i]); p != "" {
 				return p
 			}
 		}
@@ -449,14 +449,14 @@ func transcode(t *testing.T, f Format, in []byte) []byte {
 	if err := d.Decode(&v); err != nil {
 		t.Fatal(err)
 	}
-	b, err := msgp.AppendIntf(nil, numbers(v))
+	b, err := msgp.AppendIntf(nil, normalizeNumbers(v))
 	if err != nil {
 		t.Fatal(err)
 	}
 	return b
 }
 
-func numbers(v any) any {
+func normalizeNumbers(v any) any {
 	switch v := v.(type) {
 	case json.Number:
 		if i, err := v.Int64(); err == nil {
@@ -466,12 +466,12 @@ func numbers(v any) any {
 		return f
 	case []any:
 		for i := range v {
-			v[i] = numbers(v[i])
+			v[i] = normalizeNumbers(v[i])
 		}
 		return v
 	case map[string]any:
 		for k := range v {
-			v[k] = numbers(v[k])
+			v[k] = normalizeNumbers(v[k])
 		}
 		return v
 	default:
@@ -479,14 +479,14 @@ func numbers(v any) any {
 	}
 }
 
-func TestUsersJSONDoesNotCount(t *testing.T) {
+func TestUserJSONIsExemptFromLimits(t *testing.T) {
 	deep := strings.Repeat("[", 60) + strings.Repeat("]", 60)
 	for frame, want := range map[string]error{
 		`[{"post":{"data":` + deep + `}}]`:                                               nil,
 		`[{"ticks":{"ticks":[{"job":{"payload":` + deep + `,"result":` + deep + `}}]}}]`: nil,
 		`[{"ticks":{"ticks":[{"job":{"result":1,"lines":` + deep + `}}]}}]`:              ErrTooLarge,
 	} {
-		if _, err := DecodeFrame(JSON, []byte(frame), Limits{}); !errors.Is(err, want) {
+		if _, err := DecodeFrame(JSON, []byte(frame), DecodeLimits{}); !errors.Is(err, want) {
 			t.Errorf("%.50s: got %v, want %v", frame, err, want)
 		}
 	}

@@ -8,14 +8,14 @@ import (
 )
 
 func fuzzFrame(f *testing.F, format Format) {
-	for _, m := range everyKind() {
+	for _, m := range messagesOfEveryKind() {
 		b, err := AppendFrame(nil, format, []Message{m, {Ack: &Ack{Job: 1}}})
 		if err != nil {
 			f.Fatal(err)
 		}
 		f.Add(b)
 	}
-	limits := Limits{Bytes: 1 << 16, Messages: 100, Values: 1000}
+	limits := DecodeLimits{Bytes: 1 << 16, Messages: 100, Values: 1000}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		before := bytes.Clone(b)
 		msgs, err := DecodeFrame(format, b, limits)
@@ -42,7 +42,7 @@ func fuzzFrame(f *testing.F, format Format) {
 		if err != nil {
 			t.Fatalf("write again: %v", err)
 		}
-		again, err := DecodeFrame(format, out, Limits{Bytes: 10 * MaxFrame, Values: 1 << 20})
+		again, err := DecodeFrame(format, out, DecodeLimits{Bytes: 10 * MaxFrameSize, Values: 1 << 20})
 		if err != nil {
 			t.Fatalf("read again: %v", err)
 		}
@@ -66,9 +66,9 @@ func FuzzFrameJSON(f *testing.F) { fuzzFrame(f, JSON) }
 
 func FuzzEnvelopes(f *testing.F) {
 	for _, e := range []Envelope{
-		{Session: "s", Node: "n", Agent: "a", Up: everyKind()[0].Hello, Again: true, Sent: []Held{{Job: 1, Fence: 2}}},
-		{Session: "s", Node: "n", Agent: "a", Down: &Error{Code: "c"}},
-		{Session: "s", Node: "n", Agent: "a", Messages: everyKind()},
+		{Session: "s", Node: "n", Agent: "a", SessionUp: messagesOfEveryKind()[0].Hello, Reannounced: true, UnackedDispatches: []HeldAttempt{{Job: 1, Fence: 2}}},
+		{Session: "s", Node: "n", Agent: "a", SessionDown: &Error{Code: "c"}},
+		{Session: "s", Node: "n", Agent: "a", Messages: messagesOfEveryKind()},
 	} {
 		b, err := AppendEnvelopes(nil, []Envelope{e, e})
 		if err != nil {
@@ -77,7 +77,7 @@ func FuzzEnvelopes(f *testing.F) {
 		f.Add(b)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		envs, err := DecodeEnvelopes(b, Limits{Bytes: 1 << 16, Messages: 100, Values: 1000})
+		envs, err := DecodeEnvelopes(b, DecodeLimits{Bytes: 1 << 16, Messages: 100, Values: 1000})
 		if err != nil {
 			if !errors.Is(err, ErrTooLarge) && !errors.Is(err, ErrMalformed) {
 				t.Fatalf("an error of no kind: %v", err)
@@ -88,12 +88,12 @@ func FuzzEnvelopes(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		again, err := DecodeEnvelopes(out, Limits{Bytes: 10 * MaxFrame, Values: 1 << 20})
+		again, err := DecodeEnvelopes(out, DecodeLimits{Bytes: 10 * MaxFrameSize, Values: 1 << 20})
 		if err != nil || len(again) != len(envs) {
 			t.Fatalf("%d became %d, %v", len(envs), len(again), err)
 		}
 		for i := range envs {
-			if again[i].Session != envs[i].Session || len(again[i].Messages) != len(envs[i].Messages) || !reflect.DeepEqual(again[i].Down, envs[i].Down) {
+			if again[i].Session != envs[i].Session || len(again[i].Messages) != len(envs[i].Messages) || !reflect.DeepEqual(again[i].SessionDown, envs[i].SessionDown) {
 				t.Fatal("changed on the way")
 			}
 		}

@@ -59,10 +59,10 @@ const (
 	ToAgent
 )
 
-// kinds is what there is to know about each kind: its name in a frame, and where it goes.
+// kindTable is what there is to know about each kind: its name in a frame, and where it goes.
 // Whoever passes messages on asks this table, so a kind with a route of its own (to whoever
 // made a call, say) needs nothing in the code that passes on what jobs do.
-var kinds = [...]struct {
+var kindTable = [...]struct {
 	name  string
 	route Route
 }{
@@ -102,19 +102,19 @@ var kinds = [...]struct {
 }
 
 // String returns the kind's name in a frame, such as "hello", and "" for the zero value.
-func (k Kind) String() string { return kinds[k].name }
+func (k Kind) String() string { return kindTable[k].name }
 
 // Route returns where messages of this kind go, 0 for the zero value.
-func (k Kind) Route() Route { return kinds[k].route }
+func (k Kind) Route() Route { return kindTable[k].route }
 
 // Kind returns the message's kind.
 func (m *Message) Kind() Kind {
-	kind, _ := m.kinds()
+	kind, _ := m.countKinds()
 	return kind
 }
 
-// kinds returns the first kind that is set, and how many are.
-func (m *Message) kinds() (first Kind, n int) {
+// countKinds returns the first kind that is set, and how many are.
+func (m *Message) countKinds() (first Kind, n int) {
 	set := func(is bool, kind Kind) {
 		if !is {
 			return

@@ -10,9 +10,9 @@ package wire
 
 import "github.com/orrery-io/orrery/api/job"
 
-// Protocol is the version that this package speaks. A hello with another major
+// ProtocolVersion is the version that this package speaks. A hello with another major
 // version is refused.
-const Protocol = 1
+const ProtocolVersion = 1
 
 // The WebSocket subprotocols, in order of preference.
 const (
@@ -20,8 +20,8 @@ const (
 	SubprotocolJSON    = "orrery.v1.json"
 )
 
-// Path is where agents connect.
-const Path = "/v1/agents/connect"
+// ConnectPath is where agents connect.
+const ConnectPath = "/v1/agents/connect"
 
 // Message is one message: exactly one field is set. A message with none is of a
 // kind that this program does not know.
@@ -69,8 +69,8 @@ type Message struct {
 	TicksAck  *TicksAck  `json:"ticks_ack,omitempty" msg:"ticks_ack,omitempty"`
 }
 
-// Held names an attempt that an agent has.
-type Held struct {
+// HeldAttempt names an attempt that an agent has.
+type HeldAttempt struct {
 	Job   job.ID    `json:"job" msg:"job"`
 	Fence job.Fence `json:"fence" msg:"fence"`
 	// Waiting means that the attempt is in the agent's own queue and its handler
@@ -96,8 +96,8 @@ type Hello struct {
 	SDK     string `json:"sdk,omitempty" msg:"sdk,omitempty"`
 	// Held are the attempts that the agent still has; Outbox those whose results
 	// it will send again, because they were not acknowledged.
-	Held   []Held `json:"held,omitempty" msg:"held,omitempty"`
-	Outbox []Held `json:"outbox,omitempty" msg:"outbox,omitempty"`
+	Held   []HeldAttempt `json:"held,omitempty" msg:"held,omitempty"`
+	Outbox []HeldAttempt `json:"outbox,omitempty" msg:"outbox,omitempty"`
 	// Draining means that the agent wants nothing new.
 	Draining bool `json:"draining,omitempty" msg:"draining,omitempty"`
 	// Posts means that the agent takes posts.
@@ -107,11 +107,11 @@ type Hello struct {
 	Seen uint64 `json:"seen,omitempty" msg:"seen,omitempty"`
 	// Twin asks for the agent's desired state, and says what it has of it. Without it none is
 	// sent.
-	Twin *TwinSeen `json:"twin,omitempty" msg:"twin,omitempty"`
+	Twin *TwinVersion `json:"twin,omitempty" msg:"twin,omitempty"`
 }
 
-// TwinSeen is the version of the desired state that an agent has; zero for none.
-type TwinSeen struct {
+// TwinVersion is the version of the desired state that an agent has; zero for none.
+type TwinVersion struct {
 	Version uint64 `json:"version,omitempty" msg:"version,omitempty"`
 }
 
@@ -129,7 +129,7 @@ type Welcome struct {
 	Nodes     []string `json:"nodes,omitempty" msg:"nodes,omitempty"`
 	// Drop are attempts of Hello.Held that the agent no longer owns: it stops them
 	// and reports nothing.
-	Drop []Held `json:"drop,omitempty" msg:"drop,omitempty"`
+	Drop []HeldAttempt `json:"drop,omitempty" msg:"drop,omitempty"`
 	// Number is greater than that of every dispatch before it: see Dispatch.
 	Number uint64 `json:"number,omitempty" msg:"number,omitempty"`
 }
@@ -170,7 +170,7 @@ type Dispatch struct {
 	// Checkpoint is what an earlier attempt has stored last.
 	Checkpoint []byte `json:"checkpoint,omitempty" msg:"checkpoint,omitempty"`
 	// Steps are those that earlier attempts have done.
-	Steps []DoneStep `json:"steps,omitempty" msg:"steps,omitempty"`
+	Steps []CompletedStep `json:"steps,omitempty" msg:"steps,omitempty"`
 	// Number grows with each dispatch to an agent, over connections and leaders. An
 	// agent's lists say how far it has seen them: what it had not been given when it
 	// made a list is not missing from it.
@@ -250,9 +250,9 @@ type CheckpointAck struct {
 	Reason string    `json:"reason,omitempty" msg:"reason,omitempty"`
 }
 
-// DoneStep is a step with what it returned. One without a result has waited for a signal that
+// CompletedStep is a step with what it returned. One without a result has waited for a signal that
 // did not come, or only for its time.
-type DoneStep struct {
+type CompletedStep struct {
 	Name   string   `json:"name" msg:"name"`
 	Result job.JSON `json:"result,omitempty" msg:"result,omitempty"`
 }
@@ -274,8 +274,8 @@ type StepAck struct {
 	Reason string    `json:"reason,omitempty" msg:"reason,omitempty"`
 }
 
-// Wait is what a job waits for between two attempts.
-type Wait struct {
+// StepWait is what a job waits for between two attempts.
+type StepWait struct {
 	// Step is the name of the step that does so.
 	Step string `json:"step" msg:"step"`
 	// Signal is the name of a signal; "" waits for the time only.
@@ -303,8 +303,8 @@ type Call struct {
 	Input bool `json:"input,omitempty" msg:"input,omitempty"`
 }
 
-// ChunkCost is what a chunk takes of its call's credit besides its text and data, in bytes.
-const ChunkCost = 64
+// ChunkOverhead is what a chunk takes of its call's credit besides its text and data, in bytes.
+const ChunkOverhead = 64
 
 // Chunk is what a handler says before it answers a call, in order, or to the agent what the
 // caller sends. One of its parts is set. With a job instead of a call it is output for whoever
@@ -327,26 +327,26 @@ type Chunk struct {
 	End bool `json:"end,omitempty" msg:"end,omitempty"`
 }
 
-// Cost is what the chunk takes of its call's credit, in bytes.
-func (c *Chunk) Cost() int64 {
-	n := ChunkCost + len(c.Data) + len(c.Bytes)
+// CreditCost is what the chunk takes of its call's credit, in bytes.
+func (c *Chunk) CreditCost() int64 {
+	n := ChunkOverhead + len(c.Data) + len(c.Bytes)
 	if c.Line != nil {
 		n += len(c.Line.Text)
 	}
 	return int64(n)
 }
 
-// Length is how many bytes of an attempt's output the chunk is.
-func (c *Chunk) Length() int64 {
+// OutputLength is how many bytes of an attempt's output the chunk is.
+func (c *Chunk) OutputLength() int64 {
 	if len(c.Data) > 0 {
 		return int64(len(c.Data)) + 1
 	}
 	return int64(len(c.Bytes))
 }
 
-// OutputCredit is how much of an attempt's output an agent may send on a connection before it is
+// InitialOutputCredit is how much of an attempt's output an agent may send on a connection before it is
 // given more, in bytes as Chunk.Cost counts them.
-const OutputCredit = 256 << 10
+const InitialOutputCredit = 256 << 10
 
 // Reply ends a call with what the handler returned.
 type Reply struct {
@@ -396,7 +396,7 @@ type Result struct {
 	Snooze int64 `json:"snooze_ms,omitempty" msg:"snooze_ms,omitempty"`
 	// Wait is set when a step of the job waits: for so long at most, or without an end when
 	// Snooze is zero.
-	Wait *Wait `json:"wait,omitempty" msg:"wait,omitempty"`
+	Wait *StepWait `json:"wait,omitempty" msg:"wait,omitempty"`
 	// LogSeq is the number of the attempt's last line: the result is not recorded
 	// before it. Zero waits for none.
 	LogSeq int64 `json:"log_seq,omitempty" msg:"log_seq,omitempty"`
@@ -454,8 +454,8 @@ type Heartbeat struct {
 	Seq uint64 `json:"seq" msg:"seq"`
 	// Held are the attempts that the agent has; Outbox those whose results were not
 	// acknowledged. Together they are everything.
-	Held   []Held `json:"held,omitempty" msg:"held,omitempty"`
-	Outbox []Held `json:"outbox,omitempty" msg:"outbox,omitempty"`
+	Held   []HeldAttempt `json:"held,omitempty" msg:"held,omitempty"`
+	Outbox []HeldAttempt `json:"outbox,omitempty" msg:"outbox,omitempty"`
 	// Seen is the greatest number that the agent had seen when it made the lists.
 	Seen uint64 `json:"seen,omitempty" msg:"seen,omitempty"`
 	// Gauges are whatever the agent wants to report, such as "cpu" or "queue".
@@ -467,7 +467,7 @@ type Heartbeat struct {
 type Beat struct {
 	Seq uint64 `json:"seq" msg:"seq"`
 	// Drop are attempts that the agent lists as held and no longer owns.
-	Drop []Held `json:"drop,omitempty" msg:"drop,omitempty"`
+	Drop []HeldAttempt `json:"drop,omitempty" msg:"drop,omitempty"`
 	// Number is not less than that of any dispatch before it: see Dispatch.
 	Number uint64 `json:"number,omitempty" msg:"number,omitempty"`
 }

@@ -174,7 +174,7 @@ func (z *Beat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			if cap(z.Drop) >= int(zb0002) {
 				z.Drop = (z.Drop)[:zb0002]
 			} else {
-				z.Drop = make([]Held, zb0002)
+				z.Drop = make([]HeldAttempt, zb0002)
 			}
 			for za0001 := range z.Drop {
 				var zb0003 uint32
@@ -1661,7 +1661,7 @@ func (z *Dispatch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			if cap(z.Steps) >= int(zb0009) {
 				z.Steps = (z.Steps)[:zb0009]
 			} else {
-				z.Steps = make([]DoneStep, zb0009)
+				z.Steps = make([]CompletedStep, zb0009)
 			}
 			for za0004 := range z.Steps {
 				var zb0010 uint32
@@ -1743,7 +1743,7 @@ func (z *Dispatch) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z *DoneStep) MarshalMsg(b []byte) (o []byte, err error) {
+func (z *CompletedStep) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
 	zb0001Len := uint32(2)
@@ -1771,7 +1771,7 @@ func (z *DoneStep) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *DoneStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *CompletedStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -1817,7 +1817,7 @@ func (z *DoneStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *DoneStep) Msgsize() (s int) {
+func (z *CompletedStep) Msgsize() (s int) {
 	s = 1 + 5 + msgp.StringPrefixSize + len(z.Name) + 7 + msgp.BytesPrefixSize + len([]byte(z.Result))
 	return
 }
@@ -2384,7 +2384,7 @@ func (z *Heartbeat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			if cap(z.Held) >= int(zb0002) {
 				z.Held = (z.Held)[:zb0002]
 			} else {
-				z.Held = make([]Held, zb0002)
+				z.Held = make([]HeldAttempt, zb0002)
 			}
 			for za0001 := range z.Held {
 				var zb0003 uint32
@@ -2446,7 +2446,7 @@ func (z *Heartbeat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			if cap(z.Outbox) >= int(zb0006) {
 				z.Outbox = (z.Outbox)[:zb0006]
 			} else {
-				z.Outbox = make([]Held, zb0006)
+				z.Outbox = make([]HeldAttempt, zb0006)
 			}
 			for za0002 := range z.Outbox {
 				var zb0007 uint32
@@ -2557,7 +2557,7 @@ func (z *Heartbeat) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z Held) MarshalMsg(b []byte) (o []byte, err error) {
+func (z HeldAttempt) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
 	zb0001Len := uint32(3)
@@ -2588,7 +2588,7 @@ func (z Held) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *Held) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *HeldAttempt) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -2644,7 +2644,7 @@ func (z *Held) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z Held) Msgsize() (s int) {
+func (z HeldAttempt) Msgsize() (s int) {
 	s = 1 + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 8 + msgp.BoolSize
 	return
 }
@@ -3007,7 +3007,7 @@ func (z *Hello) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			if cap(z.Held) >= int(zb0005) {
 				z.Held = (z.Held)[:zb0005]
 			} else {
-				z.Held = make([]Held, zb0005)
+				z.Held = make([]HeldAttempt, zb0005)
 			}
 			for za0005 := range z.Held {
 				var zb0006 uint32
@@ -3069,7 +3069,7 @@ func (z *Hello) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			if cap(z.Outbox) >= int(zb0009) {
 				z.Outbox = (z.Outbox)[:zb0009]
 			} else {
-				z.Outbox = make([]Held, zb0009)
+				z.Outbox = make([]HeldAttempt, zb0009)
 			}
 			for za0006 := range z.Outbox {
 				var zb0010 uint32
@@ -3148,7 +3148,7 @@ func (z *Hello) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Twin = nil
 			} else {
 				if z.Twin == nil {
-					z.Twin = new(TwinSeen)
+					z.Twin = new(TwinVersion)
 				}
 				var zb0013 uint32
 				zb0013, bts, err = msgp.ReadMapHeaderBytes(bts)
@@ -6162,7 +6162,7 @@ func (z *Result) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Wait = nil
 			} else {
 				if z.Wait == nil {
-					z.Wait = new(Wait)
+					z.Wait = new(StepWait)
 				}
 				var zb0005 uint32
 				zb0005, bts, err = msgp.ReadMapHeaderBytes(bts)
@@ -6881,7 +6881,7 @@ func (z TwinAck) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z TwinSeen) MarshalMsg(b []byte) (o []byte, err error) {
+func (z TwinVersion) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
 	zb0001Len := uint32(1)
@@ -6902,7 +6902,7 @@ func (z TwinSeen) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *TwinSeen) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *TwinVersion) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -6938,13 +6938,13 @@ func (z *TwinSeen) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z TwinSeen) Msgsize() (s int) {
+func (z TwinVersion) Msgsize() (s int) {
 	s = 1 + 8 + msgp.Uint64Size
 	return
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z Wait) MarshalMsg(b []byte) (o []byte, err error) {
+func (z StepWait) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
 	zb0001Len := uint32(2)
@@ -6972,7 +6972,7 @@ func (z Wait) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *Wait) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *StepWait) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -7014,7 +7014,7 @@ func (z *Wait) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z Wait) Msgsize() (s int) {
+func (z StepWait) Msgsize() (s int) {
 	s = 1 + 5 + msgp.StringPrefixSize + len(z.Step) + 7 + msgp.StringPrefixSize + len(z.Signal)
 	return
 }
@@ -7193,7 +7193,7 @@ func (z *Welcome) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			if cap(z.Drop) >= int(zb0003) {
 				z.Drop = (z.Drop)[:zb0003]
 			} else {
-				z.Drop = make([]Held, zb0003)
+				z.Drop = make([]HeldAttempt, zb0003)
 			}
 			for za0002 := range z.Drop {
 				var zb0004 uint32

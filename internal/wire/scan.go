@@ -8,7 +8,7 @@ import (
 // checkMsgpack walks over b, which must be one MessagePack value, and refuses what
 // is cut off, goes on after its end, is too deep or has too many values. It
 // allocates nothing, so that what the sender merely claims costs nothing.
-func checkMsgpack(b []byte, l Limits) error {
+func checkMsgpack(b []byte, l DecodeLimits) error {
 	var left [maxDepth + 1]uint64 // values still to come at each depth
 	left[0] = 1
 	depth, values := 0, 0
@@ -26,12 +26,12 @@ func checkMsgpack(b []byte, l Limits) error {
 		if values++; values > l.Values {
 			return fmt.Errorf("the frame %w: more than %d values", ErrTooLarge, l.Values)
 		}
-		size, inner, err := msgpackValue(b)
+		size, inner, err := msgpackValueSize(b)
 		if err != nil {
 			return err
 		}
 		if uint64(len(b)) < size || uint64(len(b))-size < inner {
-			return errCutOff
+			return errTruncated
 		}
 		b = b[size:]
 		if inner > 0 {
@@ -43,13 +43,13 @@ func checkMsgpack(b []byte, l Limits) error {
 	}
 }
 
-var errCutOff = fmt.Errorf("the frame %w: it ends in the middle", ErrMalformed)
+var errTruncated = fmt.Errorf("the frame %w: it ends in the middle", ErrMalformed)
 
-// msgpackValue returns how many bytes the value at the start of b takes (for a map
+// msgpackValueSize returns how many bytes the value at the start of b takes (for a map
 // or array: its header) and how many values follow inside it.
-func msgpackValue(b []byte) (size, inner uint64, err error) {
+func msgpackValueSize(b []byte) (size, inner uint64, err error) {
 	if len(b) == 0 {
-		return 0, 0, errCutOff
+		return 0, 0, errTruncated
 	}
 	c := b[0]
 	switch {
@@ -62,12 +62,12 @@ func msgpackValue(b []byte) (size, inner uint64, err error) {
 	case c <= 0xbf:
 		return 1 + uint64(c&0x1f), 0, nil
 	}
-	v := msgpackKinds[c-0xc0]
+	v := msgpackTypeTable[c-0xc0]
 	if v.head == 0 {
 		return 0, 0, fmt.Errorf("the frame %w: byte 0x%02x begins no value", ErrMalformed, c)
 	}
 	if len(b) < int(v.head) {
-		return 0, 0, errCutOff
+		return 0, 0, errTruncated
 	}
 	var n uint64
 	switch v.length {
@@ -84,10 +84,10 @@ func msgpackValue(b []byte) (size, inner uint64, err error) {
 	return uint64(v.head) + n, 0, nil
 }
 
-// msgpackKinds describes the values whose first byte is 0xc0 to 0xdf: the size of
+// msgpackTypeTable describes the values whose first byte is 0xc0 to 0xdf: the size of
 // head and fixed data, how many bytes after the first give a length, and how many
 // values follow inside for each of that length (0: it counts bytes).
-var msgpackKinds = [32]struct{ head, length, inner uint8 }{
+var msgpackTypeTable = [32]struct{ head, length, inner uint8 }{
 	{1, 0, 0}, {}, {1, 0, 0}, {1, 0, 0}, // nil, never used, false, true
 	{2, 1, 0}, {3, 2, 0}, {5, 4, 0}, // bin
 	{3, 1, 0}, {4, 2, 0}, {6, 4, 0}, // ext
@@ -100,18 +100,18 @@ var msgpackKinds = [32]struct{ head, length, inner uint8 }{
 	{3, 2, 2}, {5, 4, 2}, // map
 }
 
-// splitter cuts a JSON frame into its messages without building anything. It
+// jsonFrameSplitter cuts a JSON frame into its messages without building anything. It
 // checks only what it needs to find the cuts; encoding/json checks the rest.
-type splitter struct {
-	b      []byte
-	limits Limits
-	values int
-	begun  bool
+type jsonFrameSplitter struct {
+	b       []byte
+	limits  DecodeLimits
+	values  int
+	started bool
 }
 
-// open reads the bracket that begins the frame.
-func (s *splitter) open() error {
-	s.space()
+// readOpenBracket reads the bracket that begins the frame.
+func (s *jsonFrameSplitter) readOpenBracket() error {
+	s.skipSpace()
 	if len(s.b) == 0 || s.b[0] != '[' {
 		return fmt.Errorf("the frame %w: it must be an array of messages", ErrMalformed)
 	}
@@ -119,32 +119,32 @@ func (s *splitter) open() error {
 	return nil
 }
 
-// next returns the bytes of the next message, nil after the last.
-func (s *splitter) next() ([]byte, error) {
-	s.space()
+// nextMessage returns the bytes of the next message, nil after the last.
+func (s *jsonFrameSplitter) nextMessage() ([]byte, error) {
+	s.skipSpace()
 	if len(s.b) > 0 && s.b[0] == ']' {
 		s.b = s.b[1:]
-		s.space()
+		s.skipSpace()
 		if len(s.b) > 0 {
 			return nil, fmt.Errorf("the frame %w: %d bytes follow its end", ErrMalformed, len(s.b))
 		}
 		return nil, nil
 	}
-	if s.begun {
+	if s.started {
 		if len(s.b) == 0 {
-			return nil, errCutOff
+			return nil, errTruncated
 		}
 		if s.b[0] != ',' {
 			return nil, fmt.Errorf("the frame %w: a comma must stand between messages", ErrMalformed)
 		}
 		s.b = s.b[1:]
-		s.space()
+		s.skipSpace()
 	}
-	s.begun = true
+	s.started = true
 	if len(s.b) == 0 || s.b[0] != '{' {
 		return nil, fmt.Errorf("the frame %w: a message must be an object", ErrMalformed)
 	}
-	n, err := s.object()
+	n, err := s.objectLength()
 	if err != nil {
 		return nil, err
 	}
@@ -153,24 +153,24 @@ func (s *splitter) next() ([]byte, error) {
 	return raw, nil
 }
 
-// object returns the length of the object at the start of b. What a result or a
+// objectLength returns the length of the object at the start of b. What a result or a
 // dispatch carries is the user's: encoding/json copies it as it is, so neither its
 // values nor its depth count.
-func (s *splitter) object() (int, error) {
-	free := holdsJSON(s.b)
+func (s *jsonFrameSplitter) objectLength() (int, error) {
+	free := carriesUserJSON(s.b)
 	// Messages of local schedules have lists, which count. own is the depth of a field in them
 	// whose value is the user's, 0 outside of one.
-	mixed, own := startsWith(s.b, `{"ticks":`, `{"schedules":`), 0
+	mixed, own := hasAnyPrefix(s.b, `{"ticks":`, `{"schedules":`), 0
 	depth := 1 // of the frame's array
 	for i := 0; i < len(s.b); i++ {
 		count := 0
 		switch s.b[i] {
 		case '"':
-			end := stringEnd(s.b[i+1:])
+			end := jsonStringEnd(s.b[i+1:])
 			if end < 0 {
-				return 0, errCutOff
+				return 0, errTruncated
 			}
-			if mixed && own == 0 && startsWith(s.b[i:], `"result":`, `"payload":`) {
+			if mixed && own == 0 && hasAnyPrefix(s.b[i:], `"result":`, `"payload":`) {
 				own = depth
 			}
 			i += end
@@ -200,16 +200,16 @@ func (s *splitter) object() (int, error) {
 			return 0, fmt.Errorf("the frame %w: nested more than %d levels deep", ErrTooLarge, s.limits.Depth)
 		}
 	}
-	return 0, errCutOff
+	return 0, errTruncated
 }
 
-// holdsJSON reports whether the message at the start of b is of a kind that carries
+// carriesUserJSON reports whether the message at the start of b is of a kind that carries
 // JSON of the user's.
-func holdsJSON(b []byte) bool {
-	return startsWith(b, `{"result":`, `{"dispatch":`, `{"reply":`, `{"chunk":`, `{"call":`, `{"twin":`, `{"step":`, `{"post":`)
+func carriesUserJSON(b []byte) bool {
+	return hasAnyPrefix(b, `{"result":`, `{"dispatch":`, `{"reply":`, `{"chunk":`, `{"call":`, `{"twin":`, `{"step":`, `{"post":`)
 }
 
-func startsWith(b []byte, prefixes ...string) bool {
+func hasAnyPrefix(b []byte, prefixes ...string) bool {
 	for _, p := range prefixes {
 		if len(b) >= len(p) && string(b[:len(p)]) == p {
 			return true
@@ -218,9 +218,9 @@ func startsWith(b []byte, prefixes ...string) bool {
 	return false
 }
 
-// stringEnd returns the offset just past the quote that ends the string in b,
+// jsonStringEnd returns the offset just past the quote that ends the string in b,
 // which begins after its first quote; -1 when there is none.
-func stringEnd(b []byte) int {
+func jsonStringEnd(b []byte) int {
 	for i := 0; i < len(b); i++ {
 		switch b[i] {
 		case '\\':
@@ -232,7 +232,7 @@ func stringEnd(b []byte) int {
 	return -1
 }
 
-func (s *splitter) space() {
+func (s *jsonFrameSplitter) skipSpace() {
 	for len(s.b) > 0 {
 		switch s.b[0] {
 		case ' ', '\t', '\r', '\n':

@@ -23,22 +23,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// agentSetup is what an agent's process is told.
-type agentSetup struct {
-	ID       string   `json:"id"`
-	Addrs    []string `json:"addrs"`
-	Record   string   `json:"record"` // file for what it executes
-	Notes    string   `json:"notes"`  // and for what else it does
-	Resource string   `json:"resource"`
-	Token    string   `json:"token"`
-	Slots    int      `json:"slots"`
-	// Commands means that it runs commands. Its process hides then, and only root can
+// agentConfig is what an agent's process is told.
+type agentConfig struct {
+	ID           string   `json:"id"`
+	Addrs        []string `json:"addrs"`
+	ExecutionLog string   `json:"record"` // file for what it executes
+	ActivityLog  string   `json:"notes"`  // and for what else it does
+	ResourceAddr string   `json:"resource"`
+	Token        string   `json:"token"`
+	Slots        int      `json:"slots"`
+	// RunsCommands means that it runs commands. Its process hides then, and only root can
 	// see whose its sockets are.
-	Commands bool `json:"commands"`
+	RunsCommands bool `json:"commands"`
 }
 
-// work is the payload of the jobs that agents execute.
-type work struct {
+// workPayload is the payload of the jobs that agents execute.
+type workPayload struct {
 	Token string `json:"token"`
 	// Kind is quick, slow, flaky (every other attempt fails), late (the first attempt puts it
 	// off), bad (fails until the job was retried by hand) or stubborn: a handler that does not care whether it shall
@@ -48,31 +48,31 @@ type work struct {
 	Steps int `json:"steps,omitempty"`
 }
 
-const stubborn = "stubborn"
+const kindIgnoresCancel = "stubborn"
 
-// outcome is the result of such a job: who says so.
-type outcome struct {
+// workResult is the result of such a job: who says so.
+type workResult struct {
 	Token string `json:"token"`
 	Agent string `json:"agent"`
 	Fence uint64 `json:"fence"`
 }
 
-// stamp is a line of what an agent executed. Times are the machine's monotonic
+// executionRecord is a line of what an agent executed. Times are the machine's monotonic
 // clock, which is the same for all processes.
-type stamp struct {
+type executionRecord struct {
 	Job   int64  `json:"j"`
 	Fence uint64 `json:"f"`
 	Agent string `json:"a"`
-	// What is begin, step, end (the handler is about to return a result) or quit
+	// Phase is begin, step, end (the handler is about to return a result) or quit
 	// (it was told to stop).
-	What string `json:"w"`
-	At   int64  `json:"t"`
-	Run  int    `json:"r"` // the process
+	Phase string `json:"w"`
+	At    int64  `json:"t"`
+	PID   int    `json:"r"` // the process
 	// Lines is how many the attempt had logged by then.
 	Lines int `json:"l,omitempty"`
 }
 
-func monotonic() int64 {
+func monotonicNow() int64 {
 	var ts unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_MONOTONIC, &ts); err != nil {
 		panic(err)
@@ -80,32 +80,32 @@ func monotonic() int64 {
 	return ts.Nano()
 }
 
-// recorder appends stamps to a file, whole lines at a time: what was written stays
+// executionRecorder appends stamps to a file, whole lines at a time: what was written stays
 // when the process is killed.
-type recorder struct {
+type executionRecorder struct {
 	mu    sync.Mutex
 	f     *os.File
 	name  string
 	lines map[attemptKey]int
 }
 
-// linesPerStamp is how many lines a handler logs before each stamp.
-const linesPerStamp = 3
+// logLinesPerRecord is how many lines a handler logs before each stamp.
+const logLinesPerRecord = 3
 
-func (r *recorder) stamp(j *agent.RawJob, what string) {
+func (r *executionRecorder) record(j *agent.RawJob, what string) {
 	key := attemptKey{int64(j.ID), uint64(j.Fence)}
 	r.mu.Lock()
 	logged := r.lines[key]
-	r.lines[key] = logged + linesPerStamp
+	r.lines[key] = logged + logLinesPerRecord
 	if what == "end" || what == "quit" {
 		delete(r.lines, key)
 	}
 	r.mu.Unlock()
-	for range linesPerStamp {
+	for range logLinesPerRecord {
 		logged++
-		j.Line("info", logLine(uint64(j.Fence), logged))
+		j.Line("info", expectedLogLine(uint64(j.Fence), logged))
 	}
-	line, err := json.Marshal(stamp{Job: int64(j.ID), Fence: uint64(j.Fence), Agent: r.name, What: what, At: monotonic(), Run: os.Getpid(), Lines: logged})
+	line, err := json.Marshal(executionRecord{Job: int64(j.ID), Fence: uint64(j.Fence), Agent: r.name, Phase: what, At: monotonicNow(), PID: os.Getpid(), Lines: logged})
 	if err != nil {
 		panic(err)
 	}
@@ -118,39 +118,39 @@ func (r *recorder) stamp(j *agent.RawJob, what string) {
 
 // runAgent is the process of an agent.
 func runAgent(ctx context.Context) error {
-	var s agentSetup
+	var s agentConfig
 	if err := json.Unmarshal([]byte(os.Getenv(agentEnv)), &s); err != nil {
 		return err
 	}
-	f, err := os.OpenFile(s.Record, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	f, err := os.OpenFile(s.ExecutionLog, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	rec := &recorder{f: f, name: s.ID, lines: map[attemptKey]int{}}
+	rec := &executionRecorder{f: f, name: s.ID, lines: map[attemptKey]int{}}
 	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelInfo}))
 	a, err := agent.New(agent.Config{Insecure: true, Addrs: s.Addrs, ID: s.ID, Token: s.Token, Slots: s.Slots, Log: log, DrainTimeout: 5 * time.Second})
 	if err != nil {
 		return err
 	}
-	agent.Handle(a, "work", func(ctx context.Context, j *agent.Job[work]) (outcome, error) {
-		return rec.work(ctx, j, s)
+	agent.Handle(a, "work", func(ctx context.Context, j *agent.Job[workPayload]) (workResult, error) {
+		return rec.runJob(ctx, j, s)
 	})
-	agent.Handle(a, tickType, func(ctx context.Context, j *agent.Job[work]) (outcome, error) {
+	agent.Handle(a, tickType, func(ctx context.Context, j *agent.Job[workPayload]) (workResult, error) {
 		// All jobs of a schedule have the same payload: how long one takes is up to its
 		// id, and what it is for the agent is told beside it.
 		j.Args.Token = tickToken(j.Schedule, job.TimeOf(j.Tick))
 		j.Args.Steps = int(int64(j.ID) % int64(j.Args.Steps+1))
-		return rec.work(ctx, j, s)
+		return rec.runJob(ctx, j, s)
 	})
-	if s.Commands {
+	if s.RunsCommands {
 		builtin.RegisterExec(a, builtin.ExecConfig{Log: log})
 	}
-	for _, typ := range []string{limitedType, pacedType} {
-		agent.Handle(a, typ, func(ctx context.Context, j *agent.Job[work]) (outcome, error) { return rec.work(ctx, j, s) })
+	for _, typ := range []string{concurrencyLimitedType, rateLimitedType} {
+		agent.Handle(a, typ, func(ctx context.Context, j *agent.Job[workPayload]) (workResult, error) { return rec.runJob(ctx, j, s) })
 	}
-	agent.Handle(a, flowType, func(ctx context.Context, j *agent.Job[flowWork]) (string, error) {
-		if !pauseFor(ctx, time.Duration(j.Args.Steps)*step) {
+	agent.Handle(a, workflowJobType, func(ctx context.Context, j *agent.Job[stepPayload]) (string, error) {
+		if !sleepContext(ctx, time.Duration(j.Args.Steps)*stepDuration) {
 			return "", context.Cause(ctx)
 		}
 		if j.Args.Fail {
@@ -160,67 +160,67 @@ func runAgent(ctx context.Context) error {
 	})
 	agent.Handle(a, callbackType, func(context.Context, *agent.Job[struct{}]) (struct{}, error) { return struct{}{}, nil })
 	agent.Handle(a, idleType, func(context.Context, *agent.Job[struct{}]) (struct{}, error) { return struct{}{}, nil })
-	notes, err := os.OpenFile(s.Notes, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	notes, err := os.OpenFile(s.ActivityLog, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
 	defer notes.Close()
-	(&notebook{agent: s.ID, f: notes}).answerCalls(a)
+	(&activityLog{agent: s.ID, f: notes}).registerHandlers(a)
 	return a.Run(ctx)
 }
 
-// step is how long a slow job takes between two looks at its context.
-const step = 50 * time.Millisecond
+// stepDuration is how long a slow job takes between two looks at its context.
+const stepDuration = 50 * time.Millisecond
 
-func (r *recorder) work(ctx context.Context, j *agent.Job[work], s agentSetup) (outcome, error) {
-	r.stamp(j.RawJob, "begin")
-	if j.Args.Kind == stubborn {
-		time.Sleep(time.Duration(j.Args.Steps) * step)
-		return outcome{Token: j.Args.Token, Agent: s.ID, Fence: uint64(j.Fence)}, nil
+func (r *executionRecorder) runJob(ctx context.Context, j *agent.Job[workPayload], s agentConfig) (workResult, error) {
+	r.record(j.RawJob, "begin")
+	if j.Args.Kind == kindIgnoresCancel {
+		time.Sleep(time.Duration(j.Args.Steps) * stepDuration)
+		return workResult{Token: j.Args.Token, Agent: s.ID, Fence: uint64(j.Fence)}, nil
 	}
-	if err := useResource(s.Resource, j.ID.String(), uint64(j.Fence)); err != nil {
-		r.stamp(j.RawJob, "quit")
-		return outcome{}, err
+	if err := writeFencedResource(s.ResourceAddr, j.ID.String(), uint64(j.Fence)); err != nil {
+		r.record(j.RawJob, "quit")
+		return workResult{}, err
 	}
 	for range j.Args.Steps {
 		select {
 		case <-ctx.Done():
-			r.stamp(j.RawJob, "quit")
-			return outcome{}, context.Cause(ctx)
-		case <-time.After(step):
+			r.record(j.RawJob, "quit")
+			return workResult{}, context.Cause(ctx)
+		case <-time.After(stepDuration):
 			if ctx.Err() == nil {
-				r.stamp(j.RawJob, "step")
+				r.record(j.RawJob, "step")
 			}
 		}
 	}
 	switch j.Args.Kind {
 	case "flaky":
 		if j.Attempt%2 == 1 {
-			r.stamp(j.RawJob, "quit")
-			return outcome{}, errors.New("every other attempt fails")
+			r.record(j.RawJob, "quit")
+			return workResult{}, errors.New("every other attempt fails")
 		}
 	case "late":
 		if j.Snoozed == 0 {
-			r.stamp(j.RawJob, "quit")
-			return outcome{}, agent.Snooze(time.Second)
+			r.record(j.RawJob, "quit")
+			return workResult{}, agent.Snooze(time.Second)
 		}
 	case "bad":
 		if j.Attempt == 1 {
-			r.stamp(j.RawJob, "quit")
-			return outcome{}, agent.Permanent(errors.New("the first attempt fails for good"))
+			r.record(j.RawJob, "quit")
+			return workResult{}, agent.Permanent(errors.New("the first attempt fails for good"))
 		}
 	}
-	if err := useResource(s.Resource, j.ID.String(), uint64(j.Fence)); err != nil {
-		r.stamp(j.RawJob, "quit")
-		return outcome{}, err
+	if err := writeFencedResource(s.ResourceAddr, j.ID.String(), uint64(j.Fence)); err != nil {
+		r.record(j.RawJob, "quit")
+		return workResult{}, err
 	}
-	r.stamp(j.RawJob, "end")
-	return outcome{Token: j.Args.Token, Agent: s.ID, Fence: uint64(j.Fence)}, nil
+	r.record(j.RawJob, "end")
+	return workResult{Token: j.Args.Token, Agent: s.ID, Fence: uint64(j.Fence)}, nil
 }
 
-// useResource writes to the fake resource, which refuses a fence older than one
+// writeFencedResource writes to the fake resource, which refuses a fence older than one
 // that it has seen.
-func useResource(addr, id string, fence uint64) error {
+func writeFencedResource(addr, id string, fence uint64) error {
 	c, err := net.DialTimeout("tcp", addr, 10*time.Second)
 	if err != nil {
 		return err
@@ -240,42 +240,42 @@ func useResource(addr, id string, fence uint64) error {
 	return nil
 }
 
-// resource is something outside of the cluster that jobs change: it remembers the
+// fencedResource is something outside of the cluster that jobs change: it remembers the
 // highest fence of each job, and takes no lower one.
-type resource struct {
-	l  net.Listener
-	wg sync.WaitGroup
+type fencedResource struct {
+	listener net.Listener
+	wg       sync.WaitGroup
 
-	mu      sync.Mutex
-	highest map[int64]uint64
-	writes  map[int64][]uint64 // accepted
-	stale   int
+	mu           sync.Mutex
+	highestFence map[int64]uint64
+	writes       map[int64][]uint64 // accepted
+	staleWrites  int
 }
 
-func newResource() (*resource, error) {
+func newFencedResource() (*fencedResource, error) {
 	l, err := net.Listen("tcp", "0.0.0.0:0") // agents may come from other namespaces
 	if err != nil {
 		return nil, err
 	}
-	r := &resource{l: l, highest: map[int64]uint64{}, writes: map[int64][]uint64{}}
+	r := &fencedResource{listener: l, highestFence: map[int64]uint64{}, writes: map[int64][]uint64{}}
 	r.wg.Go(func() {
 		for {
 			c, err := l.Accept()
 			if err != nil {
 				return
 			}
-			r.wg.Go(func() { r.answer(c) })
+			r.wg.Go(func() { r.serveConn(c) })
 		}
 	})
 	return r, nil
 }
 
-func (r *resource) close() {
-	_ = r.l.Close()
+func (r *fencedResource) close() {
+	_ = r.listener.Close()
 	r.wg.Wait()
 }
 
-func (r *resource) answer(c net.Conn) {
+func (r *fencedResource) serveConn(c net.Conn) {
 	defer c.Close()
 	_ = c.SetDeadline(time.Now().Add(time.Minute))
 	line, err := bufio.NewReader(c).ReadString('\n')
@@ -289,12 +289,12 @@ func (r *resource) answer(c net.Conn) {
 		return
 	}
 	r.mu.Lock()
-	ok := f >= r.highest[j]
+	ok := f >= r.highestFence[j]
 	if ok {
-		r.highest[j] = f
+		r.highestFence[j] = f
 		r.writes[j] = append(r.writes[j], f)
 	} else {
-		r.stale++
+		r.staleWrites++
 	}
 	r.mu.Unlock()
 	if ok {
@@ -304,11 +304,11 @@ func (r *resource) answer(c net.Conn) {
 	}
 }
 
-// worker is an agent's process as the suite sees it.
-type worker struct {
-	setup agentSetup
-	log   string
-	space *os.File
+// agentProcess is an agent's process as the suite sees it.
+type agentProcess struct {
+	config  agentConfig
+	logFile string
+	netns   *os.File
 
 	mu     sync.Mutex
 	proc   *process
@@ -318,31 +318,31 @@ type worker struct {
 // interval is a time on the monotonic clock, in nanoseconds.
 type interval struct{ from, to int64 }
 
-func newWorker(c *cluster, i, slots int, resource int, addrs []string) (*worker, error) {
+func newAgentProcess(c *cluster, i, slots int, resource int, addrs []string) (*agentProcess, error) {
 	id := "a" + strconv.Itoa(i+1)
-	w := &worker{
-		log: filepath.Join(c.folder, id+".log"),
-		setup: agentSetup{
-			ID: id, Addrs: addrs, Record: filepath.Join(c.folder, id+".executions.jsonl"), Notes: filepath.Join(c.folder, id+".notes.jsonl"),
-			Resource: loopback(resource), Slots: slots, Token: token, Commands: isInside(),
+	w := &agentProcess{
+		logFile: filepath.Join(c.dir, id+".log"),
+		config: agentConfig{
+			ID: id, Addrs: addrs, ExecutionLog: filepath.Join(c.dir, id+".executions.jsonl"), ActivityLog: filepath.Join(c.dir, id+".notes.jsonl"),
+			ResourceAddr: loopback(resource), Slots: slots, Token: apiToken, RunsCommands: inSandbox(),
 		},
 	}
-	if s := c.net.spaces; s != nil {
+	if s := c.net.namespaces; s != nil {
 		if err := s.add(id); err != nil {
 			return nil, err
 		}
-		w.space = s.fds[id]
-		w.setup.Resource = fmt.Sprintf("%s:%d", routerFor(id), resource)
+		w.netns = s.fds[id]
+		w.config.ResourceAddr = fmt.Sprintf("%s:%d", routerFor(id), resource)
 	}
 	return w, nil
 }
 
-func (w *worker) start() error {
-	text, err := json.Marshal(w.setup)
+func (w *agentProcess) start() error {
+	text, err := json.Marshal(w.config)
 	if err != nil {
 		return err
 	}
-	p, err := spawn(w.space, w.setup.ID, w.log, []string{roleEnv + "=agent", agentEnv + "=" + string(text)}, os.Args[0])
+	p, err := spawn(w.netns, w.config.ID, w.logFile, []string{roleEnv + "=agent", agentEnv + "=" + string(text)}, os.Args[0])
 	if err != nil {
 		return err
 	}
@@ -352,23 +352,23 @@ func (w *worker) start() error {
 	return nil
 }
 
-func (w *worker) process() *process {
+func (w *agentProcess) process() *process {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.proc
 }
 
 // pause stops the process; resume lets it go on.
-func (w *worker) pause() {
+func (w *agentProcess) pause() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.pauses = append(w.pauses, interval{from: monotonic()})
+	w.pauses = append(w.pauses, interval{from: monotonicNow()})
 	w.proc.pause()
 }
 
-func (w *worker) resume() {
+func (w *agentProcess) resume() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.proc.resume()
-	w.pauses[len(w.pauses)-1].to = monotonic()
+	w.pauses[len(w.pauses)-1].to = monotonicNow()
 }

@@ -19,78 +19,78 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// callLoad has agents answer calls, and remembers what came of each.
-type callLoad struct {
-	load   *jobLoad
+// callWorkload has agents answer calls, and remembers what came of each.
+type callWorkload struct {
+	load   *jobWorkload
 	http   *http.Client
 	agents []string
 
-	mu  sync.Mutex
-	all []*called
+	mu    sync.Mutex
+	calls []*callRecord
 }
 
-// called is a call and what came of it.
-type called struct {
+// callRecord is a call and what came of it.
+type callRecord struct {
 	token string
 	// agent is the one that was asked; "" for any one, and with all for all of them.
-	agent string
-	all   bool
-	opts  client.CallOptions
-	parts int
+	agent     string
+	broadcast bool
+	opts      client.CallOptions
+	parts     int
 
 	took    time.Duration
 	answers []client.CallAnswer
 	// data are the parts of the answers, as they came.
-	data []said
+	data []callPart
 	end  *client.CallEnd
-	// refused is the code of the error that came instead of all that.
-	refused string
+	// errorCode is the code of the error that came instead of all that.
+	errorCode string
 }
 
-// callLimit is for how long a caller waits that hears nothing, not even of the end.
-const callLimit = 12 * time.Second
+// callTimeout is for how long a caller waits that hears nothing, not even of the end.
+const callTimeout = 12 * time.Second
 
-// use makes one call after the other until ctx ends.
-func (l *callLoad) use(ctx context.Context, seed, who uint64) {
+// run makes one call after the other until ctx ends.
+func (l *callWorkload) run(ctx context.Context, seed, who uint64) {
 	r := rand.New(rand.NewPCG(seed, 9000+who))
 	c := l.load.client(r)
-	for n := 0; pauseFor(ctx, time.Duration(40+r.IntN(80))*time.Millisecond); n++ {
+	for n := 0; sleepContext(ctx, time.Duration(40+r.IntN(80))*time.Millisecond); n++ {
 		if n%50 == 49 {
 			c = l.load.client(r)
 		}
-		x := l.draw(r, fmt.Sprintf("%d-%d", who, n))
-		q := question{Token: x.token, Parts: x.parts}
-		limit := callLimit
+		x := l.randomCall(r, fmt.Sprintf("%d-%d", who, n))
+		q := callPayload{Token: x.token, Parts: x.parts}
+		limit := callTimeout
 		switch k := r.IntN(20); {
 		case k == 0: // the caller leaves, and the handler would go on for ever
 			q.Steps, x.opts.Timeout, limit = 1<<30, 24*time.Hour, 300*time.Millisecond
-		case k < 6, k < 12 && x.agent == "" && !x.all:
+		case k < 6, k < 12 && x.agent == "" && !x.broadcast:
 			q.Steps = r.IntN(30)
 		}
 		some, cancel := context.WithTimeout(ctx, limit)
 		began := time.Now()
 		if x.agent != "" && x.parts == 0 && r.IntN(2) == 0 {
-			l.plain(some, r, x, q)
+			l.callPlain(some, r, x, q)
 		} else {
-			l.stream(some, c, x, q)
+			l.callStreaming(some, c, x, q)
 		}
 		x.took = time.Since(began)
 		cancel()
 		l.mu.Lock()
-		l.all = append(l.all, x)
+		l.calls = append(l.calls, x)
 		l.mu.Unlock()
 	}
 }
 
-// draw says who is asked, and when the call ends.
-func (l *callLoad) draw(r *rand.Rand, token string) *called {
-	x := &called{token: token, opts: client.CallOptions{Timeout: time.Duration(300+r.IntN(1500)) * time.Millisecond}}
+// randomCall says who is asked, and when the call ends.
+func (l *callWorkload) randomCall(r *rand.Rand, token string) *callRecord {
+	x := &callRecord{token: token, opts: client.CallOptions{Timeout: time.Duration(300+r.IntN(1500)) * time.Millisecond}}
 	switch r.IntN(5) {
 	case 0, 1:
 		x.agent = l.agents[r.IntN(len(l.agents))]
 		x.opts.Agent = x.agent
 	case 2:
-		x.all, x.opts.Target, x.opts.Enough = true, "all", r.IntN(2)
+		x.broadcast, x.opts.Target, x.opts.Enough = true, "all", r.IntN(2)
 	default:
 	}
 	if r.IntN(3) == 0 {
@@ -102,11 +102,11 @@ func (l *callLoad) draw(r *rand.Rand, token string) *called {
 	return x
 }
 
-// stream makes a call of which everything is heard as it comes.
-func (l *callLoad) stream(ctx context.Context, c *client.Client, x *called, q question) {
+// callStreaming makes a call of which everything is heard as it comes.
+func (l *callWorkload) callStreaming(ctx context.Context, c *client.Client, x *callRecord, q callPayload) {
 	for p, err := range c.Call(ctx, callType, q, x.opts) {
 		if err != nil {
-			x.refused = codeOf(err)
+			x.errorCode = errorCodeOf(err)
 			return
 		}
 		switch {
@@ -115,7 +115,7 @@ func (l *callLoad) stream(ctx context.Context, c *client.Client, x *called, q qu
 		case p.End != nil:
 			x.end = p.End
 		case len(p.Data) > 0:
-			var s said
+			var s callPart
 			if err := json.Unmarshal(p.Data, &s); err != nil {
 				s.Token = string(p.Data)
 			}
@@ -127,8 +127,8 @@ func (l *callLoad) stream(ctx context.Context, c *client.Client, x *called, q qu
 	}
 }
 
-// plain makes a call of which only the answer is heard, as one does with curl.
-func (l *callLoad) plain(ctx context.Context, r *rand.Rand, x *called, q question) {
+// callPlain makes a call of which only the answer is heard, as one does with curl.
+func (l *callWorkload) callPlain(ctx context.Context, r *rand.Rand, x *callRecord, q callPayload) {
 	body, err := json.Marshal(q)
 	if err != nil {
 		panic(err)
@@ -141,16 +141,16 @@ func (l *callLoad) plain(ctx context.Context, r *rand.Rand, x *called, q questio
 	}
 	req.GetBody = nil // net/http must not repeat it by itself
 	req.Header.Set("Content-Type", "application/json")
-	req.Header.Set("Authorization", "Bearer "+token)
+	req.Header.Set("Authorization", "Bearer "+apiToken)
 	resp, err := l.http.Do(req)
 	if err != nil {
-		x.refused = client.CodeNoResponse
+		x.errorCode = client.CodeNoResponse
 		return
 	}
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
 	if err != nil {
-		x.refused = client.CodeNoResponse
+		x.errorCode = client.CodeNoResponse
 		return
 	}
 	if resp.StatusCode == http.StatusOK {
@@ -162,11 +162,11 @@ func (l *callLoad) plain(ctx context.Context, r *rand.Rand, x *called, q questio
 		Code string `json:"code"`
 	}
 	_ = json.Unmarshal(text, &p)
-	x.refused = cmp.Or(p.Code, resp.Status)
+	x.errorCode = cmp.Or(p.Code, resp.Status)
 }
 
-func codeOf(err error) string {
-	if e, ok := asError(err); ok {
+func errorCodeOf(err error) string {
+	if e, ok := asClientError(err); ok {
 		return e.Code
 	}
 	return err.Error()

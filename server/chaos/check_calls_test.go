@@ -12,66 +12,66 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// untaken are the codes that say that an agent has not got a call.
-var untaken = []string{"agent_not_connected", "agent_busy", "no_handler", "draining"}
+// undeliveredCodes are the codes that say that an agent has not got a call.
+var undeliveredCodes = []string{"agent_not_connected", "agent_busy", "no_handler", "draining"}
 
-func asError(err error) (*client.Error, bool) { return errors.AsType[*client.Error](err) }
+func asClientError(err error) (*client.Error, bool) { return errors.AsType[*client.Error](err) }
 
-// answering is what the agents say they did of one call.
-type answering struct {
-	begun, ended map[string]int // by agent
+// callExecutions is what the agents say they did of one call.
+type callExecutions struct {
+	started, finished map[string]int // by agent
 	// open are the processes that have not ended it.
 	open map[int]string
 }
 
 // checkCalls compares what callers heard with what the agents did: invariant 17. live are the
 // processes of the agents.
-func checkCalls(all []*called, notes []note, live map[int]bool, f *findings) (answers int) {
-	did := map[string]*answering{}
+func checkCalls(all []*callRecord, notes []activityRecord, live map[int]bool, f *violationLog) (answers int) {
+	did := map[string]*callExecutions{}
 	for _, n := range notes {
-		if n.What != "begin" && n.What != "end" {
+		if n.Kind != "begin" && n.Kind != "end" {
 			continue
 		}
 		x := did[n.Token]
 		if x == nil {
-			x = &answering{begun: map[string]int{}, ended: map[string]int{}, open: map[int]string{}}
+			x = &callExecutions{started: map[string]int{}, finished: map[string]int{}, open: map[int]string{}}
 			did[n.Token] = x
 		}
-		if n.What == "begin" {
-			x.begun[n.Agent]++
-			x.open[n.Run] = n.Agent
+		if n.Kind == "begin" {
+			x.started[n.Agent]++
+			x.open[n.PID] = n.Agent
 		} else {
-			x.ended[n.Agent]++
-			delete(x.open, n.Run)
+			x.finished[n.Agent]++
+			delete(x.open, n.PID)
 		}
 	}
 	for _, x := range all {
 		answers += len(x.answers)
 		d := did[x.token]
 		if d == nil {
-			d = &answering{}
+			d = &callExecutions{}
 		}
-		for _, wrong := range slices.Concat(x.wrongExecution(d, live), x.wrongAnswers(d), x.wrongEnd()) {
-			f.violated(17, "call %s (agent %q, all %t, %+v, took %s): %s", x.token, x.agent, x.all, x.opts, x.took, wrong)
+		for _, wrong := range slices.Concat(x.executionProblems(d, live), x.answerProblems(d), x.endProblems()) {
+			f.add(17, "call %s (agent %q, all %t, %+v, took %s): %s", x.token, x.agent, x.broadcast, x.opts, x.took, wrong)
 		}
 	}
 	return answers
 }
 
-// wrongExecution says what of the handlers' work was not asked for.
-func (x *called) wrongExecution(d *answering, live map[int]bool) (wrong []string) {
+// executionProblems says what of the handlers' work was not asked for.
+func (x *callRecord) executionProblems(d *callExecutions, live map[int]bool) (wrong []string) {
 	begun := 0
-	for agent, n := range d.begun {
+	for agent, n := range d.started {
 		begun += n
 		if n > 1 || x.agent != "" && agent != x.agent {
 			wrong = append(wrong, fmt.Sprintf("agent %s has begun it %d times", agent, n))
 		}
 	}
-	if begun > 1 && !x.all {
-		wrong = append(wrong, fmt.Sprintf("%d agents have begun it: %v", begun, d.begun))
+	if begun > 1 && !x.broadcast {
+		wrong = append(wrong, fmt.Sprintf("%d agents have begun it: %v", begun, d.started))
 	}
-	if begun > 0 && slices.Contains(untaken, x.refused) {
-		wrong = append(wrong, fmt.Sprintf("it was refused with %s, and %v have begun it", x.refused, d.begun))
+	if begun > 0 && slices.Contains(undeliveredCodes, x.errorCode) {
+		wrong = append(wrong, fmt.Sprintf("it was refused with %s, and %v have begun it", x.errorCode, d.started))
 	}
 	for run, agent := range d.open {
 		if live[run] {
@@ -81,8 +81,8 @@ func (x *called) wrongExecution(d *answering, live map[int]bool) (wrong []string
 	return wrong
 }
 
-// wrongAnswers says which answers are not those of this call.
-func (x *called) wrongAnswers(d *answering) (wrong []string) {
+// answerProblems says which answers are not those of this call.
+func (x *callRecord) answerProblems(d *callExecutions) (wrong []string) {
 	parts := map[string]int{}
 	for _, s := range x.data {
 		if parts[s.Agent]++; s.Token != x.token || s.N != parts[s.Agent] {
@@ -96,26 +96,26 @@ func (x *called) wrongAnswers(d *answering) (wrong []string) {
 		}
 		heard[a.Agent] = true
 		if a.Outcome != job.Completed.String() {
-			if a.Error != nil && slices.Contains(untaken, a.Error.Kind) && d.begun[a.Agent] > 0 {
+			if a.Error != nil && slices.Contains(undeliveredCodes, a.Error.Kind) && d.started[a.Agent] > 0 {
 				wrong = append(wrong, fmt.Sprintf("agent %s is said not to have got it (%s), and has begun it", a.Agent, a.Error.Kind))
 			}
 			continue
 		}
-		var s said
-		if err := json.Unmarshal(a.Result, &s); err != nil || s != (said{Token: x.token, Agent: a.Agent}) {
+		var s callPart
+		if err := json.Unmarshal(a.Result, &s); err != nil || s != (callPart{Token: x.token, Agent: a.Agent}) {
 			wrong = append(wrong, fmt.Sprintf("the answer of %s is %s", a.Agent, a.Result))
 		}
-		if d.ended[a.Agent] != 1 || parts[a.Agent] != x.parts {
-			wrong = append(wrong, fmt.Sprintf("agent %s has completed it with %d of %d parts, and ended it %d times", a.Agent, parts[a.Agent], x.parts, d.ended[a.Agent]))
+		if d.finished[a.Agent] != 1 || parts[a.Agent] != x.parts {
+			wrong = append(wrong, fmt.Sprintf("agent %s has completed it with %d of %d parts, and ended it %d times", a.Agent, parts[a.Agent], x.parts, d.finished[a.Agent]))
 		}
 	}
 	return wrong
 }
 
-// wrongEnd says what is not true of how the call is said to have ended.
-func (x *called) wrongEnd() (wrong []string) {
+// endProblems says what is not true of how the call is said to have ended.
+func (x *callRecord) endProblems() (wrong []string) {
 	if x.end == nil {
-		if x.refused == "" {
+		if x.errorCode == "" {
 			return []string{"it has no end"}
 		}
 		return nil

@@ -12,41 +12,41 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// creditLimit is how long after the last job an agent may be short of credit: what is in
+// creditTimeout is how long after the last job an agent may be short of credit: what is in
 // doubt needs a heartbeat or two.
-const creditLimit = 20 * time.Second
+const creditTimeout = 20 * time.Second
 
 // checkCredit looks at what the leader counts for the agents when nothing is left to do:
 // each has all of its slots, and no node has found that it had counted wrong.
-func (e *env) checkCredit(ctx context.Context) {
+func (e *harness) checkCredit(ctx context.Context) {
 	short := "no agents could be listed"
-	for end := time.Now().Add(creditLimit); short != "" && time.Now().Before(end) && ctx.Err() == nil; pauseFor(ctx, 200*time.Millisecond) {
-		short = e.shortOfCredit(ctx)
+	for end := time.Now().Add(creditTimeout); short != "" && time.Now().Before(end) && ctx.Err() == nil; sleepContext(ctx, 200*time.Millisecond) {
+		short = e.creditShortfall(ctx)
 	}
 	if short != "" {
-		e.found.violated(11, "%s after the last job: %s", creditLimit, short)
+		e.violations.add(11, "%s after the last job: %s", creditTimeout, short)
 	}
 	// Not the metric: leaders are killed all the time, and it with them.
 	for _, n := range e.nodes {
-		text, err := os.ReadFile(n.log)
+		text, err := os.ReadFile(n.logFile)
 		if err != nil {
-			e.found.violated(11, "%v", err)
+			e.violations.add(11, "%v", err)
 		}
 		for line := range strings.Lines(string(text)) {
-			if strings.Contains(line, repaired) {
-				e.found.violated(11, "%s: %s", n.name, strings.TrimSpace(line))
+			if strings.Contains(line, creditRepairedLogLine) {
+				e.violations.add(11, "%s: %s", n.name, strings.TrimSpace(line))
 			}
 		}
 	}
 }
 
-// repaired is what a leader logs that has found its count of an agent to be wrong.
-const repaired = `msg="an agent was counted wrong; repaired"`
+// creditRepairedLogLine is what a leader logs that has found its count of an agent to be wrong.
+const creditRepairedLogLine = `msg="an agent was counted wrong; repaired"`
 
-// shortOfCredit says which of the suite's agents would not be given as many jobs as it
+// creditShortfall says which of the suite's agents would not be given as many jobs as it
 // has slots.
-func (e *env) shortOfCredit(ctx context.Context) string {
-	c, err := client.New(client.Config{Insecure: true, Token: token, Addr: e.nodes[0].http})
+func (e *harness) creditShortfall(ctx context.Context) string {
+	c, err := client.New(client.Config{Insecure: true, Token: apiToken, Addr: e.nodes[0].http})
 	if err != nil {
 		return err.Error()
 	}
@@ -58,20 +58,20 @@ func (e *env) shortOfCredit(ctx context.Context) string {
 	for _, a := range agents {
 		loads[a.ID] = a.Load
 	}
-	for _, w := range e.workers {
-		switch l := loads[w.setup.ID]; {
+	for _, w := range e.agents {
+		switch l := loads[w.config.ID]; {
 		case l == nil:
-			return "the leader does not know agent " + w.setup.ID
-		case l.Held != 0 || l.Credit < most(w.setup.Slots, l):
-			return fmt.Sprintf("agent %s with %d slots has %d jobs and credit for %d (%+v)", w.setup.ID, w.setup.Slots, l.Held, l.Credit, l.HeldBack)
+			return "the leader does not know agent " + w.config.ID
+		case l.Held != 0 || l.Credit < expectedCredit(w.config.Slots, l):
+			return fmt.Sprintf("agent %s with %d slots has %d jobs and credit for %d (%+v)", w.config.ID, w.config.Slots, l.Held, l.Credit, l.HeldBack)
 		}
 	}
 	return ""
 }
 
-// most is how many jobs an agent is given when it has none: as many as it has slots,
+// expectedCredit is how many jobs an agent is given when it has none: as many as it has slots,
 // unless it was stopped or cut off so often that it has to show first that it takes them.
-func most(slots int, l *client.AgentLoad) int {
+func expectedCredit(slots int, l *client.AgentLoad) int {
 	if l.HeldBack == nil {
 		return slots
 	}

@@ -11,23 +11,25 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// logLine is what a handler logs as its line with that number.
-func logLine(fence uint64, n int) string { return fmt.Sprintf("line %d of attempt %d", n, fence) }
+// expectedLogLine is what a handler logs as its line with that number.
+func expectedLogLine(fence uint64, n int) string {
+	return fmt.Sprintf("line %d of attempt %d", n, fence)
+}
 
 // logReaders is how many logs are read at once.
 const logReaders = 4
 
 // checkLogs reads the kept logs of the jobs that logged for long, and of every eighth
 // other, and compares them with what the agents say they logged: invariant 10.
-func (e *env) checkLogs(ctx context.Context, jobs []*job.Job, stamps []stamp) {
+func (e *harness) checkLogs(ctx context.Context, jobs []*job.Job, stamps []executionRecord) {
 	logged := map[attemptKey]int{}
 	for _, s := range stamps {
 		k := attemptKey{s.Job, s.Fence}
 		logged[k] = max(logged[k], s.Lines)
 	}
-	c, err := client.New(client.Config{Insecure: true, Token: token, Addr: e.nodes[0].http})
+	c, err := client.New(client.Config{Insecure: true, Token: apiToken, Addr: e.nodes[0].http})
 	if err != nil {
-		e.found.violated(10, "%v", err)
+		e.violations.add(10, "%v", err)
 		return
 	}
 	work := make(chan *job.Job)
@@ -39,12 +41,12 @@ func (e *env) checkLogs(ctx context.Context, jobs []*job.Job, stamps []stamp) {
 			for j := range work {
 				for i := range j.Attempts {
 					a := &j.Attempts[i]
-					got, err := logOf(ctx, c, j.ID, a.Number)
+					got, err := readLog(ctx, c, j.ID, a.Number)
 					if err != nil {
-						e.found.violated(10, "the log of attempt %d of job %d: %v", a.Number, j.ID, err)
+						e.violations.add(10, "the log of attempt %d of job %d: %v", a.Number, j.ID, err)
 						continue
 					}
-					checkLog(j, a, got, logged[attemptKey{int64(j.ID), uint64(a.Fence)}], e.found)
+					checkLog(j, a, got, logged[attemptKey{int64(j.ID), uint64(a.Fence)}], e.violations)
 					mu.Lock()
 					attempts, lines = attempts+1, lines+len(got)
 					mu.Unlock()
@@ -63,10 +65,10 @@ func (e *env) checkLogs(ctx context.Context, jobs []*job.Job, stamps []stamp) {
 	}
 	close(work)
 	wg.Wait()
-	e.say("%d lines in the logs of %d attempts", lines, attempts)
+	e.logf("%d lines in the logs of %d attempts", lines, attempts)
 }
 
-func logOf(ctx context.Context, c *client.Client, id job.ID, attempt int) (lines []client.LogLine, err error) {
+func readLog(ctx context.Context, c *client.Client, id job.ID, attempt int) (lines []client.LogLine, err error) {
 	for l, err := range c.Logs(ctx, id, client.LogOptions{Attempt: attempt}) {
 		if err != nil {
 			return nil, err
@@ -79,16 +81,16 @@ func logOf(ctx context.Context, c *client.Client, id job.ID, attempt int) (lines
 // checkLog looks at the kept log of an attempt, of which the agent logged so many
 // lines: each is there once and in order, or counted as missing right where it is. Of
 // an attempt whose result was recorded all are there, since they are few.
-func checkLog(j *job.Job, a *job.Attempt, lines []client.LogLine, logged int, f *findings) {
+func checkLog(j *job.Job, a *job.Attempt, lines []client.LogLine, logged int, f *violationLog) {
 	where := fmt.Sprintf("the log of attempt %d (%d) of job %d, %s", a.Number, a.Fence, j.ID, a.Outcome)
 	last, missing := int64(0), int64(0)
 	for _, l := range lines {
 		if l.Seq != last+l.DroppedLines+1 {
-			f.violated(10, "%s: line %d comes after line %d, and says that %d are missing", where, l.Seq, last, l.DroppedLines)
+			f.add(10, "%s: line %d comes after line %d, and says that %d are missing", where, l.Seq, last, l.DroppedLines)
 			return
 		}
-		if want := logLine(uint64(a.Fence), int(l.Seq)); l.Text != want {
-			f.violated(10, "%s: line %d is %q", where, l.Seq, l.Text)
+		if want := expectedLogLine(uint64(a.Fence), int(l.Seq)); l.Text != want {
+			f.add(10, "%s: line %d is %q", where, l.Seq, l.Text)
 			return
 		}
 		last, missing = l.Seq, missing+l.DroppedLines
@@ -96,11 +98,11 @@ func checkLog(j *job.Job, a *job.Attempt, lines []client.LogLine, logged int, f 
 	switch a.Outcome {
 	case job.OutcomeCompleted, job.OutcomeFailed:
 		if len(lines) != logged || missing != 0 {
-			f.violated(10, "%s: %d lines, and %d said to be missing, of %d", where, len(lines), missing, logged)
+			f.add(10, "%s: %d lines, and %d said to be missing, of %d", where, len(lines), missing, logged)
 		}
 	default:
 		if missing != 0 {
-			f.violated(10, "%s: %d lines are said to be missing", where, missing)
+			f.add(10, "%s: %d lines are said to be missing", where, missing)
 		}
 	}
 }

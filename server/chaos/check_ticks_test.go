@@ -11,9 +11,9 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// undecidedLimit is how long before the end of the run the newest decision of a
+// maxUndecidedAge is how long before the end of the run the newest decision of a
 // schedule may lie.
-const undecidedLimit = 5 * job.Second
+const maxUndecidedAge = 5 * job.Second
 
 // tickEvent is what an event says of planned times: the first and the last one, and
 // how many there are.
@@ -21,25 +21,25 @@ type tickEvent struct {
 	action      job.TickAction
 	from, to    job.Time
 	count       int64
-	more        bool // nobody counted further
+	atLeast     bool // nobody counted further
 	job         job.ID
 	at          job.Time
-	entry       uint64 // of the log
+	logIndex    uint64 // of the log
 	description string
 }
 
-var tickText = regexp.MustCompile(`^(\w+) (\S+?)(?: to (\S+?))?(?:, (at least )?(\d+) ticks?)?(?:: .*)?$`)
+var tickDetailPattern = regexp.MustCompile(`^(\w+) (\S+?)(?: to (\S+?))?(?:, (at least )?(\d+) ticks?)?(?:: .*)?$`)
 
-// readTick reads the detail of a schedule's event. The zero from is a job by hand.
-func readTick(ev job.Event) (t tickEvent, err error) {
-	t = tickEvent{count: 1, job: ev.Job, at: ev.Time, entry: ev.ID.Index, description: fmt.Sprintf("event %s %s (%s)", ev.ID, ev.Type, ev.Detail)}
+// parseTickEvent reads the detail of a schedule's event. The zero from is a job by hand.
+func parseTickEvent(ev job.Event) (t tickEvent, err error) {
+	t = tickEvent{count: 1, job: ev.Job, at: ev.Time, logIndex: ev.ID.Index, description: fmt.Sprintf("event %s %s (%s)", ev.ID, ev.Type, ev.Detail)}
 	if ev.Type == job.ScheduleFired {
 		t.action = job.TickFired
 		err = t.from.UnmarshalText([]byte(ev.Detail))
 		t.to = t.from
 		return t, err
 	}
-	m := tickText.FindStringSubmatch(ev.Detail)
+	m := tickDetailPattern.FindStringSubmatch(ev.Detail)
 	if m == nil {
 		return t, fmt.Errorf("%s can't be read", t.description)
 	}
@@ -54,7 +54,7 @@ func readTick(ev job.Event) (t tickEvent, err error) {
 			return t, err
 		}
 	}
-	if t.more = m[4] != ""; m[5] != "" {
+	if t.atLeast = m[4] != ""; m[5] != "" {
 		t.count, err = strconv.ParseInt(m[5], 10, 64)
 	}
 	return t, err
@@ -62,74 +62,74 @@ func readTick(ev job.Event) (t tickEvent, err error) {
 
 // tickReplay follows one life of a schedule through the feed.
 type tickReplay struct {
-	life  *scheduleLife
-	found func(format string, args ...any)
-	slack func(at job.Time) job.Time
-	clock func(at job.Time) job.Time // the earliest that a clock showed then
+	schedule      *scheduleInstance
+	report        func(format string, args ...any)
+	slack         func(at job.Time) job.Time
+	earliestClock func(at job.Time) job.Time // the earliest that a clock showed then
 
 	next job.Time // the first planned time without a decision
-	// changed is when the schedule got other times while a tick was due: up to the
+	// changedAt is when the schedule got other times while a tick was due: up to the
 	// first tick behind that nothing more need be said. Zero when nothing is open.
-	changed job.Time
-	queued  job.Time // waits; zero for none
-	paused  bool
-	through job.Time // the end of the newest pause
-	// pausing is the log entry that took away the tick that waited, because it pauses
+	changedAt   job.Time
+	queued      job.Time // waits; zero for none
+	paused      bool
+	pausedUntil job.Time // the end of the newest pause
+	// pausingIndex is the log entry that took away the tick that waited, because it pauses
 	// the schedule; zero when nothing is open.
-	pausing  uint64
-	counts   job.TickCounts
-	fromFeed []tickEvent // what the history must say, oldest first
+	pausingIndex uint64
+	counts       job.TickCounts
+	fromFeed     []tickEvent // what the history must say, oldest first
 
 	fired map[job.Time]job.ID
-	// open are its jobs that have not ended, also those made by hand; lastEnd is when
+	// openJobs are its jobs that have not ended, also those made by hand; lastEnd is when
 	// one ended last.
-	open    map[job.ID]bool
-	lastEnd job.Time
+	openJobs map[job.ID]bool
+	lastEnd  job.Time
 }
 
-// decided takes a decision about planned times that nobody had decided.
-func (s *tickReplay) decided(t tickEvent) {
-	counted := s.changed
-	s.changed = 0
+// applyDecision takes a decision about planned times that nobody had decided.
+func (s *tickReplay) applyDecision(t tickEvent) {
+	counted := s.changedAt
+	s.changedAt = 0
 	switch {
 	case t.from < s.next:
-		s.found("%s: what is planned up to %s was decided before", t.description, s.next-tickEvery)
+		s.report("%s: what is planned up to %s was decided before", t.description, s.next-tickInterval)
 		return
-	case counted != 0 && t.from <= floor(counted+s.slack(counted))+tickEvery:
+	case counted != 0 && t.from <= floorToTick(counted+s.slack(counted))+tickInterval:
 	case t.from > s.next:
-		s.found("%s: nothing was said of what was planned from %s on", t.description, s.next)
+		s.report("%s: nothing was said of what was planned from %s on", t.description, s.next)
 	}
-	if n := int64((t.to-t.from)/tickEvery) + 1; n != t.count && (!t.more || n < t.count) {
-		s.found("%s: it counts %d planned times, and there are %d", t.description, t.count, n)
+	if n := int64((t.to-t.from)/tickInterval) + 1; n != t.count && (!t.atLeast || n < t.count) {
+		s.report("%s: it counts %d planned times, and there are %d", t.description, t.count, n)
 	}
-	s.next = t.to + tickEvery
+	s.next = t.to + tickInterval
 }
 
-// fire takes a job that a tick made.
-func (s *tickReplay) fire(t tickEvent) {
+// applyFired takes a job that a tick made.
+func (s *tickReplay) applyFired(t tickEvent) {
 	if before, ok := s.fired[t.from]; ok {
-		s.found("%s made job %d, and job %d was made for the same tick", t.description, t.job, before)
+		s.report("%s made job %d, and job %d was made for the same tick", t.description, t.job, before)
 	}
 	s.fired[t.from] = t.job
 	s.counts.Fired++
 	if t.from == s.queued && s.queued != 0 {
 		s.queued = 0
 	} else {
-		s.decided(t)
+		s.applyDecision(t)
 	}
 	if s.paused {
-		s.found("%s made job %d while the schedule is paused", t.description, t.job)
+		s.report("%s made job %d while the schedule is paused", t.description, t.job)
 	}
-	if t.from <= s.clock(s.through) {
-		s.found("%s made job %d for a time of the pause that ended at %s", t.description, t.job, s.through)
+	if t.from <= s.earliestClock(s.pausedUntil) {
+		s.report("%s made job %d for a time of the pause that ended at %s", t.description, t.job, s.pausedUntil)
 	}
 	if t.from > t.at+s.slack(t.at) {
-		s.found("%s made job %d at %s, before its time", t.description, t.job, t.at)
+		s.report("%s made job %d at %s, before its time", t.description, t.job, t.at)
 	}
-	if s.life.overlap != job.OverlapAllow && len(s.open) > 0 {
-		s.found("%s made job %d while %v were open, and overlap is %s", t.description, t.job, keysOf(s.open), s.life.overlap)
+	if s.schedule.overlap != job.OverlapAllow && len(s.openJobs) > 0 {
+		s.report("%s made job %d while %v were open, and overlap is %s", t.description, t.job, keysOf(s.openJobs), s.schedule.overlap)
 	}
-	s.open[t.job] = true
+	s.openJobs[t.job] = true
 }
 
 func keysOf(m map[job.ID]bool) (out []job.ID) {
@@ -139,113 +139,113 @@ func keysOf(m map[job.ID]bool) (out []job.ID) {
 	return out
 }
 
-// pass takes planned times of which nothing comes.
-func (s *tickReplay) pass(t tickEvent) {
+// applyNotFired takes planned times of which nothing comes.
+func (s *tickReplay) applyNotFired(t tickEvent) {
 	if t.from == s.queued && s.queued != 0 {
 		s.queued = 0
 		if t.action == job.TickPaused {
 			s.counts.Paused++
-			s.pausing = t.entry
+			s.pausingIndex = t.logIndex
 			return
 		}
 	} else {
-		s.decided(t)
+		s.applyDecision(t)
 	}
 	late := t.at + s.slack(t.at)
-	switch c := s.life.catchUp; t.action {
+	switch c := s.schedule.catchUp; t.action {
 	case job.TickMissed:
 		s.counts.Missed += t.count
 		newer := 1 // ticks after it that were due, too, and were chosen
 		if c.Policy == job.CatchUpAll {
 			newer = c.Max
 		}
-		if t.to+job.Time(newer)*tickEvery > late {
-			s.found("%s: recorded at %s, and catch_up is %s", t.description, t.at, c.Policy)
+		if t.to+job.Time(newer)*tickInterval > late {
+			s.report("%s: recorded at %s, and catch_up is %s", t.description, t.at, c.Policy)
 		}
 	case job.TickSkipped:
 		s.counts.Skipped += t.count
 		switch {
-		case s.life.overlap == job.OverlapAllow:
-			s.found("%s, and overlap is allow", t.description)
-		case len(s.open) == 0 && s.lastEnd+onItsWay+s.slack(t.at) < t.from:
-			s.found("%s, and no job was open, the last one ended at %s", t.description, s.lastEnd)
+		case s.schedule.overlap == job.OverlapAllow:
+			s.report("%s, and overlap is allow", t.description)
+		case len(s.openJobs) == 0 && s.lastEnd+maxDecisionDelay+s.slack(t.at) < t.from:
+			s.report("%s, and no job was open, the last one ended at %s", t.description, s.lastEnd)
 		}
 	case job.TickPaused:
 		s.counts.Paused += t.count
-		if !s.paused && t.to > s.through {
-			s.found("%s, and the newest pause ended at %s", t.description, s.through)
+		if !s.paused && t.to > s.pausedUntil {
+			s.report("%s, and the newest pause ended at %s", t.description, s.pausedUntil)
 		}
 	case job.TickChanged:
-		if s.life.use != replaces {
-			s.found("%s, and nobody changed the schedule", t.description)
+		if s.schedule.action != actionReplace {
+			s.report("%s, and nobody changed the schedule", t.description)
 		}
-		s.changed = t.at
+		s.changedAt = t.at
 	default:
-		s.found("%s is no decision to make no job", t.description)
+		s.report("%s is no decision to make no job", t.description)
 	}
 }
 
-// floor is the newest planned time up to a moment.
-func floor(t job.Time) job.Time { return t - t%tickEvery }
+// floorToTick is the newest planned time up to a moment.
+func floorToTick(t job.Time) job.Time { return t - t%tickInterval }
 
-// take takes an event of this life.
-func (s *tickReplay) take(ev job.Event) {
-	if s.pausing != 0 && (ev.Type != job.SchedulePaused || ev.ID.Index != s.pausing) {
-		s.found("entry %d took the tick that waited away for a pause, and none began", s.pausing)
+// applyEvent takes an event of this life.
+func (s *tickReplay) applyEvent(ev job.Event) {
+	if s.pausingIndex != 0 && (ev.Type != job.SchedulePaused || ev.ID.Index != s.pausingIndex) {
+		s.report("entry %d took the tick that waited away for a pause, and none began", s.pausingIndex)
 	}
-	s.pausing = 0
+	s.pausingIndex = 0
 	switch ev.Type {
 	case job.SchedulePaused:
 		s.paused = true
 		return
 	case job.ScheduleResumed:
-		s.paused, s.through = false, ev.Time
+		s.paused, s.pausedUntil = false, ev.Time
 		return
 	default:
 	}
-	t, err := readTick(ev)
+	t, err := parseTickEvent(ev)
 	if err != nil {
-		s.found("%v", err)
+		s.report("%v", err)
 		return
 	}
 	s.fromFeed = append(s.fromFeed, t)
 	switch {
 	case ev.Type == job.ScheduleFired && t.from == 0: // by hand
-		s.open[t.job] = true
+		s.openJobs[t.job] = true
 	case ev.Type == job.ScheduleFired:
-		s.fire(t)
+		s.applyFired(t)
 	case ev.Type == job.ScheduleQueued:
-		s.decided(t)
+		s.applyDecision(t)
 		if s.queued != 0 {
-			s.found("%s, and the tick of %s waited already", t.description, s.queued)
+			s.report("%s, and the tick of %s waited already", t.description, s.queued)
 		}
 		s.queued = t.from
 	default:
-		s.pass(t)
+		s.applyNotFired(t)
 	}
 }
 
-// ticksSeen is what checkTicks has seen.
-type ticksSeen struct {
+// tickSummary is what checkTicks has seen.
+type tickSummary struct {
 	counts job.TickCounts
-	jobs   map[job.ID]*madeJob
+	jobs   map[job.ID]*scheduledJob
 	pauses int
 }
 
 // checkTicks replays what the feed says of schedules: invariant 8.
-func checkTicks(events []job.Event, lives []*scheduleLife, jumps []jump, f *findings) ticksSeen {
-	coming := map[string][]*scheduleLife{}
+func checkTicks(events []job.Event, lives []*scheduleInstance, jumps []clockJump, f *violationLog) tickSummary {
+	coming := map[string][]*scheduleInstance{}
 	for _, x := range lives {
 		coming[x.name] = append(coming[x.name], x)
 	}
-	seen := ticksSeen{jobs: map[job.ID]*madeJob{}}
+	seen := tickSummary{jobs: map[job.ID]*scheduledJob{}}
 	var all []*tickReplay
 	now, owner := map[string]*tickReplay{}, map[job.ID]*tickReplay{}
 	for _, ev := range events {
 		switch {
 		case ev.Type == job.ScheduleSet && ev.Detail == "created":
 			if now[ev.Subject.Name] != nil || len(coming[ev.Subject.Name]) == 0 {
-				f.violated(8, "event %s: schedule %s was made, and nobody has made one", ev.ID, ev.Subject.Name)
+				f.add(8, "event %s: schedule %s was made, and nobody has made one", ev.ID, ev.Subject.Name)
 				continue
 			}
 			x := coming[ev.Subject.Name][0]
@@ -256,7 +256,7 @@ func checkTicks(events []job.Event, lives []*scheduleLife, jumps []jump, f *find
 			s := now[ev.Subject.Name]
 			switch {
 			case s == nil:
-				f.violated(8, "event %s %s (%s): there is no schedule %s", ev.ID, ev.Type, ev.Detail, ev.Subject.Name)
+				f.add(8, "event %s %s (%s): there is no schedule %s", ev.ID, ev.Type, ev.Detail, ev.Subject.Name)
 				continue
 			case ev.Type == job.ScheduleDeleted:
 				delete(now, ev.Subject.Name)
@@ -266,16 +266,16 @@ func checkTicks(events []job.Event, lives []*scheduleLife, jumps []jump, f *find
 			case ev.Type == job.SchedulePaused:
 				seen.pauses++
 			}
-			s.take(ev)
+			s.applyEvent(ev)
 			if ev.Type == job.ScheduleFired {
 				owner[ev.Job] = s
-				m := &madeJob{schedule: ev.Subject.Name}
+				m := &scheduledJob{schedule: ev.Subject.Name}
 				_ = m.planned.UnmarshalText([]byte(ev.Detail)) // take has complained
 				seen.jobs[ev.Job] = m
 			}
 		case ev.EndsJob() && owner[ev.Job] != nil:
 			s := owner[ev.Job]
-			delete(s.open, ev.Job)
+			delete(s.openJobs, ev.Job)
 			s.lastEnd = ev.Time
 		case ev.Type == job.JobDeleted && seen.jobs[ev.Job] != nil:
 			seen.jobs[ev.Job].deleted = true
@@ -283,11 +283,11 @@ func checkTicks(events []job.Event, lives []*scheduleLife, jumps []jump, f *find
 	}
 	for name, left := range coming {
 		if len(left) > 0 {
-			f.violated(8, "%d schedules named %s were made, of which the feed says nothing", len(left), name)
+			f.add(8, "%d schedules named %s were made, of which the feed says nothing", len(left), name)
 		}
 	}
 	for _, s := range all {
-		s.end()
+		s.checkFinalState()
 		seen.counts.Fired += s.counts.Fired
 		seen.counts.Missed += s.counts.Missed
 		seen.counts.Skipped += s.counts.Skipped
@@ -296,41 +296,41 @@ func checkTicks(events []job.Event, lives []*scheduleLife, jumps []jump, f *find
 	return seen
 }
 
-func newTickReplay(x *scheduleLife, jumps []jump, f *findings) *tickReplay {
+func newTickReplay(x *scheduleInstance, jumps []clockJump, f *violationLog) *tickReplay {
 	return &tickReplay{
-		life: x, next: x.anchor + tickEvery, slack: slackOf(jumps), clock: heldUp(jumps),
-		fired: map[job.Time]job.ID{}, open: map[job.ID]bool{},
-		found: func(format string, args ...any) {
-			f.violated(8, "schedule %s (%d): %s", x.name, x.id, fmt.Sprintf(format, args...))
+		schedule: x, next: x.anchor + tickInterval, slack: clockSlackFunc(jumps), earliestClock: earliestClockFunc(jumps),
+		fired: map[job.Time]job.ID{}, openJobs: map[job.ID]bool{},
+		report: func(format string, args ...any) {
+			f.add(8, "schedule %s (%d): %s", x.name, x.id, fmt.Sprintf(format, args...))
 		},
 	}
 }
 
-// end compares what the feed said with the row and the history at the end of the run.
-func (s *tickReplay) end() {
-	x := s.life
-	if x.row == nil {
+// checkFinalState compares what the feed said with the row and the history at the end of the run.
+func (s *tickReplay) checkFinalState() {
+	x := s.schedule
+	if x.final == nil {
 		return
 	}
-	if x.row.ID != x.id {
-		s.found("its id is %d at the end", x.row.ID)
+	if x.final.ID != x.id {
+		s.report("its id is %d at the end", x.final.ID)
 	}
-	if x.row.Ticks != s.counts {
-		s.found("it counts %+v, and the feed has %+v", x.row.Ticks, s.counts)
+	if x.final.Ticks != s.counts {
+		s.report("it counts %+v, and the feed has %+v", x.final.Ticks, s.counts)
 	}
-	if x.row.Queued != s.queued {
-		s.found("%q waits, and by the feed %q", x.row.Queued, s.queued)
+	if x.final.Queued != s.queued {
+		s.report("%q waits, and by the feed %q", x.final.Queued, s.queued)
 	}
-	if last := s.next - tickEvery; x.at.Sub(last) > undecidedLimit {
-		s.found("at %s nothing was said of what was planned after %s", x.at, last)
+	if last := s.next - tickInterval; x.finalAt.Sub(last) > maxUndecidedAge {
+		s.report("at %s nothing was said of what was planned after %s", x.finalAt, last)
 	}
 	n := min(len(x.ticks), len(s.fromFeed))
 	if len(x.ticks) != min(len(s.fromFeed), job.MaxTicksKept) {
-		s.found("its history has %d entries, and the feed %d", len(x.ticks), len(s.fromFeed))
+		s.report("its history has %d entries, and the feed %d", len(x.ticks), len(s.fromFeed))
 	}
 	for i := range n {
 		if h, t := x.ticks[i], s.fromFeed[len(s.fromFeed)-1-i]; !sameTick(&h.Tick, t) {
-			s.found("its history says %+v, and the feed: %s", h.Tick, t.description)
+			s.report("its history says %+v, and the feed: %s", h.Tick, t.description)
 			return
 		}
 	}
@@ -345,5 +345,5 @@ func sameTick(h *job.Tick, t tickEvent) bool {
 	if action == job.TickCaughtUp {
 		action = job.TickFired
 	}
-	return action == t.action && h.Planned == t.from && to == t.to && int64(h.Count) == t.count && h.AtLeast == t.more && h.At == t.at
+	return action == t.action && h.Planned == t.from && to == t.to && int64(h.Count) == t.count && h.AtLeast == t.atLeast && h.At == t.at
 }

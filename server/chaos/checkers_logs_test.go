@@ -11,10 +11,10 @@ import (
 
 func TestCheckLog(t *testing.T) {
 	line := func(seq, cut int64) client.LogLine {
-		return client.LogLine{LogLine: job.LogLine{Seq: seq, DroppedLines: cut, Text: logLine(7, int(seq))}}
+		return client.LogLine{LogLine: job.LogLine{Seq: seq, DroppedLines: cut, Text: expectedLogLine(7, int(seq))}}
 	}
 	wrong := line(2, 0)
-	wrong.Text = logLine(6, 2)
+	wrong.Text = expectedLogLine(6, 2)
 	tests := []struct {
 		name    string
 		outcome job.Outcome
@@ -33,7 +33,7 @@ func TestCheckLog(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			at := &job.Attempt{Number: 1, Fence: 7, Outcome: tt.outcome}
-			got := seen(func(f *findings) { checkLog(&job.Job{ID: 1}, at, tt.lines, 3, f) })
+			got := violatedInvariants(func(f *violationLog) { checkLog(&job.Job{ID: 1}, at, tt.lines, 3, f) })
 			if got != tt.want {
 				t.Errorf("saw %q, want %q", got, tt.want)
 			}

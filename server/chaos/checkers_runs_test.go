@@ -10,8 +10,8 @@ import (
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
-func TestFlows(t *testing.T) {
-	for _, f := range flows() {
+func TestWorkflowCasesParse(t *testing.T) {
+	for _, f := range allWorkflows() {
 		if d, problems := workflow.Parse([]byte(f.definition()), workflow.Options{ParseSubmission: workflow.ParseSubmission}); d == nil {
 			t.Errorf("%s: %v\n%s", f.name, problems, f.definition())
 		}
@@ -19,24 +19,26 @@ func TestFlows(t *testing.T) {
 }
 
 func TestCheckRun(t *testing.T) {
-	all := flows()
-	f := &all[slices.IndexFunc(all, func(f flow) bool { return f.name == "flow-undone" })]
-	failed := flowSeen{state: job.RunFailed, done: []string{"a", "b"}, failed: []string{"c"}, undone: []string{"~b", "~a"}}
+	all := allWorkflows()
+	f := &all[slices.IndexFunc(all, func(f workflowCase) bool { return f.name == "flow-undone" })]
+	failed := runOutcome{state: job.RunFailed, completed: []string{"a", "b"}, failed: []string{"c"}, compensated: []string{"~b", "~a"}}
 	for _, tt := range []struct {
 		name   string
-		change func(*flowSeen)
+		change func(*runOutcome)
 		want   string
 	}{
-		{"as it should be", func(*flowSeen) {}, ""},
-		{"a step was done twice", func(x *flowSeen) { x.done = []string{"a", "a", "b"} }, "21"},
-		{"something is left", func(x *flowSeen) { x.undone = []string{"~b"} }, "21"},
-		{"undone in the wrong order", func(x *flowSeen) { x.undone = []string{"~a", "~b"} }, "21"},
-		{"it has ended otherwise", func(x *flowSeen) { x.state = job.RunCompleted }, "20"},
+		{"as it should be", func(*runOutcome) {}, ""},
+		{"a step was done twice", func(x *runOutcome) { x.completed = []string{"a", "a", "b"} }, "21"},
+		{"something is left", func(x *runOutcome) { x.compensated = []string{"~b"} }, "21"},
+		{"undone in the wrong order", func(x *runOutcome) { x.compensated = []string{"~a", "~b"} }, "21"},
+		{"it has ended otherwise", func(x *runOutcome) { x.state = job.RunCompleted }, "20"},
 	} {
 		x := failed
-		x.done = slices.Clone(failed.done)
+		x.completed = slices.Clone(failed.completed)
 		tt.change(&x)
-		if got := seen(func(found *findings) { checkRun(&flowRun{flow: f, in: flowInput{Bad: []int{3}}}, 1, x, found) }); got != tt.want {
+		if got := violatedInvariants(func(found *violationLog) {
+			checkRun(&workflowRun{workflowCase: f, in: runInput{Bad: []int{3}}}, 1, x, found)
+		}); got != tt.want {
 			t.Errorf("%s: saw %q, want %q", tt.name, got, tt.want)
 		}
 	}

@@ -14,9 +14,9 @@ import (
 // The tests of the checkers: a history that is as it must be passes, and each kind of
 // wrong one is seen.
 
-// seen returns which invariants check finds violated, in words such as "3 3".
-func seen(check func(f *findings)) string {
-	var f findings
+// violatedInvariants returns which invariants check finds violated, in words such as "3 3".
+func violatedInvariants(check func(f *violationLog)) string {
+	var f violationLog
 	check(&f)
 	list, _ := f.all()
 	var out []string
@@ -27,28 +27,28 @@ func seen(check func(f *findings)) string {
 	return strings.Join(out, " ")
 }
 
-func row(id job.ID, token string) *job.Job {
+func jobWithToken(id job.ID, token string) *job.Job {
 	return &job.Job{ID: id, Spec: &job.Spec{Metadata: job.Labels{{Key: "token", Value: token}}}}
 }
 
 func TestCheckJobs(t *testing.T) {
-	s := submitted{acked: map[string]job.ID{"a": 1, "b": 2}, unknown: map[string]bool{"c": true}}
+	s := submissions{acked: map[string]job.ID{"a": 1, "b": 2}, unknown: map[string]bool{"c": true}}
 	tests := []struct {
 		name string
 		jobs []*job.Job
 		want string
 	}{
-		{"all there, the unknown one not", []*job.Job{row(1, "a"), row(2, "b")}, ""},
-		{"all there, the unknown one too", []*job.Job{row(1, "a"), row(2, "b"), row(3, "c")}, ""},
-		{"an acknowledged one is lost", []*job.Job{row(1, "a")}, "1"},
-		{"one has another id", []*job.Job{row(1, "a"), row(7, "b")}, "1"},
-		{"one is there twice", []*job.Job{row(1, "a"), row(2, "b"), row(3, "b")}, "1"},
-		{"the unknown one is there twice", []*job.Job{row(1, "a"), row(2, "b"), row(3, "c"), row(4, "c")}, "1"},
-		{"one that nobody submitted", []*job.Job{row(1, "a"), row(2, "b"), row(9, "x")}, "1"},
+		{"all there, the unknown one not", []*job.Job{jobWithToken(1, "a"), jobWithToken(2, "b")}, ""},
+		{"all there, the unknown one too", []*job.Job{jobWithToken(1, "a"), jobWithToken(2, "b"), jobWithToken(3, "c")}, ""},
+		{"an acknowledged one is lost", []*job.Job{jobWithToken(1, "a")}, "1"},
+		{"one has another id", []*job.Job{jobWithToken(1, "a"), jobWithToken(7, "b")}, "1"},
+		{"one is there twice", []*job.Job{jobWithToken(1, "a"), jobWithToken(2, "b"), jobWithToken(3, "b")}, "1"},
+		{"the unknown one is there twice", []*job.Job{jobWithToken(1, "a"), jobWithToken(2, "b"), jobWithToken(3, "c"), jobWithToken(4, "c")}, "1"},
+		{"one that nobody submitted", []*job.Job{jobWithToken(1, "a"), jobWithToken(2, "b"), jobWithToken(9, "x")}, "1"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			if got := seen(func(f *findings) { checkJobs("n1", s, tt.jobs, f) }); got != tt.want {
+			if got := violatedInvariants(func(f *violationLog) { checkJobs("n1", s, tt.jobs, f) }); got != tt.want {
 				t.Errorf("saw %q, want %q", got, tt.want)
 			}
 		})
@@ -78,14 +78,14 @@ func TestCheckFeed(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			if got := seen(func(f *findings) { checkFeed(append([]job.Event{begin}, tt.rest...), f) }); got != tt.want {
+			if got := violatedInvariants(func(f *violationLog) { checkFeed(append([]job.Event{begin}, tt.rest...), f) }); got != tt.want {
 				t.Errorf("saw %q, want %q", got, tt.want)
 			}
 		})
 	}
 }
 
-func TestCheckFeeds(t *testing.T) {
+func TestCheckFeedsMatch(t *testing.T) {
 	ev := func(i uint64, typ job.EventType) job.Event {
 		return job.Event{ID: job.EventID{Index: i}, Type: typ, Job: 1}
 	}
@@ -105,7 +105,7 @@ func TestCheckFeeds(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			if got := seen(func(f *findings) { checkFeeds("n1", tt.have, want, f) }); got != tt.want {
+			if got := violatedInvariants(func(f *violationLog) { checkFeedsMatch("n1", tt.have, want, f) }); got != tt.want {
 				t.Errorf("saw %q, want %q", got, tt.want)
 			}
 		})
@@ -113,29 +113,29 @@ func TestCheckFeeds(t *testing.T) {
 }
 
 func TestCheckExecutions(t *testing.T) {
-	at := func(agent string, run int, fence uint64, what string, at int64) stamp {
-		return stamp{Job: 1, Fence: fence, Agent: agent, What: what, At: at, Run: run}
+	at := func(agent string, run int, fence uint64, what string, at int64) executionRecord {
+		return executionRecord{Job: 1, Fence: fence, Agent: agent, Phase: what, At: at, PID: run}
 	}
-	given := map[attemptKey]dispatch{{1, 5}: {agent: "a"}, {1, 9}: {agent: "b"}}
+	given := map[attemptKey]dispatchRecord{{1, 5}: {agent: "a"}, {1, 9}: {agent: "b"}}
 	tests := []struct {
 		name   string
-		stamps []stamp
+		stamps []executionRecord
 		pauses map[string][]interval
 		want   string
 	}{
-		{"one after the other", []stamp{at("a", 1, 5, "begin", 10), at("a", 1, 5, "step", 20), at("b", 2, 9, "begin", 30), at("b", 2, 9, "end", 40)}, nil, ""},
-		{"the first notices its end late, without working", []stamp{at("a", 1, 5, "begin", 10), at("b", 2, 9, "begin", 30), at("a", 1, 5, "quit", 35), at("b", 2, 9, "end", 40)}, nil, ""},
-		{"both at once", []stamp{at("a", 1, 5, "begin", 10), at("b", 2, 9, "begin", 30), at("a", 1, 5, "step", 35)}, nil, "3"},
-		{"both at once, but the first was stopped", []stamp{at("a", 1, 5, "begin", 10), at("b", 2, 9, "begin", 30), at("a", 1, 5, "step", 35)}, map[string][]interval{"a": {{12, 34}}}, ""},
-		{"begun twice", []stamp{at("a", 1, 5, "begin", 10), at("a", 1, 5, "end", 11), at("a", 1, 5, "begin", 20)}, nil, "3"},
-		{"begun by two processes", []stamp{at("a", 1, 5, "begin", 10), at("a", 2, 5, "begin", 20)}, nil, "3"},
-		{"not dispatched", []stamp{at("a", 1, 6, "begin", 10)}, nil, "3"},
-		{"dispatched to another", []stamp{at("b", 1, 5, "begin", 10)}, nil, "3"},
-		{"the older attempt begins after the newer one", []stamp{at("b", 2, 9, "begin", 10), at("a", 1, 5, "begin", 20)}, nil, "3"},
+		{"one after the other", []executionRecord{at("a", 1, 5, "begin", 10), at("a", 1, 5, "step", 20), at("b", 2, 9, "begin", 30), at("b", 2, 9, "end", 40)}, nil, ""},
+		{"the first notices its end late, without working", []executionRecord{at("a", 1, 5, "begin", 10), at("b", 2, 9, "begin", 30), at("a", 1, 5, "quit", 35), at("b", 2, 9, "end", 40)}, nil, ""},
+		{"both at once", []executionRecord{at("a", 1, 5, "begin", 10), at("b", 2, 9, "begin", 30), at("a", 1, 5, "step", 35)}, nil, "3"},
+		{"both at once, but the first was stopped", []executionRecord{at("a", 1, 5, "begin", 10), at("b", 2, 9, "begin", 30), at("a", 1, 5, "step", 35)}, map[string][]interval{"a": {{12, 34}}}, ""},
+		{"begun twice", []executionRecord{at("a", 1, 5, "begin", 10), at("a", 1, 5, "end", 11), at("a", 1, 5, "begin", 20)}, nil, "3"},
+		{"begun by two processes", []executionRecord{at("a", 1, 5, "begin", 10), at("a", 2, 5, "begin", 20)}, nil, "3"},
+		{"not dispatched", []executionRecord{at("a", 1, 6, "begin", 10)}, nil, "3"},
+		{"dispatched to another", []executionRecord{at("b", 1, 5, "begin", 10)}, nil, "3"},
+		{"the older attempt begins after the newer one", []executionRecord{at("b", 2, 9, "begin", 10), at("a", 1, 5, "begin", 20)}, nil, "3"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			if got := seen(func(f *findings) { checkExecutions(tt.stamps, given, tt.pauses, f) }); got != tt.want {
+			if got := violatedInvariants(func(f *violationLog) { checkExecutions(tt.stamps, given, tt.pauses, f) }); got != tt.want {
 				t.Errorf("saw %q, want %q", got, tt.want)
 			}
 		})
@@ -144,10 +144,10 @@ func TestCheckExecutions(t *testing.T) {
 
 func TestCheckResults(t *testing.T) {
 	done := func(result string, resource ...uint64) string {
-		j := row(1, "t")
+		j := jobWithToken(1, "t")
 		j.State, j.Fence, j.Result = job.Completed, 9, job.JSON(result)
 		j.Attempts = []job.Attempt{{Fence: 5, Agent: "a"}, {Fence: 9, Agent: "b"}}
-		return seen(func(f *findings) { checkResults([]*job.Job{j}, map[int64][]uint64{1: resource}, f) })
+		return violatedInvariants(func(f *violationLog) { checkResults([]*job.Job{j}, map[int64][]uint64{1: resource}, f) })
 	}
 	tests := []struct{ name, got, want string }{
 		{"by the newest attempt", done(`{"token":"t","agent":"b","fence":9}`, 5, 9, 9), ""},
@@ -163,44 +163,44 @@ func TestCheckResults(t *testing.T) {
 	}
 }
 
-func TestCheckLinear(t *testing.T) {
-	read := func(c int, call, end int64, rev uint64, state string) op {
-		return op{Client: c, Kind: opRead, Call: call, Return: end, OK: true, Rev: rev, State: state}
+func TestCheckLinearizable(t *testing.T) {
+	read := func(c int, call, end int64, rev uint64, state string) registerOp {
+		return registerOp{Client: c, Kind: opRead, Call: call, Return: end, OK: true, Rev: rev, State: state}
 	}
-	write := func(c, kind int, call, end int64, ok bool) op {
-		return op{Client: c, Kind: kind, Call: call, Return: end, OK: ok}
+	write := func(c, kind int, call, end int64, ok bool) registerOp {
+		return registerOp{Client: c, Kind: kind, Call: call, Return: end, OK: ok}
 	}
-	open := op{Client: 5, Kind: opCancel, Call: 10, Open: true}
+	open := registerOp{Client: 5, Kind: opCancel, Call: 10, Unknown: true}
 	tests := []struct {
 		name string
-		ops  []op
+		ops  []registerOp
 		want string
 	}{
-		{"one after the other", []op{write(0, opCancel, 1, 2, true), read(1, 3, 4, 2, "cancelled"), write(0, opRetry, 5, 6, true), read(1, 7, 8, 3, "pending")}, ""},
-		{"a read at the same time may see either", []op{write(0, opCancel, 1, 10, true), read(1, 2, 3, 1, "pending"), read(2, 4, 5, 2, "cancelled")}, ""},
-		{"an open write may have happened", []op{open, read(1, 11, 12, 2, "cancelled")}, ""},
-		{"an open write may not have happened", []op{open, read(1, 11, 12, 1, "pending")}, ""},
-		{"an open write may happen late", []op{open, read(1, 11, 12, 1, "pending"), read(1, 13, 14, 2, "cancelled")}, ""},
-		{"a stale read", []op{write(0, opCancel, 1, 2, true), read(1, 3, 4, 1, "pending")}, "5"},
-		{"reads that go back", []op{write(0, opCancel, 1, 20, true), read(1, 2, 3, 2, "cancelled"), read(2, 4, 5, 1, "pending")}, "5"},
-		{"a write that is lost", []op{write(0, opCancel, 1, 2, true), write(0, opCancel, 3, 4, true)}, "5"},
-		{"a write that happened twice", []op{write(0, opCancel, 1, 2, false), read(1, 3, 4, 2, "cancelled")}, "5"},
-		{"an open write that happens and is undone", []op{open, read(1, 11, 12, 2, "cancelled"), read(1, 13, 14, 1, "pending")}, "5"},
+		{"one after the other", []registerOp{write(0, opCancel, 1, 2, true), read(1, 3, 4, 2, "cancelled"), write(0, opRetry, 5, 6, true), read(1, 7, 8, 3, "pending")}, ""},
+		{"a read at the same time may see either", []registerOp{write(0, opCancel, 1, 10, true), read(1, 2, 3, 1, "pending"), read(2, 4, 5, 2, "cancelled")}, ""},
+		{"an open write may have happened", []registerOp{open, read(1, 11, 12, 2, "cancelled")}, ""},
+		{"an open write may not have happened", []registerOp{open, read(1, 11, 12, 1, "pending")}, ""},
+		{"an open write may happen late", []registerOp{open, read(1, 11, 12, 1, "pending"), read(1, 13, 14, 2, "cancelled")}, ""},
+		{"a stale read", []registerOp{write(0, opCancel, 1, 2, true), read(1, 3, 4, 1, "pending")}, "5"},
+		{"reads that go back", []registerOp{write(0, opCancel, 1, 20, true), read(1, 2, 3, 2, "cancelled"), read(2, 4, 5, 1, "pending")}, "5"},
+		{"a write that is lost", []registerOp{write(0, opCancel, 1, 2, true), write(0, opCancel, 3, 4, true)}, "5"},
+		{"a write that happened twice", []registerOp{write(0, opCancel, 1, 2, false), read(1, 3, 4, 2, "cancelled")}, "5"},
+		{"an open write that happens and is undone", []registerOp{open, read(1, 11, 12, 2, "cancelled"), read(1, 13, 14, 1, "pending")}, "5"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			x := &register{id: 1, ops: tt.ops}
 			dir := t.TempDir()
-			if got := seen(func(f *findings) { checkLinear([]*register{x}, f, dir) }); got != tt.want {
+			if got := violatedInvariants(func(f *violationLog) { checkLinearizable([]*register{x}, f, dir) }); got != tt.want {
 				t.Errorf("saw %q, want %q", got, tt.want)
 			}
 		})
 	}
 }
 
-func TestScheduleFollowsTheSeed(t *testing.T) {
+func TestFaultPlanIsDeterministic(t *testing.T) {
 	names := func(seed uint64) (out []string) {
-		for _, p := range schedule(options{seed: seed, duration: time.Minute}, catalogue()) {
+		for _, p := range planFaults(options{seed: seed, duration: time.Minute}, allFaults()) {
 			out = append(out, p.fault.name+p.hold.String())
 		}
 		return out
@@ -213,37 +213,37 @@ func TestScheduleFollowsTheSeed(t *testing.T) {
 	}
 }
 
-// TestNetworkKnowsWhoConnects cuts one direction between this process and a server
+// TestProxyCutsOneDirection cuts one direction between this process and a server
 // behind a proxy.
-func TestNetworkKnowsWhoConnects(t *testing.T) {
-	res, err := newResource()
+func TestProxyCutsOneDirection(t *testing.T) {
+	res, err := newFencedResource()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer res.close()
 	n := newNetwork()
 	defer n.close()
-	addr, err := n.serve("resource", res.l.Addr().String())
+	addr, err := n.proxyTCP("resource", res.listener.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := useResource(addr, "1", 5); err != nil {
+	if err := writeFencedResource(addr, "1", 5); err != nil {
 		t.Fatal(err)
 	}
-	n.silence(link{"resource", clients})
-	if err := useResource(addr, "1", 6); err == nil {
+	n.resetOnData(link{"resource", clientsParty})
+	if err := writeFencedResource(addr, "1", 6); err == nil {
 		t.Error("an answer came although answers are lost")
 	}
 	res.mu.Lock()
-	highest := res.highest[1]
+	highest := res.highestFence[1]
 	res.mu.Unlock()
 	if highest != 6 {
 		t.Errorf("the resource has fence %d; what was asked for must happen although its answer is lost", highest)
 	}
 	n.heal()
-	n.block(link{clients, "resource"})
+	n.block(link{clientsParty, "resource"})
 	done := make(chan error, 1)
-	go func() { done <- useResource(addr, "1", 7) }()
+	go func() { done <- writeFencedResource(addr, "1", 7) }()
 	select {
 	case err := <-done:
 		t.Errorf("something came through a cut link: %v", err)
@@ -255,7 +255,7 @@ func TestNetworkKnowsWhoConnects(t *testing.T) {
 	}
 }
 
-func TestCheckSameJobs(t *testing.T) {
+func TestCheckUniqueJobs(t *testing.T) {
 	made := func(id job.ID, payload string, from, to job.Time, state job.State) *job.Job {
 		return &job.Job{ID: id, Spec: &job.Spec{Payload: job.JSON(payload)}, CreatedAt: from, FinishedAt: to, State: state}
 	}
@@ -269,8 +269,8 @@ func TestCheckSameJobs(t *testing.T) {
 		{"beside one that ended later", []*job.Job{made(1, "1", 1, 6, job.Cancelled), made(2, "1", 5, 7, job.Cancelled)}, 1},
 		{"beside one that has not ended", []*job.Job{made(1, "1", 1, 0, job.Pending), made(2, "1", 5, 7, job.Cancelled)}, 1},
 	} {
-		f := &findings{}
-		if checkSameJobs("n1", tt.jobs, f); f.by[13] != tt.found {
+		f := &violationLog{}
+		if checkUniqueJobs("n1", tt.jobs, f); f.countByInvariant[13] != tt.found {
 			t.Errorf("%s: found %v", tt.name, f.list)
 		}
 	}

@@ -12,19 +12,19 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// dawn is when the schedule of a script is made; its planned times are 1, 2, 3 …
+// scheduleEpoch is when the schedule of a script is made; its planned times are 1, 2, 3 …
 // seconds later.
-const dawn = job.Time(1_800_000_000_000)
+const scheduleEpoch = job.Time(1_800_000_000_000)
 
-func plannedAt(n int) job.Time { return dawn + job.Time(n)*tickEvery }
+func plannedAt(n int) job.Time { return scheduleEpoch + job.Time(n)*tickInterval }
 
-// storyOf makes a feed from a script about one schedule: "fired 1" and "missed 2-4 3"
+// eventsFromScript makes a feed from a script about one schedule: "fired 1" and "missed 2-4 3"
 // are about planned times, "ended 1" is about the newest job of a tick, "by hand" makes
 // job 99 and "ended by hand" ends it, "at 7" sets the clock, which otherwise shows the
 // newest planned time that was spoken of, and a little.
-func storyOf(t *testing.T, name, script string) (events []job.Event) {
+func eventsFromScript(t *testing.T, name, script string) (events []job.Event) {
 	t.Helper()
-	now, jobs := dawn+500, map[string]job.ID{}
+	now, jobs := scheduleEpoch+500, map[string]job.ID{}
 	add := func(typ job.EventType, id job.ID, text string) {
 		events = append(events, job.Event{ID: job.EventID{Index: uint64(len(events)) + 1}, Time: now, Type: typ, Subject: job.Subject{Kind: typ.Kind(), Name: name}, Job: id, Detail: text})
 	}
@@ -88,16 +88,16 @@ func storyOf(t *testing.T, name, script string) (events []job.Event) {
 }
 
 func TestCheckTicks(t *testing.T) {
-	last := routine{name: "s"}
-	none := routine{name: "s", catchUp: job.CatchUp{Policy: job.CatchUpNone}}
-	all := routine{name: "s", catchUp: job.CatchUp{Policy: job.CatchUpAll, Max: 3}}
-	skip := routine{name: "s", overlap: job.OverlapSkip}
-	queue := routine{name: "s", overlap: job.OverlapQueueOne}
-	cancel := routine{name: "s", overlap: job.OverlapCancelRunning}
-	replaced := routine{name: "s", use: replaces}
+	last := scheduleCase{name: "s"}
+	none := scheduleCase{name: "s", catchUp: job.CatchUp{Policy: job.CatchUpNone}}
+	all := scheduleCase{name: "s", catchUp: job.CatchUp{Policy: job.CatchUpAll, Max: 3}}
+	skip := scheduleCase{name: "s", overlap: job.OverlapSkip}
+	queue := scheduleCase{name: "s", overlap: job.OverlapQueueOne}
+	cancel := scheduleCase{name: "s", overlap: job.OverlapCancelRunning}
+	replaced := scheduleCase{name: "s", action: actionReplace}
 	tests := []struct {
 		name   string
-		of     routine
+		of     scheduleCase
 		script string
 		want   string
 	}{
@@ -152,18 +152,18 @@ func TestCheckTicks(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			events := storyOf(t, "s", tt.script)
-			lives := []*scheduleLife{{routine: tt.of, id: 7, anchor: dawn}}
-			if got := seen(func(f *findings) { checkTicks(events, lives, nil, f) }); got != tt.want {
+			events := eventsFromScript(t, "s", tt.script)
+			lives := []*scheduleInstance{{scheduleCase: tt.of, id: 7, anchor: scheduleEpoch}}
+			if got := violatedInvariants(func(f *violationLog) { checkTicks(events, lives, nil, f) }); got != tt.want {
 				t.Errorf("saw %q, want %q", got, tt.want)
 			}
 		})
 	}
 }
 
-func TestCheckTicksOfTwoLives(t *testing.T) {
-	of := routine{name: "s", use: renews}
-	lives := []*scheduleLife{{routine: of, id: 7, anchor: dawn}, {routine: of, id: 9, anchor: plannedAt(3)}}
+func TestCheckTicksOfRecreatedSchedule(t *testing.T) {
+	of := scheduleCase{name: "s", action: actionRecreate}
+	lives := []*scheduleInstance{{scheduleCase: of, id: 7, anchor: scheduleEpoch}, {scheduleCase: of, id: 9, anchor: plannedAt(3)}}
 	tests := []struct {
 		name, script string
 		want         string
@@ -174,7 +174,7 @@ func TestCheckTicksOfTwoLives(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			if got := seen(func(f *findings) { checkTicks(storyOf(t, "s", tt.script), lives, nil, f) }); got != tt.want {
+			if got := violatedInvariants(func(f *violationLog) { checkTicks(eventsFromScript(t, "s", tt.script), lives, nil, f) }); got != tt.want {
 				t.Errorf("saw %q, want %q", got, tt.want)
 			}
 		})
@@ -184,8 +184,8 @@ func TestCheckTicksOfTwoLives(t *testing.T) {
 // A node whose clock is set back between a decision and its record writes too early a
 // time; that is no violation near such a moment, and one elsewhere.
 func TestCheckTicksNearAJump(t *testing.T) {
-	events := storyOf(t, "s", "fired 1, early 2")
-	lives := []*scheduleLife{{routine: routine{name: "s"}, id: 7, anchor: dawn}}
+	events := eventsFromScript(t, "s", "fired 1, early 2")
+	lives := []*scheduleInstance{{scheduleCase: scheduleCase{name: "s"}, id: 7, anchor: scheduleEpoch}}
 	for _, tt := range []struct {
 		name string
 		at   job.Time
@@ -195,7 +195,7 @@ func TestCheckTicksNearAJump(t *testing.T) {
 		{"long after", plannedAt(60), "8"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			if got := seen(func(f *findings) { checkTicks(events, lives, []jump{{at: tt.at, by: 5 * job.Second}}, f) }); got != tt.want {
+			if got := violatedInvariants(func(f *violationLog) { checkTicks(events, lives, []clockJump{{at: tt.at, forward: 5 * job.Second}}, f) }); got != tt.want {
 				t.Errorf("saw %q, want %q", got, tt.want)
 			}
 		})
@@ -205,69 +205,69 @@ func TestCheckTicksNearAJump(t *testing.T) {
 // While the log's time stands still a schedule is resumed at what the clock shows: the
 // log's time says no more when that was.
 func TestCheckTicksResumedAfterAJump(t *testing.T) {
-	events := storyOf(t, "s", "fired 1, pause, paused 2, at 20, resume, fired 3")
-	lives := []*scheduleLife{{routine: routine{name: "s"}, id: 7, anchor: dawn}}
+	events := eventsFromScript(t, "s", "fired 1, pause, paused 2, at 20, resume, fired 3")
+	lives := []*scheduleInstance{{scheduleCase: scheduleCase{name: "s"}, id: 7, anchor: scheduleEpoch}}
 	for _, tt := range []struct {
 		name  string
-		jumps []jump
+		jumps []clockJump
 		want  string
 	}{
 		{"no jump", nil, "8"},
-		{"forth", []jump{{at: plannedAt(2), by: 60 * job.Second}}, ""},
-		{"forth, long ago", []jump{{at: plannedAt(2), by: 5 * job.Second}}, "8"},
-		{"back", []jump{{at: plannedAt(20), by: 5 * job.Second, back: 20 * job.Second}}, ""},
+		{"forth", []clockJump{{at: plannedAt(2), forward: 60 * job.Second}}, ""},
+		{"forth, long ago", []clockJump{{at: plannedAt(2), forward: 5 * job.Second}}, "8"},
+		{"back", []clockJump{{at: plannedAt(20), forward: 5 * job.Second, backward: 20 * job.Second}}, ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			if got := seen(func(f *findings) { checkTicks(events, lives, tt.jumps, f) }); got != tt.want {
+			if got := violatedInvariants(func(f *violationLog) { checkTicks(events, lives, tt.jumps, f) }); got != tt.want {
 				t.Errorf("saw %q, want %q", got, tt.want)
 			}
 		})
 	}
 }
 
-func TestAhead(t *testing.T) {
-	jumps := []jump{{at: dawn, by: 10 * job.Minute}}
-	for at, want := range map[job.Time]bool{dawn - 1: false, dawn + 1: true, dawn + job.Time(10*job.Minute) + 1: true, dawn + job.Time(12*job.Minute): false} {
-		if got := ahead(jumps, at); got != want {
+func TestIsInForwardJump(t *testing.T) {
+	jumps := []clockJump{{at: scheduleEpoch, forward: 10 * job.Minute}}
+	for at, want := range map[job.Time]bool{scheduleEpoch - 1: false, scheduleEpoch + 1: true, scheduleEpoch + job.Time(10*job.Minute) + 1: true, scheduleEpoch + job.Time(12*job.Minute): false} {
+		if got := isInForwardJump(jumps, at); got != want {
 			t.Errorf("%s was reckoned ahead: %t, want %t", at, got, want)
 		}
 	}
 }
 
-func TestCheckTicksAtTheEnd(t *testing.T) {
+func TestCheckTicksFinalState(t *testing.T) {
 	// The life is as the script says, unless change makes it wrong.
 	const script = "fired 1, queued 2, skipped 3, ended 1, fired 2, queued 4, at 6, skipped 5"
 	tests := []struct {
 		name   string
-		change func(x *scheduleLife)
+		change func(x *scheduleInstance)
 		want   string
 	}{
-		{"as the feed says", func(*scheduleLife) {}, ""},
-		{"a wrong counter", func(x *scheduleLife) { x.row.Ticks.Skipped = 1 }, "8"},
-		{"another one waits", func(x *scheduleLife) { x.row.Queued = plannedAt(5) }, "8"},
-		{"another schedule", func(x *scheduleLife) { x.row.ID = 8 }, "8"},
-		{"nothing was decided for long", func(x *scheduleLife) { x.at = plannedAt(11) }, "8"},
-		{"an entry is missing", func(x *scheduleLife) { x.ticks = x.ticks[1:] }, "8 8"},
-		{"an entry has another action", func(x *scheduleLife) { x.ticks[0].Action = job.TickMissed }, "8"},
-		{"an entry has another job", func(x *scheduleLife) { x.ticks[len(x.ticks)-1].Job++ }, "8"},
+		{"as the feed says", func(*scheduleInstance) {}, ""},
+		{"a wrong counter", func(x *scheduleInstance) { x.final.Ticks.Skipped = 1 }, "8"},
+		{"another one waits", func(x *scheduleInstance) { x.final.Queued = plannedAt(5) }, "8"},
+		{"another schedule", func(x *scheduleInstance) { x.final.ID = 8 }, "8"},
+		{"nothing was decided for long", func(x *scheduleInstance) { x.finalAt = plannedAt(11) }, "8"},
+		{"an entry is missing", func(x *scheduleInstance) { x.ticks = x.ticks[1:] }, "8 8"},
+		{"an entry has another action", func(x *scheduleInstance) { x.ticks[0].Action = job.TickMissed }, "8"},
+		{"an entry has another job", func(x *scheduleInstance) { x.ticks[len(x.ticks)-1].Job++ }, "8"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			events := storyOf(t, "s", script)
+			events := eventsFromScript(t, "s", script)
 			row := &client.Schedule{Schedule: job.Schedule{ID: 7, Queued: plannedAt(4), Ticks: job.TickCounts{Fired: 2, Skipped: 2}}}
-			x := &scheduleLife{routine: routine{name: "s", overlap: job.OverlapQueueOne}, id: 7, anchor: dawn, row: row, at: plannedAt(7)}
+			x := &scheduleInstance{scheduleCase: scheduleCase{name: "s", overlap: job.OverlapQueueOne}, id: 7, anchor: scheduleEpoch, final: row, finalAt: plannedAt(7)}
 			for _, ev := range events {
 				if ev.Subject.Kind != job.KindSchedule || ev.Type == job.ScheduleSet {
 					continue
 				}
-				te, err := readTick(ev)
+				te, err := parseTickEvent(ev)
 				if err != nil {
 					t.Fatal(err)
 				}
 				x.ticks = append([]*client.Tick{{Tick: job.Tick{Planned: te.from, Count: 1, At: ev.Time, Action: te.action, Job: ev.Job}}}, x.ticks...)
 			}
 			tt.change(x)
-			if got := seen(func(f *findings) { checkTicks(events, []*scheduleLife{x}, nil, f) }); got != tt.want {
+			if got := violatedInvariants(func(f *violationLog) { checkTicks(events, []*scheduleInstance{x}, nil, f) }); got != tt.want {
 				t.Errorf("saw %q, want %q", got, tt.want)
 			}
 		})
@@ -275,7 +275,7 @@ func TestCheckTicksAtTheEnd(t *testing.T) {
 }
 
 func TestCheckTickJobs(t *testing.T) {
-	made := map[job.ID]*madeJob{1: {schedule: "s", planned: plannedAt(1)}, 2: {schedule: "s"}, 3: {schedule: "s", planned: plannedAt(2), deleted: true}}
+	made := map[job.ID]*scheduledJob{1: {schedule: "s", planned: plannedAt(1)}, 2: {schedule: "s"}, 3: {schedule: "s", planned: plannedAt(2), deleted: true}}
 	of := func(id job.ID, planned job.Time) *job.Job {
 		return &job.Job{ID: id, Schedule: "s", Tick: planned}
 	}
@@ -297,7 +297,7 @@ func TestCheckTickJobs(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			if got := seen(func(f *findings) { checkTickJobs("n1", tt.jobs, made, f) }); got != tt.want {
+			if got := violatedInvariants(func(f *violationLog) { checkTickJobs("n1", tt.jobs, made, f) }); got != tt.want {
 				t.Errorf("saw %q, want %q", got, tt.want)
 			}
 		})
@@ -305,7 +305,7 @@ func TestCheckTickJobs(t *testing.T) {
 }
 
 // The words that checkTicks reads are those that the state machine writes.
-func TestReadTick(t *testing.T) {
+func TestParseTickEvent(t *testing.T) {
 	span := plannedAt(2).String() + " to " + plannedAt(9).String()
 	tests := []struct {
 		typ    job.EventType
@@ -322,15 +322,15 @@ func TestReadTick(t *testing.T) {
 		{job.ScheduleSkipped, "missed soon", "error"},
 	}
 	for _, tt := range tests {
-		te, err := readTick(job.Event{Type: tt.typ, Detail: tt.detail})
+		te, err := parseTickEvent(job.Event{Type: tt.typ, Detail: tt.detail})
 		got := "error"
 		switch {
 		case err != nil:
 		case te.from == 0:
 			got = te.action.String() + " by hand"
 		default:
-			got = fmt.Sprintf("%s %d-%d %d", te.action, (te.from-dawn)/tickEvery, (te.to-dawn)/tickEvery, te.count)
-			if te.more {
+			got = fmt.Sprintf("%s %d-%d %d", te.action, (te.from-scheduleEpoch)/tickInterval, (te.to-scheduleEpoch)/tickInterval, te.count)
+			if te.atLeast {
 				got += "+"
 			}
 		}

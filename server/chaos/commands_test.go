@@ -26,15 +26,15 @@ import (
 )
 
 const (
-	// commandRole and hiddenRole are the two processes of a command that doesn't want to
+	// commandRole and detachedRole are the two processes of a command that doesn't want to
 	// end: the second is in a session of its own and writes the stamps.
-	commandRole = "command"
-	hiddenRole  = "hidden"
-	// commandEnv has the file for the stamps, and how many there are.
-	commandEnv   = "CHAOS_STAMPS"
-	commandSteps = "CHAOS_STEPS"
-	// commandStep is the time between two stamps.
-	commandStep = 20 * time.Millisecond
+	commandRole  = "command"
+	detachedRole = "hidden"
+	// commandRecordFileEnv has the file for the stamps, and how many there are.
+	commandRecordFileEnv = "CHAOS_STAMPS"
+	commandStepsEnv      = "CHAOS_STEPS"
+	// commandStepDuration is the time between two stamps.
+	commandStepDuration = 20 * time.Millisecond
 )
 
 // runCommand is what the handler exec starts: it ignores what asks it to end.
@@ -42,11 +42,11 @@ func runCommand(role string) error {
 	signal.Ignore(syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
 	if role == commandRole {
 		cmd := exec.Command(os.Args[0]) //nolint:noctx // nothing shall end it
-		cmd.Env = append(os.Environ(), roleEnv+"="+hiddenRole)
+		cmd.Env = append(os.Environ(), roleEnv+"="+detachedRole)
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 		return cmd.Run()
 	}
-	f, err := os.OpenFile(os.Getenv(commandEnv), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	f, err := os.OpenFile(os.Getenv(commandRecordFileEnv), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
@@ -59,7 +59,7 @@ func runCommand(role string) error {
 	if err != nil {
 		return err
 	}
-	steps, err := strconv.Atoi(os.Getenv(commandSteps))
+	steps, err := strconv.Atoi(os.Getenv(commandStepsEnv))
 	if err != nil {
 		return err
 	}
@@ -71,27 +71,27 @@ func runCommand(role string) error {
 		case steps:
 			what = "end"
 		}
-		line, err := json.Marshal(stamp{Job: id, Fence: fence, What: what, At: monotonic(), Run: os.Getpid()})
+		line, err := json.Marshal(executionRecord{Job: id, Fence: fence, Phase: what, At: monotonicNow(), PID: os.Getpid()})
 		if err != nil {
 			return err
 		}
 		if _, err := f.Write(append(line, '\n')); err != nil {
 			return err
 		}
-		time.Sleep(commandStep)
+		time.Sleep(commandStepDuration)
 	}
 	return nil
 }
 
-// stampsOfCommands is the file to which all commands of a run write.
-func (e *env) stampsOfCommands() string { return filepath.Join(e.folder, "commands.jsonl") }
+// commandRecordFile is the file to which all commands of a run write.
+func (e *harness) commandRecordFile() string { return filepath.Join(e.dir, "commands.jsonl") }
 
-// command returns a job whose command runs for the given number of steps.
-func (e *env) command(steps int) client.Submission {
+// commandSubmission returns a job whose command runs for the given number of steps.
+func (e *harness) commandSubmission(steps int) client.Submission {
 	return client.Submission{
 		Type: "exec", Retry: client.Retry{Backoff: job.BackoffFixed, Initial: 50 * time.Millisecond}, MaxAttempts: 50,
 		Payload: map[string]any{"argv": []string{os.Args[0]}, "env": map[string]any{
-			roleEnv: commandRole, commandEnv: e.stampsOfCommands(), commandSteps: steps,
+			roleEnv: commandRole, commandRecordFileEnv: e.commandRecordFile(), commandStepsEnv: steps,
 		}},
 	}
 }
@@ -99,20 +99,20 @@ func (e *env) command(steps int) client.Submission {
 // startOverdueCommand submits a command that will outlast its timeout and returns the agent that
 // started it, or nil if none did within two seconds. Pausing a random agent rarely hits the short
 // window in which such a command runs.
-func (e *env) startOverdueCommand(ctx context.Context, r *rand.Rand) *worker {
+func (e *harness) startOverdueCommand(ctx context.Context, r *rand.Rand) *agentProcess {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	s, c := e.command(300), e.jobs.client(r)
+	s, c := e.commandSubmission(300), e.jobs.client(r)
 	s.Lease, s.Timeout, s.MaxAttempts = 8*time.Second, time.Second, 4
 	j, err := c.Submit(ctx, s)
-	for err == nil && j.State != job.Running && pauseFor(ctx, 50*time.Millisecond) {
+	for err == nil && j.State != job.Running && sleepContext(ctx, 50*time.Millisecond) {
 		j, err = c.Get(ctx, j.ID)
 	}
-	if err != nil || j.State != job.Running || !pauseFor(ctx, 200*time.Millisecond) { // time for the process to start
+	if err != nil || j.State != job.Running || !sleepContext(ctx, 200*time.Millisecond) { // time for the process to start
 		return nil
 	}
-	for _, w := range e.workers {
-		if w.setup.ID == j.Attempts[len(j.Attempts)-1].Agent {
+	for _, w := range e.agents {
+		if w.config.ID == j.Attempts[len(j.Attempts)-1].Agent {
 			return w
 		}
 	}
@@ -120,13 +120,13 @@ func (e *env) startOverdueCommand(ctx context.Context, r *rand.Rand) *worker {
 }
 
 // submitCommands goes on until ctx ends.
-func (e *env) submitCommands(ctx context.Context) {
+func (e *harness) submitCommands(ctx context.Context) {
 	r := rand.New(rand.NewPCG(e.seed, 8000))
 	c := e.jobs.client(r)
 	var again sync.WaitGroup
 	defer again.Wait()
-	for pauseFor(ctx, time.Second) {
-		s := e.command(50 + r.IntN(200))
+	for sleepContext(ctx, time.Second) {
+		s := e.commandSubmission(50 + r.IntN(200))
 		how := r.IntN(4)
 		if how < 2 {
 			s.Lease = 8 * time.Second // their agent may be silent for longer than they may take
@@ -137,21 +137,21 @@ func (e *env) submitCommands(ctx context.Context) {
 		// Errors leave it open whether there is a job; there is no harm in either.
 		j, err := c.Submit(ctx, s)
 		if err == nil && how == 1 {
-			again.Go(func() { restart(ctx, c, j.ID) })
+			again.Go(func() { cancelAndRetry(ctx, c, j.ID) })
 		}
 	}
 }
 
-// restart cancels a job that may be running, and has it executed again as soon as it is
+// cancelAndRetry cancels a job that may be running, and has it executed again as soon as it is
 // cancelled.
-func restart(ctx context.Context, c *client.Client, id job.ID) {
-	if !pauseFor(ctx, 500*time.Millisecond) {
+func cancelAndRetry(ctx context.Context, c *client.Client, id job.ID) {
+	if !sleepContext(ctx, 500*time.Millisecond) {
 		return
 	}
 	if _, err := c.Cancel(ctx, id, "chaos"); err != nil {
 		return
 	}
-	for pauseFor(ctx, 100*time.Millisecond) {
+	for sleepContext(ctx, 100*time.Millisecond) {
 		_, err := c.Retry(ctx, id)
 		if e, ok := errors.AsType[*client.Error](err); !ok || e.Kind() != job.Conflict {
 			return // it is refused until the job has ended
@@ -160,39 +160,39 @@ func restart(ctx context.Context, c *client.Client, id job.ID) {
 }
 
 // checkCommands looks at what the commands did: invariant 12.
-func (e *env) checkCommands() {
-	f, err := os.Open(e.stampsOfCommands())
-	if os.IsNotExist(err) && !isInside() {
+func (e *harness) checkCommands() {
+	f, err := os.Open(e.commandRecordFile())
+	if os.IsNotExist(err) && !inSandbox() {
 		return
 	}
 	if err != nil {
-		e.found.violated(12, "%v", err)
+		e.violations.add(12, "%v", err)
 		return
 	}
 	defer f.Close()
-	var stamps []stamp
+	var stamps []executionRecord
 	for lines := bufio.NewScanner(f); lines.Scan(); {
-		var s stamp
+		var s executionRecord
 		if err := json.Unmarshal(lines.Bytes(), &s); err == nil {
 			stamps = append(stamps, s)
 		}
 	}
-	commands, again := checkOverlap(stamps, e.found)
-	e.say("%d commands ran, %d of them after another one of their job", commands, again)
+	commands, again := checkCommandOverlap(stamps, e.violations)
+	e.logf("%d commands ran, %d of them after another one of their job", commands, again)
 }
 
-// checkOverlap demands that no two commands of a job live at the same time, whatever has
+// checkCommandOverlap demands that no two commands of a job live at the same time, whatever has
 // become of their agents.
-func checkOverlap(stamps []stamp, f *findings) (commands, again int) {
+func checkCommandOverlap(stamps []executionRecord, f *violationLog) (commands, again int) {
 	type id struct {
 		attemptKey
 		run int
 	}
-	type life struct{ first, last stamp }
+	type life struct{ first, last executionRecord }
 	all := map[id]*life{}
 	jobs := map[int64][]*life{}
 	for _, s := range stamps {
-		k := id{attemptKey{s.Job, s.Fence}, s.Run}
+		k := id{attemptKey{s.Job, s.Fence}, s.PID}
 		if all[k] == nil {
 			all[k] = &life{first: s}
 			jobs[s.Job] = append(jobs[s.Job], all[k])
@@ -205,7 +205,7 @@ func checkOverlap(stamps []stamp, f *findings) (commands, again int) {
 			for _, y := range lives[i+1:] {
 				again++
 				if over := x.last.At - y.first.At; over > 0 {
-					f.violated(12, "the command of attempt %d of job %d lived for %s after that of attempt %d had begun", x.first.Fence, x.first.Job, time.Duration(over), y.first.Fence)
+					f.add(12, "the command of attempt %d of job %d lived for %s after that of attempt %d had begun", x.first.Fence, x.first.Job, time.Duration(over), y.first.Fence)
 				}
 			}
 		}
@@ -214,7 +214,7 @@ func checkOverlap(stamps []stamp, f *findings) (commands, again int) {
 }
 
 // killSupervisors kills the processes that look after the commands of an agent.
-func (e *env) killSupervisors(w *worker) {
+func (e *harness) killSupervisors(w *agentProcess) {
 	lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", w.process().pid()))
 	for _, file := range lists {
 		pids, _ := os.ReadFile(file)

@@ -40,16 +40,16 @@ func checkDatabase(ctx context.Context, data string) error {
 	return nil
 }
 
-// keepDatabases copies the nodes' databases into the history: hashes don't say which rows differ.
-func (e *env) keepDatabases(ctx context.Context) {
+// saveDatabases copies the nodes' databases into the history: hashes don't say which rows differ.
+func (e *harness) saveDatabases(ctx context.Context) {
 	for _, n := range e.nodes {
-		db, err := openDatabase(n.data())
+		db, err := openDatabase(n.dataDir())
 		if err == nil {
-			_, err = db.ExecContext(ctx, "VACUUM INTO ?", filepath.Join(e.folder, n.name+".db"))
+			_, err = db.ExecContext(ctx, "VACUUM INTO ?", filepath.Join(e.dir, n.name+".db"))
 			err = errors.Join(err, db.Close())
 		}
 		if err != nil {
-			e.say("the database of %s is not kept: %v", n.name, err)
+			e.logf("the database of %s is not kept: %v", n.name, err)
 		}
 	}
 }

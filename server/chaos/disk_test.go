@@ -13,22 +13,22 @@ import (
 	"unsafe"
 )
 
-// disk is where one node keeps its data: as root a small ext4 of its own in a file,
+// nodeDisk is where one node keeps its data: as root a small ext4 of its own in a file,
 // else a plain folder.
-type disk struct {
+type nodeDisk struct {
 	dir, image string // image is "" for a plain folder
-	filler     string
+	fillerFile string
 }
 
 // diskSize is how large the file system of a node is, in MiB. The file is sparse.
 const diskSize = 1024
 
-func newDisk(folder, name string) (*disk, error) {
-	d := &disk{dir: filepath.Join(folder, name)}
+func newDisk(folder, name string) (*nodeDisk, error) {
+	d := &nodeDisk{dir: filepath.Join(folder, name)}
 	if err := os.MkdirAll(d.dir, 0o700); err != nil {
 		return nil, err
 	}
-	if !isInside() {
+	if !inSandbox() {
 		return d, nil
 	}
 	image := filepath.Join(folder, name+".img")
@@ -44,21 +44,21 @@ func newDisk(folder, name string) (*disk, error) {
 		return nil, fmt.Errorf("mkfs.ext4: %w: %s", err, out)
 	}
 	d.image = image
-	d.filler = filepath.Join(d.dir, "filler")
+	d.fillerFile = filepath.Join(d.dir, "filler")
 	return d, d.mount()
 }
 
-// own reports whether the disk can be broken.
-func (d *disk) own() bool { return d.image != "" }
+// isDedicated reports whether the disk can be broken.
+func (d *nodeDisk) isDedicated() bool { return d.image != "" }
 
-func (d *disk) mount() error {
+func (d *nodeDisk) mount() error {
 	if out, err := exec.Command("mount", "-o", "loop", d.image, d.dir).CombinedOutput(); err != nil {
 		return fmt.Errorf("mount %s: %w: %s", d.image, err, out)
 	}
 	return nil
 }
 
-func (d *disk) unmount() error {
+func (d *nodeDisk) unmount() error {
 	var err error
 	for range 100 { // a process that was killed lets go a moment later
 		if err = syscall.Unmount(d.dir, 0); err == nil {
@@ -78,7 +78,7 @@ const (
 	shutdownNoLog = 2
 )
 
-func (d *disk) ioctl(request uintptr, arg *uint32) error {
+func (d *nodeDisk) ioctl(request uintptr, arg *uint32) error {
 	f, err := os.Open(d.dir)
 	if err != nil {
 		return err
@@ -91,17 +91,17 @@ func (d *disk) ioctl(request uintptr, arg *uint32) error {
 }
 
 // freeze holds up everything that writes, until thaw.
-func (d *disk) freeze() error { return d.ioctl(fiFreeze, new(uint32)) }
-func (d *disk) thaw() error   { return d.ioctl(fiThaw, new(uint32)) }
+func (d *nodeDisk) freeze() error { return d.ioctl(fiFreeze, new(uint32)) }
+func (d *nodeDisk) thaw() error   { return d.ioctl(fiThaw, new(uint32)) }
 
 // cutPower makes the disk refuse everything at once and forget what was not synced.
-func (d *disk) cutPower() error {
+func (d *nodeDisk) cutPower() error {
 	flags := uint32(shutdownNoLog)
 	return d.ioctl(ext4Shutdown, &flags)
 }
 
 // powerOn brings the disk back as it was on the device.
-func (d *disk) powerOn() error {
+func (d *nodeDisk) powerOn() error {
 	if err := d.unmount(); err != nil {
 		return err
 	}
@@ -109,8 +109,8 @@ func (d *disk) powerOn() error {
 }
 
 // fill leaves no room on the disk; free makes room again.
-func (d *disk) fill() error {
-	f, err := os.Create(d.filler)
+func (d *nodeDisk) fill() error {
+	f, err := os.Create(d.fillerFile)
 	if err != nil {
 		return err
 	}
@@ -128,4 +128,4 @@ func (d *disk) fill() error {
 	return nil
 }
 
-func (d *disk) free() error { return os.Remove(d.filler) }
+func (d *nodeDisk) removeFiller() error { return os.Remove(d.fillerFile) }

@@ -9,51 +9,51 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// failover kills the leader again and again, and nothing else.
-func (e *env) failover(ctx context.Context) error {
+// runFailovers kills the leader again and again, and nothing else.
+func (e *harness) runFailovers(ctx context.Context) error {
 	for i := range e.kills {
-		if !pauseFor(ctx, 2*time.Second) {
+		if !sleepContext(ctx, 2*time.Second) {
 			return context.Cause(ctx)
 		}
 		n, err := e.leader(ctx)
 		if err != nil {
 			return err
 		}
-		e.counts["kill-leader"]++
-		e.killed()
+		e.faultCounts["kill-leader"]++
+		e.recordLeaderKill()
 		e.kill(n)
 		e.journal.write("killed", n.name)
-		if !pauseFor(ctx, 4*time.Second) {
+		if !sleepContext(ctx, 4*time.Second) {
 			return context.Cause(ctx)
 		}
-		if err := e.recovered(ctx, "the death of the leader"); err != nil {
+		if err := e.healAndCheckRecovery(ctx, "the death of the leader"); err != nil {
 			return err
 		}
 		if (i+1)%10 == 0 {
-			e.say("%d leaders killed", i+1)
+			e.logf("%d leaders killed", i+1)
 		}
 	}
 	return nil
 }
 
-// figures tells how long it took from the death of a leader until an agent began a
+// reportFailoverTimes tells how long it took from the death of a leader until an agent began a
 // job that the next one had given it.
-func (e *env) figures(events []job.Event, stamps []stamp) {
-	if len(e.deaths) == 0 {
+func (e *harness) reportFailoverTimes(events []job.Event, stamps []executionRecord) {
+	if len(e.leaderKills) == 0 {
 		return
 	}
 	begins := map[attemptKey]int64{}
 	for _, s := range stamps {
 		k := attemptKey{s.Job, s.Fence}
-		if at, ok := begins[k]; s.What == "begin" && (!ok || s.At < at) {
+		if at, ok := begins[k]; s.Phase == "begin" && (!ok || s.At < at) {
 			begins[k] = s.At
 		}
 	}
 	var took []time.Duration
-	for i, k := range e.deaths {
+	for i, k := range e.leaderKills {
 		until := int64(1<<63 - 1)
-		if i+1 < len(e.deaths) {
-			until = e.deaths[i+1].mono
+		if i+1 < len(e.leaderKills) {
+			until = e.leaderKills[i+1].mono
 		}
 		best := int64(0)
 		for _, ev := range events {
@@ -75,8 +75,8 @@ func (e *env) figures(events []job.Event, stamps []stamp) {
 		}
 	}
 	p50, p99 := quantiles(took)
-	e.say("leader killed → an agent begins what the next one dispatched: p50 %s, p99 %s over %d of %d kills", p50, p99, len(took), len(e.deaths))
+	e.logf("leader killed → an agent begins what the next one dispatched: p50 %s, p99 %s over %d of %d kills", p50, p99, len(took), len(e.leaderKills))
 	if e.mode == "failover" && (p50 > 1500*time.Millisecond || p99 > 3*time.Second) {
-		e.say("SLOWER than the goal of 1.5 s and 3 s")
+		e.logf("SLOWER than the goal of 1.5 s and 3 s")
 	}
 }

@@ -17,31 +17,31 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// longestStop is for how long a node may be stopped: the kernel kills one that stands still
+// maxPauseDuration is for how long a node may be stopped: the kernel kills one that stands still
 // for half a minute, see docs/cluster.md.
-const longestStop = 20 * time.Second
+const maxPauseDuration = 20 * time.Second
 
 // leaseFaults are about what the leader knows of agents, and what they know of it.
 func leaseFaults() []fault {
 	return []fault{
-		{name: "delay-heartbeats", hold: 3 * time.Second, lease: true, run: func(ctx context.Context, e *env, r *rand.Rand, hold time.Duration) error {
+		{name: "delay-heartbeats", hold: 3 * time.Second, scalesWithLease: true, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
 			// What agents say waits on its way and comes within their lease, while what they
 			// are told arrives: lists are older than the dispatches behind them.
 			var links []link
-			for _, w := range e.workers {
+			for _, w := range e.agents {
 				for _, n := range e.nodes {
-					links = append(links, link{w.setup.ID, n.name})
+					links = append(links, link{w.config.ID, n.name})
 				}
 			}
 			for end := time.Now().Add(hold); time.Now().Before(end) && ctx.Err() == nil; {
 				e.net.block(links...)
-				pauseFor(ctx, e.lease*time.Duration(47+r.IntN(30))/100)
+				sleepContext(ctx, e.lease*time.Duration(47+r.IntN(30))/100)
 				e.net.heal()
-				pauseFor(ctx, time.Duration(300+r.IntN(400))*time.Millisecond)
+				sleepContext(ctx, time.Duration(300+r.IntN(400))*time.Millisecond)
 			}
 			return nil
 		}},
-		{name: "pause-leader-lease", hold: 2500 * time.Millisecond, nodes: 3, lease: true, run: func(ctx context.Context, e *env, _ *rand.Rand, hold time.Duration) error {
+		{name: "pause-leader-lease", hold: 2500 * time.Millisecond, minNodes: 3, scalesWithLease: true, run: func(ctx context.Context, e *harness, _ *rand.Rand, hold time.Duration) error {
 			// For about as long as a lease: the heartbeats that wait at the leader when it goes
 			// on are of agents whose work is about to be given away.
 			n, err := e.leader(ctx)
@@ -50,33 +50,33 @@ func leaseFaults() []fault {
 			}
 			n.process().pause()
 			defer n.process().resume()
-			pauseFor(ctx, min(hold, longestStop))
+			sleepContext(ctx, min(hold, maxPauseDuration))
 			return nil
 		}},
-		{name: "bad-agents", hold: 4 * time.Second, run: func(ctx context.Context, e *env, r *rand.Rand, hold time.Duration) error {
+		{name: "bad-agents", hold: 4 * time.Second, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
 			ctx, cancel := context.WithTimeout(ctx, hold)
 			defer cancel()
 			var wg sync.WaitGroup
 			for i, fault := range []string{"silent", "rejects", "invents"} {
-				l := &badAgent{id: fmt.Sprintf("bad-agent-%d", i+1), fault: fault, addr: e.nodes[r.IntN(len(e.nodes))].viaHTTP}
+				l := &badAgent{id: fmt.Sprintf("bad-agent-%d", i+1), misbehavior: fault, addr: e.nodes[r.IntN(len(e.nodes))].proxyHTTP}
 				wg.Go(func() { l.run(ctx) })
 			}
 			wg.Wait()
 			return nil
 		}},
-		{name: "repeat-requests", hold: 1500 * time.Millisecond, run: func(ctx context.Context, e *env, r *rand.Rand, hold time.Duration) error {
-			for end := time.Now().Add(hold); time.Now().Before(end) && ctx.Err() == nil; pauseFor(ctx, 50*time.Millisecond) {
-				e.jobs.repeated(ctx, e.addrs(r), fmt.Sprintf("repeated-%x", r.Uint64()))
+		{name: "repeat-requests", hold: 1500 * time.Millisecond, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
+			for end := time.Now().Add(hold); time.Now().Before(end) && ctx.Err() == nil; sleepContext(ctx, 50*time.Millisecond) {
+				e.jobs.submitRepeatedly(ctx, e.shuffledAddrs(r), fmt.Sprintf("repeated-%x", r.Uint64()))
 			}
 			return nil
 		}},
 	}
 }
 
-// repeated submits one job again and again under one request id, on all nodes.
-func (l *jobLoad) repeated(ctx context.Context, addrs []string, name string) {
+// submitRepeatedly submits one job again and again under one request id, on all nodes.
+func (l *jobWorkload) submitRepeatedly(ctx context.Context, addrs []string, name string) {
 	body, err := json.Marshal(map[string]any{
-		"type": "work", "payload": work{Token: name, Kind: "quick"}, "metadata": map[string]string{"token": name},
+		"type": "work", "payload": workPayload{Token: name, Kind: "quick"}, "metadata": map[string]string{"token": name},
 		"max_attempts": 20, "retry": map[string]any{"backoff": "fixed", "initial": "50ms"},
 	})
 	if err != nil {
@@ -92,7 +92,7 @@ func (l *jobLoad) repeated(ctx context.Context, addrs []string, name string) {
 		if err != nil {
 			panic(err)
 		}
-		req.Header.Set("Authorization", "Bearer "+token)
+		req.Header.Set("Authorization", "Bearer "+apiToken)
 		req.Header.Set("Content-Type", "application/json")
 		req.Header.Set("Orrery-Request-Id", name)
 		resp, err := http.DefaultClient.Do(req)
@@ -110,15 +110,15 @@ func (l *jobLoad) repeated(ctx context.Context, addrs []string, name string) {
 	if first != nil {
 		last = nil
 	}
-	l.note(ctx, name, first, last, time.Since(start), false)
+	l.recordSubmission(ctx, name, first, last, time.Since(start), false)
 }
 
 // badAgent is an agent that obeys the protocol in nothing but its heartbeats.
 type badAgent struct {
 	id, addr string
-	// fault is silent (it never acknowledges), rejects (everything), or invents (it lists
+	// misbehavior is silent (it never acknowledges), rejects (everything), or invents (it lists
 	// what it does not have).
-	fault string
+	misbehavior string
 
 	conn *websocket.Conn
 	mu   sync.Mutex
@@ -130,25 +130,25 @@ type badAgent struct {
 func (l *badAgent) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		l.connect(ctx)
-		pauseFor(ctx, 100*time.Millisecond)
+		sleepContext(ctx, 100*time.Millisecond)
 	}
 }
 
 func (l *badAgent) connect(ctx context.Context) {
 	// An expired context closes the connection, and there is something to say at the end.
 	var err error
-	l.conn, _, err = websocket.Dial(ctx, "http://"+l.addr+wire.Path, &websocket.DialOptions{
-		Subprotocols: []string{wire.SubprotocolMsgpack}, HTTPHeader: http.Header{"Authorization": {"Bearer " + token}},
+	l.conn, _, err = websocket.Dial(ctx, "http://"+l.addr+wire.ConnectPath, &websocket.DialOptions{
+		Subprotocols: []string{wire.SubprotocolMsgpack}, HTTPHeader: http.Header{"Authorization": {"Bearer " + apiToken}},
 	})
 	if err != nil {
 		return
 	}
 	defer l.conn.CloseNow()
-	l.conn.SetReadLimit(wire.MaxFrame)
+	l.conn.SetReadLimit(wire.MaxFrameSize)
 	l.mu.Lock()
-	hello := &wire.Hello{Protocol: wire.Protocol, ID: l.id, Slots: 200, Capabilities: []job.Capability{{Type: "work"}}, Seen: l.seen}
+	hello := &wire.Hello{Protocol: wire.ProtocolVersion, ID: l.id, Slots: 200, Capabilities: []job.Capability{{Type: "work"}}, Seen: l.seen}
 	l.mu.Unlock()
-	l.say(wire.Message{Hello: hello})
+	l.send(wire.Message{Hello: hello})
 	reading := make(chan struct{})
 	welcomed := make(chan struct{})
 	go func() {
@@ -163,11 +163,11 @@ func (l *badAgent) connect(ctx context.Context) {
 		return
 	}
 	for {
-		l.beat()
+		l.sendHeartbeat()
 		select {
 		case <-ctx.Done():
-			l.beat()
-			l.say(wire.Message{Bye: &wire.Bye{Reason: "enough"}})
+			l.sendHeartbeat()
+			l.send(wire.Message{Bye: &wire.Bye{Reason: "enough"}})
 			select {
 			case <-reading:
 			case <-time.After(2 * time.Second):
@@ -188,7 +188,7 @@ func (l *badAgent) read(welcomed chan struct{}) {
 		if err != nil {
 			return
 		}
-		msgs, err := wire.DecodeFrame(wire.Msgpack, b, wire.Limits{})
+		msgs, err := wire.DecodeFrame(wire.Msgpack, b, wire.DecodeLimits{})
 		if err != nil {
 			return
 		}
@@ -203,30 +203,30 @@ func (l *badAgent) read(welcomed chan struct{}) {
 				l.seen = max(l.seen, m.Beat.Number)
 			case m.Dispatch != nil:
 				l.seen = max(l.seen, m.Dispatch.Number)
-				if l.fault == "rejects" {
+				if l.misbehavior == "rejects" {
 					out = append(out, wire.Message{Reject: &wire.Reject{Job: m.Dispatch.Job, Fence: m.Dispatch.Fence, Reason: "I would rather not"}})
 				}
 			}
 		}
 		l.mu.Unlock()
-		l.say(out...)
+		l.send(out...)
 	}
 }
 
-func (l *badAgent) beat() {
+func (l *badAgent) sendHeartbeat() {
 	l.mu.Lock()
 	l.seq++
 	hb := &wire.Heartbeat{Seq: l.seq, Seen: l.seen}
 	l.mu.Unlock()
-	if l.fault == "invents" {
+	if l.misbehavior == "invents" {
 		for i := range 20 {
-			hb.Held = append(hb.Held, wire.Held{Job: job.ID(1 + i), Fence: job.Fence(1 + i)})
+			hb.Held = append(hb.Held, wire.HeldAttempt{Job: job.ID(1 + i), Fence: job.Fence(1 + i)})
 		}
 	}
-	l.say(wire.Message{Heartbeat: hb})
+	l.send(wire.Message{Heartbeat: hb})
 }
 
-func (l *badAgent) say(msgs ...wire.Message) {
+func (l *badAgent) send(msgs ...wire.Message) {
 	if len(msgs) == 0 {
 		return
 	}

@@ -18,11 +18,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// fewOpenFiles is the limit on open files during the fault exhaust-descriptors.
-const fewOpenFiles = 512
+// lowOpenFileLimit is the limit on open files during the fault exhaust-descriptors.
+const lowOpenFileLimit = 512
 
 func descriptorFaults() []fault {
-	return []fault{{name: "exhaust-descriptors", hold: time.Second, nodes: 3, run: func(ctx context.Context, e *env, r *rand.Rand, hold time.Duration) error {
+	return []fault{{name: "exhaust-descriptors", hold: time.Second, minNodes: 3, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
 		if err := e.floodConnections(ctx, r); err != nil {
 			return err
 		}
@@ -33,14 +33,14 @@ func descriptorFaults() []fault {
 // floodConnections restarts the nodes with a low limit on open files, and opens more idle
 // connections than that to both ports of all nodes but one. That follower must be able to rejoin,
 // and every node must answer health checks.
-func (e *env) floodConnections(ctx context.Context, r *rand.Rand) error {
+func (e *harness) floodConnections(ctx context.Context, r *rand.Rand) error {
 	for _, n := range e.nodes {
 		e.kill(n)
-		n.openFiles = fewOpenFiles
+		n.openFiles = lowOpenFileLimit
 		err := e.start(n)
 		n.openFiles = 0
 		if err == nil {
-			err = e.cluster.ready(ctx, n, 30*time.Second)
+			err = e.cluster.waitReady(ctx, n, 30*time.Second)
 		}
 		if err != nil {
 			return err
@@ -50,15 +50,15 @@ func (e *env) floodConnections(ctx context.Context, r *rand.Rand) error {
 	if err != nil {
 		return err
 	}
-	e.say("  flooding all nodes but %s", follower.name)
+	e.logf("  flooding all nodes but %s", follower.name)
 	e.kill(follower)
-	const request = "GET /healthz HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer " + token + "\r\n\r\n"
+	const request = "GET /healthz HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer " + apiToken + "\r\n\r\n"
 	flood, release := context.WithCancel(ctx)
 	defer release()
 	var dials sync.WaitGroup
 	var failed atomic.Pointer[error]
 	for _, n := range e.nodes {
-		for i := 0; n != follower && i < fewOpenFiles; i++ {
+		for i := 0; n != follower && i < lowOpenFileLimit; i++ {
 			for _, to := range []struct{ addr, input string }{{n.http, request}, {n.http, ""}, {n.cluster, ""}} {
 				dials.Go(func() {
 					conn, err := (&net.Dialer{Timeout: 30 * time.Second}).DialContext(flood, "tcp", to.addr)
@@ -76,15 +76,15 @@ func (e *env) floodConnections(ctx context.Context, r *rand.Rand) error {
 	if err := failed.Load(); err != nil && !errors.Is(*err, unix.ECONNRESET) {
 		return *err
 	}
-	e.say("  restarting %s", follower.name)
+	e.logf("  restarting %s", follower.name)
 	if err := e.start(follower); err != nil {
 		return err
 	}
 	// A health checker opens a new connection for every probe.
-	prober := &cluster{clusters: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}}
+	prober := &cluster{httpClient: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}}
 	for _, n := range e.nodes {
-		if err := prober.ready(ctx, n, 30*time.Second); err != nil && ctx.Err() == nil {
-			e.found.violated(7, "while idle clients hold every connection: %v", err)
+		if err := prober.waitReady(ctx, n, 30*time.Second); err != nil && ctx.Err() == nil {
+			e.violations.add(7, "while idle clients hold every connection: %v", err)
 		}
 	}
 	return nil
@@ -92,25 +92,25 @@ func (e *env) floodConnections(ctx context.Context, r *rand.Rand) error {
 
 // failOpens makes every open and accept of a node fail with EMFILE. The node may stop, but it must
 // not conclude that its data is damaged.
-func (e *env) failOpens(ctx context.Context, n *node, hold time.Duration) error {
-	before, err := os.ReadFile(n.log)
+func (e *harness) failOpens(ctx context.Context, n *node, hold time.Duration) error {
+	before, err := os.ReadFile(n.logFile)
 	if err != nil {
 		return err
 	}
-	e.say("  %s has no file descriptors left", n.name)
-	n.mayEnd()
+	e.logf("  %s has no file descriptors left", n.name)
+	n.allowExit()
 	if err := unix.Prlimit(n.process().pid(), unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: 3, Max: 3}, nil); err != nil {
 		return err
 	}
-	pauseFor(ctx, hold)
+	sleepContext(ctx, hold)
 	e.kill(n)
 	if err := e.start(n); err != nil {
 		return err
 	}
-	notReady := e.cluster.ready(ctx, n, 30*time.Second)
-	after, err := os.ReadFile(n.log)
+	notReady := e.cluster.waitReady(ctx, n, 30*time.Second)
+	after, err := os.ReadFile(n.logFile)
 	if err == nil && strings.Contains(string(after[len(before):]), "quarantined") {
-		e.found.violated(0, "%s quarantined its database after it ran out of file descriptors", n.name)
+		e.violations.add(0, "%s quarantined its database after it ran out of file descriptors", n.name)
 	}
 	return errors.Join(notReady, err)
 }

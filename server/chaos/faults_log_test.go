@@ -74,12 +74,12 @@ func (p *logPipe) close() {
 }
 
 func logFaults() []fault {
-	return []fault{{name: "blocked-log", hold: 2 * time.Second, nodes: 3, run: blockLogs}}
+	return []fault{{name: "blocked-log", hold: 2 * time.Second, minNodes: 3, run: blockLogs}}
 }
 
 // blockLogs stalls the log reader of every node, and isolates a follower so that Raft has something
 // to log. The cluster must keep accepting jobs, and the leader must still stop on SIGTERM.
-func blockLogs(ctx context.Context, e *env, r *rand.Rand, hold time.Duration) error {
+func blockLogs(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
 	follower, err := e.follower(ctx, r)
 	if err != nil {
 		return err
@@ -89,13 +89,13 @@ func blockLogs(ctx context.Context, e *env, r *rand.Rand, hold time.Duration) er
 		output.stall()
 		defer output.resume()
 	}
-	e.net.block(between([]string{follower.name}, e.others(follower))...)
-	pauseFor(ctx, hold)
-	if _, err := e.probe(ctx, refusedFor); err != nil && ctx.Err() == nil {
-		e.found.violated(7, "no job could be submitted while the logs were blocked: %v", err)
+	e.net.block(linksBetween([]string{follower.name}, e.otherNodeNames(follower))...)
+	sleepContext(ctx, hold)
+	if _, err := e.waitForCommit(ctx, maxUnavailability); err != nil && ctx.Err() == nil {
+		e.violations.add(7, "no job could be submitted while the logs were blocked: %v", err)
 	}
 	e.net.heal()
-	pauseFor(ctx, hold)
+	sleepContext(ctx, hold)
 	leader, err := e.leader(ctx)
 	if err != nil {
 		return err

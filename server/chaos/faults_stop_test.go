@@ -12,26 +12,26 @@ import (
 // Limits of what stopping may take here, where a busy machine breaks things all the time;
 // a node by itself needs less than two seconds.
 const (
-	stopsWithin = 6 * time.Second
-	// refusedFor is for how long nobody may be able to submit while one node stops.
-	refusedFor = 6 * time.Second
+	stopTimeout = 6 * time.Second
+	// maxUnavailability is for how long nobody may be able to submit while one node stops.
+	maxUnavailability = 6 * time.Second
 )
 
 func stopFaults() []fault {
-	leader := func(ctx context.Context, e *env, _ *rand.Rand) (*node, error) { return e.leader(ctx) }
-	follower := func(ctx context.Context, e *env, r *rand.Rand) (*node, error) { return e.follower(ctx, r) }
-	stop := func(name string, heals bool, target func(ctx context.Context, e *env, r *rand.Rand) (*node, error)) fault {
-		return fault{name: name, hold: 2 * time.Second, nodes: 3, run: func(ctx context.Context, e *env, r *rand.Rand, hold time.Duration) error {
+	leader := func(ctx context.Context, e *harness, _ *rand.Rand) (*node, error) { return e.leader(ctx) }
+	follower := func(ctx context.Context, e *harness, r *rand.Rand) (*node, error) { return e.follower(ctx, r) }
+	stop := func(name string, heals bool, target func(ctx context.Context, e *harness, r *rand.Rand) (*node, error)) fault {
+		return fault{name: name, hold: 2 * time.Second, minNodes: 3, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
 			n, err := target(ctx, e, r)
 			if err != nil {
 				return err
 			}
-			e.net.block(between([]string{n.name}, e.others(n))...)
-			pauseFor(ctx, hold)
+			e.net.block(linksBetween([]string{n.name}, e.otherNodeNames(n))...)
+			sleepContext(ctx, hold)
 			if heals {
 				e.net.heal()
 				// From no time to time enough to hear of the new leader.
-				pauseFor(ctx, time.Duration(r.IntN(300))*time.Millisecond)
+				sleepContext(ctx, time.Duration(r.IntN(300))*time.Millisecond)
 			}
 			e.stopUnderLoad(ctx, n)
 			return nil
@@ -46,31 +46,31 @@ func stopFaults() []fault {
 
 // stopUnderLoad ends a node as an operator would. A process that is told to stop ends by
 // itself in bounded time, and doesn't hold up those who submit meanwhile.
-func (e *env) stopUnderLoad(ctx context.Context, n *node) {
-	n.mayEnd()
+func (e *harness) stopUnderLoad(ctx context.Context, n *node) {
+	n.allowExit()
 	began := time.Now()
 	stopped, end := context.WithCancel(ctx)
 	var asking sync.WaitGroup
 	var longest time.Duration
 	asking.Go(func() {
 		for stopped.Err() == nil {
-			took, err := e.probe(ctx, refusedFor)
+			took, err := e.waitForCommit(ctx, maxUnavailability)
 			longest = max(longest, took)
 			if err != nil {
 				return
 			}
-			pauseFor(stopped, 20*time.Millisecond)
+			sleepContext(stopped, 20*time.Millisecond)
 		}
 	})
-	if err := n.process().stop(stopsWithin); err != nil {
-		e.found.violated(0, "stopping: %v; its log says: %s", err, lastLines(n.log, 3))
+	if err := n.process().stop(stopTimeout); err != nil {
+		e.violations.add(0, "stopping: %v; its log says: %s", err, lastLines(n.logFile, 3))
 	}
 	took := time.Since(began)
 	end()
 	asking.Wait()
-	if longest > refusedFor {
-		e.found.violated(7, "while %s stopped nobody could submit for %s", n.name, longest.Round(time.Millisecond))
+	if longest > maxUnavailability {
+		e.violations.add(7, "while %s stopped nobody could submit for %s", n.name, longest.Round(time.Millisecond))
 	}
-	e.say("  %s stopped after %s; the slowest submission meanwhile took %s", n.name, took.Round(time.Millisecond), longest.Round(time.Millisecond))
+	e.logf("  %s stopped after %s; the slowest submission meanwhile took %s", n.name, took.Round(time.Millisecond), longest.Round(time.Millisecond))
 	e.journal.write("stopped", map[string]any{"node": n.name, "ms": took.Milliseconds(), "submit_ms": longest.Milliseconds()})
 }

@@ -15,19 +15,19 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// listener follows the event feed from its beginning, each connection on another
+// feedListener follows the event feed from its beginning, each connection on another
 // node, and notes every event.
-type listener struct {
-	load  *jobLoad
-	found *findings
+type feedListener struct {
+	load       *jobWorkload
+	violations *violationLog
 
 	mu      sync.Mutex
 	events  []job.Event
 	resumed int
 }
 
-// sum is a fingerprint of all that an event says.
-func sum(e job.Event) uint64 {
+// eventHash is a fingerprint of all that an event says.
+func eventHash(e job.Event) uint64 {
 	text, err := json.Marshal(e)
 	if err != nil {
 		panic(err)
@@ -38,7 +38,7 @@ func sum(e job.Event) uint64 {
 }
 
 // follow listens until ctx ends.
-func (l *listener) follow(ctx context.Context, seed uint64) {
+func (l *feedListener) follow(ctx context.Context, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 777))
 	var last job.EventID
 	for ctx.Err() == nil {
@@ -50,7 +50,7 @@ func (l *listener) follow(ctx context.Context, seed uint64) {
 				break
 			}
 			if !last.Less(e.ID) {
-				l.found.violated(6, "the feed gave event %s behind %s", e.ID, last)
+				l.violations.add(6, "the feed gave event %s behind %s", e.ID, last)
 			}
 			last = e.ID
 			l.mu.Lock()
@@ -61,13 +61,13 @@ func (l *listener) follow(ctx context.Context, seed uint64) {
 		l.mu.Lock()
 		l.resumed++
 		l.mu.Unlock()
-		pauseFor(ctx, 50*time.Millisecond)
+		sleepContext(ctx, 50*time.Millisecond)
 	}
 }
 
-// feedOf reads all that a node has of the feed, directly.
-func feedOf(ctx context.Context, n *node) ([]job.Event, error) {
-	c, err := client.New(client.Config{Insecure: true, Token: token, Addr: n.http, Timeout: 30 * time.Second})
+// readFeed reads all that a node has of the feed, directly.
+func readFeed(ctx context.Context, n *node) ([]job.Event, error) {
+	c, err := client.New(client.Config{Insecure: true, Token: apiToken, Addr: n.http, Timeout: 30 * time.Second})
 	if err != nil {
 		return nil, err
 	}

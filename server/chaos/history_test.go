@@ -13,19 +13,19 @@ import (
 	"time"
 )
 
-// began is when this process started; times in the history count from it.
-var began = time.Now()
+// processStart is when this process started; times in the history count from it.
+var processStart = time.Now()
 
-func since() int64 { return int64(time.Since(began)) }
+func elapsedNanos() int64 { return int64(time.Since(processStart)) }
 
-// findings are the violations of a run.
-type findings struct {
+// violationLog are the violations of a run.
+type violationLog struct {
 	// abandoned is set when the cluster did not recover from a fault. Clients then stop retrying.
 	abandoned atomic.Bool
 
-	mu   sync.Mutex
-	list []string
-	by   map[int]int
+	mu               sync.Mutex
+	list             []string
+	countByInvariant map[int]int
 }
 
 // invariants are what the run checks, by number.
@@ -55,32 +55,32 @@ var invariants = [...]string{
 	22: "each run that was asked for is there once, and counted",
 }
 
-// maxShown bounds how many violations of one invariant are kept.
-const maxShown = 20
+// maxReportedViolations bounds how many violations of one invariant are kept.
+const maxReportedViolations = 20
 
-// violated notes that an invariant does not hold.
-func (f *findings) violated(invariant int, format string, args ...any) {
+// add notes that an invariant does not hold.
+func (f *violationLog) add(invariant int, format string, args ...any) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.by == nil {
-		f.by = map[int]int{}
+	if f.countByInvariant == nil {
+		f.countByInvariant = map[int]int{}
 	}
-	if f.by[invariant]++; f.by[invariant] <= maxShown {
+	if f.countByInvariant[invariant]++; f.countByInvariant[invariant] <= maxReportedViolations {
 		f.list = append(f.list, fmt.Sprintf("violated %d (%s): %s", invariant, invariants[invariant], fmt.Sprintf(format, args...)))
 	}
 }
 
 // all returns the violations, and one line that says which invariants they are of.
-func (f *findings) all() (list []string, summary string) {
+func (f *violationLog) all() (list []string, summary string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	var numbers []int
-	for i := range f.by {
+	for i := range f.countByInvariant {
 		numbers = append(numbers, i)
 	}
 	slices.Sort(numbers)
 	for _, i := range numbers {
-		summary += fmt.Sprintf(" %d(%d×)", i, f.by[i])
+		summary += fmt.Sprintf(" %d(%d×)", i, f.countByInvariant[i])
 	}
 	return slices.Clone(f.list), summary
 }
@@ -97,15 +97,15 @@ func newJournal(folder string) (*journal, error) {
 	return &journal{f: f}, err
 }
 
-// entry is a line of the journal.
-type entry struct {
+// journalEntry is a line of the journal.
+type journalEntry struct {
 	At   float64 `json:"at"` // seconds
 	What string  `json:"what"`
 	Data any     `json:"data,omitempty"`
 }
 
 func (j *journal) write(what string, data any) {
-	line, err := json.Marshal(entry{At: float64(since()/1e6) / 1e3, What: what, Data: data})
+	line, err := json.Marshal(journalEntry{At: float64(elapsedNanos()/1e6) / 1e3, What: what, Data: data})
 	if err != nil {
 		panic(err)
 	}

@@ -15,32 +15,32 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// jobLoad submits work through the Go client, and remembers what was acknowledged.
-type jobLoad struct {
-	addrs []string
-	pause time.Duration // between two submissions of one submitter
+// jobWorkload submits work through the Go client, and remembers what was acknowledged.
+type jobWorkload struct {
+	addrs    []string
+	interval time.Duration // between two submissions of one submitter
 
-	mu       sync.Mutex
-	acked    map[string]job.ID // by token
-	unknown  map[string]bool   // tokens without an answer
-	latency  []time.Duration
-	cancels  map[string]bool // tokens whose cancellation was asked for
-	retries  map[string]bool
-	count    atomic.Int64
-	rolling  atomic.Bool  // failures count: a client that retries once must see none
-	failures atomic.Int64 // while rolling
-	failed   []string
+	mu               sync.Mutex
+	acked            map[string]job.ID // by token
+	unknown          map[string]bool   // tokens without an answer
+	latency          []time.Duration
+	cancels          map[string]bool // tokens whose cancellation was asked for
+	retries          map[string]bool
+	count            atomic.Int64
+	inRollingRestart atomic.Bool  // failures count: a client that retries once must see none
+	failures         atomic.Int64 // while rolling
+	failureMessages  []string
 }
 
-func newJobLoad(addrs []string, pause time.Duration) *jobLoad {
-	return &jobLoad{addrs: addrs, pause: pause, acked: map[string]job.ID{}, unknown: map[string]bool{}, cancels: map[string]bool{}, retries: map[string]bool{}}
+func newJobWorkload(addrs []string, pause time.Duration) *jobWorkload {
+	return &jobWorkload{addrs: addrs, interval: pause, acked: map[string]job.ID{}, unknown: map[string]bool{}, cancels: map[string]bool{}, retries: map[string]bool{}}
 }
 
 // client returns a client that begins with a random node.
-func (l *jobLoad) client(r *rand.Rand) *client.Client {
+func (l *jobWorkload) client(r *rand.Rand) *client.Client {
 	addrs := append([]string(nil), l.addrs...)
 	r.Shuffle(len(addrs), func(i, k int) { addrs[i], addrs[k] = addrs[k], addrs[i] })
-	c, err := client.New(client.Config{Insecure: true, Token: token, Addrs: addrs, Timeout: 10 * time.Second, HTTP: pooled})
+	c, err := client.New(client.Config{Insecure: true, Token: apiToken, Addrs: addrs, Timeout: 10 * time.Second, HTTP: pooledClient})
 	if err != nil {
 		panic(err)
 	}
@@ -48,10 +48,10 @@ func (l *jobLoad) client(r *rand.Rand) *client.Client {
 }
 
 // submit goes on until ctx ends.
-func (l *jobLoad) submit(ctx context.Context, seed, who uint64) {
+func (l *jobWorkload) submit(ctx context.Context, seed, who uint64) {
 	r := rand.New(rand.NewPCG(seed, who))
 	c := l.client(r)
-	tick := time.NewTicker(l.pause)
+	tick := time.NewTicker(l.interval)
 	defer tick.Stop()
 	for n := 0; ; n++ {
 		select {
@@ -62,19 +62,19 @@ func (l *jobLoad) submit(ctx context.Context, seed, who uint64) {
 		if n%50 == 49 {
 			c = l.client(r)
 		}
-		l.one(ctx, c, r, fmt.Sprintf("%d-%d", who, n))
+		l.submitOne(ctx, c, r, fmt.Sprintf("%d-%d", who, n))
 	}
 }
 
-// one submits a job, and cancels or retries it at times.
-func (l *jobLoad) one(ctx context.Context, c *client.Client, r *rand.Rand, token string) {
-	w := work{Token: token, Kind: "quick"}
+// submitOne submits a job, and cancels or retries it at times.
+func (l *jobWorkload) submitOne(ctx context.Context, c *client.Client, r *rand.Rand, token string) {
+	w := workPayload{Token: token, Kind: "quick"}
 	s := client.Submission{Type: "work", Metadata: map[string]string{"token": token}, Retry: client.Retry{Backoff: job.BackoffFixed, Initial: 50 * time.Millisecond}, MaxAttempts: 20}
 	switch k := r.IntN(100); {
 	case k < 10:
 		w.Kind, w.Steps = "slow", 10+r.IntN(60)
 	case k < 12:
-		w.Kind, w.Steps = stubborn, 60+r.IntN(120)
+		w.Kind, w.Steps = kindIgnoresCancel, 60+r.IntN(120)
 	case k < 20:
 		w.Kind = "flaky"
 	case k < 22:
@@ -91,10 +91,10 @@ func (l *jobLoad) one(ctx context.Context, c *client.Client, r *rand.Rand, token
 	}
 	cancel := r.IntN(20) == 0
 	start := time.Now()
-	rolling := l.rolling.Load()
+	rolling := l.inRollingRestart.Load()
 	l.count.Add(1)
 	j, err := c.Submit(ctx, s)
-	l.note(ctx, token, j, err, time.Since(start), rolling)
+	l.recordSubmission(ctx, token, j, err, time.Since(start), rolling)
 	if err != nil {
 		return
 	}
@@ -111,7 +111,7 @@ func (l *jobLoad) one(ctx context.Context, c *client.Client, r *rand.Rand, token
 	}
 }
 
-func (l *jobLoad) note(ctx context.Context, token string, j *job.Job, err error, took time.Duration, rolling bool) {
+func (l *jobWorkload) recordSubmission(ctx context.Context, token string, j *job.Job, err error, took time.Duration, rolling bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err == nil {
@@ -122,18 +122,18 @@ func (l *jobLoad) note(ctx context.Context, token string, j *job.Job, err error,
 	// Whether an error means that nothing happened is for the registers to check;
 	// here any error leaves it open.
 	l.unknown[token] = true
-	if rolling && l.rolling.Load() && ctx.Err() == nil {
+	if rolling && l.inRollingRestart.Load() && ctx.Err() == nil {
 		l.failures.Add(1)
-		if len(l.failed) < 10 {
-			l.failed = append(l.failed, err.Error())
+		if len(l.failureMessages) < 10 {
+			l.failureMessages = append(l.failureMessages, err.Error())
 		}
 	}
 }
 
 // redrive retries the jobs that have failed for good, now and then, until ctx ends.
-func (l *jobLoad) redrive(ctx context.Context, seed uint64) {
+func (l *jobWorkload) redrive(ctx context.Context, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 999))
-	for pauseFor(ctx, time.Second) {
+	for sleepContext(ctx, time.Second) {
 		c := l.client(r)
 		for j, err := range c.List(ctx, client.ListOptions{Filter: client.Filter{States: []job.State{job.Failed}, Types: []string{"work"}}, Limit: 20}) {
 			if err != nil {
@@ -144,8 +144,8 @@ func (l *jobLoad) redrive(ctx context.Context, seed uint64) {
 	}
 }
 
-// pauseFor waits, and reports false when ctx ends first.
-func pauseFor(ctx context.Context, d time.Duration) bool {
+// sleepContext waits, and reports false when ctx ends first.
+func sleepContext(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
@@ -156,6 +156,6 @@ func pauseFor(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// pooled has the connections of the load's clients. Many of those make one request only, and each
+// pooledClient has the connections of the load's clients. Many of those make one request only, and each
 // would leave a connection open.
-var pooled = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 64}}
+var pooledClient = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 64}}

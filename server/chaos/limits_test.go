@@ -14,110 +14,110 @@ import (
 )
 
 const (
-	// limitedType is that of jobs of which few may run at once, in batches, and pacedType
+	// concurrencyLimitedType is that of jobs of which few may run at once, in batches, and rateLimitedType
 	// that of jobs that may only start slowly.
-	limitedType = "limited"
-	pacedType   = "paced"
+	concurrencyLimitedType = "limited"
+	rateLimitedType        = "paced"
 	// callbackType is that of the jobs that the ends of batches make.
 	callbackType = "callback"
 
-	mostAtOnce = 3
+	concurrencyLimit = 3
 )
 
-// paced lets 20 jobs start at once, and one every ten seconds after them: so a leader that
+// rateLimit lets 20 jobs start at once, and one every ten seconds after them: so a leader that
 // began anew would show, however long an entry takes into the log.
-var paced = job.Rate{Key: "slow", N: 6, Per: job.Minute, Burst: 20, WhenFull: job.DropWhenFull}
+var rateLimit = job.Rate{Key: "slow", N: 6, Per: job.Minute, Burst: 20, WhenFull: job.DropWhenFull}
 
 // submitLimited submits such jobs until ctx ends.
-func (e *env) submitLimited(ctx context.Context) {
+func (e *harness) submitLimited(ctx context.Context) {
 	r := rand.New(rand.NewPCG(e.seed, 600))
-	for pauseFor(ctx, time.Duration(100+r.IntN(200))*time.Millisecond) {
+	for sleepContext(ctx, time.Duration(100+r.IntN(200))*time.Millisecond) {
 		c := e.jobs.client(r)
 		jobs := make([]client.Submission, 1+r.IntN(3))
 		for i := range jobs {
 			jobs[i] = client.Submission{
-				Type: limitedType, Payload: work{Kind: "slow", Steps: r.IntN(6)},
-				Concurrency: []job.Concurrency{{Key: "few", Limit: mostAtOnce}}, MaxAttempts: 20,
+				Type: concurrencyLimitedType, Payload: workPayload{Kind: "slow", Steps: r.IntN(6)},
+				Concurrency: []job.Concurrency{{Key: "few", Limit: concurrencyLimit}}, MaxAttempts: 20,
 			}
 		}
 		_, _ = c.CreateBatch(ctx, client.BatchDefinition{Jobs: jobs, OnComplete: &client.Submission{Type: callbackType}})
-		_, _ = c.Submit(ctx, client.Submission{Type: pacedType, Payload: work{Kind: "quick"}, Rate: []job.Rate{paced}})
+		_, _ = c.Submit(ctx, client.Submission{Type: rateLimitedType, Payload: workPayload{Kind: "quick"}, Rate: []job.Rate{rateLimit}})
 	}
 }
 
 // checkLimits looks at what the agents executed of them, and at what the feed says.
-func (e *env) checkLimits(ctx context.Context, events []job.Event, stamps []stamp, pauses map[string][]interval) {
+func (e *harness) checkLimits(ctx context.Context, events []job.Event, stamps []executionRecord, pauses map[string][]interval) {
 	limited := map[int64]bool{}
 	callbacks := map[job.ID]int{}
-	jobs, err := e.list(ctx, e.nodes[0], client.Filter{Types: []string{limitedType, callbackType}})
+	jobs, err := e.listJobs(ctx, e.nodes[0], client.Filter{Types: []string{concurrencyLimitedType, callbackType}})
 	if err != nil {
-		e.found.violated(14, "%v", err)
+		e.violations.add(14, "%v", err)
 	}
 	for _, j := range jobs {
-		if j.Type == limitedType {
+		if j.Type == concurrencyLimitedType {
 			limited[int64(j.ID)] = true
 		} else {
 			callbacks[j.CallbackOf]++
 		}
 	}
-	most := checkTogether(slices.DeleteFunc(slices.Clone(stamps), func(s stamp) bool { return !limited[s.Job] }), pauses, mostAtOnce, e.found)
+	most := checkConcurrencyLimit(slices.DeleteFunc(slices.Clone(stamps), func(s executionRecord) bool { return !limited[s.Job] }), pauses, concurrencyLimit, e.violations)
 
 	var starts []job.Time
 	for _, ev := range events {
-		if ev.Type == job.JobDispatched && ev.JobType == pacedType {
+		if ev.Type == job.JobDispatched && ev.JobType == rateLimitedType {
 			starts = append(starts, ev.Time)
 		}
 	}
-	if len(e.jumps) == 0 { // else the time of the log is not that of the leader
-		checkPace(starts, paced, e.found)
+	if len(e.clockJumps) == 0 { // else the time of the log is not that of the leader
+		checkRateLimit(starts, rateLimit, e.violations)
 	}
-	e.say("%d jobs with a limit, at most %d of them at once; %d starts at a rate; %d batches", len(limited), most, len(starts), e.checkBatches(ctx, callbacks))
+	e.logf("%d jobs with a limit, at most %d of them at once; %d starts at a rate; %d batches", len(limited), most, len(starts), e.checkBatches(ctx, callbacks))
 }
 
 // checkBatches compares the batches with the callbacks that there are: invariant 16.
-func (e *env) checkBatches(ctx context.Context, callbacks map[job.ID]int) (batches int) {
-	c, err := client.New(client.Config{Insecure: true, Token: token, Addr: e.nodes[0].http})
+func (e *harness) checkBatches(ctx context.Context, callbacks map[job.ID]int) (batches int) {
+	c, err := client.New(client.Config{Insecure: true, Token: apiToken, Addr: e.nodes[0].http})
 	if err != nil {
-		e.found.violated(16, "%v", err)
+		e.violations.add(16, "%v", err)
 		return 0
 	}
 	for b, err := range c.Batches(ctx, client.BatchListOptions{}) {
 		if err != nil {
-			e.found.violated(16, "list the batches: %v", err)
+			e.violations.add(16, "list the batches: %v", err)
 			return batches
 		}
 		batches++
 		if n := callbacks[b.ID]; n != 1 || !b.State.Ended() {
-			e.found.violated(16, "batch %d is %s, and has made %d callbacks", b.ID, b.State, n)
+			e.violations.add(16, "batch %d is %s, and has made %d callbacks", b.ID, b.State, n)
 		}
 		delete(callbacks, b.ID)
 	}
 	for id, n := range callbacks {
-		e.found.violated(16, "%d callbacks are of batch %d, which is not there", n, id)
+		e.violations.add(16, "%d callbacks are of batch %d, which is not there", n, id)
 	}
 	return batches
 }
 
-// checkTogether counts how many attempts the agents worked on at once, by their own clocks:
+// checkConcurrencyLimit counts how many attempts the agents worked on at once, by their own clocks:
 // invariant 14. Of an attempt whose agent was stopped only the time before counts, because it
 // can't know of the end of its lease until it goes on.
-func checkTogether(stamps []stamp, pauses map[string][]interval, limit int, f *findings) (most int) {
+func checkConcurrencyLimit(stamps []executionRecord, pauses map[string][]interval, limit int, f *violationLog) (most int) {
 	type edge struct {
 		at int64
 		by int
-		s  stamp
+		s  executionRecord
 	}
 	type id struct {
 		attemptKey
 		run int
 	}
-	first, last := map[id]stamp{}, map[id]int64{}
+	first, last := map[id]executionRecord{}, map[id]int64{}
 	for _, s := range stamps {
-		k := id{attemptKey{s.Job, s.Fence}, s.Run}
-		if s.What == "begin" {
+		k := id{attemptKey{s.Job, s.Fence}, s.PID}
+		if s.Phase == "begin" {
 			first[k] = s
 		}
-		if s.What != "quit" {
+		if s.Phase != "quit" {
 			last[k] = max(last[k], s.At)
 		}
 	}
@@ -140,20 +140,20 @@ func checkTogether(stamps []stamp, pauses map[string][]interval, limit int, f *f
 	for _, x := range edges {
 		n += x.by
 		if most = max(most, n); x.by > 0 && n > limit {
-			f.violated(14, "%d jobs were executed at once when agent %s began attempt %d of job %d; the limit is %d", n, x.s.Agent, x.s.Fence, x.s.Job, limit)
+			f.add(14, "%d jobs were executed at once when agent %s began attempt %d of job %d; the limit is %d", n, x.s.Agent, x.s.Fence, x.s.Job, limit)
 		}
 	}
 	return most
 }
 
-// checkPace compares when jobs started, by the time of the log, with how many may in any
+// checkRateLimit compares when jobs started, by the time of the log, with how many may in any
 // window: invariant 15. One more is for the moments between a decision and its entry.
-func checkPace(starts []job.Time, pace job.Rate, f *findings) {
+func checkRateLimit(starts []job.Time, pace job.Rate, f *violationLog) {
 	for i := range starts {
 		for k := i; k < len(starts); k++ {
 			may := pace.Burst + int(int64(starts[k]-starts[i])*int64(pace.N)/int64(pace.Per)) + 1
 			if k-i+1 > may {
-				f.violated(15, "%d jobs started from %s to %s, where %d may", k-i+1, starts[i], starts[k], may)
+				f.add(15, "%d jobs started from %s to %s, where %d may", k-i+1, starts[i], starts[k], may)
 				return
 			}
 		}

@@ -35,9 +35,9 @@ var (
 )
 
 const (
-	roleEnv  = "ORRERY_CHAOS_ROLE" // agent, or inside
-	inside   = "inside"
-	agentEnv = "ORRERY_CHAOS_AGENT"
+	roleEnv     = "ORRERY_CHAOS_ROLE" // agent, or inside
+	sandboxRole = "inside"
+	agentEnv    = "ORRERY_CHAOS_AGENT"
 )
 
 // TestMain runs this program as an agent, or moves it into namespaces of its own
@@ -45,7 +45,7 @@ const (
 func TestMain(m *testing.M) {
 	builtin.Main()
 	switch role := os.Getenv(roleEnv); role {
-	case commandRole, hiddenRole:
+	case commandRole, detachedRole:
 		if err := runCommand(role); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
@@ -60,8 +60,8 @@ func TestMain(m *testing.M) {
 			os.Exit(1)
 		}
 		return
-	case inside:
-		if err := settle(); err != nil {
+	case sandboxRole:
+		if err := setUpSandbox(); err != nil {
 			fmt.Fprintln(os.Stderr, "chaos:", err)
 			os.Exit(1)
 		}
@@ -71,15 +71,15 @@ func TestMain(m *testing.M) {
 	if *flagMode == "" || os.Geteuid() != 0 {
 		os.Exit(m.Run())
 	}
-	os.Exit(moveInside())
+	os.Exit(reexecInSandbox())
 }
 
-// moveInside runs the same command in a new mount and process namespace.
-func moveInside() int {
+// reexecInSandbox runs the same command in a new mount and process namespace.
+func reexecInSandbox() int {
 	cmd := exec.Command(os.Args[0], os.Args[1:]...)
-	cmd.Env = append(os.Environ(), roleEnv+"="+inside)
+	cmd.Env = append(os.Environ(), roleEnv+"="+sandboxRole)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = nil, os.Stdout, os.Stderr
-	cmd.SysProcAttr = namespaces()
+	cmd.SysProcAttr = sandboxAttrs()
 	if err := cmd.Start(); err != nil {
 		fmt.Fprintf(os.Stderr, "chaos: no namespaces of its own (%v); run as an ordinary user to do without\n", err)
 		return 1
@@ -97,8 +97,8 @@ func moveInside() int {
 	return 0
 }
 
-// isInside reports whether mounts and processes are this run's own.
-func isInside() bool { return os.Getenv(roleEnv) == inside }
+// inSandbox reports whether mounts and processes are this run's own.
+func inSandbox() bool { return os.Getenv(roleEnv) == sandboxRole }
 
 // TestChaos runs the suite.
 func TestChaos(t *testing.T) {
@@ -113,13 +113,13 @@ func TestChaos(t *testing.T) {
 	if *flagFaults != "" {
 		only = strings.Split(*flagFaults, ",")
 	}
-	opts := options{mode: *flagMode, seed: seed, duration: *flagDuration, nodes: *flagNodes, kills: *flagKills, schedules: *flagSchedules, workers: *flagWorkers, only: only, binary: *flagBinary, keep: *flagKeep, network: *flagNet, lease: *flagLease}
-	if err := opts.defaults(); err != nil {
+	opts := options{mode: *flagMode, seed: seed, duration: *flagDuration, nodes: *flagNodes, kills: *flagKills, schedules: *flagSchedules, workers: *flagWorkers, onlyFaults: only, binary: *flagBinary, historyDir: *flagKeep, network: *flagNet, lease: *flagLease}
+	if err := opts.applyDefaults(); err != nil {
 		t.Fatal(err)
 	}
 	if opts.mode == "schedules" {
-		runCalm(t, opts)
+		runWithoutFaults(t, opts)
 		return
 	}
-	run(t, opts)
+	runChaos(t, opts)
 }

@@ -18,25 +18,25 @@ import (
 
 // node is one server of the cluster under test.
 type node struct {
-	name string
-	disk *disk
-	log  string
-	// http and cluster are where it listens; viaHTTP and viaCluster where all others
+	name    string
+	disk    *nodeDisk
+	logFile string
+	// http and cluster are where it listens; proxyHTTP and proxyCluster where all others
 	// reach it.
-	http, cluster       string
-	viaHTTP, viaCluster string
-	forAgents           string   // like viaHTTP, as agents see it
-	space               *os.File // its network namespace, nil for none
-	clock               string   // file with what the proposer's clock is ahead
-	openFiles           int      // limit on open files of the next process; zero inherits it
-	generation          int      // of its data folder: grows when it is replaced
+	http, cluster           string
+	proxyHTTP, proxyCluster string
+	agentAddr               string   // like proxyHTTP, as agents see it
+	netns                   *os.File // its network namespace, nil for none
+	clockFile               string   // file with what the proposer's clock is ahead
+	openFiles               int      // limit on open files of the next process; zero inherits it
+	generation              int      // of its data folder: grows when it is replaced
 
-	mu   sync.Mutex
-	proc *process
-	down bool // by a fault
+	mu          sync.Mutex
+	proc        *process
+	exitAllowed bool // by a fault
 }
 
-func (n *node) data() string { return filepath.Join(n.disk.dir, "data"+strconv.Itoa(n.generation)) }
+func (n *node) dataDir() string { return filepath.Join(n.disk.dir, "data"+strconv.Itoa(n.generation)) }
 
 // process is the newest one, alive or not.
 func (n *node) process() *process {
@@ -47,55 +47,55 @@ func (n *node) process() *process {
 
 // cluster is the system under test.
 type cluster struct {
-	folder   string
-	net      *network
-	nodes    []*node
-	binary   string
-	lease    time.Duration
-	calm     bool   // with the settings of a user
-	key      string // file
-	token    string // file
-	clusters *http.Client
+	dir             string
+	net             *network
+	nodes           []*node
+	binary          string
+	lease           time.Duration
+	defaultSettings bool   // with the settings of a user
+	keyFile         string // file
+	tokenFile       string // file
+	httpClient      *http.Client
 }
 
 // start starts a node's process.
 func (c *cluster) start(n *node) error {
 	argv := []string{
-		c.binary, "server", "--data", n.data(), "--http", n.http, "--log-level", "info",
-		"--token-file", c.token,
+		c.binary, "server", "--data", n.dataDir(), "--http", n.http, "--log-level", "info",
+		"--token-file", c.tokenFile,
 	}
 	if len(c.nodes) > 1 {
 		var join []string
 		for _, o := range c.nodes {
 			if o != n {
-				join = append(join, o.viaCluster)
+				join = append(join, o.proxyCluster)
 			}
 		}
-		argv = append(argv, "--http-advertise", "http://"+n.forAgents, "--cluster", n.cluster, "--advertise", n.viaCluster,
-			"--join", strings.Join(join, ","), "--bootstrap-expect", strconv.Itoa(len(c.nodes)), "--cluster-key-file", c.key)
-		if !c.calm {
+		argv = append(argv, "--http-advertise", "http://"+n.agentAddr, "--cluster", n.cluster, "--advertise", n.proxyCluster,
+			"--join", strings.Join(join, ","), "--bootstrap-expect", strconv.Itoa(len(c.nodes)), "--cluster-key-file", c.keyFile)
+		if !c.defaultSettings {
 			argv = append(argv, "--snapshot-threshold", "32768") // tiny: logs are cut all the time
 		}
 	}
 	if n.openFiles > 0 {
 		argv = append([]string{"sh", "-c", `ulimit -n "$0" && exec "$@"`, strconv.Itoa(n.openFiles)}, argv...)
 	}
-	p, err := spawnWith(true, n.space, n.name, n.log, []string{"ORRERY_CHAOS_CLOCK=" + n.clock}, argv...)
+	p, err := spawnWith(true, n.netns, n.name, n.logFile, []string{"ORRERY_CHAOS_CLOCK=" + n.clockFile}, argv...)
 	if err != nil {
 		return err
 	}
 	n.mu.Lock()
-	n.proc, n.down = p, false
+	n.proc, n.exitAllowed = p, false
 	n.mu.Unlock()
 	return nil
 }
 
 // newCluster prepares n nodes. None is started.
-func newCluster(ctx context.Context, folder, binary string, n int, lease time.Duration, s *spaces) (*cluster, error) {
-	c := &cluster{folder: folder, net: newNetwork(), binary: binary, lease: lease, key: filepath.Join(folder, "cluster.key"), token: filepath.Join(folder, "token")}
-	c.net.spaces = s
-	c.clusters = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 4}, Timeout: 3 * time.Second}
-	if err := os.WriteFile(c.token, []byte(token+"\n"), 0o600); err != nil {
+func newCluster(ctx context.Context, folder, binary string, n int, lease time.Duration, s *netNamespaces) (*cluster, error) {
+	c := &cluster{dir: folder, net: newNetwork(), binary: binary, lease: lease, keyFile: filepath.Join(folder, "cluster.key"), tokenFile: filepath.Join(folder, "token")}
+	c.net.namespaces = s
+	c.httpClient = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 4}, Timeout: 3 * time.Second}
+	if err := os.WriteFile(c.tokenFile, []byte(apiToken+"\n"), 0o600); err != nil {
 		return nil, err
 	}
 	for i := range n {
@@ -104,8 +104,8 @@ func newCluster(ctx context.Context, folder, binary string, n int, lease time.Du
 		if err != nil {
 			return nil, err
 		}
-		x := &node{name: name, disk: d, log: filepath.Join(folder, name+".log"), clock: filepath.Join(folder, name+".clock")}
-		if err := c.connect(x); err != nil {
+		x := &node{name: name, disk: d, logFile: filepath.Join(folder, name+".log"), clockFile: filepath.Join(folder, name+".clock")}
+		if err := c.attachToNetwork(x); err != nil {
 			return nil, err
 		}
 		c.nodes = append(c.nodes, x)
@@ -118,16 +118,16 @@ func newCluster(ctx context.Context, folder, binary string, n int, lease time.Du
 	return c, nil
 }
 
-// connect gives a node its place in the network.
-func (c *cluster) connect(x *node) (err error) {
-	if s := c.net.spaces; s != nil {
+// attachToNetwork gives a node its place in the network.
+func (c *cluster) attachToNetwork(x *node) (err error) {
+	if s := c.net.namespaces; s != nil {
 		if err := s.add(x.name); err != nil {
 			return err
 		}
-		x.space = s.fds[x.name]
+		x.netns = s.fds[x.name]
 		x.http, x.cluster = addressOf(x.name)+":7700", addressOf(x.name)+":7701"
-		x.forAgents, x.viaCluster = x.http, x.cluster
-		x.viaHTTP, err = c.net.serve(x.name, x.http)
+		x.agentAddr, x.proxyCluster = x.http, x.cluster
+		x.proxyHTTP, err = c.net.proxyTCP(x.name, x.http)
 		return err
 	}
 	hp, err := freePort()
@@ -139,20 +139,20 @@ func (c *cluster) connect(x *node) (err error) {
 		return err
 	}
 	x.http, x.cluster = loopback(hp), loopback(cp)
-	c.net.owns(cp, x.name)
-	if x.viaHTTP, err = c.net.serve(x.name, x.http); err != nil {
+	c.net.registerPort(cp, x.name)
+	if x.proxyHTTP, err = c.net.proxyTCP(x.name, x.http); err != nil {
 		return err
 	}
-	x.forAgents = x.viaHTTP
-	x.viaCluster, err = c.net.serveBoth(x.name, x.cluster)
+	x.agentAddr = x.proxyHTTP
+	x.proxyCluster, err = c.net.proxyTCPAndUDP(x.name, x.cluster)
 	return err
 }
 
-// token is what all requests carry: a node that is not on loopback wants one.
-const token = "a-word-for-the-chaos-suite"
+// apiToken is what all requests carry: a node that is not on loopback wants one.
+const apiToken = "a-word-for-the-chaos-suite"
 
 func (c *cluster) makeKey(ctx context.Context) error {
-	p, err := spawn(nil, "key", c.key, nil, c.binary, "cluster", "key")
+	p, err := spawn(nil, "key", c.keyFile, nil, c.binary, "cluster", "key")
 	if err != nil {
 		return err
 	}
@@ -165,15 +165,15 @@ func (c *cluster) makeKey(ctx context.Context) error {
 		return fmt.Errorf("orrery cluster key: %w", p.err)
 	}
 	// The first line is spawn's own; the key file knows comments.
-	text, err := os.ReadFile(c.key)
+	text, err := os.ReadFile(c.keyFile)
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(c.key, []byte("# "+string(text)), 0o600)
+	return os.WriteFile(c.keyFile, []byte("# "+string(text)), 0o600)
 }
 
-// status is what a node says of the cluster.
-type status struct {
+// clusterStatus is what a node says of the cluster.
+type clusterStatus struct {
 	ClusterID string `json:"cluster_id"`
 	Node      string `json:"node"`
 	Leader    string `json:"leader"`
@@ -189,20 +189,20 @@ type status struct {
 }
 
 // status asks a node directly, past the proxies.
-func (c *cluster) status(ctx context.Context, n *node) (status, error) {
-	var st status
-	err := c.direct(ctx, n, http.MethodGet, "/v1/cluster", &st)
+func (c *cluster) status(ctx context.Context, n *node) (clusterStatus, error) {
+	var st clusterStatus
+	err := c.requestDirect(ctx, n, http.MethodGet, "/v1/cluster", &st)
 	return st, err
 }
 
-// direct sends a request past the proxies.
-func (c *cluster) direct(ctx context.Context, n *node, method, path string, out any) error {
+// requestDirect sends a request past the proxies.
+func (c *cluster) requestDirect(ctx context.Context, n *node, method, path string, out any) error {
 	req, err := http.NewRequestWithContext(ctx, method, "http://"+n.http+path, nil)
 	if err != nil {
 		return err
 	}
-	req.Header.Set("Authorization", "Bearer "+token)
-	resp, err := c.clusters.Do(req)
+	req.Header.Set("Authorization", "Bearer "+apiToken)
+	resp, err := c.httpClient.Do(req)
 	if err != nil {
 		return err
 	}
@@ -231,9 +231,9 @@ func (c *cluster) setLease(ctx context.Context, lease time.Duration, limit time.
 		if err != nil {
 			return err
 		}
-		req.Header.Set("Authorization", "Bearer "+token)
+		req.Header.Set("Authorization", "Bearer "+apiToken)
 		req.Header.Set("Content-Type", "application/json")
-		resp, err := c.clusters.Do(req)
+		resp, err := c.httpClient.Do(req)
 		if err == nil {
 			_ = resp.Body.Close()
 			if resp.StatusCode == http.StatusOK {
@@ -244,7 +244,7 @@ func (c *cluster) setLease(ctx context.Context, lease time.Duration, limit time.
 		if ctx.Err() != nil {
 			return fmt.Errorf("set the lease to %s: %w", lease, err)
 		}
-		pauseFor(ctx, 200*time.Millisecond)
+		sleepContext(ctx, 200*time.Millisecond)
 	}
 }
 
@@ -252,14 +252,14 @@ func (c *cluster) setLease(ctx context.Context, lease time.Duration, limit time.
 func (c *cluster) leader(ctx context.Context) *node {
 	type claim struct {
 		n  *node
-		st status
+		st clusterStatus
 	}
 	claims := make(chan claim, len(c.nodes))
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
 	for _, n := range c.nodes {
 		go func() {
-			var st status
+			var st clusterStatus
 			if n.process().alive() {
 				st, _ = c.status(ctx, n)
 			}
@@ -295,8 +295,8 @@ func (c *cluster) awaitLeader(ctx context.Context, limit time.Duration) (*node, 
 	return nil, fmt.Errorf("no node leads after %s", limit)
 }
 
-// ready waits until a node answers that it is.
-func (c *cluster) ready(ctx context.Context, n *node, limit time.Duration) error {
+// waitReady waits until a node answers that it is.
+func (c *cluster) waitReady(ctx context.Context, n *node, limit time.Duration) error {
 	end := time.Now().Add(limit)
 	var last error
 	for time.Now().Before(end) && ctx.Err() == nil {
@@ -304,7 +304,7 @@ func (c *cluster) ready(ctx context.Context, n *node, limit time.Duration) error
 			return fmt.Errorf("%s ended: %w", n.name, n.process().err)
 		}
 		quick, cancel := context.WithTimeout(ctx, time.Second)
-		last = c.direct(quick, n, http.MethodGet, "/readyz", nil)
+		last = c.requestDirect(quick, n, http.MethodGet, "/readyz", nil)
 		cancel()
 		if last == nil {
 			return nil

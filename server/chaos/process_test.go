@@ -14,12 +14,12 @@ import (
 
 // process is a child: a node or an agent.
 type process struct {
-	name   string
-	cmd    *exec.Cmd
-	exited chan struct{}
-	err    error // how it ended, once exited is closed
-	began  time.Time
-	output *logPipe // nil except for nodes
+	name      string
+	cmd       *exec.Cmd
+	exited    chan struct{}
+	err       error // how it ended, once exited is closed
+	startedAt time.Time
+	output    *logPipe // nil except for nodes
 }
 
 // spawn starts a program in a network namespace (nil: this one's) and appends its output to a file.
@@ -34,7 +34,7 @@ func spawnWith(piped bool, ns *os.File, name, log string, env []string, argv ...
 		return nil, err
 	}
 	fmt.Fprintf(out, "=== start %s\n", time.Now().Format(time.RFC3339Nano))
-	p := &process{name: name, exited: make(chan struct{}), began: time.Now()}
+	p := &process{name: name, exited: make(chan struct{}), startedAt: time.Now()}
 	closeOutput := func() { _ = out.Close() }
 	if piped {
 		if p.output, err = newLogPipe(out); err != nil {
@@ -46,7 +46,7 @@ func spawnWith(piped bool, ns *os.File, name, log string, env []string, argv ...
 	p.cmd = exec.Command(argv[0], argv[1:]...)
 	p.cmd.Env = append(append(os.Environ(), "ORRERY_INSECURE=true"), env...) // in namespaces, which nobody else is in
 	p.cmd.Stdout, p.cmd.Stderr = out, out
-	if err := startIn(ns, p.cmd); err != nil {
+	if err := startInNamespace(ns, p.cmd); err != nil {
 		closeOutput()
 		return nil, fmt.Errorf("start %s: %w", name, err)
 	}
@@ -74,8 +74,8 @@ func (p *process) alive() bool {
 	}
 }
 
-// ends waits until the process has ended by itself, or the limit has passed.
-func (p *process) ends(limit time.Duration) {
+// waitExit waits until the process has ended by itself, or the limit has passed.
+func (p *process) waitExit(limit time.Duration) {
 	select {
 	case <-p.exited:
 	case <-time.After(limit):
@@ -115,28 +115,28 @@ func (p *process) stop(limit time.Duration) error {
 	}
 }
 
-// children are the processes of the run by name, for the proxies, which must know
+// processRegistry are the processes of the run by name, for the proxies, which must know
 // who connects.
-type children struct {
+type processRegistry struct {
 	mu   sync.Mutex
 	pids map[int]string
 }
 
-var processes = children{pids: map[int]string{}}
+var processes = processRegistry{pids: map[int]string{}}
 
-func (c *children) add(name string, pid int) {
+func (c *processRegistry) add(name string, pid int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.pids[pid] = name
 }
 
-func (c *children) remove(pid int) {
+func (c *processRegistry) remove(pid int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.pids, pid)
 }
 
-func (c *children) all() map[int]string {
+func (c *processRegistry) all() map[int]string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return maps.Clone(c.pids)

@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// clients is the name of this process in the network: its clients.
-const clients = "clients"
+// clientsParty is the name of this process in the network: its clients.
+const clientsParty = "clients"
 
 // link is one direction between two parties: a node, an agent, the clients.
 type link struct{ from, to string }
@@ -26,30 +26,30 @@ type link struct{ from, to string }
 // pair can be cut on its own. What is sent over a cut TCP connection waits, as for
 // a retransmission; packets are lost.
 type network struct {
-	mu      sync.Mutex
-	cut     map[link]bool
-	cutUDP  map[link]bool
-	slow    map[link]bool // by crawl; proxies only
-	silent  map[link]bool // connections are reset when this direction carries something
-	changed chan struct{} // closed with every change
-	ports   map[int]string
-	closers []io.Closer
-	done    chan struct{}
-	wg      sync.WaitGroup
-	spaces  *spaces // what nodes and agents have among themselves; nil: proxies too
-	failed  error   // of spaces
+	mu            sync.Mutex
+	cut           map[link]bool
+	cutUDP        map[link]bool
+	slow          map[link]bool // by crawl; proxies only
+	dropResponses map[link]bool // connections are reset when this direction carries something
+	changed       chan struct{} // closed with every change
+	ports         map[int]string
+	closers       []io.Closer
+	done          chan struct{}
+	wg            sync.WaitGroup
+	namespaces    *netNamespaces // what nodes and agents have among themselves; nil: proxies too
+	namespaceErr  error          // of spaces
 }
 
 func newNetwork() *network {
 	return &network{
-		cut: map[link]bool{}, cutUDP: map[link]bool{}, slow: map[link]bool{}, silent: map[link]bool{},
+		cut: map[link]bool{}, cutUDP: map[link]bool{}, slow: map[link]bool{}, dropResponses: map[link]bool{},
 		changed: make(chan struct{}), ports: map[int]string{}, done: make(chan struct{}),
 	}
 }
 
 // kind says what the network is made of.
 func (n *network) kind() string {
-	if n.spaces != nil {
+	if n.namespaces != nil {
 		return "namespaces"
 	}
 	return "proxies"
@@ -65,21 +65,21 @@ func (n *network) close() {
 	n.wg.Wait()
 }
 
-// owns says that packets from a port of this machine come from a party.
-func (n *network) owns(port int, name string) {
+// registerPort says that packets from a port of this machine come from a party.
+func (n *network) registerPort(port int, name string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.ports[port] = name
 }
 
-// change changes the rules and wakes what waits for them.
-func (n *network) change(f func()) {
+// updateRules changes the rules and wakes what waits for them.
+func (n *network) updateRules(f func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	f()
-	if n.spaces != nil {
-		if err := n.spaces.apply(n.cut, n.cutUDP); err != nil && n.failed == nil {
-			n.failed = err
+	if n.namespaces != nil {
+		if err := n.namespaces.apply(n.cut, n.cutUDP); err != nil && n.namespaceErr == nil {
+			n.namespaceErr = err
 		}
 	}
 	close(n.changed)
@@ -88,7 +88,7 @@ func (n *network) change(f func()) {
 
 // block cuts directions.
 func (n *network) block(links ...link) {
-	n.change(func() {
+	n.updateRules(func() {
 		for _, l := range links {
 			n.cut[l] = true
 		}
@@ -97,7 +97,7 @@ func (n *network) block(links ...link) {
 
 // blockPackets cuts directions for UDP only.
 func (n *network) blockPackets(links ...link) {
-	n.change(func() {
+	n.updateRules(func() {
 		for _, l := range links {
 			n.cutUDP[l] = true
 		}
@@ -106,74 +106,74 @@ func (n *network) blockPackets(links ...link) {
 
 // throttle lets a direction carry only a little at a time.
 func (n *network) throttle(links ...link) {
-	n.change(func() {
+	n.updateRules(func() {
 		for _, l := range links {
 			n.slow[l] = true
 		}
 	})
 }
 
-// crawl is how long a piece of up to 64 KiB takes in a throttled direction.
-const crawl = 200 * time.Millisecond
+// throttleDelay is how long a piece of up to 64 KiB takes in a throttled direction.
+const throttleDelay = 200 * time.Millisecond
 
-// silence resets connections as soon as they carry something in a direction: what
+// resetOnData resets connections as soon as they carry something in a direction: what
 // was asked for happens, and its answer is lost.
-func (n *network) silence(links ...link) {
-	n.change(func() {
+func (n *network) resetOnData(links ...link) {
+	n.updateRules(func() {
 		for _, l := range links {
-			n.silent[l] = true
+			n.dropResponses[l] = true
 		}
 	})
 }
 
 // heal ends all cuts.
 func (n *network) heal() {
-	n.change(func() {
+	n.updateRules(func() {
 		clear(n.cut)
 		clear(n.cutUDP)
 		clear(n.slow)
-		clear(n.silent)
+		clear(n.dropResponses)
 	})
 }
 
-// way says whether a direction is open, and when to ask again.
-func (n *network) way(l link) (open bool, changed <-chan struct{}) {
+// linkState says whether a direction is open, and when to ask again.
+func (n *network) linkState(l link) (open bool, changed <-chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return !n.cut[l], n.changed
 }
 
-func (n *network) closing(c io.Closer) {
+func (n *network) closeOnShutdown(c io.Closer) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.closers = append(n.closers, c)
 }
 
-// serve offers a party's TCP address under another one, which it returns.
-func (n *network) serve(party, target string) (string, error) {
+// proxyTCP offers a party's TCP address under another one, which it returns.
+func (n *network) proxyTCP(party, target string) (string, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return "", err
 	}
-	n.closing(l)
-	n.serveOn(l, party, target)
+	n.closeOnShutdown(l)
+	n.acceptLoop(l, party, target)
 	return l.Addr().String(), nil
 }
 
-func (n *network) serveOn(l net.Listener, party, target string) {
+func (n *network) acceptLoop(l net.Listener, party, target string) {
 	n.wg.Go(func() {
 		for {
 			c, err := l.Accept()
 			if err != nil {
 				return
 			}
-			n.wg.Go(func() { n.carry(c, party, target) })
+			n.wg.Go(func() { n.proxyConn(c, party, target) })
 		}
 	})
 }
 
-// serveBoth offers a party's cluster port, TCP and UDP, under another one.
-func (n *network) serveBoth(party, target string) (string, error) {
+// proxyTCPAndUDP offers a party's cluster port, TCP and UDP, under another one.
+func (n *network) proxyTCPAndUDP(party, target string) (string, error) {
 	for range 50 {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
@@ -185,28 +185,28 @@ func (n *network) serveBoth(party, target string) (string, error) {
 			_ = l.Close()
 			continue
 		}
-		n.closing(l)
-		n.closing(u)
-		n.serveOn(l, party, target)
-		n.wg.Go(func() { n.packets(u, party, target) })
+		n.closeOnShutdown(l)
+		n.closeOnShutdown(u)
+		n.acceptLoop(l, party, target)
+		n.wg.Go(func() { n.proxyPackets(u, party, target) })
 		return addr, nil
 	}
 	return "", errors.New("no port is free for both TCP and UDP")
 }
 
-// carry joins a connection with the party behind the proxy.
-func (n *network) carry(c net.Conn, to, target string) {
+// proxyConn joins a connection with the party behind the proxy.
+func (n *network) proxyConn(c net.Conn, to, target string) {
 	defer c.Close()
-	from := clients // nobody else reaches a proxy from a namespace, and asking the kernel is slow
-	if n.spaces == nil {
-		from = ownerOf(c)
+	from := clientsParty // nobody else reaches a proxy from a namespace, and asking the kernel is slow
+	if n.namespaces == nil {
+		from = connectionOwner(c)
 	}
 	if from == "" {
 		return // it is gone already
 	}
 	there, back := link{from, to}, link{to, from}
 	// A connection that is opened over a cut link waits like one whose SYN is lost.
-	if !n.passable(there) || !n.passable(back) {
+	if !n.waitUntilOpen(there) || !n.waitUntilOpen(back) {
 		return
 	}
 	d, err := net.DialTimeout("tcp", target, 5*time.Second)
@@ -222,13 +222,13 @@ func (n *network) carry(c net.Conn, to, target string) {
 	both.Wait()
 }
 
-// passable waits until a direction is open. It reports false when the run ends, or
+// waitUntilOpen waits until a direction is open. It reports false when the run ends, or
 // after so long that no peer still waits.
-func (n *network) passable(l link) bool {
+func (n *network) waitUntilOpen(l link) bool {
 	limit := time.NewTimer(30 * time.Second)
 	defer limit.Stop()
 	for {
-		open, changed := n.way(l)
+		open, changed := n.linkState(l)
 		if open {
 			return true
 		}
@@ -250,14 +250,14 @@ func (n *network) pump(to, from net.Conn, l link) {
 	for {
 		k, err := from.Read(buf)
 		if k > 0 {
-			if !n.passable(l) {
+			if !n.waitUntilOpen(l) {
 				return
 			}
 			n.mu.Lock()
-			silent, slow := n.silent[l], n.slow[l]
+			silent, slow := n.dropResponses[l], n.slow[l]
 			n.mu.Unlock()
 			if slow {
-				time.Sleep(crawl)
+				time.Sleep(throttleDelay)
 			}
 			if silent {
 				_ = to.(*net.TCPConn).SetLinger(0)
@@ -273,8 +273,8 @@ func (n *network) pump(to, from net.Conn, l link) {
 	}
 }
 
-// packets carries UDP to a party, and what it answers back.
-func (n *network) packets(u net.PacketConn, to, target string) {
+// proxyPackets carries UDP to a party, and what it answers back.
+func (n *network) proxyPackets(u net.PacketConn, to, target string) {
 	addr, err := net.ResolveUDPAddr("udp", target)
 	if err != nil {
 		return
@@ -306,7 +306,7 @@ func (n *network) packets(u net.PacketConn, to, target string) {
 		if f == nil {
 			if f, err = net.DialUDP("udp", nil, addr); err == nil {
 				flows[src.String()] = f
-				n.wg.Go(func() { n.answers(f, u, src, link{to, from}) })
+				n.wg.Go(func() { n.proxyReplyPackets(f, u, src, link{to, from}) })
 			}
 		}
 		mu.Unlock()
@@ -316,7 +316,7 @@ func (n *network) packets(u net.PacketConn, to, target string) {
 	}
 }
 
-func (n *network) answers(f *net.UDPConn, u net.PacketConn, src net.Addr, l link) {
+func (n *network) proxyReplyPackets(f *net.UDPConn, u net.PacketConn, src net.Addr, l link) {
 	buf := make([]byte, 64<<10)
 	for {
 		k, err := f.Read(buf)

@@ -23,15 +23,15 @@ import (
 // A register is a job that no agent takes, so that only clients change it: cancel
 // and retry in turn, each of which makes a new revision. Its history says whether
 // writes happen exactly once and reads are linearizable.
-type registers struct {
-	addrs []string
-	http  *http.Client
-	found *findings
+type registerWorkload struct {
+	addrs      []string
+	http       *http.Client
+	violations *violationLog
 
-	mu     sync.Mutex
-	all    []*register
-	ops    atomic.Int64
-	unsure atomic.Int64
+	mu              sync.Mutex
+	all             []*register
+	ops             atomic.Int64
+	unknownOutcomes atomic.Int64
 }
 
 // register is one job and its history.
@@ -40,7 +40,7 @@ type register struct {
 	id    int64
 
 	mu      sync.Mutex
-	ops     []op
+	ops     []registerOp
 	unknown int // writes with an open outcome
 	index   uint64
 }
@@ -52,29 +52,29 @@ const (
 	opRetry
 )
 
-// op is one operation on a register. Times are nanoseconds of the run.
-type op struct {
-	Client int    `json:"c"`
-	Kind   int    `json:"k"`
-	Call   int64  `json:"b"`
-	Return int64  `json:"e"`    // 0: never
-	OK     bool   `json:"ok"`   // a write was done
-	Open   bool   `json:"open"` // whether a write was done is not known
-	Rev    uint64 `json:"rev,omitempty"`
-	State  string `json:"st,omitempty"`
-	Node   int    `json:"n"`
-	Note   string `json:"note,omitempty"`
+// registerOp is one operation on a register. Times are nanoseconds of the run.
+type registerOp struct {
+	Client  int    `json:"c"`
+	Kind    int    `json:"k"`
+	Call    int64  `json:"b"`
+	Return  int64  `json:"e"`    // 0: never
+	OK      bool   `json:"ok"`   // a write was done
+	Unknown bool   `json:"open"` // whether a write was done is not known
+	Rev     uint64 `json:"rev,omitempty"`
+	State   string `json:"st,omitempty"`
+	Node    int    `json:"n"`
+	Note    string `json:"note,omitempty"`
 }
 
-func newRegisters(addrs []string, f *findings) *registers {
-	return &registers{
-		addrs: addrs, found: f,
+func newRegisterWorkload(addrs []string, f *violationLog) *registerWorkload {
+	return &registerWorkload{
+		addrs: addrs, violations: f,
 		http: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 32, DialContext: (&net.Dialer{Timeout: 2 * time.Second}).DialContext}},
 	}
 }
 
-// answer is what came of one try of a request.
-type answer struct {
+// response is what came of one try of a request.
+type response struct {
 	status int
 	code   string
 	index  uint64
@@ -90,19 +90,19 @@ type answer struct {
 	err      error
 }
 
-// done: it happened. refused: the state machine said no. nothing: it certainly did
+// succeeded: it happened. refused: the state machine said no. nothing: it certainly did
 // not happen. What is none of the three is unknown.
-func (a answer) done() bool    { return a.err == nil && a.status/100 == 2 }
-func (a answer) refused() bool { return a.err == nil && a.status == http.StatusConflict }
-func (a answer) nothing() bool {
+func (a response) succeeded() bool  { return a.err == nil && a.status/100 == 2 }
+func (a response) conflicted() bool { return a.err == nil && a.status == http.StatusConflict }
+func (a response) notApplied() bool {
 	if a.err != nil {
 		return errors.Is(a.err, syscall.ECONNREFUSED)
 	}
 	return a.status == http.StatusServiceUnavailable || a.status == http.StatusTooManyRequests
 }
 
-// try sends a request to one node, once.
-func (g *registers) try(ctx context.Context, node int, method, path, request string, body any) answer {
+// requestOnce sends a request to one node, once.
+func (g *registerWorkload) requestOnce(ctx context.Context, node int, method, path, request string, body any) response {
 	limit, cancel := context.WithTimeout(ctx, 8*time.Second)
 	defer cancel()
 	var text []byte
@@ -123,19 +123,19 @@ func (g *registers) try(ctx context.Context, node int, method, path, request str
 	if body != nil {
 		req.Header.Set("Content-Type", "application/json")
 	}
-	req.Header.Set("Authorization", "Bearer "+token)
+	req.Header.Set("Authorization", "Bearer "+apiToken)
 	resp, err := g.http.Do(req)
 	if err != nil {
-		return answer{err: err}
+		return response{err: err}
 	}
 	defer resp.Body.Close()
-	a := answer{status: resp.StatusCode, repeated: resp.Header.Get("Orrery-Repeated") == "true"}
+	a := response{status: resp.StatusCode, repeated: resp.Header.Get("Orrery-Repeated") == "true"}
 	a.index, _ = strconv.ParseUint(resp.Header.Get("Orrery-Index"), 10, 64)
 	text, err = io.ReadAll(resp.Body)
 	if err != nil {
-		return answer{err: err}
+		return response{err: err}
 	}
-	if a.done() {
+	if a.succeeded() {
 		a.err = json.Unmarshal(text, &a.job)
 	} else {
 		var p struct {
@@ -147,41 +147,41 @@ func (g *registers) try(ctx context.Context, node int, method, path, request str
 	return a
 }
 
-// twice sends a write, and once more to another node when no answer has come, with
+// requestWithRetry sends a write, and once more to another node when no answer has come, with
 // the same request id.
-func (g *registers) twice(ctx context.Context, r *mrand.Rand, method, path string, body any) (a answer, open bool, node int) {
+func (g *registerWorkload) requestWithRetry(ctx context.Context, r *mrand.Rand, method, path string, body any) (a response, open bool, node int) {
 	request := rand.Text()
 	node = r.IntN(len(g.addrs))
 	for try := range 2 {
-		a = g.try(ctx, node, method, path, request, body)
+		a = g.requestOnce(ctx, node, method, path, request, body)
 		switch {
-		case a.done(), a.refused():
+		case a.succeeded(), a.conflicted():
 			return a, false, node
-		case !a.nothing():
+		case !a.notApplied():
 			open = true
 		}
 		if try == 0 {
 			node = (node + 1) % len(g.addrs)
-			pauseFor(ctx, 50*time.Millisecond)
+			sleepContext(ctx, 50*time.Millisecond)
 		}
 	}
 	return a, open, node
 }
 
 // create makes a new register.
-func (g *registers) create(ctx context.Context, r *mrand.Rand) (*register, error) {
+func (g *registerWorkload) create(ctx context.Context, r *mrand.Rand) (*register, error) {
 	token := rand.Text()
 	body := map[string]any{"type": "register", "queue": "registers", "idempotency_key": token, "metadata": map[string]string{"token": token}}
 	for range 200 {
-		a, _, _ := g.twice(ctx, r, http.MethodPost, "/v1/jobs", body)
-		if a.done() {
+		a, _, _ := g.requestWithRetry(ctx, r, http.MethodPost, "/v1/jobs", body)
+		if a.succeeded() {
 			x := &register{token: token, id: a.job.ID, index: a.index}
 			g.mu.Lock()
 			g.all = append(g.all, x)
 			g.mu.Unlock()
 			return x, nil
 		}
-		if !pauseFor(ctx, 100*time.Millisecond) {
+		if !sleepContext(ctx, 100*time.Millisecond) {
 			return nil, context.Cause(ctx)
 		}
 	}
@@ -194,9 +194,9 @@ const (
 	maxRegisterUnknown = 4
 )
 
-// use runs writers and readers on one slot until ctx ends, each register until its
+// run runs writers and readers on one slot until ctx ends, each register until its
 // history is long enough.
-func (g *registers) use(ctx context.Context, seed uint64, slot int, pace time.Duration) {
+func (g *registerWorkload) run(ctx context.Context, seed uint64, slot int, pace time.Duration) {
 	r := mrand.New(mrand.NewPCG(seed, 5000+uint64(slot)))
 	for ctx.Err() == nil {
 		x, err := g.create(ctx, r)
@@ -208,7 +208,7 @@ func (g *registers) use(ctx context.Context, seed uint64, slot int, pace time.Du
 		for who := range 4 {
 			rr := mrand.New(mrand.NewPCG(r.Uint64(), uint64(who)))
 			wg.Go(func() {
-				for pauseFor(some, time.Duration(rr.Int64N(int64(2*pace)))) {
+				for sleepContext(some, time.Duration(rr.Int64N(int64(2*pace)))) {
 					if who == 0 || who == 1 && rr.IntN(4) == 0 {
 						g.write(ctx, x, rr, who)
 					} else {
@@ -229,74 +229,74 @@ func (g *registers) use(ctx context.Context, seed uint64, slot int, pace time.Du
 
 func (x *register) path() string { return "/v1/jobs/" + strconv.FormatInt(x.id, 10) }
 
-func (x *register) note(o op) {
+func (x *register) record(o registerOp) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if o.Open {
+	if o.Unknown {
 		x.unknown++
 	}
 	x.ops = append(x.ops, o)
 }
 
-func (g *registers) write(ctx context.Context, x *register, r *mrand.Rand, who int) {
+func (g *registerWorkload) write(ctx context.Context, x *register, r *mrand.Rand, who int) {
 	kind, verb := opCancel, "/cancel"
 	if r.IntN(2) == 0 {
 		kind, verb = opRetry, "/retry"
 	}
-	call := since()
-	a, open, node := g.twice(ctx, r, http.MethodPost, x.path()+verb, nil)
-	end := since()
+	call := elapsedNanos()
+	a, open, node := g.requestWithRetry(ctx, r, http.MethodPost, x.path()+verb, nil)
+	end := elapsedNanos()
 	g.ops.Add(1)
 	switch {
-	case a.done(), a.refused():
-		x.note(op{Client: who, Kind: kind, Call: call, Return: end, OK: a.done(), Node: node})
-		if a.done() {
+	case a.succeeded(), a.conflicted():
+		x.record(registerOp{Client: who, Kind: kind, Call: call, Return: end, OK: a.succeeded(), Node: node})
+		if a.succeeded() {
 			x.mu.Lock()
 			x.index = max(x.index, a.index)
 			x.mu.Unlock()
-			g.own(ctx, x, r, a)
+			g.checkReadYourWrite(ctx, x, r, a)
 		}
 	case open:
-		g.unsure.Add(1)
-		x.note(op{Client: who, Kind: kind, Call: call, Open: true, Node: node, Note: a.text()})
+		g.unknownOutcomes.Add(1)
+		x.record(registerOp{Client: who, Kind: kind, Call: call, Unknown: true, Node: node, Note: a.describe()})
 	}
 }
 
-func (a answer) text() string {
+func (a response) describe() string {
 	if a.err != nil {
 		return a.err.Error()
 	}
 	return fmt.Sprintf("%d %s", a.status, a.code)
 }
 
-// own reads one's own write on another node, with min_index.
-func (g *registers) own(ctx context.Context, x *register, r *mrand.Rand, w answer) {
+// checkReadYourWrite reads one's own write on another node, with min_index.
+func (g *registerWorkload) checkReadYourWrite(ctx context.Context, x *register, r *mrand.Rand, w response) {
 	if w.index == 0 || r.IntN(4) > 0 {
 		return
 	}
 	node := r.IntN(len(g.addrs))
-	a := g.try(ctx, node, http.MethodGet, x.path()+"?min_index="+strconv.FormatUint(w.index, 10), "", nil)
+	a := g.requestOnce(ctx, node, http.MethodGet, x.path()+"?min_index="+strconv.FormatUint(w.index, 10), "", nil)
 	// What the answer to the write has shown is included too, though it may be newer.
-	if a.done() && (a.index < w.index || a.job.Rev < w.job.Rev) {
-		g.found.violated(5, "register %d: after revision %d at index %d, node %d answered min_index=%d with revision %d at %d",
+	if a.succeeded() && (a.index < w.index || a.job.Rev < w.job.Rev) {
+		g.violations.add(5, "register %d: after revision %d at index %d, node %d answered min_index=%d with revision %d at %d",
 			x.id, w.job.Rev, w.index, node+1, w.index, a.job.Rev, a.index)
 	}
 }
 
-func (g *registers) read(ctx context.Context, x *register, r *mrand.Rand, who int) {
+func (g *registerWorkload) read(ctx context.Context, x *register, r *mrand.Rand, who int) {
 	node := r.IntN(len(g.addrs))
 	g.readAt(ctx, x, node, who)
 }
 
 // readAt is a linearizable read of one node.
-func (g *registers) readAt(ctx context.Context, x *register, node, who int) {
-	call := since()
-	a := g.try(ctx, node, http.MethodGet, x.path()+"?consistency=linearizable", "", nil)
-	end := since()
+func (g *registerWorkload) readAt(ctx context.Context, x *register, node, who int) {
+	call := elapsedNanos()
+	a := g.requestOnce(ctx, node, http.MethodGet, x.path()+"?consistency=linearizable", "", nil)
+	end := elapsedNanos()
 	g.ops.Add(1)
-	if a.done() {
-		x.note(op{Client: who, Kind: opRead, Call: call, Return: end, OK: true, Rev: a.job.Rev, State: a.job.State, Node: node})
+	if a.succeeded() {
+		x.record(registerOp{Client: who, Kind: opRead, Call: call, Return: end, OK: true, Rev: a.job.Rev, State: a.job.State, Node: node})
 	} else if a.err == nil && a.status == http.StatusNotFound {
-		x.note(op{Client: who, Kind: opRead, Call: call, Return: end, OK: true, State: "missing", Node: node})
+		x.record(registerOp{Client: who, Kind: opRead, Call: call, Return: end, OK: true, State: "missing", Node: node})
 	}
 }

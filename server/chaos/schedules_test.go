@@ -17,100 +17,100 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// tickEvery is the distance of the planned times of all schedules of the suite.
-const tickEvery = job.Time(job.Second)
+// tickInterval is the distance of the planned times of all schedules of the suite.
+const tickInterval = job.Time(job.Second)
 
 // Two ways to say that.
 const (
-	cronSecond = "* * * * * *"
-	everySpan  = "@every 1s"
+	everySecondCron     = "* * * * * *"
+	everySecondInterval = "@every 1s"
 )
 
 // tickType is the type of the jobs that they make.
 const tickType = "tick"
 
-// routine is what the suite does with one schedule, and what the schedule must do.
-type routine struct {
-	name    string
-	every   string
-	catchUp job.CatchUp
-	overlap job.OverlapPolicy
-	work    work
-	use     use
+// scheduleCase is what the suite does with one schedule, and what the schedule must do.
+type scheduleCase struct {
+	name       string
+	expression string
+	catchUp    job.CatchUp
+	overlap    job.OverlapPolicy
+	payload    workPayload
+	action     scheduleAction
 }
 
-// use is what is done to a schedule while things are broken, besides making it.
-type use uint8
+// scheduleAction is what is done to a schedule while things are broken, besides making it.
+type scheduleAction uint8
 
 const (
-	left     use = iota // nothing
-	runs                // a job by hand now and then
-	pauses              // it is paused and resumed
-	replaces            // it gets other times, which are the same in other words
-	renews              // it is deleted, and made anew with the same name
+	actionNone        scheduleAction = iota // nothing
+	actionRunManually                       // a job by hand now and then
+	actionPause                             // it is paused and resumed
+	actionReplace                           // it gets other times, which are the same in other words
+	actionRecreate                          // it is deleted, and made anew with the same name
 )
 
-// routines are the schedules of every run. The jobs of those that must not overlap
+// scheduleCases are the schedules of every run. The jobs of those that must not overlap
 // take longer than a second now and then.
-func routines() []routine {
-	quick := work{Kind: "quick"}
-	slow := work{Kind: "slow", Steps: 50}
+func scheduleCases() []scheduleCase {
+	quick := workPayload{Kind: "quick"}
+	slow := workPayload{Kind: "slow", Steps: 50}
 	all := job.CatchUp{Policy: job.CatchUpAll, Window: job.Day, Max: 200}
 	none, last := job.CatchUp{Policy: job.CatchUpNone}, job.CatchUp{}
-	return []routine{
-		{"last", cronSecond, last, job.OverlapAllow, quick, left},
-		{"none", everySpan, none, job.OverlapAllow, quick, left},
-		{"all", cronSecond, all, job.OverlapAllow, quick, left},
-		{"skip", everySpan, last, job.OverlapSkip, work{Kind: "flaky", Steps: 30}, runs},
-		{"queue-one", cronSecond, all, job.OverlapQueueOne, slow, left},
-		{"cancel-running", everySpan, last, job.OverlapCancelRunning, slow, left},
-		{"paused", cronSecond, all, job.OverlapAllow, quick, pauses},
-		{"paused-queue", everySpan, last, job.OverlapQueueOne, slow, pauses},
-		{"replaced", cronSecond, all, job.OverlapAllow, quick, replaces},
-		{"renewed", everySpan, none, job.OverlapAllow, quick, renews},
+	return []scheduleCase{
+		{"last", everySecondCron, last, job.OverlapAllow, quick, actionNone},
+		{"none", everySecondInterval, none, job.OverlapAllow, quick, actionNone},
+		{"all", everySecondCron, all, job.OverlapAllow, quick, actionNone},
+		{"skip", everySecondInterval, last, job.OverlapSkip, workPayload{Kind: "flaky", Steps: 30}, actionRunManually},
+		{"queue-one", everySecondCron, all, job.OverlapQueueOne, slow, actionNone},
+		{"cancel-running", everySecondInterval, last, job.OverlapCancelRunning, slow, actionNone},
+		{"paused", everySecondCron, all, job.OverlapAllow, quick, actionPause},
+		{"paused-queue", everySecondInterval, last, job.OverlapQueueOne, slow, actionPause},
+		{"replaced", everySecondCron, all, job.OverlapAllow, quick, actionReplace},
+		{"renewed", everySecondInterval, none, job.OverlapAllow, quick, actionRecreate},
 	}
 }
 
-func (t routine) definition() client.ScheduleDefinition {
+func (t scheduleCase) definition() client.ScheduleDefinition {
 	return client.ScheduleDefinition{
-		Expressions: []string{t.every},
+		Expressions: []string{t.expression},
 		CatchUp:     client.CatchUp{Policy: t.catchUp.Policy, Window: t.catchUp.Window.Duration(), Max: t.catchUp.Max},
 		Overlap:     t.overlap,
-		Template:    client.Submission{Type: tickType, Payload: t.work, Retry: client.Retry{Backoff: job.BackoffFixed, Initial: 50 * time.Millisecond}, MaxAttempts: 20},
+		Template:    client.Submission{Type: tickType, Payload: t.payload, Retry: client.Retry{Backoff: job.BackoffFixed, Initial: 50 * time.Millisecond}, MaxAttempts: 20},
 	}
 }
 
-// scheduleLife is one schedule from its making to its deletion, or to the end of the
+// scheduleInstance is one schedule from its making to its deletion, or to the end of the
 // run.
-type scheduleLife struct {
-	routine
+type scheduleInstance struct {
+	scheduleCase
 	id job.ID
 	// anchor is the second in which it was made: the next one is its first tick.
 	anchor job.Time
-	// row is the schedule at the end of the run, and at is when it was asked for;
+	// final is the schedule at the end of the run, and at is when it was asked for;
 	// nil when it was deleted before.
-	row *client.Schedule
-	at  job.Time
+	final   *client.Schedule
+	finalAt job.Time
 	// ticks is its history then, newest first.
 	ticks []*client.Tick
 }
 
-// scheduleLoad makes and changes schedules, and remembers which there were.
-type scheduleLoad struct {
-	load  *jobLoad
-	found *findings
+// scheduleWorkload makes and changes schedules, and remembers which there were.
+type scheduleWorkload struct {
+	load       *jobWorkload
+	violations *violationLog
 
-	mu    sync.Mutex
-	lives []*scheduleLife // in the order of their making
+	mu        sync.Mutex
+	instances []*scheduleInstance // in the order of their making
 }
 
-// opLimit bounds how long one change is tried: by then a fault is over, and whether
+// operationTimeout bounds how long one change is tried: by then a fault is over, and whether
 // the change was made is known.
-const opLimit = 60 * time.Second
+const operationTimeout = 60 * time.Second
 
-// certainly does something until it is known to have been done.
-func (l *scheduleLoad) certainly(ctx context.Context, r *rand.Rand, what string, do func(ctx context.Context, c *client.Client) error) bool {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), opLimit)
+// retryUntilDone does something until it is known to have been done.
+func (l *scheduleWorkload) retryUntilDone(ctx context.Context, r *rand.Rand, what string, do func(ctx context.Context, c *client.Client) error) bool {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), operationTimeout)
 	defer cancel()
 	for {
 		err := do(ctx, l.load.client(r))
@@ -119,38 +119,38 @@ func (l *scheduleLoad) certainly(ctx context.Context, r *rand.Rand, what string,
 		case err == nil:
 			return true
 		case known && e.Status >= 400 && e.Status < 500 && e.Status != http.StatusTooManyRequests && e.Status != http.StatusConflict:
-			l.found.violated(8, "%s was refused: %v", what, err)
+			l.violations.add(8, "%s was refused: %v", what, err)
 			return false
-		case l.found.abandoned.Load():
+		case l.violations.abandoned.Load():
 			return false
 		}
-		if !pauseFor(ctx, 100*time.Millisecond) {
-			l.found.violated(8, "%s was not done within %s: %v", what, opLimit, err)
+		if !sleepContext(ctx, 100*time.Millisecond) {
+			l.violations.add(8, "%s was not done within %s: %v", what, operationTimeout, err)
 			return false
 		}
 	}
 }
 
 // create makes a schedule that is not there.
-func (l *scheduleLoad) create(ctx context.Context, r *rand.Rand, t routine) (x *scheduleLife) {
-	l.certainly(ctx, r, "making schedule "+t.name, func(ctx context.Context, c *client.Client) error {
+func (l *scheduleWorkload) create(ctx context.Context, r *rand.Rand, t scheduleCase) (x *scheduleInstance) {
+	l.retryUntilDone(ctx, r, "making schedule "+t.name, func(ctx context.Context, c *client.Client) error {
 		row, err := c.PutSchedule(ctx, t.name, t.definition(), client.Precondition{})
 		if err == nil {
-			x = &scheduleLife{routine: t, id: row.ID, anchor: row.IntervalAnchor}
+			x = &scheduleInstance{scheduleCase: t, id: row.ID, anchor: row.IntervalAnchor}
 		}
 		return err
 	})
 	if x != nil {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.lives = append(l.lives, x)
+		l.instances = append(l.instances, x)
 	}
 	return x
 }
 
-// renew deletes a schedule and makes it anew.
-func (l *scheduleLoad) renew(ctx context.Context, r *rand.Rand, t routine) *scheduleLife {
-	if !l.certainly(ctx, r, "deleting schedule "+t.name, func(ctx context.Context, c *client.Client) error {
+// recreate deletes a schedule and makes it anew.
+func (l *scheduleWorkload) recreate(ctx context.Context, r *rand.Rand, t scheduleCase) *scheduleInstance {
+	if !l.retryUntilDone(ctx, r, "deleting schedule "+t.name, func(ctx context.Context, c *client.Client) error {
 		err := c.DeleteSchedule(ctx, t.name, client.Precondition{})
 		if e, ok := errors.AsType[*client.Error](err); ok && e.Status == http.StatusNotFound {
 			return nil // an earlier try did it
@@ -162,56 +162,56 @@ func (l *scheduleLoad) renew(ctx context.Context, r *rand.Rand, t routine) *sche
 	return l.create(ctx, r, t)
 }
 
-// aheadLimit is how far the next tick may be before the schedule is made anew: after
+// maxNextTickDistance is how far the next tick may be before the schedule is made anew: after
 // the clock was set forward and back nothing fires until it has come so far again.
-const aheadLimit = 30 * time.Second
+const maxNextTickDistance = 30 * time.Second
 
-// keep makes a schedule and uses it until ctx ends.
-func (l *scheduleLoad) keep(ctx context.Context, seed uint64, t routine, number uint64) {
+// run makes a schedule and uses it until ctx ends.
+func (l *scheduleWorkload) run(ctx context.Context, seed uint64, t scheduleCase, number uint64) {
 	r := rand.New(rand.NewPCG(seed, 500+number))
 	x := l.create(ctx, r, t)
-	for x != nil && awaitSecond(ctx, r) {
-		switch t.use {
-		case left:
-		case runs:
-			l.certainly(ctx, r, "a job by hand of "+t.name, func(ctx context.Context, c *client.Client) error {
+	for x != nil && sleepUntilNearTick(ctx, r) {
+		switch t.action {
+		case actionNone:
+		case actionRunManually:
+			l.retryUntilDone(ctx, r, "a job by hand of "+t.name, func(ctx context.Context, c *client.Client) error {
 				_, err := c.RunSchedule(ctx, t.name, "chaos")
 				return err
 			})
-		case pauses:
+		case actionPause:
 			l.pause(ctx, r, t)
-		case replaces:
-			if t.every == cronSecond {
-				t.every = everySpan
+		case actionReplace:
+			if t.expression == everySecondCron {
+				t.expression = everySecondInterval
 			} else {
-				t.every = cronSecond
+				t.expression = everySecondCron
 			}
-			l.certainly(ctx, r, "changing schedule "+t.name, func(ctx context.Context, c *client.Client) error {
+			l.retryUntilDone(ctx, r, "changing schedule "+t.name, func(ctx context.Context, c *client.Client) error {
 				_, err := c.PutSchedule(ctx, t.name, t.definition(), client.Precondition{})
 				return err
 			})
-		case renews:
-			x = l.renew(ctx, r, t)
+		case actionRecreate:
+			x = l.recreate(ctx, r, t)
 		}
 		row, err := l.load.client(r).Schedule(ctx, t.name)
-		if err == nil && row.NextAt.Sub(job.TimeOf(time.Now())) > job.DurationOf(aheadLimit) {
-			x = l.renew(ctx, r, t)
+		if err == nil && row.NextAt.Sub(job.TimeOf(time.Now())) > job.DurationOf(maxNextTickDistance) {
+			x = l.recreate(ctx, r, t)
 		}
 	}
 }
 
-// awaitSecond waits some seconds, and then for the moment in which a tick is decided:
+// sleepUntilNearTick waits some seconds, and then for the moment in which a tick is decided:
 // what is done then meets decisions that are on their way.
-func awaitSecond(ctx context.Context, r *rand.Rand) bool {
+func sleepUntilNearTick(ctx context.Context, r *rand.Rand) bool {
 	at := time.Now().Add(time.Duration(1+r.IntN(5)) * time.Second).Truncate(time.Second)
 	at = at.Add(time.Duration(r.IntN(40)-30) * time.Millisecond)
-	return pauseFor(ctx, time.Until(at))
+	return sleepContext(ctx, time.Until(at))
 }
 
 // pause pauses a schedule for some seconds, with an end or until it is resumed.
-func (l *scheduleLoad) pause(ctx context.Context, r *rand.Rand, t routine) {
+func (l *scheduleWorkload) pause(ctx context.Context, r *rand.Rand, t scheduleCase) {
 	byItself := r.IntN(2) == 0
-	l.certainly(ctx, r, "pausing schedule "+t.name, func(ctx context.Context, c *client.Client) error {
+	l.retryUntilDone(ctx, r, "pausing schedule "+t.name, func(ctx context.Context, c *client.Client) error {
 		var until time.Time
 		if byItself {
 			until = time.Now().Add(2500 * time.Millisecond)
@@ -222,26 +222,26 @@ func (l *scheduleLoad) pause(ctx context.Context, r *rand.Rand, t routine) {
 		}
 		return err
 	})
-	pauseFor(ctx, time.Duration(1500+r.IntN(3000))*time.Millisecond)
+	sleepContext(ctx, time.Duration(1500+r.IntN(3000))*time.Millisecond)
 	l.resume(ctx, r, t)
 }
 
-func (l *scheduleLoad) resume(ctx context.Context, r *rand.Rand, t routine) {
-	l.certainly(ctx, r, "resuming schedule "+t.name, func(ctx context.Context, c *client.Client) error {
+func (l *scheduleWorkload) resume(ctx context.Context, r *rand.Rand, t scheduleCase) {
+	l.retryUntilDone(ctx, r, "resuming schedule "+t.name, func(ctx context.Context, c *client.Client) error {
 		_, err := c.ResumeSchedule(ctx, t.name)
 		return err
 	})
 }
 
-// living are the schedules that were not deleted, by routine.
-func (l *scheduleLoad) living() (out []*scheduleLife) {
+// liveInstances are the schedules that were not deleted, by routine.
+func (l *scheduleWorkload) liveInstances() (out []*scheduleInstance) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	newest := map[string]*scheduleLife{}
-	for _, x := range l.lives {
+	newest := map[string]*scheduleInstance{}
+	for _, x := range l.instances {
 		newest[x.name] = x
 	}
-	for _, t := range routines() {
+	for _, t := range scheduleCases() {
 		if x := newest[t.name]; x != nil {
 			out = append(out, x)
 		}
@@ -253,19 +253,19 @@ func (l *scheduleLoad) living() (out []*scheduleLife) {
 const settleTime = 2 * time.Second
 
 // close stops the schedules, which nobody uses any more, and notes how they stand.
-func (l *scheduleLoad) close(ctx context.Context, seed uint64) {
+func (l *scheduleWorkload) close(ctx context.Context, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 499))
-	for _, x := range l.living() {
-		l.resume(ctx, r, x.routine)
+	for _, x := range l.liveInstances() {
+		l.resume(ctx, r, x.scheduleCase)
 	}
-	pauseFor(ctx, settleTime)
-	for _, x := range l.living() {
-		x.at = job.TimeOf(time.Now())
-		l.certainly(ctx, r, "pausing schedule "+x.name, func(ctx context.Context, c *client.Client) (err error) {
-			x.row, err = c.PauseSchedule(ctx, x.name, "the end", time.Time{})
+	sleepContext(ctx, settleTime)
+	for _, x := range l.liveInstances() {
+		x.finalAt = job.TimeOf(time.Now())
+		l.retryUntilDone(ctx, r, "pausing schedule "+x.name, func(ctx context.Context, c *client.Client) (err error) {
+			x.final, err = c.PauseSchedule(ctx, x.name, "the end", time.Time{})
 			return err
 		})
-		l.certainly(ctx, r, "reading the history of schedule "+x.name, func(ctx context.Context, c *client.Client) error {
+		l.retryUntilDone(ctx, r, "reading the history of schedule "+x.name, func(ctx context.Context, c *client.Client) error {
 			x.ticks = nil
 			for t, err := range c.Ticks(ctx, x.name, client.TickOptions{PageSize: job.MaxTicksKept, Linearizable: true}) {
 				if err != nil {
@@ -278,9 +278,9 @@ func (l *scheduleLoad) close(ctx context.Context, seed uint64) {
 	}
 }
 
-// schedulesOf returns the schedules that a node has, as text by name.
-func schedulesOf(ctx context.Context, n *node) (map[string]string, error) {
-	c, err := client.New(client.Config{Insecure: true, Token: token, Addr: n.http})
+// listSchedules returns the schedules that a node has, as text by name.
+func listSchedules(ctx context.Context, n *node) (map[string]string, error) {
+	c, err := client.New(client.Config{Insecure: true, Token: apiToken, Addr: n.http})
 	if err != nil {
 		return nil, err
 	}
@@ -299,34 +299,34 @@ func schedulesOf(ctx context.Context, n *node) (map[string]string, error) {
 }
 
 // checkSchedules looks at what became of the ticks.
-func (e *env) checkSchedules(ctx context.Context, feed []job.Event) {
-	e.plans.mu.Lock()
-	lives := e.plans.lives
-	e.plans.mu.Unlock()
-	seen := checkTicks(feed, lives, e.jumps, e.found)
+func (e *harness) checkSchedules(ctx context.Context, feed []job.Event) {
+	e.schedulesLoad.mu.Lock()
+	lives := e.schedulesLoad.instances
+	e.schedulesLoad.mu.Unlock()
+	seen := checkTicks(feed, lives, e.clockJumps, e.violations)
 	var first []*job.Job
 	var rows map[string]string
 	for i, n := range e.nodes {
-		jobs, err := e.list(ctx, n, client.Filter{Types: []string{tickType}})
+		jobs, err := e.listJobs(ctx, n, client.Filter{Types: []string{tickType}})
 		if err != nil {
-			e.found.violated(8, "%v", err)
+			e.violations.add(8, "%v", err)
 			continue
 		}
-		checkTickJobs(n.name, jobs, seen.jobs, e.found)
-		have, err := schedulesOf(ctx, n)
+		checkTickJobs(n.name, jobs, seen.jobs, e.violations)
+		have, err := listSchedules(ctx, n)
 		if err != nil {
-			e.found.violated(8, "%v", err)
+			e.violations.add(8, "%v", err)
 			continue
 		}
 		if i == 0 {
 			first, rows = jobs, have
 			continue
 		}
-		checkSame(e.nodes[0].name, n.name, first, jobs, e.found)
+		checkSameRows(e.nodes[0].name, n.name, first, jobs, e.violations)
 		if !maps.Equal(have, rows) {
-			e.found.violated(4, "the schedules of %s are %v; of %s %v", e.nodes[0].name, rows, n.name, have)
+			e.violations.add(4, "the schedules of %s are %v; of %s %v", e.nodes[0].name, rows, n.name, have)
 		}
 	}
-	e.say("%d schedules, %d pauses: %d ticks fired, %d missed, %d skipped, %d paused",
+	e.logf("%d schedules, %d pauses: %d ticks fired, %d missed, %d skipped, %d paused",
 		len(lives), seen.pauses, seen.counts.Fired, seen.counts.Missed, seen.counts.Skipped, seen.counts.Paused)
 }

@@ -15,37 +15,37 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// twinLoad changes what agents should be, and remembers what was acknowledged.
-type twinLoad struct {
-	load   *jobLoad
+// twinWorkload changes what agents should be, and remembers what was acknowledged.
+type twinWorkload struct {
+	load   *jobWorkload
 	agents []string
 
 	mu sync.Mutex
 	// fields are those that one writer alone sets, to 1, 2, 3 and so on; sums are counters that all of them add to, on
 	// condition that nobody was faster. By agent and name.
-	fields map[[2]string]*reached
-	sums   map[[2]string]*reached
-	faster int // times that somebody was
+	fields    map[[2]string]*counterBounds
+	sums      map[[2]string]*counterBounds
+	conflicts int // times that somebody was
 }
 
-// reached is how far a number has come: done is acknowledged, and up to open more may have happened.
-type reached struct{ done, open int }
+// counterBounds is how far a number has come: done is acknowledged, and up to open more may have happened.
+type counterBounds struct{ acked, unknown int }
 
 // sumField is the counter.
 const sumField = "sum"
 
-// use changes twins until ctx ends.
-func (l *twinLoad) use(ctx context.Context, seed, who uint64) {
+// run changes twins until ctx ends.
+func (l *twinWorkload) run(ctx context.Context, seed, who uint64) {
 	r := rand.New(rand.NewPCG(seed, 9300+who))
 	lives := map[string]int{}
 	c := l.load.client(r)
-	for n := 0; pauseFor(ctx, time.Duration(50+r.IntN(150))*time.Millisecond); n++ {
+	for n := 0; sleepContext(ctx, time.Duration(50+r.IntN(150))*time.Millisecond); n++ {
 		if n%50 == 49 {
 			c = l.load.client(r)
 		}
 		agent := l.agents[r.IntN(len(l.agents))]
 		if r.IntN(3) == 0 {
-			l.add(ctx, c, agent)
+			l.increment(ctx, c, agent)
 			continue
 		}
 		// After a change whose outcome is not known the writer goes on with another field: that
@@ -57,33 +57,33 @@ func (l *twinLoad) use(ctx context.Context, seed, who uint64) {
 	}
 }
 
-// of returns what is known of a number; l.mu is held.
-func of(all map[[2]string]*reached, agent, name string) *reached {
+// boundsFor returns what is known of a number; l.mu is held.
+func boundsFor(all map[[2]string]*counterBounds, agent, name string) *counterBounds {
 	k := [2]string{agent, name}
 	if all[k] == nil {
-		all[k] = &reached{}
+		all[k] = &counterBounds{}
 	}
 	return all[k]
 }
 
 // set sets a field to its next number. It reports whether that was acknowledged.
-func (l *twinLoad) set(ctx context.Context, c *client.Client, agent, name string) bool {
+func (l *twinWorkload) set(ctx context.Context, c *client.Client, agent, name string) bool {
 	l.mu.Lock()
-	x := of(l.fields, agent, name)
-	x.open = 1
-	n := x.done + 1
+	x := boundsFor(l.fields, agent, name)
+	x.unknown = 1
+	n := x.acked + 1
 	l.mu.Unlock()
 	if _, err := c.PatchDesired(ctx, agent, map[string]int{name: n}, client.Precondition{}); err != nil {
 		return false
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	x.done, x.open = n, 0
+	x.acked, x.unknown = n, 0
 	return true
 }
 
-// add adds one to the counter, unless somebody was faster.
-func (l *twinLoad) add(ctx context.Context, c *client.Client, agent string) {
+// increment adds one to the counter, unless somebody was faster.
+func (l *twinWorkload) increment(ctx context.Context, c *client.Client, agent string) {
 	t, err := c.Twin(ctx, agent)
 	if err != nil || t.Desired.Version == 0 {
 		return
@@ -93,52 +93,52 @@ func (l *twinLoad) add(ctx context.Context, c *client.Client, agent string) {
 		return
 	}
 	l.mu.Lock()
-	x := of(l.sums, agent, sumField)
-	x.open++
+	x := boundsFor(l.sums, agent, sumField)
+	x.unknown++
 	l.mu.Unlock()
 	_, err = c.PatchDesired(ctx, agent, map[string]int{sumField: state[sumField] + 1}, client.Precondition{Revision: t.Desired.Version})
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err == nil {
-		x.open--
-		x.done++
-	} else if e, ok := asError(err); ok && e.Status == http.StatusPreconditionFailed {
-		x.open--
-		l.faster++
+		x.unknown--
+		x.acked++
+	} else if e, ok := asClientError(err); ok && e.Status == http.StatusPreconditionFailed {
+		x.unknown--
+		l.conflicts++
 	}
 }
 
-// changeAway changes what an agent should be while there is no process of it, and starts one.
-func (e *env) changeAway(ctx context.Context) error {
-	w := e.workers[e.seed%uint64(len(e.workers))]
+// changeTwinWhileOffline changes what an agent should be while there is no process of it, and starts one.
+func (e *harness) changeTwinWhileOffline(ctx context.Context) error {
+	w := e.agents[e.seed%uint64(len(e.agents))]
 	w.process().kill()
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	c := e.jobs.client(rand.New(rand.NewPCG(e.seed, 9400)))
-	if !e.twins.set(ctx, c, w.setup.ID, "away") {
-		return fmt.Errorf("the twin of %s could not be changed although nothing is broken", w.setup.ID)
+	if !e.twins.set(ctx, c, w.config.ID, "away") {
+		return fmt.Errorf("the twin of %s could not be changed although nothing is broken", w.config.ID)
 	}
 	return w.start()
 }
 
-// twinLimit is how long agents may take to become as desired when nothing is broken any more.
-const twinLimit = 30 * time.Second
+// twinTimeout is how long agents may take to become as desired when nothing is broken any more.
+const twinTimeout = 30 * time.Second
 
 // settleTwins waits until all agents are as desired, on all nodes.
-func (e *env) settleTwins(ctx context.Context) {
+func (e *harness) settleTwins(ctx context.Context) {
 	why := "nobody was asked"
-	for end := time.Now().Add(twinLimit); why != "" && time.Now().Before(end) && ctx.Err() == nil; pauseFor(ctx, 100*time.Millisecond) {
-		why = e.unsettled(ctx)
+	for end := time.Now().Add(twinTimeout); why != "" && time.Now().Before(end) && ctx.Err() == nil; sleepContext(ctx, 100*time.Millisecond) {
+		why = e.unconvergedTwin(ctx)
 	}
 	if why != "" {
-		e.found.violated(19, "%s after the last change: %s", twinLimit, why)
+		e.violations.add(19, "%s after the last change: %s", twinTimeout, why)
 	}
 }
 
-// unsettled says which agent is not as desired; "" when all are.
-func (e *env) unsettled(ctx context.Context) string {
+// unconvergedTwin says which agent is not as desired; "" when all are.
+func (e *harness) unconvergedTwin(ctx context.Context) string {
 	for _, n := range e.nodes {
-		c, err := client.New(client.Config{Insecure: true, Token: token, Addr: n.http})
+		c, err := client.New(client.Config{Insecure: true, Token: apiToken, Addr: n.http})
 		if err != nil {
 			return err.Error()
 		}
@@ -156,64 +156,64 @@ func (e *env) unsettled(ctx context.Context) string {
 }
 
 // checkTwins looks at the twins of all nodes.
-func (e *env) checkTwins(ctx context.Context, notes []note) {
+func (e *harness) checkTwins(ctx context.Context, notes []activityRecord) {
 	for _, n := range e.nodes {
-		c, err := client.New(client.Config{Insecure: true, Token: token, Addr: n.http})
+		c, err := client.New(client.Config{Insecure: true, Token: apiToken, Addr: n.http})
 		if err != nil {
-			e.found.violated(19, "%v", err)
+			e.violations.add(19, "%v", err)
 			continue
 		}
 		for _, agent := range e.twins.agents {
 			t, err := c.Twin(ctx, agent)
 			if err != nil {
-				e.found.violated(19, "the twin of %s on %s: %v", agent, n.name, err)
+				e.violations.add(19, "the twin of %s on %s: %v", agent, n.name, err)
 				continue
 			}
-			e.twins.check(n.name, agent, t, notes, e.found)
+			e.twins.check(n.name, agent, t, notes, e.violations)
 		}
 	}
 	changes := 0
-	for _, all := range []map[[2]string]*reached{e.twins.fields, e.twins.sums} {
+	for _, all := range []map[[2]string]*counterBounds{e.twins.fields, e.twins.sums} {
 		for _, x := range all {
-			changes += x.done
+			changes += x.acked
 		}
 	}
-	e.say("%d changes of %d twins, %d more refused because somebody was faster", changes, len(e.twins.agents), e.twins.faster)
+	e.logf("%d changes of %d twins, %d more refused because somebody was faster", changes, len(e.twins.agents), e.twins.conflicts)
 }
 
 // check compares a twin with what was acknowledged, and with what its agent did: invariant 19.
-func (l *twinLoad) check(node, agent string, t *client.Twin, notes []note, f *findings) {
+func (l *twinWorkload) check(node, agent string, t *client.Twin, notes []activityRecord, f *violationLog) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var desired, reported, taken map[string]int
 	if err := json.Unmarshal(t.Desired.State, &desired); err != nil {
-		f.violated(19, "%s: the desired state of %s: %v", node, agent, err)
+		f.add(19, "%s: the desired state of %s: %v", node, agent, err)
 	}
 	if err := json.Unmarshal(t.Reported.State, &reported); err != nil {
-		f.violated(19, "%s: the reported state of %s: %v", node, agent, err)
+		f.add(19, "%s: the reported state of %s: %v", node, agent, err)
 	}
-	for _, all := range []map[[2]string]*reached{l.fields, l.sums} {
+	for _, all := range []map[[2]string]*counterBounds{l.fields, l.sums} {
 		for k, x := range all {
-			if got := desired[k[1]]; k[0] == agent && (got < x.done || got > x.done+x.open) {
-				f.violated(19, "%s: %s of agent %s is %d, and %d was acknowledged (%d more are open)", node, k[1], agent, got, x.done, x.open)
+			if got := desired[k[1]]; k[0] == agent && (got < x.acked || got > x.acked+x.unknown) {
+				f.add(19, "%s: %s of agent %s is %d, and %d was acknowledged (%d more are open)", node, k[1], agent, got, x.acked, x.unknown)
 			}
 		}
 	}
 	for _, n := range notes {
 		switch {
 		case n.Agent != agent:
-		case n.What == "twin":
+		case n.Kind == "twin":
 			taken = nil
 			if err := json.Unmarshal(n.Desired, &taken); err != nil {
-				f.violated(19, "agent %s was given %s", agent, n.Desired)
+				f.add(19, "agent %s was given %s", agent, n.Desired)
 			}
-		case n.What == "told":
-			if got := reported[fmt.Sprint("told-", n.Run)]; got < n.Number {
-				f.violated(19, "%s: of agent %s, process %d, %d is reported, and %d was recorded", node, agent, n.Run, got, n.Number)
+		case n.Kind == "told":
+			if got := reported[fmt.Sprint("told-", n.PID)]; got < n.Number {
+				f.add(19, "%s: of agent %s, process %d, %d is reported, and %d was recorded", node, agent, n.PID, got, n.Number)
 			}
 		}
 	}
 	if !reflect.DeepEqual(taken, desired) {
-		f.violated(19, "agent %s has become %v, and %s has %v as desired", agent, taken, node, desired)
+		f.add(19, "agent %s has become %v, and %s has %v as desired", agent, taken, node, desired)
 	}
 }

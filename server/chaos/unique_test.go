@@ -16,11 +16,11 @@ import (
 // uniqueType is that of jobs that no agent takes: whoever has made one ends it.
 const uniqueType = "unique"
 
-// submitSame submits jobs that are unique by one of a few payloads, and cancels those that
+// submitDuplicates submits jobs that are unique by one of a few payloads, and cancels those that
 // it has made, until ctx ends. Several of it race.
-func (e *env) submitSame(ctx context.Context, who uint64) {
+func (e *harness) submitDuplicates(ctx context.Context, who uint64) {
 	r := rand.New(rand.NewPCG(e.seed, 500+who))
-	for n := 0; pauseFor(ctx, time.Duration(20+r.IntN(60))*time.Millisecond); n++ {
+	for n := 0; sleepContext(ctx, time.Duration(20+r.IntN(60))*time.Millisecond); n++ {
 		c := e.jobs.client(r)
 		j, err := c.Submit(ctx, client.Submission{
 			Type: uniqueType, Payload: r.IntN(3), Unique: &client.Unique{OnConflict: job.OnConflict(r.IntN(2))},
@@ -32,29 +32,29 @@ func (e *env) submitSame(ctx context.Context, who uint64) {
 }
 
 // checkUnique lists them on every node.
-func (e *env) checkUnique(ctx context.Context) {
+func (e *harness) checkUnique(ctx context.Context) {
 	made := 0
 	for _, n := range e.nodes {
-		jobs, err := e.list(ctx, n, client.Filter{Types: []string{uniqueType}})
+		jobs, err := e.listJobs(ctx, n, client.Filter{Types: []string{uniqueType}})
 		if err != nil {
-			e.found.violated(13, "%v", err)
+			e.violations.add(13, "%v", err)
 			continue
 		}
-		checkSameJobs(n.name, jobs, e.found)
+		checkUniqueJobs(n.name, jobs, e.violations)
 		made = len(jobs)
 	}
-	e.say("%d jobs that were unique by one of 3 payloads", made)
+	e.logf("%d jobs that were unique by one of 3 payloads", made)
 }
 
-// checkSameJobs looks at when jobs with the same payload were made and ended, by the time of
+// checkUniqueJobs looks at when jobs with the same payload were made and ended, by the time of
 // the log, which never falls: invariant 13.
-func checkSameJobs(node string, jobs []*job.Job, f *findings) {
+func checkUniqueJobs(node string, jobs []*job.Job, f *violationLog) {
 	jobs = slices.SortedFunc(slices.Values(jobs), func(a, b *job.Job) int { return cmp.Compare(a.ID, b.ID) })
 	last := map[string]*job.Job{}
 	for _, j := range jobs {
 		before := last[string(j.Payload)]
 		if before != nil && (!before.State.Terminal() || before.FinishedAt > j.CreatedAt) {
-			f.violated(13, "%s has job %d, made at %s, beside job %d with the same payload, which is %s since %s", node, j.ID, j.CreatedAt, before.ID, before.State, before.FinishedAt)
+			f.add(13, "%s has job %d, made at %s, beside job %d with the same payload, which is %s since %s", node, j.ID, j.CreatedAt, before.ID, before.State, before.FinishedAt)
 		}
 		last[string(j.Payload)] = j
 	}

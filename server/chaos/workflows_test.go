@@ -16,30 +16,30 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// flowLoad begins runs of workflows, does to them what they need, and remembers which there must be.
-type flowLoad struct {
-	load  *jobLoad
-	found *findings
-	flows []flow
+// workflowWorkload begins runs of workflows, does to them what they need, and remembers which there must be.
+type workflowWorkload struct {
+	load       *jobWorkload
+	violations *violationLog
+	cases      []workflowCase
 
 	mu   sync.Mutex
-	runs []*flowRun
-	// late are the tokens of those that a clock keeps waiting which was set forward, and the workflows whose runs
+	runs []*workflowRun
+	// delayed are the tokens of those that a clock keeps waiting which was set forward, and the workflows whose runs
 	// wait for such a one; nil until somebody has looked.
-	late map[string]bool
+	delayed map[string]bool
 }
 
-// flowRun is a run that was asked for.
-type flowRun struct {
-	*flow
-	in flowInput
+// workflowRun is a run that was asked for.
+type workflowRun struct {
+	*workflowCase
+	in runInput
 	// id is zero until somebody has answered.
 	id job.ID
 }
 
-// certainly does something to a run until it is known to have been done, or not to be possible any more.
-func (l *flowLoad) certainly(ctx context.Context, r *rand.Rand, what string, do func(ctx context.Context, c *client.Client) error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), opLimit)
+// retryUntilDone does something to a run until it is known to have been done, or not to be possible any more.
+func (l *workflowWorkload) retryUntilDone(ctx context.Context, r *rand.Rand, what string, do func(ctx context.Context, c *client.Client) error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), operationTimeout)
 	defer cancel()
 	for {
 		err := do(ctx, l.load.client(r))
@@ -49,52 +49,52 @@ func (l *flowLoad) certainly(ctx context.Context, r *rand.Rand, what string, do 
 		if e, ok := errors.AsType[*client.Error](err); ok && e.Status == http.StatusConflict {
 			return
 		}
-		if l.found.abandoned.Load() {
+		if l.violations.abandoned.Load() {
 			return
 		}
-		if !pauseFor(ctx, 100*time.Millisecond) {
-			l.found.violated(20, "%s was not done within %s: %v", what, opLimit, err)
+		if !sleepContext(ctx, 100*time.Millisecond) {
+			l.violations.add(20, "%s was not done within %s: %v", what, operationTimeout, err)
 			return
 		}
 	}
 }
 
-// use sets the workflows, and begins runs of them until ctx ends.
-func (l *flowLoad) use(ctx context.Context, seed, who uint64, pace time.Duration) {
+// run sets the workflows, and begins runs of them until ctx ends.
+func (l *workflowWorkload) run(ctx context.Context, seed, who uint64, pace time.Duration) {
 	r := rand.New(rand.NewPCG(seed, 8000+who))
-	for i := range l.flows {
-		f := &l.flows[i]
-		l.certainly(ctx, r, "setting workflow "+f.name, func(ctx context.Context, c *client.Client) error {
+	for i := range l.cases {
+		f := &l.cases[i]
+		l.retryUntilDone(ctx, r, "setting workflow "+f.name, func(ctx context.Context, c *client.Client) error {
 			_, err := c.PutWorkflow(ctx, f.name, []byte(f.definition()), client.Precondition{})
 			return err
 		})
 	}
 	var steering sync.WaitGroup
 	defer steering.Wait()
-	for n := 0; pauseFor(ctx, time.Duration(r.Int64N(int64(2*pace)))); n++ {
-		x := &flowRun{flow: &l.flows[r.IntN(len(l.flows))], in: someInput(r, fmt.Sprintf("f%d-%d", who, n))}
+	for n := 0; sleepContext(ctx, time.Duration(r.Int64N(int64(2*pace)))); n++ {
+		x := &workflowRun{workflowCase: &l.cases[r.IntN(len(l.cases))], in: randomRunInput(r, fmt.Sprintf("f%d-%d", who, n))}
 		if x.name == "flow-retried" {
 			x.in.Bad = []int{[]int{1, 3, 10, 11}[r.IntN(4)]}
 		}
-		l.begin(ctx, r, x)
-		if x.id != 0 && x.steer != nil {
+		l.startRun(ctx, r, x)
+		if x.id != 0 && x.driver != nil {
 			own := rand.New(rand.NewPCG(r.Uint64(), who))
-			steering.Go(func() { x.steer(ctx, l, own, x) })
+			steering.Go(func() { x.driver(ctx, l, own, x) })
 		}
 	}
 }
 
-func someInput(r *rand.Rand, token string) flowInput {
-	in := flowInput{Token: token, N: r.IntN(10), Items: []string{"i", "j", "k", "l", "m"}[:2+r.IntN(4)], Bad: []int{}}
+func randomRunInput(r *rand.Rand, token string) runInput {
+	in := runInput{Token: token, N: r.IntN(10), Items: []string{"i", "j", "k", "l", "m"}[:2+r.IntN(4)], Bad: []int{}}
 	if r.IntN(3) == 0 {
 		in.Bad = append(in.Bad, 1+r.IntN(4))
 	}
 	return in
 }
 
-// begin asks for a run with a key, of several nodes at once now and then: there must be one. It asks until it is
+// startRun asks for a run with a key, of several nodes at once now and then: there must be one. It asks until it is
 // answered, also when the load ends meanwhile: a run that nobody knows of would wait for its signal for ever.
-func (l *flowLoad) begin(ctx context.Context, r *rand.Rand, x *flowRun) {
+func (l *workflowWorkload) startRun(ctx context.Context, r *rand.Rand, x *workflowRun) {
 	l.mu.Lock()
 	l.runs = append(l.runs, x)
 	l.mu.Unlock()
@@ -103,7 +103,7 @@ func (l *flowLoad) begin(ctx context.Context, r *rand.Rand, x *flowRun) {
 	for i := range ids {
 		own := rand.New(rand.NewPCG(r.Uint64(), 0))
 		wg.Go(func() {
-			l.certainly(ctx, own, "beginning a run", func(ctx context.Context, c *client.Client) error {
+			l.retryUntilDone(ctx, own, "beginning a run", func(ctx context.Context, c *client.Client) error {
 				got, err := c.StartRun(ctx, x.name, &x.in, client.RunOptions{Tags: []string{x.in.Token}, Key: x.in.Token})
 				if err == nil {
 					ids[i] = got.ID
@@ -118,24 +118,24 @@ func (l *flowLoad) begin(ctx context.Context, r *rand.Rand, x *flowRun) {
 	x.id = slices.Max(ids)
 	for _, id := range ids {
 		if id != 0 && id != x.id {
-			l.found.violated(22, "one key, %s, has begun the runs %d and %d", x.in.Token, id, x.id)
+			l.violations.add(22, "one key, %s, has begun the runs %d and %d", x.in.Token, id, x.id)
 		}
 	}
 }
 
-// steer does something to a run. What it does may come at any moment.
-type steer func(ctx context.Context, l *flowLoad, r *rand.Rand, x *flowRun)
+// runDriver does something to a run. What it does may come at any moment.
+type runDriver func(ctx context.Context, l *workflowWorkload, r *rand.Rand, x *workflowRun)
 
-func signals(ctx context.Context, l *flowLoad, r *rand.Rand, x *flowRun) {
-	l.certainly(ctx, r, "a signal", func(ctx context.Context, c *client.Client) error {
+func driveSignal(ctx context.Context, l *workflowWorkload, r *rand.Rand, x *workflowRun) {
+	l.retryUntilDone(ctx, r, "a signal", func(ctx context.Context, c *client.Client) error {
 		_, err := c.SignalRun(ctx, x.id, "go", x.in.Token)
 		return err
 	})
 }
 
-// await waits until a run is as somebody wants it.
-func (l *flowLoad) await(ctx context.Context, r *rand.Rand, x *flowRun, what string, is func(*client.Run) bool) {
-	l.certainly(ctx, r, fmt.Sprintf("to see %s of run %d (%s)", what, x.id, x.name), func(ctx context.Context, c *client.Client) error {
+// waitForRun waits until a run is as somebody wants it.
+func (l *workflowWorkload) waitForRun(ctx context.Context, r *rand.Rand, x *workflowRun, what string, is func(*client.Run) bool) {
+	l.retryUntilDone(ctx, r, fmt.Sprintf("to see %s of run %d (%s)", what, x.id, x.name), func(ctx context.Context, c *client.Client) error {
 		got, err := c.Run(ctx, x.id)
 		if err == nil && !is(got) {
 			return errors.New("not yet")
@@ -144,20 +144,20 @@ func (l *flowLoad) await(ctx context.Context, r *rand.Rand, x *flowRun, what str
 	})
 }
 
-func waits(x *client.Run) bool {
+func isWaitingOrEnded(x *client.Run) bool {
 	return x.State.Ended() || len(x.Steps) > 0 && x.Steps[0].State == job.StepWaiting
 }
 
-func causesEvent(ctx context.Context, l *flowLoad, r *rand.Rand, x *flowRun) {
-	l.await(ctx, r, x, "the beginning", waits)
-	l.certainly(ctx, r, "pausing a queue", func(ctx context.Context, c *client.Client) error {
+func driveEvent(ctx context.Context, l *workflowWorkload, r *rand.Rand, x *workflowRun) {
+	l.waitForRun(ctx, r, x, "the beginning", isWaitingOrEnded)
+	l.retryUntilDone(ctx, r, "pausing a queue", func(ctx context.Context, c *client.Client) error {
 		return c.PauseQueue(ctx, x.in.Token, "chaos")
 	})
 }
 
-func answers(ctx context.Context, l *flowLoad, r *rand.Rand, x *flowRun) {
-	l.await(ctx, r, x, "the question", waits)
-	l.certainly(ctx, r, "an answer", func(ctx context.Context, c *client.Client) (err error) {
+func driveApproval(ctx context.Context, l *workflowWorkload, r *rand.Rand, x *workflowRun) {
+	l.waitForRun(ctx, r, x, "the question", isWaitingOrEnded)
+	l.retryUntilDone(ctx, r, "an answer", func(ctx context.Context, c *client.Client) (err error) {
 		if x.in.N%3 == 0 {
 			_, err = c.Reject(ctx, x.id, "ok", client.Vote{Reason: "chaos"})
 		} else {
@@ -167,31 +167,31 @@ func answers(ctx context.Context, l *flowLoad, r *rand.Rand, x *flowRun) {
 	})
 }
 
-func pausesRun(ctx context.Context, l *flowLoad, r *rand.Rand, x *flowRun) {
-	l.certainly(ctx, r, "a pause", func(ctx context.Context, c *client.Client) error {
+func drivePause(ctx context.Context, l *workflowWorkload, r *rand.Rand, x *workflowRun) {
+	l.retryUntilDone(ctx, r, "a pause", func(ctx context.Context, c *client.Client) error {
 		_, err := c.PauseRun(ctx, x.id, "chaos")
 		return err
 	})
-	pauseFor(ctx, time.Duration(r.IntN(500))*time.Millisecond)
-	l.certainly(ctx, r, "the end of a pause", func(ctx context.Context, c *client.Client) error {
+	sleepContext(ctx, time.Duration(r.IntN(500))*time.Millisecond)
+	l.retryUntilDone(ctx, r, "the end of a pause", func(ctx context.Context, c *client.Client) error {
 		_, err := c.ResumeRun(ctx, x.id)
 		return err
 	})
 }
 
-func retriesRun(ctx context.Context, l *flowLoad, r *rand.Rand, x *flowRun) {
-	l.await(ctx, r, x, "the end", func(x *client.Run) bool { return x.State.Ended() })
+func driveRetry(ctx context.Context, l *workflowWorkload, r *rand.Rand, x *workflowRun) {
+	l.waitForRun(ctx, r, x, "the end", func(x *client.Run) bool { return x.State.Ended() })
 	in := x.in
 	in.Bad = []int{}
-	l.certainly(ctx, r, "another try", func(ctx context.Context, c *client.Client) error {
+	l.retryUntilDone(ctx, r, "another try", func(ctx context.Context, c *client.Client) error {
 		_, err := c.RetryRun(ctx, x.id, &in)
 		return err
 	})
 }
 
-func cancelsRun(ctx context.Context, l *flowLoad, r *rand.Rand, x *flowRun) {
-	pauseFor(ctx, time.Duration(r.IntN(100))*time.Millisecond)
-	l.certainly(ctx, r, "a cancellation", func(ctx context.Context, c *client.Client) error {
+func driveCancel(ctx context.Context, l *workflowWorkload, r *rand.Rand, x *workflowRun) {
+	sleepContext(ctx, time.Duration(r.IntN(100))*time.Millisecond)
+	l.retryUntilDone(ctx, r, "a cancellation", func(ctx context.Context, c *client.Client) error {
 		_, err := c.CancelRun(ctx, x.id, "chaos")
 		return err
 	})

@@ -31,8 +31,8 @@ const (
 
 var agentNames = []string{mainAgent, jsonAgent, edgeAgent, teamAgent, rawAgent}
 
-// worker is one process of an agent.
-type worker struct {
+// agentProcess is one process of an agent.
+type agentProcess struct {
 	episode *episode
 	stop    func()
 	done    chan struct{}
@@ -50,7 +50,7 @@ func (e *episode) startAgent(name string) {
 			return
 		}
 	}
-	w := &worker{episode: e, done: make(chan struct{})}
+	w := &agentProcess{episode: e, done: make(chan struct{})}
 	e.agents[name] = w
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: w.dial}}
 	run := func(ctx context.Context) { runRawAgent(ctx, client) }
@@ -66,7 +66,7 @@ func (e *episode) startAgent(name string) {
 	w.stop = func() { cancel(); <-w.done }
 }
 
-func (w *worker) dial(ctx context.Context, _, _ string) (net.Conn, error) {
+func (w *agentProcess) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	conn, err := w.episode.node.Load().listener.dial(ctx)
 	if err != nil {
 		return nil, err
@@ -80,7 +80,7 @@ func (w *worker) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	return conn, nil
 }
 
-func (w *worker) fault(action string) {
+func (w *agentProcess) injectFault(action string) {
 	w.mu.Lock()
 	w.killed = w.killed || action == doKillAgent
 	if action != doStopAgent && w.conn != nil {
@@ -111,7 +111,7 @@ func (e *episode) newAgent(name string, client *http.Client) *agent.Agent {
 		e.t.Fatal(err)
 	}
 	for _, typ := range types {
-		agent.Handle(a, typ, handle)
+		agent.Handle(a, typ, runJobScript)
 	}
 	if name == jsonAgent {
 		agent.HandleTwin(a, func(_ context.Context, desired job.JSON) (job.JSON, error) { return desired, nil })
@@ -119,8 +119,8 @@ func (e *episode) newAgent(name string, client *http.Client) *agent.Agent {
 	return a
 }
 
-// task is the payload of a job, which controls the handler. Any other payload completes.
-type task struct {
+// jobScript is the payload of a job, which controls the handler. Any other payload completes.
+type jobScript struct {
 	Do string `json:"do"`
 	// Millis is how long the handler runs after the action.
 	Millis int `json:"ms"`
@@ -134,14 +134,14 @@ type task struct {
 	Result map[string]any              `json:"result"`
 }
 
-func parseTask(payload []byte) (t task) {
+func parseJobScript(payload []byte) (t jobScript) {
 	_ = json.Unmarshal(payload, &t) // the fields that have the right type are enough
 	t.Millis, t.Size = min(max(t.Millis, 0), 20_000), min(max(t.Size, 0), job.MaxPayload)
 	return t
 }
 
-func handle(ctx context.Context, j *agent.Job[job.JSON]) (result any, err error) {
-	t := parseTask(j.Payload)
+func runJobScript(ctx context.Context, j *agent.Job[job.JSON]) (result any, err error) {
+	t := parseJobScript(j.Payload)
 	text := strings.Repeat("x", t.Size)
 	switch t.Do {
 	case "checkpoint":
@@ -190,7 +190,7 @@ func runRawAgent(ctx context.Context, client *http.Client) {
 		opts := &websocket.DialOptions{HTTPClient: client, Subprotocols: []string{wire.SubprotocolJSON}}
 		if conn, _, err := websocket.Dial(ctx, nodeURL+"/v1/agents/connect", opts); err == nil {
 			conn.SetReadLimit(-1)
-			(&rawSession{conn: conn, attempts: map[wire.Held]map[string]any{}}).run(ctx)
+			(&rawSession{conn: conn, attempts: map[wire.HeldAttempt]map[string]any{}}).run(ctx)
 		}
 		select {
 		case <-ctx.Done():
@@ -202,19 +202,19 @@ func runRawAgent(ctx context.Context, client *http.Client) {
 type rawSession struct {
 	conn *websocket.Conn
 	// attempts maps each attempt to its unacknowledged result, or to nil while it runs.
-	attempts  map[wire.Held]map[string]any
-	seq, seen uint64
-	beat      *time.Ticker
-	events    chan func() // executed by run, which owns the session
-	out       []any
+	attempts        map[wire.HeldAttempt]map[string]any
+	seq, seen       uint64
+	heartbeatTicker *time.Ticker
+	events          chan func() // executed by run, which owns the session
+	out             []any
 }
 
 func (s *rawSession) run(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer s.conn.CloseNow()
-	s.beat, s.events = time.NewTicker(time.Hour), make(chan func(), 1024)
-	defer s.beat.Stop()
+	s.heartbeatTicker, s.events = time.NewTicker(time.Hour), make(chan func(), 1024)
+	defer s.heartbeatTicker.Stop()
 	go func() {
 		defer cancel()
 		for {
@@ -227,13 +227,13 @@ func (s *rawSession) run(ctx context.Context) {
 			}
 		}
 	}()
-	s.out = append(s.out, obj{"hello": obj{
-		"protocol": 1, "id": rawAgent, "capabilities": []obj{{"type": "raw", "version": ""}}, "slots": 16,
-		"queues": []string{"default", "bulk"}, "labels": obj{}, "held": []obj{}, "group": nil,
+	s.out = append(s.out, jsonObject{"hello": jsonObject{
+		"protocol": 1, "id": rawAgent, "capabilities": []jsonObject{{"type": "raw", "version": ""}}, "slots": 16,
+		"queues": []string{"default", "bulk"}, "labels": jsonObject{}, "held": []jsonObject{}, "group": nil,
 	}})
 	for {
 		if len(s.out) > 0 {
-			if s.conn.Write(ctx, websocket.MessageText, []byte(encode(s.out))) != nil {
+			if s.conn.Write(ctx, websocket.MessageText, []byte(encodeJSON(s.out))) != nil {
 				return
 			}
 			s.out = nil
@@ -243,7 +243,7 @@ func (s *rawSession) run(ctx context.Context) {
 			return
 		case f := <-s.events:
 			f()
-		case <-s.beat.C:
+		case <-s.heartbeatTicker.C:
 			s.heartbeat()
 		}
 	}
@@ -257,11 +257,11 @@ func (s *rawSession) post(ctx context.Context, f func()) {
 }
 
 func (s *rawSession) receive(ctx context.Context, m *wire.Message) {
-	var drop []wire.Held
+	var drop []wire.HeldAttempt
 	switch {
 	case m.Welcome != nil:
 		s.seen, drop = max(s.seen, m.Welcome.Number), m.Welcome.Drop
-		s.beat.Reset(time.Duration(m.Welcome.Heartbeat) * time.Millisecond)
+		s.heartbeatTicker.Reset(time.Duration(m.Welcome.Heartbeat) * time.Millisecond)
 		for at, result := range s.attempts {
 			if result != nil {
 				s.send(at, "result", result)
@@ -274,11 +274,11 @@ func (s *rawSession) receive(ctx context.Context, m *wire.Message) {
 		s.seen = max(s.seen, m.Dispatch.Number)
 		s.start(ctx, m.Dispatch)
 	case m.Cancel != nil && m.Cancel.Drop:
-		drop = []wire.Held{{Job: m.Cancel.Job, Fence: m.Cancel.Fence}}
+		drop = []wire.HeldAttempt{{Job: m.Cancel.Job, Fence: m.Cancel.Fence}}
 	case m.Cancel != nil:
-		s.finish(wire.Held{Job: m.Cancel.Job, Fence: m.Cancel.Fence}, obj{"outcome": "cancelled"})
+		s.finish(wire.HeldAttempt{Job: m.Cancel.Job, Fence: m.Cancel.Fence}, jsonObject{"outcome": "cancelled"})
 	case m.ResultAck != nil:
-		drop = []wire.Held{{Job: m.ResultAck.Job, Fence: m.ResultAck.Fence}}
+		drop = []wire.HeldAttempt{{Job: m.ResultAck.Job, Fence: m.ResultAck.Fence}}
 	}
 	for _, at := range drop {
 		delete(s.attempts, at)
@@ -286,29 +286,29 @@ func (s *rawSession) receive(ctx context.Context, m *wire.Message) {
 }
 
 func (s *rawSession) start(ctx context.Context, d *wire.Dispatch) {
-	at := wire.Held{Job: d.Job, Fence: d.Fence}
+	at := wire.HeldAttempt{Job: d.Job, Fence: d.Fence}
 	s.send(at, "ack", nil)
 	if _, repeated := s.attempts[at]; repeated {
 		return
 	}
 	s.attempts[at] = nil
-	t := parseTask(d.Payload)
+	t := parseJobScript(d.Payload)
 	if d.Attempt > 2 {
-		t = task{} // so that every job ends
+		t = jobScript{} // so that every job ends
 	}
 	for _, m := range t.Send {
 		for kind, fields := range m {
 			s.send(at, kind, fields)
 		}
 	}
-	result := obj{"outcome": "completed"}
+	result := jsonObject{"outcome": "completed"}
 	maps.Copy(result, t.Result)
 	time.AfterFunc(time.Duration(t.Millis)*time.Millisecond, func() { s.post(ctx, func() { s.finish(at, result) }) })
 	// The server ignores an invalid result. Forgetting it makes the attempt count as lost.
 	time.AfterFunc(time.Minute, func() { s.post(ctx, func() { delete(s.attempts, at) }) })
 }
 
-func (s *rawSession) finish(at wire.Held, result obj) {
+func (s *rawSession) finish(at wire.HeldAttempt, result jsonObject) {
 	if sent, held := s.attempts[at]; held && sent == nil {
 		s.attempts[at] = result
 		s.send(at, "result", result)
@@ -316,7 +316,7 @@ func (s *rawSession) finish(at wire.Held, result obj) {
 }
 
 func (s *rawSession) heartbeat() {
-	held, outbox := []wire.Held{}, []wire.Held{}
+	held, outbox := []wire.HeldAttempt{}, []wire.HeldAttempt{}
 	for at, result := range s.attempts {
 		if result == nil {
 			held = append(held, at)
@@ -325,11 +325,11 @@ func (s *rawSession) heartbeat() {
 		}
 	}
 	s.seq++
-	s.out = append(s.out, obj{"heartbeat": obj{"seq": s.seq, "seen": s.seen, "held": held, "outbox": outbox}})
+	s.out = append(s.out, jsonObject{"heartbeat": jsonObject{"seq": s.seq, "seen": s.seen, "held": held, "outbox": outbox}})
 }
 
-func (s *rawSession) send(at wire.Held, kind string, fields obj) {
-	m := obj{"job": at.Job, "fence": at.Fence}
+func (s *rawSession) send(at wire.HeldAttempt, kind string, fields jsonObject) {
+	m := jsonObject{"job": at.Job, "fence": at.Fence}
 	maps.Copy(m, fields)
-	s.out = append(s.out, obj{kind: m})
+	s.out = append(s.out, jsonObject{kind: m})
 }

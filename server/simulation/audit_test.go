@@ -17,7 +17,7 @@ import (
 // audit checks the state, takes a backup, and checks that the backup can be restored.
 func (e *episode) audit() {
 	e.checkState()
-	w := e.send(op{Do: http.MethodPost, Path: "/v1/cluster/backup", Must: true})
+	w := e.send(operation{Do: http.MethodPost, Path: "/v1/cluster/backup", Must: true})
 	if w.Code != http.StatusOK {
 		return
 	}
@@ -47,7 +47,7 @@ func (e *episode) restore(n int, query string) {
 	if err != nil {
 		e.t.Fatal(err)
 	}
-	e.send(op{Do: http.MethodPost, Path: "/v1/cluster/restore?confirm=true" + query, Body: string(backup), Must: true})
+	e.send(operation{Do: http.MethodPost, Path: "/v1/cluster/restore?confirm=true" + query, Body: string(backup), Must: true})
 	clear(e.checkedRuns)
 	synctest.Wait()
 }
@@ -56,12 +56,12 @@ func (e *episode) restore(n int, query string) {
 // It then checks the counters and runs of each namespace.
 func (e *episode) checkState() {
 	e.pending.Wait()
-	e.send(op{Do: http.MethodPost, Path: "/v1/cluster/verify", Must: true})
+	e.send(operation{Do: http.MethodPost, Path: "/v1/cluster/verify", Must: true})
 	synctest.Wait() // nothing is committed until this goroutine lets time pass
 	for _, ns := range e.namespaces() {
-		jobs := list[jobSummary](e, ns.Name, "/v1/jobs?limit=500", "jobs")
-		runs := list[runSummary](e, ns.Name, "/v1/runs?limit=500", "runs")
-		workflows := list[workflowSummary](e, ns.Name, "/v1/workflows?limit=500", "workflows")
+		jobs := listAll[jobSummary](e, ns.Name, "/v1/jobs?limit=500", "jobs")
+		runs := listAll[runSummary](e, ns.Name, "/v1/runs?limit=500", "runs")
+		workflows := listAll[workflowSummary](e, ns.Name, "/v1/workflows?limit=500", "workflows")
 		e.checkJobCounters(ns, jobs)
 		for _, w := range workflows {
 			e.checkRuns(ns.Name, w, runs)
@@ -69,12 +69,12 @@ func (e *episode) checkState() {
 	}
 }
 
-// counts holds the number of jobs or runs in each state.
-type counts map[string]int64
+// stateCounts holds the number of jobs or runs in each state.
+type stateCounts map[string]int64
 
 type namespaceSummary struct {
 	Name string
-	Jobs counts
+	Jobs stateCounts
 }
 
 type jobSummary struct {
@@ -85,7 +85,7 @@ type jobSummary struct {
 type workflowSummary struct {
 	Name      string
 	CreatedAt job.Time `json:"created_at"`
-	Runs      counts
+	Runs      stateCounts
 }
 
 type runSummary struct {
@@ -96,13 +96,13 @@ type runSummary struct {
 }
 
 func (e *episode) namespaces() []namespaceSummary {
-	return list[namespaceSummary](e, "", "/v1/namespaces?", "namespaces")
+	return listAll[namespaceSummary](e, "", "/v1/namespaces?", "namespaces")
 }
 
 // checkJobCounters compares every job counter of a namespace with the jobs that exist.
 func (e *episode) checkJobCounters(ns namespaceSummary, jobs []jobSummary) {
-	check := func(what string, got counts, match func(jobSummary) bool) {
-		want := counts{}
+	check := func(what string, got stateCounts, match func(jobSummary) bool) {
+		want := stateCounts{}
 		for _, j := range jobs {
 			if match(j) {
 				want[j.State]++
@@ -114,10 +114,10 @@ func (e *episode) checkJobCounters(ns namespaceSummary, jobs []jobSummary) {
 	check("all jobs", ns.Jobs, all)
 
 	var stats struct {
-		Counts counts
+		Counts stateCounts
 		Types  []struct {
 			Type   string
-			Counts counts
+			Counts stateCounts
 		}
 	}
 	e.get(ns.Name, "/v1/stats", &stats)
@@ -128,9 +128,9 @@ func (e *episode) checkJobCounters(ns namespaceSummary, jobs []jobSummary) {
 
 	type queue struct {
 		Name   string
-		Counts counts
+		Counts stateCounts
 	}
-	for _, q := range list[queue](e, ns.Name, "/v1/queues?", "queues") {
+	for _, q := range listAll[queue](e, ns.Name, "/v1/queues?", "queues") {
 		check("queue "+q.Name, q.Counts, func(j jobSummary) bool { return j.Queue == q.Name })
 	}
 	for _, j := range jobs {
@@ -140,21 +140,21 @@ func (e *episode) checkJobCounters(ns namespaceSummary, jobs []jobSummary) {
 	}
 }
 
-func (e *episode) compareCounts(what string, got, want counts) {
+func (e *episode) compareCounts(what string, got, want stateCounts) {
 	maps.DeleteFunc(got, func(_ string, n int64) bool { return n == 0 })
 	if !maps.Equal(got, want) {
 		e.failf("the counters of %s are %v, but the lists contain %v", what, got, want)
 	}
 }
 
-// stampPattern matches the value that the first step of every generated definition outputs. Each
+// definitionMarkerPattern matches the value that the first step of every generated definition outputs. Each
 // definition has its own.
-var stampPattern = regexp.MustCompile(`"definition-\d+"`)
+var definitionMarkerPattern = regexp.MustCompile(`"definition-\d+"`)
 
 // checkRuns checks that a workflow counts its runs correctly, and that each of them executed the
 // stored definition.
 func (e *episode) checkRuns(namespace string, w workflowSummary, runs []runSummary) {
-	want, ambiguous := counts{}, false
+	want, ambiguous := stateCounts{}, false
 	for _, r := range runs {
 		switch {
 		case r.Workflow != w.Name, r.Body != "": // a run with a body executes one item of a loop
@@ -190,7 +190,7 @@ func (e *episode) checkDefinition(namespace string, r runSummary) bool {
 		var stored struct{ Source string }
 		e.get(namespace, fmt.Sprintf("/v1/workflows/%s?version=%d", r.Workflow, r.Version), &stored)
 		// An edge value may have replaced the stamp in both.
-		if got, want := stampPattern.FindString(string(s.Output)), stampPattern.FindString(stored.Source); got != want {
+		if got, want := definitionMarkerPattern.FindString(string(s.Output)), definitionMarkerPattern.FindString(stored.Source); got != want {
 			e.failf("run %d executed %s, but version %d of workflow %s is %s", r.ID, got, r.Version, r.Workflow, want)
 		}
 		return true

@@ -14,8 +14,8 @@ import (
 // so the same operations can produce different logs. A saved case therefore contains both.
 type testCase struct {
 	seed uint64
-	ops  []op
-	log  []*record
+	ops  []operation
+	log  []*logRecord
 }
 
 // The files of a saved case. The first two contain one JSON object per line.
@@ -65,10 +65,10 @@ func loadCase(dir string) (*testCase, error) {
 		return nil, err
 	}
 	c := &testCase{seed: seed[0]}
-	if c.ops, err = readLines[op](filepath.Join(dir, opsFile)); err != nil {
+	if c.ops, err = readLines[operation](filepath.Join(dir, opsFile)); err != nil {
 		return nil, err
 	}
-	if c.log, err = readLines[*record](filepath.Join(dir, logFile)); err != nil {
+	if c.log, err = readLines[*logRecord](filepath.Join(dir, logFile)); err != nil {
 		return nil, err
 	}
 	for _, r := range c.log {

@@ -19,14 +19,14 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// op is one operation of an episode.
+// operation is one operation of an episode.
 //
 // Operations are generated before the episode starts, so Path and Body use placeholders:
 //
 //	@job:N, @run:N, @batch:N, @operation:N  the Nth most recent ID of that kind in the namespace
 //	@time:N                                 the time N seconds from now
 //	@fill:N                                 N bytes of text
-type op struct {
+type operation struct {
 	// Do is an HTTP method or one of the actions below.
 	Do        string `json:"do"`
 	Path      string `json:"path,omitempty"`
@@ -63,7 +63,7 @@ type episode struct {
 	dir     string
 	log     *recordedLog
 	node    atomic.Pointer[node]
-	agents  map[string]*worker
+	agents  map[string]*agentProcess
 	backups []string // paths, oldest first
 	// checkedRuns holds the runs that checkDefinition is done with.
 	checkedRuns map[job.ID]bool
@@ -79,7 +79,7 @@ type episode struct {
 type idKind struct{ namespace, kind string }
 
 func newEpisode(t *testing.T, dir string, seed uint64) *episode {
-	e := &episode{t: t, dir: dir, agents: map[string]*worker{}, checkedRuns: map[job.ID]bool{}, ids: map[idKind][]job.ID{}}
+	e := &episode{t: t, dir: dir, agents: map[string]*agentProcess{}, checkedRuns: map[job.ID]bool{}, ids: map[idKind][]job.ID{}}
 	e.log = &recordedLog{dir: dir, fail: e.failf, revisions: map[job.ID]uint64{}, rand: rand.New(rand.NewPCG(seed, 1))}
 	if seed%2 == 1 {
 		e.groupBytes = 8 << 10 // so small that most groups are spilled to the database
@@ -94,7 +94,7 @@ func (e *episode) failf(format string, args ...any) {
 	}
 }
 
-func (e *episode) run(ops []op) {
+func (e *episode) run(ops []operation) {
 	e.startNode()
 	defer func() {
 		e.stopAll()
@@ -127,7 +127,7 @@ func (e *episode) stopAll() {
 	e.node.Load().stop()
 }
 
-func (e *episode) execute(o op) {
+func (e *episode) execute(o operation) {
 	switch o.Do {
 	case doSleep:
 		time.Sleep(o.For)
@@ -151,20 +151,20 @@ func (e *episode) execute(o op) {
 		e.startAgent(o.Agent)
 	case doStopAgent, doKillAgent, doDisconnect:
 		if w := e.agents[o.Agent]; w != nil {
-			w.fault(o.Do)
+			w.injectFault(o.Do)
 		}
 	default:
-		o.Path, o.Body = e.expand(o.Namespace, o.Path), e.expand(o.Namespace, o.Body)
+		o.Path, o.Body = e.expandPlaceholders(o.Namespace, o.Path), e.expandPlaceholders(o.Namespace, o.Body)
 		if o.Async {
-			e.pending.Go(func() { e.remember(o, e.send(o)) })
+			e.pending.Go(func() { e.collectIDs(o, e.send(o)) })
 		} else {
-			e.remember(o, e.send(o))
+			e.collectIDs(o, e.send(o))
 		}
 	}
 }
 
 // send executes a request whose placeholders have been expanded.
-func (e *episode) send(o op) *httptest.ResponseRecorder {
+func (e *episode) send(o operation) *httptest.ResponseRecorder {
 	r, err := http.NewRequest(o.Do, nodeURL+o.Path, strings.NewReader(o.Body))
 	if err != nil {
 		panic(err)
@@ -195,7 +195,7 @@ func (e *episode) send(o op) *httptest.ResponseRecorder {
 
 // get decodes the response to a GET request that must succeed.
 func (e *episode) get(namespace, path string, into any) {
-	w := e.send(op{Do: http.MethodGet, Namespace: namespace, Path: path, Must: true})
+	w := e.send(operation{Do: http.MethodGet, Namespace: namespace, Path: path, Must: true})
 	if w.Code != http.StatusOK {
 		return
 	}
@@ -204,8 +204,8 @@ func (e *episode) get(namespace, path string, into any) {
 	}
 }
 
-// list returns the items under field from all pages of a list. The path must have a query string.
-func list[T any](e *episode, namespace, path, field string) (all []T) {
+// listAll returns the items under field from all pages of a list. The path must have a query string.
+func listAll[T any](e *episode, namespace, path, field string) (all []T) {
 	for cursor := ""; ; {
 		var page map[string]json.RawMessage
 		e.get(namespace, path+cursor, &page)
@@ -222,14 +222,14 @@ func list[T any](e *episode, namespace, path, field string) (all []T) {
 	}
 }
 
-var placeholder = regexp.MustCompile(`"@(?:job|run|batch):\d+"|@[a-z]+:-?\d+`)
+var placeholderPattern = regexp.MustCompile(`"@(?:job|run|batch):\d+"|@[a-z]+:-?\d+`)
 
-// expand replaces the placeholders in s. A JSON string that is only an ID becomes a number.
-func (e *episode) expand(namespace, s string) string {
+// expandPlaceholders replaces the placeholders in s. A JSON string that is only an ID becomes a number.
+func (e *episode) expandPlaceholders(namespace, s string) string {
 	if !strings.Contains(s, "@") {
 		return s
 	}
-	return placeholder.ReplaceAllStringFunc(s, func(match string) string {
+	return placeholderPattern.ReplaceAllStringFunc(s, func(match string) string {
 		kind, number, _ := strings.Cut(strings.Trim(match, `"@`), ":")
 		n, _ := strconv.Atoi(number)
 		switch kind {
@@ -248,9 +248,9 @@ func (e *episode) expand(namespace, s string) string {
 	})
 }
 
-// remember collects the IDs in a response for later placeholders. Lists contribute the jobs and
+// collectIDs collects the IDs in a response for later placeholders. Lists contribute the jobs and
 // runs that the cluster created itself.
-func (e *episode) remember(o op, w *httptest.ResponseRecorder) {
+func (e *episode) collectIDs(o operation, w *httptest.ResponseRecorder) {
 	path, _, _ := strings.Cut(o.Path, "?")
 	var kind string
 	switch {

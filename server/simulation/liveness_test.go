@@ -13,8 +13,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// settleLimit is how long the backlog of an episode may take, in virtual time.
-const settleLimit = time.Hour
+// settleTimeout is how long the backlog of an episode may take, in virtual time.
+const settleTimeout = time.Hour
 
 // checkLiveness checks that all work finishes or has a true explanation.
 //
@@ -24,12 +24,12 @@ const settleLimit = time.Hour
 // is cancelled and must end. Schedules are deleted first, because they create work without end.
 func (e *episode) checkLiveness() {
 	for _, ns := range e.namespaces() {
-		for _, s := range list[struct{ Name string }](e, ns.Name, "/v1/schedules?limit=500", "schedules") {
-			e.send(op{Do: http.MethodDelete, Namespace: ns.Name, Path: "/v1/schedules/" + s.Name, Must: true})
+		for _, s := range listAll[struct{ Name string }](e, ns.Name, "/v1/schedules?limit=500", "schedules") {
+			e.send(operation{Do: http.MethodDelete, Namespace: ns.Name, Path: "/v1/schedules/" + s.Name, Must: true})
 		}
 	}
 	for _, problem := range []string{"has no reason to wait", "has no reason to wait after all pauses ended"} {
-		views := e.settle(problem, (*view).unexplained)
+		views := e.settle(problem, (*namespaceView).unexplained)
 		for _, v := range views {
 			v.checkExplanations()
 		}
@@ -37,19 +37,19 @@ func (e *episode) checkLiveness() {
 			v.resumeAll()
 		}
 	}
-	e.settle("does not end after it was cancelled", (*view).cancelAll)
+	e.settle("does not end after it was cancelled", (*namespaceView).cancelAll)
 }
 
 // settle lets time pass until outstanding returns nothing for any namespace. It returns the last
 // view of each namespace, or nil if the test has failed.
-func (e *episode) settle(problem string, outstanding func(*view) []string) []*view {
-	deadline := time.Now().Add(settleLimit)
+func (e *episode) settle(problem string, outstanding func(*namespaceView) []string) []*namespaceView {
+	deadline := time.Now().Add(settleTimeout)
 	for pause := 15 * time.Second; e.errors.Load() == 0; pause += pause / 2 {
 		for _, name := range agentNames {
 			e.startAgent(name)
 		}
 		time.Sleep(pause)
-		var views []*view
+		var views []*namespaceView
 		settled := true
 		for _, ns := range e.namespaces() {
 			v := e.view(ns.Name)
@@ -67,8 +67,8 @@ func (e *episode) settle(problem string, outstanding func(*view) []string) []*vi
 	return nil
 }
 
-// view holds the unfinished work of a namespace, and everything that can block it.
-type view struct {
+// namespaceView holds the unfinished work of a namespace, and everything that can block it.
+type namespaceView struct {
 	*episode
 
 	namespace  string
@@ -88,21 +88,21 @@ type agentSummary struct {
 	Capabilities []job.Capability
 }
 
-func (e *episode) view(namespace string) *view {
+func (e *episode) view(namespace string) *namespaceView {
 	synctest.Wait()
 	const query = "?consistency=linearizable&limit=500&state="
-	v := &view{episode: e, namespace: namespace, now: job.TimeOf(time.Now()), agents: map[string][]agentSummary{}}
-	v.jobs = list[*job.Job](e, namespace, "/v1/jobs"+query+"scheduled,pending,dispatched,running", "jobs")
-	v.batches = list[*job.Batch](e, namespace, "/v1/batches"+query+"open,running,cancelling", "batches")
+	v := &namespaceView{episode: e, namespace: namespace, now: job.TimeOf(time.Now()), agents: map[string][]agentSummary{}}
+	v.jobs = listAll[*job.Job](e, namespace, "/v1/jobs"+query+"scheduled,pending,dispatched,running", "jobs")
+	v.batches = listAll[*job.Batch](e, namespace, "/v1/batches"+query+"open,running,cancelling", "batches")
 	v.runs = e.openRuns(namespace)
-	v.operations = slices.DeleteFunc(list[*job.Operation](e, namespace, "/v1/operations?", "operations"),
+	v.operations = slices.DeleteFunc(listAll[*job.Operation](e, namespace, "/v1/operations?", "operations"),
 		func(o *job.Operation) bool { return o.State != job.OperationRunning })
 	type pausable struct {
 		Name, Key string
 		Paused    any
 	}
 	for _, kind := range []string{"queues", "types", "limits"} {
-		for _, x := range list[pausable](e, namespace, "/v1/"+kind+"?", kind) {
+		for _, x := range listAll[pausable](e, namespace, "/v1/"+kind+"?", kind) {
 			if x.Paused != nil && x.Paused != false {
 				v.paused = append(v.paused, "/v1/"+kind+"/"+url.PathEscape(x.Name+x.Key))
 			}
@@ -130,13 +130,15 @@ func (e *episode) openRuns(namespace string) (open []*job.Run) {
 	}
 }
 
-func (v *view) post(path string) { v.send(op{Do: http.MethodPost, Namespace: v.namespace, Path: path}) }
-
-func (v *view) body(path string) string {
-	return v.send(op{Do: http.MethodGet, Namespace: v.namespace, Path: path}).Body.String()
+func (v *namespaceView) post(path string) {
+	v.send(operation{Do: http.MethodPost, Namespace: v.namespace, Path: path})
 }
 
-func (v *view) resumeAll() {
+func (v *namespaceView) body(path string) string {
+	return v.send(operation{Do: http.MethodGet, Namespace: v.namespace, Path: path}).Body.String()
+}
+
+func (v *namespaceView) resumeAll() {
 	for _, path := range v.paused {
 		v.post(path + "/resume")
 	}
@@ -154,7 +156,7 @@ func (v *view) resumeAll() {
 }
 
 // cancelAll cancels all unfinished work and returns its API paths.
-func (v *view) cancelAll() (paths []string) {
+func (v *namespaceView) cancelAll() (paths []string) {
 	for path := range v.causes {
 		paths = append(paths, path)
 		v.post(path + "/cancel")
@@ -163,7 +165,7 @@ func (v *view) cancelAll() (paths []string) {
 }
 
 // unexplained returns the API paths of the work that has no cause to wait.
-func (v *view) unexplained() (paths []string) {
+func (v *namespaceView) unexplained() (paths []string) {
 	for path, causes := range v.causes {
 		if len(causes) == 0 {
 			paths = append(paths, path)
@@ -173,7 +175,7 @@ func (v *view) unexplained() (paths []string) {
 }
 
 // checkExplanations checks that the API explains all waiting work with one of its true causes.
-func (v *view) checkExplanations() {
+func (v *namespaceView) checkExplanations() {
 	for path, causes := range v.causes {
 		var x struct{ Reasons []string }
 		v.get(v.namespace, path+"/explain", &x)
@@ -186,7 +188,7 @@ func (v *view) checkExplanations() {
 
 // causes yields the API path of each piece of unfinished work, with the causes for which it may
 // wait. A cause is represented by a word or value that an explanation of it must contain.
-func (v *view) causes(yield func(path string, causes []string) bool) {
+func (v *namespaceView) causes(yield func(path string, causes []string) bool) {
 	for _, r := range v.runs {
 		if !yield(fmt.Sprintf("/v1/runs/%d", r.ID), v.runCauses(r)) {
 			return
@@ -209,7 +211,7 @@ func (v *view) causes(yield func(path string, causes []string) bool) {
 	}
 }
 
-func (v *view) jobCauses(j *job.Job) (causes []string) {
+func (v *namespaceView) jobCauses(j *job.Job) (causes []string) {
 	switch {
 	case j.State.Active():
 		return nil
@@ -241,7 +243,7 @@ func (v *view) jobCauses(j *job.Job) (causes []string) {
 
 // pendingCauses returns why a job that is ready cannot be dispatched. A full concurrency limit or
 // a busy agent is not a cause, because the jobs that are running must finish.
-func (v *view) pendingCauses(j *job.Job) (causes []string) {
+func (v *namespaceView) pendingCauses(j *job.Job) (causes []string) {
 	gates := []string{"/v1/queues/" + url.PathEscape(j.Queue), "/v1/types/" + url.PathEscape(j.Type)}
 	if j.FairnessKey != "" {
 		gates = append(gates, "/v1/limits/"+url.PathEscape(j.FairnessKey))
@@ -263,7 +265,7 @@ func (v *view) pendingCauses(j *job.Job) (causes []string) {
 		if j.Requires != "" {
 			query += "selector=" + url.QueryEscape(j.Requires)
 		}
-		v.agents[j.Requires] = list[agentSummary](v.episode, v.namespace, "/v1/agents"+query, "agents")
+		v.agents[j.Requires] = listAll[agentSummary](v.episode, v.namespace, "/v1/agents"+query, "agents")
 	}
 	if !slices.ContainsFunc(v.agents[j.Requires], func(a agentSummary) bool {
 		return a.State == "ready" && slices.Contains(a.Queues, j.Queue) &&
@@ -274,7 +276,7 @@ func (v *view) pendingCauses(j *job.Job) (causes []string) {
 	return causes
 }
 
-func (v *view) runCauses(r *job.Run) (causes []string) {
+func (v *namespaceView) runCauses(r *job.Run) (causes []string) {
 	if r.State == job.RunPending {
 		if v.keyHeld(r) {
 			return []string{"key"}
@@ -309,7 +311,7 @@ func (v *view) runCauses(r *job.Run) (causes []string) {
 }
 
 // keyHeld reports whether a started run has the same workflow and concurrency key as r.
-func (v *view) keyHeld(r *job.Run) bool {
+func (v *namespaceView) keyHeld(r *job.Run) bool {
 	return slices.ContainsFunc(v.runs, func(o *job.Run) bool {
 		return o.Workflow == r.Workflow && o.Key == r.Key && o.State != job.RunPending
 	})
@@ -317,12 +319,12 @@ func (v *view) keyHeld(r *job.Run) bool {
 
 // retryWaitsForKey reports whether a run was retried and waits for its concurrency key. Such a run
 // stays in its final state until it gets the key.
-func (v *view) retryWaitsForKey(id job.ID) bool {
+func (v *namespaceView) retryWaitsForKey(id job.ID) bool {
 	r, err := v.node.Load().machine.WorkflowRun(v.t.Context(), id)
 	return err == nil && r.State.Ended() && r.Key != "" && r.HasMessage(job.RunRetry) && !r.RetryCancelled() && v.keyHeld(r)
 }
 
-func (v *view) batchCauses(b *job.Batch) (causes []string) {
+func (v *namespaceView) batchCauses(b *job.Batch) (causes []string) {
 	if b.State == job.BatchOpen {
 		causes = append(causes, "open")
 	}

@@ -25,20 +25,20 @@ import (
 	"github.com/orrery-io/orrery/server/internal/seam"
 )
 
-// record is a committed log entry or a restore.
-type record struct {
+// logRecord is a committed log entry or a restore.
+type logRecord struct {
 	Index uint64 `json:"index"`
 	Term  uint64 `json:"term"`
 	Data  []byte `json:"data,omitempty"`
 	// Snapshot is the path of the leader's database just after a restore. Followers install it.
 	Snapshot string `json:"snapshot,omitempty"`
 
-	outcome        // on the leader
-	hash    []byte // of all the leader's rows, if the entry is a verification
+	applyOutcome        // on the leader
+	hash         []byte // of all the leader's rows, if the entry is a verification
 }
 
-// outcome is the effect of an entry. It must be the same on every node.
-type outcome struct {
+// applyOutcome is the effect of an entry. It must be the same on every node.
+type applyOutcome struct {
 	results []command.Result
 	// changes is a digest of the entry's events and of the jobs and runs that they are about. It
 	// reveals differences that would be overwritten before the next verification.
@@ -48,7 +48,7 @@ type outcome struct {
 var digestSeed = maphash.MakeSeed()
 
 // applyRecord applies an entry. It returns a panic as an error, so that the case can be saved.
-func applyRecord(m *fsm.Machine, r *record) (out outcome, err error) {
+func applyRecord(m *fsm.Machine, r *logRecord) (out applyOutcome, err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			err = fmt.Errorf("panic: %v\n%s", v, debug.Stack())
@@ -80,7 +80,7 @@ func applyRecord(m *fsm.Machine, r *record) (out outcome, err error) {
 			digest.Write(row)
 		}
 	}
-	return outcome{results[0], digest.Sum64()}, nil
+	return applyOutcome{results[0], digest.Sum64()}, nil
 }
 
 // recordedLog replaces the Raft log. It outlives restarts of the server.
@@ -91,7 +91,7 @@ type recordedLog struct {
 	mu          sync.Mutex
 	rand        *rand.Rand
 	index, term uint64
-	records     []*record
+	records     []*logRecord
 	// lastID is the highest ID, and revisions the highest revision of each job, in any history.
 	lastID    job.ID
 	revisions map[job.ID]uint64
@@ -106,15 +106,15 @@ func (l *recordedLog) commit(m cluster.Machine, data []byte) (results []command.
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.index++
-	r := &record{Index: l.index, Term: l.term, Data: data}
+	r := &logRecord{Index: l.index, Term: l.term, Data: data}
 	l.records = append(l.records, r)
-	if r.outcome, err = applyRecord(m.(*fsm.Machine), r); err != nil {
+	if r.applyOutcome, err = applyRecord(m.(*fsm.Machine), r); err != nil {
 		l.fail("apply entry %d on the leader: %v", r.Index, err)
 		return nil, err
 	}
 	l.checkCounters(m.(*fsm.Machine), r.Index)
 	if *traceOutput {
-		fmt.Printf("    entry %d: %s\n", r.Index, describe(r))
+		fmt.Printf("    entry %d: %s\n", r.Index, describeRecord(r))
 	}
 	return slices.Clone(r.results), nil
 }
@@ -157,7 +157,7 @@ func (l *recordedLog) restore(ctx context.Context, m cluster.Machine, path strin
 	if _, err := m.Install(ctx, path, fsm.SnapshotMarker{Index: l.index, Term: l.term}); err != nil {
 		return err
 	}
-	r := &record{Index: l.index, Term: l.term, Snapshot: filepath.Join(l.dir, fmt.Sprintf("snapshot-%d.db", l.index))}
+	r := &logRecord{Index: l.index, Term: l.term, Snapshot: filepath.Join(l.dir, fmt.Sprintf("snapshot-%d.db", l.index))}
 	if _, err := m.CopyTo(ctx, r.Snapshot); err != nil {
 		return err
 	}
@@ -189,9 +189,9 @@ func (l *recordedLog) coinFlip() bool {
 	return l.rand.IntN(2) == 0
 }
 
-// consensus replaces *cluster.Node with a recordedLog. It uses the real proposer, so entries are
+// fakeConsensus replaces *cluster.Node with a recordedLog. It uses the real proposer, so entries are
 // batched and prepared as in production.
-type consensus struct {
+type fakeConsensus struct {
 	seam.Node // nil: the simulation does not change the membership
 
 	cfg      cluster.Config
@@ -206,11 +206,11 @@ type consensus struct {
 	truncated atomic.Bool
 }
 
-func newConsensus(cfg cluster.Config, log *recordedLog) *consensus {
-	c := &consensus{cfg: cfg, log: log, settled: make(chan struct{}), interrupts: make(chan func(func()))}
+func newFakeConsensus(cfg cluster.Config, log *recordedLog) *fakeConsensus {
+	c := &fakeConsensus{cfg: cfg, log: log, settled: make(chan struct{}), interrupts: make(chan func(func()))}
 	c.proposer = proposer.New(proposer.Config{
 		Version: cfg.Version, Prepare: cfg.Prepare,
-		Apply:               func(data []byte) raft.ApplyFuture { return &future{c: c, data: data} },
+		Apply:               func(data []byte) raft.ApplyFuture { return &commitFuture{c: c, data: data} },
 		OnCommit:            func() {},
 		Fail:                func(err error) { log.fail("proposer: %v", err) },
 		EstimateTouchedRows: func(items []command.Item, _ int) (int, int) { return len(items), 0 },
@@ -220,17 +220,17 @@ func newConsensus(cfg cluster.Config, log *recordedLog) *consensus {
 	return c
 }
 
-// future commits an entry when the proposer waits for it, which it does in log order.
-type future struct {
-	c       *consensus
+// commitFuture commits an entry when the proposer waits for it, which it does in log order.
+type commitFuture struct {
+	c       *fakeConsensus
 	data    []byte
 	results []command.Result
 }
 
-func (f *future) Index() uint64 { return 0 }
-func (f *future) Response() any { return f.results }
+func (f *commitFuture) Index() uint64 { return 0 }
+func (f *commitFuture) Response() any { return f.results }
 
-func (f *future) Error() (err error) {
+func (f *commitFuture) Error() (err error) {
 	c := f.c
 	time.Sleep(commitLatency)
 	deposed := c.term.Load() == 0
@@ -246,7 +246,7 @@ func (f *future) Error() (err error) {
 }
 
 // Run leads one term after another until ctx ends.
-func (c *consensus) Run(ctx context.Context) error {
+func (c *fakeConsensus) Run(ctx context.Context) error {
 	var proposing sync.WaitGroup
 	proposing.Go(c.proposer.Run)
 	defer proposing.Wait()
@@ -269,7 +269,7 @@ func (c *consensus) Run(ctx context.Context) error {
 	}
 }
 
-func (c *consensus) bootstrap() error {
+func (c *fakeConsensus) bootstrap() error {
 	if c.cfg.Machine.ClusterID() != "" {
 		return nil
 	}
@@ -284,7 +284,7 @@ func (c *consensus) bootstrap() error {
 }
 
 // lead starts the leader's services, and returns a function that stops them.
-func (c *consensus) lead(ctx context.Context, term uint64) (end func()) {
+func (c *fakeConsensus) lead(ctx context.Context, term uint64) (end func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	c.truncated.Store(false)
 	c.term.Store(term)
@@ -306,7 +306,7 @@ func (c *consensus) lead(ctx context.Context, term uint64) (end func()) {
 }
 
 // failover ends the term and starts the next one after an election of the given length.
-func (c *consensus) failover(election time.Duration) {
+func (c *fakeConsensus) failover(election time.Duration) {
 	done := make(chan struct{})
 	c.interrupts <- func(nextTerm func()) {
 		defer close(done)
@@ -319,7 +319,7 @@ func (c *consensus) failover(election time.Duration) {
 
 // Restore follows cluster.Node.Restore: it checks the file, and installs it while the leader's
 // services are stopped. They restart in the same term.
-func (c *consensus) Restore(ctx context.Context, path string, how cluster.RestoreOptions) (anomalies int, err error) {
+func (c *fakeConsensus) Restore(ctx context.Context, path string, how cluster.RestoreOptions) (anomalies int, err error) {
 	mine := filepath.Join(c.log.dir, "restoring.db")
 	if err := copyFile(path, mine); err != nil {
 		return 0, err
@@ -336,12 +336,12 @@ func (c *consensus) Restore(ctx context.Context, path string, how cluster.Restor
 	return 0, <-done
 }
 
-func (c *consensus) Backup(ctx context.Context, path string) (fsm.BackupInfo, error) {
+func (c *fakeConsensus) Backup(ctx context.Context, path string) (fsm.BackupInfo, error) {
 	return c.cfg.Machine.Backup(ctx, path, time.Now(), c.cfg.Version)
 }
 
 // Verify records the hash of the leader's rows, which the replicas must reproduce.
-func (c *consensus) Verify(ctx context.Context) (cluster.Verification, error) {
+func (c *fakeConsensus) Verify(ctx context.Context) (cluster.Verification, error) {
 	results, err := c.Propose(ctx, command.Item{Command: &command.Verify{}})
 	if err != nil {
 		return cluster.Verification{}, err
@@ -358,11 +358,11 @@ func (c *consensus) Verify(ctx context.Context) (cluster.Verification, error) {
 	return cluster.Verification{Index: index, Equal: true, Hashes: map[string]string{c.cfg.ID: hex.EncodeToString(hash)}}, nil
 }
 
-func (c *consensus) Propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+func (c *fakeConsensus) Propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 	return c.proposer.Propose(ctx, items)
 }
 
-func (c *consensus) ReadIndex(context.Context) (uint64, error) {
+func (c *fakeConsensus) ReadIndex(context.Context) (uint64, error) {
 	if !c.IsLeader() {
 		return 0, job.ErrNotLeader
 	}
@@ -370,14 +370,14 @@ func (c *consensus) ReadIndex(context.Context) (uint64, error) {
 	return index, nil
 }
 
-func (c *consensus) ConfirmLeadership(_ context.Context, term uint64) error {
+func (c *fakeConsensus) ConfirmLeadership(_ context.Context, term uint64) error {
 	if c.term.Load() != term {
 		return job.ErrNotLeader
 	}
 	return nil
 }
 
-func (c *consensus) Status() cluster.Status {
+func (c *fakeConsensus) Status() cluster.Status {
 	st := cluster.Status{ID: c.cfg.ID, ClusterID: c.cfg.Machine.ClusterID(), State: "candidate", Leader: c.Leader(), Term: c.term.Load()}
 	if st.Leader != "" {
 		st.State = "leader"
@@ -387,23 +387,23 @@ func (c *consensus) Status() cluster.Status {
 	return st
 }
 
-func (c *consensus) Leader() string {
+func (c *fakeConsensus) Leader() string {
 	if c.IsLeader() {
 		return c.cfg.ID
 	}
 	return ""
 }
 
-func (c *consensus) IsLeader() bool                                    { return c.term.Load() != 0 }
-func (c *consensus) OnLeaderChange(f func(id string))                  { c.onLeader = f }
-func (c *consensus) StartupChecked() <-chan struct{}                   { return c.settled }
-func (c *consensus) Members(context.Context) ([]cluster.Member, error) { return nil, nil }
-func (c *consensus) ReportCorruption(err error)                        { c.log.fail("the database is damaged: %v", err) }
-func (c *consensus) DiskLevel() disk.Level                             { return c.cfg.DiskLevel() }
-func (c *consensus) Close()                                            {}
+func (c *fakeConsensus) IsLeader() bool                                    { return c.term.Load() != 0 }
+func (c *fakeConsensus) OnLeaderChange(f func(id string))                  { c.onLeader = f }
+func (c *fakeConsensus) StartupChecked() <-chan struct{}                   { return c.settled }
+func (c *fakeConsensus) Members(context.Context) ([]cluster.Member, error) { return nil, nil }
+func (c *fakeConsensus) ReportCorruption(err error)                        { c.log.fail("the database is damaged: %v", err) }
+func (c *fakeConsensus) DiskLevel() disk.Level                             { return c.cfg.DiskLevel() }
+func (c *fakeConsensus) Close()                                            {}
 
-// describe summarizes the commands of an entry and their results on the leader.
-func describe(r *record) string {
+// describeRecord summarizes the commands of an entry and their results on the leader.
+func describeRecord(r *logRecord) string {
 	e, err := command.Decode(r.Data)
 	if err != nil {
 		return err.Error()

@@ -23,20 +23,20 @@ const nodeURL = "http://127.0.0.1:7700"
 // node is a running server. A restart creates a new node on the same data directory.
 type node struct {
 	api       http.Handler
-	consensus *consensus
+	consensus *fakeConsensus
 	machine   *fsm.Machine
-	listener  *listener
+	listener  *memoryListener
 	stop      func()
 }
 
 func (e *episode) startNode() {
-	n := &node{listener: &listener{conns: make(chan net.Conn), closed: make(chan struct{})}}
+	n := &node{listener: &memoryListener{conns: make(chan net.Conn), closed: make(chan struct{})}}
 	srv, api, err := server.NewSimulated(server.Config{
 		Data: filepath.Join(e.dir, "node"), Memory: 8 << 30, BackupEvery: -1,
-		Log:      slog.New(errorLog{e}),
+		Log:      slog.New(failOnErrorHandler{e}),
 		OnRepair: func(what string) { e.failf("the scheduler's soft state was wrong: %s", what) },
 	}, seam.Parts{Listener: n.listener, GroupBytes: e.groupBytes, NewNode: func(cfg cluster.Config) seam.Node {
-		n.consensus, n.machine = newConsensus(cfg, e.log), cfg.Machine.(*fsm.Machine)
+		n.consensus, n.machine = newFakeConsensus(cfg, e.log), cfg.Machine.(*fsm.Machine)
 		return n.consensus
 	}})
 	if err != nil {
@@ -54,20 +54,22 @@ func (e *episode) startNode() {
 	synctest.Wait()
 }
 
-// errorLog fails the test for every message that the server logs at the error level. That includes
+// failOnErrorHandler fails the test for every message that the server logs at the error level. That includes
 // panics in request handlers and failures of the leader's services.
-type errorLog struct{ e *episode }
+type failOnErrorHandler struct{ e *episode }
 
-func (errorLog) Enabled(_ context.Context, level slog.Level) bool { return level >= slog.LevelWarn }
+func (failOnErrorHandler) Enabled(_ context.Context, level slog.Level) bool {
+	return level >= slog.LevelWarn
+}
 
-func (h errorLog) Handle(_ context.Context, r slog.Record) error {
+func (h failOnErrorHandler) Handle(_ context.Context, r slog.Record) error {
 	text := r.Message
 	for a := range r.Attrs {
 		text += " " + a.String()
 	}
 	if r.Level >= slog.LevelError {
 		h.e.failf("the server logged an error: %s", text)
-	} else if protocolError.MatchString(text) && !strings.Contains(text, "agent="+rawAgent) {
+	} else if protocolErrorPattern.MatchString(text) && !strings.Contains(text, "agent="+rawAgent) {
 		h.e.failf("the server rejected a message from the Go SDK: %s", text)
 	} else if *traceOutput {
 		fmt.Println("    logged:", text)
@@ -75,19 +77,19 @@ func (h errorLog) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
-var protocolError = regexp.MustCompile(`code=(invalid_message|malformed_frame|unexpected_message)`)
+var protocolErrorPattern = regexp.MustCompile(`code=(invalid_message|malformed_frame|unexpected_message)`)
 
-func (h errorLog) WithAttrs([]slog.Attr) slog.Handler { return h }
-func (h errorLog) WithGroup(string) slog.Handler      { return h }
+func (h failOnErrorHandler) WithAttrs([]slog.Attr) slog.Handler { return h }
+func (h failOnErrorHandler) WithGroup(string) slog.Handler      { return h }
 
-// listener accepts the in-memory connections of agents.
-type listener struct {
+// memoryListener accepts the in-memory connections of agents.
+type memoryListener struct {
 	conns  chan net.Conn
 	closed chan struct{}
 	once   sync.Once
 }
 
-func (l *listener) Accept() (net.Conn, error) {
+func (l *memoryListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.conns:
 		return c, nil
@@ -96,14 +98,14 @@ func (l *listener) Accept() (net.Conn, error) {
 	}
 }
 
-func (l *listener) Close() error {
+func (l *memoryListener) Close() error {
 	l.once.Do(func() { close(l.closed) })
 	return nil
 }
 
-func (l *listener) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 7700} }
+func (l *memoryListener) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 7700} }
 
-func (l *listener) dial(ctx context.Context) (net.Conn, error) {
+func (l *memoryListener) dial(ctx context.Context) (net.Conn, error) {
 	client, server := net.Pipe()
 	select {
 	case l.conns <- server:

@@ -22,12 +22,12 @@ type replica struct {
 	name string
 	cfg  fsm.Config
 	m    *fsm.Machine
-	log  []*record
+	log  []*logRecord
 	// next is the position in log of the next record to apply.
 	next int
 }
 
-func newReplica(t *testing.T, name string, cfg fsm.Config, log []*record) *replica {
+func newReplica(t *testing.T, name string, cfg fsm.Config, log []*logRecord) *replica {
 	cfg.Dir = t.TempDir()
 	r := &replica{t: t, name: name, cfg: cfg, log: log}
 	r.open()
@@ -40,7 +40,7 @@ func newReplica(t *testing.T, name string, cfg fsm.Config, log []*record) *repli
 // The first replica has tiny caches and flushes often, so it reads most rows back from SQLite. The
 // second keeps its rows in memory, falls behind, and catches up with snapshots of the first. Both
 // crash at random and apply the entries that they had not flushed again.
-func checkReplicas(t *testing.T, seed uint64, log []*record) {
+func checkReplicas(t *testing.T, seed uint64, log []*logRecord) {
 	rnd := rand.New(rand.NewPCG(seed, 2))
 	evicting := newReplica(t, "evicting", fsm.Config{
 		CachedJobs: 1 + rnd.IntN(4), ChunkBytes: 1, RingBytes: 1, DirtyRows: 4 << rnd.IntN(4),
@@ -72,13 +72,13 @@ func checkReplicas(t *testing.T, seed uint64, log []*record) {
 	lagging.applyUntil(len(log))
 }
 
-// recompute fills in the results and hashes of a saved log, using a replica that neither crashes
+// recomputeOutcomes fills in the results and hashes of a saved log, using a replica that neither crashes
 // nor evicts in place of the leader.
-func recompute(t *testing.T, log []*record) {
+func recomputeOutcomes(t *testing.T, log []*logRecord) {
 	r := newReplica(t, "reference", fsm.Config{}, log)
 	defer r.close()
 	for _, rec := range log {
-		rec.outcome = r.apply(rec)
+		rec.applyOutcome = r.apply(rec)
 		if rec.Data == nil {
 			continue
 		}
@@ -107,7 +107,7 @@ func (r *replica) open() {
 
 func (r *replica) seek() {
 	applied, _ := r.m.Applied()
-	r.next, _ = slices.BinarySearchFunc(r.log, applied+1, func(rec *record, index uint64) int { return int(rec.Index) - int(index) })
+	r.next, _ = slices.BinarySearchFunc(r.log, applied+1, func(rec *logRecord, index uint64) int { return int(rec.Index) - int(index) })
 }
 
 func (r *replica) close() { r.check(r.m.Close()) }
@@ -140,11 +140,11 @@ func (r *replica) applyUntil(end int) {
 		got := r.apply(rec)
 		if !reflect.DeepEqual(got.results, rec.results) {
 			r.t.Fatalf("entry %d returned\n%+v on the %s replica, but\n%+v on the leader\nentry: %s\n%s",
-				rec.Index, got.results, r.name, rec.results, describe(rec), r.differences())
+				rec.Index, got.results, r.name, rec.results, describeRecord(rec), r.differences())
 		}
 		if got.changes != rec.changes {
 			r.t.Fatalf("entry %d produced different events or rows on the %s replica than on the leader\nentry: %s\n%s",
-				rec.Index, r.name, describe(rec), r.differences())
+				rec.Index, r.name, describeRecord(rec), r.differences())
 		}
 		if rec.hash != nil && !bytes.Equal(r.hash(rec.Index), rec.hash) {
 			r.t.Fatalf("after entry %d the rows of the %s replica differ from the leader's\n%s", rec.Index, r.name, r.differences())
@@ -152,13 +152,13 @@ func (r *replica) applyUntil(end int) {
 	}
 }
 
-func (r *replica) apply(rec *record) outcome {
+func (r *replica) apply(rec *logRecord) applyOutcome {
 	if rec.Snapshot != "" {
 		path := filepath.Join(r.cfg.Dir, "received.db")
 		r.check(copyFile(rec.Snapshot, path))
 		_, err := r.m.Install(r.t.Context(), path, fsm.SnapshotMarker{})
 		r.check(err)
-		return outcome{}
+		return applyOutcome{}
 	}
 	out, err := applyRecord(r.m, rec)
 	if err != nil {

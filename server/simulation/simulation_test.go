@@ -55,7 +55,7 @@ func TestSimulation(t *testing.T) {
 // on goroutine scheduling.
 func TestEveryCommandKind(t *testing.T) {
 	t.Parallel()
-	c := &testCase{ops: tour()}
+	c := &testCase{ops: allScenarioOps()}
 	simulate(t, c)
 	if t.Failed() {
 		return
@@ -88,7 +88,7 @@ func TestReplayOperations(t *testing.T) {
 func TestReplayLog(t *testing.T) {
 	c := savedCase(t)
 	synctest.Test(t, func(t *testing.T) {
-		recompute(t, c.log)
+		recomputeOutcomes(t, c.log)
 		checkReplicas(t, c.seed, c.log)
 	})
 }
@@ -125,7 +125,7 @@ func simulate(t *testing.T, c *testCase) {
 }
 
 // appliedKinds returns the kinds of the commands that were applied without an error.
-func appliedKinds(t *testing.T, log []*record) map[command.Kind]bool {
+func appliedKinds(t *testing.T, log []*logRecord) map[command.Kind]bool {
 	t.Helper()
 	kinds := map[command.Kind]bool{}
 	for _, r := range log {

@@ -27,7 +27,7 @@ const ackTimeout = 5 * time.Second
 // said of that, and judge each message as it comes.
 type invariants struct {
 	slots    int
-	attempts map[wire.Held]*attempt
+	attempts map[wire.HeldAttempt]*attempt
 	calls    map[uint64]*call
 	// lastNumber is the greatest that was sent, numbers all of them; seen is the agent's newest.
 	lastNumber  uint64
@@ -71,7 +71,7 @@ type call struct {
 }
 
 func newInvariants(slots int) *invariants {
-	return &invariants{slots: slots, attempts: map[wire.Held]*attempt{}, calls: map[uint64]*call{}, sentNumbers: map[uint64]bool{}}
+	return &invariants{slots: slots, attempts: map[wire.HeldAttempt]*attempt{}, calls: map[uint64]*call{}, sentNumbers: map[uint64]bool{}}
 }
 
 // nextNumber numbers what the node sends.
@@ -81,7 +81,9 @@ func (r *invariants) nextNumber() uint64 {
 	return r.lastNumber
 }
 
-func attemptName(h wire.Held) string { return fmt.Sprintf("job %d with fence %d", h.Job, h.Fence) }
+func attemptName(h wire.HeldAttempt) string {
+	return fmt.Sprintf("job %d with fence %d", h.Job, h.Fence)
+}
 
 func formatAttempt(job, fence any) string { return fmt.Sprintf("job %v with fence %v", job, fence) }
 
@@ -98,13 +100,13 @@ func (r *invariants) recordSent(m *wire.Message, now time.Time) {
 	case m.Beat != nil:
 		r.recordDrops(m.Beat.Drop, now)
 	case m.ResultAck != nil:
-		if at := r.attempts[wire.Held{Job: m.ResultAck.Job, Fence: m.ResultAck.Fence}]; at != nil {
+		if at := r.attempts[wire.HeldAttempt{Job: m.ResultAck.Job, Fence: m.ResultAck.Fence}]; at != nil {
 			at.closedByNumber = r.lastNumber + 1
 		}
 	case m.Cancel != nil:
-		id := wire.Held{Job: m.Cancel.Job, Fence: m.Cancel.Fence}
+		id := wire.HeldAttempt{Job: m.Cancel.Job, Fence: m.Cancel.Fence}
 		if m.Cancel.Drop {
-			r.recordDrops([]wire.Held{id}, now)
+			r.recordDrops([]wire.HeldAttempt{id}, now)
 		} else if at := r.attempts[id]; at != nil {
 			at.cancelled = true
 		}
@@ -118,7 +120,7 @@ func (r *invariants) recordSent(m *wire.Message, now time.Time) {
 }
 
 func (r *invariants) recordDispatch(d *wire.Dispatch, now time.Time) {
-	id := wire.Held{Job: d.Job, Fence: d.Fence}
+	id := wire.HeldAttempt{Job: d.Job, Fence: d.Fence}
 	if r.attempts[id] != nil {
 		return
 	}
@@ -141,9 +143,9 @@ func (r *invariants) recordDispatch(d *wire.Dispatch, now time.Time) {
 }
 
 // recordDrops notes attempts that are the agent's no more.
-func (r *invariants) recordDrops(drop []wire.Held, now time.Time) {
+func (r *invariants) recordDrops(drop []wire.HeldAttempt, now time.Time) {
 	for _, h := range drop {
-		if at := r.attempts[wire.Held{Job: h.Job, Fence: h.Fence}]; at != nil && at.closedByNumber == 0 {
+		if at := r.attempts[wire.HeldAttempt{Job: h.Job, Fence: h.Fence}]; at != nil && at.closedByNumber == 0 {
 			at.closedByNumber, at.droppedAt = r.lastNumber+1, now
 		}
 	}
@@ -208,21 +210,21 @@ func (r *invariants) check(m *message, now time.Time) *Violation {
 	case w.Heartbeat != nil:
 		return r.checkHeartbeat(m, now)
 	case w.Ack != nil:
-		return r.checkAck(m, wire.Held{Job: w.Ack.Job, Fence: w.Ack.Fence})
+		return r.checkAck(m, wire.HeldAttempt{Job: w.Ack.Job, Fence: w.Ack.Fence})
 	case w.Reject != nil:
-		return r.checkReject(wire.Held{Job: w.Reject.Job, Fence: w.Reject.Fence})
+		return r.checkReject(wire.HeldAttempt{Job: w.Reject.Job, Fence: w.Reject.Fence})
 	case w.Start != nil:
-		return r.checkHandlerMessage(m, wire.Held{Job: w.Start.Job, Fence: w.Start.Fence})
+		return r.checkHandlerMessage(m, wire.HeldAttempt{Job: w.Start.Job, Fence: w.Start.Fence})
 	case w.Progress != nil:
-		return r.checkHandlerMessage(m, wire.Held{Job: w.Progress.Job, Fence: w.Progress.Fence})
+		return r.checkHandlerMessage(m, wire.HeldAttempt{Job: w.Progress.Job, Fence: w.Progress.Fence})
 	case w.Checkpoint != nil:
-		return r.checkHandlerMessage(m, wire.Held{Job: w.Checkpoint.Job, Fence: w.Checkpoint.Fence})
+		return r.checkHandlerMessage(m, wire.HeldAttempt{Job: w.Checkpoint.Job, Fence: w.Checkpoint.Fence})
 	case w.Log != nil:
 		return r.checkLog(m, w.Log)
 	case w.Result != nil:
 		return r.checkResult(m, w.Result, of(w.Result.Job, w.Result.Fence))
 	case w.Chunk != nil && w.Chunk.Job != 0:
-		return r.checkHandlerMessage(m, wire.Held{Job: w.Chunk.Job, Fence: w.Chunk.Fence})
+		return r.checkHandlerMessage(m, wire.HeldAttempt{Job: w.Chunk.Job, Fence: w.Chunk.Fence})
 	case w.Chunk != nil:
 		return r.checkChunk(m, w.Chunk)
 	case w.Reply != nil:
@@ -244,7 +246,7 @@ func (r *invariants) checkHeartbeat(m *message, now time.Time) *Violation {
 }
 
 // checkHeldList checks what the agent says that it has.
-func (r *invariants) checkHeldList(m *message, held, outbox []wire.Held, seen uint64, now time.Time) *Violation {
+func (r *invariants) checkHeldList(m *message, held, outbox []wire.HeldAttempt, seen uint64, now time.Time) *Violation {
 	switch {
 	case seen != 0 && !r.sentNumbers[seen]:
 		return violation("as seen a number that a node has sent", "%d: %s", seen, m)
@@ -253,10 +255,10 @@ func (r *invariants) checkHeldList(m *message, held, outbox []wire.Held, seen ui
 	}
 	r.lastSeen = seen
 	r.expireLeases(now)
-	listed := map[wire.Held]bool{}
+	listed := map[wire.HeldAttempt]bool{}
 	running := 0
 	for _, h := range held {
-		id := wire.Held{Job: h.Job, Fence: h.Fence}
+		id := wire.HeldAttempt{Job: h.Job, Fence: h.Fence}
 		at := r.attempts[id]
 		if at == nil {
 			return violation("a list of attempts that the agent was given", "%s: %s", attemptName(id), m)
@@ -274,13 +276,13 @@ func (r *invariants) checkHeldList(m *message, held, outbox []wire.Held, seen ui
 		return violation(fmt.Sprintf("at most %d attempts without waiting, one for each slot", r.slots), "%s", m)
 	}
 	for _, h := range outbox {
-		listed[wire.Held{Job: h.Job, Fence: h.Fence}] = true
+		listed[wire.HeldAttempt{Job: h.Job, Fence: h.Fence}] = true
 	}
 	return r.checkListComplete(m, listed, seen, now)
 }
 
 // checkListComplete checks that nothing is missing in the lists, or too long there.
-func (r *invariants) checkListComplete(m *message, listed map[wire.Held]bool, seen uint64, now time.Time) *Violation {
+func (r *invariants) checkListComplete(m *message, listed map[wire.HeldAttempt]bool, seen uint64, now time.Time) *Violation {
 	for id, at := range r.attempts {
 		switch {
 		case listed[id]:
@@ -296,7 +298,7 @@ func (r *invariants) checkListComplete(m *message, listed map[wire.Held]bool, se
 	return nil
 }
 
-func (r *invariants) checkAck(m *message, id wire.Held) *Violation {
+func (r *invariants) checkAck(m *message, id wire.HeldAttempt) *Violation {
 	at := r.attempts[id]
 	if at == nil {
 		return violation("acknowledgements of what the agent was given and doesn't have with a newer fence", "%s", m)
@@ -305,7 +307,7 @@ func (r *invariants) checkAck(m *message, id wire.Held) *Violation {
 	return nil
 }
 
-func (r *invariants) checkReject(id wire.Held) *Violation {
+func (r *invariants) checkReject(id wire.HeldAttempt) *Violation {
 	if at := r.attempts[id]; at != nil {
 		at.rejected = true
 	}
@@ -313,7 +315,7 @@ func (r *invariants) checkReject(id wire.Held) *Violation {
 }
 
 // checkHandlerMessage checks a message that only a handler causes.
-func (r *invariants) checkHandlerMessage(m *message, id wire.Held) *Violation {
+func (r *invariants) checkHandlerMessage(m *message, id wire.HeldAttempt) *Violation {
 	at := r.attempts[id]
 	switch {
 	case at == nil:
@@ -327,7 +329,7 @@ func (r *invariants) checkHandlerMessage(m *message, id wire.Held) *Violation {
 }
 
 func (r *invariants) checkLog(m *message, l *wire.Log) *Violation {
-	id := wire.Held{Job: l.Job, Fence: l.Fence}
+	id := wire.HeldAttempt{Job: l.Job, Fence: l.Fence}
 	if f := r.checkHandlerMessage(m, id); f != nil {
 		return f
 	}
@@ -348,7 +350,7 @@ func (r *invariants) checkLog(m *message, l *wire.Log) *Violation {
 }
 
 func (r *invariants) checkResult(m *message, w *wire.Result, name string) *Violation {
-	id := wire.Held{Job: w.Job, Fence: w.Fence}
+	id := wire.HeldAttempt{Job: w.Job, Fence: w.Fence}
 	if f := r.checkHandlerMessage(m, id); f != nil {
 		return f
 	}
@@ -386,7 +388,7 @@ func (r *invariants) checkChunk(m *message, w *wire.Chunk) *Violation {
 	case c.credit <= 0:
 		return violation("a pause until there is new credit", "%s", m)
 	}
-	c.credit -= w.Cost()
+	c.credit -= w.CreditCost()
 	return nil
 }
 

@@ -36,8 +36,8 @@ type mutant struct {
 // proxyState is what a mutant remembers of what went through.
 type proxyState struct {
 	mu     sync.Mutex
-	seen   map[wire.Held]int
-	acks   map[wire.Held]wire.Message
+	seen   map[wire.HeldAttempt]int
+	acks   map[wire.HeldAttempt]wire.Message
 	number uint64
 }
 
@@ -47,7 +47,7 @@ var mutants = map[string]*mutant{
 	"none": {}, // the good agent behind the proxy
 	"forgets results": {caughtBy: "results-are-kept", mutateUpstream: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if r := m.Result; r != nil {
-			if p.seen[wire.Held{Job: r.Job, Fence: r.Fence}]++; p.seen[wire.Held{Job: r.Job, Fence: r.Fence}] > 1 {
+			if p.seen[wire.HeldAttempt{Job: r.Job, Fence: r.Fence}]++; p.seen[wire.HeldAttempt{Job: r.Job, Fence: r.Fence}] > 1 {
 				return nil, nil
 			}
 		}
@@ -56,22 +56,22 @@ var mutants = map[string]*mutant{
 	"acknowledges after execution": {caughtBy: "ack-before-execution", mutateUpstream: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		switch {
 		case m.Ack != nil:
-			p.acks[wire.Held{Job: m.Ack.Job, Fence: m.Ack.Fence}] = m
+			p.acks[wire.HeldAttempt{Job: m.Ack.Job, Fence: m.Ack.Fence}] = m
 			return nil, nil
 		case m.Start != nil:
 			return nil, nil
 		case m.Result != nil:
-			return forward(p.acks[wire.Held{Job: m.Result.Job, Fence: m.Result.Fence}], m)
+			return forward(p.acks[wire.HeldAttempt{Job: m.Result.Job, Fence: m.Result.Fence}], m)
 		}
 		return forward(m)
 	}},
 	"executes before it acknowledges": {caughtBy: "progress", mutateUpstream: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		switch {
 		case m.Ack != nil:
-			p.acks[wire.Held{Job: m.Ack.Job, Fence: m.Ack.Fence}] = m
+			p.acks[wire.HeldAttempt{Job: m.Ack.Job, Fence: m.Ack.Fence}] = m
 			return nil, nil
 		case m.Progress != nil:
-			return forward(m, p.acks[wire.Held{Job: m.Progress.Job, Fence: m.Progress.Fence}])
+			return forward(m, p.acks[wire.HeldAttempt{Job: m.Progress.Job, Fence: m.Progress.Fence}])
 		}
 		return forward(m)
 	}},
@@ -86,7 +86,7 @@ var mutants = map[string]*mutant{
 	},
 	"leaves out what waits": {caughtBy: "slots", mutateUpstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Heartbeat != nil {
-			m.Heartbeat.Held = slices.DeleteFunc(m.Heartbeat.Held, func(h wire.Held) bool { return h.Waiting })
+			m.Heartbeat.Held = slices.DeleteFunc(m.Heartbeat.Held, func(h wire.HeldAttempt) bool { return h.Waiting })
 		}
 		return forward(m)
 	}},
@@ -143,7 +143,7 @@ var mutants = map[string]*mutant{
 	}},
 	"executes a second dispatch": {caughtBy: "dispatch-twice", mutateDownstream: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if d := m.Dispatch; d != nil {
-			id := wire.Held{Job: d.Job, Fence: d.Fence}
+			id := wire.HeldAttempt{Job: d.Job, Fence: d.Fence}
 			if p.seen[id]++; p.seen[id] == 2 {
 				return []wire.Message{m}, []wire.Message{
 					{Log: &wire.Log{Job: d.Job, Fence: d.Fence, Lines: []wire.LogLine{{Seq: 1, Level: "info", Text: "once more"}}}},
@@ -163,7 +163,7 @@ var mutants = map[string]*mutant{
 	}},
 	"keeps no lines": {caughtBy: "log", mutateUpstream: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if l := m.Log; l != nil {
-			id := wire.Held{Job: l.Job, Fence: l.Fence}
+			id := wire.HeldAttempt{Job: l.Job, Fence: l.Fence}
 			if p.seen[id]++; p.seen[id] > 1 {
 				return nil, nil
 			}
@@ -196,7 +196,7 @@ var mutants = map[string]*mutant{
 // installProxy puts the proxy before each node of the configuration.
 func (m *mutant) installProxy(cfg *agent.Config) error {
 	cfg.Slots += m.slots
-	p := &proxyState{seen: map[wire.Held]int{}, acks: map[wire.Held]wire.Message{}}
+	p := &proxyState{seen: map[wire.HeldAttempt]int{}, acks: map[wire.HeldAttempt]wire.Message{}}
 	for i, addr := range cfg.Addrs {
 		listener, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
@@ -212,7 +212,7 @@ func (m *mutant) serveProxy(w http.ResponseWriter, r *http.Request, p *proxyStat
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	protocols := []string{wire.SubprotocolJSON}
-	node, _, err := websocket.Dial(ctx, addr+wire.Path, &websocket.DialOptions{Subprotocols: protocols})
+	node, _, err := websocket.Dial(ctx, addr+wire.ConnectPath, &websocket.DialOptions{Subprotocols: protocols})
 	if err != nil {
 		w.WriteHeader(http.StatusBadGateway)
 		return
@@ -223,8 +223,8 @@ func (m *mutant) serveProxy(w http.ResponseWriter, r *http.Request, p *proxyStat
 		return
 	}
 	defer ag.CloseNow()
-	node.SetReadLimit(wire.MaxFrame)
-	ag.SetReadLimit(wire.MaxFrame)
+	node.SetReadLimit(wire.MaxFrameSize)
+	ag.SetReadLimit(wire.MaxFrameSize)
 	go func() {
 		defer cancel()
 		m.pump(ctx, p, ag, node, m.mutateUpstream)
@@ -243,7 +243,7 @@ func (m *mutant) pump(ctx context.Context, p *proxyState, from, to *websocket.Co
 		if m == mutants["ends when it hears news"] && bytes.Contains(frame, []byte("novelty")) {
 			os.Exit(3)
 		}
-		msgs, err := wire.DecodeFrame(wire.JSON, frame, wire.Limits{})
+		msgs, err := wire.DecodeFrame(wire.JSON, frame, wire.DecodeLimits{})
 		if err != nil {
 			return
 		}

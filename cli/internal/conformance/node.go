@@ -71,7 +71,7 @@ func startNode(ctx context.Context, name string, events chan<- connEvent) (*fake
 	}
 	n := &fakeNode{name: name, addr: "http://" + listener.Addr().String(), events: events, done: ctx.Done()}
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET "+wire.Path, n.serve)
+	mux.HandleFunc("GET "+wire.ConnectPath, n.serve)
 	n.server = &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second, BaseContext: func(net.Listener) context.Context { return ctx }}
 	n.serving.Go(func() { _ = n.server.Serve(listener) })
 	return n, nil
@@ -117,8 +117,8 @@ func (n *fakeNode) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer ws.CloseNow() //nolint:errcheck // it is closed already, or of no use any more
-	ws.SetReadLimit(wire.MaxFrame)
-	format, _ := wire.FormatOf(take[chosen])
+	ws.SetReadLimit(wire.MaxFrameSize)
+	format, _ := wire.FormatForSubprotocol(take[chosen])
 	c := &conn{node: n, ws: ws, format: format, subprotocols: offered, heartbeatSeqs: map[uint64]bool{}}
 	n.emit(connEvent{conn: c})
 	for {

@@ -52,7 +52,7 @@ func (s *session) write(ctx context.Context, c *conn, script []scriptMessage, no
 		if err != nil {
 			return err
 		}
-		known, err := wire.DecodeFrame(wire.JSON, b, wire.Limits{})
+		known, err := wire.DecodeFrame(wire.JSON, b, wire.DecodeLimits{})
 		if err != nil {
 			return fmt.Errorf("the script sends %s: %w", m, err)
 		}

@@ -222,7 +222,7 @@ func (s *session) handleFrame(ctx context.Context, e connEvent) error {
 
 // readFrame reads a frame as strictly as a program can that knows this version of the protocol.
 func readFrame(c *conn, frame []byte) ([]*message, error) {
-	known, err := wire.DecodeFrame(c.format, frame, wire.Limits{})
+	known, err := wire.DecodeFrame(c.format, frame, wire.DecodeLimits{})
 	if err != nil {
 		return nil, violation("a frame that a node can read", "%s", err)
 	}
@@ -301,8 +301,8 @@ func (s *session) handleMessage(ctx context.Context, m *message, at time.Time) e
 func (s *session) checkHello(m *message) *Violation {
 	h := m.wire.Hello
 	switch {
-	case h.Protocol != wire.Protocol:
-		return violation(fmt.Sprintf("a hello with protocol %d", wire.Protocol), "%s", m)
+	case h.Protocol != wire.ProtocolVersion:
+		return violation(fmt.Sprintf("a hello with protocol %d", wire.ProtocolVersion), "%s", m)
 	case h.ID != s.agentID:
 		return violation("a hello with the id "+s.agentID+" of ORRERY_AGENT_ID", "%s", m)
 	case h.Slots != s.invariants.slots:

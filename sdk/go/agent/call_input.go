@@ -88,7 +88,7 @@ func (in *callInput) waitForChunk() error {
 			in.chunks[0] = nil
 			in.chunks = in.chunks[1:]
 			in.mu.Unlock()
-			in.consumedBytes += c.Cost()
+			in.consumedBytes += c.CreditCost()
 			in.isLastChunk = c.End
 			if in.unread = c.Bytes; len(c.Data) > 0 {
 				in.unread = append(c.Data, '\n')

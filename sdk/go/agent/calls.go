@@ -171,7 +171,7 @@ func (c *activeCall) sendChunk(m *wire.Chunk) error {
 			c.mu.Unlock()
 			return errors.New("agent: the call was answered")
 		case c.credit > 0:
-			c.credit -= m.Cost()
+			c.credit -= m.CreditCost()
 			c.sendQueue.send(wire.Message{Chunk: m})
 			c.mu.Unlock()
 			return nil

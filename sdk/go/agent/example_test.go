@@ -129,7 +129,7 @@ func exampleNode(typ, payload string) *httptest.Server {
 			if err != nil {
 				return
 			}
-			msgs, err := wire.DecodeFrame(wire.Msgpack, frame, wire.Limits{})
+			msgs, err := wire.DecodeFrame(wire.Msgpack, frame, wire.DecodeLimits{})
 			if err != nil {
 				return
 			}

@@ -256,7 +256,7 @@ func (e *executor) handleCancel(c *wire.Cancel) {
 }
 
 // revokeAll revokes attempts that the leader has given to others.
-func (e *executor) revokeAll(held []wire.Held) {
+func (e *executor) revokeAll(held []wire.HeldAttempt) {
 	for _, h := range held {
 		if at := e.find(h.Job, h.Fence); at != nil {
 			e.revoke(at)
@@ -350,7 +350,7 @@ func (e *executor) forEachAttempt(f func(*attempt)) {
 // returned, because the cluster may give it to another agent after that; but no longer than
 // the lease's margin, or a handler that ignores its context would keep the job for ever. One
 // that has lost its lease is listed too, so that nobody else gets it before.
-func (e *executor) heldAttempts() (held, outbox []wire.Held) {
+func (e *executor) heldAttempts() (held, outbox []wire.HeldAttempt) {
 	var done []*attempt
 	now := e.now()
 	e.forEachAttempt(func(at *attempt) {
@@ -359,12 +359,12 @@ func (e *executor) heldAttempts() (held, outbox []wire.Held) {
 		case at.phase == phaseFinished:
 			done = append(done, at)
 		default:
-			held = append(held, wire.Held{Job: at.id(), Fence: at.fence(), Waiting: at.phase == phaseQueued})
+			held = append(held, wire.HeldAttempt{Job: at.id(), Fence: at.fence(), Waiting: at.phase == phaseQueued})
 		}
 	})
 	sortByOutboxSeq(done)
 	for _, at := range done {
-		outbox = append(outbox, wire.Held{Job: at.id(), Fence: at.fence()})
+		outbox = append(outbox, wire.HeldAttempt{Job: at.id(), Fence: at.fence()})
 	}
 	return held, outbox
 }

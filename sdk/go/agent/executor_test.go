@@ -78,7 +78,7 @@ func serveBenchmark(b *testing.B, w http.ResponseWriter, r *http.Request, format
 		return
 	}
 	defer ws.CloseNow()
-	ws.SetReadLimit(wire.MaxFrame)
+	ws.SetReadLimit(wire.MaxFrameSize)
 	ctx := context.Background() //nolint:usetesting // must not end before the agent has said goodbye
 	typ := websocket.MessageText
 	if format.Binary() {
@@ -114,7 +114,7 @@ func serveBenchmark(b *testing.B, w http.ResponseWriter, r *http.Request, format
 		if err != nil {
 			return
 		}
-		msgs, err := wire.DecodeFrame(format, frame, wire.Limits{})
+		msgs, err := wire.DecodeFrame(format, frame, wire.DecodeLimits{})
 		if err != nil {
 			b.Error(err)
 		}

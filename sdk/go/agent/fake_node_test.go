@@ -69,7 +69,7 @@ func (l *fakeConn) write(frame []byte) error {
 		return io.ErrClosedPipe
 	default:
 	}
-	msgs, err := wire.DecodeFrame(wire.Msgpack, frame, wire.Limits{})
+	msgs, err := wire.DecodeFrame(wire.Msgpack, frame, wire.DecodeLimits{})
 	if err != nil {
 		l.t.Errorf("the agent sent a bad frame: %v", err)
 		return err

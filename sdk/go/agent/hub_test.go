@@ -14,7 +14,7 @@ import (
 // leader is played.
 func TestHub(t *testing.T) {
 	toLeader := make(chan wire.Envelope, 1000)
-	hub := agentconn.New(agentconn.Config{Node: "n1", ToLeader: func(envs []wire.Envelope) {
+	hub := agentconn.New(agentconn.Config{NodeID: "n1", SendToLeader: func(envs []wire.Envelope) {
 		for _, e := range envs {
 			toLeader <- e
 		}
@@ -48,7 +48,7 @@ func TestHub(t *testing.T) {
 			return false
 		}
 	}
-	isUp := func(e *wire.Envelope) bool { return e.Up != nil }
+	isUp := func(e *wire.Envelope) bool { return e.SessionUp != nil }
 	isResult := has(func(m *wire.Message) bool { return m.Result != nil })
 
 	h := newBlockingHandler()
@@ -71,8 +71,8 @@ func TestHub(t *testing.T) {
 	// Another leader: it learns what there is, and hears the result again.
 	hub.LeaderChanged()
 	again := next("hello of the session", isUp)
-	if len(again.Up.Held) != 1 || len(again.Up.Outbox) != 1 || again.Session != up.Session {
-		t.Errorf("the new leader hears %+v", again.Up)
+	if len(again.SessionUp.Held) != 1 || len(again.SessionUp.Outbox) != 1 || again.Session != up.Session {
+		t.Errorf("the new leader hears %+v", again.SessionUp)
 	}
 	deliver(wire.Message{Welcome: newWelcome()})
 	next("result again", isResult)
@@ -88,8 +88,8 @@ func TestHub(t *testing.T) {
 	if err := <-ended; err != nil {
 		t.Errorf("hub: %v", err)
 	}
-	down := next("end of the session", func(e *wire.Envelope) bool { return e.Down != nil })
-	expect(t, "ended", down.Down.Code, "shutdown")
+	down := next("end of the session", func(e *wire.Envelope) bool { return e.SessionDown != nil })
+	expect(t, "ended", down.SessionDown.Code, "shutdown")
 	expect(t, "handlers told to stop", len(h.stopCauses), 0)
 	expect(t, "Run has ended", len(run), 0)
 }

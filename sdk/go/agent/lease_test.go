@@ -291,7 +291,7 @@ func TestLease(t *testing.T) {
 
 			time.Sleep(tickInterval)
 			hb := l.lastHeartbeat()
-			l.send(wire.Message{Beat: &wire.Beat{Seq: hb.Seq, Drop: []wire.Held{{Job: 2, Fence: 11}}}})
+			l.send(wire.Message{Beat: &wire.Beat{Seq: hb.Seq, Drop: []wire.HeldAttempt{{Job: 2, Fence: 11}}}})
 			expectAll(t, "begun after the answer", h.startedJobs(), 3)
 		})
 	})
@@ -323,7 +323,7 @@ func TestLease(t *testing.T) {
 			l := n.acceptAndWelcome()
 			l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"))
 			synctest.Wait()
-			l.send(wire.Message{Beat: &wire.Beat{Drop: []wire.Held{{Job: 1, Fence: 10}, {Job: 9, Fence: 9}}}})
+			l.send(wire.Message{Beat: &wire.Beat{Drop: []wire.HeldAttempt{{Job: 1, Fence: 10}, {Job: 9, Fence: 9}}}})
 			expectCause(t, h, ErrDropped)
 			expectAll(t, "messages", l.messageKinds(), "ack", "ack")
 			expectAll(t, "begun", h.startedJobs(), 1, 2)

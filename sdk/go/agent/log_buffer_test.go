@@ -115,7 +115,7 @@ func TestLog(t *testing.T) {
 			expect(t, "lines", len(lines), count)
 			expect(t, "last number", lines[count-1].Seq, count)
 			for _, m := range msgs {
-				if m.Log != nil && m.Log.Msgsize() > 2*wire.SoftFrame {
+				if m.Log != nil && m.Log.Msgsize() > 2*wire.TargetFrameSize {
 					t.Errorf("a message of %d bytes", m.Log.Msgsize())
 				}
 			}

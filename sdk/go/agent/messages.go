@@ -74,7 +74,7 @@ func (a *Agent) handlePost(p *wire.Post) {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	size := len(p.Data) + len(p.Bytes) + wire.ChunkCost
+	size := len(p.Data) + len(p.Bytes) + wire.ChunkOverhead
 	if b.bytes > 0 && b.bytes+size > maxInboxBytes {
 		a.log.Warn("message dropped, as too many wait", "topic", p.Topic)
 		return
@@ -106,7 +106,7 @@ func (a *Agent) deliverMessages() {
 		}
 		p := b.posts[0]
 		b.posts = b.posts[1:]
-		b.bytes -= len(p.Data) + len(p.Bytes) + wire.ChunkCost
+		b.bytes -= len(p.Data) + len(p.Bytes) + wire.ChunkOverhead
 		b.mu.Unlock()
 		b.handler(ctx, Message{Topic: p.Topic, Data: p.Data, Bytes: p.Bytes})
 	}

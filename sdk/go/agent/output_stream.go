@@ -35,7 +35,7 @@ func (at *attempt) sendChunk(m *wire.Chunk) error {
 		link := at.sendQueue.disconnectCh.Load()
 		p.mu.Lock()
 		if link != p.creditConn {
-			p.creditConn, p.credit = link, wire.OutputCredit
+			p.creditConn, p.credit = link, wire.InitialOutputCredit
 		}
 		switch {
 		case p.closed:
@@ -43,8 +43,8 @@ func (at *attempt) sendChunk(m *wire.Chunk) error {
 			return errHandlerReturned
 		case link == nil || p.credit > 0:
 			m.At = p.offset
-			p.offset += m.Length()
-			p.credit -= m.Cost()
+			p.offset += m.OutputLength()
+			p.credit -= m.CreditCost()
 			if !at.revoked.Load() {
 				at.sendQueue.send(wire.Message{Chunk: m})
 			}

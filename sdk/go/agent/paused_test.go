@@ -88,7 +88,7 @@ func TestPausedProcess(t *testing.T) {
 		case m.Result != nil:
 			t.Fatalf("a result was reported: %+v", m.Result)
 		case m.Heartbeat != nil && told:
-			l.send(wire.Message{Beat: &wire.Beat{Seq: m.Heartbeat.Seq, Drop: []wire.Held{{Job: 2, Fence: 11}}}})
+			l.send(wire.Message{Beat: &wire.Beat{Seq: m.Heartbeat.Seq, Drop: []wire.HeldAttempt{{Job: 2, Fence: 11}}}})
 		}
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestProbeLeaderless has the cases in which an agent must leave; server.TestCalls_withoutAMajority has one that stays.
+// TestProbeLeaderless has the cases in which an agent must leave; server.TestCallsWorkWithoutQuorum has one that stays.
 func TestProbeLeaderless(t *testing.T) {
 	node := func(status int, code string) string {
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

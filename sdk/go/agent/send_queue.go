@@ -128,7 +128,7 @@ func (f *frameBuilder) reset() {
 
 // full reports whether another n bytes belong into the next frame.
 func (f *frameBuilder) full(n int) bool {
-	return len(f.msgs) > 0 && (f.size+n > wire.SoftFrame || len(f.msgs) >= maxFrameMessages)
+	return len(f.msgs) > 0 && (f.size+n > wire.TargetFrameSize || len(f.msgs) >= maxFrameMessages)
 }
 
 // maxFrameMessages is well below what a node takes.
@@ -145,7 +145,7 @@ func (f *frameBuilder) addLogLines(at *attempt) (more bool) {
 	if f.full(1) {
 		return true
 	}
-	lines, report, more := at.log.takeUnsent(wire.SoftFrame-f.size, &at.sendQueue.bufferedLogBytes)
+	lines, report, more := at.log.takeUnsent(wire.TargetFrameSize-f.size, &at.sendQueue.bufferedLogBytes)
 	if len(lines) > 0 {
 		m := wire.Message{Log: &wire.Log{Job: at.id(), Fence: at.fence(), Lines: lines}}
 		f.add(m, m.Log.Msgsize())

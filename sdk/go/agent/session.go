@@ -126,7 +126,7 @@ func (s *session) readFrame(before []wire.Message) ([]wire.Message, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read: %w", err)
 	}
-	return wire.DecodeFrameInto(before, s.conn.format(), b, wire.Limits{})
+	return wire.DecodeFrameInto(before, s.conn.format(), b, wire.DecodeLimits{})
 }
 
 // handleMessage carries out one message.
@@ -222,7 +222,7 @@ func (s *session) writeLoop() {
 		case <-out.wake:
 		}
 		for out.nextFrame(&f) {
-			if cap(buf) > 4*wire.SoftFrame {
+			if cap(buf) > 4*wire.TargetFrameSize {
 				buf = nil
 			}
 			var err error
@@ -258,7 +258,7 @@ func (s *session) encodeFrame(b []byte, msgs []wire.Message) ([]byte, error) {
 // buildHello introduces the agent with what it has at the moment.
 func (a *Agent) buildHello() *wire.Hello {
 	h := &wire.Hello{
-		Protocol: wire.Protocol, ID: a.cfg.ID, Name: a.cfg.Name, Group: a.cfg.Group, Labels: a.cfg.Labels,
+		Protocol: wire.ProtocolVersion, ID: a.cfg.ID, Name: a.cfg.Name, Group: a.cfg.Group, Labels: a.cfg.Labels,
 		Capabilities: a.capabilities, Queues: a.cfg.Queues, Slots: a.cfg.Slots, Version: a.cfg.Version, SDK: sdkName, Posts: a.inbox.handler != nil,
 		Twin: a.twin.seenVersion(),
 	}

@@ -102,7 +102,7 @@ func TestReconnect(t *testing.T) {
 			time.Sleep(1100 * time.Millisecond)
 			expectAll(t, "messages", l.messageKinds(), "ack", "ack", "ack", "result", "start", "start")
 			w := newWelcome()
-			w.Drop = []wire.Held{{Job: 3, Fence: 12}}
+			w.Drop = []wire.HeldAttempt{{Job: 3, Fence: 12}}
 			l.send(wire.Message{Welcome: w})
 			expectCause(t, h, ErrDropped)
 			time.Sleep(time.Second)

@@ -60,7 +60,7 @@ func (s resultSpool) read(name string, e *executor) (*attempt, error) {
 	if err != nil {
 		return nil, err
 	}
-	msgs, err := wire.DecodeFrame(wire.Msgpack, b, wire.Limits{})
+	msgs, err := wire.DecodeFrame(wire.Msgpack, b, wire.DecodeLimits{})
 	if err != nil {
 		return nil, err
 	}

@@ -24,7 +24,7 @@ const maxInProcessSleep = time.Second
 
 // stepState are those of an attempt. The zero value has none.
 type stepState struct {
-	dispatched []wire.DoneStep // what came with the dispatch
+	dispatched []wire.CompletedStep // what came with the dispatch
 
 	mu        sync.Mutex // guards the fields below
 	completed map[string]job.JSON
@@ -39,7 +39,7 @@ type stepState struct {
 
 // suspendError is the error with which a handler returns whose job waits.
 type suspendError struct {
-	wait    wire.Wait
+	wait    wire.StepWait
 	timeout time.Duration // zero is without an end
 }
 
@@ -209,7 +209,7 @@ func (s *stepState) wait(what, signal string, d time.Duration) (job.JSON, error)
 	if result, ended := s.completed[name]; ended {
 		return result, nil
 	}
-	s.suspended = &suspendError{wait: wire.Wait{Step: name, Signal: signal}, timeout: d}
+	s.suspended = &suspendError{wait: wire.StepWait{Step: name, Signal: signal}, timeout: d}
 	return nil, s.suspended
 }
 

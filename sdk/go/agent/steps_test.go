@@ -14,7 +14,7 @@ import (
 // not wait for a second one that has the name of the first.
 func TestWaitStepNamesAreUnique(t *testing.T) {
 	for _, before := range []string{"charge", strings.Repeat("é", job.MaxName/2)} {
-		var done []wire.DoneStep
+		var done []wire.CompletedStep
 		for n := range 3 {
 			s := &stepState{dispatched: done}
 			if _, _, err := s.lookup(before); err != nil {
@@ -32,7 +32,7 @@ func TestWaitStepNamesAreUnique(t *testing.T) {
 			if wrong := job.ValidateStepName(name); wrong != "" {
 				t.Errorf("%q %s", name, wrong)
 			}
-			done = append(done, wire.DoneStep{Name: name})
+			done = append(done, wire.CompletedStep{Name: name})
 		}
 	}
 }
@@ -41,7 +41,7 @@ func TestWaitStepNamesAreUnique(t *testing.T) {
 // delivers without a result.
 func TestStepReplaysNullResult(t *testing.T) {
 	at := new(attempt)
-	at.steps.dispatched = []wire.DoneStep{{Name: "send"}}
+	at.steps.dispatched = []wire.CompletedStep{{Name: "send"}}
 	ctx := context.WithValue(t.Context(), attemptContextKey{}, at)
 	out, err := Step(ctx, "send", func(context.Context) (*int, error) { return new(1), nil })
 	if out != nil || err != nil {

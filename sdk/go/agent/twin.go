@@ -153,13 +153,13 @@ func notifyNonBlocking(c chan struct{}) {
 }
 
 // seenVersion is what the hello says; nil for an agent that does not care.
-func (t *twinState) seenVersion() *wire.TwinSeen {
+func (t *twinState) seenVersion() *wire.TwinVersion {
 	if t.handler == nil {
 		return nil
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return &wire.TwinSeen{Version: t.version}
+	return &wire.TwinVersion{Version: t.version}
 }
 
 // runTwin has the agent become what it should be, until ctx ends.

@@ -72,7 +72,7 @@ func (a *Agent) dialWebSocket(ctx context.Context, addr string) (frameConn, erro
 	client := *cmp.Or(a.cfg.HTTP, http.DefaultClient)
 	corked := coalesce.NewTransport(client.Transport)
 	client.Transport = corked
-	ws, resp, err := websocket.Dial(ctx, addr+wire.Path, &websocket.DialOptions{
+	ws, resp, err := websocket.Dial(ctx, addr+wire.ConnectPath, &websocket.DialOptions{
 		HTTPClient:      &client,
 		HTTPHeader:      header,
 		Subprotocols:    []string{a.cfg.Format.Subprotocol()},
@@ -81,12 +81,12 @@ func (a *Agent) dialWebSocket(ctx context.Context, addr string) (frameConn, erro
 	if err != nil {
 		return nil, handshakeError(addr, resp, err)
 	}
-	format, ok := wire.FormatOf(ws.Subprotocol())
+	format, ok := wire.FormatForSubprotocol(ws.Subprotocol())
 	if !ok {
 		_ = ws.CloseNow()
 		return nil, fmt.Errorf("connect to %s: it speaks none of the subprotocols of Orrery", addr)
 	}
-	ws.SetReadLimit(wire.MaxFrame)
+	ws.SetReadLimit(wire.MaxFrameSize)
 	return &webSocketConn{ws: ws, coalescer: corked, wireFormat: format}, nil
 }
 
@@ -159,7 +159,7 @@ func (c *webSocketConn) read() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if cap(c.readBuf) > 4*wire.SoftFrame {
+	if cap(c.readBuf) > 4*wire.TargetFrameSize {
 		c.readBuf = nil // don't keep what one large payload needed
 	}
 	c.readBuf, err = appendAll(c.readBuf[:0], r)

@@ -46,7 +46,7 @@ func newWSNode(t *testing.T, serve func(http.Handler) *httptest.Server) *wsNode 
 }
 
 func (n *wsNode) handle(w http.ResponseWriter, r *http.Request) {
-	if r.URL.Path != wire.Path {
+	if r.URL.Path != wire.ConnectPath {
 		n.t.Errorf("the agent asks for %s", r.URL.Path)
 	}
 	if n.intercept != nil && !n.intercept(w, r) {
@@ -57,8 +57,8 @@ func (n *wsNode) handle(w http.ResponseWriter, r *http.Request) {
 		n.t.Error(err)
 		return
 	}
-	ws.SetReadLimit(wire.MaxFrame)
-	format, _ := wire.FormatOf(ws.Subprotocol())
+	ws.SetReadLimit(wire.MaxFrameSize)
+	format, _ := wire.FormatForSubprotocol(ws.Subprotocol())
 	l := &wsConn{t: n.t, ws: ws, format: format, done: make(chan struct{})}
 	n.conns <- l
 	<-l.done
@@ -88,7 +88,7 @@ func (l *wsConn) next() wire.Message {
 		if (typ == websocket.MessageBinary) != l.format.Binary() {
 			l.t.Errorf("a frame of %s is a %s message", l.format, typ)
 		}
-		if l.buffered, err = wire.DecodeFrame(l.format, b, wire.Limits{}); err != nil {
+		if l.buffered, err = wire.DecodeFrame(l.format, b, wire.DecodeLimits{}); err != nil {
 			l.t.Fatalf("decode: %v", err)
 		}
 	}
@@ -220,7 +220,7 @@ func TestWebSocket(t *testing.T) {
 		l.closeNow()
 		l2, hello := n.acceptAndWelcome()
 		defer l2.closeNow()
-		expectAll(t, "outbox", hello.Outbox, wire.Held{Job: 1, Fence: 7})
+		expectAll(t, "outbox", hello.Outbox, wire.HeldAttempt{Job: 1, Fence: 7})
 		expect(t, "again", string(l2.result().Result), "1")
 	})
 	t.Run("a node that is down is passed over", func(t *testing.T) {

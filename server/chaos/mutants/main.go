@@ -19,22 +19,22 @@ import (
 
 // mutant is a program that lacks one safety.
 type mutant struct {
-	name, missing string
+	name, removedSafeguard string
 	// invariants are those of the chaos suite that may see it, in a run with the faults,
 	// which go on for so long. Empty when the suite doesn't see it.
 	invariants, faults, duration string
 	// pkg and test are the package and the test that turn red, where the suite does not.
 	pkg, test string
-	// root is what it needs root for; empty when it does not.
-	root  string
-	edits []edit
+	// needsRootFor is what it needs root for; empty when it does not.
+	needsRootFor string
+	edits        []edit
 }
 
 // edit replaces a piece of a file, which must be there exactly once.
 type edit struct{ file, old, new string }
 
-// files returns the changed files, by their paths below root.
-func (m *mutant) files(root string) (map[string]string, error) {
+// mutatedFiles returns the changed files, by their paths below root.
+func (m *mutant) mutatedFiles(root string) (map[string]string, error) {
 	out := map[string]string{}
 	for _, e := range m.edits {
 		text, ok := out[e.file]
@@ -53,9 +53,9 @@ func (m *mutant) files(root string) (map[string]string, error) {
 	return out, nil
 }
 
-// overlay writes the changed files to dir, and returns the file that tells go build of them.
-func (m *mutant) overlay(root, dir string) (string, error) {
-	files, err := m.files(root)
+// writeOverlay writes the changed files to dir, and returns the file that tells go build of them.
+func (m *mutant) writeOverlay(root, dir string) (string, error) {
+	files, err := m.mutatedFiles(root)
 	if err != nil {
 		return "", err
 	}
@@ -80,7 +80,7 @@ func run(args []string) error {
 	case len(args) == 1 && args[0] == "list":
 		for i := range mutants {
 			m := &mutants[i]
-			fmt.Println(strings.Join([]string{m.name, m.missing, m.invariants, m.faults, m.duration, m.pkg, m.test, m.root}, "|"))
+			fmt.Println(strings.Join([]string{m.name, m.removedSafeguard, m.invariants, m.faults, m.duration, m.pkg, m.test, m.needsRootFor}, "|"))
 		}
 		return nil
 	case len(args) == 3 && args[0] == "make":
@@ -94,7 +94,7 @@ func run(args []string) error {
 		}
 		for i := range mutants {
 			if mutants[i].name == args[1] {
-				file, err := mutants[i].overlay(root, dir)
+				file, err := mutants[i].writeOverlay(root, dir)
 				if err == nil {
 					fmt.Println(file)
 				}

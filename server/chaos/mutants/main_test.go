@@ -16,7 +16,7 @@ import (
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
-const root = "../../.."
+const repoRoot = "../../.."
 
 // TestMutants checks that each mutant's edits still apply to the source, and type-checks the
 // result. The default run type-checks only the first mutant.
@@ -28,7 +28,7 @@ func TestMutants(t *testing.T) {
 			dirs["./"+filepath.Dir(e.file)] = true
 		}
 	}
-	imp := importer.ForCompiler(token.NewFileSet(), "gc", exports(t, dirs))
+	imp := importer.ForCompiler(token.NewFileSet(), "gc", exportDataLookup(t, dirs))
 	seen := map[string]bool{}
 	for i := range mutants {
 		m := &mutants[i]
@@ -40,7 +40,7 @@ func TestMutants(t *testing.T) {
 			if (m.invariants == "") == (m.test == "") {
 				t.Error("it is to be seen by the suite or by a test, one of both")
 			}
-			changed, err := m.files(root)
+			changed, err := m.mutatedFiles(repoRoot)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -51,31 +51,31 @@ func TestMutants(t *testing.T) {
 			for name := range changed {
 				if dir := filepath.Dir(name); !checked[dir] {
 					checked[dir] = true
-					compile(t, dir, changed, imp)
+					typeCheck(t, dir, changed, imp)
 				}
 			}
 		})
 	}
 }
 
-func TestFilesRefuses(t *testing.T) {
+func TestEditMustMatchExactlyOnce(t *testing.T) {
 	for name, old := range map[string]string{"what is not there": "no such words", "what is there twice": "module"} {
 		m := mutant{name: "m", edits: []edit{{"server/chaos/mutants/testdata/twice.txt", old, ""}}}
-		if _, err := m.files(root); err == nil || !strings.Contains(err.Error(), "it must be there once") {
+		if _, err := m.mutatedFiles(repoRoot); err == nil || !strings.Contains(err.Error(), "it must be there once") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 }
 
-// exports returns where to find the types of what the packages import.
-func exports(t *testing.T, dirs map[string]bool) importer.Lookup {
+// exportDataLookup returns where to find the types of what the packages import.
+func exportDataLookup(t *testing.T, dirs map[string]bool) importer.Lookup {
 	t.Helper()
 	args := []string{"list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}"}
 	for dir := range dirs {
 		args = append(args, dir)
 	}
 	cmd := exec.CommandContext(t.Context(), "go", args...)
-	cmd.Dir, cmd.Stderr = root, os.Stderr
+	cmd.Dir, cmd.Stderr = repoRoot, os.Stderr
 	out, err := cmd.Output()
 	if err != nil {
 		t.Fatal(err)
@@ -88,11 +88,11 @@ func exports(t *testing.T, dirs map[string]bool) importer.Lookup {
 	return func(path string) (io.ReadCloser, error) { return os.Open(files[path]) }
 }
 
-// compile type-checks a package of the product with the changed files in place of its own.
-func compile(t *testing.T, dir string, changed map[string]string, imp types.Importer) {
+// typeCheck type-checks a package of the product with the changed files in place of its own.
+func typeCheck(t *testing.T, dir string, changed map[string]string, imp types.Importer) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "go", "list", "-f", `{{join .GoFiles "\n"}}`, "./"+dir)
-	cmd.Dir = root
+	cmd.Dir = repoRoot
 	out, err := cmd.Output()
 	if err != nil {
 		t.Fatal(err)
@@ -105,7 +105,7 @@ func compile(t *testing.T, dir string, changed map[string]string, imp types.Impo
 		if text, ok := changed[name]; ok {
 			source = text
 		}
-		f, err := parser.ParseFile(set, filepath.Join(root, name), source, parser.SkipObjectResolution)
+		f, err := parser.ParseFile(set, filepath.Join(repoRoot, name), source, parser.SkipObjectResolution)
 		if err != nil {
 			t.Fatal(err)
 		}

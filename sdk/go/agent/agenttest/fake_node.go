@@ -67,7 +67,7 @@ func (n *fakeNode) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
-	ws.SetReadLimit(wire.MaxFrame)
+	ws.SetReadLimit(wire.MaxFrameSize)
 	n.ws = ws
 	n.connWG.Go(func() { n.serve(ws) })
 	return &http.Response{
@@ -95,13 +95,13 @@ func (u *upgradeRecorder) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 // serve reads from one connection until it ends.
 func (n *fakeNode) serve(ws *websocket.Conn) {
 	defer n.handleDisconnect(ws)
-	format, _ := wire.FormatOf(ws.Subprotocol())
+	format, _ := wire.FormatForSubprotocol(ws.Subprotocol())
 	for {
 		_, frame, err := ws.Read(n.ctx)
 		if err != nil {
 			return
 		}
-		msgs, err := wire.DecodeFrame(format, frame, wire.Limits{})
+		msgs, err := wire.DecodeFrame(format, frame, wire.DecodeLimits{})
 		if err != nil {
 			return
 		}
@@ -121,7 +121,7 @@ func (n *fakeNode) serve(ws *websocket.Conn) {
 }
 
 func (n *fakeNode) send(ws *websocket.Conn, msgs ...wire.Message) {
-	format, _ := wire.FormatOf(ws.Subprotocol())
+	format, _ := wire.FormatForSubprotocol(ws.Subprotocol())
 	frame, err := wire.AppendFrame(nil, format, msgs)
 	if err != nil {
 		panic(err) // of our own making
@@ -168,7 +168,7 @@ func (n *fakeNode) handleMessage(answers []wire.Message, m *wire.Message) []wire
 		answers = append(answers, wire.Message{ResultAck: &wire.ResultAck{Job: m.Result.Job, Fence: m.Result.Fence, Accepted: true}})
 	case m.Chunk != nil:
 		n.recordChunk(m.Chunk)
-		answers = append(answers, wire.Message{Credit: &wire.Credit{Call: m.Chunk.Call, Bytes: m.Chunk.Cost()}})
+		answers = append(answers, wire.Message{Credit: &wire.Credit{Call: m.Chunk.Call, Bytes: m.Chunk.CreditCost()}})
 	case m.Reply != nil:
 		r := m.Reply
 		n.recordResult(&wire.Result{Outcome: r.Outcome, Result: r.Result, ResultBytes: r.ResultBytes, Error: r.Error})

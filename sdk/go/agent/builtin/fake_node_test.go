@@ -115,7 +115,7 @@ func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer ws.CloseNow()
-	ws.SetReadLimit(wire.MaxFrame)
+	ws.SetReadLimit(wire.MaxFrameSize)
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	go func() {
@@ -134,7 +134,7 @@ func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if err != nil {
 			return
 		}
-		msgs, err := wire.DecodeFrame(wire.Msgpack, b, wire.Limits{})
+		msgs, err := wire.DecodeFrame(wire.Msgpack, b, wire.DecodeLimits{})
 		if err != nil {
 			n.t.Error(err)
 		}

@@ -1,0 +1,346 @@
+package agentconn
+
+import (
+	"context"
+	"io"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/coder/websocket"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+const (
+	// outputRetainedBytes is how much of an attempt's output, in bytes, is kept for late and reconnecting readers
+	// after the current ones have read it. Config.OutputBytes limits the total.
+	outputRetainedBytes = 1 << 20
+	// outputOverhead is the memory that an attempt's output needs apart from its chunks.
+	outputOverhead = 1 << 10
+	// chunkOverhead is the memory that a stored chunk needs beyond its credit.
+	chunkOverhead = 128
+	// maxOutputWindow is how much credit an agent has at most for an attempt, while those who follow wait for it.
+	maxOutputWindow = 2 << 20
+	// outputLinger is for how long it is kept after the attempt has ended.
+	outputLinger = time.Minute
+)
+
+// outputRegistry are what handlers send for whoever follows their jobs, by attempt.
+type outputRegistry struct {
+	count atomic.Int64 // so that looking costs nothing when there are none
+
+	mu         sync.Mutex
+	byAttempt  map[attemptKey]*attemptOutput
+	totalBytes int64 // bytes in all of them
+	// limit is Config.OutputBytes. Above it, only unread output is kept.
+	limit int64
+}
+
+// attemptOutput is that of one attempt. outputs.mu guards it.
+type attemptOutput struct {
+	attemptKey
+
+	// session is the session that it came from last, nil when that has ended; owed is how much of the agent's credit there was
+	// taken and not given back, at most window.
+	session            *session
+	creditUsed, window int64
+	// chunks are those that are kept; before them there were so many.
+	chunks     []wire.Chunk
+	firstIndex int
+	size       int64
+	// creditedIndex is the number of the first part that was not given credit for again.
+	creditedIndex int
+	readers       map[*OutputReader]struct{}
+	// readerPositions counts the readers that the handler waits for, by the number of their next part.
+	readerPositions map[int]int
+	ended           bool
+	// changed is closed and replaced when there is something new to read.
+	changed chan struct{}
+}
+
+// getOrCreate returns the output of an attempt, a new one when there is none; l.mu is held.
+func (l *outputRegistry) getOrCreate(a attemptKey) *attemptOutput {
+	o := l.byAttempt[a]
+	if o == nil {
+		if l.byAttempt == nil {
+			l.byAttempt = make(map[attemptKey]*attemptOutput)
+		}
+		o = &attemptOutput{attemptKey: a, readers: make(map[*OutputReader]struct{}), readerPositions: make(map[int]int), changed: make(chan struct{})}
+		l.byAttempt[a] = o
+		l.totalBytes += outputOverhead
+		l.count.Add(1)
+	}
+	return o
+}
+
+// handleOutputChunk takes what a handler has sent for whoever follows its job.
+func (s *session) handleOutputChunk(c *wire.Chunk) *closeReason {
+	a := attemptKey{c.Job, c.Fence}
+	s.mu.Lock()
+	given := s.attempts.isAssigned(a)
+	s.mu.Unlock()
+	if c.OutputLength() == 0 {
+		return nil
+	}
+	if !given {
+		s.hub.metrics.unexpectedMessages.WithLabelValues("chunk").Inc()
+		return nil
+	}
+	if len(c.Data) > 0 && !c.Data.Valid() {
+		c.Data, c.Bytes = nil, append(c.Data, '\n')
+	}
+	l := &s.hub.outputs
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	o := l.getOrCreate(a)
+	if o.session != s {
+		o.session, o.creditUsed, o.window, o.creditedIndex = s, 0, wire.InitialOutputCredit, o.endIndex()
+	}
+	if o.creditUsed > o.window {
+		return protocolViolation("credit_exceeded", "the agent has sent more of a job's output than it had credit for", websocket.StatusPolicyViolation, true)
+	}
+	if n := len(o.chunks); n > 0 {
+		c.At = max(c.At, o.chunks[n-1].At+o.chunks[n-1].OutputLength())
+	}
+	c.Call, c.Line, c.Progress, c.At = 0, nil, nil, max(c.At, 0)
+	cost := c.CreditCost()
+	o.creditUsed += cost
+	o.chunks = append(o.chunks, *c)
+	o.size += cost
+	l.totalBytes += cost + chunkOverhead
+	o.signal()
+	l.grantCreditAndTrim(o)
+	return nil
+}
+
+func (o *attemptOutput) endIndex() int { return o.firstIndex + len(o.chunks) }
+
+func (o *attemptOutput) signal() {
+	close(o.changed)
+	o.changed = make(chan struct{})
+}
+
+// grantCreditAndTrim gives the agent credit for what all who follow have read, half the first window at a time, and more
+// when they wait for it; and forgets what need not be kept; l.mu is held.
+func (l *outputRegistry) grantCreditAndTrim(o *attemptOutput) {
+	if l.byAttempt[o.attemptKey] != o {
+		return // it was removed, and no longer counts
+	}
+	read := o.endIndex()
+	for next := range o.readerPositions {
+		read = min(read, next)
+	}
+	var more int64
+	for i := max(o.creditedIndex, o.firstIndex); i < read; i++ {
+		more += o.chunks[i-o.firstIndex].CreditCost()
+	}
+	if more >= wire.InitialOutputCredit/2 || l.totalBytes > l.limit || o.ended {
+		o.creditedIndex = max(o.creditedIndex, read)
+		if o.creditUsed -= more; more > 0 && o.session != nil && !o.ended {
+			if read == o.endIndex() && len(o.readers) > 0 && o.window < maxOutputWindow && l.totalBytes < l.limit/2 {
+				more += o.window
+				o.window *= 2
+			}
+			o.session.deliver([]wire.Message{{Credit: &wire.Credit{Job: o.job, Fence: o.fence, Bytes: more}}})
+		}
+	}
+	n := 0
+	for ; o.firstIndex+n < min(read, o.creditedIndex) && (o.size > outputRetainedBytes || l.totalBytes > l.limit); n++ {
+		cost := o.chunks[n].CreditCost()
+		o.size -= cost
+		l.totalBytes -= cost + chunkOverhead
+	}
+	if n > 0 {
+		clear(o.chunks[:n])
+		if o.chunks, o.firstIndex = o.chunks[n:], o.firstIndex+n; len(o.chunks) == 0 {
+			o.chunks = nil // releases the array
+		}
+	}
+}
+
+// finish says that an attempt sends nothing more.
+func (l *outputRegistry) finish(a attemptKey) {
+	if l.count.Load() == 0 {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	o := l.byAttempt[a]
+	if o == nil || o.ended {
+		return
+	}
+	o.ended = true
+	o.signal()
+	if l.totalBytes > l.limit && len(o.readers) == 0 {
+		l.remove(o)
+		return
+	}
+	time.AfterFunc(outputLinger, func() { l.expire(o) })
+}
+
+// detachSession says that a session has ended. Its agent may come back, to this node or another.
+func (l *outputRegistry) detachSession(s *session) {
+	if l.count.Load() == 0 {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, o := range l.byAttempt {
+		if o.session != s {
+			continue
+		}
+		o.session = nil
+		o.signal()
+		time.AfterFunc(outputLinger, func() { l.expireIfDetached(o) })
+	}
+}
+
+// expireIfDetached forgets an output whose agent has not come back.
+func (l *outputRegistry) expireIfDetached(o *attemptOutput) {
+	l.mu.Lock()
+	back := o.session != nil
+	l.mu.Unlock()
+	if !back {
+		l.expire(o)
+	}
+}
+
+// expire ends an output for good.
+func (l *outputRegistry) expire(o *attemptOutput) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	o.ended = true
+	o.signal()
+	l.remove(o)
+}
+
+// remove takes an output out; l.mu is held.
+func (l *outputRegistry) remove(o *attemptOutput) {
+	if l.byAttempt[o.attemptKey] == o {
+		delete(l.byAttempt, o.attemptKey)
+		l.totalBytes -= o.size + outputOverhead + chunkOverhead*int64(len(o.chunks))
+		l.count.Add(-1)
+	}
+}
+
+// OutputOptions say what of an attempt's output is read.
+type OutputOptions struct {
+	Job   job.ID    `json:"job"`
+	Fence job.Fence `json:"fence"`
+	// Offset is from which byte on.
+	Offset int64 `json:"at"`
+	// Lossy means that the handler does not wait for this reader, which misses what it reads too
+	// slowly.
+	Lossy bool `json:"skips,omitempty"`
+	// AttemptEnded means that the attempt has ended: only what is there is read.
+	AttemptEnded bool `json:"over,omitempty"`
+}
+
+// OutputReader reads what a handler sends for whoever follows its job. It belongs to one goroutine.
+type OutputReader struct {
+	registry     *outputRegistry
+	output       *attemptOutput
+	next         int // the number of the next part
+	offset       int64
+	lossy        bool
+	attemptEnded bool
+}
+
+// Output returns a reader of what an attempt sends whose agent is connected here, and of what is
+// kept of that. The caller closes it.
+func (h *Hub) Output(opts OutputOptions) *OutputReader {
+	l := &h.outputs
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	o := l.getOrCreate(attemptKey{opts.Job, opts.Fence})
+	r := &OutputReader{registry: l, output: o, next: o.firstIndex, offset: opts.Offset, lossy: opts.Lossy, attemptEnded: opts.AttemptEnded}
+	for r.next < o.endIndex() { // the one part in which At is, or what follows it
+		if c := &o.chunks[r.next-o.firstIndex]; c.At+c.OutputLength() > opts.Offset {
+			break
+		}
+		r.next++
+	}
+	o.readers[r] = struct{}{}
+	r.adjustPositionCount(+1)
+	return r
+}
+
+// adjustPositionCount adds the reader to those at its place, or takes it out, and reports whether it was the last one there;
+// outputs.mu is held.
+func (r *OutputReader) adjustPositionCount(by int) (last bool) {
+	if r.lossy {
+		return false
+	}
+	if r.output.readerPositions[r.next] += by; r.output.readerPositions[r.next] > 0 {
+		return false
+	}
+	delete(r.output.readerPositions, r.next)
+	return true
+}
+
+// Next returns the next part, which the reader must not change, io.EOF when the attempt has ended,
+// job.Unavailable when its agent has left this node, or the cause of ctx's end. At of the part tells whether something is missing before it.
+func (r *OutputReader) Next(ctx context.Context) (wire.Chunk, error) {
+	l, o := r.registry, r.output
+	for {
+		l.mu.Lock()
+		if r.next = max(r.next, o.firstIndex); r.next < o.endIndex() {
+			c := o.chunks[r.next-o.firstIndex]
+			last := r.adjustPositionCount(-1)
+			r.next++
+			r.adjustPositionCount(+1)
+			if last {
+				l.grantCreditAndTrim(o)
+			}
+			l.mu.Unlock()
+			if skip := r.offset - c.At; skip > 0 { // it was read up to the middle of the part
+				if skip >= c.OutputLength() {
+					continue
+				}
+				c = trimChunkPrefix(c, skip)
+			}
+			r.offset = c.At + c.OutputLength()
+			return c, nil
+		}
+		ended, gone, changed := o.ended || r.attemptEnded, o.session == nil && o.endIndex() > 0, o.changed
+		l.mu.Unlock()
+		switch {
+		case ended:
+			return wire.Chunk{}, io.EOF
+		case gone:
+			return wire.Chunk{}, job.Errorf(job.Unavailable, "agent_gone", "the agent's connection to this node has ended")
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return wire.Chunk{}, context.Cause(ctx)
+		}
+	}
+}
+
+// trimChunkPrefix is a part without its first n bytes.
+func trimChunkPrefix(c wire.Chunk, n int64) wire.Chunk {
+	if len(c.Data) > 0 {
+		c.Bytes, c.Data = append(c.Data[n:len(c.Data):len(c.Data)], '\n'), nil
+	} else {
+		c.Bytes = c.Bytes[n:]
+	}
+	c.At += n
+	return c
+}
+
+// Close means that the reader wants nothing more: the handler does not wait for it.
+func (r *OutputReader) Close() {
+	l, o := r.registry, r.output
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if _, open := o.readers[r]; open {
+		r.adjustPositionCount(-1)
+	}
+	delete(o.readers, r)
+	l.grantCreditAndTrim(o)
+	if len(o.readers) == 0 && o.endIndex() == 0 { // nothing came
+		l.remove(o)
+	}
+}

@@ -1,0 +1,201 @@
+package agentconn
+
+import (
+	"time"
+
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// How logs are gathered, so that lines written one by one cost few entries of the
+// cluster's log, and an attempt that writes without end costs a bounded number.
+const (
+	logFlushInterval = time.Second // at most, from the first line
+	logChunkBytes    = 32 << 10    // bytes of a chunk, unless one line is longer
+	// logBurstBytes is how many bytes of one attempt are passed on as fast as they come, enough
+	// for an agent to send again all that it keeps. After that it is logBytesPerInterval in each
+	// logFlushInterval. Of what exceeds it the newest logTailBytes bytes are kept until there is room
+	// again, and the line after a gap says how long the gap is.
+	logBurstBytes       = 1 << 20
+	logBytesPerInterval = 256 << 10
+	logTailBytes        = 64 << 10
+	// lineOverhead is what a line costs beside its text.
+	lineOverhead = 32
+	// maxBufferedLogBytes bounds what waits in one session.
+	maxBufferedLogBytes = 1 << 20
+)
+
+// logBatcher holds log lines and progress that were not passed on yet. It is guarded
+// by session.up.
+type logBatcher struct {
+	logBuffers       map[attemptKey]*logBuffer
+	bufferedLogBytes int // bytes in all of open
+	logTimer         *time.Timer
+}
+
+// logBuffer has the lines and progress of one attempt that wait.
+type logBuffer struct {
+	lines      []wire.LogLine
+	size       int
+	progress   *wire.Progress
+	budgetUsed int // bytes passed on, less logBytesPerInterval for each logFlushInterval since
+}
+
+// batchLogs keeps the lines and progress of msgs for later, and returns the other messages.
+// Before a result or a reject it inserts what was kept of that attempt.
+func (s *session) batchLogs(msgs []wire.Message) []wire.Message {
+	if len(s.logBuffers) == 0 && !hasLogs(msgs) {
+		return msgs
+	}
+	out := make([]wire.Message, 0, len(msgs))
+	for _, m := range msgs {
+		switch {
+		case m.Log != nil:
+			out = s.bufferLog(out, m.Log)
+		case m.Progress != nil:
+			s.logBufferFor(attemptKey{m.Progress.Job, m.Progress.Fence}).progress = m.Progress
+		case m.Result != nil:
+			out = s.flushAttemptLogs(out, attemptKey{m.Result.Job, m.Result.Fence})
+			out = append(out, m)
+		case m.Reject != nil:
+			out = s.flushAttemptLogs(out, attemptKey{m.Reject.Job, m.Reject.Fence})
+			out = append(out, m)
+		default:
+			out = append(out, m)
+		}
+	}
+	if s.bufferedLogBytes > maxBufferedLogBytes {
+		out = s.flushAllLogs(out)
+	}
+	if len(s.logBuffers) > 0 && s.logTimer == nil {
+		s.logTimer = time.AfterFunc(logFlushInterval, s.onLogTimer)
+	}
+	return out
+}
+
+func hasLogs(msgs []wire.Message) bool {
+	for i := range msgs {
+		if msgs[i].Log != nil || msgs[i].Progress != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// logBufferFor returns what waits of an attempt.
+func (s *session) logBufferFor(a attemptKey) *logBuffer {
+	g := s.logBuffers[a]
+	if g == nil {
+		if s.logBuffers == nil {
+			s.logBuffers = make(map[attemptKey]*logBuffer)
+		}
+		g = new(logBuffer)
+		s.logBuffers[a] = g
+	}
+	return g
+}
+
+// bufferLog takes lines in, and appends chunks that are full to out.
+func (s *session) bufferLog(out []wire.Message, l *wire.Log) []wire.Message {
+	s.hub.metrics.logLines.Add(float64(len(l.Lines)))
+	a := attemptKey{l.Job, l.Fence}
+	g := s.logBufferFor(a)
+	for _, line := range l.Lines {
+		if n := len(g.lines); n > 0 && line.Seq <= g.lines[n-1].Seq {
+			continue // it waits here already, and was sent again
+		}
+		size := len(line.Text) + lineOverhead
+		over := g.budgetUsed+g.size+size > logBurstBytes
+		if !over && g.size+size > logChunkBytes || over && g.budgetUsed+g.size <= logBurstBytes {
+			out = s.flushLogBuffer(out, a, g)
+		}
+		g.lines = append(g.lines, line)
+		g.size += size
+		s.bufferedLogBytes += size
+		if over {
+			s.trimLines(g)
+		}
+	}
+	return out
+}
+
+// trimLines leaves out the oldest lines that wait, until the newest are few enough.
+func (s *session) trimLines(g *logBuffer) {
+	for g.size > logTailBytes && len(g.lines) > 1 {
+		old, next := &g.lines[0], &g.lines[1]
+		size := len(old.Text) + lineOverhead
+		next.Cut += old.Cut + 1
+		next.CutBytes += old.CutBytes + int64(len(old.Text))
+		g.lines = g.lines[1:]
+		g.size -= size
+		s.bufferedLogBytes -= size
+		s.droppedLogBytes += size
+		s.hub.metrics.logDropped.Inc()
+	}
+}
+
+// flushLogBuffer appends what waits of an attempt to out.
+func (s *session) flushLogBuffer(out []wire.Message, a attemptKey, g *logBuffer) []wire.Message {
+	if len(g.lines) > 0 {
+		out = append(out, wire.Message{Log: &wire.Log{Job: a.job, Fence: a.fence, Lines: g.lines}})
+		s.bufferedLogBytes -= g.size
+		g.budgetUsed += g.size
+		g.lines, g.size = nil, 0
+	}
+	if g.progress != nil {
+		out = append(out, wire.Message{Progress: g.progress})
+		g.progress = nil
+	}
+	return out
+}
+
+// flushAttemptLogs passes on what waits of an attempt that has ended.
+func (s *session) flushAttemptLogs(out []wire.Message, a attemptKey) []wire.Message {
+	if g := s.logBuffers[a]; g != nil {
+		out = s.flushLogBuffer(out, a, g)
+		delete(s.logBuffers, a)
+	}
+	return out
+}
+
+func (s *session) flushAllLogs(out []wire.Message) []wire.Message {
+	for a, g := range s.logBuffers {
+		out = s.flushLogBuffer(out, a, g)
+	}
+	return out
+}
+
+// sendBufferedLogs gives the leader all that waits; s.up is held.
+func (s *session) sendBufferedLogs() {
+	if out := s.flushAllLogs(nil); len(out) > 0 {
+		s.sendToLeader(wire.Envelope{Messages: out})
+	}
+}
+
+// onLogTimer is called by the timer.
+func (s *session) onLogTimer() {
+	s.upstreamMu.Lock()
+	defer s.upstreamMu.Unlock()
+	s.logTimer = nil
+	if s.downSent {
+		return
+	}
+	s.sendBufferedLogs()
+	for a, g := range s.logBuffers {
+		if g.budgetUsed -= logBytesPerInterval; g.budgetUsed <= 0 {
+			delete(s.logBuffers, a)
+		}
+	}
+	if len(s.logBuffers) == 0 {
+		s.logBuffers = nil // an idle session keeps no memory for it
+		return
+	}
+	s.logTimer = time.AfterFunc(logFlushInterval, s.onLogTimer)
+}
+
+// stopLogTimer ends the timer; s.up is held.
+func (s *session) stopLogTimer() {
+	if s.logTimer != nil {
+		s.logTimer.Stop()
+		s.logTimer = nil
+	}
+}

@@ -1,0 +1,246 @@
+package agentconn
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// Bounds of a follower: how many updates wait for it, and how large each is.
+const (
+	followerQueueLen = 16
+	maxUpdateBytes   = 16 << 10
+)
+
+// LogUpdate is what a follower of a job is shown: lines, or progress.
+type LogUpdate struct {
+	Job   job.ID
+	Fence job.Fence
+	// Lines of the attempt's log, in order. They are shared: do not change them.
+	Lines []job.LogLine
+	// Progress is set when the handler reported it; its At is not.
+	Progress *job.Progress
+	// Dropped is how many lines were dropped since the last update because they were
+	// not read fast enough. The lines' Seq shows where they are missing.
+	Dropped int
+}
+
+// LogUpdateFromMessage returns what followers are shown of a message whose kind is for them
+// (wire.ToFollowers).
+func LogUpdateFromMessage(m *wire.Message) LogUpdate {
+	if p := m.Progress; p != nil {
+		return LogUpdate{Job: p.Job, Fence: p.Fence, Progress: &job.Progress{
+			Percent: p.Percent, Step: p.Step, Steps: p.Steps, Message: p.Message,
+		}}
+	}
+	u := LogUpdate{Job: m.Log.Job, Fence: m.Log.Fence, Lines: make([]job.LogLine, len(m.Log.Lines))}
+	for i, x := range m.Log.Lines {
+		u.Lines[i] = job.LogLine{
+			Seq: x.Seq, Time: job.Time(x.Time), Level: x.Level, Text: x.Text, Continued: x.More, DroppedLines: x.Cut, DroppedBytes: x.CutBytes,
+		}
+	}
+	return u
+}
+
+// Message returns the message of which LogUpdateFromMessage makes the update again, but for Dropped.
+func (u LogUpdate) Message() wire.Message {
+	if p := u.Progress; p != nil {
+		return wire.Message{Progress: &wire.Progress{
+			Job: u.Job, Fence: u.Fence, Percent: p.Percent, Step: p.Step, Steps: p.Steps, Message: p.Message,
+		}}
+	}
+	l := &wire.Log{Job: u.Job, Fence: u.Fence, Lines: make([]wire.LogLine, len(u.Lines))}
+	for i, x := range u.Lines {
+		l.Lines[i] = wire.LogLine{
+			Seq: x.Seq, Time: int64(x.Time), Level: x.Level, Text: x.Text, More: x.Continued, Cut: x.DroppedLines, CutBytes: x.DroppedBytes,
+		}
+	}
+	return wire.Message{Log: l}
+}
+
+// LogFollower gets what a job logs, live.
+type LogFollower struct {
+	// C carries the updates; up to 16 of at most about 16 KiB, or one line, wait in it. When it is
+	// full the oldest is dropped and counted in a later Update.Dropped. It is closed
+	// by Close, and when the Hub ends.
+	C <-chan LogUpdate
+
+	registry *followerRegistry
+	jobID    job.ID
+	// done is closed with the follower.
+	done chan struct{}
+
+	mu      sync.Mutex
+	updates chan LogUpdate
+	dropped int
+	closed  bool
+}
+
+// Done is closed when the Follower is.
+func (f *LogFollower) Done() <-chan struct{} { return f.done }
+
+// Publish adds an update that comes from another node. It does not block.
+func (f *LogFollower) Publish(u LogUpdate) {
+	f.mu.Lock()
+	f.dropped += u.Dropped
+	f.mu.Unlock()
+	f.send(u, f.registry.dropped)
+}
+
+// Close ends the following. It may be called again.
+func (f *LogFollower) Close() {
+	f.registry.remove(f)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !f.closed {
+		f.closed = true
+		close(f.updates)
+		close(f.done)
+	}
+}
+
+// send never blocks.
+func (f *LogFollower) send(u LogUpdate, dropped prometheus.Counter) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.closed {
+		return
+	}
+	for {
+		u.Dropped = f.dropped
+		select {
+		case f.updates <- u:
+			f.dropped = 0
+			return
+		default:
+		}
+		select {
+		case old := <-f.updates:
+			f.dropped += old.Dropped + len(old.Lines)
+			dropped.Add(float64(len(old.Lines)))
+		default:
+		}
+	}
+}
+
+// followerRegistry are all of a Hub, by job.
+type followerRegistry struct {
+	dropped prometheus.Counter
+	count   atomic.Int64 // so that looking costs nothing when there are none
+
+	mu     sync.RWMutex
+	byJob  map[job.ID][]*LogFollower
+	closed bool
+}
+
+func (l *followerRegistry) add(id job.ID) *LogFollower {
+	c := make(chan LogUpdate, followerQueueLen)
+	f := &LogFollower{C: c, updates: c, registry: l, jobID: id, done: make(chan struct{})}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.closed {
+		f.closed = true
+		close(c)
+		close(f.done)
+		return f
+	}
+	if l.byJob == nil {
+		l.byJob = make(map[job.ID][]*LogFollower)
+	}
+	l.byJob[id] = append(slices.Clip(l.byJob[id]), f)
+	l.count.Add(1)
+	return f
+}
+
+func (l *followerRegistry) remove(f *LogFollower) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	i := slices.Index(l.byJob[f.jobID], f)
+	if i < 0 {
+		return
+	}
+	l.count.Add(-1)
+	if len(l.byJob[f.jobID]) == 1 {
+		delete(l.byJob, f.jobID)
+		return
+	}
+	l.byJob[f.jobID] = slices.Delete(slices.Clone(l.byJob[f.jobID]), i, i+1)
+}
+
+func (l *followerRegistry) forJob(id job.ID) []*LogFollower {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return l.byJob[id]
+}
+
+func (l *followerRegistry) closeAll() {
+	l.mu.Lock()
+	l.closed = true
+	var all []*LogFollower
+	for _, fs := range l.byJob {
+		all = append(all, fs...)
+	}
+	l.mu.Unlock()
+	for _, f := range all {
+		f.Close()
+	}
+}
+
+// publishToFollowers shows followers what of msgs concerns them and is of attempts that the leader
+// has given to the agent.
+func (s *session) publishToFollowers(msgs []wire.Message) {
+	if s.hub.followers.count.Load() == 0 {
+		return
+	}
+	given := make([]wire.Message, 0, len(msgs))
+	s.mu.Lock()
+	for i := range msgs {
+		switch m := &msgs[i]; {
+		case !s.welcomed:
+		case m.Log != nil && s.attempts.isAssigned(attemptKey{m.Log.Job, m.Log.Fence}),
+			m.Progress != nil && s.attempts.isAssigned(attemptKey{m.Progress.Job, m.Progress.Fence}):
+			given = append(given, *m)
+		}
+	}
+	s.mu.Unlock()
+	s.hub.followers.publish(given)
+}
+
+// publish shows followers what of msgs concerns them.
+func (l *followerRegistry) publish(msgs []wire.Message) {
+	for i := range msgs {
+		m := &msgs[i]
+		var to []*LogFollower
+		switch {
+		case m.Log != nil:
+			to = l.forJob(m.Log.Job)
+		case m.Progress != nil:
+			to = l.forJob(m.Progress.Job)
+		}
+		if len(to) > 0 {
+			l.send(to, LogUpdateFromMessage(m))
+		}
+	}
+}
+
+// send shows an update, its lines in pieces of a good size.
+func (l *followerRegistry) send(to []*LogFollower, u LogUpdate) {
+	for lines := u.Lines; ; {
+		n, size := 0, 0
+		for n < len(lines) && (n == 0 || size+len(lines[n].Text)+lineOverhead <= maxUpdateBytes) {
+			size += len(lines[n].Text) + lineOverhead
+			n++
+		}
+		u.Lines, lines = lines[:n:n], lines[n:]
+		for _, f := range to {
+			f.send(u, l.dropped)
+		}
+		if len(lines) == 0 {
+			return
+		}
+	}
+}

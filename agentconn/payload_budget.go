@@ -1,0 +1,95 @@
+package agentconn
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/memory"
+)
+
+var errPayloadsFull = job.Errorf(job.Overloaded, "agent_busy", "the agent's node has reached its limit for payloads that are queued for agents").
+	WithHint("try again in a second, or raise --memory")
+
+// exemptPayloadBytes is the size up to which a payload is limited only by its agent's queue, so that
+// large payloads cannot block ordinary calls.
+const exemptPayloadBytes = 4 << 10
+
+// payloadBudget counts the payloads of the calls and posts in the send queues of all agents. A payload
+// that is sent to many agents counts once toward that limit. It is safe for concurrent use.
+type payloadBudget struct {
+	mu    sync.Mutex
+	refs  map[payloadKey]int
+	bytes int
+	// copies limits the frames that contain the payloads, because each agent's writer encodes its own.
+	copies *memory.Pool
+}
+
+// reserveCopy waits until the larger of two payloads can be encoded for one more agent, so that a
+// broadcast proceeds at the speed at which agents read. The reservation passes to a successful
+// acquire. Otherwise the caller must call cancel.
+func (p *payloadBudget) reserveCopy(ctx context.Context, payload, raw []byte) (cancel func(), err error) {
+	size := int64(max(len(payload), len(raw)))
+	if size <= exemptPayloadBytes {
+		return func() {}, nil
+	}
+	ctx, stop := context.WithTimeout(ctx, maxCopyWait)
+	defer stop()
+	if p.copies.AcquireWait(ctx, size) != nil {
+		return nil, errPayloadsFull
+	}
+	return func() { p.copies.Release(size) }, nil
+}
+
+// maxCopyWait limits the wait in reserveCopy. It exceeds the default Config.WriteTimeout, which
+// disconnects the agents that do not read.
+const maxCopyWait = time.Minute
+
+type payloadKey struct {
+	first *byte
+	size  int
+}
+
+// acquire counts the larger of two payloads and appends it to held. It reports false if that would
+// exceed limit bytes. An empty set accepts any payload.
+func (p *payloadBudget) acquire(held *[]payloadKey, payload, raw []byte, limit int) bool {
+	if len(raw) > len(payload) {
+		payload = raw
+	}
+	if len(payload) <= exemptPayloadBytes {
+		return true
+	}
+	key := payloadKey{&payload[0], len(payload)}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.refs[key] == 0 {
+		if p.bytes > 0 && p.bytes+key.size > limit {
+			return false
+		}
+		p.bytes += key.size
+	}
+	if p.refs == nil {
+		p.refs = make(map[payloadKey]int)
+	}
+	p.refs[key]++
+	*held = append(*held, key)
+	return true
+}
+
+// release reverses acquire for all payloads in held, and empties it.
+func (p *payloadBudget) release(held *[]payloadKey) {
+	if len(*held) == 0 {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, key := range *held {
+		p.copies.Release(int64(key.size))
+		if p.refs[key]--; p.refs[key] == 0 {
+			delete(p.refs, key)
+			p.bytes -= key.size
+		}
+	}
+	*held = nil
+}

@@ -1,0 +1,67 @@
+package agentconn
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/memory"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+func TestQueuedPayloadsAreLimitedAcrossAgents(t *testing.T) {
+	t.Parallel()
+	const size = 2 * exemptPayloadBytes
+	a, _ := newDetachedSession(wire.Msgpack)
+	b, _ := newDetachedSession(wire.Msgpack)
+	h := a.hub
+	h.cfg.PayloadBytes = size
+	b.hub, a.welcomed, b.welcomed = h, true, true
+	h.byAgent["a"], h.byAgent["b"] = a, b
+	call := func(agent job.Key, payload []byte, accepted bool) {
+		t.Helper()
+		if _, err := h.Call(t.Context(), agent, wire.Call{Type: "t", PayloadBytes: payload, Forget: true}); (err == nil) != accepted {
+			t.Errorf("%d bytes for %s: got %v, want accepted=%v", len(payload), agent, err, accepted)
+		}
+	}
+	shared := make([]byte, size)
+	call("a", shared, true)
+	call("b", make([]byte, size), false)
+	call("b", make([]byte, exemptPayloadBytes), true)
+	call("b", shared, true)
+	a.failOpenCalls()
+	b.takeQueued()
+	call("b", make([]byte, size), false) // still being written
+	b.takeQueued()
+	call("b", make([]byte, size), true)
+}
+
+func TestBroadcastWaitsForSlowAgents(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		payload := make([]byte, 2*exemptPayloadBytes)
+		a, _ := newDetachedSession(wire.Msgpack)
+		b, _ := newDetachedSession(wire.Msgpack)
+		h := a.hub
+		h.payloads.copies = memory.NewPool("copies", int64(len(payload)))
+		b.hub, a.welcomed, b.welcomed = h, true, true
+		h.byAgent["a"], h.byAgent["b"] = a, b
+		call := func(agent job.Key) error {
+			_, err := h.Call(t.Context(), agent, wire.Call{Type: "t", PayloadBytes: payload, Forget: true})
+			return err
+		}
+		if call("absent") == nil || call("a") != nil {
+			t.Fatal("only the connected agent must accept the call")
+		}
+		second := make(chan error, 1)
+		go func() { second <- call("b") }()
+		if synctest.Wait(); len(second) > 0 {
+			t.Fatal("the second copy was queued before the first was written")
+		}
+		a.takeQueued()
+		a.takeQueued()
+		if err := <-second; err != nil {
+			t.Error(err)
+		}
+	})
+}

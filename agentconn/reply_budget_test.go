@@ -1,0 +1,73 @@
+package agentconn
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+func TestUnreadRepliesAreLimited(t *testing.T) {
+	t.Parallel()
+	const size = 100 << 10
+	s, _ := newDetachedSession(wire.Msgpack)
+	h := s.hub
+	h.cfg.ReplyBytes, h.byAgent["a"], s.welcomed = 3*size, s, true
+	call := func(m wire.Message, want error) *ActiveCall {
+		t.Helper()
+		x, err := h.Call(t.Context(), "a", wire.Call{Type: "t"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if m.Reply != nil {
+			m.Reply.Call = x.id
+		} else {
+			m.Chunk.Call = x.id
+		}
+		s.handleCallMessage(&m)
+		if _, err := x.Next(t.Context()); !errors.Is(err, want) {
+			t.Errorf("call %d: got %v, want %v", x.id, err, want)
+		}
+		return x
+	}
+	reply := func(n int) wire.Message {
+		return wire.Message{Reply: &wire.Reply{Outcome: "completed", ResultBytes: make([]byte, n)}}
+	}
+	first := call(reply(size), nil) // counts until the caller has passed it on
+	call(reply(size), errRepliesFull).Close("")
+	call(reply(100), nil).Close("")
+	call(wire.Message{Chunk: &wire.Chunk{Bytes: make([]byte, size)}}, errRepliesFull).Close("")
+	if !h.replies.add("other", size/2, 3*size) {
+		t.Error("one namespace has used the whole budget")
+	}
+	h.replies.add("other", -size/2, 3*size)
+	first.Close("")
+	call(reply(size), nil).Close("")
+	if h.replies.total != 0 || len(h.replies.byNamespace) != 0 {
+		t.Errorf("%d bytes were not released", h.replies.total)
+	}
+}
+
+func TestAgentCannotReplyWithNodeErrorKinds(t *testing.T) {
+	t.Parallel()
+	s, _ := newDetachedSession(wire.Msgpack)
+	s.hub.byAgent["a"], s.welcomed = s, true
+	for sent, want := range map[string]string{
+		"agent_busy":          "handler_agent_busy",
+		"agent_gone":          "handler_agent_gone",
+		"agent_not_connected": "handler_agent_not_connected",
+		"too_many_streams":    "handler_too_many_streams",
+		"draining":            "draining",
+		"smtp":                "smtp",
+	} {
+		x, err := s.hub.Call(t.Context(), "a", wire.Call{Type: "t"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.handleCallMessage(&wire.Message{Reply: &wire.Reply{Call: x.id, Outcome: "failed", Error: &wire.Failure{Kind: sent}}})
+		if m, err := x.Next(t.Context()); err != nil || m.Reply.Error.Kind != want {
+			t.Errorf("kind %q: got %+v, %v, want %q", sent, m.Reply.Error, err, want)
+		}
+		x.Close("")
+	}
+}

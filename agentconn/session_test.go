@@ -1,0 +1,546 @@
+package agentconn
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// newDetachedSession is a session without a socket, and its leader.
+func newDetachedSession(f wire.Format) (*session, *fakeLeader) {
+	l := newFakeLeader()
+	h := New(Config{NodeID: "n1", SendToLeader: l.receive, Registerer: prometheus.NewRegistry()})
+	return &session{hub: h, sessionIdentity: sessionIdentity{id: "s1", agent: "a1"}, format: f, hello: newHello("a1"), queue: sendQueue{writing: true}}, l
+}
+
+// receivedMessages returns all that the leader was told, an entry for each message.
+func (l *fakeLeader) receivedMessages() []string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var out []string
+	for _, env := range l.envs {
+		for _, m := range env.Messages {
+			switch {
+			case m.Log != nil:
+				out = append(out, fmt.Sprintf("log %d of %d: %d lines", m.Log.Job, m.Log.Fence, len(m.Log.Lines)))
+			case m.Progress != nil:
+				out = append(out, fmt.Sprintf("progress %d of %d: %v", m.Progress.Job, m.Progress.Fence, m.Progress.Percent))
+			default:
+				out = append(out, m.Kind().String())
+			}
+		}
+	}
+	l.envs = nil
+	return out
+}
+
+func logMessage(id job.ID, fence job.Fence, texts ...string) wire.Message {
+	return logMessageFrom(id, fence, 1, texts...)
+}
+
+func logMessageFrom(id job.ID, fence job.Fence, first int, texts ...string) wire.Message {
+	m := &wire.Log{Job: id, Fence: fence}
+	for i, t := range texts {
+		m.Lines = append(m.Lines, wire.LogLine{Seq: int64(first + i), Time: 1, Level: "info", Text: t})
+	}
+	return wire.Message{Log: m}
+}
+
+func progressMessage(id job.ID, fence job.Fence, percent float64) wire.Message {
+	return wire.Message{Progress: &wire.Progress{Job: id, Fence: fence, Percent: percent}}
+}
+
+func resultMessage(id job.ID, fence job.Fence) wire.Message {
+	return wire.Message{Result: &wire.Result{Job: id, Fence: fence, Outcome: "completed"}}
+}
+
+func TestLogBatching(t *testing.T) {
+	t.Parallel()
+	relay := func(t *testing.T, s *session, msgs ...wire.Message) {
+		t.Helper()
+		if e := s.handleMessages(msgs); e != nil {
+			t.Fatal(e.reason)
+		}
+	}
+	want := func(t *testing.T, when string, l *fakeLeader, want ...string) {
+		t.Helper()
+		if got := l.receivedMessages(); !slices.Equal(got, want) {
+			t.Errorf("%s: got %q, want %q", when, got, want)
+		}
+	}
+
+	t.Run("passes_lines_on_after_a_second", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			s, l := newDetachedSession(wire.Msgpack)
+			for i := range 10 {
+				relay(t, s, logMessageFrom(1, 2, i+1, "x"), progressMessage(1, 2, 5), logMessageFrom(3, 2, i+1, "y"))
+			}
+			relay(t, s, progressMessage(1, 2, 6))
+			want(t, "at once", l)
+			time.Sleep(logFlushInterval)
+			synctest.Wait()
+			got := l.receivedMessages()
+			slices.Sort(got)
+			if !slices.Equal(got, []string{"log 1 of 2: 10 lines", "log 3 of 2: 10 lines", "progress 1 of 2: 6"}) {
+				t.Errorf("after a second: %q", got)
+			}
+			time.Sleep(time.Minute)
+			want(t, "later", l)
+			if s.logTimer != nil || s.logBuffers != nil || s.bufferedLogBytes != 0 {
+				t.Error("an idle session keeps something")
+			}
+			relay(t, s, logMessage(1, 2, "z"))
+			time.Sleep(logFlushInterval)
+			synctest.Wait()
+			want(t, "the next time", l, "log 1 of 2: 1 lines")
+		})
+	})
+
+	t.Run("passes_everything_on_before_the_result", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			s, l := newDetachedSession(wire.Msgpack)
+			relay(t, s, logMessage(1, 2, "a"), progressMessage(1, 2, 50), logMessage(9, 2, "other"))
+			relay(t, s, logMessageFrom(1, 2, 2, "b"), resultMessage(7, 2), resultMessage(1, 2))
+			want(t, "at once", l, "result", "log 1 of 2: 2 lines", "progress 1 of 2: 50", "result")
+			relay(t, s, wire.Message{Reject: &wire.Reject{Job: 9, Fence: 2}})
+			want(t, "before the reject", l, "log 9 of 2: 1 lines", "reject")
+			time.Sleep(time.Minute)
+			want(t, "later", l)
+		})
+	})
+
+	t.Run("tells_attempts_of_one_job_apart", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			s, l := newDetachedSession(wire.Msgpack)
+			relay(t, s, logMessage(1, 2, "a"), logMessage(1, 3, "b", "c"))
+			relay(t, s, resultMessage(1, 3))
+			want(t, "at once", l, "log 1 of 3: 2 lines", "result")
+			time.Sleep(logFlushInterval)
+			synctest.Wait()
+			want(t, "after a second", l, "log 1 of 2: 1 lines")
+		})
+	})
+
+	t.Run("passes_full_chunks_on_at_once", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			s, l := newDetachedSession(wire.Msgpack)
+			line := strings.Repeat("x", 1000-lineOverhead)
+			relay(t, s, logMessage(1, 2, slices.Repeat([]string{line}, 70)...))
+			want(t, "at once", l, "log 1 of 2: 32 lines", "log 1 of 2: 32 lines")
+			relay(t, s, resultMessage(1, 2))
+			want(t, "before the result", l, "log 1 of 2: 6 lines", "result")
+			relay(t, s, logMessage(1, 2, "small", strings.Repeat("x", maxLogLineBytes), "small"), resultMessage(1, 2))
+			want(t, "a long line", l, "log 1 of 2: 1 lines", "log 1 of 2: 1 lines", "log 1 of 2: 1 lines", "result")
+		})
+	})
+
+	t.Run("keeps_the_beginning_and_the_end_of_what_comes_too_fast", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			s, l := newDetachedSession(wire.Msgpack)
+			var last int64
+			arrived := func(when string, atMost int) {
+				t.Helper()
+				l.mu.Lock()
+				defer l.mu.Unlock()
+				size := 0
+				for _, env := range l.envs {
+					for _, m := range env.Messages {
+						if m.Log == nil {
+							continue
+						}
+						for _, line := range m.Log.Lines {
+							if line.Seq != last+line.Cut+1 {
+								t.Errorf("%s: line %d after %d, cut %d", when, line.Seq, last, line.Cut)
+							}
+							if missing := int64(1024 - lineOverhead); line.CutBytes != missing*line.Cut {
+								t.Errorf("%s: %d lines cut, of %d bytes", when, line.Cut, line.CutBytes)
+							}
+							last = line.Seq
+							size += len(line.Text) + lineOverhead
+						}
+					}
+				}
+				l.envs = nil
+				if size > atMost {
+					t.Errorf("%s: %d bytes passed on", when, size)
+				}
+			}
+			seq := int64(0)
+			log := func(n int) wire.Message {
+				m := &wire.Log{Job: 1, Fence: 2}
+				for range n {
+					seq++
+					m.Lines = append(m.Lines, wire.LogLine{Seq: seq, Level: "info", Text: strings.Repeat("x", 1024-lineOverhead)})
+				}
+				return wire.Message{Log: m}
+			}
+			for range 50 {
+				relay(t, s, log(100))
+			}
+			arrived("at once", logBurstBytes)
+			if last != logBurstBytes/1024 {
+				t.Errorf("the beginning ends with line %d", last)
+			}
+			time.Sleep(logFlushInterval)
+			synctest.Wait()
+			arrived("after a second", logTailBytes)
+			if last != seq {
+				t.Errorf("the end is line %d of %d", last, seq)
+			}
+			relay(t, s, log(1000))
+			relay(t, s, resultMessage(1, 2))
+			arrived("with the result", logBytesPerInterval)
+			if last != seq {
+				t.Errorf("the last line is %d of %d", last, seq)
+			}
+			time.Sleep(time.Minute)
+			synctest.Wait()
+			s.upstreamMu.Lock()
+			defer s.upstreamMu.Unlock()
+			if s.logTimer != nil || s.logBuffers != nil || s.bufferedLogBytes != 0 {
+				t.Error("an idle session keeps something")
+			}
+		})
+	})
+
+	t.Run("passes_on_once_what_waits_and_comes_again", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			s, l := newDetachedSession(wire.Msgpack)
+			relay(t, s, logMessage(1, 2, "a", "b"))
+			relay(t, s, logMessage(1, 2, "a", "b", "c"))
+			time.Sleep(logFlushInterval)
+			synctest.Wait()
+			want(t, "waiting", l, "log 1 of 2: 3 lines")
+			relay(t, s, logMessage(1, 2, "a", "b", "c"), resultMessage(1, 2))
+			want(t, "lost perhaps, and said again", l, "log 1 of 2: 3 lines", "result")
+		})
+	})
+
+	t.Run("is_bounded_over_all_attempts", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			s, l := newDetachedSession(wire.Msgpack)
+			for i := range 100 {
+				relay(t, s, logMessage(job.ID(i+1), 2, strings.Repeat("x", 20<<10)))
+				if s.bufferedLogBytes > maxBufferedLogBytes {
+					t.Fatalf("%d bytes wait", s.bufferedLogBytes)
+				}
+			}
+			if len(l.receivedMessages()) == 0 {
+				t.Error("nothing was passed on")
+			}
+			s.stopLogTimer()
+		})
+	})
+
+	t.Run("passes_the_rest_on_before_the_end", func(t *testing.T) {
+		b := newHubFixture(t)
+		p, _ := b.connect(t, wire.Msgpack, "a1")
+		p.send(t, logMessage(1, 2, "last words"))
+		p.send(t, wire.Message{Bye: &wire.Bye{}})
+		b.leader.next(t) // bye
+		if env := b.leader.next(t); len(env.Messages) != 1 || env.Messages[0].Log == nil {
+			t.Errorf("got %s", formatValue(env))
+		}
+		if env := b.leader.next(t); env.SessionDown == nil {
+			t.Errorf("got %s", formatValue(env))
+		}
+	})
+}
+
+func TestLeaderChangeReannouncesSessions(t *testing.T) {
+	t.Parallel()
+	forEachFormat(t, func(t *testing.T, f wire.Format) {
+		b := newHubFixture(t)
+		p := b.dial(t, f)
+		h := newHello("a1")
+		h.Held = []wire.HeldAttempt{{Job: 1, Fence: 2}, {Job: 2, Fence: 2, Waiting: true}}
+		h.Outbox = []wire.HeldAttempt{{Job: 3, Fence: 2}}
+		p.send(t, wire.Message{Hello: h})
+		up := b.leader.waitSessionUp(t)
+		say := func(msgs ...wire.Message) {
+			t.Helper()
+			p.send(t, msgs...)
+			b.leader.next(t)
+		}
+		expect := func(when string, held, outbox []wire.HeldAttempt) {
+			t.Helper()
+			b.hub.LeaderChanged()
+			env := b.leader.waitSessionUp(t)
+			if env.Session != up.Session {
+				t.Errorf("%s: another session", when)
+			}
+			assertEqual(t, when+": held", env.SessionUp.Held, held)
+			assertEqual(t, when+": outbox", env.SessionUp.Outbox, outbox)
+		}
+		expect("hello", h.Held, h.Outbox)
+
+		say(
+			wire.Message{Ack: &wire.Ack{Job: 4, Fence: 5}}, wire.Message{Ack: &wire.Ack{Job: 5, Fence: 5}}, wire.Message{Ack: &wire.Ack{Job: 6, Fence: 5}},
+			wire.Message{Start: &wire.Start{Job: 4, Fence: 5}}, wire.Message{Reject: &wire.Reject{Job: 5, Fence: 5}}, resultMessage(1, 2),
+		)
+		expect("acks, start, reject, result",
+			[]wire.HeldAttempt{{Job: 2, Fence: 2, Waiting: true}, {Job: 4, Fence: 5}, {Job: 6, Fence: 5, Waiting: true}},
+			[]wire.HeldAttempt{{Job: 1, Fence: 2}, {Job: 3, Fence: 2}})
+
+		b.deliverTo(up, wire.Message{ResultAck: &wire.ResultAck{Job: 1, Fence: 2, Accepted: true}})
+		p.receive(t)
+		say(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 1, Held: []wire.HeldAttempt{{Job: 2, Fence: 2}, {Job: 3, Fence: 2}}}})
+		expect("heartbeat and acknowledgement", []wire.HeldAttempt{{Job: 2, Fence: 2}}, []wire.HeldAttempt{{Job: 3, Fence: 2}})
+
+		b.deliverTo(up, wire.Message{Beat: &wire.Beat{Seq: 1, Drop: []wire.HeldAttempt{{Job: 3, Fence: 2}}}}, wire.Message{Cancel: &wire.Cancel{Job: 2, Fence: 2, Drop: true}})
+		p.receive(t)
+		expect("drops", nil, nil)
+
+		say(wire.Message{Drain: &wire.Drain{}})
+		b.hub.LeaderChanged()
+		if env := b.leader.waitSessionUp(t); !env.SessionUp.Draining {
+			t.Error("the new leader is not told that the agent drains")
+		}
+	})
+
+	t.Run("says_nothing_of_connections_without_hello", func(t *testing.T) {
+		b := newHubFixture(t)
+		b.dial(t, wire.JSON)
+		b.hub.LeaderChanged()
+		if got := b.leader.receivedMessages(); len(got) != 0 {
+			t.Errorf("got %q", got)
+		}
+	})
+}
+
+func TestTooManyAttempts(t *testing.T) {
+	t.Parallel()
+	s, _ := newDetachedSession(wire.Msgpack)
+	for i := range maxTrackedAttempts {
+		s.trackAttempts([]wire.Message{{Ack: &wire.Ack{Job: job.ID(i + 1), Fence: 1}}})
+	}
+	if e := s.handleMessages([]wire.Message{{Ack: &wire.Ack{Job: maxTrackedAttempts + 1, Fence: 1}}}); e == nil || e.code != "too_many_attempts" {
+		t.Errorf("got %v", e)
+	}
+}
+
+func TestMessageSanitizing(t *testing.T) {
+	t.Parallel()
+	big := `"` + strings.Repeat("x", job.MaxPayload) + `"`
+	code := 3
+	for _, tt := range []struct {
+		name string
+		in   wire.Result
+		want wire.Result
+	}{
+		{
+			"a good result stays",
+			wire.Result{Outcome: "completed", Result: job.JSON(`[1]`)},
+			wire.Result{Outcome: "completed", Result: job.JSON(`[1]`)},
+		},
+		{
+			"the largest stays",
+			wire.Result{Outcome: "completed", ResultBytes: make([]byte, job.MaxPayload)},
+			wire.Result{Outcome: "completed", ResultBytes: make([]byte, job.MaxPayload)},
+		},
+		{
+			"a failure stays",
+			wire.Result{Outcome: "failed", Error: &wire.Failure{Kind: "exit", Message: "m", ExitCode: &code, RetryAfter: 5}},
+			wire.Result{Outcome: "failed", Error: &wire.Failure{Kind: "exit", Message: "m", ExitCode: &code, RetryAfter: 5}},
+		},
+		{
+			"a larger one fails",
+			wire.Result{Outcome: "completed", Result: job.JSON(big)},
+			wire.Result{Outcome: "failed", Error: &wire.Failure{Kind: "result_too_large", Message: "the result is 1048578 bytes; the limit is 1048576", Permanent: true}},
+		},
+		{
+			"one that is not JSON fails",
+			wire.Result{Outcome: "completed", Result: job.JSON(`{`)},
+			wire.Result{Outcome: "failed", Error: &wire.Failure{Kind: "result_invalid", Message: "the result is not JSON in UTF-8", Permanent: true}},
+		},
+		{
+			"one that is not UTF-8 fails",
+			wire.Result{Outcome: "completed", Result: job.JSON("\"\xff\"")},
+			wire.Result{Outcome: "failed", Error: &wire.Failure{Kind: "result_invalid", Message: "the result is not JSON in UTF-8", Permanent: true}},
+		},
+		{
+			"one that is too deep fails",
+			wire.Result{Outcome: "completed", Result: job.JSON(strings.Repeat("[", 65) + strings.Repeat("]", 65))},
+			wire.Result{Outcome: "failed", Error: &wire.Failure{Kind: "result_invalid", Message: "the result is nested more than 64 levels deep", Permanent: true}},
+		},
+		{
+			"two at once fail",
+			wire.Result{Outcome: "completed", Result: job.JSON(`1`), ResultBytes: []byte{1}},
+			wire.Result{Outcome: "failed", Error: &wire.Failure{Kind: "result_invalid", Message: "the agent gave both result and result_bytes", Permanent: true}},
+		},
+		{
+			"an unknown outcome fails",
+			wire.Result{Outcome: "lost"},
+			wire.Result{Outcome: "failed", Error: &wire.Failure{
+				Kind: "result_invalid", Permanent: true,
+				Message: `the agent reported the outcome "lost", which is none of completed, failed, timed_out, cancelled, snoozed`,
+			}},
+		},
+		{
+			"a failure gets a reason",
+			wire.Result{Outcome: "failed"},
+			wire.Result{Outcome: "failed", Error: &wire.Failure{Kind: "error", Message: "the agent gave no reason"}},
+		},
+		{
+			"a reason gets a kind",
+			wire.Result{Outcome: "timed_out", Error: &wire.Failure{RetryAfter: -1}},
+			wire.Result{Outcome: "timed_out", Error: &wire.Failure{Kind: "error"}},
+		},
+		{
+			"a long reason is cut",
+			wire.Result{Outcome: "failed", Error: &wire.Failure{Kind: "k", Message: strings.Repeat("m", maxErrorMessageBytes+7)}},
+			wire.Result{Outcome: "failed", Error: &wire.Failure{Kind: "k", Message: strings.Repeat("m", maxErrorMessageBytes) + "… [7 bytes cut]"}},
+		},
+		{
+			"what completed has no error",
+			wire.Result{Outcome: "completed", Error: &wire.Failure{Kind: "k"}},
+			wire.Result{Outcome: "completed"},
+		},
+	} {
+		t.Run("result/"+strings.ReplaceAll(tt.name, " ", "_"), func(t *testing.T) {
+			s, l := newDetachedSession(wire.Msgpack)
+			tt.in.Job, tt.in.Fence, tt.want.Job, tt.want.Fence = 1, 2, 1, 2
+			if e := s.handleMessages([]wire.Message{{Result: &tt.in}}); e != nil {
+				t.Fatal(e.reason)
+			}
+			assertEqual(t, "result", l.next(t).Messages[0].Result, tt.want)
+		})
+	}
+
+	t.Run("lines_are_cut", func(t *testing.T) {
+		m := logMessage(1, 2, strings.Repeat("x", maxLogLineBytes+10), "a\xffb")
+		m.Log.Lines[1].Level = "fatal"
+		sanitizeLogLines(m.Log.Lines)
+		if got := m.Log.Lines[0].Text; !strings.HasSuffix(got, "x… [10 bytes cut]") || len(got) > maxLogLineBytes+30 {
+			t.Errorf("%d bytes", len(got))
+		}
+		if got := m.Log.Lines[1]; got.Text != "a\uFFFDb" || got.Level != "info" {
+			t.Errorf("got %s", formatValue(got))
+		}
+	})
+
+	t.Run("progress_is_a_percentage", func(t *testing.T) {
+		for in, want := range map[float64]float64{-1: 0, 50.5: 50.5, 101: 100, math.Inf(1): 100} {
+			p := &wire.Progress{Percent: in, Step: -1, Message: strings.Repeat("x", 5000)}
+			sanitizeProgress(p)
+			if p.Percent != want || p.Step != 0 || len(p.Message) > 1100 {
+				t.Errorf("%v became %v", in, p)
+			}
+		}
+		p := &wire.Progress{Percent: math.NaN()}
+		if sanitizeProgress(p); p.Percent != 0 {
+			t.Errorf("got %v", p.Percent)
+		}
+	})
+
+	t.Run("gauges_are_numbers", func(t *testing.T) {
+		h := &wire.Heartbeat{Gauges: map[string]float64{"cpu": 0.5, "nan": math.NaN(), "inf": math.Inf(-1), "a b": 1}}
+		sanitizeGauges(h)
+		assertEqual(t, "gauges", h.Gauges, map[string]float64{"cpu": 0.5})
+		for i := range maxGauges + 1 {
+			h.Gauges[fmt.Sprint("g", i)] = 1
+		}
+		if sanitizeGauges(h); len(h.Gauges) != 0 {
+			t.Errorf("%d gauges", len(h.Gauges))
+		}
+	})
+}
+
+func TestLogFollower(t *testing.T) {
+	t.Parallel()
+	t.Run("sees_lines_and_progress_at_once", func(t *testing.T) {
+		b := newHubFixture(t)
+		p, env := b.connect(t, wire.JSON, "a1")
+		b.assignAttempts(t, p, env, wire.HeldAttempt{Job: 1, Fence: 2}, wire.HeldAttempt{Job: 2, Fence: 2})
+		f, other, same := b.hub.FollowLog(1), b.hub.FollowLog(2), b.hub.FollowLog(1)
+		defer other.Close()
+		defer same.Close()
+		p.send(t, logMessage(1, 2, "a", "b"), progressMessage(1, 2, 50), logMessage(3, 2, "nobody looks"), logMessage(2, 2, "other"))
+		assertEqual(t, "lines", <-f.C, LogUpdate{Job: 1, Fence: 2, Lines: []job.LogLine{{Seq: 1, Time: 1, Level: "info", Text: "a"}, {Seq: 2, Time: 1, Level: "info", Text: "b"}}})
+		assertEqual(t, "progress", <-f.C, LogUpdate{Job: 1, Fence: 2, Progress: &job.Progress{Percent: 50}})
+		assertEqual(t, "the other job", (<-other.C).Lines[0].Text, "other")
+		assertEqual(t, "the second follower", len((<-same.C).Lines), 2)
+		f.Close()
+		f.Close()
+		if _, ok := <-f.C; ok {
+			t.Error("a closed follower goes on")
+		}
+		p.send(t, logMessage(1, 2, "c"))
+		if u := <-same.C; u.Progress == nil {
+			t.Errorf("got %s", formatValue(u))
+		}
+		assertEqual(t, "after the first one left", (<-same.C).Lines[0].Text, "c")
+	})
+
+	t.Run("sees_nothing_of_attempts_that_are_not_the_agents", func(t *testing.T) {
+		b := newHubFixture(t)
+		p := b.dial(t, wire.JSON)
+		h := newHello("a1")
+		h.Held = []wire.HeldAttempt{{Job: 1, Fence: 2}, {Job: 1, Fence: 3}}
+		h.Outbox = []wire.HeldAttempt{{Job: 1, Fence: 8}}
+		p.send(t, wire.Message{Hello: h})
+		env := b.leader.waitSessionUp(t)
+		f := b.hub.FollowLog(1)
+		defer f.Close()
+		b.deliverTo(env, wire.Message{Welcome: &wire.Welcome{Lease: 15000, Margin: 3000, Heartbeat: 5000, Drop: []wire.HeldAttempt{{Job: 1, Fence: 3}}}})
+		p.receive(t)
+		p.send(
+			t, logMessage(1, 3, "dropped"), progressMessage(1, 3, 3), logMessage(1, 4, "never given"), progressMessage(1, 4, 4),
+			wire.Message{Ack: &wire.Ack{Job: 1, Fence: 5}}, wire.Message{Start: &wire.Start{Job: 1, Fence: 6}},
+			wire.Message{Heartbeat: &wire.Heartbeat{Seq: 1, Held: []wire.HeldAttempt{{Job: 1, Fence: 2}, {Job: 1, Fence: 7}}, Outbox: []wire.HeldAttempt{{Job: 1, Fence: 9}}}},
+		)
+		p.send(t, logMessage(1, 8, "claimed"), logMessage(1, 9, "claimed"), logMessage(1, 5, "claimed"), logMessage(1, 6, "claimed"), progressMessage(1, 7, 7), logMessage(1, 2, "its own"))
+		assertEqual(t, "shown", (<-f.C).Lines[0].Text, "its own")
+	})
+
+	t.Run("that_is_slow_is_told_how_much_it_missed", func(t *testing.T) {
+		s, _ := newDetachedSession(wire.JSON)
+		f := s.hub.FollowLog(1)
+		const sent = followerQueueLen + 10
+		for i := range sent {
+			s.hub.followers.publish([]wire.Message{logMessage(1, 2, fmt.Sprint(i), "x")})
+		}
+		seen, dropped := 0, 0
+		for range followerQueueLen {
+			u := <-f.C
+			seen += len(u.Lines)
+			dropped += u.Dropped
+		}
+		if seen != 2*followerQueueLen || dropped != 20 {
+			t.Errorf("%d seen and %d dropped of %d", seen, dropped, 2*sent)
+		}
+		s.hub.followers.publish([]wire.Message{logMessage(1, 2, "now")})
+		assertEqual(t, "afterwards", (<-f.C).Dropped, 0)
+		f.Close()
+		if s.hub.followers.count.Load() != 0 || len(s.hub.followers.byJob) != 0 {
+			t.Error("something is left of it")
+		}
+	})
+
+	t.Run("gets_large_logs_in_pieces", func(t *testing.T) {
+		s, _ := newDetachedSession(wire.JSON)
+		f := s.hub.FollowLog(1)
+		defer f.Close()
+		s.hub.followers.publish([]wire.Message{logMessage(1, 2, slices.Repeat([]string{strings.Repeat("x", 7<<10)}, 5)...)})
+		for _, want := range []int{2, 2, 1} {
+			assertEqual(t, "lines", len((<-f.C).Lines), want)
+		}
+	})
+
+	t.Run("of_a_hub_that_has_ended_ends_at_once", func(t *testing.T) {
+		b := newHubFixture(t)
+		b.stop()
+		<-b.done
+		if _, ok := <-b.hub.FollowLog(1).C; ok {
+			t.Error("it goes on")
+		}
+	})
+}

@@ -1,0 +1,140 @@
+package agentconn
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// What is of no use to anybody costs the node and the leader all the same: results of attempts that the
+// agent was never given, answers to calls that are over, heartbeats without a pause. Any agent
+// sends a few of them after a broken connection. One that goes on is read more slowly, over whichever of its
+// connections, until others don't notice.
+const (
+	// penaltyRate is how many such messages are taken from an agent per second, when it has sent
+	// penaltyBurst at once.
+	penaltyRate  = 500
+	penaltyBurst = 10_000
+	// unknownAttemptPenalty is what something counts that the agent says of an attempt which it was not given: the
+	// leader has to look into the database for the answer.
+	unknownAttemptPenalty = 20
+	// protocolErrorPenalty is what a connection counts that ends because a rule was broken.
+	protocolErrorPenalty = 1000
+	// maxThrottlePause bounds a pause, so that the agent is still heard now and then, and maxPenaltyDebt for how long it
+	// is remembered.
+	maxThrottlePause = 2 * time.Second
+	maxPenaltyDebt   = time.Minute
+	// throttleSweepThreshold is from how many agents on those are looked for that can be forgotten.
+	throttleSweepThreshold = 1000
+	// minHeartbeatInterval is how often a heartbeat may be useful.
+	minHeartbeatInterval = 100 * time.Millisecond
+)
+
+// abuseThrottle is how much agents have said that is of no use: for each the time at which it would be made
+// up for at penaltyRate.
+type abuseThrottle struct {
+	mu        sync.Mutex
+	debtUntil map[string]time.Time
+}
+
+// add counts n messages, and returns for how long nothing more shall be read from the agent.
+func (l *abuseThrottle) add(now time.Time, agent string, n int) time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	until, noisy := l.debtUntil[agent]
+	if n == 0 && !noisy {
+		return 0
+	}
+	if until.Before(now) {
+		until = now
+	}
+	until = until.Add(time.Duration(n) * time.Second / penaltyRate)
+	if most := now.Add(maxPenaltyDebt); until.After(most) {
+		until = most
+	}
+	if len(l.debtUntil) >= throttleSweepThreshold {
+		for other, at := range l.debtUntil {
+			if at.Before(now) {
+				delete(l.debtUntil, other)
+			}
+		}
+	}
+	if l.debtUntil == nil {
+		l.debtUntil = make(map[string]time.Time)
+	}
+	l.debtUntil[agent] = until
+	return min(max(until.Sub(now)-penaltyBurst*time.Second/penaltyRate, 0), maxThrottlePause)
+}
+
+// throttle counts what was of no use since the last time, and waits when that is too much.
+func (s *session) throttle(ctx context.Context) {
+	pause := s.hub.throttle.add(time.Now(), s.agent, s.penalty)
+	s.penalty = 0
+	if pause == 0 {
+		return
+	}
+	s.hub.metrics.throttlePauses.Inc()
+	if !s.throttled {
+		s.throttled = true
+		s.hub.log.LogAttrs(ctx, slog.LevelWarn, "an agent is read slowly, because most of what it says is of no use", s.logAttrs()...)
+		s.deliver([]wire.Message{{Error: &wire.Error{
+			Code: "too_much_noise", Ignored: "result", Message: "the node reads slowly, because most of what this agent says is of no use: results of attempts that it was not given, answers to calls that are over, messages that an agent does not send",
+		}}})
+	}
+	sleepUnlessDone(s.writerDone, pause)
+}
+
+// abusiveHostDelay is how long a request to connect waits that comes from a machine whose agents keep breaking rules. Such
+// an agent may take a new id each time, or not stay for the pause after its hello. It is short, because good agents
+// may have the same address.
+const abusiveHostDelay = 250 * time.Millisecond
+
+// hostThrottleKey is the name in noise of where a connection comes from; no agent has such an id.
+func hostThrottleKey(remote string) string {
+	host, _, _ := net.SplitHostPort(remote)
+	return " " + host
+}
+
+// delayAbusiveHost waits before a connection is upgraded, when its machine has made much noise.
+func (h *Hub) delayAbusiveHost(remote string) {
+	if h.throttle.add(time.Now(), hostThrottleKey(remote), 0) > 0 {
+		h.metrics.throttlePauses.Inc()
+		time.Sleep(abusiveHostDelay)
+	}
+}
+
+// penalizeProtocolError counts a connection that has ended with an error.
+func (l *abuseThrottle) penalizeProtocolError(agent, remote string, e *wire.Error) {
+	if agent != "" {
+		l.add(time.Now(), agent, protocolErrorPenalty)
+	}
+	if e.Fatal {
+		l.add(time.Now(), hostThrottleKey(remote), protocolErrorPenalty)
+	}
+}
+
+// droppedLogReadRate is how many bytes of log lines that are not recorded are read from an agent per second. It is far above
+// penaltyRate because such an agent breaks no rule: its heartbeats wait behind some megabytes in the sockets, and must
+// not come late.
+const droppedLogReadRate = 16 << 20
+
+// throttleLogs waits for as long as the lines that were left out may take. Their handler waits in turn, as at a slow pipe.
+func (h *throttleState) throttleLogs(ended <-chan struct{}) {
+	if pause := time.Duration(h.droppedLogBytes) * time.Second / droppedLogReadRate; pause >= time.Millisecond {
+		h.droppedLogBytes = 0
+		sleepUnlessDone(ended, pause)
+	}
+}
+
+func sleepUnlessDone(ended <-chan struct{}, d time.Duration) {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+	case <-ended:
+	}
+}

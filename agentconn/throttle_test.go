@@ -1,0 +1,133 @@
+package agentconn
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/coder/websocket"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
+	dto "github.com/prometheus/client_model/go"
+)
+
+func TestAbuseThrottle(t *testing.T) {
+	t.Parallel()
+	var l abuseThrottle
+	now := time.Unix(1000, 0)
+	for _, tt := range []struct {
+		name  string
+		after time.Duration
+		agent string
+		n     int
+		want  time.Duration
+	}{
+		{"as much as after a broken connection", 0, "a", penaltyBurst, 0},
+		{"a little more", 0, "a", penaltyRate / 10, 100 * time.Millisecond},
+		{"another agent", 0, "b", 1, 0},
+		{"much more", 0, "a", 100 * penaltyRate, maxThrottlePause},
+		{"a new connection in the same moment", 0, "a", 0, maxThrottlePause},
+		{"it was quiet for long", maxPenaltyDebt, "a", 1, 0},
+	} {
+		now = now.Add(tt.after)
+		if got := l.add(now, tt.agent, tt.n); got != tt.want {
+			t.Errorf("%s: a pause of %s, want %s", tt.name, got, tt.want)
+		}
+	}
+	if l.add(now, "quiet", 0); len(l.debtUntil) != 2 {
+		t.Errorf("an agent without a fault is remembered: %v", l.debtUntil)
+	}
+	for i := range 2 * throttleSweepThreshold {
+		now = now.Add(time.Second)
+		l.add(now, string(rune('c'+i)), 1)
+	}
+	if len(l.debtUntil) > throttleSweepThreshold+1 {
+		t.Errorf("%d agents are remembered", len(l.debtUntil))
+	}
+}
+
+// TestFloodAfterProtocolErrorIsCutOff is cut off, though there is time left for an orderly close.
+func TestFloodAfterProtocolErrorIsCutOff(t *testing.T) {
+	b := newHubFixture(t, func(c *Config) { c.CloseTimeout = time.Hour })
+	p, _ := b.connect(t, wire.Msgpack, "a1")
+	garbage := make([]byte, 64<<10)
+	for sent := 0; p.conn.Write(t.Context(), websocket.MessageBinary, garbage) == nil; sent += len(garbage) {
+		if sent > 128<<20 { // far more than the buffers of the sockets hold
+			t.Fatalf("the node has taken %d bytes after the fault", sent)
+		}
+	}
+}
+
+// TestFloodingAgentIsThrottled sends what nobody has use for: it is told so, and has to wait.
+func TestFloodingAgentIsThrottled(t *testing.T) {
+	for name, m := range map[string]func(i int) wire.Message{
+		"results of attempts that others have": func(i int) wire.Message {
+			return wire.Message{Result: &wire.Result{Job: job.ID(100 + i), Fence: 7, Outcome: "completed"}}
+		},
+		"answers to no call": func(i int) wire.Message {
+			return wire.Message{Reply: &wire.Reply{Call: uint64(i), Outcome: "completed"}}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newHubFixture(t)
+			bad := b.connectWelcomed(t, "bad")
+			b.hub.throttle.add(time.Now(), "bad", penaltyBurst) // as if it had sent so much before
+			many := make([]wire.Message, penaltyRate)
+			for i := range many {
+				many[i] = m(i)
+			}
+			bad.send(t, many...)
+			for {
+				got := bad.receive(t)
+				if e := got[0].Error; e != nil && e.Code == "too_much_noise" && !e.Fatal {
+					break
+				}
+			}
+			var counted dto.Metric
+			if err := b.hub.metrics.throttlePauses.Write(&counted); err != nil || counted.Counter.GetValue() != 1 {
+				t.Errorf("%v pauses, want 1", counted.Counter.GetValue())
+			}
+		})
+	}
+}
+
+// TestExcessiveLoggingIsThrottled sends far more lines than are recorded: they are read no faster than droppedLogReadRate, and what
+// follows them arrives.
+func TestExcessiveLoggingIsThrottled(t *testing.T) {
+	const line, surplus = 32 << 10, droppedLogReadRate / 2
+	b := newHubFixture(t)
+	p := b.connectWelcomed(t, "a1")
+	text, began := strings.Repeat("x", line), time.Now()
+	for seq := range int64((logBurstBytes + logTailBytes + surplus) / line) {
+		p.send(t, wire.Message{Log: &wire.Log{Job: 1, Fence: 7, Lines: []wire.LogLine{{Seq: seq + 1, Level: "info", Text: text}}}})
+	}
+	p.send(t, wire.Message{Beat: &wire.Beat{}})
+	if e := p.receive(t)[0].Error; e == nil || e.Code != "unexpected_message" {
+		t.Fatalf("the answer to what follows the lines is %+v", e)
+	}
+	if took := time.Since(began); took < time.Second/2 { // a slow machine can't make this fail
+		t.Errorf("%d bytes too many were read in %s", surplus, took)
+	}
+}
+
+// TestHostWithRepeatedViolationsIsDelayed breaks a rule under a new id each time: its machine has to wait, and still gets in.
+func TestHostWithRepeatedViolationsIsDelayed(t *testing.T) {
+	b := newHubFixture(t)
+	var pauses dto.Metric
+	for i := 0; pauses.GetCounter().GetValue() == 0; i++ {
+		if i == 50*penaltyBurst/protocolErrorPenalty {
+			t.Fatalf("no pause after %d faults", i)
+		}
+		p := b.connectWelcomed(t, fmt.Sprint("bad-", i))
+		if err := p.conn.Write(t.Context(), websocket.MessageBinary, []byte("no frame")); err != nil {
+			t.Fatal(err)
+		}
+		p.receive(t) // the reason
+		p.conn.CloseNow()
+		b.leader.waitSessionDown(t)
+		if err := b.hub.metrics.throttlePauses.Write(&pauses); err != nil {
+			t.Fatal(err)
+		}
+	}
+}

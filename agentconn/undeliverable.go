@@ -1,0 +1,177 @@
+package agentconn
+
+import (
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// A dispatch that does not reach the agent is handed back to the leader, with a reject such as
+// the agent might have sent: the job goes to another agent at once. The leader may send a
+// dispatch twice, when it believes that the first was lost. So the node remembers what it has
+// refused, and does not give the second to the agent, until the leader certainly knows of
+// the reject.
+
+// Why a dispatch is refused.
+const (
+	reasonQueueFull         = "the node has no room for more dispatches to the agent, which does not read fast enough"
+	reasonUnencodable       = "the node cannot write the dispatch in the format that the agent has chosen"
+	reasonDisconnected      = "the agent's connection to the node has ended"
+	closedSessionTTL        = time.Minute // how long the end of a session is remembered
+	maxClosedSessions       = 4096        // and of how many
+	maxClosedSessionEntries = 1 << 16     // with so many attempts and rejects in all
+)
+
+// undeliverableDispatches are the dispatches that were handed back. session.mu guards them.
+type undeliverableDispatches struct {
+	// heartbeatSeq is the agent's last heartbeat before each.
+	heartbeatSeq map[attemptKey]uint64
+	// unsent are rejects that the leader has not been sent yet.
+	unsent []wire.Message
+	// logged means that it was logged since the writer has last taken the queue.
+	logged bool
+}
+
+// queueReject queues a reject for a dispatch that does not reach the agent; s.mu is held. sendQueuedRejects
+// sends it.
+func (s *session) queueReject(d *wire.Dispatch, why string) {
+	a := attemptKey{d.Job, d.Fence}
+	if s.undeliverable.heartbeatSeq == nil {
+		s.undeliverable.heartbeatSeq = make(map[attemptKey]uint64)
+	}
+	s.undeliverable.heartbeatSeq[a] = s.heartbeats.lastReceived
+	s.undeliverable.unsent = append(s.undeliverable.unsent, wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence, Reason: why}})
+	s.hub.metrics.dispatchDropped.Inc()
+	if !s.undeliverable.logged {
+		s.undeliverable.logged = true
+		s.hub.log.Warn("dispatches handed back to the leader", obs.Agent(s.agent), obs.Session(s.id), obs.Reason(why))
+	}
+}
+
+// rejectUnwritable hands back a dispatch that the writer could not write.
+func (s *session) rejectUnwritable(d *wire.Dispatch) {
+	if d == nil {
+		return
+	}
+	s.mu.Lock()
+	s.attempts.release(wire.HeldAttempt{Job: d.Job, Fence: d.Fence})
+	s.queueReject(d, reasonUnencodable)
+	s.mu.Unlock()
+	s.sendQueuedRejects()
+}
+
+// pruneBefore forgets what was refused before a heartbeat that the leader has answered: the
+// rejects were sent before it.
+func (r *undeliverableDispatches) pruneBefore(seq uint64) {
+	for a, beat := range r.heartbeatSeq {
+		if beat < seq {
+			delete(r.heartbeatSeq, a)
+		}
+	}
+}
+
+// sendQueuedRejects sends the queued rejects to the leader, if they have not been sent meanwhile.
+func (s *session) sendQueuedRejects() {
+	s.upstreamMu.Lock()
+	defer s.upstreamMu.Unlock()
+	if out := s.collectQueuedRejects(); len(out) > 0 && !s.downSent {
+		s.sendToLeader(wire.Envelope{Messages: out})
+	}
+}
+
+// collectQueuedRejects returns the queued rejects, and has them repeated like the agent's own;
+// s.up is held.
+func (s *session) collectQueuedRejects() []wire.Message {
+	out := s.takeQueuedRejects()
+	if len(out) > 0 {
+		s.unackedRejects.trackAndResend(out, s.lastAckedHeartbeat())
+	}
+	return out
+}
+
+// takeQueuedRejects empties the queue of rejects and returns them.
+func (s *session) takeQueuedRejects() []wire.Message {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	out := s.undeliverable.unsent
+	s.undeliverable.unsent = nil
+	return out
+}
+
+// closedSessionCache remembers how sessions have ended. If a Down got lost, the leader would keep a
+// session that no longer exists, and what it sends there would be lost.
+type closedSessionCache struct {
+	mu      sync.Mutex
+	list    []closedSession // in the order of at
+	entries int             // attempts and rejects in them
+}
+
+type closedSession struct {
+	env      wire.Envelope
+	closedAt time.Time
+}
+
+func (f *closedSession) entryCount() int { return len(f.env.UnackedDispatches) + len(f.env.Messages) }
+
+// add remembers the last envelope of a session.
+func (e *closedSessionCache) add(env wire.Envelope, now time.Time) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	f := closedSession{env, now}
+	e.list = append(e.list, f)
+	e.entries += f.entryCount()
+	e.trim(now)
+}
+
+// trim forgets what is old or too much.
+func (e *closedSessionCache) trim(now time.Time) {
+	n := 0
+	for rest := len(e.list); rest > 0; rest-- {
+		if old := &e.list[n]; now.Sub(old.closedAt) < closedSessionTTL && rest <= maxClosedSessions && (e.entries <= maxClosedSessionEntries || rest == 1) {
+			break
+		}
+		e.entries -= e.list[n].entryCount()
+		n++
+	}
+	clear(e.list[:n])
+	e.list = e.list[n:]
+}
+
+// all returns those that are remembered, oldest first.
+func (e *closedSessionCache) all(now time.Time) []wire.Envelope {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.trim(now)
+	var all []wire.Envelope
+	for i := range e.list {
+		all = append(all, e.list[i].env)
+	}
+	return all
+}
+
+// handleUnknownSession answers envelopes for a session that no longer exists, if they have dispatches.
+// The leader gets the session's Down again. If the node has forgotten it, as after a restart,
+// it gets a Down that says so, with rejects for these dispatches.
+func (h *Hub) handleUnknownSession(env *wire.Envelope) {
+	late := wire.Envelope{
+		Session: env.Session, Node: h.cfg.NodeID, Agent: env.Agent, Reannounced: true,
+		SessionDown: &wire.Error{Code: "unknown_session", Message: reasonDisconnected},
+	}
+	for i := range env.Messages {
+		if d := env.Messages[i].Dispatch; d != nil {
+			late.Messages = append(late.Messages, wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence, Reason: reasonDisconnected}})
+		}
+	}
+	if len(late.Messages) == 0 {
+		return
+	}
+	for _, known := range h.closedSessions.all(time.Now()) {
+		if known.Session == env.Session {
+			late = known
+			break
+		}
+	}
+	h.cfg.SendToLeader([]wire.Envelope{late})
+}

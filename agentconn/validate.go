@@ -1,0 +1,258 @@
+package agentconn
+
+import (
+	"fmt"
+	"math"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/coder/websocket"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// Bounds on what an agent may send; what is longer is cut, and says so.
+const (
+	maxLogLineBytes      = 64 << 10
+	maxErrorMessageBytes = 8 << 10
+	maxStackBytes        = 32 << 10
+	maxReasonBytes       = 1 << 10
+	maxErrorKindBytes    = 100
+	// maxTwinErrorBytes leaves room for saying how much was cut.
+	maxTwinErrorBytes = job.MaxTwinError - 100
+	maxGauges         = 64
+	maxProgressSteps  = 1 << 31
+	maxLogSeq         = 1 << 53
+)
+
+// Kinds of failure that a node makes of a result that breaks a rule.
+const (
+	resultTooLarge = "result_too_large"
+	resultInvalid  = "result_invalid"
+)
+
+// validateMessage makes a message for the leader such that the leader can take it, and returns how
+// to end the session when that is not possible.
+func (s *session) validateMessage(kind wire.Kind, m *wire.Message) *closeReason {
+	var id job.ID
+	var fence job.Fence
+	switch kind {
+	case wire.KindResult:
+		id, fence = m.Result.Job, m.Result.Fence
+		if broken := sanitizeResult(m.Result); broken != "" {
+			s.hub.metrics.resultsInvalidated.WithLabelValues(broken).Inc()
+		}
+	case wire.KindAck:
+		id, fence = m.Ack.Job, m.Ack.Fence
+	case wire.KindStart:
+		id, fence = m.Start.Job, m.Start.Fence
+		m.Start.Running = max(m.Start.Running, 0)
+	case wire.KindReject:
+		id, fence = m.Reject.Job, m.Reject.Fence
+		m.Reject.Reason = sanitizeText(m.Reject.Reason, maxReasonBytes)
+	case wire.KindLog:
+		id, fence = m.Log.Job, m.Log.Fence
+		sanitizeLogLines(m.Log.Lines)
+	case wire.KindProgress:
+		id, fence = m.Progress.Job, m.Progress.Fence
+		sanitizeProgress(m.Progress)
+	case wire.KindCheckpoint:
+		id, fence = m.Checkpoint.Job, m.Checkpoint.Fence
+		if n := len(m.Checkpoint.Data); n > job.MaxCheckpoint {
+			return protocolViolation("invalid_message", fmt.Sprintf("checkpoint has %d bytes; the limit is %d", n, job.MaxCheckpoint), websocket.StatusPolicyViolation, true)
+		}
+	case wire.KindStep:
+		id, fence = m.Step.Job, m.Step.Fence
+		if wrong := validateStep(m.Step); wrong != "" {
+			return protocolViolation("invalid_message", wrong, websocket.StatusPolicyViolation, true)
+		}
+	case wire.KindHeartbeat:
+		return s.validateHeartbeat(m.Heartbeat)
+	case wire.KindDrain:
+		m.Drain.Reason = sanitizeText(m.Drain.Reason, maxReasonBytes)
+		s.markDraining()
+		return nil
+	case wire.KindTwin:
+		return validateTwin(m.Twin)
+	case wire.KindSchedules:
+		*m.Schedules = wire.Schedules{Version: sanitizeText(m.Schedules.Version, maxErrorKindBytes)}
+		return nil
+	case wire.KindTicks:
+		return validateTicks(m.Ticks)
+	case wire.KindTwinAck:
+		s.recordTwinVersion(m.TwinAck.Version)
+		return nil
+	case wire.KindBye:
+		m.Bye.Reason = sanitizeText(m.Bye.Reason, maxReasonBytes)
+		return nil
+	default: // the leader takes nothing that was not checked
+		return protocolViolation("unexpected_message", "this node cannot check "+kind.String(), websocket.StatusInternalError, false)
+	}
+	if !isValidAttempt(id, fence) {
+		return protocolViolation("invalid_message", kind.String()+" must name a job and a fence", websocket.StatusPolicyViolation, true)
+	}
+	return nil
+}
+
+func (s *session) validateHeartbeat(h *wire.Heartbeat) *closeReason {
+	sanitizeGauges(h)
+	if !areValidAttempts(h.Held) || !areValidAttempts(h.Outbox) {
+		return protocolViolation("invalid_message", "heartbeat.held and outbox must name a job and a fence in each entry", websocket.StatusPolicyViolation, true)
+	}
+	if h.Seen == 0 && s.usesDispatchNumbers() {
+		return protocolViolation("invalid_message", "heartbeat.seen must be the greatest number that the agent was sent; use a fitting version of the agent", websocket.StatusPolicyViolation, true)
+	}
+	return nil
+}
+
+// markDraining remembers that the agent wants nothing new, for the next leader.
+func (s *session) markDraining() {
+	s.upstreamMu.Lock()
+	defer s.upstreamMu.Unlock()
+	hello := *s.hello
+	hello.Draining = true
+	s.hello = &hello
+}
+
+// validateStep says what is wrong with a step, "" for nothing.
+func validateStep(m *wire.Step) string {
+	if len(m.Result) == 0 {
+		m.Result = job.JSON("null") // the JSON format decodes null as absent
+	}
+	switch {
+	case job.ValidateStepName(m.Name) != "":
+		return "step.name " + job.ValidateStepName(m.Name)
+	case len(m.Result) > job.MaxStepsSize:
+		return fmt.Sprintf("step.result has %d bytes; the limit is %d", len(m.Result), job.MaxStepsSize)
+	case !m.Result.Valid() || m.Result.Depth() > job.MaxDepth:
+		return "step.result is not JSON, or nested too deep"
+	}
+	return ""
+}
+
+// validateTwin looks at what an agent reports of itself.
+func validateTwin(m *wire.Twin) *closeReason {
+	m.Error = sanitizeText(m.Error, maxTwinErrorBytes)
+	if wrong := job.ValidateTwinState(m.Reported); wrong != "" && len(m.Reported) > 0 {
+		return protocolViolation("invalid_message", "twin.reported "+wrong, websocket.StatusPolicyViolation, true)
+	}
+	return nil
+}
+
+// recordTwinVersion remembers which desired state the agent has, for the next leader.
+func (s *session) recordTwinVersion(version uint64) {
+	s.upstreamMu.Lock()
+	defer s.upstreamMu.Unlock()
+	if s.hello.Twin != nil {
+		hello := *s.hello
+		hello.Twin = &wire.TwinVersion{Version: version}
+		s.hello = &hello
+	}
+}
+
+// sanitizeResult turns a result that cannot be recorded into a failure and returns
+// the rule that it broke, "" for a good one.
+func sanitizeResult(r *wire.Result) string {
+	if w := r.Wait; w != nil && (r.Outcome != job.OutcomeSnoozed.String() || job.ValidateStepName(w.Step) != "" || w.Signal != "" && job.ValidateName(w.Signal) != "") {
+		failResult(r, resultInvalid, "the agent gave a wait without a step, or with an outcome that is not snoozed")
+		r.Wait = nil
+		return resultInvalid
+	}
+	r.LogSeq, r.Snooze = min(max(r.LogSeq, 0), maxLogSeq), min(max(r.Snooze, 0), int64(job.MaxDuration))
+	r.Sent = min(max(r.Sent, 0), maxLogSeq)
+	switch r.Outcome {
+	case job.OutcomeCompleted.String():
+		r.Error = nil
+	case job.OutcomeFailed.String(), job.OutcomeTimedOut.String(), job.OutcomeCancelled.String(), job.OutcomeSnoozed.String():
+	default:
+		failResult(r, resultInvalid, "the agent reported the outcome %q, which is none of completed, failed, timed_out, cancelled, snoozed", truncate(r.Outcome, maxErrorKindBytes))
+		return resultInvalid
+	}
+	switch size := len(r.Result) + len(r.ResultBytes); {
+	case size > job.MaxPayload:
+		failResult(r, resultTooLarge, "the result is %d bytes; the limit is %d", size, job.MaxPayload)
+		return resultTooLarge
+	case len(r.Result) > 0 && len(r.ResultBytes) > 0:
+		failResult(r, resultInvalid, "the agent gave both result and result_bytes")
+		return resultInvalid
+	case len(r.Result) > 0 && !r.Result.Valid():
+		failResult(r, resultInvalid, "the result is not JSON in UTF-8")
+		return resultInvalid
+	case r.Result.Depth() > job.MaxDepth:
+		failResult(r, resultInvalid, "the result is nested more than %d levels deep", job.MaxDepth)
+		return resultInvalid
+	}
+	if r.Error == nil && r.Outcome == job.OutcomeFailed.String() {
+		r.Error = &wire.Failure{Kind: "error", Message: "the agent gave no reason"}
+	}
+	if f := r.Error; f != nil {
+		if f.Kind == "" {
+			f.Kind = "error"
+		}
+		f.Kind = sanitizeText(f.Kind, maxErrorKindBytes)
+		f.Message = sanitizeText(f.Message, maxErrorMessageBytes)
+		f.Stack = sanitizeText(f.Stack, maxStackBytes)
+		f.RetryAfter = min(max(f.RetryAfter, 0), int64(job.MaxDuration))
+	}
+	return ""
+}
+
+// failResult makes r a failure that is not retried: the same would come again.
+func failResult(r *wire.Result, kind, format string, args ...any) {
+	r.Outcome = job.OutcomeFailed.String()
+	r.Result, r.ResultBytes = nil, nil
+	r.Error = &wire.Failure{Kind: kind, Message: fmt.Sprintf(format, args...), Permanent: true}
+}
+
+func sanitizeLogLines(lines []wire.LogLine) {
+	for i := range lines {
+		l := &lines[i]
+		l.Text = sanitizeText(l.Text, maxLogLineBytes)
+		l.Cut = min(max(l.Cut, 0), max(l.Seq-1, 0))
+		l.CutBytes = max(l.CutBytes, 0)
+		switch l.Level {
+		case "debug", "info", "warn", "error", "stdout", "stderr":
+		default:
+			l.Level = "info"
+		}
+	}
+}
+
+func sanitizeProgress(p *wire.Progress) {
+	if math.IsNaN(p.Percent) {
+		p.Percent = 0
+	}
+	p.Percent = min(max(p.Percent, 0), 100)
+	p.Step = min(max(p.Step, 0), maxProgressSteps)
+	p.Steps = min(max(p.Steps, 0), maxProgressSteps)
+	p.Message = sanitizeText(p.Message, maxReasonBytes)
+}
+
+// sanitizeGauges leaves out what is not a number, and everything when there are too
+// many: which ones to keep, nobody could tell.
+func sanitizeGauges(h *wire.Heartbeat) {
+	if len(h.Gauges) > maxGauges {
+		h.Gauges = nil
+	}
+	for k, v := range h.Gauges {
+		if job.ValidateName(k) != "" || math.IsNaN(v) || math.IsInf(v, 0) {
+			delete(h.Gauges, k)
+		}
+	}
+}
+
+// sanitizeText returns s as valid UTF-8 of about n bytes at most, and says when it was
+// cut.
+func sanitizeText(s string, n int) string {
+	over := len(s) - n
+	if over > 0 {
+		s = s[:n]
+	}
+	if !utf8.ValidString(s) { // many times faster than ToValidUTF8 finds that out
+		s = strings.ToValidUTF8(s, "\uFFFD")
+	}
+	if over > 0 {
+		s += fmt.Sprintf("… [%d bytes cut]", over)
+	}
+	return s
+}

@@ -1,0 +1,85 @@
+package agentconn
+
+import (
+	"fmt"
+	"math"
+
+	"github.com/coder/websocket"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// maxTimestampMillis is the end of the year 9999, in milliseconds.
+const maxTimestampMillis = 253402300799999
+
+func isValidTimestamp(ms int64) bool { return ms >= 0 && ms <= maxTimestampMillis }
+
+// validateTicks bounds a report of ticks, and returns how to end the session when it is none.
+func validateTicks(m *wire.Ticks) *closeReason {
+	wrong := ""
+	if len(m.Ticks) > wire.MaxTicks || job.ValidateName(m.Schedule) != "" || !isValidTimestamp(m.Next) {
+		wrong = fmt.Sprintf("must name a schedule, and have a time in next_ms and at most %d ticks", wire.MaxTicks)
+	}
+	for i := 0; i < len(m.Ticks) && wrong == ""; i++ {
+		wrong = validateTick(&m.Ticks[i])
+	}
+	if wrong != "" {
+		return protocolViolation("invalid_message", "ticks "+wrong, websocket.StatusPolicyViolation, true)
+	}
+	return nil
+}
+
+// validateTick says what is wrong with a tick, "" for nothing.
+func validateTick(t *wire.Tick) string {
+	t.Reason, t.Count = sanitizeText(t.Reason, maxReasonBytes), min(max(t.Count, 1), math.MaxInt32)
+	var action job.TickAction
+	switch err := action.UnmarshalText([]byte(t.Action)); {
+	case err != nil, action == 0, action == job.TickQueued, action == job.TickManual, action == job.TickBackfilled:
+		return "has an action that is not an agent's"
+	case !isValidTimestamp(t.After), !isValidTimestamp(t.Planned), !isValidTimestamp(t.Through), t.After >= t.Planned, t.Through != 0 && t.Through < t.Planned:
+		return "has times that are not in order"
+	case action.Fires() != (t.Job != nil):
+		return "must have a job for each tick that has fired, and for no other"
+	case t.Job == nil:
+		return ""
+	}
+	return validateTickJob(t.Job)
+}
+
+func validateTickJob(j *wire.TickJob) string {
+	spec := job.Spec{Type: j.Type, Payload: j.Payload, PayloadBytes: j.PayloadBytes, MaxAttempts: j.MaxAttempts}
+	spec.Normalize()
+	j.MaxAttempts = spec.MaxAttempts
+	if len(j.Payload)+len(j.PayloadBytes) > job.MaxLocalSize || len(j.Payload) > 0 && !j.Payload.Valid() || len(spec.Validate()) > 0 {
+		return "has a job that no local schedule makes"
+	}
+	if len(j.Attempts) == 0 || len(j.Attempts) > wire.MaxTickAttempts {
+		return fmt.Sprintf("must have 1 to %d attempts of a job", wire.MaxTickAttempts)
+	}
+	if len(j.Lines) > wire.MaxTickLines {
+		return fmt.Sprintf("has more than %d lines of a job", wire.MaxTickLines)
+	}
+	sanitizeLogLines(j.Lines)
+	var r wire.Result
+	number := 0
+	for i := range j.Attempts {
+		at := &j.Attempts[i]
+		if at.Number <= number || at.Number > math.MaxInt32 || !isValidTimestamp(at.Started) || !isValidTimestamp(at.Finished) {
+			return "has attempts whose numbers or times are none"
+		}
+		number = at.Number
+		r = wire.Result{Outcome: at.Outcome, Error: at.Error}
+		switch {
+		case at.Outcome == job.OutcomeLost.String():
+			r.Outcome = job.OutcomeFailed.String() // its error has the same bounds
+		case at.Outcome == job.OutcomeCompleted.String() && i == len(j.Attempts)-1:
+			r.Result, r.ResultBytes = j.Result, j.ResultBytes
+		}
+		if sanitizeResult(&r) != "" {
+			at.Outcome = r.Outcome
+		}
+		at.Error = r.Error
+	}
+	j.Result, j.ResultBytes = r.Result, r.ResultBytes
+	return ""
+}

@@ -1,0 +1,52 @@
+package wire
+
+import (
+	"math/bits"
+	"sync"
+)
+
+// A Message has a word for every kind, and each job takes several. Lists of them that grew by
+// append and were left to the collector made a third of all that a busy node allocated.
+
+// listSizes is how many sizes of lists are used again: room for 1, 4, 16, … 4,096 messages. A list
+// has at most four times the room that it needs, however busy other agents are.
+const listSizes = 7
+
+var listPools [listSizes]sync.Pool // of *[]Message, all of them zero
+
+// listSizeClass returns the smallest size with room for n > 0 messages, and how much room that has.
+func listSizeClass(n int) (size, room int) {
+	size = (bits.Len(uint(n-1)) + 1) / 2 //nolint:gosec // positive
+	return size, 1 << (2 * size)
+}
+
+// AppendPooled is append for a list that has one owner, who gives it to Release in the end. When the
+// list has no room it is released, so nothing may point into it.
+func AppendPooled(list []Message, m *Message) []Message {
+	if len(list) == cap(list) {
+		list = growList(list)
+	}
+	return append(list, *m)
+}
+
+// growList moves a full list into one of the next size, if there is such a size.
+func growList(list []Message) []Message {
+	size, room := listSizeClass(len(list) + 1)
+	if size >= listSizes {
+		return list
+	}
+	defer ReleaseList(list)
+	if free, ok := listPools[size].Get().(*[]Message); ok {
+		return append(*free, list...)
+	}
+	return append(make([]Message, 0, room), list...)
+}
+
+// ReleaseList ends the use of a list that Append has returned. What its messages point to may be kept.
+// It is safe for concurrent use, and a list that is never released is simply collected.
+func ReleaseList(list []Message) {
+	if size, room := listSizeClass(max(1, cap(list))); size < listSizes && room == cap(list) {
+		clear(list)
+		listPools[size].Put(new(list[:0]))
+	}
+}

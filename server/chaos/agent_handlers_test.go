@@ -1,0 +1,136 @@
+//go:build linux
+
+package chaos
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+)
+
+const (
+	// callType is that of the handler that answers calls, outputType that of jobs that send output.
+	callType   = "call"
+	outputType = "output"
+)
+
+// callPayload is the payload of a call.
+type callPayload struct {
+	Token string `json:"token"`
+	// Parts is how many parts the answer has besides its end, Steps how many steps of 50 ms it takes.
+	Parts int `json:"parts,omitempty"`
+	Steps int `json:"steps,omitempty"`
+}
+
+// callPart is a part of an answer, from 1 on, or its end.
+type callPart struct {
+	Token string `json:"token"`
+	Agent string `json:"agent"`
+	N     int    `json:"n,omitempty"`
+}
+
+// activityRecord is a line of what an agent did besides its jobs.
+type activityRecord struct {
+	Agent string `json:"a"`
+	PID   int    `json:"r"` // the process
+	// Kind is begin or end of a call, twin for a desired state that it has taken on, or told for a
+	// number that the cluster has recorded in its twin.
+	Kind    string   `json:"w"`
+	Token   string   `json:"c,omitempty"`
+	Desired job.JSON `json:"d,omitempty"`
+	Number  int      `json:"n,omitempty"`
+}
+
+// activityLog appends notes to a file, whole lines at a time.
+type activityLog struct {
+	agent string
+	mu    sync.Mutex
+	f     *os.File
+}
+
+func (b *activityLog) write(n activityRecord) {
+	n.Agent, n.PID = b.agent, os.Getpid()
+	line, err := json.Marshal(n)
+	if err != nil {
+		panic(err)
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if _, err := b.f.Write(append(line, '\n')); err != nil {
+		panic(err)
+	}
+}
+
+// registerHandlers has an agent answer calls, send output, and become what its twin desires.
+func (b *activityLog) registerHandlers(a *agent.Agent) {
+	agent.Handle(a, callType, func(ctx context.Context, j *agent.Job[callPayload]) (callPart, error) {
+		q := j.Args
+		b.write(activityRecord{Kind: "begin", Token: q.Token})
+		defer b.write(activityRecord{Kind: "end", Token: q.Token})
+		for n := range q.Parts {
+			if err := j.Send(callPart{Token: q.Token, Agent: b.agent, N: n + 1}); err != nil {
+				return callPart{}, err
+			}
+		}
+		for range q.Steps {
+			if !sleepContext(ctx, stepDuration) {
+				return callPart{}, context.Cause(ctx)
+			}
+		}
+		return callPart{Token: q.Token, Agent: b.agent}, nil
+	})
+	agent.Handle(a, outputType, func(ctx context.Context, j *agent.Job[outputPayload]) (struct{}, error) {
+		for line := 0; line < j.Args.Lines; {
+			n := min(1+rand.IntN(j.Args.MaxLinesPerChunk), j.Args.Lines-line)
+			if err := j.Send(expectedOutput(j.ID, j.Attempt, int64(line)*outputLineBytes, n*outputLineBytes)); err != nil {
+				return struct{}{}, err
+			}
+			if line += n; !sleepContext(ctx, time.Duration(j.Args.Pause)*time.Millisecond) {
+				return struct{}{}, context.Cause(ctx)
+			}
+		}
+		return struct{}{}, nil
+	})
+	told := 0
+	agent.HandleTwin(a, func(ctx context.Context, desired job.JSON) (job.JSON, error) {
+		told++
+		if err := a.Report(ctx, map[string]int{fmt.Sprint("told-", os.Getpid()): told}); err != nil {
+			return nil, err
+		}
+		b.write(activityRecord{Kind: "told", Number: told})
+		b.write(activityRecord{Kind: "twin", Desired: desired})
+		return desired, nil
+	})
+}
+
+// readActivity reads what the agents did besides their jobs.
+func (e *harness) readActivity() (out []activityRecord, err error) {
+	for _, w := range e.agents {
+		f, err := os.Open(w.config.ActivityLog)
+		if err != nil {
+			return nil, err
+		}
+		defer f.Close()
+		lines := bufio.NewScanner(f)
+		lines.Buffer(nil, 2*job.MaxTwin)
+		for lines.Scan() {
+			var n activityRecord
+			if err := json.Unmarshal(lines.Bytes(), &n); err != nil {
+				continue // the last line of a process that was killed
+			}
+			out = append(out, n)
+		}
+		if err := lines.Err(); err != nil {
+			return nil, err
+		}
+	}
+	return out, nil
+}

@@ -1,0 +1,62 @@
+//go:build linux
+
+package chaos
+
+import (
+	"bufio"
+	"encoding/json"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+)
+
+func TestCheckCommandOverlap(t *testing.T) {
+	at := func(fence uint64, run int, what string, at int64) executionRecord {
+		return executionRecord{Job: 1, Fence: fence, PID: run, Phase: what, At: at}
+	}
+	for _, tt := range []struct {
+		name   string
+		stamps []executionRecord
+		found  int
+	}{
+		{"one after the other", []executionRecord{at(1, 10, "begin", 0), at(1, 10, "alive", 5), at(2, 11, "begin", 6), at(2, 11, "end", 9)}, 0},
+		{"one beside the other", []executionRecord{at(1, 10, "begin", 0), at(2, 11, "begin", 6), at(1, 10, "alive", 7)}, 1},
+		{"one attempt twice", []executionRecord{at(1, 10, "begin", 0), at(1, 11, "begin", 6), at(1, 10, "alive", 7)}, 1},
+		{"another job", []executionRecord{at(1, 10, "begin", 0), {Job: 2, Fence: 1, PID: 11, Phase: "begin", At: 6}, at(1, 10, "end", 7)}, 0},
+		{"one of three lives on", []executionRecord{at(1, 10, "begin", 0), at(2, 11, "begin", 2), at(2, 11, "end", 3), at(3, 12, "begin", 4), at(1, 10, "alive", 5)}, 2},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			f := &violationLog{}
+			checkCommandOverlap(tt.stamps, f)
+			if list, _ := f.all(); len(list) != tt.found {
+				t.Errorf("found %v, want %d", list, tt.found)
+			}
+		})
+	}
+}
+
+func TestCommandWritesRecords(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "stamps")
+	cmd := exec.Command(os.Args[0]) //nolint:noctx // it ends by itself
+	cmd.Env = append(os.Environ(), roleEnv+"="+commandRole, commandRecordFileEnv+"="+file, commandStepsEnv+"=2", "ORRERY_JOB_ID=7", "ORRERY_FENCE=9")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	f, err := os.Open(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	var what []string
+	for lines := bufio.NewScanner(f); lines.Scan(); {
+		var s executionRecord
+		if err := json.Unmarshal(lines.Bytes(), &s); err != nil || s.Job != 7 || s.Fence != 9 {
+			t.Errorf("%s: %v", lines.Text(), err)
+		}
+		what = append(what, s.Phase)
+	}
+	if len(what) != 3 || what[0] != "begin" || what[1] != "alive" || what[2] != "end" {
+		t.Errorf("got %v", what)
+	}
+}

@@ -1,0 +1,61 @@
+//go:build linux
+
+package chaos
+
+import (
+	"slices"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// clockJump is a moment of the machine's clock at which the clock of a node was set. A
+// decision that was on its way then may have been recorded with a time that lies
+// before its planned one by so much.
+type clockJump struct {
+	at      job.Time
+	forward job.Duration
+	// backward is how far the clock was set back; until it has come as far again the log's
+	// time stands still.
+	backward job.Duration
+}
+
+// earliestClockFunc returns the earliest that a clock can have shown when the log's time was at:
+// after a jump it stands still, until the clocks have come as far again.
+func earliestClockFunc(jumps []clockJump) func(at job.Time) job.Time {
+	return func(at job.Time) job.Time {
+		least := at
+		for _, j := range jumps {
+			if at < j.at-maxDecisionDelay || at > j.at+job.Time(j.forward)+maxDecisionDelay {
+				continue
+			}
+			least = min(least, j.at-maxDecisionDelay, at-job.Time(j.backward))
+		}
+		return least
+	}
+}
+
+// isInForwardJump reports whether a moment was reckoned from a clock that had been set forward:
+// whoever waits for it does so for as long as the clock was ahead.
+func isInForwardJump(jumps []clockJump, at job.Time) bool {
+	return slices.ContainsFunc(jumps, func(j clockJump) bool { return at > j.at && at <= j.at+job.Time(j.forward)+forwardJumpMargin })
+}
+
+// forwardJumpMargin bounds for how long the clock stayed ahead, and what was delayed from it.
+const forwardJumpMargin = job.Time(time.Minute / time.Millisecond)
+
+// maxDecisionDelay bounds how long a decision takes to be recorded, or an end to be known to
+// who decides.
+const maxDecisionDelay = job.Time(5 * job.Second)
+
+// clockSlackFunc returns by how much a time in the log may lie too early.
+func clockSlackFunc(jumps []clockJump) func(at job.Time) job.Time {
+	return func(at job.Time) (most job.Time) {
+		for _, j := range jumps {
+			if d := at - j.at; d < maxDecisionDelay && d > -maxDecisionDelay {
+				most = max(most, job.Time(j.forward))
+			}
+		}
+		return most
+	}
+}

@@ -1,0 +1,331 @@
+//go:build linux
+
+package chaos
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/orrery-io/orrery/sdk/go/client"
+)
+
+// options say what a run is.
+type options struct {
+	mode     string
+	seed     uint64
+	duration time.Duration
+	nodes    int
+	kills    int
+	// schedules and workers are how many the mode schedules has.
+	schedules, workers int
+	onlyFaults         []string
+	binary             string
+	historyDir         string
+	network            string // proxies, spaces (network namespaces), or either by the seed
+	lease              time.Duration
+	fixedLease         bool // the lease stays as it is
+}
+
+// defaultLease is that of the agents if nothing else is said, in which much can happen in a
+// short run.
+const defaultLease = 3 * time.Second
+
+func (o *options) applyDefaults() error {
+	type size struct {
+		nodes    int
+		duration time.Duration
+	}
+	sizes := map[string]size{"quick": {3, 110 * time.Second}, "soak": {3, 20 * time.Minute}, "failover": {3, time.Hour}, "single": {1, 60 * time.Second}, "schedules": {3, 2 * time.Minute}}
+	s, ok := sizes[o.mode]
+	if !ok {
+		return fmt.Errorf("-chaos=%s: it must be quick, soak, failover, single or schedules", o.mode)
+	}
+	if o.nodes == 0 {
+		o.nodes = s.nodes
+	}
+	if o.duration == 0 {
+		o.duration = s.duration
+	}
+	if o.binary == "" {
+		return errors.New("-binary is missing; scripts/chaos.sh builds it")
+	}
+	o.fixedLease = o.lease != 0
+	if !o.fixedLease {
+		o.lease = defaultLease
+	}
+	switch {
+	case o.network == "" && (o.seed%2 == 1 && o.mode != "schedules" || o.nodes == 1):
+		o.network = "proxies"
+	case o.network != "" && o.network != "proxies" && o.network != "spaces":
+		return fmt.Errorf("-net=%s: it must be proxies or spaces", o.network)
+	}
+	return nil
+}
+
+// harness is a run: the system under test, who works with it, and what was seen.
+type harness struct {
+	options
+	dir           string
+	log           *log.Logger
+	cluster       *cluster
+	net           *network
+	nodes         []*node
+	agents        []*agentProcess
+	jobs          *jobWorkload
+	registers     *registerWorkload
+	retries       *retryWorkload
+	schedulesLoad *scheduleWorkload
+	agentWorkloads
+	workflows  *workflowWorkload
+	feed       *feedListener
+	watcher    *clusterWatcher
+	resource   *fencedResource
+	violations *violationLog
+	journal    *journal
+
+	quiesce func() // ends the load; set by load
+
+	undetectedCorruptions int            // damage that only verify found
+	clockJumps            []clockJump    // of clocks
+	faultCounts           map[string]int // faults by name
+	leaderKills           []leaderKill   // of leaders, for the failover figure
+	recoveryTimes         []time.Duration
+}
+
+// agentWorkloads is what agents do besides their jobs.
+type agentWorkloads struct {
+	calls   *callWorkload
+	outputs *outputWorkload
+	twins   *twinWorkload
+}
+
+// leaderKill is a leader's death.
+type leaderKill struct {
+	mono int64
+	wall time.Time
+}
+
+func (e *harness) logf(format string, args ...any) {
+	text := fmt.Sprintf(format, args...)
+	e.log.Print(text)
+	e.journal.write("say", text)
+}
+
+// nodeNames are those of all nodes.
+func (e *harness) nodeNames() []string {
+	var out []string
+	for _, n := range e.nodes {
+		out = append(out, n.name)
+	}
+	return out
+}
+
+// linksBetween are all links of one group with another, both ways.
+func linksBetween(a, b []string) (out []link) {
+	for _, x := range a {
+		for _, y := range b {
+			if x != y {
+				out = append(out, link{x, y}, link{y, x})
+			}
+		}
+	}
+	return out
+}
+
+// otherNodeNames are the names of all nodes but n.
+func (e *harness) otherNodeNames(n *node) (out []string) {
+	for _, o := range e.nodes {
+		if o != n {
+			out = append(out, o.name)
+		}
+	}
+	return out
+}
+
+// leader waits for one, because a fault before may have left none.
+func (e *harness) leader(ctx context.Context) (*node, error) {
+	return e.cluster.awaitLeader(ctx, 20*time.Second)
+}
+
+// follower is a random node that does not lead; the only node when there is one.
+func (e *harness) follower(ctx context.Context, r *rand.Rand) (*node, error) {
+	l, err := e.leader(ctx)
+	if err != nil {
+		return nil, err
+	}
+	rest := slices.DeleteFunc(slices.Clone(e.nodes), func(n *node) bool { return n == l })
+	if len(rest) == 0 {
+		return l, nil
+	}
+	return rest[r.IntN(len(rest))], nil
+}
+
+// kill is kill -9 of a node.
+func (e *harness) kill(n *node) {
+	n.mu.Lock()
+	n.exitAllowed = true
+	n.mu.Unlock()
+	n.process().kill()
+}
+
+// start starts a node again, and watches over its end.
+func (e *harness) start(n *node) error {
+	if err := e.cluster.start(n); err != nil {
+		return err
+	}
+	p := n.process()
+	go func() {
+		<-p.exited
+		n.mu.Lock()
+		mine := n.proc == p && !n.exitAllowed
+		n.mu.Unlock()
+		if mine {
+			e.violations.add(0, "%s ended by itself: %v; its log says: %s", n.name, p.err, lastLines(n.logFile, 3))
+		}
+	}()
+	return nil
+}
+
+// allowExit permits a node to end by itself.
+func (n *node) allowExit() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.exitAllowed = true
+}
+
+// startAll starts all nodes and agents that are not running.
+func (e *harness) startAll() error {
+	for _, n := range e.nodes {
+		if !n.process().alive() {
+			if err := e.start(n); err != nil {
+				return err
+			}
+		}
+	}
+	for _, w := range e.agents {
+		if !w.process().alive() {
+			if err := w.start(); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// Limits of invariant 7: how long until a commit after the network is whole again,
+// and when processes must start first, which a busy machine takes its time for.
+const (
+	healTimeout    = 5 * time.Second
+	restartTimeout = 15 * time.Second
+)
+
+// waitForCommit submits until somebody acknowledges it, and returns how long that took.
+func (e *harness) waitForCommit(ctx context.Context, limit time.Duration) (time.Duration, error) {
+	start := time.Now()
+	r := rand.New(rand.NewPCG(e.seed, uint64(elapsedNanos())))
+	var last error
+	for time.Since(start) < 4*limit && ctx.Err() == nil {
+		c, err := client.New(client.Config{Insecure: true, Token: apiToken, Addrs: e.shuffledAddrs(r), Timeout: time.Second})
+		if err != nil {
+			return 0, err
+		}
+		short, cancel := context.WithTimeout(ctx, 2*time.Second)
+		_, err = c.Submit(short, client.Submission{Type: "probe", Queue: "probes"})
+		cancel()
+		if err == nil {
+			return time.Since(start), nil
+		}
+		last = err
+		sleepContext(ctx, 20*time.Millisecond)
+	}
+	return time.Since(start), last
+}
+
+// shuffledAddrs are where clients reach the nodes, in random order.
+func (e *harness) shuffledAddrs(r *rand.Rand) []string {
+	var out []string
+	for _, n := range e.nodes {
+		out = append(out, "http://"+n.proxyHTTP)
+	}
+	r.Shuffle(len(out), func(i, k int) { out[i], out[k] = out[k], out[i] })
+	return out
+}
+
+// healAndCheckRecovery heals everything, and checks that the cluster commits again in time.
+func (e *harness) healAndCheckRecovery(ctx context.Context, after string) error {
+	limit := healTimeout
+	for _, n := range e.nodes {
+		if !n.process().alive() {
+			limit = restartTimeout
+		}
+	}
+	e.net.heal()
+	if err := e.net.namespaceErr; err != nil {
+		return err
+	}
+	if err := e.startAll(); err != nil {
+		return err
+	}
+	took, err := e.waitForCommit(ctx, limit)
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	e.recoveryTimes = append(e.recoveryTimes, took)
+	switch {
+	case err != nil:
+		e.violations.add(7, "after %s: no commit in %s: %v", after, took.Round(time.Millisecond), err)
+		return fmt.Errorf("the cluster does not recover from %s", after)
+	case took > limit:
+		e.violations.add(7, "after %s: the first commit took %s", after, took.Round(time.Millisecond))
+	}
+	e.journal.write("recovered", map[string]any{"after": after, "ms": took.Milliseconds()})
+	// The next fault meets a whole cluster.
+	for _, n := range e.nodes {
+		if err := e.cluster.waitReady(ctx, n, 30*time.Second); err != nil {
+			e.violations.add(7, "after %s: %v", after, err)
+			return err
+		}
+	}
+	return nil
+}
+
+// setClockOffset sets how far a node's proposer sees its clock ahead.
+func (n *node) setClockOffset(d time.Duration) error {
+	return os.WriteFile(n.clockFile, []byte(strconv.FormatInt(d.Milliseconds(), 10)), 0o600)
+}
+
+// saveHistory copies logs and histories of a failed run.
+func (e *harness) saveHistory() (string, error) {
+	to := e.historyDir
+	if to == "" {
+		return "", nil
+	}
+	to = filepath.Join(to, fmt.Sprintf("chaos-%s-%d", e.mode, e.seed))
+	if err := os.MkdirAll(to, 0o750); err != nil {
+		return "", err
+	}
+	for _, pattern := range []string{"*.log", "*.jsonl", "*.html", "*.db"} {
+		files, err := filepath.Glob(filepath.Join(e.dir, pattern))
+		if err != nil {
+			return "", err
+		}
+		for _, f := range files {
+			text, err := os.ReadFile(f)
+			if err != nil {
+				return "", err
+			}
+			if err := os.WriteFile(filepath.Join(to, filepath.Base(f)), text, 0o600); err != nil {
+				return "", err
+			}
+		}
+	}
+	return to, nil
+}

@@ -1,0 +1,216 @@
+//go:build linux
+
+package chaos
+
+import (
+	"context"
+	"crypto/rand"
+	mrand "math/rand/v2"
+	"net/http"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/client"
+)
+
+// retriedJobType is the type of jobs that only repeats make; no agent takes them.
+const retriedJobType = "repeat"
+
+// maxRetryAge is how old a request may be that is repeated. It leaves room for clocks that
+// jump ahead, of which each takes up to a minute.
+const maxRetryAge = 4 * time.Minute
+
+// retryWorkload sends requests with ids of its own, and again: the same ones late and on other
+// nodes, and other ones with the ids of those.
+type retryWorkload struct {
+	sender     *registerWorkload // sends
+	violations *violationLog
+
+	mu              sync.Mutex
+	requests        []*sentRequest
+	tokens          map[string]int  // how many jobs a request asks for, by the token of them
+	forbiddenTokens map[string]bool // tokens of jobs of requests that must be refused
+	replays         int             // repetitions that were answered
+	mismatches      int             // other requests that were answered
+}
+
+// sentRequest is a request with an id.
+type sentRequest struct {
+	id, method, path string
+	body             any
+	token            string
+	at               time.Time
+
+	// Set once an answer came.
+	answered bool
+	status   int
+	jobs     []int64
+}
+
+func newRetryWorkload(regs *registerWorkload, f *violationLog) *retryWorkload {
+	return &retryWorkload{sender: regs, violations: f, tokens: map[string]int{}, forbiddenTokens: map[string]bool{}}
+}
+
+// run sends requests until ctx ends.
+func (p *retryWorkload) run(ctx context.Context, seed uint64, pace time.Duration) {
+	r := mrand.New(mrand.NewPCG(seed, 7000))
+	for sleepContext(ctx, time.Duration(r.Int64N(int64(2*pace)))) {
+		old := p.pick(r)
+		switch k := r.IntN(10); {
+		case old == nil || k < 4:
+			p.sendNew(ctx, r)
+		case k < 8 || !old.answered:
+			p.send(ctx, r, old)
+		default:
+			p.sendMismatched(ctx, r, old)
+		}
+	}
+}
+
+// pick returns a request that was sent not too long ago, mostly one of the newest; nil
+// when there is none.
+func (p *retryWorkload) pick(r *mrand.Rand) *sentRequest {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	n := len(p.requests)
+	if n == 0 {
+		return nil
+	}
+	back := r.IntN(n)
+	if r.IntN(2) == 0 {
+		back = r.IntN(min(n, 10))
+	}
+	if x := p.requests[n-1-back]; time.Since(x.at) < maxRetryAge {
+		return x
+	}
+	return p.requests[n-1]
+}
+
+func retriedJobBody(token string) map[string]any {
+	return map[string]any{"type": retriedJobType, "queue": "repeats", "metadata": map[string]string{"token": token}}
+}
+
+// sendNew sends a request that was not sent before.
+func (p *retryWorkload) sendNew(ctx context.Context, r *mrand.Rand) {
+	x := &sentRequest{id: rand.Text(), method: http.MethodPost, path: "/v1/jobs", token: rand.Text(), at: time.Now()}
+	n := 1
+	switch k := r.IntN(4); k {
+	case 0, 1:
+		x.body = retriedJobBody(x.token)
+	default:
+		n = 2 + r.IntN(30)
+		if x.path = "/v1/jobs/batch"; k == 3 {
+			x.path += "?atomic=true"
+		}
+		x.body = slices.Repeat([]map[string]any{retriedJobBody(x.token)}, n)
+	}
+	p.mu.Lock()
+	p.requests = append(p.requests, x)
+	p.tokens[x.token] = n
+	p.mu.Unlock()
+	p.send(ctx, r, x)
+}
+
+// send sends a request to one node, once. Every answer must be like the first.
+func (p *retryWorkload) send(ctx context.Context, r *mrand.Rand, x *sentRequest) {
+	a := p.sender.requestOnce(ctx, r.IntN(len(p.sender.addrs)), x.method, x.path, x.id, x.body)
+	if a.err != nil || a.notApplied() || a.status == http.StatusGatewayTimeout {
+		return
+	}
+	jobs := a.jobIDs()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case !a.succeeded():
+		p.violations.add(9, "%s %s with the id %s was answered with %s", x.method, x.path, x.id, a.describe())
+	case !x.answered:
+		x.answered, x.status, x.jobs = true, a.status, jobs
+	case a.status != x.status || !slices.Equal(jobs, x.jobs) || !a.repeated:
+		p.violations.add(9, "%s %s with the id %s was answered with %d and the jobs %v, and %s later with %d and %v (repeated: %t)",
+			x.method, x.path, x.id, x.status, x.jobs, time.Since(x.at).Round(time.Millisecond), a.status, jobs, a.repeated)
+	default:
+		p.replays++
+	}
+}
+
+// jobIDs are those that an answer tells of.
+func (a response) jobIDs() (ids []int64) {
+	if a.job.ID != 0 {
+		ids = append(ids, a.job.ID)
+	}
+	for _, it := range a.job.Items {
+		ids = append(ids, it.ID)
+	}
+	return ids
+}
+
+// sendMismatched sends another request with the id of one that was answered: it must be refused.
+func (p *retryWorkload) sendMismatched(ctx context.Context, r *mrand.Rand, x *sentRequest) {
+	token := rand.Text()
+	p.mu.Lock()
+	p.forbiddenTokens[token] = true
+	p.mu.Unlock()
+	path, body := "/v1/jobs", any(retriedJobBody(token))
+	switch r.IntN(4) {
+	case 0:
+		path, body = "/v1/jobs/"+strconv.FormatInt(x.jobs[0], 10)+"/cancel", nil
+	case 1:
+		path, body = "/v1/jobs/batch", []map[string]any{retriedJobBody(token), retriedJobBody(token)}
+	case 2:
+		path = "/v1/schedules/repeat-" + token + "/run"
+		body = nil
+	}
+	a := p.sender.requestOnce(ctx, r.IntN(len(p.sender.addrs)), http.MethodPost, path, x.id, body)
+	if a.err != nil || a.notApplied() || a.status == http.StatusGatewayTimeout {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.mismatches++; a.status != http.StatusUnprocessableEntity {
+		p.violations.add(9, "POST %s with the id %s of %s %s was answered with %s, not refused", path, x.id, x.method, x.path, a.describe())
+	}
+}
+
+// check compares what was asked with the jobs that a node has.
+func (p *retryWorkload) check(node string, jobs []*job.Job) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	has := map[string][]int64{}
+	for _, j := range jobs {
+		token := tokenOf(j)
+		has[token] = append(has[token], int64(j.ID))
+		switch {
+		case p.forbiddenTokens[token]:
+			p.violations.add(9, "%s has job %d, of a request with the id of another one", node, j.ID)
+		case p.tokens[token] == 0:
+			p.violations.add(9, "%s has job %d, which nobody asked for", node, j.ID)
+		case j.State != job.Pending:
+			p.violations.add(9, "job %d on %s is %s, by a request with the id of another one", j.ID, node, j.State)
+		}
+	}
+	for _, x := range p.requests {
+		ids := has[x.token]
+		slices.Sort(ids)
+		if x.answered && !slices.Equal(ids, slices.Sorted(slices.Values(x.jobs))) || len(ids) > p.tokens[x.token] {
+			p.violations.add(9, "%s has the jobs %v for %s %s with the id %s, which was answered with %v", node, ids, x.method, x.path, x.id, x.jobs)
+		}
+	}
+}
+
+// checkRepeats looks at what came of the requests that were repeated: invariant 9.
+func (e *harness) checkRepeats(ctx context.Context) {
+	for _, n := range e.nodes {
+		jobs, err := e.listJobs(ctx, n, client.Filter{Types: []string{retriedJobType}})
+		if err != nil {
+			e.violations.add(9, "%v", err)
+			continue
+		}
+		e.retries.check(n.name, jobs)
+	}
+	e.retries.mu.Lock()
+	defer e.retries.mu.Unlock()
+	e.logf("%d requests with an id, repeated %d times, and %d others with the ids of those", len(e.retries.requests), e.retries.replays, e.retries.mismatches)
+}

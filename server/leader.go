@@ -1,0 +1,95 @@
+package server
+
+import (
+	"context"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cluster"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/scheduler/batches"
+	"github.com/orrery-io/orrery/scheduler/leader"
+	"github.com/orrery-io/orrery/scheduler/operations"
+	"github.com/orrery-io/orrery/scheduler/pauses"
+	"github.com/orrery-io/orrery/scheduler/retention"
+	"github.com/orrery-io/orrery/scheduler/runs"
+	"github.com/orrery-io/orrery/scheduler/schedules"
+)
+
+// leaderServices returns what this node runs while it leads. A new service gets its line
+// here.
+func (s *Server) leaderServices(workflows *runs.Service) []leader.Service {
+	return []leader.Service{
+		{Name: "scheduler", Lead: s.sched.Lead},
+		{Name: "ticks", Lead: schedules.New(schedules.Config{
+			Machine: s.machine, Admitter: s.admitter, Propose: s.proposeBackground, Log: s.cfg.Log, Registerer: s.metrics,
+			NewRunSpec: func(ctx context.Context, namespace, workflow string, input job.JSON) (*job.RunSpec, error) {
+				return workflows.Definitions.NewRunSpec(ctx, namespace, workflow, 0, input)
+			},
+		}).Lead},
+		{Name: "batches", Lead: batches.New(batches.Config{
+			Machine: s.machine, Propose: s.proposeBackground, Log: s.cfg.Log, Registerer: s.metrics,
+		}).Lead},
+		{Name: "pauses", Lead: pauses.New(pauses.Config{Machine: s.machine, Propose: s.proposeBackground, Log: s.cfg.Log}).Lead},
+		{Name: "retention", Lead: retention.New(retention.Config{
+			Machine: s.machine, Propose: s.proposeBackground, FeedIndex: s.sched.FeedIndex, WaitsIndex: workflows.WaitsIndex, Log: s.cfg.Log, Registerer: s.metrics,
+		}).Lead},
+		{Name: "runs", Lead: workflows.Lead},
+		{Name: "operations", Lead: operations.New(operations.Config{
+			Machine: s.machine, Admitter: s.admitter, Propose: s.proposeBackground, DiskLow: s.diskLow, Log: s.cfg.Log, Registerer: s.metrics,
+		}).Lead},
+	}
+}
+
+// runLeaderTerm runs one leadership term. A service that fails ends that, not the node: another
+// node leads then, or this one loads everything anew.
+func (s *Server) runLeaderTerm(ctx context.Context, term uint64) error {
+	if err := s.data.setCluster(s.machine.ClusterID(), s.cfg.Version); err != nil {
+		return err
+	}
+	for {
+		err := s.runLeaderServices(ctx, term)
+		if err == nil || ctx.Err() != nil {
+			return nil //nolint:nilerr // the term is over
+		}
+		s.log.ErrorContext(ctx, "a service of the leader failed; all of them begin anew", obs.Term(term), obs.Err(err))
+		if s.net != nil {
+			// Another node may be able to do what this one can't.
+			if _, err := s.node.Transfer(ctx, ""); err != nil && ctx.Err() == nil {
+				s.log.WarnContext(ctx, "leadership not handed over", obs.Term(term), obs.Err(err))
+			}
+		}
+		if !leader.Sleep(ctx, serviceRestartDelay) {
+			return nil
+		}
+	}
+}
+
+// serviceRestartDelay is how long to wait before the leader's services are run again after one has
+// failed, when this node still leads.
+const serviceRestartDelay = time.Second
+
+// runLeaderServices runs the leader's services until the term is over or one of them fails.
+func (s *Server) runLeaderServices(ctx context.Context, term uint64) error {
+	end := s.relay.BeginTerm(term)
+	defer end()
+	s.readyOnce.Do(func() { close(s.ready) })
+	return leader.Run(ctx, term, s.services)
+}
+
+// propose ties the leader's services to the node, which is built after them.
+func (s *Server) propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+	return s.node.Propose(ctx, items...)
+}
+
+// proposeBackground is propose for every leader service except the scheduler, whose dispatches and
+// results must not wait behind bulk work.
+func (s *Server) proposeBackground(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+	return s.node.Propose(cluster.WithBackgroundPriority(ctx), items...)
+}
+
+// confirmLead makes sure that this node led in a term at a moment after the call.
+func (s *Server) confirmLead(ctx context.Context, term uint64) error {
+	return s.node.ConfirmLeadership(ctx, term)
+}

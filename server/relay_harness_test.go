@@ -1,0 +1,533 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/agentconn"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cluster/link"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/scheduler"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+)
+
+// simCluster is three nodes in a bubble of virtual time, as far as agents are concerned:
+// real hubs, relays, links and schedulers, and real agents. In the place of consensus
+// they share one state machine, and the test says who leads.
+type simCluster struct {
+	t       *testing.T
+	machine *fsm.Machine
+	nodes   []*simNode
+	network simNetwork
+
+	logMu  sync.Mutex
+	index  uint64
+	term   uint64
+	now    job.Time
+	leader *simNode // guarded by logMu; nil is nobody
+
+	drainMu sync.Mutex
+	drained map[string]bool
+	endTerm func()
+}
+
+type simNode struct {
+	sim   *simCluster
+	id    string
+	url   string
+	relay *relay
+	hub   *agentconn.Hub
+	sched *scheduler.Scheduler
+	mesh  *link.Mesh
+	stop  func()
+	// stopHub ends the hub, as a node does first that shuts down.
+	stopHub func()
+	// lossy is of how many messages that this node sends next one in three is dropped.
+	lossy atomic.Int64
+}
+
+// runSimCluster runs f in a bubble with n nodes, of which the first leads.
+func runSimCluster(t *testing.T, n int, f func(w *simCluster)) {
+	t.Helper()
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		w := &simCluster{t: t, endTerm: func() {}}
+		w.network.listeners = make(map[string]*simListener)
+		var err error
+		if w.machine, err = fsm.Open(t.Context(), fsm.Config{Dir: dir}); err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithCancel(context.Background()) //nolint:usetesting // ends after the nodes
+		var wg sync.WaitGroup
+		wg.Go(func() {
+			if err := w.machine.Run(ctx); err != nil {
+				t.Error(err)
+			}
+		})
+		for i := range n {
+			w.addNode(fmt.Sprintf("n%d", i+1))
+		}
+		defer func() {
+			w.endTerm()
+			for _, x := range w.nodes {
+				x.stop()
+			}
+			time.Sleep(2 * time.Minute) // attempts to connect that nobody waits for any more
+			cancel()
+			wg.Wait()
+			if err := w.machine.Close(); err != nil {
+				t.Error(err)
+			}
+		}()
+		w.commit(&command.Migrate{To: fsm.NewestSchema}, &command.Init{ClusterID: "sim"})
+		for _, x := range w.nodes {
+			x.run()
+		}
+		w.setLeader(w.nodes[0])
+		f(w)
+	})
+}
+
+func (w *simCluster) addNode(id string) {
+	x := &simNode{sim: w, id: id, url: "http://" + id, stop: func() {}}
+	log := slog.New(slog.DiscardHandler)
+	if os.Getenv("ORRERY_TEST_LOG") != "" {
+		log = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug})).With("on", id)
+	}
+	x.mesh = link.New(link.Config{
+		Node: id, Listener: w.network.listen(id + ":link"), Log: log,
+		Dial: func(ctx context.Context, node string) (net.Conn, error) {
+			return w.network.dial(ctx, id, node+":link")
+		},
+		PeerID: func(c net.Conn) string { return c.(*simConn).from },
+	})
+	others := func() (ids []string) {
+		for _, y := range w.nodes {
+			if y != x {
+				ids = append(ids, y.id)
+			}
+		}
+		return ids
+	}
+	x.relay = newRelay(id, lossyMesh{x.mesh, x}, others, log)
+	x.sched = scheduler.New(scheduler.Config{Machine: w.machine, Propose: x.propose, Send: x.relay.Deliver, Log: log, OnRepair: failOnRepair(w.t)})
+	x.hub = agentconn.New(agentconn.Config{
+		NodeID: id, ClusterID: w.machine.ClusterID, SendToLeader: x.relay.SendToLeader, Log: log,
+		NodeURLs: w.urls,
+	})
+	x.relay.bind(x.hub, x.sched)
+	w.nodes = append(w.nodes, x)
+}
+
+// urls are the addresses of the nodes that take agents.
+func (w *simCluster) urls() (urls []string) {
+	w.drainMu.Lock()
+	defer w.drainMu.Unlock()
+	for _, x := range w.nodes {
+		if !w.drained[x.id] {
+			urls = append(urls, x.url)
+		}
+	}
+	return urls
+}
+
+func (w *simCluster) setDraining(id string, on bool) {
+	w.drainMu.Lock()
+	defer w.drainMu.Unlock()
+	if w.drained == nil {
+		w.drained = make(map[string]bool)
+	}
+	w.drained[id] = on
+}
+
+// lossyMesh drops what simNode.lossy tells it to.
+type lossyMesh struct {
+	*link.Mesh
+
+	node *simNode
+}
+
+func (m lossyMesh) Send(node, method string, body []byte) bool {
+	if left := m.node.lossy.Add(-1); left >= 0 && left%3 == 1 {
+		return false
+	}
+	return m.Mesh.Send(node, method, body)
+}
+
+// run runs the node until stop is called.
+func (x *simNode) run() {
+	ctx, cancel := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	start := func(ctx context.Context, f func(context.Context) error) {
+		wg.Go(func() {
+			if err := f(ctx); err != nil {
+				x.sim.t.Errorf("node %s: %v", x.id, err)
+			}
+		})
+	}
+	start(ctx, x.mesh.Run)
+	start(ctx, x.relay.Run)
+	hubCtx, stopHub := context.WithCancel(ctx)
+	x.stopHub = stopHub
+	start(hubCtx, x.hub.Run)
+	srv := &http.Server{Handler: x.hub, ReadHeaderTimeout: time.Minute}
+	wg.Go(func() { _ = srv.Serve(x.sim.network.listen(x.id)) })
+	for _, y := range x.sim.nodes {
+		x.mesh.Connect(y.id)
+	}
+	x.stop = sync.OnceFunc(func() {
+		cancel()
+		_ = srv.Close()
+		wg.Wait()
+	})
+}
+
+// stopHub has a node take no agents any more, and send its own away.
+func (w *simCluster) stopHub(x *simNode) {
+	x.stopHub()
+	synctest.Wait()
+}
+
+// kill takes a node away at once: nobody hears of it again.
+func (w *simCluster) kill(x *simNode) {
+	w.network.isolate(x.id)
+	if w.leader == x {
+		w.setLeader(nil)
+	}
+}
+
+// setLeader makes a node the leader, and ends the term before. Everybody hears of it after
+// a moment that differs.
+func (w *simCluster) setLeader(x *simNode) {
+	w.endTerm()
+	w.logMu.Lock()
+	w.leader = x
+	w.term++
+	term := w.term
+	w.logMu.Unlock()
+	id := ""
+	w.endTerm = func() {}
+	if x != nil {
+		id = x.id
+		ctx, cancel := context.WithCancel(context.Background())
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			defer x.relay.BeginTerm(term)()
+			if err := x.sched.Lead(ctx, term); err != nil {
+				w.t.Errorf("lead: %v", err)
+			}
+		}()
+		w.endTerm = func() {
+			cancel()
+			<-done
+		}
+	}
+	var told sync.WaitGroup
+	for _, y := range w.nodes {
+		told.Go(func() {
+			time.Sleep(rand.N(20 * time.Millisecond))
+			y.relay.LeaderChanged(id)
+		})
+	}
+	told.Wait()
+	synctest.Wait()
+}
+
+func (x *simNode) propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+	w := x.sim
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	w.logMu.Lock()
+	defer w.logMu.Unlock()
+	if w.leader != x {
+		return nil, job.ErrNotLeader
+	}
+	return w.apply(x.sched.Prepare, items)
+}
+
+// apply records items; w.logMu is held.
+func (w *simCluster) apply(prepare func([]command.Item) func([]command.Result, error), items []command.Item) ([]command.Result, error) {
+	done := prepare(items)
+	w.index++
+	w.now = max(w.now, job.TimeOf(time.Now()))
+	e := command.Entry{Time: w.now, Version: "test", Items: items}
+	data, err := e.Append(nil)
+	if err != nil {
+		done(nil, err)
+		return nil, err
+	}
+	results, err := w.machine.Apply([]fsm.Entry{{Index: w.index, Term: w.term, Data: data}})
+	if err != nil {
+		w.t.Error(err)
+		done(nil, err)
+		return nil, err
+	}
+	done(results[0], nil)
+	return results[0], nil
+}
+
+// commit has commands recorded.
+func (w *simCluster) commit(commands ...command.Command) []command.Result {
+	w.t.Helper()
+	items := make([]command.Item, len(commands))
+	for i, c := range commands {
+		items[i].Command = c
+	}
+	w.logMu.Lock()
+	prepare := func([]command.Item) func([]command.Result, error) { return func([]command.Result, error) {} }
+	if w.leader != nil {
+		prepare = w.leader.sched.Prepare
+	}
+	results, err := w.apply(prepare, items)
+	w.logMu.Unlock()
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	for i, r := range results {
+		if r.Err != nil {
+			w.t.Fatalf("%T: %v", commands[i], r.Err)
+		}
+	}
+	return results
+}
+
+func (w *simCluster) submit(spec job.Spec) job.ID {
+	w.t.Helper()
+	spec.Type = "work"
+	spec.Priority = job.DefaultPriority
+	spec.Normalize()
+	return w.commit(&command.Submit{Spec: spec})[0].Job
+}
+
+func (w *simCluster) job(id job.ID) *job.Job {
+	w.t.Helper()
+	j, err := w.machine.Job(w.t.Context(), id)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	return j
+}
+
+// waitUntil lets time pass until something is so, at most an hour.
+func (w *simCluster) waitUntil(what string, is func() bool) {
+	w.t.Helper()
+	for range 36_000 {
+		synctest.Wait()
+		if is() {
+			return
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+	w.t.Fatalf("it never came to it that %s", what)
+}
+
+// nodeOf returns the node that an agent is connected to, by the record.
+func (w *simCluster) nodeOf(id string) string {
+	row, err := w.machine.Agent(job.Key(id))
+	if err != nil || row.Status != job.AgentReady {
+		return ""
+	}
+	return row.Node
+}
+
+// startAgent runs a real agent until the bubble ends. Handlers for "work" call do.
+func (w *simCluster) startAgent(id string, slots int, addrs []string, do func(ctx context.Context, j *agent.Job[job.JSON]) error) {
+	w.t.Helper()
+	a, err := agent.New(agent.Config{
+		ID: id, Slots: slots, Addrs: addrs, Log: slog.New(slog.DiscardHandler),
+		HTTP: &http.Client{Transport: &http.Transport{
+			DisableKeepAlives: true,
+			DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
+				return w.network.dial(ctx, id, strings.TrimSuffix(addr, ":80"))
+			},
+		}},
+	})
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	agent.Handle(a, "work", func(ctx context.Context, j *agent.Job[job.JSON]) (string, error) { return id, do(ctx, j) })
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		if err := a.Run(ctx); err != nil {
+			w.t.Errorf("agent %s: %v", id, err)
+		}
+	}()
+	end := w.nodes[0].stop // the agents end before the nodes do
+	w.nodes[0].stop = sync.OnceFunc(func() {
+		cancel()
+		go func() { _ = a.Close() }()
+		<-done
+		end()
+	})
+}
+
+// simNetwork has the connections between nodes and agents, in memory.
+type simNetwork struct {
+	mu        sync.Mutex
+	listeners map[string]*simListener
+	open      []*simConn
+	// isolated are those that nobody reaches, and that reach nobody.
+	isolated map[string]bool
+}
+
+type simListener struct {
+	conns chan net.Conn
+	once  sync.Once
+	done  chan struct{}
+}
+
+func (l *simListener) Accept() (net.Conn, error) {
+	select {
+	case c := <-l.conns:
+		return c, nil
+	case <-l.done:
+		return nil, net.ErrClosed
+	}
+}
+
+func (l *simListener) Close() error   { l.once.Do(func() { close(l.done) }); return nil }
+func (l *simListener) Addr() net.Addr { return &net.UnixAddr{Name: "sim"} }
+
+// simConn is one end of a connection.
+type simConn struct {
+	net.Conn
+
+	from, to string
+	all      *simNetwork
+	closed   chan struct{}
+	once     sync.Once
+}
+
+func (r *simNetwork) listen(name string) *simListener {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	l := &simListener{conns: make(chan net.Conn), done: make(chan struct{})}
+	r.listeners[name] = l
+	return l
+}
+
+func (r *simNetwork) dial(ctx context.Context, from, to string) (net.Conn, error) {
+	r.mu.Lock()
+	l := r.listeners[to]
+	node := strings.TrimSuffix(to, ":link")
+	blocked := r.isolated[from] || r.isolated[node]
+	r.mu.Unlock()
+	if blocked {
+		select { // as when packets vanish
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		case <-time.After(time.Minute):
+			return nil, os.ErrDeadlineExceeded
+		}
+	}
+	if l == nil {
+		return nil, errors.New("nobody listens")
+	}
+	a, b := net.Pipe()
+	x, y := &simConn{Conn: a, from: from, to: node, all: r, closed: make(chan struct{})}, &simConn{Conn: b, from: from, to: node, all: r, closed: make(chan struct{})}
+	select {
+	case l.conns <- y:
+	case <-l.done:
+		return nil, errors.New("nobody listens")
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.open = append(slices.DeleteFunc(r.open, func(c *simConn) bool {
+		select {
+		case <-c.closed:
+			return true
+		default:
+			return false
+		}
+	}), x, y)
+	return x, nil
+}
+
+// Close implements net.Conn. The other side does not hear of it when one is isolated.
+func (c *simConn) Close() error {
+	c.once.Do(func() { close(c.closed) })
+	if c.all.isCut(c) {
+		return c.SetDeadline(time.Unix(1, 0))
+	}
+	return c.Conn.Close()
+}
+
+func (r *simNetwork) isCut(c *simConn) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.isolated[c.from] || r.isolated[c.to]
+}
+
+// Read implements net.Conn.
+func (c *simConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if c.all.isCut(c) && !errors.Is(err, os.ErrDeadlineExceeded) {
+		return 0, c.wait()
+	}
+	return n, err
+}
+
+// Write implements net.Conn.
+func (c *simConn) Write(p []byte) (int, error) {
+	if c.all.isCut(c) {
+		return len(p), nil // into the void
+	}
+	return c.Conn.Write(p)
+}
+
+// wait waits until this end is closed.
+func (c *simConn) wait() error {
+	<-c.closed
+	return net.ErrClosed
+}
+
+// sever breaks the connections between two, for which which returns true.
+func (r *simNetwork) sever(which func(from, to string) bool) {
+	r.mu.Lock()
+	open := slices.Clone(r.open)
+	r.mu.Unlock()
+	for _, c := range open {
+		if which(c.from, c.to) {
+			_ = c.Conn.Close()
+		}
+	}
+}
+
+// isolate cuts a node off without a word to anybody.
+func (r *simNetwork) isolate(name string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.isolated == nil {
+		r.isolated = make(map[string]bool)
+	}
+	r.isolated[name] = true
+}
+
+// rejoin ends the isolation of one. What it had open breaks.
+func (r *simNetwork) rejoin(name string) {
+	r.mu.Lock()
+	delete(r.isolated, name)
+	r.mu.Unlock()
+	r.sever(func(from, to string) bool { return from == name || to == name })
+}
