@@ -11,28 +11,28 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// TestOlderNode lets a leader be asked for what a node of an older version can't apply:
+// TestNewerCommandsAreRejectedWhileAnOlderNodeIsAMember lets a leader be asked for what a node of an older version can't apply:
 // in the log it would stop that node.
-func TestOlderNode(t *testing.T) {
+func TestNewerCommandsAreRejectedWhileAnOlderNodeIsAMember(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		known := [3]int{2, 2, 2} // the schema that each node's program knows
 		c := newDBCluster(t, 3, 0, func(i int, cfg *Config) { cfg.newestSchema = known[i] })
-		c.record(t, 0, `"before"`)
+		c.submitJob(t, 0, `"before"`)
 		old := c.leader(t)
 		for i := range known {
 			if i != old {
 				c.stop(t, i)
 				known[i] = 3
 				c.start(t, i)
-				c.record(t, i, `"x"`) // it has caught up
+				c.submitJob(t, i, `"x"`) // it has caught up
 			}
 		}
 		c.stop(t, old)
 		l := c.leader(t) // a newer one
 		c.start(t, old)
-		c.record(t, old, `"x"`)
-		c.equal(t)
+		c.submitJob(t, old, `"x"`)
+		c.verifyEqual(t)
 
 		settings := command.Item{Command: &command.SetSettings{Reset: []string{"lease"}}}
 		for i := range known {
@@ -42,7 +42,7 @@ func TestOlderNode(t *testing.T) {
 			}
 		}
 		before := c.node(l).applier.LastCommand()
-		results, err := c.node(l).Propose(t.Context(), realSubmit("1"), settings, realSubmit("2"))
+		results, err := c.node(l).Propose(t.Context(), validSubmitItem("1"), settings, validSubmitItem("2"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -52,12 +52,12 @@ func TestOlderNode(t *testing.T) {
 		if results[1].Index != 0 || c.node(l).applier.LastCommand() != before+1 {
 			t.Error("the newer command is in the log")
 		}
-		c.equal(t)
+		c.verifyEqual(t)
 	})
 }
 
-// TestScreen asks about every kind while the leader has no room.
-func TestScreen(t *testing.T) {
+// TestCommandFilterRejectsNewWorkWhenMemoryIsFull asks about every kind while the leader has no room.
+func TestCommandFilterRejectsNewWorkWhenMemoryIsFull(t *testing.T) {
 	t.Parallel()
 	// Passing the check for event triggers must not exempt a command from the other checks.
 	s := commandFilter{memoryErr: errMemoryFull, triggerChecker: &machinetest.Machine{}}
@@ -77,19 +77,19 @@ func TestScreen(t *testing.T) {
 	}
 }
 
-// TestActor forwards who did something.
-func TestActor(t *testing.T) {
+// TestForwardedCommandKeepsActor forwards who did something.
+func TestForwardedCommandKeepsActor(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, nil)
-		c.record(t, 0, `"before"`)
+		c.submitJob(t, 0, `"before"`)
 		follower := (c.leader(t) + 1) % 3
 		_, err := c.node(follower).Propose(t.Context(),
 			command.Item{Actor: "ci", Command: &command.SetQueue{Queue: "q", Paused: true}}, command.Item{Command: &command.SetQueue{Queue: "q2", Paused: true}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.equal(t)
+		c.verifyEqual(t)
 		for i := range 3 {
 			if q, err := c.node(i).machine.Queue("q"); err != nil || q.PausedBy != "ci" {
 				t.Errorf("node %d has %+v, %v", i, q, err)

@@ -11,52 +11,52 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// watching drives an admission from look to look: a leader that writes 100 entries of
+// admissionHarness drives an admission from look to look: a leader that writes 100 entries of
 // 10 KB each time, and one follower.
-type watching struct {
+type admissionHarness struct {
 	*admissionControl
-	now     logSample
-	waits   uint64
-	applied uint64
-	alive   bool
-	leaves  bool
-	limits  lagLimits
+	now      logSample
+	queued   uint64
+	applied  uint64
+	alive    bool
+	stopping bool
+	limits   lagLimits
 }
 
-func watch() *watching {
-	w := &watching{
+func newAdmissionHarness() *admissionHarness {
+	w := &admissionHarness{
 		admissionControl: newAdmissionControl(nodeDeps{}), alive: true, now: logSample{at: time.Unix(1000, 0)},
 		limits: lagLimits{entries: 1000, bytes: 50 << 20, grace: 30 * time.Second},
 	}
-	w.look(0)
+	w.tick(0)
 	return w
 }
 
-// look lets a moment pass in which the follower applies some entries.
-func (w *watching) look(applies uint64) {
+// tick lets a moment pass in which the follower applies some entries.
+func (w *admissionHarness) tick(applies uint64) {
 	w.now.at = w.now.at.Add(admissionCheckInterval)
 	w.now.index += 100
 	w.now.bytes += 100 * 10_000
 	w.applied = min(w.applied+applies, w.now.index)
-	w.admissionControl.updateThrottle(w.now, w.waits, []membership.Follower{{
-		Server: Server{ID: "n2", Voter: true}, Alive: w.alive, LastContact: w.now.at, Report: membership.Report{Applied: w.applied, Stopping: w.leaves},
+	w.admissionControl.updateThrottle(w.now, w.queued, []membership.Follower{{
+		Server: Server{ID: "n2", Voter: true}, Alive: w.alive, LastContact: w.now.at, Report: membership.Report{Applied: w.applied, Stopping: w.stopping},
 	}}, w.limits)
 }
 
-func TestAdmission(t *testing.T) {
+func TestAdmissionThrottlesOnFollowerLag(t *testing.T) {
 	t.Parallel()
 	t.Run("who follows is not noticed", func(t *testing.T) {
-		w := watch()
+		w := newAdmissionHarness()
 		for range 1000 {
-			if w.look(100); w.throttling.Load() {
+			if w.tick(100); w.throttling.Load() {
 				t.Fatal("closed")
 			}
 		}
 	})
 	t.Run("who falls behind closes it until it has caught up", func(t *testing.T) {
-		w := watch()
+		w := newAdmissionHarness()
 		for n := 0; !w.throttling.Load(); n++ {
-			if w.look(50); n > 50 {
+			if w.tick(50); n > 50 {
 				t.Fatal("never closed")
 			}
 		}
@@ -64,7 +64,7 @@ func TestAdmission(t *testing.T) {
 			t.Errorf("closed at %d", behind)
 		}
 		for n := 0; w.throttling.Load(); n++ {
-			if w.look(150); n > 50 {
+			if w.tick(150); n > 50 {
 				t.Fatal("never opened")
 			}
 		}
@@ -73,10 +73,10 @@ func TestAdmission(t *testing.T) {
 		}
 	})
 	t.Run("bytes count too", func(t *testing.T) {
-		w := watch()
+		w := newAdmissionHarness()
 		w.limits.bytes = 1 << 20
 		for n := 0; !w.throttling.Load(); n++ {
-			if w.look(50); n > 50 {
+			if w.tick(50); n > 50 {
 				t.Fatal("never closed")
 			}
 		}
@@ -85,53 +85,53 @@ func TestAdmission(t *testing.T) {
 		}
 	})
 	t.Run("who was away and catches up fast is left alone, and who doesn't is not", func(t *testing.T) {
-		w := watch()
+		w := newAdmissionHarness()
 		for range 100 {
-			w.look(100)
+			w.tick(100)
 		}
 		w.alive = false
 		for range 400 {
-			if w.look(0); w.throttling.Load() {
+			if w.tick(0); w.throttling.Load() {
 				t.Fatal("a dead server closed it")
 			}
 		}
 		w.alive = true
 		for w.applied < w.now.index {
-			if w.look(3000); w.throttling.Load() {
+			if w.tick(3000); w.throttling.Load() {
 				t.Fatal("closed while it catches up")
 			}
 		}
 		w.alive = false
 		for range 400 {
-			w.look(0)
+			w.tick(0)
 		}
 		w.alive = true
 		for n := 0; !w.throttling.Load(); n++ {
-			if w.look(110); n > 10 {
+			if w.tick(110); n > 10 {
 				t.Fatal("never closed")
 			}
 		}
 	})
 	t.Run("who was told to stop holds nobody up", func(t *testing.T) {
-		w := watch()
-		for w.leaves = false; !w.throttling.Load(); {
-			w.look(50)
+		w := newAdmissionHarness()
+		for w.stopping = false; !w.throttling.Load(); {
+			w.tick(50)
 		}
-		w.leaves = true
+		w.stopping = true
 		for range 100 {
-			if w.look(10); w.throttling.Load() {
+			if w.tick(10); w.throttling.Load() {
 				t.Fatal("closed")
 			}
 		}
 	})
 	t.Run("who stands still holds nobody up for longer than a moment", func(t *testing.T) {
-		w := watch()
+		w := newAdmissionHarness()
 		for range 100 {
-			w.look(100)
+			w.tick(100)
 		}
 		closed := 0
 		for range 1000 {
-			if w.look(0); w.throttling.Load() {
+			if w.tick(0); w.throttling.Load() {
 				closed++
 			}
 		}
@@ -139,16 +139,16 @@ func TestAdmission(t *testing.T) {
 			t.Errorf("closed in %d looks, want at most %d", closed, most)
 		}
 		for n := 0; !w.throttling.Load(); n++ { // it moves again, and doesn't come nearer
-			if w.look(50); n > 10 {
+			if w.tick(50); n > 10 {
 				t.Fatal("never closed")
 			}
 		}
 	})
 	t.Run("who is too slow is left behind after a while, until it has caught up", func(t *testing.T) {
-		w := watch()
+		w := newAdmissionHarness()
 		closed, left := 0, 0
 		for range 1000 {
-			if w.look(90); w.throttling.Load() {
+			if w.tick(90); w.throttling.Load() {
 				closed++
 			}
 			left += len(w.newlyAbandoned)
@@ -157,34 +157,34 @@ func TestAdmission(t *testing.T) {
 			t.Errorf("closed in %d looks, want at most %d; left behind %d times", closed, most, left)
 		}
 		for w.applied < w.now.index {
-			w.look(1000)
+			w.tick(1000)
 		}
 		for n := 0; !w.throttling.Load(); n++ {
-			if w.look(50); n > 50 {
+			if w.tick(50); n > 50 {
 				t.Fatal("never closed again")
 			}
 		}
 	})
 	t.Run("a queue that stands closes it until it moves", func(t *testing.T) {
-		w := watch()
+		w := newAdmissionHarness()
 		for range 20 {
 			w.now.totalQueued += 100
-			w.waits = 100 // of the last moment: that is no long time
-			if w.look(100); w.throttling.Load() {
+			w.queued = 100 // of the last moment: that is no long time
+			if w.tick(100); w.throttling.Load() {
 				t.Fatal("closed")
 			}
 		}
 		for n := 0; !w.throttling.Load(); n++ {
 			w.now.totalQueued += 100
-			w.waits += 100
-			if w.look(100); n > 20 {
+			w.queued += 100
+			if w.tick(100); n > 20 {
 				t.Fatal("never closed")
 			}
 		}
-		w.waits = 100
+		w.queued = 100
 		for range 3 {
 			w.now.totalQueued += 100
-			w.look(100)
+			w.tick(100)
 		}
 		if w.throttling.Load() {
 			t.Error("still closed")
@@ -192,13 +192,13 @@ func TestAdmission(t *testing.T) {
 	})
 }
 
-func TestOverloaded(t *testing.T) {
+func TestThrottlingRejectsOnlyNewJobs(t *testing.T) {
 	t.Parallel()
-	r := start(t, Config{})
-	r.awaitLead(t)
+	r := startNode(t, Config{})
+	r.awaitLeadership(t)
 	r.admission.throttling.Store(true)
 	cancel := func() command.Item { return command.Item{Command: &command.Cancel{Job: 1}} }
-	if _, err := r.Propose(t.Context(), submit("1")); job.KindOf(err) != job.Overloaded {
+	if _, err := r.Propose(t.Context(), submitItem("1")); job.KindOf(err) != job.Overloaded {
 		t.Errorf("Submit: %v", err)
 	}
 	if _, err := r.Propose(t.Context(), command.Item{Command: &command.SubmitAll{}}); !errors.Is(err, errFollowersLagging) {
@@ -207,7 +207,7 @@ func TestOverloaded(t *testing.T) {
 	if results, err := r.Propose(t.Context(), cancel()); err != nil || results[0].Err != nil {
 		t.Errorf("Cancel: %+v, %v", results, err)
 	}
-	results, err := r.Propose(t.Context(), cancel(), submit("2"), cancel())
+	results, err := r.Propose(t.Context(), cancel(), submitItem("2"), cancel())
 	if err != nil || len(results) != 3 || results[0].Err != nil || results[2].Index == 0 || !errors.Is(results[1].Error(), errFollowersLagging) {
 		t.Errorf("mixed: %+v, %v", results, err)
 	}
@@ -216,7 +216,7 @@ func TestOverloaded(t *testing.T) {
 		t.Errorf("with a backlog in the leader's queue: %v", s.memoryErr)
 	}
 	r.admission.throttling.Store(false)
-	r.record(t, submit("3"))
+	r.mustPropose(t, submitItem("3"))
 	if got := fmt.Sprint(r.machine.RecordedJobs()); got != "[3]" {
 		t.Errorf("jobs %s", got)
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-func TestShorten(t *testing.T) {
+func TestTruncateAppend(t *testing.T) {
 	t.Parallel()
 	entry := func(n int) *raft.Log { return &raft.Log{Data: make([]byte, n)} }
 	for _, c := range []struct {

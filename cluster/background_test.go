@@ -10,17 +10,17 @@ import (
 func TestBackgroundProposalsDoNotCrowdOutClients(t *testing.T) {
 	t.Parallel()
 	const entryItems, services, each = 10, 5, 100
-	r, _, release := blocked(t, Config{MaxEntryItems: entryItems})
-	var outcomes []<-chan outcome
+	r, _, release := startWithBlockedApply(t, Config{MaxEntryItems: entryItems})
+	var outcomes []<-chan proposeResult
 	for i := range services {
 		var items []command.Item
 		for _, p := range payloads(1+i*each, (i+1)*each) {
-			items = append(items, submit(p))
+			items = append(items, submitItem(p))
 		}
-		outcomes = append(outcomes, r.proposing(WithBackgroundPriority(t.Context()), items...))
+		outcomes = append(outcomes, r.proposeAsync(WithBackgroundPriority(t.Context()), items...))
 	}
 	r.awaitQueued(t, 2*entryItems)
-	client := r.proposing(t.Context(), submit("client"))
+	client := r.proposeAsync(t.Context(), submitItem("client"))
 	r.awaitQueued(t, 2*entryItems+1)
 	release()
 	if o := <-client; o.err != nil {

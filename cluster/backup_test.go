@@ -14,12 +14,12 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// backedUp records jobs in a cluster, backs it up, and records more. It returns the
+// makeBackup records jobs in a cluster, backs it up, and records more. It returns the
 // ids of both.
-func backedUp(t *testing.T, c *dbCluster) (path string, before, after []job.ID) {
+func makeBackup(t *testing.T, c *dbCluster) (path string, before, after []job.ID) {
 	t.Helper()
 	for i := range 30 {
-		before = append(before, c.record(t, 0, fmt.Sprint(i)))
+		before = append(before, c.submitJob(t, 0, fmt.Sprint(i)))
 	}
 	l := c.node(c.leader(t))
 	if _, err := l.Propose(t.Context(), command.Item{Command: &command.Dispatch{Job: before[0], Assign: command.Assign{Agent: "a", Session: "s", Node: "n1"}}}); err != nil {
@@ -30,15 +30,15 @@ func backedUp(t *testing.T, c *dbCluster) (path string, before, after []job.ID) 
 		t.Fatal(info, err)
 	}
 	for i := range 10 {
-		after = append(after, c.record(t, 0, fmt.Sprint(100+i)))
+		after = append(after, c.submitJob(t, 0, fmt.Sprint(100+i)))
 	}
 	return path, before, after
 }
 
-// restored checks what every node that runs has after a restore.
-func (c *dbCluster) restored(t *testing.T, before, after []job.ID) {
+// wantRestored checks what every node that runs has after a restore.
+func (c *dbCluster) wantRestored(t *testing.T, before, after []job.ID) {
 	t.Helper()
-	c.equal(t)
+	c.verifyEqual(t)
 	for i := range c.nodes {
 		n := c.node(i)
 		if n == nil {
@@ -65,8 +65,8 @@ func TestRestore(t *testing.T) {
 	}
 	for _, through := range []string{"leader", "follower"} {
 		run("into the running cluster through the "+through, func(t *testing.T) {
-			c := newDBCluster(t, 3, 1, short)
-			path, before, after := backedUp(t, c)
+			c := newDBCluster(t, 3, 1, withShortLog)
+			path, before, after := makeBackup(t, c)
 			l := c.leader(t)
 			away := (l + 1) % 3
 			if through == "follower" {
@@ -77,26 +77,26 @@ func TestRestore(t *testing.T) {
 				at = c.node((l + 2) % 3)
 			}
 			id := c.node(l).Status().ClusterID
-			for len(c.node(l).leads) > 0 {
-				<-c.node(l).leads
+			for len(c.node(l).becameLeader) > 0 {
+				<-c.node(l).becameLeader
 			}
 			if _, err := at.Restore(t.Context(), path, RestoreOptions{}); err != nil {
 				t.Fatal(err)
 			}
-			c.node(l).awaitLead(t) // the term began anew
-			next := c.record(t, l, "1000")
+			c.node(l).awaitLeadership(t) // the term began anew
+			next := c.submitJob(t, l, "1000")
 			if last := after[len(after)-1]; next <= last {
 				t.Errorf("job %d got the id of another: %d", last, next)
 			}
 			if c.node(away) == nil {
 				c.start(t, away)
 			}
-			c.restored(t, before, after)
+			c.wantRestored(t, before, after)
 			if got := at.Status().ClusterID; got != id {
 				t.Errorf("the id is %q, was %q", got, id)
 			}
-			c.admit(t, 3) // it gets the database
-			c.restored(t, before, after)
+			c.addVoter(t, 3) // it gets the database
+			c.wantRestored(t, before, after)
 			// They also start again.
 			for i := range c.nodes {
 				c.stop(t, i)
@@ -104,8 +104,8 @@ func TestRestore(t *testing.T) {
 			for i := range c.nodes {
 				c.start(t, i)
 			}
-			c.record(t, 0, "1001")
-			c.restored(t, before, after)
+			c.submitJob(t, 0, "1001")
+			c.wantRestored(t, before, after)
 			for i := range c.nodes {
 				if st := c.node(i).Status(); st.LogFirst > st.Snapshot+1 {
 					t.Errorf("node %d: %+v", i, st)
@@ -115,8 +115,8 @@ func TestRestore(t *testing.T) {
 	}
 
 	run("twice, one right after the other", func(t *testing.T) {
-		c := newDBCluster(t, 3, 0, short)
-		path, before, after := backedUp(t, c)
+		c := newDBCluster(t, 3, 0, withShortLog)
+		path, before, after := makeBackup(t, c)
 		for i := range 2 {
 			l := c.leader(t)
 			// The others get a copy of what is restored now, not of before.
@@ -125,19 +125,19 @@ func TestRestore(t *testing.T) {
 				t.Fatalf("%d: %v", i, err)
 			}
 			cancel()
-			after = append(after, c.record(t, l, fmt.Sprint(2000+i)))
+			after = append(after, c.submitJob(t, l, fmt.Sprint(2000+i)))
 		}
-		c.equal(t)
+		c.verifyEqual(t)
 		if _, err := c.node(0).machine.Job(t.Context(), after[len(after)-2]); !errors.Is(err, job.ErrJobNotFound) {
 			t.Errorf("a job from before the second restore: %v", err)
 		}
-		c.restored(t, before, after[:len(after)-1])
+		c.wantRestored(t, before, after[:len(after)-1])
 	})
 
 	run("into a new, empty cluster", func(t *testing.T) {
 		old := newDBCluster(t, 1, 0, nil)
-		path, before, _ := backedUp(t, old)
-		c := newDBCluster(t, 3, 1, short)
+		path, before, _ := makeBackup(t, old)
+		c := newDBCluster(t, 3, 1, withShortLog)
 		l := c.leader(t)
 		if _, err := c.node(l).Restore(t.Context(), path, RestoreOptions{}); err != nil {
 			t.Fatal(err)
@@ -145,7 +145,7 @@ func TestRestore(t *testing.T) {
 		if c.node(l).Status().ClusterID == old.node(0).Status().ClusterID {
 			t.Error("two clusters have the same id")
 		}
-		c.restored(t, before, nil)
+		c.wantRestored(t, before, nil)
 		j, err := c.node(l).machine.Job(t.Context(), before[0])
 		if err != nil {
 			t.Fatal(err)
@@ -160,29 +160,29 @@ func TestRestore(t *testing.T) {
 		if j, err = c.node(l).machine.Job(t.Context(), j.ID); err != nil || j.Fence <= fence {
 			t.Errorf("the fence was %d and is %d, %v", fence, j.Fence, err)
 		}
-		c.admit(t, 3)
-		c.restored(t, before, nil)
+		c.addVoter(t, 3)
+		c.wantRestored(t, before, nil)
 	})
 
 	run("on a node alone", func(t *testing.T) {
 		dir := t.TempDir()
-		w := launch(t, dir, nil)
+		w := startDBNode(t, dir, nil)
 		c := &dbCluster{nodes: []*dbNode{w}}
-		w.awaitLead(t)
-		path, before, after := backedUp(t, c)
+		w.awaitLeadership(t)
+		path, before, after := makeBackup(t, c)
 		if _, err := w.Restore(t.Context(), path, RestoreOptions{}); err != nil {
 			t.Fatal(err)
 		}
-		w.awaitLead(t)
-		c.record(t, 0, `"x"`)
-		c.restored(t, before, after)
+		w.awaitLeadership(t)
+		c.submitJob(t, 0, `"x"`)
+		c.wantRestored(t, before, after)
 		if err := w.stop(); err != nil {
 			t.Fatal(err)
 		}
-		w = launch(t, dir, nil)
+		w = startDBNode(t, dir, nil)
 		c.nodes[0] = w
-		w.awaitLead(t)
-		c.restored(t, before, after)
+		w.awaitLeadership(t)
+		c.wantRestored(t, before, after)
 		if got := w.machine.entries.Load(); got != 1 { // that of equal
 			t.Errorf("%d entries were replayed", got-1)
 		}
@@ -191,7 +191,7 @@ func TestRestore(t *testing.T) {
 	run("while the node is told to stop", func(t *testing.T) {
 		dir := t.TempDir()
 		var w *dbNode
-		w = launch(t, dir, func(cfg *Config) {
+		w = startDBNode(t, dir, func(cfg *Config) {
 			cfg.failpoint = func(step string) error {
 				if step == "announced" {
 					go w.stop()
@@ -201,21 +201,21 @@ func TestRestore(t *testing.T) {
 			}
 		})
 		c := &dbCluster{nodes: []*dbNode{w}}
-		w.awaitLead(t)
-		path, before, after := backedUp(t, c)
+		w.awaitLeadership(t)
+		path, before, after := makeBackup(t, c)
 		_, _ = w.Restore(t.Context(), path, RestoreOptions{}) // whether it was is not known
 		if err := w.stop(); err != nil {
 			t.Error(err)
 		}
-		w = launch(t, dir, nil)
+		w = startDBNode(t, dir, nil)
 		c.nodes[0] = w
-		w.awaitLead(t)
-		c.restored(t, before, after)
+		w.awaitLeadership(t)
+		c.wantRestored(t, before, after)
 	})
 
 	run("what is no backup changes nothing", func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, nil)
-		path, before, after := backedUp(t, c)
+		path, before, after := makeBackup(t, c)
 		content, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
@@ -241,7 +241,7 @@ func TestRestore(t *testing.T) {
 		if _, err := c.node(0).Restore(ctx, path, RestoreOptions{}); err == nil {
 			t.Error("restored although it was cancelled")
 		}
-		c.equal(t)
+		c.verifyEqual(t)
 	})
 
 	for _, by := range []string{"the log", "a copy"} {
@@ -253,12 +253,12 @@ func TestRestore(t *testing.T) {
 				}
 				cfg.failpoint = func(step string) error {
 					if step == "restore" {
-						c.cut(i, true) // it doesn't know yet
+						c.setPartitioned(i, true) // it doesn't know yet
 					}
 					return nil
 				}
 			})
-			path, before, after := backedUp(t, c)
+			path, before, after := makeBackup(t, c)
 			l := c.leader(t)
 			if _, err := c.node(l).Restore(t.Context(), path, RestoreOptions{}); !errors.Is(err, job.ErrOutcomeUnknown) {
 				t.Fatalf("it says %v", err)
@@ -269,20 +269,20 @@ func TestRestore(t *testing.T) {
 			next := c.leader(t, l)
 			var more job.ID
 			if by == "the log" {
-				more = c.record(t, next, `"more"`)
+				more = c.submitJob(t, next, `"more"`)
 			}
-			c.cut(l, false)
+			c.setPartitioned(l, false)
 			if by == "a copy" { // the log of the others ends before what was restored
-				more = c.record(t, next, `"more"`)
+				more = c.submitJob(t, next, `"more"`)
 			}
 			old := c.node(l)
-			old.fails = true
-			<-old.ended
+			old.expectError = true
+			<-old.done
 			if err := old.stop(); !errors.Is(err, ErrRestartToResync) {
 				t.Errorf("it says %v", err)
 			}
 			c.start(t, l)
-			c.equal(t)
+			c.verifyEqual(t)
 			for _, id := range append(append(before, after...), more) {
 				if _, err := c.node(l).machine.Job(t.Context(), id); err != nil {
 					t.Errorf("job %d: %v", id, err)
@@ -296,12 +296,12 @@ func TestRestore(t *testing.T) {
 
 	run("a backup of a longer log that reached no other node is given up", func(t *testing.T) {
 		old := newDBCluster(t, 3, 0, nil)
-		path, _, _ := backedUp(t, old)
+		path, _, _ := makeBackup(t, old)
 		var c *dbCluster
 		c = newDBCluster(t, 3, 0, func(i int, cfg *Config) {
 			cfg.failpoint = func(step string) error {
 				if step == "restore" {
-					c.cut(i, true)
+					c.setPartitioned(i, true)
 				}
 				return nil
 			}
@@ -311,32 +311,32 @@ func TestRestore(t *testing.T) {
 			t.Fatalf("it says %v", err)
 		}
 		next := c.leader(t, l)
-		c.cut(l, false)
+		c.setPartitioned(l, false)
 		gone := c.node(l)
-		gone.fails = true
-		<-gone.ended
+		gone.expectError = true
+		<-gone.done
 		if err := gone.stop(); err == nil {
 			t.Error("it says nothing")
 		}
 		c.start(t, l)
-		c.record(t, next, `"more"`)
-		c.equal(t)
+		c.submitJob(t, next, `"more"`)
+		c.verifyEqual(t)
 	})
 
 	for _, by := range []string{"the log", "a copy"} {
 		run("a backup that reached no other node is given up when the others are past it and the leader sends "+by, func(t *testing.T) {
 			old := newDBCluster(t, 3, 0, nil)
-			path, _, _ := backedUp(t, old)
+			path, _, _ := makeBackup(t, old)
 			var c *dbCluster
 			c = newDBCluster(t, 3, 0, func(i int, cfg *Config) {
-				short(i, cfg)
+				withShortLog(i, cfg)
 				cfg.MaxAppendEntries = 2 // what the leader sends at once doesn't reach the marker
 				// Without a gap, so that the log of the others can reach the marker.
 				cfg.nextBase = func(known uint64, _ time.Time) (uint64, error) { return known + 1, nil }
 				cut := false
 				cfg.failpoint = func(step string) error {
 					if step == "restore" {
-						c.cut(i, true)
+						c.setPartitioned(i, true)
 						cut = true
 					}
 					if step == "noted" && cut {
@@ -352,7 +352,7 @@ func TestRestore(t *testing.T) {
 			next := c.leader(t, l)
 			marker := c.node(l).snapshots.Marker()
 			for i := 0; c.node(next).raft.Load().LastIndex() <= marker; i++ {
-				c.record(t, next, fmt.Sprint(i))
+				c.submitJob(t, next, fmt.Sprint(i))
 				if i == 5 && by == "a copy" {
 					if index, err := c.node(next).Snapshot(t.Context()); err != nil || index >= marker {
 						t.Fatal(index, err)
@@ -360,10 +360,10 @@ func TestRestore(t *testing.T) {
 				}
 			}
 			gone := c.node(l)
-			gone.fails = true
-			c.cut(l, false)
+			gone.expectError = true
+			c.setPartitioned(l, false)
 			select {
-			case <-gone.ended:
+			case <-gone.done:
 			case <-time.After(2 * time.Minute):
 				t.Fatal("it gets what it can't use again and again")
 			}
@@ -371,7 +371,7 @@ func TestRestore(t *testing.T) {
 				t.Errorf("it says %v", err)
 			}
 			c.start(t, l)
-			c.equal(t)
+			c.verifyEqual(t)
 		})
 	}
 }

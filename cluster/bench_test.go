@@ -27,13 +27,13 @@ func BenchmarkJobs(b *testing.B) {
 	payload := `{"data":"` + strings.Repeat("x", 189) + `"}`
 	for _, callers := range []int{1, 64, 1024} {
 		b.Run(fmt.Sprintf("callers=%d", callers), func(b *testing.B) {
-			n := launch(b, b.TempDir(), nil)
-			n.awaitLead(b)
+			n := startDBNode(b, b.TempDir(), nil)
+			n.awaitLeadership(b)
 			agent := job.Agent{ID: "a", Name: "a", Session: "s", Node: "n1", Status: job.AgentReady}
 			if _, err := n.Propose(b.Context(), command.Item{Command: &command.SetAgent{Agent: agent}}); err != nil {
 				b.Fatal(err)
 			}
-			one := spec(payload)
+			one := testSpec(payload)
 			var left atomic.Int64
 			left.Store(int64(b.N))
 			var wg sync.WaitGroup
@@ -44,7 +44,7 @@ func BenchmarkJobs(b *testing.B) {
 			for range callers {
 				wg.Go(func() {
 					for left.Add(-1) >= 0 {
-						if err := oneJob(ctx, n.Node, one); err != nil {
+						if err := runOneJob(ctx, n.Node, one); err != nil {
 							b.Error(err)
 							return
 						}
@@ -70,7 +70,7 @@ func cpuTime(b *testing.B) time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-func oneJob(ctx context.Context, n *Node, spec job.Spec) error {
+func runOneJob(ctx context.Context, n *Node, spec job.Spec) error {
 	propose := func(c command.Command) (command.Result, error) {
 		res, err := n.Propose(ctx, command.Item{Command: c})
 		if err != nil {

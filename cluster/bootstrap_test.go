@@ -14,14 +14,14 @@ import (
 	"github.com/orrery-io/orrery/cluster/machinetest"
 )
 
-func TestFound(t *testing.T) {
+func TestBootstrap(t *testing.T) {
 	t.Parallel()
 	run := func(name string, test func(t *testing.T)) {
 		t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
 	}
 	run("one writes the first entry, the cluster gets the id that was agreed upon", func(t *testing.T) {
 		var asked atomic.Int32
-		c := newThreeNodes(t, func(cfg *Config) {
+		c := newThreeNodeCluster(t, func(cfg *Config) {
 			founders := cfg.InitialVoters
 			cfg.InitialVoters = nil
 			first := cfg.ID == "n1"
@@ -34,12 +34,12 @@ func TestFound(t *testing.T) {
 				return nil, "", nil
 			}
 		})
-		l := c.record(t, "1")
+		l := c.submitJob(t, "1")
 		if n := asked.Load(); n != 3 {
 			t.Errorf("Found was called %d times", n)
 		}
 		for i, n := range c.nodes {
-			c.agree(t, i, l)
+			c.awaitConvergence(t, i, l)
 			if id := n.Status().ClusterID; id != "AGREED" {
 				t.Errorf("%s is in cluster %q", n.cfg.ID, id)
 			}
@@ -52,7 +52,7 @@ func TestFound(t *testing.T) {
 			}
 			c.start(t, i)
 		}
-		c.record(t, "2")
+		c.submitJob(t, "2")
 		if n := asked.Load(); n != 3 {
 			t.Errorf("Found was called %d times", n)
 		}
@@ -60,7 +60,7 @@ func TestFound(t *testing.T) {
 
 	run("another founder than the first one may lead first", func(t *testing.T) {
 		// The first entry has reached all, and its writer is gone.
-		c := newThreeNodes(t, func(cfg *Config) {
+		c := newThreeNodeCluster(t, func(cfg *Config) {
 			founders := cfg.InitialVoters
 			cfg.InitialVoters = nil
 			cfg.Bootstrap = func(ctx context.Context) ([]raft.Server, string, error) { return founders, "AGREED", nil }
@@ -68,7 +68,7 @@ func TestFound(t *testing.T) {
 		if err := c.nodes[0].stop(); err != nil {
 			t.Fatal(err)
 		}
-		c.agree(t, 1, c.record(t, "1", 0))
+		c.awaitConvergence(t, 1, c.submitJob(t, "1", 0))
 		if id := c.nodes[1].Status().ClusterID; id != "AGREED" {
 			t.Errorf("cluster id %q", id)
 		}
@@ -77,7 +77,7 @@ func TestFound(t *testing.T) {
 	run("a node that is stopped while it waits just ends", func(t *testing.T) {
 		waiting := make(chan struct{})
 		_, trans := raft.NewInmemTransport("n1")
-		r := start(t, Config{Transport: trans, Bootstrap: func(ctx context.Context) ([]raft.Server, string, error) {
+		r := startNode(t, Config{Transport: trans, Bootstrap: func(ctx context.Context) ([]raft.Server, string, error) {
 			close(waiting)
 			<-ctx.Done()
 			return nil, "", fmt.Errorf("wait for founders: %w", context.Cause(ctx))

@@ -18,11 +18,11 @@ import (
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
-// TestChaos submits jobs to three nodes with real databases while it stops them, cuts
+// TestRandomFaultsLoseNoAcknowledgedJobs submits jobs to three nodes with real databases while it stops them, cuts
 // them off, shortens their logs, takes a database away and passes the leadership on.
 // In the end every node has every job that was acknowledged, once, and all have the
 // same rows. ORRERY_CHAOS_SEEDS overrides the number of seeds.
-func TestChaos(t *testing.T) {
+func TestRandomFaultsLoseNoAcknowledgedJobs(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("skipped with -short: takes too long")
@@ -36,12 +36,12 @@ func TestChaos(t *testing.T) {
 			continue
 		}
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { chaos(t, seed) })
+			synctest.Test(t, func(t *testing.T) { runRandomFaults(t, seed) })
 		})
 	}
 }
 
-func chaos(t *testing.T, seed uint64) {
+func runRandomFaults(t *testing.T, seed uint64) {
 	c := newDBCluster(t, 3, 0, func(_ int, cfg *Config) {
 		cfg.TrailingLogs, cfg.SnapshotThreshold, cfg.SnapshotInterval = 1, 4<<10, 2*time.Second
 		cfg.LeaderWait = time.Second
@@ -60,7 +60,7 @@ func chaos(t *testing.T, seed uint64) {
 					time.Sleep(10 * time.Millisecond)
 					continue
 				}
-				results, err := n.Propose(ctx, realSubmit(payload))
+				results, err := n.Propose(ctx, validSubmitItem(payload))
 				if err == nil {
 					mu.Lock()
 					acked[results[0].Job] = payload
@@ -75,7 +75,7 @@ func chaos(t *testing.T, seed uint64) {
 			if c.node(i) == nil {
 				c.start(t, i)
 			}
-			c.cut(i, false)
+			c.setPartitioned(i, false)
 		}
 	}
 	whole := func() bool { // nobody waits for what it had
@@ -103,7 +103,7 @@ func chaos(t *testing.T, seed uint64) {
 		case what <= 1 && n == nil:
 			c.start(t, i)
 		case what == 2:
-			c.cut(i, true)
+			c.setPartitioned(i, true)
 		case what == 3:
 			heal()
 		case what == 4 && n != nil && n.raft.Load() != nil:
@@ -124,7 +124,7 @@ func chaos(t *testing.T, seed uint64) {
 	heal()
 	stop()
 	clients.Wait()
-	c.equal(t)
+	c.verifyEqual(t)
 	for i := range c.nodes {
 		n := c.node(i)
 		seen := map[string]job.ID{}

@@ -16,20 +16,20 @@ func TestCommitNotify(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
-		w.record("first")
+		w.submitJob("first")
 		time.Sleep(time.Second)
-		ids, began := w.others(""), time.Now()
+		ids, began := w.otherIDs(""), time.Now()
 		for round := range 60 {
 			var callers sync.WaitGroup
 			for i := range 1 + round%5 {
 				callers.Go(func() {
-					if _, err := w.node(ids[(round+i)%3]).Propose(t.Context(), submit("x")); err != nil {
+					if _, err := w.node(ids[(round+i)%3]).Propose(t.Context(), submitItem("x")); err != nil {
 						t.Error(err)
 					}
 				})
 			}
 			callers.Wait()
-			w.agree(ids...)
+			w.awaitConvergence(ids...)
 		}
 		if took := time.Since(began); took > 0 {
 			t.Errorf("somebody has waited for raft's own timer: %s", took)
@@ -37,28 +37,28 @@ func TestCommitNotify(t *testing.T) {
 	})
 }
 
-// unnotified loses the notifications that come alone.
-type unnotified struct{ Peers }
+// dropCommitNotifyPeers loses the notifications that come alone.
+type dropCommitNotifyPeers struct{ Peers }
 
-func (p unnotified) Call(ctx context.Context, node, method string, body []byte) ([]byte, error) {
+func (p dropCommitNotifyPeers) Call(ctx context.Context, node, method string, body []byte) ([]byte, error) {
 	if method == methodCommit {
 		return nil, job.ErrOutcomeUnknown
 	}
 	return p.Peers.Call(ctx, node, method, body)
 }
 
-// TestCommitNotify_answer: a node that has forwarded a call needs nothing but the answer.
-func TestCommitNotify_answer(t *testing.T) {
+// TestCommitNotificationIsPiggybackedOnReply: a node that has forwarded a call needs nothing but the answer.
+func TestCommitNotificationIsPiggybackedOnReply(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newMemCluster(t, 3, func(cfg *Config) { cfg.Peers = unnotified{cfg.Peers} })
-		w.record("first")
+		w := newMemCluster(t, 3, func(cfg *Config) { cfg.Peers = dropCommitNotifyPeers{cfg.Peers} })
+		w.submitJob("first")
 		time.Sleep(time.Second)
-		follower, began := w.others(w.leader().cfg.ID)[0], time.Now()
-		if _, err := w.node(follower).Propose(t.Context(), submit("x")); err != nil {
+		follower, began := w.otherIDs(w.leader().cfg.ID)[0], time.Now()
+		if _, err := w.node(follower).Propose(t.Context(), submitItem("x")); err != nil {
 			t.Fatal(err)
 		}
-		w.agree(follower)
+		w.awaitConvergence(follower)
 		if took := time.Since(began); took > 0 {
 			t.Errorf("it has waited for raft's own timer: %s", took)
 		}

@@ -16,9 +16,9 @@ import (
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
-// image copies a node's folder as it is at this moment: what is left when the process
+// crashImage copies a node's folder as it is at this moment: what is left when the process
 // is killed now.
-func image(t *testing.T, dir string) string {
+func crashImage(t *testing.T, dir string) string {
 	t.Helper()
 	to := t.TempDir()
 	if err := os.CopyFS(to, os.DirFS(dir)); err != nil {
@@ -33,7 +33,7 @@ func image(t *testing.T, dir string) string {
 // gone.
 var installSteps = []string{"received", "announced", "swapped", "noted"}
 
-func TestKilledInstall(t *testing.T) {
+func TestCrashDuringSnapshotInstall(t *testing.T) {
 	t.Parallel()
 	for _, step := range installSteps {
 		t.Run(step, func(t *testing.T) {
@@ -43,13 +43,13 @@ func TestKilledInstall(t *testing.T) {
 				killed := errors.New("killed")
 				var c *dbCluster
 				c = newDBCluster(t, 3, 0, func(i int, cfg *Config) {
-					short(i, cfg)
+					withShortLog(i, cfg)
 					cfg.failpoint = func(at string) error {
 						if at != step || int(armed.Load()) != i+1 {
 							return nil
 						}
 						armed.Store(0)
-						dir := image(t, c.dirs[i])
+						dir := crashImage(t, c.dirs[i])
 						left.Store(&dir)
 						return killed
 					}
@@ -57,7 +57,7 @@ func TestKilledInstall(t *testing.T) {
 				var ids []job.ID
 				add := func(through, n int) {
 					for range n {
-						ids = append(ids, c.record(t, through, fmt.Sprint(len(ids))))
+						ids = append(ids, c.submitJob(t, through, fmt.Sprint(len(ids))))
 					}
 				}
 				add(0, 20)
@@ -65,20 +65,20 @@ func TestKilledInstall(t *testing.T) {
 				away := (l + 1) % 3
 				c.stop(t, away)
 				add(l, 100)
-				c.cutLog(t)
+				c.compactLogs(t)
 				add(l, 5)
 				armed.Store(int32(away + 1)) //nolint:gosec // small
 				c.start(t, away)
 				n := c.node(away)
-				n.fails = true
-				<-n.ended
+				n.expectError = true
+				<-n.done
 				if err := n.stop(); !errors.Is(err, killed) {
 					t.Fatalf("it ended with %v", err)
 				}
 				c.dirs[away] = *left.Load()
 				add(l, 5)
 				c.start(t, away)
-				c.equal(t)
+				c.verifyEqual(t)
 				for _, id := range ids {
 					if _, err := c.node(away).machine.Job(t.Context(), id); err != nil {
 						t.Fatalf("job %d: %v", id, err)
@@ -89,15 +89,15 @@ func TestKilledInstall(t *testing.T) {
 				if n := c.node(away).machine.entries.Load(); n > 10 {
 					t.Errorf("%d entries were replayed", n)
 				}
-				c.equal(t)
+				c.verifyEqual(t)
 			})
 		})
 	}
 }
 
-// TestKilledRestore kills the leader while it takes over a backup, before the others
+// TestCrashDuringRestore kills the leader while it takes over a backup, before the others
 // have heard of it.
-func TestKilledRestore(t *testing.T) {
+func TestCrashDuringRestore(t *testing.T) {
 	t.Parallel()
 	for _, step := range append([]string{"restore"}, installSteps...) {
 		t.Run(step, func(t *testing.T) {
@@ -105,31 +105,31 @@ func TestKilledRestore(t *testing.T) {
 				var left atomic.Pointer[string]
 				var c *dbCluster
 				c = newDBCluster(t, 3, 0, func(i int, cfg *Config) {
-					short(i, cfg)
+					withShortLog(i, cfg)
 					cfg.failpoint = func(at string) error {
 						if at == step && left.Load() == nil {
-							c.cut(i, true)
-							dir := image(t, c.dirs[i])
+							c.setPartitioned(i, true)
+							dir := crashImage(t, c.dirs[i])
 							left.Store(&dir)
 						}
 						return nil
 					}
 				})
-				path, before, after := backedUp(t, c)
+				path, before, after := makeBackup(t, c)
 				l := c.leader(t)
 				if _, err := c.node(l).Restore(t.Context(), path, RestoreOptions{}); !errors.Is(err, job.ErrOutcomeUnknown) {
 					t.Fatalf("it says %v", err)
 				}
 				c.stop(t, l)
 				c.dirs[l] = *left.Load()
-				more := c.record(t, c.leader(t), `"more"`) // the others go on without the backup
+				more := c.submitJob(t, c.leader(t), `"more"`) // the others go on without the backup
 				c.start(t, l)
 				// It may be told at once that it is wrong. Then it ends, and is right at
 				// the next start.
 				n := c.node(l)
-				n.fails = true
+				n.expectError = true
 				select {
-				case <-n.ended:
+				case <-n.done:
 					c.mu.Lock()
 					c.nodes[l] = nil
 					c.mu.Unlock()
@@ -139,7 +139,7 @@ func TestKilledRestore(t *testing.T) {
 					c.start(t, l)
 				case <-time.After(time.Minute):
 				}
-				c.equal(t)
+				c.verifyEqual(t)
 				for _, id := range append(append(before, after...), more) {
 					if _, err := c.node(l).machine.Job(t.Context(), id); err != nil {
 						t.Fatalf("job %d: %v", id, err)
@@ -165,16 +165,16 @@ func TestLostDatabase(t *testing.T) {
 		name  string
 		spoil func(t *testing.T, db string)
 	}{
-		{"removed", func(t *testing.T, db string) { check(t, os.RemoveAll(db)) }},
-		{"the file removed", func(t *testing.T, db string) { check(t, os.Remove(file(t, db))) }},
+		{"removed", func(t *testing.T, db string) { mustSucceed(t, os.RemoveAll(db)) }},
+		{"the file removed", func(t *testing.T, db string) { mustSucceed(t, os.Remove(file(t, db))) }},
 		{"overwritten", func(t *testing.T, db string) {
-			check(t, os.WriteFile(file(t, db), make([]byte, 100_000), 0o600))
+			mustSucceed(t, os.WriteFile(file(t, db), make([]byte, 100_000), 0o600))
 		}},
-		{"cut", func(t *testing.T, db string) { check(t, os.Truncate(file(t, db), 9000)) }},
-		{"empty", func(t *testing.T, db string) { check(t, os.Truncate(file(t, db), 0)) }},
-		{"CURRENT removed", func(t *testing.T, db string) { check(t, os.Remove(filepath.Join(db, "CURRENT"))) }},
+		{"cut", func(t *testing.T, db string) { mustSucceed(t, os.Truncate(file(t, db), 9000)) }},
+		{"empty", func(t *testing.T, db string) { mustSucceed(t, os.Truncate(file(t, db), 0)) }},
+		{"CURRENT removed", func(t *testing.T, db string) { mustSucceed(t, os.Remove(filepath.Join(db, "CURRENT"))) }},
 		{"CURRENT overwritten", func(t *testing.T, db string) {
-			check(t, os.WriteFile(filepath.Join(db, "CURRENT"), []byte("x"), 0o600))
+			mustSucceed(t, os.WriteFile(filepath.Join(db, "CURRENT"), []byte("x"), 0o600))
 		}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -182,19 +182,19 @@ func TestLostDatabase(t *testing.T) {
 				testenv.RequireLong(t, "the default run tries every third kind of damage")
 			}
 			synctest.Test(t, func(t *testing.T) {
-				c := newDBCluster(t, 3, 0, short)
+				c := newDBCluster(t, 3, 0, withShortLog)
 				var ids []job.ID
 				for i := range 50 {
-					ids = append(ids, c.record(t, 0, fmt.Sprint(i)))
+					ids = append(ids, c.submitJob(t, 0, fmt.Sprint(i)))
 				}
-				c.cutLog(t)
+				c.compactLogs(t)
 				l := c.leader(t)
 				lost := (l + 1) % 3
 				c.stop(t, lost)
 				tt.spoil(t, filepath.Join(c.dirs[lost], "db"))
-				ids = append(ids, c.record(t, l, "50"))
+				ids = append(ids, c.submitJob(t, l, "50"))
 				c.start(t, lost)
-				c.equal(t)
+				c.verifyEqual(t)
 				for _, id := range ids {
 					if _, err := c.node(lost).machine.Job(t.Context(), id); err != nil {
 						t.Fatalf("job %d: %v", id, err)
@@ -205,34 +205,34 @@ func TestLostDatabase(t *testing.T) {
 				}
 				c.stop(t, lost)
 				c.start(t, lost)
-				c.equal(t)
+				c.verifyEqual(t)
 			})
 		})
 	}
 
 	t.Run("a bit of a row turned, noticed by a reader", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			c := newDBCluster(t, 3, 0, short)
-			id := c.record(t, 0, "1")
-			c.cutLog(t)
+			c := newDBCluster(t, 3, 0, withShortLog)
+			id := c.submitJob(t, 0, "1")
+			c.compactLogs(t)
 			l := c.leader(t)
 			lost := (l + 1) % 3
 			c.stop(t, lost)
-			turnBit(t, filepath.Join(c.dirs[lost], "db", "gen-1", "state.db"))
+			flipBitInJobRow(t, filepath.Join(c.dirs[lost], "db", "gen-1", "state.db"))
 			c.start(t, lost)
 			n := c.node(lost)
 			_, err := n.machine.Job(t.Context(), id)
 			if !fsm.IsDatabaseLost(err) {
 				t.Fatalf("reading says %v", err)
 			}
-			n.fails = true
+			n.expectError = true
 			n.ReportCorruption(err)
 			n.ReportCorruption(err) // another reader
 			if err := n.stop(); !fsm.IsDatabaseLost(err) {
 				t.Errorf("the node ends with %v", err)
 			}
 			c.start(t, lost)
-			c.equal(t)
+			c.verifyEqual(t)
 			if _, err := c.node(lost).machine.Job(t.Context(), id); err != nil {
 				t.Error(err)
 			}
@@ -241,18 +241,18 @@ func TestLostDatabase(t *testing.T) {
 
 	t.Run("a node alone refuses, and keeps what is there", func(t *testing.T) {
 		dir := t.TempDir()
-		w := launch(t, dir, nil)
-		w.awaitLead(t)
-		if _, err := w.Propose(t.Context(), realSubmit("1")); err != nil {
+		w := startDBNode(t, dir, nil)
+		w.awaitLeadership(t)
+		if _, err := w.Propose(t.Context(), validSubmitItem("1")); err != nil {
 			t.Fatal(err)
 		}
-		check(t, w.stop())
+		mustSucceed(t, w.stop())
 		file := filepath.Join(dir, "db", "gen-1", "state.db")
-		check(t, os.WriteFile(file, make([]byte, 100_000), 0o600))
+		mustSucceed(t, os.WriteFile(file, make([]byte, 100_000), 0o600))
 		for _, alone := range []bool{true, false} {
 			m, err := OpenMachine(t.Context(), fsm.Config{Dir: filepath.Join(dir, "db")}, filepath.Join(dir, "raft"), "n1", alone)
 			if err == nil {
-				check(t, m.Close())
+				mustSucceed(t, m.Close())
 				t.Fatal("it was opened")
 			}
 			if !fsm.IsDatabaseLost(err) {
@@ -265,20 +265,20 @@ func TestLostDatabase(t *testing.T) {
 	})
 }
 
-// turnBit changes one bit of the first job in a database that nobody has open.
-func turnBit(t *testing.T, file string) {
+// flipBitInJobRow changes one bit of the first job in a database that nobody has open.
+func flipBitInJobRow(t *testing.T, file string) {
 	t.Helper()
 	db, err := sql.Open("sqlite", file)
-	check(t, err)
+	mustSucceed(t, err)
 	defer db.Close()
 	var doc []byte
-	check(t, db.QueryRowContext(t.Context(), "SELECT doc FROM jobs WHERE id = 1").Scan(&doc))
+	mustSucceed(t, db.QueryRowContext(t.Context(), "SELECT doc FROM jobs WHERE id = 1").Scan(&doc))
 	doc[len(doc)/2] ^= 4
 	_, err = db.ExecContext(t.Context(), "UPDATE jobs SET doc = ? WHERE id = 1", doc)
-	check(t, err)
+	mustSucceed(t, err)
 }
 
-func check(t *testing.T, err error) {
+func mustSucceed(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)

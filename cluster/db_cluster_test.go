@@ -16,13 +16,13 @@ import (
 
 // dbCluster is a cluster of nodes with real databases, over transports in memory.
 type dbCluster struct {
-	dirs     []string
-	founders []raft.Server
-	change   func(i int, cfg *Config)
+	dirs          []string
+	initialVoters []raft.Server
+	configure     func(i int, cfg *Config)
 
-	mu    sync.Mutex
-	trans []*raft.InmemTransport
-	nodes []*dbNode // nil: not running
+	mu         sync.Mutex
+	transports []*raft.InmemTransport
+	nodes      []*dbNode // nil: not running
 }
 
 // newDBCluster starts n nodes that begin a cluster, and prepares others more, in a bubble
@@ -36,11 +36,11 @@ func newDBCluster(t *testing.T, n, others int, change func(i int, cfg *Config)) 
 // makeDBCluster is newDBCluster outside a bubble of virtual time.
 func makeDBCluster(t *testing.T, n, others int, change func(i int, cfg *Config)) *dbCluster {
 	t.Helper()
-	c := &dbCluster{change: change, trans: make([]*raft.InmemTransport, n+others), nodes: make([]*dbNode, n+others)}
+	c := &dbCluster{configure: change, transports: make([]*raft.InmemTransport, n+others), nodes: make([]*dbNode, n+others)}
 	for i := range c.nodes {
 		c.dirs = append(c.dirs, t.TempDir())
 		if i < n {
-			c.founders = append(c.founders, raft.Server{ID: dbNodeID(i), Address: raft.ServerAddress(dbNodeID(i))})
+			c.initialVoters = append(c.initialVoters, raft.Server{ID: dbNodeID(i), Address: raft.ServerAddress(dbNodeID(i))})
 		}
 	}
 	for i := range n {
@@ -86,8 +86,8 @@ func (c *dbCluster) start(t *testing.T, i int) {
 	t.Helper()
 	addr, trans := raft.NewInmemTransportWithTimeout(raft.ServerAddress(dbNodeID(i)), 500*time.Millisecond)
 	c.mu.Lock()
-	c.trans[i] = trans
-	for j, other := range c.trans {
+	c.transports[i] = trans
+	for j, other := range c.transports {
 		if j != i && other != nil {
 			other.Disconnect(addr)
 			other.Connect(addr, trans)
@@ -95,14 +95,14 @@ func (c *dbCluster) start(t *testing.T, i int) {
 		}
 	}
 	c.mu.Unlock()
-	n := launch(t, c.dirs[i], func(cfg *Config) {
+	n := startDBNode(t, c.dirs[i], func(cfg *Config) {
 		cfg.ID, cfg.Transport, cfg.Peers = string(dbNodeID(i)), trans, dbPeers{c, i}
 		cfg.PinGrace = time.Second
-		if i < len(c.founders) {
-			cfg.InitialVoters = c.founders
+		if i < len(c.initialVoters) {
+			cfg.InitialVoters = c.initialVoters
 		}
-		if c.change != nil {
-			c.change(i, cfg)
+		if c.configure != nil {
+			c.configure(i, cfg)
 		}
 	})
 	c.mu.Lock()
@@ -121,20 +121,20 @@ func (c *dbCluster) stop(t *testing.T, i int) {
 	}
 }
 
-// cut takes node i off the network of raft, or back on.
-func (c *dbCluster) cut(i int, off bool) {
+// setPartitioned takes node i off the network of raft, or back on.
+func (c *dbCluster) setPartitioned(i int, off bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for j, other := range c.trans {
+	for j, other := range c.transports {
 		if j == i || other == nil {
 			continue
 		}
 		if off {
-			c.trans[i].Disconnect(other.LocalAddr())
-			other.Disconnect(c.trans[i].LocalAddr())
+			c.transports[i].Disconnect(other.LocalAddr())
+			other.Disconnect(c.transports[i].LocalAddr())
 		} else {
-			c.trans[i].Connect(other.LocalAddr(), other)
-			other.Connect(c.trans[i].LocalAddr(), c.trans[i])
+			c.transports[i].Connect(other.LocalAddr(), other)
+			other.Connect(c.transports[i].LocalAddr(), c.transports[i])
 		}
 	}
 }
@@ -154,11 +154,11 @@ func (c *dbCluster) leader(t *testing.T, except ...int) int {
 	return 0
 }
 
-// record submits a job through node i, and returns its id.
-func (c *dbCluster) record(t *testing.T, i int, payload string) job.ID {
+// submitJob submits a job through node i, and returns its id.
+func (c *dbCluster) submitJob(t *testing.T, i int, payload string) job.ID {
 	t.Helper()
 	for t.Context().Err() == nil {
-		results, err := c.node(i).Propose(t.Context(), realSubmit(payload))
+		results, err := c.node(i).Propose(t.Context(), validSubmitItem(payload))
 		if err == nil {
 			return results[0].Job
 		}
@@ -170,8 +170,8 @@ func (c *dbCluster) record(t *testing.T, i int, payload string) job.ID {
 	return 0
 }
 
-// equal verifies all nodes that run, and returns what they have.
-func (c *dbCluster) equal(t *testing.T) Verification {
+// verifyEqual verifies all nodes that run, and returns what they have.
+func (c *dbCluster) verifyEqual(t *testing.T) Verification {
 	t.Helper()
 	running, first := 0, -1
 	for i := range c.nodes {
@@ -196,8 +196,8 @@ func (c *dbCluster) equal(t *testing.T) Verification {
 	}
 }
 
-// cutLog sets markers everywhere, so that the logs become as short as they may.
-func (c *dbCluster) cutLog(t *testing.T) {
+// compactLogs sets markers everywhere, so that the logs become as short as they may.
+func (c *dbCluster) compactLogs(t *testing.T) {
 	t.Helper()
 	index, err := c.node(c.leader(t)).ReadIndex(t.Context())
 	if err != nil {
@@ -217,8 +217,8 @@ func (c *dbCluster) cutLog(t *testing.T) {
 	}
 }
 
-// admit makes node i, which has an empty folder, a voter.
-func (c *dbCluster) admit(t *testing.T, i int) {
+// addVoter makes node i, which has an empty folder, a voter.
+func (c *dbCluster) addVoter(t *testing.T, i int) {
 	t.Helper()
 	if c.node(i) == nil {
 		c.start(t, i)
@@ -239,5 +239,5 @@ func (c *dbCluster) admit(t *testing.T, i int) {
 	}
 }
 
-// short makes logs short, so that a node that was away needs the database.
-func short(_ int, cfg *Config) { cfg.TrailingLogs, cfg.SnapshotThreshold = 1, 1<<40 }
+// withShortLog makes logs short, so that a node that was away needs the database.
+func withShortLog(_ int, cfg *Config) { cfg.TrailingLogs, cfg.SnapshotThreshold = 1, 1<<40 }

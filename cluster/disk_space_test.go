@@ -24,13 +24,13 @@ func TestDiskLevelFollowsTheMajority(t *testing.T) {
 				return level.(disk.Level)
 			}
 		})
-		w.record("1")
+		w.submitJob("1")
 		leader := w.leader()
-		followers := remove([]string{"n1", "n2", "n3"}, leader.cfg.ID)
+		followers := withoutID([]string{"n1", "n2", "n3"}, leader.cfg.ID)
 		expect := func(when string, want disk.Level) {
 			t.Helper()
 			time.Sleep(3 * time.Second)
-			_, err := leader.Propose(t.Context(), submit(when))
+			_, err := leader.Propose(t.Context(), submitItem(when))
 			if got := leader.DiskLevel(); got != want || errors.Is(err, errDiskLow) != (want != disk.OK) {
 				t.Errorf("%s: the level is %d and a submission returned %v, want level %d", when, got, err, want)
 			}
@@ -58,7 +58,7 @@ func TestCleanupCommandsCannotFillTheDisk(t *testing.T) {
 		w := newMemCluster(t, 1, func(cfg *Config) {
 			cfg.DiskLevel = func() disk.Level { return disk.Level(level.Load()) }
 		})
-		w.record("1")
+		w.submitJob("1")
 		propose := func(c command.Command) error {
 			_, err := w.leader().Propose(t.Context(), command.Item{Command: c})
 			return err
@@ -92,7 +92,7 @@ func TestCleanupCommandsCannotFillTheDisk(t *testing.T) {
 }
 
 // The disk level lags behind the writes. A burst must not get past it, whichever node receives it.
-func TestBurstIsLimitedToTheRoomOfTheMajority(t *testing.T) {
+func TestBurstIsLimitedToTheQuorumDiskAllowance(t *testing.T) {
 	t.Parallel()
 	inBubble(t, "three nodes", func(t *testing.T) {
 		const size, fits = 100 << 10, 4
@@ -106,10 +106,10 @@ func TestBurstIsLimitedToTheRoomOfTheMajority(t *testing.T) {
 				return disk.Allowance{NewWork: fits*size + size/2, Writes: 100 * size}
 			}
 		})
-		w.record("1")
+		w.submitJob("1")
 		leader := w.leader()
 		leaderID.Store(leader.cfg.ID)
-		submitBytes := func(n *running, size int) error {
+		submitBytes := func(n *testNode, size int) error {
 			_, err := n.Propose(t.Context(), command.Item{Command: &command.Submit{Spec: job.Spec{Type: "t", Payload: make([]byte, size)}}})
 			return err
 		}
@@ -143,14 +143,14 @@ func TestBurstIsLimitedToTheRoomOfTheMajority(t *testing.T) {
 
 // A follower forwards a large call in pieces. If the leader rejects a later piece, the caller must
 // learn which items were committed.
-func TestForwardedCallReportsRejectedPieces(t *testing.T) {
+func TestForwardedCallReportsRejectedChunks(t *testing.T) {
 	t.Parallel()
 	inBubble(t, "three nodes", func(t *testing.T) {
 		w := newMemCluster(t, 3, func(cfg *Config) {
 			cfg.DiskAllowance = func() disk.Allowance { return disk.Allowance{NewWork: maxForwardBytes, Writes: 10 * maxForwardBytes} }
 		})
-		w.record("1")
-		large := func() command.Item { return submit(strings.Repeat("1", maxForwardBytes*3/4)) }
+		w.submitJob("1")
+		large := func() command.Item { return submitItem(strings.Repeat("1", maxForwardBytes*3/4)) }
 		results, err := w.node(w.pickOther(w.leader().cfg.ID)).Propose(t.Context(), large(), large(), large())
 		if err != nil || len(results) != 3 {
 			t.Fatalf("got %d results and the error %v", len(results), err)

@@ -21,16 +21,16 @@ import (
 // submitKeyed submits the same job with an idempotency key each time.
 func (c *dbCluster) submitKeyed(t *testing.T) {
 	t.Helper()
-	s := spec("0")
+	s := testSpec("0")
 	s.IdempotencyKey = "key"
 	_, err := c.node(c.leader(t)).Propose(t.Context(), command.Item{Command: &command.Submit{Spec: s}})
-	check(t, err)
+	mustSucceed(t, err)
 }
 
 // editDatabase restarts node i and runs a statement on its database while it is stopped.
 func (c *dbCluster) editDatabase(t *testing.T, i int, statement string) {
 	t.Helper()
-	c.equal(t)
+	c.verifyEqual(t)
 	c.restartEdited(t, i, statement)
 }
 
@@ -39,11 +39,11 @@ func (c *dbCluster) restartEdited(t *testing.T, i int, statement string) {
 	t.Helper()
 	c.stop(t, i)
 	db, err := sql.Open("sqlite", filepath.Join(c.dirs[i], "db", "gen-1", "state.db"))
-	check(t, err)
+	mustSucceed(t, err)
 	_, err = db.ExecContext(t.Context(), statement)
-	check(t, errors.Join(err, db.Close()))
+	mustSucceed(t, errors.Join(err, db.Close()))
 	c.start(t, i)
-	c.record(t, i, "1")
+	c.submitJob(t, i, "1")
 	time.Sleep(2 * membership.PollInterval) // until the leader sees that the node is back
 }
 
@@ -55,17 +55,17 @@ func (c *dbCluster) awaitResync(t *testing.T, i int) {
 	t.Helper()
 	n := c.node(i)
 	select {
-	case <-n.ended:
+	case <-n.done:
 	case <-time.After(5 * time.Second):
 		t.Fatalf("node %d is still running", i)
 	}
-	n.fails = true
+	n.expectError = true
 	if err := n.stop(); !errors.Is(err, ErrRestartToResync) || !strings.Contains(err.Error(), "diverged") {
 		t.Fatalf("node %d stopped with %v", i, err)
 	}
 	c.start(t, i)
-	c.record(t, i, "2")
-	c.equal(t)
+	c.submitJob(t, i, "2")
+	c.verifyEqual(t)
 	if _, err := os.Stat(filepath.Join(c.dirs[i], "db", "quarantine-1", "gen-1", "state.db")); err != nil {
 		t.Error(err)
 	}
@@ -107,7 +107,7 @@ func TestDivergence(t *testing.T) {
 			c.wantAlarm(t, false)
 			if leads {
 				_, err := c.node(bad).Transfer(t.Context(), string(dbNodeID(bad)))
-				check(t, err)
+				mustSucceed(t, err)
 			}
 			c.submitKeyed(t)
 			c.awaitResync(t, bad)
@@ -122,9 +122,9 @@ func TestDivergence(t *testing.T) {
 		c.stop(t, down)
 		c.submitKeyed(t)
 		c.wantAlarm(t, true)
-		c.record(t, bad, "3")
+		c.submitJob(t, bad, "3")
 		members, err := c.node(bad).Members(t.Context())
-		check(t, err)
+		mustSucceed(t, err)
 		if m := members[bad]; !strings.Contains(m.Divergence, "n"+fmt.Sprint(leader+1)+" has") || m.State != "troubled" {
 			t.Errorf("the member is %+v", m)
 		}
@@ -133,20 +133,20 @@ func TestDivergence(t *testing.T) {
 		c.awaitResync(t, bad)
 	})
 	run("a corrupt node and its copy do not outvote the intact node", func(t *testing.T) {
-		c := newDBCluster(t, 3, 0, short)
+		c := newDBCluster(t, 3, 0, withShortLog)
 		c.submitKeyed(t)
 		intact := c.leader(t)
 		bad, replaced := (intact+1)%3, (intact+2)%3
 		c.editDatabase(t, bad, flipKeyBit)
 		_, err := c.node(bad).Transfer(t.Context(), string(dbNodeID(bad)))
-		check(t, err)
+		mustSucceed(t, err)
 		c.stop(t, replaced)
-		check(t, os.RemoveAll(filepath.Join(c.dirs[replaced], "db")))
+		mustSucceed(t, os.RemoveAll(filepath.Join(c.dirs[replaced], "db")))
 		for i := range 5 {
-			c.record(t, bad, fmt.Sprint(i))
+			c.submitJob(t, bad, fmt.Sprint(i))
 		}
 		time.Sleep(5 * time.Second) // until the leader no longer keeps the log for the stopped node
-		check(t, c.node(bad).raft.Load().Snapshot().Error())
+		mustSucceed(t, c.node(bad).raft.Load().Snapshot().Error())
 		for range 2 { // the second start must remember that the snapshot was corrupt
 			c.start(t, replaced)
 			time.Sleep(15 * time.Second) // Raft's replication backoff
@@ -166,7 +166,7 @@ func TestDivergence(t *testing.T) {
 		c.submitKeyed(t)
 		c.editDatabase(t, 0, editCounter)
 		_, err := c.node(0).Transfer(t.Context(), "n1")
-		check(t, err)
+		mustSucceed(t, err)
 		v, err := c.node(0).Verify(t.Context())
 		if err != nil || !slices.Equal(v.Resyncing, []string{"n1"}) {
 			t.Fatalf("Verify returned %+v, %v", v, err)
@@ -182,7 +182,7 @@ func TestDivergence(t *testing.T) {
 			}
 		})
 		c.submitKeyed(t)
-		c.record(t, 2, "0")
+		c.submitJob(t, 2, "0")
 		return c
 	}
 	run("a node with a wrong member list is outvoted by digests", func(t *testing.T) {
@@ -206,21 +206,21 @@ func TestDivergence(t *testing.T) {
 		if v, err := c.node(1).Verify(t.Context()); err != nil || v.Equal || len(v.Resyncing) > 0 {
 			t.Fatalf("Verify returned %+v, %v", v, err)
 		}
-		c.record(t, 0, "3")
+		c.submitJob(t, 0, "3")
 		c.wantAlarm(t, true)
 	})
 	run("no false positive from lag, a foreign backup or a join", func(t *testing.T) {
 		other := newDBCluster(t, 1, 0, nil)
-		path, _, _ := backedUp(t, other)
+		path, _, _ := makeBackup(t, other)
 		other.stop(t, 0)
-		c := newDBCluster(t, 3, 1, short)
+		c := newDBCluster(t, 3, 1, withShortLog)
 		c.submitKeyed(t)
 		lagging := (c.leader(t) + 1) % 3
 		for i := range 40 { // past the index of the backup
 			if i == 20 {
-				c.cut(lagging, true)
+				c.setPartitioned(lagging, true)
 			}
-			c.record(t, c.leader(t), fmt.Sprint(i))
+			c.submitJob(t, c.leader(t), fmt.Sprint(i))
 		}
 		c.wantAlarm(t, false)
 		if _, err := c.node(c.leader(t)).Restore(t.Context(), path, RestoreOptions{}); err != nil {
@@ -228,9 +228,9 @@ func TestDivergence(t *testing.T) {
 		}
 		c.wantAlarm(t, false)
 		c.submitKeyed(t)
-		c.cut(lagging, false)
-		c.admit(t, 3)
-		c.equal(t)
+		c.setPartitioned(lagging, false)
+		c.addVoter(t, 3)
+		c.verifyEqual(t)
 		c.wantAlarm(t, false)
 	})
 }

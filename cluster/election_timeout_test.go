@@ -9,18 +9,18 @@ import (
 	"github.com/orrery-io/orrery/cluster/logstore"
 )
 
-// slowVotes delays each write to the stable store by the two fsyncs of a bbolt commit.
-type slowVotes struct {
+// slowStableStore delays each write to the stable store by the two fsyncs of a bbolt commit.
+type slowStableStore struct {
 	logstore.Backend
 	fsync time.Duration
 }
 
-func (s slowVotes) Set(key, value []byte) error {
+func (s slowStableStore) Set(key, value []byte) error {
 	time.Sleep(2 * s.fsync)
 	return s.Backend.Set(key, value)
 }
 
-func (s slowVotes) SetUint64(key []byte, value uint64) error {
+func (s slowStableStore) SetUint64(key []byte, value uint64) error {
 	time.Sleep(2 * s.fsync)
 	return s.Backend.SetUint64(key, value)
 }
@@ -34,24 +34,24 @@ func TestElectionOnSlowDisks(t *testing.T) {
 				w.rpcTimeout = 3 * time.Second
 				founders := []raft.Server{{ID: "n1", Address: "n1:1"}, {ID: "n2", Address: "n2:1"}, {ID: "n3", Address: "n3:1"}}
 				for _, s := range founders {
-					w.build(string(s.ID), func(cfg *Config) {
+					w.addNode(string(s.ID), func(cfg *Config) {
 						cfg.InitialVoters = founders
-						cfg.wrapLogBackend = func(b logstore.Backend) logstore.Backend { return slowVotes{b, fsync} }
+						cfg.wrapLogBackend = func(b logstore.Backend) logstore.Backend { return slowStableStore{b, fsync} }
 					})
 				}
 				for _, s := range founders {
 					w.start(string(s.ID))
 				}
 				first := w.leader().cfg.ID
-				w.record("before the failover")
-				w.cut(first, true)
+				w.submitJob("before the failover")
+				w.setIsolated(first, true)
 				w.leader(first)
-				if warned, want := w.lines.count("--election-timeout") > 0, fsync >= 100*time.Millisecond; warned != want {
+				if warned, want := w.logs.count("--election-timeout") > 0, fsync >= 100*time.Millisecond; warned != want {
 					t.Errorf("logged a warning that names the flag: %v, want %v", warned, want)
 				}
 				// Let pending RPCs expire: the in-memory transport cannot interrupt them at shutdown.
 				for _, s := range founders {
-					w.cut(string(s.ID), true)
+					w.setIsolated(string(s.ID), true)
 				}
 				time.Sleep(w.rpcTimeout)
 			})

@@ -18,45 +18,45 @@ import (
 	"github.com/orrery-io/orrery/internal/disk"
 )
 
-// fullDisk is a disk with so little room that its node gets no vote.
-func fullDisk() disk.Level { return disk.Low }
+// lowDiskLevel is a disk with so little room that its node gets no vote.
+func lowDiskLevel() disk.Level { return disk.Low }
 
 func TestJoin(t *testing.T) {
 	t.Parallel()
 	inBubble(t, "a node gets its vote only when it has caught up", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		for _, p := range payloads(1, 50) {
-			w.record(p)
+			w.submitJob(p)
 		}
 		m := machinetest.New(nil)
 		release := m.BlockApply()
-		w.build("n4", func(cfg *Config) { cfg.Machine = m })
+		w.addNode("n4", func(cfg *Config) { cfg.Machine = m })
 		w.start("n4")
 		<-m.ApplyBlocked
 		time.Sleep(time.Minute)
 		w.awaitMember("n4", func(m Member) bool {
 			return !m.Voter && m.Alive && m.Lag > 0 && m.HTTP == "http://n4" && m.Version == "v1"
 		})
-		if w.lines.count(`member=n4 reason="applied 0 %"`) == 0 {
+		if w.logs.count(`member=n4 reason="applied 0 %"`) == 0 {
 			t.Error("the log doesn't tell how far the node is")
 		}
 		release()
 		w.awaitVoters("n1", "n2", "n3", "n4")
-		w.agree("n4")
+		w.awaitConvergence("n4")
 	})
 
 	inBubble(t, "a node that receives the database has no vote, and the log says how far it is", func(t *testing.T) {
 		w := newMemCluster(t, 1, nil)
-		w.record("1")
+		w.submitJob("1")
 		var mu sync.Mutex
 		received := Installing{Bytes: 120e6, Size: 1.1e9}
-		w.build("n2", func(cfg *Config) {
+		w.addNode("n2", func(cfg *Config) {
 			cfg.SnapshotProgress = func() (got, size int64) { mu.Lock(); defer mu.Unlock(); return received.Bytes, received.Size }
 		})
 		w.start("n2")
 		time.Sleep(time.Minute)
 		w.awaitMember("n2", func(m Member) bool { return !m.Voter && m.Installing != nil && m.Installing.Bytes == 120e6 })
-		if w.lines.count(`member=n2 reason="120 MB of 1.1 GB received"`) == 0 {
+		if w.logs.count(`member=n2 reason="120 MB of 1.1 GB received"`) == 0 {
 			t.Error("the log doesn't tell how far the node is")
 		}
 		mu.Lock()
@@ -67,10 +67,10 @@ func TestJoin(t *testing.T) {
 
 	inBubble(t, "a node whose disk is in trouble gets no vote", func(t *testing.T) {
 		w := newMemCluster(t, 1, nil)
-		w.record("1")
+		w.submitJob("1")
 		var level atomic.Int32
 		level.Store(int32(disk.Low))
-		w.build("n2", func(cfg *Config) { cfg.DiskLevel = func() disk.Level { return disk.Level(level.Load()) } })
+		w.addNode("n2", func(cfg *Config) { cfg.DiskLevel = func() disk.Level { return disk.Level(level.Load()) } })
 		w.start("n2")
 		time.Sleep(20 * time.Second)
 		w.awaitMember("n2", func(m Member) bool { return !m.Voter && strings.HasPrefix(m.DiskProblem, "low on disk space") })
@@ -81,11 +81,11 @@ func TestJoin(t *testing.T) {
 	inBubble(t, "a node that dies half-way gets no vote, and goes on when it is back", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		for _, p := range payloads(1, 20) {
-			w.record(p)
+			w.submitJob(p)
 		}
 		m := machinetest.New(nil)
 		release := m.BlockApply()
-		w.build("n4", func(cfg *Config) { cfg.Machine = m })
+		w.addNode("n4", func(cfg *Config) { cfg.Machine = m })
 		w.start("n4")
 		<-m.ApplyBlocked
 		release()
@@ -94,22 +94,22 @@ func TestJoin(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		w.awaitMember("n4", func(m Member) bool { return !m.Voter && !m.Alive })
-		w.record("21")
+		w.submitJob("21")
 		w.start("n4")
 		w.awaitVoters("n1", "n2", "n3", "n4")
-		w.agree("n4")
+		w.awaitConvergence("n4")
 	})
 
 	inBubble(t, "a node that comes and goes gets no vote before it stays", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
-		w.record("1")
-		w.build("n4", nil)
+		w.submitJob("1")
+		w.addNode("n4", nil)
 		w.start("n4")
 		w.await("n4 is added", func() bool { _, ok := w.member("n4"); return ok })
 		for range 20 {
-			w.cut("n4", true)
+			w.setIsolated("n4", true)
 			time.Sleep(500 * time.Millisecond)
-			w.cut("n4", false)
+			w.setIsolated("n4", false)
 			time.Sleep(1500 * time.Millisecond)
 		}
 		if m, _ := w.member("n4"); m.Voter {
@@ -120,17 +120,17 @@ func TestJoin(t *testing.T) {
 
 	inBubble(t, "a node that answers, but that raft doesn't reach, gets no vote", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
-		w.record("1")
+		w.submitJob("1")
 		var level atomic.Int32
 		level.Store(int32(disk.Low))
-		w.build("n4", func(cfg *Config) { cfg.DiskLevel = func() disk.Level { return disk.Level(level.Load()) } })
+		w.addNode("n4", func(cfg *Config) { cfg.DiskLevel = func() disk.Level { return disk.Level(level.Load()) } })
 		w.start("n4")
 		w.awaitMember("n4", func(m Member) bool { return m.Applied > 0 && m.Lag == 0 })
 		deafen := func(deaf bool) {
 			w.mu.Lock()
 			defer w.mu.Unlock()
-			w.deaf["n4"] = deaf
-			w.connect()
+			w.raftBlocked["n4"] = deaf
+			w.applyPartitions()
 		}
 		deafen(true)
 		time.Sleep(5 * time.Second)
@@ -143,14 +143,14 @@ func TestJoin(t *testing.T) {
 
 	inBubble(t, "the leader changes while a node joins", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
-		w.record("1")
+		w.submitJob("1")
 		m := machinetest.New(nil)
 		release := m.BlockApply()
-		w.build("n4", func(cfg *Config) { cfg.Machine = m })
+		w.addNode("n4", func(cfg *Config) { cfg.Machine = m })
 		w.start("n4")
 		w.await("n4 is added", func() bool { _, ok := w.member("n4"); return ok })
 		old := w.leader().cfg.ID
-		w.cut(old, true)
+		w.setIsolated(old, true)
 		l := w.leader(old)
 		w.await("the new leader knows it", func() bool {
 			_, known := membership.FindServer(membership.Servers(l.raft.Load()), "n4")
@@ -161,22 +161,22 @@ func TestJoin(t *testing.T) {
 			s, _ := membership.FindServer(membership.Servers(w.leader(old).raft.Load()), "n4")
 			return s.Voter
 		})
-		w.cut(old, false)
-		w.record("2")
+		w.setIsolated(old, false)
+		w.submitJob("2")
 		w.awaitVoters("n1", "n2", "n3", "n4")
-		w.agree("n1", "n2", "n3", "n4")
+		w.awaitConvergence("n1", "n2", "n3", "n4")
 	})
 
 	inBubble(t, "a node that was added by a leader who lost, and then forgotten, is added again", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
-		w.record("1")
+		w.submitJob("1")
 		old := w.leader()
-		w.build("n4", nil)
-		w.cut("n4", true)
+		w.addNode("n4", nil)
+		w.setIsolated("n4", true)
 		n := w.start("n4")
 		// From now on only the new node hears the old leader.
-		w.separate(true, old.cfg.ID, remove([]string{"n1", "n2", "n3"}, old.cfg.ID)...)
-		w.separate(false, old.cfg.ID, "n4")
+		w.setPartitioned(true, old.cfg.ID, withoutID([]string{"n1", "n2", "n3"}, old.cfg.ID)...)
+		w.setPartitioned(false, old.cfg.ID, "n4")
 		_, err := old.Join(t.Context(), membership.JoinRequest{ID: "n4", Address: "n4:1", Fresh: true, Schema: fsm.NewestSchema})
 		if err == nil {
 			t.Fatal("a leader without a majority has admitted a node")
@@ -185,19 +185,19 @@ func TestJoin(t *testing.T) {
 			t.Fatal("the entry that admits it has not reached the new node: the test doesn't test")
 		}
 		w.leader(old.cfg.ID)
-		w.cut("n4", false)
-		w.cut(old.cfg.ID, false)
+		w.setIsolated("n4", false)
+		w.setIsolated(old.cfg.ID, false)
 		w.awaitVoters("n1", "n2", "n3", "n4")
-		w.record("2")
-		w.agree("n1", "n2", "n3", "n4")
+		w.submitJob("2")
+		w.awaitConvergence("n1", "n2", "n3", "n4")
 	})
 
 	inBubble(t, "a node without others says what it waits for", func(t *testing.T) {
 		w := newMemCluster(t, 0, nil)
-		w.build("n1", func(cfg *Config) { cfg.SeedNodes = nil })
+		w.addNode("n1", func(cfg *Config) { cfg.SeedNodes = nil })
 		n := w.start("n1")
 		time.Sleep(time.Minute)
-		if w.lines.count("name one with --join") == 0 {
+		if w.logs.count("name one with --join") == 0 {
 			t.Error("the log doesn't say so")
 		}
 		list, err := n.Members(t.Context())
@@ -211,16 +211,16 @@ func TestJoin(t *testing.T) {
 
 	inBubble(t, "several hundred milliseconds between two new nodes are enough", func(t *testing.T) {
 		w := newMemCluster(t, 1, nil)
-		w.record("1")
+		w.submitJob("1")
 		all := []string{"n1"}
 		for i := 2; i <= 7; i++ {
 			id := fmt.Sprintf("n%d", i)
-			w.build(id, nil)
+			w.addNode(id, nil)
 			w.start(id)
 			all = append(all, id)
 		}
 		w.awaitVoters(all...)
-		w.agree(all...)
+		w.awaitConvergence(all...)
 	})
 }
 
@@ -228,7 +228,7 @@ func TestJoinRefused(t *testing.T) {
 	t.Parallel()
 	inBubble(t, "with a sentence", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
-		w.record("1")
+		w.submitJob("1")
 		good := membership.JoinRequest{ID: "n9", Address: "n9:1", Fresh: true, Version: "v0", Schema: fsm.NewestSchema}
 		for _, c := range []struct {
 			name, code string
@@ -250,15 +250,15 @@ func TestJoinRefused(t *testing.T) {
 				}
 				continue
 			}
-			refusedAs(t, err, c.code)
+			wantErrorCode(t, err, c.code)
 		}
 		w.awaitVoters("n1", "n2", "n3")
 	})
 
 	inBubble(t, "and a node that can never join ends with it", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
-		w.record("1")
-		w.build("n4", func(cfg *Config) { cfg.newestSchema = -1 })
+		w.submitJob("1")
+		w.addNode("n4", func(cfg *Config) { cfg.newestSchema = -1 })
 		n := w.start("n4")
 		<-n.lifecycle.done
 		if err := w.stop("n4"); err == nil || !strings.Contains(err.Error(), "schema version") {
@@ -268,10 +268,10 @@ func TestJoinRefused(t *testing.T) {
 
 	inBubble(t, "a node of another cluster stays out, and says why", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
-		w.record("1")
+		w.submitJob("1")
 		foreign := []raft.Server{{ID: "n7", Address: "n7:1"}, {ID: "n8", Address: "n8:1"}}
 		for _, s := range foreign {
-			w.build(string(s.ID), func(cfg *Config) { cfg.InitialVoters = foreign })
+			w.addNode(string(s.ID), func(cfg *Config) { cfg.InitialVoters = foreign })
 			w.start(string(s.ID))
 		}
 		w.await("the other cluster works", func() bool {
@@ -281,7 +281,7 @@ func TestJoinRefused(t *testing.T) {
 		if err := w.stop("n8"); err != nil {
 			t.Fatal(err)
 		}
-		w.await("n7 is refused", func() bool { return w.lines.count("if this is the cluster that you want to keep") > 0 })
+		w.await("n7 is refused", func() bool { return w.logs.count("if this is the cluster that you want to keep") > 0 })
 		w.awaitVoters("n1", "n2", "n3")
 		if w.node("n7").lifecycle.failed.Err() != nil {
 			t.Error("it ended, although its cluster may come back")
@@ -294,7 +294,7 @@ func TestJoinRefused(t *testing.T) {
 	})
 }
 
-func TestMove(t *testing.T) {
+func TestAddressChange(t *testing.T) {
 	t.Parallel()
 	if raceDetector {
 		t.Skip("raft has a harmless race when an address changes")
@@ -315,12 +315,12 @@ func TestMove(t *testing.T) {
 			w.awaitMember(id, func(m Member) bool { return m.Address == addr && m.Voter && m.Alive })
 		}
 		w.awaitVoters("n1", "n2", "n3")
-		w.record("moved")
-		w.agree("n1", "n2", "n3")
+		w.submitJob("moved")
+		w.awaitConvergence("n1", "n2", "n3")
 	}
 	inBubble(t, "one after the other, the leader too", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
-		w.record("1")
+		w.submitJob("1")
 		for i := range 3 {
 			for _, id := range []string{"n1", "n2", "n3"} {
 				move(t, w, map[string]string{id: fmt.Sprintf("%s:%d", id, i+2)})
@@ -331,21 +331,21 @@ func TestMove(t *testing.T) {
 	})
 	inBubble(t, "two at once, and all at once", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
-		w.record("1")
+		w.submitJob("1")
 		move(t, w, map[string]string{"n1": "x:1", "n2": "x:2"})
 		move(t, w, map[string]string{"n1": "y:1", "n2": "y:2", "n3": "y:3"})
 	})
 	inBubble(t, "two take each other's address, or all in a ring", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
-		w.record("1")
+		w.submitJob("1")
 		move(t, w, map[string]string{"n1": "n2:1", "n2": "n1:1"})
 		move(t, w, map[string]string{"n1": "n1:1", "n2": "n3:1", "n3": "n2:1"})
 	})
 	inBubble(t, "a node without a vote gets none by moving", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
-		w.record("1")
+		w.submitJob("1")
 		m := machinetest.New(nil)
-		w.build("n4", func(cfg *Config) { cfg.Machine, cfg.DiskLevel = m, fullDisk })
+		w.addNode("n4", func(cfg *Config) { cfg.Machine, cfg.DiskLevel = m, lowDiskLevel })
 		w.start("n4")
 		w.awaitMember("n4", func(m Member) bool { return m.Applied > 0 })
 		if err := w.stop("n4"); err != nil {
@@ -357,12 +357,12 @@ func TestMove(t *testing.T) {
 	})
 	inBubble(t, "a new node at the same address retires the old ID once it can vote", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
-		w.record("1")
+		w.submitJob("1")
 		if err := w.stop("n3"); err != nil {
 			t.Fatal(err)
 		}
 		var hasSpace atomic.Bool
-		w.build("n4", func(cfg *Config) {
+		w.addNode("n4", func(cfg *Config) {
 			cfg.Address = "n3:1"
 			cfg.DiskLevel = func() disk.Level {
 				if hasSpace.Load() {
@@ -384,11 +384,11 @@ func TestMove(t *testing.T) {
 		}
 		hasSpace.Store(true)
 		w.awaitVoters("n1", "n2", "n4")
-		w.agree("n4")
+		w.awaitConvergence("n4")
 	})
 	inBubble(t, "a member that moves to a stopped member's address does not retire it", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
-		w.record("1")
+		w.submitJob("1")
 		for _, id := range []string{"n2", "n3"} {
 			if err := w.stop(id); err != nil {
 				t.Fatal(err)
@@ -404,12 +404,12 @@ func TestMove(t *testing.T) {
 	})
 	inBubble(t, "a node that was alone becomes a cluster of one, and others join it", func(t *testing.T) {
 		w := newMemCluster(t, 0, nil)
-		h := w.build("n1", nil)
+		h := w.addNode("n1", nil)
 		alone := h.cfg
 		alone.Peers, alone.Address, alone.SeedNodes = nil, "", nil
-		r := start(t, alone)
-		r.awaitLead(t)
-		r.record(t, submit("1"))
+		r := startNode(t, alone)
+		r.awaitLeadership(t)
+		r.mustPropose(t, submitItem("1"))
 		id := r.Status().ClusterID
 		if err := r.stop(); err != nil {
 			t.Fatal(err)
@@ -418,13 +418,13 @@ func TestMove(t *testing.T) {
 		h.cfg.Machine = machinetest.New(r.machine.Disk)
 		w.start("n1")
 		w.awaitMember("n1", func(m Member) bool { return m.Address == "n1:1" && m.Voter && m.Leader })
-		w.build("n2", nil)
-		w.build("n3", nil)
+		w.addNode("n2", nil)
+		w.addNode("n3", nil)
 		w.start("n2")
 		w.start("n3")
 		w.awaitVoters("n1", "n2", "n3")
-		w.record("2")
-		w.agree("n1", "n2", "n3")
+		w.submitJob("2")
+		w.awaitConvergence("n1", "n2", "n3")
 		if got := w.node("n3").Status().ClusterID; got != id {
 			t.Errorf("cluster id %s, want %s", got, id)
 		}

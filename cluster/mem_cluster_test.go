@@ -22,36 +22,36 @@ import (
 // of virtual time.
 type memCluster struct {
 	t          *testing.T
-	lines      lines         // what the nodes have logged
+	logs       logBuffer     // what the nodes have logged
 	rpcTimeout time.Duration // zero means 200ms
 
-	mu    sync.Mutex
-	nodes map[string]*memNode
-	apart map[[2]string]bool // who doesn't reach whom
-	deaf  map[string]bool    // whom raft doesn't reach, although questions do
+	mu          sync.Mutex
+	nodes       map[string]*memNode
+	partitioned map[[2]string]bool // who doesn't reach whom
+	raftBlocked map[string]bool    // whom raft doesn't reach, although questions do
 }
 
 // memNode is one node: what survives its restarts, and the node while it runs.
 type memNode struct {
 	cfg   Config
-	node  *running // nil while it doesn't run
+	node  *testNode // nil while it doesn't run
 	addr  raft.ServerAddress
 	trans *raft.InmemTransport
 }
 
-// lines keeps log records as text.
-type lines struct {
+// logBuffer keeps log records as text.
+type logBuffer struct {
 	mu   sync.Mutex
 	text strings.Builder
 }
 
-func (l *lines) Write(b []byte) (int, error) {
+func (l *logBuffer) Write(b []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.Write(b)
 }
 
-func (l *lines) count(s string) int {
+func (l *logBuffer) count(s string) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return strings.Count(l.text.String(), s)
@@ -60,7 +60,7 @@ func (l *lines) count(s string) int {
 // newMemCluster founds a cluster of n1 to n<founders>.
 func newMemCluster(t *testing.T, founders int, change func(*Config)) *memCluster {
 	t.Helper()
-	w := &memCluster{t: t, nodes: map[string]*memNode{}, apart: map[[2]string]bool{}, deaf: map[string]bool{}}
+	w := &memCluster{t: t, nodes: map[string]*memNode{}, partitioned: map[[2]string]bool{}, raftBlocked: map[string]bool{}}
 	t.Cleanup(func() { time.Sleep(10 * time.Second) }) // raft has questions open when it has shut down
 	var list []raft.Server
 	for i := range founders {
@@ -68,7 +68,7 @@ func newMemCluster(t *testing.T, founders int, change func(*Config)) *memCluster
 		list = append(list, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(id + ":1")})
 	}
 	for _, s := range list {
-		w.build(string(s.ID), func(cfg *Config) {
+		w.addNode(string(s.ID), func(cfg *Config) {
 			cfg.InitialVoters = list
 			if change != nil {
 				change(cfg)
@@ -81,13 +81,13 @@ func newMemCluster(t *testing.T, founders int, change func(*Config)) *memCluster
 	return w
 }
 
-// build makes the folder of a node, which isn't started yet.
-func (w *memCluster) build(id string, change func(*Config)) *memNode {
+// addNode makes the folder of a node, which isn't started yet.
+func (w *memCluster) addNode(id string, change func(*Config)) *memNode {
 	w.t.Helper()
 	h := &memNode{addr: raft.ServerAddress(id + ":1"), cfg: Config{
 		ID: id, Dir: w.t.TempDir(), Machine: machinetest.New(nil), Address: id + ":1", HTTP: "http://" + id, Version: "v1",
-		Peers: memPeers{w, id}, SeedNodes: func() []string { return w.others(id) },
-		Log: slog.New(slog.NewTextHandler(io.MultiWriter(&w.lines, w.t.Output()), &slog.HandlerOptions{Level: slog.LevelDebug})),
+		Peers: memPeers{w, id}, SeedNodes: func() []string { return w.otherIDs(id) },
+		Log: slog.New(slog.NewTextHandler(io.MultiWriter(&w.logs, w.t.Output()), &slog.HandlerOptions{Level: slog.LevelDebug})),
 	}}
 	if change != nil {
 		change(&h.cfg)
@@ -98,7 +98,7 @@ func (w *memCluster) build(id string, change func(*Config)) *memNode {
 	return h
 }
 
-func (w *memCluster) others(id string) (ids []string) {
+func (w *memCluster) otherIDs(id string) (ids []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for other := range w.nodes {
@@ -111,36 +111,36 @@ func (w *memCluster) others(id string) (ids []string) {
 }
 
 // start starts a node on what it has, at the address that its configuration says.
-func (w *memCluster) start(id string) *running {
+func (w *memCluster) start(id string) *testNode {
 	w.t.Helper()
 	h := w.memNode(id)
-	w.attach(h)
-	n := start(w.t, h.cfg)
+	w.attachTransport(h)
+	n := startNode(w.t, h.cfg)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	h.node = n
 	return n
 }
 
-// attach gives a node a new transport, at its address.
-func (w *memCluster) attach(h *memNode) {
+// attachTransport gives a node a new transport, at its address.
+func (w *memCluster) attachTransport(h *memNode) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	h.addr = raft.ServerAddress(h.cfg.Address)
 	_, h.trans = raft.NewInmemTransportWithTimeout(h.addr, cmp.Or(w.rpcTimeout, 200*time.Millisecond))
 	h.cfg.Transport = &memTransport{InmemTransport: h.trans, cluster: w, from: h.cfg.ID}
-	w.connect()
+	w.applyPartitions()
 }
 
-// connect makes every transport reach exactly those that it should. The caller holds mu.
-func (w *memCluster) connect() {
+// applyPartitions makes every transport reach exactly those that it should. The caller holds mu.
+func (w *memCluster) applyPartitions() {
 	for _, a := range w.nodes {
 		for _, b := range w.nodes {
 			if a == b || a.trans == nil {
 				continue
 			}
 			a.trans.Disconnect(raft.ServerAddress(b.cfg.ID))
-			if b.trans != nil && !w.deaf[a.cfg.ID] && !w.deaf[b.cfg.ID] && !w.apart[[2]string{a.cfg.ID, b.cfg.ID}] {
+			if b.trans != nil && !w.raftBlocked[a.cfg.ID] && !w.raftBlocked[b.cfg.ID] && !w.partitioned[[2]string{a.cfg.ID, b.cfg.ID}] {
 				a.trans.Connect(raft.ServerAddress(b.cfg.ID), b.trans)
 			}
 		}
@@ -156,21 +156,21 @@ func (w *memCluster) stop(id string) error {
 	defer w.mu.Unlock()
 	h.cfg.Machine = machinetest.New(h.node.machine.Disk)
 	h.node, h.trans = nil, nil
-	w.connect()
+	w.applyPartitions()
 	return err
 }
 
-// cut isolates a node, or connects it again.
-func (w *memCluster) cut(id string, cut bool) { w.separate(cut, id, w.others(id)...) }
+// setIsolated isolates a node, or connects it again.
+func (w *memCluster) setIsolated(id string, cut bool) { w.setPartitioned(cut, id, w.otherIDs(id)...) }
 
-// separate cuts the lines between a node and others, both ways, or mends them.
-func (w *memCluster) separate(cut bool, id string, others ...string) {
+// setPartitioned cuts the lines between a node and others, both ways, or mends them.
+func (w *memCluster) setPartitioned(cut bool, id string, others ...string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, other := range others {
-		w.apart[[2]string{id, other}], w.apart[[2]string{other, id}] = cut, cut
+		w.partitioned[[2]string{id, other}], w.partitioned[[2]string{other, id}] = cut, cut
 	}
-	w.connect()
+	w.applyPartitions()
 }
 
 func (w *memCluster) memNode(id string) *memNode {
@@ -179,7 +179,7 @@ func (w *memCluster) memNode(id string) *memNode {
 	return w.nodes[id]
 }
 
-func (w *memCluster) node(id string) *running { return w.memNode(id).node }
+func (w *memCluster) node(id string) *testNode { return w.memNode(id).node }
 
 // await waits until something is true.
 func (w *memCluster) await(what string, is func() bool) {
@@ -193,11 +193,11 @@ func (w *memCluster) await(what string, is func() bool) {
 }
 
 // leader waits for a node that leads, other than those given.
-func (w *memCluster) leader(except ...string) *running {
+func (w *memCluster) leader(except ...string) *testNode {
 	w.t.Helper()
-	var found *running
+	var found *testNode
 	w.await("a leader", func() bool {
-		for _, id := range w.others("") {
+		for _, id := range w.otherIDs("") {
 			if h := w.memNode(id); h.node != nil && !slices.Contains(except, id) && h.node.IsLeader() {
 				found = h.node
 			}
@@ -207,11 +207,11 @@ func (w *memCluster) leader(except ...string) *running {
 	return found
 }
 
-// record records a payload through whoever leads.
-func (w *memCluster) record(payload string) {
+// submitJob records a payload through whoever leads.
+func (w *memCluster) submitJob(payload string) {
 	w.t.Helper()
 	w.await("record "+payload, func() bool {
-		_, err := w.leader().Propose(w.t.Context(), submit(payload))
+		_, err := w.leader().Propose(w.t.Context(), submitItem(payload))
 		return err == nil
 	})
 }
@@ -254,8 +254,8 @@ func (w *memCluster) member(id string) (Member, bool) {
 	return list[i], true
 }
 
-// agree waits until all nodes have what the leader has.
-func (w *memCluster) agree(ids ...string) {
+// awaitConvergence waits until all nodes have what the leader has.
+func (w *memCluster) awaitConvergence(ids ...string) {
 	w.t.Helper()
 	l := w.leader()
 	want := l.machine.RecordedJobs()
@@ -279,8 +279,8 @@ type memPeers struct {
 func (p memPeers) Call(ctx context.Context, node, method string, body []byte) ([]byte, error) {
 	p.cluster.mu.Lock()
 	other := p.cluster.nodes[node]
-	var n *running
-	if other != nil && !p.cluster.apart[[2]string{p.id, node}] {
+	var n *testNode
+	if other != nil && !p.cluster.partitioned[[2]string{p.id, node}] {
 		n = other.node
 	}
 	p.cluster.mu.Unlock()

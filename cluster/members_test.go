@@ -11,24 +11,24 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 )
 
-func TestWholeLife(t *testing.T) {
+func TestMembershipLifecycle(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, testWholeLife)
+	synctest.Test(t, testMembershipLifecycle)
 }
 
-func testWholeLife(t *testing.T) {
+func testMembershipLifecycle(t *testing.T) {
 	w := newMemCluster(t, 3, func(cfg *Config) { cfg.cleanupAfter = time.Minute })
-	w.record("1")
+	w.submitJob("1")
 
 	// Two join, at the same time.
 	quick := func(cfg *Config) { cfg.cleanupAfter = time.Minute }
-	w.build("n4", quick)
-	w.build("n5", quick)
+	w.addNode("n4", quick)
+	w.addNode("n5", quick)
 	w.start("n4")
 	w.start("n5")
 	w.awaitVoters("n1", "n2", "n3", "n4", "n5")
-	w.record("2")
-	w.agree("n1", "n2", "n3", "n4", "n5")
+	w.submitJob("2")
+	w.awaitConvergence("n1", "n2", "n3", "n4", "n5")
 
 	// The leader goes.
 	old := w.leader()
@@ -47,21 +47,21 @@ func testWholeLife(t *testing.T) {
 		t.Errorf("a removed node started again: %v", err)
 	}
 	rest := []string{"n1", "n2", "n3", "n4", "n5"}
-	rest = remove(rest, old.cfg.ID)
+	rest = withoutID(rest, old.cfg.ID)
 	w.awaitVoters(rest...)
-	w.record("3")
-	w.agree(rest...)
+	w.submitJob("3")
+	w.awaitConvergence(rest...)
 
 	// One dies, and is cleaned up: three voters stay. The next one isn't.
 	l := w.leader().cfg.ID
-	dead := remove(rest, l)[0]
+	dead := withoutID(rest, l)[0]
 	if err := w.stop(dead); err != nil {
 		t.Fatal(err)
 	}
-	rest = remove(rest, dead)
+	rest = withoutID(rest, dead)
 	w.awaitVoters(rest...)
-	w.record("4")
-	next := remove(rest, w.leader().cfg.ID)[0]
+	w.submitJob("4")
+	next := withoutID(rest, w.leader().cfg.ID)[0]
 	if err := w.stop(next); err != nil {
 		t.Fatal(err)
 	}
@@ -69,7 +69,7 @@ func testWholeLife(t *testing.T) {
 	w.awaitVoters(rest...)
 
 	// It is replaced: a new one joins, the old one is removed.
-	w.build("n6", quick)
+	w.addNode("n6", quick)
 	w.start("n6")
 	w.awaitMember("n6", func(m Member) bool { return m.Voter })
 	if err := w.leader().Remove(t.Context(), next, false); err != nil {
@@ -77,10 +77,10 @@ func testWholeLife(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	rest = append(remove(rest, next), "n6")
+	rest = append(withoutID(rest, next), "n6")
 	w.awaitVoters(rest...)
-	w.record("5")
-	w.agree(rest...)
+	w.submitJob("5")
+	w.awaitConvergence(rest...)
 
 	// Those who were removed while they were away are told when they come back.
 	for _, id := range []string{dead, next} {
@@ -95,7 +95,7 @@ func testWholeLife(t *testing.T) {
 	}
 }
 
-func remove(ids []string, id string) (rest []string) {
+func withoutID(ids []string, id string) (rest []string) {
 	for _, s := range ids {
 		if s != id {
 			rest = append(rest, s)
@@ -110,8 +110,8 @@ func inBubble(t *testing.T, name string, test func(t *testing.T)) {
 	t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
 }
 
-// refusedAs checks the code of an error.
-func refusedAs(t *testing.T, err error, code string) {
+// wantErrorCode checks the code of an error.
+func wantErrorCode(t *testing.T, err error, code string) {
 	t.Helper()
 	e, ok := errors.AsType[*job.Error](err)
 	if !ok || e.Code != code {
@@ -128,7 +128,7 @@ func TestMembers(t *testing.T) {
 	t.Parallel()
 	inBubble(t, "are the same on every node", func(t *testing.T) {
 		w := newMemCluster(t, 3, func(cfg *Config) { cfg.Draining = func() bool { return cfg.ID == "n2" } })
-		w.record("1")
+		w.submitJob("1")
 		l := w.leader().cfg.ID
 		w.awaitMember("n3", func(m Member) bool { return m.Lag == 0 })
 		for _, id := range []string{"n1", "n2", "n3"} {
@@ -145,7 +145,7 @@ func TestMembers(t *testing.T) {
 	})
 	inBubble(t, "without a leader are what the node knows itself", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
-		w.record("1")
+		w.submitJob("1")
 		for _, id := range []string{"n1", "n2"} {
 			if err := w.stop(id); err != nil {
 				t.Fatal(err)
@@ -168,11 +168,11 @@ func TestMembers(t *testing.T) {
 	})
 }
 
-func TestMembersMeanwhile(t *testing.T) {
+func TestMembersWithoutLeader(t *testing.T) {
 	t.Parallel()
 	inBubble(t, "an election is waited for, but not for long", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
-		w.record("1")
+		w.submitJob("1")
 		l := w.leader().cfg.ID
 		other := w.node(w.pickOther(l))
 		if err := w.stop(l); err != nil {
@@ -194,7 +194,7 @@ func TestMembersMeanwhile(t *testing.T) {
 	})
 	inBubble(t, "a node that waits for its cluster says so at once", func(t *testing.T) {
 		w := newMemCluster(t, 0, nil)
-		w.build("n1", nil)
+		w.addNode("n1", nil)
 		n := w.start("n1")
 		for range 5 {
 			began := time.Now()
@@ -210,11 +210,11 @@ func TestMembersMeanwhile(t *testing.T) {
 	})
 }
 
-func TestMigrateTogether(t *testing.T) {
+func TestSchemaMigratesWhenAllMembersSupportIt(t *testing.T) {
 	t.Parallel()
 	inBubble(t, "the schema becomes newer when every server knows it", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
-		w.record("1")
+		w.submitJob("1")
 		upgrade := func(id string) {
 			if err := w.stop(id); err != nil {
 				t.Fatal(err)
@@ -222,8 +222,8 @@ func TestMigrateTogether(t *testing.T) {
 			time.Sleep(time.Minute)
 			w.memNode(id).cfg.newestSchema = fsm.NewestSchema + 1
 			w.start(id)
-			w.record(id)
-			w.agree(id)
+			w.submitJob(id)
+			w.awaitConvergence(id)
 		}
 		upgrade("n1")
 		upgrade("n2")
@@ -235,11 +235,11 @@ func TestMigrateTogether(t *testing.T) {
 		}
 		upgrade("n3")
 		w.await("the newer schema", func() bool { return w.node("n3").machine.SchemaVersion() == fsm.NewestSchema+1 })
-		if c := w.lines.count("every node knows the newer schema"); c != 1 {
+		if c := w.logs.count("every node knows the newer schema"); c != 1 {
 			t.Errorf("the log says so %d times", c)
 		}
 		// A node with the older program can't join any more.
-		w.build("n4", nil)
+		w.addNode("n4", nil)
 		n := w.start("n4")
 		<-n.lifecycle.done
 		if err := w.stop("n4"); err == nil || !strings.Contains(err.Error(), "schema version") {

@@ -13,15 +13,15 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// running is a node while it runs.
-type running struct {
+// testNode is a node while it runs.
+type testNode struct {
 	*Node
-	machine *machinetest.Machine
-	leads   chan uint64 // gets each term in which Lead was called
-	stop    func() error
+	machine     *machinetest.Machine
+	leaderTerms chan uint64 // gets each term in which Lead was called
+	stop        func() error
 }
 
-func submit(payload string) command.Item {
+func submitItem(payload string) command.Item {
 	return command.Item{Command: &command.Submit{Spec: job.Spec{Type: "t", Payload: job.JSON(payload)}}}
 }
 
@@ -31,8 +31,8 @@ func testLog(t testing.TB) *slog.Logger {
 	return slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug}))
 }
 
-// start runs a node that is alone unless cfg says otherwise.
-func start(t testing.TB, cfg Config) *running {
+// startNode runs a node that is alone unless cfg says otherwise.
+func startNode(t testing.TB, cfg Config) *testNode {
 	t.Helper()
 	if cfg.ID == "" {
 		cfg.ID = "n1"
@@ -48,10 +48,10 @@ func start(t testing.TB, cfg Config) *running {
 	if cfg.Log == nil {
 		cfg.Log = testLog(t)
 	}
-	r := &running{machine: m, leads: make(chan uint64, 16)}
+	r := &testNode{machine: m, leaderTerms: make(chan uint64, 16)}
 	lead := cfg.OnLeadership
 	cfg.OnLeadership = func(ctx context.Context, term uint64) error {
-		r.leads <- term
+		r.leaderTerms <- term
 		if lead != nil {
 			return lead(ctx, term)
 		}
@@ -83,11 +83,11 @@ func start(t testing.TB, cfg Config) *running {
 	return r
 }
 
-// awaitLead waits until the node leads.
-func (r *running) awaitLead(t testing.TB) uint64 {
+// awaitLeadership waits until the node leads.
+func (r *testNode) awaitLeadership(t testing.TB) uint64 {
 	t.Helper()
 	select {
-	case term := <-r.leads:
+	case term := <-r.leaderTerms:
 		return term
 	case <-t.Context().Done():
 		t.Fatal("the test ended before the node led")
@@ -98,8 +98,8 @@ func (r *running) awaitLead(t testing.TB) uint64 {
 	}
 }
 
-// record proposes and expects success.
-func (r *running) record(t testing.TB, items ...command.Item) []command.Result {
+// mustPropose proposes and expects success.
+func (r *testNode) mustPropose(t testing.TB, items ...command.Item) []command.Result {
 	t.Helper()
 	results, err := r.Propose(t.Context(), items...)
 	if err != nil {
@@ -119,12 +119,12 @@ func payloads(from, to int) []string {
 func TestNode(t *testing.T) {
 	t.Parallel()
 	t.Run("an empty folder becomes a cluster of one", func(t *testing.T) {
-		r := start(t, Config{Version: "v1"})
-		term := r.awaitLead(t)
+		r := startNode(t, Config{Version: "v1"})
+		term := r.awaitLeadership(t)
 		if !r.IsLeader() {
 			t.Error("IsLeader is false in Lead")
 		}
-		results := r.record(t, submit("1"), submit("2"))
+		results := r.mustPropose(t, submitItem("1"), submitItem("2"))
 		if len(results) != 2 || results[0].Job != 1 || results[1].Job != 2 {
 			t.Errorf("results %+v", results)
 		}
@@ -144,11 +144,11 @@ func TestNode(t *testing.T) {
 
 	t.Run("a restart replays nothing and keeps everything", func(t *testing.T) {
 		dir, disk := t.TempDir(), &machinetest.Disk{}
-		r := start(t, Config{Dir: dir, Machine: machinetest.New(disk)})
-		r.awaitLead(t)
+		r := startNode(t, Config{Dir: dir, Machine: machinetest.New(disk)})
+		r.awaitLeadership(t)
 		id := r.Status().ClusterID
 		for i := range 50 {
-			r.record(t, submit(strconv.Itoa(i+1)))
+			r.mustPropose(t, submitItem(strconv.Itoa(i+1)))
 		}
 		if err := r.stop(); err != nil {
 			t.Fatal(err)
@@ -156,15 +156,15 @@ func TestNode(t *testing.T) {
 		r.machine.Flush()
 		before, _ := r.machine.Applied()
 
-		r = start(t, Config{Dir: dir, Machine: machinetest.New(disk)})
-		r.awaitLead(t)
+		r = startNode(t, Config{Dir: dir, Machine: machinetest.New(disk)})
+		r.awaitLeadership(t)
 		if fed := r.machine.AppliedIndexes(); len(fed) != 0 {
 			t.Errorf("%d entries were replayed", len(fed))
 		}
 		if m, ok := r.machine.Marker(); !ok || m.Index != before {
 			t.Errorf("marker %+v, %v; want %d", m, ok, before)
 		}
-		r.record(t, submit("51"))
+		r.mustPropose(t, submitItem("51"))
 		if got, want := fmt.Sprint(r.machine.RecordedJobs()), fmt.Sprint(payloads(1, 51)); got != want {
 			t.Errorf("jobs %s, want %s", got, want)
 		}
@@ -175,17 +175,17 @@ func TestNode(t *testing.T) {
 
 	t.Run("a database behind the log is brought up", func(t *testing.T) {
 		dir, disk := t.TempDir(), &machinetest.Disk{}
-		r := start(t, Config{Dir: dir, Machine: machinetest.New(disk)})
-		r.awaitLead(t)
-		r.record(t, submit("1"))
+		r := startNode(t, Config{Dir: dir, Machine: machinetest.New(disk)})
+		r.awaitLeadership(t)
+		r.mustPropose(t, submitItem("1"))
 		r.machine.Flush()
-		r.record(t, submit("2"))
-		r.record(t, submit("3"))
+		r.mustPropose(t, submitItem("2"))
+		r.mustPropose(t, submitItem("3"))
 		if err := r.stop(); err != nil {
 			t.Fatal(err)
 		}
-		r = start(t, Config{Dir: dir, Machine: machinetest.New(disk)})
-		r.awaitLead(t)
+		r = startNode(t, Config{Dir: dir, Machine: machinetest.New(disk)})
+		r.awaitLeadership(t)
 		if got := fmt.Sprint(r.machine.RecordedJobs()); got != "[1 2 3]" {
 			t.Errorf("jobs %s", got)
 		}

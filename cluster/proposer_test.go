@@ -15,23 +15,23 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// proposing starts a Propose and returns where its outcome comes.
-func (r *running) proposing(ctx context.Context, items ...command.Item) <-chan outcome {
-	ch := make(chan outcome, 1)
+// proposeAsync starts a Propose and returns where its outcome comes.
+func (r *testNode) proposeAsync(ctx context.Context, items ...command.Item) <-chan proposeResult {
+	ch := make(chan proposeResult, 1)
 	go func() {
 		results, err := r.Propose(ctx, items...)
-		ch <- outcome{results, err}
+		ch <- proposeResult{results, err}
 	}()
 	return ch
 }
 
-type outcome struct {
+type proposeResult struct {
 	results []command.Result
 	err     error
 }
 
 // awaitQueued waits until n items wait for the proposer.
-func (r *running) awaitQueued(t testing.TB, n int) {
+func (r *testNode) awaitQueued(t testing.TB, n int) {
 	t.Helper()
 	for deadline := time.Now().Add(2 * time.Minute); r.proposer.Queued() != n; {
 		if time.Now().After(deadline) {
@@ -41,8 +41,8 @@ func (r *running) awaitQueued(t testing.TB, n int) {
 	}
 }
 
-// awaitFlying waits until n entries are in flight.
-func (r *running) awaitFlying(t testing.TB, n int) {
+// awaitInFlight waits until n entries are in flight.
+func (r *testNode) awaitInFlight(t testing.TB, n int) {
 	t.Helper()
 	for deadline := time.Now().Add(2 * time.Minute); r.proposer.InFlight() != n; {
 		if time.Now().After(deadline) {
@@ -52,33 +52,33 @@ func (r *running) awaitFlying(t testing.TB, n int) {
 	}
 }
 
-// blocked starts a node whose machine holds the first entry, so that whatever is
+// startWithBlockedApply starts a node whose machine holds the first entry, so that whatever is
 // proposed next waits in the queue.
-func blocked(t *testing.T, cfg Config) (r *running, first <-chan outcome, release func()) {
+func startWithBlockedApply(t *testing.T, cfg Config) (r *testNode, first <-chan proposeResult, release func()) {
 	t.Helper()
-	r = start(t, cfg)
-	r.awaitLead(t)
+	r = startNode(t, cfg)
+	r.awaitLeadership(t)
 	release = r.machine.BlockApply()
 	t.Cleanup(release)
-	first = r.proposing(t.Context(), submit("first"))
+	first = r.proposeAsync(t.Context(), submitItem("first"))
 	<-r.machine.ApplyBlocked
 	return r, first, release
 }
 
-// secondItems is how many commands have to wait for a second entry to follow the first.
-const secondItems = 256
+// minItemsToPipeline is how many commands have to wait for a second entry to follow the first.
+const minItemsToPipeline = 256
 
 func TestPropose(t *testing.T) {
 	t.Parallel()
 	t.Run("what waits together goes into one entry, in order", func(t *testing.T) {
-		r, first, release := blocked(t, Config{})
-		var outcomes []<-chan outcome
+		r, first, release := startWithBlockedApply(t, Config{})
+		var outcomes []<-chan proposeResult
 		for i, p := range payloads(1, 100) {
 			// Bypass admission control, which rejects new jobs once the queue has stalled for a while.
-			done := make(chan outcome, 1)
+			done := make(chan proposeResult, 1)
 			go func() {
-				results, err := r.proposer.Propose(t.Context(), []command.Item{submit(p)})
-				done <- outcome{results, err}
+				results, err := r.proposer.Propose(t.Context(), []command.Item{submitItem(p)})
+				done <- proposeResult{results, err}
 			}()
 			outcomes = append(outcomes, done)
 			r.awaitQueued(t, i+1)
@@ -106,38 +106,38 @@ func TestPropose(t *testing.T) {
 	})
 
 	t.Run("a second entry follows while the first is in flight when much waits", func(t *testing.T) {
-		r, first, release := blocked(t, Config{})
+		r, first, release := startWithBlockedApply(t, Config{})
 		var many []command.Item
-		for _, p := range payloads(1, secondItems) {
-			many = append(many, submit(p))
+		for _, p := range payloads(1, minItemsToPipeline) {
+			many = append(many, submitItem(p))
 		}
-		second := r.proposing(t.Context(), many...)
-		r.awaitFlying(t, 2)
-		third := r.proposing(t.Context(), many...)
-		r.awaitQueued(t, secondItems)
+		second := r.proposeAsync(t.Context(), many...)
+		r.awaitInFlight(t, 2)
+		third := r.proposeAsync(t.Context(), many...)
+		r.awaitQueued(t, minItemsToPipeline)
 		release()
-		for _, ch := range []<-chan outcome{first, second, third} {
+		for _, ch := range []<-chan proposeResult{first, second, third} {
 			if o := <-ch; o.err != nil {
 				t.Error(o.err)
 			}
 		}
-		if n := len(r.machine.RecordedJobs()); n != 1+2*secondItems {
+		if n := len(r.machine.RecordedJobs()); n != 1+2*minItemsToPipeline {
 			t.Errorf("%d jobs", n)
 		}
 	})
 
 	t.Run("ten thousand items give ten thousand results", func(t *testing.T) {
-		r := start(t, Config{})
-		r.awaitLead(t)
+		r := startNode(t, Config{})
+		r.awaitLeadership(t)
 		var many []command.Item
 		for _, p := range payloads(1, 10_000) {
-			many = append(many, submit(p))
+			many = append(many, submitItem(p))
 		}
 		var wg sync.WaitGroup
 		for range 4 {
-			wg.Go(func() { r.record(t, submit("x")) })
+			wg.Go(func() { r.mustPropose(t, submitItem("x")) })
 		}
-		results := r.record(t, many...)
+		results := r.mustPropose(t, many...)
 		wg.Wait()
 		if len(results) != len(many) {
 			t.Fatalf("%d results", len(results))
@@ -154,10 +154,10 @@ func TestPropose(t *testing.T) {
 	})
 
 	t.Run("an item larger than an entry gets its own", func(t *testing.T) {
-		r := start(t, Config{MaxEntryBytes: 1 << 10})
-		r.awaitLead(t)
+		r := startNode(t, Config{MaxEntryBytes: 1 << 10})
+		r.awaitLeadership(t)
 		big := `"` + strings.Repeat("x", 5<<10) + `"`
-		results := r.record(t, submit("1"), submit(big), submit("2"))
+		results := r.mustPropose(t, submitItem("1"), submitItem(big), submitItem("2"))
 		if results[0].Index == results[1].Index || results[1].Index == results[2].Index {
 			t.Errorf("entries %d %d %d", results[0].Index, results[1].Index, results[2].Index)
 		}
@@ -167,12 +167,12 @@ func TestPropose(t *testing.T) {
 	})
 
 	t.Run("a caller that has gone leaves nothing behind", func(t *testing.T) {
-		r, first, release := blocked(t, Config{})
+		r, first, release := startWithBlockedApply(t, Config{})
 		ctx, cancel := context.WithCancelCause(t.Context())
 		cause := errors.New("the caller has gone")
-		gone := r.proposing(ctx, submit("gone"))
+		gone := r.proposeAsync(ctx, submitItem("gone"))
 		r.awaitQueued(t, 1)
-		stays := r.proposing(t.Context(), submit("stays"))
+		stays := r.proposeAsync(t.Context(), submitItem("stays"))
 		r.awaitQueued(t, 2)
 		cancel(cause)
 		if o := <-gone; !errors.Is(o.err, cause) || errors.Is(o.err, job.ErrOutcomeUnknown) {
@@ -186,18 +186,18 @@ func TestPropose(t *testing.T) {
 		if got := fmt.Sprint(r.machine.RecordedJobs()); got != "[first stays]" {
 			t.Errorf("jobs %s", got)
 		}
-		if _, err := r.Propose(ctx, submit("late")); !errors.Is(err, cause) {
+		if _, err := r.Propose(ctx, submitItem("late")); !errors.Is(err, cause) {
 			t.Errorf("late: %v", err)
 		}
 	})
 
 	t.Run("a caller that goes while its entry is in flight learns that nobody knows", func(t *testing.T) {
-		r := start(t, Config{})
-		r.awaitLead(t)
+		r := startNode(t, Config{})
+		r.awaitLeadership(t)
 		release := r.machine.BlockApply()
 		defer release()
 		ctx, cancel := context.WithCancel(t.Context())
-		o := r.proposing(ctx, submit("1"))
+		o := r.proposeAsync(ctx, submitItem("1"))
 		<-r.machine.ApplyBlocked
 		cancel()
 		if got := <-o; !errors.Is(got.err, job.ErrOutcomeUnknown) || !errors.Is(got.err, context.Canceled) || job.KindOf(got.err) != job.Unknown {
@@ -206,18 +206,18 @@ func TestPropose(t *testing.T) {
 	})
 
 	t.Run("a full queue lets callers wait", func(t *testing.T) {
-		r, first, release := blocked(t, Config{MaxQueuedItems: 3})
-		a := r.proposing(t.Context(), submit("a"), submit("b"))
+		r, first, release := startWithBlockedApply(t, Config{MaxQueuedItems: 3})
+		a := r.proposeAsync(t.Context(), submitItem("a"), submitItem("b"))
 		r.awaitQueued(t, 2)
 		ctx, cancel := context.WithCancel(t.Context())
-		gone := r.proposing(ctx, submit("x"), submit("y"))
+		gone := r.proposeAsync(ctx, submitItem("x"), submitItem("y"))
 		cancel()
 		if o := <-gone; !errors.Is(o.err, context.Canceled) {
 			t.Errorf("gone: %v", o.err)
 		}
-		c := r.proposing(t.Context(), submit("c"), submit("d"))
+		c := r.proposeAsync(t.Context(), submitItem("c"), submitItem("d"))
 		release()
-		for _, ch := range []<-chan outcome{first, a, c} {
+		for _, ch := range []<-chan proposeResult{first, a, c} {
 			if o := <-ch; o.err != nil {
 				t.Error(o.err)
 			}
@@ -233,7 +233,7 @@ func TestPropose(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer n.Close()
-		if _, err := n.Propose(t.Context(), submit("1")); !errors.Is(err, job.ErrNotLeader) {
+		if _, err := n.Propose(t.Context(), submitItem("1")); !errors.Is(err, job.ErrNotLeader) {
 			t.Errorf("Propose: %v", err)
 		}
 		if _, err := n.ReadIndex(t.Context()); !errors.Is(err, job.ErrNotLeader) {
@@ -245,8 +245,8 @@ func TestPropose(t *testing.T) {
 	})
 
 	t.Run("at the end what waits is refused, and what is in flight is answered", func(t *testing.T) {
-		r, first, release := blocked(t, Config{})
-		waits := r.proposing(t.Context(), submit("waits"))
+		r, first, release := startWithBlockedApply(t, Config{})
+		waits := r.proposeAsync(t.Context(), submitItem("waits"))
 		r.awaitQueued(t, 1)
 		stopped := make(chan error, 1)
 		go func() { stopped <- r.stop() }()
@@ -260,7 +260,7 @@ func TestPropose(t *testing.T) {
 		if err := <-stopped; err != nil {
 			t.Error(err)
 		}
-		if _, err := r.Propose(t.Context(), submit("late")); !errors.Is(err, job.ErrClosed) {
+		if _, err := r.Propose(t.Context(), submitItem("late")); !errors.Is(err, job.ErrClosed) {
 			t.Errorf("late: %v", err)
 		}
 		if _, err := r.ReadIndex(t.Context()); !errors.Is(err, job.ErrClosed) {
@@ -269,12 +269,12 @@ func TestPropose(t *testing.T) {
 	})
 
 	t.Run("what the decoder would refuse is not proposed", func(t *testing.T) {
-		r := start(t, Config{})
-		r.awaitLead(t)
+		r := startNode(t, Config{})
+		r.awaitLeadership(t)
 		if _, err := r.Propose(t.Context(), command.Item{}); err == nil {
 			t.Error("an item without a command was taken")
 		}
-		it := submit("1")
+		it := submitItem("1")
 		it.Request = command.NewRequest(strings.Repeat("x", command.MaxRequestID+1))
 		if _, err := r.Propose(t.Context(), it); job.KindOf(err) != job.Invalid {
 			t.Errorf("long request id: %v", err)
@@ -287,7 +287,7 @@ func TestPropose(t *testing.T) {
 	t.Run("Prepare sees each entry, may assign, and hears the results in order", func(t *testing.T) {
 		var mu sync.Mutex
 		var done []job.ID
-		r := start(t, Config{Prepare: func(items []command.Item) func([]command.Result, error) {
+		r := startNode(t, Config{Prepare: func(items []command.Item) func([]command.Result, error) {
 			for _, it := range items {
 				it.Command.(*command.Submit).Assign = &command.Assign{Agent: "a"}
 			}
@@ -303,12 +303,12 @@ func TestPropose(t *testing.T) {
 				}
 			}
 		}})
-		r.awaitLead(t)
+		r.awaitLeadership(t)
 		var wg sync.WaitGroup
 		for range 8 {
 			wg.Go(func() {
 				for range 50 {
-					r.record(t, submit("1"))
+					r.mustPropose(t, submitItem("1"))
 				}
 			})
 		}
@@ -341,18 +341,18 @@ func TestMachineFailure(t *testing.T) {
 	m.Mu.Lock()
 	m.ApplyErr = errors.New("the disk of the database is gone")
 	m.Mu.Unlock()
-	if _, err := n.Propose(t.Context(), submit("1")); !errors.Is(err, job.ErrOutcomeUnknown) {
+	if _, err := n.Propose(t.Context(), submitItem("1")); !errors.Is(err, job.ErrOutcomeUnknown) {
 		t.Errorf("Propose: %v", err)
 	}
 	if err := <-ended; err == nil || !strings.Contains(err.Error(), "the disk of the database is gone") {
 		t.Errorf("Run: %v", err)
 	}
-	if _, err := n.Propose(t.Context(), submit("2")); !errors.Is(err, job.ErrClosed) {
+	if _, err := n.Propose(t.Context(), submitItem("2")); !errors.Is(err, job.ErrClosed) {
 		t.Errorf("Propose: %v", err)
 	}
 }
 
-func TestLeadFailure(t *testing.T) {
+func TestOnLeadershipErrorStopsNode(t *testing.T) {
 	t.Parallel()
 	n, err := New(Config{
 		ID: "n1", Dir: t.TempDir(), Machine: machinetest.New(nil), Log: testLog(t),

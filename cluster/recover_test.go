@@ -36,19 +36,19 @@ func TestRecover(t *testing.T) {
 	}
 	for _, step := range []string{"", "apply", "term", "announced", "marked"} {
 		run("a node goes on alone, and others join it; interrupted "+step, func(t *testing.T) {
-			c := newDBCluster(t, 3, 0, short)
+			c := newDBCluster(t, 3, 0, withShortLog)
 			var ids []job.ID
 			for i := range 50 {
-				ids = append(ids, c.record(t, 0, fmt.Sprint(i)))
+				ids = append(ids, c.submitJob(t, 0, fmt.Sprint(i)))
 			}
-			c.cutLog(t)
+			c.compactLogs(t)
 			for i := range 5 {
-				ids = append(ids, c.record(t, 0, fmt.Sprint(50+i)))
+				ids = append(ids, c.submitJob(t, 0, fmt.Sprint(50+i)))
 			}
-			c.equal(t)
+			c.verifyEqual(t)
 			old := c.node(0).Status().ClusterID
 			c.stop(t, 1)
-			lost := c.record(t, 0, `"lost"`)
+			lost := c.submitJob(t, 0, `"lost"`)
 			lostIndex, _ := c.node(0).machine.Applied()
 			c.stop(t, 0)
 			c.stop(t, 2)
@@ -74,24 +74,24 @@ func TestRecover(t *testing.T) {
 			if step == "" && len(rec.RemovedServers) != 2 {
 				t.Errorf("%+v", rec.RemovedServers)
 			}
-			c.founders = nil
+			c.initialVoters = nil
 			c.dirs[0], c.dirs[2] = t.TempDir(), t.TempDir()
 			c.start(t, 1)
-			c.node(1).awaitLead(t)
+			c.node(1).awaitLeadership(t)
 			if st := c.node(1).Status(); st.ClusterID != rec.ClusterID || len(st.Servers) != 1 {
 				t.Errorf("%+v", st)
 			}
 			if got := c.node(1).machine.entries.Load(); got != 0 {
 				t.Errorf("%d entries were replayed", got)
 			}
-			ids = append(ids, c.record(t, 1, "55"))
+			ids = append(ids, c.submitJob(t, 1, "55"))
 			if index, _ := c.node(1).machine.Applied(); ids[55] <= lost || index <= lostIndex+1000 {
 				t.Errorf("ID %d at index %d follows the lost ID %d at index %d", ids[55], index, lost, lostIndex)
 			}
-			c.admit(t, 0)
-			c.admit(t, 2)
-			ids = append(ids, c.record(t, 0, "56"))
-			c.equal(t)
+			c.addVoter(t, 0)
+			c.addVoter(t, 2)
+			ids = append(ids, c.submitJob(t, 0, "56"))
+			c.verifyEqual(t)
 			for k, id := range ids {
 				for i := range c.nodes {
 					j, err := c.node(i).machine.Job(t.Context(), id)
@@ -102,16 +102,16 @@ func TestRecover(t *testing.T) {
 			}
 			// It takes part again as any other.
 			c.stop(t, 1)
-			c.record(t, 0, "57")
+			c.submitJob(t, 0, "57")
 			c.start(t, 1)
-			c.equal(t)
+			c.verifyEqual(t)
 		})
 	}
 
 	run("a node starts after a recovery that was interrupted before the log was dropped", func(t *testing.T) {
-		c := newDBCluster(t, 3, 0, short)
-		before := c.record(t, 0, "1")
-		c.equal(t)
+		c := newDBCluster(t, 3, 0, withShortLog)
+		before := c.submitJob(t, 0, "1")
+		c.verifyEqual(t)
 		for i := range c.nodes {
 			c.stop(t, i)
 		}
@@ -126,8 +126,8 @@ func TestRecover(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.start(t, 0)
-		c.node(0).awaitLead(t)
-		if id := c.record(t, 0, "2"); id <= before+1000 {
+		c.node(0).awaitLeadership(t)
+		if id := c.submitJob(t, 0, "2"); id <= before+1000 {
 			t.Errorf("ID %d follows %d", id, before)
 		}
 	})
@@ -135,9 +135,9 @@ func TestRecover(t *testing.T) {
 	for _, step := range []string{"", "aside", "announced", "marked"} {
 		run("entries before a damaged one are kept; interrupted "+step, func(t *testing.T) {
 			c := newDBCluster(t, 3, 0, nil)
-			kept := c.record(t, 0, "1")
-			c.record(t, 0, "2")
-			c.equal(t)
+			kept := c.submitJob(t, 0, "1")
+			c.submitJob(t, 0, "2")
+			c.verifyEqual(t)
 			for i := range c.nodes {
 				c.stop(t, i)
 			}
@@ -146,7 +146,7 @@ func TestRecover(t *testing.T) {
 			if _, err := fsm.Quarantine(filepath.Join(dir, "db")); err != nil {
 				t.Fatal(err)
 			}
-			edit(t, filepath.Join(dir, "raft"), func(s *editedLog) {
+			editLog(t, filepath.Join(dir, "raft"), func(s *editedLog) {
 				var l raft.Log
 				for i := s.LastPosition().Index; i == s.LastPosition().Index || l.Type != raft.LogCommand; i-- {
 					if err := errors.Join(s.file.GetLog(i, &l), s.file.DeleteRange(i, i)); err != nil {
@@ -166,7 +166,7 @@ func TestRecover(t *testing.T) {
 				return nil
 			})
 			if step == "aside" || step == "announced" {
-				if err := refusal(t, dir); err == nil || !strings.Contains(err.Error(), "log of this node is missing") {
+				if err := singleNodeStartError(t, dir); err == nil || !strings.Contains(err.Error(), "log of this node is missing") {
 					t.Errorf("start after the interruption: %v", err)
 				}
 			}
@@ -179,20 +179,20 @@ func TestRecover(t *testing.T) {
 			if logstore.FileSize(filepath.Join(dir, "raft.aside-1")) == 0 {
 				t.Error("the damaged log was not kept")
 			}
-			c.founders = nil
+			c.initialVoters = nil
 			c.start(t, 0)
-			c.node(0).awaitLead(t)
+			c.node(0).awaitLeadership(t)
 			if j, err := c.node(0).machine.Job(t.Context(), kept); err != nil || string(j.Payload) != "1" {
 				t.Errorf("got %+v, %v", j, err)
 			}
-			c.record(t, 0, "3")
+			c.submitJob(t, 0, "3")
 		})
 	}
 
 	run("a node that has less than it had is refused", func(t *testing.T) {
-		c := newDBCluster(t, 3, 0, short)
-		c.record(t, 0, "1")
-		c.cutLog(t)
+		c := newDBCluster(t, 3, 0, withShortLog)
+		c.submitJob(t, 0, "1")
+		c.compactLogs(t)
 		for i := range c.nodes {
 			c.stop(t, i)
 		}
@@ -216,8 +216,8 @@ func TestRecover(t *testing.T) {
 
 	run("a node of several doesn't start without the way to the others", func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, nil)
-		c.record(t, 0, "1")
-		c.equal(t)
+		c.submitJob(t, 0, "1")
+		c.verifyEqual(t)
 		c.stop(t, 0)
 		m, err := fsm.Open(t.Context(), fsm.Config{Dir: filepath.Join(c.dirs[0], "db")})
 		if err != nil {

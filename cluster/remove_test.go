@@ -15,18 +15,18 @@ func TestRemove(t *testing.T) {
 	t.Parallel()
 	inBubble(t, "refuses what would stop the cluster", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
-		w.record("1")
+		w.submitJob("1")
 		asker := w.node("n1")
-		refusedAs(t, asker.Remove(t.Context(), "n9", false), "member_not_found")
+		wantErrorCode(t, asker.Remove(t.Context(), "n9", false), "member_not_found")
 		l := w.leader().cfg.ID
-		rest := remove([]string{"n1", "n2", "n3"}, l)
+		rest := withoutID([]string{"n1", "n2", "n3"}, l)
 		if err := w.stop(rest[0]); err != nil {
 			t.Fatal(err)
 		}
 		w.awaitMember(rest[0], func(m Member) bool { return !m.Alive })
 		leader := w.leader()
-		refusedAs(t, leader.Remove(t.Context(), rest[1], false), "no_majority")
-		refusedAs(t, leader.Remove(t.Context(), l, false), "no_majority")
+		wantErrorCode(t, leader.Remove(t.Context(), rest[1], false), "no_majority")
+		wantErrorCode(t, leader.Remove(t.Context(), l, false), "no_majority")
 		w.awaitVoters("n1", "n2", "n3")
 		// The dead one may go.
 		if err := leader.Remove(t.Context(), rest[0], false); err != nil {
@@ -41,16 +41,16 @@ func TestRemove(t *testing.T) {
 			t.Errorf("it ended with %v", err)
 		}
 		w.awaitVoters(rest[1])
-		refusedAs(t, w.node(rest[1]).Remove(t.Context(), rest[1], false), "last_voter")
-		refusedAs(t, w.node(rest[1]).Remove(t.Context(), rest[1], true), "last_voter")
-		w.record("2")
+		wantErrorCode(t, w.node(rest[1]).Remove(t.Context(), rest[1], false), "last_voter")
+		wantErrorCode(t, w.node(rest[1]).Remove(t.Context(), rest[1], true), "last_voter")
+		w.submitJob("2")
 	})
 
 	inBubble(t, "with force it happens when a majority is back", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
-		w.record("1")
+		w.submitJob("1")
 		leader := w.leader()
-		rest := remove([]string{"n1", "n2", "n3"}, leader.cfg.ID)
+		rest := withoutID([]string{"n1", "n2", "n3"}, leader.cfg.ID)
 		if err := w.stop(rest[0]); err != nil {
 			t.Fatal(err)
 		}
@@ -60,7 +60,7 @@ func TestRemove(t *testing.T) {
 		}
 		// The old leader's entry stays, or a new leader without it drops it.
 		w.start(rest[0])
-		w.record("2")
+		w.submitJob("2")
 		time.Sleep(time.Minute)
 		_, still := w.member(rest[1])
 		err := w.stop(rest[1])
@@ -71,8 +71,8 @@ func TestRemove(t *testing.T) {
 
 	inBubble(t, "a node that catches up may go at any time", func(t *testing.T) {
 		w := newMemCluster(t, 1, nil)
-		w.record("1")
-		w.build("n2", func(cfg *Config) { cfg.DiskLevel = fullDisk })
+		w.submitJob("1")
+		w.addNode("n2", func(cfg *Config) { cfg.DiskLevel = lowDiskLevel })
 		n := w.start("n2")
 		w.awaitMember("n2", func(m Member) bool { return m.Applied > 0 })
 		if err := n.Remove(t.Context(), "n2", false); err != nil {
@@ -87,35 +87,35 @@ func TestRemove(t *testing.T) {
 
 	inBubble(t, "nobody believes a stranger who says so", func(t *testing.T) {
 		w := newMemCluster(t, 1, nil)
-		w.record("1")
+		w.submitJob("1")
 		_, err := peers.CallJSON[struct{}](t.Context(), memPeers{w, "n9"}, "n1", membership.MethodRemoved, "OTHER")
 		if e, ok := errors.AsType[*job.Error](err); !ok || e.Code != "foreign_cluster" {
 			t.Errorf("the answer is %v", err)
 		}
-		w.record("2")
+		w.submitJob("2")
 	})
 }
 
-func TestCleanUp(t *testing.T) {
+func TestDeadServerCleanup(t *testing.T) {
 	t.Parallel()
 	minute := func(cfg *Config) { cfg.cleanupAfter = time.Minute }
 	inBubble(t, "three voters stay", func(t *testing.T) {
 		w := newMemCluster(t, 3, minute)
-		w.record("1")
-		dead := remove([]string{"n1", "n2", "n3"}, w.leader().cfg.ID)[0]
+		w.submitJob("1")
+		dead := withoutID([]string{"n1", "n2", "n3"}, w.leader().cfg.ID)[0]
 		if err := w.stop(dead); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(testenv.Size(3*time.Minute, 10*time.Minute))
 		w.awaitVoters("n1", "n2", "n3")
 		w.start(dead)
-		w.record("2")
-		w.agree(dead)
+		w.submitJob("2")
+		w.awaitConvergence(dead)
 	})
 	inBubble(t, "as many stay as were to begin the cluster", func(t *testing.T) {
 		w := newMemCluster(t, 5, func(cfg *Config) { cfg.cleanupAfter, cfg.MinVotersAfterCleanup = time.Minute, 5 })
-		w.record("1")
-		dead := remove([]string{"n1", "n2", "n3", "n4", "n5"}, w.leader().cfg.ID)[0]
+		w.submitJob("1")
+		dead := withoutID([]string{"n1", "n2", "n3", "n4", "n5"}, w.leader().cfg.ID)[0]
 		if err := w.stop(dead); err != nil {
 			t.Fatal(err)
 		}
@@ -125,9 +125,9 @@ func TestCleanUp(t *testing.T) {
 	inBubble(t, "two of five go one by one, and nobody when it is switched off", func(t *testing.T) {
 		for _, after := range []time.Duration{time.Minute, -1} {
 			w := newMemCluster(t, 5, func(cfg *Config) { cfg.cleanupAfter = after })
-			w.record("1")
+			w.submitJob("1")
 			all := []string{"n1", "n2", "n3", "n4", "n5"}
-			dead := remove(all, w.leader().cfg.ID)[:2]
+			dead := withoutID(all, w.leader().cfg.ID)[:2]
 			for _, id := range dead {
 				if err := w.stop(id); err != nil {
 					t.Fatal(err)
@@ -135,7 +135,7 @@ func TestCleanUp(t *testing.T) {
 			}
 			time.Sleep(5 * time.Minute)
 			if after > 0 {
-				all = remove(remove(all, dead[0]), dead[1])
+				all = withoutID(withoutID(all, dead[0]), dead[1])
 			}
 			w.awaitVoters(all...)
 			for _, id := range all {
@@ -149,8 +149,8 @@ func TestCleanUp(t *testing.T) {
 	})
 	inBubble(t, "a node that never became a voter is forgotten sooner", func(t *testing.T) {
 		w := newMemCluster(t, 1, nil)
-		w.record("1")
-		w.build("n2", func(cfg *Config) { cfg.DiskLevel = fullDisk })
+		w.submitJob("1")
+		w.addNode("n2", func(cfg *Config) { cfg.DiskLevel = lowDiskLevel })
 		w.start("n2")
 		w.awaitMember("n2", func(m Member) bool { return m.Applied > 0 })
 		if err := w.stop("n2"); err != nil {
@@ -164,11 +164,11 @@ func TestCleanUp(t *testing.T) {
 	})
 }
 
-func TestSeeWhatWasAskedFor(t *testing.T) {
+func TestMembershipChangeIsVisibleToCaller(t *testing.T) {
 	t.Parallel()
 	inBubble(t, "on the node that was asked", func(t *testing.T) {
 		w := newMemCluster(t, 5, nil)
-		w.record("1")
+		w.submitJob("1")
 		for range 3 {
 			old := w.leader().cfg.ID
 			asker := w.node(w.pickOther(old))
@@ -193,7 +193,7 @@ func TestSeeWhatWasAskedFor(t *testing.T) {
 
 // pickOther returns a node that runs and isn't id.
 func (w *memCluster) pickOther(id string) string {
-	for _, other := range w.others(id) {
+	for _, other := range w.otherIDs(id) {
 		if w.node(other) != nil {
 			return other
 		}
@@ -205,13 +205,13 @@ func TestTransfer(t *testing.T) {
 	t.Parallel()
 	inBubble(t, "to a node that was named, or to the best", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
-		w.record("1")
+		w.submitJob("1")
 		for _, to := range []string{"n1", "n2", "n3", "n3"} {
 			got, err := w.node("n2").Transfer(t.Context(), to)
 			if err != nil || got != to {
 				t.Fatalf("Transfer to %s: %s, %v", to, got, err)
 			}
-			w.record(to)
+			w.submitJob(to)
 		}
 		got, err := w.node("n1").Transfer(t.Context(), "")
 		if err != nil || got == "n3" || got == "" {
@@ -220,33 +220,33 @@ func TestTransfer(t *testing.T) {
 	})
 	inBubble(t, "refuses who can't lead", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
-		w.record("1")
+		w.submitJob("1")
 		leader := w.leader()
-		w.build("n4", func(cfg *Config) { cfg.DiskLevel = fullDisk })
+		w.addNode("n4", func(cfg *Config) { cfg.DiskLevel = lowDiskLevel })
 		w.start("n4")
 		w.awaitMember("n4", func(m Member) bool { return m.Applied > 0 })
-		dead := remove([]string{"n1", "n2", "n3"}, leader.cfg.ID)[0]
+		dead := withoutID([]string{"n1", "n2", "n3"}, leader.cfg.ID)[0]
 		if err := w.stop(dead); err != nil {
 			t.Fatal(err)
 		}
 		w.awaitMember(dead, func(m Member) bool { return !m.Alive })
 		for to, code := range map[string]string{"n9": "member_not_found", "n4": "not_a_voter", dead: "member_unreachable"} {
 			_, err := leader.Transfer(t.Context(), to)
-			refusedAs(t, err, code)
+			wantErrorCode(t, err, code)
 		}
 		if !leader.IsLeader() {
 			t.Error("it leads no longer")
 		}
 	})
 	inBubble(t, "a node alone has nobody", func(t *testing.T) {
-		r := start(t, Config{})
-		r.awaitLead(t)
+		r := startNode(t, Config{})
+		r.awaitLeadership(t)
 		_, err := r.Transfer(t.Context(), "")
-		refusedAs(t, err, "no_successor")
+		wantErrorCode(t, err, "no_successor")
 		list, err := r.Members(t.Context())
 		if err != nil || len(list) != 1 || !list[0].Leader || !list[0].Alive || list[0].Stale {
 			t.Errorf("members %+v, %v", list, err)
 		}
-		refusedAs(t, r.Remove(t.Context(), "n1", false), "last_voter")
+		wantErrorCode(t, r.Remove(t.Context(), "n1", false), "last_voter")
 	})
 }

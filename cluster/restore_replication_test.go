@@ -17,7 +17,7 @@ import (
 	"github.com/orrery-io/orrery/internal/disk"
 )
 
-func TestRestoreWithoutRoom(t *testing.T) {
+func TestRestoreWithoutDiskSpace(t *testing.T) {
 	t.Parallel()
 	t.Run("is refused by the leader", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
@@ -36,7 +36,7 @@ func TestRestoreWithoutRoom(t *testing.T) {
 					return disk.OK
 				}
 			})
-			path, before, after := backedUp(t, c)
+			path, before, after := makeBackup(t, c)
 			l := c.leader(t)
 			other := (l + 1) % 3
 			full.Store(int32(other + 1)) //nolint:gosec // small
@@ -59,42 +59,42 @@ func TestRestoreWithoutRoom(t *testing.T) {
 			if _, err := c.node(l).Restore(t.Context(), path, RestoreOptions{}); err != nil {
 				t.Error(err)
 			}
-			c.restored(t, before, after)
+			c.wantRestored(t, before, after)
 		})
 	})
 
 	t.Run("is given up when no other node can take it", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			c := newDBCluster(t, 3, 0, nil)
-			path, before, after := backedUp(t, c)
+			path, before, after := makeBackup(t, c)
 			l := c.leader(t)
 			folder := func(i int) string { return filepath.Join(c.dirs[i], "raft", "snapshots") }
 			for i := range c.nodes {
 				if i != l {
-					check(t, os.Remove(folder(i))) // nothing can be received
+					mustSucceed(t, os.Remove(folder(i))) // nothing can be received
 				}
 			}
 			old := c.node(l)
-			old.fails = true
+			old.expectError = true
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 			defer cancel()
 			if _, err := old.Restore(ctx, path, RestoreOptions{}); !errors.Is(err, job.ErrOutcomeUnknown) {
 				t.Fatalf("it says %v", err)
 			}
 			select {
-			case <-old.ended:
+			case <-old.done:
 			case <-ctx.Done():
 				t.Fatal("it leads on, and nothing is committed")
 			}
 			if err := old.stop(); !errors.Is(err, ErrRestartToResync) {
 				t.Errorf("it ends with %v", err)
 			}
-			more := c.record(t, c.leader(t, l), `"more"`)
+			more := c.submitJob(t, c.leader(t, l), `"more"`)
 			for i := range c.nodes {
-				check(t, os.MkdirAll(folder(i), 0o700))
+				mustSucceed(t, os.MkdirAll(folder(i), 0o700))
 			}
 			c.start(t, l)
-			c.equal(t)
+			c.verifyEqual(t)
 			for _, id := range append(append(before, after...), more) {
 				if _, err := c.node(l).machine.Job(t.Context(), id); err != nil {
 					t.Errorf("job %d: %v", id, err)
@@ -112,7 +112,7 @@ func TestRestoreRespectsDiskReserveOfEveryNode(t *testing.T) {
 			cfg.diskFree = func(string) (int64, error) { return 64 << 20, nil }
 			cfg.DiskReserve = reserves[i].Load
 		})
-		path, _, _ := backedUp(t, c)
+		path, _, _ := makeBackup(t, c)
 		for i := range reserves {
 			reserves[i].Store(4 * 64 << 20)
 			time.Sleep(time.Second) // until the leader has the node's report

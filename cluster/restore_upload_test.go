@@ -27,12 +27,12 @@ func TestRestoreSucceedsWhenRetried(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newDBCluster(t, 3, 0, nil)
-				path, before, after := backedUp(t, c)
+				path, before, after := makeBackup(t, c)
 				leader := c.leader(t)
 				follower := (leader + 1) % 3
 				var err error
 				for _, p := range tt.pieces {
-					check(t, err)
+					mustSucceed(t, err)
 					_, err = peers.CallJSON[uploadReply](t.Context(), dbPeers{c, follower}, string(dbNodeID(leader)), methodRestore, p)
 				}
 				if e, ok := errors.AsType[*job.Error](err); !ok || e.Code != tt.code {
@@ -41,8 +41,8 @@ func TestRestoreSucceedsWhenRetried(t *testing.T) {
 				time.Sleep(tt.wait)
 				synctest.Wait()
 				_, err = c.node(follower).Restore(t.Context(), path, RestoreOptions{})
-				check(t, err)
-				c.restored(t, before, after)
+				mustSucceed(t, err)
+				c.wantRestored(t, before, after)
 			})
 		})
 	}

@@ -7,20 +7,20 @@ import (
 	"time"
 )
 
-func TestCopyOnlyWhenWanted(t *testing.T) {
+func TestSnapshotIsCopiedOnlyOnDemand(t *testing.T) {
 	t.Parallel()
 	inBubble(t, "no copy is made for a node that is away, one when it is back", func(t *testing.T) {
 		w := newMemCluster(t, 3, func(cfg *Config) { cfg.TrailingLogs, cfg.SnapshotThreshold, cfg.PinGrace = 1, 1<<40, time.Hour })
-		w.record("0")
-		away := remove([]string{"n1", "n2", "n3"}, w.leader().cfg.ID)[0]
+		w.submitJob("0")
+		away := withoutID([]string{"n1", "n2", "n3"}, w.leader().cfg.ID)[0]
 		if err := w.stop(away); err != nil {
 			t.Fatal(err)
 		}
 		for _, p := range payloads(1, 200) {
-			w.record(p)
+			w.submitJob(p)
 		}
-		here := remove([]string{"n1", "n2", "n3"}, away)
-		w.agree(here...)
+		here := withoutID([]string{"n1", "n2", "n3"}, away)
+		w.awaitConvergence(here...)
 		for _, id := range here {
 			n := w.node(id)
 			n.machine.Flush()
@@ -32,20 +32,20 @@ func TestCopyOnlyWhenWanted(t *testing.T) {
 			}
 		}
 		for i := range 60 {
-			w.record(payloads(300+i, 300+i)[0])
+			w.submitJob(payloads(300+i, 300+i)[0])
 			time.Sleep(time.Second)
 		}
-		if c := w.copies(here...); c != 0 {
+		if c := w.snapshotCopies(here...); c != 0 {
 			t.Errorf("%d copies were made for nobody", c)
 		}
 		w.start(away)
-		w.agree(away)
-		if c := w.copies(here...); c != 1 {
+		w.awaitConvergence(away)
+		if c := w.snapshotCopies(here...); c != 1 {
 			t.Errorf("%d copies were made", c)
 		}
 		// And it joins in again for good.
-		w.record("400")
-		w.agree(away)
+		w.submitJob("400")
+		w.awaitConvergence(away)
 	})
 
 	inBubble(t, "a node gets on that has installed one and ended before it could say so", func(t *testing.T) {
@@ -61,16 +61,16 @@ func TestCopyOnlyWhenWanted(t *testing.T) {
 				return errors.New("killed")
 			}
 		})
-		w.record("0")
-		away := remove([]string{"n1", "n2", "n3"}, w.leader().cfg.ID)[0]
+		w.submitJob("0")
+		away := withoutID([]string{"n1", "n2", "n3"}, w.leader().cfg.ID)[0]
 		if err := w.stop(away); err != nil {
 			t.Fatal(err)
 		}
 		for _, p := range payloads(1, 200) {
-			w.record(p)
+			w.submitJob(p)
 		}
-		here := remove([]string{"n1", "n2", "n3"}, away)
-		w.agree(here...)
+		here := withoutID([]string{"n1", "n2", "n3"}, away)
+		w.awaitConvergence(here...)
 		for _, id := range here {
 			n := w.node(id)
 			n.machine.Flush()
@@ -84,32 +84,32 @@ func TestCopyOnlyWhenWanted(t *testing.T) {
 		if err := w.stop(away); err == nil {
 			t.Fatal("the node was not killed")
 		}
-		w.record("300")
+		w.submitJob("300")
 		w.start(away)
-		w.agree(away)
+		w.awaitConvergence(away)
 	})
 
 	inBubble(t, "a new node gets one", func(t *testing.T) {
 		w := newMemCluster(t, 1, func(cfg *Config) { cfg.TrailingLogs, cfg.SnapshotThreshold, cfg.PinGrace = 1, 1<<40, time.Hour })
 		for _, p := range payloads(1, 200) {
-			w.record(p)
+			w.submitJob(p)
 		}
 		n := w.node("n1")
 		n.machine.Flush()
 		if err := n.takeSnapshot(n.raft.Load()); err != nil {
 			t.Fatal(err)
 		}
-		w.build("n2", nil)
+		w.addNode("n2", nil)
 		w.start("n2")
 		w.awaitVoters("n1", "n2")
-		w.agree("n2")
-		if c := w.copies("n1"); c != 1 {
+		w.awaitConvergence("n2")
+		if c := w.snapshotCopies("n1"); c != 1 {
 			t.Errorf("%d copies were made", c)
 		}
 	})
 }
 
-func (w *memCluster) copies(ids ...string) (c int) {
+func (w *memCluster) snapshotCopies(ids ...string) (c int) {
 	for _, id := range ids {
 		m := w.node(id).machine
 		m.Mu.Lock()

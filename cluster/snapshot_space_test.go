@@ -19,16 +19,16 @@ func TestSnapshotWithoutDiskSpace(t *testing.T) {
 			cfg.TrailingLogs, cfg.SnapshotThreshold, cfg.PinGrace = 1, 1<<40, time.Hour
 			cfg.DiskReserve = reserve.Load
 		})
-		w.record("0")
+		w.submitJob("0")
 		all := []string{"n1", "n2", "n3"}
-		away := remove([]string{"n1", "n2", "n3"}, w.leader().cfg.ID)[0]
-		check(t, w.stop(away))
+		away := withoutID([]string{"n1", "n2", "n3"}, w.leader().cfg.ID)[0]
+		mustSucceed(t, w.stop(away))
 		for _, p := range payloads(1, 200) {
-			w.record(p)
+			w.submitJob(p)
 		}
 		leader := w.leader()
 		leader.machine.Flush()
-		check(t, leader.takeSnapshot(leader.raft.Load()))
+		mustSucceed(t, leader.takeSnapshot(leader.raft.Load()))
 
 		failCopies := func(err error) {
 			leader.machine.Mu.Lock()
@@ -38,7 +38,7 @@ func TestSnapshotWithoutDiskSpace(t *testing.T) {
 		failCopies(&disk.SpaceError{Free: 30 << 20, Size: 100 << 20, Keep: 16 << 20})
 		w.start(away)
 		time.Sleep(20 * time.Second)
-		if n := w.copies(leader.cfg.ID); n < 2 || n > 5 {
+		if n := w.snapshotCopies(leader.cfg.ID); n < 2 || n > 5 {
 			t.Errorf("the leader tried to copy the database %d times in 20 seconds", n)
 		}
 		if got := leader.statusReport().DiskProblem; !strings.Contains(got, "(30 MiB free, 116 MiB needed); add disk space") {
@@ -54,7 +54,7 @@ func TestSnapshotWithoutDiskSpace(t *testing.T) {
 
 		reserve.Store(0)
 		time.Sleep(15 * time.Second)
-		w.agree(away)
+		w.awaitConvergence(away)
 		for _, id := range all {
 			if got := w.node(id).statusReport().DiskProblem; got != "" {
 				t.Errorf("%s still reports %q", id, got)
@@ -67,13 +67,13 @@ func TestRestoreMovesConsumedFile(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, nil)
-		path, before, after := backedUp(t, c)
+		path, before, after := makeBackup(t, c)
 		if _, err := c.node(c.leader(t)).Restore(t.Context(), path, RestoreOptions{Consume: true}); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := os.Stat(path); err == nil {
 			t.Error("the backup was copied instead of moved")
 		}
-		c.restored(t, before, after)
+		c.wantRestored(t, before, after)
 	})
 }

@@ -29,7 +29,7 @@ func newBlocker() *blocker {
 	return b
 }
 
-func (b *blocker) pass() {
+func (b *blocker) blockIfArmed() {
 	if b.armed.CompareAndSwap(true, false) {
 		<-b.gate
 	}
@@ -45,11 +45,11 @@ func TestStuckLeaderStepsDown(t *testing.T) {
 				prepare, done := newBlocker(), newBlocker()
 				w := newMemCluster(t, 3, func(cfg *Config) {
 					cfg.Prepare = func([]command.Item) func([]command.Result, error) {
-						prepare.pass()
-						return func([]command.Result, error) { done.pass() }
+						prepare.blockIfArmed()
+						return func([]command.Result, error) { done.blockIfArmed() }
 					}
 				})
-				w.record("1")
+				w.submitJob("1")
 				stuck := w.leader()
 				var release func()
 				switch stage {
@@ -63,15 +63,15 @@ func TestStuckLeaderStepsDown(t *testing.T) {
 					release = done.release
 				}
 				defer release()
-				go stuck.Propose(t.Context(), submit("2"))
+				go stuck.Propose(t.Context(), submitItem("2"))
 				time.Sleep(stallLimit)
 				if st := stuck.Status(); st.State != "follower" || !strings.HasPrefix(st.Stuck, stage) {
 					t.Fatalf("the status is %+v", st)
 				}
-				if n := w.lines.count("the write path is stuck"); n != 1 {
+				if n := w.logs.count("the write path is stuck"); n != 1 {
 					t.Errorf("the stall was logged %d times", n)
 				}
-				w.record("3")
+				w.submitJob("3")
 
 				// If it becomes leader again, it steps down again.
 				_, _ = w.leader().Transfer(t.Context(), stuck.cfg.ID)
@@ -88,8 +88,8 @@ func TestStuckLeaderStepsDown(t *testing.T) {
 				if cause := stuck.Status().Stuck; cause != "" {
 					t.Errorf("it is still stuck: %s", cause)
 				}
-				w.record("4")
-				w.agree("n1", "n2", "n3")
+				w.submitJob("4")
+				w.awaitConvergence("n1", "n2", "n3")
 			})
 		})
 	}
@@ -101,20 +101,20 @@ func TestLeaderStepsDownIfPreviousTermIsStuck(t *testing.T) {
 		lead := newBlocker()
 		defer lead.release()
 		w := newMemCluster(t, 3, func(cfg *Config) {
-			cfg.OnLeadership = func(ctx context.Context, _ uint64) error { <-ctx.Done(); lead.pass(); return nil }
+			cfg.OnLeadership = func(ctx context.Context, _ uint64) error { <-ctx.Done(); lead.blockIfArmed(); return nil }
 		})
-		w.record("1")
+		w.submitJob("1")
 		stuck := w.leader()
 		lead.armed.Store(true)
 		_, err := stuck.Transfer(t.Context(), "")
-		check(t, err)
+		mustSucceed(t, err)
 		_, err = w.leader().Transfer(t.Context(), stuck.cfg.ID)
-		check(t, err)
+		mustSucceed(t, err)
 		time.Sleep(stallLimit)
 		if st := stuck.Status(); st.State != "follower" || !strings.Contains(st.Stuck, "previous term") {
 			t.Fatalf("the status is %+v", st)
 		}
-		w.record("2")
+		w.submitJob("2")
 	})
 }
 
@@ -131,23 +131,23 @@ func TestSlowLeaderKeepsLeading(t *testing.T) {
 				return func([]command.Result, error) {}
 			}
 		})
-		w.record("1")
+		w.submitJob("1")
 		leader := w.leader()
 		term := leader.Status().Term
 
 		// The queue is never empty for much longer than the limit, but entries complete.
 		slow.Store(true)
-		_, err := leader.Propose(t.Context(), submit("2"), submit("3"), submit("4"))
-		check(t, err)
+		_, err := leader.Propose(t.Context(), submitItem("2"), submitItem("3"), submitItem("4"))
+		mustSucceed(t, err)
 		slow.Store(false)
 
 		// Apply waits for a long flush.
 		leader.machine.InFlush.Store(true)
 		time.AfterFunc(3*stallLimit, leader.machine.BlockApply())
-		_, err = leader.Propose(t.Context(), submit("5"))
-		check(t, err)
+		_, err = leader.Propose(t.Context(), submitItem("5"))
+		mustSucceed(t, err)
 
-		if st := leader.Status(); st.Term != term || w.lines.count("the write path is stuck") > 0 {
+		if st := leader.Status(); st.Term != term || w.logs.count("the write path is stuck") > 0 {
 			t.Errorf("the status is %+v, and the term was %d", st, term)
 		}
 	})
@@ -164,7 +164,7 @@ func TestProposerThatTakesNoCommandsIsStuck(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		cfg, err := Config{ID: "n1", Dir: t.TempDir(), Machine: machinetest.New(nil)}.withDefaults()
-		check(t, err)
+		mustSucceed(t, err)
 		n, commit := &Node{}, make(blockedFuture)
 		d := &stallDetector{nodeDeps: nodeDeps{node: n, cfg: &cfg, log: cfg.Log}}
 		n.proposer = proposer.New(proposer.Config{
@@ -184,7 +184,7 @@ func TestProposerThatTakesNoCommandsIsStuck(t *testing.T) {
 		}
 		expect("with an empty queue", "")
 
-		go n.proposer.Propose(t.Context(), []command.Item{submit("1"), submit("2")})
+		go n.proposer.Propose(t.Context(), []command.Item{submitItem("1"), submitItem("2")})
 		expect("before the proposer runs", "the proposer does not take queued commands")
 
 		// The second command stays queued behind an entry that waits for followers.

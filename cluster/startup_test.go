@@ -13,22 +13,22 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 )
 
-// used makes a data folder in which 20 jobs were recorded: the log in dir, the
+// populatedDataDir makes a data folder in which 20 jobs were recorded: the log in dir, the
 // database in disk.
-func used(t *testing.T) (dir string, disk *machinetest.Disk) {
+func populatedDataDir(t *testing.T) (dir string, disk *machinetest.Disk) {
 	t.Helper()
 	dir, disk = t.TempDir(), &machinetest.Disk{}
-	r := start(t, Config{Dir: dir, Machine: machinetest.New(disk)})
-	r.awaitLead(t)
+	r := startNode(t, Config{Dir: dir, Machine: machinetest.New(disk)})
+	r.awaitLeadership(t)
 	for _, p := range payloads(1, 20) {
-		r.record(t, submit(p))
+		r.mustPropose(t, submitItem(p))
 	}
 	r.machine.Flush()
 	if err := r.takeSnapshot(r.raft.Load()); err != nil {
 		t.Fatal(err)
 	}
 	for _, p := range payloads(21, 25) {
-		r.record(t, submit(p))
+		r.mustPropose(t, submitItem(p))
 	}
 	if err := r.stop(); err != nil {
 		t.Fatal(err)
@@ -43,8 +43,8 @@ type editedLog struct {
 	file logstore.Backend
 }
 
-// edit changes the closed log in dir.
-func edit(t *testing.T, dir string, f func(s *editedLog)) {
+// editLog changes the closed log in dir.
+func editLog(t *testing.T, dir string, f func(s *editedLog)) {
 	t.Helper()
 	file, err := logstore.Open(dir)
 	if err != nil {
@@ -60,7 +60,7 @@ func edit(t *testing.T, dir string, f func(s *editedLog)) {
 	}
 }
 
-func TestStart(t *testing.T) {
+func TestStartupChecks(t *testing.T) {
 	t.Parallel()
 	tests := []struct {
 		name string
@@ -85,7 +85,7 @@ func TestStart(t *testing.T) {
 		{
 			name: "log cut at the end",
 			change: func(t *testing.T, dir string, _ *machinetest.Disk) {
-				edit(t, dir, func(s *editedLog) {
+				editLog(t, dir, func(s *editedLog) {
 					last, _ := s.file.LastIndex()
 					if err := s.file.DeleteRange(last, last); err != nil {
 						t.Fatal(err)
@@ -97,7 +97,7 @@ func TestStart(t *testing.T) {
 		{
 			name: "all entries lost",
 			change: func(t *testing.T, dir string, _ *machinetest.Disk) {
-				edit(t, dir, func(s *editedLog) {
+				editLog(t, dir, func(s *editedLog) {
 					if err := s.file.DeleteRange(0, 1<<40); err != nil {
 						t.Fatal(err)
 					}
@@ -114,7 +114,7 @@ func TestStart(t *testing.T) {
 			name: "database lost and log cut at the start",
 			change: func(t *testing.T, dir string, disk *machinetest.Disk) {
 				disk.State = machinetest.State{}
-				edit(t, dir, func(s *editedLog) {
+				editLog(t, dir, func(s *editedLog) {
 					if err := s.file.DeleteRange(1, 3); err != nil {
 						t.Fatal(err)
 					}
@@ -146,7 +146,7 @@ func TestStart(t *testing.T) {
 		{
 			name: "log of another node put in place",
 			change: func(t *testing.T, dir string, _ *machinetest.Disk) {
-				edit(t, dir, func(s *editedLog) {
+				editLog(t, dir, func(s *editedLog) {
 					if err := s.file.Set(logstore.KeyNode, []byte("n2")); err != nil {
 						t.Fatal(err)
 					}
@@ -169,7 +169,7 @@ func TestStart(t *testing.T) {
 			change: func(t *testing.T, dir string, disk *machinetest.Disk) {
 				disk.State.Applied, disk.State.Term = 1000, 7
 				disk.State.Marker = &fsm.SnapshotMarker{Index: 990, Term: 7, Configuration: disk.State.Conf, ConfigurationIndex: 1}
-				edit(t, dir, func(s *editedLog) {
+				editLog(t, dir, func(s *editedLog) {
 					if err := s.file.SetUint64(logstore.KeyInstalled, 1<<63); err != nil {
 						t.Fatal(err)
 					}
@@ -179,7 +179,7 @@ func TestStart(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			dir, disk := used(t)
+			dir, disk := populatedDataDir(t)
 			tt.change(t, dir, disk)
 			n, err := New(Config{ID: "n1", Dir: dir, Machine: machinetest.New(disk)})
 			if err == nil {
@@ -200,8 +200,8 @@ func TestStart(t *testing.T) {
 	}
 
 	t.Run("a log is its node's from the beginning", func(t *testing.T) {
-		dir, _ := used(t)
-		edit(t, dir, func(s *editedLog) {
+		dir, _ := populatedDataDir(t)
+		editLog(t, dir, func(s *editedLog) {
 			if owner, err := s.StringOrEmpty(logstore.KeyNode); owner != "n1" || err != nil {
 				t.Errorf("the owner is %q, %v", owner, err)
 			}
@@ -209,16 +209,16 @@ func TestStart(t *testing.T) {
 	})
 
 	t.Run("the old log is dropped after an interrupted install", func(t *testing.T) {
-		dir, disk := used(t)
+		dir, disk := populatedDataDir(t)
 		disk.State.Applied, disk.State.Term = 1000, 7
 		disk.State.Marker = &fsm.SnapshotMarker{Index: 990, Term: 7, Configuration: disk.State.Conf, ConfigurationIndex: 1}
-		edit(t, dir, func(s *editedLog) {
+		editLog(t, dir, func(s *editedLog) {
 			if err := s.file.SetUint64(logstore.KeyInstalled, 1<<63); err != nil {
 				t.Fatal(err)
 			}
 		})
-		r := start(t, Config{Dir: dir, Machine: machinetest.New(disk)})
-		r.awaitLead(t)
+		r := startNode(t, Config{Dir: dir, Machine: machinetest.New(disk)})
+		r.awaitLeadership(t)
 		if st := r.Status(); st.LogFirst != 991 {
 			t.Errorf("log starts at %d, want 991", st.LogFirst)
 		}
@@ -226,18 +226,18 @@ func TestStart(t *testing.T) {
 
 	t.Run("a founder that died before its first entry founds again", func(t *testing.T) {
 		dir := t.TempDir()
-		edit(t, dir, func(s *editedLog) {
+		editLog(t, dir, func(s *editedLog) {
 			if err := s.file.SetUint64(logstore.KeyCurrentTerm, 1); err != nil {
 				t.Fatal(err)
 			}
 		})
-		r := start(t, Config{Dir: dir})
-		r.awaitLead(t)
+		r := startNode(t, Config{Dir: dir})
+		r.awaitLeadership(t)
 	})
 
 	t.Run("a second node in the same folder is refused", func(t *testing.T) {
-		r := start(t, Config{})
-		r.awaitLead(t)
+		r := startNode(t, Config{})
+		r.awaitLeadership(t)
 		_, err := New(Config{ID: "n2", Dir: r.cfg.Dir, Machine: machinetest.New(nil)})
 		if err == nil || !strings.Contains(err.Error(), "another process uses the log") {
 			t.Errorf("New: %v", err)
@@ -263,7 +263,7 @@ func TestStart(t *testing.T) {
 	})
 
 	t.Run("a log that was cut in the middle of the file is named, with a remedy", func(t *testing.T) {
-		dir, disk := used(t)
+		dir, disk := populatedDataDir(t)
 		size := int64(os.Getpagesize())
 		for _, pages := range []int64{4, 3, 2, 1} {
 			if err := os.Truncate(filepath.Join(dir, logstore.FileName), pages*size); err != nil {
@@ -283,7 +283,7 @@ func TestStart(t *testing.T) {
 	})
 
 	t.Run("a log with a page overwritten ends no process", func(t *testing.T) {
-		dir, disk := used(t)
+		dir, disk := populatedDataDir(t)
 		path := filepath.Join(dir, logstore.FileName)
 		whole, err := os.ReadFile(path)
 		if err != nil {

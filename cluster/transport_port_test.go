@@ -21,25 +21,25 @@ import (
 	"github.com/orrery-io/orrery/cluster/transport/transporttest"
 )
 
-// threePorts is three nodes that speak over real cluster ports on loopback.
-type threePorts struct {
+// threePortCluster is three nodes that speak over real cluster ports on loopback.
+type threePortCluster struct {
 	cfg   [3]Config
 	files [3]string // of the keys
 	rings [3]*keyring.Ring
-	nodes [3]*running
+	nodes [3]*testNode
 	stops [3]func()
 
 	mu    sync.Mutex
 	ports [3]*port.Port // the present ones
 }
 
-func newThreePorts(t *testing.T, key string, change func(*Config)) *threePorts {
+func newThreePortCluster(t *testing.T, key string, change func(*Config)) *threePortCluster {
 	t.Helper()
-	c := &threePorts{}
+	c := &threePortCluster{}
 	var founders []raft.Server
 	for i := range c.nodes {
 		c.files[i] = filepath.Join(t.TempDir(), "cluster.key")
-		c.write(t, i, key)
+		c.writeKeyFile(t, i, key)
 		var err error
 		if c.rings[i], err = keyring.Load(c.files[i]); err != nil {
 			t.Fatal(err)
@@ -61,26 +61,26 @@ func newThreePorts(t *testing.T, key string, change func(*Config)) *threePorts {
 	return c
 }
 
-func (c *threePorts) id(i int) string { return "n" + strconv.Itoa(i+1) }
+func (c *threePortCluster) id(i int) string { return "n" + strconv.Itoa(i+1) }
 
-func (c *threePorts) write(t *testing.T, i int, keys ...string) {
+func (c *threePortCluster) writeKeyFile(t *testing.T, i int, keys ...string) {
 	t.Helper()
 	if err := os.WriteFile(c.files[i], []byte(strings.Join(keys, "\n")+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// keys changes the key file of node i, and has it read.
-func (c *threePorts) keys(t *testing.T, i int, keys ...string) {
+// setKeys changes the key file of node i, and has it read.
+func (c *threePortCluster) setKeys(t *testing.T, i int, keys ...string) {
 	t.Helper()
-	c.write(t, i, keys...)
+	c.writeKeyFile(t, i, keys...)
 	if changed, err := c.rings[i].Reload(); err != nil || !changed {
 		t.Fatalf("changed %v, %v", changed, err)
 	}
 }
 
 // listen opens a port for node i, always a new one.
-func (c *threePorts) listen(t *testing.T, i int) {
+func (c *threePortCluster) listen(t *testing.T, i int) {
 	t.Helper()
 	p, err := port.Listen(port.Config{
 		Listen: "127.0.0.1:0", Node: c.id(i), Ring: c.rings[i], Log: testLog(t),
@@ -105,13 +105,13 @@ func (c *threePorts) listen(t *testing.T, i int) {
 }
 
 // address is where a node is now.
-func (c *threePorts) address(node string) string {
+func (c *threePortCluster) address(node string) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.ports[node[1]-'1'].Advertise()
 }
 
-func (c *threePorts) start(t *testing.T, i int) {
+func (c *threePortCluster) start(t *testing.T, i int) {
 	t.Helper()
 	c.mu.Lock()
 	p := c.ports[i]
@@ -122,12 +122,12 @@ func (c *threePorts) start(t *testing.T, i int) {
 			return p.Dial(ctx, port.ProtoRaft, addr, node)
 		},
 	})
-	c.nodes[i] = start(t, c.cfg[i])
+	c.nodes[i] = startNode(t, c.cfg[i])
 }
 
 // elect makes node i the leader, as one that resigns would. A node that lacks the newest
 // entry loses the election, and is asked again.
-func (c *threePorts) elect(t *testing.T, i int) {
+func (c *threePortCluster) elect(t *testing.T, i int) {
 	t.Helper()
 	from := c.cfg[(i+1)%3].Transport
 	req := &raft.TimeoutNowRequest{RPCHeader: transporttest.Header(c.id((i + 1) % 3))}
@@ -139,7 +139,7 @@ func (c *threePorts) elect(t *testing.T, i int) {
 			pause = 3 * time.Second // what an election takes at most, unless it is lost
 		}
 		select {
-		case <-c.nodes[i].leads:
+		case <-c.nodes[i].leaderTerms:
 			return
 		case <-time.After(pause):
 		case <-limit:
@@ -148,8 +148,8 @@ func (c *threePorts) elect(t *testing.T, i int) {
 	}
 }
 
-// agree waits until node i has applied what node j has.
-func (c *threePorts) agree(t *testing.T, i, j int) {
+// awaitConvergence waits until node i has applied what node j has.
+func (c *threePortCluster) awaitConvergence(t *testing.T, i, j int) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -158,16 +158,16 @@ func (c *threePorts) agree(t *testing.T, i, j int) {
 	}
 }
 
-// TestPorts lets three nodes elect, agree, fall behind and move over real ports.
-func TestPorts(t *testing.T) {
+// TestClusterOverRealPorts lets three nodes elect, agree, fall behind and move over real ports.
+func TestClusterOverRealPorts(t *testing.T) {
 	t.Parallel()
-	c := newThreePorts(t, keyring.Generate(), func(cfg *Config) {
+	c := newThreePortCluster(t, keyring.Generate(), func(cfg *Config) {
 		cfg.TrailingLogs, cfg.SnapshotThreshold, cfg.PinGrace = 1, 1<<40, time.Hour
 	})
 	record := func(l, from, to int) {
 		t.Helper()
 		for _, p := range payloads(from, to) {
-			if _, err := c.nodes[l].Propose(t.Context(), submit(p)); err != nil {
+			if _, err := c.nodes[l].Propose(t.Context(), submitItem(p)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -177,7 +177,7 @@ func TestPorts(t *testing.T) {
 	c.elect(t, 1)
 	record(1, 21, 40)
 	for i := range 3 {
-		c.agree(t, i, 1)
+		c.awaitConvergence(t, i, 1)
 	}
 
 	// One is away while the log is cut, and comes back at another address.
@@ -188,7 +188,7 @@ func TestPorts(t *testing.T) {
 	before := c.address("n3")
 	record(1, 41, 200)
 	for i := range 2 {
-		c.agree(t, i, 1)
+		c.awaitConvergence(t, i, 1)
 		c.nodes[i].machine.Flush()
 		if err := c.nodes[i].takeSnapshot(c.nodes[i].raft.Load()); err != nil {
 			t.Fatal(err)
@@ -199,12 +199,12 @@ func TestPorts(t *testing.T) {
 		t.Fatal("it has the same address as before")
 	}
 	c.start(t, 2)
-	c.agree(t, 2, 1)
+	c.awaitConvergence(t, 2, 1)
 	if marker, ok := c.nodes[2].machine.Marker(); !ok || marker.Index < 200 {
 		t.Errorf("it did not get the database: marker %+v, %v", marker, ok)
 	}
 	record(1, 201, 220)
-	c.agree(t, 2, 1)
+	c.awaitConvergence(t, 2, 1)
 	if got := len(c.nodes[2].machine.RecordedJobs()); got != 220 {
 		t.Errorf("%d jobs", got)
 	}
@@ -212,12 +212,12 @@ func TestPorts(t *testing.T) {
 	record(2, 221, 222)
 }
 
-// TestRotation changes the cluster key twice while jobs are recorded. None fails, and
+// TestKeyRotationUnderLoad changes the cluster key twice while jobs are recorded. None fails, and
 // the leader stays.
-func TestRotation(t *testing.T) {
+func TestKeyRotationUnderLoad(t *testing.T) {
 	t.Parallel()
 	keys := []string{keyring.Generate(), keyring.Generate(), keyring.Generate()}
-	c := newThreePorts(t, keys[0], nil)
+	c := newThreePortCluster(t, keys[0], nil)
 	c.elect(t, 0)
 	term := c.nodes[0].Status().Term
 
@@ -232,7 +232,7 @@ func TestRotation(t *testing.T) {
 					return
 				default:
 				}
-				if _, err := c.nodes[0].Propose(t.Context(), submit(strconv.Itoa(client*1e6+i))); err != nil {
+				if _, err := c.nodes[0].Propose(t.Context(), submitItem(strconv.Itoa(client*1e6+i))); err != nil {
 					t.Errorf("a commit failed: %v", err)
 					return
 				}
@@ -244,14 +244,14 @@ func TestRotation(t *testing.T) {
 	// node has it.
 	step := func(i int, keys ...string) {
 		t.Helper()
-		c.keys(t, i, keys...)
+		c.setKeys(t, i, keys...)
 		for want, until := recorded.Load()+50, time.Now().Add(time.Minute); recorded.Load() < want; time.Sleep(time.Millisecond) {
 			if time.Now().After(until) {
 				t.Fatalf("nothing is recorded any more after %s has keys %q", c.id(i), c.rings[i].KeyIDs())
 			}
 		}
 		for j := range 3 {
-			c.agree(t, j, 0)
+			c.awaitConvergence(t, j, 0)
 		}
 		// New connections are possible between all of them.
 		for a, from := range c.ports {
@@ -282,7 +282,7 @@ func TestRotation(t *testing.T) {
 	close(stop)
 	clients.Wait()
 	for i := range 3 {
-		c.agree(t, i, 0)
+		c.awaitConvergence(t, i, 0)
 		if got := int64(len(c.nodes[i].machine.RecordedJobs())); got != recorded.Load() {
 			t.Errorf("%s has %d jobs of %d", c.id(i), got, recorded.Load())
 		}
@@ -306,9 +306,9 @@ func TestRotation(t *testing.T) {
 	}
 }
 
-// TestPorts_stall lets a leader freeze in the middle of its database, over a real port:
+// TestStalledSnapshotSenderIsAbandoned lets a leader freeze in the middle of its database, over a real port:
 // the receiver gives up, and votes for another node.
-func TestPorts_stall(t *testing.T) {
+func TestStalledSnapshotSenderIsAbandoned(t *testing.T) {
 	t.Parallel()
 	ring, err := keyring.New(keyring.Generate())
 	if err != nil {
@@ -336,7 +336,7 @@ func TestPorts_stall(t *testing.T) {
 	_, leader := open("n2")
 	_, candidate := open("n3")
 	addr := raft.ServerAddress(at.Advertise())
-	start(t, Config{ID: "n1", Dir: t.TempDir(), Transport: receiver, HeartbeatTimeout: time.Hour, ElectionTimeout: time.Hour, InitialVoters: []raft.Server{
+	startNode(t, Config{ID: "n1", Dir: t.TempDir(), Transport: receiver, HeartbeatTimeout: time.Hour, ElectionTimeout: time.Hour, InitialVoters: []raft.Server{
 		{Suffrage: raft.Voter, ID: "n1", Address: addr}, {Suffrage: raft.Voter, ID: "n2", Address: "n2"}, {Suffrage: raft.Voter, ID: "n3", Address: "n3"},
 	}})
 	thaw, sent := make(chan struct{}), make(chan error, 1)

@@ -35,7 +35,7 @@ func TestTransport(t *testing.T) {
 		receiver := transportAt(t, &net, "n1")
 		leader, candidate := transportAt(t, &net, "n2"), transportAt(t, &net, "n3")
 		// It has met the cluster, but will not campaign itself.
-		start(t, Config{ID: "n1", Dir: t.TempDir(), Transport: receiver, HeartbeatTimeout: time.Hour, ElectionTimeout: time.Hour, InitialVoters: []raft.Server{
+		startNode(t, Config{ID: "n1", Dir: t.TempDir(), Transport: receiver, HeartbeatTimeout: time.Hour, ElectionTimeout: time.Hour, InitialVoters: []raft.Server{
 			{Suffrage: raft.Voter, ID: "n1", Address: "n1"}, {Suffrage: raft.Voter, ID: "n2", Address: "n2"}, {Suffrage: raft.Voter, ID: "n3", Address: "n3"},
 		}})
 		thaw := make(chan struct{})
@@ -73,9 +73,9 @@ func TestTransport(t *testing.T) {
 		for _, id := range ids {
 			founders = append(founders, raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(id), Address: raft.ServerAddress(id)})
 		}
-		nodes := map[string]*running{}
+		nodes := map[string]*testNode{}
 		for _, id := range ids {
-			nodes[id] = start(t, Config{ID: id, Dir: t.TempDir(), Machine: machinetest.New(nil), InitialVoters: founders, Transport: transportAt(t, &net, id)})
+			nodes[id] = startNode(t, Config{ID: id, Dir: t.TempDir(), Machine: machinetest.New(nil), InitialVoters: founders, Transport: transportAt(t, &net, id)})
 		}
 		leader := ""
 		for leader == "" {
@@ -90,13 +90,13 @@ func TestTransport(t *testing.T) {
 		if err := nodes[away].stop(); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := nodes[leader].Propose(t.Context(), submit("1")); err != nil {
+		if _, err := nodes[leader].Propose(t.Context(), submitItem("1")); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(3 * time.Minute)
 		cfg := nodes[away].cfg
 		cfg.Transport = transportAt(t, &net, away)
-		back := start(t, cfg)
+		back := startNode(t, cfg)
 		began := time.Now()
 		if err := back.machine.WaitApplied(t.Context(), nodes[leader].applier.LastCommand()); err != nil {
 			t.Fatal(err)

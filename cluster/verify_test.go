@@ -12,19 +12,19 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// TestVerify_fault: a column that is in no hash is wrong on one node, which is named and resynchronizes.
-func TestVerify_fault(t *testing.T) {
+// TestVerifyReportsInconsistentRows: a column that is in no hash is wrong on one node, which is named and resynchronizes.
+func TestVerifyReportsInconsistentRows(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, nil)
-		c.record(t, 0, "1")
-		c.equal(t)
+		c.submitJob(t, 0, "1")
+		c.verifyEqual(t)
 		db, err := sql.Open("sqlite", filepath.Join(c.dirs[1], "db", "gen-1", "state.db")+"?_pragma=busy_timeout(10000)")
-		check(t, err)
+		mustSucceed(t, err)
 		_, err = db.ExecContext(t.Context(), "UPDATE jobs SET tags = '|red|'")
-		check(t, errors.Join(err, db.Close()))
+		mustSucceed(t, errors.Join(err, db.Close()))
 		v, err := c.node(0).Verify(t.Context())
-		check(t, err)
+		mustSucceed(t, err)
 		if v.Equal || len(v.Hashes) != 2 || len(v.Missing) > 0 || !strings.Contains(v.Inconsistencies["n2"], "column tags") {
 			t.Errorf("%+v", v)
 		}
@@ -36,11 +36,11 @@ func TestVerifyReportsAnomalies(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, nil)
-		c.record(t, 0, "1")
+		c.submitJob(t, 0, "1")
 		_, err := c.node(0).Propose(t.Context(), command.Item{Command: &command.Submit{}}) // a job with no type
-		check(t, err)
+		mustSucceed(t, err)
 		v, err := c.node(1).Verify(t.Context())
-		check(t, err)
+		mustSucceed(t, err)
 		if !v.Equal || len(v.Hashes) != 3 || v.Anomalies == nil || !strings.Contains(fmt.Sprint(v.Anomalies), "/type") {
 			t.Fatalf("%+v", v)
 		}
@@ -56,7 +56,7 @@ func TestVerifyReportsAnomalies(t *testing.T) {
 		}
 		// The in-memory transport cannot be interrupted, so a leader that is still sending the
 		// snapshot to a stopped node would exceed its time to shut down.
-		c.record(t, 0, "2")
-		c.equal(t)
+		c.submitJob(t, 0, "2")
+		c.verifyEqual(t)
 	})
 }

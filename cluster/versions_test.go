@@ -12,22 +12,22 @@ import (
 	"github.com/tinylib/msgp/msgp"
 )
 
-// newer is a command as a newer version writes it: of a kind of its own when kind is
+// futureCommand is a command as a newer version writes it: of a kind of its own when kind is
 // not zero, and with one more field when extra is set.
-type newer struct {
+type futureCommand struct {
 	*command.Submit
 	kind  command.Kind
 	extra bool
 }
 
-func (c newer) Kind() command.Kind {
+func (c futureCommand) Kind() command.Kind {
 	if c.kind != 0 {
 		return c.kind
 	}
 	return c.Submit.Kind()
 }
 
-func (c newer) MarshalMsg(b []byte) ([]byte, error) {
+func (c futureCommand) MarshalMsg(b []byte) ([]byte, error) {
 	at := len(b)
 	b, err := c.Submit.MarshalMsg(b)
 	if err != nil || !c.extra {
@@ -45,29 +45,29 @@ func TestNewerFollower(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		version string
-		command newer
+		command futureCommand
 		want    string // part of the refusal, "" for none
 	}{
 		{name: "the same commands", version: "v2"},
-		{name: "one more field", version: "v2", command: newer{extra: true}, want: `not know all options of this request, which version "v2"`},
-		{name: "another kind", version: "v2", command: newer{kind: 200}, want: `not know commands of kind 200, which version "v2"`},
+		{name: "one more field", version: "v2", command: futureCommand{extra: true}, want: `not know all options of this request, which version "v2"`},
+		{name: "another kind", version: "v2", command: futureCommand{kind: 200}, want: `not know commands of kind 200, which version "v2"`},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newDBCluster(t, 3, 0, nil)
-				c.record(t, 0, "0")
+				c.submitJob(t, 0, "0")
 				l := c.leader(t)
 				i := (l + 1) % 3
 				c.stop(t, i)
-				c.change = func(_ int, cfg *Config) { cfg.Version = tt.version }
+				c.configure = func(_ int, cfg *Config) { cfg.Version = tt.version }
 				c.start(t, i)
-				c.record(t, i, "1") // it knows the leader
-				tt.command.Submit = &command.Submit{Spec: spec("2")}
+				c.submitJob(t, i, "1") // it knows the leader
+				tt.command.Submit = &command.Submit{Spec: testSpec("2")}
 				// Those of other clients that leave with it are recorded.
 				var others sync.WaitGroup
 				for range 8 {
 					others.Go(func() {
-						if _, err := c.node(i).Propose(t.Context(), realSubmit(`"x"`)); err != nil {
+						if _, err := c.node(i).Propose(t.Context(), validSubmitItem(`"x"`)); err != nil {
 							t.Errorf("another call: %v", err)
 						}
 					})
@@ -84,10 +84,10 @@ func TestNewerFollower(t *testing.T) {
 					t.Errorf("it says %v", err)
 				}
 				// Nothing was recorded, and the cluster works.
-				if id := c.record(t, i, "3"); id != 11 {
+				if id := c.submitJob(t, i, "3"); id != 11 {
 					t.Errorf("the next job is %d", id)
 				}
-				c.equal(t)
+				c.verifyEqual(t)
 			})
 		})
 	}

@@ -17,7 +17,7 @@ import (
 )
 
 // stopNode stops node i.
-func (c *threeNodes) stopNode(t *testing.T, i int) {
+func (c *threeNodeCluster) stopNode(t *testing.T, i int) {
 	t.Helper()
 	if err := c.nodes[i].stop(); err != nil {
 		t.Fatal(err)
@@ -25,29 +25,29 @@ func (c *threeNodes) stopNode(t *testing.T, i int) {
 	c.nodes[i] = nil
 }
 
-// diverged makes three nodes of which the first two leaders' entries are on a and c
+// startWithLaggingFollower makes three nodes of which the first two leaders' entries are on a and c
 // only: b was cut off before they were recorded. All are stopped then.
-func diverged(t *testing.T, change func(*Config)) (c *threeNodes, a, b, away int) {
+func startWithLaggingFollower(t *testing.T, change func(*Config)) (c *threeNodeCluster, a, b, away int) {
 	t.Helper()
-	c = newThreeNodes(t, change)
-	away = c.record(t, "first")
+	c = newThreeNodeCluster(t, change)
+	away = c.submitJob(t, "first")
 	a, b = (away+1)%3, (away+2)%3
-	c.agree(t, b, away)
-	c.cut(b)
+	c.awaitConvergence(t, b, away)
+	c.isolate(b)
 	for _, p := range payloads(1, 20) {
-		if got := c.record(t, p, b); got != away {
+		if got := c.submitJob(t, p, b); got != away {
 			t.Fatalf("the leader changed from %d to %d", away, got)
 		}
 	}
-	c.agree(t, a, away)
+	c.awaitConvergence(t, a, away)
 	for i := range c.nodes {
 		c.stopNode(t, i)
 	}
 	return c, a, b, away
 }
 
-// nobody lets time pass in which nobody may lead.
-func (c *threeNodes) nobody(t *testing.T, d time.Duration) {
+// wantNoLeader lets time pass in which nobody may lead.
+func (c *threeNodeCluster) wantNoLeader(t *testing.T, d time.Duration) {
 	t.Helper()
 	for range d / (10 * time.Millisecond) {
 		time.Sleep(10 * time.Millisecond)
@@ -66,16 +66,16 @@ func TestVoteFloor(t *testing.T) {
 	}
 
 	run("two of three, one with its database lost, elect nobody who lacks what was acknowledged", func(t *testing.T) {
-		c, a, b, away := diverged(t, nil)
+		c, a, b, away := startWithLaggingFollower(t, nil)
 		c.cfg[a].Machine = machinetest.New(nil) // the database is lost
-		edit(t, c.cfg[a].Dir, func(s *editedLog) {
+		editLog(t, c.cfg[a].Dir, func(s *editedLog) {
 			if err := s.file.SetUint64(logstore.KeyMarker, 5); err != nil { // there was one
 				t.Fatal(err)
 			}
 		})
 		c.start(t, a)
 		c.start(t, b)
-		c.nobody(t, time.Minute)
+		c.wantNoLeader(t, time.Minute)
 		if c.nodes[a].tryLiftVoteFloor() {
 			t.Error("the floor is gone, although nothing came")
 		}
@@ -83,9 +83,9 @@ func TestVoteFloor(t *testing.T) {
 			t.Errorf("its status does not say so: %+v", st)
 		}
 		c.start(t, away)
-		l := c.record(t, "last")
-		c.agree(t, a, l)
-		c.agree(t, b, l)
+		l := c.submitJob(t, "last")
+		c.awaitConvergence(t, a, l)
+		c.awaitConvergence(t, b, l)
 		for i, n := range c.nodes {
 			if got := n.machine.RecordedJobs(); !slices.Equal(got, append(append([]string{"first"}, payloads(1, 20)...), "last")) {
 				t.Errorf("node %d has %s", i, got)
@@ -96,14 +96,14 @@ func TestVoteFloor(t *testing.T) {
 		}
 		// It counts again as any other.
 		c.stopNode(t, away)
-		c.record(t, "more")
+		c.submitJob(t, "more")
 	})
 
 	run("it is not elected itself before it has what it had", func(t *testing.T) {
 		// The others know of a as much as b does: only a and c had the entries.
-		c, a, b, away := diverged(t, nil)
+		c, a, b, away := startWithLaggingFollower(t, nil)
 		c.cfg[a].Machine = machinetest.New(nil)
-		edit(t, c.cfg[a].Dir, func(s *editedLog) {
+		editLog(t, c.cfg[a].Dir, func(s *editedLog) {
 			if err := s.file.SetUint64(logstore.KeyMarker, 5); err != nil {
 				t.Fatal(err)
 			}
@@ -115,9 +115,9 @@ func TestVoteFloor(t *testing.T) {
 		c.start(t, a)
 		c.start(t, b)
 		c.start(t, away)
-		l := c.record(t, "x")
+		l := c.submitJob(t, "x")
 		for i := range c.nodes {
-			c.agree(t, i, l)
+			c.awaitConvergence(t, i, l)
 		}
 		// a has everything in its log; only the floor is in the way.
 		err := c.nodes[l].raft.Load().LeadershipTransferToServer(raft.ServerID(c.cfg[a].ID), raft.ServerAddress(c.cfg[a].ID)).Error()
@@ -128,18 +128,18 @@ func TestVoteFloor(t *testing.T) {
 		other := 3 - a - l
 		c.stopNode(t, l)
 		c.stopNode(t, other)
-		c.nobody(t, time.Minute)
+		c.wantNoLeader(t, time.Minute)
 		c.start(t, l)
-		c.nobody(t, time.Minute) // no vote from a, and none for it
+		c.wantNoLeader(t, time.Minute) // no vote from a, and none for it
 		c.start(t, other)
-		c.record(t, "y")
+		c.submitJob(t, "y")
 	})
 
 	run("killed at every step of giving up its database", func(t *testing.T) {
 		steps := []string{"floor", "quarantine", "log", string(logstore.KeyInstalled), string(logstore.KeyMarker), string(logstore.KeyDiscard)}
-		c, a, b, away := diverged(t, nil)
+		c, a, b, away := startWithLaggingFollower(t, nil)
 		var want logstore.Position
-		edit(t, c.cfg[a].Dir, func(s *editedLog) {
+		editLog(t, c.cfg[a].Dir, func(s *editedLog) {
 			want = s.LastPosition()
 			if err := s.file.SetUint64(logstore.KeyMarker, 5); err != nil {
 				t.Fatal(err)
@@ -165,7 +165,7 @@ func TestVoteFloor(t *testing.T) {
 			if err := n.Run(t.Context()); !errors.Is(err, killed) && at != string(logstore.KeyDiscard) {
 				t.Fatalf("at %q: %v", at, err)
 			}
-			edit(t, c.cfg[a].Dir, func(s *editedLog) {
+			editLog(t, c.cfg[a].Dir, func(s *editedLog) {
 				if floor, err := s.VoteFloor(); err != nil || floor != want {
 					t.Errorf("after %q the floor is %v, %v; want %v", at, floor, err, want)
 				}
@@ -177,25 +177,25 @@ func TestVoteFloor(t *testing.T) {
 		c.cfg[a].Machine = machinetest.New(disk)
 		c.start(t, a)
 		c.start(t, b)
-		c.nobody(t, 10*time.Second)
+		c.wantNoLeader(t, 10*time.Second)
 		c.start(t, away)
-		l := c.record(t, "last")
-		c.agree(t, a, l)
+		l := c.submitJob(t, "last")
+		c.awaitConvergence(t, a, l)
 		if got := c.nodes[a].machine.RecordedJobs(); len(got) != 22 || slices.Contains(got, "wrong") {
 			t.Errorf("it has %s", got)
 		}
 	})
 
 	run("damage that shows while it runs is mended at the next start", func(t *testing.T) {
-		c := newThreeNodes(t, nil)
-		l := c.record(t, "1")
+		c := newThreeNodeCluster(t, nil)
+		l := c.submitJob(t, "1")
 		a := (l + 1) % 3
-		c.agree(t, a, l)
+		c.awaitConvergence(t, a, l)
 		m := c.nodes[a].machine
 		m.Mu.Lock()
 		m.ApplyErr = job.Errorf(job.Unavailable, "database_damaged", "a page is wrong")
 		m.Mu.Unlock()
-		c.record(t, "2")
+		c.submitJob(t, "2")
 		<-c.nodes[a].lifecycle.done
 		if err := c.nodes[a].stop(); err == nil {
 			t.Error("it says nothing")
@@ -205,11 +205,11 @@ func TestVoteFloor(t *testing.T) {
 		disk.State = m.Disk.State.Clone() // as far as it can be read
 		c.cfg[a].Machine = machinetest.New(disk)
 		c.start(t, a)
-		c.agree(t, a, c.record(t, "3"))
+		c.awaitConvergence(t, a, c.submitJob(t, "3"))
 	})
 
 	run("a node that has lost its log is refused", func(t *testing.T) {
-		c, a, _, _ := diverged(t, nil)
+		c, a, _, _ := startWithLaggingFollower(t, nil)
 		for _, m := range []Machine{c.cfg[a].Machine, machinetest.New(nil)} {
 			cfg := c.cfg[a]
 			cfg.Dir, cfg.Machine, cfg.JoinedBefore = t.TempDir(), m, true
@@ -225,7 +225,7 @@ func TestVoteFloor(t *testing.T) {
 	})
 }
 
-func TestContradicts(t *testing.T) {
+func TestConflictsWithMarker(t *testing.T) {
 	t.Parallel()
 	entries := func(term uint64, indexes ...uint64) (logs []*raft.Log) {
 		for _, i := range indexes {

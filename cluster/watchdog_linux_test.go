@@ -13,19 +13,19 @@ import (
 )
 
 const (
-	childWatch = "ORRERY_TEST_WATCHDOG"
-	childTime  = 2 * time.Second
+	childModeEnv         = "ORRERY_TEST_WATCHDOG"
+	childWatchdogTimeout = 2 * time.Second
 )
 
 // TestWatchdogChild is no test of its own: it is the process of TestWatchdog. It says
 // that it is there, and then something happens to it.
 func TestWatchdogChild(t *testing.T) {
-	fate := os.Getenv(childWatch)
+	fate := os.Getenv(childModeEnv)
 	if fate == "" {
 		t.Skip("runs as a child of TestWatchdog only")
 	}
-	n, disk, ended := onBadDisk(t, Config{WatchdogTimeout: childTime, WriteTimeout: time.Hour})
-	if _, err := n.Propose(t.Context(), submit("1")); err != nil {
+	n, disk, ended := startWithFaultyLog(t, Config{WatchdogTimeout: childWatchdogTimeout, WriteTimeout: time.Hour})
+	if _, err := n.Propose(t.Context(), submitItem("1")); err != nil {
 		t.Fatal(err)
 	}
 	say := func() { _, _ = os.Stdout.WriteString("here\n") }
@@ -44,20 +44,20 @@ func TestWatchdogChild(t *testing.T) {
 		}
 	case "hung":
 		hold := make(chan struct{})
-		disk.hold.Store(&hold)
-		go func() { _, _ = n.Propose(t.Context(), submit("2")) }()
+		disk.block.Store(&hold)
+		go func() { _, _ = n.Propose(t.Context(), submitItem("2")) }()
 		say()
 		<-ended // never
 	case "well":
 		// Longer than the watchdog's time, and as long again when the node has ended.
-		for end := time.Now().Add(3 * childTime / 2); time.Now().Before(end); {
-			if _, err := n.Propose(t.Context(), submit("3")); err != nil {
+		for end := time.Now().Add(3 * childWatchdogTimeout / 2); time.Now().Before(end); {
+			if _, err := n.Propose(t.Context(), submitItem("3")); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(childTime / 50)
+			time.Sleep(childWatchdogTimeout / 50)
 		}
 		n.Close()
-		time.Sleep(3 * childTime / 2)
+		time.Sleep(3 * childWatchdogTimeout / 2)
 		say()
 		os.Exit(0)
 	}
@@ -72,7 +72,7 @@ func TestWatchdog(t *testing.T) {
 		t.Run(fate, func(t *testing.T) {
 			t.Parallel()
 			cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestWatchdogChild$")
-			cmd.Env = append(os.Environ(), childWatch+"="+fate)
+			cmd.Env = append(os.Environ(), childModeEnv+"="+fate)
 			out, err := cmd.StdoutPipe()
 			if err != nil {
 				t.Fatal(err)

@@ -25,7 +25,7 @@ func testDeposedLeader(t *testing.T) {
 		cfg.LeaseTimeout = 500 * time.Millisecond
 	}})
 	both := 0
-	h.under(1, 24, 12, func(*rand.Rand) {
+	h.runWithClients(1, 24, 12, func(*rand.Rand) {
 		// Raft draws its timeouts: in some rounds the old leader has stepped down before there is a new one.
 		for round := 0; round < 2 || both == 0 && round < 100; round++ {
 			l := h.c.Leader()

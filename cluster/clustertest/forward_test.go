@@ -17,8 +17,8 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// bubbles runs subtests in virtual time.
-func bubbles(t *testing.T) func(name string, test func(t *testing.T)) {
+// synctestRunner runs subtests in virtual time.
+func synctestRunner(t *testing.T) func(name string, test func(t *testing.T)) {
 	return func(name string, test func(t *testing.T)) {
 		t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
 	}
@@ -26,7 +26,7 @@ func bubbles(t *testing.T) func(name string, test func(t *testing.T)) {
 
 func TestForward(t *testing.T) {
 	t.Parallel()
-	run := bubbles(t)
+	run := synctestRunner(t)
 	run("a follower records, and reads what it has recorded", func(t *testing.T) {
 		c := Start(t, Config{})
 		for i, f := range c.Followers() {

@@ -30,8 +30,8 @@ func newHistory(t *testing.T) *history {
 	return &history{t: t, jobs: map[string]job.ID{}, leaders: map[uint64]string{}}
 }
 
-// lead checks that a term has one leader.
-func (h *history) lead(id string) func(context.Context, uint64) error {
+// onLeadership checks that a term has one leader.
+func (h *history) onLeadership(id string) func(context.Context, uint64) error {
 	return func(ctx context.Context, term uint64) error {
 		h.mu.Lock()
 		if other, ok := h.leaders[term]; ok && other != id {
@@ -44,9 +44,9 @@ func (h *history) lead(id string) func(context.Context, uint64) error {
 	}
 }
 
-// write submits one job after the other, each with its own request id, and again and
+// writeLoop submits one job after the other, each with its own request id, and again and
 // again until somebody has acknowledged it. Now and then it repeats one that was.
-func (h *history) write(ctx context.Context, client int, r *rand.Rand) {
+func (h *history) writeLoop(ctx context.Context, client int, r *rand.Rand) {
 	for i := 0; ctx.Err() == nil; i++ {
 		id := fmt.Sprintf("c%d-%d", client, i)
 		for ctx.Err() == nil && !h.submit(id, r) {
@@ -91,9 +91,9 @@ func (h *history) submit(id string, r *rand.Rand) bool {
 	return true
 }
 
-// read checks again and again that a linearizable read on any node sees everything
+// readLoop checks again and again that a linearizable read on any node sees everything
 // that was acknowledged before.
-func (h *history) read(ctx context.Context, r *rand.Rand) {
+func (h *history) readLoop(ctx context.Context, r *rand.Rand) {
 	for ctx.Err() == nil {
 		i := r.IntN(len(h.c.Nodes))
 		n, m := h.c.Nodes[i].Running(), h.c.Nodes[i].memory()
@@ -146,15 +146,15 @@ func (h *history) check() {
 	h.t.Logf("%d acknowledged, %d unknown, %d refused, %d reads, %d terms", len(h.acked), h.unknown, h.refused, h.reads, len(h.leaders))
 }
 
-// under runs clients while f does something to the cluster.
-func (h *history) under(seed uint64, writers, readers int, f func(r *rand.Rand)) {
+// runWithClients runs clients while f does something to the cluster.
+func (h *history) runWithClients(seed uint64, writers, readers int, f func(r *rand.Rand)) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var all sync.WaitGroup
 	for i := range writers {
-		all.Go(func() { h.write(ctx, i, rand.New(rand.NewPCG(seed, uint64(i)+10))) }) //nolint:gosec // reproducible
+		all.Go(func() { h.writeLoop(ctx, i, rand.New(rand.NewPCG(seed, uint64(i)+10))) }) //nolint:gosec // reproducible
 	}
 	for i := range readers {
-		all.Go(func() { h.read(ctx, rand.New(rand.NewPCG(seed, uint64(i)+1000))) }) //nolint:gosec // reproducible
+		all.Go(func() { h.readLoop(ctx, rand.New(rand.NewPCG(seed, uint64(i)+1000))) }) //nolint:gosec // reproducible
 	}
 	f(rand.New(rand.NewPCG(seed, 2))) //nolint:gosec // reproducible
 	cancel()
@@ -165,7 +165,7 @@ func (h *history) under(seed uint64, writers, readers int, f func(r *rand.Rand))
 func (h *history) start(cfg Config) {
 	change := cfg.Configure
 	cfg.Configure = func(i int, c *cluster.Config) {
-		c.OnLeadership = h.lead(c.ID)
+		c.OnLeadership = h.onLeadership(c.ID)
 		if change != nil {
 			change(i, c)
 		}

@@ -41,7 +41,7 @@ func BenchmarkJobs(b *testing.B) {
 			for range callers {
 				all.Go(func() {
 					for left.Add(-1) >= 0 {
-						if err := oneJob(b.Context(), n.Node, spec); err != nil {
+						if err := runOneJob(b.Context(), n.Node, spec); err != nil {
 							b.Error(err)
 							return
 						}
@@ -55,7 +55,7 @@ func BenchmarkJobs(b *testing.B) {
 	}
 }
 
-func oneJob(ctx context.Context, n *cluster.Node, spec job.Spec) error {
+func runOneJob(ctx context.Context, n *cluster.Node, spec job.Spec) error {
 	propose := func(c command.Command) (command.Result, error) {
 		res, err := n.Propose(ctx, command.Item{Command: c})
 		if err != nil {

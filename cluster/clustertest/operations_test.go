@@ -14,9 +14,9 @@ import (
 	"github.com/orrery-io/orrery/scheduler/operations"
 )
 
-// TestOperationLosesLeaders redrives 10,050 failures on three nodes while the leader is killed
+// TestBulkOperationSurvivesFailovers redrives 10,050 failures on three nodes while the leader is killed
 // twice: none is left, none is lost, and none is redriven twice.
-func TestOperationLosesLeaders(t *testing.T) {
+func TestBulkOperationSurvivesFailovers(t *testing.T) {
 	t.Parallel()
 	var c atomic.Pointer[Cluster]
 	config := Config{RealFSM: true, Configure: func(i int, cfg *cluster.Config) {
@@ -36,7 +36,7 @@ func TestOperationLosesLeaders(t *testing.T) {
 	c.Store(Start(t, config))
 	x := c.Load()
 	const n = 10_050
-	ids := failures(t, x, n)
+	ids := createDeadLetters(t, x, n)
 	f := job.Filter{}
 	if err := job.BulkRedrive.RestrictFilter(&f); err != nil {
 		t.Fatal(err)
@@ -84,8 +84,8 @@ func operationOn(t *testing.T, n *Node, id job.ID) *job.Operation {
 	}
 }
 
-// failures makes n dead letters.
-func failures(t *testing.T, x *Cluster, n int) (ids []job.ID) {
+// createDeadLetters makes n dead letters.
+func createDeadLetters(t *testing.T, x *Cluster, n int) (ids []job.ID) {
 	t.Helper()
 	record := func(items []command.Item) []command.Result {
 		results := x.Propose(x.Leader(), items...)

@@ -16,14 +16,14 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// slow is a machine on a disk that takes its time.
-type slow struct {
+// slowMachine is a machine on a disk that takes its time.
+type slowMachine struct {
 	cluster.Machine
 	until <-chan struct{} // closed when it need not be slow any longer
 }
 
 // Apply takes 200 ms for each entry: much longer than any machine takes to make one.
-func (s slow) Apply(entries []fsm.Entry) ([][]command.Result, error) {
+func (s slowMachine) Apply(entries []fsm.Entry) ([][]command.Result, error) {
 	var all [][]command.Result
 	for i := range entries {
 		select {
@@ -56,7 +56,7 @@ func TestOverload(t *testing.T) {
 		cfg.Registerer, cfg.SnapshotThreshold = registries[i], keeps
 		cfg.TrailingLogs = testenv.Size[uint64](1024, 8192) // admission control starts at half of this
 		if i == 2 {
-			cfg.Machine = slow{cfg.Machine, ctx.Done()}
+			cfg.Machine = slowMachine{cfg.Machine, ctx.Done()}
 		}
 	}})
 	tired := c.Nodes[2]
@@ -126,19 +126,19 @@ func TestOverload(t *testing.T) {
 	c.AwaitConvergence()
 	for i, reg := range registries {
 		for _, name := range []string{"orrery_cluster_snapshot_copies_total", "orrery_cluster_snapshot_installs_total"} {
-			if v := value(t, reg, name); v != 0 {
+			if v := metricValue(t, reg, name); v != 0 {
 				t.Errorf("%s is %v on node %d", name, v, i+1)
 			}
 		}
 	}
-	if v := value(t, registries[c.Index(l)], "orrery_cluster_refused_submissions_total"); v < float64(refused) {
+	if v := metricValue(t, registries[c.Index(l)], "orrery_cluster_refused_submissions_total"); v < float64(refused) {
 		t.Errorf("%v refusals counted, %d seen", v, refused)
 	}
 	t.Logf("%d accepted, %d calls refused, at most %d entries behind, %s", len(accepted), refused, furthest, fmt.Sprint(l.Status().LogFirst))
 }
 
-// value is a counter or gauge without labels.
-func value(t *testing.T, reg *prometheus.Registry, name string) float64 {
+// metricValue is a counter or gauge without labels.
+func metricValue(t *testing.T, reg *prometheus.Registry, name string) float64 {
 	t.Helper()
 	all, err := reg.Gather()
 	if err != nil {

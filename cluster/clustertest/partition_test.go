@@ -27,19 +27,19 @@ func TestPartitions(t *testing.T) {
 	for seed := range seeds {
 		for _, nodes := range testenv.Size([]int{3}, []int{3, 5}) {
 			t.Run(fmt.Sprintf("nodes=%d/seed=%d", nodes, seed), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) { partitions(t, nodes, seed) })
+				synctest.Test(t, func(t *testing.T) { runPartitions(t, nodes, seed) })
 			})
 		}
 	}
 }
 
-func partitions(t *testing.T, nodes int, seed uint64) {
+func runPartitions(t *testing.T, nodes int, seed uint64) {
 	h := newHistory(t)
 	h.start(Config{Nodes: nodes, Seed: seed, Log: slog.New(slog.DiscardHandler)})
 	h.c.Leader()
-	h.under(seed, 4, 4, func(r *rand.Rand) {
+	h.runWithClients(seed, 4, 4, func(r *rand.Rand) {
 		for end := time.Now().Add(testenv.Size(10*time.Second, 30*time.Second)); time.Now().Before(end); {
-			trouble(h.c, r)
+			injectRandomFault(h.c, r)
 			time.Sleep(time.Duration(r.IntN(1500)) * time.Millisecond)
 		}
 		h.c.Net.Heal()
@@ -52,8 +52,8 @@ func partitions(t *testing.T, nodes int, seed uint64) {
 	h.check()
 }
 
-// trouble does one thing to the cluster, for a while.
-func trouble(c *Cluster, r *rand.Rand) {
+// injectRandomFault does one thing to the cluster, for a while.
+func injectRandomFault(c *Cluster, r *rand.Rand) {
 	n := c.Nodes[r.IntN(len(c.Nodes))]
 	if l := c.currentLeader(); l != nil && r.IntN(2) == 0 {
 		n = l
@@ -130,7 +130,7 @@ func testRollingRestart(t *testing.T) {
 			for i := 0; ctx.Err() == nil; i++ {
 				id := fmt.Sprintf("c%d-%d", client, i)
 				node := c.Nodes[at].Running()
-				err := c.once(at, id)
+				err := c.submitAndRead(at, id)
 				if err != nil {
 					first := err
 					if node != nil && node == c.Nodes[at].Running() && !c.Nodes[at].stopping.Load() {
@@ -140,7 +140,7 @@ func testRollingRestart(t *testing.T) {
 					mu.Lock()
 					again++
 					mu.Unlock()
-					if err = c.once(at, id); err != nil {
+					if err = c.submitAndRead(at, id); err != nil {
 						t.Errorf("%s: %v, and on another node: %v", id, first, err)
 					}
 				}
@@ -181,8 +181,8 @@ func testRollingRestart(t *testing.T) {
 	t.Logf("%d calls, %d tried again", calls, again)
 }
 
-// once submits on node i, and reads what it has submitted there.
-func (c *Cluster) once(i int, id string) error {
+// submitAndRead submits on node i, and reads what it has submitted there.
+func (c *Cluster) submitAndRead(i int, id string) error {
 	n := c.Nodes[i]
 	up, m := n.Running(), n.memory()
 	if up == nil {

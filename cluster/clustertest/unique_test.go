@@ -11,9 +11,9 @@ import (
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
-// TestUnique_race has 64 clients on three nodes submit jobs that are the same, while the
+// TestConcurrentUniqueSubmissions has 64 clients on three nodes submit jobs that are the same, while the
 // leadership changes. Each job that was made has ended before the next one: nobody wins twice.
-func TestUnique_race(t *testing.T) {
+func TestConcurrentUniqueSubmissions(t *testing.T) {
 	t.Parallel()
 	const clients, digests = 64, 5
 	c := Start(t, Config{RealFSM: true})

@@ -12,20 +12,20 @@ import (
 	"github.com/tinylib/msgp/msgp"
 )
 
-// ofKind is a command of a version to come.
-type ofKind struct {
+// futureCommand is a command of a version to come.
+type futureCommand struct {
 	command.TrimFeed
 	kind command.Kind
 }
 
-func (c *ofKind) Kind() command.Kind { return c.kind }
+func (c *futureCommand) Kind() command.Kind { return c.kind }
 
-// withField is a Submit with a field of a version to come.
-type withField struct{ command.Submit }
+// submitWithFutureField is a Submit with a field of a version to come.
+type submitWithFutureField struct{ command.Submit }
 
-func (c *withField) Msgsize() int { return c.Submit.Msgsize() + 100 }
+func (c *submitWithFutureField) Msgsize() int { return c.Submit.Msgsize() + 100 }
 
-func (c *withField) MarshalMsg(b []byte) ([]byte, error) {
+func (c *submitWithFutureField) MarshalMsg(b []byte) ([]byte, error) {
 	plain, err := c.Submit.MarshalMsg(nil)
 	if err != nil {
 		return nil, err
@@ -42,8 +42,8 @@ func (c *withField) MarshalMsg(b []byte) ([]byte, error) {
 	return append(b, fields...), nil
 }
 
-// lead makes a node the leader.
-func (c *Cluster) lead(n *Node) {
+// makeLeader makes a node the leader.
+func (c *Cluster) makeLeader(n *Node) {
 	c.t.Helper()
 	for c.Leader() != n {
 		if _, err := c.Leader().Transfer(context.WithoutCancel(c.t.Context()), n.ID); err != nil && job.KindOf(err) != job.Unavailable {
@@ -55,7 +55,7 @@ func (c *Cluster) lead(n *Node) {
 
 func TestMixedVersions(t *testing.T) {
 	t.Parallel()
-	run := bubbles(t)
+	run := synctestRunner(t)
 	versions := func(i int, cfg *cluster.Config) {
 		cfg.Version = "2.0.0"
 		if i == 2 {
@@ -64,7 +64,7 @@ func TestMixedVersions(t *testing.T) {
 	}
 	run("a node that doesn't know a command stops and says who wrote it; the others go on", func(t *testing.T) {
 		c := Start(t, Config{Configure: versions})
-		c.lead(c.Nodes[0])
+		c.makeLeader(c.Nodes[0])
 		old := c.Nodes[2]
 		old.Memory.RejectCommands(func(cmd command.Command) bool { return cmd.Kind() == command.KindTrimFeed })
 		c.Propose(c.Nodes[1], Submit("before", ""))
@@ -85,8 +85,8 @@ func TestMixedVersions(t *testing.T) {
 
 	run("a leader that doesn't know a command refuses it before it is recorded", func(t *testing.T) {
 		c := Start(t, Config{Configure: versions})
-		c.lead(c.Nodes[2])
-		_, err := c.Nodes[0].Propose(t.Context(), command.Item{Command: &ofKind{kind: 250}})
+		c.makeLeader(c.Nodes[2])
+		_, err := c.Nodes[0].Propose(t.Context(), command.Item{Command: &futureCommand{kind: 250}})
 		if job.KindOf(err) != job.Unavailable || !strings.Contains(err.Error(), `kind 250, which version "2.0.0" has written`) {
 			t.Errorf("error %v", err)
 		}
@@ -96,8 +96,8 @@ func TestMixedVersions(t *testing.T) {
 
 	run("fields that a version doesn't know are passed over", func(t *testing.T) {
 		c := Start(t, Config{Configure: versions})
-		c.lead(c.Nodes[0])
-		later := &withField{}
+		c.makeLeader(c.Nodes[0])
+		later := &submitWithFutureField{}
 		later.Spec = Submit("later", "").Command.(*command.Submit).Spec
 		c.Propose(c.Nodes[0], command.Item{Command: later})
 		c.Propose(c.Nodes[0], Submit("after", ""))
@@ -110,7 +110,7 @@ func TestMixedVersions(t *testing.T) {
 
 func TestRequestIDs(t *testing.T) {
 	t.Parallel()
-	run := bubbles(t)
+	run := synctestRunner(t)
 	run("a request whose answer was lost gets it from the next leader", func(t *testing.T) {
 		c := Start(t, Config{})
 		for round := range 6 {

@@ -14,12 +14,12 @@ import (
 func TestNodesFindEachOther(t *testing.T) {
 	t.Parallel()
 	t.Run("by one address", func(t *testing.T) {
-		a := start(t, "n-a", setup{meta: Meta{Cluster: "c", HTTP: "http://a:7700", Version: "1", Expect: 3, Draining: true}})
-		b := start(t, "n-b", setup{join: []string{a.addr()}})
-		c := start(t, "n-c", setup{join: []string{b.addr()}})
-		a.sees("n-b", "n-c")
-		b.sees("n-a", "n-c")
-		c.sees("n-a", "n-b")
+		a := start(t, "n-a", nodeOptions{meta: Meta{Cluster: "c", HTTP: "http://a:7700", Version: "1", Expect: 3, Draining: true}})
+		b := start(t, "n-b", nodeOptions{join: []string{a.addr()}})
+		c := start(t, "n-c", nodeOptions{join: []string{b.addr()}})
+		a.awaitAlive("n-b", "n-c")
+		b.awaitAlive("n-a", "n-c")
+		c.awaitAlive("n-a", "n-b")
 		p, ok := c.Peer("n-a")
 		if want := (Meta{Cluster: "c", HTTP: "http://a:7700", Version: "1", Expect: 3, Draining: true}); !ok || p.Meta != want || p.Address != a.addr() {
 			t.Errorf("n-a is %+v", p)
@@ -32,26 +32,26 @@ func TestNodesFindEachOther(t *testing.T) {
 		p, l := listenBoth(t, "127.0.0.1:0")
 		addr := l.Addr().String()
 		_, _ = p.Close(), l.Close()
-		a := start(t, "n-a", setup{join: []string{addr}})
-		a.logs("another node cannot be reached yet")
-		start(t, "n-b", setup{listen: addr})
-		a.sees("n-b")
+		a := start(t, "n-a", nodeOptions{join: []string{addr}})
+		a.awaitLog("another node cannot be reached yet")
+		start(t, "n-b", nodeOptions{listen: addr})
+		a.awaitAlive("n-b")
 	})
 	t.Run("by the addresses of last time", func(t *testing.T) {
-		a := start(t, "n-a", setup{})
-		b := start(t, "n-b", setup{change: func(cfg *Config) { cfg.KnownAddresses = func() []string { return []string{a.addr()} } }})
-		b.sees("n-a")
+		a := start(t, "n-a", nodeOptions{})
+		b := start(t, "n-b", nodeOptions{change: func(cfg *Config) { cfg.KnownAddresses = func() []string { return []string{a.addr()} } }})
+		b.awaitAlive("n-a")
 	})
 	t.Run("by a name", func(t *testing.T) {
-		a := start(t, "n-a", setup{change: func(cfg *Config) {
+		a := start(t, "n-a", nodeOptions{change: func(cfg *Config) {
 			cfg.Advertise = strings.Replace(cfg.Advertise, "127.0.0.1", "localhost", 1)
 		}})
 		_, port, err := net.SplitHostPort(a.addr())
 		if err != nil {
 			t.Fatal(err)
 		}
-		b := start(t, "n-b", setup{join: []string{net.JoinHostPort("localhost", port)}})
-		b.at("n-a", a.addr())
+		b := start(t, "n-b", nodeOptions{join: []string{net.JoinHostPort("localhost", port)}})
+		b.awaitAddress("n-a", a.addr())
 		if !strings.HasPrefix(a.addr(), "localhost:") {
 			t.Errorf("n-a is told of as %s", a.addr())
 		}
@@ -62,21 +62,21 @@ func TestNodesFindEachOther(t *testing.T) {
 			t.Skip("this machine has no IPv6:", err)
 		}
 		_ = l.Close()
-		a := start(t, "n-a", setup{listen: "[::1]:0"})
-		b := start(t, "n-b", setup{listen: "[::1]:0", join: []string{a.addr()}})
-		a.at("n-b", b.addr())
-		b.at("n-a", a.addr())
+		a := start(t, "n-a", nodeOptions{listen: "[::1]:0"})
+		b := start(t, "n-b", nodeOptions{listen: "[::1]:0", join: []string{a.addr()}})
+		a.awaitAddress("n-b", b.addr())
+		b.awaitAddress("n-a", a.addr())
 	})
 	t.Run("told by hand", func(t *testing.T) {
-		a := start(t, "n-a", setup{})
-		b := start(t, "n-b", setup{})
+		a := start(t, "n-a", nodeOptions{})
+		b := start(t, "n-b", nodeOptions{})
 		for err := errNotRunning; errors.Is(err, errNotRunning); {
 			err = a.Join(t.Context(), b.addr())
 			if err != nil && !errors.Is(err, errNotRunning) {
 				t.Fatal(err)
 			}
 		}
-		b.sees("n-a")
+		b.awaitAlive("n-a")
 		if err := a.Join(t.Context(), "127.0.0.1:1", "nonsense"); err == nil ||
 			!strings.Contains(err.Error(), "127.0.0.1:1: ") || !strings.Contains(err.Error(), "nonsense: ") {
 			t.Errorf("Join = %v", err)
@@ -84,76 +84,76 @@ func TestNodesFindEachOther(t *testing.T) {
 	})
 }
 
-func TestChanges(t *testing.T) {
+func TestPeerChangesPropagate(t *testing.T) {
 	t.Parallel()
 	t.Run("of what a node tells spread at once", func(t *testing.T) {
-		a := start(t, "n-a", setup{meta: Meta{Fresh: true}})
-		b := start(t, "n-b", setup{join: []string{a.addr()}})
-		b.sees("n-a")
+		a := start(t, "n-a", nodeOptions{meta: Meta{Fresh: true}})
+		b := start(t, "n-b", nodeOptions{join: []string{a.addr()}})
+		b.awaitAlive("n-a")
 		a.meta.Store(&Meta{Cluster: "c"})
 		a.UpdateMeta()
 		b.await("seeing the cluster", func([]Peer) bool { p, _ := b.Peer("n-a"); return p.Cluster == "c" && !p.Fresh })
 	})
 	t.Run("and without being told to", func(t *testing.T) {
-		a := start(t, "n-a", setup{})
-		b := start(t, "n-b", setup{join: []string{a.addr()}})
-		b.sees("n-a")
+		a := start(t, "n-a", nodeOptions{})
+		b := start(t, "n-b", nodeOptions{join: []string{a.addr()}})
+		b.awaitAlive("n-a")
 		a.meta.Store(&Meta{Draining: true})
 		b.await("seeing it drain", func([]Peer) bool { p, _ := b.Peer("n-a"); return p.Draining })
 	})
 	t.Run("a node that stops says goodbye", func(t *testing.T) {
-		a := start(t, "n-a", setup{})
-		b := start(t, "n-b", setup{join: []string{a.addr()}})
-		a.sees("n-b")
+		a := start(t, "n-a", nodeOptions{})
+		b := start(t, "n-b", nodeOptions{join: []string{a.addr()}})
+		a.awaitAlive("n-b")
 		b.stop()
-		a.sees()
+		a.awaitAlive()
 		if p, ok := a.Peer("n-b"); !ok || p.Alive || p.Address != b.addr() || p.Since.IsZero() {
 			t.Errorf("n-b is %+v", p)
 		}
 	})
 	t.Run("a node that dies is noticed", func(t *testing.T) {
-		a := start(t, "n-a", setup{})
-		b := start(t, "n-b", setup{join: []string{a.addr()}})
-		a.sees("n-b")
+		a := start(t, "n-a", nodeOptions{})
+		b := start(t, "n-b", nodeOptions{join: []string{a.addr()}})
+		a.awaitAlive("n-b")
 		b.kill()
-		a.sees()
+		a.awaitAlive()
 	})
 }
 
 func TestAddressMayChange(t *testing.T) {
 	t.Parallel()
-	a := start(t, "n-a", setup{})
-	c := start(t, "n-c", setup{join: []string{a.addr()}})
-	b := start(t, "n-b", setup{join: []string{a.addr()}})
-	a.at("n-b", b.addr())
-	c.at("n-b", b.addr())
+	a := start(t, "n-a", nodeOptions{})
+	c := start(t, "n-c", nodeOptions{join: []string{a.addr()}})
+	b := start(t, "n-b", nodeOptions{join: []string{a.addr()}})
+	a.awaitAddress("n-b", b.addr())
+	c.awaitAddress("n-b", b.addr())
 	b.kill()
 	// Long before anybody has given up the old address.
-	again := start(t, "n-b", setup{join: []string{a.addr()}})
-	a.at("n-b", again.addr())
-	c.at("n-b", again.addr())
-	again.sees("n-a", "n-c")
+	again := start(t, "n-b", nodeOptions{join: []string{a.addr()}})
+	a.awaitAddress("n-b", again.addr())
+	c.awaitAddress("n-b", again.addr())
+	again.awaitAlive("n-a", "n-c")
 }
 
 func TestSameAddressAfterRestart(t *testing.T) {
 	t.Parallel()
-	a := start(t, "n-a", setup{})
-	b := start(t, "n-b", setup{join: []string{a.addr()}, meta: Meta{Version: "1"}})
-	a.sees("n-b")
+	a := start(t, "n-a", nodeOptions{})
+	b := start(t, "n-b", nodeOptions{join: []string{a.addr()}, meta: Meta{Version: "1"}})
+	a.awaitAlive("n-b")
 	b.kill()
-	again := start(t, "n-b", setup{listen: b.addr(), meta: Meta{Version: "2"}, join: []string{a.addr()}})
+	again := start(t, "n-b", nodeOptions{listen: b.addr(), meta: Meta{Version: "2"}, join: []string{a.addr()}})
 	a.await("seeing the new start", func([]Peer) bool { p, _ := a.Peer("n-b"); return p.Alive && p.Version == "2" })
-	again.sees("n-a")
+	again.awaitAlive("n-a")
 }
 
 func TestDuplicateIDIsReported(t *testing.T) {
 	t.Parallel()
-	a := start(t, "n-a", setup{change: func(cfg *Config) {
+	a := start(t, "n-a", nodeOptions{change: func(cfg *Config) {
 		cfg.OnDuplicate = func(node, _, _ string) { cfg.Log.Error("duplicate", "id", node) }
 	}})
-	start(t, "n-b", setup{join: []string{a.addr()}})
-	start(t, "n-b", setup{join: []string{a.addr()}})
-	a.logs("duplicate id=n-b")
+	start(t, "n-b", nodeOptions{join: []string{a.addr()}})
+	start(t, "n-b", nodeOptions{join: []string{a.addr()}})
+	a.awaitLog("duplicate id=n-b")
 	if p, _ := a.Peer("n-b"); !p.Ambiguous {
 		t.Errorf("got %+v, want an ambiguous address", p)
 	}
@@ -162,33 +162,33 @@ func TestDuplicateIDIsReported(t *testing.T) {
 func TestForeignCluster(t *testing.T) {
 	t.Parallel()
 	t.Run("is not joined", func(t *testing.T) {
-		a := start(t, "n-a", setup{meta: Meta{Cluster: "one"}})
-		b := start(t, "n-b", setup{meta: Meta{Cluster: "two"}, join: []string{a.addr()}})
-		a.logs("a node of another cluster was refused")
-		b.logs("belongs to cluster one, this one to cluster two")
-		a.sees()
-		b.sees()
+		a := start(t, "n-a", nodeOptions{meta: Meta{Cluster: "one"}})
+		b := start(t, "n-b", nodeOptions{meta: Meta{Cluster: "two"}, join: []string{a.addr()}})
+		a.awaitLog("a node of another cluster was refused")
+		b.awaitLog("belongs to cluster one, this one to cluster two")
+		a.awaitAlive()
+		b.awaitAlive()
 	})
 	t.Run("is not let in by a new node that knows both", func(t *testing.T) {
-		a := start(t, "n-a", setup{meta: Meta{Cluster: "one"}})
-		b := start(t, "n-b", setup{meta: Meta{Cluster: "two"}})
-		c := start(t, "n-c", setup{join: []string{a.addr(), b.addr()}})
-		c.sees("n-a", "n-b")
-		a.logs("its_cluster=two")
-		b.logs("its_cluster=one")
-		a.sees("n-c")
-		b.sees("n-c")
+		a := start(t, "n-a", nodeOptions{meta: Meta{Cluster: "one"}})
+		b := start(t, "n-b", nodeOptions{meta: Meta{Cluster: "two"}})
+		c := start(t, "n-c", nodeOptions{join: []string{a.addr(), b.addr()}})
+		c.awaitAlive("n-a", "n-b")
+		a.awaitLog("its_cluster=two")
+		b.awaitLog("its_cluster=one")
+		a.awaitAlive("n-c")
+		b.awaitAlive("n-c")
 		c.meta.Store(&Meta{Cluster: "one"})
 		c.UpdateMeta()
-		c.sees("n-a")
-		b.sees()
+		c.awaitAlive("n-a")
+		b.awaitAlive()
 	})
 }
 
 func TestPacketsLost(t *testing.T) {
 	t.Parallel()
-	a := start(t, "n-a", setup{})
-	b := start(t, "n-b", setup{})
+	a := start(t, "n-a", nodeOptions{})
+	b := start(t, "n-b", nodeOptions{})
 	a.udp.cut.Store(true)
 	b.udp.cut.Store(true)
 	for a.Join(t.Context(), b.addr()) != nil {
@@ -196,56 +196,56 @@ func TestPacketsLost(t *testing.T) {
 			t.Fatal("the test is over")
 		}
 	}
-	a.sees("n-b")
-	b.sees("n-a")
+	a.awaitAlive("n-b")
+	b.awaitAlive("n-a")
 	// Streams take over: the warning comes from a probe that had an answer.
-	a.logs("udp packets don't get through to another node")
-	a.sees("n-b")
+	a.awaitLog("udp packets don't get through to another node")
+	a.awaitAlive("n-b")
 	b.meta.Store(&Meta{Version: "2"})
 	a.await("seeing the change", func([]Peer) bool { p, _ := a.Peer("n-b"); return p.Version == "2" })
 }
 
-func TestCutHealsHoweverLong(t *testing.T) {
+func TestLongPartitionHeals(t *testing.T) {
 	t.Parallel()
-	a := start(t, "n-a", setup{})
-	b := start(t, "n-b", setup{join: []string{a.addr()}})
-	a.sees("n-b")
-	gb := b.cfg.Listener.(*guarded)
-	ga := a.cfg.Listener.(*guarded)
+	a := start(t, "n-a", nodeOptions{})
+	b := start(t, "n-b", nodeOptions{join: []string{a.addr()}})
+	a.awaitAlive("n-b")
+	gb := b.cfg.Listener.(*keyCheckingListener)
+	ga := a.cfg.Listener.(*keyCheckingListener)
 	for _, cut := range []bool{true, false} {
 		a.udp.cut.Store(cut)
 		b.udp.cut.Store(cut)
 		ga.dead.Store(cut)
 		gb.dead.Store(cut)
 		if cut {
-			a.sees()
-			b.sees()
+			a.awaitAlive()
+			b.awaitAlive()
 		}
 	}
-	a.sees("n-b")
-	b.sees("n-a")
+	a.awaitAlive("n-b")
+	b.awaitAlive("n-a")
 }
 
 func TestWrongKey(t *testing.T) {
 	t.Parallel()
-	a := start(t, "n-a", setup{})
-	b := start(t, "n-b", setup{keys: [][]byte{key('b')}, join: []string{a.addr()}})
-	b.logs(errWrongKey.Error())
-	a.sees()
-	b.sees()
+	a := start(t, "n-a", nodeOptions{})
+	b := start(t, "n-b", nodeOptions{keys: [][]byte{testKey('b')}, join: []string{a.addr()}})
+	b.awaitLog(errWrongKey.Error())
+	a.awaitAlive()
+	b.awaitAlive()
 }
 
 func TestKeyChangesWhileNodesRun(t *testing.T) {
 	t.Parallel()
-	a := start(t, "n-a", setup{})
-	b := start(t, "n-b", setup{join: []string{a.addr()}})
-	a.sees("n-b")
-	b.sees("n-a")
-	both := []*node{a, b}
+	a := start(t, "n-a", nodeOptions{})
+	b := start(t, "n-b", nodeOptions{join: []string{a.addr()}})
+	a.awaitAlive("n-b")
+	b.awaitAlive("n-a")
+	both := []*testNode{a, b}
 	steps := [][][]byte{
-		{key('a'), key('b')}, // known
-		{key('b'), key('a')}, // used
-		{key('b')},           // the old one is gone
+		{testKey('a'), testKey('b')}, // known
+		{testKey('b'), testKey('a')}, // used
+		{testKey('b')},               // the old one is gone
 	}
 	for i, keys := range steps {
 		for _, n := range both {
@@ -255,29 +255,29 @@ func TestKeyChangesWhileNodesRun(t *testing.T) {
 		b.UpdateMeta()
 		a.await("hearing of the change", func([]Peer) bool { p, _ := a.Peer("n-b"); return p.Alive && p.Expect == i+1 })
 	}
-	if a.refused()+b.refused() > 0 {
+	if a.rejectedPackets()+b.rejectedPackets() > 0 {
 		// Both changed at the same time but for the last packets under way.
-		t.Logf("%v and %v packets were refused", a.refused(), b.refused())
+		t.Logf("%v and %v packets were refused", a.rejectedPackets(), b.rejectedPackets())
 	}
-	late := start(t, "n-c", setup{keys: [][]byte{key('a')}, join: []string{a.addr()}})
-	late.logs(errWrongKey.Error())
+	late := start(t, "n-c", nodeOptions{keys: [][]byte{testKey('a')}, join: []string{a.addr()}})
+	late.awaitLog(errWrongKey.Error())
 }
 
 func TestGarbagePacketsAreCounted(t *testing.T) {
 	t.Parallel()
-	a := start(t, "n-a", setup{})
-	b := start(t, "n-b", setup{join: []string{a.addr()}})
-	a.sees("n-b")
+	a := start(t, "n-a", nodeOptions{})
+	b := start(t, "n-b", nodeOptions{join: []string{a.addr()}})
+	a.awaitAlive("n-b")
 	conn, err := (&net.Dialer{}).DialContext(t.Context(), "udp", a.addr())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	foreign, err := encryptPacket([][]byte{key('x')}, []byte("hello"))
+	foreign, err := encryptPacket([][]byte{testKey('x')}, []byte("hello"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	nonsense, err := encryptPacket([][]byte{key('a')}, []byte{244, 1, 2, 3})
+	nonsense, err := encryptPacket([][]byte{testKey('a')}, []byte{244, 1, 2, 3})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -286,20 +286,20 @@ func TestGarbagePacketsAreCounted(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	a.await("counting them", func([]Peer) bool { return a.refused() >= 6 })
+	a.await("counting them", func([]Peer) bool { return a.rejectedPackets() >= 6 })
 	b.meta.Store(&Meta{Version: "2"})
 	b.UpdateMeta()
 	a.await("working on", func([]Peer) bool { p, _ := a.Peer("n-b"); return p.Version == "2" })
 }
 
-func TestStopsWhileItsNameIsUnknown(t *testing.T) {
+func TestStopWhileOwnNameIsUnresolved(t *testing.T) {
 	t.Parallel()
-	n := start(t, "n-a", setup{change: func(cfg *Config) { cfg.Advertise = "no-such-host.invalid:7701" }})
-	n.logs("the name to advertise has no address yet")
+	n := start(t, "n-a", nodeOptions{change: func(cfg *Config) { cfg.Advertise = "no-such-host.invalid:7701" }})
+	n.awaitLog("the name to advertise has no address yet")
 	n.stop()
 }
 
-func TestNewRefuses(t *testing.T) {
+func TestNewRejectsInvalidConfig(t *testing.T) {
 	t.Parallel()
 	p, l := listenBoth(t, "127.0.0.1:0")
 	t.Cleanup(func() { _, _ = p.Close(), l.Close() })
@@ -307,7 +307,7 @@ func TestNewRefuses(t *testing.T) {
 		Node: "n-a", Advertise: "127.0.0.1:7701", PacketConn: p, Listener: l, Dial: nil,
 		Keys: func() [][]byte { return nil }, Meta: func() Meta { return Meta{} },
 	}
-	base.Dial = (&node{}).dialNowhere
+	base.Dial = (&testNode{}).dialNowhere
 	tests := []struct {
 		name   string
 		change func(*Config)
@@ -344,7 +344,7 @@ func errText(err error) string {
 	return err.Error()
 }
 
-func TestJitterStaysNear(t *testing.T) {
+func TestJitterBounds(t *testing.T) {
 	t.Parallel()
 	for range 1000 {
 		if d := jitter(time.Second); d < 750*time.Millisecond || d > 1250*time.Millisecond {
@@ -360,7 +360,7 @@ func TestStopWhileJoining(t *testing.T) {
 	for _, name := range []string{"connecting", "connected"} {
 		t.Run(name, func(t *testing.T) {
 			asked, why := make(chan struct{}, 10), make(chan error, 10)
-			n := start(t, "n1", setup{join: []string{"127.0.0.1:1"}, change: func(cfg *Config) {
+			n := start(t, "n1", nodeOptions{join: []string{"127.0.0.1:1"}, change: func(cfg *Config) {
 				cfg.Dial = func(ctx context.Context, _, _ string) (net.Conn, error) {
 					if name == "connecting" {
 						asked <- struct{}{}

@@ -17,17 +17,17 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// patience bounds every wait. It is far longer than anything takes.
-const patience = time.Minute
+// waitTimeout bounds every wait. It is far longer than anything takes.
+const waitTimeout = time.Minute
 
-// node is a Gossip over real sockets of the loopback interface.
-type node struct {
+// testNode is a Gossip over real sockets of the loopback interface.
+type testNode struct {
 	*Gossip
 	t    *testing.T
 	meta atomic.Pointer[Meta]
 	keys atomic.Pointer[[][]byte]
-	log  *lines
-	udp  *cutPackets
+	log  *logBuffer
+	udp  *lossyPacketConn
 	stop func()
 
 	registry *prometheus.Registry
@@ -36,11 +36,11 @@ type node struct {
 	changed chan struct{} // closed at the next change
 }
 
-// key returns a key made of one letter.
-func key(letter byte) []byte { return bytes.Repeat([]byte{letter}, 32) }
+// testKey returns a key made of one letter.
+func testKey(letter byte) []byte { return bytes.Repeat([]byte{letter}, 32) }
 
-// setup is what differs between the nodes of a test.
-type setup struct {
+// nodeOptions is what differs between the nodes of a test.
+type nodeOptions struct {
 	listen string // "127.0.0.1:0" by default
 	meta   Meta
 	keys   [][]byte
@@ -67,24 +67,24 @@ func listenBoth(t *testing.T, addr string) (net.PacketConn, net.Listener) {
 }
 
 // start runs a node until the test ends.
-func start(t *testing.T, id string, s setup) *node {
+func start(t *testing.T, id string, s nodeOptions) *testNode {
 	t.Helper()
 	if s.listen == "" {
 		s.listen = "127.0.0.1:0"
 	}
 	if s.keys == nil {
-		s.keys = [][]byte{key('a')}
+		s.keys = [][]byte{testKey('a')}
 	}
 	p, l := listenBoth(t, s.listen)
-	n := &node{t: t, registry: prometheus.NewRegistry(), log: &lines{}, udp: &cutPackets{PacketConn: p}, changed: make(chan struct{})}
+	n := &testNode{t: t, registry: prometheus.NewRegistry(), log: &logBuffer{}, udp: &lossyPacketConn{PacketConn: p}, changed: make(chan struct{})}
 	n.meta.Store(&s.meta)
 	n.keys.Store(&s.keys)
 	keys := func() [][]byte { return *n.keys.Load() }
 	cfg := Config{
-		Node: id, Advertise: l.Addr().String(), PacketConn: n.udp, Listener: &guarded{Listener: l, keys: keys},
+		Node: id, Advertise: l.Addr().String(), PacketConn: n.udp, Listener: &keyCheckingListener{Listener: l, keys: keys},
 		Dial: func(ctx context.Context, addr, _ string) (net.Conn, error) { return dial(ctx, addr, keys()[0]) },
 		Keys: keys, Meta: func() Meta { return *n.meta.Load() }, Join: s.join,
-		ProbeInterval: 50 * time.Millisecond, JoinRetryInterval: 20 * time.Millisecond, LeaveTimeout: patience,
+		ProbeInterval: 50 * time.Millisecond, JoinRetryInterval: 20 * time.Millisecond, LeaveTimeout: waitTimeout,
 		Log:        slog.New(slog.NewTextHandler(n.log, &slog.HandlerOptions{Level: slog.LevelInfo})),
 		Registerer: n.registry,
 	}
@@ -116,21 +116,21 @@ func start(t *testing.T, id string, s setup) *node {
 }
 
 // kill ends the node without a goodbye.
-func (n *node) kill() {
+func (n *testNode) kill() {
 	n.t.Helper()
 	n.udp.cut.Store(true)
 	_ = n.cfg.Listener.Close()
 	_ = n.cfg.PacketConn.Close()
-	n.cfg.Listener.(*guarded).dead.Store(true)
+	n.cfg.Listener.(*keyCheckingListener).dead.Store(true)
 }
 
 // addr is where the node listens.
-func (n *node) addr() string { return n.cfg.Advertise }
+func (n *testNode) addr() string { return n.cfg.Advertise }
 
 // await waits until what the node knows of others satisfies ok.
-func (n *node) await(what string, ok func([]Peer) bool) {
+func (n *testNode) await(what string, ok func([]Peer) bool) {
 	n.t.Helper()
-	limit := time.After(patience)
+	limit := time.After(waitTimeout)
 	for {
 		n.mu.Lock()
 		changed := n.changed
@@ -147,14 +147,14 @@ func (n *node) await(what string, ok func([]Peer) bool) {
 	}
 }
 
-// sees waits until exactly the nodes with these ids live.
-func (n *node) sees(ids ...string) {
+// awaitAlive waits until exactly the nodes with these ids live.
+func (n *testNode) awaitAlive(ids ...string) {
 	n.t.Helper()
 	slices.Sort(ids)
-	n.await("seeing "+strings.Join(ids, ","), func(peers []Peer) bool { return slices.Equal(living(peers), ids) })
+	n.await("seeing "+strings.Join(ids, ","), func(peers []Peer) bool { return slices.Equal(aliveIDs(peers), ids) })
 }
 
-func living(peers []Peer) []string {
+func aliveIDs(peers []Peer) []string {
 	var ids []string
 	for _, p := range peers {
 		if p.Alive {
@@ -164,8 +164,8 @@ func living(peers []Peer) []string {
 	return ids
 }
 
-// at waits until the node id is known to live at addr.
-func (n *node) at(id, addr string) {
+// awaitAddress waits until the node id is known to live at addr.
+func (n *testNode) awaitAddress(id, addr string) {
 	n.t.Helper()
 	n.await("seeing "+id+" at "+addr, func([]Peer) bool {
 		p, _ := n.Peer(id)
@@ -173,17 +173,19 @@ func (n *node) at(id, addr string) {
 	})
 }
 
-// logs waits until a line of the log has the text.
-func (n *node) logs(text string) {
+// awaitLog waits until a line of the log has the text.
+func (n *testNode) awaitLog(text string) {
 	n.t.Helper()
 	n.await("logging "+text, func([]Peer) bool { return strings.Contains(n.log.String(), text) })
 }
 
-// refused is the number of packets that did not open.
-func (n *node) refused() float64 { return n.counted("orrery_gossip_packets_refused_total") }
+// rejectedPackets is the number of packets that did not open.
+func (n *testNode) rejectedPackets() float64 {
+	return n.counterValue("orrery_gossip_packets_refused_total")
+}
 
-// counted is the value of a counter.
-func (n *node) counted(name string) float64 {
+// counterValue is the value of a counter.
+func (n *testNode) counterValue(name string) float64 {
 	n.t.Helper()
 	families, err := n.registry.Gather()
 	if err != nil {
@@ -198,52 +200,52 @@ func (n *node) counted(name string) float64 {
 	return 0
 }
 
-// lines is a log in memory.
-type lines struct {
+// logBuffer is a log in memory.
+type logBuffer struct {
 	mu  sync.Mutex
 	buf bytes.Buffer
 }
 
-func (l *lines) Write(b []byte) (int, error) {
+func (l *logBuffer) Write(b []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.buf.Write(b)
 }
 
-func (l *lines) String() string {
+func (l *logBuffer) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.buf.String()
 }
 
-// cutPackets loses what is sent while it is cut.
-type cutPackets struct {
+// lossyPacketConn loses what is sent while it is cut.
+type lossyPacketConn struct {
 	net.PacketConn
 	cut atomic.Bool
 }
 
-func (c *cutPackets) WriteTo(b []byte, to net.Addr) (int, error) {
+func (c *lossyPacketConn) WriteTo(b []byte, to net.Addr) (int, error) {
 	if c.cut.Load() {
 		return len(b), nil
 	}
 	return c.PacketConn.WriteTo(b, to)
 }
 
-// guarded stands for the cluster port: a stream begins with the key.
-type guarded struct {
+// keyCheckingListener stands for the cluster port: a stream begins with the key.
+type keyCheckingListener struct {
 	net.Listener
 	keys func() [][]byte
 	dead atomic.Bool
 }
 
-func (g *guarded) Accept() (net.Conn, error) {
+func (g *keyCheckingListener) Accept() (net.Conn, error) {
 	for {
 		conn, err := g.Listener.Accept()
 		if err != nil {
 			return nil, err
 		}
 		got := make([]byte, 32)
-		_ = conn.SetDeadline(time.Now().Add(patience))
+		_ = conn.SetDeadline(time.Now().Add(waitTimeout))
 		if _, err := io.ReadFull(conn, got); err == nil && !g.dead.Load() &&
 			slices.ContainsFunc(g.keys(), func(k []byte) bool { return bytes.Equal(k, got) }) {
 			if _, err := conn.Write([]byte{1}); err == nil {

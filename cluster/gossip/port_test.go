@@ -11,7 +11,7 @@ import (
 )
 
 // startOnPort runs a node on a real cluster port.
-func startOnPort(t *testing.T, id string, ring *keyring.Ring, s setup) *node {
+func startOnPort(t *testing.T, id string, ring *keyring.Ring, s nodeOptions) *testNode {
 	t.Helper()
 	p, err := port.Listen(port.Config{
 		Listen: "127.0.0.1:0", Node: id, Version: "test", Ring: ring,
@@ -55,19 +55,19 @@ func TestOverTheClusterPort(t *testing.T) {
 	t.Parallel()
 	one, two := keyring.Generate(), keyring.Generate()
 	rings := []*keyring.Ring{newRing(t, one), newRing(t, one), newRing(t, two)}
-	a := startOnPort(t, "n-a", rings[0], setup{meta: Meta{Cluster: "c"}})
-	b := startOnPort(t, "n-b", rings[1], setup{join: []string{a.addr()}})
-	a.sees("n-b")
-	b.sees("n-a")
+	a := startOnPort(t, "n-a", rings[0], nodeOptions{meta: Meta{Cluster: "c"}})
+	b := startOnPort(t, "n-b", rings[1], nodeOptions{join: []string{a.addr()}})
+	a.awaitAlive("n-b")
+	b.awaitAlive("n-a")
 	t.Run("a wrong key is named", func(t *testing.T) {
-		c := startOnPort(t, "n-c", rings[2], setup{join: []string{a.addr()}})
-		c.logs("cluster key")
-		a.sees("n-b")
+		c := startOnPort(t, "n-c", rings[2], nodeOptions{join: []string{a.addr()}})
+		c.awaitLog("cluster key")
+		a.awaitAlive("n-b")
 	})
 	t.Run("a foreign cluster is named", func(t *testing.T) {
-		c := startOnPort(t, "n-c", newRing(t, one), setup{meta: Meta{Cluster: "d"}, join: []string{a.addr()}})
-		c.logs("belongs to another cluster (c) than this one (d)")
-		a.sees("n-b")
+		c := startOnPort(t, "n-c", newRing(t, one), nodeOptions{meta: Meta{Cluster: "d"}, join: []string{a.addr()}})
+		c.awaitLog("belongs to another cluster (c) than this one (d)")
+		a.awaitAlive("n-b")
 	})
 	t.Run("the key changes while they run", func(t *testing.T) {
 		for i, keys := range [][]string{{one, two}, {two, one}, {two}} {

@@ -21,7 +21,7 @@ import (
 	"time"
 )
 
-func ring(t testing.TB, keys ...string) *Ring {
+func mustNewRing(t testing.TB, keys ...string) *Ring {
 	t.Helper()
 	r, err := New(keys...)
 	if err != nil {
@@ -32,7 +32,7 @@ func ring(t testing.TB, keys ...string) *Ring {
 
 // TestDerivation pins what comes from a key: nodes of different versions must agree.
 func TestDerivation(t *testing.T) {
-	r := ring(t, "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=")
+	r := mustNewRing(t, "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=")
 	ca := sha256.Sum256(r.state.Load().keys[0].ca.Raw)
 	got := []string{r.KeyIDs()[0], hex.EncodeToString(r.GossipKeys()[0]), hex.EncodeToString(ca[:])}
 	want := []string{
@@ -50,7 +50,7 @@ func TestGenerate(t *testing.T) {
 	if a == b {
 		t.Error("the same key twice")
 	}
-	r := ring(t, a, b, a)
+	r := mustNewRing(t, a, b, a)
 	if len(r.KeyIDs()) != 2 || len(r.GossipKeys()) != 2 || len(r.GossipKeys()[0]) != 32 {
 		t.Errorf("keys %q", r.KeyIDs())
 	}
@@ -59,8 +59,8 @@ func TestGenerate(t *testing.T) {
 	}
 }
 
-// meet lets two sides shake hands, and returns what each learns of the other.
-func meet(t *testing.T, server, client *tls.Config) (atServer, atClient tls.ConnectionState, serverErr, clientErr error) {
+// handshake lets two sides shake hands, and returns what each learns of the other.
+func handshake(t *testing.T, server, client *tls.Config) (atServer, atClient tls.ConnectionState, serverErr, clientErr error) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -116,8 +116,8 @@ func TestHandshake(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			server, client := ring(t, tt.server...), ring(t, tt.client...)
-			atServer, atClient, serverErr, clientErr := meet(t, server.ServerConfig("n1", "raft"), client.ClientConfig("n2", "raft"))
+			server, client := mustNewRing(t, tt.server...), mustNewRing(t, tt.client...)
+			atServer, atClient, serverErr, clientErr := handshake(t, server.ServerConfig("n1", "raft"), client.ClientConfig("n2", "raft"))
 			if (serverErr == nil && clientErr == nil) != tt.ok {
 				t.Fatalf("server: %v, client: %v", serverErr, clientErr)
 			}
@@ -140,12 +140,12 @@ func TestHandshake(t *testing.T) {
 	}
 }
 
-func TestHandshake_refuses(t *testing.T) {
-	r := ring(t, Generate())
+func TestHandshakeRejections(t *testing.T) {
+	r := mustNewRing(t, Generate())
 	pair := r.state.Load().keys[0]
 	selfMade := func() *tls.Certificate {
 		// Says that it comes from the right authority, but is signed by another one.
-		other := ring(t, Generate()).state.Load().keys[0]
+		other := mustNewRing(t, Generate()).state.Load().keys[0]
 		forged := *pair
 		forged.signingKey = other.signingKey
 		forged.ca = &x509.Certificate{Subject: pair.ca.Subject, SubjectKeyId: pair.ca.SubjectKeyId, RawSubject: pair.ca.RawSubject, PublicKey: other.signingKey.Public()}
@@ -176,7 +176,7 @@ func TestHandshake_refuses(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			client := r.ClientConfig("n2", "raft")
 			tt.change(client)
-			if _, _, serverErr, _ := meet(t, r.ServerConfig("n1", "raft"), client); serverErr == nil {
+			if _, _, serverErr, _ := handshake(t, r.ServerConfig("n1", "raft"), client); serverErr == nil {
 				t.Error("accepted")
 			}
 		})
@@ -189,26 +189,26 @@ func TestHandshake_refuses(t *testing.T) {
 // TestNoResumption shows that a handshake is always a whole one, even for a client that
 // would like to save it.
 func TestNoResumption(t *testing.T) {
-	r := ring(t, Generate())
+	r := mustNewRing(t, Generate())
 	client := r.ClientConfig("n2", "raft")
 	client.ClientSessionCache = tls.NewLRUClientSessionCache(8)
 	client.ServerName = "cluster"
 	server := r.ServerConfig("n1", "raft")
 	for range 3 {
-		_, got, serverErr, clientErr := meet(t, server, client)
+		_, got, serverErr, clientErr := handshake(t, server, client)
 		if serverErr != nil || clientErr != nil || got.DidResume {
 			t.Fatalf("resumed %v, %v, %v", got.DidResume, serverErr, clientErr)
 		}
 	}
 }
 
-// TestClock shows that what a clock says doesn't matter.
-func TestClock(t *testing.T) {
-	r := ring(t, Generate())
+// TestCertificatesIgnoreClock shows that what a clock says doesn't matter.
+func TestCertificatesIgnoreClock(t *testing.T) {
+	r := mustNewRing(t, Generate())
 	for _, now := range []time.Time{{}, time.Unix(0, 0).AddDate(-1, 0, 0), time.Date(9998, 1, 1, 0, 0, 0, 0, time.UTC)} {
 		server, client := r.ServerConfig("n1", "raft"), r.ClientConfig("n2", "raft")
 		server.Time, client.Time = func() time.Time { return now }, func() time.Time { return now }
-		if _, _, serverErr, clientErr := meet(t, server, client); serverErr != nil || clientErr != nil {
+		if _, _, serverErr, clientErr := handshake(t, server, client); serverErr != nil || clientErr != nil {
 			t.Errorf("at %s: server %v, client %v", now, serverErr, clientErr)
 		}
 	}
@@ -216,7 +216,7 @@ func TestClock(t *testing.T) {
 
 func TestConfigsFollowTheRing(t *testing.T) {
 	old, fresh := Generate(), Generate()
-	a, b := ring(t, old), ring(t, old)
+	a, b := mustNewRing(t, old), mustNewRing(t, old)
 	server, client := a.ServerConfig("n1", "raft"), b.ClientConfig("n2", "raft")
 	set := func(r *Ring, keys ...string) {
 		t.Helper()
@@ -235,7 +235,7 @@ func TestConfigsFollowTheRing(t *testing.T) {
 	}
 	works := func(want string) {
 		t.Helper()
-		at, _, serverErr, clientErr := meet(t, server, client)
+		at, _, serverErr, clientErr := handshake(t, server, client)
 		if serverErr != nil || clientErr != nil {
 			t.Fatalf("server %v, client %v", serverErr, clientErr)
 		}
@@ -243,7 +243,7 @@ func TestConfigsFollowTheRing(t *testing.T) {
 			t.Errorf("peer %+v, %v; want key %s", p, err, want)
 		}
 	}
-	oldName, freshName := ring(t, old).KeyIDs()[0], ring(t, fresh).KeyIDs()[0]
+	oldName, freshName := mustNewRing(t, old).KeyIDs()[0], mustNewRing(t, fresh).KeyIDs()[0]
 	works(oldName)
 	set(a, old, fresh)
 	works(oldName)
@@ -259,7 +259,7 @@ func TestConfigsFollowTheRing(t *testing.T) {
 		t.Errorf("keys %q", a.KeyIDs())
 	}
 	set(b, old)
-	if _, _, serverErr, clientErr := meet(t, server, client); serverErr == nil && clientErr == nil {
+	if _, _, serverErr, clientErr := handshake(t, server, client); serverErr == nil && clientErr == nil {
 		t.Error("a dropped key is accepted")
 	}
 	if _, err := a.Set("garbage"); err == nil || a.KeyIDs()[0] != freshName {
@@ -269,7 +269,7 @@ func TestConfigsFollowTheRing(t *testing.T) {
 
 func TestLoad(t *testing.T) {
 	k1, k2 := Generate(), Generate()
-	n1, n2 := ring(t, k1).KeyIDs()[0], ring(t, k2).KeyIDs()[0]
+	n1, n2 := mustNewRing(t, k1).KeyIDs()[0], mustNewRing(t, k2).KeyIDs()[0]
 	tests := []struct {
 		name, content string
 		want          []string
@@ -293,7 +293,7 @@ func TestLoad(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "cluster.key")
-			write(t, path, tt.content)
+			replaceFile(t, path, tt.content)
 			r, err := Load(path)
 			if tt.err != "" {
 				if err == nil || !strings.Contains(err.Error(), tt.err) || !strings.Contains(err.Error(), path) {
@@ -320,8 +320,8 @@ func TestLoad(t *testing.T) {
 	}
 }
 
-// write replaces a file at once: whoever reads it meanwhile finds no half of it.
-func write(t *testing.T, path, content string) {
+// replaceFile replaces a file at once: whoever reads it meanwhile finds no half of it.
+func replaceFile(t *testing.T, path, content string) {
 	t.Helper()
 	if err := os.WriteFile(path+".new", []byte(content), 0o600); err != nil {
 		t.Fatal(err)
@@ -334,7 +334,7 @@ func write(t *testing.T, path, content string) {
 func TestWatch(t *testing.T) {
 	k1, k2 := Generate(), Generate()
 	path := filepath.Join(t.TempDir(), "cluster.key")
-	write(t, path, k1+"\n")
+	replaceFile(t, path, k1+"\n")
 	if err := os.Chmod(path, 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -352,16 +352,16 @@ func TestWatch(t *testing.T) {
 		}()
 		changed := r.Changed()
 		synctest.Wait() // it has looked
-		write(t, path, "oops\n")
+		replaceFile(t, path, "oops\n")
 		time.Sleep(5 * pollInterval)
 		synctest.Wait()
 		if got := strings.Count(log.String(), "level=ERROR"); got != 1 || !strings.Contains(log.String(), "line 1") {
 			t.Errorf("%d complaints about a wrong file:\n%s", got, log.String())
 		}
-		write(t, path, k2+"\n"+k1+"\n")
+		replaceFile(t, path, k2+"\n"+k1+"\n")
 		<-changed
 		synctest.Wait()
-		if want := ring(t, k2, k1).KeyIDs(); !slices.Equal(r.KeyIDs(), want) {
+		if want := mustNewRing(t, k2, k1).KeyIDs(); !slices.Equal(r.KeyIDs(), want) {
 			t.Errorf("keys %q, want %q", r.KeyIDs(), want)
 		}
 		if err := os.Remove(path); err != nil {
@@ -369,7 +369,7 @@ func TestWatch(t *testing.T) {
 		}
 		time.Sleep(2 * pollInterval)
 		synctest.Wait()
-		write(t, path, "oops\n")
+		replaceFile(t, path, "oops\n")
 		time.Sleep(2 * pollInterval)
 		cancel()
 		<-done
@@ -390,7 +390,7 @@ func TestWatch(t *testing.T) {
 
 // TestWatch_withoutFile waits, and changes nothing.
 func TestWatch_withoutFile(t *testing.T) {
-	r := ring(t, Generate())
+	r := mustNewRing(t, Generate())
 	if changed, err := r.Reload(); changed || err != nil {
 		t.Errorf("changed %v, %v", changed, err)
 	}

@@ -96,9 +96,9 @@ func FuzzDecodeFrame(f *testing.F) {
 	})
 }
 
-// TestGarbage is about a node that does not keep to the rules: it loses its
+// TestProtocolViolationClosesConnection is about a node that does not keep to the rules: it loses its
 // connection, and nothing else happens.
-func TestGarbage(t *testing.T) {
+func TestProtocolViolationClosesConnection(t *testing.T) {
 	large := frameOf(t, message{Kind: kindSend, Method: "note", Body: make([]byte, 9<<20)})
 	tests := []struct {
 		name string
@@ -115,7 +115,7 @@ func TestGarbage(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				n, a, b := pair(t)
+				n, a, b := newMeshPair(t)
 				b.Handle("wait", func(ctx context.Context, _ string, _ []byte) ([]byte, error) { <-ctx.Done(); return nil, ctx.Err() })
 				run(t, a)
 				run(t, b)
@@ -129,7 +129,7 @@ func TestGarbage(t *testing.T) {
 				}
 				synctest.Wait()
 				_ = nc.Close()
-				if got := valueOf(t, b.metrics.ended.WithLabelValues("violation")); got != 1 {
+				if got := metricValue(t, b.metrics.ended.WithLabelValues("violation")); got != 1 {
 					t.Errorf("%v violations were counted", got)
 				}
 				if _, err := a.Call(t.Context(), "b", "echo", nil); err != nil {
@@ -140,10 +140,10 @@ func TestGarbage(t *testing.T) {
 	}
 }
 
-// TestOddities are things that a node of another version may do.
-func TestOddities(t *testing.T) {
+// TestUnknownMessagesAreTolerated are things that a node of another version may do.
+func TestUnknownMessagesAreTolerated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, _, b := pair(t)
+		n, _, b := newMeshPair(t)
 		run(t, b)
 		ws, nc := rawDial(t, n, "x", newEpochCounter().next().String())
 		defer nc.Close()
@@ -171,9 +171,9 @@ func TestOddities(t *testing.T) {
 	})
 }
 
-func TestRefused(t *testing.T) {
+func TestRejectedHandshakes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, _, b := pair(t)
+		n, _, b := newMeshPair(t)
 		run(t, b)
 		for name, tt := range map[string]struct {
 			from, epoch, path string

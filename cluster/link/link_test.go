@@ -25,15 +25,15 @@ type network struct {
 	dials int
 }
 
-// named is a connection that knows who is at the other end.
-type named struct {
+// peerConn is a connection that knows who is at the other end.
+type peerConn struct {
 	net.Conn
 
 	peer string
 }
 
 func peerOf(c net.Conn) string {
-	if n, ok := c.(*named); ok {
+	if n, ok := c.(*peerConn); ok {
 		return n.peer
 	}
 	return ""
@@ -87,8 +87,8 @@ func (n *network) dial(from string) func(context.Context, string) (net.Conn, err
 			a, b = wrap(from, to, a, b)
 		}
 		select {
-		case l.conns <- &named{b, from}:
-			return &named{a, to}, nil
+		case l.conns <- &peerConn{b, from}:
+			return &peerConn{a, to}, nil
 		case <-l.done:
 			return nil, errors.New("nobody there")
 		case <-ctx.Done():
@@ -122,8 +122,8 @@ func run(t *testing.T, m *Mesh) (stop func()) {
 	return stop
 }
 
-// pair is two meshes, of which b has the usual handlers.
-func pair(t *testing.T, setup ...func(*Config)) (n *network, a, b *Mesh) {
+// newMeshPair is two meshes, of which b has the usual handlers.
+func newMeshPair(t *testing.T, setup ...func(*Config)) (n *network, a, b *Mesh) {
 	t.Helper()
 	n = new(network)
 	a, b = n.mesh("a", setup...), n.mesh("b", setup...)
@@ -143,7 +143,7 @@ func wantCode(t *testing.T, err error, kind job.ErrorKind, code string) {
 
 func TestCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, a, b := pair(t)
+		_, a, b := newMeshPair(t)
 		refusal := &job.Error{Kind: job.Conflict, Code: "wrong_state", Message: "no", Hint: "do otherwise"}
 		b.Handle("refuse", func(context.Context, string, []byte) ([]byte, error) {
 			return nil, fmt.Errorf("deep inside: %w", refusal)
@@ -192,8 +192,8 @@ func TestCall(t *testing.T) {
 	})
 }
 
-// TestCalls_many makes thousands of calls at once over real sockets.
-func TestCalls_many(t *testing.T) {
+// TestConcurrentCalls makes thousands of calls at once over real sockets.
+func TestConcurrentCalls(t *testing.T) {
 	t.Parallel()
 	a, b := tcpPair(t, nil)
 	b.Handle("echo", func(_ context.Context, _ string, body []byte) ([]byte, error) { return body, nil })
@@ -238,7 +238,7 @@ func tcpPair(tb testing.TB, setup func(*Config)) (a, b *Mesh) {
 
 func TestSend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, a, b := pair(t)
+		_, a, b := newMeshPair(t)
 		var got []string
 		b.HandleSend("note", func(from string, body []byte) {
 			if string(body) == "panic" {
@@ -292,33 +292,33 @@ func TestSend(t *testing.T) {
 	})
 }
 
-// TestBatches lets no write through for a while: what was queued meanwhile goes in
+// TestQueuedMessagesAreBatched lets no write through for a while: what was queued meanwhile goes in
 // few frames.
-func TestBatches(t *testing.T) {
+func TestQueuedMessagesAreBatched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, a, b := pair(t)
-		held := &valve{}
-		n.wrap = func(_, _ string, x, y net.Conn) (net.Conn, net.Conn) { return held.on(x), y }
+		n, a, b := newMeshPair(t)
+		held := &writeBlocker{}
+		n.wrap = func(_, _ string, x, y net.Conn) (net.Conn, net.Conn) { return held.wrap(x), y }
 		count := 0
 		b.HandleSend("note", func(string, []byte) { count++ })
 		run(t, a)
 		run(t, b)
 		a.Connect("b")
 		synctest.Wait()
-		held.shut()
-		before := valueOf(t, a.metrics.framesOut)
+		held.block()
+		before := metricValue(t, a.metrics.framesOut)
 		for range 10000 {
 			if !a.Send("b", "note", make([]byte, 100)) {
 				t.Fatal("a message was dropped")
 			}
 		}
-		held.open()
+		held.unblock()
 		synctest.Wait()
 		if count != 10000 {
 			t.Fatalf("%d of 10000 messages arrived", count)
 		}
 		// 164 bytes each in a queue, 128 KiB in a frame; and the first went alone.
-		if frames := valueOf(t, a.metrics.framesOut) - before; frames > 14 {
+		if frames := metricValue(t, a.metrics.framesOut) - before; frames > 14 {
 			t.Errorf("they took %v frames", frames)
 		}
 	})
@@ -327,16 +327,16 @@ func TestBatches(t *testing.T) {
 // TestQueueFull fills the queue to a node that does not read.
 func TestQueueFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, a, b := pair(t, func(c *Config) { c.QueueBytes = 10_000; c.HeartbeatInterval = time.Hour })
-		held := &valve{}
-		n.wrap = func(_, _ string, x, y net.Conn) (net.Conn, net.Conn) { return held.on(x), y }
+		n, a, b := newMeshPair(t, func(c *Config) { c.QueueBytes = 10_000; c.HeartbeatInterval = time.Hour })
+		held := &writeBlocker{}
+		n.wrap = func(_, _ string, x, y net.Conn) (net.Conn, net.Conn) { return held.wrap(x), y }
 		count := 0
 		b.HandleSend("note", func(string, []byte) { count++ })
 		run(t, a)
 		run(t, b)
 		a.Connect("b")
 		synctest.Wait()
-		held.shut()
+		held.block()
 		sent := 0
 		for a.Send("b", "note", make([]byte, 100)) {
 			if sent++; sent > 1000 {
@@ -356,7 +356,7 @@ func TestQueueFull(t *testing.T) {
 		answered := make(chan error)
 		go func() { _, err := a.Call(t.Context(), "b", "echo", nil); answered <- err }()
 		synctest.Wait()
-		held.open()
+		held.unblock()
 		if err := <-answered; err != nil {
 			t.Fatal(err)
 		}
@@ -366,41 +366,41 @@ func TestQueueFull(t *testing.T) {
 	})
 }
 
-// valve holds up the writes of connections.
-type valve struct {
+// writeBlocker holds up the writes of connections.
+type writeBlocker struct {
 	mu   sync.Mutex
 	gate chan struct{}
 }
 
-func (v *valve) shut() {
+func (v *writeBlocker) block() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.gate = make(chan struct{})
 }
 
-func (v *valve) open() {
+func (v *writeBlocker) unblock() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	close(v.gate)
 	v.gate = nil
 }
 
-func (v *valve) on(c net.Conn) net.Conn {
-	return &valved{Conn: c, valve: v, closed: make(chan struct{})}
+func (v *writeBlocker) wrap(c net.Conn) net.Conn {
+	return &blockableConn{Conn: c, blocker: v, closed: make(chan struct{})}
 }
 
-type valved struct {
+type blockableConn struct {
 	net.Conn
 
-	valve  *valve
-	once   sync.Once
-	closed chan struct{}
+	blocker *writeBlocker
+	once    sync.Once
+	closed  chan struct{}
 }
 
-func (c *valved) Write(p []byte) (int, error) {
-	c.valve.mu.Lock()
-	gate := c.valve.gate
-	c.valve.mu.Unlock()
+func (c *blockableConn) Write(p []byte) (int, error) {
+	c.blocker.mu.Lock()
+	gate := c.blocker.gate
+	c.blocker.mu.Unlock()
 	if gate != nil {
 		select {
 		case <-gate:
@@ -411,7 +411,7 @@ func (c *valved) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-func (c *valved) Close() error {
+func (c *blockableConn) Close() error {
 	c.once.Do(func() { close(c.closed) })
 	return c.Conn.Close()
 }

@@ -14,7 +14,7 @@ import (
 
 func TestStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, a, b := pair(t)
+		_, a, b := newMeshPair(t)
 		b.HandleStream("count", func(_ context.Context, _ string, body []byte, send func([]byte) error) error {
 			for i := range 10_000 {
 				if err := send(bytes.Repeat(body, i%100)); err != nil {
@@ -71,11 +71,11 @@ func TestStream(t *testing.T) {
 	})
 }
 
-// TestStream_slow reads one stream slowly and another not at all: nothing else is held
+// TestSlowReaderBlocksOnlyItsStream reads one stream slowly and another not at all: nothing else is held
 // up, and the handler is not far ahead of its reader.
-func TestStream_slow(t *testing.T) {
+func TestSlowReaderBlocksOnlyItsStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, a, b := pair(t)
+		_, a, b := newMeshPair(t)
 		sent, ended := 0, error(nil)
 		b.HandleStream("flood", func(_ context.Context, _ string, _ []byte, send func([]byte) error) error {
 			for {
@@ -111,10 +111,10 @@ func TestStream_slow(t *testing.T) {
 	})
 }
 
-// TestStream_wide reads as fast as it can: more is on its way then, within what all streams may have.
-func TestStream_wide(t *testing.T) {
+// TestStreamWindowGrows reads as fast as it can: more is on its way then, within what all streams may have.
+func TestStreamWindowGrows(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, a, b := pair(t)
+		_, a, b := newMeshPair(t)
 		var ahead atomic.Int64
 		b.HandleStream("flood", func(_ context.Context, _ string, _ []byte, send func([]byte) error) error {
 			for {
@@ -148,10 +148,10 @@ func TestStream_wide(t *testing.T) {
 	})
 }
 
-// TestStream_ends ends streams from either side while nothing comes.
-func TestStream_ends(t *testing.T) {
+// TestStreamCancellation ends streams from either side while nothing comes.
+func TestStreamCancellation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, a, b := pair(t)
+		_, a, b := newMeshPair(t)
 		open := 0
 		b.HandleStream("silence", func(ctx context.Context, _ string, _ []byte, _ func([]byte) error) error {
 			open++
@@ -190,7 +190,7 @@ func TestStream_ends(t *testing.T) {
 // TestOverload has more requests under way than are allowed.
 func TestOverload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, a, b := pair(t, func(c *Config) { c.MaxRequests = 10; c.MaxRequestBytes = 10_000 })
+		_, a, b := newMeshPair(t, func(c *Config) { c.MaxRequests = 10; c.MaxRequestBytes = 10_000 })
 		free := make(chan struct{})
 		b.Handle("wait", func(context.Context, string, []byte) ([]byte, error) { <-free; return nil, nil })
 		run(t, a)

@@ -54,7 +54,7 @@ func hostileEntry(r *rand.Rand, j *journal, index, term uint64, staleSalts []sal
 		l.Data[i] = filler[i%len(filler)]
 	}
 	for page := journalPage; page-start < len(l.Data); page += journalPage {
-		forged := entries(99, index+uint64(r.IntN(8)), index+8, 1)[:1]
+		forged := makeEntries(99, index+uint64(r.IntN(8)), index+8, 1)[:1]
 		record := appendRecord(nil, forged)
 		switch kind := r.IntN(3); {
 		case kind == 0:
@@ -69,8 +69,8 @@ func hostileEntry(r *rand.Rand, j *journal, index, term uint64, staleSalts []sal
 	return l
 }
 
-// tear returns a file as a power failure could leave it: each sector has its old or new content.
-func tear(r *rand.Rand, before, after []byte) []byte {
+// simulateTornWrite returns a file as a power failure could leave it: each sector has its old or new content.
+func simulateTornWrite(r *rand.Rand, before, after []byte) []byte {
 	const sector = 512
 	torn := slices.Clone(after)
 	before = append(slices.Clone(before), make([]byte, len(after)-len(before))...)
@@ -105,7 +105,7 @@ func FuzzJournalRecovery(f *testing.F) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			j.stopMoving(t)
+			j.stopFlushing(t)
 			return j
 		}
 		j := open()
@@ -114,13 +114,13 @@ func FuzzJournalRecovery(f *testing.F) {
 		var salts []salt
 		index, term := uint64(1), uint64(1)
 		appendEntry := func(hostile bool) {
-			l := entries(term, index, index, r.IntN(200))[0]
+			l := makeEntries(term, index, index, r.IntN(200))[0]
 			if hostile {
 				// The two newest salts may still be current, and a client cannot know those.
 				l = hostileEntry(r, j, index, term, salts[:max(len(salts)-2, 0)], filler)
 			}
 			first := j.offset == journalPage
-			store(t, j, []*raft.Log{l})
+			mustStore(t, j, []*raft.Log{l})
 			if first {
 				salts = append(salts, j.salt)
 			}
@@ -147,7 +147,7 @@ func FuzzJournalRecovery(f *testing.F) {
 				appendEntry(r.IntN(2) == 0)
 				j.crash(t)
 				after := readJournal(t, dir)
-				writeJournal(t, dir, [2][]byte{tear(r, before[0], after[0]), tear(r, before[1], after[1])})
+				writeJournal(t, dir, [2][]byte{simulateTornWrite(r, before[0], after[0]), simulateTornWrite(r, before[1], after[1])})
 				j = open()
 				if last, _ := j.LastIndex(); last != index-1 {
 					want, index = want[:len(want)-1], index-1
@@ -162,7 +162,7 @@ func FuzzJournalRecovery(f *testing.F) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			j.has(t, want)
+			j.wantEntries(t, want)
 		}
 	})
 }
@@ -174,11 +174,11 @@ func (memoryLog) Close() error { return nil }
 
 // FuzzJournalDecode checks that neither arbitrary files nor arbitrary record bodies cause a panic.
 func FuzzJournalDecode(f *testing.F) {
-	record := appendRecord(nil, entries(1, 1, 2, 10))
+	record := appendRecord(nil, makeEntries(1, 1, 2, 10))
 	newSalt().seal(record, journalPage)
 	f.Add(record[:200], 2)
 	f.Add(record[recordHeaderBytes:200], 1<<30)
-	f.Add(legacyRecord(legacyRecordMagic, 1, entries(1, 1, 1, 10))[:200], 1)
+	f.Add(legacyRecord(legacyRecordMagic, 1, makeEntries(1, 1, 1, 10))[:200], 1)
 	f.Fuzz(func(_ *testing.T, data []byte, count int) {
 		_, _ = recoverEntries([2][]byte{data, append(make([]byte, journalPage), data...)}, 0)
 		_, _ = decodeEntries(data, count)
@@ -188,11 +188,11 @@ func FuzzJournalDecode(f *testing.F) {
 func TestJournalSaltChangesWithEachGeneration(t *testing.T) {
 	dir := t.TempDir()
 	j := openLog(t, dir)
-	j.stopMoving(t)
+	j.stopFlushing(t)
 	defer j.crash(t)
 	seen := map[string]bool{}
 	for i := range uint64(4) {
-		store(t, j, entries(1, i+1, i+1, 10))
+		mustStore(t, j, makeEntries(1, i+1, i+1, 10))
 		seen[string(readJournal(t, dir)[j.activeFile][:prefixBytes])] = true
 		if err := j.rotateAndFlush(); err != nil {
 			t.Fatal(err)
@@ -206,19 +206,19 @@ func TestJournalSaltChangesWithEachGeneration(t *testing.T) {
 func TestJournalSurvivesDamagedHeader(t *testing.T) {
 	dir := t.TempDir()
 	j := openLog(t, dir)
-	j.stopMoving(t)
-	store(t, j, entries(1, 1, 2, 10))
-	store(t, j, entries(1, 3, 4, 10))
+	j.stopFlushing(t)
+	mustStore(t, j, makeEntries(1, 1, 2, 10))
+	mustStore(t, j, makeEntries(1, 3, 4, 10))
 	j.crash(t)
-	wipe(t, j.files[j.activeFile].Name(), 0, journalPage)
+	zeroRange(t, j.files[j.activeFile].Name(), 0, journalPage)
 	j = openLog(t, dir)
 	defer j.crash(t)
-	j.has(t, entries(1, 1, 4, 10))
+	j.wantEntries(t, makeEntries(1, 1, 4, 10))
 }
 
 func TestLegacyJournal(t *testing.T) {
 	record := func(seq, index uint64) []byte {
-		return legacyRecord(legacyRecordMagic, seq, entries(1, index, index, 10))
+		return legacyRecord(legacyRecordMagic, seq, makeEntries(1, index, index, 10))
 	}
 	for _, tt := range []struct {
 		name    string
@@ -234,7 +234,7 @@ func TestLegacyJournal(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			dir := t.TempDir()
 			j := openLog(t, dir)
-			store(t, j, entries(1, 1, 2, 10))
+			mustStore(t, j, makeEntries(1, 1, 2, 10))
 			if err := j.Close(); err != nil {
 				t.Fatal(err)
 			}
@@ -246,7 +246,7 @@ func TestLegacyJournal(t *testing.T) {
 			}
 			if err == nil {
 				defer log.Close()
-				log.(*journal).has(t, entries(1, 1, 2, 10))
+				log.(*journal).wantEntries(t, makeEntries(1, 1, 2, 10))
 			} else if got := readJournal(t, dir); !bytes.Equal(got[0], files[0]) || !bytes.Equal(got[1], files[1]) {
 				t.Error("the rejected journal was modified")
 			}
@@ -263,12 +263,12 @@ func TestLostJournalIsDetectedAfterCrash(t *testing.T) {
 		for _, file := range journalFiles {
 			dir := t.TempDir()
 			j := openLog(t, dir)
-			store(t, j, entries(1, 1, 3, 10))
+			mustStore(t, j, makeEntries(1, 1, 3, 10))
 			if err := errors.Join(j.Close(), lose(filepath.Join(dir, file))); err != nil {
 				t.Fatal(err)
 			}
 			j = openLog(t, dir) // after a clean shutdown, the journal holds nothing of its own
-			j.has(t, entries(1, 1, 3, 10))
+			j.wantEntries(t, makeEntries(1, 1, 3, 10))
 			j.crash(t)
 			if err := lose(filepath.Join(dir, file)); err != nil {
 				t.Fatal(err)

@@ -13,8 +13,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// entries makes entries of a term.
-func entries(term, from, to uint64, size int) (logs []*raft.Log) {
+// makeEntries makes entries of a term.
+func makeEntries(term, from, to uint64, size int) (logs []*raft.Log) {
 	for i := from; i <= to; i++ {
 		data := bytes.Repeat([]byte{byte(i)}, size)
 		logs = append(logs, &raft.Log{Index: i, Term: term, Data: data, Extensions: Checksum(data), AppendedAt: time.Unix(int64(i), 5)}) //nolint:gosec // small
@@ -42,8 +42,8 @@ func (j *journal) crash(t *testing.T) {
 	}
 }
 
-// has compares the log with the entries that it should have, from to to.
-func (j *journal) has(t *testing.T, want []*raft.Log) {
+// wantEntries compares the log with the entries that it should have, from to to.
+func (j *journal) wantEntries(t *testing.T, want []*raft.Log) {
 	t.Helper()
 	first, err1 := j.FirstIndex()
 	last, err2 := j.LastIndex()
@@ -70,7 +70,7 @@ func (j *journal) has(t *testing.T, want []*raft.Log) {
 	}
 }
 
-func store(t *testing.T, j *journal, logs []*raft.Log) {
+func mustStore(t *testing.T, j *journal, logs []*raft.Log) {
 	t.Helper()
 	if err := j.StoreLogs(logs); err != nil {
 		t.Fatal(err)
@@ -80,102 +80,102 @@ func store(t *testing.T, j *journal, logs []*raft.Log) {
 func TestJournal(t *testing.T) {
 	t.Run("a crash loses nothing that was stored", func(t *testing.T) {
 		dir := t.TempDir()
-		all := entries(1, 1, 400, 10_000) // 4 MB: some of it is moved meanwhile
+		all := makeEntries(1, 1, 400, 10_000) // 4 MB: some of it is moved meanwhile
 		for round := range 4 {
 			j := openLog(t, dir)
-			j.has(t, all[:round*100])
+			j.wantEntries(t, all[:round*100])
 			for i := range 100 {
 				at := round*100 + i
-				store(t, j, all[at:at+1])
+				mustStore(t, j, all[at:at+1])
 				if i%33 == 0 {
-					j.has(t, all[:at+1])
+					j.wantEntries(t, all[:at+1])
 				}
 			}
 			j.crash(t)
 		}
 		j := openLog(t, dir)
-		j.has(t, all)
+		j.wantEntries(t, all)
 		if err := j.Close(); err != nil {
 			t.Fatal(err)
 		}
 		j = openLog(t, dir)
-		j.has(t, all)
+		j.wantEntries(t, all)
 		j.crash(t)
 	})
 
 	t.Run("what was cut off doesn't come back", func(t *testing.T) {
 		dir := t.TempDir()
 		j := openLog(t, dir)
-		store(t, j, entries(1, 1, 20, 100))
+		mustStore(t, j, makeEntries(1, 1, 20, 100))
 		if err := j.DeleteRange(11, 20); err != nil {
 			t.Fatal(err)
 		}
 		j.crash(t)
 		j = openLog(t, dir)
-		j.has(t, entries(1, 1, 10, 100))
-		next := entries(2, 11, 15, 50)
-		store(t, j, next)
+		j.wantEntries(t, makeEntries(1, 1, 10, 100))
+		next := makeEntries(2, 11, 15, 50)
+		mustStore(t, j, next)
 		j.crash(t)
 		j = openLog(t, dir)
-		j.has(t, append(entries(1, 1, 10, 100), next...))
+		j.wantEntries(t, append(makeEntries(1, 1, 10, 100), next...))
 		if err := j.DeleteRange(1, 15); err != nil {
 			t.Fatal(err)
 		}
 		j.crash(t)
 		j = openLog(t, dir)
-		j.has(t, nil)
-		far := entries(3, 1000, 1010, 10) // behind an installed snapshot
-		store(t, j, far)
+		j.wantEntries(t, nil)
+		far := makeEntries(3, 1000, 1010, 10) // behind an installed snapshot
+		mustStore(t, j, far)
 		j.crash(t)
 		j = openLog(t, dir)
-		j.has(t, far)
+		j.wantEntries(t, far)
 		if err := j.DeleteRange(1000, 1004); err != nil { // a prefix
 			t.Fatal(err)
 		}
-		j.has(t, far[5:])
+		j.wantEntries(t, far[5:])
 		j.crash(t)
 	})
 
 	t.Run("an entry that is larger than the journal", func(t *testing.T) {
 		dir := t.TempDir()
 		j := openLog(t, dir)
-		all := entries(1, 1, 5, 100)
-		all = append(all, entries(1, 6, 6, journalSize+1)...)
-		all = append(all, entries(1, 7, 9, 3<<20)...)
+		all := makeEntries(1, 1, 5, 100)
+		all = append(all, makeEntries(1, 6, 6, journalSize+1)...)
+		all = append(all, makeEntries(1, 7, 9, 3<<20)...)
 		for i := range all {
-			store(t, j, all[i:i+1])
+			mustStore(t, j, all[i:i+1])
 		}
-		j.has(t, all)
+		j.wantEntries(t, all)
 		j.crash(t)
 		j = openLog(t, dir)
-		j.has(t, all)
+		j.wantEntries(t, all)
 		j.crash(t)
 	})
 
 	t.Run("a write that the power cut off", func(t *testing.T) {
 		dir := t.TempDir()
 		j := openLog(t, dir)
-		j.stopMoving(t)
-		store(t, j, entries(1, 1, 3, 5000))
+		j.stopFlushing(t)
+		mustStore(t, j, makeEntries(1, 1, 3, 5000))
 		at, file := j.offset, j.files[j.activeFile].Name()
-		store(t, j, entries(1, 4, 6, 5000))
+		mustStore(t, j, makeEntries(1, 4, 6, 5000))
 		j.crash(t)
-		wipe(t, file, at+journalPage, journalPage)
+		zeroRange(t, file, at+journalPage, journalPage)
 		j = openLog(t, dir)
-		j.has(t, entries(1, 1, 3, 5000))
+		j.wantEntries(t, makeEntries(1, 1, 3, 5000))
 		j.crash(t)
 	})
 
 	t.Run("damage in the middle is not passed over", func(t *testing.T) {
 		dir := t.TempDir()
 		j := openLog(t, dir)
-		j.stopMoving(t)
-		store(t, j, entries(1, 1, 3, 5000))
+		j.stopFlushing(t)
+		mustStore(t, j, makeEntries(1, 1, 3, 5000))
 		at, file := j.offset, j.files[j.activeFile].Name()
-		store(t, j, entries(1, 4, 4, 5000))
-		store(t, j, entries(1, 5, 5, 5000))
+		mustStore(t, j, makeEntries(1, 4, 4, 5000))
+		mustStore(t, j, makeEntries(1, 5, 5, 5000))
 		j.crash(t)
-		wipe(t, file, at, 100)
+		zeroRange(t, file, at, 100)
 		if _, err := Open(dir); err == nil || !strings.Contains(err.Error(), "entry 5 of its journal follows entry 3") {
 			t.Fatalf("got %v", err)
 		}
@@ -184,14 +184,14 @@ func TestJournal(t *testing.T) {
 	t.Run("without the log the journal counts for nothing", func(t *testing.T) {
 		dir := t.TempDir()
 		j := openLog(t, dir)
-		store(t, j, entries(1, 1, 3, 10))
+		mustStore(t, j, makeEntries(1, 1, 3, 10))
 		j.crash(t)
 		if err := os.Remove(filepath.Join(dir, FileName)); err != nil {
 			t.Fatal(err)
 		}
 		for range 2 {
 			j = openLog(t, dir)
-			j.has(t, nil)
+			j.wantEntries(t, nil)
 			j.crash(t)
 		}
 	})
@@ -201,11 +201,11 @@ func TestJournal(t *testing.T) {
 		bad := errors.New("the disk is full")
 		real := j.Backend
 		j.flushMu.Lock()
-		j.Backend = refusing{real, bad}
+		j.Backend = failingBackend{real, bad}
 		j.flushMu.Unlock()
 		err := error(nil)
 		for i := uint64(1); err == nil && i < 1000; i++ {
-			err = j.StoreLogs(entries(1, i, i, 10))
+			err = j.StoreLogs(makeEntries(1, i, i, 10))
 			time.Sleep(time.Millisecond)
 		}
 		if !errors.Is(err, bad) {
@@ -217,8 +217,8 @@ func TestJournal(t *testing.T) {
 	})
 }
 
-// stopMoving has everything stay in the journal from now on.
-func (j *journal) stopMoving(t *testing.T) {
+// stopFlushing has everything stay in the journal from now on.
+func (j *journal) stopFlushing(t *testing.T) {
 	t.Helper()
 	close(j.stop)
 	<-j.done
@@ -226,7 +226,7 @@ func (j *journal) stopMoving(t *testing.T) {
 	close(j.done)
 }
 
-func wipe(t *testing.T, file string, at, n int64) {
+func zeroRange(t *testing.T, file string, at, n int64) {
 	t.Helper()
 	f, err := os.OpenFile(file, os.O_RDWR, 0)
 	if err != nil {
@@ -238,12 +238,12 @@ func wipe(t *testing.T, file string, at, n int64) {
 	}
 }
 
-type refusing struct {
+type failingBackend struct {
 	Backend
 	err error
 }
 
-func (r refusing) StoreLogs([]*raft.Log) error { return r.err }
+func (r failingBackend) StoreLogs([]*raft.Log) error { return r.err }
 
 func BenchmarkJournal(b *testing.B) {
 	for _, size := range []int{350, 3500, 35_000} {
@@ -261,7 +261,7 @@ func BenchmarkJournal(b *testing.B) {
 				i := uint64(0)
 				for b.Loop() {
 					i++
-					if err := to.StoreLogs(entries(1, i, i, size)); err != nil {
+					if err := to.StoreLogs(makeEntries(1, i, i, size)); err != nil {
 						b.Fatal(err)
 					}
 				}

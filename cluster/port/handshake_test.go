@@ -18,31 +18,31 @@ import (
 	"github.com/orrery-io/orrery/cluster/keyring"
 )
 
-// raw connects to a port without saying anything.
-func raw(t testing.TB, addr string) net.Conn {
+// dialRaw connects to a port without saying anything.
+func dialRaw(t testing.TB, addr string) net.Conn {
 	t.Helper()
 	c, err := net.Dial("tcp", addr)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { c.Close() })
-	_ = c.SetDeadline(time.Now().Add(safety))
+	_ = c.SetDeadline(time.Now().Add(testTimeout))
 	return c
 }
 
-// secure shakes hands as node n9.
-func secure(t *testing.T, addr string, ring *keyring.Ring, change func(*tls.Config)) *tls.Conn {
+// dialTLS shakes hands as node n9.
+func dialTLS(t *testing.T, addr string, ring *keyring.Ring, change func(*tls.Config)) *tls.Conn {
 	t.Helper()
 	cfg := ring.ClientConfig("n9", ProtoRaft)
 	if change != nil {
 		change(cfg)
 	}
-	c := tls.Client(raw(t, addr), cfg)
+	c := tls.Client(dialRaw(t, addr), cfg)
 	_ = c.Handshake() // the other side may refuse it only afterwards
 	return c
 }
 
-func frame(body string) []byte {
+func lengthPrefixed(body string) []byte {
 	return append(binary.BigEndian.AppendUint16(nil, uint16(len(body))), body...)
 }
 
@@ -52,32 +52,32 @@ func oversizedHandshake() []byte {
 	return bytes.Repeat(record, 2)
 }
 
-// TestStrangers sends what doesn't belong to the real port.
-func TestStrangers(t *testing.T) {
+// TestInvalidHandshakesAreRejected sends what doesn't belong to the real port.
+func TestInvalidHandshakesAreRejected(t *testing.T) {
 	key := keyring.Generate()
 	ring, wrong := newRing(t, key), newRing(t)
 	// recorded is the first message of an honest handshake.
-	recorded := record(t, ring)
+	recorded := captureClientHello(t, ring)
 	type side struct {
 		t    *testing.T
 		addr string
 	}
 	send := func(b []byte) func(side) net.Conn {
 		return func(s side) net.Conn {
-			c := raw(s.t, s.addr)
+			c := dialRaw(s.t, s.addr)
 			_, _ = c.Write(b)
 			return c
 		}
 	}
 	greet := func(b []byte) func(side) net.Conn {
 		return func(s side) net.Conn {
-			c := secure(s.t, s.addr, ring, nil)
+			c := dialTLS(s.t, s.addr, ring, nil)
 			_, _ = c.Write(b)
 			return c
 		}
 	}
 	shake := func(ring *keyring.Ring, change func(*tls.Config)) func(side) net.Conn {
-		return func(s side) net.Conn { return secure(s.t, s.addr, ring, change) }
+		return func(s side) net.Conn { return dialTLS(s.t, s.addr, ring, change) }
 	}
 	tests := []struct {
 		name   string
@@ -100,13 +100,13 @@ func TestStrangers(t *testing.T) {
 		{"no protocol", shake(ring, func(c *tls.Config) { c.NextProtos = nil }), reasonProtocol, ""},
 		{"TLS 1.2", shake(ring, func(c *tls.Config) { c.MinVersion, c.MaxVersion = tls.VersionTLS12, tls.VersionTLS12 }), reasonNoTLS, ""},
 		{"an oversized hello", greet(append([]byte{0xff, 0xff}, make([]byte, 1<<16)...)), reasonHello, ""},
-		{"a hello that is no JSON", greet(frame("hello")), reasonHello, ""},
-		{"a hello without a node", greet(frame("{}")), reasonHello, ""},
-		{"a hello with a long name", greet(frame(`{"node":"n9","version":"` + strings.Repeat("x", 300) + `"}`)), reasonHello, ""},
-		{"a hello with control characters", greet(frame(`{"node":"n9","version":"\u001b[2J"}`)), reasonHello, ""},
-		{"a hello of somebody else", greet(frame(`{"node":"n1"}`)), reasonHello, ""},
-		{"a foreign cluster", greet(frame(fmt.Sprintf(`{"node":"n9","cluster":"c2","protocol":%d}`, NodeProtocol))), reasonForeign, `"refused":"foreign_cluster"`},
-		{"gone at once", func(s side) net.Conn { c := raw(s.t, s.addr); c.Close(); return c }, reasonClosed, ""},
+		{"a hello that is no JSON", greet(lengthPrefixed("hello")), reasonHello, ""},
+		{"a hello without a node", greet(lengthPrefixed("{}")), reasonHello, ""},
+		{"a hello with a long name", greet(lengthPrefixed(`{"node":"n9","version":"` + strings.Repeat("x", 300) + `"}`)), reasonHello, ""},
+		{"a hello with control characters", greet(lengthPrefixed(`{"node":"n9","version":"\u001b[2J"}`)), reasonHello, ""},
+		{"a hello of somebody else", greet(lengthPrefixed(`{"node":"n1"}`)), reasonHello, ""},
+		{"a foreign cluster", greet(lengthPrefixed(fmt.Sprintf(`{"node":"n9","cluster":"c2","protocol":%d}`, NodeProtocol))), reasonForeign, `"refused":"foreign_cluster"`},
+		{"gone at once", func(s side) net.Conn { c := dialRaw(s.t, s.addr); c.Close(); return c }, reasonClosed, ""},
 		{"gone in the middle of the handshake", func(s side) net.Conn {
 			c := send(recorded[:len(recorded)-5])(s)
 			c.(*net.TCPConn).CloseWrite()
@@ -118,9 +118,9 @@ func TestStrangers(t *testing.T) {
 			c.Close()
 			return c
 		}, reasonClosed, ""},
-		{"gone before its hello", func(s side) net.Conn { c := secure(s.t, s.addr, ring, nil); c.Close(); return c }, reasonClosed, ""},
+		{"gone before its hello", func(s side) net.Conn { c := dialTLS(s.t, s.addr, ring, nil); c.Close(); return c }, reasonClosed, ""},
 		{"gone in the middle of its hello", func(s side) net.Conn {
-			c := greet(frame(`{"node":"n9"}`)[:5])(s)
+			c := greet(lengthPrefixed(`{"node":"n9"}`)[:5])(s)
 			c.Close()
 			return c
 		}, reasonClosed, ""},
@@ -129,7 +129,7 @@ func TestStrangers(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			b := start(t, "n2", ring, func(cfg *Config) {
 				cfg.Cluster = func() string { return "c1" }
-				cfg.HandshakeTimeout = safety
+				cfg.HandshakeTimeout = testTimeout
 			})
 			c := tt.do(side{t, b.Addr()})
 			heard, _ := io.ReadAll(c)
@@ -137,7 +137,7 @@ func TestStrangers(t *testing.T) {
 				t.Errorf("heard %q, want %q", heard, tt.hears)
 			}
 			c.Close()
-			b.await(t, "orrery_port_refused_total", tt.reason, 1)
+			b.awaitMetric(t, "orrery_port_refused_total", tt.reason, 1)
 			total := 0.0
 			for _, r := range rejectReasons {
 				total += b.metric(t, "orrery_port_refused_total", r)
@@ -151,21 +151,21 @@ func TestStrangers(t *testing.T) {
 				}
 			}
 			// The port is as good as before.
-			b.echo(ProtoRaft)
+			b.serveEcho(ProtoRaft)
 			a := start(t, "n1", ring, nil)
 			honest, err := a.Dial(t.Context(), ProtoRaft, b.Addr(), "n2")
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := says(honest, "still here"); err != nil {
+			if err := checkEcho(honest, "still here"); err != nil {
 				t.Error(err)
 			}
 		})
 	}
 }
 
-// record returns the first message of a handshake with a node.
-func record(t *testing.T, ring *keyring.Ring) []byte {
+// captureClientHello returns the first message of a handshake with a node.
+func captureClientHello(t *testing.T, ring *keyring.Ring) []byte {
 	t.Helper()
 	c, s := net.Pipe()
 	go func() { _ = tls.Client(c, ring.ClientConfig("n9", ProtoRaft)).Handshake() }()
@@ -181,46 +181,46 @@ func record(t *testing.T, ring *keyring.Ring) []byte {
 	return append(head, body...)
 }
 
-// TestTimeout lets connections wait at every step until their time is over.
-func TestTimeout(t *testing.T) {
+// TestHandshakeTimeout lets connections wait at every step until their time is over.
+func TestHandshakeTimeout(t *testing.T) {
 	ring := newRing(t)
-	recorded := record(t, ring)
+	recorded := captureClientHello(t, ring)
 	for name, do := range map[string]func(t *testing.T, addr string) net.Conn{
-		"says nothing": func(t *testing.T, addr string) net.Conn { return raw(t, addr) },
+		"says nothing": func(t *testing.T, addr string) net.Conn { return dialRaw(t, addr) },
 		"stops in the middle": func(t *testing.T, addr string) net.Conn {
-			c := raw(t, addr)
+			c := dialRaw(t, addr)
 			_, _ = c.Write(recorded[:20])
 			return c
 		},
-		"says no hello": func(t *testing.T, addr string) net.Conn { return secure(t, addr, ring, nil) },
+		"says no hello": func(t *testing.T, addr string) net.Conn { return dialTLS(t, addr, ring, nil) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := start(t, "n2", ring, func(cfg *Config) { cfg.HandshakeTimeout = 100 * time.Millisecond })
 			c := do(t, b.Addr())
 			_, _ = io.ReadAll(c) // until the port closes it
 			c.Close()
-			b.await(t, "orrery_port_refused_total", reasonTimeout, 1)
+			b.awaitMetric(t, "orrery_port_refused_total", reasonTimeout, 1)
 		})
 	}
 }
 
-// TestFlood opens thousands of connections that say nothing, and keeps them as long as
+// TestValidNodesConnectDuringFlood opens thousands of connections that say nothing, and keeps them as long as
 // it can. Honest nodes come through meanwhile.
-func TestFlood(t *testing.T) {
+func TestValidNodesConnectDuringFlood(t *testing.T) {
 	const flood, most = 4000, 64
 	ring := newRing(t)
-	log := &logText{}
+	log := &logBuffer{}
 	b := start(t, "n2", ring, func(cfg *Config) {
-		cfg.MaxHandshakes, cfg.HandshakeTimeout = most, safety
+		cfg.MaxHandshakes, cfg.HandshakeTimeout = most, testTimeout
 		cfg.Log = slog.New(slog.NewTextHandler(log, nil))
 	})
-	b.echo(ProtoRaft)
+	b.serveEcho(ProtoRaft)
 	a := start(t, "n1", ring, nil)
 	before, err := a.Dial(t.Context(), ProtoRaft, b.Addr(), "n2")
 	if err != nil {
 		t.Fatal(err)
 	}
-	recorded := record(t, ring)
+	recorded := captureClientHello(t, ring)
 
 	var attackers sync.WaitGroup
 	half := make(chan struct{})
@@ -255,10 +255,10 @@ func TestFlood(t *testing.T) {
 	}
 	<-half
 	tries := 0
-	for end := time.Now().Add(safety); ; tries++ {
+	for end := time.Now().Add(testTimeout); ; tries++ {
 		c, err := a.Dial(t.Context(), ProtoRaft, b.Addr(), "n2")
 		if err == nil {
-			err = says(c, "meanwhile")
+			err = checkEcho(c, "meanwhile")
 			c.Close()
 		}
 		if err == nil {
@@ -269,18 +269,18 @@ func TestFlood(t *testing.T) {
 		}
 	}
 	attackers.Wait()
-	b.await(t, "orrery_port_refused_total", reasonEvicted, 1)
+	b.awaitMetric(t, "orrery_port_refused_total", reasonEvicted, 1)
 	if n := b.gate.pendingCount(); n > most {
 		t.Errorf("%d handshakes are under way, at most %d are allowed", n, most)
 	}
-	if err := says(before, "still here"); err != nil {
+	if err := checkEcho(before, "still here"); err != nil {
 		t.Errorf("a connection from before: %v", err)
 	}
 	c, err := a.Dial(t.Context(), ProtoRaft, b.Addr(), "n2")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := says(c, "afterwards"); err != nil {
+	if err := checkEcho(c, "afterwards"); err != nil {
 		t.Error(err)
 	}
 	if n := strings.Count(log.String(), "\n"); n > 100 {
@@ -289,34 +289,34 @@ func TestFlood(t *testing.T) {
 	t.Logf("%d dials before one came through", tries)
 }
 
-// TestFlood_bounds holds more connections than the port allows, and counts what the
+// TestFloodResourceUseIsBounded holds more connections than the port allows, and counts what the
 // port holds itself.
-func TestFlood_bounds(t *testing.T) {
+func TestFloodResourceUseIsBounded(t *testing.T) {
 	const flood, most = 3000, 64
 	ring := newRing(t)
-	b := start(t, "n2", ring, func(cfg *Config) { cfg.MaxHandshakes, cfg.HandshakeTimeout = most, safety })
-	goroutines, files := runtime.NumGoroutine(), descriptors()
+	b := start(t, "n2", ring, func(cfg *Config) { cfg.MaxHandshakes, cfg.HandshakeTimeout = most, testTimeout })
+	goroutines, files := runtime.NumGoroutine(), openFDCount()
 	for range flood {
-		raw(t, b.Addr())
+		dialRaw(t, b.Addr())
 	}
 	// All but those that may stay were pushed out.
-	b.await(t, "orrery_port_refused_total", reasonEvicted, flood-most)
+	b.awaitMetric(t, "orrery_port_refused_total", reasonEvicted, flood-most)
 	if n := b.gate.pendingCount(); n > most {
 		t.Errorf("%d handshakes are under way, at most %d are allowed", n, most)
 	}
-	for end := time.Now().Add(safety); runtime.NumGoroutine() > goroutines+most+8; time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(testTimeout); runtime.NumGoroutine() > goroutines+most+8; time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("%d goroutines more than before", runtime.NumGoroutine()-goroutines)
 		}
 	}
 	// This process holds the flood's own ends as well.
-	if n := descriptors() - files; files > 0 && n > flood+most+8 {
+	if n := openFDCount() - files; files > 0 && n > flood+most+8 {
 		t.Errorf("%d descriptors more than before, of which %d are the flood's own", n, flood)
 	}
 }
 
-// descriptors is how many this process has open, 0 when the system doesn't tell.
-func descriptors() int {
+// openFDCount is how many this process has open, 0 when the system doesn't tell.
+func openFDCount() int {
 	entries, err := os.ReadDir("/proc/self/fd")
 	if err != nil {
 		return 0
@@ -324,8 +324,8 @@ func descriptors() int {
 	return len(entries)
 }
 
-// TestGate shows that a flood from one host pushes out its own connections only.
-func TestGate(t *testing.T) {
+// TestHandshakeGateEvictsFloodingHost shows that a flood from one host pushes out its own connections only.
+func TestHandshakeGateEvictsFloodingHost(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -333,7 +333,7 @@ func TestGate(t *testing.T) {
 	defer l.Close()
 	g := newHandshakeGate(4)
 	enter := func(host string) *pendingHandshake {
-		c := raw(t, l.Addr().String())
+		c := dialRaw(t, l.Addr().String())
 		s := g.add(newTCPConn(c.(*net.TCPConn)))
 		g.mu.Lock()
 		defer g.mu.Unlock()
@@ -363,7 +363,7 @@ func TestGate(t *testing.T) {
 		}
 	}
 	g.close()
-	if g.add(newTCPConn(raw(t, l.Addr().String()).(*net.TCPConn))) != nil {
+	if g.add(newTCPConn(dialRaw(t, l.Addr().String()).(*net.TCPConn))) != nil {
 		t.Error("a closed gate lets somebody in")
 	}
 }

@@ -23,17 +23,17 @@ func TestHello(t *testing.T) {
 	if err := writeHello(&buf, hello{Node: strings.Repeat("n", maxHelloBytes)}); !errors.Is(err, errMalformedHello) {
 		t.Errorf("an oversized hello: %v", err)
 	}
-	if _, err := readHello(bytes.NewReader(frame(`{"node":"n1","later":{"versions":["may","add"]}}`))); err != nil {
+	if _, err := readHello(bytes.NewReader(lengthPrefixed(`{"node":"n1","later":{"versions":["may","add"]}}`))); err != nil {
 		t.Errorf("an unknown field: %v", err)
 	}
 }
 
 // FuzzHello reads anything as a hello.
 func FuzzHello(f *testing.F) {
-	f.Add(frame(`{"node":"n1","cluster":"c1","version":"v1"}`))
-	f.Add(frame(`{"node":"n1","refused":"busy"}`))
+	f.Add(lengthPrefixed(`{"node":"n1","cluster":"c1","version":"v1"}`))
+	f.Add(lengthPrefixed(`{"node":"n1","refused":"busy"}`))
 	f.Add([]byte{0xff, 0xff, '{'})
-	f.Add(frame("[]"))
+	f.Add(lengthPrefixed("[]"))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		r := bytes.NewReader(data)
 		h, err := readHello(r)

@@ -16,29 +16,29 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// safety ends a test that hangs; no test waits for it otherwise.
-const safety = time.Minute
+// testTimeout ends a test that hangs; no test waits for it otherwise.
+const testTimeout = time.Minute
 
-// running is a port with what a test wants to know of it.
-type running struct {
+// testPort is a port with what a test wants to know of it.
+type testPort struct {
 	*Port
 	reg  *prometheus.Registry
 	stop func()
 }
 
-// logText collects what is logged.
-type logText struct {
+// logBuffer collects what is logged.
+type logBuffer struct {
 	mu  sync.Mutex
 	buf bytes.Buffer
 }
 
-func (l *logText) Write(b []byte) (int, error) {
+func (l *logBuffer) Write(b []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.buf.Write(b)
 }
 
-func (l *logText) String() string {
+func (l *logBuffer) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.buf.String()
@@ -57,9 +57,9 @@ func newRing(t testing.TB, keys ...string) *keyring.Ring {
 }
 
 // start runs the port of node id on loopback.
-func start(t testing.TB, id string, ring *keyring.Ring, change func(*Config)) *running {
+func start(t testing.TB, id string, ring *keyring.Ring, change func(*Config)) *testPort {
 	t.Helper()
-	r := &running{reg: prometheus.NewRegistry()}
+	r := &testPort{reg: prometheus.NewRegistry()}
 	cfg := Config{Listen: "127.0.0.1:0", Node: id, Version: "test", Ring: ring, Registerer: r.reg}
 	if change != nil {
 		change(&cfg)
@@ -81,8 +81,8 @@ func start(t testing.TB, id string, ring *keyring.Ring, change func(*Config)) *r
 	return r
 }
 
-// echo answers everything on one protocol.
-func (r *running) echo(proto string) {
+// serveEcho answers everything on one protocol.
+func (r *testPort) serveEcho(proto string) {
 	l := r.Listener(proto)
 	go func() {
 		for {
@@ -98,9 +98,9 @@ func (r *running) echo(proto string) {
 	}()
 }
 
-// says sends a word over a connection that echoes.
-func says(c net.Conn, word string) error {
-	_ = c.SetDeadline(time.Now().Add(safety))
+// checkEcho sends a word over a connection that echoes.
+func checkEcho(c net.Conn, word string) error {
+	_ = c.SetDeadline(time.Now().Add(testTimeout))
 	if _, err := io.WriteString(c, word); err != nil {
 		return err
 	}
@@ -115,7 +115,7 @@ func says(c net.Conn, word string) error {
 }
 
 // metric reads a counter or gauge; label is the value of its only label, or "".
-func (r *running) metric(t testing.TB, name, label string) float64 {
+func (r *testPort) metric(t testing.TB, name, label string) float64 {
 	t.Helper()
 	families, err := r.reg.Gather()
 	if err != nil {
@@ -134,10 +134,10 @@ func (r *running) metric(t testing.TB, name, label string) float64 {
 	return 0
 }
 
-// await waits until a metric has reached a value.
-func (r *running) await(t testing.TB, name, label string, least float64) {
+// awaitMetric waits until a metric has reached a value.
+func (r *testPort) awaitMetric(t testing.TB, name, label string, least float64) {
 	t.Helper()
-	for end := time.Now().Add(safety); r.metric(t, name, label) < least; time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(testTimeout); r.metric(t, name, label) < least; time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("%s{%s} is %g, want %g", name, label, r.metric(t, name, label), least)
 		}
@@ -170,7 +170,7 @@ func TestDial(t *testing.T) {
 				t.Errorf("the listener is at %s, want %s", got, b.Advertise())
 			}
 			go func() { _, _ = io.Copy(other, other); other.Close() }()
-			if err := says(c, "hello"); err != nil {
+			if err := checkEcho(c, "hello"); err != nil {
 				t.Error(err)
 			}
 			c.Close()
@@ -189,12 +189,12 @@ func TestDial(t *testing.T) {
 		t.Errorf("%g dials were counted", got)
 	}
 	// To itself, and to whoever is there.
-	a.echo(ProtoGossip)
+	a.serveEcho(ProtoGossip)
 	c, err := a.Dial(t.Context(), ProtoGossip, a.Addr(), "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := says(c, "myself"); err != nil || c.Peer().Node != "n1" {
+	if err := checkEcho(c, "myself"); err != nil || c.Peer().Node != "n1" {
 		t.Errorf("dialing itself: %+v, %v", c.Peer(), err)
 	}
 }
@@ -209,15 +209,15 @@ func TestPacketConn(t *testing.T) {
 		t.Fatal(err)
 	}
 	buf := make([]byte, 16)
-	_ = b.PacketConn().SetReadDeadline(time.Now().Add(safety))
+	_ = b.PacketConn().SetReadDeadline(time.Now().Add(testTimeout))
 	n, from, err := b.PacketConn().ReadFrom(buf)
 	if err != nil || string(buf[:n]) != "ping" || from.String() != a.Addr() {
 		t.Errorf("received %q from %v, %v", buf[:n], from, err)
 	}
 }
 
-// silent accepts connections and does what answer says, nothing when it is nil.
-func silent(t *testing.T, answer func(net.Conn)) string {
+// startFakeServer accepts connections and does what answer says, nothing when it is nil.
+func startFakeServer(t *testing.T, answer func(net.Conn)) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -275,9 +275,9 @@ func TestDial_errors(t *testing.T) {
 		{name: "unknown protocol", addr: target.Addr(), proto: "orrery-raft/99", kind: ErrProtocol, text: "no protocol in common"},
 		{name: "no room", addr: full.Addr(), kind: ErrBusy, text: "takes no more connections"},
 		{name: "the protocol's listener is closed", addr: deaf.Addr(), kind: ErrUnreachable, text: "is stopping"},
-		{name: "says nothing", addr: silent(t, nil), change: func(cfg *Config) { cfg.HandshakeTimeout = 20 * time.Millisecond }, kind: ErrUnreachable, text: "took too long"},
-		{name: "hangs up", addr: silent(t, func(c net.Conn) { c.Close() }), kind: ErrUnreachable, text: "closed the connection"},
-		{name: "speaks something else", addr: silent(t, func(c net.Conn) { _, _ = io.WriteString(c, "220 mail.example.org ESMTP\r\n") }), kind: ErrProtocol, text: "not the cluster port"},
+		{name: "says nothing", addr: startFakeServer(t, nil), change: func(cfg *Config) { cfg.HandshakeTimeout = 20 * time.Millisecond }, kind: ErrUnreachable, text: "took too long"},
+		{name: "hangs up", addr: startFakeServer(t, func(c net.Conn) { c.Close() }), kind: ErrUnreachable, text: "closed the connection"},
+		{name: "speaks something else", addr: startFakeServer(t, func(c net.Conn) { _, _ = io.WriteString(c, "220 mail.example.org ESMTP\r\n") }), kind: ErrProtocol, text: "not the cluster port"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -311,7 +311,7 @@ func TestDial_errors(t *testing.T) {
 		a := start(t, "n1", newRing(t, key), nil)
 		stop := errors.New("enough")
 		ctx, cancel := context.WithCancelCause(t.Context())
-		if _, err := a.Dial(ctx, ProtoRaft, silent(t, func(net.Conn) { cancel(stop) }), ""); !errors.Is(err, stop) {
+		if _, err := a.Dial(ctx, ProtoRaft, startFakeServer(t, func(net.Conn) { cancel(stop) }), ""); !errors.Is(err, stop) {
 			t.Errorf("got %v", err)
 		}
 		a.stop()
@@ -323,7 +323,7 @@ func TestDial_errors(t *testing.T) {
 		a := start(t, "n1", newRing(t, key), nil)
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		defer cancel()
-		_, err := a.Dial(ctx, ProtoRaft, silent(t, nil), "n2")
+		_, err := a.Dial(ctx, ProtoRaft, startFakeServer(t, nil), "n2")
 		if !errors.Is(err, ErrUnreachable) || !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "node n2 can't be reached at") {
 			t.Errorf("got %v", err)
 		}
@@ -340,13 +340,13 @@ func TestDial_errors(t *testing.T) {
 	})
 }
 
-// TestRotation changes the key under connections in both directions.
-func TestRotation(t *testing.T) {
+// TestKeyRotation changes the key under connections in both directions.
+func TestKeyRotation(t *testing.T) {
 	old, fresh := keyring.Generate(), keyring.Generate()
 	ringA, ringB := newRing(t, old), newRing(t, old)
 	a, b := start(t, "n1", ringA, nil), start(t, "n2", ringB, nil)
-	a.echo(ProtoLink)
-	b.echo(ProtoLink)
+	a.serveEcho(ProtoLink)
+	b.serveEcho(ProtoLink)
 	dial := func() (ab, ba *Conn) {
 		t.Helper()
 		ab, err := a.Dial(t.Context(), ProtoLink, b.Addr(), "n2")
@@ -373,20 +373,20 @@ func TestRotation(t *testing.T) {
 	set(ringA, fresh, old)
 	ab2, ba2 := dial()
 	for _, c := range []*Conn{ab1, ba1, ab2, ba2} {
-		if err := says(c, "during"); err != nil {
+		if err := checkEcho(c, "during"); err != nil {
 			t.Errorf("%s → %s during the rotation: %v", c.LocalAddr(), c.RemoteAddr(), err)
 		}
 	}
 	set(ringA, fresh)
-	a.await(t, "orrery_port_dropped_total", "", 2)
+	a.awaitMetric(t, "orrery_port_dropped_total", "", 2)
 	for _, c := range []*Conn{ab1, ba1} {
-		if err := says(c, "dropped"); err == nil {
+		if err := checkEcho(c, "dropped"); err == nil {
 			t.Error("a connection has outlived its key")
 		}
 	}
 	set(ringB, fresh)
 	for _, c := range []*Conn{ab2, ba2} {
-		if err := says(c, "after"); err != nil {
+		if err := checkEcho(c, "after"); err != nil {
 			t.Errorf("a connection made with the new key is closed: %v", err)
 		}
 	}
@@ -396,7 +396,7 @@ func TestRotation(t *testing.T) {
 func TestShutdown(t *testing.T) {
 	ring := newRing(t)
 	a, b := start(t, "n1", ring, nil), start(t, "n2", ring, nil)
-	b.echo(ProtoLink)
+	b.serveEcho(ProtoLink)
 	kept, err := a.Dial(t.Context(), ProtoLink, b.Addr(), "n2")
 	if err != nil {
 		t.Fatal(err)
@@ -409,10 +409,10 @@ func TestShutdown(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.await(t, "orrery_port_handshakes", "", 1)
+	b.awaitMetric(t, "orrery_port_handshakes", "", 1)
 	b.stop()
 	for _, c := range []net.Conn{kept, waiting, half} {
-		_ = c.SetReadDeadline(time.Now().Add(safety))
+		_ = c.SetReadDeadline(time.Now().Add(testTimeout))
 		if _, err := c.Read(make([]byte, 1)); err == nil || classifyConnError(err, "open") != reasonClosed {
 			t.Errorf("a connection survives its port: %v", err)
 		}
@@ -451,7 +451,7 @@ func TestListen_errors(t *testing.T) {
 	}
 }
 
-func TestAdvertised(t *testing.T) {
+func TestAdvertiseAddress(t *testing.T) {
 	bound := &net.TCPAddr{Port: 4321}
 	tests := []struct{ name, listen, advertise, want string }{
 		{"address", "10.0.0.1:7701", "", "10.0.0.1:4321"},

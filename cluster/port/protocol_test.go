@@ -14,9 +14,9 @@ import (
 func TestIncompatibleNodes(t *testing.T) {
 	ring := newRing(t)
 	for _, protocol := range []int{0, NodeProtocol + 1} {
-		var logged logText
+		var logged logBuffer
 		node := start(t, "n1", ring, func(cfg *Config) { cfg.Log = slog.New(slog.NewTextHandler(&logged, nil)) })
-		node.echo(ProtoRaft)
+		node.serveEcho(ProtoRaft)
 		peer := hello{Node: "n2", Version: "other", Protocol: protocol}
 
 		conn, err := tls.Dial("tcp", node.Addr(), ring.ClientConfig(peer.Node, ProtoRaft))
@@ -29,17 +29,17 @@ func TestIncompatibleNodes(t *testing.T) {
 		if reply, err := readHello(conn); err != nil || !strings.Contains(reply.Refused, "incompatible version") {
 			t.Errorf("protocol %d: the reply is %+v, error %v", protocol, reply, err)
 		}
-		if says(conn, "x") == nil {
+		if checkEcho(conn, "x") == nil {
 			t.Errorf("protocol %d: the connection was accepted", protocol)
 		}
 		conn.Close()
-		node.await(t, "orrery_port_refused_total", reasonIncompatible, 1)
+		node.awaitMetric(t, "orrery_port_refused_total", reasonIncompatible, 1)
 		if !strings.Contains(logged.String(), "node n2 (version other) uses node protocol") {
 			t.Errorf("protocol %d: the log is %q", protocol, logged.String())
 		}
 
 		// This peer accepts every hello, as builds with protocol 1 do.
-		addr := silent(t, func(c net.Conn) {
+		addr := startFakeServer(t, func(c net.Conn) {
 			server := tls.Server(c, ring.ServerConfig(peer.Node, ProtoRaft))
 			if _, err := readHello(server); err == nil {
 				_ = writeHello(server, peer)

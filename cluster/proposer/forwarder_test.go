@@ -11,7 +11,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-func TestForwarder_ends_requests_to_a_leader_that_hangs(t *testing.T) {
+func TestForwarderCancelsRequestsToHungLeader(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		leaders []string // that are known afterwards

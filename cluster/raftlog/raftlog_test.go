@@ -13,8 +13,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// TestLogger lets raft complain about two nodes that are away for an hour.
-func TestLogger(t *testing.T) {
+// TestRepeatedMessagesAreSuppressed lets raft complain about two nodes that are away for an hour.
+func TestRepeatedMessagesAreSuppressed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
 		log := New(slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelInfo})), "raft").With("node", "n1")

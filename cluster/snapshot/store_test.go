@@ -19,8 +19,8 @@ import (
 	"github.com/orrery-io/orrery/internal/disk"
 )
 
-// testSnapshots makes a snapshot store over a machine that has applied 10.
-func testSnapshots(t *testing.T) (*Store, *Applier, *machinetest.Machine) {
+// newTestStore makes a snapshot store over a machine that has applied 10.
+func newTestStore(t *testing.T) (*Store, *Applier, *machinetest.Machine) {
 	t.Helper()
 	m := machinetest.New(nil)
 	m.State.Applied, m.State.Term = 10, 1
@@ -53,8 +53,8 @@ func testSnapshots(t *testing.T) (*Store, *Applier, *machinetest.Machine) {
 	return s, NewApplier(s, ApplierConfig{Fail: func(err error) { t.Error(err) }, OnCorruption: func(err error) error { return err }, Failpoint: func(string) error { return nil }}), m
 }
 
-// take does what raft does for a local snapshot, up to Release.
-func take(t *testing.T, s *Store, snap raft.FSMSnapshot, index uint64) error {
+// takeLocalSnapshot does what raft does for a local snapshot, up to Release.
+func takeLocalSnapshot(t *testing.T, s *Store, snap raft.FSMSnapshot, index uint64) error {
 	t.Helper()
 	sink, err := s.Create(1, index, 1, raft.Configuration{}, 1, nil)
 	if err != nil {
@@ -66,8 +66,8 @@ func take(t *testing.T, s *Store, snap raft.FSMSnapshot, index uint64) error {
 	return sink.Close()
 }
 
-// receive stores content as if another node had sent it, and opens it for Restore.
-func receive(t *testing.T, s *Store, index uint64, content []byte) io.ReadCloser {
+// receiveSnapshot stores content as if another node had sent it, and opens it for Restore.
+func receiveSnapshot(t *testing.T, s *Store, index uint64, content []byte) io.ReadCloser {
 	t.Helper()
 	sink, err := s.Create(1, index, 1, raft.Configuration{}, 1, nil)
 	if err != nil {
@@ -88,13 +88,13 @@ func receive(t *testing.T, s *Store, index uint64, content []byte) io.ReadCloser
 	return rc
 }
 
-// wrapped hides a reader as raft does.
-type wrapped struct{ io.ReadCloser }
+// wrappedReader hides a reader as raft does.
+type wrappedReader struct{ io.ReadCloser }
 
-func (w wrapped) WrappedReadCloser() io.ReadCloser { return w.ReadCloser }
+func (w wrappedReader) WrappedReadCloser() io.ReadCloser { return w.ReadCloser }
 
-// other returns what a node with a newer state would send.
-func other(t *testing.T) []byte {
+// newerSnapshotData returns what a node with a newer state would send.
+func newerSnapshotData(t *testing.T) []byte {
 	t.Helper()
 	m := machinetest.New(nil)
 	m.State = machinetest.State{Applied: 60, Term: 1, Jobs: []string{"x"}, Marker: &fsm.SnapshotMarker{Index: 50, Term: 1, Configuration: raft.EncodeConfiguration(raft.Configuration{})}}
@@ -111,12 +111,12 @@ func other(t *testing.T) []byte {
 
 func TestSnapshots(t *testing.T) {
 	t.Run("a local one sets the marker once", func(t *testing.T) {
-		s, a, m := testSnapshots(t)
+		s, a, m := newTestStore(t)
 		snap, err := a.Snapshot()
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := take(t, s, snap, 12); err != nil {
+		if err := takeLocalSnapshot(t, s, snap, 12); err != nil {
 			t.Fatal(err)
 		}
 		snap.Release()
@@ -139,15 +139,15 @@ func TestSnapshots(t *testing.T) {
 	})
 
 	t.Run("one from before an install is refused", func(t *testing.T) {
-		s, a, m := testSnapshots(t)
+		s, a, m := newTestStore(t)
 		snap, err := a.Snapshot()
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := a.Restore(wrapped{wrapped{receive(t, s, 50, other(t))}}); err != nil {
+		if err := a.Restore(wrappedReader{wrappedReader{receiveSnapshot(t, s, 50, newerSnapshotData(t))}}); err != nil {
 			t.Fatal(err)
 		}
-		if err := take(t, s, snap, 12); err == nil {
+		if err := takeLocalSnapshot(t, s, snap, 12); err == nil {
 			t.Error("the marker went back")
 		}
 		snap.Release()
@@ -167,15 +167,15 @@ func TestSnapshots(t *testing.T) {
 	})
 
 	t.Run("an install waits until raft has taken note of a local one", func(t *testing.T) {
-		s, a, m := testSnapshots(t)
+		s, a, m := newTestStore(t)
 		snap, err := a.Snapshot()
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := take(t, s, snap, 12); err != nil {
+		if err := takeLocalSnapshot(t, s, snap, 12); err != nil {
 			t.Fatal(err)
 		}
-		rc := receive(t, s, 50, other(t))
+		rc := receiveSnapshot(t, s, 50, newerSnapshotData(t))
 		done := make(chan error, 1)
 		go func() { done <- a.Restore(rc) }()
 		for epoch := uint64(0); epoch == 0; { // until Restore has begun
@@ -197,8 +197,8 @@ func TestSnapshots(t *testing.T) {
 	})
 
 	t.Run("what is no database leaves everything as it was", func(t *testing.T) {
-		s, a, m := testSnapshots(t)
-		rc := receive(t, s, 50, []byte("garbage"))
+		s, a, m := newTestStore(t)
+		rc := receiveSnapshot(t, s, 50, []byte("garbage"))
 		if err := a.Restore(rc); err == nil {
 			t.Error("garbage was installed")
 		}
@@ -220,7 +220,7 @@ func TestSnapshots(t *testing.T) {
 	})
 
 	t.Run("a cancelled one leaves nothing", func(t *testing.T) {
-		s, _, _ := testSnapshots(t)
+		s, _, _ := newTestStore(t)
 		sink, err := s.Create(1, 50, 1, raft.Configuration{}, 1, nil)
 		if err != nil {
 			t.Fatal(err)
@@ -248,7 +248,7 @@ func TestSnapshots(t *testing.T) {
 	})
 
 	t.Run("a copy serves several nodes while it is young, and keeps the log", func(t *testing.T) {
-		s, a, m := testSnapshots(t)
+		s, a, m := newTestStore(t)
 		if _, _, err := s.Open("none"); err == nil {
 			t.Error("a copy without a marker")
 		}
@@ -256,7 +256,7 @@ func TestSnapshots(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := take(t, s, snap, 12); err != nil {
+		if err := takeLocalSnapshot(t, s, snap, 12); err != nil {
 			t.Fatal(err)
 		}
 		snap.Release()
@@ -296,12 +296,12 @@ func TestSnapshots(t *testing.T) {
 	})
 
 	t.Run("a copy from before an install serves nobody", func(t *testing.T) {
-		s, a, m := testSnapshots(t)
+		s, a, m := newTestStore(t)
 		snap, err := a.Snapshot()
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := take(t, s, snap, 12); err != nil {
+		if err := takeLocalSnapshot(t, s, snap, 12); err != nil {
 			t.Fatal(err)
 		}
 		snap.Release()
@@ -309,7 +309,7 @@ func TestSnapshots(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := a.Restore(receive(t, s, 50, other(t))); err != nil {
+		if err := a.Restore(receiveSnapshot(t, s, 50, newerSnapshotData(t))); err != nil {
 			t.Fatal(err)
 		}
 		meta, rc, err := s.Open("1-50")
@@ -328,12 +328,12 @@ func TestSnapshots(t *testing.T) {
 	})
 }
 
-// TestSentMarkerIsKnown: a leader that has its database from another node, and sends a
+// TestTermOfSentMarkerIsRetained: a leader that has its database from another node, and sends a
 // copy on, goes on behind the copy's marker also when it has set another one meanwhile.
 // Its log never had the entry there.
-func TestSentMarkerIsKnown(t *testing.T) {
-	s, a, m := testSnapshots(t)
-	if err := a.Restore(receive(t, s, 50, other(t))); err != nil {
+func TestTermOfSentMarkerIsRetained(t *testing.T) {
+	s, a, m := newTestStore(t)
+	if err := a.Restore(receiveSnapshot(t, s, 50, newerSnapshotData(t))); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.logStore.DeleteRange(1, 20); err != nil {
@@ -355,7 +355,7 @@ func TestSentMarkerIsKnown(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := take(t, s, snap, 65); err != nil {
+	if err := takeLocalSnapshot(t, s, snap, 65); err != nil {
 		t.Fatal(err)
 	}
 	snap.Release()
@@ -373,7 +373,7 @@ type foreignSink struct{ raft.SnapshotSink }
 
 func TestReceivedFilesRespectDiskReserve(t *testing.T) {
 	t.Parallel()
-	s, _, _ := testSnapshots(t)
+	s, _, _ := newTestStore(t)
 	free, err := disk.Free(s.dir)
 	if err != nil {
 		t.Fatal(err)
@@ -402,11 +402,11 @@ func TestReceivedFilesRespectDiskReserve(t *testing.T) {
 func TestSentCopyIsDeletedEarlyOnALowDisk(t *testing.T) {
 	t.Parallel()
 	for _, low := range []bool{false, true} {
-		s, applier, _ := testSnapshots(t)
+		s, applier, _ := newTestStore(t)
 		s.cfg.DiskLow = func() bool { return low }
 		snap, err := applier.Snapshot()
 		if err == nil {
-			err = take(t, s, snap, 10)
+			err = takeLocalSnapshot(t, s, snap, 10)
 		}
 		if err != nil {
 			t.Fatal(err)

@@ -42,8 +42,8 @@ func replicate(p raft.AppendPipeline) <-chan error {
 	return ended
 }
 
-// TestPipeline shows that nobody waits for ever in a pipeline: raft would not stop.
-func TestPipeline(t *testing.T) {
+// TestPipelineNeverBlocksShutdown shows that nobody waits for ever in a pipeline: raft would not stop.
+func TestPipelineNeverBlocksShutdown(t *testing.T) {
 	refusals := map[string]*raft.AppendEntriesResponse{
 		"a newer term":           {Term: 2},
 		"a refusal":              {Term: 1},

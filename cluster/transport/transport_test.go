@@ -21,17 +21,17 @@ import (
 // network joins transports in memory.
 type network struct {
 	transporttest.Network
-	at map[string]*transporttest.Listener // by address
+	listeners map[string]*transporttest.Listener // by address
 }
 
 // transport makes a transport at addr, closed with the test.
 func (p *network) transport(t *testing.T, addr string, change func(*Config)) *Transport {
 	t.Helper()
 	l := p.Listen(addr)
-	if p.at == nil {
-		p.at = map[string]*transporttest.Listener{}
+	if p.listeners == nil {
+		p.listeners = map[string]*transporttest.Listener{}
 	}
-	p.at[addr] = l
+	p.listeners[addr] = l
 	cfg := Config{Listener: l, Dial: p.Dial, Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
 	if change != nil {
 		change(&cfg)
@@ -82,7 +82,7 @@ func TestInstallStall(t *testing.T) {
 			dials++
 			return p.Dial(ctx, node, addr)
 		}
-		go answerAll(receiver)
+		go serveAllRPCs(receiver)
 		for range 3 {
 			if err := leader.AppendEntries("n1", "n1", &raft.AppendEntriesRequest{RPCHeader: transporttest.Header("n2"), Term: 1}, &raft.AppendEntriesResponse{}); err != nil {
 				t.Fatal(err)
@@ -146,8 +146,8 @@ func TestInstallStall(t *testing.T) {
 	}
 }
 
-// answerAll answers requests until the transport is closed.
-func answerAll(t *Transport) {
+// serveAllRPCs answers requests until the transport is closed.
+func serveAllRPCs(t *Transport) {
 	for {
 		select {
 		case <-t.ctx.Done():
@@ -167,8 +167,8 @@ func answerAll(t *Transport) {
 	}
 }
 
-// TestProgress shows what the log tells of a long way.
-func TestProgress(t *testing.T) {
+// TestSnapshotProgressIsLogged shows what the log tells of a long way.
+func TestSnapshotProgressIsLogged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var p network
 		var log bytes.Buffer
@@ -203,7 +203,7 @@ func TestTransport(t *testing.T) {
 	bubble(t, "a vote survives that the other node was started again", func(t *testing.T) {
 		var p network
 		other, candidate := p.transport(t, "n1", nil), p.transport(t, "n2", nil)
-		go answerAll(other)
+		go serveAllRPCs(other)
 		// Fill the pool with connections.
 		var wg sync.WaitGroup
 		for range 2 * maxIdleConns {
@@ -212,17 +212,17 @@ func TestTransport(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		p.at["n1"].Reset()
+		p.listeners["n1"].Reset()
 		vote := &raft.RequestVoteResponse{}
 		if err := candidate.RequestVote("n1", "n1", &raft.RequestVoteRequest{RPCHeader: transporttest.Header("n2")}, vote); err != nil || !vote.Granted {
 			t.Errorf("vote %+v, %v", vote, err)
 		}
-		p.at["n1"].Reset()
+		p.listeners["n1"].Reset()
 		pre := &raft.RequestPreVoteResponse{}
 		if err := candidate.RequestPreVote("n1", "n1", &raft.RequestPreVoteRequest{RPCHeader: transporttest.Header("n2")}, pre); err != nil || !pre.Granted {
 			t.Errorf("pre-vote %+v, %v", pre, err)
 		}
-		p.at["n1"].Reset()
+		p.listeners["n1"].Reset()
 		if err := candidate.TimeoutNow("n1", "n1", &raft.TimeoutNowRequest{RPCHeader: transporttest.Header("n2")}, &raft.TimeoutNowResponse{}); err != nil {
 			t.Errorf("timeout now: %v", err)
 		}
@@ -243,8 +243,8 @@ func TestTransport(t *testing.T) {
 			defer mu.Unlock()
 			at["n1"] = to
 		}
-		go answerAll(p.transport(t, "old", nil))
-		go answerAll(p.transport(t, "new", nil))
+		go serveAllRPCs(p.transport(t, "old", nil))
+		go serveAllRPCs(p.transport(t, "new", nil))
 		var dialed []string
 		caller := p.transport(t, "n2", func(cfg *Config) {
 			cfg.Address = func(node string) string { mu.Lock(); defer mu.Unlock(); return at[node] }
@@ -299,7 +299,7 @@ func TestTransport(t *testing.T) {
 		if err := leader.AppendEntries("n1", "n1", heartbeat, &raft.AppendEntriesResponse{}); err == nil {
 			t.Error("a heartbeat has reached nobody")
 		}
-		go answerAll(p.transport(t, "n1", nil))
+		go serveAllRPCs(p.transport(t, "n1", nil))
 		if err := leader.AppendEntries("n1", "n1", heartbeat, &raft.AppendEntriesResponse{}); err != nil {
 			t.Error(err)
 		}
@@ -318,7 +318,7 @@ func TestTransport(t *testing.T) {
 	bubble(t, "nonsense on a connection harms nobody", func(t *testing.T) {
 		var p network
 		receiver := p.transport(t, "n1", nil)
-		go answerAll(receiver)
+		go serveAllRPCs(receiver)
 		for _, say := range []string{"", "x", "d", "d\xff\xff\xff\xff\xff\xff\xff\xff", "r\xff", "r\x00\xff\xff\xff", "d\x00\x00\x00\x00\x00\x00\x00\x01\x07"} {
 			c, err := p.Dial(t.Context(), "n1", "n1")
 			if err != nil {
@@ -340,7 +340,7 @@ func TestTransport(t *testing.T) {
 	bubble(t, "close ends everything", func(t *testing.T) {
 		var p network
 		a, b := p.transport(t, "n1", nil), p.transport(t, "n2", nil)
-		go answerAll(a)
+		go serveAllRPCs(a)
 		pipe, err := b.AppendEntriesPipeline("n1", "n1")
 		if err != nil {
 			t.Fatal(err)

@@ -12,7 +12,7 @@ import (
 // tick that is there already isn't doubled.
 func TestFixedHoursFireOncePerCivilDay(t *testing.T) {
 	times := []int64{0, 2*3600 + 30*60, 12 * 3600, 23*3600 + 59*60}
-	for _, p := range places(t) {
+	for _, p := range testZones(t) {
 		t.Run(p.name, func(t *testing.T) {
 			t.Parallel()
 			for _, second := range times {
@@ -25,7 +25,7 @@ func TestFixedHoursFireOncePerCivilDay(t *testing.T) {
 	}
 }
 
-func checkDays(t *testing.T, p place, r *Rule, second int64) {
+func checkDays(t *testing.T, p testZone, r *Rule, second int64) {
 	var at int64
 	shared, moved := 0, 0
 	first, last := year1970/secondsPerDay+2, year2040/secondsPerDay-2
@@ -44,12 +44,12 @@ func checkDays(t *testing.T, p place, r *Rule, second int64) {
 		}
 		next, ok := r.Next(time.Unix(at, 0))
 		if !ok || next.Unix() != want {
-			t.Fatalf("after %s: %s, want %s for %s", show(at, p.loc), show(next.Unix(), p.loc), show(want, p.loc), dateOf(c))
+			t.Fatalf("after %s: %s, want %s for %s", formatInZone(at, p.loc), formatInZone(next.Unix(), p.loc), formatInZone(want, p.loc), dateOf(c))
 		}
 		at = want
-		wall := shows(at, p.loc)
+		wall := wallClockAt(at, p.loc)
 		if exists != (wall == c) {
-			t.Fatalf("%s fires at %s", dateOf(c), show(at, p.loc))
+			t.Fatalf("%s fires at %s", dateOf(c), formatInZone(at, p.loc))
 		}
 		if !exists {
 			moved++
@@ -66,15 +66,15 @@ func checkDays(t *testing.T, p place, r *Rule, second int64) {
 	}
 }
 
-func shows(t int64, loc *time.Location) int64 {
+func wallClockAt(t int64, loc *time.Location) int64 {
 	_, offset := time.Unix(t, 0).In(loc).Zone()
 	return t + int64(offset)
 }
 
 // firstReached looks through all stretches of a zone for the first instant at
 // which the clock has reached c, and says whether it shows c at any time.
-func firstReached(p place, c int64) (first int64, exists bool) {
-	offset, begin := shows(year1970, p.loc)-year1970, int64(-1<<40)
+func firstReached(p testZone, c int64) (first int64, exists bool) {
+	offset, begin := wallClockAt(year1970, p.loc)-year1970, int64(-1<<40)
 	for i := 0; i <= len(p.changes); i++ {
 		end := int64(1 << 40)
 		if i < len(p.changes) {

@@ -29,7 +29,7 @@ func FuzzRule(f *testing.F) {
 		cfg := Config{Expressions: []string{expression}, Zone: zone, HashKey: key, Exclude: []string{exclude}}
 		r, err := New(cfg)
 		if err != nil {
-			checkFaults(t, cfg, err)
+			checkFieldErrors(t, cfg, err)
 			cfg.Exclude = nil
 			if r, err = New(cfg); err != nil {
 				return
@@ -74,7 +74,7 @@ func FuzzRule(f *testing.F) {
 	})
 }
 
-func checkFaults(t *testing.T, cfg Config, err error) {
+func checkFieldErrors(t *testing.T, cfg Config, err error) {
 	e, ok := errors.AsType[*Error](err)
 	if !ok || len(e.Faults) == 0 || e.Error() == "" {
 		t.Fatalf("%#v is no list of faults", err)

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestExpressionsInTheirPlainestForm(t *testing.T) {
+func TestCanonicalExpressions(t *testing.T) {
 	for text, want := range map[string]string{
 		"* * * * *":              "* * * * *",
 		"0 * * * * *":            "* * * * *",
@@ -32,7 +32,7 @@ func TestExpressionsInTheirPlainestForm(t *testing.T) {
 		"@at 2027-01-01T09:00":                     "@at 2027-01-01T09:00:00Z",
 		"0 0 ? * 6-1":                              "0 0 * * 0,1,6",
 	} {
-		r, err := New(expr(text))
+		r, err := New(configOf(text))
 		if err != nil {
 			t.Errorf("%s: %v", text, err)
 			continue
@@ -43,7 +43,7 @@ func TestExpressionsInTheirPlainestForm(t *testing.T) {
 	}
 }
 
-func TestFaultsSayWhereAndWhatToWriteInstead(t *testing.T) {
+func TestExpressionErrorsHavePositionAndHint(t *testing.T) {
 	// A caret under the first byte of the fault.
 	for _, tt := range []struct{ text, caret, want string }{
 		{"", "^", `the expression is empty: write one such as "0 9 * * MON-FRI"`},
@@ -154,7 +154,7 @@ func TestFaultsSayWhereAndWhatToWriteInstead(t *testing.T) {
 		{strings.Repeat("*", MaxLength+1), strings.Repeat(" ", MaxLength) + "^", "1025 bytes, but an expression has at most 1024"},
 	} {
 		_, err := New(Config{Expressions: []string{"* * * * *", tt.text}})
-		f := onlyFault(t, err)
+		f := onlyFieldError(t, err)
 		want := FieldError{Field: FieldExpressions, Index: 1, Offset: strings.Index(tt.caret, "^"), Message: tt.want}
 		if f != want {
 			t.Errorf("%q:\n got %+v\nwant %+v", tt.text, f, want)
@@ -162,7 +162,7 @@ func TestFaultsSayWhereAndWhatToWriteInstead(t *testing.T) {
 	}
 }
 
-func onlyFault(t *testing.T, err error) FieldError {
+func onlyFieldError(t *testing.T, err error) FieldError {
 	t.Helper()
 	e, ok := errors.AsType[*Error](err)
 	if !ok || len(e.Faults) == 0 {
@@ -174,7 +174,7 @@ func onlyFault(t *testing.T, err error) FieldError {
 	return e.Faults[0]
 }
 
-func TestFaultsOfExclusions(t *testing.T) {
+func TestExclusionErrors(t *testing.T) {
 	for _, tt := range []struct{ text, caret, want string }{
 		{" ", "^", "the exclusion is empty: " + exclusionForms},
 		{"2026-02-29", "^", `"2026-02-29" is no date: there is no such day, write one of the calendar`},
@@ -204,8 +204,8 @@ func TestFaultsOfExclusions(t *testing.T) {
 		{"sat 12:00-13:00 x", "                ^", `nothing follows the window: remove "x"`},
 		{strings.Repeat("*", MaxLength+1), strings.Repeat(" ", MaxLength) + "^", "1025 bytes, but an exclusion has at most 1024"},
 	} {
-		_, err := New(excluding("* * * * *", "sat,sun", tt.text))
-		f := onlyFault(t, err)
+		_, err := New(configExcluding("* * * * *", "sat,sun", tt.text))
+		f := onlyFieldError(t, err)
 		want := FieldError{Field: FieldExclude, Index: 1, Offset: strings.Index(tt.caret, "^"), Message: tt.want}
 		if f != want {
 			t.Errorf("%q:\n got %+v\nwant %+v", tt.text, f, want)
@@ -213,7 +213,7 @@ func TestFaultsOfExclusions(t *testing.T) {
 	}
 }
 
-func TestFaultsOfTheRest(t *testing.T) {
+func TestConfigErrors(t *testing.T) {
 	every := []string{"* * * * *"}
 	for _, tt := range []struct {
 		name string
@@ -221,26 +221,26 @@ func TestFaultsOfTheRest(t *testing.T) {
 		want FieldError
 	}{
 		{"no expression", Config{}, FieldError{FieldExpressions, -1, 0, `has no expression in it: write at least one, such as "0 9 * * MON-FRI"`}},
-		{"too many expressions", expr(slices.Repeat(every, 65)...), FieldError{FieldExpressions, -1, 0, "65 expressions, but a rule has at most 64"}},
-		{"too many exclusions", excluding("* * * * *", slices.Repeat([]string{"sat"}, 1001)...), FieldError{FieldExclude, -1, 0, "1001 exclusions, but a rule has at most 1000"}},
+		{"too many expressions", configOf(slices.Repeat(every, 65)...), FieldError{FieldExpressions, -1, 0, "65 expressions, but a rule has at most 64"}},
+		{"too many exclusions", configExcluding("* * * * *", slices.Repeat([]string{"sat"}, 1001)...), FieldError{FieldExclude, -1, 0, "1001 exclusions, but a rule has at most 1000"}},
 		{"a zone in small letters", Config{Expressions: every, Zone: "europe/berlin"}, FieldError{FieldZone, -1, 0, `"europe/berlin" is no time zone; did you mean Europe/Berlin?`}},
 		{"the end of a zone's name", Config{Expressions: every, Zone: "New York"}, FieldError{FieldZone, -1, 0, `"New York" is no time zone; did you mean America/New_York?`}},
 		{"a zone that is nowhere", Config{Expressions: every, Zone: "Middle Earth"}, FieldError{FieldZone, -1, 0, `"Middle Earth" is no time zone: write a name such as "Europe/Berlin"`}},
 		{"a zone that is a file", Config{Expressions: every, Zone: "../../etc/localtime"}, FieldError{FieldZone, -1, 0, `"../../etc/localtime" is no time zone: write a name such as "Europe/Berlin"`}},
 		{"two zones", Config{Expressions: every, Zone: "Asia/Tokyo\nAsia/Seoul"}, FieldError{FieldZone, -1, 0, `"Asia/Tokyo\nAsia/Seoul" is no time zone: write a name such as "Europe/Berlin"`}},
 		{"the zone of the machine", Config{Expressions: every, Zone: "Local"}, FieldError{FieldZone, -1, 0, `"Local" differs from machine to machine: write the name of a zone, such as "Europe/Berlin"`}},
-		{"an end before the start", Config{Expressions: every, Start: instant("2027-01-01T00:00:00Z"), End: instant("2026-01-01T00:00:00Z")}, FieldError{FieldEnd, -1, 0, "the end 2026-01-01T00:00:00Z is not later than the start 2027-01-01T00:00:00Z"}},
+		{"an end before the start", Config{Expressions: every, Start: mustParseTime("2027-01-01T00:00:00Z"), End: mustParseTime("2026-01-01T00:00:00Z")}, FieldError{FieldEnd, -1, 0, "the end 2026-01-01T00:00:00Z is not later than the start 2027-01-01T00:00:00Z"}},
 		{"an anchor out of time", Config{Expressions: every, Anchor: time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC)}, FieldError{FieldAnchor, -1, 0, "the anchor is not in the years 1 to 9999"}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			if _, err := New(tt.cfg); onlyFault(t, err) != tt.want {
-				t.Errorf("got %+v\nwant %+v", onlyFault(t, err), tt.want)
+			if _, err := New(tt.cfg); onlyFieldError(t, err) != tt.want {
+				t.Errorf("got %+v\nwant %+v", onlyFieldError(t, err), tt.want)
 			}
 		})
 	}
 }
 
-func TestAllFaultsAreListed(t *testing.T) {
+func TestAllErrorsAreListed(t *testing.T) {
 	_, err := New(Config{Expressions: []string{"60 24 * * *", "@dayly"}, Zone: "Berlin", Exclude: []string{"mo"}})
 	const want = `expressions[0] at byte 0: 60 is no minute: write a number from 0 to 59; ` +
 		`expressions[0] at byte 3: 24 is no hour: write a number from 0 to 23; ` +
@@ -273,7 +273,7 @@ func TestHashedValuesNeverChange(t *testing.T) {
 			t.Errorf("%s of %q is %s, want %s", tt.text, tt.key, got, tt.want)
 		}
 	}
-	tick := instant("2027-01-01T00:00:00Z")
+	tick := mustParseTime("2027-01-01T00:00:00Z")
 	for _, tt := range []struct {
 		key   string
 		tick  time.Time

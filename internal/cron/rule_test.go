@@ -13,7 +13,7 @@ import (
 )
 
 // The list of zones is that of the Go release the program is built with.
-func TestZonesAreThoseOfTheRelease(t *testing.T) {
+func TestZoneListMatchesGoRelease(t *testing.T) {
 	root, err := exec.CommandContext(t.Context(), "go", "env", "GOROOT").Output()
 	if err != nil {
 		t.Skipf("no go command: %v", err)
@@ -45,7 +45,7 @@ func TestEveryZoneCanBeLoaded(t *testing.T) {
 			t.Errorf("%s is %s", name, got)
 		}
 	}
-	if r := mustNew(t, expr("0 0 * * *")); r.Location() != time.UTC {
+	if r := mustNew(t, configOf("0 0 * * *")); r.Location() != time.UTC {
 		t.Errorf("no zone is %s", r.Location())
 	}
 }
@@ -60,19 +60,19 @@ func TestRulesShareTheirZone(t *testing.T) {
 }
 
 // A rule doesn't change with what it was made of.
-func TestARuleKeepsWhatItWasMadeOf(t *testing.T) {
-	cfg := excluding("0 0 31 * *", "sat")
+func TestRuleCopiesItsConfig(t *testing.T) {
+	cfg := configExcluding("0 0 31 * *", "sat")
 	r := mustNew(t, cfg)
-	before := fmt.Sprint(r.Expressions(), r.Describe(), r.Warnings(instant("2027-01-01T00:00:00Z")))
+	before := fmt.Sprint(r.Expressions(), r.Describe(), r.Warnings(mustParseTime("2027-01-01T00:00:00Z")))
 	cfg.Expressions[0], cfg.Exclude[0] = "* * * * *", "*"
-	if after := fmt.Sprint(r.Expressions(), r.Describe(), r.Warnings(instant("2027-01-01T00:00:00Z"))); after != before {
+	if after := fmt.Sprint(r.Expressions(), r.Describe(), r.Warnings(mustParseTime("2027-01-01T00:00:00Z"))); after != before {
 		t.Errorf("%s became %s", before, after)
 	}
 }
 
 // A rule may be asked at any instant that Go knows, and what follows is in the
 // years that it fires in.
-func TestNextAtTheEndsOfTime(t *testing.T) {
+func TestNextAtExtremeTimes(t *testing.T) {
 	for _, text := range []string{"* * * * *", "0 0 1 1 *", "@every 1h", "@at 2027-01-01T00:00:00Z"} {
 		for _, zone := range []string{"", "Europe/Berlin", "Pacific/Apia"} {
 			r := mustNew(t, Config{Expressions: []string{text}, Zone: zone})
@@ -91,20 +91,20 @@ func TestNextAtTheEndsOfTime(t *testing.T) {
 }
 
 // The longest waits that end in a tick, and those that don't.
-func TestHowLongNextLooks(t *testing.T) {
+func TestNextSearchHorizon(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		cfg  Config
 		want string
 	}{
-		{"29 February on a Sunday", excluding("0 0 29 2 *", "mon-sat"), "2032-02-29T00:00:00Z"},
-		{"after 8000 years of dates", excluding("0 0 29 2 *", "2000-01-01..9995-12-31"), "9996-02-29T00:00:00Z"},
-		{"a thousand ranges of dates", excluding("0 0 * * *", manyDates(1000)...), "4027-01-02T00:00:00Z"},
-		{"@every, a second further into Sunday each week", excluding("@every 604801s from 2027-01-03T00:00:00Z", "sun"), "3682-11-23T00:00:00Z"},
-		{"@every, always on Sunday", excluding("@every 7d from 2027-01-03T00:00:00Z", "sun"), ""},
+		{"29 February on a Sunday", configExcluding("0 0 29 2 *", "mon-sat"), "2032-02-29T00:00:00Z"},
+		{"after 8000 years of dates", configExcluding("0 0 29 2 *", "2000-01-01..9995-12-31"), "9996-02-29T00:00:00Z"},
+		{"a thousand ranges of dates", configExcluding("0 0 * * *", manyDates(1000)...), "4027-01-02T00:00:00Z"},
+		{"@every, a second further into Sunday each week", configExcluding("@every 604801s from 2027-01-03T00:00:00Z", "sun"), "3682-11-23T00:00:00Z"},
+		{"@every, always on Sunday", configExcluding("@every 7d from 2027-01-03T00:00:00Z", "sun"), ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			next, ok := mustNew(t, tt.cfg).Next(instant("2027-01-01T00:00:00Z"))
+			next, ok := mustNew(t, tt.cfg).Next(mustParseTime("2027-01-01T00:00:00Z"))
 			got := ""
 			if ok {
 				got = next.Format(time.RFC3339)

@@ -12,12 +12,12 @@ import (
 	"time"
 )
 
-// patterns are rules of all kinds, each written a second time as functions.
-func patterns() []*pattern {
+// oracleRules are rules of all kinds, each written a second time as functions.
+func oracleRules() []*oracleRule {
 	every := func(time.Time) bool { return true }
 	in := func(v int, list ...int) bool { return slices.Contains(list, v) }
 	lastDay := func(d time.Time) int { return time.Date(d.Year(), d.Month()+1, 0, 0, 0, 0, 0, time.UTC).Day() }
-	return []*pattern{
+	return []*oracleRule{
 		{
 			cfg:  Config{Expressions: []string{"30 2 * * *"}},
 			time: func(h, m, s int) bool { return h == 2 && m == 30 && s == 0 }, date: every,
@@ -75,13 +75,13 @@ func patterns() []*pattern {
 	}
 }
 
-// ruled are patterns with their rules in one zone.
-func ruled(t *testing.T, p place) ([]*pattern, []*Rule) {
-	list := patterns()
+// compileOracleRules are patterns with their rules in one zone.
+func compileOracleRules(t *testing.T, p testZone) ([]*oracleRule, []*Rule) {
+	list := oracleRules()
 	rules := make([]*Rule, len(list))
 	for i, pattern := range list {
 		pattern.cfg.Zone = p.name
-		pattern.number = math.MinInt64
+		pattern.cachedDay = math.MinInt64
 		rules[i] = mustNew(t, pattern.cfg)
 	}
 	return list, rules
@@ -111,17 +111,17 @@ func seed(t *testing.T) uint64 {
 
 // Next agrees with the oracle around every change of every zone from 1970 to
 // 2040, and in stretches between them.
-func TestNextAgreesWithAWalkThroughTime(t *testing.T) {
+func TestNextMatchesOracleAroundTransitions(t *testing.T) {
 	s := seed(t)
-	for _, p := range places(t) {
+	for _, p := range testZones(t) {
 		t.Run(p.name, func(t *testing.T) {
 			t.Parallel()
-			list, rules := ruled(t, p)
+			list, rules := compileOracleRules(t, p)
 			random := rand.New(rand.NewPCG(s, uint64(len(p.changes))))
 			look := func(from, to int64) {
-				tr := walk(p.loc, from, to)
+				tr := traceWallClock(p.loc, from, to)
 				for i := range list {
-					compare(t, p.loc, list[i], rules[i], tr)
+					compareWithOracle(t, p.loc, list[i], rules[i], tr)
 				}
 				i := random.IntN(len(list))
 				want := list[i]
@@ -143,21 +143,21 @@ func TestNextAgreesWithAWalkThroughTime(t *testing.T) {
 }
 
 // The same for every minute of 70 years in every zone: half an hour of computing.
-func TestNextAgreesWithAWalkThroughAllTime(t *testing.T) {
+func TestNextMatchesOracleExhaustively(t *testing.T) {
 	if os.Getenv("ORRERY_CRON_FULL") == "" {
 		t.Skip("set ORRERY_CRON_FULL=1 to walk through every minute from 1970 to 2040 in every zone")
 	}
-	all := places(t)
+	all := testZones(t)
 	var done atomic.Int32
 	for _, p := range all {
 		t.Run(p.name, func(t *testing.T) {
 			t.Parallel()
-			list, rules := ruled(t, p)
+			list, rules := compileOracleRules(t, p)
 			const month = 30 * secondsPerDay
 			for from := year1970; from < year2040; from += month {
-				tr := walk(p.loc, from, from+month)
+				tr := traceWallClock(p.loc, from, from+month)
 				for i := range list {
-					compare(t, p.loc, list[i], rules[i], tr)
+					compareWithOracle(t, p.loc, list[i], rules[i], tr)
 				}
 			}
 			fmt.Fprintln(os.Stderr, done.Add(1), "of", len(all), "zones:", p.name)

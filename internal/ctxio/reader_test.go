@@ -24,7 +24,7 @@ func TestReaderEndsWithItsContext(t *testing.T) {
 	}
 }
 
-func TestReaderPassesOnTheEnd(t *testing.T) {
+func TestReaderPassesThroughEOF(t *testing.T) {
 	all, err := io.ReadAll(ctxio.NewReader(t.Context(), strings.NewReader("all")))
 	if err != nil || string(all) != "all" {
 		t.Fatalf("read %q, %v", all, err)

@@ -6,14 +6,14 @@ import (
 	"testing"
 )
 
-func vars() *KeyVars {
+func testKeyVars() *KeyVars {
 	return &KeyVars{
 		Type: "report", Queue: "slow", Priority: 4, Payload: []byte(`{"tenant":"acme","id":12345678901,"of":{"region":"eu"},"list":[1,2,3],"x":1.5}`),
 		Tags: []string{"a", "b"}, Metadata: map[string]string{"team": "blue"},
 	}
 }
 
-func TestText(t *testing.T) {
+func TestKeyEval(t *testing.T) {
 	var c KeyCache
 	for text, want := range map[string]string{
 		`"tenant:" + payload.tenant`:                   "tenant:acme",
@@ -28,7 +28,7 @@ func TestText(t *testing.T) {
 		"payload.tenant +\n  payload['of']['region']":  "acmeeu",
 		`payload.list.exists(n, n > 2) ? "big" : "sm"`: "big",
 	} {
-		if got, fault := c.Eval(text, vars(), nil); got != want || fault != nil {
+		if got, fault := c.Eval(text, testKeyVars(), nil); got != want || fault != nil {
 			t.Errorf("%s: %q, %v, want %q", text, got, fault, want)
 		}
 	}
@@ -37,7 +37,7 @@ func TestText(t *testing.T) {
 	}
 }
 
-func TestFaults(t *testing.T) {
+func TestKeyErrors(t *testing.T) {
 	var c KeyCache
 	long := `"` + strings.Repeat("a", 50) + `"`
 	for _, tt := range []struct {
@@ -60,19 +60,19 @@ func TestFaults(t *testing.T) {
 		if early := c.Check(tt.text); (early != nil) != tt.early {
 			t.Errorf("%s: without a job %v", tt.text, early)
 		}
-		got, fault := c.Eval(tt.text, vars(), nil)
+		got, fault := c.Eval(tt.text, testKeyVars(), nil)
 		if fault == nil || !strings.Contains(fault.Detail, tt.want) || fault.Position != tt.position {
 			t.Errorf("%s: %q, %+v, want %q at %d", tt.text, got, fault, tt.want, tt.position)
 		}
 	}
 }
 
-func TestCache_is_bounded(t *testing.T) {
+func TestKeyCacheIsBounded(t *testing.T) {
 	c := KeyCache{MaxBytes: 1 << 20}
 	const length = 400
 	for i := range 30 {
 		want := fmt.Sprintf("%0*d", length, i)
-		if got, fault := c.Eval(`"`+want+`"`, vars(), nil); got != want || fault != nil {
+		if got, fault := c.Eval(`"`+want+`"`, testKeyVars(), nil); got != want || fault != nil {
 			t.Fatalf("%q, %v", got, fault)
 		}
 		if len(c.programs) > 10 {
@@ -81,10 +81,10 @@ func TestCache_is_bounded(t *testing.T) {
 	}
 }
 
-func BenchmarkText(b *testing.B) {
+func BenchmarkKeyEval(b *testing.B) {
 	var c KeyCache
 	for b.Loop() {
-		if _, fault := c.Eval(`"tenant:" + payload.tenant`, vars(), nil); fault != nil {
+		if _, fault := c.Eval(`"tenant:" + payload.tenant`, testKeyVars(), nil); fault != nil {
 			b.Fatal(fault)
 		}
 	}

@@ -189,12 +189,12 @@ func TestKnownAttacksStayWithinLimits(t *testing.T) {
 		"exponential type":    setStep("[1]" + strings.Repeat(".map(a,{a:a})", 28)),
 		"folded class":        setStep("'a'.matches('(?i)" + strings.Repeat(`[B-\\x{1e942}]`, 1000) + "')"),
 		"aliased scalar":      "workflow: w\nsteps: [{set: " + aliases + "]}]",
-		"repeated defaults":   "workflow: w\nsteps: [" + fill("{job: j}", ",", 40_000) + "]\ndefaults: {metadata: {a: " + strings.Repeat("x", 400_000) + "}}",
-		"long path":           "workflow: w\nsteps: [{set: {? " + strings.Repeat("k", 200_000) + " : [" + fill("1", ",", 100_000) + "]}}]",
-		"errors in one line":  `{"workflow": "w", "steps": [{"set": "` + fill("${{x}}", "", 400_000) + `"}]}`,
-		"mapping tagged bool": "workflow: w\nsteps: [{workflow: w, wait: !!bool {" + fill("a", ",", 40_000) + "}}]",
+		"repeated defaults":   "workflow: w\nsteps: [" + repeatItem("{job: j}", ",", 40_000) + "]\ndefaults: {metadata: {a: " + strings.Repeat("x", 400_000) + "}}",
+		"long path":           "workflow: w\nsteps: [{set: {? " + strings.Repeat("k", 200_000) + " : [" + repeatItem("1", ",", 100_000) + "]}}]",
+		"errors in one line":  `{"workflow": "w", "steps": [{"set": "` + repeatItem("${{x}}", "", 400_000) + `"}]}`,
+		"mapping tagged bool": "workflow: w\nsteps: [{workflow: w, wait: !!bool {" + repeatItem("a", ",", 40_000) + "}}]",
 		"comments in depth":   "workflow: w\nsteps:\n" + strings.Repeat("- ", 9000) + "a\n" + strings.Repeat("#\n #\n", 90_000) + "b: 1",
-		"long suggestions":    "workflow: w\ndescription: &x " + strings.Repeat("É-", 15_000) + "\nsteps: [{set: 1, needs: [" + fill("x§", ",", 9000) + "]}" + strings.Repeat(", {set: 1, id: *x}", 20) + "]",
+		"long suggestions":    "workflow: w\ndescription: &x " + strings.Repeat("É-", 15_000) + "\nsteps: [{set: 1, needs: [" + repeatItem("x§", ",", 9000) + "]}" + strings.Repeat(", {set: 1, id: *x}", 20) + "]",
 	}
 	// repeated applies a subschema to the same value until the budget is exhausted.
 	repeated := func(subschema, keywords string) string {
@@ -208,30 +208,30 @@ func TestKnownAttacksStayWithinLimits(t *testing.T) {
 	for i := range 56 {
 		innermostFirst += `{"$ref": "#/x` + strings.Repeat("/not", 55-i) + `"},`
 	}
-	long, keys, padding := strings.Repeat("k", 450_000), fill(`"k§":1`, ",", 90), strings.Repeat(" ", 550_000)
+	long, keys, padding := strings.Repeat("k", 450_000), repeatItem(`"k§":1`, ",", 90), strings.Repeat(" ", 550_000)
 	emptySubschemas := repeated(`{"allOf": [`+strings.Repeat(`{"title": ""},`, 1000)+`true]}`, "")
 	schemas := map[string][2]string{
 		"long unevaluated key":       {repeated(`{"allOf": [`+strings.Repeat(`{"type": "object"},`, 500)+`true]}`, `"unevaluatedProperties": false,`), `{"` + long + long + `":1,` + keys + "}"},
 		"long dependency":            {repeated(`{"dependentSchemas": {"`+long+`": true}}`, ""), "{" + keys + "}" + padding + padding[:450_000]},
 		"long constant":              {repeated(`{"const": ["`+long+`"]}`, ""), `["` + long + `"]` + padding},
 		"items are not schemas":      {`{"allOf": [` + strings.Repeat(`"",`, 115_000) + `""]}`, "1"},
-		"properties are not schemas": {`{"properties": {` + fill(`"§":0`, ",", 500_000) + "}}", "1"},
-		"nested reference targets":   {`{"$schema": "http://json-schema.org/draft-07/schema#", "allOf": [` + innermostFirst + `true], "x": ` + strings.Repeat(`{"not":`, 55) + `{"enum": [` + fill("§", ",", 70_000) + "]}" + strings.Repeat("}", 56), "1"},
-		"many small objects":         {"{}", "[" + fill(strings.Repeat(`{"":`, 60)+"0"+strings.Repeat("}", 60), ",", job.MaxPayload-2) + "]"},
-		"errors for every item":      {`{"items": {"required": [` + fill(`"n§"`, ",", 50_000) + `]}}`, "[" + fill("{}", ",", 100_000) + "]"},
-		"long name in pointers":      {`{"additionalProperties": {"items": false}}`, `{"` + strings.Repeat("k", 500_000) + `": [` + fill("1", ",", 20_000) + "]}"},
-		"payload is a pattern":       {`{"format": "regex"}`, `"` + fill("a{999}", "", 18_000) + `"`},
+		"properties are not schemas": {`{"properties": {` + repeatItem(`"§":0`, ",", 500_000) + "}}", "1"},
+		"nested reference targets":   {`{"$schema": "http://json-schema.org/draft-07/schema#", "allOf": [` + innermostFirst + `true], "x": ` + strings.Repeat(`{"not":`, 55) + `{"enum": [` + repeatItem("§", ",", 70_000) + "]}" + strings.Repeat("}", 56), "1"},
+		"many small objects":         {"{}", "[" + repeatItem(strings.Repeat(`{"":`, 60)+"0"+strings.Repeat("}", 60), ",", job.MaxPayload-2) + "]"},
+		"errors for every item":      {`{"items": {"required": [` + repeatItem(`"n§"`, ",", 50_000) + `]}}`, "[" + repeatItem("{}", ",", 100_000) + "]"},
+		"long name in pointers":      {`{"additionalProperties": {"items": false}}`, `{"` + strings.Repeat("k", 500_000) + `": [` + repeatItem("1", ",", 20_000) + "]}"},
+		"payload is a pattern":       {`{"format": "regex"}`, `"` + repeatItem("a{999}", "", 18_000) + `"`},
 		"empty subschemas, string":   {emptySubschemas, `"` + long + long + `"`},
-		"empty subschemas, object":   {emptySubschemas, "{" + fill(`"k§":1`, ",", 300_000) + "}"},
-		"empty subschemas, array":    {emptySubschemas, "[" + fill("1", ",", 300_000) + "]"},
-		"large numbers":              {`{"items": {"multipleOf": 1e-999}}`, "[" + fill("1e999", ",", 200_000) + "]"},
+		"empty subschemas, object":   {emptySubschemas, "{" + repeatItem(`"k§":1`, ",", 300_000) + "}"},
+		"empty subschemas, array":    {emptySubschemas, "[" + repeatItem("1", ",", 300_000) + "]"},
+		"large numbers":              {`{"items": {"multipleOf": 1e-999}}`, "[" + repeatItem("1e999", ",", 200_000) + "]"},
 	}
 	if testenv.Long() { // these use most of their budget
 		comparisons := `{set: "${{ input.x.all(a, [` + strings.Repeat("a<a,", 1000) + `§] == []) }}"}`
-		definitions["untyped comparisons"] = "workflow: w\nsteps: [" + fill(comparisons, ",", 80_000) + "]"
-		schemas["tagged union for every item"] = [2]string{`{"items": {"oneOf": [` + fill(`{"properties": {"k": {"const": §}}}`, ",", 10_000) + `]}}`, "[" + fill(`{"k":7}`, ",", 1_000_000) + "]"}
-		schemas["bounds of every item"] = [2]string{`{"items": {"minimum": 5}}`, "[" + fill("1", ",", 1_000_000) + "]"}
-		schemas["subschemas for every item"] = [2]string{`{"items": {"allOf": [` + fill(`{"minProperties": 0}`, ",", 200) + `]}}`, "[" + fill(`{"a":1}`, ",", 1_000_000) + "]"}
+		definitions["untyped comparisons"] = "workflow: w\nsteps: [" + repeatItem(comparisons, ",", 80_000) + "]"
+		schemas["tagged union for every item"] = [2]string{`{"items": {"oneOf": [` + repeatItem(`{"properties": {"k": {"const": §}}}`, ",", 10_000) + `]}}`, "[" + repeatItem(`{"k":7}`, ",", 1_000_000) + "]"}
+		schemas["bounds of every item"] = [2]string{`{"items": {"minimum": 5}}`, "[" + repeatItem("1", ",", 1_000_000) + "]"}
+		schemas["subschemas for every item"] = [2]string{`{"items": {"allOf": [` + repeatItem(`{"minProperties": 0}`, ",", 200) + `]}}`, "[" + repeatItem(`{"a":1}`, ",", 1_000_000) + "]"}
 	}
 	c := &checker{outcomes: make(map[string]int)}
 	for name, source := range definitions {
@@ -259,13 +259,13 @@ func TestComparingLargeInputsStaysWithinLimits(t *testing.T) {
 	})
 }
 
-// choices is a random source in which each byte of a fuzzer's input determines one choice.
-type choices struct {
+// fuzzSource is a random source in which each byte of a fuzzer's input determines one choice.
+type fuzzSource struct {
 	data []byte
 	next uint64
 }
 
-func (c *choices) Uint64() uint64 {
+func (c *fuzzSource) Uint64() uint64 {
 	c.next++
 	if c.next > uint64(len(c.data)) {
 		return rand.NewPCG(c.next, 0).Uint64()
@@ -277,6 +277,6 @@ func FuzzGrammar(f *testing.F) {
 	f.Add(uint8(0), []byte("choices"))
 	f.Fuzz(func(t *testing.T, kind uint8, data []byte) {
 		c := &checker{t: t, outcomes: make(map[string]int)}
-		c.generated(int(kind), generator{rand.New(&choices{data: data})}) //nolint:gosec // reproducible on purpose
+		c.generated(int(kind), generator{rand.New(&fuzzSource{data: data})}) //nolint:gosec // reproducible on purpose
 	})
 }

@@ -25,8 +25,8 @@ func (g generator) size(limit int) int {
 	return max(limit>>g.IntN(12), 1)
 }
 
-// fill repeats an item, with § replaced by its index, up to about the given number of bytes.
-func fill(item, separator string, bytes int) string {
+// repeatItem repeats an item, with § replaced by its index, up to about the given number of bytes.
+func repeatItem(item, separator string, bytes int) string {
 	var b strings.Builder
 	for i := 0; i == 0 || b.Len()+len(item)+8 < bytes; i++ {
 		if i > 0 {
@@ -54,7 +54,7 @@ func (g generator) expand(rules grammar, text string, depth int) string {
 		case repeated: // ‹name*n› repeats one expansion up to n times
 			n, _ := strconv.Atoi(count)
 			one := g.expand(rules, "‹"+symbol+"›", min(depth, 2))
-			b.WriteString(fill(one, "", min(g.size(n)*len(one)+8, 60_000)))
+			b.WriteString(repeatItem(one, "", min(g.size(n)*len(one)+8, 60_000)))
 		case depth <= 0:
 			b.WriteString(g.expand(rules, rules[name][0], 0))
 		default:
@@ -69,7 +69,7 @@ var patternRules = grammar{
 	"count":   {"2", "30", "1000"},
 }
 
-var expressionRules = with(patternRules, grammar{
+var expressionRules = mergeGrammars(patternRules, grammar{
 	"any": {"‹int›", "‹list›", "‹list›", "‹map›", "‹string›", "‹bool›", "input.x"},
 	"list": {
 		"[1, 2]", "range(‹int›)", "[input.x]", "[‹any›, ‹any›]", "[‹any›]‹grow*25›", "[‹any›]‹grow*12›‹grow*12›", "(‹list› + ‹list›)", "‹list›.map(a, ‹any›)",
@@ -104,7 +104,7 @@ var selectorRules = grammar{
 	"string": {"labels.l1", "‹string› + ‹string›", "'Europe/Berlin'"},
 }
 
-var schemaRules = with(patternRules, grammar{
+var schemaRules = mergeGrammars(patternRules, grammar{
 	"root":   {`{"$defs": {"a": ‹schema›, "b": {"allOf": [‹refA*60›true]}}, "allOf": [‹schema›, ‹schema›]}`},
 	"refA":   {`{"$ref": "#/$defs/a"},`},
 	"schema": {`{"type": "integer"}`, "{‹keyword›}", "{‹keyword›}", "{‹keyword›}", "{‹keyword›, ‹keyword›}", "false", "true"},
@@ -126,7 +126,7 @@ var schemaRules = with(patternRules, grammar{
 	"format":   {"regex", "uri", "email", "hostname", "date-time", "uri-template"},
 })
 
-func with(base, rules grammar) grammar {
+func mergeGrammars(base, rules grammar) grammar {
 	maps.Copy(rules, base)
 	return rules
 }
@@ -143,13 +143,13 @@ func (g generator) value(limit int) string {
 	var v string
 	switch g.IntN(5) {
 	case 0:
-		v = `"` + fill(g.pick("a", "ab", `\\pL`, "<é", "a{999}"), "", n) + `"`
+		v = `"` + repeatItem(g.pick("a", "ab", `\\pL`, "<é", "a{999}"), "", n) + `"`
 	case 1:
-		v = "{" + fill(`"k§":`+item, ",", n) + "}"
+		v = "{" + repeatItem(`"k§":`+item, ",", n) + "}"
 	case 2:
-		v = `{"` + strings.Repeat("k", n/2) + `":[` + fill(item, ",", n/2) + "]}"
+		v = `{"` + strings.Repeat("k", n/2) + `":[` + repeatItem(item, ",", n/2) + "]}"
 	default:
-		v = "[" + fill(item, ",", n) + "]"
+		v = "[" + repeatItem(item, ",", n) + "]"
 	}
 	depth := []int{0, 0, 1, 55}[g.IntN(4)]
 	if g.IntN(2) == 0 {
@@ -161,7 +161,7 @@ func (g generator) value(limit int) string {
 // input returns the input of a run, or the payload of a job.
 func (g generator) input() string {
 	n := g.size(job.MaxPayload / 2)
-	return fmt.Sprintf(`{"s":"%s","x":%s}`, fill(g.pick("a", "a,", "<é"), "", n), g.value(job.MaxPayload-n-1000))
+	return fmt.Sprintf(`{"s":"%s","x":%s}`, repeatItem(g.pick("a", "a,", "<é"), "", n), g.value(job.MaxPayload-n-1000))
 }
 
 // yamlValue returns a YAML value in flow style that may use aliases and merge keys.
@@ -178,13 +178,13 @@ func (g generator) yamlValue(limit int) string {
 	case 2:
 		return strings.Repeat(g.pick("[", "{a: ", "[? "), min(n/4, 20_000)) + strings.Repeat("]", min(n/4, 20_000))
 	case 3:
-		return g.pick("", "!!bool ") + "{" + fill(g.pick("a", "k§", "k§: 1", "? ", "<<: {}"), ",", n) + "}"
+		return g.pick("", "!!bool ") + "{" + repeatItem(g.pick("a", "k§", "k§: 1", "? ", "<<: {}"), ",", n) + "}"
 	case 4:
-		return `"` + fill(g.pick("${{ input.s }}", "${{§+1}}", "${{ x§ }}", "${{}}", "${{ input.x.a.b§ }}", "<é"), "", n) + `"`
+		return `"` + repeatItem(g.pick("${{ input.s }}", "${{§+1}}", "${{ x§ }}", "${{}}", "${{ input.x.a.b§ }}", "<é"), "", n) + `"`
 	case 5:
-		return "{? " + strings.Repeat("k", n/2) + " : [" + fill(g.pick("1", `"${{1}}"`), ",", n/2) + "]}"
+		return "{? " + strings.Repeat("k", n/2) + " : [" + repeatItem(g.pick("1", `"${{1}}"`), ",", n/2) + "]}"
 	}
-	return "[" + fill(g.pick("1", "a: b", "[]", "&a§ x", "0x§", "x #c\n"), ",", n) + "]"
+	return "[" + repeatItem(g.pick("1", "a: b", "[]", "&a§ x", "0x§", "x #c\n"), ",", n) + "]"
 }
 
 // definition returns a workflow definition that repeats one step many times.
@@ -207,12 +207,12 @@ func (g generator) definition() string {
 		long := strings.Repeat("s", g.size(55))
 		step = "id: " + long + "§, " + g.pick("needs: [t"+long+"§], job: j", "set: "+quoted("steps.t"+long+"§.output"), "needs: [first], set: "+quoted("steps.first.output"))
 	case 6:
-		return "workflow: w\nsteps: [" + fill("{job: j}", ",", g.size(40_000)) + "]\ndefaults: {metadata: " + g.yamlValue(small) + "}"
+		return "workflow: w\nsteps: [" + repeatItem("{job: j}", ",", g.size(40_000)) + "]\ndefaults: {metadata: " + g.yamlValue(small) + "}"
 	case 7:
-		return "workflow: w\nsteps: [{log: l}]\ninput: {" + fill("f§: {"+g.pick("default: §", "type: integer, default: x", "pattern: 'a{900}§'", "")+"}", ",", g.size(small)) + "}"
+		return "workflow: w\nsteps: [{log: l}]\ninput: {" + repeatItem("f§: {"+g.pick("default: §", "type: integer, default: x", "pattern: 'a{900}§'", "")+"}", ",", g.size(small)) + "}"
 	default:
-		return g.pick("", "%TAG ! "+strings.Repeat("t", small)+"\n---\n") + fill(g.pick("- !a x", "k§: v", "# c", "---", "? a", "- - - - a", "a:\n  # c\n  b: 1"), "\n", g.size(job.MaxDefinition))
+		return g.pick("", "%TAG ! "+strings.Repeat("t", small)+"\n---\n") + repeatItem(g.pick("- !a x", "k§: v", "# c", "---", "? a", "- - - - a", "a:\n  # c\n  b: 1"), "\n", g.size(job.MaxDefinition))
 	}
 	room := max(job.MaxDefinition-len(shared)-200, 1)
-	return "workflow: w\noutput: &x " + shared + "\nsteps: [{id: first, set: 1}, " + fill("{"+step+"}", ",", g.size(min(room, 4990*(len(step)+3)))) + "]"
+	return "workflow: w\noutput: &x " + shared + "\nsteps: [{id: first, set: 1}, " + repeatItem("{"+step+"}", ",", g.size(min(room, 4990*(len(step)+3)))) + "]"
 }

@@ -39,8 +39,8 @@ func TestEachSubschemaMustDeclareBothSpellings(t *testing.T) {
 		{`{"oneOf": [{"required": ["id"], ` + both + `}, {"required": ["ID"], ` + both + `}]}`, `{"ID":1}`, true},
 		{`{"properties": {"argv": {"const": ["false"]}}, "anyOf": [{"properties": {"ARGV": {}}}]}`, `{"ARGV":["echo"]}`, false},
 	} {
-		if faults := compiled(t, tt.schema).Check([]byte(tt.value)); (len(faults) == 0) != tt.valid {
-			t.Errorf("%s with %s: %q", tt.schema, tt.value, texts(faults))
+		if faults := mustCompile(t, tt.schema).Check([]byte(tt.value)); (len(faults) == 0) != tt.valid {
+			t.Errorf("%s with %s: %q", tt.schema, tt.value, errorTexts(faults))
 		}
 	}
 }

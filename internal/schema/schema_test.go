@@ -7,18 +7,18 @@ import (
 	"testing"
 )
 
-func texts(faults []FieldError) (list []string) {
+func errorTexts(faults []FieldError) (list []string) {
 	for _, f := range faults {
 		list = append(list, f.Pointer+" "+f.Detail)
 	}
 	return list
 }
 
-func compiled(t testing.TB, text string) *Schema {
+func mustCompile(t testing.TB, text string) *Schema {
 	t.Helper()
 	s, faults := New([]byte(text))
 	if len(faults) > 0 {
-		t.Fatalf("%s: %q", text, texts(faults))
+		t.Fatalf("%s: %q", text, errorTexts(faults))
 	}
 	return s
 }
@@ -50,9 +50,9 @@ func TestCheck(t *testing.T) {
 		{`{"to": "a@b.c", "lines": ["a", "b", "a"]}`, []string{"/lines has 3 entries; it must have at most 2", "/lines has equal entries, 0 and 2"}},
 		{`{"to": "a@b.c", "at": "noon"}`, []string{"/at fits none of the forms that it may have", "/at must match the pattern ^[0-9]+$"}},
 	}
-	s := compiled(t, email)
+	s := mustCompile(t, email)
 	for _, tt := range tests {
-		if got := texts(s.Check([]byte(tt.value))); !slices.Equal(got, tt.want) {
+		if got := errorTexts(s.Check([]byte(tt.value))); !slices.Equal(got, tt.want) {
 			t.Errorf("%s\n\t%q\nwant\n\t%q", tt.value, got, tt.want)
 		}
 	}
@@ -74,21 +74,21 @@ func TestNew(t *testing.T) {
 		`{"allOf": [` + strings.Repeat("{},", 20_000) + `{}]}`:              " has 20002 objects and booleans; the limit is 2000",
 		`7`: " must be a boolean or an object, not a number",
 	} {
-		if _, faults := New([]byte(text)); len(faults) == 0 || texts(faults)[0] != want {
-			t.Errorf("%s\n\t%q\nwant\n\t%q", text, texts(faults), want)
+		if _, faults := New([]byte(text)); len(faults) == 0 || errorTexts(faults)[0] != want {
+			t.Errorf("%s\n\t%q\nwant\n\t%q", text, errorTexts(faults), want)
 		}
 	}
 	for _, text := range []string{
 		`true`, `{}`, `{"$schema": "http://json-schema.org/draft-07/schema#", "definitions": {"a": {"const": 1}}, "$ref": "#/definitions/a"}`,
 		`{"$id": "https://example.com/x", "properties": {"next": {"$ref": "x"}}}`,
 	} {
-		compiled(t, text)
+		mustCompile(t, text)
 	}
 }
 
-// TestStops proves that no schema keeps a node busy: each of these would ask for more steps
+// TestExpensiveChecksExhaustBudget proves that no schema keeps a node busy: each of these would ask for more steps
 // than there are atoms.
-func TestStops(t *testing.T) {
+func TestExpensiveChecksExhaustBudget(t *testing.T) {
 	var doubling strings.Builder
 	doubling.WriteString(`{"$defs": {"a0": {"type": "integer"}`)
 	for i := range 60 {
@@ -109,18 +109,18 @@ func TestStops(t *testing.T) {
 			`{"pattern": "(a{0,30}b{0,30}){0,30}c"}`, `"` + strings.Repeat("ab", 500_000) + `"`,
 		},
 	} {
-		faults := compiled(t, x.schema).Check([]byte(x.value))
+		faults := mustCompile(t, x.schema).Check([]byte(x.value))
 		if len(faults) != 1 || !strings.HasPrefix(faults[0].Detail, "takes too long") {
-			t.Errorf("%s: %q", name, texts(faults))
+			t.Errorf("%s: %q", name, errorTexts(faults))
 		}
 	}
 	// What is large but plain is checked.
-	s := compiled(t, `{"items": {"anyOf": [{"type": "string"}, {"type": "integer"}]}}`)
+	s := mustCompile(t, `{"items": {"anyOf": [{"type": "string"}, {"type": "integer"}]}}`)
 	if faults := s.Check([]byte("[" + strings.Repeat("1,", 500_000) + "1]")); len(faults) > 0 {
-		t.Errorf("a long list: %q", texts(faults))
+		t.Errorf("a long list: %q", errorTexts(faults))
 	}
 	if faults := s.Check([]byte(`[1, ` + strings.Repeat("9", 1000) + `]`)); len(faults) != 1 || !strings.Contains(faults[0].Detail, "too many digits") {
-		t.Errorf("a long number: %q", texts(faults))
+		t.Errorf("a long number: %q", errorTexts(faults))
 	}
 }
 
@@ -155,9 +155,9 @@ func TestInstrumentedKeywords(t *testing.T) {
 		{`{"anyOf": [{"items": {"type": "string"}}, {"items": {"type": "integer"}}]}`, manyInts, true},
 		{`{"anyOf": [{"items": {"type": "string"}}, {"items": {"type": "null"}}]}`, manyInts, false},
 	} {
-		faults := compiled(t, tt.schema).Check([]byte(tt.value))
+		faults := mustCompile(t, tt.schema).Check([]byte(tt.value))
 		if (len(faults) == 0) != tt.valid || len(faults) > 2*maxErrors {
-			t.Errorf("%s with %.50s: %d faults: %.200q", tt.schema, tt.value, len(faults), strings.Join(texts(faults), "; "))
+			t.Errorf("%s with %.50s: %d faults: %.200q", tt.schema, tt.value, len(faults), strings.Join(errorTexts(faults), "; "))
 		}
 	}
 }
@@ -173,7 +173,7 @@ func FuzzSchema(f *testing.F) {
 }
 
 func BenchmarkCheck(b *testing.B) {
-	s := compiled(b, `{"type":"object","required":["to"],"properties":{"to":{"type":"string"},"subject":{"type":"string","maxLength":100}}}`)
+	s := mustCompile(b, `{"type":"object","required":["to"],"properties":{"to":{"type":"string"},"subject":{"type":"string","maxLength":100}}}`)
 	value := []byte(`{"to":"someone@example.com","subject":"hello"}`)
 	for b.Loop() {
 		if faults := s.Check(value); len(faults) > 0 {

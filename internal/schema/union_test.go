@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// numbered joins n copies of text, with § replaced by the index modulo period.
-func numbered(text string, n, period int) string {
+// repeatNumbered joins n copies of text, with § replaced by the index modulo period.
+func repeatNumbered(text string, n, period int) string {
 	items := make([]string, n)
 	for i := range items {
 		items[i] = strings.ReplaceAll(text, "§", fmt.Sprint(i%period))
@@ -20,12 +20,12 @@ func TestLargeArraysOfTaggedUnionsAreAccepted(t *testing.T) {
 	for _, size := range [][2]int{{20, 100}, {10, 500}, {8, 1000}, {100, 5000}} {
 		n := size[0]
 		for name, tt := range map[string]struct{ schema, item string }{
-			"oneOf":   {`{"items":{"oneOf":[` + numbered(variant, n, n) + `]}}`, `{"k":"k§","v":1}`},
-			"$ref":    {`{"items":{"anyOf":[` + numbered(`{"$ref":"#/$defs/d§"}`, n, n) + `]},"$defs":{` + numbered(`"d§":`+variant, n, n) + `}}`, `{"k":"k§","v":1}`},
-			"integer": {`{"items":{"oneOf":[` + numbered(`{"properties":{"a":{"const":0},"k":{"enum":[§]}}}`, n, n) + `]}}`, `{"k":§,"a":0}`},
+			"oneOf":   {`{"items":{"oneOf":[` + repeatNumbered(variant, n, n) + `]}}`, `{"k":"k§","v":1}`},
+			"$ref":    {`{"items":{"anyOf":[` + repeatNumbered(`{"$ref":"#/$defs/d§"}`, n, n) + `]},"$defs":{` + repeatNumbered(`"d§":`+variant, n, n) + `}}`, `{"k":"k§","v":1}`},
+			"integer": {`{"items":{"oneOf":[` + repeatNumbered(`{"properties":{"a":{"const":0},"k":{"enum":[§]}}}`, n, n) + `]}}`, `{"k":§,"a":0}`},
 		} {
-			if faults := compiled(t, tt.schema).Check([]byte("[" + numbered(tt.item, size[1], n) + "]")); len(faults) > 0 {
-				t.Errorf("%s, %d variants, %d items: %q", name, n, size[1], texts(faults))
+			if faults := mustCompile(t, tt.schema).Check([]byte("[" + repeatNumbered(tt.item, size[1], n) + "]")); len(faults) > 0 {
+				t.Errorf("%s, %d variants, %d items: %q", name, n, size[1], errorTexts(faults))
 			}
 		}
 	}
@@ -57,16 +57,16 @@ func TestTaggedUnionsKeepTheirMeaning(t *testing.T) {
 		{`{"oneOf":[{"properties":{"k":{"const":1}}},{"properties":{"k":{"const":1.0}}}]}`, `{"k":1}`, false},
 		{`{"oneOf":[{"properties":{"k":{"const":1}}},{"properties":{"k":{"const":2}}}]}`, `{"k":1.0}`, true},
 	} {
-		if faults := compiled(t, tt.schema).Check([]byte(tt.value)); (len(faults) == 0) != tt.valid {
-			t.Errorf("%s with %s: %q", tt.schema, tt.value, texts(faults))
+		if faults := mustCompile(t, tt.schema).Check([]byte(tt.value)); (len(faults) == 0) != tt.valid {
+			t.Errorf("%s with %s: %q", tt.schema, tt.value, errorTexts(faults))
 		}
 	}
 }
 
 func TestLimitErrorFitsSchemasWithoutRecursion(t *testing.T) {
-	s := compiled(t, `{"items":{"allOf":[`+numbered(`{"minimum":0}`, 50, 1)+`]}}`)
+	s := mustCompile(t, `{"items":{"allOf":[`+repeatNumbered(`{"minimum":0}`, 50, 1)+`]}}`)
 	const want = "takes too long to be checked against its schema; use a smaller value or a simpler schema"
-	if faults := s.Check([]byte("[" + numbered("1", 1000, 1) + "]")); len(faults) != 1 || faults[0].Detail != want {
-		t.Errorf("got %q, want %q", texts(faults), want)
+	if faults := s.Check([]byte("[" + repeatNumbered("1", 1000, 1) + "]")); len(faults) != 1 || faults[0].Detail != want {
+		t.Errorf("got %q, want %q", errorTexts(faults), want)
 	}
 }

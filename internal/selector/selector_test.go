@@ -12,8 +12,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// web is an agent with something of everything.
-func web() Agent {
+// webAgent is an agent with something of everything.
+func webAgent() Agent {
 	return Agent{
 		Agent: &job.Agent{
 			ID: "web-1", Name: "Web One", Group: "web", Node: "n1", Version: "v1.10.2",
@@ -25,7 +25,7 @@ func web() Agent {
 	}
 }
 
-func TestFits(t *testing.T) {
+func TestMatches(t *testing.T) {
 	for _, tt := range []struct {
 		text string
 		want bool
@@ -117,13 +117,13 @@ func TestFits(t *testing.T) {
 		s, err := Parse(tt.text)
 		if err != nil {
 			t.Errorf("%s: %v", tt.text, err)
-		} else if got := s.Matches(web()); got != tt.want {
+		} else if got := s.Matches(webAgent()); got != tt.want {
 			t.Errorf("%s: %v", tt.text, got)
 		}
 	}
 }
 
-func TestParse_says_what_is_wrong(t *testing.T) {
+func TestParseErrors(t *testing.T) {
 	deep := strings.Repeat("labels.exists(a, ", 4) + "true" + strings.Repeat(")", 4)
 	for text, want := range map[string]string{
 		",":                        "can't be read: character 1: expected a name; write it as in env=prod,group!=web",
@@ -164,7 +164,7 @@ func TestParse_says_what_is_wrong(t *testing.T) {
 }
 
 func TestSelectIsBounded(t *testing.T) {
-	a := web()
+	a := webAgent()
 	a.Capabilities = slices.Repeat(a.Capabilities, 500)
 	s, err := Parse("type!=a*|b*|c*|d*|f*")
 	if err != nil {
@@ -184,7 +184,7 @@ func TestSelectIsBounded(t *testing.T) {
 	}
 }
 
-func TestUnknown(t *testing.T) {
+func TestDescribeUnknownNames(t *testing.T) {
 	for text, want := range map[string]string{
 		"env=dev":                        "",
 		"evn=dev":                        `no agent has the label "evn"; did you mean "env"?`,
@@ -199,7 +199,7 @@ func TestUnknown(t *testing.T) {
 		if err != nil {
 			t.Fatal(text, err)
 		}
-		if got := s.DescribeUnknownNames([]Agent{web()}); got != want {
+		if got := s.DescribeUnknownNames([]Agent{webAgent()}); got != want {
 			t.Errorf("%s: %q, want %q", text, got, want)
 		}
 	}
@@ -231,7 +231,7 @@ func TestCompareVersions(t *testing.T) {
 	}
 }
 
-func TestCache_is_bounded(t *testing.T) {
+func TestCacheIsBounded(t *testing.T) {
 	var c Cache
 	for i := range maxCachedSelectors + 10 {
 		text := fmt.Sprintf("env=%d", i)
@@ -251,7 +251,7 @@ func FuzzParse(f *testing.F) {
 	} {
 		f.Add(text)
 	}
-	agents := []Agent{web(), {Agent: new(job.Agent)}}
+	agents := []Agent{webAgent(), {Agent: new(job.Agent)}}
 	f.Fuzz(func(t *testing.T, text string) {
 		s, err := Parse(text)
 		if err != nil {
@@ -274,7 +274,7 @@ func FuzzParse(f *testing.F) {
 }
 
 func BenchmarkParse(b *testing.B) {
-	for name, text := range texts {
+	for name, text := range benchmarkSelectors {
 		b.Run(name, func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
@@ -286,9 +286,9 @@ func BenchmarkParse(b *testing.B) {
 	}
 }
 
-func BenchmarkFits(b *testing.B) {
-	a := web()
-	for name, text := range texts {
+func BenchmarkMatches(b *testing.B) {
+	a := webAgent()
+	for name, text := range benchmarkSelectors {
 		b.Run(name, func(b *testing.B) {
 			s, err := Parse(text)
 			if err != nil {
@@ -304,7 +304,7 @@ func BenchmarkFits(b *testing.B) {
 	}
 }
 
-var texts = map[string]string{
+var benchmarkSelectors = map[string]string{
 	"short": "env=prod,group!=mail,gpu_utilization<50",
 	"cel":   `labels.env == "prod" && group != "mail" && gauges.gpu_utilization < 50`,
 }

@@ -18,8 +18,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// running is a shell script under a supervisor.
-type running struct {
+// runningScript is a shell script under a supervisor.
+type runningScript struct {
 	t *testing.T
 	// lines are what it writes.
 	lines *bufio.Reader
@@ -31,14 +31,14 @@ type running struct {
 	ended chan Exit
 }
 
-func start(t *testing.T, p *Pool, grace time.Duration, until Time, script string) *running {
+func start(t *testing.T, p *Pool, grace time.Duration, until Time, script string) *runningScript {
 	t.Helper()
 	out, in, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = out.Close() })
-	r := &running{t: t, lines: bufio.NewReader(out), stop: make(chan struct{}), drained: make(chan struct{}), grace: grace, ended: make(chan Exit, 1)}
+	r := &runningScript{t: t, lines: bufio.NewReader(out), stop: make(chan struct{}), drained: make(chan struct{}), grace: grace, ended: make(chan Exit, 1)}
 	go func() {
 		defer in.Close()
 		exit, err := p.Run(&Command{Path: "/bin/sh", Argv: []string{"sh", "-c", script}, Env: os.Environ(), Dir: "/", Stdout: in, Stderr: in}, Lifetime{
@@ -59,7 +59,7 @@ func start(t *testing.T, p *Pool, grace time.Duration, until Time, script string
 
 // line returns the next line that it writes, and rest all of them up to the end, which
 // comes when nobody of it lives.
-func (r *running) line() string {
+func (r *runningScript) line() string {
 	r.t.Helper()
 	text, err := r.lines.ReadString('\n')
 	if err != nil {
@@ -68,15 +68,15 @@ func (r *running) line() string {
 	return strings.TrimSuffix(text, "\n")
 }
 
-func (r *running) nobodyLeft() {
+func (r *runningScript) wantNoSurvivors() {
 	r.t.Helper()
 	if text, err := r.lines.ReadString('\n'); text != "" || err == nil {
 		r.t.Errorf("it went on, and wrote %q", text)
 	}
 }
 
-// hidden is a process that asks for nothing, in a session of its own.
-const hidden = "trap '' TERM; setsid sh -c 'trap \"\" TERM; echo there; while :; do sleep 3600; done' & "
+// detachedChildScript is a process that asks for nothing, in a session of its own.
+const detachedChildScript = "trap '' TERM; setsid sh -c 'trap \"\" TERM; echo there; while :; do sleep 3600; done' & "
 
 func TestRun(t *testing.T) {
 	testenv.RequireProgram(t, "setsid")
@@ -85,18 +85,18 @@ func TestRun(t *testing.T) {
 		grace        time.Duration
 		lines        int
 		within       time.Duration
-		end          func(r *running)
+		end          func(r *runningScript)
 		want         Exit
 	}{
 		{name: "an exit code", script: "exit 7", want: Exit{Code: 7}},
 		{name: "a signal", script: "kill -15 $$", want: Exit{Code: 128 + 15, Signal: 15}},
 		// The inner shell says when it is there: before, in the time between fork and exec, a
 		// signal meets the trap of the outer one, and is lost.
-		{name: "stopped with a grace that it uses", script: "trap 'exit 3' TERM; sh -c 'echo there; exec sleep 3600' & wait", lines: 1, grace: time.Hour, end: func(r *running) { close(r.stop) }, want: Exit{Code: 3, Stopped: true}},
-		{name: "stopped with a grace that it doesn't care for", script: hidden + "wait", lines: 1, grace: time.Millisecond, end: func(r *running) { close(r.stop) }, want: Exit{Code: 128 + 9, Signal: 9, Stopped: true}},
-		{name: "stopped without a grace", script: hidden + "wait", lines: 1, end: func(r *running) { close(r.stop) }, want: Exit{Code: 128 + 9, Signal: 9, Stopped: true}},
-		{name: "what it leaves behind", script: hidden + "exit 2", lines: 1, want: Exit{Code: 2, LeftChildren: true}, end: func(r *running) { close(r.drained) }},
-		{name: "past the deadline", script: hidden + "wait", lines: 1, within: 3 * time.Second, want: Exit{Code: 128 + 9, Signal: 9, DeadlineExceeded: true}},
+		{name: "stopped with a grace that it uses", script: "trap 'exit 3' TERM; sh -c 'echo there; exec sleep 3600' & wait", lines: 1, grace: time.Hour, end: func(r *runningScript) { close(r.stop) }, want: Exit{Code: 3, Stopped: true}},
+		{name: "stopped with a grace that it doesn't care for", script: detachedChildScript + "wait", lines: 1, grace: time.Millisecond, end: func(r *runningScript) { close(r.stop) }, want: Exit{Code: 128 + 9, Signal: 9, Stopped: true}},
+		{name: "stopped without a grace", script: detachedChildScript + "wait", lines: 1, end: func(r *runningScript) { close(r.stop) }, want: Exit{Code: 128 + 9, Signal: 9, Stopped: true}},
+		{name: "what it leaves behind", script: detachedChildScript + "exit 2", lines: 1, want: Exit{Code: 2, LeftChildren: true}, end: func(r *runningScript) { close(r.drained) }},
+		{name: "past the deadline", script: detachedChildScript + "wait", lines: 1, within: 3 * time.Second, want: Exit{Code: 128 + 9, Signal: 9, DeadlineExceeded: true}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
@@ -116,7 +116,7 @@ func TestRun(t *testing.T) {
 			if fmt.Sprint(got) != fmt.Sprint(tt.want) {
 				t.Errorf("got %+v, want %+v", got, tt.want)
 			}
-			r.nobodyLeft()
+			r.wantNoSurvivors()
 		})
 	}
 }
@@ -137,7 +137,7 @@ func TestRunStartsNothingPastTheDeadline(t *testing.T) {
 	}
 }
 
-func TestRunUsesASupervisorAgainButNoneThatWasKilled(t *testing.T) {
+func TestSupervisorIsReusedUnlessKilled(t *testing.T) {
 	var p Pool
 	parent := func(script string) (string, Exit) {
 		r := start(t, &p, 0, noDeadline, "echo $PPID; "+script)
@@ -156,16 +156,16 @@ func TestRunUsesASupervisorAgainButNoneThatWasKilled(t *testing.T) {
 }
 
 // What this process starts itself is nobody's orphan.
-func TestKilledSupervisorTakesNoOthersWithIt(t *testing.T) {
+func TestKilledSupervisorSparesUnrelatedProcesses(t *testing.T) {
 	testenv.RequireProgram(t, "setsid")
 	var p Pool
 	own, err := syscall.ForkExec("/bin/sleep", []string{"sleep", "3600"}, &syscall.ProcAttr{Files: []uintptr{0, 1, 2}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	other := start(t, &p, 0, noDeadline, hidden+"wait")
+	other := start(t, &p, 0, noDeadline, detachedChildScript+"wait")
 	other.line()
-	killed := start(t, &p, 0, noDeadline, hidden+"sleep 0.01; kill -9 $PPID; wait")
+	killed := start(t, &p, 0, noDeadline, detachedChildScript+"sleep 0.01; kill -9 $PPID; wait")
 	if exit := <-killed.ended; !exit.SupervisorLost || exit.MayHaveOrphans || len(exit.Survivors) > 0 {
 		t.Errorf("got %+v", exit)
 	}

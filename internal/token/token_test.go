@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	one = "0123456789abcdef"
-	two = "fedcba9876543210"
+	firstToken  = "0123456789abcdef"
+	secondToken = "fedcba9876543210"
 )
 
-func file(t testing.TB, text string) string {
+func writeTokenFile(t testing.TB, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "token")
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -31,28 +31,28 @@ func TestReadFile(t *testing.T) {
 		want       []string // names
 		says       string   // in the error
 	}{
-		{"one", "  " + one + "\n", []string{"line 1"}, ""},
-		{"named", "# who\r\n\r\nci: " + one + "\r\nops-2:" + two, []string{"ci", "ops-2"}, ""},
-		{"mixed", one + "\n" + "ci: " + two, []string{"line 1", "ci"}, ""},
-		{"a mark at the beginning", "\ufeff" + one, []string{"line 1"}, ""},
+		{"one", "  " + firstToken + "\n", []string{"line 1"}, ""},
+		{"named", "# who\r\n\r\nci: " + firstToken + "\r\nops-2:" + secondToken, []string{"ci", "ops-2"}, ""},
+		{"mixed", firstToken + "\n" + "ci: " + secondToken, []string{"line 1", "ci"}, ""},
+		{"a mark at the beginning", "\ufeff" + firstToken, []string{"line 1"}, ""},
 		{"empty", "", nil, "is empty"},
-		{"comments only", "# " + one, nil, "is empty"},
+		{"comments only", "# " + firstToken, nil, "is empty"},
 		{"short", "ci: secret", nil, "line 1: it holds only 6 characters"},
 		{"words", "two words that are long", nil, "holds 5 words"},
-		{"no name", ": " + one, nil, "no name"},
-		{"a name with a blank", "my ci: " + one, nil, "no name"},
-		{"a colon", "ci: " + one + ":x", nil, "no colon"},
-		{"another alphabet", "ñandú" + one, nil, "characters"},
-		{"a name twice", "a: " + one + "\na: " + two, nil, "line 2: has the name of the one in line 1"},
-		{"a token twice", "a: " + one + "\nb: " + one, nil, "line 2: has the token of line 1"},
+		{"no name", ": " + firstToken, nil, "no name"},
+		{"a name with a blank", "my ci: " + firstToken, nil, "no name"},
+		{"a colon", "ci: " + firstToken + ":x", nil, "no colon"},
+		{"another alphabet", "ñandú" + firstToken, nil, "characters"},
+		{"a name twice", "a: " + firstToken + "\na: " + secondToken, nil, "line 2: has the name of the one in line 1"},
+		{"a token twice", "a: " + firstToken + "\nb: " + firstToken, nil, "line 2: has the token of line 1"},
 		{"too large", strings.Repeat("#", maxFileBytes+1), nil, "larger than"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			all, err := ReadFile(file(t, tt.text))
+			all, err := ReadFile(writeTokenFile(t, tt.text))
 			if (err == nil) != (tt.says == "") || err != nil && !strings.Contains(err.Error(), tt.says) {
 				t.Fatalf("error %v, want %q", err, tt.says)
 			}
-			if err != nil && (strings.Contains(err.Error(), one) || strings.Contains(err.Error(), "secret")) {
+			if err != nil && (strings.Contains(err.Error(), firstToken) || strings.Contains(err.Error(), "secret")) {
 				t.Errorf("the error tells the token: %s", err)
 			}
 			var names []string
@@ -73,13 +73,13 @@ func TestReadFile(t *testing.T) {
 }
 
 func TestSet(t *testing.T) {
-	path := file(t, "a: "+one)
+	path := writeTokenFile(t, "a: "+firstToken)
 	s, err := Load(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := s.Find(one)
-	if a == nil || a.Name != "a" || s.Find(two) != nil || s.Find("") != nil {
+	a := s.Find(firstToken)
+	if a == nil || a.Name != "a" || s.Find(secondToken) != nil || s.Find("") != nil {
 		t.Fatal("the wrong ones are known")
 	}
 	set := func(text string, want bool) {
@@ -91,30 +91,30 @@ func TestSet(t *testing.T) {
 			t.Fatalf("changed %v, %v", changed, err)
 		}
 	}
-	set("a: "+one+"\n\n", false)
-	set("a: "+one+"\nb: "+two, true)
-	if s.Find(one) != a || s.Find(two).Name != "b" || a.Valid.Err() != nil {
+	set("a: "+firstToken+"\n\n", false)
+	set("a: "+firstToken+"\nb: "+secondToken, true)
+	if s.Find(firstToken) != a || s.Find(secondToken).Name != "b" || a.Valid.Err() != nil {
 		t.Fatal("a second token disturbs the first")
 	}
-	set("b: "+two+"\nc: "+one, true) // another name is no other token
-	if a.Valid.Err() != nil || s.Find(one).Name != "c" {
+	set("b: "+secondToken+"\nc: "+firstToken, true) // another name is no other token
+	if a.Valid.Err() != nil || s.Find(firstToken).Name != "c" {
 		t.Fatal("a new name withdraws the token")
 	}
 	// What can't be read changes nothing.
 	if err := os.WriteFile(path, []byte("oops"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if changed, err := s.Reload(); err == nil || changed || s.Find(one) == nil {
+	if changed, err := s.Reload(); err == nil || changed || s.Find(firstToken) == nil {
 		t.Fatalf("changed %v, %v", changed, err)
 	}
-	set("b: "+two, true)
-	if s.Find(one) != nil || !errors.Is(context.Cause(a.Valid), ErrRevoked) {
+	set("b: "+secondToken, true)
+	if s.Find(firstToken) != nil || !errors.Is(context.Cause(a.Valid), ErrRevoked) {
 		t.Fatal("the token is still in force")
 	}
 }
 
-func TestOpenToAll(t *testing.T) {
-	path := file(t, one)
+func TestIsWorldAccessible(t *testing.T) {
+	path := writeTokenFile(t, firstToken)
 	if IsWorldAccessible(path) {
 		t.Error("only its owner may read it")
 	}
@@ -127,7 +127,7 @@ func TestOpenToAll(t *testing.T) {
 }
 
 func FuzzReadFile(f *testing.F) {
-	for _, seed := range []string{one, "a: " + one + "\n# x\n\nb: " + two, ":", "a:", "\ufeff"} {
+	for _, seed := range []string{firstToken, "a: " + firstToken + "\n# x\n\nb: " + secondToken, ":", "a:", "\ufeff"} {
 		f.Add(seed)
 	}
 	path := filepath.Join(f.TempDir(), "token")

@@ -17,8 +17,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// valueOf reads a counter or gauge.
-func valueOf(t *testing.T, c prometheus.Collector) float64 {
+// metricValue reads a counter or gauge.
+func metricValue(t *testing.T, c prometheus.Collector) float64 {
 	t.Helper()
 	reg := prometheus.NewRegistry()
 	reg.MustRegister(c)
@@ -30,15 +30,15 @@ func valueOf(t *testing.T, c prometheus.Collector) float64 {
 	return m.GetCounter().GetValue() + m.GetGauge().GetValue()
 }
 
-// fuse is a connection that breaks when a number of bytes have been written.
-type fuse struct {
+// breakingConn is a connection that breaks when a number of bytes have been written.
+type breakingConn struct {
 	net.Conn
 
-	left *atomic.Int64
+	bytesLeft *atomic.Int64
 }
 
-func (c *fuse) Write(p []byte) (int, error) {
-	if left := c.left.Add(-int64(len(p))); left < 0 {
+func (c *breakingConn) Write(p []byte) (int, error) {
+	if left := c.bytesLeft.Add(-int64(len(p))); left < 0 {
 		n, _ := c.Conn.Write(p[:max(0, len(p)+int(left))])
 		_ = c.Close()
 		return n, io.ErrClosedPipe
@@ -46,9 +46,9 @@ func (c *fuse) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// TestBroken breaks the connection after every number of bytes, in either direction.
+// TestConnectionBreaksAtEveryByte breaks the connection after every number of bytes, in either direction.
 // What a caller is told must be true, and messages arrive in order and once.
-func TestBroken(t *testing.T) {
+func TestConnectionBreaksAtEveryByte(t *testing.T) {
 	for _, direction := range []string{"out", "back"} {
 		for bytes := int64(0); bytes < 1200; bytes += 7 {
 			t.Run(fmt.Sprintf("%s after %d bytes", direction, bytes), func(t *testing.T) {
@@ -59,14 +59,14 @@ func TestBroken(t *testing.T) {
 }
 
 func breakAfter(t *testing.T, out bool, bytes int64) {
-	n, a, b := pair(t, func(c *Config) { c.HeartbeatInterval = 100 * time.Millisecond })
+	n, a, b := newMeshPair(t, func(c *Config) { c.HeartbeatInterval = 100 * time.Millisecond })
 	left := new(atomic.Int64)
 	left.Store(bytes)
 	n.wrap = func(_, _ string, x, y net.Conn) (net.Conn, net.Conn) {
 		if out {
-			x = &fuse{x, left}
+			x = &breakingConn{x, left}
 		} else {
-			y = &fuse{y, left}
+			y = &breakingConn{y, left}
 		}
 		return x, y
 	}
@@ -162,12 +162,12 @@ func breakAfter(t *testing.T, out bool, bytes int64) {
 	}
 }
 
-// TestSilence is about a node that vanishes without a word.
-func TestSilence(t *testing.T) {
+// TestHeartbeatTimeout is about a node that vanishes without a word.
+func TestHeartbeatTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, a, b := pair(t)
-		gone := &valve{}
-		n.wrap = func(_, _ string, x, y net.Conn) (net.Conn, net.Conn) { return x, gone.on(y) }
+		n, a, b := newMeshPair(t)
+		gone := &writeBlocker{}
+		n.wrap = func(_, _ string, x, y net.Conn) (net.Conn, net.Conn) { return x, gone.wrap(y) }
 		run(t, a)
 		run(t, b)
 		a.Connect("b")
@@ -176,7 +176,7 @@ func TestSilence(t *testing.T) {
 		if n.dials != 1 {
 			t.Fatalf("%d connections were made in an idle hour", n.dials)
 		}
-		gone.shut()
+		gone.block()
 		began := time.Now()
 		_, err := a.Call(t.Context(), "b", "echo", nil)
 		if !errors.Is(err, job.ErrOutcomeUnknown) {
@@ -185,19 +185,19 @@ func TestSilence(t *testing.T) {
 		if took := time.Since(began); took > 4*time.Second {
 			t.Errorf("it took %s to notice", took)
 		}
-		gone.open()
+		gone.unblock()
 		if _, err := a.Call(t.Context(), "b", "echo", nil); err != nil {
 			t.Errorf("afterwards: %v", err)
 		}
 	})
 }
 
-// TestContext is about callers who give up.
-func TestContext(t *testing.T) {
+// TestCallCancellation is about callers who give up.
+func TestCallCancellation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, a, b := pair(t)
-		held := &valve{}
-		n.wrap = func(_, _ string, x, y net.Conn) (net.Conn, net.Conn) { return held.on(x), y }
+		n, a, b := newMeshPair(t)
+		held := &writeBlocker{}
+		n.wrap = func(_, _ string, x, y net.Conn) (net.Conn, net.Conn) { return held.wrap(x), y }
 		var causes []error
 		b.Handle("wait", func(ctx context.Context, _ string, _ []byte) ([]byte, error) {
 			<-ctx.Done()
@@ -224,13 +224,13 @@ func TestContext(t *testing.T) {
 		}
 
 		// In the queue, and not written: it is taken back.
-		held.shut()
+		held.block()
 		a.Connect("b")
 		go func() { _, _ = a.Call(t.Context(), "b", "echo", nil) }() // the writer holds this one
 		synctest.Wait()
 		_, err = a.Call(short(), "b", "never", nil)
 		wantCode(t, err, job.Unavailable, "node_unreachable")
-		held.open()
+		held.unblock()
 		synctest.Wait()
 		if _, err := a.Call(t.Context(), "b", "echo", nil); err != nil || ran {
 			t.Fatalf("a request that was taken back was handled: %v; afterwards: %v", ran, err)
@@ -255,7 +255,7 @@ func TestContext(t *testing.T) {
 // TestReconnect is about nodes that come later, or come and go.
 func TestReconnect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, a, b := pair(t)
+		n, a, b := newMeshPair(t)
 		n.cut = map[string]bool{"b": true}
 		ups, downs := 0, 0
 		a.OnUp(func(node string) {
@@ -309,9 +309,9 @@ func TestReconnect(t *testing.T) {
 	})
 }
 
-// TestSuperseded is about a node that connects while its older connection still
+// TestNewConnectionSupersedesOld is about a node that connects while its older connection still
 // seems to be open.
-func TestSuperseded(t *testing.T) {
+func TestNewConnectionSupersedesOld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := new(network)
 		b := n.mesh("b")

@@ -18,46 +18,46 @@ import (
 	"github.com/orrery-io/orrery/cluster/gossip"
 )
 
-// world is some nodes, what they see of each other, and the messages between them, in
+// simulation is some nodes, what they see of each other, and the messages between them, in
 // a bubble of virtual time.
-type world struct {
-	t       *testing.T
-	rng     *rand.Rand
-	loss    float64                       // of a question, and of an answer
-	torn    float64                       // chance of a crash in the middle of a save
-	delay   time.Duration                 // longest of a message
-	stale   time.Duration                 // how old what a node sees of another may be
-	meddle  func(from, to, method string) // sees each question as it arrives; nil for none
-	eager   bool                          // all say that they are ready: safety may not depend on that question
-	running sync.WaitGroup
+type simulation struct {
+	t             *testing.T
+	rng           *rand.Rand
+	lossRate      float64                       // of a question, and of an answer
+	tornWriteRate float64                       // chance of a crash in the middle of a save
+	maxDelay      time.Duration                 // longest of a message
+	maxStaleness  time.Duration                 // how old what a node sees of another may be
+	onRequest     func(from, to, method string) // sees each question as it arrives; nil for none
+	alwaysReady   bool                          // all say that they are ready: safety may not depend on that question
+	running       sync.WaitGroup
 
-	mu    sync.Mutex
-	nodes map[string]*process
-	cut   map[[2]string]bool
-	views map[[2]string]sight
-	begun map[string][]string // by cluster id, who begins it
+	mu           sync.Mutex
+	nodes        map[string]*simNode
+	partitioned  map[[2]string]bool
+	views        map[[2]string]cachedPeer
+	bootstrapped map[string][]string // by cluster id, who begins it
 }
 
-// process is one node, over all its lives.
-type process struct {
-	w      *world
+// simNode is one node, over all its lives.
+type simNode struct {
+	sim    *simulation
 	id     string
 	expect int
-	disk   *disk
+	disk   *fakeStore
 
 	// Of this life; the world's mu guards them.
-	life     int
-	founding *Bootstrapper
-	handlers map[string]func(context.Context, string, []byte) ([]byte, error)
-	stop     context.CancelFunc
-	cluster  string // that it is a member of
-	result   string // what Found returned; "" while it has not
-	err      error
-	said     *lines
+	generation   int
+	bootstrapper *Bootstrapper
+	handlers     map[string]func(context.Context, string, []byte) ([]byte, error)
+	stop         context.CancelFunc
+	cluster      string // that it is a member of
+	result       string // what Found returned; "" while it has not
+	err          error
+	logs         *logBuffer
 }
 
-// disk keeps a record over crashes.
-type disk struct {
+// fakeStore keeps a record over crashes.
+type fakeStore struct {
 	mu  sync.Mutex
 	rec durableState
 	// tear is asked before a save: crash in the middle of it?
@@ -67,13 +67,13 @@ type disk struct {
 
 var errCrashed = errors.New("the process died")
 
-func (d *disk) load() (durableState, error) {
+func (d *fakeStore) load() (durableState, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.rec, nil
 }
 
-func (d *disk) save(r durableState) error {
+func (d *fakeStore) save(r durableState) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.fail != nil {
@@ -89,10 +89,10 @@ func (d *disk) save(r durableState) error {
 	return nil
 }
 
-func newWorld(t *testing.T, seed uint64) *world {
-	w := &world{
-		t: t, rng: rand.New(rand.NewPCG(seed, 1)), nodes: make(map[string]*process), delay: 5 * time.Millisecond,
-		cut: make(map[[2]string]bool), views: make(map[[2]string]sight), begun: make(map[string][]string),
+func newSimulation(t *testing.T, seed uint64) *simulation {
+	w := &simulation{
+		t: t, rng: rand.New(rand.NewPCG(seed, 1)), nodes: make(map[string]*simNode), maxDelay: 5 * time.Millisecond,
+		partitioned: make(map[[2]string]bool), views: make(map[[2]string]cachedPeer), bootstrapped: make(map[string][]string),
 	}
 	t.Cleanup(func() {
 		for _, id := range w.ids() {
@@ -103,40 +103,40 @@ func newWorld(t *testing.T, seed uint64) *world {
 	return w
 }
 
-func (w *world) ids() []string {
+func (w *simulation) ids() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.Sorted(maps.Keys(w.nodes))
 }
 
-// tear draws whether a save is interrupted, and how far it came.
-func (w *world) tear() (crash, written bool) {
+// drawTornWrite draws whether a save is interrupted, and how far it came.
+func (w *simulation) drawTornWrite() (crash, written bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.rng.Float64() < w.torn, w.rng.IntN(2) == 0
+	return w.rng.Float64() < w.tornWriteRate, w.rng.IntN(2) == 0
 }
 
-func (w *world) pause() time.Duration {
+func (w *simulation) randomDelay() time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return time.Duration(w.rng.Int64N(int64(w.delay) + 1))
+	return time.Duration(w.rng.Int64N(int64(w.maxDelay) + 1))
 }
 
 // start begins a life of a node.
-func (w *world) start(id string, expect int) *process {
+func (w *simulation) start(id string, expect int) *simNode {
 	w.t.Helper()
 	w.mu.Lock()
 	p := w.nodes[id]
 	if p == nil {
-		p = &process{w: w, id: id, disk: &disk{}}
+		p = &simNode{sim: w, id: id, disk: &fakeStore{}}
 		w.nodes[id] = p
 	}
-	p.life++
-	life := p.life
-	p.expect, p.result, p.err, p.said = expect, "", nil, &lines{}
+	p.generation++
+	life := p.generation
+	p.expect, p.result, p.err, p.logs = expect, "", nil, &logBuffer{}
 	w.mu.Unlock()
 	p.disk.mu.Lock()
-	p.disk.tear = w.tear
+	p.disk.tear = w.drawTornWrite
 	p.disk.mu.Unlock()
 
 	f, err := newBootstrapper(Config{
@@ -146,14 +146,14 @@ func (w *world) start(id string, expect int) *process {
 		Call: func(ctx context.Context, node, method string, body []byte) ([]byte, error) {
 			return w.call(ctx, id, life, node, method, body)
 		},
-		Log: slog.New(slog.NewTextHandler(p.said, nil)),
+		Log: slog.New(slog.NewTextHandler(p.logs, nil)),
 	}, p.disk)
 	if err != nil {
 		w.t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background()) //nolint:usetesting // ends with the life
 	w.mu.Lock()
-	p.founding, p.handlers, p.stop = f, f.Handlers(), cancel
+	p.bootstrapper, p.handlers, p.stop = f, f.Handlers(), cancel
 	member := p.cluster != ""
 	w.mu.Unlock()
 	if member {
@@ -163,7 +163,7 @@ func (w *world) start(id string, expect int) *process {
 		founders, cluster, err := f.Run(ctx)
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if p.life != life {
+		if p.generation != life {
 			return // it died before it could do anything with the answer
 		}
 		if p.err = err; err != nil {
@@ -172,15 +172,15 @@ func (w *world) start(id string, expect int) *process {
 		p.result = "joins " + cluster
 		if founders != nil {
 			p.result = "begins " + cluster
-			w.note(cluster, founders)
+			w.recordBootstrap(cluster, founders)
 		}
 	})
 	return p
 }
 
-// note checks the invariant: nobody is in two lists that have begun. The caller holds
+// recordBootstrap checks the invariant: nobody is in two lists that have begun. The caller holds
 // mu.
-func (w *world) note(cluster string, founders []raft.Server) {
+func (w *simulation) recordBootstrap(cluster string, founders []raft.Server) {
 	var list []string
 	for _, s := range founders {
 		list = append(list, string(s.ID))
@@ -188,19 +188,19 @@ func (w *world) note(cluster string, founders []raft.Server) {
 			w.t.Errorf("founder %+v", s)
 		}
 	}
-	if old, ok := w.begun[cluster]; ok && !slices.Equal(old, list) {
+	if old, ok := w.bootstrapped[cluster]; ok && !slices.Equal(old, list) {
 		w.t.Errorf("cluster %s has begun with %v and with %v", cluster, old, list)
 	}
-	for other, members := range w.begun {
+	for other, members := range w.bootstrapped {
 		if other != cluster && slices.ContainsFunc(members, func(id string) bool { return slices.Contains(list, id) }) {
 			w.t.Errorf("two clusters with a common node have begun: %v and %v", members, list)
 		}
 	}
-	w.begun[cluster] = list
+	w.bootstrapped[cluster] = list
 }
 
-// settle makes members of those that have decided: they have written their log.
-func (w *world) settle(id string) {
+// markMember makes members of those that have decided: they have written their log.
+func (w *simulation) markMember(id string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if p := w.nodes[id]; p.result != "" {
@@ -209,12 +209,12 @@ func (w *world) settle(id string) {
 }
 
 // kill ends a life at once.
-func (w *world) kill(id string) {
+func (w *simulation) kill(id string) {
 	w.mu.Lock()
 	p := w.nodes[id]
-	p.life++
+	p.generation++
 	stop := p.stop
-	p.founding, p.handlers, p.stop = nil, nil, nil
+	p.bootstrapper, p.handlers, p.stop = nil, nil, nil
 	p.result = ""
 	w.mu.Unlock()
 	if stop != nil {
@@ -222,12 +222,12 @@ func (w *world) kill(id string) {
 	}
 }
 
-func (w *world) connected(a, b string) bool {
-	return !w.cut[[2]string{a, b}] && !w.cut[[2]string{b, a}]
+func (w *simulation) connected(a, b string) bool {
+	return !w.partitioned[[2]string{a, b}] && !w.partitioned[[2]string{b, a}]
 }
 
 // view is what gossip tells a node.
-func (w *world) view(id string) []gossip.Peer {
+func (w *simulation) view(id string) []gossip.Peer {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var peers []gossip.Peer
@@ -239,37 +239,37 @@ func (w *world) view(id string) []gossip.Peer {
 			peers = append(peers, s.peer)
 			continue
 		}
-		peer := gossip.Peer{Node: other, Address: other + ":7701", Alive: p.founding != nil && w.connected(id, other)}
+		peer := gossip.Peer{Node: other, Address: other + ":7701", Alive: p.bootstrapper != nil && w.connected(id, other)}
 		if peer.Alive {
-			peer.Fresh, peer.Expect, peer.Cluster = p.founding.Undecided(), p.expect, p.cluster
+			peer.Fresh, peer.Expect, peer.Cluster = p.bootstrapper.Undecided(), p.expect, p.cluster
 			if peer.Cluster == "" {
-				peer.Cluster = p.founding.ClusterID()
+				peer.Cluster = p.bootstrapper.ClusterID()
 			}
 		}
-		w.views[[2]string{id, other}] = sight{peer, time.Now().Add(time.Duration(w.rng.Int64N(int64(w.stale) + 1)))}
+		w.views[[2]string{id, other}] = cachedPeer{peer, time.Now().Add(time.Duration(w.rng.Int64N(int64(w.maxStaleness) + 1)))}
 		peers = append(peers, peer)
 	}
 	return peers
 }
 
-// sight is what a node sees of another until it looks again.
-type sight struct {
+// cachedPeer is what a node sees of another until it looks again.
+type cachedPeer struct {
 	peer  gossip.Peer
 	until time.Time
 }
 
-var errLost = errors.New("no answer")
+var errMessageLost = errors.New("no answer")
 
 // call carries a question and its answer; either may get lost.
-func (w *world) call(ctx context.Context, from string, life int, to, method string, body []byte) ([]byte, error) {
+func (w *simulation) call(ctx context.Context, from string, life int, to, method string, body []byte) ([]byte, error) {
 	travel := func() error {
-		time.Sleep(w.pause())
+		time.Sleep(w.randomDelay())
 		w.mu.Lock()
-		lost := !w.connected(from, to) || w.rng.Float64() < w.loss || w.nodes[from] == nil || w.nodes[from].life != life
+		lost := !w.connected(from, to) || w.rng.Float64() < w.lossRate || w.nodes[from] == nil || w.nodes[from].generation != life
 		w.mu.Unlock()
 		if lost {
 			<-ctx.Done()
-			return errLost
+			return errMessageLost
 		}
 		return nil
 	}
@@ -277,20 +277,20 @@ func (w *world) call(ctx context.Context, from string, life int, to, method stri
 		return nil, err
 	}
 	w.mu.Lock()
-	meddle := w.meddle
+	meddle := w.onRequest
 	w.mu.Unlock()
 	if meddle != nil {
 		meddle(from, to, method)
 	}
 	w.mu.Lock()
-	p, eager := w.nodes[to], w.eager
+	p, eager := w.nodes[to], w.alwaysReady
 	var h func(context.Context, string, []byte) ([]byte, error)
 	if p != nil {
 		h = p.handlers[method]
 	}
 	w.mu.Unlock()
 	if h == nil {
-		return nil, errLost
+		return nil, errMessageLost
 	}
 	answer, err := h(ctx, from, body)
 	if eager && method == methodReady {
@@ -305,8 +305,8 @@ func (w *world) call(ctx context.Context, from string, life int, to, method stri
 	return answer, err
 }
 
-// run lets time pass until ok, or for at most an hour.
-func (w *world) run(what string, ok func() bool) {
+// runUntil lets time pass until ok, or for at most an hour.
+func (w *simulation) runUntil(what string, ok func() bool) {
 	w.t.Helper()
 	for range 36000 {
 		w.mu.Lock()
@@ -321,14 +321,14 @@ func (w *world) run(what string, ok func() bool) {
 	defer w.mu.Unlock()
 	for _, id := range slices.Sorted(maps.Keys(w.nodes)) {
 		p := w.nodes[id]
-		said := strings.Split(strings.TrimSpace(p.said.String()), "\n")
+		said := strings.Split(strings.TrimSpace(p.logs.String()), "\n")
 		w.t.Logf("%s: %q, %v, %+v; it says:\n%s", id, p.result, p.err, p.disk.rec, said[len(said)-1])
 	}
-	w.t.Fatalf("after an hour: not %s; begun: %v", what, w.begun)
+	w.t.Fatalf("after an hour: not %s; begun: %v", what, w.bootstrapped)
 }
 
 // decided reports whether all these nodes know what to do. The caller holds mu.
-func (w *world) decided(ids ...string) bool {
+func (w *simulation) decided(ids ...string) bool {
 	for _, id := range ids {
 		if p := w.nodes[id]; p.result == "" && p.cluster == "" {
 			return false
@@ -337,19 +337,19 @@ func (w *world) decided(ids ...string) bool {
 	return true
 }
 
-// lines is a log in memory.
-type lines struct {
+// logBuffer is a log in memory.
+type logBuffer struct {
 	mu sync.Mutex
 	b  strings.Builder
 }
 
-func (l *lines) Write(b []byte) (int, error) {
+func (l *logBuffer) Write(b []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.b.Write(b)
 }
 
-func (l *lines) String() string {
+func (l *logBuffer) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.b.String()
@@ -361,4 +361,4 @@ func bubble(t *testing.T, f func(t *testing.T)) {
 	synctest.Test(t, f)
 }
 
-func node(i int) string { return fmt.Sprintf("n-%c", 'a'+i) }
+func nodeID(i int) string { return fmt.Sprintf("n-%c", 'a'+i) }

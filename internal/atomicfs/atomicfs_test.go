@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestClaim(t *testing.T) {
+func TestLockDir(t *testing.T) {
 	dir := t.TempDir()
 	first, err := LockDir(dir, "a")
 	if err != nil {

@@ -8,9 +8,9 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// TestDeaf has a node sent refusals that it never reads.
-func TestDeaf(t *testing.T) {
-	_, a, _ := pair(t, func(*Config) {})
+// TestPeerThatDoesNotReadIsDisconnected has a node sent refusals that it never reads.
+func TestPeerThatDoesNotReadIsDisconnected(t *testing.T) {
+	_, a, _ := newMeshPair(t, func(*Config) {})
 	near, far := net.Pipe()
 	defer func() { _ = far.Close() }()
 	c := newConn(a, "b", nil, near, false)

@@ -7,9 +7,9 @@ import (
 	"github.com/orrery-io/orrery/cluster/gossip"
 )
 
-func nowhere(context.Context, string, string, []byte) ([]byte, error) { return nil, errLost }
+func failingCall(context.Context, string, string, []byte) ([]byte, error) { return nil, errMessageLost }
 
-func TestRecord(t *testing.T) {
+func TestDurableStateTransitions(t *testing.T) {
 	list := []Server{{"n-a", "a:1"}, {"n-b", "b:1"}}
 	p := Proposal{Proposer: "n-b", Number: 2, Cluster: "c", Servers: list}
 	bound, err := durableState{}.promise(p)
@@ -79,8 +79,8 @@ func FuzzHandlers(f *testing.F) {
 	f.Add(methodReady, []byte(`{"expect":2,"servers":null}`))
 	f.Add(methodStatus, []byte(`[]`))
 	f.Fuzz(func(t *testing.T, method string, body []byte) {
-		d := &disk{tear: func() (bool, bool) { return false, false }}
-		fo, err := newBootstrapper(Config{Node: "n-a", Address: "a:1", Expect: 2, Peers: func() []gossip.Peer { return nil }, Call: nowhere}, d)
+		d := &fakeStore{tear: func() (bool, bool) { return false, false }}
+		fo, err := newBootstrapper(Config{Node: "n-a", Address: "a:1", Expect: 2, Peers: func() []gossip.Peer { return nil }, Call: failingCall}, d)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/orrery-io/orrery/cluster/gossip"
 )
 
-func TestFileKeepsTheOldOrTheNew(t *testing.T) {
+func TestFileStoreSaveIsAtomic(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "founding.json")
 	f := fileStore{path: path}
 	if r, err := f.load(); err != nil || !reflect.DeepEqual(r, durableState{}) {
@@ -58,7 +58,7 @@ func TestFileKeepsTheOldOrTheNew(t *testing.T) {
 	}
 }
 
-func TestFileRefuses(t *testing.T) {
+func TestFileStoreRejectsInvalidFiles(t *testing.T) {
 	tests := []struct {
 		name, content, want string
 	}{
@@ -73,7 +73,7 @@ func TestFileRefuses(t *testing.T) {
 			if err := os.WriteFile(path, []byte(tt.content), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			_, err := New(Config{Node: "n-a", Address: "a:1", File: path, Peers: func() []gossip.Peer { return nil }, Call: nowhere})
+			_, err := New(Config{Node: "n-a", Address: "a:1", File: path, Peers: func() []gossip.Peer { return nil }, Call: failingCall})
 			if err == nil || !strings.Contains(err.Error(), tt.want) || !strings.Contains(err.Error(), path) {
 				t.Errorf("New = %v", err)
 			}

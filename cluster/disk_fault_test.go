@@ -16,39 +16,39 @@ import (
 	"github.com/orrery-io/orrery/cluster/machinetest"
 )
 
-// badDisk is a log whose writes can be held up or refused.
-type badDisk struct {
+// faultyLogBackend is a log whose writes can be held up or refused.
+type faultyLogBackend struct {
 	logstore.Backend
-	hold   atomic.Pointer[chan struct{}]
-	refuse atomic.Pointer[error]
+	block atomic.Pointer[chan struct{}]
+	err   atomic.Pointer[error]
 }
 
-func (b *badDisk) trouble() error {
-	if ch := b.hold.Load(); ch != nil {
+func (b *faultyLogBackend) injectFault() error {
+	if ch := b.block.Load(); ch != nil {
 		<-*ch
 	}
-	if err := b.refuse.Load(); err != nil {
+	if err := b.err.Load(); err != nil {
 		return *err
 	}
 	return nil
 }
 
-func (b *badDisk) StoreLogs(logs []*raft.Log) error {
-	return errors.Join(b.trouble(), b.Backend.StoreLogs(logs))
+func (b *faultyLogBackend) StoreLogs(logs []*raft.Log) error {
+	return errors.Join(b.injectFault(), b.Backend.StoreLogs(logs))
 }
 
-func (b *badDisk) SetUint64(k []byte, v uint64) error {
-	return errors.Join(b.trouble(), b.Backend.SetUint64(k, v))
+func (b *faultyLogBackend) SetUint64(k []byte, v uint64) error {
+	return errors.Join(b.injectFault(), b.Backend.SetUint64(k, v))
 }
 
-// onBadDisk runs a node that leads.
-func onBadDisk(t *testing.T, cfg Config) (n *Node, disk *badDisk, ended <-chan error) {
+// startWithFaultyLog runs a node that leads.
+func startWithFaultyLog(t *testing.T, cfg Config) (n *Node, disk *faultyLogBackend, ended <-chan error) {
 	t.Helper()
 	cfg.ID, cfg.Dir, cfg.Machine, cfg.Log = "n1", t.TempDir(), machinetest.New(nil), testLog(t)
 	leads := make(chan struct{}, 1)
 	cfg.OnLeadership = func(ctx context.Context, _ uint64) error { leads <- struct{}{}; <-ctx.Done(); return nil }
 	cfg.wrapLogBackend = func(file logstore.Backend) logstore.Backend {
-		disk = &badDisk{Backend: file}
+		disk = &faultyLogBackend{Backend: file}
 		return disk
 	}
 	n, err := New(cfg)
@@ -64,10 +64,10 @@ func onBadDisk(t *testing.T, cfg Config) (n *Node, disk *badDisk, ended <-chan e
 func TestHungDisk(t *testing.T) {
 	t.Parallel()
 	told := make(chan error, 1)
-	n, disk, ended := onBadDisk(t, Config{WriteTimeout: 50 * time.Millisecond, OnHang: func(err error) { told <- err }})
+	n, disk, ended := startWithFaultyLog(t, Config{WriteTimeout: 50 * time.Millisecond, OnHang: func(err error) { told <- err }})
 	hold := make(chan struct{})
-	disk.hold.Store(&hold)
-	if _, err := n.Propose(t.Context(), submit("1")); !errors.Is(err, job.ErrOutcomeUnknown) && !errors.Is(err, job.ErrClosed) {
+	disk.block.Store(&hold)
+	if _, err := n.Propose(t.Context(), submitItem("1")); !errors.Is(err, job.ErrOutcomeUnknown) && !errors.Is(err, job.ErrClosed) {
 		t.Errorf("Propose: %v", err)
 	}
 	if err := <-told; !strings.Contains(err.Error(), "the disk has held up") {
@@ -81,10 +81,10 @@ func TestHungDisk(t *testing.T) {
 
 func TestFullDisk(t *testing.T) {
 	t.Parallel()
-	n, disk, ended := onBadDisk(t, Config{})
+	n, disk, ended := startWithFaultyLog(t, Config{})
 	full := error(syscall.ENOSPC)
-	disk.refuse.Store(&full)
-	if _, err := n.Propose(t.Context(), submit("1")); !errors.Is(err, job.ErrOutcomeUnknown) {
+	disk.err.Store(&full)
+	if _, err := n.Propose(t.Context(), submitItem("1")); !errors.Is(err, job.ErrOutcomeUnknown) {
 		t.Errorf("Propose: %v", err)
 	}
 	if err := <-ended; !errors.Is(err, syscall.ENOSPC) || !strings.Contains(err.Error(), "the disk is full; free some space and start the node again") {
@@ -92,31 +92,31 @@ func TestFullDisk(t *testing.T) {
 	}
 }
 
-// TestDamagedEntry turns a bit of an entry behind the node's back.
-func TestDamagedEntry(t *testing.T) {
+// TestCorruptLogEntryStopsNode turns a bit of an entry behind the node's back.
+func TestCorruptLogEntryStopsNode(t *testing.T) {
 	t.Parallel()
-	n, disk, ended := onBadDisk(t, Config{})
-	if _, err := n.Propose(t.Context(), realSubmit("1")); err != nil {
+	n, disk, ended := startWithFaultyLog(t, Config{})
+	if _, err := n.Propose(t.Context(), validSubmitItem("1")); err != nil {
 		t.Fatal(err)
 	}
 	last, err := disk.LastIndex()
-	check(t, err)
+	mustSucceed(t, err)
 	n.Close()
-	check(t, <-ended)
+	mustSucceed(t, <-ended)
 
 	bolt, err := logstore.Open(n.cfg.Dir)
-	check(t, err)
-	defer func() { check(t, bolt.Close()) }()
+	mustSucceed(t, err)
+	defer func() { mustSucceed(t, bolt.Close()) }()
 	var l raft.Log
-	check(t, bolt.GetLog(last, &l))
+	mustSucceed(t, bolt.GetLog(last, &l))
 	if !bytes.Equal(l.Extensions, logstore.Checksum(l.Data)) {
 		t.Fatalf("the entry has the checksum %x", l.Extensions)
 	}
 	l.Data[len(l.Data)/2] ^= 4
-	check(t, bolt.StoreLogs([]*raft.Log{&l}))
+	mustSucceed(t, bolt.StoreLogs([]*raft.Log{&l}))
 	var failed error
 	s, err := logstore.New(logstore.Config{Backend: bolt, Fail: func(err error) { failed = err }})
-	check(t, err)
+	mustSucceed(t, err)
 	if err := s.GetLog(last, &l); err == nil || !errors.Is(err, failed) || !strings.Contains(err.Error(), "it is not what was written") {
 		t.Errorf("reading it says %v, the node ends with %v", err, failed)
 	}

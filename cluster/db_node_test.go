@@ -21,19 +21,19 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// counting counts what is given to Apply.
-type counting struct {
+// countingMachine counts what is given to Apply.
+type countingMachine struct {
 	*fsm.Machine
 	entries atomic.Int64
 	copies  atomic.Int64
 }
 
-func (c *counting) CopyTo(ctx context.Context, path string) (int64, error) {
+func (c *countingMachine) CopyTo(ctx context.Context, path string) (int64, error) {
 	c.copies.Add(1)
 	return c.Machine.CopyTo(ctx, path)
 }
 
-func (c *counting) Apply(entries []fsm.Entry) ([][]command.Result, error) {
+func (c *countingMachine) Apply(entries []fsm.Entry) ([][]command.Result, error) {
 	c.entries.Add(int64(len(entries)))
 	return c.Machine.Apply(entries)
 }
@@ -41,21 +41,21 @@ func (c *counting) Apply(entries []fsm.Entry) ([][]command.Result, error) {
 // dbNode is a node with its real state machine.
 type dbNode struct {
 	*Node
-	machine *counting
-	leads   chan struct{}
-	ended   chan struct{} // Run of the node has returned
-	stop    func() error
-	fails   bool // Run is expected to return an error
+	machine      *countingMachine
+	becameLeader chan struct{}
+	done         chan struct{} // Run of the node has returned
+	stop         func() error
+	expectError  bool // Run is expected to return an error
 }
 
-// launch runs a node on a real state machine in dir.
-func launch(t testing.TB, dir string, change func(*Config)) *dbNode {
+// startDBNode runs a node on a real state machine in dir.
+func startDBNode(t testing.TB, dir string, change func(*Config)) *dbNode {
 	t.Helper()
 	log := slog.New(slog.DiscardHandler)
-	w := &dbNode{leads: make(chan struct{}, 64), ended: make(chan struct{})}
+	w := &dbNode{becameLeader: make(chan struct{}, 64), done: make(chan struct{})}
 	cfg := Config{
 		ID: "n1", Dir: filepath.Join(dir, "raft"), Version: "test", Log: log,
-		OnLeadership: func(ctx context.Context, _ uint64) error { w.leads <- struct{}{}; <-ctx.Done(); return nil },
+		OnLeadership: func(ctx context.Context, _ uint64) error { w.becameLeader <- struct{}{}; <-ctx.Done(); return nil },
 	}
 	if change != nil {
 		change(&cfg)
@@ -64,7 +64,7 @@ func launch(t testing.TB, dir string, change func(*Config)) *dbNode {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.machine = &counting{Machine: m}
+	w.machine = &countingMachine{Machine: m}
 	cfg.Machine = w.machine
 	if w.Node, err = New(cfg); err != nil {
 		t.Fatal(errors.Join(err, m.Close()))
@@ -74,54 +74,54 @@ func launch(t testing.TB, dir string, change func(*Config)) *dbNode {
 	var flushed sync.WaitGroup
 	var nodeErr, machineErr error
 	flushed.Go(func() { machineErr = m.Run(flush) })
-	go func() { defer close(w.ended); nodeErr = w.Run(ctx) }()
+	go func() { defer close(w.done); nodeErr = w.Run(ctx) }()
 	w.stop = sync.OnceValue(func() error {
 		cancel()
-		<-w.ended
+		<-w.done
 		endFlush()
 		flushed.Wait()
 		return errors.Join(nodeErr, machineErr, m.Close())
 	})
 	t.Cleanup(func() {
-		if err := w.stop(); err != nil && !w.fails {
+		if err := w.stop(); err != nil && !w.expectError {
 			t.Error(err)
 		}
 	})
 	return w
 }
 
-func (w *dbNode) awaitLead(t testing.TB) {
+func (w *dbNode) awaitLeadership(t testing.TB) {
 	t.Helper()
 	select {
-	case <-w.leads:
-	case <-w.ended:
+	case <-w.becameLeader:
+	case <-w.done:
 		t.Fatal(w.stop())
 	}
 }
 
-// spec is a job whose payload tells which one it is.
-func spec(payload string) job.Spec {
+// testSpec is a job whose payload tells which one it is.
+func testSpec(payload string) job.Spec {
 	return job.Spec{Type: "noop", Queue: "default", Payload: job.JSON(payload), Priority: 4, MaxAttempts: 5}
 }
 
-func realSubmit(payload string) command.Item {
-	return command.Item{Command: &command.Submit{Spec: spec(payload)}}
+func validSubmitItem(payload string) command.Item {
+	return command.Item{Command: &command.Submit{Spec: testSpec(payload)}}
 }
 
-func TestRealRestart(t *testing.T) {
+func TestRestartWithRealDatabase(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	w := launch(t, dir, nil)
-	w.awaitLead(t)
-	results, err := w.Propose(t.Context(), realSubmit("1"), realSubmit("2"))
+	w := startDBNode(t, dir, nil)
+	w.awaitLeadership(t)
+	results, err := w.Propose(t.Context(), validSubmitItem("1"), validSubmitItem("2"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := w.stop(); err != nil {
 		t.Fatal(err)
 	}
-	w = launch(t, dir, nil)
-	w.awaitLead(t)
+	w = startDBNode(t, dir, nil)
+	w.awaitLeadership(t)
 	if n := w.machine.entries.Load(); n != 0 {
 		t.Errorf("%d entries were replayed", n)
 	}
@@ -136,24 +136,24 @@ func TestRealRestart(t *testing.T) {
 	}
 }
 
-const childDir = "ORRERY_TEST_CLUSTER_DIR"
+const childDirEnv = "ORRERY_TEST_CLUSTER_DIR"
 
-// TestChild is no test of its own: it is the process that TestKill kills. It records
+// TestChild is no test of its own: it is the process that TestKilledProcessKeepsAcknowledgedJobs kills. It records
 // jobs and prints the id and payload of each one that was acknowledged.
 func TestChild(t *testing.T) {
-	dir := os.Getenv(childDir)
+	dir := os.Getenv(childDirEnv)
 	if dir == "" {
 		t.Skip("runs as a child of TestKill only")
 	}
-	w := launch(t, dir, func(cfg *Config) { cfg.SnapshotThreshold = 32 << 10 })
-	w.awaitLead(t)
+	w := startDBNode(t, dir, func(cfg *Config) { cfg.SnapshotThreshold = 32 << 10 })
+	w.awaitLeadership(t)
 	var out sync.Mutex
 	var wg sync.WaitGroup
 	for c := range 8 {
 		wg.Go(func() {
 			for i := 0; ; i++ {
 				payload := fmt.Sprintf(`"%d-%d-%d"`, os.Getpid(), c, i)
-				results, err := w.Propose(t.Context(), realSubmit(payload))
+				results, err := w.Propose(t.Context(), validSubmitItem(payload))
 				if err != nil {
 					return
 				}
@@ -166,7 +166,7 @@ func TestChild(t *testing.T) {
 	wg.Wait()
 }
 
-func TestKill(t *testing.T) {
+func TestKilledProcessKeepsAcknowledgedJobs(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("skipped with -short: kills processes")
@@ -175,8 +175,8 @@ func TestKill(t *testing.T) {
 	acked := map[job.ID]string{}
 	for round := range 4 {
 		killChild(t, dir, acked, 200*(round+1))
-		w := launch(t, dir, nil)
-		w.awaitLead(t)
+		w := startDBNode(t, dir, nil)
+		w.awaitLeadership(t)
 		for id, payload := range acked {
 			j, err := w.machine.Job(t.Context(), id)
 			if err != nil || string(j.Payload) != payload {
@@ -193,7 +193,7 @@ func TestKill(t *testing.T) {
 func killChild(t *testing.T, dir string, acked map[job.ID]string, n int) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestChild$")
-	cmd.Env = append(os.Environ(), childDir+"="+dir)
+	cmd.Env = append(os.Environ(), childDirEnv+"="+dir)
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	stdout, err := cmd.StdoutPipe()
@@ -225,17 +225,17 @@ func killChild(t *testing.T, dir string, acked map[job.ID]string, n int) {
 	}
 }
 
-// TestRealInstall lets a follower stay away for longer than the log, with real
+// TestSnapshotInstallWithRealDatabase lets a follower stay away for longer than the log, with real
 // databases.
 // unpipelined disables the pipeline of Raft's in-memory transport, which can block forever after
 // its leader has been deposed. The production transport bounds that wait.
-type unpipelined struct{ *raft.InmemTransport }
+type unpipelinedTransport struct{ *raft.InmemTransport }
 
-func (unpipelined) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
+func (unpipelinedTransport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
-func TestRealInstall(t *testing.T) {
+func TestSnapshotInstallWithRealDatabase(t *testing.T) {
 	t.Parallel()
 	var founders []raft.Server
 	var transports []*raft.InmemTransport
@@ -260,8 +260,8 @@ func TestRealInstall(t *testing.T) {
 				trans.Connect(founders[j].Address, other)
 			}
 		}
-		nodes[i] = launch(t, dirs[i], func(cfg *Config) {
-			cfg.ID, cfg.Transport, cfg.InitialVoters = string(founders[i].ID), unpipelined{trans}, founders
+		nodes[i] = startDBNode(t, dirs[i], func(cfg *Config) {
+			cfg.ID, cfg.Transport, cfg.InitialVoters = string(founders[i].ID), unpipelinedTransport{trans}, founders
 			cfg.TrailingLogs, cfg.SnapshotThreshold = 1, 1<<40
 		})
 	}
@@ -274,7 +274,7 @@ func TestRealInstall(t *testing.T) {
 				if n == nil || !n.IsLeader() {
 					continue
 				}
-				if _, err := n.Propose(t.Context(), realSubmit(payload)); err == nil {
+				if _, err := n.Propose(t.Context(), validSubmitItem(payload)); err == nil {
 					return i
 				}
 			}

@@ -9,11 +9,11 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-func (*node) dialNowhere(context.Context, string, string) (net.Conn, error) {
+func (*testNode) dialNowhere(context.Context, string, string) (net.Conn, error) {
 	return nil, net.ErrClosed
 }
 
-func FuzzDecodeCard(f *testing.F) {
+func FuzzDecodeWireMeta(f *testing.F) {
 	b, err := wireMeta{Meta: Meta{Cluster: "c", HTTP: "http://h", Version: "v", Expect: 3, Fresh: true}, Address: "h:1"}.encode()
 	if err != nil {
 		f.Fatal(err)
@@ -34,22 +34,22 @@ func FuzzDecodeCard(f *testing.F) {
 	})
 }
 
-func FuzzOpen(f *testing.F) {
-	packet, err := encryptPacket([][]byte{key('a')}, []byte("hello"))
+func FuzzDecryptPacket(f *testing.F) {
+	packet, err := encryptPacket([][]byte{testKey('a')}, []byte("hello"))
 	if err != nil {
 		f.Fatal(err)
 	}
 	f.Add(packet)
 	f.Add([]byte{packetVersion})
 	f.Fuzz(func(t *testing.T, b []byte) {
-		plain, err := decryptPacket([][]byte{key('b'), key('a')}, b)
+		plain, err := decryptPacket([][]byte{testKey('b'), testKey('a')}, b)
 		if err == nil && string(plain) != "hello" {
 			t.Errorf("a packet that nobody sealed opens as %q", plain)
 		}
 	})
 }
 
-func TestCardSkipsWhatItDoesNotKnow(t *testing.T) {
+func TestWireMetaIgnoresUnknownFields(t *testing.T) {
 	t.Parallel()
 	// {"m": {"c": "x", "new": [1, {"a": 2}]}, "also": 1}
 	b := []byte("\x82\xa1m\x82\xa1c\xa1x\xa3new\x92\x01\x81\xa1a\x02\xa4also\x01")
@@ -59,7 +59,7 @@ func TestCardSkipsWhatItDoesNotKnow(t *testing.T) {
 	}
 }
 
-func TestOfSeveralStartsTheNewestThatLivesCounts(t *testing.T) {
+func TestNewestLiveIncarnationWins(t *testing.T) {
 	t.Parallel()
 	r := &peerRegistry{incarnations: make(map[string]*incarnation)}
 	put := func(at int64, version string, alive bool) {

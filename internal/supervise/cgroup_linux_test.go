@@ -10,7 +10,7 @@ import (
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
-func TestGroupLimitsAreWritten(t *testing.T) {
+func TestCgroupLimitsAreWritten(t *testing.T) {
 	g := &Cgroups{dir: t.TempDir(), controllers: map[string]bool{"memory": true, "cpu": true}}
 	if lacks := g.MissingController(CgroupLimits{Memory: 1, CPUs: 1, Processes: 1}); lacks != "pids" {
 		t.Errorf("it lacks %q", lacks)
@@ -35,14 +35,14 @@ func TestGroupLimitsAreWritten(t *testing.T) {
 	}
 }
 
-func TestOnlyControlGroupsAreGroups(t *testing.T) {
+func TestOpenCgroupsRejectsOtherDirectories(t *testing.T) {
 	if _, err := OpenCgroups(t.TempDir()); err == nil || !strings.Contains(err.Error(), "no control group") {
 		t.Errorf("got %v", err)
 	}
 }
 
-// TestCommandInItsGroup needs a system whose control groups can be written.
-func TestCommandInItsGroup(t *testing.T) {
+// TestCommandRunsInItsCgroup needs a system whose control groups can be written.
+func TestCommandRunsInItsCgroup(t *testing.T) {
 	testenv.RequireProgram(t, "setsid")
 	own, err := ownCgroup()
 	if err != nil {

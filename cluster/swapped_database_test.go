@@ -29,38 +29,38 @@ func TestSwappedDatabase(t *testing.T) {
 					continue
 				}
 				t.Run(fmt.Sprintf("%d nodes/%s/%s", nodes, swap, log), func(t *testing.T) {
-					synctest.Test(t, func(t *testing.T) { testSwapped(t, nodes, swap, log == "beside the old log") })
+					synctest.Test(t, func(t *testing.T) { testSwappedDatabase(t, nodes, swap, log == "beside the old log") })
 				})
 			}
 		}
 	}
 }
 
-func testSwapped(t *testing.T, nodes int, swap string, log bool) {
+func testSwappedDatabase(t *testing.T, nodes int, swap string, log bool) {
 	c := newDBCluster(t, nodes, 0, nil)
 	var ids []job.ID
 	for i := range 60 {
-		ids = append(ids, c.record(t, 0, fmt.Sprint(i)))
+		ids = append(ids, c.submitJob(t, 0, fmt.Sprint(i)))
 	}
 	l := c.leader(t)
 	i := (l + nodes - 1) % nodes // a follower, if there is one
 	file := func(dir string) string { return filepath.Join(dir, "db", "gen-1", "state.db") }
 	c.stop(t, i)
 	older, err := os.ReadFile(file(c.dirs[i]))
-	check(t, err)
+	mustSucceed(t, err)
 	c.start(t, i)
 	for _, id := range ids[:30] { // what is there changes in place
 		_, err := c.node(i).Propose(t.Context(), command.Item{Command: &command.Cancel{Job: id}})
-		check(t, err)
+		mustSucceed(t, err)
 	}
 	c.stop(t, i) // the write-ahead log begins anew
 	c.start(t, i)
-	ids = append(ids, c.record(t, i, "60"))
-	check(t, c.node(i).machine.Flush(t.Context()))
+	ids = append(ids, c.submitJob(t, i, "60"))
+	mustSucceed(t, c.node(i).machine.Flush(t.Context()))
 	backup := filepath.Join(t.TempDir(), "backup.db")
 	_, err = c.node(i).Backup(t.Context(), backup)
-	check(t, err)
-	dir := image(t, c.dirs[i])
+	mustSucceed(t, err)
+	dir := crashImage(t, c.dirs[i])
 	c.stop(t, i)
 	c.dirs[i] = dir
 	if info, err := os.Stat(file(dir) + "-wal"); err != nil || info.Size() == 0 {
@@ -68,42 +68,42 @@ func testSwapped(t *testing.T, nodes int, swap string, log bool) {
 	}
 	switch swap {
 	case "an older copy of itself":
-		check(t, os.WriteFile(file(dir), older, 0o600))
+		mustSucceed(t, os.WriteFile(file(dir), older, 0o600))
 	case "a copy of another node":
 		other := (i + 1) % nodes
 		c.stop(t, other)
 		b, err := os.ReadFile(file(c.dirs[other]))
-		check(t, err)
-		check(t, os.WriteFile(file(dir), b, 0o600))
+		mustSucceed(t, err)
+		mustSucceed(t, os.WriteFile(file(dir), b, 0o600))
 		c.start(t, other)
 	case "a backup":
 		b, err := os.ReadFile(backup)
-		check(t, err)
-		check(t, os.WriteFile(file(dir), b, 0o600))
+		mustSucceed(t, err)
+		mustSucceed(t, os.WriteFile(file(dir), b, 0o600))
 	}
 	if !log {
-		check(t, os.Remove(file(dir)+"-wal"))
+		mustSucceed(t, os.Remove(file(dir)+"-wal"))
 	}
 	if nodes == 1 {
-		if err := refusal(t, dir); err == nil || !strings.Contains(err.Error(), "`orrery ") {
+		if err := singleNodeStartError(t, dir); err == nil || !strings.Contains(err.Error(), "`orrery ") {
 			t.Errorf("it says %v", err)
 		}
 		return
 	}
 	c.start(t, i)
-	ids = append(ids, c.record(t, i, "61"))
-	c.equal(t)
+	ids = append(ids, c.submitJob(t, i, "61"))
+	c.verifyEqual(t)
 	for k, id := range ids {
 		j, err := c.node(i).machine.Job(t.Context(), id)
-		check(t, err)
+		mustSucceed(t, err)
 		if (j.State == job.Cancelled) != (k < 30) {
 			t.Fatalf("job %d is %s", id, j.State)
 		}
 	}
 }
 
-// refusal is what a node alone says to the folder when it starts.
-func refusal(t *testing.T, dir string) error {
+// singleNodeStartError is what a node alone says to the folder when it starts.
+func singleNodeStartError(t *testing.T, dir string) error {
 	t.Helper()
 	m, err := OpenMachine(t.Context(), fsm.Config{Dir: filepath.Join(dir, "db")}, filepath.Join(dir, "raft"), "n1", true)
 	if err != nil {

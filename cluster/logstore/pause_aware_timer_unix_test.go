@@ -12,11 +12,11 @@ import (
 	"time"
 )
 
-// TestOverduePaused pauses a process for longer than it would wait for its disk. That
+// TestTimerIgnoresProcessPause pauses a process for longer than it would wait for its disk. That
 // is the fault here, so the test does sleep.
-func TestOverduePaused(t *testing.T) {
+func TestTimerIgnoresProcessPause(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestOverdueChild$")
-	cmd.Env = append(os.Environ(), overdueChild+"=1")
+	cmd.Env = append(os.Environ(), pausedChildEnv+"=1")
 	stdin, err := cmd.StdinPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -35,7 +35,7 @@ func TestOverduePaused(t *testing.T) {
 	if err := cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(pausedLimit + time.Second)
+	time.Sleep(pausedChildTimeout + time.Second)
 	if err := cmd.Process.Signal(syscall.SIGCONT); err != nil {
 		t.Fatal(err)
 	}

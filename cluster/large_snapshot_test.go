@@ -22,13 +22,13 @@ import (
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
-// tcp is a network on loopback in which nodes find each other by id.
-type tcp struct {
+// tcpNetwork is a network on loopback in which nodes find each other by id.
+type tcpNetwork struct {
 	mu    sync.Mutex
 	addrs map[string]string
 }
 
-func (n *tcp) listen(t *testing.T, id string) raft.Transport {
+func (n *tcpNetwork) listen(t *testing.T, id string) raft.Transport {
 	t.Helper()
 	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
@@ -45,8 +45,8 @@ func (n *tcp) listen(t *testing.T, id string) raft.Transport {
 	}})
 }
 
-// fill submits jobs with random payloads until the database has that many bytes.
-func (c *dbCluster) fill(t *testing.T, size int64) (jobs int) {
+// fillDatabase submits jobs with random payloads until the database has that many bytes.
+func (c *dbCluster) fillDatabase(t *testing.T, size int64) (jobs int) {
 	t.Helper()
 	random := rand.NewChaCha8([32]byte{1})
 	i := c.leader(t)
@@ -72,7 +72,7 @@ func (c *dbCluster) fill(t *testing.T, size int64) (jobs int) {
 		for i := range batch.Jobs {
 			payload := make([]byte, 3000)
 			_, _ = random.Read(payload)
-			s := spec("1")
+			s := testSpec("1")
 			s.Payload, s.PayloadBytes = nil, payload
 			batch.Jobs[i].Spec = s
 		}
@@ -95,7 +95,7 @@ func TestLargeInstall(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	network := &tcp{addrs: map[string]string{}}
+	network := &tcpNetwork{addrs: map[string]string{}}
 	c := makeDBCluster(t, 3, 1, func(_ int, cfg *Config) {
 		cfg.Transport = network.listen(t, cfg.ID)
 		cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaseTimeout = 3*time.Second, 3*time.Second, 2*time.Second
@@ -103,12 +103,12 @@ func TestLargeInstall(t *testing.T) {
 	})
 	l := c.leader(t)
 	away := (l + 1) % 3
-	c.record(t, l, "0")
+	c.submitJob(t, l, "0")
 	c.stop(t, away)
 	began := time.Now()
-	jobs := c.fill(t, mib<<20)
+	jobs := c.fillDatabase(t, mib<<20)
 	t.Logf("%d jobs, %d MiB, in %s", jobs, mib, time.Since(began))
-	c.cutLog(t)
+	c.compactLogs(t)
 
 	ctx, stop := context.WithCancel(t.Context())
 	var load sync.WaitGroup
@@ -116,7 +116,7 @@ func TestLargeInstall(t *testing.T) {
 	for range 4 {
 		load.Go(func() {
 			for ctx.Err() == nil {
-				_, err := c.node(l).Propose(ctx, realSubmit("1"))
+				_, err := c.node(l).Propose(ctx, validSubmitItem("1"))
 				switch {
 				case err == nil:
 					submitted.Add(1)
@@ -137,7 +137,7 @@ func TestLargeInstall(t *testing.T) {
 	}
 	t.Logf("back after %s, %d jobs were submitted meanwhile", time.Since(began), submitted.Load())
 	began = time.Now()
-	c.admit(t, 3)
+	c.addVoter(t, 3)
 	t.Logf("joined after %s, %d jobs were submitted in all", time.Since(began), submitted.Load())
 	stop()
 	load.Wait()
@@ -152,7 +152,7 @@ func TestLargeInstall(t *testing.T) {
 		}
 	}
 	began = time.Now()
-	v := c.equal(t)
+	v := c.verifyEqual(t)
 	t.Logf("verified in %s: %v", time.Since(began), fmt.Sprint(len(v.Hashes)))
 	for _, i := range []int{away, 3} {
 		c.stop(t, i)
@@ -161,5 +161,5 @@ func TestLargeInstall(t *testing.T) {
 			t.Errorf("node %d replayed %d entries", i, n)
 		}
 	}
-	c.equal(t)
+	c.verifyEqual(t)
 }

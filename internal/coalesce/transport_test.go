@@ -8,24 +8,24 @@ import (
 	"testing"
 )
 
-// peer switches protocols, and records the sizes of the writes.
-type peer struct {
+// recordingPeer switches protocols, and records the sizes of the writes.
+type recordingPeer struct {
 	io.ReadCloser
 
 	writes []int
 	err    error
 }
 
-func (p *peer) RoundTrip(*http.Request) (*http.Response, error) {
+func (p *recordingPeer) RoundTrip(*http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: http.StatusSwitchingProtocols, Body: p}, nil
 }
 
-func (p *peer) Write(b []byte) (int, error) {
+func (p *recordingPeer) Write(b []byte) (int, error) {
 	p.writes = append(p.writes, len(b))
 	return len(b), p.err
 }
 
-func TestGather(t *testing.T) {
+func TestBatch(t *testing.T) {
 	const part = 4 << 10
 	for _, tt := range []struct {
 		name  string
@@ -38,7 +38,7 @@ func TestGather(t *testing.T) {
 		{"the last write fails", 2, io.ErrClosedPipe, []int{2 * part, 1}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			p := &peer{ReadCloser: http.NoBody, err: tt.err}
+			p := &recordingPeer{ReadCloser: http.NoBody, err: tt.err}
 			tr := NewTransport(p)
 			resp, err := tr.RoundTrip(nil)
 			if err != nil {

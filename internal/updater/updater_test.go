@@ -12,20 +12,20 @@ import (
 	"time"
 )
 
-// version writes a program that logs its name, and does this.
-func version(t *testing.T, file, name, does string) {
+// writeVersionScript writes a program that logs its name, and does this.
+func writeVersionScript(t *testing.T, file, name, does string) {
 	t.Helper()
 	if err := os.WriteFile(file, []byte("#!/bin/sh\necho "+name+" >>\"$1\"\n"+does+"\n"), 0o755); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// serves is a program that is ready and runs until it is told to stop.
-const serves = "echo ready >&4; read word <&3"
+// readyAndWaitScript is a program that is ready and runs until it is told to stop.
+const readyAndWaitScript = "echo ready >&4; read word <&3"
 
 func TestUpdate(t *testing.T) {
 	for _, tt := range []struct{ name, does, want, runs string }{
-		{"a good one stays", serves, "old new", "new"},
+		{"a good one stays", readyAndWaitScript, "old new", "new"},
 		{"one that crashes is replaced", "exit 3", "old new old", "old"},
 		{"one that is never ready is replaced", "sleep 1000", "old new old", "old"},
 		{"one that is no program is replaced", "", "old old", "old"},
@@ -35,8 +35,8 @@ func TestUpdate(t *testing.T) {
 			dir := t.TempDir()
 			file, log := filepath.Join(dir, "program"), filepath.Join(dir, "log")
 			// The old one asks for the update the first time.
-			version(t, file, "old", `[ -e "$1.asked" ] || { touch "$1.asked"; echo update >&4; }`+"\n"+serves)
-			version(t, NextPath(file), "new", tt.does)
+			writeVersionScript(t, file, "old", `[ -e "$1.asked" ] || { touch "$1.asked"; echo update >&4; }`+"\n"+readyAndWaitScript)
+			writeVersionScript(t, NextPath(file), "new", tt.does)
 			if tt.does == "" {
 				if err := os.WriteFile(NextPath(file), []byte("\x7fELF"), 0o755); err != nil {
 					t.Fatal(err)
@@ -82,7 +82,7 @@ func TestUpdate(t *testing.T) {
 
 func TestRunEndsWithTheProgram(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "program")
-	version(t, file, "x", "exit 7")
+	writeVersionScript(t, file, "x", "exit 7")
 	if code, err := Run(t.Context(), Config{Path: file, Args: []string{os.DevNull}}); code != 7 || err != nil {
 		t.Errorf("got %d, %v", code, err)
 	}
@@ -90,7 +90,7 @@ func TestRunEndsWithTheProgram(t *testing.T) {
 
 func TestRestart(t *testing.T) {
 	file, log := filepath.Join(t.TempDir(), "program"), filepath.Join(t.TempDir(), "log")
-	version(t, file, "x", `[ -e "$1.asked" ] && exit 7; touch "$1.asked"; echo restart >&4`)
+	writeVersionScript(t, file, "x", `[ -e "$1.asked" ] && exit 7; touch "$1.asked"; echo restart >&4`)
 	if code, err := Run(t.Context(), Config{Path: file, Args: []string{log}}); code != 7 || err != nil {
 		t.Errorf("got %d, %v", code, err)
 	}

@@ -15,18 +15,18 @@ import (
 	"github.com/orrery-io/orrery/cluster/machinetest"
 )
 
-// threeNodes is three nodes over transports in memory. They run in a bubble of virtual time,
+// threeNodeCluster is three nodes over transports in memory. They run in a bubble of virtual time,
 // so that a slow disk looks to them like no time at all.
-type threeNodes struct {
+type threeNodeCluster struct {
 	cfg   [3]Config
 	trans [3]*raft.InmemTransport
-	nodes [3]*running
+	nodes [3]*testNode
 }
 
-func newThreeNodes(t *testing.T, change func(*Config)) *threeNodes {
+func newThreeNodeCluster(t *testing.T, change func(*Config)) *threeNodeCluster {
 	t.Helper()
 	t.Cleanup(func() { time.Sleep(time.Minute) }) // until raft's last goroutines have given up
-	c := &threeNodes{}
+	c := &threeNodeCluster{}
 	var founders []raft.Server
 	for i := range c.nodes {
 		id := "n" + strconv.Itoa(i+1)
@@ -45,7 +45,7 @@ func newThreeNodes(t *testing.T, change func(*Config)) *threeNodes {
 }
 
 // start starts node i on the same folder and machine, and connects it.
-func (c *threeNodes) start(t *testing.T, i int) {
+func (c *threeNodeCluster) start(t *testing.T, i int) {
 	t.Helper()
 	addr, trans := raft.NewInmemTransportWithTimeout(raft.ServerAddress(c.cfg[i].ID), 200*time.Millisecond)
 	c.trans[i] = trans
@@ -57,11 +57,11 @@ func (c *threeNodes) start(t *testing.T, i int) {
 			trans.Connect(other.LocalAddr(), other)
 		}
 	}
-	c.nodes[i] = start(t, c.cfg[i])
+	c.nodes[i] = startNode(t, c.cfg[i])
 }
 
-// cut isolates node i until heal is called.
-func (c *threeNodes) cut(i int) (heal func()) {
+// isolate isolates node i until heal is called.
+func (c *threeNodeCluster) isolate(i int) (heal func()) {
 	for j := range c.trans {
 		if j != i {
 			c.trans[i].Disconnect(c.trans[j].LocalAddr())
@@ -79,7 +79,7 @@ func (c *threeNodes) cut(i int) (heal func()) {
 }
 
 // leader waits for a node that leads, other than those given.
-func (c *threeNodes) leader(t *testing.T, except ...int) int {
+func (c *threeNodeCluster) leader(t *testing.T, except ...int) int {
 	t.Helper()
 	for t.Context().Err() == nil {
 		for i, n := range c.nodes {
@@ -93,13 +93,13 @@ func (c *threeNodes) leader(t *testing.T, except ...int) int {
 	return 0
 }
 
-// record proposes to whoever leads until it is recorded, and returns that node. An
+// submitJob proposes to whoever leads until it is recorded, and returns that node. An
 // outcome that nobody knows may leave the payload twice.
-func (c *threeNodes) record(t *testing.T, payload string, except ...int) int {
+func (c *threeNodeCluster) submitJob(t *testing.T, payload string, except ...int) int {
 	t.Helper()
 	for {
 		l := c.leader(t, except...)
-		_, err := c.nodes[l].Propose(t.Context(), submit(payload))
+		_, err := c.nodes[l].Propose(t.Context(), submitItem(payload))
 		if err == nil {
 			return l
 		}
@@ -109,8 +109,8 @@ func (c *threeNodes) record(t *testing.T, payload string, except ...int) int {
 	}
 }
 
-// agree waits until node i has applied what node j has.
-func (c *threeNodes) agree(t *testing.T, i, j int) {
+// awaitConvergence waits until node i has applied what node j has.
+func (c *threeNodeCluster) awaitConvergence(t *testing.T, i, j int) {
 	t.Helper()
 	want := c.nodes[j].machine.RecordedJobs()
 	if err := c.nodes[i].machine.WaitApplied(t.Context(), c.nodes[j].applier.LastCommand()); err != nil {
@@ -127,10 +127,10 @@ func TestThreeNodes(t *testing.T) {
 		t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
 	}
 	run("what the leader records is everywhere", func(t *testing.T) {
-		c := newThreeNodes(t, nil)
+		c := newThreeNodeCluster(t, nil)
 		var l int
 		for _, p := range payloads(1, 20) {
-			l = c.record(t, p)
+			l = c.submitJob(t, p)
 		}
 		index, err := c.nodes[l].ReadIndex(t.Context())
 		if err != nil {
@@ -140,14 +140,14 @@ func TestThreeNodes(t *testing.T) {
 			if err := n.machine.WaitApplied(t.Context(), index); err != nil {
 				t.Fatal(err)
 			}
-			c.agree(t, i, l)
+			c.awaitConvergence(t, i, l)
 			if st := n.Status(); st.Leader != c.cfg[l].ID || len(st.Servers) != 3 {
 				t.Errorf("status %+v", st)
 			}
 			if i == l {
 				continue
 			}
-			if _, err := n.Propose(t.Context(), submit("x")); !errors.Is(err, job.ErrNotLeader) {
+			if _, err := n.Propose(t.Context(), submitItem("x")); !errors.Is(err, job.ErrNotLeader) {
 				t.Errorf("a follower took a proposal: %v", err)
 			}
 			if _, err := n.ReadIndex(t.Context()); !errors.Is(err, job.ErrNotLeader) {
@@ -160,10 +160,10 @@ func TestThreeNodes(t *testing.T) {
 	})
 
 	run("a read index has what a follower shows before the leader has applied it", func(t *testing.T) {
-		c := newThreeNodes(t, nil)
-		l := c.record(t, "before")
+		c := newThreeNodeCluster(t, nil)
+		l := c.submitJob(t, "before")
 		release := c.nodes[l].machine.BlockApply()
-		o := c.nodes[l].proposing(t.Context(), submit("early"))
+		o := c.nodes[l].proposeAsync(t.Context(), submitItem("early"))
 		var seen uint64
 		for i, n := range c.nodes {
 			for i != l && !slices.Contains(n.machine.RecordedJobs(), "early") {
@@ -184,15 +184,15 @@ func TestThreeNodes(t *testing.T) {
 	})
 
 	run("a leader that is cut off doesn't know, and another goes on", func(t *testing.T) {
-		c := newThreeNodes(t, nil)
-		old := c.record(t, "before")
+		c := newThreeNodeCluster(t, nil)
+		old := c.submitJob(t, "before")
 		led := c.nodes[old].leaderTerm.Load()
-		heal := c.cut(old)
-		o := c.nodes[old].proposing(t.Context(), submit("unknown"))
+		heal := c.isolate(old)
+		o := c.nodes[old].proposeAsync(t.Context(), submitItem("unknown"))
 		if got := <-o; !errors.Is(got.err, job.ErrOutcomeUnknown) {
 			t.Errorf("the outcome is %+v", got)
 		}
-		next := c.record(t, "after", old)
+		next := c.submitJob(t, "after", old)
 		if _, err := c.nodes[old].ReadIndex(t.Context()); !errors.Is(err, job.ErrNotLeader) {
 			t.Errorf("the old leader gave a read index: %v", err)
 		}
@@ -203,29 +203,29 @@ func TestThreeNodes(t *testing.T) {
 			t.Errorf("the leader of term %d is not confirmed", term)
 		}
 		heal()
-		c.agree(t, old, next)
+		c.awaitConvergence(t, old, next)
 		if got := c.nodes[old].machine.RecordedJobs(); slices.Contains(got, "unknown") || !slices.Contains(got, "before") || !slices.Contains(got, "after") {
 			t.Errorf("jobs %s", got)
 		}
 	})
 
 	run("a follower that was away longer than the log gets the database", func(t *testing.T) {
-		c := newThreeNodes(t, func(cfg *Config) { cfg.TrailingLogs, cfg.SnapshotThreshold, cfg.PinGrace = 1, 1<<40, time.Hour })
-		l := c.record(t, "0")
+		c := newThreeNodeCluster(t, func(cfg *Config) { cfg.TrailingLogs, cfg.SnapshotThreshold, cfg.PinGrace = 1, 1<<40, time.Hour })
+		l := c.submitJob(t, "0")
 		away := (l + 1) % 3
-		c.agree(t, away, l)
+		c.awaitConvergence(t, away, l)
 		if err := c.nodes[away].stop(); err != nil {
 			t.Fatal(err)
 		}
 		c.nodes[away] = nil
 		for _, p := range payloads(1, 200) {
-			l = c.record(t, p)
+			l = c.submitJob(t, p)
 		}
 		for i, n := range c.nodes {
 			if n == nil {
 				continue
 			}
-			c.agree(t, i, l)
+			c.awaitConvergence(t, i, l)
 			n.machine.Flush()
 			if err := n.takeSnapshot(n.raft.Load()); err != nil {
 				t.Fatal(err)
@@ -235,10 +235,10 @@ func TestThreeNodes(t *testing.T) {
 			}
 		}
 		for _, p := range payloads(201, 210) {
-			l = c.record(t, p)
+			l = c.submitJob(t, p)
 		}
 		c.start(t, away)
-		c.agree(t, away, l)
+		c.awaitConvergence(t, away, l)
 		l = c.leader(t)
 		copies := 0
 		for _, n := range c.nodes {
@@ -265,21 +265,21 @@ func TestThreeNodes(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.nodes[away] = nil
-		l = c.record(t, "211")
+		l = c.submitJob(t, "211")
 		c.start(t, away)
-		c.agree(t, away, l)
+		c.awaitConvergence(t, away, l)
 	})
 }
 
-func TestTerms(t *testing.T) {
+func TestLeadershipTermsDoNotOverlap(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, testTerms)
+	synctest.Test(t, testLeadershipTermsDoNotOverlap)
 }
 
-func testTerms(t *testing.T) {
+func testLeadershipTermsDoNotOverlap(t *testing.T) {
 	var leading [3]atomic.Int32
 	overlap := errors.New("a term began before the one before was over")
-	c := newThreeNodes(t, func(cfg *Config) {
+	c := newThreeNodeCluster(t, func(cfg *Config) {
 		mine := &leading[cfg.ID[1]-'1']
 		cfg.OnLeadership = func(ctx context.Context, _ uint64) error {
 			if mine.Add(1) > 1 {
@@ -290,12 +290,12 @@ func testTerms(t *testing.T) {
 			return nil
 		}
 	})
-	last := c.record(t, "0")
+	last := c.submitJob(t, "0")
 	for i := range 3 {
 		if err := c.nodes[last].raft.Load().LeadershipTransfer().Error(); err != nil {
 			t.Fatal(err)
 		}
-		next := c.record(t, strconv.Itoa(i+1), last)
+		next := c.submitJob(t, strconv.Itoa(i+1), last)
 		for leading[last].Load() != 0 {
 			if t.Context().Err() != nil {
 				t.Fatal("the test ended before Lead of the old leader did")

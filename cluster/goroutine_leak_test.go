@@ -6,19 +6,19 @@ import (
 	"time"
 )
 
-// TestBubble runs a node from start to end in virtual time, and fails when a goroutine
+// TestNodeLeaksNoGoroutines runs a node from start to end in virtual time, and fails when a goroutine
 // of it stays behind.
-func TestBubble(t *testing.T) {
+func TestNodeLeaksNoGoroutines(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := start(t, Config{})
-		r.awaitLead(t)
-		r.record(t, submit("1"))
+		r := startNode(t, Config{})
+		r.awaitLeadership(t)
+		r.mustPropose(t, submitItem("1"))
 		time.Sleep(time.Hour) // markers are set meanwhile
 		if m, ok := r.machine.Marker(); !ok || m.Index == 0 {
 			t.Errorf("marker %+v, %v", m, ok)
 		}
-		r.record(t, submit("2"))
+		r.mustPropose(t, submitItem("2"))
 		if err := r.stop(); err != nil {
 			t.Error(err)
 		}

@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 )
 
-func TestGateAdmitsOneOperationOnASmallHeap(t *testing.T) {
+func TestSemaphoreAdmitsOneOperationOnASmallHeap(t *testing.T) {
 	defer SizeSemaphores(maxSlots * heapBytesPerSlot)
 	synctest.Test(t, func(t *testing.T) {
 		SizeSemaphores(80 << 20)

@@ -13,7 +13,7 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 )
 
-func TestBackups(t *testing.T) {
+func TestScheduleAndRetention(t *testing.T) {
 	// The clock of a bubble begins at 2000-01-01.
 	run := func(name string, test func(t *testing.T, dir string, b *Service, broken *error)) {
 		t.Run(name, func(t *testing.T) {

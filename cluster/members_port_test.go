@@ -25,7 +25,7 @@ type portCluster struct {
 
 	mu    sync.Mutex
 	ports map[string]*port.Port
-	ships map[string]*portNode
+	nodes map[string]*portNode
 }
 
 // portNode is one node of a portCluster.
@@ -35,8 +35,8 @@ type portNode struct {
 	stop func() error
 }
 
-// open gives a node a new port.
-func (h *portCluster) open(id string) *port.Port {
+// openPort gives a node a new port.
+func (h *portCluster) openPort(id string) *port.Port {
 	h.t.Helper()
 	p, err := port.Listen(port.Config{Listen: "127.0.0.1:0", Node: id, Ring: h.ring, Log: testLog(h.t)})
 	if err != nil {
@@ -57,7 +57,7 @@ func (h *portCluster) address(id string) string {
 	return ""
 }
 
-func (h *portCluster) others(id string) (ids []string) {
+func (h *portCluster) otherIDs(id string) (ids []string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for other := range h.ports {
@@ -68,8 +68,8 @@ func (h *portCluster) others(id string) (ids []string) {
 	return ids
 }
 
-// launch starts a node on its port.
-func (h *portCluster) launch(id, dir string, founders []raft.Server) *portNode {
+// startNode starts a node on its port.
+func (h *portCluster) startNode(id, dir string, founders []raft.Server) *portNode {
 	h.t.Helper()
 	h.mu.Lock()
 	p := h.ports[id]
@@ -102,10 +102,10 @@ func (h *portCluster) launch(id, dir string, founders []raft.Server) *portNode {
 			h.t.Errorf("port of %s: %v", id, err)
 		}
 	})
-	w := launch(h.t, dir, func(cfg *Config) {
+	w := startDBNode(h.t, dir, func(cfg *Config) {
 		cfg.ID, cfg.Transport, cfg.InitialVoters, cfg.Peers = id, trans, founders, mesh
 		cfg.Address, cfg.HTTP, cfg.SnapshotProgress = p.Advertise(), "http://"+id, trans.SnapshotProgress
-		cfg.SeedNodes = func() []string { return h.others(id) }
+		cfg.SeedNodes = func() []string { return h.otherIDs(id) }
 		cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaseTimeout = 2*time.Second, 2*time.Second, 1500*time.Millisecond
 		cfg.TrailingLogs, cfg.SnapshotThreshold, cfg.Log = 1, 1<<40, testLog(h.t)
 	})
@@ -134,7 +134,7 @@ func (h *portCluster) launch(id, dir string, founders []raft.Server) *portNode {
 	})
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.ships[id] = s
+	h.nodes[id] = s
 	return s
 }
 
@@ -161,11 +161,11 @@ func (h *portCluster) awaitMember(by *portNode, id string, is func(Member) bool)
 	})
 }
 
-// record records jobs at a node until they are recorded.
-func (h *portCluster) record(by *portNode, payload string) (id job.ID) {
+// submitJob records jobs at a node until they are recorded.
+func (h *portCluster) submitJob(by *portNode, payload string) (id job.ID) {
 	h.t.Helper()
 	h.await("record "+payload, func() bool {
-		results, err := by.Propose(h.t.Context(), realSubmit(payload))
+		results, err := by.Propose(h.t.Context(), validSubmitItem(payload))
 		if err == nil {
 			id = results[0].Job
 		}
@@ -174,9 +174,9 @@ func (h *portCluster) record(by *portNode, payload string) (id job.ID) {
 	return id
 }
 
-// TestRealMembers lets a cluster live: a node joins that needs the whole database, one
+// TestMembershipOverRealPorts lets a cluster live: a node joins that needs the whole database, one
 // moves, the leader is removed.
-func TestRealMembers(t *testing.T) {
+func TestMembershipOverRealPorts(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("skipped with -short: takes several seconds")
@@ -185,21 +185,21 @@ func TestRealMembers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := &portCluster{t: t, ring: ring, ports: map[string]*port.Port{}, ships: map[string]*portNode{}}
+	h := &portCluster{t: t, ring: ring, ports: map[string]*port.Port{}, nodes: map[string]*portNode{}}
 	var founders []raft.Server
 	for i := range 3 {
 		id := "n" + strconv.Itoa(i+1)
-		founders = append(founders, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(h.open(id).Advertise())})
+		founders = append(founders, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(h.openPort(id).Advertise())})
 	}
 	for _, f := range founders {
-		h.launch(string(f.ID), t.TempDir(), founders)
+		h.startNode(string(f.ID), t.TempDir(), founders)
 	}
-	n1 := h.ships["n1"]
+	n1 := h.nodes["n1"]
 	var last job.ID
 	for i := range 100 {
-		last = h.record(n1, strconv.Itoa(i))
+		last = h.submitJob(n1, strconv.Itoa(i))
 	}
-	for _, s := range h.ships {
+	for _, s := range h.nodes {
 		if err := s.machine.WaitApplied(t.Context(), n1.applier.LastCommand()); err != nil {
 			t.Fatal(err)
 		}
@@ -209,8 +209,8 @@ func TestRealMembers(t *testing.T) {
 	}
 
 	// A node joins. What it needs is in the log no more.
-	h.open("n4")
-	n4 := h.launch("n4", t.TempDir(), nil)
+	h.openPort("n4")
+	n4 := h.startNode("n4", t.TempDir(), nil)
 	h.awaitMember(n4, "n4", func(m Member) bool { return m.Voter && m.Alive && m.HTTP == "http://n4" })
 	a, err := n1.machine.Job(t.Context(), last)
 	if err != nil {
@@ -224,19 +224,19 @@ func TestRealMembers(t *testing.T) {
 	}
 
 	// One moves.
-	n2 := h.ships["n2"]
+	n2 := h.nodes["n2"]
 	if !raceDetector {
 		if err := n2.stop(); err != nil {
 			t.Fatal(err)
 		}
 		before := h.address("n2")
-		h.open("n2")
-		n2 = h.launch("n2", n2.dir, founders)
+		h.openPort("n2")
+		n2 = h.startNode("n2", n2.dir, founders)
 		h.awaitMember(n4, "n2", func(m Member) bool { return m.Voter && m.Address == h.address("n2") && m.Address != before })
 	}
 
 	// The leader goes, asked at another node.
-	leader, asker := h.ships[n4.Leader()], n4
+	leader, asker := h.nodes[n4.Leader()], n4
 	if leader == nil {
 		t.Fatalf("no leader: %q", n4.Leader())
 	}
@@ -246,13 +246,13 @@ func TestRealMembers(t *testing.T) {
 	if err := asker.Remove(t.Context(), leader.id, false); err != nil {
 		t.Fatal(err)
 	}
-	<-leader.ended
+	<-leader.done
 	if err := leader.stop(); !errors.Is(err, ErrRemoved) {
 		t.Errorf("the removed leader ended with %v", err)
 	}
 	leader.stop = func() error { return nil }
 	leader.dbNode.stop = leader.stop
-	h.record(asker, "101")
+	h.submitJob(asker, "101")
 	list, err := asker.Members(t.Context())
 	if err != nil || len(list) != 3 {
 		t.Errorf("members %+v, %v", list, err)

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-func TestOverdue(t *testing.T) {
+func TestPauseAwareTimer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var late atomic.Int32
 		began := time.Now()
@@ -35,18 +35,18 @@ func TestOverdue(t *testing.T) {
 	})
 }
 
-const overdueChild = "ORRERY_TEST_OVERDUE"
+const pausedChildEnv = "ORRERY_TEST_OVERDUE"
 
-// pausedLimit is the limit of the child; it is paused for longer.
-const pausedLimit = 2 * time.Second
+// pausedChildTimeout is the limit of the child; it is paused for longer.
+const pausedChildTimeout = 2 * time.Second
 
-// TestOverdueChild is no test of its own: it is the process that TestOverduePaused
+// TestOverdueChild is no test of its own: it is the process that TestTimerIgnoresProcessPause
 // pauses while it waits for something.
 func TestOverdueChild(t *testing.T) {
-	if os.Getenv(overdueChild) == "" {
+	if os.Getenv(pausedChildEnv) == "" {
 		t.Skip("runs as a child of TestOverduePaused only")
 	}
-	o := newPauseAwareTimer(pausedLimit, func() { fmt.Println("late"); os.Exit(0) })
+	o := newPauseAwareTimer(pausedChildTimeout, func() { fmt.Println("late"); os.Exit(0) })
 	fmt.Println("waiting")
 	_, _ = bufio.NewReader(os.Stdin).ReadString('\n')
 	o.stop()
