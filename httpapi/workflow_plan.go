@@ -17,7 +17,7 @@ type WorkflowPlan struct {
 }
 
 // PlannedStep is what can be said of a step before a run begins.
-type PlannedStep workflow.Planned
+type PlannedStep workflow.PlannedStep
 
 func (a *API) workflowPlanRoutes() []route {
 	return []route{

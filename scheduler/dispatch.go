@@ -30,7 +30,7 @@ func (t *term) dispatchLoop(ctx context.Context) error {
 		items = items[:0]
 		commands := make([]command.Dispatch, len(decisions))
 		for i, d := range decisions {
-			commands[i] = command.Dispatch{Job: d.entry.id, Assign: d.agent.assignment(), Queue: d.queue.key.dispatchQueueName()}
+			commands[i] = command.Dispatch{Job: d.entry.id, Assign: d.agent.assignment(), Queue: d.group.key.dispatchQueueName()}
 			commands[i].Assign.Rates = d.rateMarks
 			items = append(items, command.Item{Command: &commands[i]})
 		}
@@ -83,12 +83,12 @@ func (t *term) settleDispatches(ctx context.Context, decisions []decision, resul
 			switch {
 			case err != nil:
 				t.settleReservation(d.agent, 0)
-				t.enqueue(d.queue, d.entry)
+				t.enqueue(d.group, d.entry)
 			case results[i].Err == nil:
 				t.settleReservation(d.agent, results[i].Index)
 			case results[i].Err.Code == fsm.CodeHeld:
 				t.settleReservation(d.agent, 0)
-				t.enqueue(d.queue, d.entry)
+				t.enqueue(d.group, d.entry)
 			default:
 				// It is no longer pending, or not there: the window was behind.
 				t.s.metrics.refusedDispatches.Inc()

@@ -38,7 +38,7 @@ func (s *Scheduler) DryRun(ctx context.Context, namespace string, spec *job.Spec
 func (t *term) dryRun(row *job.Job, matches selectorMatches) (x Outlook) {
 	d := groupKeyOf(row)
 	// It would be behind all that waits: that is where a group without any jobs stands.
-	g := &readyQueue{key: d, window: window{complete: true}, constraints: t.limiters.retain(d)}
+	g := &readyGroup{key: d, window: window{complete: true}, constraints: t.limiters.retain(d)}
 	if g.constraints != nil {
 		defer t.limiters.unref(g.constraints)
 	}

@@ -130,7 +130,7 @@ func (t *term) explain(row *job.Job, matches selectorMatches) []Reason {
 }
 
 // explainGates returns what the gates answer about a group.
-func (t *term) explainGates(g *readyQueue) (reasons []Reason) {
+func (t *term) explainGates(g *readyGroup) (reasons []Reason) {
 	for _, x := range t.gates {
 		if r := x.check(g); r != nil {
 			reasons = append(reasons, r.explain())

@@ -49,20 +49,20 @@ const laneMapThreshold = 16
 type tenantLane struct {
 	owner       *fairQueue
 	tenant      *tenant // nil for groups of queues without fairness keys
-	queues      queueHeap
+	groups      groupHeap
 	heapIndex   int // in rota.places
 	tenantIndex int // in tenant.places plus one; 0 while it is alone in its rota
 }
 
 // push puts m into the rota, or forward in it when its first job comes earlier than it did.
-func (r *fairQueue) push(m *queueLink, first pendingJob) {
+func (r *fairQueue) push(m *groupLink, first pendingJob) {
 	if m.lane == nil {
-		x := m.queue.tenant()
+		x := m.group.tenant()
 		if m.lane = r.find(x); m.lane == nil {
 			m.lane = r.addLane(x)
 		}
 	}
-	m.lane.queues.push(m, first)
+	m.lane.groups.push(m, first)
 }
 
 func (r *fairQueue) find(x *tenant) *tenantLane {
@@ -137,34 +137,34 @@ func (p *tenantLane) unregister() {
 }
 
 // first returns the group whose turn it is, nil when there is none.
-func (r *fairQueue) first() *queueLink {
+func (r *fairQueue) first() *groupLink {
 	if len(r.lanes) == 0 {
 		return nil
 	}
-	return r.lanes[0].queues[0]
+	return r.lanes[0].groups[0]
 }
 
-func (r *fairQueue) remove(m *queueLink) {
+func (r *fairQueue) remove(m *groupLink) {
 	p := m.lane
 	if p == nil || p.owner != r {
 		return
 	}
-	p.queues.remove(m)
+	p.groups.remove(m)
 	m.lane = nil
-	if len(p.queues) == 0 {
+	if len(p.groups) == 0 {
 		r.removeLane(p)
 	}
 }
 
 // drain takes out all groups, in no order.
-func (r *fairQueue) drain() (groups []*readyQueue) {
+func (r *fairQueue) drain() (groups []*readyGroup) {
 	for len(r.lanes) > 0 {
 		p := r.lanes[len(r.lanes)-1]
-		for _, m := range p.queues {
+		for _, m := range p.groups {
 			m.heapIndex, m.lane = 0, nil
-			groups = append(groups, m.queue)
+			groups = append(groups, m.group)
 		}
-		p.queues = nil
+		p.groups = nil
 		r.removeLane(p)
 	}
 	return groups
@@ -172,12 +172,12 @@ func (r *fairQueue) drain() (groups []*readyQueue) {
 
 // hasEarlier reports whether another group than g is in the rota that comes before it. Of two that
 // are as far as each other neither does: each would wait for the other.
-func (r *fairQueue) hasEarlier(g *readyQueue) bool {
+func (r *fairQueue) hasEarlier(g *readyGroup) bool {
 	m := r.first()
-	if m == nil || m.queue == g {
+	if m == nil || m.group == g {
 		return false
 	}
-	if x, o := m.queue.tenant(), g.tenant(); x != o {
+	if x, o := m.group.tenant(), g.tenant(); x != o {
 		return x.before(o)
 	}
 	return m.head.before(g.head())

@@ -225,7 +225,7 @@ func (t *term) addPendingJob(row *job.Job) {
 
 // enqueue puts an entry into the window of g, or of the group that has taken its
 // place.
-func (mt *matching) enqueue(g *readyQueue, e pendingJob) {
+func (mt *matching) enqueue(g *readyGroup, e pendingJob) {
 	if g = mt.groupOrSpill(g.key); g == nil {
 		return
 	}

@@ -22,7 +22,7 @@ func groupKeyOf(j *job.Job) groupKey { return groupKey{j.QueueKey(), j.Type, j.C
 type gate interface {
 	// check returns nil when the group's next job may be dispatched now, or what it waits for.
 	// It is called for every dispatch, and changes nothing.
-	check(g *readyQueue) *blocker
+	check(g *readyGroup) *blocker
 }
 
 // blocker is a gate's "not now". The gate lifts it when it may answer otherwise.
@@ -41,7 +41,7 @@ func newBlocker(why func() Reason) *blocker { return &blocker{explain: why} }
 
 // passesGates asks the gates about a group. One that is refused is not asked about again until
 // the refusal is lifted.
-func (mt *matching) passesGates(g *readyQueue) bool {
+func (mt *matching) passesGates(g *readyGroup) bool {
 	for i := 0; g.blockedBy == nil; i++ {
 		if i == len(mt.gates) {
 			return true
@@ -51,7 +51,7 @@ func (mt *matching) passesGates(g *readyQueue) bool {
 	r := g.blockedBy
 	r.waiters.push(&g.waitLink, g.head())
 	if r.limiter != nil {
-		r.limiter.armWakeup(r.waiters.first().queue.constraints)
+		r.limiter.armWakeup(r.waiters.first().group.constraints)
 		mt.limiters.queueOverflow(g)
 	}
 	return false
@@ -68,7 +68,7 @@ func (mt *matching) unblock(r *blocker) {
 // queuePauseGate is the gate of paused queues.
 type queuePauseGate map[job.Key]*blocker
 
-func (p queuePauseGate) check(g *readyQueue) *blocker {
+func (p queuePauseGate) check(g *readyGroup) *blocker {
 	if len(p) == 0 {
 		return nil
 	}
@@ -91,7 +91,7 @@ func (t *term) setQueuePaused(queue job.Key, paused bool) {
 // discarded history have expired.
 type restoreGate struct{ *blocker }
 
-func (r *restoreGate) check(*readyQueue) *blocker { return r.blocker }
+func (r *restoreGate) check(*readyGroup) *blocker { return r.blocker }
 
 // holdAfterRestore closes that gate for as long as the leases may last.
 func (t *term) holdAfterRestore(row *job.SettingsRow) {

@@ -17,7 +17,7 @@ type diskGate struct {
 	poll    timer
 }
 
-func (d *diskGate) check(*readyQueue) *blocker { return d.blocked }
+func (d *diskGate) check(*readyGroup) *blocker { return d.blocked }
 
 // watchDisk installs the gate if Config.DiskCritical is set.
 func (t *term) watchDisk() {

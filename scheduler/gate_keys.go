@@ -11,7 +11,7 @@ type keyPauseGate struct {
 	blockers map[job.Key]*blocker
 }
 
-func (p *keyPauseGate) check(g *readyQueue) *blocker {
+func (p *keyPauseGate) check(g *readyGroup) *blocker {
 	if len(p.blockers) == 0 || g.constraints == nil {
 		return nil
 	}
@@ -22,7 +22,7 @@ func (p *keyPauseGate) check(g *readyQueue) *blocker {
 }
 
 // pausedLimit returns the limit by which a group is paused, nil when none is.
-func (p *keyPauseGate) pausedLimit(g *readyQueue) *job.Limit {
+func (p *keyPauseGate) pausedLimit(g *readyGroup) *job.Limit {
 	for i := range g.constraints.semaphores {
 		if l := p.keys.ForKey(g.constraints.semaphores[i].semaphore.key); l != nil {
 			return l

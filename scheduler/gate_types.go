@@ -5,7 +5,7 @@ import "github.com/orrery-io/orrery/api/job"
 // typePauseGate is the gate of types of jobs that are paused.
 type typePauseGate map[job.Key]*blocker
 
-func (p typePauseGate) check(g *readyQueue) *blocker {
+func (p typePauseGate) check(g *readyGroup) *blocker {
 	if len(p) == 0 {
 		return nil
 	}

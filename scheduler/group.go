@@ -8,8 +8,8 @@ import (
 	"github.com/orrery-io/orrery/internal/selector"
 )
 
-// readyQueue is the waiting jobs with the same demand.
-type readyQueue struct {
+// readyGroup is the waiting jobs with the same demand.
+type readyGroup struct {
 	key    groupKey
 	window window
 	// constraints is what its jobs share with others, nil for nothing.
@@ -17,9 +17,9 @@ type readyQueue struct {
 	// blockedBy is what a gate has answered; nil while the group may go on. seat is its place
 	// among those that wait for the same.
 	blockedBy *blocker
-	waitLink  queueLink
+	waitLink  groupLink
 	// links has one entry for every class that serves the group.
-	links []*queueLink
+	links []*groupLink
 	// requirementIndex is its place in matching.offers, under offer.
 	requirementIndex int
 	requirement      requirement
@@ -44,7 +44,7 @@ type readyQueue struct {
 }
 
 // tenant is the one whose turns the group takes, nil when it has none.
-func (g *readyQueue) tenant() *tenant {
+func (g *readyGroup) tenant() *tenant {
 	if g.constraints == nil {
 		return nil
 	}
@@ -52,7 +52,7 @@ func (g *readyQueue) tenant() *tenant {
 }
 
 // head is the group's first job, as far as it is known.
-func (g *readyQueue) head() pendingJob {
+func (g *readyGroup) head() pendingJob {
 	if first, ok := g.window.head(); ok {
 		return first
 	}
@@ -75,11 +75,11 @@ type requirement struct {
 // needsPool reports whether the agents for it are a pool.
 func (o *requirement) needsPool() bool { return o.requires != "" || o.placement != "" || o.agent != "" }
 
-// queueLink is a group in the eyes of a class: it has a place in the class's heap
+// groupLink is a group in the eyes of a class: it has a place in the class's heap
 // while the group has work and no gate refuses it.
-type queueLink struct {
+type groupLink struct {
 	class *agentClass
-	queue *readyQueue
+	group *readyGroup
 	// lane is the place of its tenant, when tenants take turns. rota, of a member without a
 	// group, is all of them in a queue.
 	lane      *tenantLane
@@ -100,9 +100,9 @@ type agentClass struct {
 	// size counts the connected agents; free has those with credit.
 	size      int
 	available agentHeap
-	ready     queueHeap
+	ready     groupHeap
 	// fairQueues stand in work for the queues in which tenants take turns.
-	fairQueues map[job.Key]*queueLink
+	fairQueues map[job.Key]*groupLink
 	// pool holds the queue, type and selector of a pool, and is nil for other classes. zones groups
 	// the pool's agents by a label for spread placement, or is nil. fact holds for every agent in
 	// the pool. nobody is set if the selector is invalid, so that no agent matches.
@@ -154,7 +154,7 @@ func (mt *matching) getOrAddClass(a *job.Agent) *agentClass {
 			mt.budget.spill(q) // the scan loads the groups that now have an agent
 		}
 	}
-	mt.forEachGroup(c, func(g *readyQueue) { mt.link(g, c) })
+	mt.forEachGroup(c, func(g *readyGroup) { mt.link(g, c) })
 	return c
 }
 
@@ -163,14 +163,14 @@ func (mt *matching) addClassMember(c *agentClass) {
 	switch c.size++; {
 	case c.size > 1:
 	case c.pool != nil:
-		mt.forEachGroup(c, func(g *readyQueue) { mt.link(g, c) })
+		mt.forEachGroup(c, func(g *readyGroup) { mt.link(g, c) })
 	default:
 		mt.forEachGroup(c, mt.activateGroup)
 	}
 }
 
 // forEachGroup calls f for each group that a class serves.
-func (mt *matching) forEachGroup(c *agentClass, f func(*readyQueue)) {
+func (mt *matching) forEachGroup(c *agentClass, f func(*readyGroup)) {
 	if c.pool != nil {
 		for _, g := range slices.Clone(mt.byRequirement[*c.pool]) {
 			f(g)
@@ -194,8 +194,8 @@ func (mt *matching) removeClassMember(c *agentClass) {
 	if c.pool == nil {
 		delete(mt.classes, c.signature)
 	}
-	mt.forEachGroup(c, func(g *readyQueue) {
-		i := slices.IndexFunc(g.links, func(m *queueLink) bool { return m.class == c })
+	mt.forEachGroup(c, func(g *readyGroup) {
+		i := slices.IndexFunc(g.links, func(m *groupLink) bool { return m.class == c })
 		c.removeLink(g.links[i])
 		g.links = slices.Delete(g.links, i, i+1)
 		g.shrinkIfUnserved()
@@ -205,11 +205,11 @@ func (mt *matching) removeClassMember(c *agentClass) {
 
 // getOrAddGroup returns the group of a key, or creates it. A new group is complete unless its queue is
 // spilled, because all other groups with pending jobs are in memory.
-func (mt *matching) getOrAddGroup(k groupKey) *readyQueue {
+func (mt *matching) getOrAddGroup(k groupKey) *readyGroup {
 	if g := mt.groups[k]; g != nil {
 		return g
 	}
-	g := &readyQueue{key: k, window: window{complete: true}}
+	g := &readyGroup{key: k, window: window{complete: true}}
 	if mt.budget.mayBeSpilled(k) {
 		g.window = window{through: queueStart}
 	}
@@ -217,11 +217,11 @@ func (mt *matching) getOrAddGroup(k groupKey) *readyQueue {
 	return g
 }
 
-func (mt *matching) addGroup(g *readyQueue) {
+func (mt *matching) addGroup(g *readyGroup) {
 	mt.groups[g.key] = g
-	g.waitLink.queue, g.constraints = g, mt.limiters.retain(g.key)
+	g.waitLink.group, g.constraints = g, mt.limiters.retain(g.key)
 	if g.constraints != nil && g.constraints.sticky != nil {
-		g.constraints.sticky.queues = append(g.constraints.sticky.queues, g)
+		g.constraints.sticky.groups = append(g.constraints.sticky.groups, g)
 	}
 	if x := g.tenant(); x != nil && x.name != "" {
 		if _, fair := mt.limiters.virtualTime[g.key.queue]; !fair {
@@ -235,7 +235,7 @@ func (mt *matching) addGroup(g *readyQueue) {
 }
 
 // indexGroup has the agents serve a group that offer something.
-func (mt *matching) indexGroup(g *readyQueue, o requirement) {
+func (mt *matching) indexGroup(g *readyGroup, o requirement) {
 	g.requirement, g.requirementIndex = o, len(mt.byRequirement[o])
 	mt.byRequirement[o] = append(mt.byRequirement[o], g)
 	if o.needsPool() {
@@ -253,15 +253,15 @@ func (mt *matching) indexGroup(g *readyQueue, o requirement) {
 	}
 }
 
-func (mt *matching) link(g *readyQueue, c *agentClass) {
-	g.links = append(g.links, &queueLink{class: c, queue: g})
+func (mt *matching) link(g *readyGroup, c *agentClass) {
+	g.links = append(g.links, &groupLink{class: c, group: g})
 	mt.activateGroup(g)
 }
 
 // removeIfUnused forgets a group that has nothing waiting and nobody to serve it, so that jobs with ever
 // new types do not fill the memory. One with claims is forgotten while it is served, too: each
 // job may name keys of its own.
-func (mt *matching) removeIfUnused(g *readyQueue) {
+func (mt *matching) removeIfUnused(g *readyGroup) {
 	served := len(g.links) > 0
 	if served && g.key.claims == "" || g.window.len() > 0 || g.refilling || g.proposing > 0 || mt.groups[g.key] != g {
 		return
@@ -283,7 +283,7 @@ func (mt *matching) removeIfUnused(g *readyQueue) {
 }
 
 // removeGroup deletes a group whose window is empty.
-func (mt *matching) removeGroup(g *readyQueue) {
+func (mt *matching) removeGroup(g *readyGroup) {
 	for _, m := range g.links {
 		m.class.removeLink(m)
 	}
@@ -300,14 +300,14 @@ func (mt *matching) removeGroup(g *readyQueue) {
 	}
 	if g.constraints != nil {
 		if x := g.constraints.sticky; x != nil {
-			x.queues = slices.DeleteFunc(x.queues, func(o *readyQueue) bool { return o == g })
+			x.groups = slices.DeleteFunc(x.groups, func(o *readyGroup) bool { return o == g })
 		}
 		mt.limiters.unref(g.constraints)
 	}
 }
 
 // unindexGroup is the reverse of list, for a group that no agent serves any more.
-func (mt *matching) unindexGroup(g *readyQueue) {
+func (mt *matching) unindexGroup(g *readyGroup) {
 	o := g.requirement
 	list := mt.byRequirement[o]
 	last := len(list) - 1
@@ -319,11 +319,11 @@ func (mt *matching) unindexGroup(g *readyQueue) {
 }
 
 // served reports whether a connected agent serves the group.
-func (g *readyQueue) served() bool { return len(g.links) > 0 }
+func (g *readyGroup) served() bool { return len(g.links) > 0 }
 
 // shrinkIfUnserved gives up a large window that nobody can take anything from. So memory is
 // bounded by the groups that are served, however many others there are.
-func (g *readyQueue) shrinkIfUnserved() {
+func (g *readyGroup) shrinkIfUnserved() {
 	if !g.served() && (g.window.len() > unservedWindowSize || g.window.len() > 0 && g.window.overBudget()) {
 		g.window.clear()
 	}
@@ -332,7 +332,7 @@ func (g *readyQueue) shrinkIfUnserved() {
 // activateGroup shows the group's work to its classes, and asks for more of it when
 // the window runs low. It is called whenever a job is added, an agent comes, or
 // the group becomes free to run.
-func (mt *matching) activateGroup(g *readyQueue) {
+func (mt *matching) activateGroup(g *readyGroup) {
 	if len(g.links) == 0 {
 		return
 	}
@@ -356,21 +356,21 @@ func (mt *matching) activateGroup(g *readyQueue) {
 }
 
 // addFair puts a group among those whose tenants take turns.
-func (c *agentClass) addFair(m *queueLink, first pendingJob) {
-	all := c.fairQueues[m.queue.key.queue]
+func (c *agentClass) addFair(m *groupLink, first pendingJob) {
+	all := c.fairQueues[m.group.key.queue]
 	if all == nil {
-		all = &queueLink{class: c, fairQueue: new(fairQueue)}
+		all = &groupLink{class: c, fairQueue: new(fairQueue)}
 		if c.fairQueues == nil {
-			c.fairQueues = make(map[job.Key]*queueLink)
+			c.fairQueues = make(map[job.Key]*groupLink)
 		}
-		c.fairQueues[m.queue.key.queue] = all
+		c.fairQueues[m.group.key.queue] = all
 	}
 	all.fairQueue.push(m, first)
 	c.ready.push(all, first)
 }
 
 // removeLink takes a group out of the class's work.
-func (c *agentClass) removeLink(m *queueLink) {
+func (c *agentClass) removeLink(m *groupLink) {
 	if m.lane != nil {
 		m.lane.owner.remove(m)
 	} else {

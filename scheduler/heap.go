@@ -79,13 +79,13 @@ func (h *agentHeap) down(i int) {
 	p.heapIndex = i + 1
 }
 
-// queueHeap has the groups with work, the one whose head comes first in front.
+// groupHeap has the groups with work, the one whose head comes first in front.
 // Places are exact when a head has become earlier (offer) and lag when it has
 // become later: class.best puts that right for the group in front.
-type queueHeap []*queueLink
+type groupHeap []*groupLink
 
 // push puts m into the heap, or forward in it when its head has become earlier.
-func (h *queueHeap) push(m *queueLink, first pendingJob) {
+func (h *groupHeap) push(m *groupLink, first pendingJob) {
 	if m.heapIndex == 0 {
 		m.head = first
 		*h = append(*h, m)
@@ -99,7 +99,7 @@ func (h *queueHeap) push(m *queueLink, first pendingJob) {
 	}
 }
 
-func (h *queueHeap) remove(m *queueLink) {
+func (h *groupHeap) remove(m *groupLink) {
 	if m.heapIndex == 0 {
 		return
 	}
@@ -117,7 +117,7 @@ func (h *queueHeap) remove(m *queueLink) {
 	}
 }
 
-func (h queueHeap) up(i int) {
+func (h groupHeap) up(i int) {
 	m := h[i]
 	for i > 0 {
 		parent := (i - 1) / 2
@@ -132,7 +132,7 @@ func (h queueHeap) up(i int) {
 	m.heapIndex = i + 1
 }
 
-func (h queueHeap) down(i int) {
+func (h groupHeap) down(i int) {
 	m := h[i]
 	for {
 		child := 2*i + 1

@@ -88,7 +88,7 @@ func (x *limiters) collectUsage(namespace, prefix string, use func(name string) 
 			}
 			u.addWaiting(&m.waiters)
 			if first := m.waiters.first(); first != nil {
-				u.StartsIn = job.DurationOf(time.Duration(max(0, m.claimOf(first.queue.constraints).nextStart()-x.rateClock())) * time.Microsecond)
+				u.StartsIn = job.DurationOf(time.Duration(max(0, m.claimOf(first.group.constraints).nextStart()-x.rateClock())) * time.Microsecond)
 			}
 		}
 	}
@@ -105,9 +105,9 @@ func (x *limiters) collectUsage(namespace, prefix string, use func(name string) 
 // addWaiting adds the jobs of a line.
 func (u *KeyUse) addWaiting(r *fairQueue) {
 	for _, p := range r.lanes {
-		for _, m := range p.queues {
-			u.Waiting += m.queue.window.len()
-			u.More = u.More || !m.queue.window.complete
+		for _, m := range p.groups {
+			u.Waiting += m.group.window.len()
+			u.More = u.More || !m.group.window.complete
 		}
 	}
 }

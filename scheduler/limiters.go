@@ -91,7 +91,7 @@ type limiters struct {
 	// committed are decisions that were recorded, until the feed has told of them.
 	committed []committedReservation
 	// overflowing are groups with jobs that do not wait for a limit.
-	overflowing  []*readyQueue
+	overflowing  []*readyGroup
 	overflowKick chan struct{} // see kick
 }
 

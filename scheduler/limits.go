@@ -76,7 +76,7 @@ func (m *rateLimiter) armWakeup(s *constraints) {
 
 // check implements gate: a group waits for the first of its limits that is full, behind those
 // that wait for it already.
-func (x *limiters) check(g *readyQueue) *blocker {
+func (x *limiters) check(g *readyGroup) *blocker {
 	s := g.constraints
 	if s == nil {
 		return nil
@@ -101,17 +101,17 @@ func (mt *matching) unblockLimited() bool {
 	for len(x.recheck) > 0 {
 		r := x.recheck[len(x.recheck)-1]
 		m := r.waiters.first()
-		if m == nil || !r.limiter.hasCapacity(m.queue.constraints) {
+		if m == nil || !r.limiter.hasCapacity(m.group.constraints) {
 			r.recheckQueued = false
 			x.recheck = x.recheck[:len(x.recheck)-1]
 			if m != nil {
-				r.limiter.armWakeup(m.queue.constraints)
+				r.limiter.armWakeup(m.group.constraints)
 			}
 			continue
 		}
 		r.waiters.remove(m)
-		m.queue.blockedBy = nil
-		if mt.activateGroup(m.queue); len(mt.activeClasses) > 0 {
+		m.group.blockedBy = nil
+		if mt.activateGroup(m.group); len(mt.activeClasses) > 0 {
 			return true
 		}
 	}
@@ -247,7 +247,7 @@ func (x *limiters) explainRate(m *rateLimiter) Reason {
 		text += ", " + m.declared.String()
 	}
 	if first := m.waiters.first(); first != nil {
-		in := time.Duration(max(0, m.claimOf(first.queue.constraints).nextStart()-x.rateClock())) * time.Microsecond
+		in := time.Duration(max(0, m.claimOf(first.group.constraints).nextStart()-x.rateClock())) * time.Microsecond
 		text += fmt.Sprintf("; the next job starts in %s", job.DurationOf(in))
 	}
 	return Reason{Kind: RateFull, Text: text, Key: name}
@@ -255,12 +255,12 @@ func (x *limiters) explainRate(m *rateLimiter) Reason {
 
 // explainFairness says whose turns in a rota come before those of the group's tenant, none for
 // nobody's.
-func (t *term) explainFairness(g *readyQueue, r *fairQueue) []Reason {
+func (t *term) explainFairness(g *readyGroup, r *fairQueue) []Reason {
 	own := g.tenant()
 	if own == nil || !r.hasEarlier(g) {
 		return nil
 	}
-	first := r.first().queue.tenant()
+	first := r.first().group.tenant()
 	if first == own {
 		return nil
 	}

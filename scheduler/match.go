@@ -8,17 +8,17 @@ import (
 // matching is what jobs and agents are matched by: the groups of waiting jobs, the classes
 // of agents, and what stands between them. It is used under the term's mutex.
 type matching struct {
-	groups map[groupKey]*readyQueue
+	groups map[groupKey]*readyGroup
 	// byRequirement has the groups by what an agent must offer for them.
-	byRequirement map[requirement][]*readyQueue
+	byRequirement map[requirement][]*readyGroup
 	windowUsage   *windowUsage
 	limiters      *limiters
 	classes       map[string]*agentClass
 	// activeClasses are the classes to be matched, refills the groups whose windows run low.
 	activeClasses []*agentClass
-	refills       []*readyQueue
+	refills       []*readyGroup
 	// removeAfterFeed are groups that can be forgotten once the feed has come far enough.
-	removeAfterFeed []*readyQueue
+	removeAfterFeed []*readyGroup
 	// gates are asked in this order; they are pauses, types, keys, restored and shared.
 	gates     []gate
 	pauses    queuePauseGate
@@ -35,7 +35,7 @@ type matching struct {
 func newMatching(groupLimit int) matching {
 	p, types, keys, r, x := make(queuePauseGate), make(typePauseGate), new(keyPauseGate), new(restoreGate), newLimiters()
 	return matching{
-		groups: make(map[groupKey]*readyQueue), byRequirement: make(map[requirement][]*readyQueue), limiters: x, windowUsage: new(windowUsage), classes: make(map[string]*agentClass),
+		groups: make(map[groupKey]*readyGroup), byRequirement: make(map[requirement][]*readyGroup), limiters: x, windowUsage: new(windowUsage), classes: make(map[string]*agentClass),
 		gates: []gate{p, types, keys, r, x}, pauses: p, types: types, keys: keys, restored: r, durations: make(typeDurations), pools: newPools(),
 		budget: newGroupBudget(groupLimit), dispatchKick: make(chan struct{}, 1), refillKick: make(chan struct{}, 1),
 	}
@@ -43,10 +43,10 @@ func newMatching(groupLimit int) matching {
 
 // nextGroup returns the group whose head comes first of all that the class has and the gates
 // admit.
-func (mt *matching) nextGroup(c *agentClass) *readyQueue {
+func (mt *matching) nextGroup(c *agentClass) *readyGroup {
 	for len(c.ready) > 0 {
 		m := c.ready[0]
-		g := m.queue
+		g := m.group
 		if m.fairQueue != nil {
 			g = mt.nextFairGroup(m.fairQueue)
 		} else if _, ok := g.window.head(); !ok || !mt.passesGates(g) {
@@ -67,17 +67,17 @@ func (mt *matching) nextGroup(c *agentClass) *readyQueue {
 }
 
 // nextFairGroup returns the group whose tenant has its turn, of those that the gates admit.
-func (mt *matching) nextFairGroup(r *fairQueue) *readyQueue {
+func (mt *matching) nextFairGroup(r *fairQueue) *readyGroup {
 	for m := r.first(); m != nil; m = r.first() {
-		first, ok := m.queue.window.head()
+		first, ok := m.group.window.head()
 		switch {
-		case !ok || !mt.passesGates(m.queue):
+		case !ok || !mt.passesGates(m.group):
 			r.remove(m)
 		case first != m.head:
 			m.head = first
-			m.lane.queues.down(0)
+			m.lane.groups.down(0)
 		default:
-			return m.queue
+			return m.group
 		}
 	}
 	return nil
@@ -86,15 +86,15 @@ func (mt *matching) nextFairGroup(r *fairQueue) *readyQueue {
 // decision gives a job to an agent. The agent's credit is reserved.
 type decision struct {
 	entry       pendingJob
-	queue       *readyQueue
+	group       *readyGroup
 	agent       *agent
 	reservation reservation
 	rateMarks   []command.RateCharge
 }
 
-// preferEarlierQueue returns the group that comes first of all from which the next agent of a class may get a
+// preferEarlierGroup returns the group that comes first of all from which the next agent of a class may get a
 // job: g, or one of a pool that it belongs to, or of its own class.
-func (t *term) preferEarlierQueue(g *readyQueue, c *agentClass) *readyQueue {
+func (t *term) preferEarlierGroup(g *readyGroup, c *agentClass) *readyGroup {
 	a := c.available.entries[0].agent
 	if len(a.pools) == 0 {
 		return g
@@ -123,7 +123,7 @@ func (t *term) match(decisions []decision, limit int, now job.Time) []decision {
 		c := t.activeClasses[len(t.activeClasses)-1]
 		g := t.nextGroup(c)
 		if g != nil && len(c.available.entries) > 0 {
-			g = t.preferEarlierQueue(g, c)
+			g = t.preferEarlierGroup(g, c)
 		}
 		if g == nil || len(c.available.entries) == 0 || !t.acceptsType(c.available.entries[0].agent, g.key.typ) {
 			c.active = false

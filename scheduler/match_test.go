@@ -131,7 +131,7 @@ func TestMatch(t *testing.T) {
 	}
 }
 
-func TestMatchRemovesUnusedQueues(t *testing.T) {
+func TestMatchRemovesUnusedGroups(t *testing.T) {
 	t.Parallel()
 	m := newTestTerm(t)
 	for id := range job.ID(1000) {
@@ -152,7 +152,7 @@ func TestMatchRemovesUnusedQueues(t *testing.T) {
 	}
 }
 
-func TestManyUnservedQueuesAreNotCached(t *testing.T) {
+func TestManyUnservedGroupsAreNotCached(t *testing.T) {
 	t.Parallel()
 	m := newTestTerm(t)
 	for id := range job.ID(totalWindowSize + 1000) {
@@ -163,7 +163,7 @@ func TestManyUnservedQueuesAreNotCached(t *testing.T) {
 	}
 }
 
-func TestUnservedQueueHasSmallWindow(t *testing.T) {
+func TestUnservedGroupHasSmallWindow(t *testing.T) {
 	t.Parallel()
 	m := newTestTerm(t)
 	for id := range job.ID(10 * unservedWindowSize) {
@@ -244,7 +244,7 @@ func BenchmarkMatch_keys(b *testing.B) {
 	t := newTestTerm(b)
 	t.limiters.t = t
 	addTestAgent(t, "agent", 100, []string{"default"}, []string{"a"})
-	groups := make([]*readyQueue, 10_000)
+	groups := make([]*readyGroup, 10_000)
 	for i := range groups {
 		spec := job.Spec{Type: "a", Queue: "default", Concurrency: []job.Concurrency{{Key: fmt.Sprint("key-", i), Limit: 1}}}
 		groups[i] = t.getOrAddGroup(groupKeyOf(&job.Job{Spec: &spec}))

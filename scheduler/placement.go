@@ -81,7 +81,7 @@ func (a *agent) gaugeRank(o *placementOrder) float64 {
 }
 
 // bestAgent returns the agent that is first in line for g, nil when there is none.
-func (g *readyQueue) bestAgent() *agent {
+func (g *readyGroup) bestAgent() *agent {
 	var best *agentEntry
 	for _, m := range g.links {
 		if p := m.class.available.first(); p != nil && (best == nil || m.class.available.order.before(p, best)) {
@@ -95,7 +95,7 @@ func (g *readyQueue) bestAgent() *agent {
 }
 
 // bestAgentWhere is next among those agents that are allowed. It looks at each.
-func (g *readyQueue) bestAgentWhere(allowed func(*agent) bool) *agent {
+func (g *readyGroup) bestAgentWhere(allowed func(*agent) bool) *agent {
 	var best *agentEntry
 	for _, m := range g.links {
 		m.class.forEachAvailable(func(p *agentEntry) {
@@ -113,7 +113,7 @@ func (g *readyQueue) bestAgentWhere(allowed func(*agent) bool) *agent {
 // chooseAgent returns the agent that gets a job of g, nil when nobody may have it now. The
 // agents that have failed to take it a moment ago are passed over; id 0 is a job that
 // nobody was given yet.
-func (t *term) chooseAgent(g *readyQueue, id job.ID) *agent {
+func (t *term) chooseAgent(g *readyGroup, id job.ID) *agent {
 	if av := t.avoided[id]; av != nil {
 		now := t.now()
 		return g.bestAgentWhere(func(a *agent) bool { return av.until[a.id] <= now && t.acceptsType(a, g.key.typ) })

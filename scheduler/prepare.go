@@ -17,7 +17,7 @@ type preparation struct {
 	appliedIndex uint64
 	assigned     []assignment
 	// skipped are the groups of which a submission was not assigned.
-	skipped []*readyQueue
+	skipped []*readyGroup
 }
 
 type assignment struct {
@@ -124,18 +124,18 @@ func (p *preparation) tryAssign(item int, namespace string, sub *command.Submit)
 }
 
 // tenantsWaiting reports whether tenants wait for their turns, which nobody may pass by.
-func (g *readyQueue) tenantsWaiting() bool {
+func (g *readyGroup) tenantsWaiting() bool {
 	if g.constraints == nil {
 		return false
 	}
-	return slices.ContainsFunc(g.links, func(m *queueLink) bool {
+	return slices.ContainsFunc(g.links, func(m *groupLink) bool {
 		all := m.class.fairQueues[g.key.queue]
 		return all != nil && all.fairQueue.first() != nil
 	})
 }
 
 // addGroupIfServed returns a new group for the key if any class serves it.
-func (mt *matching) addGroupIfServed(k groupKey) *readyQueue {
+func (mt *matching) addGroupIfServed(k groupKey) *readyGroup {
 	if k.claims != "" {
 		if mt.budget.mayBeSpilled(k) || !mt.budget.fits(k) {
 			return nil

@@ -10,7 +10,7 @@ import (
 )
 
 // requestRefill asks for more of a group's jobs from the database.
-func (mt *matching) requestRefill(g *readyQueue) {
+func (mt *matching) requestRefill(g *readyGroup) {
 	if g.refilling || !g.served() || g.blockedBy != nil && !g.hasOverflow() {
 		return
 	}
@@ -60,7 +60,7 @@ func (t *term) refillLoop(ctx context.Context) error {
 //   - what was dispatched or ended since is left out by ReadyJobs, which knows the
 //     newest version of each row. That also has the jobs in the cache when their
 //     dispatch is applied.
-func (t *term) fillWindow(ctx context.Context, g *readyQueue, flushed error) error {
+func (t *term) fillWindow(ctx context.Context, g *readyGroup, flushed error) error {
 	t.mu.Lock()
 	after, limit := g.window.through, min(refillPageSize, max(1, g.window.capacity()-g.window.len()))
 	t.mu.Unlock()

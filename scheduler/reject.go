@@ -22,9 +22,9 @@ type rejectBackoff struct {
 	id         job.ID
 	until      map[string]time.Duration
 	rejections int
-	// queue and entry are set while the job is parked: every agent that has credit for
+	// group and entry are set while the job is parked: every agent that has credit for
 	// it has failed to take it.
-	queue *readyQueue
+	group *readyGroup
 	entry pendingJob
 	timer timer
 }
@@ -78,7 +78,7 @@ func (t *term) avoidAgent(att *attempt, now time.Duration) {
 // parkJob keeps a job out of its window until the first of the agents that have
 // failed to take it may be tried again, or minRejectBackoff has passed: another agent may
 // have come free.
-func (t *term) parkJob(g *readyQueue, e pendingJob) {
+func (t *term) parkJob(g *readyGroup, e pendingJob) {
 	av := t.avoided[e.id]
 	now := t.now()
 	earliest := now + minRejectBackoff
@@ -87,14 +87,14 @@ func (t *term) parkJob(g *readyQueue, e pendingJob) {
 			earliest = min(earliest, at)
 		}
 	}
-	av.queue, av.entry = g, e
+	av.group, av.entry = g, e
 	t.setTimer(&av.timer, earliest)
 }
 
 // expire implements expirer.
 func (av *rejectBackoff) expire(t *term, now time.Duration, _ *effects) {
-	if g := av.queue; g != nil {
-		av.queue = nil
+	if g := av.group; g != nil {
+		av.group = nil
 		t.setTimer(&av.timer, now+2*maxRejectBackoff)
 		t.enqueue(g, av.entry)
 		return

@@ -48,7 +48,7 @@ func TestEnlistingAnAgentHasOneBudgetForAllPools(t *testing.T) {
 	x := poolTerm(1)
 	for i := range inlineSteps {
 		o := offerRequiring(fmt.Sprint("env!=", i))
-		x.byRequirement[o] = []*readyQueue{{window: window{complete: true}, requirement: o}}
+		x.byRequirement[o] = []*readyGroup{{window: window{complete: true}, requirement: o}}
 		x.getOrAddPool(o)
 	}
 	a := x.agents["agent-0"]

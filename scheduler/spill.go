@@ -50,7 +50,7 @@ type groupBudget struct {
 	// unservedSpilled is set for the rest of the term once a group without claims has been spilled.
 	unservedSpilled bool
 	// unverified has groups that may have no jobs left, but that no refill will read.
-	unverified map[*readyQueue]struct{}
+	unverified map[*readyGroup]struct{}
 	kick       chan struct{}
 }
 
@@ -70,7 +70,7 @@ type spillScan struct {
 func newGroupBudget(limit int) groupBudget {
 	return groupBudget{
 		limit: limit, byQueue: make(map[job.Key]int), spilled: make(map[job.Key]*spillScan),
-		unverified: make(map[*readyQueue]struct{}), kick: make(chan struct{}, 1),
+		unverified: make(map[*readyGroup]struct{}), kick: make(chan struct{}, 1),
 	}
 }
 
@@ -133,7 +133,7 @@ func (mt *matching) exemptFromBudget(d groupKey) bool {
 }
 
 // budgetAccount returns the key in groupBudget.byQueue that the group is charged to.
-func (g *readyQueue) budgetAccount() job.Key {
+func (g *readyGroup) budgetAccount() job.Key {
 	if g.key.claims == "" {
 		return unservedAccount
 	}
@@ -150,7 +150,7 @@ func (b *groupBudget) spill(queue job.Key) {
 }
 
 // estimateBytes returns the memory that a listed group keeps alive, apart from its window.
-func (g *readyQueue) estimateBytes() int {
+func (g *readyGroup) estimateBytes() int {
 	if g.key.claims == "" || g.constraints == nil {
 		if g.served() {
 			return 0
@@ -166,7 +166,7 @@ func (g *readyQueue) estimateBytes() int {
 }
 
 // groupOrSpill returns the group for a pending job, or nil if the job is left to spillLoop.
-func (mt *matching) groupOrSpill(d groupKey) *readyQueue {
+func (mt *matching) groupOrSpill(d groupKey) *readyGroup {
 	if g := mt.groups[d]; g != nil {
 		return g
 	}
@@ -194,7 +194,7 @@ func (t *term) loadGroups(ctx context.Context) error {
 			return err
 		}
 		if d := (groupKey{at.Queue, at.Type, at.Claims}); t.budget.fits(d) || t.exemptFromBudget(d) {
-			t.addGroup(&readyQueue{key: d, window: window{through: queueStart}})
+			t.addGroup(&readyGroup{key: d, window: window{through: queueStart}})
 		} else {
 			t.budget.spillGroup(d)
 		}
@@ -335,7 +335,7 @@ func (t *term) evict() {
 	if !stalled && excess <= 0 {
 		return
 	}
-	var victims []*readyQueue
+	var victims []*readyGroup
 	for _, g := range t.groups {
 		if g.key.claims == "" || t.budget.below(g.key.queue, 2) || g.refilling || g.proposing > 0 {
 			continue
@@ -358,11 +358,11 @@ func (t *term) evict() {
 }
 
 // blocked reports whether the group has no agent or is rejected by a gate.
-func (g *readyQueue) blocked() bool { return !g.served() || g.blockedBy != nil }
+func (g *readyGroup) blocked() bool { return !g.served() || g.blockedBy != nil }
 
 // releaseEmpty removes the unverified groups that have no pending jobs in the database.
 func (t *term) releaseEmpty(ctx context.Context) error {
-	arrivals := make(map[*readyQueue]uint64)
+	arrivals := make(map[*readyGroup]uint64)
 	t.mu.Lock()
 	for g := range t.budget.unverified {
 		arrivals[g] = g.arrivals

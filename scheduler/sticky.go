@@ -18,7 +18,7 @@ type stickyKey struct {
 	key job.Key
 	// holder is the id of the agent that has it, "" before the first job.
 	holder string
-	queues []*readyQueue
+	groups []*readyGroup
 	refs   int
 }
 
@@ -58,7 +58,7 @@ func (t *term) stickyAgentEligible(s *stickyKey, o requirement) bool {
 }
 
 // requirementFor is what an agent must offer for a group, or which agent it must be.
-func (mt *matching) requirementFor(g *readyQueue) requirement {
+func (mt *matching) requirementFor(g *readyGroup) requirement {
 	o := requirementOf(g.key)
 	if g.constraints != nil && g.constraints.sticky != nil && mt.limiters.t.stickyAgentEligible(g.constraints.sticky, o) {
 		o.agent = g.constraints.sticky.holder
@@ -67,12 +67,12 @@ func (mt *matching) requirementFor(g *readyQueue) requirement {
 }
 
 // assignSticky notes that an agent gets a job of a group, and with it the group's sticky key.
-func (t *term) assignSticky(g *readyQueue, a *agent) {
+func (t *term) assignSticky(g *readyGroup, a *agent) {
 	if g.constraints == nil || g.constraints.sticky == nil || g.constraints.sticky.holder == a.id {
 		return
 	}
 	g.constraints.sticky.holder = a.id
-	for _, o := range slices.Clone(g.constraints.sticky.queues) {
+	for _, o := range slices.Clone(g.constraints.sticky.groups) {
 		t.reindexGroup(o)
 	}
 }
@@ -80,7 +80,7 @@ func (t *term) assignSticky(g *readyQueue, a *agent) {
 // recheckSticky looks again at the groups that wait for this agent alone, after something has changed
 // with it.
 func (t *term) recheckSticky(a *agent) {
-	var groups []*readyQueue
+	var groups []*readyGroup
 	for c := range t.pools.byFact[agentIDFact(a.id)] {
 		if c.pool.agent == a.id {
 			groups = append(groups, t.byRequirement[*c.pool]...)
@@ -92,7 +92,7 @@ func (t *term) recheckSticky(a *agent) {
 }
 
 // reindexGroup moves a group to the agents that may have its jobs now.
-func (mt *matching) reindexGroup(g *readyQueue) {
+func (mt *matching) reindexGroup(g *readyGroup) {
 	o := mt.requirementFor(g)
 	if o == g.requirement {
 		return

@@ -15,7 +15,7 @@ import (
 )
 
 // queueOverflow has a group looked at that waits for a limit, if its jobs are not to wait.
-func (x *limiters) queueOverflow(g *readyQueue) {
+func (x *limiters) queueOverflow(g *readyGroup) {
 	if g.constraints.hasOverflowPolicy {
 		x.overflowing = append(x.overflowing, g)
 		kick(x.overflowKick)
@@ -24,7 +24,7 @@ func (x *limiters) queueOverflow(g *readyQueue) {
 
 // hasOverflow reports whether the group waits for a limit and has a when_full policy. The policy
 // applies only to jobs in the window, so such a group is refilled although it is blocked.
-func (g *readyQueue) hasOverflow() bool {
+func (g *readyGroup) hasOverflow() bool {
 	return g.blockedBy != nil && g.blockedBy.limiter != nil && g.constraints.hasOverflowPolicy
 }
 
@@ -52,7 +52,7 @@ func (t *term) overflowLoop(ctx context.Context) error {
 }
 
 // applyWhenFull does what the group's jobs say for when the limit that they wait for is full.
-func (t *term) applyWhenFull(g *readyQueue, l limiter, fx *effects) {
+func (t *term) applyWhenFull(g *readyGroup, l limiter, fx *effects) {
 	waiting := slices.Sorted(maps.Keys(g.window.live))
 	if len(waiting) == 0 {
 		return
@@ -84,14 +84,14 @@ func nameOf(key job.Key) string {
 
 // cancelWaiting cancels waiting jobs of a group. They leave its window at once, so that nobody gets
 // them meanwhile.
-func (t *term) cancelWaiting(g *readyQueue, ids []job.ID, why string, fx *effects) {
+func (t *term) cancelWaiting(g *readyGroup, ids []job.ID, why string, fx *effects) {
 	for _, id := range ids {
 		g.window.remove(id)
 		t.proposeCancel(g, id, why, fx)
 	}
 }
 
-func (t *term) proposeCancel(g *readyQueue, id job.ID, why string, fx *effects) {
+func (t *term) proposeCancel(g *readyGroup, id job.ID, why string, fx *effects) {
 	namespace, _ := g.key.queue.Split()
 	fx.proposals = append(fx.proposals, pendingProposal{
 		item: command.Item{Namespace: namespace, Command: &command.Cancel{Job: id, Reason: why}},
@@ -124,7 +124,7 @@ func (t *term) semaphoreHolders(c *semaphoreClaim) (list []limitContender) {
 }
 
 // keepNewest cancels all waiting jobs but the newest, and that one too if a newer job is running.
-func (t *term) keepNewest(g *readyQueue, c *semaphoreClaim, waiting []job.ID, fx *effects) {
+func (t *term) keepNewest(g *readyGroup, c *semaphoreClaim, waiting []job.ID, fx *effects) {
 	newest := waiting[len(waiting)-1]
 	for _, h := range t.semaphoreHolders(c) {
 		newest = max(newest, h.id)
@@ -136,7 +136,7 @@ func (t *term) keepNewest(g *readyQueue, c *semaphoreClaim, waiting []job.ID, fx
 // cancelOldest gives the limit to the newest jobs, running or waiting, and cancels the others.
 // Age is submission order. A job that waits again after a retry, snooze or redrive keeps its age,
 // so it never displaces a newer job.
-func (t *term) cancelOldest(g *readyQueue, c *semaphoreClaim, waiting []job.ID, fx *effects) {
+func (t *term) cancelOldest(g *readyGroup, c *semaphoreClaim, waiting []job.ID, fx *effects) {
 	all := t.semaphoreHolders(c)
 	for _, id := range waiting {
 		all = append(all, limitContender{id: id, units: c.units})
@@ -169,8 +169,8 @@ func (x *limiters) recheckOverflow(c *semaphoreClaim) {
 		return
 	}
 	for _, p := range c.waiters.lanes {
-		for _, m := range p.queues {
-			x.queueOverflow(m.queue)
+		for _, m := range p.groups {
+			x.queueOverflow(m.group)
 		}
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/orrery-io/orrery/internal/budget"
 )
 
-// Planned is what can be said of a step before a run begins.
-type Planned struct {
+// PlannedStep is what can be said of a step before a run begins.
+type PlannedStep struct {
 	ID string `json:"id"`
 	// Will is "run", "skip", "fail", or "maybe" when that depends on what other steps give.
 	Will string `json:"will"`
@@ -28,7 +28,7 @@ const (
 
 // Plan says which steps a run with an input would do, if all of them succeed. The input must have been checked.
 // The result is incomplete if ctx is canceled.
-func (d *Definition) Plan(ctx context.Context, input job.JSON) []Planned {
+func (d *Definition) Plan(ctx context.Context, input job.JSON) []PlannedStep {
 	defer budget.ClientParsing.Acquire()()
 	r := &job.Run{RunSpec: job.RunSpec{Workflow: d.Name, Input: input}}
 	p := planner{sc: &scope{runView: newRunView(d, r, nil)}}
@@ -40,13 +40,13 @@ func (d *Definition) Plan(ctx context.Context, input job.JSON) []Planned {
 
 type planner struct {
 	sc  *scope
-	all []Planned
+	all []PlannedStep
 }
 
 // planBranch plans steps whose group has a verdict.
 func (p *planner) planBranch(b *branch, will, why string) {
 	for _, s := range b.steps {
-		x := Planned{ID: s.id, Will: will, Reason: why}
+		x := PlannedStep{ID: s.id, Will: will, Reason: why}
 		if will == willRun || will == willMaybe {
 			if own, reason := p.planCondition(s.cond); own != willRun {
 				x.Will, x.Reason = own, reason
@@ -66,7 +66,7 @@ func (p *planner) planBranch(b *branch, will, why string) {
 }
 
 // planChildren plans the steps of a step.
-func (p *planner) planChildren(s *step, x Planned) {
+func (p *planner) planChildren(s *step, x PlannedStep) {
 	if a, ok := s.handler.(*bodyStep); ok {
 		p.planBranch(&a.body.main, x.Will, x.Reason)
 	}
