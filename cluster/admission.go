@@ -349,7 +349,7 @@ func (a *admissionControl) watchFollowers(ctx context.Context) {
 // commandFilter refuses commands by what they are, before they are in the log. The zero one
 // refuses none.
 type commandFilter struct {
-	memoryErr *job.Error // refuses what creates something; nil when there is room
+	newWorkErr *job.Error // refuses what creates something; nil when there is room
 	// residentChecker knows what adds to the rows that stay in memory, which have taken their
 	// part of it; nil when there is room.
 	residentChecker Machine
@@ -375,19 +375,19 @@ func (a *admissionControl) currentFilter(service bool, size, unmeasured int64) (
 	case a.node.leaderTerm.Load() == 0:
 		return s // another node decides
 	case level == disk.Full, service && unmeasured > room.Writes:
-		s.memoryErr, s.diskFull, s.cleanupBytes = command.ErrDiskFull, a.cfg.Machine, &a.cleanupBytes[disk.Full]
+		s.newWorkErr, s.diskFull, s.cleanupBytes = command.ErrDiskFull, a.cfg.Machine, &a.cleanupBytes[disk.Full]
 	case level != disk.OK:
-		s.memoryErr, s.diskLow, s.cleanupBytes = errDiskLow, true, &a.cleanupBytes[level]
+		s.newWorkErr, s.diskLow, s.cleanupBytes = errDiskLow, true, &a.cleanupBytes[level]
 	case size > room.NewWork:
-		s.memoryErr, s.diskLow = errDiskTooSmall, true
+		s.newWorkErr, s.diskLow = errDiskTooSmall, true
 	case unmeasured > room.NewWork:
-		s.memoryErr, s.diskLow = errDiskBurst, true
+		s.newWorkErr, s.diskLow = errDiskBurst, true
 	case a.cfg.MemoryFull():
-		s.memoryErr = errMemoryFull
+		s.newWorkErr = errMemoryFull
 	case a.throttling.Load() && a.queueBacklogged.Load():
-		s.memoryErr = errProposalBacklog
+		s.newWorkErr = errProposalBacklog
 	case a.throttling.Load():
-		s.memoryErr = errFollowersLagging
+		s.newWorkErr = errFollowersLagging
 	}
 	if a.cfg.Machine.ResidentMemoryFull() {
 		s.residentChecker = a.cfg.Machine
@@ -416,11 +416,11 @@ func (s commandFilter) check(it *command.Item) *job.Error {
 	case s.cleanupBytes != nil && command.ConfiguresCleanup(it.Command) && (s.diskFull != nil || k.Creates()):
 		return s.chargeCleanup(it.Command)
 	case s.diskFull != nil && !s.allowedWhenFull(it):
-		return s.memoryErr
-	case s.memoryErr != nil && k.Creates():
-		return s.memoryErr
+		return s.newWorkErr
+	case s.newWorkErr != nil && k.Creates():
+		return s.newWorkErr
 	case s.diskLow && attachedPayload(it.Command) > maxPayloadOnLowDisk:
-		return s.memoryErr
+		return s.newWorkErr
 	}
 	return nil
 }
@@ -461,7 +461,7 @@ func (a *admissionControl) applyFilter(s commandFilter, service bool, items []co
 			continue
 		}
 		refused++
-		if refusals[i] == s.memoryErr {
+		if refusals[i] == s.newWorkErr {
 			full++
 		}
 	}

@@ -60,7 +60,7 @@ func TestNewerCommandsAreRejectedWhileAnOlderNodeIsAMember(t *testing.T) {
 func TestCommandFilterRejectsNewWorkWhenMemoryIsFull(t *testing.T) {
 	t.Parallel()
 	// Passing the check for event triggers must not exempt a command from the other checks.
-	s := commandFilter{memoryErr: errMemoryFull, triggerChecker: &machinetest.Machine{}}
+	s := commandFilter{newWorkErr: errMemoryFull, triggerChecker: &machinetest.Machine{}}
 	for _, k := range command.Kinds() {
 		want := map[command.Kind]*job.Error{
 			command.KindSubmit: errMemoryFull, command.KindSubmitAll: errMemoryFull, command.KindSetSchedule: errMemoryFull,
@@ -118,13 +118,13 @@ func TestLowDiskRejectsLargePayloads(t *testing.T) {
 			&command.SignalJob{Payload: payload},
 			&command.TellRun{Message: job.RunMessage{Kind: job.RunSignal, Payload: payload}},
 		} {
-			rejected := commandFilter{memoryErr: errDiskLow, diskLow: true}.check(&command.Item{Command: c}) != nil
+			rejected := commandFilter{newWorkErr: errDiskLow, diskLow: true}.check(&command.Item{Command: c}) != nil
 			if rejected != (size > maxPayloadOnLowDisk) {
 				t.Errorf("%s with %d bytes: rejected = %v", c.Kind(), size, rejected)
 			}
 		}
 		result := &command.TellRun{Message: job.RunMessage{Kind: job.RunStepEnded, Payload: payload}}
-		if err := (commandFilter{memoryErr: errDiskLow, diskLow: true}).check(&command.Item{Command: result}); err != nil {
+		if err := (commandFilter{newWorkErr: errDiskLow, diskLow: true}).check(&command.Item{Command: result}); err != nil {
 			t.Errorf("a step's result of %d bytes: %v", size, err)
 		}
 	}

@@ -212,8 +212,8 @@ func TestThrottlingRejectsOnlyNewJobs(t *testing.T) {
 		t.Errorf("mixed: %+v, %v", results, err)
 	}
 	r.admission.queueBacklogged.Store(true)
-	if s := r.admission.currentFilter(false, 0, 0); s.memoryErr != errProposalBacklog {
-		t.Errorf("with a backlog in the leader's queue: %v", s.memoryErr)
+	if s := r.admission.currentFilter(false, 0, 0); s.newWorkErr != errProposalBacklog {
+		t.Errorf("with a backlog in the leader's queue: %v", s.newWorkErr)
 	}
 	r.admission.throttling.Store(false)
 	r.mustPropose(t, submitItem("3"))

@@ -13,8 +13,8 @@ type metrics struct {
 	terms           prometheus.Counter
 	restores        prometheus.Counter
 	// of Verify
-	verifications   prometheus.Counter
-	replicasUnequal prometheus.Gauge
+	verifications prometheus.Counter
+	unequalNodes  prometheus.Gauge
 	// of admission
 	throttled             prometheus.Gauge
 	rejected              prometheus.Counter
@@ -42,7 +42,7 @@ func newMetrics(n *Node, reg prometheus.Registerer) *metrics {
 			Name: "orrery_cluster_verifications_total",
 			Help: "Comparisons of the rows of all nodes that were asked of this one.",
 		}),
-		replicasUnequal: prometheus.NewGauge(prometheus.GaugeOpts{
+		unequalNodes: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "orrery_cluster_unequal_nodes",
 			Help: "Nodes whose rows differed from those of most others at the last comparison.",
 		}),
@@ -60,7 +60,7 @@ func newMetrics(n *Node, reg prometheus.Registerer) *metrics {
 		}),
 	}
 	if reg != nil {
-		reg.MustRegister(m.logWriteSeconds, m.terms, m.restores, m.verifications, m.replicasUnequal, m.throttled, m.rejected,
+		reg.MustRegister(m.logWriteSeconds, m.terms, m.restores, m.verifications, m.unequalNodes, m.throttled, m.rejected,
 			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 				Name: "orrery_cluster_divergence_alarm",
 				Help: "1 while this node's state differs from another node's and no majority agrees on either.",

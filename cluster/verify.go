@@ -137,14 +137,14 @@ func (n *Node) compareHashes(ctx context.Context, v *Verification) {
 	v.Equal = len(counts) == 1 && len(v.Inconsistencies) == 0
 	n.metrics.verifications.Inc()
 	if len(counts) < 2 {
-		n.metrics.replicasUnequal.Set(float64(len(v.Inconsistencies)))
+		n.metrics.unequalNodes.Set(float64(len(v.Inconsistencies)))
 		return
 	}
 	most := 0
 	for _, c := range counts {
 		most = max(most, c)
 	}
-	n.metrics.replicasUnequal.Set(float64(len(v.Inconsistencies) + len(v.Hashes) - most))
+	n.metrics.unequalNodes.Set(float64(len(v.Inconsistencies) + len(v.Hashes) - most))
 	for id, h := range v.Hashes {
 		n.log.ErrorContext(ctx, "the nodes have different rows at the same entry of the log",
 			obs.Node(id), obs.Index(v.Index), obs.Reason(h))
