@@ -5,4 +5,4 @@ package logstore
 import "os"
 
 // datasync brings what was written to f to the disk.
-func datasync(f *os.FileName) error { return f.Sync() }
+func datasync(f *os.File) error { return f.Sync() }

@@ -7,5 +7,5 @@ import "os"
 // lock does nothing: the standard library has no locks of files here.
 func lock(*os.File) error { return nil }
 
-// Sync does nothing, because this platform cannot sync directories.
+// SyncDir does nothing, because this platform cannot sync directories.
 func SyncDir(string) error { return nil }

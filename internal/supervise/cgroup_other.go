@@ -4,7 +4,7 @@ package supervise
 
 import "errors"
 
-// Groups are control groups, which only Linux has.
+// Cgroups are control groups, which only Linux has.
 type Cgroups struct{}
 
 // CgroupLimits are what a control group may use.
@@ -19,7 +19,7 @@ func OpenCgroups(string) (*Cgroups, error) {
 	return nil, errors.New("only Linux has control groups")
 }
 
-// Lacks returns the controller that the limits need.
+// MissingController returns the controller that the limits need.
 func (*Cgroups) MissingController(l CgroupLimits) string {
 	switch {
 	case l.Memory > 0:

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Title is the name of supervisors, where there are any.
+// ProcessTitle is the name of supervisors, where there are any.
 const ProcessTitle = "orrery-exec"
 
 // Main returns at once: there are no supervisors here.
@@ -41,29 +41,29 @@ func (p *Pool) Run(c *Command, lifetime Lifetime) (Exit, error) {
 		return Exit{}, err
 	}
 	lifetime.Started()
-	zombie := make(chan struct{})
+	exited := make(chan struct{})
 	go func() {
 		_ = cmd.Wait()
-		close(zombie)
+		close(exited)
 	}()
 	var late, stopped bool
 	for stop := lifetime.Stop; ; {
-		deadline := time.NewTimer(time.Duration(deadline - Now()))
+		timer := time.NewTimer(time.Duration(deadline - Now()))
 		select {
 		case <-deadlineChanged:
 			deadline, deadlineChanged = lifetime.Deadline()
 		case <-stop: // there is no way to ask it
 			stop, stopped = nil, true
 			_ = cmd.Process.Kill()
-		case <-deadline.C:
+		case <-timer.C:
 			late = true
 			_ = cmd.Process.Kill()
-			<-zombie
+			<-exited
 			return Exit{Code: cmd.ProcessState.ExitCode(), DeadlineExceeded: late, Stopped: stopped}, nil
-		case <-zombie:
-			deadline.Stop()
+		case <-exited:
+			timer.Stop()
 			return Exit{Code: cmd.ProcessState.ExitCode(), DeadlineExceeded: late, Stopped: stopped}, nil
 		}
-		deadline.Stop()
+		timer.Stop()
 	}
 }

@@ -30,7 +30,7 @@ func (alarm) set(Time) {}
 
 func becomeSubreaper() error { return nil }
 
-// processes are not known here beyond the process group.
+// listProcesses returns nothing: processes are not known here beyond the process group.
 func listProcesses() processTree { return nil }
 
 func ownSession() int { return 0 }
