@@ -49,7 +49,7 @@ func TestJoin(t *testing.T) {
 		w := newMemCluster(t, 1, nil)
 		w.submitJob("1")
 		var mu sync.Mutex
-		received := SnapshotProgress{Bytes: 120e6, Size: 1.1e9}
+		received := Installing{Bytes: 120e6, Size: 1.1e9}
 		w.addNode("n2", func(cfg *Config) {
 			cfg.SnapshotProgress = func() (got, size int64) { mu.Lock(); defer mu.Unlock(); return received.Bytes, received.Size }
 		})
@@ -60,7 +60,7 @@ func TestJoin(t *testing.T) {
 			t.Error("the log doesn't tell how far the node is")
 		}
 		mu.Lock()
-		received = SnapshotProgress{}
+		received = Installing{}
 		mu.Unlock()
 		w.awaitVoters("n1", "n2")
 	})

@@ -16,10 +16,10 @@ import (
 
 // What package membership says of the members of the cluster.
 type (
-	Server           = membership.Server
-	Member           = membership.Member
-	Memory           = membership.Memory
-	SnapshotProgress = membership.SnapshotProgress
+	Server     = membership.Server
+	Member     = membership.Member
+	Memory     = membership.Memory
+	Installing = membership.Installing
 )
 
 // Peers and Handler are how nodes ask each other.

@@ -235,7 +235,7 @@ type Status struct {
 	// LastContact is when the leader was last heard of; zero on the leader itself.
 	LastContact time.Time `json:"last_contact,omitzero"`
 	// Installing is set while this node receives a copy of the database.
-	Installing *SnapshotProgress `json:"installing,omitempty"`
+	Installing *Installing `json:"installing,omitempty"`
 	// Refetching says that this node has lost its database, and that no leader has sent
 	// it a copy yet.
 	Refetching bool `json:"refetching,omitempty"`
@@ -254,7 +254,7 @@ func (n *Node) Status() Status {
 	st.Refetching = st.ClusterID == "" && n.voteFloor.Load() != nil
 	if n.cfg.SnapshotProgress != nil {
 		if got, size := n.cfg.SnapshotProgress(); size > 0 {
-			st.Installing = &SnapshotProgress{Bytes: got, Size: size}
+			st.Installing = &Installing{Bytes: got, Size: size}
 		}
 	}
 	r := n.raft.Load()

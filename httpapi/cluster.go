@@ -70,12 +70,12 @@ type ClusterInfo struct {
 	LogFirst  uint64 `json:"log_first" doc:"The oldest entry of the log that is kept."`
 	LogLast   uint64 `json:"log_last" doc:"The newest entry of the log."`
 	// LastContact is zero on the leader.
-	LastContact time.Time                 `json:"last_contact,omitzero" doc:"When the leader was last heard of."`
-	Installing  *cluster.SnapshotProgress `json:"installing,omitempty" doc:"How much of a copy of the database this node has received; absent while it receives none."`
-	Refetching  bool                      `json:"refetching,omitempty" doc:"This node has lost its database, and waits for a leader that sends it a copy."`
-	Waiting     string                    `json:"waiting,omitempty" doc:"What this node waits for while it belongs to no cluster."`
-	Servers     []cluster.Server          `json:"servers" doc:"The members of the cluster, as this node knows them."`
-	Members     []cluster.Member          `json:"members,omitempty" doc:"The members of the cluster as the leader sees them, or as this node knows them while there is no leader; absent when neither can be told."`
+	LastContact time.Time           `json:"last_contact,omitzero" doc:"When the leader was last heard of."`
+	Installing  *cluster.Installing `json:"installing,omitempty" doc:"How much of a copy of the database this node has received; absent while it receives none."`
+	Refetching  bool                `json:"refetching,omitempty" doc:"This node has lost its database, and waits for a leader that sends it a copy."`
+	Waiting     string              `json:"waiting,omitempty" doc:"What this node waits for while it belongs to no cluster."`
+	Servers     []cluster.Server    `json:"servers" doc:"The members of the cluster, as this node knows them."`
+	Members     []cluster.Member    `json:"members,omitempty" doc:"The members of the cluster as the leader sees them, or as this node knows them while there is no leader; absent when neither can be told."`
 	// MembersError is set when Members are not.
 	MembersError string `json:"members_error,omitempty" doc:"Why members is absent."`
 	Anomalies    int    `json:"anomalies,omitempty" doc:"Only in the response to a restore: the number of anomalies in the backup. POST /v1/cluster/verify lists those that remain, with repairs."`

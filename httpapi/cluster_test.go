@@ -51,7 +51,7 @@ func (c *testCluster) recordedCalls() string {
 func (c *testCluster) Members(context.Context) ([]cluster.Member, error) {
 	return []cluster.Member{
 		{Server: cluster.Server{ID: "n1", Address: "10.0.0.1:7701", Voter: true}, Leader: true, HTTP: "http://10.0.0.1:7700", Version: "1.2.3", Alive: true, Applied: 7},
-		{Server: cluster.Server{ID: "n2", Address: "10.0.0.2:7701"}, Alive: true, LastContact: time.Now(), Lag: 3, Installing: &cluster.SnapshotProgress{Bytes: 1, Size: 4}},
+		{Server: cluster.Server{ID: "n2", Address: "10.0.0.2:7701"}, Alive: true, LastContact: time.Now(), Lag: 3, Installing: &cluster.Installing{Bytes: 1, Size: 4}},
 	}, c.err
 }
 func (c *testCluster) Join(_ context.Context, addr string) error { return c.record("join %s", addr) }
@@ -232,7 +232,7 @@ func TestNoCluster(t *testing.T) {
 	}
 	b.node.status.Refetching = true
 	b.get("/v1/jobs").problem(503, "database_lost")
-	b.node.status.Installing = &cluster.SnapshotProgress{Bytes: 1, Size: 2}
+	b.node.status.Installing = &cluster.Installing{Bytes: 1, Size: 2}
 	b.get("/v1/jobs").problem(503, "receiving_database")
 }
 
@@ -246,7 +246,7 @@ func TestReady(t *testing.T) {
 	b.get("/readyz").wantStatus(200)
 	healthy := b.node.status
 
-	b.node.status.Installing = &cluster.SnapshotProgress{Bytes: 500_000_000, Size: 2_000_000_000}
+	b.node.status.Installing = &cluster.Installing{Bytes: 500_000_000, Size: 2_000_000_000}
 	if p := b.get("/readyz").problem(503, "receiving_database"); !strings.Contains(p.Detail, "500 MB of 2.0 GB (25 %)") {
 		t.Error(p.Detail)
 	}

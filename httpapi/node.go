@@ -194,7 +194,7 @@ func (a *API) bootstrapMessage() string {
 }
 
 // formatInstallProgress is how far a copy of the database has come, for people.
-func formatInstallProgress(in *cluster.SnapshotProgress) string {
+func formatInstallProgress(in *cluster.Installing) string {
 	if in.Size <= 0 {
 		return formatBytes(in.Bytes)
 	}

@@ -306,7 +306,7 @@ type Member struct {
 	Applied uint64 `json:"applied"`
 	Lag     uint64 `json:"lag"`
 	// Installing is set while it receives a copy of the database.
-	Installing *SnapshotProgress `json:"installing,omitempty"`
+	Installing *Installing `json:"installing,omitempty"`
 	// Draining is true while it gives its agents away and takes no new ones.
 	Draining bool `json:"draining,omitempty"`
 	// Memory is what it may have of it and uses; nil when it has not told.
@@ -340,8 +340,8 @@ const (
 	MemberUnknown    MemberState = "unknown"  // there is no leader to ask
 )
 
-// SnapshotProgress is how far a copy of the database has come.
-type SnapshotProgress struct {
+// Installing is how far a copy of the database has come.
+type Installing struct {
 	Bytes int64 `json:"bytes"`
 	Size  int64 `json:"size"`
 }

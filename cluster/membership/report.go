@@ -41,7 +41,7 @@ type Report struct {
 	// Stopping is set once it was told to stop.
 	Stopping bool `json:"leaving,omitempty"`
 	// Installing is set while it receives a copy of the database.
-	Installing *SnapshotProgress `json:"installing,omitempty"`
+	Installing *Installing `json:"installing,omitempty"`
 	// DiskProblem says what is wrong with its disk, "" when nothing is.
 	DiskProblem string `json:"trouble,omitempty"`
 	// Divergence describes a difference between replicas that no majority can resolve.
