@@ -5,6 +5,8 @@ import (
 	"errors"
 	"time"
 
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/spf13/cobra"
 )
@@ -52,8 +54,8 @@ func newAgentCmd(a *app) *cobra.Command {
     --exec --queues build,default --group builders --label os=linux`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			err := noArgs()(cmd, args)
-			if e, ok := errors.AsType[*exitError](err); ok {
-				e.hint = "`orrery agent` runs one; `orrery agents` lists and shows those that there are"
+			if e, ok := errors.AsType[*exit.Error](err); ok {
+				e.Hint = "`orrery agent` runs one; `orrery agents` lists and shows those that there are"
 			}
 			return err
 		},
@@ -91,10 +93,10 @@ func newAgentCmd(a *app) *cobra.Command {
 	flags.StringVar(&cfg.ID, "id", "", "`id` that stays the same over restarts (default: the host's name and a random suffix)")
 	flags.StringVar(&cfg.Name, "name", "", "`name` for people (default: the id, or the host's name)")
 	flags.StringVar(&cfg.Group, "group", "", "`group` that the agent belongs to")
-	flags.Var(keyValueFlag{&cfg.Labels}, "label", "label, `key=value`; may be repeated")
+	flags.Var(flagtypes.KeyValues(&cfg.Labels), "label", "label, `key=value`; may be repeated")
 	drain = 30 * time.Second
-	flags.Var(durationFlag{&drain}, "drain", "`duration` that running jobs get to finish on exit")
-	flags.Var(sizeFlag{&cfg.OutboxSize, 4 << 10}, "outbox-size", "`size` that unreported ticks of local schedules may take in --outbox (default 64MiB)")
+	flags.Var(flagtypes.Duration(&drain), "drain", "`duration` that running jobs get to finish on exit")
+	flags.Var(flagtypes.Size(&cfg.OutboxSize, 4<<10), "outbox-size", "`size` that unreported ticks of local schedules may take in --outbox (default 64MiB)")
 	flags.StringVar(&cfg.Outbox, "outbox", "", "`folder` for local schedules and for results that can't be delivered, so that they outlive the agent; needs --id")
 	logs.register(cmd, "info")
 	cmd.AddCommand(newAgentConformanceCmd(a))

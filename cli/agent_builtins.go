@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
 	"github.com/spf13/cobra"
@@ -31,7 +33,7 @@ func (b *builtinFlags) register(cmd *cobra.Command) {
 	flags.BoolVar(&b.exec, "exec", false, "let jobs run commands on this machine")
 	flags.StringSliceVar(&b.execConfig.Users, "exec-user", nil, "`users` that commands run as: the first unless a job names another; needs root")
 	flags.StringSliceVar(&b.execConfig.Env, "exec-env", nil, "more `variables` of the agent that commands get, as in HTTP_PROXY,JAVA_*")
-	flags.Var(keyValueFlag{&b.execLimits}, "exec-limit", "what a command may use at most, as in memory=1GiB, cpus=2, processes=200, cpu_time=10m, open_files=1000 or file_size=1GiB; may be repeated")
+	flags.Var(flagtypes.KeyValues(&b.execLimits), "exec-limit", "what a command may use at most, as in memory=1GiB, cpus=2, processes=200, cpu_time=10m, open_files=1000 or file_size=1GiB; may be repeated")
 	flags.StringVar(&b.execConfig.Cgroup, "exec-cgroup", "", "`folder` of a control group (v2) for commands (default: the agent's own when systemd delegates it)")
 	flags.BoolVar(&b.http, "http-requests", false, "let jobs make HTTP requests to public addresses")
 	flags.StringSliceVar(&b.httpConfig.Allow, "http-allow", nil, "`addresses` that requests may go to although they are not public, as in 10.1.0.0/16,127.0.0.1:9000")
@@ -49,19 +51,19 @@ func (b *builtinFlags) addHandlers(ag *agent.Agent, cfg *agent.Config) error {
 	if b.exec {
 		limits, err := builtin.ParseLimits(b.execLimits)
 		if err != nil {
-			return usagef("--exec-limit: %s", strings.TrimPrefix(err.Error(), "the payload "))
+			return exit.Usagef("--exec-limit: %s", strings.TrimPrefix(err.Error(), "the payload "))
 		}
 		b.execConfig.Limits, b.execConfig.Log = limits, cfg.Log
 		builtin.RegisterExec(ag, b.execConfig)
 	}
 	if b.http {
 		if err := builtin.RegisterHTTP(ag, b.httpConfig); err != nil {
-			return usagef("--http-allow: %s", err)
+			return exit.Usagef("--http-allow: %s", err)
 		}
 	}
 	if b.file.Dir != "" {
 		if err := builtin.RegisterFile(ag, b.file); err != nil {
-			return usagef("--file: %s", err)
+			return exit.Usagef("--file: %s", err)
 		}
 	}
 	if b.system {
@@ -69,12 +71,12 @@ func (b *builtinFlags) addHandlers(ag *agent.Agent, cfg *agent.Config) error {
 	}
 	if len(b.service.Units) > 0 {
 		if err := builtin.RegisterService(ag, b.service); err != nil {
-			return usagef("--service: %s", err)
+			return exit.Usagef("--service: %s", err)
 		}
 	}
 	if b.update.supervised != nil {
 		if err := builtin.RegisterUpdate(ag, builtin.UpdateConfig{Key: b.update.publicKey, Path: b.update.supervised.Path, Restart: b.update.supervised.Update, Allow: b.httpConfig.Allow, CheckDowngrade: rejectDowngrade}); err != nil {
-			return usagef("--http-allow: %s", err)
+			return exit.Usagef("--http-allow: %s", err)
 		}
 	}
 	return b.addWorkers(ag, cfg)
@@ -90,10 +92,10 @@ func (b *builtinFlags) addWorkers(ag *agent.Agent, cfg *agent.Config) error {
 			}
 		}
 		if len(argv) == 0 {
-			return usagef("--worker: name a program")
+			return exit.Usagef("--worker: name a program")
 		}
 		if _, err := builtin.RegisterWorker(ag, builtin.WorkerConfig{Argv: argv, Processes: cfg.Slots, Log: cfg.Log}); err != nil {
-			return failuref("docs/workers.md has a worker of 20 lines", "--worker %s: %s", program, err)
+			return exit.Failuref("docs/workers.md has a worker of 20 lines", "--worker %s: %s", program, err)
 		}
 	}
 	return nil
@@ -107,7 +109,7 @@ func (a *app) newBuiltinAgent(cfg agent.Config, with builtinFlags) (*agent.Agent
 	}
 	ag, err := agent.New(cfg)
 	if err != nil {
-		return nil, usagef("%s", err)
+		return nil, exit.Usagef("%s", err)
 	}
 	return ag, with.addHandlers(ag, &cfg)
 }

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/cli/internal/conformance"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/spelling"
 	"github.com/spf13/cobra"
 )
@@ -53,9 +55,9 @@ case fails.`,
 			}
 			if failed > 0 {
 				const hint = "`orrery agent conformance --case NAME --verbose` shows all that was said, and what the program printed"
-				return failuref(hint, "%d of %d cases failed", failed, len(cases))
+				return exit.Failuref(hint, "%d of %d cases failed", failed, len(cases))
 			}
-			return a.outputError()
+			return a.out.Err()
 		},
 	}
 	flags := cmd.Flags()
@@ -85,9 +87,9 @@ next:
 				continue next
 			}
 		}
-		e := usagef("there is no case %q", truncate(name, 40))
-		if e.hint = "`orrery agent conformance --list` lists them"; spelling.Nearest(name, known) != "" {
-			e.hint = fmt.Sprintf("did you mean %q? %s", spelling.Nearest(name, known), e.hint)
+		e := exit.Usagef("there is no case %q", output.Truncate(name, 40))
+		if e.Hint = "`orrery agent conformance --list` lists them"; spelling.Nearest(name, known) != "" {
+			e.Hint = fmt.Sprintf("did you mean %q? %s", spelling.Nearest(name, known), e.Hint)
 		}
 		return nil, e
 	}
@@ -96,15 +98,15 @@ next:
 
 func (a *app) listConformanceCases(cases []conformance.Case) error {
 	for _, c := range cases {
-		if a.json {
-			if err := a.printJSONLine(map[string]string{"case": c.Name, "rule": c.Rule}); err != nil {
+		if a.out.JSON {
+			if err := a.out.PrintJSONLine(map[string]string{"case": c.Name, "rule": c.Rule}); err != nil {
 				return err
 			}
 			continue
 		}
-		a.printf("%s\n    %s\n", c.Name, c.Rule)
+		a.out.Printf("%s\n    %s\n", c.Name, c.Rule)
 	}
-	return a.outputError()
+	return a.out.Err()
 }
 
 // printConformanceResult writes the line of a case, and with verbose all that was said.
@@ -112,27 +114,27 @@ func (a *app) printConformanceResult(r conformance.Result, verbose bool) {
 	if !verbose {
 		r.Transcript, r.Output = nil, ""
 	}
-	if a.json {
-		if err := a.printJSONLine(r); err != nil {
-			a.writeErr.CompareAndSwap(nil, &err)
+	if a.out.JSON {
+		if err := a.out.PrintJSONLine(r); err != nil {
+			a.out.RecordError(err)
 		}
 		return
 	}
 	switch {
 	case r.Skipped != "":
-		a.printf("skip  %s (%s)\n", r.Case, r.Skipped)
+		a.out.Printf("skip  %s (%s)\n", r.Case, r.Skipped)
 	case r.Passed:
-		a.printf("ok    %s (%s)\n", r.Case, formatElapsed(r.Elapsed))
+		a.out.Printf("ok    %s (%s)\n", r.Case, output.FormatElapsed(r.Elapsed))
 	default:
-		a.printf("FAIL  %s (%s): %s\n", r.Case, formatElapsed(r.Elapsed), sanitize(r.Violation.Error()))
+		a.out.Printf("FAIL  %s (%s): %s\n", r.Case, output.FormatElapsed(r.Elapsed), output.Sanitize(r.Violation.Error()))
 	}
 	if verbose {
-		a.printf("      %s\n", r.Rule)
+		a.out.Printf("      %s\n", r.Rule)
 		for _, line := range r.Transcript {
-			a.printf("    %s\n", sanitize(line))
+			a.out.Printf("    %s\n", output.Sanitize(line))
 		}
 		if r.Output != "" {
-			a.printf("      the program printed:\n        %s\n", strings.ReplaceAll(sanitize(r.Output), "\n", "\n        "))
+			a.out.Printf("      the program printed:\n        %s\n", strings.ReplaceAll(output.Sanitize(r.Output), "\n", "\n        "))
 		}
 	}
 }

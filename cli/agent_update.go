@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"runtime"
 
+	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/internal/supervise"
 	"github.com/orrery-io/orrery/internal/updater"
 	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
@@ -28,16 +29,16 @@ func (a *app) superviseAgent(ctx context.Context, u *selfUpdateConfig, log *slog
 	}
 	text, err := os.ReadFile(u.keyFile)
 	if err != nil {
-		return ctx, false, usagef("--update-key: %s", err)
+		return ctx, false, exit.Usagef("--update-key: %s", err)
 	}
 	if u.publicKey, err = builtin.ParseUpdateKey(text); err != nil {
-		return ctx, false, usagef("--update-key %s: %s; `openssl pkey -in key.pem -pubout` writes one", u.keyFile, err)
+		return ctx, false, exit.Usagef("--update-key %s: %s; `openssl pkey -in key.pem -pubout` writes one", u.keyFile, err)
 	}
 	if runtime.GOOS == "windows" {
-		return ctx, false, usagef("--update-key doesn't work on Windows")
+		return ctx, false, exit.Usagef("--update-key doesn't work on Windows")
 	}
 	within, cancel := context.WithCancelCause(ctx)
-	if u.supervised = updater.Connect(func() { cancel(errInterrupted) }, func() { a.exit(exitFailure) }); u.supervised != nil {
+	if u.supervised = updater.Connect(func() { cancel(exit.ErrInterrupted) }, func() { a.exit(exit.Failure) }); u.supervised != nil {
 		return within, false, nil
 	}
 	cancel(nil)
@@ -56,7 +57,7 @@ func (a *app) superviseAgent(ctx context.Context, u *selfUpdateConfig, log *slog
 	streams := a.daemon.Load()
 	code, err := updater.Run(ctx, updater.Config{Path: path, Args: os.Args[1:], Log: log, Stdout: streams.stdout, Stderr: streams.stderr})
 	if err == nil && code != 0 {
-		err = &exitError{code: code} // the agent has said why
+		err = &exit.Error{Code: code} // the agent has said why
 	}
 	return ctx, true, err
 }

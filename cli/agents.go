@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -42,8 +44,8 @@ slots. It is less than its slots while the agent is held back; see "orrery agent
 			return ls(cmd, args)
 		}
 		err := unknown(cmd, args)
-		if e, ok := errors.AsType[*exitError](err); ok && len(nearestCommands(cmd, args[0])) == 0 {
-			e.hint = fmt.Sprintf("`orrery agents show %s` shows an agent with this id", truncate(args[0], 40))
+		if e, ok := errors.AsType[*exit.Error](err); ok && len(nearestCommands(cmd, args[0])) == 0 {
+			e.Hint = fmt.Sprintf("`orrery agents show %s` shows an agent with this id", output.Truncate(args[0], 40))
 		}
 		return err
 	}
@@ -69,22 +71,22 @@ func (a *app) listAgents(cmd *cobra.Command, selector string) error {
 	switch {
 	case err != nil:
 		return err
-	case a.json:
-		return printJSONLines(a, agents)
+	case a.out.JSON:
+		return output.PrintJSONLines(a.out, agents)
 	case len(agents) == 0 && selector != "":
-		a.notef("no agent fits\n")
+		a.out.Notef("no agent fits\n")
 		return nil
 	case len(agents) == 0:
-		a.notef("no agent has connected yet; `orrery agent` starts one\n")
+		a.out.Notef("no agent has connected yet; `orrery agent` starts one\n")
 		return nil
 	}
 	now := time.Now()
-	t := newTable(a.out, "ID", "NAME", "GROUP", "STATUS", "BUSY", "CREDIT", "QUEUES", "TYPES", "SINCE")
+	t := a.out.NewTable("ID", "NAME", "GROUP", "STATUS", "BUSY", "CREDIT", "QUEUES", "TYPES", "SINCE")
 	for _, ag := range agents {
-		t.addRow(ag.ID, ag.Name, ag.Group, agentStatusText(ag), slotUsageText(ag), creditText(ag), strings.Join(ag.Queues, ","),
-			strings.Join(capabilityNames(ag), ","), formatAge(agentStatusSince(ag), now))
+		t.AddRow(ag.ID, ag.Name, ag.Group, agentStatusText(ag), slotUsageText(ag), creditText(ag), strings.Join(ag.Queues, ","),
+			strings.Join(capabilityNames(ag), ","), output.FormatAge(agentStatusSince(ag), now))
 	}
-	if err := t.flush(); err != nil {
+	if err := t.Flush(); err != nil {
 		return err
 	}
 	a.warnOutdatedHandlers(agents)
@@ -106,7 +108,7 @@ func (a *app) warnOutdatedHandlers(agents []client.Agent) {
 		if len(ids) > most {
 			ids, more = ids[:most], fmt.Sprintf(" and %d more", len(ids)-most)
 		}
-		a.notef("%s others, and older at %s%s\n", text, strings.Join(ids, ", "), more)
+		a.out.Notef("%s others, and older at %s%s\n", text, strings.Join(ids, ", "), more)
 	}
 }
 
@@ -133,18 +135,18 @@ func newAgentsShowCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if a.json {
-				return a.printJSON(ag)
+			if a.out.JSON {
+				return a.out.PrintJSON(ag)
 			}
 			now := time.Now()
-			return printFields(a.out,
+			return a.out.PrintFields(
 				"agent", ag.ID, "name", ag.Name, "group", ag.Group, "status", agentStatusText(*ag), "busy", slotUsageText(*ag), "credit", creditText(*ag),
 				"held back", throttleText(*ag, now),
 				"cordoned", cordonText(ag.Cordoned), "order", agentOrderText(ag.Order),
 				"labels", labelsText(ag.Labels), "server's labels", labelsText(ag.ServerLabels), "queues", strings.Join(ag.Queues, ", "), "types", strings.Join(capabilityNames(*ag), ", "), "behind", outdatedHandlersText(*ag),
 				"version", ag.Version, "node", ag.Node, "session", ag.Session,
-				"first seen", formatTimestamp(ag.FirstSeenAt, now), "connected", formatTimestamp(ag.ConnectedAt, now),
-				"disconnected", formatTimestamp(ag.DisconnectedAt, now), "gauges", gaugesText(ag.Load),
+				"first seen", output.FormatTimestamp(ag.FirstSeenAt, now), "connected", output.FormatTimestamp(ag.ConnectedAt, now),
+				"disconnected", output.FormatTimestamp(ag.DisconnectedAt, now), "gauges", gaugesText(ag.Load),
 			)
 		},
 	}
@@ -222,7 +224,7 @@ func throttleText(ag client.Agent, now time.Time) string {
 	}[h.Reason]
 	text := fmt.Sprintf("%s: %d jobs in a row; ", cmp.Or(what, h.Reason), h.Failures)
 	if h.Until != 0 {
-		return text + fmt.Sprintf("tried again %s", formatTimestamp(h.Until, now))
+		return text + fmt.Sprintf("tried again %s", output.FormatTimestamp(h.Until, now))
 	}
 	return text + fmt.Sprintf("it gets %d at once beside what it executes", h.Window)
 }

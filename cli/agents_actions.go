@@ -6,6 +6,9 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/flagtypes"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -31,7 +34,7 @@ func newAgentActionCmd(a *app, v agentAction) *cobra.Command {
 				return err
 			}
 			if (selector == "") == (len(args) == 0) {
-				return usagef("name agents, or choose them with --select")
+				return exit.Usagef("name agents, or choose them with --select")
 			}
 			if selector != "" {
 				s := c.AgentsBy(selector)
@@ -43,12 +46,12 @@ func newAgentActionCmd(a *app, v agentAction) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				if a.json {
-					if err := a.printJSON(ag); err != nil {
+				if a.out.JSON {
+					if err := a.out.PrintJSON(ag); err != nil {
 						return err
 					}
 				}
-				a.printStatus("agent %s %s\n", ag.ID, v.resultText(ag))
+				a.out.Statusf("agent %s %s\n", ag.ID, v.resultText(ag))
 			}
 			return nil
 		},
@@ -66,14 +69,14 @@ func (a *app) applyToSelectedAgents(ctx context.Context, s *client.SelectedAgent
 	switch {
 	case err != nil:
 		return err
-	case a.json:
-		return a.printJSON(x)
+	case a.out.JSON:
+		return a.out.PrintJSON(x)
 	case len(x.Agents) == 0:
-		a.notef("no agent fits\n")
+		a.out.Notef("no agent fits\n")
 	case s.DryRun:
-		a.printf("%s\n", strings.Join(x.Agents, "\n"))
+		a.out.Printf("%s\n", strings.Join(x.Agents, "\n"))
 	default:
-		a.printf("%d agents fit, %d are changed\n", len(x.Agents), x.Changed)
+		a.out.Printf("%d agents fit, %d are changed\n", len(x.Agents), x.Changed)
 	}
 	return nil
 }
@@ -106,7 +109,7 @@ func newAgentsCordonCmd(a *app) *cobra.Command {
 				text += untilText(ag.Cordoned.Until)
 			}
 			if ag.Load != nil && ag.Load.Held > 0 {
-				text += "; it has " + pluralize(ag.Load.Held, "job") + " left"
+				text += "; it has " + output.Pluralize(ag.Load.Held, "job") + " left"
 			}
 			return text
 		},
@@ -140,7 +143,7 @@ that is away is told when it comes back, unless its process has ended by then.` 
 		addFlags: func(cmd *cobra.Command) {
 			cmd.Flags().StringVar(&o.Reason, "reason", "", "`why`, for people")
 			cmd.Flags().BoolVar(&o.Now, "now", false, "don't wait until its jobs have ended")
-			cmd.Flags().Var(durationFlag{&o.Within}, "within", "wait no longer than this `duration` for the end of its jobs")
+			cmd.Flags().Var(flagtypes.Duration(&o.Within), "within", "wait no longer than this `duration` for the end of its jobs")
 		},
 		applyToOne: func(ctx context.Context, c *client.Client, id string) (*client.Agent, error) {
 			return c.OrderAgent(ctx, id, to, o)
@@ -151,7 +154,7 @@ that is away is told when it comes back, unless its process has ended by then.` 
 		resultText: func(ag *client.Agent) string {
 			switch {
 			case ag.Order != nil && ag.Load != nil && ag.Load.Held > 0:
-				return "does so after its last job; it has " + pluralize(ag.Load.Held, "job") + " left"
+				return "does so after its last job; it has " + output.Pluralize(ag.Load.Held, "job") + " left"
 			case ag.Order != nil && ag.Status.Offline():
 				return "is away; it is told when it comes back"
 			case ag.Status == job.AgentLeft:
@@ -191,7 +194,7 @@ themselves, and stay when an agent is away. KEY- removes one.`,
 			}
 		}
 		if len(labels) == 0 {
-			return usagef("name a label, as in env=prod, or canary- to remove one")
+			return exit.Usagef("name a label, as in env=prod, or canary- to remove one")
 		}
 		return run(cmd, ids)
 	}
@@ -214,7 +217,7 @@ have said nothing are forgotten by themselves after a while (the setting agent_r
 				if err := c.DeleteAgent(cmd.Context(), id); err != nil {
 					return err
 				}
-				a.printStatus("agent %s is forgotten\n", id)
+				a.out.Statusf("agent %s is forgotten\n", id)
 			}
 			return nil
 		},

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -48,11 +49,11 @@ func (a *app) awaitDrained(ctx context.Context, ids []string) error {
 		}
 		left, jobs := countDraining(agents)
 		if left == 0 {
-			a.printStatus("all are drained\n")
+			a.out.Statusf("all are drained\n")
 			return nil
 		}
-		if text := pluralize(left, "agent") + " drain, with " + pluralize(jobs, "job") + " left\n"; text != before {
-			a.printStatus("%s", text)
+		if text := output.Pluralize(left, "agent") + " drain, with " + output.Pluralize(jobs, "job") + " left\n"; text != before {
+			a.out.Statusf("%s", text)
 			before = text
 		}
 		select {
@@ -91,15 +92,15 @@ func newAgentsHistoryCmd(a *app) *cobra.Command {
 			switch {
 			case err != nil:
 				return err
-			case a.json:
-				return printJSONLines(a, changes)
+			case a.out.JSON:
+				return output.PrintJSONLines(a.out, changes)
 			}
 			now := time.Now()
-			t := newTable(a.out, "WHEN", "WHAT", "DETAIL", "NODE", "BY")
+			t := a.out.NewTable("WHEN", "WHAT", "DETAIL", "NODE", "BY")
 			for _, x := range changes {
-				t.addRow(formatAge(x.At, now), x.Event, x.Detail, x.Node, x.By)
+				t.AddRow(output.FormatAge(x.At, now), x.Event, x.Detail, x.Node, x.By)
 			}
-			return t.flush()
+			return t.Flush()
 		},
 	}
 }

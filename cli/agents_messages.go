@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/spf13/cobra"
 )
 
@@ -22,7 +24,7 @@ kept: "orrery call" waits for an answer, and a job is done whatever happens.`,
 				return err
 			}
 			if err := checkJSON(b); err != nil {
-				return usagef("the message is not JSON: %s", err)
+				return exit.Usagef("the message is not JSON: %s", err)
 			}
 			c, err := a.newClient()
 			if err != nil {
@@ -50,20 +52,20 @@ func newAgentsListenCmd(a *app) *cobra.Command {
 					return err
 				}
 				if m.Missing > 0 {
-					a.notef("… %s missing here\n", pluralize(m.Missing, "message"))
+					a.out.Notef("… %s missing here\n", output.Pluralize(m.Missing, "message"))
 				}
 				switch text := string(m.Data) + string(m.DataBytes); {
-				case a.json:
-					err = a.printJSONLine(m)
+				case a.out.JSON:
+					err = a.out.PrintJSONLine(m)
 				case m.Topic != "":
-					a.printf("%s  %s\n", m.Topic, sanitize(text))
+					a.out.Printf("%s  %s\n", m.Topic, output.Sanitize(text))
 				default:
-					a.printf("%s\n", sanitize(text))
+					a.out.Printf("%s\n", output.Sanitize(text))
 				}
 				if err != nil {
 					return err
 				}
-				if err := a.outputError(); err != nil {
+				if err := a.out.Err(); err != nil {
 					return err
 				}
 			}

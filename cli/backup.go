@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -37,32 +39,32 @@ some on another machine.`,
 
 func (a *app) backup(ctx context.Context, c *client.Client, path string) error {
 	began := time.Now()
-	show := a.newTransferProgress("received")
+	show := a.out.NewTransferProgress("received")
 	if path == "-" {
-		if isTerminal(a.out) {
-			e := usagef("a backup is no text for a terminal")
-			e.hint = "name a file, or send the output into a pipe"
+		if output.IsTerminal(a.out.Stdout) {
+			e := exit.Usagef("a backup is no text for a terminal")
+			e.Hint = "name a file, or send the output into a pipe"
 			return e
 		}
-		info, err := c.BackupTo(ctx, a.out, show.update)
-		show.clear()
+		info, err := c.BackupTo(ctx, a.out.Stdout, show.Update)
+		show.Clear()
 		if err == nil {
 			a.warnAnomalies(info.Anomalies)
 		}
 		return err
 	}
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
-		return usagef("%s is no file that could be replaced", path)
+		return exit.Usagef("%s is no file that could be replaced", path)
 	}
-	info, err := c.Backup(ctx, path, show.update)
-	show.clear()
+	info, err := c.Backup(ctx, path, show.Update)
+	show.Clear()
 	switch {
 	case err != nil:
 		return err
-	case a.json:
-		return a.printJSON(map[string]any{"file": path, "bytes": info.Size, "anomalies": info.Anomalies})
+	case a.out.JSON:
+		return a.out.PrintJSON(map[string]any{"file": path, "bytes": info.Size, "anomalies": info.Anomalies})
 	}
-	a.printf("%s in %s after %s\n", formatBytes(info.Size), path, formatElapsed(time.Since(began)))
+	a.out.Printf("%s in %s after %s\n", output.FormatBytes(info.Size), path, output.FormatElapsed(time.Since(began)))
 	a.warnAnomalies(info.Anomalies)
 	return nil
 }
@@ -70,7 +72,7 @@ func (a *app) backup(ctx context.Context, c *client.Client, path string) error {
 // warnAnomalies reports the anomalies of a backup on standard error, if there are any.
 func (a *app) warnAnomalies(n int) {
 	if n > 0 {
-		a.notef("warning: anomalies in the backup: %d (backups and restores still work)\n"+
+		a.out.Notef("warning: anomalies in the backup: %d (backups and restores still work)\n"+
 			"run `orrery cluster verify` to list those that the cluster has now, with a repair for each\n", n)
 	}
 }
@@ -107,11 +109,11 @@ func (a *app) restore(ctx context.Context, c *client.Client, path string, yes, p
 	info, err := os.Stat(path)
 	switch {
 	case err != nil:
-		return failuref("", "%s", err)
+		return exit.Failuref("", "%s", err)
 	case !info.Mode().IsRegular():
-		return usagef("%s is no file; a backup that is compressed or comes from a pipe must be written into one first", path)
+		return exit.Usagef("%s is no file; a backup that is compressed or comes from a pipe must be written into one first", path)
 	case info.Size() == 0:
-		return failuref("", "%s is empty", path)
+		return exit.Failuref("", "%s is empty", path)
 	}
 	if !yes {
 		cl, err := c.Cluster(ctx)
@@ -119,75 +121,31 @@ func (a *app) restore(ctx context.Context, c *client.Client, path string, yes, p
 			return err
 		}
 		question := fmt.Sprintf("Everything in cluster %s (%s, applied up to %d) will be replaced with the %s of %s from %s. Go on?",
-			orElse(cl.ClusterID, "without a name"), pluralize(len(cl.Servers), "node"), cl.Applied, formatBytes(info.Size()), path, info.ModTime().Format(time.DateTime))
+			orElse(cl.ClusterID, "without a name"), output.Pluralize(len(cl.Servers), "node"), cl.Applied, output.FormatBytes(info.Size()), path, info.ModTime().Format(time.DateTime))
 		if err := a.confirm(ctx, question); err != nil {
 			return err
 		}
 	}
 	began := time.Now()
-	show := a.newTransferProgress("sent")
-	cl, err := c.Restore(ctx, path, client.RestoreOptions{PauseSchedules: pause, Progress: show.update})
-	show.clear()
+	show := a.out.NewTransferProgress("sent")
+	cl, err := c.Restore(ctx, path, client.RestoreOptions{PauseSchedules: pause, Progress: show.Update})
+	show.Clear()
 	const look = "look at it before you try again: `orrery cluster status` and `orrery job ls`"
 	e, ok := errors.AsType[*client.Error](err)
 	switch {
 	case ok && (e.Code == client.CodeNoResponse || e.Code == job.ErrOutcomeUnknown.Code):
-		return failuref(look, "%s; the cluster may be restored, or as it was", e.Message())
+		return exit.Failuref(look, "%s; the cluster may be restored, or as it was", e.Message())
 	case err != nil && ctx.Err() != nil:
-		return &exitError{code: exitInterrupted, text: "interrupted; the cluster may be restored, or as it was", hint: look}
+		return &exit.Error{Code: exit.Interrupted, Text: "interrupted; the cluster may be restored, or as it was", Hint: look}
 	case err != nil:
 		return err
-	case a.json:
-		return a.printJSON(cl)
+	case a.out.JSON:
+		return a.out.PrintJSON(cl)
 	}
-	a.printf("cluster %s holds what %s holds, after %s\n", cl.ClusterID, path, formatElapsed(time.Since(began)))
+	a.out.Printf("cluster %s holds what %s holds, after %s\n", cl.ClusterID, path, output.FormatElapsed(time.Since(began)))
 	if pause {
-		a.printf("its schedules are paused: `orrery schedule ls` shows them, `orrery schedule resume NAME` lets one go on\n")
+		a.out.Printf("its schedules are paused: `orrery schedule ls` shows them, `orrery schedule resume NAME` lets one go on\n")
 	}
 	a.warnAnomalies(cl.Anomalies)
 	return nil
-}
-
-// transferProgress shows how far something has come, on one line that is overwritten. It
-// shows nothing when nobody watches, or it is done soon.
-type transferProgress struct {
-	a          *app
-	verb       string
-	enabled    bool
-	nextUpdate time.Time
-	lineWidth  int
-}
-
-const (
-	progressDelay    = time.Second
-	progressInterval = 250 * time.Millisecond
-)
-
-func (a *app) newTransferProgress(verb string) *transferProgress {
-	return &transferProgress{a: a, verb: verb, enabled: isTerminal(a.err) && !a.json, nextUpdate: time.Now().Add(progressDelay)}
-}
-
-// update is a client.Progress.
-func (p *transferProgress) update(done, total int64) {
-	now := time.Now()
-	if !p.enabled || now.Before(p.nextUpdate) {
-		return
-	}
-	p.nextUpdate = now.Add(progressInterval)
-	text := formatBytes(done) + " " + p.verb
-	if total > 0 {
-		text = fmt.Sprintf("%d%%, %s of %s %s", 100*done/total, formatBytes(done), formatBytes(total), p.verb)
-		if done == total && p.verb == "sent" {
-			text += "; the cluster works on it"
-		}
-	}
-	p.a.notef("\r%-*s", p.lineWidth, text)
-	p.lineWidth = len(text)
-}
-
-// clear removes the line.
-func (p *transferProgress) clear() {
-	if p.lineWidth > 0 {
-		p.a.notef("\r%-*s\r", p.lineWidth, "")
-	}
 }

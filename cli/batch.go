@@ -8,6 +8,9 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/flagtypes"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -37,15 +40,15 @@ func newBatchLsCmd(a *app) *cobra.Command {
 		Args: noArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if opts.Limit < 0 {
-				return usagef("--limit is %d; it must be 0 (all) or more", opts.Limit)
+				return exit.Usagef("--limit is %d; it must be 0 (all) or more", opts.Limit)
 			}
 			return a.listBatches(cmd, opts)
 		},
 	}
 	flags := cmd.Flags()
-	flags.Var(statesFlag[job.BatchState, *job.BatchState]{&opts.States}, "state", "only in these `states`")
+	flags.Var(flagtypes.States(&opts.States), "state", "only in these `states`")
 	_ = cmd.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(stateNames(job.BatchStates), cobra.ShellCompDirectiveNoFileComp))
-	flags.Var(idFlag{&opts.Parent}, "parent", "only those in this batch, by its `id`")
+	flags.Var(flagtypes.ID(&opts.Parent), "parent", "only those in this batch, by its `id`")
 	flags.StringSliceVar(&opts.Tags, "tag", nil, "only with all of these `tags`")
 	flags.StringVar(&opts.Text, "text", "", "only those whose description has this `text`")
 	flags.IntVar(&opts.Limit, "limit", 20, "how many at most; 0 shows all")
@@ -63,7 +66,7 @@ func (a *app) listBatches(cmd *cobra.Command, opts client.BatchListOptions) erro
 	}
 	opts.Linearizable = true
 	n, now := 0, time.Now()
-	t := newTable(a.out, "ID", "STATE", "JOBS", "ENDED", "BAD", "AGE", "PARENT", "DESCRIPTION")
+	t := a.out.NewTable("ID", "STATE", "JOBS", "ENDED", "BAD", "AGE", "PARENT", "DESCRIPTION")
 	for b, err := range c.Batches(cmd.Context(), opts) {
 		if err != nil {
 			return err
@@ -71,26 +74,26 @@ func (a *app) listBatches(cmd *cobra.Command, opts client.BatchListOptions) erro
 		if n++; limit > 0 && n > limit {
 			break
 		}
-		if a.json {
-			if err := a.printJSONLine(b); err != nil {
+		if a.out.JSON {
+			if err := a.out.PrintJSONLine(b); err != nil {
 				return err
 			}
 			continue
 		}
-		t.addRow(b.ID, b.State, b.Progress.Total, b.Progress.Ended, b.Progress.Ended-b.Jobs[job.Completed], formatAge(b.CreatedAt, now), numberOrEmpty(int(b.Parent)), b.Description)
+		t.AddRow(b.ID, b.State, b.Progress.Total, b.Progress.Ended, b.Progress.Ended-b.Jobs[job.Completed], output.FormatAge(b.CreatedAt, now), output.NumberOrEmpty(int(b.Parent)), b.Description)
 	}
 	switch {
-	case a.json:
+	case a.out.JSON:
 		return nil
 	case n == 0:
-		a.notef("no batches%s\n", filteredSuffix(cmd))
+		a.out.Notef("no batches%s\n", filteredSuffix(cmd))
 		return nil
 	}
-	if err := t.flush(); err != nil {
+	if err := t.Flush(); err != nil {
 		return err
 	}
 	if limit > 0 && n > limit {
-		a.notef("there are more; --limit 0 shows all\n")
+		a.out.Notef("there are more; --limit 0 shows all\n")
 	}
 	return nil
 }
@@ -109,8 +112,8 @@ func newBatchShowCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if a.json {
-				return a.printJSON(b)
+			if a.out.JSON {
+				return a.out.PrintJSON(b)
 			}
 			var why []string
 			if !b.State.Ended() {
@@ -136,7 +139,7 @@ func (a *app) batchIDAndClient(args []string) (job.ID, *client.Client, error) {
 }
 
 func (a *app) showBatch(b *client.Batch, why []string, now time.Time) error {
-	return printFields(a.out,
+	return a.out.PrintFields(
 		"batch", b.ID,
 		"description", b.Description,
 		"state", b.State,
@@ -145,10 +148,10 @@ func (a *app) showBatch(b *client.Batch, why []string, now time.Time) error {
 		"batches", nestedBatchesText(b.Batches),
 		"waits", strings.Join(why, "; "),
 		"reason", b.CancelReason,
-		"parent", numberOrEmpty(int(b.Parent)),
-		"created", formatTimestamp(b.CreatedAt, now),
-		"closed", formatTimestamp(b.ClosedAt, now),
-		"ended", formatTimestamp(b.EndedAt, now),
+		"parent", output.NumberOrEmpty(int(b.Parent)),
+		"created", output.FormatTimestamp(b.CreatedAt, now),
+		"closed", output.FormatTimestamp(b.ClosedAt, now),
+		"ended", output.FormatTimestamp(b.EndedAt, now),
 		"on success", callbackText(b.OnSuccess, b.Callbacks.Success),
 		"on failure", callbackText(b.OnFailure, b.Callbacks.Failure),
 		"on complete", callbackText(b.OnComplete, b.Callbacks.Complete),
@@ -170,7 +173,7 @@ func batchProgressText(b *client.Batch) string {
 	if b.Progress.Total == 0 {
 		return "no jobs"
 	}
-	return fmt.Sprintf("%d of %s, %.4g %%", b.Progress.Ended, pluralize(b.Progress.Total, "job"), b.Progress.Percent)
+	return fmt.Sprintf("%d of %s, %.4g %%", b.Progress.Ended, output.Pluralize(b.Progress.Total, "job"), b.Progress.Percent)
 }
 
 // stateCountsText is "3 completed, 1 failed".
@@ -217,7 +220,7 @@ succeeded, and 3 when it ended in any other way.`,
 			}
 			ctx := cmd.Context()
 			if timeout > 0 {
-				late := failuref(fmt.Sprintf("`orrery batch show %d` says why", id), "batch %d has not ended within %s", id, job.DurationOf(timeout))
+				late := exit.Failuref(fmt.Sprintf("`orrery batch show %d` says why", id), "batch %d has not ended within %s", id, job.DurationOf(timeout))
 				var cancel context.CancelFunc
 				ctx, cancel = context.WithTimeoutCause(ctx, timeout, late)
 				defer cancel()
@@ -225,7 +228,7 @@ succeeded, and 3 when it ended in any other way.`,
 			return a.waitBatch(ctx, c, id)
 		},
 	}
-	cmd.Flags().Var(durationFlag{&timeout}, "timeout", "wait no longer than this `duration`")
+	cmd.Flags().Var(flagtypes.Duration(&timeout), "timeout", "wait no longer than this `duration`")
 	return cmd
 }
 
@@ -237,21 +240,21 @@ func (a *app) waitBatch(ctx context.Context, c *client.Client, id job.ID) error 
 	if err != nil {
 		return err
 	}
-	if a.json {
-		if err := a.printJSON(b); err != nil {
+	if a.out.JSON {
+		if err := a.out.PrintJSON(b); err != nil {
 			return err
 		}
 	}
 	bad := b.Progress.Ended - b.Jobs[job.Completed]
 	if b.State == job.BatchSucceeded {
-		if !a.json {
-			a.printf("batch %d succeeded after %s, with %s\n", id, formatElapsed(b.EndedAt.Sub(b.CreatedAt).Duration()), pluralize(b.Progress.Total, "job"))
+		if !a.out.JSON {
+			a.out.Printf("batch %d succeeded after %s, with %s\n", id, output.FormatElapsed(b.EndedAt.Sub(b.CreatedAt).Duration()), output.Pluralize(b.Progress.Total, "job"))
 		}
 		return nil
 	}
-	e := &exitError{code: exitJobFailed, text: fmt.Sprintf("batch %d %s: %d of %s did not complete", id, b.State, bad, pluralize(b.Progress.Total, "job"))}
+	e := &exit.Error{Code: exit.JobFailed, Text: fmt.Sprintf("batch %d %s: %d of %s did not complete", id, b.State, bad, output.Pluralize(b.Progress.Total, "job"))}
 	if b.State == job.BatchFailed && bad > 0 {
-		e.hint = fmt.Sprintf("`orrery job ls --batch %d --state failed,timed_out,cancelled,expired` lists them; retried with success, they let the batch succeed", id)
+		e.Hint = fmt.Sprintf("`orrery job ls --batch %d --state failed,timed_out,cancelled,expired` lists them; retried with success, they let the batch succeed", id)
 	}
 	return e
 }
@@ -259,7 +262,7 @@ func (a *app) waitBatch(ctx context.Context, c *client.Client, id job.ID) error 
 // startBatchProgress shows how far a batch is, on a terminal, until the function that it returns is
 // called.
 func (a *app) startBatchProgress(ctx context.Context, c *client.Client, id job.ID) (end func()) {
-	if a.json || !isTerminal(a.err) {
+	if a.out.JSON || !output.IsTerminal(a.out.Stderr) {
 		return func() {}
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -269,11 +272,11 @@ func (a *app) startBatchProgress(ctx context.Context, c *client.Client, id job.I
 		defer tick.Stop()
 		for {
 			if b, err := c.Batch(ctx, id); err == nil {
-				a.notef("\r\x1b[K%s; %s", batchProgressText(b), stateCountsText(&b.Jobs))
+				a.out.Notef("\r\x1b[K%s; %s", batchProgressText(b), stateCountsText(&b.Jobs))
 			}
 			select {
 			case <-ctx.Done():
-				a.notef("\r\x1b[K")
+				a.out.Notef("\r\x1b[K")
 				return
 			case <-tick.C:
 			}
@@ -289,8 +292,8 @@ func (a *app) startBatchProgress(ctx context.Context, c *client.Client, id job.I
 func parseBatchIDs(args []string) ([]job.ID, error) {
 	ids := make([]job.ID, len(args))
 	for i, s := range args {
-		if err := (idFlag{&ids[i]}).Set(s); err != nil {
-			return nil, usagef("%q is not the id of a batch; ids are whole numbers, see `orrery batch ls`", truncate(s, 40))
+		if err := flagtypes.ID(&ids[i]).Set(s); err != nil {
+			return nil, exit.Usagef("%q is not the id of a batch; ids are whole numbers, see `orrery batch ls`", output.Truncate(s, 40))
 		}
 	}
 	return ids, nil

@@ -7,6 +7,9 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/flagtypes"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -35,8 +38,8 @@ A callback is a type of job, or a job as JSON. It is made once.`,
 		Args: argRange(0, 1, "a file with jobs, or - for stdin"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 && !f.Open {
-				e := usagef("which jobs? Name a file, or - for stdin")
-				e.hint = "--open leaves the batch open for jobs that `orrery batch add` adds"
+				e := exit.Usagef("which jobs? Name a file, or - for stdin")
+				e.Hint = "--open leaves the batch open for jobs that `orrery batch add` adds"
 				return e
 			}
 			for _, x := range []struct {
@@ -54,8 +57,8 @@ A callback is a type of job, or a job as JSON. It is made once.`,
 	flags := cmd.Flags()
 	flags.StringVar(&f.Description, "description", "", "what it is for")
 	flags.StringSliceVar(&f.Tags, "tag", nil, "`tags` to find it by")
-	flags.Var(keyValueFlag{&f.Metadata}, "meta", "metadata, `key=value`; may be repeated")
-	flags.Var(idFlag{&f.Parent}, "parent", "`id` of a batch that shall not end before it")
+	flags.Var(flagtypes.KeyValues(&f.Metadata), "meta", "metadata, `key=value`; may be repeated")
+	flags.Var(flagtypes.ID(&f.Parent), "parent", "`id` of a batch that shall not end before it")
 	flags.BoolVar(&f.Open, "open", false, "leave it open for more jobs")
 	flags.StringVar(&f.onSuccess, "on-success", "", "`job` to make when every job has completed")
 	flags.StringVar(&f.onFailure, "on-failure", "", "`job` to make when not every job has completed")
@@ -76,7 +79,7 @@ func parseCallback(flag, text string) (*client.Submission, error) {
 	}
 	s, err := parseSubmission([]byte(text))
 	if err != nil {
-		return nil, usagef("--%s: %s", flag, err)
+		return nil, exit.Usagef("--%s: %s", flag, err)
 	}
 	return &s, nil
 }
@@ -115,14 +118,14 @@ func (a *app) createBatch(ctx context.Context, f *batchCreateFlags, args []strin
 		return partialBatchError(b.ID, from.jobsRead, err)
 	}
 	switch {
-	case a.json && !f.wait:
-		return a.printJSON(last)
+	case a.out.JSON && !f.wait:
+		return a.out.PrintJSON(last)
 	case f.quiet:
-		a.printf("%d\n", b.ID)
-	case !a.json:
-		a.printf("batch %d %s, with %s\n", b.ID, batchStatePhrase(last.State), pluralize(last.Progress.Total, "job"))
+		a.out.Printf("%d\n", b.ID)
+	case !a.out.JSON:
+		a.out.Printf("batch %d %s, with %s\n", b.ID, batchStatePhrase(last.State), output.Pluralize(last.Progress.Total, "job"))
 	}
-	if f.wait || !a.json && !f.quiet {
+	if f.wait || !a.out.JSON && !f.quiet {
 		a.warnStuckBatch(ctx, c, last)
 	}
 	if f.wait {
@@ -161,8 +164,8 @@ func (a *app) addRemainingJobs(ctx context.Context, c *client.Client, id job.ID,
 
 // partialBatchError is the error of a batch that has got only some of its jobs.
 func partialBatchError(id job.ID, n int, err error) error {
-	return failuref(fmt.Sprintf("it is open, and `orrery batch cancel %d` ends it; or add the rest, and `orrery batch close %d`", id, id),
-		"batch %d has only the first %s: %s", id, pluralize(n, "job"), err)
+	return exit.Failuref(fmt.Sprintf("it is open, and `orrery batch cancel %d` ends it; or add the rest, and `orrery batch close %d`", id, id),
+		"batch %d has only the first %s: %s", id, output.Pluralize(n, "job"), err)
 }
 
 func newBatchAddCmd(a *app) *cobra.Command {
@@ -194,7 +197,7 @@ A program that "exec" runs as a job of a batch may add to it after it was closed
 				}
 				switch {
 				case err != nil && before > 0:
-					return failuref("the others were not added", "only the first %s were added: %s", pluralize(before, "job"), err)
+					return exit.Failuref("the others were not added", "only the first %s were added: %s", output.Pluralize(before, "job"), err)
 				case err != nil:
 					return err
 				}
@@ -203,10 +206,10 @@ A program that "exec" runs as a job of a batch may add to it after it was closed
 			if err != nil {
 				return err
 			}
-			if a.json {
-				return a.printJSON(b)
+			if a.out.JSON {
+				return a.out.PrintJSON(b)
 			}
-			a.printf("%s added; batch %d %s, with %s\n", pluralize(from.jobsRead, "job"), id, batchStatePhrase(b.State), pluralize(b.Progress.Total, "job"))
+			a.out.Printf("%s added; batch %d %s, with %s\n", output.Pluralize(from.jobsRead, "job"), id, batchStatePhrase(b.State), output.Pluralize(b.Progress.Total, "job"))
 			return nil
 		},
 	}
@@ -257,7 +260,7 @@ func newBatchRmCmd(a *app) *cobra.Command {
 				if err := c.DeleteBatch(ctx, id); err != nil {
 					return err
 				}
-				a.printStatus("batch %d is gone\n", id)
+				a.out.Statusf("batch %d is gone\n", id)
 				return nil
 			})
 		},
@@ -275,10 +278,10 @@ func (a *app) changeBatches(ctx context.Context, args []string, do func(*client.
 		if err != nil {
 			return err
 		}
-		if a.json {
-			return a.printJSONLine(b)
+		if a.out.JSON {
+			return a.out.PrintJSONLine(b)
 		}
-		a.printf("batch %d %s: %s\n", id, batchStatePhrase(b.State), batchProgressText(b))
+		a.out.Printf("batch %d %s: %s\n", id, batchStatePhrase(b.State), batchProgressText(b))
 		return nil
 	})
 }

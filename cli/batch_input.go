@@ -11,6 +11,9 @@ import (
 	"os"
 	"slices"
 
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/flagtypes"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/internal/spelling"
 	"github.com/orrery-io/orrery/sdk/go/client"
@@ -27,7 +30,7 @@ func (f *batchInputFlags) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.jobType, "type", "", "`type` of all jobs: a line is only the payload")
 	flags.StringVar(&f.queue, "queue", "", "`queue` of jobs that name none")
-	flags.Var(idFlag{&f.parentAttempt.Job}, "from", "`id` of the running job that adds them")
+	flags.Var(flagtypes.ID(&f.parentAttempt.Job), "from", "`id` of the running job that adds them")
 	flags.Uint64Var((*uint64)(&f.parentAttempt.Fence), "fence", 0, "`fence` of its attempt")
 }
 
@@ -45,7 +48,7 @@ type submissionReader struct {
 // open opens the file that args name; without one there are no jobs.
 func (f *batchInputFlags) open(a *app, args []string) (*submissionReader, error) {
 	if f.parentAttempt.Fence != 0 && f.parentAttempt.Job == 0 {
-		return nil, usagef("--fence goes with --from")
+		return nil, exit.Usagef("--fence goes with --from")
 	}
 	x := &submissionReader{flags: f, eof: len(args) == 0}
 	switch {
@@ -55,7 +58,7 @@ func (f *batchInputFlags) open(a *app, args []string) (*submissionReader, error)
 	default:
 		file, err := os.Open(args[0])
 		if err != nil {
-			return nil, failuref("", "%s", err)
+			return nil, exit.Failuref("", "%s", err)
 		}
 		x.file, x.reader = file, bufio.NewReader(file)
 	}
@@ -79,7 +82,7 @@ func (x *submissionReader) nextChunk() (jobs []client.Submission, err error) {
 	for size := 0; !x.eof && len(jobs) < maxChunkJobs && size < maxChunkBytes; {
 		text, err := x.reader.ReadBytes('\n')
 		if x.eof = errors.Is(err, io.EOF); err != nil && !x.eof {
-			return nil, failuref("", "read the jobs: %s", err)
+			return nil, exit.Failuref("", "read the jobs: %s", err)
 		}
 		x.lineNumber++
 		size += len(text)
@@ -88,7 +91,7 @@ func (x *submissionReader) nextChunk() (jobs []client.Submission, err error) {
 		}
 		s, err := x.flags.parseLine(text)
 		if err != nil {
-			return nil, usagef("line %d: %s", x.lineNumber, err)
+			return nil, exit.Usagef("line %d: %s", x.lineNumber, err)
 		}
 		jobs = append(jobs, s)
 	}
@@ -126,7 +129,7 @@ func parseSubmission(text []byte) (s client.Submission, err error) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		if !slices.Contains(known, name) {
-			return s, fmt.Errorf("%q is not a field of a job%s", truncate(name, 40), spelling.DidYouMean(name, known))
+			return s, fmt.Errorf("%q is not a field of a job%s", output.Truncate(name, 40), spelling.DidYouMean(name, known))
 		}
 	}
 	if err := json.Unmarshal(text, &s); err != nil {

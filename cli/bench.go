@@ -7,10 +7,12 @@ import (
 	"os"
 	"runtime/debug"
 	"runtime/pprof"
-	"strings"
 	"time"
 
 	"github.com/orrery-io/orrery/cli/internal/bench"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/flagtypes"
+	"github.com/orrery-io/orrery/cli/internal/gctune"
 	"github.com/spf13/cobra"
 )
 
@@ -136,7 +138,7 @@ func validateBenchFlags(cmd *cobra.Command, cfg *bench.Config) error {
 	} {
 		switch given := cmd.Flags().Changed(name); {
 		case given && *n == 0:
-			return usagef("--%s 0 would do nothing", name)
+			return exit.Usagef("--%s 0 would do nothing", name)
 		case !given:
 			*n = 0
 		}
@@ -156,25 +158,25 @@ func registerBenchFlags(cmd *cobra.Command, mode bench.Mode, cfg *bench.Config, 
 	flags.IntVar(&cfg.Connections, "connections", d.Connections, connections)
 	if mode != bench.Process {
 		f.duration = d.Duration
-		flags.Var(durationFlag{&f.duration}, "duration", "for how long to measure")
+		flags.Var(flagtypes.Duration(&f.duration), "duration", "for how long to measure")
 	}
 	if mode == bench.Calls {
 		flags.BoolVar(&cfg.AllAgents, "all", false, "call all agents at once")
 		flags.IntVar(&cfg.SharedConnections, "shared", 0, "how many connections the callers share (default: each has one)")
 		f.payload = int64(d.Payload)
-		flags.Var(sizeFlag{n: &f.payload}, "payload", fmt.Sprintf("`size` of a call's payload (default %dB)", d.Payload))
+		flags.Var(flagtypes.Size(&f.payload, 0), "payload", fmt.Sprintf("`size` of a call's payload (default %dB)", d.Payload))
 	}
 	if !idle && mode != bench.Calls {
 		flags.IntVar(&cfg.Batch, "batch", d.Batch, "how many jobs one request submits")
 		f.payload = int64(d.Payload)
-		flags.Var(sizeFlag{n: &f.payload}, "payload", fmt.Sprintf("`size` of a job's payload (default %dB)", d.Payload))
+		flags.Var(flagtypes.Size(&f.payload, 0), "payload", fmt.Sprintf("`size` of a job's payload (default %dB)", d.Payload))
 		flags.Int64Var(&cfg.Jobs, "jobs", d.Jobs, "how many to submit in all, instead of a duration")
-		flags.Var(durationFlag{&f.retention}, "retention", "for how long the cluster keeps an ended job (default: until it has been counted)")
+		flags.Var(flagtypes.Duration(&f.retention), "retention", "for how long the cluster keeps an ended job (default: until it has been counted)")
 		flags.BoolVar(&cfg.KeepJobs, "keep", false, "leave the jobs in the cluster, as they are")
 	}
 	if !idle && mode != bench.Process {
 		f.warmup = d.Warmup
-		flags.Var(durationFlag{&f.warmup}, "warmup", "for how long there is load before the measurement")
+		flags.Var(flagtypes.Duration(&f.warmup), "warmup", "for how long there is load before the measurement")
 		flags.Float64Var(&cfg.Rate, "rate", 0, "how many jobs or calls per second are due, in an open loop (default: a closed loop)")
 	}
 	if mode != bench.Submit {
@@ -191,77 +193,34 @@ func registerBenchFlags(cmd *cobra.Command, mode bench.Mode, cfg *bench.Config, 
 // runBench measures, and shows the report; also one that is wrong, or incomplete.
 func (a *app) runBench(ctx context.Context, cfg bench.Config, profile string) error {
 	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(maxGCPercent) // it may share the processors with the node
+		debug.SetGCPercent(gctune.MaxGCPercent) // it may share the processors with the node
 	}
 	if profile != "" {
 		file, err := os.Create(profile)
 		if err != nil {
-			return failuref("", "%s", err)
+			return exit.Failuref("", "%s", err)
 		}
 		defer file.Close()
 		if err := pprof.StartCPUProfile(file); err != nil {
-			return failuref("", "%s", err)
+			return exit.Failuref("", "%s", err)
 		}
 		defer pprof.StopCPUProfile()
 	}
-	line := &benchProgress{a: a, enabled: isTerminal(a.err)}
-	cfg.Progress = line.update
+	line := bench.NewProgressLine(a.out)
+	cfg.Progress = line.Update
 	rep, err := bench.Run(ctx, cfg)
-	line.clear()
+	line.Clear()
 	if rep != nil {
-		if a.json {
-			if err := a.printJSON(rep); err != nil {
+		if a.out.JSON {
+			if err := a.out.PrintJSON(rep); err != nil {
 				return err
 			}
-		} else if err := printBenchReport(a, rep); err != nil {
+		} else if err := bench.PrintReport(a.out, rep); err != nil {
 			return err
 		}
 	}
 	if wrong, ok := errors.AsType[*bench.UsageError](err); ok {
-		return usagef("%s", wrong)
+		return exit.Usagef("%s", wrong)
 	}
 	return err
-}
-
-// benchProgress shows how far a measurement is, in one line of the terminal. A stream
-// that is no terminal gets nothing.
-type benchProgress struct {
-	a       *app
-	enabled bool
-	width   int
-}
-
-func (l *benchProgress) update(p bench.Progress) {
-	if !l.enabled {
-		return
-	}
-	text := fmt.Sprintf("%s  %ds", p.Stage, int(p.Elapsed.Seconds()))
-	if p.Duration > 0 {
-		text += fmt.Sprintf(" of %ds", int(p.Duration.Seconds()))
-	}
-	text += fmt.Sprintf("  %s  %s/s", formatThousands(p.Done), formatThousands(int64(p.Rate)))
-	if p.P99 > 0 {
-		text += fmt.Sprintf("  p99 %s ms", formatMillis(p.P99))
-	}
-	if p.Waiting > 0 {
-		text += fmt.Sprintf("  %s waiting", formatThousands(p.Waiting))
-	}
-	if p.Errors > 0 {
-		text += fmt.Sprintf("  %s", pluralize(p.Errors, "error"))
-	}
-	l.write(text)
-}
-
-// write replaces the line.
-func (l *benchProgress) write(text string) {
-	l.a.notef("\r%s%s", text, strings.Repeat(" ", max(l.width-len(text), 0)))
-	l.width = len(text)
-}
-
-// clear removes the line.
-func (l *benchProgress) clear() {
-	if l.width > 0 {
-		l.write("")
-		l.a.notef("\r")
-	}
 }

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"github.com/orrery-io/orrery/cli/internal/bench"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
@@ -28,12 +29,12 @@ at a time, then as many as the cluster can do.`,
 			if err != nil {
 				return err
 			}
-			if a.json {
-				return a.printJSON(rep)
+			if a.out.JSON {
+				return a.out.PrintJSON(rep)
 			}
-			a.printf("%s runs/s: %s runs of %s\n", formatThousands(int64(rep.Rate)), formatThousands(int64(rep.Runs)), pluralize(int64(rep.Steps), "step"))
-			a.printf("one run alone takes %.3g ms (p50), %.3g ms (p99)\n", rep.P50, rep.P99)
-			return a.outputError()
+			a.out.Printf("%s runs/s: %s runs of %s\n", output.FormatThousands(int64(rep.Rate)), output.FormatThousands(int64(rep.Runs)), output.Pluralize(int64(rep.Steps), "step"))
+			a.out.Printf("one run alone takes %.3g ms (p50), %.3g ms (p99)\n", rep.P50, rep.P99)
+			return a.out.Err()
 		},
 	}
 	flags := cmd.Flags()

@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -80,7 +82,7 @@ and --target or --all say otherwise.`,
 					return err
 				}
 				if err := checkJSON(b); err != nil {
-					return usagef("the payload is not JSON: %s", err)
+					return exit.Usagef("the payload is not JSON: %s", err)
 				}
 				body = json.RawMessage(b)
 			}
@@ -117,7 +119,7 @@ The exit code is that of the program, or 1 when it has failed on one of several 
 				f.input = "-"
 			}
 			payload := map[string]any{"argv": args}
-			if !targetsMultipleAgents(f.options()) && !a.json {
+			if !targetsMultipleAgents(f.options()) && !a.out.JSON {
 				payload["raw"] = true // its output may be piped on, and need not be text
 			}
 			return a.callWithInput(cmd.Context(), "exec", payload, &f)
@@ -147,7 +149,7 @@ func (a *app) callWithInput(ctx context.Context, typ string, payload any, f *cal
 	default:
 		file, err := os.Open(f.input)
 		if err != nil {
-			return failuref("", "%s", err)
+			return exit.Failuref("", "%s", err)
 		}
 		defer file.Close()
 		opts.Input = file
@@ -167,13 +169,13 @@ func (a *app) runCall(ctx context.Context, typ string, payload any, opts client.
 		if err != nil {
 			return err
 		}
-		if a.json {
-			if err := a.printJSONLine(p); err != nil {
+		if a.out.JSON {
+			if err := a.out.PrintJSONLine(p); err != nil {
 				return err
 			}
 		}
 		s.printPart(&p)
-		if err := a.outputError(); err != nil {
+		if err := a.out.Err(); err != nil {
 			return err
 		}
 	}
@@ -218,8 +220,8 @@ func (s *callPrinter) printPart(p *client.CallPart) {
 
 // printData shows JSON as a line, and the raw bytes of a single agent as they are.
 func (s *callPrinter) printData(agent string, text job.JSON, raw []byte) {
-	if len(raw) > 0 && !s.multipleAgents && !s.a.json {
-		s.a.printf("%s", raw)
+	if len(raw) > 0 && !s.multipleAgents && !s.a.out.JSON {
+		s.a.out.Printf("%s", raw)
 		return
 	}
 	s.printLines(agent, string(text)+string(raw), false)
@@ -227,16 +229,16 @@ func (s *callPrinter) printData(agent string, text job.JSON, raw []byte) {
 
 // printLines shows lines of an agent; aside means that they are not what was asked for.
 func (s *callPrinter) printLines(agent, text string, aside bool) {
-	if s.a.json || text == "" {
+	if s.a.out.JSON || text == "" {
 		return
 	}
-	say := s.a.printf
+	say := s.a.out.Printf
 	if aside {
-		say = s.a.notef
+		say = s.a.out.Notef
 	}
 	for line := range strings.SplitSeq(strings.TrimSuffix(text, "\n"), "\n") {
 		if s.multipleAgents {
-			say("%s  %s\n", agent, sanitize(line))
+			say("%s  %s\n", agent, output.Sanitize(line))
 		} else {
 			say("%s\n", line)
 		}
@@ -254,13 +256,13 @@ func (s *callPrinter) finish() error {
 	if !s.multipleAgents && len(s.failed) == 1 {
 		f := s.failed[0]
 		if f.Error != nil && f.Error.ExitCode != nil && s.isExec {
-			return &exitError{code: *f.Error.ExitCode} // what it has written says why
+			return &exit.Error{Code: *f.Error.ExitCode} // what it has written says why
 		}
-		return failuref("", "%s", (&client.CallError{Answer: f}).Error())
+		return exit.Failuref("", "%s", (&client.CallError{Answer: f}).Error())
 	}
-	if !s.a.json {
+	if !s.a.out.JSON {
 		for _, f := range s.failed {
-			s.a.notef("%s\n", (&client.CallError{Answer: f}).Error())
+			s.a.out.Notef("%s\n", (&client.CallError{Answer: f}).Error())
 		}
 	}
 	if n := len(s.callEnd.Silent); n > 0 {
@@ -269,7 +271,7 @@ func (s *callPrinter) finish() error {
 		if n > len(some) {
 			more = " and " + strconv.Itoa(n-len(some)) + " others"
 		}
-		s.a.notef("no answer (%s) of %s%s\n", s.callEnd.Reason, strings.Join(slices.Clone(some), ", "), more)
+		s.a.out.Notef("no answer (%s) of %s%s\n", s.callEnd.Reason, strings.Join(slices.Clone(some), ", "), more)
 	}
-	return failuref("", "%d of %d agents have answered well", s.succeeded, s.callEnd.Asked)
+	return exit.Failuref("", "%d of %d agents have answered well", s.succeeded, s.callEnd.Asked)
 }

@@ -16,6 +16,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"github.com/orrery-io/orrery/cli/internal/exit"
 )
 
 // fixture is a test node with scripted answers, and command lines that speak with
@@ -182,7 +184,7 @@ func TestUsage(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			code, out, errs := newFixture(t).run(tt.args...)
-			if code != exitUsage || out != "" || !strings.Contains(errs, tt.want) || !strings.HasPrefix(errs, "orrery: ") {
+			if code != exit.Usage || out != "" || !strings.Contains(errs, tt.want) || !strings.HasPrefix(errs, "orrery: ") {
 				t.Errorf("exit code %d\n%s%s\nwant 2 and %q", code, out, errs, tt.want)
 			}
 		})
@@ -193,7 +195,7 @@ func TestHelp(t *testing.T) {
 	b := newFixture(t)
 	for _, args := range [][]string{{}, {"job"}, {"job", "submit", "--help"}, {"demo", "--help"}, {"help", "dead"}, {"completion", "bash"}} {
 		code, out, errs := b.run(args...)
-		if code != exitOK || out == "" || errs != "" {
+		if code != exit.OK || out == "" || errs != "" {
 			t.Errorf("%v: exit code %d\n%s%s", args, code, out, errs)
 		}
 		if strings.Contains(out, "demo-agent") && len(args) == 0 {
@@ -220,7 +222,7 @@ func TestUnreachableNode(t *testing.T) {
 	b := newFixture(t)
 	code, out, errs := b.run("job", "ls", "--addr", "127.0.0.1:1")
 	want := "orrery: no node listens at http://127.0.0.1:1\nhint: start a node with `orrery dev`, or name a running one with --addr or ORRERY_ADDR\n"
-	if code != exitFailure || out != "" || errs != want {
+	if code != exit.Failure || out != "" || errs != want {
 		t.Errorf("exit code %d\n%s%s", code, out, errs)
 	}
 }
@@ -236,17 +238,17 @@ func TestWrongAddress(t *testing.T) {
 		plain := b.url
 		b.env["ORRERY_ADDR"] = strings.Replace(secure.URL, "https", "http", 1)
 		code, _, errs := b.run(args...)
-		if want := "orrery: " + b.env["ORRERY_ADDR"] + " speaks https\nhint: use " + secure.URL + "\n"; code != exitFailure || errs != want {
+		if want := "orrery: " + b.env["ORRERY_ADDR"] + " speaks https\nhint: use " + secure.URL + "\n"; code != exit.Failure || errs != want {
 			t.Errorf("%q, http to https: %d %s", args, code, errs)
 		}
 		b.env["ORRERY_ADDR"] = strings.Replace(plain, "http", "https", 1)
 		code, _, errs = b.run(args...)
-		if want := "hint: use " + plain; code != exitFailure || !strings.Contains(errs, want) {
+		if want := "hint: use " + plain; code != exit.Failure || !strings.Contains(errs, want) {
 			t.Errorf("%q, https to http: %d %s", args, code, errs)
 		}
 		b.env["ORRERY_ADDR"] = "http://nosuch.invalid"
 		code, _, errs = b.run(args...)
-		if code != exitFailure || !strings.Contains(errs, "hint: check the address and the network\n") {
+		if code != exit.Failure || !strings.Contains(errs, "hint: check the address and the network\n") {
 			t.Errorf("%q, an unknown host: %d %s", args, code, errs)
 		}
 	}
@@ -283,7 +285,7 @@ func TestToken(t *testing.T) {
 			}
 		})
 	}
-	if code, _, errs := b.run("queue", "ls", "--token-file", file+"x"); code != exitFailure || !strings.Contains(errs, "there is no token file") {
+	if code, _, errs := b.run("queue", "ls", "--token-file", file+"x"); code != exit.Failure || !strings.Contains(errs, "there is no token file") {
 		t.Errorf("a missing file: %d %s", code, errs)
 	}
 }

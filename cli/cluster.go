@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -45,13 +47,13 @@ leader it shows what the node that was asked knows, and ends with code 1.`,
 			if err != nil {
 				return err
 			}
-			if a.json {
-				err = a.printJSON(cl)
+			if a.out.JSON {
+				err = a.out.PrintJSON(cl)
 			} else {
 				err = a.showCluster(cl, time.Now())
 			}
 			if err == nil && cl.Leader == "" {
-				err = &exitError{code: exitFailure} // what is wrong was said
+				err = &exit.Error{Code: exit.Failure} // what is wrong was said
 			}
 			return err
 		},
@@ -64,25 +66,25 @@ func (a *app) showCluster(cl *client.Cluster, now time.Time) error {
 	name := cl.ClusterID
 	switch {
 	case name == "" && cl.Refetching:
-		a.printf("node %s has lost its database, and waits for the leader to send it a copy\n", cl.Node)
+		a.out.Printf("node %s has lost its database, and waits for the leader to send it a copy\n", cl.Node)
 	case name == "":
-		a.printf("node %s belongs to no cluster yet\n", cl.Node)
+		a.out.Printf("node %s belongs to no cluster yet\n", cl.Node)
 	case cl.Leader == "":
-		a.printf("cluster %s, %s, no leader\n", name, pluralize(len(cl.Servers), "node"))
+		a.out.Printf("cluster %s, %s, no leader\n", name, output.Pluralize(len(cl.Servers), "node"))
 	default:
-		a.printf("cluster %s, %s, %s leads in term %d\n", name, pluralize(len(cl.Servers), "node"), cl.Leader, cl.Term)
+		a.out.Printf("cluster %s, %s, %s leads in term %d\n", name, output.Pluralize(len(cl.Servers), "node"), cl.Leader, cl.Term)
 	}
 	members := knownMembers(cl)
 	if len(members) > 0 && name != "" {
-		a.printf("\n")
-		if err := membersTable(a.out, members, now).flush(); err != nil {
+		a.out.Printf("\n")
+		if err := membersTable(a.out.Stdout, members, now).Flush(); err != nil {
 			return err
 		}
 	}
 	if wrong := clusterWarnings(cl, members, now); len(wrong) > 0 {
-		a.printf("\n")
+		a.out.Printf("\n")
 		for _, text := range wrong {
-			a.printf("%s\n", sanitize(text))
+			a.out.Printf("%s\n", output.Sanitize(text))
 		}
 	}
 	return nil
@@ -104,9 +106,9 @@ func knownMembers(cl *client.Cluster) []client.Member {
 	return members
 }
 
-func membersTable(w io.Writer, members []client.Member, now time.Time) *table {
-	t := newTable(w, "ID", "ROLE", "STATE", "ADDRESS", "API", "VERSION", "APPLIED", "LAG", "MEMORY", "CONTACT")
-	t.optionalColumns = []string{"API", "VERSION", "MEMORY", "APPLIED"}
+func membersTable(w io.Writer, members []client.Member, now time.Time) *output.Table {
+	t := output.NewTable(w, "ID", "ROLE", "STATE", "ADDRESS", "API", "VERSION", "APPLIED", "LAG", "MEMORY", "CONTACT")
+	t.OptionalColumns = []string{"API", "VERSION", "MEMORY", "APPLIED"}
 	for _, m := range members {
 		applied, lag, memory := "", "", ""
 		if m.Applied > 0 {
@@ -116,9 +118,9 @@ func membersTable(w io.Writer, members []client.Member, now time.Time) *table {
 			lag = fmt.Sprint(m.Lag)
 		}
 		if m.Memory != nil {
-			memory = formatBytes(m.Memory.Used) + " of " + formatBytes(m.Memory.Limit)
+			memory = output.FormatBytes(m.Memory.Used) + " of " + output.FormatBytes(m.Memory.Limit)
 		}
-		t.addRow(m.ID, memberRole(m), memberState(m), m.Address, m.HTTP, m.Version, applied, lag, memory, formatAge(m.LastContact, now))
+		t.AddRow(m.ID, memberRole(m), memberState(m), m.Address, m.HTTP, m.Version, applied, lag, memory, output.FormatAge(m.LastContact, now))
 	}
 	return t
 }
@@ -149,7 +151,7 @@ func memberState(m client.Member) string {
 
 func snapshotProgressText(in *client.Installing) string {
 	if in.Size <= 0 {
-		return formatBytes(in.Bytes)
+		return output.FormatBytes(in.Bytes)
 	}
 	return fmt.Sprintf("%d%%", 100*in.Bytes/in.Size)
 }
@@ -182,7 +184,7 @@ func clusterWarnings(cl *client.Cluster, members []client.Member, now time.Time)
 	case cl.ClusterID == "":
 		say("%s", orElse(cl.Waiting, "it waits for the other nodes, or for one to let it join; its log says whom it waits for"))
 	case cl.Leader == "":
-		say("there is no leader: nothing can be recorded until %d of the %s reach each other; start those that are down", majority, pluralize(voters, "voter"))
+		say("there is no leader: nothing can be recorded until %d of the %s reach each other; start those that are down", majority, output.Pluralize(voters, "voter"))
 		say("when all came back with other addresses, start one again with --join and the address of another")
 		say("when that many are gone for good: `orrery cluster recover --help`")
 	case stale:
@@ -195,19 +197,19 @@ func clusterWarnings(cl *client.Cluster, members []client.Member, now time.Time)
 	for _, m := range members {
 		switch {
 		case m.Installing != nil && m.Installing.Size > 0:
-			say("%s receives a copy of the database: %s of %s", m.ID, formatBytes(m.Installing.Bytes), formatBytes(m.Installing.Size))
+			say("%s receives a copy of the database: %s of %s", m.ID, output.FormatBytes(m.Installing.Bytes), output.FormatBytes(m.Installing.Size))
 		case m.Installing != nil:
-			say("%s receives a copy of the database: %s so far", m.ID, formatBytes(m.Installing.Bytes))
+			say("%s receives a copy of the database: %s so far", m.ID, output.FormatBytes(m.Installing.Bytes))
 		case m.State == "stopping":
 			say("%s is stopping", m.ID)
 		case m.State == "stopped":
-			say("%s was stopped %s ago; start it again, or take it out with `orrery cluster remove %s`", m.ID, formatAge(m.LastContact, now), m.ID)
+			say("%s was stopped %s ago; start it again, or take it out with `orrery cluster remove %s`", m.ID, output.FormatAge(m.LastContact, now), m.ID)
 		case m.State == "restoring":
 			say("%s restores a backup", m.ID)
 		case m.State == "joining" && !m.Alive:
 			say("%s is joining: it has not answered yet", m.ID)
 		case !m.Alive && !m.Stale && m.LastContact != 0:
-			say("%s has been silent for %s; start it again, or take it out with `orrery cluster remove %s`", m.ID, formatAge(m.LastContact, now), m.ID)
+			say("%s has been silent for %s; start it again, or take it out with `orrery cluster remove %s`", m.ID, output.FormatAge(m.LastContact, now), m.ID)
 		case !m.Alive && !m.Stale:
 			say("%s has not been heard of; start it, or take it out with `orrery cluster remove %s`", m.ID, m.ID)
 		case !m.Voter && !m.Stale:
@@ -262,12 +264,12 @@ func newClusterMembersCmd(a *app) *cobra.Command {
 			switch {
 			case err != nil:
 				return err
-			case a.json:
-				return printJSONLines(a, members)
+			case a.out.JSON:
+				return output.PrintJSONLines(a.out, members)
 			case slices.ContainsFunc(members, func(m client.Member) bool { return m.Stale }):
-				a.notef("there is no leader to ask; this is what one node knows\n")
+				a.out.Notef("there is no leader to ask; this is what one node knows\n")
 			}
-			return membersTable(a.out, members, time.Now()).flush()
+			return membersTable(a.out.Stdout, members, time.Now()).Flush()
 		},
 	}
 }
@@ -294,10 +296,10 @@ A new node can name another one itself, with --join at its start.`,
 			switch {
 			case err != nil:
 				return err
-			case a.json:
-				return a.printJSON(cl)
+			case a.out.JSON:
+				return a.out.PrintJSON(cl)
 			}
-			a.printf("%s has answered; `orrery cluster status` shows how the joining goes on\n", args[0])
+			a.out.Printf("%s has answered; `orrery cluster status` shows how the joining goes on\n", args[0])
 			return nil
 		},
 	}
@@ -323,7 +325,7 @@ func (a *app) resolveMember(ctx context.Context, c *client.Client, text string) 
 	case 1:
 		return found[0], nil
 	case 0:
-		return client.Member{}, failuref("`orrery cluster members` lists them", "no node of the cluster is called %q", truncate(text, 40))
+		return client.Member{}, exit.Failuref("`orrery cluster members` lists them", "no node of the cluster is called %q", output.Truncate(text, 40))
 	}
-	return client.Member{}, failuref("give more of the id", "%q is the beginning of several: %s and %s", truncate(text, 40), found[0].ID, found[1].ID)
+	return client.Member{}, exit.Failuref("give more of the id", "%q is the beginning of several: %s and %s", output.Truncate(text, 40), found[0].ID, found[1].ID)
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -42,10 +44,10 @@ A beginning of the id is enough when no other has it.`,
 			switch {
 			case err != nil:
 				return err
-			case a.json:
-				return a.printJSON(cl)
+			case a.out.JSON:
+				return a.out.PrintJSON(cl)
 			}
-			a.printf("%s is no member any more; %s left\n", m.ID, pluralize(len(cl.Servers), "node"))
+			a.out.Printf("%s is no member any more; %s left\n", m.ID, output.Pluralize(len(cl.Servers), "node"))
 			return nil
 		},
 	}
@@ -92,10 +94,10 @@ to the leader's state. Requests wait for a moment, and none fails.`,
 			switch {
 			case err != nil:
 				return err
-			case a.json:
-				return a.printJSON(map[string]string{"leader": leader})
+			case a.out.JSON:
+				return a.out.PrintJSON(map[string]string{"leader": leader})
 			}
-			a.printf("%s leads now\n", leader)
+			a.out.Printf("%s leads now\n", leader)
 			return nil
 		},
 	}
@@ -123,12 +125,12 @@ stays a member and keeps its vote. With --off, or a restart, that ends.`,
 			switch {
 			case err != nil:
 				return err
-			case a.json:
-				return a.printJSON(cl)
+			case a.out.JSON:
+				return a.out.PrintJSON(cl)
 			case off:
-				a.printf("%s takes agents again\n", m.ID)
+				a.out.Printf("%s takes agents again\n", m.ID)
 			default:
-				a.printf("%s gives its agents away and takes no new ones\n", m.ID)
+				a.out.Printf("%s gives its agents away and takes no new ones\n", m.ID)
 			}
 			return nil
 		},
@@ -159,8 +161,8 @@ each. Anomalies do not change the exit code.`,
 			if err != nil {
 				return err
 			}
-			if a.json {
-				err = a.printJSON(v)
+			if a.out.JSON {
+				err = a.out.PrintJSON(v)
 			} else {
 				err = a.showVerification(v)
 			}
@@ -173,29 +175,29 @@ each. Anomalies do not change the exit code.`,
 }
 
 func (a *app) showVerification(v *client.Verification) error {
-	t := newTable(a.out, "ID", "HASH AT "+fmt.Sprint(v.Index))
+	t := a.out.NewTable("ID", "HASH AT "+fmt.Sprint(v.Index))
 	for _, id := range slices.Sorted(maps.Keys(v.Hashes)) {
-		t.addRow(id, v.Hashes[id])
+		t.AddRow(id, v.Hashes[id])
 	}
 	for _, id := range slices.Sorted(maps.Keys(v.Faults)) {
-		t.addRow(id, v.Faults[id])
+		t.AddRow(id, v.Faults[id])
 	}
 	for _, id := range v.Missing {
-		t.addRow(id, "no answer")
+		t.AddRow(id, "no answer")
 	}
-	if err := t.flush(); err != nil {
+	if err := t.Flush(); err != nil {
 		return err
 	}
 	if v.Equal && len(v.Missing) == 0 {
-		a.printf("\nall %d hold the same\n", len(v.Hashes))
+		a.out.Printf("\nall %d hold the same\n", len(v.Hashes))
 	}
 	if v.Anomalies != nil {
-		a.printf("\nanomalies: %d (backups and restores still work)\n", v.Anomalies.Count)
+		a.out.Printf("\nanomalies: %d (backups and restores still work)\n", v.Anomalies.Count)
 		for _, x := range v.Anomalies.List {
-			a.printf("\n%s %s\n  repair: %s\n", x.Resource, x.Problem, x.Repair)
+			a.out.Printf("\n%s %s\n  repair: %s\n", x.Resource, x.Problem, x.Repair)
 		}
 		if n := v.Anomalies.Count - len(v.Anomalies.List); n > 0 {
-			a.printf("\n%d more are not shown\n", n)
+			a.out.Printf("\n%d more are not shown\n", n)
 		}
 	}
 	return nil
@@ -205,19 +207,19 @@ func (a *app) showVerification(v *client.Verification) error {
 func verificationError(v *client.Verification) error {
 	switch {
 	case len(v.Resyncing) > 0:
-		return failuref("check the disk, keep db/quarantine-* in the data directory for a bug report, and verify again when the node is ready",
+		return exit.Failuref("check the disk, keep db/quarantine-* in the data directory for a bug report, and verify again when the node is ready",
 			"diverged from the majority and now resynchronizing: %s", strings.Join(v.Resyncing, ", "))
 	case len(v.Faults) > 0 && len(v.Hashes) == 0:
-		return failuref("keep the data folders as they are, check the disks, and restore an earlier backup; please report this",
+		return exit.Failuref("keep the data folders as they are, check the disks, and restore an earlier backup; please report this",
 			"no node that has answered has a sound database")
 	case len(v.Faults) > 0:
-		return failuref("if a majority of the nodes is healthy and agrees, stop such a node, check its disk, move its db directory aside and start it again: it gets a copy from the leader",
-			"the database of %s is not sound", pluralize(len(v.Faults), "node"))
+		return exit.Failuref("if a majority of the nodes is healthy and agrees, stop such a node, check its disk, move its db directory aside and start it again: it gets a copy from the leader",
+			"the database of %s is not sound", output.Pluralize(len(v.Faults), "node"))
 	case !v.Equal:
-		return failuref("no majority agrees, so nothing was changed; keep all data directories, start any voters that are down, and verify again",
+		return exit.Failuref("no majority agrees, so nothing was changed; keep all data directories, start any voters that are down, and verify again",
 			"the nodes do not hold the same")
 	case len(v.Missing) > 0:
-		return failuref("`orrery cluster status` says how they are", "%s did not answer; the others hold the same", pluralize(len(v.Missing), "node"))
+		return exit.Failuref("`orrery cluster status` says how they are", "%s did not answer; the others hold the same", output.Pluralize(len(v.Missing), "node"))
 	}
 	return nil
 }
@@ -238,10 +240,10 @@ itself; this makes its next start shorter.`,
 			switch {
 			case err != nil:
 				return err
-			case a.json:
-				return a.printJSON(map[string]uint64{"index": index})
+			case a.out.JSON:
+				return a.out.PrintJSON(map[string]uint64{"index": index})
 			}
-			a.printf("everything up to %d is in the database, on disk\n", index)
+			a.out.Printf("everything up to %d is in the database, on disk\n", index)
 			return nil
 		},
 	}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cluster/keyring"
 	"github.com/orrery-io/orrery/internal/atomicfs"
 	"github.com/spf13/cobra"
@@ -35,19 +36,19 @@ log.
 		RunE: func(*cobra.Command, []string) error {
 			key := keyring.Generate()
 			if out == "" {
-				if a.json {
-					return a.printJSON(map[string]string{"key": key})
+				if a.out.JSON {
+					return a.out.PrintJSON(map[string]string{"key": key})
 				}
-				a.printf("%s\n", key)
+				a.out.Printf("%s\n", key)
 				return nil
 			}
 			if err := writeKeyFile(out, key+"\n"); err != nil {
 				return err
 			}
-			if a.json {
-				return a.printJSON(map[string]string{"file": out})
+			if a.out.JSON {
+				return a.out.PrintJSON(map[string]string{"file": out})
 			}
-			a.printf("%s holds a new cluster key; copy it to every node, and to nobody else\n", out)
+			a.out.Printf("%s holds a new cluster key; copy it to every node, and to nobody else\n", out)
 			return nil
 		},
 	}
@@ -59,10 +60,10 @@ log.
 func writeKeyFile(path, text string) error {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if errors.Is(err, fs.ErrExist) {
-		return failuref("a key that is in use must not be lost; choose another name, or add a line to it: `orrery cluster key >> "+path+"`", "%s is there already", path)
+		return exit.Failuref("a key that is in use must not be lost; choose another name, or add a line to it: `orrery cluster key >> "+path+"`", "%s is there already", path)
 	}
 	if err != nil {
-		return failuref("", "%s", err)
+		return exit.Failuref("", "%s", err)
 	}
 	_, err = f.WriteString(text)
 	if err := errors.Join(err, f.Sync(), f.Close(), atomicfs.SyncDir(filepath.Dir(path))); err != nil {

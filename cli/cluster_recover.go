@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/server"
 	"github.com/spf13/cobra"
@@ -37,7 +38,7 @@ cannot use are renamed to NAME.aside-N in the data directory.
   orrery cluster recover --data /var/lib/orrery`,
 		Args: noArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			cfg.Log = logs.logger(a.err)
+			cfg.Log = logs.logger(a.out.Stderr)
 			cfg.Version = version()
 			return a.recoverCluster(cmd, cfg, yes, dryRun)
 		},
@@ -54,20 +55,20 @@ func (a *app) recoverCluster(cmd *cobra.Command, cfg server.RecoveryConfig, yes,
 	ctx := cmd.Context()
 	r, err := server.OpenRecovery(ctx, cfg)
 	if err != nil {
-		return failuref("", "%s", err)
+		return exit.Failuref("", "%s", err)
 	}
 	defer func() { err = errors.Join(err, r.Close()) }()
 	switch {
-	case dryRun && a.json:
-		return a.printJSON(map[string]any{
+	case dryRun && a.out.JSON:
+		return a.out.PrintJSON(map[string]any{
 			"node": r.Node, "cluster_id": r.Cluster, "term": r.Term, "index": r.Index, "recorded_at": r.LastCommandTime,
 			"others": r.OtherServers, "log_problem": r.LogProblem, "warnings": r.Warnings,
 		})
 	case dryRun:
-		a.printf("%s", recoveryText(r))
+		a.out.Printf("%s", recoveryText(r))
 		return nil
 	}
-	a.notef("%s", recoveryText(r))
+	a.out.Notef("%s", recoveryText(r))
 	if !yes {
 		if err := a.confirm(ctx, "Go on with this node alone?"); err != nil {
 			return err
@@ -75,21 +76,21 @@ func (a *app) recoverCluster(cmd *cobra.Command, cfg server.RecoveryConfig, yes,
 	}
 	done, err := r.Run(ctx)
 	if err != nil {
-		return failuref("nothing is lost by this: it can be done again", "%s", err)
+		return exit.Failuref("nothing is lost by this: it can be done again", "%s", err)
 	}
-	if a.json {
-		return a.printJSON(map[string]any{
+	if a.out.JSON {
+		return a.out.PrintJSON(map[string]any{
 			"node": r.Node, "cluster_id": done.ClusterID, "former_cluster_id": done.PreviousClusterID,
 			"last": done.LastIndex, "recorded_at": done.Time, "gone": done.RemovedServers, "moved_aside": done.MovedAside,
 		})
 	}
-	a.printf("node %s is the only one of the new cluster %s; it has everything up to %d, recorded at %s\n", r.Node, done.ClusterID, done.LastIndex, localTimeText(done.Time))
+	a.out.Printf("node %s is the only one of the new cluster %s; it has everything up to %d, recorded at %s\n", r.Node, done.ClusterID, done.LastIndex, localTimeText(done.Time))
 	for _, path := range done.MovedAside {
-		a.printf("moved aside: %s\n", path)
+		a.out.Printf("moved aside: %s\n", path)
 	}
-	a.printf("start it as before\n")
+	a.out.Printf("start it as before\n")
 	if len(done.RemovedServers) > 0 {
-		a.printf("when it is ready and has your data, move the data directories of the other nodes aside and start them with --join\n")
+		a.out.Printf("when it is ready and has your data, move the data directories of the other nodes aside and start them with --join\n")
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
@@ -13,8 +14,10 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cluster/keyring"
 	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/rivo/uniseg"
 )
 
 const threeNodeClusterJSON = `{"cluster_id":"c-abc","version":"v1","node":"n-two","leader":"n-one","state":"follower","term":4,"applied":90,` +
@@ -141,10 +144,10 @@ n-three  voter  unknown  10.0.0.3:7701  -    -        -        -    -       -
 there is no leader: nothing can be recorded until 2 of the 3 voters reach each other; start those that are down
 when all came back with other addresses, start one again with --join and the address of another
 when that many are gone for good: ` + "`orrery cluster recover --help`\n"
-	if code != exitFailure || out != want || errs != "" {
+	if code != exit.Failure || out != want || errs != "" {
 		t.Errorf("exit code %d\n%s%s\nwant\n%s", code, out, errs, want)
 	}
-	if code, _, errs := b.run("cluster", "members"); code != exitFailure || !strings.Contains(errs, "no leader at the moment") {
+	if code, _, errs := b.run("cluster", "members"); code != exit.Failure || !strings.Contains(errs, "no leader at the moment") {
 		t.Errorf("%d %s", code, errs)
 	}
 }
@@ -194,7 +197,7 @@ func TestClusterChanges(t *testing.T) {
 		b.resetRequests()
 		b.in = strings.NewReader(tt.in)
 		code, out, errs := b.run(strings.Fields(tt.args)...)
-		if code != exitFailure || len(b.requests()) != 1 || out != "" || !strings.Contains(errs, tt.want) {
+		if code != exit.Failure || len(b.requests()) != 1 || out != "" || !strings.Contains(errs, tt.want) {
 			t.Errorf("%s: exit code %d, %q\n%s%s", tt.args, code, b.requests(), out, errs)
 		}
 	}
@@ -257,7 +260,7 @@ func TestClusterKey(t *testing.T) {
 		t.Error(err)
 	}
 	before, _ := os.ReadFile(path)
-	if code, _, errs := b.run("cluster", "key", "--out", path); code != exitFailure || !strings.Contains(errs, "is there already") || !strings.Contains(errs, "orrery cluster key >> ") {
+	if code, _, errs := b.run("cluster", "key", "--out", path); code != exit.Failure || !strings.Contains(errs, "is there already") || !strings.Contains(errs, "orrery cluster key >> ") {
 		t.Errorf("%d %s", code, errs)
 	}
 	if after, _ := os.ReadFile(path); string(after) != string(before) {
@@ -292,7 +295,7 @@ func TestBackup(t *testing.T) {
 	if code, out, errs := b.run("backup", "-"); code != 0 || out != content || errs != "" {
 		t.Errorf("%d, %d bytes, %s", code, len(out), errs)
 	}
-	if code, _, errs := b.run("backup", filepath.Dir(path)); code != exitUsage || !strings.Contains(errs, "is no file that could be replaced") {
+	if code, _, errs := b.run("backup", filepath.Dir(path)); code != exit.Usage || !strings.Contains(errs, "is no file that could be replaced") {
 		t.Errorf("%d %s", code, errs)
 	}
 	if code, out, _ := b.run("backup", path, "--json"); code != 0 || !strings.Contains(out, `"bytes": 10000`) {
@@ -310,7 +313,7 @@ func TestRestore(t *testing.T) {
 	}
 	b.in = strings.NewReader("no\n")
 	code, _, errs := b.run("restore", path)
-	if code != exitFailure || !strings.Contains(errs, "Everything in cluster c-abc (3 nodes, applied up to 90) will be replaced with the 10 B of "+path) || len(b.requests()) != 1 {
+	if code != exit.Failure || !strings.Contains(errs, "Everything in cluster c-abc (3 nodes, applied up to 90) will be replaced with the 10 B of "+path) || len(b.requests()) != 1 {
 		t.Errorf("%d %s %q", code, errs, b.requests())
 	}
 	b.in = strings.NewReader("yes\n")
@@ -340,7 +343,7 @@ func TestRestoreWithUnknownOutcome(t *testing.T) {
 		t.Fatal(err)
 	}
 	code, _, errs := b.run("restore", path, "--yes")
-	if code != exitFailure || !strings.Contains(errs, "the cluster may be restored, or as it was") || len(b.requests()) != 1 {
+	if code != exit.Failure || !strings.Contains(errs, "the cluster may be restored, or as it was") || len(b.requests()) != 1 {
 		t.Errorf("%d %s %q", code, errs, b.requests())
 	}
 }
@@ -357,41 +360,50 @@ func TestServerSettings(t *testing.T) {
 	b := newFixture(t)
 	// What is wrong is found before anything is started.
 	write("data: " + dir + "\nhttp: 127.0.0.1:0\nlog-level: wran\n")
-	if code, _, errs := b.run("server", "--config", file); code != exitUsage || !strings.Contains(errs, `server.yaml:3: log-level: "wran" is not a level; did you mean "warn"?`) {
+	if code, _, errs := b.run("server", "--config", file); code != exit.Usage || !strings.Contains(errs, `server.yaml:3: log-level: "wran" is not a level; did you mean "warn"?`) {
 		t.Errorf("%d %s", code, errs)
 	}
 	b.env["ORRERY_CONFIG"] = file
 	write("bootstrap-expct: 3\n")
-	if code, _, errs := b.run("server"); code != exitUsage || !strings.Contains(errs, `server.yaml:1: "bootstrap-expct" is not a setting; did you mean bootstrap-expect?`) {
+	if code, _, errs := b.run("server"); code != exit.Usage || !strings.Contains(errs, `server.yaml:1: "bootstrap-expct" is not a setting; did you mean bootstrap-expect?`) {
 		t.Errorf("%d %s", code, errs)
 	}
 	write("addr: http://a\n")
-	if code, _, errs := b.run("server"); code != exitUsage || !strings.Contains(errs, `"addr" is not a setting`) {
+	if code, _, errs := b.run("server"); code != exit.Usage || !strings.Contains(errs, `"addr" is not a setting`) {
 		t.Errorf("%d %s", code, errs)
 	}
 	write("")
 	b.env["ORRERY_BACKUP_KEEP"] = "few"
-	if code, _, errs := b.run("server"); code != exitUsage || !strings.Contains(errs, `ORRERY_BACKUP_KEEP=few in the environment: "few" is not a whole number`) {
+	if code, _, errs := b.run("server"); code != exit.Usage || !strings.Contains(errs, `ORRERY_BACKUP_KEEP=few in the environment: "few" is not a whole number`) {
 		t.Errorf("%d %s", code, errs)
 	}
 	delete(b.env, "ORRERY_BACKUP_KEEP")
 	write("join: [a:1]\n")
-	if code, _, errs := b.run("server"); code != exitUsage || !strings.Contains(errs, "--join is for nodes of a cluster") {
+	if code, _, errs := b.run("server"); code != exit.Usage || !strings.Contains(errs, "--join is for nodes of a cluster") {
 		t.Errorf("%d %s", code, errs)
 	}
 }
 
-func TestSizeFlag(t *testing.T) {
-	for text, want := range map[string]int64{"1": 1, "64MiB": 64 << 20, "2 GiB": 2 << 30, "1G": 1 << 30, "64M": 64 << 20, "500MB": 500e6, "3kB": 3000, "7B": 7} {
-		var n int64
-		if err := (sizeFlag{n: &n}).Set(text); err != nil || n != want {
-			t.Errorf("%s: %d %v", text, n, err)
+// The ids are what one copies into the next command.
+func TestMembersTable_narrow(t *testing.T) {
+	members := []client.Member{{
+		Server: client.Server{ID: "n-k3xq7w2abc", Address: "192.168.100.101:7701"}, HTTP: "https://192.168.100.101:7700",
+		State: "ready", Version: "v0.1.0", Applied: 1234567, Memory: &client.Memory{Used: 123e6, Limit: 19e9},
+	}}
+	for _, width := range []int{60, 80, 100} {
+		var b bytes.Buffer
+		tb := membersTable(&b, members, time.Now())
+		tb.Width = width
+		if err := tb.Flush(); err != nil {
+			t.Fatal(err)
 		}
-	}
-	var d time.Duration
-	for text, want := range map[string]time.Duration{"off": -1, "Never": -1, "12h": 12 * time.Hour, "2d": 48 * time.Hour} {
-		if err := (durationOrOffFlag{d: &d}).Set(text); err != nil || d != want {
-			t.Errorf("%s: %s %v", text, d, err)
+		for line := range strings.Lines(b.String()) {
+			if n := uniseg.StringWidth(strings.TrimSuffix(line, "\n")); n > width {
+				t.Errorf("%d cells of %d: %q", n, width, line)
+			}
+		}
+		if !strings.Contains(b.String(), "n-k3xq7w2abc ") || width >= 80 && !strings.Contains(b.String(), " 192.168.100.101:7701 ") {
+			t.Errorf("in %d cells:\n%s", width, b.String())
 		}
 	}
 }

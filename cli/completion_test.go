@@ -17,7 +17,7 @@ func TestArgumentsAreCompleted(t *testing.T) {
 		"orrery schedule create", "orrery job search save", "orrery cp", "orrery workflow validate",
 	}
 	argument := regexp.MustCompile(`^[a-z-]+ \[?@?[A-Z]`)
-	walkCommands(newRootCmd(&app{getenv: func(string) string { return "" }}), func(cmd *cobra.Command) {
+	walkCommands(newRootCmd(newApp(Env{Getenv: func(string) string { return "" }})), func(cmd *cobra.Command) {
 		path := cmd.CommandPath()
 		wants := argument.MatchString(cmd.Use) && !slices.Contains(free, path)
 		if wants && cmd.ValidArgsFunction == nil {

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/internal/logqueue"
 )
 
@@ -31,9 +32,9 @@ type daemonOutput struct {
 func (a *app) daemonize(ctx context.Context, logs *logFlags) *slog.Logger {
 	// Unlike an ignored signal, a handled one is reset to its default in child processes.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
-	log, queue := logqueue.Wrap(logs.logger(a.err))
-	d := &daemonOutput{stdout: a.out, stderr: a.err, outQueue: new(logqueue.Queue), errQueue: queue}
-	a.out, a.err = d.outQueue.Writer(d.stdout), d.errQueue.Writer(d.stderr)
+	log, queue := logqueue.Wrap(logs.logger(a.out.Stderr))
+	d := &daemonOutput{stdout: a.out.Stdout, stderr: a.out.Stderr, outQueue: new(logqueue.Queue), errQueue: queue}
+	a.out.Stdout, a.out.Stderr = d.outQueue.Writer(d.stdout), d.errQueue.Writer(d.stderr)
 	a.daemon.Store(d)
 
 	starting, started := context.WithCancel(context.WithoutCancel(ctx))
@@ -42,8 +43,8 @@ func (a *app) daemonize(ctx context.Context, logs *logFlags) *slog.Logger {
 		select {
 		case <-starting.Done():
 		case <-time.After(startupGrace):
-			printError(a.err, "interrupted during startup", "")
-			a.exit(exitInterrupted)
+			printError(a.out.Stderr, "interrupted during startup", "")
+			a.exit(exit.Interrupted)
 		}
 	})
 	return log

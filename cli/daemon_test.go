@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -155,7 +156,7 @@ func TestFatalErrorWithBlockedOutputStillExits(t *testing.T) {
 	t.Parallel()
 	_, output := fullPipe(t)
 	d := startDaemon(t, output, "dev", "--data", t.TempDir(), "--http", "no address")
-	if _ = d.cmd.Wait(); d.cmd.ProcessState.ExitCode() != exitUsage {
+	if _ = d.cmd.Wait(); d.cmd.ProcessState.ExitCode() != exit.Usage {
 		t.Errorf("ended with %s", d.cmd.ProcessState)
 	}
 }

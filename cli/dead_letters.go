@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -45,10 +47,10 @@ func newDeadLsCmd(a *app) *cobra.Command {
 			switch {
 			case err != nil:
 				return err
-			case a.json:
-				return a.printJSON(d)
+			case a.out.JSON:
+				return a.out.PrintJSON(d)
 			case len(d.Groups) == 0:
-				a.notef("no dead letters%s\n", filteredSuffix(cmd))
+				a.out.Notef("no dead letters%s\n", filteredSuffix(cmd))
 				return nil
 			}
 			return a.showDeadLetters(d, time.Now())
@@ -61,26 +63,26 @@ func newDeadLsCmd(a *app) *cobra.Command {
 }
 
 func (a *app) showDeadLetters(d *client.DeadLetters, now time.Time) error {
-	t := newTable(a.out, "TYPE", "ERROR", "COUNT", "OLDEST", "NEWEST", "GROUP", "MESSAGE")
+	t := a.out.NewTable("TYPE", "ERROR", "COUNT", "OLDEST", "NEWEST", "GROUP", "MESSAGE")
 	for _, g := range d.Groups {
-		t.addRow(g.Type, g.ErrorKind, g.Count, formatAge(g.Oldest, now), formatAge(g.Newest, now), g.ErrorGroup, g.Message)
+		t.AddRow(g.Type, g.ErrorKind, g.Count, output.FormatAge(g.Oldest, now), output.FormatAge(g.Newest, now), g.ErrorGroup, g.Message)
 	}
-	if err := t.flush(); err != nil {
+	if err := t.Flush(); err != nil {
 		return err
 	}
 	if d.MoreGroups > 0 {
-		a.printf("and %s with fewer\n", pluralize(d.MoreGroups, "group"))
+		a.out.Printf("and %s with fewer\n", output.Pluralize(d.MoreGroups, "group"))
 	}
 	atLeast := ""
 	if d.AtLeast {
 		atLeast = "at least "
 	}
-	a.printf("\n%s%s; the newest:\n", atLeast, pluralize(d.Total, "dead letter"))
-	t = newTable(a.out, "ID", "TYPE", "QUEUE", "TRY", "AGE", "ERROR")
+	a.out.Printf("\n%s%s; the newest:\n", atLeast, output.Pluralize(d.Total, "dead letter"))
+	t = a.out.NewTable("ID", "TYPE", "QUEUE", "TRY", "AGE", "ERROR")
 	for _, j := range d.Jobs {
-		t.addRow(j.ID, j.Type, j.Queue, attemptCountText(j), formatAge(j.FinishedAt, now), failureText(j.Error))
+		t.AddRow(j.ID, j.Type, j.Queue, attemptCountText(j), output.FormatAge(j.FinishedAt, now), failureText(j.Error))
 	}
-	return t.flush()
+	return t.Flush()
 }
 
 // deadLetterFlags says which dead letters are meant.
@@ -176,16 +178,16 @@ func (a *app) changeDeadLetters(cmd *cobra.Command, f deadLetterFlags, args []st
 	}
 	if len(f.bulk.filter) > 0 {
 		if len(ids) > 0 || filtered || f.all {
-			return usagef("give --filter, or ids, or other flags that select: only one of them")
+			return exit.Usagef("give --filter, or ids, or other flags that select: only one of them")
 		}
 		return a.bulkChangeDeadLetters(cmd.Context(), &f, sel, all)
 	}
 	switch {
 	case len(ids) > 0 && (filtered || f.all), filtered && f.all:
-		return usagef("give ids, or flags that select, or --all: only one of them")
+		return exit.Usagef("give ids, or flags that select, or --all: only one of them")
 	case len(ids) == 0 && !filtered && !f.all:
-		e := usagef("which dead letters? Give ids, flags that select such as --type, or --all")
-		e.hint = "`orrery dead ls` shows what there is"
+		e := exit.Usagef("which dead letters? Give ids, flags that select such as --type, or --all")
+		e.Hint = "`orrery dead ls` shows what there is"
 		return e
 	case len(ids) == 0:
 		sel.Filter = &f.filter
@@ -201,13 +203,13 @@ func (a *app) changeDeadLetters(cmd *cobra.Command, f deadLetterFlags, args []st
 			return err
 		}
 		switch {
-		case f.dryRun && a.json:
-			return a.printJSON(n)
+		case f.dryRun && a.out.JSON:
+			return a.out.PrintJSON(n)
 		case f.dryRun || n.Matched == 0:
-			a.printf("%s would be %s\n", pluralize(n.Matched, "dead letter"), all)
+			a.out.Printf("%s would be %s\n", output.Pluralize(n.Matched, "dead letter"), all)
 			return nil
 		}
-		question := fmt.Sprintf("%s will be %s. Go on?", pluralize(n.Matched, "dead letter"), all)
+		question := fmt.Sprintf("%s will be %s. Go on?", output.Pluralize(n.Matched, "dead letter"), all)
 		if err := a.confirm(cmd.Context(), question); err != nil {
 			return err
 		}
@@ -220,41 +222,41 @@ func (a *app) changeDeadLetters(cmd *cobra.Command, f deadLetterFlags, args []st
 	if n.Operation != nil {
 		return a.followOperation(cmd.Context(), c, n.Operation, done)
 	}
-	if a.json {
-		return a.printJSON(n)
+	if a.out.JSON {
+		return a.out.PrintJSON(n)
 	}
-	a.printf("%s %s\n", pluralize(n.Changed, "dead letter"), done)
+	a.out.Printf("%s %s\n", output.Pluralize(n.Changed, "dead letter"), done)
 	if missed := int64(len(ids)) - n.Changed; missed > 0 {
-		return failuref("`orrery dead ls` shows what there is", "%d of %d are no dead letters (any more)", missed, len(ids))
+		return exit.Failuref("`orrery dead ls` shows what there is", "%d of %d are no dead letters (any more)", missed, len(ids))
 	}
 	return nil
 }
 
 // confirm asks a yes-or-no question; anything but yes is an error.
 func (a *app) confirm(ctx context.Context, question string) error {
-	if f, ok := a.in.(interface{ Fd() uintptr }); ok && f != nil && !isTerminal(a.in) {
-		e := usagef("%s Nobody can answer here", question)
-		e.hint = "--yes goes on without asking"
+	if f, ok := a.in.(interface{ Fd() uintptr }); ok && f != nil && !output.IsTerminal(a.in) {
+		e := exit.Usagef("%s Nobody can answer here", question)
+		e.Hint = "--yes goes on without asking"
 		return e
 	}
-	a.notef("%s [y/N] ", question)
+	a.out.Notef("%s [y/N] ", question)
 	answer := make(chan string, 1)
 	go func() {
 		text, err := bufio.NewReader(io.LimitReader(a.in, 1024)).ReadString('\n')
 		if err != nil {
-			a.notef("\n")
+			a.out.Notef("\n")
 		}
 		answer <- text
 	}()
 	select {
 	case <-ctx.Done():
-		a.notef("\n")
+		a.out.Notef("\n")
 		return context.Cause(ctx)
 	case text := <-answer:
 		switch strings.ToLower(strings.TrimSpace(text)) {
 		case "y", "yes":
 			return nil
 		}
-		return failuref("", "nothing was changed")
+		return exit.Failuref("", "nothing was changed")
 	}
 }

@@ -86,7 +86,7 @@ func (a *app) printDevBanner(url string, cfg server.Config, opts devOptions) {
 	default:
 		auth = ` -H "Authorization: Bearer $ORRERY_TOKEN"`
 	}
-	a.printf(`Orrery is ready at %s
+	a.out.Printf(`Orrery is ready at %s
 
 Submit a job and wait for its result:
 

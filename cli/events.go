@@ -7,6 +7,8 @@ import (
 	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/spelling"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
@@ -42,7 +44,7 @@ goes on behind one, without a gap and without a repetition.`,
 			case cmd.Flags().Changed("after"):
 				id, err := job.ParseEventID(after)
 				if err != nil {
-					return usagef("%s", err)
+					return exit.Usagef("%s", err)
 				}
 				opts.After = &id
 			case !follow:
@@ -86,7 +88,7 @@ func parseEventTypes(names []string) (list []job.EventType, err error) {
 		t, err := job.ParseEventType(name)
 		if w, ok := errors.AsType[*job.EnumError](err); ok {
 			near := cmp.Or(spelling.Nearest(name, w.Known), spelling.Nearest("job."+name, w.Known))
-			return nil, usagef("--type: %s", w.MessageWithSuggestion(near))
+			return nil, exit.Usagef("--type: %s", w.MessageWithSuggestion(near))
 		}
 		list = append(list, t)
 	}
@@ -122,14 +124,14 @@ func (a *app) showEvents(cmd *cobra.Command, opts client.EventOptions) (shown in
 			return shown, context.Cause(ctx)
 		case err != nil:
 			return shown, err
-		case a.json:
-			if err := a.printJSONLine(e); err != nil {
+		case a.out.JSON:
+			if err := a.out.PrintJSONLine(e); err != nil {
 				return shown, err
 			}
 		default:
 			// A stream has no last row, so its columns are of fixed width.
-			a.printf("%-10s %s %-18s %s\n", e.ID, e.Time.Time().Local().Format("15:04:05.000"), e.Type, sanitize(eventText(e)))
-			if err := a.outputError(); err != nil {
+			a.out.Printf("%-10s %s %-18s %s\n", e.ID, e.Time.Time().Local().Format("15:04:05.000"), e.Type, output.Sanitize(eventText(e)))
+			if err := a.out.Err(); err != nil {
 				return shown, err
 			}
 		}

@@ -49,3 +49,17 @@ func rewriteRequestsAsCommands(text string) string {
 	}
 	return text
 }
+
+// rewriteHint has an advice name commands instead of requests, and these work in the namespace of
+// the flag. One of the environment is there for them as well.
+func (a *app) rewriteHint(text string) string {
+	text = rewriteRequestsAsCommands(text)
+	if a.namespace == "" {
+		return text
+	}
+	var pairs []string
+	for _, name := range []string{"job", "batch", "schedule", "queue", "type", "dead", "operation", "limit", "agents"} {
+		pairs = append(pairs, "`orrery "+name+" ", "`orrery --namespace "+a.namespace+" "+name+" ")
+	}
+	return strings.NewReplacer(pairs...).Replace(text)
+}

@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/orrery-io/orrery/cli/internal/exit"
 )
 
 // runInterrupted runs a command line that is interrupted as soon as a request waits.
@@ -13,14 +15,14 @@ func (b *fixture) runInterrupted(stdin string, args ...string) (code int, out, e
 	b.t.Helper()
 	ctx, cancel := context.WithCancelCause(b.t.Context())
 	defer cancel(nil)
-	b.stop.Store(func() { cancel(errInterrupted) })
+	b.stop.Store(func() { cancel(exit.ErrInterrupted) })
 	b.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasSuffix(r.URL.Path, "/logs") || r.URL.Path == "/v1/events" {
 			w.Header().Set("Content-Type", "text/event-stream")
 			w.WriteHeader(http.StatusOK)
 			_ = http.NewResponseController(w).Flush()
 		}
-		cancel(errInterrupted)
+		cancel(exit.ErrInterrupted)
 		<-r.Context().Done()
 	})
 	var o, e bytes.Buffer
@@ -64,7 +66,7 @@ func TestInterrupted(t *testing.T) {
 				_, _ = w.Write([]byte(pending))
 			})
 			b.respond("POST /v1/schedules/s/run", 201, pending)
-			if code, _, errs := b.runInterrupted("", strings.Fields(tt.line)...); code != exitInterrupted || errs != tt.want {
+			if code, _, errs := b.runInterrupted("", strings.Fields(tt.line)...); code != exit.Interrupted || errs != tt.want {
 				t.Errorf("code %d, %q", code, errs)
 			}
 		})
@@ -72,7 +74,7 @@ func TestInterrupted(t *testing.T) {
 	t.Run("before the node has answered", func(t *testing.T) {
 		b := newFixture(t)
 		code, _, errs := b.runInterrupted("", "job", "submit", "echo", "--wait")
-		if code != exitInterrupted || !strings.Contains(errs, "the job may have been recorded") || !strings.Contains(errs, "orrery job ls --type echo") {
+		if code != exit.Interrupted || !strings.Contains(errs, "the job may have been recorded") || !strings.Contains(errs, "orrery job ls --type echo") {
 			t.Errorf("code %d, %q", code, errs)
 		}
 	})

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -125,17 +126,17 @@ func (a *app) changeJobs(ctx context.Context, args []string, do func(context.Con
 			return err
 		case err != nil:
 			refused++
-			reportError(a.err, fmt.Errorf("job %d: %w", id, err), a.rewriteHint)
-		case a.json:
-			if err := a.printJSONLine(j); err != nil {
+			reportError(a.out.Stderr, fmt.Errorf("job %d: %w", id, err), a.rewriteHint)
+		case a.out.JSON:
+			if err := a.out.PrintJSONLine(j); err != nil {
 				return err
 			}
 		default:
-			a.printf("job %d is %s\n", j.ID, jobStateText(j))
+			a.out.Printf("job %d is %s\n", j.ID, jobStateText(j))
 		}
 	}
 	if refused > 0 {
-		return failuref("", "%d of %d were refused", refused, len(ids))
+		return exit.Failuref("", "%d of %d were refused", refused, len(ids))
 	}
 	return nil
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -40,17 +42,17 @@ func (f *bulkFlags) register(a *app, cmd *cobra.Command) {
 func (f *bulkFlags) usesFilter(cmd *cobra.Command, args []string) (bool, error) {
 	switch {
 	case len(f.filter) > 0 && len(args) > 0:
-		return false, usagef("give ids or --filter, not both")
+		return false, exit.Usagef("give ids or --filter, not both")
 	case len(f.filter) > 0:
 		return true, nil
 	case len(args) == 0:
-		e := usagef("`%s` takes the ids of jobs, or --filter", cmd.CommandPath())
-		e.hint = fmt.Sprintf("`%s --help` shows examples", cmd.CommandPath())
+		e := exit.Usagef("`%s` takes the ids of jobs, or --filter", cmd.CommandPath())
+		e.Hint = fmt.Sprintf("`%s --help` shows examples", cmd.CommandPath())
 		return false, e
 	}
 	for _, name := range []string{"dry-run", "background", "per-second"} {
 		if cmd.Flags().Changed(name) {
-			return false, usagef("--%s goes with --filter", name)
+			return false, exit.Usagef("--%s goes with --filter", name)
 		}
 	}
 	return false, nil
@@ -73,10 +75,10 @@ func (a *app) runBulkOperation(ctx context.Context, f *bulkFlags, b client.Bulk,
 		switch {
 		case err != nil:
 			return err
-		case f.dryRun && a.json:
-			return a.printJSON(p)
+		case f.dryRun && a.out.JSON:
+			return a.out.PrintJSON(p)
 		case f.dryRun || p.Matched == 0:
-			a.printf("%s would be %s\n", matchedJobsText(p), done)
+			a.out.Printf("%s would be %s\n", matchedJobsText(p), done)
 			return nil
 		}
 		if err := a.confirm(ctx, fmt.Sprintf("%s will be %s. Go on?", matchedJobsText(p), done)); err != nil {
@@ -88,10 +90,10 @@ func (a *app) runBulkOperation(ctx context.Context, f *bulkFlags, b client.Bulk,
 		return err
 	}
 	if f.background {
-		if a.json {
-			return a.printJSON(o)
+		if a.out.JSON {
+			return a.out.PrintJSON(o)
 		}
-		a.printf("operation %d has begun; `orrery operation show %d` says how far it is\n", o.ID, o.ID)
+		a.out.Printf("operation %d has begun; `orrery operation show %d` says how far it is\n", o.ID, o.ID)
 		return nil
 	}
 	return a.followOperation(ctx, c, o, done)
@@ -100,9 +102,9 @@ func (a *app) runBulkOperation(ctx context.Context, f *bulkFlags, b client.Bulk,
 // matchedJobsText is how many jobs a preview has found, for people.
 func matchedJobsText(p *client.Preview) string {
 	if p.AtLeast {
-		return "at least " + pluralize(p.Matched, "job")
+		return "at least " + output.Pluralize(p.Matched, "job")
 	}
-	return pluralize(p.Matched, "job")
+	return output.Pluralize(p.Matched, "job")
 }
 
 // operationPollWait is how long a node is asked to wait for the end of an operation, and between
@@ -115,23 +117,23 @@ func (a *app) followOperation(ctx context.Context, c *client.Client, o *client.O
 	for o.State == job.OperationRunning {
 		next, err := c.Operation(ctx, id, operationPollWait)
 		if err != nil {
-			if errors.Is(err, errInterrupted) || ctx.Err() != nil {
-				a.notef("\noperation %d goes on; `orrery operation cancel %d` stops it\n", id, id)
+			if errors.Is(err, exit.ErrInterrupted) || ctx.Err() != nil {
+				a.out.Notef("\noperation %d goes on; `orrery operation cancel %d` stops it\n", id, id)
 			}
 			return err
 		}
-		if o = next; o.State == job.OperationRunning && isTerminal(a.err) {
-			a.notef("\r%3.0f %%, %d %s", o.Progress, o.Done, done)
+		if o = next; o.State == job.OperationRunning && output.IsTerminal(a.out.Stderr) {
+			a.out.Notef("\r%3.0f %%, %d %s", o.Progress, o.Done, done)
 			shown = true
 		}
 	}
 	if shown {
-		a.notef("\r%40s\r", "")
+		a.out.Notef("\r%40s\r", "")
 	}
-	if a.json {
-		return a.printJSON(o)
+	if a.out.JSON {
+		return a.out.PrintJSON(o)
 	}
-	a.printf("%s %s%s\n", pluralize(o.Done, "job"), done, skippedJobsText(o))
+	a.out.Printf("%s %s%s\n", output.Pluralize(o.Done, "job"), done, skippedJobsText(o))
 	return operationError(o)
 }
 
@@ -152,11 +154,11 @@ func operationError(o *client.Operation) error {
 	hint := fmt.Sprintf("`orrery operation show %d` says more", o.ID)
 	switch {
 	case o.State == job.OperationCancelled:
-		return failuref(hint, "operation %d was cancelled", o.ID)
+		return exit.Failuref(hint, "operation %d was cancelled", o.ID)
 	case o.State == job.OperationFailed:
-		return failuref(hint, "operation %d failed: %s", o.ID, o.Error)
+		return exit.Failuref(hint, "operation %d failed: %s", o.ID, o.Error)
 	case o.Failed > 0 && len(o.Errors) > 0:
-		return failuref(hint, "job %d: %s", o.Errors[0].Job, o.Errors[0].Message)
+		return exit.Failuref(hint, "job %d: %s", o.Errors[0].Job, o.Errors[0].Message)
 	}
 	return nil
 }

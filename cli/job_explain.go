@@ -28,12 +28,12 @@ func newJobExplainCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if a.json {
-				return a.printJSON(x)
+			if a.out.JSON {
+				return a.out.PrintJSON(x)
 			}
-			a.printf("job %d is %s\n", x.Job, x.State)
-			a.printSection("why", strings.Join(x.Reasons, "\n"))
-			a.printSection("what can be done", a.rewriteHint(strings.Join(x.Next, "\n")))
+			a.out.Printf("job %d is %s\n", x.Job, x.State)
+			a.out.PrintSection("why", strings.Join(x.Reasons, "\n"))
+			a.out.PrintSection("what can be done", a.rewriteHint(strings.Join(x.Next, "\n")))
 			return nil
 		},
 	}
@@ -50,22 +50,22 @@ func (a *app) explainSubmission(ctx context.Context, s client.Submission) error 
 	switch {
 	case err != nil:
 		return err
-	case a.json:
-		return a.printJSON(x)
+	case a.out.JSON:
+		return a.out.PrintJSON(x)
 	case x.Problem != nil:
 		return x.Problem
 	}
 	switch x.Outcome {
 	case "starts":
-		a.printf("it would begin at once\n")
+		a.out.Printf("it would begin at once\n")
 	case "joins":
-		a.printf("it would make no job: the answer would be job %d\n", x.Job)
+		a.out.Printf("it would make no job: the answer would be job %d\n", x.Job)
 	case "fails":
-		a.printf("it would fail at once\n")
+		a.out.Printf("it would fail at once\n")
 	default:
-		a.printf("it would wait\n")
+		a.out.Printf("it would wait\n")
 	}
-	a.printSection("why", strings.Join(x.Reasons, "\n"))
-	a.printSection("what can be done", a.rewriteHint(strings.Join(x.Next, "\n")))
+	a.out.PrintSection("why", strings.Join(x.Reasons, "\n"))
+	a.out.PrintSection("what can be done", a.rewriteHint(strings.Join(x.Next, "\n")))
 	return nil
 }

@@ -9,6 +9,9 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/flagtypes"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
@@ -41,33 +44,33 @@ func (f *jobFlags) register(cmd *cobra.Command, s *client.Submission, template b
 		case *int:
 			flags.IntVar(to, x.Flag, 0, x.Usage)
 		case **int:
-			flags.Var(optionalIntFlag{to}, x.Flag, x.Usage)
+			flags.Var(flagtypes.OptionalInt(to), x.Flag, x.Usage)
 		case *time.Duration:
-			flags.Var(durationFlag{to}, x.Flag, x.Usage)
+			flags.Var(flagtypes.Duration(to), x.Flag, x.Usage)
 		case *time.Time:
-			flags.Var(timeFlag{to, false}, x.Flag, x.Usage)
+			flags.Var(flagtypes.FutureTime(to), x.Flag, x.Usage)
 		case *[]string:
 			flags.StringSliceVar(to, x.Flag, nil, x.Usage)
 		case *job.ID:
-			flags.Var(idFlag{to}, x.Flag, x.Usage)
+			flags.Var(flagtypes.ID(to), x.Flag, x.Usage)
 		case *map[string]string:
-			flags.Var(keyValueFlag{to}, x.Flag, x.Usage)
+			flags.Var(flagtypes.KeyValues(to), x.Flag, x.Usage)
 		case *[]job.Concurrency:
-			flags.Var(concurrencyFlag{to}, x.Flag, x.Usage)
+			flags.Var(flagtypes.Concurrency(to), x.Flag, x.Usage)
 		case *[]job.Rate:
-			flags.Var(rateFlag{to}, x.Flag, x.Usage)
+			flags.Var(flagtypes.Rate(to), x.Flag, x.Usage)
 		case **client.Unique, **client.Debounce, **client.Collect:
-			parts := newStructFlag(to)
+			parts := flagtypes.NewStruct(to)
 			flags.Var(parts, x.Flag, x.Usage)
-			_ = cmd.RegisterFlagCompletionFunc(x.Flag, parts.complete)
+			_ = cmd.RegisterFlagCompletionFunc(x.Flag, parts.Complete)
 		case **job.DependsOn:
-			flags.Var(newStructFlag(to), x.Flag, x.Usage)
+			flags.Var(flagtypes.NewStruct(to), x.Flag, x.Usage)
 		default:
 			panic(fmt.Sprintf("--%s has no field %s in client.Submission that it could set", x.Flag, x.Name))
 		}
 	}
 	flags.Lookup("unique").NoOptDefVal = "payload" // as without any part
-	restrictRange(cmd, "max-attempts", &s.MaxAttempts, 1, job.MaxAttempts, strconv.Itoa)
+	flagtypes.RestrictRange(cmd, "max-attempts", &s.MaxAttempts, 1, job.MaxAttempts, strconv.Itoa)
 }
 
 // fillPayload completes what the flags alone cannot set: what the job is to work on.
@@ -76,9 +79,9 @@ func (f *jobFlags) fillPayload(a *app, cmd *cobra.Command, s *client.Submission,
 	if dash >= 0 {
 		switch {
 		case cmd.Flags().Changed("payload"):
-			return usagef("give --payload or a command after --, not both")
+			return exit.Usagef("give --payload or a command after --, not both")
 		case len(args) == dash:
-			return usagef("a command is missing after --")
+			return exit.Usagef("a command is missing after --")
 		}
 		s.Payload = map[string][]string{"argv": args[dash:]}
 		return nil
@@ -91,8 +94,8 @@ func (f *jobFlags) fillPayload(a *app, cmd *cobra.Command, s *client.Submission,
 		return err
 	}
 	if err := checkJSON(b); err != nil {
-		e := usagef("the payload is not JSON: %s", err)
-		e.hint = `quote it for the shell: --payload '{"name":"Ada"}', and text: --payload '"text"'`
+		e := exit.Usagef("the payload is not JSON: %s", err)
+		e.Hint = `quote it for the shell: --payload '{"name":"Ada"}', and text: --payload '"text"'`
 		return e
 	}
 	s.Payload = json.RawMessage(b)
@@ -105,4 +108,28 @@ func checkJSON(b []byte) error {
 	}
 	var v json.RawMessage
 	return json.Unmarshal(b, &v)
+}
+
+// registerFilterFlags declares the flags that select jobs.
+func registerFilterFlags(cmd *cobra.Command, f *client.Filter) {
+	flags := cmd.Flags()
+	flags.StringSliceVar(&f.Queues, "queue", nil, "only in these `queues`")
+	flags.StringSliceVar(&f.Types, "type", nil, "only of these `types`")
+	flags.StringSliceVar(&f.Tags, "tag", nil, "only with one of these `tags`")
+	flags.Var(flagtypes.KeyValues(&f.Metadata), "meta", "only with this metadata, `key=value`; may be repeated")
+	flags.StringSliceVar(&f.ErrorKinds, "error-kind", nil, "only with these `kinds` of error")
+	flags.Var(flagtypes.PastTime(&f.CreatedAfter), "since", "only created after this `time`, or so long ago")
+}
+
+// parseJobIDs reads ids from arguments.
+func parseJobIDs(args []string) ([]job.ID, error) {
+	ids := make([]job.ID, len(args))
+	for i, s := range args {
+		n, err := strconv.ParseInt(s, 10, 64)
+		if err != nil || n < 1 {
+			return nil, exit.Usagef("%q is not the id of a job; ids are whole numbers, see `orrery job ls`", output.Truncate(s, 40))
+		}
+		ids[i] = job.ID(n)
+	}
+	return ids, nil
 }

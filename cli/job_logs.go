@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -30,7 +32,7 @@ until the job has ended.`,
 				return err
 			}
 			if opts.Attempt < 0 || opts.Tail < 0 {
-				return usagef("--attempt and --tail count from 1")
+				return exit.Usagef("--attempt and --tail count from 1")
 			}
 			if opts.Follow {
 				a.noteNotStarted(cmd.Context(), c, ids[0])
@@ -48,7 +50,7 @@ until the job has ended.`,
 
 // followLog shows the log until the job has ended.
 func (a *app) followLog(ctx context.Context, c *client.Client, id job.ID) error {
-	if a.json {
+	if a.out.JSON {
 		return nil // the one document to come has no room for lines
 	}
 	return a.showLog(ctx, c, id, client.LogOptions{Follow: true}, false)
@@ -56,7 +58,7 @@ func (a *app) followLog(ctx context.Context, c *client.Client, id job.ID) error 
 
 func (a *app) showLog(ctx context.Context, c *client.Client, id job.ID, opts client.LogOptions, raw bool) error {
 	opts.OnGap = func(cut client.LogCut) {
-		a.notef("… %s of %d bytes are missing here\n", pluralize(cut.Lines, "line"), cut.Bytes)
+		a.out.Notef("… %s of %d bytes are missing here\n", output.Pluralize(cut.Lines, "line"), cut.Bytes)
 	}
 	attempt, n := 0, 0
 	for l, err := range c.Logs(ctx, id, opts) {
@@ -68,31 +70,31 @@ func (a *app) showLog(ctx context.Context, c *client.Client, id job.ID, opts cli
 		}
 		n++
 		switch {
-		case a.json:
-			if err := a.printJSONLine(l); err != nil {
+		case a.out.JSON:
+			if err := a.out.PrintJSONLine(l); err != nil {
 				return err
 			}
 		case raw:
-			a.printf("%s", l.Text)
+			a.out.Printf("%s", l.Text)
 			if !l.Continued {
-				a.printf("\n")
+				a.out.Printf("\n")
 			}
 		default:
 			if attempt != 0 && attempt != l.Attempt {
-				a.notef("attempt %d\n", l.Attempt)
+				a.out.Notef("attempt %d\n", l.Attempt)
 			}
 			attempt = l.Attempt
 			more := ""
 			if l.Continued {
 				more = " …"
 			}
-			a.printf("%s %-6s %s\n", l.Time.Time().Local().Format("15:04:05.000"), l.Level, sanitize(l.Text)+more)
+			a.out.Printf("%s %-6s %s\n", l.Time.Time().Local().Format("15:04:05.000"), l.Level, output.Sanitize(l.Text)+more)
 		}
-		if err := a.outputError(); err != nil {
+		if err := a.out.Err(); err != nil {
 			return err
 		}
 	}
-	if n == 0 && !opts.Follow && !a.json {
+	if n == 0 && !opts.Follow && !a.out.JSON {
 		return a.explainEmptyLog(ctx, c, id, opts.Attempt)
 	}
 	return nil
@@ -102,7 +104,7 @@ func (a *app) showLog(ctx context.Context, c *client.Client, id job.ID, opts cli
 // found out is no reason to fail: following it will say why.
 func (a *app) noteNotStarted(ctx context.Context, c *client.Client, id job.ID) {
 	if j, err := c.Get(ctx, id); err == nil && j.Attempt() == 0 && j.State.Waiting() {
-		a.notef("job %d is %s and has not begun; `orrery job show %d` says why it waits\n", id, j.State, id)
+		a.out.Notef("job %d is %s and has not begun; `orrery job show %d` says why it waits\n", id, j.State, id)
 	}
 }
 
@@ -115,15 +117,15 @@ func (a *app) explainEmptyLog(ctx context.Context, c *client.Client, id job.ID, 
 	newest := attempt == 0 || attempt == j.Attempt()
 	switch {
 	case j.Attempt() == 0 && j.State.Waiting():
-		a.notef("job %d is %s and has not begun, so it has no log; `orrery job show %d` says why it waits\n", id, j.State, id)
+		a.out.Notef("job %d is %s and has not begun, so it has no log; `orrery job show %d` says why it waits\n", id, j.State, id)
 	case j.Attempt() == 0:
-		a.notef("job %d has never begun, so it has no log; `orrery job show %d` says what became of it\n", id, id)
+		a.out.Notef("job %d has never begun, so it has no log; `orrery job show %d` says what became of it\n", id, id)
 	case newest && j.State.Active():
-		a.notef("job %d is %s and has logged nothing yet; --follow shows what comes\n", id, j.State)
+		a.out.Notef("job %d is %s and has logged nothing yet; --follow shows what comes\n", id, j.State)
 	case attempt == 0 && j.Attempt() > 1:
-		a.notef("attempt %d of job %d has logged nothing; --attempt shows the log of an earlier one\n", j.Attempt(), id)
+		a.out.Notef("attempt %d of job %d has logged nothing; --attempt shows the log of an earlier one\n", j.Attempt(), id)
 	default:
-		a.notef("job %d has logged nothing\n", id)
+		a.out.Notef("job %d has logged nothing\n", id)
 	}
 	return nil
 }

@@ -8,6 +8,9 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/flagtypes"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -28,7 +31,7 @@ func newJobLsCmd(a *app) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for _, arg := range args {
 				if !strings.HasPrefix(arg, "@") {
-					return usagef("%q is not the name of a saved search; those begin with @", truncate(arg, 40))
+					return exit.Usagef("%q is not the name of a saved search; those begin with @", output.Truncate(arg, 40))
 				}
 			}
 			var err error
@@ -39,13 +42,13 @@ func newJobLsCmd(a *app) *cobra.Command {
 				return err
 			}
 			if opts.Limit < 0 {
-				return usagef("--limit is %d; it must be 0 (all) or more", opts.Limit)
+				return exit.Usagef("--limit is %d; it must be 0 (all) or more", opts.Limit)
 			}
 			return a.listJobs(cmd, opts)
 		},
 	}
 	flags := cmd.Flags()
-	flags.Var(statesFlag[job.State, *job.State]{&opts.States}, "state", "only in these `states`")
+	flags.Var(flagtypes.States(&opts.States), "state", "only in these `states`")
 	states := make([]string, len(job.States))
 	for i, s := range job.States {
 		states[i] = s.String()
@@ -53,7 +56,7 @@ func newJobLsCmd(a *app) *cobra.Command {
 	_ = cmd.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(states, cobra.ShellCompDirectiveNoFileComp))
 	registerFilterFlags(cmd, &opts.Filter)
 	flags.StringSliceVar(&opts.Schedules, "schedule", nil, "only those that these `schedules` made")
-	flags.Var(idsFlag{&opts.Batches}, "batch", "only those of the batches with these `ids`")
+	flags.Var(flagtypes.IDs(&opts.Batches), "batch", "only those of the batches with these `ids`")
 	flags.StringSliceVar(&opts.Agents, "agent", nil, "only those of these `agents`")
 	flags.StringVar(&opts.Text, "text", "", "only those that contain this `text`")
 	flags.StringVar(&opts.CorrelationID, "correlation-id", "", "only those that belong to this `id`")
@@ -73,7 +76,7 @@ func rejectFilterOverlap(cmd *cobra.Command, query string) (err error) {
 			name = "created_after"
 		}
 		if _, twice := values[name]; twice && err == nil {
-			err = usagef("%s is in the filter %q already; leave out --%s, or the filter", name, truncate(query, 60), f.Name)
+			err = exit.Usagef("%s is in the filter %q already; leave out --%s, or the filter", name, output.Truncate(query, 60), f.Name)
 		}
 	})
 	return err
@@ -91,7 +94,7 @@ func (a *app) listJobs(cmd *cobra.Command, opts client.ListOptions) error {
 	opts.Linearizable = true
 	opts.PageSize = 500
 	n, now := 0, time.Now()
-	t := newTable(a.out, "ID", "TYPE", "QUEUE", "STATE", "PRI", "TRY", "AGE", "TOOK", "AGENT", "NOTE")
+	t := a.out.NewTable("ID", "TYPE", "QUEUE", "STATE", "PRI", "TRY", "AGE", "TOOK", "AGENT", "NOTE")
 	for j, err := range c.List(cmd.Context(), opts) {
 		if err != nil {
 			return err
@@ -99,26 +102,26 @@ func (a *app) listJobs(cmd *cobra.Command, opts client.ListOptions) error {
 		if n++; limit > 0 && n > limit {
 			break
 		}
-		if a.json {
-			if err := a.printJSONLine(j); err != nil {
+		if a.out.JSON {
+			if err := a.out.PrintJSONLine(j); err != nil {
 				return err
 			}
 			continue
 		}
-		t.addRow(j.ID, j.Type, j.Queue, j.State, j.Priority, attemptCountText(j), formatAge(j.CreatedAt, now), jobDurationText(j, now), j.Agent, jobNote(j, now))
+		t.AddRow(j.ID, j.Type, j.Queue, j.State, j.Priority, attemptCountText(j), output.FormatAge(j.CreatedAt, now), jobDurationText(j, now), j.Agent, jobNote(j, now))
 	}
 	switch {
-	case a.json:
+	case a.out.JSON:
 		return nil
 	case n == 0:
-		a.notef("no jobs%s\n", filteredSuffix(cmd))
+		a.out.Notef("no jobs%s\n", filteredSuffix(cmd))
 		return nil
 	}
-	if err := t.flush(); err != nil {
+	if err := t.Flush(); err != nil {
 		return err
 	}
 	if limit > 0 && n > limit {
-		a.notef("there are more; --limit 0 shows all\n")
+		a.out.Notef("there are more; --limit 0 shows all\n")
 	}
 	return nil
 }
@@ -151,9 +154,9 @@ func jobNote(j *job.Job, now time.Time) string {
 	case j.State == job.Scheduled && j.ReadyAt == 0:
 		return dependencyText(j)
 	case j.State == job.Scheduled && j.Error != nil:
-		return fmt.Sprintf("runs again %s; %s", formatAge(j.ReadyAt, now), j.Error.Message)
+		return fmt.Sprintf("runs again %s; %s", output.FormatAge(j.ReadyAt, now), j.Error.Message)
 	case j.State == job.Scheduled:
-		return "runs " + formatAge(j.ReadyAt, now)
+		return "runs " + output.FormatAge(j.ReadyAt, now)
 	case j.State == job.Cancelled:
 		return j.CancelReason
 	case j.CancelRequested && j.State.Active():
@@ -163,7 +166,7 @@ func jobNote(j *job.Job, now time.Time) string {
 	case j.State != job.Completed && !j.State.Active() && j.Error != nil:
 		return j.Error.Message
 	case j.Lost > 0:
-		return pluralize(j.Lost, "attempt") + " lost"
+		return output.Pluralize(j.Lost, "attempt") + " lost"
 	}
 	return ""
 }

@@ -3,6 +3,7 @@ package cli
 import (
 	"bytes"
 
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -38,9 +39,9 @@ or raw bytes.`,
 			if err != nil {
 				return err
 			}
-			a.printf("%s", data)
-			if isTerminal(a.out) && !bytes.HasSuffix(data, []byte("\n")) {
-				a.printf("\n")
+			a.out.Printf("%s", data)
+			if output.IsTerminal(a.out.Stdout) && !bytes.HasSuffix(data, []byte("\n")) {
+				a.out.Printf("\n")
 			}
 			return nil
 		},

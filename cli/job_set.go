@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -17,9 +19,9 @@ type jobChangeFlags struct {
 
 func (f *jobChangeFlags) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.Var(optionalIntFlag{&f.Priority}, "priority", "0 to 9, higher first")
+	flags.Var(flagtypes.OptionalInt(&f.Priority), "priority", "0 to 9, higher first")
 	flags.StringVar(&f.Queue, "queue", "", "`queue` to wait in")
-	flags.Var(timeFlag{&f.RunAt, false}, "run-at", "run it only at this `time`, or so long from now; 0s is now")
+	flags.Var(flagtypes.FutureTime(&f.RunAt), "run-at", "run it only at this `time`, or so long from now; 0s is now")
 	registerPayloadFlag(cmd, &f.payload)
 }
 
@@ -37,7 +39,7 @@ func (a *app) readPayload(cmd *cobra.Command, text string) (any, error) {
 		return nil, err
 	}
 	if err := checkJSON(b); err != nil {
-		return nil, usagef("the payload is not JSON: %s", err)
+		return nil, exit.Usagef("the payload is not JSON: %s", err)
 	}
 	return json.RawMessage(b), nil
 }
@@ -62,7 +64,7 @@ func newJobSetCmd(a *app) *cobra.Command {
 				return err
 			}
 			if f.IsZero() {
-				return usagef("say what changes: --priority, --queue, --run-at or --payload")
+				return exit.Usagef("say what changes: --priority, --queue, --run-at or --payload")
 			}
 			if byFilter {
 				return a.runBulkOperation(cmd.Context(), &many, client.Bulk{Action: job.BulkSet, Set: f.Change}, "changed")
@@ -105,7 +107,7 @@ func newJobDeleteCmd(a *app) *cobra.Command {
 				if err := c.Delete(ctx, id); err != nil {
 					return err
 				}
-				a.printStatus("job %d is gone\n", id)
+				a.out.Statusf("job %d is gone\n", id)
 				return nil
 			})
 		},

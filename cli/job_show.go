@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -35,8 +36,8 @@ func newJobShowCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if a.json {
-				return a.printJSON(j)
+			if a.out.JSON {
+				return a.out.PrintJSON(j)
 			}
 			var why []string
 			if !j.State.Terminal() && !j.State.Active() {
@@ -58,19 +59,19 @@ func (a *app) showJobEvents(cmd *cobra.Command, c *client.Client, id job.ID) err
 	if err != nil {
 		return err
 	}
-	if a.json {
-		return printJSONLines(a, events)
+	if a.out.JSON {
+		return output.PrintJSONLines(a.out, events)
 	}
-	t := newTable(a.out, "ID", "TIME", "EVENT", "STATE", "TRY", "AGENT", "DETAIL")
+	t := a.out.NewTable("ID", "TIME", "EVENT", "STATE", "TRY", "AGENT", "DETAIL")
 	for _, e := range events {
-		t.addRow(e.ID, e.Time, e.Type, stateText(e.State), numberOrEmpty(e.Attempt), e.Agent, e.Detail)
+		t.AddRow(e.ID, e.Time, e.Type, stateText(e.State), output.NumberOrEmpty(e.Attempt), e.Agent, e.Detail)
 	}
-	return t.flush()
+	return t.Flush()
 }
 
 // showJob shows a job; why says why it waits.
 func (a *app) showJob(j *job.Job, now time.Time, why []string) error {
-	err := printFields(a.out,
+	err := a.out.PrintFields(
 		"job", j.ID,
 		"type", j.Type,
 		"queue", j.Queue,
@@ -79,18 +80,18 @@ func (a *app) showJob(j *job.Job, now time.Time, why []string) error {
 		"waits", strings.Join(why, "; "),
 		"schedule", jobScheduleText(j),
 		"step", stepRefText(j.RunStep),
-		"batch", numberOrEmpty(int(j.Batch)),
-		"callback of", numberOrEmpty(int(j.CallbackOf)),
+		"batch", output.NumberOrEmpty(int(j.Batch)),
+		"callback of", output.NumberOrEmpty(int(j.CallbackOf)),
 		"priority", j.Priority,
 		"attempts", attemptsText(j),
-		"created", formatTimestamp(j.CreatedAt, now),
+		"created", output.FormatTimestamp(j.CreatedAt, now),
 		"ready", readyAtText(j, now),
-		"started", formatTimestamp(j.StartedAt, now),
-		"finished", formatTimestamp(j.FinishedAt, now),
+		"started", output.FormatTimestamp(j.StartedAt, now),
+		"finished", output.FormatTimestamp(j.FinishedAt, now),
 		"agent", j.Agent,
-		"timeout", durationOrEmpty(j.Timeout),
-		"lease", durationOrEmpty(j.Lease),
-		"expires", formatTimestamp(j.ExpiresAt, now),
+		"timeout", output.DurationOrEmpty(j.Timeout),
+		"lease", output.DurationOrEmpty(j.Lease),
+		"expires", output.FormatTimestamp(j.ExpiresAt, now),
 		"tags", strings.Join(j.Tags, ", "),
 		"metadata", labelsText(j.Metadata),
 		"correlation", j.CorrelationID,
@@ -100,44 +101,35 @@ func (a *app) showJob(j *job.Job, now time.Time, why []string) error {
 		return err
 	}
 	if len(j.Attempts) > 0 {
-		a.printf("\n")
-		t := newTable(a.out, "TRY", "OUTCOME", "AGENT", "BEGAN", "TOOK", "ERROR")
+		a.out.Printf("\n")
+		t := a.out.NewTable("TRY", "OUTCOME", "AGENT", "BEGAN", "TOOK", "ERROR")
 		for _, at := range j.Attempts {
 			outcome := at.Outcome.String()
 			if at.Outcome == 0 {
 				outcome = "under way"
 			}
-			t.addRow(at.Number, outcome, at.Agent, formatAge(at.DispatchedAt, now), attemptDurationText(at, now), failureText(at.Error))
+			t.AddRow(at.Number, outcome, at.Agent, output.FormatAge(at.DispatchedAt, now), attemptDurationText(at, now), failureText(at.Error))
 		}
-		if err := t.flush(); err != nil {
+		if err := t.Flush(); err != nil {
 			return err
 		}
 	}
 	if err := a.showSteps(j.Steps, now); err != nil {
 		return err
 	}
-	a.printSection("payload", payloadText(j))
-	a.printSection("result", resultText(j))
+	a.out.PrintSection("payload", payloadText(j))
+	a.out.PrintSection("result", resultText(j))
 	if j.Error != nil && j.State != job.Completed && !j.State.Active() {
-		a.printSection("error", failureText(j.Error)+"\n"+j.Error.Stack)
+		a.out.PrintSection("error", failureText(j.Error)+"\n"+j.Error.Stack)
 	}
 	return nil
-}
-
-// printSection writes a heading and an indented text, when there is one.
-func (a *app) printSection(head, text string) {
-	text = strings.TrimSpace(sanitize(text))
-	if text == "" {
-		return
-	}
-	a.printf("\n%s\n  %s\n", head, strings.ReplaceAll(text, "\n", "\n  "))
 }
 
 func payloadText(j *job.Job) string {
 	if len(j.PayloadBytes) > 0 {
 		return fmt.Sprintf("(%d bytes; --json has them in base64)", len(j.PayloadBytes))
 	}
-	return indentJSON(j.Payload)
+	return output.IndentJSON(j.Payload)
 }
 
 // jobScheduleText says which schedule made the job, and for which planned time.
@@ -176,32 +168,7 @@ func readyAtText(j *job.Job, now time.Time) string {
 	if !j.State.Waiting() {
 		return ""
 	}
-	return formatTimestamp(j.ReadyAt, now)
-}
-
-// formatTimestamp is a time and how long ago it was.
-func formatTimestamp(t job.Time, now time.Time) string {
-	switch {
-	case t == 0:
-		return ""
-	case t.Time().After(now.Add(2 * time.Second)):
-		return fmt.Sprintf("%s (%s)", t, formatAge(t, now))
-	}
-	return fmt.Sprintf("%s (%s ago)", t, formatAge(t, now))
-}
-
-func durationOrEmpty(d job.Duration) string {
-	if d == 0 {
-		return ""
-	}
-	return d.String()
-}
-
-func numberOrEmpty[N ~int | ~uint64](n N) string {
-	if n == 0 {
-		return ""
-	}
-	return fmt.Sprint(n)
+	return output.FormatTimestamp(j.ReadyAt, now)
 }
 
 // stateText is "" for an event that is about no job.

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/spf13/cobra"
 )
 
@@ -22,10 +24,10 @@ begins to wait later.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id, err := strconv.ParseInt(args[0], 10, 64)
 			if err != nil || id <= 0 {
-				return usagef("%q is not the id of a job", truncate(args[0], 40))
+				return exit.Usagef("%q is not the id of a job", output.Truncate(args[0], 40))
 			}
 			if !job.JSON(payload).Valid() {
-				return usagef("the payload is not JSON; a text needs quotes, as in '\"yes\"'")
+				return exit.Usagef("the payload is not JSON; a text needs quotes, as in '\"yes\"'")
 			}
 			c, err := a.newClient()
 			if err != nil {
@@ -35,10 +37,10 @@ begins to wait later.`,
 			switch {
 			case err != nil:
 				return err
-			case a.json:
-				return a.printJSON(j)
+			case a.out.JSON:
+				return a.out.PrintJSON(j)
 			}
-			a.printStatus("job %d has the signal %s\n", id, args[1])
+			a.out.Statusf("job %d has the signal %s\n", id, args[1])
 			return nil
 		},
 	}
@@ -56,7 +58,7 @@ func stepWaitText(s *job.Steps, now time.Time) string {
 		text = "waits for the signal " + w.Signal
 	}
 	if w.Until != 0 {
-		text += " until " + formatTimestamp(w.Until, now)
+		text += " until " + output.FormatTimestamp(w.Until, now)
 	}
 	return text
 }
@@ -67,19 +69,19 @@ func (a *app) showSteps(s *job.Steps, now time.Time) error {
 		return nil
 	}
 	if len(s.Done) > 0 {
-		a.printf("\n")
-		t := newTable(a.out, "STEP", "ENDED", "RESULT")
+		a.out.Printf("\n")
+		t := a.out.NewTable("STEP", "ENDED", "RESULT")
 		for _, x := range s.Done {
-			t.addRow(x.Name, formatAge(x.At, now), truncate(string(x.Result), 60))
+			t.AddRow(x.Name, output.FormatAge(x.At, now), output.Truncate(string(x.Result), 60))
 		}
-		if err := t.flush(); err != nil {
+		if err := t.Flush(); err != nil {
 			return err
 		}
 	}
 	var names []string
 	for _, x := range s.Signals {
-		names = append(names, fmt.Sprintf("%s, %s", x.Name, formatAge(x.At, now)))
+		names = append(names, fmt.Sprintf("%s, %s", x.Name, output.FormatAge(x.At, now)))
 	}
-	a.printSection("signals that nobody has waited for yet", strings.Join(names, "\n"))
+	a.out.PrintSection("signals that nobody has waited for yet", strings.Join(names, "\n"))
 	return nil
 }

@@ -8,6 +8,9 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/flagtypes"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -55,8 +58,8 @@ docs/policies.md says what each of them promises.`,
 				args = args[:dash]
 			}
 			if len(args) == 2 && s.Unique != nil && strings.Contains(args[1], "=") {
-				e := usagef("`%s` takes one type, not also %q", cmd.CommandPath(), truncate(args[1], 40))
-				e.hint = "the parts of --unique stand behind an equals sign: --unique=" + truncate(args[1], 40)
+				e := exit.Usagef("`%s` takes one type, not also %q", cmd.CommandPath(), output.Truncate(args[1], 40))
+				e.Hint = "the parts of --unique stand behind an equals sign: --unique=" + output.Truncate(args[1], 40)
 				return e
 			}
 			return argRange(1, 1, "the type of the job (a command to execute stands after --)")(cmd, args)
@@ -64,16 +67,16 @@ docs/policies.md says what each of them promises.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s.Type = args[0]
 			if s.Delay != 0 && !s.RunAt.IsZero() {
-				return usagef("give --delay or --run-at, not both")
+				return exit.Usagef("give --delay or --run-at, not both")
 			}
-			if err := rejectZeroFlags(cmd, "expires-in", "lease", "retention"); err != nil {
+			if err := flagtypes.RejectZero(cmd, "expires-in", "lease", "retention"); err != nil {
 				return err
 			}
 			if err := f.fillPayload(a, cmd, &s, args); err != nil {
 				return err
 			}
 			if f.explain && (f.wait || f.follow || f.quiet) {
-				return usagef("--explain submits nothing: leave out --wait, --follow and --quiet")
+				return exit.Usagef("--explain submits nothing: leave out --wait, --follow and --quiet")
 			}
 			if f.explain {
 				return a.explainSubmission(cmd.Context(), s)
@@ -100,8 +103,8 @@ func (a *app) submitJob(ctx context.Context, s client.Submission, f submitFlags)
 	if err != nil {
 		return submitInterruptedError(ctx, s, err)
 	}
-	if how != 0 && !f.quiet && !a.json {
-		a.notef("no new job: job %d %s\n", j.ID, deduplicationText(how))
+	if how != 0 && !f.quiet && !a.out.JSON {
+		a.out.Notef("no new job: job %d %s\n", j.ID, deduplicationText(how))
 	}
 	return a.reportSubmitted(ctx, c, j, f)
 }
@@ -123,13 +126,13 @@ func deduplicationText(how job.DedupOutcome) string {
 // reportSubmitted shows a job that was recorded, and as much of the rest as was asked for.
 func (a *app) reportSubmitted(ctx context.Context, c *client.Client, j *job.Job, f submitFlags) (err error) {
 	known := f.wait && !f.follow && j.State.Terminal() // by its idempotency key
-	if !a.json && !f.quiet && !known {
-		a.printf("job %d %s: %s in queue %s%s\n", j.ID, j.State, j.Type, j.Queue, readySuffix(j))
-		if err := a.outputError(); err != nil {
+	if !a.out.JSON && !f.quiet && !known {
+		a.out.Printf("job %d %s: %s in queue %s%s\n", j.ID, j.State, j.Type, j.Queue, readySuffix(j))
+		if err := a.out.Err(); err != nil {
 			return idNotPrintedError(j.ID, err)
 		}
 	}
-	if !a.json && !f.quiet || f.wait || f.follow {
+	if !a.out.JSON && !f.quiet || f.wait || f.follow {
 		a.warnStuckJob(ctx, c, j) // a script may wait for ever as well
 	}
 	if f.follow {
@@ -144,18 +147,18 @@ func (a *app) reportSubmitted(ctx context.Context, c *client.Client, j *job.Job,
 		}
 	}
 	switch {
-	case a.json:
-		if err := a.printJSON(j); err != nil {
+	case a.out.JSON:
+		if err := a.out.PrintJSON(j); err != nil {
 			return idNotPrintedError(j.ID, err)
 		}
 	case f.quiet:
-		a.printf("%d\n", j.ID)
-		if err := a.outputError(); err != nil {
+		a.out.Printf("%d\n", j.ID)
+		if err := a.out.Err(); err != nil {
 			return idNotPrintedError(j.ID, err)
 		}
 	}
 	if f.wait || f.follow {
-		return a.reportJobOutcome(j, !f.quiet && !a.json)
+		return a.reportJobOutcome(j, !f.quiet && !a.out.JSON)
 	}
 	return nil
 }
@@ -180,7 +183,7 @@ func (a *app) warnWaiting(stuck bool, reasons []string) {
 	stuck = stuck || len(reasons) > 0 && !slices.ContainsFunc(reasons, func(why string) bool { return !cordoned(why) })
 	for _, why := range reasons {
 		if stuck || strings.Contains(why, " is paused ") {
-			a.notef("warning: %s\n", sanitize(why))
+			a.out.Notef("warning: %s\n", output.Sanitize(why))
 		}
 	}
 }
@@ -200,16 +203,16 @@ func submitInterruptedError(ctx context.Context, s client.Submission, err error)
 	if ctx.Err() == nil {
 		return err
 	}
-	return &exitError{
-		code: exitInterrupted, text: "interrupted before a node has answered; the job may have been recorded",
-		hint: fmt.Sprintf("`orrery job ls --type %s` shows whether it was", s.Type),
+	return &exit.Error{
+		Code: exit.Interrupted, Text: "interrupted before a node has answered; the job may have been recorded",
+		Hint: fmt.Sprintf("`orrery job ls --type %s` shows whether it was", s.Type),
 	}
 }
 
 // idNotPrintedError is the error of a job that was recorded, and whose id could not be written to
 // stdout. Who takes it for a refusal submits the job a second time.
 func idNotPrintedError(id job.ID, err error) error {
-	return failuref(fmt.Sprintf("don't submit it again; `orrery job show %d` shows it", id), "job %d was submitted, but its id could not be written: %s", id, err)
+	return exit.Failuref(fmt.Sprintf("don't submit it again; `orrery job show %d` shows it", id), "job %d was submitted, but its id could not be written: %s", id, err)
 }
 
 // waitInterruptedError is the error of waiting for a job that goes on without us.
@@ -217,8 +220,8 @@ func waitInterruptedError(ctx context.Context, id job.ID, err error) error {
 	if ctx.Err() == nil {
 		return err
 	}
-	return &exitError{
-		code: exitInterrupted, text: fmt.Sprintf("interrupted; job %d goes on", id),
-		hint: fmt.Sprintf("`orrery job wait %d` waits for it, `orrery job cancel %d` stops it", id, id),
+	return &exit.Error{
+		Code: exit.Interrupted, Text: fmt.Sprintf("interrupted; job %d goes on", id),
+		Hint: fmt.Sprintf("`orrery job wait %d` waits for it, `orrery job cancel %d` stops it", id, id),
 	}
 }

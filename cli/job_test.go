@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
 )
 
 func TestJobSubmit(t *testing.T) {
@@ -63,7 +64,7 @@ func TestJobSubmit(t *testing.T) {
 func TestJobSubmit_tooLarge(t *testing.T) {
 	b := newFixture(t)
 	b.in = strings.NewReader(`"` + strings.Repeat("x", job.MaxPayload) + `"`)
-	if code, _, errs := b.run("job", "submit", "a", "--payload", "-"); code != exitFailure || !strings.Contains(errs, "more than 1048576 bytes") || len(b.calls) != 0 {
+	if code, _, errs := b.run("job", "submit", "a", "--payload", "-"); code != exit.Failure || !strings.Contains(errs, "more than 1048576 bytes") || len(b.calls) != 0 {
 		t.Errorf("exit code %d\n%s", code, errs)
 	}
 }
@@ -77,7 +78,7 @@ func TestJobSubmit_wait(t *testing.T) {
 	}{
 		{"completed", completedJobJSON, nil, 0, "job 7 completed after 120ms\n{\n  \"b\": 2\n}\n", ""},
 		{
-			"failed", failedJobJSON, nil, exitJobFailed, "job 8 failed after 1s\n",
+			"failed", failedJobJSON, nil, exit.JobFailed, "job 8 failed after 1s\n",
 			"orrery: job 8 failed with exit: exit code 3·[31m\nhint: `orrery job logs 8` shows its log, `orrery job retry 8` runs it again\n",
 		},
 		{"only the id", completedJobJSON, []string{"-q"}, 0, "7\n", ""},
@@ -115,12 +116,12 @@ func TestJobWait_interrupted(t *testing.T) {
 			_, _ = io.WriteString(w, `{"id":7,"state":"running"}`)
 			return
 		}
-		cancel(errInterrupted)
+		cancel(exit.ErrInterrupted)
 		<-r.Context().Done()
 	})
 	var out, errs bytes.Buffer
 	code := Run(ctx, Env{In: b.in, Out: &out, Err: &errs, Getenv: func(k string) string { return b.env[k] }}, []string{"job", "wait", "7"})
-	if code != exitInterrupted || !strings.Contains(errs.String(), "interrupted; job 7 goes on") {
+	if code != exit.Interrupted || !strings.Contains(errs.String(), "interrupted; job 7 goes on") {
 		t.Errorf("exit code %d\n%s", code, errs.String())
 	}
 }
@@ -129,7 +130,7 @@ func TestJobWait_timeout(t *testing.T) {
 	b := newFixture(t)
 	b.mux.HandleFunc("GET /v1/jobs/7", func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 	code, _, errs := b.run("job", "wait", "7", "--timeout", "20ms")
-	if code != exitFailure || !strings.Contains(errs, "job 7 has not ended within 20ms") {
+	if code != exit.Failure || !strings.Contains(errs, "job 7 has not ended within 20ms") {
 		t.Errorf("exit code %d\n%s", code, errs)
 	}
 }
@@ -175,7 +176,7 @@ func TestJobShow(t *testing.T) {
 	if code, out, _ := b.run("job", "show", "7", "--json"); code != 0 || !json.Valid([]byte(out)) {
 		t.Errorf("exit code %d\n%s", code, out)
 	}
-	if code, _, errs := b.run("job", "show", "9"); code != exitFailure || errs != "orrery: there is no job 9\nhint: jobs are deleted some time after they finish, and a restore or recovery can discard them; `orrery job ls` lists the existing ones\n" {
+	if code, _, errs := b.run("job", "show", "9"); code != exit.Failure || errs != "orrery: there is no job 9\nhint: jobs are deleted some time after they finish, and a restore or recovery can discard them; `orrery job ls` lists the existing ones\n" {
 		t.Errorf("exit code %d\n%s", code, errs)
 	}
 }
@@ -205,7 +206,7 @@ func TestJobCancel(t *testing.T) {
 	b.respond("POST /v1/jobs/7/cancel", 200, `{"id":7,"state":"running","cancel_requested":true}`)
 	b.respond("POST /v1/jobs/8/cancel", 409, `{"status":409,"code":"wrong_state","detail":"job 8 is completed and cannot be cancelled"}`)
 	code, out, errs := b.run("job", "cancel", "8", "7", "--reason", "no longer needed")
-	if code != exitFailure || out != "job 7 is running, asked to stop\n" || !strings.HasPrefix(errs, "orrery: job 8: job 8 is completed and cannot be cancelled\n") {
+	if code != exit.Failure || out != "job 7 is running, asked to stop\n" || !strings.HasPrefix(errs, "orrery: job 8: job 8 is completed and cannot be cancelled\n") {
 		t.Errorf("exit code %d\n%s%s", code, out, errs)
 	}
 	if b.calls[1] != `POST /v1/jobs/7/cancel {"reason":"no longer needed"}` {
@@ -265,7 +266,7 @@ func TestJobLogs_empty(t *testing.T) {
 				_, _ = io.WriteString(w, `{"attempt":1,"lines":[]}`)
 			})
 			code, out, errs := b.run(strings.Fields("job logs 7 " + tt.flags)...)
-			if code != exitOK || out != "" || errs != tt.want {
+			if code != exit.OK || out != "" || errs != tt.want {
 				t.Errorf("exit code %d\n%s%s\nwant %s", code, out, errs, tt.want)
 			}
 		})
@@ -280,7 +281,7 @@ func TestJobSubmit_stuck(t *testing.T) {
 		b.respond("GET /v1/jobs/7/explain", 200, `{"job":7,"state":"pending","stuck":true,"reasons":["no agent handles jobs of type ech"],"next":[]}`)
 		b.respond("GET /v1/jobs/7", 200, completedJobJSON)
 		code, _, errs := b.run(strings.Fields("job submit ech " + flags)...)
-		if code != exitOK || strings.Contains(errs, "no agent handles jobs of type ech") != warned {
+		if code != exit.OK || strings.Contains(errs, "no agent handles jobs of type ech") != warned {
 			t.Errorf("%q: exit code %d, %q", flags, code, errs)
 		}
 	}
@@ -290,19 +291,19 @@ func TestJobSubmit_explain(t *testing.T) {
 	b := newFixture(t)
 	b.respond("POST /v1/explain", 200, `{"outcome":"waits","reasons":["queue slow is paused"],"next":["POST /v1/queues/slow/resume lets its jobs go on"]}`)
 	code, out, errs := b.run("job", "submit", "x", "--queue", "slow", "--explain")
-	if want := "it would wait\n\nwhy\n  queue slow is paused\n\nwhat can be done\n  `orrery queue resume slow` lets its jobs go on\n"; code != exitOK || out != want {
+	if want := "it would wait\n\nwhy\n  queue slow is paused\n\nwhat can be done\n  `orrery queue resume slow` lets its jobs go on\n"; code != exit.OK || out != want {
 		t.Errorf("exit code %d\n%s%s", code, out, errs)
 	}
 	if b.calls[0] != `POST /v1/explain {"type":"x","queue":"slow"}` {
 		t.Errorf("sent %s", b.calls[0])
 	}
-	if code, _, errs := b.run("job", "submit", "x", "--explain", "--wait"); code != exitUsage || !strings.Contains(errs, "--explain submits nothing") {
+	if code, _, errs := b.run("job", "submit", "x", "--explain", "--wait"); code != exit.Usage || !strings.Contains(errs, "--explain submits nothing") {
 		t.Errorf("exit code %d %s", code, errs)
 	}
 
 	b = newFixture(t)
 	b.respond("POST /v1/explain", 200, `{"outcome":"refused","reasons":["priority is 10"],"next":[],"problem":{"status":400,"code":"invalid_value","detail":"priority is 10"}}`)
-	if code, _, errs := b.run("job", "submit", "x", "--priority", "9", "--explain"); code != exitUsage || errs != "orrery: priority is 10\n" {
+	if code, _, errs := b.run("job", "submit", "x", "--priority", "9", "--explain"); code != exit.Usage || errs != "orrery: priority is 10\n" {
 		t.Errorf("exit code %d %s", code, errs)
 	}
 }

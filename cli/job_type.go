@@ -8,6 +8,9 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/flagtypes"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -44,21 +47,21 @@ func newTypeLsCmd(a *app) *cobra.Command {
 				all = append(all, t)
 			}
 			switch {
-			case a.json:
-				return printJSONLines(a, all)
+			case a.out.JSON:
+				return output.PrintJSONLines(a.out, all)
 			case len(all) == 0:
-				a.notef("nothing is said of any type; `orrery type apply -f FILE` does it\n")
+				a.out.Notef("nothing is said of any type; `orrery type apply -f FILE` does it\n")
 				return nil
 			}
-			t, now := newTable(a.out, "TYPE", "AGENTS", "SCHEMA", "DEFAULTS", "ERRORS", "PAUSED", "DESCRIPTION"), time.Now()
+			t, now := a.out.NewTable("TYPE", "AGENTS", "SCHEMA", "DEFAULTS", "ERRORS", "PAUSED", "DESCRIPTION"), time.Now()
 			for _, x := range all {
 				schema := ""
 				if len(x.Schema) > 0 {
 					schema = "yes"
 				}
-				t.addRow(x.Name, x.Agents, schema, defaultsText(x.Defaults), numberOrEmpty(len(x.Errors)), typePauseText(x, now), x.Description)
+				t.AddRow(x.Name, x.Agents, schema, defaultsText(x.Defaults), output.NumberOrEmpty(len(x.Errors)), typePauseText(x, now), x.Description)
 			}
-			return t.flush()
+			return t.Flush()
 		},
 	}
 }
@@ -72,12 +75,12 @@ func typePauseText(t *client.JobType, now time.Time) string {
 
 // pauseText says since when something is paused, by whom, when that ends and why.
 func pauseText(at job.Time, by string, until job.Time, reason string, now time.Time) string {
-	text := formatAge(at, now)
+	text := output.FormatAge(at, now)
 	if by != "" {
 		text += " by " + by
 	}
 	if until != 0 {
-		text += ", ends " + cmp.Or(formatAge(until, now), "now")
+		text += ", ends " + cmp.Or(output.FormatAge(until, now), "now")
 	}
 	if reason != "" {
 		text += " (" + reason + ")"
@@ -133,18 +136,18 @@ func newTypeShowCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if a.json {
-				return a.printJSON(t)
+			if a.out.JSON {
+				return a.out.PrintJSON(t)
 			}
 			now := time.Now()
-			err = printFields(a.out,
+			err = a.out.PrintFields(
 				"type", t.Name,
 				"what", t.Description,
 				"paused", typePauseText(t, now),
 				"defaults", defaultsText(t.Defaults),
 				"retention", retentionText(t.Retention),
 				"agents", t.Agents,
-				"changed", formatTimestamp(t.UpdatedAt, now),
+				"changed", output.FormatTimestamp(t.UpdatedAt, now),
 				"by", t.UpdatedBy,
 				"revision", t.Rev,
 			)
@@ -159,8 +162,8 @@ func newTypeShowCmd(a *app) *cobra.Command {
 				}
 				policies = append(policies, text)
 			}
-			a.printSection("errors", strings.Join(policies, "\n"))
-			a.printSection("schema", indentJSON(t.Schema))
+			a.out.PrintSection("errors", strings.Join(policies, "\n"))
+			a.out.PrintSection("schema", output.IndentJSON(t.Schema))
 			return nil
 		},
 	}
@@ -187,20 +190,20 @@ leaves out is said no longer; pauses stay.`,
 				return err
 			}
 			for i, d := range list {
-				t, err := c.PutTypeBody(cmd.Context(), d.name, d.body, client.Precondition{})
+				t, err := c.PutTypeBody(cmd.Context(), d.Name, d.Body, client.Precondition{})
 				if err != nil {
 					if i > 0 {
-						a.notef("%d of %d types are set; the file can be applied again\n", i, len(list))
+						a.out.Notef("%d of %d types are set; the file can be applied again\n", i, len(list))
 					}
-					return fmt.Errorf("type %s: %w", d.name, err)
+					return fmt.Errorf("type %s: %w", d.Name, err)
 				}
-				if a.json {
-					if err := a.printJSONLine(t); err != nil {
+				if a.out.JSON {
+					if err := a.out.PrintJSONLine(t); err != nil {
 						return err
 					}
 					continue
 				}
-				a.printf("type %s is set\n", t.Name)
+				a.out.Printf("type %s is set\n", t.Name)
 			}
 			return nil
 		},
@@ -219,14 +222,14 @@ type pauseFlags struct {
 func (f *pauseFlags) register(cmd *cobra.Command, with string) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.reason, "reason", "", "why; it is shown with the "+with)
-	flags.Var(timeFlag{&f.until, false}, "until", "go on by itself at this `time`")
-	flags.Var(timeFlag{&f.afterDuration, false}, "for", "go on by itself after this `duration`")
+	flags.Var(flagtypes.FutureTime(&f.until), "until", "go on by itself at this `time`")
+	flags.Var(flagtypes.FutureTime(&f.afterDuration), "for", "go on by itself after this `duration`")
 }
 
 // resumeTime is when the pause ends, zero for never.
 func (f *pauseFlags) resumeTime() (time.Time, error) {
 	if !f.until.IsZero() && !f.afterDuration.IsZero() {
-		return time.Time{}, usagef("give --until or --for, not both")
+		return time.Time{}, exit.Usagef("give --until or --for, not both")
 	}
 	return cmp.Or(f.until, f.afterDuration), nil
 }
@@ -248,9 +251,9 @@ func newTypePauseCmd(a *app) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				a.printStatus("type %s is paused%s\n", name, untilText(t.PausedUntil))
+				a.out.Statusf("type %s is paused%s\n", name, untilText(t.PausedUntil))
 				if t.Agents == 0 {
-					a.notef("warning: no connected agent handles %s; it is paused for the jobs that may come\n", name)
+					a.out.Notef("warning: no connected agent handles %s; it is paused for the jobs that may come\n", name)
 				}
 				return nil
 			})
@@ -270,7 +273,7 @@ func newTypeResumeCmd(a *app) *cobra.Command {
 				if _, err := c.ResumeType(ctx, name); err != nil {
 					return err
 				}
-				a.printStatus("type %s is resumed\n", name)
+				a.out.Statusf("type %s is resumed\n", name)
 				return nil
 			})
 		},
@@ -288,7 +291,7 @@ func newTypeRmCmd(a *app) *cobra.Command {
 				if err := c.DeleteType(ctx, name, client.Precondition{}); err != nil {
 					return err
 				}
-				a.printStatus("nothing is said of type %s any more\n", name)
+				a.out.Statusf("nothing is said of type %s any more\n", name)
 				return nil
 			})
 		},

@@ -6,6 +6,9 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/flagtypes"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/spf13/cobra"
 )
 
@@ -30,7 +33,7 @@ completed, and 3 when it ended in any other way.`,
 			}
 			ctx := cmd.Context()
 			if timeout > 0 {
-				late := failuref(fmt.Sprintf("`orrery job show %d` says more", ids[0]), "job %d has not ended within %s", ids[0], job.DurationOf(timeout))
+				late := exit.Failuref(fmt.Sprintf("`orrery job show %d` says more", ids[0]), "job %d has not ended within %s", ids[0], job.DurationOf(timeout))
 				var cancel context.CancelFunc
 				ctx, cancel = context.WithTimeoutCause(ctx, timeout, late)
 				defer cancel()
@@ -39,15 +42,15 @@ completed, and 3 when it ended in any other way.`,
 			if err != nil {
 				return waitInterruptedError(cmd.Context(), ids[0], err)
 			}
-			if a.json {
-				if err := a.printJSON(j); err != nil {
+			if a.out.JSON {
+				if err := a.out.PrintJSON(j); err != nil {
 					return err
 				}
 			}
-			return a.reportJobOutcome(j, !a.json)
+			return a.reportJobOutcome(j, !a.out.JSON)
 		},
 	}
-	cmd.Flags().Var(durationFlag{&timeout}, "timeout", "wait no longer than this `duration`")
+	cmd.Flags().Var(flagtypes.Duration(&timeout), "timeout", "wait no longer than this `duration`")
 	return cmd
 }
 
@@ -55,19 +58,19 @@ completed, and 3 when it ended in any other way.`,
 // the exit code.
 func (a *app) reportJobOutcome(j *job.Job, shown bool) error {
 	if shown {
-		a.printf("job %d %s%s%s\n", j.ID, j.State, elapsedSuffix(j), attemptSuffix(j))
+		a.out.Printf("job %d %s%s%s\n", j.ID, j.State, elapsedSuffix(j), attemptSuffix(j))
 		if text := resultText(j); text != "" {
-			a.printf("%s\n", sanitize(text))
+			a.out.Printf("%s\n", output.Sanitize(text))
 		}
 	}
 	if j.State == job.Completed {
 		return nil
 	}
-	e := &exitError{code: exitJobFailed, text: fmt.Sprintf("job %d %s", j.ID, jobFailureText(j))}
+	e := &exit.Error{Code: exit.JobFailed, Text: fmt.Sprintf("job %d %s", j.ID, jobFailureText(j))}
 	if j.State.DeadLetter() {
-		e.hint = fmt.Sprintf("`orrery job logs %d` shows its log, `orrery job retry %d` runs it again", j.ID, j.ID)
+		e.Hint = fmt.Sprintf("`orrery job logs %d` shows its log, `orrery job retry %d` runs it again", j.ID, j.ID)
 		if j.Error != nil && j.Error.Kind == "bad_payload" {
-			e.hint = fmt.Sprintf("`orrery dead redrive %d --payload JSON` runs it again with another payload", j.ID)
+			e.Hint = fmt.Sprintf("`orrery dead redrive %d --payload JSON` runs it again with another payload", j.ID)
 		}
 	}
 	return e
@@ -93,7 +96,7 @@ func elapsedSuffix(j *job.Job) string {
 	if j.FinishedAt == 0 {
 		return ""
 	}
-	return " after " + formatElapsed(j.FinishedAt.Sub(j.CreatedAt).Duration())
+	return " after " + output.FormatElapsed(j.FinishedAt.Sub(j.CreatedAt).Duration())
 }
 
 func attemptSuffix(j *job.Job) string {
@@ -107,7 +110,7 @@ func attemptSuffix(j *job.Job) string {
 func resultText(j *job.Job) string {
 	switch {
 	case len(j.Result) > 0:
-		return indentJSON(j.Result)
+		return output.IndentJSON(j.Result)
 	case len(j.ResultBytes) > 0:
 		return fmt.Sprintf("(%d bytes; --json has them in base64)", len(j.ResultBytes))
 	}
@@ -120,5 +123,5 @@ func attemptDurationText(at job.Attempt, now time.Time) string {
 	if at.FinishedAt != 0 {
 		end = at.FinishedAt.Time()
 	}
-	return formatElapsed(end.Sub(at.DispatchedAt.Time()))
+	return output.FormatElapsed(end.Sub(at.DispatchedAt.Time()))
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"io"
 
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -37,8 +39,8 @@ when the job completed, and 3 when it ended in any other way.`,
 					return err
 				}
 				defer out.Close()
-				if _, err := io.Copy(a.out, out); err != nil {
-					return failuref("", "the output broke off: %s", err)
+				if _, err := io.Copy(a.out.Stdout, out); err != nil {
+					return exit.Failuref("", "the output broke off: %s", err)
 				}
 				return nil
 			}
@@ -73,22 +75,22 @@ when the job completed, and 3 when it ended in any other way.`,
 // showWatchEvent shows one thing that comes of a job.
 func (a *app) showWatchEvent(p *client.JobPart) error {
 	switch {
-	case a.json:
-		return a.printJSONLine(p)
+	case a.out.JSON:
+		return a.out.PrintJSONLine(p)
 	case p.Line != nil:
-		a.notef("%s %-6s %s\n", p.Line.Time.Time().Local().Format("15:04:05.000"), p.Line.Level, sanitize(p.Line.Text))
+		a.out.Notef("%s %-6s %s\n", p.Line.Time.Time().Local().Format("15:04:05.000"), p.Line.Level, output.Sanitize(p.Line.Text))
 	case p.Progress != nil:
-		a.notef("%s\n", progressText(*p.Progress))
+		a.out.Notef("%s\n", progressText(*p.Progress))
 	case p.Missing > 0:
-		a.notef("… %d bytes of output are missing here\n", p.Missing)
+		a.out.Notef("… %d bytes of output are missing here\n", p.Missing)
 	case p.End != nil:
-		a.notef("%s\n", p.End.State)
+		a.out.Notef("%s\n", p.End.State)
 	case p.State != 0:
-		a.notef("%s\n", p.State)
+		a.out.Notef("%s\n", p.State)
 	case len(p.Data) > 0:
-		a.printf("%s\n", p.Data)
+		a.out.Printf("%s\n", p.Data)
 	default:
-		a.printf("%s", p.DataBytes)
+		a.out.Printf("%s", p.DataBytes)
 	}
-	return a.outputError()
+	return a.out.Err()
 }

@@ -7,6 +7,9 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/flagtypes"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -39,17 +42,17 @@ func newLimitLsCmd(a *app) *cobra.Command {
 			switch {
 			case err != nil:
 				return err
-			case a.json:
-				return printJSONLines(a, limits)
+			case a.out.JSON:
+				return output.PrintJSONLines(a.out, limits)
 			case len(limits) == 0:
-				a.notef("no limits yet; `orrery limit set KEY --concurrency N` declares one, and jobs may carry their own\n")
+				a.out.Notef("no limits yet; `orrery limit set KEY --concurrency N` declares one, and jobs may carry their own\n")
 				return nil
 			}
 			if err := showLimits(a, limits); err != nil {
 				return err
 			}
 			if more > 0 {
-				a.notef("%d more keys are in use; `orrery limit ls PREFIX` finds them\n", more)
+				a.out.Notef("%d more keys are in use; `orrery limit ls PREFIX` finds them\n", more)
 			}
 			return nil
 		},
@@ -58,7 +61,7 @@ func newLimitLsCmd(a *app) *cobra.Command {
 
 // showLimits shows what is in force for keys, and what is going on with them.
 func showLimits(a *app, limits []client.Limit) error {
-	t := newTable(a.out, "KEY", "AT ONCE", "RATE", "WEIGHT", "RUNNING", "WAITING", "DECLARED", "DESCRIPTION")
+	t := a.out.NewTable("KEY", "AT ONCE", "RATE", "WEIGHT", "RUNNING", "WAITING", "DECLARED", "DESCRIPTION")
 	for i := range limits {
 		l := &limits[i]
 		running, waiting, declared := "", "", "no"
@@ -69,9 +72,9 @@ func showLimits(a *app, limits []client.Limit) error {
 			declared = "yes"
 		}
 		atOnce, rate := effectiveLimits(l)
-		t.addRow(l.Key, atOnce, rate, numberOrEmpty(l.Weight), running, waiting, declared, l.Description)
+		t.AddRow(l.Key, atOnce, rate, output.NumberOrEmpty(l.Weight), running, waiting, declared, l.Description)
 	}
-	return t.flush()
+	return t.Flush()
 }
 
 // effectiveLimits is what counts for a key.
@@ -83,7 +86,7 @@ func effectiveLimits(l *client.Limit) (atOnce, rate string) {
 	if pace != nil {
 		rate = pace.String()
 	}
-	return numberOrEmpty(n), rate
+	return output.NumberOrEmpty(n), rate
 }
 
 // limitRunningText is how much of a limit is in use; of a tenant without one, how many of its jobs
@@ -127,10 +130,10 @@ pattern: each key that begins so has the limit for itself. Where nothing is decl
 				x.Description = &description
 			}
 			if x == (client.LimitChange{}) {
-				return usagef("say what is declared: --concurrency, --rate or --weight; `orrery limit rm` takes a limit back")
+				return exit.Usagef("say what is declared: --concurrency, --rate or --weight; `orrery limit rm` takes a limit back")
 			}
 			if faults := (&job.Limit{Key: args[0]}).Validate(); len(faults) > 0 {
-				return usagef("the key of the limit %s", faults[0].Detail)
+				return exit.Usagef("the key of the limit %s", faults[0].Detail)
 			}
 			c, err := a.newClient()
 			if err != nil {
@@ -140,17 +143,17 @@ pattern: each key that begins so has the limit for itself. Where nothing is decl
 			switch {
 			case err != nil:
 				return err
-			case a.json:
-				return a.printJSON(l)
+			case a.out.JSON:
+				return a.out.PrintJSON(l)
 			}
-			a.printf("limit %s: %s\n", l.Key, l.Summary())
+			a.out.Printf("limit %s: %s\n", l.Key, l.Summary())
 			return nil
 		},
 	}
 	flags := cmd.Flags()
-	flags.Var(unitsFlag{&x.Concurrency, job.MaxUnits}, "concurrency", "how many units may run at once")
-	flags.Var(rateLimitFlag{&x.Rate}, "rate", "how many units may start per time, such as 100/1m or 100/1m,burst=10")
-	flags.Var(unitsFlag{&x.Weight, job.MaxWeight}, "weight", "how many turns the tenant of this name has where others have one")
+	flags.Var(flagtypes.Units(&x.Concurrency, job.MaxUnits), "concurrency", "how many units may run at once")
+	flags.Var(flagtypes.RateLimit(&x.Rate), "rate", "how many units may start per time, such as 100/1m or 100/1m,burst=10")
+	flags.Var(flagtypes.Units(&x.Weight, job.MaxWeight), "weight", "how many turns the tenant of this name has where others have one")
 	flags.StringVar(&description, "description", "", "what it is for")
 	return cmd
 }
@@ -169,8 +172,8 @@ func newLimitShowCmd(a *app) *cobra.Command {
 			switch {
 			case err != nil:
 				return err
-			case a.json:
-				return a.printJSON(l)
+			case a.out.JSON:
+				return a.out.PrintJSON(l)
 			}
 			return a.showLimit(l, time.Now())
 		},
@@ -185,12 +188,12 @@ func (a *app) showLimit(l *client.Limit, now time.Time) error {
 	atOnce, rate := effectiveLimits(l)
 	var turns []string
 	if u := l.Use; u != nil {
-		running, waiting, next = limitRunningText(u), limitWaitingText(u), durationOrEmpty(u.StartsIn)
+		running, waiting, next = limitRunningText(u), limitWaitingText(u), output.DurationOrEmpty(u.StartsIn)
 		for _, x := range u.Turns {
-			turns = append(turns, fmt.Sprintf("%s: %s with agents, weight %d", x.Queue, pluralize(x.Jobs, "job"), x.Weight))
+			turns = append(turns, fmt.Sprintf("%s: %s with agents, weight %d", x.Queue, output.Pluralize(x.Jobs, "job"), x.Weight))
 		}
 	}
-	return printFields(a.out,
+	return a.out.PrintFields(
 		"limit", l.Key,
 		"what", l.Description,
 		"declared", declared,
@@ -200,7 +203,7 @@ func (a *app) showLimit(l *client.Limit, now time.Time) error {
 		"waiting", waiting,
 		"next starts in", next,
 		"queues", strings.Join(turns, "; "),
-		"changed", formatTimestamp(l.UpdatedAt, now),
+		"changed", output.FormatTimestamp(l.UpdatedAt, now),
 		"by", l.UpdatedBy,
 	)
 }
@@ -216,7 +219,7 @@ func newLimitPauseCmd(a *app) *cobra.Command {
 				if _, err := c.PauseLimit(ctx, key, reason, time.Time{}); err != nil {
 					return err
 				}
-				a.printStatus("limit %s is paused\n", key)
+				a.out.Statusf("limit %s is paused\n", key)
 				return nil
 			})
 		},
@@ -235,7 +238,7 @@ func newLimitResumeCmd(a *app) *cobra.Command {
 				if _, err := c.ResumeLimit(ctx, key); err != nil {
 					return err
 				}
-				a.printStatus("limit %s is resumed\n", key)
+				a.out.Statusf("limit %s is resumed\n", key)
 				return nil
 			})
 		},
@@ -253,7 +256,7 @@ func newLimitRmCmd(a *app) *cobra.Command {
 				if err := c.DeleteLimit(ctx, key); err != nil {
 					return err
 				}
-				a.printStatus("limit %s is no longer declared\n", key)
+				a.out.Statusf("limit %s is no longer declared\n", key)
 				return nil
 			})
 		},

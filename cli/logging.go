@@ -4,6 +4,7 @@ import (
 	"io"
 	"log/slog"
 
+	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/spf13/cobra"
 )
 
@@ -16,8 +17,8 @@ type logFlags struct {
 func (f *logFlags) register(cmd *cobra.Command, level string) {
 	flags := cmd.Flags()
 	f.level, f.format = level, "text"
-	registerEnumFlag(cmd, enumFlag{&f.level, "a level", []string{"debug", "info", "warn", "error"}}, "log-level", "least `level` to log: debug, info, warn or error")
-	registerEnumFlag(cmd, enumFlag{&f.format, "a format", []string{"text", "json"}}, "log-format", "how to log: text or json")
+	flagtypes.RegisterEnum(cmd, &f.level, "log-level", "a level", []string{"debug", "info", "warn", "error"}, "least `level` to log: debug, info, warn or error")
+	flagtypes.RegisterEnum(cmd, &f.format, "log-format", "a format", []string{"text", "json"}, "how to log: text or json")
 	flags.BoolVarP(&f.verbose, "verbose", "v", false, "log everything, like --log-level debug")
 }
 

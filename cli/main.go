@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
 )
 
@@ -35,7 +36,9 @@ func Run(ctx context.Context, env Env, args []string) int {
 }
 
 func newApp(env Env) *app {
-	return &app{in: env.In, out: env.Out, err: env.Err, getenv: env.Getenv, hangup: env.Hangup}
+	a := &app{in: env.In, getenv: env.Getenv, hangup: env.Hangup}
+	a.out = &output.Printer{Stdout: env.Out, Stderr: env.Err, RewriteNote: a.rewriteHint}
+	return a
 }
 
 func (a *app) execute(ctx context.Context, args []string) int {
@@ -45,7 +48,7 @@ func (a *app) execute(ctx context.Context, args []string) int {
 	root.SetArgs(args)
 	err := root.ExecuteContext(ctx)
 	if err == nil {
-		err = a.outputError()
+		err = a.out.Err()
 	}
-	return reportError(a.err, err, a.rewriteHint)
+	return reportError(a.out.Stderr, err, a.rewriteHint)
 }

@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -35,15 +37,15 @@ func newNamespaceLsCmd(a *app) *cobra.Command {
 			switch {
 			case err != nil:
 				return err
-			case a.json:
-				return printJSONLines(a, all)
+			case a.out.JSON:
+				return output.PrintJSONLines(a.out, all)
 			}
-			t := newTable(a.out, "NAMESPACE", "WAITING", "ACTIVE", "ENDED", "SCHEDULES", "AGENTS", "DESCRIPTION")
+			t := a.out.NewTable("NAMESPACE", "WAITING", "ACTIVE", "ENDED", "SCHEDULES", "AGENTS", "DESCRIPTION")
 			for _, n := range all {
 				waiting, active, ended := namespaceJobTotals(&n)
-				t.addRow(n.Name, waiting, active, ended, n.Schedules, n.Agents, n.Description)
+				t.AddRow(n.Name, waiting, active, ended, n.Schedules, n.Agents, n.Description)
 			}
-			return t.flush()
+			return t.Flush()
 		},
 	}
 }
@@ -72,7 +74,7 @@ func newNamespaceCreateCmd(a *app) *cobra.Command {
 		Args:    argRange(1, 1, "the name of a namespace"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if wrong := job.ValidateNamespace(args[0]); wrong != "" {
-				return usagef("the name of the namespace %s", wrong)
+				return exit.Usagef("the name of the namespace %s", wrong)
 			}
 			c, err := a.newClient()
 			if err != nil {
@@ -82,10 +84,10 @@ func newNamespaceCreateCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if a.json {
-				return printJSONLines(a, []*client.Namespace{n})
+			if a.out.JSON {
+				return output.PrintJSONLines(a.out, []*client.Namespace{n})
 			}
-			a.printStatus("namespace %s is there; use it with --namespace %s\n", n.Name, n.Name)
+			a.out.Statusf("namespace %s is there; use it with --namespace %s\n", n.Name, n.Name)
 			return nil
 		},
 	}
@@ -107,29 +109,29 @@ func newNamespaceShowCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if a.json {
-				return printJSONLines(a, []*client.Namespace{n})
+			if a.out.JSON {
+				return output.PrintJSONLines(a.out, []*client.Namespace{n})
 			}
-			a.printf("namespace %s\n", n.Name)
+			a.out.Printf("namespace %s\n", n.Name)
 			if n.Description != "" {
-				a.printf("  %s\n", n.Description)
+				a.out.Printf("  %s\n", n.Description)
 			}
 			if n.CreatedAt != 0 {
 				by := ""
 				if n.CreatedBy != "" {
 					by = " by " + n.CreatedBy
 				}
-				a.printf("  made %s ago%s\n", formatAge(n.CreatedAt, time.Now()), by)
+				a.out.Printf("  made %s ago%s\n", output.FormatAge(n.CreatedAt, time.Now()), by)
 			}
 			if text := retentionText(n.Retention); text != "" {
-				a.printf("  keeps ended jobs for %s\n", text)
+				a.out.Printf("  keeps ended jobs for %s\n", text)
 			}
 			for _, s := range job.States {
 				if count := n.Jobs[s]; count != 0 {
-					a.printf("  %d %s jobs\n", count, s)
+					a.out.Printf("  %d %s jobs\n", count, s)
 				}
 			}
-			a.printf("  %d schedules\n  %d types\n  %d connected agents\n", n.Schedules, n.Types, n.Agents)
+			a.out.Printf("  %d schedules\n  %d types\n  %d connected agents\n", n.Schedules, n.Types, n.Agents)
 			return nil
 		},
 	}
@@ -152,7 +154,7 @@ have ended count until their retention is over.`,
 				if err := c.DeleteNamespace(cmd.Context(), name); err != nil {
 					return err
 				}
-				a.printStatus("namespace %s is gone\n", name)
+				a.out.Statusf("namespace %s is gone\n", name)
 			}
 			return nil
 		},

@@ -8,6 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/gctune"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/server"
@@ -24,15 +27,15 @@ const nodeWatchdogTimeout = 30 * time.Second
 func (a *app) withNode(ctx context.Context, cfg server.Config, body func(context.Context, *server.Server) error) error {
 	tuning, stopTuning := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopTuning()
-	limitMemory(tuning, memory.New(cfg.Memory))
+	gctune.Start(tuning, memory.New(cfg.Memory))
 	cfg.OnHang = func(err error) {
 		// An orderly shutdown would wait for the disk forever, and a hung node must not look alive.
-		_, _ = fmt.Fprintf(a.err, "orrery: %s\n", err)
-		a.exit(exitFailure)
+		_, _ = fmt.Fprintf(a.out.Stderr, "orrery: %s\n", err)
+		a.exit(exit.Failure)
 	}
 	err := a.runWithRestart(ctx, func() error { return a.runNode(ctx, cfg, body) })
 	if failed, ok := errors.AsType[*nodeError](err); ok {
-		return failuref("", "%s", failed)
+		return exit.Failuref("", "%s", failed)
 	}
 	return err
 }
@@ -55,7 +58,7 @@ func (a *app) runWithRestart(ctx context.Context, run func() error) error {
 		if !errors.Is(err, server.ErrRestartRequired) || ctx.Err() != nil || !first && time.Since(began) < minUptimeForRestart {
 			return err
 		}
-		a.notef("%s; it does so now\n", err)
+		a.out.Notef("%s; it does so now\n", err)
 	}
 }
 
@@ -63,9 +66,9 @@ func (a *app) runNode(ctx context.Context, cfg server.Config, body func(context.
 	srv, err := server.New(cfg)
 	a.markStarted()
 	if errors.Is(err, server.ErrConfig) {
-		return usagef("%s", err)
+		return exit.Usagef("%s", err)
 	} else if err != nil {
-		return failuref("", "%s", err)
+		return exit.Failuref("", "%s", err)
 	}
 	inner, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
@@ -86,7 +89,7 @@ func (a *app) runNode(ctx context.Context, cfg server.Config, body func(context.
 	if err = a.waitNodeReady(inner, srv, cfg); err == nil {
 		err = body(inner, srv)
 	} else if cfg.Cluster != "" {
-		err = ignoreInterrupt(err) // waiting for others may be ended
+		err = exit.IgnoreInterrupt(err) // waiting for others may be ended
 	}
 	stop()
 	if nodeErr := <-ended; nodeErr != nil {
@@ -115,16 +118,9 @@ func (a *app) waitNodeReady(ctx context.Context, srv *server.Server, cfg server.
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-told:
-			a.notef("waiting for the other nodes; `orrery cluster status --addr %s` says how it stands, Ctrl-C ends this node\n", localURL(srv))
+			a.out.Notef("waiting for the other nodes; `orrery cluster status --addr %s` says how it stands, Ctrl-C ends this node\n", localURL(srv))
 		}
 	}
-}
-
-// waitForInterrupt waits for the end of ctx; Ctrl-C is how one ends a node, so it
-// is no error.
-func waitForInterrupt(ctx context.Context) error {
-	<-ctx.Done()
-	return ignoreInterrupt(context.Cause(ctx))
 }
 
 // runAgent runs an agent until ctx ends, and tells that ending may take a while.
@@ -133,20 +129,13 @@ func (a *app) runAgent(ctx context.Context, ag *agent.Agent, drain time.Duration
 	told := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
 		defer close(told)
-		a.notef("stopping; running jobs have %s to finish, Ctrl-C again ends at once\n", formatElapsed(drain))
+		a.out.Notef("stopping; running jobs have %s to finish, Ctrl-C again ends at once\n", output.FormatElapsed(drain))
 	})
 	err := ag.Run(ctx)
 	if !stop() {
 		<-told
 	}
-	return ignoreInterrupt(err)
-}
-
-func ignoreInterrupt(err error) error {
-	if errors.Is(err, errInterrupted) {
-		return nil
-	}
-	return err
+	return exit.IgnoreInterrupt(err)
 }
 
 // localURL is the address of a node as a program on this machine reaches it.

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/server"
 )
 
@@ -28,7 +29,7 @@ func TestRunWithRestart(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				a := &app{err: new(bytes.Buffer)}
+				a := &app{out: &output.Printer{Stderr: new(bytes.Buffer)}}
 				starts := 0
 				err := a.runWithRestart(t.Context(), func() error {
 					time.Sleep(tt.after)
@@ -42,5 +43,19 @@ func TestRunWithRestart(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestLocalURL(t *testing.T) {
+	for in, want := range map[string]string{
+		"127.0.0.1:7700": "http://127.0.0.1:7700",
+		"[::]:80":        "http://127.0.0.1:80",
+		"0.0.0.0:80":     "http://127.0.0.1:80",
+		"[::1]:80":       "http://[::1]:80",
+		":80":            "http://127.0.0.1:80",
+	} {
+		if got := "http://" + localAddr(in); got != want {
+			t.Errorf("%s: %s, want %s", in, got, want)
+		}
 	}
 }

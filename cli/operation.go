@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -36,19 +38,19 @@ func newOperationLsCmd(a *app) *cobra.Command {
 			switch {
 			case err != nil:
 				return err
-			case a.json:
-				return printJSONLines(a, all)
+			case a.out.JSON:
+				return output.PrintJSONLines(a.out, all)
 			case len(all) == 0:
-				a.notef("no operations\n")
+				a.out.Notef("no operations\n")
 				return nil
 			}
 			now := time.Now()
-			t := newTable(a.out, "ID", "ACTION", "STATE", "DONE", "SKIPPED", "FAILED", "OF", "AGE", "BY", "FILTER")
+			t := a.out.NewTable("ID", "ACTION", "STATE", "DONE", "SKIPPED", "FAILED", "OF", "AGE", "BY", "FILTER")
 			for i := range all {
 				o := &all[i]
-				t.addRow(o.ID, o.Action, operationStateText(o), o.Done, o.Skipped, o.Failed, operationTotalText(o), formatAge(o.CreatedAt, now), o.CreatedBy, o.Filter)
+				t.AddRow(o.ID, o.Action, operationStateText(o), o.Done, o.Skipped, o.Failed, operationTotalText(o), output.FormatAge(o.CreatedAt, now), o.CreatedBy, o.Filter)
 			}
-			return t.flush()
+			return t.Flush()
 		},
 	}
 }
@@ -84,8 +86,8 @@ func newOperationShowCmd(a *app) *cobra.Command {
 				if wait {
 					return a.followOperation(cmd.Context(), c, o, "changed")
 				}
-				if a.json {
-					return a.printJSON(o)
+				if a.out.JSON {
+					return a.out.PrintJSON(o)
 				}
 				return a.showOperation(o, time.Now())
 			})
@@ -98,14 +100,13 @@ func newOperationShowCmd(a *app) *cobra.Command {
 func (a *app) showOperation(o *client.Operation, now time.Time) error {
 	ended := ""
 	if o.FinishedAt != 0 {
-		ended = formatAge(o.FinishedAt, now) + " ago"
+		ended = output.FormatAge(o.FinishedAt, now) + " ago"
 	}
-	err := printFields(
-		a.out, "operation", o.ID, "action", o.Action, "filter", o.Filter, "reason", o.Reason, "state", operationStateText(o),
-		"jobs", operationTotalText(o), "done", o.Done, "skipped", o.Skipped, "failed", o.Failed, "begun", formatAge(o.CreatedAt, now)+" ago", "by", o.CreatedBy, "ended", ended, "error", o.Error,
+	err := a.out.PrintFields("operation", o.ID, "action", o.Action, "filter", o.Filter, "reason", o.Reason, "state", operationStateText(o),
+		"jobs", operationTotalText(o), "done", o.Done, "skipped", o.Skipped, "failed", o.Failed, "begun", output.FormatAge(o.CreatedAt, now)+" ago", "by", o.CreatedBy, "ended", ended, "error", o.Error,
 	)
 	for _, e := range o.Errors {
-		a.printf("job %d: %s\n", e.Job, sanitize(e.Message))
+		a.out.Printf("job %d: %s\n", e.Job, output.Sanitize(e.Message))
 	}
 	return err
 }
@@ -121,10 +122,10 @@ func newOperationCancelCmd(a *app) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				if a.json {
-					return a.printJSON(o)
+				if a.out.JSON {
+					return a.out.PrintJSON(o)
 				}
-				a.printf("operation %d is cancelled, with %s changed\n", o.ID, pluralize(o.Done, "job"))
+				a.out.Printf("operation %d is cancelled, with %s changed\n", o.ID, output.Pluralize(o.Done, "job"))
 				return nil
 			})
 		},
@@ -135,7 +136,7 @@ func newOperationCancelCmd(a *app) *cobra.Command {
 func (a *app) withOperation(args []string, f func(*client.Client, job.ID) error) error {
 	ids, err := parseJobIDs(args)
 	if err != nil {
-		return usagef("%q is not the id of an operation; see `orrery operation ls`", truncate(args[0], 40))
+		return exit.Usagef("%q is not the id of an operation; see `orrery operation ls`", output.Truncate(args[0], 40))
 	}
 	c, err := a.newClient()
 	if err != nil {

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/spelling"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
@@ -37,10 +39,10 @@ func newQueueLsCmd(a *app) *cobra.Command {
 			switch {
 			case err != nil:
 				return err
-			case a.json:
-				return printJSONLines(a, queues)
+			case a.out.JSON:
+				return output.PrintJSONLines(a.out, queues)
 			case len(queues) == 0:
-				a.notef("no queues yet; a queue exists from the first job in it\n")
+				a.out.Notef("no queues yet; a queue exists from the first job in it\n")
 				return nil
 			}
 			return showQueues(a, queues, time.Now())
@@ -49,18 +51,18 @@ func newQueueLsCmd(a *app) *cobra.Command {
 }
 
 func showQueues(a *app, queues []client.Queue, now time.Time) error {
-	t := newTable(a.out, "QUEUE", "SCHEDULED", "PENDING", "ACTIVE", "COMPLETED", "DEAD", "OTHER", "OLDEST", "DONE/MIN", "PAUSED")
+	t := a.out.NewTable("QUEUE", "SCHEDULED", "PENDING", "ACTIVE", "COMPLETED", "DEAD", "OTHER", "OLDEST", "DONE/MIN", "PAUSED")
 	for _, q := range queues {
 		n := q.Counts
 		paused := ""
 		if q.Paused {
 			paused = pauseText(q.PausedAt, q.PausedBy, q.PausedUntil, q.Reason, now)
 		}
-		t.addRow(q.Name, n[job.Scheduled], n[job.Pending], n[job.Dispatched]+n[job.Running], n[job.Completed],
+		t.AddRow(q.Name, n[job.Scheduled], n[job.Pending], n[job.Dispatched]+n[job.Running], n[job.Completed],
 			n[job.Failed]+n[job.TimedOut], n[job.Cancelled]+n[job.Expired],
-			formatAge(q.OldestWaitingAt, now), q.CompletedLastMinute, paused)
+			output.FormatAge(q.OldestWaitingAt, now), q.CompletedLastMinute, paused)
 	}
-	return t.flush()
+	return t.Flush()
 }
 
 func newQueuePauseCmd(a *app) *cobra.Command {
@@ -88,9 +90,9 @@ func newQueuePauseCmd(a *app) *cobra.Command {
 				if err := c.PauseQueueUntil(cmd.Context(), name, f.reason, until); err != nil {
 					return err
 				}
-				a.printStatus("queue %s is paused%s\n", name, untilText(job.TimeOf(until)))
+				a.out.Statusf("queue %s is paused%s\n", name, untilText(job.TimeOf(until)))
 				if before != "" {
-					a.notef("warning: it is paused for the jobs that may come: %s\n", before)
+					a.out.Notef("warning: it is paused for the jobs that may come: %s\n", before)
 				}
 			}
 			return nil
@@ -117,7 +119,7 @@ func newQueueResumeCmd(a *app) *cobra.Command {
 				if err := c.ResumeQueue(cmd.Context(), name); err != nil {
 					return err
 				}
-				a.printStatus("queue %s is resumed\n", name)
+				a.out.Statusf("queue %s is resumed\n", name)
 			}
 			return nil
 		},
@@ -160,12 +162,12 @@ func (a *app) removeQueue(ctx context.Context, c *client.Client, name string) er
 	if err != nil {
 		return err
 	}
-	a.printStatus("queue %s is gone\n", name)
+	a.out.Statusf("queue %s is gone\n", name)
 	for s, err := range c.Schedules(ctx, client.ScheduleOptions{Queues: []string{name}, States: []string{"active", "paused"}}) {
 		if err != nil {
 			return fmt.Errorf("the queue is gone; which schedules would make it anew is not known: %w", err)
 		}
-		a.notef("warning: the next job of schedule %s makes it anew\n", s.Name)
+		a.out.Notef("warning: the next job of schedule %s makes it anew\n", s.Name)
 	}
 	return nil
 }
@@ -194,12 +196,5 @@ func requireQueue(ctx context.Context, c *client.Client, name string) error {
 	if err != nil || unknown == "" {
 		return err
 	}
-	return failuref("`orrery queue ls` lists those that there are", "%s", unknown)
-}
-
-// printStatus tells a person that something was done; a script knows by the exit code.
-func (a *app) printStatus(format string, args ...any) {
-	if !a.json {
-		a.printf(format, args...)
-	}
+	return exit.Failuref("`orrery queue ls` lists those that there are", "%s", unknown)
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -28,8 +29,8 @@ in the order in which they have their turns.`,
 			switch {
 			case err != nil:
 				return err
-			case a.json:
-				return a.printJSON(q)
+			case a.out.JSON:
+				return a.out.PrintJSON(q)
 			}
 			return a.showQueue(q, time.Now())
 		},
@@ -42,13 +43,13 @@ func (a *app) showQueue(q *client.Queue, now time.Time) error {
 		paused = pauseText(q.PausedAt, q.PausedBy, q.PausedUntil, q.Reason, now)
 	}
 	if q.OldestWaitingAt != 0 {
-		oldest = "since " + formatTimestamp(q.OldestWaitingAt, now)
+		oldest = "since " + output.FormatTimestamp(q.OldestWaitingAt, now)
 	}
 	var counts job.StateCounts
 	for state, n := range q.Counts {
 		counts[state] = n
 	}
-	err := printFields(a.out,
+	err := a.out.PrintFields(
 		"queue", q.Name,
 		"paused", paused,
 		"jobs", stateCountsText(&counts),
@@ -60,7 +61,7 @@ func (a *app) showQueue(q *client.Queue, now time.Time) error {
 		return err
 	}
 	if len(q.Types) > 0 {
-		a.printf("\n")
+		a.out.Printf("\n")
 		if err := a.showTypeStats(q.Types, q.MoreTypes, nil, now); err != nil {
 			return err
 		}
@@ -68,8 +69,8 @@ func (a *app) showQueue(q *client.Queue, now time.Time) error {
 	if len(q.Turns) == 0 {
 		return nil
 	}
-	a.printf("\n")
-	t := newTable(a.out, "TENANT", "WEIGHT", "ACTIVE", "PENDING")
+	a.out.Printf("\n")
+	t := a.out.NewTable("TENANT", "WEIGHT", "ACTIVE", "PENDING")
 	for _, x := range q.Turns {
 		name, waiting := x.Tenant, fmt.Sprint(x.Waiting)
 		if name == "" {
@@ -78,13 +79,13 @@ func (a *app) showQueue(q *client.Queue, now time.Time) error {
 		if x.More {
 			waiting += "+"
 		}
-		t.addRow(name, x.Weight, x.Running, waiting)
+		t.AddRow(name, x.Weight, x.Running, waiting)
 	}
-	if err := t.flush(); err != nil {
+	if err := t.Flush(); err != nil {
 		return err
 	}
 	if q.MoreTurns > 0 {
-		a.notef("and %s whose turns come later\n", pluralize(q.MoreTurns, "tenant"))
+		a.out.Notef("and %s whose turns come later\n", output.Pluralize(q.MoreTurns, "tenant"))
 	}
 	return nil
 }

@@ -6,6 +6,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/orrery-io/orrery/cli/internal/exit"
 )
 
 func TestQueue(t *testing.T) {
@@ -32,11 +34,11 @@ func TestDeadPurge(t *testing.T) {
 		calls []string
 	}{
 		{"asked and confirmed", []string{"--type", "a"}, "y\n", 0, "2 dead letters removed for good\n", []string{`POST /v1/dead-letters/purge?dry_run=true {"filter":{"type":"a"}}`, `POST /v1/dead-letters/purge {"filter":{"type":"a"}}`}},
-		{"asked and denied", []string{"--type", "a"}, "n\n", exitFailure, "", []string{`POST /v1/dead-letters/purge?dry_run=true {"filter":{"type":"a"}}`}},
-		{"asked and no answer", []string{"--all"}, "", exitFailure, "", []string{`POST /v1/dead-letters/purge?dry_run=true {"filter":{}}`}},
+		{"asked and denied", []string{"--type", "a"}, "n\n", exit.Failure, "", []string{`POST /v1/dead-letters/purge?dry_run=true {"filter":{"type":"a"}}`}},
+		{"asked and no answer", []string{"--all"}, "", exit.Failure, "", []string{`POST /v1/dead-letters/purge?dry_run=true {"filter":{}}`}},
 		{"not asked", []string{"--all", "--yes"}, "", 0, "2 dead letters removed for good\n", []string{`POST /v1/dead-letters/purge {"filter":{}}`}},
 		{"by id", []string{"7", "8"}, "", 0, "2 dead letters removed for good\n", []string{`POST /v1/dead-letters/purge {"ids":[7,8]}`}},
-		{"some ids are none", []string{"7", "8", "9"}, "", exitFailure, "2 dead letters removed for good\n", []string{`POST /v1/dead-letters/purge {"ids":[7,8,9]}`}},
+		{"some ids are none", []string{"7", "8", "9"}, "", exit.Failure, "2 dead letters removed for good\n", []string{`POST /v1/dead-letters/purge {"ids":[7,8,9]}`}},
 		{"only counted", []string{"--all", "--dry-run"}, "", 0, "2 dead letters would be removed for good\n", []string{`POST /v1/dead-letters/purge?dry_run=true {"filter":{}}`}},
 	}
 	for _, tt := range tests {
@@ -71,7 +73,7 @@ func TestDeadPurgeWithoutTerminal(t *testing.T) {
 	defer r.Close()
 	defer w.Close()
 	b.in = r
-	if code, _, errs := b.run("dead", "purge", "--all"); code != exitUsage || !strings.Contains(errs, "--yes goes on without asking") {
+	if code, _, errs := b.run("dead", "purge", "--all"); code != exit.Usage || !strings.Contains(errs, "--yes goes on without asking") {
 		t.Errorf("exit code %d\n%s", code, errs)
 	}
 }

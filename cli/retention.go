@@ -4,6 +4,8 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -36,10 +38,10 @@ func newQueueRetentionCmd(a *app) *cobra.Command {
 			switch {
 			case err != nil:
 				return err
-			case a.json:
-				return a.printJSON(q)
+			case a.out.JSON:
+				return a.out.PrintJSON(q)
 			}
-			a.printf("queue %s: %s\n", q.Name, retentionSummary(q.Retention))
+			a.out.Printf("queue %s: %s\n", q.Name, retentionSummary(q.Retention))
 			return nil
 		},
 	}
@@ -65,10 +67,10 @@ func newNamespaceRetentionCmd(a *app) *cobra.Command {
 			switch {
 			case err != nil:
 				return err
-			case a.json:
-				return a.printJSON(n)
+			case a.out.JSON:
+				return a.out.PrintJSON(n)
 			}
-			a.printf("namespace %s: %s\n", n.Name, retentionSummary(n.Retention))
+			a.out.Printf("namespace %s: %s\n", n.Name, retentionSummary(n.Retention))
 			return nil
 		},
 	}
@@ -88,22 +90,22 @@ func parseRetention(args []string) (none client.Retention, err error) {
 		d, err := job.ParseDuration(text)
 		switch {
 		case err != nil:
-			return none, usagef("%s", err)
+			return none, exit.Usagef("%s", err)
 		case d == 0:
-			return none, usagef("%q is no time; \"none\" leaves it to what is less specific", truncate(text, 40))
+			return none, exit.Usagef("%q is no time; \"none\" leaves it to what is less specific", output.Truncate(text, 40))
 		case !one && len(args) > 1:
-			return none, usagef("%q is for all jobs that ended; it can't stand beside others", truncate(arg, 40))
+			return none, exit.Usagef("%q is for all jobs that ended; it can't stand beside others", output.Truncate(arg, 40))
 		case !one:
 			keep = job.Retention{Completed: d, Failed: d, TimedOut: d, Cancelled: d, Expired: d}
 			continue
 		}
 		s, err := job.ParseState(name)
 		if err != nil {
-			return none, usagef("%s", err)
+			return none, exit.Usagef("%s", err)
 		}
 		at := keep.Field(s)
 		if at == nil {
-			return none, usagef("jobs that are %s have not ended", s)
+			return none, exit.Usagef("jobs that are %s have not ended", s)
 		}
 		*at = d
 	}

@@ -12,6 +12,9 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/flagtypes"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/token"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
@@ -19,11 +22,10 @@ import (
 
 // app is what all commands share: the streams, and the persistent flags.
 type app struct {
-	in       io.Reader
-	out, err io.Writer
-	getenv   func(string) string
-	hangup   *HangupHandler
-	writeErr atomic.Pointer[error] // see printf
+	in     io.Reader
+	out    *output.Printer
+	getenv func(string) string
+	hangup *HangupHandler
 
 	// Both are nil unless the command has called daemonize.
 	daemon     atomic.Pointer[daemonOutput]
@@ -35,7 +37,6 @@ type app struct {
 	caFile    string
 	pins      []string
 	insecure  bool
-	json      bool
 }
 
 func newRootCmd(a *app) *cobra.Command {
@@ -66,8 +67,8 @@ Exit codes:
 	}
 	asGroup(root)
 	root.SetIn(a.in)
-	root.SetOut(helpWriter{a})
-	root.SetErr(a.err)
+	root.SetOut(a.out)
+	root.SetErr(a.out.Stderr)
 	registerVersionFlag(a, root)
 	root.SetFlagErrorFunc(flagError)
 	flags := root.PersistentFlags()
@@ -77,7 +78,7 @@ Exit codes:
 	flags.StringVar(&a.caFile, "ca-file", "", "`file` with the certificate of the authority that vouches for https nodes (default: those of this machine)")
 	flags.StringSliceVar(&a.pins, "pin", nil, "`key` of a node or its authority, sha256/… as nodes log it; may be repeated, and needs no authority")
 	flags.BoolVar(&a.insecure, "insecure", false, "allow a token without TLS where others could read it")
-	flags.BoolVar(&a.json, "json", false, "write JSON for scripts instead of tables")
+	flags.BoolVar(&a.out.JSON, "json", false, "write JSON for scripts instead of tables")
 	for _, group := range []struct {
 		title    string
 		commands []*cobra.Command
@@ -99,7 +100,7 @@ Exit codes:
 	root.AddCommand(newVersionCmd(a), newDemoAgentCmd(a))
 	registerSuggestions(root)
 	a.registerCompletions(root)
-	rejectRepeatedFlags(root)
+	flagtypes.RejectRepeats(root)
 	return root
 }
 
@@ -122,11 +123,11 @@ func argRange(least, most int, usage string) cobra.PositionalArgs {
 		if len(args) >= least && (most < 0 || len(args) <= most) {
 			return nil
 		}
-		e := usagef("`%s` takes %s", cmd.CommandPath(), usage)
+		e := exit.Usagef("`%s` takes %s", cmd.CommandPath(), usage)
 		if len(args) > most && most >= 0 && len(args) > 0 {
-			e.text += fmt.Sprintf(", not also %q", truncate(args[most], 40))
+			e.Text += fmt.Sprintf(", not also %q", output.Truncate(args[most], 40))
 		}
-		e.hint = fmt.Sprintf("`%s --help` shows examples", cmd.CommandPath())
+		e.Hint = fmt.Sprintf("`%s --help` shows examples", cmd.CommandPath())
 		return e
 	}
 }
@@ -142,7 +143,7 @@ func (a *app) newClient() (*client.Client, error) {
 	}
 	c, err := client.New(client.Config{Addrs: a.nodeAddrs(), Token: token, CAFile: a.caFilePath(), Pins: a.keyPins(), Insecure: a.isInsecure(), Namespace: a.activeNamespace(), UserAgent: "orrery/" + version()})
 	if err != nil {
-		return nil, usagef("%s", err)
+		return nil, exit.Usagef("%s", err)
 	}
 	return c, nil
 }
@@ -185,7 +186,7 @@ func (a *app) token() (string, error) {
 		secret, err := token.ReadFirst(file)
 		if err != nil {
 			const hint = "a node and all who speak with it have the same token; name the file that the node was started with"
-			return "", failuref(hint, "%s", err)
+			return "", exit.Failuref(hint, "%s", err)
 		}
 		return secret, nil
 	}
@@ -197,7 +198,7 @@ func (a *app) nodeToken() (string, error) {
 	file := a.tokenPath()
 	if _, err := os.Stat(file); file != "" && errors.Is(err, fs.ErrNotExist) {
 		hint := fmt.Sprintf("make one with `head -c 24 /dev/urandom | base64 > %s`; a node of a cluster gets that of the others", file)
-		return "", failuref(hint, "there is no token file %s", file)
+		return "", exit.Failuref(hint, "there is no token file %s", file)
 	}
 	return a.token()
 }
@@ -227,7 +228,7 @@ func (a *app) readInput(text string, most int64) ([]byte, error) {
 	case strings.HasPrefix(text, "@"):
 		f, err := os.Open(text[1:])
 		if err != nil {
-			return nil, failuref("", "%s", err)
+			return nil, exit.Failuref("", "%s", err)
 		}
 		defer f.Close()
 		from = f
@@ -236,10 +237,10 @@ func (a *app) readInput(text string, most int64) ([]byte, error) {
 	}
 	b, err := io.ReadAll(io.LimitReader(from, most+1))
 	if err != nil {
-		return nil, failuref("", "read %s: %s", text, err)
+		return nil, exit.Failuref("", "read %s: %s", text, err)
 	}
 	if int64(len(b)) > most {
-		return nil, failuref("", "%s holds more than %d bytes, the limit", text, most)
+		return nil, exit.Failuref("", "%s holds more than %d bytes, the limit", text, most)
 	}
 	return b, nil
 }

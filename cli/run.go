@@ -7,6 +7,9 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/flagtypes"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -25,8 +28,8 @@ func newRunCmd(a *app) *cobra.Command {
 
 // runIDAndClient returns the run that is an argument, and whom to ask about it.
 func (a *app) runIDAndClient(arg string) (id job.ID, c *client.Client, err error) {
-	if (idFlag{&id}).Set(arg) != nil {
-		return 0, nil, usagef("%q is not the id of a run; ids are whole numbers, see `orrery run ls`", truncate(arg, 40))
+	if flagtypes.ID(&id).Set(arg) != nil {
+		return 0, nil, exit.Usagef("%q is not the id of a run; ids are whole numbers, see `orrery run ls`", output.Truncate(arg, 40))
 	}
 	c, err = a.newClient()
 	return id, c, err
@@ -42,16 +45,16 @@ func newRunLsCmd(a *app) *cobra.Command {
 		Args:    noArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if opts.Limit < 0 {
-				return usagef("--limit is %d; it must be 0 (all) or more", opts.Limit)
+				return exit.Usagef("--limit is %d; it must be 0 (all) or more", opts.Limit)
 			}
 			return a.listRuns(cmd, opts)
 		},
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&opts.Workflow, "workflow", "", "only those of this `workflow`")
-	flags.Var(statesFlag[job.RunState, *job.RunState]{&opts.States}, "state", "only in these `states`")
+	flags.Var(flagtypes.States(&opts.States), "state", "only in these `states`")
 	_ = cmd.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(stateNames(job.RunStates), cobra.ShellCompDirectiveNoFileComp))
-	flags.Var(idFlag{&opts.Parent}, "parent", "only those that this run has begun, by its `id`")
+	flags.Var(flagtypes.ID(&opts.Parent), "parent", "only those that this run has begun, by its `id`")
 	flags.StringSliceVar(&opts.Tags, "tag", nil, "only with all of these `tags`")
 	flags.IntVar(&opts.Limit, "limit", 20, "how many at most; 0 shows all")
 	return cmd
@@ -75,7 +78,7 @@ func (a *app) listRuns(cmd *cobra.Command, opts client.RunListOptions) error {
 		opts.Limit++ // one more tells whether there is more
 	}
 	n, now := 0, time.Now()
-	t := newTable(a.out, "ID", "WORKFLOW", "VERSION", "STATE", "STEPS", "AGE", "TOOK", "ERROR")
+	t := a.out.NewTable("ID", "WORKFLOW", "VERSION", "STATE", "STEPS", "AGE", "TOOK", "ERROR")
 	for r, err := range c.Runs(cmd.Context(), opts) {
 		if err != nil {
 			return err
@@ -83,8 +86,8 @@ func (a *app) listRuns(cmd *cobra.Command, opts client.RunListOptions) error {
 		if n++; limit > 0 && n > limit {
 			break
 		}
-		if a.json {
-			if err := a.printJSONLine(r); err != nil {
+		if a.out.JSON {
+			if err := a.out.PrintJSONLine(r); err != nil {
 				return err
 			}
 			continue
@@ -99,22 +102,22 @@ func (a *app) listRuns(cmd *cobra.Command, opts client.RunListOptions) error {
 			why = r.Error.Message
 		}
 		if r.EndedAt != 0 {
-			long = formatElapsed(r.EndedAt.Sub(r.CreatedAt).Duration())
+			long = output.FormatElapsed(r.EndedAt.Sub(r.CreatedAt).Duration())
 		}
-		t.addRow(r.ID, r.Workflow, r.Version, r.State, fmt.Sprintf("%d/%d", ended, len(r.Steps)), formatAge(r.CreatedAt, now), long, why)
+		t.AddRow(r.ID, r.Workflow, r.Version, r.State, fmt.Sprintf("%d/%d", ended, len(r.Steps)), output.FormatAge(r.CreatedAt, now), long, why)
 	}
 	switch {
-	case a.json:
+	case a.out.JSON:
 		return nil
 	case n == 0:
-		a.notef("no runs%s\n", filteredSuffix(cmd))
+		a.out.Notef("no runs%s\n", filteredSuffix(cmd))
 		return nil
 	}
-	if err := t.flush(); err != nil {
+	if err := t.Flush(); err != nil {
 		return err
 	}
 	if limit > 0 && n > limit {
-		a.notef("there are more; --limit 0 shows all\n")
+		a.out.Notef("there are more; --limit 0 shows all\n")
 	}
 	return nil
 }
@@ -133,8 +136,8 @@ func newRunShowCmd(a *app) *cobra.Command {
 			switch {
 			case err != nil:
 				return err
-			case a.json:
-				return a.printJSON(r)
+			case a.out.JSON:
+				return a.out.PrintJSON(r)
 			}
 			var why []string
 			if !r.State.Ended() {
@@ -155,7 +158,7 @@ func (a *app) showRun(r *client.Run, why []string, now time.Time) error {
 	if r.Error != nil {
 		reason = strings.TrimPrefix(strings.TrimSuffix(reason, "; ")+"; ", "; ") + runErrorText(r.Error)
 	}
-	if err := printFields(a.out,
+	if err := a.out.PrintFields(
 		"run", r.ID,
 		"workflow", fmt.Sprintf("%s, version %d", r.Workflow, r.Version),
 		"state", r.State,
@@ -163,18 +166,18 @@ func (a *app) showRun(r *client.Run, why []string, now time.Time) error {
 		"waits", strings.Join(why, "\n"),
 		"begun by", cause,
 		"key", r.Key,
-		"created", formatTimestamp(r.CreatedAt, now),
-		"ended", formatTimestamp(r.EndedAt, now),
-		"times out", formatTimestamp(r.Deadline, now),
-		"paused", formatTimestamp(r.PausedAt, now),
+		"created", output.FormatTimestamp(r.CreatedAt, now),
+		"ended", output.FormatTimestamp(r.EndedAt, now),
+		"times out", output.FormatTimestamp(r.Deadline, now),
+		"paused", output.FormatTimestamp(r.PausedAt, now),
 		"tags", strings.Join(r.Tags, ", "),
 	); err != nil {
 		return err
 	}
-	a.printSection("steps", strings.TrimSuffix(drawGraph(r.Graph, r, now), "\n"))
-	a.printSection("input", string(r.RunSpec.Input))
-	a.printSection("output", string(r.Output))
-	return a.outputError()
+	a.out.PrintSection("steps", strings.TrimSuffix(drawGraph(r.Graph, r, now), "\n"))
+	a.out.PrintSection("input", string(r.RunSpec.Input))
+	a.out.PrintSection("output", string(r.Output))
+	return a.out.Err()
 }
 
 // runErrorText says which step failed, and why.
@@ -200,13 +203,13 @@ func newRunItemsCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			t := newTable(a.out, "ITEM", "STATE", "JOB", "RUN", "ERROR")
+			t := a.out.NewTable("ITEM", "STATE", "JOB", "RUN", "ERROR")
 			for x, err := range c.RunItems(cmd.Context(), id, args[1], states...) {
 				if err != nil {
 					return err
 				}
-				if a.json {
-					if err := a.printJSONLine(x); err != nil {
+				if a.out.JSON {
+					if err := a.out.PrintJSONLine(x); err != nil {
 						return err
 					}
 					continue
@@ -215,15 +218,15 @@ func newRunItemsCmd(a *app) *cobra.Command {
 				if x.Error != nil {
 					why = x.Error.Message
 				}
-				t.addRow(x.Item, x.State, numberOrEmpty(int(x.Job)), numberOrEmpty(int(x.Child)), why)
+				t.AddRow(x.Item, x.State, output.NumberOrEmpty(int(x.Job)), output.NumberOrEmpty(int(x.Child)), why)
 			}
-			if a.json {
+			if a.out.JSON {
 				return nil
 			}
-			return t.flush()
+			return t.Flush()
 		},
 	}
-	cmd.Flags().Var(statesFlag[job.RunStepState, *job.RunStepState]{&states}, "state", "only in these `states`")
+	cmd.Flags().Var(flagtypes.States(&states), "state", "only in these `states`")
 	return cmd
 }
 
@@ -233,8 +236,8 @@ func (a *app) waitRun(ctx context.Context, c *client.Client, id job.ID) error {
 	if err != nil {
 		return err
 	}
-	if a.json {
-		if err := a.printJSON(r); err != nil {
+	if a.out.JSON {
+		if err := a.out.PrintJSON(r); err != nil {
 			return err
 		}
 	}
@@ -244,18 +247,18 @@ func (a *app) waitRun(ctx context.Context, c *client.Client, id job.ID) error {
 // reportRunOutcome says how a run has ended; the error is for a bad end.
 func (a *app) reportRunOutcome(r *client.Run) error {
 	if r.State == job.RunCompleted {
-		if !a.json {
-			a.notef("run %d completed after %s\n", r.ID, formatElapsed(r.EndedAt.Sub(r.CreatedAt).Duration()))
+		if !a.out.JSON {
+			a.out.Notef("run %d completed after %s\n", r.ID, output.FormatElapsed(r.EndedAt.Sub(r.CreatedAt).Duration()))
 			if len(r.Output) > 0 && string(r.Output) != "null" {
-				a.printf("%s\n", r.Output)
+				a.out.Printf("%s\n", r.Output)
 			}
 		}
-		return a.outputError()
+		return a.out.Err()
 	}
-	e := &exitError{code: exitJobFailed, text: fmt.Sprintf("run %d %s", r.ID, strings.ReplaceAll(r.State.String(), "_", " "))}
+	e := &exit.Error{Code: exit.JobFailed, Text: fmt.Sprintf("run %d %s", r.ID, strings.ReplaceAll(r.State.String(), "_", " "))}
 	if r.Error != nil {
-		e.text += ": " + runErrorText(r.Error)
+		e.Text += ": " + runErrorText(r.Error)
 	}
-	e.hint = fmt.Sprintf("`orrery run retry %d` goes on where it failed", r.ID)
+	e.Hint = fmt.Sprintf("`orrery run retry %d` goes on where it failed", r.ID)
 	return e
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -46,7 +47,7 @@ func (a *app) newRunActionCmd(use, short, done string, do func(ctx context.Conte
 				if err != nil {
 					return err
 				}
-				a.printStatus("run %d %s\n", id, done)
+				a.out.Statusf("run %d %s\n", id, done)
 			}
 			return nil
 		},
@@ -77,7 +78,7 @@ func newRunRetryCmd(a *app) *cobra.Command {
 					return err
 				}
 				if !job.JSON(raw).Valid() {
-					return usagef("the input is not JSON")
+					return exit.Usagef("the input is not JSON")
 				}
 				given = job.JSON(raw)
 			}
@@ -87,7 +88,7 @@ func newRunRetryCmd(a *app) *cobra.Command {
 			if watch {
 				return a.watchRun(cmd.Context(), c, id)
 			}
-			a.printStatus("run %d goes on\n", id)
+			a.out.Statusf("run %d goes on\n", id)
 			return nil
 		},
 	}
@@ -106,7 +107,7 @@ func newRunSignalCmd(a *app) *cobra.Command {
 		Args:    argRange(2, 2, "the id of a run, and the name of a signal"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !job.JSON(payload).Valid() {
-				return usagef("the payload is not JSON; a text needs quotes, as in '\"yes\"'")
+				return exit.Usagef("the payload is not JSON; a text needs quotes, as in '\"yes\"'")
 			}
 			id, c, err := a.runIDAndClient(args[0])
 			if err == nil {
@@ -115,7 +116,7 @@ func newRunSignalCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			a.printStatus("run %d has the signal %s\n", id, args[1])
+			a.out.Statusf("run %d has the signal %s\n", id, args[1])
 			return nil
 		},
 	}
@@ -137,7 +138,7 @@ func newRunVoteCmd(a *app, word, short, done string, vote func(*client.Client, c
 			}
 			if form != "" {
 				if !job.JSON(form).Valid() {
-					return usagef("the form is not JSON")
+					return exit.Usagef("the form is not JSON")
 				}
 				v.Form = job.JSON(form)
 			}
@@ -149,7 +150,7 @@ func newRunVoteCmd(a *app, word, short, done string, vote func(*client.Client, c
 			if _, err := vote(c, cmd.Context(), id, step, v); err != nil {
 				return err
 			}
-			a.printStatus("step %s of run %d %s\n", step, id, done)
+			a.out.Statusf("step %s of run %d %s\n", step, id, done)
 			return nil
 		},
 	}
@@ -175,7 +176,7 @@ func (a *app) pendingApprovalStep(ctx context.Context, c *client.Client, id job.
 	case 1:
 		return steps[0], nil
 	case 0:
-		return "", failuref("`orrery run show "+id.String()+"` says what it waits for", "run %d waits for no approval", id)
+		return "", exit.Failuref("`orrery run show "+id.String()+"` says what it waits for", "run %d waits for no approval", id)
 	}
-	return "", usagef("several steps of run %d wait for an approval, name one with --step: %v", id, steps)
+	return "", exit.Usagef("several steps of run %d wait for an approval, name one with --step: %v", id, steps)
 }

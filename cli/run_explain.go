@@ -21,11 +21,11 @@ func newRunExplainCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if a.json {
-				return a.printJSON(reasons)
+			if a.out.JSON {
+				return a.out.PrintJSON(reasons)
 			}
-			a.printf("%s\n", a.rewriteHint(strings.Join(reasons, "\n")))
-			return a.outputError()
+			a.out.Printf("%s\n", a.rewriteHint(strings.Join(reasons, "\n")))
+			return a.out.Err()
 		},
 	}
 }

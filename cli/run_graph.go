@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
-
 	"github.com/rivo/uniseg"
 )
 
@@ -63,7 +63,7 @@ func drawGraph(steps []client.WorkflowStep, r *client.Run, now time.Time) string
 	for _, l := range lines {
 		b.WriteString(l.left)
 		if l.right != "" {
-			b.WriteString(strings.Repeat(" ", max(0, wide-uniseg.StringWidth(l.left))+columnGap))
+			b.WriteString(strings.Repeat(" ", max(0, wide-uniseg.StringWidth(l.left))+output.ColumnGap))
 			b.WriteString(l.right)
 		}
 		b.WriteByte('\n')
@@ -112,7 +112,7 @@ func stepStatusText(x *job.RunStep, now time.Time) string {
 	if x.StartedAt != 0 {
 		end := cmp.Or(x.EndedAt, job.TimeOf(now))
 		if d := end.Sub(x.StartedAt).Duration(); d >= time.Millisecond {
-			parts[0] += " " + formatElapsed(d)
+			parts[0] += " " + output.FormatElapsed(d)
 		}
 	}
 	if l := x.Loop; l != nil {
@@ -131,5 +131,5 @@ func stepStatusText(x *job.RunStep, now time.Time) string {
 	case x.Reason != "" && x.State != job.StepCompleted:
 		parts = append(parts, x.Reason)
 	}
-	return truncate(strings.Join(parts, "; "), 160)
+	return output.Truncate(strings.Join(parts, "; "), 160)
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -25,12 +26,12 @@ func (a *app) buildRunInput(cmd *cobra.Command, c *client.Client, workflow, text
 		}
 		if len(values) == 0 {
 			if !job.JSON(raw).Valid() {
-				return nil, usagef("the input is not JSON; a text needs quotes, as in '\"yes\"'")
+				return nil, exit.Usagef("the input is not JSON; a text needs quotes, as in '\"yes\"'")
 			}
 			return job.JSON(raw), nil
 		}
 		if err := json.Unmarshal(raw, &given); err != nil {
-			return nil, usagef("--set goes with an input that is an object: %s", err)
+			return nil, exit.Usagef("--set goes with an input that is an object: %s", err)
 		}
 	}
 	w, err := c.Workflow(cmd.Context(), workflow, 0)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -76,17 +77,17 @@ func (a *app) watchRun(ctx context.Context, c *client.Client, id job.ID) error {
 
 // newRunRenderer returns what shows a run each time that it has changed.
 func (a *app) newRunRenderer() func(r *client.Run) error {
-	if a.json {
+	if a.out.JSON {
 		last := uint64(0)
 		return func(r *client.Run) error {
 			if sum := runFingerprint(r); sum != last {
 				last = sum
-				return a.printJSONLine(r)
+				return a.out.PrintJSONLine(r)
 			}
 			return nil
 		}
 	}
-	if !isTerminal(a.err) {
+	if !output.IsTerminal(a.out.Stderr) {
 		told := map[string]string{}
 		return func(r *client.Run) error {
 			for i := range r.Steps {
@@ -97,7 +98,7 @@ func (a *app) newRunRenderer() func(r *client.Run) error {
 				}
 				if told[s.ID] != text {
 					told[s.ID] = text
-					a.notef("%s %s %s\n", time.Now().Format("15:04:05"), s.ID, text)
+					a.out.Notef("%s %s %s\n", time.Now().Format("15:04:05"), s.ID, text)
 				}
 			}
 			return nil
@@ -110,16 +111,16 @@ func (a *app) newRunRenderer() func(r *client.Run) error {
 		if high > 0 {
 			fmt.Fprintf(&b, "\x1b[%dA", high)
 		}
-		width := terminalWidth(a.err)
+		width := output.TerminalWidth(a.out.Stderr)
 		high = 0
 		for line := range strings.Lines(text) {
 			b.WriteString("\x1b[K")
-			b.WriteString(truncateToWidth(strings.TrimSuffix(line, "\n"), width))
+			b.WriteString(output.TruncateToWidth(strings.TrimSuffix(line, "\n"), width))
 			b.WriteByte('\n')
 			high++
 		}
 		b.WriteString("\x1b[J")
-		a.notef("%s", b.String())
+		a.out.Notef("%s", b.String())
 		return nil
 	}
 }

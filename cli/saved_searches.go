@@ -13,12 +13,13 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/atomicfs"
 	"github.com/orrery-io/orrery/internal/spelling"
+	"github.com/orrery-io/orrery/internal/yamldoc"
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v3"
-
-	"github.com/orrery-io/orrery/internal/yamldoc"
 )
 
 // Saved searches are filters by name, in a file of the user: a YAML mapping of names to the
@@ -31,7 +32,7 @@ func (a *app) searchesFile() (string, error) {
 		folder = filepath.Join(home, ".config")
 	}
 	if folder == "" {
-		return "", failuref("set HOME or XDG_CONFIG_HOME", "there is no folder for saved searches")
+		return "", exit.Failuref("set HOME or XDG_CONFIG_HOME", "there is no folder for saved searches")
 	}
 	return filepath.Join(folder, "orrery", "searches.yaml"), nil
 }
@@ -47,11 +48,11 @@ func (a *app) loadSearches() (map[string]string, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, failuref("", "%s", err)
+		return nil, exit.Failuref("", "%s", err)
 	}
 	all := map[string]string{}
 	if err := yamldoc.Unmarshal(text, &all); err != nil {
-		return nil, failuref("it has lines such as stuck: state=pending&created_before=1h", "%s: %s", file, err)
+		return nil, exit.Failuref("it has lines such as stuck: state=pending&created_before=1h", "%s: %s", file, err)
 	}
 	return all, nil
 }
@@ -70,7 +71,7 @@ func (a *app) saveSearches(all map[string]string) error {
 		err = atomicfs.WriteFile(file, text)
 	}
 	if err != nil {
-		return failuref("", "save searches: %s", err)
+		return exit.Failuref("", "save searches: %s", err)
 	}
 	return nil
 }
@@ -87,20 +88,20 @@ func (a *app) resolveFilters(parts []string) (string, error) {
 			}
 			text, ok := all[name]
 			if !ok {
-				e := usagef("there is no saved search %q%s", truncate(name, 40), spelling.DidYouMean(name, slices.Collect(maps.Keys(all))))
-				e.hint = "`orrery job search ls` lists them"
+				e := exit.Usagef("there is no saved search %q%s", output.Truncate(name, 40), spelling.DidYouMean(name, slices.Collect(maps.Keys(all))))
+				e.Hint = "`orrery job search ls` lists them"
 				return "", e
 			}
 			texts[i] = text
 		}
 		query, err := url.ParseQuery(texts[i])
 		if err != nil {
-			return "", usagef("%q is not a filter such as \"state=failed&type=email.send\": %s", truncate(part, 40), err)
+			return "", exit.Usagef("%q is not a filter such as \"state=failed&type=email.send\": %s", output.Truncate(part, 40), err)
 		}
 		// Together they would select more than each of them.
 		for _, name := range slices.Sorted(maps.Keys(query)) {
 			if other, twice := from[name]; twice {
-				return "", usagef("%s is in %q and in %q; say it once, alternatives divided by commas", name, truncate(other, 40), truncate(part, 40))
+				return "", exit.Usagef("%s is in %q and in %q; say it once, alternatives divided by commas", name, output.Truncate(other, 40), output.Truncate(part, 40))
 			}
 			from[name] = part
 		}
@@ -140,13 +141,13 @@ and count from when the search is used.`,
 		RunE: func(_ *cobra.Command, args []string) error {
 			name := args[0]
 			if detail := job.ValidateName(name); detail != "" {
-				return usagef("the name of the search %s", detail)
+				return exit.Usagef("the name of the search %s", detail)
 			}
 			var parts []string
 			for _, arg := range splitFilterParams(args[1:]) {
 				key, value, ok := strings.Cut(arg, "=")
 				if !ok {
-					return usagef("%q is not PARAMETER=VALUE", truncate(arg, 40))
+					return exit.Usagef("%q is not PARAMETER=VALUE", output.Truncate(arg, 40))
 				}
 				if err := checkFilterParam(key); err != nil {
 					return err
@@ -164,7 +165,7 @@ and count from when the search is used.`,
 			if err := a.saveSearches(all); err != nil {
 				return err
 			}
-			a.printStatus("saved; `orrery job ls @%s` uses it\n", name)
+			a.out.Statusf("saved; `orrery job ls @%s` uses it\n", name)
 			return nil
 		},
 	}
@@ -191,8 +192,8 @@ func checkFilterParam(name string) error {
 	if slices.Contains(known, name) || strings.HasPrefix(name, job.MetaPrefix) && name != job.MetaPrefix {
 		return nil
 	}
-	e := usagef("%q is not a parameter of a filter%s", truncate(name, 40), spelling.DidYouMean(name, known))
-	e.hint = cmp.Or(e.hint, fmt.Sprintf("they are %s and %sKEY", strings.Join(known, ", "), job.MetaPrefix))
+	e := exit.Usagef("%q is not a parameter of a filter%s", output.Truncate(name, 40), spelling.DidYouMean(name, known))
+	e.Hint = cmp.Or(e.Hint, fmt.Sprintf("they are %s and %sKEY", strings.Join(known, ", "), job.MetaPrefix))
 	return e
 }
 
@@ -212,17 +213,17 @@ func newSearchLsCmd(a *app) *cobra.Command {
 			switch {
 			case err != nil:
 				return err
-			case a.json:
-				return a.printJSON(all)
+			case a.out.JSON:
+				return a.out.PrintJSON(all)
 			case len(all) == 0:
-				a.notef("no saved searches; `orrery job search save --help` shows how to make one\n")
+				a.out.Notef("no saved searches; `orrery job search save --help` shows how to make one\n")
 				return nil
 			}
-			t := newTable(a.out, "NAME", "FILTER")
+			t := a.out.NewTable("NAME", "FILTER")
 			for _, name := range slices.Sorted(maps.Keys(all)) {
-				t.addRow("@"+name, all[name])
+				t.AddRow("@"+name, all[name])
 			}
-			return t.flush()
+			return t.Flush()
 		},
 	}
 }
@@ -243,7 +244,7 @@ func newSearchRmCmd(a *app) *cobra.Command {
 			for _, arg := range args {
 				name := strings.TrimPrefix(arg, "@")
 				if _, ok := all[name]; !ok {
-					return failuref("`orrery job search ls` lists them", "there is no saved search %q", truncate(name, 40))
+					return exit.Failuref("`orrery job search ls` lists them", "there is no saved search %q", output.Truncate(name, 40))
 				}
 				delete(all, name)
 			}

@@ -5,6 +5,9 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/flagtypes"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -60,7 +63,7 @@ schedule backfill" makes up for it. Jobs that it has made go on.`,
 				if err != nil {
 					return err
 				}
-				a.printStatus("schedule %s is paused%s\n", name, untilText(s.PausedUntil))
+				a.out.Statusf("schedule %s is paused%s\n", name, untilText(s.PausedUntil))
 				return nil
 			})
 		},
@@ -82,9 +85,9 @@ func newScheduleResumeCmd(a *app) *cobra.Command {
 				}
 				next := "nothing is planned any more"
 				if s.NextAt != 0 {
-					next = "it fires " + formatTimeUntil(s.NextAt, time.Now())
+					next = "it fires " + output.FormatTimeUntil(s.NextAt, time.Now())
 				}
-				a.printStatus("schedule %s is resumed, %s\n", name, next)
+				a.out.Statusf("schedule %s is resumed, %s\n", name, next)
 				return nil
 			})
 		},
@@ -102,7 +105,7 @@ func newScheduleRmCmd(a *app) *cobra.Command {
 				if err := c.DeleteSchedule(ctx, name, client.Precondition{}); err != nil {
 					return err
 				}
-				a.printStatus("schedule %s is gone\n", name)
+				a.out.Statusf("schedule %s is gone\n", name)
 				return nil
 			})
 		},
@@ -123,14 +126,14 @@ It shows how many there are, and asks.`,
 		Args: argRange(1, 1, "the name of a schedule"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if b.From.IsZero() {
-				return usagef("--from is missing: the first planned time that counts, or how long ago that was")
+				return exit.Usagef("--from is missing: the first planned time that counts, or how long ago that was")
 			}
 			return a.backfill(cmd.Context(), args[0], b, yes)
 		},
 	}
 	flags := cmd.Flags()
-	flags.Var(timeFlag{&b.From, true}, "from", "the first `time` that counts, or so long ago")
-	flags.Var(timeFlag{&b.To, true}, "to", "up to this `time`, itself not included, or so long ago (default now)")
+	flags.Var(flagtypes.PastTime(&b.From), "from", "the first `time` that counts, or so long ago")
+	flags.Var(flagtypes.PastTime(&b.To), "to", "up to this `time`, itself not included, or so long ago (default now)")
 	flags.StringVar(&b.Reason, "reason", "", "why; it is kept in the history")
 	flags.BoolVar(&b.DryRun, "dry-run", false, "only count")
 	flags.BoolVarP(&yes, "yes", "y", false, "don't ask")
@@ -152,13 +155,13 @@ func (a *app) backfill(ctx context.Context, name string, b client.Backfill, yes 
 		switch {
 		case err != nil:
 			return err
-		case b.DryRun && a.json:
-			return a.printJSON(res)
+		case b.DryRun && a.out.JSON:
+			return a.out.PrintJSON(res)
 		case b.DryRun || res.Count == 0:
-			a.printf("%s would be made%s\n", pluralize(res.Count, "job"), backfillRangeText(res))
+			a.out.Printf("%s would be made%s\n", output.Pluralize(res.Count, "job"), backfillRangeText(res))
 			return nil
 		}
-		if err := a.confirm(ctx, fmt.Sprintf("%s will be made%s. Go on?", pluralize(res.Count, "job"), backfillRangeText(res))); err != nil {
+		if err := a.confirm(ctx, fmt.Sprintf("%s will be made%s. Go on?", output.Pluralize(res.Count, "job"), backfillRangeText(res))); err != nil {
 			return err
 		}
 	}
@@ -166,12 +169,12 @@ func (a *app) backfill(ctx context.Context, name string, b client.Backfill, yes 
 	switch {
 	case err != nil:
 		return err
-	case a.json:
-		return a.printJSON(res)
+	case a.out.JSON:
+		return a.out.PrintJSON(res)
 	}
-	a.printf("%s made%s\n", pluralize(len(res.Jobs), "job"), backfillRangeText(res))
+	a.out.Printf("%s made%s\n", output.Pluralize(len(res.Jobs), "job"), backfillRangeText(res))
 	if n := len(res.Jobs); n > 0 {
-		a.notef("jobs %d to %d; `orrery schedule show %s` says how many have not ended\n", res.Jobs[0], res.Jobs[n-1], name)
+		a.out.Notef("jobs %d to %d; `orrery schedule show %s` says how many have not ended\n", res.Jobs[0], res.Jobs[n-1], name)
 	}
 	return nil
 }

@@ -3,42 +3,41 @@ package cli
 import (
 	"fmt"
 
+	"github.com/orrery-io/orrery/cli/internal/definitions"
+	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
 
-// maxDefinitionFileSize bounds the file of `schedule apply`, in bytes.
-const maxDefinitionFileSize = 16 << 20
-
 // readDefinitions reads the schedules or types in all files; what names which. A name may be defined
 // only once.
-func (a *app) readDefinitions(files []string, what string) ([]namedDefinition, error) {
+func (a *app) readDefinitions(files []string, what string) ([]definitions.Definition, error) {
 	if len(files) == 0 {
-		return nil, usagef("which file? Give -f FILE, or -f - for stdin")
+		return nil, exit.Usagef("which file? Give -f FILE, or -f - for stdin")
 	}
-	var all []namedDefinition
+	var all []definitions.Definition
 	definedIn := map[string]string{}
 	for _, file := range files {
 		source := file
 		if file != "-" {
 			source = "@" + file
 		}
-		text, err := a.readInput(source, maxDefinitionFileSize)
+		text, err := a.readInput(source, definitions.MaxFileSize)
 		if err != nil {
 			return nil, err
 		}
-		list, err := parseDefinitions(text, what)
+		list, err := definitions.Parse(text, what)
 		if err != nil {
 			if len(files) > 1 {
-				return nil, usagef("%s: %s", file, err)
+				return nil, exit.Usagef("%s: %s", file, err)
 			}
 			return nil, err
 		}
 		for _, d := range list {
-			if first, ok := definedIn[d.name]; ok {
-				return nil, usagef("%s %s is defined in both %s and %s; remove one definition", what, d.name, first, file)
+			if first, ok := definedIn[d.Name]; ok {
+				return nil, exit.Usagef("%s %s is defined in both %s and %s; remove one definition", what, d.Name, first, file)
 			}
-			definedIn[d.name] = file
+			definedIn[d.Name] = file
 		}
 		all = append(all, list...)
 	}
@@ -68,25 +67,25 @@ none is changed. Dates, versions and long numbers stay as they are written.`,
 			}
 			// A bad one is found before any is changed.
 			for _, d := range list {
-				if _, err := c.PreviewScheduleBody(cmd.Context(), d.previewBody()); err != nil {
-					return fmt.Errorf("schedule %s, so nothing was changed: %w", d.name, err)
+				if _, err := c.PreviewScheduleBody(cmd.Context(), d.PreviewBody()); err != nil {
+					return fmt.Errorf("schedule %s, so nothing was changed: %w", d.Name, err)
 				}
 			}
 			for i, d := range list {
-				s, err := c.PutScheduleBody(cmd.Context(), d.name, d.body, client.Precondition{})
+				s, err := c.PutScheduleBody(cmd.Context(), d.Name, d.Body, client.Precondition{})
 				if err != nil {
 					if i > 0 {
-						a.notef("%d of %d schedules are set; the file can be applied again\n", i, len(list))
+						a.out.Notef("%d of %d schedules are set; the file can be applied again\n", i, len(list))
 					}
-					return fmt.Errorf("schedule %s: %w", d.name, err)
+					return fmt.Errorf("schedule %s: %w", d.Name, err)
 				}
-				if a.json {
-					if err := a.printJSONLine(s); err != nil {
+				if a.out.JSON {
+					if err := a.out.PrintJSONLine(s); err != nil {
 						return err
 					}
 					continue
 				}
-				a.printf("schedule %s is set: %s\n", s.Name, s.Summary)
+				a.out.Printf("schedule %s is set: %s\n", s.Name, s.Summary)
 				a.printWarnings(s.Warnings)
 			}
 			return nil

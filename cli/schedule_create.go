@@ -6,6 +6,9 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/flagtypes"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -33,9 +36,9 @@ command for the exec handler, as in "orrery job submit exec".`,
 		Args: requireNameArg("a name, and when it fires"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if replace && keep {
-				return usagef("give --replace or --if-not-exists, not both")
+				return exit.Usagef("give --replace or --if-not-exists, not both")
 			}
-			if err := rejectZeroFlags(cmd, "catch-up-window", "expires-in", "lease", "retention"); err != nil {
+			if err := flagtypes.RejectZero(cmd, "catch-up-window", "expires-in", "lease", "retention"); err != nil {
 				return err
 			}
 			if err := f.fillDefinition(a, cmd, &d, args); err != nil {
@@ -43,21 +46,21 @@ command for the exec handler, as in "orrery job submit exec".`,
 			}
 			if workflow != "" {
 				if d.Template.Type != "" {
-					return usagef("a schedule makes jobs or begins runs: give --type or --workflow, not both")
+					return exit.Usagef("a schedule makes jobs or begins runs: give --type or --workflow, not both")
 				}
 				if input != "" && !job.JSON(input).Valid() {
-					return usagef("--input is not JSON")
+					return exit.Usagef("--input is not JSON")
 				}
 				d.Template, d.Workflow, d.Input = client.Submission{}, workflow, job.JSON(input)
 			}
 			switch {
 			case len(d.Expressions) == 0:
-				e := usagef("when does it fire? Give an expression, --every or --at")
-				e.hint = fmt.Sprintf("such as: orrery schedule create %s '0 3 * * *' …", args[0])
+				e := exit.Usagef("when does it fire? Give an expression, --every or --at")
+				e.Hint = fmt.Sprintf("such as: orrery schedule create %s '0 3 * * *' …", args[0])
 				return e
 			case d.Template.Type == "" && workflow == "":
-				e := usagef("what does it run? Give --type, --workflow, or a command after --")
-				e.hint = "`orrery agents` shows which types are handled"
+				e := exit.Usagef("what does it run? Give --type, --workflow, or a command after --")
+				e.Hint = "`orrery agents` shows which types are handled"
 				return e
 			case dryRun:
 				return a.previewSchedule(cmd.Context(), args[0], d)
@@ -97,13 +100,13 @@ func (a *app) createSchedule(ctx context.Context, name string, d client.Schedule
 		if s, err = c.Schedule(ctx, name); err != nil {
 			return err
 		}
-		if a.json {
-			return a.printJSON(s)
+		if a.out.JSON {
+			return a.out.PrintJSON(s)
 		}
-		a.printf("schedule %s is there already and stays as it is: %s\n", name, s.Summary)
+		a.out.Printf("schedule %s is there already and stays as it is: %s\n", name, s.Summary)
 		return nil
 	case isAlreadyExists(err):
-		return failuref("--replace gives it this definition, --if-not-exists leaves it as it is; `orrery schedule edit` changes parts of it",
+		return exit.Failuref("--replace gives it this definition, --if-not-exists leaves it as it is; `orrery schedule edit` changes parts of it",
 			"schedule %s is there already", name)
 	case err != nil:
 		return annotateCronError(err, d.Expressions, d.Exclude)
@@ -116,17 +119,17 @@ const upcomingTicksShown = 3
 
 // reportScheduleSaved tells what has become of a schedule: when it fires, and what to know.
 func (a *app) reportScheduleSaved(ctx context.Context, c *client.Client, s *client.Schedule, what string) error {
-	if a.json {
-		return a.printJSON(s)
+	if a.out.JSON {
+		return a.out.PrintJSON(s)
 	}
-	a.printf("schedule %s %s: %s\n", s.Name, what, s.Summary)
+	a.out.Printf("schedule %s %s: %s\n", s.Name, what, s.Summary)
 	next, err := c.NextTicks(ctx, s.Name, upcomingTicksShown, time.Time{})
 	if err != nil {
 		return err
 	}
 	a.printWarnings(s.Warnings)
 	if next.Paused {
-		a.printf("it is paused%s; `orrery schedule resume %s` has it go on\n", untilText(next.PausedUntil), s.Name)
+		a.out.Printf("it is paused%s; `orrery schedule resume %s` has it go on\n", untilText(next.PausedUntil), s.Name)
 	}
 	return a.showPlannedTimes("next", next.Next, time.Now())
 }
@@ -140,10 +143,10 @@ func (a *app) previewSchedule(ctx context.Context, name string, d client.Schedul
 	switch {
 	case err != nil:
 		return annotateCronError(err, d.Expressions, d.Exclude)
-	case a.json:
-		return a.printJSON(p)
+	case a.out.JSON:
+		return a.out.PrintJSON(p)
 	}
-	a.printf("schedule %s would fire %s\n", name, p.Summary)
+	a.out.Printf("schedule %s would fire %s\n", name, p.Summary)
 	a.printWarnings(p.Warnings)
 	return a.showPlannedTimes("next", p.Next, time.Now())
 }
@@ -151,7 +154,7 @@ func (a *app) previewSchedule(ctx context.Context, name string, d client.Schedul
 // printWarnings shows what one should know.
 func (a *app) printWarnings(warnings []string) {
 	for _, w := range warnings {
-		a.printf("warning: %s\n", sanitize(w))
+		a.out.Printf("warning: %s\n", output.Sanitize(w))
 	}
 }
 
@@ -160,24 +163,16 @@ func (a *app) showPlannedTimes(head string, list []client.PlannedTime, now time.
 	if len(list) == 0 {
 		return nil
 	}
-	a.printf("\n%s\n", head)
-	t := newTable(a.out)
+	a.out.Printf("\n%s\n", head)
+	t := a.out.NewTable()
 	for _, p := range list {
-		cells := []any{plannedTimeText(p), formatTimeUntil(p.FiresAt, now)}
+		cells := []any{plannedTimeText(p), output.FormatTimeUntil(p.FiresAt, now)}
 		if p.FiresAt != p.PlannedAt {
-			cells = append(cells, "with a jitter of "+formatElapsed(p.FiresAt.Sub(p.PlannedAt).Duration()))
+			cells = append(cells, "with a jitter of "+output.FormatElapsed(p.FiresAt.Sub(p.PlannedAt).Duration()))
 		}
-		t.addRow(cells...)
+		t.AddRow(cells...)
 	}
-	return t.flush()
-}
-
-// formatTimeUntil is when something is to come: "in 5m", or "now".
-func formatTimeUntil(t job.Time, now time.Time) string {
-	if t != 0 && t.Time().Before(now.Add(2*time.Second)) {
-		return "now"
-	}
-	return formatAge(t, now)
+	return t.Flush()
 }
 
 // plannedTimeText is a planned time on a clock of the schedule's zone.

@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 
+	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -29,8 +30,8 @@ counting from now on.`,
 				return err
 			}
 			if len(patch) == 0 {
-				e := usagef("what is to change? Give an expression or flags")
-				e.hint = fmt.Sprintf("`orrery schedule show %s` says how it is", args[0])
+				e := exit.Usagef("what is to change? Give an expression or flags")
+				e.Hint = fmt.Sprintf("`orrery schedule show %s` says how it is", args[0])
 				return e
 			}
 			c, err := a.newClient()

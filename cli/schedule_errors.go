@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -28,13 +30,13 @@ func annotateCronError(err error, expressions, exclude []string) error {
 			continue
 		}
 		_, what, _ := strings.Cut(f.Detail, ": ")
-		places = append(places, sanitize(line), strings.Repeat(" ", f.Position-1)+"^ "+what)
+		places = append(places, output.Sanitize(line), strings.Repeat(" ", f.Position-1)+"^ "+what)
 	}
 	if len(places) == 0 {
 		return err
 	}
 	all := slices.Concat([]string{"it is not clear when it fires:"}, fields, places)
-	return failuref("nothing was changed; docs/schedules.md has the language, and --dry-run shows what an expression does", "%s", strings.Join(all, "\n  "))
+	return exit.Failuref("nothing was changed; docs/schedules.md has the language, and --dry-run shows what an expression does", "%s", strings.Join(all, "\n  "))
 }
 
 // expressionAtPointer is the text of a list that a pointer means, "" for none.

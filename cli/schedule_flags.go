@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
@@ -39,15 +41,15 @@ func (f *scheduleFlags) register(cmd *cobra.Command, d *client.ScheduleDefinitio
 	flags.StringArrayVar(&f.every, "every", nil, "fire whenever this `duration` has passed")
 	flags.StringArrayVar(&f.at, "at", nil, "fire once at this `time`, or so long from now")
 	flags.StringVar(&d.Timezone, "timezone", "", "IANA `name` of the zone that the expressions mean (default \"UTC\")")
-	flags.Var(timeFlag{&d.Start, false}, "start", "plan nothing before this `time`")
-	flags.Var(timeFlag{&d.End, false}, "end", "plan nothing from this `time` on")
+	flags.Var(flagtypes.FutureTime(&d.Start), "start", "plan nothing before this `time`")
+	flags.Var(flagtypes.FutureTime(&d.End), "end", "plan nothing from this `time` on")
 	flags.StringArrayVar(&d.Exclude, "exclude", nil, "leave out `dates or times`, such as 12-24..12-26 or \"SAT,SUN\"")
-	flags.Var(durationFlag{&d.Jitter}, "jitter", "fire up to this `duration` later, each tick by its own delay")
-	flags.Var(textFlag{&d.CatchUp.Policy}, "catch-up", "ticks that could not fire in time: `last`, none or all (default \"last\")")
-	flags.Var(durationFlag{&d.CatchUp.Window}, "catch-up-window", "`duration` that a tick may be late and still fire (default 24h)")
+	flags.Var(flagtypes.Duration(&d.Jitter), "jitter", "fire up to this `duration` later, each tick by its own delay")
+	flags.Var(flagtypes.Text(&d.CatchUp.Policy), "catch-up", "ticks that could not fire in time: `last`, none or all (default \"last\")")
+	flags.Var(flagtypes.Duration(&d.CatchUp.Window), "catch-up-window", "`duration` that a tick may be late and still fire (default 24h)")
 	flags.IntVar(&d.CatchUp.Max, "catch-up-max", 0, "how many fire at once with --catch-up all (default 100)")
-	restrictRange(cmd, "catch-up-max", &d.CatchUp.Max, 1, job.MaxCatchUp, strconv.Itoa)
-	flags.Var(textFlag{&d.Overlap}, "overlap", "while its jobs have not ended: `allow`, skip, queue_one or cancel_running (default \"allow\")")
+	flagtypes.RestrictRange(cmd, "catch-up-max", &d.CatchUp.Max, 1, job.MaxCatchUp, strconv.Itoa)
+	flags.Var(flagtypes.Text(&d.Overlap), "overlap", "while its jobs have not ended: `allow`, skip, queue_one or cancel_running (default \"allow\")")
 	flags.StringVar(&d.Agent, "agent", "", "`id` of an agent that keeps the schedule on its disk, and executes it also without a connection")
 	flags.StringVar(&d.Description, "description", "", "`text` for people")
 	flags.StringVar(&d.Template.Type, "type", "", "`type` of the jobs (with a command after --: exec)")
@@ -79,8 +81,8 @@ func (f *scheduleFlags) fillDefinition(a *app, cmd *cobra.Command, d *client.Sch
 		d.Expressions = append(d.Expressions, "@at "+text)
 	}
 	if n := len(d.Expressions); n > 1 && looksUnquoted(d.Expressions) {
-		e := usagef("the expression has come in %d parts", n)
-		e.hint = fmt.Sprintf("quote it for the shell: '%s'", strings.Join(d.Expressions, " "))
+		e := exit.Usagef("the expression has come in %d parts", n)
+		e.Hint = fmt.Sprintf("quote it for the shell: '%s'", strings.Join(d.Expressions, " "))
 		return e
 	}
 	return f.jobFlags.fillPayload(a, cmd, &d.Template, args)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -25,30 +26,30 @@ func newScheduleLsCmd(a *app) *cobra.Command {
 				return err
 			}
 			n, now := 0, time.Now()
-			t := newTable(a.out, "NAME", "WHEN", "ZONE", "NEXT", "LAST", "OPEN", "STATE")
+			t := a.out.NewTable("NAME", "WHEN", "ZONE", "NEXT", "LAST", "OPEN", "STATE")
 			for s, err := range c.Schedules(cmd.Context(), opts) {
 				if err != nil {
 					return err
 				}
-				if n++; a.json {
-					if err := a.printJSONLine(s); err != nil {
+				if n++; a.out.JSON {
+					if err := a.out.PrintJSONLine(s); err != nil {
 						return err
 					}
 					continue
 				}
-				t.addRow(s.Name, scheduleSummaryText(s), s.Timezone, formatTimeUntil(s.NextAt, now), formatAge(s.LastTick, now), s.Open, scheduleNote(s, now))
+				t.AddRow(s.Name, scheduleSummaryText(s), s.Timezone, output.FormatTimeUntil(s.NextAt, now), output.FormatAge(s.LastTick, now), s.Open, scheduleNote(s, now))
 			}
 			switch {
-			case a.json:
+			case a.out.JSON:
 				return nil
 			case n == 0 && filteredSuffix(cmd) == "":
-				a.notef("no schedules yet; `orrery schedule create` makes one\n")
+				a.out.Notef("no schedules yet; `orrery schedule create` makes one\n")
 				return nil
 			case n == 0:
-				a.notef("no schedules%s\n", filteredSuffix(cmd))
+				a.out.Notef("no schedules%s\n", filteredSuffix(cmd))
 				return nil
 			}
-			return t.flush()
+			return t.Flush()
 		},
 	}
 	opts.PageSize = 500
@@ -73,7 +74,7 @@ func scheduleSummaryText(s *client.Schedule) string {
 func scheduleNote(s *client.Schedule, now time.Time) string {
 	text := s.State
 	if s.PausedUntil != 0 {
-		text += ", goes on " + formatTimeUntil(s.PausedUntil, now)
+		text += ", goes on " + output.FormatTimeUntil(s.PausedUntil, now)
 	}
 	if s.PauseReason != "" {
 		text += " (" + s.PauseReason + ")"

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -29,8 +30,8 @@ func newScheduleShowCmd(a *app) *cobra.Command {
 			switch {
 			case err != nil:
 				return err
-			case a.json:
-				return a.printJSON(s)
+			case a.out.JSON:
+				return a.out.PrintJSON(s)
 			}
 			next, err := c.NextTicks(ctx, s.Name, upcomingTicksShown, time.Time{})
 			if err != nil {
@@ -51,42 +52,42 @@ func newScheduleShowCmd(a *app) *cobra.Command {
 func (a *app) showSchedule(s *client.Schedule, next *client.NextTicks, ticks []*client.Tick) error {
 	now := time.Now()
 	t := &s.Template
-	err := printFields(a.out,
+	err := a.out.PrintFields(
 		"schedule", s.Name,
 		"what", s.Description,
 		"when", s.Summary,
 		"state", scheduleStateText(s, now),
 		"expressions", strings.Join(s.Expressions, "  |  "),
 		"timezone", s.Timezone,
-		"start", formatTimestamp(s.Start, now),
-		"end", formatTimestamp(s.End, now),
+		"start", output.FormatTimestamp(s.Start, now),
+		"end", output.FormatTimestamp(s.End, now),
 		"exclude", strings.Join(s.Exclude, ", "),
-		"jitter", durationOrEmpty(s.Jitter),
+		"jitter", output.DurationOrEmpty(s.Jitter),
 		"catch up", catchUpText(s.CatchUp),
 		"overlap", s.Overlap,
 		"local to", s.Agent,
 		"job", templateText(t),
 		"workflow", s.Workflow,
 		"input", string(s.Input),
-		"delay", durationOrEmpty(t.Delay),
-		"timeout", durationOrEmpty(t.Timeout),
-		"expires in", durationOrEmpty(t.ExpiresIn),
-		"retention", durationOrEmpty(t.Retention),
+		"delay", output.DurationOrEmpty(t.Delay),
+		"timeout", output.DurationOrEmpty(t.Timeout),
+		"expires in", output.DurationOrEmpty(t.ExpiresIn),
+		"retention", output.DurationOrEmpty(t.Retention),
 		"tags", strings.Join(t.Tags, ", "),
 		"metadata", labelsText(t.Metadata),
 		"ticks", tickCountsText(s.Ticks),
-		"waiting", formatTimestamp(s.Queued, now),
+		"waiting", output.FormatTimestamp(s.Queued, now),
 		"open", openJobsText(s),
 		"last", lastTickText(s, now),
-		"changed", formatTimestamp(s.UpdatedAt, now),
+		"changed", output.FormatTimestamp(s.UpdatedAt, now),
 		"revision", s.Rev,
 	)
 	if err != nil {
 		return err
 	}
-	a.printSection("payload", payloadText(&job.Job{Spec: &t.Spec}))
+	a.out.PrintSection("payload", payloadText(&job.Job{Spec: &t.Spec}))
 	if len(s.Warnings) > 0 {
-		a.printf("\n")
+		a.out.Printf("\n")
 		a.printWarnings(s.Warnings)
 	}
 	head := "next"
@@ -96,19 +97,19 @@ func (a *app) showSchedule(s *client.Schedule, next *client.NextTicks, ticks []*
 	if err := a.showPlannedTimes(head, next.Next, now); err != nil || len(ticks) == 0 {
 		return err
 	}
-	a.printf("\nhistory\n")
+	a.out.Printf("\nhistory\n")
 	return a.showTicks(ticks)
 }
 
 func scheduleStateText(s *client.Schedule, now time.Time) string {
 	switch {
 	case s.Paused:
-		text := "paused for " + formatAge(s.PausedAt, now)
+		text := "paused for " + output.FormatAge(s.PausedAt, now)
 		if s.PausedBy != "" {
 			text += " by " + s.PausedBy
 		}
 		if s.PausedUntil != 0 {
-			text += ", until " + formatTimestamp(s.PausedUntil, now)
+			text += ", until " + output.FormatTimestamp(s.PausedUntil, now)
 		}
 		if s.PauseReason != "" {
 			text += ": " + s.PauseReason
@@ -153,7 +154,7 @@ func openJobsText(s *client.Schedule) string {
 	for _, id := range s.OpenJobs[max(0, len(s.OpenJobs)-most):] {
 		ids = append(ids, id.String())
 	}
-	text := fmt.Sprintf("%s: %s", pluralize(s.Open, "job"), strings.Join(ids, ", "))
+	text := fmt.Sprintf("%s: %s", output.Pluralize(s.Open, "job"), strings.Join(ids, ", "))
 	if n := s.Open - int64(len(ids)); n > 0 {
 		text += fmt.Sprintf(" and %d more", n)
 	}
@@ -167,7 +168,7 @@ func lastTickText(s *client.Schedule, now time.Time) string {
 	case s.LastTick == 0:
 		return "job " + s.LastJob.String()
 	}
-	return fmt.Sprintf("%s, newest job %d", formatTimestamp(s.LastTick, now), s.LastJob)
+	return fmt.Sprintf("%s, newest job %d", output.FormatTimestamp(s.LastTick, now), s.LastJob)
 }
 
 // templateText says what job a tick makes, "" for none.

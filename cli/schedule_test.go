@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -79,7 +80,7 @@ func TestScheduleCreate_usage(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := newFixture(t)
 			code, out, errs := b.run(append([]string{"schedule", "create"}, tt.args...)...)
-			if code != exitUsage || out != "" || !strings.Contains(errs, tt.want) || len(b.calls) != 0 {
+			if code != exit.Usage || out != "" || !strings.Contains(errs, tt.want) || len(b.calls) != 0 {
 				t.Errorf("exit code %d\n%s%s", code, out, errs)
 			}
 		})
@@ -88,7 +89,7 @@ func TestScheduleCreate_usage(t *testing.T) {
 		{"backfill", "s"}, {"pause"}, {"pause", "s", "--for", "1h", "--until", "2h"}, {"next", "s", "-n", "0"}, {"ticks", "s", "--limit", "-1"}, {"apply"}, {"edit", "s"}, {"show"}, {"rm"}, {"run"},
 	} {
 		b := newFixture(t)
-		if code, _, errs := b.run(append([]string{"schedule"}, args...)...); code != exitUsage || len(b.calls) != 0 {
+		if code, _, errs := b.run(append([]string{"schedule"}, args...)...); code != exit.Usage || len(b.calls) != 0 {
 			t.Errorf("%v: exit code %d\n%s", args, code, errs)
 		}
 	}
@@ -99,7 +100,7 @@ func TestScheduleCreate_exists(t *testing.T) {
 	b.respond("PUT /v1/schedules/s", 412, `{"code":"precondition_failed","detail":"schedule s is there already"}`)
 	b.respond("GET /v1/schedules/s", 200, nightlyScheduleJSON)
 	code, out, errs := b.run("schedule", "create", "s", "@daily", "--type", "x")
-	if code != exitFailure || out != "" || !strings.HasPrefix(errs, "orrery: schedule s is there already\nhint: --replace gives it this definition") {
+	if code != exit.Failure || out != "" || !strings.HasPrefix(errs, "orrery: schedule s is there already\nhint: --replace gives it this definition") {
 		t.Errorf("exit code %d\n%s%s", code, out, errs)
 	}
 	code, out, errs = b.run("schedule", "create", "s", "@daily", "--type", "x", "--if-not-exists")
@@ -114,7 +115,7 @@ func TestScheduleExpressionErrors(t *testing.T) {
 		`{"pointer":"/timezone","detail":"\"x\" is no time zone"},{"pointer":"/exclude/0","detail":"at position 1: no day","position":1}]}`)
 	code, out, errs := b.run("schedule", "create", "s", "@daily", "0 ü\u001b ä * *", "--exclude", "32-24", "--type", "x")
 	want := "orrery: it is not clear when it fires:\n  timezone: \"x\" is no time zone\n  0 ü· ä * *\n     ^ ü is no hour\n  32-24\n  ^ no day\nhint: nothing was changed"
-	if code != exitFailure || out != "" || !strings.HasPrefix(errs, want) {
+	if code != exit.Failure || out != "" || !strings.HasPrefix(errs, want) {
 		t.Errorf("exit code %d\n%s%s", code, out, errs)
 	}
 	b = newFixture(t)
@@ -246,7 +247,7 @@ func TestScheduleBackfill(t *testing.T) {
 		n    int // requests
 	}{
 		"asked and confirmed": {nil, "y\n", 0, "2 jobs made, for 2027-01-01T00:00:00.000Z to 2027-01-02T00:00:00.000Z\n", 2},
-		"asked and denied":    {nil, "n\n", exitFailure, "", 1},
+		"asked and denied":    {nil, "n\n", exit.Failure, "", 1},
 		"not asked":           {[]string{"--yes"}, "", 0, "2 jobs made, for 2027-01-01T00:00:00.000Z to 2027-01-02T00:00:00.000Z\n", 1},
 		"only counted":        {[]string{"--dry-run"}, "", 0, "2 jobs would be made, for 2027-01-01T00:00:00.000Z to 2027-01-02T00:00:00.000Z\n", 1},
 	} {

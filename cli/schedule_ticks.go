@@ -6,6 +6,9 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/flagtypes"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -21,7 +24,7 @@ func newScheduleNextCmd(a *app) *cobra.Command {
 		Args: argRange(1, 1, "the name of a schedule"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if n < 1 {
-				return usagef("-n is %d; it must be 1 or more", n)
+				return exit.Usagef("-n is %d; it must be 1 or more", n)
 			}
 			c, err := a.newClient()
 			if err != nil {
@@ -31,25 +34,25 @@ func newScheduleNextCmd(a *app) *cobra.Command {
 			switch {
 			case err != nil:
 				return err
-			case a.json:
-				return printJSONLines(a, next.Next)
+			case a.out.JSON:
+				return output.PrintJSONLines(a.out, next.Next)
 			case next.Paused:
-				a.notef("schedule %s is paused%s\n", args[0], untilText(next.PausedUntil))
+				a.out.Notef("schedule %s is paused%s\n", args[0], untilText(next.PausedUntil))
 			}
 			if len(next.Next) == 0 {
-				a.notef("nothing is planned; `orrery schedule show %s` says why\n", args[0])
+				a.out.Notef("nothing is planned; `orrery schedule show %s` says why\n", args[0])
 				return nil
 			}
 			now := time.Now()
-			t := newTable(a.out, "PLANNED", "FIRES", "UTC")
+			t := a.out.NewTable("PLANNED", "FIRES", "UTC")
 			for _, p := range next.Next {
-				t.addRow(plannedTimeText(p), formatTimeUntil(p.FiresAt, now), p.FiresAt)
+				t.AddRow(plannedTimeText(p), output.FormatTimeUntil(p.FiresAt, now), p.FiresAt)
 			}
-			return t.flush()
+			return t.Flush()
 		},
 	}
 	cmd.Flags().IntVarP(&n, "count", "n", 10, "how many")
-	cmd.Flags().Var(timeFlag{&from, false}, "from", "begin at this `time`, or so long from now")
+	cmd.Flags().Var(flagtypes.FutureTime(&from), "from", "begin at this `time`, or so long from now")
 	return cmd
 }
 
@@ -64,7 +67,7 @@ func newScheduleTicksCmd(a *app) *cobra.Command {
 		Args: argRange(1, 1, "the name of a schedule"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if opts.Limit < 0 {
-				return usagef("--limit is %d; it must be 0 (all) or more", opts.Limit)
+				return exit.Usagef("--limit is %d; it must be 0 (all) or more", opts.Limit)
 			}
 			c, err := a.newClient()
 			if err != nil {
@@ -78,10 +81,10 @@ func newScheduleTicksCmd(a *app) *cobra.Command {
 				ticks = append(ticks, t)
 			}
 			switch {
-			case a.json:
-				return printJSONLines(a, ticks)
+			case a.out.JSON:
+				return output.PrintJSONLines(a.out, ticks)
 			case len(ticks) == 0:
-				a.notef("schedule %s has no history yet\n", args[0])
+				a.out.Notef("schedule %s has no history yet\n", args[0])
 				return nil
 			}
 			return a.showTicks(ticks)
@@ -92,7 +95,7 @@ func newScheduleTicksCmd(a *app) *cobra.Command {
 }
 
 func (a *app) showTicks(ticks []*client.Tick) error {
-	t := newTable(a.out, "PLANNED", "DID", "LATE", "JOB", "WHY")
+	t := a.out.NewTable("PLANNED", "DID", "LATE", "JOB", "WHY")
 	for _, x := range ticks {
 		did, late, id := x.Action.String(), "", ""
 		if x.Count > 1 || x.AtLeast {
@@ -102,7 +105,7 @@ func (a *app) showTicks(ticks []*client.Tick) error {
 			}
 		}
 		if x.Action == job.TickFired || x.Action == job.TickCaughtUp {
-			late = formatElapsed(x.Late.Duration())
+			late = output.FormatElapsed(x.Late.Duration())
 		}
 		if x.Job != 0 {
 			id = x.Job.String()
@@ -113,7 +116,7 @@ func (a *app) showTicks(ticks []*client.Tick) error {
 		if x.Through != 0 {
 			why = strings.TrimSuffix("up to "+x.Through.String()+": "+why, ": ")
 		}
-		t.addRow(x.Planned, did, late, id, why)
+		t.AddRow(x.Planned, did, late, id, why)
 	}
-	return t.flush()
+	return t.Flush()
 }

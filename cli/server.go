@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/cli/internal/config"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/spelling"
 	"github.com/orrery-io/orrery/server"
@@ -79,8 +81,8 @@ the key. A flag goes before the environment, and that before the file.`,
 				if addr := s.ClusterAddr(); addr != "" {
 					port = ", cluster port " + addr
 				}
-				a.printf("node ready at %s%s, data in %s\n", localURL(s), port, cfg.Data)
-				return waitForInterrupt(ctx)
+				a.out.Printf("node ready at %s%s, data in %s\n", localURL(s), port, cfg.Data)
+				return exit.WaitForInterrupt(ctx)
 			})
 		},
 	}
@@ -103,22 +105,22 @@ func registerServerFlags(cmd *cobra.Command, cfg *server.Config) {
 	flags.IntVar(&cfg.BootstrapExpect, "bootstrap-expect", 0, "start a new cluster with this `number` of new nodes, including this one; if you use 1, replace it with --join after the first start")
 	flags.StringVar(&cfg.KeyFile, "cluster-key-file", "", "`file` with the cluster key, the same on every node; see `orrery cluster key`")
 	flags.DurationVar(&cfg.ElectionTimeout, "election-timeout", 500*time.Millisecond, "how long a follower hears nothing from the leader before it asks for an election")
-	flags.Var(sizeFlag{&cfg.Memory, memory.MinBudget}, "memory", "how much memory the node may have, a `size` such as 512MB; near it new jobs are refused (default: the limit of its control group, or three quarters of the machine's)")
-	flags.Var(sizeFlag{&cfg.DiskReserve, 8 << 20}, "disk-reserve", "disk space reserved for work already accepted, a `size` such as 2GB; new work is rejected when less than this plus the size of the database is available (default: a quarter of the disk, at most 512MiB)")
+	flags.Var(flagtypes.Size(&cfg.Memory, memory.MinBudget), "memory", "how much memory the node may have, a `size` such as 512MB; near it new jobs are refused (default: the limit of its control group, or three quarters of the machine's)")
+	flags.Var(flagtypes.Size(&cfg.DiskReserve, 8<<20), "disk-reserve", "disk space reserved for work already accepted, a `size` such as 2GB; new work is rejected when less than this plus the size of the database is available (default: a quarter of the disk, at most 512MiB)")
 	flags.IntVar(&cfg.MaxConnections, "max-connections", 0, "maximum number of client and agent connections, lowered to fit the limit on open files (default: what a sixteenth of --memory holds, 256 to 65536)")
 	flags.IntVar(&cfg.MetricNames, "metric-names", 100, "how many queues, and how many types of jobs, have series of their own in /metrics; the others are summed as _other, and 0 sums all")
-	flags.Var(sizeFlag{&cfg.SnapshotThreshold, minSnapshotThreshold}, "snapshot-threshold", "`size` of the log at which it is cut (default 64MiB)")
-	flags.Var(durationOrOffFlag{&cfg.BackupEvery, time.Minute}, "backup-every", "time between two backups into the data folder, or off (default 1d)")
+	flags.Var(flagtypes.Size(&cfg.SnapshotThreshold, minSnapshotThreshold), "snapshot-threshold", "`size` of the log at which it is cut (default 64MiB)")
+	flags.Var(flagtypes.DurationOrOff(&cfg.BackupEvery, time.Minute), "backup-every", "time between two backups into the data folder, or off (default 1d)")
 	flags.IntVar(&cfg.BackupKeep, "backup-keep", 3, "how many of those backups are kept")
 	flags.StringVar(&cfg.TLSCert, "tls-cert", "", "`file` with the certificate for --http, PEM, with those up to its authority; read again when it changes")
 	flags.StringVar(&cfg.WebhookSecrets, "webhook-secrets", "", "`file` with what webhooks are signed with, NAME=SECRET on each line")
 	flags.StringSliceVar(&cfg.NotifyAllow, "notify-allow", nil, "`addresses` that steps of workflows may send requests to although they are not public, as in 10.1.0.0/16,127.0.0.1:9000")
 	flags.StringVar(&cfg.TLSKey, "tls-key", "", "`file` with the key of --tls-cert, PEM")
-	restrictRange(cmd, "bootstrap-expect", &cfg.BootstrapExpect, 0, maxBootstrapExpect, strconv.Itoa)
-	restrictRange(cmd, "election-timeout", &cfg.ElectionTimeout, 50*time.Millisecond, time.Minute, durationText)
-	restrictRange(cmd, "max-connections", &cfg.MaxConnections, 16, 1_000_000, strconv.Itoa)
-	restrictRange(cmd, "metric-names", &cfg.MetricNames, 0, 100_000, strconv.Itoa)
-	restrictRange(cmd, "backup-keep", &cfg.BackupKeep, 1, 1000, strconv.Itoa)
+	flagtypes.RestrictRange(cmd, "bootstrap-expect", &cfg.BootstrapExpect, 0, maxBootstrapExpect, strconv.Itoa)
+	flagtypes.RestrictRange(cmd, "election-timeout", &cfg.ElectionTimeout, 50*time.Millisecond, time.Minute, flagtypes.FormatDuration)
+	flagtypes.RestrictRange(cmd, "max-connections", &cfg.MaxConnections, 16, 1_000_000, strconv.Itoa)
+	flagtypes.RestrictRange(cmd, "metric-names", &cfg.MetricNames, 0, 100_000, strconv.Itoa)
+	flagtypes.RestrictRange(cmd, "backup-keep", &cfg.BackupKeep, 1, 1000, strconv.Itoa)
 }
 
 // loadServerConfig fills in the flags that were not given, from the environment and the
@@ -132,10 +134,10 @@ func (a *app) loadServerConfig(cmd *cobra.Command, file string) error {
 		ExcludedFlags: []string{"help", "config", "addr", "json", "ca-file", "pin"},
 	})
 	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
-		return usagef("%s%s", strings.TrimSuffix(err.Error(), invalid.Error()), invalidValueText(invalid))
+		return exit.Usagef("%s%s", strings.TrimSuffix(err.Error(), invalid.Error()), invalidValueText(invalid))
 	}
 	if err != nil {
-		return usagef("%s", err)
+		return exit.Usagef("%s", err)
 	}
 	return nil
 }
@@ -148,8 +150,8 @@ func checkClusterFlags(cmd *cobra.Command, cfg *server.Config) error {
 	}
 	for _, name := range []string{"join", "bootstrap-expect", "advertise", "cluster-key-file"} {
 		if cmd.Flags().Changed(name) {
-			e := usagef("--%s is for nodes of a cluster, and this one has no --cluster", name)
-			e.hint = "add --cluster :7701, the address at which the other nodes reach this one"
+			e := exit.Usagef("--%s is for nodes of a cluster, and this one has no --cluster", name)
+			e.Hint = "add --cluster :7701, the address at which the other nodes reach this one"
 			return e
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -41,14 +43,14 @@ belongs to one node is a flag of ` + "`orrery server`" + `.`,
 }
 
 func showSettings(a *app, s *client.Settings) error {
-	if a.json {
-		return a.printJSON(s)
+	if a.out.JSON {
+		return a.out.PrintJSON(s)
 	}
-	t := newTable(a.out, "SETTING", "VALUE", "DEFAULT", "MEANING")
+	t := a.out.NewTable("SETTING", "VALUE", "DEFAULT", "MEANING")
 	for _, x := range s.Settings {
-		t.addRow(x.Name, x.Value, x.Default, x.Description)
+		t.AddRow(x.Name, x.Value, x.Default, x.Description)
 	}
-	return t.flush()
+	return t.Flush()
 }
 
 func newSettingsLimitsCmd(a *app) *cobra.Command {
@@ -65,14 +67,14 @@ func newSettingsLimitsCmd(a *app) *cobra.Command {
 			switch {
 			case err != nil:
 				return err
-			case a.json:
-				return printJSONLines(a, all)
+			case a.out.JSON:
+				return output.PrintJSONLines(a.out, all)
 			}
-			t := newTable(a.out, "LIMIT", "VALUE", "MEANING")
+			t := a.out.NewTable("LIMIT", "VALUE", "MEANING")
 			for _, x := range all {
-				t.addRow(x.Name, (&job.Setting{Unit: x.Unit}).Format(x.Value), x.Description)
+				t.AddRow(x.Name, (&job.Setting{Unit: x.Unit}).Format(x.Value), x.Description)
 			}
-			return t.flush()
+			return t.Flush()
 		},
 	}
 }
@@ -95,10 +97,10 @@ func newSettingsSetCmd(a *app) *cobra.Command {
 			for _, arg := range args {
 				name, value, ok := strings.Cut(arg, "=")
 				if !ok {
-					return usagef("%q is not NAME=VALUE", truncate(arg, 40))
+					return exit.Usagef("%q is not NAME=VALUE", output.Truncate(arg, 40))
 				}
 				if _, twice := change.Values[name]; twice {
-					return usagef("%s is there twice", truncate(name, 40))
+					return exit.Usagef("%s is there twice", output.Truncate(name, 40))
 				}
 				change.Values[name] = value
 			}
@@ -133,8 +135,8 @@ func changeSettings(cmd *cobra.Command, a *app, change client.SettingsChange) er
 	switch {
 	case err != nil:
 		return err
-	case a.json:
-		return a.printJSON(s)
+	case a.out.JSON:
+		return a.out.PrintJSON(s)
 	}
 	named := func(name string) bool {
 		_, set := change.Values[name]
@@ -142,7 +144,7 @@ func changeSettings(cmd *cobra.Command, a *app, change client.SettingsChange) er
 	}
 	for _, x := range s.Settings {
 		if named(x.Name) {
-			a.printf("%s is %s\n", x.Name, x.Value)
+			a.out.Printf("%s is %s\n", x.Name, x.Value)
 		}
 	}
 	return nil

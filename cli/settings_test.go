@@ -3,6 +3,8 @@ package cli
 import (
 	"strings"
 	"testing"
+
+	"github.com/orrery-io/orrery/cli/internal/exit"
 )
 
 func TestSettings(t *testing.T) {
@@ -25,7 +27,7 @@ func TestSettings(t *testing.T) {
 		t.Errorf("sent\n%s", got)
 	}
 	for _, args := range [][]string{{"settings", "set"}, {"settings", "set", "cancel_grace"}, {"settings", "set", "a=1", "a=2"}, {"settings", "rest"}, {"settings", "reset"}} {
-		if code, _, errs := b.run(args...); code != exitUsage {
+		if code, _, errs := b.run(args...); code != exit.Usage {
 			t.Errorf("%q: exit code %d\n%s", args, code, errs)
 		}
 	}

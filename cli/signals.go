@@ -6,6 +6,8 @@ import (
 	"os/signal"
 	"sync"
 	"syscall"
+
+	"github.com/orrery-io/orrery/cli/internal/exit"
 )
 
 // HangupHandler is what SIGHUP means. To a command that goes on for long it means to read again
@@ -45,8 +47,8 @@ func (h *HangupHandler) tryReload() bool {
 }
 
 // handleSignals installs the signal handlers. The first SIGINT or SIGTERM cancels the command, and the
-// second calls exit. SIGQUIT keeps Go's default behavior: a stack dump and exit code 2.
-func handleSignals(cancel context.CancelCauseFunc, hangup *HangupHandler, exit func(code int)) {
+// second calls exitNow. SIGQUIT keeps Go's default behavior: a stack dump and exit code 2.
+func handleSignals(cancel context.CancelCauseFunc, hangup *HangupHandler, exitNow func(code int)) {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	hups := make(chan os.Signal, 1)
@@ -68,8 +70,8 @@ func handleSignals(cancel context.CancelCauseFunc, hangup *HangupHandler, exit f
 			stop()
 		case <-stopping.Done():
 		}
-		cancel(errInterrupted)
+		cancel(exit.ErrInterrupted)
 		<-signals
-		exit(exitInterrupted)
+		exitNow(exit.Interrupted)
 	}()
 }

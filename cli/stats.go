@@ -1,11 +1,11 @@
 package cli
 
 import (
-	"io"
 	"slices"
 	"time"
 
-	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/cli/internal/top"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -24,8 +24,8 @@ func newStatsCmd(a *app) *cobra.Command {
 			switch {
 			case err != nil:
 				return err
-			case a.json:
-				return a.printJSON(s)
+			case a.out.JSON:
+				return a.out.PrintJSON(s)
 			}
 			return a.showStats(s, time.Now())
 		},
@@ -42,21 +42,11 @@ func (a *app) showTypeStats(types []client.TypeStats, more int, all *client.Type
 	if all != nil {
 		types = append(slices.Clip(types), *all)
 	}
-	if err := typeStatsTable(a.out, types, now).flush(); err != nil {
+	if err := top.TypeStatsTable(a.out.Stdout, types, now).Flush(); err != nil {
 		return err
 	}
 	if more > 0 {
-		a.notef("and %s with less to do\n", pluralize(more, "type"))
+		a.out.Notef("and %s with less to do\n", output.Pluralize(more, "type"))
 	}
 	return nil
-}
-
-func typeStatsTable(w io.Writer, types []client.TypeStats, now time.Time) *table {
-	t := newTable(w, "TYPE", "SCHEDULED", "PENDING", "OLDEST", "ACTIVE", "DONE/MIN", "FAILED/MIN", "DEAD")
-	for _, x := range types {
-		n := x.Counts
-		t.addRow(x.Type, n[job.Scheduled], n[job.Pending], formatAge(x.OldestWaitingAt, now), n[job.Dispatched]+n[job.Running],
-			x.CompletedLastMinute, x.FailedLastMinute, n[job.Failed]+n[job.TimedOut])
-	}
-	return t
 }

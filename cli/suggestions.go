@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/spelling"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -24,22 +26,22 @@ var flagSynonyms = map[string]string{
 // flagError says what is wrong with a flag, and which one, or which value, was probably
 // meant.
 func flagError(cmd *cobra.Command, err error) error {
-	e := &exitError{code: exitUsage, text: err.Error(), hint: fmt.Sprintf("`%s --help` lists the flags", cmd.CommandPath())}
+	e := &exit.Error{Code: exit.Usage, Text: err.Error(), Hint: fmt.Sprintf("`%s --help` lists the flags", cmd.CommandPath())}
 	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
 		return unknownFlagError(cmd, e, unknown)
 	}
 	if missing, ok := errors.AsType[*pflag.ValueRequiredError](err); ok {
 		what, _ := pflag.UnquoteUsage(missing.GetFlag())
-		e.text = fmt.Sprintf("--%s needs a value: %s", missing.GetFlag().Name, strings.TrimSuffix(what, "s"))
+		e.Text = fmt.Sprintf("--%s needs a value: %s", missing.GetFlag().Name, strings.TrimSuffix(what, "s"))
 		return e
 	}
 	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
-		e.text = fmt.Sprintf("--%s: %s", invalid.GetFlag().Name, invalidValueText(invalid))
+		e.Text = fmt.Sprintf("--%s: %s", invalid.GetFlag().Name, invalidValueText(invalid))
 	}
 	return e
 }
 
-func unknownFlagError(cmd *cobra.Command, e *exitError, unknown *pflag.NotExistError) error {
+func unknownFlagError(cmd *cobra.Command, e *exit.Error, unknown *pflag.NotExistError) error {
 	name, dashes := unknown.GetSpecifiedName(), "--"
 	if group := unknown.GetSpecifiedShortnames(); group != "" {
 		// "-payload" is a flag with one dash too few; "ls -la" is a command to execute.
@@ -47,13 +49,13 @@ func unknownFlagError(cmd *cobra.Command, e *exitError, unknown *pflag.NotExistE
 			name, _, _ = strings.Cut(group, "=")
 		}
 	}
-	e.text = fmt.Sprintf("there is no flag %s%s", dashes, truncate(name, 40))
+	e.Text = fmt.Sprintf("there is no flag %s%s", dashes, output.Truncate(name, 40))
 	if near := nearestFlag(cmd, name); near != "" && len(name) > 1 {
-		e.hint = fmt.Sprintf("did you mean --%s? %s", near, e.hint)
+		e.Hint = fmt.Sprintf("did you mean --%s? %s", near, e.Hint)
 		return e
 	}
 	if strings.Contains(cmd.Use, "-- ") && dashes == "-" {
-		e.hint = "a command to execute stands after --, with all its flags; " + e.hint
+		e.Hint = "a command to execute stands after --, with all its flags; " + e.Hint
 	}
 	return e
 }
@@ -76,7 +78,7 @@ func nearestFlag(cmd *cobra.Command, name string) string {
 
 // invalidValueText says why a flag can't have a value.
 func invalidValueText(invalid *pflag.InvalidValueError) string {
-	err, value := invalid.Unwrap(), truncate(invalid.GetValue(), 40)
+	err, value := invalid.Unwrap(), output.Truncate(invalid.GetValue(), 40)
 	if w, ok := errors.AsType[*job.EnumError](err); ok {
 		return enumErrorText(w)
 	}
@@ -104,10 +106,10 @@ func enumErrorText(e *job.EnumError) string {
 
 // unknownCommandError is the error of a word that is no command of cmd.
 func unknownCommandError(cmd *cobra.Command, word string) error {
-	e := usagef("%q is not a command of `%s`", truncate(word, 40), cmd.CommandPath())
-	e.hint = fmt.Sprintf("`%s --help` lists them", cmd.CommandPath())
+	e := exit.Usagef("%q is not a command of `%s`", output.Truncate(word, 40), cmd.CommandPath())
+	e.Hint = fmt.Sprintf("`%s --help` lists them", cmd.CommandPath())
 	if near := nearestCommands(cmd, word); len(near) > 0 {
-		e.hint = fmt.Sprintf("did you mean `%s`?", strings.Join(near, "` or `"))
+		e.Hint = fmt.Sprintf("did you mean `%s`?", strings.Join(near, "` or `"))
 	}
 	return e
 }

@@ -1,19 +1,9 @@
 package cli
 
 import (
-	"context"
-	"fmt"
-	"sync"
-	"time"
-
-	"github.com/gdamore/tcell/v3"
-	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/orrery-io/orrery/cli/internal/top"
 	"github.com/spf13/cobra"
 )
-
-// topIdleTimeout is how long a node may say nothing before another connection is tried. One that lives sends
-// something every five seconds.
-const topIdleTimeout = 12 * time.Second
 
 func newTopCmd(a *app) *cobra.Command {
 	return &cobra.Command{
@@ -29,139 +19,7 @@ Keys: s sorts the types by another column; arrows, j, k, PgUp and PgDn scroll; q
 			if err != nil {
 				return err
 			}
-			data, err := fetchTopSnapshot(cmd.Context(), c)
-			if err != nil {
-				return err
-			}
-			v := &topView{topSnapshot: data, rewriteHint: a.rewriteHint}
-			switch {
-			case a.json:
-				return a.printJSON(data)
-			case !isTerminal(a.out):
-				for _, line := range append(v.summaryLines(0, maxAttentionItems), v.typeLines(0)...) {
-					a.printf("%s\n", line.text)
-				}
-				return a.outputError()
-			}
-			screen, err := tcell.NewScreen()
-			if err == nil {
-				err = screen.Init()
-			}
-			if err != nil {
-				return fmt.Errorf("open the terminal: %w", err)
-			}
-			defer screen.Fini()
-			return v.run(cmd.Context(), screen, c)
+			return top.Run(cmd.Context(), c, a.out, a.rewriteHint)
 		},
 	}
-}
-
-// topSnapshot is one reading of all that is shown.
-type topSnapshot struct {
-	At       time.Time        `json:"at"`
-	Overview *client.Overview `json:"overview"`
-	Stats    *client.Stats    `json:"stats"`
-	Cluster  *client.Cluster  `json:"cluster"`
-}
-
-func fetchTopSnapshot(ctx context.Context, c *client.Client) (d topSnapshot, err error) {
-	d.At = time.Now()
-	if d.Overview, err = c.Overview(ctx); err != nil {
-		return d, err
-	}
-	if d.Stats, err = c.Stats(ctx); err != nil {
-		return d, err
-	}
-	d.Cluster, err = c.Cluster(ctx)
-	return d, err
-}
-
-// topUpdate is a new reading, or why there is none.
-type topUpdate struct {
-	data topSnapshot
-	err  error
-}
-
-// streamTopUpdates sends a reading whenever something has changed, until ctx ends. It outlasts any outage.
-func streamTopUpdates(ctx context.Context, c *client.Client, updates chan<- topUpdate) {
-	for ctx.Err() == nil {
-		connection, cancel := context.WithCancelCause(ctx)
-		silence := time.AfterFunc(topIdleTimeout, func() { cancel(fmt.Errorf("no answer for %s", topIdleTimeout)) })
-		for _, err := range c.Changes(connection, time.Second) {
-			silence.Reset(topIdleTimeout)
-			u := topUpdate{err: err}
-			if err == nil {
-				u.data, u.err = fetchTopSnapshot(connection, c)
-			}
-			select {
-			case updates <- u:
-			case <-ctx.Done():
-			}
-		}
-		silence.Stop()
-		cancel(nil)
-		select {
-		case <-time.After(time.Second):
-		case <-ctx.Done():
-		}
-	}
-}
-
-// run keeps the screen up to date until the user quits or ctx ends.
-func (v *topView) run(ctx context.Context, screen tcell.Screen, c *client.Client) error {
-	var following sync.WaitGroup
-	defer following.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	updates := make(chan topUpdate) // the sender waits for the screen
-	following.Go(func() { streamTopUpdates(ctx, c, updates) })
-	tick := time.NewTicker(time.Second) // what is shown grows older
-	defer tick.Stop()
-	for {
-		width, height := screen.Size()
-		screen.Clear()
-		for y, line := range v.render(width, height, time.Now()) {
-			screen.PutStrStyled(0, y, line.text, line.style)
-		}
-		screen.Show()
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-tick.C:
-		case u := <-updates:
-			if v.err = u.err; u.err == nil {
-				v.topSnapshot = u.data
-			}
-		case event := <-screen.EventQ():
-			switch e := event.(type) {
-			case *tcell.EventResize:
-				screen.Sync()
-			case *tcell.EventError:
-				return fmt.Errorf("read the terminal: %w", e)
-			case *tcell.EventKey:
-				if v.handleKey(e) {
-					return nil
-				}
-			}
-		}
-	}
-}
-
-// handleKey acts on a key, and reports whether it quits.
-func (v *topView) handleKey(e *tcell.EventKey) bool {
-	switch key, text := e.Key(), e.Str(); {
-	case text == "q", key == tcell.KeyEscape, key == tcell.KeyCtrlC:
-		return true
-	case text == "s":
-		v.sortIndex, v.scrollOffset = (v.sortIndex+1)%len(topSortOrders), 0
-	case text == "j", key == tcell.KeyDown:
-		v.scrollOffset++
-	case text == "k", key == tcell.KeyUp:
-		v.scrollOffset--
-	case key == tcell.KeyPgDn:
-		v.scrollOffset += v.visibleRows
-	case key == tcell.KeyPgUp:
-		v.scrollOffset -= v.visibleRows
-	}
-	return false
 }

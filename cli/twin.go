@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -38,22 +40,22 @@ func newTwinLsCmd(a *app) *cobra.Command {
 			switch {
 			case err != nil:
 				return err
-			case a.json:
-				return printJSONLines(a, twins)
+			case a.out.JSON:
+				return output.PrintJSONLines(a.out, twins)
 			case len(twins) == 0:
-				a.notef("no twins yet; `orrery twin set AGENT FIELD=VALUE` makes one\n")
+				a.out.Notef("no twins yet; `orrery twin set AGENT FIELD=VALUE` makes one\n")
 				return nil
 			}
 			now := time.Now()
-			t := newTable(a.out, "AGENT", "AS DESIRED", "DESIRED", "REPORTED", "SEEN", "CHANGED", "ERROR")
+			t := a.out.NewTable("AGENT", "AS DESIRED", "DESIRED", "REPORTED", "SEEN", "CHANGED", "ERROR")
 			for _, x := range twins {
 				as := "yes"
 				if x.Differs {
 					as = "no"
 				}
-				t.addRow(x.Agent, as, numberOrEmpty(x.Desired), numberOrEmpty(x.Reported), numberOrEmpty(x.Seen), formatAge(x.Changed, now), x.Error)
+				t.AddRow(x.Agent, as, output.NumberOrEmpty(x.Desired), output.NumberOrEmpty(x.Reported), output.NumberOrEmpty(x.Seen), output.FormatAge(x.Changed, now), x.Error)
 			}
-			return t.flush()
+			return t.Flush()
 		},
 	}
 }
@@ -76,15 +78,15 @@ func newTwinShowCmd(a *app) *cobra.Command {
 }
 
 func (a *app) showTwin(t *client.Twin) error {
-	if a.json {
-		return a.printJSON(t)
+	if a.out.JSON {
+		return a.out.PrintJSON(t)
 	}
 	now := time.Now()
 	version := func(s *job.TwinState) string {
 		if s.Version == 0 {
 			return "none"
 		}
-		text := fmt.Sprintf("version %d, %s", s.Version, formatTimestamp(s.UpdatedAt, now))
+		text := fmt.Sprintf("version %d, %s", s.Version, output.FormatTimestamp(s.UpdatedAt, now))
 		if s.UpdatedBy != "" {
 			text += " by " + s.UpdatedBy
 		}
@@ -98,10 +100,10 @@ func (a *app) showTwin(t *client.Twin) error {
 	if t.SeenVersion != 0 {
 		seen = fmt.Sprintf("version %d", t.SeenVersion)
 	}
-	err := printFields(a.out, "agent", t.Agent, "as desired", as, "desired", version(&t.Desired), "seen", seen, "reported", version(&t.Reported), "error", t.Error)
-	a.printSection("desired", indentJSON(t.Desired.State))
-	a.printSection("reported", indentJSON(t.Reported.State))
-	a.printSection("differs", indentJSON(t.Difference))
+	err := a.out.PrintFields("agent", t.Agent, "as desired", as, "desired", version(&t.Desired), "seen", seen, "reported", version(&t.Reported), "error", t.Error)
+	a.out.PrintSection("desired", output.IndentJSON(t.Desired.State))
+	a.out.PrintSection("reported", output.IndentJSON(t.Reported.State))
+	a.out.PrintSection("differs", output.IndentJSON(t.Difference))
 	return err
 }
 
@@ -123,12 +125,12 @@ object can be given instead of fields, or - to read one from standard input.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if selector != "" {
 				if replace || when.Revision != 0 {
-					return usagef("--replace and --if-version are for one agent")
+					return exit.Usagef("--replace and --if-version are for one agent")
 				}
 				return a.setTwins(cmd.Context(), selector, dry, args)
 			}
 			if len(args) < 2 {
-				return usagef("name an agent, or choose some with --select, and say what to change")
+				return exit.Usagef("name an agent, or choose some with --select, and say what to change")
 			}
 			patch, err := a.parseTwinPatch(args[1:])
 			if err != nil {
@@ -146,10 +148,10 @@ object can be given instead of fields, or - to read one from standard input.`,
 			switch {
 			case err != nil:
 				return err
-			case a.json:
-				return a.printJSON(t)
+			case a.out.JSON:
+				return a.out.PrintJSON(t)
 			}
-			a.printf("agent %s: version %d is desired\n", t.Agent, t.Desired.Version)
+			a.out.Printf("agent %s: version %d is desired\n", t.Agent, t.Desired.Version)
 			return nil
 		},
 	}
@@ -190,7 +192,7 @@ func (a *app) parseTwinPatch(args []string) (job.JSON, error) {
 		for _, arg := range args {
 			name, value, ok := strings.Cut(arg, "=")
 			if !ok || name == "" {
-				return nil, usagef("%q is not FIELD=VALUE", truncate(arg, 40))
+				return nil, exit.Usagef("%q is not FIELD=VALUE", output.Truncate(arg, 40))
 			}
 			if err := setNestedField(fields, strings.Split(name, "."), value); err != nil {
 				return nil, err
@@ -202,7 +204,7 @@ func (a *app) parseTwinPatch(args []string) (job.JSON, error) {
 		}
 	}
 	if wrong := job.ValidateTwinState(text); wrong != "" {
-		return nil, usagef("what is desired %s", wrong)
+		return nil, exit.Usagef("what is desired %s", wrong)
 	}
 	return text, nil
 }
@@ -212,7 +214,7 @@ func setNestedField(in map[string]any, path []string, value string) error {
 	for _, name := range path[:len(path)-1] {
 		next, ok := in[name].(map[string]any)
 		if !ok && in[name] != nil {
-			return usagef("%s is given twice", strings.Join(path, "."))
+			return exit.Usagef("%s is given twice", strings.Join(path, "."))
 		}
 		if !ok {
 			next = map[string]any{}
@@ -222,7 +224,7 @@ func setNestedField(in map[string]any, path []string, value string) error {
 	}
 	last := path[len(path)-1]
 	if _, twice := in[last]; twice || slices.Contains(path, "") {
-		return usagef("%s is given twice, or is no field", strings.Join(path, "."))
+		return exit.Usagef("%s is given twice, or is no field", strings.Join(path, "."))
 	}
 	in[last] = value
 	if text := job.JSON(value); text.Valid() {
@@ -243,24 +245,24 @@ func newTwinDiffCmd(a *app) *cobra.Command {
 			switch {
 			case err != nil:
 				return err
-			case a.json:
-				return a.printJSON(t.Difference)
+			case a.out.JSON:
+				return a.out.PrintJSON(t.Difference)
 			case t.Difference == nil:
-				a.notef("agent %s is as desired\n", t.Agent)
+				a.out.Notef("agent %s is as desired\n", t.Agent)
 				return nil
 			}
-			table := newTable(a.out, "FIELD", "REPORTED", "DESIRED")
-			addTwinDiffRows(table, "", t.Reported.State, t.Difference)
-			return table.flush()
+			diff := a.out.NewTable("FIELD", "REPORTED", "DESIRED")
+			addTwinDiffRows(diff, "", t.Reported.State, t.Difference)
+			return diff.Flush()
 		},
 	}
 }
 
 // addTwinDiffRows has a line for each value that is not reported as it is desired.
-func addTwinDiffRows(t *table, at string, reported, desired job.JSON) {
+func addTwinDiffRows(t *output.Table, at string, reported, desired job.JSON) {
 	var is, want map[string]job.JSON
 	if json.Unmarshal(desired, &want) != nil || len(want) == 0 {
-		t.addRow(at, string(reported), string(desired))
+		t.AddRow(at, string(reported), string(desired))
 		return
 	}
 	_ = json.Unmarshal(reported, &is) // what is no object has no fields
@@ -283,7 +285,7 @@ func newTwinRmCmd(a *app) *cobra.Command {
 				if err := c.DeleteTwin(ctx, agent); err != nil {
 					return err
 				}
-				a.printStatus("agent %s has no twin any more\n", agent)
+				a.out.Statusf("agent %s has no twin any more\n", agent)
 				return nil
 			})
 		},

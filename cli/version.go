@@ -57,7 +57,7 @@ func registerVersionFlag(a *app, root *cobra.Command) {
 		if !*show {
 			return otherwise(cmd, args)
 		}
-		a.printf("%s", versionLine())
+		a.out.Printf("%s", versionLine())
 		return nil
 	}
 }
@@ -76,10 +76,10 @@ func newVersionCmd(a *app) *cobra.Command {
 				Go       string `json:"go"`
 				Platform string `json:"platform"`
 			}{version(), rev, modified, runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH}
-			if a.json {
-				return a.printJSON(v)
+			if a.out.JSON {
+				return a.out.PrintJSON(v)
 			}
-			a.printf("%s", versionLine())
+			a.out.Printf("%s", versionLine())
 			return nil
 		},
 	}

@@ -10,6 +10,9 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/flagtypes"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/yamldoc"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
@@ -45,7 +48,7 @@ func (a *app) readWorkflows(paths []string) (list []workflowFile, err error) {
 			inside, err := filepath.Glob(filepath.Join(path, "*.y*ml"))
 			inside = slices.DeleteFunc(inside, func(name string) bool { return strings.HasSuffix(name, testFileSuffix) })
 			if err != nil || len(inside) == 0 {
-				return nil, usagef("the folder %s has no .yaml files", path)
+				return nil, exit.Usagef("the folder %s has no .yaml files", path)
 			}
 			more, err := a.readWorkflows(inside)
 			if err != nil {
@@ -95,8 +98,8 @@ func (a *app) checkWorkflow(cmd *cobra.Command, c *client.Client, f *workflowFil
 	for _, p := range check.Problems {
 		fmt.Fprintf(&b, "%s:%d:%d: %s\n", f.path, p.Line, p.Column, p.Message)
 	}
-	a.notef("%s", b.String())
-	return check, failuref("", "%s has %s", f.path, pluralize(int64(len(check.Problems)), "problem"))
+	a.out.Notef("%s", b.String())
+	return check, exit.Failuref("", "%s has %s", f.path, output.Pluralize(int64(len(check.Problems)), "problem"))
 }
 
 func newWorkflowApplyCmd(a *app) *cobra.Command {
@@ -112,7 +115,7 @@ wrong, none is set.`,
 		Args: noArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if len(files) == 0 {
-				return usagef("which file? Give -f FILE, a folder, or -f - for stdin")
+				return exit.Usagef("which file? Give -f FILE, a folder, or -f - for stdin")
 			}
 			list, err := a.readWorkflows(files)
 			if err != nil {
@@ -124,7 +127,7 @@ wrong, none is set.`,
 			}
 			for i := range list {
 				if list[i].name == "" {
-					return usagef("the definition has no name: begin it with \"workflow: NAME\"")
+					return exit.Usagef("the definition has no name: begin it with \"workflow: NAME\"")
 				}
 				if _, err := a.checkWorkflow(cmd, c, &list[i]); err != nil {
 					return err
@@ -136,14 +139,14 @@ wrong, none is set.`,
 				switch {
 				case err != nil:
 					return fmt.Errorf("workflow %s: %w", f.name, err)
-				case a.json:
-					if err := a.printJSONLine(w); err != nil {
+				case a.out.JSON:
+					if err := a.out.PrintJSONLine(w); err != nil {
 						return err
 					}
 				case before != nil && before.Version == w.Version:
-					a.printf("workflow %s is as it was, version %d\n", w.Name, w.Version)
+					a.out.Printf("workflow %s is as it was, version %d\n", w.Name, w.Version)
 				default:
-					a.printf("workflow %s is set, version %d; `orrery workflow run %s` runs it\n", w.Name, w.Version, w.Name)
+					a.out.Printf("workflow %s is set, version %d; `orrery workflow run %s` runs it\n", w.Name, w.Version, w.Name)
 				}
 			}
 			return nil
@@ -170,16 +173,16 @@ func newWorkflowValidateCmd(a *app) *cobra.Command {
 			}
 			for i := range list {
 				check, err := a.checkWorkflow(cmd, c, &list[i])
-				if check != nil && a.json {
-					if err := a.printJSONLine(check); err != nil {
+				if check != nil && a.out.JSON {
+					if err := a.out.PrintJSONLine(check); err != nil {
 						return err
 					}
 				}
 				if err != nil {
 					return err
 				}
-				if !a.json {
-					a.printf("%s is good: %s\n", list[i].path, pluralize(int64(len(check.Steps)), "step"))
+				if !a.out.JSON {
+					a.out.Printf("%s is good: %s\n", list[i].path, output.Pluralize(int64(len(check.Steps)), "step"))
 				}
 			}
 			return nil
@@ -199,28 +202,28 @@ func newWorkflowLsCmd(a *app) *cobra.Command {
 				return err
 			}
 			n, now := 0, time.Now()
-			t := newTable(a.out, "NAME", "VERSION", "OPEN", "COMPLETED", "FAILED", "CHANGED", "DESCRIPTION")
+			t := a.out.NewTable("NAME", "VERSION", "OPEN", "COMPLETED", "FAILED", "CHANGED", "DESCRIPTION")
 			for w, err := range c.Workflows(cmd.Context()) {
 				if err != nil {
 					return err
 				}
 				n++
-				if a.json {
-					if err := a.printJSONLine(w); err != nil {
+				if a.out.JSON {
+					if err := a.out.PrintJSONLine(w); err != nil {
 						return err
 					}
 					continue
 				}
-				t.addRow(w.Name, w.Version, w.Runs.Open(), w.Runs[job.RunCompleted], w.Runs[job.RunFailed]+w.Runs[job.RunTimedOut], formatAge(w.UpdatedAt, now), w.Description)
+				t.AddRow(w.Name, w.Version, w.Runs.Open(), w.Runs[job.RunCompleted], w.Runs[job.RunFailed]+w.Runs[job.RunTimedOut], output.FormatAge(w.UpdatedAt, now), w.Description)
 			}
-			if a.json {
+			if a.out.JSON {
 				return nil
 			}
 			if n == 0 {
-				a.notef("no workflows; `orrery workflow apply -f FILE` sets one\n")
+				a.out.Notef("no workflows; `orrery workflow apply -f FILE` sets one\n")
 				return nil
 			}
-			return t.flush()
+			return t.Flush()
 		},
 	}
 }
@@ -246,11 +249,11 @@ func newWorkflowShowCmd(a *app) *cobra.Command {
 		switch {
 		case err != nil:
 			return err
-		case a.json:
-			return a.printJSON(w)
+		case a.out.JSON:
+			return a.out.PrintJSON(w)
 		}
-		a.printf("%s", strings.TrimSuffix(w.Source, "\n")+"\n")
-		return a.outputError()
+		a.out.Printf("%s", strings.TrimSuffix(w.Source, "\n")+"\n")
+		return a.out.Err()
 	}
 	return cmd
 }
@@ -285,11 +288,11 @@ func newWorkflowGraphCmd(a *app) *cobra.Command {
 			}
 			steps = w.Steps
 		}
-		if a.json {
-			return a.printJSON(steps)
+		if a.out.JSON {
+			return a.out.PrintJSON(steps)
 		}
-		a.printf("%s", drawGraph(steps, nil, time.Now()))
-		return a.outputError()
+		a.out.Printf("%s", drawGraph(steps, nil, time.Now()))
+		return a.out.Err()
 	}
 	return cmd
 }
@@ -308,15 +311,15 @@ func newWorkflowVersionsCmd(a *app) *cobra.Command {
 			switch {
 			case err != nil:
 				return err
-			case a.json:
-				return a.printJSON(list)
+			case a.out.JSON:
+				return a.out.PrintJSON(list)
 			}
 			now := time.Now()
-			t := newTable(a.out, "VERSION", "SET", "BY")
+			t := a.out.NewTable("VERSION", "SET", "BY")
 			for _, v := range list {
-				t.addRow(v.Version, formatAge(v.CreatedAt, now), v.CreatedBy)
+				t.AddRow(v.Version, output.FormatAge(v.CreatedAt, now), v.CreatedBy)
 			}
-			return t.flush()
+			return t.Flush()
 		},
 	}
 }
@@ -336,7 +339,7 @@ func newWorkflowRmCmd(a *app) *cobra.Command {
 				if err := c.DeleteWorkflow(cmd.Context(), name, client.Precondition{}); err != nil {
 					return err
 				}
-				a.printStatus("workflow %s is removed\n", name)
+				a.out.Statusf("workflow %s is removed\n", name)
 			}
 			return nil
 		},
@@ -375,19 +378,19 @@ func newWorkflowRunCmd(a *app) *cobra.Command {
 				return a.watchRun(cmd.Context(), c, r.ID)
 			case wait:
 				return a.waitRun(cmd.Context(), c, r.ID)
-			case a.json:
-				return a.printJSON(r)
+			case a.out.JSON:
+				return a.out.PrintJSON(r)
 			case quiet:
-				a.printf("%d\n", r.ID)
+				a.out.Printf("%d\n", r.ID)
 				return nil
 			}
-			a.printf("run %d of %s has begun; `orrery run watch %d` follows it\n", r.ID, r.Workflow, r.ID)
+			a.out.Printf("run %d of %s has begun; `orrery run watch %d` follows it\n", r.ID, r.Workflow, r.ID)
 			return nil
 		},
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&input, "input", "", "the input as `JSON`, @FILE, or - for stdin")
-	flags.Var(keyValueFlag{&values}, "set", "one value of the input, `name=value`; may be repeated")
+	flags.Var(flagtypes.KeyValues(&values), "set", "one value of the input, `name=value`; may be repeated")
 	flags.IntVar(&opts.Version, "version", 0, "an older `version` of the definition (default the newest)")
 	flags.StringSliceVar(&opts.Tags, "tag", nil, "`tags` to find it by")
 	flags.StringVar(&opts.Key, "key", "", "idempotency `key`: a second run with it is the first one")
@@ -404,15 +407,15 @@ func (a *app) planRun(cmd *cobra.Command, c *client.Client, name string, input a
 	if err != nil {
 		return err
 	}
-	if a.json {
-		return printJSONLines(a, steps)
+	if a.out.JSON {
+		return output.PrintJSONLines(a.out, steps)
 	}
 	for _, s := range steps {
 		items := ""
 		if s.Items > 0 {
-			items = fmt.Sprintf("for %s", pluralize(s.Items, "item"))
+			items = fmt.Sprintf("for %s", output.Pluralize(s.Items, "item"))
 		}
-		a.printf("%-6s %-24s %s\n", s.Will, s.ID, s.Reason+items)
+		a.out.Printf("%-6s %-24s %s\n", s.Will, s.ID, s.Reason+items)
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/rogpeppe/go-internal/diff"
 	"github.com/spf13/cobra"
@@ -31,12 +32,12 @@ are named. With -f, show what ` + "`orrery workflow apply`" + ` would change.`,
 			case len(files) > 0 && len(args) == 0:
 				return a.diffWorkflowFiles(cmd, c, files)
 			case len(files) > 0 || len(args) == 0:
-				return usagef("give the name of a workflow, or files with -f")
+				return exit.Usagef("give the name of a workflow, or files with -f")
 			}
 			versions := []int{0, 0}
 			for i, text := range args[1:] {
 				if versions[i], err = strconv.Atoi(text); err != nil || versions[i] < 1 {
-					return usagef("%q is no version; see `orrery workflow versions %s`", text, args[0])
+					return exit.Usagef("%q is no version; see `orrery workflow versions %s`", text, args[0])
 				}
 			}
 			next, err := c.Workflow(cmd.Context(), args[0], versions[1])
@@ -83,10 +84,10 @@ func (a *app) diffWorkflowFiles(cmd *cobra.Command, c *client.Client, files []st
 
 func (a *app) printDiff(from, old, to, next string) {
 	if text := diff.Diff(from, []byte(old), to, []byte(next)); len(text) > 0 {
-		a.printf("%s", text)
+		a.out.Printf("%s", text)
 		return
 	}
-	a.notef("%s and %s are the same\n", from, to)
+	a.out.Notef("%s and %s are the same\n", from, to)
 }
 
 // previousVersion returns the version that precedes w's, or w's own if it is the first. The numbers

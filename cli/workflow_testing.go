@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/sdk/go/workflowtest"
 	"github.com/spf13/cobra"
@@ -46,7 +48,7 @@ what can stand in them.`,
 			for _, path := range files {
 				results, err := workflowtest.RunFile(path, workflowtest.Options{Submission: httpapi.DecodeStepTemplate})
 				if err != nil {
-					return failuref("", "%s", err)
+					return exit.Failuref("", "%s", err)
 				}
 				for i := range results {
 					total++
@@ -59,10 +61,10 @@ what can stand in them.`,
 				}
 			}
 			if failed > 0 {
-				return failuref("", "%d of %s failed", failed, pluralize(int64(total), "case"))
+				return exit.Failuref("", "%d of %s failed", failed, output.Pluralize(int64(total), "case"))
 			}
-			if !a.json {
-				a.printf("%s passed\n", pluralize(int64(total), "case"))
+			if !a.out.JSON {
+				a.out.Printf("%s passed\n", output.Pluralize(int64(total), "case"))
 			}
 			return nil
 		},
@@ -77,13 +79,13 @@ func findTestFiles(args []string) (files []string, err error) {
 		info, err := os.Stat(path)
 		switch {
 		case err != nil:
-			return nil, usagef("there is no file %s", path)
+			return nil, exit.Usagef("there is no file %s", path)
 		case !info.IsDir():
 			files = append(files, path)
 		default:
 			inside, err := filepath.Glob(filepath.Join(path, "*"+testFileSuffix))
 			if err != nil || len(inside) == 0 {
-				return nil, usagef("the folder %s has no files that end in %s", path, testFileSuffix)
+				return nil, exit.Usagef("the folder %s has no files that end in %s", path, testFileSuffix)
 			}
 			files = append(files, inside...)
 		}
@@ -92,19 +94,19 @@ func findTestFiles(args []string) (files []string, err error) {
 }
 
 func (a *app) showWorkflowTestResult(path string, r *workflowtest.Result, verbose bool) error {
-	if a.json {
-		return a.printJSONLine(workflowTestResult{File: path, Name: r.Name, OK: len(r.Failures) == 0, Failures: r.Failures, Run: r.Run})
+	if a.out.JSON {
+		return a.out.PrintJSONLine(workflowTestResult{File: path, Name: r.Name, OK: len(r.Failures) == 0, Failures: r.Failures, Run: r.Run})
 	}
 	if len(r.Failures) > 0 {
-		a.printf("%s: %s: FAILED\n  %s\n", path, r.Name, strings.Join(r.Failures, "\n  "))
+		a.out.Printf("%s: %s: FAILED\n  %s\n", path, r.Name, strings.Join(r.Failures, "\n  "))
 	} else if verbose {
-		a.printf("%s: %s: ok\n", path, r.Name)
+		a.out.Printf("%s: %s: ok\n", path, r.Name)
 	}
 	if verbose && r.Run != nil {
 		for _, b := range r.Started {
-			a.printf("  %8s  %s\n", b.At.Sub(workflowtest.StartTime), b)
+			a.out.Printf("  %8s  %s\n", b.At.Sub(workflowtest.StartTime), b)
 		}
-		a.printf("  %8s  %s\n", r.Run.EndedAt.Sub(workflowtest.StartTime), r.Run.State)
+		a.out.Printf("  %8s  %s\n", r.Run.EndedAt.Sub(workflowtest.StartTime), r.Run.State)
 	}
 	return nil
 }

@@ -1,9 +1,10 @@
-package cli
+package flagtypes
 
 import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 )
@@ -36,5 +37,20 @@ func TestLimitFlags(t *testing.T) {
 	var rates []job.Rate
 	if err := (rateFlag{&rates}).Set("api=100/m,burst=10"); err != nil || rates[0] != (job.Rate{Key: "api", N: 100, Per: job.Minute, Burst: 10}) {
 		t.Errorf("got %+v, %v", rates, err)
+	}
+}
+
+func TestSizeFlag(t *testing.T) {
+	for text, want := range map[string]int64{"1": 1, "64MiB": 64 << 20, "2 GiB": 2 << 30, "1G": 1 << 30, "64M": 64 << 20, "500MB": 500e6, "3kB": 3000, "7B": 7} {
+		var n int64
+		if err := (sizeFlag{n: &n}).Set(text); err != nil || n != want {
+			t.Errorf("%s: %d %v", text, n, err)
+		}
+	}
+	var d time.Duration
+	for text, want := range map[string]time.Duration{"off": -1, "Never": -1, "12h": 12 * time.Hour, "2d": 48 * time.Hour} {
+		if err := (durationOrOffFlag{d: &d}).Set(text); err != nil || d != want {
+			t.Errorf("%s: %s %v", text, d, err)
+		}
 	}
 }

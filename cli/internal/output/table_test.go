@@ -1,12 +1,10 @@
-package cli
+package output
 
 import (
 	"bytes"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/rivo/uniseg"
 )
 
@@ -32,11 +30,11 @@ func TestTableFitsTheTerminal(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			var b bytes.Buffer
-			table := newTable(&b, "ID", "TYPE", "NOTE")
-			table.width = tt.width
-			table.addRow(1, "email.send", long)
-			table.addRow(100, "日本語", "e\u0301")
-			if err := table.flush(); err != nil {
+			tb := NewTable(&b, "ID", "TYPE", "NOTE")
+			tb.Width = tt.width
+			tb.AddRow(1, "email.send", long)
+			tb.AddRow(100, "日本語", "e\u0301")
+			if err := tb.Flush(); err != nil {
 				t.Fatal(err)
 			}
 			if got := strings.ReplaceAll(b.String(), "e\u0301", "é"); got != tt.want {
@@ -48,30 +46,6 @@ func TestTableFitsTheTerminal(t *testing.T) {
 				}
 			}
 		})
-	}
-}
-
-// The ids are what one copies into the next command.
-func TestMembersTable_narrow(t *testing.T) {
-	members := []client.Member{{
-		Server: client.Server{ID: "n-k3xq7w2abc", Address: "192.168.100.101:7701"}, HTTP: "https://192.168.100.101:7700",
-		State: "ready", Version: "v0.1.0", Applied: 1234567, Memory: &client.Memory{Used: 123e6, Limit: 19e9},
-	}}
-	for _, width := range []int{60, 80, 100} {
-		var b bytes.Buffer
-		table := membersTable(&b, members, time.Now())
-		table.width = width
-		if err := table.flush(); err != nil {
-			t.Fatal(err)
-		}
-		for line := range strings.Lines(b.String()) {
-			if n := uniseg.StringWidth(strings.TrimSuffix(line, "\n")); n > width {
-				t.Errorf("%d cells of %d: %q", n, width, line)
-			}
-		}
-		if !strings.Contains(b.String(), "n-k3xq7w2abc ") || width >= 80 && !strings.Contains(b.String(), " 192.168.100.101:7701 ") {
-			t.Errorf("in %d cells:\n%s", width, b.String())
-		}
 	}
 }
 
@@ -87,8 +61,22 @@ func TestTruncateToWidth(t *testing.T) {
 		{"日本語", 4, "日…"},
 		{"👩‍👩‍👧‍👦abc", 3, "👩‍👩‍👧‍👦…"},
 	} {
-		if got := truncateToWidth(tt.text, tt.cells); got != tt.want {
+		if got := TruncateToWidth(tt.text, tt.cells); got != tt.want {
 			t.Errorf("%q in %d cells: %q, want %q", tt.text, tt.cells, got, tt.want)
 		}
+	}
+}
+
+func TestTable(t *testing.T) {
+	var b bytes.Buffer
+	tb := NewTable(&b, "ID", "NAME", "NOTE")
+	tb.AddRow(1, "ä", "")
+	tb.AddRow(100, "longer name", "two\nlines\x1b")
+	if err := tb.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	want := "ID   NAME         NOTE\n1    ä            -\n100  longer name  two lines·\n"
+	if b.String() != want {
+		t.Errorf("got\n%s\nwant\n%s", b.String(), want)
 	}
 }

@@ -1,4 +1,4 @@
-package cli
+package gctune
 
 import "testing"
 
@@ -8,8 +8,8 @@ func TestGCPercent(t *testing.T) {
 		live uint64
 		want int
 	}{
-		{"nothing is known yet", 0, maxGCPercent},
-		{"an idle node", 8 << 20, maxGCPercent},
+		{"nothing is known yet", 0, MaxGCPercent},
+		{"an idle node", 8 << 20, MaxGCPercent},
 		{"a busy node stays below the aim", targetHeapBytes / 4, 300},
 		{"half of the aim", targetHeapBytes / 2, minGCPercent},
 		{"more than the aim", 3 * targetHeapBytes, minGCPercent},

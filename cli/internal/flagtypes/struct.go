@@ -1,4 +1,4 @@
-package cli
+package flagtypes
 
 import (
 	"encoding"
@@ -10,27 +10,27 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 )
 
-// structFlag is a value of several parts on the command line, name=value and divided by
+// Struct is a value of several parts on the command line, name=value and divided by
 // commas: key=search,wait=10s. The parts are the fields of a struct, by their names in JSON;
 // one without a name is for the first field, and a list gets all that come for it.
-type structFlag struct {
+type Struct struct {
 	// target is a pointer to a pointer to the struct, which is made when the flag is there.
 	target reflect.Value
 	// seen holds the value of each single-valued part that was set.
 	seen map[string]string
 }
 
-func newStructFlag(to any) structFlag { return structFlag{reflect.ValueOf(to), map[string]string{}} }
+func NewStruct(to any) Struct { return Struct{reflect.ValueOf(to), map[string]string{}} }
 
-func (f structFlag) String() string { return "" }
+func (f Struct) String() string { return "" }
 
-func (f structFlag) Type() string { return "parts" }
+func (f Struct) Type() string { return "parts" }
 
-func (f structFlag) Set(s string) error {
+func (f Struct) Set(s string) error {
 	if f.target.Elem().IsNil() {
 		f.target.Elem().Set(reflect.New(f.target.Elem().Type().Elem()))
 	}
@@ -62,7 +62,7 @@ func (f structFlag) Set(s string) error {
 }
 
 // fieldNames are those of the parts.
-func (f structFlag) fieldNames() (names []string) {
+func (f Struct) fieldNames() (names []string) {
 	for part := range f.target.Type().Elem().Elem().Fields() {
 		name, _, _ := strings.Cut(part.Tag.Get("json"), ",")
 		names = append(names, name)
@@ -70,8 +70,8 @@ func (f structFlag) fieldNames() (names []string) {
 	return names
 }
 
-// complete completes the names of the parts.
-func (f structFlag) complete(_ *cobra.Command, _ []string, begun string) (list []cobra.Completion, _ cobra.ShellCompDirective) {
+// Complete completes the names of the parts.
+func (f Struct) Complete(_ *cobra.Command, _ []string, begun string) (list []cobra.Completion, _ cobra.ShellCompDirective) {
 	before := begun[:strings.LastIndexByte(begun, ',')+1]
 	for _, name := range f.fieldNames() {
 		list = append(list, before+name+"=")
@@ -101,7 +101,7 @@ func parseField(to reflect.Value, text string) error {
 	case reflect.Int, reflect.Int64:
 		n, err := strconv.ParseInt(text, 10, 64)
 		if err != nil {
-			return fmt.Errorf("%q is not a whole number", truncate(text, 40))
+			return fmt.Errorf("%q is not a whole number", output.Truncate(text, 40))
 		}
 		to.SetInt(n)
 		return nil
@@ -109,5 +109,3 @@ func parseField(to reflect.Value, text string) error {
 		panic(fmt.Sprintf("nothing reads a %s", to.Type())) // a test reads every flag
 	}
 }
-
-var _ pflag.Value = structFlag{}

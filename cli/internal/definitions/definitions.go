@@ -1,4 +1,4 @@
-package cli
+package definitions
 
 import (
 	"bytes"
@@ -6,38 +6,38 @@ import (
 	"fmt"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
-
+	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/internal/yamldoc"
+	"go.yaml.in/yaml/v3"
 )
 
-// namedDefinition is one schedule, or one type, of a file; body is its definition in JSON.
-type namedDefinition struct {
-	name string
-	body json.RawMessage
+// Definition is one schedule, or one type, of a file; body is its definition in JSON.
+type Definition struct {
+	Name string
+	Body json.RawMessage
 }
 
-// previewBody is the body of a preview of it. All fields that a preview has besides those of
+// PreviewBody is the body of a preview of it. All fields that a preview has besides those of
 // a definition are given, so that a definition which has one is refused there, too.
-func (d *namedDefinition) previewBody() json.RawMessage {
+func (d *Definition) PreviewBody() json.RawMessage {
 	var w yamlToJSON
 	w.WriteString(`{"n":1,"from":"2000-01-01T00:00:00Z","name":`)
-	w.writeString(d.name)
-	if len(d.body) > len("{}") {
+	w.writeString(d.Name)
+	if len(d.Body) > len("{}") {
 		w.WriteByte(',')
 	}
-	w.Write(d.body[1:])
+	w.Write(d.Body[1:])
 	return w.Bytes()
 }
 
-// parseDefinitions reads everything that a file defines; what says what that is. JSON is YAML, too. Empty documents, as
+// Parse reads everything that a file defines; what says what that is. JSON is YAML, too. Empty documents, as
 // a "---" at the end makes one, are left out.
-func parseDefinitions(text []byte, what string) ([]namedDefinition, error) {
-	var list []namedDefinition
+func Parse(text []byte, what string) ([]Definition, error) {
+	var list []Definition
 	lines := map[string]int{}
-	docs, err := yamldoc.Read(text, yamldoc.Limits{Values: max(yamldoc.DefaultLimits().Values, len(text)/2), Bytes: maxDefinitionFileSize})
+	docs, err := yamldoc.Read(text, yamldoc.Limits{Values: max(yamldoc.DefaultLimits().Values, len(text)/2), Bytes: MaxFileSize})
 	if err != nil {
-		return nil, usagef("the file cannot be read: %s", err)
+		return nil, exit.Usagef("the file cannot be read: %s", err)
 	}
 	for _, doc := range docs {
 		if isEmptyDocument(doc) {
@@ -45,19 +45,19 @@ func parseDefinitions(text []byte, what string) ([]namedDefinition, error) {
 		}
 		d, err := parseDefinition(doc.Content[0])
 		if err != nil {
-			return nil, usagef("%s %d of the file cannot be read: %s", what, len(list)+1, err)
+			return nil, exit.Usagef("%s %d of the file cannot be read: %s", what, len(list)+1, err)
 		}
-		if d.name == "" {
-			return nil, usagef("%s %d of the file has no name", what, len(list)+1)
+		if d.Name == "" {
+			return nil, exit.Usagef("%s %d of the file has no name", what, len(list)+1)
 		}
-		if first, twice := lines[d.name]; twice {
-			return nil, usagef("the file has two %ss called %s, in lines %d and %d", what, d.name, first, doc.Content[0].Line)
+		if first, twice := lines[d.Name]; twice {
+			return nil, exit.Usagef("the file has two %ss called %s, in lines %d and %d", what, d.Name, first, doc.Content[0].Line)
 		}
-		lines[d.name] = doc.Content[0].Line
+		lines[d.Name] = doc.Content[0].Line
 		list = append(list, d)
 	}
 	if len(list) == 0 {
-		return nil, usagef("the file holds no %s", what)
+		return nil, exit.Usagef("the file holds no %s", what)
 	}
 	return list, nil
 }
@@ -67,15 +67,15 @@ func isEmptyDocument(doc *yaml.Node) bool {
 }
 
 // parseDefinition makes JSON of one document, and takes its name out of it.
-func parseDefinition(n *yaml.Node) (d namedDefinition, err error) {
+func parseDefinition(n *yaml.Node) (d Definition, err error) {
 	if n.Kind != yaml.MappingNode {
 		return d, fmt.Errorf("line %d: it is no mapping of names to values", n.Line)
 	}
 	var w yamlToJSON
-	if err := w.writeMapping(n, &d.name); err != nil {
+	if err := w.writeMapping(n, &d.Name); err != nil {
 		return d, err
 	}
-	d.body = w.Bytes()
+	d.Body = w.Bytes()
 	return d, nil
 }
 
@@ -204,3 +204,6 @@ func (w *yamlToJSON) writeString(s string) {
 	b, _ := json.Marshal(s) // text always becomes JSON
 	w.Write(b)
 }
+
+// MaxFileSize bounds the file of `schedule apply`, in bytes.
+const MaxFileSize = 16 << 20

@@ -1,8 +1,9 @@
-package cli
+package flagtypes
 
 import (
 	"fmt"
 
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
@@ -14,7 +15,7 @@ type repeatable interface{ repeatable() }
 func (statesFlag[S, P]) repeatable() {}
 func (idsFlag) repeatable()          {}
 func (keyValueFlag) repeatable()     {}
-func (structFlag) repeatable()       {}
+func (Struct) repeatable()           {}
 func (concurrencyFlag) repeatable()  {}
 func (rateFlag) repeatable()         {}
 
@@ -36,11 +37,11 @@ func (f *singleValueFlag) Set(s string) error {
 }
 
 func errRepeated(first, second string) error {
-	return fmt.Errorf("given twice, as %q and %q; it takes one value", truncate(first, 40), truncate(second, 40))
+	return fmt.Errorf("given twice, as %q and %q; it takes one value", output.Truncate(first, 40), output.Truncate(second, 40))
 }
 
-// rejectRepeatedFlags makes every single-valued flag of cmd and its subcommands a singleValueFlag.
-func rejectRepeatedFlags(cmd *cobra.Command) {
+// RejectRepeats makes every single-valued flag of cmd and its subcommands a singleValueFlag.
+func RejectRepeats(cmd *cobra.Command) {
 	wrap := func(f *pflag.Flag) {
 		switch f.Value.(type) {
 		case pflag.SliceValue, repeatable, *singleValueFlag:
@@ -54,6 +55,6 @@ func rejectRepeatedFlags(cmd *cobra.Command) {
 	cmd.Flags().VisitAll(wrap)
 	cmd.PersistentFlags().VisitAll(wrap)
 	for _, sub := range cmd.Commands() {
-		rejectRepeatedFlags(sub)
+		RejectRepeats(sub)
 	}
 }

@@ -1,8 +1,9 @@
-package cli
+package top
 
 import (
 	"cmp"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/gdamore/tcell/v3"
 	"github.com/gdamore/tcell/v3/color"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -52,16 +54,16 @@ func (v *topView) render(width, height int, now time.Time) []topLine {
 	if height < 1 {
 		return nil
 	}
-	table := v.typeLines(width)
-	all := append(v.summaryLines(width, height/5), table[0])
-	rows := table[1:]
+	types := v.typeLines(width)
+	all := append(v.summaryLines(width, height/5), types[0])
+	rows := types[1:]
 	v.visibleRows = min(max(height-1-len(all), 0), len(rows))
 	v.scrollOffset = min(max(v.scrollOffset, 0), len(rows)-v.visibleRows)
 	page := make([]topLine, height)
 	copy(page, append(all, rows[v.scrollOffset:v.scrollOffset+v.visibleRows]...))
 	page[height-1] = v.statusLine(now)
 	for i := range page {
-		page[i].text = truncateToWidth(page[i].text, width)
+		page[i].text = output.TruncateToWidth(page[i].text, width)
 	}
 	return page
 }
@@ -69,28 +71,28 @@ func (v *topView) render(width, height int, now time.Time) []topLine {
 // statusLine is the last line: the keys, or how old the reading is.
 func (v *topView) statusLine(now time.Time) topLine {
 	if v.err != nil || now.Sub(v.At) > topStaleAfter {
-		text := fmt.Sprintf("this is %s old, reconnecting", formatAge(job.TimeOf(v.At), now))
+		text := fmt.Sprintf("this is %s old, reconnecting", output.FormatAge(job.TimeOf(v.At), now))
 		if v.err != nil {
-			text += ": " + strings.Join(strings.Fields(sanitize(v.err.Error())), " ")
+			text += ": " + strings.Join(strings.Fields(output.Sanitize(v.err.Error())), " ")
 		}
 		return topLine{text, tcell.StyleDefault.Foreground(color.Red).Reverse(true)}
 	}
 	text := fmt.Sprintf("q quit   s sort (%s)   ↑↓ scroll (%d of %s)   %s",
-		topSortOrders[v.sortIndex].name, v.visibleRows, pluralize(len(v.Stats.Types)+v.Stats.MoreTypes, "type"), v.At.Format(time.TimeOnly))
+		topSortOrders[v.sortIndex].name, v.visibleRows, output.Pluralize(len(v.Stats.Types)+v.Stats.MoreTypes, "type"), v.At.Format(time.TimeOnly))
 	return topLine{text, tcell.StyleDefault.Dim(true)}
 }
 
 // summaryLines is all above the types, with up to most things that need a person. A width of 0 holds anything.
 func (v *topView) summaryLines(width, most int) (all []topLine) {
 	add := func(c color.Color, format string, args ...any) {
-		all = append(all, topLine{sanitize(fmt.Sprintf(format, args...)), tcell.StyleDefault.Foreground(c)})
+		all = append(all, topLine{output.Sanitize(fmt.Sprintf(format, args...)), tcell.StyleDefault.Foreground(c)})
 	}
 	agents, jobs := v.Overview.Agents, v.Stats.Counts
 	nodes, look := nodesText(v.Cluster)
 	add(look, "nodes      %s", nodes)
-	add(color.Default, "agents     %d ready with %s, %d cordoned, %d draining, %d away", agents.Ready, pluralize(agents.Slots, "slot"), agents.Cordoned, agents.Draining, agents.Away)
+	add(color.Default, "agents     %d ready with %s, %d cordoned, %d draining, %d away", agents.Ready, output.Pluralize(agents.Slots, "slot"), agents.Cordoned, agents.Draining, agents.Away)
 	add(color.Default, "jobs       %s active, %s pending, %s scheduled",
-		formatThousands(jobs[job.Dispatched]+jobs[job.Running]), formatThousands(jobs[job.Pending]), formatThousands(jobs[job.Scheduled]))
+		output.FormatThousands(jobs[job.Dispatched]+jobs[job.Running]), output.FormatThousands(jobs[job.Pending]), output.FormatThousands(jobs[job.Scheduled]))
 	all = append(all, topLine{})
 
 	const beside = 26 // cells for the name and the figure
@@ -106,9 +108,9 @@ func (v *topView) summaryLines(width, most int) (all []topLine) {
 			wait = m.LongestWait
 		}
 	}
-	add(color.Green, "completed  %-14s %s", formatThousands(v.Stats.CompletedLastMinute)+"/min", sparkline(done))
-	add(color.Red, "failed     %-14s %s", formatThousands(v.Stats.FailedLastMinute)+"/min", sparkline(failed))
-	add(color.Teal, "max wait   %-14s %s", formatElapsed(wait.Duration()), sparkline(waits))
+	add(color.Green, "completed  %-14s %s", output.FormatThousands(v.Stats.CompletedLastMinute)+"/min", sparkline(done))
+	add(color.Red, "failed     %-14s %s", output.FormatThousands(v.Stats.FailedLastMinute)+"/min", sparkline(failed))
+	add(color.Teal, "max wait   %-14s %s", output.FormatElapsed(wait.Duration()), sparkline(waits))
 	all = append(all, topLine{})
 
 	for i, x := range v.Overview.Attention {
@@ -131,9 +133,9 @@ func (v *topView) typeLines(width int) (all []topLine) {
 		return cmp.Or(cmp.Compare(of(b), of(a)), cmp.Compare(a.Type, b.Type))
 	})
 	var text strings.Builder
-	t := typeStatsTable(&text, sorted, v.At)
-	t.width, t.optionalColumns = width, []string{"SCHEDULED", "DEAD", "OLDEST", "FAILED/MIN"}
-	_ = t.flush() // a Builder takes everything
+	t := TypeStatsTable(&text, sorted, v.At)
+	t.Width, t.OptionalColumns = width, []string{"SCHEDULED", "DEAD", "OLDEST", "FAILED/MIN"}
+	_ = t.Flush() // a Builder takes everything
 	for line := range strings.Lines(text.String()) {
 		all = append(all, topLine{text: strings.TrimSuffix(line, "\n")})
 	}
@@ -156,12 +158,12 @@ func nodesText(c *client.Cluster) (string, color.Color) {
 }
 
 func attentionText(x client.Attention) string {
-	jobs := pluralize(x.Count, "job")
+	jobs := output.Pluralize(x.Count, "job")
 	switch x.Kind {
 	case "agents_away":
-		return pluralize(x.Count, "agent") + " vanished: `orrery agents`"
+		return output.Pluralize(x.Count, "agent") + " vanished: `orrery agents`"
 	case "approvals":
-		return pluralize(x.Count, "run") + " waiting for approval: `orrery run ls`"
+		return output.Pluralize(x.Count, "run") + " waiting for approval: `orrery run ls`"
 	case "certificate":
 		return "the TLS certificate of the node expires soon, or has expired"
 	case "dead_letters":
@@ -188,4 +190,14 @@ func sparkline(values []int64) string {
 		line[i] = bars[(max(n, 0)*8+most-1)/most]
 	}
 	return string(line)
+}
+
+func TypeStatsTable(w io.Writer, types []client.TypeStats, now time.Time) *output.Table {
+	t := output.NewTable(w, "TYPE", "SCHEDULED", "PENDING", "OLDEST", "ACTIVE", "DONE/MIN", "FAILED/MIN", "DEAD")
+	for _, x := range types {
+		n := x.Counts
+		t.AddRow(x.Type, n[job.Scheduled], n[job.Pending], output.FormatAge(x.OldestWaitingAt, now), n[job.Dispatched]+n[job.Running],
+			x.CompletedLastMinute, x.FailedLastMinute, n[job.Failed]+n[job.TimedOut])
+	}
+	return t
 }

@@ -1,4 +1,4 @@
-package cli
+package gctune
 
 import (
 	"context"
@@ -18,15 +18,15 @@ import (
 // what the heap may have; but always
 // to twice what is live, as Go does by itself.
 const (
-	maxGCPercent    = 400
+	MaxGCPercent    = 400
 	minGCPercent    = 100
 	targetHeapBytes = 240 << 20 // bytes
 	gcTuneInterval  = 500 * time.Millisecond
 )
 
-// limitMemory tells the collector how much the heap may have, and how much it may grow
+// Start tells the collector how much the heap may have, and how much it may grow
 // before it is collected, until ctx ends: what GOMEMLIMIT and GOGC say goes before.
-func limitMemory(ctx context.Context, b *memory.Budget) {
+func Start(ctx context.Context, b *memory.Budget) {
 	budget.SizeSemaphores(b.HeapLimit())
 	if os.Getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(b.HeapLimit())
@@ -40,10 +40,10 @@ func limitMemory(ctx context.Context, b *memory.Budget) {
 // collection, and which is not to grow far beyond aim.
 func gcPercent(live uint64, aim float64) int {
 	if live == 0 {
-		return maxGCPercent
+		return MaxGCPercent
 	}
 	room := (aim - math.Min(float64(live), aim)) / float64(live) * 100
-	return int(math.Min(maxGCPercent, math.Max(minGCPercent, room)))
+	return int(math.Min(MaxGCPercent, math.Max(minGCPercent, room)))
 }
 
 // After much work a quiet process gives its memory back: when it has allocated much since the

@@ -1,7 +1,6 @@
-package cli
+package flagtypes
 
 import (
-	"cmp"
 	"encoding"
 	"errors"
 	"fmt"
@@ -12,12 +11,14 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
 
-// durationFlag is a duration on the command line, written as everywhere in the API.
+// Duration returns a flag value that is a duration in the syntax of the API, such as 90s or 2d.
+func Duration(d *time.Duration) pflag.Value { return durationFlag{d} }
+
 type durationFlag struct{ d *time.Duration }
 
 func (f durationFlag) String() string {
@@ -38,7 +39,9 @@ func (f durationFlag) Set(s string) error {
 
 func (f durationFlag) Type() string { return "duration" }
 
-// optionalIntFlag is a number on the command line for which 0 is not the same as none.
+// OptionalInt returns a flag value that is an integer that stays nil unless the flag is given.
+func OptionalInt(n **int) pflag.Value { return optionalIntFlag{n} }
+
 type optionalIntFlag struct{ n **int }
 
 func (f optionalIntFlag) String() string { return "" }
@@ -46,7 +49,7 @@ func (f optionalIntFlag) String() string { return "" }
 func (f optionalIntFlag) Set(s string) error {
 	n, err := strconv.Atoi(s)
 	if err != nil {
-		return fmt.Errorf("%q is not a whole number", truncate(s, 40))
+		return fmt.Errorf("%q is not a whole number", output.Truncate(s, 40))
 	}
 	*f.n = &n
 	return nil
@@ -54,8 +57,12 @@ func (f optionalIntFlag) Set(s string) error {
 
 func (f optionalIntFlag) Type() string { return "int" }
 
-// timeFlag is a time on the command line: RFC 3339, or a duration that is
-// counted from now, backwards when ago is set.
+// FutureTime returns a flag value that is an RFC 3339 time or a duration from now.
+func FutureTime(t *time.Time) pflag.Value { return timeFlag{t, false} }
+
+// PastTime returns a flag value that is an RFC 3339 time or a duration before now.
+func PastTime(t *time.Time) pflag.Value { return timeFlag{t, true} }
+
 type timeFlag struct {
 	t   *time.Time
 	ago bool
@@ -84,11 +91,15 @@ func (f timeFlag) Set(s string) error {
 
 func (f timeFlag) Type() string { return "time" }
 
-// statesFlag is a list of states, separated by commas.
-type statesFlag[S any, P interface {
+// States returns a flag value that is a comma-separated list of states.
+func States[S any, P textPointer[S]](states *[]S) pflag.Value { return statesFlag[S, P]{states} }
+
+type textPointer[S any] interface {
 	*S
-	UnmarshalText(text []byte) error
-}] struct{ states *[]S }
+	encoding.TextUnmarshaler
+}
+
+type statesFlag[S any, P textPointer[S]] struct{ states *[]S }
 
 func (f statesFlag[S, P]) String() string { return "" }
 
@@ -130,14 +141,16 @@ func (f enumFlag) Set(s string) error {
 
 func (f enumFlag) Type() string { return "string" }
 
-// registerEnumFlag declares a flag that is one of several words, with their completion.
-func registerEnumFlag(cmd *cobra.Command, f enumFlag, name, usage string) {
-	cmd.Flags().Var(f, name, usage)
-	_ = cmd.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(f.choices, cobra.ShellCompDirectiveNoFileComp))
+// RegisterEnum adds a flag that accepts one of choices, with shell completion. Errors describe the
+// value with noun, which includes its article ("a level").
+func RegisterEnum(cmd *cobra.Command, target *string, name, noun string, choices []string, usage string) {
+	cmd.Flags().Var(enumFlag{target, noun, choices}, name, usage)
+	_ = cmd.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(choices, cobra.ShellCompDirectiveNoFileComp))
 }
 
-// textFlag is a value on the command line that its type understands; an empty text is the
-// default.
+// Text returns a flag value that is parsed by target. An empty string leaves target unchanged.
+func Text(target encoding.TextUnmarshaler) pflag.Value { return textFlag{target} }
+
 type textFlag struct{ target encoding.TextUnmarshaler }
 
 func (f textFlag) String() string { return "" }
@@ -151,8 +164,10 @@ func (f textFlag) Set(s string) error {
 
 func (f textFlag) Type() string { return "string" }
 
-// keyValueFlag is a set of labels on the command line: key=value, and more by
-// repeating the flag, so that a value may hold anything.
+// KeyValues returns a flag value that adds one key=value pair to m each time the flag is given.
+// Values may contain commas.
+func KeyValues(m *map[string]string) pflag.Value { return keyValueFlag{m} }
+
 type keyValueFlag struct{ m *map[string]string }
 
 func (f keyValueFlag) String() string { return "" }
@@ -160,13 +175,13 @@ func (f keyValueFlag) String() string { return "" }
 func (f keyValueFlag) Set(s string) error {
 	key, value, ok := strings.Cut(s, "=")
 	if !ok || key == "" {
-		return fmt.Errorf("%q is not key=value", truncate(s, 40))
+		return fmt.Errorf("%q is not key=value", output.Truncate(s, 40))
 	}
 	if *f.m == nil {
 		*f.m = map[string]string{}
 	}
 	if first, ok := (*f.m)[key]; ok && first != value {
-		return fmt.Errorf("%s: %w", truncate(key, 40), errRepeated(first, value))
+		return fmt.Errorf("%s: %w", output.Truncate(key, 40), errRepeated(first, value))
 	}
 	(*f.m)[key] = value
 	return nil
@@ -174,47 +189,13 @@ func (f keyValueFlag) Set(s string) error {
 
 func (f keyValueFlag) Type() string { return "key=value" }
 
-// restrictRange refuses values of a flag that lie outside of bounds, which text writes for people.
-// A value that the flag has by itself, or for a word such as off, is not among them.
-func restrictRange[T cmp.Ordered](cmd *cobra.Command, name string, to *T, least, most T, text func(T) string) {
-	f := cmd.Flags().Lookup(name)
-	f.Value = boundedFlag{f.Value, func(s string) error {
-		if *to >= least && *to <= most {
-			return nil
-		}
-		return fmt.Errorf("%q is out of range; it must be %s to %s", truncate(s, 40), text(least), text(most))
-	}}
-}
+// FormatDuration writes a duration as job.ParseDuration reads it.
+func FormatDuration(d time.Duration) string { return job.DurationOf(d).String() }
 
-// boundedFlag is a flag whose values are checked once they are understood.
-type boundedFlag struct {
-	pflag.Value
-	check func(string) error
-}
+// Size returns a flag value that is a number of bytes, such as 67108864, 64MiB or 500MB. K, M, G
+// and T mean KiB, MiB, GiB and TiB, as in cgroups. A minimum of zero accepts any positive size.
+func Size(n *int64, minimum int64) pflag.Value { return sizeFlag{n, minimum} }
 
-func (f boundedFlag) Set(s string) error {
-	if err := f.Value.Set(s); err != nil {
-		return err
-	}
-	return f.check(s)
-}
-
-// durationText writes a duration as job.ParseDuration reads it.
-func durationText(d time.Duration) string { return job.DurationOf(d).String() }
-
-// rejectZeroFlags refuses flags that were given as zero where that would mean the default, which is
-// something else.
-func rejectZeroFlags(cmd *cobra.Command, names ...string) error {
-	for _, name := range names {
-		if f := cmd.Flags().Lookup(name); f.Changed && f.Value.String() == "" {
-			return usagef("--%s can't be zero; leave it out for the default", name)
-		}
-	}
-	return nil
-}
-
-// sizeFlag is a number of bytes on the command line: 67108864, 64MiB, 500MB. K, M, G and T
-// are KiB, MiB, GiB and TiB, as for control groups and containers.
 type sizeFlag struct {
 	n *int64
 	// minimum is the smallest that is taken; zero is no bound.
@@ -253,7 +234,7 @@ func (f sizeFlag) Set(s string) error {
 			break
 		}
 		if n*u.bytes < f.minimum {
-			e := fmt.Sprintf("%q is %s, and the least is %s", s, pluralize(n*u.bytes, "byte"), formatBinarySize(f.minimum))
+			e := fmt.Sprintf("%q is %s, and the least is %s", s, output.Pluralize(n*u.bytes, "byte"), formatBinarySize(f.minimum))
 			if u.name == "" && n < 1<<20 && n*1_000_000 >= f.minimum {
 				e += fmt.Sprintf("; did you mean %dMB?", n)
 			}
@@ -262,7 +243,7 @@ func (f sizeFlag) Set(s string) error {
 		*f.n = n * u.bytes
 		return nil
 	}
-	return fmt.Errorf("%q is not a size such as 64MiB or 500MB", truncate(s, 40))
+	return fmt.Errorf("%q is not a size such as 64MiB or 500MB", output.Truncate(s, 40))
 }
 
 func (f sizeFlag) Type() string { return "size" }
@@ -275,7 +256,12 @@ func formatBinarySize(n int64) string {
 	return fmt.Sprintf("%dKiB", n>>10)
 }
 
-// durationOrOffFlag is a duration on the command line, or off, which is -1.
+// DurationOrOff returns a flag value that is a duration of at least minimum, or "off", which is
+// stored as -1.
+func DurationOrOff(d *time.Duration, minimum time.Duration) pflag.Value {
+	return durationOrOffFlag{d, minimum}
+}
+
 type durationOrOffFlag struct {
 	d       *time.Duration
 	minimum time.Duration
@@ -294,10 +280,10 @@ func (f durationOrOffFlag) Set(s string) error {
 		return err
 	}
 	if d <= 0 {
-		return fmt.Errorf("%q is no time; off turns it off", truncate(s, 40))
+		return fmt.Errorf("%q is no time; off turns it off", output.Truncate(s, 40))
 	}
 	if d.Duration() < f.minimum {
-		return fmt.Errorf("%q is too short; the least is %s", truncate(s, 40), durationText(f.minimum))
+		return fmt.Errorf("%q is too short; the least is %s", output.Truncate(s, 40), FormatDuration(f.minimum))
 	}
 	*f.d = d.Duration()
 	return nil
@@ -305,7 +291,9 @@ func (f durationOrOffFlag) Set(s string) error {
 
 func (f durationOrOffFlag) Type() string { return "duration" }
 
-// idFlag is an id on the command line.
+// ID returns a flag value that is the ID of a job, batch or run.
+func ID(id *job.ID) pflag.Value { return idFlag{id} }
+
 type idFlag struct{ id *job.ID }
 
 func (f idFlag) String() string { return "" }
@@ -313,7 +301,7 @@ func (f idFlag) String() string { return "" }
 func (f idFlag) Set(s string) error {
 	n, err := strconv.ParseInt(s, 10, 64)
 	if err != nil || n < 1 {
-		return fmt.Errorf("%q is no id; ids are whole numbers", truncate(s, 40))
+		return fmt.Errorf("%q is no id; ids are whole numbers", output.Truncate(s, 40))
 	}
 	*f.id = job.ID(n)
 	return nil
@@ -321,7 +309,9 @@ func (f idFlag) Set(s string) error {
 
 func (f idFlag) Type() string { return "id" }
 
-// idsFlag is a list of ids on the command line, separated by commas.
+// IDs returns a flag value that is a comma-separated list of IDs.
+func IDs(ids *[]job.ID) pflag.Value { return idsFlag{ids} }
+
 type idsFlag struct{ ids *[]job.ID }
 
 func (f idsFlag) String() string { return "" }
@@ -338,39 +328,3 @@ func (f idsFlag) Set(s string) error {
 }
 
 func (f idsFlag) Type() string { return "ids" }
-
-var (
-	_ pflag.Value = sizeFlag{}
-	_ pflag.Value = optionalIntFlag{}
-	_ pflag.Value = enumFlag{}
-	_ pflag.Value = textFlag{}
-	_ pflag.Value = durationOrOffFlag{}
-	_ pflag.Value = keyValueFlag{}
-	_ pflag.Value = durationFlag{}
-	_ pflag.Value = timeFlag{}
-	_ pflag.Value = statesFlag[job.State, *job.State]{}
-)
-
-// registerFilterFlags declares the flags that select jobs.
-func registerFilterFlags(cmd *cobra.Command, f *client.Filter) {
-	flags := cmd.Flags()
-	flags.StringSliceVar(&f.Queues, "queue", nil, "only in these `queues`")
-	flags.StringSliceVar(&f.Types, "type", nil, "only of these `types`")
-	flags.StringSliceVar(&f.Tags, "tag", nil, "only with one of these `tags`")
-	flags.Var(keyValueFlag{&f.Metadata}, "meta", "only with this metadata, `key=value`; may be repeated")
-	flags.StringSliceVar(&f.ErrorKinds, "error-kind", nil, "only with these `kinds` of error")
-	flags.Var(timeFlag{&f.CreatedAfter, true}, "since", "only created after this `time`, or so long ago")
-}
-
-// parseJobIDs reads ids from arguments.
-func parseJobIDs(args []string) ([]job.ID, error) {
-	ids := make([]job.ID, len(args))
-	for i, s := range args {
-		n, err := strconv.ParseInt(s, 10, 64)
-		if err != nil || n < 1 {
-			return nil, usagef("%q is not the id of a job; ids are whole numbers, see `orrery job ls`", truncate(s, 40))
-		}
-		ids[i] = job.ID(n)
-	}
-	return ids, nil
-}

@@ -1,4 +1,4 @@
-package cli
+package filecopy
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/internal/atomicfs"
 	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
 	"github.com/orrery-io/orrery/sdk/go/client"
@@ -23,8 +24,8 @@ func (c *copier) download(ctx context.Context, source, target string, several bo
 		return err
 	}
 	if info.Type == "folder" {
-		if !c.recursive {
-			return usagef("%s is a folder: copy it with --recursive", source)
+		if !c.opts.Recursive {
+			return exit.Usagef("%s is a folder: copy it with --recursive", source)
 		}
 		return c.downloadDir(ctx, source, filepath.FromSlash(destinationPath(target, source, several)))
 	}
@@ -61,7 +62,7 @@ func (c *copier) downloadDir(ctx context.Context, source, target string) error {
 		case "folder":
 			err = os.MkdirAll(filepath.Join(target, filepath.FromSlash(below)), 0o755)
 		default:
-			c.a.notef("%s is left out: it is neither a file nor a folder\n", info.Path)
+			c.out.Notef("%s is left out: it is neither a file nor a folder\n", info.Path)
 		}
 		if err != nil {
 			return err
@@ -72,7 +73,7 @@ func (c *copier) downloadDir(ctx context.Context, source, target string) error {
 
 // pruneLocal removes the chosen files and folders below target, if --delete was given.
 func (c *copier) pruneLocal(target string, chosen func(below string, folder bool) bool) error {
-	if !c.prune {
+	if !c.opts.Delete {
 		return nil
 	}
 	return fs.WalkDir(os.DirFS(target), ".", func(below string, d fs.DirEntry, err error) error {
@@ -119,7 +120,7 @@ func (c *copier) downloadFile(ctx context.Context, info *builtin.FileInfo, targe
 	}
 	if sum != info.SHA256 {
 		_ = os.Remove(part)
-		return failuref("copy it again", "%s has arrived with another checksum: it was changed meanwhile", info.Path)
+		return exit.Failuref("copy it again", "%s has arrived with another checksum: it was changed meanwhile", info.Path)
 	}
 	mode := fs.FileMode(0o644)
 	if len(info.Mode) == 10 && info.Mode[3] == 'x' {
@@ -139,8 +140,8 @@ func (c *copier) downloadFile(ctx context.Context, info *builtin.FileInfo, targe
 
 // receiveRemainder writes what is missing of a file.
 func (c *copier) receiveRemainder(ctx context.Context, info *builtin.FileInfo, f *os.File) error {
-	p := c.a.newTransferProgress("received")
-	defer p.clear()
+	p := c.out.NewTransferProgress("received")
+	defer p.Clear()
 	for try := 0; ; try++ {
 		at, err := f.Seek(0, io.SeekEnd)
 		if err != nil || at >= info.Size {
@@ -167,7 +168,7 @@ func (c *copier) receiveRemainder(ctx context.Context, info *builtin.FileInfo, f
 			}
 			at += int64(len(part.DataBytes))
 			try = 0
-			p.update(at, info.Size)
+			p.Update(at, info.Size)
 		}
 		if at < info.Size {
 			if err := sleepBackoff(ctx, try); err != nil {

@@ -1,4 +1,4 @@
-package cli
+package filecopy
 
 import (
 	"context"
@@ -16,6 +16,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
@@ -30,8 +31,8 @@ func (c *copier) upload(ctx context.Context, source, target string, several bool
 		return err
 	}
 	if info.IsDir() {
-		if !c.recursive {
-			return usagef("%s is a folder: copy it with --recursive", source)
+		if !c.opts.Recursive {
+			return exit.Usagef("%s is a folder: copy it with --recursive", source)
 		}
 		return c.uploadDir(ctx, source, destinationPath(target, source, several))
 	}
@@ -64,10 +65,10 @@ func (c *copier) uploadDir(ctx context.Context, source, target string) error {
 		old := there[below]
 		delete(there, below)
 		if !d.IsDir() && !d.Type().IsRegular() {
-			c.a.notef("%s is left out: it is neither a file nor a folder\n", name)
+			c.out.Notef("%s is left out: it is neither a file nor a folder\n", name)
 			return nil
 		}
-		if c.prune && old != nil && d.IsDir() != (old.Type == "folder") {
+		if c.opts.Delete && old != nil && d.IsDir() != (old.Type == "folder") {
 			if err := c.removeRemote(ctx, there, below, old); err != nil {
 				return err
 			}
@@ -81,7 +82,7 @@ func (c *copier) uploadDir(ctx context.Context, source, target string) error {
 		}
 		return err
 	})
-	if err != nil || !c.prune {
+	if err != nil || !c.opts.Delete {
 		return err
 	}
 	for _, below := range slices.Sorted(maps.Keys(there)) {
@@ -133,8 +134,8 @@ func (c *copier) uploadFile(ctx context.Context, source, target string, old *bui
 		c.unchanged++
 		return nil
 	}
-	p := c.a.newTransferProgress("sent")
-	defer p.clear()
+	p := c.out.NewTransferProgress("sent")
+	defer p.Clear()
 	args := map[string]any{"path": target, "size": info.Size(), "sha256": sum, "mode": strconv.FormatUint(uint64(info.Mode().Perm()), 8)}
 	buf := make([]byte, uploadChunkSize)
 	for again := false; ; {
@@ -148,7 +149,7 @@ func (c *copier) uploadFile(ctx context.Context, source, target string, old *bui
 		if err != nil {
 			return err
 		}
-		p.update(r.Received, info.Size())
+		p.Update(r.Received, info.Size())
 		if r.Done {
 			c.copied++
 			c.bytesCopied += info.Size()

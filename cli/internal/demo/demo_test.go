@@ -1,4 +1,4 @@
-package cli
+package demo
 
 import (
 	"os"
@@ -42,14 +42,14 @@ func TestFindFiles(t *testing.T) {
 		return strings.Join(all, " ")
 	}
 
-	found, err := findFiles(dir, 100)
+	found, err := findFiles(dir, "orrery-data", 100)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if got := names(found); got != "a/.hidden a/1 a/2 b.txt" || found.truncated || found.tooLarge != 1 || len(found.unreadable) != 1 {
 		t.Errorf("found %s, %+v", got, found)
 	}
-	found, err = findFiles(dir, 2)
+	found, err = findFiles(dir, "orrery-data", 2)
 	if err != nil || names(found) != "a/.hidden a/1" || !found.truncated {
 		t.Errorf("with a limit: %+v, %v", found, err)
 	}
@@ -78,12 +78,12 @@ func TestFindFilesRejectsEmptyInput(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if _, err := findFiles(tt.dir, 10); err == nil || !strings.Contains(err.Error(), tt.want) {
+			if _, err := findFiles(tt.dir, "orrery-data", 10); err == nil || !strings.Contains(err.Error(), tt.want) {
 				t.Errorf("error %v, want %q", err, tt.want)
 			}
 		})
 	}
-	if _, err := findFiles(empty, 0); err == nil {
+	if _, err := findFiles(empty, "orrery-data", 0); err == nil {
 		t.Error("no limit was taken")
 	}
 }
@@ -144,5 +144,14 @@ func TestHashFile(t *testing.T) {
 	}
 	if _, _, err := hashFile(t.Context(), path+"x"); err == nil {
 		t.Error("a missing file was hashed")
+	}
+}
+
+func TestTruncateLeftAndBytes(t *testing.T) {
+	if got := truncateLeft("a/b/c.go", 5); got != "…c.go" {
+		t.Errorf("%q", got)
+	}
+	if got := truncateBytes("äö", 3); got != "ä" {
+		t.Errorf("%q", got)
 	}
 }

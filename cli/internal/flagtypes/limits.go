@@ -1,4 +1,4 @@
-package cli
+package flagtypes
 
 import (
 	"fmt"
@@ -7,14 +7,8 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/spf13/pflag"
-)
-
-var (
-	_ pflag.Value = concurrencyFlag{}
-	_ pflag.Value = rateFlag{}
-	_ pflag.Value = rateLimitFlag{}
-	_ pflag.Value = unitsFlag{}
 )
 
 // cutOptions reads the parts that follow on KEY=VALUE, such as ,units=2,when_full=drop, into what
@@ -49,15 +43,18 @@ func cutLimitKey(s string) (key, rest string, err error) {
 		key, rest = s[:i], s[i+1:]
 	}
 	if first, more, _ := strings.Cut(key, ","); strings.Contains(first, "=") && more != "" {
-		return "", "", fmt.Errorf("%q has more than one limit, or a part that there is not; repeat the flag for each limit", truncate(s, 60))
+		return "", "", fmt.Errorf("%q has more than one limit, or a part that there is not; repeat the flag for each limit", output.Truncate(s, 60))
 	}
 	if wrong := job.ValidateLimitKey(key); wrong != "" {
-		return "", "", fmt.Errorf("the key of %q %s", truncate(s, 60), wrong)
+		return "", "", fmt.Errorf("the key of %q %s", output.Truncate(s, 60), wrong)
 	}
 	return key, rest, nil
 }
 
-// concurrencyFlag is KEY=N, or KEY alone, with parts.
+// Concurrency returns a flag value that appends a job's concurrency key:
+// KEY[=N][,units=N][,when_full=POLICY].
+func Concurrency(list *[]job.Concurrency) pflag.Value { return concurrencyFlag{list} }
+
 type concurrencyFlag struct{ list *[]job.Concurrency }
 
 func (f concurrencyFlag) String() string { return "" }
@@ -75,7 +72,7 @@ func (f concurrencyFlag) Set(s string) error {
 	}
 	if n != "" {
 		if c.Limit, err = strconv.Atoi(n); err != nil || c.Limit < 1 {
-			return fmt.Errorf("%q is not KEY=N with a whole number above zero, such as tenant:acme=10", truncate(s, 60))
+			return fmt.Errorf("%q is not KEY=N with a whole number above zero, such as tenant:acme=10", output.Truncate(s, 60))
 		}
 	}
 	*f.list = append(*f.list, c)
@@ -92,12 +89,15 @@ func parseRate(s string) (p job.RateLimit, err error) {
 		p.Per, err = job.ParseDuration(per)
 	}
 	if err != nil || !ok || p.N < 1 || p.Per < 1 {
-		return p, fmt.Errorf("%q is not N/DURATION, such as 100/1m", truncate(s, 40))
+		return p, fmt.Errorf("%q is not N/DURATION, such as 100/1m", output.Truncate(s, 40))
 	}
 	return p, nil
 }
 
-// rateFlag is KEY=N/DURATION, or KEY alone, with parts.
+// Rate returns a flag value that appends a job's rate key:
+// KEY[=N/DURATION][,burst=N][,units=N][,when_full=POLICY].
+func Rate(list *[]job.Rate) pflag.Value { return rateFlag{list} }
+
 type rateFlag struct{ list *[]job.Rate }
 
 func (f rateFlag) String() string { return "" }
@@ -127,7 +127,10 @@ func (f rateFlag) Set(s string) error {
 // noLimit leaves to the jobs what a limit could say.
 const noLimit = "none"
 
-// rateLimitFlag is N/DURATION with ,burst=N, or none.
+// RateLimit returns a flag value that is the rate of a declared limit: N/DURATION[,burst=N], or
+// "none".
+func RateLimit(p **job.RateLimit) pflag.Value { return rateLimitFlag{p} }
+
 type rateLimitFlag struct{ p **job.RateLimit }
 
 func (f rateLimitFlag) String() string { return "" }
@@ -149,7 +152,9 @@ func (f rateLimitFlag) Set(s string) error {
 	return err
 }
 
-// unitsFlag is a number above zero, or none.
+// Units returns a flag value that is an integer from 1 to maximum, or "none", which is stored as 0.
+func Units(n **int, maximum int) pflag.Value { return unitsFlag{n, maximum} }
+
 type unitsFlag struct {
 	n       **int
 	maximum int
@@ -165,7 +170,7 @@ func (f unitsFlag) Set(s string) error {
 	}
 	n, err := strconv.Atoi(s)
 	if err != nil || n < 1 || n > f.maximum {
-		return fmt.Errorf("%q is neither a whole number from 1 to %d nor none", truncate(s, 40), f.maximum)
+		return fmt.Errorf("%q is neither a whole number from 1 to %d nor none", output.Truncate(s, 40), f.maximum)
 	}
 	*f.n = &n
 	return nil

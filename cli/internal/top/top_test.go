@@ -1,10 +1,11 @@
-package cli
+package top
 
 import (
 	"context"
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -12,24 +13,33 @@ import (
 
 	"github.com/gdamore/tcell/v3"
 	"github.com/gdamore/tcell/v3/vt"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/rivo/uniseg"
 )
 
 // setupTop returns a node with three types of jobs, and a view of it. The node has one more agent at each reading.
-func setupTop(t *testing.T) (*fixture, *client.Client, *topView) {
+func setupTop(t *testing.T) (*http.ServeMux, *client.Client, *topView) {
 	t.Helper()
-	b := newFixture(t)
+	mux := http.NewServeMux()
+	node := httptest.NewServer(mux)
+	t.Cleanup(node.Close)
+	respond := func(pattern, body string) {
+		mux.HandleFunc(pattern, func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Type", "application/json")
+			_, _ = io.WriteString(w, body)
+		})
+	}
 	var agents atomic.Int32
-	b.mux.HandleFunc("GET /v1/overview", func(w http.ResponseWriter, _ *http.Request) {
+	mux.HandleFunc("GET /v1/overview", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		_, _ = fmt.Fprintf(w, `{"agents":{"ready":%d,"slots":8},"attention":[{"kind":"dead_letters","count":2}],
 			"minutes":[{},{"completed":1},{"completed":1200,"failed":2,"started":9,"longest_wait":"250ms"}]}`, agents.Add(1))
 	})
-	b.respond("GET /v1/stats", http.StatusOK, `{"counts":{"pending":7,"running":3},"completed_last_minute":1200,"types":[
+	respond("GET /v1/stats", `{"counts":{"pending":7,"running":3},"completed_last_minute":1200,"types":[
 		{"type":"mail","counts":{"running":3}},{"type":"report","counts":{"pending":5}},{"type":"scan","counts":{"pending":2}}]}`)
-	b.respond("GET /v1/cluster", http.StatusOK, `{"leader":"n1","servers":[{},{},{}],"members":[{"id":"n1","state":"ready"},{"id":"n2","state":"silent"}]}`)
-	c, err := client.New(client.Config{Addr: b.url})
+	respond("GET /v1/cluster", `{"leader":"n1","servers":[{},{},{}],"members":[{"id":"n1","state":"ready"},{"id":"n2","state":"silent"}]}`)
+	c, err := client.New(client.Config{Addr: node.URL})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,11 +47,11 @@ func setupTop(t *testing.T) (*fixture, *client.Client, *topView) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return b, c, &topView{topSnapshot: data, rewriteHint: strings.Clone}
+	return mux, c, &topView{topSnapshot: data, rewriteHint: strings.Clone}
 }
 
 func TestTopWithoutTerminal(t *testing.T) {
-	b, _, _ := setupTop(t)
+	_, c, _ := setupTop(t)
 	want := `nodes      3, n1 leads, n2 is silent
 agents     2 ready with 8 slots, 0 cordoned, 0 draining, 0 away
 jobs       3 active, 7 pending, 0 scheduled
@@ -57,8 +67,9 @@ report  0          5        -       0       0         0           0
 scan    0          2        -       0       0         0           0
 mail    0          0        -       3       0         0           0
 `
-	if code, out, errs := b.run("top"); code != 0 || out != want {
-		t.Errorf("exit code %d, %s\n%s", code, errs, out)
+	var out strings.Builder
+	if err := Run(t.Context(), c, &output.Printer{Stdout: &out}, strings.Clone); err != nil || out.String() != want {
+		t.Errorf("error %v\n%s", err, &out)
 	}
 }
 
@@ -103,9 +114,9 @@ func (s recordingScreen) Show() {
 }
 
 func TestTopReconnectsAfterOutage(t *testing.T) {
-	b, c, v := setupTop(t)
+	mux, c, v := setupTop(t)
 	var back atomic.Bool
-	b.mux.HandleFunc("GET /v1/changes", func(w http.ResponseWriter, r *http.Request) {
+	mux.HandleFunc("GET /v1/changes", func(w http.ResponseWriter, r *http.Request) {
 		if !back.Load() {
 			http.Error(w, "no", http.StatusForbidden)
 			return

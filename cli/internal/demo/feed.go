@@ -1,4 +1,4 @@
-package cli
+package demo
 
 import (
 	"cmp"
@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -154,9 +156,9 @@ func (d *demo) waitUntil(ctx context.Context, what string, cond func() bool) err
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-d.agent.exited:
-			return failuref("", "agent %s ended by itself", d.agent.id)
+			return exit.Failuref("", "agent %s ended by itself", d.agent.id)
 		case <-stalled.C:
-			return failuref("", "nothing has happened for %s while waiting for %s; %d of %d jobs have ended", formatElapsed(stallTimeout), what, d.feed.finishedJobs, len(d.files))
+			return exit.Failuref("", "nothing has happened for %s while waiting for %s; %d of %d jobs have ended", output.FormatElapsed(stallTimeout), what, d.feed.finishedJobs, len(d.files))
 		case e, ok := <-d.feed.events:
 			if !ok {
 				return fmt.Errorf("follow the events: %w", d.feed.err)

@@ -1,4 +1,4 @@
-package cli
+package bench
 
 import (
 	"bytes"
@@ -7,12 +7,12 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/cli/internal/bench"
+	"github.com/orrery-io/orrery/cli/internal/output"
 )
 
 func TestBenchNumberFormats(t *testing.T) {
 	for n, want := range map[int64]string{0: "0", 7: "7", 999: "999", 1000: "1,000", 1234567: "1,234,567", -12345: "-12,345"} {
-		if got := formatThousands(n); got != want {
+		if got := output.FormatThousands(n); got != want {
 			t.Errorf("thousands(%d) is %q, want %q", n, got, want)
 		}
 	}
@@ -27,14 +27,13 @@ func TestBenchNumberFormats(t *testing.T) {
 // left out.
 func TestPrintBenchReport(t *testing.T) {
 	var out bytes.Buffer
-	a := &app{out: &out}
-	err := printBenchReport(a, &bench.Report{
-		Mode: bench.EndToEnd, Servers: 3, OpenLoop: true, TargetRate: 5000, Connections: 16, Batch: 10, Payload: 200, Agents: 4, Slots: 64,
+	err := PrintReport(&output.Printer{Stdout: &out}, &Report{
+		Mode: EndToEnd, Servers: 3, OpenLoop: true, TargetRate: 5000, Connections: 16, Batch: 10, Payload: 200, Agents: 4, Slots: 64,
 		Seconds: 10, Jobs: 45_000, Rate: 4500, Late: 1200, Unsent: 300, Throttled: 2, Interrupted: true,
-		Latency: []bench.Percentiles{{Name: "start", Count: 45_000, P50: 0.5, P90: 1.25, P99: 12.5, P999: 125, Max: 1250}},
-		Errors:  map[string]bench.ErrorCount{"429 overloaded": {Count: 2, Example: "slower"}, "connection lost": {Count: 1, Example: "EOF\x1b"}},
-		Nodes:   []bench.NodeUsage{{Addr: "http://10.0.0.1:7700", Leader: true, CPUs: 1.5}},
-		Check:   bench.CountCheck{Acked: 46_000, Unknown: 1, Repeated: 3, Consistent: true, ServerCounts: map[job.State]int64{job.Completed: 46_001}},
+		Latency: []Percentiles{{Name: "start", Count: 45_000, P50: 0.5, P90: 1.25, P99: 12.5, P999: 125, Max: 1250}},
+		Errors:  map[string]ErrorCount{"429 overloaded": {Count: 2, Example: "slower"}, "connection lost": {Count: 1, Example: "EOF\x1b"}},
+		Nodes:   []NodeUsage{{Addr: "http://10.0.0.1:7700", Leader: true, CPUs: 1.5}},
+		Check:   CountCheck{Acked: 46_000, Unknown: 1, Repeated: 3, Consistent: true, ServerCounts: map[job.State]int64{job.Completed: 46_001}},
 		Notes:   []string{"something else ran"},
 	})
 	if err != nil {
@@ -61,16 +60,16 @@ func TestPrintBenchReport(t *testing.T) {
 
 func TestBenchProgress(t *testing.T) {
 	var out bytes.Buffer
-	line := &benchProgress{a: &app{err: &out}}
-	line.update(bench.Progress{Stage: "submitting"})
-	line.clear()
+	line := NewProgressLine(&output.Printer{Stderr: &out})
+	line.Update(Progress{Stage: "submitting"})
+	line.Clear()
 	if out.Len() != 0 {
 		t.Errorf("a stream that is no terminal got %q", &out)
 	}
 	line.enabled = true
-	line.update(bench.Progress{Stage: "submitting", Elapsed: 3 * time.Second, Duration: 11 * time.Second, Done: 45678, Rate: 15226.4, P99: 4.321, Errors: 1, Waiting: 12})
-	line.update(bench.Progress{Stage: "short"})
-	line.clear()
+	line.Update(Progress{Stage: "submitting", Elapsed: 3 * time.Second, Duration: 11 * time.Second, Done: 45678, Rate: 15226.4, P99: 4.321, Errors: 1, Waiting: 12})
+	line.Update(Progress{Stage: "short"})
+	line.Clear()
 	lines := strings.Split(out.String(), "\r")
 	want := []string{"", "submitting  3s of 11s  45,678  15,226/s  p99 4.32 ms  12 waiting  1 error", "short  0s  0  0/s", "", ""}
 	if len(lines) != len(want) {

@@ -1,40 +1,38 @@
-package cli
+package output
 
 import (
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/rivo/uniseg"
-	"golang.org/x/sys/unix"
 )
 
-// table aligns columns. Rows appear with end. On a terminal spare columns are left out and
+// Table aligns columns. Rows appear with end. On a terminal spare columns are left out and
 // the widest ones cut so that a line of it holds a row; anywhere else all of the text is
 // there. The first column is never cut: it has the ids and names that commands take.
-type table struct {
+type Table struct {
 	w io.Writer
-	// width is that of the terminal in cells; 0 means that nothing is cut.
-	width int
-	// optionalColumns are heads of columns that are left out before any is cut, the first one first.
-	optionalColumns []string
+	// Width is that of the terminal in cells; 0 means that nothing is cut.
+	Width int
+	// OptionalColumns are heads of columns that are left out before any is cut, the first one first.
+	OptionalColumns []string
 	rows            [][]string
 }
 
-func newTable(w io.Writer, head ...string) *table {
-	t := &table{w: w, width: terminalWidth(w)}
+func NewTable(w io.Writer, head ...string) *Table {
+	t := &Table{w: w, Width: TerminalWidth(w)}
 	if len(head) > 0 {
 		t.rows = append(t.rows, head)
 	}
 	return t
 }
 
-func (t *table) addRow(cells ...any) {
+func (t *Table) AddRow(cells ...any) {
 	texts := make([]string, len(cells))
 	for i, c := range cells {
-		text := strings.Join(strings.Fields(sanitize(fmt.Sprint(c))), " ")
+		text := strings.Join(strings.Fields(Sanitize(fmt.Sprint(c))), " ")
 		if text == "" {
 			text = "-"
 		}
@@ -43,13 +41,13 @@ func (t *table) addRow(cells ...any) {
 	t.rows = append(t.rows, texts)
 }
 
-// columnGap is between two columns, in cells.
-const columnGap = 2
+// ColumnGap is between two columns, in cells.
+const ColumnGap = 2
 
-func (t *table) flush() error {
+func (t *Table) Flush() error {
 	columns := t.columnWidths()
-	for _, head := range t.optionalColumns {
-		if overflowWidth(columns, t.width) <= 0 {
+	for _, head := range t.OptionalColumns {
+		if overflowWidth(columns, t.Width) <= 0 {
 			break
 		}
 		i := slices.Index(t.rows[0], head)
@@ -58,14 +56,14 @@ func (t *table) flush() error {
 		}
 		columns = slices.Delete(columns, i, i+1)
 	}
-	shrinkColumns(columns, t.width)
+	shrinkColumns(columns, t.Width)
 	var b strings.Builder
 	for _, row := range t.rows {
 		for i, text := range row {
-			text = truncateToWidth(text, columns[i])
+			text = TruncateToWidth(text, columns[i])
 			b.WriteString(text)
 			if i < len(row)-1 {
-				b.WriteString(strings.Repeat(" ", columns[i]-uniseg.StringWidth(text)+columnGap))
+				b.WriteString(strings.Repeat(" ", columns[i]-uniseg.StringWidth(text)+ColumnGap))
 			}
 		}
 		b.WriteByte('\n')
@@ -76,7 +74,7 @@ func (t *table) flush() error {
 }
 
 // columnWidths are the widths that the texts need, in cells.
-func (t *table) columnWidths() []int {
+func (t *Table) columnWidths() []int {
 	var columns []int
 	for _, row := range t.rows {
 		for i, text := range row {
@@ -94,7 +92,7 @@ func overflowWidth(columns []int, width int) int {
 	if width == 0 {
 		return 0
 	}
-	n := columnGap*(len(columns)-1) - width
+	n := ColumnGap*(len(columns)-1) - width
 	for _, column := range columns {
 		n += column
 	}
@@ -127,8 +125,8 @@ func shrinkColumns(columns []int, width int) {
 	}
 }
 
-// truncateToWidth shortens a text to so many cells of a terminal, with an ellipsis.
-func truncateToWidth(s string, cells int) string {
+// TruncateToWidth shortens a text to so many cells of a terminal, with an ellipsis.
+func TruncateToWidth(s string, cells int) string {
 	if uniseg.StringWidth(s) <= cells {
 		return s
 	}
@@ -143,30 +141,4 @@ func truncateToWidth(s string, cells int) string {
 		b.WriteString(cluster)
 	}
 	return b.String() + "…"
-}
-
-// terminalWidth is how many cells a line of a terminal has, 0 for anything else.
-func terminalWidth(w io.Writer) int {
-	f, ok := w.(*os.File)
-	if !ok {
-		return 0
-	}
-	size, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ)
-	if err != nil {
-		return 0
-	}
-	return int(size.Col)
-}
-
-// printFields writes "name  value" pairs, aligned, and nothing of them cut; empty values are
-// left out.
-func printFields(w io.Writer, pairs ...any) error {
-	t := newTable(w)
-	t.width = 0
-	for i := 0; i+1 < len(pairs); i += 2 {
-		if text := fmt.Sprint(pairs[i+1]); text != "" {
-			t.addRow(pairs[i], text)
-		}
-	}
-	return t.flush()
 }

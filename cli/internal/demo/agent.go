@@ -1,11 +1,10 @@
-package cli
+package demo
 
 import (
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,14 +12,11 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/sdk/go/agent"
-	"github.com/spf13/cobra"
 )
 
-const (
-	demoJobType = "demo.hash"
-	demoSlots   = 4
-)
+const demoJobType = "demo.hash"
 
 // hashArgs is the payload of a demo.hash job.
 type hashArgs struct {
@@ -35,36 +31,22 @@ type hashResult struct {
 	Bytes  int64  `json:"bytes"`
 }
 
-// newDemoAgentCmd is the command that the demonstration runs as its agent. It ends
-// when its stdin does, so it never outlives the demonstration, however that ends.
-func newDemoAgentCmd(a *app) *cobra.Command {
-	var cfg agent.Config
-	cmd := &cobra.Command{
-		Use:    "demo-agent",
-		Short:  "The agent of `orrery demo`",
-		Hidden: true,
-		Args:   noArgs(),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			cfg.Addrs, cfg.Version = a.nodeAddrs(), version()
-			cfg.DrainTimeout = time.Second
-			cfg.Log = slog.New(slog.NewTextHandler(a.err, nil))
-			ag, err := agent.New(cfg)
-			if err != nil {
-				return usagef("%s", err)
-			}
-			agent.Handle(ag, demoJobType, handleHash)
-			ctx, cancel := context.WithCancelCause(cmd.Context())
-			defer cancel(nil)
-			go func() {
-				_, _ = io.Copy(io.Discard, a.in)
-				cancel(errInterrupted)
-			}()
-			return ignoreInterrupt(ag.Run(ctx))
-		},
+// RunAgent runs the demo's agent. It returns when stdin is closed, so the agent never outlives the
+// demo, however that exits.
+func RunAgent(ctx context.Context, cfg agent.Config, stdin io.Reader) error {
+	cfg.DrainTimeout = time.Second
+	ag, err := agent.New(cfg)
+	if err != nil {
+		return exit.Usagef("%s", err)
 	}
-	cmd.Flags().StringVar(&cfg.ID, "id", "demo", "`id` of the agent")
-	cmd.Flags().IntVar(&cfg.Slots, "slots", demoSlots, "how many jobs to run at once")
-	return cmd
+	agent.Handle(ag, demoJobType, handleHash)
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	go func() {
+		_, _ = io.Copy(io.Discard, stdin)
+		cancel(exit.ErrInterrupted)
+	}()
+	return exit.IgnoreInterrupt(ag.Run(ctx))
 }
 
 // handleHash is the handler of demo.hash.
@@ -102,22 +84,22 @@ type demoAgent struct {
 func (d *demo) startAgent() error {
 	self, err := os.Executable()
 	if err != nil {
-		return failuref("", "find the program itself, to run it as an agent: %s", err)
+		return exit.Failuref("", "find the program itself, to run it as an agent: %s", err)
 	}
 	d.agentsStarted++
 	g := &demoAgent{id: "demo-agent-" + strconv.Itoa(d.agentsStarted), exited: make(chan struct{})}
 	if g.log, err = os.Create(filepath.Join(d.tempDir, fmt.Sprintf("agent-%d.log", d.agentsStarted))); err != nil {
-		return failuref("", "%s", err)
+		return exit.Failuref("", "%s", err)
 	}
 	// The process ends with its stdin; a context would only kill it.
 	g.cmd = exec.Command(self, "demo-agent", "--addr", d.url, "--id", g.id) //nolint:noctx // see above
 	g.cmd.Stdout, g.cmd.Stderr = g.log, g.log
 	g.cmd.Env = append(os.Environ(), "ORRERY_ADDR=", "ORRERY_TOKEN=", "ORRERY_TOKEN_FILE=")
 	if g.stdin, err = g.cmd.StdinPipe(); err != nil {
-		return failuref("", "%s", err)
+		return exit.Failuref("", "%s", err)
 	}
 	if err := g.cmd.Start(); err != nil {
-		return failuref("", "start an agent: %s", err)
+		return exit.Failuref("", "start an agent: %s", err)
 	}
 	go func() {
 		_ = g.cmd.Wait()
@@ -134,7 +116,7 @@ func (g *demoAgent) pid() int { return g.cmd.Process.Pid }
 // kill ends the process as a power cut would.
 func (g *demoAgent) kill() error {
 	if err := g.cmd.Process.Kill(); err != nil && !errors.Is(err, os.ErrProcessDone) {
-		return failuref("", "kill the agent: %s", err)
+		return exit.Failuref("", "kill the agent: %s", err)
 	}
 	<-g.exited
 	return nil

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/orrery-io/orrery/cli/internal/exit"
 )
 
 func TestRepeatedFlagsAreRejected(t *testing.T) {
@@ -21,7 +23,7 @@ func TestRepeatedFlagsAreRejected(t *testing.T) {
 	} {
 		b := newFixture(t)
 		code, _, errs := b.run(strings.Fields(line)...)
-		if code != exitUsage || !strings.Contains(errs, "given twice") || len(b.requests()) > 0 {
+		if code != exit.Usage || !strings.Contains(errs, "given twice") || len(b.requests()) > 0 {
 			t.Errorf("%s: exit code %d, %s", line, code, errs)
 		}
 	}
@@ -44,7 +46,7 @@ func TestApplyReadsEveryFile(t *testing.T) {
 			t.Errorf("%s: exit code %d, %s\n%s", kind, code, errs, seen)
 		}
 		b.resetRequests()
-		if code, _, errs := b.run(kind, "apply", "-f", first, "-f", first); code != exitUsage || len(b.requests()) > 0 {
+		if code, _, errs := b.run(kind, "apply", "-f", first, "-f", first); code != exit.Usage || len(b.requests()) > 0 {
 			t.Errorf("%s defined twice: exit code %d, %s", kind, code, errs)
 		}
 	}

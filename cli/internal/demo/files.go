@@ -1,4 +1,4 @@
-package cli
+package demo
 
 import (
 	"context"
@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"time"
 	"unicode/utf8"
+
+	"github.com/orrery-io/orrery/cli/internal/exit"
 )
 
 // maxFileSize bounds the files that are hashed, in bytes: a demonstration should
@@ -40,18 +42,18 @@ func (f *demoFiles) skipped() int { return f.tooLarge + len(f.unreadable) }
 
 // findFiles walks a folder in lexical order and takes regular files, up to limit.
 // It leaves out .git and the data of a node.
-func findFiles(dir string, limit int) (*demoFiles, error) {
+func findFiles(dir, excludeDir string, limit int) (*demoFiles, error) {
 	if limit < 1 {
-		return nil, usagef("--max-files is %d; it must be at least 1", limit)
+		return nil, exit.Usagef("--max-files is %d; it must be at least 1", limit)
 	}
 	root, err := filepath.Abs(dir)
 	if err != nil {
-		return nil, failuref("", "%s", err)
+		return nil, exit.Failuref("", "%s", err)
 	}
 	if info, err := os.Stat(root); err != nil {
-		return nil, failuref("", "%s", err)
+		return nil, exit.Failuref("", "%s", err)
 	} else if !info.IsDir() {
-		return nil, failuref("", "%s is not a folder", root)
+		return nil, exit.Failuref("", "%s is not a folder", root)
 	}
 	found := &demoFiles{root: root}
 	err = filepath.WalkDir(root, func(path string, e fs.DirEntry, err error) error {
@@ -60,7 +62,7 @@ func findFiles(dir string, limit int) (*demoFiles, error) {
 		case err != nil:
 			found.unreadable = append(found.unreadable, name+": "+pathErrorText(err))
 			return nil
-		case e.IsDir() && path != root && (e.Name() == ".git" || e.Name() == defaultDataDir):
+		case e.IsDir() && path != root && (e.Name() == ".git" || e.Name() == excludeDir):
 			return fs.SkipDir
 		case !e.Type().IsRegular():
 			return nil
@@ -92,10 +94,10 @@ func findFiles(dir string, limit int) (*demoFiles, error) {
 		return nil
 	})
 	if err != nil {
-		return nil, failuref("", "%s", err)
+		return nil, exit.Failuref("", "%s", err)
 	}
 	if len(found.files) == 0 {
-		return nil, failuref("name a folder with files: --dir DIR", "there is no file to hash below %s", root)
+		return nil, exit.Failuref("name a folder with files: --dir DIR", "there is no file to hash below %s", root)
 	}
 	return found, nil
 }

@@ -10,71 +10,38 @@ import (
 	"syscall"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
-
-// The exit codes, the same for every command.
-const (
-	exitOK      = 0
-	exitFailure = 1
-	// exitUsage means that the command line is wrong; nothing was done.
-	exitUsage = 2
-	// exitJobFailed means that the command worked, and the job that it waited for ended
-	// badly.
-	exitJobFailed = 3
-	// exitInterrupted means that Ctrl-C came before what was waited for.
-	exitInterrupted = 130
-)
-
-// errInterrupted is the cause with which the context ends at Ctrl-C and SIGTERM.
-var errInterrupted = errors.New("interrupted")
-
-// exitError ends the program with a code. Its message is shown unless it is empty.
-type exitError struct {
-	code int
-	text string
-	hint string
-}
-
-func (e *exitError) Error() string { return e.text }
-
-// usagef is the error of a wrong command line.
-func usagef(format string, args ...any) *exitError {
-	return &exitError{code: exitUsage, text: fmt.Sprintf(format, args...)}
-}
-
-// failuref is an error with a hint for the person at the keyboard.
-func failuref(hint, format string, args ...any) *exitError {
-	return &exitError{code: exitFailure, text: fmt.Sprintf(format, args...), hint: hint}
-}
 
 // reportError tells what went wrong and returns the exit code. scoped makes the commands in a hint
 // such as work.
 func reportError(w io.Writer, err error, scoped func(string) string) int {
 	if err == nil {
-		return exitOK
+		return exit.OK
 	}
-	if e, ok := errors.AsType[*exitError](err); ok {
-		if e.text != "" {
-			printError(w, e.text, scoped(e.hint))
+	if e, ok := errors.AsType[*exit.Error](err); ok {
+		if e.Text != "" {
+			printError(w, e.Text, scoped(e.Hint))
 		}
-		return e.code
+		return e.Code
 	}
 	if e, ok := errors.AsType[*client.Error](err); ok {
 		// What was being done stands before the answer of the node.
 		prefix, _ := strings.CutSuffix(err.Error(), e.Error())
 		printError(w, prefix+e.Message(), scoped(clientErrorHint(e)))
 		if e.Kind() == job.Invalid && e.Status <= http.StatusBadRequest {
-			return exitUsage // only the node knew that it is wrong
+			return exit.Usage // only the node knew that it is wrong
 		}
-		return exitFailure
+		return exit.Failure
 	}
-	if errors.Is(err, errInterrupted) || errors.Is(err, context.Canceled) {
+	if errors.Is(err, exit.ErrInterrupted) || errors.Is(err, context.Canceled) {
 		printError(w, "interrupted", "")
-		return exitInterrupted
+		return exit.Interrupted
 	}
 	printError(w, err.Error(), "")
-	return exitFailure
+	return exit.Failure
 }
 
 // clientErrorHint puts the hint of the SDK into the words of the command line.
@@ -109,8 +76,8 @@ func clientErrorHint(e *client.Error) string {
 }
 
 func printError(w io.Writer, text, hint string) {
-	fmt.Fprintf(w, "orrery: %s\n", sanitize(text))
+	fmt.Fprintf(w, "orrery: %s\n", output.Sanitize(text))
 	if hint != "" {
-		fmt.Fprintf(w, "hint: %s\n", sanitize(hint))
+		fmt.Fprintf(w, "hint: %s\n", output.Sanitize(hint))
 	}
 }

@@ -1,4 +1,4 @@
-package cli
+package demo
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -174,19 +175,19 @@ func (d *demo) setStatusLine(text string) {
 }
 
 func (d *demo) showFiles(f *demoFiles) {
-	d.printf("files    %s below %s\n", pluralize(len(f.files), "file"), sanitize(f.root))
+	d.printf("files    %s below %s\n", output.Pluralize(len(f.files), "file"), output.Sanitize(f.root))
 	if f.truncated {
-		d.printf("         there are more; --max-files takes more than %d\n", d.opts.maxFiles)
+		d.printf("         there are more; --max-files takes more than %d\n", d.cfg.MaxFiles)
 	}
 	if f.tooLarge > 0 {
-		d.printf("         %s left out, each over %d MiB\n", pluralize(f.tooLarge, "file"), maxFileSize>>20)
+		d.printf("         %s left out, each over %d MiB\n", output.Pluralize(f.tooLarge, "file"), maxFileSize>>20)
 	}
 	for i, u := range f.unreadable {
 		if i == 5 {
 			d.printf("         and %d more\n", len(f.unreadable)-i)
 			break
 		}
-		d.printf("         unreadable: %s\n", sanitize(u))
+		d.printf("         unreadable: %s\n", output.Sanitize(u))
 	}
 }
 
@@ -197,7 +198,7 @@ func (d *demo) showJobs(newestFirst []*job.Job, rep *demoReport) error {
 		rescued[r.Job] = true
 	}
 	d.printf("\n")
-	t := newTable(d.out, "JOB", "FILE", "BYTES", "SHA-256", "TRY", "AGENT")
+	t := output.NewTable(d.out, "JOB", "FILE", "BYTES", "SHA-256", "TRY", "AGENT")
 	for i, j := range slices.Backward(newestFirst) {
 		if !rescued[j.ID] && i >= recentJobsShown {
 			continue
@@ -205,9 +206,9 @@ func (d *demo) showJobs(newestFirst []*job.Job, rep *demoReport) error {
 		var res hashResult
 		_ = json.Unmarshal(j.Result, &res)
 		file, _ := j.Metadata.Get("file")
-		t.addRow(j.ID, truncateLeft(file, 48), res.Bytes, truncateBytes(res.SHA256, 16), j.Attempt(), j.Agent)
+		t.AddRow(j.ID, truncateLeft(file, 48), res.Bytes, truncateBytes(res.SHA256, 16), j.Attempt(), j.Agent)
 	}
-	return t.flush()
+	return t.Flush()
 }
 
 // truncateLeft shortens a path from its front.
@@ -220,21 +221,21 @@ func truncateLeft(s string, n int) string {
 }
 
 func (d *demo) showReport(rep *demoReport) {
-	d.printf("\n%s in %s: %d results agree with the hashes computed directly, %d differ\n", pluralize(rep.Files, "job"), rep.Elapsed, rep.Matching, rep.Mismatching)
+	d.printf("\n%s in %s: %d results agree with the hashes computed directly, %d differ\n", output.Pluralize(rep.Files, "job"), rep.Elapsed, rep.Matching, rep.Mismatching)
 	if rep.Changed > 0 {
-		d.printf("%s changed in the meantime and cannot be compared\n", pluralize(rep.Changed, "file"))
+		d.printf("%s changed in the meantime and cannot be compared\n", output.Pluralize(rep.Changed, "file"))
 	}
 	lost := 0
 	for _, r := range rep.Rescued {
 		lost += len(r.Losses)
 	}
-	d.printf("%s lost with the killed agent, %s run again by another one and recorded once\n", pluralize(lost, "attempt"), pluralize(len(rep.Rescued), "job"))
+	d.printf("%s lost with the killed agent, %s run again by another one and recorded once\n", output.Pluralize(lost, "attempt"), output.Pluralize(len(rep.Rescued), "job"))
 	for i, w := range rep.Mismatches {
 		if i == 10 {
 			d.printf("and %d more\n", len(rep.Mismatches)-i)
 			break
 		}
-		d.printf("wrong: job %d, %s: %s, want %s\n", w.Job, sanitize(w.File), w.Got, w.Want)
+		d.printf("wrong: job %d, %s: %s, want %s\n", w.Job, output.Sanitize(w.File), w.Got, w.Want)
 	}
 }
 

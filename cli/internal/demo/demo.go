@@ -1,0 +1,204 @@
+package demo
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/sdk/go/client"
+)
+
+// demoLease is short, so that a killed agent's jobs are rescued while one watches.
+const demoLease = 2 * time.Second
+
+// Config configures Run.
+type Config struct {
+	// Dir is the directory whose files are hashed, up to MaxFiles of them.
+	Dir      string
+	MaxFiles int
+	// ExcludeDir is the name of subdirectories to skip, in addition to .git.
+	ExcludeDir string
+	// Exit makes Run return when the demo is over, instead of waiting for Ctrl-C.
+	Exit bool
+	// WithNode starts a node on loopback, calls body with its URL, and stops the node afterward.
+	WithNode func(ctx context.Context, dataDir string, log *slog.Logger, body func(ctx context.Context, url string) error) error
+}
+
+// demo is one run of the demonstration.
+type demo struct {
+	cfg     Config
+	out     io.Writer // for people: stdout, or stderr when stdout gets JSON
+	tty     bool
+	tempDir string
+	url     string
+	client  *client.Client
+	feed    *demoFeed
+	agent   *demoAgent
+	// agentsStarted counts the agents.
+	agentsStarted int
+	files         []demoFile
+	// lastQuarterShown is how far plain progress was shown.
+	lastQuarterShown int
+}
+
+// demoReport is what the demonstration found.
+type demoReport struct {
+	Files       int          `json:"files"`
+	Skipped     int          `json:"skipped"`
+	Matching    int          `json:"agree"`
+	Mismatching int          `json:"disagree"`
+	Changed     int          `json:"changed"`
+	Rescued     []rescuedJob `json:"rescued"`
+	KilledPID   int          `json:"killed_pid"`
+	Elapsed     string       `json:"took"`
+	Mismatches  []mismatch   `json:"wrong,omitempty"`
+}
+
+// ok reports whether everything went as promised.
+func (r *demoReport) ok() bool { return r.Mismatching == 0 && len(r.Rescued) > 0 }
+
+// Run runs the demo. It returns an error unless every hash matches and at least one job was rescued.
+func Run(ctx context.Context, cfg Config, out *output.Printer) (err error) {
+	d := &demo{cfg: cfg, out: out.Stdout, tty: output.IsTerminal(out.Stdout)}
+	if out.JSON {
+		d.out, d.tty = out.Stderr, output.IsTerminal(out.Stderr)
+	}
+	found, err := findFiles(cfg.Dir, cfg.ExcludeDir, cfg.MaxFiles)
+	if err != nil {
+		return err
+	}
+	d.files = found.files
+	d.showFiles(found)
+
+	if d.tempDir, err = os.MkdirTemp("", "orrery-demo-"); err != nil {
+		return exit.Failuref("", "make a temporary folder: %s", err)
+	}
+	defer func() {
+		if rerr := os.RemoveAll(d.tempDir); rerr != nil && err == nil {
+			err = exit.Failuref("", "remove the temporary folder: %s", rerr)
+		}
+	}()
+	logFile, err := os.Create(filepath.Join(d.tempDir, "node.log"))
+	if err != nil {
+		return exit.Failuref("", "%s", err)
+	}
+	defer logFile.Close()
+
+	log := slog.New(slog.NewTextHandler(logFile, nil))
+	return cfg.WithNode(ctx, filepath.Join(d.tempDir, "data"), log, func(ctx context.Context, url string) error {
+		d.url = url
+		return d.run(ctx, out, found)
+	})
+}
+
+// run does everything that needs the node.
+func (d *demo) run(ctx context.Context, out *output.Printer, found *demoFiles) error {
+	began := time.Now()
+	var err error
+	if d.client, err = client.New(client.Config{Addr: d.url}); err != nil {
+		return err
+	}
+	d.printf("node     %s, data in %s\n", d.url, d.tempDir)
+	if _, err := d.client.ChangeSettings(ctx, client.SettingsChange{Values: map[string]string{"lease": demoLease.String()}}); err != nil {
+		return err
+	}
+	d.feed = followFeed(ctx, d.client)
+	defer d.feed.stop()
+	defer func() { d.agent.stop() }()
+	if err := d.startAgent(); err != nil {
+		return err
+	}
+	rep := &demoReport{Files: len(d.files), Skipped: found.skipped()}
+	if err := d.runScenario(ctx, rep); err != nil {
+		return d.printLogTails(err)
+	}
+	if err := d.verifyResults(ctx, rep); err != nil {
+		return d.printLogTails(err)
+	}
+	rep.Elapsed = output.FormatElapsed(time.Since(began))
+	d.showReport(rep)
+	if out.JSON {
+		if err := out.PrintJSON(rep); err != nil {
+			return err
+		}
+	}
+	if !d.cfg.Exit {
+		d.showNextSteps()
+		if err := exit.WaitForInterrupt(ctx); err != nil {
+			return err
+		}
+		d.printf("\nstopped\n")
+	}
+	if !rep.ok() {
+		return exit.Failuref("", "not everything agreed: %d of %d results differ, %d rescued", rep.Mismatching, rep.Files, len(rep.Rescued))
+	}
+	return nil
+}
+
+// runScenario submits one job per file, kills the agent when half of them are done, and
+// waits for the end of all.
+func (d *demo) runScenario(ctx context.Context, rep *demoReport) error {
+	// The first job takes its time in its first attempt, so there always is one in
+	// the agent's hands when it is killed.
+	slow, err := d.submit(ctx, d.files[:1], longDelay)
+	if err != nil {
+		return err
+	}
+	half := 1 + (len(d.files)-1)/2
+	early, err := d.submit(ctx, d.files[1:half], noDelay)
+	if err != nil {
+		return err
+	}
+	d.printf("jobs     %s submitted, each stored durably before it was acknowledged\n", output.Pluralize(half, "job"))
+	err = d.waitUntil(ctx, "the first half of the jobs", func() bool { return d.feed.allFinished(early) && d.feed.isRunning(slow[0]) })
+	if err != nil {
+		return err
+	}
+	late, err := d.submit(ctx, d.files[half:], noDelay)
+	if err != nil {
+		return err
+	}
+	d.setStatusLine("")
+	d.printf("jobs     %s more submitted\n", output.Pluralize(len(late), "job"))
+
+	killed := d.agent
+	rep.KilledPID = killed.pid()
+	d.printf("kill -9  agent %s, process %d, in the middle of job %d\n", killed.id, rep.KilledPID, slow[0])
+	if err := killed.kill(); err != nil {
+		return err
+	}
+	d.printf("         within its lease of %s its jobs go back to the queue, for another agent\n", output.FormatElapsed(demoLease))
+	if err := d.startAgent(); err != nil {
+		return err
+	}
+	err = d.waitUntil(ctx, "the rest of the jobs", func() bool { return d.feed.allFinished(slow) && d.feed.allFinished(early) && d.feed.allFinished(late) })
+	if err != nil {
+		return err
+	}
+	d.setStatusLine("")
+	d.feed.stop() // nobody reads it any more
+	rep.Rescued = d.feed.rescues()
+	return nil
+}
+
+// printLogTails adds the end of the log to an error that is not the user's doing.
+func (d *demo) printLogTails(err error) error {
+	if errors.Is(err, exit.ErrInterrupted) || errors.Is(err, context.Canceled) {
+		return err
+	}
+	for _, name := range []string{"node.log", "agent-1.log", "agent-2.log"} {
+		if tail := lastLines(filepath.Join(d.tempDir, name), 5); tail != "" {
+			d.printf("end of %s:\n%s\n", name, output.Sanitize(tail))
+		}
+	}
+	return err
+}
+
+func (d *demo) printf(format string, args ...any) { fmt.Fprintf(d.out, format, args...) }

@@ -1,0 +1,162 @@
+package filecopy
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
+	"github.com/orrery-io/orrery/sdk/go/client"
+)
+
+// Options are the flags of `orrery cp`.
+type Options struct {
+	// Recursive allows copying directories.
+	Recursive bool
+	// Delete removes files from the destination that the source does not have.
+	Delete bool
+}
+
+// copier copies between this machine and an agent.
+type copier struct {
+	out    *output.Printer
+	client *client.Client
+	agent  string
+	opts   Options
+
+	copied, unchanged, removed int
+	bytesCopied                int64
+}
+
+// checksumTimeout bounds calls in which the agent reads whole files.
+const checksumTimeout = 6 * time.Hour
+
+// splitRemotePath divides AGENT:PATH. A colon after a slash belongs to a local name.
+func splitRemotePath(name string) (agent, path string, ok bool) {
+	agent, path, ok = strings.Cut(name, ":")
+	return agent, path, ok && agent != "" && !strings.ContainsAny(agent, `/\`)
+}
+
+// Copy copies sources to the destination and prints a summary. Exactly one side must have the form
+// AGENT:PATH. It calls newClient after it has validated the arguments.
+func Copy(ctx context.Context, newClient func() (*client.Client, error), out *output.Printer, opts Options, sources []string, to string) error {
+	c := &copier{out: out, opts: opts}
+	if c.opts.Delete && (!c.opts.Recursive || len(sources) > 1) {
+		return exit.Usagef("--delete goes with --recursive and one source")
+	}
+	agent, target, up := splitRemotePath(to)
+	for i, s := range sources {
+		from, name, remote := splitRemotePath(s)
+		switch {
+		case up == remote:
+			return exit.Usagef("one side must be local and the other AGENT:PATH, as in `orrery cp notes.txt web-1:notes.txt`")
+		case remote && i > 0 && from != agent:
+			return exit.Usagef("all sources must be of one agent")
+		case remote:
+			agent, sources[i] = from, name
+		}
+	}
+	var err error
+	if c.client, err = newClient(); err != nil {
+		return err
+	}
+	c.agent = agent
+	for _, s := range sources {
+		if up {
+			err = c.upload(ctx, s, target, len(sources) > 1)
+		} else {
+			err = c.download(ctx, s, to, len(sources) > 1)
+		}
+		if err != nil {
+			return c.addHint(err)
+		}
+	}
+	c.out.Notef("%d copied (%s), %d the same already", c.copied, output.FormatBytes(c.bytesCopied), c.unchanged)
+	if c.removed > 0 {
+		c.out.Notef(", %d removed", c.removed)
+	}
+	c.out.Notef("\n")
+	return nil
+}
+
+// addHint says what to do about a failure.
+func (c *copier) addHint(err error) error {
+	if e, ok := errors.AsType[*client.CallError](err); ok && e.Answer != nil && e.Answer.Error != nil && e.Answer.Error.Kind == "no_handler" {
+		return exit.Failuref("start it with `orrery agent --file DIR`", "agent %s has no folder for files", c.agent)
+	}
+	return err
+}
+
+// callWithRetry has the agent answer. What only the connection is to blame for is asked again.
+func callWithRetry[R any](ctx context.Context, c *copier, typ string, args map[string]any, timeout time.Duration) (R, error) {
+	for try := 0; ; try++ {
+		r, err := client.Ask[R](ctx, c.client, typ, args, client.CallOptions{Agent: c.agent, Timeout: timeout})
+		if err == nil || !isTransient(err) || try == 5 {
+			return r, err
+		}
+		if err := sleepBackoff(ctx, try); err != nil {
+			return r, err
+		}
+	}
+}
+
+// isTransient reports whether an error may be gone in a moment.
+func isTransient(err error) bool {
+	if e, ok := errors.AsType[*client.CallError](err); ok {
+		return e.Answer == nil || e.Answer.Outcome == "cancelled" // the agent has lost its connection
+	}
+	if e, ok := errors.AsType[*client.Error](err); ok {
+		return e.Code == client.CodeNoResponse || e.Status >= 500
+	}
+	return false
+}
+
+// sleepBackoff waits before another try.
+func sleepBackoff(ctx context.Context, try int) error {
+	select {
+	case <-time.After(time.Second << min(try, 4)):
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// listRemote is all that is in a folder of the agent, by the path below it.
+func (c *copier) listRemote(ctx context.Context, folder string) (map[string]*builtin.FileInfo, error) {
+	all := make(map[string]*builtin.FileInfo)
+	for after := ""; ; {
+		l, err := callWithRetry[builtin.FileList](ctx, c, "file.list", map[string]any{"path": folder, "recursive": true, "sum": true, "after": after}, checksumTimeout)
+		if err != nil {
+			if e, ok := errors.AsType[*client.CallError](err); ok && e.Answer != nil && e.Answer.Error != nil && e.Answer.Error.Kind == "not_found" {
+				return all, nil
+			}
+			return nil, err
+		}
+		for _, f := range l.Files {
+			all[strings.TrimPrefix(f.Path, path.Clean(folder)+"/")] = f
+		}
+		if after = l.Next; after == "" {
+			return all, nil
+		}
+	}
+}
+
+// destinationPath is where a source goes: into the target when that is a folder.
+func destinationPath(target, source string, folder bool) string {
+	if folder {
+		return path.Join(target, path.Base(filepath.ToSlash(source)))
+	}
+	return target
+}
+
+// isDir reports whether a local name is a folder.
+func isDir(name string) bool {
+	info, err := os.Stat(name)
+	return err == nil && info.IsDir()
+}

@@ -1,0 +1,47 @@
+package flagtypes
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// RestrictRange refuses values of a flag that lie outside of bounds, which text writes for people.
+// A value that the flag has by itself, or for a word such as off, is not among them.
+func RestrictRange[T cmp.Ordered](cmd *cobra.Command, name string, to *T, least, most T, text func(T) string) {
+	f := cmd.Flags().Lookup(name)
+	f.Value = boundedFlag{f.Value, func(s string) error {
+		if *to >= least && *to <= most {
+			return nil
+		}
+		return fmt.Errorf("%q is out of range; it must be %s to %s", output.Truncate(s, 40), text(least), text(most))
+	}}
+}
+
+// boundedFlag is a flag whose values are checked once they are understood.
+type boundedFlag struct {
+	pflag.Value
+	check func(string) error
+}
+
+func (f boundedFlag) Set(s string) error {
+	if err := f.Value.Set(s); err != nil {
+		return err
+	}
+	return f.check(s)
+}
+
+// RejectZero refuses flags that were given as zero where that would mean the default, which is
+// something else.
+func RejectZero(cmd *cobra.Command, names ...string) error {
+	for _, name := range names {
+		if f := cmd.Flags().Lookup(name); f.Changed && f.Value.String() == "" {
+			return exit.Usagef("--%s can't be zero; leave it out for the default", name)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,110 @@
+package output
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"strings"
+	"sync/atomic"
+)
+
+// Printer writes a command's results to stdout and everything else to stderr.
+//
+// Write errors on stdout are recorded instead of returned, and make the command fail when it
+// finishes. Commands that stream without end must check Err themselves.
+type Printer struct {
+	Stdout, Stderr io.Writer
+	// JSON is set by --json.
+	JSON bool
+	// RewriteNote, if not nil, is applied to the text that Notef writes.
+	RewriteNote func(string) string
+
+	writeErr atomic.Pointer[error]
+}
+
+// Write writes to stdout and records the first error.
+func (p *Printer) Write(b []byte) (int, error) {
+	n, err := p.Stdout.Write(b)
+	p.RecordError(err)
+	return n, err
+}
+
+// RecordError makes Err return err, unless err is nil or an earlier error was recorded.
+func (p *Printer) RecordError(err error) {
+	if err != nil {
+		p.writeErr.CompareAndSwap(nil, &err)
+	}
+}
+
+// Err returns the first error that kept output from reaching stdout, or nil.
+func (p *Printer) Err() error {
+	if err := p.writeErr.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+// Printf writes to stdout.
+func (p *Printer) Printf(format string, args ...any) { fmt.Fprintf(p, format, args...) }
+
+// Statusf writes a confirmation to stdout. It writes nothing in JSON mode, where the exit code
+// reports success.
+func (p *Printer) Statusf(format string, args ...any) {
+	if !p.JSON {
+		p.Printf(format, args...)
+	}
+}
+
+// Notef writes a warning, prompt or other remark to stderr.
+func (p *Printer) Notef(format string, args ...any) {
+	text := fmt.Sprintf(format, args...)
+	if p.RewriteNote != nil {
+		text = p.RewriteNote(text)
+	}
+	fmt.Fprint(p.Stderr, text)
+}
+
+// PrintJSON writes v as an indented JSON document.
+func (p *Printer) PrintJSON(v any) error { return p.encode(v, "  ") }
+
+// PrintJSONLine writes v as one line of JSON, for lists and streams.
+func (p *Printer) PrintJSONLine(v any) error { return p.encode(v, "") }
+
+func (p *Printer) encode(v any, indent string) error {
+	enc := json.NewEncoder(p.Stdout)
+	enc.SetEscapeHTML(false)
+	enc.SetIndent("", indent)
+	return enc.Encode(v)
+}
+
+// PrintJSONLines writes each item as one line of JSON.
+func PrintJSONLines[T any](p *Printer, items []T) error {
+	for _, item := range items {
+		if err := p.PrintJSONLine(item); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// PrintSection writes a heading and indented text. It writes nothing if text is blank.
+func (p *Printer) PrintSection(heading, text string) {
+	if text = strings.TrimSpace(Sanitize(text)); text != "" {
+		p.Printf("\n%s\n  %s\n", heading, strings.ReplaceAll(text, "\n", "\n  "))
+	}
+}
+
+// PrintFields writes alternating names and values as two aligned columns. It omits empty values
+// and never truncates.
+func (p *Printer) PrintFields(pairs ...any) error {
+	t := &Table{w: p.Stdout}
+	for i := 0; i+1 < len(pairs); i += 2 {
+		if text := fmt.Sprint(pairs[i+1]); text != "" {
+			t.AddRow(pairs[i], text)
+		}
+	}
+	return t.Flush()
+}
+
+// NewTable returns a table that writes to stdout.
+func (p *Printer) NewTable(header ...string) *Table { return NewTable(p.Stdout, header...) }
