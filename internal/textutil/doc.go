@@ -1,0 +1,3 @@
+// Package textutil truncates strings and formats sizes and counts for messages. It imports only
+// the standard library.
+package textutil

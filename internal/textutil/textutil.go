@@ -1,0 +1,67 @@
+package textutil
+
+import (
+	"fmt"
+	"strings"
+)
+
+const ellipsis = "…"
+
+// Truncate returns s if it has at most n bytes. Otherwise it returns Prefix(s, n) followed by an
+// ellipsis.
+func Truncate(s string, n int) string {
+	if len(s) <= n {
+		return s
+	}
+	return Prefix(s, n) + ellipsis
+}
+
+// TruncateRunes returns s if it has at most n runes. Otherwise it returns the first n-1 runes
+// followed by an ellipsis. n must be positive.
+func TruncateRunes(s string, n int) string {
+	if r := []rune(s); len(r) > n {
+		return string(r[:n-1]) + ellipsis
+	}
+	return s
+}
+
+// Prefix returns the first n bytes of s, with invalid UTF-8 and any partial last rune removed.
+func Prefix(s string, n int) string {
+	return strings.ToValidUTF8(s[:min(len(s), n)], "")
+}
+
+// Excerpt shortens client input so that an error message can quote it. It keeps at most 64 bytes,
+// marks a cut with an ellipsis and replaces invalid UTF-8 with "?".
+func Excerpt(s string) string {
+	const maxBytes = 64
+	if len(s) > maxBytes {
+		s = s[:maxBytes] + ellipsis
+	}
+	return strings.ToValidUTF8(s, "?")
+}
+
+// Plural formats a count with a noun that has a regular plural: "1 job", "2 jobs".
+func Plural[N ~int | ~int64](n N, noun string) string {
+	if n == 1 {
+		return fmt.Sprintf("%d %s", n, noun)
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}
+
+// FormatBytes formats a size in decimal units: "512 B", "1.5 kB", "20 MB".
+func FormatBytes(n int64) string {
+	const units = "kMGTPE"
+	if n < 1000 {
+		return fmt.Sprintf("%d B", n)
+	}
+	f, unit := float64(n), -1
+	for f >= 1000 && unit < len(units)-1 {
+		f /= 1000
+		unit++
+	}
+	digits := 0
+	if f < 10 {
+		digits = 1
+	}
+	return fmt.Sprintf("%.*f %cB", digits, f, units[unit])
+}

@@ -1,0 +1,29 @@
+package textutil
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestOutput(t *testing.T) {
+	long := strings.Repeat("x", 63)
+	for _, tt := range []struct{ got, want string }{
+		{Truncate("äö", 4), "äö"},
+		{Truncate("äö", 3), "ä…"},
+		{TruncateRunes("äöü", 3), "äöü"},
+		{TruncateRunes("äöü", 2), "ä…"},
+		{Prefix("äö", 3), "ä"},
+		{Prefix("a\xffb", 9), "ab"},
+		{Excerpt("a\xffb"), "a?b"},
+		{Excerpt(long + "ä"), long + "?…"},
+		{Plural(0, "job"), "0 jobs"},
+		{Plural(1, "job"), "1 job"},
+		{FormatBytes(999), "999 B"},
+		{FormatBytes(1500), "1.5 kB"},
+		{FormatBytes(20e6), "20 MB"},
+	} {
+		if tt.got != tt.want {
+			t.Errorf("got %q, want %q", tt.got, tt.want)
+		}
+	}
+}
