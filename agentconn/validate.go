@@ -8,6 +8,7 @@ import (
 
 	"github.com/coder/websocket"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -165,7 +166,7 @@ func sanitizeResult(r *wire.Result) string {
 		r.Error = nil
 	case job.OutcomeFailed.String(), job.OutcomeTimedOut.String(), job.OutcomeCancelled.String(), job.OutcomeSnoozed.String():
 	default:
-		failResult(r, resultInvalid, "the agent reported the outcome %q, which is none of completed, failed, timed_out, cancelled, snoozed", truncate(r.Outcome, maxErrorKindBytes))
+		failResult(r, resultInvalid, "the agent reported the outcome %q, which is none of completed, failed, timed_out, cancelled, snoozed", textutil.Prefix(r.Outcome, maxErrorKindBytes))
 		return resultInvalid
 	}
 	switch size := len(r.Result) + len(r.ResultBytes); {

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"log/slog"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/coder/websocket"
 	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -206,7 +206,7 @@ func (s *session) close(e *closeReason) {
 	_ = s.socket.SetDeadline(time.Now().Add(s.hub.cfg.CloseTimeout))
 	// An agent that sends too large a frame may not read the reason before it has sent all of it.
 	s.socket.discarding.Store(e.finalMessage.Error != nil && e.status != websocket.StatusMessageTooBig)
-	_ = s.conn.Close(e.status, truncate(e.reason, 120))
+	_ = s.conn.Close(e.status, textutil.Prefix(e.reason, 120))
 	_ = s.socket.SetDeadline(time.Unix(1, 0))
 }
 
@@ -255,12 +255,4 @@ func (s *session) writeFrame(ctx context.Context, buf *[]byte, msgs []wire.Messa
 	s.hub.metrics.messagesOut.Add(float64(len(msgs)))
 	s.hub.metrics.bytesOut.Add(float64(len(*buf)))
 	return nil
-}
-
-// truncate shortens s to at most n bytes of valid UTF-8.
-func truncate(s string, n int) string {
-	if len(s) > n {
-		s = s[:n]
-	}
-	return strings.ToValidUTF8(s, "")
 }

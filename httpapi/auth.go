@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/internal/token"
 	"github.com/orrery-io/orrery/internal/wire"
 )
@@ -36,7 +37,7 @@ func newAuthenticator(tokens *token.Set, hosts []string) *authenticator {
 // it is not.
 func (g *authenticator) authorize(w *response, r *http.Request, need access.Permission) error {
 	if g.tokens == nil && !g.isTrustedHost(r.Host) {
-		return &httpError{cause: job.Errorf(job.Forbidden, "foreign_host", "this node does not answer to the name %q", truncate(r.Host)).
+		return &httpError{cause: job.Errorf(job.Forbidden, "foreign_host", "this node does not answer to the name %q", textutil.Excerpt(r.Host)).
 			WithHint("use 127.0.0.1 or localhost; for other names, start the node with a token")}
 	}
 	if err := g.checkOrigin(r); err != nil {

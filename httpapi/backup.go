@@ -24,6 +24,7 @@ import (
 	"github.com/orrery-io/orrery/internal/ctxio"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 const (
@@ -150,7 +151,7 @@ func (a *API) downloadBackup(w *response, r *http.Request, _ *query) error {
 				a.log.ErrorContext(ctx, "backup broke off", obs.Err(short))
 				panic(http.ErrAbortHandler)
 			}
-			return fmt.Errorf("send the backup after %s of %s: %w", formatBytes(size-left), formatBytes(size), err)
+			return fmt.Errorf("send the backup after %s of %s: %w", textutil.FormatBytes(size-left), textutil.FormatBytes(size), err)
 		}
 		left -= int64(n)
 	}
@@ -246,7 +247,7 @@ func expectedDigest(r *http.Request) ([]byte, error) {
 // receiveRestoreFile writes the body into a file and returns its path. The caller removes it.
 func (a *API) receiveRestoreFile(w *response, r *http.Request, want []byte) (_ string, err error) {
 	if r.ContentLength > maxRestoreBytes {
-		return "", errTooLarge("", fmt.Sprintf("the body is %s; the limit is %s", formatBytes(r.ContentLength), formatBytes(maxRestoreBytes)))
+		return "", errTooLarge("", fmt.Sprintf("the body is %s; the limit is %s", textutil.FormatBytes(r.ContentLength), textutil.FormatBytes(maxRestoreBytes)))
 	}
 	if err := a.checkDiskSpace(r.ContentLength, restoreSpaceHint); err != nil {
 		return "", err
@@ -265,7 +266,7 @@ func (a *API) receiveRestoreFile(w *response, r *http.Request, want []byte) (_ s
 	size, err := a.copyBody(w, r, io.MultiWriter(file, sum))
 	switch {
 	case errors.Is(err, syscall.ENOSPC):
-		return "", errDiskFull(restoreSpaceHint, "the disk of this node became full after %s of the file", formatBytes(size))
+		return "", errDiskFull(restoreSpaceHint, "the disk of this node became full after %s of the file", textutil.FormatBytes(size))
 	case err != nil:
 		return "", err
 	case size == 0:
@@ -297,11 +298,11 @@ func (a *API) copyBody(w *response, r *http.Request, to io.Writer) (size int64, 
 		case errors.Is(err, io.EOF): // a body that breaks off ends with another error
 			return size, nil
 		case errors.Is(err, os.ErrDeadlineExceeded):
-			return size, errInvalid("slow_body", "the body comes too slowly: nothing for %s, or less than %s a second", chunkTimeout, formatBytes(minBytesPerSecond))
+			return size, errInvalid("slow_body", "the body comes too slowly: nothing for %s, or less than %s a second", chunkTimeout, textutil.FormatBytes(minBytesPerSecond))
 		case err != nil:
 			return size, errInvalid("broken_body", "the body ended early")
 		case size > maxRestoreBytes:
-			return size, errTooLarge("", "the body is longer than the limit of "+formatBytes(maxRestoreBytes))
+			return size, errTooLarge("", "the body is longer than the limit of "+textutil.FormatBytes(maxRestoreBytes))
 		}
 	}
 }
@@ -322,7 +323,7 @@ func (a *API) checkDiskSpace(more int64, hint string) error {
 	more = max(more, 0)
 	if need := fsm.SpaceNeeded(more, a.diskReserve()); free < need {
 		return errDiskFull(hint, "the disk of this node has %s free and needs %s: %s for the file, and %s that must remain free",
-			formatBytes(free), formatBytes(need), formatBytes(more), formatBytes(need-more))
+			textutil.FormatBytes(free), textutil.FormatBytes(need), textutil.FormatBytes(more), textutil.FormatBytes(need-more))
 	}
 	return nil
 }
@@ -330,7 +331,7 @@ func (a *API) checkDiskSpace(more int64, hint string) error {
 // backupError returns err, or a disk_full error if disk.Watch cancelled ctx.
 func backupError(ctx context.Context, err error) error {
 	if short, ok := errors.AsType[*disk.SpaceError](context.Cause(ctx)); ok {
-		return errDiskFull(backupSpaceHint, "the backup was aborted, because the free disk space of this node fell to %s", formatBytes(short.Free))
+		return errDiskFull(backupSpaceHint, "the backup was aborted, because the free disk space of this node fell to %s", textutil.FormatBytes(short.Free))
 	}
 	return err
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // Batch is a batch with how far it is.
@@ -204,7 +205,7 @@ func pathBatchID(r *http.Request) (job.ID, error) {
 	text := r.PathValue("id")
 	id, err := strconv.ParseInt(text, 10, 64)
 	if err != nil || id <= 0 || text[0] == '+' {
-		return 0, errInvalid("invalid_id", "%q is not a batch's id; ids are whole numbers such as 42", truncate(text))
+		return 0, errInvalid("invalid_id", "%q is not a batch's id; ids are whole numbers such as 42", textutil.Excerpt(text))
 	}
 	return job.ID(id), nil
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/internal/jsonscan"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -237,7 +238,7 @@ func (l *callSession) startCall(ctx context.Context, line []byte) error {
 	}
 	row, err := l.api.machine.Agent(l.w.namespacedKey(c.Agent))
 	if err != nil {
-		l.replyError(&c, "agent_not_found", "there is no agent "+truncate(c.Agent))
+		l.replyError(&c, "agent_not_found", "there is no agent "+textutil.Excerpt(c.Agent))
 		return nil //nolint:nilerr // it is in the answer
 	}
 	ctx, hangUp := context.WithCancelCause(ctx)

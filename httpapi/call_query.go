@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -20,7 +21,7 @@ func (q *query) duration(name string, or time.Duration) time.Duration {
 	}
 	d, err := job.ParseDuration(text)
 	if err != nil || d <= 0 || d > 24*job.Hour {
-		q.fail("invalid_value", name, "is %q; it must be a duration such as 30s, at most 24h", truncate(text))
+		q.fail("invalid_value", name, "is %q; it must be a duration such as 30s, at most 24h", textutil.Excerpt(text))
 		return or
 	}
 	return d.Duration()
@@ -36,7 +37,7 @@ func (q *query) targetCount(text string, n int) int {
 	case text == "all":
 		return n
 	case err != nil || k < 1 || isPercent && k > 100:
-		q.fail("invalid_value", "target", "is %q; it must be a number, a percentage such as 20%%, or all", truncate(text))
+		q.fail("invalid_value", "target", "is %q; it must be a number, a percentage such as 20%%, or all", textutil.Excerpt(text))
 		return 0
 	case isPercent:
 		return (n*k + 99) / 100
@@ -48,7 +49,7 @@ func (q *query) targetCount(text string, n int) int {
 func (q *query) fireAndForget() bool {
 	mode, given := q.string("mode")
 	if given && mode != "wait" && mode != "forget" {
-		q.fail("invalid_value", "mode", "is %q; it must be wait or forget", truncate(mode))
+		q.fail("invalid_value", "mode", "is %q; it must be wait or forget", textutil.Excerpt(mode))
 	}
 	return mode == "forget"
 }
@@ -65,7 +66,7 @@ func (q *query) sentinel() *sentinel {
 		return nil
 	}
 	if len(text) > maxSentinelBytes || !json.Valid([]byte(text)) {
-		q.fail("invalid_value", "sentinel", `is %q; it must be JSON of at most 1 KiB, such as true or "done" with its quotes`, truncate(text))
+		q.fail("invalid_value", "sentinel", `is %q; it must be JSON of at most 1 KiB, such as true or "done" with its quotes`, textutil.Excerpt(text))
 		return nil
 	}
 	return &sentinel{decodeExactJSON([]byte(text))}

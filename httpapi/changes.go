@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // A page that shows things wants to know which of them are others now, not each event: a busy cluster has more of those
@@ -66,7 +67,7 @@ func (a *API) followChanges(w *response, r *http.Request, q *query) error {
 	if text, ok := q.string("every"); ok {
 		d, err := job.ParseDuration(text)
 		if every = d.Duration(); err != nil || every < 100*time.Millisecond || every > time.Minute {
-			q.fail("invalid_value", "every", "%q is no duration from 100ms to 1m", truncate(text))
+			q.fail("invalid_value", "every", "%q is no duration from 100ms to 1m", textutil.Excerpt(text))
 		}
 	}
 	if err := q.err(); err != nil {

@@ -5,7 +5,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"strconv"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -446,22 +445,4 @@ func (a *API) takeSnapshot(w *response, r *http.Request, _ *query) error {
 	}
 	w.setIndex(index)
 	return a.writeJSON(w, http.StatusOK, &SnapshotAnswer{Index: index})
-}
-
-// formatBytes is a size for people: 640 kB, 1.2 GB.
-func formatBytes(n int64) string {
-	const units = "kMGTPE"
-	if n < 1000 {
-		return strconv.FormatInt(n, 10) + " B"
-	}
-	f, unit := float64(n), -1
-	for f >= 1000 && unit < len(units)-1 {
-		f /= 1000
-		unit++
-	}
-	digits := 0
-	if f < 10 {
-		digits = 1
-	}
-	return strconv.FormatFloat(f, 'f', digits, 64) + " " + units[unit:unit+1] + "B"
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // A cursor is where a list goes on. Clients treat it as opaque; it is the format
@@ -86,7 +87,7 @@ func (a *API) cutRestoreSuffix(id string) (string, error) {
 	suffix := a.restoreSuffix()
 	position, ok := strings.CutSuffix(id, suffix)
 	if !ok {
-		return "", job.Errorf(job.NotFound, "events_trimmed", "the stream cannot resume after %q: the cluster was restored or recovered since", truncate(id)).
+		return "", job.Errorf(job.NotFound, "events_trimmed", "the stream cannot resume after %q: the cluster was restored or recovered since", textutil.Excerpt(id)).
 			WithHint("read the stream again without Last-Event-ID")
 	}
 	return position, nil

@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/internal/spelling"
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // fieldPath is the place of a field: the JSON pointer of what holds it, and its name.
@@ -27,7 +28,7 @@ func (p fieldPath) String() string {
 	if strings.ContainsAny(name, "~/") {
 		name = strings.ReplaceAll(strings.ReplaceAll(name, "~", "~0"), "/", "~1")
 	}
-	return p.parent + "/" + truncate(name)
+	return p.parent + "/" + textutil.Excerpt(name)
 }
 
 // decoder reads a body of which checkJSON has said that it is valid JSON, and
@@ -173,10 +174,10 @@ func (d *decoder) integer(p fieldPath, raw []byte, least, most int64) int64 {
 		f, ferr := strconv.ParseFloat(string(raw), 64)
 		switch {
 		case ferr == nil && f != math.Trunc(f):
-			d.fail("wrong_type", p, "is %s; it must be a whole number", truncate(string(raw)))
+			d.fail("wrong_type", p, "is %s; it must be a whole number", textutil.Excerpt(string(raw)))
 			return least
 		case ferr != nil || f < float64(least) || f > float64(most):
-			d.fail("out_of_range", p, "is %s; it must be %d to %d", truncate(string(raw)), least, most)
+			d.fail("out_of_range", p, "is %s; it must be %d to %d", textutil.Excerpt(string(raw)), least, most)
 			return least
 		}
 		n = int64(f) // 1e2, 4.0
@@ -196,7 +197,7 @@ func (d *decoder) float(p fieldPath, raw []byte) float64 {
 	}
 	f, err := strconv.ParseFloat(string(raw), 64)
 	if err != nil {
-		d.fail("out_of_range", p, "is %s, which is too large", truncate(string(raw)))
+		d.fail("out_of_range", p, "is %s, which is too large", textutil.Excerpt(string(raw)))
 	}
 	return f
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // Problem is the body of every answer that is not a success: RFC 9457.
@@ -151,7 +152,7 @@ func errTooLarge(pointer, detail string) *httpError {
 }
 
 func errNoRoute(method, path, near string) *httpError {
-	e := job.Errorf(job.NotFound, "no_such_route", "there is no %s %s", method, truncate(path))
+	e := job.Errorf(job.NotFound, "no_such_route", "there is no %s %s", method, textutil.Excerpt(path))
 	if near != "" {
 		e = e.WithHint("did you mean %s? GET /openapi.json lists every route", near)
 	} else {
@@ -162,7 +163,7 @@ func errNoRoute(method, path, near string) *httpError {
 
 func errMethodNotAllowed(method, path, allow string) *httpError {
 	return &httpError{
-		cause:  job.Errorf(job.Invalid, "method_not_allowed", "%s cannot be used with %s", truncate(method), truncate(path)).WithHint("allowed: %s", allow),
+		cause:  job.Errorf(job.Invalid, "method_not_allowed", "%s cannot be used with %s", textutil.Excerpt(method), textutil.Excerpt(path)).WithHint("allowed: %s", allow),
 		status: http.StatusMethodNotAllowed,
 		allow:  allow,
 	}
@@ -176,7 +177,7 @@ func errNotAcceptable(offers []string) *httpError {
 }
 
 func errMediaType(got string, want []string) *httpError {
-	detail := fmt.Sprintf("a body of type %s is not understood here", truncate(got))
+	detail := fmt.Sprintf("a body of type %s is not understood here", textutil.Excerpt(got))
 	if got == "" {
 		detail = "the request does not say what type its body has"
 	}
@@ -188,7 +189,7 @@ func errMediaType(got string, want []string) *httpError {
 
 func errEncoding(got string) *httpError {
 	return &httpError{
-		cause:  job.Errorf(job.Invalid, "unsupported_content_encoding", "a body in the encoding %s is not understood", truncate(got)).WithHint("send it without Content-Encoding"),
+		cause:  job.Errorf(job.Invalid, "unsupported_content_encoding", "a body in the encoding %s is not understood", textutil.Excerpt(got)).WithHint("send it without Content-Encoding"),
 		status: http.StatusUnsupportedMediaType,
 	}
 }
@@ -306,13 +307,4 @@ func (a *API) writeError(w *response, r *http.Request, err error) {
 	if unread {
 		w.drainBody(r)
 	}
-}
-
-// truncate shortens what a user sent so that it can stand in a message.
-func truncate(s string) string {
-	const most = 64
-	if len(s) > most {
-		s = s[:most] + "…"
-	}
-	return strings.ToValidUTF8(s, "?")
 }

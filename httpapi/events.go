@@ -14,6 +14,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // EventList is a page of the feed.
@@ -127,7 +128,7 @@ func (q *query) eventFilter() eventFilter {
 	for _, text := range q.list("job") {
 		id, err := strconv.ParseInt(text, 10, 64)
 		if err != nil || id <= 0 {
-			q.fail("invalid_value", "job", "%q is not a job's id", truncate(text))
+			q.fail("invalid_value", "job", "%q is not a job's id", textutil.Excerpt(text))
 		}
 		f.jobs = append(f.jobs, job.ID(id))
 	}

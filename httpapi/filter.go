@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // The filter grammar, the same in every place where jobs are selected. A filter is
@@ -100,7 +101,7 @@ func (q *query) names(name string) []string {
 	all := q.list(name)
 	for _, v := range all {
 		if detail := job.ValidateName(v); detail != "" {
-			q.fail("invalid_value", name, "%q %s", truncate(v), detail)
+			q.fail("invalid_value", name, "%q %s", textutil.Excerpt(v), detail)
 			return nil
 		}
 	}
@@ -112,7 +113,7 @@ func (q *query) ids(name, what string) (ids []job.ID) {
 	for _, text := range q.list(name) {
 		id, err := strconv.ParseInt(text, 10, 64)
 		if err != nil || id <= 0 {
-			q.fail("invalid_value", name, "%q is not the id of %s", truncate(text), what)
+			q.fail("invalid_value", name, "%q is not the id of %s", textutil.Excerpt(text), what)
 			return nil
 		}
 		ids = append(ids, job.ID(id))
@@ -145,7 +146,7 @@ func (q *query) timestamp(name string, now job.Time) job.Time {
 	var t job.Time
 	// A + in a query is a blank to the parser, and part of a time zone to people.
 	if err := t.UnmarshalText([]byte(strings.Replace(v, " ", "+", 1))); err != nil || t == 0 {
-		q.fail("invalid_value", name, "%q is neither a time such as 2027-01-31T08:00:00Z nor a duration such as 24h", truncate(v))
+		q.fail("invalid_value", name, "%q is neither a time such as 2027-01-31T08:00:00Z nor a duration such as 24h", textutil.Excerpt(v))
 		return 0
 	}
 	return t

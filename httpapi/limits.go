@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/scheduler"
 )
 
@@ -201,7 +202,7 @@ func pathLimitKey(r *http.Request) (string, error) {
 		return "", errInvalid("invalid_name", "system is no key of a limit here: /v1/limits/system has the limits that nobody can change")
 	}
 	if faults := (&job.Limit{Key: key}).Validate(); len(faults) > 0 {
-		return "", errInvalid("invalid_name", "%q is not the key of a limit: it %s", truncate(key), faults[0].Detail)
+		return "", errInvalid("invalid_name", "%q is not the key of a limit: it %s", textutil.Excerpt(key), faults[0].Detail)
 	}
 	return key, nil
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // namespaceParams are those of every route about what belongs to a namespace.
@@ -29,7 +30,7 @@ func (a *API) resolveNamespace(ctx context.Context, r *http.Request, q *query) (
 		return "", nil
 	}
 	if wrong := job.ValidateNamespace(name); wrong != "" {
-		return "", errInvalid("invalid_name", "%q is not the name of a namespace: it %s", truncate(name), wrong)
+		return "", errInvalid("invalid_name", "%q is not the name of a namespace: it %s", textutil.Excerpt(name), wrong)
 	}
 	if a.machine.HasNamespace(name) {
 		return name, nil

@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // Namespace is a namespace with what it holds.
@@ -119,7 +120,7 @@ func (a *API) getNamespace(w *response, r *http.Request, q *query) error {
 func pathNamespace(r *http.Request) (string, error) {
 	name := r.PathValue("name")
 	if wrong := job.ValidateNamespace(name); wrong != "" {
-		return "", errInvalid("invalid_name", "%q is not the name of a namespace: it %s", truncate(name), wrong)
+		return "", errInvalid("invalid_name", "%q is not the name of a namespace: it %s", textutil.Excerpt(name), wrong)
 	}
 	return name, nil
 }

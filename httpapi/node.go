@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
 
@@ -196,9 +197,9 @@ func (a *API) bootstrapMessage() string {
 // formatInstallProgress is how far a copy of the database has come, for people.
 func formatInstallProgress(in *cluster.Installing) string {
 	if in.Size <= 0 {
-		return formatBytes(in.Bytes)
+		return textutil.FormatBytes(in.Bytes)
 	}
-	return fmt.Sprintf("%s of %s (%d %%)", formatBytes(in.Bytes), formatBytes(in.Size), 100*in.Bytes/in.Size)
+	return fmt.Sprintf("%s of %s (%d %%)", textutil.FormatBytes(in.Bytes), textutil.FormatBytes(in.Size), 100*in.Bytes/in.Size)
 }
 
 // maxConcurrentScrapes limits concurrent requests for /metrics, each of which reads all queues. More get 503.

@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // Operation is something that is done to many jobs.
@@ -227,7 +228,7 @@ func (a *API) awaitOperation(ctx context.Context, o *job.Operation, d time.Durat
 func pathOperationID(r *http.Request) (job.ID, error) {
 	id, err := pathJobID(r)
 	if err != nil {
-		return 0, errInvalid("invalid_id", "%q is not the id of an operation; ids are whole numbers such as 42", truncate(r.PathValue("id")))
+		return 0, errInvalid("invalid_id", "%q is not the id of an operation; ids are whole numbers such as 42", textutil.Excerpt(r.PathValue("id")))
 	}
 	return id, nil
 }

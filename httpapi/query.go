@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // query holds the query parameters of a request. Its getters collect what is
@@ -30,7 +31,7 @@ func parseQuery(raw string, known []string) (*query, error) {
 	}
 	values, err := url.ParseQuery(raw)
 	if err != nil {
-		return nil, errInvalid("invalid_query", "the query is not well formed: %s", truncate(err.Error()))
+		return nil, errInvalid("invalid_query", "the query is not well formed: %s", textutil.Excerpt(err.Error()))
 	}
 	q := &query{values: normalizeDeepObjects(values, known)}
 	for _, name := range slices.Sorted(mapKeys(values)) {
@@ -88,7 +89,7 @@ func (q *query) fail(code, name, format string, args ...any) {
 		q.errorCode = "invalid_request"
 	}
 	if len(q.fieldErrors) < maxFieldErrors {
-		q.fieldErrors = append(q.fieldErrors, job.FieldError{Pointer: "?" + truncate(name), Detail: d.fieldErrors[0].Detail})
+		q.fieldErrors = append(q.fieldErrors, job.FieldError{Pointer: "?" + textutil.Excerpt(name), Detail: d.fieldErrors[0].Detail})
 	}
 }
 
@@ -143,7 +144,7 @@ func (q *query) integer(name string, or, least, most int64) int64 {
 	}
 	n, err := strconv.ParseInt(v, 10, 64)
 	if err != nil || n < least || n > most {
-		q.fail("out_of_range", name, "is %q; it must be a whole number from %d to %d", truncate(v), least, most)
+		q.fail("out_of_range", name, "is %q; it must be a whole number from %d to %d", textutil.Excerpt(v), least, most)
 		return or
 	}
 	return n
@@ -161,7 +162,7 @@ func (q *query) boolean(name string, or bool) bool {
 	case "false", "0":
 		return false
 	}
-	q.fail("invalid_value", name, "is %q; it must be true or false", truncate(v))
+	q.fail("invalid_value", name, "is %q; it must be true or false", textutil.Excerpt(v))
 	return or
 }
 

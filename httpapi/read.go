@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // consistencyParams are what reads have in common.
@@ -38,7 +39,7 @@ func (a *API) ensureFresh(ctx context.Context, w *response, q *query, list bool)
 	switch consistency {
 	case "", "stale", "linearizable":
 	default:
-		q.fail("invalid_value", "consistency", "is %q; it must be stale or linearizable", truncate(consistency))
+		q.fail("invalid_value", "consistency", "is %q; it must be stale or linearizable", textutil.Excerpt(consistency))
 	}
 	if err := q.err(); err != nil {
 		return err
@@ -134,7 +135,7 @@ func pathJobID(r *http.Request) (job.ID, error) {
 	text := r.PathValue("id")
 	id, err := strconv.ParseInt(text, 10, 64)
 	if err != nil || id <= 0 || text[0] == '+' {
-		return 0, errInvalid("invalid_id", "%q is not a job's id; ids are whole numbers such as 42", truncate(text))
+		return 0, errInvalid("invalid_id", "%q is not a job's id; ids are whole numbers such as 42", textutil.Excerpt(text))
 	}
 	return job.ID(id), nil
 }
@@ -143,7 +144,7 @@ func pathJobID(r *http.Request) (job.ID, error) {
 func pathName(r *http.Request, param, what string) (string, error) {
 	name := r.PathValue(param)
 	if detail := job.ValidateName(name); detail != "" {
-		return "", errInvalid("invalid_name", "%q is not the name of %s: it %s", truncate(name), what, detail)
+		return "", errInvalid("invalid_name", "%q is not the name of %s: it %s", textutil.Excerpt(name), what, detail)
 	}
 	return name, nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/internal/spelling"
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // route is everything there is to know about one route. Handler and documentation
@@ -178,7 +179,7 @@ func (a *API) unmatchedRouteError(w *response, r *http.Request) error {
 	if len(allow) > 0 {
 		return errMethodNotAllowed(r.Method, r.URL.Path, strings.Join(allow, ", "))
 	}
-	return errNoRoute(truncate(r.Method), r.URL.Path, a.nearestRoute(r.URL.Path))
+	return errNoRoute(textutil.Excerpt(r.Method), r.URL.Path, a.nearestRoute(r.URL.Path))
 }
 
 func (a *API) nearestRoute(path string) string {

@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // Run is one execution of a workflow.
@@ -188,7 +189,7 @@ func pathRunID(r *http.Request) (job.ID, error) {
 	text := r.PathValue("id")
 	id, err := strconv.ParseInt(text, 10, 64)
 	if err != nil || id <= 0 || text[0] == '+' {
-		return 0, errInvalid("invalid_id", "%q is not a run's id; ids are whole numbers such as 42", truncate(text))
+		return 0, errInvalid("invalid_id", "%q is not a run's id; ids are whole numbers such as 42", textutil.Excerpt(text))
 	}
 	return job.ID(id), nil
 }
@@ -308,7 +309,7 @@ func (a *API) listRunItems(w *response, r *http.Request, q *query) error {
 }
 
 func errNoStep(run *job.Run, step string) error {
-	return job.Errorf(job.NotFound, "step_not_found", "no step %q has begun in run %d", truncate(step), run.ID).
+	return job.Errorf(job.NotFound, "step_not_found", "no step %q has begun in run %d", textutil.Excerpt(step), run.ID).
 		WithHint("GET /v1/runs/%d?graph=true has all steps of the definition", run.ID)
 }
 

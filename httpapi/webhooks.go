@@ -17,6 +17,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/internal/jsonscan"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
@@ -89,7 +90,7 @@ func (a *API) receiveWebhook(w *response, r *http.Request, _ *query) error {
 		return errInvalid("invalid_webhook", "workflow %s can't begin with this body: %s", owner, err)
 	}
 	delivery := deliveryID(r.Header)
-	spec.Cause = job.RunCause{Kind: "webhook", Name: name, ID: truncate(delivery)}
+	spec.Cause = job.RunCause{Kind: "webhook", Name: name, ID: textutil.Excerpt(delivery)}
 	c := &command.StartRun{Spec: *spec}
 	if of.Webhook.Secret != "" && strings.HasPrefix(r.Header.Get("X-Hub-Signature-256"), "sha256=") {
 		delivery = b.String() // nothing else is signed: who replays it can make up an id

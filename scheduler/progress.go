@@ -5,6 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -44,7 +45,7 @@ func (t *term) handleProgress(a *agent, m *wire.Progress, now time.Duration, fx 
 		return
 	}
 	att.pendingProgress = &job.Progress{
-		Percent: m.Percent, Step: m.Step, Steps: m.Steps, Message: truncateUTF8(m.Message, maxFailureMessage), At: job.TimeOf(time.Now()),
+		Percent: m.Percent, Step: m.Step, Steps: m.Steps, Message: textutil.Prefix(m.Message, maxFailureMessage), At: job.TimeOf(time.Now()),
 	}
 	if att.progressRecordedAt == 0 || att.progressRecordedAt+progressInterval <= now {
 		t.recordProgress(att, now, fx)

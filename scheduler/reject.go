@@ -6,6 +6,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -46,7 +47,7 @@ func (t *term) handleReject(a *agent, m *wire.Reject, now time.Duration, fx *eff
 	if !att.phase.acknowledged() || a.running == 0 {
 		t.countBreakerFailure(att, failureRejected, now) // else it is busy, and another may be idle
 	}
-	reason := truncateUTF8(m.Reason, maxFailureMessage)
+	reason := textutil.Prefix(m.Reason, maxFailureMessage)
 	if reason == "" {
 		reason = "the agent rejected the job"
 	}

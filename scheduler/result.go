@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -101,7 +101,7 @@ func (t *term) finishFromResult(att *attempt, res *wire.Result) *command.Finish 
 			failure = &job.Failure{Kind: "error", Message: "the attempt failed without saying why"}
 		}
 	default:
-		failure = &job.Failure{Kind: "protocol", Message: fmt.Sprintf("the agent reported the outcome %q, which does not exist", truncateUTF8(res.Outcome, maxFailureKind))}
+		failure = &job.Failure{Kind: "protocol", Message: fmt.Sprintf("the agent reported the outcome %q, which does not exist", textutil.Prefix(res.Outcome, maxFailureKind))}
 	}
 	// An agent that stopped without having been asked to has failed.
 	return t.finishAfterFailure(att, job.OutcomeFailed, failure, retryAfter)
@@ -174,22 +174,14 @@ func failureOf(f *wire.Failure) (*job.Failure, job.Duration) {
 	if f == nil {
 		return nil, 0
 	}
-	kind := truncateUTF8(f.Kind, maxFailureKind)
+	kind := textutil.Prefix(f.Kind, maxFailureKind)
 	if kind == "" {
 		kind = "error"
 	}
 	return &job.Failure{
-		Kind: kind, Message: truncateUTF8(f.Message, maxFailureMessage), Stack: truncateUTF8(f.Stack, maxFailureStack),
+		Kind: kind, Message: textutil.Prefix(f.Message, maxFailureMessage), Stack: textutil.Prefix(f.Stack, maxFailureStack),
 		ExitCode: f.ExitCode, Permanent: f.Permanent,
 	}, min(max(0, job.Duration(f.RetryAfter)), job.MaxDuration)
-}
-
-// truncateUTF8 shortens s to at most n bytes of valid text.
-func truncateUTF8(s string, n int) string {
-	if len(s) > n {
-		s = s[:n]
-	}
-	return strings.ToValidUTF8(s, "")
 }
 
 // ackFromStoredJob answers a result of an attempt that has ended, by what is

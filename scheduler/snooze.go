@@ -5,6 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // snoozeSchemaVersion is the schema with which every node knows attempts that are put off.
@@ -36,7 +37,7 @@ func (t *term) snooze(att *attempt, outcome job.Outcome, failure *job.Failure, w
 	wait = min(max(wait, job.MinSnooze), job.MaxDuration)
 	if int64(att.snoozed) >= t.settings.MaxSnoozes {
 		tired := *failure
-		tired.Message = truncateUTF8(fmt.Sprintf("it was put off %d times before, and the setting max_snoozes is %d: %s", att.snoozed, t.settings.MaxSnoozes, failure.Message), maxFailureMessage)
+		tired.Message = textutil.Prefix(fmt.Sprintf("it was put off %d times before, and the setting max_snoozes is %d: %s", att.snoozed, t.settings.MaxSnoozes, failure.Message), maxFailureMessage)
 		return t.retryOrFail(att, outcome, &tired, false, wait)
 	}
 	if t.s.machine.SchemaVersion() < snoozeSchemaVersion {

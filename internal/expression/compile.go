@@ -14,9 +14,9 @@ import (
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/parser"
-
 	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/pattern"
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // Limits of a single expression.
@@ -139,9 +139,7 @@ func (e *Error) Error() string { return e.Message }
 const maxMessageBytes = 500
 
 func errorAt(l common.Location, message string) *Error {
-	if len(message) > maxMessageBytes {
-		message = strings.ToValidUTF8(message[:maxMessageBytes], "") + "…"
-	}
+	message = textutil.Truncate(message, maxMessageBytes)
 	if l.Line() < 1 {
 		return &Error{Message: message}
 	}

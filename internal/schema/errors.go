@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"github.com/santhosh-tekuri/jsonschema/v6/kind"
 )
@@ -56,19 +57,19 @@ func collectErrors(list []FieldError, e *jsonschema.ValidationError) []FieldErro
 	case *kind.Required:
 		fields(k.Missing, "is required")
 	case *kind.Dependency:
-		fields(k.Missing, "is required beside "+clip(k.Prop))
+		fields(k.Missing, "is required beside "+textutil.Truncate(k.Prop, maxQuotedBytes))
 	case *kind.DependentRequired:
-		fields(k.Missing, "is required beside "+clip(k.Prop))
+		fields(k.Missing, "is required beside "+textutil.Truncate(k.Prop, maxQuotedBytes))
 	case *kind.AdditionalProperties:
 		fields(k.Properties, "is not a field here")
 	case *kind.FalseSchema:
 		say("must not be there")
 	case *kind.PropertyNames:
-		say("has the field %q, whose name is not allowed", clip(k.Property))
+		say("has the field %q, whose name is not allowed", textutil.Truncate(k.Property, maxQuotedBytes))
 	case *kind.Format:
 		say("%s", describeValueError(k))
 	case *kind.Pattern:
-		say("must match the pattern %s", clip(k.Want))
+		say("must match the pattern %s", textutil.Truncate(k.Want, maxQuotedBytes))
 	default:
 		if text := describeBound(e.ErrorKind); text != "" {
 			say("%s", text)

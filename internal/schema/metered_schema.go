@@ -12,10 +12,10 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/orrery-io/orrery/internal/pattern"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"github.com/santhosh-tekuri/jsonschema/v6/kind"
-
-	"github.com/orrery-io/orrery/internal/pattern"
 )
 
 // The validator has no limits of its own. So every compiled subschema is replaced by an empty one
@@ -65,7 +65,7 @@ func (s *Schema) instrument() *FieldError {
 			return &FieldError{"", "uses $dynamicRef or $recursiveRef, which is not supported; use $ref"}
 		}
 		if !strings.HasPrefix(x.Location, defaultSchemaURL+"#") { // the library shares its metaschemas between schemas
-			return &FieldError{"", "refers to " + clip(x.Location) + "; it can only refer to itself, such as #/$defs/name"}
+			return &FieldError{"", "refers to " + textutil.Truncate(x.Location, maxQuotedBytes) + "; it can only refer to itself, such as #/$defs/name"}
 		}
 		s.tracksEvaluated = s.tracksEvaluated || x.UnevaluatedItems != nil || x.UnevaluatedProperties != nil
 		for _, below := range childSchemas(reflect.ValueOf(x).Elem()) {

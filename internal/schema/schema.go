@@ -8,10 +8,10 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/santhosh-tekuri/jsonschema/v6"
-
 	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/pattern"
+	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/santhosh-tekuri/jsonschema/v6"
 )
 
 // FieldError is one thing that is wrong.
@@ -227,15 +227,8 @@ func findHugeNumber(v any, at string) (string, bool) {
 // maxQuotedBytes limits a name or pattern in a fault, in bytes.
 const maxQuotedBytes = 256
 
-func clip(s string) string {
-	if len(s) <= maxQuotedBytes {
-		return s
-	}
-	return strings.ToValidUTF8(s[:maxQuotedBytes], "") + "…"
-}
-
 func escapePointerToken(key string) string {
-	key = clip(key)
+	key = textutil.Truncate(key, maxQuotedBytes)
 	return strings.ReplaceAll(strings.ReplaceAll(key, "~", "~0"), "/", "~1")
 }
 
@@ -257,7 +250,7 @@ func (p *patternCompiler) compile(text string) (jsonschema.Regexp, error) {
 	re, err := pattern.Compile(text, p.budget)
 	if err != nil {
 		if p.firstErr == nil {
-			p.firstErr = &FieldError{"", fmt.Sprintf("has the pattern %q, which can't be used: %s", clip(text), clip(err.Error()))}
+			p.firstErr = &FieldError{"", fmt.Sprintf("has the pattern %q, which can't be used: %s", textutil.Truncate(text, maxQuotedBytes), textutil.Truncate(err.Error(), maxQuotedBytes))}
 		}
 		return nil, err
 	}

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // DescribeMismatches says in a clause why the selector doesn't take agents, those together that differ in the
@@ -74,7 +76,7 @@ func (t *term) describeActual(a Agent) string {
 		name = builtinFields[t.source-sourceID]
 	}
 	if v, ok := t.stringValue(a.Agent); ok {
-		return fmt.Sprintf("%s is %q", name, clip(v))
+		return fmt.Sprintf("%s is %q", name, textutil.Truncate(v, maxQuotedBytes))
 	}
 	return name + " is not there"
 }
@@ -89,7 +91,7 @@ func (s *Selector) firstMismatch(a Agent) string {
 		case !ok:
 			return name + " is not there"
 		case is != f.Value:
-			return fmt.Sprintf("%s is %q", name, clip(is))
+			return fmt.Sprintf("%s is %q", name, textutil.Truncate(is, maxQuotedBytes))
 		}
 	}
 	return ""

@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/expression"
 	"github.com/orrery-io/orrery/internal/spelling"
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // term is a part of the short form, such as env=prod.
@@ -267,7 +268,7 @@ func (s *Selector) parseShortForm() error {
 			return nil
 		}
 		if r.text[r.offset] != ',' {
-			return r.errorAt(r.offset, "expected a comma before %q", clip(r.text[r.offset:]))
+			return r.errorAt(r.offset, "expected a comma before %q", textutil.Truncate(r.text[r.offset:], maxQuotedBytes))
 		}
 		r.offset++
 	}
@@ -314,7 +315,7 @@ func (r *termParser) parseTerm() (term, error) {
 	}
 	switch {
 	case t.op == opExists && r.offset < len(r.text) && r.text[r.offset] == '!':
-		return t, r.errorAt(r.offset, "expected != after %q", clip(name))
+		return t, r.errorAt(r.offset, "expected != after %q", textutil.Truncate(name, maxQuotedBytes))
 	case t.op == opExists && (t.source == sourceQueue || t.source == sourceType):
 		return t, r.errorAt(start, "%s needs a value, as in %[1]s=mail", name)
 	case t.op == opExists && not:
@@ -323,7 +324,7 @@ func (r *termParser) parseTerm() (term, error) {
 	case t.op == opExists:
 		return t, nil
 	case not:
-		return t, r.errorAt(start, "a term with a value has no ! in front; write %s!=…", clip(name))
+		return t, r.errorAt(start, "a term with a value has no ! in front; write %s!=…", textutil.Truncate(name, maxQuotedBytes))
 	}
 	return t, r.parseOperands(&t, name)
 }
@@ -334,7 +335,7 @@ func (r *termParser) resolveName(name string, at int) (t term, err error) {
 		return t, r.errorAt(at, "expected a name; write it as in env=prod,group!=web")
 	}
 	if strings.ContainsAny(name, "\"' \t\r\n") {
-		return t, r.errorAt(at, "%q is no name; write it as in env=prod,group!=web", clip(name))
+		return t, r.errorAt(at, "%q is no name; write it as in env=prod,group!=web", textutil.Truncate(name, maxQuotedBytes))
 	}
 	if i := slices.Index(builtinFields, name); i >= 0 {
 		t.source = sourceID + termSource(i)
@@ -353,7 +354,7 @@ func (r *termParser) resolveName(name string, at int) (t term, err error) {
 		t.source, t.name = sourceGauge, rest
 		return t, nil
 	case dot && spelling.Nearest(group, []string{"labels", "gauges"}) != "":
-		return t, r.errorAt(at, "%q is neither labels nor gauges%s", clip(group), spelling.DidYouMean(group, []string{"labels", "gauges"}))
+		return t, r.errorAt(at, "%q is neither labels nor gauges%s", textutil.Truncate(group, maxQuotedBytes), spelling.DidYouMean(group, []string{"labels", "gauges"}))
 	case slices.Contains([]string{"queues", "types", "groups", "names", "ids", "nodes"}, name):
 		return t, r.errorAt(at, "%q is a list%s", name, spelling.DidYouMean(name, builtinFields))
 	}
@@ -384,12 +385,12 @@ func (r *termParser) parseOperands(t *term, name string) error {
 	case ordering && t.source == sourceLabel && !strings.HasPrefix(name, "labels."):
 		t.source = sourceLabelOrGauge
 	case t.source == sourceGauge && !t.isNumber:
-		return r.errorAt(at, "a gauge is compared with one number, not with %q", clip(strings.TrimSpace(r.text[at:r.offset])))
+		return r.errorAt(at, "a gauge is compared with one number, not with %q", textutil.Truncate(strings.TrimSpace(r.text[at:r.offset]), maxQuotedBytes))
 	case ordering && (t.source == sourceQueue || t.source == sourceType):
 		return r.errorAt(at, "%s is compared with = and != only", name)
 	}
 	if ordering && (len(t.values) > 1 || t.values[0].text == "") {
-		return r.errorAt(at, "%s is compared with one number or version", clip(name))
+		return r.errorAt(at, "%s is compared with one number or version", textutil.Truncate(name, maxQuotedBytes))
 	}
 	return nil
 }
@@ -423,11 +424,5 @@ func errorAt(at int, format string, args ...any) *expression.FieldError {
 	return f
 }
 
-// clip shortens what a user sent so that it can stand in a message.
-func clip(s string) string {
-	const longest = 40
-	if len(s) <= longest {
-		return s
-	}
-	return strings.ToValidUTF8(s[:longest], "") + "…"
-}
+// maxQuotedBytes limits the part of a selector that an error message quotes.
+const maxQuotedBytes = 40

@@ -11,11 +11,11 @@ import (
 	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
-	"go.yaml.in/yaml/v3"
-
 	"github.com/orrery-io/orrery/api/job"
 	expr "github.com/orrery-io/orrery/internal/expression"
 	"github.com/orrery-io/orrery/internal/spelling"
+	"github.com/orrery-io/orrery/internal/textutil"
+	"go.yaml.in/yaml/v3"
 )
 
 // expression is what stands between ${{ and }}. Most only name something, as input.version or
@@ -367,11 +367,7 @@ func (e *expression) pathPrefix(n int) string {
 }
 
 func (e *expression) shortText() string {
-	text := strings.TrimSpace(e.text)
-	if len(text) > 80 {
-		return strings.ToValidUTF8(text[:80], "") + "…"
-	}
-	return text
+	return textutil.Truncate(strings.TrimSpace(e.text), 80)
 }
 
 // eval computes a CEL expression.

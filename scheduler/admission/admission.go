@@ -233,12 +233,3 @@ func (a *Admitter) checkRequires(text string) []job.FieldError {
 	}
 	return nil
 }
-
-// truncateInput shortens user input for an error message.
-func truncateInput(s string) string {
-	const most = 64
-	if len(s) > most {
-		s = s[:most] + "…"
-	}
-	return strings.ToValidUTF8(s, "?")
-}

@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/jsonscan"
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // Edit admits one change to any number of stored jobs. It validates only the new values, and
@@ -82,7 +83,7 @@ func (e *Edit) checkKeys(stored *job.Spec) *Rejection {
 		// An expression that fails returns "", which is not a valid key.
 		old, _ := e.admitter.expressions.Eval(text, oldVars, nil)
 		if key, _ := e.admitter.expressions.Eval(text, newVars, nil); key != old {
-			return changes("the key " + strconv.Quote(truncateInput(old)) + ", which is computed from " + truncateInput(text))
+			return changes("the key " + strconv.Quote(textutil.Excerpt(old)) + ", which is computed from " + textutil.Excerpt(text))
 		}
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/expression"
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // Keys of limits can be given as expressions over the submission. The node that takes the
@@ -82,12 +83,12 @@ func (a *Admitter) evaluateKeys(s *job.Spec, list []keyExpression) (faults []job
 		key, fault := a.expressions.Eval(*x.text, vars, a.budget)
 		if fault == nil {
 			if wrong := job.ValidateLimitKey(key); wrong != "" {
-				fault = &expression.FieldError{Detail: fmt.Sprintf("gives %q, which %s", truncateInput(key), wrong)}
+				fault = &expression.FieldError{Detail: fmt.Sprintf("gives %q, which %s", textutil.Excerpt(key), wrong)}
 			}
 		}
 		if fault != nil {
 			// Who has submitted the job may not have written it: the type may say it.
-			detail := fmt.Sprintf("%s; it is %s, for jobs of the type %s", fault.Detail, truncateInput(*x.text), s.Type)
+			detail := fmt.Sprintf("%s; it is %s, for jobs of the type %s", fault.Detail, textutil.Excerpt(*x.text), s.Type)
 			faults = append(faults, job.FieldError{Pointer: x.pointer, Detail: detail, Position: fault.Position})
 			continue
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/jsonscan"
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // setUniqueDigest fills in what the state machine shall not have to compute of a submission, and
@@ -63,7 +64,7 @@ func uniqueDigest(s *job.Spec) (digest string, wrong []job.FieldError) {
 			if !ok {
 				// As nothing, or null, it would be the same in all jobs that lack it.
 				pointer := "/unique/by/" + strconv.Itoa(slices.Index(by, name))
-				wrong = append(wrong, job.FieldError{Pointer: pointer, Detail: "is " + strconv.Quote(truncateInput(name)) + ", and there is nothing in the payload"})
+				wrong = append(wrong, job.FieldError{Pointer: pointer, Detail: "is " + strconv.Quote(textutil.Excerpt(name)) + ", and there is nothing in the payload"})
 			}
 			hashPart(h, name, jsonscan.Canonical(value))
 		}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/spf13/pflag"
 )
 
@@ -53,7 +54,7 @@ func Fill(flags *pflag.FlagSet, src Source) error {
 		if src.Getenv != nil {
 			if text := src.Getenv(EnvName(name)); text != "" {
 				if err := flags.Set(name, text); err != nil {
-					return fmt.Errorf("%s=%s in the environment: %w", EnvName(name), truncate(text), err)
+					return fmt.Errorf("%s=%s in the environment: %w", EnvName(name), textutil.TruncateRunes(text, 40), err)
 				}
 				continue
 			}
@@ -65,13 +66,4 @@ func Fill(flags *pflag.FlagSet, src Source) error {
 		}
 	}
 	return nil
-}
-
-// truncate shortens what a person wrote so that it can stand in a message.
-func truncate(s string) string {
-	const most = 40
-	if r := []rune(s); len(r) > most {
-		return string(r[:most-1]) + "…"
-	}
-	return s
 }

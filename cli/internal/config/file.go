@@ -8,10 +8,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/internal/yamldoc"
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
-
-	"github.com/orrery-io/orrery/internal/yamldoc"
 )
 
 // maxFileSize bounds a file, in bytes.
@@ -89,9 +89,9 @@ func addSetting(all map[string]setting, key, value *yaml.Node, names []string, n
 			near = nearest(name, names)
 		}
 		if near != "" {
-			return fmt.Errorf("%q is not a setting; did you mean %s?", truncate(name), near)
+			return fmt.Errorf("%q is not a setting; did you mean %s?", textutil.TruncateRunes(name, 40), near)
 		}
-		return fmt.Errorf("%q is not a setting; they are %s", truncate(name), strings.Join(names, ", "))
+		return fmt.Errorf("%q is not a setting; they are %s", textutil.TruncateRunes(name, 40), strings.Join(names, ", "))
 	}
 	if before, twice := all[name]; twice {
 		return fmt.Errorf("%s is there twice, first in line %d", name, before.line)

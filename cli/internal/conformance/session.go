@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -241,12 +242,12 @@ func readFrame(c *conn, frame []byte) ([]*message, error) {
 		d := json.NewDecoder(bytes.NewReader(b))
 		d.DisallowUnknownFields()
 		if err := d.Decode(&m.wire); err != nil {
-			return nil, violation("messages and fields that the protocol knows", "%s: %s", strings.TrimPrefix(err.Error(), "json: "), truncate(string(b)))
+			return nil, violation("messages and fields that the protocol knows", "%s: %s", strings.TrimPrefix(err.Error(), "json: "), textutil.Truncate(string(b), 400))
 		}
 		v, err := decodeJSON(b)
 		object, _ := v.(map[string]any)
 		if err != nil || len(object) != 1 {
-			return nil, violation("messages with one field, their kind", "%s", truncate(string(b)))
+			return nil, violation("messages with one field, their kind", "%s", textutil.Truncate(string(b), 400))
 		}
 		for kind, body := range object {
 			m.kind = kind
@@ -350,15 +351,6 @@ func (s *session) expect(ctx context.Context, want scriptMessage, patience time.
 		}
 		return false, nil
 	})
-}
-
-// truncate shortens what the agent has sent.
-func truncate(text string) string {
-	const most = 400
-	if len(text) <= most {
-		return text
-	}
-	return strings.ToValidUTF8(text[:most], "") + "…"
 }
 
 var errNoConnection = errors.New("the script sends something without a connection")
