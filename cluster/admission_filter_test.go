@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/cluster/machinetest"
+	"github.com/orrery-io/orrery/cluster/internal/machinetest"
 	"github.com/orrery-io/orrery/fsm/command"
 )
 

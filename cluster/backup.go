@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/cluster/snapshot"
+	"github.com/orrery-io/orrery/cluster/internal/snapshot"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/ctxio"
 	"github.com/orrery-io/orrery/internal/obs"

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	"github.com/orrery-io/orrery/cluster/machinetest"
+	"github.com/orrery-io/orrery/cluster/internal/machinetest"
 )
 
 func TestBootstrap(t *testing.T) {

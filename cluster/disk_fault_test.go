@@ -12,8 +12,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cluster/internal/machinetest"
 	"github.com/orrery-io/orrery/cluster/logstore"
-	"github.com/orrery-io/orrery/cluster/machinetest"
 )
 
 // faultyLogBackend is a log whose writes can be held up or refused.

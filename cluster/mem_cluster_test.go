@@ -14,7 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/cluster/machinetest"
+	"github.com/orrery-io/orrery/cluster/internal/machinetest"
 	"github.com/orrery-io/orrery/cluster/membership"
 )
 

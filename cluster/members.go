@@ -8,8 +8,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cluster/internal/peers"
 	"github.com/orrery-io/orrery/cluster/membership"
-	"github.com/orrery-io/orrery/cluster/peers"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/disk"
 )

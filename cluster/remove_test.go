@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cluster/internal/peers"
 	"github.com/orrery-io/orrery/cluster/membership"
-	"github.com/orrery-io/orrery/cluster/peers"
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/cluster/peers"
-	"github.com/orrery-io/orrery/cluster/snapshot"
+	"github.com/orrery-io/orrery/cluster/internal/peers"
+	"github.com/orrery-io/orrery/cluster/internal/snapshot"
 	"github.com/orrery-io/orrery/fsm"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/cluster/peers"
+	"github.com/orrery-io/orrery/cluster/internal/peers"
 )
 
 // TestRestoreSucceedsWhenRetried follows the "try again" hint of each error that interrupts an upload.

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/cluster/internal/machinetest"
 	"github.com/orrery-io/orrery/cluster/logstore"
-	"github.com/orrery-io/orrery/cluster/machinetest"
 	"github.com/orrery-io/orrery/fsm"
 )
 

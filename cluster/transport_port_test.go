@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/cluster/internal/machinetest"
 	"github.com/orrery-io/orrery/cluster/keyring"
-	"github.com/orrery-io/orrery/cluster/machinetest"
 	"github.com/orrery-io/orrery/cluster/port"
 	"github.com/orrery-io/orrery/cluster/transport"
 	"github.com/orrery-io/orrery/cluster/transport/transporttest"

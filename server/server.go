@@ -12,7 +12,7 @@ import (
 
 	"github.com/orrery-io/orrery/agentconn"
 	"github.com/orrery-io/orrery/cluster"
-	"github.com/orrery-io/orrery/cluster/backups"
+	"github.com/orrery-io/orrery/cluster/backup"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi"
@@ -50,7 +50,7 @@ type Server struct {
 	services    []leader.Service
 	hub         *agentconn.Hub
 	relay       *relay
-	backups     *backups.Service
+	backups     *backup.Service
 	api         *httpapi.API
 	url         string // of the API, as others reach it
 	memory      *memory.Budget
@@ -230,7 +230,7 @@ func (s *Server) openAgentHub(context.Context) error {
 }
 
 func (s *Server) openBackups(context.Context) (err error) {
-	s.backups, err = backups.New(backups.Config{
+	s.backups, err = backup.New(backup.Config{
 		Dir:           s.data.join("backups"),
 		Write:         s.makeBackup,
 		Interval:      s.cfg.BackupEvery,

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	"github.com/orrery-io/orrery/cluster/raftlog"
+	"github.com/orrery-io/orrery/cluster/internal/raftlog"
 )
 
 // Config describes how raft reaches the other nodes.

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/cluster/internal/machinetest"
 	"github.com/orrery-io/orrery/cluster/logstore"
-	"github.com/orrery-io/orrery/cluster/machinetest"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/disk"
 )
