@@ -150,18 +150,6 @@ func (s *Server) congested() bool {
 	return int64(s.net.mesh.QueuedBytes(s.node.Leader())) > s.memory.Share(64, 2*mib, 32*mib)
 }
 
-// maxCongestionWait bounds how long the messages of another node's agents wait: the node must
-// not be taken for dead meanwhile, and its agents have more than one such wait in their
-// leases.
-const maxCongestionWait = time.Second
-
-// waitWhileCongested waits a moment while this node has more results than it can record.
-func (r *relay) waitWhileCongested() {
-	for until := time.Now().Add(maxCongestionWait); r.congested != nil && r.congested() && time.Now().Before(until); {
-		time.Sleep(5 * time.Millisecond)
-	}
-}
-
 // schedulerMemory bounds the leader's decisions.
 func schedulerMemory(b *memory.Budget, cfg scheduler.Config) scheduler.Config {
 	cfg.OutBytes = memoryShare(b, 32, 4, 64)

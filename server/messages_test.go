@@ -6,8 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
@@ -69,21 +67,4 @@ func TestAgentMessagesReachListeners(t *testing.T) {
 			t.Errorf("a message for %s: %v", agent, e)
 		}
 	}
-}
-
-// TestPostsCrossNodes sends messages from node to node, both ways.
-func TestPostsCrossNodes(t *testing.T) {
-	t.Parallel()
-	runSimCluster(t, 2, func(w *simCluster) {
-		w.startAgent("a", 1, []string{w.nodes[1].url}, func(context.Context, *agent.Job[job.JSON]) error { return nil })
-		w.waitUntil("the agent is connected", func() bool { return w.nodeOf("a") != "" })
-		row, err := w.machine.Agent("a")
-		if err != nil {
-			t.Fatal(err)
-		}
-		err = w.nodes[0].relay.Post(w.t.Context(), row, &wire.Post{Topic: "x"})
-		if e, ok := errors.AsType[*job.Error](err); !ok || e.Code != "takes_no_messages" {
-			t.Errorf("an agent without OnMessage: %v", err)
-		}
-	})
 }

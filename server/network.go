@@ -228,14 +228,6 @@ func advertisedURL(explicit, listening, clusterAddr string, tls bool) (string, e
 	return "http://" + net.JoinHostPort(host, p), nil
 }
 
-// newRelay makes the relay of envelopes, over the links when there are any.
-func (s *Server) newRelay() *relay {
-	if s.net == nil {
-		return newRelay(s.data.id.Node, nil, nil, s.log)
-	}
-	return newRelay(s.data.id.Node, s.net.mesh, s.peerIDs, s.log)
-}
-
 // serve registers what other nodes may ask of this one.
 func (n *network) serve(s *Server) {
 	for method, h := range s.node.Handlers() {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/agentconn"
+	"github.com/orrery-io/orrery/agentconn/relay"
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/cluster/backup"
 	"github.com/orrery-io/orrery/fsm"
@@ -49,11 +50,12 @@ type Server struct {
 	sched       *scheduler.Scheduler
 	services    []leader.Service
 	hub         *agentconn.Hub
-	relay       *relay
+	relay       *relay.Relay
 	backups     *backup.Service
 	api         *httpapi.API
 	url         string // of the API, as others reach it
 	memory      *memory.Budget
+	apiMemory   httpapi.MemoryBudget
 	disk        *disk.Budget
 	sockets     socketLimits
 	metrics     *prometheus.Registry
@@ -75,6 +77,7 @@ func New(cfg Config) (_ *Server, err error) {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
 	s := &Server{cfg: cfg, memory: memory.New(cfg.Memory), ready: make(chan struct{}), metrics: prometheus.NewRegistry()}
+	s.apiMemory = requestMemory(s.memory)
 	s.installLogQueue()
 	defer func() {
 		if err != nil {
@@ -87,12 +90,10 @@ func New(cfg Config) (_ *Server, err error) {
 			return nil, err
 		}
 	}
-	room := requestMemory(s.memory)
-	s.relay.streamMemory = room.Streams
 	if s.net != nil {
 		s.net.serve(s)
 	}
-	s.api = s.newAPI(room)
+	s.api = s.newAPI()
 	s.memory.Register(s.metrics)
 	return s, nil
 }
@@ -224,8 +225,7 @@ func (s *Server) openAgentHub(context.Context) error {
 		Log:         s.log,
 		Registerer:  s.metrics,
 	}))
-	s.relay.bind(s.hub, s.sched)
-	s.relay.congested = s.congested
+	s.relay.Bind(s.hub, s.sched)
 	return nil
 }
 
@@ -242,7 +242,7 @@ func (s *Server) openBackups(context.Context) (err error) {
 	return err
 }
 
-func (s *Server) newAPI(room httpapi.MemoryBudget) *httpapi.API {
+func (s *Server) newAPI() *httpapi.API {
 	waiting := s.bootstrapStatus
 	if s.standalone() {
 		waiting = nil // it waits for nobody
@@ -270,9 +270,18 @@ func (s *Server) newAPI(room httpapi.MemoryBudget) *httpapi.API {
 		TempDir:           s.data.join(scratchDirName),
 		DiskReserve:       s.disk.Reserve,
 		DiskLow:           s.diskLow,
-		Memory:            room,
+		Memory:            s.apiMemory,
 		Gatherer:          s.metrics,
 		Registerer:        s.metrics,
 		Log:               s.log,
 	})
+}
+
+// newRelay creates the relay between agents and the leader.
+func (s *Server) newRelay() *relay.Relay {
+	cfg := relay.Config{NodeID: s.data.id.Node, Congested: s.congested, StreamMemory: s.apiMemory.Streams, Log: s.log}
+	if s.net != nil {
+		cfg.Mesh, cfg.PeerIDs = s.net.mesh, s.peerIDs
+	}
+	return relay.New(cfg)
 }

@@ -1,4 +1,4 @@
-package server
+package relay
 
 import (
 	"context"
@@ -50,7 +50,7 @@ type simNode struct {
 	sim   *simCluster
 	id    string
 	url   string
-	relay *relay
+	relay *Relay
 	hub   *agentconn.Hub
 	sched *scheduler.Scheduler
 	mesh  *link.Mesh
@@ -124,13 +124,15 @@ func (w *simCluster) addNode(id string) {
 		}
 		return ids
 	}
-	x.relay = newRelay(id, lossyMesh{x.mesh, x}, others, log)
-	x.sched = scheduler.New(scheduler.Config{Machine: w.machine, Propose: x.propose, Send: x.relay.Deliver, Log: log, OnRepair: failOnRepair(w.t)})
+	x.relay = New(Config{NodeID: id, Mesh: lossyMesh{x.mesh, x}, PeerIDs: others, Log: log})
+	x.sched = scheduler.New(scheduler.Config{Machine: w.machine, Propose: x.propose, Send: x.relay.Deliver, Log: log, OnRepair: func(what string) {
+		w.t.Errorf("the leader repaired its accounting: %s", what)
+	}})
 	x.hub = agentconn.New(agentconn.Config{
 		NodeID: id, ClusterID: w.machine.ClusterID, SendToLeader: x.relay.SendToLeader, Log: log,
 		NodeURLs: w.urls,
 	})
-	x.relay.bind(x.hub, x.sched)
+	x.relay.Bind(x.hub, x.sched)
 	w.nodes = append(w.nodes, x)
 }
 

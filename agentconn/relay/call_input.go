@@ -1,4 +1,4 @@
-package server
+package relay
 
 import (
 	"context"
@@ -11,13 +11,13 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// inputRegistry are what callers of this node send to agents of other nodes, until those fetch it.
+// inputRegistry holds the input streams of this node's callers until another node fetches them.
 type inputRegistry struct {
 	mu   sync.Mutex
 	byID map[string]*agentconn.CallInputReader
 }
 
-// add returns the name under which another node can take r.
+// add registers r and returns the ID under which another node can fetch it.
 func (l *inputRegistry) add(r *agentconn.CallInputReader) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -29,7 +29,7 @@ func (l *inputRegistry) add(r *agentconn.CallInputReader) string {
 	return id
 }
 
-// take returns the reader of that name once; after that, and when there is none, nil.
+// take removes and returns the reader with the given ID, or nil if there is none.
 func (l *inputRegistry) take(id string) *agentconn.CallInputReader {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -38,8 +38,8 @@ func (l *inputRegistry) take(id string) *agentconn.CallInputReader {
 	return r
 }
 
-// serveInput sends what a caller of this node sends to the node whose agents answer.
-func (r *relay) serveInput(ctx context.Context, _ string, body []byte, send func([]byte) error) error {
+// serveInput streams a local caller's input to the node whose agents handle the call.
+func (r *Relay) serveInput(ctx context.Context, _ string, body []byte, send func([]byte) error) error {
 	in := r.inputs.take(string(body))
 	if in == nil {
 		return job.Errorf(job.NotFound, "call_not_found", "the call has ended")
@@ -62,9 +62,9 @@ func (r *relay) serveInput(ctx context.Context, _ string, body []byte, send func
 	}
 }
 
-// fetchInput fills in with what a caller of another node sends, once an agent wants it. When that
-// breaks off it ends the call.
-func (r *relay) fetchInput(ctx context.Context, node, id string, in *agentconn.CallInput, end context.CancelCauseFunc) {
+// fetchInput copies a remote caller's input to in, once an agent starts reading. It cancels the
+// call if the stream breaks.
+func (r *Relay) fetchInput(ctx context.Context, node, id string, in *agentconn.CallInput, end context.CancelCauseFunc) {
 	if in.WaitForReader(ctx) != nil {
 		return
 	}

@@ -1,11 +1,13 @@
-package server
+package relay
 
 import (
 	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -111,6 +113,74 @@ func TestRemoteCallAppliesBackpressure(t *testing.T) {
 			}
 		case <-time.After(time.Minute):
 			t.Error("the handler goes on for nobody")
+		}
+	})
+}
+
+// TestCallInputReachesAllNodes gives agents on two nodes the same input, at the pace of the slowest.
+func TestCallInputReachesAllNodes(t *testing.T) {
+	t.Parallel()
+	runSimCluster(t, 2, func(w *simCluster) {
+		const parts, size = 200, 32 << 10
+		var mu sync.Mutex
+		read := map[string]int{}
+		step := make(chan struct{})
+		var agents []*job.Agent
+		for i, id := range []string{"here", "there", "slow"} {
+			w.startAgent(id, 1, []string{w.nodes[i%2].url}, func(_ context.Context, j *agent.Job[job.JSON]) error {
+				buf := make([]byte, size)
+				for n := 0; ; n++ {
+					if id == "slow" {
+						<-step
+					}
+					if _, err := io.ReadFull(j.Input(), buf); err != nil {
+						return fmt.Errorf("%d parts: %w", n, err)
+					}
+					if buf[0] != byte(n) || buf[size-1] != byte(n) {
+						t.Errorf("%s: part %d is %d", id, n, buf[0])
+					}
+					mu.Lock()
+					read[id] = n + 1
+					mu.Unlock()
+				}
+			})
+			w.waitUntil(id+" is connected", func() bool { return w.nodeOf(id) != "" })
+			row, err := w.machine.Agent(job.Key(id))
+			if err != nil {
+				t.Fatal(err)
+			}
+			agents = append(agents, row)
+		}
+		in := agentconn.NewCallInput()
+		go func() {
+			for i := range parts {
+				if err := in.Put(w.t.Context(), wire.Chunk{Bytes: bytes.Repeat([]byte{byte(i)}, size)}); err != nil {
+					t.Error(err)
+				}
+			}
+			in.End()
+		}()
+		go func() {
+			for i := range parts + 1 {
+				synctest.Wait()
+				mu.Lock()
+				if ahead := max(read["here"], read["there"]) - i; ahead > 100 {
+					t.Errorf("others are %d parts ahead of the slowest", ahead)
+				}
+				mu.Unlock()
+				step <- struct{}{}
+			}
+		}()
+		answers := 0
+		err := w.nodes[0].relay.Ask(w.t.Context(), &agentconn.CallRequest{Agents: agents, Call: wire.Call{Type: "work", Input: true}, Input: in}, func(by job.Key, m *wire.Message) error {
+			if m.Reply == nil || m.Reply.Error == nil || m.Reply.Error.Message != fmt.Sprint(parts, " parts: EOF") {
+				t.Errorf("%s: %+v", by, m.Reply)
+			}
+			answers++
+			return nil
+		})
+		if err != nil || answers != 3 {
+			t.Errorf("%d answers, %v", answers, err)
 		}
 	})
 }

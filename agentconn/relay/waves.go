@@ -1,4 +1,4 @@
-package server
+package relay
 
 import (
 	"context"
@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// Thousands of goroutines that become runnable at once keep Raft's own waiting for longer than the leader's
-// lease. So the agents of a node are called in waves of waveSize; the next one begins when the one before has
-// answered, or after waveTimeout.
+// Thousands of goroutines that become runnable together delay Raft's goroutines for longer than the
+// leader's lease. Agents are therefore called in waves of waveSize. A wave starts when the previous
+// one has finished, or after waveTimeout.
 const (
 	waveSize    = 128
 	waveTimeout = 20 * time.Millisecond

@@ -1,4 +1,4 @@
-package server
+package relay
 
 import (
 	"log/slog"
@@ -12,7 +12,7 @@ import (
 
 // recordingScheduler is a leader that notes how much came at a time.
 type recordingScheduler struct {
-	relayScheduler
+	Scheduler
 	sizes chan int
 }
 
@@ -31,8 +31,8 @@ func TestIdleHeartbeatsAreBatched(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		leader := &recordingScheduler{sizes: make(chan int, 200)}
-		r := newRelay("n1", nil, nil, slog.New(slog.DiscardHandler))
-		r.bind(nil, leader)
+		r := New(Config{NodeID: "n1", Log: slog.New(slog.DiscardHandler)})
+		r.Bind(nil, leader)
 		r.leadership.Store(&leadership{leader: "n1", isLocal: true})
 		say := func(h *wire.Heartbeat) { r.SendToLeader([]wire.Envelope{{Messages: []wire.Message{{Heartbeat: h}}}}) }
 		for range 100 {

@@ -1,4 +1,4 @@
-package server
+package relay
 
 import (
 	"context"
@@ -15,20 +15,21 @@ import (
 // adds if it streams input. Unread replies are limited separately, by agentconn.Config.ReplyBytes.
 const callMemoryBytes, callInputMemoryBytes = 64 << 10, 512 << 10
 
-// Ask implements httpapi.Caller: the agents answer a call, each on the node that it is
-// connected to.
-func (r *relay) Ask(ctx context.Context, req *agentconn.CallRequest, tell func(agent job.Key, m *wire.Message) error) error {
-	told := replySink{cancel: func(error) {}, onMessage: tell}
+// Ask sends a call to each of the request's agents, through the node that the agent is connected
+// to. It passes their chunks and replies to onMessage, one at a time, and stops at the first error
+// that onMessage returns.
+func (r *Relay) Ask(ctx context.Context, req *agentconn.CallRequest, onMessage func(agent job.Key, m *wire.Message) error) error {
+	sink := replySink{cancel: func(error) {}, onMessage: onMessage}
 	if len(req.Agents) == 1 && req.Input == nil { // there is nobody else to stop
-		r.callNode(ctx, r.nodeOf(req.Agents[0]), &nodeCall{agents: []job.Key{req.Agents[0].Key()}, call: &req.Call}, &told)
-		if told.err != nil {
-			return told.err
+		r.callNode(ctx, r.nodeOf(req.Agents[0]), &nodeCall{agents: []job.Key{req.Agents[0].Key()}, call: &req.Call}, &sink)
+		if sink.err != nil {
+			return sink.err
 		}
 		return context.Cause(ctx)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	told.cancel = cancel
+	sink.cancel = cancel
 	byNode := make(map[string]*nodeCall)
 	for _, a := range req.Agents {
 		node := r.nodeOf(a)
@@ -43,27 +44,27 @@ func (r *relay) Ask(ctx context.Context, req *agentconn.CallRequest, tell func(a
 	}
 	if len(byNode) == 1 {
 		for node, x := range byNode {
-			r.callNode(ctx, node, x, &told)
+			r.callNode(ctx, node, x, &sink)
 		}
 		return context.Cause(ctx)
 	}
 	var asking sync.WaitGroup
 	for node, x := range byNode {
-		asking.Go(func() { r.callNode(ctx, node, x, &told) })
+		asking.Go(func() { r.callNode(ctx, node, x, &sink) })
 	}
 	asking.Wait()
 	return context.Cause(ctx)
 }
 
-// nodeOf is the node that an agent is connected to, as far as is known.
-func (r *relay) nodeOf(a *job.Agent) string {
+// nodeOf returns the node that an agent is recorded to be connected to.
+func (r *Relay) nodeOf(a *job.Agent) string {
 	if a.Node == "" || r.mesh == nil {
 		return r.node
 	}
 	return a.Node
 }
 
-// nodeCall is what agents of one node are asked.
+// nodeCall is the part of a call that goes to the agents of one node.
 type nodeCall struct {
 	agents []job.Key
 	call   *wire.Call
@@ -91,15 +92,16 @@ func (x *nodeCall) close() {
 	}
 }
 
-// replySink passes on what agents say, one after the other. The first error ends it all.
+// replySink serializes the delivery of chunks and replies to the caller. The first error cancels
+// the call.
 type replySink struct {
 	cancel    context.CancelCauseFunc
 	mu        sync.Mutex
 	onMessage func(agent job.Key, m *wire.Message) error
-	err       error // of tell; nothing is passed on after it
+	err       error // of onMessage; nothing is passed on after it
 }
 
-// errCallerGone means that the caller wants nothing more.
+// errCallerGone stops a stream whose caller no longer reads replies.
 var errCallerGone = errors.New("the caller wants nothing more")
 
 func (t *replySink) deliver(ctx context.Context, agent job.Key, m *wire.Message) bool {
@@ -114,7 +116,7 @@ func (t *replySink) deliver(ctx context.Context, agent job.Key, m *wire.Message)
 	return t.err == nil
 }
 
-// failureReply is the reply in the place of an agent's own.
+// failureReply returns the reply that stands in for an agent that could not answer.
 func failureReply(err error) *wire.Message {
 	kind, text := "agent_gone", err.Error()
 	if e, ok := errors.AsType[*job.Error](err); ok {
@@ -123,10 +125,10 @@ func failureReply(err error) *wire.Message {
 	return &wire.Message{Reply: &wire.Reply{Outcome: job.OutcomeFailed.String(), Error: &wire.Failure{Kind: kind, Message: text}}}
 }
 
-// callNode has agents of one node answer.
-func (r *relay) callNode(ctx context.Context, node string, x *nodeCall, told *replySink) {
+// callNode calls the agents of one node.
+func (r *Relay) callNode(ctx context.Context, node string, x *nodeCall, sink *replySink) {
 	if node == r.node {
-		r.callLocalAgents(ctx, x, told)
+		r.callLocalAgents(ctx, x, sink)
 		return
 	}
 	silent := make(map[job.Key]bool, len(x.agents))
@@ -159,7 +161,7 @@ func (r *relay) callNode(ctx context.Context, node string, x *nodeCall, told *re
 					if m.Reply != nil {
 						delete(silent, job.Key(envs[i].Agent))
 					}
-					if !told.deliver(ctx, job.Key(envs[i].Agent), m) {
+					if !sink.deliver(ctx, job.Key(envs[i].Agent), m) {
 						return errCallerGone
 					}
 				}
@@ -171,12 +173,12 @@ func (r *relay) callNode(ctx context.Context, node string, x *nodeCall, told *re
 		r.log.DebugContext(ctx, "agents of a node have not answered a call", obs.Node(node), obs.Err(err))
 	}
 	for a := range silent {
-		told.deliver(ctx, a, failureReply(err))
+		sink.deliver(ctx, a, failureReply(err))
 	}
 }
 
-// callLocalAgents has agents that are connected to this node answer.
-func (r *relay) callLocalAgents(ctx context.Context, x *nodeCall, told *replySink) {
+// callLocalAgents calls agents that are connected to this node.
+func (r *Relay) callLocalAgents(ctx context.Context, x *nodeCall, sink *replySink) {
 	input := func(i int) *agentconn.CallInputReader {
 		if i < len(x.inputReaders) {
 			return x.inputReaders[i]
@@ -184,24 +186,24 @@ func (r *relay) callLocalAgents(ctx context.Context, x *nodeCall, told *replySin
 		return nil
 	}
 	if len(x.agents) == 1 {
-		r.callAgent(ctx, x.agents[0], x.call, input(0), told)
+		r.callAgent(ctx, x.agents[0], x.call, input(0), sink)
 		return
 	}
-	runInWaves(ctx, len(x.agents), func(i int) { r.callAgent(ctx, x.agents[i], x.call, input(i), told) })
+	runInWaves(ctx, len(x.agents), func(i int) { r.callAgent(ctx, x.agents[i], x.call, input(i), sink) })
 }
 
-// callAgent has one agent answer; input is nil when the caller sends nothing.
-func (r *relay) callAgent(ctx context.Context, agent job.Key, call *wire.Call, input *agentconn.CallInputReader, told *replySink) {
+// callAgent calls one local agent. input is nil if the caller streams no input.
+func (r *Relay) callAgent(ctx context.Context, agent job.Key, call *wire.Call, input *agentconn.CallInputReader, sink *replySink) {
 	if input != nil {
 		defer input.Close()
 	}
 	x, err := r.hub.Call(ctx, agent, *call)
 	if err != nil {
-		told.deliver(ctx, agent, failureReply(err))
+		sink.deliver(ctx, agent, failureReply(err))
 		return
 	}
 	if x == nil { // nobody waits for the answer
-		told.deliver(ctx, agent, &wire.Message{Reply: &wire.Reply{Outcome: job.OutcomeCompleted.String()}})
+		sink.deliver(ctx, agent, &wire.Message{Reply: &wire.Reply{Outcome: job.OutcomeCompleted.String()}})
 		return
 	}
 	if input != nil {
@@ -217,14 +219,14 @@ func (r *relay) callAgent(ctx context.Context, agent job.Key, call *wire.Call, i
 		if err != nil {
 			m = *failureReply(err)
 		}
-		if !told.deliver(ctx, agent, &m) || m.Reply != nil {
+		if !sink.deliver(ctx, agent, &m) || m.Reply != nil {
 			return
 		}
 	}
 }
 
-// serveCall has this node's agents answer a call for another node.
-func (r *relay) serveCall(ctx context.Context, from string, body []byte, send func([]byte) error) error {
+// serveCall calls this node's agents on behalf of another node.
+func (r *Relay) serveCall(ctx context.Context, from string, body []byte, send func([]byte) error) error {
 	envs, err := wire.DecodeEnvelopes(body, peerDecodeLimits())
 	if err != nil || len(envs) == 0 || len(envs[0].Messages) != 1 || envs[0].Messages[0].Call == nil {
 		return job.Errorf(job.Invalid, "invalid_request", "the request has no call")

@@ -1,7 +1,8 @@
-package server
+package relay
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -13,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/scheduler"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
@@ -252,4 +254,21 @@ func runLossyScenario(w *simCluster, random *rand.Rand) {
 			}
 		}
 	}
+}
+
+// TestPostsCrossNodes sends messages from node to node, both ways.
+func TestPostsCrossNodes(t *testing.T) {
+	t.Parallel()
+	runSimCluster(t, 2, func(w *simCluster) {
+		w.startAgent("a", 1, []string{w.nodes[1].url}, func(context.Context, *agent.Job[job.JSON]) error { return nil })
+		w.waitUntil("the agent is connected", func() bool { return w.nodeOf("a") != "" })
+		row, err := w.machine.Agent("a")
+		if err != nil {
+			t.Fatal(err)
+		}
+		err = w.nodes[0].relay.Post(w.t.Context(), row, &wire.Post{Topic: "x"})
+		if e, ok := errors.AsType[*job.Error](err); !ok || e.Code != "takes_no_messages" {
+			t.Errorf("an agent without OnMessage: %v", err)
+		}
+	})
 }

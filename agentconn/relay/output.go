@@ -1,4 +1,4 @@
-package server
+package relay
 
 import (
 	"context"
@@ -10,9 +10,9 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// Output implements httpapi.Hub: it gives each what an attempt sends whose agent is connected to
-// node, until the attempt has ended.
-func (r *relay) Output(ctx context.Context, node string, opts agentconn.OutputOptions, each func(c *wire.Chunk) error) error {
+// Output calls each for every output chunk of an attempt whose agent is connected to node, until
+// the attempt ends.
+func (r *Relay) Output(ctx context.Context, node string, opts agentconn.OutputOptions, each func(c *wire.Chunk) error) error {
 	if node == r.node || node == "" || r.mesh == nil {
 		return r.streamLocalOutput(ctx, opts, each)
 	}
@@ -39,7 +39,7 @@ func (r *relay) Output(ctx context.Context, node string, opts agentconn.OutputOp
 	return nil
 }
 
-func (r *relay) streamLocalOutput(ctx context.Context, opts agentconn.OutputOptions, each func(c *wire.Chunk) error) error {
+func (r *Relay) streamLocalOutput(ctx context.Context, opts agentconn.OutputOptions, each func(c *wire.Chunk) error) error {
 	out := r.hub.Output(opts)
 	defer out.Close()
 	for {
@@ -56,8 +56,8 @@ func (r *relay) streamLocalOutput(ctx context.Context, opts agentconn.OutputOpti
 	}
 }
 
-// serveOutput sends another node what an attempt of this node's agents sends.
-func (r *relay) serveOutput(ctx context.Context, _ string, body []byte, send func([]byte) error) error {
+// serveOutput streams the output of a local attempt to another node.
+func (r *Relay) serveOutput(ctx context.Context, _ string, body []byte, send func([]byte) error) error {
 	var opts agentconn.OutputOptions
 	if err := json.Unmarshal(body, &opts); err != nil {
 		return job.Errorf(job.Invalid, "invalid_request", "the request names no attempt")

@@ -1,4 +1,4 @@
-package server
+package relay
 
 import (
 	"sync"
@@ -7,20 +7,20 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// heartbeatBatchInterval is for how long heartbeats are gathered. They are the most of what very many idle agents say, and no
-// one waits for them.
+// heartbeatBatchInterval is how long idle heartbeats are batched. They make up most of the traffic
+// of many idle agents, and are not urgent.
 const heartbeatBatchInterval = 50 * time.Millisecond
 
-// heartbeatBatch are heartbeats for the leader of agents that have nothing. The first one goes at once, those that follow within
-// heartbeatBatchInterval together. Other messages of their agents may overtake them: such a heartbeat says nothing of what
-// the agent was given after it.
+// heartbeatBatch buffers the heartbeats of agents that hold no attempts. The first is sent
+// immediately, and those that follow within heartbeatBatchInterval are sent together. Other
+// messages may overtake them, which is safe because a heartbeat does not cover later dispatches.
 type heartbeatBatch struct {
 	mu           sync.Mutex
 	timerRunning bool
 	envs         []wire.Envelope
 }
 
-// isIdleHeartbeat reports whether an envelope has nothing but such a heartbeat.
+// isIdleHeartbeat reports whether an envelope contains only a heartbeat that lists no attempts.
 func isIdleHeartbeat(e *wire.Envelope) bool {
 	if e.SessionUp != nil || e.SessionDown != nil || len(e.Messages) != 1 {
 		return false
@@ -29,8 +29,8 @@ func isIdleHeartbeat(e *wire.Envelope) bool {
 	return h != nil && len(h.Held)+len(h.Outbox) == 0
 }
 
-// batchHeartbeat keeps a heartbeat for later. False means that it goes at once.
-func (r *relay) batchHeartbeat(e *wire.Envelope) bool {
+// batchHeartbeat buffers a heartbeat. It returns false if the caller must send it immediately.
+func (r *Relay) batchHeartbeat(e *wire.Envelope) bool {
 	b := &r.heartbeats
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -43,8 +43,8 @@ func (r *relay) batchHeartbeat(e *wire.Envelope) bool {
 	return false
 }
 
-// flushHeartbeats gives the leader what was gathered.
-func (r *relay) flushHeartbeats() {
+// flushHeartbeats sends the buffered heartbeats to the leader.
+func (r *Relay) flushHeartbeats() {
 	b := &r.heartbeats
 	b.mu.Lock()
 	envs := b.envs

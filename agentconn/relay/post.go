@@ -1,4 +1,4 @@
-package server
+package relay
 
 import (
 	"context"
@@ -8,8 +8,8 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// Post implements httpapi.Hub: it gives a message to an agent, on whichever node that is.
-func (r *relay) Post(ctx context.Context, to *job.Agent, p *wire.Post) error {
+// Post sends a message to an agent, whichever node it is connected to.
+func (r *Relay) Post(ctx context.Context, to *job.Agent, p *wire.Post) error {
 	node := r.nodeOf(to)
 	if node == r.node {
 		return r.hub.Post(ctx, to.Key(), p)
@@ -22,7 +22,7 @@ func (r *relay) Post(ctx context.Context, to *job.Agent, p *wire.Post) error {
 	return err
 }
 
-func (r *relay) servePost(ctx context.Context, _ string, body []byte) ([]byte, error) {
+func (r *Relay) servePost(ctx context.Context, _ string, body []byte) ([]byte, error) {
 	envs, err := wire.DecodeEnvelopes(body, peerDecodeLimits())
 	if err != nil || len(envs) != 1 || len(envs[0].Messages) != 1 || envs[0].Messages[0].Post == nil {
 		return nil, job.Errorf(job.Invalid, "invalid_request", "the request has no message")
@@ -30,9 +30,9 @@ func (r *relay) servePost(ctx context.Context, _ string, body []byte) ([]byte, e
 	return nil, r.hub.Post(ctx, job.Key(envs[0].Agent), envs[0].Messages[0].Post)
 }
 
-// Listen implements httpapi.Hub: it gives each what an agent sends that is connected to node, until ctx
-// ends, and how many messages are missing before that.
-func (r *relay) Listen(ctx context.Context, node string, agent job.Key, each func(posts []*wire.Post, dropped int) error) error {
+// Listen calls each with the messages that an agent on the given node posts, until ctx ends.
+// dropped is the number of messages that were lost before them.
+func (r *Relay) Listen(ctx context.Context, node string, agent job.Key, each func(posts []*wire.Post, dropped int) error) error {
 	if node == r.node || node == "" || r.mesh == nil {
 		return r.listenLocal(ctx, agent, each)
 	}
@@ -61,7 +61,7 @@ func (r *relay) Listen(ctx context.Context, node string, agent job.Key, each fun
 	return nil
 }
 
-func (r *relay) listenLocal(ctx context.Context, agent job.Key, each func(posts []*wire.Post, dropped int) error) error {
+func (r *Relay) listenLocal(ctx context.Context, agent job.Key, each func(posts []*wire.Post, dropped int) error) error {
 	l := r.hub.Listen(agent)
 	defer r.hub.StopListening(l)
 	for {
@@ -78,8 +78,8 @@ func (r *relay) listenLocal(ctx context.Context, agent job.Key, each func(posts 
 	}
 }
 
-// serveListen sends another node what an agent of this one sends.
-func (r *relay) serveListen(ctx context.Context, _ string, body []byte, send func([]byte) error) error {
+// serveListen streams the messages of a local agent to another node.
+func (r *Relay) serveListen(ctx context.Context, _ string, body []byte, send func([]byte) error) error {
 	if !r.streamMemory.Acquire(streamMemoryBytes) {
 		return job.Errorf(job.Unavailable, "too_many_streams", "node %s has reached its memory limit for streams and calls", r.node)
 	}

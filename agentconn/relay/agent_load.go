@@ -1,4 +1,4 @@
-package server
+package relay
 
 import (
 	"bytes"
@@ -12,19 +12,14 @@ import (
 	"github.com/orrery-io/orrery/scheduler"
 )
 
-// caller asks other nodes; *link.Mesh does.
-type caller interface {
-	Call(ctx context.Context, node, method string, body []byte) ([]byte, error)
-}
-
-// How long the agents' load that the leader told counts as new, and how long to wait
-// for it. A list of agents asks for each of them.
 const (
-	loadCacheTTL       = 250 * time.Millisecond
+	// loadCacheTTL is how long agent loads are cached. Listing agents looks up the load of each one.
+	loadCacheTTL = 250 * time.Millisecond
+	// leaderQueryTimeout limits a query to the leader.
 	leaderQueryTimeout = 2 * time.Second
 )
 
-// loadCache is what the leader told of the agents' load.
+// loadCache holds the agent loads that the leader last returned.
 type loadCache struct {
 	mu        sync.Mutex
 	fetchedAt time.Time
@@ -32,9 +27,8 @@ type loadCache struct {
 	byAgent   map[job.Key]scheduler.AgentLoad
 }
 
-// AgentLoad implements httpapi.Scheduler on every node: the leader knows, the others
-// ask it. false means that nobody knows.
-func (r *relay) AgentLoad(key job.Key) (scheduler.AgentLoad, bool) {
+// AgentLoad returns the leader's view of an agent's load, or false if it is unknown.
+func (r *Relay) AgentLoad(key job.Key) (scheduler.AgentLoad, bool) {
 	leader := r.leadership.Load().leader
 	if leader == r.node || leader == "" || r.mesh == nil {
 		return r.sched.AgentLoad(key)
@@ -49,8 +43,8 @@ func (r *relay) AgentLoad(key job.Key) (scheduler.AgentLoad, bool) {
 	return load, ok
 }
 
-// fetchLoads asks the leader; nil when it does not answer.
-func (r *relay) fetchLoads(leader string) map[job.Key]scheduler.AgentLoad {
+// fetchLoads queries the leader. It returns nil if the query fails.
+func (r *Relay) fetchLoads(leader string) map[job.Key]scheduler.AgentLoad {
 	ctx, cancel := context.WithTimeout(context.Background(), leaderQueryTimeout)
 	defer cancel()
 	b, err := r.mesh.Call(ctx, leader, methodAgentLoad, nil)
@@ -65,8 +59,8 @@ func (r *relay) fetchLoads(leader string) map[job.Key]scheduler.AgentLoad {
 	return all
 }
 
-// serveLoad tells another node, as a gob: JSON is too slow for the loads of 10,000 agents.
-func (r *relay) serveLoad(context.Context, string, []byte) ([]byte, error) {
+// serveLoad returns the load of all agents as a gob, because JSON is too slow for 10,000 agents.
+func (r *Relay) serveLoad(context.Context, string, []byte) ([]byte, error) {
 	all, ok := r.sched.AgentLoads()
 	if !ok {
 		return nil, job.ErrNotLeader

@@ -1,10 +1,9 @@
-package server
+package relay
 
 import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"iter"
 	"time"
 
 	"github.com/orrery-io/orrery/agentconn"
@@ -13,21 +12,15 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// streamer asks other nodes for streams; *link.Mesh does.
-type streamer interface {
-	Stream(ctx context.Context, node, method string, body []byte) iter.Seq2[[]byte, error]
-}
-
-// followRetryInterval is how often a follower looks for nodes that it doesn't follow: new
-// ones, and those that could not be reached.
+// followRetryInterval is how often a follower subscribes to new nodes and retries unreachable ones.
 const followRetryInterval = time.Second
 
-// streamMemoryBytes is what a follower at another node counts, in bytes: what waits for it.
+// streamMemoryBytes is the memory charged for the buffers of one stream to another node.
 const streamMemoryBytes = 256 << 10
 
-// FollowLog returns what the job's attempts log and report from now on, on whichever
-// node its agent is. The caller closes the Follower.
-func (r *relay) FollowLog(id job.ID) *agentconn.LogFollower {
+// FollowLog streams a job's log lines and progress from now on, whichever node its agent is
+// connected to. The caller must close the follower.
+func (r *Relay) FollowLog(id job.ID) *agentconn.LogFollower {
 	f := r.hub.FollowLog(id)
 	if r.mesh != nil {
 		go r.followRemoteNodes(f, id)
@@ -35,8 +28,8 @@ func (r *relay) FollowLog(id job.ID) *agentconn.LogFollower {
 	return f
 }
 
-// followRemoteNodes shows f what comes from the other nodes, until f is closed.
-func (r *relay) followRemoteNodes(f *agentconn.LogFollower, id job.ID) {
+// followRemoteNodes publishes the updates from all other nodes to f, until f is closed.
+func (r *Relay) followRemoteNodes(f *agentconn.LogFollower, id job.ID) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	following := make(map[string]bool)
@@ -70,8 +63,8 @@ func (r *relay) followRemoteNodes(f *agentconn.LogFollower, id job.ID) {
 	}
 }
 
-// followNode shows f what comes from one node, until the stream ends.
-func (r *relay) followNode(ctx context.Context, f *agentconn.LogFollower, node string, id job.ID) {
+// followNode publishes the updates from one node to f, until the stream ends.
+func (r *Relay) followNode(ctx context.Context, f *agentconn.LogFollower, node string, id job.ID) {
 	for b, err := range r.mesh.Stream(ctx, node, methodFollowLog, binary.AppendVarint(nil, int64(id))) {
 		if err != nil {
 			if ctx.Err() == nil {
@@ -90,8 +83,8 @@ func (r *relay) followNode(ctx context.Context, f *agentconn.LogFollower, node s
 	}
 }
 
-// serveFollow shows another node what this node's agents log of a job.
-func (r *relay) serveFollow(ctx context.Context, _ string, body []byte, send func([]byte) error) error {
+// serveFollow streams the log of a job on this node's agents to another node.
+func (r *Relay) serveFollow(ctx context.Context, _ string, body []byte, send func([]byte) error) error {
 	id, n := binary.Varint(body)
 	if n <= 0 {
 		return job.Errorf(job.Invalid, "invalid_request", "the request names no job")
@@ -121,12 +114,12 @@ func (r *relay) serveFollow(ctx context.Context, _ string, body []byte, send fun
 	}
 }
 
-// encodeLogUpdate writes an update as the number of dropped lines and a frame.
+// encodeLogUpdate encodes an update as the number of dropped lines followed by a frame.
 func encodeLogUpdate(u agentconn.LogUpdate) ([]byte, error) {
 	return wire.AppendFrame(binary.AppendUvarint(nil, uint64(max(0, u.Dropped))), wire.Msgpack, []wire.Message{u.Message()})
 }
 
-// decodeLogUpdates is the reverse. Of one update several can come.
+// decodeLogUpdates reverses encodeLogUpdate.
 func decodeLogUpdates(b []byte) ([]agentconn.LogUpdate, error) {
 	dropped, n := binary.Uvarint(b)
 	if n <= 0 {

@@ -1,0 +1,147 @@
+package relay
+
+import (
+	"encoding/binary"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// SendToLeader forwards envelopes from this node's agents to the leader. It is the hub's
+// agentconn.Config.SendToLeader.
+func (r *Relay) SendToLeader(envs []wire.Envelope) {
+	if len(envs) != 1 || !isIdleHeartbeat(&envs[0]) || !r.batchHeartbeat(&envs[0]) {
+		r.forwardToLeader(envs)
+	}
+}
+
+// forwardToLeader sends envelopes to the leader without batching heartbeats.
+func (r *Relay) forwardToLeader(envs []wire.Envelope) {
+	switch l := r.leadership.Load(); {
+	case l.leader == r.node:
+		r.sched.Deliver(envs)
+	case l.leader == "" || !r.sendEnvelopes(l.leader, methodToLeader, 0, envs):
+		r.markStale()
+	}
+}
+
+// Deliver forwards envelopes from the scheduler to the nodes that hold the agents' sockets.
+func (r *Relay) Deliver(envs []wire.Envelope) {
+	elsewhere := func(e wire.Envelope) bool { return e.Node != r.node }
+	if !slices.ContainsFunc(envs, elsewhere) {
+		r.hub.Deliver(envs)
+		return
+	}
+	byNode := make(map[string][]wire.Envelope)
+	for _, e := range envs {
+		byNode[e.Node] = append(byNode[e.Node], e)
+	}
+	term := r.leadership.Load().term
+	for node, envs := range byNode {
+		switch {
+		case node == r.node:
+			r.hub.Deliver(envs)
+		case r.mesh == nil || !r.sendEnvelopes(node, methodFromLeader, term, envs):
+			r.markNodeStale(node)
+		}
+	}
+}
+
+// sendEnvelopes sends envelopes to a node. It returns false if the link dropped any of them.
+func (r *Relay) sendEnvelopes(node, method string, term uint64, envs []wire.Envelope) bool {
+	if r.mesh == nil {
+		return false
+	}
+	all := true
+	for piece, size := range splitEnvelopes(envs) {
+		body := make([]byte, 0, size+binary.MaxVarintLen64)
+		if method == methodFromLeader {
+			body = binary.AppendUvarint(body, term)
+		}
+		body, err := wire.AppendEnvelopes(body, piece)
+		if err != nil {
+			r.log.Error("message to a node left out", obs.Node(node), obs.Err(err))
+			continue
+		}
+		all = r.mesh.Send(node, method, body) && all
+	}
+	return all
+}
+
+// splitEnvelopes splits envelopes, in order, into batches of about wire.TargetFrameSize. It yields
+// each batch with an upper bound on its encoded size.
+func splitEnvelopes(envs []wire.Envelope) iter.Seq2[[]wire.Envelope, int] {
+	return func(yield func([]wire.Envelope, int) bool) {
+		piece := make([]wire.Envelope, 0, len(envs))
+		size := 0
+		for _, e := range envs {
+			for first := true; first || len(e.Messages) > 0; first = false {
+				part := e
+				n := wire.BatchLen(e.Messages)
+				part.Messages, e.Messages = e.Messages[:n:n], e.Messages[n:]
+				if !first {
+					part.SessionUp, part.Reannounced = nil, false
+				}
+				if len(e.Messages) > 0 {
+					part.SessionDown = nil // it comes after the messages
+				}
+				if s := part.Msgsize(); size > 0 && size+s > wire.TargetFrameSize {
+					if !yield(piece, size) {
+						return
+					}
+					piece, size = nil, 0
+				}
+				piece = append(piece, part)
+				size += part.Msgsize()
+			}
+		}
+		if len(piece) > 0 {
+			yield(piece, size)
+		}
+	}
+}
+
+// handleFromNode receives envelopes from another node's agents.
+func (r *Relay) handleFromNode(from string, body []byte) {
+	if l := r.leadership.Load(); l.leader != r.node && l.leader != "" {
+		return // the other node will learn who leads, and announce its sessions there
+	}
+	envs, err := wire.DecodeEnvelopes(body, peerDecodeLimits())
+	if err != nil {
+		r.log.Error("message of a node not understood", obs.Node(from), obs.Err(err))
+		return
+	}
+	for i := range envs {
+		envs[i].Node = from
+	}
+	r.waitWhileCongested()
+	r.sched.Deliver(envs)
+}
+
+// handleFromLeader receives envelopes for this node's agents.
+func (r *Relay) handleFromLeader(from string, body []byte) {
+	term, n := binary.Uvarint(body)
+	if n <= 0 || term < r.leadership.Load().term {
+		return // from a leader of an earlier term
+	}
+	envs, err := wire.DecodeEnvelopes(body[n:], peerDecodeLimits())
+	if err != nil {
+		r.log.Error("message of the leader not understood", obs.Node(from), obs.Err(err))
+		return
+	}
+	r.hub.Deliver(envs)
+}
+
+// maxCongestionWait limits how long messages from another node's agents are delayed. It is short
+// enough that the node is not considered dead, and that an agent's lease covers several delays.
+const maxCongestionWait = time.Second
+
+// waitWhileCongested applies backpressure while this node has more results than it can record.
+func (r *Relay) waitWhileCongested() {
+	for until := time.Now().Add(maxCongestionWait); r.congested != nil && r.congested() && time.Now().Before(until); {
+		time.Sleep(5 * time.Millisecond)
+	}
+}

@@ -1,0 +1,10 @@
+package relay
+
+import (
+	"os"
+	"testing"
+
+	"github.com/orrery-io/orrery/internal/testenv"
+)
+
+func TestMain(m *testing.M) { os.Exit(testenv.RunParallel(m, 6)) }

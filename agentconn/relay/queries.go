@@ -1,0 +1,114 @@
+package relay
+
+import (
+	"context"
+	"encoding/json"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/scheduler"
+)
+
+// The JSON bodies of queries to the leader. The field names are part of the node protocol.
+type (
+	keyUsageRequest struct {
+		Namespace, Prefix string
+		Limit             int `json:"Most"`
+	}
+	keyUsageResponse struct {
+		Uses  []scheduler.KeyUse
+		Total int `json:"All"`
+	}
+	tenantsRequest struct {
+		Queue job.Key
+		Limit int `json:"Most"`
+	}
+	tenantsResponse struct {
+		Tenants []scheduler.Turn `json:"Turns"`
+		Total   int              `json:"All"`
+	}
+)
+
+// KeyUses returns the usage of up to limit keys with the given prefix, and the total number of such
+// keys. It queries the leader.
+func (r *Relay) KeyUses(ctx context.Context, namespace, prefix string, limit int) ([]scheduler.KeyUse, int, error) {
+	a, err := queryLeader(ctx, r, methodKeyUsage, keyUsageRequest{namespace, prefix, limit}, r.keyUsageLocal)
+	return a.Uses, a.Total, err
+}
+
+// Turns returns up to limit tenants of a queue, and the total number of tenants. It queries the
+// leader.
+func (r *Relay) Turns(ctx context.Context, queue job.Key, limit int) ([]scheduler.Turn, int, error) {
+	a, err := queryLeader(ctx, r, methodTenants, tenantsRequest{queue, limit}, r.tenantsLocal)
+	return a.Tenants, a.Total, err
+}
+
+func (r *Relay) keyUsageLocal(_ context.Context, q keyUsageRequest) (a keyUsageResponse, err error) {
+	a.Uses, a.Total, err = r.sched.KeyUsage(q.Namespace, q.Prefix, q.Limit)
+	return a, err
+}
+
+func (r *Relay) tenantsLocal(_ context.Context, q tenantsRequest) (a tenantsResponse, err error) {
+	a.Tenants, a.Total, err = r.sched.Tenants(q.Queue, q.Limit)
+	return a, err
+}
+
+// queryLeader sends a query to the leader. It calls answer directly if this node leads or no leader
+// is known.
+func queryLeader[Q, A any](ctx context.Context, r *Relay, method string, q Q, answer func(context.Context, Q) (A, error)) (a A, err error) {
+	leader := r.leadership.Load().leader
+	if leader == r.node || leader == "" || r.mesh == nil {
+		return answer(ctx, q)
+	}
+	ctx, cancel := context.WithTimeout(ctx, leaderQueryTimeout)
+	defer cancel()
+	b, err := json.Marshal(q)
+	if err != nil {
+		return a, err
+	}
+	if b, err = r.mesh.Call(ctx, leader, method, b); err != nil {
+		return a, err
+	}
+	return a, json.Unmarshal(b, &a)
+}
+
+// jsonHandler adapts a query function to a mesh handler with JSON bodies.
+func jsonHandler[Q, A any](answer func(context.Context, Q) (A, error)) func(context.Context, string, []byte) ([]byte, error) {
+	return func(ctx context.Context, _ string, body []byte) ([]byte, error) {
+		var q Q
+		if err := json.Unmarshal(body, &q); err != nil {
+			return nil, err
+		}
+		a, err := answer(ctx, q)
+		if err != nil {
+			return nil, err
+		}
+		return json.Marshal(a)
+	}
+}
+
+// Explain returns the reasons why a job is waiting. It queries the leader.
+func (r *Relay) Explain(ctx context.Context, id job.ID) ([]scheduler.Reason, error) {
+	return queryLeader(ctx, r, methodExplain, id, r.explainLocal)
+}
+
+func (r *Relay) explainLocal(ctx context.Context, id job.ID) ([]scheduler.Reason, error) {
+	return r.sched.Explain(ctx, id)
+}
+
+// dryRunRequest describes a job that has not been submitted.
+type dryRunRequest struct {
+	Namespace string
+	Spec      job.Spec
+}
+
+// Foresee returns the result of a scheduling dry run for s. It queries the leader, without sending
+// the payload.
+func (r *Relay) Foresee(ctx context.Context, namespace string, s *job.Spec) (scheduler.Outlook, error) {
+	q := dryRunRequest{namespace, *s}
+	q.Spec.Payload, q.Spec.PayloadBytes = nil, nil
+	return queryLeader(ctx, r, methodDryRun, q, r.dryRunLocal)
+}
+
+func (r *Relay) dryRunLocal(ctx context.Context, q dryRunRequest) (scheduler.Outlook, error) {
+	return r.sched.DryRun(ctx, q.Namespace, &q.Spec)
+}

@@ -1,0 +1,163 @@
+package relay
+
+import (
+	"context"
+	"iter"
+	"log/slog"
+	"net/http"
+	"sync"
+	"sync/atomic"
+
+	"github.com/orrery-io/orrery/agentconn"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/memory"
+	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/scheduler"
+)
+
+// The RPC methods between nodes. Their names are part of the node protocol.
+const (
+	methodToLeader   = "agents.up"       // to the leader: envelopes from agents
+	methodFromLeader = "agents.down"     // from the leader: its term and envelopes for agents
+	methodAnnounce   = "agents.announce" // from the leader: a request to announce all sessions
+	methodFollowLog  = "agents.follow"   // stream: a job's live log
+	methodOutput     = "agents.output"   // stream: an attempt's output
+	methodPost       = "agents.post"     // to an agent's node: a message for the agent
+	methodListen     = "agents.listen"   // stream: the messages that an agent posts
+	methodAgentLoad  = "agents.load"     // to the leader: the load of all agents
+	methodExplain    = "jobs.explain"    // to the leader: why a job is waiting
+	methodDryRun     = "jobs.foresee"    // to the leader: a dry run of a submission
+	methodKeyUsage   = "keys.use"        // to the leader: the usage of limit keys
+	methodTenants    = "queues.turns"    // to the leader: a queue's tenants
+	methodCall       = "agents.call"     // stream: agents' replies to a call
+	methodCallInput  = "agents.input"    // stream: a caller's input
+)
+
+// peerDecodeLimits returns the limits for messages from other nodes, which have already validated
+// what their agents sent.
+func peerDecodeLimits() wire.DecodeLimits {
+	return wire.DecodeLimits{Bytes: 8 << 20, Messages: 100_000, Values: 4 << 20}
+}
+
+// Hub is the part of *agentconn.Hub that the relay uses.
+type Hub interface {
+	http.Handler
+	Deliver(envelopes []wire.Envelope)
+	LeaderChanged()
+	FollowLog(id job.ID) *agentconn.LogFollower
+	Output(opts agentconn.OutputOptions) *agentconn.OutputReader
+	Post(ctx context.Context, agent job.Key, p *wire.Post) error
+	Listen(agent job.Key) *agentconn.PostListener
+	StopListening(l *agentconn.PostListener)
+	Call(ctx context.Context, agent job.Key, c wire.Call) (*agentconn.ActiveCall, error)
+}
+
+// Scheduler is the part of *scheduler.Scheduler that the relay uses.
+type Scheduler interface {
+	Deliver(envelopes []wire.Envelope)
+	AgentLoad(key job.Key) (scheduler.AgentLoad, bool)
+	AgentLoads() (map[job.Key]scheduler.AgentLoad, bool)
+	Explain(ctx context.Context, id job.ID) ([]scheduler.Reason, error)
+	DryRun(ctx context.Context, namespace string, s *job.Spec) (scheduler.Outlook, error)
+	KeyUsage(namespace, prefix string, most int) (uses []scheduler.KeyUse, all int, err error)
+	Tenants(queue job.Key, most int) (turns []scheduler.Turn, all int, err error)
+}
+
+// Relay carries messages between agents and the leader, whichever node the agent is connected to.
+// It is safe for concurrent use.
+type Relay struct {
+	node    string
+	mesh    Mesh
+	peerIDs func() []string
+	log     *slog.Logger
+
+	// hub and sched are set by Bind.
+	hub   Hub
+	sched Scheduler
+
+	congested    func() bool
+	streamMemory *memory.Pool
+
+	leadership atomic.Pointer[leadership]
+	loads      loadCache
+	inputs     inputRegistry
+	heartbeats heartbeatBatch
+
+	// resyncSoon makes Run resynchronize after resyncRetryInterval, and resyncNow immediately.
+	resyncSoon, resyncNow chan struct{}
+
+	mu      sync.Mutex
+	leader  string // as reported by Raft or by the leader itself
+	term    uint64 // the highest term seen
+	leading bool   // this node leads
+	// stale is set when a message for the leader was dropped. staleNodes holds the nodes for which
+	// a message from this leader was dropped.
+	stale      bool
+	staleNodes map[string]bool
+}
+
+// Mesh is the part of *link.Mesh that the relay uses.
+type Mesh interface {
+	Handle(method string, h func(ctx context.Context, from string, body []byte) ([]byte, error))
+	HandleSend(method string, h func(from string, body []byte))
+	HandleStream(method string, h func(ctx context.Context, from string, body []byte, send func([]byte) error) error)
+	OnUp(func(node string))
+	Connected(node string) bool
+	Send(node, method string, body []byte) bool
+	Call(ctx context.Context, node, method string, body []byte) ([]byte, error)
+	Stream(ctx context.Context, node, method string, body []byte) iter.Seq2[[]byte, error]
+}
+
+// Config configures a Relay.
+type Config struct {
+	// NodeID is the ID of this node.
+	NodeID string
+	// Mesh links this node to the others. It is nil on a standalone node.
+	Mesh Mesh
+	// PeerIDs returns the IDs of the other nodes. It may be nil on a standalone node.
+	PeerIDs func() []string
+	// Congested reports whether this node has more results than it can record. Nil means never.
+	Congested func() bool
+	// StreamMemory limits the calls and streams that this node serves for other nodes. Nil means
+	// no limit.
+	StreamMemory *memory.Pool
+	Log          *slog.Logger
+}
+
+// New returns a relay and registers its handlers with the mesh. Call Bind before the mesh runs.
+func New(cfg Config) *Relay {
+	r := &Relay{
+		node: cfg.NodeID, mesh: cfg.Mesh, peerIDs: cfg.PeerIDs, log: cfg.Log,
+		congested: cfg.Congested, streamMemory: cfg.StreamMemory,
+		resyncSoon: make(chan struct{}, 1), resyncNow: make(chan struct{}, 1), staleNodes: make(map[string]bool),
+	}
+	r.leadership.Store(new(leadership))
+	if r.peerIDs == nil {
+		r.peerIDs = func() []string { return nil }
+	}
+	if mesh := cfg.Mesh; mesh != nil {
+		mesh.HandleSend(methodToLeader, r.handleFromNode)
+		mesh.HandleSend(methodFromLeader, r.handleFromLeader)
+		mesh.HandleSend(methodAnnounce, r.handleAnnounceRequest)
+		mesh.HandleStream(methodFollowLog, r.serveFollow)
+		mesh.HandleStream(methodOutput, r.serveOutput)
+		mesh.HandleStream(methodCall, r.serveCall)
+		mesh.HandleStream(methodListen, r.serveListen)
+		mesh.Handle(methodPost, r.servePost)
+		mesh.HandleStream(methodCallInput, r.serveInput)
+		mesh.Handle(methodAgentLoad, r.serveLoad)
+		mesh.Handle(methodExplain, jsonHandler(r.explainLocal))
+		mesh.Handle(methodDryRun, jsonHandler(r.dryRunLocal))
+		mesh.Handle(methodKeyUsage, jsonHandler(r.keyUsageLocal))
+		mesh.Handle(methodTenants, jsonHandler(r.tenantsLocal))
+		mesh.OnUp(r.onLinkUp)
+	}
+	return r
+}
+
+// Bind connects the relay to this node's hub and scheduler, which both need the relay to be created
+// first.
+func (r *Relay) Bind(hub Hub, sched Scheduler) { r.hub, r.sched = hub, sched }
+
+// ServeHTTP accepts an agent's WebSocket connection to this node.
+func (r *Relay) ServeHTTP(w http.ResponseWriter, req *http.Request) { r.hub.ServeHTTP(w, req) }
