@@ -67,30 +67,26 @@ func (a *app) listAgents(cmd *cobra.Command, selector string) error {
 	if err != nil {
 		return err
 	}
+	empty := "no agent has connected yet; `orrery agent` starts one"
+	if selector != "" {
+		empty = "no agent fits"
+	}
 	agents, err := c.SelectAgents(cmd.Context(), selector)
-	switch {
-	case err != nil:
-		return err
-	case a.out.JSON:
-		return output.PrintJSONLines(a.out, agents)
-	case len(agents) == 0 && selector != "":
-		a.out.Notef("no agent fits\n")
-		return nil
-	case len(agents) == 0:
-		a.out.Notef("no agent has connected yet; `orrery agent` starts one\n")
-		return nil
-	}
 	now := time.Now()
-	t := a.out.NewTable("ID", "NAME", "GROUP", "STATUS", "BUSY", "CREDIT", "QUEUES", "TYPES", "SINCE")
-	for _, ag := range agents {
-		t.AddRow(ag.ID, ag.Name, ag.Group, agentStatusText(ag), slotUsageText(ag), creditText(ag), strings.Join(ag.Queues, ","),
-			strings.Join(capabilityNames(ag), ","), output.FormatAge(agentStatusSince(ag), now))
+	err = output.List[client.Agent]{
+		Header: []string{"ID", "NAME", "GROUP", "STATUS", "BUSY", "CREDIT", "QUEUES", "TYPES", "SINCE"},
+		Row: func(ag client.Agent) []any {
+			return []any{
+				ag.ID, ag.Name, ag.Group, agentStatusText(ag), slotUsageText(ag), creditText(ag), strings.Join(ag.Queues, ","),
+				strings.Join(capabilityNames(ag), ","), output.FormatAge(agentStatusSince(ag), now),
+			}
+		},
+		Empty: empty,
+	}.Print(a.out, output.Items(agents, err))
+	if err == nil && !a.out.JSON {
+		a.warnOutdatedHandlers(agents)
 	}
-	if err := t.Flush(); err != nil {
-		return err
-	}
-	a.warnOutdatedHandlers(agents)
-	return nil
+	return err
 }
 
 // warnOutdatedHandlers names the agents that handle a type in an older version than others.
@@ -126,30 +122,20 @@ func newAgentsShowCmd(a *app) *cobra.Command {
 		Use:   "show ID",
 		Short: "Show an agent",
 		Args:  argRange(1, 1, "the id of an agent"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			ag, err := c.Agent(cmd.Context(), args[0])
-			if err != nil {
-				return err
-			}
-			if a.out.JSON {
-				return a.out.PrintJSON(ag)
-			}
-			now := time.Now()
-			return a.out.PrintFields(
-				"agent", ag.ID, "name", ag.Name, "group", ag.Group, "status", agentStatusText(*ag), "busy", slotUsageText(*ag), "credit", creditText(*ag),
-				"held back", throttleText(*ag, now),
-				"cordoned", cordonText(ag.Cordoned), "order", agentOrderText(ag.Order),
-				"labels", labelsText(ag.Labels), "server's labels", labelsText(ag.ServerLabels), "queues", strings.Join(ag.Queues, ", "), "types", strings.Join(capabilityNames(*ag), ", "), "behind", outdatedHandlersText(*ag),
-				"version", ag.Version, "node", ag.Node, "session", ag.Session,
-				"first seen", output.FormatTimestamp(ag.FirstSeenAt, now), "connected", output.FormatTimestamp(ag.ConnectedAt, now),
-				"disconnected", output.FormatTimestamp(ag.DisconnectedAt, now), "gauges", gaugesText(ag.Load),
-			)
-		},
+		RunE:  showByName(a, (*client.Client).Agent, a.showAgent),
 	}
+}
+
+func (a *app) showAgent(ag *client.Agent, now time.Time) error {
+	return a.out.PrintFields(
+		"agent", ag.ID, "name", ag.Name, "group", ag.Group, "status", agentStatusText(*ag), "busy", slotUsageText(*ag), "credit", creditText(*ag),
+		"held back", throttleText(*ag, now),
+		"cordoned", cordonText(ag.Cordoned), "order", agentOrderText(ag.Order),
+		"labels", labelsText(ag.Labels), "server's labels", labelsText(ag.ServerLabels), "queues", strings.Join(ag.Queues, ", "), "types", strings.Join(capabilityNames(*ag), ", "), "behind", outdatedHandlersText(*ag),
+		"version", ag.Version, "node", ag.Node, "session", ag.Session,
+		"first seen", output.FormatTimestamp(ag.FirstSeenAt, now), "connected", output.FormatTimestamp(ag.ConnectedAt, now),
+		"disconnected", output.FormatTimestamp(ag.DisconnectedAt, now), "gauges", gaugesText(ag.Load),
+	)
 }
 
 func slotUsageText(ag client.Agent) string {

@@ -28,21 +28,17 @@ func newAgentActionCmd(a *app, v agentAction) *cobra.Command {
 	var dry bool
 	cmd := &cobra.Command{
 		Use: v.use, Short: v.short, Long: v.long, Example: v.example,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if (selector == "") == (len(args) == 0) {
 				return exit.Usagef("name agents, or choose them with --select")
 			}
 			if selector != "" {
 				s := c.AgentsBy(selector)
 				s.DryRun = dry
-				return a.applyToSelectedAgents(cmd.Context(), s, v.applyToSelected)
+				return a.applyToSelectedAgents(ctx, s, v.applyToSelected)
 			}
 			for _, id := range args {
-				ag, err := v.applyToOne(cmd.Context(), c, id)
+				ag, err := v.applyToOne(ctx, c, id)
 				if err != nil {
 					return err
 				}
@@ -54,7 +50,7 @@ func newAgentActionCmd(a *app, v agentAction) *cobra.Command {
 				a.out.Statusf("agent %s %s\n", ag.ID, v.resultText(ag))
 			}
 			return nil
-		},
+		}),
 	}
 	cmd.Flags().StringVar(&selector, "select", "", selectorFlagHelp)
 	cmd.Flags().BoolVar(&dry, "dry-run", false, "with --select, only show which agents it would be")
@@ -208,18 +204,6 @@ func newAgentsRmCmd(a *app) *cobra.Command {
 		Long: `Forget agents that are gone, with what operators have said of them. Agents of which they
 have said nothing are forgotten by themselves after a while (the setting agent_retention).`,
 		Args: argRange(1, -1, "the ids of agents"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			for _, id := range args {
-				if err := c.DeleteAgent(cmd.Context(), id); err != nil {
-					return err
-				}
-				a.out.Statusf("agent %s is forgotten\n", id)
-			}
-			return nil
-		},
+		RunE: a.forEachName("agent %s is forgotten\n", (*client.Client).DeleteAgent),
 	}
 }

@@ -83,24 +83,14 @@ func newAgentsHistoryCmd(a *app) *cobra.Command {
 		Use:   "history ID",
 		Short: "Show what has happened to an agent",
 		Args:  argRange(1, 1, "the id of an agent"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			changes, err := c.AgentHistory(cmd.Context(), args[0])
-			switch {
-			case err != nil:
-				return err
-			case a.out.JSON:
-				return output.PrintJSONLines(a.out, changes)
-			}
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			now := time.Now()
-			t := a.out.NewTable("WHEN", "WHAT", "DETAIL", "NODE", "BY")
-			for _, x := range changes {
-				t.AddRow(output.FormatAge(x.At, now), x.Event, x.Detail, x.Node, x.By)
-			}
-			return t.Flush()
-		},
+			return output.List[job.AgentChange]{
+				Header: []string{"WHEN", "WHAT", "DETAIL", "NODE", "BY"},
+				Row: func(x job.AgentChange) []any {
+					return []any{output.FormatAge(x.At, now), x.Event, x.Detail, x.Node, x.By}
+				},
+			}.Print(a.out, output.Items(c.AgentHistory(ctx, args[0])))
+		}),
 	}
 }

@@ -1,11 +1,13 @@
 package cli
 
 import (
+	"context"
 	"encoding/json"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
 
@@ -42,12 +44,8 @@ func newAgentsListenCmd(a *app) *cobra.Command {
 		Use:   "listen ID",
 		Short: "Show the messages that an agent sends",
 		Args:  argRange(1, 1, "the id of an agent"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			for m, err := range c.Messages(cmd.Context(), args[0]) {
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			for m, err := range c.Messages(ctx, args[0]) {
 				if err != nil {
 					return err
 				}
@@ -70,6 +68,6 @@ func newAgentsListenCmd(a *app) *cobra.Command {
 				}
 			}
 			return nil
-		},
+		}),
 	}
 }

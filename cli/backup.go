@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,13 +28,9 @@ some on another machine.`,
 		Example: `  orrery backup /backups/orrery-$(date +%F).db
   orrery backup - | gzip > orrery.db.gz`,
 		Args: argRange(1, 1, "the name of a file, or -"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			return a.backup(cmd.Context(), c, args[0])
-		},
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			return a.backup(ctx, c, args[0])
+		}),
 	}
 }
 
@@ -42,9 +39,8 @@ func (a *app) backup(ctx context.Context, c *client.Client, path string) error {
 	show := a.out.NewTransferProgress("received")
 	if path == "-" {
 		if output.IsTerminal(a.out.Stdout) {
-			e := exit.Usagef("a backup is no text for a terminal")
-			e.Hint = "name a file, or send the output into a pipe"
-			return e
+			return exit.Usagef("a backup is no text for a terminal").
+				WithHint("name a file, or send the output into a pipe")
 		}
 		info, err := c.BackupTo(ctx, a.out.Stdout, show.Update)
 		show.Clear()
@@ -92,13 +88,9 @@ when you know what it may do.
 A new cluster is restored in the same way: start it empty, then restore into it.`,
 		Example: `  orrery backup before.db && orrery restore orrery-2027-01-31.db`,
 		Args:    argRange(1, 1, "the name of a file"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			return a.restore(cmd.Context(), c, args[0], yes, pause)
-		},
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			return a.restore(ctx, c, args[0], yes, pause)
+		}),
 	}
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "don't ask")
 	cmd.Flags().BoolVar(&pause, "pause-schedules", false, "pause all schedules of the backup")
@@ -121,7 +113,7 @@ func (a *app) restore(ctx context.Context, c *client.Client, path string, yes, p
 			return err
 		}
 		question := fmt.Sprintf("Everything in cluster %s (%s, applied up to %d) will be replaced with the %s of %s from %s. Go on?",
-			orElse(cl.ClusterID, "without a name"), output.Pluralize(len(cl.Servers), "node"), cl.Applied, output.FormatBytes(info.Size()), path, info.ModTime().Format(time.DateTime))
+			cmp.Or(cl.ClusterID, "without a name"), output.Pluralize(len(cl.Servers), "node"), cl.Applied, output.FormatBytes(info.Size()), path, info.ModTime().Format(time.DateTime))
 		if err := a.confirm(ctx, question); err != nil {
 			return err
 		}

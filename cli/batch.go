@@ -39,9 +39,6 @@ func newBatchLsCmd(a *app) *cobra.Command {
   orrery job ls --batch 42 --state failed,timed_out`,
 		Args: noArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if opts.Limit < 0 {
-				return exit.Usagef("--limit is %d; it must be 0 (all) or more", opts.Limit)
-			}
 			return a.listBatches(cmd, opts)
 		},
 	}
@@ -56,46 +53,24 @@ func newBatchLsCmd(a *app) *cobra.Command {
 }
 
 func (a *app) listBatches(cmd *cobra.Command, opts client.BatchListOptions) error {
+	if err := checkLimitFlag(opts.Limit); err != nil {
+		return err
+	}
 	c, err := a.newClient()
 	if err != nil {
 		return err
 	}
-	limit := opts.Limit
-	if limit > 0 {
-		opts.Limit++ // one more tells whether there is more
-	}
+	limit, now := opts.Limit, time.Now()
+	opts.Limit = output.FetchLimit(limit)
 	opts.Linearizable = true
-	n, now := 0, time.Now()
-	t := a.out.NewTable("ID", "STATE", "JOBS", "ENDED", "BAD", "AGE", "PARENT", "DESCRIPTION")
-	for b, err := range c.Batches(cmd.Context(), opts) {
-		if err != nil {
-			return err
-		}
-		if n++; limit > 0 && n > limit {
-			break
-		}
-		if a.out.JSON {
-			if err := a.out.PrintJSONLine(b); err != nil {
-				return err
-			}
-			continue
-		}
-		t.AddRow(b.ID, b.State, b.Progress.Total, b.Progress.Ended, b.Progress.Ended-b.Jobs[job.Completed], output.FormatAge(b.CreatedAt, now), output.NumberOrEmpty(int(b.Parent)), b.Description)
-	}
-	switch {
-	case a.out.JSON:
-		return nil
-	case n == 0:
-		a.out.Notef("no batches%s\n", filteredSuffix(cmd))
-		return nil
-	}
-	if err := t.Flush(); err != nil {
-		return err
-	}
-	if limit > 0 && n > limit {
-		a.out.Notef("there are more; --limit 0 shows all\n")
-	}
-	return nil
+	return output.List[*client.Batch]{
+		Header: []string{"ID", "STATE", "JOBS", "ENDED", "BAD", "AGE", "PARENT", "DESCRIPTION"},
+		Row: func(b *client.Batch) []any {
+			return []any{b.ID, b.State, b.Progress.Total, b.Progress.Ended, b.Progress.Ended - b.Jobs[job.Completed], output.FormatAge(b.CreatedAt, now), output.NumberOrEmpty(int(b.Parent)), b.Description}
+		},
+		Empty: "no batches" + filteredSuffix(cmd),
+		Limit: limit,
+	}.Print(a.out, c.Batches(cmd.Context(), opts))
 }
 
 func newBatchShowCmd(a *app) *cobra.Command {
@@ -103,12 +78,8 @@ func newBatchShowCmd(a *app) *cobra.Command {
 		Use:   "show ID",
 		Short: "Show a batch with its counts, and why it has not ended",
 		Args:  argRange(1, 1, "the id of a batch"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			id, c, err := a.batchIDAndClient(args)
-			if err != nil {
-				return err
-			}
-			b, err := c.Batch(cmd.Context(), id)
+		RunE: a.withID("batch", func(ctx context.Context, c *client.Client, id job.ID) error {
+			b, err := c.Batch(ctx, id)
 			if err != nil {
 				return err
 			}
@@ -117,25 +88,15 @@ func newBatchShowCmd(a *app) *cobra.Command {
 			}
 			var why []string
 			if !b.State.Ended() {
-				x, err := c.ExplainBatch(cmd.Context(), id)
+				x, err := c.ExplainBatch(ctx, id)
 				if err != nil {
 					return err
 				}
 				why = x.Reasons
 			}
 			return a.showBatch(b, why, time.Now())
-		},
+		}),
 	}
-}
-
-// batchIDAndClient returns the batch that is the only argument, and whom to ask about it.
-func (a *app) batchIDAndClient(args []string) (job.ID, *client.Client, error) {
-	ids, err := parseBatchIDs(args)
-	if err != nil {
-		return 0, nil, err
-	}
-	c, err := a.newClient()
-	return ids[0], c, err
 }
 
 func (a *app) showBatch(b *client.Batch, why []string, now time.Time) error {
@@ -213,12 +174,7 @@ func newBatchWaitCmd(a *app) *cobra.Command {
 		Long: `Wait for the end of a batch, on a terminal with its progress. The exit code is 0 when it
 succeeded, and 3 when it ended in any other way.`,
 		Args: argRange(1, 1, "the id of a batch"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			id, c, err := a.batchIDAndClient(args)
-			if err != nil {
-				return err
-			}
-			ctx := cmd.Context()
+		RunE: a.withID("batch", func(ctx context.Context, c *client.Client, id job.ID) error {
 			if timeout > 0 {
 				late := exit.Failuref(fmt.Sprintf("`orrery batch show %d` says why", id), "batch %d has not ended within %s", id, job.DurationOf(timeout))
 				var cancel context.CancelFunc
@@ -226,7 +182,7 @@ succeeded, and 3 when it ended in any other way.`,
 				defer cancel()
 			}
 			return a.waitBatch(ctx, c, id)
-		},
+		}),
 	}
 	cmd.Flags().Var(flagtypes.Duration(&timeout), "timeout", "wait no longer than this `duration`")
 	return cmd
@@ -247,9 +203,7 @@ func (a *app) waitBatch(ctx context.Context, c *client.Client, id job.ID) error 
 	}
 	bad := b.Progress.Ended - b.Jobs[job.Completed]
 	if b.State == job.BatchSucceeded {
-		if !a.out.JSON {
-			a.out.Printf("batch %d succeeded after %s, with %s\n", id, output.FormatElapsed(b.EndedAt.Sub(b.CreatedAt).Duration()), output.Pluralize(b.Progress.Total, "job"))
-		}
+		a.out.Statusf("batch %d succeeded after %s, with %s\n", id, output.FormatElapsed(b.EndedAt.Sub(b.CreatedAt).Duration()), output.Pluralize(b.Progress.Total, "job"))
 		return nil
 	}
 	e := &exit.Error{Code: exit.JobFailed, Text: fmt.Sprintf("batch %d %s: %d of %s did not complete", id, b.State, bad, output.Pluralize(b.Progress.Total, "job"))}
@@ -286,15 +240,4 @@ func (a *app) startBatchProgress(ctx context.Context, c *client.Client, id job.I
 		cancel()
 		wg.Wait()
 	}
-}
-
-// parseBatchIDs reads ids from arguments.
-func parseBatchIDs(args []string) ([]job.ID, error) {
-	ids := make([]job.ID, len(args))
-	for i, s := range args {
-		if err := flagtypes.ID(&ids[i]).Set(s); err != nil {
-			return nil, exit.Usagef("%q is not the id of a batch; ids are whole numbers, see `orrery batch ls`", output.Truncate(s, 40))
-		}
-	}
-	return ids, nil
 }

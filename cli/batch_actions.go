@@ -38,9 +38,8 @@ A callback is a type of job, or a job as JSON. It is made once.`,
 		Args: argRange(0, 1, "a file with jobs, or - for stdin"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 && !f.Open {
-				e := exit.Usagef("which jobs? Name a file, or - for stdin")
-				e.Hint = "--open leaves the batch open for jobs that `orrery batch add` adds"
-				return e
+				return exit.Usagef("which jobs? Name a file, or - for stdin").
+					WithHint("--open leaves the batch open for jobs that `orrery batch add` adds")
 			}
 			for _, x := range []struct {
 				flag, text string
@@ -180,7 +179,7 @@ A program that "exec" runs as a job of a batch may add to it after it was closed
   orrery batch add $ORRERY_BATCH more.ndjson --from $ORRERY_JOB_ID --fence $ORRERY_FENCE`,
 		Args: argRange(2, 2, "the id of a batch, and a file with jobs or - for stdin"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			id, c, err := a.batchIDAndClient(args[:1])
+			id, c, err := a.idAndClient("batch", args[0])
 			if err != nil {
 				return err
 			}
@@ -206,11 +205,7 @@ A program that "exec" runs as a job of a batch may add to it after it was closed
 			if err != nil {
 				return err
 			}
-			if a.out.JSON {
-				return a.out.PrintJSON(b)
-			}
-			a.out.Printf("%s added; batch %d %s, with %s\n", output.Pluralize(from.jobsRead, "job"), id, batchStatePhrase(b.State), output.Pluralize(b.Progress.Total, "job"))
-			return nil
+			return a.out.PrintResult(b, "%s added; batch %d %s, with %s\n", output.Pluralize(from.jobsRead, "job"), id, batchStatePhrase(b.State), output.Pluralize(b.Progress.Total, "job"))
 		},
 	}
 	f.register(cmd)
@@ -252,24 +247,14 @@ func newBatchRmCmd(a *app) *cobra.Command {
 		Short:   "Forget batches that have ended; their jobs stay",
 		Args:    argRange(1, -1, "the ids of batches"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ids, err := parseBatchIDs(args)
-			if err != nil {
-				return err
-			}
-			return forEach(cmd.Context(), a, ids, func(ctx context.Context, c *client.Client, id job.ID) error {
-				if err := c.DeleteBatch(ctx, id); err != nil {
-					return err
-				}
-				a.out.Statusf("batch %d is gone\n", id)
-				return nil
-			})
+			return a.deleteByID(cmd.Context(), "batch", args, (*client.Client).DeleteBatch)
 		},
 	}
 }
 
 // changeBatches does something to each batch in turn.
 func (a *app) changeBatches(ctx context.Context, args []string, do func(*client.Client, context.Context, job.ID) (*client.Batch, error)) error {
-	ids, err := parseBatchIDs(args)
+	ids, err := parseIDs("batch", args)
 	if err != nil {
 		return err
 	}

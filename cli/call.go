@@ -75,16 +75,9 @@ and --target or --all say otherwise.`,
   orrery call metrics.read --on worker-7 --json | jq .answer.result`,
 		Args: argRange(1, 1, "a type of jobs"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			var body any
-			if cmd.Flags().Changed("payload") {
-				b, err := a.readInput(payload, job.MaxPayload)
-				if err != nil {
-					return err
-				}
-				if err := checkJSON(b); err != nil {
-					return exit.Usagef("the payload is not JSON: %s", err)
-				}
-				body = json.RawMessage(b)
+			body, err := a.readPayload(cmd, payload)
+			if err != nil {
+				return err
 			}
 			return a.callWithInput(cmd.Context(), args[0], body, &f)
 		},

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -38,12 +39,8 @@ func newClusterStatusCmd(a *app) *cobra.Command {
 		Long: `Show the nodes as the leader sees them, and what is wrong with them. Without a
 leader it shows what the node that was asked knows, and ends with code 1.`,
 		Args: noArgs(),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			cl, err := c.Cluster(cmd.Context())
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+			cl, err := c.Cluster(ctx)
 			if err != nil {
 				return err
 			}
@@ -56,7 +53,7 @@ leader it shows what the node that was asked knows, and ends with code 1.`,
 				err = &exit.Error{Code: exit.Failure} // what is wrong was said
 			}
 			return err
-		},
+		}),
 	}
 }
 
@@ -182,13 +179,13 @@ func clusterWarnings(cl *client.Cluster, members []client.Member, now time.Time)
 	case cl.ClusterID == "" && cl.Refetching:
 		say("start the other nodes; if every node has lost its database, keep the data directories: stop all nodes and run `orrery cluster recover` on the one with the most recent data (compare them with --dry-run)")
 	case cl.ClusterID == "":
-		say("%s", orElse(cl.Waiting, "it waits for the other nodes, or for one to let it join; its log says whom it waits for"))
+		say("%s", cmp.Or(cl.Waiting, "it waits for the other nodes, or for one to let it join; its log says whom it waits for"))
 	case cl.Leader == "":
 		say("there is no leader: nothing can be recorded until %d of the %s reach each other; start those that are down", majority, output.Pluralize(voters, "voter"))
 		say("when all came back with other addresses, start one again with --join and the address of another")
 		say("when that many are gone for good: `orrery cluster recover --help`")
 	case stale:
-		say("the leader could not be asked; this is what node %s knows: %s", cl.Node, orElse(cl.MembersError, "it may be old"))
+		say("the leader could not be asked; this is what node %s knows: %s", cl.Node, cmp.Or(cl.MembersError, "it may be old"))
 	case voters == 2:
 		say("a cluster of two stands the loss of neither; add a third node")
 	case voters > 2 && alive-1 < majority:
@@ -242,25 +239,14 @@ func clusterWarnings(cl *client.Cluster, members []client.Member, now time.Time)
 	return all
 }
 
-func orElse(s, other string) string {
-	if s == "" {
-		return other
-	}
-	return s
-}
-
 func newClusterMembersCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:     "members",
 		Aliases: []string{"ls", "list"},
 		Short:   "List the nodes",
 		Args:    noArgs(),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			members, err := c.Members(cmd.Context())
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+			members, err := c.Members(ctx)
 			switch {
 			case err != nil:
 				return err
@@ -270,7 +256,7 @@ func newClusterMembersCmd(a *app) *cobra.Command {
 				a.out.Notef("there is no leader to ask; this is what one node knows\n")
 			}
 			return membersTable(a.out.Stdout, members, time.Now()).Flush()
-		},
+		}),
 	}
 }
 
@@ -287,21 +273,13 @@ A new node can name another one itself, with --join at its start.`,
 		Example: `  orrery cluster join 10.0.0.4:7701
   orrery --addr http://10.0.0.4:7700 cluster join 10.0.0.1:7701`,
 		Args: argRange(1, 1, "the address of a node's cluster port"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.newClient()
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			cl, err := c.Join(ctx, args[0])
 			if err != nil {
 				return err
 			}
-			cl, err := c.Join(cmd.Context(), args[0])
-			switch {
-			case err != nil:
-				return err
-			case a.out.JSON:
-				return a.out.PrintJSON(cl)
-			}
-			a.out.Printf("%s has answered; `orrery cluster status` shows how the joining goes on\n", args[0])
-			return nil
-		},
+			return a.out.PrintResult(cl, "%s has answered; `orrery cluster status` shows how the joining goes on\n", args[0])
+		}),
 	}
 }
 

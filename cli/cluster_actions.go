@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -26,30 +27,22 @@ A beginning of the id is enough when no other has it.`,
 		Example: `  orrery cluster remove n-k3xq7w2abc
   orrery cluster drain n-k3xq7w2abc && orrery cluster remove n-k3xq7w2abc --yes`,
 		Args: argRange(1, 1, "the id of a node"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			m, err := a.resolveMember(cmd.Context(), c, args[0])
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			m, err := a.resolveMember(ctx, c, args[0])
 			if err != nil {
 				return err
 			}
 			if !yes {
-				if err := a.confirm(cmd.Context(), removeMemberPrompt(m)); err != nil {
+				if err := a.confirm(ctx, removeMemberPrompt(m)); err != nil {
 					return err
 				}
 			}
-			cl, err := c.RemoveMember(cmd.Context(), m.ID, force)
-			switch {
-			case err != nil:
+			cl, err := c.RemoveMember(ctx, m.ID, force)
+			if err != nil {
 				return err
-			case a.out.JSON:
-				return a.out.PrintJSON(cl)
 			}
-			a.out.Printf("%s is no member any more; %s left\n", m.ID, output.Pluralize(len(cl.Servers), "node"))
-			return nil
-		},
+			return a.out.PrintResult(cl, "%s is no member any more; %s left\n", m.ID, output.Pluralize(len(cl.Servers), "node"))
+		}),
 	}
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "don't ask")
 	cmd.Flags().BoolVar(&force, "force", false, "also when too few of the others answer for a majority; it takes effect when they do")
@@ -77,29 +70,21 @@ func newClusterTransferCmd(a *app) *cobra.Command {
 		Long: `Make another node the leader: the one that is named, or the one that is nearest
 to the leader's state. Requests wait for a moment, and none fails.`,
 		Args: argRange(0, 1, "the id of a node, or nothing"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			to := ""
 			if len(args) > 0 {
-				m, err := a.resolveMember(cmd.Context(), c, args[0])
+				m, err := a.resolveMember(ctx, c, args[0])
 				if err != nil {
 					return err
 				}
 				to = m.ID
 			}
-			leader, err := c.TransferLeadership(cmd.Context(), to)
-			switch {
-			case err != nil:
+			leader, err := c.TransferLeadership(ctx, to)
+			if err != nil {
 				return err
-			case a.out.JSON:
-				return a.out.PrintJSON(map[string]string{"leader": leader})
 			}
-			a.out.Printf("%s leads now\n", leader)
-			return nil
-		},
+			return a.out.PrintResult(map[string]string{"leader": leader}, "%s leads now\n", leader)
+		}),
 	}
 }
 
@@ -112,16 +97,12 @@ func newClusterDrainCmd(a *app) *cobra.Command {
 that they run; the node takes no new ones, and /readyz says that it is not ready. It
 stays a member and keeps its vote. With --off, or a restart, that ends.`,
 		Args: argRange(1, 1, "the id of a node"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.newClient()
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			m, err := a.resolveMember(ctx, c, args[0])
 			if err != nil {
 				return err
 			}
-			m, err := a.resolveMember(cmd.Context(), c, args[0])
-			if err != nil {
-				return err
-			}
-			cl, err := c.Drain(cmd.Context(), m.ID, !off)
+			cl, err := c.Drain(ctx, m.ID, !off)
 			switch {
 			case err != nil:
 				return err
@@ -133,7 +114,7 @@ stays a member and keeps its vote. With --off, or a restart, that ends.`,
 				a.out.Printf("%s gives its agents away and takes no new ones\n", m.ID)
 			}
 			return nil
-		},
+		}),
 	}
 	cmd.Flags().BoolVar(&off, "off", false, "end the draining")
 	return cmd
@@ -152,12 +133,8 @@ and fetches the state from the leader.
 It also lists anomalies, which are intact rows that break a rule, and how to repair
 each. Anomalies do not change the exit code.`,
 		Args: noArgs(),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			v, err := c.Verify(cmd.Context())
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+			v, err := c.Verify(ctx)
 			if err != nil {
 				return err
 			}
@@ -170,7 +147,7 @@ each. Anomalies do not change the exit code.`,
 				err = verificationError(v)
 			}
 			return err
-		},
+		}),
 	}
 }
 
@@ -231,20 +208,12 @@ func newClusterSnapshotCmd(a *app) *cobra.Command {
 		Long: `Make the node that is asked sync its database and cut its log. A node does so by
 itself; this makes its next start shorter.`,
 		Args: noArgs(),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.newClient()
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+			index, err := c.Snapshot(ctx)
 			if err != nil {
 				return err
 			}
-			index, err := c.Snapshot(cmd.Context())
-			switch {
-			case err != nil:
-				return err
-			case a.out.JSON:
-				return a.out.PrintJSON(map[string]uint64{"index": index})
-			}
-			a.out.Printf("everything up to %d is in the database, on disk\n", index)
-			return nil
-		},
+			return a.out.PrintResult(map[string]uint64{"index": index}, "everything up to %d is in the database, on disk\n", index)
+		}),
 	}
 }

@@ -36,20 +36,12 @@ log.
 		RunE: func(*cobra.Command, []string) error {
 			key := keyring.Generate()
 			if out == "" {
-				if a.out.JSON {
-					return a.out.PrintJSON(map[string]string{"key": key})
-				}
-				a.out.Printf("%s\n", key)
-				return nil
+				return a.out.PrintResult(map[string]string{"key": key}, "%s\n", key)
 			}
 			if err := writeKeyFile(out, key+"\n"); err != nil {
 				return err
 			}
-			if a.out.JSON {
-				return a.out.PrintJSON(map[string]string{"file": out})
-			}
-			a.out.Printf("%s holds a new cluster key; copy it to every node, and to nobody else\n", out)
-			return nil
+			return a.out.PrintResult(map[string]string{"file": out}, "%s holds a new cluster key; copy it to every node, and to nobody else\n", out)
 		},
 	}
 	cmd.Flags().StringVar(&out, "out", "", "`file` to make, readable for its owner only; it must not exist")

@@ -2,6 +2,8 @@ package cli
 
 import (
 	"context"
+	"fmt"
+	"iter"
 	"slices"
 	"strings"
 	"time"
@@ -14,14 +16,14 @@ import (
 // completionTimeout bounds how long a shell waits for names.
 const completionTimeout = 2 * time.Second
 
-// completer lists what an argument may be that begins like begun, with a description of each.
+// completer lists what an argument may be that begins like prefix, with a description of each.
 // It may list others too.
-type completer func(ctx context.Context, c *client.Client, begun string) ([]cobra.Completion, error)
+type completer func(ctx context.Context, c *client.Client, prefix string) ([]cobra.Completion, error)
 
 // completionFunc completes arguments with what a node knows, up to most of them on one command
 // line; negative is no bound. When no node answers, nothing is completed.
 func (a *app) completionFunc(most int, list completer) cobra.CompletionFunc {
-	return func(cmd *cobra.Command, args []string, begun string) ([]cobra.Completion, cobra.ShellCompDirective) {
+	return func(cmd *cobra.Command, args []string, prefix string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		if most >= 0 && len(args) >= most {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
@@ -35,10 +37,10 @@ func (a *app) completionFunc(most int, list completer) cobra.CompletionFunc {
 		if err != nil {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		all, _ := list(ctx, c, begun) // half a list is better than none
+		all, _ := list(ctx, c, prefix) // half a list is better than none
 		var fit []cobra.Completion
 		for _, name := range all {
-			if strings.HasPrefix(name, begun) {
+			if strings.HasPrefix(name, prefix) {
 				fit = append(fit, name)
 			}
 		}
@@ -52,14 +54,14 @@ func (a *app) registerCompletions(root *cobra.Command) {
 		most int
 		list completer
 	}{
-		"job show": {1, completeJobs}, "job explain": {1, completeJobs}, "job wait": {1, completeJobs}, "job logs": {1, completeJobs}, "job result": {1, completeJobs}, "job watch": {1, completeJobs}, "call": {1, completeTypes},
-		"job cancel":   {-1, completeJobsIn(job.Scheduled, job.Pending, job.Dispatched, job.Running)},
-		"job retry":    {-1, completeJobsIn(job.Failed, job.TimedOut, job.Cancelled, job.Expired, job.Scheduled)},
-		"job promote":  {-1, completeJobsIn(job.Scheduled)},
-		"job signal":   {1, completeJobsIn(job.Scheduled, job.Pending, job.Dispatched, job.Running)},
-		"job set":      {-1, completeJobsIn(job.Scheduled, job.Pending)},
-		"job delete":   {-1, completeJobsIn(job.Completed, job.Failed, job.TimedOut, job.Cancelled, job.Expired)},
-		"dead redrive": {-1, completeJobsIn(job.Failed, job.TimedOut)}, "dead purge": {-1, completeJobsIn(job.Failed, job.TimedOut)},
+		"job show": {1, completeJobs()}, "job explain": {1, completeJobs()}, "job wait": {1, completeJobs()}, "job logs": {1, completeJobs()}, "job result": {1, completeJobs()}, "job watch": {1, completeJobs()}, "call": {1, completeTypes},
+		"job cancel":   {-1, completeJobs(job.Scheduled, job.Pending, job.Dispatched, job.Running)},
+		"job retry":    {-1, completeJobs(job.Failed, job.TimedOut, job.Cancelled, job.Expired, job.Scheduled)},
+		"job promote":  {-1, completeJobs(job.Scheduled)},
+		"job signal":   {1, completeJobs(job.Scheduled, job.Pending, job.Dispatched, job.Running)},
+		"job set":      {-1, completeJobs(job.Scheduled, job.Pending)},
+		"job delete":   {-1, completeJobs(job.Completed, job.Failed, job.TimedOut, job.Cancelled, job.Expired)},
+		"dead redrive": {-1, completeJobs(job.Failed, job.TimedOut)}, "dead purge": {-1, completeJobs(job.Failed, job.TimedOut)},
 		"batch show": {1, completeBatches()}, "batch wait": {1, completeBatches(job.BatchOpen, job.BatchRunning, job.BatchCancelling)},
 		"batch close": {-1, completeBatches(job.BatchOpen)}, "batch cancel": {-1, completeBatches(job.BatchOpen, job.BatchRunning)},
 		"batch rm": {-1, completeBatches(job.BatchSucceeded, job.BatchFailed, job.BatchCancelled)},
@@ -68,7 +70,7 @@ func (a *app) registerCompletions(root *cobra.Command) {
 		"run resume": {-1, completeRuns(job.RunPaused)}, "run pause": {-1, completeOpenRuns}, "run cancel": {-1, completeOpenRuns},
 		"run watch": {1, completeOpenRuns}, "run explain": {1, completeRuns()}, "run signal": {1, completeOpenRuns}, "run approve": {1, completeOpenRuns}, "run reject": {1, completeOpenRuns},
 		"workflow run": {1, completeWorkflows}, "workflow show": {1, completeWorkflows}, "workflow graph": {1, completeWorkflows}, "workflow versions": {1, completeWorkflows}, "workflow diff": {1, completeWorkflows}, "workflow rm": {-1, completeWorkflows},
-		"job pause": {-1, completeJobsIn(job.Scheduled, job.Pending)}, "job resume": {-1, completeJobsIn(job.Scheduled)},
+		"job pause": {-1, completeJobs(job.Scheduled, job.Pending)}, "job resume": {-1, completeJobs(job.Scheduled)},
 		"queue show": {1, completeQueues}, "queue pause": {-1, completeQueues}, "queue resume": {-1, completeQueues}, "queue rm": {-1, completeQueues}, "queue retention": {1, completeQueues},
 		"limit ls": {1, completeLimits}, "limit show": {1, completeLimits}, "limit set": {1, completeLimits}, "limit rm": {-1, completeLimits},
 		"limit pause": {-1, completeLimits}, "limit resume": {-1, completeLimits},
@@ -89,17 +91,17 @@ func (a *app) registerCompletions(root *cobra.Command) {
 	// Files follow, or a command.
 	for path, list := range map[string]completer{"batch add": completeBatches(job.BatchOpen, job.BatchRunning), "job submit": completeTypes} {
 		first := a.completionFunc(1, list)
-		commandAt(root, path).ValidArgsFunction = func(cmd *cobra.Command, args []string, begun string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		commandAt(root, path).ValidArgsFunction = func(cmd *cobra.Command, args []string, prefix string) ([]cobra.Completion, cobra.ShellCompDirective) {
 			if len(args) > 0 {
 				return nil, cobra.ShellCompDirectiveDefault
 			}
-			return first(cmd, args, begun)
+			return first(cmd, args, prefix)
 		}
 	}
 	flags := map[string]completer{
 		"queue": completeQueues, "to-queue": completeQueues, "schedule": completeSchedules, "agent": completeAgents, "type": completeTypes, "job-type": completeTypes,
 		"batch": completeBatches(), "parent": completeBatches(job.BatchOpen), "error-group": completeErrorGroups,
-		"depends-on":   completeJobsIn(job.Scheduled, job.Pending, job.Dispatched, job.Running),
+		"depends-on":   completeJobs(job.Scheduled, job.Pending, job.Dispatched, job.Running),
 		"fairness-key": completeLimits, "concurrency": completeLimits, "rate": completeLimits,
 	}
 	walkCommands(root, func(cmd *cobra.Command) {
@@ -123,25 +125,14 @@ func walkCommands(cmd *cobra.Command, f func(*cobra.Command)) {
 // maxCompletions bounds how many names are asked for, where there can be any number.
 const maxCompletions = 200
 
-func completeJobs(ctx context.Context, c *client.Client, _ string) ([]cobra.Completion, error) {
-	return completeMatchingJobs(ctx, c, client.Filter{})
-}
-
-// completeJobsIn lists the jobs in certain states: those with which a command can do something.
-func completeJobsIn(states ...job.State) completer {
+// completeJobs lists the jobs in the given states, or in any state if none are given.
+func completeJobs(states ...job.State) completer {
 	return func(ctx context.Context, c *client.Client, _ string) ([]cobra.Completion, error) {
-		return completeMatchingJobs(ctx, c, client.Filter{States: states})
+		opts := client.ListOptions{Filter: client.Filter{States: states}, Limit: maxCompletions, PageSize: maxCompletions}
+		return completions(c.List(ctx, opts), func(j *job.Job) cobra.Completion {
+			return cobra.CompletionWithDesc(j.ID.String(), j.Type+", "+j.State.String())
+		})
 	}
-}
-
-func completeMatchingJobs(ctx context.Context, c *client.Client, f client.Filter) (list []cobra.Completion, err error) {
-	for j, err := range c.List(ctx, client.ListOptions{Filter: f, Limit: maxCompletions, PageSize: maxCompletions}) {
-		if err != nil {
-			return list, err
-		}
-		list = append(list, cobra.CompletionWithDesc(j.ID.String(), j.Type+", "+j.State.String()))
-	}
-	return list, nil
 }
 
 // completeOpenRuns lists the runs that have not ended.
@@ -149,37 +140,26 @@ var completeOpenRuns = completeRuns(job.RunPending, job.RunRunning, job.RunPause
 
 // completeRuns lists the runs in certain states.
 func completeRuns(states ...job.RunState) completer {
-	return func(ctx context.Context, c *client.Client, _ string) (list []cobra.Completion, err error) {
-		for r, err := range c.Runs(ctx, client.RunListOptions{States: states, Limit: 50}) {
-			if err != nil {
-				return list, err
-			}
-			list = append(list, cobra.CompletionWithDesc(r.ID.String(), r.Workflow+", "+r.State.String()))
-		}
-		return list, nil
+	return func(ctx context.Context, c *client.Client, _ string) ([]cobra.Completion, error) {
+		return completions(c.Runs(ctx, client.RunListOptions{States: states, Limit: 50}), func(r *client.Run) cobra.Completion {
+			return cobra.CompletionWithDesc(r.ID.String(), r.Workflow+", "+r.State.String())
+		})
 	}
 }
 
-func completeWorkflows(ctx context.Context, c *client.Client, _ string) (list []cobra.Completion, err error) {
-	for w, err := range c.Workflows(ctx) {
-		if err != nil {
-			return list, err
-		}
-		list = append(list, cobra.CompletionWithDesc(w.Name, w.Description))
-	}
-	return list, nil
+func completeWorkflows(ctx context.Context, c *client.Client, _ string) ([]cobra.Completion, error) {
+	return completions(c.Workflows(ctx), func(w *client.Workflow) cobra.Completion {
+		return cobra.CompletionWithDesc(w.Name, w.Description)
+	})
 }
 
 // completeBatches lists the batches in certain states.
 func completeBatches(states ...job.BatchState) completer {
-	return func(ctx context.Context, c *client.Client, _ string) (list []cobra.Completion, err error) {
-		for b, err := range c.Batches(ctx, client.BatchListOptions{States: states, Limit: maxCompletions, PageSize: maxCompletions}) {
-			if err != nil {
-				return list, err
-			}
-			list = append(list, cobra.CompletionWithDesc(b.ID.String(), b.State.String()+" "+b.Description))
-		}
-		return list, nil
+	return func(ctx context.Context, c *client.Client, _ string) ([]cobra.Completion, error) {
+		opts := client.BatchListOptions{States: states, Limit: maxCompletions, PageSize: maxCompletions}
+		return completions(c.Batches(ctx, opts), func(b *client.Batch) cobra.Completion {
+			return cobra.CompletionWithDesc(b.ID.String(), b.State.String()+" "+b.Description)
+		})
 	}
 }
 
@@ -192,8 +172,8 @@ func completeQueues(ctx context.Context, c *client.Client, _ string) (list []cob
 }
 
 // completeLimits lists the keys that are declared, and those in use for which most jobs wait.
-func completeLimits(ctx context.Context, c *client.Client, begun string) (list []cobra.Completion, err error) {
-	limits, _, err := c.Limits(ctx, begun)
+func completeLimits(ctx context.Context, c *client.Client, prefix string) (list []cobra.Completion, err error) {
+	limits, _, err := c.Limits(ctx, prefix)
 	for i := range limits {
 		list = append(list, cobra.CompletionWithDesc(limits[i].Key, limits[i].Summary()))
 	}
@@ -247,12 +227,51 @@ func completeNodes(ctx context.Context, c *client.Client, _ string) (list []cobr
 	return list, nil
 }
 
-func completeSchedules(ctx context.Context, c *client.Client, begun string) (list []cobra.Completion, err error) {
-	for s, err := range c.Schedules(ctx, client.ScheduleOptions{Prefix: begun, Limit: maxCompletions, PageSize: maxCompletions}) {
+func completeSchedules(ctx context.Context, c *client.Client, prefix string) ([]cobra.Completion, error) {
+	opts := client.ScheduleOptions{Prefix: prefix, Limit: maxCompletions, PageSize: maxCompletions}
+	return completions(c.Schedules(ctx, opts), func(s *client.Schedule) cobra.Completion {
+		return cobra.CompletionWithDesc(s.Name, s.Summary)
+	})
+}
+
+// completeTypes are the types of which something is said, and those that agents handle.
+func completeTypes(ctx context.Context, c *client.Client, prefix string) (list []cobra.Completion, err error) {
+	seen := map[string]bool{}
+	add := func(name string) {
+		if !seen[name] {
+			seen[name] = true
+			list = append(list, name)
+		}
+	}
+	for t, err := range c.Types(ctx, client.TypeOptions{Prefix: prefix, Limit: maxCompletions, PageSize: maxCompletions}) {
 		if err != nil {
 			return list, err
 		}
-		list = append(list, cobra.CompletionWithDesc(s.Name, s.Summary))
+		add(t.Name)
 	}
-	return list, nil
+	agents, err := c.Agents(ctx)
+	for i := range agents {
+		for _, x := range agents[i].Capabilities {
+			add(x.Type)
+		}
+	}
+	return list, err
+}
+
+// completions describes each item of seq. After an error it returns the completions so far.
+func completions[T any](seq iter.Seq2[T, error], describe func(T) cobra.Completion) ([]cobra.Completion, error) {
+	items, err := collect(seq)
+	list := make([]cobra.Completion, len(items))
+	for i, item := range items {
+		list[i] = describe(item)
+	}
+	return list, err
+}
+
+func stateNames[S fmt.Stringer](states []S) []string {
+	words := make([]string, len(states))
+	for i, s := range states {
+		words[i] = s.String()
+	}
+	return words
 }

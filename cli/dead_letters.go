@@ -1,11 +1,8 @@
 package cli
 
 import (
-	"bufio"
 	"context"
 	"fmt"
-	"io"
-	"strings"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -160,7 +157,7 @@ type deadLetterAction func(*client.Client, context.Context, client.DeadLetterSel
 // changeDeadLetters does something to dead letters: those with the ids given, or those
 // that the flags select, after having shown how many they are and asked.
 func (a *app) changeDeadLetters(cmd *cobra.Command, f deadLetterFlags, args []string, done string, do deadLetterAction) error {
-	ids, err := parseJobIDs(args)
+	ids, err := parseIDs("job", args)
 	if err != nil {
 		return err
 	}
@@ -186,9 +183,8 @@ func (a *app) changeDeadLetters(cmd *cobra.Command, f deadLetterFlags, args []st
 	case len(ids) > 0 && (filtered || f.all), filtered && f.all:
 		return exit.Usagef("give ids, or flags that select, or --all: only one of them")
 	case len(ids) == 0 && !filtered && !f.all:
-		e := exit.Usagef("which dead letters? Give ids, flags that select such as --type, or --all")
-		e.Hint = "`orrery dead ls` shows what there is"
-		return e
+		return exit.Usagef("which dead letters? Give ids, flags that select such as --type, or --all").
+			WithHint("`orrery dead ls` shows what there is")
 	case len(ids) == 0:
 		sel.Filter = &f.filter
 	}
@@ -230,33 +226,4 @@ func (a *app) changeDeadLetters(cmd *cobra.Command, f deadLetterFlags, args []st
 		return exit.Failuref("`orrery dead ls` shows what there is", "%d of %d are no dead letters (any more)", missed, len(ids))
 	}
 	return nil
-}
-
-// confirm asks a yes-or-no question; anything but yes is an error.
-func (a *app) confirm(ctx context.Context, question string) error {
-	if f, ok := a.in.(interface{ Fd() uintptr }); ok && f != nil && !output.IsTerminal(a.in) {
-		e := exit.Usagef("%s Nobody can answer here", question)
-		e.Hint = "--yes goes on without asking"
-		return e
-	}
-	a.out.Notef("%s [y/N] ", question)
-	answer := make(chan string, 1)
-	go func() {
-		text, err := bufio.NewReader(io.LimitReader(a.in, 1024)).ReadString('\n')
-		if err != nil {
-			a.out.Notef("\n")
-		}
-		answer <- text
-	}()
-	select {
-	case <-ctx.Done():
-		a.out.Notef("\n")
-		return context.Cause(ctx)
-	case text := <-answer:
-		switch strings.ToLower(strings.TrimSpace(text)) {
-		case "y", "yes":
-			return nil
-		}
-		return exit.Failuref("", "nothing was changed")
-	}
 }

@@ -34,7 +34,7 @@ goes on behind one, without a gap and without a repetition.`,
 			if opts.Types, err = parseEventTypes(names); err != nil {
 				return err
 			}
-			if opts.Jobs, err = parseJobIDs(jobs); err != nil {
+			if opts.Jobs, err = parseIDs("job", jobs); err != nil {
 				return err
 			}
 			switch {

@@ -110,7 +110,7 @@ func newJobResumeCmd(a *app) *cobra.Command {
 // changeJobs does something to each job in turn. Those that refuse are reported, and
 // the others done all the same.
 func (a *app) changeJobs(ctx context.Context, args []string, do func(context.Context, *client.Client, job.ID) (*job.Job, error)) error {
-	ids, err := parseJobIDs(args)
+	ids, err := parseIDs("job", args)
 	if err != nil {
 		return err
 	}
@@ -139,4 +139,26 @@ func (a *app) changeJobs(ctx context.Context, args []string, do func(context.Con
 		return exit.Failuref("", "%d of %d were refused", refused, len(ids))
 	}
 	return nil
+}
+
+func newJobDeleteCmd(a *app) *cobra.Command {
+	var many bulkFlags
+	cmd := &cobra.Command{
+		Use:     "delete [ID...]",
+		Aliases: []string{"rm"},
+		Short:   "Remove jobs that have ended, with their logs",
+		Long:    "Remove jobs that have ended, before their retention is over." + bulkFilterHelp,
+		Example: `  orrery job delete 42 43
+  orrery job delete --filter "state=cancelled&created_before=30d"`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if byFilter, err := many.usesFilter(cmd, args); byFilter {
+				return a.runBulkOperation(cmd.Context(), &many, client.Bulk{Action: job.BulkDelete}, "removed for good")
+			} else if err != nil {
+				return err
+			}
+			return a.deleteByID(cmd.Context(), "job", args, (*client.Client).Delete)
+		},
+	}
+	many.register(a, cmd)
+	return cmd
 }

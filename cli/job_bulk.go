@@ -46,9 +46,8 @@ func (f *bulkFlags) usesFilter(cmd *cobra.Command, args []string) (bool, error) 
 	case len(f.filter) > 0:
 		return true, nil
 	case len(args) == 0:
-		e := exit.Usagef("`%s` takes the ids of jobs, or --filter", cmd.CommandPath())
-		e.Hint = fmt.Sprintf("`%s --help` shows examples", cmd.CommandPath())
-		return false, e
+		return false, exit.Usagef("`%s` takes the ids of jobs, or --filter", cmd.CommandPath()).
+			WithHint(fmt.Sprintf("`%s --help` shows examples", cmd.CommandPath()))
 	}
 	for _, name := range []string{"dry-run", "background", "per-second"} {
 		if cmd.Flags().Changed(name) {
@@ -90,11 +89,7 @@ func (a *app) runBulkOperation(ctx context.Context, f *bulkFlags, b client.Bulk,
 		return err
 	}
 	if f.background {
-		if a.out.JSON {
-			return a.out.PrintJSON(o)
-		}
-		a.out.Printf("operation %d has begun; `orrery operation show %d` says how far it is\n", o.ID, o.ID)
-		return nil
+		return a.out.PrintResult(o, "operation %d has begun; `orrery operation show %d` says how far it is\n", o.ID, o.ID)
 	}
 	return a.followOperation(ctx, c, o, done)
 }

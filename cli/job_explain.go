@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -15,16 +16,8 @@ func newJobExplainCmd(a *app) *cobra.Command {
 		Example: `  orrery job explain 42
   orrery job explain 42 --json | jq .reasons`,
 		Args: argRange(1, 1, "the id of a job"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			ids, err := parseJobIDs(args)
-			if err != nil {
-				return err
-			}
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			x, err := c.Explain(cmd.Context(), ids[0])
+		RunE: a.withID("job", func(ctx context.Context, c *client.Client, id job.ID) error {
+			x, err := c.Explain(ctx, id)
 			if err != nil {
 				return err
 			}
@@ -35,7 +28,7 @@ func newJobExplainCmd(a *app) *cobra.Command {
 			a.out.PrintSection("why", strings.Join(x.Reasons, "\n"))
 			a.out.PrintSection("what can be done", a.rewriteHint(strings.Join(x.Next, "\n")))
 			return nil
-		},
+		}),
 	}
 }
 

@@ -11,7 +11,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
-	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
@@ -94,20 +93,11 @@ func (f *jobFlags) fillPayload(a *app, cmd *cobra.Command, s *client.Submission,
 		return err
 	}
 	if err := checkJSON(b); err != nil {
-		e := exit.Usagef("the payload is not JSON: %s", err)
-		e.Hint = `quote it for the shell: --payload '{"name":"Ada"}', and text: --payload '"text"'`
-		return e
+		return exit.Usagef("the payload is not JSON: %s", err).
+			WithHint(`quote it for the shell: --payload '{"name":"Ada"}', and text: --payload '"text"'`)
 	}
 	s.Payload = json.RawMessage(b)
 	return nil
-}
-
-func checkJSON(b []byte) error {
-	if strings.TrimSpace(string(b)) == "" {
-		return fmt.Errorf("it is empty")
-	}
-	var v json.RawMessage
-	return json.Unmarshal(b, &v)
 }
 
 // registerFilterFlags declares the flags that select jobs.
@@ -119,17 +109,4 @@ func registerFilterFlags(cmd *cobra.Command, f *client.Filter) {
 	flags.Var(flagtypes.KeyValues(&f.Metadata), "meta", "only with this metadata, `key=value`; may be repeated")
 	flags.StringSliceVar(&f.ErrorKinds, "error-kind", nil, "only with these `kinds` of error")
 	flags.Var(flagtypes.PastTime(&f.CreatedAfter), "since", "only created after this `time`, or so long ago")
-}
-
-// parseJobIDs reads ids from arguments.
-func parseJobIDs(args []string) ([]job.ID, error) {
-	ids := make([]job.ID, len(args))
-	for i, s := range args {
-		n, err := strconv.ParseInt(s, 10, 64)
-		if err != nil || n < 1 {
-			return nil, exit.Usagef("%q is not the id of a job; ids are whole numbers, see `orrery job ls`", output.Truncate(s, 40))
-		}
-		ids[i] = job.ID(n)
-	}
-	return ids, nil
 }

@@ -22,23 +22,15 @@ until the job has ended.`,
   orrery job logs 42 --follow
   orrery job logs 42 --attempt 1 --raw > output.txt`,
 		Args: argRange(1, 1, "the id of a job"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			ids, err := parseJobIDs(args)
-			if err != nil {
-				return err
-			}
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
+		RunE: a.withID("job", func(ctx context.Context, c *client.Client, id job.ID) error {
 			if opts.Attempt < 0 || opts.Tail < 0 {
 				return exit.Usagef("--attempt and --tail count from 1")
 			}
 			if opts.Follow {
-				a.noteNotStarted(cmd.Context(), c, ids[0])
+				a.noteNotStarted(ctx, c, id)
 			}
-			return a.showLog(cmd.Context(), c, ids[0], opts, raw)
-		},
+			return a.showLog(ctx, c, id, opts, raw)
+		}),
 	}
 	flags := cmd.Flags()
 	flags.BoolVarP(&opts.Follow, "follow", "f", false, "go on until the job has ended")

@@ -41,19 +41,12 @@ func newJobLsCmd(a *app) *cobra.Command {
 			if err := rejectFilterOverlap(cmd, opts.Query); err != nil {
 				return err
 			}
-			if opts.Limit < 0 {
-				return exit.Usagef("--limit is %d; it must be 0 (all) or more", opts.Limit)
-			}
 			return a.listJobs(cmd, opts)
 		},
 	}
 	flags := cmd.Flags()
 	flags.Var(flagtypes.States(&opts.States), "state", "only in these `states`")
-	states := make([]string, len(job.States))
-	for i, s := range job.States {
-		states[i] = s.String()
-	}
-	_ = cmd.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(states, cobra.ShellCompDirectiveNoFileComp))
+	_ = cmd.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(stateNames(job.States[:]), cobra.ShellCompDirectiveNoFileComp))
 	registerFilterFlags(cmd, &opts.Filter)
 	flags.StringSliceVar(&opts.Schedules, "schedule", nil, "only those that these `schedules` made")
 	flags.Var(flagtypes.IDs(&opts.Batches), "batch", "only those of the batches with these `ids`")
@@ -83,55 +76,24 @@ func rejectFilterOverlap(cmd *cobra.Command, query string) (err error) {
 }
 
 func (a *app) listJobs(cmd *cobra.Command, opts client.ListOptions) error {
+	if err := checkLimitFlag(opts.Limit); err != nil {
+		return err
+	}
 	c, err := a.newClient()
 	if err != nil {
 		return err
 	}
-	limit := opts.Limit
-	if limit > 0 {
-		opts.Limit++ // one more tells whether there is more
-	}
-	opts.Linearizable = true
-	opts.PageSize = 500
-	n, now := 0, time.Now()
-	t := a.out.NewTable("ID", "TYPE", "QUEUE", "STATE", "PRI", "TRY", "AGE", "TOOK", "AGENT", "NOTE")
-	for j, err := range c.List(cmd.Context(), opts) {
-		if err != nil {
-			return err
-		}
-		if n++; limit > 0 && n > limit {
-			break
-		}
-		if a.out.JSON {
-			if err := a.out.PrintJSONLine(j); err != nil {
-				return err
-			}
-			continue
-		}
-		t.AddRow(j.ID, j.Type, j.Queue, j.State, j.Priority, attemptCountText(j), output.FormatAge(j.CreatedAt, now), jobDurationText(j, now), j.Agent, jobNote(j, now))
-	}
-	switch {
-	case a.out.JSON:
-		return nil
-	case n == 0:
-		a.out.Notef("no jobs%s\n", filteredSuffix(cmd))
-		return nil
-	}
-	if err := t.Flush(); err != nil {
-		return err
-	}
-	if limit > 0 && n > limit {
-		a.out.Notef("there are more; --limit 0 shows all\n")
-	}
-	return nil
-}
-
-// filteredSuffix is " like that" when flags narrowed a list.
-func filteredSuffix(cmd *cobra.Command) string {
-	if cmd.Flags().NFlag() > 0 {
-		return " like that"
-	}
-	return ""
+	limit, now := opts.Limit, time.Now()
+	opts.Limit = output.FetchLimit(limit)
+	opts.Linearizable, opts.PageSize = true, 500
+	return output.List[*job.Job]{
+		Header: []string{"ID", "TYPE", "QUEUE", "STATE", "PRI", "TRY", "AGE", "TOOK", "AGENT", "NOTE"},
+		Row: func(j *job.Job) []any {
+			return []any{j.ID, j.Type, j.Queue, j.State, j.Priority, attemptCountText(j), output.FormatAge(j.CreatedAt, now), jobDurationText(j, now), j.Agent, jobNote(j, now)}
+		},
+		Empty: "no jobs" + filteredSuffix(cmd),
+		Limit: limit,
+	}.Print(a.out, c.List(cmd.Context(), opts))
 }
 
 // attemptCountText is attempts made of those that failing may use up.

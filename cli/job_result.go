@@ -2,7 +2,9 @@ package cli
 
 import (
 	"bytes"
+	"context"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
@@ -19,15 +21,7 @@ or raw bytes.`,
   orrery job result 42 > picture.png
   orrery job result 42 --payload`,
 		Args: argRange(1, 1, "the id of a job"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			ids, err := parseJobIDs(args)
-			if err != nil {
-				return err
-			}
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
+		RunE: a.withID("job", func(ctx context.Context, c *client.Client, id job.ID) error {
 			part := client.ResultPart
 			switch {
 			case payload:
@@ -35,7 +29,7 @@ or raw bytes.`,
 			case checkpoint:
 				part = client.CheckpointPart
 			}
-			data, err := c.ReadPart(cmd.Context(), ids[0], part)
+			data, err := c.ReadPart(ctx, id, part)
 			if err != nil {
 				return err
 			}
@@ -44,7 +38,7 @@ or raw bytes.`,
 				a.out.Printf("\n")
 			}
 			return nil
-		},
+		}),
 	}
 	flags := cmd.Flags()
 	flags.BoolVar(&payload, "payload", false, "what the handler gets instead")

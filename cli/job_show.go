@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"time"
@@ -20,19 +21,11 @@ func newJobShowCmd(a *app) *cobra.Command {
   orrery job show 42 --events
   orrery job show 42 --json | jq .attempts`,
 		Args: argRange(1, 1, "the id of a job"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			ids, err := parseJobIDs(args)
-			if err != nil {
-				return err
-			}
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
+		RunE: a.withID("job", func(ctx context.Context, c *client.Client, id job.ID) error {
 			if events {
-				return a.showJobEvents(cmd, c, ids[0])
+				return a.showJobEvents(ctx, c, id)
 			}
-			j, err := c.Get(cmd.Context(), ids[0])
+			j, err := c.Get(ctx, id)
 			if err != nil {
 				return err
 			}
@@ -41,32 +34,26 @@ func newJobShowCmd(a *app) *cobra.Command {
 			}
 			var why []string
 			if !j.State.Terminal() && !j.State.Active() {
-				x, err := c.Explain(cmd.Context(), j.ID)
+				x, err := c.Explain(ctx, j.ID)
 				if err != nil {
 					return err
 				}
 				why = x.Reasons
 			}
 			return a.showJob(j, time.Now(), why)
-		},
+		}),
 	}
 	cmd.Flags().BoolVar(&events, "events", false, "show what happened to it instead")
 	return cmd
 }
 
-func (a *app) showJobEvents(cmd *cobra.Command, c *client.Client, id job.ID) error {
-	events, err := c.JobEvents(cmd.Context(), id)
-	if err != nil {
-		return err
-	}
-	if a.out.JSON {
-		return output.PrintJSONLines(a.out, events)
-	}
-	t := a.out.NewTable("ID", "TIME", "EVENT", "STATE", "TRY", "AGENT", "DETAIL")
-	for _, e := range events {
-		t.AddRow(e.ID, e.Time, e.Type, stateText(e.State), output.NumberOrEmpty(e.Attempt), e.Agent, e.Detail)
-	}
-	return t.Flush()
+func (a *app) showJobEvents(ctx context.Context, c *client.Client, id job.ID) error {
+	return output.List[job.Event]{
+		Header: []string{"ID", "TIME", "EVENT", "STATE", "TRY", "AGENT", "DETAIL"},
+		Row: func(e job.Event) []any {
+			return []any{e.ID, e.Time, e.Type, stateText(e.State), output.NumberOrEmpty(e.Attempt), e.Agent, e.Detail}
+		},
+	}.Print(a.out, output.Items(c.JobEvents(ctx, id)))
 }
 
 // showJob shows a job; why says why it waits.

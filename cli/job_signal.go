@@ -34,14 +34,10 @@ begins to wait later.`,
 				return err
 			}
 			j, err := c.Signal(cmd.Context(), job.ID(id), args[1], job.JSON(payload))
-			switch {
-			case err != nil:
+			if err != nil {
 				return err
-			case a.out.JSON:
-				return a.out.PrintJSON(j)
 			}
-			a.out.Statusf("job %d has the signal %s\n", id, args[1])
-			return nil
+			return a.out.PrintResult(j, "job %d has the signal %s\n", id, args[1])
 		},
 	}
 	cmd.Flags().StringVar(&payload, "payload", payload, "`JSON` that the handler gets with it")

@@ -58,9 +58,8 @@ docs/policies.md says what each of them promises.`,
 				args = args[:dash]
 			}
 			if len(args) == 2 && s.Unique != nil && strings.Contains(args[1], "=") {
-				e := exit.Usagef("`%s` takes one type, not also %q", cmd.CommandPath(), output.Truncate(args[1], 40))
-				e.Hint = "the parts of --unique stand behind an equals sign: --unique=" + output.Truncate(args[1], 40)
-				return e
+				return exit.Usagef("`%s` takes one type, not also %q", cmd.CommandPath(), output.Truncate(args[1], 40)).
+					WithHint("the parts of --unique stand behind an equals sign: --unique=" + output.Truncate(args[1], 40))
 			}
 			return argRange(1, 1, "the type of the job (a command to execute stands after --)")(cmd, args)
 		},

@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
 
@@ -22,25 +23,17 @@ completed, and 3 when it ended in any other way.`,
 		Example: `  orrery job wait 42
   orrery job wait 42 --timeout 5m --json | jq .result`,
 		Args: argRange(1, 1, "the id of a job"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			ids, err := parseJobIDs(args)
-			if err != nil {
-				return err
-			}
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			ctx := cmd.Context()
+		RunE: a.withID("job", func(ctx context.Context, c *client.Client, id job.ID) error {
+			waitCtx := ctx
 			if timeout > 0 {
-				late := exit.Failuref(fmt.Sprintf("`orrery job show %d` says more", ids[0]), "job %d has not ended within %s", ids[0], job.DurationOf(timeout))
+				late := exit.Failuref(fmt.Sprintf("`orrery job show %d` says more", id), "job %d has not ended within %s", id, job.DurationOf(timeout))
 				var cancel context.CancelFunc
-				ctx, cancel = context.WithTimeoutCause(ctx, timeout, late)
+				waitCtx, cancel = context.WithTimeoutCause(ctx, timeout, late)
 				defer cancel()
 			}
-			j, err := c.Wait(ctx, ids[0])
+			j, err := c.Wait(waitCtx, id)
 			if err != nil {
-				return waitInterruptedError(cmd.Context(), ids[0], err)
+				return waitInterruptedError(ctx, id, err)
 			}
 			if a.out.JSON {
 				if err := a.out.PrintJSON(j); err != nil {
@@ -48,7 +41,7 @@ completed, and 3 when it ended in any other way.`,
 				}
 			}
 			return a.reportJobOutcome(j, !a.out.JSON)
-		},
+		}),
 	}
 	cmd.Flags().Var(flagtypes.Duration(&timeout), "timeout", "wait no longer than this `duration`")
 	return cmd

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
@@ -24,17 +25,9 @@ when the job completed, and 3 when it ended in any other way.`,
   orrery job watch 42 --raw > dump.sql
   orrery job watch 42 --json | jq -c .progress`,
 		Args: argRange(1, 1, "the id of a job"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			ids, err := parseJobIDs(args)
-			if err != nil {
-				return err
-			}
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
+		RunE: a.withID("job", func(ctx context.Context, c *client.Client, id job.ID) error {
 			if raw {
-				out, err := c.Output(cmd.Context(), ids[0], opts)
+				out, err := c.Output(ctx, id, opts)
 				if err != nil {
 					return err
 				}
@@ -45,7 +38,7 @@ when the job completed, and 3 when it ended in any other way.`,
 				return nil
 			}
 			var last client.JobPart
-			for p, err := range c.Watch(cmd.Context(), ids[0], opts) {
+			for p, err := range c.Watch(ctx, id, opts) {
 				if err != nil {
 					return err
 				}
@@ -55,14 +48,14 @@ when the job completed, and 3 when it ended in any other way.`,
 				last = p
 			}
 			if last.End == nil {
-				return context.Cause(cmd.Context())
+				return context.Cause(ctx)
 			}
-			j, err := c.Get(cmd.Context(), ids[0])
+			j, err := c.Get(ctx, id)
 			if err != nil {
 				return err
 			}
 			return a.reportJobOutcome(j, false)
-		},
+		}),
 	}
 	flags := cmd.Flags()
 	flags.IntVar(&opts.Attempt, "attempt", 0, "begin with this attempt instead of the newest")

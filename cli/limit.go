@@ -33,48 +33,29 @@ func newLimitLsCmd(a *app) *cobra.Command {
 		Aliases: []string{"list"},
 		Short:   "List declared limits, and the keys for which most jobs wait",
 		Args:    argRange(0, 1, "the beginning of keys"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			limits, more, err := c.Limits(cmd.Context(), strings.Join(args, ""))
-			switch {
-			case err != nil:
-				return err
-			case a.out.JSON:
-				return output.PrintJSONLines(a.out, limits)
-			case len(limits) == 0:
-				a.out.Notef("no limits yet; `orrery limit set KEY --concurrency N` declares one, and jobs may carry their own\n")
-				return nil
-			}
-			if err := showLimits(a, limits); err != nil {
-				return err
-			}
-			if more > 0 {
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			limits, more, err := c.Limits(ctx, strings.Join(args, ""))
+			err = output.List[client.Limit]{
+				Header: []string{"KEY", "AT ONCE", "RATE", "WEIGHT", "RUNNING", "WAITING", "DECLARED", "DESCRIPTION"},
+				Row: func(l client.Limit) []any {
+					running, waiting, declared := "", "", "no"
+					if l.Use != nil {
+						running, waiting = limitRunningText(l.Use), limitWaitingText(l.Use)
+					}
+					if l.Declared {
+						declared = "yes"
+					}
+					atOnce, rate := effectiveLimits(&l)
+					return []any{l.Key, atOnce, rate, output.NumberOrEmpty(l.Weight), running, waiting, declared, l.Description}
+				},
+				Empty: "no limits yet; `orrery limit set KEY --concurrency N` declares one, and jobs may carry their own",
+			}.Print(a.out, output.Items(limits, err))
+			if err == nil && !a.out.JSON && len(limits) > 0 && more > 0 {
 				a.out.Notef("%d more keys are in use; `orrery limit ls PREFIX` finds them\n", more)
 			}
-			return nil
-		},
+			return err
+		}),
 	}
-}
-
-// showLimits shows what is in force for keys, and what is going on with them.
-func showLimits(a *app, limits []client.Limit) error {
-	t := a.out.NewTable("KEY", "AT ONCE", "RATE", "WEIGHT", "RUNNING", "WAITING", "DECLARED", "DESCRIPTION")
-	for i := range limits {
-		l := &limits[i]
-		running, waiting, declared := "", "", "no"
-		if l.Use != nil {
-			running, waiting = limitRunningText(l.Use), limitWaitingText(l.Use)
-		}
-		if l.Declared {
-			declared = "yes"
-		}
-		atOnce, rate := effectiveLimits(l)
-		t.AddRow(l.Key, atOnce, rate, output.NumberOrEmpty(l.Weight), running, waiting, declared, l.Description)
-	}
-	return t.Flush()
 }
 
 // effectiveLimits is what counts for a key.
@@ -140,14 +121,10 @@ pattern: each key that begins so has the limit for itself. Where nothing is decl
 				return err
 			}
 			l, err := c.ChangeLimit(cmd.Context(), args[0], x)
-			switch {
-			case err != nil:
+			if err != nil {
 				return err
-			case a.out.JSON:
-				return a.out.PrintJSON(l)
 			}
-			a.out.Printf("limit %s: %s\n", l.Key, l.Summary())
-			return nil
+			return a.out.PrintResult(l, "limit %s: %s\n", l.Key, l.Summary())
 		},
 	}
 	flags := cmd.Flags()
@@ -163,20 +140,7 @@ func newLimitShowCmd(a *app) *cobra.Command {
 		Use:   "show KEY",
 		Short: "Show a limit, and what is going on with its key",
 		Args:  argRange(1, 1, "the key of a limit"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			l, err := c.Limit(cmd.Context(), args[0])
-			switch {
-			case err != nil:
-				return err
-			case a.out.JSON:
-				return a.out.PrintJSON(l)
-			}
-			return a.showLimit(l, time.Now())
-		},
+		RunE:  showByName(a, (*client.Client).Limit, a.showLimit),
 	}
 }
 
@@ -214,15 +178,10 @@ func newLimitPauseCmd(a *app) *cobra.Command {
 		Use:   "pause KEY...",
 		Short: "Start no jobs that name a key; what runs goes on",
 		Args:  argRange(1, -1, "the keys of limits"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return forEach(cmd.Context(), a, args, func(ctx context.Context, c *client.Client, key string) error {
-				if _, err := c.PauseLimit(ctx, key, reason, time.Time{}); err != nil {
-					return err
-				}
-				a.out.Statusf("limit %s is paused\n", key)
-				return nil
-			})
-		},
+		RunE: a.forEachName("limit %s is paused\n", func(c *client.Client, ctx context.Context, name string) error {
+			_, err := c.PauseLimit(ctx, name, reason, time.Time{})
+			return err
+		}),
 	}
 	cmd.Flags().StringVar(&reason, "reason", "", "`why`, for people")
 	return cmd
@@ -233,15 +192,10 @@ func newLimitResumeCmd(a *app) *cobra.Command {
 		Use:   "resume KEY...",
 		Short: "Start jobs that name a key again",
 		Args:  argRange(1, -1, "the keys of limits"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return forEach(cmd.Context(), a, args, func(ctx context.Context, c *client.Client, key string) error {
-				if _, err := c.ResumeLimit(ctx, key); err != nil {
-					return err
-				}
-				a.out.Statusf("limit %s is resumed\n", key)
-				return nil
-			})
-		},
+		RunE: a.forEachName("limit %s is resumed\n", func(c *client.Client, ctx context.Context, name string) error {
+			_, err := c.ResumeLimit(ctx, name)
+			return err
+		}),
 	}
 }
 
@@ -251,14 +205,6 @@ func newLimitRmCmd(a *app) *cobra.Command {
 		Aliases: []string{"delete"},
 		Short:   "Take back declared limits",
 		Args:    argRange(1, -1, "the keys of limits"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return forEach(cmd.Context(), a, args, func(ctx context.Context, c *client.Client, key string) error {
-				if err := c.DeleteLimit(ctx, key); err != nil {
-					return err
-				}
-				a.out.Statusf("limit %s is no longer declared\n", key)
-				return nil
-			})
-		},
+		RunE:    a.forEachName("limit %s is no longer declared\n", (*client.Client).DeleteLimit),
 	}
 }

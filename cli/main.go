@@ -5,7 +5,6 @@ import (
 	"io"
 	"os"
 
-	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
 )
 
@@ -33,12 +32,6 @@ type Env struct {
 // code. It returns soon after ctx has ended.
 func Run(ctx context.Context, env Env, args []string) int {
 	return newApp(env).execute(ctx, args)
-}
-
-func newApp(env Env) *app {
-	a := &app{in: env.In, getenv: env.Getenv, hangup: env.Hangup}
-	a.out = &output.Printer{Stdout: env.Out, Stderr: env.Err, RewriteNote: a.rewriteHint}
-	return a
 }
 
 func (a *app) execute(ctx context.Context, args []string) int {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -28,25 +29,15 @@ func newNamespaceLsCmd(a *app) *cobra.Command {
 		Aliases: []string{"list"},
 		Short:   "List namespaces and what is in them",
 		Args:    noArgs(),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			all, err := c.Namespaces(cmd.Context())
-			switch {
-			case err != nil:
-				return err
-			case a.out.JSON:
-				return output.PrintJSONLines(a.out, all)
-			}
-			t := a.out.NewTable("NAMESPACE", "WAITING", "ACTIVE", "ENDED", "SCHEDULES", "AGENTS", "DESCRIPTION")
-			for _, n := range all {
-				waiting, active, ended := namespaceJobTotals(&n)
-				t.AddRow(n.Name, waiting, active, ended, n.Schedules, n.Agents, n.Description)
-			}
-			return t.Flush()
-		},
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+			return output.List[client.Namespace]{
+				Header: []string{"NAMESPACE", "WAITING", "ACTIVE", "ENDED", "SCHEDULES", "AGENTS", "DESCRIPTION"},
+				Row: func(n client.Namespace) []any {
+					waiting, active, ended := namespaceJobTotals(&n)
+					return []any{n.Name, waiting, active, ended, n.Schedules, n.Agents, n.Description}
+				},
+			}.Print(a.out, output.Items(c.Namespaces(ctx)))
+		}),
 	}
 }
 
@@ -100,12 +91,8 @@ func newNamespaceShowCmd(a *app) *cobra.Command {
 		Use:   "show NAME",
 		Short: "Show a namespace and what is in it",
 		Args:  argRange(1, 1, "the name of a namespace"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			n, err := c.Namespace(cmd.Context(), args[0])
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			n, err := c.Namespace(ctx, args[0])
 			if err != nil {
 				return err
 			}
@@ -133,7 +120,7 @@ func newNamespaceShowCmd(a *app) *cobra.Command {
 			}
 			a.out.Printf("  %d schedules\n  %d types\n  %d connected agents\n", n.Schedules, n.Types, n.Agents)
 			return nil
-		},
+		}),
 	}
 }
 
@@ -145,18 +132,6 @@ func newNamespaceRmCmd(a *app) *cobra.Command {
 		Long: `Remove a namespace that holds no jobs, schedules, workflows, types or connected agents. Jobs that
 have ended count until their retention is over.`,
 		Args: argRange(1, -1, "the names of namespaces"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			for _, name := range args {
-				if err := c.DeleteNamespace(cmd.Context(), name); err != nil {
-					return err
-				}
-				a.out.Statusf("namespace %s is gone\n", name)
-			}
-			return nil
-		},
+		RunE: a.forEachName("namespace %s is gone\n", (*client.Client).DeleteNamespace),
 	}
 }

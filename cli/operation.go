@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"time"
 
@@ -29,29 +30,16 @@ func newOperationLsCmd(a *app) *cobra.Command {
 		Aliases: []string{"list"},
 		Short:   "List operations, newest first",
 		Args:    noArgs(),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			all, err := c.Operations(cmd.Context())
-			switch {
-			case err != nil:
-				return err
-			case a.out.JSON:
-				return output.PrintJSONLines(a.out, all)
-			case len(all) == 0:
-				a.out.Notef("no operations\n")
-				return nil
-			}
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			now := time.Now()
-			t := a.out.NewTable("ID", "ACTION", "STATE", "DONE", "SKIPPED", "FAILED", "OF", "AGE", "BY", "FILTER")
-			for i := range all {
-				o := &all[i]
-				t.AddRow(o.ID, o.Action, operationStateText(o), o.Done, o.Skipped, o.Failed, operationTotalText(o), output.FormatAge(o.CreatedAt, now), o.CreatedBy, o.Filter)
-			}
-			return t.Flush()
-		},
+			return output.List[client.Operation]{
+				Header: []string{"ID", "ACTION", "STATE", "DONE", "SKIPPED", "FAILED", "OF", "AGE", "BY", "FILTER"},
+				Row: func(o client.Operation) []any {
+					return []any{o.ID, o.Action, operationStateText(&o), o.Done, o.Skipped, o.Failed, operationTotalText(&o), output.FormatAge(o.CreatedAt, now), o.CreatedBy, o.Filter}
+				},
+				Empty: "no operations",
+			}.Print(a.out, output.Items(c.Operations(ctx)))
+		}),
 	}
 }
 
@@ -77,21 +65,19 @@ func newOperationShowCmd(a *app) *cobra.Command {
 		Use:   "show ID",
 		Short: "Show an operation and how far it is",
 		Args:  argRange(1, 1, "the id of an operation"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withOperation(args, func(c *client.Client, id job.ID) error {
-				o, err := c.Operation(cmd.Context(), id, 0)
-				if err != nil {
-					return err
-				}
-				if wait {
-					return a.followOperation(cmd.Context(), c, o, "changed")
-				}
-				if a.out.JSON {
-					return a.out.PrintJSON(o)
-				}
-				return a.showOperation(o, time.Now())
-			})
-		},
+		RunE: a.withOperationID(func(ctx context.Context, c *client.Client, id job.ID) error {
+			o, err := c.Operation(ctx, id, 0)
+			if err != nil {
+				return err
+			}
+			if wait {
+				return a.followOperation(ctx, c, o, "changed")
+			}
+			if a.out.JSON {
+				return a.out.PrintJSON(o)
+			}
+			return a.showOperation(o, time.Now())
+		}),
 	}
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait for its end")
 	return cmd
@@ -116,31 +102,22 @@ func newOperationCancelCmd(a *app) *cobra.Command {
 		Use:   "cancel ID",
 		Short: "Stop an operation; what it has done stays done",
 		Args:  argRange(1, 1, "the id of an operation"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withOperation(args, func(c *client.Client, id job.ID) error {
-				o, err := c.CancelOperation(cmd.Context(), id)
-				if err != nil {
-					return err
-				}
-				if a.out.JSON {
-					return a.out.PrintJSON(o)
-				}
-				a.out.Printf("operation %d is cancelled, with %s changed\n", o.ID, output.Pluralize(o.Done, "job"))
-				return nil
-			})
-		},
+		RunE: a.withOperationID(func(ctx context.Context, c *client.Client, id job.ID) error {
+			o, err := c.CancelOperation(ctx, id)
+			if err != nil {
+				return err
+			}
+			return a.out.PrintResult(o, "operation %d is cancelled, with %s changed\n", o.ID, output.Pluralize(o.Done, "job"))
+		}),
 	}
 }
 
-// withOperation calls f with the id of an operation.
-func (a *app) withOperation(args []string, f func(*client.Client, job.ID) error) error {
-	ids, err := parseJobIDs(args)
-	if err != nil {
-		return exit.Usagef("%q is not the id of an operation; see `orrery operation ls`", output.Truncate(args[0], 40))
+// withOperationID is like withID for the ID of an operation.
+func (a *app) withOperationID(run func(ctx context.Context, c *client.Client, id job.ID) error) runFunc {
+	return func(cmd *cobra.Command, args []string) error {
+		if _, err := parseIDs("operation", args); err != nil {
+			return exit.Usagef("%q is not the id of an operation; see `orrery operation ls`", output.Truncate(args[0], 40))
+		}
+		return a.withID("operation", run)(cmd, args)
 	}
-	c, err := a.newClient()
-	if err != nil {
-		return err
-	}
-	return f(c, ids[0])
 }

@@ -30,39 +30,26 @@ func newQueueLsCmd(a *app) *cobra.Command {
 		Aliases: []string{"list"},
 		Short:   "List queues and how many jobs are in them",
 		Args:    noArgs(),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			queues, err := c.Queues(cmd.Context())
-			switch {
-			case err != nil:
-				return err
-			case a.out.JSON:
-				return output.PrintJSONLines(a.out, queues)
-			case len(queues) == 0:
-				a.out.Notef("no queues yet; a queue exists from the first job in it\n")
-				return nil
-			}
-			return showQueues(a, queues, time.Now())
-		},
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+			now := time.Now()
+			return output.List[client.Queue]{
+				Header: []string{"QUEUE", "SCHEDULED", "PENDING", "ACTIVE", "COMPLETED", "DEAD", "OTHER", "OLDEST", "DONE/MIN", "PAUSED"},
+				Row: func(q client.Queue) []any {
+					n := q.Counts
+					paused := ""
+					if q.Paused {
+						paused = pauseText(q.PausedAt, q.PausedBy, q.PausedUntil, q.Reason, now)
+					}
+					return []any{
+						q.Name, n[job.Scheduled], n[job.Pending], n[job.Dispatched] + n[job.Running], n[job.Completed],
+						n[job.Failed] + n[job.TimedOut], n[job.Cancelled] + n[job.Expired],
+						output.FormatAge(q.OldestWaitingAt, now), q.CompletedLastMinute, paused,
+					}
+				},
+				Empty: "no queues yet; a queue exists from the first job in it",
+			}.Print(a.out, output.Items(c.Queues(ctx)))
+		}),
 	}
-}
-
-func showQueues(a *app, queues []client.Queue, now time.Time) error {
-	t := a.out.NewTable("QUEUE", "SCHEDULED", "PENDING", "ACTIVE", "COMPLETED", "DEAD", "OTHER", "OLDEST", "DONE/MIN", "PAUSED")
-	for _, q := range queues {
-		n := q.Counts
-		paused := ""
-		if q.Paused {
-			paused = pauseText(q.PausedAt, q.PausedBy, q.PausedUntil, q.Reason, now)
-		}
-		t.AddRow(q.Name, n[job.Scheduled], n[job.Pending], n[job.Dispatched]+n[job.Running], n[job.Completed],
-			n[job.Failed]+n[job.TimedOut], n[job.Cancelled]+n[job.Expired],
-			output.FormatAge(q.OldestWaitingAt, now), q.CompletedLastMinute, paused)
-	}
-	return t.Flush()
 }
 
 func newQueuePauseCmd(a *app) *cobra.Command {
@@ -107,22 +94,12 @@ func newQueueResumeCmd(a *app) *cobra.Command {
 		Use:   "resume NAME...",
 		Short: "Give out jobs of a queue again",
 		Args:  argRange(1, -1, "the names of queues"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.newClient()
-			if err != nil {
+		RunE: a.forEachName("queue %s is resumed\n", func(c *client.Client, ctx context.Context, name string) error {
+			if err := requireQueue(ctx, c, name); err != nil {
 				return err
 			}
-			for _, name := range args {
-				if err := requireQueue(cmd.Context(), c, name); err != nil {
-					return err
-				}
-				if err := c.ResumeQueue(cmd.Context(), name); err != nil {
-					return err
-				}
-				a.out.Statusf("queue %s is resumed\n", name)
-			}
-			return nil
-		},
+			return c.ResumeQueue(ctx, name)
+		}),
 	}
 }
 
@@ -137,16 +114,7 @@ queue ends, and the next job makes the queue anew.`,
 		Example: `  orrery queue rm import-2024`,
 		Args:    argRange(1, -1, "the names of queues"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			for _, name := range args {
-				if err := a.removeQueue(cmd.Context(), c, name); err != nil {
-					return err
-				}
-			}
-			return nil
+			return forEach(cmd.Context(), a, args, a.removeQueue)
 		},
 	}
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"time"
 
@@ -17,15 +18,11 @@ func newQueueShowCmd(a *app) *cobra.Command {
 		Long: `Show a queue with its types of jobs. When jobs have fairness keys, their tenants are shown
 in the order in which they have their turns.`,
 		Args: argRange(1, 1, "the name of a queue"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.newClient()
-			if err != nil {
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			if err := requireQueue(ctx, c, args[0]); err != nil {
 				return err
 			}
-			if err := requireQueue(cmd.Context(), c, args[0]); err != nil {
-				return err
-			}
-			q, err := c.Queue(cmd.Context(), args[0], true)
+			q, err := c.Queue(ctx, args[0], true)
 			switch {
 			case err != nil:
 				return err
@@ -33,7 +30,7 @@ in the order in which they have their turns.`,
 				return a.out.PrintJSON(q)
 			}
 			return a.showQueue(q, time.Now())
-		},
+		}),
 	}
 }
 

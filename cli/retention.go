@@ -35,14 +35,10 @@ func newQueueRetentionCmd(a *app) *cobra.Command {
 				return err
 			}
 			q, err := c.SetQueueRetention(cmd.Context(), args[0], keep)
-			switch {
-			case err != nil:
+			if err != nil {
 				return err
-			case a.out.JSON:
-				return a.out.PrintJSON(q)
 			}
-			a.out.Printf("queue %s: %s\n", q.Name, retentionSummary(q.Retention))
-			return nil
+			return a.out.PrintResult(q, "queue %s: %s\n", q.Name, retentionSummary(q.Retention))
 		},
 	}
 }
@@ -64,14 +60,10 @@ func newNamespaceRetentionCmd(a *app) *cobra.Command {
 				return err
 			}
 			n, err := c.SetNamespaceRetention(cmd.Context(), args[0], keep)
-			switch {
-			case err != nil:
+			if err != nil {
 				return err
-			case a.out.JSON:
-				return a.out.PrintJSON(n)
 			}
-			a.out.Printf("namespace %s: %s\n", n.Name, retentionSummary(n.Retention))
-			return nil
+			return a.out.PrintResult(n, "namespace %s: %s\n", n.Name, retentionSummary(n.Retention))
 		},
 	}
 }

@@ -26,15 +26,6 @@ func newRunCmd(a *app) *cobra.Command {
 	return cmd
 }
 
-// runIDAndClient returns the run that is an argument, and whom to ask about it.
-func (a *app) runIDAndClient(arg string) (id job.ID, c *client.Client, err error) {
-	if flagtypes.ID(&id).Set(arg) != nil {
-		return 0, nil, exit.Usagef("%q is not the id of a run; ids are whole numbers, see `orrery run ls`", output.Truncate(arg, 40))
-	}
-	c, err = a.newClient()
-	return id, c, err
-}
-
 func newRunLsCmd(a *app) *cobra.Command {
 	opts := client.RunListOptions{Linearizable: true}
 	cmd := &cobra.Command{
@@ -44,9 +35,6 @@ func newRunLsCmd(a *app) *cobra.Command {
 		Example: `  orrery run ls --workflow deploy-app --state running,paused`,
 		Args:    noArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if opts.Limit < 0 {
-				return exit.Usagef("--limit is %d; it must be 0 (all) or more", opts.Limit)
-			}
 			return a.listRuns(cmd, opts)
 		},
 	}
@@ -60,66 +48,36 @@ func newRunLsCmd(a *app) *cobra.Command {
 	return cmd
 }
 
-func stateNames[S fmt.Stringer](states []S) []string {
-	words := make([]string, len(states))
-	for i, s := range states {
-		words[i] = s.String()
-	}
-	return words
-}
-
 func (a *app) listRuns(cmd *cobra.Command, opts client.RunListOptions) error {
+	if err := checkLimitFlag(opts.Limit); err != nil {
+		return err
+	}
 	c, err := a.newClient()
 	if err != nil {
 		return err
 	}
-	limit := opts.Limit
-	if limit > 0 {
-		opts.Limit++ // one more tells whether there is more
-	}
-	n, now := 0, time.Now()
-	t := a.out.NewTable("ID", "WORKFLOW", "VERSION", "STATE", "STEPS", "AGE", "TOOK", "ERROR")
-	for r, err := range c.Runs(cmd.Context(), opts) {
-		if err != nil {
-			return err
-		}
-		if n++; limit > 0 && n > limit {
-			break
-		}
-		if a.out.JSON {
-			if err := a.out.PrintJSONLine(r); err != nil {
-				return err
+	limit, now := opts.Limit, time.Now()
+	opts.Limit = output.FetchLimit(limit)
+	return output.List[*client.Run]{
+		Header: []string{"ID", "WORKFLOW", "VERSION", "STATE", "STEPS", "AGE", "TOOK", "ERROR"},
+		Row: func(r *client.Run) []any {
+			ended, why, long := 0, "", ""
+			for i := range r.Steps {
+				if r.Steps[i].State.Ended() {
+					ended++
+				}
 			}
-			continue
-		}
-		ended, why, long := 0, "", ""
-		for i := range r.Steps {
-			if r.Steps[i].State.Ended() {
-				ended++
+			if r.Error != nil {
+				why = r.Error.Message
 			}
-		}
-		if r.Error != nil {
-			why = r.Error.Message
-		}
-		if r.EndedAt != 0 {
-			long = output.FormatElapsed(r.EndedAt.Sub(r.CreatedAt).Duration())
-		}
-		t.AddRow(r.ID, r.Workflow, r.Version, r.State, fmt.Sprintf("%d/%d", ended, len(r.Steps)), output.FormatAge(r.CreatedAt, now), long, why)
-	}
-	switch {
-	case a.out.JSON:
-		return nil
-	case n == 0:
-		a.out.Notef("no runs%s\n", filteredSuffix(cmd))
-		return nil
-	}
-	if err := t.Flush(); err != nil {
-		return err
-	}
-	if limit > 0 && n > limit {
-		a.out.Notef("there are more; --limit 0 shows all\n")
-	}
-	return nil
+			if r.EndedAt != 0 {
+				long = output.FormatElapsed(r.EndedAt.Sub(r.CreatedAt).Duration())
+			}
+			return []any{r.ID, r.Workflow, r.Version, r.State, fmt.Sprintf("%d/%d", ended, len(r.Steps)), output.FormatAge(r.CreatedAt, now), long, why}
+		},
+		Empty: "no runs" + filteredSuffix(cmd),
+		Limit: limit,
+	}.Print(a.out, c.Runs(cmd.Context(), opts))
 }
 
 func newRunShowCmd(a *app) *cobra.Command {
@@ -127,12 +85,8 @@ func newRunShowCmd(a *app) *cobra.Command {
 		Use:   "show ID",
 		Short: "Show a run with its steps, and why it has not ended",
 		Args:  argRange(1, 1, "the id of a run"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			id, c, err := a.runIDAndClient(args[0])
-			if err != nil {
-				return err
-			}
-			r, err := c.Run(cmd.Context(), id)
+		RunE: a.withID("run", func(ctx context.Context, c *client.Client, id job.ID) error {
+			r, err := c.Run(ctx, id)
 			switch {
 			case err != nil:
 				return err
@@ -141,12 +95,12 @@ func newRunShowCmd(a *app) *cobra.Command {
 			}
 			var why []string
 			if !r.State.Ended() {
-				if why, err = c.ExplainRun(cmd.Context(), id); err != nil {
+				if why, err = c.ExplainRun(ctx, id); err != nil {
 					return err
 				}
 			}
 			return a.showRun(r, why, time.Now())
-		},
+		}),
 	}
 }
 
@@ -199,31 +153,20 @@ func newRunItemsCmd(a *app) *cobra.Command {
 		Example: `  orrery run items 42 install --state failed`,
 		Args:    argRange(2, 2, "the id of a run, and a step"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			id, c, err := a.runIDAndClient(args[0])
+			id, c, err := a.idAndClient("run", args[0])
 			if err != nil {
 				return err
 			}
-			t := a.out.NewTable("ITEM", "STATE", "JOB", "RUN", "ERROR")
-			for x, err := range c.RunItems(cmd.Context(), id, args[1], states...) {
-				if err != nil {
-					return err
-				}
-				if a.out.JSON {
-					if err := a.out.PrintJSONLine(x); err != nil {
-						return err
+			return output.List[*job.RunItem]{
+				Header: []string{"ITEM", "STATE", "JOB", "RUN", "ERROR"},
+				Row: func(x *job.RunItem) []any {
+					why := ""
+					if x.Error != nil {
+						why = x.Error.Message
 					}
-					continue
-				}
-				why := ""
-				if x.Error != nil {
-					why = x.Error.Message
-				}
-				t.AddRow(x.Item, x.State, output.NumberOrEmpty(int(x.Job)), output.NumberOrEmpty(int(x.Child)), why)
-			}
-			if a.out.JSON {
-				return nil
-			}
-			return t.Flush()
+					return []any{x.Item, x.State, output.NumberOrEmpty(int(x.Job)), output.NumberOrEmpty(int(x.Child)), why}
+				},
+			}.Print(a.out, c.RunItems(cmd.Context(), id, args[1], states...))
 		},
 	}
 	cmd.Flags().Var(flagtypes.States(&states), "state", "only in these `states`")
@@ -261,4 +204,24 @@ func (a *app) reportRunOutcome(r *client.Run) error {
 	}
 	e.Hint = fmt.Sprintf("`orrery run retry %d` goes on where it failed", r.ID)
 	return e
+}
+
+func newRunExplainCmd(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:     "explain ID",
+		Short:   "Say why a run has not ended, and what can be done",
+		Example: `  orrery run explain 42`,
+		Args:    argRange(1, 1, "the id of a run"),
+		RunE: a.withID("run", func(ctx context.Context, c *client.Client, id job.ID) error {
+			reasons, err := c.ExplainRun(ctx, id)
+			if err != nil {
+				return err
+			}
+			if a.out.JSON {
+				return a.out.PrintJSON(reasons)
+			}
+			a.out.Printf("%s\n", a.rewriteHint(strings.Join(reasons, "\n")))
+			return a.out.Err()
+		}),
+	}
 }

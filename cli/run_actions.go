@@ -40,7 +40,7 @@ func (a *app) newRunActionCmd(use, short, done string, do func(ctx context.Conte
 		Use: use, Short: short, Args: argRange(1, -1, "ids of runs"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for _, arg := range args {
-				id, c, err := a.runIDAndClient(arg)
+				id, c, err := a.idAndClient("run", arg)
 				if err == nil {
 					err = do(cmd.Context(), c, id, reason)
 				}
@@ -66,11 +66,7 @@ func newRunRetryCmd(a *app) *cobra.Command {
 		Short: "Have a run go on where it failed",
 		Long:  "Have a run go on where it failed. What has completed keeps its result; only other steps and items are done again.",
 		Args:  argRange(1, 1, "the id of a run"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			id, c, err := a.runIDAndClient(args[0])
-			if err != nil {
-				return err
-			}
+		RunE: a.withID("run", func(ctx context.Context, c *client.Client, id job.ID) error {
 			var given any
 			if input != "" {
 				raw, err := a.readInput(input, job.MaxPayload)
@@ -82,15 +78,15 @@ func newRunRetryCmd(a *app) *cobra.Command {
 				}
 				given = job.JSON(raw)
 			}
-			if _, err := c.RetryRun(cmd.Context(), id, given); err != nil {
+			if _, err := c.RetryRun(ctx, id, given); err != nil {
 				return err
 			}
 			if watch {
-				return a.watchRun(cmd.Context(), c, id)
+				return a.watchRun(ctx, c, id)
 			}
 			a.out.Statusf("run %d goes on\n", id)
 			return nil
-		},
+		}),
 	}
 	cmd.Flags().StringVar(&input, "input", "", "another input, as `JSON`, @FILE, or - for stdin")
 	cmd.Flags().BoolVar(&watch, "watch", false, "follow it in the terminal until it ends")
@@ -109,7 +105,7 @@ func newRunSignalCmd(a *app) *cobra.Command {
 			if !job.JSON(payload).Valid() {
 				return exit.Usagef("the payload is not JSON; a text needs quotes, as in '\"yes\"'")
 			}
-			id, c, err := a.runIDAndClient(args[0])
+			id, c, err := a.idAndClient("run", args[0])
 			if err == nil {
 				_, err = c.SignalRun(cmd.Context(), id, args[1], job.JSON(payload))
 			}
@@ -131,11 +127,7 @@ func newRunVoteCmd(a *app, word, short, done string, vote func(*client.Client, c
 		Use: word + " ID", Short: short,
 		Example: `  orrery run ` + word + ` 42 --reason "as discussed"`,
 		Args:    argRange(1, 1, "the id of a run"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			id, c, err := a.runIDAndClient(args[0])
-			if err != nil {
-				return err
-			}
+		RunE: a.withID("run", func(ctx context.Context, c *client.Client, id job.ID) error {
 			if form != "" {
 				if !job.JSON(form).Valid() {
 					return exit.Usagef("the form is not JSON")
@@ -143,16 +135,17 @@ func newRunVoteCmd(a *app, word, short, done string, vote func(*client.Client, c
 				v.Form = job.JSON(form)
 			}
 			if step == "" {
-				if step, err = a.pendingApprovalStep(cmd.Context(), c, id); err != nil {
+				var err error
+				if step, err = a.pendingApprovalStep(ctx, c, id); err != nil {
 					return err
 				}
 			}
-			if _, err := vote(c, cmd.Context(), id, step, v); err != nil {
+			if _, err := vote(c, ctx, id, step, v); err != nil {
 				return err
 			}
 			a.out.Statusf("step %s of run %d %s\n", step, id, done)
 			return nil
-		},
+		}),
 	}
 	cmd.Flags().StringVar(&step, "step", "", "the `step`, when several wait for an approval")
 	cmd.Flags().StringVar(&v.Reason, "reason", "", "`why`")

@@ -20,13 +20,9 @@ func newRunWatchCmd(a *app) *cobra.Command {
 		Long: `Follow a run until it ends: on a terminal as a drawing of its steps, anywhere else as a line for
 each change. The exit code is 0 when the run completed, and 3 when it ended in any other way.`,
 		Args: argRange(1, 1, "the id of a run"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			id, c, err := a.runIDAndClient(args[0])
-			if err != nil {
-				return err
-			}
-			return a.watchRun(cmd.Context(), c, id)
-		},
+		RunE: a.withID("run", func(ctx context.Context, c *client.Client, id job.ID) error {
+			return a.watchRun(ctx, c, id)
+		}),
 	}
 }
 

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -88,9 +87,8 @@ func (a *app) resolveFilters(parts []string) (string, error) {
 			}
 			text, ok := all[name]
 			if !ok {
-				e := exit.Usagef("there is no saved search %q%s", output.Truncate(name, 40), spelling.DidYouMean(name, slices.Collect(maps.Keys(all))))
-				e.Hint = "`orrery job search ls` lists them"
-				return "", e
+				return "", exit.Usagef("there is no saved search %q%s", output.Truncate(name, 40), spelling.DidYouMean(name, slices.Collect(maps.Keys(all)))).
+					WithHint("`orrery job search ls` lists them")
 			}
 			texts[i] = text
 		}
@@ -192,9 +190,8 @@ func checkFilterParam(name string) error {
 	if slices.Contains(known, name) || strings.HasPrefix(name, job.MetaPrefix) && name != job.MetaPrefix {
 		return nil
 	}
-	e := exit.Usagef("%q is not a parameter of a filter%s", output.Truncate(name, 40), spelling.DidYouMean(name, known))
-	e.Hint = cmp.Or(e.Hint, fmt.Sprintf("they are %s and %sKEY", strings.Join(known, ", "), job.MetaPrefix))
-	return e
+	return exit.Usagef("%q is not a parameter of a filter%s", output.Truncate(name, 40), spelling.DidYouMean(name, known)).
+		WithHint(fmt.Sprintf("they are %s and %sKEY", strings.Join(known, ", "), job.MetaPrefix))
 }
 
 // encodeFilterParam escapes only what would mean something else in a filter.

@@ -21,17 +21,13 @@ func newScheduleRunCmd(a *app) *cobra.Command {
 		Example: `  orrery schedule run nightly --follow
   orrery schedule run nightly --wait --reason 'data came late'`,
 		Args: argRange(1, 1, "the name of a schedule"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.newClient()
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			j, err := c.RunSchedule(ctx, args[0], reason)
 			if err != nil {
 				return err
 			}
-			j, err := c.RunSchedule(cmd.Context(), args[0], reason)
-			if err != nil {
-				return err
-			}
-			return a.reportSubmitted(cmd.Context(), c, j, f)
-		},
+			return a.reportSubmitted(ctx, c, j, f)
+		}),
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&reason, "reason", "", "why; it is kept in the history")
@@ -100,15 +96,9 @@ func newScheduleRmCmd(a *app) *cobra.Command {
 		Aliases: []string{"delete"},
 		Short:   "Remove a schedule with its history; its jobs stay",
 		Args:    argRange(1, -1, "the names of schedules"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return forEach(cmd.Context(), a, args, func(ctx context.Context, c *client.Client, name string) error {
-				if err := c.DeleteSchedule(ctx, name, client.Precondition{}); err != nil {
-					return err
-				}
-				a.out.Statusf("schedule %s is gone\n", name)
-				return nil
-			})
-		},
+		RunE: a.forEachName("schedule %s is gone\n", func(c *client.Client, ctx context.Context, name string) error {
+			return c.DeleteSchedule(ctx, name, client.Precondition{})
+		}),
 	}
 }
 

@@ -55,13 +55,11 @@ command for the exec handler, as in "orrery job submit exec".`,
 			}
 			switch {
 			case len(d.Expressions) == 0:
-				e := exit.Usagef("when does it fire? Give an expression, --every or --at")
-				e.Hint = fmt.Sprintf("such as: orrery schedule create %s '0 3 * * *' …", args[0])
-				return e
+				return exit.Usagef("when does it fire? Give an expression, --every or --at").
+					WithHint(fmt.Sprintf("such as: orrery schedule create %s '0 3 * * *' …", args[0]))
 			case d.Template.Type == "" && workflow == "":
-				e := exit.Usagef("what does it run? Give --type, --workflow, or a command after --")
-				e.Hint = "`orrery agents` shows which types are handled"
-				return e
+				return exit.Usagef("what does it run? Give --type, --workflow, or a command after --").
+					WithHint("`orrery agents` shows which types are handled")
 			case dryRun:
 				return a.previewSchedule(cmd.Context(), args[0], d)
 			}
@@ -79,16 +77,6 @@ command for the exec handler, as in "orrery job submit exec".`,
 	return cmd
 }
 
-// requireNameArg checks that there is an argument before the dash.
-func requireNameArg(usage string) cobra.PositionalArgs {
-	return func(cmd *cobra.Command, args []string) error {
-		if dash := cmd.ArgsLenAtDash(); dash >= 0 {
-			args = args[:dash]
-		}
-		return argRange(1, -1, usage)(cmd, args)
-	}
-}
-
 func (a *app) createSchedule(ctx context.Context, name string, d client.ScheduleDefinition, replace, keep bool) error {
 	c, err := a.newClient()
 	if err != nil {
@@ -100,11 +88,7 @@ func (a *app) createSchedule(ctx context.Context, name string, d client.Schedule
 		if s, err = c.Schedule(ctx, name); err != nil {
 			return err
 		}
-		if a.out.JSON {
-			return a.out.PrintJSON(s)
-		}
-		a.out.Printf("schedule %s is there already and stays as it is: %s\n", name, s.Summary)
-		return nil
+		return a.out.PrintResult(s, "schedule %s is there already and stays as it is: %s\n", name, s.Summary)
 	case isAlreadyExists(err):
 		return exit.Failuref("--replace gives it this definition, --if-not-exists leaves it as it is; `orrery schedule edit` changes parts of it",
 			"schedule %s is there already", name)

@@ -30,9 +30,8 @@ counting from now on.`,
 				return err
 			}
 			if len(patch) == 0 {
-				e := exit.Usagef("what is to change? Give an expression or flags")
-				e.Hint = fmt.Sprintf("`orrery schedule show %s` says how it is", args[0])
-				return e
+				return exit.Usagef("what is to change? Give an expression or flags").
+					WithHint(fmt.Sprintf("`orrery schedule show %s` says how it is", args[0]))
 			}
 			c, err := a.newClient()
 			if err != nil {

@@ -81,9 +81,8 @@ func (f *scheduleFlags) fillDefinition(a *app, cmd *cobra.Command, d *client.Sch
 		d.Expressions = append(d.Expressions, "@at "+text)
 	}
 	if n := len(d.Expressions); n > 1 && looksUnquoted(d.Expressions) {
-		e := exit.Usagef("the expression has come in %d parts", n)
-		e.Hint = fmt.Sprintf("quote it for the shell: '%s'", strings.Join(d.Expressions, " "))
-		return e
+		return exit.Usagef("the expression has come in %d parts", n).
+			WithHint(fmt.Sprintf("quote it for the shell: '%s'", strings.Join(d.Expressions, " ")))
 	}
 	return f.jobFlags.fillPayload(a, cmd, &d.Template, args)
 }

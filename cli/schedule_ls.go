@@ -4,7 +4,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
@@ -25,31 +24,18 @@ func newScheduleLsCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			n, now := 0, time.Now()
-			t := a.out.NewTable("NAME", "WHEN", "ZONE", "NEXT", "LAST", "OPEN", "STATE")
-			for s, err := range c.Schedules(cmd.Context(), opts) {
-				if err != nil {
-					return err
-				}
-				if n++; a.out.JSON {
-					if err := a.out.PrintJSONLine(s); err != nil {
-						return err
-					}
-					continue
-				}
-				t.AddRow(s.Name, scheduleSummaryText(s), s.Timezone, output.FormatTimeUntil(s.NextAt, now), output.FormatAge(s.LastTick, now), s.Open, scheduleNote(s, now))
+			empty := "no schedules yet; `orrery schedule create` makes one"
+			if suffix := filteredSuffix(cmd); suffix != "" {
+				empty = "no schedules" + suffix
 			}
-			switch {
-			case a.out.JSON:
-				return nil
-			case n == 0 && filteredSuffix(cmd) == "":
-				a.out.Notef("no schedules yet; `orrery schedule create` makes one\n")
-				return nil
-			case n == 0:
-				a.out.Notef("no schedules%s\n", filteredSuffix(cmd))
-				return nil
-			}
-			return t.Flush()
+			now := time.Now()
+			return output.List[*client.Schedule]{
+				Header: []string{"NAME", "WHEN", "ZONE", "NEXT", "LAST", "OPEN", "STATE"},
+				Row: func(s *client.Schedule) []any {
+					return []any{s.Name, scheduleSummaryText(s), s.Timezone, output.FormatTimeUntil(s.NextAt, now), output.FormatAge(s.LastTick, now), s.Open, scheduleNote(s, now)}
+				},
+				Empty: empty,
+			}.Print(a.out, c.Schedules(cmd.Context(), opts))
 		},
 	}
 	opts.PageSize = 500
@@ -80,11 +66,4 @@ func scheduleNote(s *client.Schedule, now time.Time) string {
 		text += " (" + s.PauseReason + ")"
 	}
 	return text
-}
-
-func untilText(t job.Time) string {
-	if t == 0 {
-		return ""
-	}
-	return " until " + t.String()
 }

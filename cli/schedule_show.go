@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"time"
@@ -20,12 +21,7 @@ func newScheduleShowCmd(a *app) *cobra.Command {
 		Short:   "Show a schedule, when it fires, and what it did",
 		Example: `  orrery schedule show nightly`,
 		Args:    argRange(1, 1, "the name of a schedule"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			ctx := cmd.Context()
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			s, err := c.Schedule(ctx, args[0])
 			switch {
 			case err != nil:
@@ -37,15 +33,12 @@ func newScheduleShowCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			var ticks []*client.Tick
-			for t, err := range c.Ticks(ctx, s.Name, client.TickOptions{Limit: recentTicksShown, Linearizable: true}) {
-				if err != nil {
-					return err
-				}
-				ticks = append(ticks, t)
+			ticks, err := collect(c.Ticks(ctx, s.Name, client.TickOptions{Limit: recentTicksShown, Linearizable: true}))
+			if err != nil {
+				return err
 			}
 			return a.showSchedule(s, next, ticks)
-		},
+		}),
 	}
 }
 

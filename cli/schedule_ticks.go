@@ -66,19 +66,16 @@ func newScheduleTicksCmd(a *app) *cobra.Command {
   orrery schedule ticks nightly --limit 0 --json | jq 'select(.action=="missed")'`,
 		Args: argRange(1, 1, "the name of a schedule"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if opts.Limit < 0 {
-				return exit.Usagef("--limit is %d; it must be 0 (all) or more", opts.Limit)
+			if err := checkLimitFlag(opts.Limit); err != nil {
+				return err
 			}
 			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
-			var ticks []*client.Tick
-			for t, err := range c.Ticks(cmd.Context(), args[0], opts) {
-				if err != nil {
-					return err
-				}
-				ticks = append(ticks, t)
+			ticks, err := collect(c.Ticks(cmd.Context(), args[0], opts))
+			if err != nil {
+				return err
 			}
 			switch {
 			case a.out.JSON:

@@ -150,9 +150,8 @@ func checkClusterFlags(cmd *cobra.Command, cfg *server.Config) error {
 	}
 	for _, name := range []string{"join", "bootstrap-expect", "advertise", "cluster-key-file"} {
 		if cmd.Flags().Changed(name) {
-			e := exit.Usagef("--%s is for nodes of a cluster, and this one has no --cluster", name)
-			e.Hint = "add --cluster :7701, the address at which the other nodes reach this one"
-			return e
+			return exit.Usagef("--%s is for nodes of a cluster, and this one has no --cluster", name).
+				WithHint("add --cluster :7701, the address at which the other nodes reach this one")
 		}
 	}
 	return nil

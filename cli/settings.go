@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"slices"
 	"strings"
 
@@ -58,24 +59,14 @@ func newSettingsLimitsCmd(a *app) *cobra.Command {
 		Use:   "limits",
 		Short: "See the limits that nobody can change",
 		Args:  noArgs(),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			all, err := c.SystemLimits(cmd.Context())
-			switch {
-			case err != nil:
-				return err
-			case a.out.JSON:
-				return output.PrintJSONLines(a.out, all)
-			}
-			t := a.out.NewTable("LIMIT", "VALUE", "MEANING")
-			for _, x := range all {
-				t.AddRow(x.Name, (&job.Setting{Unit: x.Unit}).Format(x.Value), x.Description)
-			}
-			return t.Flush()
-		},
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+			return output.List[job.SystemLimit]{
+				Header: []string{"LIMIT", "VALUE", "MEANING"},
+				Row: func(x job.SystemLimit) []any {
+					return []any{x.Name, (&job.Setting{Unit: x.Unit}).Format(x.Value), x.Description}
+				},
+			}.Print(a.out, output.Items(c.SystemLimits(ctx)))
+		}),
 	}
 }
 

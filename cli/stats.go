@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"slices"
 	"time"
 
@@ -15,12 +16,8 @@ func newStatsCmd(a *app) *cobra.Command {
 		Use:   "stats",
 		Short: "Show by type how much waits, how long, and how much gets done",
 		Args:  noArgs(),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			s, err := c.Stats(cmd.Context())
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+			s, err := c.Stats(ctx)
 			switch {
 			case err != nil:
 				return err
@@ -28,7 +25,7 @@ func newStatsCmd(a *app) *cobra.Command {
 				return a.out.PrintJSON(s)
 			}
 			return a.showStats(s, time.Now())
-		},
+		}),
 	}
 }
 

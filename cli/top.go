@@ -1,7 +1,10 @@
 package cli
 
 import (
+	"context"
+
 	"github.com/orrery-io/orrery/cli/internal/top"
+	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
 
@@ -14,12 +17,8 @@ the last hour, and the jobs by type. Without a terminal, or with --json, it is w
 
 Keys: s sorts the types by another column; arrows, j, k, PgUp and PgDn scroll; q quits.`,
 		Args: noArgs(),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			return top.Run(cmd.Context(), c, a.out, a.rewriteHint)
-		},
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+			return top.Run(ctx, c, a.out, a.rewriteHint)
+		}),
 	}
 }

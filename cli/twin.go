@@ -31,57 +31,31 @@ reaches the agent at once, or when it comes back.`,
 func newTwinLsCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "ls", Aliases: []string{"list"}, Short: "List twins, and whether the agents are as desired", Args: noArgs(),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			twins, err := c.Twins(cmd.Context())
-			switch {
-			case err != nil:
-				return err
-			case a.out.JSON:
-				return output.PrintJSONLines(a.out, twins)
-			case len(twins) == 0:
-				a.out.Notef("no twins yet; `orrery twin set AGENT FIELD=VALUE` makes one\n")
-				return nil
-			}
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			now := time.Now()
-			t := a.out.NewTable("AGENT", "AS DESIRED", "DESIRED", "REPORTED", "SEEN", "CHANGED", "ERROR")
-			for _, x := range twins {
-				as := "yes"
-				if x.Differs {
-					as = "no"
-				}
-				t.AddRow(x.Agent, as, output.NumberOrEmpty(x.Desired), output.NumberOrEmpty(x.Reported), output.NumberOrEmpty(x.Seen), output.FormatAge(x.Changed, now), x.Error)
-			}
-			return t.Flush()
-		},
+			return output.List[client.TwinLine]{
+				Header: []string{"AGENT", "AS DESIRED", "DESIRED", "REPORTED", "SEEN", "CHANGED", "ERROR"},
+				Row: func(x client.TwinLine) []any {
+					as := "yes"
+					if x.Differs {
+						as = "no"
+					}
+					return []any{x.Agent, as, output.NumberOrEmpty(x.Desired), output.NumberOrEmpty(x.Reported), output.NumberOrEmpty(x.Seen), output.FormatAge(x.Changed, now), x.Error}
+				},
+				Empty: "no twins yet; `orrery twin set AGENT FIELD=VALUE` makes one",
+			}.Print(a.out, output.Items(c.Twins(ctx)))
+		}),
 	}
 }
 
 func newTwinShowCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "show AGENT", Short: "Show what an agent should be, and what it says it is", Args: argRange(1, 1, "the id of an agent"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			t, err := c.Twin(cmd.Context(), args[0])
-			if err != nil {
-				return err
-			}
-			return a.showTwin(t)
-		},
+		RunE: showByName(a, (*client.Client).Twin, a.showTwin),
 	}
 }
 
-func (a *app) showTwin(t *client.Twin) error {
-	if a.out.JSON {
-		return a.out.PrintJSON(t)
-	}
-	now := time.Now()
+func (a *app) showTwin(t *client.Twin, now time.Time) error {
 	version := func(s *job.TwinState) string {
 		if s.Version == 0 {
 			return "none"
@@ -145,14 +119,10 @@ object can be given instead of fields, or - to read one from standard input.`,
 				change = c.PutDesired
 			}
 			t, err := change(cmd.Context(), args[0], patch, when)
-			switch {
-			case err != nil:
+			if err != nil {
 				return err
-			case a.out.JSON:
-				return a.out.PrintJSON(t)
 			}
-			a.out.Printf("agent %s: version %d is desired\n", t.Agent, t.Desired.Version)
-			return nil
+			return a.out.PrintResult(t, "agent %s: version %d is desired\n", t.Agent, t.Desired.Version)
 		},
 	}
 	cmd.Flags().BoolVar(&replace, "replace", false, "what is given is all that is desired")
@@ -236,12 +206,8 @@ func setNestedField(in map[string]any, path []string, value string) error {
 func newTwinDiffCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "diff AGENT", Short: "Show where an agent is not as desired", Args: argRange(1, 1, "the id of an agent"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			t, err := c.Twin(cmd.Context(), args[0])
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			t, err := c.Twin(ctx, args[0])
 			switch {
 			case err != nil:
 				return err
@@ -254,7 +220,7 @@ func newTwinDiffCmd(a *app) *cobra.Command {
 			diff := a.out.NewTable("FIELD", "REPORTED", "DESIRED")
 			addTwinDiffRows(diff, "", t.Reported.State, t.Difference)
 			return diff.Flush()
-		},
+		}),
 	}
 }
 
@@ -280,14 +246,6 @@ func newTwinRmCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "rm AGENT...", Aliases: []string{"delete"}, Short: "Forget what agents should be, and what they said they are",
 		Args: argRange(1, -1, "the ids of agents"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return forEach(cmd.Context(), a, args, func(ctx context.Context, c *client.Client, agent string) error {
-				if err := c.DeleteTwin(ctx, agent); err != nil {
-					return err
-				}
-				a.out.Statusf("agent %s has no twin any more\n", agent)
-				return nil
-			})
-		},
+		RunE: a.forEachName("agent %s has no twin any more\n", (*client.Client).DeleteTwin),
 	}
 }

@@ -76,11 +76,7 @@ func newVersionCmd(a *app) *cobra.Command {
 				Go       string `json:"go"`
 				Platform string `json:"platform"`
 			}{version(), rev, modified, runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH}
-			if a.out.JSON {
-				return a.out.PrintJSON(v)
-			}
-			a.out.Printf("%s", versionLine())
-			return nil
+			return a.out.PrintResult(v, "%s", versionLine())
 		},
 	}
 }

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -152,8 +153,7 @@ wrong, none is set.`,
 			return nil
 		},
 	}
-	cmd.Flags().StringArrayVarP(&files, "file", "f", nil, "a `file` or folder, - for stdin; may be repeated")
-	_ = cmd.MarkFlagFilename("file", "yaml", "yml", "json")
+	registerFileFlag(cmd, &files, "a `file` or folder")
 	return cmd
 }
 
@@ -181,9 +181,7 @@ func newWorkflowValidateCmd(a *app) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				if !a.out.JSON {
-					a.out.Printf("%s is good: %s\n", list[i].path, output.Pluralize(int64(len(check.Steps)), "step"))
-				}
+				a.out.Statusf("%s is good: %s\n", list[i].path, output.Pluralize(int64(len(check.Steps)), "step"))
 			}
 			return nil
 		},
@@ -196,35 +194,16 @@ func newWorkflowLsCmd(a *app) *cobra.Command {
 		Aliases: []string{"list"},
 		Short:   "List workflows",
 		Args:    noArgs(),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			n, now := 0, time.Now()
-			t := a.out.NewTable("NAME", "VERSION", "OPEN", "COMPLETED", "FAILED", "CHANGED", "DESCRIPTION")
-			for w, err := range c.Workflows(cmd.Context()) {
-				if err != nil {
-					return err
-				}
-				n++
-				if a.out.JSON {
-					if err := a.out.PrintJSONLine(w); err != nil {
-						return err
-					}
-					continue
-				}
-				t.AddRow(w.Name, w.Version, w.Runs.Open(), w.Runs[job.RunCompleted], w.Runs[job.RunFailed]+w.Runs[job.RunTimedOut], output.FormatAge(w.UpdatedAt, now), w.Description)
-			}
-			if a.out.JSON {
-				return nil
-			}
-			if n == 0 {
-				a.out.Notef("no workflows; `orrery workflow apply -f FILE` sets one\n")
-				return nil
-			}
-			return t.Flush()
-		},
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+			now := time.Now()
+			return output.List[*client.Workflow]{
+				Header: []string{"NAME", "VERSION", "OPEN", "COMPLETED", "FAILED", "CHANGED", "DESCRIPTION"},
+				Row: func(w *client.Workflow) []any {
+					return []any{w.Name, w.Version, w.Runs.Open(), w.Runs[job.RunCompleted], w.Runs[job.RunFailed] + w.Runs[job.RunTimedOut], output.FormatAge(w.UpdatedAt, now), w.Description}
+				},
+				Empty: "no workflows; `orrery workflow apply -f FILE` sets one",
+			}.Print(a.out, c.Workflows(ctx))
+		}),
 	}
 }
 
@@ -302,12 +281,8 @@ func newWorkflowVersionsCmd(a *app) *cobra.Command {
 		Use:   "versions NAME",
 		Short: "List the definitions that a workflow has had",
 		Args:  argRange(1, 1, "the name of a workflow"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			list, err := c.WorkflowVersions(cmd.Context(), args[0])
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			list, err := c.WorkflowVersions(ctx, args[0])
 			switch {
 			case err != nil:
 				return err
@@ -320,7 +295,7 @@ func newWorkflowVersionsCmd(a *app) *cobra.Command {
 				t.AddRow(v.Version, output.FormatAge(v.CreatedAt, now), v.CreatedBy)
 			}
 			return t.Flush()
-		},
+		}),
 	}
 }
 
@@ -330,19 +305,9 @@ func newWorkflowRmCmd(a *app) *cobra.Command {
 		Aliases: []string{"delete"},
 		Short:   "Remove workflows with all their versions",
 		Args:    argRange(1, -1, "names of workflows"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			for _, name := range args {
-				if err := c.DeleteWorkflow(cmd.Context(), name, client.Precondition{}); err != nil {
-					return err
-				}
-				a.out.Statusf("workflow %s is removed\n", name)
-			}
-			return nil
-		},
+		RunE: a.forEachName("workflow %s is removed\n", func(c *client.Client, ctx context.Context, name string) error {
+			return c.DeleteWorkflow(ctx, name, client.Precondition{})
+		}),
 	}
 }
 

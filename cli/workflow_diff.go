@@ -58,8 +58,7 @@ are named. With -f, show what ` + "`orrery workflow apply`" + ` would change.`,
 			return nil
 		},
 	}
-	cmd.Flags().StringArrayVarP(&files, "file", "f", nil, "a `file` or folder, - for stdin; may be repeated")
-	_ = cmd.MarkFlagFilename("file", "yaml", "yml", "json")
+	registerFileFlag(cmd, &files, "a `file` or folder")
 	return cmd
 }
 

@@ -63,9 +63,7 @@ what can stand in them.`,
 			if failed > 0 {
 				return exit.Failuref("", "%d of %s failed", failed, output.Pluralize(int64(total), "case"))
 			}
-			if !a.out.JSON {
-				a.out.Printf("%s passed\n", output.Pluralize(int64(total), "case"))
-			}
+			a.out.Statusf("%s passed\n", output.Pluralize(int64(total), "case"))
 			return nil
 		},
 	}

@@ -87,6 +87,15 @@ func PrintJSONLines[T any](p *Printer, items []T) error {
 	return nil
 }
 
+// PrintResult reports the result of a change: v in JSON mode, and the formatted text otherwise.
+func (p *Printer) PrintResult(v any, format string, args ...any) error {
+	if p.JSON {
+		return p.PrintJSON(v)
+	}
+	p.Printf(format, args...)
+	return nil
+}
+
 // PrintSection writes a heading and indented text. It writes nothing if text is blank.
 func (p *Printer) PrintSection(heading, text string) {
 	if text = strings.TrimSpace(Sanitize(text)); text != "" {

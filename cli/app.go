@@ -1,0 +1,112 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"strconv"
+	"strings"
+	"sync/atomic"
+
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/token"
+	"github.com/orrery-io/orrery/sdk/go/client"
+)
+
+// app is what all commands share: the streams, and the persistent flags.
+type app struct {
+	in     io.Reader
+	out    *output.Printer
+	getenv func(string) string
+	hangup *HangupHandler
+
+	// Both are nil unless the command has called daemonize.
+	daemon     atomic.Pointer[daemonOutput]
+	endStartup func()
+
+	addrs     []string
+	tokenFile string
+	namespace string
+	caFile    string
+	pins      []string
+	insecure  bool
+}
+
+func newApp(env Env) *app {
+	a := &app{in: env.In, getenv: env.Getenv, hangup: env.Hangup}
+	a.out = &output.Printer{Stdout: env.Out, Stderr: env.Err, RewriteNote: a.rewriteHint}
+	return a
+}
+
+// newClient speaks with the node that flags and environment name.
+func (a *app) newClient() (*client.Client, error) {
+	token, err := a.token()
+	if err != nil {
+		return nil, err
+	}
+	c, err := client.New(client.Config{Addrs: a.nodeAddrs(), Token: token, CAFile: a.caFilePath(), Pins: a.keyPins(), Insecure: a.isInsecure(), Namespace: a.activeNamespace(), UserAgent: "orrery/" + version()})
+	if err != nil {
+		return nil, exit.Usagef("%s", err)
+	}
+	return c, nil
+}
+
+// nodeAddrs are the addresses that flags and environment name.
+func (a *app) nodeAddrs() []string {
+	if len(a.addrs) > 0 {
+		return a.addrs
+	}
+	if env := a.getenv("ORRERY_ADDR"); env != "" {
+		return strings.Split(env, ",")
+	}
+	return []string{client.DefaultAddr}
+}
+
+// activeNamespace is the namespace that flag or environment name, "" for the default one.
+func (a *app) activeNamespace() string { return cmp.Or(a.namespace, a.getenv("ORRERY_NAMESPACE")) }
+
+// tokenPath is the file that holds the token, "" when none is named.
+func (a *app) tokenPath() string { return cmp.Or(a.tokenFile, a.getenv("ORRERY_TOKEN_FILE")) }
+
+// token comes from the flag, the file that the environment names, or the
+// environment; "" when there is none.
+func (a *app) token() (string, error) {
+	if file := a.tokenPath(); file != "" {
+		secret, err := token.ReadFirst(file)
+		if err != nil {
+			const hint = "a node and all who speak with it have the same token; name the file that the node was started with"
+			return "", exit.Failuref(hint, "%s", err)
+		}
+		return secret, nil
+	}
+	return strings.TrimSpace(a.getenv("ORRERY_TOKEN")), nil
+}
+
+// nodeToken is token for a command that runs a node, whose first one may have to be made.
+func (a *app) nodeToken() (string, error) {
+	file := a.tokenPath()
+	if _, err := os.Stat(file); file != "" && errors.Is(err, fs.ErrNotExist) {
+		hint := fmt.Sprintf("make one with `head -c 24 /dev/urandom | base64 > %s`; a node of a cluster gets that of the others", file)
+		return "", exit.Failuref(hint, "there is no token file %s", file)
+	}
+	return a.token()
+}
+
+// caFilePath, pinned and isInsecure are what flags and environment say of TLS.
+func (a *app) caFilePath() string { return cmp.Or(a.caFile, a.getenv("ORRERY_CA_FILE")) }
+
+func (a *app) keyPins() []string {
+	if env := a.getenv("ORRERY_PIN"); len(a.pins) == 0 && env != "" {
+		return strings.Split(env, ",")
+	}
+	return a.pins
+}
+
+func (a *app) isInsecure() bool {
+	on, err := strconv.ParseBool(a.getenv("ORRERY_INSECURE"))
+	return a.insecure || err == nil && on
+}

@@ -1,0 +1,70 @@
+package cli
+
+import (
+	"fmt"
+
+	"github.com/orrery-io/orrery/cli/internal/definitions"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/spf13/cobra"
+)
+
+// readDefinitions reads the schedules or types in all files; what names which. A name may be defined
+// only once.
+func (a *app) readDefinitions(files []string, what string) ([]definitions.Definition, error) {
+	if len(files) == 0 {
+		return nil, exit.Usagef("which file? Give -f FILE, or -f - for stdin")
+	}
+	var all []definitions.Definition
+	definedIn := map[string]string{}
+	for _, file := range files {
+		source := file
+		if file != "-" {
+			source = "@" + file
+		}
+		text, err := a.readInput(source, definitions.MaxFileSize)
+		if err != nil {
+			return nil, err
+		}
+		list, err := definitions.Parse(text, what)
+		if err != nil {
+			if len(files) > 1 {
+				return nil, exit.Usagef("%s: %s", file, err)
+			}
+			return nil, err
+		}
+		for _, d := range list {
+			if first, ok := definedIn[d.Name]; ok {
+				return nil, exit.Usagef("%s %s is defined in both %s and %s; remove one definition", what, d.Name, first, file)
+			}
+			definedIn[d.Name] = file
+		}
+		all = append(all, list...)
+	}
+	return all, nil
+}
+
+// applyDefinitions stores each definition of the given kind with put and prints the result with
+// show, or as a line of JSON. It stops at the first error.
+func applyDefinitions[T any](a *app, kind string, list []definitions.Definition, put func(definitions.Definition) (T, error), show func(T)) error {
+	for i, d := range list {
+		v, err := put(d)
+		if err != nil {
+			if i > 0 {
+				a.out.Notef("%d of %d %ss are set; the file can be applied again\n", i, len(list), kind)
+			}
+			return fmt.Errorf("%s %s: %w", kind, d.Name, err)
+		}
+		if !a.out.JSON {
+			show(v)
+		} else if err := a.out.PrintJSONLine(v); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// registerFileFlag adds the repeatable -f flag. what describes its value in the help.
+func registerFileFlag(cmd *cobra.Command, files *[]string, what string) {
+	cmd.Flags().StringArrayVarP(files, "file", "f", nil, what+", - for stdin; may be repeated")
+	_ = cmd.MarkFlagFilename("file", "yaml", "yml", "json")
+}

@@ -1,0 +1,58 @@
+package cli
+
+import (
+	"fmt"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/flagtypes"
+	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/spf13/cobra"
+)
+
+// argRange checks the number of arguments; usage says in words what is wanted.
+func argRange(least, most int, usage string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		if len(args) >= least && (most < 0 || len(args) <= most) {
+			return nil
+		}
+		e := exit.Usagef("`%s` takes %s", cmd.CommandPath(), usage)
+		if len(args) > most && most >= 0 && len(args) > 0 {
+			e.Text += fmt.Sprintf(", not also %q", output.Truncate(args[most], 40))
+		}
+		e.Hint = fmt.Sprintf("`%s --help` shows examples", cmd.CommandPath())
+		return e
+	}
+}
+
+// noArgs is the check of commands that take no arguments.
+func noArgs() cobra.PositionalArgs { return argRange(0, 0, "no arguments") }
+
+// requireNameArg checks that there is an argument before the dash.
+func requireNameArg(usage string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		if dash := cmd.ArgsLenAtDash(); dash >= 0 {
+			args = args[:dash]
+		}
+		return argRange(1, -1, usage)(cmd, args)
+	}
+}
+
+// parseIDs parses args as IDs of the given kind: "job", "batch" or "run".
+func parseIDs(kind string, args []string) ([]job.ID, error) {
+	ids := make([]job.ID, len(args))
+	for i, s := range args {
+		if flagtypes.ID(&ids[i]).Set(s) != nil {
+			return nil, exit.Usagef("%q is not the id of a %s; ids are whole numbers, see `orrery %[2]s ls`", output.Truncate(s, 40), kind)
+		}
+	}
+	return ids, nil
+}
+
+// checkLimitFlag rejects a negative --limit.
+func checkLimitFlag(limit int) error {
+	if limit < 0 {
+		return exit.Usagef("--limit is %d; it must be 0 (all) or more", limit)
+	}
+	return nil
+}

@@ -1,0 +1,136 @@
+package cli
+
+import (
+	"context"
+	"iter"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/spf13/cobra"
+)
+
+// asGroup makes cmd a command that only holds others: alone it shows its help, and
+// of a word that it does not know it says which are near.
+func asGroup(cmd *cobra.Command) *cobra.Command {
+	cmd.Args = cobra.ArbitraryArgs
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(args) == 0 {
+			return cmd.Help()
+		}
+		return unknownCommandError(cmd, args[0])
+	}
+	return cmd
+}
+
+// forEach does something to each of several things that a command names, up to the first error.
+func forEach[T any](ctx context.Context, a *app, list []T, do func(context.Context, *client.Client, T) error) error {
+	c, err := a.newClient()
+	if err != nil {
+		return err
+	}
+	for _, x := range list {
+		if err := do(ctx, c, x); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// filteredSuffix is " like that" when flags narrowed a list.
+func filteredSuffix(cmd *cobra.Command) string {
+	if cmd.Flags().NFlag() > 0 {
+		return " like that"
+	}
+	return ""
+}
+
+// runFunc is the type of cobra.Command.RunE.
+type runFunc = func(cmd *cobra.Command, args []string) error
+
+// withClient returns a RunE that calls run with a client for the configured nodes.
+func (a *app) withClient(run func(ctx context.Context, c *client.Client, args []string) error) runFunc {
+	return func(cmd *cobra.Command, args []string) error {
+		c, err := a.newClient()
+		if err != nil {
+			return err
+		}
+		return run(cmd.Context(), c, args)
+	}
+}
+
+// withID is like withClient for a command whose only argument is an ID of the given kind.
+func (a *app) withID(kind string, run func(ctx context.Context, c *client.Client, id job.ID) error) runFunc {
+	return func(cmd *cobra.Command, args []string) error {
+		id, c, err := a.idAndClient(kind, args[0])
+		if err != nil {
+			return err
+		}
+		return run(cmd.Context(), c, id)
+	}
+}
+
+// idAndClient parses arg as an ID of the given kind and creates a client.
+func (a *app) idAndClient(kind, arg string) (job.ID, *client.Client, error) {
+	ids, err := parseIDs(kind, []string{arg})
+	if err != nil {
+		return 0, nil, err
+	}
+	c, err := a.newClient()
+	return ids[0], c, err
+}
+
+// showByName returns a RunE that fetches the resource named by the first argument and prints it
+// with show, or as JSON.
+func showByName[T any](a *app, get func(*client.Client, context.Context, string) (T, error), show func(T, time.Time) error) runFunc {
+	return a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		v, err := get(c, ctx, args[0])
+		switch {
+		case err != nil:
+			return err
+		case a.out.JSON:
+			return a.out.PrintJSON(v)
+		}
+		return show(v, time.Now())
+	})
+}
+
+// forEachName returns a RunE that calls action for each argument and confirms it with doneFormat,
+// in which %s is the argument. It stops at the first error.
+func (a *app) forEachName(doneFormat string, action func(*client.Client, context.Context, string) error) runFunc {
+	return func(cmd *cobra.Command, args []string) error {
+		return forEach(cmd.Context(), a, args, func(ctx context.Context, c *client.Client, name string) error {
+			if err := action(c, ctx, name); err != nil {
+				return err
+			}
+			a.out.Statusf(doneFormat, name)
+			return nil
+		})
+	}
+}
+
+// deleteByID deletes the jobs or batches whose IDs are args. It stops at the first error.
+func (a *app) deleteByID(ctx context.Context, kind string, args []string, remove func(*client.Client, context.Context, job.ID) error) error {
+	ids, err := parseIDs(kind, args)
+	if err != nil {
+		return err
+	}
+	return forEach(ctx, a, ids, func(ctx context.Context, c *client.Client, id job.ID) error {
+		if err := remove(c, ctx, id); err != nil {
+			return err
+		}
+		a.out.Statusf("%s %d is gone\n", kind, id)
+		return nil
+	})
+}
+
+// collect reads all items of seq. After an error it returns the items read so far.
+func collect[T any](seq iter.Seq2[T, error]) (items []T, err error) {
+	for item, err := range seq {
+		if err != nil {
+			return items, err
+		}
+		items = append(items, item)
+	}
+	return items, nil
+}

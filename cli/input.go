@@ -1,0 +1,98 @@
+package cli
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/spf13/cobra"
+)
+
+// readInput reads what --payload and the like name: "-" is stdin, "@name" a file,
+// anything else is the text itself. More than most bytes are refused.
+func (a *app) readInput(text string, most int64) ([]byte, error) {
+	var from io.Reader
+	switch {
+	case text == "-":
+		from = a.in
+	case strings.HasPrefix(text, "@"):
+		f, err := os.Open(text[1:])
+		if err != nil {
+			return nil, exit.Failuref("", "%s", err)
+		}
+		defer f.Close()
+		from = f
+	default:
+		return []byte(text), nil
+	}
+	b, err := io.ReadAll(io.LimitReader(from, most+1))
+	if err != nil {
+		return nil, exit.Failuref("", "read %s: %s", text, err)
+	}
+	if int64(len(b)) > most {
+		return nil, exit.Failuref("", "%s holds more than %d bytes, the limit", text, most)
+	}
+	return b, nil
+}
+
+func registerPayloadFlag(cmd *cobra.Command, to *string) {
+	cmd.Flags().StringVar(to, "payload", "", "another payload as `JSON`, @FILE, or - for stdin")
+}
+
+// readPayload reads what --payload says, nil when it was not given.
+func (a *app) readPayload(cmd *cobra.Command, text string) (any, error) {
+	if !cmd.Flags().Changed("payload") {
+		return nil, nil
+	}
+	b, err := a.readInput(text, job.MaxPayload)
+	if err != nil {
+		return nil, err
+	}
+	if err := checkJSON(b); err != nil {
+		return nil, exit.Usagef("the payload is not JSON: %s", err)
+	}
+	return json.RawMessage(b), nil
+}
+
+func checkJSON(b []byte) error {
+	if strings.TrimSpace(string(b)) == "" {
+		return fmt.Errorf("it is empty")
+	}
+	var v json.RawMessage
+	return json.Unmarshal(b, &v)
+}
+
+// confirm asks a yes-or-no question; anything but yes is an error.
+func (a *app) confirm(ctx context.Context, question string) error {
+	if f, ok := a.in.(interface{ Fd() uintptr }); ok && f != nil && !output.IsTerminal(a.in) {
+		return exit.Usagef("%s Nobody can answer here", question).
+			WithHint("--yes goes on without asking")
+	}
+	a.out.Notef("%s [y/N] ", question)
+	answer := make(chan string, 1)
+	go func() {
+		text, err := bufio.NewReader(io.LimitReader(a.in, 1024)).ReadString('\n')
+		if err != nil {
+			a.out.Notef("\n")
+		}
+		answer <- text
+	}()
+	select {
+	case <-ctx.Done():
+		a.out.Notef("\n")
+		return context.Cause(ctx)
+	case text := <-answer:
+		switch strings.ToLower(strings.TrimSpace(text)) {
+		case "y", "yes":
+			return nil
+		}
+		return exit.Failuref("", "nothing was changed")
+	}
+}

@@ -1,0 +1,73 @@
+package output
+
+import "iter"
+
+// List describes how a list command prints items of type T.
+type List[T any] struct {
+	Header []string
+	// Row returns the cells of an item, in the order of Header.
+	Row func(T) []any
+	// Empty is the note to print instead of a table without rows. If it is "", the header is printed.
+	Empty string
+	// Limit is the maximum number of items to print, or 0 for all. If there are more, a note says so.
+	// Fetch FetchLimit(Limit) items to find out.
+	Limit int
+}
+
+// Print writes items as a table, or streams them as lines of JSON. It stops at the first error.
+func (l List[T]) Print(p *Printer, items iter.Seq2[T, error]) error {
+	t := p.NewTable(l.Header...)
+	n, truncated := 0, false
+	for item, err := range items {
+		if err != nil {
+			return err
+		}
+		if truncated = l.Limit > 0 && n == l.Limit; truncated {
+			break
+		}
+		n++
+		if !p.JSON {
+			t.AddRow(l.Row(item)...)
+		} else if err := p.PrintJSONLine(item); err != nil {
+			return err
+		}
+	}
+	switch {
+	case p.JSON:
+		return nil
+	case n == 0 && l.Empty != "":
+		p.Notef("%s\n", l.Empty)
+		return nil
+	}
+	if err := t.Flush(); err != nil {
+		return err
+	}
+	if truncated {
+		p.Notef("there are more; --limit 0 shows all\n")
+	}
+	return nil
+}
+
+// FetchLimit returns how many items to request for a List with the given Limit.
+func FetchLimit(limit int) int {
+	if limit > 0 {
+		return limit + 1
+	}
+	return 0
+}
+
+// Items adapts the results of a call that returns a slice to the iterator that List.Print takes.
+func Items[T any](items []T, err error) iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) {
+		if err != nil {
+			var zero T
+			yield(zero, err)
+			return
+		}
+		for _, item := range items {
+			if !yield(item, nil) {
+				return
+			}
+		}
+	}
+}

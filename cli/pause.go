@@ -1,0 +1,55 @@
+package cli
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/flagtypes"
+	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/spf13/cobra"
+)
+
+// pauseFlags are those of all commands that pause something.
+type pauseFlags struct {
+	reason               string
+	until, afterDuration time.Time
+}
+
+func (f *pauseFlags) register(cmd *cobra.Command, with string) {
+	flags := cmd.Flags()
+	flags.StringVar(&f.reason, "reason", "", "why; it is shown with the "+with)
+	flags.Var(flagtypes.FutureTime(&f.until), "until", "go on by itself at this `time`")
+	flags.Var(flagtypes.FutureTime(&f.afterDuration), "for", "go on by itself after this `duration`")
+}
+
+// resumeTime is when the pause ends, zero for never.
+func (f *pauseFlags) resumeTime() (time.Time, error) {
+	if !f.until.IsZero() && !f.afterDuration.IsZero() {
+		return time.Time{}, exit.Usagef("give --until or --for, not both")
+	}
+	return cmp.Or(f.until, f.afterDuration), nil
+}
+
+// pauseText says since when something is paused, by whom, when that ends and why.
+func pauseText(at job.Time, by string, until job.Time, reason string, now time.Time) string {
+	text := output.FormatAge(at, now)
+	if by != "" {
+		text += " by " + by
+	}
+	if until != 0 {
+		text += ", ends " + cmp.Or(output.FormatAge(until, now), "now")
+	}
+	if reason != "" {
+		text += " (" + reason + ")"
+	}
+	return text
+}
+
+func untilText(t job.Time) string {
+	if t == 0 {
+		return ""
+	}
+	return " until " + t.String()
+}
