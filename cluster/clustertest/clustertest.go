@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster"
+	"github.com/orrery-io/orrery/cluster/internal/machinetest"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 )
@@ -54,14 +55,14 @@ type Node struct {
 	*cluster.Node
 	ID string
 	// Memory is its machine unless Config.Real is set, Disk when it is.
-	Memory *Machine
+	Memory *machinetest.Machine
 	Disk   *fsm.Machine
 
 	c             *Cluster
 	running       atomic.Pointer[cluster.Node]
-	memoryMachine atomic.Pointer[Machine] // Memory
+	memoryMachine atomic.Pointer[machinetest.Machine] // Memory
 	dir           string
-	disk          *fakeDisk
+	disk          *machinetest.Disk
 	done          chan struct{} // Run of the node has returned
 	err           error         // of Run
 	stop          context.CancelFunc
@@ -82,7 +83,7 @@ func Start(t testing.TB, cfg Config) *Cluster {
 	}
 	c := &Cluster{t: t, cfg: cfg, Net: NewNetwork(cfg.Seed)}
 	for i := range cfg.Nodes {
-		n := &Node{ID: "n" + strconv.Itoa(i+1), c: c, dir: t.TempDir(), disk: &fakeDisk{}}
+		n := &Node{ID: "n" + strconv.Itoa(i+1), c: c, dir: t.TempDir(), disk: &machinetest.Disk{}}
 		c.Nodes = append(c.Nodes, n)
 		c.initialVoters = append(c.initialVoters, raft.Server{ID: raft.ServerID(n.ID), Address: raft.ServerAddress(n.ID)})
 	}
@@ -122,7 +123,7 @@ func (c *Cluster) Start(i int) {
 	if c.cfg.RealFSM {
 		n.openRealFSM(life, &cfg)
 	} else {
-		n.Memory = newMachine(n.disk)
+		n.Memory = machinetest.New(n.disk)
 		n.memoryMachine.Store(n.Memory)
 		cfg.Machine = n.Memory
 	}
@@ -199,7 +200,7 @@ func (n *Node) Crash() {
 func (n *Node) Running() *cluster.Node { return n.running.Load() }
 
 // memory is Memory for goroutines that don't start and stop nodes.
-func (n *Node) memory() *Machine { return n.memoryMachine.Load() }
+func (n *Node) memory() *machinetest.Machine { return n.memoryMachine.Load() }
 
 // currentLeader returns a node that leads now, nil when none does.
 func (c *Cluster) currentLeader() *Node {

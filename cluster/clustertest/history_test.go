@@ -128,7 +128,7 @@ func (h *history) check() {
 	h.c.AwaitConvergence()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	jobs := h.c.Leader().Memory.Jobs()
+	jobs := h.c.Leader().Memory.RecordedJobs()
 	times := map[string]int{}
 	for _, p := range jobs {
 		times[p]++

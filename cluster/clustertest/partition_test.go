@@ -170,7 +170,7 @@ func testRollingRestart(t *testing.T) {
 	all.Wait()
 	c.AwaitConvergence()
 	times := map[string]int{}
-	for _, p := range c.Leader().Memory.Jobs() {
+	for _, p := range c.Leader().Memory.RecordedJobs() {
 		times[p]++
 	}
 	for p, n := range times {

@@ -102,7 +102,7 @@ func TestMixedVersions(t *testing.T) {
 		c.Propose(c.Nodes[0], command.Item{Command: later})
 		c.Propose(c.Nodes[0], Submit("after", ""))
 		c.AwaitConvergence()
-		if got := strings.Join(c.Nodes[2].Memory.Jobs(), " "); got != "later after" {
+		if got := strings.Join(c.Nodes[2].Memory.RecordedJobs(), " "); got != "later after" {
 			t.Errorf("jobs %s", got)
 		}
 	})
@@ -132,7 +132,7 @@ func TestRequestIDs(t *testing.T) {
 			}
 			c.Net.Heal()
 			c.AwaitConvergence()
-			if jobs := l.Memory.Jobs(); len(jobs) != round+1 {
+			if jobs := l.Memory.RecordedJobs(); len(jobs) != round+1 {
 				t.Fatalf("%d jobs after %d requests", len(jobs), round+1)
 			}
 		}

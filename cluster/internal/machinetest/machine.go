@@ -2,9 +2,15 @@ package machinetest
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"maps"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,7 +20,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// State is what a Machine stores.
+// State is the content of a Machine.
 type State struct {
 	Applied, Term uint64
 	Time          job.Time
@@ -23,49 +29,54 @@ type State struct {
 	Conf          []byte
 	Cluster       string
 	Schema        int
-	Jobs          []string // payloads, in order
+	Jobs          []string                  // submitted payloads, in order
+	Results       map[string]command.Result // by request ID
 }
 
-// Clone returns a copy.
-func (s State) Clone() State {
-	s.Jobs = append([]string(nil), s.Jobs...)
-	return s
+// Clone returns a deep copy.
+func (s *State) Clone() State {
+	c := *s
+	c.Jobs, c.Results = slices.Clone(s.Jobs), maps.Clone(s.Results)
+	return c
 }
 
-// Disk survives a restart of the machine.
+// Disk holds the state that survives a restart of a Machine.
 type Disk struct {
 	mu    sync.Mutex
 	State State
 }
 
-// Machine keeps submitted payloads in memory, and writes when it is told to.
+// Machine is an in-memory state machine. It records submitted payloads, deduplicates request IDs
+// and checks that the time and term of log entries never decrease. Its state reaches Disk only
+// when it is flushed.
 type Machine struct {
-	Disk    *Disk       // what was flushed
-	InFlush atomic.Bool // the result of Flushing
+	Disk         *Disk
+	InFlush      atomic.Bool   // the result of Flushing
+	ApplyBlocked chan struct{} // receives a signal when Apply waits; see BlockApply
 
-	Mu             sync.Mutex // held while a field is read or changed
-	changed        *sync.Cond
+	Mu             sync.Mutex // guards the fields below
 	State          State
+	Copies         int   // number of calls of CopyTo
+	CopyErr        error // returned by CopyTo
+	ApplyErr       error // returned by Apply
 	synced         uint64
-	appliedIndexes []uint64      // indexes given to Apply
-	Entries        int           // that held a Submit
-	Copies         int           // that CopyTo has made
-	CopyErr        error         // returned by CopyTo
-	ApplyErr       error         // of Apply
+	appliedIndexes []uint64      // indexes passed to Apply
+	appliedSignal  chan struct{} // closed and replaced when the applied index may have changed
 	applyGate      chan struct{} // Apply waits for it while it is not nil
-	ApplyBlocked   chan struct{} // gets a signal when Apply waits
+	rejects        func(command.Command) bool
 }
 
-// New starts a machine on what d has; nil is an empty disk.
+// New returns a machine with the state of d. Nil means an empty disk.
 func New(d *Disk) *Machine {
 	if d == nil {
 		d = &Disk{}
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	m := &Machine{Disk: d, State: d.State.Clone(), synced: d.State.Applied, ApplyBlocked: make(chan struct{}, 1)}
-	m.changed = sync.NewCond(&m.Mu)
-	return m
+	return &Machine{
+		Disk: d, State: d.State.Clone(), synced: d.State.Applied,
+		ApplyBlocked: make(chan struct{}, 1), appliedSignal: make(chan struct{}),
+	}
 }
 
 // Apply implements cluster.Machine.
@@ -85,44 +96,62 @@ func (m *Machine) Apply(entries []fsm.Entry) ([][]command.Result, error) {
 	if m.ApplyErr != nil {
 		return nil, m.ApplyErr
 	}
-	var out [][]command.Result
-	for _, e := range entries {
+	out := make([][]command.Result, len(entries))
+	for i, e := range entries {
 		m.appliedIndexes = append(m.appliedIndexes, e.Index)
+		if e.Index <= m.State.Applied {
+			continue
+		}
 		d, err := command.Decode(e.Data)
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("log entry %d: %w", e.Index, err)
 		}
-		if e.Index > m.State.Applied && d.Time < m.State.Time {
-			return nil, errors.New("time went back")
+		if d.Time < m.State.Time || e.Term < m.State.Term {
+			return nil, errors.New("time or term went back")
 		}
-		results := make([]command.Result, len(d.Items))
-		submits := 0
-		for i, it := range d.Items {
-			results[i].Index = e.Index
-			if e.Index <= m.State.Applied {
-				continue
-			}
-			switch c := it.Command.(type) {
-			case *command.Submit:
-				submits++
-				m.State.Jobs = append(m.State.Jobs, string(c.Spec.Payload))
-				results[i].Job = job.ID(len(m.State.Jobs))
-			case *command.Init:
-				m.State.Cluster = c.ClusterID
-			case *command.Migrate:
-				m.State.Schema = c.To
+		for _, it := range d.Items {
+			if m.rejects != nil && m.rejects(it.Command) {
+				return nil, fmt.Errorf("log entry %d: %w", e.Index, &command.UnknownKindError{Kind: it.Command.Kind(), Version: d.Version})
 			}
 		}
-		if submits > 0 {
-			m.Entries++
-		}
-		if e.Index > m.State.Applied {
-			m.State.Applied, m.State.Term, m.State.Time = e.Index, e.Term, d.Time
-		}
-		out = append(out, results)
+		out[i] = m.State.apply(e.Index, d.Items)
+		m.State.Applied, m.State.Term, m.State.Time = e.Index, e.Term, d.Time
 	}
-	m.changed.Broadcast()
+	close(m.appliedSignal)
+	m.appliedSignal = make(chan struct{})
 	return out, nil
+}
+
+func (s *State) apply(index uint64, items []command.Item) []command.Result {
+	results := make([]command.Result, len(items))
+	for i, it := range items {
+		id := ""
+		if it.Request != nil {
+			id = it.Request.ID
+		}
+		if first, ok := s.Results[id]; ok && id != "" {
+			results[i] = first
+			results[i].Replayed, results[i].Dispatched = true, false
+			continue
+		}
+		results[i].Index = index
+		switch c := it.Command.(type) {
+		case *command.Submit:
+			s.Jobs = append(s.Jobs, string(c.Spec.Payload))
+			results[i].Job = job.ID(len(s.Jobs))
+		case *command.Init:
+			s.Cluster = c.ClusterID
+		case *command.Migrate:
+			s.Schema = c.To
+		}
+		if id != "" {
+			if s.Results == nil {
+				s.Results = map[string]command.Result{}
+			}
+			s.Results[id] = results[i]
+		}
+	}
+	return results
 }
 
 // Applied implements cluster.Machine.
@@ -134,13 +163,19 @@ func (m *Machine) Applied() (index, term uint64) {
 
 // WaitApplied implements cluster.Machine.
 func (m *Machine) WaitApplied(ctx context.Context, index uint64) error {
-	defer context.AfterFunc(ctx, m.changed.Broadcast)()
-	m.Mu.Lock()
-	defer m.Mu.Unlock()
-	for m.State.Applied < index && ctx.Err() == nil {
-		m.changed.Wait()
+	for {
+		m.Mu.Lock()
+		applied, moved := m.State.Applied, m.appliedSignal
+		m.Mu.Unlock()
+		if applied >= index {
+			return nil
+		}
+		select {
+		case <-moved:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
 	}
-	return ctx.Err()
 }
 
 // LastTime implements cluster.Machine.
@@ -177,9 +212,6 @@ func (m *Machine) GrowsResidentMemory(*command.Item) bool { return false }
 
 // Operation reports that there are no operations.
 func (m *Machine) Operation(job.Key) (*job.Operation, error) { return nil, job.ErrOperationNotFound }
-
-// Agent reports that there are no agents.
-func (m *Machine) Agent(job.Key) (*job.Agent, error) { return nil, job.ErrAgentNotFound }
 
 // SchemaVersion implements cluster.Machine.
 func (m *Machine) SchemaVersion() int {
@@ -266,7 +298,9 @@ func (m *Machine) Anomalies(uint64) job.AnomalyReport { return job.AnomalyReport
 
 // Hash implements cluster.Machine.
 func (m *Machine) Hash(context.Context, uint64) ([]byte, error) {
-	return nil, errors.New("a fake has no hash")
+	m.Mu.Lock()
+	defer m.Mu.Unlock()
+	return m.State.hash(), nil
 }
 
 // Reset implements cluster.Machine.
@@ -294,7 +328,8 @@ func (m *Machine) Install(_ context.Context, path string, at fsm.SnapshotMarker)
 		s.Cluster = m.State.Cluster
 	}
 	m.State = s
-	m.changed.Broadcast()
+	close(m.appliedSignal)
+	m.appliedSignal = make(chan struct{})
 	m.Mu.Unlock()
 	m.Flush()
 	return *s.Marker, nil
@@ -321,7 +356,7 @@ func (m *Machine) AppliedIndexes() []uint64 {
 	return append([]uint64(nil), m.appliedIndexes...)
 }
 
-// BlockApply makes Apply wait from now on; what it returns lets it go on.
+// BlockApply makes Apply wait until release is called.
 func (m *Machine) BlockApply() (release func()) {
 	gate := make(chan struct{})
 	m.Mu.Lock()
@@ -337,3 +372,34 @@ func (m *Machine) BlockApply() (release func()) {
 
 // CorruptSnapshot implements cluster.Machine. It always returns false.
 func (m *Machine) CorruptSnapshot() bool { return false }
+
+func (s *State) hash() []byte {
+	h := sha256.New()
+	for _, p := range s.Jobs {
+		_ = binary.Write(h, binary.BigEndian, uint64(len(p))) // a hash never fails
+		h.Write([]byte(p))
+	}
+	return h.Sum(nil)
+}
+
+// HasRequestID reports whether a request id was applied.
+func (m *Machine) HasRequestID(id string) bool {
+	m.Mu.Lock()
+	defer m.Mu.Unlock()
+	_, ok := m.State.Results[id]
+	return ok
+}
+
+// JobsChecksum returns a checksum of all payloads.
+func (m *Machine) JobsChecksum() string {
+	m.Mu.Lock()
+	defer m.Mu.Unlock()
+	return hex.EncodeToString(m.State.hash())
+}
+
+// RejectCommands makes Apply fail on the commands that f selects, as an older version would.
+func (m *Machine) RejectCommands(f func(command.Command) bool) {
+	m.Mu.Lock()
+	defer m.Mu.Unlock()
+	m.rejects = f
+}
