@@ -60,12 +60,12 @@ const (
 	maxLogSamples = 2400
 )
 
-// admissionControl decides whether new jobs are taken. Its own goroutine uses it; closed may
+// admissionControl decides whether new jobs are taken. Its own goroutine uses it; throttling may
 // be read by anybody.
 type admissionControl struct {
 	nodeDeps
 	throttling atomic.Bool
-	// queueBacklogged is set if closed is due to the leader's own queue.
+	// queueBacklogged is set if throttling is due to the leader's own queue.
 	queueBacklogged atomic.Bool
 	// diskLevels holds the cluster's disk.Level for each level that the leader itself may have, so
 	// that a change of the leader's level takes effect immediately.
@@ -99,8 +99,8 @@ type lagLimits struct {
 	grace          time.Duration // in which a server that is catching up must have done so
 }
 
-func newAdmissionControl(part nodeDeps) *admissionControl {
-	a := &admissionControl{nodeDeps: part, followers: map[string]*followerProgress{}}
+func newAdmissionControl(deps nodeDeps) *admissionControl {
+	a := &admissionControl{nodeDeps: deps, followers: map[string]*followerProgress{}}
 	a.reset(disk.Unlimited)
 	return a
 }
@@ -349,7 +349,7 @@ func (a *admissionControl) watchFollowers(ctx context.Context) {
 // commandFilter refuses commands by what they are, before they are in the log. The zero one
 // refuses none.
 type commandFilter struct {
-	newWorkErr *job.Error // refuses what creates something; nil when there is room
+	newWorkErr *job.Error // rejects commands that create work; nil if they are accepted
 	// residentChecker knows what adds to the rows that stay in memory, which have taken their
 	// part of it; nil when there is room.
 	residentChecker Machine

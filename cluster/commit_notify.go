@@ -56,8 +56,8 @@ func appendNotification(b []byte, n commitNotification) []byte {
 	return msgp.AppendUint64(msgp.AppendUint64(b, n.Term), n.Index)
 }
 
-func newCommitNotifier(part nodeDeps) *commitNotifier {
-	return &commitNotifier{nodeDeps: part, wake: make(chan struct{}, 1), followers: map[string]*followerNotifyState{}}
+func newCommitNotifier(deps nodeDeps) *commitNotifier {
+	return &commitNotifier{nodeDeps: deps, wake: make(chan struct{}, 1), followers: map[string]*followerNotifyState{}}
 }
 
 func (s *commitNotifier) commitHandlers() map[string]Handler {
@@ -137,7 +137,7 @@ func (s *commitNotifier) send(ctx context.Context, r *raft.Raft, id string, now 
 	}
 }
 
-// piggyback puts a notification before the answers of h, for call.
+// piggyback puts a notification before the answers of h, for callWithPiggyback.
 func (s *commitNotifier) piggyback(h Handler) Handler {
 	return func(ctx context.Context, from string, body []byte) ([]byte, error) {
 		s.updateFollower(from, func(f *followerNotifyState) { f.pendingForwards++ })
@@ -157,7 +157,7 @@ func (s *commitNotifier) piggyback(h Handler) Handler {
 	}
 }
 
-// callWithPiggyback is Peers.Call for a method whose handler is notifying.
+// callWithPiggyback is Peers.Call for a method whose handler is wrapped by piggyback.
 func (s *commitNotifier) callWithPiggyback(ctx context.Context, leader, method string, body []byte) ([]byte, error) {
 	answer, err := s.cfg.Peers.Call(ctx, leader, method, body)
 	if err != nil {

@@ -70,7 +70,7 @@ type Config struct {
 	// the order of the log, and must not wait. Nil does nothing.
 	Prepare func(items []command.Item) (done func([]command.Result, error))
 	// OnLeadership is called for each term of leadership, once everything committed before is
-	// applied. ctx ends with the leadership; the next term waits for Lead to return.
+	// applied. ctx ends with the leadership; the next term waits for OnLeadership to return.
 	// An error before that ends the node. Nil does nothing.
 	OnLeadership func(ctx context.Context, term uint64) error
 	// OnHang is called when the disk holds up a write to the log for longer than
@@ -90,7 +90,7 @@ type Config struct {
 	// means to wait until a leader adds this node.
 	InitialVoters []raft.Server
 
-	// Bootstrap is called while the folder is empty, when Transport is set and Founders is
+	// Bootstrap is called while the folder is empty, when Transport is set and InitialVoters is
 	// empty: it waits until it is decided who begins the cluster. This node then writes
 	// the first entry when it gets founders, and waits to be added by a leader when it
 	// gets none. clusterID is the id of the new cluster. Nil means to wait for a leader.
@@ -110,7 +110,7 @@ type Config struct {
 	WasMember func(id string) bool
 	// Conflicts is included in this node's status. Nil creates an empty set.
 	Conflicts *membership.Conflicts
-	// Draining tells whether this node gives its agents away, Receiving how much has come
+	// Draining tells whether this node gives its agents away, SnapshotProgress how much has come
 	// of the copy of the database that it receives (size zero: it receives none). Each may be nil.
 	Draining func() bool
 	// Stopping tells whether this node was told to stop, which it may be before Run is;
@@ -159,12 +159,12 @@ type Config struct {
 	// snapshot was sent; zero means 30s.
 	PinGrace time.Duration
 
-	// MaxEntryItems and MaxEntryBytes bound an entry; zero means 1000 and 512 KiB. A
+	// MaxEntryItems and MaxEntryBytes bound an entry; zero means 4000 and 1 MiB. A
 	// single command larger than that gets an entry of its own.
 	MaxEntryItems, MaxEntryBytes int
 	// MaxTouchedBytes bounds the rows that applying one entry brings into memory; zero
 	// means 32 MiB. A single command that touches more gets an entry of its own, as do commands
-	// that share the rows; see fsm.Machine.Touches.
+	// that share the rows; see fsm.Machine.FitEntry.
 	MaxTouchedBytes int
 	// MaxAppendEntries is how many entries are read from the log at once, to be sent to a
 	// follower or applied; zero means 64. MaxAppendBytes bounds one request to a

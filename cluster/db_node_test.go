@@ -138,9 +138,9 @@ func TestRestartWithRealDatabase(t *testing.T) {
 
 const childDirEnv = "ORRERY_TEST_CLUSTER_DIR"
 
-// TestChild is no test of its own: it is the process that TestKilledProcessKeepsAcknowledgedJobs kills. It records
+// TestKilledProcessChild is no test of its own: it is the process that TestKilledProcessKeepsAcknowledgedJobs kills. It records
 // jobs and prints the id and payload of each one that was acknowledged.
-func TestChild(t *testing.T) {
+func TestKilledProcessChild(t *testing.T) {
 	dir := os.Getenv(childDirEnv)
 	if dir == "" {
 		t.Skip("runs as a child of TestKill only")
@@ -189,10 +189,10 @@ func TestKilledProcessKeepsAcknowledgedJobs(t *testing.T) {
 	}
 }
 
-// killChild runs TestChild in dir until n jobs were acknowledged, and kills it.
+// killChild runs TestKilledProcessChild in dir until n jobs were acknowledged, and kills it.
 func killChild(t *testing.T, dir string, acked map[job.ID]string, n int) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestChild$")
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestKilledProcessChild$")
 	cmd.Env = append(os.Environ(), childDirEnv+"="+dir)
 	var stderr strings.Builder
 	cmd.Stderr = &stderr

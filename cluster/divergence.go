@@ -316,7 +316,7 @@ func (d *divergenceDetector) handleVerification(ctx context.Context, c checksumC
 }
 
 // resync stops the node. On its next start it moves the database to a quarantine directory, sets a
-// vote floor and fetches the state from the leader (see refill). A leader stops without a handover,
+// vote floor and fetches the state from the leader (see resetForResync). A leader stops without a handover,
 // because it must not make any more decisions.
 func (d *divergenceDetector) resync(reason string) {
 	d.resyncOnce.Do(func() {

@@ -43,7 +43,7 @@ func (e *electionTuner) observe(took time.Duration) {
 			slog.Duration("vote_write", write), slog.Duration("configured", n.cfg.ElectionTimeout), slog.Duration("suggested", timeout.Round(time.Millisecond)))
 	}
 	e.warned = slow
-	// Node.snapshot also reloads the configuration. If one update overwrites the other, the
+	// Node.takeSnapshot also reloads the configuration. If one update overwrites the other, the
 	// previous value stays in effect until the next write or snapshot.
 	if conf := r.ReloadableConfig(); conf.ElectionTimeout != timeout {
 		conf.ElectionTimeout = timeout

@@ -54,7 +54,7 @@ func (n *Node) awaitLocalView(ctx context.Context, known func(r *raft.Raft) bool
 	}
 }
 
-// callLeaderJSON is ask with values instead of bodies, for up to Config.LeaderWait.
+// callLeaderJSON is callLeader with values instead of bodies, for up to Config.LeaderWait.
 func callLeaderJSON[A any](ctx context.Context, n *Node, method string, q any) (a A, err error) {
 	body, err := json.Marshal(q)
 	if err != nil {

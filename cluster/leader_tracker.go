@@ -82,7 +82,7 @@ func (n *Node) OnLeaderChange(f func(id string)) {
 	n.leaderTracker.hooks = append(n.leaderTracker.hooks, f)
 }
 
-// watchLeader keeps n.leaders up to date until ctx ends.
+// watchLeader keeps n.leaderTracker up to date until ctx ends.
 func (n *Node) watchLeader(ctx context.Context, r *raft.Raft) {
 	// One waiting observation suffices: what counts is read after it.
 	seen := make(chan raft.Observation, 1)

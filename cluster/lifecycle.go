@@ -25,7 +25,7 @@ type lifecycle struct {
 	nodeDeps
 	failed         context.Context //nolint:containedctx // the life of the node itself: ends with fail
 	fail           context.CancelCauseFunc
-	diskHung       chan struct{} // closed by hang
+	diskHung       chan struct{} // closed by failOnDiskHang
 	hangOnce       sync.Once
 	corruptionOnce sync.Once
 	logLeftOpen    bool // the disk hangs: Run must not touch the log again
@@ -41,8 +41,8 @@ type lifecycle struct {
 	done   chan struct{} // closed when Run has returned, or Close without it
 }
 
-func newLifecycle(part nodeDeps) *lifecycle {
-	l := &lifecycle{nodeDeps: part, stalls: stallDetector{nodeDeps: part}, diskHung: make(chan struct{}), done: make(chan struct{})}
+func newLifecycle(deps nodeDeps) *lifecycle {
+	l := &lifecycle{nodeDeps: deps, stalls: stallDetector{nodeDeps: deps}, diskHung: make(chan struct{}), done: make(chan struct{})}
 	l.failed, l.fail = context.WithCancelCause(context.Background())
 	return l
 }

@@ -90,13 +90,13 @@ func openNode(cfg Config) (*Node, error) {
 	cfg.Pins.Set("log", logstore.Paths(cfg.Dir)...)
 	n := &Node{cfg: cfg, log: cfg.Log.With(obs.Node(cfg.ID)), transport: cfg.Transport, leaderTracker: newLeaderTracker()}
 	n.metrics = newMetrics(n, cfg.Registerer)
-	part := nodeDeps{node: n, cfg: &n.cfg, log: n.log, metrics: n.metrics}
-	n.lifecycle = newLifecycle(part)
-	n.startup = &startupChecker{nodeDeps: part, checked: make(chan struct{})}
-	n.restorer = &restorer{nodeDeps: part, pending: make(chan *restoreRequest)}
-	n.leaderLoop = &leaderLoop{part}
-	n.divergence = &divergenceDetector{nodeDeps: part}
-	n.readBatcher, n.commitNotifier, n.admission = newReadBatcher(part), newCommitNotifier(part), newAdmissionControl(part)
+	deps := nodeDeps{node: n, cfg: &n.cfg, log: n.log, metrics: n.metrics}
+	n.lifecycle = newLifecycle(deps)
+	n.startup = &startupChecker{nodeDeps: deps, checked: make(chan struct{})}
+	n.restorer = &restorer{nodeDeps: deps, pending: make(chan *restoreRequest)}
+	n.leaderLoop = &leaderLoop{deps}
+	n.divergence = &divergenceDetector{nodeDeps: deps}
+	n.readBatcher, n.commitNotifier, n.admission = newReadBatcher(deps), newCommitNotifier(deps), newAdmissionControl(deps)
 	n.proposer = proposer.New(n.proposerConfig())
 	n.forwarder = proposer.NewForwarder(n.forwarderConfig())
 	if n.logStore, err = logstore.New(n.logConfig(file)); err != nil {

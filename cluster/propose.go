@@ -25,7 +25,7 @@ func (n *Node) proposeHandlers() map[string]Handler {
 // It works on every node: one that doesn't lead forwards the call, and has applied
 // what was recorded when Propose returns, unless ctx ends before. While no leader can
 // take the call it waits for up to Config.LeaderWait. But a call with a context of
-// Config.Lead is recorded in that term or not at all.
+// Config.OnLeadership is recorded in that term or not at all.
 //
 // When nobody can know whether a call was recorded, because its leader has gone, it is made
 // again, unless an item of it has no request id: the state machine does nothing twice that
@@ -276,7 +276,7 @@ func (n *Node) awaitLeaderReady(ctx context.Context) error {
 	}
 }
 
-// touchedRowsEstimator returns the machine's estimate of the rows that commands load; see proposer.Config.Touches.
+// touchedRowsEstimator returns the machine's estimate of the rows that commands load; see proposer.Config.EstimateTouchedRows.
 func touchedRowsEstimator(m Machine) func([]command.Item, int) (int, int) {
 	if w, ok := m.(interface {
 		FitEntry(items []command.Item, limit int) (n, bytes int)

@@ -30,8 +30,8 @@ type readRequest struct {
 	done chan struct{} // closed when index or err is there
 }
 
-func newReadBatcher(part nodeDeps) *readBatcher {
-	return &readBatcher{nodeDeps: part, requests: make(chan *readRequest)}
+func newReadBatcher(deps nodeDeps) *readBatcher {
+	return &readBatcher{nodeDeps: deps, requests: make(chan *readRequest)}
 }
 
 // ReadIndex returns an index such that a reader who sees everything up to it sees

@@ -23,7 +23,7 @@ import (
 
 // Recovery describes the result of Recover.
 type Recovery struct {
-	// ClusterID is the new id of the cluster, Former the one before.
+	// ClusterID is the new id of the cluster, PreviousClusterID the one before.
 	ClusterID, PreviousClusterID string
 	// LastIndex is the last entry of the log that this node had, Time when the newest
 	// command in it was recorded. What the others recorded after it is lost.
@@ -157,7 +157,7 @@ func Recover(ctx context.Context, cfg Config) (rec Recovery, err error) {
 	rec.LastIndex, rec.RemovedServers = in.Index, in.OtherServers
 	if in.LogProblem != "" {
 		rec.LastIndex, _ = cfg.Machine.Applied() // the new log must continue the database without a gap
-		// Until begin has finished, the node refuses to start with the new, empty log.
+		// Until startRecoveredCluster has finished, the node refuses to start with the new, empty log.
 		aside, err := moveLogAside(cfg.Dir)
 		if err != nil {
 			return rec, err

@@ -44,7 +44,7 @@ type uploadChunk struct {
 	Options RestoreOptions `json:"how,omitzero"`
 }
 
-// received answers a piece.
+// uploadReply is the reply to an uploadChunk.
 type uploadReply struct {
 	// Index is where the log is after the restore; 0 as long as pieces are missing.
 	Index uint64 `json:"index,omitempty"`

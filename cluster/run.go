@@ -21,7 +21,7 @@ const raftShutdownTimeout = 5 * time.Second
 
 // Run takes part in the cluster until ctx ends, and returns nil then. Any other return
 // is a reason for the process to end: the state machine or the disk has failed, or
-// Lead has. It may be called once, and closes the log.
+// Config.OnLeadership has. It may be called once, and closes the log.
 func (n *Node) Run(ctx context.Context) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()

@@ -34,7 +34,7 @@ type startupPlan struct {
 	bootstrap bool // the folder is empty
 	// resync drops the database and the log: the leader has more than is left here.
 	resync        bool
-	state         persistedState // what refill goes by
+	state         persistedState // the input of resetForResync
 	wipeLog       bool           // an install was interrupted before the old log was dropped
 	advanceMarker bool           // the marker may advance to what is applied
 }
@@ -44,7 +44,7 @@ type startupPlan struct {
 type startupChecker struct {
 	nodeDeps
 	plan    startupPlan
-	checked chan struct{} // see Node.Settled
+	checked chan struct{} // see Node.StartupChecked
 }
 
 func (s *startupChecker) readState() (st persistedState, err error) {
@@ -260,7 +260,7 @@ func (s *startupChecker) claimLog() error {
 	return s.node.logStore.Set(logstore.KeyNode, []byte(s.cfg.ID))
 }
 
-// executePlan does what examine found to be necessary.
+// executePlan does what makePlan found to be necessary.
 func (s *startupChecker) executePlan(ctx context.Context, p startupPlan) error {
 	if err := s.claimLog(); err != nil {
 		return err

@@ -25,7 +25,7 @@ import (
 
 // resetForResync quarantines the database and the log and continues with empty ones under a vote floor.
 // Both are kept because every other node may have the same damage. It can be repeated after an
-// interruption: the keys that make examine request it are cleared last.
+// interruption: the keys that make makePlan request it are cleared last.
 func (s *startupChecker) resetForResync(ctx context.Context, st persistedState) error {
 	floor := logstore.MaxPosition(s.node.logStore.LastPosition(), logstore.Position{Term: st.highestMarkerTerm, Index: st.highestMarker})
 	if st.hasMarker {

@@ -71,7 +71,7 @@ type Bootstrapper struct {
 	storeErr error // nobody knows what is on disk
 	onChange []func()
 
-	// Only Found uses these.
+	// Only Run uses these.
 	lastLogged       string
 	lastLoggedAt     time.Time
 	proposerLastSeen time.Time // when the proposer of our promise last did
@@ -133,7 +133,7 @@ func (f *Bootstrapper) wake() {
 	}
 }
 
-// OnChange has g called when Fresh or Cluster have changed. g must not wait.
+// OnChange has g called when Undecided or ClusterID have changed. g must not wait.
 func (f *Bootstrapper) OnChange(g func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -243,7 +243,7 @@ func (f *Bootstrapper) Run(ctx context.Context) (founders []raft.Server, cluster
 	return nil, "", err
 }
 
-// finishRun ends what Found has begun.
+// finishRun ends what Run has begun.
 func (f *Bootstrapper) finishRun() {
 	f.mu.Lock()
 	defer f.mu.Unlock()

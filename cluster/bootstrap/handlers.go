@@ -53,7 +53,7 @@ func callPeer[A any](ctx context.Context, f *Bootstrapper, limit time.Duration, 
 }
 
 // Handlers returns what answers the calls of other nodes, by method. They answer as
-// long as the node runs, not only while Found does.
+// long as the node runs, not only while Run does.
 func (f *Bootstrapper) Handlers() map[string]func(ctx context.Context, from string, body []byte) ([]byte, error) {
 	return map[string]func(context.Context, string, []byte) ([]byte, error){
 		methodReady:   jsonHandler(f.handleReady),

@@ -50,11 +50,11 @@ type Cluster struct {
 }
 
 // Node is one of them. Node.Node is nil while it is stopped; a goroutine that doesn't
-// start and stop nodes itself uses Up.
+// start and stop nodes itself uses Running.
 type Node struct {
 	*cluster.Node
 	ID string
-	// Memory is its machine unless Config.Real is set, Disk when it is.
+	// Memory is its machine unless Config.RealFSM is set, Disk when it is.
 	Memory *machinetest.Machine
 	Disk   *fsm.Machine
 

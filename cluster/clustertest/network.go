@@ -25,7 +25,7 @@ type Network struct {
 // route is one direction between two nodes.
 type route struct{ from, to string }
 
-// LinkFaults is what happens to messages in one direction. The zero Way delivers each of them
+// LinkFaults is what happens to messages in one direction. The zero LinkFaults delivers each of them
 // once, at once.
 type LinkFaults struct {
 	// Cut loses every message. The sender isn't told.
@@ -33,7 +33,7 @@ type LinkFaults struct {
 	// Delay and Jitter hold a message up for at least Delay and less than both
 	// together. Messages of one stream keep their order.
 	Delay, Jitter time.Duration
-	// LossRate and Twice are the probabilities that a message of Raft is lost, and that one
+	// LossRate and DuplicateRate are the probabilities that a message of Raft is lost, and that one
 	// is delivered twice that may be.
 	LossRate, DuplicateRate float64
 }
@@ -78,7 +78,7 @@ func (n *Network) Block(from, to string) {
 	n.updateFaults(from, to, func(w *LinkFaults) { w.Cut = true })
 }
 
-// Cut cuts both directions between two nodes, Mend joins them again.
+// Cut cuts both directions between two nodes, Reconnect joins them again.
 func (n *Network) Cut(a, b string) {
 	n.Block(a, b)
 	n.Block(b, a)

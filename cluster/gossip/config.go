@@ -31,7 +31,7 @@ type Config struct {
 	// Keys returns the keys for packets, 32 bytes each; the first one seals. It is asked
 	// for every packet. Required.
 	Keys func() [][]byte
-	// Meta returns what this node tells about itself; see Gossip.Update. Required.
+	// Meta returns what this node tells about itself; see Gossip.UpdateMeta. Required.
 	Meta func() Meta
 
 	// Join are addresses of other nodes, host:port.

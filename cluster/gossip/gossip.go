@@ -29,7 +29,7 @@ type Gossip struct {
 	ownMeta     atomic.Pointer[Meta]
 	knownPeers  *peerRegistry
 	changed     chan struct{} // capacity 1: somebody came, went or changed
-	metaUpdated chan struct{} // capacity 1: Update was called
+	metaUpdated chan struct{} // capacity 1: UpdateMeta was called
 	session     atomic.Pointer[session]
 
 	discovered    chan string // capacity 1: an address from Discover

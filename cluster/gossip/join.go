@@ -15,7 +15,7 @@ import (
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
-// How the pauses between tries relate to Config.Retry.
+// How the pauses between tries relate to Config.JoinRetryInterval.
 const (
 	maxRetryFactor     = 10 // while nobody answers
 	partialRetryFactor = 60 // while some answer
@@ -57,7 +57,7 @@ func (g *Gossip) joinLoop(ctx context.Context, s *session) {
 	}
 }
 
-// TriedAllSeeds reports whether every address in Config.Join and Config.Known has been tried at least once.
+// TriedAllSeeds reports whether every address in Config.Join and Config.KnownAddresses has been tried at least once.
 func (g *Gossip) TriedAllSeeds() bool { return g.triedAllSeeds.Load() }
 
 // Discover makes one attempt in the background to join the node at addr. It does not block, and does

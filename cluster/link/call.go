@@ -23,7 +23,7 @@ type callResult struct {
 	err  error
 }
 
-// complete is called once, by whoever has removed the question from conn.asked.
+// complete is called once, by whoever has removed the question from conn.pendingCalls.
 func (q *pendingCall) complete(body []byte, err error) { q.reply <- callResult{body, err} }
 
 // Call asks a node and returns its answer, which is the caller's to keep. It connects

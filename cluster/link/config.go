@@ -43,7 +43,7 @@ type Config struct {
 	StreamWindow, ExtraStreamWindow int
 	// HeartbeatInterval is how often each side of a connection says something at least; 1 s by
 	// default. Silence is after how long without a word the other side is taken for
-	// dead; three times Beat by default.
+	// dead; three times HeartbeatInterval by default.
 	HeartbeatInterval, HeartbeatTimeout time.Duration
 	// DialTimeout bounds one attempt to connect; 5 s by default.
 	DialTimeout time.Duration

@@ -11,15 +11,15 @@ type messageKind uint8
 const (
 	// kindHeartbeat says that this side is there. It has nothing else.
 	kindHeartbeat messageKind = iota + 1
-	// kindRequest asks Method with Body; reply answers with Body or Fault. cancel says
+	// kindRequest asks Method with Body; kindReply answers with Body or Err. kindCancel says
 	// that the answer, or the rest of a stream, is of no interest any more.
 	kindRequest
 	kindReply
 	kindCancel
 	// kindSend brings Body to Method, without an answer.
 	kindSend
-	// kindStreamOpen asks for a stream; item carries one piece of it, end ends it, with a Fault
-	// if it went wrong. credit says how many more bytes of items may be sent.
+	// kindStreamOpen asks for a stream; kindStreamItem carries one piece of it, kindStreamEnd ends it, with Err
+	// if it went wrong. kindStreamCredit says how many more bytes of items may be sent.
 	kindStreamOpen
 	kindStreamItem
 	kindStreamEnd

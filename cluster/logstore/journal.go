@@ -36,7 +36,7 @@ const (
 	flushBytes    = 1 << 20
 )
 
-// journalFiles are the names of the files, beside File.
+// journalFiles are the names of the files, beside FileName.
 var journalFiles = [2]string{"journal-0", "journal-1"}
 
 // journal is a Backend that writes entries to a journal before another one has them.
@@ -44,7 +44,7 @@ type journal struct {
 	Backend
 	files [2]*os.File
 
-	// flushMu is held by whoever moves entries or cuts the log, writes by whoever writes to
+	// flushMu is held by whoever moves entries or cuts the log, writeMu by whoever writes to
 	// the files; in this order.
 	flushMu, writeMu sync.Mutex
 	activeFile       int   // which file takes records
@@ -181,7 +181,7 @@ func (j *journal) rotateAndFlush() error {
 	return j.flushPending()
 }
 
-// flushPending brings all entries that are pending into the log; moves is held.
+// flushPending brings all entries that are pending into the log; flushMu is held.
 func (j *journal) flushPending() error {
 	j.mu.Lock()
 	logs, err := j.pending, j.flushErr

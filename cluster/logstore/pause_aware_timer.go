@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// deadlineSteps is in how many steps an overdue waits.
+// deadlineSteps is in how many steps a pauseAwareTimer waits.
 const deadlineSteps = 10
 
-// pauseAwareTimer calls late when it isn't stopped within a time in which this process ran. A
+// pauseAwareTimer calls onExpire when it isn't stopped within a time in which this process ran. A
 // process that was paused, with its machine or by a signal, has not waited for the
 // disk meanwhile: whatever the clock says then, a pause counts as a single step.
 type pauseAwareTimer struct {

@@ -40,9 +40,9 @@ const pausedChildEnv = "ORRERY_TEST_OVERDUE"
 // pausedChildTimeout is the limit of the child; it is paused for longer.
 const pausedChildTimeout = 2 * time.Second
 
-// TestOverdueChild is no test of its own: it is the process that TestTimerIgnoresProcessPause
+// TestPausedProcessChild is no test of its own: it is the process that TestTimerIgnoresProcessPause
 // pauses while it waits for something.
-func TestOverdueChild(t *testing.T) {
+func TestPausedProcessChild(t *testing.T) {
 	if os.Getenv(pausedChildEnv) == "" {
 		t.Skip("runs as a child of TestOverduePaused only")
 	}

@@ -49,7 +49,7 @@ type Config struct {
 	// OnStableWrite is called with the duration of each write to the stable store, which holds
 	// the term and the vote. It may be nil.
 	OnStableWrite func(time.Duration)
-	// Fail ends the node, Hang ends it without waiting for the disk.
+	// Fail ends the node, OnHang ends it without waiting for the disk.
 	Fail, OnHang func(error)
 	// WriteSeconds gets how long each write of entries took; nil means nowhere.
 	WriteSeconds prometheus.Observer

@@ -9,7 +9,7 @@ import (
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
-// Config.Hang and its timers need a Go runtime that runs. A disk that hangs can take that
+// Config.OnHang and its timers need a Go runtime that runs. A disk that hangs can take that
 // away: a thread that faults in a memory map stays in the kernel, and the next garbage
 // collection waits for it with everything else stopped. Such a process keeps its
 // connections, its locks and, for the others, its good name. So a timer of the kernel

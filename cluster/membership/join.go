@@ -37,7 +37,7 @@ type JoinReply struct {
 	Cluster string `json:"cluster"`
 	// Voter is false while it has to catch up.
 	Voter bool `json:"voter"`
-	// Pending is why the node has not finished joining; see Members.Joining.
+	// Pending is why the node has not finished joining; see Manager.JoinPendingReason.
 	Pending string `json:"pending,omitempty"`
 }
 

@@ -15,16 +15,13 @@ import (
 )
 
 const (
-	// membersTimeout is how long Members waits for the leader's answer, and membersLeaderWait
-	// for a leader that is about to be elected, before it tells what this node knows
-	// itself.
-	membersTimeout    = 2 * time.Second
+	// membersLeaderWait is how long a request for the member list waits for an election to finish.
 	membersLeaderWait = 500 * time.Millisecond
 	// electionTimeoutFactor is how many election timeouts an election takes at most, as a rule.
 	electionTimeoutFactor = 4
 )
 
-// Node is what Members ask of the node that they belong to.
+// Node is what a Manager needs from the node.
 type Node interface {
 	// Raft returns nil until it has started.
 	Raft() *raft.Raft
@@ -33,7 +30,7 @@ type Node interface {
 	IsLeader() bool
 	Term() uint64
 	// CurrentLeader returns who leads, "" for nobody, and what is closed when that may have
-	// changed; Leaderless for how long nobody has, false while somebody does.
+	// changed; LeaderlessDuration for how long nobody has, false while somebody does.
 	CurrentLeader() (id string, changed <-chan struct{})
 	LeaderlessDuration() (time.Duration, bool)
 	// UnavailableError says why the node answers nothing.
@@ -55,7 +52,7 @@ type Node interface {
 	Migrate(ctx context.Context, to int) error
 }
 
-// Machine is what Members ask of the state machine.
+// Machine is what a Manager needs from the state machine.
 type Machine interface {
 	ClusterID() string
 	SchemaVersion() int
@@ -63,7 +60,7 @@ type Machine interface {
 	Settings() *job.SettingsRow
 }
 
-// Config says for whom Members work. All but Peers, Contacts and Cleanup is required.
+// Config configures a Manager. All fields except Peers, SeedNodes and CleanupAfter are required.
 type Config struct {
 	ID, Address, HTTP, Version string
 	// Schema is the newest schema that the program knows.
@@ -72,7 +69,7 @@ type Config struct {
 	Machine   Machine
 	Store     *logstore.Store
 	Conflicts *Conflicts
-	// Peers is nil for a node that has no others, and Contacts names who else may know the
+	// Peers is nil for a node that has no others, and SeedNodes names who else may know the
 	// cluster.
 	Peers     peers.Peers
 	SeedNodes func() []string
@@ -95,10 +92,10 @@ type Manager struct {
 	changeLock  chan struct{}              // capacity 1: held while the members are changed
 	health      atomic.Pointer[peerHealth] // nil while this node doesn't lead
 	instance    string                     // random; see Report.Instance
-	joinPending atomic.Pointer[string]     // see Joining; nil once this node has joined
+	joinPending atomic.Pointer[string]     // see JoinPendingReason; nil once this node has joined
 }
 
-// New makes Members. It starts nothing.
+// New returns a Manager. It starts nothing.
 func New(cfg Config) *Manager {
 	return &Manager{cfg: cfg, node: cfg.Node, log: cfg.Log, changeLock: make(chan struct{}, 1), instance: rand.Text()}
 }
@@ -333,7 +330,7 @@ const (
 	MemberInstalling MemberState = "installing" // it receives a copy of the database
 	MemberRestoring  MemberState = "restoring"  // a backup takes the place of what it had
 	MemberDraining   MemberState = "draining"
-	MemberTroubled   MemberState = "troubled" // see Trouble, Divergence, Stuck and Conflicts
+	MemberTroubled   MemberState = "troubled" // see DiskProblem, Divergence, Stuck and Conflicts
 	MemberStopping   MemberState = "stopping" // it was told to stop
 	MemberStopped    MemberState = "stopped"  // it was, and says nothing any more
 	MemberSilent     MemberState = "silent"   // it says nothing, and nobody knows why

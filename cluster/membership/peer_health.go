@@ -29,14 +29,14 @@ const (
 // Follower is another server as the leader saw it at most a moment ago.
 type Follower struct {
 	Server
-	// Report is its newest answer and Heard when that came; zero: not in this term.
+	// Report is its newest answer and LastContact when that came; zero: not in this term.
 	Report      Report
 	LastContact time.Time
 	// FirstPolled is when the leader began to ask it.
 	FirstPolled time.Time
 	// Alive is true when it has answered lately.
 	Alive bool
-	// Lag is how many entries it has yet to apply, Rate how many it applies per second.
+	// Lag is how many entries it has yet to apply, ApplyRate how many it applies per second.
 	Lag       uint64
 	ApplyRate float64
 }

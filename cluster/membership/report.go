@@ -27,7 +27,7 @@ type Report struct {
 	State    string `json:"state"`
 	Applied  uint64 `json:"applied"`
 	LogLast  uint64 `json:"log_last"`
-	// Leader is whom it follows, and Silence how long it has heard nothing of it.
+	// Leader is whom it follows, and SinceLeaderContact how long it has heard nothing of it.
 	Leader             string        `json:"leader,omitempty"`
 	SinceLeaderContact time.Duration `json:"silence,omitempty"`
 	Version            string        `json:"version,omitempty"`

@@ -94,7 +94,7 @@ func (p *Port) Advertise() string { return p.advertise }
 // PacketConn is the UDP side of the port. It is closed when Run ends.
 func (p *Port) PacketConn() net.PacketConn { return p.udp }
 
-// Listener returns the listener of a protocol: Raft, Link or Gossip, nil for any other.
+// Listener returns the listener of a protocol: ProtoRaft, ProtoLink or ProtoGossip, nil for any other.
 // Its Accept returns *Conn; its Addr is where other nodes reach this one. It belongs to
 // the port and is closed when Run ends; when it is closed before, connections of that
 // protocol are refused.

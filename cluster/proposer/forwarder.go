@@ -206,7 +206,7 @@ func (f *Forwarder) dequeueBatch(l *leaderRoute) []*call {
 	return batch
 }
 
-// yieldToCallers lets those callers come who can run at once; see queue.gather.
+// yieldToCallers lets those callers come who can run at once; see callQueue.yieldToCallers.
 func (f *Forwarder) yieldToCallers() {
 	const rounds = 4
 	for range rounds {

@@ -125,7 +125,7 @@ func (p *Proposer) InFlight() int {
 	return len(p.unanswered)
 }
 
-// Run proposes until End is called, and returns when everything in flight has its answer.
+// Run proposes until Shutdown is called, and returns when everything in flight has its answer.
 func (p *Proposer) Run() {
 	var answers sync.WaitGroup
 	answers.Go(p.completeLoop)

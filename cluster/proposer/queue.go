@@ -42,7 +42,7 @@ type call struct {
 	index   uint64 // of a forwarded call: what must be applied here to see the results
 }
 
-// itemSpan is a range of a call's items that Config.Touches allows in one entry. Spans are computed
+// itemSpan is a range of a call's items that Config.EstimateTouchedRows allows in one entry. Spans are computed
 // before the call is queued, so rows that its first items enlarge cannot fragment the rest.
 type itemSpan struct {
 	end          int // index after its last item

@@ -26,7 +26,7 @@ type snapshotTransfer struct {
 
 	transferred      atomic.Int64 // bytes, with those of the request
 	lastProgress     atomic.Int64 // when done changed last, in nanoseconds
-	lastLogged       time.Time    // when, last; used by the one who calls move
+	lastLogged       time.Time    // when, last; used by the one who calls addBytes
 	completionLogged bool         // logged that all is there; likewise
 
 	mu          sync.Mutex

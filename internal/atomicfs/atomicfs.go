@@ -31,7 +31,7 @@ func LockDir(dir, owner string) (io.Closer, error) {
 	return f, nil
 }
 
-// LockPath returns the file that Claim locks.
+// LockPath returns the file that LockDir locks.
 func LockPath(dir string) string { return filepath.Join(dir, "lock") }
 
 func checkOwner(dir, owner string) error {

@@ -4,7 +4,7 @@ import "sync/atomic"
 
 // Semaphore limits how many CPU-bound operations with a large working set run at the same time. The
 // input limits allow one such operation about 64 MB, which can be a hundred times its input, so
-// limiting the size of requests is not enough. Callers are admitted in order of arrival. A Gate is
+// limiting the size of requests is not enough. Callers are admitted in order of arrival. A Semaphore is
 // safe for concurrent use.
 type Semaphore struct {
 	slots atomic.Pointer[chan struct{}]

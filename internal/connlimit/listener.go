@@ -33,7 +33,7 @@ const (
 	maxInputCharge = 2 << 20
 )
 
-// Config holds the limits of a Listener. All limits except Spare must be positive.
+// Config holds the limits of a Listener. All limits except SpareConns must be positive.
 type Config struct {
 	// MaxConns is the maximum number of authenticated connections, including hijacked ones.
 	MaxConns int

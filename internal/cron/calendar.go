@@ -47,7 +47,6 @@ const (
 	allSeconds  = 1<<60 - 1
 	allHours    = 1<<24 - 1
 	allMonths   = 1<<13 - 2
-	allDays     = 1<<32 - 2
 	allWeekdays = 1<<7 - 1
 )
 

@@ -187,7 +187,7 @@ func ceilUnix(t time.Time) int64 {
 // formatRFC3339 writes an instant the way the API does.
 func formatRFC3339(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
-// Names of the fields of Config, as Fault has them.
+// Names of the fields of Config, as FieldError has them.
 const (
 	FieldExpressions = "expressions"
 	FieldZone        = "zone"

@@ -25,7 +25,7 @@ type KeyVars struct {
 }
 
 const (
-	// defaultCacheBytes is the default of Cache.MaxBytes.
+	// defaultCacheBytes is the default of KeyCache.MaxBytes.
 	defaultCacheBytes = 16 << 20
 	// maxKeySteps limits the evaluation of one key.
 	maxKeySteps = 5000

@@ -99,7 +99,7 @@ func (b *Budget) Watch(ctx context.Context) error {
 	}
 }
 
-// observeHeap takes note of the live heap. The budget is full at four fifths of Heap, until
+// observeHeap takes note of the live heap. The budget is full at four fifths of HeapLimit, until
 // it is under three quarters again.
 func (b *Budget) observeHeap(live int64) {
 	b.liveHeap.Store(live)

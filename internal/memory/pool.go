@@ -33,7 +33,7 @@ func (p *Pool) Acquire(n int64) bool {
 	return ok
 }
 
-// TryAcquire is Take for who waits when there is no room: it is not counted as refused.
+// TryAcquire is Acquire for who waits when there is no room: it is not counted as refused.
 func (p *Pool) TryAcquire(n int64) bool {
 	if p == nil || n <= 0 {
 		return true

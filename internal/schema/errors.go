@@ -150,7 +150,7 @@ func describeTypes(types ...string) string {
 const maxListedValues = 10
 
 func describeValueError(k *kind.Format) string {
-	switch err := k.Err.(type) { //nolint:errorlint // made by part.checkValue, never wrapped
+	switch err := k.Err.(type) { //nolint:errorlint // made by meteredSchema.checkValue, never wrapped
 	case formatError:
 		return "must have the format " + err.name
 	case enumError:

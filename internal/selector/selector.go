@@ -91,7 +91,7 @@ func (s *Selector) NeedsGauges() bool { return s != nil && (len(s.gauges) > 0 ||
 // Matches reports whether an agent is chosen.
 func (s *Selector) Matches(a Agent) bool { return s.MatchesWithin(a, nil) }
 
-// MatchesWithin is like Fits and spends the work from b, which may be nil. The result is meaningless if
+// MatchesWithin is like Matches and spends the work from b, which may be nil. The result is meaningless if
 // b.Err() is not nil afterwards.
 func (s *Selector) MatchesWithin(a Agent, b *budget.Budget) bool {
 	if s == nil {

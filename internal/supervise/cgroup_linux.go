@@ -150,7 +150,7 @@ func (g *Cgroups) MissingController(l CgroupLimits) string {
 	return ""
 }
 
-// New makes a group with these limits, for Command.Group. RemoveCgroup removes it.
+// New makes a group with these limits, for Command.Cgroup. RemoveCgroup removes it.
 func (g *Cgroups) New(l CgroupLimits) (string, error) {
 	dir, err := os.MkdirTemp(g.dir, cgroupPrefix)
 	if err != nil {

@@ -199,7 +199,7 @@ func (l *supervisorConn) readLoop() {
 // close closes the connection. The supervisor then kills its command and ends.
 func (l *supervisorConn) close() { _ = l.conn.Close() }
 
-// send sends a frame to the supervisor. Its end is noticed by listen.
+// send sends a frame to the supervisor. Its end is noticed by readLoop.
 func (l *supervisorConn) send(kind byte, body []byte) error {
 	_, err := l.conn.Write(appendFrame(nil, kind, body))
 	return err

@@ -35,7 +35,7 @@ type Command struct {
 	// Limits are those that the kernel puts on the command and on each process that it starts,
 	// by their names in limits.conf(5): data and fsize in bytes, cpu in seconds, nofile.
 	Limits map[string]uint64
-	// Cgroup is the control group that it runs in: a folder that Groups.New has made, "" for
+	// Cgroup is the control group that it runs in: a folder that Cgroups.New has made, "" for
 	// that of this process.
 	Cgroup string
 }
@@ -59,7 +59,7 @@ type Exit struct {
 	// Stopped means that it was told to stop before it had ended.
 	Stopped bool
 	// SupervisorLost means that the supervisor itself has gone, and how the command ended is not
-	// known. Everything was killed nevertheless; Unseen means that some of it may live on,
+	// known. Everything was killed nevertheless; MayHaveOrphans means that some of it may live on,
 	// because it could not be found.
 	SupervisorLost, MayHaveOrphans bool
 	// Survivors names the processes that could not be ended.

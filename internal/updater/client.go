@@ -6,15 +6,15 @@ import (
 	"os"
 )
 
-// Client is this process as the child of a keeper.
+// Client is this process as the child of a updater.
 type Client struct {
 	// Path is the file that an update replaces.
 	Path     string
 	messages *os.File
 }
 
-// Connect returns nil when this process has no keeper. Otherwise stop is called when it shall end, and
-// gone when the keeper has ended. Programs that it starts are to get neither the variable nor the files.
+// Connect returns nil when this process has no updater. Otherwise stop is called when it shall end, and
+// gone when the updater has ended. Programs that it starts are to get neither the variable nor the files.
 func Connect(stop, gone func()) *Client {
 	path := os.Getenv(childEnvVar)
 	if path == "" {
@@ -35,13 +35,13 @@ func Connect(stop, gone func()) *Client {
 // Ready says that this version does what it should.
 func (k *Client) Ready() { _, _ = io.WriteString(k.messages, "ready\n") }
 
-// Update has the keeper start the version in Next(Path), when this one has ended.
+// Update has the updater start the version in NextPath(Path), when this one has ended.
 func (k *Client) Update() error {
 	_, err := io.WriteString(k.messages, "update\n")
 	return err
 }
 
-// Restart has the keeper start this version again, when this process has ended.
+// Restart has the updater start this version again, when this process has ended.
 func (k *Client) Restart() error {
 	_, err := io.WriteString(k.messages, "restart\n")
 	return err

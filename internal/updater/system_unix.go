@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// newProcessGroup keeps what is sent to the keeper's process group, such as Ctrl-C, from the child.
+// newProcessGroup keeps what is sent to the updater's process group, such as Ctrl-C, from the child.
 func newProcessGroup() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
 
 func closeOnExec(fd int) { syscall.CloseOnExec(fd) }

@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// The files by which keeper and child speak, as the child has them.
+// The files by which the updater and the child speak, as the child has them.
 const (
 	stopFD    = 3
 	messageFD = 4
@@ -36,7 +36,7 @@ type Config struct {
 	Stdout, Stderr io.Writer
 }
 
-// NextPath is the file in which the keeper of a program expects its new version.
+// NextPath is the file in which the updater of a program expects its new version.
 func NextPath(path string) string { return path + ".next" }
 
 // RejectedPath is the last new version that was no good.
@@ -119,7 +119,7 @@ func (k *updater) handleMessage(word string) {
 func (c *child) requestStop() { _, _ = io.WriteString(c.stop, "stop\n") }
 
 // startNextVersion starts the version that follows the one that has ended: the new one, or the old one again. When
-// the keeper is stopping it starts none, and there is no child any more.
+// the updater is stopping it starts none, and there is no child any more.
 func (k *updater) startNextVersion(stopping bool) (err error) {
 	if k.readyDeadline != nil {
 		k.readyDeadline = nil

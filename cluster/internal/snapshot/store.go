@@ -36,7 +36,7 @@ type Machine interface {
 	Install(ctx context.Context, path string, at fsm.SnapshotMarker) (fsm.SnapshotMarker, error)
 }
 
-// Config describes the snapshots of a node. Everything but Gate and Registerer is required.
+// Config describes the snapshots of a node. Everything but AwaitDemand and Registerer is required.
 type Config struct {
 	// Dir is the folder for copies and received files.
 	Dir     string
@@ -62,7 +62,7 @@ type Config struct {
 //
 //   - A local snapshot sets the marker, in the database, with a full fsync. It is told
 //     from a received one by who persists into the sink, never by content.
-//   - begin takes the epoch, an install ends it: a local snapshot of an older epoch is
+//   - newLocalSnapshot takes the epoch, an install ends it: a local snapshot of an older epoch is
 //     refused, or raft's idea of its last snapshot would go backwards. For the same
 //     reason an install waits for those that have set their marker and that raft is
 //     not done with.
@@ -82,12 +82,12 @@ type Store struct {
 
 	markerMu sync.Mutex // held while the marker changes or the database is copied
 	marker   atomic.Pointer[logstore.Position]
-	servers  []byte // as logstore.KeyServers has it; under setting
+	servers  []byte // as logstore.KeyServers has it; under markerMu
 
 	mu            sync.Mutex
 	epoch         uint64
 	unreleased    map[*localSnapshot]struct{} // have set their marker; raft isn't done with them
-	released      *sync.Cond                  // closed has become smaller
+	released      *sync.Cond                  // signaled when unreleased shrinks
 	pins          map[*logPin]struct{}
 	latestCopy    *databaseCopy    // nil, or the newest copy of this epoch
 	receivedSinks map[string]*sink // received, by id
