@@ -1,82 +1,90 @@
-// Package cluster makes every change durable and gives it its place in one order:
-// it runs Raft, hands what is committed to the state machine (fsm), and tells the
-// leader when it leads.
+// Package cluster replicates commands with Raft (hashicorp/raft) and applies them to the state
+// machine in package fsm. A [Node] accepts writes and linearizable reads on any member and runs the
+// leader's services while it is the leader.
 //
-// # Proposing
+// # Writes
 //
-// All changes go through Node.Propose. The commands of all callers go into few log entries
-// (package proposer): an idle node records at once, a busy one commits many commands with
-// one fsync.
+// Every change goes through [Node.Propose] (propose.go). Package proposer batches the commands of
+// all callers into few log entries. A follower forwards its callers' commands to the leader and
+// then waits until it has applied them itself, so a client reads its own writes. The leader
+// announces the commit index immediately, without waiting for Raft's timer (commit_notify.go).
 //
-// A caller learns one of three things: the result, that nothing was recorded
-// (job.ErrNotLeader, job.ErrClosed, the context's error), or that nobody can tell
-// (job.ErrOutcomeUnknown).
+// A call has one of three outcomes: a result; an error that means nothing was committed
+// (job.ErrNotLeader, job.ErrClosed, the context's error or a rejection); or job.ErrOutcomeUnknown.
+// A call with an unknown outcome is retried only if each of its commands has a request ID, which
+// the state machine deduplicates.
 //
-// A node that doesn't lead forwards: the calls of all its clients leave together, in
-// few requests, and the leader puts them into its queue. While there is no leader they
-// wait a few seconds for one. Afterwards the follower waits until it has applied what
-// was recorded, so that a client reads its own writes; the leader notifies it at once of what
-// is committed (commit_notify.go).
+// Raft has no backpressure: a saturated leader can outrun a follower indefinitely. Admission
+// control (admission.go) therefore rejects new jobs with job.Overloaded, which is HTTP 429, while a
+// live follower lags too far or the leader's own queue is delayed. It also rejects commands when
+// memory or disk space is low (disk_space.go), and commands that need a newer cluster version.
 //
-// The leader encodes anew what was forwarded. While versions are mixed it refuses what
-// has a field or a kind that it doesn't know, so that nothing is acknowledged in part.
+// # Reads
 //
-// The leader refuses commands that make new jobs (job.Overloaded) while a living server
-// is so far behind that the log might no longer reach back to it (admission.go). It also refuses commands
-// that came with a newer schema than the cluster has (job.Unavailable): a node that does
-// not know them would stop at them.
+// [Node.ReadIndex] (read_index.go) returns the leader's commit index after a majority of voters has
+// confirmed that it knows no later term. Concurrent readers share one round of requests.
 //
-// # Reading
+// # Leadership
 //
-// Node.ReadIndex gives an index for a linearizable read on any node: the leader's, once
-// a majority of the voters has said that it knows no later term. All who wait at the
-// same time share one question.
+// After winning an election, a node waits until all earlier entries are applied, initializes an
+// empty cluster, opens the proposer and calls Config.OnLeadership (leader_loop.go). That function's
+// context ends with the term, and the next term waits for it to return. Commands proposed with that
+// context are committed in that term or not at all.
 //
-// # Terms
+// A leader that shuts down drains its proposals and transfers leadership (lifecycle.go). Each step
+// has a timeout. A leader whose write path is stuck steps down (stall.go).
 //
-// When this node wins an election it waits until everything committed before is
-// applied, gives an empty cluster its schema and id, opens the proposer, and calls
-// Config.Lead. When it loses the leadership, the context of Lead ends, and the next
-// term waits until Lead has returned. What is proposed with that context is recorded in
-// its term or not at all.
+// # Startup and recovery
 //
-// Stopping takes a second or two, whatever the node is: each thing that Run waits for
-// when it ends has a bound of its own (lifecycle.go), and what raft waits for is interrupted
-// (transport.Transport.Interrupt). A leader that stops ends its term, lets what is in flight
-// finish, hands the leadership to the voter with the longest log that answers and stays,
-// and sends the calls that it still has there.
+// The local database is the snapshot. A marker in it records the log index up to which it is
+// durable; see package cluster/internal/snapshot. Markers are set by elapsed time and by log bytes
+// (run.go).
 //
-// # Members
+// Every start compares the log with the database (startup.go):
 //
-// Package membership looks after them. A node that is no member announces itself to whoever
-// Config.Contacts names. The leader adds it without a vote, and gives it one when it has applied
-// what the leader had applied a moment ago, hears the leader, and has answered every
-// question for two seconds: so a node that comes and goes, or that could
-// not keep up, never counts.
+//   - If the log has the applied entry with the applied term, the marker advances to that entry, so
+//     nothing is replayed. The database stores the Raft configuration for this purpose.
+//   - If a snapshot installation was interrupted, and the log ends before the marker or has another
+//     term there, the log is discarded.
+//   - If the log is missing or truncated, the node refuses to start. It has forgotten its votes, so
+//     it must rejoin with a new ID or become a new cluster through [Recover].
+//   - If the database is lost, a member of a larger cluster fetches it from the leader. Simply
+//     dropping the log would lose acknowledged data, because the node could then elect a leader
+//     that lacks it. The node therefore keeps its term and vote and first stores a vote floor: the
+//     last position that it had. Until its log reaches the floor, it starts no election and denies
+//     votes and pre-votes to candidates below the floor (vote_floor.go, guarded_transport.go).
 //
-//	fresh → announced → added, no vote → log or a copy of the database → voter
-//	                                                  removed ← silent for days, or by hand
+// A backup is restored through raft.Restore, as a snapshot at an index beyond the log (backup.go).
+// A database file that is put in place by hand is not replicated, so followers would diverge.
+// Backups are copies of the database and do not use Raft's snapshots.
 //
-// What the leader knows of the others it asks them, four times a second, for as long
-// as it leads. Nothing is decided on hearsay. Addresses may change: a node
-// that finds itself in the configuration at another address than its own says so, and
-// the leader corrects its own. To replace a node, let the new one join, and remove the
-// old one when the new one has its vote.
+// # Pitfalls of hashicorp/raft
 //
-// A node that was removed remembers it and ends with ErrRemoved, now and at every
-// start; one that was away then is told when it comes back. An id never comes back.
+//   - The timeout of Apply limits only the time to enqueue the entry. ErrLeadershipLost means that
+//     the outcome is unknown.
+//   - VerifyLeader counts non-voters, and responses to requests sent before the call. A leader that
+//     was paused (SIGSTOP) also processes the requests in its sockets before it notices that it was
+//     deposed. Anything that a leader grants therefore needs a confirmation from a majority of
+//     voters that is newer than the request; see [Node.ConfirmLeadership].
+//   - LeaderCh can deliver true twice in a row. Leadership was lost and regained in between, and
+//     the leader's work must restart. NotifyCh is not used, because it blocks Raft unless it is
+//     drained.
+//   - MaxAppendEntries limits the number of entries in a request, not their size. guardedTransport
+//     truncates requests to Config.MaxAppendBytes.
+//   - A node may reject writes after a failed leadership transfer. Shutdown therefore always
+//     continues, whether or not the transfer succeeded.
+//   - Barriers and no-op entries never reach the state machine. Replicas are therefore compared at
+//     the index of a command, never at that of a barrier.
 //
-// # Snapshots
+// # Other files
 //
-// The local database is the snapshot (package snapshot): a marker in it says up to which
-// entry it is complete on disk, so that the log before it may go. It is copied only when
-// another node needs it (snapshot_gate.go). What log and database say about each other is
-// checked at every start (startup.go): one that was lost or cut is never passed over in
-// silence.
-//
-// A node of several that has lost its database gets it again from the leader. Until it
-// has what it had acknowledged, it gives no vote to a node that lacks that, and asks
-// for none (vote_floor.go, guard.go). A backup is restored through Raft, so that nobody can
-// miss it (backup.go), and when the majority is gone for good one node can go on alone
-// under a new cluster id (recover.go).
+//   - node.go, config.go: construction, status and configuration.
+//   - members.go: joining, removal and leadership transfer, implemented by package membership.
+//   - leader_tracker.go, leader_rpc.go: who the leader is, and requests to it.
+//   - election_timeout.go: longer elections on slow disks.
+//   - snapshot_demand.go: copying the database only when a reachable follower needs it.
+//   - restore_upload.go, restore_replication.go: sending a backup to the leader, and abandoning a
+//     restore that no majority accepts.
+//   - recover.go: continuing with one node after the majority is lost.
+//   - verify.go, divergence.go: on-demand and continuous comparison of replicas.
 package cluster

@@ -1,7 +1,6 @@
-// Package backup has a node back itself up on schedule: one file a day by default, of
-// which the newest few are kept.
+// Package backup takes scheduled backups of a node's database: by default one a day, of which the
+// latest three are kept. Each node backs up its own state, without a leader. For a linearizable
+// backup on request, see cluster.Node.Backup.
 //
-// It needs no leader and no other node. Each node writes what it has, so that a node alone,
-// too, has something to go back to. A file's name says when it was made. A backup that
-// everything acknowledged is in, made on request, is cluster.Node.Backup.
+// service.go has the schedule and retention. space.go deletes backups when disk space is low.
 package backup

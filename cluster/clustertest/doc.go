@@ -1,14 +1,16 @@
-// Package clustertest runs several nodes of a cluster in one process, over a network in
-// memory that can be cut, slowed down and repeated in every direction.
+// Package clustertest runs several cluster nodes in one process, over an in-memory network that can
+// drop, delay and duplicate messages in each direction.
 //
-// The nodes are real: package cluster with its log on disk. Their state machine is
-// either fsm's, or one in memory that is quick enough for hours of virtual time in a
-// bubble of testing/synctest, where a slow disk is no time at all.
+// The nodes are real, with their logs on disk. Their state machine is either that of package fsm or
+// an in-memory fake that is fast enough for hours of virtual time under testing/synctest.
 //
 //	c := clustertest.Start(t, clustertest.Config{Nodes: 3})
 //	l := c.Leader()
 //	c.Net.Isolate(l.ID)
 //	…
 //	c.Net.Heal()
-//	c.Agree()
+//	c.AwaitConvergence()
+//
+// clustertest.go starts and stops nodes, and network.go injects faults. transport.go and peers.go
+// carry Raft messages and node requests over that network.
 package clustertest

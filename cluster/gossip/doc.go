@@ -1,44 +1,37 @@
-// Package gossip finds the other nodes and tells who is there: it spreads where each
-// node is, which cluster it belongs to and whether it still answers, with the SWIM
-// protocol of hashicorp/memberlist, over the cluster port.
+// Package gossip discovers nodes and spreads their addresses, cluster IDs and liveness. It runs the
+// SWIM protocol of hashicorp/memberlist over the cluster port.
 //
-// Nothing is decided by what it says. Who is a member, who votes and who leads is in
-// the log; gossip brings a new node to a first contact, knows the newest address of a
-// node id, and lets people see what is going on. A cluster works on while gossip
-// fails.
+// Gossip is only a hint. Membership, votes and leadership are decided by the Raft log, so gossip
+// never removes a voter, and a cluster keeps working while gossip fails. Nodes of another cluster
+// are never admitted.
 //
-// # Names and addresses
+// # Incarnations
 //
-// To memberlist each start of a process is a node of its own, named after the node's
-// id and the time of the start. So a node that was killed and comes back at another
-// address is taken in at once; memberlist alone would call that a conflict until it
-// has given up the old address. Peers are told by node id: of several starts the
-// newest one that answers counts. When two starts of one id go on answering beside
-// each other, somebody runs two processes on copies of one data folder; see
-// Config.OnDuplicate.
+// Each start of a process is a separate memberlist node, named after the node ID and the start time
+// (peers.go). A node that restarts at another address is therefore accepted immediately. With a
+// fixed name, memberlist would report a conflict unless DeadNodeReclaimTime were set and had
+// passed. Callers see the latest live incarnation of each ID. Two incarnations that both stay alive
+// mean that a data directory was cloned; see Config.OnDuplicate.
 //
 // # Joining
 //
-// A node knows addresses from three sources: Config.Join, Config.Known (the members
-// as it last knew them), and everybody whom it has seen. It tries all that are not
-// alive, again and again, resolving names anew each time: until somebody answers in
-// quick succession, later now and then, so that two halves find each other again
-// after a cut however long it was.
+// A node repeatedly tries every address that has no live peer (join.go). The addresses come from
+// Config.Join, Config.KnownAddresses and peers seen earlier, and host names are resolved on each
+// attempt. Retries slow down but never stop, so partitions of any duration heal.
 //
 // # Encryption
 //
-// Streams come from the cluster port and are mutual TLS already. Packets are sealed in
-// the transport with AES-256-GCM under the keys of the key file: the first seals, any
-// of them opens, read anew for every packet, so a key can change while nodes run.
-// memberlist's own keyring is not used: it would encrypt the streams a second time,
-// it changes its list under the feet of those who read it when a key is removed, and
-// what it refuses it only logs. Here packets that don't open are dropped before
-// anything looks into them, and counted.
+// Streams use the mutual TLS of the cluster port. The transport (transport.go) encrypts packets
+// with AES-256-GCM (encrypt.go). It encrypts with the first key and accepts any, so keys can be
+// rotated while nodes run. Packets that fail to decrypt are counted and dropped.
 //
-// # Other clusters
+// memberlist's SecretKey and keyring are not used: they would encrypt streams twice, removing a key
+// races with readers, and rejected packets are only logged.
 //
-// A node of another cluster is never taken in, not by joining, not by hearsay, also
-// when it was new when it was first seen.
+// # Metadata
+//
+// memberlist panics if a node's metadata exceeds 512 bytes, so meta.go checks the size first.
+// memberlist calls delegate.go with its locks held; that code must not block or call memberlist.
 package gossip
 
 //go:generate go tool -modfile=../../tools.mod msgp -unexported=true -tests=false -io=false -file=meta.go -o=meta_gen.go

@@ -1,26 +1,22 @@
-// Package keyring turns the cluster key, one secret that all nodes share, into
-// everything that protects the traffic between them.
+// Package keyring derives all encryption between nodes from the cluster key, a shared secret.
 //
-// A key is 32 random bytes, written as one line of base64. From it come, by HKDF, the
-// key of the gossip packets and the private key of a certificate authority that is the
-// same on every node. At start each node issues itself a certificate that carries its
-// id; two nodes speak TLS 1.3, and each shows the other a certificate of that
-// authority. So who has the key is a node, who doesn't have it is nobody, and there is
-// nothing to issue, distribute or renew.
+// A key is 32 random bytes, written as one line of base64. HKDF derives from it the key for gossip
+// packets and the private key of a certificate authority (CA) that is the same on every node. Each
+// node issues itself a certificate with its ID, and nodes authenticate each other with mutual TLS
+// 1.3. There are no certificates to distribute or renew. They never expire and no clock is
+// consulted, so a node with a wrong clock can still connect.
 //
 // # Rotation
 //
-// A key file may hold several keys, one per line: the first is used, all are accepted.
-// A new key goes through every node's file in three steps, while the nodes run:
+// A key file can hold several keys, one per line. The first is used and all are accepted. To rotate
+// the key while nodes run, apply each step to every node's file before the next:
 //
-//	add    old, new   accepted everywhere
-//	use    new, old   used, the old one still accepted
-//	drop   new        connections made with the old one are closed
+//	add    old, new   the new key is accepted
+//	use    new, old   the new key is used
+//	drop   new        connections made with the old key are closed
 //
-// A Ring follows its file; TLS configurations made by it follow the ring.
+// # Files
 //
-// # Time
-//
-// Certificates don't expire, and no clock is asked when they are checked: a node with a
-// wrong clock is not refused for it. Their life is that of the process, and of the key.
+// key.go derives keys, ring.go holds the current ones, file.go loads and watches the key file, and
+// tls.go builds TLS configurations that follow the ring.
 package keyring

@@ -1,41 +1,41 @@
-// Package link lets the nodes of a cluster speak with each other: requests with an
-// answer, one-way messages, and streams.
+// Package link carries requests, one-way messages and streams between nodes.
 //
-// A Mesh keeps one connection for each direction and pair of nodes. All that one
-// node has to say to another goes over the connection that it made itself, in order;
-// the answers come back on it. A connection is a WebSocket whose binary messages are
-// frames, and a frame is an array of small messages: whatever waited while the frame
-// before was being written. So an idle link sends at once, and a busy one in large
-// pieces, without a timer.
+// A [Mesh] keeps one WebSocket connection per pair of nodes and direction. A node sends all its
+// messages, in order, on the connection that it dialed, and receives the replies there. Each frame
+// holds the messages that were queued while the previous frame was being written, so an idle link
+// sends immediately and a busy one batches without a timer.
 //
 //	Call, Send, Stream ──▶ queue ──▶ writer ──▶ frames ──▶ reader ──▶ handlers
 //	                                                                     │
-//	callers ◀── reader ◀── frames ◀── writer ◀── queue ◀── answers, items
+//	    callers ◀── reader ◀── frames ◀── writer ◀── queue ◀── replies, items
 //
-// # What a caller learns
+// # Errors
 //
-// Call returns the handler's answer or its *job.Error. When nothing of the request
-// has left this node the error is of the kind job.Unavailable, with the code
-// "node_unreachable"; when it was sent and the connection broke before the answer
-// came, it is job.ErrOutcomeUnknown. Send says only whether the message was queued:
-// what was queued may still be lost with the connection, and then OnDown and, when
-// there is a new one, OnUp tell of it.
+// Call returns the handler's reply or its *job.Error. If the request never left this node, the
+// error has the kind job.Unavailable and the code "node_unreachable". If the connection broke after
+// the request was sent, the error is job.ErrOutcomeUnknown. Send reports only whether the message
+// was queued. A queued message can be lost with its connection; OnDown and OnUp report
+// reconnections.
 //
-// # What is bounded
+// # Limits
 //
-// What waits to be written to a node is bounded in bytes. A Call, a stream's opening
-// and an answer wait for room; a Send finds the queue full and is dropped, which its
-// result says. Each stream has credit in bytes, so that a reader that is slow, or has
-// stopped, holds up its own stream only. A node that has too many requests of another
-// under way refuses more of them as job.Overloaded. Frames and messages are bounded
-// in bytes; whoever sends larger ones, or what is no frame, loses the connection.
+// Each connection's queue is limited in bytes. When it is full, calls, new streams and replies
+// wait, and Send drops its message. Each stream has its own flow-control window, so a slow reader
+// blocks only that stream. A node with too many requests in flight from one peer rejects more with
+// job.Overloaded. An oversized or malformed frame closes the connection.
 //
-// # Broken connections
+// # Failure detection
 //
-// Both sides send something at least every Config.Beat, and take the other for dead
-// when nothing came for Config.Silence. The side that made the connection makes a new
-// one by itself while it is wanted. When a node connects a second time, its older
-// connection ends first: nothing of it is handled once the newer one's messages are.
+// Both sides send at least every Config.HeartbeatInterval, and close a connection that is silent
+// for Config.HeartbeatTimeout. The dialing side reconnects while the connection is needed. When a
+// node connects again, its older connection ends before any message of the new one is handled.
+//
+// # Files
+//
+//   - mesh.go, peer.go: handlers, inbound connections and reconnection.
+//   - call.go, stream.go: the calling side. serve.go: the serving side.
+//   - conn.go: a connection's queue, reader and writer.
+//   - websocket.go, frame.go, message.go: the handshake and the wire format.
 package link
 
 //go:generate go tool -modfile=../../tools.mod msgp -unexported=true -tests=false -io=false -file=message.go -o=message_gen.go

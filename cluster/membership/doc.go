@@ -1,10 +1,22 @@
-// Package membership looks after the members of a cluster: who is one, who has a vote, who
-// leads after the one that leads.
+// Package membership adds, promotes and removes the servers of a cluster, and transfers leadership.
 //
-// Members belong to a node. While that leads they ask every other server how it stands
-// (peerHealth), give a vote to who has caught up and remove who has been silent for long
-// (reconciler), and let one change of the members happen at a time. While it follows they
-// see to it that the leader knows this node, at its right address (announcer). The
-// leadership is handed over in one way, whoever asks for it: a person, a leader that is
-// removed, or one that stops.
+//	new → announced → non-voter → caught up → voter → removed (by an operator, or after a long silence)
+//
+// Raft's AddVoter grants the vote immediately, which can cost the cluster its quorum while the new
+// node catches up. A node is therefore added as a non-voter. It is promoted when it has applied
+// what the leader had applied about a second earlier, is in contact with the leader, and has
+// answered every poll for two seconds. The leader decides from its own polls, never from gossip,
+// and makes one change at a time.
+//
+// A node's address may change. A removed node stores that fact and fails with [ErrRemoved] at every
+// start. Its ID is never reused.
+//
+// # Files
+//
+//   - manager.go: [Manager] and the member list.
+//   - announcer.go: makes sure that the leader knows this node and its address.
+//   - join.go, remove.go, transfer.go: the leader's side of these operations.
+//   - peer_health.go, report.go: the leader's status polls and their replies.
+//   - reconciler.go: promotion, removal of dead servers and upgrades of the cluster version.
+//   - conflicts.go: reports of duplicate node IDs and foreign clusters.
 package membership

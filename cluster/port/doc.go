@@ -1,25 +1,21 @@
-// Package port is the cluster port of a node: one address, TCP and UDP, over which the
-// nodes of a cluster speak, and nobody else gets a word.
+// Package port implements the cluster port: one TCP and UDP address for all traffic between nodes.
 //
-// Everything over TCP is TLS 1.3 in which both sides show to have the cluster key (see
-// cluster/keyring). Several protocols share the port: the one who connects names what
-// it wants to speak (ALPN), and the connection comes out of the Listener of that
-// protocol. After the handshake each side says hello: its node id, which must be that
-// of its certificate, the id of its cluster, and its version. Nodes of two different
-// clusters refuse each other, even when they have the same key. So do nodes with a different
-// NodeProtocol.
+// TCP connections use TLS 1.3, and both sides prove that they have the cluster key (see package
+// keyring). The dialer selects a protocol with ALPN, and the connection is delivered to that
+// protocol's listener. After the handshake, each side sends a hello with its node ID, which must
+// match its certificate, its cluster ID and its version. Nodes reject each other if they belong to
+// different clusters or have a different [NodeProtocol].
 //
-//	dial ── TCP ── TLS, both certificates ── hello → ── ← hello ── Conn
-//	                 wrong key, protocol       foreign cluster, busy
+// Until a peer has authenticated, its connection is limited to five seconds and 16 KiB of input.
+// When there are too many such connections, the oldest one from the host with the most is closed,
+// so a flood from one host does not lock out others.
 //
-// # Strangers
+// This package only binds the UDP socket. Package gossip encrypts the packets.
 //
-// Until the handshake is done, nothing is known about the other side, and nothing that
-// it sends is interpreted but the handshake itself. Such connections have five seconds
-// and 16 KiB of input, and are bounded in number; when there are too many, the oldest one of the host with
-// the most of them goes, so that a flood from one host keeps nobody else out. Refused
-// ones are counted by reason.
+// # Files
 //
-// UDP carries gossip packets, which that package encrypts with a key from the same
-// secret. This package only binds the socket.
+//   - port.go, listener.go, advertise.go: binding, listeners and the advertised address.
+//   - dial.go, accept.go: the two sides of the handshake.
+//   - hello.go, protocol.go: the hello message and protocol compatibility.
+//   - handshake_gate.go: the limit on unauthenticated connections.
 package port

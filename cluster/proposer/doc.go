@@ -1,14 +1,20 @@
-// Package proposer turns the calls of many clients into few log entries.
+// Package proposer batches the commands of many callers into few log entries.
 //
-// A Proposer works on the leader. One goroutine collects the commands of all callers,
-// whatever their kind, and puts as many as there are into one log entry as soon as the entry
-// before has returned: an idle node records at once, a busy one commits many commands with
-// one fsync. Nothing waits for a batch to fill.
+// A [Proposer] runs on the leader. As soon as the previous entry has returned, it puts all waiting
+// commands that fit into the next one. An idle node therefore commits immediately, and a busy node
+// commits many commands with one fsync. Nothing waits for a batch to fill.
 //
-//	callers → queue → propose: Prepare, encode → raft: log, fsync, commit
-//	                                                 ↓
-//	callers ← complete: done, results ←────────── state machine
+//	callers → queue → proposeLoop: Prepare, encode → Raft: log, fsync, commit
+//	                                                     ↓
+//	callers ← completeLoop: results ←────────────── state machine
 //
-// A Forwarder works on the other nodes. It gathers the calls of all clients of its node into
-// few requests to the leader, which records them as one call (ProposeForwarded).
+// A [Forwarder] runs on the other nodes and batches their callers' commands into requests to the
+// leader. The leader encodes forwarded commands again, so it rejects those with a field or kind
+// that it does not know instead of committing a part of them.
+//
+// # Files
+//
+//   - proposer.go, queue.go: the leader's loops and its queue.
+//   - background.go: low-priority proposals.
+//   - forwarder.go, forwarded.go, encoding.go: forwarding and its wire format.
 package proposer

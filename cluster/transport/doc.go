@@ -1,12 +1,18 @@
-// Package transport is how Raft reaches the other nodes: its own network transport over the
-// connections of the cluster port, with what it lacks.
+// Package transport carries Raft's messages over the cluster port. It wraps raft.NetworkTransport,
+// addresses nodes by ID so that their addresses can change, and works around these pitfalls of
+// hashicorp/raft:
 //
-// Nodes are addressed by id and found at their newest address. A database travels over a
-// connection of its own, which may take as long as it likes but never stand still: Raft
-// receives it in its main loop, so until a frozen sender is given up (5s) the receiver has
-// no vote. Raft's own limit on the whole, by size, doesn't apply, and its TimeoutScale has
-// no part. A vote is asked for again when the idle connection it was sent over turns out to
-// be from before a restart. Entries for a node that can't be reached wait for the next
-// heartbeat that gets through, because Raft by itself would leave the node alone for up to
-// ten seconds after it is back.
+//   - Raft receives a snapshot in its main loop without a timeout, so a frozen sender would keep
+//     the receiver from voting. Each snapshot has its own connection, which may take any time in
+//     total but fails if it stalls (5 seconds for the receiver). Raft's size-based limit,
+//     TimeoutScale, is not used.
+//   - Raft stops reading a pipeline's responses after the first failure. The sender then blocks,
+//     and so does the shutdown of a deposed leader. The pipeline therefore closes itself, and
+//     [Transport.Interrupt] cancels outbound requests at shutdown.
+//   - A pooled connection may predate the peer's restart. Vote requests are retried in that case.
+//   - Raft's backoff can ignore a node for ten seconds after it has returned. Entries for an
+//     unreachable node are therefore sent again as soon as a heartbeat reaches it.
+//
+// transport.go implements raft.Transport, pipeline.go the pipeline, and stream_layer.go the
+// connections and their timeouts. snapshot_transfer.go tracks the progress of a snapshot.
 package transport

@@ -1,5 +1,5 @@
-// Package coalesce gathers small writes to a connection into large ones, as TCP_CORK does.
+// Package coalesce combines small writes to a WebSocket connection into large ones.
 //
-// The side of a WebSocket that has dialed masks what it sends, and the library does that in a buffer of
-// 4 KiB: a frame of 128 KiB would be 32 system calls, each of which wakes the other side.
+// A WebSocket client masks what it sends, and the library does so in a 4 KiB buffer. Without this
+// package, a 128 KiB frame takes 32 system calls, and each of them wakes the peer.
 package coalesce

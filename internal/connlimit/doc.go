@@ -11,4 +11,7 @@
 // A legitimate connection is also anonymous until its first request arrives. New connections
 // therefore get a short grace period, during which the listener and the readers wait instead
 // of evicting them. A reconnect storm is slowed down, not dropped.
+//
+// listener.go admits and evicts connections, http.go accounts for requests, and socket.go measures
+// kernel buffers.
 package connlimit

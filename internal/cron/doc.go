@@ -1,40 +1,35 @@
-// Package cron says when a schedule fires.
+// Package cron computes when a schedule fires.
 //
-// [New] reads what people write (cron expressions, "@every 90s", "@at
-// 2027-01-01T09:00", a time zone, times to leave out) and makes a [Rule] of it,
-// or says what is wrong, where, and what to write instead. [Rule.Next] gives the
-// first tick after an instant. docs/schedules.md has the language as users see
-// it.
+// [New] compiles cron expressions, "@every 90s", "@at 2027-01-01T09:00", a time zone and exclusions
+// into a [Rule], or returns errors with positions and hints. [Rule.Next] returns the first tick
+// after an instant. docs/schedules.md describes the syntax.
 //
-// # Wall clocks and instants
+// # Civil times and instants
 //
-// Let W(t) be what a wall clock in the rule's zone shows at the instant t, and
-// call what a wall clock can show a civil time. Civil times are counted as if
-// the zone were UTC, so days that a zone skipped have theirs too. An expression
-// is a set of civil times; how it becomes a set of instants depends on its
-// hours:
+// Let W(t) be the wall-clock (civil) time in the rule's zone at the instant t. Civil times are
+// counted as if the zone were UTC, so skipped days have civil times too. An expression is a set of
+// civil times, and its hours determine how they map to instants:
 //
-//   - When it names fewer than all 24 hours, it has fixed hours, unless its
-//     minutes or seconds are "*" or "*/n". Each civil time c of the set becomes the first instant at which the clock has reached it,
-//     min{t: W(t) >= c}. So a time that a clock change leaves out fires at the
-//     first moment after the gap, a time that comes twice fires the first time,
-//     and civil times that become the same instant are one tick.
-//   - Else it follows elapsed time: it fires whenever the clock shows one of the
-//     set. So both passes of a repeated hour fire, and what is left out doesn't.
-//     "Every n minutes" within some hours is elapsed time too, as in Vixie's cron.
+//   - An expression with fewer than 24 hours has fixed hours, unless its minutes or seconds are "*"
+//     or "*/n". Each civil time c fires at min{t: W(t) >= c}. A time that a clock change skips
+//     therefore fires immediately after the gap, a repeated time fires only the first time, and
+//     civil times that map to the same instant are one tick.
+//   - Any other expression follows elapsed time, as in Vixie cron: it fires whenever the clock
+//     shows a time in the set. A repeated hour fires twice, and a skipped hour does not fire.
 //
-// "@every" counts elapsed seconds and knows no clock. Exclusions look at civil
-// times: at c for fixed hours, at W(t) for everything else.
+// "@every" counts elapsed seconds. Exclusions apply to c for fixed hours, and to W(t) otherwise.
 //
-// # How Next finds a tick
+// # Search
 //
-// A zone's history is a row of stretches with one offset each. Within a stretch
-// instants and civil times differ by a constant, so Next looks up one or two
-// stretches and otherwise works on civil times: the days of a month are bits of
-// a word, exclusions of whole days have been taken out of it beforehand, and the
-// times of a day are found in three more words. Nothing is stepped through, and
-// nothing but the zones read so far is remembered between calls.
+// A zone's history is a sequence of periods with a constant offset. Next looks up one or two
+// periods and otherwise searches bit sets of days, hours, minutes and seconds. The package never
+// reads the clock. It uses the system's zone data, or the embedded data if there is none.
 //
-// The package is a leaf: it imports nothing of ours and reads no clock. Zone
-// data is the system's where there is some, else what is compiled in.
+// # Files
+//
+//   - rule.go: the API.
+//   - parse.go, parse_field.go, parse_exclude.go: the syntax.
+//   - calendar.go, calendar_next.go, interval.go, exclude.go, zone.go: finding the next tick.
+//   - hash.go: H and jitter.
+//   - describe.go, format.go, warnings.go: descriptions, the canonical form and warnings.
 package cron

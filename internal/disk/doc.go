@@ -13,10 +13,12 @@
 //
 // Critical starts at three quarters of the reserve at the latest, so that it always precedes Full.
 //
-// The level is measured periodically. [Room] limits what may be written between two measurements.
+// The level is measured periodically. [Allowance] limits what may be written between two measurements.
 //
 // Requested backups, restores and Raft snapshots may use most of the fixed reserve: see [KeepFree].
 //
 // Small results, single cancellations, deletion and retention work at every level, and each
 // restriction ends automatically when space is available again.
+//
+// budget.go computes the level. copies.go checks the space for temporary copies of the database.
 package disk

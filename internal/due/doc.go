@@ -1,4 +1,4 @@
-// Package due says which ticks of a schedule have come due, and which of them fire by its
-// catch-up policy. It is a function of the schedule's row and a moment, shared by the two who
-// decide ticks: the leader (package ticks), and the agent of a local schedule (package local).
+// Package due determines which ticks of a schedule are due and which of them fire under its
+// catch-up policy. The result depends only on the schedule's row and the current time. The leader
+// uses it for cluster schedules, and agents use it for local schedules.
 package due

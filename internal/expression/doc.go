@@ -11,4 +11,13 @@
 // the static types that could make the type checker take exponential time.
 //
 // Evaluation is deterministic. Loops visit the keys of a map in sorted order.
+//
+// The CEL module's path is cel.dev/cel-go since v0.32. Declare the types of variables where they
+// are known: untyped JSON is dyn, so the checker cannot reject mistakes in it. CEL's CostLimit and
+// InterruptCheckFrequency are left unset, because the budget enforces both the limit and
+// cancellation.
+//
+// compile.go parses and checks expressions, program.go evaluates them, and cost.go has the cost of
+// each operation. functions.go adds library functions, json.go converts values, and key.go
+// evaluates limit keys.
 package expression

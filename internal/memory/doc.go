@@ -1,15 +1,17 @@
-// Package memory is the budget that a process has for its memory, in bytes.
+// Package memory divides a process's memory limit among its users.
 //
-// Everything that may grow with what users send has a part of the budget, and a policy
-// for when that is full. There are two kinds of parts:
+// Everything that can grow with user input has a share of the [Budget] and a policy for when that
+// share is full:
 //
-//   - Caches and queues have a fixed bound, which Share computes from the budget: on a
-//     large machine what is best, on a small one a fraction of what there is.
-//   - What requests, agents and streams need while they are under way is taken from a
-//     Pool and given back. A pool that is full refuses, or lets wait.
+//   - Caches and queues have a fixed limit, computed by [Budget.Share].
+//   - Requests, agents and streams acquire bytes from a [Pool] and release them when they finish. A
+//     full pool rejects the caller or makes it wait.
 //
-// So the parts add up to about half of the budget; the rest is for copies that live for
-// a moment, the collector's headroom, and SQLite's pages. Since no sum of estimates is
-// exact, the budget also looks at the live heap (Watch): near the end of it, Full
-// reports true, and new work is refused, while what the node has goes on: it drains.
+// The shares add up to about half of the budget. The rest is for short-lived copies, the garbage
+// collector and SQLite. Because the shares are estimates, [Budget.Watch] also monitors the live
+// heap. Near the limit, [Budget.Full] returns true, and the node rejects new work while existing
+// work drains.
+//
+// available.go reads the limit of the machine or cgroup. cache.go has a cache with a limit in
+// bytes.
 package memory

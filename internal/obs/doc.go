@@ -1,6 +1,6 @@
-// Package obs holds what logs and metrics have in common across packages: the
-// keys of log attributes, each declared once.
+// Package obs declares the log attributes that several packages use, so that each key is spelled
+// once (attr.go).
 //
-// A package declares its metrics itself, in one struct built from a
-// prometheus.Registerer, named orrery_<package>_<noun>_<unit>.
+// Each package declares its own metrics, in one struct built from a prometheus.Registerer. They are
+// named orrery_<package>_<noun>_<unit>.
 package obs

@@ -1,11 +1,18 @@
-// Package schema checks JSON against a JSON Schema that a user has given, and says what is
-// wrong in sentences with a pointer each.
+// Package schema validates JSON against a user-supplied JSON Schema. Each error has a JSON pointer
+// and a readable description.
 //
-// Neither the schema nor what is checked is trusted. A schema refers to nothing but itself:
-// nothing is loaded, from nowhere. It can ask for work that grows without a bound with what
-// is checked, also by mistake (alternatives that contain themselves), so each check may take a
-// number of steps that grows with the size of what is checked, and is given up behind that.
+// Neither the schema nor the value is trusted. A schema cannot load external references. Validation
+// has a work limit that grows with the size of the value, because even a small schema can require
+// unbounded work.
 //
-// The validator is github.com/santhosh-tekuri/jsonschema, with all drafts from 4 to 2020-12.
-// Formats (email, date-time, uri and so on) are checked.
+// The validator is github.com/santhosh-tekuri/jsonschema, with drafts 4 to 2020-12. Formats such as
+// email, date-time and uri are checked.
+//
+// # Files
+//
+//   - schema.go: the API.
+//   - complexity.go: limits on compilation.
+//   - metered_schema.go, union.go: limits on validation, and a shortcut for tagged unions.
+//   - ambiguous_keys.go: rejects keys that JSON decoders interpret differently.
+//   - errors.go: error descriptions.
 package schema

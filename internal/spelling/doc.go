@@ -1,4 +1,2 @@
-// Package spelling finds what was meant by a word that is not known: a field, a
-// parameter, a setting with a typing error. It is a leaf: it imports nothing of
-// ours.
+// Package spelling suggests the closest known word for a misspelled field, parameter or setting.
 package spelling

@@ -1,47 +1,46 @@
-// Package supervise runs commands that end with the process that asked for them, and
-// before a deadline that it must keep moving, whatever happens to it.
+// Package supervise runs commands so that they never outlive the agent that started them or a
+// deadline that the agent must keep extending.
 //
-// Between the process (here: the agent) and each command stands a supervisor, a process
-// of the same program that does nothing else:
+// A supervisor process, which is the same executable, runs between the agent and each command:
 //
-//	agent ──socket──▶ supervisor ──fork──▶ command ──▶ whatever it starts
-//	   └───────────── stdout, stderr ◀────────┘
+//	agent ──socket──▶ supervisor ──fork──▶ command ──▶ descendants
+//	  └───────────── stdout, stderr ◀────────┘
 //
-// The supervisor ends everything at once when the socket closes (the agent has died),
-// when the deadline has passed without a later one (the agent is stopped, or has lost its
-// lease), and when it is told to. It leads a session of its own, so what is sent to the
-// agent's process group or terminal doesn't reach it. A supervisor looks after one command
-// at a time and is used again: starting one costs as much as starting the program.
+// The supervisor kills the command and its descendants when the socket closes (the agent has died),
+// when the deadline passes (the agent is paused or has lost its lease), or on request. It leads its
+// own session, so signals to the agent's process group or terminal do not reach it. It runs one
+// command at a time and is reused.
 //
-// # Nothing is left behind
+// # Finding every process
 //
-// On Linux orphans become children of the supervisor (PR_SET_CHILD_SUBREAPER), so whatever
-// a command starts stays below it, also in a session of its own; it is found in /proc and
-// killed, again and again until the supervisor has no children, which the kernel says
-// (wait4: ECHILD). What cannot be killed, such as a program that runs as another user, is
-// named. The command itself dies with its supervisor (PR_SET_PDEATHSIG). The deadline
-// is on a clock that also runs while the machine is suspended (CLOCK_BOOTTIME).
+// On Linux, neither of the obvious mechanisms is enough:
 //
-// Where there are control groups of version 2 that can be written (Groups), each command gets one,
-// and what is in it is killed at once (cgroup.kill), which also beats those that fork faster than
-// /proc can be read.
+//   - PR_SET_PDEATHSIG kills the command when its supervisor dies, but grandchildren do not inherit
+//     it. It is also tied to the thread that forked, so the supervisor locks its thread.
+//   - A descendant can leave the command's process group by starting its own session.
 //
-// A command with limits is started by a process that sets them for itself first, so that there is
-// no moment without them. As another user it is started by a supervisor that is root, which can
-// end it as well.
+// The supervisor is therefore a subreaper (PR_SET_CHILD_SUBREAPER), which makes orphans its
+// children. It finds descendants in /proc and kills them until wait4 returns ECHILD, and it reports
+// those that it cannot kill. If a cgroup v2 hierarchy is writable ([Cgroups]), each command also
+// gets a cgroup, and cgroup.kill stops even processes that fork faster than /proc can be read. The
+// deadline uses CLOCK_BOOTTIME, which includes time spent suspended.
 //
-// On other systems with process groups only the command's group is ended, and the
-// deadline doesn't count suspensions. Elsewhere there is no supervisor, and only the
-// command's own process is ended, by the agent.
+// On other Unix systems, only the command's process group is killed. On the remaining systems there
+// is no supervisor, and the agent kills only the command's own process.
 //
-// # When the supervisor itself is killed
+// # When the supervisor is killed
 //
-// The agent sees the end of the socket, and is a subreaper as well: once it has waited for
-// the supervisor, everything that was below that is its own child or below one. It kills
-// those of its children that are no supervisors, are in another session than itself (which
-// whatever a supervisor starts is, and can't leave), and were started after that supervisor,
-// until there are none. A program that starts processes of its own with Setsid beside an
-// agent may lose these with them. A supervisor that is stopped is killed when it has not
-// ended its command long after it was told to. When the agent is dead too, only the
-// command's own process ends. Elsewhere than on Linux only the command's group does.
+// The agent is a subreaper too. It kills those of its children that are not supervisors, are in
+// another session and were started after the dead supervisor. A program that embeds an agent and
+// starts its own processes with Setsid can lose them this way. A supervisor that does not respond
+// is killed. If the agent is also dead, only the command's own process dies.
+//
+// # Files
+//
+//   - supervise.go: the types of the API.
+//   - pool_unix.go, process_unix.go, orphans_unix.go: the agent's side.
+//   - main_unix.go, supervisor_unix.go: the supervisor process.
+//   - protocol_unix.go: the messages between them.
+//   - start_unix.go: sets resource limits before the command starts.
+//   - cgroup_linux.go, system_linux.go: Linux support.
 package supervise

@@ -1,8 +1,7 @@
-// Package token reads files with bearer tokens, and knows which of them are in force.
+// Package token reads files of bearer tokens (file.go) and tracks which tokens are valid (set.go).
 //
-// A file has one token in each line, alone or as "name: token"; empty lines and lines
-// that begin with # mean nothing. A name is for people: it is what the log says instead
-// of the token. A node takes every token of its file, so that one can be replaced
-// without a moment at which nobody gets in: the new one is added, those who use it are
-// changed, the old one is removed. Who sends a token sends the first one of the file.
+// A file has one token per line, optionally written as "name: token". Logs show the name instead of
+// the token. Empty lines and lines that start with # are ignored. A node accepts every token in its
+// file, and a client sends the first. To rotate a token without downtime, add the new one, update
+// the clients and then remove the old one.
 package token

@@ -1,4 +1,4 @@
-// Package trust is what makes a client believe that it speaks with the cluster, and keeps
-// its token from others: an authority of one's own, pinned keys, no token over a
-// connection that others read, no redirect; and what to do when that fails, in words.
+// Package trust configures how clients authenticate the cluster and protect their tokens. It
+// supports a private certificate authority and pinned keys, rejects redirects and tokens over plain
+// HTTP to other machines, and explains TLS errors.
 package trust

@@ -1,11 +1,13 @@
-// Package updater runs a program as a child that can be replaced by a newer version of itself, and
-// goes back to the one before when the new one doesn't do.
+// Package updater runs a program as a child process, replaces it with a new version on request, and
+// rolls back if the new version fails.
 //
-//	keeper ──fd 3: "stop"──▶ child
-//	   ◀──fd 4: "ready", "update", "restart"────┘
+//	updater ──fd 3: "stop"─────────────────────▶ child
+//	        ◀─fd 4: "ready", "update", "restart"──┘
 //
-// The child puts the new version beside the program's file (Next) and says "update". The updater has it
-// end in good order, puts the new version in the file's place, and starts that. When it doesn't say "ready"
-// in time, or ends before, the old version gets its place back and is started again. At every
-// moment there is a whole program under the file's name. The child ends at once when the updater has ended.
+// The child writes the new version to [NextPath] and sends "update". The updater stops the child
+// gracefully, installs the new version and starts it. If that version exits or does not send
+// "ready" in time, the previous version is restored and started. The program's path always holds a
+// complete executable. The child exits when the updater does.
+//
+// updater.go is the parent's side, and client.go the child's.
 package updater

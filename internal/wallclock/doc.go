@@ -1,4 +1,3 @@
-// Package wallclock is the clock by which entries of the log get their time and
-// schedules come due. It is time.Now, in all programs but those for the chaos suite,
-// which lets it jump.
+// Package wallclock provides the clock for log entry timestamps and schedules. It is time.Now,
+// except in builds with the chaos tag, where tests can make it jump.
 package wallclock

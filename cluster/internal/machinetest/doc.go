@@ -1,3 +1,2 @@
-// Package machinetest has a small state machine in memory, for tests of what stands between
-// Raft and the real one.
+// Package machinetest provides an in-memory implementation of cluster.Machine for tests.
 package machinetest

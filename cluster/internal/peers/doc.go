@@ -1,3 +1,4 @@
-// Package peers is how the nodes of a cluster ask each other: requests by name, whose bodies
-// are JSON, so that versions that know more or less understand each other.
+// Package peers defines the interface for requests between nodes, and helpers for requests with
+// JSON bodies. JSON lets nodes of different versions ignore each other's unknown fields. Package
+// link implements the interface.
 package peers

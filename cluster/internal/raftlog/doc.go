@@ -1,6 +1,6 @@
-// Package raftlog lets hashicorp/raft, which logs through hclog, write to slog.
+// Package raftlog adapts slog to the hclog interface that hashicorp/raft uses.
 //
-// What raft calls info is debug here: it tells each step of an ordinary election. What it
-// repeats, several times in a second while another node is away, is logged once in a while,
-// with the number of those that were left out.
+// Raft's info messages are logged at the debug level, because they describe every step of a normal
+// election. Repeated messages, such as failed heartbeats, are rate limited and logged with the
+// number of suppressed repetitions.
 package raftlog

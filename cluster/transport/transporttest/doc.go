@@ -1,3 +1,2 @@
-// Package transporttest has a network in memory for tests of the Raft transport and of nodes
-// that speak over it.
+// Package transporttest provides an in-memory network for tests of the Raft transport.
 package transporttest
