@@ -12,8 +12,8 @@ import (
 // tempSuffix ends the name of a file that is being written.
 const tempSuffix = ".new"
 
-// LockDir makes the folder if need be, and locks it until the result is closed or the process
-// ends. It fails when another process has the folder, or when it was made for another owner.
+// LockDir creates dir if necessary and locks it until the result is closed or the process exits.
+// It fails if another process holds the lock or if dir was created for another owner.
 func LockDir(dir, owner string) (io.Closer, error) {
 	if err := MkdirAll(dir); err != nil {
 		return nil, err

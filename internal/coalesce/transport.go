@@ -18,7 +18,7 @@ const (
 // bufferPool are shared, so that an idle connection has none.
 var bufferPool = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, bufferSize) }}
 
-// Transport is an http.RoundTripper for one request to switch protocols. Gather corks the connection that
+// Transport is an http.RoundTripper for one request to switch protocols. Batch buffers writes to the connection that
 // comes of it.
 type Transport struct {
 	base http.RoundTripper
@@ -61,7 +61,7 @@ type bufferedConn struct {
 	io.ReadWriteCloser
 
 	mu  sync.Mutex
-	buf *bufio.Writer // nil unless it is corked
+	buf *bufio.Writer // nil outside of Batch
 }
 
 // Write implements io.Writer.
