@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/atomicfs"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/prometheus/client_golang/prometheus"
@@ -195,7 +196,7 @@ type Config struct {
 	Registerer prometheus.Registerer
 
 	cleanupAfter time.Duration // for tests: in the place of the setting node_cleanup_after
-	newestSchema int           // for tests: the schema that this program knows; zero means fsm.NewestSchema
+	newestSchema int           // for tests: the schema that this program knows; zero means fsm.Newest
 	recovering   bool          // the node won't run: it is about to be alone
 
 	wrapLogBackend func(logstore.Backend) logstore.Backend // for tests: stands between the log and its file
@@ -250,7 +251,7 @@ func (cfg Config) withDefaults() (Config, error) {
 	if cfg.Conflicts == nil {
 		cfg.Conflicts = membership.NewConflicts(cfg.Log)
 	}
-	cfg.newestSchema = cmp.Or(cfg.newestSchema, fsm.NewestSchema)
+	cfg.newestSchema = cmp.Or(cfg.newestSchema, schema.Newest)
 	cfg.HeartbeatTimeout = cmp.Or(cfg.HeartbeatTimeout, 500*time.Millisecond)
 	cfg.ElectionTimeout = cmp.Or(cfg.ElectionTimeout, 500*time.Millisecond)
 	cfg.LeaseTimeout = cmp.Or(cfg.LeaseTimeout, 250*time.Millisecond)

@@ -14,7 +14,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/internal/machinetest"
 	"github.com/orrery-io/orrery/cluster/membership"
-	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/disk"
 )
 
@@ -177,7 +177,7 @@ func TestJoin(t *testing.T) {
 		// From now on only the new node hears the old leader.
 		w.setPartitioned(true, old.cfg.ID, withoutID([]string{"n1", "n2", "n3"}, old.cfg.ID)...)
 		w.setPartitioned(false, old.cfg.ID, "n4")
-		_, err := old.Join(t.Context(), membership.JoinRequest{ID: "n4", Address: "n4:1", Fresh: true, Schema: fsm.NewestSchema})
+		_, err := old.Join(t.Context(), membership.JoinRequest{ID: "n4", Address: "n4:1", Fresh: true, Schema: schema.Newest})
 		if err == nil {
 			t.Fatal("a leader without a majority has admitted a node")
 		}
@@ -229,7 +229,7 @@ func TestJoinRefused(t *testing.T) {
 	inBubble(t, "with a sentence", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.submitJob("1")
-		good := membership.JoinRequest{ID: "n9", Address: "n9:1", Fresh: true, Version: "v0", Schema: fsm.NewestSchema}
+		good := membership.JoinRequest{ID: "n9", Address: "n9:1", Fresh: true, Version: "v0", Schema: schema.Newest}
 		for _, c := range []struct {
 			name, code string
 			change     func(*membership.JoinRequest)

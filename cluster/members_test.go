@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 func TestMembershipLifecycle(t *testing.T) {
@@ -220,7 +220,7 @@ func TestSchemaMigratesWhenAllMembersSupportIt(t *testing.T) {
 				t.Fatal(err)
 			}
 			time.Sleep(time.Minute)
-			w.memNode(id).cfg.newestSchema = fsm.NewestSchema + 1
+			w.memNode(id).cfg.newestSchema = schema.Newest + 1
 			w.start(id)
 			w.submitJob(id)
 			w.awaitConvergence(id)
@@ -229,12 +229,12 @@ func TestSchemaMigratesWhenAllMembersSupportIt(t *testing.T) {
 		upgrade("n2")
 		time.Sleep(time.Minute)
 		for _, id := range []string{"n1", "n2", "n3"} {
-			if v := w.node(id).machine.SchemaVersion(); v != fsm.NewestSchema {
+			if v := w.node(id).machine.SchemaVersion(); v != schema.Newest {
 				t.Fatalf("%s has schema %d", id, v)
 			}
 		}
 		upgrade("n3")
-		w.await("the newer schema", func() bool { return w.node("n3").machine.SchemaVersion() == fsm.NewestSchema+1 })
+		w.await("the newer schema", func() bool { return w.node("n3").machine.SchemaVersion() == schema.Newest+1 })
 		if c := w.logs.count("every node knows the newer schema"); c != 1 {
 			t.Errorf("the log says so %d times", c)
 		}

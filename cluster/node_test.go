@@ -9,8 +9,8 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/internal/machinetest"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // testNode is a node while it runs.
@@ -133,7 +133,7 @@ func TestNode(t *testing.T) {
 			st.Applied != results[0].Index || st.Commit != st.Applied || st.LogLast != st.Applied || len(st.Servers) != 1 || !st.Servers[0].Voter {
 			t.Errorf("status %+v", st)
 		}
-		if r.machine.SchemaVersion() != fsm.NewestSchema {
+		if r.machine.SchemaVersion() != schema.Newest {
 			t.Errorf("schema %d", r.machine.SchemaVersion())
 		}
 		index, err := r.ReadIndex(t.Context())

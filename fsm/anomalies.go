@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
@@ -33,7 +34,7 @@ type anomalyLog struct {
 const repairByRestore = "stop submitting work, then run `orrery backup FILE` and `orrery restore FILE`; a restore recomputes it"
 
 func (f *anomalyLog) report(resource, problem, repair string) {
-	f.Add(job.Anomaly{Resource: resource, Problem: truncateDetail(problem), Repair: repair})
+	f.Add(job.Anomaly{Resource: resource, Problem: record.TruncateDetail(problem), Repair: repair})
 }
 
 // reportKey reports an anomaly of a named resource, unless problem is empty.
@@ -89,7 +90,7 @@ func problemIf(found bool, problem string) string {
 
 // addCorrection registers a correction of the row with the given key columns. change receives the zero
 // value if the row does not exist, and returns false to delete it.
-func addCorrection[T any, P document[T]](f *anomalyLog, table, columns string, key []any, change func(*T) (keep bool)) {
+func addCorrection[T any, P record.Document[T]](f *anomalyLog, table, columns string, key []any, change func(*T) (keep bool)) {
 	marks := "?" + strings.Repeat(", ?", len(key)-1)
 	where := fmt.Sprintf(" WHERE (%s) = (%s)", columns, marks)
 	f.corrections = append(f.corrections, func(ctx context.Context, tx *sql.Tx) error {
@@ -98,8 +99,8 @@ func addCorrection[T any, P document[T]](f *anomalyLog, table, columns string, k
 		err := tx.QueryRowContext(ctx, "SELECT doc FROM "+table+where, key...).Scan(&doc)
 		if err == nil {
 			write = "UPDATE " + table + " SET doc = ?" + where
-			if doc, err = verifyChecksum(doc); err == nil {
-				x, err = decodeDoc[T, P](doc)
+			if doc, err = record.VerifyChecksum(doc); err == nil {
+				x, err = record.DecodeDoc[T, P](doc)
 			}
 		}
 		if err != nil && !errors.Is(err, sql.ErrNoRows) {
@@ -112,7 +113,7 @@ func addCorrection[T any, P document[T]](f *anomalyLog, table, columns string, k
 		if doc, err = P(x).MarshalMsg(nil); err != nil {
 			return err
 		}
-		_, err = tx.ExecContext(ctx, write, append([]any{appendChecksum(doc)}, key...)...)
+		_, err = tx.ExecContext(ctx, write, append([]any{record.AppendChecksum(doc)}, key...)...)
 		return err
 	})
 }

@@ -8,6 +8,8 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // entryApplier is one log entry being applied to the state.
@@ -126,11 +128,11 @@ func (a *entryApplier) storeJob(old, next *job.Job) {
 	if next.State != job.Scheduled {
 		next.Paused = nil
 	}
-	if old.Queue != next.Queue && a.schema >= schemaPolicies {
+	if old.Queue != next.Queue && a.schema >= schema.Policies {
 		next.QueueChanged = true
 	}
 	if old.Spec != next.Spec {
-		a.replacedSpecBytes += specSize(old.Spec)
+		a.replacedSpecBytes += record.SpecSize(old.Spec)
 	}
 	if old.State != next.State || old.Queue != next.Queue {
 		a.assignErrorGroup(next, "")
@@ -162,7 +164,7 @@ func (a *entryApplier) emit(t job.EventType, key job.Key, text string) *job.Even
 		Time:    a.now,
 		Type:    t,
 		Subject: eventSubject(t, key),
-		Detail:  truncateDetail(text),
+		Detail:  record.TruncateDetail(text),
 	})
 	return &a.events[len(a.events)-1]
 }
@@ -192,19 +194,4 @@ func (a *entryApplier) emitAttempt(t job.EventType, j *job.Job) *job.Event {
 	e := a.emitJob(t, j)
 	e.Fence, e.Attempt, e.Agent = j.Fence, j.Attempt(), j.Agent
 	return e
-}
-
-// most of a sentence that goes into an event; the row has all of it.
-const maxDetailBytes = 256
-
-// truncateDetail shortens a text for an event, at a rune's boundary.
-func truncateDetail(s string) string {
-	if len(s) <= maxDetailBytes {
-		return s
-	}
-	n := maxDetailBytes
-	for n > maxDetailBytes-4 && s[n]&0xc0 == 0x80 {
-		n--
-	}
-	return s[:n] + "…"
 }

@@ -8,6 +8,8 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // setAgent records an agent's row.
@@ -67,8 +69,8 @@ func (a *entryApplier) recordConnection(old, next *job.Agent) {
 
 // appendAgentHistory adds to the history of an agent. Nodes of a version before that schema don't know it.
 func (a *entryApplier) appendAgentHistory(next *job.Agent, what, why string) {
-	if a.schema >= schemaPlacement {
-		next.History = job.AppendAgentHistory(next.History, job.AgentChange{At: a.now, Event: what, Detail: truncateDetail(why), Node: next.Node, By: a.actor})
+	if a.schema >= schema.Placement {
+		next.History = job.AppendAgentHistory(next.History, job.AgentChange{At: a.now, Event: what, Detail: record.TruncateDetail(why), Node: next.Node, By: a.actor})
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
 )
 
 // updateAgents changes the rows of agents. change returns false for one that stays as it is, and what
@@ -70,7 +71,7 @@ func (a *entryApplier) labelAgents(c *command.LabelAgents, r *command.Result) er
 	for _, key := range c.Reset {
 		said = append(said, "!"+key)
 	}
-	told := truncateDetail("labels " + strings.Join(said, ", "))
+	told := record.TruncateDetail("labels " + strings.Join(said, ", "))
 	return a.updateAgents(c.IDs, r, job.AgentChanged, func(next *job.Agent) (string, bool) {
 		was := next.ServerLabels
 		next.ServerLabels = labels(next)
@@ -100,7 +101,7 @@ func (a *entryApplier) cordonAgents(c *command.CordonAgents, r *command.Result) 
 			}
 		}
 		next.Cordoned = p
-		return truncateDetail(c.Reason), true
+		return record.TruncateDetail(c.Reason), true
 	})
 }
 
@@ -120,7 +121,7 @@ func (a *entryApplier) orderAgents(c *command.OrderAgents, r *command.Result) er
 	if c.Reason != "" {
 		told += ": " + c.Reason
 	}
-	told = truncateDetail(told)
+	told = record.TruncateDetail(told)
 	return a.updateAgents(c.IDs, r, job.AgentOrdered, func(next *job.Agent) (string, bool) {
 		changed := c.Action == job.OrderDrain && next.Cordoned == nil
 		if changed {

@@ -6,13 +6,14 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // What operators say of an agent stays whatever the agent and the leader say of it.
 func TestOperatorSettingsSurviveReconnect(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
-	b.mustApply(&command.Migrate{To: NewestSchema})
+	b.mustApply(&command.Migrate{To: schema.Newest})
 	here := func(session string, status job.AgentStatus) *command.SetAgent {
 		return &command.SetAgent{Agent: job.Agent{
 			ID: "a", Slots: 1, Session: session, Status: status,

@@ -5,6 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
 )
 
 // dispatchJob gives a pending job to an agent.
@@ -120,7 +121,7 @@ func (a *entryApplier) recordProgress(c *command.Progress, r *command.Result) er
 	}
 	j.Progress = &p
 	a.storeJob(old, j)
-	a.emitAttempt(job.JobProgressed, j).Detail = truncateDetail(p.Message)
+	a.emitAttempt(job.JobProgressed, j).Detail = record.TruncateDetail(p.Message)
 	r.Job = j.ID
 	return nil
 }
@@ -192,7 +193,7 @@ func (a *entryApplier) finishAttempt(c *command.Finish, r *command.Result) error
 	a.storeJob(old, j)
 	e := a.emitAttempt(finishEventType(c.Outcome, next), j)
 	if c.Error != nil {
-		e.Detail = truncateDetail(c.Error.Message)
+		e.Detail = record.TruncateDetail(c.Error.Message)
 	}
 	r.Job = j.ID
 	if j.RunStep == nil {
@@ -226,9 +227,9 @@ func shortenOldErrors(attempts []job.Attempt) {
 		if e == nil {
 			continue
 		}
-		if newer++; newer > maxFullErrors && (e.Stack != "" || len(e.Message) > maxDetailBytes+len("…")) {
+		if newer++; newer > maxFullErrors && (e.Stack != "" || len(e.Message) > record.MaxDetailBytes+len("…")) {
 			short := *e
-			short.Message, short.Stack = truncateDetail(e.Message), ""
+			short.Message, short.Stack = record.TruncateDetail(e.Message), ""
 			attempts[i].Error = &short
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
 )
 
 // finish ends the current attempt of a job.
@@ -200,7 +201,7 @@ func TestFinish(t *testing.T) {
 		b.dispatch(id)
 		long := strings.Repeat("é", 400)
 		b.finish(id, job.OutcomeFailed, job.Failed, func(c *command.Finish) { c.Error = &job.Failure{Kind: "error", Message: long} })
-		if d := b.lastEvent(id).Detail; len(d) > maxDetailBytes+3 || !strings.HasPrefix(long, strings.TrimSuffix(d, "…")) {
+		if d := b.lastEvent(id).Detail; len(d) > record.MaxDetailBytes+3 || !strings.HasPrefix(long, strings.TrimSuffix(d, "…")) {
 			t.Errorf("detail of %d bytes", len(d))
 		}
 		if b.job(id).Error.Message != long {
@@ -247,7 +248,7 @@ func TestOnlyTheLatestErrorsAreKeptInFull(t *testing.T) {
 	for i, at := range b.job(id).Attempts {
 		want := full
 		if i < shortened {
-			want.Message, want.Stack = full.Message[:maxDetailBytes]+"…", ""
+			want.Message, want.Stack = full.Message[:record.MaxDetailBytes]+"…", ""
 		}
 		if *at.Error != want {
 			t.Errorf("attempt %d has a message of %d bytes and a stack of %d", at.Number, len(at.Error.Message), len(at.Error.Stack))

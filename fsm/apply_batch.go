@@ -6,6 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // createBatch records a batch with its first jobs.
@@ -140,7 +141,7 @@ func (a *entryApplier) checkBatchAccepts(c *command.Submit) error {
 	switch {
 	case c.Spec.Batch == 0:
 		return nil
-	case a.schema < schemaPolicies:
+	case a.schema < schema.Policies:
 		return reject(command.ErrTooNew(c.Kind()))
 	}
 	_, err := a.requireAcceptingBatch(c.Spec.Batch, c.Caller)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
 )
 
 // A batch ends in the entry that ends the last of its jobs, and so are its callbacks made:
@@ -32,7 +33,7 @@ func (a *entryApplier) editBatch(id job.ID) (*job.Batch, error) {
 	}
 	a.storeOpenBatch()
 	a.openBatch = new(*old)
-	a.notifyCost += 2 * batchSize(old) / notifyUnitBytes // the row and its callbacks
+	a.notifyCost += 2 * record.BatchSize(old) / notifyUnitBytes // the row and its callbacks
 	return a.openBatch, nil
 }
 

@@ -3,6 +3,7 @@ package fsm
 import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // initCluster sets the ID of a new or recovered cluster.
@@ -25,9 +26,9 @@ func (a *entryApplier) migrateSchema(c *command.Migrate) error {
 		return nil
 	}
 	if c.To > a.newestSchema {
-		return errNewerSchema(c.To, a.newestSchema)
+		return schema.ErrTooNew(c.To, a.newestSchema)
 	}
-	if c.To >= schemaPolicies && a.schema < schemaPolicies {
+	if c.To >= schema.Policies && a.schema < schema.Policies {
 		a.typeCounts.startCounting(a.lastID)
 	}
 	a.schema, a.pendingMigration = c.To, c.To

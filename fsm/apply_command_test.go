@@ -6,6 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // TestEveryCommandHasHandler proves that every kind of command is applied, by the function for its
@@ -26,20 +27,20 @@ func TestEveryCommandHasHandler(t *testing.T) {
 // TestCommandsRequireTheirSchema lets a database of each schema meet what came with later ones.
 func TestCommandsRequireTheirSchema(t *testing.T) {
 	t.Parallel()
-	for schema := 1; schema <= NewestSchema; schema++ {
+	for version := 1; version <= schema.Newest; version++ {
 		b := setup(t, Config{})
-		if schema > 1 {
-			b.mustApply(&command.Migrate{To: schema})
+		if version > 1 {
+			b.mustApply(&command.Migrate{To: version})
 		}
 		for _, k := range command.Kinds() {
-			if k == command.KindMigrate || k.Since() <= schema {
+			if k == command.KindMigrate || k.Since() <= version {
 				continue
 			}
 			b.mustReject(command.New(k), "schema_too_old")
 		}
 	}
 	for _, k := range command.Kinds() {
-		if k.Since() > NewestSchema {
+		if k.Since() > schema.Newest {
 			t.Errorf("no schema knows %s", k)
 		}
 	}

@@ -7,43 +7,12 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
 )
 
 // A job that is unique, debounced or collecting holds a key, its claim, by which newer
 // submissions find it. Claims are rows beside those of the idempotency keys: there is one
 // exactly as long as a job holds it, and a job names its own (job.Ties).
-
-// dedupKeyPrefix begins every claim. No idempotency key has a character that can't be printed.
-const dedupKeyPrefix = '\x01'
-
-// dedupKeyOf returns the key by which a submission meets others, "" for none.
-func dedupKeyOf(s *job.Spec) string {
-	switch {
-	case s.Unique != nil:
-		return string(dedupKeyPrefix) + "u" + s.Unique.Digest
-	case s.Debounce != nil:
-		return string(dedupKeyPrefix) + "d" + s.Type + " " + s.Debounce.Key
-	case s.Collect != nil:
-		return string(dedupKeyPrefix) + "c" + s.Type + " " + s.Queue + " " + s.Collect.Key
-	}
-	return ""
-}
-
-// expiresAt is when a claim ends by itself, zero for one that ends with a state of its job.
-func (k *keyRow) expiresAt() job.Time {
-	if len(k.Hash) != 8 {
-		return 0
-	}
-	return job.Time(binary.BigEndian.Uint64(k.Hash)) //nolint:gosec // as it was written
-}
-
-// dedupKeyExpiry is when the claim of a job ends by itself.
-func dedupKeyExpiry(j *job.Job) job.Time {
-	if j.Unique == nil || j.Unique.Period == 0 {
-		return 0
-	}
-	return j.CreatedAt.Add(j.Unique.Period)
-}
 
 // retainsDedupKey reports whether a job that has a claim keeps it in the state that it is in.
 func retainsDedupKey(j *job.Job) bool {
@@ -58,10 +27,10 @@ func hasDedupKey(j *job.Job) bool { return j.Relations != nil && j.Relations.Ded
 // acquireDedupKey gives a job that is not stored yet the key by which others meet it.
 func (a *entryApplier) acquireDedupKey(j *job.Job) {
 	ties := j.CopyRelations()
-	ties.DedupKey = dedupKeyOf(j.Spec)
+	ties.DedupKey = record.DedupKey(j.Spec)
 	j.SetRelations(ties)
-	row := &keyRow{Job: j.ID}
-	if until := dedupKeyExpiry(j); until != 0 {
+	row := &record.KeyRow{Job: j.ID}
+	if until := record.DedupKeyExpiry(j); until != 0 {
 		row.Hash = binary.BigEndian.AppendUint64(nil, uint64(until)) //nolint:gosec // not negative
 	}
 	a.keys.Put(job.KeyOf(j.Namespace, ties.DedupKey), row)
@@ -91,12 +60,12 @@ func (a *entryApplier) deleteDedupKey(j *job.Job) error {
 
 // dedupKeyHolder returns the job that has the claim of a submission, zero when none has.
 func (a *entryApplier) dedupKeyHolder(namespace string, s *job.Spec) (job.ID, error) {
-	claim := dedupKeyOf(s)
+	claim := record.DedupKey(s)
 	if claim == "" {
 		return 0, nil
 	}
 	row, err := a.keys.Get(context.Background(), job.KeyOf(namespace, claim))
-	if err != nil || row == nil || row.expiresAt() != 0 && row.expiresAt() <= a.now {
+	if err != nil || row == nil || row.ExpiresAt() != 0 && row.ExpiresAt() <= a.now {
 		return 0, err
 	}
 	return row.Job, nil
@@ -228,7 +197,7 @@ func (a *entryApplier) collectPayload(old *job.Job, payload job.JSON) bool {
 	got := *old.Collected
 	size, fits := collectedSize(old, payload)
 	if fits {
-		got.Payloads, got.Bytes = append(got.Payloads, jsonOrNull(payload)), size
+		got.Payloads, got.Bytes = append(got.Payloads, record.JSONOrNull(payload)), size
 		j.Collected = &got
 	}
 	n := len(got.Payloads)
@@ -236,7 +205,7 @@ func (a *entryApplier) collectPayload(old *job.Job, payload job.JSON) bool {
 	if full {
 		if a.makeReady(j); j.Paused != nil { // it gathers no more
 			a.releaseDedupKey(j)
-			j.MutableSpec().Payload, j.Collected = collectedPayload(j.Collected), nil
+			j.MutableSpec().Payload, j.Collected = record.CollectedPayload(j.Collected), nil
 		}
 	}
 	a.storeJob(old, j)
@@ -254,31 +223,14 @@ func (a *entryApplier) collectPayload(old *job.Job, payload job.JSON) bool {
 // collectedSize is how many bytes a job has collected with one more payload; fits means that they
 // may be as many.
 func collectedSize(j *job.Job, payload job.JSON) (size int, fits bool) {
-	size = j.Collected.Bytes + 1 + len(jsonOrNull(payload))
+	size = j.Collected.Bytes + 1 + len(record.JSONOrNull(payload))
 	return size, size <= job.MaxPayload
 }
 
 // startCollecting has a new job wait for more payloads besides its own.
 func (a *entryApplier) startCollecting(j *job.Job) {
-	first := jsonOrNull(j.Payload)
+	first := record.JSONOrNull(j.Payload)
 	j.Collected = &job.Collected{Payloads: []job.JSON{first}, Bytes: len(first) + 2}
 	j.MutableSpec().Payload = nil
 	j.State, j.ReadyAt = job.Scheduled, a.leaderClock.Add(j.Collect.Wait)
-}
-
-// jsonOrNull is a payload as it stands in a list.
-func jsonOrNull(payload job.JSON) job.JSON {
-	if len(payload) == 0 {
-		return job.JSON("null")
-	}
-	return payload
-}
-
-// collectedPayload is what a job has collected as one payload.
-func collectedPayload(c *job.Collected) job.JSON {
-	b := make([]byte, 0, c.Bytes)
-	for i, p := range c.Payloads {
-		b = append(append(b, "[,"[min(i, 1)]), p...)
-	}
-	return append(b, ']')
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
 )
 
 // A job that depends on others is scheduled, without a time, until it waits for none of them
@@ -51,7 +52,7 @@ type pendingUnlink struct {
 // updateRelations keeps what binds a job to others when its state changes. next is not stored yet.
 func (a *entryApplier) updateRelations(old, next *job.Job) {
 	if next.Collected != nil && next.State != job.Scheduled {
-		next.MutableSpec().Payload, next.Collected = collectedPayload(next.Collected), nil
+		next.MutableSpec().Payload, next.Collected = record.CollectedPayload(next.Collected), nil
 	}
 	switch {
 	case hasDedupKey(next) && !retainsDedupKey(next):
@@ -193,7 +194,7 @@ func (a *entryApplier) notifyDependent(id job.ID, done *job.Job) (waits bool, er
 	if err != nil || old == nil || !job.TransitionAllowed(old.State, job.ActReady, job.Pending) || !slices.Contains(old.WaitingFor, done.ID) {
 		return false, err
 	}
-	a.notifyCost += 1 + jobSize(old)/notifyUnitBytes
+	a.notifyCost += 1 + record.JobSize(old)/notifyUnitBytes
 	j := new(*old)
 	event := job.JobWaiting
 	text := fmt.Sprintf("job %d has ended as %s", done.ID, done.State)
@@ -236,7 +237,7 @@ func (a *entryApplier) chargeDependencies(j *job.Job, except job.ID) error {
 			return err
 		}
 		if other != nil {
-			a.unlinkCost.Related += jobSize(other)
+			a.unlinkCost.Related += record.JobSize(other)
 		}
 	}
 	return nil
@@ -295,7 +296,7 @@ func (a *entryApplier) loadDependency(id job.ID) (*job.Job, error) {
 			a.dependencyCache = map[job.ID]*job.Job{}
 		}
 		a.dependencyCache[id] = j
-		a.dependencyCacheBytes += jobSize(j)
+		a.dependencyCacheBytes += record.JobSize(j)
 	}
 	return j, err
 }
@@ -361,7 +362,7 @@ func jobIDs(jobs []*job.Job) (ids []job.ID) {
 // linkNewJob binds a new job, which is not stored yet, to others: it may wait for the end of behind
 // and of those that it depends on but for done, hold a key, and collect.
 func (a *entryApplier) linkNewJob(j *job.Job, behind job.ID, done []job.ID) error {
-	if err := a.linkDependencies(j, prerequisites(j.Spec, behind, done), false); err != nil {
+	if err := a.linkDependencies(j, record.Prerequisites(j.Spec, behind, done), false); err != nil {
 		return err
 	}
 	a.startMergeWindow(j)
@@ -369,23 +370,6 @@ func (a *entryApplier) linkNewJob(j *job.Job, behind job.ID, done []job.ID) erro
 		a.acquireDedupKey(j)
 	}
 	return nil
-}
-
-// prerequisites are the jobs whose end a new one may have to wait for: behind, unless it is zero, and
-// those that it depends on but for done.
-func prerequisites(s *job.Spec, behind job.ID, done []job.ID) (on []job.ID) {
-	if behind != 0 {
-		on = append(on, behind)
-	}
-	if s.DependsOn == nil {
-		return on
-	}
-	for _, id := range s.DependsOn.Jobs {
-		if !slices.Contains(done, id) {
-			on = append(on, id)
-		}
-	}
-	return on
 }
 
 // startMergeWindow has a new job, which is not stored yet, wait for more submissions.

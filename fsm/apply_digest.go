@@ -2,10 +2,6 @@ package fsm
 
 import "github.com/orrery-io/orrery/fsm/command"
 
-// schemaDigest is the first version with a digest. Starting at a migration gives every node the
-// same first entry, however far each had applied the log when it was upgraded.
-const schemaDigest = 13
-
 // Digest is a running checksum of the results of all log entries up to a position. Two nodes that
 // have applied the same entries have the same Sum, unless one of them has diverged.
 type Digest struct {

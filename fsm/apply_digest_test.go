@@ -6,6 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 func (b *harness) digest() Digest { return b.m.Digest(math.MaxUint64) }
@@ -34,13 +35,13 @@ func TestDigest(t *testing.T) {
 	})
 	t.Run("it starts at the migration", func(t *testing.T) {
 		b := setup(t, Config{})
-		b.mustApply(&command.Migrate{To: schemaDigest - 1})
+		b.mustApply(&command.Migrate{To: schema.Digest - 1})
 		b.mustApply(keyed)
 		b.reopen()
 		if got := b.digest(); got != (Digest{}) {
 			t.Errorf("the digest before the migration is %+v", got)
 		}
-		b.mustApply(&command.Migrate{To: schemaDigest})
+		b.mustApply(&command.Migrate{To: schema.Digest})
 		if got := b.digest(); got.Index != b.index || got.Term != 1 {
 			t.Errorf("the digest after the migration at %d is %+v", b.index, got)
 		}

@@ -3,6 +3,7 @@ package fsm
 import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
 )
 
 // markJobsReady makes jobs pending whose time has come.
@@ -13,7 +14,7 @@ func (a *entryApplier) markJobsReady(c *command.Ready, r *command.Result) error 
 			return err
 		}
 		// A job may have been scheduled anew, for later, since the leader looked.
-		if old == nil || !job.TransitionAllowed(old.State, job.ActReady, job.Pending) || indexedReadyAt(old) > a.now {
+		if old == nil || !job.TransitionAllowed(old.State, job.ActReady, job.Pending) || record.IndexedReadyAt(old) > a.now {
 			continue
 		}
 		if old.Paused != nil {
@@ -57,14 +58,14 @@ func (a *entryApplier) cancelJob(c *command.Cancel, r *command.Result) error {
 	case job.TransitionAllowed(old.State, job.ActCancel, job.Cancelled):
 		j.State, j.FinishedAt = job.Cancelled, a.now
 		a.storeJob(old, j)
-		a.emitJob(job.JobCancelled, j).Detail = truncateDetail(c.Reason)
+		a.emitJob(job.JobCancelled, j).Detail = record.TruncateDetail(c.Reason)
 	case job.TransitionAllowed(old.State, job.ActCancel, old.State):
 		if old.CancelRequested {
 			return nil // once is enough
 		}
 		j.CancelRequested = true
 		a.storeJob(old, j)
-		a.emitAttempt(job.JobCancelRequested, j).Detail = truncateDetail(c.Reason)
+		a.emitAttempt(job.JobCancelRequested, j).Detail = record.TruncateDetail(c.Reason)
 	default:
 		return reject(job.WrongStateError(c.Job, old.State, job.ActCancel))
 	}
@@ -80,7 +81,7 @@ func (a *entryApplier) expireJob(c *command.Expire, r *command.Result) error {
 	if !job.TransitionAllowed(old.State, job.ActExpire, job.Expired) {
 		return reject(job.WrongStateError(c.Job, old.State, job.ActExpire))
 	}
-	if d := startDeadline(old); d == 0 || d > a.now {
+	if d := record.StartDeadline(old); d == 0 || d > a.now {
 		return reject(job.Errorf(job.Conflict, "not_expired", "job %d has no deadline that has passed", c.Job))
 	}
 	j := new(*old)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
 )
 
 // setJob changes a job that waits. Count is 0 when it was like that already.
@@ -28,13 +29,13 @@ func (a *entryApplier) setJob(c *command.SetJob, r *command.Result) error {
 	if len(what) == 0 {
 		return nil
 	}
-	if d := startDeadline(j); d != 0 && j.ReadyAt >= d {
+	if d := record.StartDeadline(j); d != 0 && j.ReadyAt >= d {
 		return reject(job.Errorf(job.Conflict, "expires_before", "job %d expires at %s, before it could run", j.ID, d).
 			WithHint("give it an earlier time, or submit it anew"))
 	}
 	a.storeJob(old, j)
 	e := a.emitJob(job.JobChanged, j)
-	e.Detail = truncateDetail(strings.Join(what, ", "))
+	e.Detail = record.TruncateDetail(strings.Join(what, ", "))
 	if j.Queue != old.Queue {
 		e.FromQueue = old.Queue
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
 )
 
 // checkLocalSchedule refuses a definition that would give the ticks of a schedule to somebody else, or
@@ -85,7 +86,7 @@ func (a *entryApplier) recordLocalTick(s *job.Schedule, c *command.LocalTick) er
 	a.emitFired(s, j)
 	e := a.emitAttempt(finishEventType(0, j.State), j)
 	if j.Error != nil {
-		e.Detail = truncateDetail(j.Error.Message)
+		e.Detail = record.TruncateDetail(j.Error.Message)
 	}
 	return nil
 }
@@ -111,7 +112,7 @@ func (a *entryApplier) insertLocalJob(s *job.Schedule, c *command.LocalTick) (*j
 	shortenOldErrors(j.Attempts)
 	last := &j.Attempts[len(j.Attempts)-1]
 	j.Result, j.ResultBytes, j.Error = c.Result, c.ResultBytes, last.Error
-	w := logWriter{entryApplier: a, head: new(logHead), fence: j.Fence}
+	w := logWriter{entryApplier: a, head: new(record.LogHead), fence: j.Fence}
 	for _, line := range c.Lines {
 		if err := w.addLine(line); err != nil {
 			return nil, err

@@ -7,14 +7,12 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
 )
 
 // maxChunkBytes is the size at which a chunk of log lines is full. Small additions
 // go to the newest chunk until then.
 const maxChunkBytes = 16 << 10
-
-// logLineOverhead is what a line counts beyond its text.
-const logLineOverhead = 16
 
 // lateLogGraceMillis is for how long after its end lines of an attempt are still taken, in
 // milliseconds of the log's time.
@@ -80,11 +78,11 @@ func (a *entryApplier) requireLogAttempt(c *command.AppendLog) (*job.Job, *job.A
 
 // loadLogHead returns a copy of the head of an attempt's log, an empty one when there is
 // none yet.
-func (a *entryApplier) loadLogHead(id job.ID, at *job.Attempt) (*logHead, error) {
+func (a *entryApplier) loadLogHead(id job.ID, at *job.Attempt) (*record.LogHead, error) {
 	if !at.HasLog {
-		return new(logHead), nil
+		return new(record.LogHead), nil
 	}
-	h, err := a.logHeads.Get(context.Background(), attemptKey{id, at.Fence})
+	h, err := a.logHeads.Get(context.Background(), record.AttemptKey{id, at.Fence})
 	if err != nil {
 		return nil, err
 	}
@@ -118,12 +116,12 @@ func (a *entryApplier) markMissingLogTail(j *job.Job, last int64) error {
 // logWriter adds lines to an attempt's log.
 type logWriter struct {
 	*entryApplier
-	head       *logHead
+	head       *record.LogHead
 	fence      job.Fence
 	linesAdded int // added
 
 	openChunk *job.LogChunk // the newest chunk, being written; nil when not loaded
-	openRef   *chunkRef
+	openRef   *record.ChunkRef
 }
 
 // save stores what was added, and reports whether anything was.
@@ -132,7 +130,7 @@ func (w *logWriter) save(id job.ID) bool {
 	if w.linesAdded == 0 {
 		return false
 	}
-	w.logHeads.Put(attemptKey{id, w.fence}, w.head)
+	w.logHeads.Put(record.AttemptKey{id, w.fence}, w.head)
 	return true
 }
 
@@ -152,7 +150,7 @@ func (w *logWriter) addLine(line job.LogLine) error {
 	}
 	h.LastSeq = line.Seq
 	w.linesAdded++
-	size := int64(len(line.Text)) + logLineOverhead
+	size := int64(len(line.Text)) + record.LogLineOverhead
 	half := w.activeSettings.LogSize / 2
 	if !h.HeadFull && h.HeadBytes+size > half {
 		h.HeadFull = true
@@ -199,7 +197,7 @@ func (w *logWriter) ensureChunk(size int) error {
 		return nil
 	}
 	w.lastChunkID++
-	h.Chunks = append(h.Chunks, chunkRef{ID: w.lastChunkID})
+	h.Chunks = append(h.Chunks, record.ChunkRef{ID: w.lastChunkID})
 	if !h.HeadFull {
 		h.Head++
 	}
@@ -230,7 +228,7 @@ func (w *logWriter) dropOldestTailChunk() {
 	h := w.head
 	old := h.Chunks[h.Head]
 	h.CutLines += int64(old.Lines) + old.Cut
-	h.CutBytes += int64(old.Bytes) - logLineOverhead*int64(old.Lines) + old.CutBytes
+	h.CutBytes += int64(old.Bytes) - record.LogLineOverhead*int64(old.Lines) + old.CutBytes
 	h.TailBytes -= int64(old.Bytes)
 	h.Chunks = slices.Delete(h.Chunks, h.Head, h.Head+1)
 	w.logChunks.Remove(old.ID)
@@ -244,7 +242,7 @@ func (a *entryApplier) deleteLog(id job.ID, t *job.Attempt) error {
 	if !t.HasLog {
 		return nil
 	}
-	key := attemptKey{id, t.Fence}
+	key := record.AttemptKey{id, t.Fence}
 	h, err := a.logHeads.Get(context.Background(), key)
 	if err != nil || h == nil {
 		return err

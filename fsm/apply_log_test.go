@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
 )
 
 func logLines(from, n int, size int) []job.LogLine {
@@ -99,7 +100,7 @@ func TestLog(t *testing.T) {
 		rows := b.logOf(id, LogQuery{})
 		kept, gaps := int64(0), 0
 		for i, r := range rows {
-			kept += int64(len(r.Text)) + logLineOverhead
+			kept += int64(len(r.Text)) + record.LogLineOverhead
 			if r.DroppedLines == 0 {
 				if i > 0 && r.Seq != rows[i-1].Seq+1 {
 					t.Fatalf("a gap before line %d that is not stated", r.Seq)
@@ -169,9 +170,9 @@ func TestLog(t *testing.T) {
 	})
 }
 
-func (b *harness) logHead(id job.ID, f job.Fence) *logHead {
+func (b *harness) logHead(id job.ID, f job.Fence) *record.LogHead {
 	b.t.Helper()
-	h, err := b.m.state.logHeads.Get(b.t.Context(), attemptKey{id, f})
+	h, err := b.m.state.logHeads.Get(b.t.Context(), record.AttemptKey{id, f})
 	if err != nil || h == nil {
 		b.t.Fatalf("head %v, %v", h, err)
 	}

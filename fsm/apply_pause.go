@@ -3,6 +3,7 @@ package fsm
 import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
 )
 
 // A job that is paused is Scheduled: it leaves the index of what is ready, and the windows of
@@ -40,7 +41,7 @@ func (a *entryApplier) pauseJob(c *command.PauseJob, r *command.Result) error {
 		j.Paused.At = old.Paused.At
 	}
 	a.storeJob(old, j)
-	a.emitJob(job.JobPaused, j).Detail = truncateDetail(c.Reason)
+	a.emitJob(job.JobPaused, j).Detail = record.TruncateDetail(c.Reason)
 	return nil
 }
 

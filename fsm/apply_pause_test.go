@@ -5,6 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 func (b *harness) readyJobs() (ids []job.ID) {
@@ -36,7 +37,7 @@ func TestPauseJob(t *testing.T) {
 	begin := func(t *testing.T) (b *harness, first, second job.ID) {
 		t.Helper()
 		b = setup(t, Config{})
-		b.mustApply(&command.Migrate{To: NewestSchema})
+		b.mustApply(&command.Migrate{To: schema.Newest})
 		return b, b.mustApply(submission(nil)).Job, b.mustApply(submission(nil)).Job
 	}
 

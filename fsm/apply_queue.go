@@ -6,13 +6,15 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // setQueue pauses or resumes a queue.
 func (a *entryApplier) setQueue(c *command.SetQueue) error {
 	key := a.namespacedKey(c.Queue)
 	// Before that schema a node may have a version that makes the queue.
-	if !c.Paused && a.schema >= schemaSettings {
+	if !c.Paused && a.schema >= schema.Settings {
 		if _, ok := a.queues.get(key); !ok {
 			return reject(errNoQueue(c.Queue))
 		}
@@ -60,7 +62,7 @@ func (a *entryApplier) deleteQueue(c *command.DeleteQueue) error {
 
 // checkQueueEmpty says what keeps a queue from being removed, nil when nothing does: jobs that
 // have not ended, and dead letters, which may be redriven.
-func checkQueueEmpty(q *QueueInfo) *job.Error {
+func checkQueueEmpty(q *record.QueueInfo) *job.Error {
 	var has []string
 	open, dead := false, false
 	for _, s := range job.States {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
 )
 
 // What a run is told is put into its inbox, and wakes the leader. What becomes of it is decided there,
@@ -53,12 +54,9 @@ func (a *entryApplier) requireRun(id job.ID) (*job.Run, error) {
 	return r, err
 }
 
-// runIdempotencyKey is the key of an idempotency key of a run. No job has such a one.
-func runIdempotencyKey(namespace, key string) job.Key { return job.KeyOf(namespace, "\x02"+key) }
-
 // startRun begins a run that somebody asks for.
 func (a *entryApplier) startRun(c *command.StartRun, r *command.Result) error {
-	key := runIdempotencyKey(a.namespace, c.IdempotencyKey)
+	key := record.RunIdempotencyKey(a.namespace, c.IdempotencyKey)
 	if c.IdempotencyKey != "" {
 		row, err := a.keys.Get(context.Background(), key)
 		if err != nil {
@@ -82,7 +80,7 @@ func (a *entryApplier) startRun(c *command.StartRun, r *command.Result) error {
 	run := a.newRun(&c.Spec, c.IdempotencyKey)
 	run.Chain = link
 	if c.IdempotencyKey != "" {
-		a.keys.Put(key, &keyRow{Job: run.ID, Hash: c.BodyHash})
+		a.keys.Put(key, &record.KeyRow{Job: run.ID, Hash: c.BodyHash})
 	}
 	a.storeRun(nil, run)
 	a.emitRun(job.RunSubmitted, run, run.Workflow)
@@ -155,7 +153,7 @@ func (a *entryApplier) storeRun(old, next *job.Run) {
 			a.workflows.Put(w.Key(), w)
 		}
 	}
-	if run.Cause.Kind == CauseSchedule && old != nil && next != nil && old.State.Ended() != next.State.Ended() {
+	if run.Cause.Kind == record.CauseSchedule && old != nil && next != nil && old.State.Ended() != next.State.Ended() {
 		a.updateOpenCount(job.KeyOf(run.Namespace, run.Cause.Name), run.ID, next.State.Ended())
 	}
 	a.countOpenInChain(old, next)
@@ -208,9 +206,6 @@ func (a *entryApplier) checkWorkflowExists(namespace string, spec *job.RunSpec) 
 	return nil
 }
 
-// CauseSchedule is the job.RunCause.Kind of a run that a schedule started.
-const CauseSchedule = "schedule"
-
 // emitRun appends an event about a run.
 // Its subject has the name of the workflow, too.
 func (a *entryApplier) emitRun(t job.EventType, r *job.Run, text string) {
@@ -242,7 +237,7 @@ func shortenMessage(m job.RunMessage) *job.RunMessage {
 	m.JobSteps = nil
 	if m.Error != nil {
 		m.Error = new(*m.Error)
-		m.Error.Message = truncateDetail(m.Error.Message)
+		m.Error.Message = record.TruncateDetail(m.Error.Message)
 	}
 	return &m
 }
@@ -510,7 +505,7 @@ func transitionDetail(steps []job.RunStep, r *job.Run) string {
 		if i > 0 {
 			b.WriteString(", ")
 		}
-		if b.Len() > maxDetailBytes {
+		if b.Len() > record.MaxDetailBytes {
 			break
 		}
 		b.WriteString(steps[i].ID)
@@ -542,7 +537,7 @@ func (a *entryApplier) deleteRuns(c *command.DeleteRuns, r *command.Result) erro
 			}
 		}
 		if run.IdempotencyKey != "" {
-			a.keys.Remove(runIdempotencyKey(run.Namespace, run.IdempotencyKey))
+			a.keys.Remove(record.RunIdempotencyKey(run.Namespace, run.IdempotencyKey))
 		}
 		for i := range run.Steps {
 			if run.Steps[i].Loop != nil {

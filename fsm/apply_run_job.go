@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
 )
 
 // notifyStepEnded tells a run that a job has ended which does a step of it.
@@ -35,7 +36,7 @@ func StepEndedMessage(j *job.Job) *job.RunMessage {
 	if m.State != job.StepCompleted && m.Error == nil {
 		m.Error = &job.RunError{Kind: j.State.String(), Message: cmp.Or(j.CancelReason, fmt.Sprintf("job %d is %s", j.ID, j.State))}
 		if j.Error != nil && j.State != job.Cancelled {
-			m.Error = &job.RunError{Kind: j.Error.Kind, Message: truncateDetail(j.Error.Message)}
+			m.Error = &job.RunError{Kind: j.Error.Kind, Message: record.TruncateDetail(j.Error.Message)}
 		}
 	}
 	if m.Error != nil {

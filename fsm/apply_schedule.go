@@ -5,6 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
 )
 
 // requireSchedule reads a schedule; the error is a refusal when there is none, or when rev
@@ -137,7 +138,7 @@ func (a *entryApplier) deleteSchedule(c *command.DeleteSchedule) error {
 		return err
 	}
 	for seq := max(1, old.Seq-job.MaxTicksKept+1); seq <= old.Seq; seq++ {
-		a.ticks.Remove(tickKey{old.Key(), seq})
+		a.ticks.Remove(record.TickKey{old.Key(), seq})
 	}
 	a.schedules.Remove(old.Key())
 	a.emit(job.ScheduleDeleted, old.Key(), "")
@@ -149,9 +150,9 @@ func (a *entryApplier) deleteSchedule(c *command.DeleteSchedule) error {
 func (a *entryApplier) appendTickHistory(s *job.Schedule, t job.Tick) {
 	s.Seq++
 	t.Seq, t.At = s.Seq, a.now
-	a.ticks.Put(tickKey{s.Key(), s.Seq}, &t)
+	a.ticks.Put(record.TickKey{s.Key(), s.Seq}, &t)
 	if gone := s.Seq - job.MaxTicksKept; gone > 0 {
-		a.ticks.Remove(tickKey{s.Key(), gone})
+		a.ticks.Remove(record.TickKey{s.Key(), gone})
 	}
 }
 

@@ -6,10 +6,8 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
 )
-
-// settingsKey is the name of the only row of settings.
-const settingsKey = "cluster"
 
 // setSettings changes the settings of the cluster. The event and the revision are left
 // out when nothing becomes different.
@@ -33,7 +31,7 @@ func (a *entryApplier) setSettings(c *command.SetSettings) error {
 	if next.Settings().Lease != a.activeSettings.Lease {
 		next.LongestLease = max(a.activeSettings.LongestLease, next.Settings().Lease)
 	}
-	a.settings.Put(settingsKey, next)
+	a.settings.Put(record.SettingsKey, next)
 	a.activeSettings = next.Settings()
 	a.emit(job.SettingsChanged, "", describeSettingsChange(old, next)).Subject.Namespace = "" // they are the cluster's
 	return nil
@@ -47,14 +45,14 @@ func (a *entryApplier) narrowLease(c *command.NarrowLease) error {
 	}
 	next := new(*old)
 	next.LongestLease = 0
-	a.settings.Put(settingsKey, next)
+	a.settings.Put(record.SettingsKey, next)
 	a.activeSettings = next.Settings()
 	return nil
 }
 
 // settingsRow is the newest version, a zero one when nothing was ever set.
 func (s *state) settingsRow() *job.SettingsRow {
-	if row, _ := s.settings.Peek(settingsKey); row != nil {
+	if row, _ := s.settings.Peek(record.SettingsKey); row != nil {
 		return row
 	}
 	return new(job.SettingsRow)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
 )
 
 // submitJob records a job, or finds the one that its idempotency key stands for.
@@ -128,7 +129,7 @@ func (a *entryApplier) submitAll(c *command.SubmitAll, r *command.Result) error 
 // checkDuplicateInBatch remembers the claim of a job of a batch, and refuses one that another job of it
 // would be in the way of.
 func checkDuplicateInBatch(same map[string]int, i int, s *job.Spec) (map[string]int, error) {
-	claim := dedupKeyOf(s)
+	claim := record.DedupKey(s)
 	if claim == "" {
 		return same, nil
 	}
@@ -212,7 +213,7 @@ func (a *entryApplier) insertJob(c *command.Submit, behind job.ID) (id job.ID, d
 	}
 	j.RunStep = c.Step
 	if j.IdempotencyKey != "" {
-		a.keys.Put(a.namespacedKey(j.IdempotencyKey), &keyRow{Job: j.ID, Hash: c.BodyHash})
+		a.keys.Put(a.namespacedKey(j.IdempotencyKey), &record.KeyRow{Job: j.ID, Hash: c.BodyHash})
 	}
 	a.emitJob(job.JobSubmitted, j)
 	if c.Assign != nil && j.State == job.Pending && a.checkNotPaused(j) == nil {

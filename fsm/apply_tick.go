@@ -5,6 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
 )
 
 // recordTick records the outcome of one planned time, or of several consecutive ones. The cursor only
@@ -179,7 +180,7 @@ func (a *entryApplier) fireTick(s *job.Schedule, t *job.Tick, run *job.RunSpec) 
 // startScheduledRun begins a run of a schedule.
 func (a *entryApplier) startScheduledRun(s *job.Schedule, planned job.Time, spec *job.RunSpec) job.ID {
 	own := *spec
-	own.Cause = job.RunCause{Kind: CauseSchedule, Name: s.Name, ID: planned.String()}
+	own.Cause = job.RunCause{Kind: record.CauseSchedule, Name: s.Name, ID: planned.String()}
 	was := a.namespace
 	a.namespace = s.Namespace
 	run := a.newRun(&own, "")
@@ -264,7 +265,7 @@ func (a *entryApplier) runSchedule(c *command.RunSchedule, r *command.Result) er
 		}
 		return a.insertScheduledJob(s, planned)
 	}
-	record := func(t job.Tick, made job.ID) {
+	addHistory := func(t job.Tick, made job.ID) {
 		if c.Run != nil {
 			t.Run = made
 		} else {
@@ -274,7 +275,7 @@ func (a *entryApplier) runSchedule(c *command.RunSchedule, r *command.Result) er
 	}
 	if len(c.Times) == 0 {
 		r.Job = make(0)
-		record(job.Tick{Planned: a.now, Count: 1, Action: job.TickManual, Reason: c.Reason}, r.Job)
+		addHistory(job.Tick{Planned: a.now, Count: 1, Action: job.TickManual, Reason: c.Reason}, r.Job)
 		r.Jobs, r.Count = []job.ID{r.Job}, 1
 	}
 	for _, planned := range c.Times {
@@ -287,7 +288,7 @@ func (a *entryApplier) runSchedule(c *command.RunSchedule, r *command.Result) er
 		if n > 1 {
 			t.Through = c.Times[n-1]
 		}
-		record(t, r.Jobs[0])
+		addHistory(t, r.Jobs[0])
 	}
 	a.schedules.Put(s.Key(), s)
 	return nil

@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
 )
 
 // ErrNoWorkflow says that there is no such workflow.
@@ -116,7 +117,7 @@ func (a *entryApplier) advanceTriggerCursors(c *command.SeenEvents) error {
 			continue
 		}
 		next := new(*w)
-		next.TriggerError, next.TriggerErrorAt = truncateDetail(x.Text), a.now
+		next.TriggerError, next.TriggerErrorAt = record.TruncateDetail(x.Text), a.now
 		a.workflows.Put(next.Key(), next)
 		if !x.Quiet {
 			a.emit(job.WorkflowTriggerFailed, next.Key(), x.Text)

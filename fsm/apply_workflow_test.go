@@ -4,13 +4,14 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 func TestTriggerMemoryIsLimitedAcrossWorkflows(t *testing.T) {
 	t.Parallel()
 	const half = 1 << 20
 	b := setup(t, Config{TriggerBytes: 2 * half})
-	b.mustApply(&command.Migrate{To: NewestSchema})
+	b.mustApply(&command.Migrate{To: schema.Newest})
 	set := func(name, source string, bytes int) *command.SetWorkflow {
 		return &command.SetWorkflow{Name: name, Source: []byte(source), Triggered: bytes > 0, TriggerBytes: bytes}
 	}

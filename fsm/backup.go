@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/obs"
 )
@@ -238,10 +240,10 @@ func checkBackupHeader(path string) error {
 	defer f.Close()
 	header := make([]byte, 72)
 	if _, err := io.ReadFull(f, header); err != nil || !bytes.HasPrefix(header, []byte("SQLite format 3\x00")) ||
-		binary.BigEndian.Uint32(header[68:]) != applicationID {
+		binary.BigEndian.Uint32(header[68:]) != schema.ApplicationID {
 		return errForeignBackup()
 	}
-	if version := int(binary.BigEndian.Uint32(header[60:])); version > NewestSchema && version < 1000 {
+	if version := int(binary.BigEndian.Uint32(header[60:])); version > schema.Newest && version < 1000 {
 		return errNewerBackup(version)
 	}
 	return nil
@@ -254,7 +256,7 @@ func errForeignBackup() error {
 // errNewerBackup is for a backup that a newer program has made.
 func errNewerBackup(version int) error {
 	return job.Errorf(job.Invalid, "schema_too_new",
-		"the file has schema version %d and this program knows only up to %d; restore it with the version of Orrery that made it, or a newer one", version, NewestSchema)
+		"the file has schema version %d and this program knows only up to %d; restore it with the version of Orrery that made it, or a newer one", version, schema.Newest)
 }
 
 // errDamagedBackup explains an error from reading a backup. A file that cannot be opened is not damaged.
@@ -288,10 +290,10 @@ func readBackupInfo(ctx context.Context, path string) (info BackupInfo, err erro
 	if err := db.QueryRowContext(ctx, "SELECT (SELECT * FROM pragma_application_id), (SELECT * FROM pragma_user_version)").Scan(&app, &version); err != nil {
 		return info, bad(err)
 	}
-	if app != applicationID || version < 1 {
+	if app != schema.ApplicationID || version < 1 {
 		return info, errForeignBackup()
 	}
-	if int(version) > NewestSchema {
+	if int(version) > schema.Newest {
 		return info, errNewerBackup(int(version))
 	}
 	var answer string
@@ -302,7 +304,7 @@ func readBackupInfo(ctx context.Context, path string) (info BackupInfo, err erro
 		return info, bad(errors.New(answer))
 	}
 	for _, check := range []func() (string, error){
-		func() (string, error) { return checkSchemaObjects(ctx, db, migrations(), sqlBackupTable) },
+		func() (string, error) { return checkSchemaObjects(ctx, db, schema.Migrations(), sqlBackupTable) },
 		func() (string, error) { return checkInvariants(ctx, db, backupInvariants) },
 	} {
 		if detail, err := check(); err != nil || detail != "" {
@@ -349,7 +351,7 @@ func (m *Machine) backupToSnapshot(ctx context.Context, path string, at Snapshot
 	}
 	m.applyMu.Lock()
 	cluster, id, chunk, last := m.state.clusterID, m.state.lastID, m.state.lastChunkID, m.state.lastTime
-	schema, longest := m.state.schema, m.state.activeSettings.LongestLease
+	clusterSchema, longest := m.state.schema, m.state.activeSettings.LongestLease
 	m.applyMu.Unlock()
 	silent = max(silent, m.Settings().RestoreHoldRemaining(now))
 	err = editFile(ctx, path, func(tx *sql.Tx) error {
@@ -357,12 +359,12 @@ func (m *Machine) backupToSnapshot(ctx context.Context, path string, at Snapshot
 		if err := tx.QueryRowContext(ctx, "SELECT cluster_id <> ? FROM meta", cluster).Scan(&foreign); err != nil {
 			return err
 		}
-		_, err := tx.ExecContext(ctx, sqlRestoreBackup, int64(at.Index), int64(at.Term), int64(at.ConfigurationIndex), copyWithChecksum(at.Configuration), //nolint:gosec // log indexes
+		_, err := tx.ExecContext(ctx, sqlRestoreBackup, int64(at.Index), int64(at.Term), int64(at.ConfigurationIndex), record.CopyWithChecksum(at.Configuration), //nolint:gosec // log indexes
 			cluster, int64(id), chunk, int64(last), int64(now))
 		if err != nil {
 			return err
 		}
-		return errors.Join(clearDigest(ctx, tx), editSettings(ctx, tx, schema, func(row *job.SettingsRow) {
+		return errors.Join(clearDigest(ctx, tx), editSettings(ctx, tx, clusterSchema, func(row *job.SettingsRow) {
 			own := row.Settings().LongestLease
 			if foreign { // the agents of the backup's cluster may still run attempts
 				silent = max(silent, own)
@@ -398,34 +400,34 @@ func (m *Machine) longestActiveLease(ctx context.Context) (longest job.Duration,
 // editSettings changes the settings row of a backup. A backup that predates settings is migrated
 // just far enough to store them, if the cluster's schema allows that. The leader proposes the later
 // migrations, which also change rows.
-func editSettings(ctx context.Context, tx *sql.Tx, schema int, change func(*job.SettingsRow)) error {
+func editSettings(ctx context.Context, tx *sql.Tx, clusterSchema int, change func(*job.SettingsRow)) error {
 	var version int
 	if err := tx.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil {
 		return err
 	}
 	row := new(job.SettingsRow)
-	if version >= schemaSettings {
+	if version >= schema.Settings {
 		var doc []byte
-		err := tx.QueryRowContext(ctx, "SELECT doc FROM settings WHERE name = ?", settingsKey).Scan(&doc)
+		err := tx.QueryRowContext(ctx, "SELECT doc FROM settings WHERE name = ?", record.SettingsKey).Scan(&doc)
 		if err != nil && !errors.Is(err, sql.ErrNoRows) {
 			return err
 		}
 		if err == nil {
-			if doc, err = verifyChecksum(doc); err != nil {
+			if doc, err = record.VerifyChecksum(doc); err != nil {
 				return err
 			}
-			if row, err = decodeDoc[job.SettingsRow](doc); err != nil {
+			if row, err = record.DecodeDoc[job.SettingsRow](doc); err != nil {
 				return err
 			}
 		}
 	}
-	if max(version, schema) < schemaSettings {
+	if max(version, clusterSchema) < schema.Settings {
 		return nil // the cluster has a node that is too old for settings
 	}
 	change(row)
-	if version < schemaSettings {
+	if version < schema.Settings {
 		exec := func(query string) error { _, err := tx.ExecContext(ctx, query); return err }
-		if err := migrateTo(exec, migrations(), version, schemaSettings); err != nil {
+		if err := schema.Migrate(exec, schema.Migrations(), version, schema.Settings); err != nil {
 			return err
 		}
 	}
@@ -433,6 +435,6 @@ func editSettings(ctx context.Context, tx *sql.Tx, schema int, change func(*job.
 	if err != nil {
 		return err
 	}
-	_, err = tx.ExecContext(ctx, "INSERT OR REPLACE INTO settings (name, doc) VALUES (?, ?)", settingsKey, appendChecksum(doc))
+	_, err = tx.ExecContext(ctx, "INSERT OR REPLACE INTO settings (name, doc) VALUES (?, ?)", record.SettingsKey, record.AppendChecksum(doc))
 	return err
 }

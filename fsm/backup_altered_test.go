@@ -11,7 +11,8 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/tinylib/msgp/msgp"
 )
 
@@ -360,12 +361,12 @@ func alterDocument(t *testing.T, db *sql.DB, table string, change func(map[strin
 	if err != nil {
 		t.Fatal(err)
 	}
-	execMutation(t, db, fmt.Sprintf("UPDATE %s SET doc = ? WHERE %s = ?", table, key), appendChecksum(b), id)
+	execMutation(t, db, fmt.Sprintf("UPDATE %s SET doc = ? WHERE %s = ?", table, key), record.AppendChecksum(b), id)
 }
 
 func fieldsOf(t *testing.T, sealed []byte) map[string]any {
 	t.Helper()
-	plain, err := verifyChecksum(sealed)
+	plain, err := record.VerifyChecksum(sealed)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -384,11 +385,11 @@ func alterJob(t *testing.T, db *sql.DB, change func(*job.Job)) {
 	if err := db.QueryRowContext(t.Context(), "SELECT id, doc FROM jobs WHERE state IN (3, 4) ORDER BY length(doc) DESC LIMIT 1").Scan(&id, &sealed); err != nil {
 		t.Fatal(err)
 	}
-	plain, err := verifyChecksum(sealed)
+	plain, err := record.VerifyChecksum(sealed)
 	if err != nil {
 		t.Fatal(err)
 	}
-	j, err := decodeDoc[job.Job](plain)
+	j, err := record.DecodeDoc[job.Job](plain)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -403,9 +404,9 @@ func putJob(t *testing.T, db *sql.DB, id int64, j *job.Job) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	columns := jobColumns(NewestSchema)
+	columns := record.JobColumns(schema.Newest)
 	bound := make([]driver.NamedValue, strings.Count(columns, ",")+1)
-	bindJob(bound, j, appendChecksum(doc))
+	record.BindJob(bound, j, record.AppendChecksum(doc))
 	args := make([]any, len(bound))
 	for i := range bound {
 		args[i] = bound[i].Value

@@ -8,6 +8,8 @@ import (
 	"os"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // PauseSchedules pauses all schedules in a backup that nobody else uses, and returns how
@@ -40,9 +42,9 @@ func editBackup(ctx context.Context, path string, change func(*sql.Tx) error) er
 }
 
 func pauseAllSchedules(ctx context.Context, tx *sql.Tx, reason string) (int, error) {
-	var schema int
+	var version int
 	var now int64
-	if err := tx.QueryRowContext(ctx, "SELECT (SELECT * FROM pragma_user_version), last_time FROM meta").Scan(&schema, &now); err != nil || schema < schemaSchedules {
+	if err := tx.QueryRowContext(ctx, "SELECT (SELECT * FROM pragma_user_version), last_time FROM meta").Scan(&version, &now); err != nil || version < schema.Schedules {
 		return 0, err
 	}
 	list, err := activeSchedules(ctx, tx)
@@ -59,7 +61,7 @@ func pauseAllSchedules(ctx context.Context, tx *sql.Tx, reason string) (int, err
 		if err != nil {
 			return 0, err
 		}
-		if _, err := tx.ExecContext(ctx, "UPDATE schedules SET doc = ? WHERE name = ?", appendChecksum(doc), s.Key()); err != nil {
+		if _, err := tx.ExecContext(ctx, "UPDATE schedules SET doc = ? WHERE name = ?", record.AppendChecksum(doc), s.Key()); err != nil {
 			return 0, err
 		}
 	}
@@ -77,7 +79,7 @@ func activeSchedules(ctx context.Context, tx *sql.Tx) (list []*job.Schedule, err
 		if err != nil {
 			return nil, err
 		}
-		s, err := decodeDoc[job.Schedule](doc)
+		s, err := record.DecodeDoc[job.Schedule](doc)
 		if err != nil {
 			return nil, err
 		}

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/tinylib/msgp/msgp"
 )
@@ -92,8 +93,8 @@ func (a *rowMutator) alter() string {
 		if err := a.db.QueryRowContext(a.t.Context(), fmt.Sprintf("SELECT %s, doc FROM %s ORDER BY random() LIMIT 1", key, x.table)).Scan(&id, &sealed); err != nil {
 			return err.Error()
 		}
-		doc := a.document(sealed[:len(sealed)-checksumBytes])
-		run(fmt.Sprintf("UPDATE %s SET doc = ? WHERE %s = ?", x.table, key), appendChecksum(doc), id)
+		doc := a.document(sealed[:len(sealed)-record.ChecksumSize])
+		run(fmt.Sprintf("UPDATE %s SET doc = ? WHERE %s = ?", x.table, key), record.AppendChecksum(doc), id)
 		return fmt.Sprintf("%s of %v becomes %s", x.table, id, hex.EncodeToString(doc))
 	default:
 		return run(fmt.Sprintf("UPDATE %s SET %s = ? WHERE %s", x.table, column, where), a.value())

@@ -12,6 +12,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/disk"
 )
 
@@ -399,18 +400,18 @@ func TestRestoreResetsTime(t *testing.T) {
 // were granted since.
 func TestRestoreKeepsLongestLease(t *testing.T) {
 	t.Parallel()
-	for name, schema := range map[string]int{"a backup with settings": NewestSchema, "one from before there were any": schemaSettings - 1} {
+	for name, version := range map[string]int{"a backup with settings": schema.Newest, "one from before there were any": schema.Settings - 1} {
 		t.Run(name, func(t *testing.T) {
 			from := setup(t, Config{})
-			from.mustApply(&command.Migrate{To: schema})
-			if schema >= schemaSettings {
+			from.mustApply(&command.Migrate{To: version})
+			if version >= schema.Settings {
 				from.setSetting("lease", int64(3*job.Second))
 				from.mustApply(&command.NarrowLease{Rev: from.m.Settings().Rev})
 			}
 			from.mustApply(submission(nil))
 			path := from.backup()
 			b := setup(t, Config{})
-			b.mustApply(&command.Migrate{To: NewestSchema})
+			b.mustApply(&command.Migrate{To: schema.Newest})
 			b.setSetting("lease", int64(40*job.Second))
 			b.setSetting("lease", int64(20*job.Second))
 			if _, err := b.m.Install(t.Context(), path, SnapshotMarker{Index: 1000, Term: 1, Configuration: []byte("conf")}); err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
+	"github.com/orrery-io/orrery/fsm/record"
 )
 
 // maxCachedBatches bounds the rows of batches that are kept in memory although SQLite has them.
@@ -48,21 +49,18 @@ func (r *batchTable) count(b *job.Batch, sign int64) {
 
 func newBatchTable(s *state, k *tableSpec, m *tableEnv) stateTable {
 	t := rowcache.New(rowcache.Config[job.ID, job.Batch]{
-		Hash: hashID[job.ID], Size: batchSize, Load: m.load.batch,
+		Hash: hashID[job.ID], Size: record.BatchSize, Load: m.load.batch,
 		MaxRows: maxCachedBatches, MaxBytes: int64(m.cfg.CachedBytes) / 16,
 	})
 	s.batches = &batchTable{Table: t, stateTable: newCachedTable(k, t, rowWriter[job.ID, job.Batch]{
 		key: func(id job.ID) []driver.Value { return []driver.Value{int64(id), nil, nil, nil, nil}[:1] },
 		value: func(f *flushBatch, columns []driver.Value, row *job.Batch) ([]driver.Value, error) {
 			doc, err := f.encode(row)
-			return append(columns, row.Namespace, int64(row.State), nullIfZero(int64(row.Parent)), doc), err
+			return append(columns, row.Namespace, int64(row.State), record.NullIfZero(int64(row.Parent)), doc), err
 		},
 	})}
 	return s.batches
 }
-
-// batchSize counts a batch's text, and the headers of it.
-func batchSize(b *job.Batch) int { return 500 + b.Msgsize() }
 
 // load counts the batches that there are.
 func (r *batchTable) load(ctx context.Context, st *store) error {
@@ -72,7 +70,7 @@ func (r *batchTable) load(ctx context.Context, st *store) error {
 		if err != nil {
 			return err
 		}
-		b, err := decodeDoc[job.Batch](doc)
+		b, err := record.DecodeDoc[job.Batch](doc)
 		if err == nil {
 			r.callbackBytes.Add(callbackBytes(b))
 		}

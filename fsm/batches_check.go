@@ -8,11 +8,13 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // checkBatches reads the batches of a backup.
 func (c *consistencyChecker) checkBatches(ctx context.Context, s *dbView) error {
-	if s.version < schemaPolicies {
+	if s.version < schema.Policies {
 		return nil
 	}
 	unfinished := make(map[job.ID]int64)
@@ -24,7 +26,7 @@ func (c *consistencyChecker) checkBatches(ctx context.Context, s *dbView) error 
 		if err != nil {
 			return err
 		}
-		b, err := decodeDoc[job.Batch](doc)
+		b, err := record.DecodeDoc[job.Batch](doc)
 		if err != nil {
 			return err
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // jobsPerEntry is what the proposer puts into an entry under load.
@@ -68,7 +69,7 @@ func benchMachine(b *testing.B) *Machine {
 		b.Fatal(err)
 	}
 	b.Cleanup(func() { m.Close() })
-	e := command.Entry{Time: 1, Items: []command.Item{{Command: &command.Migrate{To: NewestSchema}}}}
+	e := command.Entry{Time: 1, Items: []command.Item{{Command: &command.Migrate{To: schema.Newest}}}}
 	data, err := e.Append(nil)
 	if err != nil {
 		b.Fatal(err)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // flipBit changes one bit in the middle of the first document of a table.
@@ -75,7 +76,7 @@ func TestRowChecksums(t *testing.T) {
 	})
 	t.Run("and one in a segment", func(t *testing.T) {
 		b := setup(t, Config{})
-		b.mustApply(&command.Migrate{To: NewestSchema})
+		b.mustApply(&command.Migrate{To: schema.Newest})
 		id := b.completeJobs(minSegmentJobs)[3]
 		b.close()
 		flipBit(t, statePath(b.cfg.Dir), "segments")
@@ -109,24 +110,6 @@ func TestRowChecksums(t *testing.T) {
 		if !IsDatabaseLost(err) {
 			t.Errorf("opening says %v", err)
 		}
-	})
-}
-
-func FuzzVerifyChecksum(f *testing.F) {
-	f.Add([]byte("a document"), 3, byte(1))
-	f.Fuzz(func(t *testing.T, doc []byte, at int, flip byte) {
-		sealed := appendChecksum(append([]byte(nil), doc...))
-		if got, err := verifyChecksum(sealed); err != nil || string(got) != string(doc) {
-			t.Fatalf("got %q, %v", got, err)
-		}
-		if flip == 0 {
-			return
-		}
-		sealed[uint(at)%uint(len(sealed))] ^= flip
-		if _, err := verifyChecksum(sealed); err == nil {
-			t.Fatal("a byte that was changed passes")
-		}
-		_, _ = verifyChecksum(doc) // anything may come, and must not panic
 	})
 }
 

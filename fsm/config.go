@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/atomicfs"
 	"github.com/prometheus/client_golang/prometheus"
 )
@@ -49,8 +50,8 @@ type Config struct {
 	// DiskReserve returns the disk reserve in bytes; see SpaceNeeded. Nil means none.
 	DiskReserve func() int64
 
-	migrations   []migration // for tests; nil means those of this program
-	requestBytes int64       // for tests; how much room remembered requests may take
+	migrations   []schema.Migration // for tests; nil means those of this program
+	requestBytes int64              // for tests; how much room remembered requests may take
 }
 
 func (c *Config) normalize() {
@@ -74,6 +75,6 @@ func (c *Config) normalize() {
 	c.TriggerBytes = cmp.Or(c.TriggerBytes, 64<<20)
 	c.requestBytes = cmp.Or(c.requestBytes, maxRequestBytes)
 	if c.migrations == nil {
-		c.migrations = migrations()
+		c.migrations = schema.Migrations()
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
 )
 
 // consistencyChecker compares the rows of a database with one another: what one table says of another
@@ -192,7 +193,7 @@ func (c *consistencyChecker) checkJobs(ctx context.Context, s *dbView) error {
 		c.tallyRelations(j)
 		for i := range j.Attempts {
 			if j.Attempts[i].HasLog {
-				addToHash(&c.logHeads, attemptKey{j.ID, j.Attempts[i].Fence})
+				addToHash(&c.logHeads, record.AttemptKey{j.ID, j.Attempts[i].Fence})
 			}
 		}
 		// A schedule that was deleted and made anew does not count the jobs of the one before.
@@ -220,7 +221,7 @@ func (c *consistencyChecker) tallyRelations(j *job.Job) {
 	for _, id := range slices.Concat(j.Relations.Dependents, j.Relations.AwaitingRetry) {
 		addToHash(&c.dependencies, tie{j.ID, id})
 	}
-	if j.Relations.DedupKey != "" && dedupKeyExpiry(j) == 0 {
+	if j.Relations.DedupKey != "" && record.DedupKeyExpiry(j) == 0 {
 		addToHash(&c.keys, jobKeyPair{job.KeyOf(j.Namespace, j.Relations.DedupKey), j.ID})
 	}
 }
@@ -228,13 +229,13 @@ func (c *consistencyChecker) tallyRelations(j *job.Job) {
 func (c *consistencyChecker) checkQueues(ctx context.Context, s *dbView) error {
 	recount := func(key job.Key, counts [10]int64) {
 		c.reportKey("queue", key, "has wrong job counts", repairByRestore)
-		addCorrection(&c.anomalyLog, "queues", "name", []any{key}, func(q *QueueInfo) bool {
+		addCorrection(&c.anomalyLog, "queues", "name", []any{key}, func(q *record.QueueInfo) bool {
 			q.Namespace, q.Name = key.Split()
 			q.Counts = counts
 			return true
 		})
 	}
-	err := eachNamedDoc(ctx, s, "SELECT name, doc FROM queues", func(key job.Key, q *QueueInfo) error {
+	err := eachNamedDoc(ctx, s, "SELECT name, doc FROM queues", func(key job.Key, q *record.QueueInfo) error {
 		if q.Key() != key {
 			return fmt.Errorf("queue %.40q has another name", key)
 		}
@@ -255,12 +256,12 @@ func (c *consistencyChecker) checkQueues(ctx context.Context, s *dbView) error {
 func (c *consistencyChecker) checkIdempotencyKeys(ctx context.Context, s *dbView) error {
 	return s.each(ctx, "SELECT key, job, hash FROM keys", func(r resultRow) error {
 		var key any // text, which a string could be read from a number as well
-		var row keyRow
+		var row record.KeyRow
 		if err := r.Scan(&key, &row.Job, &row.Hash); err != nil {
 			return err
 		}
 		text, _ := key.(string)
-		if _, name := job.Key(text).Split(); name != "" && name[0] == dedupKeyPrefix && row.expiresAt() != 0 {
+		if _, name := job.Key(text).Split(); name != "" && name[0] == record.DedupKeyPrefix && row.ExpiresAt() != 0 {
 			return nil // a job that had it before may still name it
 		}
 		subtractFromHash(&c.keys, jobKeyPair{job.Key(text), row.Job})
@@ -270,25 +271,25 @@ func (c *consistencyChecker) checkIdempotencyKeys(ctx context.Context, s *dbView
 
 func (c *consistencyChecker) checkLogHeads(ctx context.Context, s *dbView) error {
 	return s.each(ctx, "SELECT job, fence, doc FROM log_heads", func(r resultRow) error {
-		var k attemptKey
-		doc, err := r.scanDoc(&k.job, &k.fence)
+		var k record.AttemptKey
+		doc, err := r.scanDoc(&k.Job, &k.Fence)
 		if err != nil {
 			return err
 		}
-		h, err := decodeDoc[logHead](doc)
+		h, err := record.DecodeDoc[record.LogHead](doc)
 		if err != nil {
 			return err
 		}
 		subtractFromHash(&c.logHeads, k)
-		if !c.checkLogHead(h, k.fence) {
-			return fmt.Errorf("the log of job %d does not count its own lines", k.job)
+		if !c.checkLogHead(h, k.Fence) {
+			return fmt.Errorf("the log of job %d does not count its own lines", k.Job)
 		}
 		return nil
 	})
 }
 
 // checkLogHead reports whether a log's numbers agree with each other, and adds its chunks.
-func (c *consistencyChecker) checkLogHead(h *logHead, fence job.Fence) bool {
+func (c *consistencyChecker) checkLogHead(h *record.LogHead, fence job.Fence) bool {
 	if h.Head < 0 || h.Head > len(h.Chunks) || !h.HeadFull && h.Head != len(h.Chunks) || h.CutLines < 0 ||
 		h.CutLines > 0 && h.Head == len(h.Chunks) {
 		return false
@@ -320,7 +321,7 @@ func (c *consistencyChecker) checkLogChunks(ctx context.Context, s *dbView) erro
 		if err != nil {
 			return err
 		}
-		x, err := decodeDoc[job.LogChunk](doc)
+		x, err := record.DecodeDoc[job.LogChunk](doc)
 		if err != nil {
 			return err
 		}
@@ -333,7 +334,7 @@ func (c *consistencyChecker) checkLogChunks(ctx context.Context, s *dbView) erro
 				return fmt.Errorf("chunk %d of a log lacks lines before line %d", id, line.Seq)
 			}
 			sum.lastSeq = line.Seq
-			sum.bytes += len(line.Text) + logLineOverhead
+			sum.bytes += len(line.Text) + record.LogLineOverhead
 			sum.cut += line.DroppedLines
 			sum.cutBytes += line.DroppedBytes
 		}
@@ -343,14 +344,14 @@ func (c *consistencyChecker) checkLogChunks(ctx context.Context, s *dbView) erro
 }
 
 // eachNamedDoc calls f for the rows of a table whose key is a text, and its document.
-func eachNamedDoc[T any, P document[T]](ctx context.Context, s *dbView, query string, f func(job.Key, *T) error) error {
+func eachNamedDoc[T any, P record.Document[T]](ctx context.Context, s *dbView, query string, f func(job.Key, *T) error) error {
 	return s.each(ctx, query, func(r resultRow) error {
 		var key job.Key
 		doc, err := r.scanDoc(&key)
 		if err != nil {
 			return err
 		}
-		x, err := decodeDoc[T, P](doc)
+		x, err := record.DecodeDoc[T, P](doc)
 		if err != nil {
 			return err
 		}

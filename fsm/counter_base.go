@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // A restore or a recovery discards history, and with it the record of the numbers that were
@@ -65,13 +67,13 @@ func (s *state) nextRev(id job.ID, rev uint64) uint64 {
 func (a *entryApplier) startRecovered() {
 	a.lastID = max(a.lastID, job.ID(a.index)) //nolint:gosec // see maxRestorableID
 	a.feedTrimmed = a.index
-	if a.schema < schemaSettings {
+	if a.schema < schema.Settings {
 		return
 	}
 	next := new(*a.settingsRow())
 	next.RestoreIndex = a.index
 	// Agents may still run attempts that only the lost nodes knew about.
 	next.RestoredAt, next.RestoreHold = a.leaderClock, max(a.activeSettings.LongestLease, next.RestoreHoldRemaining(a.leaderClock))
-	a.settings.Put(settingsKey, next)
+	a.settings.Put(record.SettingsKey, next)
 	a.activeSettings = next.Settings()
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // DeadLetterGroup is a kind of dead letter: jobs of one type that failed in one way.
@@ -95,7 +97,7 @@ func (g *deadLetterGrouper) add(x DeadLetterGroup) {
 func (m *Machine) groupsFromCounters(f *JobFilter, g *deadLetterGrouper) bool {
 	beyond := *f
 	beyond.States, beyond.Queues, beyond.Types, beyond.ErrorKinds, beyond.ErrorGroup = nil, nil, nil, nil, ""
-	if beyond.String() != "" || m.SchemaVersion() < schemaPolicies {
+	if beyond.String() != "" || m.SchemaVersion() < schema.Policies {
 		return false
 	}
 	m.swapMu.RLock()
@@ -106,7 +108,7 @@ func (m *Machine) groupsFromCounters(f *JobFilter, g *deadLetterGrouper) bool {
 	for _, q := range m.state.queues.byKey {
 		ungrouped += q.counts[job.Failed].Load() + q.counts[job.TimedOut].Load()
 	}
-	m.state.errorGroups.Each(func(_ job.Key, x *ErrorGroup) {
+	m.state.errorGroups.Each(func(_ job.Key, x *record.ErrorGroup) {
 		ungrouped -= x.Count
 		if x.Namespace == f.Namespace && matchesAny(f.Queues, x.Queue) && matchesAny(f.Types, x.Type) &&
 			matchesAny(f.ErrorKinds, x.Kind) && (f.ErrorGroup == "" || f.ErrorGroup == x.ID) {
@@ -139,7 +141,7 @@ func (m *Machine) scanGroups(ctx context.Context, f *JobFilter, g *deadLetterGro
 				g.Scanned++
 				one := DeadLetterGroup{ID: j.ErrorGroup, Type: j.Type, Count: 1, Oldest: j.FinishedAt, Newest: j.FinishedAt, NewestJob: j.ID}
 				if j.Error != nil {
-					one.ErrorKind, one.Message = j.Error.Kind, truncateDetail(j.Error.Message)
+					one.ErrorKind, one.Message = j.Error.Kind, record.TruncateDetail(j.Error.Message)
 				}
 				g.add(one)
 			}

@@ -7,6 +7,9 @@ import (
 	"slices"
 	"sort"
 	"sync"
+
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // minDigests is how many recent digests are kept for comparisons with nodes that lag. The history
@@ -65,18 +68,18 @@ func (s *store) writeDigest(d Digest) error {
 	if err != nil {
 		return err
 	}
-	return s.stmts.putDigest.exec(appendChecksum(doc))
+	return s.stmts.putDigest.exec(record.AppendChecksum(doc))
 }
 
 func (s *store) loadDigest(ctx context.Context) (d Digest, err error) {
-	if s.version < schemaDigest {
+	if s.version < schema.Digest {
 		return d, nil
 	}
 	var doc []byte
 	if err := s.lookupPool.QueryRowContext(ctx, "SELECT digest FROM meta").Scan(&doc); err != nil || doc == nil {
 		return d, err
 	}
-	if doc, err = verifyChecksum(doc); err != nil {
+	if doc, err = record.VerifyChecksum(doc); err != nil {
 		return d, err
 	}
 	_, err = binary.Decode(doc, binary.BigEndian, &d)
@@ -87,7 +90,7 @@ func (s *store) loadDigest(ctx context.Context) (d Digest, err error) {
 // the log of another cluster, and must not be compared with the same position in this one.
 func clearDigest(ctx context.Context, tx *sql.Tx) error {
 	var version int
-	if err := tx.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil || version < schemaDigest {
+	if err := tx.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil || version < schema.Digest {
 		return err
 	}
 	_, err := tx.ExecContext(ctx, "UPDATE meta SET digest = NULL")

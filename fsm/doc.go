@@ -36,5 +36,3 @@
 // was received becomes the next generation, a folder of its own (generation.go), and
 // a database is refused beside SQLite's write-ahead log of another one (stamp.go).
 package fsm
-
-//go:generate go run ../internal/msgpgen -unexported rows.go

@@ -6,6 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
 )
 
 // DryRunResult is what apply would make of a submission.
@@ -64,7 +65,7 @@ func (a *entryApplier) dryRunSubmit(c *command.Submit) (*DryRunResult, error) {
 	}
 	a.resolveDelays(c)
 	j := a.draftJob(a.namespace, &c.Spec)
-	waits, lost, err := a.pendingDependencies(j.Spec, prerequisites(j.Spec, behind, c.CompletedDeps))
+	waits, lost, err := a.pendingDependencies(j.Spec, record.Prerequisites(j.Spec, behind, c.CompletedDeps))
 	if err != nil {
 		return nil, err
 	}

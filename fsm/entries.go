@@ -5,6 +5,8 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // Entry is one entry of the log. Data is an encoded command.Entry.
@@ -86,7 +88,7 @@ func (m *Machine) applyLocked(e *Entry, a *entryApplier, items []command.Item) (
 		return nil, 0, err
 	}
 	m.state.lastTime = a.now
-	if a.schema >= schemaDigest {
+	if a.schema >= schema.Digest {
 		a.extendDigest(e.Term, results)
 		m.digests.add(a.digest)
 	}
@@ -115,8 +117,8 @@ func newFeedEntry(a *entryApplier) *feedEntry {
 	copy(x.events, a.events)
 	for i := range a.events {
 		if j := a.events[i].Row; j != nil {
-			x.bytes += jobSize(j)
-			x.exclusiveBytes += jobVersionSize(j)
+			x.bytes += record.JobSize(j)
+			x.exclusiveBytes += record.JobVersionSize(j)
 		}
 	}
 	return x
@@ -130,7 +132,7 @@ func (m *Machine) publish(a *entryApplier) {
 	if len(a.events) > 0 {
 		m.ring.add(a.feedEntry, m.stored.Load())
 	}
-	m.appliedSignal.broadcast()
+	m.appliedSignal.Broadcast()
 }
 
 // wakeFlusher tells the flusher that there is work.

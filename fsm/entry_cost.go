@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
 )
 
 // largeRowBytes is from when on a row is worth asking how large it is, in bytes.
@@ -94,7 +95,7 @@ func (m *Machine) batchCostShare(id job.ID) (n int) {
 			break
 		}
 		share = min(share*max(b.Unfinished(), 1), math.MaxInt32)
-		n += 2 * batchSize(b) / int(share)
+		n += 2 * record.BatchSize(b) / int(share)
 		batch = b.Parent
 	}
 	return n
@@ -217,9 +218,9 @@ func (m *Machine) addRelatedCost(w *EntryCost, namespace string, c *command.Subm
 	}
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
-	ids := prerequisites(s, 0, c.CompletedDeps)
+	ids := record.Prerequisites(s, 0, c.CompletedDeps)
 	if joins {
-		if row, err := m.state.keys.Get(context.Background(), job.KeyOf(namespace, dedupKeyOf(s))); err == nil && row != nil {
+		if row, err := m.state.keys.Get(context.Background(), job.KeyOf(namespace, record.DedupKey(s))); err == nil && row != nil {
 			ids = append(ids, row.Job)
 		}
 	}

@@ -11,6 +11,8 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // Dead letters are counted in groups as they come and go, so that telling which there are
@@ -23,11 +25,11 @@ const (
 	maxErrorGroups   = 10_000
 )
 
-func errorGroupSize(g *ErrorGroup) int { return 400 + len(g.Message) }
+func errorGroupSize(g *record.ErrorGroup) int { return 400 + len(g.Message) }
 
 // errorGroupTable is the table of dead-letter groups, with its row count.
 type errorGroupTable struct {
-	*rowcache.Table[job.Key, ErrorGroup]
+	*rowcache.Table[job.Key, record.ErrorGroup]
 	stateTable
 	count int
 }
@@ -40,12 +42,9 @@ func newErrorGroupTable(s *state, k *tableSpec, m *tableEnv) stateTable {
 
 func (r *errorGroupTable) load(ctx context.Context, st *store) error {
 	err := r.stateTable.load(ctx, st)
-	r.Each(func(job.Key, *ErrorGroup) { r.count++ })
+	r.Each(func(job.Key, *record.ErrorGroup) { r.count++ })
 	return err
 }
-
-// errorGroupKey is that of a group of dead letters of a queue. Names of queues hold no blanks.
-func errorGroupKey(queue job.Key, group string) job.Key { return queue + job.Key(" "+group) }
 
 // assignErrorGroup says to which group a job belongs that is becoming a dead letter, in a row that
 // is not stored yet. Other jobs belong to none.
@@ -54,7 +53,7 @@ func (a *entryApplier) assignErrorGroup(j *job.Job, pattern string) {
 	case !j.State.DeadLetter():
 		j.ErrorGroup = ""
 		return
-	case j.ErrorGroup != "" || a.schema < schemaPolicies:
+	case j.ErrorGroup != "" || a.schema < schema.Policies:
 		return
 	}
 	kind := ""
@@ -65,7 +64,7 @@ func (a *entryApplier) assignErrorGroup(j *job.Job, pattern string) {
 		id   string
 		most int
 	}{{job.ErrorGroupOf(j.Type, kind, pattern), maxErrorPatterns}, {job.ErrorGroupOf(j.Type, kind, ""), maxErrorGroups}} {
-		row, _ := a.errorGroups.Peek(errorGroupKey(j.QueueKey(), group.id))
+		row, _ := a.errorGroups.Peek(record.ErrorGroupKey(j.QueueKey(), group.id))
 		if row != nil || a.errorGroups.count < group.most {
 			j.ErrorGroup = group.id
 			return
@@ -77,7 +76,7 @@ func (a *entryApplier) assignErrorGroup(j *job.Job, pattern string) {
 // may be nil.
 func (a *entryApplier) updateErrorGroups(old, next *job.Job) {
 	if old != nil && old.ErrorGroup != "" {
-		key := errorGroupKey(old.QueueKey(), old.ErrorGroup)
+		key := record.ErrorGroupKey(old.QueueKey(), old.ErrorGroup)
 		if row, _ := a.errorGroups.Peek(key); row != nil && row.Count > 1 {
 			g := new(*row)
 			g.Count--
@@ -90,8 +89,8 @@ func (a *entryApplier) updateErrorGroups(old, next *job.Job) {
 	if next == nil || next.ErrorGroup == "" {
 		return
 	}
-	key := errorGroupKey(next.QueueKey(), next.ErrorGroup)
-	g := &ErrorGroup{Namespace: next.Namespace, Queue: next.Queue, ID: next.ErrorGroup, Type: next.Type, First: a.now}
+	key := record.ErrorGroupKey(next.QueueKey(), next.ErrorGroup)
+	g := &record.ErrorGroup{Namespace: next.Namespace, Queue: next.Queue, ID: next.ErrorGroup, Type: next.Type, First: a.now}
 	if row, _ := a.errorGroups.Peek(key); row != nil {
 		g = new(*row)
 	} else {
@@ -100,7 +99,7 @@ func (a *entryApplier) updateErrorGroups(old, next *job.Job) {
 	g.Count++
 	g.Last, g.Newest = a.now, next.ID
 	if e := next.Error; e != nil {
-		g.Kind, g.Message = e.Kind, truncateDetail(e.Message)
+		g.Kind, g.Message = e.Kind, record.TruncateDetail(e.Message)
 	}
 	a.errorGroups.Put(key, g)
 }
@@ -108,7 +107,7 @@ func (a *entryApplier) updateErrorGroups(old, next *job.Job) {
 // updateCounters keeps the counters: a job was old and is next; either may be nil.
 func (a *entryApplier) updateCounters(old, next *job.Job) {
 	a.state.updateQueueCounts(old, next)
-	if a.schema < schemaPolicies {
+	if a.schema < schema.Policies {
 		return
 	}
 	a.typeCounts.update(old, next, a.now)
@@ -120,28 +119,28 @@ func (a *entryApplier) updateCounters(old, next *job.Job) {
 // counterCheck compares what is counted by type and by group with the jobs of a backup.
 type counterCheck struct {
 	countedAfter job.ID
-	types        map[queueTypeKey]*[10]int64
+	types        map[record.QueueTypeKey]*[10]int64
 	groups       map[job.Key]int64
 }
 
 // loadCounters reads the counters of a backup, before its jobs.
 func (c *consistencyChecker) loadCounters(ctx context.Context, s *dbView) error {
-	c.counterCheck = counterCheck{countedAfter: math.MaxInt64, types: make(map[queueTypeKey]*[10]int64), groups: make(map[job.Key]int64)}
-	if s.version < schemaPolicies {
+	c.counterCheck = counterCheck{countedAfter: math.MaxInt64, types: make(map[record.QueueTypeKey]*[10]int64), groups: make(map[job.Key]int64)}
+	if s.version < schema.Policies {
 		return nil
 	}
 	c.counterCheck.countedAfter = 0 // as in typeCountTable.load, if the row that holds it is missing
 	err := s.each(ctx, "SELECT queue, type, doc FROM type_counts", func(r resultRow) error {
-		var key queueTypeKey
-		doc, err := r.scanDoc(&key.queue, &key.typ)
+		var key record.QueueTypeKey
+		doc, err := r.scanDoc(&key.Queue, &key.Typ)
 		if err != nil {
 			return err
 		}
-		x, err := decodeDoc[TypeCounts](doc)
+		x, err := record.DecodeDoc[record.TypeCounts](doc)
 		if err != nil {
 			return err
 		}
-		if key == (queueTypeKey{}) {
+		if key == (record.QueueTypeKey{}) {
 			c.counterCheck.countedAfter = x.After
 		} else {
 			c.counterCheck.types[key] = &x.Counts
@@ -151,9 +150,9 @@ func (c *consistencyChecker) loadCounters(ctx context.Context, s *dbView) error 
 	if err != nil {
 		return err
 	}
-	return eachNamedDoc(ctx, s, "SELECT name, doc FROM error_groups", func(key job.Key, g *ErrorGroup) error {
+	return eachNamedDoc(ctx, s, "SELECT name, doc FROM error_groups", func(key job.Key, g *record.ErrorGroup) error {
 		c.counterCheck.groups[key] = g.Count
-		if errorGroupKey(job.KeyOf(g.Namespace, g.Queue), g.ID) != key {
+		if record.ErrorGroupKey(job.KeyOf(g.Namespace, g.Queue), g.ID) != key {
 			return fmt.Errorf("dead-letter group %.40q has another name", key)
 		}
 		invalid := g.Count < 1 || !validTimes(g.First, g.Last) || g.Newest > c.lastID
@@ -164,30 +163,32 @@ func (c *consistencyChecker) loadCounters(ctx context.Context, s *dbView) error 
 
 // subtractJob takes a job off what is counted.
 func (c *counterCheck) subtractJob(j *job.Job) {
-	if key := (queueTypeKey{j.QueueKey(), j.Type}); j.ID > c.countedAfter && !j.ExcludedFromTypeCounts && key != (queueTypeKey{}) {
+	if key := (record.QueueTypeKey{j.QueueKey(), j.Type}); j.ID > c.countedAfter && !j.ExcludedFromTypeCounts && key != (record.QueueTypeKey{}) {
 		if c.types[key] == nil {
 			c.types[key] = new([10]int64)
 		}
 		c.types[key][j.State]--
 	}
 	if j.ErrorGroup != "" {
-		c.groups[errorGroupKey(j.QueueKey(), j.ErrorGroup)]--
+		c.groups[record.ErrorGroupKey(j.QueueKey(), j.ErrorGroup)]--
 	}
 }
 
 // reconcileCounters reports the type and dead-letter counters that have a remainder after all jobs
 // were subtracted.
 func (c *consistencyChecker) reconcileCounters() {
-	byName := func(a, b queueTypeKey) int { return cmp.Or(cmp.Compare(a.queue, b.queue), cmp.Compare(a.typ, b.typ)) }
+	byName := func(a, b record.QueueTypeKey) int {
+		return cmp.Or(cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Typ, b.Typ))
+	}
 	for _, key := range slices.SortedFunc(maps.Keys(c.types), byName) {
 		excess := *c.types[key]
 		if excess == [10]int64{} {
 			continue
 		}
-		c.reportKey("queue", key.queue, fmt.Sprintf("has wrong job counts for type %.200q", key.typ), repairByRestore)
-		addCorrection(&c.anomalyLog, "type_counts", "queue, type", []any{key.queue, key.typ}, func(x *TypeCounts) bool {
-			x.Namespace, x.Queue = key.queue.Split()
-			x.Type = key.typ
+		c.reportKey("queue", key.Queue, fmt.Sprintf("has wrong job counts for type %.200q", key.Typ), repairByRestore)
+		addCorrection(&c.anomalyLog, "type_counts", "queue, type", []any{key.Queue, key.Typ}, func(x *record.TypeCounts) bool {
+			x.Namespace, x.Queue = key.Queue.Split()
+			x.Type = key.Typ
 			for state, n := range excess {
 				x.Counts[state] -= n
 			}
@@ -200,7 +201,7 @@ func (c *consistencyChecker) reconcileCounters() {
 			continue
 		}
 		c.reportKey("dead-letter group", key, "has a wrong job count", repairByRestore)
-		addCorrection(&c.anomalyLog, "error_groups", "name", []any{key}, func(g *ErrorGroup) bool {
+		addCorrection(&c.anomalyLog, "error_groups", "name", []any{key}, func(g *record.ErrorGroup) bool {
 			if g.ID == "" { // the row is missing
 				queue, id, _ := strings.Cut(string(key), " ")
 				g.Namespace, g.Queue = job.Key(queue).Split()

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/internal/notify"
 )
 
 // The bounds of the ring, which is bounded in bytes too: Config.RingBytes.
@@ -35,7 +36,7 @@ type eventRing struct {
 	last       job.EventID
 	eventCount int
 	bytes      int
-	appended   broadcaster
+	appended   notify.Broadcaster
 }
 
 // add appends a batch and drops old ones that SQLite has.
@@ -59,7 +60,7 @@ func (r *eventRing) add(x *feedEntry, flushed uint64) {
 		r.entries, r.head = r.entries[:n], 0
 	}
 	r.mu.Unlock()
-	r.appended.broadcast()
+	r.appended.Broadcast()
 }
 
 // reset empties the ring: everything up to base is in SQLite.
@@ -68,7 +69,7 @@ func (r *eventRing) reset(base uint64) {
 	r.entries, r.head, r.eventCount, r.bytes = nil, 0, 0, 0
 	r.base, r.last = base, endOfEntry(base)
 	r.mu.Unlock()
-	r.appended.broadcast()
+	r.appended.Broadcast()
 }
 
 // eventsAfter returns events that follow the cursor, whole entries but perhaps the
@@ -222,7 +223,7 @@ func (s *Subscription) Next(ctx context.Context) ([]job.Event, error) {
 		if err := ctx.Err(); err != nil {
 			return nil, context.Cause(ctx)
 		}
-		arrival := s.m.ring.appended.wait()
+		arrival := s.m.ring.appended.Wait()
 		before := s.cursor
 		if events, err := s.Poll(ctx); err != nil || len(events) > 0 {
 			return events, err
@@ -346,29 +347,4 @@ func (m *Machine) LastEvent() job.EventID {
 	m.ring.mu.RLock()
 	defer m.ring.mu.RUnlock()
 	return m.ring.last
-}
-
-// broadcaster wakes everybody who waits. The zero signal is ready.
-type broadcaster struct {
-	mu sync.Mutex
-	ch chan struct{}
-}
-
-// wait returns a channel that the next broadcast closes.
-func (s *broadcaster) wait() <-chan struct{} {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.ch == nil {
-		s.ch = make(chan struct{})
-	}
-	return s.ch
-}
-
-func (s *broadcaster) broadcast() {
-	s.mu.Lock()
-	if s.ch != nil {
-		close(s.ch)
-		s.ch = nil
-	}
-	s.mu.Unlock()
 }

@@ -6,9 +6,7 @@ import (
 	"fmt"
 	"math"
 	"reflect"
-	"sync/atomic"
 	"testing"
-	"testing/synctest"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -233,28 +231,6 @@ func TestFeed_ofSomeTypes(t *testing.T) {
 	b.apply(submission(nil))
 	changed()
 	readEvents(t, late, 2)
-}
-
-func TestBroadcaster(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		var s broadcaster
-		s.broadcast() // nobody listens
-		var woken atomic.Int64
-		for range 5 {
-			ch := s.wait()
-			go func() { <-ch; woken.Add(1) }()
-		}
-		synctest.Wait()
-		if n := woken.Load(); n != 0 {
-			t.Errorf("%d woke by themselves", n)
-		}
-		s.broadcast()
-		synctest.Wait()
-		if n := woken.Load(); n != 5 {
-			t.Errorf("%d of 5 woke", n)
-		}
-	})
 }
 
 func TestFeedEntryEncoding(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
@@ -116,7 +117,7 @@ func (m *Machine) Flush(context.Context) error {
 func (m *Machine) WaitFlushed(ctx context.Context) error {
 	index := m.applied.Load()
 	for {
-		flushed := m.flushDone.wait()
+		flushed := m.flushDone.Wait()
 		if m.flushed.Load() >= index {
 			return nil
 		}
@@ -208,7 +209,7 @@ func (m *Machine) collectDirty(f *flushBatch, why flushOptions) bool {
 	f.marker, f.migrateTo = why.marker, s.pendingMigration
 	s.pendingMigration = 0
 	f.tables = s.tables
-	s.jobs.writeAllRows = why.allRows || !m.busy.Load() || s.schema < schemaStagedJobs
+	s.jobs.writeAllRows = why.allRows || !m.busy.Load() || s.schema < schema.StagedJobs
 	for _, k := range f.tables {
 		k.takeDirty()
 	}
@@ -239,7 +240,7 @@ func (m *Machine) finishFlush(f *flushBatch, feedBytes int64, why flushOptions) 
 	m.applyMu.Lock()
 	m.state.requests.markFlushed(f.index)
 	m.applyMu.Unlock()
-	m.flushDone.broadcast()
+	m.flushDone.Broadcast()
 }
 
 // release lets go of rows, and keeps the room.

@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/tinylib/msgp/msgp"
 )
 
 // writeFlush writes a flush in one transaction and returns the size of the feed after
 // it. It runs inside the connection's Raw.
-func (s *store) writeFlush(f *flushBatch, feedBytes int64, sync bool, list []migration) (_ int64, err error) {
+func (s *store) writeFlush(f *flushBatch, feedBytes int64, sync bool, list []schema.Migration) (_ int64, err error) {
 	if sync {
 		if err := s.setSynchronous("FULL"); err != nil {
 			return 0, err
@@ -28,7 +30,7 @@ func (s *store) writeFlush(f *flushBatch, feedBytes int64, sync bool, list []mig
 	}
 	if f.migrateTo > s.version {
 		// Rows may need the new tables and columns.
-		if err = migrateTo(s.execRaw, list, s.version, f.migrateTo); err == nil {
+		if err = schema.Migrate(s.execRaw, list, s.version, f.migrateTo); err == nil {
 			err = s.stmts.prepareJobs(context.Background(), s.raw, f.migrateTo)
 		}
 	}
@@ -55,7 +57,7 @@ func (s *store) writeFlush(f *flushBatch, feedBytes int64, sync bool, list []mig
 
 // publishSchemaVersion notes what tables and columns there are, for those who read.
 func (s *store) publishSchemaVersion() {
-	s.hasSegments.Store(s.version >= schemaSegments)
+	s.hasSegments.Store(s.version >= schema.Segments)
 }
 
 // setSynchronous sets what a commit waits for. SQLite does that when it compiles the
@@ -128,7 +130,7 @@ func (s *store) writeFlushRows(f *flushBatch, feedBytes int64) (int64, error) {
 		return 0, err
 	}
 	if m := f.marker; m != nil {
-		if err := s.stmts.putMarker.exec(int64(m.Index), int64(m.Term), int64(m.ConfigurationIndex), copyWithChecksum(m.Configuration)); err != nil { //nolint:gosec // log indexes
+		if err := s.stmts.putMarker.exec(int64(m.Index), int64(m.Term), int64(m.ConfigurationIndex), record.CopyWithChecksum(m.Configuration)); err != nil { //nolint:gosec // log indexes
 			return 0, err
 		}
 	}
@@ -137,7 +139,7 @@ func (s *store) writeFlushRows(f *flushBatch, feedBytes int64) (int64, error) {
 	}
 	next := s.stamp.next()
 	err = s.stmts.putMeta.exec(int64(f.index), int64(f.term), int64(f.lastTime), int64(f.lastID), f.lastChunk, f.clusterID, //nolint:gosec // log indexes
-		int64(f.feedTrimmed), feedBytes, int64(f.conf.index), copyWithChecksum(f.conf.data), next[:]) //nolint:gosec // log indexes
+		int64(f.feedTrimmed), feedBytes, int64(f.conf.index), record.CopyWithChecksum(f.conf.data), next[:]) //nolint:gosec // log indexes
 	s.stamp = next // after an error the machine is at its end
 	return feedBytes, err
 }
@@ -148,13 +150,13 @@ func (f *flushBatch) encode(v msgp.Marshaler) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	f.buf = appendChecksum(doc)
+	f.buf = record.AppendChecksum(doc)
 	return f.buf, nil
 }
 
 func (s *store) writeFeed(f *flushBatch, size int64) (int64, error) {
 	for _, x := range f.feed {
-		f.buf = appendChecksum(appendFeedEntry(f.buf[:0], x))
+		f.buf = record.AppendChecksum(appendFeedEntry(f.buf[:0], x))
 		size += int64(len(f.buf))
 		if err := s.stmts.putFeed.exec(int64(x.index), f.buf); err != nil { //nolint:gosec // a log index
 			return 0, err
@@ -173,7 +175,7 @@ func (s *store) writeFeed(f *flushBatch, size int64) (int64, error) {
 		s.feedTrimmed = f.feedTrimmed
 	}
 	for i := range f.requests {
-		f.buf = appendChecksum(append(f.buf[:0], f.requests[i].doc...))
+		f.buf = record.AppendChecksum(append(f.buf[:0], f.requests[i].doc...))
 		if err := s.stmts.putRequests.exec(f.requests[i].row, f.buf); err != nil {
 			return 0, err
 		}

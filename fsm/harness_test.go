@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // harness is a machine with a running flusher and the log that it was fed.
@@ -85,7 +86,7 @@ func skipIfShort(t *testing.T) {
 func setupNewest(t testing.TB) *harness {
 	t.Helper()
 	b := setup(t, Config{})
-	b.mustApply(&command.Migrate{To: NewestSchema})
+	b.mustApply(&command.Migrate{To: schema.Newest})
 	return b
 }
 
@@ -170,7 +171,7 @@ func (b *harness) mustApply(c command.Command) command.Result {
 // setSetting sets a setting of the cluster.
 func (b *harness) setSetting(name string, value int64) {
 	b.t.Helper()
-	b.mustApply(&command.Migrate{To: NewestSchema})
+	b.mustApply(&command.Migrate{To: schema.Newest})
 	b.mustApply(&command.SetSettings{Set: []job.SettingValue{{Name: name, Value: value}}})
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 func jobTypeSize(t *job.Type) int {
@@ -141,7 +142,7 @@ func (a *entryApplier) pauseType(c *command.PauseType) error {
 
 // checkTypes reads the types of a backup.
 func (c *consistencyChecker) checkTypes(ctx context.Context, s *dbView) error {
-	if s.version < schemaPolicies {
+	if s.version < schema.Policies {
 		return nil
 	}
 	return eachNamedDoc(ctx, s, "SELECT name, doc FROM types", func(key job.Key, x *job.Type) error {

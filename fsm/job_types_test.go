@@ -5,6 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 func TestTypes(t *testing.T) {
@@ -89,7 +90,7 @@ func TestQueuePausedUntil(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	b.mustReject(&command.SetQueue{Queue: "mail", Paused: true, Until: 5}, "schema_too_old")
-	b.mustApply(&command.Migrate{To: NewestSchema})
+	b.mustApply(&command.Migrate{To: schema.Newest})
 	until := b.now + 1000
 	b.mustApply(&command.SetRetention{Queue: "mail", Retention: &job.Retention{Completed: job.Hour}})
 	b.mustApply(&command.SetQueue{Queue: "mail", Paused: true, Until: until})

@@ -8,6 +8,8 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // maxLimits bounds how many limits may be declared: their rows stay in memory, and each is
@@ -22,7 +24,7 @@ func limitSize(l *job.Limit) int {
 	return n
 }
 
-func rateSize(*rateRow) int { return 200 }
+func rateSize(*record.RateRow) int { return 200 }
 
 // Limits returns all limits that are declared or paused, by namespace and key.
 func (m *Machine) Limits() []*job.Limit {
@@ -61,25 +63,25 @@ func (m *Machine) NextRateStart(key job.Key) int64 {
 func (m *Machine) HasRatesBefore(next int64) (found bool) {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
-	m.state.rates.Each(func(_ job.Key, r *rateRow) { found = found || r.Next < next })
+	m.state.rates.Each(func(_ job.Key, r *record.RateRow) { found = found || r.Next < next })
 	return found
 }
 
 // chargeRate notes that something has started that names the key of a rate. Nodes of a version
 // before that schema pass over it.
 func (a *entryApplier) chargeRate(m command.RateCharge) {
-	if a.schema < schemaPolicies {
+	if a.schema < schema.Policies {
 		return
 	}
 	next := int64(a.now)*1000 + m.After
 	if old, _ := a.rates.Peek(m.Key); old == nil || old.Next < next {
-		a.rates.Put(m.Key, &rateRow{Next: next})
+		a.rates.Put(m.Key, &record.RateRow{Next: next})
 	}
 }
 
 // pruneRates removes rows that bound nothing any more.
 func (a *entryApplier) pruneRates(c *command.ForgetRates) error {
-	removeWhere(a.rates, func(r *rateRow) bool { return r.Next < c.Before })
+	removeWhere(a.rates, func(r *record.RateRow) bool { return r.Next < c.Before })
 	return nil
 }
 
@@ -217,7 +219,7 @@ func ErrNoLimit(key string) *job.Error {
 
 // checkLimits reads the limits of a backup.
 func (c *consistencyChecker) checkLimits(ctx context.Context, s *dbView) error {
-	if s.version < schemaPolicies {
+	if s.version < schema.Policies {
 		return nil
 	}
 	err := eachNamedDoc(ctx, s, "SELECT key, doc FROM limits", func(id job.Key, l *job.Limit) error {
@@ -231,10 +233,10 @@ func (c *consistencyChecker) checkLimits(ctx context.Context, s *dbView) error {
 	if err != nil {
 		return err
 	}
-	return eachNamedDoc(ctx, s, "SELECT key, doc FROM rates", func(key job.Key, r *rateRow) error {
-		if r.Next < 0 || r.Next/1000 > int64(maxTimestamp) {
+	return eachNamedDoc(ctx, s, "SELECT key, doc FROM rates", func(key job.Key, r *record.RateRow) error {
+		if r.Next < 0 || r.Next/1000 > int64(record.MaxTimestamp) {
 			c.reportKey("rate limiter", key, problemTimestamp, repairByRestore)
-			addCorrection(&c.anomalyLog, "rates", "key", []any{key}, func(*rateRow) bool { return false })
+			addCorrection(&c.anomalyLog, "rates", "key", []any{key}, func(*record.RateRow) bool { return false })
 		}
 		return nil
 	})

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
 )
 
 const (
@@ -63,8 +64,8 @@ func (s *store) loadMeta(ctx context.Context, to *state) (marker SnapshotMarker,
 	if err != nil {
 		return marker, feedBytes, err
 	}
-	if to.raftConfig.data, err = verifyChecksum(to.raftConfig.data); err == nil {
-		marker.Configuration, err = verifyChecksum(marker.Configuration)
+	if to.raftConfig.data, err = record.VerifyChecksum(to.raftConfig.data); err == nil {
+		marker.Configuration, err = record.VerifyChecksum(marker.Configuration)
 	}
 	return marker, feedBytes, explainError(s.path, err)
 }

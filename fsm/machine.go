@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/internal/notify"
+	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
@@ -38,8 +40,8 @@ type Machine struct {
 	loadCount     atomic.Uint64 // see Loads
 	schema        atomic.Int64
 	clusterID     atomic.Pointer[string]
-	appliedSignal broadcaster // applied has moved
-	eventBuf      []job.Event // buffer of apply
+	appliedSignal notify.Broadcaster // applied has moved
+	eventBuf      []job.Event        // buffer of apply
 	ring          eventRing
 
 	flushState
@@ -68,7 +70,7 @@ type flushState struct {
 	flushed   atomic.Uint64 // and queries find all that they have changed
 	synced    atomic.Uint64 // fsynced
 
-	flushDone broadcaster // flushed has advanced
+	flushDone notify.Broadcaster // flushed has advanced
 
 	wake       chan struct{} // something is dirty
 	wakeUrgent chan struct{} // much is
@@ -77,8 +79,8 @@ type flushState struct {
 // rowLoaders are the by-id reads of the overlay tables.
 type rowLoaders struct {
 	job     func(context.Context, job.ID) (*job.Job, error)
-	key     func(context.Context, job.Key) (*keyRow, error)
-	head    func(context.Context, attemptKey) (*logHead, error)
+	key     func(context.Context, job.Key) (*record.KeyRow, error)
+	head    func(context.Context, record.AttemptKey) (*record.LogHead, error)
 	chunk   func(context.Context, int64) (*job.LogChunk, error)
 	batch   func(context.Context, job.ID) (*job.Batch, error)
 	version func(context.Context, job.Key) (*job.WorkflowVersion, error)
@@ -145,9 +147,11 @@ func (m *Machine) openGeneration(ctx context.Context) error {
 	// The loaders look up the store each time: Install replaces it. They are
 	// called by readers and by apply, which both keep Install away.
 	s := newState(&m.cfg, rowLoaders{
-		job:   func(ctx context.Context, id job.ID) (*job.Job, error) { return m.store.readJob(ctx, id) },
-		key:   func(ctx context.Context, key job.Key) (*keyRow, error) { return m.store.readKey(ctx, key) },
-		head:  func(ctx context.Context, k attemptKey) (*logHead, error) { return m.store.readLogHead(ctx, k) },
+		job: func(ctx context.Context, id job.ID) (*job.Job, error) { return m.store.readJob(ctx, id) },
+		key: func(ctx context.Context, key job.Key) (*record.KeyRow, error) { return m.store.readKey(ctx, key) },
+		head: func(ctx context.Context, k record.AttemptKey) (*record.LogHead, error) {
+			return m.store.readLogHead(ctx, k)
+		},
 		chunk: func(ctx context.Context, id int64) (*job.LogChunk, error) { return m.store.readLogChunk(ctx, id) },
 		batch: func(ctx context.Context, id job.ID) (*job.Batch, error) {
 			return queryDoc[job.Batch](ctx, m.store, "batch", sqlGetBatch, int64(id))
@@ -192,7 +196,7 @@ func (m *Machine) openGeneration(ctx context.Context) error {
 	m.feedSize.Store(feedBytes)
 	m.loadCount.Add(1)
 	m.ring.reset(s.index)
-	m.flushDone.broadcast()
+	m.flushDone.Broadcast()
 	return nil
 }
 
@@ -220,8 +224,8 @@ func (m *Machine) fail(err error) {
 	if m.fatalErr.Load() == nil {
 		m.fatalErr.Store(&err)
 		close(m.stopped)
-		m.appliedSignal.broadcast()
-		m.ring.appended.broadcast()
+		m.appliedSignal.Broadcast()
+		m.ring.appended.Broadcast()
 	}
 }
 
@@ -260,7 +264,7 @@ func (m *Machine) setPosition(index, term uint64) {
 // WaitApplied blocks until entry index was applied here.
 func (m *Machine) WaitApplied(ctx context.Context, index uint64) error {
 	for {
-		moved := m.appliedSignal.wait()
+		moved := m.appliedSignal.Wait()
 		if m.applied.Load() >= index {
 			return nil
 		}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-
+	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
@@ -68,7 +68,7 @@ func TestBackPressure(t *testing.T) {
 		}
 		b := &harness{t: t, m: m, now: 1, stop: func() {}}
 		t.Cleanup(b.close)
-		b.mustApply(&command.Migrate{To: NewestSchema})
+		b.mustApply(&command.Migrate{To: schema.Newest})
 		big := submission(func(x *job.Spec) { x.Payload = make([]byte, 10_000) })
 		for range 50 {
 			b.mustApply(big)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
 )
 
 // largeSubmit is a payload of the largest size.
@@ -30,7 +31,7 @@ func TestLargeJobsAreBoundedInBytes(t *testing.T) {
 			t.Errorf("%s: %d bytes of jobs are in memory", when, held)
 		}
 		sum := int64(0)
-		b.m.state.jobs.Each(func(_ job.ID, j *job.Job) { sum += int64(jobSize(j)) })
+		b.m.state.jobs.Each(func(_ job.ID, j *job.Job) { sum += int64(record.JobSize(j)) })
 		if held := b.m.state.jobs.Stats.Bytes(); sum != held {
 			t.Errorf("%s: %d bytes are counted, there are %d", when, held, sum)
 		}
@@ -54,7 +55,7 @@ func TestLargeJobsAreBoundedInBytes(t *testing.T) {
 				}
 				size := 0
 				for _, j := range page {
-					got, size = append(got, j.ID), size+jobSize(j)
+					got, size = append(got, j.ID), size+record.JobSize(j)
 				}
 				if size > 2*maxPageBytes+job.MaxPayload {
 					t.Fatalf("a page has %d bytes", size)
@@ -94,7 +95,7 @@ func TestLargeJobsAreBoundedInBytes(t *testing.T) {
 			}
 			size := 0
 			for _, j := range page {
-				after, got, size = j.ID, append(got, j.ID), size+jobSize(j)
+				after, got, size = j.ID, append(got, j.ID), size+record.JobSize(j)
 			}
 			if size > maxActivePageBytes+2*job.MaxPayload {
 				t.Fatalf("a page has %d bytes", size)

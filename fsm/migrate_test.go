@@ -8,22 +8,23 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // futureMigrations are migrations that a later version could have.
-func futureMigrations() []migration {
+func futureMigrations() []schema.Migration {
 	return append(
-		migrations(),
-		migration{version: NewestSchema + 1, sql: "CREATE TABLE two (id INTEGER PRIMARY KEY); INSERT INTO two VALUES (7);"},
-		migration{version: NewestSchema + 2, sql: "ALTER TABLE two ADD COLUMN name TEXT; UPDATE two SET name = 'seven'"},
+		schema.Migrations(),
+		schema.Migration{Version: schema.Newest + 1, SQL: "CREATE TABLE two (id INTEGER PRIMARY KEY); INSERT INTO two VALUES (7);"},
+		schema.Migration{Version: schema.Newest + 2, SQL: "ALTER TABLE two ADD COLUMN name TEXT; UPDATE two SET name = 'seven'"},
 	)
 }
 
 func TestMigrationsAreInOrder(t *testing.T) {
 	t.Parallel()
-	for i, m := range migrations() {
-		if m.version != i+1 {
-			t.Errorf("migration %d has version %d", i, m.version)
+	for i, m := range schema.Migrations() {
+		if m.Version != i+1 {
+			t.Errorf("migration %d has version %d", i, m.Version)
 		}
 	}
 }
@@ -45,8 +46,8 @@ func TestMigrate(t *testing.T) {
 	t.Run("the command migrates with the rows of its entry, in one transaction", func(t *testing.T) {
 		b := setup(t, Config{migrations: futureMigrations()})
 		first := b.mustApply(submission(nil)).Job
-		r := b.apply(submission(nil), &command.Migrate{To: NewestSchema + 2}, submission(nil))
-		if r[1].Err != nil || b.m.SchemaVersion() != NewestSchema+2 {
+		r := b.apply(submission(nil), &command.Migrate{To: schema.Newest + 2}, submission(nil))
+		if r[1].Err != nil || b.m.SchemaVersion() != schema.Newest+2 {
 			t.Fatalf("%+v, version %d", r, b.m.SchemaVersion())
 		}
 		for range 2 {
@@ -54,7 +55,7 @@ func TestMigrate(t *testing.T) {
 			if err := b.m.store.listPool.QueryRowContext(t.Context(), "SELECT name FROM two WHERE id = 7").Scan(&name); err != nil || name != "seven" {
 				t.Errorf("got %q, %v", name, err)
 			}
-			if version(b) != NewestSchema+2 || b.m.SchemaVersion() != NewestSchema+2 {
+			if version(b) != schema.Newest+2 || b.m.SchemaVersion() != schema.Newest+2 {
 				t.Errorf("version %d, stored %d", b.m.SchemaVersion(), version(b))
 			}
 			for id := first; id < first+3; id++ {
@@ -62,8 +63,8 @@ func TestMigrate(t *testing.T) {
 			}
 			b.reopen()
 		}
-		b.mustApply(&command.Migrate{To: NewestSchema + 1}) // backwards: nothing happens
-		if b.m.SchemaVersion() != NewestSchema+2 {
+		b.mustApply(&command.Migrate{To: schema.Newest + 1}) // backwards: nothing happens
+		if b.m.SchemaVersion() != schema.Newest+2 {
 			t.Errorf("version %d", b.m.SchemaVersion())
 		}
 		b.dispatch(first) // the statements still work
@@ -71,26 +72,26 @@ func TestMigrate(t *testing.T) {
 	})
 	t.Run("step by step", func(t *testing.T) {
 		b := setup(t, Config{migrations: futureMigrations()})
-		b.mustApply(&command.Migrate{To: NewestSchema + 1})
+		b.mustApply(&command.Migrate{To: schema.Newest + 1})
 		b.reopen()
-		b.mustApply(&command.Migrate{To: NewestSchema + 2})
+		b.mustApply(&command.Migrate{To: schema.Newest + 2})
 		b.reopen()
-		if b.m.SchemaVersion() != NewestSchema+2 {
+		if b.m.SchemaVersion() != schema.Newest+2 {
 			t.Errorf("version %d", b.m.SchemaVersion())
 		}
 	})
 	t.Run("a program that doesn't know the version refuses the database", func(t *testing.T) {
 		b := setup(t, Config{migrations: futureMigrations()})
-		b.mustApply(&command.Migrate{To: NewestSchema + 2})
+		b.mustApply(&command.Migrate{To: schema.Newest + 2})
 		b.close()
 		_, err := Open(t.Context(), Config{Dir: b.cfg.Dir})
 		wantCode(t, err, "schema_too_new")
-		if !strings.Contains(err.Error(), fmt.Sprint("version ", NewestSchema+2)) || !strings.Contains(err.Error(), fmt.Sprint("up to ", NewestSchema)) {
+		if !strings.Contains(err.Error(), fmt.Sprint("version ", schema.Newest+2)) || !strings.Contains(err.Error(), fmt.Sprint("up to ", schema.Newest)) {
 			t.Errorf("got %q", err)
 		}
 	})
 	t.Run("a migration that fails leaves the database as it was", func(t *testing.T) {
-		list := append(migrations(), migration{version: NewestSchema + 1, sql: "CREATE TABLE two (id INTEGER); CREATE TABLE jobs (id INTEGER)"})
+		list := append(schema.Migrations(), schema.Migration{Version: schema.Newest + 1, SQL: "CREATE TABLE two (id INTEGER); CREATE TABLE jobs (id INTEGER)"})
 		dir := t.TempDir()
 		m, err := Open(t.Context(), Config{Dir: dir, migrations: list})
 		if err != nil {
@@ -99,12 +100,12 @@ func TestMigrate(t *testing.T) {
 		b := &harness{t: t, m: m, now: 1}
 		b.mustApply(submission(nil))
 		b.flush()
-		e := command.Entry{Time: 5, Items: []command.Item{{Command: submission(nil)}, {Command: &command.Migrate{To: NewestSchema + 1}}}}
+		e := command.Entry{Time: 5, Items: []command.Item{{Command: submission(nil)}, {Command: &command.Migrate{To: schema.Newest + 1}}}}
 		data, err := e.Append(nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := m.Apply([]Entry{{Index: 2, Term: 1, Data: data}}); err == nil || !strings.Contains(err.Error(), fmt.Sprint("version ", NewestSchema+1)) {
+		if _, err := m.Apply([]Entry{{Index: 2, Term: 1, Data: data}}); err == nil || !strings.Contains(err.Error(), fmt.Sprint("version ", schema.Newest+1)) {
 			t.Errorf("apply: %v", err)
 		}
 		if err := m.Run(t.Context()); err == nil {
@@ -147,7 +148,7 @@ func TestMigrate_while_reading(t *testing.T) {
 				}
 			}
 		}()
-		b.mustApply(&command.Migrate{To: NewestSchema})
+		b.mustApply(&command.Migrate{To: schema.Newest})
 		close(done)
 		if err := <-failed; err != nil {
 			t.Fatal(err)

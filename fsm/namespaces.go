@@ -10,10 +10,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
-
-// schemaNamespaces is the first version that has namespaces besides the default one.
-const schemaNamespaces = 4
 
 // maxNamespaces bounds how many there may be: their rows stay in memory.
 const maxNamespaces = 10_000
@@ -191,7 +189,7 @@ func (n *NamespaceInfo) checkEmpty() *job.Error {
 
 // checkNamespaces reads the namespaces of a backup. Everything else must be in one of them.
 func (c *consistencyChecker) checkNamespaces(ctx context.Context, s *dbView) error {
-	if s.version < schemaNamespaces {
+	if s.version < schema.Namespaces {
 		return nil
 	}
 	return eachNamedDoc(ctx, s, "SELECT name, doc FROM namespaces", func(key job.Key, x *job.Namespace) error {

@@ -9,6 +9,8 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 func operationSize(o *job.Operation) int {
@@ -159,7 +161,7 @@ func (a *entryApplier) applyOperationToJob(o *job.Operation, id job.ID) error {
 func recordOperationFailure(o *job.Operation, id job.ID, message string) {
 	o.Failed++
 	if len(o.Errors) < job.MaxOperationErrors {
-		o.Errors = append(slices.Clip(o.Errors), job.JobError{Job: id, Message: truncateDetail(message)})
+		o.Errors = append(slices.Clip(o.Errors), job.JobError{Job: id, Message: record.TruncateDetail(message)})
 	}
 }
 
@@ -190,7 +192,7 @@ func (a *entryApplier) endOperation(c *command.EndOperation, r *command.Result) 
 	o.Rev = a.nextRev(o.ID, o.Rev)
 	state := job.OperationCancelled
 	if c.Error != "" {
-		state, o.Error = job.OperationFailed, truncateDetail(c.Error)
+		state, o.Error = job.OperationFailed, record.TruncateDetail(c.Error)
 	}
 	a.finishOperation(o, state)
 	a.operations.Put(o.Key(), o)
@@ -211,7 +213,7 @@ func (a *entryApplier) deleteOperations(c *command.ForgetOperations, r *command.
 
 // checkOperations reads the operations of a backup.
 func (c *consistencyChecker) checkOperations(ctx context.Context, s *dbView) error {
-	if s.version < schemaPolicies {
+	if s.version < schema.Policies {
 		return nil
 	}
 	return eachNamedDoc(ctx, s, "SELECT name, doc FROM operations", func(key job.Key, o *job.Operation) error {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 var updatePlans = flag.Bool("update", false, "rewrite the golden files")
@@ -19,7 +20,7 @@ func TestQueryPlans(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	b.mustApply(submission(nil))
-	b.mustApply(&command.Migrate{To: NewestSchema})
+	b.mustApply(&command.Migrate{To: schema.Newest})
 	b.mustApply(submission(func(x *job.Spec) { x.Queue = "b" }))
 	b.flush()
 	// The rest of a filter never changes which index is walked.

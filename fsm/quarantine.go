@@ -14,7 +14,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/obs"
-
 	"modernc.org/sqlite"
 	sqlite3 "modernc.org/sqlite/lib"
 )
@@ -143,7 +142,7 @@ func (m *Machine) Reset(ctx context.Context) (quarantined string, err error) {
 		return "", err
 	}
 	m.pinFiles()
-	m.appliedSignal.broadcast()
+	m.appliedSignal.Broadcast()
 	m.log.InfoContext(ctx, "database quarantined, an empty one begun", obs.Path(quarantined))
 	return quarantined, nil
 }

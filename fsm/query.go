@@ -3,6 +3,8 @@ package fsm
 import (
 	"context"
 	"database/sql"
+
+	"github.com/orrery-io/orrery/fsm/record"
 )
 
 // resultRow is one row of a result.
@@ -15,7 +17,7 @@ func (r resultRow) scanDoc(cols ...any) ([]byte, error) {
 	if err := r.Scan(append(cols, &doc)...); err != nil {
 		return nil, err
 	}
-	return verifyChecksum(doc)
+	return record.VerifyChecksum(doc)
 }
 
 // eachRow calls f for every row of a query, on the pool for lists.

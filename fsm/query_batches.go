@@ -6,11 +6,13 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // Batch returns the newest version of a batch, or job.ErrBatchNotFound.
 func (m *Machine) Batch(ctx context.Context, id job.ID) (*job.Batch, error) {
-	if m.SchemaVersion() < schemaPolicies {
+	if m.SchemaVersion() < schema.Policies {
 		return nil, job.ErrBatchNotFound
 	}
 	m.swapMu.RLock()
@@ -90,7 +92,7 @@ const batchPageBytes = 1 << 20
 // before the batch after (0 for the beginning). next is where to go on, 0 at the end. It may
 // be a flush old.
 func (m *Machine) Batches(ctx context.Context, f BatchFilter, after job.ID, limit int) (list []*job.Batch, next job.ID, err error) {
-	if m.SchemaVersion() < schemaPolicies {
+	if m.SchemaVersion() < schema.Policies {
 		return nil, 0, nil
 	}
 	const chunk = 200
@@ -114,7 +116,7 @@ func (m *Machine) Batches(ctx context.Context, f BatchFilter, after job.ID, limi
 			}
 			if next = id; b != nil && f.matches(b) {
 				list = append(list, b)
-				size += batchSize(b)
+				size += record.BatchSize(b)
 			}
 		}
 		if len(ids) < chunk {
@@ -127,7 +129,7 @@ func (m *Machine) Batches(ctx context.Context, f BatchFilter, after job.ID, limi
 // CancellingBatches lists the batches of all namespaces that are being cancelled, after a
 // flush if there are any.
 func (m *Machine) CancellingBatches(ctx context.Context) (ids []job.ID, err error) {
-	if m.SchemaVersion() < schemaPolicies || m.CountBatches()[job.BatchCancelling] == 0 {
+	if m.SchemaVersion() < schema.Policies || m.CountBatches()[job.BatchCancelling] == 0 {
 		return nil, nil
 	}
 	if err := m.Flush(ctx); err != nil {
@@ -142,7 +144,7 @@ func (m *Machine) CancellingBatches(ctx context.Context) (ids []job.ID, err erro
 
 // AllBatches is like AllRuns for batches.
 func (m *Machine) AllBatches(ctx context.Context, after job.ID, limit int) (list []*job.Batch, err error) {
-	if m.SchemaVersion() < schemaPolicies {
+	if m.SchemaVersion() < schema.Policies {
 		return nil, nil
 	}
 	size := 0
@@ -152,7 +154,7 @@ func (m *Machine) AllBatches(ctx context.Context, after job.ID, limit int) (list
 		if err != nil {
 			return false, err
 		}
-		b, err := decodeDoc[job.Batch](doc)
+		b, err := record.DecodeDoc[job.Batch](doc)
 		if err != nil {
 			return false, err
 		}

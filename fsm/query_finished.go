@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 const sqlFinishedJobs = `SELECT id, state, finished_at, coalesce(retention, 0), created_at, coalesce(keyed, 0), place
@@ -61,8 +63,8 @@ func (m *Machine) FinishedJobs(ctx context.Context, q FinishedJobsQuery) (rows [
 	if !q.WithNames {
 		query = strings.Replace(query, "place", "''", 1)
 	}
-	query = adaptToSchema(s.version, query)
-	if s.version < schemaSettings {
+	query = record.AdaptToSchema(s.version, query)
+	if s.version < schema.Settings {
 		query = strings.Replace(query, "coalesce(keyed, 0)", "0", 1)
 	}
 	add := func(e FinishedJob) (more bool) {
@@ -70,7 +72,7 @@ func (m *Machine) FinishedJobs(ctx context.Context, q FinishedJobsQuery) (rows [
 		return len(rows) < q.Limit
 	}
 	err = s.inReadTx(ctx, func(db queryer) error {
-		x := jobScan{q: db, ascending: true, from: q.After, skipSegments: !s.hasSegments.Load(), noSegmentIndex: s.version < schemaSegmentIndex, skipRange: q.SkipRange}
+		x := jobScan{q: db, ascending: true, from: q.After, skipSegments: !s.hasSegments.Load(), noSegmentIndex: s.version < schema.SegmentIndex, skipRange: q.SkipRange}
 		x.where, x.args = " AND (finished_from <= ? OR due <= ?)", []any{int64(q.Now.Add(-q.MinRetention)), int64(q.Now)}
 		x.visit = func(p *packedJob) (bool, error) {
 			j, err := p.decode()
@@ -78,7 +80,7 @@ func (m *Machine) FinishedJobs(ctx context.Context, q FinishedJobsQuery) (rows [
 				return false, err
 			}
 			e := FinishedJob{ID: j.ID, State: j.State, FinishedAt: j.FinishedAt, Retention: j.Retention, CreatedAt: j.CreatedAt, Queue: j.QueueKey(), Type: j.Type}
-			e.decodeKeyedColumn(keyedColumn(j))
+			e.decodeKeyedColumn(record.KeyedColumn(j))
 			return add(e), nil
 		}
 		return x.mergeWithRows(ctx, query, []any{int64(q.After), q.Limit}, func(r resultRow) (job.ID, func() (bool, error), error) {
@@ -86,7 +88,7 @@ func (m *Machine) FinishedJobs(ctx context.Context, q FinishedJobsQuery) (rows [
 			var keyed int64
 			var place string
 			err := r.Scan(&e.ID, &e.State, &e.FinishedAt, &e.Retention, &e.CreatedAt, &keyed, &place)
-			e.Queue, e.Type = splitPlace(place)
+			e.Queue, e.Type = record.SplitPlace(place)
 			e.decodeKeyedColumn(keyed)
 			return e.ID, func() (bool, error) { return add(e), nil }, err
 		})

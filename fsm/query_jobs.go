@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
 )
 
 // JobFilter says which jobs a question is about.
@@ -55,7 +56,7 @@ func (m *Machine) ListJobs(ctx context.Context, f JobFilter, after job.ID, limit
 				return nil
 			}
 			page.Jobs = append(page.Jobs, j)
-			size += jobSize(j)
+			size += record.JobSize(j)
 		}
 	})
 	page.Scanned = x.scanned
@@ -217,7 +218,7 @@ func (m *Machine) countFromTypes(f JobFilter) (n int64, ok bool) {
 		each(key, &q.counts, 1)
 	}
 	for key, t := range m.state.typeCounts.byKey {
-		if some := each(key.queue, &t.counts, -1); slices.Contains(types, key.typ) {
+		if some := each(key.Queue, &t.counts, -1); slices.Contains(types, key.Typ) {
 			n += some
 		}
 	}

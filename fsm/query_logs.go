@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
 )
 
 // LogQuery says which lines of a job's log are wanted.
@@ -63,7 +64,7 @@ func (m *Machine) JobLog(ctx context.Context, id job.ID, q LogQuery) ([]LogRow, 
 
 // tailStart returns the value of After that leaves the last q.Tail lines of the query. It keeps only
 // one chunk at a time.
-func (m *Machine) tailStart(ctx context.Context, head *logHead, q LogQuery) (int64, error) {
+func (m *Machine) tailStart(ctx context.Context, head *record.LogHead, q LogQuery) (int64, error) {
 	left := q.Tail
 	for _, c := range slices.Backward(head.Chunks) {
 		chunk, err := m.state.logChunks.Get(ctx, c.ID)
@@ -87,7 +88,7 @@ func (m *Machine) tailStart(ctx context.Context, head *logHead, q LogQuery) (int
 
 // attemptLog appends the lines of one attempt.
 func (m *Machine) attemptLog(ctx context.Context, rows []LogRow, id job.ID, a *job.Attempt, q LogQuery) ([]LogRow, error) {
-	head, err := m.state.logHeads.Get(ctx, attemptKey{id, a.Fence})
+	head, err := m.state.logHeads.Get(ctx, record.AttemptKey{id, a.Fence})
 	if err != nil || head == nil {
 		return rows, err
 	}
@@ -132,7 +133,7 @@ func (m *Machine) attemptLog(ctx context.Context, rows []LogRow, id job.ID, a *j
 func (m *Machine) LogSeq(ctx context.Context, id job.ID, fence job.Fence) (int64, error) {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
-	head, err := m.state.logHeads.Get(ctx, attemptKey{id, fence})
+	head, err := m.state.logHeads.Get(ctx, record.AttemptKey{id, fence})
 	switch {
 	case err != nil:
 		return 0, m.readError(err)

@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
 )
 
 // The questions of the scheduler about jobs that may run, see query_scheduler.go.
@@ -48,25 +49,17 @@ func ReadyGroupOf(j *job.Job) ReadyGroup { return ReadyGroup{j.QueueKey(), j.Typ
 
 // args begins the arguments of a query about the group.
 func (g *ReadyGroup) args(more ...any) []any {
-	return append([]any{placeColumn(g.Queue, g.Type), claimsColumn(g.Claims)}, more...)
-}
-
-// claimsColumn is NULL for none.
-func claimsColumn(k job.ConstraintKey) any {
-	if k == "" {
-		return nil
-	}
-	return []byte(k)
+	return append([]any{record.PlaceColumn(g.Queue, g.Type), record.ClaimsColumn(g.Claims)}, more...)
 }
 
 // advanceReadyGroup moves g to the group that follows it before a place, and reports whether there is
 // one.
 func (m *Machine) advanceReadyGroup(ctx context.Context, g *ReadyGroup, end string) (found bool, err error) {
 	if g.Type != "" {
-		found, err = m.seekReadyGroup(ctx, g, sqlNextClaims, placeColumn(g.Queue, g.Type), append([]byte{}, g.Claims...))
+		found, err = m.seekReadyGroup(ctx, g, sqlNextClaims, record.PlaceColumn(g.Queue, g.Type), append([]byte{}, g.Claims...))
 	}
 	if err == nil && !found {
-		found, err = m.seekReadyGroup(ctx, g, sqlNextReady, placeColumn(g.Queue, g.Type), end)
+		found, err = m.seekReadyGroup(ctx, g, sqlNextReady, record.PlaceColumn(g.Queue, g.Type), end)
 	}
 	return found, err
 }
@@ -75,7 +68,7 @@ func (m *Machine) advanceReadyGroup(ctx context.Context, g *ReadyGroup, end stri
 func (m *Machine) queryReady(ctx context.Context, query string, args []any, f func(resultRow) (bool, error)) error {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
-	if err := m.store.queryRows(ctx, adaptToSchema(m.store.version, query), args, f); err != nil {
+	if err := m.store.queryRows(ctx, record.AdaptToSchema(m.store.version, query), args, f); err != nil {
 		return m.readError(err)
 	}
 	return nil
@@ -87,7 +80,7 @@ func (m *Machine) seekReadyGroup(ctx context.Context, g *ReadyGroup, query strin
 		var place string
 		var claims []byte
 		err := r.Scan(&place, &claims)
-		g.Queue, g.Type = splitPlace(place)
+		g.Queue, g.Type = record.SplitPlace(place)
 		g.Claims = job.ConstraintKey(claims)
 		return true, err
 	})
@@ -107,7 +100,7 @@ func (m *Machine) OldestReady(ctx context.Context, queue job.Key, seeks int) (ol
 	group := ReadyGroup{Queue: queue}
 	for seeks > 0 {
 		seeks -= 2
-		found, err := m.advanceReadyGroup(ctx, &group, endOfQueue(queue))
+		found, err := m.advanceReadyGroup(ctx, &group, record.EndOfQueue(queue))
 		if err != nil || !found {
 			return oldest, err
 		}
@@ -133,7 +126,7 @@ func (m *Machine) OldestOfType(ctx context.Context, queue job.Key, typ string, s
 		if oldest == 0 || first != 0 && first < oldest {
 			oldest = first
 		}
-		if found, err = m.seekReadyGroup(ctx, &group, sqlNextClaims, placeColumn(queue, typ), append([]byte{}, group.Claims...)); err != nil {
+		if found, err = m.seekReadyGroup(ctx, &group, sqlNextClaims, record.PlaceColumn(queue, typ), append([]byte{}, group.Claims...)); err != nil {
 			return 0, err
 		}
 	}
@@ -166,7 +159,7 @@ func (r resultRow) scanJob() (*job.Job, error) {
 	if err != nil {
 		return nil, err
 	}
-	return decodeDoc[job.Job](doc)
+	return record.DecodeDoc[job.Job](doc)
 }
 
 // ReadyJob is what the scheduler keeps of a job that waits: thousands are listed at once,
@@ -180,7 +173,9 @@ type ReadyJob struct {
 }
 
 // ReadyJobOf is that of a job.
-func ReadyJobOf(j *job.Job) ReadyJob { return ReadyJob{ReadyPosOf(j), startDeadline(j), jobSize(j)} }
+func ReadyJobOf(j *job.Job) ReadyJob {
+	return ReadyJob{ReadyPosOf(j), record.StartDeadline(j), record.JobSize(j)}
+}
 
 // ReadyJobs lists up to limit pending jobs of a group behind a place, in
 // the order in which they are to be dispatched: highest priority first, then
@@ -223,7 +218,7 @@ func (m *Machine) ReadyJobs(ctx context.Context, group ReadyGroup, after ReadyPo
 			{sqlReadyLater, group.args(last.Priority, int64(last.ReadyAt), limit)},
 			{sqlReadyBelow, group.args(last.Priority, limit)},
 		} {
-			if err := m.store.queryRows(ctx, adaptToSchema(m.store.version, step.query), step.args, collect); err != nil {
+			if err := m.store.queryRows(ctx, record.AdaptToSchema(m.store.version, step.query), step.args, collect); err != nil {
 				return nil, m.readError(err)
 			}
 			if more = scanned > 0; more {

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 const (
@@ -17,7 +18,7 @@ const (
 // returns those that were deleted. next is the ID to continue after, or 0 at the end. Only flushed
 // rows are considered.
 func (m *Machine) DeletedParents(ctx context.Context, after job.ID, limit int) (deleted []job.ID, next job.ID, err error) {
-	if m.SchemaVersion() < schemaRuns {
+	if m.SchemaVersion() < schema.Runs {
 		return nil, 0, nil
 	}
 	examined := 0

@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // Workflow returns a workflow, nil when there is none.
@@ -27,7 +29,7 @@ func (m *Machine) Workflows() []*job.Workflow {
 
 // Definition returns one version of a workflow, nil when there is none.
 func (m *Machine) Definition(ctx context.Context, workflow job.Key, version int) (*job.WorkflowVersion, error) {
-	if m.SchemaVersion() < schemaRuns {
+	if m.SchemaVersion() < schema.Runs {
 		return nil, nil //nolint:nilnil // there is none
 	}
 	m.swapMu.RLock()
@@ -47,7 +49,7 @@ func (m *Machine) DefinitionInMemory(workflow job.Key, version int) *job.Workflo
 
 // WorkflowRun returns the newest version of a run, or an error of kind job.NotFound.
 func (m *Machine) WorkflowRun(ctx context.Context, id job.ID) (*job.Run, error) {
-	if m.SchemaVersion() < schemaRuns {
+	if m.SchemaVersion() < schema.Runs {
 		return nil, ErrNoRun(id)
 	}
 	m.swapMu.RLock()
@@ -100,7 +102,7 @@ type RunFilter struct {
 
 // matches decides by the newest version of a row.
 func (f *RunFilter) matches(r *job.Run) bool {
-	return r.Namespace == f.Namespace && parentRunID(r) == f.Parent && (f.Workflow == "" || r.Workflow == f.Workflow) &&
+	return r.Namespace == f.Namespace && record.ParentRunID(r) == f.Parent && (f.Workflow == "" || r.Workflow == f.Workflow) &&
 		(len(f.States) == 0 || slices.Contains(f.States, r.State)) &&
 		!slices.ContainsFunc(f.Tags, func(t string) bool { return !slices.Contains(r.Tags, t) })
 }
@@ -156,7 +158,7 @@ const runPageBytes = 2 << 20
 // Runs lists runs, newest first: at most limit that match, fewer when they are large, before the run
 // after (0 for the beginning). next is where to go on, 0 at the end. It may be a flush old.
 func (m *Machine) Runs(ctx context.Context, f RunFilter, after job.ID, limit int) (list []*job.Run, next job.ID, err error) {
-	if m.SchemaVersion() < schemaRuns {
+	if m.SchemaVersion() < schema.Runs {
 		return nil, 0, nil
 	}
 	const chunk, most = 200, 10_000 // runs that are looked at for one answer
@@ -180,7 +182,7 @@ func (m *Machine) Runs(ctx context.Context, f RunFilter, after job.ID, limit int
 			}
 			if next = id; r != nil && f.matches(r) {
 				list = append(list, r)
-				size += runSize(r)
+				size += record.RunSize(r)
 			}
 		}
 		if looked += len(ids); len(ids) < chunk {
@@ -217,7 +219,7 @@ func (m *Machine) RunItems(ctx context.Context, run job.ID, step string, states 
 		if err != nil {
 			return false, err
 		}
-		x, err := decodeDoc[job.RunItem](doc)
+		x, err := record.DecodeDoc[job.RunItem](doc)
 		list, size = append(list, x), size+len(doc)
 		return size < runPageBytes, err
 	})
@@ -236,7 +238,7 @@ type DueRun struct {
 // DueRuns lists up to limit runs of all namespaces that have to be looked at by a time, behind
 // another one. It may be a flush old.
 func (m *Machine) DueRuns(ctx context.Context, until job.Time, after DueRun, limit int) (list []DueRun, err error) {
-	if m.SchemaVersion() < schemaRuns {
+	if m.SchemaVersion() < schema.Runs {
 		return nil, nil
 	}
 	err = m.queryRows(ctx, sqlDueRuns, []any{int64(until), int64(after.At), int64(after.ID), limit}, func(r resultRow) (bool, error) {
@@ -249,12 +251,12 @@ func (m *Machine) DueRuns(ctx context.Context, until job.Time, after DueRun, lim
 
 // RunsOfKey returns summaries of the oldest open runs of a workflow that share a key, up to limit. It may be a flush old.
 func (m *Machine) RunsOfKey(ctx context.Context, workflow job.Key, key string, limit int) ([]*job.Run, error) {
-	return m.runSummaries(ctx, sqlRunsOfKey, runConcurrencyKey(workflow, key), limit)
+	return m.runSummaries(ctx, sqlRunsOfKey, record.RunConcurrencyKey(workflow, key), limit)
 }
 
 // PendingRuns returns summaries of the runs of all namespaces that wait for their key, after a flush.
 func (m *Machine) PendingRuns(ctx context.Context) ([]*job.Run, error) {
-	if m.SchemaVersion() < schemaRuns {
+	if m.SchemaVersion() < schema.Runs {
 		return nil, nil
 	}
 	if err := m.Flush(ctx); err != nil {
@@ -266,7 +268,7 @@ func (m *Machine) PendingRuns(ctx context.Context) ([]*job.Run, error) {
 // RunsWithLeaderActions flushes, and returns the IDs of the runs in all namespaces for which the leader does
 // something itself. Their rows may not fit in memory together.
 func (m *Machine) RunsWithLeaderActions(ctx context.Context) (ids []job.ID, err error) {
-	if m.SchemaVersion() < schemaRuns {
+	if m.SchemaVersion() < schema.Runs {
 		return nil, nil
 	}
 	if err := m.Flush(ctx); err != nil {
@@ -320,7 +322,7 @@ const MaxSweepBytes = 8 << 20
 // AllRuns lists up to limit runs of all namespaces in ID order, starting after the given ID. It
 // returns fewer if they reach MaxSweepBytes. It may miss changes since the last flush.
 func (m *Machine) AllRuns(ctx context.Context, after job.ID, limit int) (list []*job.Run, err error) {
-	if m.SchemaVersion() < schemaRuns {
+	if m.SchemaVersion() < schema.Runs {
 		return nil, nil
 	}
 	size := 0
@@ -330,7 +332,7 @@ func (m *Machine) AllRuns(ctx context.Context, after job.ID, limit int) (list []
 		if err != nil {
 			return false, err
 		}
-		x, err := decodeDoc[job.Run](doc)
+		x, err := record.DecodeDoc[job.Run](doc)
 		if err != nil {
 			return false, err
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
 )
 
 // The questions of the scheduler. What SQLite answers may be a flush old; rows
@@ -26,9 +27,9 @@ func (m *Machine) DueJobs(ctx context.Context, until job.Time, limit int) (due [
 		if j.State != job.Scheduled {
 			return 0
 		}
-		return indexedReadyAt(j)
+		return record.IndexedReadyAt(j)
 	})
-	if next == neverReady {
+	if next == record.NeverReady {
 		next = 0
 	}
 	return due, next, err
@@ -38,7 +39,7 @@ func (m *Machine) DueJobs(ctx context.Context, until job.Time, limit int) (due [
 // and the deadline of the first one after those (0 when there is none). Among them are
 // ended jobs of which others are still to be told (job.Telling).
 func (m *Machine) ExpiringJobs(ctx context.Context, until job.Time, limit int) (ids []job.ID, next job.Time, err error) {
-	return m.scanTimeIndex(ctx, sqlExpiringJobs, until, limit, nextCheckTime)
+	return m.scanTimeIndex(ctx, sqlExpiringJobs, until, limit, record.NextCheckTime)
 }
 
 // scanTimeIndex reads an index of times from its beginning. at is the time of a row as
@@ -113,7 +114,7 @@ func (m *Machine) activePage(ctx context.Context, after job.ID, limit int) ([]*j
 					return false, err
 				}
 				parts[i] = append(parts[i], j)
-				if size += jobSize(j); size >= maxActivePageBytes/2 {
+				if size += record.JobSize(j); size >= maxActivePageBytes/2 {
 					end = min(end, j.ID)
 					return false, nil
 				}

@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 const sqlTicks = "SELECT doc FROM ticks WHERE schedule = ? AND seq < ? ORDER BY seq DESC LIMIT ?"
@@ -47,7 +49,7 @@ func (m *Machine) Schedule(key job.Key) (*job.Schedule, error) {
 // Ticks lists up to limit entries of a schedule's history, the newest first, that
 // come before an entry; zero begins with the newest. It may be a flush old.
 func (m *Machine) Ticks(ctx context.Context, schedule job.Key, before int64, limit int) ([]*job.Tick, error) {
-	if m.SchemaVersion() < schemaSchedules {
+	if m.SchemaVersion() < schema.Schedules {
 		return nil, nil
 	}
 	if before == 0 {
@@ -59,7 +61,7 @@ func (m *Machine) Ticks(ctx context.Context, schedule job.Key, before int64, lim
 		if err != nil {
 			return false, err
 		}
-		t, err := decodeDoc[job.Tick](doc)
+		t, err := record.DecodeDoc[job.Tick](doc)
 		if err != nil {
 			return false, err
 		}

@@ -12,6 +12,8 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 func listIDs(jobs []*job.Job) []job.ID {
@@ -386,11 +388,11 @@ func TestCounters(t *testing.T) {
 // TestColumnsMatchDocuments compares the columns of every job with what its document says.
 func TestColumnsMatchDocuments(t *testing.T) {
 	t.Parallel()
-	for _, version := range []int{1, schemaSchedules, NewestSchema} {
+	for _, version := range []int{1, schema.Schedules, schema.Newest} {
 		t.Run(fmt.Sprint("schema ", version), func(t *testing.T) {
 			b := mixedJobs(t)
 			b.mustApply(&command.Migrate{To: version})
-			if version >= schemaSchedules {
+			if version >= schema.Schedules {
 				b.mustApply(&command.SetSchedule{Name: "nightly", Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Template: job.Template{Spec: submission(nil).Spec}}})
 				b.mustApply(&command.RunSchedule{Schedule: "nightly", Times: []job.Time{5, 6}})
 				b.mustApply(&command.RunSchedule{Schedule: "nightly"})
@@ -415,12 +417,12 @@ func compareProjection(t *testing.T, b *harness, rows int) {
 			return err
 		}
 		doc, _ := got[14].([]byte)
-		j, err := decodeDoc[job.Job](doc)
+		j, err := record.DecodeDoc[job.Job](doc)
 		if err != nil {
 			return err
 		}
 		want := make([]driver.NamedValue, jobColumns)
-		bindJob(want, j, doc)
+		record.BindJob(want, j, doc)
 		for i := range want {
 			if !reflect.DeepEqual(any(want[i].Value), got[i]) {
 				t.Errorf("job %d, column %d: %v, want %v", j.ID, i, got[i], want[i].Value)
@@ -451,7 +453,7 @@ func TestJobs_of_schedules(t *testing.T) {
 	if n, err := b.m.CountJobs(t.Context(), JobFilter{Schedules: []string{"a"}}); n != 0 || err != nil {
 		t.Errorf("before there were schedules: %d, %v", n, err)
 	}
-	b.mustApply(&command.Migrate{To: NewestSchema})
+	b.mustApply(&command.Migrate{To: schema.Newest})
 	made := map[string][]job.ID{}
 	for _, name := range []string{"a", "b", "c"} {
 		b.mustApply(&command.SetSchedule{Name: name, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Template: job.Template{Spec: submission(nil).Spec}}})

@@ -8,14 +8,15 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
+	"github.com/orrery-io/orrery/fsm/record"
 )
 
 // queueTable holds all queues, with their counters. Apply is the only one who
 // changes it; anybody may read.
 type queueTable struct {
 	*tableSpec
-	writer  rowWriter[job.Key, QueueInfo]
-	changes []rowcache.Change[job.Key, QueueInfo] // taken by a flush
+	writer  rowWriter[job.Key, record.QueueInfo]
+	changes []rowcache.Change[job.Key, record.QueueInfo] // taken by a flush
 
 	mu       sync.RWMutex // guards the map, not what it points to
 	byKey    map[job.Key]*queueRow
@@ -43,7 +44,7 @@ func emptyQueue(key job.Key) (q job.Queue) {
 func newQueueTable(k *tableSpec) *queueTable {
 	return &queueTable{
 		tableSpec: k,
-		writer:    documentWriter[job.Key, QueueInfo](textKey),
+		writer:    documentWriter[job.Key, record.QueueInfo](textKey),
 		byKey:     make(map[job.Key]*queueRow),
 		flushGen:  1,
 	}
@@ -55,7 +56,7 @@ func (t *queueTable) edit(key job.Key) *queueRow {
 	q := t.lastUsed
 	if q == nil || q.key != key {
 		if q = t.byKey[key]; q == nil {
-			q = t.add(QueueInfo{Queue: emptyQueue(key)})
+			q = t.add(record.QueueInfo{Queue: emptyQueue(key)})
 		}
 		t.lastUsed = q
 	}
@@ -94,7 +95,7 @@ func (t *queueTable) isPaused(key job.Key) bool {
 	return q != nil && q.info.Load().Paused
 }
 
-func (t *queueTable) add(x QueueInfo) *queueRow {
+func (t *queueTable) add(x record.QueueInfo) *queueRow {
 	q := &queueRow{key: x.Key()}
 	q.info.Store(&x.Queue)
 	q.removed.Store(x.Removed)
@@ -107,8 +108,8 @@ func (t *queueTable) add(x QueueInfo) *queueRow {
 	return q
 }
 
-func (q *queueRow) snapshot() QueueInfo {
-	x := QueueInfo{Queue: *q.info.Load(), Removed: q.removed.Load()}
+func (q *queueRow) snapshot() record.QueueInfo {
+	x := record.QueueInfo{Queue: *q.info.Load(), Removed: q.removed.Load()}
 	for i := range x.Counts {
 		x.Counts[i] = q.counts[i].Load()
 	}
@@ -116,7 +117,7 @@ func (q *queueRow) snapshot() QueueInfo {
 }
 
 func (t *queueTable) load(ctx context.Context, s *store) error {
-	return loadDocs(ctx, s, t.tableSpec, func(_ job.Key, q *QueueInfo) { t.add(*q) })
+	return loadDocs(ctx, s, t.tableSpec, func(_ job.Key, q *record.QueueInfo) { t.add(*q) })
 }
 
 // takeDirty takes what is dirty for a flush. The caller excludes apply.
@@ -126,9 +127,9 @@ func (t *queueTable) takeDirty() {
 		switch t.byKey[q.key] {
 		case q:
 			x := q.snapshot()
-			t.changes = append(t.changes, rowcache.Change[job.Key, QueueInfo]{Key: q.key, Row: &x, Stored: true})
+			t.changes = append(t.changes, rowcache.Change[job.Key, record.QueueInfo]{Key: q.key, Row: &x, Stored: true})
 		case nil:
-			t.changes = append(t.changes, rowcache.Change[job.Key, QueueInfo]{Key: q.key, Stored: true})
+			t.changes = append(t.changes, rowcache.Change[job.Key, record.QueueInfo]{Key: q.key, Stored: true})
 		default: // made anew since, and dirty as well
 		}
 	}
@@ -147,26 +148,26 @@ func (t *queueTable) takenCount() int      { return len(t.changes) }
 func (t *queueTable) markFlushed()         {}
 func (t *queueTable) releaseTaken()        { clear(t.changes) }
 
-func (t *queueTable) get(key job.Key) (QueueInfo, bool) {
+func (t *queueTable) get(key job.Key) (record.QueueInfo, bool) {
 	t.mu.RLock()
 	q := t.byKey[key]
 	t.mu.RUnlock()
 	if q == nil || q.removed.Load() {
-		return QueueInfo{}, false
+		return record.QueueInfo{}, false
 	}
 	return q.snapshot(), true
 }
 
 // all returns every queue, the removed ones that still count jobs among them, in the order
 // of their keys.
-func (t *queueTable) all() []QueueInfo {
+func (t *queueTable) all() []record.QueueInfo {
 	t.mu.RLock()
-	list := make([]QueueInfo, 0, len(t.byKey))
+	list := make([]record.QueueInfo, 0, len(t.byKey))
 	for _, q := range t.byKey {
 		list = append(list, q.snapshot())
 	}
 	t.mu.RUnlock()
-	slices.SortFunc(list, func(a, b QueueInfo) int { return a.Key().Compare(b.Key()) })
+	slices.SortFunc(list, func(a, b record.QueueInfo) int { return a.Key().Compare(b.Key()) })
 	return list
 }
 
@@ -178,24 +179,24 @@ func (t *queueTable) count() int {
 }
 
 // Queues returns every queue with its counters, in the order of their keys.
-func (m *Machine) Queues() []QueueInfo {
-	return slices.DeleteFunc(m.AllQueues(), func(q QueueInfo) bool { return q.Removed })
+func (m *Machine) Queues() []record.QueueInfo {
+	return slices.DeleteFunc(m.AllQueues(), func(q record.QueueInfo) bool { return q.Removed })
 }
 
 // AllQueues is like Queues, but includes deleted queues that still count finished jobs.
-func (m *Machine) AllQueues() []QueueInfo {
+func (m *Machine) AllQueues() []record.QueueInfo {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
 	return m.state.queues.all()
 }
 
 // Queue returns one queue, or job.ErrQueueNotFound.
-func (m *Machine) Queue(key job.Key) (QueueInfo, error) {
+func (m *Machine) Queue(key job.Key) (record.QueueInfo, error) {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
 	q, ok := m.state.queues.get(key)
 	if !ok {
-		return QueueInfo{}, job.ErrQueueNotFound
+		return record.QueueInfo{}, job.ErrQueueNotFound
 	}
 	return q, nil
 }

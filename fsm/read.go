@@ -7,8 +7,7 @@ import (
 	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
-
-	"github.com/tinylib/msgp/msgp"
+	"github.com/orrery-io/orrery/fsm/record"
 )
 
 // The by-id reads of the overlay tables.
@@ -45,15 +44,8 @@ func (l *lookupStatements) close() {
 	}
 }
 
-// document is a row that is stored as MessagePack.
-type document[T any] interface {
-	*T
-	msgp.Marshaler
-	msgp.Unmarshaler
-}
-
 // lookupDoc reads one row that is a document, nil when there is none.
-func lookupDoc[T any, P document[T]](ctx context.Context, s *sql.Stmt, args ...any) (*T, error) {
+func lookupDoc[T any, P record.Document[T]](ctx context.Context, s *sql.Stmt, args ...any) (*T, error) {
 	var doc sql.RawBytes
 	// A cancelable context would cost a goroutine per lookup of a few µs.
 	rows, err := s.QueryContext(context.WithoutCancel(ctx), args...)
@@ -67,29 +59,15 @@ func lookupDoc[T any, P document[T]](ctx context.Context, s *sql.Stmt, args ...a
 	if err := rows.Scan(&doc); err != nil {
 		return nil, err
 	}
-	raw, err := verifyChecksum(doc)
+	raw, err := record.VerifyChecksum(doc)
 	if err != nil {
 		return nil, err
 	}
-	v, err := decodeDoc[T, P](raw)
+	v, err := record.DecodeDoc[T, P](raw)
 	if err != nil {
 		return nil, err
 	}
 	return v, rows.Close()
-}
-
-var errNoSpec = errors.New("decode a job: it has no spec")
-
-// decodeDoc decodes a row's document, which it does not keep.
-func decodeDoc[T any, P document[T]](doc []byte) (*T, error) {
-	v := P(new(T))
-	if _, err := v.UnmarshalMsg(doc); err != nil {
-		return nil, fmt.Errorf("decode %T: %w", v, err)
-	}
-	if j, ok := any(v).(*job.Job); ok && j.Spec == nil { // nobody looks for that again
-		return nil, errNoSpec
-	}
-	return (*T)(v), nil
 }
 
 func (s *store) readJob(ctx context.Context, id job.ID) (*job.Job, error) {
@@ -108,8 +86,8 @@ func (s *store) readJob(ctx context.Context, id job.ID) (*job.Job, error) {
 	return j, nil
 }
 
-func (s *store) readKey(ctx context.Context, key job.Key) (*keyRow, error) {
-	var row keyRow
+func (s *store) readKey(ctx context.Context, key job.Key) (*record.KeyRow, error) {
+	var row record.KeyRow
 	var id int64
 	err := s.lookups.key.QueryRowContext(context.WithoutCancel(ctx), string(key)).Scan(&id, &row.Hash)
 	if errors.Is(err, sql.ErrNoRows) {
@@ -122,10 +100,10 @@ func (s *store) readKey(ctx context.Context, key job.Key) (*keyRow, error) {
 	return &row, nil
 }
 
-func (s *store) readLogHead(ctx context.Context, k attemptKey) (*logHead, error) {
-	h, err := lookupDoc[logHead](ctx, s.lookups.head, int64(k.job), int64(k.fence)) //nolint:gosec // a log index
+func (s *store) readLogHead(ctx context.Context, k record.AttemptKey) (*record.LogHead, error) {
+	h, err := lookupDoc[record.LogHead](ctx, s.lookups.head, int64(k.Job), int64(k.Fence)) //nolint:gosec // a log index
 	if err != nil {
-		return nil, fmt.Errorf("read log of job %d: %w", k.job, explainError(s.path, err))
+		return nil, fmt.Errorf("read log of job %d: %w", k.Job, explainError(s.path, err))
 	}
 	return h, nil
 }
@@ -144,7 +122,7 @@ func (s *store) readRequestRow(ctx context.Context, row int64) ([]byte, error) {
 	var doc []byte
 	err := s.lookups.requests.QueryRowContext(context.WithoutCancel(ctx), row).Scan(&doc)
 	if err == nil {
-		doc, err = verifyChecksum(doc)
+		doc, err = record.VerifyChecksum(doc)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read request ids: %w", explainError(s.path, err))

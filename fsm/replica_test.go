@@ -13,6 +13,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
@@ -117,13 +118,13 @@ func TestReplicas(t *testing.T) {
 			third := setup(t, cfg(10))
 			a := newLogGenerator(seed, model)
 			if seed%4 == 3 { // an upgrade in the middle
-				model.mustApply(&command.Migrate{To: schemaPolicies - 1})
+				model.mustApply(&command.Migrate{To: schema.Policies - 1})
 			} else {
 				model.setSetting("attempt_log_size", 20<<10)
 			}
 			for round := range 8 {
 				if round == 2 {
-					model.mustApply(&command.Migrate{To: NewestSchema})
+					model.mustApply(&command.Migrate{To: schema.Newest})
 				}
 				a.generate(50)
 				// The replica gets the entries in pieces, dies in between, and gets what it

@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
 )
 
 // maxRequestBytes is how much room the remembered requests may take in the database.
@@ -199,7 +200,7 @@ func (l *requestLog) finishEntry(index uint64, now job.Time) error {
 	row := requestRow{row: int64(index), doc: doc} //nolint:gosec // a log index
 	l.pending = append(l.pending, row)
 	l.unflushed = append(l.unflushed, row)
-	sum := requestRowSummary{row: row.row, at: l.lastTime, bytes: int32(len(doc) + checksumBytes + sqliteRowOverhead)} //nolint:gosec // an entry's
+	sum := requestRowSummary{row: row.row, at: l.lastTime, bytes: int32(len(doc) + record.ChecksumSize + sqliteRowOverhead)} //nolint:gosec // an entry's
 	for i := range l.entryResults {
 		l.indexResult(&sum, &l.entryResults[i])
 	}
@@ -243,7 +244,7 @@ func (l *requestLog) expire() {
 
 // loadRow takes in a row of SQLite, the oldest first.
 func (l *requestLog) loadRow(row int64, doc []byte) error {
-	sum := requestRowSummary{row: row, bytes: int32(len(doc) + checksumBytes + sqliteRowOverhead)} //nolint:gosec // an entry's
+	sum := requestRowSummary{row: row, bytes: int32(len(doc) + record.ChecksumSize + sqliteRowOverhead)} //nolint:gosec // an entry's
 	at, err := decodeResults(row, doc, func(at requestTime, x *storedResult) {
 		sum.at = at
 		l.indexResult(&sum, x)

@@ -295,7 +295,7 @@ func TestResultEncodingKeepsAllFields(t *testing.T) {
 		"Repeated": true, "Count": 3, "LogSeq": int64(4), "Err": job.ErrJobNotFound,
 	}
 	for f := range reflect.TypeFor[command.Result]().Fields() {
-		if f.Name == "Index" || f.Name == "Dispatched" || f.Name == "Run" || f.Name == "Turned" {
+		if f.Name == "Index" || f.Name == "Dispatched" || f.Name == "Run" || f.Name == "Transitioned" {
 			continue // the row's, and what a repeated result never says
 		}
 		var want command.Result

@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 func TestResidentMemoryFull(t *testing.T) {
@@ -47,7 +48,7 @@ func TestResidentMemoryFull(t *testing.T) {
 	if b.m.ResidentMemoryFull() {
 		t.Error("what was forgotten counts")
 	}
-	b.mustApply(&command.Migrate{To: NewestSchema})
+	b.mustApply(&command.Migrate{To: schema.Newest})
 	for i := range 60 {
 		b.mustApply(&command.SetNamespace{Name: fmt.Sprint("n", i), Description: strings.Repeat("x", 200)})
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/ctxio"
 )
 
@@ -148,32 +149,32 @@ func (m *Machine) runSmokeTest(ctx context.Context, index, term uint64) error {
 // checkJobColumns compares the columns of all jobs that repeat what a document says with
 // the document, and calls f for each job.
 func (s *dbView) checkJobColumns(ctx context.Context, f func(*job.Job) error) error {
-	names := strings.Split(jobColumns(s.version), ", ")
+	names := strings.Split(record.JobColumns(s.version), ", ")
 	args := make([]driver.NamedValue, len(names))
 	if err := s.checkSegments(ctx, f); err != nil {
 		return err
 	}
-	return s.each(ctx, "SELECT "+jobColumns(s.version)+" FROM jobs", func(r resultRow) error {
+	return s.each(ctx, "SELECT "+record.JobColumns(s.version)+" FROM jobs", func(r resultRow) error {
 		have, to := make([]any, len(args)), make([]any, len(args))
 		var doc sql.RawBytes
 		for i := range have {
 			to[i] = &have[i]
 		}
-		to[docColumn] = &doc
+		to[record.DocColumn] = &doc
 		if err := r.Scan(to...); err != nil {
 			return err
 		}
-		plain, err := verifyChecksum(doc)
+		plain, err := record.VerifyChecksum(doc)
 		if err != nil {
 			return err
 		}
-		j, err := decodeDoc[job.Job](plain)
+		j, err := record.DecodeDoc[job.Job](plain)
 		if err != nil {
 			return err
 		}
-		bindJob(args, j, nil)
+		record.BindJob(args, j, nil)
 		for i := range args {
-			if i != docColumn && !reflect.DeepEqual(have[i], args[i].Value) {
+			if i != record.DocColumn && !reflect.DeepEqual(have[i], args[i].Value) {
 				return fmt.Errorf("column %s of job %d says %v, and the job %v", names[i], j.ID, have[i], args[i].Value)
 			}
 		}

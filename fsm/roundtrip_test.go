@@ -9,6 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/tinylib/msgp/msgp"
 )
@@ -23,7 +24,7 @@ type encodable interface {
 func rowTypes(t *testing.T) []reflect.Type {
 	t.Helper()
 	// These two tables keep counters instead of a row cache.
-	types := []reflect.Type{reflect.TypeFor[QueueInfo](), reflect.TypeFor[TypeCounts]()}
+	types := []reflect.Type{reflect.TypeFor[record.QueueInfo](), reflect.TypeFor[record.TypeCounts]()}
 	for field := range reflect.TypeFor[state]().Fields() {
 		table := field.Type
 		if table.Kind() == reflect.Pointer {

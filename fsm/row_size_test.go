@@ -7,15 +7,17 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 func TestSizesCountVariableFields(t *testing.T) {
 	t.Parallel()
 	const size = 20_000
 	text := strings.Repeat("x", size)
-	spec := func(s job.Spec) int { return jobSize(&job.Job{Spec: &s}) }
-	version := func(j job.Job) int { return jobVersionSize(&j) }
-	message := func(m job.RunMessage) int { return runSize(&job.Run{Inbox: []job.RunMessage{m}}) }
+	spec := func(s job.Spec) int { return record.JobSize(&job.Job{Spec: &s}) }
+	version := func(j job.Job) int { return record.JobVersionSize(&j) }
+	message := func(m job.RunMessage) int { return record.RunSize(&job.Run{Inbox: []job.RunMessage{m}}) }
 	for field, weight := range map[string]int{
 		"tags":            spec(job.Spec{Tags: []string{text}}),
 		"requires":        spec(job.Spec{Requires: text}),
@@ -37,7 +39,7 @@ func TestSizesCountVariableFields(t *testing.T) {
 func TestLongInboxShortensStepResults(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
-	b.mustApply(&command.Migrate{To: schemaRuns})
+	b.mustApply(&command.Migrate{To: schema.Runs})
 	b.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 	id := b.mustApply(&command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 1, Depth: 1}}).Job
 	text := strings.Repeat("m", 4096)
@@ -54,7 +56,7 @@ func TestLongInboxShortensStepResults(t *testing.T) {
 	if m := r.Inbox[longInboxMessages-1]; m.Error.Message != text || m.JobSteps == nil {
 		t.Error("a result was shortened before the inbox was long")
 	}
-	if m := r.Inbox[longInboxMessages]; m.Error.Message != truncateDetail(text) || m.Error.Kind != "error" || m.JobSteps != nil {
+	if m := r.Inbox[longInboxMessages]; m.Error.Message != record.TruncateDetail(text) || m.Error.Kind != "error" || m.JobSteps != nil {
 		t.Errorf("the last result has %d bytes", m.Size())
 	}
 }
@@ -62,7 +64,7 @@ func TestLongInboxShortensStepResults(t *testing.T) {
 func TestBacklogSpillsSmallOutputs(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
-	b.mustApply(&command.Migrate{To: schemaRuns})
+	b.mustApply(&command.Migrate{To: schema.Runs})
 	b.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 	id := b.mustApply(&command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 1, Depth: 1}}).Job
 	output := job.JSON(`"` + strings.Repeat("x", maxBacklogOutput) + `"`)

@@ -9,16 +9,14 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
-
-// maxTimestamp is the last moment that a row may speak of: a hundred years, the longest delay,
-// after the last one that a user can write.
-const maxTimestamp = job.Time(253402300799999) + job.Time(job.MaxDuration)
 
 // validTimes reports whether all are moments, or not set.
 func validTimes(list ...job.Time) bool {
 	for _, t := range list {
-		if t < 0 || t > maxTimestamp {
+		if t < 0 || t > record.MaxTimestamp {
 			return false
 		}
 	}
@@ -34,7 +32,7 @@ func jobCorruption(j *job.Job, index uint64) string {
 		return "has an unknown state"
 	case j.Priority < 0 || j.Priority > job.MaxPriority:
 		return "has an unknown priority"
-	case len(j.Payload) > 0 && !j.Payload.Valid(), len(j.Result) > 0 && !j.Result.Valid(), j.Collected != nil && !collectedPayload(j.Collected).Valid():
+	case len(j.Payload) > 0 && !j.Payload.Valid(), len(j.Result) > 0 && !j.Result.Valid(), j.Collected != nil && !record.CollectedPayload(j.Collected).Valid():
 		return "has a payload or result that is not JSON"
 	case len(j.EventIndexes) > 0 && j.EventIndexes[len(j.EventIndexes)-1] > index, uint64(j.Fence) > index:
 		return "changed after the backup was made"
@@ -96,7 +94,7 @@ func attemptsAnomaly(j *job.Job) string {
 }
 
 func (c *consistencyChecker) checkSchedules(ctx context.Context, s *dbView) error {
-	if s.version < schemaSchedules {
+	if s.version < schema.Schedules {
 		return nil
 	}
 	return eachNamedDoc(ctx, s, "SELECT name, doc FROM schedules", func(key job.Key, x *job.Schedule) error {
@@ -144,7 +142,7 @@ func scheduleAnomaly(x *job.Schedule) string {
 
 // checkTicks reads the histories: each has its newest entries, up to what is kept.
 func (c *consistencyChecker) checkTicks(ctx context.Context, s *dbView) error {
-	if s.version < schemaSchedules {
+	if s.version < schema.Schedules {
 		return nil
 	}
 	const strays = " FROM ticks WHERE schedule NOT IN (SELECT name FROM schedules)"
@@ -167,7 +165,7 @@ func (c *consistencyChecker) checkTicks(ctx context.Context, s *dbView) error {
 		if err != nil {
 			return err
 		}
-		t, err := decodeDoc[job.Tick](doc)
+		t, err := record.DecodeDoc[job.Tick](doc)
 		if err != nil {
 			return err
 		}
@@ -211,14 +209,14 @@ func (c *consistencyChecker) checkAgents(ctx context.Context, s *dbView) error {
 }
 
 func (c *consistencyChecker) checkSettings(ctx context.Context, s *dbView) error {
-	if s.version < schemaSettings {
+	if s.version < schema.Settings {
 		return nil
 	}
 	return eachNamedDoc(ctx, s, "SELECT name, doc FROM settings", func(name job.Key, x *job.SettingsRow) error {
 		switch fault := x.Validate(); {
 		case fault != "":
 			return fmt.Errorf("the settings have %s", fault)
-		case name != settingsKey || max(x.Rev, x.RestoreIndex) > c.index:
+		case name != record.SettingsKey || max(x.Rev, x.RestoreIndex) > c.index:
 			return fmt.Errorf("the settings are those of %.40q, changed at %d", name, x.Rev)
 		}
 		if problem := x.OutOfRange(); problem != "" {

@@ -7,10 +7,8 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
+	"github.com/orrery-io/orrery/fsm/record"
 )
-
-// schemaRuns is the first version that has workflows and their runs.
-const schemaRuns = 9
 
 // The rows of runs, versions and items that are kept in memory although SQLite has them. Runs take
 // at most an eighth of what jobs may.
@@ -24,30 +22,9 @@ func workflowSize(w *job.Workflow) int {
 	return 400 + len(w.Name) + len(w.Description) + len(w.TriggerError)
 }
 
-// runSize estimates the bytes of a run in memory, including its steps, signals and inbox.
-func runSize(r *job.Run) int {
-	n := 900 + len(r.RunSpec.Input) + len(r.RunStatus.Input) + len(r.Output) + 320*len(r.Steps) + 240*len(r.Inbox) + r.SignalBytes()
-	n += len(r.Reason) + r.Error.Size() + 64*len(r.Signals)
-	for _, tag := range r.Tags {
-		n += 16 + len(tag)
-	}
-	if r.Chain != nil {
-		for _, name := range r.Chain.Workflows {
-			n += 16 + len(name)
-		}
-	}
-	for i := range r.Steps {
-		n += len(r.Steps[i].ID) + r.Steps[i].Size()
-	}
-	for i := range r.Inbox {
-		n += r.Inbox[i].Size()
-	}
-	return n
-}
-
 func newRunTable(s *state, k *tableSpec, m *tableEnv) stateTable {
 	s.runs = rowcache.New(rowcache.Config[job.ID, job.Run]{
-		Hash: hashID[job.ID], Size: runSize, Load: m.load.run,
+		Hash: hashID[job.ID], Size: record.RunSize, Load: m.load.run,
 		Cold:    func(r *job.Run) bool { return r.State.Ended() },
 		MaxRows: maxCachedRuns, MaxBytes: int64(m.cfg.CachedBytes) / 8,
 	})
@@ -57,48 +34,9 @@ func newRunTable(s *state, k *tableSpec, m *tableEnv) stateTable {
 		},
 		value: func(f *flushBatch, columns []driver.Value, r *job.Run) ([]driver.Value, error) {
 			doc, err := f.encode(r)
-			return append(columns, r.Namespace, r.Workflow, int64(r.State), nullIfZero(int64(parentRunID(r))), nullIfZero(int64(runWakeTime(r))), runKeyColumn(r), nullIfZero(actsColumn(r)), doc), err
+			return append(columns, r.Namespace, r.Workflow, int64(r.State), record.NullIfZero(int64(record.ParentRunID(r))), record.NullIfZero(int64(record.RunWakeTime(r))), record.RunKeyColumn(r), record.NullIfZero(record.ActsColumn(r)), doc), err
 		},
 	})
-}
-
-// parentRunID is the run that has begun another one, 0 for none.
-func parentRunID(r *job.Run) job.ID {
-	if r.Parent == nil {
-		return 0
-	}
-	return r.Parent.Run
-}
-
-// runWakeTime is when the leader has to look at a run: at once when it was told something, or has had
-// no turn yet; 0 is never.
-func runWakeTime(r *job.Run) job.Time {
-	switch {
-	case len(r.Inbox) > 0 || r.TransitionCount == 0:
-		return job.WakeImmediately
-	case r.State.Ended():
-		return 0
-	default:
-		return r.WakeAt
-	}
-}
-
-// runKeyColumn is what open runs share that have a key; nil for others.
-func runKeyColumn(r *job.Run) any {
-	if r.Key == "" || r.State.Ended() && !r.HasMessage(job.RunRetry) {
-		return nil
-	}
-	return runConcurrencyKey(job.KeyOf(r.Namespace, r.Workflow), r.Key)
-}
-
-// runConcurrencyKey is the key of the runs of a workflow. No name has the character between the two.
-func runConcurrencyKey(workflow job.Key, key string) string { return string(workflow) + "\n" + key }
-
-func actsColumn(r *job.Run) int64 {
-	if r.NeedsLeader {
-		return 1
-	}
-	return 0
 }
 
 func newWorkflowVersionTable(s *state, k *tableSpec, m *tableEnv) stateTable {
@@ -183,11 +121,11 @@ const (
 
 // queryDoc reads the one document that a query finds, nil when there is none. It is not a prepared
 // statement: an old schema may not have the table.
-func queryDoc[V any, P document[V]](ctx context.Context, s *store, what, query string, args ...any) (v *V, err error) {
+func queryDoc[V any, P record.Document[V]](ctx context.Context, s *store, what, query string, args ...any) (v *V, err error) {
 	err = selectRows(context.WithoutCancel(ctx), s.lookupPool, query, args, func(r resultRow) (bool, error) {
 		doc, err := r.scanDoc()
 		if err == nil {
-			v, err = decodeDoc[V, P](doc)
+			v, err = record.DecodeDoc[V, P](doc)
 		}
 		return false, err
 	})

@@ -8,11 +8,13 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // checkWorkflows reads the workflows of a backup, with all their definitions.
 func (c *consistencyChecker) checkWorkflows(ctx context.Context, s *dbView) error {
-	if s.version < schemaRuns {
+	if s.version < schema.Runs {
 		return nil
 	}
 	c.workflows = make(map[job.Key]*job.Workflow)
@@ -53,7 +55,7 @@ func (c *consistencyChecker) checkWorkflows(ctx context.Context, s *dbView) erro
 
 // checkRuns reads the runs of a backup. Their workflows count them.
 func (c *consistencyChecker) checkRuns(ctx context.Context, s *dbView) error {
-	if s.version < schemaRuns {
+	if s.version < schema.Runs {
 		return nil
 	}
 	err := s.each(ctx, "SELECT id, namespace, workflow, state, coalesce(parent, 0), coalesce(wake, 0), doc FROM runs ORDER BY id", func(r resultRow) error {
@@ -65,11 +67,11 @@ func (c *consistencyChecker) checkRuns(ctx context.Context, s *dbView) error {
 		if err != nil {
 			return err
 		}
-		run, err := decodeDoc[job.Run](doc)
+		run, err := record.DecodeDoc[job.Run](doc)
 		if err != nil {
 			return err
 		}
-		if run.ID != id || run.Namespace != namespace || run.Workflow != workflow || run.State != state || parentRunID(run) != parent || runWakeTime(run) != wake {
+		if run.ID != id || run.Namespace != namespace || run.Workflow != workflow || run.State != state || record.ParentRunID(run) != parent || record.RunWakeTime(run) != wake {
 			return fmt.Errorf("run %d is another one in its columns", id)
 		}
 		if fault := c.runCorruption(run); fault != "" {
@@ -77,9 +79,9 @@ func (c *consistencyChecker) checkRuns(ctx context.Context, s *dbView) error {
 		}
 		c.reportID("run", "rm", namespace, id, c.runAnomaly(run))
 		if run.IdempotencyKey != "" {
-			addToHash(&c.keys, jobKeyPair{runIdempotencyKey(run.Namespace, run.IdempotencyKey), run.ID})
+			addToHash(&c.keys, jobKeyPair{record.RunIdempotencyKey(run.Namespace, run.IdempotencyKey), run.ID})
 		}
-		if s := c.schedules[job.KeyOf(namespace, run.Cause.Name)]; s != nil && run.Cause.Kind == CauseSchedule && run.ID > s.id && !run.State.Ended() {
+		if s := c.schedules[job.KeyOf(namespace, run.Cause.Name)]; s != nil && run.Cause.Kind == record.CauseSchedule && run.ID > s.id && !run.State.Ended() {
 			s.open--
 			if slices.Contains(s.listed, run.ID) {
 				s.found = append(s.found, run.ID)
@@ -100,7 +102,7 @@ func (c *consistencyChecker) checkRuns(ctx context.Context, s *dbView) error {
 		if err != nil {
 			return err
 		}
-		x, err := decodeDoc[job.RunItem](doc)
+		x, err := record.DecodeDoc[job.RunItem](doc)
 		switch {
 		case err != nil:
 			return err
@@ -116,7 +118,7 @@ func (c *consistencyChecker) checkRuns(ctx context.Context, s *dbView) error {
 // runCorruption is like jobCorruption, for a run.
 func (c *consistencyChecker) runCorruption(r *job.Run) string {
 	switch {
-	case r.ID < 1 || r.ID > c.lastID || parentRunID(r) < 0 || parentRunID(r) >= r.ID:
+	case r.ID < 1 || r.ID > c.lastID || record.ParentRunID(r) < 0 || record.ParentRunID(r) >= r.ID:
 		return "has an id that was never given"
 	case r.State < job.RunPending || r.State > job.RunTimedOut:
 		return "has an unknown state"

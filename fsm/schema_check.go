@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // schemaObject is an entry of a database's schema.
@@ -42,7 +44,7 @@ var knownSchemas sync.Map // of string to []object
 
 // expectedObjects returns the tables and indexes of a schema version, plus those that the statements in
 // more create. The caller must not modify the result.
-func expectedObjects(ctx context.Context, list []migration, version int, more ...string) ([]schemaObject, error) {
+func expectedObjects(ctx context.Context, list []schema.Migration, version int, more ...string) ([]schemaObject, error) {
 	key := fmt.Sprint(list, version, more)
 	if objects, ok := knownSchemas.Load(key); ok {
 		return objects.([]schemaObject), nil
@@ -55,7 +57,7 @@ func expectedObjects(ctx context.Context, list []migration, version int, more ..
 }
 
 // buildSchema creates a schema in a temporary database and returns its objects.
-func buildSchema(ctx context.Context, list []migration, version int, more []string) (objects []schemaObject, err error) {
+func buildSchema(ctx context.Context, list []schema.Migration, version int, more []string) (objects []schemaObject, err error) {
 	db, err := sql.Open("sqlite", ":memory:")
 	if err != nil {
 		return nil, err
@@ -66,7 +68,7 @@ func buildSchema(ctx context.Context, list []migration, version int, more []stri
 		_, err := db.ExecContext(ctx, query)
 		return err
 	}
-	if err := migrateTo(exec, list, 0, version); err != nil {
+	if err := schema.Migrate(exec, list, 0, version); err != nil {
 		return nil, err
 	}
 	for _, query := range more {
@@ -81,7 +83,7 @@ func buildSchema(ctx context.Context, list []migration, version int, more []stri
 // for its version, text for text: SQLite believes whatever stands there, also a table
 // that lacks a column, and runs triggers of anybody. It returns what differs, "" for
 // nothing.
-func checkSchemaObjects(ctx context.Context, q queryer, list []migration, more ...string) (detail string, err error) {
+func checkSchemaObjects(ctx context.Context, q queryer, list []schema.Migration, more ...string) (detail string, err error) {
 	var version int
 	if err := q.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil {
 		return "", err

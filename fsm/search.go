@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // jobSearch walks the jobs that a filter selects, by id: down from the newest, or up. It reads
@@ -135,7 +137,7 @@ func (x *jobSearch) openSegments(ctx context.Context, s *sourceCursor) error {
 	if x.ascending {
 		s.position = low
 	}
-	s.segmentScan = &jobScan{q: x.q, ascending: x.ascending, from: s.position, noSegmentIndex: x.schema < schemaSegmentIndex}
+	s.segmentScan = &jobScan{q: x.q, ascending: x.ascending, from: s.position, noSegmentIndex: x.schema < schema.SegmentIndex}
 	s.segmentScan.where, s.segmentScan.args = segmentConditions(x.filter, x.schema)
 	s.segmentScan.where += " AND id >= ? AND id < ?"
 	s.segmentScan.args = append(s.segmentScan.args, int64(idRangeStart(low+1)), int64(high))
@@ -253,7 +255,7 @@ func (x *jobSearch) scanPacked(s *sourceCursor) error {
 		if !x.mayMatch(doc) {
 			continue
 		}
-		j, err := decodeDoc[job.Job](doc)
+		j, err := record.DecodeDoc[job.Job](doc)
 		if err != nil {
 			return err
 		}
@@ -332,12 +334,12 @@ func (x *jobSearch) readRows(ctx context.Context, s *sourceCursor) error {
 		if err != nil || !x.mayMatch(doc) {
 			return true, err
 		}
-		j, err := decodeDoc[job.Job](doc)
+		j, err := record.DecodeDoc[job.Job](doc)
 		if err != nil || x.needsDocument() && !x.filter.Matches(j) {
 			return true, err
 		}
 		s.found = append(s.found, j)
-		size += jobSize(j)
+		size += record.JobSize(j)
 		stopped = len(s.found) >= s.readLimit || size >= x.maxBytes
 		return !stopped, nil
 	})

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // Where jobs are looked for. Each of these parts of a query walks an index whose last
@@ -78,17 +80,17 @@ func (x *jobSearch) sources(ctx context.Context) ([]indexSource, error) {
 	case len(f.Batches) > 0:
 		return x.byBatch(), nil
 	case f.ErrorGroup != "":
-		if x.schema < schemaPolicies {
+		if x.schema < schema.Policies {
 			return nil, nil
 		}
 		return []indexSource{{sql: sqlFromErrorGroup, args: []any{string(job.KeyOf(f.Namespace, f.ErrorGroup))}, covers: byNamespace}}, nil
 	}
-	packed := x.schema >= schemaSegments && matchesAnyState(f.States, job.Completed)
+	packed := x.schema >= schema.Segments && matchesAnyState(f.States, job.Completed)
 	var list []indexSource
 	switch {
-	case f.CorrelationID != "" && x.schema >= schemaPolicies:
+	case f.CorrelationID != "" && x.schema >= schema.Policies:
 		list = []indexSource{{sql: sqlFromCorrelation, args: []any{f.CorrelationID}, covers: byCorrelation}}
-	case x.schema >= schemaPolicies && (len(f.Queues)+len(f.Types) > 0 || f.Namespace != "" || !x.singleNamespace || slices.Contains(f.States, job.Pending) || slices.Contains(f.States, job.Completed)):
+	case x.schema >= schema.Policies && (len(f.Queues)+len(f.Types) > 0 || f.Namespace != "" || !x.singleNamespace || slices.Contains(f.States, job.Pending) || slices.Contains(f.States, job.Completed)):
 		var err error
 		if list, err = x.byPlaces(ctx); err != nil {
 			return nil, err
@@ -108,7 +110,7 @@ func matchesAnyState(list []job.State, s job.State) bool {
 
 // bySchedule walks the jobs of schedules, which there are since a version of the schema.
 func (x *jobSearch) bySchedule() (list []indexSource) {
-	if x.schema < schemaSchedules {
+	if x.schema < schema.Schedules {
 		return nil
 	}
 	names := keyStrings(job.KeysOf(x.filter.Namespace, x.filter.Schedules))
@@ -121,7 +123,7 @@ func (x *jobSearch) bySchedule() (list []indexSource) {
 
 // byBatch walks the jobs of batches, which there are since a version of the schema.
 func (x *jobSearch) byBatch() (list []indexSource) {
-	if x.schema < schemaPolicies {
+	if x.schema < schema.Policies {
 		return nil
 	}
 	ids := slices.Clone(x.filter.Batches)
@@ -153,7 +155,7 @@ func (x *jobSearch) byPlaces(ctx context.Context) (list []indexSource, err error
 		return x.byStates(), err
 	}
 	for _, p := range places {
-		list = append(list, indexSource{sql: sqlFromPlace + strconv.Itoa(int(p.state)), args: []any{placeColumn(p.queue, p.typ)}, covers: byPlace})
+		list = append(list, indexSource{sql: sqlFromPlace + strconv.Itoa(int(p.state)), args: []any{record.PlaceColumn(p.queue, p.typ)}, covers: byPlace})
 	}
 	return list, nil
 }
@@ -161,7 +163,7 @@ func (x *jobSearch) byPlaces(ctx context.Context) (list []indexSource, err error
 // byStates walks the jobs in each state, or all of them.
 func (x *jobSearch) byStates() (list []indexSource) {
 	states := job.StatesOf(x.filter.States...)
-	if states == 0 || states.Has(job.Completed) || states.Has(job.Pending) && x.schema >= schemaPolicies {
+	if states == 0 || states.Has(job.Completed) || states.Has(job.Pending) && x.schema >= schema.Policies {
 		return []indexSource{{sql: sqlFromTable}}
 	}
 	for _, s := range states.List() {
@@ -214,7 +216,7 @@ func (x *jobSearch) places(ctx context.Context) (list []placeKey, ok bool, err e
 			continue
 		}
 		w.walkQueue(p.queue)
-		at = job.Key(endOfQueue(p.queue))
+		at = job.Key(record.EndOfQueue(p.queue))
 	}
 	return nil, false, w.err
 }
@@ -241,7 +243,7 @@ func (w *placeWalk) seek(query string, args ...any) (p placeKey, found bool) {
 		found = true
 		var at string
 		err := r.Scan(&at, &p.state)
-		p.queue, p.typ = splitPlace(at)
+		p.queue, p.typ = record.SplitPlace(at)
 		return false, err
 	})
 	return p, found && w.err == nil
@@ -258,20 +260,20 @@ func (w *placeWalk) walkQueue(queue job.Key) {
 		}
 		return
 	}
-	p, found := w.seek(sqlNextPlace, placeColumn(queue, ""), endOfQueue(queue))
+	p, found := w.seek(sqlNextPlace, record.PlaceColumn(queue, ""), record.EndOfQueue(queue))
 	for found {
 		w.add(p)
 		w.walkStates(p)
-		p, found = w.seek(sqlNextPlace, placeColumn(queue, p.typ), endOfQueue(queue))
+		p, found = w.seek(sqlNextPlace, record.PlaceColumn(queue, p.typ), record.EndOfQueue(queue))
 	}
 }
 
 // walkStates finds the places of a queue and type behind one.
 func (w *placeWalk) walkStates(p placeKey) {
-	p, found := w.seek(sqlNextPlaceState, placeColumn(p.queue, p.typ), int64(p.state))
+	p, found := w.seek(sqlNextPlaceState, record.PlaceColumn(p.queue, p.typ), int64(p.state))
 	for found {
 		w.add(p)
-		p, found = w.seek(sqlNextPlaceState, placeColumn(p.queue, p.typ), int64(p.state))
+		p, found = w.seek(sqlNextPlaceState, record.PlaceColumn(p.queue, p.typ), int64(p.state))
 	}
 }
 
@@ -339,7 +341,7 @@ func (x *jobSearch) conditions(s *indexSource) (text string, args []any) {
 	cond(f.CorrelationID != "" && s.covers&byCorrelation == 0, "correlation_id = ?", f.CorrelationID)
 	cond(f.FinishedAfter != 0, "finished_at >= ?", int64(f.FinishedAfter))
 	cond(f.FinishedBefore != 0, "finished_at < ?", int64(f.FinishedBefore))
-	return adaptToSchema(x.schema, b.String()), args
+	return record.AdaptToSchema(x.schema, b.String()), args
 }
 
 func toAnySlice(list []string) []any {

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/orrery-io/orrery/api/job"
-
 	"github.com/minio/minlz"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
 )
 
 // A completed job does not change (but for lines of its log that come late), is seldom read, and there are more of them than of
@@ -21,12 +21,6 @@ import (
 //
 // Which jobs are in which segment depends on when a node has flushed, so it differs between
 // nodes; the jobs do not. Whoever reads all jobs reads both (segment_read.go).
-
-// schemaSegments is the first version that has segments.
-const schemaSegments = 5
-
-// schemaSegmentIndex is the first version that has an index of what their columns say.
-const schemaSegmentIndex = 10
 
 const (
 	// idRangeBits says how many ids a block has. Lists unpack a block at a time, at most 4 MiB.
@@ -175,7 +169,7 @@ func (s *segmentBuilder) encode() ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("compress %d jobs: %w", s.count, err)
 	}
-	s.doc = appendChecksum(s.doc)
+	s.doc = record.AppendChecksum(s.doc)
 	return s.doc, nil
 }
 
@@ -196,7 +190,7 @@ const segmentColumns = 10
 func (s *segmentBuilder) columns() [segmentColumns]driver.Value {
 	return [segmentColumns]driver.Value{
 		int64(s.id), int64(s.last), int64(s.createdFrom), int64(s.createdTo), int64(s.finishedFrom), int64(s.finishedTo),
-		nullIfZero(int64(s.earliestExpiry)), s.queues.column(), s.types.column(), nil,
+		record.NullIfZero(int64(s.earliestExpiry)), s.queues.column(), s.types.column(), nil,
 	}
 }
 

@@ -3,12 +3,11 @@ package fsm
 import (
 	"cmp"
 	"encoding/binary"
-	"errors"
 	"slices"
 
-	"github.com/orrery-io/orrery/api/job"
-
 	"github.com/minio/minlz"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
 )
 
 // packedJob is a job in a segment.
@@ -48,7 +47,7 @@ func (p *packedJob) decode() (*job.Job, error) {
 	if err != nil {
 		return nil, err
 	}
-	return decodeDoc[job.Job](doc)
+	return record.DecodeDoc[job.Job](doc)
 }
 
 func (f *compressedBlock) decompress() (err error) {
@@ -57,24 +56,21 @@ func (f *compressedBlock) decompress() (err error) {
 		f.compressed = nil
 	}
 	if err == nil && len(f.plain) != int(f.size) {
-		err = errDamagedSegment
+		err = record.ErrDamagedSegment
 	}
 	return err
 }
-
-// errDamagedSegment says that a segment is not what was written.
-var errDamagedSegment = errors.New("a segment of completed jobs is damaged")
 
 // maxDecompressedBytes bounds what a fold may unfold to, in bytes.
 const maxDecompressedBytes = 4 << 20
 
 func decompressBlock(folded []byte, most int) ([]byte, error) {
 	if n, err := minlz.DecodedLen(folded); err != nil || n > most {
-		return nil, errDamagedSegment
+		return nil, record.ErrDamagedSegment
 	}
 	plain, err := minlz.Decode(nil, folded)
 	if err != nil {
-		return nil, errDamagedSegment
+		return nil, record.ErrDamagedSegment
 	}
 	return plain, nil
 }
@@ -85,11 +81,11 @@ type blockReader []byte
 // next returns the next one, still compressed.
 func (f *blockReader) next() ([]byte, error) {
 	if len(*f) < blockHeaderBytes {
-		return nil, errDamagedSegment
+		return nil, record.ErrDamagedSegment
 	}
 	n, rest := binary.BigEndian.Uint32(*f), (*f)[blockHeaderBytes:]
 	if uint64(n) > uint64(len(rest)) {
-		return nil, errDamagedSegment
+		return nil, record.ErrDamagedSegment
 	}
 	*f = rest[n:]
 	return rest[:n:n], nil
@@ -98,7 +94,7 @@ func (f *blockReader) next() ([]byte, error) {
 // decodeSegment returns the jobs of a segment, in the order of their ids: one at least. Their
 // documents are in sealed until they are asked for.
 func decodeSegment(id job.ID, sealed []byte) ([]packedJob, error) {
-	doc, err := verifyChecksum(sealed)
+	doc, err := record.VerifyChecksum(sealed)
 	if err != nil {
 		return nil, err
 	}
@@ -113,7 +109,7 @@ func decodeSegment(id job.ID, sealed []byte) ([]packedJob, error) {
 	number := func() int32 {
 		x, n := binary.Uvarint(index)
 		if n <= 0 || x > maxDecompressedBytes {
-			err = errDamagedSegment
+			err = record.ErrDamagedSegment
 			return 0
 		}
 		index = index[n:]
@@ -121,7 +117,7 @@ func decodeSegment(id job.ID, sealed []byte) ([]packedJob, error) {
 	}
 	count := int(number())
 	if err != nil || count == 0 || count > len(index)/2 {
-		return nil, errDamagedSegment
+		return nil, record.ErrDamagedSegment
 	}
 	list := make([]packedJob, count)
 	var in *compressedBlock
@@ -141,7 +137,7 @@ func decodeSegment(id job.ID, sealed []byte) ([]packedJob, error) {
 		list[i] = packedJob{id, in, from, in.size}
 	}
 	if len(index) > 0 || len(rest) > 0 {
-		return nil, errDamagedSegment
+		return nil, record.ErrDamagedSegment
 	}
 	return list, nil
 }

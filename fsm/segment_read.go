@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // Who reads jobs of any state reads the rows of jobs, and with them what is in segments: in
@@ -146,8 +147,8 @@ func (x *jobScan) loadNextRange(ctx context.Context) error {
 }
 
 // segmentConditions are the part of a filter that the columns of a segment can decide.
-func segmentConditions(f *job.Filter, schema int) (where string, args []any) {
-	if schema >= schemaPolicies {
+func segmentConditions(f *job.Filter, version int) (where string, args []any) {
+	if version >= schema.Policies {
 		where, args = termConditions(f)
 	}
 	cond := func(on bool, text string, values ...any) {
@@ -208,14 +209,14 @@ func (s *store) readPackedJob(ctx context.Context, id job.ID, times uint64) (j *
 // checkSegments compares the columns of all segments with the jobs that they have, sees to
 // it that none has a job of another one or of a row, and calls f for each job.
 func (s *dbView) checkSegments(ctx context.Context, f func(*job.Job) error) error {
-	if s.version < schemaSegments {
+	if s.version < schema.Segments {
 		return nil
 	}
 	var block job.ID
 	seen := make(map[job.ID]bool) // of the block
 	var again segmentBuilder      // as the jobs would be written now
 	last := "NULL"
-	if s.version >= schemaPolicies {
+	if s.version >= schema.Policies {
 		last = "words"
 	}
 	return s.each(ctx, "SELECT id, last, created_from, created_to, finished_from, finished_to, due, queues, types, doc, "+last+" FROM segments ORDER BY id", func(r resultRow) error {

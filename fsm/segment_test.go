@@ -13,6 +13,8 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
@@ -31,8 +33,8 @@ type segmentComparison struct {
 func newSegmentComparison(t *testing.T) *segmentComparison {
 	t.Helper()
 	x := &segmentComparison{t: t, r: rand.New(rand.NewPCG(1, 2)), rows: setup(t, Config{}), packed: setup(t, Config{}), open: map[job.ID]job.Fence{}}
-	x.rows.mustApply(&command.Migrate{To: schemaSegments - 1})
-	x.packed.mustApply(&command.Migrate{To: schemaSegments})
+	x.rows.mustApply(&command.Migrate{To: schema.Segments - 1})
+	x.packed.mustApply(&command.Migrate{To: schema.Segments})
 	return x
 }
 
@@ -288,14 +290,14 @@ func FuzzDecodeSegment(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	plain, err := verifyChecksum(sealed)
+	plain, err := record.VerifyChecksum(sealed)
 	if err != nil {
 		f.Fatal(err)
 	}
 	f.Add(plain)
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, doc []byte) {
-		jobs, err := decodeSegment(10, appendChecksum(bytes.Clone(doc)))
+		jobs, err := decodeSegment(10, record.AppendChecksum(bytes.Clone(doc)))
 		if err == nil && (len(jobs) == 0 || jobs[0].id < 10) {
 			t.Errorf("%d jobs", len(jobs))
 		}

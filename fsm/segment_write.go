@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 const (
@@ -54,7 +56,7 @@ func (w *segmentWriter) prepare(s *store, version int) error {
 	}
 	w.version = version
 	put := sqlPutSegment
-	if version >= schemaPolicies {
+	if version >= schema.Policies {
 		put = sqlPutSegmentWords
 	}
 	return s.stmts.prepareAll(context.Background(), s.raw, []statementSpec{{&w.put, put}, {&w.drop, sqlDropSegment}})
@@ -69,7 +71,7 @@ func (s *store) writeJobs(f *flushBatch, changes []jobChange) error {
 	w := &s.segments
 	w.previousIndex = f.previousIndex
 	version := max(s.version, f.migrateTo)
-	if version >= schemaSegments {
+	if version >= schema.Segments {
 		if err := w.prepare(s, version); err != nil {
 			return err
 		}
@@ -213,7 +215,7 @@ func (w *segmentWriter) finish() error {
 	}
 	columns := g.columns()
 	columns[segmentColumns-1] = doc
-	if w.version >= schemaPolicies {
+	if w.version >= schema.Policies {
 		return w.put.exec(append(columns[:], g.terms.column())...)
 	}
 	return w.put.exec(columns[:]...)
@@ -300,10 +302,10 @@ func (s *store) compactRange(block job.ID) error {
 		old, jobs = append(old, x[0]), append(jobs, x...)
 	}
 	packedBefore := len(jobs)
-	err = s.queryRaw(sqlUnpackedJobs, []int64{int64(block), int64(end), maxPackedJobBytes + checksumBytes}, func(row []driver.Value) error {
+	err = s.queryRaw(sqlUnpackedJobs, []int64{int64(block), int64(end), maxPackedJobBytes + record.ChecksumSize}, func(row []driver.Value) error {
 		id, _ := row[0].(int64)
 		sealed, _ := row[1].([]byte)
-		doc, err := verifyChecksum(sealed)
+		doc, err := record.VerifyChecksum(sealed)
 		if err != nil {
 			return err
 		}

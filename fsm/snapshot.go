@@ -11,9 +11,10 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/obs"
-
 	"modernc.org/sqlite"
 )
 
@@ -29,7 +30,7 @@ func (m *Machine) MarkSnapshot(ctx context.Context, marker SnapshotMarker) error
 	if err := m.flushNow(flushOptions{marker: &marker, sync: true, force: true}); err != nil {
 		return fmt.Errorf("mark snapshot %d: %w", marker.Index, err)
 	}
-	m.appliedSignal.broadcast()
+	m.appliedSignal.Broadcast()
 	m.log.DebugContext(ctx, "snapshot marked", obs.Index(marker.Index), obs.Term(marker.Term), obs.Took(time.Since(start)))
 	return nil
 }
@@ -183,7 +184,7 @@ func (m *Machine) Install(ctx context.Context, path string, at SnapshotMarker) (
 	if err := m.switchGeneration(ctx, next); err != nil {
 		return SnapshotMarker{}, fmt.Errorf("install snapshot %d: %w", marker.Index, err)
 	}
-	m.appliedSignal.broadcast()
+	m.appliedSignal.Broadcast()
 	m.log.InfoContext(ctx, "snapshot installed", obs.Index(m.applied.Load()), obs.Path(m.store.path), obs.Took(time.Since(start)))
 	return marker, nil
 }
@@ -240,11 +241,11 @@ func (m *Machine) checkSnapshotFile(ctx context.Context, path string) (marker Sn
 	if err := c.QueryRowContext(ctx, "SELECT (SELECT * FROM pragma_application_id), (SELECT * FROM pragma_user_version)").Scan(&app, &version); err != nil {
 		return marker, explainError(path, err)
 	}
-	if app != applicationID || version < 1 {
+	if app != schema.ApplicationID || version < 1 {
 		return marker, job.Errorf(job.Unavailable, "database_foreign", "%s is not a snapshot of Orrery", path)
 	}
-	if version > newestVersion(m.cfg.migrations) {
-		return marker, errNewerSchema(version, newestVersion(m.cfg.migrations))
+	if version > schema.LastVersion(m.cfg.migrations) {
+		return marker, schema.ErrTooNew(version, schema.LastVersion(m.cfg.migrations))
 	}
 	if detail, err := checkSchemaObjects(ctx, c, m.cfg.migrations); err != nil || detail != "" {
 		return marker, cmp.Or(explainError(path, err), errDamaged(path, detail))
@@ -258,7 +259,7 @@ func (m *Machine) checkSnapshotFile(ctx context.Context, path string) (marker Sn
 	if err != nil {
 		return marker, explainError(path, err)
 	}
-	if marker.Configuration, err = verifyChecksum(marker.Configuration); err != nil {
+	if marker.Configuration, err = record.VerifyChecksum(marker.Configuration); err != nil {
 		return marker, explainError(path, err)
 	}
 	marker.Index, marker.Term, marker.ConfigurationIndex = uint64(index), uint64(term), uint64(confIndex) //nolint:gosec // log indexes

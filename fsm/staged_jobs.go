@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // When jobs end soon after they were submitted, those that a flush finds open have ended before
@@ -15,9 +17,6 @@ import (
 //
 // Queries miss young jobs: whoever must see everything calls Flush, which leaves none. After a
 // crash they are read back as dirty.
-
-// schemaStagedJobs is the first version that has the table.
-const schemaStagedJobs = 7
 
 // stagedRowBytes is about how large the rows are.
 const stagedRowBytes = 64 << 10
@@ -40,7 +39,7 @@ func (j *jobTable) shouldStage() bool {
 
 // isStageable is for jobs that no flush has seen before.
 func (j *jobTable) isStageable(x *job.Job) bool {
-	return x.ID > j.lastFlushedID && !x.State.Terminal() && specSize(x.Spec) < maxPackedJobBytes
+	return x.ID > j.lastFlushedID && !x.State.Terminal() && record.SpecSize(x.Spec) < maxPackedJobBytes
 }
 
 // stagingWriter writes the young jobs of a flush in place of those of the one before.
@@ -53,7 +52,7 @@ type stagingWriter struct {
 
 // begin removes those of the flush before, which are among the jobs of this one.
 func (w *stagingWriter) begin(s *store, version int) error {
-	if version < schemaStagedJobs {
+	if version < schema.StagedJobs {
 		return nil
 	}
 	if w.put == nil {
@@ -86,7 +85,7 @@ func (w *stagingWriter) finish() error {
 	if len(w.docs) == 0 {
 		return nil
 	}
-	w.docs = appendChecksum(w.docs)
+	w.docs = record.AppendChecksum(w.docs)
 	w.rowCount++
 	err := w.put.exec(w.rowCount, w.docs)
 	w.hasRows, w.docs = true, w.docs[:0]
@@ -95,7 +94,7 @@ func (w *stagingWriter) finish() error {
 
 // checkNoStagedJobs refuses a backup with young jobs: none is made with them.
 func (s *dbView) checkNoStagedJobs(ctx context.Context) error {
-	if s.version < schemaStagedJobs {
+	if s.version < schema.StagedJobs {
 		return nil
 	}
 	return s.each(ctx, "SELECT id FROM young", func(resultRow) error {
@@ -105,7 +104,7 @@ func (s *dbView) checkNoStagedJobs(ctx context.Context) error {
 
 // loadStagedJobs reads the young jobs into memory, from where the next flush takes them.
 func (s *store) loadStagedJobs(ctx context.Context, to *jobTable) error {
-	if s.version < schemaStagedJobs {
+	if s.version < schema.StagedJobs {
 		return nil
 	}
 	return s.eachRow(ctx, "SELECT id, doc FROM young ORDER BY id", func(r resultRow) error {
@@ -114,7 +113,7 @@ func (s *store) loadStagedJobs(ctx context.Context, to *jobTable) error {
 		for err == nil && len(doc) > 0 {
 			j := new(job.Job)
 			if doc, err = j.UnmarshalMsg(doc); err == nil && j.Spec == nil {
-				err = errNoSpec
+				err = record.ErrNoSpec
 			}
 			if err == nil {
 				to.Insert(j.ID, j)

@@ -6,6 +6,8 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // SnapshotMarker says which point of the log the database stands for as a snapshot.
@@ -38,13 +40,13 @@ type state struct {
 	tables []stateTable
 
 	jobs             *jobTable
-	keys             *rowcache.Table[job.Key, keyRow]
-	logHeads         *rowcache.Table[attemptKey, logHead]
+	keys             *rowcache.Table[job.Key, record.KeyRow]
+	logHeads         *rowcache.Table[record.AttemptKey, record.LogHead]
 	logChunks        *rowcache.Table[int64, job.LogChunk]
 	queues           *queueTable
 	agents           rowcache.SortedTable[job.Key, job.Agent]
 	schedules        rowcache.SortedTable[job.Key, job.Schedule]
-	ticks            *rowcache.Table[tickKey, job.Tick] // only what is not flushed yet
+	ticks            *rowcache.Table[record.TickKey, job.Tick] // only what is not flushed yet
 	namespaces       *rowcache.Table[job.Key, job.Namespace]
 	limits           *rowcache.Table[job.Key, job.Limit]
 	twins            *rowcache.Table[job.Key, job.Twin]
@@ -53,8 +55,8 @@ type state struct {
 	runs             *rowcache.Table[job.ID, job.Run]
 	runItems         *runItemTable
 	pausedKeys       *job.PausedKeys // of limits; nil until apply asks, after each change of them
-	rates            *rowcache.Table[job.Key, rateRow]
-	sticky           *rowcache.Table[job.Key, stickyRow]
+	rates            *rowcache.Table[job.Key, record.RateRow]
+	sticky           *rowcache.Table[job.Key, record.StickyRow]
 	types            *rowcache.Table[job.Key, job.Type]
 	settings         *rowcache.Table[job.Key, job.SettingsRow]
 	operations       *rowcache.Table[job.Key, job.Operation]
@@ -84,7 +86,7 @@ type raftConfiguration struct {
 // newState makes an empty state that loads rows by id with the given functions.
 func newState(cfg *Config, load rowLoaders) *state {
 	s := &state{
-		schemaVersions: schemaVersions{newestSchema: newestVersion(cfg.migrations)},
+		schemaVersions: schemaVersions{newestSchema: schema.LastVersion(cfg.migrations)},
 		activeSettings: (*job.SettingsRow)(nil).Settings(),
 		requests:       newRequestLog(cfg.requestBytes, load.request),
 	}

@@ -5,16 +5,15 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
-
-// schemaPlacement is the first version in which jobs have a placement.
-const schemaPlacement = 11
 
 // stickyRefreshInterval is how exactly it is known when a key was used last: a row is not written for
 // every job.
 const stickyRefreshInterval = job.Hour
 
-func stickySize(r *stickyRow) int { return 300 + len(r.Agent) }
+func stickySize(r *record.StickyRow) int { return 300 + len(r.Agent) }
 
 // StickyAgent returns the agent that had the newest job with a sticky key, "" when none is known.
 func (m *Machine) StickyAgent(key job.Key) string {
@@ -30,7 +29,7 @@ func (m *Machine) StickyAgent(key job.Key) string {
 func (m *Machine) HasStickyBefore(at job.Time) (found bool) {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
-	m.state.sticky.Each(func(_ job.Key, r *stickyRow) { found = found || r.UsedAt < at })
+	m.state.sticky.Each(func(_ job.Key, r *record.StickyRow) { found = found || r.UsedAt < at })
 	return found
 }
 
@@ -45,25 +44,25 @@ func (a *entryApplier) recordStickyAgent(j *job.Job) {
 	}
 	key := job.KeyOf(j.Namespace, p.By)
 	if old, _ := a.sticky.Peek(key); old == nil || old.Agent != j.Agent || a.now.Sub(old.UsedAt) >= stickyRefreshInterval {
-		a.sticky.Put(key, &stickyRow{Agent: j.Agent, UsedAt: a.now})
+		a.sticky.Put(key, &record.StickyRow{Agent: j.Agent, UsedAt: a.now})
 	}
 }
 
 // pruneStickyKeys removes keys that were not used for long.
 func (a *entryApplier) pruneStickyKeys(c *command.ForgetSticky) error {
-	removeWhere(a.sticky, func(r *stickyRow) bool { return r.UsedAt < c.Before })
+	removeWhere(a.sticky, func(r *record.StickyRow) bool { return r.UsedAt < c.Before })
 	return nil
 }
 
 // checkStickyKeys reads the sticky keys of a backup.
 func (c *consistencyChecker) checkStickyKeys(ctx context.Context, s *dbView) error {
-	if s.version < schemaPlacement {
+	if s.version < schema.Placement {
 		return nil
 	}
-	return eachNamedDoc(ctx, s, "SELECT name, doc FROM sticky", func(key job.Key, r *stickyRow) error {
+	return eachNamedDoc(ctx, s, "SELECT name, doc FROM sticky", func(key job.Key, r *record.StickyRow) error {
 		if job.ValidateName(r.Agent) != "" || !validTimes(r.UsedAt) {
 			c.reportKey("sticky key", key, "has an invalid agent or timestamp", repairByRestore)
-			addCorrection(&c.anomalyLog, "sticky", "name", []any{key}, func(*stickyRow) bool { return false })
+			addCorrection(&c.anomalyLog, "sticky", "name", []any{key}, func(*record.StickyRow) bool { return false })
 		}
 		return nil
 	})

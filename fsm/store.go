@@ -15,8 +15,9 @@ import (
 	"sync/atomic"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/remedy"
-
 	"modernc.org/sqlite"
 	sqlite3 "modernc.org/sqlite/lib"
 )
@@ -89,7 +90,7 @@ func readerDSN(path string) (string, error) {
 
 // openStore opens the database at path and makes one there when the file is
 // missing. It refuses what is damaged, foreign or newer.
-func openStore(ctx context.Context, path string, list []migration) (_ *store, err error) {
+func openStore(ctx context.Context, path string, list []schema.Migration) (_ *store, err error) {
 	if err := checkOpenable(path); err != nil {
 		return nil, err
 	}
@@ -186,7 +187,7 @@ func pathErrorReason(err error) string {
 }
 
 // checkSchema makes an empty database ours, and returns the version of its schema.
-func (s *store) checkSchema(ctx context.Context, list []migration) (int, error) {
+func (s *store) checkSchema(ctx context.Context, list []schema.Migration) (int, error) {
 	var app, version, objects int
 	for _, q := range []struct {
 		sql string
@@ -203,12 +204,12 @@ func (s *store) checkSchema(ctx context.Context, list []migration) (int, error) 
 	if objects == 0 && version == 0 {
 		return 1, s.create(ctx, list)
 	}
-	if app != applicationID {
+	if app != schema.ApplicationID {
 		return 0, job.Errorf(job.Unavailable, "database_foreign",
 			"%s is a SQLite database of another program; put the original file back if you have it; otherwise, %s", s.path, remedy.LostDatabase)
 	}
-	if version > newestVersion(list) {
-		return 0, errNewerSchema(version, newestVersion(list))
+	if version > schema.LastVersion(list) {
+		return 0, schema.ErrTooNew(version, schema.LastVersion(list))
 	}
 	detail, err := checkSchemaObjects(ctx, s.conn, list)
 	switch {
@@ -221,12 +222,12 @@ func (s *store) checkSchema(ctx context.Context, list []migration) (int, error) 
 }
 
 // create makes the tables of version 1 in one transaction.
-func (s *store) create(ctx context.Context, list []migration) error {
+func (s *store) create(ctx context.Context, list []schema.Migration) error {
 	return s.transaction(ctx, func() error {
-		if _, err := s.conn.ExecContext(ctx, fmt.Sprintf("PRAGMA application_id = %d", applicationID)); err != nil {
+		if _, err := s.conn.ExecContext(ctx, fmt.Sprintf("PRAGMA application_id = %d", schema.ApplicationID)); err != nil {
 			return err
 		}
-		err := migrateTo(func(query string) error {
+		err := schema.Migrate(func(query string) error {
 			_, err := s.conn.ExecContext(ctx, query)
 			return err
 		}, list, 0, 1)
@@ -322,7 +323,7 @@ func errDamaged(path, detail string) error {
 // explainError turns what SQLite says into a sentence with a remedy. Other errors stay
 // as they are.
 func explainError(path string, err error) error {
-	if errors.Is(err, errBadChecksum) || errors.Is(err, errDamagedSegment) {
+	if errors.Is(err, record.ErrBadChecksum) || errors.Is(err, record.ErrDamagedSegment) {
 		return errDamaged(path, err.Error())
 	}
 	e, ok := errors.AsType[*sqlite.Error](err)

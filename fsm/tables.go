@@ -8,6 +8,8 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // tableSpec is one kind of rows: those of one table in SQLite, and what is of them in memory.
@@ -31,39 +33,39 @@ var tableSpecs = [...]tableSpec{
 	{"log_chunks", "id", "", 1, newLogChunkTable},
 	{"queues", "name", "", 1, attachQueueTable},
 	{"agents", "id", "", 1, newAgentTable},
-	{"schedules", "name", "", schemaSchedules, newScheduleTable},
-	{"ticks", "schedule, seq", "", schemaSchedules, newTickTable},
-	{"namespaces", "name", "", schemaNamespaces, func(s *state, k *tableSpec, m *tableEnv) stateTable {
+	{"schedules", "name", "", schema.Schedules, newScheduleTable},
+	{"ticks", "schedule, seq", "", schema.Schedules, newTickTable},
+	{"namespaces", "name", "", schema.Namespaces, func(s *state, k *tableSpec, m *tableEnv) stateTable {
 		return newResidentTable(&s.namespaces, k, m, namespaceSize)
 	}},
-	{"limits", "key", "", schemaPolicies, func(s *state, k *tableSpec, m *tableEnv) stateTable {
+	{"limits", "key", "", schema.Policies, func(s *state, k *tableSpec, m *tableEnv) stateTable {
 		return newResidentTable(&s.limits, k, m, limitSize)
 	}},
-	{"rates", "key", "", schemaPolicies, func(s *state, k *tableSpec, m *tableEnv) stateTable {
+	{"rates", "key", "", schema.Policies, func(s *state, k *tableSpec, m *tableEnv) stateTable {
 		return newResidentTable(&s.rates, k, m, rateSize)
 	}},
-	{"types", "name", "", schemaPolicies, func(s *state, k *tableSpec, m *tableEnv) stateTable {
+	{"types", "name", "", schema.Policies, func(s *state, k *tableSpec, m *tableEnv) stateTable {
 		return newResidentTable(&s.types, k, m, jobTypeSize)
 	}},
-	{"settings", "name", "", schemaSettings, func(s *state, k *tableSpec, m *tableEnv) stateTable {
+	{"settings", "name", "", schema.Settings, func(s *state, k *tableSpec, m *tableEnv) stateTable {
 		return newResidentTable(&s.settings, k, m, settingsSize)
 	}},
-	{"batches", "id", "namespace, state, parent, doc", schemaPolicies, newBatchTable},
-	{"operations", "name", "", schemaPolicies, func(s *state, k *tableSpec, m *tableEnv) stateTable {
+	{"batches", "id", "namespace, state, parent, doc", schema.Policies, newBatchTable},
+	{"operations", "name", "", schema.Policies, func(s *state, k *tableSpec, m *tableEnv) stateTable {
 		return newResidentTable(&s.operations, k, m, operationSize)
 	}},
-	{"type_counts", "queue, type", "", schemaPolicies, newTypeCountTable},
-	{"error_groups", "name", "", schemaPolicies, newErrorGroupTable},
-	{"workflows", "name", "", schemaRuns, func(s *state, k *tableSpec, m *tableEnv) stateTable {
+	{"type_counts", "queue, type", "", schema.Policies, newTypeCountTable},
+	{"error_groups", "name", "", schema.Policies, newErrorGroupTable},
+	{"workflows", "name", "", schema.Runs, func(s *state, k *tableSpec, m *tableEnv) stateTable {
 		return newResidentTable(&s.workflows, k, m, workflowSize)
 	}},
-	{"workflow_versions", "name", "", schemaRuns, newWorkflowVersionTable},
-	{"runs", "id", "namespace, workflow, state, parent, wake, key, acts, doc", schemaRuns, newRunTable},
-	{"run_items", "run, step, item", "state, doc", schemaRuns, newRunItemTable},
-	{"twins", "name", "", schemaTwins, func(s *state, k *tableSpec, m *tableEnv) stateTable {
+	{"workflow_versions", "name", "", schema.Runs, newWorkflowVersionTable},
+	{"runs", "id", "namespace, workflow, state, parent, wake, key, acts, doc", schema.Runs, newRunTable},
+	{"run_items", "run, step, item", "state, doc", schema.Runs, newRunItemTable},
+	{"twins", "name", "", schema.Twins, func(s *state, k *tableSpec, m *tableEnv) stateTable {
 		return newResidentTable(&s.twins, k, m, twinSize)
 	}},
-	{"sticky", "name", "", schemaPlacement, func(s *state, k *tableSpec, m *tableEnv) stateTable {
+	{"sticky", "name", "", schema.Placement, func(s *state, k *tableSpec, m *tableEnv) stateTable {
 		return newResidentTable(&s.sticky, k, m, stickySize)
 	}},
 }
@@ -168,7 +170,7 @@ func newCachedTable[K comparable, V any](k *tableSpec, t *rowcache.Table[K, V], 
 
 // newResidentTable creates a table of named documents that is entirely in memory, stores it in *table
 // and returns its stateTable.
-func newResidentTable[V any, P document[V]](table **rowcache.Table[job.Key, V], k *tableSpec, m *tableEnv, size func(*V) int) stateTable {
+func newResidentTable[V any, P record.Document[V]](table **rowcache.Table[job.Key, V], k *tableSpec, m *tableEnv, size func(*V) int) stateTable {
 	t := rowcache.New(rowcache.Config[job.Key, V]{Hash: m.hashKey, Size: size})
 	*table = t
 	return &cachedTable[job.Key, V]{
@@ -180,14 +182,14 @@ func newResidentTable[V any, P document[V]](table **rowcache.Table[job.Key, V], 
 }
 
 // loadDocs calls f for every row of a table that consists of a key and a document.
-func loadDocs[V any, P document[V]](ctx context.Context, st *store, k *tableSpec, f func(job.Key, *V)) error {
+func loadDocs[V any, P record.Document[V]](ctx context.Context, st *store, k *tableSpec, f func(job.Key, *V)) error {
 	return st.eachRow(ctx, k.selectAllSQL(), func(r resultRow) error {
 		var key job.Key
 		doc, err := r.scanDoc(&key)
 		if err != nil {
 			return err
 		}
-		row, err := decodeDoc[V, P](doc)
+		row, err := record.DecodeDoc[V, P](doc)
 		if err == nil {
 			f(key, row)
 		}
@@ -206,7 +208,7 @@ type rowWriter[K comparable, V any] struct {
 }
 
 // documentWriter returns the writer for rows that consist of a key and a document.
-func documentWriter[K comparable, V any, P document[V]](key func(K) []driver.Value) rowWriter[K, V] {
+func documentWriter[K comparable, V any, P record.Document[V]](key func(K) []driver.Value) rowWriter[K, V] {
 	return rowWriter[K, V]{key: key, value: func(f *flushBatch, columns []driver.Value, row *V) ([]driver.Value, error) {
 		doc, err := f.encode(P(row))
 		return append(columns, doc), err

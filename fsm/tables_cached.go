@@ -6,6 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
+	"github.com/orrery-io/orrery/fsm/record"
 )
 
 // The kinds of rows that are not simply resident, and what rows keep in memory, in bytes.
@@ -48,7 +49,7 @@ func hashID[T ~int64 | ~uint64](id T) uint32 { return uint32(id) }
 
 func newJobTable(s *state, k *tableSpec, m *tableEnv) stateTable {
 	s.jobs = &jobTable{tableSpec: k, Table: rowcache.New(rowcache.Config[job.ID, job.Job]{
-		Hash: hashID[job.ID], Size: jobSize, Load: m.load.job,
+		Hash: hashID[job.ID], Size: record.JobSize, Load: m.load.job,
 		Cold:    func(j *job.Job) bool { return j.State.Terminal() },
 		MaxRows: m.cfg.CachedJobs, MaxBytes: int64(m.cfg.CachedBytes),
 	})}
@@ -57,26 +58,26 @@ func newJobTable(s *state, k *tableSpec, m *tableEnv) stateTable {
 
 // newKeyTable creates the table of idempotency keys, whose rows have columns instead of a document.
 func newKeyTable(s *state, k *tableSpec, m *tableEnv) stateTable {
-	s.keys = rowcache.New(rowcache.Config[job.Key, keyRow]{
+	s.keys = rowcache.New(rowcache.Config[job.Key, record.KeyRow]{
 		Hash: m.hashKey, Load: m.load.key, MaxRows: m.cfg.CachedJobs,
-		Size: func(k *keyRow) int { return 100 + len(k.Hash) },
+		Size: func(k *record.KeyRow) int { return 100 + len(k.Hash) },
 	})
-	return newCachedTable(k, s.keys, rowWriter[job.Key, keyRow]{
+	return newCachedTable(k, s.keys, rowWriter[job.Key, record.KeyRow]{
 		key: textKey,
-		value: func(_ *flushBatch, columns []driver.Value, row *keyRow) ([]driver.Value, error) {
+		value: func(_ *flushBatch, columns []driver.Value, row *record.KeyRow) ([]driver.Value, error) {
 			return append(columns, int64(row.Job), row.Hash), nil
 		},
 	})
 }
 
 func newLogHeadTable(s *state, k *tableSpec, m *tableEnv) stateTable {
-	s.logHeads = rowcache.New(rowcache.Config[attemptKey, logHead]{
-		Hash: func(k attemptKey) uint32 { return hashID(k.job) },
-		Size: func(h *logHead) int { return 100 + 24*len(h.Chunks) },
+	s.logHeads = rowcache.New(rowcache.Config[record.AttemptKey, record.LogHead]{
+		Hash: func(k record.AttemptKey) uint32 { return hashID(k.Job) },
+		Size: func(h *record.LogHead) int { return 100 + 24*len(h.Chunks) },
 		Load: m.load.head, MaxRows: 4096,
 	})
-	return newCachedTable(k, s.logHeads, documentWriter[attemptKey, logHead](func(k attemptKey) []driver.Value {
-		return []driver.Value{int64(k.job), int64(k.fence), nil}[:2] //nolint:gosec // a log index
+	return newCachedTable(k, s.logHeads, documentWriter[record.AttemptKey, record.LogHead](func(k record.AttemptKey) []driver.Value {
+		return []driver.Value{int64(k.Job), int64(k.Fence), nil}[:2] //nolint:gosec // a log index
 	}))
 }
 
@@ -90,14 +91,14 @@ func newLogChunkTable(s *state, k *tableSpec, m *tableEnv) stateTable {
 
 // newTickTable creates the table of schedule history. Only unflushed ticks are in memory.
 func newTickTable(s *state, k *tableSpec, m *tableEnv) stateTable {
-	s.ticks = rowcache.New(rowcache.Config[tickKey, job.Tick]{
-		Hash:    func(k tickKey) uint32 { return m.hashKey(k.schedule) + hashID(k.seq) },
+	s.ticks = rowcache.New(rowcache.Config[record.TickKey, job.Tick]{
+		Hash:    func(k record.TickKey) uint32 { return m.hashKey(k.Schedule) + hashID(k.Seq) },
 		Size:    func(t *job.Tick) int { return 150 + len(t.Reason) },
 		Cold:    func(*job.Tick) bool { return true },
 		MaxRows: 1,
 	})
-	return newCachedTable(k, s.ticks, documentWriter[tickKey, job.Tick](func(k tickKey) []driver.Value {
-		return []driver.Value{string(k.schedule), k.seq, nil}[:2]
+	return newCachedTable(k, s.ticks, documentWriter[record.TickKey, job.Tick](func(k record.TickKey) []driver.Value {
+		return []driver.Value{string(k.Schedule), k.Seq, nil}[:2]
 	}))
 }
 
@@ -116,24 +117,6 @@ func newScheduleTable(s *state, k *tableSpec, m *tableEnv) stateTable {
 func attachQueueTable(s *state, k *tableSpec, _ *tableEnv) stateTable {
 	s.queues = newQueueTable(k)
 	return s.queues
-}
-
-// jobSize is roughly what a row keeps in memory, in bytes.
-func jobSize(j *job.Job) int { return specSize(j.Spec) + jobVersionSize(j) }
-
-// specSize estimates the memory that all versions of a job share.
-func specSize(s *job.Spec) int { return 500 + s.VariableSize() }
-
-// jobVersionSize estimates the memory of one version of a job, without its spec.
-func jobVersionSize(j *job.Job) int {
-	n := 500 + j.HistorySize()
-	if j.Checkpoint != nil {
-		n += 100 + len(j.Checkpoint.Data)
-	}
-	if j.Relations != nil {
-		n += 100 + 8*(len(j.Relations.Dependents)+len(j.Relations.AwaitingRetry))
-	}
-	return n
 }
 
 func logChunkSize(c *job.LogChunk) int {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 func tableNamed(t *testing.T, name string) *tableSpec {
@@ -29,7 +30,7 @@ func TestTableSpecs(t *testing.T) {
 	partOfJobs := []string{"segments", "young"}
 	tables := func(version int) (names []string) {
 		t.Helper()
-		objects, err := expectedObjects(t.Context(), migrations(), version)
+		objects, err := expectedObjects(t.Context(), schema.Migrations(), version)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -40,7 +41,7 @@ func TestTableSpecs(t *testing.T) {
 		}
 		return names
 	}
-	for version := 1; version <= NewestSchema; version++ {
+	for version := 1; version <= schema.Newest; version++ {
 		var want []string
 		for i := range tableSpecs {
 			if tableSpecs[i].sinceVersion <= version {
@@ -55,7 +56,7 @@ func TestTableSpecs(t *testing.T) {
 			t.Errorf("in version %d the hash is over %d tables", version, n)
 		}
 	}
-	b.mustApply(&command.Migrate{To: NewestSchema})
+	b.mustApply(&command.Migrate{To: schema.Newest})
 	for i := range tableSpecs {
 		k := &tableSpecs[i]
 		var key []string

@@ -6,10 +6,8 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
-
-// schemaTwins is the first version that has twins.
-const schemaTwins = 8
 
 func twinSize(t *job.Twin) int {
 	return 400 + len(t.Desired.State) + len(t.Reported.State) + len(t.Error)
@@ -41,7 +39,7 @@ func ErrNoTwin(agent string) *job.Error {
 
 // checkTwins reads the twins of a backup.
 func (c *consistencyChecker) checkTwins(ctx context.Context, s *dbView) error {
-	if s.version < schemaTwins {
+	if s.version < schema.Twins {
 		return nil
 	}
 	return eachNamedDoc(ctx, s, "SELECT name, doc FROM twins", func(key job.Key, t *job.Twin) error {

@@ -10,17 +10,18 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
+	"github.com/orrery-io/orrery/fsm/record"
 )
 
 // typeCountTable counts the jobs of each type in each queue, as queueTable does for queues, and
 // how many of them end. Apply is the only one who changes it; anybody may read.
 type typeCountTable struct {
 	*tableSpec
-	writer  rowWriter[queueTypeKey, TypeCounts]
-	changes []rowcache.Change[queueTypeKey, TypeCounts] // taken by a flush
+	writer  rowWriter[record.QueueTypeKey, record.TypeCounts]
+	changes []rowcache.Change[record.QueueTypeKey, record.TypeCounts] // taken by a flush
 
 	mu       sync.RWMutex // guards the map, not what it points to
-	byKey    map[queueTypeKey]*typeCountRow
+	byKey    map[record.QueueTypeKey]*typeCountRow
 	lastUsed *typeCountRow // most commands are for the same type as the one before
 
 	minutes minuteHistory
@@ -31,15 +32,8 @@ type typeCountTable struct {
 	flushGen     uint64
 }
 
-// queueTypeKey names a type in a queue. The empty one has the row that says since when jobs are
-// counted.
-type queueTypeKey struct {
-	queue job.Key
-	typ   string
-}
-
 type typeCountRow struct {
-	key               queueTypeKey
+	key               record.QueueTypeKey
 	counts            [10]atomic.Int64
 	completed, failed slidingCounter
 	flushGen          uint64 // of the flush that writes it
@@ -53,21 +47,12 @@ const (
 	maxCountedTypes = 20_000
 )
 
-// RecentCounts counts what has happened in the last minute: it has a slot for each ten seconds,
-// with their number since 1970 in the upper half.
-type RecentCounts [recentSlots]uint64
-
-const (
-	recentSlots     = 7 // the one that is being filled, and six that are full
-	recentSlotWidth = 10 * job.Second
-)
-
 // slidingCounter is Recent while it is counted.
-type slidingCounter [recentSlots]atomic.Uint64
+type slidingCounter [record.RecentSlots]atomic.Uint64
 
 func (r *slidingCounter) add(now job.Time) {
-	slot := uint64(now / job.Time(recentSlotWidth)) //nolint:gosec // a time since 1970
-	at := &r[slot%recentSlots]
+	slot := uint64(now / job.Time(record.RecentSlotWidth)) //nolint:gosec // a time since 1970
+	at := &r[slot%record.RecentSlots]
 	n := at.Load()
 	if n>>32 != slot {
 		n = slot << 32
@@ -75,30 +60,18 @@ func (r *slidingCounter) add(now job.Time) {
 	at.Store(n + 1)
 }
 
-func (r *slidingCounter) load() (x RecentCounts) {
+func (r *slidingCounter) load() (x record.RecentCounts) {
 	for i := range r {
 		x[i] = r[i].Load()
 	}
 	return x
 }
 
-// LastMinute is how many there were in the six full slots before now: a minute that ended
-// up to ten seconds ago.
-func (x RecentCounts) LastMinute(now job.Time) (n int64) {
-	slot := uint64(now / job.Time(recentSlotWidth)) //nolint:gosec // a time since 1970
-	for _, v := range x {
-		if at := v >> 32; at < slot && at+recentSlots > slot {
-			n += int64(v & (1<<32 - 1)) //nolint:gosec // 32 bits
-		}
-	}
-	return n
-}
-
 func newTypeCountTable(s *state, k *tableSpec, _ *tableEnv) stateTable {
 	s.typeCounts = &typeCountTable{
-		tableSpec: k, byKey: make(map[queueTypeKey]*typeCountRow), flushGen: 1,
-		writer: documentWriter[queueTypeKey, TypeCounts](func(k queueTypeKey) []driver.Value {
-			return []driver.Value{string(k.queue), k.typ, nil}[:2]
+		tableSpec: k, byKey: make(map[record.QueueTypeKey]*typeCountRow), flushGen: 1,
+		writer: documentWriter[record.QueueTypeKey, record.TypeCounts](func(k record.QueueTypeKey) []driver.Value {
+			return []driver.Value{string(k.Queue), k.Typ, nil}[:2]
 		}),
 	}
 	return s.typeCounts
@@ -107,15 +80,15 @@ func newTypeCountTable(s *state, k *tableSpec, _ *tableEnv) stateTable {
 // startCounting has jobs counted that come from now on.
 func (t *typeCountTable) startCounting(after job.ID) {
 	t.countedAfter = after
-	t.edit(queueTypeKey{})
+	t.edit(record.QueueTypeKey{})
 }
 
 // edit returns the row of a type for a change, and makes it when it is new.
-func (t *typeCountTable) edit(key queueTypeKey) *typeCountRow {
+func (t *typeCountTable) edit(key record.QueueTypeKey) *typeCountRow {
 	r := t.lastUsed
 	if r == nil || r.key != key {
 		if r = t.byKey[key]; r == nil {
-			r = t.add(key, &TypeCounts{})
+			r = t.add(key, &record.TypeCounts{})
 		}
 		t.lastUsed = r
 	}
@@ -126,7 +99,7 @@ func (t *typeCountTable) edit(key queueTypeKey) *typeCountRow {
 	return r
 }
 
-func (t *typeCountTable) add(key queueTypeKey, x *TypeCounts) *typeCountRow {
+func (t *typeCountTable) add(key record.QueueTypeKey, x *record.TypeCounts) *typeCountRow {
 	r := &typeCountRow{key: key}
 	for i, n := range x.Counts {
 		r.counts[i].Store(n)
@@ -147,10 +120,10 @@ func (t *typeCountTable) update(old, next *job.Job, now job.Time) {
 		t.minutes.add(old, next, now)
 	}
 	if next != nil && (old == nil || old.Queue != next.Queue) {
-		next.ExcludedFromTypeCounts = len(t.byKey) >= maxCountedTypes && t.byKey[queueTypeKey{next.QueueKey(), next.Type}] == nil
+		next.ExcludedFromTypeCounts = len(t.byKey) >= maxCountedTypes && t.byKey[record.QueueTypeKey{next.QueueKey(), next.Type}] == nil
 	}
 	if next != nil && t.isCounted(next) {
-		r := t.edit(queueTypeKey{next.QueueKey(), next.Type})
+		r := t.edit(record.QueueTypeKey{next.QueueKey(), next.Type})
 		r.counts[next.State].Add(1)
 		switch {
 		case next.State == job.Completed:
@@ -160,7 +133,7 @@ func (t *typeCountTable) update(old, next *job.Job, now job.Time) {
 		}
 	}
 	if old != nil && t.isCounted(old) {
-		r := t.edit(queueTypeKey{old.QueueKey(), old.Type})
+		r := t.edit(record.QueueTypeKey{old.QueueKey(), old.Type})
 		r.counts[old.State].Add(-1)
 		if next == nil || next.Queue != old.Queue {
 			t.dropIfEmpty(r)
@@ -187,9 +160,9 @@ func (t *typeCountTable) dropIfEmpty(r *typeCountRow) {
 	t.lastUsed = nil
 }
 
-func (r *typeCountRow) snapshot() TypeCounts {
-	x := TypeCounts{Type: r.key.typ, Completed: r.completed.load(), Failed: r.failed.load()}
-	x.Namespace, x.Queue = r.key.queue.Split()
+func (r *typeCountRow) snapshot() record.TypeCounts {
+	x := record.TypeCounts{Type: r.key.Typ, Completed: r.completed.load(), Failed: r.failed.load()}
+	x.Namespace, x.Queue = r.key.Queue.Split()
 	for i := range x.Counts {
 		x.Counts[i] = r.counts[i].Load()
 	}
@@ -198,16 +171,16 @@ func (r *typeCountRow) snapshot() TypeCounts {
 
 func (t *typeCountTable) load(ctx context.Context, s *store) error {
 	return s.eachRow(ctx, t.selectAllSQL(), func(r resultRow) error {
-		var key queueTypeKey
-		doc, err := r.scanDoc(&key.queue, &key.typ)
+		var key record.QueueTypeKey
+		doc, err := r.scanDoc(&key.Queue, &key.Typ)
 		if err != nil {
 			return err
 		}
-		x, err := decodeDoc[TypeCounts](doc)
+		x, err := record.DecodeDoc[record.TypeCounts](doc)
 		if err != nil {
 			return err
 		}
-		if key == (queueTypeKey{}) {
+		if key == (record.QueueTypeKey{}) {
 			t.countedAfter = x.After
 		}
 		t.add(key, x)
@@ -222,12 +195,12 @@ func (t *typeCountTable) takeDirty() {
 		switch t.byKey[r.key] {
 		case r:
 			x := r.snapshot()
-			if r.key == (queueTypeKey{}) {
+			if r.key == (record.QueueTypeKey{}) {
 				x.After = t.countedAfter
 			}
-			t.changes = append(t.changes, rowcache.Change[queueTypeKey, TypeCounts]{Key: r.key, Row: &x, Stored: true})
+			t.changes = append(t.changes, rowcache.Change[record.QueueTypeKey, record.TypeCounts]{Key: r.key, Row: &x, Stored: true})
 		case nil:
-			t.changes = append(t.changes, rowcache.Change[queueTypeKey, TypeCounts]{Key: r.key, Stored: true})
+			t.changes = append(t.changes, rowcache.Change[record.QueueTypeKey, record.TypeCounts]{Key: r.key, Stored: true})
 		default: // made anew since, and dirty as well
 		}
 	}
@@ -253,19 +226,19 @@ func (t *typeCountTable) residentBytes() int64 {
 // TypeCounts returns how many jobs of each type the queues of a namespace have, by queue and
 // type. Jobs from before the schema had these counters are not among them: those of a queue
 // tell how many these are.
-func (m *Machine) TypeCounts(namespace string) []TypeCounts {
+func (m *Machine) TypeCounts(namespace string) []record.TypeCounts {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
 	t := m.state.typeCounts
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	var list []TypeCounts
+	var list []record.TypeCounts
 	for key, r := range t.byKey {
-		if ns, _ := key.queue.Split(); ns == namespace && key != (queueTypeKey{}) {
+		if ns, _ := key.Queue.Split(); ns == namespace && key != (record.QueueTypeKey{}) {
 			list = append(list, r.snapshot())
 		}
 	}
-	slices.SortFunc(list, func(a, b TypeCounts) int {
+	slices.SortFunc(list, func(a, b record.TypeCounts) int {
 		if a.Queue != b.Queue {
 			return strings.Compare(a.Queue, b.Queue)
 		}
@@ -276,23 +249,23 @@ func (m *Machine) TypeCounts(namespace string) []TypeCounts {
 
 // TypeTotals returns how many jobs of each type there are in all queues and namespaces, in
 // the form of a queue that is called like the type.
-func (m *Machine) TypeTotals() []QueueInfo {
+func (m *Machine) TypeTotals() []record.QueueInfo {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
 	t := m.state.typeCounts
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	places := make(map[string]int)
-	var list []QueueInfo
+	var list []record.QueueInfo
 	for key, r := range t.byKey {
-		if key == (queueTypeKey{}) {
+		if key == (record.QueueTypeKey{}) {
 			continue
 		}
-		i, ok := places[key.typ]
+		i, ok := places[key.Typ]
 		if !ok {
 			i = len(list)
-			places[key.typ] = i
-			list = append(list, QueueInfo{Queue: job.Queue{Name: key.typ}})
+			places[key.Typ] = i
+			list = append(list, record.QueueInfo{Queue: job.Queue{Name: key.Typ}})
 		}
 		for s := range r.counts {
 			list[i].Counts[s] += r.counts[s].Load()

@@ -6,6 +6,8 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // compareCounters compares the counters of types and of groups of dead letters with all
@@ -13,9 +15,9 @@ import (
 func (b *harness) compareCounters() {
 	b.t.Helper()
 	b.flush()
-	types, groups := map[queueTypeKey]*[10]int64{}, map[job.Key]int64{}
+	types, groups := map[record.QueueTypeKey]*[10]int64{}, map[job.Key]int64{}
 	err := b.m.store.readOnlyView().checkJobColumns(b.t.Context(), func(j *job.Job) error {
-		key := queueTypeKey{j.QueueKey(), j.Type}
+		key := record.QueueTypeKey{j.QueueKey(), j.Type}
 		if types[key] == nil {
 			types[key] = new([10]int64)
 		}
@@ -24,7 +26,7 @@ func (b *harness) compareCounters() {
 			b.t.Errorf("job %d is %s, in group %q", j.ID, j.State, j.ErrorGroup)
 		}
 		if j.ErrorGroup != "" {
-			groups[errorGroupKey(j.QueueKey(), j.ErrorGroup)]++
+			groups[record.ErrorGroupKey(j.QueueKey(), j.ErrorGroup)]++
 		}
 		return nil
 	})
@@ -39,7 +41,7 @@ func (b *harness) compareCounters() {
 		}
 		for _, x := range b.m.TypeCounts(name) {
 			n++
-			if want := types[queueTypeKey{job.KeyOf(x.Namespace, x.Queue), x.Type}]; want == nil || x.Counts != *want {
+			if want := types[record.QueueTypeKey{job.KeyOf(x.Namespace, x.Queue), x.Type}]; want == nil || x.Counts != *want {
 				b.t.Errorf("%s in %s counts %v, want %v", x.Type, x.Queue, x.Counts, want)
 			}
 		}
@@ -48,7 +50,7 @@ func (b *harness) compareCounters() {
 		b.t.Errorf("%d types are counted, there are %d", n, len(types))
 	}
 	n = 0
-	b.m.state.errorGroups.Each(func(key job.Key, g *ErrorGroup) {
+	b.m.state.errorGroups.Each(func(key job.Key, g *record.ErrorGroup) {
 		n++
 		if g.Count != groups[key] {
 			b.t.Errorf("group %s counts %d dead letters, there are %d", key, g.Count, groups[key])
@@ -97,7 +99,7 @@ func TestTypeCountsAfterMigration(t *testing.T) {
 	b := setup(t, Config{})
 	old := b.jobInState(job.Pending)
 	dead := b.jobInState(job.Failed)
-	b.mustApply(&command.Migrate{To: NewestSchema})
+	b.mustApply(&command.Migrate{To: schema.Newest})
 	fresh := b.jobInState(job.Pending)
 	b.flush()
 	for range 2 {
@@ -143,23 +145,23 @@ func TestRecentCounts(t *testing.T) {
 	is := func(completed, failed int64) {
 		t.Helper()
 		x := b.m.TypeCounts("")[0]
-		if c, f := RecentCounts(x.Completed).LastMinute(b.now), RecentCounts(x.Failed).LastMinute(b.now); c != completed || f != failed {
+		if c, f := record.RecentCounts(x.Completed).LastMinute(b.now), record.RecentCounts(x.Failed).LastMinute(b.now); c != completed || f != failed {
 			t.Errorf("%d completed and %d failed, want %d and %d", c, f, completed, failed)
 		}
 	}
 	end(3, job.OutcomeCompleted, job.Completed)
 	end(2, job.OutcomeFailed, job.Pending)
 	is(0, 0) // this slot is being filled
-	b.now = b.now.Add(recentSlotWidth)
+	b.now = b.now.Add(record.RecentSlotWidth)
 	is(3, 2)
 	end(1, job.OutcomeCompleted, job.Completed)
-	b.now = b.now.Add(5 * recentSlotWidth)
+	b.now = b.now.Add(5 * record.RecentSlotWidth)
 	is(4, 2)
 	b.reopen()
-	b.now = b.now.Add(recentSlotWidth)
+	b.now = b.now.Add(record.RecentSlotWidth)
 	is(1, 0)
 	end(1, job.OutcomeFailed, job.Failed) // takes the place of the oldest slot
-	b.now = b.now.Add(recentSlotWidth)
+	b.now = b.now.Add(record.RecentSlotWidth)
 	is(0, 1)
 	b.now = b.now.Add(job.Day)
 	is(0, 0)

@@ -13,19 +13,22 @@ import (
 	"sync"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/internal/notify"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // replicatedRowQueries reads the rows that must be equal on every node, each table in the order of its
 // key. What a node knows for itself (applied index, marker, sizes) is not among them, and
 // neither are columns that are projected from the document.
-func replicatedRowQueries(schema int) []string {
+func replicatedRowQueries(version int) []string {
 	all := []string{
 		"SELECT last_id, last_chunk, cluster_id, feed_trimmed FROM meta",
 		"SELECT idx, doc FROM feed ORDER BY idx",
 		"SELECT idx, doc FROM requests ORDER BY idx",
 	}
 	for i := range tableSpecs {
-		if tableSpecs[i].sinceVersion <= schema {
+		if tableSpecs[i].sinceVersion <= version {
 			all = append(all, tableSpecs[i].selectAllSQL())
 		}
 	}
@@ -38,8 +41,8 @@ const maxVerifications = 8
 // verificationLog are the newest verifications of this machine.
 type verificationLog struct {
 	mu    sync.Mutex
-	list  []*verification // oldest first
-	added broadcaster     // list has grown
+	list  []*verification    // oldest first
+	added notify.Broadcaster // list has grown
 }
 
 // verification is a verification under way, or over.
@@ -73,7 +76,7 @@ var errNoHash = job.Errorf(job.NotFound, "hash_not_found", "this node has no has
 // that is damaged is an error of which Config.OnDamage is told; see also CodeInconsistent.
 func (m *Machine) Hash(ctx context.Context, index uint64) ([]byte, error) {
 	for {
-		more := m.verifications.added.wait()
+		more := m.verifications.added.Wait()
 		applied := m.applied.Load() // before the look at the list
 		if x := m.verifications.find(index); x != nil {
 			select {
@@ -151,7 +154,7 @@ func (m *Machine) startVerification(index uint64) error {
 	}
 	m.verifications.list = append(m.verifications.list, x)
 	m.verifications.mu.Unlock()
-	m.verifications.added.broadcast()
+	m.verifications.added.Broadcast()
 	go func() {
 		defer close(x.done)
 		defer cancel()
@@ -177,15 +180,15 @@ func (m *Machine) startVerification(index uint64) error {
 
 // hashAll hashes all logical rows.
 func (h *rowHasher) hashAll(ctx context.Context, tx *sql.Tx) error {
-	var schema int
-	if err := tx.QueryRowContext(ctx, "PRAGMA user_version").Scan(&schema); err != nil {
+	var version int
+	if err := tx.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil {
 		return err
 	}
-	for i, query := range replicatedRowQueries(schema) {
+	for i, query := range replicatedRowQueries(version) {
 		h.writeNumber('t', int64(i))
 		h.scanTargets = h.scanTargets[:0]
 		var err error
-		if query == tableSpecs[0].selectAllSQL() && schema >= schemaSegments {
+		if query == tableSpecs[0].selectAllSQL() && version >= schema.Segments {
 			err = h.hashJobs(ctx, tx, query)
 		} else {
 			err = h.hashTable(ctx, tx, query)
@@ -209,7 +212,7 @@ func (h *rowHasher) hashJobs(ctx context.Context, tx *sql.Tx, query string) erro
 		if err != nil {
 			return false, err
 		}
-		sealed = appendChecksum(append(sealed[:0], doc...))
+		sealed = record.AppendChecksum(append(sealed[:0], doc...))
 		h.writeBytes('v', strconv.AppendInt(nil, int64(p.id), 10))
 		h.writeBytes('v', sealed)
 		return true, nil
@@ -255,7 +258,7 @@ func (h *rowHasher) scan(r resultRow) error {
 		return err
 	}
 	if h.docColumn >= 0 {
-		if _, err := verifyChecksum(h.values[h.docColumn]); err != nil {
+		if _, err := record.VerifyChecksum(h.values[h.docColumn]); err != nil {
 			return err
 		}
 	}

@@ -8,26 +8,10 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
 )
 
-// The statements of the flusher, besides those that a kind has made from its columns. Rows
-// are replaced whole; jobs, which are the bulk, go in many at once.
-const (
-	baseJobColumns  = "id, state, queue, type, priority, ready_at, created_at, finished_at, expires_at, retention, agent, error_kind, tags, correlation_id, doc"
-	jobsPerInsert   = 16
-	sqlDropJobs     = "DELETE FROM jobs WHERE id BETWEEN ? AND ?"
-	sqlPutFeed      = "INSERT INTO feed (idx, doc) VALUES (?, ?)"
-	sqlTrimFeed     = "DELETE FROM feed WHERE idx <= ?"
-	sqlPutRequests  = "INSERT INTO requests (idx, doc) VALUES (?, ?)"
-	sqlTrimRequests = "DELETE FROM requests WHERE idx <= ?"
-	sqlPutMeta      = "UPDATE meta SET applied_index = ?, applied_term = ?, last_time = ?, last_id = ?, last_chunk = ?, cluster_id = ?, feed_trimmed = ?, feed_bytes = ?, conf_index = ?, conf = ?, stamp = ?"
-	sqlPutMarker    = "UPDATE meta SET marker_index = ?, marker_term = ?, marker_conf_index = ?, marker_conf = ?"
-)
-
-// docColumn is where bindJob has the document, and plainColumns are what every job has.
-const docColumn = 14
-
-var plainColumns = []int{0, 1, 2, 3, 4, 5, 6, docColumn}
+var plainColumns = []int{0, 1, 2, 3, 4, 5, 6, record.DocColumn}
 
 // statements are the prepared ones on the writer's connection.
 type statements struct {
@@ -78,7 +62,7 @@ func (s *statements) prepare(ctx context.Context, raw driver.Conn, version int) 
 
 // prepareJobs prepares the statements that write jobs, whose columns have become more.
 func (s *statements) prepareJobs(ctx context.Context, raw driver.Conn, version int) error {
-	all := strings.Split(jobColumns(version), ", ")
+	all := strings.Split(record.JobColumns(version), ", ")
 	s.jobRow = make([]driver.NamedValue, len(all))
 	plain := make([]string, len(plainColumns))
 	for i, column := range plainColumns {
@@ -175,7 +159,7 @@ func (w *jobWriter) begin(s *statements) {
 }
 
 func (w *jobWriter) put(j *job.Job) error {
-	bindJob(w.row, j, nil)
+	record.BindJob(w.row, j, nil)
 	b := &w.full
 	if hasOnlyPlainColumns(w.row) {
 		b = &w.plain
@@ -184,9 +168,9 @@ func (w *jobWriter) put(j *job.Job) error {
 	if err != nil {
 		return fmt.Errorf("encode job %d: %w", j.ID, err)
 	}
-	doc = appendChecksum(doc)
+	doc = record.AppendChecksum(doc)
 	b.docs[b.count] = doc
-	w.row[docColumn].Value = doc
+	w.row[record.DocColumn].Value = doc
 	return b.put(w.row)
 }
 
@@ -244,134 +228,15 @@ func (b *jobBuffer) finish() error {
 	return nil
 }
 
-// jobColumns lists the columns of jobs in the order of bindJob.
-func jobColumns(version int) string {
-	columns := baseJobColumns
-	if version >= schemaPolicies {
-		columns = strings.Replace(columns, "queue", "place", 1)
-	}
-	if version >= schemaSchedules {
-		columns += ", schedule"
-	}
-	if version >= schemaSettings {
-		columns += ", keyed"
-	}
-	if version >= schemaPolicies {
-		columns += ", batch, error_group, claims"
-	}
-	return columns
-}
-
-// bindJob projects the columns of a job in the order of jobColumns.
-func bindJob(args []driver.NamedValue, j *job.Job, doc []byte) {
-	args[0].Value = int64(j.ID)
-	args[1].Value = int64(j.State)
-	args[2].Value = string(j.QueueKey())
-	args[3].Value = j.Type
-	args[4].Value = int64(j.Priority)
-	args[5].Value = int64(indexedReadyAt(j))
-	args[6].Value = int64(j.CreatedAt)
-	args[7].Value = nullIfZero(int64(j.FinishedAt))
-	args[8].Value = nullIfZero(int64(nextCheckTime(j)))
-	args[9].Value = nullIfZero(int64(j.Retention))
-	args[10].Value = nil
-	if j.Agent != "" {
-		args[10].Value = string(j.AgentKey())
-	}
-	args[11].Value, args[12].Value = nil, nil
-	if j.Error != nil {
-		args[11].Value = nullIfZero(j.Error.Kind)
-	}
-	if len(j.Tags) > 0 {
-		args[12].Value = "|" + strings.Join(j.Tags, "|") + "|"
-	}
-	args[13].Value = nullIfZero(j.CorrelationID)
-	args[docColumn].Value = doc
-	if len(args) > 15 { // since schema 2; before it no schedule has made a job
-		args[15].Value = nullIfZero(string(j.ScheduleKey()))
-	}
-	if len(args) > 16 { // since schema 3
-		args[16].Value = nullIfZero(keyedColumn(j))
-	}
-	if len(args) > 17 { // since schema 6
-		args[2].Value = placeColumn(j.QueueKey(), j.Type)
-		args[17].Value = nullIfZero(int64(j.Batch))
-		args[18].Value = nil
-		if j.ErrorGroup != "" {
-			args[18].Value = string(job.KeyOf(j.Namespace, j.ErrorGroup))
-		}
-		args[19].Value = claimsColumn(j.ConstraintKey())
-	}
-}
-
-// placeColumn is the column place: what a job is found by, whether it waits or is listed. No name
-// has a blank, which comes before all that they have.
-func placeColumn(queue job.Key, typ string) string { return string(queue) + " " + typ }
-
-// splitPlace is the reverse of placeColumn.
-func splitPlace(place string) (queue job.Key, typ string) {
-	q, typ, _ := strings.Cut(place, " ")
-	return job.Key(q), typ
-}
-
-// endOfQueue comes behind all places of a queue, and before those of the next one.
-func endOfQueue(queue job.Key) string { return string(queue) + "!" }
-
-// adaptToSchema is a query about jobs for the schema that a database has: before there was place,
-// queue was a column, and no job had claims. That is so until all nodes have this version, so
-// it need not be fast.
-func adaptToSchema(version int, query string) string {
-	if version >= schemaPolicies {
-		return query
-	}
-	return strings.NewReplacer("place", "(queue || ' ' || type)", "claims", "NULL").Replace(query)
-}
-
-// keyedColumn says for how long a job must be kept for the sake of its keys: 1 is for that of an
-// idempotency key, and twice a time is until then; see Ended.
-func keyedColumn(j *job.Job) (n int64) {
-	if j.IdempotencyKey != "" {
-		n = 1
-	}
-	return n | int64(dedupKeyExpiry(j))<<1
-}
-
-// neverReady is behind every time that there is.
-const neverReady = maxTimestamp + 1
-
-// indexedReadyAt is where the indexes have a job among those of its state: what is ready by how long
-// it waits, and what is scheduled by when it is to be looked at. One that waits for others, or
-// is paused without an end, comes behind all that wait for their time.
-func indexedReadyAt(j *job.Job) job.Time {
-	at := j.WakesAt()
-	if at == 0 && j.State == job.Scheduled {
-		return neverReady
-	}
-	return at
-}
-
-// nextCheckTime is when the leader is to look at a job, 0 for never: at its deadline, and at once
-// when it has ended and others are still to be told.
-func nextCheckTime(j *job.Job) job.Time {
-	if j.NotifyingDependents() {
-		return 1
-	}
-	return startDeadline(j)
-}
-
-// startDeadline is when a job expires, 0 when no deadline counts (any more).
-func startDeadline(j *job.Job) job.Time {
-	if j.ExpiresAt == 0 || !j.State.Waiting() || j.EverStarted() {
-		return 0
-	}
-	return j.ExpiresAt
-}
-
-// nullIfZero is nil for the zero value: NULL takes no room in a row.
-func nullIfZero[T int64 | string](v T) driver.Value {
-	var zero T
-	if v == zero {
-		return nil
-	}
-	return v
-}
+// The statements of the flusher, besides those that a kind has made from its columns. Rows
+// are replaced whole; jobs, which are the bulk, go in many at once.
+const (
+	jobsPerInsert   = 16
+	sqlDropJobs     = "DELETE FROM jobs WHERE id BETWEEN ? AND ?"
+	sqlPutFeed      = "INSERT INTO feed (idx, doc) VALUES (?, ?)"
+	sqlTrimFeed     = "DELETE FROM feed WHERE idx <= ?"
+	sqlPutRequests  = "INSERT INTO requests (idx, doc) VALUES (?, ?)"
+	sqlTrimRequests = "DELETE FROM requests WHERE idx <= ?"
+	sqlPutMeta      = "UPDATE meta SET applied_index = ?, applied_term = ?, last_time = ?, last_id = ?, last_chunk = ?, cluster_id = ?, feed_trimmed = ?, feed_bytes = ?, conf_index = ?, conf = ?, stamp = ?"
+	sqlPutMarker    = "UPDATE meta SET marker_index = ?, marker_term = ?, marker_conf_index = ?, marker_conf = ?"
+)

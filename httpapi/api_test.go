@@ -17,6 +17,7 @@ import (
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/scheduler"
 	"github.com/prometheus/client_golang/prometheus"
@@ -202,7 +203,7 @@ func newTestAPIWithMachine(t testing.TB, conf fsm.Config, change ...func(*Config
 	}
 	b.API = New(cfg)
 	t.Cleanup(b.Close)
-	b.propose(&command.Migrate{To: fsm.NewestSchema}, &command.Init{ClusterID: "c1"})
+	b.propose(&command.Migrate{To: schema.Newest}, &command.Init{ClusterID: "c1"})
 	b.node.count = 0
 	return b
 }

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/scheduler"
 )
@@ -100,16 +100,16 @@ func (a *API) queueRoutes() []route {
 	}
 }
 
-func queueView(info *fsm.QueueInfo) Queue {
+func queueView(info *record.QueueInfo) Queue {
 	return Queue{Queue: info.Queue, Counts: countsByState(&info.Counts)}
 }
 
 // queueDetailView shows a queue with its types, its tenants, and how much gets done.
-func (a *API) queueDetailView(ctx context.Context, info *fsm.QueueInfo) (Queue, error) {
+func (a *API) queueDetailView(ctx context.Context, info *record.QueueInfo) (Queue, error) {
 	q := queueView(info)
 	seeks := &oldestJobFinder{a: a, remaining: maxAgeLookups}
 	q.OldestWaitingAt = seeks.inQueue(ctx, info)
-	types := slices.DeleteFunc(a.machine.TypeCounts(info.Namespace), func(x fsm.TypeCounts) bool { return x.Queue != info.Name })
+	types := slices.DeleteFunc(a.machine.TypeCounts(info.Namespace), func(x record.TypeCounts) bool { return x.Queue != info.Name })
 	q.Types, q.MoreTypes, q.QueueActivity = a.typeStats(ctx, types, seeks, q.QueueActivity)
 	// Without a leader nobody has a turn.
 	if turns, all, err := a.scheduler.Turns(ctx, job.KeyOf(info.Namespace, info.Name), maxTenants); err == nil {

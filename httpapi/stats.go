@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 )
 
@@ -21,9 +21,9 @@ type QueueActivity struct {
 }
 
 // addCounts adds up what has ended.
-func (f *QueueActivity) addCounts(x *fsm.TypeCounts, now job.Time) {
-	f.CompletedLastMinute += fsm.RecentCounts(x.Completed).LastMinute(now)
-	f.FailedLastMinute += fsm.RecentCounts(x.Failed).LastMinute(now)
+func (f *QueueActivity) addCounts(x *record.TypeCounts, now job.Time) {
+	f.CompletedLastMinute += record.RecentCounts(x.Completed).LastMinute(now)
+	f.FailedLastMinute += record.RecentCounts(x.Failed).LastMinute(now)
 }
 
 // TypeStats is how the jobs of a type stand.
@@ -113,11 +113,11 @@ func (a *API) getStats(w *response, r *http.Request, q *query) error {
 }
 
 // typeStats adds up the counters of types over their queues, and into a sum of all.
-func (a *API) typeStats(ctx context.Context, types []fsm.TypeCounts, seeks *oldestJobFinder, sum QueueActivity) (list []TypeStats, more int, _ QueueActivity) {
+func (a *API) typeStats(ctx context.Context, types []record.TypeCounts, seeks *oldestJobFinder, sum QueueActivity) (list []TypeStats, more int, _ QueueActivity) {
 	now := job.TimeOf(time.Now())
-	slices.SortStableFunc(types, func(a, b fsm.TypeCounts) int { return cmp.Compare(a.Type, b.Type) })
+	slices.SortStableFunc(types, func(a, b record.TypeCounts) int { return cmp.Compare(a.Type, b.Type) })
 	type total struct {
-		from   []fsm.TypeCounts
+		from   []record.TypeCounts
 		counts [10]int64
 		open   int64
 	}
@@ -182,11 +182,11 @@ func (g *oldestJobFinder) lookup(waiting int64, f func() (job.Time, error)) job.
 // maxOldestSeeks bounds what the question costs how old the oldest job of a queue or a type is.
 const maxOldestSeeks = 100
 
-func (g *oldestJobFinder) inQueue(ctx context.Context, q *fsm.QueueInfo) job.Time {
+func (g *oldestJobFinder) inQueue(ctx context.Context, q *record.QueueInfo) job.Time {
 	return g.lookup(q.Waiting(), func() (job.Time, error) { return g.a.machine.OldestReady(ctx, q.Key(), maxOldestSeeks) })
 }
 
-func (g *oldestJobFinder) ofType(ctx context.Context, x *fsm.TypeCounts) job.Time {
+func (g *oldestJobFinder) ofType(ctx context.Context, x *record.TypeCounts) job.Time {
 	return g.lookup(x.Counts[job.Pending], func() (job.Time, error) {
 		return g.a.machine.OldestOfType(ctx, job.KeyOf(x.Namespace, x.Queue), x.Type, maxOldestSeeks)
 	})

@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // proposeTimeout bounds how long a request waits until its commands are recorded.
@@ -57,8 +58,8 @@ func (a *API) checkRelatedJobs(items ...command.Item) error {
 // its unknown fields.
 func (a *API) checkSupported(ctx context.Context, c command.Command) error {
 	supported := func() bool {
-		schema := a.machine.SchemaVersion()
-		return schema >= fsm.NewestSchema || command.Since(c) <= schema
+		version := a.machine.SchemaVersion()
+		return version >= schema.Newest || command.Since(c) <= version
 	}
 	if supported() {
 		return nil

@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -160,7 +161,7 @@ func BenchmarkJobs(b *testing.B) {
 					}
 				}
 			})
-			if _, err := p.propose(ctx, command.Item{Command: &command.Migrate{To: fsm.NewestSchema}}); err != nil {
+			if _, err := p.propose(ctx, command.Item{Command: &command.Migrate{To: schema.Newest}}); err != nil {
 				b.Fatal(err)
 			}
 			leads := make(chan struct{})

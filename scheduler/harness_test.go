@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -84,7 +85,7 @@ func runTestOn(t *testing.T, cfg Config, wrap func(machine) machine, f func(b *h
 			}
 		}()
 		b.stop = func() {}
-		b.record(&command.Migrate{To: fsm.NewestSchema}, &command.Init{ClusterID: "test"})
+		b.record(&command.Migrate{To: schema.Newest}, &command.Init{ClusterID: "test"})
 		b.lead()
 		f(b)
 	})

@@ -6,6 +6,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
 )
 
 // machine is what the scheduler asks of the state machine. A *fsm.Machine is one,
@@ -16,9 +17,9 @@ type machine interface {
 	Job(ctx context.Context, id job.ID) (*job.Job, error)
 	EachActive(ctx context.Context, f func(*job.Job) error) error
 	LogSeq(ctx context.Context, id job.ID, fence job.Fence) (int64, error)
-	Queues() []fsm.QueueInfo
-	Queue(key job.Key) (fsm.QueueInfo, error)
-	TypeTotals() []fsm.QueueInfo
+	Queues() []record.QueueInfo
+	Queue(key job.Key) (record.QueueInfo, error)
+	TypeTotals() []record.QueueInfo
 	Agents() []*job.Agent
 	Agent(key job.Key) (*job.Agent, error)
 	Settings() *job.SettingsRow

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
@@ -14,8 +14,8 @@ import (
 type namedSeries map[job.Key]struct{}
 
 // choose divides all into those that are named, at most so many, and the others.
-func (b *namedSeries) choose(all []fsm.QueueInfo, most int) (named, others []fsm.QueueInfo) {
-	weight := func(x *fsm.QueueInfo) (n int64) {
+func (b *namedSeries) choose(all []record.QueueInfo, most int) (named, others []record.QueueInfo) {
+	weight := func(x *record.QueueInfo) (n int64) {
 		if x.Key() == otherLabel {
 			return -1 // it would have the series of the others
 		}
@@ -38,12 +38,12 @@ func (b *namedSeries) choose(all []fsm.QueueInfo, most int) (named, others []fsm
 			}
 			return 1
 		}
-		slices.SortFunc(all, func(a, b fsm.QueueInfo) int {
+		slices.SortFunc(all, func(a, b record.QueueInfo) int {
 			return cmp.Or(cmp.Compare(weights[b.Key()], weights[a.Key()]), unnamed(a.Key())-unnamed(b.Key()), a.Key().Compare(b.Key()))
 		})
 	}
 	n := min(len(all), most)
-	if i := slices.IndexFunc(all[:n], func(x fsm.QueueInfo) bool { return x.Key() == otherLabel }); i >= 0 {
+	if i := slices.IndexFunc(all[:n], func(x record.QueueInfo) bool { return x.Key() == otherLabel }); i >= 0 {
 		last := len(all) - 1
 		all[i], all[last] = all[last], all[i]
 		n = min(n, last)
@@ -92,7 +92,7 @@ func (d *depthMetrics) Collect(c chan<- prometheus.Metric) {
 	named, others := d.names.choose(d.s.machine.TypeTotals(), d.s.cfg.MetricNames)
 	c <- prometheus.MustNewConstMetric(d.unnamed, prometheus.GaugeValue, float64(len(others)))
 	if len(others) > 0 {
-		rest := fsm.QueueInfo{Queue: job.Queue{Name: otherLabel}}
+		rest := record.QueueInfo{Queue: job.Queue{Name: otherLabel}}
 		for i := range others {
 			for s := job.Scheduled; s <= job.Running; s++ {
 				rest.Counts[s] += others[i].Counts[s]

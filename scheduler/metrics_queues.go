@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/prometheus/client_golang/prometheus"
 )
@@ -67,7 +67,7 @@ func (q *queueMetrics) Collect(c chan<- prometheus.Metric) {
 	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
 		c <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
 	}
-	var rest fsm.QueueInfo
+	var rest record.QueueInfo
 	for i := range others {
 		for s := job.Scheduled; s <= job.Running; s++ {
 			rest.Counts[s] += others[i].Counts[s]
@@ -95,7 +95,7 @@ func (q *queueMetrics) Collect(c chan<- prometheus.Metric) {
 
 // refreshAges looks up how old what waits is. A queue that is named since has no age until the
 // next time.
-func (q *queueMetrics) refreshAges(named []fsm.QueueInfo, now time.Time) {
+func (q *queueMetrics) refreshAges(named []record.QueueInfo, now time.Time) {
 	ctx, cancel := context.WithTimeout(context.Background(), ageQueryTimeout)
 	defer cancel()
 	q.ages, q.agesAt = make(map[job.Key]job.Time, len(named)), now

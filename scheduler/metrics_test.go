@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
@@ -119,7 +119,7 @@ func TestMetrics_many_queues(t *testing.T) {
 	reg := prometheus.NewRegistry()
 	crowd := &manyQueuesMachine{}
 	for i := range 5000 {
-		info := fsm.QueueInfo{Queue: job.Queue{Name: fmt.Sprintf("q%04d", i)}}
+		info := record.QueueInfo{Queue: job.Queue{Name: fmt.Sprintf("q%04d", i)}}
 		info.Counts[job.Running] = int64(i)
 		crowd.queues = append(crowd.queues, info)
 	}
@@ -146,10 +146,10 @@ func TestMetrics_many_queues(t *testing.T) {
 // manyQueuesMachine has other queues.
 type manyQueuesMachine struct {
 	machine
-	queues []fsm.QueueInfo
+	queues []record.QueueInfo
 }
 
-func (m *manyQueuesMachine) Queues() []fsm.QueueInfo { return slices.Clone(m.queues) }
+func (m *manyQueuesMachine) Queues() []record.QueueInfo { return slices.Clone(m.queues) }
 
 func TestMetrics_types(t *testing.T) {
 	t.Parallel()

@@ -13,7 +13,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/port"
-	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
@@ -21,7 +21,7 @@ import (
 func TestSuggestionsForOtherSchema(t *testing.T) {
 	t.Parallel()
 	testenv.RequireLong(t, "builds a second binary")
-	migration := fmt.Sprintf("../fsm/schema/%04d.sql", fsm.NewestSchema+1)
+	migration := fmt.Sprintf("../fsm/schema/%04d.sql", schema.Newest+1)
 	newer := programEnv + "=" + buildVariant(t, migration, "CREATE TABLE added (id INTEGER PRIMARY KEY) STRICT;")
 	upgrade := func(in *incident) {
 		in.stop(in.nodes...)

@@ -22,6 +22,7 @@ import (
 	"github.com/orrery-io/orrery/cluster/link"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/scheduler"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
@@ -94,7 +95,7 @@ func runSimCluster(t *testing.T, n int, f func(w *simCluster)) {
 				t.Error(err)
 			}
 		}()
-		w.commit(&command.Migrate{To: fsm.NewestSchema}, &command.Init{ClusterID: "sim"})
+		w.commit(&command.Migrate{To: schema.Newest}, &command.Init{ClusterID: "sim"})
 		for _, x := range w.nodes {
 			x.run()
 		}

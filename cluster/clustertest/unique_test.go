@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
@@ -17,7 +17,7 @@ func TestConcurrentUniqueSubmissions(t *testing.T) {
 	t.Parallel()
 	const clients, digests = 64, 5
 	c := Start(t, Config{RealFSM: true})
-	c.Propose(c.Leader(), command.Item{Command: &command.Migrate{To: fsm.NewestSchema}})
+	c.Propose(c.Leader(), command.Item{Command: &command.Migrate{To: schema.Newest}})
 	made := make([]map[job.ID]int, digests) // by digest, how many clients were told that it is theirs
 	for i := range made {
 		made[i] = map[job.ID]int{}

@@ -6,7 +6,10 @@ package command
 //msgp:replace job.Ordered with:uint8
 //msgp:limit arrays:100000 maps:100000 marshal:true
 
-import "github.com/orrery-io/orrery/api/job"
+import (
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/schema"
+)
 
 // The commands of this file are what operators say of agents, also of those that are away. IDs
 // are the agents' keys; those that are not there are passed over.
@@ -52,5 +55,5 @@ func (*OrderAgents) Kind() Kind { return KindOrderAgents }
 
 // Since implements Newer.
 func (c *OrderAgents) Since() int {
-	return sinceIf(c.Action == job.OrderDrain || c.Until != 0, schemaPlacement)
+	return sinceIf(c.Action == job.OrderDrain || c.Until != 0, schema.Placement)
 }

@@ -11,7 +11,10 @@ package command
 //msgp:replace job.Duration with:int64
 //msgp:replace job.Key with:string
 
-import "github.com/orrery-io/orrery/api/job"
+import (
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/schema"
+)
 
 // Submit records a new job.
 type Submit struct {
@@ -204,7 +207,7 @@ func (c *Finish) Unassign() { c.NextTransition = nil }
 
 // Since implements Newer.
 func (c *Finish) Since() int {
-	return max(sinceIf(c.Outcome == job.OutcomeSnoozed, schemaPolicies), sinceIf(c.Wait != nil, schemaSteps))
+	return max(sinceIf(c.Outcome == job.OutcomeSnoozed, schema.Policies), sinceIf(c.Wait != nil, schema.Steps))
 }
 
 // Cancel ends a waiting job, and asks an active one to stop.
@@ -294,7 +297,7 @@ type SetQueue struct {
 func (*SetQueue) Kind() Kind { return KindSetQueue }
 
 // Since implements Newer.
-func (c *SetQueue) Since() int { return sinceIf(c.Until != 0, schemaPolicies) }
+func (c *SetQueue) Since() int { return sinceIf(c.Until != 0, schema.Policies) }
 
 // DeleteQueue removes a queue in which all jobs have ended and none is a dead letter.
 type DeleteQueue struct {

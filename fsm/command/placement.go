@@ -6,9 +6,6 @@ package command
 
 import "github.com/orrery-io/orrery/api/job"
 
-// schemaPlacement is the first version of the schema in which jobs have a placement.
-const schemaPlacement = 11
-
 // ForgetSticky forgets which agents have the sticky keys that were not used since a moment.
 type ForgetSticky struct {
 	Before job.Time `msg:"b"`

@@ -10,9 +10,6 @@ package command
 
 import "github.com/orrery-io/orrery/api/job"
 
-// schemaRuns is the version of the schema with which every node knows workflows and their runs.
-const schemaRuns = 9
-
 // SetWorkflow records a definition, which must be good. One that is that of the newest version makes
 // no other one.
 type SetWorkflow struct {

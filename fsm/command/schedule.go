@@ -12,6 +12,7 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // SetSchedule makes a schedule or gives it another definition.
@@ -39,8 +40,8 @@ func (*SetSchedule) Kind() Kind { return KindSetSchedule }
 
 // Since implements Newer.
 func (c *SetSchedule) Since() int {
-	return max(c.Spec.Template.MinSchemaVersion(), sinceIf(c.Spec.Template.Omitted != 0, schemaPolicies), sinceIf(c.Spec.Workflow != "", schemaRuns),
-		sinceIf(c.Spec.Agent != "", schemaLocal))
+	return max(c.Spec.Template.MinSchemaVersion(), sinceIf(c.Spec.Template.Omitted != 0, schema.Policies), sinceIf(c.Spec.Workflow != "", schema.Runs),
+		sinceIf(c.Spec.Agent != "", schema.LocalSchedules))
 }
 
 // PauseSchedule pauses or resumes a schedule.
@@ -144,9 +145,6 @@ type RunSchedule struct {
 
 // Kind implements Command.
 func (*RunSchedule) Kind() Kind { return KindRunSchedule }
-
-// schemaLocal is the version of the schema that came with local schedules.
-const schemaLocal = 12
 
 // ReportTicks records what an agent has made of ticks of its local schedule. It moves the cursor
 // as Tick does, and passes over ticks that are not after it: so each is recorded once.

@@ -8,9 +8,6 @@ package command
 
 import "github.com/orrery-io/orrery/api/job"
 
-// schemaSteps is the version of the schema with which every node knows the steps of jobs.
-const schemaSteps = schemaTwins
-
 // SaveStep keeps what a step of the current attempt has returned. One that has ended before is
 // left as it is.
 type SaveStep struct {

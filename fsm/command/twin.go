@@ -8,9 +8,6 @@ package command
 
 import "github.com/orrery-io/orrery/api/job"
 
-// schemaTwins is the version of the schema that came with twins.
-const schemaTwins = 8
-
 // ChangeTwin changes one document of the twins of some agents; a twin that there is not is
 // made. Either all are changed or none.
 type ChangeTwin struct {

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 var (
@@ -55,12 +56,12 @@ func TestSince(t *testing.T) {
 		want int
 	}{
 		{"a pause", &SetQueue{Queue: "q", Paused: true}, 1},
-		{"a pause with an end", &SetQueue{Queue: "q", Paused: true, Until: 1}, schemaPolicies},
+		{"a pause with an end", &SetQueue{Queue: "q", Paused: true, Until: 1}, schema.Policies},
 		{"a failure", &Finish{Outcome: job.OutcomeFailed}, 1},
-		{"an attempt that is put off", &Finish{Outcome: job.OutcomeSnoozed}, schemaPolicies},
+		{"an attempt that is put off", &Finish{Outcome: job.OutcomeSnoozed}, schema.Policies},
 		{"a schedule", &SetSchedule{}, 2},
-		{"a schedule that leaves fields to the type", &SetSchedule{Spec: job.ScheduleSpec{Template: job.Template{Omitted: 1}}}, schemaPolicies},
-		{"a new kind", &PauseJob{}, schemaPolicies},
+		{"a schedule that leaves fields to the type", &SetSchedule{Spec: job.ScheduleSpec{Template: job.Template{Omitted: 1}}}, schema.Policies},
+		{"a new kind", &PauseJob{}, schema.Policies},
 	}
 	for _, tt := range tests {
 		if got := Since(tt.c); got != tt.want {

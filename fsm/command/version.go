@@ -1,9 +1,5 @@
 package command
 
-// schemaPolicies is the version of the schema that came with what may be said of types,
-// queues and jobs to have them treated differently.
-const schemaPolicies = 6
-
 // Versioned is implemented by commands that may have fields which came later than their kind. A
 // node of a version before would pass over them, and its rows would differ from then on.
 type Versioned interface {

@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // Log applies what is proposed at once. Several goroutines may use it.
@@ -42,7 +43,7 @@ func Open(t testing.TB, dir string) (l *Log, stop func()) {
 			t.Error(err)
 		}
 	})
-	l.MustApply(&command.Migrate{To: fsm.NewestSchema}, &command.Init{ClusterID: "test"})
+	l.MustApply(&command.Migrate{To: schema.Newest}, &command.Init{ClusterID: "test"})
 	return l, func() {
 		cancel()
 		wg.Wait()

@@ -81,7 +81,7 @@ func readFormats(t *testing.T) formats {
 			t.Fatal(err)
 		}
 	}
-	schemas, err := os.ReadDir(filepath.Join(root, "fsm", "schema"))
+	schemas, err := os.ReadDir(filepath.Join(root, "fsm", "schema", "migrations"))
 	if err != nil || protocol == "" {
 		t.Fatalf("cannot read the versions: NodeProtocol is %q, error %v", protocol, err)
 	}

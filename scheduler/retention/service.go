@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/scheduler/leader"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
@@ -29,7 +30,7 @@ type Machine interface {
 	ResidentMemoryFull() bool
 	Settings() *job.SettingsRow
 	Types() []*job.Type
-	Queues() []fsm.QueueInfo
+	Queues() []record.QueueInfo
 	Namespaces() []fsm.NamespaceInfo
 	FeedTrimIndex(waitsSeen uint64) (through uint64, ok bool)
 	HasStickyBefore(at job.Time) bool

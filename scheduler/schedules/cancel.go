@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
@@ -86,7 +87,7 @@ func (t *term) runsToCancel(ctx context.Context, row *job.Schedule, after job.ID
 	open := []job.RunState{job.RunPending, job.RunRunning, job.RunPaused}
 	runs, next, err := t.machine.Runs(ctx, fsm.RunFilter{Namespace: row.Namespace, States: open}, after, cancelPageSize)
 	for _, r := range runs {
-		if r.ID > row.ID && r.Cause.Kind == fsm.CauseSchedule && r.Cause.Name == row.Name {
+		if r.ID > row.ID && r.Cause.Kind == record.CauseSchedule && r.Cause.Name == row.Name {
 			cancels = append(cancels, &command.TellRun{Run: r.ID, Message: job.RunMessage{Kind: job.RunCancel, Text: cancelReason(row)}})
 		}
 	}

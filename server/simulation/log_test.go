@@ -21,6 +21,7 @@ import (
 	"github.com/orrery-io/orrery/cluster/proposer"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/server/internal/seam"
 )
@@ -274,7 +275,7 @@ func (c *fakeConsensus) bootstrap() error {
 		return nil
 	}
 	e := command.Entry{Time: job.TimeOf(time.Now()), Version: c.cfg.Version, Items: []command.Item{
-		{Command: &command.Migrate{To: fsm.NewestSchema}}, {Command: &command.Init{ClusterID: "simulation"}},
+		{Command: &command.Migrate{To: schema.Newest}}, {Command: &command.Init{ClusterID: "simulation"}},
 	}}
 	data, err := e.Append(nil)
 	if err == nil {

@@ -1,40 +1,38 @@
-package fsm
+package record
 
-//msgp:switchGeneration decode.ID with:int64
-//msgp:switchGeneration decode.Time with:int64
+//msgp:replace job.ID with:int64
+//msgp:replace job.Time with:int64
 
-import (
-	"github.com/orrery-io/orrery/api/job"
-)
+import "github.com/orrery-io/orrery/api/job"
 
-// keyRow is what an idempotency key stands for.
-type keyRow struct {
+// KeyRow is what an idempotency key stands for.
+type KeyRow struct {
 	Job  job.ID `msg:"j"`
 	Hash []byte `msg:"h,omitempty"`
 }
 
-// attemptKey names one attempt.
+// AttemptKey names one attempt.
 //
-//msgp:ignore attemptKey
-type attemptKey struct {
-	job   job.ID
-	fence job.Fence
+//msgp:ignore AttemptKey
+type AttemptKey struct {
+	Job   job.ID
+	Fence job.Fence
 }
 
-// tickKey names one entry of the history of a schedule.
+// TickKey names one entry of the history of a schedule.
 //
-//msgp:ignore tickKey
-type tickKey struct {
-	schedule job.Key
-	seq      int64
+//msgp:ignore TickKey
+type TickKey struct {
+	Schedule job.Key
+	Seq      int64
 }
 
-// logHead is what is known of an attempt's log besides its lines: which chunks
+// LogHead is what is known of an attempt's log besides its lines: which chunks
 // hold them, and how much was cut from the middle.
-type logHead struct {
+type LogHead struct {
 	// Chunks are in the order of their lines: first Head of them, which are never
 	// cut, then those of the tail.
-	Chunks []chunkRef `msg:"c"`
+	Chunks []ChunkRef `msg:"c"`
 	Head   int        `msg:"h,omitempty"`
 	// HeadBytes and TailBytes count the text of the kept lines. HeadFull is set by
 	// the first line that no longer fitted.
@@ -49,8 +47,8 @@ type logHead struct {
 	CutBytes int64 `msg:"cb,omitempty"`
 }
 
-// chunkRef is one chunk of a log.
-type chunkRef struct {
+// ChunkRef is one chunk of a log.
+type ChunkRef struct {
 	ID    int64 `msg:"i"`
 	Lines int   `msg:"l"`
 	Bytes int   `msg:"b"`
@@ -104,14 +102,14 @@ type ErrorGroup struct {
 // Waiting is how many jobs wait for an agent.
 func (q QueueInfo) Waiting() int64 { return q.Counts[job.Pending] }
 
-// rateRow is from when on more may start of what names the key of a rate.
-type rateRow struct {
+// RateRow is from when on more may start of what names the key of a rate.
+type RateRow struct {
 	// Next is in microseconds of the log's clock.
 	Next int64 `msg:"n"`
 }
 
-// stickyRow is which agent has a sticky key.
-type stickyRow struct {
+// StickyRow is which agent has a sticky key.
+type StickyRow struct {
 	Agent string `msg:"a"`
 	// UsedAt is when a job with the key was given to it, to the hour.
 	UsedAt job.Time `msg:"u"`

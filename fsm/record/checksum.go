@@ -1,4 +1,4 @@
-package fsm
+package record
 
 import (
 	"encoding/binary"
@@ -11,34 +11,34 @@ import (
 // be read as if it had been written. So every document ends with one (CRC-32C, big
 // endian), which is checked whenever the document is read.
 
-// checksumBytes is how long a seal is.
-const checksumBytes = 4
+// ChecksumSize is how long a seal is.
+const ChecksumSize = 4
 
-// errBadChecksum says that a document is not what was written.
-var errBadChecksum = errors.New("the checksum of a row is wrong")
+// ErrBadChecksum says that a document is not what was written.
+var ErrBadChecksum = errors.New("the checksum of a row is wrong")
 
-// appendChecksum ends a document.
-func appendChecksum(doc []byte) []byte {
+// AppendChecksum ends a document.
+func AppendChecksum(doc []byte) []byte {
 	return binary.BigEndian.AppendUint32(doc, crc32.Checksum(doc, crc32.MakeTable(crc32.Castagnoli)))
 }
 
-// copyWithChecksum returns a copy of a document with its seal; nil stays nil. It is for the
+// CopyWithChecksum returns a copy of a document with its seal; nil stays nil. It is for the
 // configurations in the row of meta, which raft takes for granted.
-func copyWithChecksum(doc []byte) []byte {
+func CopyWithChecksum(doc []byte) []byte {
 	if doc == nil {
 		return nil
 	}
-	return appendChecksum(slices.Clone(doc))
+	return AppendChecksum(slices.Clone(doc))
 }
 
-// verifyChecksum checks a document and returns it without its seal; nil stays nil.
-func verifyChecksum(sealed []byte) ([]byte, error) {
+// VerifyChecksum checks a document and returns it without its seal; nil stays nil.
+func VerifyChecksum(sealed []byte) ([]byte, error) {
 	if sealed == nil {
 		return nil, nil
 	}
-	n := len(sealed) - checksumBytes
+	n := len(sealed) - ChecksumSize
 	if n < 0 || crc32.Checksum(sealed[:n], crc32.MakeTable(crc32.Castagnoli)) != binary.BigEndian.Uint32(sealed[n:]) {
-		return nil, errBadChecksum
+		return nil, ErrBadChecksum
 	}
 	return sealed[:n:n], nil
 }

@@ -1,0 +1,29 @@
+package notify
+
+import (
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+)
+
+func TestBroadcaster(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var s Broadcaster
+		s.Broadcast() // nobody listens
+		var woken atomic.Int64
+		for range 5 {
+			ch := s.Wait()
+			go func() { <-ch; woken.Add(1) }()
+		}
+		synctest.Wait()
+		if n := woken.Load(); n != 0 {
+			t.Errorf("%d woke by themselves", n)
+		}
+		s.Broadcast()
+		synctest.Wait()
+		if n := woken.Load(); n != 5 {
+			t.Errorf("%d of 5 woke", n)
+		}
+	})
+}

@@ -1,0 +1,3 @@
+// Package notify wakes all goroutines that wait for a change. It consists of [Broadcaster], in
+// broadcaster.go.
+package notify

@@ -1,0 +1,33 @@
+package record
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/tinylib/msgp/msgp"
+)
+
+// Document is a row that is stored as MessagePack.
+type Document[T any] interface {
+	*T
+	msgp.Marshaler
+	msgp.Unmarshaler
+}
+
+var ErrNoSpec = errors.New("decode a job: it has no spec")
+
+// DecodeDoc decodes a row's document, which it does not keep.
+func DecodeDoc[T any, P Document[T]](doc []byte) (*T, error) {
+	v := P(new(T))
+	if _, err := v.UnmarshalMsg(doc); err != nil {
+		return nil, fmt.Errorf("decode %T: %w", v, err)
+	}
+	if j, ok := any(v).(*job.Job); ok && j.Spec == nil { // nobody looks for that again
+		return nil, ErrNoSpec
+	}
+	return (*T)(v), nil
+}
+
+// ErrDamagedSegment says that a segment is not what was written.
+var ErrDamagedSegment = errors.New("a segment of completed jobs is damaged")

@@ -1,0 +1,24 @@
+package record
+
+import "github.com/orrery-io/orrery/api/job"
+
+// RecentCounts counts what has happened in the last minute: it has a slot for each ten seconds,
+// with their number since 1970 in the upper half.
+type RecentCounts [RecentSlots]uint64
+
+const (
+	RecentSlots     = 7 // the one that is being filled, and six that are full
+	RecentSlotWidth = 10 * job.Second
+)
+
+// LastMinute is how many there were in the six full slots before now: a minute that ended
+// up to ten seconds ago.
+func (x RecentCounts) LastMinute(now job.Time) (n int64) {
+	slot := uint64(now / job.Time(RecentSlotWidth)) //nolint:gosec // a time since 1970
+	for _, v := range x {
+		if at := v >> 32; at < slot && at+RecentSlots > slot {
+			n += int64(v & (1<<32 - 1)) //nolint:gosec // 32 bits
+		}
+	}
+	return n
+}

@@ -1,0 +1,45 @@
+package record
+
+import "github.com/orrery-io/orrery/api/job"
+
+// JobSize is roughly what a row keeps in memory, in bytes.
+func JobSize(j *job.Job) int { return SpecSize(j.Spec) + JobVersionSize(j) }
+
+// SpecSize estimates the memory that all versions of a job share.
+func SpecSize(s *job.Spec) int { return 500 + s.VariableSize() }
+
+// JobVersionSize estimates the memory of one version of a job, without its spec.
+func JobVersionSize(j *job.Job) int {
+	n := 500 + j.HistorySize()
+	if j.Checkpoint != nil {
+		n += 100 + len(j.Checkpoint.Data)
+	}
+	if j.Relations != nil {
+		n += 100 + 8*(len(j.Relations.Dependents)+len(j.Relations.AwaitingRetry))
+	}
+	return n
+}
+
+// BatchSize counts a batch's text, and the headers of it.
+func BatchSize(b *job.Batch) int { return 500 + b.Msgsize() }
+
+// RunSize estimates the bytes of a run in memory, including its steps, signals and inbox.
+func RunSize(r *job.Run) int {
+	n := 900 + len(r.RunSpec.Input) + len(r.RunStatus.Input) + len(r.Output) + 320*len(r.Steps) + 240*len(r.Inbox) + r.SignalBytes()
+	n += len(r.Reason) + r.Error.Size() + 64*len(r.Signals)
+	for _, tag := range r.Tags {
+		n += 16 + len(tag)
+	}
+	if r.Chain != nil {
+		for _, name := range r.Chain.Workflows {
+			n += 16 + len(name)
+		}
+	}
+	for i := range r.Steps {
+		n += len(r.Steps[i].ID) + r.Steps[i].Size()
+	}
+	for i := range r.Inbox {
+		n += r.Inbox[i].Size()
+	}
+	return n
+}

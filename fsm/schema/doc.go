@@ -1,0 +1,11 @@
+// Package schema holds the SQL schema of the state database and its version numbers.
+//
+// A new database starts at version 1. A Migrate command in the Raft log raises the version, so
+// every node changes its schema at the same log entry. Never edit a migration that has been
+// released, not even a comment inside a statement: nodes compare the stored schema with these
+// files as text.
+//
+//   - migrations/: one SQL file for each version
+//   - migrate.go: loading and running the migrations
+//   - version.go: the version that introduced each feature
+package schema
