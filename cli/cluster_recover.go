@@ -8,12 +8,12 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cluster"
-	"github.com/orrery-io/orrery/server"
+	"github.com/orrery-io/orrery/server/recovery"
 	"github.com/spf13/cobra"
 )
 
 func newClusterRecoverCmd(a *app) *cobra.Command {
-	var cfg server.RecoveryConfig
+	var cfg recovery.Config
 	var yes, dryRun bool
 	var logs logFlags
 	cmd := &cobra.Command{
@@ -51,9 +51,9 @@ cannot use are renamed to NAME.aside-N in the data directory.
 	return cmd
 }
 
-func (a *app) recoverCluster(cmd *cobra.Command, cfg server.RecoveryConfig, yes, dryRun bool) (err error) {
+func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes, dryRun bool) (err error) {
 	ctx := cmd.Context()
-	r, err := server.OpenRecovery(ctx, cfg)
+	r, err := recovery.Open(ctx, cfg)
 	if err != nil {
 		return exit.Failuref("", "%s", err)
 	}
@@ -96,7 +96,7 @@ func (a *app) recoverCluster(cmd *cobra.Command, cfg server.RecoveryConfig, yes,
 }
 
 // recoveryText describes how recent the node's data is and what may be missing.
-func recoveryText(r *server.Recovery) string {
+func recoveryText(r *recovery.Recovery) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "Node %s of cluster %s has data up to term %d, index %d.\n", r.Node, r.Cluster, r.Term, r.Index)
 	if r.LastCommandTime != 0 {

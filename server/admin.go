@@ -2,20 +2,16 @@ package server
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"time"
 
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/server/internal/datadir"
 )
-
-// methodDrain asks a node to drain itself, or to stop doing so.
-const methodDrain = "server.drain"
 
 // clusterAdmin is what operators do with the cluster, behind the API of this node.
 type clusterAdmin struct{ *Server }
@@ -32,7 +28,7 @@ func (a clusterAdmin) Join(ctx context.Context, addr string) error {
 	if a.net == nil {
 		return httpapi.ErrStandalone
 	}
-	return a.net.gossip.Join(ctx, addr)
+	return a.net.Join(ctx, addr)
 }
 
 // Remove implements httpapi.Cluster.
@@ -51,42 +47,15 @@ func (a clusterAdmin) Transfer(ctx context.Context, to string) (string, error) {
 	return a.node.Transfer(ctx, to)
 }
 
-// drainRequest is the body of methodDrain.
-type drainRequest struct {
-	On bool `json:"on"`
-}
-
 // Drain implements httpapi.Cluster.
 func (a clusterAdmin) Drain(ctx context.Context, id string, on bool) error {
 	if a.net == nil {
 		return httpapi.ErrStandalone
 	}
-	if id == a.data.id.Node {
+	if id == a.data.NodeID() {
 		return a.drain(ctx, on)
 	}
-	known := false
-	for _, m := range a.node.Status().Servers {
-		known = known || m.ID == id
-	}
-	if !known {
-		return job.Errorf(job.NotFound, "node_not_found", "no server of this cluster is called %q", id).
-			WithHint("GET /v1/cluster lists them")
-	}
-	body, err := json.Marshal(drainRequest{On: on})
-	if err != nil {
-		return err
-	}
-	_, err = a.net.mesh.Call(ctx, id, methodDrain, body)
-	return err
-}
-
-// handleDrain is the other side of Drain.
-func (s *Server) handleDrain(ctx context.Context, _ string, body []byte) ([]byte, error) {
-	var q drainRequest
-	if err := json.Unmarshal(body, &q); err != nil {
-		return nil, job.Errorf(job.Invalid, "malformed_request", "the request to drain cannot be read: %s", err)
-	}
-	return nil, s.drain(ctx, q.On)
+	return a.net.DrainPeer(ctx, id, on)
 }
 
 // drain gives the agents and the leadership of this node away, and takes no agents
@@ -96,8 +65,8 @@ func (s *Server) drain(ctx context.Context, on bool) error {
 		return nil
 	}
 	s.hub.Drain(on)
-	s.net.gossip.UpdateMeta()
-	s.log.InfoContext(ctx, "draining changed", obs.Node(s.data.id.Node), obs.Draining(on))
+	s.net.UpdateMeta()
+	s.log.InfoContext(ctx, "draining changed", obs.Node(s.data.NodeID()), obs.Draining(on))
 	if !on || !s.node.IsLeader() {
 		return nil
 	}
@@ -117,7 +86,7 @@ func (a clusterAdmin) Snapshot(ctx context.Context) (uint64, error) { return a.n
 
 // Backup implements httpapi.Cluster.
 func (a clusterAdmin) Backup(ctx context.Context) (file *os.File, anomalies int, err error) {
-	path := a.data.join(scratchDirName) + "/backup-" + time.Now().UTC().Format("20060102T150405.000000000") + ".db"
+	path := a.data.Join(datadir.ScratchDir) + "/backup-" + time.Now().UTC().Format("20060102T150405.000000000") + ".db"
 	info, err := a.node.Backup(ctx, path)
 	if err != nil {
 		return nil, 0, err

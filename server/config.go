@@ -1,11 +1,10 @@
 package server
 
 import (
-	"errors"
-	"fmt"
 	"log/slog"
 	"time"
 
+	"github.com/orrery-io/orrery/server/internal/configerr"
 	"github.com/orrery-io/orrery/server/internal/seam"
 )
 
@@ -96,16 +95,6 @@ type Config struct {
 	parts seam.Parts // set by NewSimulated
 }
 
-// ErrConfig is what an error of New is when the Config is wrong by itself, whatever the
-// state of the machine: nothing was begun.
-var ErrConfig = errors.New("wrong configuration")
-
-// configError is an ErrConfig that says what to give instead.
-type configError string
-
-func configErrorf(format string, args ...any) error { return configError(fmt.Sprintf(format, args...)) }
-
-func (e configError) Error() string { return string(e) }
-
-// Is makes it an ErrConfig.
-func (e configError) Is(target error) bool { return target == ErrConfig }
+// ErrConfig matches, with errors.Is, an error from New that is caused by an invalid Config rather
+// than by the state of the machine.
+var ErrConfig = configerr.Err

@@ -11,23 +11,7 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/orrery-io/orrery/internal/memory"
 )
-
-func TestSocketLimitsFitTheOpenFileLimit(t *testing.T) {
-	t.Parallel()
-	for _, bytes := range []int64{256 * mib, 64 << 30} {
-		for _, limit := range []int{256, 1024, 4096, 65536, 1 << 20} {
-			const inUse = 10
-			l, err := computeSocketLimits(memory.New(bytes), limit, inUse, 1_000_000)
-			total := inUse + reservedDescriptors + l.clients + l.spare + l.handshakes + l.notify*notifyDescriptors
-			if err != nil || total > limit || min(l.clients, l.spare, l.handshakes, l.notify) < 4 {
-				t.Errorf("limit %d, memory %d: %+v, %v", limit, bytes, l, err)
-			}
-		}
-	}
-}
 
 func TestOpenFileLimitTooLow(t *testing.T) {
 	t.Parallel()

@@ -3,39 +3,23 @@ package server
 import (
 	"context"
 
-	"github.com/orrery-io/orrery/internal/blocking"
 	"github.com/orrery-io/orrery/internal/disk"
+	"github.com/orrery-io/orrery/server/internal/datadir"
 )
 
 // openDisk creates the disk budget. Its callbacks run only after New has built the whole node.
 func (s *Server) openDisk(context.Context) (err error) {
-	pruning := blocking.NewGuard(pruneTimeout)
-	reclaim := func(ctx context.Context, target int64) {
-		// After a timeout, the next check finds the space that was freed in the meantime.
-		_, _ = blocking.Call(ctx, pruning, func() (struct{}, error) {
-			s.pruneBackups(ctx, target)
-			return struct{}{}, nil
-		})
-	}
 	s.disk, err = disk.New(disk.Config{
-		Dir:        s.data.path,
-		Scratch:    s.data.join(scratchDirName),
+		Dir:        s.data.Path(),
+		Scratch:    s.data.Join(datadir.ScratchDir),
 		Reserve:    s.cfg.DiskReserve,
 		Database:   func(ctx context.Context) (disk.DatabaseUsage, error) { return s.machine.DiskUsage(ctx) },
 		Shrink:     func() error { return s.machine.Shrink() },
-		Reclaim:    reclaim,
+		Reclaim:    func(ctx context.Context, target int64) { s.backups.Prune(ctx, target) },
 		Log:        s.log,
 		Registerer: s.metrics,
 	})
 	return err
-}
-
-// pruneBackups deletes automatic backups until target bytes are free. A node without a database
-// keeps them, because they may be the last copy.
-func (s *Server) pruneBackups(ctx context.Context, target int64) {
-	if s.machine.ClusterID() != "" {
-		s.backups.Prune(ctx, target)
-	}
 }
 
 // diskLow reports whether the cluster is low on disk space.
@@ -48,11 +32,6 @@ func (s *Server) diskCritical() func() bool {
 		return nil
 	}
 	return func() bool { return s.node.DiskLevel() >= disk.Critical }
-}
-
-// backupSpace returns the free space in bytes that an automatic backup needs.
-func (s *Server) backupSpace() int64 {
-	return s.machine.Stats().DatabaseBytes + s.disk.BackupHeadroom()
 }
 
 // snapshotThreshold returns the size of the Raft log that triggers a snapshot.

@@ -45,7 +45,7 @@ func (s *Server) leaderServices(workflows *runs.Service) []leader.Service {
 // runLeaderTerm runs one leadership term. A service that fails ends that, not the node: another
 // node leads then, or this one loads everything anew.
 func (s *Server) runLeaderTerm(ctx context.Context, term uint64) error {
-	if err := s.data.setCluster(s.machine.ClusterID(), s.cfg.Version); err != nil {
+	if err := s.data.SetClusterID(s.machine.ClusterID()); err != nil {
 		return err
 	}
 	for {

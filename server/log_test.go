@@ -11,6 +11,7 @@ import (
 
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/orrery-io/orrery/server/internal/datadir"
 )
 
 // TestEmbeddedNodeWithBlockedHandler also checks a backup that is staged on the data disk.
@@ -44,13 +45,13 @@ func TestEmbeddedNodeWithBlockedHandler(t *testing.T) {
 		}
 		defer os.RemoveAll(dir)
 		path := filepath.Join(dir, "backup.db")
-		if _, err := s.makeBackup(ctx, path, time.Now()); err != nil {
+		if _, err := s.backups.Write(ctx, path, time.Now()); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := fsm.CheckBackup(ctx, path); err != nil {
 			t.Error(err)
 		}
-		if left, _ := os.ReadDir(s.data.join(scratchDirName)); len(left) > 0 {
+		if left, _ := os.ReadDir(s.data.Join(datadir.ScratchDir)); len(left) > 0 {
 			t.Errorf("left on the data disk: %v", left)
 		}
 	})

@@ -7,7 +7,6 @@ import (
 
 	"github.com/orrery-io/orrery/agentconn"
 	"github.com/orrery-io/orrery/cluster"
-	"github.com/orrery-io/orrery/cluster/link"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/internal/connlimit"
@@ -16,6 +15,8 @@ import (
 	"github.com/orrery-io/orrery/scheduler"
 	"github.com/orrery-io/orrery/scheduler/admission"
 	"github.com/orrery-io/orrery/scheduler/runs"
+	"github.com/orrery-io/orrery/server/internal/fdbudget"
+	"github.com/orrery-io/orrery/server/internal/peers"
 )
 
 const mib = 1 << 20
@@ -55,9 +56,6 @@ func runsMemory(b *memory.Budget, cfg runs.Config) runs.Config {
 	cfg.Payloads = memory.NewPool("step_payloads", b.Share(32, 4*mib, 128*mib))
 	return cfg
 }
-
-// maxNotifyRequests is how many requests of notify steps may be in flight, at 64 KiB per connection.
-func maxNotifyRequests(b *memory.Budget) int { return memoryShare(b, 16, 8, 256) / (64 << 10) }
 
 // openCaches creates the caches that the API and the leader's services share.
 func (s *Server) openCaches() {
@@ -119,26 +117,9 @@ func agentMemory(b *memory.Budget, cfg agentconn.Config) agentconn.Config {
 	return cfg
 }
 
-// maxConnections is how many connections there is memory for.
-func maxConnections(b *memory.Budget) int {
-	return int(min(max(b.Limit()/16/idleConnectionBytes, 256), 1<<16))
-}
-
-// maxAnonymousConnections is how many unauthenticated connections each port may have.
-func maxAnonymousConnections(b *memory.Budget) int {
-	return memoryShare(b, 32, 8, 64) / connlimit.ConnBytes
-}
-
 // connectionLimits bounds the connections and the unauthenticated traffic of the HTTP port.
-func connectionLimits(b *memory.Budget, sockets socketLimits) connlimit.Config {
-	return connlimit.Config{MaxConns: sockets.clients, SpareConns: sockets.spare, MaxAnonymous: maxAnonymousConnections(b), MaxBytes: b.Share(16, 12*mib, 128*mib)}
-}
-
-// linkMemory bounds what nodes say to each other.
-func linkMemory(b *memory.Budget, cfg link.Config) link.Config {
-	cfg.QueueBytes = memoryShare(b, 32, 8, 64)
-	cfg.MaxRequestBytes = memoryShare(b, 16, 16, 128)
-	return cfg
+func connectionLimits(b *memory.Budget, sockets fdbudget.Limits) connlimit.Config {
+	return connlimit.Config{MaxConns: sockets.Clients, SpareConns: sockets.Spare, MaxAnonymous: sockets.Anonymous, MaxBytes: b.Share(16, 12*mib, 128*mib)}
 }
 
 // congested reports whether more results are on their way to the log than agents should
@@ -147,7 +128,7 @@ func (s *Server) congested() bool {
 	if most := s.memory.Share(32, 4*mib, 64*mib); s.net == nil || s.node.IsLeader() {
 		return s.sched.Backlog() > most
 	}
-	return int64(s.net.mesh.QueuedBytes(s.node.Leader())) > s.memory.Share(64, 2*mib, 32*mib)
+	return int64(s.net.Mesh().QueuedBytes(s.node.Leader())) > s.memory.Share(64, 2*mib, 32*mib)
 }
 
 // schedulerMemory bounds the leader's decisions.
@@ -155,5 +136,12 @@ func schedulerMemory(b *memory.Budget, cfg scheduler.Config) scheduler.Config {
 	cfg.OutBytes = memoryShare(b, 32, 4, 64)
 	cfg.LogBytes = memoryShare(b, 64, 2, 64)
 	cfg.GroupBytes = cmp.Or(cfg.GroupBytes, memoryShare(b, 8, 16, 1024))
+	return cfg
+}
+
+// linkMemory bounds what nodes say to each other.
+func linkMemory(b *memory.Budget, cfg peers.Config) peers.Config {
+	cfg.LinkQueueBytes = memoryShare(b, 32, 8, 64)
+	cfg.LinkRequestBytes = memoryShare(b, 16, 16, 128)
 	return cfg
 }

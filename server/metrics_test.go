@@ -18,6 +18,7 @@ import (
 
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/orrery-io/orrery/server/internal/secrets"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
 	dto "github.com/prometheus/client_model/go"
@@ -57,7 +58,7 @@ func TestMetricsDocument(t *testing.T) {
 	families := scrapeNode(ctx, t, s)
 	// This node has no certificate.
 	certificates := prometheus.NewRegistry()
-	newCertificate("", "", certificates)
+	secrets.NewCertificate("", "", certificates)
 	more, err := certificates.Gather()
 	if err != nil {
 		t.Fatal(err)

@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/orrery-io/orrery/server/recovery"
 )
 
 // TestCountersSurviveDisasters loses history in every supported way while one agent keeps running.
@@ -114,7 +115,7 @@ func TestCountersSurviveDisasters(t *testing.T) {
 	check("original")
 
 	nodes[2].kill()
-	r, err := OpenRecovery(ctx, RecoveryConfig{Data: lagging.data})
+	r, err := recovery.Open(ctx, recovery.Config{Data: lagging.data})
 	must(r, err)
 	must(r.Run(ctx))
 	must(nil, r.Close())

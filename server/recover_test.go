@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/orrery-io/orrery/server/recovery"
 )
 
 // runStandalone runs a node alone on a folder until the test, or the function that is
@@ -57,13 +58,13 @@ func TestRecovery(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := OpenRecovery(t.Context(), RecoveryConfig{Data: dir}); err == nil || !strings.Contains(err.Error(), "in use by another node") {
+	if _, err := recovery.Open(t.Context(), recovery.Config{Data: dir}); err == nil || !strings.Contains(err.Error(), "in use by another node") {
 		t.Errorf("a node that runs is recovered: %v", err)
 	}
 	stop()
 
 	for range 2 { // it can be done again
-		r, err := OpenRecovery(t.Context(), RecoveryConfig{Data: dir})
+		r, err := recovery.Open(t.Context(), recovery.Config{Data: dir})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -87,7 +88,7 @@ func TestRecovery(t *testing.T) {
 	if err != nil || after.ClusterID == before.ClusterID || after.Node != before.Node {
 		t.Errorf("%+v %v", after, err)
 	}
-	var id nodeIdentity
+	var id struct{ Cluster string }
 	if b, err := os.ReadFile(filepath.Join(dir, "node.json")); err != nil || json.Unmarshal(b, &id) != nil || id.Cluster != after.ClusterID {
 		t.Errorf("%+v %v", id, err)
 	}
@@ -97,7 +98,7 @@ func TestRecoveryRejectsNonDataDirectory(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	for _, path := range []string{dir, filepath.Join(dir, "no"), ""} {
-		if _, err := OpenRecovery(t.Context(), RecoveryConfig{Data: path}); err == nil || !strings.Contains(err.Error(), "--data DIR") {
+		if _, err := recovery.Open(t.Context(), recovery.Config{Data: path}); err == nil || !strings.Contains(err.Error(), "--data DIR") {
 			t.Errorf("%q: %v", path, err)
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/orrery-io/orrery/server/recovery"
 )
 
 // readyz returns the node's response to GET /readyz, and whether it is ready.
@@ -317,7 +318,7 @@ func TestRolledBackMajority(t *testing.T) {
 	// Follow the hint.
 	rolledBack.stop()
 	lagging.stop()
-	r, err := OpenRecovery(t.Context(), RecoveryConfig{Data: intact.data})
+	r, err := recovery.Open(t.Context(), recovery.Config{Data: intact.data})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,22 +4,21 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/server/internal/datadir"
+	"github.com/orrery-io/orrery/server/internal/httpserver"
 )
 
 // ErrRestartRequired is in the error of Run when the node has to begin anew with what the leader
 // has: whoever runs it makes another one of the same Config. The program orrery does.
 var ErrRestartRequired = cluster.ErrRestartToResync
-
-// httpShutdownTimeout bounds how long requests under way may take once the node stops. What
-// waits for something is told so at once; this is for those that are being carried out,
-// and for clients that are slow, or silent.
-const httpShutdownTimeout = 400 * time.Millisecond
 
 // component is one of the node's services while it runs.
 type component struct {
@@ -76,30 +75,36 @@ func (s *Server) Run(ctx context.Context) error {
 		parts[len(parts)-1].stopEarly = true
 	}
 	begin("disk", s.disk.Run)
-	begin("data directory", s.data.pins.Watch)
+	begin("data directory", s.data.Pins().Watch)
 	if s.net != nil {
-		s.net.run(begin, s.log)
+		s.net.Start(begin)
 	}
 	begin("consensus", s.node.Run)
 	begin("readiness", s.awaitReady)
 	begin("relay", s.relay.Run)
 	serve("agents", s.hub.Run)
 	if s.net != nil {
-		begin("members", s.syncPeers)
+		begin("members", s.net.SyncMembers)
 	}
-	serve("backups", s.runBackups)
+	serve("backups", s.backups.Run)
 	if s.profileListener != nil {
-		serve("profiles", s.serveProfile)
+		serve("profiles", func(ctx context.Context) error {
+			return httpserver.ServeProfile(ctx, s.profileListener, httpapi.BodyTimeout)
+		})
 	}
-	begin("files", s.watchFiles)
+	begin("files", s.reloader.Run)
 	serve("http", s.serveHTTP)
-	s.log.InfoContext(ctx, "node started", obs.Node(s.data.id.Node), obs.Addr(s.Addr()), obs.Path(s.data.path))
+	s.log.InfoContext(ctx, "node started", obs.Node(s.data.NodeID()), obs.Addr(s.Addr()), obs.Path(s.data.Path()))
 
 	<-ctx.Done()
 	cause := context.Cause(ctx)
 	err := s.stop(context.WithoutCancel(ctx), parts)
-	if lost := s.data.pins.Check(); lost != nil {
-		return s.explainLostFiles(context.WithoutCancel(ctx), lost)
+	if lost := s.data.Pins().Check(); lost != nil {
+		ctx := context.WithoutCancel(ctx)
+		s.log.ErrorContext(ctx, "the data directory has lost a file; saving a backup of the open database", obs.Err(lost))
+		return s.data.ExplainLostFiles(lost, s.standalone(), func(path string) error {
+			return s.machine.RescueBackup(ctx, path, time.Now(), s.cfg.Version)
+		})
 	}
 	if errors.Is(cause, context.Canceled) && err == nil {
 		return nil
@@ -127,7 +132,7 @@ func (s *Server) stop(ctx context.Context, parts []*component) (err error) {
 			s.log.WarnContext(ctx, "a part of this node took long to stop", obs.Component(p.name), obs.Took(took))
 		}
 	}
-	s.log.InfoContext(ctx, "node stopped", obs.Node(s.data.id.Node), obs.Took(time.Since(began)))
+	s.log.InfoContext(ctx, "node stopped", obs.Node(s.data.NodeID()), obs.Took(time.Since(began)))
 	return err
 }
 
@@ -142,30 +147,11 @@ func (s *Server) serveHTTP(ctx context.Context) error {
 	case <-ctx.Done():
 		return nil
 	}
-	srv := newHTTPServer(s.api)
-	srv.ErrorLog = slog.NewLogLogger(s.log.With(obs.Component("http")).Handler(), slog.LevelDebug)
-	failed := make(chan error, 1)
-	go func() {
-		if s.certs == nil {
-			failed <- srv.Serve(s.listener)
-			return
-		}
-		srv.TLSConfig = s.certs.config()
-		failed <- srv.ServeTLS(s.listener, "", "")
-	}()
-	select {
-	case err := <-failed:
-		return err
-	case <-ctx.Done():
+	cfg := httpserver.Config{Handler: s.api, ReadTimeout: httpapi.BodyTimeout, Log: s.log}
+	if s.secrets.Certificate != nil {
+		cfg.TLS = s.secrets.Certificate.TLSConfig()
 	}
-	limit, cancel := context.WithTimeout(context.WithoutCancel(ctx), httpShutdownTimeout)
-	defer cancel()
-	if err := srv.Shutdown(limit); err != nil {
-		// Somebody is still reading slowly; their request was answered or will be
-		// seen as broken.
-		_ = srv.Close()
-	}
-	return nil
+	return httpserver.Serve(ctx, s.listener, cfg)
 }
 
 // onDatabaseDamage ends a node whose database is damaged, when others have what it had.
@@ -180,21 +166,21 @@ func (s *Server) Addr() string { return s.listener.Addr().String() }
 
 // URL is where this node's API is, as seen from this machine.
 func (s *Server) URL() string {
-	if s.certs != nil {
+	if s.secrets.Certificate != nil {
 		return "https://" + s.Addr()
 	}
 	return "http://" + s.Addr()
 }
 
 // ID is the id of this node.
-func (s *Server) ID() string { return s.data.id.Node }
+func (s *Server) ID() string { return s.data.NodeID() }
 
 // ClusterAddr is where other nodes reach this one, "" for a node alone.
 func (s *Server) ClusterAddr() string {
 	if s.net == nil {
 		return ""
 	}
-	return s.net.port.Advertise()
+	return s.net.Addr()
 }
 
 // Ready is closed once the node has a leader, which may be itself, and has caught up
@@ -215,7 +201,7 @@ func (s *Server) Close() {
 			s.node.Close()
 		}
 		if s.net != nil {
-			s.net.close()
+			s.net.Close()
 		}
 		if s.machine != nil {
 			if err := s.machine.Close(); err != nil {
@@ -223,7 +209,42 @@ func (s *Server) Close() {
 			}
 		}
 		if s.data != nil {
-			_ = s.data.close()
+			_ = s.data.Close()
 		}
 	})
 }
+
+// awaitReady closes ready once this node has a leader and has caught up with it. It then prunes
+// the quarantined databases, unless the node is the only member: after a recovery, the operator may
+// still need an earlier copy.
+func (s *Server) awaitReady(ctx context.Context) error {
+	const pause = 100 * time.Millisecond
+	for {
+		_, err := s.node.ReadIndex(ctx)
+		switch {
+		case err == nil:
+			if s.net != nil {
+				s.net.SaveMembers(ctx)
+			}
+			s.readyOnce.Do(func() { close(s.ready) })
+			if s.net != nil && len(s.net.PeerIDs()) > 0 {
+				fsm.PruneQuarantine(ctx, s.data.Join(datadir.DatabaseDir), s.log)
+			}
+			<-ctx.Done()
+			return nil
+		case ctx.Err() != nil:
+			return nil //nolint:nilerr // it was cancelled
+		case !errors.Is(err, job.ErrNotLeader):
+			s.log.DebugContext(ctx, "not ready yet", obs.Err(err))
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(pause):
+		}
+	}
+}
+
+// Reload reads the token file, the TLS certificate and the cluster key again, and logs the outcome
+// for each. A file that cannot be read keeps its previous value. It is safe for concurrent use.
+func (s *Server) Reload(ctx context.Context) { s.reloader.Reload(ctx) }

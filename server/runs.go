@@ -2,23 +2,20 @@ package server
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"os"
-	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/internal/blocking"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/scheduler/runs"
+	"github.com/orrery-io/orrery/server/internal/notify"
 )
 
 // newRunService makes the service that has runs of workflows go on. What it asks of agents goes the way of those
 // who use the API, which is made later.
 func (s *Server) newRunService() (*runs.Service, error) {
-	send, err := notifier(s.cfg.NotifyAllow, s.sockets.notify)
+	sender, err := notify.NewSender(s.cfg.NotifyAllow, s.sockets.Notify)
 	if err != nil {
 		return nil, fmt.Errorf("%w: notify-allow: %w", ErrConfig, err)
 	}
@@ -31,7 +28,7 @@ func (s *Server) newRunService() (*runs.Service, error) {
 		Call: func(ctx context.Context, namespace string, c *workflow.Call) (job.JSON, *job.RunError) {
 			return s.api.CallForRun(ctx, namespace, c)
 		},
-		Notify: send,
+		Notify: sender.Send,
 	})), nil
 }
 
@@ -45,31 +42,4 @@ func (s *Server) prepareEntryFunc(workflows *runs.Service) func([]command.Item) 
 			turned(results, err)
 		}
 	}
-}
-
-// webhookSecrets returns a function that calls webhookSecret with a timeout, so that requests do
-// not pile up on a hung file system.
-func (s *Server) webhookSecrets() func(name string) ([]byte, error) {
-	guard := blocking.NewGuard(rereadTimeout)
-	return func(name string) ([]byte, error) {
-		read := func() ([]byte, error) { return s.webhookSecret(name) }
-		return blocking.Reread(context.Background(), guard, read, s.cfg.WebhookSecrets)
-	}
-}
-
-// webhookSecret reads the signing secret with the given name.
-func (s *Server) webhookSecret(name string) ([]byte, error) {
-	if s.cfg.WebhookSecrets == "" {
-		return nil, errors.New("there is no file with secrets of webhooks")
-	}
-	text, err := os.ReadFile(s.cfg.WebhookSecrets)
-	if err != nil {
-		return nil, err
-	}
-	for line := range strings.Lines(string(text)) {
-		if key, secret, ok := strings.Cut(strings.TrimSpace(line), "="); ok && key == name && secret != "" {
-			return []byte(secret), nil
-		}
-	}
-	return nil, fmt.Errorf("%s has no secret called %s", s.cfg.WebhookSecrets, name)
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/orrery-io/orrery/agentconn"
 	"github.com/orrery-io/orrery/agentconn/relay"
 	"github.com/orrery-io/orrery/cluster"
-	"github.com/orrery-io/orrery/cluster/backup"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi"
@@ -21,12 +20,18 @@ import (
 	"github.com/orrery-io/orrery/internal/logqueue"
 	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/internal/token"
 	"github.com/orrery-io/orrery/scheduler"
 	"github.com/orrery-io/orrery/scheduler/admission"
 	"github.com/orrery-io/orrery/scheduler/leader"
 	"github.com/orrery-io/orrery/scheduler/runs"
+	"github.com/orrery-io/orrery/server/internal/datadir"
+	"github.com/orrery-io/orrery/server/internal/fdbudget"
+	"github.com/orrery-io/orrery/server/internal/httpserver"
+	"github.com/orrery-io/orrery/server/internal/localbackup"
+	"github.com/orrery-io/orrery/server/internal/peers"
+	"github.com/orrery-io/orrery/server/internal/reload"
 	"github.com/orrery-io/orrery/server/internal/seam"
+	"github.com/orrery-io/orrery/server/internal/secrets"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 )
@@ -36,33 +41,32 @@ type Server struct {
 	cfg             Config
 	log             *slog.Logger
 	logQueue        *logqueue.Queue
-	data            *dataDir
+	data            *datadir.Dir
 	listener        net.Listener
-	certs           *certificate // nil for plain HTTP
-	tokens          *token.Set   // nil for none
+	secrets         *secrets.Secrets
 	profileListener net.Listener // nil without profiles
 	machine         *fsm.Machine
 	admitter        *admission.Admitter
 	// definitions caches parsed workflows for the API and the runs service.
 	definitions *runs.Definitions
-	net         *network // nil on a node alone
+	net         *peers.Network // nil on a node alone
 	node        seam.Node
 	sched       *scheduler.Scheduler
 	services    []leader.Service
 	hub         *agentconn.Hub
 	relay       *relay.Relay
-	backups     *backup.Service
+	backups     *localbackup.Service
 	api         *httpapi.API
 	url         string // of the API, as others reach it
 	memory      *memory.Budget
 	apiMemory   httpapi.MemoryBudget
 	disk        *disk.Budget
-	sockets     socketLimits
+	sockets     fdbudget.Limits
 	metrics     *prometheus.Registry
 	draining    atomic.Bool
 	stopping    atomic.Bool // set when shutdown starts
 	ready       chan struct{}
-	reloads     reloads
+	reloader    *reload.Registry
 	readyOnce   sync.Once
 	closeOnce   sync.Once
 }
@@ -79,6 +83,7 @@ func New(cfg Config) (_ *Server, err error) {
 	s := &Server{cfg: cfg, memory: memory.New(cfg.Memory), ready: make(chan struct{}), metrics: prometheus.NewRegistry()}
 	s.apiMemory = requestMemory(s.memory)
 	s.installLogQueue()
+	s.reloader = reload.NewRegistry(s.log)
 	defer func() {
 		if err != nil {
 			s.Close()
@@ -90,9 +95,6 @@ func New(cfg Config) (_ *Server, err error) {
 			return nil, err
 		}
 	}
-	if s.net != nil {
-		s.net.serve(s)
-	}
 	s.api = s.newAPI()
 	s.memory.Register(s.metrics)
 	return s, nil
@@ -101,24 +103,37 @@ func New(cfg Config) (_ *Server, err error) {
 // standalone reports whether the node is meant to have no others.
 func (s *Server) standalone() bool { return s.cfg.Cluster == "" }
 
+func (s *Server) limitSockets(ctx context.Context) (err error) {
+	s.sockets, err = fdbudget.Compute(ctx, s.memory, s.cfg.MaxConnections, s.log)
+	return err
+}
+
+func (s *Server) loadSecrets(ctx context.Context) (err error) {
+	s.secrets, err = secrets.Load(ctx, secrets.Config{
+		Token: s.cfg.Token, TokenFile: s.cfg.TokenFile, TLSCert: s.cfg.TLSCert, TLSKey: s.cfg.TLSKey,
+		Reloader: s.reloader, Log: s.log, Registerer: s.metrics,
+	})
+	return err
+}
+
 // openHTTP listens for clients and agents.
 func (s *Server) openHTTP(ctx context.Context) (err error) {
 	if s.listener, err = s.newListener(ctx); err != nil {
 		return err
 	}
 	if s.cfg.Profile != "" {
-		if s.profileListener, err = listenProfile(ctx, s.cfg.Profile); err != nil {
+		if s.profileListener, err = httpserver.ListenProfile(ctx, s.cfg.Profile); err != nil {
 			return err
 		}
 	}
-	s.listener = limitConnections(s.listener, connectionLimits(s.memory, s.sockets), s.metrics)
+	s.listener = httpserver.LimitConnections(s.listener, connectionLimits(s.memory, s.sockets), s.metrics)
 	return nil
 }
 
 // openData locks the data directory.
 func (s *Server) openData(ctx context.Context) (err error) {
-	if s.data, err = openDataDir(s.cfg.Data, s.cfg.Version); err == nil && s.data.created {
-		s.log.InfoContext(ctx, "the data directory is empty, so this is a new node; if it should have data, stop the node and check that its volume is mounted", obs.Path(s.data.path))
+	if s.data, err = datadir.Open(s.cfg.Data, s.cfg.Version); err == nil && s.data.IsNew() {
+		s.log.InfoContext(ctx, "the data directory is empty, so this is a new node; if it should have data, stop the node and check that its volume is mounted", obs.Path(s.data.Path()))
 	}
 	return err
 }
@@ -128,15 +143,15 @@ func (s *Server) openMachine(ctx context.Context) (err error) {
 	// What the heap has in use includes the headroom of the collector; this does not.
 	live := collectors.GoRuntimeMetricsRule{Matcher: regexp.MustCompile("^/gc/heap/live:bytes$")}
 	s.metrics.MustRegister(collectors.NewGoCollector(collectors.WithGoCollectorRuntimeMetrics(live)), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	conf := fsmMemory(s.memory, fsm.Config{Dir: s.data.join("db"), Pins: &s.data.pins, OnDamage: s.onDatabaseDamage, DiskReserve: s.disk.Reserve, Log: s.log, Registerer: s.metrics})
+	conf := fsmMemory(s.memory, fsm.Config{Dir: s.data.Join(datadir.DatabaseDir), Pins: s.data.Pins(), OnDamage: s.onDatabaseDamage, DiskReserve: s.disk.Reserve, Log: s.log, Registerer: s.metrics})
 	conf.DirtyBytes = int(s.capToDiskReserve(int64(conf.DirtyBytes)))
-	if s.machine, err = cluster.OpenMachine(ctx, conf, s.data.join("raft"), s.data.id.Node, s.standalone()); err != nil {
+	if s.machine, err = cluster.OpenMachine(ctx, conf, s.data.Join(datadir.RaftDir), s.data.NodeID(), s.standalone()); err != nil {
 		return err
 	}
-	if err = s.data.setCluster(s.machine.ClusterID(), s.cfg.Version); err != nil {
+	if err = s.data.SetClusterID(s.machine.ClusterID()); err != nil {
 		return err
 	}
-	return s.data.resetSubdir(scratchDirName)
+	return s.data.ResetScratch()
 }
 
 // openNode makes this node's part in the cluster, and what it does when it leads.
@@ -146,7 +161,7 @@ func (s *Server) openNode(context.Context) (err error) {
 			return err
 		}
 	}
-	if s.url, err = advertisedURL(s.cfg.HTTPAdvertise, s.Addr(), s.ClusterAddr(), s.certs != nil); err != nil {
+	if s.url, err = httpserver.AdvertisedURL(s.cfg.HTTPAdvertise, s.Addr(), s.ClusterAddr(), s.secrets.Certificate != nil); err != nil {
 		return err
 	}
 	s.relay = s.newRelay()
@@ -177,21 +192,24 @@ func (s *Server) openNode(context.Context) (err error) {
 	if s.node, err = s.newNode(conf); err != nil {
 		return err
 	}
+	if s.net != nil {
+		s.net.Attach(s.node)
+	}
 	s.node.OnLeaderChange(s.relay.LeaderChanged)
 	return nil
 }
 
 func (s *Server) clusterConfig(prepare func([]command.Item) func([]command.Result, error)) cluster.Config {
 	conf := cluster.Config{
-		ID:                    s.data.id.Node,
-		Dir:                   s.data.join("raft"),
+		ID:                    s.data.NodeID(),
+		Dir:                   s.data.Join(datadir.RaftDir),
 		Machine:               s.machine,
 		Version:               s.cfg.Version,
 		Prepare:               prepare,
 		OnLeadership:          s.runLeaderTerm,
-		Pins:                  &s.data.pins,
+		Pins:                  s.data.Pins(),
 		OnHang:                s.cfg.OnHang,
-		JoinedBefore:          s.data.clusterID() != "",
+		JoinedBefore:          s.data.ClusterID() != "",
 		HeartbeatTimeout:      s.cfg.ElectionTimeout,
 		ElectionTimeout:       s.cfg.ElectionTimeout,
 		LeaseTimeout:          s.cfg.ElectionTimeout / 2,
@@ -202,10 +220,7 @@ func (s *Server) clusterConfig(prepare func([]command.Item) func([]command.Resul
 		Registerer:            s.metrics,
 	}
 	if s.net != nil {
-		conf.Transport, conf.SnapshotProgress = s.net.transport, s.net.transport.SnapshotProgress
-		conf.Bootstrap, conf.SeedNodes = s.net.founding.Run, s.net.founding.SeedNodes
-		conf.WasMember = s.data.hasSeen
-		conf.Peers, conf.Address, conf.Conflicts = s.net.mesh, s.net.port.Advertise(), s.net.conflicts
+		s.net.Configure(&conf)
 		conf.HTTP, conf.Draining, conf.Stopping = s.url, s.draining.Load, s.stopping.Load
 	}
 	return conf
@@ -215,12 +230,12 @@ func (s *Server) clusterConfig(prepare func([]command.Item) func([]command.Resul
 // scheduler, wherever that is.
 func (s *Server) openAgentHub(context.Context) error {
 	s.hub = agentconn.New(agentMemory(s.memory, agentconn.Config{
-		NodeID:       s.data.id.Node,
+		NodeID:       s.data.NodeID(),
 		ClusterID:    s.machine.ClusterID,
 		SendToLeader: s.relay.SendToLeader,
 		Congested:    s.congested,
 		// Others than agents must get in, too.
-		MaxSessions: min(20_000, s.sockets.clients/4*3),
+		MaxSessions: min(20_000, s.sockets.Clients/4*3),
 		NodeURLs:    s.agentURLs,
 		Log:         s.log,
 		Registerer:  s.metrics,
@@ -229,27 +244,15 @@ func (s *Server) openAgentHub(context.Context) error {
 	return nil
 }
 
-func (s *Server) openBackups(context.Context) (err error) {
-	s.backups, err = backup.New(backup.Config{
-		Dir:           s.data.join("backups"),
-		Write:         s.makeBackup,
-		Interval:      s.cfg.BackupEvery,
-		Keep:          s.cfg.BackupKeep,
-		RequiredSpace: s.backupSpace,
-		Log:           s.log,
-		Registerer:    s.metrics,
-	})
-	return err
-}
-
 func (s *Server) newAPI() *httpapi.API {
-	waiting := s.bootstrapStatus
-	if s.standalone() {
-		waiting = nil // it waits for nobody
+	var bootstrapStatus func() string
+	readOnly := func() error { return nil }
+	if s.net != nil {
+		bootstrapStatus, readOnly = s.net.BootstrapStatus, s.net.CheckSplitBrain
 	}
 	var expiry func() time.Time
-	if s.certs != nil {
-		expiry = func() time.Time { return s.certs.pair.Load().Leaf.NotAfter }
+	if s.secrets.Certificate != nil {
+		expiry = s.secrets.Certificate.Expiry
 	}
 	return httpapi.New(httpapi.Config{
 		Machine:           s.machine,
@@ -260,14 +263,14 @@ func (s *Server) newAPI() *httpapi.API {
 		Scheduler:         s.relay,
 		Hub:               s.relay,
 		Caller:            s.relay,
-		Tokens:            s.tokens,
-		WebhookSecret:     s.webhookSecrets(),
+		Tokens:            s.secrets.Tokens,
+		WebhookSecret:     secrets.WebhookLookup(s.cfg.WebhookSecrets),
 		Version:           s.cfg.Version,
 		Draining:          s.draining.Load,
-		BootstrapStatus:   waiting,
-		ReadOnly:          s.checkSplitBrain,
+		BootstrapStatus:   bootstrapStatus,
+		ReadOnly:          readOnly,
 		CertificateExpiry: expiry,
-		TempDir:           s.data.join(scratchDirName),
+		TempDir:           s.data.Join(datadir.ScratchDir),
 		DiskReserve:       s.disk.Reserve,
 		DiskLow:           s.diskLow,
 		Memory:            s.apiMemory,
@@ -279,9 +282,52 @@ func (s *Server) newAPI() *httpapi.API {
 
 // newRelay creates the relay between agents and the leader.
 func (s *Server) newRelay() *relay.Relay {
-	cfg := relay.Config{NodeID: s.data.id.Node, Congested: s.congested, StreamMemory: s.apiMemory.Streams, Log: s.log}
+	cfg := relay.Config{NodeID: s.data.NodeID(), Congested: s.congested, StreamMemory: s.apiMemory.Streams, Log: s.log}
 	if s.net != nil {
-		cfg.Mesh, cfg.PeerIDs = s.net.mesh, s.peerIDs
+		cfg.Mesh, cfg.PeerIDs = s.net.Mesh(), s.net.PeerIDs
 	}
 	return relay.New(cfg)
+}
+
+// openNetwork opens the cluster port.
+func (s *Server) openNetwork() (err error) {
+	s.net, err = peers.Open(linkMemory(s.memory, peers.Config{
+		Listen:          s.cfg.Cluster,
+		Advertise:       s.cfg.Advertise,
+		Join:            s.cfg.Join,
+		BootstrapExpect: s.cfg.BootstrapExpect,
+		KeyFile:         s.cfg.KeyFile,
+		Version:         s.cfg.Version,
+		Data:            s.data,
+		Machine:         s.machine,
+		HTTPURL:         func() string { return s.url },
+		Draining:        s.draining.Load,
+		Drain:           s.drain,
+		OnSync:          func() { s.hub.NodesChanged() },
+		MaxHandshakes:   s.sockets.Handshakes,
+		Reloader:        s.reloader,
+		Log:             s.log,
+		Registerer:      s.metrics,
+	}))
+	return err
+}
+
+// agentURLs returns the API URLs of all nodes that accept agents, starting with this node's.
+func (s *Server) agentURLs() (urls []string) {
+	if !s.draining.Load() {
+		urls = append(urls, s.url)
+	}
+	if s.net != nil {
+		urls = append(urls, s.net.PeerURLs()...)
+	}
+	return urls
+}
+
+func (s *Server) openBackups(context.Context) (err error) {
+	s.backups, err = localbackup.New(localbackup.Config{
+		Data: s.data, Machine: s.machine, Disk: s.disk,
+		Interval: s.cfg.BackupEvery, Keep: s.cfg.BackupKeep, Version: s.cfg.Version,
+		Log: s.log, Registerer: s.metrics,
+	})
+	return err
 }

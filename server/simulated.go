@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"github.com/orrery-io/orrery/cluster"
+	"github.com/orrery-io/orrery/server/internal/httpserver"
 	"github.com/orrery-io/orrery/server/internal/seam"
 )
 
@@ -25,7 +26,7 @@ func (s *Server) newListener(ctx context.Context) (net.Listener, error) {
 	if l := s.cfg.parts.Listener; l != nil {
 		return l, nil
 	}
-	return listenHTTP(ctx, s.cfg.HTTP, listenerSecurity{token: s.tokens != nil, tls: s.certs != nil, insecure: s.cfg.Insecure})
+	return httpserver.Listen(ctx, s.cfg.HTTP, httpserver.Security{Token: s.secrets.Tokens != nil, TLS: s.secrets.Certificate != nil, Insecure: s.cfg.Insecure})
 }
 
 // newNode creates this server's member of the Raft cluster.

@@ -15,6 +15,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/keyring"
 	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/server/internal/datadir"
 )
 
 // TestSuggestionsForConfiguration restarts a node that has data with a wrong flag or key.
@@ -235,10 +236,10 @@ func TestSuggestionsForBootstrap(t *testing.T) {
 	testenv.RequireLong(t, "starts many processes, and waits 30 s for a lost founder")
 	withFounding := func(in *incident, content string) *testNode {
 		v := in.nodes[0]
-		d, err := openDataDir(v.data, "test")
+		d, err := datadir.Open(v.data, "test")
 		in.must(err)
-		in.must(d.close())
-		writeFile(in.t, filepath.Join(v.data, bootstrapFileName), strings.ReplaceAll(content, "SELF", d.id.Node))
+		in.must(d.Close())
+		writeFile(in.t, filepath.Join(v.data, datadir.BootstrapFile), strings.ReplaceAll(content, "SELF", d.NodeID()))
 		return v
 	}
 	// Each function provokes the message and follows it until the nodes only need to be started.

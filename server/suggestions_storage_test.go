@@ -20,6 +20,7 @@ import (
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/orrery-io/orrery/server/internal/datadir"
 	"golang.org/x/sys/unix"
 )
 
@@ -102,7 +103,7 @@ func TestSuggestionsForStorage(t *testing.T) {
 		// These cases show that the refusal leaves the data usable for a version that knows the
 		// format, by putting the original version number back.
 		{"newer layout", 1, true, damageAllNodes(replaceText("node.json", `"layout": 1`, `"layout": 2`)), "layout 2", undoAndRestart(`start it with that version or a newer one`)},
-		{"newer founding.json", 3, true, damageFirstNode(replaceText(bootstrapFileName, `"layout": 1`, `"layout": 2`)), "newer version", undoAndRestart(`start this node with that version`)},
+		{"newer founding.json", 3, true, damageFirstNode(replaceText(datadir.BootstrapFile, `"layout": 1`, `"layout": 2`)), "newer version", undoAndRestart(`start this node with that version`)},
 
 		{"database of another program, original put back", 1, true, damageAllNodes(foreignDatabase), "another program", undoAndRestart(`put the original file back`)},
 		{"database of another program, original lost", 1, true, damageAllNodes(foreignDatabase), "another program", restoreBackup},

@@ -18,6 +18,8 @@ import (
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/orrery-io/orrery/server/internal/datadir"
+	"github.com/orrery-io/orrery/server/recovery"
 )
 
 // suggestion is the expected text of a piece of advice, with a function that does what it says.
@@ -133,7 +135,7 @@ func TestSuggestions(t *testing.T) {
 		{"one node.json damaged", 3, true, damageFirstNode(overwriteFiles("node.json")), "node.json is damaged", rejoinCluster},
 		{"one database of another cluster", 3, true, damageFirstNode(changeCluster), "two clusters were mixed", rejoinCluster},
 		{
-			"one founding.json damaged", 3, true, damageFirstNode(overwriteFiles(bootstrapFileName)), "founding.json is damaged",
+			"one founding.json damaged", 3, true, damageFirstNode(overwriteFiles(datadir.BootstrapFile)), "founding.json is damaged",
 			suggestion{`(\S+) is damaged; if this node has already joined its cluster, move the file aside and start the node again`, func(in *incident, m []string) {
 				in.moveAside(m[1])
 				in.start(in.nodes[0])
@@ -334,7 +336,7 @@ func (in *incident) refusal(v *testNode, env ...string) string {
 
 func (in *incident) recoveryError(v *testNode) string {
 	in.t.Helper()
-	r, err := OpenRecovery(in.t.Context(), RecoveryConfig{Data: v.data})
+	r, err := recovery.Open(in.t.Context(), recovery.Config{Data: v.data})
 	if err == nil {
 		in.t.Fatalf("the recovery was accepted: %+v (%v)", r, r.Close())
 	}
@@ -380,10 +382,10 @@ func (in *incident) recoverMostRecent([]string) {
 	var best *testNode
 	var latest logstore.Position
 	for _, v := range in.nodes {
-		r, err := OpenRecovery(in.t.Context(), RecoveryConfig{Data: v.data})
+		r, err := recovery.Open(in.t.Context(), recovery.Config{Data: v.data})
 		in.must(err)
-		if latest.Before(logPosition(r.Inspection)) {
-			best, latest = v, logPosition(r.Inspection)
+		if pos := (logstore.Position{Term: r.Term, Index: r.Index}); latest.Before(pos) {
+			best, latest = v, pos
 		}
 		in.must(r.Close())
 	}
@@ -393,7 +395,7 @@ func (in *incident) recoverMostRecent([]string) {
 // recoverNode runs the recovery and then the steps that `orrery cluster recover` prints.
 func (in *incident) recoverNode(v *testNode) {
 	in.t.Helper()
-	r, err := OpenRecovery(in.t.Context(), RecoveryConfig{Data: v.data})
+	r, err := recovery.Open(in.t.Context(), recovery.Config{Data: v.data})
 	in.must(err)
 	done, err := r.Run(in.t.Context())
 	in.must(errors.Join(err, r.Close()))
@@ -543,10 +545,11 @@ func backupInPlace(in *incident, dir string) {
 
 // changeCluster makes node.json name another cluster than the database does.
 func changeCluster(in *incident, dir string) {
-	d, err := openDataDir(dir, "test")
+	d, err := datadir.Open(dir, "test")
 	in.must(err)
-	d.id.Cluster = "ANOTHER"
-	in.must(errors.Join(d.save(), d.close()))
+	id := d.ClusterID()
+	in.must(d.Close())
+	replaceText(datadir.IdentityFile, `"cluster": "`+id+`"`, `"cluster": "ANOTHER"`)(in, dir)
 }
 
 func editLog(edit func(logstore.Backend) error) damageFunc {

@@ -1,4 +1,4 @@
-package server
+package datadir
 
 import (
 	"os"
@@ -12,9 +12,9 @@ func TestDataDir(t *testing.T) {
 	// refused opens the folder and wants an error with all the words.
 	refused := func(t *testing.T, path string, words ...string) {
 		t.Helper()
-		d, err := openDataDir(path, "test")
+		d, err := Open(path, "test")
 		if err == nil {
-			_ = d.close()
+			_ = d.Close()
 			t.Fatalf("the folder was taken, want an error with %q", words)
 		}
 		for _, w := range words {
@@ -29,21 +29,21 @@ func TestDataDir(t *testing.T) {
 	t.Run("a node keeps its id", func(t *testing.T) {
 		t.Parallel()
 		path := filepath.Join(t.TempDir(), "a", "b")
-		d, err := openDataDir(path, "test")
+		d, err := Open(path, "test")
 		if err != nil {
 			t.Fatal(err)
 		}
 		first := d.id.Node
-		if err := d.setCluster("c-1", "test"); err != nil {
+		if err := d.SetClusterID("c-1"); err != nil {
 			t.Fatal(err)
 		}
-		if err := d.close(); err != nil {
+		if err := d.Close(); err != nil {
 			t.Fatal(err)
 		}
-		if d, err = openDataDir(path, "test"); err != nil {
+		if d, err = Open(path, "test"); err != nil {
 			t.Fatal(err)
 		}
-		defer d.close()
+		defer d.Close()
 		if d.id.Node != first || d.id.Cluster != "c-1" {
 			t.Fatalf("got %+v, want node %s of cluster c-1", d.id, first)
 		}
@@ -51,24 +51,24 @@ func TestDataDir(t *testing.T) {
 	t.Run("a folder in use is refused", func(t *testing.T) {
 		t.Parallel()
 		path := t.TempDir()
-		d, err := openDataDir(path, "test")
+		d, err := Open(path, "test")
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer d.close()
+		defer d.Close()
 		refused(t, path, "in use by another node", "--data")
 	})
 	t.Run("a folder of another cluster is refused", func(t *testing.T) {
 		t.Parallel()
-		d, err := openDataDir(t.TempDir(), "test")
+		d, err := Open(t.TempDir(), "test")
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer d.close()
-		if err := d.setCluster("c-1", "test"); err != nil {
+		defer d.Close()
+		if err := d.SetClusterID("c-1"); err != nil {
 			t.Fatal(err)
 		}
-		if err := d.setCluster("c-2", "test"); err == nil || !strings.Contains(err.Error(), "two clusters were mixed") {
+		if err := d.SetClusterID("c-2"); err == nil || !strings.Contains(err.Error(), "two clusters were mixed") {
 			t.Fatalf("got %v", err)
 		}
 	})

@@ -1,4 +1,4 @@
-package server
+package httpserver
 
 import (
 	"context"
@@ -7,13 +7,15 @@ import (
 	"net/http"
 	"net/http/pprof"
 	"runtime"
+	"time"
 
 	"github.com/orrery-io/orrery/internal/connlimit"
 	"github.com/orrery-io/orrery/internal/trust"
+	"github.com/orrery-io/orrery/server/internal/configerr"
 )
 
-// How much is sampled while profiles can be had: one contention of a mutex in 50, and
-// one goroutine that has waited for each 100 µs of waiting.
+// The sampling rates while the profiling port is open: one in 50 mutex contentions, and one
+// blocking event per 100 µs spent blocked.
 const (
 	mutexProfileFraction = 50
 	blockProfileRate     = 100_000
@@ -22,31 +24,31 @@ const (
 // maxProfileConnections is the connection limit of the profiling port, where no client authenticates.
 const maxProfileConnections = 16
 
-// listenProfile opens the address of the profiles. They show what is in memory and
-// need no token, so others can't reach them.
-func listenProfile(ctx context.Context, addr string) (net.Listener, error) {
+// ListenProfile opens the profiling port. It must be a loopback address, because profiles expose
+// memory and need no token.
+func ListenProfile(ctx context.Context, addr string) (net.Listener, error) {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil || !trust.IsLoopback(host) {
-		return nil, configErrorf("--profile %s is no loopback address such as 127.0.0.1:6060; profiles are for this machine only", addr)
+		return nil, configerr.Errorf("--profile %s is no loopback address such as 127.0.0.1:6060; profiles are for this machine only", addr)
 	}
 	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", addr)
 	if err != nil {
 		return nil, fmt.Errorf("--profile %s: %w", addr, err)
 	}
-	return connlimit.NewListener(l, connlimit.Config{MaxConns: maxProfileConnections, MaxAnonymous: maxProfileConnections, MaxBytes: 2 * mib}), nil
+	return connlimit.NewListener(l, connlimit.Config{MaxConns: maxProfileConnections, MaxAnonymous: maxProfileConnections, MaxBytes: 2 << 20}), nil
 }
 
-// serveProfile answers /debug/pprof until ctx ends.
-func (s *Server) serveProfile(ctx context.Context) error {
+// ServeProfile serves /debug/pprof on l until ctx ends.
+func ServeProfile(ctx context.Context, l net.Listener, readTimeout time.Duration) error {
 	runtime.SetMutexProfileFraction(mutexProfileFraction)
 	runtime.SetBlockProfileRate(blockProfileRate)
 	mux := http.NewServeMux()
 	mux.HandleFunc("/debug/pprof/", pprof.Index)
 	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
 	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
-	srv := newHTTPServer(mux)
+	srv := newServer(mux, readTimeout)
 	defer context.AfterFunc(ctx, func() { _ = srv.Close() })()
-	err := srv.Serve(s.profileListener)
+	err := srv.Serve(l)
 	if ctx.Err() != nil {
 		return nil //nolint:nilerr // closed by the end of ctx
 	}

@@ -1,4 +1,4 @@
-package server
+package datadir
 
 import (
 	"os"
@@ -31,9 +31,9 @@ func TestUnreadableDataDir(t *testing.T) {
 			}
 		}()
 	}
-	d, err := openDataDir(path, "test")
+	d, err := Open(path, "test")
 	if err == nil {
-		_ = d.close()
+		_ = d.Close()
 		t.Fatal("the folder was taken")
 	}
 	for _, want := range []string{"no permission", path, "--data"} {

@@ -1,4 +1,4 @@
-package server
+package notify
 
 import (
 	"context"
@@ -29,28 +29,28 @@ func TestNotify(t *testing.T) {
 		}
 	}))
 	defer s.Close()
-	send, err := notifier([]string{strings.TrimPrefix(s.URL, "http://")}, 1)
+	sender, err := NewSender([]string{strings.TrimPrefix(s.URL, "http://")}, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
 	n := &workflow.Notify{URL: s.URL + "/ok", Method: "POST", Headers: job.Labels{{Key: "x-from", Value: "orrery"}}, Body: job.JSON(`[1]`), Timeout: job.Minute}
-	if got, failed := send(t.Context(), n); failed != nil || string(got) != `{"status":200,"body":{"got":[1],"from":"orrery"}}` {
+	if got, failed := sender.Send(t.Context(), n); failed != nil || string(got) != `{"status":200,"body":{"got":[1],"from":"orrery"}}` {
 		t.Errorf("got %s, %+v", got, failed)
 	}
 	for path, want := range map[string]string{"/tea": "418 I'm a teapot: not today", "/away": "307"} {
 		n.URL = s.URL + path
-		if _, failed := send(t.Context(), n); failed == nil || failed.Kind != "refused" || !strings.Contains(failed.Message, want) {
+		if _, failed := sender.Send(t.Context(), n); failed == nil || failed.Kind != "refused" || !strings.Contains(failed.Message, want) {
 			t.Errorf("%s: %+v", path, failed)
 		}
 	}
-	strict, err := notifier(nil, 1)
+	strict, err := NewSender(nil, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, failed := strict(t.Context(), n); failed == nil || failed.Kind != "unreachable" {
+	if _, failed := strict.Send(t.Context(), n); failed == nil || failed.Kind != "unreachable" {
 		t.Errorf("an address that is not public was reached: %+v", failed)
 	}
-	if _, err := notifier([]string{"nowhere"}, 1); err == nil {
+	if _, err := NewSender([]string{"nowhere"}, 1); err == nil {
 		t.Error("what is no address was taken")
 	}
 }
@@ -62,13 +62,13 @@ func TestNotifyLimitsRequestsInFlight(t *testing.T) {
 		<-finish
 	}))
 	defer s.Close()
-	send, err := notifier([]string{strings.TrimPrefix(s.URL, "http://")}, 1)
+	sender, err := NewSender([]string{strings.TrimPrefix(s.URL, "http://")}, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
 	results := make(chan *job.RunError, 2)
 	request := func(timeout job.Duration) *job.RunError {
-		_, failed := send(t.Context(), &workflow.Notify{URL: s.URL, Method: "GET", Timeout: timeout})
+		_, failed := sender.Send(t.Context(), &workflow.Notify{URL: s.URL, Method: "GET", Timeout: timeout})
 		return failed
 	}
 	go func() { results <- request(job.Minute) }()
@@ -92,19 +92,19 @@ func TestNotifyClosesAStalledHandshake(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	send, err := notifier([]string{l.Addr().String()}, 1)
+	sender, err := NewSender([]string{l.Addr().String()}, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	go send(ctx, &workflow.Notify{URL: "https://" + l.Addr().String(), Method: "POST", Timeout: job.Minute})
+	go sender.Send(ctx, &workflow.Notify{URL: "https://" + l.Addr().String(), Method: "POST", Timeout: job.Minute})
 	conn, err := l.Accept()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	_ = conn.SetDeadline(time.Now().Add(testTimeout))
+	_ = conn.SetDeadline(time.Now().Add(2 * time.Minute))
 	if _, err := conn.Read(make([]byte, 1)); err != nil {
 		t.Fatal(err)
 	}

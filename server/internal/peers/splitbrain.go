@@ -1,4 +1,4 @@
-package server
+package peers
 
 import (
 	"fmt"
@@ -46,87 +46,84 @@ func (c *addressClaim) get() (port.Mismatch, bool) {
 }
 
 // onMismatch handles a connection that the cluster port rejected although the peer has the key.
-func (s *Server) onMismatch(peer port.Mismatch) {
-	mine := s.clusterID()
+func (n *Network) onMismatch(peer port.Mismatch) {
+	mine := n.clusterID()
 	if peer.Cluster == "" || peer.Cluster == mine {
 		return
 	}
 	if peer.Expected != "" {
-		s.net.claim.set(peer)
+		n.claim.set(peer)
 	}
 	if mine == "" {
-		s.net.gossip.Discover(peer.Address)
+		n.gossip.Discover(peer.Address)
 		return
 	}
-	s.net.conflicts.ForeignNode(peer.Node, peer.Address, peer.Cluster)
+	n.conflicts.ForeignNode(peer.Node, peer.Address, peer.Cluster)
 }
 
-func (s *Server) onClone(address string, older bool) {
-	s.net.conflicts.Clone(s.net.node, s.net.port.Advertise(), address, older)
+func (n *Network) onClone(address string, older bool) {
+	n.conflicts.Clone(n.id, n.port.Advertise(), address, older)
 }
 
 // admitPeer rejects a node of this cluster if this node is the only member and has never seen it. The data
 // directory is then a copy from before that node joined. It would lead alone, reject the real members as
 // removed, and write entries that Raft cannot tell from theirs, so this node has to stop.
-func (s *Server) admitPeer(node, address string) bool {
-	if s.data.hasSeen(node) {
+func (n *Network) admitPeer(node, address string) bool {
+	if n.cfg.Data.HasSeen(node) {
 		return true
 	}
-	servers := s.node.Status().Servers
+	servers := n.node.Status().Servers
 	if len(servers) == 0 { // Raft has not started, and the log may add members: let the peer retry
-		_, stored := s.machine.Configuration()
+		_, stored := n.cfg.Machine.Configuration()
 		return stored == nil || len(raft.DecodeConfiguration(stored).Servers) > 1
 	}
-	if len(servers) > 1 || servers[0].ID != s.net.node {
+	if len(servers) > 1 || servers[0].ID != n.id {
 		return true
 	}
 	err := fmt.Errorf("this data directory is a copy from before node %s at %s joined the cluster; "+
 		"any jobs that this node has accepted since it started exist only here; %s", node, address, remedy.Rejoin)
-	s.net.outdated.Store(&err)
+	n.outdated.Store(&err)
 	return false
 }
 
 // bootstrapDelayReason returns why this node may not bootstrap a cluster yet, or "" if it may. waited is the
 // time since it started looking for other nodes.
-func (s *Server) bootstrapDelayReason(waited time.Duration) string {
-	if peer, ok := s.net.claim.get(); ok {
+func (n *Network) bootstrapDelayReason(waited time.Duration) string {
+	if peer, ok := n.claim.get(); ok {
 		return fmt.Sprintf("cluster %s has a member at this address; contacting node %s at %s to join it", peer.Cluster, peer.Node, peer.Address)
 	}
 	switch {
-	case !s.net.gossip.TriedAllSeeds():
+	case !n.gossip.TriedAllSeeds():
 		return "looking for an existing cluster at the --join addresses"
-	case s.cfg.BootstrapExpect == 1 && waited < soloBootstrapDelay:
+	case n.cfg.BootstrapExpect == 1 && waited < soloBootstrapDelay:
 		return fmt.Sprintf("listening for an existing cluster for %s before starting a new one", soloBootstrapDelay)
 	}
 	return ""
 }
 
-// checkSplitBrain returns an error while this node is a cluster of one that may duplicate another cluster.
-func (s *Server) checkSplitBrain() error {
-	if s.net == nil {
-		return nil
-	}
+// CheckSplitBrain returns an error while this node is a cluster of one that may duplicate another cluster.
+func (n *Network) CheckSplitBrain() error {
 	// Check the search first: when it has finished, its result has been recorded.
-	if !s.net.gossip.TriedAllSeeds() && time.Since(s.net.opened) < cloneSearchLimit && len(s.peerIDs()) == 0 {
+	if !n.gossip.TriedAllSeeds() && time.Since(n.opened) < cloneSearchLimit && len(n.PeerIDs()) == 0 {
 		return job.Errorf(job.Unavailable, "joining", "this node is starting and has not tried its --join addresses yet").WithHint("try again in a few seconds")
 	}
-	if s.net.conflicts.HasOlderClone() && len(s.peerIDs()) == 0 {
+	if n.conflicts.HasOlderClone() && len(n.PeerIDs()) == 0 {
 		return job.Errorf(job.Unavailable, "duplicate_node", "this node is a copy of another running node, and is about to stop").WithHint("use the other node")
 	}
-	if err := s.net.outdated.Load(); err != nil {
+	if err := n.outdated.Load(); err != nil {
 		return job.Errorf(job.Unavailable, "second_cluster", "%s", *err)
 	}
-	return s.checkSecondCluster()
+	return n.checkSecondCluster()
 }
 
 // checkSecondCluster returns an error if this node is a cluster of its own at the address of another cluster's
 // member. That happens if it started empty without --cluster, or while the other cluster was unreachable.
-func (s *Server) checkSecondCluster() error {
-	peer, ok := s.net.claim.get()
+func (n *Network) checkSecondCluster() error {
+	peer, ok := n.claim.get()
 	if !ok {
 		return nil
 	}
-	if mine := s.clusterID(); mine == "" || mine == peer.Cluster || len(s.peerIDs()) > 0 {
+	if mine := n.clusterID(); mine == "" || mine == peer.Cluster || len(n.PeerIDs()) > 0 {
 		return nil
 	}
 	return job.Errorf(job.Unavailable, "second_cluster", "this node has started a new cluster, but node %s at %s expects member %s of cluster %s at this address",

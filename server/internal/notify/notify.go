@@ -1,4 +1,4 @@
-package server
+package notify
 
 import (
 	"bytes"
@@ -16,44 +16,52 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
 )
 
-// maxNotifyHeaders limits the status line and headers of a response, in bytes. The default is 10 MiB.
-const maxNotifyHeaders = 64 << 10
+// maxResponseHeaderBytes limits the status line and headers of a response, in bytes. The default is 10 MiB.
+const maxResponseHeaderBytes = 64 << 10
 
-// notifier returns the function that sends the requests of notify steps. It connects only to public
-// addresses and to those in allow. At most limit requests are in flight; another one waits for up to
-// its timeout, and then has the full timeout for the request.
-func notifier(allow []string, limit int) (func(ctx context.Context, n *workflow.Notify) (job.JSON, *job.RunError), error) {
+// Sender sends the HTTP requests of notify steps. It is safe for concurrent use.
+type Sender struct {
+	dialer *net.Dialer
+	slots  chan struct{} // a semaphore for the requests in flight
+}
+
+// NewSender returns a Sender that connects only to public addresses and to the addresses and
+// networks in allow, with at most limit requests in flight.
+func NewSender(allow []string, limit int) (*Sender, error) {
 	dialer, err := builtin.PublicDialer(allow)
 	if err != nil {
 		return nil, err
 	}
-	slots := make(chan struct{}, limit)
-	return func(ctx context.Context, n *workflow.Notify) (job.JSON, *job.RunError) {
-		if !acquireSlot(ctx, slots, n.Timeout.Duration()) {
-			return nil, &job.RunError{
-				Kind:    "memory_full",
-				Message: fmt.Sprintf("the request was not sent because %d other notify requests were in flight; retry the step, or raise --memory and the limit on open files", limit),
-			}
-		}
-		defer func() { <-slots }()
-		ctx, cancel := context.WithTimeout(ctx, n.Timeout.Duration())
-		defer cancel()
-		answer, err := notify(ctx, notifyClient(ctx, dialer.DialContext), n)
-		if err == nil {
-			return answer, nil
-		}
-		kind := "unreachable"
-		if errors.Is(err, errRefused) {
-			kind = "refused"
-		}
-		return nil, &job.RunError{Kind: kind, Message: err.Error()}
-	}, nil
+	return &Sender{dialer: dialer, slots: make(chan struct{}, limit)}, nil
 }
 
-// notifyClient returns a client for one request, whose sockets are closed when ctx ends. A shared
+// Send sends one request and returns the step's output. If the limit is reached, it waits for up
+// to the step's timeout, and then has the full timeout for the request.
+func (s *Sender) Send(ctx context.Context, n *workflow.Notify) (job.JSON, *job.RunError) {
+	if !acquireSlot(ctx, s.slots, n.Timeout.Duration()) {
+		return nil, &job.RunError{
+			Kind:    "memory_full",
+			Message: fmt.Sprintf("the request was not sent because %d other notify requests were in flight; retry the step, or raise --memory and the limit on open files", cap(s.slots)),
+		}
+	}
+	defer func() { <-s.slots }()
+	ctx, cancel := context.WithTimeout(ctx, n.Timeout.Duration())
+	defer cancel()
+	output, err := roundTrip(ctx, newClient(ctx, s.dialer.DialContext), n)
+	if err == nil {
+		return output, nil
+	}
+	kind := "unreachable"
+	if errors.Is(err, errRefused) {
+		kind = "refused"
+	}
+	return nil, &job.RunError{Kind: kind, Message: err.Error()}
+}
+
+// newClient returns a client for one request, whose sockets are closed when ctx ends. A shared
 // transport would keep dials, TLS handshakes and HTTP/2 connections open after their requests, so
 // the limit on requests would not limit file descriptors.
-func notifyClient(ctx context.Context, dial func(context.Context, string, string) (net.Conn, error)) *http.Client {
+func newClient(ctx context.Context, dial func(context.Context, string, string) (net.Conn, error)) *http.Client {
 	return &http.Client{
 		Transport: &http.Transport{
 			DialContext: func(_ context.Context, network, addr string) (net.Conn, error) {
@@ -63,7 +71,7 @@ func notifyClient(ctx context.Context, dial func(context.Context, string, string
 				}
 				return conn, err
 			},
-			DisableKeepAlives: true, ForceAttemptHTTP2: true, MaxResponseHeaderBytes: maxNotifyHeaders,
+			DisableKeepAlives: true, ForceAttemptHTTP2: true, MaxResponseHeaderBytes: maxResponseHeaderBytes,
 		},
 		// The request may contain secrets, so it goes only to the URL in the definition.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
@@ -84,8 +92,8 @@ func acquireSlot(ctx context.Context, slots chan<- struct{}, timeout time.Durati
 
 var errRefused = errors.New("the request was refused")
 
-// notify sends one request, and returns the status and the body of its answer.
-func notify(ctx context.Context, client *http.Client, n *workflow.Notify) (job.JSON, error) {
+// roundTrip sends one request, and returns the status and body of the response as JSON.
+func roundTrip(ctx context.Context, client *http.Client, n *workflow.Notify) (job.JSON, error) {
 	req, err := http.NewRequestWithContext(ctx, n.Method, n.URL, bytes.NewReader(n.Body))
 	if err != nil {
 		return nil, err
@@ -109,12 +117,12 @@ func notify(ctx context.Context, client *http.Client, n *workflow.Notify) (job.J
 	if resp.StatusCode < 200 || resp.StatusCode > 299 {
 		return nil, fmt.Errorf("%w with the status %s: %.200s", errRefused, resp.Status, body)
 	}
-	answer := struct {
+	output := struct {
 		Status int `json:"status"`
 		Body   any `json:"body"`
 	}{resp.StatusCode, string(body)}
 	if raw := job.JSON(body); raw.Valid() && raw.Depth() <= job.MaxDepth {
-		answer.Body = json.RawMessage(body)
+		output.Body = json.RawMessage(body)
 	}
-	return json.Marshal(answer)
+	return json.Marshal(output)
 }

@@ -1,11 +1,10 @@
-package server
+package recovery
 
 import (
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -15,10 +14,11 @@ import (
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/atomicfs"
+	"github.com/orrery-io/orrery/server/internal/datadir"
 )
 
-// RecoveryConfig selects the node to recover.
-type RecoveryConfig struct {
+// Config selects the node to recover.
+type Config struct {
 	// Data is the node's data directory. The node must be stopped.
 	Data string
 	// Version is the program's version.
@@ -37,17 +37,17 @@ type Recovery struct {
 	// LastCommandTime is the time of the newest command in the database. The log may have newer ones.
 	LastCommandTime job.Time
 
-	cfg           RecoveryConfig
-	data          *dataDir
+	cfg           Config
+	data          *datadir.Dir
 	machine       *fsm.Machine
 	dbDir, logDir string // the live directories, or quarantined ones
 	lostIdentity  bool   // node.json is missing or damaged
 	foreignLog    bool   // the database comes from another cluster than the log
 }
 
-// OpenRecovery locks and inspects the data directory without changing its data. The caller must
+// Open locks and inspects the data directory without changing its data. The caller must
 // close the result. Its errors are written for the operator.
-func OpenRecovery(ctx context.Context, cfg RecoveryConfig) (_ *Recovery, err error) {
+func Open(ctx context.Context, cfg Config) (_ *Recovery, err error) {
 	cfg.Version = cmp.Or(cfg.Version, "devel")
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
@@ -58,32 +58,23 @@ func OpenRecovery(ctx context.Context, cfg RecoveryConfig) (_ *Recovery, err err
 			_ = r.Close()
 		}
 	}()
-	if err := checkIsDataDir(cfg.Data); err != nil {
+	if r.data, r.lostIdentity, err = datadir.OpenForRecovery(cfg.Data, cfg.Version, logstore.Owner); err != nil {
 		return nil, err
 	}
-	if r.data, err = lockDataDir(cfg.Data); err != nil {
-		return nil, err
-	}
-	err = r.data.loadIdentity(cfg.Version)
-	if _, r.lostIdentity = errors.AsType[*identityError](err); r.lostIdentity {
-		r.data.id = nodeIdentity{Layout: layoutVersion, Node: cmp.Or(logstore.Owner(r.data.join("raft")), newNodeID()), Version: cfg.Version}
-	} else if err != nil {
-		return nil, err
-	}
-	r.Node = r.data.id.Node
+	r.Node = r.data.NodeID()
 	if err := r.chooseDatabase(ctx); err != nil {
 		return nil, err
 	}
-	r.Cluster, r.LastCommandTime = cmp.Or(r.machine.ClusterID(), r.data.id.Cluster), r.machine.LastTime()
-	if r.foreignLog = r.data.id.Cluster != "" && r.data.id.Cluster != r.Cluster; r.foreignLog {
+	r.Cluster, r.LastCommandTime = cmp.Or(r.machine.ClusterID(), r.data.ClusterID()), r.machine.LastTime()
+	if r.foreignLog = r.data.ClusterID() != "" && r.data.ClusterID() != r.Cluster; r.foreignLog {
 		// The terms and indexes of two clusters can match by chance, so the log is never replayed.
-		r.Inspection = cluster.Inspection{LogProblem: r.data.clusterMismatchMessage(r.Cluster), OtherServers: r.OtherServers}
+		r.Inspection = cluster.Inspection{LogProblem: r.data.ClusterMismatchMessage(r.Cluster), OtherServers: r.OtherServers}
 		r.Index, r.Term = r.machine.Applied()
 	}
 	if r.lostIdentity {
 		r.Warnings = append(r.Warnings, "node.json is missing or damaged and will be written again.")
 	}
-	if r.dbDir != r.data.join("db") {
+	if r.dbDir != r.data.Join(datadir.DatabaseDir) {
 		r.Warnings = append(r.Warnings, fmt.Sprintf("The recovery uses %s, which this node quarantined because it was damaged, outdated or different from the majority's. "+
 			"Run `orrery cluster verify` after the recovery.", r.dbDir))
 	}
@@ -93,7 +84,7 @@ func OpenRecovery(ctx context.Context, cfg RecoveryConfig) (_ *Recovery, err err
 // chooseDatabase opens and inspects the live database. If that is empty because the node was waiting
 // for a copy from the leader, it uses the quarantined database, unless the log alone reaches further.
 func (r *Recovery) chooseDatabase(ctx context.Context) error {
-	live := r.data.join("db")
+	live := r.data.Join(datadir.DatabaseDir)
 	err := r.inspect(ctx, live)
 	if err != nil && !errors.Is(err, cluster.ErrNothingToRecover) {
 		return err
@@ -120,7 +111,7 @@ func (r *Recovery) inspect(ctx context.Context, dbDir string) (err error) {
 	if r.machine, err = fsm.Open(ctx, fsm.Config{Dir: dbDir, Log: r.cfg.Log}); err != nil {
 		return err
 	}
-	r.dbDir, r.logDir = dbDir, r.data.join("raft")
+	r.dbDir, r.logDir = dbDir, r.data.Join(datadir.RaftDir)
 	r.Inspection, err = cluster.Inspect(r.clusterConfig(r.logDir))
 	quarantined := filepath.Join(r.logDir, logstore.QuarantineDir)
 	if err != nil && !errors.Is(err, cluster.ErrNothingToRecover) || logstore.FileSize(quarantined) == 0 {
@@ -149,19 +140,19 @@ func (r *Recovery) Run(ctx context.Context) (cluster.Recovery, error) {
 	}
 	// Without a cluster ID, the directory adopts that of its database at the next start, so it stays
 	// consistent wherever the recovery is interrupted.
-	if err := r.data.leaveCluster(); err != nil {
+	if err := r.data.LeaveCluster(); err != nil {
 		return cluster.Recovery{}, err
 	}
-	done, err := cluster.Recover(ctx, r.clusterConfig(r.data.join("raft")))
+	done, err := cluster.Recover(ctx, r.clusterConfig(r.data.Join(datadir.RaftDir)))
 	done.MovedAside = append(moved, done.MovedAside...)
 	if err != nil {
 		return done, err
 	}
 	// The bootstrap record refers to the former cluster and holds no user data.
-	if err := os.Remove(r.data.join(bootstrapFileName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return done, explainPathError(r.data.join(bootstrapFileName), err)
+	if err := r.data.RemoveBootstrapFile(); err != nil {
+		return done, err
 	}
-	return done, r.data.setCluster(done.ClusterID, r.cfg.Version)
+	return done, r.data.SetClusterID(done.ClusterID)
 }
 
 // moveFilesIntoPlace puts the selected database and log in place, and returns the paths that it moved aside.
@@ -172,28 +163,28 @@ func (r *Recovery) moveFilesIntoPlace(ctx context.Context) (moved []string, err 
 			return
 		}
 		var aside string
-		if aside, err = atomicfs.MoveAside(r.data.join(name)); err != nil || aside == "" {
+		if aside, err = atomicfs.MoveAside(r.data.Join(name)); err != nil || aside == "" {
 			return
 		}
 		moved = append(moved, aside)
 		if from != "" {
-			err = errors.Join(os.Rename(filepath.Join(aside, filepath.Base(from)), r.data.join(name)), atomicfs.SyncDir(r.data.path))
+			err = errors.Join(os.Rename(filepath.Join(aside, filepath.Base(from)), r.data.Join(name)), atomicfs.SyncDir(r.data.Path()))
 		}
 	}
-	if live := r.data.join("db"); r.dbDir != live {
+	if live := r.data.Join(datadir.DatabaseDir); r.dbDir != live {
 		err = r.closeMachine()
-		if replace("db", r.dbDir); err == nil {
+		if replace(datadir.DatabaseDir, r.dbDir); err == nil {
 			r.machine, err = fsm.Open(ctx, fsm.Config{Dir: live, Log: r.cfg.Log})
 		}
 	}
 	switch {
 	case r.foreignLog:
-		replace("raft", "")
-	case r.logDir != r.data.join("raft"):
-		replace("raft", r.logDir)
+		replace(datadir.RaftDir, "")
+	case r.logDir != r.data.Join(datadir.RaftDir):
+		replace(datadir.RaftDir, r.logDir)
 	}
 	if r.lostIdentity {
-		replace("node.json", "")
+		replace(datadir.IdentityFile, "")
 	}
 	return moved, err
 }
@@ -206,36 +197,12 @@ func (r *Recovery) closeMachine() error {
 	return r.machine.Close()
 }
 
-// Close releases the folder.
+// Close closes the database and unlocks the data directory.
 func (r *Recovery) Close() error {
 	err := r.closeMachine()
 	if r.data != nil {
-		err = errors.Join(err, r.data.close())
+		err = errors.Join(err, r.data.Close())
 		r.data = nil
 	}
 	return err
-}
-
-// checkIsDataDir refuses a folder in which no node was before: a typing error must not make
-// one.
-func checkIsDataDir(path string) error {
-	if path == "" {
-		return errors.New("no data folder was given; name that of the node with --data DIR")
-	}
-	_, err := os.Stat(filepath.Join(path, "node.json"))
-	if errors.Is(err, fs.ErrNotExist) {
-		if hasData(path) {
-			return nil
-		}
-		return fmt.Errorf("%s is not the data folder of a node: it has no node.json; name the right one with --data DIR", path)
-	}
-	return err
-}
-
-// leaveCluster forgets the cluster and who was in it.
-func (d *dataDir) leaveCluster() error {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.id.Cluster, d.id.Peers, d.id.Members = "", nil, nil
-	return d.save()
 }

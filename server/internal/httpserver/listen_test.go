@@ -1,4 +1,4 @@
-package server
+package httpserver
 
 import (
 	"strings"
@@ -7,7 +7,7 @@ import (
 
 func TestListen(t *testing.T) {
 	t.Parallel()
-	first, err := listenHTTP(t.Context(), "127.0.0.1:0", listenerSecurity{})
+	first, err := Listen(t.Context(), "127.0.0.1:0", Security{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -32,7 +32,7 @@ func TestListen(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			l, err := listenHTTP(t.Context(), tt.addr, listenerSecurity{token: tt.token, tls: tt.tls, insecure: tt.insecure})
+			l, err := Listen(t.Context(), tt.addr, Security{Token: tt.token, TLS: tt.tls, Insecure: tt.insecure})
 			if tt.want == "" {
 				if err != nil {
 					t.Fatal(err)

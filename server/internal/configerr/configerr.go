@@ -1,0 +1,22 @@
+// Package configerr creates the errors that match server.ErrConfig, for the packages that
+// validate parts of a node's configuration.
+package configerr
+
+import (
+	"errors"
+	"fmt"
+)
+
+// Err matches every error that Errorf returns.
+var Err = errors.New("wrong configuration")
+
+// Errorf returns an error that matches Err without including its text. The message should tell the
+// operator which flag to change.
+func Errorf(format string, args ...any) error { return configError(fmt.Sprintf(format, args...)) }
+
+type configError string
+
+func (e configError) Error() string { return string(e) }
+
+// Is reports whether target is Err.
+func (e configError) Is(target error) bool { return target == Err }

@@ -1,0 +1,226 @@
+package datadir
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+
+	"github.com/orrery-io/orrery/internal/atomicfs"
+	"github.com/orrery-io/orrery/server/internal/configerr"
+	"golang.org/x/sys/unix"
+)
+
+// The entries of a data directory, apart from LOCK.
+const (
+	IdentityFile  = "node.json"     // the node ID, the cluster ID and the known peers
+	BootstrapFile = "founding.json" // the state of the bootstrap protocol
+	DatabaseDir   = "db"            // the state machine's database, by generation
+	RaftDir       = "raft"          // the Raft log and votes
+	BackupsDir    = "backups"       // automatic backups
+	ScratchDir    = "scratch"       // temporary files, deleted at startup
+)
+
+// Dir is an open data directory, locked until Close. It is safe for concurrent use.
+type Dir struct {
+	path    string
+	version string // of the running program
+	lock    *os.File
+	// created is set if the directory had no node before.
+	created bool
+	// pins holds every file that a restart needs.
+	pins atomicfs.Pins
+
+	mu      sync.Mutex   // guards unsaved and id
+	unsaved bool         // the last save failed
+	id      nodeIdentity // Node never changes
+}
+
+// Open creates the directory if it is missing, locks it, and reads or creates the node's
+// identity. Its errors are written for the operator.
+func Open(path, version string) (*Dir, error) {
+	d, err := lockDir(path, version)
+	if err != nil {
+		return nil, err
+	}
+	if err := d.loadIdentity(); err != nil {
+		_ = d.Close()
+		return nil, err
+	}
+	d.pins.Set("lock", d.lock.Name())
+	d.pins.Set("identity", d.Join(IdentityFile))
+	return d, nil
+}
+
+// OpenForRecovery locks an existing data directory, even if its node.json is missing or damaged.
+// In that case identityLost is true, and the node ID is the result of logOwner for the Raft
+// directory, or a new ID if that is empty. The new identity is not saved yet.
+func OpenForRecovery(path, version string, logOwner func(raftDir string) string) (d *Dir, identityLost bool, err error) {
+	if err := checkIsDataDir(path); err != nil {
+		return nil, false, err
+	}
+	if d, err = lockDir(path, version); err != nil {
+		return nil, false, err
+	}
+	err = d.loadIdentity()
+	if _, identityLost = errors.AsType[*identityError](err); identityLost {
+		d.id = nodeIdentity{Layout: layoutVersion, Node: cmp.Or(logOwner(d.Join(RaftDir)), newNodeID()), Version: version}
+	} else if err != nil {
+		_ = d.Close()
+		return nil, false, err
+	}
+	return d, identityLost, nil
+}
+
+// lockDir creates and locks the directory without reading the identity.
+func lockDir(path, version string) (*Dir, error) {
+	if path == "" {
+		return nil, configerr.Errorf("no data folder was given; name one with --data DIR")
+	}
+	abs, err := filepath.Abs(path)
+	if err != nil {
+		return nil, fmt.Errorf("data folder %s: %w", path, err)
+	}
+	if err := checkMounted(abs); err != nil {
+		return nil, err
+	}
+	if err := atomicfs.MkdirAll(abs); err != nil {
+		return nil, explainPathError(abs, err)
+	}
+	// Check first, so that no lock file is left in an unrelated directory.
+	if err := checkEmptyOrDataDir(abs); err != nil {
+		return nil, err
+	}
+	lock, err := os.OpenFile(filepath.Join(abs, "LOCK"), os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
+		return nil, explainPathError(abs, err)
+	}
+	d := &Dir{path: abs, version: version, lock: lock}
+	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
+		holder := d.lockHolder()
+		_ = lock.Close()
+		if errors.Is(err, unix.EWOULDBLOCK) {
+			return nil, fmt.Errorf("the data folder %s is in use by another node%s; stop that one, or give this one another folder with --data DIR", abs, holder)
+		}
+		return nil, explainPathError(abs, err)
+	}
+	// The process ID only helps an operator find the holder. The kernel enforces the lock.
+	if err := lock.Truncate(0); err == nil {
+		_, _ = lock.WriteAt([]byte(strconv.Itoa(os.Getpid())+"\n"), 0)
+	}
+	return d, nil
+}
+
+// lockHolder describes the process that holds the lock, for an error message.
+func (d *Dir) lockHolder() string {
+	b, err := os.ReadFile(d.lock.Name())
+	if pid := strings.TrimSpace(string(b)); err == nil && pid != "" {
+		return " (process " + pid + ")"
+	}
+	return ""
+}
+
+// hasData reports whether a directory contains a node's database or log.
+func hasData(path string) bool {
+	return slices.ContainsFunc([]string{"db/CURRENT", "raft"}, func(name string) bool {
+		_, err := os.Stat(filepath.Join(path, name))
+		return err == nil
+	})
+}
+
+// checkEmptyOrDataDir rejects a directory that is neither empty nor a node's data directory.
+func checkEmptyOrDataDir(path string) error {
+	entries, err := os.ReadDir(path)
+	if err != nil {
+		return explainPathError(path, err)
+	}
+	if hasData(path) || slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == IdentityFile }) {
+		return nil
+	}
+	for _, e := range entries {
+		switch e.Name() {
+		case "LOCK", "node.json.new", "lost+found":
+		default:
+			return fmt.Errorf("the folder %s is no data folder and not empty (it has %s); name the node's data directory with --data DIR, or an empty directory for a new node", path, e.Name())
+		}
+	}
+	return nil
+}
+
+// ResetScratch creates or empties the scratch directory.
+func (d *Dir) ResetScratch() error {
+	path := d.Join(ScratchDir)
+	if err := os.RemoveAll(path); err != nil {
+		return explainPathError(path, err)
+	}
+	if err := os.MkdirAll(path, 0o700); err != nil {
+		return explainPathError(path, err)
+	}
+	return nil
+}
+
+// RemoveBootstrapFile deletes the bootstrap record, if there is one.
+func (d *Dir) RemoveBootstrapFile() error {
+	if err := os.Remove(d.Join(BootstrapFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return explainPathError(d.Join(BootstrapFile), err)
+	}
+	return nil
+}
+
+// Path returns the absolute path of the directory.
+func (d *Dir) Path() string { return d.path }
+
+// Join returns the path of an entry in the directory.
+func (d *Dir) Join(name string) string { return filepath.Join(d.path, name) }
+
+// IsNew reports whether Open found no node in the directory and created one.
+func (d *Dir) IsNew() bool { return d.created }
+
+// Pins returns the set of files that a restart needs. The database and the Raft log add theirs,
+// and the node stops if one of them is deleted or replaced.
+func (d *Dir) Pins() *atomicfs.Pins { return &d.pins }
+
+// Close releases the lock.
+func (d *Dir) Close() error { return d.lock.Close() }
+
+// explainPathError adds advice to a file system error. The directory may hold data, so the advice must
+// not lead an existing node to start with an empty one.
+func explainPathError(path string, err error) error {
+	switch {
+	case errors.Is(err, fs.ErrPermission):
+		return fmt.Errorf("the data directory cannot be used: no permission for %s; make the user that runs Orrery the owner of the directory and its contents, or, for a new node, choose another directory with --data DIR", path)
+	case errors.Is(err, syscall.ENOSPC):
+		return fmt.Errorf("the disk that holds %s is full; free some space and start again, nothing was damaged", path)
+	case errors.Is(err, syscall.EROFS):
+		return fmt.Errorf("the file system of %s is read-only; remount it read-write, or copy the data directory to a writable file system and name the copy with --data DIR", path)
+	case errors.Is(err, syscall.EIO):
+		return fmt.Errorf("the data directory cannot be used: %w; check the disk and its mount, then start the node again", err)
+	case errors.Is(err, syscall.ENOTDIR):
+		return fmt.Errorf("%s is not a folder; name one with --data DIR", path)
+	default:
+		return fmt.Errorf("the data folder cannot be used: %w", err)
+	}
+}
+
+// checkIsDataDir rejects a directory that has never held a node, so that a typo does not create
+// one.
+func checkIsDataDir(path string) error {
+	if path == "" {
+		return errors.New("no data folder was given; name that of the node with --data DIR")
+	}
+	_, err := os.Stat(filepath.Join(path, IdentityFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		if hasData(path) {
+			return nil
+		}
+		return fmt.Errorf("%s is not the data folder of a node: it has no node.json; name the right one with --data DIR", path)
+	}
+	return err
+}

@@ -1,0 +1,41 @@
+package datadir
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+)
+
+// ExplainLostFiles returns the error of a node that has stopped because a pinned file disappeared.
+// lost is the error from Pins. The open database may be the last copy, so it first calls backup to
+// save it outside the directory.
+func (d *Dir) ExplainLostFiles(lost error, standalone bool, backup func(path string) error) error {
+	advice := "If the files still exist, put them back or mount the volume, and start the node again"
+	path, err := d.rescue(backup)
+	switch {
+	case err != nil:
+		advice += fmt.Sprintf(". Otherwise use another node's data or a backup, because the open database could not be saved (%v)", err)
+	case !standalone: // not the stored peers, which lag behind the membership
+		advice += fmt.Sprintf(". Otherwise move the rest of the directory aside and let the node join again, provided that a majority of the nodes still have their data. If only a minority do, run `orrery cluster recover` on one of those. If none does, start a new cluster and use the newest rescued database; this node's was saved to %s for `orrery restore`", path)
+	default:
+		advice += fmt.Sprintf(". Otherwise move the rest of the directory aside, start the node, and run `orrery restore %s`; that backup was just saved from the open database", path)
+	}
+	return fmt.Errorf("the node stopped because it can no longer keep its data: %w. %s", lost, advice)
+}
+
+// rescue saves a backup next to the data directory, or else in the temporary directory, and
+// returns its path. It avoids the data directory, which may be about to be deleted or mounted over.
+func (d *Dir) rescue(backup func(path string) error) (path string, err error) {
+	for _, parent := range []string{filepath.Dir(d.path), os.TempDir()} {
+		var dir string
+		if dir, err = os.MkdirTemp(parent, "orrery-rescue-"); err != nil {
+			continue
+		}
+		path = filepath.Join(dir, "backup.db")
+		if err = backup(path); err == nil {
+			return path, nil
+		}
+		_ = os.RemoveAll(dir)
+	}
+	return "", err
+}

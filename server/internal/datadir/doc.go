@@ -1,0 +1,9 @@
+// Package datadir manages a node's data directory: its lock, its layout and the node's identity.
+//
+// The main files are:
+//
+//	datadir.go   opening and locking the directory, and the names of its entries
+//	identity.go  node.json: the node ID, the cluster ID and the known peers
+//	dataloss.go  rescuing the database after a file disappears from a running node
+//	mounts.go    refusing to create a new node on a volume that is not mounted
+package datadir

@@ -1,0 +1,152 @@
+package datadir
+
+import (
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/internal/atomicfs"
+	"github.com/orrery-io/orrery/internal/remedy"
+)
+
+// layoutVersion is the version of the directory layout. A node rejects a newer layout, which it
+// could damage.
+const layoutVersion = 1
+
+// nodeIdentity is the content of node.json.
+type nodeIdentity struct {
+	Layout int `json:"layout"`
+	// Node is the node's ID. It never changes, even if the node's address does.
+	Node string `json:"node"`
+	// Cluster is the ID of the directory's cluster, or empty until it is known.
+	Cluster string `json:"cluster,omitempty"`
+	// Peers are the last known cluster addresses of the other members. The node uses them to find
+	// its cluster after a restart.
+	Peers []string `json:"peers,omitempty"`
+	// Members are the IDs of all other nodes that this node has seen as members, including former ones.
+	Members []string `json:"members,omitempty"`
+	// Version is the version of the program that wrote the file.
+	Version string `json:"version"`
+}
+
+// identityError reports that a data directory has a damaged node.json, or data without a node.json.
+type identityError struct{ problem, dir string }
+
+func (e *identityError) Error() string { return e.problem + "; " + remedy.RejoinOrRecover(e.dir) }
+
+func (d *Dir) loadIdentity() error {
+	file := filepath.Join(d.path, IdentityFile)
+	b, err := os.ReadFile(file)
+	switch {
+	case errors.Is(err, fs.ErrNotExist) && hasData(d.path):
+		return &identityError{fmt.Sprintf("the data directory %s has a db or raft directory but no node.json", d.path), d.path}
+	case errors.Is(err, fs.ErrNotExist):
+		d.id = nodeIdentity{Layout: layoutVersion, Node: newNodeID(), Version: d.version}
+		d.created = true
+		return d.save()
+	case err != nil:
+		return explainPathError(file, err)
+	}
+	if err := json.Unmarshal(b, &d.id); err != nil || d.id.Node == "" || d.id.Layout == 0 {
+		return &identityError{file + " is damaged", d.path}
+	}
+	if d.id.Layout > layoutVersion {
+		return fmt.Errorf("the data folder %s was written by Orrery %s with layout %d, and this version (%s) knows only layout %d; start it with that version or a newer one", d.path, d.id.Version, d.id.Layout, d.version, layoutVersion)
+	}
+	return nil
+}
+
+func newNodeID() string { return "n-" + strings.ToLower(rand.Text()[:10]) }
+
+// NodeID returns the ID of the node.
+func (d *Dir) NodeID() string { return d.id.Node }
+
+// ClusterID returns the ID of the directory's cluster, or "" if it has none yet.
+func (d *Dir) ClusterID() string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.id.Cluster
+}
+
+// SetClusterID records the directory's cluster. It returns an error if the directory belongs to
+// another one, and ignores an empty ID.
+func (d *Dir) SetClusterID(id string) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if id == "" || d.id.Cluster == id {
+		if d.unsaved {
+			return d.save()
+		}
+		return nil
+	}
+	if d.id.Cluster != "" {
+		return fmt.Errorf("%s; put the original db directory back if you have it; %s", d.ClusterMismatchMessage(id), remedy.RejoinOrRecover(d.path))
+	}
+	d.id.Cluster, d.id.Version = id, d.version
+	return d.save()
+}
+
+// ClusterMismatchMessage describes a database that belongs to another cluster than the data directory.
+func (d *Dir) ClusterMismatchMessage(database string) string {
+	return fmt.Sprintf("parts of two clusters were mixed: the data directory %s belongs to cluster %s, but its database belongs to cluster %s", d.path, d.id.Cluster, database)
+}
+
+// LeaveCluster clears the cluster ID and the list of members.
+func (d *Dir) LeaveCluster() error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.id.Cluster, d.id.Peers, d.id.Members = "", nil, nil
+	return d.save()
+}
+
+// SetPeers stores the addresses of the other members, and adds their IDs to those seen before.
+func (d *Dir) SetPeers(ids, addrs []string) error {
+	addrs = slices.Sorted(slices.Values(addrs))
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	ids = slices.Compact(slices.Sorted(slices.Values(slices.Concat(ids, d.id.Members))))
+	if slices.Equal(d.id.Peers, addrs) && slices.Equal(d.id.Members, ids) {
+		return nil
+	}
+	d.id.Peers, d.id.Members = addrs, ids
+	return d.save()
+}
+
+// PeerAddresses returns the addresses that SetPeers last stored.
+func (d *Dir) PeerAddresses() []string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return slices.Clone(d.id.Peers)
+}
+
+// HasSeen reports whether this node has ever seen the given one as a member.
+func (d *Dir) HasSeen(node string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return slices.Contains(d.id.Members, node)
+}
+
+// save replaces node.json atomically. If it fails, the next call of SetClusterID retries.
+func (d *Dir) save() error {
+	b, err := json.MarshalIndent(d.id, "", "  ")
+	if err != nil {
+		return fmt.Errorf("encode node.json: %w", err)
+	}
+	file := filepath.Join(d.path, IdentityFile)
+	if err := d.pins.Check(); err != nil {
+		return err // the path may now belong to another node
+	}
+	d.pins.Set("identity")
+	err = atomicfs.WriteFile(file, append(b, '\n'))
+	d.pins.Set("identity", file)
+	if d.unsaved = err != nil; err != nil {
+		return explainPathError(file, err)
+	}
+	return nil
+}

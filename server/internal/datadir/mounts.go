@@ -1,0 +1,59 @@
+package datadir
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// checkMounted refuses to create a node in dir if /etc/fstab puts dir on a volume that is not
+// mounted. An empty mount point is otherwise indistinguishable from a new data directory.
+func checkMounted(dir string) error {
+	if _, err := os.Stat(filepath.Join(dir, IdentityFile)); !errors.Is(err, os.ErrNotExist) {
+		return nil //nolint:nilerr // Open reports an unreadable directory
+	}
+	configured, _ := os.ReadFile("/etc/fstab")
+	mounted, _ := os.ReadFile("/proc/self/mounts")
+	if point := missingMount(dir, string(configured), string(mounted)); point != "" {
+		return fmt.Errorf("the data directory %s has no data, and the volume that /etc/fstab lists for %s is not mounted; mount it and start the node again, or remove that line from /etc/fstab to start a new, empty node", dir, point)
+	}
+	return nil
+}
+
+// missingMount returns a mount point at or above dir that is configured but not mounted, or "".
+// Both tables have the format of fstab(5). If mounted is empty, nothing is known to be missing.
+func missingMount(dir, configured, mounted string) string {
+	if mounted == "" {
+		return ""
+	}
+	dir, present := resolveLinks(dir), mountPoints(mounted)
+	for _, point := range mountPoints(configured) {
+		if point = resolveLinks(point); strings.HasPrefix(dir+"/", point+"/") && !slices.Contains(present, point) {
+			return point
+		}
+	}
+	return ""
+}
+
+func mountPoints(table string) (points []string) {
+	for line := range strings.Lines(table) {
+		if f := strings.Fields(line); len(f) > 1 && !strings.HasPrefix(f[0], "#") && filepath.IsAbs(f[1]) {
+			points = append(points, filepath.Clean(strings.ReplaceAll(f[1], `\040`, " ")))
+		}
+	}
+	return points
+}
+
+// resolveLinks resolves the symbolic links in the part of an absolute path that exists.
+func resolveLinks(path string) string {
+	if resolved, err := filepath.EvalSymlinks(path); err == nil {
+		return resolved
+	}
+	if parent := filepath.Dir(path); parent != path {
+		return filepath.Join(resolveLinks(parent), filepath.Base(path))
+	}
+	return path
+}

@@ -1,0 +1,98 @@
+package fdbudget
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"os"
+	"syscall"
+
+	"github.com/orrery-io/orrery/internal/connlimit"
+	"github.com/orrery-io/orrery/internal/memory"
+)
+
+const (
+	// reservedDescriptors are never available to clients. They cover two generations of SQLite
+	// connections, the Raft log, snapshots, eight verifications, one backup and one restore (72),
+	// authenticated connections to other nodes (64), and the listeners, the profiling port and
+	// configuration files (24).
+	reservedDescriptors = 160
+	// minSharedDescriptors is the smallest number that is divided among clients.
+	minSharedDescriptors = 64
+	// notifyDescriptors is the peak use of one notify request: an IPv4 and an IPv6 socket.
+	notifyDescriptors = 2
+	// recommendedDescriptors is the limit that messages suggest.
+	recommendedDescriptors = 65536
+)
+
+// Limits bounds every kind of socket that a client can make the node open.
+type Limits struct {
+	Clients    int // authenticated connections of clients and agents
+	Spare      int // further HTTP connections, for health checks and rejections
+	Handshakes int // unauthenticated connections on the cluster port
+	Notify     int // notify requests in flight
+	// Anonymous is how many of the HTTP connections may be unauthenticated.
+	Anonymous int
+}
+
+// divide derives the socket limits from the memory budget and from the open file
+// limit, of which inUse descriptors are taken. clients is the desired number of connections.
+func divide(b *memory.Budget, limit, inUse, clients int) (Limits, error) {
+	shared := limit - inUse - reservedDescriptors
+	if shared < minSharedDescriptors {
+		return Limits{}, fmt.Errorf("the limit on open files is %d, and a node needs at least %d; raise it with `ulimit -n %[3]d`, or with LimitNOFILE=%[3]d in a systemd unit",
+			limit, inUse+reservedDescriptors+minSharedDescriptors, recommendedDescriptors)
+	}
+	l := Limits{
+		Anonymous:  maxAnonymousConnections(b),
+		Spare:      min(maxAnonymousConnections(b), shared/5),
+		Handshakes: min(maxAnonymousConnections(b), shared/8),
+		Notify:     min(maxNotifyRequests(b), shared/8/notifyDescriptors),
+	}
+	l.Clients = min(clients, shared-l.Spare-l.Handshakes-l.Notify*notifyDescriptors)
+	return l, nil
+}
+
+// Compute returns the socket limits of this process, and logs if the limit on open files lowered
+// them. requested is the configured number of connections, or zero to derive it from the memory
+// budget. The Go runtime has already raised the soft limit to the hard limit.
+func Compute(ctx context.Context, b *memory.Budget, requested int, log *slog.Logger) (l Limits, err error) {
+	var rlimit syscall.Rlimit
+	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &rlimit); err != nil {
+		return l, fmt.Errorf("read the limit on open files: %w", err)
+	}
+	limit := int(min(rlimit.Cur, 1<<30))
+	open, _ := os.ReadDir("/dev/fd") // inherited, or opened by a program that embeds the node
+	desired := cmp.Or(requested, maxConnections(b))
+	if l, err = divide(b, limit, len(open), desired); err != nil {
+		return l, err
+	}
+	attrs := []any{slog.Int("open_file_limit", limit), slog.Int("max_connections", l.Clients)}
+	switch {
+	case l.Clients < requested:
+		log.WarnContext(ctx, "--max-connections was lowered to fit the limit on open files; raise that limit with `ulimit -n` or LimitNOFILE=",
+			append(attrs, slog.Int("requested", desired))...)
+	case l.Clients < desired:
+		log.InfoContext(ctx, "the limit on open files determines the number of connections; raise it with `ulimit -n` or LimitNOFILE= to allow more", attrs...)
+	}
+	return l, nil
+}
+
+const mib = 1 << 20
+
+// idleConnectionBytes is the memory that an idle connection needs.
+const idleConnectionBytes = 32 << 10
+
+// maxConnections is the number of connections that fit the memory budget.
+func maxConnections(b *memory.Budget) int {
+	return int(min(max(b.Limit()/16/idleConnectionBytes, 256), 1<<16))
+}
+
+// maxAnonymousConnections is how many unauthenticated connections each port may have.
+func maxAnonymousConnections(b *memory.Budget) int {
+	return int(b.Share(32, 8*mib, 64*mib)) / connlimit.ConnBytes
+}
+
+// maxNotifyRequests is how many requests of notify steps may be in flight, at 64 KiB per connection.
+func maxNotifyRequests(b *memory.Budget) int { return int(b.Share(16, 8*mib, 256*mib)) / (64 << 10) }

@@ -1,0 +1,8 @@
+// Package httpserver opens and serves a node's HTTP ports. The handlers are in package httpapi.
+//
+// The main files are:
+//
+//	listen.go   the security rules for the listening address, connection metrics, the advertised URL
+//	serve.go    timeouts, TLS and graceful shutdown
+//	profile.go  the pprof port
+package httpserver

@@ -1,0 +1,65 @@
+package httpserver
+
+import (
+	"context"
+	"crypto/tls"
+	"log/slog"
+	"net"
+	"net/http"
+	"time"
+
+	"github.com/orrery-io/orrery/internal/connlimit"
+	"github.com/orrery-io/orrery/internal/obs"
+)
+
+// newServer returns a server for a connlimit.Listener, with a read deadline on every request.
+func newServer(handler http.Handler, readTimeout time.Duration) *http.Server {
+	srv := &http.Server{
+		Handler:           handler,
+		ReadHeaderTimeout: 10 * time.Second,
+		ReadTimeout:       readTimeout,
+		IdleTimeout:       2 * time.Minute,
+	}
+	connlimit.Configure(srv)
+	return srv
+}
+
+// shutdownTimeout is how long requests in flight may take once the node stops. Long polls and
+// streams are ended separately, so this is for running requests and for slow clients.
+const shutdownTimeout = 400 * time.Millisecond
+
+// Config configures Serve.
+type Config struct {
+	Handler http.Handler
+	// TLS is nil for plain HTTP.
+	TLS *tls.Config
+	// ReadTimeout limits the time to read a request, including its body.
+	ReadTimeout time.Duration
+	Log         *slog.Logger
+}
+
+// Serve serves HTTP on l until ctx ends, and then shuts down within shutdownTimeout.
+func Serve(ctx context.Context, l net.Listener, cfg Config) error {
+	srv := newServer(cfg.Handler, cfg.ReadTimeout)
+	srv.ErrorLog = slog.NewLogLogger(cfg.Log.With(obs.Component("http")).Handler(), slog.LevelDebug)
+	srv.TLSConfig = cfg.TLS
+	failed := make(chan error, 1)
+	go func() {
+		if cfg.TLS == nil {
+			failed <- srv.Serve(l)
+			return
+		}
+		failed <- srv.ServeTLS(l, "", "")
+	}()
+	select {
+	case err := <-failed:
+		return err
+	case <-ctx.Done():
+	}
+	limit, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
+	defer cancel()
+	if err := srv.Shutdown(limit); err != nil {
+		_ = srv.Close() // the remaining clients see a broken connection
+	}
+	return nil
+}

@@ -1,0 +1,155 @@
+package localbackup
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/orrery-io/orrery/cluster/backup"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/blocking"
+	"github.com/orrery-io/orrery/internal/ctxio"
+	"github.com/orrery-io/orrery/internal/disk"
+	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/server/internal/datadir"
+	"github.com/prometheus/client_golang/prometheus"
+	"golang.org/x/sys/unix"
+)
+
+// The backups directory may be a mount point or a link to another file system, which can be slow or
+// hang while the data disk is healthy. The node never waits for it without a limit.
+const (
+	// stopTimeout is how long shutdown waits for the backup service.
+	stopTimeout = 2 * time.Second
+	// pruneTimeout is how long the disk budget waits for backups to be deleted.
+	pruneTimeout = time.Second
+)
+
+// Config configures a Service.
+type Config struct {
+	Data    *datadir.Dir
+	Machine *fsm.Machine
+	Disk    *disk.Budget
+	// Interval and Keep are server.Config.BackupEvery and BackupKeep.
+	Interval time.Duration
+	Keep     int
+	// Version is the program's version, which is recorded in each backup.
+	Version    string
+	Log        *slog.Logger
+	Registerer prometheus.Registerer
+}
+
+// Service writes and prunes a node's automatic backups.
+type Service struct {
+	cfg     Config
+	backups *backup.Service
+	pruning *blocking.Guard
+}
+
+// New returns a service that does nothing until Run is called.
+func New(cfg Config) (s *Service, err error) {
+	s = &Service{cfg: cfg, pruning: blocking.NewGuard(pruneTimeout)}
+	s.backups, err = backup.New(backup.Config{
+		Dir:           s.cfg.Data.Join(datadir.BackupsDir),
+		Write:         s.Write,
+		Interval:      s.cfg.Interval,
+		Keep:          s.cfg.Keep,
+		RequiredSpace: s.requiredSpace,
+		Log:           s.cfg.Log,
+		Registerer:    cfg.Registerer,
+	})
+	return s, err
+}
+
+// Prune deletes backups until target bytes are free, and waits at most pruneTimeout. A node
+// without a database keeps its backups, because they may be the last copy.
+func (s *Service) Prune(ctx context.Context, target int64) {
+	// After a timeout, the next disk check finds the space that was freed in the meantime.
+	_, _ = blocking.Call(ctx, s.pruning, func() (struct{}, error) {
+		if s.cfg.Machine.ClusterID() != "" {
+			s.backups.Prune(ctx, target)
+		}
+		return struct{}{}, nil
+	})
+}
+
+// Run runs the backup service, and abandons it if it does not stop in time.
+func (s *Service) Run(ctx context.Context) error {
+	done := make(chan error, 1)
+	go func() { done <- s.backups.Run(ctx) }()
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+	}
+	select {
+	case err := <-done:
+		return err
+	case <-time.After(stopTimeout):
+		s.cfg.Log.WarnContext(ctx, "the backups directory is not responding; stopping without waiting for it", obs.Path(s.cfg.Data.Join(datadir.BackupsDir)))
+		return nil
+	}
+}
+
+// Write writes a backup of this node's database to path. Copying the database blocks snapshot
+// installation and shutdown, so a backup for another file system is first written to the data
+// disk, if it fits there.
+func (s *Service) Write(ctx context.Context, path string, madeAt time.Time) (fsm.BackupInfo, error) {
+	scratch := s.cfg.Data.Join(datadir.ScratchDir)
+	staged := filepath.Join(scratch, filepath.Base(path))
+	if sameFileSystem(scratch, filepath.Dir(path)) || fsm.CheckFreeSpace(staged, s.requiredSpace(), s.cfg.Disk.Reserve()) != nil {
+		return s.cfg.Machine.Backup(ctx, path, madeAt, s.cfg.Version)
+	}
+	ctx, stop := disk.Watch(ctx, scratch, s.cfg.Disk.Reserve)
+	defer stop()
+	info, err := s.cfg.Machine.Backup(ctx, staged, madeAt, s.cfg.Version)
+	if err != nil {
+		return info, err
+	}
+	defer os.Remove(staged)
+	return info, copyDurably(ctx, staged, path)
+}
+
+// sameFileSystem reports whether two directories exist and are on the same device.
+func sameFileSystem(a, b string) bool {
+	var x, y unix.Stat_t
+	return unix.Stat(a, &x) == nil && unix.Stat(b, &y) == nil && x.Dev == y.Dev
+}
+
+// copyDurably copies a file and syncs the copy. The target appears only when it is complete.
+func copyDurably(ctx context.Context, from, to string) error {
+	src, err := os.Open(from)
+	if err != nil {
+		return err
+	}
+	defer src.Close()
+	part := to + ".part"
+	dst, err := os.OpenFile(part, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	defer os.Remove(part)
+	if _, err = io.Copy(dst, ctxio.NewReader(ctx, src)); err == nil {
+		err = dst.Sync()
+	}
+	if err := errors.Join(err, dst.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(part, to); err != nil {
+		return err
+	}
+	dir, err := os.Open(filepath.Dir(to))
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
+}
+
+// requiredSpace returns the free space in bytes that an automatic backup needs.
+func (s *Service) requiredSpace() int64 {
+	return s.cfg.Machine.Stats().DatabaseBytes + s.cfg.Disk.BackupHeadroom()
+}

@@ -1,0 +1,43 @@
+package peers
+
+import (
+	"context"
+	"encoding/json"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// methodDrain asks a node to start or stop draining itself.
+const methodDrain = "server.drain"
+
+// drainRequest is the body of methodDrain.
+type drainRequest struct {
+	On bool `json:"on"`
+}
+
+// DrainPeer asks another member to start or stop draining.
+func (n *Network) DrainPeer(ctx context.Context, id string, on bool) error {
+	known := false
+	for _, m := range n.node.Status().Servers {
+		known = known || m.ID == id
+	}
+	if !known {
+		return job.Errorf(job.NotFound, "node_not_found", "no server of this cluster is called %q", id).
+			WithHint("GET /v1/cluster lists them")
+	}
+	body, err := json.Marshal(drainRequest{On: on})
+	if err != nil {
+		return err
+	}
+	_, err = n.mesh.Call(ctx, id, methodDrain, body)
+	return err
+}
+
+// handleDrain serves DrainPeer on the target node.
+func (n *Network) handleDrain(ctx context.Context, _ string, body []byte) ([]byte, error) {
+	var q drainRequest
+	if err := json.Unmarshal(body, &q); err != nil {
+		return nil, job.Errorf(job.Invalid, "malformed_request", "the request to drain cannot be read: %s", err)
+	}
+	return nil, n.cfg.Drain(ctx, q.On)
+}

@@ -1,0 +1,118 @@
+package peers
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/orrery-io/orrery/internal/obs"
+)
+
+// PeerIDs returns the IDs of the other members in the Raft configuration.
+func (n *Network) PeerIDs() []string {
+	var ids []string
+	for _, m := range n.node.Status().Servers {
+		if m.ID != n.cfg.Data.NodeID() {
+			ids = append(ids, m.ID)
+		}
+	}
+	return ids
+}
+
+// peerSyncInterval is how often SyncMembers runs in the absence of gossip changes.
+const peerSyncInterval = 2 * time.Second
+
+// SyncMembers keeps a link open to every other member and saves their addresses for the next start,
+// until ctx ends. It returns an error if the data directory turns out to be an outdated copy.
+func (n *Network) SyncMembers(ctx context.Context) error {
+	changed := make(chan struct{}, 1)
+	n.gossip.OnChange(func() {
+		select {
+		case changed <- struct{}{}:
+		default:
+		}
+	})
+	tick := time.NewTicker(peerSyncInterval)
+	defer tick.Stop()
+	var linked []string
+	warned := false
+	for {
+		if err := n.outdated.Load(); err != nil {
+			return *err
+		}
+		nodes := n.PeerIDs()
+		for _, id := range nodes {
+			if !slices.Contains(linked, id) {
+				n.mesh.Connect(id)
+			}
+		}
+		for _, id := range linked {
+			if !slices.Contains(nodes, id) {
+				n.mesh.Disconnect(id)
+			}
+		}
+		linked = nodes
+		n.cfg.OnSync()
+		if len(nodes) > 0 && n.cfg.BootstrapExpect == 1 && !warned {
+			warned = true
+			n.cfg.Log.WarnContext(ctx, "replace --bootstrap-expect 1 with --join now that the cluster has other nodes; if this node loses its data while they are unreachable, it starts a second cluster")
+		}
+		if err := n.saveMembers(nodes); isOutOfDescriptors(err) {
+			n.cfg.Log.WarnContext(ctx, "node.json could not be updated; retrying", obs.Err(err))
+		} else if err != nil {
+			return err
+		}
+		n.gossip.UpdateMeta()
+		select {
+		case <-ctx.Done():
+			n.SaveMembers(ctx)
+			return nil
+		case <-tick.C:
+		case <-changed:
+		}
+	}
+}
+
+// saveMembers writes the cluster ID and the members' addresses to node.json.
+func (n *Network) saveMembers(nodes []string) error {
+	if len(nodes) > 0 {
+		var addrs []string
+		for _, id := range nodes {
+			if a := n.addressOf(id); a != "" {
+				addrs = append(addrs, a)
+			}
+		}
+		if err := n.cfg.Data.SetPeers(nodes, addrs); err != nil {
+			return err
+		}
+	}
+	return n.cfg.Data.SetClusterID(n.cfg.Machine.ClusterID())
+}
+
+// SaveMembers updates node.json without waiting for SyncMembers, and logs a failure. Until
+// node.json names the cluster, a node that loses its log and database would look new and vote again
+// under its old ID.
+func (n *Network) SaveMembers(ctx context.Context) {
+	if err := n.saveMembers(n.PeerIDs()); err != nil {
+		n.cfg.Log.WarnContext(ctx, "node.json could not be updated", obs.Err(err))
+	}
+}
+
+// PeerURLs returns the sorted API URLs of the other nodes that accept agents.
+func (n *Network) PeerURLs() []string {
+	var urls []string
+	for _, p := range n.gossip.Peers() {
+		if p.Alive && p.HTTP != "" && !p.Draining && !p.Fresh {
+			urls = append(urls, p.HTTP)
+		}
+	}
+	slices.Sort(urls)
+	return urls
+}
+
+// isOutOfDescriptors reports whether err means that the process or the system has too many open files.
+func isOutOfDescriptors(err error) bool {
+	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
+}

@@ -1,0 +1,309 @@
+package peers
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"sync/atomic"
+	"time"
+
+	"github.com/orrery-io/orrery/cluster"
+	"github.com/orrery-io/orrery/cluster/bootstrap"
+	"github.com/orrery-io/orrery/cluster/gossip"
+	"github.com/orrery-io/orrery/cluster/keyring"
+	"github.com/orrery-io/orrery/cluster/link"
+	"github.com/orrery-io/orrery/cluster/membership"
+	"github.com/orrery-io/orrery/cluster/port"
+	"github.com/orrery-io/orrery/cluster/transport"
+	"github.com/orrery-io/orrery/server/internal/configerr"
+	"github.com/orrery-io/orrery/server/internal/datadir"
+	"github.com/orrery-io/orrery/server/internal/reload"
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// Config configures a Network. Package server documents the fields that it passes on.
+type Config struct {
+	Listen, Advertise string
+	Join              []string
+	BootstrapExpect   int
+	KeyFile           string
+	Version           string
+
+	Data    *datadir.Dir
+	Machine Machine
+	// HTTPURL returns the advertised URL of this node's API.
+	HTTPURL func() string
+	// Draining reports whether this node is being drained, and Drain changes that.
+	Draining func() bool
+	Drain    func(ctx context.Context, on bool) error
+	// OnSync is called after each pass of SyncMembers, when PeerURLs may have changed.
+	OnSync func()
+
+	// MaxHandshakes limits the unauthenticated connections on the cluster port.
+	MaxHandshakes int
+	// LinkQueueBytes and LinkRequestBytes are link.Config.QueueBytes and MaxRequestBytes.
+	LinkQueueBytes, LinkRequestBytes int
+
+	Reloader   *reload.Registry
+	Log        *slog.Logger
+	Registerer prometheus.Registerer
+}
+
+// Machine is the part of *fsm.Machine that a Network uses.
+type Machine interface {
+	ClusterID() string
+	Configuration() (index uint64, encoded []byte)
+}
+
+// Node is the part of *cluster.Node that a Network uses.
+type Node interface {
+	Status() cluster.Status
+	Handlers() map[string]cluster.Handler
+}
+
+// Network is the cluster port and the protocols that run over it.
+type Network struct {
+	cfg       Config
+	id        string // of this node
+	node      Node   // nil until Attach
+	ring      *keyring.Ring
+	port      *port.Port
+	mesh      *link.Mesh
+	gossip    *gossip.Gossip
+	bootstrap *bootstrap.Bootstrapper
+	transport *transport.Transport
+	conflicts *membership.Conflicts
+	opened    time.Time
+	outdated  atomic.Pointer[error] // see admitPeer
+	claim     addressClaim
+}
+
+// Open validates cfg and opens the cluster port. It starts nothing.
+func Open(cfg Config) (*Network, error) {
+	if err := cfg.validate(); err != nil {
+		return nil, err
+	}
+	n := &Network{cfg: cfg, id: cfg.Data.NodeID(), opened: time.Now(), conflicts: membership.NewConflicts(cfg.Log)}
+	if err := n.open(); err != nil {
+		n.Close()
+		return nil, err
+	}
+	return n, nil
+}
+
+func (n *Network) open() (err error) {
+	cfg := &n.cfg
+	if n.ring, err = keyring.Load(cfg.KeyFile); err != nil {
+		return err
+	}
+	cfg.Reloader.Add("cluster key", n.ring.Reload, cfg.KeyFile)
+	id := n.id
+	if n.port, err = port.Listen(port.Config{
+		Listen:        cfg.Listen,
+		Advertise:     cfg.Advertise,
+		Node:          id,
+		Version:       cfg.Version,
+		Cluster:       n.clusterID,
+		Ring:          n.ring,
+		Admit:         n.admitPeer,
+		OnClone:       n.onClone,
+		OnMismatch:    n.onMismatch,
+		MaxHandshakes: cfg.MaxHandshakes,
+		Log:           cfg.Log,
+		Registerer:    cfg.Registerer,
+	}); err != nil {
+		return err
+	}
+	n.mesh = link.New(link.Config{
+		QueueBytes:      cfg.LinkQueueBytes,
+		MaxRequestBytes: cfg.LinkRequestBytes,
+		Node:            id,
+		Dial:            n.dialLink,
+		Listener:        n.port.Listener(port.ProtoLink),
+		PeerID:          peerNodeID,
+		Log:             cfg.Log,
+		Registerer:      cfg.Registerer,
+	})
+	n.transport = transport.New(transport.Config{
+		Listener: n.port.Listener(port.ProtoRaft),
+		Dial:     n.dialRaft,
+		Address:  n.addressOf,
+		Log:      cfg.Log,
+	})
+	if n.gossip, err = gossip.New(gossip.Config{
+		Node:           id,
+		Advertise:      n.port.Advertise(),
+		PacketConn:     n.port.PacketConn(),
+		Listener:       n.port.Listener(port.ProtoGossip),
+		Dial:           n.dialGossip,
+		Keys:           n.ring.GossipKeys,
+		Meta:           n.gossipMeta,
+		Join:           cfg.Join,
+		KnownAddresses: n.cfg.Data.PeerAddresses,
+		OnDuplicate:    n.conflicts.DuplicateID,
+		Log:            cfg.Log,
+		Registerer:     cfg.Registerer,
+	}); err != nil {
+		return err
+	}
+	n.bootstrap, err = bootstrap.New(bootstrap.Config{
+		Node:       id,
+		Address:    n.port.Advertise(),
+		File:       n.cfg.Data.Join(datadir.BootstrapFile),
+		Expect:     cfg.BootstrapExpect,
+		Cluster:    n.storedClusterID,
+		HoldReason: n.bootstrapDelayReason,
+		Peers:      n.gossip.Peers,
+		OnChange:   n.gossip.OnChange,
+		Call:       n.mesh.Call,
+		Log:        cfg.Log,
+	})
+	if err == nil {
+		n.bootstrap.OnChange(n.gossip.UpdateMeta)
+	}
+	return err
+}
+
+// validate checks the cluster flags.
+func (cfg *Config) validate() error {
+	switch {
+	case cfg.KeyFile == "":
+		return configerr.Errorf("a node of a cluster needs the cluster key; make one with `orrery cluster key --out FILE`, give the same file to every node, and name it with --cluster-key-file")
+	case cfg.BootstrapExpect == 1 && len(cfg.Join) > 0:
+		return configerr.Errorf("--bootstrap-expect 1 starts a new cluster, and --join enters an existing one; use only one of the two (--join, if the cluster already exists)")
+	case cfg.BootstrapExpect < 0:
+		return configerr.Errorf("--bootstrap-expect %d is no number of nodes; give the number of nodes that begin the cluster together, such as 3", cfg.BootstrapExpect)
+	case cfg.BootstrapExpect == 0 && len(cfg.Join) == 0 && cfg.Data.ClusterID() == "" && len(cfg.Data.PeerAddresses()) == 0:
+		return configerr.Errorf("this node knows no other node; name one with --join HOST:PORT, or start a new cluster with --bootstrap-expect 3 and --join on each of its first three nodes")
+	}
+	for _, addr := range cfg.Join {
+		if host, p, err := net.SplitHostPort(addr); err != nil || host == "" || p == "" {
+			return configerr.Errorf("--join %q is no address of a cluster port, such as 10.0.0.1:7701", addr)
+		}
+	}
+	return nil
+}
+
+func (n *Network) dialLink(ctx context.Context, node string) (net.Conn, error) {
+	addr := n.addressOf(node)
+	if addr == "" {
+		return nil, fmt.Errorf("the address of node %s is not known", node)
+	}
+	return n.port.Dial(ctx, port.ProtoLink, addr, node)
+}
+
+func (n *Network) dialRaft(ctx context.Context, node, addr string) (net.Conn, error) {
+	return n.port.Dial(ctx, port.ProtoRaft, addr, node)
+}
+
+func (n *Network) dialGossip(ctx context.Context, addr, node string) (net.Conn, error) {
+	return n.port.Dial(ctx, port.ProtoGossip, addr, node)
+}
+
+// peerNodeID returns the ID of the node at the other end of a cluster port connection.
+func peerNodeID(c net.Conn) string {
+	if c, ok := c.(*port.Conn); ok {
+		return c.Peer().Node
+	}
+	return ""
+}
+
+// storedClusterID returns the ID of the cluster that this node has been a member of, or "".
+func (n *Network) storedClusterID() string {
+	return cmp.Or(n.cfg.Machine.ClusterID(), n.cfg.Data.ClusterID())
+}
+
+// clusterID returns the ID of the cluster that this node belongs to or is about to bootstrap, or
+// "".
+func (n *Network) clusterID() string {
+	id := n.storedClusterID()
+	if id == "" && n.bootstrap != nil {
+		id = n.bootstrap.ClusterID()
+	}
+	return id
+}
+
+// gossipMeta returns the metadata that this node gossips about itself.
+func (n *Network) gossipMeta() gossip.Meta {
+	fresh := n.bootstrap != nil && n.bootstrap.Undecided()
+	return gossip.Meta{
+		Cluster: n.clusterID(), HTTP: n.cfg.HTTPURL(), Version: n.cfg.Version,
+		Expect: n.cfg.BootstrapExpect, Fresh: fresh, Draining: n.cfg.Draining(),
+	}
+}
+
+// addressOf returns the cluster address of a node, or "" if it is unknown. Gossip has the latest
+// address. If it reports two, the Raft configuration decides, so that a clone receives no traffic.
+func (n *Network) addressOf(node string) string {
+	if n.node == nil {
+		return ""
+	}
+	if node == n.id {
+		return n.port.Advertise() // raft asks for it with each message
+	}
+	p, _ := n.gossip.Peer(node)
+	if p.Address != "" && !p.Ambiguous {
+		return p.Address
+	}
+	member, _ := membership.FindServer(n.node.Status().Servers, node)
+	return cmp.Or(member.KnownAddress(), p.Address)
+}
+
+// Start passes the network's components to start, in dependency order.
+func (n *Network) Start(start func(name string, run func(context.Context) error)) {
+	start("cluster port", n.port.Run)
+	start("cluster key", func(ctx context.Context) error {
+		n.ring.Watch(ctx, n.cfg.Log)
+		return nil
+	})
+	start("links", n.mesh.Run)
+	start("gossip", n.gossip.Run)
+}
+
+// Close releases the cluster port and the transport.
+func (n *Network) Close() {
+	if n.transport != nil {
+		_ = n.transport.Close()
+	}
+	if n.port != nil {
+		n.port.Close()
+	}
+}
+
+// Configure sets the fields of cfg that connect a Raft node to this network.
+func (n *Network) Configure(cfg *cluster.Config) {
+	cfg.Transport, cfg.SnapshotProgress = n.transport, n.transport.SnapshotProgress
+	cfg.Bootstrap, cfg.SeedNodes = n.bootstrap.Run, n.bootstrap.SeedNodes
+	cfg.WasMember = n.cfg.Data.HasSeen
+	cfg.Peers, cfg.Address, cfg.Conflicts = n.mesh, n.port.Advertise(), n.conflicts
+}
+
+// Attach connects the Raft node that was created after Configure, and registers the RPC handlers.
+// Call it before Start.
+func (n *Network) Attach(node Node) {
+	n.node = node
+	for method, h := range node.Handlers() {
+		n.mesh.Handle(method, h)
+	}
+	for method, h := range n.bootstrap.Handlers() {
+		n.mesh.Handle(method, h)
+	}
+	n.mesh.Handle(methodDrain, n.handleDrain)
+}
+
+// Addr returns the advertised address of the cluster port.
+func (n *Network) Addr() string { return n.port.Advertise() }
+
+// Mesh returns the RPC links to the other nodes.
+func (n *Network) Mesh() *link.Mesh { return n.mesh }
+
+// Join looks for a cluster at addr.
+func (n *Network) Join(ctx context.Context, addr string) error { return n.gossip.Join(ctx, addr) }
+
+// UpdateMeta gossips this node's current metadata, such as whether it is draining.
+func (n *Network) UpdateMeta() { n.gossip.UpdateMeta() }
+
+// BootstrapStatus describes what this node is waiting for before it belongs to a cluster.
+func (n *Network) BootstrapStatus() string { return n.bootstrap.WaitReason() }

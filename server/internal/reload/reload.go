@@ -1,0 +1,116 @@
+package reload
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/internal/blocking"
+	"github.com/orrery-io/orrery/internal/obs"
+)
+
+// source is a part of the configuration that can be read again.
+type source struct {
+	name string
+	// read reports whether the source has changed. After an error, the old value stays in effect.
+	read      func(context.Context) (changed bool, err error)
+	polled    bool
+	lastError string // from the last poll, so that an error is logged only once
+}
+
+// Registry holds the reloadable parts of a node's configuration. Register all of them before
+// calling Run, Poll or Reload, which are safe for concurrent use.
+type Registry struct {
+	log     *slog.Logger
+	mu      sync.Mutex // serializes reads
+	sources []source
+}
+
+// NewRegistry returns an empty registry that logs the outcome of each reload.
+func NewRegistry(log *slog.Logger) *Registry { return &Registry{log: log} }
+
+// ReadTimeout is how long the node waits for a configuration file that it reads while running.
+const ReadTimeout = 2 * time.Second
+
+// newSource wraps read, which reads the given files, so that it cannot block its caller for long.
+func newSource(name string, read func() (changed bool, err error), paths []string) source {
+	guard := blocking.NewGuard(ReadTimeout)
+	return source{name: name, read: func(ctx context.Context) (bool, error) {
+		return blocking.Reread(ctx, guard, read, paths...)
+	}}
+}
+
+// Add registers a function that Reload calls to read the given files again.
+func (g *Registry) Add(name string, read func() (changed bool, err error), paths ...string) {
+	g.sources = append(g.sources, newSource(name, read, paths))
+}
+
+// AddPolled is like Add, but Run also polls the files for changes.
+func (g *Registry) AddPolled(name string, read func() (changed bool, err error), paths ...string) {
+	r := newSource(name, read, paths)
+	r.polled = true
+	g.sources = append(g.sources, r)
+}
+
+// pollInterval is the time between two polls.
+const pollInterval = 2 * time.Second
+
+// Run polls the files until ctx ends.
+func (g *Registry) Run(ctx context.Context) error {
+	tick := time.NewTicker(pollInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+			g.Poll(ctx)
+		}
+	}
+}
+
+// Poll reads the polled files once. It logs each change, and each error that is new.
+func (g *Registry) Poll(ctx context.Context) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for i := range g.sources {
+		r := &g.sources[i]
+		if !r.polled {
+			continue
+		}
+		changed, err := r.read(ctx)
+		switch {
+		case ctx.Err() != nil:
+			return
+		case err != nil && err.Error() != r.lastError:
+			g.log.ErrorContext(ctx, "a file has changed and is wrong; what it said before stays in force", obs.Component(r.name), obs.Err(err))
+		case changed:
+			g.log.InfoContext(ctx, "a file has changed and is in force", obs.Component(r.name))
+		}
+		r.lastError = ""
+		if err != nil {
+			r.lastError = err.Error()
+		}
+	}
+}
+
+// Reload reads all registered files and logs the outcome for each.
+func (g *Registry) Reload(ctx context.Context) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, r := range g.sources {
+		changed, err := r.read(ctx)
+		switch {
+		case err != nil:
+			g.log.ErrorContext(ctx, "a part of the configuration could not be read again, and stays as it was", obs.Component(r.name), obs.Err(err))
+		case changed:
+			g.log.InfoContext(ctx, "a part of the configuration was read again, and has changed", obs.Component(r.name))
+		default:
+			g.log.InfoContext(ctx, "a part of the configuration was read again, and is as it was", obs.Component(r.name))
+		}
+	}
+	if len(g.sources) == 0 {
+		g.log.InfoContext(ctx, "there is nothing that this node could read again")
+	}
+}

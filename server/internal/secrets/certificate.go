@@ -1,0 +1,84 @@
+package secrets
+
+import (
+	"bytes"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// Certificate is the reloadable TLS certificate of the HTTP API. It is safe for concurrent use.
+type Certificate struct {
+	certFile, keyFile string
+	mu                sync.Mutex
+	pair              atomic.Pointer[tls.Certificate]
+	failures          prometheus.Counter
+}
+
+// NewCertificate registers the certificate's metrics. It does not read the files.
+func NewCertificate(certFile, keyFile string, reg prometheus.Registerer) *Certificate {
+	c := &Certificate{certFile: certFile, keyFile: keyFile, failures: prometheus.NewCounter(prometheus.CounterOpts{
+		Name: "orrery_server_certificate_reload_failures_total", Help: "How often the files of the certificate were there and could not be used, so that the old one stayed.",
+	})}
+	reg.MustRegister(c.failures, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "orrery_server_certificate_expiry_timestamp_seconds", Help: "When the certificate of the API expires, in seconds since 1970.",
+	}, func() float64 {
+		if p := c.pair.Load(); p != nil {
+			return float64(p.Leaf.NotAfter.Unix())
+		}
+		return 0
+	}))
+	return c
+}
+
+// reload reads the files and reports whether the certificate has changed. After an error, the
+// previous certificate stays in use.
+func (c *Certificate) reload() (changed bool, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	pair, err := tls.LoadX509KeyPair(c.certFile, c.keyFile)
+	old := c.pair.Load()
+	if err == nil && old != nil {
+		err = validateCertificate(pair.Leaf, time.Now())
+	}
+	if err != nil {
+		c.failures.Inc()
+		return false, fmt.Errorf("the certificate %s with the key %s can't be used: %w", c.certFile, c.keyFile, err)
+	}
+	if old != nil && slices.EqualFunc(old.Certificate, pair.Certificate, bytes.Equal) {
+		return false, nil
+	}
+	c.pair.Store(&pair)
+	return true, nil
+}
+
+// validateCertificate returns an error if no client would accept the certificate.
+func validateCertificate(leaf *x509.Certificate, now time.Time) error {
+	switch {
+	case now.After(leaf.NotAfter):
+		return fmt.Errorf("it expired at %s; renew it", leaf.NotAfter.UTC().Format(time.RFC3339))
+	case len(leaf.DNSNames) == 0 && len(leaf.IPAddresses) == 0:
+		return errors.New("it has no name and no address (subjectAltName); make one that names those at which the node is reached")
+	}
+	return nil
+}
+
+// TLSConfig returns a server configuration that always uses the current certificate. It offers
+// HTTP/2, and HTTP/1.1 for agents' WebSockets.
+func (c *Certificate) TLSConfig() *tls.Config {
+	return &tls.Config{
+		MinVersion:     tls.VersionTLS12,
+		NextProtos:     []string{"h2", "http/1.1"},
+		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return c.pair.Load(), nil },
+	}
+}
+
+// Expiry returns when the current certificate expires.
+func (c *Certificate) Expiry() time.Time { return c.pair.Load().Leaf.NotAfter }

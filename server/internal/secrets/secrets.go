@@ -1,0 +1,92 @@
+package secrets
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/token"
+	"github.com/orrery-io/orrery/internal/trust"
+	"github.com/orrery-io/orrery/server/internal/configerr"
+	"github.com/orrery-io/orrery/server/internal/reload"
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// Config names the secrets to load. Package server documents the first four fields.
+type Config struct {
+	Token, TokenFile string
+	TLSCert, TLSKey  string
+	Reloader         *reload.Registry
+	Log              *slog.Logger
+	Registerer       prometheus.Registerer
+}
+
+// Secrets holds the credentials of the HTTP API. Their content follows changes to their files.
+type Secrets struct {
+	// Tokens is nil if the API requires no token.
+	Tokens *token.Set
+	// Certificate is nil if the API uses plain HTTP.
+	Certificate *Certificate
+
+	cfg Config
+}
+
+// Load reads the secrets. Its errors are written for the operator.
+func Load(ctx context.Context, cfg Config) (*Secrets, error) {
+	s := &Secrets{cfg: cfg}
+	if err := s.load(ctx); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// load reads the tokens and the certificate, and registers their files for reloading.
+func (s *Secrets) load(ctx context.Context) (err error) {
+	cfg := &s.cfg
+	switch {
+	case cfg.TokenFile != "":
+		if s.Tokens, err = token.Load(cfg.TokenFile); err != nil {
+			return err
+		}
+		s.warnIfWorldAccessible(ctx, "the token file", cfg.TokenFile)
+		cfg.Reloader.AddPolled("token file", s.reloadTokens, cfg.TokenFile)
+	case cfg.Token != "":
+		s.Tokens = token.NewSet(token.Token{Name: "default", Secret: cfg.Token})
+	}
+	switch {
+	case cfg.TLSCert == "" && cfg.TLSKey == "":
+		return nil
+	case cfg.TLSCert == "" || cfg.TLSKey == "":
+		return configerr.Errorf("a certificate needs its key, and a key its certificate: give both --tls-cert FILE and --tls-key FILE")
+	}
+	c := NewCertificate(cfg.TLSCert, cfg.TLSKey, cfg.Registerer)
+	if _, err = c.reload(); err != nil {
+		return err
+	}
+	s.Certificate = c
+	s.warnIfWorldAccessible(ctx, "the key of the certificate", cfg.TLSKey)
+	leaf := c.pair.Load().Leaf
+	s.cfg.Log.InfoContext(ctx, "the API speaks https", obs.Path(cfg.TLSCert), obs.Pin(trust.Pin(leaf)), obs.Expires(leaf.NotAfter))
+	if err := validateCertificate(leaf, time.Now()); err != nil {
+		// Start anyway: the cluster still needs this node.
+		s.cfg.Log.ErrorContext(ctx, "nobody will accept the certificate", obs.Path(cfg.TLSCert), obs.Err(err))
+	}
+	cfg.Reloader.AddPolled("TLS certificate", c.reload, cfg.TLSCert, cfg.TLSKey)
+	return nil
+}
+
+// reloadTokens reads the token file again, and logs the token names if they have changed.
+func (s *Secrets) reloadTokens() (changed bool, err error) {
+	if changed, err = s.Tokens.Reload(); changed {
+		s.cfg.Log.Info("tokens changed", obs.Tokens(s.Tokens.Names()))
+		s.warnIfWorldAccessible(context.Background(), "the token file", s.cfg.TokenFile)
+	}
+	return changed, err
+}
+
+func (s *Secrets) warnIfWorldAccessible(ctx context.Context, what, path string) {
+	if token.IsWorldAccessible(path) {
+		s.cfg.Log.WarnContext(ctx, "everybody on this machine may read "+what+", or write it; take that away with chmod 600", obs.Path(path)) //nolint:sloglint // one sentence for each kind of file
+	}
+}

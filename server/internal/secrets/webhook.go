@@ -1,0 +1,39 @@
+package secrets
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/orrery-io/orrery/internal/blocking"
+	"github.com/orrery-io/orrery/server/internal/reload"
+)
+
+// WebhookLookup returns a function that reads a signing secret from file, which has NAME=SECRET on
+// each line. Each read has a timeout, so that requests do not pile up on a hung file system.
+func WebhookLookup(file string) func(name string) ([]byte, error) {
+	guard := blocking.NewGuard(reload.ReadTimeout)
+	return func(name string) ([]byte, error) {
+		read := func() ([]byte, error) { return readWebhookSecret(file, name) }
+		return blocking.Reread(context.Background(), guard, read, file)
+	}
+}
+
+// readWebhookSecret reads the signing secret with the given name.
+func readWebhookSecret(file, name string) ([]byte, error) {
+	if file == "" {
+		return nil, errors.New("there is no file with secrets of webhooks")
+	}
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	for line := range strings.Lines(string(text)) {
+		if key, secret, ok := strings.Cut(strings.TrimSpace(line), "="); ok && key == name && secret != "" {
+			return []byte(secret), nil
+		}
+	}
+	return nil, fmt.Errorf("%s has no secret called %s", file, name)
+}
