@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/selector"
 	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/scheduler/internal/timerq"
 	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
@@ -41,7 +42,7 @@ type agent struct {
 	// sentOrder is the order that the session was told, by its index.
 	sentOrder uint64
 	// drainTimer ends when the agent is to go whether or not its jobs have ended.
-	drainTimer timer
+	drainTimer timerq.Timer
 
 	// class is nil while it gets no jobs. home is its place there, and pools are those in the
 	// pools that it belongs to; facts are those by which these find it.
@@ -98,7 +99,7 @@ type agentLease struct {
 	// last, in the welcome with number offer.
 	grantedLease, leaseEnd, offeredLease time.Duration
 	offerSeq                             uint64
-	leaseTimer                           timer
+	leaseTimer                           timerq.Timer
 }
 
 // sequenceState is what an agent has seen of what it was sent.
@@ -229,10 +230,10 @@ func (t *term) getOrAddAgent(key job.Key) *agent {
 	a := &agent{key: key, id: id, row: job.Agent{Namespace: namespace, ID: id, Slots: 1}, lastDispatch: t.dispatchCount}
 	a.renewedAt, a.grantedLease = t.now(), t.settings.LongestLease.Duration()
 	a.leaseEnd = a.renewedAt + a.grantedLease
-	a.leaseTimer.owner, a.breaker.timer.owner = a, &a.breaker
+	a.leaseTimer.Owner, a.breaker.timer.Owner = a, &a.breaker
 	a.breaker.agent, a.breaker.window, a.classEntry.agent = a, initialWindow, a
 	t.agents[key] = a
-	t.setTimer(&a.leaseTimer, a.leaseEnd)
+	t.timers.Set(&a.leaseTimer, a.leaseEnd)
 	return a
 }
 
@@ -356,7 +357,7 @@ func (t *term) openSession(env wire.Envelope, now time.Duration, fx *effects) {
 		if a.renewedAt == now {
 			// The agent was not welcomed, so it must not keep its attempts by trying again.
 			a.renewedAt, a.leaseEnd = lastBeat, leaseEnd
-			t.setTimer(&a.leaseTimer, leaseEnd)
+			t.timers.Set(&a.leaseTimer, leaseEnd)
 		}
 		fx.closeSession(a.envelope(), registrationError(err))
 	})

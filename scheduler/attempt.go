@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/scheduler/internal/timerq"
 	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
@@ -62,7 +63,7 @@ type attempt struct {
 
 	reportState
 	deadlines
-	timer timer
+	timer timerq.Timer
 }
 
 // heartbeatState is what the lists of its agent have said of an attempt.
@@ -138,7 +139,7 @@ func (t *term) addAttempt(a *agent, row *job.Job) *attempt {
 	if row.State == job.Running {
 		att.phase = phaseRunning
 	}
-	att.timer.owner = att
+	att.timer.Owner = att
 	a.attempts = append(a.attempts, att)
 	t.attempts[att.id] = att
 	t.acquireConstraints(att, a, row)
@@ -150,7 +151,7 @@ func (t *term) removeAttempt(att *attempt) {
 	if !att.transition(onFinishCommitted) {
 		return
 	}
-	t.timers.stop(&att.timer)
+	t.timers.Stop(&att.timer)
 	t.releaseDispatch(att)
 	if t.attempts[att.id] == att {
 		delete(t.attempts, att.id)
@@ -313,10 +314,10 @@ func (t *term) armAttemptTimer(att *attempt) {
 		}
 	}
 	if earliest == 0 || att.phase.finishing() {
-		t.timers.stop(&att.timer)
+		t.timers.Stop(&att.timer)
 		return
 	}
-	t.setTimer(&att.timer, earliest)
+	t.timers.Set(&att.timer, earliest)
 }
 
 // expire implements expirer.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/scheduler/internal/timerq"
 )
 
 // An agent that sends heartbeats and does not take what it is given would get every job
@@ -47,7 +48,7 @@ type circuitBreaker struct {
 	window int
 	until  time.Duration
 	trips  int
-	timer  timer
+	timer  timerq.Timer
 }
 
 // noteDeliveryFailure notes that an agent has not taken the attempt, over the connection that it still
@@ -75,7 +76,7 @@ func (t *term) countBreakerFailure(att *attempt, how deliveryFailure, now time.D
 	pause := min(minBreakerPause<<min(x.trips, 10), maxBreakerPause)
 	x.trips++
 	x.window, x.until = 1, now+pause
-	t.setTimer(&x.timer, x.until)
+	t.timers.Set(&x.timer, x.until)
 	t.s.metrics.heldBack[how].Inc()
 	t.log.Warn("agent held back: it does not take what it is given",
 		obs.Agent(a.id), obs.Session(a.session), obs.Reason(string(how)), obs.Count(x.failures), obs.Took(pause))
@@ -94,7 +95,7 @@ func (t *term) noteDeliverySuccess(a *agent) {
 			t.log.Info("agent is no longer held back", obs.Agent(a.id), obs.Session(a.session))
 		}
 		x.window, x.trips, x.until = 0, 0, 0
-		t.timers.stop(&x.timer)
+		t.timers.Stop(&x.timer)
 	}
 	t.updateCredit(a)
 }

@@ -58,8 +58,8 @@ func (t *term) executeOrder(a *agent, fx *effects) {
 		left := o.Deadline.Sub(wallNow()).Duration()
 		if o.Deadline == 0 || left > 0 {
 			if o.Deadline != 0 {
-				a.drainTimer.owner = (*drainDeadline)(a)
-				t.setTimer(&a.drainTimer, t.now()+left)
+				a.drainTimer.Owner = (*drainDeadline)(a)
+				t.timers.Set(&a.drainTimer, t.now()+left)
 			}
 			return
 		}

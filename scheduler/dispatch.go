@@ -30,7 +30,7 @@ func (t *term) dispatchLoop(ctx context.Context) error {
 		items = items[:0]
 		commands := make([]command.Dispatch, len(decisions))
 		for i, d := range decisions {
-			commands[i] = command.Dispatch{Job: d.entry.id, Assign: d.agent.assignment(), Queue: d.group.key.dispatchQueueName()}
+			commands[i] = command.Dispatch{Job: d.entry.ID, Assign: d.agent.assignment(), Queue: d.group.key.dispatchQueueName()}
 			commands[i].Assign.Rates = d.rateMarks
 			items = append(items, command.Item{Command: &commands[i]})
 		}

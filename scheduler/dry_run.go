@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/scheduler/internal/window"
 )
 
 // Outlook is what would become of a job that is not there.
@@ -38,7 +39,7 @@ func (s *Scheduler) DryRun(ctx context.Context, namespace string, spec *job.Spec
 func (t *term) dryRun(row *job.Job, matches selectorMatches) (x Outlook) {
 	d := groupKeyOf(row)
 	// It would be behind all that waits: that is where a group without any jobs stands.
-	g := &readyGroup{key: d, window: window{complete: true}, constraints: t.limiters.retain(d)}
+	g := &readyGroup{key: d, window: window.Window{Complete: true}, constraints: t.limiters.retain(d)}
 	if g.constraints != nil {
 		defer t.limiters.unref(g.constraints)
 	}

@@ -1,6 +1,9 @@
 package scheduler
 
-import "github.com/orrery-io/orrery/api/job"
+import (
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/scheduler/internal/window"
+)
 
 // tenant is those jobs of a queue that share a fairness key. Those without one are a tenant,
 // too.
@@ -55,7 +58,7 @@ type tenantLane struct {
 }
 
 // push puts m into the rota, or forward in it when its first job comes earlier than it did.
-func (r *fairQueue) push(m *groupLink, first pendingJob) {
+func (r *fairQueue) push(m *groupLink, first window.Job) {
 	if m.lane == nil {
 		x := m.group.tenant()
 		if m.lane = r.find(x); m.lane == nil {
@@ -180,7 +183,7 @@ func (r *fairQueue) hasEarlier(g *readyGroup) bool {
 	if x, o := m.group.tenant(), g.tenant(); x != o {
 		return x.before(o)
 	}
-	return m.head.before(g.head())
+	return m.head.Before(g.head())
 }
 
 func (r *fairQueue) fix(p *tenantLane) {

@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/scheduler/internal/window"
 )
 
 // feedBatchSize is how many events are handled before the mutex is let go.
@@ -225,12 +226,12 @@ func (t *term) addPendingJob(row *job.Job) {
 
 // enqueue puts an entry into the window of g, or of the group that has taken its
 // place.
-func (mt *matching) enqueue(g *readyGroup, e pendingJob) {
+func (mt *matching) enqueue(g *readyGroup, e window.Job) {
 	if g = mt.groupOrSpill(g.key); g == nil {
 		return
 	}
 	g.arrivals++
-	if !g.window.add(e) && g.refilling {
+	if !g.window.Add(e) && g.refilling {
 		g.lateArrivals = append(g.lateArrivals, e)
 	}
 	g.shrinkIfUnserved()
@@ -249,7 +250,7 @@ func groupKeyOfEvent(e *job.Event) groupKey {
 // removeJob takes a job out of its group's window.
 func (mt *matching) removeJob(d groupKey, id job.ID) {
 	if g := mt.groups[d]; g != nil {
-		g.window.remove(id)
+		g.window.Remove(id)
 		mt.removeIfUnused(g)
 	}
 }

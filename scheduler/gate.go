@@ -5,6 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/scheduler/internal/timerq"
 )
 
 // groupKey is what decides who may have a job, and when. Jobs with the same demand are one
@@ -103,7 +104,7 @@ func (t *term) holdAfterRestore(row *job.SettingsRow) {
 	t.restored.blocker = newBlocker(func() Reason {
 		return Reason{Kind: Restored, Text: "the cluster was restored or recovered, and agents may still run earlier attempts for " + row.RestoreHold.String() + " after that"}
 	})
-	t.setTimer(&timer{owner: t.restored}, t.now()+left.Duration())
+	t.timers.Set(&timerq.Timer{Owner: t.restored}, t.now()+left.Duration())
 }
 
 // expire implements expirer.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/scheduler/internal/timerq"
 )
 
 // diskPollInterval is how often the scheduler calls Config.DiskCritical.
@@ -14,7 +15,7 @@ const diskPollInterval = 100 * time.Millisecond
 // is left for the results and logs of jobs that are already running.
 type diskGate struct {
 	blocked *blocker // nil while there is enough space
-	poll    timer
+	poll    timerq.Timer
 }
 
 func (d *diskGate) check(*readyGroup) *blocker { return d.blocked }
@@ -25,7 +26,7 @@ func (t *term) watchDisk() {
 		return
 	}
 	d := new(diskGate)
-	d.poll.owner = d
+	d.poll.Owner = d
 	t.gates = append([]gate{d}, t.gates...)
 	d.expire(t, t.now(), nil)
 }
@@ -42,7 +43,7 @@ func (d *diskGate) expire(t *term, now time.Duration, _ *effects) {
 		d.blocked = nil
 		t.unblock(was)
 	}
-	t.setTimer(&d.poll, now+diskPollInterval)
+	t.timers.Set(&d.poll, now+diskPollInterval)
 }
 
 // withheldReports records which reports of an attempt the log rejected because the disk is full. The agent

@@ -6,12 +6,13 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/selector"
+	"github.com/orrery-io/orrery/scheduler/internal/window"
 )
 
 // readyGroup is the waiting jobs with the same demand.
 type readyGroup struct {
 	key    groupKey
-	window window
+	window window.Window
 	// constraints is what its jobs share with others, nil for nothing.
 	constraints *constraints
 	// blockedBy is what a gate has answered; nil while the group may go on. seat is its place
@@ -27,7 +28,7 @@ type readyGroup struct {
 	// refilling is set while a refill reads the database; late has what became
 	// ready behind the window meanwhile, which the read may have missed.
 	refilling    bool
-	lateArrivals []pendingJob
+	lateArrivals []window.Job
 
 	// proposing counts the entries being proposed that hold submissions of this
 	// group without an agent; barred is the log index up to which the feed must
@@ -52,14 +53,14 @@ func (g *readyGroup) tenant() *tenant {
 }
 
 // head is the group's first job, as far as it is known.
-func (g *readyGroup) head() pendingJob {
-	if first, ok := g.window.head(); ok {
+func (g *readyGroup) head() window.Job {
+	if first, ok := g.window.Head(); ok {
 		return first
 	}
-	if !g.window.complete {
-		return queueStart
+	if !g.window.Complete {
+		return window.Start
 	}
-	return pendingJob{priority: -1}
+	return window.Job{Priority: -1}
 }
 
 // requirement is what an agent may offer: to execute jobs of a type from a queue, and to be what they
@@ -86,7 +87,7 @@ type groupLink struct {
 	fairQueue *fairQueue
 	// head is the group's head as it was when the place was computed; the real
 	// head may be later.
-	head pendingJob
+	head window.Job
 	// heapIndex is the index in the heap plus one; 0 means not in it.
 	heapIndex int
 }
@@ -209,9 +210,9 @@ func (mt *matching) getOrAddGroup(k groupKey) *readyGroup {
 	if g := mt.groups[k]; g != nil {
 		return g
 	}
-	g := &readyGroup{key: k, window: window{complete: true}}
+	g := &readyGroup{key: k, window: window.Window{Complete: true}}
 	if mt.budget.mayBeSpilled(k) {
-		g.window = window{through: queueStart}
+		g.window = window.Window{Through: window.Start}
 	}
 	mt.addGroup(g)
 	return g
@@ -228,7 +229,7 @@ func (mt *matching) addGroup(g *readyGroup) {
 			mt.enableFairness(g.key.queue)
 		}
 	}
-	g.window.usage = mt.windowUsage
+	g.window.Usage = mt.windowUsage
 	mt.indexGroup(g, mt.requirementFor(g))
 	g.bytes = g.estimateBytes()
 	mt.budget.charge(g.budgetAccount(), g.bytes)
@@ -263,10 +264,10 @@ func (mt *matching) link(g *readyGroup, c *agentClass) {
 // job may name keys of its own.
 func (mt *matching) removeIfUnused(g *readyGroup) {
 	served := len(g.links) > 0
-	if served && g.key.claims == "" || g.window.len() > 0 || g.refilling || g.proposing > 0 || mt.groups[g.key] != g {
+	if served && g.key.claims == "" || g.window.Len() > 0 || g.refilling || g.proposing > 0 || mt.groups[g.key] != g {
 		return
 	}
-	if !g.window.complete {
+	if !g.window.Complete {
 		if g.blocked() {
 			mt.budget.unverified[g] = struct{}{}
 			kick(mt.budget.kick)
@@ -324,8 +325,8 @@ func (g *readyGroup) served() bool { return len(g.links) > 0 }
 // shrinkIfUnserved gives up a large window that nobody can take anything from. So memory is
 // bounded by the groups that are served, however many others there are.
 func (g *readyGroup) shrinkIfUnserved() {
-	if !g.served() && (g.window.len() > unservedWindowSize || g.window.len() > 0 && g.window.overBudget()) {
-		g.window.clear()
+	if !g.served() && (g.window.Len() > unservedWindowSize || g.window.Len() > 0 && g.window.OverBudget()) {
+		g.window.Clear()
 	}
 }
 
@@ -337,10 +338,10 @@ func (mt *matching) activateGroup(g *readyGroup) {
 		return
 	}
 	admitted := mt.passesGates(g)
-	if g.window.needsRefill() {
+	if g.window.NeedsRefill() {
 		mt.requestRefill(g)
 	}
-	first, ok := g.window.head()
+	first, ok := g.window.Head()
 	if !ok || !admitted {
 		return
 	}
@@ -356,7 +357,7 @@ func (mt *matching) activateGroup(g *readyGroup) {
 }
 
 // addFair puts a group among those whose tenants take turns.
-func (c *agentClass) addFair(m *groupLink, first pendingJob) {
+func (c *agentClass) addFair(m *groupLink, first window.Job) {
 	all := c.fairQueues[m.group.key.queue]
 	if all == nil {
 		all = &groupLink{class: c, fairQueue: new(fairQueue)}
@@ -387,3 +388,6 @@ func (mt *matching) wakeClass(c *agentClass) {
 	mt.activeClasses = append(mt.activeClasses, c)
 	kick(mt.dispatchKick)
 }
+
+// unservedWindowSize is the most jobs that a window holds while no agent serves its group.
+const unservedWindowSize = 256

@@ -1,5 +1,7 @@
 package scheduler
 
+import "github.com/orrery-io/orrery/scheduler/internal/window"
+
 // agentHeap has the places of the agents with credit, the one that gets the next job first.
 type agentHeap struct {
 	entries []*agentEntry
@@ -85,7 +87,7 @@ func (h *agentHeap) down(i int) {
 type groupHeap []*groupLink
 
 // push puts m into the heap, or forward in it when its head has become earlier.
-func (h *groupHeap) push(m *groupLink, first pendingJob) {
+func (h *groupHeap) push(m *groupLink, first window.Job) {
 	if m.heapIndex == 0 {
 		m.head = first
 		*h = append(*h, m)
@@ -93,7 +95,7 @@ func (h *groupHeap) push(m *groupLink, first pendingJob) {
 		h.up(m.heapIndex - 1)
 		return
 	}
-	if first.before(m.head) {
+	if first.Before(m.head) {
 		m.head = first
 		h.up(m.heapIndex - 1)
 	}
@@ -121,7 +123,7 @@ func (h groupHeap) up(i int) {
 	m := h[i]
 	for i > 0 {
 		parent := (i - 1) / 2
-		if !m.head.before(h[parent].head) {
+		if !m.head.Before(h[parent].head) {
 			break
 		}
 		h[i] = h[parent]
@@ -139,10 +141,10 @@ func (h groupHeap) down(i int) {
 		if child >= len(h) {
 			break
 		}
-		if r := child + 1; r < len(h) && h[r].head.before(h[child].head) {
+		if r := child + 1; r < len(h) && h[r].head.Before(h[child].head) {
 			child = r
 		}
-		if !h[child].head.before(m.head) {
+		if !h[child].head.Before(m.head) {
 			break
 		}
 		h[i] = h[child]

@@ -106,8 +106,8 @@ func (x *limiters) collectUsage(namespace, prefix string, use func(name string) 
 func (u *KeyUse) addWaiting(r *fairQueue) {
 	for _, p := range r.lanes {
 		for _, m := range p.groups {
-			u.Waiting += m.group.window.len()
-			u.More = u.More || !m.group.window.complete
+			u.Waiting += m.group.window.Len()
+			u.More = u.More || !m.group.window.Complete
 		}
 	}
 }

@@ -20,14 +20,14 @@ import (
 func (t *term) renewLease(a *agent, now time.Duration) {
 	a.renewedAt, a.renewedAtWall = now, time.Now()
 	a.leaseEnd = max(a.leaseEnd, now+a.grantedLease)
-	t.setTimer(&a.leaseTimer, a.leaseEnd)
+	t.timers.Set(&a.leaseTimer, a.leaseEnd)
 }
 
 // expire implements expirer: the agent was silent for longer than its lease, or
 // than the longer lease of one of its jobs.
 func (a *agent) expire(t *term, now time.Duration, fx *effects) {
 	if now < a.leaseEnd {
-		t.setTimer(&a.leaseTimer, a.leaseEnd)
+		t.timers.Set(&a.leaseTimer, a.leaseEnd)
 		return
 	}
 	lease := a.leaseEnd - a.renewedAt
@@ -58,7 +58,7 @@ func (a *agent) expire(t *term, now time.Duration, fx *effects) {
 		}
 	}
 	if next != 0 {
-		t.setTimer(&a.leaseTimer, next)
+		t.timers.Set(&a.leaseTimer, next)
 	}
 	if len(a.attempts) == 0 {
 		t.removeAgentIfGone(a)
@@ -69,7 +69,7 @@ func (a *agent) expire(t *term, now time.Duration, fx *effects) {
 // nothing any more.
 func (t *term) removeAgentIfGone(a *agent) {
 	if t.agents[a.key] == a && !a.connected {
-		t.timers.stop(&a.leaseTimer)
+		t.timers.Stop(&a.leaseTimer)
 		t.disableAgent(a)
 		delete(t.agents, a.key)
 	}

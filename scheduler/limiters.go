@@ -6,6 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/scheduler/internal/timerq"
 )
 
 // What jobs share with others: limits on how much runs at once (counter), limits on how much
@@ -65,7 +66,7 @@ type rateLimiter struct {
 	next  int64
 	owner *limiters
 	refs  int
-	timer timer
+	timer timerq.Timer
 	blocker
 }
 
@@ -207,7 +208,7 @@ func (x *limiters) retainRate(key job.Key) *rateLimiter {
 		delete(x.idleRates, key)
 		m = &rateLimiter{key: key, owner: x, next: next}
 		m.explain, m.limiter = func() Reason { return x.explainRate(m) }, m
-		m.timer.owner = m
+		m.timer.Owner = m
 		if l := x.declared.find(key); l != nil {
 			m.declared = l.Rate
 		}
@@ -259,7 +260,7 @@ func (x *limiters) unref(s *constraints) {
 	}
 	for _, c := range s.rates {
 		if c.refs--; c.refs == 0 {
-			x.t.timers.stop(&c.timer)
+			x.t.timers.Stop(&c.timer)
 			delete(x.rates, c.rateLimiter.key)
 			x.updateLogSkew() // an entry has just been applied, so the log's clock is current
 			if c.next > x.rateClock() && len(x.idleRates) < maxIdleRates {

@@ -70,7 +70,7 @@ func (m *rateLimiter) hasCapacity(s *constraints) bool {
 func (m *rateLimiter) armWakeup(s *constraints) {
 	if c := m.claimOf(s); c != nil {
 		in := time.Duration(max(0, c.nextStart()-m.owner.rateClock())) * time.Microsecond
-		m.owner.t.setTimer(&m.timer, m.owner.t.now()+in)
+		m.owner.t.timers.Set(&m.timer, m.owner.t.now()+in)
 	}
 }
 

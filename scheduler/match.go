@@ -3,6 +3,7 @@ package scheduler
 import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/scheduler/internal/window"
 )
 
 // matching is what jobs and agents are matched by: the groups of waiting jobs, the classes
@@ -11,7 +12,7 @@ type matching struct {
 	groups map[groupKey]*readyGroup
 	// byRequirement has the groups by what an agent must offer for them.
 	byRequirement map[requirement][]*readyGroup
-	windowUsage   *windowUsage
+	windowUsage   *window.Usage
 	limiters      *limiters
 	classes       map[string]*agentClass
 	// activeClasses are the classes to be matched, refills the groups whose windows run low.
@@ -35,7 +36,7 @@ type matching struct {
 func newMatching(groupLimit int) matching {
 	p, types, keys, r, x := make(queuePauseGate), make(typePauseGate), new(keyPauseGate), new(restoreGate), newLimiters()
 	return matching{
-		groups: make(map[groupKey]*readyGroup), byRequirement: make(map[requirement][]*readyGroup), limiters: x, windowUsage: new(windowUsage), classes: make(map[string]*agentClass),
+		groups: make(map[groupKey]*readyGroup), byRequirement: make(map[requirement][]*readyGroup), limiters: x, windowUsage: new(window.Usage), classes: make(map[string]*agentClass),
 		gates: []gate{p, types, keys, r, x}, pauses: p, types: types, keys: keys, restored: r, durations: make(typeDurations), pools: newPools(),
 		budget: newGroupBudget(groupLimit), dispatchKick: make(chan struct{}, 1), refillKick: make(chan struct{}, 1),
 	}
@@ -49,14 +50,14 @@ func (mt *matching) nextGroup(c *agentClass) *readyGroup {
 		g := m.group
 		if m.fairQueue != nil {
 			g = mt.nextFairGroup(m.fairQueue)
-		} else if _, ok := g.window.head(); !ok || !mt.passesGates(g) {
+		} else if _, ok := g.window.Head(); !ok || !mt.passesGates(g) {
 			g = nil
 		}
 		if g == nil {
 			c.ready.remove(m)
 			continue
 		}
-		first, _ := g.window.head()
+		first, _ := g.window.Head()
 		if first == m.head {
 			return g
 		}
@@ -69,7 +70,7 @@ func (mt *matching) nextGroup(c *agentClass) *readyGroup {
 // nextFairGroup returns the group whose tenant has its turn, of those that the gates admit.
 func (mt *matching) nextFairGroup(r *fairQueue) *readyGroup {
 	for m := r.first(); m != nil; m = r.first() {
-		first, ok := m.group.window.head()
+		first, ok := m.group.window.Head()
 		switch {
 		case !ok || !mt.passesGates(m.group):
 			r.remove(m)
@@ -85,7 +86,7 @@ func (mt *matching) nextFairGroup(r *fairQueue) *readyGroup {
 
 // decision gives a job to an agent. The agent's credit is reserved.
 type decision struct {
-	entry       pendingJob
+	entry       window.Job
 	group       *readyGroup
 	agent       *agent
 	reservation reservation
@@ -99,13 +100,13 @@ func (t *term) preferEarlierGroup(g *readyGroup, c *agentClass) *readyGroup {
 	if len(a.pools) == 0 {
 		return g
 	}
-	first, _ := g.window.head()
+	first, _ := g.window.Head()
 	look := func(o *agentClass) {
 		if o == c || len(o.ready) == 0 {
 			return
 		}
 		if other := t.nextGroup(o); other != nil {
-			if head, _ := other.window.head(); head.before(first) {
+			if head, _ := other.window.Head(); head.Before(first) {
 				g, first = other, head
 			}
 		}
@@ -130,19 +131,19 @@ func (t *term) match(decisions []decision, limit int, now job.Time) []decision {
 			t.activeClasses = t.activeClasses[:len(t.activeClasses)-1]
 			continue
 		}
-		e, _ := g.window.pop()
-		if g.window.needsRefill() {
+		e, _ := g.window.Pop()
+		if g.window.NeedsRefill() {
 			t.requestRefill(g)
 		}
-		if e.expires != 0 && e.expires <= now {
+		if e.Expires != 0 && e.Expires <= now {
 			continue // the expiry loop ends it
 		}
-		a := t.chooseAgent(g, e.id)
+		a := t.chooseAgent(g, e.ID)
 		if a == nil {
 			t.parkJob(g, e)
 			continue
 		}
-		t.reserveCredit(a, e.kib())
+		t.reserveCredit(a, e.KiB())
 		s, marks := t.limiters.reserve(g.constraints, a)
 		decisions = append(decisions, decision{e, g, a, s, marks})
 		t.assignSticky(g, a)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/scheduler/internal/window"
 )
 
 // newTestTerm is a term without loops, machine or agents that speak.
@@ -36,7 +37,7 @@ func addPendingJobs(t *term, queue, typ string, ids ...job.ID) {
 
 func matchAll(t *term) (pairs []string) {
 	for _, d := range t.match(nil, 1000, 1) {
-		pairs = append(pairs, fmt.Sprintf("%d→%s", d.entry.id, d.agent.id))
+		pairs = append(pairs, fmt.Sprintf("%d→%s", d.entry.ID, d.agent.id))
 	}
 	return pairs
 }
@@ -155,11 +156,11 @@ func TestMatchRemovesUnusedGroups(t *testing.T) {
 func TestManyUnservedGroupsAreNotCached(t *testing.T) {
 	t.Parallel()
 	m := newTestTerm(t)
-	for id := range job.ID(totalWindowSize + 1000) {
+	for id := range job.ID(window.TotalSize + 1000) {
 		addPendingJobs(m, "default", fmt.Sprint("type-", id%1000), id+1)
 	}
-	if m.windowUsage.used > totalWindowSize {
-		t.Errorf("%d jobs are in memory", m.windowUsage.used)
+	if m.windowUsage.Jobs > window.TotalSize {
+		t.Errorf("%d jobs are in memory", m.windowUsage.Jobs)
 	}
 }
 
@@ -170,8 +171,8 @@ func TestUnservedGroupHasSmallWindow(t *testing.T) {
 		addPendingJobs(m, "default", "a", id+1)
 	}
 	g := m.groups[groupKey{queue: "default", typ: "a"}]
-	if g.window.len() > unservedWindowSize || g.window.complete {
-		t.Errorf("%d jobs in memory, complete %v", g.window.len(), g.window.complete)
+	if g.window.Len() > unservedWindowSize || g.window.Complete {
+		t.Errorf("%d jobs in memory, complete %v", g.window.Len(), g.window.Complete)
 	}
 	addTestAgent(m, "x", 1, []string{"default"}, []string{"a"})
 	if !slices.Contains(m.refills, g) {
@@ -231,7 +232,7 @@ func BenchmarkMatch(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
 				id++
-				t.enqueue(t.getOrAddGroup(groupKey{queue: "default", typ: types[id%8]}), pendingJob{id: id, readyAt: job.Time(id)})
+				t.enqueue(t.getOrAddGroup(groupKey{queue: "default", typ: types[id%8]}), window.Job{ID: id, ReadyAt: job.Time(id)})
 				decisions = t.match(decisions[:0], 10, 1)
 				t.releaseReservation(decisions[0].agent)
 			}
@@ -250,7 +251,7 @@ func BenchmarkMatch_keys(b *testing.B) {
 		groups[i] = t.getOrAddGroup(groupKeyOf(&job.Job{Spec: &spec}))
 		if i%2 == 0 {
 			groups[i].constraints.semaphores[0].running = 1
-			t.enqueue(groups[i], pendingJob{id: job.ID(i + 1), readyAt: 1})
+			t.enqueue(groups[i], window.Job{ID: job.ID(i + 1), ReadyAt: 1})
 		}
 	}
 	id := job.ID(len(groups))
@@ -258,7 +259,7 @@ func BenchmarkMatch_keys(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		id++
-		t.enqueue(groups[int(id)%len(groups)|1], pendingJob{id: id, readyAt: job.Time(id)})
+		t.enqueue(groups[int(id)%len(groups)|1], window.Job{ID: id, ReadyAt: job.Time(id)})
 		decisions = t.match(decisions[:0], 10, 1)
 		t.releaseReservation(decisions[0].agent)
 		t.limiters.settle(decisions[0].reservation, 0)

@@ -87,7 +87,7 @@ func newMetrics(s *Scheduler, reg prometheus.Registerer) *metrics {
 	gauge("window_jobs", "Waiting jobs in memory.", func(t *term) int {
 		n := 0
 		for _, g := range t.groups {
-			n += g.window.len()
+			n += g.window.Len()
 		}
 		return n
 	})

@@ -155,7 +155,7 @@ func (b *harness) checkPoolEntries() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, g := range t.groups {
-		if _, waits := g.window.head(); !waits {
+		if _, waits := g.window.Head(); !waits {
 			continue
 		}
 		s, err := selector.Parse(g.requirement.requires)

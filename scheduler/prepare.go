@@ -103,7 +103,7 @@ func (p *preparation) tryAssign(item int, namespace string, sub *command.Submit)
 	if !g.served() {
 		return
 	}
-	if t.passesGates(g) && g.proposing == 0 && g.waitForIndex <= t.feedIndex && !g.window.hasJobAhead(sub.Spec.Priority) && !t.sendLimitReached() && !g.tenantsWaiting() {
+	if t.passesGates(g) && g.proposing == 0 && g.waitForIndex <= t.feedIndex && !g.window.HasJobAhead(sub.Spec.Priority) && !t.sendLimitReached() && !g.tenantsWaiting() {
 		if a := t.chooseAgent(g, 0); a != nil {
 			kib := 1 + (len(sub.Spec.Payload)+len(sub.Spec.PayloadBytes))>>10
 			t.reserveCredit(a, kib)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/scheduler/internal/window"
 	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
@@ -62,12 +63,12 @@ func (t *term) refillLoop(ctx context.Context) error {
 //     dispatch is applied.
 func (t *term) fillWindow(ctx context.Context, g *readyGroup, flushed error) error {
 	t.mu.Lock()
-	after, limit := g.window.through, min(refillPageSize, max(1, g.window.capacity()-g.window.len()))
+	after, limit := g.window.Through, min(refillPageSize, max(1, g.window.Capacity()-g.window.Len()))
 	t.mu.Unlock()
 
 	var (
-		entries []pendingJob
-		reached pendingJob
+		entries []window.Job
+		reached window.Job
 		all     bool
 	)
 	err := flushed
@@ -84,15 +85,15 @@ func (t *term) fillWindow(ctx context.Context, g *readyGroup, flushed error) err
 		// Another event, or the next agent, asks again.
 		return err
 	}
-	if g.window.through != after || g.window.complete {
+	if g.window.Through != after || g.window.Complete {
 		// The window was cut meanwhile: what was read lies behind it.
 		t.activateGroup(g)
 		return nil
 	}
-	entries = slices.DeleteFunc(entries, func(e pendingJob) bool { return t.attempts[e.id] != nil })
-	g.window.fill(entries, reached, all)
+	entries = slices.DeleteFunc(entries, func(e window.Job) bool { return t.attempts[e.ID] != nil })
+	g.window.Fill(entries, reached, all)
 	for _, e := range late {
-		g.window.add(e)
+		g.window.Add(e)
 	}
 	t.activateGroup(g)
 	t.removeIfUnused(g)
@@ -105,16 +106,24 @@ func (d groupKey) readyGroup() fsm.ReadyGroup {
 
 // readPending returns the waiting jobs of a group behind after, where the read has come
 // to, and whether that was all.
-func (t *term) readPending(ctx context.Context, k groupKey, after pendingJob, limit int) (entries []pendingJob, reached pendingJob, all bool, err error) {
-	pos := fsm.ReadyPos{Priority: int(after.priority), ReadyAt: after.readyAt, ID: after.id}
+func (t *term) readPending(ctx context.Context, k groupKey, after window.Job, limit int) (entries []window.Job, reached window.Job, all bool, err error) {
+	pos := fsm.ReadyPos{Priority: int(after.Priority), ReadyAt: after.ReadyAt, ID: after.ID}
 	rows, err := t.s.machine.ReadyJobs(ctx, k.readyGroup(), pos, limit)
 	if err != nil {
-		return nil, pendingJob{}, false, err
+		return nil, window.Job{}, false, err
 	}
-	entries = make([]pendingJob, len(rows))
+	entries = make([]window.Job, len(rows))
 	for i, row := range rows {
 		entries[i] = pendingJobOf(row)
 		reached = entries[i]
 	}
 	return entries, reached, len(rows) < limit, nil
+}
+
+// refillPageSize is the most jobs that one refill reads, so that the first ones are dispatched soon.
+const refillPageSize = 4 << 10
+
+// pendingJobOf converts a stored job to its entry in a window.
+func pendingJobOf(r fsm.ReadyJob) window.Job {
+	return window.Job{ID: r.ID, ReadyAt: r.ReadyAt, Expires: r.Expires, Priority: int8(r.Priority), SizeKiB: uint32(r.Bytes >> 10)} //nolint:gosec // 0 to 9; megabytes
 }

@@ -8,6 +8,8 @@ import (
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/scheduler/internal/timerq"
+	"github.com/orrery-io/orrery/scheduler/internal/window"
 )
 
 // How long a job is kept from an agent that has failed to take it: minRejectBackoff, doubled
@@ -26,8 +28,8 @@ type rejectBackoff struct {
 	// group and entry are set while the job is parked: every agent that has credit for
 	// it has failed to take it.
 	group *readyGroup
-	entry pendingJob
-	timer timer
+	entry window.Job
+	timer timerq.Timer
 }
 
 // handleReject takes back an attempt that its agent will not execute. The handler has
@@ -66,21 +68,21 @@ func (t *term) avoidAgent(att *attempt, now time.Duration) {
 	av := t.avoided[att.id]
 	if av == nil {
 		av = &rejectBackoff{id: att.id, until: make(map[string]time.Duration)}
-		av.timer.owner = av
+		av.timer.Owner = av
 		t.avoided[att.id] = av
 	}
 	backOff := min(minRejectBackoff<<min(av.rejections, 10), maxRejectBackoff)
 	av.rejections++
 	av.until[att.agent.id] = now + backOff
 	// Kept for longer than it is heeded, so that the back-off grows.
-	t.setTimer(&av.timer, now+2*maxRejectBackoff)
+	t.timers.Set(&av.timer, now+2*maxRejectBackoff)
 }
 
 // parkJob keeps a job out of its window until the first of the agents that have
 // failed to take it may be tried again, or minRejectBackoff has passed: another agent may
 // have come free.
-func (t *term) parkJob(g *readyGroup, e pendingJob) {
-	av := t.avoided[e.id]
+func (t *term) parkJob(g *readyGroup, e window.Job) {
+	av := t.avoided[e.ID]
 	now := t.now()
 	earliest := now + minRejectBackoff
 	for _, at := range av.until {
@@ -89,14 +91,14 @@ func (t *term) parkJob(g *readyGroup, e pendingJob) {
 		}
 	}
 	av.group, av.entry = g, e
-	t.setTimer(&av.timer, earliest)
+	t.timers.Set(&av.timer, earliest)
 }
 
 // expire implements expirer.
 func (av *rejectBackoff) expire(t *term, now time.Duration, _ *effects) {
 	if g := av.group; g != nil {
 		av.group = nil
-		t.setTimer(&av.timer, now+2*maxRejectBackoff)
+		t.timers.Set(&av.timer, now+2*maxRejectBackoff)
 		t.enqueue(g, av.entry)
 		return
 	}
@@ -106,7 +108,7 @@ func (av *rejectBackoff) expire(t *term, now time.Duration, _ *effects) {
 // clearAvoidance forgets the rejections of a job that an agent has executed.
 func (t *term) clearAvoidance(id job.ID) {
 	if av := t.avoided[id]; av != nil {
-		t.timers.stop(&av.timer)
+		t.timers.Stop(&av.timer)
 		delete(t.avoided, id)
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/scheduler/internal/window"
 )
 
 // runRounds does the work of selectionLoop until none is left.
@@ -48,7 +49,7 @@ func TestEnlistingAnAgentHasOneBudgetForAllPools(t *testing.T) {
 	x := poolTerm(1)
 	for i := range inlineSteps {
 		o := offerRequiring(fmt.Sprint("env!=", i))
-		x.byRequirement[o] = []*readyGroup{{window: window{complete: true}, requirement: o}}
+		x.byRequirement[o] = []*readyGroup{{window: window.Window{Complete: true}, requirement: o}}
 		x.getOrAddPool(o)
 	}
 	a := x.agents["agent-0"]

@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/scheduler/internal/window"
 	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
@@ -194,7 +195,7 @@ func (t *term) loadGroups(ctx context.Context) error {
 			return err
 		}
 		if d := (groupKey{at.Queue, at.Type, at.Claims}); t.budget.fits(d) || t.exemptFromBudget(d) {
-			t.addGroup(&readyGroup{key: d, window: window{through: queueStart}})
+			t.addGroup(&readyGroup{key: d, window: window.Window{Through: window.Start}})
 		} else {
 			t.budget.spillGroup(d)
 		}
@@ -351,7 +352,7 @@ func (t *term) evict() {
 		}
 	}
 	for _, g := range victims {
-		g.window.clear()
+		g.window.Clear()
 		t.removeGroup(g)
 		t.budget.spill(g.key.queue)
 	}
@@ -382,13 +383,13 @@ func (t *term) releaseEmpty(ctx context.Context) error {
 		}
 		delete(t.budget.unverified, g)
 		t.mu.Unlock()
-		entries, _, _, err := t.readPending(ctx, g.key, queueStart, 1)
+		entries, _, _, err := t.readPending(ctx, g.key, window.Start, 1)
 		if err != nil {
 			return err
 		}
 		t.mu.Lock()
 		if len(entries) == 0 && g.arrivals == before && !g.refilling {
-			g.window.complete = true
+			g.window.Complete = true
 			t.removeIfUnused(g)
 		}
 		t.mu.Unlock()

@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/selector"
 	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/scheduler/internal/window"
 )
 
 // smallBudget holds about ten groups per queue.
@@ -182,7 +183,7 @@ func TestGroupEstimateCoversRetainedHeap(t *testing.T) { //nolint:paralleltest /
 			for i := range c.n {
 				spec := &job.Spec{Type: "work", Queue: "default"}
 				c.set(spec, i)
-				x.enqueue(x.getOrAddGroup(groupKeyOf(&job.Job{Spec: spec})), pendingJob{id: job.ID(i + 1)})
+				x.enqueue(x.getOrAddGroup(groupKeyOf(&job.Job{Spec: spec})), window.Job{ID: job.ID(i + 1)})
 			}
 			x.runRounds()
 			x.pools.cache = selector.Cache{}

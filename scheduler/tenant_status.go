@@ -42,8 +42,8 @@ func (s *Scheduler) Tenants(queue job.Key, most int) (turns []Turn, all int, err
 	}
 	for _, g := range t.groups {
 		if at := by[g.tenant()]; at != nil {
-			at.Waiting += g.window.len()
-			at.More = at.More || !g.window.complete
+			at.Waiting += g.window.Len()
+			at.More = at.More || !g.window.Complete
 		}
 	}
 	maps.DeleteFunc(by, func(_ *tenant, at *Turn) bool { return at.Running == 0 && !at.hasWaiting() })

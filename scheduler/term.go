@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/scheduler/internal/timerq"
 )
 
 // term is all that the leader knows in one term of leadership. What it needs to
@@ -35,7 +36,7 @@ type term struct {
 	matching
 	// avoided are the jobs that an agent has rejected.
 	avoided map[job.ID]*rejectBackoff
-	wakeups
+	timers  *timerq.Queue
 	mail
 	confirmations
 	inflightBytes
@@ -65,7 +66,7 @@ func newTerm(s *Scheduler, number uint64) *term {
 		settings: (*job.SettingsRow)(nil).Settings(), // until load
 		agents:   make(map[job.Key]*agent), attempts: make(map[job.ID]*attempt), matching: newMatching(s.cfg.GroupBytes),
 		avoided: make(map[job.ID]*rejectBackoff), storedAgents: make(map[job.Key]*job.Agent),
-		proposals: proposalQueue{wake: signal()}, wakeups: wakeups{timerKick: signal()}, confirmations: confirmations{confirmKick: signal()},
+		proposals: proposalQueue{wake: signal()}, timers: timerq.New(), confirmations: confirmations{confirmKick: signal()},
 		inbox: inbox{kick: signal()},
 		due: dueJobs{
 			machine: s.machine, propose: s.propose, log: log,
@@ -190,42 +191,4 @@ func (t *term) resumeAttempt(ctx context.Context, row *job.Job) (err error) {
 func (t *term) deliver(envelopes []wire.Envelope) {
 	t.countResultBytes(envelopes)
 	t.inbox.put(envelopes)
-}
-
-// setTimer sets tm, and has the timer loop know when it is the earliest.
-func (t *term) setTimer(tm *timer, at time.Duration) {
-	t.timers.set(tm, at)
-	if at < t.armed {
-		t.armed = at
-		kick(t.timerKick)
-	}
-}
-
-// never is later than every timer.
-const never = time.Duration(1<<63 - 1)
-
-// timerLoop has everything looked at again whose moment has come.
-func (t *term) timerLoop(ctx context.Context) error {
-	alarm := time.NewTimer(0)
-	defer alarm.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-t.timerKick:
-		case <-alarm.C:
-		}
-		wait := never
-		t.withLock(ctx, func(fx *effects) {
-			now := t.now()
-			for tm := t.timers.popDue(now); tm != nil; tm = t.timers.popDue(now) {
-				tm.owner.expire(t, now, fx)
-			}
-			t.armed = never
-			if at, ok := t.timers.next(); ok {
-				t.armed, wait = at, at-now
-			}
-		})
-		alarm.Reset(wait)
-	}
 }

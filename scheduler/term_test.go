@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/scheduler/internal/window"
 )
 
 func TestTerm(t *testing.T) {
@@ -100,7 +101,7 @@ func TestTerm(t *testing.T) {
 
 	t.Run("more than a window waits and all of it is done in order", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			n := testenv.Size(maxWindowSize+1000, 2*maxWindowSize+3000)
+			n := testenv.Size(window.MaxSize+1000, 2*window.MaxSize+3000)
 			batch := make([]command.Command, 500)
 			for id := 0; id < n; id += len(batch) {
 				for i := range batch {

@@ -42,7 +42,7 @@ func (t *term) overflowLoop(ctx context.Context) error {
 			for _, g := range groups {
 				if g.hasOverflow() {
 					t.applyWhenFull(g, g.blockedBy.limiter, fx)
-					if g.window.needsRefill() {
+					if g.window.NeedsRefill() {
 						t.requestRefill(g)
 					}
 				}
@@ -53,7 +53,7 @@ func (t *term) overflowLoop(ctx context.Context) error {
 
 // applyWhenFull does what the group's jobs say for when the limit that they wait for is full.
 func (t *term) applyWhenFull(g *readyGroup, l limiter, fx *effects) {
-	waiting := slices.Sorted(maps.Keys(g.window.live))
+	waiting := g.window.IDs()
 	if len(waiting) == 0 {
 		return
 	}
@@ -86,7 +86,7 @@ func nameOf(key job.Key) string {
 // them meanwhile.
 func (t *term) cancelWaiting(g *readyGroup, ids []job.ID, why string, fx *effects) {
 	for _, id := range ids {
-		g.window.remove(id)
+		g.window.Remove(id)
 		t.proposeCancel(g, id, why, fx)
 	}
 }

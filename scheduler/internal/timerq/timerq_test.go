@@ -1,4 +1,4 @@
-package scheduler
+package timerq
 
 import (
 	"math/rand/v2"
@@ -9,22 +9,22 @@ import (
 func TestTimersFireInOrder(t *testing.T) {
 	t.Parallel()
 	rnd := rand.New(rand.NewPCG(5, 6)) //nolint:gosec // not a secret
-	var h timers
-	all := make([]timer, 200)
-	set := map[*timer]time.Duration{}
+	var h Queue
+	all := make([]Timer, 200)
+	set := map[*Timer]time.Duration{}
 	for range 20_000 {
 		tm := &all[rnd.IntN(len(all))]
 		switch rnd.IntN(4) {
 		case 0, 1:
 			at := time.Duration(rnd.IntN(1000) + 1)
-			h.set(tm, at)
+			h.Set(tm, at)
 			set[tm] = at
 		case 2:
-			h.stop(tm)
+			h.Stop(tm)
 			delete(set, tm)
 		default:
 			now := time.Duration(rnd.IntN(1000))
-			got := h.popDue(now)
+			got := h.PopDue(now)
 			if got == nil {
 				for _, at := range set {
 					if at <= now {
@@ -46,5 +46,21 @@ func TestTimersFireInOrder(t *testing.T) {
 		if len(h.heap) != len(set) {
 			t.Fatalf("%d are set, want %d", len(h.heap), len(set))
 		}
+	}
+}
+
+func TestOnlyAnEarlierTimerWakesTheConsumer(t *testing.T) {
+	t.Parallel()
+	q := New()
+	var first, later, earlier Timer
+	q.Set(&first, 10)
+	if wait := q.Rearm(4); wait != 6 {
+		t.Errorf("Rearm = %d, want 6", wait)
+	}
+	if q.Set(&later, 20); len(q.Wake()) != 0 {
+		t.Error("a later timer woke the consumer")
+	}
+	if q.Set(&earlier, 5); len(q.Wake()) != 1 {
+		t.Error("an earlier timer did not wake the consumer")
 	}
 }

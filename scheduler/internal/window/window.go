@@ -1,0 +1,282 @@
+package window
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// Window sizes, in jobs. A window is filled to its capacity, needs a refill at half of it, and is
+// truncated when it grows to twice as much. A job beyond the window costs several times as much as
+// one inside it, because it is written, read and written again.
+const (
+	// MaxSize is the largest capacity of one window.
+	MaxSize = 32 << 10
+	// TotalSize is the approximate limit for all windows together. When many groups have a backlog,
+	// each window gets less, but at least minSize.
+	TotalSize = 256 << 10
+	minSize   = 16
+)
+
+// Usage counts the jobs in all windows that share TotalSize.
+type Usage struct {
+	Jobs int // jobs in all of them
+}
+
+// Job is a pending job, reduced to 32 bytes.
+type Job struct {
+	ID      job.ID
+	ReadyAt job.Time
+	// Expires is the deadline for the first start, or zero.
+	Expires  job.Time
+	Priority int8
+	// SizeKiB is the memory that the job's row needs, rounded down.
+	SizeKiB uint32
+}
+
+// Before reports whether e is dispatched before o: higher priority first, then longer waiting.
+func (e Job) Before(o Job) bool {
+	if e.Priority != o.Priority {
+		return e.Priority > o.Priority
+	}
+	if e.ReadyAt != o.ReadyAt {
+		return e.ReadyAt < o.ReadyAt
+	}
+	return e.ID < o.ID
+}
+
+func (e Job) compare(o Job) int {
+	switch {
+	case e.Before(o):
+		return -1
+	case o.Before(e):
+		return 1
+	default:
+		return 0
+	}
+}
+
+// KiB returns the size of the job, at least 1.
+func (e Job) KiB() int { return max(1, int(e.SizeKiB)) }
+
+// position distinguishes the entries of one job by its ready time and priority.
+type position int64
+
+func (e Job) position() position {
+	return position(e.ReadyAt)<<4 | position(e.Priority)
+}
+
+// Start sorts before every job. A window through Start covers nothing.
+var Start = Job{Priority: job.MaxPriority + 1}
+
+// Window holds exactly the pending jobs of a group that do not sort after Through, or all of them
+// if it is Complete. It is not safe for concurrent use.
+type Window struct {
+	heap []Job
+	// live has the position of every job in the window. A heap entry with another position is
+	// stale, and is skipped when it reaches the top.
+	live map[job.ID]position
+	// Complete is set if the window holds all jobs of the group.
+	Complete bool
+	// Through is the last position that an incomplete window covers.
+	Through Job
+	// Usage is shared with other windows. It may be nil.
+	Usage *Usage
+}
+
+// Len returns the number of jobs in the window.
+func (w *Window) Len() int { return len(w.live) }
+
+// Capacity returns how many jobs the window may hold: half of the space that other windows leave.
+// A new window therefore gets a share, which the others give up as their jobs are dispatched.
+func (w *Window) Capacity() int {
+	if w.Usage == nil {
+		return MaxSize
+	}
+	free := TotalSize - w.Usage.Jobs + len(w.live)
+	return min(MaxSize, max(minSize, free/2))
+}
+
+// OverBudget reports whether all windows together exceed TotalSize.
+func (w *Window) OverBudget() bool { return w.Usage != nil && w.Usage.Jobs > TotalSize }
+
+// addUsage adds n jobs to the shared count.
+func (w *Window) addUsage(n int) {
+	if w.Usage != nil {
+		w.Usage.Jobs += n
+	}
+}
+
+// covers reports whether e sorts into the part of the group that the window holds.
+func (w *Window) covers(e Job) bool { return w.Complete || !w.Through.Before(e) }
+
+// Add inserts e and returns true, unless e sorts after the end of the window.
+func (w *Window) Add(e Job) bool {
+	if !w.covers(e) {
+		return false
+	}
+	w.put(e)
+	most := 2 * w.Capacity()
+	if w.OverBudget() {
+		most = w.Capacity() * 5 / 4
+	}
+	if len(w.live) > most {
+		w.truncate()
+	}
+	return true
+}
+
+func (w *Window) put(e Job) {
+	if at, ok := w.live[e.ID]; ok && at == e.position() {
+		return
+	}
+	if w.live == nil {
+		w.live = make(map[job.ID]position)
+	}
+	before := len(w.live)
+	w.live[e.ID] = e.position()
+	w.addUsage(len(w.live) - before)
+	w.heap = append(w.heap, e)
+	w.up(len(w.heap) - 1)
+}
+
+// Remove deletes a job, if the window has it.
+func (w *Window) Remove(id job.ID) {
+	before := len(w.live)
+	if before == 0 {
+		return
+	}
+	delete(w.live, id)
+	w.addUsage(len(w.live) - before)
+	if len(w.heap) > 2*len(w.live)+64 {
+		w.heap = slices.DeleteFunc(w.heap, func(e Job) bool { return !w.has(e) })
+		w.heapify()
+	}
+}
+
+func (w *Window) has(e Job) bool {
+	at, ok := w.live[e.ID]
+	return ok && at == e.position()
+}
+
+// Head returns the first job.
+func (w *Window) Head() (Job, bool) {
+	for len(w.heap) > 0 {
+		if w.has(w.heap[0]) {
+			return w.heap[0], true
+		}
+		w.dropHead()
+	}
+	return Job{}, false
+}
+
+// Pop removes and returns the first job.
+func (w *Window) Pop() (Job, bool) {
+	e, ok := w.Head()
+	if ok {
+		delete(w.live, e.ID)
+		w.addUsage(-1)
+		w.dropHead()
+	}
+	return e, ok
+}
+
+// HasJobAhead reports whether a new job with this priority would have to wait for others in its
+// group.
+func (w *Window) HasJobAhead(priority int) bool {
+	if !w.Complete && int(w.Through.Priority) >= priority {
+		return true
+	}
+	e, ok := w.Head()
+	return ok && int(e.Priority) >= priority
+}
+
+// NeedsRefill reports whether more jobs should be read from the database.
+func (w *Window) NeedsRefill() bool { return !w.Complete && len(w.live) <= w.Capacity()/2 }
+
+// Fill inserts jobs that were read from the database, and extends the window to reached, or to the
+// whole group if all is set. A job that is already in the window keeps its newer position.
+func (w *Window) Fill(rows []Job, reached Job, all bool) {
+	for _, e := range rows {
+		if _, ok := w.live[e.ID]; !ok {
+			w.put(e)
+		}
+	}
+	w.Complete = all
+	if !all {
+		w.Through = reached
+	}
+}
+
+// Clear empties the window and leaves all jobs to the database.
+func (w *Window) Clear() {
+	w.addUsage(-len(w.live))
+	*w = Window{Through: Start, Usage: w.Usage}
+}
+
+// truncate leaves the jobs beyond the capacity to the database.
+func (w *Window) truncate() {
+	w.heap = slices.DeleteFunc(w.heap, func(e Job) bool { return !w.has(e) })
+	slices.SortFunc(w.heap, Job.compare)
+	w.heap = slices.CompactFunc(w.heap, func(a, b Job) bool { return a.ID == b.ID })
+	size := w.Capacity()
+	for _, e := range w.heap[size:] {
+		delete(w.live, e.ID)
+	}
+	w.addUsage(size - len(w.heap))
+	w.heap = slices.Clip(w.heap[:size])
+	w.Through, w.Complete = w.heap[size-1], false
+}
+
+func (w *Window) dropHead() {
+	last := len(w.heap) - 1
+	w.heap[0] = w.heap[last]
+	w.heap = w.heap[:last]
+	if last > 0 {
+		w.down(0)
+	} else if cap(w.heap) > minSize {
+		w.heap, w.live = nil, nil
+	}
+}
+
+func (w *Window) heapify() {
+	for i := len(w.heap)/2 - 1; i >= 0; i-- {
+		w.down(i)
+	}
+}
+
+func (w *Window) up(i int) {
+	e := w.heap[i]
+	for i > 0 {
+		parent := (i - 1) / 2
+		if !e.Before(w.heap[parent]) {
+			break
+		}
+		w.heap[i] = w.heap[parent]
+		i = parent
+	}
+	w.heap[i] = e
+}
+
+func (w *Window) down(i int) {
+	e := w.heap[i]
+	for {
+		child := 2*i + 1
+		if child >= len(w.heap) {
+			break
+		}
+		if r := child + 1; r < len(w.heap) && w.heap[r].Before(w.heap[child]) {
+			child = r
+		}
+		if !w.heap[child].Before(e) {
+			break
+		}
+		w.heap[i] = w.heap[child]
+		i = child
+	}
+	w.heap[i] = e
+}
+
+// IDs returns the IDs of the jobs in the window, in ascending order.
+func (w *Window) IDs() []job.ID { return slices.Sorted(maps.Keys(w.live)) }

@@ -1,0 +1,239 @@
+package window
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+func drain(w *Window) []job.ID {
+	var ids []job.ID
+	for e, ok := w.Pop(); ok; e, ok = w.Pop() {
+		ids = append(ids, e.ID)
+	}
+	return ids
+}
+
+func TestWindow(t *testing.T) {
+	t.Parallel()
+	t.Run("higher priority comes first, then longer waiting, then the smaller id", func(t *testing.T) {
+		w := Window{Complete: true}
+		for _, e := range []Job{
+			{ID: 1, ReadyAt: 10, Priority: 4},
+			{ID: 2, ReadyAt: 5, Priority: 4},
+			{ID: 4, ReadyAt: 20, Priority: 9},
+			{ID: 3, ReadyAt: 20, Priority: 9},
+			{ID: 5, ReadyAt: 1},
+		} {
+			w.Add(e)
+		}
+		if got, want := drain(&w), []job.ID{3, 4, 2, 1, 5}; !slices.Equal(got, want) {
+			t.Errorf("got %v, want %v", got, want)
+		}
+	})
+
+	t.Run("a removed job does not come", func(t *testing.T) {
+		w := Window{Complete: true}
+		for id := range job.ID(300) {
+			w.Add(Job{ID: id + 1, ReadyAt: 1})
+		}
+		for id := range job.ID(299) {
+			w.Remove(id + 1)
+		}
+		w.Remove(12345)
+		if got, want := drain(&w), []job.ID{300}; !slices.Equal(got, want) {
+			t.Errorf("got %v, want %v", got, want)
+		}
+	})
+
+	t.Run("a job that got another priority has its new place only", func(t *testing.T) {
+		w := Window{Complete: true}
+		w.Add(Job{ID: 1, ReadyAt: 1, Priority: 9})
+		w.Add(Job{ID: 2, ReadyAt: 1, Priority: 5})
+		w.Remove(1)
+		w.Add(Job{ID: 1, ReadyAt: 1, Priority: 2})
+		if got, want := drain(&w), []job.ID{2, 1}; !slices.Equal(got, want) {
+			t.Errorf("got %v, want %v", got, want)
+		}
+	})
+
+	t.Run("what was read before a job got another place does not undo that", func(t *testing.T) {
+		w := Window{Through: Job{ID: 9, ReadyAt: 5, Priority: 5}}
+		w.Add(Job{ID: 1, ReadyAt: 1, Priority: 9})
+		w.Fill([]Job{{ID: 1, ReadyAt: 1, Priority: 2}, {ID: 2, ReadyAt: 1, Priority: 4}}, Job{}, true)
+		if e, _ := w.Head(); e.ID != 1 || e.Priority != 9 || w.Len() != 2 {
+			t.Errorf("first is %+v of %d", e, w.Len())
+		}
+	})
+
+	t.Run("a job that comes again has its new place only", func(t *testing.T) {
+		w := Window{Complete: true}
+		w.Add(Job{ID: 1, ReadyAt: 1})
+		w.Add(Job{ID: 2, ReadyAt: 2})
+		w.Add(Job{ID: 1, ReadyAt: 3})
+		w.Add(Job{ID: 1, ReadyAt: 3})
+		if got, want := drain(&w), []job.ID{2, 1}; !slices.Equal(got, want) {
+			t.Errorf("got %v, want %v", got, want)
+		}
+	})
+
+	t.Run("it is cut when it grows too large, and leaves the rest to the database", func(t *testing.T) {
+		w := Window{Complete: true}
+		perm := rand.New(rand.NewPCG(1, 2)).Perm(6 * MaxSize) //nolint:gosec // not a secret
+		for _, n := range perm {
+			w.Add(Job{ID: job.ID(n + 1), ReadyAt: job.Time(n + 1)})
+		}
+		if w.Complete || w.Len() > 2*MaxSize || w.Len() < MaxSize {
+			t.Fatalf("complete %v, len %d", w.Complete, w.Len())
+		}
+		if w.Add(Job{ID: 1 << 40, ReadyAt: w.Through.ReadyAt + 1}) {
+			t.Error("took a job from behind its end")
+		}
+		through := int(w.Through.ID)
+		got := drain(&w)
+		for i, id := range got {
+			if id != job.ID(i+1) {
+				t.Fatalf("place %d has job %d", i, id)
+			}
+		}
+		if len(got) != through {
+			t.Errorf("holds %d jobs of the %d up to its end", len(got), through)
+		}
+	})
+
+	t.Run("where others have much it holds less, but some", func(t *testing.T) {
+		for others, want := range map[int]int{0: MaxSize, TotalSize - MaxSize: MaxSize, TotalSize - 1000: 1000, 2 * TotalSize: minSize} {
+			room := &Usage{Jobs: others}
+			w := Window{Complete: true, Usage: room}
+			for i := range 2*MaxSize + 1 {
+				w.Add(Job{ID: job.ID(i + 1), ReadyAt: job.Time(i + 1)})
+			}
+			if w.Complete || w.Len() > 2*want || w.Len() < want/2 || room.Jobs != others+w.Len() {
+				t.Errorf("where others have %d it holds %d jobs, want about %d, and all have %d", others, w.Len(), want, room.Jobs)
+			}
+		}
+	})
+
+	t.Run("what leaves it makes room", func(t *testing.T) {
+		room := new(Usage)
+		w := Window{Complete: true, Usage: room}
+		for i := range 10 {
+			w.Add(Job{ID: job.ID(i + 1), ReadyAt: job.Time(i + 1)})
+		}
+		w.Add(Job{ID: 1, ReadyAt: 20}) // another place
+		w.Remove(2)
+		w.Remove(2)
+		w.Pop()
+		if room.Jobs != 8 {
+			t.Errorf("counted %d", room.Jobs)
+		}
+		w.Clear()
+		if room.Jobs != 0 {
+			t.Errorf("counted %d after clear", room.Jobs)
+		}
+	})
+
+	t.Run("a higher priority is never behind the end", func(t *testing.T) {
+		w := Window{Through: Job{ID: 5, ReadyAt: 5, Priority: 4}}
+		if !w.Add(Job{ID: 9, ReadyAt: 9, Priority: 5}) || w.Add(Job{ID: 10, ReadyAt: 9, Priority: 4}) {
+			t.Error("wrong side of the end")
+		}
+	})
+
+	t.Run("one that knows nothing takes nothing and is hungry", func(t *testing.T) {
+		w := Window{Through: Start}
+		if w.Add(Job{ID: 1, ReadyAt: 1, Priority: job.MaxPriority}) || !w.NeedsRefill() {
+			t.Error("took a job before the first read")
+		}
+	})
+
+	t.Run("ahead of a newcomer is whoever has its priority or a higher one", func(t *testing.T) {
+		tests := []struct {
+			name     string
+			w        Window
+			held     []Job
+			priority int
+			want     bool
+		}{
+			{"nobody waits", Window{Complete: true}, nil, 0, false},
+			{"one of the same priority waits", Window{Complete: true}, []Job{{ID: 1, ReadyAt: 1, Priority: 4}}, 4, true},
+			{"one of a lower priority waits", Window{Complete: true}, []Job{{ID: 1, ReadyAt: 1, Priority: 3}}, 4, false},
+			{"more wait in the database", Window{Through: Job{Priority: 4}}, nil, 4, true},
+			{"lower ones wait in the database", Window{Through: Job{Priority: 4}}, nil, 5, false},
+			{"nothing is known", Window{Through: Start}, nil, job.MaxPriority, true},
+		}
+		for _, tt := range tests {
+			t.Run(tt.name, func(t *testing.T) {
+				for _, e := range tt.held {
+					tt.w.put(e)
+				}
+				if got := tt.w.HasJobAhead(tt.priority); got != tt.want {
+					t.Errorf("got %v", got)
+				}
+			})
+		}
+	})
+}
+
+func TestWindowAgreesWithSortedList(t *testing.T) {
+	t.Parallel()
+	rnd := rand.New(rand.NewPCG(3, 4)) //nolint:gosec // not a secret
+	w := Window{Complete: true}
+	model := map[job.ID]Job{}
+	for range 50_000 {
+		switch rnd.IntN(5) {
+		case 0, 1:
+			e := Job{ID: job.ID(rnd.IntN(500) + 1), ReadyAt: job.Time(rnd.IntN(100) + 1), Priority: int8(rnd.IntN(10))}
+			if _, there := model[e.ID]; there {
+				continue // a waiting job changes its place only by leaving first
+			}
+			w.Add(e)
+			model[e.ID] = e
+		case 2:
+			id := job.ID(rnd.IntN(500) + 1)
+			w.Remove(id)
+			delete(model, id)
+		default:
+			got, ok := w.Pop()
+			var want Job
+			for _, e := range model {
+				if want.ID == 0 || e.Before(want) {
+					want = e
+				}
+			}
+			if ok != (want.ID != 0) || ok && (got.ReadyAt != want.ReadyAt || got.ID != want.ID) {
+				t.Fatalf("got %+v %v, want %+v", got, ok, want)
+			}
+			delete(model, want.ID)
+		}
+		if w.Len() != len(model) {
+			t.Fatalf("len %d, want %d", w.Len(), len(model))
+		}
+	}
+}
+
+func BenchmarkWindow(b *testing.B) {
+	b.Run("add and pop at 4000", func(b *testing.B) {
+		w := Window{Complete: true}
+		for n := range 4000 {
+			w.Add(Job{ID: job.ID(n + 1), ReadyAt: job.Time(n + 1), Priority: 4})
+		}
+		id := job.ID(5000)
+		b.ReportAllocs()
+		for b.Loop() {
+			id++
+			w.Add(Job{ID: id, ReadyAt: job.Time(id), Priority: 4})
+			w.Pop()
+		}
+	})
+	b.Run("a job behind a full window", func(b *testing.B) {
+		w := Window{Through: Job{ID: 5, ReadyAt: 5, Priority: 4}}
+		id := job.ID(5000)
+		for b.Loop() {
+			id++
+			w.Add(Job{ID: id, ReadyAt: job.Time(id), Priority: 4})
+		}
+	})
+}
