@@ -67,11 +67,11 @@ func (a *app) superviseAgent(ctx context.Context, u *selfUpdateConfig, log *slog
 	return ctx, true, err
 }
 
-// versionCheckTimeout is how long a program has to say its version.
+// versionCheckTimeout is how long a new binary may take to print its version.
 const versionCheckTimeout = 30 * time.Second
 
-// rejectDowngrade returns an error for a program that is an older version of this one, or does not say which
-// it is. A build without a version is neither older nor newer.
+// rejectDowngrade returns an error if the program at path is older than this one or does not report
+// its version. Development builds are not compared.
 func rejectDowngrade(ctx context.Context, path string) error {
 	ctx, cancel := context.WithTimeout(ctx, versionCheckTimeout)
 	defer cancel()

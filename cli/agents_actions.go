@@ -8,7 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
-	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -105,7 +105,7 @@ func newAgentsCordonCmd(a *app) *cobra.Command {
 				text += untilText(ag.Cordoned.Until)
 			}
 			if ag.Load != nil && ag.Load.Held > 0 {
-				text += "; it has " + output.Pluralize(ag.Load.Held, "job") + " left"
+				text += "; it has " + textutil.Plural(ag.Load.Held, "job") + " left"
 			}
 			return text
 		},
@@ -150,7 +150,7 @@ that is away is told when it comes back, unless its process has ended by then.` 
 		resultText: func(ag *client.Agent) string {
 			switch {
 			case ag.Order != nil && ag.Load != nil && ag.Load.Held > 0:
-				return "does so after its last job; it has " + output.Pluralize(ag.Load.Held, "job") + " left"
+				return "does so after its last job; it has " + textutil.Plural(ag.Load.Held, "job") + " left"
 			case ag.Order != nil && ag.Status.Offline():
 				return "is away; it is told when it comes back"
 			case ag.Status == job.AgentLeft:

@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -52,7 +53,7 @@ func (a *app) awaitDrained(ctx context.Context, ids []string) error {
 			a.out.Statusf("all are drained\n")
 			return nil
 		}
-		if text := output.Pluralize(left, "agent") + " drain, with " + output.Pluralize(jobs, "job") + " left\n"; text != before {
+		if text := textutil.Plural(left, "agent") + " drain, with " + textutil.Plural(jobs, "job") + " left\n"; text != before {
 			a.out.Statusf("%s", text)
 			before = text
 		}

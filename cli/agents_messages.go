@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -50,7 +51,7 @@ func newAgentsListenCmd(a *app) *cobra.Command {
 					return err
 				}
 				if m.Missing > 0 {
-					a.out.Notef("… %s missing here\n", output.Pluralize(m.Missing, "message"))
+					a.out.Notef("… %s missing here\n", textutil.Plural(m.Missing, "message"))
 				}
 				switch text := string(m.Data) + string(m.DataBytes); {
 				case a.out.JSON:

@@ -17,7 +17,7 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// app is what all commands share: the streams, and the persistent flags.
+// app holds what all commands share: the standard streams, the environment and the global flags.
 type app struct {
 	in     io.Reader
 	out    *output.Printer
@@ -42,7 +42,7 @@ func newApp(env Env) *app {
 	return a
 }
 
-// newClient speaks with the node that flags and environment name.
+// newClient returns a client configured from the global flags and the environment.
 func (a *app) newClient() (*client.Client, error) {
 	token, err := a.token()
 	if err != nil {
@@ -55,7 +55,7 @@ func (a *app) newClient() (*client.Client, error) {
 	return c, nil
 }
 
-// nodeAddrs are the addresses that flags and environment name.
+// nodeAddrs returns the node addresses from --addr or ORRERY_ADDR, or the default address.
 func (a *app) nodeAddrs() []string {
 	if len(a.addrs) > 0 {
 		return a.addrs
@@ -66,14 +66,14 @@ func (a *app) nodeAddrs() []string {
 	return []string{client.DefaultAddr}
 }
 
-// activeNamespace is the namespace that flag or environment name, "" for the default one.
+// activeNamespace returns the namespace from --namespace or ORRERY_NAMESPACE, or "" for the default
+// namespace.
 func (a *app) activeNamespace() string { return cmp.Or(a.namespace, a.getenv("ORRERY_NAMESPACE")) }
 
-// tokenPath is the file that holds the token, "" when none is named.
+// tokenPath returns the token file from --token-file or ORRERY_TOKEN_FILE, or "".
 func (a *app) tokenPath() string { return cmp.Or(a.tokenFile, a.getenv("ORRERY_TOKEN_FILE")) }
 
-// token comes from the flag, the file that the environment names, or the
-// environment; "" when there is none.
+// token returns the token from the token file, or else from ORRERY_TOKEN. It may be empty.
 func (a *app) token() (string, error) {
 	if file := a.tokenPath(); file != "" {
 		secret, err := token.ReadFirst(file)
@@ -86,7 +86,8 @@ func (a *app) token() (string, error) {
 	return strings.TrimSpace(a.getenv("ORRERY_TOKEN")), nil
 }
 
-// nodeToken is token for a command that runs a node, whose first one may have to be made.
+// nodeToken is like token, but explains how to create a missing token file. It is for commands that
+// run a node.
 func (a *app) nodeToken() (string, error) {
 	file := a.tokenPath()
 	if _, err := os.Stat(file); file != "" && errors.Is(err, fs.ErrNotExist) {
@@ -96,7 +97,7 @@ func (a *app) nodeToken() (string, error) {
 	return a.token()
 }
 
-// caFilePath, pinned and isInsecure are what flags and environment say of TLS.
+// caFilePath returns the CA certificate file from --ca-file or ORRERY_CA_FILE.
 func (a *app) caFilePath() string { return cmp.Or(a.caFile, a.getenv("ORRERY_CA_FILE")) }
 
 func (a *app) keyPins() []string {

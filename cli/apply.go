@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// readDefinitions reads the schedules or types in all files; what names which. A name may be defined
-// only once.
+// readDefinitions reads the schedules or job types in files and rejects duplicate names. what is
+// "schedule" or "type".
 func (a *app) readDefinitions(files []string, what string) ([]definitions.Definition, error) {
 	if len(files) == 0 {
 		return nil, exit.Usagef("which file? Give -f FILE, or -f - for stdin")

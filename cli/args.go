@@ -10,7 +10,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// argRange checks the number of arguments; usage says in words what is wanted.
+// argRange accepts from least to most arguments; a negative most is unlimited. usage describes the
+// arguments in the error.
 func argRange(least, most int, usage string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) >= least && (most < 0 || len(args) <= most) {
@@ -25,10 +26,10 @@ func argRange(least, most int, usage string) cobra.PositionalArgs {
 	}
 }
 
-// noArgs is the check of commands that take no arguments.
+// noArgs rejects any arguments.
 func noArgs() cobra.PositionalArgs { return argRange(0, 0, "no arguments") }
 
-// requireNameArg checks that there is an argument before the dash.
+// requireNameArg requires at least one argument before "--".
 func requireNameArg(usage string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if dash := cmd.ArgsLenAtDash(); dash >= 0 {

@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -60,7 +61,7 @@ func (a *app) backup(ctx context.Context, c *client.Client, path string) error {
 	case a.out.JSON:
 		return a.out.PrintJSON(map[string]any{"file": path, "bytes": info.Size, "anomalies": info.Anomalies})
 	}
-	a.out.Printf("%s in %s after %s\n", output.FormatBytes(info.Size), path, output.FormatElapsed(time.Since(began)))
+	a.out.Printf("%s in %s after %s\n", textutil.FormatBytes(info.Size), path, output.FormatElapsed(time.Since(began)))
 	a.warnAnomalies(info.Anomalies)
 	return nil
 }
@@ -113,7 +114,7 @@ func (a *app) restore(ctx context.Context, c *client.Client, path string, yes, p
 			return err
 		}
 		question := fmt.Sprintf("Everything in cluster %s (%s, applied up to %d) will be replaced with the %s of %s from %s. Go on?",
-			cmp.Or(cl.ClusterID, "without a name"), output.Pluralize(len(cl.Servers), "node"), cl.Applied, output.FormatBytes(info.Size()), path, info.ModTime().Format(time.DateTime))
+			cmp.Or(cl.ClusterID, "without a name"), textutil.Plural(len(cl.Servers), "node"), cl.Applied, textutil.FormatBytes(info.Size()), path, info.ModTime().Format(time.DateTime))
 		if err := a.confirm(ctx, question); err != nil {
 			return err
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -134,7 +135,7 @@ func batchProgressText(b *client.Batch) string {
 	if b.Progress.Total == 0 {
 		return "no jobs"
 	}
-	return fmt.Sprintf("%d of %s, %.4g %%", b.Progress.Ended, output.Pluralize(b.Progress.Total, "job"), b.Progress.Percent)
+	return fmt.Sprintf("%d of %s, %.4g %%", b.Progress.Ended, textutil.Plural(b.Progress.Total, "job"), b.Progress.Percent)
 }
 
 // stateCountsText is "3 completed, 1 failed".
@@ -203,10 +204,10 @@ func (a *app) waitBatch(ctx context.Context, c *client.Client, id job.ID) error 
 	}
 	bad := b.Progress.Ended - b.Jobs[job.Completed]
 	if b.State == job.BatchSucceeded {
-		a.out.Statusf("batch %d succeeded after %s, with %s\n", id, output.FormatElapsed(b.EndedAt.Sub(b.CreatedAt).Duration()), output.Pluralize(b.Progress.Total, "job"))
+		a.out.Statusf("batch %d succeeded after %s, with %s\n", id, output.FormatElapsed(b.EndedAt.Sub(b.CreatedAt).Duration()), textutil.Plural(b.Progress.Total, "job"))
 		return nil
 	}
-	e := &exit.Error{Code: exit.JobFailed, Text: fmt.Sprintf("batch %d %s: %d of %s did not complete", id, b.State, bad, output.Pluralize(b.Progress.Total, "job"))}
+	e := &exit.Error{Code: exit.JobFailed, Text: fmt.Sprintf("batch %d %s: %d of %s did not complete", id, b.State, bad, textutil.Plural(b.Progress.Total, "job"))}
 	if b.State == job.BatchFailed && bad > 0 {
 		e.Hint = fmt.Sprintf("`orrery job ls --batch %d --state failed,timed_out,cancelled,expired` lists them; retried with success, they let the batch succeed", id)
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
-	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -122,7 +122,7 @@ func (a *app) createBatch(ctx context.Context, f *batchCreateFlags, args []strin
 	case f.quiet:
 		a.out.Printf("%d\n", b.ID)
 	case !a.out.JSON:
-		a.out.Printf("batch %d %s, with %s\n", b.ID, batchStatePhrase(last.State), output.Pluralize(last.Progress.Total, "job"))
+		a.out.Printf("batch %d %s, with %s\n", b.ID, batchStatePhrase(last.State), textutil.Plural(last.Progress.Total, "job"))
 	}
 	if f.wait || !a.out.JSON && !f.quiet {
 		a.warnStuckBatch(ctx, c, last)
@@ -164,7 +164,7 @@ func (a *app) addRemainingJobs(ctx context.Context, c *client.Client, id job.ID,
 // partialBatchError is the error of a batch that has got only some of its jobs.
 func partialBatchError(id job.ID, n int, err error) error {
 	return exit.Failuref(fmt.Sprintf("it is open, and `orrery batch cancel %d` ends it; or add the rest, and `orrery batch close %d`", id, id),
-		"batch %d has only the first %s: %s", id, output.Pluralize(n, "job"), err)
+		"batch %d has only the first %s: %s", id, textutil.Plural(n, "job"), err)
 }
 
 func newBatchAddCmd(a *app) *cobra.Command {
@@ -196,7 +196,7 @@ A program that "exec" runs as a job of a batch may add to it after it was closed
 				}
 				switch {
 				case err != nil && before > 0:
-					return exit.Failuref("the others were not added", "only the first %s were added: %s", output.Pluralize(before, "job"), err)
+					return exit.Failuref("the others were not added", "only the first %s were added: %s", textutil.Plural(before, "job"), err)
 				case err != nil:
 					return err
 				}
@@ -205,7 +205,7 @@ A program that "exec" runs as a job of a batch may add to it after it was closed
 			if err != nil {
 				return err
 			}
-			return a.out.PrintResult(b, "%s added; batch %d %s, with %s\n", output.Pluralize(from.jobsRead, "job"), id, batchStatePhrase(b.State), output.Pluralize(b.Progress.Total, "job"))
+			return a.out.PrintResult(b, "%s added; batch %d %s, with %s\n", textutil.Plural(from.jobsRead, "job"), id, batchStatePhrase(b.State), textutil.Plural(b.Progress.Total, "job"))
 		},
 	}
 	f.register(cmd)

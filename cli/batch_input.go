@@ -40,7 +40,7 @@ type submissionReader struct {
 	file       io.Closer
 	reader     *bufio.Reader
 	lineNumber int
-	// jobsRead is how many jobs were read; done means that these are all.
+	// jobsRead counts the jobs returned so far. eof is set once the input is exhausted.
 	jobsRead int
 	eof      bool
 }

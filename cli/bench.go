@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/cli/internal/gctune"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
@@ -252,7 +253,7 @@ at a time, then as many as the cluster can do.`,
 			if a.out.JSON {
 				return a.out.PrintJSON(rep)
 			}
-			a.out.Printf("%s runs/s: %s runs of %s\n", output.FormatThousands(int64(rep.Rate)), output.FormatThousands(int64(rep.Runs)), output.Pluralize(int64(rep.Steps), "step"))
+			a.out.Printf("%s runs/s: %s runs of %s\n", output.FormatThousands(int64(rep.Rate)), output.FormatThousands(int64(rep.Runs)), textutil.Plural(int64(rep.Steps), "step"))
 			a.out.Printf("one run alone takes %.3g ms (p50), %.3g ms (p99)\n", rep.P50, rep.P99)
 			return a.out.Err()
 		},

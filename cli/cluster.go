@@ -11,6 +11,7 @@ import (
 
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -67,9 +68,9 @@ func (a *app) showCluster(cl *client.Cluster, now time.Time) error {
 	case name == "":
 		a.out.Printf("node %s belongs to no cluster yet\n", cl.Node)
 	case cl.Leader == "":
-		a.out.Printf("cluster %s, %s, no leader\n", name, output.Pluralize(len(cl.Servers), "node"))
+		a.out.Printf("cluster %s, %s, no leader\n", name, textutil.Plural(len(cl.Servers), "node"))
 	default:
-		a.out.Printf("cluster %s, %s, %s leads in term %d\n", name, output.Pluralize(len(cl.Servers), "node"), cl.Leader, cl.Term)
+		a.out.Printf("cluster %s, %s, %s leads in term %d\n", name, textutil.Plural(len(cl.Servers), "node"), cl.Leader, cl.Term)
 	}
 	members := knownMembers(cl)
 	if len(members) > 0 && name != "" {
@@ -115,7 +116,7 @@ func membersTable(w io.Writer, members []client.Member, now time.Time) *output.T
 			lag = fmt.Sprint(m.Lag)
 		}
 		if m.Memory != nil {
-			memory = output.FormatBytes(m.Memory.Used) + " of " + output.FormatBytes(m.Memory.Limit)
+			memory = textutil.FormatBytes(m.Memory.Used) + " of " + textutil.FormatBytes(m.Memory.Limit)
 		}
 		t.AddRow(m.ID, memberRole(m), memberState(m), m.Address, m.HTTP, m.Version, applied, lag, memory, output.FormatAge(m.LastContact, now))
 	}
@@ -148,7 +149,7 @@ func memberState(m client.Member) string {
 
 func snapshotProgressText(in *client.Installing) string {
 	if in.Size <= 0 {
-		return output.FormatBytes(in.Bytes)
+		return textutil.FormatBytes(in.Bytes)
 	}
 	return fmt.Sprintf("%d%%", 100*in.Bytes/in.Size)
 }
@@ -181,7 +182,7 @@ func clusterWarnings(cl *client.Cluster, members []client.Member, now time.Time)
 	case cl.ClusterID == "":
 		say("%s", cmp.Or(cl.Waiting, "it waits for the other nodes, or for one to let it join; its log says whom it waits for"))
 	case cl.Leader == "":
-		say("there is no leader: nothing can be recorded until %d of the %s reach each other; start those that are down", majority, output.Pluralize(voters, "voter"))
+		say("there is no leader: nothing can be recorded until %d of the %s reach each other; start those that are down", majority, textutil.Plural(voters, "voter"))
 		say("when all came back with other addresses, start one again with --join and the address of another")
 		say("when that many are gone for good: `orrery cluster recover --help`")
 	case stale:
@@ -194,9 +195,9 @@ func clusterWarnings(cl *client.Cluster, members []client.Member, now time.Time)
 	for _, m := range members {
 		switch {
 		case m.Installing != nil && m.Installing.Size > 0:
-			say("%s receives a copy of the database: %s of %s", m.ID, output.FormatBytes(m.Installing.Bytes), output.FormatBytes(m.Installing.Size))
+			say("%s receives a copy of the database: %s of %s", m.ID, textutil.FormatBytes(m.Installing.Bytes), textutil.FormatBytes(m.Installing.Size))
 		case m.Installing != nil:
-			say("%s receives a copy of the database: %s so far", m.ID, output.FormatBytes(m.Installing.Bytes))
+			say("%s receives a copy of the database: %s so far", m.ID, textutil.FormatBytes(m.Installing.Bytes))
 		case m.State == "stopping":
 			say("%s is stopping", m.ID)
 		case m.State == "stopped":

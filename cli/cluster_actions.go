@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/cli/internal/exit"
-	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -41,7 +41,7 @@ A beginning of the id is enough when no other has it.`,
 			if err != nil {
 				return err
 			}
-			return a.out.PrintResult(cl, "%s is no member any more; %s left\n", m.ID, output.Pluralize(len(cl.Servers), "node"))
+			return a.out.PrintResult(cl, "%s is no member any more; %s left\n", m.ID, textutil.Plural(len(cl.Servers), "node"))
 		}),
 	}
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "don't ask")
@@ -191,12 +191,12 @@ func verificationError(v *client.Verification) error {
 			"no node that has answered has a sound database")
 	case len(v.Faults) > 0:
 		return exit.Failuref("if a majority of the nodes is healthy and agrees, stop such a node, check its disk, move its db directory aside and start it again: it gets a copy from the leader",
-			"the database of %s is not sound", output.Pluralize(len(v.Faults), "node"))
+			"the database of %s is not sound", textutil.Plural(len(v.Faults), "node"))
 	case !v.Equal:
 		return exit.Failuref("no majority agrees, so nothing was changed; keep all data directories, start any voters that are down, and verify again",
 			"the nodes do not hold the same")
 	case len(v.Missing) > 0:
-		return exit.Failuref("`orrery cluster status` says how they are", "%s did not answer; the others hold the same", output.Pluralize(len(v.Missing), "node"))
+		return exit.Failuref("`orrery cluster status` says how they are", "%s did not answer; the others hold the same", textutil.Plural(len(v.Missing), "node"))
 	}
 	return nil
 }

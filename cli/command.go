@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// asGroup makes cmd a command that only holds others: alone it shows its help, and
-// of a word that it does not know it says which are near.
+// asGroup makes cmd a container for subcommands. Without arguments it prints its help, and for an
+// unknown subcommand it suggests similar ones.
 func asGroup(cmd *cobra.Command) *cobra.Command {
 	cmd.Args = cobra.ArbitraryArgs
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -23,7 +23,7 @@ func asGroup(cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// forEach does something to each of several things that a command names, up to the first error.
+// forEach creates a client and calls do for each item of list. It stops at the first error.
 func forEach[T any](ctx context.Context, a *app, list []T, do func(context.Context, *client.Client, T) error) error {
 	c, err := a.newClient()
 	if err != nil {
@@ -37,7 +37,7 @@ func forEach[T any](ctx context.Context, a *app, list []T, do func(context.Conte
 	return nil
 }
 
-// filteredSuffix is " like that" when flags narrowed a list.
+// filteredSuffix returns the end of an "empty list" note: " like that" if any flag was given.
 func filteredSuffix(cmd *cobra.Command) string {
 	if cmd.Flags().NFlag() > 0 {
 		return " like that"

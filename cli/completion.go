@@ -16,8 +16,8 @@ import (
 // completionTimeout bounds how long a shell waits for names.
 const completionTimeout = 2 * time.Second
 
-// completer lists what an argument may be that begins like prefix, with a description of each.
-// It may list others too.
+// completer lists candidates for an argument that starts with prefix. It may include others, which
+// are filtered out.
 type completer func(ctx context.Context, c *client.Client, prefix string) ([]cobra.Completion, error)
 
 // completionFunc completes arguments with what a node knows, up to most of them on one command
@@ -234,7 +234,7 @@ func completeSchedules(ctx context.Context, c *client.Client, prefix string) ([]
 	})
 }
 
-// completeTypes are the types of which something is said, and those that agents handle.
+// completeTypes lists the registered job types and those that agents handle.
 func completeTypes(ctx context.Context, c *client.Client, prefix string) (list []cobra.Completion, err error) {
 	seen := map[string]bool{}
 	add := func(name string) {

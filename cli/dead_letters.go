@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -68,13 +69,13 @@ func (a *app) showDeadLetters(d *client.DeadLetters, now time.Time) error {
 		return err
 	}
 	if d.MoreGroups > 0 {
-		a.out.Printf("and %s with fewer\n", output.Pluralize(d.MoreGroups, "group"))
+		a.out.Printf("and %s with fewer\n", textutil.Plural(d.MoreGroups, "group"))
 	}
 	atLeast := ""
 	if d.AtLeast {
 		atLeast = "at least "
 	}
-	a.out.Printf("\n%s%s; the newest:\n", atLeast, output.Pluralize(d.Total, "dead letter"))
+	a.out.Printf("\n%s%s; the newest:\n", atLeast, textutil.Plural(d.Total, "dead letter"))
 	t = a.out.NewTable("ID", "TYPE", "QUEUE", "TRY", "AGE", "ERROR")
 	for _, j := range d.Jobs {
 		t.AddRow(j.ID, j.Type, j.Queue, attemptCountText(j), output.FormatAge(j.FinishedAt, now), failureText(j.Error))
@@ -202,10 +203,10 @@ func (a *app) changeDeadLetters(cmd *cobra.Command, f deadLetterFlags, args []st
 		case f.dryRun && a.out.JSON:
 			return a.out.PrintJSON(n)
 		case f.dryRun || n.Matched == 0:
-			a.out.Printf("%s would be %s\n", output.Pluralize(n.Matched, "dead letter"), all)
+			a.out.Printf("%s would be %s\n", textutil.Plural(n.Matched, "dead letter"), all)
 			return nil
 		}
-		question := fmt.Sprintf("%s will be %s. Go on?", output.Pluralize(n.Matched, "dead letter"), all)
+		question := fmt.Sprintf("%s will be %s. Go on?", textutil.Plural(n.Matched, "dead letter"), all)
 		if err := a.confirm(cmd.Context(), question); err != nil {
 			return err
 		}
@@ -221,7 +222,7 @@ func (a *app) changeDeadLetters(cmd *cobra.Command, f deadLetterFlags, args []st
 	if a.out.JSON {
 		return a.out.PrintJSON(n)
 	}
-	a.out.Printf("%s %s\n", output.Pluralize(n.Changed, "dead letter"), done)
+	a.out.Printf("%s %s\n", textutil.Plural(n.Changed, "dead letter"), done)
 	if missed := int64(len(ids)) - n.Changed; missed > 0 {
 		return exit.Failuref("`orrery dead ls` shows what there is", "%d of %d are no dead letters (any more)", missed, len(ids))
 	}

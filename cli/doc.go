@@ -1,11 +1,20 @@
-// Package cli is the command line of Orrery: one file per command, on top of the
-// packages server (for commands that run a node), agent (for those that run an
-// agent) and client (for all others, which speak with a running node).
+// Package cli implements the orrery command. Main runs it as a process, and Run runs one command
+// line with the given streams and environment.
 //
-// Main is what the program's main function calls. Run is the same without the
-// process around it: arguments, streams and environment come in, an exit code
-// comes out; tests use it.
+// Each command is defined in the file named after it, such as job_submit.go or queue.go.
+// Subcommands that change a resource are often in RESOURCE_actions.go. The shared files are:
 //
-// How commands speak is decided in output.go, what their exit codes mean in
-// exit.go.
+//   - root.go: the command tree and the global flags
+//   - app.go: state shared by all commands, and the client configuration
+//   - command.go: building blocks for show and delete commands
+//   - args.go, input.go, apply.go: arguments, payloads, prompts and definition files
+//   - errors.go, hints.go, suggestions.go: error messages, hints and "did you mean"
+//   - completion.go: shell completion
+//   - node.go, daemon.go, signals.go: running a node or an agent as a process
+//
+// The packages in cli/internal provide formatting (output), exit codes (exit), flag values
+// (flagtypes), server configuration (config), YAML definitions (definitions) and garbage collector
+// tuning (gctune), and implement the larger commands (bench, conformance, demo, filecopy, top).
+//
+// Script tests that run the real program are in testdata/cli at the root of the repository.
 package cli

@@ -15,22 +15,22 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// reportError tells what went wrong and returns the exit code. scoped makes the commands in a hint
-// such as work.
-func reportError(w io.Writer, err error, scoped func(string) string) int {
+// reportError prints err with its hint and returns the exit code. rewriteHint rewrites the hint; see
+// app.rewriteHint.
+func reportError(w io.Writer, err error, rewriteHint func(string) string) int {
 	if err == nil {
 		return exit.OK
 	}
 	if e, ok := errors.AsType[*exit.Error](err); ok {
 		if e.Text != "" {
-			printError(w, e.Text, scoped(e.Hint))
+			printError(w, e.Text, rewriteHint(e.Hint))
 		}
 		return e.Code
 	}
 	if e, ok := errors.AsType[*client.Error](err); ok {
 		// What was being done stands before the answer of the node.
 		prefix, _ := strings.CutSuffix(err.Error(), e.Error())
-		printError(w, prefix+e.Message(), scoped(clientErrorHint(e)))
+		printError(w, prefix+e.Message(), rewriteHint(clientErrorHint(e)))
 		if e.Kind() == job.Invalid && e.Status <= http.StatusBadRequest {
 			return exit.Usage // only the node knew that it is wrong
 		}

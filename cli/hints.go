@@ -50,8 +50,8 @@ func rewriteRequestsAsCommands(text string) string {
 	return text
 }
 
-// rewriteHint has an advice name commands instead of requests, and these work in the namespace of
-// the flag. One of the environment is there for them as well.
+// rewriteHint replaces API requests in text with the equivalent commands, and adds --namespace to
+// them if that flag was given.
 func (a *app) rewriteHint(text string) string {
 	text = rewriteRequestsAsCommands(text)
 	if a.namespace == "" {

@@ -15,8 +15,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// readInput reads what --payload and the like name: "-" is stdin, "@name" a file,
-// anything else is the text itself. More than most bytes are refused.
+// readInput resolves a flag value such as --payload: "-" reads stdin, "@name" reads a file, and
+// anything else is returned as is. It rejects files and stdin longer than most bytes.
 func (a *app) readInput(text string, most int64) ([]byte, error) {
 	var from io.Reader
 	switch {
@@ -46,7 +46,7 @@ func registerPayloadFlag(cmd *cobra.Command, to *string) {
 	cmd.Flags().StringVar(to, "payload", "", "another payload as `JSON`, @FILE, or - for stdin")
 }
 
-// readPayload reads what --payload says, nil when it was not given.
+// readPayload returns the JSON from --payload, or nil if the flag was not given.
 func (a *app) readPayload(cmd *cobra.Command, text string) (any, error) {
 	if !cmd.Flags().Changed("payload") {
 		return nil, nil
@@ -69,7 +69,7 @@ func checkJSON(b []byte) error {
 	return json.Unmarshal(b, &v)
 }
 
-// confirm asks a yes-or-no question; anything but yes is an error.
+// confirm prompts the user and returns an error unless the answer is yes.
 func (a *app) confirm(ctx context.Context, question string) error {
 	if f, ok := a.in.(interface{ Fd() uintptr }); ok && f != nil && !output.IsTerminal(a.in) {
 		return exit.Usagef("%s Nobody can answer here", question).

@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -97,9 +98,9 @@ func (a *app) runBulkOperation(ctx context.Context, f *bulkFlags, b client.Bulk,
 // matchedJobsText is how many jobs a preview has found, for people.
 func matchedJobsText(p *client.Preview) string {
 	if p.AtLeast {
-		return "at least " + output.Pluralize(p.Matched, "job")
+		return "at least " + textutil.Plural(p.Matched, "job")
 	}
-	return output.Pluralize(p.Matched, "job")
+	return textutil.Plural(p.Matched, "job")
 }
 
 // operationPollWait is how long a node is asked to wait for the end of an operation, and between
@@ -128,7 +129,7 @@ func (a *app) followOperation(ctx context.Context, c *client.Client, o *client.O
 	if a.out.JSON {
 		return a.out.PrintJSON(o)
 	}
-	a.out.Printf("%s %s%s\n", output.Pluralize(o.Done, "job"), done, skippedJobsText(o))
+	a.out.Printf("%s %s%s\n", textutil.Plural(o.Done, "job"), done, skippedJobsText(o))
 	return operationError(o)
 }
 

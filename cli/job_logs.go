@@ -6,6 +6,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -50,7 +51,7 @@ func (a *app) followLog(ctx context.Context, c *client.Client, id job.ID) error 
 
 func (a *app) showLog(ctx context.Context, c *client.Client, id job.ID, opts client.LogOptions, raw bool) error {
 	opts.OnGap = func(cut client.LogCut) {
-		a.out.Notef("… %s of %d bytes are missing here\n", output.Pluralize(cut.Lines, "line"), cut.Bytes)
+		a.out.Notef("… %s of %d bytes are missing here\n", textutil.Plural(cut.Lines, "line"), cut.Bytes)
 	}
 	attempt, n := 0, 0
 	for l, err := range c.Logs(ctx, id, opts) {

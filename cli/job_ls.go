@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -128,7 +129,7 @@ func jobNote(j *job.Job, now time.Time) string {
 	case j.State != job.Completed && !j.State.Active() && j.Error != nil:
 		return j.Error.Message
 	case j.Lost > 0:
-		return output.Pluralize(j.Lost, "attempt") + " lost"
+		return textutil.Plural(j.Lost, "attempt") + " lost"
 	}
 	return ""
 }

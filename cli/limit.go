@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -154,7 +155,7 @@ func (a *app) showLimit(l *client.Limit, now time.Time) error {
 	if u := l.Use; u != nil {
 		running, waiting, next = limitRunningText(u), limitWaitingText(u), output.DurationOrEmpty(u.StartsIn)
 		for _, x := range u.Turns {
-			turns = append(turns, fmt.Sprintf("%s: %s with agents, weight %d", x.Queue, output.Pluralize(x.Jobs, "job"), x.Weight))
+			turns = append(turns, fmt.Sprintf("%s: %s with agents, weight %d", x.Queue, textutil.Plural(x.Jobs, "job"), x.Weight))
 		}
 	}
 	return a.out.PrintFields(

@@ -8,7 +8,7 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
 )
 
-// Main runs the program and returns its exit code; see heed for what signals do.
+// Main runs the program and returns its exit code; see handleSignals for what signals do.
 func Main() int {
 	builtin.Main()
 	ctx, cancel := context.WithCancelCause(context.Background())

@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -107,7 +108,7 @@ func newOperationCancelCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.out.PrintResult(o, "operation %d is cancelled, with %s changed\n", o.ID, output.Pluralize(o.Done, "job"))
+			return a.out.PrintResult(o, "operation %d is cancelled, with %s changed\n", o.ID, textutil.Plural(o.Done, "job"))
 		}),
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// pauseFlags are those of all commands that pause something.
+// pauseFlags are the flags of the pause and cordon commands.
 type pauseFlags struct {
 	reason               string
 	until, afterDuration time.Time
@@ -24,7 +24,7 @@ func (f *pauseFlags) register(cmd *cobra.Command, with string) {
 	flags.Var(flagtypes.FutureTime(&f.afterDuration), "for", "go on by itself after this `duration`")
 }
 
-// resumeTime is when the pause ends, zero for never.
+// resumeTime returns when the pause ends, or the zero time if it is indefinite.
 func (f *pauseFlags) resumeTime() (time.Time, error) {
 	if !f.until.IsZero() && !f.afterDuration.IsZero() {
 		return time.Time{}, exit.Usagef("give --until or --for, not both")
@@ -32,7 +32,7 @@ func (f *pauseFlags) resumeTime() (time.Time, error) {
 	return cmp.Or(f.until, f.afterDuration), nil
 }
 
-// pauseText says since when something is paused, by whom, when that ends and why.
+// pauseText describes a pause: its age, who requested it, when it ends and why.
 func pauseText(at job.Time, by string, until job.Time, reason string, now time.Time) string {
 	text := output.FormatAge(at, now)
 	if by != "" {

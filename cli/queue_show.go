@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -82,7 +83,7 @@ func (a *app) showQueue(q *client.Queue, now time.Time) error {
 		return err
 	}
 	if q.MoreTurns > 0 {
-		a.out.Notef("and %s whose turns come later\n", output.Pluralize(q.MoreTurns, "tenant"))
+		a.out.Notef("and %s whose turns come later\n", textutil.Plural(q.MoreTurns, "tenant"))
 	}
 	return nil
 }

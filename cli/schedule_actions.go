@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -148,10 +149,10 @@ func (a *app) backfill(ctx context.Context, name string, b client.Backfill, yes 
 		case b.DryRun && a.out.JSON:
 			return a.out.PrintJSON(res)
 		case b.DryRun || res.Count == 0:
-			a.out.Printf("%s would be made%s\n", output.Pluralize(res.Count, "job"), backfillRangeText(res))
+			a.out.Printf("%s would be made%s\n", textutil.Plural(res.Count, "job"), backfillRangeText(res))
 			return nil
 		}
-		if err := a.confirm(ctx, fmt.Sprintf("%s will be made%s. Go on?", output.Pluralize(res.Count, "job"), backfillRangeText(res))); err != nil {
+		if err := a.confirm(ctx, fmt.Sprintf("%s will be made%s. Go on?", textutil.Plural(res.Count, "job"), backfillRangeText(res))); err != nil {
 			return err
 		}
 	}
@@ -162,7 +163,7 @@ func (a *app) backfill(ctx context.Context, name string, b client.Backfill, yes 
 	case a.out.JSON:
 		return a.out.PrintJSON(res)
 	}
-	a.out.Printf("%s made%s\n", output.Pluralize(len(res.Jobs), "job"), backfillRangeText(res))
+	a.out.Printf("%s made%s\n", textutil.Plural(len(res.Jobs), "job"), backfillRangeText(res))
 	if n := len(res.Jobs); n > 0 {
 		a.out.Notef("jobs %d to %d; `orrery schedule show %s` says how many have not ended\n", res.Jobs[0], res.Jobs[n-1], name)
 	}

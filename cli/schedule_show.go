@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -147,7 +148,7 @@ func openJobsText(s *client.Schedule) string {
 	for _, id := range s.OpenJobs[max(0, len(s.OpenJobs)-most):] {
 		ids = append(ids, id.String())
 	}
-	text := fmt.Sprintf("%s: %s", output.Pluralize(s.Open, "job"), strings.Join(ids, ", "))
+	text := fmt.Sprintf("%s: %s", textutil.Plural(s.Open, "job"), strings.Join(ids, ", "))
 	if n := s.Open - int64(len(ids)); n > 0 {
 		text += fmt.Sprintf(" and %d more", n)
 	}

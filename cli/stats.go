@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/cli/internal/top"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -43,7 +43,7 @@ func (a *app) showTypeStats(types []client.TypeStats, more int, all *client.Type
 		return err
 	}
 	if more > 0 {
-		a.out.Notef("and %s with less to do\n", output.Pluralize(more, "type"))
+		a.out.Notef("and %s with less to do\n", textutil.Plural(more, "type"))
 	}
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/internal/yamldoc"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
@@ -100,7 +101,7 @@ func (a *app) checkWorkflow(cmd *cobra.Command, c *client.Client, f *workflowFil
 		fmt.Fprintf(&b, "%s:%d:%d: %s\n", f.path, p.Line, p.Column, p.Message)
 	}
 	a.out.Notef("%s", b.String())
-	return check, exit.Failuref("", "%s has %s", f.path, output.Pluralize(int64(len(check.Problems)), "problem"))
+	return check, exit.Failuref("", "%s has %s", f.path, textutil.Plural(len(check.Problems), "problem"))
 }
 
 func newWorkflowApplyCmd(a *app) *cobra.Command {
@@ -181,7 +182,7 @@ func newWorkflowValidateCmd(a *app) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				a.out.Statusf("%s is good: %s\n", list[i].path, output.Pluralize(int64(len(check.Steps)), "step"))
+				a.out.Statusf("%s is good: %s\n", list[i].path, textutil.Plural(len(check.Steps), "step"))
 			}
 			return nil
 		},
@@ -378,7 +379,7 @@ func (a *app) planRun(cmd *cobra.Command, c *client.Client, name string, input a
 	for _, s := range steps {
 		items := ""
 		if s.Items > 0 {
-			items = fmt.Sprintf("for %s", output.Pluralize(s.Items, "item"))
+			items = fmt.Sprintf("for %s", textutil.Plural(s.Items, "item"))
 		}
 		a.out.Printf("%-6s %-24s %s\n", s.Will, s.ID, s.Reason+items)
 	}

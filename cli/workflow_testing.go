@@ -7,8 +7,8 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
-	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/httpapi"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/workflowtest"
 	"github.com/spf13/cobra"
 )
@@ -61,9 +61,9 @@ what can stand in them.`,
 				}
 			}
 			if failed > 0 {
-				return exit.Failuref("", "%d of %s failed", failed, output.Pluralize(int64(total), "case"))
+				return exit.Failuref("", "%d of %s failed", failed, textutil.Plural(total, "case"))
 			}
-			a.out.Statusf("%s passed\n", output.Pluralize(int64(total), "case"))
+			a.out.Statusf("%s passed\n", textutil.Plural(total, "case"))
 			return nil
 		},
 	}

@@ -166,8 +166,6 @@ func (w *agentPool) disconnect() {
 func (r *benchmark) onJobStart(i int, j *agent.RawJob) {
 	now := r.now()
 	c := r.counters
-	c.started.Add(1)
-	c.firstStart.CompareAndSwap(0, int64(now))
 	if j.Attempt > 1 {
 		c.repeated.Add(1)
 		return

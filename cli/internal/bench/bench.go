@@ -29,8 +29,8 @@ type benchmark struct {
 	counters *counters
 	interval timeRange
 	inflight *inflightLimiter
-	// requestLatency, start and recorded are from a job being due until the answer to the
-	// submission, the call of the handler, and the recorded result.
+	// The latencies run from the time a job is due until the submission is acknowledged, the handler
+	// starts, and the result is recorded.
 	requestLatency, startLatency, resultLatency *latencyHistogram
 
 	sampler *metricsSampler

@@ -36,7 +36,6 @@ func (s *sender) callShared(ctx context.Context, t ticket) error {
 	payload[0], payload[len(payload)-1] = '"', '"'
 	putDigits(payload[1:1+timestampDigits], uint64(max(t.due, 0)))
 	answer, err := r.callConns[s.index%len(r.callConns)].Ask(ctx, fmt.Sprintf("%s-%0*d", r.queue, agentDigits, s.nextAgent()), JobType, payload, 0)
-	r.counters.requests.Add(1)
 	switch {
 	case ctx.Err() != nil:
 		return nil //nolint:nilerr // the time is over

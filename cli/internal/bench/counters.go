@@ -8,20 +8,19 @@ import (
 	"time"
 )
 
-// counters is everything that a measurement counts. Fields that begin with "in"
-// count only what fell into the measured time.
+// counters holds the totals of a benchmark.
 type counters struct {
-	requests, acked, rejected, unknown                atomic.Int64
+	acked, rejected, unknown atomic.Int64
+	// These count only what happened within the measured interval.
 	measuredRequests, measuredAcked, measuredRecorded atomic.Int64
-	// started counts calls of the handler, again those that were not a job's first.
-	started, repeated atomic.Int64
-	// recorded results are those that an agent was told to be; untold those that it was
-	// told to forget, which is the same unless the job is executed again.
-	recorded, notAccepted   atomic.Int64
-	dropped                 atomic.Int64
-	late, unsent, throttled atomic.Int64
-	// firstStart and lastRecorded are times since the measurement's clock began.
-	firstStart, lastRecorded atomic.Int64
+	// repeated counts handler calls for attempts after a job's first.
+	repeated atomic.Int64
+	// recorded and notAccepted count results by their acknowledgment. dropped counts results that
+	// the cluster told an agent to discard; they were recorded too, unless the job runs again.
+	recorded, notAccepted, dropped atomic.Int64
+	late, unsent, throttled        atomic.Int64
+	// lastRecorded is the time of the latest result on the benchmark's clock.
+	lastRecorded atomic.Int64
 
 	mu     sync.Mutex
 	errors map[string]ErrorCount

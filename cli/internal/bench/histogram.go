@@ -42,14 +42,12 @@ func newLatencyHistogram(name string) *latencyHistogram {
 }
 
 // add records a latency. Goroutines that pass different numbers seldom meet.
-func (l *latencyHistogram) add(i int, d time.Duration) { l.addN(i, d, 1) }
-
-func (l *latencyHistogram) addN(i int, d time.Duration, n int64) {
+func (l *latencyHistogram) add(i int, d time.Duration) {
 	s := &l.shards[i%len(l.shards)]
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	// It cannot be out of range.
-	_ = s.h.RecordValues(int64(min(max(d, 0), maxLatency)), n)
+	_ = s.h.RecordValue(int64(min(max(d, 0), maxLatency)))
 }
 
 // merged is everything recorded so far.

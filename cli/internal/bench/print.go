@@ -9,9 +9,10 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
-// PrintReport writes a report for people.
+// PrintReport writes r as text.
 func PrintReport(out *output.Printer, r *Report) error {
 	out.Printf("%s\n\n", reportTitle(r))
 	var err error
@@ -42,9 +43,9 @@ func PrintReport(out *output.Printer, r *Report) error {
 
 // reportTitle says what was measured.
 func reportTitle(r *Report) string {
-	nodes := output.Pluralize(r.Servers, "node")
+	nodes := textutil.Plural(r.Servers, "node")
 	if r.Idle != nil {
-		return fmt.Sprintf("bench %s: %s, held for %s, %s", r.Mode, output.Pluralize(r.Agents, "agent"), formatSeconds(r.Seconds-r.Idle.ConnectSeconds), nodes)
+		return fmt.Sprintf("bench %s: %s, held for %s, %s", r.Mode, textutil.Plural(r.Agents, "agent"), formatSeconds(r.Seconds-r.Idle.ConnectSeconds), nodes)
 	}
 	text := fmt.Sprintf("bench %s: %s, ", r.Mode, nodes)
 	if r.OpenLoop {
@@ -52,18 +53,18 @@ func reportTitle(r *Report) string {
 	} else {
 		text += "closed loop, "
 	}
-	text += output.Pluralize(r.Connections, "connection") + ", "
+	text += textutil.Plural(r.Connections, "connection") + ", "
 	if r.Mode == Calls {
-		return text + fmt.Sprintf("calls with %s, %s", output.FormatBytes(int64(r.Payload)), output.Pluralize(r.Agents, "agent"))
+		return text + fmt.Sprintf("calls with %s, %s", textutil.FormatBytes(int64(r.Payload)), textutil.Plural(r.Agents, "agent"))
 	}
 	if r.Batch > 1 {
 		text += fmt.Sprintf("batches of %d jobs", r.Batch)
 	} else {
 		text += "single jobs"
 	}
-	text += " with " + output.FormatBytes(int64(r.Payload))
+	text += " with " + textutil.FormatBytes(int64(r.Payload))
 	if r.Mode != Submit {
-		text += fmt.Sprintf(", %s with %s", output.Pluralize(r.Agents, "agent"), output.Pluralize(r.Slots, "slot"))
+		text += fmt.Sprintf(", %s with %s", textutil.Plural(r.Agents, "agent"), textutil.Plural(r.Slots, "slot"))
 	}
 	if r.InFlight > 0 {
 		text += fmt.Sprintf(", at most %s in flight", output.FormatThousands(int64(r.InFlight)))
@@ -115,7 +116,7 @@ func printIdleCost(out *output.Printer, i *IdleAgentCost) error {
 		"connected", fmt.Sprintf("in %s, %s per second", formatSeconds(i.ConnectSeconds), output.FormatThousands(int64(i.ConnectRate))),
 		"sessions at the end", output.FormatThousands(i.Sessions),
 		"connections lost", output.FormatThousands(i.Lost),
-		"memory per agent", output.FormatBytes(int64(i.BytesPerAgent))+", Go heap "+output.FormatBytes(int64(i.HeapPerAgent)),
+		"memory per agent", textutil.FormatBytes(int64(i.BytesPerAgent))+", Go heap "+textutil.FormatBytes(int64(i.HeapPerAgent)),
 		"per agent", fmt.Sprintf("%.2f descriptors, %.2f goroutines", i.FDsPerAgent, i.GoroutinesPerAgent),
 		"processors while held", fmt.Sprintf("%.2f", i.CPUs),
 		"messages", fmt.Sprintf("%s, %.2f per agent and second", output.FormatThousands(i.Messages), i.MessagesPerAgent))
@@ -129,8 +130,8 @@ func printNodeUsage(out *output.Printer, r *Report) error {
 		if n.Leader && r.Servers > 1 {
 			name += " (leader)"
 		}
-		t.AddRow(name, fmt.Sprintf("%.2f", n.CPUs), output.FormatBytes(n.After.RSS), output.FormatBytes(n.MaxRSS), n.After.Goroutines, n.After.FDs,
-			output.FormatBytes(n.After.Database), output.FormatBytes(n.After.Log))
+		t.AddRow(name, fmt.Sprintf("%.2f", n.CPUs), textutil.FormatBytes(n.After.RSS), textutil.FormatBytes(n.MaxRSS), n.After.Goroutines, n.After.FDs,
+			textutil.FormatBytes(n.After.Database), textutil.FormatBytes(n.After.Log))
 	}
 	return t.Flush()
 }
@@ -176,8 +177,8 @@ func occurrencesText(n int64) string {
 	return output.FormatThousands(n) + " times"
 }
 
-// ProgressLine shows how far a measurement is, in one line of the terminal. A stream
-// that is no terminal gets nothing.
+// ProgressLine shows the progress of a benchmark on one line of stderr. It prints nothing if stderr
+// is not a terminal.
 type ProgressLine struct {
 	out     *output.Printer
 	enabled bool
@@ -189,6 +190,7 @@ func NewProgressLine(out *output.Printer) *ProgressLine {
 	return &ProgressLine{out: out, enabled: output.IsTerminal(out.Stderr)}
 }
 
+// Update redraws the line.
 func (l *ProgressLine) Update(p Progress) {
 	if !l.enabled {
 		return
@@ -205,7 +207,7 @@ func (l *ProgressLine) Update(p Progress) {
 		text += fmt.Sprintf("  %s waiting", output.FormatThousands(p.Waiting))
 	}
 	if p.Errors > 0 {
-		text += fmt.Sprintf("  %s", output.Pluralize(p.Errors, "error"))
+		text += fmt.Sprintf("  %s", textutil.Plural(p.Errors, "error"))
 	}
 	l.write(text)
 }
@@ -216,7 +218,7 @@ func (l *ProgressLine) write(text string) {
 	l.width = len(text)
 }
 
-// Clear removes the line.
+// Clear erases the line.
 func (l *ProgressLine) Clear() {
 	if l.width > 0 {
 		l.write("")

@@ -76,7 +76,7 @@ type CountCheck struct {
 	Unknown  int64 `json:"unknown"`
 	Rejected int64 `json:"refused"`
 	// Recorded are results that the agents were told to be recorded, NotAccepted those
-	// that came too late, Repeated handlers that were called for a job once more. Untold
+	// that came too late, Repeated handlers that were called for a job once more. Dropped
 	// are results that the agents were told to forget, because the cluster has them: the
 	// answer was lost or overtaken.
 	Recorded    int64 `json:"recorded"`

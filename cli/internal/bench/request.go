@@ -20,8 +20,7 @@ const timestampDigits = 16
 // the digits change: those of the request's id, and the time in each payload.
 type requestTemplate struct {
 	raw []byte
-	// bodyOffset is where the body begins, id where the digits of the id are, stamps where
-	// those of the times are.
+	// Offsets in raw of the body, the digits of the request ID, and the timestamp of each job.
 	bodyOffset       int
 	idOffset         int
 	timestampOffsets []int

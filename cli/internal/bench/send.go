@@ -20,7 +20,7 @@ type sender struct {
 	conn        conn
 	template    *requestTemplate
 	templateKey templateKey
-	agentOffset int // where the form of a call names it; 0 for all
+	agentOffset int // offset of the agent's ID in a call template; 0 when calling all agents
 	sent        uint64
 }
 
@@ -52,7 +52,6 @@ func (s *sender) send(ctx context.Context, t ticket) error {
 	for {
 		s.prepare(t)
 		rep, err := s.conn.do(context.WithoutCancel(ctx), s.template.raw)
-		c.requests.Add(1)
 		now := s.run.now()
 		var pause time.Duration
 		switch {

@@ -1,28 +1,28 @@
-// Package conformance checks an agent, in whatever language, against the agents' protocol
-// (docs/agent-protocol.md): it starts the agent's program, plays the nodes of a cluster
-// over real WebSockets, and watches what comes. `orrery agent conformance` is its command
-// line.
+// Package conformance implements `orrery agent conformance`, which tests an agent in any language
+// against docs/agent-protocol.md. It starts the agent's program and simulates two nodes over real
+// WebSockets.
 //
-// A case is a transcript in the folder cases, written as those of the protocol's
-// documentation, from the agent's side:
+// Each test case is a script in the cases directory:
 //
-//	# What is checked, in a sentence.
+//	# The rule that the case checks.
 //	< {"dispatch": {"job": 1, "fence": 10, "type": "conformance.echo", "payload": "hi"}}
 //	> {"ack": {"job": 1, "fence": 10}}
 //	> {"result": {"job": 1, "fence": 10, "outcome": "completed", "result": "hi"}}
 //
-//	<  the node sends it; what the script leaves out (number, queue, times) is filled in
-//	>  the agent has to send this next of the attempt; other fields may be there too
-//	!  from here on the agent must not send such a message
-//	-- something happens, or is waited for: see the table in events.go
+// The first characters of a line give its meaning:
 //
-// Before the first step the agent is started and welcomed, unless the script does that
-// itself. Heartbeats are answered unless a script takes the leader away.
+//	<  the node sends this message; omitted fields (number, queue, times) get defaults
+//	>  the agent must send this message next for the attempt; extra fields are allowed
+//	!  from here on, the agent must not send a matching message
+//	-- a directive from the table in directives.go
 //
-// What holds in every case is not written in each: rules.go looks at every message, so
-// that an agent that executes before it acknowledges, or leaves an attempt out of a
-// heartbeat, fails wherever that happens.
+// The agent is started and welcomed before the first step, unless the script does that itself.
+// Heartbeats are answered unless the script removes the leader.
 //
-// scripts/sdk-node.sh and scripts/sdk-python.sh play all cases with the SDKs for other
-// languages, so a new case is one that these have to pass, too.
+// session.go runs a script, node.go simulates a node, and match.go compares messages. invariants.go
+// checks every message against the rules that apply in all cases, such as acknowledging a job
+// before executing it.
+//
+// The Python and Node.js SDKs must pass every case too; see scripts/sdk-python.sh and
+// scripts/sdk-node.sh.
 package conformance

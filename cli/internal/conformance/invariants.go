@@ -29,18 +29,19 @@ type invariants struct {
 	slots    int
 	attempts map[wire.HeldAttempt]*attempt
 	calls    map[uint64]*call
-	// lastNumber is the greatest that was sent, numbers all of them; seen is the agent's newest.
+	// lastNumber is the highest message number sent, and sentNumbers holds all of them. lastSeen is the
+	// highest one that the agent has reported.
 	lastNumber  uint64
 	sentNumbers map[uint64]bool
 	lastSeen    uint64
 
-	// lease and margin are what the agent was told. A shorter lease takes the place of the
-	// longer with the next heartbeat that is answered.
+	// lease and margin come from the welcome. A shorter lease waits in nextLease until the next
+	// heartbeat is answered.
 	lease, margin, nextLease time.Duration
 	// previousLeaseEnd is the end of a longer lease that was granted before.
 	previousLeaseEnd time.Time
-	// grantedAt is when the list came that was answered last, resumed when the process went on
-	// after it had been stopped.
+	// grantedAt is when the last answered heartbeat arrived. resumedAt is when the process was
+	// continued after SIGSTOP.
 	grantedAt, resumedAt time.Time
 }
 
@@ -50,13 +51,12 @@ type attempt struct {
 	dispatchedAt    time.Time
 	lease, timeout  time.Duration
 	acked, rejected bool
-	reported        bool
 	cancelled       bool
 	// lost means that its lease has ended, or that it may have been lost on its way: nobody
 	// expects it in a list any more.
 	lost bool
 	// closedByNumber is the number by which the agent has read that the attempt is not its own any more,
-	// or is recorded; 0 while it is neither. Dropped is since when, if it was taken away.
+	// or is recorded; 0 while it is neither. droppedAt is since when, if it was taken away.
 	closedByNumber uint64
 	droppedAt      time.Time
 	// lastLogSeq is the number of its last line.
@@ -84,8 +84,6 @@ func (r *invariants) nextNumber() uint64 {
 func attemptName(h wire.HeldAttempt) string {
 	return fmt.Sprintf("job %d with fence %d", h.Job, h.Fence)
 }
-
-func formatAttempt(job, fence any) string { return fmt.Sprintf("job %v with fence %v", job, fence) }
 
 // recordSent notes what the node is about to send.
 func (r *invariants) recordSent(m *wire.Message, now time.Time) {
@@ -203,7 +201,6 @@ func maxTime(a, b time.Time) time.Time {
 // check looks at what the agent has sent.
 func (r *invariants) check(m *message, now time.Time) *Violation {
 	w := &m.wire
-	of := func(job, fence any) string { return formatAttempt(job, fence) }
 	switch {
 	case w.Hello != nil:
 		return r.checkHeldList(m, w.Hello.Held, w.Hello.Outbox, w.Hello.Seen, now)
@@ -222,7 +219,7 @@ func (r *invariants) check(m *message, now time.Time) *Violation {
 	case w.Log != nil:
 		return r.checkLog(m, w.Log)
 	case w.Result != nil:
-		return r.checkResult(m, w.Result, of(w.Result.Job, w.Result.Fence))
+		return r.checkResult(m, w.Result)
 	case w.Chunk != nil && w.Chunk.Job != 0:
 		return r.checkHandlerMessage(m, wire.HeldAttempt{Job: w.Chunk.Job, Fence: w.Chunk.Fence})
 	case w.Chunk != nil:
@@ -349,13 +346,12 @@ func (r *invariants) checkLog(m *message, l *wire.Log) *Violation {
 	return nil
 }
 
-func (r *invariants) checkResult(m *message, w *wire.Result, name string) *Violation {
+func (r *invariants) checkResult(m *message, w *wire.Result) *Violation {
 	id := wire.HeldAttempt{Job: w.Job, Fence: w.Fence}
 	if f := r.checkHandlerMessage(m, id); f != nil {
 		return f
 	}
 	at := r.attempts[id]
-	at.reported = true
 	switch w.Outcome {
 	case "completed", "failed", "snoozed":
 	case "timed_out":
@@ -375,7 +371,7 @@ func (r *invariants) checkResult(m *message, w *wire.Result, name string) *Viola
 	case w.LogSeq != 0 && w.LogSeq != at.lastLogSeq:
 		return violation(fmt.Sprintf("as log_seq the number of the last line, %d, which came before", at.lastLogSeq), "%s", m)
 	case !at.droppedAt.IsZero() && at.closedByNumber <= r.lastSeen:
-		return violation("no report of "+name+", which was taken from the agent", "%s", m)
+		return violation("no report of "+attemptName(id)+", which was taken from the agent", "%s", m)
 	}
 	return nil
 }

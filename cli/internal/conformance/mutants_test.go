@@ -26,7 +26,7 @@ type mutant struct {
 	caughtBy string
 	// insists has the agent begin anew when a node has refused it for good.
 	insists bool
-	// mutateUpstream changes what the agent sends, down what it is sent. They return what goes on; back is sent
+	// mutateUpstream changes what the agent sends, mutateDownstream what it is sent. They return what goes on; back is sent
 	// the other way.
 	mutateUpstream, mutateDownstream func(p *proxyState, m wire.Message) (on, back []wire.Message)
 	// more slots than the agent says that it has.

@@ -26,7 +26,7 @@ type fakeNode struct {
 	events chan<- connEvent
 	// msgpack has the node take MessagePack when an agent offers both formats.
 	msgpack atomic.Bool
-	// down refuses agents: answers is the status of the refusal, 0 breaks the connection.
+	// down refuses agents: rejectStatus is the status of the refusal, 0 breaks the connection.
 	down         atomic.Bool
 	rejectStatus atomic.Int64
 	// done is closed when the case is over; serving counts what has to end then.
@@ -50,10 +50,9 @@ type connEvent struct {
 
 // conn is an agent's connection to a played node.
 type conn struct {
-	node         *fakeNode
-	ws           *websocket.Conn
-	format       wire.Format
-	subprotocols []string
+	node   *fakeNode
+	ws     *websocket.Conn
+	format wire.Format
 	// What follows is the stage's.
 	hello         *wire.Hello
 	helloAt       time.Time
@@ -119,7 +118,7 @@ func (n *fakeNode) serve(w http.ResponseWriter, r *http.Request) {
 	defer ws.CloseNow() //nolint:errcheck // it is closed already, or of no use any more
 	ws.SetReadLimit(wire.MaxFrameSize)
 	format, _ := wire.FormatForSubprotocol(take[chosen])
-	c := &conn{node: n, ws: ws, format: format, subprotocols: offered, heartbeatSeqs: map[uint64]bool{}}
+	c := &conn{node: n, ws: ws, format: format, heartbeatSeqs: map[uint64]bool{}}
 	n.emit(connEvent{conn: c})
 	for {
 		typ, frame, err := ws.Read(r.Context())

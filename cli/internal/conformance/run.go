@@ -32,7 +32,7 @@ type Result struct {
 	Skipped string `json:"skipped,omitempty"`
 	*Violation
 	Elapsed time.Duration `json:"-"`
-	// Milliseconds is Took for programs.
+	// Milliseconds is Elapsed for the JSON output.
 	Milliseconds int64 `json:"took_ms"`
 	// Transcript is all that was sent, with times.
 	Transcript []string `json:"transcript,omitempty"`

@@ -33,15 +33,16 @@ type session struct {
 	// conn is the connection that has said hello last, conns are all.
 	conn  *conn
 	conns []*conn
-	// inbox is what came and was not expected yet, never what must not come.
+	// inbox holds received messages that no step has matched yet. forbidden holds patterns that fail
+	// the case.
 	inbox     []*message
 	forbidden []scriptMessage
 	// leaseSettings are the lease's, as the last welcome told.
 	leaseSettings map[string]any
 	// nextBeatFields is what the next answer to a heartbeat says besides.
 	nextBeatFields map[string]any
-	// leaderless nodes answer neither heartbeats nor hellos; welcoming ones answer hellos that
-	// no step asks for.
+	// While leaderless is set, nodes answer neither heartbeats nor hellos. With autoWelcome they answer
+	// hellos without a step in the script.
 	leaderless, autoWelcome bool
 	// exitAllowed is set when the program may end by itself.
 	exitAllowed bool

@@ -11,14 +11,14 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Definition is one schedule, or one type, of a file; body is its definition in JSON.
+// Definition is one schedule or job type from a file. Body is its JSON without the name.
 type Definition struct {
 	Name string
 	Body json.RawMessage
 }
 
-// PreviewBody is the body of a preview of it. All fields that a preview has besides those of
-// a definition are given, so that a definition which has one is refused there, too.
+// PreviewBody returns the request body for previewing the schedule. It sets every field that only
+// previews have, so that a definition containing one of them is rejected as a duplicate.
 func (d *Definition) PreviewBody() json.RawMessage {
 	var w yamlToJSON
 	w.WriteString(`{"n":1,"from":"2000-01-01T00:00:00Z","name":`)
@@ -30,8 +30,8 @@ func (d *Definition) PreviewBody() json.RawMessage {
 	return w.Bytes()
 }
 
-// Parse reads everything that a file defines; what says what that is. JSON is YAML, too. Empty documents, as
-// a "---" at the end makes one, are left out.
+// Parse returns the definitions in a YAML or JSON file, skipping empty documents. what is
+// "schedule" or "type", for error messages.
 func Parse(text []byte, what string) ([]Definition, error) {
 	var list []Definition
 	lines := map[string]int{}
@@ -205,5 +205,5 @@ func (w *yamlToJSON) writeString(s string) {
 	w.Write(b)
 }
 
-// MaxFileSize bounds the file of `schedule apply`, in bytes.
+// MaxFileSize is the maximum size of a definition file, in bytes.
 const MaxFileSize = 16 << 20

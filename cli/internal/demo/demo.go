@@ -12,6 +12,7 @@ import (
 
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -156,7 +157,7 @@ func (d *demo) runScenario(ctx context.Context, rep *demoReport) error {
 	if err != nil {
 		return err
 	}
-	d.printf("jobs     %s submitted, each stored durably before it was acknowledged\n", output.Pluralize(half, "job"))
+	d.printf("jobs     %s submitted, each stored durably before it was acknowledged\n", textutil.Plural(half, "job"))
 	err = d.waitUntil(ctx, "the first half of the jobs", func() bool { return d.feed.allFinished(early) && d.feed.isRunning(slow[0]) })
 	if err != nil {
 		return err
@@ -166,7 +167,7 @@ func (d *demo) runScenario(ctx context.Context, rep *demoReport) error {
 		return err
 	}
 	d.setStatusLine("")
-	d.printf("jobs     %s more submitted\n", output.Pluralize(len(late), "job"))
+	d.printf("jobs     %s more submitted\n", textutil.Plural(len(late), "job"))
 
 	killed := d.agent
 	rep.KilledPID = killed.pid()

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 func TestFindFiles(t *testing.T) {
@@ -151,7 +152,7 @@ func TestTruncateLeftAndBytes(t *testing.T) {
 	if got := truncateLeft("a/b/c.go", 5); got != "…c.go" {
 		t.Errorf("%q", got)
 	}
-	if got := truncateBytes("äö", 3); got != "ä" {
+	if got := textutil.Prefix("äö", 3); got != "ä" {
 		t.Errorf("%q", got)
 	}
 }

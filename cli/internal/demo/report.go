@@ -10,6 +10,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -39,7 +40,7 @@ func (d *demo) submit(ctx context.Context, files []demoFile, linger job.Duration
 		for i, f := range files[:n] {
 			batch[i] = client.Submission{
 				Type: demoJobType, Payload: hashArgs{f.path, linger}, Tags: []string{"demo"},
-				Metadata: map[string]string{"file": truncateBytes(f.name, job.MaxLabelValue)},
+				Metadata: map[string]string{"file": textutil.Prefix(f.name, job.MaxLabelValue)},
 			}
 		}
 		res, err := d.client.SubmitBatch(ctx, batch, client.BatchOptions{Atomic: true})
@@ -55,14 +56,6 @@ func (d *demo) submit(ctx context.Context, files []demoFile, linger job.Duration
 		files = files[n:]
 	}
 	return ids, nil
-}
-
-// truncateBytes shortens s to n bytes of valid UTF-8.
-func truncateBytes(s string, n int) string {
-	if len(s) <= n {
-		return s
-	}
-	return strings.ToValidUTF8(s[:n], "")
 }
 
 // verifyResults fetches every job and compares its result with the file.
@@ -175,12 +168,12 @@ func (d *demo) setStatusLine(text string) {
 }
 
 func (d *demo) showFiles(f *demoFiles) {
-	d.printf("files    %s below %s\n", output.Pluralize(len(f.files), "file"), output.Sanitize(f.root))
+	d.printf("files    %s below %s\n", textutil.Plural(len(f.files), "file"), output.Sanitize(f.root))
 	if f.truncated {
 		d.printf("         there are more; --max-files takes more than %d\n", d.cfg.MaxFiles)
 	}
 	if f.tooLarge > 0 {
-		d.printf("         %s left out, each over %d MiB\n", output.Pluralize(f.tooLarge, "file"), maxFileSize>>20)
+		d.printf("         %s left out, each over %d MiB\n", textutil.Plural(f.tooLarge, "file"), maxFileSize>>20)
 	}
 	for i, u := range f.unreadable {
 		if i == 5 {
@@ -206,7 +199,7 @@ func (d *demo) showJobs(newestFirst []*job.Job, rep *demoReport) error {
 		var res hashResult
 		_ = json.Unmarshal(j.Result, &res)
 		file, _ := j.Metadata.Get("file")
-		t.AddRow(j.ID, truncateLeft(file, 48), res.Bytes, truncateBytes(res.SHA256, 16), j.Attempt(), j.Agent)
+		t.AddRow(j.ID, truncateLeft(file, 48), res.Bytes, textutil.Prefix(res.SHA256, 16), j.Attempt(), j.Agent)
 	}
 	return t.Flush()
 }
@@ -221,15 +214,15 @@ func truncateLeft(s string, n int) string {
 }
 
 func (d *demo) showReport(rep *demoReport) {
-	d.printf("\n%s in %s: %d results agree with the hashes computed directly, %d differ\n", output.Pluralize(rep.Files, "job"), rep.Elapsed, rep.Matching, rep.Mismatching)
+	d.printf("\n%s in %s: %d results agree with the hashes computed directly, %d differ\n", textutil.Plural(rep.Files, "job"), rep.Elapsed, rep.Matching, rep.Mismatching)
 	if rep.Changed > 0 {
-		d.printf("%s changed in the meantime and cannot be compared\n", output.Pluralize(rep.Changed, "file"))
+		d.printf("%s changed in the meantime and cannot be compared\n", textutil.Plural(rep.Changed, "file"))
 	}
 	lost := 0
 	for _, r := range rep.Rescued {
 		lost += len(r.Losses)
 	}
-	d.printf("%s lost with the killed agent, %s run again by another one and recorded once\n", output.Pluralize(lost, "attempt"), output.Pluralize(len(rep.Rescued), "job"))
+	d.printf("%s lost with the killed agent, %s run again by another one and recorded once\n", textutil.Plural(lost, "attempt"), textutil.Plural(len(rep.Rescued), "job"))
 	for i, w := range rep.Mismatches {
 		if i == 10 {
 			d.printf("and %d more\n", len(rep.Mismatches)-i)

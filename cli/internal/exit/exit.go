@@ -18,24 +18,26 @@ const (
 	Interrupted = 130
 )
 
-// ErrInterrupted is the cause with which the context ends at Ctrl-C and SIGTERM.
+// ErrInterrupted is the cause of the command's context after Ctrl-C or SIGTERM.
 var ErrInterrupted = errors.New("interrupted")
 
-// Error ends the program with a code. Its message is shown unless it is empty.
+// Error makes the program exit with Code. Text and Hint are printed unless Text is empty.
 type Error struct {
 	Code int
 	Text string
 	Hint string
 }
 
+// Error returns Text.
 func (e *Error) Error() string { return e.Text }
 
-// Usagef is the error of a wrong command line.
+// Usagef returns an error for an invalid command line.
 func Usagef(format string, args ...any) *Error {
 	return &Error{Code: Usage, Text: fmt.Sprintf(format, args...)}
 }
 
-// Failuref is an error with a hint for the person at the keyboard.
+// Failuref returns an error for a failed command. hint tells the user what to do next and may be
+// empty.
 func Failuref(hint, format string, args ...any) *Error {
 	return &Error{Code: Failure, Text: fmt.Sprintf(format, args...), Hint: hint}
 }
@@ -46,6 +48,8 @@ func (e *Error) WithHint(hint string) *Error {
 	return e
 }
 
+// IgnoreInterrupt returns nil if err is ErrInterrupted, and err otherwise. It is for commands that
+// are normally stopped with Ctrl-C.
 func IgnoreInterrupt(err error) error {
 	if errors.Is(err, ErrInterrupted) {
 		return nil
@@ -53,8 +57,7 @@ func IgnoreInterrupt(err error) error {
 	return err
 }
 
-// WaitForInterrupt waits for the end of ctx; Ctrl-C is how one ends a node, so it
-// is no error.
+// WaitForInterrupt blocks until ctx is done and returns its cause, unless that is ErrInterrupted.
 func WaitForInterrupt(ctx context.Context) error {
 	<-ctx.Done()
 	return IgnoreInterrupt(context.Cause(ctx))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
@@ -77,7 +78,7 @@ func Copy(ctx context.Context, newClient func() (*client.Client, error), out *ou
 			return c.addHint(err)
 		}
 	}
-	c.out.Notef("%d copied (%s), %d the same already", c.copied, output.FormatBytes(c.bytesCopied), c.unchanged)
+	c.out.Notef("%d copied (%s), %d the same already", c.copied, textutil.FormatBytes(c.bytesCopied), c.unchanged)
 	if c.removed > 0 {
 		c.out.Notef(", %d removed", c.removed)
 	}

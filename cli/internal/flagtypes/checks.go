@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// RestrictRange refuses values of a flag that lie outside of bounds, which text writes for people.
-// A value that the flag has by itself, or for a word such as off, is not among them.
+// RestrictRange makes the named flag reject values outside [least, most]. The flag must store its
+// value in *to, and text formats the bounds for the error. The default value is not checked.
 func RestrictRange[T cmp.Ordered](cmd *cobra.Command, name string, to *T, least, most T, text func(T) string) {
 	f := cmd.Flags().Lookup(name)
 	f.Value = boundedFlag{f.Value, func(s string) error {
@@ -35,8 +35,8 @@ func (f boundedFlag) Set(s string) error {
 	return f.check(s)
 }
 
-// RejectZero refuses flags that were given as zero where that would mean the default, which is
-// something else.
+// RejectZero returns a usage error if one of the named flags was explicitly set to zero, which
+// would silently select the default.
 func RejectZero(cmd *cobra.Command, names ...string) error {
 	for _, name := range names {
 		if f := cmd.Flags().Lookup(name); f.Changed && f.Value.String() == "" {

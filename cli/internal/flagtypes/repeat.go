@@ -40,7 +40,8 @@ func errRepeated(first, second string) error {
 	return fmt.Errorf("given twice, as %q and %q; it takes one value", output.Truncate(first, 40), output.Truncate(second, 40))
 }
 
-// RejectRepeats makes every single-valued flag of cmd and its subcommands a singleValueFlag.
+// RejectRepeats makes every single-valued flag of cmd and its subcommands reject a second,
+// different value.
 func RejectRepeats(cmd *cobra.Command) {
 	wrap := func(f *pflag.Flag) {
 		switch f.Value.(type) {

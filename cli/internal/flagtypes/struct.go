@@ -14,22 +14,26 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// Struct is a value of several parts on the command line, name=value and divided by
-// commas: key=search,wait=10s. The parts are the fields of a struct, by their names in JSON;
-// one without a name is for the first field, and a list gets all that come for it.
+// Struct is a flag value that sets the fields of a struct from comma-separated name=value pairs, as
+// in key=search,wait=10s. Names are JSON field names. A value without a name goes to the first
+// field, and a slice field collects all of its values.
 type Struct struct {
-	// target is a pointer to a pointer to the struct, which is made when the flag is there.
+	// target is a **T. The struct is allocated when the flag is first set.
 	target reflect.Value
 	// seen holds the value of each single-valued part that was set.
 	seen map[string]string
 }
 
+// NewStruct returns a Struct that stores into *to, which must be a pointer to a struct.
 func NewStruct(to any) Struct { return Struct{reflect.ValueOf(to), map[string]string{}} }
 
+// String implements pflag.Value.
 func (f Struct) String() string { return "" }
 
+// Type implements pflag.Value.
 func (f Struct) Type() string { return "parts" }
 
+// Set implements pflag.Value.
 func (f Struct) Set(s string) error {
 	if f.target.Elem().IsNil() {
 		f.target.Elem().Set(reflect.New(f.target.Elem().Type().Elem()))
@@ -70,7 +74,7 @@ func (f Struct) fieldNames() (names []string) {
 	return names
 }
 
-// Complete completes the names of the parts.
+// Complete completes field names. It is a cobra.CompletionFunc.
 func (f Struct) Complete(_ *cobra.Command, _ []string, begun string) (list []cobra.Completion, _ cobra.ShellCompDirective) {
 	before := begun[:strings.LastIndexByte(begun, ',')+1]
 	for _, name := range f.fieldNames() {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
@@ -119,7 +120,7 @@ func (f statesFlag[S, P]) Type() string { return "states" }
 // enumFlag is one of several words on the command line.
 type enumFlag struct {
 	target *string
-	// noun is what the word is, with its article.
+	// noun describes the value in errors and includes its article.
 	noun    string
 	choices []string
 }
@@ -189,7 +190,7 @@ func (f keyValueFlag) Set(s string) error {
 
 func (f keyValueFlag) Type() string { return "key=value" }
 
-// FormatDuration writes a duration as job.ParseDuration reads it.
+// FormatDuration formats d in the syntax that Duration accepts.
 func FormatDuration(d time.Duration) string { return job.DurationOf(d).String() }
 
 // Size returns a flag value that is a number of bytes, such as 67108864, 64MiB or 500MB. K, M, G
@@ -234,7 +235,7 @@ func (f sizeFlag) Set(s string) error {
 			break
 		}
 		if n*u.bytes < f.minimum {
-			e := fmt.Sprintf("%q is %s, and the least is %s", s, output.Pluralize(n*u.bytes, "byte"), formatBinarySize(f.minimum))
+			e := fmt.Sprintf("%q is %s, and the least is %s", s, textutil.Plural(n*u.bytes, "byte"), formatBinarySize(f.minimum))
 			if u.name == "" && n < 1<<20 && n*1_000_000 >= f.minimum {
 				e += fmt.Sprintf("; did you mean %dMB?", n)
 			}

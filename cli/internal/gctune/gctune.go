@@ -12,20 +12,19 @@ import (
 	"github.com/orrery-io/orrery/internal/memory"
 )
 
-// How much a node's heap may grow before it is collected: to five times what is live
-// while that is little, because at full speed the collector would take a quarter of the
-// processor otherwise; less as more is live, so that it stays below targetHeapBytes, or half of
-// what the heap may have; but always
-// to twice what is live, as Go does by itself.
+// A small heap may grow to five times its live size between collections; otherwise the collector
+// uses a quarter of the CPU under full load. The factor falls as the live heap grows, to stay below
+// targetHeapBytes or half of the heap budget, but never below Go's default of two.
 const (
+	// MaxGCPercent is the GOGC for a small heap.
 	MaxGCPercent    = 400
 	minGCPercent    = 100
 	targetHeapBytes = 240 << 20 // bytes
 	gcTuneInterval  = 500 * time.Millisecond
 )
 
-// Start tells the collector how much the heap may have, and how much it may grow
-// before it is collected, until ctx ends: what GOMEMLIMIT and GOGC say goes before.
+// Start sets the Go memory limit from b and adjusts GOGC in the background until ctx is canceled.
+// GOMEMLIMIT and GOGC in the environment take precedence.
 func Start(ctx context.Context, b *memory.Budget) {
 	budget.SizeSemaphores(b.HeapLimit())
 	if os.Getenv("GOMEMLIMIT") == "" {

@@ -9,9 +9,11 @@ import (
 	"unicode"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
-// Sanitize replaces control characters but the line end and the tab.
+// Sanitize replaces invalid UTF-8 and control characters other than newline and tab, so that
+// untrusted text cannot manipulate the terminal.
 func Sanitize(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r != '\n' && r != '\t' && (unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r)) {
@@ -21,18 +23,13 @@ func Sanitize(s string) string {
 	}, strings.ToValidUTF8(s, "·"))
 }
 
-// Truncate shortens s to n runes.
+// Truncate collapses whitespace in s and shortens it to n runes, for quoting in a message.
 func Truncate(s string, n int) string {
-	s = strings.Join(strings.Fields(s), " ")
-	r := []rune(s)
-	if len(r) <= n {
-		return s
-	}
-	return string(r[:n-1]) + "…"
+	return textutil.TruncateRunes(strings.Join(strings.Fields(s), " "), n)
 }
 
-// FormatAge is the short form of how long ago t was: 12s, 5m, 3h, 2d; "in 5m" when it is
-// still to come; "" when it is unset. A clock that is a little ahead reads as 0s.
+// FormatAge returns the time since t in short form: "12s", "5m", "3h", "2d", or "in 5m" for a
+// future time. It returns "" for the zero time. Up to two seconds of clock skew read as "0s".
 func FormatAge(t job.Time, now time.Time) string {
 	if t == 0 {
 		return ""
@@ -44,7 +41,7 @@ func FormatAge(t job.Time, now time.Time) string {
 	return max(d, 0).Short()
 }
 
-// FormatTimeUntil is when something is to come: "in 5m", or "now".
+// FormatTimeUntil returns the time until t: "in 5m", or "now" if t is due.
 func FormatTimeUntil(t job.Time, now time.Time) string {
 	if t != 0 && t.Time().Before(now.Add(2*time.Second)) {
 		return "now"
@@ -52,7 +49,7 @@ func FormatTimeUntil(t job.Time, now time.Time) string {
 	return FormatAge(t, now)
 }
 
-// FormatTimestamp is a time and how long ago it was.
+// FormatTimestamp returns t followed by its age in parentheses, or "" for the zero time.
 func FormatTimestamp(t job.Time, now time.Time) string {
 	switch {
 	case t == 0:
@@ -63,7 +60,7 @@ func FormatTimestamp(t job.Time, now time.Time) string {
 	return fmt.Sprintf("%s (%s ago)", t, FormatAge(t, now))
 }
 
-// FormatElapsed is a measured length of time: 12ms, 1.2s, 1m32s.
+// FormatElapsed formats a measured duration: "12ms", "1.2s", "1m32s".
 func FormatElapsed(d time.Duration) string {
 	switch {
 	case d < 0:
@@ -76,7 +73,7 @@ func FormatElapsed(d time.Duration) string {
 	return d.Round(time.Second).String()
 }
 
-// IndentJSON indents JSON for people; what is not JSON comes back as it is.
+// IndentJSON indents j. It returns invalid JSON unchanged.
 func IndentJSON(j job.JSON) string {
 	var b bytes.Buffer
 	if json.Indent(&b, j, "", "  ") != nil {
@@ -85,25 +82,7 @@ func IndentJSON(j job.JSON) string {
 	return b.String()
 }
 
-// FormatBytes is a size for people: 640 kB, 1.2 GB.
-func FormatBytes(n int64) string {
-	const units = "kMGTPE"
-	if n < 1000 {
-		return fmt.Sprintf("%d B", n)
-	}
-	f, unit := float64(n), -1
-	for f >= 1000 && unit < len(units)-1 {
-		f /= 1000
-		unit++
-	}
-	digits := 0
-	if f < 10 {
-		digits = 1
-	}
-	return fmt.Sprintf("%.*f %cB", digits, f, units[unit])
-}
-
-// FormatThousands writes a number with commas.
+// FormatThousands formats n with commas as thousands separators.
 func FormatThousands(n int64) string {
 	s := fmt.Sprint(max(n, -n))
 	for i := len(s) - 3; i > 0; i -= 3 {
@@ -115,14 +94,7 @@ func FormatThousands(n int64) string {
 	return s
 }
 
-// Pluralize is "1 job", "3 jobs".
-func Pluralize[N ~int | ~int64](n N, noun string) string {
-	if n == 1 {
-		return fmt.Sprintf("%d %s", n, noun)
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
-}
-
+// DurationOrEmpty formats d, or returns "" if it is zero.
 func DurationOrEmpty(d job.Duration) string {
 	if d == 0 {
 		return ""
@@ -130,6 +102,7 @@ func DurationOrEmpty(d job.Duration) string {
 	return d.String()
 }
 
+// NumberOrEmpty formats n, or returns "" if it is zero.
 func NumberOrEmpty[N ~int | ~uint64](n N) string {
 	if n == 0 {
 		return ""

@@ -3,10 +3,12 @@ package output
 import (
 	"fmt"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
-// TransferProgress shows how far something has come, on one line that is overwritten. It
-// shows nothing when nobody watches, or it is done soon.
+// TransferProgress shows the progress of a file transfer on one line of stderr. It prints nothing
+// if stderr is not a terminal, in JSON mode, or during the first second.
 type TransferProgress struct {
 	out        *Printer
 	verb       string
@@ -20,20 +22,21 @@ const (
 	progressInterval = 250 * time.Millisecond
 )
 
+// NewTransferProgress starts a progress line. verb is "sent" or "received".
 func (p *Printer) NewTransferProgress(verb string) *TransferProgress {
 	return &TransferProgress{out: p, verb: verb, enabled: IsTerminal(p.Stderr) && !p.JSON, nextUpdate: time.Now().Add(progressDelay)}
 }
 
-// Update is a client.Progress.
+// Update redraws the line. It is a client.ProgressFunc; total is 0 if it is unknown.
 func (p *TransferProgress) Update(done, total int64) {
 	now := time.Now()
 	if !p.enabled || now.Before(p.nextUpdate) {
 		return
 	}
 	p.nextUpdate = now.Add(progressInterval)
-	text := FormatBytes(done) + " " + p.verb
+	text := textutil.FormatBytes(done) + " " + p.verb
 	if total > 0 {
-		text = fmt.Sprintf("%d%%, %s of %s %s", 100*done/total, FormatBytes(done), FormatBytes(total), p.verb)
+		text = fmt.Sprintf("%d%%, %s of %s %s", 100*done/total, textutil.FormatBytes(done), textutil.FormatBytes(total), p.verb)
 		if done == total && p.verb == "sent" {
 			text += "; the cluster works on it"
 		}
@@ -42,7 +45,7 @@ func (p *TransferProgress) Update(done, total int64) {
 	p.lineWidth = len(text)
 }
 
-// Clear removes the line.
+// Clear erases the line.
 func (p *TransferProgress) Clear() {
 	if p.lineWidth > 0 {
 		p.out.Notef("\r%-*s\r", p.lineWidth, "")

@@ -9,18 +9,20 @@ import (
 	"github.com/rivo/uniseg"
 )
 
-// Table aligns columns. Rows appear with end. On a terminal spare columns are left out and
-// the widest ones cut so that a line of it holds a row; anywhere else all of the text is
-// there. The first column is never cut: it has the ids and names that commands take.
+// Table buffers rows and writes them in aligned columns. On a terminal it drops optional columns
+// and truncates the widest ones until a row fits on one line. It never truncates the first column,
+// which holds the IDs and names that commands accept.
 type Table struct {
 	w io.Writer
-	// Width is that of the terminal in cells; 0 means that nothing is cut.
+	// Width is the maximum width of a row in cells, or 0 for no limit. NewTable sets it to the width of
+	// the terminal.
 	Width int
-	// OptionalColumns are heads of columns that are left out before any is cut, the first one first.
+	// OptionalColumns are the headers of columns to drop, in order, before any column is truncated.
 	OptionalColumns []string
 	rows            [][]string
 }
 
+// NewTable returns a table that writes to w. The header is optional.
 func NewTable(w io.Writer, head ...string) *Table {
 	t := &Table{w: w, Width: TerminalWidth(w)}
 	if len(head) > 0 {
@@ -29,6 +31,7 @@ func NewTable(w io.Writer, head ...string) *Table {
 	return t
 }
 
+// AddRow adds a row. Each cell is sanitized and put on one line; an empty cell becomes "-".
 func (t *Table) AddRow(cells ...any) {
 	texts := make([]string, len(cells))
 	for i, c := range cells {
@@ -41,9 +44,10 @@ func (t *Table) AddRow(cells ...any) {
 	t.rows = append(t.rows, texts)
 }
 
-// ColumnGap is between two columns, in cells.
+// ColumnGap is the number of spaces between two columns.
 const ColumnGap = 2
 
+// Flush writes the buffered rows.
 func (t *Table) Flush() error {
 	columns := t.columnWidths()
 	for _, head := range t.OptionalColumns {
@@ -73,7 +77,7 @@ func (t *Table) Flush() error {
 	return err
 }
 
-// columnWidths are the widths that the texts need, in cells.
+// columnWidths returns the width of the widest cell in each column.
 func (t *Table) columnWidths() []int {
 	var columns []int
 	for _, row := range t.rows {
@@ -87,7 +91,8 @@ func (t *Table) columnWidths() []int {
 	return columns
 }
 
-// overflowWidth is by how many cells a row is longer than a line; a width of 0 holds any.
+// overflowWidth returns the number of cells by which a row exceeds width. A width of 0 is
+// unlimited.
 func overflowWidth(columns []int, width int) int {
 	if width == 0 {
 		return 0
@@ -99,10 +104,11 @@ func overflowWidth(columns []int, width int) int {
 	return n
 }
 
-// minColumnWidth is the width to which a column is cut at most, in cells.
+// minColumnWidth is the narrowest that a column is truncated to, in cells.
 const minColumnWidth = 8
 
-// shrinkColumns makes the widest columns but the first narrower until all of them fit, or are narrow.
+// shrinkColumns narrows the widest columns, except the first, until they fit in width or reach
+// minColumnWidth.
 func shrinkColumns(columns []int, width int) {
 	if len(columns) < 2 {
 		return
@@ -125,7 +131,8 @@ func shrinkColumns(columns []int, width int) {
 	}
 }
 
-// TruncateToWidth shortens a text to so many cells of a terminal, with an ellipsis.
+// TruncateToWidth shortens s to the given number of terminal cells and marks a cut with an
+// ellipsis.
 func TruncateToWidth(s string, cells int) string {
 	if uniseg.StringWidth(s) <= cells {
 		return s

@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// IsTerminal reports whether a person sees, or types at, the other end. Only a terminal
-// has a size; /dev/null and others are character devices, too.
+// IsTerminal reports whether stream is a terminal. It asks for the window size, because files such
+// as /dev/null are character devices too.
 func IsTerminal(stream any) bool {
 	f, ok := stream.(*os.File)
 	if !ok {
@@ -18,7 +18,7 @@ func IsTerminal(stream any) bool {
 	return err == nil
 }
 
-// TerminalWidth is how many cells a line of a terminal has, 0 for anything else.
+// TerminalWidth returns the width of w in cells, or 0 if w is not a terminal.
 func TerminalWidth(w io.Writer) int {
 	f, ok := w.(*os.File)
 	if !ok {

@@ -12,6 +12,7 @@ import (
 	"github.com/gdamore/tcell/v3/color"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -29,7 +30,8 @@ type topView struct {
 	err error
 	// rewriteHint adds the namespace to the commands in a text.
 	rewriteHint func(string) string
-	// sortIndex is an index of topSortOrders. Of the types, shown are on the screen, from first on.
+	// sortIndex is an index into topSortOrders. The screen shows visibleRows job types, starting at
+	// scrollOffset.
 	sortIndex, scrollOffset, visibleRows int
 }
 
@@ -78,7 +80,7 @@ func (v *topView) statusLine(now time.Time) topLine {
 		return topLine{text, tcell.StyleDefault.Foreground(color.Red).Reverse(true)}
 	}
 	text := fmt.Sprintf("q quit   s sort (%s)   ↑↓ scroll (%d of %s)   %s",
-		topSortOrders[v.sortIndex].name, v.visibleRows, output.Pluralize(len(v.Stats.Types)+v.Stats.MoreTypes, "type"), v.At.Format(time.TimeOnly))
+		topSortOrders[v.sortIndex].name, v.visibleRows, textutil.Plural(len(v.Stats.Types)+v.Stats.MoreTypes, "type"), v.At.Format(time.TimeOnly))
 	return topLine{text, tcell.StyleDefault.Dim(true)}
 }
 
@@ -90,7 +92,7 @@ func (v *topView) summaryLines(width, most int) (all []topLine) {
 	agents, jobs := v.Overview.Agents, v.Stats.Counts
 	nodes, look := nodesText(v.Cluster)
 	add(look, "nodes      %s", nodes)
-	add(color.Default, "agents     %d ready with %s, %d cordoned, %d draining, %d away", agents.Ready, output.Pluralize(agents.Slots, "slot"), agents.Cordoned, agents.Draining, agents.Away)
+	add(color.Default, "agents     %d ready with %s, %d cordoned, %d draining, %d away", agents.Ready, textutil.Plural(agents.Slots, "slot"), agents.Cordoned, agents.Draining, agents.Away)
 	add(color.Default, "jobs       %s active, %s pending, %s scheduled",
 		output.FormatThousands(jobs[job.Dispatched]+jobs[job.Running]), output.FormatThousands(jobs[job.Pending]), output.FormatThousands(jobs[job.Scheduled]))
 	all = append(all, topLine{})
@@ -158,12 +160,12 @@ func nodesText(c *client.Cluster) (string, color.Color) {
 }
 
 func attentionText(x client.Attention) string {
-	jobs := output.Pluralize(x.Count, "job")
+	jobs := textutil.Plural(x.Count, "job")
 	switch x.Kind {
 	case "agents_away":
-		return output.Pluralize(x.Count, "agent") + " vanished: `orrery agents`"
+		return textutil.Plural(x.Count, "agent") + " vanished: `orrery agents`"
 	case "approvals":
-		return output.Pluralize(x.Count, "run") + " waiting for approval: `orrery run ls`"
+		return textutil.Plural(x.Count, "run") + " waiting for approval: `orrery run ls`"
 	case "certificate":
 		return "the TLS certificate of the node expires soon, or has expired"
 	case "dead_letters":
@@ -192,6 +194,8 @@ func sparkline(values []int64) string {
 	return string(line)
 }
 
+// TypeStatsTable returns a table of job counts and rates by type. `orrery stats` and `orrery queue
+// show` use it too.
 func TypeStatsTable(w io.Writer, types []client.TypeStats, now time.Time) *output.Table {
 	t := output.NewTable(w, "TYPE", "SCHEDULED", "PENDING", "OLDEST", "ACTIVE", "DONE/MIN", "FAILED/MIN", "DEAD")
 	for _, x := range types {
