@@ -57,7 +57,7 @@ func runAgent() error {
 		}
 		registerHandlers(a)
 		err = a.Run(ctx)
-		if m == nil || !m.insists || ctx.Err() != nil {
+		if m == nil || !m.retriesAfterFatal || ctx.Err() != nil {
 			return err
 		}
 	}

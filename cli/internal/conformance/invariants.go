@@ -209,7 +209,7 @@ func (r *invariants) check(m *message, now time.Time) *Violation {
 	case w.Ack != nil:
 		return r.checkAck(m, wire.HeldAttempt{Job: w.Ack.Job, Fence: w.Ack.Fence})
 	case w.Reject != nil:
-		return r.checkReject(wire.HeldAttempt{Job: w.Reject.Job, Fence: w.Reject.Fence})
+		return r.recordReject(wire.HeldAttempt{Job: w.Reject.Job, Fence: w.Reject.Fence})
 	case w.Start != nil:
 		return r.checkHandlerMessage(m, wire.HeldAttempt{Job: w.Start.Job, Fence: w.Start.Fence})
 	case w.Progress != nil:
@@ -304,7 +304,7 @@ func (r *invariants) checkAck(m *message, id wire.HeldAttempt) *Violation {
 	return nil
 }
 
-func (r *invariants) checkReject(id wire.HeldAttempt) *Violation {
+func (r *invariants) recordReject(id wire.HeldAttempt) *Violation {
 	if at := r.attempts[id]; at != nil {
 		at.rejected = true
 	}

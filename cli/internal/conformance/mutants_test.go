@@ -24,8 +24,8 @@ import (
 type mutant struct {
 	// caughtBy is the case that must find it.
 	caughtBy string
-	// insists has the agent begin anew when a node has refused it for good.
-	insists bool
+	// retriesAfterFatal has the agent begin anew when a node has refused it for good.
+	retriesAfterFatal bool
 	// mutateUpstream changes what the agent sends, mutateDownstream what it is sent. They return what goes on; back is sent
 	// the other way.
 	mutateUpstream, mutateDownstream func(p *proxyState, m wire.Message) (on, back []wire.Message)
@@ -188,7 +188,7 @@ var mutants = map[string]*mutant{
 		}
 		return forward(m)
 	}},
-	"insists after a fatal error":  {caughtBy: "fatal-error", insists: true},
+	"insists after a fatal error":  {caughtBy: "fatal-error", retriesAfterFatal: true},
 	"ends when it hears news":      {caughtBy: "unknown-is-skipped"},
 	"writes a field that is wrong": {caughtBy: "job"},
 }

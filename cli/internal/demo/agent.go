@@ -16,7 +16,7 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
-const demoJobType = "demo.hash"
+const hashJobType = "demo.hash"
 
 // hashArgs is the payload of a demo.hash job.
 type hashArgs struct {
@@ -39,7 +39,7 @@ func RunAgent(ctx context.Context, cfg agent.Config, stdin io.Reader) error {
 	if err != nil {
 		return exit.Usagef("%s", err)
 	}
-	agent.Handle(ag, demoJobType, handleHash)
+	agent.Handle(ag, hashJobType, handleHash)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	go func() {
@@ -70,8 +70,8 @@ func handleHash(ctx context.Context, j *agent.Job[hashArgs]) (hashResult, error)
 	return hashResult{sum, size}, err
 }
 
-// demoAgent is the agent's process as the demonstration sees it.
-type demoAgent struct {
+// agentProcess is the agent's process as the demonstration sees it.
+type agentProcess struct {
 	id    string
 	cmd   *exec.Cmd
 	stdin io.Closer
@@ -87,7 +87,7 @@ func (d *demo) startAgent() error {
 		return exit.Failuref("", "find the program itself, to run it as an agent: %s", err)
 	}
 	d.agentsStarted++
-	g := &demoAgent{id: "demo-agent-" + strconv.Itoa(d.agentsStarted), exited: make(chan struct{})}
+	g := &agentProcess{id: "demo-agent-" + strconv.Itoa(d.agentsStarted), exited: make(chan struct{})}
 	if g.log, err = os.Create(filepath.Join(d.tempDir, fmt.Sprintf("agent-%d.log", d.agentsStarted))); err != nil {
 		return exit.Failuref("", "%s", err)
 	}
@@ -111,10 +111,10 @@ func (d *demo) startAgent() error {
 	return nil
 }
 
-func (g *demoAgent) pid() int { return g.cmd.Process.Pid }
+func (g *agentProcess) pid() int { return g.cmd.Process.Pid }
 
 // kill ends the process as a power cut would.
-func (g *demoAgent) kill() error {
+func (g *agentProcess) kill() error {
 	if err := g.cmd.Process.Kill(); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return exit.Failuref("", "kill the agent: %s", err)
 	}
@@ -124,7 +124,7 @@ func (g *demoAgent) kill() error {
 
 // stop asks the process to end, and kills it when it does not. It may be called on
 // nil and more than once.
-func (g *demoAgent) stop() {
+func (g *agentProcess) stop() {
 	if g == nil {
 		return
 	}

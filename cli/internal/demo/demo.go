@@ -16,8 +16,8 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// demoLease is short, so that a killed agent's jobs are rescued while one watches.
-const demoLease = 2 * time.Second
+// leaseDuration is short, so that a killed agent's jobs are rescued while one watches.
+const leaseDuration = 2 * time.Second
 
 // Config configures Run.
 type Config struct {
@@ -40,17 +40,17 @@ type demo struct {
 	tempDir string
 	url     string
 	client  *client.Client
-	feed    *demoFeed
-	agent   *demoAgent
+	tracker *jobTracker
+	agent   *agentProcess
 	// agentsStarted counts the agents.
 	agentsStarted int
-	files         []demoFile
+	files         []inputFile
 	// lastQuarterShown is how far plain progress was shown.
 	lastQuarterShown int
 }
 
-// demoReport is what the demonstration found.
-type demoReport struct {
+// report is what the demonstration found.
+type report struct {
 	Files       int          `json:"files"`
 	Skipped     int          `json:"skipped"`
 	Matching    int          `json:"agree"`
@@ -63,7 +63,7 @@ type demoReport struct {
 }
 
 // ok reports whether everything went as promised.
-func (r *demoReport) ok() bool { return r.Mismatching == 0 && len(r.Rescued) > 0 }
+func (r *report) ok() bool { return r.Mismatching == 0 && len(r.Rescued) > 0 }
 
 // Run runs the demo. It returns an error unless every hash matches and at least one job was rescued.
 func Run(ctx context.Context, cfg Config, out *output.Printer) (err error) {
@@ -100,23 +100,23 @@ func Run(ctx context.Context, cfg Config, out *output.Printer) (err error) {
 }
 
 // run does everything that needs the node.
-func (d *demo) run(ctx context.Context, out *output.Printer, found *demoFiles) error {
+func (d *demo) run(ctx context.Context, out *output.Printer, found *fileSet) error {
 	began := time.Now()
 	var err error
 	if d.client, err = client.New(client.Config{Addr: d.url}); err != nil {
 		return err
 	}
 	d.printf("node     %s, data in %s\n", d.url, d.tempDir)
-	if _, err := d.client.ChangeSettings(ctx, client.SettingsChange{Values: map[string]string{"lease": demoLease.String()}}); err != nil {
+	if _, err := d.client.ChangeSettings(ctx, client.SettingsChange{Values: map[string]string{"lease": leaseDuration.String()}}); err != nil {
 		return err
 	}
-	d.feed = followFeed(ctx, d.client)
-	defer d.feed.stop()
+	d.tracker = startJobTracker(ctx, d.client)
+	defer d.tracker.stop()
 	defer func() { d.agent.stop() }()
 	if err := d.startAgent(); err != nil {
 		return err
 	}
-	rep := &demoReport{Files: len(d.files), Skipped: found.skipped()}
+	rep := &report{Files: len(d.files), Skipped: found.skipped()}
 	if err := d.runScenario(ctx, rep); err != nil {
 		return d.printLogTails(err)
 	}
@@ -145,7 +145,7 @@ func (d *demo) run(ctx context.Context, out *output.Printer, found *demoFiles) e
 
 // runScenario submits one job per file, kills the agent when half of them are done, and
 // waits for the end of all.
-func (d *demo) runScenario(ctx context.Context, rep *demoReport) error {
+func (d *demo) runScenario(ctx context.Context, rep *report) error {
 	// The first job takes its time in its first attempt, so there always is one in
 	// the agent's hands when it is killed.
 	slow, err := d.submit(ctx, d.files[:1], longDelay)
@@ -158,7 +158,7 @@ func (d *demo) runScenario(ctx context.Context, rep *demoReport) error {
 		return err
 	}
 	d.printf("jobs     %s submitted, each stored durably before it was acknowledged\n", textutil.Plural(half, "job"))
-	err = d.waitUntil(ctx, "the first half of the jobs", func() bool { return d.feed.allFinished(early) && d.feed.isRunning(slow[0]) })
+	err = d.waitUntil(ctx, "the first half of the jobs", func() bool { return d.tracker.allFinished(early) && d.tracker.isRunning(slow[0]) })
 	if err != nil {
 		return err
 	}
@@ -175,17 +175,19 @@ func (d *demo) runScenario(ctx context.Context, rep *demoReport) error {
 	if err := killed.kill(); err != nil {
 		return err
 	}
-	d.printf("         within its lease of %s its jobs go back to the queue, for another agent\n", output.FormatElapsed(demoLease))
+	d.printf("         within its lease of %s its jobs go back to the queue, for another agent\n", output.FormatElapsed(leaseDuration))
 	if err := d.startAgent(); err != nil {
 		return err
 	}
-	err = d.waitUntil(ctx, "the rest of the jobs", func() bool { return d.feed.allFinished(slow) && d.feed.allFinished(early) && d.feed.allFinished(late) })
+	err = d.waitUntil(ctx, "the rest of the jobs", func() bool {
+		return d.tracker.allFinished(slow) && d.tracker.allFinished(early) && d.tracker.allFinished(late)
+	})
 	if err != nil {
 		return err
 	}
 	d.setStatusLine("")
-	d.feed.stop() // nobody reads it any more
-	rep.Rescued = d.feed.rescues()
+	d.tracker.stop() // nobody reads it any more
+	rep.Rescued = d.tracker.rescues()
 	return nil
 }
 

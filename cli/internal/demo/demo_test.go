@@ -35,7 +35,7 @@ func TestFindFiles(t *testing.T) {
 	if err := big.Truncate(maxFileSize + 1); err != nil {
 		t.Fatal(err)
 	}
-	names := func(f *demoFiles) string {
+	names := func(f *fileSet) string {
 		var all []string
 		for _, x := range f.files {
 			all = append(all, x.name)
@@ -89,8 +89,8 @@ func TestFindFilesRejectsEmptyInput(t *testing.T) {
 	}
 }
 
-func TestDemoFeed(t *testing.T) {
-	f := &demoFeed{jobs: map[job.ID]*trackedJob{}}
+func TestJobTracker(t *testing.T) {
+	f := &jobTracker{jobs: map[job.ID]*trackedJob{}}
 	for _, e := range []job.Event{
 		{Type: job.AgentConnected, Agent: "one"},
 		{Type: job.JobSubmitted, Job: 1, State: job.Pending},

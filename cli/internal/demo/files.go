@@ -19,18 +19,18 @@ import (
 // not read a disk image twice.
 const maxFileSize = 256 << 20
 
-// demoFile is a file to hash.
-type demoFile struct {
+// inputFile is a file to hash.
+type inputFile struct {
 	path    string // absolute
 	name    string // below the folder
 	size    int64
 	modTime time.Time
 }
 
-// demoFiles is what was found below a folder.
-type demoFiles struct {
+// fileSet is what was found below a folder.
+type fileSet struct {
 	root  string
-	files []demoFile
+	files []inputFile
 	// truncated means that there were more than the limit.
 	truncated bool
 	tooLarge  int
@@ -38,11 +38,11 @@ type demoFiles struct {
 	unreadable []string
 }
 
-func (f *demoFiles) skipped() int { return f.tooLarge + len(f.unreadable) }
+func (f *fileSet) skipped() int { return f.tooLarge + len(f.unreadable) }
 
 // findFiles walks a folder in lexical order and takes regular files, up to limit.
 // It leaves out .git and the data of a node.
-func findFiles(dir, excludeDir string, limit int) (*demoFiles, error) {
+func findFiles(dir, excludeDir string, limit int) (*fileSet, error) {
 	if limit < 1 {
 		return nil, exit.Usagef("--max-files is %d; it must be at least 1", limit)
 	}
@@ -55,7 +55,7 @@ func findFiles(dir, excludeDir string, limit int) (*demoFiles, error) {
 	} else if !info.IsDir() {
 		return nil, exit.Failuref("", "%s is not a folder", root)
 	}
-	found := &demoFiles{root: root}
+	found := &fileSet{root: root}
 	err = filepath.WalkDir(root, func(path string, e fs.DirEntry, err error) error {
 		name, _ := filepath.Rel(root, path)
 		switch {
@@ -90,7 +90,7 @@ func findFiles(dir, excludeDir string, limit int) (*demoFiles, error) {
 			return nil
 		}
 		_ = f.Close()
-		found.files = append(found.files, demoFile{path, name, info.Size(), info.ModTime()})
+		found.files = append(found.files, inputFile{path, name, info.Size(), info.ModTime()})
 		return nil
 	})
 	if err != nil {
@@ -111,7 +111,7 @@ func pathErrorText(err error) string {
 }
 
 // changed reports whether the file is no longer as it was found.
-func (f demoFile) changed() bool {
+func (f inputFile) changed() bool {
 	info, err := os.Stat(f.path)
 	return err != nil || info.Size() != f.size || !info.ModTime().Equal(f.modTime)
 }

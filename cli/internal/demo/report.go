@@ -32,14 +32,14 @@ type mismatch struct {
 }
 
 // submit submits one job per file and returns their ids, in order.
-func (d *demo) submit(ctx context.Context, files []demoFile, linger job.Duration) ([]job.ID, error) {
+func (d *demo) submit(ctx context.Context, files []inputFile, linger job.Duration) ([]job.ID, error) {
 	ids := make([]job.ID, 0, len(files))
 	for len(files) > 0 {
 		n := min(len(files), submitBatchSize)
 		batch := make([]client.Submission, n)
 		for i, f := range files[:n] {
 			batch[i] = client.Submission{
-				Type: demoJobType, Payload: hashArgs{f.path, linger}, Tags: []string{"demo"},
+				Type: hashJobType, Payload: hashArgs{f.path, linger}, Tags: []string{"demo"},
 				Metadata: map[string]string{"file": textutil.Prefix(f.name, job.MaxLabelValue)},
 			}
 		}
@@ -59,16 +59,16 @@ func (d *demo) submit(ctx context.Context, files []demoFile, linger job.Duration
 }
 
 // verifyResults fetches every job and compares its result with the file.
-func (d *demo) verifyResults(ctx context.Context, rep *demoReport) error {
+func (d *demo) verifyResults(ctx context.Context, rep *report) error {
 	jobs := make([]*job.Job, 0, len(d.files))
-	opts := client.ListOptions{Filter: client.Filter{Types: []string{demoJobType}}, PageSize: 500, Linearizable: true}
+	opts := client.ListOptions{Filter: client.Filter{Types: []string{hashJobType}}, PageSize: 500, Linearizable: true}
 	for j, err := range d.client.List(ctx, opts) {
 		if err != nil {
 			return fmt.Errorf("list the jobs: %w", err)
 		}
 		jobs = append(jobs, j)
 	}
-	files := make(map[string]demoFile, len(d.files))
+	files := make(map[string]inputFile, len(d.files))
 	for _, f := range d.files {
 		files[f.path] = f
 	}
@@ -107,7 +107,7 @@ func (d *demo) verifyResults(ctx context.Context, rep *demoReport) error {
 
 // printProgress shows what is new: losses and rescues, and how far it is.
 func (d *demo) printProgress() {
-	for news := d.feed.pendingNotices; len(news) > 0; {
+	for news := d.tracker.pendingNotices; len(news) > 0; {
 		n := 1
 		for n < len(news) && news[n].kind == news[0].kind && news[n].attempt == news[0].attempt && news[n].agent == news[0].agent {
 			n++
@@ -116,16 +116,16 @@ func (d *demo) printProgress() {
 		d.printf("%s\n", noticeText(news[:n]))
 		news = news[n:]
 	}
-	d.feed.pendingNotices = d.feed.pendingNotices[:0]
+	d.tracker.pendingNotices = d.tracker.pendingNotices[:0]
 	total := len(d.files)
 	if d.tty {
-		d.setStatusLine(fmt.Sprintf("         %d of %d jobs done", d.feed.finishedJobs, total))
+		d.setStatusLine(fmt.Sprintf("         %d of %d jobs done", d.tracker.finishedJobs, total))
 		return
 	}
 	// Four plain lines at most: at each quarter.
-	if quarter := d.feed.finishedJobs * 4 / total; quarter > d.lastQuarterShown {
+	if quarter := d.tracker.finishedJobs * 4 / total; quarter > d.lastQuarterShown {
 		d.lastQuarterShown = quarter
-		d.printf("         %d of %d jobs done\n", d.feed.finishedJobs, total)
+		d.printf("         %d of %d jobs done\n", d.tracker.finishedJobs, total)
 	}
 }
 
@@ -167,7 +167,7 @@ func (d *demo) setStatusLine(text string) {
 	}
 }
 
-func (d *demo) showFiles(f *demoFiles) {
+func (d *demo) showFiles(f *fileSet) {
 	d.printf("files    %s below %s\n", textutil.Plural(len(f.files), "file"), output.Sanitize(f.root))
 	if f.truncated {
 		d.printf("         there are more; --max-files takes more than %d\n", d.cfg.MaxFiles)
@@ -185,7 +185,7 @@ func (d *demo) showFiles(f *demoFiles) {
 }
 
 // showJobs shows what the jobs gave: the first of those rescued, and the last ones.
-func (d *demo) showJobs(newestFirst []*job.Job, rep *demoReport) error {
+func (d *demo) showJobs(newestFirst []*job.Job, rep *report) error {
 	rescued := make(map[job.ID]bool, len(rep.Rescued))
 	for _, r := range rep.Rescued[:min(len(rep.Rescued), rescuedJobsShown)] {
 		rescued[r.Job] = true
@@ -213,7 +213,7 @@ func truncateLeft(s string, n int) string {
 	return "…" + string(r[len(r)-n+1:])
 }
 
-func (d *demo) showReport(rep *demoReport) {
+func (d *demo) showReport(rep *report) {
 	d.printf("\n%s in %s: %d results agree with the hashes computed directly, %d differ\n", textutil.Plural(rep.Files, "job"), rep.Elapsed, rep.Matching, rep.Mismatching)
 	if rep.Changed > 0 {
 		d.printf("%s changed in the meantime and cannot be compared\n", textutil.Plural(rep.Changed, "file"))

@@ -11,18 +11,18 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// topIdleTimeout is how long a node may say nothing before another connection is tried. One that lives sends
+// streamIdleTimeout is how long a node may say nothing before another connection is tried. One that lives sends
 // something every five seconds.
-const topIdleTimeout = 12 * time.Second
+const streamIdleTimeout = 12 * time.Second
 
 // Run shows the overview until the user quits or ctx is canceled. In JSON mode, or if stdout is not
 // a terminal, it prints the overview once. rewriteHint adapts the commands that the overview suggests.
 func Run(ctx context.Context, c *client.Client, out *output.Printer, rewriteHint func(string) string) error {
-	data, err := fetchTopSnapshot(ctx, c)
+	data, err := fetchSnapshot(ctx, c)
 	if err != nil {
 		return err
 	}
-	v := &topView{topSnapshot: data, rewriteHint: rewriteHint}
+	v := &view{snapshot: data, rewriteHint: rewriteHint}
 	switch {
 	case out.JSON:
 		return out.PrintJSON(data)
@@ -43,15 +43,15 @@ func Run(ctx context.Context, c *client.Client, out *output.Printer, rewriteHint
 	return v.run(ctx, screen, c)
 }
 
-// topSnapshot is one reading of all that is shown.
-type topSnapshot struct {
+// snapshot is one reading of all that is shown.
+type snapshot struct {
 	At       time.Time        `json:"at"`
 	Overview *client.Overview `json:"overview"`
 	Stats    *client.Stats    `json:"stats"`
 	Cluster  *client.Cluster  `json:"cluster"`
 }
 
-func fetchTopSnapshot(ctx context.Context, c *client.Client) (d topSnapshot, err error) {
+func fetchSnapshot(ctx context.Context, c *client.Client) (d snapshot, err error) {
 	d.At = time.Now()
 	if d.Overview, err = c.Overview(ctx); err != nil {
 		return d, err
@@ -63,22 +63,22 @@ func fetchTopSnapshot(ctx context.Context, c *client.Client) (d topSnapshot, err
 	return d, err
 }
 
-// topUpdate is a new reading, or why there is none.
-type topUpdate struct {
-	data topSnapshot
+// update is a new reading, or why there is none.
+type update struct {
+	data snapshot
 	err  error
 }
 
-// streamTopUpdates sends a reading whenever something has changed, until ctx ends. It outlasts any outage.
-func streamTopUpdates(ctx context.Context, c *client.Client, updates chan<- topUpdate) {
+// streamUpdates sends a reading whenever something has changed, until ctx ends. It outlasts any outage.
+func streamUpdates(ctx context.Context, c *client.Client, updates chan<- update) {
 	for ctx.Err() == nil {
 		connection, cancel := context.WithCancelCause(ctx)
-		silence := time.AfterFunc(topIdleTimeout, func() { cancel(fmt.Errorf("no answer for %s", topIdleTimeout)) })
+		silence := time.AfterFunc(streamIdleTimeout, func() { cancel(fmt.Errorf("no answer for %s", streamIdleTimeout)) })
 		for _, err := range c.Changes(connection, time.Second) {
-			silence.Reset(topIdleTimeout)
-			u := topUpdate{err: err}
+			silence.Reset(streamIdleTimeout)
+			u := update{err: err}
 			if err == nil {
-				u.data, u.err = fetchTopSnapshot(connection, c)
+				u.data, u.err = fetchSnapshot(connection, c)
 			}
 			select {
 			case updates <- u:
@@ -95,13 +95,13 @@ func streamTopUpdates(ctx context.Context, c *client.Client, updates chan<- topU
 }
 
 // run keeps the screen up to date until the user quits or ctx ends.
-func (v *topView) run(ctx context.Context, screen tcell.Screen, c *client.Client) error {
+func (v *view) run(ctx context.Context, screen tcell.Screen, c *client.Client) error {
 	var following sync.WaitGroup
 	defer following.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	updates := make(chan topUpdate) // the sender waits for the screen
-	following.Go(func() { streamTopUpdates(ctx, c, updates) })
+	updates := make(chan update) // the sender waits for the screen
+	following.Go(func() { streamUpdates(ctx, c, updates) })
 	tick := time.NewTicker(time.Second) // what is shown grows older
 	defer tick.Stop()
 	for {
@@ -117,7 +117,7 @@ func (v *topView) run(ctx context.Context, screen tcell.Screen, c *client.Client
 		case <-tick.C:
 		case u := <-updates:
 			if v.err = u.err; u.err == nil {
-				v.topSnapshot = u.data
+				v.snapshot = u.data
 			}
 		case event := <-screen.EventQ():
 			switch e := event.(type) {
@@ -135,12 +135,12 @@ func (v *topView) run(ctx context.Context, screen tcell.Screen, c *client.Client
 }
 
 // handleKey acts on a key, and reports whether it quits.
-func (v *topView) handleKey(e *tcell.EventKey) bool {
+func (v *view) handleKey(e *tcell.EventKey) bool {
 	switch key, text := e.Key(), e.Str(); {
 	case text == "q", key == tcell.KeyEscape, key == tcell.KeyCtrlC:
 		return true
 	case text == "s":
-		v.sortIndex, v.scrollOffset = (v.sortIndex+1)%len(topSortOrders), 0
+		v.sortIndex, v.scrollOffset = (v.sortIndex+1)%len(sortOrders), 0
 	case text == "j", key == tcell.KeyDown:
 		v.scrollOffset++
 	case text == "k", key == tcell.KeyUp:

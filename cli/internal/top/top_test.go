@@ -19,7 +19,7 @@ import (
 )
 
 // setupTop returns a node with three types of jobs, and a view of it. The node has one more agent at each reading.
-func setupTop(t *testing.T) (*http.ServeMux, *client.Client, *topView) {
+func setupTop(t *testing.T) (*http.ServeMux, *client.Client, *view) {
 	t.Helper()
 	mux := http.NewServeMux()
 	node := httptest.NewServer(mux)
@@ -43,11 +43,11 @@ func setupTop(t *testing.T) (*http.ServeMux, *client.Client, *topView) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	data, err := fetchTopSnapshot(t.Context(), c)
+	data, err := fetchSnapshot(t.Context(), c)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return mux, c, &topView{topSnapshot: data, rewriteHint: strings.Clone}
+	return mux, c, &view{snapshot: data, rewriteHint: strings.Clone}
 }
 
 func TestTopWithoutTerminal(t *testing.T) {

@@ -19,29 +19,29 @@ import (
 const (
 	// maxAttentionItems is how many things that need a person a node names.
 	maxAttentionItems = 100
-	// topStaleAfter is the age from which a reading is marked as old.
-	topStaleAfter = 7 * time.Second
+	// staleAfter is the age from which a reading is marked as old.
+	staleAfter = 7 * time.Second
 )
 
-// topView lays out a reading as lines of text.
-type topView struct {
-	topSnapshot
+// view lays out a reading as lines of text.
+type view struct {
+	snapshot
 	// err is why there is no newer reading.
 	err error
 	// rewriteHint adds the namespace to the commands in a text.
 	rewriteHint func(string) string
-	// sortIndex is an index into topSortOrders. The screen shows visibleRows job types, starting at
+	// sortIndex is an index into sortOrders. The screen shows visibleRows job types, starting at
 	// scrollOffset.
 	sortIndex, scrollOffset, visibleRows int
 }
 
-type topLine struct {
+type styledLine struct {
 	text  string
 	style tcell.Style
 }
 
-// topSortOrders are the ways to sort types, the largest first.
-var topSortOrders = []struct {
+// sortOrders are the ways to sort types, the largest first.
+var sortOrders = []struct {
 	name string
 	of   func(client.TypeStats) int64
 }{
@@ -52,7 +52,7 @@ var topSortOrders = []struct {
 }
 
 // render returns the lines of a screen, and keeps the scrolling within the types that there are.
-func (v *topView) render(width, height int, now time.Time) []topLine {
+func (v *view) render(width, height int, now time.Time) []styledLine {
 	if height < 1 {
 		return nil
 	}
@@ -61,7 +61,7 @@ func (v *topView) render(width, height int, now time.Time) []topLine {
 	rows := types[1:]
 	v.visibleRows = min(max(height-1-len(all), 0), len(rows))
 	v.scrollOffset = min(max(v.scrollOffset, 0), len(rows)-v.visibleRows)
-	page := make([]topLine, height)
+	page := make([]styledLine, height)
 	copy(page, append(all, rows[v.scrollOffset:v.scrollOffset+v.visibleRows]...))
 	page[height-1] = v.statusLine(now)
 	for i := range page {
@@ -71,23 +71,23 @@ func (v *topView) render(width, height int, now time.Time) []topLine {
 }
 
 // statusLine is the last line: the keys, or how old the reading is.
-func (v *topView) statusLine(now time.Time) topLine {
-	if v.err != nil || now.Sub(v.At) > topStaleAfter {
+func (v *view) statusLine(now time.Time) styledLine {
+	if v.err != nil || now.Sub(v.At) > staleAfter {
 		text := fmt.Sprintf("this is %s old, reconnecting", output.FormatAge(job.TimeOf(v.At), now))
 		if v.err != nil {
 			text += ": " + strings.Join(strings.Fields(output.Sanitize(v.err.Error())), " ")
 		}
-		return topLine{text, tcell.StyleDefault.Foreground(color.Red).Reverse(true)}
+		return styledLine{text, tcell.StyleDefault.Foreground(color.Red).Reverse(true)}
 	}
 	text := fmt.Sprintf("q quit   s sort (%s)   ↑↓ scroll (%d of %s)   %s",
-		topSortOrders[v.sortIndex].name, v.visibleRows, textutil.Plural(len(v.Stats.Types)+v.Stats.MoreTypes, "type"), v.At.Format(time.TimeOnly))
-	return topLine{text, tcell.StyleDefault.Dim(true)}
+		sortOrders[v.sortIndex].name, v.visibleRows, textutil.Plural(len(v.Stats.Types)+v.Stats.MoreTypes, "type"), v.At.Format(time.TimeOnly))
+	return styledLine{text, tcell.StyleDefault.Dim(true)}
 }
 
 // summaryLines is all above the types, with up to most things that need a person. A width of 0 holds anything.
-func (v *topView) summaryLines(width, most int) (all []topLine) {
+func (v *view) summaryLines(width, most int) (all []styledLine) {
 	add := func(c color.Color, format string, args ...any) {
-		all = append(all, topLine{output.Sanitize(fmt.Sprintf(format, args...)), tcell.StyleDefault.Foreground(c)})
+		all = append(all, styledLine{output.Sanitize(fmt.Sprintf(format, args...)), tcell.StyleDefault.Foreground(c)})
 	}
 	agents, jobs := v.Overview.Agents, v.Stats.Counts
 	nodes, look := nodesText(v.Cluster)
@@ -95,7 +95,7 @@ func (v *topView) summaryLines(width, most int) (all []topLine) {
 	add(color.Default, "agents     %d ready with %s, %d cordoned, %d draining, %d away", agents.Ready, textutil.Plural(agents.Slots, "slot"), agents.Cordoned, agents.Draining, agents.Away)
 	add(color.Default, "jobs       %s active, %s pending, %s scheduled",
 		output.FormatThousands(jobs[job.Dispatched]+jobs[job.Running]), output.FormatThousands(jobs[job.Pending]), output.FormatThousands(jobs[job.Scheduled]))
-	all = append(all, topLine{})
+	all = append(all, styledLine{})
 
 	const beside = 26 // cells for the name and the figure
 	minutes := v.Overview.Minutes
@@ -113,7 +113,7 @@ func (v *topView) summaryLines(width, most int) (all []topLine) {
 	add(color.Green, "completed  %-14s %s", output.FormatThousands(v.Stats.CompletedLastMinute)+"/min", sparkline(done))
 	add(color.Red, "failed     %-14s %s", output.FormatThousands(v.Stats.FailedLastMinute)+"/min", sparkline(failed))
 	add(color.Teal, "max wait   %-14s %s", output.FormatElapsed(wait.Duration()), sparkline(waits))
-	all = append(all, topLine{})
+	all = append(all, styledLine{})
 
 	for i, x := range v.Overview.Attention {
 		if i == most {
@@ -123,14 +123,14 @@ func (v *topView) summaryLines(width, most int) (all []topLine) {
 		add(color.Olive, "! %s", v.rewriteHint(attentionText(x)))
 	}
 	if len(v.Overview.Attention) > 0 {
-		all = append(all, topLine{})
+		all = append(all, styledLine{})
 	}
 	return all
 }
 
 // typeLines is the table of types, with its head.
-func (v *topView) typeLines(width int) (all []topLine) {
-	of := topSortOrders[v.sortIndex].of
+func (v *view) typeLines(width int) (all []styledLine) {
+	of := sortOrders[v.sortIndex].of
 	sorted := slices.SortedFunc(slices.Values(v.Stats.Types), func(a, b client.TypeStats) int {
 		return cmp.Or(cmp.Compare(of(b), of(a)), cmp.Compare(a.Type, b.Type))
 	})
@@ -139,7 +139,7 @@ func (v *topView) typeLines(width int) (all []topLine) {
 	t.Width, t.OptionalColumns = width, []string{"SCHEDULED", "DEAD", "OLDEST", "FAILED/MIN"}
 	_ = t.Flush() // a Builder takes everything
 	for line := range strings.Lines(text.String()) {
-		all = append(all, topLine{text: strings.TrimSuffix(line, "\n")})
+		all = append(all, styledLine{text: strings.TrimSuffix(line, "\n")})
 	}
 	all[0].style = tcell.StyleDefault.Bold(true)
 	return all

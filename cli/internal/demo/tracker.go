@@ -17,9 +17,9 @@ import (
 // stallTimeout is how long the demonstration goes on without anything happening.
 const stallTimeout = time.Minute
 
-// demoFeed follows the feed of the demonstration's node. All but the channel is
+// jobTracker follows the feed of the demonstration's node. All but the channel is
 // used by one goroutine.
-type demoFeed struct {
+type jobTracker struct {
 	events chan job.Event
 	// err is set before events is closed.
 	err  error
@@ -65,9 +65,9 @@ type rescuedJob struct {
 	State   job.State `json:"state"`
 }
 
-func followFeed(ctx context.Context, c *client.Client) *demoFeed {
+func startJobTracker(ctx context.Context, c *client.Client) *jobTracker {
 	ctx, cancel := context.WithCancel(ctx)
-	f := &demoFeed{events: make(chan job.Event, 256), jobs: map[job.ID]*trackedJob{}}
+	f := &jobTracker{events: make(chan job.Event, 256), jobs: map[job.ID]*trackedJob{}}
 	done := make(chan struct{})
 	f.stop = func() {
 		cancel()
@@ -92,7 +92,7 @@ func followFeed(ctx context.Context, c *client.Client) *demoFeed {
 }
 
 // record records one event.
-func (f *demoFeed) record(e job.Event) {
+func (f *jobTracker) record(e job.Event) {
 	if e.Job == 0 {
 		return
 	}
@@ -124,12 +124,12 @@ func (f *demoFeed) record(e job.Event) {
 	}
 }
 
-func (f *demoFeed) isRunning(id job.ID) bool {
+func (f *jobTracker) isRunning(id job.ID) bool {
 	j := f.jobs[id]
 	return j != nil && j.state == job.Running
 }
 
-func (f *demoFeed) allFinished(ids []job.ID) bool {
+func (f *jobTracker) allFinished(ids []job.ID) bool {
 	return !slices.ContainsFunc(ids, func(id job.ID) bool {
 		j := f.jobs[id]
 		return j == nil || !j.state.Terminal()
@@ -137,7 +137,7 @@ func (f *demoFeed) allFinished(ids []job.ID) bool {
 }
 
 // rescues lists the jobs that lost an attempt, by id.
-func (f *demoFeed) rescues() []rescuedJob {
+func (f *jobTracker) rescues() []rescuedJob {
 	var all []rescuedJob
 	for _, id := range slices.Sorted(maps.Keys(f.jobs)) {
 		if j := f.jobs[id]; len(j.losses) > 0 {
@@ -158,14 +158,14 @@ func (d *demo) waitUntil(ctx context.Context, what string, cond func() bool) err
 		case <-d.agent.exited:
 			return exit.Failuref("", "agent %s ended by itself", d.agent.id)
 		case <-stalled.C:
-			return exit.Failuref("", "nothing has happened for %s while waiting for %s; %d of %d jobs have ended", output.FormatElapsed(stallTimeout), what, d.feed.finishedJobs, len(d.files))
-		case e, ok := <-d.feed.events:
+			return exit.Failuref("", "nothing has happened for %s while waiting for %s; %d of %d jobs have ended", output.FormatElapsed(stallTimeout), what, d.tracker.finishedJobs, len(d.files))
+		case e, ok := <-d.tracker.events:
 			if !ok {
-				return fmt.Errorf("follow the events: %w", d.feed.err)
+				return fmt.Errorf("follow the events: %w", d.tracker.err)
 			}
 			stalled.Reset(stallTimeout)
-			d.feed.record(e)
-			if len(d.feed.events) == 0 {
+			d.tracker.record(e)
+			if len(d.tracker.events) == 0 {
 				d.printProgress() // what came together is told together
 			}
 		}
