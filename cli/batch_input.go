@@ -11,10 +11,10 @@ import (
 	"os"
 	"slices"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/cli/internal/output"
-	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/internal/spelling"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
@@ -124,7 +124,7 @@ func parseSubmission(text []byte) (s client.Submission, err error) {
 		return s, errors.New("it is no job as JSON, such as {\"type\":\"echo\"}")
 	}
 	var known []string
-	for _, f := range httpapi.SubmissionFields() {
+	for _, f := range api.SubmissionFields() {
 		known = append(known, f.Name)
 	}
 	for _, name := range slices.Sorted(maps.Keys(fields)) {

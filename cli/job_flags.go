@@ -8,18 +8,64 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
-	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
 
 // jobFlags are the flags that say what a job is, for one that is submitted and for
-// those that a schedule makes: those of httpapi.SubmissionFields.
+// those that a schedule makes: those of api.SubmissionFields.
 type jobFlags struct {
 	payload string
+}
+
+// submissionFlag is the command-line flag for a field of api.Submission.
+type submissionFlag struct{ name, usage string }
+
+// submissionFlags has the flags by JSON field name. A field with a zero entry has no flag.
+var submissionFlags = map[string]submissionFlag{
+	"queue":             {"queue", "`queue` to wait in (default \"default\")"},
+	"payload":           {"payload", "the payload as `JSON`, @FILE, or - for stdin"},
+	"priority":          {"priority", "0 to 9, higher first (default 4)"},
+	"run_at":            {"run-at", "run it only at this `time`"},
+	"delay":             {"delay", "run it only after this `duration`"},
+	"max_attempts":      {"max-attempts", "how often it may fail (default 5)"},
+	"timeout":           {"timeout", "`duration` that one attempt may take"},
+	"lease":             {"lease", "`duration` that its agent may be silent"},
+	"expires_in":        {"expires-in", "give up when it was not started within this `duration`"},
+	"tags":              {"tag", "`tags` to find it by"},
+	"metadata":          {"meta", "metadata, `key=value`; may be repeated"},
+	"correlation_id":    {"correlation-id", "`id` of what it belongs to"},
+	"idempotency_key":   {"key", "idempotency `key`: a second submission with it returns the first job"},
+	"retention":         {"retention", "`duration` to keep it after its end"},
+	"concurrency":       {"concurrency", "run no more than N at once that name the key, `KEY=N`; may be repeated"},
+	"rate":              {"rate", "start no more than N per time that name the key, `KEY=N/DURATION`; may be repeated"},
+	"fairness_key":      {"fairness-key", "`tenant` whose turns it takes in its queue"},
+	"requires":          {"requires", "only agents that fit may have it, as in `env=prod`,gpu_utilization<50"},
+	"placement":         {"placement", "which agent gets it: round_robin, pack, `lowest GAUGE`, highest GAUGE, spread LABEL, sticky KEY"},
+	"unique":            {"unique", "don't make it twice while one with the same `parts` has not ended"},
+	"debounce":          {"debounce", "run it when there was no other one for a while: `KEY,wait=10s`"},
+	"collect":           {"collect", "make one job of many submissions: `KEY,wait=30s`"},
+	"depends_on":        {"depends-on", "begin after the end of other jobs: their `IDS`"},
+	"batch":             {"batch", "`id` of the open batch that it belongs to"},
+	"type":              {},
+	"payload_bytes":     {},
+	"retry":             {},
+	"start_by":          {},
+	"traceparent":       {},
+	"fairness_key_from": {},
+}
+
+// flagFor returns the flag for a field. A field that is not in submissionFlags gets a flag with
+// its own name and description.
+func flagFor(field api.SubmissionField) submissionFlag {
+	if flag, ok := submissionFlags[field.Name]; ok {
+		return flag
+	}
+	return submissionFlag{strings.ReplaceAll(field.Name, "_", "-"), field.Doc}
 }
 
 // register declares the flags that set fields of s, for the template of a schedule those
@@ -31,41 +77,42 @@ func (f *jobFlags) register(cmd *cobra.Command, s *client.Submission, template b
 		fields[name] = value.Addr().Interface()
 	}
 	flags := cmd.Flags()
-	for _, x := range httpapi.SubmissionFields() {
-		if x.Flag == "" || template && x.NotInTemplate {
+	for _, field := range api.SubmissionFields() {
+		x := flagFor(field)
+		if x.name == "" || template && field.NotInTemplate {
 			continue
 		}
-		switch to := fields[x.Name].(type) {
+		switch to := fields[field.Name].(type) {
 		case *any:
-			flags.StringVar(&f.payload, x.Flag, "", x.Usage)
+			flags.StringVar(&f.payload, x.name, "", x.usage)
 		case *string:
-			flags.StringVar(to, x.Flag, "", x.Usage)
+			flags.StringVar(to, x.name, "", x.usage)
 		case *int:
-			flags.IntVar(to, x.Flag, 0, x.Usage)
+			flags.IntVar(to, x.name, 0, x.usage)
 		case **int:
-			flags.Var(flagtypes.OptionalInt(to), x.Flag, x.Usage)
+			flags.Var(flagtypes.OptionalInt(to), x.name, x.usage)
 		case *time.Duration:
-			flags.Var(flagtypes.Duration(to), x.Flag, x.Usage)
+			flags.Var(flagtypes.Duration(to), x.name, x.usage)
 		case *time.Time:
-			flags.Var(flagtypes.FutureTime(to), x.Flag, x.Usage)
+			flags.Var(flagtypes.FutureTime(to), x.name, x.usage)
 		case *[]string:
-			flags.StringSliceVar(to, x.Flag, nil, x.Usage)
+			flags.StringSliceVar(to, x.name, nil, x.usage)
 		case *job.ID:
-			flags.Var(flagtypes.ID(to), x.Flag, x.Usage)
+			flags.Var(flagtypes.ID(to), x.name, x.usage)
 		case *map[string]string:
-			flags.Var(flagtypes.KeyValues(to), x.Flag, x.Usage)
+			flags.Var(flagtypes.KeyValues(to), x.name, x.usage)
 		case *[]job.Concurrency:
-			flags.Var(flagtypes.Concurrency(to), x.Flag, x.Usage)
+			flags.Var(flagtypes.Concurrency(to), x.name, x.usage)
 		case *[]job.Rate:
-			flags.Var(flagtypes.Rate(to), x.Flag, x.Usage)
+			flags.Var(flagtypes.Rate(to), x.name, x.usage)
 		case **client.Unique, **client.Debounce, **client.Collect:
 			parts := flagtypes.NewStruct(to)
-			flags.Var(parts, x.Flag, x.Usage)
-			_ = cmd.RegisterFlagCompletionFunc(x.Flag, parts.Complete)
+			flags.Var(parts, x.name, x.usage)
+			_ = cmd.RegisterFlagCompletionFunc(x.name, parts.Complete)
 		case **job.DependsOn:
-			flags.Var(flagtypes.NewStruct(to), x.Flag, x.Usage)
+			flags.Var(flagtypes.NewStruct(to), x.name, x.usage)
 		default:
-			panic(fmt.Sprintf("--%s has no field %s in client.Submission that it could set", x.Flag, x.Name))
+			panic(fmt.Sprintf("--%s has no field %s in client.Submission that it could set", x.name, field.Name))
 		}
 	}
 	flags.Lookup("unique").NoOptDefVal = "payload" // as without any part

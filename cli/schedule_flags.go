@@ -7,10 +7,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
-	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -28,9 +28,9 @@ func scheduleFieldsByFlag() map[string]string {
 		"timezone": "timezone", "start": "start", "end": "end", "exclude": "exclude", "jitter": "jitter", "overlap": "overlap", "description": "description",
 		"type": "template.type", "agent": "agent",
 	}
-	for _, x := range httpapi.SubmissionFields() {
-		if x.Flag != "" && !x.NotInTemplate {
-			fields[x.Flag] = "template." + x.Name
+	for _, x := range api.SubmissionFields() {
+		if flag := flagFor(x).name; flag != "" && !x.NotInTemplate {
+			fields[flag] = "template." + x.Name
 		}
 	}
 	return fields

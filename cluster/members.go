@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/internal/peers"
 	"github.com/orrery-io/orrery/cluster/membership"
@@ -51,24 +52,8 @@ func (n *Node) Members(ctx context.Context) ([]Member, error) {
 	return list, err
 }
 
-// Verification is what a comparison of all nodes gave.
-type Verification struct {
-	// Index is the entry of the log at which all were compared.
-	Index uint64 `json:"index"`
-	// Equal is true when every node that answered has the same rows.
-	Equal bool `json:"equal"`
-	// Hashes are those of the nodes, by id. Missing lists nodes that did not answer.
-	Hashes  map[string]string `json:"hashes"`
-	Missing []string          `json:"missing,omitempty"`
-	// Inconsistencies say, by id, how the rows of a node contradict each other. It has no hash then, and
-	// Equal is false.
-	Inconsistencies map[string]string `json:"faults,omitempty"`
-	// Anomalies are intact rows that break a rule. They do not affect Equal. It is nil if there are none.
-	Anomalies *job.AnomalyReport `json:"anomalies,omitempty"`
-	// Resyncing lists the nodes that differ from a majority of the voters. Each quarantines its
-	// database and fetches the state from the leader.
-	Resyncing []string `json:"resyncing,omitempty"`
-}
+// Verification is defined in package api.
+type Verification = api.Verification
 
 // Join lets a node become a member, first without a vote, or takes note of its new
 // address. It may be called on any member.

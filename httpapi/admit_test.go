@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/workflow"
@@ -100,7 +101,7 @@ func TestAdmissionOfBulkEdit(t *testing.T) {
 		create func(...func(*job.Spec)) job.ID
 	}{{"set", b.submit}, {"redrive", b.deadLetter}} {
 		checked, free := tt.create(), tt.create(untyped)
-		var o Operation
+		var o api.Operation
 		b.post("/v1/operations", `{"action":"`+tt.action+`","filter":{},"set":{"payload":`+invalidArgv+`}}`).wantStatus(202).decode(&o)
 		b.get("/v1/operations/" + o.ID.String() + "?wait=1m").wantStatus(200).decode(&o)
 		if o.State != job.OperationCompleted || o.Done != 1 || o.Failed != 1 || o.Errors[0].Job != checked || !strings.Contains(o.Errors[0].Message, "payload/argv") {
@@ -140,7 +141,7 @@ func TestNoEditChangesComputedKey(t *testing.T) {
 	b.send(http.MethodPatch, path, `{"payload":{"tenant":"b"}}`).problem(400, "key_changed")
 	b.send(http.MethodPatch, path, `{"payload":{"tenant":"a","n":1}}`).wantStatus(200)
 
-	var o Operation
+	var o api.Operation
 	b.post("/v1/operations", `{"action":"set","filter":{},"set":{"queue":"other"}}`).wantStatus(202).decode(&o)
 	b.get("/v1/operations/" + o.ID.String() + "?wait=1m").wantStatus(200).decode(&o)
 	if o.Done != 0 || o.Failed != 1 {

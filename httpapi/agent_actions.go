@@ -8,25 +8,12 @@ import (
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/internal/jsonscan"
 )
-
-// AgentStopRequest is the body of POST …/shutdown and …/restart.
-type AgentStopRequest struct {
-	Reason string         `json:"reason,omitempty" doc:"Why, in a sentence." maxLength:"500"`
-	Now    bool           `json:"now,omitempty" doc:"Don't wait until the agent's jobs have ended: they have as long as it gives them when it is stopped."`
-	Within durationSchema `json:"within,omitzero" doc:"Wait no longer than that. What has not ended by then is as with now, and what the agent doesn't finish goes to other agents."`
-}
-
-// AgentActionResult says which agents a selector has taken.
-type AgentActionResult struct {
-	Agents  []string `json:"agents" doc:"Their ids."`
-	Changed int64    `json:"changed" doc:"For how many of them something is different now."`
-	DryRun  bool     `json:"dry_run,omitempty" doc:"Nothing was done."`
-}
 
 // agentPatchSchema is what the OpenAPI document says of the body of PATCH.
 type agentPatchSchema struct{}
@@ -54,7 +41,7 @@ func (a *API) agentActionRoutes() []route {
 		}
 		about, curl, id := x.doc, x.curl, x.operationID
 		x.path, x.summary, x.params = "/v1/agents/{id}"+verb, one, []param{requestIDParam()}
-		x.responses = []responseSpec{{status: http.StatusOK, doc: "The agent as it is now.", body: typeOf[AgentInfo]()}}
+		x.responses = []responseSpec{{status: http.StatusOK, doc: "The agent as it is now.", body: typeOf[api.Agent]()}}
 		x.curl, x.handle = `$ORRERY/v1/agents/laptop`+verb+curl, a.singleAgentAction(read)
 		if curl == "" {
 			x.curl = `-X POST ` + x.curl
@@ -63,7 +50,7 @@ func (a *API) agentActionRoutes() []route {
 		x.operationID, x.path, x.summary = id+"s", "/v1/agents"+verb, many
 		x.doc = "All at once, or in steps of 1000. id=* takes every agent. " + about
 		x.params = []param{selectorParam, {name: "dry_run", kind: "boolean", defaultValue: false, doc: "Only say which agents it would be."}, requestIDParam()}
-		x.responses = []responseSpec{{status: http.StatusOK, doc: "Which they were.", body: typeOf[AgentActionResult]()}}
+		x.responses = []responseSpec{{status: http.StatusOK, doc: "Which they were.", body: typeOf[api.AgentActionResult]()}}
 		x.curl, x.handle = `"$ORRERY/v1/agents`+verb+`?selector=env=prod"`+curl, a.bulkAgentAction(read, agentsPerCommand)
 		if curl == "" {
 			x.curl = `-X POST ` + x.curl
@@ -76,7 +63,7 @@ func (a *API) agentActionRoutes() []route {
 		curl: ` -X PATCH --json '{"server_labels":{"env":"prod"}}'`,
 	}, "", "Change the server's labels of an agent", "Change the server's labels of many agents", a.decodeLabelPatch)
 	add(route{
-		operationID: "cordonAgent", body: typeOf[Pause](), bodyOptional: true,
+		operationID: "cordonAgent", body: typeOf[api.PauseRequest](), bodyOptional: true,
 		doc:  "It begins no more jobs, until it is uncordoned or until the time that is given; what runs goes on, and calls reach it. Of one that is cordoned already, reason and end are changed.",
 		curl: ` --json '{"reason":"new disk","for":"2h"}'`,
 	}, "/cordon", "Give an agent no more jobs", "Give many agents no more jobs", a.cordonDecoder(true))
@@ -91,7 +78,7 @@ func (a *API) agentActionRoutes() []route {
 			doc += " It is cordoned as well, so a process that comes back gets no jobs until the agent is uncordoned. While its state is draining, load.held tells how many jobs are left."
 		}
 		add(route{
-			operationID: to.String() + "Agent", body: typeOf[AgentStopRequest](), bodyOptional: true,
+			operationID: to.String() + "Agent", body: typeOf[api.AgentStopRequest](), bodyOptional: true,
 			doc: doc, curl: ` --json '{"reason":"upgrade"}'`,
 		}, "/"+to.String(), "Have an agent finish and "+then, "The same for many agents: "+to.String(), a.stopDecoder(to))
 	}
@@ -246,7 +233,7 @@ func (a *API) bulkAgentAction(read agentActionDecoder, perCommand int) handlerFu
 		if err != nil {
 			return err
 		}
-		said := &AgentActionResult{Agents: []string{}, DryRun: dry}
+		said := &api.AgentActionResult{Agents: []string{}, DryRun: dry}
 		var keys []string
 		for _, x := range agents {
 			said.Agents = append(said.Agents, x.ID)

@@ -7,20 +7,21 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 )
 
 func TestAgentActions(t *testing.T) {
 	t.Parallel()
 	b := newCallTestAPI(t) // a1 and a2 with env=prod, a3 with env=test
-	agent := func(r *testResponse) (a AgentInfo) {
+	agent := func(r *testResponse) (a api.Agent) {
 		t.Helper()
 		r.wantStatus(http.StatusOK).decode(&a)
 		return a
 	}
 	selected := func(query string) string {
 		t.Helper()
-		var list AgentList
+		var list api.AgentList
 		b.get("/v1/agents?selector=" + query).wantStatus(http.StatusOK).decode(&list)
 		var ids []string
 		for _, a := range list.Agents {
@@ -67,7 +68,7 @@ func TestAgentActions(t *testing.T) {
 		{"shutdown?selector=env=none", "", 0},
 		{"uncordon?selector=id=*", "a1 a2 a3", 3},
 	} {
-		var x AgentActionResult
+		var x api.AgentActionResult
 		if err := json.Unmarshal(b.post("/v1/agents/"+tt.path, "").wantStatus(http.StatusOK).body, &x); err != nil {
 			t.Fatal(err)
 		}
@@ -81,14 +82,14 @@ func TestAgentActions(t *testing.T) {
 	if a = agent(b.post("/v1/agents/a3/drain", `{"reason":"old","within":"1h"}`)); a.State != "draining" || a.Order == nil || a.Order.Deadline == 0 || a.Cordoned == nil {
 		t.Errorf("%s, %+v, %+v", a.State, a.Order, a.Cordoned)
 	}
-	var h AgentHistory
+	var h api.AgentHistory
 	b.get("/v1/agents/a3/history").wantStatus(http.StatusOK).decode(&h)
 	if n := len(h.Changes); n < 3 || h.Changes[n-1].Event != "told" || h.Changes[n-1].Detail != "drain: old" {
 		t.Errorf("%+v", h.Changes)
 	}
 	b.post("/v1/agents/a3/uncordon", "").wantStatus(http.StatusOK)
 
-	var x AgentActionResult
+	var x api.AgentActionResult
 	b.send("PATCH", "/v1/twins?selector=env=prod&dry_run=true", `{"fan":3}`).wantStatus(http.StatusOK).decode(&x)
 	if len(x.Agents) != 2 || x.Changed != 0 {
 		t.Errorf("%+v", x)
@@ -98,7 +99,7 @@ func TestAgentActions(t *testing.T) {
 			t.Errorf("%+v, want %d changed", x, changed)
 		}
 	}
-	var page TwinList
+	var page api.TwinList
 	b.get("/v1/twins?limit=1").wantStatus(http.StatusOK).decode(&page)
 	next := page.NextCursor
 	if b.get("/v1/twins?limit=1&cursor=" + next).wantStatus(http.StatusOK).decode(&page); next == "" || len(page.Twins) != 1 || page.Twins[0].Agent != "a2" {

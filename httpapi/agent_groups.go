@@ -6,39 +6,11 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/scheduler"
 )
-
-// AgentGroups sums up a fleet, in an answer whose size does not depend on that of the fleet.
-type AgentGroups struct {
-	Total      int           `json:"total" doc:"How many agents fit the selector."`
-	Groups     []*AgentGroup `json:"groups" doc:"The 50 largest groups, by name."`
-	MoreGroups int           `json:"more_groups,omitempty" doc:"How many groups are left out."`
-	Max        float64       `json:"max" doc:"The greatest value of an agent, at least 0."`
-	Labels     []string      `json:"labels" doc:"The keys of the agents' labels, 500 at most."`
-	Gauges     []string      `json:"gauges" doc:"The gauges that they report, 500 at most."`
-	Types      []string      `json:"types" doc:"The types that they handle, 500 at most."`
-}
-
-// AgentGroup is the agents that have something in common.
-type AgentGroup struct {
-	Name   string       `json:"name" doc:"What they have in common; empty for those that lack it."`
-	Count  int          `json:"count" doc:"How many they are."`
-	Away   int          `json:"away" doc:"How many of them are not connected."`
-	Mean   float64      `json:"mean" doc:"The average of all of them that have a value."`
-	Agents []AgentValue `json:"agents" doc:"The first of them by id: all groups together show 1,000 at most."`
-
-	valueCount int // agents in Mean
-}
-
-// AgentValue is one agent of a group.
-type AgentValue struct {
-	ID    string   `json:"id"`
-	State string   `json:"state" doc:"How it stands, in a word." enum:"ready,draining,cordoned,disconnected,lost,left"`
-	Value *float64 `json:"value,omitempty" doc:"The gauge that was asked for, or else its jobs divided by its slots; absent when that is not known."`
-}
 
 // The bounds of AgentGroups.
 const (
@@ -54,7 +26,7 @@ func (a *API) agentGroupsRoute() route {
 		params: append(consistencyParams(), selectorParam,
 			param{name: "by", kind: "string", defaultValue: "group", doc: "What a group has in common: group, node, version, status, or the key of a label."},
 			param{name: "gauge", kind: "string", doc: "The gauge that is an agent's value; without it, how busy the agent is."}),
-		responses: []responseSpec{{status: http.StatusOK, doc: "The groups.", body: typeOf[AgentGroups]()}},
+		responses: []responseSpec{{status: http.StatusOK, doc: "The groups.", body: typeOf[api.AgentGroups]()}},
 		curl:      `"$ORRERY/v1/agent-groups?by=region&gauge=cpu"`,
 		handle:    a.groupAgents,
 	}
@@ -76,14 +48,14 @@ func (a *API) groupAgents(w *response, r *http.Request, q *query) error {
 }
 
 // buildAgentGroups returns the groups of agents, which are sorted by id.
-func (a *API) buildAgentGroups(agents []*job.Agent, by, gauge string) *AgentGroups {
-	sum, groups := &AgentGroups{Total: len(agents)}, map[string]*AgentGroup{}
+func (a *API) buildAgentGroups(agents []*job.Agent, by, gauge string) *api.AgentGroups {
+	sum, groups := &api.AgentGroups{Total: len(agents)}, map[string]*agentGroupBuilder{}
 	labels, gauges, types := boundedNameSet{}, boundedNameSet{}, boundedNameSet{}
 	for _, x := range agents {
 		name := groupName(x, by)
 		g := groups[name]
 		if g == nil {
-			g = &AgentGroup{Name: name}
+			g = &agentGroupBuilder{AgentGroup: api.AgentGroup{Name: name}}
 			groups[name] = g
 		}
 		load, known := a.scheduler.AgentLoad(x.Key())
@@ -107,7 +79,13 @@ func (a *API) buildAgentGroups(agents []*job.Agent, by, gauge string) *AgentGrou
 	return sum
 }
 
-func (g *AgentGroup) addAgent(x *job.Agent, value *float64) {
+// agentGroupBuilder accumulates one group.
+type agentGroupBuilder struct {
+	api.AgentGroup
+	valueCount int // agents in Mean
+}
+
+func (g *agentGroupBuilder) addAgent(x *job.Agent, value *float64) {
 	g.Count++
 	if x.Status.Offline() {
 		g.Away++
@@ -117,22 +95,25 @@ func (g *AgentGroup) addAgent(x *job.Agent, value *float64) {
 		g.Mean += *value/float64(g.valueCount) - g.Mean/float64(g.valueCount)
 	}
 	if len(g.Agents) < maxAgentsInGroups {
-		g.Agents = append(g.Agents, AgentValue{ID: x.ID, State: x.State(), Value: value})
+		g.Agents = append(g.Agents, api.AgentValue{ID: x.ID, State: x.State(), Value: value})
 	}
 }
 
 // largestGroups returns the groups that are shown, by name. Each shows an equal share of agents, and what
 // small ones leave of theirs goes to the larger ones.
-func largestGroups(groups map[string]*AgentGroup) []*AgentGroup {
-	list := slices.AppendSeq([]*AgentGroup{}, maps.Values(groups))
-	slices.SortFunc(list, func(x, y *AgentGroup) int { return cmp.Or(y.Count-x.Count, cmp.Compare(x.Name, y.Name)) })
+func largestGroups(groups map[string]*agentGroupBuilder) []*api.AgentGroup {
+	list := []*api.AgentGroup{}
+	for _, g := range groups {
+		list = append(list, &g.AgentGroup)
+	}
+	slices.SortFunc(list, func(x, y *api.AgentGroup) int { return cmp.Or(y.Count-x.Count, cmp.Compare(x.Name, y.Name)) })
 	list = list[:min(len(list), maxAgentGroups)]
 	room := maxAgentsInGroups
 	for i, g := range slices.Backward(list) {
 		g.Agents = g.Agents[:min(len(g.Agents), room/(i+1))]
 		room -= len(g.Agents)
 	}
-	slices.SortFunc(list, func(x, y *AgentGroup) int { return cmp.Compare(x.Name, y.Name) })
+	slices.SortFunc(list, func(x, y *api.AgentGroup) int { return cmp.Compare(x.Name, y.Name) })
 	return list
 }
 

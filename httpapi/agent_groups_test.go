@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/scheduler"
@@ -29,7 +30,7 @@ func TestLargeFleet(t *testing.T) {
 	b.propose(fleet...)
 	b.loads["a0010"] = scheduler.AgentLoad{Held: 1}
 	b.loads["a1099"] = scheduler.AgentLoad{Held: 3, Gauges: map[string]float64{"cpu": 7}}
-	groups := func(query string) (sum AgentGroups) {
+	groups := func(query string) (sum api.AgentGroups) {
 		b.get("/v1/agent-groups" + query).wantStatus(200).decode(&sum)
 		return sum
 	}
@@ -50,7 +51,7 @@ func TestLargeFleet(t *testing.T) {
 
 	var ids []string
 	for cursor, more := "", true; more; {
-		var page AgentList
+		var page api.AgentList
 		if b.get("/v1/agents?selector=group=web&limit=400" + cursor).wantStatus(200).decode(&page); len(page.Agents) > 400 {
 			t.Fatalf("a page of %d", len(page.Agents))
 		}
@@ -81,7 +82,7 @@ func TestLargeLabels(t *testing.T) {
 		t.Errorf("3 MB of labels were proposed in %d commands, so memory was not checked in between", n)
 	}
 
-	var all, page AgentList
+	var all, page api.AgentList
 	r := b.get("/v1/agents").wantStatus(200)
 	r.decode(&all)
 	b.get("/v1/agents?limit=20").wantStatus(200).decode(&page)

@@ -10,37 +10,11 @@ import (
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/internal/selector"
-	"github.com/orrery-io/orrery/scheduler"
 )
-
-// AgentInfo is an agent: what is recorded of it, and how busy it is now.
-type AgentInfo struct {
-	job.Agent
-	State  string               `json:"state" doc:"How it stands, in a word." enum:"ready,draining,cordoned,disconnected,lost,left"`
-	Behind []OutdatedType       `json:"behind,omitempty" doc:"Types that other connected agents handle in a newer version."`
-	Load   *scheduler.AgentLoad `json:"load,omitempty" doc:"How busy the agent is; absent while it is not connected, or while there is no leader to ask."`
-}
-
-// OutdatedType is a type that an agent handles in an older version than others.
-type OutdatedType struct {
-	Type    string `json:"type"`
-	Version string `json:"version,omitempty" doc:"The agent's; absent when it names none."`
-	Newest  string `json:"newest" doc:"The newest that a connected agent has."`
-}
-
-// AgentHistory is what has happened to an agent.
-type AgentHistory struct {
-	Changes []job.AgentChange `json:"changes" doc:"The newest 32, oldest first."`
-}
-
-// AgentList is all agents, or a page of them.
-type AgentList struct {
-	Agents     []AgentInfo `json:"agents"`
-	NextCursor string      `json:"next_cursor,omitempty" doc:"Where the next page begins; absent on the last one."`
-}
 
 // agentResource is all of the API that is about agents.
 func (a *API) agentResource() resource {
@@ -79,7 +53,7 @@ func (a *API) agentRoutes() []route {
 			params: append(consistencyParams(), selectorParam,
 				param{name: "limit", kind: "integer", doc: "How many a page has at most; without it, all agents are listed."},
 				param{name: "cursor", kind: "string", doc: "The next_cursor of the page before."}),
-			responses: []responseSpec{{status: http.StatusOK, doc: "The agents that are known, connected or not.", body: typeOf[AgentList]()}},
+			responses: []responseSpec{{status: http.StatusOK, doc: "The agents that are known, connected or not.", body: typeOf[api.AgentList]()}},
 			curl:      `"$ORRERY/v1/agents?selector=env=prod"`,
 			handle:    a.listAgents,
 		},
@@ -88,7 +62,7 @@ func (a *API) agentRoutes() []route {
 			method: http.MethodGet, path: "/v1/agents/{id}", operationID: "getAgent", tag: "agents", permission: access.View,
 			summary:   "Get an agent with its load",
 			params:    consistencyParams(),
-			responses: []responseSpec{{status: http.StatusOK, doc: "The agent.", body: typeOf[AgentInfo]()}}, errorStatuses: []int{http.StatusNotFound},
+			responses: []responseSpec{{status: http.StatusOK, doc: "The agent.", body: typeOf[api.Agent]()}}, errorStatuses: []int{http.StatusNotFound},
 			curl:   `$ORRERY/v1/agents/laptop`,
 			handle: a.getAgent,
 		},
@@ -96,7 +70,7 @@ func (a *API) agentRoutes() []route {
 			method: http.MethodGet, path: "/v1/agents/{id}/history", operationID: "getAgentHistory", tag: "agents", permission: access.View,
 			summary:   "See what has happened to an agent",
 			params:    consistencyParams(),
-			responses: []responseSpec{{status: http.StatusOK, doc: "When it came, went, moved, was upgraded, and what operators have said of it.", body: typeOf[AgentHistory]()}}, errorStatuses: []int{http.StatusNotFound},
+			responses: []responseSpec{{status: http.StatusOK, doc: "When it came, went, moved, was upgraded, and what operators have said of it.", body: typeOf[api.AgentHistory]()}}, errorStatuses: []int{http.StatusNotFound},
 			curl:   `$ORRERY/v1/agents/laptop/history`,
 			handle: a.getAgentHistory,
 		},
@@ -110,7 +84,7 @@ func (a *API) agentRoutes() []route {
 	}
 }
 
-func (a *API) agentView(agent *job.Agent) AgentInfo {
+func (a *API) agentView(agent *job.Agent) api.Agent {
 	return a.agentViewWithVersions(agent, newestHandlerVersions(a.agentsInNamespace(agent.Namespace)))
 }
 
@@ -131,8 +105,8 @@ func newestHandlerVersions(agents []*job.Agent) map[string]string {
 }
 
 // agentViewWithVersions shows an agent beside the newest version of each type.
-func (a *API) agentViewWithVersions(agent *job.Agent, newest map[string]string) AgentInfo {
-	info := AgentInfo{Agent: *agent, State: agent.State()}
+func (a *API) agentViewWithVersions(agent *job.Agent, newest map[string]string) api.Agent {
+	info := api.Agent{Agent: *agent, State: agent.State()}
 	// The API never returns null for a list.
 	if info.Capabilities == nil {
 		info.Capabilities = []job.Capability{}
@@ -142,7 +116,7 @@ func (a *API) agentViewWithVersions(agent *job.Agent, newest map[string]string) 
 	}
 	for _, c := range agent.Capabilities {
 		if n := newest[c.Type]; n != "" && selector.CompareVersions(c.Version, n) < 0 {
-			info.Behind = append(info.Behind, OutdatedType{c.Type, c.Version, n})
+			info.Behind = append(info.Behind, api.OutdatedType{c.Type, c.Version, n})
 		}
 	}
 	if load, ok := a.scheduler.AgentLoad(agent.Key()); ok {
@@ -170,7 +144,7 @@ func (a *API) listAgents(w *response, r *http.Request, q *query) error {
 	if err := a.ensureFresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
-	list, all := AgentList{Agents: []AgentInfo{}}, a.agentsInNamespace(w.namespace)
+	list, all := api.AgentList{Agents: []api.Agent{}}, a.agentsInNamespace(w.namespace)
 	newest := newestHandlerVersions(all)
 	selected, err := a.selectAgents(r.Context(), s, all)
 	if err != nil {
@@ -258,7 +232,7 @@ func (a *API) getAgentHistory(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return wrapAgentNotFound(id, err)
 	}
-	return a.writeJSON(w, http.StatusOK, &AgentHistory{Changes: append([]job.AgentChange{}, agent.History...)})
+	return a.writeJSON(w, http.StatusOK, &api.AgentHistory{Changes: append([]job.AgentChange{}, agent.History...)})
 }
 
 // wrapAgentNotFound says which agent it is that does not exist.

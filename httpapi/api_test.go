@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/agentconn"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/fsm"
@@ -350,7 +351,7 @@ func (r *testResponse) job() *job.Job {
 }
 
 // problem checks that the answer is a problem and returns it.
-func (r *testResponse) problem(status int, code string) *Problem {
+func (r *testResponse) problem(status int, code string) *api.Problem {
 	r.t.Helper()
 	if r.status != status {
 		r.t.Fatalf("status %d, want %d: %s", r.status, status, r.body)
@@ -358,7 +359,7 @@ func (r *testResponse) problem(status int, code string) *Problem {
 	if got := r.header.Get("Content-Type"); got != "application/problem+json" {
 		r.t.Errorf("Content-Type %q, want a problem: %s", got, r.body)
 	}
-	p := new(Problem)
+	p := new(api.Problem)
 	d := json.NewDecoder(bytes.NewReader(r.body))
 	d.DisallowUnknownFields()
 	if err := d.Decode(p); err != nil {

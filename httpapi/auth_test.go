@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/internal/token"
@@ -243,7 +244,7 @@ func TestMetrics(t *testing.T) {
 func TestHealth(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	var h Health
+	var h api.Health
 	b.get("/healthz").wantStatus(200).decode(&h)
 	if h.Status != "ok" || h.Version != "1.2.3" {
 		t.Errorf("%+v", h)
@@ -259,7 +260,7 @@ func TestHealth(t *testing.T) {
 	b.node.status.Leader = "n1"
 	b.Close()
 	b.get("/readyz").problem(503, "shutting_down")
-	var c ClusterInfo
+	var c api.ClusterInfo
 	b.get("/v1/cluster").wantStatus(200).decode(&c)
 	if c.Node != "n1" || c.Leader != "n1" || len(c.Servers) != 1 || c.Version != "1.2.3" {
 		t.Errorf("%+v", c)

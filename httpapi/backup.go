@@ -17,6 +17,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/fsm"
@@ -66,7 +67,7 @@ func (a *API) backupRoutes() []route {
 				digest,
 			},
 			body: typeOf[backupFileSchema](), bodyTypes: []string{mediaBinary},
-			responses:     []responseSpec{{status: http.StatusOK, doc: "The cluster holds what the file holds.", body: typeOf[ClusterInfo]()}},
+			responses:     []responseSpec{{status: http.StatusOK, doc: "The cluster holds what the file holds.", body: typeOf[api.ClusterInfo]()}},
 			errorStatuses: []int{http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity, http.StatusServiceUnavailable, http.StatusInsufficientStorage},
 			curl:          `-H 'Content-Type: application/octet-stream' -T backup.db -X POST "$ORRERY/v1/cluster/restore?confirm=true"`,
 			handle:        a.restoreBackup,

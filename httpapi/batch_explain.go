@@ -6,26 +6,17 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 )
-
-// BatchExplanation says why a batch has not ended, or how it has.
-type BatchExplanation struct {
-	Batch job.ID         `json:"batch"`
-	State job.BatchState `json:"state"`
-	// Stuck means that nothing happens to it by itself.
-	Stuck   bool     `json:"stuck" doc:"The batch will not end until somebody acts."`
-	Reasons []string `json:"reasons" doc:"Why the batch has not ended, or how it has, a sentence each."`
-	Next    []string `json:"next" doc:"What can be done, a sentence each; empty when there is nothing to do."`
-}
 
 func (a *API) explainBatch(w *response, r *http.Request, q *query) error {
 	b, err := a.requestedBatch(w, r, q)
 	if err != nil {
 		return err
 	}
-	x := &BatchExplanation{Batch: b.ID, State: b.State, Reasons: []string{}, Next: []string{}}
+	x := &batchExplainer{Batch: b.ID, State: b.State, Reasons: []string{}, Next: []string{}}
 	if b.State.Ended() {
 		x.explainFinished(b)
 	} else if err := a.explainUnfinishedBatch(r.Context(), x, b); err != nil {
@@ -34,16 +25,19 @@ func (a *API) explainBatch(w *response, r *http.Request, q *query) error {
 	return a.writeJSON(w, http.StatusOK, x)
 }
 
-func (x *BatchExplanation) addReason(format string, args ...any) {
+// batchExplainer builds the explanation of a batch.
+type batchExplainer api.BatchExplanation
+
+func (x *batchExplainer) addReason(format string, args ...any) {
 	x.Reasons = append(x.Reasons, fmt.Sprintf(format, args...))
 }
 
-func (x *BatchExplanation) addNextStep(format string, args ...any) {
+func (x *batchExplainer) addNextStep(format string, args ...any) {
 	x.Next = append(x.Next, fmt.Sprintf(format, args...))
 }
 
 // explainFinished is about a batch that has.
-func (x *BatchExplanation) explainFinished(b *job.Batch) {
+func (x *batchExplainer) explainFinished(b *job.Batch) {
 	x.addReason("it has ended as %s, with %d of %d jobs completed", b.State, b.Jobs[job.Completed], b.Jobs.Total())
 	if n := b.Jobs.Unfinished(); n > 0 {
 		x.addReason("%d of its jobs were retried since, and have not ended", n)
@@ -57,7 +51,7 @@ func (x *BatchExplanation) explainFinished(b *job.Batch) {
 }
 
 // explainUnfinishedBatch is about a batch that has not ended.
-func (a *API) explainUnfinishedBatch(ctx context.Context, x *BatchExplanation, b *job.Batch) error {
+func (a *API) explainUnfinishedBatch(ctx context.Context, x *batchExplainer, b *job.Batch) error {
 	switch b.State {
 	case job.BatchOpen:
 		x.addReason("it is open, and does not end before it is closed")
@@ -90,7 +84,7 @@ func (a *API) explainUnfinishedBatch(ctx context.Context, x *BatchExplanation, b
 		x.addReason("job %d is a callback of batch %d and must finish first, because it may have to clean up", j.ID, j.CallbackOf)
 		x.addNextStep("POST /v1/jobs/%d/cancel cancels the callback", j.ID)
 	}
-	one := &Explanation{}
+	one := &jobExplainer{}
 	a.explainJobState(ctx, one, some[0], job.TimeOf(time.Now()))
 	for _, why := range one.Reasons {
 		x.addReason("job %d of it waits: %s", some[0].ID, why)

@@ -9,33 +9,14 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 )
 
-// BatchBody is what a user says of a batch. It is read by decodeBatch; the struct is what the
-// OpenAPI document says of it, and a test compares the two.
-type BatchBody struct {
-	Description string           `json:"description,omitempty" doc:"For people." maxLength:"1000"`
-	Tags        []string         `json:"tags,omitempty" doc:"Words to find it by." maxItems:"32"`
-	Metadata    labelsSchema     `json:"metadata,omitzero" doc:"Keys and values of your own."`
-	Parent      int64            `json:"parent,omitempty" doc:"A batch that shall not end before this one. It must be open, or from must be a running job of it."`
-	Open        bool             `json:"open,omitempty" doc:"More jobs will be added: the batch does not end before POST …/close."`
-	Jobs        []Submission     `json:"jobs,omitempty" doc:"Its first jobs. All are recorded or, when one is refused, nothing of the batch." maxItems:"10000"`
-	OnSuccess   ScheduleTemplate `json:"on_success,omitzero" doc:"A job that is made once every job has completed, if need be after some were retried. Its delay and expires_in count from then."`
-	OnFailure   ScheduleTemplate `json:"on_failure,omitzero" doc:"A job that is made when the batch has ended, and not every job has completed."`
-	OnComplete  ScheduleTemplate `json:"on_complete,omitzero" doc:"A job that is made when the batch has ended, however."`
-}
-
 // batchFields are the fields of a batch that a user gives.
 var batchFields = []string{"description", "tags", "metadata", "parent", "open", "jobs", "on_success", "on_failure", "on_complete"}
-
-// CreatedBatch is a batch that was just made.
-type CreatedBatch struct {
-	Batch
-	JobIDs []job.ID `json:"job_ids" doc:"Its first jobs, in the order of the request."`
-}
 
 // fromAttemptParams say which attempt adds to a batch.
 func fromAttemptParams() []param {
@@ -54,8 +35,8 @@ func (a *API) batchWriteRoutes() []route {
 			summary:   "Make a batch of jobs",
 			doc:       "Up to 10,000 jobs and 4 MiB at once (8 MiB with type defaults applied); more are added while the batch is open. A batch that is neither open nor has jobs ends at once. Each callback is made once at most, whatever happens to nodes and jobs.",
 			params:    append(fromAttemptParams(), requestIDParam()),
-			body:      typeOf[BatchBody](),
-			responses: []responseSpec{{status: http.StatusCreated, doc: "The batch was recorded with its jobs. Location says where it is.", body: typeOf[CreatedBatch]()}}, errorStatuses: many,
+			body:      typeOf[api.BatchDefinition](),
+			responses: []responseSpec{{status: http.StatusCreated, doc: "The batch was recorded with its jobs. Location says where it is.", body: typeOf[api.CreatedBatch]()}}, errorStatuses: many,
 			curl:   `$ORRERY/v1/batches --json '{"jobs":[{"type":"echo","payload":1},{"type":"echo","payload":2}],"on_success":{"type":"echo","payload":"done"}}'`,
 			handle: a.createBatch,
 		},
@@ -67,8 +48,8 @@ func (a *API) batchWriteRoutes() []route {
 				{name: "atomic", kind: "boolean", defaultValue: false, doc: "All jobs or none."},
 				{name: "Prefer", in: "header", kind: "string", doc: "return=representation has the jobs in the answer.", example: "return=representation"},
 			}, append(fromAttemptParams(), requestIDParam())...),
-			body: typeOf[[]Submission](), bodyTypes: []string{mediaJSON, mediaNDJSON},
-			responses: []responseSpec{{status: http.StatusOK, doc: "What became of each job.", body: typeOf[BatchAnswer]()}}, errorStatuses: many,
+			body: typeOf[[]api.Submission](), bodyTypes: []string{mediaJSON, mediaNDJSON},
+			responses: []responseSpec{{status: http.StatusOK, doc: "What became of each job.", body: typeOf[api.BatchResult]()}}, errorStatuses: many,
 			curl:   `$ORRERY/v1/batches/42/jobs --json '[{"type":"echo","payload":3}]'`,
 			handle: a.addToBatch,
 		},
@@ -83,7 +64,7 @@ func (a *API) batchWriteRoutes() []route {
 			method: http.MethodPost, path: "/v1/batches/{id}/cancel", operationID: "cancelBatch", tag: "batches", permission: access.Submit,
 			summary: "Cancel what has not ended of a batch, nested batches included",
 			doc:     "The leader cancels the jobs, many at a time; when the last one has ended the batch is cancelled, and on_failure and on_complete are made.",
-			params:  []param{requestIDParam()}, body: typeOf[Reason](), bodyOptional: true, responses: batchResponses(), errorStatuses: refusals,
+			params:  []param{requestIDParam()}, body: typeOf[api.ReasonRequest](), bodyOptional: true, responses: batchResponses(), errorStatuses: refusals,
 			curl:   `$ORRERY/v1/batches/42/cancel --json '{"reason":"wrong file"}'`,
 			handle: a.cancelBatch,
 		},
@@ -151,7 +132,7 @@ func (a *API) createBatch(w *response, r *http.Request, q *query) error {
 		return err
 	}
 	w.Header().Set("Location", w.namespacedURL("/v1/batches/"+res.Job.String()))
-	answer := &CreatedBatch{Batch: *batchView(row), JobIDs: res.Jobs}
+	answer := &api.CreatedBatch{Batch: *batchView(row), JobIDs: res.Jobs}
 	if answer.JobIDs == nil {
 		answer.JobIDs = []job.ID{}
 	}

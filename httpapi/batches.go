@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/danielgtaylor/huma/v2"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -16,31 +17,12 @@ import (
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
-// Batch is a batch with how far it is.
-type Batch struct {
-	job.Batch
-	Progress BatchProgress `json:"progress" doc:"How far it is."`
-}
-
-// BatchProgress is how far a batch is.
-type BatchProgress struct {
-	Total   int64   `json:"total" doc:"How many jobs it has."`
-	Ended   int64   `json:"ended" doc:"How many of them have ended, well or badly."`
-	Percent float64 `json:"percent" doc:"The same of a hundred; 0 without jobs."`
-}
-
-// BatchList is a page of batches, newest first.
-type BatchList struct {
-	Batches    []*Batch `json:"batches"`
-	NextCursor string   `json:"next_cursor,omitempty" doc:"Where the next page begins; absent on the last one."`
-}
-
-func batchView(b *job.Batch) *Batch {
-	p := BatchProgress{Total: b.Jobs.Total()}
+func batchView(b *job.Batch) *api.Batch {
+	p := api.BatchProgress{Total: b.Jobs.Total()}
 	if p.Ended = p.Total - b.Jobs.Unfinished(); p.Total > 0 {
 		p.Percent = float64(p.Ended*1000/p.Total) / 10
 	}
-	return &Batch{Batch: *b, Progress: p}
+	return &api.Batch{Batch: *b, Progress: p}
 }
 
 // batchResource is all of the API that is about batches.
@@ -104,7 +86,7 @@ func (a *API) batchReadRoutes() []route {
 				{name: "tag", kind: "list", doc: "Only batches with all of these tags."},
 				{name: "text", kind: "string", doc: "Only batches in whose description this text occurs."},
 			}, pageParams(), consistencyParams()),
-			responses: []responseSpec{{status: http.StatusOK, doc: "One page. The Link header with rel=next is where the next one is.", body: typeOf[BatchList]()}},
+			responses: []responseSpec{{status: http.StatusOK, doc: "One page. The Link header with rel=next is where the next one is.", body: typeOf[api.BatchList]()}},
 			curl:      `"$ORRERY/v1/batches?state=open,running"`,
 			handle:    a.listBatches,
 		},
@@ -123,7 +105,7 @@ func (a *API) batchReadRoutes() []route {
 			method: http.MethodGet, path: "/v1/batches/{id}/explain", operationID: "explainBatch", tag: "batches", permission: access.View,
 			summary:   "Say why a batch has not ended",
 			params:    consistencyParams(),
-			responses: []responseSpec{{status: http.StatusOK, doc: "In sentences.", body: typeOf[BatchExplanation]()}}, errorStatuses: []int{http.StatusNotFound},
+			responses: []responseSpec{{status: http.StatusOK, doc: "In sentences.", body: typeOf[api.BatchExplanation]()}}, errorStatuses: []int{http.StatusNotFound},
 			curl:   `$ORRERY/v1/batches/42/explain`,
 			handle: a.explainBatch,
 		},
@@ -131,7 +113,7 @@ func (a *API) batchReadRoutes() []route {
 }
 
 func batchResponses() []responseSpec {
-	return []responseSpec{{status: http.StatusOK, doc: "The batch as it is now.", body: typeOf[Batch]()}}
+	return []responseSpec{{status: http.StatusOK, doc: "The batch as it is now.", body: typeOf[api.Batch]()}}
 }
 
 func (a *API) listBatches(w *response, r *http.Request, q *query) error {
@@ -157,7 +139,7 @@ func (a *API) listBatches(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return err
 	}
-	list := BatchList{Batches: make([]*Batch, len(rows))}
+	list := api.BatchList{Batches: make([]*api.Batch, len(rows))}
 	for i, b := range rows {
 		list.Batches[i] = batchView(b)
 	}

@@ -6,14 +6,15 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/scheduler"
 )
 
-func (r *testResponse) batch() *CreatedBatch {
+func (r *testResponse) batch() *api.CreatedBatch {
 	r.t.Helper()
-	x := &CreatedBatch{}
+	x := &api.CreatedBatch{}
 	r.decode(x)
 	return x
 }
@@ -21,7 +22,7 @@ func (r *testResponse) batch() *CreatedBatch {
 func TestBatches(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	if got := fieldNames(typeOf[BatchBody]()); !slices.Equal(got, batchFields) {
+	if got := fieldNames(typeOf[api.BatchDefinition]()); !slices.Equal(got, batchFields) {
 		t.Errorf("BatchBody has %q, the decoder reads %q", got, batchFields)
 	}
 	r := b.post("/v1/batches", `{"description":"import","tags":["x"],"metadata":{"k":"v"},
@@ -29,16 +30,16 @@ func TestBatches(t *testing.T) {
 		"on_success":{"type":"report","payload":{"a":1},"delay":"1h"},"on_complete":{"type":"clean"}}`).wantStatus(201)
 	x := r.batch()
 	at := fmt.Sprintf("/v1/batches/%d", x.ID)
-	if r.header.Get("Location") != at || x.State != job.BatchRunning || len(x.JobIDs) != 2 || x.Progress != (BatchProgress{Total: 2}) || x.Jobs[job.Pending] != 2 {
+	if r.header.Get("Location") != at || x.State != job.BatchRunning || len(x.JobIDs) != 2 || x.Progress != (api.BatchProgress{Total: 2}) || x.Jobs[job.Pending] != 2 {
 		t.Fatalf("%s: %s", r.header.Get("Location"), r.body)
 	}
-	var jobs JobList
+	var jobs api.JobList
 	b.get(fmt.Sprintf("/v1/jobs?batch=%d&consistency=linearizable", x.ID)).wantStatus(200).decode(&jobs)
 	if len(jobs.Jobs) != 2 || jobs.Jobs[0].Batch != x.ID || jobs.Jobs[1].ID != x.JobIDs[0] {
 		t.Errorf("its jobs are %+v", jobs)
 	}
 	b.finish(x.JobIDs[0], b.dispatch(x.JobIDs[0]), job.Completed)
-	if x = b.get(at).wantStatus(200).batch(); x.Progress != (BatchProgress{Total: 2, Ended: 1, Percent: 50}) {
+	if x = b.get(at).wantStatus(200).batch(); x.Progress != (api.BatchProgress{Total: 2, Ended: 1, Percent: 50}) {
 		t.Errorf("half of it is %+v", x.Progress)
 	}
 	b.finish(x.ID+2, b.dispatch(x.ID+2), job.Completed)
@@ -92,7 +93,7 @@ func TestAddJobsToBatch(t *testing.T) {
 		t.Errorf("the same request again made batch %d", again.ID)
 	}
 	at := fmt.Sprintf("/v1/batches/%d", x.ID)
-	var answer BatchAnswer
+	var answer api.BatchResult
 	b.post(at+"/jobs", `[{"type":"echo"},{"typ":"echo"},{"type":"echo","batch":7}]`).wantStatus(200).decode(&answer)
 	if answer.Accepted != 1 || answer.Refused != 2 || answer.Items[2].Problem.Errors[0].Pointer != "/batch" {
 		t.Errorf("%+v", answer)
@@ -138,18 +139,18 @@ func TestListBatches(t *testing.T) {
 	for i := range 5 {
 		b.post("/v1/batches", fmt.Sprintf(`{"open":%v,"description":"Number %d"}`, i%2 == 0, i)).wantStatus(201)
 	}
-	var list BatchList
+	var list api.BatchList
 	b.get("/v1/batches?state=open&limit=2&consistency=linearizable").wantStatus(200).decode(&list)
 	if len(list.Batches) != 2 || list.Batches[0].Description != "Number 4" || list.NextCursor == "" {
 		t.Fatalf("%+v", list)
 	}
 	next := list.NextCursor
-	list = BatchList{}
+	list = api.BatchList{}
 	b.get("/v1/batches?state=open&limit=2&cursor=" + next).wantStatus(200).decode(&list)
 	if len(list.Batches) != 1 || list.Batches[0].Description != "Number 0" {
 		t.Errorf("%+v", list)
 	}
-	list = BatchList{}
+	list = api.BatchList{}
 	if b.get("/v1/batches?text=number+3").wantStatus(200).decode(&list); len(list.Batches) != 1 {
 		t.Errorf("%+v", list)
 	}
@@ -168,7 +169,7 @@ func TestExplainBatchCancellationBlockedByCallback(t *testing.T) {
 	callback := b.get(fmt.Sprintf("/v1/batches/%d", nested.ID)).wantStatus(200).batch().Callbacks.Complete
 	b.machine.Flush(t.Context())
 
-	var e BatchExplanation
+	var e api.BatchExplanation
 	b.get(at + "/explain").wantStatus(200).decode(&e)
 	text := strings.Join(append(e.Reasons, e.Next...), "\n")
 	cancel := fmt.Sprintf("/v1/jobs/%d/cancel", callback)
@@ -188,7 +189,7 @@ func TestExplainBatch(t *testing.T) {
 	b := newTestAPI(t)
 	x := b.post("/v1/batches", `{"open":true}`).wantStatus(201).batch()
 	at := fmt.Sprintf("/v1/batches/%d", x.ID)
-	why := func() (e BatchExplanation) {
+	why := func() (e api.BatchExplanation) {
 		t.Helper()
 		b.machine.Flush(t.Context())
 		b.get(at + "/explain").wantStatus(200).decode(&e)
@@ -197,7 +198,7 @@ func TestExplainBatch(t *testing.T) {
 	if e := why(); !e.Stuck || len(e.Reasons) != 1 || !strings.Contains(e.Next[0], at+"/close") {
 		t.Errorf("open: %+v", e)
 	}
-	var answer BatchAnswer
+	var answer api.BatchResult
 	b.post(at+"/jobs", `[{"type":"echo"}]`).wantStatus(200).decode(&answer)
 	nested := b.post("/v1/batches", fmt.Sprintf(`{"parent":%d,"open":true}`, x.ID)).wantStatus(201).batch()
 	b.post(at+"/close", "").wantStatus(200)

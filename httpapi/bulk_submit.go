@@ -9,32 +9,15 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/jsonscan"
 )
 
-// BatchAnswer says what became of each job of a batch.
-type BatchAnswer struct {
-	Items    []BatchItem `json:"items" doc:"One for each job, in order."`
-	Accepted int         `json:"accepted" doc:"How many were recorded, or found by their idempotency keys."`
-	Refused  int         `json:"refused"`
-}
-
-// BatchItem says what became of one job of a batch.
-type BatchItem struct {
-	Index    int      `json:"index" doc:"The place in the request, counted from 0."`
-	Status   int      `json:"status" doc:"The HTTP status that the job alone would have had." example:"201"`
-	ID       job.ID   `json:"id,omitempty"`
-	Existing bool     `json:"existing,omitempty" doc:"No new job was made: this is one that was there, because the idempotency key was used before, or as joined says."`
-	Joined   string   `json:"joined,omitempty" doc:"How the submission became a part of a job that was there." enum:"returned,replaced,debounced,collected"`
-	Job      *job.Job `json:"job,omitempty" doc:"The job, with Prefer: return=representation and unless the jobs are large."`
-	Problem  *Problem `json:"problem,omitempty" doc:"Why the job was refused."`
-}
-
 // bulkSubmission is a batch while it is being recorded.
 type bulkSubmission struct {
-	response BatchAnswer
+	response api.BatchResult
 	// submits are the good ones, places where they stand in the answer.
 	submits      []*command.Submit
 	indexes      []int
@@ -44,8 +27,8 @@ type bulkSubmission struct {
 	needsJSONCheck bool
 }
 
-func (b *bulkSubmission) rejectItem(place int, p *Problem) {
-	b.response.Items[place] = BatchItem{Index: place, Status: p.Status, Problem: p}
+func (b *bulkSubmission) rejectItem(place int, p *api.Problem) {
+	b.response.Items[place] = api.BatchItem{Index: place, Status: p.Status, Problem: p}
 	b.response.Refused++
 }
 
@@ -100,7 +83,7 @@ func (a *API) submitBulk(w *response, r *http.Request, q *query, to batchTarget)
 	}
 	if wantsRepresentation(r) {
 		a.attachJobs(r.Context(), w, &b.response)
-		if jobs := b.response.createdJobs(); jobs != nil && strings.HasPrefix(r.Header.Get("Accept"), job.RowsMediaType+",") {
+		if jobs := createdJobs(&b.response); jobs != nil && strings.HasPrefix(r.Header.Get("Accept"), job.RowsMediaType+",") {
 			return a.writeJobRows(w, jobs)
 		}
 	}
@@ -109,7 +92,7 @@ func (a *API) submitBulk(w *response, r *http.Request, q *query, to batchTarget)
 
 // createdJobs returns the jobs when they are all that there is to say: each submission has made a
 // new one. Otherwise it returns nil.
-func (b *BatchAnswer) createdJobs() []*job.Job {
+func createdJobs(b *api.BatchResult) []*job.Job {
 	jobs := make([]*job.Job, len(b.Items))
 	for i, item := range b.Items {
 		if item.Status != http.StatusCreated || item.Job == nil {
@@ -150,7 +133,7 @@ func (a *API) decodeBulk(w *response, r *http.Request, body bulkBody, to batchTa
 		return nil, errInvalid("empty_batch", "the batch has no jobs")
 	}
 	b := &bulkSubmission{target: to, needsJSONCheck: body.ndjson, submits: make([]*command.Submit, 0, len(raw)), indexes: make([]int, 0, len(raw))}
-	b.response.Items = make([]BatchItem, len(raw))
+	b.response.Items = make([]api.BatchItem, len(raw))
 	now := job.TimeOf(time.Now())
 	var wrong []job.FieldError
 	var first error
@@ -203,7 +186,7 @@ func (a *API) decodeBulk(w *response, r *http.Request, body bulkBody, to batchTa
 
 // attachJobs puts the jobs beside their ids, as far as there is room. Without a job the client
 // has to ask for it.
-func (a *API) attachJobs(ctx context.Context, w *response, answer *BatchAnswer) {
+func (a *API) attachJobs(ctx context.Context, w *response, answer *api.BatchResult) {
 	w.releaseBody()
 	size := 0
 	for i := range answer.Items {
@@ -325,7 +308,7 @@ func (a *API) proposeAtomic(ctx context.Context, w *response, b *bulkSubmission,
 		return fmt.Errorf("atomic batch of %d: %d ids", len(b.submits), len(res.Jobs))
 	}
 	for i, jobID := range res.Jobs {
-		b.response.Items[i] = BatchItem{Index: i, Status: http.StatusCreated, ID: jobID}
+		b.response.Items[i] = api.BatchItem{Index: i, Status: http.StatusCreated, ID: jobID}
 	}
 	b.response.Accepted = len(res.Jobs)
 	return nil
@@ -356,12 +339,12 @@ func (a *API) proposeEach(ctx context.Context, w *response, b *bulkSubmission, r
 			b.rejectItem(place, a.toProblem(ctx, err))
 			continue
 		}
-		item := BatchItem{Index: place, Status: http.StatusCreated, ID: res.Job, Existing: res.Existing}
+		item := api.BatchItem{Index: place, Status: http.StatusCreated, ID: res.Job, Existing: res.Existing}
 		if res.Existing {
 			item.Status = http.StatusOK
 		}
 		if res.Joined != 0 {
-			item.Joined = res.Joined.String()
+			item.Joined = res.Joined
 		}
 		b.response.Items[place] = item
 		b.response.Accepted++

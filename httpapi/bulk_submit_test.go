@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 )
 
@@ -12,7 +13,7 @@ func TestBulkSubmit(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	const three = `[{"type":"echo"},{"type":"echo","priority":99},{"type":"echo","idempotency_key":"k"}]`
-	var a BatchAnswer
+	var a api.BatchResult
 	b.post("/v1/jobs/batch", three).wantStatus(200).decode(&a)
 	if a.Accepted != 2 || a.Refused != 1 || len(a.Items) != 3 {
 		t.Fatalf("%+v", a)
@@ -43,7 +44,7 @@ func TestBulkSubmitReturnsJobs(t *testing.T) {
 	b := newTestAPI(t)
 	large := `{"type":"large","payload":"` + strings.Repeat("x", maxPageBytes-2) + `"}`
 	for _, target := range []string{"/v1/jobs/batch", "/v1/jobs/batch?atomic=true"} {
-		var a BatchAnswer
+		var a api.BatchResult
 		r := b.post(target, `[{"type":"a"},`+large+`,{"type":"c"}]`, "Prefer", "return=representation").wantStatus(200)
 		r.decode(&a)
 		if j := a.Items[0].Job; j == nil || j.ID != a.Items[0].ID || j.Type != "a" {
@@ -54,7 +55,7 @@ func TestBulkSubmitReturnsJobs(t *testing.T) {
 		}
 	}
 	for preference, want := range map[string]string{"return=representation": "return=representation", "return=minimal": "", "wait=1": ""} {
-		var a BatchAnswer
+		var a api.BatchResult
 		r := b.post("/v1/jobs/batch", `[{"type":"a"},{"type":"b","priority":99}]`, "Prefer", preference).wantStatus(200)
 		r.decode(&a)
 		if got := r.header.Get("Preference-Applied"); got != want || (a.Items[0].Job != nil) != (want != "") || a.Items[1].Job != nil {
@@ -73,7 +74,7 @@ func TestBulkSubmitReturnsRows(t *testing.T) {
 		t.Fatalf("%+v, %v", jobs, err)
 	}
 	for second, want := range map[string]int{`{"type":"a","idempotency_key":"k"}`: 200, `{"type":"a","priority":99}`: 400} {
-		var a BatchAnswer
+		var a api.BatchResult
 		b.post("/v1/jobs/batch", `[{"type":"a"},`+second+`]`, headers...).wantStatus(200).decode(&a)
 		if a.Items[0].Job == nil || a.Items[1].Status != want {
 			t.Errorf("with %s there is more to say than the jobs: %+v", second, a.Items)
@@ -84,7 +85,7 @@ func TestBulkSubmitReturnsRows(t *testing.T) {
 func TestBulkSubmitAtomic(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	var a BatchAnswer
+	var a api.BatchResult
 	b.post("/v1/jobs/batch?atomic=true", `[{"type":"a"},{"type":"b"}]`).wantStatus(200).decode(&a)
 	if a.Accepted != 2 || a.Items[1].ID != a.Items[0].ID+1 {
 		t.Errorf("%+v", a)
@@ -109,7 +110,7 @@ func TestBulkSubmitNDJSON(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	body := `{"type":"echo"}` + "\n\n" + `{"type":` + "\r\n" + "{\"type\":\"\xff\"}\n" + ` {"type":"echo"}`
-	var a BatchAnswer
+	var a api.BatchResult
 	b.post("/v1/jobs/batch", body, "Content-Type", "application/x-ndjson").wantStatus(200).decode(&a)
 	var got []string
 	for _, it := range a.Items {
@@ -158,7 +159,7 @@ func TestBulkSubmitRejectsBadInput(t *testing.T) {
 	if n := b.node.proposed(); n != 0 {
 		t.Errorf("%d commands were proposed", n)
 	}
-	var a BatchAnswer
+	var a api.BatchResult
 	b.post("/v1/jobs/batch", `[7,null,"x"]`).wantStatus(200).decode(&a)
 	if a.Refused != 3 || a.Items[0].Problem.Code != "wrong_type" {
 		t.Errorf("%+v", a)

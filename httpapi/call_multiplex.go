@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/internal/jsonscan"
@@ -31,30 +32,13 @@ const (
 	callSessionBytes = 2 * maxConcurrentCalls * maxCallLineBytes
 )
 
-// CallLine is one of many calls in a request.
-type CallLine struct {
-	ID           uint64       `json:"id" doc:"Stands in the answer, too; a number from 1 on that no other open call of the request has."`
-	Agent        string       `json:"agent" doc:"Who is to answer."`
-	Type         string       `json:"type" doc:"The handler is the one for jobs of this type."`
-	Payload      job.JSON     `json:"payload,omitempty"`
-	PayloadBytes []byte       `json:"payload_bytes,omitempty" doc:"A payload of raw bytes, in base64."`
-	Timeout      job.Duration `json:"timeout,omitempty" doc:"How long the handler has, 30s by default, at most 24h."`
-	Hangup       bool         `json:"hangup,omitempty" doc:"Nobody waits for the call with this id any more. Besides the id nothing else is said then."`
-}
-
-// CallReply is the answer to one of many calls.
-type CallReply struct {
-	ID uint64 `json:"id" doc:"That of the call; 0 with an error that ends the request."`
-	CallAnswer
-}
-
 func (a *API) multiplexedCallsRoute() route {
 	return route{
 		method: http.MethodPost, path: "/v1/calls", operationID: "callMany", tag: "calls", permission: access.Submit,
 		summary: "Call agents again and again over one connection",
 		doc:     "Each line of the body is a CallLine, which is called when it comes, beside the others. The answers come as soon as they are there, in any order. So a call costs much less than a request of its own. Lines, and results, have at most 32 KiB. The request may last as long as it likes; with its end, or when it breaks off, open calls are waited for, or ended.",
-		body:    typeOf[CallLine](), bodyTypes: []string{mediaNDJSON},
-		responses: []responseSpec{{status: http.StatusOK, doc: "The answers.", body: typeOf[CallReply](), media: map[string]string{
+		body:    typeOf[api.MultiplexedCall](), bodyTypes: []string{mediaNDJSON},
+		responses: []responseSpec{{status: http.StatusOK, doc: "The answers.", body: typeOf[api.MultiplexedReply](), media: map[string]string{
 			mediaNDJSON: "A CallReply on each line.",
 		}}},
 		errorStatuses: []int{http.StatusUnsupportedMediaType, http.StatusTooManyRequests},
@@ -72,7 +56,7 @@ type callSession struct {
 	calls       sync.WaitGroup
 
 	mu      sync.Mutex
-	replies []CallReply
+	replies []api.MultiplexedReply
 	cancels map[uint64]context.CancelCauseFunc
 }
 
@@ -126,7 +110,7 @@ func (l *callSession) abort(ctx context.Context, err error) {
 	}
 	select {
 	case l.slots <- struct{}{}:
-		l.replyError(&CallLine{}, p.Code, p.Detail)
+		l.replyError(&api.MultiplexedCall{}, p.Code, p.Detail)
 	case <-ctx.Done():
 	}
 }
@@ -135,7 +119,7 @@ func (l *callSession) abort(ctx context.Context, err error) {
 func (l *callSession) writeReplies(ctx context.Context, s *stream, over <-chan struct{}) {
 	alive := newKeepAliveTicker()
 	defer alive.Stop()
-	var spare []CallReply
+	var spare []api.MultiplexedReply
 	for done := false; !done; {
 		select {
 		case <-l.wake:
@@ -196,7 +180,7 @@ func (l *callSession) startCall(ctx context.Context, line []byte) error {
 	if f := checkJSON("a line", line); f != nil {
 		return f
 	}
-	c, d := CallLine{Timeout: job.DurationOf(defaultCallTimeout)}, decoder{}
+	c, d := api.MultiplexedCall{Timeout: job.DurationOf(defaultCallTimeout)}, decoder{}
 	d.object(fieldPath{}, line, callLineFields, func(n int, value []byte) {
 		switch p := (fieldPath{"", callLineFields[n]}); n {
 		case 0:
@@ -257,15 +241,15 @@ func (l *callSession) startCall(ctx context.Context, line []byte) error {
 }
 
 // runCall has an agent answer.
-func (l *callSession) runCall(ctx context.Context, hangUp context.CancelCauseFunc, c *CallLine, row *job.Agent) {
+func (l *callSession) runCall(ctx context.Context, hangUp context.CancelCauseFunc, c *api.MultiplexedCall, row *job.Agent) {
 	one := callRequest{agents: []*job.Agent{row}, timeout: c.Timeout.Duration(), call: wire.Call{
 		Type: c.Type, Payload: c.Payload, PayloadBytes: c.PayloadBytes, Timeout: c.Timeout.Duration().Milliseconds(),
 	}}
-	var last *CallAnswer
+	var last *api.CallAnswer
 	var err error
 	rejection := l.api.admitCall(l.w.namespace, &one.call)
 	if rejection == nil {
-		_, err = l.api.executeCall(ctx, hangUp, &one, func(p *CallPart) error {
+		_, err = l.api.executeCall(ctx, hangUp, &one, func(p *api.CallPart) error {
 			if p.Answer != nil {
 				last = p.Answer
 			}
@@ -286,7 +270,7 @@ func (l *callSession) runCall(ctx context.Context, hangUp context.CancelCauseFun
 		if e := last.Error; e != nil && len(e.Message)+len(e.Stack) > maxCallLineBytes {
 			e.Message, e.Stack = strings.Clone(strings.ToValidUTF8(e.Message[:min(len(e.Message), maxCallLineBytes)], "")), ""
 		}
-		l.queueReply(CallReply{c.ID, *last})
+		l.queueReply(api.MultiplexedReply{c.ID, *last})
 	case err == nil:
 		l.replyError(c, "call_timed_out", "the agent has not answered in time")
 	default:
@@ -295,12 +279,12 @@ func (l *callSession) runCall(ctx context.Context, hangUp context.CancelCauseFun
 }
 
 // replyError answers in the place of the agent.
-func (l *callSession) replyError(c *CallLine, kind, message string) {
-	l.queueReply(CallReply{c.ID, CallAnswer{Agent: c.Agent, Outcome: job.OutcomeFailed.String(), Error: &job.Failure{Kind: kind, Message: message}}})
+func (l *callSession) replyError(c *api.MultiplexedCall, kind, message string) {
+	l.queueReply(api.MultiplexedReply{c.ID, api.CallAnswer{Agent: c.Agent, Outcome: job.OutcomeFailed.String(), Error: &job.Failure{Kind: kind, Message: message}}})
 }
 
 // queueReply has an answer written, which makes room for another call.
-func (l *callSession) queueReply(r CallReply) {
+func (l *callSession) queueReply(r api.MultiplexedReply) {
 	l.mu.Lock()
 	l.replies = append(l.replies, r)
 	l.mu.Unlock()

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/orrery-io/orrery/api"
 )
 
 // TestMultiplexedCalls makes many calls in one request.
@@ -30,7 +32,7 @@ func TestMultiplexedCalls(t *testing.T) {
 	r := b.send("POST", "/v1/calls", lines.String(), "Content-Type", mediaNDJSON).wantStatus(200)
 	kinds := map[uint64]string{}
 	for line := range strings.Lines(string(r.body)) {
-		var a CallReply
+		var a api.MultiplexedReply
 		if err := json.Unmarshal([]byte(line), &a); err != nil {
 			t.Fatal(err)
 		}

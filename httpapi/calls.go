@@ -8,50 +8,16 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/orrery-io/orrery/agentconn"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/internal/wire"
 )
-
-// CallAnswer is what an agent has answered.
-type CallAnswer struct {
-	Agent       string       `json:"agent"`
-	Outcome     string       `json:"outcome" doc:"completed, failed, timed_out or cancelled."`
-	Result      job.JSON     `json:"result,omitempty" doc:"What the handler returned."`
-	ResultBytes []byte       `json:"result_bytes,omitempty" doc:"What the handler returned, in base64."`
-	Error       *job.Failure `json:"error,omitempty" doc:"Why it has not completed."`
-	Took        int64        `json:"took_ms" doc:"How long it took, in milliseconds."`
-}
-
-// CallEnd says how a call has ended.
-type CallEnd struct {
-	Reason string   `json:"ended" doc:"answered: all have; enough: as many as were asked for; sentinel: one has said that value; timeout; stalled: nobody said anything for so long."`
-	Asked  int      `json:"asked" doc:"How many agents were asked."`
-	Silent []string `json:"silent,omitempty" doc:"Those that have not answered."`
-}
-
-// CallResult is what all agents have answered.
-type CallResult struct {
-	Answers []CallAnswer `json:"answers" doc:"In the order in which they came."`
-	CallEnd
-}
-
-// CallPart is one thing that comes while a call is answered. Besides agent one field is there.
-type CallPart struct {
-	Agent     string        `json:"agent,omitempty"`
-	Line      *job.LogLine  `json:"line,omitempty" doc:"What the handler logs."`
-	Progress  *job.Progress `json:"progress,omitempty" doc:"How far it says it is."`
-	Data      job.JSON      `json:"data,omitempty" doc:"A part of the answer."`
-	DataBytes []byte        `json:"data_bytes,omitempty" doc:"A part of the answer, in base64."`
-	Answer    *CallAnswer   `json:"answer,omitempty" doc:"The agent has answered; nothing more comes of it."`
-	End       *CallEnd      `json:"end,omitempty" doc:"The last one."`
-}
 
 const (
 	// defaultCallTimeout is how long agents have to answer, and callGracePeriod how much longer it is
@@ -115,7 +81,7 @@ func (a *API) callResource() resource {
 					{name: "enough", kind: "integer", doc: "End the call when so many have answered."},
 				}, times...),
 				body: typeOf[job.JSON](), bodyTypes: []string{mediaJSON, mediaBinary, mediaNDJSON}, bodyOptional: true,
-				responses:     []responseSpec{{status: http.StatusOK, doc: "What they have answered.", body: typeOf[CallResult](), media: streams}},
+				responses:     []responseSpec{{status: http.StatusOK, doc: "What they have answered.", body: typeOf[api.CallResult](), media: streams}},
 				errorStatuses: refusals,
 				curl:          `"$ORRERY/v1/call/echo?target=all&selector=env=prod" --json '{"hello":"world"}'`,
 				handle:        a.callAgents,
@@ -273,7 +239,7 @@ func (a *API) callAgents(w *response, r *http.Request, q *query) error {
 }
 
 // executeCall makes a call and tells each what comes of it, but for the end. stop ends ctx.
-func (a *API) executeCall(ctx context.Context, stop context.CancelCauseFunc, c *callRequest, each func(p *CallPart) error) (CallEnd, error) {
+func (a *API) executeCall(ctx context.Context, stop context.CancelCauseFunc, c *callRequest, each func(p *api.CallPart) error) (api.CallEnd, error) {
 	began := time.Now()
 	total := time.AfterFunc(c.timeout+callGracePeriod, func() { stop(errCallTimedOut) })
 	defer total.Stop()
@@ -310,7 +276,7 @@ func (a *API) executeCall(ctx context.Context, stop context.CancelCauseFunc, c *
 			c.agents, c.fallbackAgents = c.fallbackAgents[:1], c.fallbackAgents[1:]
 		}
 	}
-	end := CallEnd{Reason: "answered", Asked: len(c.agents), Silent: unansweredAgents(c.agents, answered)}
+	end := api.CallEnd{Reason: "answered", Asked: len(c.agents), Silent: unansweredAgents(c.agents, answered)}
 	switch {
 	case errors.Is(err, errEnoughReplies):
 		end.Reason = "enough"
@@ -349,11 +315,11 @@ func canTryAnotherAgent(r *wire.Reply) bool {
 	return r.Error != nil && slices.Contains([]string{"agent_not_connected", "agent_busy", "no_handler", "draining", "too_many_streams"}, r.Error.Kind)
 }
 
-func callPartFromMessage(agent job.Key, m *wire.Message, began time.Time) *CallPart {
+func callPartFromMessage(agent job.Key, m *wire.Message, began time.Time) *api.CallPart {
 	_, id := agent.Split()
-	p := &CallPart{Agent: id}
+	p := &api.CallPart{Agent: id}
 	if r := m.Reply; r != nil {
-		p.Answer = &CallAnswer{Agent: id, Outcome: r.Outcome, Result: r.Result, ResultBytes: r.ResultBytes, Took: time.Since(began).Milliseconds()}
+		p.Answer = &api.CallAnswer{Agent: id, Outcome: r.Outcome, Result: r.Result, ResultBytes: r.ResultBytes, TookMS: time.Since(began).Milliseconds()}
 		if e := r.Error; e != nil {
 			p.Answer.Error = &job.Failure{Kind: e.Kind, Message: e.Message, Stack: e.Stack, ExitCode: e.ExitCode, Permanent: e.Permanent}
 		}
@@ -380,7 +346,7 @@ func (a *API) writeSingleReply(w *response, r *http.Request, c *callRequest) err
 	defer stop()
 	ctx, over := c.streamInput(ctx, w, r, a.memory.Streams)
 	defer over()
-	var last *CallAnswer
+	var last *api.CallAnswer
 	rc := http.NewResponseController(w.ResponseWriter)
 	limited := false // there is a write deadline, which stays on the connection
 	defer func() {
@@ -415,7 +381,7 @@ func (a *API) writeSingleReply(w *response, r *http.Request, c *callRequest) err
 		}
 		return nil
 	}
-	how, err := a.executeCall(ctx, end, c, func(p *CallPart) error {
+	how, err := a.executeCall(ctx, end, c, func(p *api.CallPart) error {
 		if p.Answer != nil {
 			last = p.Answer
 			return nil
@@ -443,7 +409,7 @@ func (a *API) writeSingleReply(w *response, r *http.Request, c *callRequest) err
 }
 
 // callError returns why there is no answer, nil when there is one.
-func callError(x *CallAnswer, end CallEnd) error {
+func callError(x *api.CallAnswer, end api.CallEnd) error {
 	if x == nil {
 		return &httpError{cause: job.Errorf(job.Unknown, "call_timed_out", "agent %s has not answered in time", strings.Join(end.Silent, ", ")), status: http.StatusGatewayTimeout}
 	}
@@ -477,10 +443,10 @@ func (a *API) collectReplies(w *response, r *http.Request, c *callRequest) error
 	defer stop()
 	ctx, over := c.streamInput(ctx, w, r, a.memory.Streams)
 	defer over()
-	res, size := CallResult{Answers: []CallAnswer{}}, 0
+	res, size := api.CallResult{Answers: []api.CallAnswer{}}, 0
 	var held int64 // of Streams, in addition to callBaseBytes
 	defer func() { a.memory.Streams.Release(held) }()
-	if res.CallEnd, err = a.executeCall(ctx, end, c, func(p *CallPart) error {
+	if res.CallEnd, err = a.executeCall(ctx, end, c, func(p *api.CallPart) error {
 		if p.Answer == nil {
 			return nil
 		}
@@ -520,8 +486,8 @@ func (a *API) streamCall(w *response, r *http.Request, c *callRequest, format st
 	if s == nil {
 		return nil
 	}
-	how, err := a.executeCall(ctx, end, c, func(p *CallPart) error {
-		if err := s.event("", p.eventName(), p); err != nil {
+	how, err := a.executeCall(ctx, end, c, func(p *api.CallPart) error {
+		if err := s.event("", p.EventName(), p); err != nil {
 			return err
 		}
 		return s.flush()
@@ -530,46 +496,9 @@ func (a *API) streamCall(w *response, r *http.Request, c *callRequest, format st
 		a.failStream(ctx, s, err)
 		return nil
 	}
-	if err := s.event("", "end", &CallPart{End: &how}); err != nil {
+	if err := s.event("", "end", &api.CallPart{End: &how}); err != nil {
 		return nil //nolint:nilerr // the client has gone
 	}
 	_ = s.flush()
 	return nil
-}
-
-// eventName is that of its event.
-func (p *CallPart) eventName() string {
-	switch {
-	case p.Line != nil:
-		return "line"
-	case p.Progress != nil:
-		return "progress"
-	case p.Answer != nil:
-		return "answer"
-	case p.End != nil:
-		return "end"
-	}
-	return "data"
-}
-
-// String is the part in plain text.
-func (p *CallPart) String() string {
-	text := ""
-	switch {
-	case p.Line != nil:
-		text = p.Line.Text
-	case p.Progress != nil:
-		text = strconv.FormatFloat(p.Progress.Percent, 'f', -1, 64) + " % " + p.Progress.Message
-	case p.Answer != nil && p.Answer.Error != nil:
-		text = p.Answer.Outcome + ": " + p.Answer.Error.Message
-	case p.Answer != nil:
-		text = string(p.Answer.Result) + string(p.Answer.ResultBytes)
-	case p.End != nil && len(p.End.Silent) > 0:
-		return p.End.Reason + "; silent: " + strings.Join(p.End.Silent, ", ")
-	case p.End != nil:
-		return p.End.Reason
-	default:
-		text = string(p.Data) + string(p.DataBytes)
-	}
-	return p.Agent + ": " + escapeNewlines(text)
 }

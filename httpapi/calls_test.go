@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 
 	"github.com/orrery-io/orrery/agentconn"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/memory"
@@ -110,7 +111,7 @@ func TestCallAgent(t *testing.T) {
 func TestCallAgents(t *testing.T) {
 	t.Parallel()
 	b := newCallTestAPI(t)
-	ask := func(query string) (res CallResult, who []string) {
+	ask := func(query string) (res api.CallResult, who []string) {
 		t.Helper()
 		if err := json.Unmarshal(b.send("POST", "/v1/call/"+query, `1`).wantStatus(200).body, &res); err != nil {
 			t.Fatal(err)
@@ -153,11 +154,11 @@ func TestCallAgents(t *testing.T) {
 	r := b.send("POST", "/v1/call/parts?selector=id=a1", `3`, "Accept", "application/x-ndjson").wantStatus(200)
 	var names []string
 	for line := range strings.Lines(string(r.body)) {
-		var p CallPart
+		var p api.CallPart
 		if err := json.Unmarshal([]byte(line), &p); err != nil {
 			t.Fatal(err)
 		}
-		names = append(names, p.eventName())
+		names = append(names, p.EventName())
 	}
 	if got := strings.Join(names, " "); got != "line data data answer end" {
 		t.Errorf("streamed: %s", got)

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
@@ -16,17 +17,6 @@ import (
 
 // A page that shows things wants to know which of them are others now, not each event: a busy cluster has more of those
 // than a browser can read. So changes are summed up, and a listener costs the node the same however much happens.
-
-// Changes is what has happened since the message before.
-type Changes struct {
-	At     job.Time         `json:"at" doc:"The clock of the node."`
-	Index  uint64           `json:"index" doc:"The log index up to which the node knows everything."`
-	Leader string           `json:"leader" doc:"Which node leads; empty for none."`
-	Events map[string]int64 `json:"events" doc:"How many events there were, by type."`
-	// Changed is by kind of resource.
-	Changed map[string][]string `json:"changed" doc:"The names or ids of what events were about, by kind of resource, newest last."`
-	Partial []string            `json:"partial,omitempty" doc:"Kinds of which more has changed than is named."`
-}
 
 const (
 	// maxChangedPerKind is how many resources of a kind a message names.
@@ -49,7 +39,7 @@ func (a *API) changesRoute() route {
 			{name: "every", kind: "duration", defaultValue: "1s", doc: "The period, 100ms to 1m."},
 		},
 		responses: []responseSpec{{
-			status: http.StatusOK, doc: "The changes.", body: typeOf[Changes](),
+			status: http.StatusOK, doc: "The changes.", body: typeOf[api.Changes](),
 			media: map[string]string{mediaSSE: "One server-sent event for each message: event = changes.", mediaNDJSON: "One message on each line."},
 		}},
 		curl:   `-N -H 'Accept: text/event-stream' "$ORRERY/v1/changes?every=2s"`,
@@ -135,7 +125,7 @@ func (a *API) sendChanges(s *stream, sum *changeAggregator) error {
 }
 
 // changesMessage is the message for what was gathered.
-func (a *API) changesMessage(sum *changeAggregator) *Changes {
+func (a *API) changesMessage(sum *changeAggregator) *api.Changes {
 	m := sum.flush()
 	m.At, m.Leader = job.TimeOf(time.Now()), a.node.Status().Leader
 	m.Index, _ = a.machine.Applied()
@@ -217,8 +207,8 @@ func (c *changeAggregator) add(e *job.Event) {
 }
 
 // flush returns what was gathered, and begins anew.
-func (c *changeAggregator) flush() *Changes {
-	m := &Changes{Events: map[string]int64{}, Changed: map[string][]string{}}
+func (c *changeAggregator) flush() *api.Changes {
+	m := &api.Changes{Events: map[string]int64{}, Changed: map[string][]string{}}
 	for t, n := range c.countsByType {
 		if n > 0 {
 			m.Events[job.EventType(t).String()] = n //nolint:gosec // an index of 256

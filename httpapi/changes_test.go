@@ -10,13 +10,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // openChangesStream opens the stream of changes, and returns what reads its next message.
-func openChangesStream(b *testAPI, target string) func() Changes {
+func openChangesStream(b *testAPI, target string) func() api.Changes {
 	b.t.Helper()
 	server := httptest.NewServer(b)
 	b.t.Cleanup(server.Close)
@@ -32,7 +33,7 @@ func openChangesStream(b *testAPI, target string) func() Changes {
 	}
 	b.t.Cleanup(func() { _ = answer.Body.Close() })
 	lines := bufio.NewScanner(answer.Body)
-	return func() (c Changes) {
+	return func() (c api.Changes) {
 		b.t.Helper()
 		if !lines.Scan() {
 			b.t.Fatalf("the stream has ended: %v", lines.Err())
@@ -45,8 +46,8 @@ func openChangesStream(b *testAPI, target string) func() Changes {
 }
 
 // collectChanges adds messages up until done is content: how many there are depends on the clock.
-func collectChanges(next func() Changes, done func(sum *Changes) bool) *Changes {
-	sum := &Changes{Events: map[string]int64{}, Changed: map[string][]string{}}
+func collectChanges(next func() api.Changes, done func(sum *api.Changes) bool) *api.Changes {
+	sum := &api.Changes{Events: map[string]int64{}, Changed: map[string][]string{}}
 	for !done(sum) {
 		c := next()
 		for name, n := range c.Events {
@@ -68,7 +69,7 @@ func TestChanges(t *testing.T) {
 	id := b.submit()
 	b.post("/v1/jobs?namespace=team-a", `{"type":"echo"}`).wantStatus(201)
 	b.finish(id, b.dispatch(id), job.Completed)
-	sum := collectChanges(next, func(sum *Changes) bool { return sum.Events["job.completed"] > 0 })
+	sum := collectChanges(next, func(sum *api.Changes) bool { return sum.Events["job.completed"] > 0 })
 	if sum.Events["job.submitted"] != 1 || sum.Leader != "n1" || sum.Index == 0 {
 		t.Errorf("the changes are %+v", sum)
 	}
@@ -94,7 +95,7 @@ func TestChangesAreReportedOnlyWhenListsShowThem(t *testing.T) {
 	next := openChangesStream(b, "/v1/changes?every=100ms")
 	expectListed("when the stream opened", id)
 	id = b.submit()
-	collectChanges(next, func(sum *Changes) bool { return sum.Events["job.submitted"] > 0 })
+	collectChanges(next, func(sum *api.Changes) bool { return sum.Events["job.submitted"] > 0 })
 	expectListed("after the message", id)
 }
 

@@ -7,6 +7,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
@@ -54,72 +55,14 @@ const (
 	verifyTimeout     = 10 * time.Minute
 )
 
-// ClusterInfo is how the cluster looks from this node.
-type ClusterInfo struct {
-	ClusterID string `json:"cluster_id" doc:"Stays the same for the life of the cluster; empty until it has begun."`
-	Version   string `json:"version" doc:"Of the program on this node."`
-	Node      string `json:"node" doc:"The id of this node."`
-	Leader    string `json:"leader" doc:"The id of the node that decides; empty while there is none."`
-	State     string `json:"state" doc:"starting, follower, candidate, leader or stopped."`
-	Term      uint64 `json:"term" doc:"Counts leaderships."`
-	Commit    uint64 `json:"commit" doc:"Up to where the log is known to be decided."`
-	Applied   uint64 `json:"applied" doc:"Up to where this node has applied it."`
-	Synced    uint64 `json:"synced" doc:"Up to where it is in this node's database, on disk."`
-	Snapshot  uint64 `json:"snapshot" doc:"The index of the newest snapshot marker."`
-	LogFirst  uint64 `json:"log_first" doc:"The oldest entry of the log that is kept."`
-	LogLast   uint64 `json:"log_last" doc:"The newest entry of the log."`
-	// LastContact is zero on the leader.
-	LastContact time.Time           `json:"last_contact,omitzero" doc:"When the leader was last heard of."`
-	Installing  *cluster.Installing `json:"installing,omitempty" doc:"How much of a copy of the database this node has received; absent while it receives none."`
-	Refetching  bool                `json:"refetching,omitempty" doc:"This node has lost its database, and waits for a leader that sends it a copy."`
-	Waiting     string              `json:"waiting,omitempty" doc:"What this node waits for while it belongs to no cluster."`
-	Servers     []cluster.Server    `json:"servers" doc:"The members of the cluster, as this node knows them."`
-	Members     []cluster.Member    `json:"members,omitempty" doc:"The members of the cluster as the leader sees them, or as this node knows them while there is no leader; absent when neither can be told."`
-	// MembersError is set when Members are not.
-	MembersError string `json:"members_error,omitempty" doc:"Why members is absent."`
-	Anomalies    int    `json:"anomalies,omitempty" doc:"Only in the response to a restore: the number of anomalies in the backup. POST /v1/cluster/verify lists those that remain, with repairs."`
-}
-
-func newClusterInfo(version string, st cluster.Status) *ClusterInfo {
-	return &ClusterInfo{
+func newClusterInfo(version string, st cluster.Status) *api.ClusterInfo {
+	return &api.ClusterInfo{
 		ClusterID: st.ClusterID, Version: version, Node: st.ID, Leader: st.Leader, State: st.State, Term: st.Term,
 		Commit: st.Commit, Applied: st.Applied, Synced: st.Synced, Snapshot: st.Snapshot,
 		LogFirst: st.LogFirst, LogLast: st.LogLast, LastContact: st.LastContact, Installing: st.Installing,
 		Refetching: st.Refetching,
 		Servers:    append([]cluster.Server{}, st.Servers...),
 	}
-}
-
-// JoinRequest is the body of POST /v1/cluster/join.
-type JoinRequest struct {
-	Address string `json:"address" doc:"The cluster port of another node." example:"10.0.0.2:7701"`
-}
-
-// RemoveRequest is the body of POST /v1/cluster/remove.
-type RemoveRequest struct {
-	ID    string `json:"id" doc:"The id of the server." example:"n-k3xq7w2abc"`
-	Force bool   `json:"force,omitempty" doc:"Remove it although too few of the others answer for a majority; it takes effect when they do."`
-}
-
-// TransferRequest is the body of POST /v1/cluster/transfer.
-type TransferRequest struct {
-	To string `json:"to,omitempty" doc:"The id of the server that shall lead; without it, the one that is nearest to the leader's state." example:"n-k3xq7w2abc"`
-}
-
-// TransferAnswer says who leads now.
-type TransferAnswer struct {
-	Leader string `json:"leader" doc:"The id of the server that leads now."`
-}
-
-// DrainRequest is the body of POST /v1/cluster/drain.
-type DrainRequest struct {
-	ID string `json:"id" doc:"The id of the node." example:"n-k3xq7w2abc"`
-	On *bool  `json:"on,omitempty" doc:"false ends the draining; true when it is absent."`
-}
-
-// SnapshotAnswer says where the marker is.
-type SnapshotAnswer struct {
-	Index uint64 `json:"index" doc:"The log up to this index is in the database, on disk."`
 }
 
 // clusterResource is all of the API that is about the nodes together.
@@ -154,7 +97,7 @@ func (a *API) clusterResource() resource {
 				"draining":     "It gives its agents away and takes no new ones.",
 				"state":        "How it stands: ready, joining, installing (it receives a copy of the database), restoring, draining, troubled, stopping, stopped, silent, or unknown without a leader to ask.",
 			},
-			"Installing": {
+			"SnapshotProgress": {
 				"bytes": "How much has arrived.",
 				"size":  "How much there is.",
 			},
@@ -182,7 +125,7 @@ func (a *API) clusterResource() resource {
 
 func (a *API) clusterRoutes() []route {
 	info := func(doc string) []responseSpec {
-		return []responseSpec{{status: http.StatusOK, doc: doc, body: typeOf[ClusterInfo]()}}
+		return []responseSpec{{status: http.StatusOK, doc: doc, body: typeOf[api.ClusterInfo]()}}
 	}
 	return append([]route{
 		{
@@ -202,7 +145,7 @@ func (a *API) clusterRoutes() []route {
 			method: http.MethodPost, path: "/v1/cluster/join", operationID: "joinCluster", tag: "cluster", permission: access.Admin, servedWithoutCluster: true,
 			summary:   "Tell this node of another one",
 			doc:       "The two find each other and all that either knows. One that has never been in a cluster joins that of the other: it gets a copy of the database first and its vote when it has caught up. Clusters are never merged.",
-			body:      typeOf[JoinRequest](),
+			body:      typeOf[api.JoinRequest](),
 			responses: info("The other node has answered."), errorStatuses: []int{http.StatusConflict, http.StatusServiceUnavailable},
 			curl:   `$ORRERY/v1/cluster/join --json '{"address":"10.0.0.2:7701"}'`,
 			handle: a.joinCluster,
@@ -211,7 +154,7 @@ func (a *API) clusterRoutes() []route {
 			method: http.MethodPost, path: "/v1/cluster/remove", operationID: "removeMember", tag: "cluster", permission: access.Admin,
 			summary:   "Take a server out of the cluster",
 			doc:       "It stops for good, and can come back only as a new node: if the cluster is healthy, move its data directory aside and start it with --join. Jobs that its agents run go on elsewhere.",
-			body:      typeOf[RemoveRequest](),
+			body:      typeOf[api.RemoveRequest](),
 			responses: info("The server is no member any more."), errorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusServiceUnavailable},
 			curl:   `$ORRERY/v1/cluster/remove --json '{"id":"n-k3xq7w2abc"}'`,
 			handle: a.removeMember,
@@ -219,8 +162,8 @@ func (a *API) clusterRoutes() []route {
 		{
 			method: http.MethodPost, path: "/v1/cluster/transfer", operationID: "transferLeadership", tag: "cluster", permission: access.Admin,
 			summary: "Make another server the leader",
-			body:    typeOf[TransferRequest](), bodyOptional: true,
-			responses:     []responseSpec{{status: http.StatusOK, doc: "Another server leads.", body: typeOf[TransferAnswer]()}},
+			body:    typeOf[api.TransferRequest](), bodyOptional: true,
+			responses:     []responseSpec{{status: http.StatusOK, doc: "Another server leads.", body: typeOf[api.TransferResult]()}},
 			errorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusServiceUnavailable},
 			curl:          `-X POST $ORRERY/v1/cluster/transfer`,
 			handle:        a.transferLeadership,
@@ -229,7 +172,7 @@ func (a *API) clusterRoutes() []route {
 			method: http.MethodPost, path: "/v1/cluster/drain", operationID: "drainNode", tag: "cluster", permission: access.Admin,
 			summary:   "Let a node give its agents away",
 			doc:       "Its agents connect to other nodes and keep what they run; it takes no new ones and is not ready (/readyz) until the draining ends. It stays a member and keeps its vote.",
-			body:      typeOf[DrainRequest](),
+			body:      typeOf[api.DrainRequest](),
 			responses: info("The node is told."), errorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusServiceUnavailable},
 			curl:   `$ORRERY/v1/cluster/drain --json '{"id":"n-k3xq7w2abc","on":true}'`,
 			handle: a.drainNode,
@@ -246,7 +189,7 @@ func (a *API) clusterRoutes() []route {
 			method: http.MethodPost, path: "/v1/cluster/snapshot", operationID: "takeSnapshot", tag: "cluster", permission: access.Admin,
 			summary:   "Sync the database of this node and cut its log",
 			doc:       "A node does this by itself; before it is stopped for long, it makes its log short.",
-			responses: []responseSpec{{status: http.StatusOK, doc: "The marker is set.", body: typeOf[SnapshotAnswer]()}},
+			responses: []responseSpec{{status: http.StatusOK, doc: "The marker is set.", body: typeOf[api.SnapshotResult]()}},
 			curl:      `-X POST $ORRERY/v1/cluster/snapshot`,
 			handle:    a.takeSnapshot,
 		},
@@ -267,7 +210,7 @@ func (a *API) writeClusterInfo(w *response, r *http.Request) error {
 }
 
 // describeCluster returns this node's view of the cluster and sets the index header.
-func (a *API) describeCluster(w *response, r *http.Request) *ClusterInfo {
+func (a *API) describeCluster(w *response, r *http.Request) *api.ClusterInfo {
 	var members []cluster.Member
 	var err error
 	if a.cluster != nil {
@@ -336,7 +279,7 @@ func (a *API) removeMember(w *response, r *http.Request, _ *query) error {
 	if err != nil {
 		return err
 	}
-	var req RemoveRequest
+	var req api.RemoveRequest
 	err = a.decodeBody(w, r, maxSmallBody, false, []string{"id", "force"}, func(d *decoder, p fieldPath, name string, value []byte) {
 		switch name {
 		case "id":
@@ -379,7 +322,7 @@ func (a *API) transferLeadership(w *response, r *http.Request, _ *query) error {
 	}
 	applied, _ := a.machine.Applied()
 	w.setIndex(applied)
-	return a.writeJSON(w, http.StatusOK, &TransferAnswer{Leader: leader})
+	return a.writeJSON(w, http.StatusOK, &api.TransferResult{Leader: leader})
 }
 
 func (a *API) drainNode(w *response, r *http.Request, _ *query) error {
@@ -444,5 +387,5 @@ func (a *API) takeSnapshot(w *response, r *http.Request, _ *query) error {
 		return err
 	}
 	w.setIndex(index)
-	return a.writeJSON(w, http.StatusOK, &SnapshotAnswer{Index: index})
+	return a.writeJSON(w, http.StatusOK, &api.SnapshotResult{Index: index})
 }

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/fsm"
@@ -124,7 +125,7 @@ func TestClusterRoutesCallCluster(t *testing.T) {
 			t.Errorf("%s %s: asked %s, answered %s", tt.path, tt.body, c.recordedCalls(), r.body)
 		}
 	}
-	var info ClusterInfo
+	var info api.ClusterInfo
 	r := b.get("/v1/cluster").wantStatus(200)
 	r.decode(&info)
 	if len(info.Members) != 2 || info.MembersError != "" || info.Members[1].Installing.Size != 4 || r.header.Get("Orrery-Index") == "" {
@@ -172,7 +173,7 @@ func TestClusterRoutesReportErrors(t *testing.T) {
 	b.post("/v1/cluster/restore?confirm=true", "x", "Content-Type", mediaBinary).problem(409, "last_voter")
 
 	// How the cluster looks can be seen all the same.
-	var info ClusterInfo
+	var info api.ClusterInfo
 	b.get("/v1/cluster").wantStatus(200).decode(&info)
 	if info.MembersError != "this is the only voter" || info.Members != nil || len(info.Servers) != 1 {
 		t.Errorf("%+v", info)
@@ -254,13 +255,13 @@ func TestReady(t *testing.T) {
 	if p := b.get("/readyz").problem(503, "no_cluster"); !strings.Contains(p.Detail, "waiting for 2 more nodes") {
 		t.Error(p.Detail)
 	}
-	var info ClusterInfo
+	var info api.ClusterInfo
 	if b.get("/v1/cluster").wantStatus(200).decode(&info); info.Waiting == "" {
 		t.Errorf("%+v", info)
 	}
 	b.node.status.Refetching = true
 	b.get("/readyz").problem(503, "database_lost")
-	var lost ClusterInfo
+	var lost api.ClusterInfo
 	if b.get("/v1/cluster").wantStatus(200).decode(&lost); !lost.Refetching || lost.Waiting != "" {
 		t.Errorf("%+v", lost)
 	}

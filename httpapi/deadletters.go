@@ -9,61 +9,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/scheduler/admission"
 )
-
-// DeadLetters is a page of dead letters, with all of them in groups.
-type DeadLetters struct {
-	Total      int64       `json:"total" doc:"How many dead letters the filter selects."`
-	AtLeast    bool        `json:"at_least,omitempty" doc:"There are more: they could not all be counted within half a second."`
-	Groups     []DeadGroup `json:"groups" doc:"All of them by type and error, the largest group first; 200 at most."`
-	MoreGroups int         `json:"more_groups,omitempty" doc:"How many smaller groups are left out."`
-	Jobs       []*job.Job  `json:"jobs" doc:"One page of them, newest first."`
-	NextCursor string      `json:"next_cursor,omitempty" doc:"Where the next page begins; absent on the last one."`
-	Scanned    int64       `json:"scanned,omitempty" doc:"How many dead letters were looked at one by one, because no index answers for all of the filter."`
-}
-
-// DeadGroup is the dead letters of one type that failed alike: with one kind of error, and
-// messages that differ in numbers, ids and quoted texts only.
-type DeadGroup struct {
-	ErrorGroup string   `json:"error_group,omitempty" doc:"Names the group: error_group=… selects its jobs."`
-	Type       string   `json:"type"`
-	ErrorKind  string   `json:"error_kind"`
-	Message    string   `json:"message,omitempty" doc:"The error of the newest."`
-	Count      int64    `json:"count"`
-	Oldest     job.Time `json:"oldest" doc:"When the first of them ended, those included that were redriven or removed since."`
-	Newest     job.Time `json:"newest" doc:"When the last of them ended, likewise."`
-}
-
-// Purge selects dead letters to remove. Ids and filter exclude each other.
-type Purge struct {
-	IDs    []job.ID        `json:"ids,omitempty" doc:"Which ones; those that are no dead letters are passed over." maxItems:"10000"`
-	Filter jobFilterSchema `json:"filter,omitzero"`
-	DryRun bool            `json:"dry_run,omitempty" doc:"Only count."`
-}
-
-// Redrive selects dead letters to run again. Ids and filter exclude each other.
-type Redrive struct {
-	IDs     []job.ID        `json:"ids,omitempty" doc:"Which ones; those that are no dead letters are passed over." maxItems:"10000"`
-	Filter  jobFilterSchema `json:"filter,omitzero"`
-	Payload anyJSON         `json:"payload,omitzero" doc:"Replaces the payload of all of them."`
-	Queue   string          `json:"queue,omitempty" doc:"Replaces the queue of all of them." maxLength:"200"`
-	DryRun  bool            `json:"dry_run,omitempty" doc:"Only count."`
-}
-
-// DeadAnswer says what became of the dead letters that were selected.
-type DeadAnswer struct {
-	DryRun  bool     `json:"dry_run"`
-	Matched int64    `json:"matched" doc:"How many dead letters were selected."`
-	Changed int64    `json:"changed" doc:"How many of them were redriven or purged: 0 in a dry run."`
-	IDs     []job.ID `json:"ids" doc:"The first 100 that were selected."`
-	// Operation does the work when there are many.
-	Operation *Operation `json:"operation,omitempty" doc:"The operation that does it in the background, because there are many; then changed is 0, and ids is empty."`
-}
 
 // deadLetterResource is all of the API that is about dead letters.
 func (a *API) deadLetterResource() resource {
@@ -76,8 +28,8 @@ func (a *API) deadLetterResource() resource {
 func (a *API) deadLetterRoutes() []route {
 	dry := []param{{name: "dry_run", kind: "boolean", defaultValue: false, doc: "Only count what would happen."}, requestIDParam()}
 	answers := []responseSpec{
-		{status: http.StatusOK, doc: "How many were selected and changed.", body: typeOf[DeadAnswer]()},
-		{status: http.StatusAccepted, doc: "The filter selects more than 2000: an operation has begun that does it.", body: typeOf[DeadAnswer]()},
+		{status: http.StatusOK, doc: "How many were selected and changed.", body: typeOf[api.DeadLetterResult]()},
+		{status: http.StatusAccepted, doc: "The filter selects more than 2000: an operation has begun that does it.", body: typeOf[api.DeadLetterResult]()},
 	}
 	return []route{
 		{
@@ -85,7 +37,7 @@ func (a *API) deadLetterRoutes() []route {
 			summary:   "List dead letters, grouped and one by one",
 			doc:       "Dead letters are jobs that failed or timed out with no attempts left.",
 			params:    slices.Concat(jobFilterParams(), pageParams(), consistencyParams()),
-			responses: []responseSpec{{status: http.StatusOK, doc: "The groups, and one page of jobs.", body: typeOf[DeadLetters]()}},
+			responses: []responseSpec{{status: http.StatusOK, doc: "The groups, and one page of jobs.", body: typeOf[api.DeadLetters]()}},
 			curl:      `"$ORRERY/v1/dead-letters?queue=default"`,
 			handle:    a.listDeadLetters,
 		},
@@ -93,14 +45,14 @@ func (a *API) deadLetterRoutes() []route {
 			method: http.MethodPost, path: "/v1/dead-letters/redrive", operationID: "redriveDeadLetters", tag: "dead-letters", permission: access.Operate,
 			summary: "Run dead letters again",
 			doc:     "They become pending with a full set of attempts; payload and queue can be replaced on the way.",
-			params:  dry, body: typeOf[Redrive](), responses: answers,
+			params:  dry, body: typeOf[api.RedriveRequest](), responses: answers,
 			curl:   `"$ORRERY/v1/dead-letters/redrive?dry_run=true" --json '{"filter":{"type":"email.send"}}'`,
 			handle: a.redrive,
 		},
 		{
 			method: http.MethodPost, path: "/v1/dead-letters/purge", operationID: "purgeDeadLetters", tag: "dead-letters", permission: access.Operate,
 			summary: "Remove dead letters for good",
-			params:  dry, body: typeOf[Purge](), responses: answers,
+			params:  dry, body: typeOf[api.PurgeRequest](), responses: answers,
 			curl:   `$ORRERY/v1/dead-letters/purge --json '{"ids":[42]}'`,
 			handle: a.purge,
 		},
@@ -139,11 +91,11 @@ func (a *API) listDeadLetters(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return err
 	}
-	list := DeadLetters{Total: groups.Total, AtLeast: groups.AtLeast, Groups: []DeadGroup{}, Scanned: groups.Scanned}
+	list := api.DeadLetters{Total: groups.Total, AtLeast: groups.AtLeast, Groups: []api.DeadLetterGroup{}, Scanned: groups.Scanned}
 	shown := groups.Groups[:min(len(groups.Groups), maxDeadLetterGroups)]
 	list.MoreGroups = len(groups.Groups) - len(shown)
 	for _, g := range shown {
-		list.Groups = append(list.Groups, DeadGroup{
+		list.Groups = append(list.Groups, api.DeadLetterGroup{
 			ErrorGroup: g.ID, Type: g.Type, ErrorKind: g.ErrorKind, Message: g.Message, Count: g.Count, Oldest: g.Oldest, Newest: g.Newest,
 		})
 	}
@@ -281,7 +233,7 @@ type deadLetterUpdate struct {
 	part       uint32 // of the next command
 	// after is the last job that was looked at; zero at the beginning.
 	after    job.ID
-	response DeadAnswer
+	response api.DeadLetterResult
 }
 
 // errConcurrentRetry says that another try of the same request was faster.
@@ -302,7 +254,7 @@ func (a *API) updateDeadLetters(w *response, r *http.Request, s *deadLetterSelec
 	}
 	for {
 		c := &deadLetterUpdate{selection: s, newCommand: make, request: q}
-		c.response = DeadAnswer{DryRun: s.dryRun, IDs: []job.ID{}}
+		c.response = api.DeadLetterResult{DryRun: s.dryRun, IDs: []job.ID{}}
 		done, err := a.resumeDeadLetterUpdate(c)
 		if done {
 			w.markRepeated()

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"net/http"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 )
@@ -49,5 +50,5 @@ func (a *API) startBulkIfLarge(w *response, r *http.Request, s *deadLetterSelect
 		return false, err
 	}
 	w.Header().Set("Location", w.namespacedURL("/v1/operations/"+o.ID.String()))
-	return true, a.writeJSON(w, http.StatusAccepted, &DeadAnswer{Matched: o.Total, IDs: []job.ID{}, Operation: new(operationView(o))})
+	return true, a.writeJSON(w, http.StatusAccepted, &api.DeadLetterResult{Matched: o.Total, IDs: []job.ID{}, Operation: new(operationView(o))})
 }

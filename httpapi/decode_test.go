@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/jsonscan"
 )
@@ -197,19 +198,16 @@ func TestSubmissionFields(t *testing.T) {
 		} else if got := reflect.ValueOf(f.target(s)).Elem(); reflect.DeepEqual(got.Interface(), empty.Interface()) {
 			t.Errorf("%s is not read", f.Name)
 		}
-		if _, ok := doc.Components.Schemas["Submission"].Properties[f.Name]; !ok || f.doc == "" {
+		if _, ok := doc.Components.Schemas["Submission"].Properties[f.Name]; !ok || f.Doc == "" {
 			t.Errorf("%s is not documented", f.Name)
 		}
 		if _, ok := doc.Components.Schemas["ScheduleTemplate"].Properties[f.Name]; ok == f.NotInTemplate {
 			t.Errorf("%s is documented for templates: %v", f.Name, ok)
 		}
-		if (f.Flag == "") == (f.NoFlag == "") || (f.Flag == "") != (f.Usage == "") {
-			t.Errorf("%s has the flag %q (%s), or none because %q", f.Name, f.Flag, f.Usage, f.NoFlag)
-		}
 	}
 	for documented, read := range map[reflect.Type][]string{
-		typeOf[RetryPolicy](): retryFields[:], typeOf[UniquePolicy](): uniqueFields[:], typeOf[DebouncePolicy](): debounceFields[:],
-		typeOf[CollectPolicy](): collectFields[:], typeOf[Dependencies](): dependsOnFields[:],
+		typeOf[api.RetryPolicy](): retryFields[:], typeOf[api.UniquePolicy](): uniqueFields[:], typeOf[api.DebouncePolicy](): debounceFields[:],
+		typeOf[api.CollectPolicy](): collectFields[:], typeOf[Dependencies](): dependsOnFields[:],
 		typeOf[job.Concurrency](): concurrencyFields, typeOf[job.Rate](): rateFields, typeOf[job.RateLimit](): paceFields,
 	} {
 		if got := fieldNames(documented); !slices.Equal(got, read) {

@@ -12,12 +12,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/internal/memory"
 )
 
 // postBeforeReading sends a request and all of its body, and only then reads the answer, as simple
 // clients do.
-func postBeforeReading(t *testing.T, addr, path string, body int) (*http.Response, Problem, error) {
+func postBeforeReading(t *testing.T, addr, path string, body int) (*http.Response, api.Problem, error) {
 	t.Helper()
 	conn, err := net.Dial("tcp", addr)
 	if err != nil {
@@ -28,7 +29,7 @@ func postBeforeReading(t *testing.T, addr, path string, body int) (*http.Respons
 	if _, err = fmt.Fprintf(conn, "POST %s HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n", path, body); err != nil {
 		t.Fatal(err)
 	}
-	var p Problem
+	var p api.Problem
 	if _, err = io.WriteString(conn, strings.Repeat(" ", body)); err != nil {
 		return nil, p, err
 	}

@@ -5,24 +5,11 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 )
-
-// SubmissionDryRun says what would become of a submission.
-type SubmissionDryRun struct {
-	Outcome string   `json:"outcome" doc:"It would begin at once; wait; be answered with a job that is there, and make none; fail at once, because a job that it depends on has failed; or be refused." enum:"starts,waits,joins,fails,refused"`
-	Stuck   bool     `json:"stuck" doc:"Nothing would happen to the job until somebody acts, or an agent comes."`
-	Reasons []string `json:"reasons" doc:"Why that is so, a sentence each."`
-	Next    []string `json:"next" doc:"What can be done, a sentence each; empty when there is nothing to do."`
-	Agent   string   `json:"agent,omitempty" doc:"Who would get it."`
-	Job     job.ID   `json:"job,omitempty" doc:"The job that is there."`
-	Joined  string   `json:"joined,omitempty" doc:"How the submission would become a part of that; absent when its idempotency key was used before." enum:"returned,replaced,debounced,collected"`
-	Problem *Problem `json:"problem,omitempty" doc:"What POST /v1/jobs would answer with instead of a job."`
-	// Submission is without its payload, which may be large.
-	Submission *job.Spec `json:"submission,omitempty" doc:"What would be recorded but for the payload, with what the job's type adds to it."`
-}
 
 func (a *API) dryRunRoutes() []route {
 	return []route{{
@@ -33,8 +20,8 @@ func (a *API) dryRunRoutes() []route {
 		params: append([]param{
 			{name: "Idempotency-Key", in: "header", kind: "string", doc: "The same as the field idempotency_key."},
 		}, consistencyParams()...),
-		body:          typeOf[Submission](),
-		responses:     []responseSpec{{status: http.StatusOK, doc: "In sentences.", body: typeOf[SubmissionDryRun]()}},
+		body:          typeOf[api.Submission](),
+		responses:     []responseSpec{{status: http.StatusOK, doc: "In sentences.", body: typeOf[api.SubmissionDryRun]()}},
 		errorStatuses: []int{http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
 		curl:          `$ORRERY/v1/explain --json '{"type":"echo","payload":{"hello":"world"}}'`,
 		handle:        a.explainSubmission,
@@ -57,7 +44,7 @@ func (a *API) explainSubmission(w *response, r *http.Request, q *query) error {
 		if !ok || p.Status >= http.StatusInternalServerError {
 			return err
 		}
-		x = &SubmissionDryRun{Outcome: "refused", Reasons: []string{p.Detail}, Next: []string{}, Job: p.Job, Problem: p}
+		x = &api.SubmissionDryRun{Outcome: "refused", Reasons: []string{p.Detail}, Next: []string{}, Job: p.Job, Problem: p}
 		if p.Hint != "" {
 			x.Next = append(x.Next, p.Hint)
 		}
@@ -66,7 +53,7 @@ func (a *API) explainSubmission(w *response, r *http.Request, q *query) error {
 }
 
 // dryRunSubmission says what would become of a submission. The error is what it would be refused with.
-func (a *API) dryRunSubmission(r *http.Request, w *response, body []byte, now job.Time) (*SubmissionDryRun, error) {
+func (a *API) dryRunSubmission(r *http.Request, w *response, body []byte, now job.Time) (*api.SubmissionDryRun, error) {
 	s, err := parseSubmission(r, body)
 	if err != nil {
 		return nil, err
@@ -85,13 +72,13 @@ func (a *API) dryRunSubmission(r *http.Request, w *response, body []byte, now jo
 	if err != nil {
 		return nil, err
 	}
-	x := &SubmissionDryRun{Outcome: "joins", Reasons: []string{}, Next: []string{}, Job: p.Existing}
+	x := &api.SubmissionDryRun{Outcome: "joins", Reasons: []string{}, Next: []string{}, Job: p.Existing}
 	if p.Job != nil {
 		a.dryRunNewJob(r.Context(), x, p.Job, now)
 		return x, nil
 	}
 	if p.Joined != 0 {
-		x.Joined = p.Joined.String()
+		x.Joined = p.Joined
 	}
 	x.Reasons = append(x.Reasons, describeJoin(p.Existing, p.Joined))
 	x.Next = append(x.Next, "GET /v1/jobs/"+p.Existing.String()+"/explain says where that one stands")
@@ -116,7 +103,7 @@ func describeJoin(id job.ID, how job.DedupOutcome) string {
 
 // dryRunNewJob is about a submission that would make a job of its own. It is explained as that
 // job would be.
-func (a *API) dryRunNewJob(ctx context.Context, x *SubmissionDryRun, j *job.Job, now job.Time) {
+func (a *API) dryRunNewJob(ctx context.Context, x *api.SubmissionDryRun, j *job.Job, now job.Time) {
 	spec := *j.Spec
 	spec.Payload, spec.PayloadBytes = nil, nil
 	x.Submission = &spec
@@ -126,7 +113,7 @@ func (a *API) dryRunNewJob(ctx context.Context, x *SubmissionDryRun, j *job.Job,
 		x.Next = append(x.Next, "depends_on.on_failure says what becomes of the job then: wait and go_on keep it from failing")
 		return
 	}
-	why := &Explanation{Reasons: x.Reasons, Next: x.Next}
+	why := &jobExplainer{Reasons: x.Reasons, Next: x.Next}
 	outlook, err := a.scheduler.Foresee(ctx, j.Namespace, &spec)
 	if x.Outcome = "waits"; j.State == job.Pending {
 		why.explainWaiting(j, outlook.Reasons, err)

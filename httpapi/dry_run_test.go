@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/scheduler"
 )
@@ -44,7 +45,7 @@ func TestSubmissionDryRun(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			proposed := b.node.proposed()
-			var x SubmissionDryRun
+			var x api.SubmissionDryRun
 			b.post("/v1/explain", tt.body).wantStatus(http.StatusOK).decode(&x)
 			if b.node.proposed() != proposed {
 				t.Error("something was recorded")
@@ -67,7 +68,7 @@ func TestSubmissionDryRun(t *testing.T) {
 					t.Errorf("%q, and foreseen was %q", p.Detail, x.Problem.Detail)
 				}
 			case x.Job != 0:
-				if j := r.job(); j.ID != x.Job || r.header.Get(joinedHeader) != x.Joined {
+				if j := r.job(); j.ID != x.Job || r.header.Get(joinedHeader) != x.Joined.String() {
 					t.Errorf("job %d, %s", j.ID, r.header.Get(joinedHeader))
 				}
 			case (r.job().State == job.Failed) != (x.Outcome == "fails"):
@@ -81,7 +82,7 @@ func TestSubmissionDryRun(t *testing.T) {
 func TestSubmissionDryRunUsesScheduler(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	ask := func(body string) (x SubmissionDryRun) {
+	ask := func(body string) (x api.SubmissionDryRun) {
 		t.Helper()
 		b.post("/v1/explain", body).wantStatus(http.StatusOK).decode(&x)
 		return x

@@ -11,25 +11,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/textutil"
 )
-
-// Problem is the body of every answer that is not a success: RFC 9457.
-type Problem struct {
-	Type   string `json:"type" doc:"A URN that names the code." example:"urn:orrery:problem:job_not_found"`
-	Title  string `json:"title" doc:"The HTTP status in words." example:"Not Found"`
-	Status int    `json:"status" doc:"The HTTP status." example:"404"`
-	Detail string `json:"detail" doc:"What is wrong, in one sentence; with errors, the first of them." example:"there is no such job"`
-	Code   string `json:"code" doc:"A stable word for programs." example:"job_not_found"`
-	Hint   string `json:"hint,omitempty" doc:"What to do next."`
-	Job    job.ID `json:"job,omitempty" doc:"The job that is in the way."`
-	// Errors is empty unless something of the request itself is wrong.
-	Errors []job.FieldError `json:"errors,omitempty" doc:"Everything that is wrong with the request."`
-	// Reference is set for faults of Orrery's own, and is in the node's log.
-	Reference string `json:"reference,omitempty" doc:"Names the entry in the node's log that says more."`
-}
 
 // problemDocs documents what is part of a Problem.
 func problemDocs() fieldDocs {
@@ -196,8 +182,8 @@ func errEncoding(got string) *httpError {
 
 // publicProblem makes the public form of err. The second result is false for a fault
 // of our own, whose text must not reach a client.
-func publicProblem(err error) (*Problem, bool) {
-	p := &Problem{}
+func publicProblem(err error) (*api.Problem, bool) {
+	p := &api.Problem{}
 	f, isFault := errors.AsType[*httpError](err)
 	e, ok := errors.AsType[*job.Error](err)
 	switch {
@@ -223,30 +209,30 @@ func publicProblem(err error) (*Problem, bool) {
 	if p.Hint == "" {
 		p.Hint = defaultHint(p.Code)
 	}
-	p.setTypeAndTitle()
+	setTypeAndTitle(p)
 	return p, true
 }
 
-func (p *Problem) setTypeAndTitle() {
+func setTypeAndTitle(p *api.Problem) {
 	p.Type = "urn:orrery:problem:" + p.Code
 	p.Title = http.StatusText(p.Status)
 }
 
 // internalProblem logs err under a new reference and returns what the client is told.
-func (a *API) internalProblem(ctx context.Context, err error, attrs ...any) *Problem {
-	p := &Problem{
+func (a *API) internalProblem(ctx context.Context, err error, attrs ...any) *api.Problem {
+	p := &api.Problem{
 		Status:    http.StatusInternalServerError,
 		Code:      "internal",
 		Reference: strings.ToLower(rand.Text()[:10]),
 	}
 	p.Detail = "something went wrong inside the node; its log says more under reference " + p.Reference
-	p.setTypeAndTitle()
+	setTypeAndTitle(p)
 	a.log.ErrorContext(ctx, "request failed", append([]any{referenceAttr(p.Reference), obs.Err(err)}, attrs...)...)
 	return p
 }
 
 // toProblem makes the public form of any error.
-func (a *API) toProblem(ctx context.Context, err error) *Problem {
+func (a *API) toProblem(ctx context.Context, err error) *api.Problem {
 	if p, ok := publicProblem(err); ok {
 		return p
 	}

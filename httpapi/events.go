@@ -12,16 +12,11 @@ import (
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/internal/textutil"
 )
-
-// EventList is a page of the feed.
-type EventList struct {
-	Events []job.Event `json:"events"`
-	Next   string      `json:"next" doc:"Where the next page begins: give it as after." example:"1234.0"`
-}
 
 // eventResource is all of the API that is about the feed of events.
 func (a *API) eventResource() resource {
@@ -77,7 +72,7 @@ func (a *API) eventRoutes() []route {
 			{name: "Last-Event-ID", in: "header", kind: "string", doc: "The same as after, as an EventSource sends it."},
 		}, consistencyParams()),
 		responses: []responseSpec{{
-			status: http.StatusOK, doc: "The events.", body: typeOf[EventList](),
+			status: http.StatusOK, doc: "The events.", body: typeOf[api.EventList](),
 			media: map[string]string{mediaSSE: "One server-sent event each: id, event = its type, data = the event.", mediaNDJSON: "One event on each line; empty lines keep the connection alive."},
 		}},
 		errorStatuses: []int{http.StatusNotFound},
@@ -235,7 +230,7 @@ func (a *API) listEvents(w *response, r *http.Request, q *query) error {
 		return a.followEvents(w, r, format, after, filter)
 	}
 	if format == mediaJSON {
-		list := EventList{Events: []job.Event{}}
+		list := api.EventList{Events: []job.Event{}}
 		list.Next, err = a.forEachEvent(r.Context(), after, filter, limit, func(e *job.Event) error {
 			list.Events = append(list.Events, *e)
 			return nil

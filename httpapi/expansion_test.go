@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -22,7 +23,7 @@ func putLargeDefault(b *testAPI) {
 	b.put("/v1/workflows/w", `{"workflow":"w","input":{"a":{"default":"`+strings.Repeat("a", 250_000)+`"}},"steps":[{"log":"x"}]}`).wantStatus(201)
 }
 
-func wantExpansionError(b *testAPI, target, body, limit string) *Problem {
+func wantExpansionError(b *testAPI, target, body, limit string) *api.Problem {
 	b.t.Helper()
 	before := b.node.proposed()
 	p := b.post(target, body).problem(413, "too_large")
@@ -43,7 +44,7 @@ func TestRunBatchLimitsExpandedSize(t *testing.T) {
 	if !strings.Contains(p.Hint, "at most 33 of these runs") {
 		t.Errorf("hint: %s", p.Hint)
 	}
-	var got RunsAnswer
+	var got api.StartRunsResult
 	b.post("/v1/workflows/w/runs/batch", arrayOf("{}", 33)).wantStatus(200).decode(&got)
 	if len(got.Runs) != 33 || got.Runs[32].ID == 0 {
 		t.Errorf("%+v", got)
@@ -102,7 +103,7 @@ func TestRedriveSplitsCopiesOfALargePayload(t *testing.T) {
 		b.deadLetter()
 	}
 	before := b.node.proposed()
-	var got DeadAnswer
+	var got api.DeadLetterResult
 	b.post("/v1/dead-letters/redrive", `{"filter":{},"payload":"`+strings.Repeat("x", job.MaxPayload-2)+`"}`).wantStatus(200).decode(&got)
 	if commands := b.node.proposed() - before; got.Changed != n || commands != 2 {
 		t.Errorf("changed %d jobs in %d commands, want %d in 2", got.Changed, commands, n)
@@ -153,7 +154,7 @@ func TestTwinPatchIsSplit(t *testing.T) {
 	b := newTestAPI(t)
 	addAgents(b, twinsPerCommand+1)
 	before := b.node.proposed()
-	var got AgentActionResult
+	var got api.AgentActionResult
 	b.send("PATCH", "/v1/twins?selector=id=*", `{"fan":3}`).wantStatus(200).decode(&got)
 	if commands := b.node.proposed() - before; got.Changed != twinsPerCommand+1 || commands != 2 {
 		t.Errorf("changed %d twins in %d commands", got.Changed, commands)
@@ -177,7 +178,7 @@ func TestSubmissionLimitsRelatedJobs(t *testing.T) {
 	shared := "[" + strings.Repeat(dependents[0]+",", len(ids)) + dependents[0] + "]"
 	b.post("/v1/jobs/batch", shared).wantStatus(200)
 
-	var explained SubmissionDryRun
+	var explained api.SubmissionDryRun
 	b.post("/v1/explain", `{"type":"b","depends_on":[`+strings.Join(ids, ",")+`]}`).wantStatus(200).decode(&explained)
 	if explained.Outcome != "refused" || explained.Problem.Code != "too_large" {
 		t.Errorf("explain returned %+v, want a rejection with too_large", explained)

@@ -8,20 +8,11 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/scheduler"
 )
-
-// Explanation says why a job is where it is.
-type Explanation struct {
-	Job   job.ID    `json:"job"`
-	State job.State `json:"state"`
-	// Stuck means that nothing happens to it by itself.
-	Stuck   bool     `json:"stuck" doc:"Nothing will happen to the job until somebody acts, or an agent comes."`
-	Reasons []string `json:"reasons" doc:"Why the job is not running, or how it ended, a sentence each."`
-	Next    []string `json:"next" doc:"What can be done, a sentence each; empty when there is nothing to do."`
-}
 
 func (a *API) explainRoutes() []route {
 	return []route{{
@@ -29,7 +20,7 @@ func (a *API) explainRoutes() []route {
 		summary:   "Say why a job is not running",
 		doc:       "Any node answers. Why a job that is ready is not dispatched the leader says: what holds up its queue, and for each agent that could have it why it does not get it.",
 		params:    consistencyParams(),
-		responses: []responseSpec{{status: http.StatusOK, doc: "In sentences.", body: typeOf[Explanation]()}}, errorStatuses: []int{http.StatusNotFound},
+		responses: []responseSpec{{status: http.StatusOK, doc: "In sentences.", body: typeOf[api.Explanation]()}}, errorStatuses: []int{http.StatusNotFound},
 		curl:   `$ORRERY/v1/jobs/42/explain`,
 		handle: a.explainJob,
 	}}
@@ -50,21 +41,24 @@ func (a *API) explainJob(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return wrapJobNotFound(id, err)
 	}
-	x := &Explanation{Job: id, State: j.State, Reasons: []string{}, Next: []string{}}
+	x := &jobExplainer{Job: id, State: j.State, Reasons: []string{}, Next: []string{}}
 	a.explainJobState(r.Context(), x, j, job.TimeOf(time.Now()))
 	return a.writeJSON(w, http.StatusOK, x)
 }
 
-func (x *Explanation) addReason(format string, args ...any) {
+// jobExplainer builds the explanation of a job.
+type jobExplainer api.Explanation
+
+func (x *jobExplainer) addReason(format string, args ...any) {
 	x.Reasons = append(x.Reasons, fmt.Sprintf(format, args...))
 }
 
-func (x *Explanation) addNextStep(format string, args ...any) {
+func (x *jobExplainer) addNextStep(format string, args ...any) {
 	x.Next = append(x.Next, fmt.Sprintf(format, args...))
 }
 
 // explainStep is about a job of which a step waits.
-func (x *Explanation) explainStep(j *job.Job, now job.Time) {
+func (x *jobExplainer) explainStep(j *job.Job, now job.Time) {
 	w, until := j.Steps.Wait, ""
 	if j.ReadyAt != 0 { // differs from w.Until if the job was rescheduled
 		until = fmt.Sprintf(" until %s, for %s", j.ReadyAt, j.ReadyAt.Sub(now).Short())
@@ -78,7 +72,7 @@ func (x *Explanation) explainStep(j *job.Job, now job.Time) {
 	x.suggestAction(j, "promote", "runs it now, without waiting")
 }
 
-func (a *API) explainJobState(ctx context.Context, x *Explanation, j *job.Job, now job.Time) {
+func (a *API) explainJobState(ctx context.Context, x *jobExplainer, j *job.Job, now job.Time) {
 	switch {
 	case j.State.Terminal():
 		x.addReason("it has ended as %s", j.State)
@@ -122,7 +116,7 @@ func (a *API) explainJobState(ctx context.Context, x *Explanation, j *job.Job, n
 }
 
 // suggestAction names what can be done to the job; that is nothing for one which is not there yet.
-func (x *Explanation) suggestAction(j *job.Job, verb, what string) {
+func (x *jobExplainer) suggestAction(j *job.Job, verb, what string) {
 	if j.ID != 0 {
 		x.addNextStep("POST /v1/jobs/%d/%s %s", j.ID, verb, what)
 	}
@@ -141,7 +135,7 @@ func describeLastAttempt(j *job.Job) string {
 }
 
 // explainPause is about a job that somebody keeps from being started.
-func (x *Explanation) explainPause(j *job.Job) {
+func (x *jobExplainer) explainPause(j *job.Job) {
 	text := fmt.Sprintf("it is paused since %s", j.Paused.At)
 	if j.Paused.By != "" {
 		text += " by " + j.Paused.By
@@ -158,7 +152,7 @@ func (x *Explanation) explainPause(j *job.Job) {
 }
 
 // explainWaiting is about a job that is ready, and for which the leader has given reasons.
-func (x *Explanation) explainWaiting(j *job.Job, reasons []scheduler.Reason, err error) {
+func (x *jobExplainer) explainWaiting(j *job.Job, reasons []scheduler.Reason, err error) {
 	switch {
 	case err != nil && job.KindOf(err) == job.Invalid:
 		x.addReason("the cause can't be determined: %s", err)

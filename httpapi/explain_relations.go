@@ -13,7 +13,7 @@ const maxExplainedDependencies = 10
 
 // explainDependencies is about a job that waits for the end of others. It is stuck when all
 // of them have ended, and one that has not completed must be run again.
-func (a *API) explainDependencies(ctx context.Context, x *Explanation, j *job.Job) {
+func (a *API) explainDependencies(ctx context.Context, x *jobExplainer, j *job.Job) {
 	x.Stuck = len(j.WaitingFor) > 0
 	for i, id := range j.WaitingFor {
 		if i == maxExplainedDependencies {
@@ -47,7 +47,7 @@ func (a *API) explainDependencies(ctx context.Context, x *Explanation, j *job.Jo
 }
 
 // explainDebounceOrCollect is about a job that waits for more submissions.
-func explainDebounceOrCollect(x *Explanation, j *job.Job, now job.Time) {
+func explainDebounceOrCollect(x *jobExplainer, j *job.Job, now job.Time) {
 	key := func(key string) string {
 		if key == "" {
 			return "of its type"

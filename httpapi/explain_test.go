@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/scheduler"
 )
@@ -14,13 +15,13 @@ import (
 func TestExplain(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	explain := func(id job.ID) Explanation {
+	explain := func(id job.ID) api.Explanation {
 		t.Helper()
-		var x Explanation
+		var x api.Explanation
 		b.get("/v1/jobs/" + id.String() + "/explain").wantStatus(http.StatusOK).decode(&x)
 		return x
 	}
-	says := func(x Explanation, stuck bool, want string) {
+	says := func(x api.Explanation, stuck bool, want string) {
 		t.Helper()
 		if got := strings.Join(x.Reasons, "; "); got != want || x.Stuck != stuck {
 			t.Errorf("stuck %v: %q, want %q", x.Stuck, got, want)
@@ -80,7 +81,7 @@ func TestExplainRescheduledJob(t *testing.T) {
 		"full collection": {Spec: &job.Spec{Collect: &job.Collect{Max: 2}}},
 	} {
 		j.State, j.ReadyAt = job.Scheduled, later
-		var x Explanation
+		var x jobExplainer
 		new(API).explainJobState(t.Context(), &x, j, now)
 		if got := strings.Join(x.Reasons, "; "); !strings.Contains(got, later.String()) {
 			t.Errorf("%s: %q does not mention %s", name, got, later)

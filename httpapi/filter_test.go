@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 )
@@ -139,7 +140,7 @@ func FuzzDecodeCursor(f *testing.F) {
 func TestListJobs(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	var list JobList
+	var list api.JobList
 	b.get("/v1/jobs").wantStatus(200).decode(&list)
 	if list.Jobs == nil || len(list.Jobs) != 0 || list.NextCursor != "" {
 		t.Errorf("an empty list is %+v", list)
@@ -154,7 +155,7 @@ func TestListJobs(t *testing.T) {
 	target := "/v1/jobs?queue=q1&limit=5&consistency=linearizable"
 	for pages := 0; ; pages++ {
 		r := b.get(target).wantStatus(200)
-		var page JobList
+		var page api.JobList
 		r.decode(&page)
 		for _, j := range page.Jobs {
 			if j.Queue != "q1" {
@@ -209,7 +210,7 @@ func TestListJobsLargePayloads(t *testing.T) {
 		if len(r.body) > 6<<20 {
 			t.Errorf("a page has %d bytes", len(r.body))
 		}
-		var page JobList
+		var page api.JobList
 		r.decode(&page)
 		seen += len(page.Jobs)
 		if page.NextCursor == "" {

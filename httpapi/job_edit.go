@@ -3,21 +3,12 @@ package httpapi
 import (
 	"net/http"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/internal/jsonscan"
 )
-
-// JobPatch is what becomes different about a job.
-type JobPatch struct {
-	Priority     int          `json:"priority,omitempty" doc:"Higher first." minimum:"0" maximum:"9"`
-	Queue        string       `json:"queue,omitempty" doc:"Where it waits." maxLength:"200"`
-	RunAt        job.Time     `json:"run_at,omitempty" doc:"When it may run; a moment that has passed, or null, means at once."`
-	Delay        job.Duration `json:"delay,omitempty" doc:"How long from now until it may run, instead of run_at."`
-	Payload      anyJSON      `json:"payload,omitzero" doc:"What the handler gets."`
-	PayloadBytes []byte       `json:"payload_bytes,omitempty" doc:"Raw bytes in base64, instead of payload."`
-}
 
 var jobPatchFields = []string{"priority", "queue", "run_at", "delay", "payload", "payload_bytes"}
 
@@ -31,7 +22,7 @@ func (a *API) jobEditRoutes() []route {
 				"A new payload must match the schema of the job's type (400, invalid_payload). " +
 				"An edit must not change a value by which the job is unique, or a key that was computed from an expression (400, key_changed).",
 			params: []param{jobIfMatchParam(), requestIDParam()},
-			body:   typeOf[JobPatch](), bodyTypes: []string{mediaMergePatch, mediaJSON},
+			body:   typeOf[api.JobPatch](), bodyTypes: []string{mediaMergePatch, mediaJSON},
 			responses:     []responseSpec{{status: http.StatusOK, doc: "The job as it is now.", body: typeOf[job.Job]()}},
 			errorStatuses: []int{http.StatusBadRequest, http.StatusNotFound, http.StatusConflict, http.StatusPreconditionFailed, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
 			curl:          `-X PATCH $ORRERY/v1/jobs/42 --json '{"priority":9,"run_at":null}'`,

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/jsonobject"
 )
@@ -80,7 +81,7 @@ func addSpec(o *jsonobject.Object, s *job.Spec) {
 func addTime(o *jsonobject.Object, name string, t job.Time) { jsonobject.Text(o, name, t, t != 0) }
 
 // appendBatchAnswer appends the JSON of the answer to many submissions.
-func appendBatchAnswer(b []byte, a *BatchAnswer) ([]byte, error) {
+func appendBatchAnswer(b []byte, a *api.BatchResult) ([]byte, error) {
 	o := new(jsonobject.Open(b))
 	jsonobject.List(o, "items", a.Items, appendBatchItem)
 	jsonobject.Int(o, "accepted", a.Accepted)
@@ -88,13 +89,13 @@ func appendBatchAnswer(b []byte, a *BatchAnswer) ([]byte, error) {
 	return o.Close()
 }
 
-func appendBatchItem(b []byte, item *BatchItem) ([]byte, error) {
+func appendBatchItem(b []byte, item *api.BatchItem) ([]byte, error) {
 	o := new(jsonobject.Open(b))
 	jsonobject.Int(o, "index", item.Index)
 	jsonobject.Int(o, "status", item.Status)
 	jsonobject.OptionalInt(o, "id", item.ID)
 	jsonobject.Optional(o, "existing", item.Existing)
-	o.OptionalString("joined", item.Joined)
+	o.OptionalString("joined", item.Joined.String())
 	jsonobject.With(o, "job", item.Job, appendJob)
 	jsonobject.Optional(o, "problem", item.Problem)
 	return o.Close()

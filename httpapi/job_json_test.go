@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 )
 
@@ -42,7 +43,7 @@ func fillAllFields(v reflect.Value) {
 func TestAppendJSON(t *testing.T) {
 	t.Parallel()
 	j := &job.Job{Spec: new(job.Spec)}
-	answer := &BatchAnswer{Items: make([]BatchItem, 1)}
+	answer := &api.BatchResult{Items: make([]api.BatchItem, 1)}
 	check := func() {
 		t.Helper()
 		for _, v := range []any{j, answer} {

@@ -3,7 +3,6 @@ package httpapi
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"runtime"
 	"slices"
@@ -12,30 +11,11 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/agentconn"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/internal/wire"
 )
-
-// JobPart is one thing that comes of a job while it is done. Besides id and attempt one field is
-// there.
-type JobPart struct {
-	ID        string        `json:"id" doc:"Where a stream goes on after this: Last-Event-ID."`
-	Attempt   int           `json:"attempt,omitempty" doc:"Which attempt it is of."`
-	State     job.State     `json:"state,omitempty" doc:"Where the job stands now."`
-	Line      *job.LogLine  `json:"line,omitempty" doc:"What the handler logs."`
-	Progress  *job.Progress `json:"progress,omitempty" doc:"How far it says it is."`
-	Data      job.JSON      `json:"data,omitempty" doc:"A part of its output."`
-	DataBytes []byte        `json:"data_bytes,omitempty" doc:"A part of its output, in base64."`
-	Missing   int64         `json:"missing,omitempty" doc:"So many bytes of the output are missing here: nobody has them any more."`
-	End       *JobEnd       `json:"end,omitempty" doc:"The last one."`
-}
-
-// JobEnd says how a job has ended.
-type JobEnd struct {
-	State job.State    `json:"state"`
-	Error *job.Failure `json:"error,omitempty" doc:"Why it has not completed."`
-}
 
 // errOutputGap ends a stream of raw bytes, which has no other way to say it.
 var errOutputGap = errors.New("a part of the output is missing")
@@ -191,7 +171,7 @@ func (f *jobStream) run(ctx context.Context) error {
 			continue
 		}
 		if j.State.Terminal() {
-			return errors.Join(f.sendEvent("end", &JobPart{End: &JobEnd{State: j.State, Error: j.Error}}), f.stream.flush())
+			return errors.Join(f.sendEvent("end", &api.JobPart{End: &api.JobEnd{State: j.State, Error: j.Error}}), f.stream.flush())
 		}
 		if err := f.stream.flush(); err != nil {
 			return err
@@ -348,15 +328,17 @@ func (f *jobStream) sendState(j *job.Job) error {
 		return nil // the end says it
 	}
 	f.state = j.State
-	return f.sendEvent("state", &JobPart{State: j.State})
+	return f.sendEvent("state", &api.JobPart{State: j.State})
 }
 
 // line implements logSink.
-func (f *jobStream) line(l LogLine) error { return f.sendEvent("line", &JobPart{Line: &l.LogLine}) }
+func (f *jobStream) line(l api.LogLine) error {
+	return f.sendEvent("line", &api.JobPart{Line: &l.LogLine})
+}
 
 // progress implements logSink.
 func (f *jobStream) progress(p *job.Progress) error {
-	return f.sendEvent("progress", &JobPart{Progress: p})
+	return f.sendEvent("progress", &api.JobPart{Progress: p})
 }
 
 // reportMissingTail says what is missing at the end of an attempt's output.
@@ -370,7 +352,7 @@ func (f *jobStream) reportMissingTail(j *job.Job) error {
 	}
 	missing := j.Attempts[i].OutputBytes - f.outputOffset
 	f.outputOffset = j.Attempts[i].OutputBytes
-	return f.sendEvent("missing", &JobPart{Missing: missing})
+	return f.sendEvent("missing", &api.JobPart{Missing: missing})
 }
 
 // sendChunk shows a part of the output, and before it what is missing.
@@ -381,7 +363,7 @@ func (f *jobStream) sendChunk(c *wire.Chunk) error {
 		if f.stream.format == mediaBinary && f.resumed {
 			return errOutputGap
 		}
-		if err := f.sendEvent("missing", &JobPart{Missing: missing}); err != nil {
+		if err := f.sendEvent("missing", &api.JobPart{Missing: missing}); err != nil {
 			return err
 		}
 	}
@@ -390,32 +372,13 @@ func (f *jobStream) sendChunk(c *wire.Chunk) error {
 	if f.stream.format == mediaBinary {
 		return f.stream.writeChunk(c)
 	}
-	return f.sendEvent("data", &JobPart{Data: c.Data, DataBytes: c.Bytes})
+	return f.sendEvent("data", &api.JobPart{Data: c.Data, DataBytes: c.Bytes})
 }
 
-func (f *jobStream) sendEvent(name string, p *JobPart) error {
+func (f *jobStream) sendEvent(name string, p *api.JobPart) error {
 	if f.stream.format == mediaBinary {
 		return nil
 	}
 	p.ID, p.Attempt = f.lastEventID(), f.logs.attempt
 	return f.stream.event(p.ID, name, p)
-}
-
-// String is the part in plain text.
-func (p *JobPart) String() string {
-	switch {
-	case p.Line != nil:
-		return LogLine{Attempt: p.Attempt, LogLine: *p.Line}.String()
-	case p.Progress != nil:
-		return strconv.FormatFloat(p.Progress.Percent, 'f', -1, 64) + " % " + escapeNewlines(p.Progress.Message)
-	case p.Missing > 0:
-		return fmt.Sprintf("… %d bytes of output are missing here", p.Missing)
-	case p.End != nil && p.End.Error != nil:
-		return p.End.State.String() + ": " + escapeNewlines(p.End.Error.Message)
-	case p.End != nil:
-		return p.End.State.String()
-	case p.State != 0:
-		return p.State.String()
-	}
-	return escapeNewlines(string(p.Data) + string(p.DataBytes))
 }

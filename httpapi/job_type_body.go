@@ -11,41 +11,6 @@ import (
 	"github.com/orrery-io/orrery/internal/schema"
 )
 
-// JobTypeBody is what a user says of a type of jobs. It is read by decodeType; the struct is
-// what the OpenAPI document says of it, and a test compares the two.
-type JobTypeBody struct {
-	Description string            `json:"description,omitempty" doc:"For people." maxLength:"1000"`
-	Schema      jsonSchemaSchema  `json:"schema,omitzero" doc:"The JSON Schema of the payload (draft 4 to 2020-12), up to 64 KiB. It can refer only to itself. Jobs that don't fit are refused."`
-	Defaults    TypeDefaults      `json:"defaults,omitzero" doc:"What jobs of the type get that don't say it themselves."`
-	Errors      []ErrorPolicyBody `json:"errors,omitempty" doc:"What follows certain failures; the first that matches counts." maxItems:"50"`
-	Retention   retentionSchema   `json:"retention,omitzero" doc:"How long jobs of the type are kept after they ended."`
-}
-
-// TypeDefaults are the fields of a submission for which a type may have a default.
-type TypeDefaults struct {
-	Queue       string         `json:"queue,omitempty" maxLength:"200"`
-	Priority    *int           `json:"priority,omitempty" minimum:"0" maximum:"9"`
-	MaxAttempts int            `json:"max_attempts,omitempty" minimum:"1" maximum:"100"`
-	Retry       RetryPolicy    `json:"retry,omitzero"`
-	Timeout     durationSchema `json:"timeout,omitzero"`
-	Lease       durationSchema `json:"lease,omitzero"`
-	Tags        []string       `json:"tags,omitempty" maxItems:"32"`
-
-	Concurrency     []job.Concurrency `json:"concurrency,omitempty" maxItems:"8"`
-	Rate            []job.Rate        `json:"rate,omitempty" maxItems:"8"`
-	FairnessKey     string            `json:"fairness_key,omitempty" maxLength:"200"`
-	FairnessKeyFrom string            `json:"fairness_key_from,omitempty" maxLength:"500"`
-	Requires        string            `json:"requires,omitempty" maxLength:"2000"`
-	Placement       string            `json:"placement,omitempty" maxLength:"200"`
-}
-
-// ErrorPolicyBody says what follows certain failures.
-type ErrorPolicyBody struct {
-	Match string            `json:"match" doc:"A kind of error such as timeout; or a pattern, in which * is any text, for the kind or for kind and message as \"kind: message\"." example:"smtp: 4*"`
-	Do    errorActionSchema `json:"do" doc:"retry counts the failure and tries again after delay; fail ends the job; snooze counts no failure and tries again after delay."`
-	Delay durationSchema    `json:"delay,omitzero" doc:"Until the next attempt; without it the job's retry policy says."`
-}
-
 func errorPolicyDocs() map[string]string {
 	return map[string]string{
 		"match": "Which failures: by their kind, or by \"kind: message\"; * is any text.",
@@ -135,7 +100,7 @@ func decodeType(raw []byte) (*job.TypeSpec, error) {
 }
 
 // typeDefaultFields are the fields of a submission for which a type may have a default.
-var typeDefaultFields, typeDefaultNames = func() (fields []*SubmissionField, names []string) {
+var typeDefaultFields, typeDefaultNames = func() (fields []*submissionField, names []string) {
 	for i := range submissionFields {
 		if f := &submissionFields[i]; f.typeDefault != 0 {
 			fields, names = append(fields, f), append(names, f.Name)

@@ -9,23 +9,12 @@ import (
 	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 )
-
-// JobType is what is said of a type of jobs.
-type JobType struct {
-	job.Type
-	Agents int `json:"agents" doc:"How many connected agents handle it."`
-}
-
-// JobTypeList is a page of types, by name.
-type JobTypeList struct {
-	Types      []*JobType `json:"types"`
-	NextCursor string     `json:"next_cursor,omitempty" doc:"Where the next page begins; absent on the last one."`
-}
 
 // errorActionSchema is what can follow an error.
 type errorActionSchema struct{}
@@ -69,7 +58,7 @@ func (a *API) typeResource() resource {
 }
 
 func (a *API) typeRoutes() []route {
-	one := []responseSpec{{status: http.StatusOK, doc: "The type as it is now. ETag begins with its revision.", body: typeOf[JobType]()}}
+	one := []responseSpec{{status: http.StatusOK, doc: "The type as it is now. ETag begins with its revision.", body: typeOf[api.JobType]()}}
 	refusals := []int{http.StatusBadRequest, http.StatusPreconditionFailed, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType}
 	return []route{
 		{
@@ -79,7 +68,7 @@ func (a *API) typeRoutes() []route {
 				{name: "prefix", kind: "string", doc: "Only types whose name begins so."},
 				{name: "paused", kind: "boolean", doc: "Only types that are paused, or only those that are not."},
 			}, pageParams(), consistencyParams()),
-			responses: []responseSpec{{status: http.StatusOK, doc: "One page. The Link header with rel=next is where the next one is.", body: typeOf[JobTypeList]()}},
+			responses: []responseSpec{{status: http.StatusOK, doc: "One page. The Link header with rel=next is where the next one is.", body: typeOf[api.JobTypeList]()}},
 			curl:      `$ORRERY/v1/types`,
 			handle:    a.listTypes,
 		},
@@ -101,8 +90,8 @@ func (a *API) typeRoutes() []route {
 				{name: "If-None-Match", in: "header", kind: "string", doc: "* creates only: of a type of which something is said nothing is changed.", enum: []string{"*"}},
 				requestIDParam(),
 			},
-			body:          typeOf[JobTypeBody](),
-			responses:     append([]responseSpec{{status: http.StatusCreated, doc: "Nothing was said of it before.", body: typeOf[JobType]()}}, one...),
+			body:          typeOf[api.JobTypeDefinition](),
+			responses:     append([]responseSpec{{status: http.StatusCreated, doc: "Nothing was said of it before.", body: typeOf[api.JobType]()}}, one...),
 			errorStatuses: refusals,
 			curl:          `-X PUT $ORRERY/v1/types/email.send --json '{"schema":{"type":"object","required":["to"]},"defaults":{"timeout":"30s"},"errors":[{"match":"smtp: 4*","do":"snooze","delay":"5m"}]}'`,
 			handle:        a.putType,
@@ -120,14 +109,14 @@ func (a *API) typeRoutes() []route {
 }
 
 func (a *API) typePauseRoutes() []route {
-	one := []responseSpec{{status: http.StatusOK, doc: "The type as it is now.", body: typeOf[JobType]()}}
+	one := []responseSpec{{status: http.StatusOK, doc: "The type as it is now.", body: typeOf[api.JobType]()}}
 	return []route{
 		{
 			method: http.MethodPost, path: "/v1/types/{name}/pause", operationID: "pauseType", tag: "types", permission: access.Operate,
 			summary: "Pause a type",
 			doc:     "No job of the type is given to an agent until it is resumed, or until the time that is given; what runs goes on. There need not be such jobs yet. Of one that is paused already, reason and end are changed.",
 			params:  []param{typeIfMatchParam(), requestIDParam()},
-			body:    typeOf[Pause](), bodyOptional: true,
+			body:    typeOf[api.PauseRequest](), bodyOptional: true,
 			responses: one, errorStatuses: []int{http.StatusPreconditionFailed},
 			curl:   `$ORRERY/v1/types/email.send/pause --json '{"reason":"wrong template","for":"2h"}'`,
 			handle: a.pauseType,
@@ -148,8 +137,8 @@ func typeIfMatchParam() param {
 }
 
 // typeView makes the public form of a row.
-func (a *API) typeView(row *job.Type) *JobType {
-	x := &JobType{Type: *row}
+func (a *API) typeView(row *job.Type) *api.JobType {
+	x := &api.JobType{Type: *row}
 	for _, g := range a.machine.Agents() {
 		if g.Namespace == row.Namespace && !g.Status.Offline() && slices.ContainsFunc(g.Capabilities, func(c job.Capability) bool { return c.Type == row.Name }) {
 			x.Agents++
@@ -173,7 +162,7 @@ func (a *API) listTypes(w *response, r *http.Request, q *query) error {
 	if err := a.ensureFresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
-	list, size := JobTypeList{Types: []*JobType{}}, 0
+	list, size := api.JobTypeList{Types: []*api.JobType{}}, 0
 	for _, row := range a.machine.Types() {
 		if row.Namespace != w.namespace || row.Name <= after || !strings.HasPrefix(row.Name, prefix) || only && row.Paused != paused {
 			continue

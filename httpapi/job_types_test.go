@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 )
@@ -21,7 +22,7 @@ func TestTypeResource(t *testing.T) {
 	if at := r.header.Get("Location"); at != "/v1/types/email.send" {
 		t.Errorf("it is at %q", at)
 	}
-	var row JobType
+	var row api.JobType
 	r.decode(&row)
 	if row.Name != "email.send" || row.Defaults.Queue != "mail" || *row.Defaults.Priority != 0 || row.Defaults.Timeout != 30*job.Second ||
 		row.Errors[0].Action != job.ErrorSnooze || row.Retention.Failed != 90*job.Day || string(row.Schema) != `{"type":"object","required":["to"]}` {
@@ -43,13 +44,13 @@ func TestTypeResource(t *testing.T) {
 	if !row.Paused || row.PauseReason != "wrong" || row.PausedUntil == 0 {
 		t.Errorf("%+v", row)
 	}
-	var list JobTypeList
+	var list api.JobTypeList
 	if b.get("/v1/types?paused=true").wantStatus(http.StatusOK).decode(&list); len(list.Types) != 1 || list.Types[0].Name != "other" {
 		t.Errorf("paused are %+v", list.Types)
 	}
 	r = b.get("/v1/types?limit=1").wantStatus(http.StatusOK)
 	r.decode(&list)
-	var second JobTypeList
+	var second api.JobTypeList
 	if b.get("/v1/types?limit=1&cursor=" + list.NextCursor).wantStatus(http.StatusOK).decode(&second); len(second.Types) != 1 || second.Types[0].Name != "other" || second.NextCursor != "" {
 		t.Errorf("the second page is %+v", second)
 	}
@@ -77,7 +78,7 @@ func TestTypeResourceRejectsBadInput(t *testing.T) {
 		`{"schema":7}`:                                            "/schema",
 	} {
 		if p := b.send("PUT", "/v1/types/a", body).wantStatus(http.StatusBadRequest); true {
-			var got Problem
+			var got api.Problem
 			if err := json.Unmarshal(p.body, &got); err != nil || len(got.Errors) == 0 || got.Errors[0].Pointer != want {
 				t.Errorf("%.60s: %s", body, p.body)
 			}
@@ -104,7 +105,7 @@ func TestTypeAppliesToSubmissions(t *testing.T) {
 	}
 	b.post("/v1/jobs", `{"type":"email.send","payload_bytes":"AAEC"}`).problem(http.StatusBadRequest, "invalid_payload")
 
-	var batch BatchAnswer
+	var batch api.BatchResult
 	b.post("/v1/jobs/batch", `[{"type":"email.send","payload":{}},{"type":"email.send","payload":{"to":"b"}}]`).wantStatus(http.StatusOK).decode(&batch)
 	if batch.Accepted != 1 || batch.Items[0].Problem == nil || batch.Items[0].Problem.Errors[0].Pointer != "/payload/to" {
 		t.Errorf("%+v", batch)
@@ -134,7 +135,7 @@ func TestTypeAppliesToSchedules(t *testing.T) {
 		t.Errorf("%+v", p.Errors)
 	}
 	b.post("/v1/schedules/preview", bad).problem(http.StatusBadRequest, "invalid_payload")
-	var s Schedule
+	var s api.Schedule
 	b.send("PUT", "/v1/schedules/nightly", `{"expressions":"@daily","template":{"type":"report","priority":1,"payload":{"day":1}}}`).wantStatus(http.StatusCreated).decode(&s)
 	if s.Template.Queue != "slow" || s.Template.Priority != 1 {
 		t.Errorf("it shows %+v", s.Template)
@@ -162,10 +163,10 @@ func TestJobTypeBody(t *testing.T) {
 		}
 		return names
 	}
-	if got := fields(JobTypeBody{}); !slices.Equal(got, jobTypeFields()) {
+	if got := fields(api.JobTypeDefinition{}); !slices.Equal(got, jobTypeFields()) {
 		t.Errorf("documented are %q, and read %q", got, jobTypeFields())
 	}
-	if got := fields(TypeDefaults{}); !slices.Equal(got, typeDefaultNames) {
+	if got := fields(api.TypeDefaults{}); !slices.Equal(got, typeDefaultNames) {
 		t.Errorf("documented are %q, and read %q", got, typeDefaultNames)
 	}
 }
@@ -179,7 +180,7 @@ func TestPauseJobs(t *testing.T) {
 	if j.State != job.Scheduled || j.Paused == nil || j.Paused.Reason != "the customer asked" {
 		t.Errorf("%+v", j)
 	}
-	var x Explanation
+	var x api.Explanation
 	b.get(path + "/explain").wantStatus(http.StatusOK).decode(&x)
 	if !x.Stuck || x.Reasons[0] != "it is paused since "+j.Paused.At.String()+": the customer asked" || x.Next[0] != "POST "+path+"/resume lets it go on" {
 		t.Errorf("%+v", x)
@@ -199,7 +200,7 @@ func TestPauseJobs(t *testing.T) {
 func TestRetentionRoutes(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	var q Queue
+	var q api.Queue
 	b.send("PUT", "/v1/queues/mail/retention", `{"completed":"1h"}`).wantStatus(http.StatusOK).decode(&q)
 	if *q.Retention != (job.Retention{Completed: job.Hour}) {
 		t.Errorf("%+v", q)
@@ -217,7 +218,7 @@ func TestRetentionRoutes(t *testing.T) {
 	b.send("PUT", "/v1/namespaces/default/retention", `"7d"`).problem(http.StatusConflict, "default_namespace")
 	b.send("PUT", "/v1/namespaces/team-a/retention", `"7d"`).problem(http.StatusNotFound, "namespace_not_found")
 	b.propose(&command.SetNamespace{Name: "team-a"})
-	var n Namespace
+	var n api.Namespace
 	if b.send("PUT", "/v1/namespaces/team-a/retention", `"7d"`).wantStatus(http.StatusOK).decode(&n); n.Retention.Completed != 7*job.Day {
 		t.Errorf("%+v", n)
 	}
@@ -226,7 +227,7 @@ func TestRetentionRoutes(t *testing.T) {
 func TestSystemLimits(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	var all SystemLimits
+	var all api.SystemLimits
 	b.get("/v1/limits/system").wantStatus(http.StatusOK).decode(&all)
 	have := map[string]int64{}
 	for _, x := range all.Limits {

@@ -10,22 +10,11 @@ import (
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 )
-
-// JobList is a page of jobs, newest first.
-type JobList struct {
-	Jobs       []*job.Job `json:"jobs"`
-	NextCursor string     `json:"next_cursor,omitempty" doc:"Where the next page begins; absent on the last one."`
-	Scanned    int64      `json:"scanned,omitempty" doc:"How many jobs were looked at one by one, because no index answers for all of the filter. That ends after half a second: a page may then be short, or empty, although there is more."`
-}
-
-// Reason is the body of requests that may say why.
-type Reason struct {
-	Reason string `json:"reason,omitempty" doc:"Why, in a sentence." maxLength:"500"`
-}
 
 // maxReasonBytes bounds a reason, in bytes.
 const maxReasonBytes = 500
@@ -42,12 +31,12 @@ func (a *API) jobResource() resource {
 		schemaAliases: map[reflect.Type]reflect.Type{
 			typeOf[job.State]():    typeOf[jobStateSchema](),
 			typeOf[job.Outcome]():  typeOf[outcomeSchema](),
-			typeOf[job.Retry]():    typeOf[RetryPolicy](),
+			typeOf[job.Retry]():    typeOf[api.RetryPolicy](),
 			typeOf[job.WhenFull](): typeOf[whenFullSchema](),
 
-			typeOf[job.Unique]():    typeOf[UniquePolicy](),
-			typeOf[job.Debounce]():  typeOf[DebouncePolicy](),
-			typeOf[job.Collect]():   typeOf[CollectPolicy](),
+			typeOf[job.Unique]():    typeOf[api.UniquePolicy](),
+			typeOf[job.Debounce]():  typeOf[api.DebouncePolicy](),
+			typeOf[job.Collect]():   typeOf[api.CollectPolicy](),
 			typeOf[job.DependsOn](): typeOf[Dependencies](),
 		},
 		fieldDocs: jobDocs(),
@@ -142,7 +131,7 @@ func stepDocs() fieldDocs {
 			"result": "What it returned; absent when the job has completed, and for one that only waited.",
 			"at":     "When it ended.",
 		},
-		"Wait": {
+		"StepWait": {
 			"step":   "The step that waits.",
 			"signal": "For which signal; absent when only for its time.",
 			"until":  "When the wait ends in any case; absent when it doesn't.",
@@ -170,7 +159,7 @@ func (a *API) submitRoutes() []route {
 				key, request,
 				{name: "traceparent", in: "header", kind: "string", doc: "W3C trace context, kept with the job and given to the handler."},
 			},
-			body: typeOf[Submission](),
+			body: typeOf[api.Submission](),
 			responses: append([]responseSpec{
 				{status: http.StatusCreated, doc: "The job was recorded. Location says where it is.", body: typeOf[job.Job]()},
 			}, joinedResponses()...),
@@ -187,8 +176,8 @@ func (a *API) submitRoutes() []route {
 				{name: "Prefer", in: "header", kind: "string", doc: "return=representation has the jobs in the answer.", example: "return=representation"},
 				request,
 			},
-			body: typeOf[[]Submission](), bodyTypes: []string{mediaJSON, mediaNDJSON},
-			responses: []responseSpec{{status: http.StatusOK, doc: "What became of each job.", body: typeOf[BatchAnswer](), media: map[string]string{
+			body: typeOf[[]api.Submission](), bodyTypes: []string{mediaJSON, mediaNDJSON},
+			responses: []responseSpec{{status: http.StatusOK, doc: "What became of each job.", body: typeOf[api.BatchResult](), media: map[string]string{
 				job.RowsMediaType: "Only the jobs, as the Go client reads them: when Accept lists this type first and JSON after it, Prefer asks for the jobs, and each submission has made a new one.",
 			}}},
 			errorStatuses: []int{http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity, http.StatusTooManyRequests, http.StatusGatewayTimeout},
@@ -209,7 +198,7 @@ func (a *API) jobRoutes() []route {
 			params: slices.Concat(jobFilterParams(), []param{
 				{name: "brief", kind: "boolean", defaultValue: false, doc: "Leave out what is long: payloads, results, attempts, steps, and where errors happened."},
 			}, pageParams(), consistencyParams()),
-			responses: []responseSpec{{status: http.StatusOK, doc: "One page. The Link header with rel=next is where the next one is.", body: typeOf[JobList]()}},
+			responses: []responseSpec{{status: http.StatusOK, doc: "One page. The Link header with rel=next is where the next one is.", body: typeOf[api.JobList]()}},
 			curl:      `"$ORRERY/v1/jobs?state=failed,timed_out&created_after=24h&limit=20"`,
 			handle:    a.listJobs,
 		},
@@ -230,7 +219,7 @@ func (a *API) jobRoutes() []route {
 			summary: "Cancel a job",
 			doc:     "A waiting job is cancelled at once. For a running one the agent is asked to stop: cancel_requested is set, and the job ends as cancelled when the agent has stopped, or its time for that has passed.",
 			params:  []param{jobIfMatchParam(), requestIDParam()},
-			body:    typeOf[Reason](), bodyOptional: true,
+			body:    typeOf[api.ReasonRequest](), bodyOptional: true,
 			responses: oneJob, errorStatuses: actRefusals,
 			curl:   `$ORRERY/v1/jobs/42/cancel --json '{"reason":"not needed any more"}'`,
 			handle: a.cancelJob,
@@ -357,7 +346,7 @@ func (a *API) listJobs(w *response, r *http.Request, q *query) error {
 		return err
 	}
 	setSearchTiming(w, began)
-	list := JobList{Jobs: append([]*job.Job{}, found.Jobs...), Scanned: found.Scanned}
+	list := api.JobList{Jobs: append([]*job.Job{}, found.Jobs...), Scanned: found.Scanned}
 	if brief {
 		for i, j := range list.Jobs {
 			list.Jobs[i] = briefJob(j)

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/scheduler"
@@ -171,12 +172,12 @@ func TestQueues(t *testing.T) {
 	b := newTestAPI(t)
 	b.submit()
 	b.submit(func(s *job.Spec) { s.Queue = "mail/out:eu" })
-	var list QueueList
+	var list api.QueueList
 	b.get("/v1/queues").wantStatus(200).decode(&list)
-	if len(list.Queues) != 2 || list.Queues[0].Name != "default" || list.Queues[0].Counts["pending"] != 1 {
+	if len(list.Queues) != 2 || list.Queues[0].Name != "default" || list.Queues[0].Counts[job.Pending] != 1 {
 		t.Errorf("%+v", list)
 	}
-	var q Queue
+	var q api.Queue
 	b.post("/v1/queues/default/pause", `{"reason":"maintenance"}`).wantStatus(200).decode(&q)
 	if !q.Paused || q.Reason != "maintenance" || q.PausedAt == 0 {
 		t.Errorf("%+v", q)
@@ -198,7 +199,7 @@ func TestQueues(t *testing.T) {
 func TestAgents(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	var list AgentList
+	var list api.AgentList
 	if b.get("/v1/agents").wantStatus(200).decode(&list); list.Agents == nil || len(list.Agents) != 0 {
 		t.Errorf("%+v", list)
 	}
@@ -211,7 +212,7 @@ func TestAgents(t *testing.T) {
 	if len(list.Agents) != 2 || list.Agents[0].Load == nil || list.Agents[0].Load.Held != 3 || list.Agents[1].Load != nil {
 		t.Errorf("%+v", list)
 	}
-	var a AgentInfo
+	var a api.Agent
 	if b.get("/v1/agents/a2").wantStatus(200).decode(&a); a.Name != "two" {
 		t.Errorf("%+v", a)
 	}
@@ -234,7 +235,7 @@ func TestDeadLetters(t *testing.T) {
 	}
 	other := b.deadLetter()
 	alive := b.submit()
-	var dead DeadLetters
+	var dead api.DeadLetters
 	b.get("/v1/dead-letters?consistency=linearizable&limit=2").wantStatus(200).decode(&dead)
 	if dead.Total != 4 || len(dead.Groups) != 2 || dead.Groups[0].Type != "mail" || dead.Groups[0].Count != 3 || dead.Groups[0].Message != "it broke" ||
 		len(dead.Jobs) != 2 || dead.NextCursor == "" {
@@ -244,7 +245,7 @@ func TestDeadLetters(t *testing.T) {
 	if dead.Total != 0 || len(dead.Groups) != 0 || len(dead.Jobs) != 0 {
 		t.Errorf("timed out: %+v", dead)
 	}
-	var a DeadAnswer
+	var a api.DeadLetterResult
 	b.post("/v1/dead-letters/redrive?dry_run=true", `{"filter":{"type":"mail"}}`).wantStatus(200).decode(&a)
 	if !a.DryRun || a.Matched != 3 || a.Changed != 0 || len(a.IDs) != 3 {
 		t.Errorf("%+v", a)
@@ -281,7 +282,7 @@ func TestDeadLettersInChunks(t *testing.T) {
 		fence := job.Fence(b.propose(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "a1", Session: "s1", Node: "n1"}})[0].Index)
 		b.finish(id, fence, job.Failed)
 	}
-	var a DeadAnswer
+	var a api.DeadLetterResult
 	b.post("/v1/dead-letters/redrive", `{"filter":{}}`, "Orrery-Request-Id", "r").wantStatus(200).decode(&a)
 	if a.Matched != n || a.Changed != n || len(a.IDs) != maxReportedIDs {
 		t.Errorf("matched %d, changed %d, %d ids", a.Matched, a.Changed, len(a.IDs))
@@ -337,7 +338,7 @@ func TestListJobsBrief(t *testing.T) {
 	b := newTestAPI(t)
 	id := b.submit(func(s *job.Spec) { s.Payload = job.JSON(`{"a":1}`) })
 	b.finish(id, b.dispatch(id), job.Completed)
-	var full, brief JobList
+	var full, brief api.JobList
 	b.get("/v1/jobs?consistency=linearizable").wantStatus(200).decode(&full)
 	b.get("/v1/jobs?brief=true&consistency=linearizable").wantStatus(200).decode(&brief)
 	if j := full.Jobs[0]; j.Payload == nil || j.Attempts == nil {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 )
 
@@ -38,10 +39,10 @@ func TestKeyFrom(t *testing.T) {
 	b.put("/v1/types/mail", `{"defaults":{"concurrency":[{"key_from":`+tenant+`,"limit":2}],"rate":[{"key":"smtp","n":1,"per":"1s"}],"fairness_key_from":"payload.tenant"}}`).wantStatus(201)
 	says("the type's", keys(b.post("/v1/jobs", `{"type":"mail","payload":{"tenant":"a"}}`).wantStatus(201)), []string{"tenant:a", "smtp", "a"})
 	says("the type's beside its own", keys(b.post("/v1/jobs", `{"type":"mail","payload":{"tenant":"a"},"concurrency":[],"fairness_key":"own"}`).wantStatus(201)), []string{"smtp", "own"})
-	var answer BatchAnswer
+	var answer api.BatchResult
 	b.post("/v1/jobs/batch", `[{"type":"mail","payload":{"tenant":"b"}}]`, "Prefer", "return=representation").wantStatus(200).decode(&answer)
 	says("in a request with many", computedKeys(answer.Items[0].Job.Spec), []string{"tenant:b", "smtp", "b"})
-	var made CreatedBatch
+	var made api.CreatedBatch
 	b.post("/v1/batches", `{"jobs":[{"type":"mail","payload":{"tenant":"c"}}],"on_complete":{"type":"mail","payload":{"tenant":"d"}}}`).wantStatus(201).decode(&made)
 	j, err := b.machine.Job(t.Context(), made.JobIDs[0])
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"github.com/danielgtaylor/huma/v2"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 )
@@ -70,7 +71,7 @@ func (a *API) applyLimitPatch(id job.Key, key string, patch []byte) (*command.Se
 	c, said := &command.SetLimit{Limit: job.Limit{Key: key}}, []byte("{}")
 	if l, ok := a.machine.Limit(id); ok {
 		var err error
-		if said, err = json.Marshal(limitBody{l.Description, l.Concurrency, l.Rate, l.Weight}); err != nil {
+		if said, err = json.Marshal(api.LimitRequest{l.Description, l.Concurrency, l.Rate, l.Weight}); err != nil {
 			return nil, err
 		}
 		c.Rev = l.Rev

@@ -3,12 +3,13 @@ package httpapi
 import (
 	"net/http"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 )
 
 func (a *API) limitPauseRoutes() []route {
-	one := []responseSpec{{status: http.StatusOK, doc: "The limit as it is now.", body: typeOf[Limit]()}}
+	one := []responseSpec{{status: http.StatusOK, doc: "The limit as it is now.", body: typeOf[api.Limit]()}}
 	return []route{
 		{
 			method: http.MethodPost, path: "/v1/limits/{key}/pause", operationID: "pauseLimit", tag: "limits", permission: access.Operate,
@@ -16,7 +17,7 @@ func (a *API) limitPauseRoutes() []route {
 			doc: "No job that names the key, for a limit or as its fairness key, is given to an agent until it is resumed, or until the time that is given; what runs goes on. " +
 				"A pattern such as tenant:* pauses all keys that begin so. Nothing need be declared for the key. Of one that is paused already, reason and end are changed.",
 			params: []param{limitIfMatchParam(), requestIDParam()},
-			body:   typeOf[Pause](), bodyOptional: true,
+			body:   typeOf[api.PauseRequest](), bodyOptional: true,
 			responses: one, errorStatuses: []int{http.StatusNotFound, http.StatusPreconditionFailed},
 			curl:   `$ORRERY/v1/limits/tenant:acme/pause --json '{"reason":"their API is down","for":"2h"}'`,
 			handle: a.pauseLimit,

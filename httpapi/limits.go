@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -14,19 +15,6 @@ import (
 	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/scheduler"
 )
-
-// LimitList is declared limits, and the keys that jobs name.
-type LimitList struct {
-	Limits []Limit `json:"limits"`
-	More   int     `json:"more,omitempty" doc:"How many keys in use are not listed; a longer prefix finds them."`
-}
-
-// Limit is a key that jobs share: what is declared for it, and what is going on with it.
-type Limit struct {
-	job.Limit
-	Declared bool              `json:"declared" doc:"This very key, or pattern, was declared; otherwise jobs name it."`
-	Use      *scheduler.KeyUse `json:"use,omitempty" doc:"What is going on with the key, as the leader knows; absent for a pattern, for a key that no job names now, and while there is no leader."`
-}
 
 // limitResource is all of the API that is about limits.
 func (a *API) limitResource() resource {
@@ -46,7 +34,7 @@ func (a *API) limitResource() resource {
 				"updated_at":  "When it was declared or changed last; absent when nothing is declared.",
 				"updated_by":  "The name of the token with which that was done.",
 			},
-			"Pace": {
+			"RateLimit": {
 				"n":     "How many units may start every per.",
 				"per":   "The time for n.",
 				"burst": "How many may start at once after a pause; by default they are spread evenly.",
@@ -86,20 +74,12 @@ func (a *API) limitResource() resource {
 	}
 }
 
-// limitBody is the body of PUT.
-type limitBody struct {
-	Description string         `json:"description,omitempty" doc:"What it is for." maxLength:"500"`
-	Concurrency int            `json:"concurrency,omitempty" doc:"How many units may run at once; without it, what the jobs say." minimum:"1"`
-	Rate        *job.RateLimit `json:"rate,omitempty" doc:"How many units may start per time; without it, what the jobs say."`
-	Weight      int            `json:"weight,omitempty" doc:"How many turns those have whose fairness key it is, where others have one." minimum:"1" maximum:"1000"`
-}
-
 func limitIfMatchParam() param {
 	return param{name: "If-Match", in: "header", kind: "string", doc: "Only when the limit has this revision, as in the ETag of an answer.", example: `"1234"`}
 }
 
 func (a *API) limitRoutes() []route {
-	one := []responseSpec{{status: http.StatusOK, doc: "The limit as it is now. ETag begins with the revision.", body: typeOf[Limit]()}}
+	one := []responseSpec{{status: http.StatusOK, doc: "The limit as it is now. ETag begins with the revision.", body: typeOf[api.Limit]()}}
 	return []route{
 		{
 			method: http.MethodGet, path: "/v1/limits", operationID: "listLimits", tag: "limits", permission: access.View,
@@ -109,7 +89,7 @@ func (a *API) limitRoutes() []route {
 				{name: "prefix", kind: "string", doc: "Only keys that begin with it.", example: "tenant:"},
 				{name: "keys", kind: "integer", defaultValue: 100, doc: "How many keys that are not declared at most, 0 to 1000."},
 			}, consistencyParams()...),
-			responses: []responseSpec{{status: http.StatusOK, doc: "By key.", body: typeOf[LimitList]()}},
+			responses: []responseSpec{{status: http.StatusOK, doc: "By key.", body: typeOf[api.LimitList]()}},
 			curl:      `"$ORRERY/v1/limits?prefix=tenant:"`,
 			handle:    a.listLimits,
 		},
@@ -126,8 +106,8 @@ func (a *API) limitRoutes() []route {
 			summary:       "Declare a limit, or change it",
 			doc:           "It wins over what jobs carry, and is in force at once, for those that wait already too. A key that ends with * is a pattern: each key that begins so has the limit for itself.",
 			params:        []param{limitIfMatchParam(), requestIDParam()},
-			body:          typeOf[limitBody](),
-			responses:     append([]responseSpec{{status: http.StatusCreated, doc: "It was declared.", body: typeOf[Limit]()}}, one...),
+			body:          typeOf[api.LimitRequest](),
+			responses:     append([]responseSpec{{status: http.StatusCreated, doc: "It was declared.", body: typeOf[api.Limit]()}}, one...),
 			errorStatuses: []int{http.StatusPreconditionFailed, http.StatusUnprocessableEntity, http.StatusUnsupportedMediaType},
 			curl:          `-X PUT $ORRERY/v1/limits/tenant:acme --json '{"concurrency":10,"rate":{"n":100,"per":"1m"}}'`,
 			handle:        a.putLimit,
@@ -138,7 +118,7 @@ func (a *API) limitRoutes() []route {
 			doc:     "What is named is declared, null leaves it to the jobs again, and the rest stays. A limit that is not declared yet begins with what is named.",
 			params:  []param{limitIfMatchParam(), requestIDParam()},
 			body:    typeOf[limitPatchSchema](), bodyTypes: []string{mediaMergePatch, mediaJSON},
-			responses:     append([]responseSpec{{status: http.StatusCreated, doc: "It was declared.", body: typeOf[Limit]()}}, one...),
+			responses:     append([]responseSpec{{status: http.StatusCreated, doc: "It was declared.", body: typeOf[api.Limit]()}}, one...),
 			errorStatuses: []int{http.StatusConflict, http.StatusPreconditionFailed, http.StatusUnprocessableEntity, http.StatusUnsupportedMediaType},
 			curl:          `-X PATCH $ORRERY/v1/limits/tenant:acme --json '{"weight":3}'`,
 			handle:        a.patchLimit,
@@ -164,7 +144,7 @@ func (a *API) listLimits(w *response, r *http.Request, q *query) error {
 	if err := a.ensureFresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
-	list := LimitList{Limits: []Limit{}}
+	list := api.LimitList{Limits: []api.Limit{}}
 	uses, all, err := a.scheduler.KeyUses(r.Context(), w.namespace, prefix, most)
 	if err != nil && !errors.Is(err, job.ErrNotLeader) {
 		return err // without a leader nothing runs or waits for a limit
@@ -181,7 +161,7 @@ func (a *API) listLimits(w *response, r *http.Request, q *query) error {
 		return err
 	}
 	for _, l := range declared {
-		view := Limit{Limit: *l, Declared: l.Declared()}
+		view := api.Limit{Limit: *l, Declared: l.Declared()}
 		if i := slices.IndexFunc(uses, func(u scheduler.KeyUse) bool { return u.Key == l.Key }); i >= 0 {
 			view.Use = new(uses[i])
 			uses = slices.Delete(uses, i, i+1)
@@ -189,9 +169,9 @@ func (a *API) listLimits(w *response, r *http.Request, q *query) error {
 		list.Limits = append(list.Limits, view)
 	}
 	for _, u := range uses {
-		list.Limits = append(list.Limits, Limit{Limit: job.Limit{Namespace: w.namespace, Key: u.Key}, Use: &u})
+		list.Limits = append(list.Limits, api.Limit{Limit: job.Limit{Namespace: w.namespace, Key: u.Key}, Use: &u})
 	}
-	slices.SortFunc(list.Limits, func(a, b Limit) int { return strings.Compare(a.Key, b.Key) })
+	slices.SortFunc(list.Limits, func(a, b api.Limit) int { return strings.Compare(a.Key, b.Key) })
 	return a.writeJSON(w, http.StatusOK, &list)
 }
 
@@ -231,8 +211,8 @@ func (a *API) writeLimit(ctx context.Context, w *response, status int, key strin
 }
 
 // limitView is what there is to say of a key, were it nothing.
-func (a *API) limitView(ctx context.Context, w *response, key string) (*Limit, error) {
-	view := &Limit{Limit: job.Limit{Namespace: w.namespace, Key: key}}
+func (a *API) limitView(ctx context.Context, w *response, key string) (*api.Limit, error) {
+	view := &api.Limit{Limit: job.Limit{Namespace: w.namespace, Key: key}}
 	if l, ok := a.machine.Limit(job.KeyOf(w.namespace, key)); ok {
 		view.Limit, view.Declared = *l, l.Declared()
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/scheduler"
 )
@@ -12,7 +13,7 @@ import (
 func TestLimits(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	limit := func(r *testResponse) (l Limit) {
+	limit := func(r *testResponse) (l api.Limit) {
 		t.Helper()
 		r.decode(&l)
 		return l
@@ -26,7 +27,7 @@ func TestLimits(t *testing.T) {
 		t.Errorf("%+v", l)
 	}
 	b.keys.uses = []scheduler.KeyUse{{Key: "k", Running: 1}, {Key: "named", Waiting: 2}}
-	var list LimitList
+	var list api.LimitList
 	b.get("/v1/limits").wantStatus(http.StatusOK).decode(&list)
 	if len(list.Limits) != 2 || list.Limits[0].Use.Running != 1 || list.Limits[1].Key != "named" || list.Limits[1].Declared {
 		t.Errorf("%+v", list)
@@ -40,7 +41,7 @@ func TestLimits(t *testing.T) {
 func TestPauseLimit(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	limit := func(target, body string) (l Limit) {
+	limit := func(target, body string) (l api.Limit) {
 		t.Helper()
 		b.post(target, body).wantStatus(http.StatusOK).decode(&l)
 		return l
@@ -51,7 +52,7 @@ func TestPauseLimit(t *testing.T) {
 	b.get("/v1/limits/tenant:*").wantStatus(http.StatusOK)
 	id := b.submit(func(s *job.Spec) { s.FairnessKey = "tenant:a" })
 	b.explainer[id] = []scheduler.Reason{{Kind: scheduler.KeyPaused, Key: "tenant:*", Text: "limit tenant:* is paused"}}
-	var x Explanation
+	var x api.Explanation
 	b.get("/v1/jobs/" + id.String() + "/explain").wantStatus(http.StatusOK).decode(&x)
 	if !x.Stuck || len(x.Next) != 1 || !strings.HasPrefix(x.Next[0], "POST /v1/limits/tenant:%2A/resume") && !strings.HasPrefix(x.Next[0], "POST /v1/limits/tenant:*/resume") {
 		t.Errorf("%+v", x)
@@ -59,7 +60,7 @@ func TestPauseLimit(t *testing.T) {
 	// What is declared, and taken back, leaves the pause alone.
 	b.put("/v1/limits/tenant:*", `{"concurrency":1}`).wantStatus(http.StatusCreated)
 	b.send("DELETE", "/v1/limits/tenant:*", "").wantStatus(http.StatusNoContent)
-	var l Limit
+	var l api.Limit
 	if b.get("/v1/limits/tenant:*").wantStatus(http.StatusOK).decode(&l); l.Paused == nil || l.Declared {
 		t.Errorf("%+v", l)
 	}

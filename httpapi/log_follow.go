@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/agentconn"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 )
 
@@ -52,13 +53,13 @@ type logFollower struct {
 	lastSeq int64
 	tail    int
 	// outOfOrder are live lines that came before those in front of them.
-	outOfOrder      []LogLine
+	outOfOrder      []api.LogLine
 	outOfOrderBytes int
 }
 
 // logSink is shown what a job logs, in order, and how far its handler is.
 type logSink interface {
-	line(l LogLine) error
+	line(l api.LogLine) error
 	progress(p *job.Progress) error
 }
 
@@ -215,7 +216,7 @@ func (f *logFollower) handleLiveUpdate(ctx context.Context, j *job.Job, u agentc
 		f.outOfOrder, f.outOfOrderBytes = nil, 0 // what was dropped comes from the kept log
 	}
 	for _, l := range u.Lines {
-		f.outOfOrder = append(f.outOfOrder, LogLine{Attempt: number, Fence: u.Fence, LogLine: l})
+		f.outOfOrder = append(f.outOfOrder, api.LogLine{Attempt: number, Fence: u.Fence, LogLine: l})
 		f.outOfOrderBytes += lineMemory(l)
 	}
 	return j, over, f.flushOutOfOrder()
@@ -262,7 +263,7 @@ func attemptForFence(j *job.Job, fence job.Fence) int {
 	return 0
 }
 
-func (f *logFollower) sendLine(l LogLine) error {
+func (f *logFollower) sendLine(l api.LogLine) error {
 	if l.Seq <= f.lastSeq {
 		return nil
 	}
@@ -277,8 +278,8 @@ func (f *logFollower) sendLine(l LogLine) error {
 }
 
 // line adds a line of a job's log, and before it what is missing in front of it.
-func (s *stream) line(l LogLine) error {
-	if gap := l.gapBefore(); gap != nil && s.format == mediaSSE {
+func (s *stream) line(l api.LogLine) error {
+	if gap := l.GapBefore(); gap != nil && s.format == mediaSSE {
 		if err := s.event("", "cut", gap); err != nil {
 			return err
 		}

@@ -3,70 +3,17 @@ package httpapi
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"net/http"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 )
-
-// LogLine is one line of a job's log.
-type LogLine struct {
-	Attempt int       `json:"attempt" doc:"Which attempt logged it."`
-	Fence   job.Fence `json:"fence"`
-	job.LogLine
-}
-
-// String is the line in plain text, after one that says what is missing before it.
-func (l LogLine) String() string {
-	text := escapeNewlines(l.Text)
-	if l.Continued {
-		text += " …"
-	}
-	text = fmt.Sprintf("%s %-6s %s", l.Time, l.Level, text)
-	if l.DroppedLines > 0 {
-		text = fmt.Sprintf("… %d lines of %d bytes are missing here\n%s", l.DroppedLines, l.DroppedBytes, text)
-	}
-	return text
-}
-
-// gapBefore says what is missing before the line, nil for nothing.
-func (l LogLine) gapBefore() *LogCut {
-	if l.DroppedLines == 0 {
-		return nil
-	}
-	return &LogCut{Attempt: l.Attempt, Lines: l.DroppedLines, Bytes: l.DroppedBytes, After: l.Seq - l.DroppedLines - 1}
-}
-
-// LogCut says what of an attempt's log is missing: it was longer than what is kept of
-// one (beginning and end are), it came faster than it could be taken, or the agent
-// could not keep it while there was no leader.
-type LogCut struct {
-	Attempt int   `json:"attempt"`
-	Lines   int64 `json:"lines" doc:"How many lines are missing."`
-	Bytes   int64 `json:"bytes" doc:"About how long they were."`
-	After   int64 `json:"after" doc:"The number of the last line before the gap."`
-}
-
-// JobLog is a part of a job's log.
-type JobLog struct {
-	Job       job.ID    `json:"job"`
-	Attempt   int       `json:"attempt" doc:"Which attempt the lines are of; 0 when there was none yet."`
-	State     job.State `json:"state" doc:"Where the job stands."`
-	Lines     []LogLine `json:"lines" doc:"In order."`
-	Cut       *LogCut   `json:"cut,omitempty" doc:"What is missing between these lines and before them: all of it, and where the first gap is. The line after each gap has its own cut."`
-	NextAfter int64     `json:"next_after,omitempty" doc:"There is more: give it as after, together with attempt."`
-}
-
-// JobEvents is what happened to a job.
-type JobEvents struct {
-	Events []job.Event `json:"events" doc:"Oldest first. Those that the feed no longer keeps are missing."`
-}
 
 func (a *API) logRoutes() []route {
 	follow := param{name: "follow", kind: "boolean", doc: "Go on until the job ends. By default only as text/event-stream."}
@@ -86,7 +33,7 @@ func (a *API) logRoutes() []route {
 				follow, resume,
 			}, consistencyParams()),
 			responses: []responseSpec{{
-				status: http.StatusOK, doc: "The lines.", body: typeOf[JobLog](),
+				status: http.StatusOK, doc: "The lines.", body: typeOf[api.JobLog](),
 				media: map[string]string{
 					mediaSSE:    "Events: log (data = a line), cut before the line after a gap, progress, and last end (data = job and state).",
 					mediaNDJSON: "One line of the log on each line; the one after a gap has cut and cut_bytes.",
@@ -102,7 +49,7 @@ func (a *API) logRoutes() []route {
 			summary: "Read or follow what happens to a job",
 			params:  slices.Concat([]param{follow, resume}, consistencyParams()),
 			responses: []responseSpec{{
-				status: http.StatusOK, doc: "The events.", body: typeOf[JobEvents](),
+				status: http.StatusOK, doc: "The events.", body: typeOf[api.JobEvents](),
 				media: map[string]string{
 					mediaSSE:    "One server-sent event each, and last end (data = job and state).",
 					mediaNDJSON: "One event on each line.",
@@ -248,7 +195,7 @@ func (a *API) streamLog(w *response, r *http.Request, format string, j *job.Job,
 }
 
 // lineID is the id of a line in a stream: "attempt.seq".
-func lineID(l LogLine) string {
+func lineID(l api.LogLine) string {
 	return strconv.Itoa(l.Attempt) + "." + strconv.FormatInt(l.Seq, 10)
 }
 
@@ -302,7 +249,7 @@ func (a *API) getJobEvents(w *response, r *http.Request, q *query) error {
 		return wrapJobNotFound(id, err)
 	}
 	if format == mediaJSON {
-		return a.writeJSON(w, http.StatusOK, &JobEvents{Events: append([]job.Event{}, events...)})
+		return a.writeJSON(w, http.StatusOK, &api.JobEvents{Events: append([]job.Event{}, events...)})
 	}
 	ctx, stop, err := a.openStream(w, r, streamMemory)
 	if err != nil {
@@ -371,8 +318,8 @@ func (a *API) streamJobEvents(ctx context.Context, s *stream, id job.ID, last jo
 const streamPageBytes = 128 << 10
 
 // logPage reads stored lines of one attempt. The page ends early once their text exceeds maxBytes as JSON.
-func (a *API) logPage(ctx context.Context, j *job.Job, req logRequest, maxBytes int) (*JobLog, error) {
-	page := &JobLog{Job: j.ID, Attempt: req.attempt, State: j.State, Lines: []LogLine{}}
+func (a *API) logPage(ctx context.Context, j *job.Job, req logRequest, maxBytes int) (*api.JobLog, error) {
+	page := &api.JobLog{Job: j.ID, Attempt: req.attempt, State: j.State, Lines: []api.LogLine{}}
 	if page.Attempt == 0 {
 		page.Attempt = j.Attempt()
 	}
@@ -394,8 +341,8 @@ func (a *API) logPage(ctx context.Context, j *job.Job, req logRequest, maxBytes 
 	}
 	for i := range rows {
 		row := &rows[i]
-		l := LogLine{Attempt: row.Attempt, Fence: row.Fence, LogLine: row.LogLine}
-		switch gap := l.gapBefore(); {
+		l := api.LogLine{Attempt: row.Attempt, Fence: row.Fence, LogLine: row.LogLine}
+		switch gap := l.GapBefore(); {
 		case gap == nil:
 		case page.Cut == nil:
 			page.Cut = gap

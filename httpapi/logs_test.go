@@ -11,6 +11,7 @@ import (
 
 	"github.com/coder/websocket"
 	"github.com/orrery-io/orrery/agentconn"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/wire"
@@ -29,7 +30,7 @@ func TestLogs(t *testing.T) {
 	b := newTestAPI(t)
 	id := b.submit()
 	target := fmt.Sprintf("/v1/jobs/%d/logs", id)
-	var log JobLog
+	var log api.JobLog
 	b.get(target).wantStatus(200).decode(&log)
 	if log.Attempt != 0 || log.Lines == nil || log.State != job.Pending {
 		t.Errorf("%+v", log)
@@ -43,7 +44,7 @@ func TestLogs(t *testing.T) {
 	for query, want := range map[string]string{
 		"?tail=2": "3,4", "?after=3": "4", "?limit=3": "1,2,3", "?after=1&limit=2": "2,3", "?attempt=1&after=9": "", "?tail=1&limit=5": "4",
 	} {
-		log = JobLog{}
+		log = api.JobLog{}
 		b.get(target + query).wantStatus(200).decode(&log)
 		var got []string
 		for _, l := range log.Lines {
@@ -65,7 +66,7 @@ func TestLogs(t *testing.T) {
 		t.Errorf("NDJSON: %q", r.body)
 	}
 	for query, want := range map[string]string{"?before=4&tail=2": "2,3", "?before=2&tail=2": "1", "?before=3": "1,2", "?before=1": ""} {
-		log = JobLog{}
+		log = api.JobLog{}
 		b.get(target + query).wantStatus(200).decode(&log)
 		var got []string
 		for _, l := range log.Lines {
@@ -93,12 +94,12 @@ func TestLogsReportGaps(t *testing.T) {
 		return job.LogLine{Seq: seq, Time: 1_800_000_000_000, Level: "info", Text: "text", DroppedLines: cut, DroppedBytes: 10 * cut, Continued: seq == 1}
 	}
 	b.propose(&command.AppendLog{Job: id, Fence: fence, Lines: []job.LogLine{line(1, 0), line(5, 3), line(6, 0), line(9, 2)}})
-	var log JobLog
+	var log api.JobLog
 	b.get(target).wantStatus(200).decode(&log)
 	if c := log.Cut; c == nil || c.Lines != 5 || c.Bytes != 50 || c.After != 1 || log.Lines[1].DroppedLines != 3 || log.Lines[3].DroppedBytes != 20 || !log.Lines[0].Continued {
 		t.Errorf("%+v, cut %+v", log, log.Cut)
 	}
-	log = JobLog{}
+	log = api.JobLog{}
 	b.get(target + "?tail=2").wantStatus(200).decode(&log)
 	if c := log.Cut; c == nil || c.Lines != 2 || c.After != 6 || c.Attempt != 1 {
 		t.Errorf("the tail: %+v", log.Cut)
@@ -190,7 +191,7 @@ func TestLogsFollow(t *testing.T) {
 	target := fmt.Sprintf("%s/v1/jobs/%d/logs", url, id)
 	l := openStreamClient(t, target, "Accept", "text/event-stream")
 	text := func(ev sseEvent) string {
-		var line LogLine
+		var line api.LogLine
 		if err := json.Unmarshal([]byte(ev.data), &line); err != nil {
 			t.Fatal(err)
 		}

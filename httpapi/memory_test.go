@@ -15,6 +15,7 @@ import (
 	"testing/iotest"
 	"testing/synctest"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/memory"
@@ -101,7 +102,7 @@ func TestResponseMemoryLimit(t *testing.T) {
 	path := "/v1/jobs?limit=500&consistency=linearizable"
 	count := 0
 	for pages := 0; path != ""; pages++ {
-		var list JobList
+		var list api.JobList
 		b.get(path).wantStatus(200).decode(&list)
 		if len(list.Jobs) > 1 || pages > 6 {
 			t.Fatalf("page %d has %d jobs", pages, len(list.Jobs))

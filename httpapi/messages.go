@@ -6,28 +6,12 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/internal/wire"
 )
-
-// AgentMessage is one that an agent has sent to whoever listens.
-type AgentMessage struct {
-	Topic     string   `json:"topic,omitempty" doc:"What it is about."`
-	Data      job.JSON `json:"data,omitempty" doc:"JSON."`
-	DataBytes []byte   `json:"data_bytes,omitempty" doc:"Raw bytes, in base64."`
-	Missing   int      `json:"missing,omitempty" doc:"So many messages before this one are missing, because they were read too slowly."`
-}
-
-// String is the message in plain text.
-func (m *AgentMessage) String() string {
-	text := escapeNewlines(string(m.Data) + string(m.DataBytes))
-	if m.Topic == "" {
-		return text
-	}
-	return m.Topic + ": " + text
-}
 
 func (a *API) messageRoutes() []route {
 	return []route{
@@ -124,7 +108,7 @@ func (a *API) listenToAgent(w *response, r *http.Request, q *query) error {
 		return err
 	}
 	defer stop()
-	messages := make(chan AgentMessage)
+	messages := make(chan api.AgentMessage)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -160,7 +144,7 @@ func (a *API) listenToAgent(w *response, r *http.Request, q *query) error {
 }
 
 // forwardAgentMessages puts what an agent sends into messages, and follows it from node to node, until ctx ends.
-func (a *API) forwardAgentMessages(ctx context.Context, key job.Key, messages chan<- AgentMessage) {
+func (a *API) forwardAgentMessages(ctx context.Context, key job.Key, messages chan<- api.AgentMessage) {
 	look := time.NewTicker(outputRetryInterval)
 	defer look.Stop()
 	for ctx.Err() == nil {
@@ -175,7 +159,7 @@ func (a *API) forwardAgentMessages(ctx context.Context, key job.Key, messages ch
 			_ = a.hub.Listen(there, node, key, func(posts []*wire.Post, dropped int) error {
 				for _, p := range posts {
 					select {
-					case messages <- AgentMessage{Topic: p.Topic, Data: p.Data, DataBytes: p.Bytes, Missing: dropped}:
+					case messages <- api.AgentMessage{Topic: p.Topic, Data: p.Data, DataBytes: p.Bytes, Missing: dropped}:
 						dropped = 0
 					case <-ctx.Done():
 						return ctx.Err()

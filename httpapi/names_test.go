@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 )
 
@@ -35,7 +36,7 @@ func TestValidNamesAreRoutable(t *testing.T) {
 			if s := b.get("/v1/schedules/" + path).wantStatus(http.StatusOK).schedule(); s.Name != name {
 				t.Errorf("the schedule is called %q", s.Name)
 			}
-			var q Queue
+			var q api.Queue
 			b.post("/v1/queues/"+path+"/pause", "").wantStatus(http.StatusOK)
 			if b.get("/v1/queues/" + path).wantStatus(http.StatusOK).decode(&q); q.Name != name {
 				t.Errorf("the queue is called %q", q.Name)

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 )
 
@@ -31,7 +32,7 @@ func TestNamespacesDefault(t *testing.T) {
 	b := newTestAPI(t)
 	b.post("/v1/jobs?namespace=default", `{"type":"echo"}`).wantStatus(201)
 	b.send("POST", "/v1/jobs", `{"type":"echo"}`, job.NamespaceHeader, "default").wantStatus(201)
-	var list JobList
+	var list api.JobList
 	if b.get("/v1/jobs?consistency=linearizable").wantStatus(200).decode(&list); len(list.Jobs) != 2 {
 		t.Errorf("%+v", list)
 	}

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -11,28 +12,9 @@ import (
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
-// Namespace is a namespace with what it holds.
-type Namespace struct {
-	job.Namespace
-	Jobs      map[string]int64 `json:"jobs" doc:"How many jobs it has in each state; states without any are left out."`
-	Schedules int              `json:"schedules" doc:"How many schedules it has."`
-	Types     int              `json:"types" doc:"Of how many types of jobs something is said in it."`
-	Agents    int              `json:"agents" doc:"How many of its agents are connected."`
-}
-
-// NamespaceList is all namespaces.
-type NamespaceList struct {
-	Namespaces []Namespace `json:"namespaces" doc:"The default one first, then by name."`
-}
-
-// namespaceBody is the body of PUT.
-type namespaceBody struct {
-	Description string `json:"description,omitempty" doc:"For people." maxLength:"1000"`
-}
-
 // namespaceResource is all of the API that is about namespaces.
 func (a *API) namespaceResource() resource {
-	one := []responseSpec{{status: http.StatusOK, doc: "The namespace as it is now.", body: typeOf[Namespace]()}}
+	one := []responseSpec{{status: http.StatusOK, doc: "The namespace as it is now.", body: typeOf[api.Namespace]()}}
 	return resource{
 		tag: "namespaces", clusterwide: true,
 		doc: "What jobs, queues, schedules and agents belong to. Nothing reaches from one into another.",
@@ -46,7 +28,7 @@ func (a *API) namespaceResource() resource {
 				method: http.MethodGet, path: "/v1/namespaces", operationID: "listNamespaces", tag: "namespaces", permission: access.View,
 				summary:   "List namespaces with what they hold",
 				params:    consistencyParams(),
-				responses: []responseSpec{{status: http.StatusOK, doc: "All of them.", body: typeOf[NamespaceList]()}},
+				responses: []responseSpec{{status: http.StatusOK, doc: "All of them.", body: typeOf[api.NamespaceList]()}},
 				curl:      `$ORRERY/v1/namespaces`,
 				handle:    a.listNamespaces,
 			},
@@ -63,8 +45,8 @@ func (a *API) namespaceResource() resource {
 				summary: "Make a namespace, or describe it anew",
 				doc:     "Names are up to 63 lower case letters, digits and hyphens. A description that is left out stays as it is.",
 				params:  []param{requestIDParam()},
-				body:    typeOf[namespaceBody](), bodyOptional: true,
-				responses:     append([]responseSpec{{status: http.StatusCreated, doc: "It was made.", body: typeOf[Namespace]()}}, one...),
+				body:    typeOf[api.NamespaceRequest](), bodyOptional: true,
+				responses:     append([]responseSpec{{status: http.StatusCreated, doc: "It was made.", body: typeOf[api.Namespace]()}}, one...),
 				errorStatuses: []int{http.StatusConflict},
 				curl:          `-X PUT $ORRERY/v1/namespaces/team-a --json '{"description":"everything of team A"}'`,
 				handle:        a.setNamespace,
@@ -82,11 +64,11 @@ func (a *API) namespaceResource() resource {
 	}
 }
 
-func namespaceView(n *fsm.NamespaceInfo) Namespace {
-	s := Namespace{Namespace: n.Namespace, Jobs: map[string]int64{}, Schedules: n.Schedules, Types: n.Types, Agents: n.Agents}
+func namespaceView(n *fsm.NamespaceInfo) api.Namespace {
+	s := api.Namespace{Namespace: n.Namespace, Jobs: map[job.State]int64{}, Schedules: n.Schedules, Types: n.Types, Agents: n.Agents}
 	for _, state := range job.States {
 		if count := n.Jobs[state]; count != 0 {
-			s.Jobs[state.String()] = count
+			s.Jobs[state] = count
 		}
 	}
 	return s
@@ -99,7 +81,7 @@ func (a *API) listNamespaces(w *response, r *http.Request, q *query) error {
 	if err := a.ensureFresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
-	list := NamespaceList{Namespaces: []Namespace{}}
+	list := api.NamespaceList{Namespaces: []api.Namespace{}}
 	for _, n := range a.machine.Namespaces() {
 		list.Namespaces = append(list.Namespaces, namespaceView(&n))
 	}

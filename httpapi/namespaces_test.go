@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 )
@@ -11,7 +12,7 @@ import (
 func TestNamespaceResource(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	var n Namespace
+	var n api.Namespace
 	b.send("PUT", "/v1/namespaces/team-a", `{"description":"of team A"}`).wantStatus(201).decode(&n)
 	if n.Name != "team-a" || n.Description != "of team A" || n.CreatedAt == 0 {
 		t.Errorf("%+v", n)
@@ -24,9 +25,9 @@ func TestNamespaceResource(t *testing.T) {
 	b.get("/v1/namespaces/nowhere").problem(404, "namespace_not_found")
 
 	b.post("/v1/jobs?namespace=team-a", `{"type":"echo"}`).wantStatus(201)
-	var list NamespaceList
+	var list api.NamespaceList
 	b.get("/v1/namespaces").wantStatus(200).decode(&list)
-	if len(list.Namespaces) != 2 || list.Namespaces[0].Name != "default" || list.Namespaces[1].Jobs["pending"] != 1 {
+	if len(list.Namespaces) != 2 || list.Namespaces[0].Name != "default" || list.Namespaces[1].Jobs[job.Pending] != 1 {
 		t.Errorf("%+v", list)
 	}
 	b.send("DELETE", "/v1/namespaces/team-a", "").problem(409, "namespace_not_empty")
@@ -57,9 +58,9 @@ func TestNamespacesAreIsolated(t *testing.T) {
 		}
 	}
 	for _, in := range []string{here, there} {
-		var jobs JobList
-		var queues QueueList
-		var schedules ScheduleList
+		var jobs api.JobList
+		var queues api.QueueList
+		var schedules api.ScheduleList
 		fresh := "?consistency=linearizable"
 		if in != "" {
 			fresh = in + "&consistency=linearizable"
@@ -76,7 +77,7 @@ func TestNamespacesAreIsolated(t *testing.T) {
 	b.get(r.header.Get("Location")).wantStatus(200)
 	r = b.send("GET", "/v1/jobs?limit=1&consistency=linearizable", "", job.NamespaceHeader, "team-a").wantStatus(200)
 	next, _, _ := strings.Cut(strings.TrimPrefix(r.header.Get("Link"), "<"), ">")
-	var page JobList
+	var page api.JobList
 	if b.get(next).wantStatus(200).decode(&page); len(page.Jobs) != 1 || page.Jobs[0].Namespace != "team-a" {
 		t.Errorf("%s leads to %+v", next, page)
 	}

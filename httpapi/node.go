@@ -9,18 +9,13 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
-
-// Health is the answer of /healthz and /readyz.
-type Health struct {
-	Status  string `json:"status" example:"ok"`
-	Version string `json:"version,omitempty"`
-}
 
 // docsPage shows the OpenAPI document without anything from elsewhere.
 //
@@ -42,17 +37,17 @@ func (a *API) nodeRoutes() []route {
 		{
 			method: http.MethodGet, path: "/healthz", operationID: "health", tag: "node", permission: access.Public, servedWithoutCluster: true,
 			summary:   "Ask whether the process lives",
-			responses: []responseSpec{{status: http.StatusOK, doc: "It does.", body: typeOf[Health]()}},
+			responses: []responseSpec{{status: http.StatusOK, doc: "It does.", body: typeOf[api.Health]()}},
 			curl:      `$ORRERY/healthz`,
 			handle: func(w *response, _ *http.Request, _ *query) error {
-				return a.writeJSON(w, http.StatusOK, &Health{Status: "ok", Version: a.version})
+				return a.writeJSON(w, http.StatusOK, &api.Health{Status: "ok", Version: a.version})
 			},
 		},
 		{
 			method: http.MethodGet, path: "/readyz", operationID: "readiness", tag: "node", permission: access.Public, servedWithoutCluster: true,
 			summary:   "Ask whether the node can do its work",
 			doc:       "A node is ready when it is a voter, knows a leader that a majority follows, and can catch up with it within two seconds. It is not ready while it is being drained or its write path is stuck. A node that has just joined becomes ready only when it is safe to replace the next one. Use this for load balancers and rolling restarts; a node that is not ready still serves what it can.",
-			responses: []responseSpec{{status: http.StatusOK, doc: "It can.", body: typeOf[Health]()}}, errorStatuses: []int{http.StatusServiceUnavailable},
+			responses: []responseSpec{{status: http.StatusOK, doc: "It can.", body: typeOf[api.Health]()}}, errorStatuses: []int{http.StatusServiceUnavailable},
 			curl:   `$ORRERY/readyz`,
 			handle: a.checkReadiness,
 		},
@@ -138,7 +133,7 @@ func (a *API) checkReadiness(w *response, r *http.Request, _ *query) error {
 		}
 		return err
 	}
-	return a.writeJSON(w, http.StatusOK, &Health{Status: "ready", Version: a.version})
+	return a.writeJSON(w, http.StatusOK, &api.Health{Status: "ready", Version: a.version})
 }
 
 // checkAvailable returns why this node cannot serve a route now, or nil if it can.

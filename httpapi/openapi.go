@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 )
 
@@ -123,7 +124,7 @@ func buildOperation(reg huma.Registry, rt *route, requests map[string]bool) *hum
 		}
 		op.Responses[strconv.Itoa(ans.status)] = r
 	}
-	problem := reg.Schema(typeOf[Problem](), true, "Problem")
+	problem := reg.Schema(typeOf[api.Problem](), true, "Problem")
 	refuse := func(key, text string) {
 		op.Responses[key] = &huma.Response{
 			Description: text,

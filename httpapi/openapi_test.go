@@ -228,7 +228,7 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 	b.explainer[0] = nil
 	var foreseen map[string]any
 	b.post("/v1/explain", `{"type":"x","concurrency":[{"key":"k","limit":1}]}`).wantStatus(200).decode(&foreseen)
-	check("Foreseen", foreseen)
+	check("SubmissionDryRun", foreseen)
 	check("Spec", foreseen["submission"])
 	b.put("/v1/limits/k", `{"description":"d","concurrency":1,"rate":{"n":1,"per":"1s"},"weight":2}`).wantStatus(201)
 	b.keys.uses = []scheduler.KeyUse{{Key: "k", Running: 1, Waiting: 2, Turns: []scheduler.TenantUse{{Queue: "q", Weight: 2}}}}
@@ -256,7 +256,7 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 	check("Operation", o)
 	check("OperationList", get("/v1/operations"))
 	check("AgentList", get("/v1/agents"))
-	check("AgentInfo", get("/v1/agents/a1"))
+	check("Agent", get("/v1/agents/a1"))
 	b.propose(&command.ChangeTwin{Agents: []job.Key{"a1"}, Side: job.TwinReported, Patch: job.JSON(`{"a":0}`), SeenVersion: 1, Error: "e"})
 	b.send("PATCH", "/v1/agents/a1/twin/desired", `{"a":1}`).wantStatus(200)
 	twin := get("/v1/agents/a1/twin")
@@ -264,13 +264,13 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 	check("TwinState", twin["desired"])
 	list := get("/v1/twins")
 	check("TwinList", list)
-	check("TwinLine", list["twins"].([]any)[0])
+	check("TwinSummary", list["twins"].([]any)[0])
 	checkSchedules(b, get, check)
 	info := get("/v1/cluster")
 	check("ClusterInfo", info)
 	check("Server", info["servers"].([]any)[0])
 	check("Member", info["members"].([]any)[1])
-	check("Installing", info["members"].([]any)[1].(map[string]any)["installing"])
+	check("SnapshotProgress", info["members"].([]any)[1].(map[string]any)["installing"])
 	var v map[string]any
 	b.send("POST", "/v1/cluster/verify", "").wantStatus(200).decode(&v)
 	check("Verification", v)
@@ -285,8 +285,8 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 	check("Problem", p)
 	// Every field is explained to readers, in the parts that they use most.
 	for _, name := range []string{
-		"Job", "Submission", "Problem", "Batch", "BatchBody", "Operation", "OperationPreview", "JobPatch", "ClusterInfo", "Member", "Verification",
-		"Schedule", "ScheduleBody", "CatchUp", "CatchUpBody", "ScheduleTemplate", "Foreseen", "Spec", "Limit", "KeyUse", "Concurrency", "Rate", "JobType", "JobTypeBody", "TickCounts", "TickEntry", "PlannedTime", "Preview", "PreviewAnswer", "Pause", "Backfill", "BackfillAnswer",
+		"Job", "Submission", "Problem", "Batch", "BatchDefinition", "Operation", "OperationPreview", "JobPatch", "ClusterInfo", "Member", "Verification",
+		"Schedule", "ScheduleDefinition", "CatchUp", "CatchUpConfig", "ScheduleTemplate", "SubmissionDryRun", "Spec", "Limit", "KeyUse", "Concurrency", "Rate", "JobType", "JobTypeDefinition", "TickCounts", "Tick", "PlannedTime", "SchedulePreviewRequest", "SchedulePreview", "PauseRequest", "BackfillRequest", "BackfillResult",
 	} {
 		for field, f := range doc.Components.Schemas[name].Properties {
 			if text, _ := f["description"].(string); text == "" && f["$ref"] == nil {
@@ -326,13 +326,13 @@ func checkSchedules(b *testAPI, get func(string) map[string]any, check func(stri
 	check("PlannedTime", next["next"].([]any)[0])
 	ticks := get("/v1/schedules/s/ticks?consistency=linearizable")
 	check("TickList", ticks)
-	check("TickEntry", ticks["ticks"].([]any)[0])
+	check("Tick", ticks["ticks"].([]any)[0])
 	var v map[string]any
 	b.post("/v1/schedules/preview", nightlySchedule).wantStatus(200).decode(&v)
-	check("PreviewAnswer", v)
+	check("SchedulePreview", v)
 	v = nil
 	b.post("/v1/schedules/s/backfill", `{"from":"2020-01-01T00:00:00Z","to":"2020-01-01T02:00:00Z"}`).wantStatus(200).decode(&v)
-	check("BackfillAnswer", v)
+	check("BackfillResult", v)
 	v = nil
 	if err := json.Unmarshal(b.put("/v1/schedules/s", `{"expressions":"x","template":{"type":"x"}}`).body, &v); err != nil {
 		b.t.Fatal(err)

@@ -10,41 +10,12 @@ import (
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/internal/textutil"
 )
-
-// Operation is something that is done to many jobs.
-type Operation struct {
-	job.Operation
-	Progress float64 `json:"progress" doc:"How far it is, 0 to 100."`
-}
-
-// OperationList is operations, newest first.
-type OperationList struct {
-	Operations []Operation `json:"operations"`
-}
-
-// OperationPreview is what an operation would be about.
-type OperationPreview struct {
-	DryRun  bool           `json:"dry_run" doc:"Always true: nothing was done."`
-	Action  job.BulkAction `json:"action" doc:"What would be done to each job."`
-	Filter  string         `json:"filter" doc:"The filter as it would be kept: with states, and with times that are moments."`
-	Matched int64          `json:"matched" doc:"How many jobs fit now."`
-	AtLeast bool           `json:"at_least" doc:"There are more: they could not all be counted within 2 seconds."`
-}
-
-// operationBody is the body of POST.
-type operationBody struct {
-	Action    job.BulkAction  `json:"action" doc:"What is done to each job. cancel also asks running ones to stop; retry and redrive are for dead letters unless the filter names other states; delete is for jobs that have ended; set changes those that wait."`
-	Filter    jobFilterSchema `json:"filter" doc:"Which jobs; {} is all of them."`
-	Set       JobPatch        `json:"set,omitzero" doc:"What set changes. For redrive, payload and queue."`
-	Reason    string          `json:"reason,omitempty" doc:"Why; it is kept with jobs that are cancelled." maxLength:"500"`
-	PerSecond int             `json:"per_second,omitempty" doc:"How many jobs are changed in a second at most; by default as many as leave others their latency." minimum:"1" maximum:"1000000"`
-	DryRun    bool            `json:"dry_run,omitempty" doc:"Only count."`
-}
 
 // operationResource is all of the API that is about operations.
 func (a *API) operationResource() resource {
@@ -89,14 +60,14 @@ func (a *API) operationResource() resource {
 }
 
 func (a *API) operationRoutes() []route {
-	one := []responseSpec{{status: http.StatusOK, doc: "The operation as it is now.", body: typeOf[Operation]()}}
+	one := []responseSpec{{status: http.StatusOK, doc: "The operation as it is now.", body: typeOf[api.Operation]()}}
 	return []route{
 		{
 			method: http.MethodGet, path: "/v1/operations", operationID: "listOperations", tag: "operations", permission: access.View,
 			summary:   "List operations, newest first",
 			doc:       "Those that have ended are kept for a week, the newest 1000 of them. The list omits `set.payload`.",
 			params:    consistencyParams(),
-			responses: []responseSpec{{status: http.StatusOK, doc: "All of them.", body: typeOf[OperationList]()}},
+			responses: []responseSpec{{status: http.StatusOK, doc: "All of them.", body: typeOf[api.OperationList]()}},
 			curl:      `$ORRERY/v1/operations`,
 			handle:    a.listOperations,
 		},
@@ -107,10 +78,10 @@ func (a *API) operationRoutes() []route {
 				"and changes those that fit when it comes to them, each of them once. With dry_run the answer is how many fit now. " +
 				"A job whose type's schema rejects the new payload is left unchanged and counted as failed.",
 			params: []param{{name: "dry_run", kind: "boolean", defaultValue: false, doc: "Only count."}, requestIDParam()},
-			body:   typeOf[operationBody](),
+			body:   typeOf[api.OperationRequest](),
 			responses: []responseSpec{
-				{status: http.StatusAccepted, doc: "It has begun. Location says where it is.", body: typeOf[Operation]()},
-				{status: http.StatusOK, doc: "How many jobs fit, for dry_run.", body: typeOf[OperationPreview]()},
+				{status: http.StatusAccepted, doc: "It has begun. Location says where it is.", body: typeOf[api.Operation]()},
+				{status: http.StatusOK, doc: "How many jobs fit, for dry_run.", body: typeOf[api.OperationPreview]()},
 			},
 			errorStatuses: []int{http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusTooManyRequests},
 			curl:          `"$ORRERY/v1/operations?dry_run=true" --json '{"action":"cancel","filter":{"type":"echo","state":"pending"}}'`,
@@ -136,8 +107,8 @@ func (a *API) operationRoutes() []route {
 	}
 }
 
-func operationView(o *job.Operation) Operation {
-	x := Operation{Operation: *o}
+func operationView(o *job.Operation) api.Operation {
+	x := api.Operation{Operation: *o}
 	switch {
 	case o.State == job.OperationCompleted:
 		x.Progress = 100
@@ -157,7 +128,7 @@ func (a *API) listOperations(w *response, r *http.Request, q *query) error {
 	if err := a.ensureFresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
-	list, size := OperationList{Operations: []Operation{}}, 0
+	list, size := api.OperationList{Operations: []api.Operation{}}, 0
 	for _, o := range a.machine.Operations() {
 		if o.Namespace == w.namespace {
 			shown := operationView(o)
@@ -272,7 +243,7 @@ func (a *API) countAndStartOperation(w *response, r *http.Request, c *command.St
 		return errTooLarge("/filter", fmt.Sprintf("is %d bytes long; the limit is %d", len(c.Filter), job.MaxFilterBytes))
 	}
 	if dryRun {
-		return a.writeJSON(w, http.StatusOK, &OperationPreview{DryRun: true, Action: c.Action, Filter: c.Filter, Matched: n, AtLeast: !all})
+		return a.writeJSON(w, http.StatusOK, &api.OperationPreview{DryRun: true, Action: c.Action, Filter: c.Filter, Matched: n, AtLeast: !all})
 	}
 	o, err := a.proposeOperation(w, r, c)
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/scheduler/operations"
@@ -39,19 +40,19 @@ func TestOperations(t *testing.T) {
 	other := b.submit()
 	const body = `{"action":"cancel","filter":{"type":"mail"},"reason":"not wanted"}`
 
-	var p OperationPreview
+	var p api.OperationPreview
 	b.post("/v1/operations?dry_run=true", body).wantStatus(200).decode(&p)
 	if !p.DryRun || p.Matched != 3 || p.AtLeast || p.Filter != "state=scheduled,pending,dispatched,running&type=mail" || b.node.proposed() != 4 {
 		t.Errorf("%+v, and %d commands were proposed", p, b.node.proposed())
 	}
 
-	var o Operation
+	var o api.Operation
 	r := b.post("/v1/operations", body, "Orrery-Request-Id", "a").wantStatus(202)
 	r.decode(&o)
 	if o.State != job.OperationRunning || o.Total != 3 || o.Progress != 0 || r.header.Get("Location") != "/v1/operations/"+o.ID.String() {
 		t.Errorf("%s, %v", r.body, r.header)
 	}
-	var again Operation
+	var again api.Operation
 	if r := b.post("/v1/operations", body, "Orrery-Request-Id", "a").wantStatus(202); r.header.Get("Orrery-Repeated") != "true" {
 		t.Errorf("%v", r.header)
 	} else if r.decode(&again); again.ID != o.ID {
@@ -77,7 +78,7 @@ func TestOperations(t *testing.T) {
 	if o.State != job.OperationCancelled {
 		t.Errorf("it is %+v", o)
 	}
-	var list OperationList
+	var list api.OperationList
 	b.get("/v1/operations").wantStatus(200).decode(&list)
 	if len(list.Operations) != 2 || list.Operations[0].ID != o.ID {
 		t.Errorf("%+v", list)
@@ -124,12 +125,12 @@ func TestDeadLettersBackground(t *testing.T) {
 	}
 	b.startBulkRunner()
 	const body = `{"filter":{"type":"echo"},"queue":"again"}`
-	var a, again DeadAnswer
+	var a, again api.DeadLetterResult
 	b.post("/v1/dead-letters/redrive", body, "Orrery-Request-Id", "a").wantStatus(202).decode(&a)
 	if a.Operation == nil || a.Matched != maxInlineDeadLetters+1 || a.Changed != 0 {
 		t.Fatalf("%+v", a)
 	}
-	var o Operation
+	var o api.Operation
 	b.get("/v1/operations/" + a.Operation.ID.String() + "?wait=1m").wantStatus(200).decode(&o)
 	if o.State != job.OperationCompleted || o.Done != maxInlineDeadLetters+1 || b.machine.Stats().Jobs[job.Failed] != 0 {
 		t.Errorf("%+v", o)
@@ -205,20 +206,20 @@ func TestStats(t *testing.T) {
 	if err := b.machine.Flush(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	var s Stats
+	var s api.Stats
 	b.get("/v1/stats").wantStatus(200).decode(&s)
 	since := b.get("/v1/jobs/" + waiting.String()).wantStatus(200).job().ReadyAt
-	if s.Counts["failed"] != 2 || s.Counts["pending"] != 2 || s.Queues != 2 || len(s.Types) != 2 || s.Uncounted != 0 || s.OldestWaitingAt == 0 {
+	if s.Counts[job.Failed] != 2 || s.Counts[job.Pending] != 2 || s.Queues != 2 || len(s.Types) != 2 || s.Uncounted != 0 || s.OldestWaitingAt == 0 {
 		t.Errorf("%+v", s)
 	}
 	for _, x := range s.Types {
-		if x.Type == "mail" && (x.Counts["failed"] != 2 || x.Counts["pending"] != 1 || x.OldestWaitingAt != since) {
+		if x.Type == "mail" && (x.Counts[job.Failed] != 2 || x.Counts[job.Pending] != 1 || x.OldestWaitingAt != since) {
 			t.Errorf("%+v, waiting since %s", x, since)
 		}
 	}
-	var q Queue
+	var q api.Queue
 	b.get("/v1/queues/out").wantStatus(200).decode(&q)
-	if len(q.Types) != 1 || q.Types[0].Type != "mail" || q.Types[0].Counts["failed"] != 2 || q.OldestWaitingAt != 0 {
+	if len(q.Types) != 1 || q.Types[0].Type != "mail" || q.Types[0].Counts[job.Failed] != 2 || q.OldestWaitingAt != 0 {
 		t.Errorf("%+v", q)
 	}
 }
@@ -226,7 +227,7 @@ func TestStats(t *testing.T) {
 func TestOperationsDoNotAccumulatePayloads(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	var o Operation
+	var o api.Operation
 	b.post("/v1/operations", `{"action":"set","filter":"type=x","set":{"payload":"`+strings.Repeat("x", 100_000)+`"}}`).wantStatus(202).decode(&o)
 	path := "/v1/operations/" + o.ID.String()
 	if one, list := len(b.get(path).wantStatus(200).body), len(b.get("/v1/operations").wantStatus(200).body); one < 100_000 || list > 1000 {

@@ -6,49 +6,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 )
-
-// Overview is what somebody wants to know first of a namespace.
-type Overview struct {
-	Minutes []MinuteStats `json:"minutes" doc:"The last hour, minute by minute, as far as this node has seen it; the last one goes on."`
-	Agents  AgentTotals   `json:"agents"`
-	// Attention is sorted by kind.
-	Attention []Attention `json:"attention" doc:"What needs a person, 100 at most."`
-}
-
-// MinuteStats is what has happened within a minute.
-type MinuteStats struct {
-	At          job.Time     `json:"at" doc:"When it began."`
-	Submitted   int64        `json:"submitted" doc:"Jobs that were submitted."`
-	Completed   int64        `json:"completed" doc:"Jobs that have completed."`
-	Failed      int64        `json:"failed" doc:"Attempts that have failed or timed out."`
-	Started     int64        `json:"started" doc:"Attempts that were given to an agent."`
-	Waited      job.Duration `json:"waited,omitempty" doc:"How long their jobs had been ready then, on average."`
-	LongestWait job.Duration `json:"longest_wait,omitempty" doc:"The longest of these."`
-}
-
-// AgentTotals are all agents of a namespace together.
-type AgentTotals struct {
-	Ready    int `json:"ready" doc:"Connected, and taking jobs."`
-	Cordoned int `json:"cordoned" doc:"Connected, and kept from beginning jobs."`
-	Draining int `json:"draining" doc:"Connected, and finishing what they have."`
-	Away     int `json:"away" doc:"Not connected, though they have not said goodbye."`
-	Slots    int `json:"slots" doc:"How many jobs those that are ready run at once."`
-}
-
-// Attention is something that goes on only when somebody acts.
-type Attention struct {
-	Kind     string   `json:"kind" enum:"agents_away,approvals,certificate,dead_letters,no_agent,queue_paused,type_paused" doc:"agents_away: they have vanished; approvals: runs wait for one, among the newest 2,000 that are running and not part of another; certificate: that of this node expires within 14 days; dead_letters: jobs that have failed for good; no_agent: jobs wait, and no connected agent takes their type from their queue; queue_paused and type_paused: jobs wait meanwhile."`
-	Type     string   `json:"type,omitempty" doc:"Of no_agent and type_paused."`
-	Queue    string   `json:"queue,omitempty" doc:"Of no_agent and queue_paused."`
-	Workflow string   `json:"workflow,omitempty" doc:"Of approvals."`
-	Run      job.ID   `json:"run,omitempty" doc:"Of approvals: the oldest run that waits."`
-	Until    job.Time `json:"until,omitempty,omitzero" doc:"Of certificate: when it expires."`
-	Count    int64    `json:"count" doc:"How many agents, runs or jobs it is about."`
-	Since    job.Time `json:"since,omitempty,omitzero" doc:"Since when, where that is known."`
-}
 
 // maxAttentionItems bounds the list.
 const maxAttentionItems = 100
@@ -62,7 +23,7 @@ func (a *API) overviewRoute() route {
 		summary:   "See the last hour, and what needs a person",
 		doc:       "It costs the same however many jobs there are.",
 		params:    consistencyParams(),
-		responses: []responseSpec{{status: http.StatusOK, doc: "How things stand.", body: typeOf[Overview]()}},
+		responses: []responseSpec{{status: http.StatusOK, doc: "How things stand.", body: typeOf[api.Overview]()}},
 		curl:      `$ORRERY/v1/overview`,
 		handle:    a.getOverview,
 	}
@@ -75,9 +36,9 @@ func (a *API) getOverview(w *response, r *http.Request, q *query) error {
 	if err := a.ensureFresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
-	o := Overview{Attention: []Attention{}}
+	o := api.Overview{Attention: []api.AttentionItem{}}
 	for _, m := range a.machine.LastHour(w.namespace, job.TimeOf(time.Now())) {
-		one := MinuteStats{At: m.Start, Submitted: m.Submitted, Completed: m.Completed, Failed: m.Failed, Started: m.Started, LongestWait: m.MaxWait}
+		one := api.MinuteStats{At: m.Start, Submitted: m.Submitted, Completed: m.Completed, Failed: m.Failed, Started: m.Started, LongestWait: m.MaxWait}
 		if m.Started > 0 {
 			one.Waited = m.TotalWait / job.Duration(m.Started)
 		}
@@ -86,7 +47,7 @@ func (a *API) getOverview(w *response, r *http.Request, q *query) error {
 	agents := a.agentsInNamespace(w.namespace)
 	o.Agents = agentTotals(agents)
 	if o.Agents.Away > 0 {
-		o.Attention = append(o.Attention, Attention{Kind: "agents_away", Count: int64(o.Agents.Away)})
+		o.Attention = append(o.Attention, api.AttentionItem{Kind: "agents_away", Count: int64(o.Agents.Away)})
 	}
 	o.Attention = append(o.Attention, a.blockedWork(w.namespace, agents)...)
 	approvals, err := a.pendingApprovals(r.Context(), w.namespace)
@@ -95,16 +56,16 @@ func (a *API) getOverview(w *response, r *http.Request, q *query) error {
 	}
 	o.Attention = append(o.Attention, approvals...)
 	if a.certificateExpiry != nil && time.Until(a.certificateExpiry()) < certificateWarningPeriod {
-		o.Attention = append(o.Attention, Attention{Kind: "certificate", Count: 1, Until: job.TimeOf(a.certificateExpiry())})
+		o.Attention = append(o.Attention, api.AttentionItem{Kind: "certificate", Count: 1, Until: job.TimeOf(a.certificateExpiry())})
 	}
-	slices.SortFunc(o.Attention, func(x, y Attention) int {
+	slices.SortFunc(o.Attention, func(x, y api.AttentionItem) int {
 		return cmp.Or(cmp.Compare(x.Kind, y.Kind), cmp.Compare(y.Count, x.Count), cmp.Compare(x.Queue+x.Type+x.Workflow, y.Queue+y.Type+y.Workflow))
 	})
 	o.Attention = o.Attention[:min(len(o.Attention), maxAttentionItems)]
 	return a.writeJSON(w, http.StatusOK, &o)
 }
 
-func agentTotals(agents []*job.Agent) (t AgentTotals) {
+func agentTotals(agents []*job.Agent) (t api.AgentTotals) {
 	for _, x := range agents {
 		switch x.Status {
 		case job.AgentReady:
@@ -125,9 +86,9 @@ func agentTotals(agents []*job.Agent) (t AgentTotals) {
 }
 
 // blockedWork lists what keeps the jobs of a namespace from being done.
-func (a *API) blockedWork(namespace string, agents []*job.Agent) []Attention {
+func (a *API) blockedWork(namespace string, agents []*job.Agent) []api.AttentionItem {
 	var dead int64
-	var list []Attention
+	var list []api.AttentionItem
 	paused := map[string]bool{}
 	for _, info := range a.machine.Queues() {
 		if info.Namespace != namespace {
@@ -135,11 +96,11 @@ func (a *API) blockedWork(namespace string, agents []*job.Agent) []Attention {
 		}
 		dead += info.Counts[job.Failed] + info.Counts[job.TimedOut]
 		if paused[info.Name] = info.Paused; info.Paused && info.Waiting() > 0 {
-			list = append(list, Attention{Kind: "queue_paused", Queue: info.Name, Count: info.Waiting(), Since: info.PausedAt})
+			list = append(list, api.AttentionItem{Kind: "queue_paused", Queue: info.Name, Count: info.Waiting(), Since: info.PausedAt})
 		}
 	}
 	if dead > 0 {
-		list = append(list, Attention{Kind: "dead_letters", Count: dead})
+		list = append(list, api.AttentionItem{Kind: "dead_letters", Count: dead})
 	}
 	waiting := map[queueAndType]int64{}
 	for _, x := range a.machine.TypeCounts(namespace) {
@@ -159,11 +120,11 @@ func (a *API) blockedWork(namespace string, agents []*job.Agent) []Attention {
 			}
 		}
 		if n > 0 {
-			list = append(list, Attention{Kind: "type_paused", Type: t.Name, Count: n, Since: t.PausedAt})
+			list = append(list, api.AttentionItem{Kind: "type_paused", Type: t.Name, Count: n, Since: t.PausedAt})
 		}
 	}
 	for w, n := range withoutAgent(waiting, agents) {
-		list = append(list, Attention{Kind: "no_agent", Type: w.typ, Queue: w.queue, Count: n})
+		list = append(list, api.AttentionItem{Kind: "no_agent", Type: w.typ, Queue: w.queue, Count: n})
 	}
 	return list
 }

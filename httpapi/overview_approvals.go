@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 )
@@ -28,12 +29,12 @@ type approvalCache struct {
 }
 
 type approvalScan struct {
-	found   []Attention
+	found   []api.AttentionItem
 	expires time.Time
 }
 
 // pendingApprovals returns an entry for each workflow with runs that wait for an approval. Callers don't change them.
-func (a *API) pendingApprovals(ctx context.Context, namespace string) ([]Attention, error) {
+func (a *API) pendingApprovals(ctx context.Context, namespace string) ([]api.AttentionItem, error) {
 	c := &a.approvals
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -50,10 +51,10 @@ func (a *API) pendingApprovals(ctx context.Context, namespace string) ([]Attenti
 	if err != nil {
 		return nil, err
 	}
-	byWorkflow := map[string]Attention{}
+	byWorkflow := map[string]api.AttentionItem{}
 	for _, r := range running {
 		if since, ok := a.awaitsApproval(ctx, r); ok {
-			byWorkflow[r.Workflow] = Attention{Kind: "approvals", Workflow: r.Workflow, Run: r.ID, Since: since, Count: byWorkflow[r.Workflow].Count + 1}
+			byWorkflow[r.Workflow] = api.AttentionItem{Kind: "approvals", Workflow: r.Workflow, Run: r.ID, Since: since, Count: byWorkflow[r.Workflow].Count + 1}
 		}
 	}
 	read := len(running)

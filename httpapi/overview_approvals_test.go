@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 )
@@ -25,7 +26,7 @@ func TestRestoreDropsCachedApprovals(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantApprovals("without runs", 0)
-	b.approvals.scans[job.DefaultNamespace] = approvalScan{found: []Attention{{Kind: "approvals"}}, expires: time.Now().Add(time.Hour)}
+	b.approvals.scans[job.DefaultNamespace] = approvalScan{found: []api.AttentionItem{{Kind: "approvals"}}, expires: time.Now().Add(time.Hour)}
 	wantApprovals("while cached", 1)
 
 	index, term := m.Applied()

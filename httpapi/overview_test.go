@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 )
 
@@ -19,9 +20,9 @@ func TestOverview(t *testing.T) {
 	b.post("/v1/jobs", `{"type":"echo","queue":"slow"}`).wantStatus(201)
 	b.post("/v1/queues/slow/pause", `{}`).wantStatus(200)
 
-	var o Overview
+	var o api.Overview
 	b.get("/v1/overview").wantStatus(200).decode(&o)
-	var sum MinuteStats
+	var sum api.MinuteStats
 	for _, m := range o.Minutes {
 		sum.Submitted += m.Submitted
 		sum.Started += m.Started
@@ -34,12 +35,12 @@ func TestOverview(t *testing.T) {
 	if o.Agents.Ready != 1 || o.Agents.Slots == 0 {
 		t.Errorf("agents are %+v", o.Agents)
 	}
-	for _, want := range []Attention{
+	for _, want := range []api.AttentionItem{
 		{Kind: "dead_letters", Count: 1},
 		{Kind: "no_agent", Type: "video.encode", Queue: "media", Count: 1},
 		{Kind: "queue_paused", Queue: "slow", Count: 1},
 	} {
-		if !slices.ContainsFunc(o.Attention, func(x Attention) bool { x.Since = 0; return x == want }) {
+		if !slices.ContainsFunc(o.Attention, func(x api.AttentionItem) bool { x.Since = 0; return x == want }) {
 			t.Errorf("%+v is missing in %+v", want, o.Attention)
 		}
 	}
@@ -50,9 +51,9 @@ func TestOverviewWarnsOfExpiringCertificate(t *testing.T) {
 	for left, want := range map[time.Duration]bool{-time.Hour: true, 24 * time.Hour: true, 2 * certificateWarningPeriod: false} {
 		end := time.Now().Add(left)
 		b := newTestAPI(t, func(c *Config) { c.CertificateExpiry = func() time.Time { return end } })
-		var o Overview
+		var o api.Overview
 		b.get("/v1/overview").wantStatus(200).decode(&o)
-		if slices.Contains(o.Attention, Attention{Kind: "certificate", Count: 1, Until: job.TimeOf(end)}) != want {
+		if slices.Contains(o.Attention, api.AttentionItem{Kind: "certificate", Count: 1, Until: job.TimeOf(end)}) != want {
 			t.Errorf("with %s left: %+v", left, o.Attention)
 		}
 	}

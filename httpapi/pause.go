@@ -4,17 +4,11 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 )
-
-// Pause is the body of POST …/pause.
-type Pause struct {
-	Reason string          `json:"reason,omitempty" doc:"Why, in a sentence." maxLength:"500"`
-	Until  timestampSchema `json:"until,omitzero" doc:"When it goes on by itself; without it, and without for, never."`
-	For    durationSchema  `json:"for,omitzero" doc:"For how long from now, instead of until."`
-}
 
 // pauseRequest is a decoded one.
 type pauseRequest struct {
@@ -57,7 +51,7 @@ func (a *API) jobPauseRoutes() []route {
 			doc: "It is scheduled then, with paused, until it is resumed or until the time that is given, and gets its place in the queue back. " +
 				"Its deadline for the first start goes on. A running job is refused: cancel it, or pause its queue or its type.",
 			params: []param{jobIfMatchParam(), requestIDParam()},
-			body:   typeOf[Pause](), bodyOptional: true,
+			body:   typeOf[api.PauseRequest](), bodyOptional: true,
 			responses: one, errorStatuses: refusals,
 			curl:   `$ORRERY/v1/jobs/42/pause --json '{"reason":"the customer asked","for":"2h"}'`,
 			handle: a.pauseJob,

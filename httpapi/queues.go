@@ -8,32 +8,15 @@ import (
 	"slices"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
-	"github.com/orrery-io/orrery/scheduler"
 )
-
-// Queue is a queue with how many jobs it has in each state.
-type Queue struct {
-	job.Queue
-	Counts map[string]int64 `json:"counts" doc:"How many jobs there are in each state; states without any are left out."`
-	QueueActivity
-	Types     []TypeStats `json:"types,omitempty" doc:"By type, those first of which most are waiting or running; 100 at most. Lists of queues leave them out."`
-	MoreTypes int         `json:"more_types,omitempty" doc:"How many types are left out."`
-	// Turns are there when jobs of the queue have fairness keys, and somebody leads.
-	Turns     []scheduler.Turn `json:"turns,omitempty" doc:"The tenants of the queue, in the order in which they have their turns; 100 at most. Lists of queues leave them out."`
-	MoreTurns int              `json:"more_turns,omitempty" doc:"How many tenants are left out."`
-}
 
 // maxTenants is how many tenants an answer has.
 const maxTenants = 100
-
-// QueueList is all queues, by name.
-type QueueList struct {
-	Queues []Queue `json:"queues"`
-}
 
 // queueResource is all of the API that is about queues.
 func (a *API) queueResource() resource {
@@ -51,13 +34,13 @@ func (a *API) queueResource() resource {
 }
 
 func (a *API) queueRoutes() []route {
-	one := []responseSpec{{status: http.StatusOK, doc: "The queue as it is now.", body: typeOf[Queue]()}}
+	one := []responseSpec{{status: http.StatusOK, doc: "The queue as it is now.", body: typeOf[api.Queue]()}}
 	return []route{
 		{
 			method: http.MethodGet, path: "/v1/queues", operationID: "listQueues", tag: "queues", permission: access.View,
 			summary:   "List queues with their counts",
 			params:    consistencyParams(),
-			responses: []responseSpec{{status: http.StatusOK, doc: "All queues, by name.", body: typeOf[QueueList]()}},
+			responses: []responseSpec{{status: http.StatusOK, doc: "All queues, by name.", body: typeOf[api.QueueList]()}},
 			curl:      `$ORRERY/v1/queues`,
 			handle:    a.listQueues,
 		},
@@ -74,7 +57,7 @@ func (a *API) queueRoutes() []route {
 			summary: "Pause a queue",
 			doc:     "Nothing of the queue is given to agents until it is resumed, or until the time that is given; what runs goes on. The queue need not exist yet. Of one that is paused already, reason and end are changed.",
 			params:  []param{requestIDParam()},
-			body:    typeOf[Pause](), bodyOptional: true,
+			body:    typeOf[api.PauseRequest](), bodyOptional: true,
 			responses: one,
 			curl:      `$ORRERY/v1/queues/default/pause --json '{"reason":"maintenance","for":"2h"}'`,
 			handle:    a.setQueuePaused(true),
@@ -100,12 +83,12 @@ func (a *API) queueRoutes() []route {
 	}
 }
 
-func queueView(info *record.QueueInfo) Queue {
-	return Queue{Queue: info.Queue, Counts: countsByState(&info.Counts)}
+func queueView(info *record.QueueInfo) api.Queue {
+	return api.Queue{Queue: info.Queue, Counts: countsByState(&info.Counts)}
 }
 
 // queueDetailView shows a queue with its types, its tenants, and how much gets done.
-func (a *API) queueDetailView(ctx context.Context, info *record.QueueInfo) (Queue, error) {
+func (a *API) queueDetailView(ctx context.Context, info *record.QueueInfo) (api.Queue, error) {
 	q := queueView(info)
 	seeks := &oldestJobFinder{a: a, remaining: maxAgeLookups}
 	q.OldestWaitingAt = seeks.inQueue(ctx, info)
@@ -125,16 +108,16 @@ func (a *API) listQueues(w *response, r *http.Request, q *query) error {
 	if err := a.ensureFresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
-	flows, now := map[string]*QueueActivity{}, job.TimeOf(time.Now())
+	flows, now := map[string]*api.QueueActivity{}, job.TimeOf(time.Now())
 	types := a.machine.TypeCounts(w.namespace)
 	for i := range types {
 		x := &types[i]
 		if flows[x.Queue] == nil {
-			flows[x.Queue] = new(QueueActivity)
+			flows[x.Queue] = new(api.QueueActivity)
 		}
-		flows[x.Queue].addCounts(x, now)
+		addActivity(flows[x.Queue], x, now)
 	}
-	list := QueueList{Queues: []Queue{}}
+	list := api.QueueList{Queues: []api.Queue{}}
 	seeks := &oldestJobFinder{a: a, remaining: maxAgeLookups}
 	for _, info := range a.machine.Queues() {
 		if info.Namespace != w.namespace {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 )
@@ -26,7 +27,7 @@ func TestDeleteQueue(t *testing.T) {
 	if again := b.send("DELETE", "/v1/queues/mail%2Feu", "", "Orrery-Request-Id", "r").wantStatus(204); again.header.Get("Orrery-Repeated") != "true" {
 		t.Errorf("%v", again.header)
 	}
-	var list QueueList
+	var list api.QueueList
 	if b.get("/v1/queues").wantStatus(200).decode(&list); len(list.Queues) != 0 {
 		t.Errorf("%+v", list)
 	}
@@ -48,9 +49,9 @@ func TestStatsCountJobsOfDeletedQueues(t *testing.T) {
 	b := newTestAPI(t)
 	b.propose(&command.Cancel{Job: b.submit(func(s *job.Spec) { s.Queue = "mail" })})
 	b.send("DELETE", "/v1/queues/mail", "").wantStatus(204)
-	var s Stats
+	var s api.Stats
 	b.get("/v1/stats").wantStatus(200).decode(&s)
-	if s.Counts["cancelled"] != 1 || s.Queues != 0 || len(s.Types) != 1 || s.Types[0].Counts["cancelled"] != 1 {
+	if s.Counts[job.Cancelled] != 1 || s.Queues != 0 || len(s.Types) != 1 || s.Types[0].Counts[job.Cancelled] != 1 {
 		t.Errorf("%+v", s)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 )
@@ -92,7 +93,7 @@ func TestRepeatedRequestReturnsFirstResult(t *testing.T) {
 	})
 	t.Run("a batch, as an array and as lines", func(t *testing.T) {
 		b := newTestAPI(t)
-		var first, again BatchAnswer
+		var first, again api.BatchResult
 		const batch = `[{"type":"echo"},{"type":"echo","priority":99},{"type":"echo"}]`
 		b.post("/v1/jobs/batch", batch, "Orrery-Request-Id", "a").wantStatus(200).decode(&first)
 		r := b.post("/v1/jobs/batch", batch, "Orrery-Request-Id", "a").wantStatus(200)
@@ -155,7 +156,7 @@ func TestRepeatedRequestAfterDeadline(t *testing.T) {
 		batch := `[{"type":"echo"},` + body + `]`
 		first := b.post("/v1/jobs", body, "Orrery-Request-Id", "a").wantStatus(201).job()
 		keyed := b.post("/v1/jobs", delayed).wantStatus(201).job()
-		var each, all, again BatchAnswer
+		var each, all, again api.BatchResult
 		b.post("/v1/jobs/batch", batch, "Orrery-Request-Id", "b").wantStatus(200).decode(&each)
 		b.post("/v1/jobs/batch?atomic=true", batch, "Orrery-Request-Id", "c").wantStatus(200).decode(&all)
 		b.put("/v1/schedules/s", nightlySchedule).wantStatus(201)
@@ -217,7 +218,7 @@ func TestRepeatedDeadLetterRequest(t *testing.T) {
 			b.node.failAfter(1, job.ErrOutcomeUnknown)
 			send().problem(504, "outcome_unknown")
 			b.node.fail(nil)
-			var first, again DeadAnswer
+			var first, again api.DeadLetterResult
 			send().wantStatus(200).decode(&first)
 			if first.Matched != 2*deadLettersPerCommand+10 || first.Changed != first.Matched || len(first.IDs) != maxReportedIDs {
 				t.Errorf("matched %d, changed %d", first.Matched, first.Changed)

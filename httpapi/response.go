@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/internal/budget"
@@ -195,7 +196,7 @@ func encodeJSON(b *bytes.Buffer, v any) (err error) {
 	case *job.Job:
 		b.Grow(jobJSONSize(v))
 		err = line(appendJob(b.AvailableBuffer(), v))
-	case *BatchAnswer:
+	case *api.BatchResult:
 		err = line(appendBatchAnswer(b.AvailableBuffer(), v))
 	default:
 		enc := json.NewEncoder(b)

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/memory"
@@ -19,7 +20,7 @@ func TestLogPagesAreLimitedInBytes(t *testing.T) {
 	b.propose(&command.AppendLog{Job: id, Fence: b.dispatch(id), Lines: logLines(1, texts...)})
 	path := "/v1/jobs/" + id.String() + "/logs"
 	for query, first := range map[string]int64{"": 1, "?tail=90": 11, "?tail=60&before=71": 11} {
-		var page JobLog
+		var page api.JobLog
 		b.get(path + query).wantStatus(200).decode(&page)
 		if n := int64(len(page.Lines)); n == 0 || n > 50 || page.Lines[0].Seq != first || page.NextAfter != first+n-1 {
 			t.Errorf("%q returns %d lines and next_after %d", query, n, page.NextAfter)
@@ -73,7 +74,7 @@ func TestSchedulePagesCountWorkflowInputs(t *testing.T) {
 		c.Run = &job.RunSpec{Workflow: "w", Version: 1}
 		b.propose(c)
 	}
-	var list ScheduleList
+	var list api.ScheduleList
 	b.get("/v1/schedules").wantStatus(200).decode(&list)
 	if len(list.Schedules) != 2 || list.NextCursor == "" {
 		t.Errorf("the page has %d schedules and the cursor %q", len(list.Schedules), list.NextCursor)

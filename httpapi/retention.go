@@ -3,6 +3,7 @@ package httpapi
 import (
 	"net/http"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
@@ -19,7 +20,7 @@ func (a *API) queueRetentionRoutes() []route {
 		doc:       retentionDoc,
 		params:    []param{requestIDParam()},
 		body:      typeOf[retentionSchema](),
-		responses: []responseSpec{{status: http.StatusOK, doc: "The queue as it is now.", body: typeOf[Queue]()}}, errorStatuses: []int{http.StatusNotFound},
+		responses: []responseSpec{{status: http.StatusOK, doc: "The queue as it is now.", body: typeOf[api.Queue]()}}, errorStatuses: []int{http.StatusNotFound},
 		curl:   `-X PUT $ORRERY/v1/queues/default/retention --json '{"completed":"1h","failed":"90d"}'`,
 		handle: a.setQueueRetention,
 	}}
@@ -32,7 +33,7 @@ func (a *API) namespaceRetentionRoutes() []route {
 		doc:       retentionDoc + " For the default namespace the settings say it.",
 		params:    []param{requestIDParam()},
 		body:      typeOf[retentionSchema](),
-		responses: []responseSpec{{status: http.StatusOK, doc: "The namespace as it is now.", body: typeOf[Namespace]()}}, errorStatuses: []int{http.StatusNotFound, http.StatusConflict},
+		responses: []responseSpec{{status: http.StatusOK, doc: "The namespace as it is now.", body: typeOf[api.Namespace]()}}, errorStatuses: []int{http.StatusNotFound, http.StatusConflict},
 		curl:   `-X PUT $ORRERY/v1/namespaces/team-a/retention --json '{"completed":"1h"}'`,
 		handle: a.setNamespaceRetention,
 	}}

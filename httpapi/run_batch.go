@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"net/http"
 
-	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 )
@@ -15,25 +15,13 @@ const (
 	maxRunBatchBody   = 4 << 20 // bytes
 )
 
-// RunsAnswer says what became of each run of a request with many.
-type RunsAnswer struct {
-	Runs []RunAnswer `json:"runs" doc:"In the order of the request."`
-}
-
-// RunAnswer is one of them.
-type RunAnswer struct {
-	ID       job.ID   `json:"id,omitempty" doc:"The run that was recorded."`
-	Existing bool     `json:"existing,omitempty" doc:"It was there before: the idempotency key stands for it."`
-	Problem  *Problem `json:"problem,omitempty" doc:"Why there is none."`
-}
-
 func (a *API) runBatchRoute() route {
 	return route{
 		method: http.MethodPost, path: "/v1/workflows/{name}/runs/batch", operationID: "startRuns", tag: "runs", permission: access.Submit,
 		summary: "Begin many runs of a workflow",
 		doc:     "Up to 1000, each on its own: one that is refused leaves the others alone. The whole request is rejected with 413 if the runs exceed 8 MiB with input defaults applied, or if validating them exceeds the work limit of a request.",
-		params:  []param{requestIDParam()}, body: typeOf[[]RunBody](),
-		responses:     []responseSpec{{status: http.StatusOK, doc: "What became of each run.", body: typeOf[RunsAnswer]()}},
+		params:  []param{requestIDParam()}, body: typeOf[[]api.RunRequest](),
+		responses:     []responseSpec{{status: http.StatusOK, doc: "What became of each run.", body: typeOf[api.StartRunsResult]()}},
 		errorStatuses: []int{http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusTooManyRequests, http.StatusGatewayTimeout},
 		curl:          `$ORRERY/v1/workflows/deploy-app/runs/batch --json '[{"input":{"version":"1.4.2"}},{"input":{"version":"1.4.3"}}]'`,
 		handle:        a.startRuns,
@@ -61,7 +49,7 @@ func (a *API) startRuns(w *response, r *http.Request, _ *query) error {
 		return err
 	}
 	var d decoder
-	answer := RunsAnswer{Runs: []RunAnswer{}}
+	answer := api.StartRunsResult{Runs: []api.StartRunResult{}}
 	var items []command.Item
 	expanded := a.newExpansionBudget(r.Context(), w, "runs", maxRunBatchBody)
 	var stopped error
@@ -70,7 +58,7 @@ func (a *API) startRuns(w *response, r *http.Request, _ *query) error {
 			return
 		}
 		place := len(answer.Runs)
-		answer.Runs = append(answer.Runs, RunAnswer{})
+		answer.Runs = append(answer.Runs, api.StartRunResult{})
 		c, err := a.decodeRun(r.Context(), w, name, p, raw)
 		if stopped = expanded.addRun(c, err); stopped != nil {
 			return

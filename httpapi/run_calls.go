@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/selector"
 	"github.com/orrery-io/orrery/internal/wire"
@@ -77,10 +78,10 @@ func (a *API) tryCall(ctx context.Context, namespace string, of *workflow.Call) 
 	}
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	var last *CallAnswer
+	var last *api.CallAnswer
 	var parts []string
 	size := 0
-	end, err := a.executeCall(ctx, stop, c, func(p *CallPart) error {
+	end, err := a.executeCall(ctx, stop, c, func(p *api.CallPart) error {
 		if p.Answer != nil {
 			last = p.Answer
 		} else if len(p.Data) > 0 && size <= job.MaxOutput { // beyond it, the step fails or ignores the parts

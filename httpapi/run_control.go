@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
@@ -16,23 +17,12 @@ import (
 // run. That takes milliseconds; when nobody leads the answer is the run as it was.
 const runMessageTimeout = 2 * time.Second
 
-// VoteBody is an answer to a step that waits for an approval.
-type VoteBody struct {
-	Reason string   `json:"reason,omitempty" doc:"Why." maxLength:"1000"`
-	Form   job.JSON `json:"form,omitempty" doc:"What the step asks for."`
-}
-
-// RetryBody says with what a run goes on.
-type RetryBody struct {
-	Input job.JSON `json:"input,omitempty" doc:"Another input. What has completed keeps its result. The input cannot change after an approval step has completed."`
-}
-
 func (a *API) runControlRoutes() []route {
 	refusals := []int{http.StatusNotFound, http.StatusConflict, http.StatusUnsupportedMediaType}
 	one := func(word job.RunMessageKind, path, id, summary, doc, curl string) route {
 		return route{
 			method: http.MethodPost, path: "/v1/runs/{id}/" + path, operationID: id, tag: "runs", permission: access.Submit,
-			summary: summary, doc: doc, params: []param{requestIDParam()}, body: typeOf[Reason](), bodyOptional: true,
+			summary: summary, doc: doc, params: []param{requestIDParam()}, body: typeOf[api.ReasonRequest](), bodyOptional: true,
 			responses: runResponses(), errorStatuses: refusals, curl: curl,
 			handle: func(w *response, r *http.Request, _ *query) error {
 				reason, err := a.readReason(w, r)
@@ -53,7 +43,7 @@ func (a *API) runControlRoutes() []route {
 			method: http.MethodPost, path: "/v1/runs/{id}/retry", operationID: "retryRun", tag: "runs", permission: access.Submit,
 			summary: "Have a run go on where it failed",
 			doc:     "Steps and items that have completed keep their results; only the others are done again. A descendant of a deleted run returns 404 parent_deleted.",
-			params:  []param{requestIDParam()}, body: typeOf[RetryBody](), bodyOptional: true,
+			params:  []param{requestIDParam()}, body: typeOf[api.RetryRunRequest](), bodyOptional: true,
 			responses: runResponses(), errorStatuses: refusals,
 			curl:   `-X POST $ORRERY/v1/runs/42/retry`,
 			handle: a.retryRun,
@@ -75,7 +65,7 @@ func (a *API) runControlRoutes() []route {
 func (a *API) voteRoute(word string, yes bool, summary string) route {
 	return route{
 		method: http.MethodPost, path: "/v1/runs/{id}/steps/{step}/" + word, operationID: word + "Step", tag: "runs", permission: access.Submit,
-		summary: summary, params: []param{requestIDParam()}, body: typeOf[VoteBody](), bodyOptional: true,
+		summary: summary, params: []param{requestIDParam()}, body: typeOf[api.VoteRequest](), bodyOptional: true,
 		responses: runResponses(), errorStatuses: []int{http.StatusForbidden, http.StatusNotFound, http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
 		curl: `$ORRERY/v1/runs/42/steps/verify/` + word + ` --json '{"reason":"looks good"}'`,
 		handle: func(w *response, r *http.Request, _ *query) error {

@@ -11,22 +11,13 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/scheduler/runs"
 )
-
-// RunBody is what a run is asked for with. It is read by readRun; the struct is what the OpenAPI
-// document says of it.
-type RunBody struct {
-	Input   job.JSON `json:"input,omitempty" doc:"What the definition declares; its defaults are filled in."`
-	Version int      `json:"version,omitempty" doc:"An older definition than the newest." minimum:"1"`
-	Tags    []string `json:"tags,omitempty" doc:"Words to find it by." maxItems:"32"`
-
-	IdempotencyKey string `json:"idempotency_key,omitempty" doc:"The same key with the same body returns the first run for as long as that is kept. May be sent as the header Idempotency-Key." maxLength:"256"`
-}
 
 var runFields = []string{"input", "version", "tags", "idempotency_key"}
 
@@ -42,10 +33,10 @@ func (a *API) runWriteRoutes() []route {
 				{name: "Idempotency-Key", in: "header", kind: "string", doc: "The same key with the same body returns the first run for as long as that is kept.", example: "order-17"},
 				requestIDParam(),
 			},
-			body: typeOf[RunBody](), bodyOptional: true,
+			body: typeOf[api.RunRequest](), bodyOptional: true,
 			responses: []responseSpec{
-				{status: http.StatusCreated, doc: "The run was recorded. Location says where it is.", body: typeOf[Run]()},
-				{status: http.StatusOK, doc: "The run that the idempotency key stands for.", body: typeOf[Run]()},
+				{status: http.StatusCreated, doc: "The run was recorded. Location says where it is.", body: typeOf[api.Run]()},
+				{status: http.StatusOK, doc: "The run that the idempotency key stands for.", body: typeOf[api.Run]()},
 			},
 			errorStatuses: []int{http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity, http.StatusTooManyRequests, http.StatusGatewayTimeout},
 			curl:          `$ORRERY/v1/workflows/deploy-app/runs --json '{"input":{"version":"1.4.2"}}'`,

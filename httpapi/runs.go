@@ -9,41 +9,18 @@ import (
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
-// Run is one execution of a workflow.
-type Run struct {
-	job.Run
-	Graph []WorkflowStep `json:"graph,omitempty" doc:"All steps of the definition, when graph asks for them."`
-}
-
 // runView returns the run with the input that counts.
-func runView(r *job.Run) *Run {
-	shown := &Run{Run: *r}
+func runView(r *job.Run) *api.Run {
+	shown := &api.Run{Run: *r}
 	shown.RunSpec.Input = r.EffectiveInput()
 	return shown
-}
-
-// RunList is a page of runs, newest first.
-type RunList struct {
-	Runs       []*Run `json:"runs"`
-	NextCursor string `json:"next_cursor,omitempty" doc:"Where the next page begins; absent on the last one."`
-}
-
-// RunItems is a page of the items of a step.
-type RunItems struct {
-	Items []*job.RunItem `json:"items"`
-	Next  int64          `json:"next,omitempty" doc:"Where the next page begins: give it as after. Absent on the last one."`
-}
-
-// RunExplanation says why a run has not ended.
-type RunExplanation struct {
-	State   job.RunState `json:"state" doc:"Where the run stands."`
-	Reasons []string     `json:"reasons" doc:"In sentences, with what to do next; of a run that has ended, how it did."`
 }
 
 type (
@@ -86,7 +63,7 @@ func (a *API) runReadRoutes() []route {
 				{name: "tag", kind: "list", doc: "Only runs with all of these tags."},
 				{name: "parent", kind: "integer", doc: "Only runs that this run has begun."},
 			}, pageParams(), consistencyParams()),
-			responses: []responseSpec{{status: http.StatusOK, doc: "One page. The Link header with rel=next is where the next one is.", body: typeOf[RunList]()}},
+			responses: []responseSpec{{status: http.StatusOK, doc: "One page. The Link header with rel=next is where the next one is.", body: typeOf[api.RunList]()}},
 			curl:      `"$ORRERY/v1/runs?workflow=deploy-app&state=running,failed"`,
 			handle:    a.listRuns,
 		},
@@ -109,7 +86,7 @@ func (a *API) runReadRoutes() []route {
 				{name: "after", kind: "integer", doc: "Begin after this item."},
 				{name: "limit", kind: "integer", doc: "How many items a page has at most, 1 to 1000; 50 by default."},
 			}, consistencyParams()),
-			responses: []responseSpec{{status: http.StatusOK, doc: "One page, in the order of the items.", body: typeOf[RunItems]()}}, errorStatuses: []int{http.StatusNotFound},
+			responses: []responseSpec{{status: http.StatusOK, doc: "One page, in the order of the items.", body: typeOf[api.RunItems]()}}, errorStatuses: []int{http.StatusNotFound},
 			curl:   `"$ORRERY/v1/runs/42/steps/install/items?state=failed"`,
 			handle: a.listRunItems,
 		},
@@ -117,7 +94,7 @@ func (a *API) runReadRoutes() []route {
 			method: http.MethodGet, path: "/v1/runs/{id}/explain", operationID: "explainRun", tag: "runs", permission: access.View,
 			summary:   "Say why a run has not ended",
 			params:    consistencyParams(),
-			responses: []responseSpec{{status: http.StatusOK, doc: "In sentences.", body: typeOf[RunExplanation]()}}, errorStatuses: []int{http.StatusNotFound},
+			responses: []responseSpec{{status: http.StatusOK, doc: "In sentences.", body: typeOf[api.RunExplanation]()}}, errorStatuses: []int{http.StatusNotFound},
 			curl:   `$ORRERY/v1/runs/42/explain`,
 			handle: a.explainRun,
 		},
@@ -125,7 +102,7 @@ func (a *API) runReadRoutes() []route {
 }
 
 func runResponses() []responseSpec {
-	return []responseSpec{{status: http.StatusOK, doc: "The run as it is now.", body: typeOf[Run]()}}
+	return []responseSpec{{status: http.StatusOK, doc: "The run as it is now.", body: typeOf[api.Run]()}}
 }
 
 func (a *API) listRuns(w *response, r *http.Request, q *query) error {
@@ -144,7 +121,7 @@ func (a *API) listRuns(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return err
 	}
-	list := RunList{Runs: make([]*Run, len(rows))}
+	list := api.RunList{Runs: make([]*api.Run, len(rows))}
 	for i, row := range rows {
 		list.Runs[i] = runView(row)
 		list.Runs[i].Steps = briefSteps(row.Steps)
@@ -265,7 +242,7 @@ func (a *API) writeRun(w *response, r *http.Request, status int, run *job.Run, g
 	}
 	if graph {
 		if d, err := a.definitions.ForRun(r.Context(), run); err == nil {
-			x.Graph = stepGraph(d)
+			x.Graph = d.Graph()
 		}
 	}
 	return a.writeJSON(w, status, x)
@@ -301,7 +278,7 @@ func (a *API) listRunItems(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return err
 	}
-	list := RunItems{Items: append([]*job.RunItem{}, items...)}
+	list := api.RunItems{Items: append([]*job.RunItem{}, items...)}
 	if more {
 		list.Next = items[len(items)-1].Item
 	}
@@ -331,7 +308,7 @@ func (a *API) explainRun(w *response, r *http.Request, q *query) error {
 		reasons = slices.Insert(reasons, 0, "Disk space is low, so the run may be paused with signals and results that it has not processed yet. "+
 			"Cancel and delete runs, delete finished jobs or add disk space; `orrery cluster status` names the nodes.")
 	}
-	return a.writeJSON(w, http.StatusOK, &RunExplanation{State: run.State, Reasons: reasons})
+	return a.writeJSON(w, http.StatusOK, &api.RunExplanation{State: run.State, Reasons: reasons})
 }
 
 // runDocs documents the fields of runs.
@@ -370,11 +347,11 @@ func runDocs() fieldDocs {
 			"times": "How often it was begun.", "started_at": "When it began.", "ended_at": "When it ended.", "until": "When it goes on or times out.", "output": "What it hands on.",
 			"error": "Why it did not complete.", "reason": "Why it was skipped, or what it waits for.", "items": "How far it is with its items.", "votes": "The answers to an approval.", "steps": "The latest durable steps of its job (about 70 at most), without results, and what the job is waiting for.",
 		},
-		"RunCause": {"kind": "schedule, event, webhook or run.", "name": "The name of the schedule or trigger, or the ID of the step.", "id": "Which tick, event or delivery it was."},
-		"StepRef":  {"run": "The run.", "step": "The step.", "item": "The item, from 1; absent when it has none."},
-		"RunError": {"step": "The step that failed.", "item": "Its item.", "kind": "A word for programs.", "message": "For people."},
-		"Loop":     {"total": "How many items there are.", "running": "Being done.", "completed": "Have completed.", "failed": "Have not.", "targets": "The items, when they were looked up at the start."},
-		"Vote":     {"by": "The name of the token with which it was given.", "at": "When.", "approve": "Yes or no.", "reason": "Why.", "form": "What was filled in."},
-		"RunItem":  {"run": "The run.", "step": "The step.", "item": "From 1.", "state": "Where it stands.", "job": "The job that does it.", "child": "The run that does it.", "output": "What it hands on.", "error": "Why it did not complete.", "ended_at": "When it ended."},
+		"RunCause":     {"kind": "schedule, event, webhook or run.", "name": "The name of the schedule or trigger, or the ID of the step.", "id": "Which tick, event or delivery it was."},
+		"StepRef":      {"run": "The run.", "step": "The step.", "item": "The item, from 1; absent when it has none."},
+		"RunError":     {"step": "The step that failed.", "item": "Its item.", "kind": "A word for programs.", "message": "For people."},
+		"LoopProgress": {"total": "How many items there are.", "running": "Being done.", "completed": "Have completed.", "failed": "Have not.", "targets": "The items, when they were looked up at the start."},
+		"Vote":         {"by": "The name of the token with which it was given.", "at": "When.", "approve": "Yes or no.", "reason": "Why.", "form": "What was filled in."},
+		"RunItem":      {"run": "The run.", "step": "The step.", "item": "From 1.", "state": "Where it stands.", "job": "The job that does it.", "child": "The run that does it.", "output": "What it hands on.", "error": "Why it did not complete.", "ended_at": "When it ended."},
 	}
 }

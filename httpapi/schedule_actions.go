@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
@@ -18,8 +19,8 @@ func (a *API) scheduleActionRoutes() []route {
 			method: http.MethodPost, path: "/v1/schedules/preview", operationID: "previewSchedule", tag: "schedules", permission: access.View,
 			summary:       "See what a schedule would do, without saving it",
 			doc:           "Refuses what PUT refuses.",
-			body:          typeOf[Preview](),
-			responses:     []responseSpec{{status: http.StatusOK, doc: "In words, with warnings, and the next planned times.", body: typeOf[PreviewAnswer]()}},
+			body:          typeOf[api.SchedulePreviewRequest](),
+			responses:     []responseSpec{{status: http.StatusOK, doc: "In words, with warnings, and the next planned times.", body: typeOf[api.SchedulePreview]()}},
 			errorStatuses: []int{http.StatusBadRequest, http.StatusUnprocessableEntity},
 			curl:          `$ORRERY/v1/schedules/preview --json '{"expressions":"0 0 31 * *","n":3,"template":{"type":"report"}}'`,
 			handle:        a.previewSchedule,
@@ -33,7 +34,7 @@ func (a *API) scheduleActionRoutes() []route {
 				{name: "Prefer", in: "header", kind: "string", doc: "wait=30 waits for the end of the job for up to 30 seconds.", example: "wait=30"},
 				requestIDParam(),
 			},
-			body: typeOf[Reason](), bodyOptional: true,
+			body: typeOf[api.ReasonRequest](), bodyOptional: true,
 			responses:     []responseSpec{{status: http.StatusCreated, doc: "The job; the run, for a schedule that names a workflow. Location says where it is.", body: typeOf[job.Job]()}},
 			errorStatuses: []int{http.StatusNotFound, http.StatusConflict},
 			curl:          `-X POST $ORRERY/v1/schedules/nightly/run`,
@@ -44,7 +45,7 @@ func (a *API) scheduleActionRoutes() []route {
 			summary: "Pause a schedule",
 			doc:     "Nothing fires until it is resumed, or until the time that is given. What was planned meanwhile does not fire afterwards; the history says how much that was. Of one that is paused already, reason and end are changed.",
 			params:  []param{scheduleIfMatchParam(), requestIDParam()},
-			body:    typeOf[Pause](), bodyOptional: true,
+			body:    typeOf[api.PauseRequest](), bodyOptional: true,
 			responses: scheduleResponses("The schedule as it is now."), errorStatuses: refusals,
 			curl:   `$ORRERY/v1/schedules/nightly/pause --json '{"reason":"migration","for":"2h"}'`,
 			handle: a.pauseSchedule,
@@ -62,8 +63,8 @@ func (a *API) scheduleActionRoutes() []route {
 			summary:       "Make the jobs of a range of the past",
 			doc:           fmt.Sprintf("Atomically creates one job for each planned time in the range, up to %d, including times that have already fired. The overlap policy is ignored. Returns 422 range_too_expensive if finding the planned times takes too long.", job.MaxBackfill),
 			params:        []param{requestIDParam()},
-			body:          typeOf[Backfill](),
-			responses:     []responseSpec{{status: http.StatusOK, doc: "How many, and which jobs.", body: typeOf[BackfillAnswer]()}},
+			body:          typeOf[api.BackfillRequest](),
+			responses:     []responseSpec{{status: http.StatusOK, doc: "How many, and which jobs.", body: typeOf[api.BackfillResult]()}},
 			errorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusUnprocessableEntity},
 			curl:          `$ORRERY/v1/schedules/nightly/backfill --json '{"from":"2026-01-01T00:00:00Z","to":"2026-01-08T00:00:00Z","dry_run":true}'`,
 			handle:        a.backfill,

@@ -6,12 +6,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 )
 
-func (r *testResponse) ticks() *TickList {
+func (r *testResponse) ticks() *api.TickList {
 	r.t.Helper()
-	l := new(TickList)
+	l := new(api.TickList)
 	r.decode(l)
 	return l
 }

@@ -7,27 +7,11 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/cron"
 	"github.com/orrery-io/orrery/internal/due"
 )
-
-// Backfill is the body of POST …/backfill.
-type Backfill struct {
-	From   timestampSchema `json:"from" doc:"The first planned time that counts."`
-	To     timestampSchema `json:"to,omitzero" doc:"Up to here, itself not included; now by default, and not later."`
-	Reason string          `json:"reason,omitempty" doc:"Why, in a sentence." maxLength:"500"`
-	DryRun bool            `json:"dry_run,omitempty" doc:"Only count."`
-}
-
-// BackfillAnswer says what a backfill did.
-type BackfillAnswer struct {
-	Count  int      `json:"count" doc:"How many planned times there are in the range."`
-	First  job.Time `json:"first,omitempty,omitzero" doc:"The first of them."`
-	Last   job.Time `json:"last,omitempty,omitzero" doc:"The last of them."`
-	Jobs   []job.ID `json:"jobs" doc:"The jobs that were made, in the order of the planned times."`
-	DryRun bool     `json:"dry_run,omitempty" doc:"Nothing was made."`
-}
 
 const (
 	// maxBackfillBytes bounds the jobs or runs that one backfill creates, with defaults applied.
@@ -76,7 +60,7 @@ func (a *API) backfill(w *response, r *http.Request, _ *query) error {
 	if err != nil {
 		return err
 	}
-	ans := BackfillAnswer{Count: len(times), Jobs: []job.ID{}, DryRun: b.dryRun}
+	ans := api.BackfillResult{Count: len(times), Jobs: []job.ID{}, DryRun: b.dryRun}
 	if len(times) > 0 {
 		ans.First, ans.Last = times[0], times[len(times)-1]
 	}
@@ -106,7 +90,7 @@ func (a *API) replayBackfill(w *response, r *http.Request, b *backfillRequest) (
 		return false, err
 	}
 	w.markRepeated()
-	ans := BackfillAnswer{Count: len(res.Jobs), Jobs: res.Jobs}
+	ans := api.BackfillResult{Count: len(res.Jobs), Jobs: res.Jobs}
 	for _, id := range res.Jobs {
 		j, err := a.machine.Job(r.Context(), id)
 		if errors.Is(err, job.ErrJobNotFound) {

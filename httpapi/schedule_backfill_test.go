@@ -9,14 +9,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/cron"
 )
 
-func (r *testResponse) backfill() *BackfillAnswer {
+func (r *testResponse) backfill() *api.BackfillResult {
 	r.t.Helper()
-	ans := new(BackfillAnswer)
+	ans := new(api.BackfillResult)
 	r.decode(ans)
 	return ans
 }

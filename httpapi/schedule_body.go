@@ -8,31 +8,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// ScheduleBody is what a user says of a schedule. It is read by decodeSchedule; the
-// struct is what the OpenAPI document says of it, and a test compares the two.
-type ScheduleBody struct {
-	Description string            `json:"description,omitempty" doc:"For people." maxLength:"1000"`
-	Expressions expressionsSchema `json:"expressions" doc:"When it fires: cron with 5 or 6 fields, @daily and the like, @every 90s, @at 2027-01-31T08:00:00Z. A moment that several name counts once."`
-	Timezone    string            `json:"timezone,omitempty" doc:"The IANA name of the zone in which they are read." default:"UTC" example:"Europe/Berlin"`
-	Start       timestampSchema   `json:"start,omitzero" doc:"Nothing is planned before."`
-	End         timestampSchema   `json:"end,omitzero" doc:"Nothing is planned at this time or later."`
-	Exclude     []string          `json:"exclude,omitempty" doc:"Dates and weekly windows to leave out." maxItems:"200" example:"12-24..12-26"`
-	Jitter      durationSchema    `json:"jitter,omitzero" doc:"Each tick fires later by something below this that is always the same for the same tick; at most 24h."`
-	CatchUp     CatchUpBody       `json:"catch_up,omitzero" doc:"What becomes of ticks that could not fire in their time. A policy alone may be given as text."`
-	Overlap     string            `json:"overlap,omitempty" doc:"What a tick does while jobs of the schedule have not ended: make another one, make none, wait until they have (one tick waits), or cancel them and wait." enum:"allow,skip,queue_one,cancel_running" default:"allow"`
-	Template    ScheduleTemplate  `json:"template,omitzero" doc:"The job that each tick makes: the fields of POST /v1/jobs but those that fix a moment or make two jobs one. It is required without workflow."`
-	Workflow    string            `json:"workflow,omitempty" doc:"The workflow of which each tick begins a run, instead of making a job."`
-	Input       job.JSON          `json:"input,omitempty" doc:"The input of these runs."`
-	Agent       string            `json:"agent,omitempty" doc:"Makes the schedule local: this agent keeps it on its disk, executes the ticks with or without a connection, and reports them afterwards. It can't be changed."`
-}
-
-// CatchUpBody is what the OpenAPI document says of job.CatchUp.
-type CatchUpBody struct {
-	Policy string         `json:"policy,omitempty" doc:"last fires the newest one of them, none only one that is at most a minute late, all each of them in order." enum:"last,none,all" default:"last"`
-	Window durationSchema `json:"window,omitzero" doc:"How late a tick may be and still fire; 24h by default."`
-	Max    int            `json:"max,omitempty" doc:"How many fire at once with all: the newest." minimum:"1" maximum:"1000" default:"100"`
-}
-
 // scheduleFields are the fields of a schedule that a user gives.
 func scheduleFields() []string {
 	return []string{"description", "expressions", "timezone", "start", "end", "exclude", "jitter", "catch_up", "overlap", "template", "workflow", "input", "agent"}

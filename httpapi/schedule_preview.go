@@ -4,24 +4,9 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 )
-
-// Preview is the body of POST /v1/schedules/preview.
-type Preview struct {
-	ScheduleBody
-	Name string          `json:"name,omitempty" doc:"What it will be called: hashed expressions and jitter depend on it." maxLength:"200"`
-	N    int             `json:"n,omitempty" doc:"How many planned times at most." minimum:"1" maximum:"1000" default:"10"`
-	From timestampSchema `json:"from,omitzero" doc:"Begin at this time instead of now."`
-}
-
-// PreviewAnswer says what a schedule would do.
-type PreviewAnswer struct {
-	Summary  string        `json:"summary" doc:"When it would fire, in plain words."`
-	Plain    []string      `json:"plain" doc:"The expressions with numbers for names, and in place of H what it stands for."`
-	Warnings []string      `json:"warnings" doc:"What you should know before you rely on it."`
-	Next     []PlannedTime `json:"next" doc:"In order. Fewer than were asked for means that there are no more."`
-}
 
 // previewFields are those of a preview that a schedule has not.
 func previewFields() []string { return []string{"name", "n", "from"} }
@@ -59,7 +44,7 @@ func (a *API) previewSchedule(w *response, r *http.Request, _ *query) error {
 	if p.from != 0 {
 		after = p.from - 1 // a tick at this very time counts
 	}
-	ans := PreviewAnswer{Summary: rule.Describe(), Plain: rule.Expressions(), Warnings: a.scheduleWarnings(rule, preview, now)}
+	ans := api.SchedulePreview{Summary: rule.Describe(), Plain: rule.Expressions(), Warnings: a.scheduleWarnings(rule, preview, now)}
 	if ans.Warnings == nil {
 		ans.Warnings = []string{}
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/cron"
@@ -14,14 +15,14 @@ import (
 func TestPreviewSchedule(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	preview := func(body string) *PreviewAnswer {
+	preview := func(body string) *api.SchedulePreview {
 		t.Helper()
-		ans := new(PreviewAnswer)
+		ans := new(api.SchedulePreview)
 		b.post("/v1/schedules/preview", body).wantStatus(200).decode(ans)
 		return ans
 	}
 	got := preview(`{"expressions":["30 2 * * *"],"timezone":"Europe/Berlin","template":{"type":"x"},"n":2,"from":"2027-03-27T01:30:00Z"}`)
-	want := []PlannedTime{
+	want := []api.PlannedTime{
 		{PlannedAt: 1806111000000, FiresAt: 1806111000000, Local: "2027-03-27T02:30:00+01:00", Zone: "CET"},
 		{PlannedAt: 1806195600000, FiresAt: 1806195600000, Local: "2027-03-28T03:00:00+02:00", Zone: "CEST"},
 	}
@@ -42,7 +43,7 @@ func TestPreviewSchedule(t *testing.T) {
 		t.Errorf("%+v, %+v", one, two)
 	}
 	b.put("/v1/schedules/one", `{"expressions":"H H * * *","jitter":"1h","template":{"type":"x"}}`).wantStatus(201)
-	next := new(NextTicks)
+	next := new(api.NextTicks)
 	b.get("/v1/schedules/one/next").wantStatus(200).decode(next)
 	if fmt.Sprint(next.Next) != fmt.Sprint(one.Next) {
 		t.Errorf("planned is\n%v, previewed was\n%v", next.Next, one.Next)
@@ -70,9 +71,9 @@ func TestNextTicks(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	b.put("/v1/schedules/s", strings.Replace(everyHour, `"overlap"`, `"jitter":"10m","overlap"`, 1)).wantStatus(201)
-	next := func(query string) *NextTicks {
+	next := func(query string) *api.NextTicks {
 		t.Helper()
-		list := new(NextTicks)
+		list := new(api.NextTicks)
 		b.get("/v1/schedules/s/next" + query).wantStatus(200).decode(list)
 		return list
 	}

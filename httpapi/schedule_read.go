@@ -6,36 +6,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 )
-
-// ScheduleList is a page of schedules, by name.
-type ScheduleList struct {
-	Schedules  []*Schedule `json:"schedules"`
-	NextCursor string      `json:"next_cursor,omitempty" doc:"Where the next page begins; absent on the last one."`
-}
-
-// NextTicks is what a schedule plans.
-type NextTicks struct {
-	Next []PlannedTime `json:"next" doc:"In order. Fewer than were asked for means that there are no more."`
-	// Paused and PausedUntil are zero unless the schedule is paused.
-	Paused      bool     `json:"paused,omitempty" doc:"It is paused: without an end, nothing of this fires before it is resumed."`
-	PausedUntil job.Time `json:"paused_until,omitempty,omitzero" doc:"When the pause ends by itself; what is planned up to then is left out."`
-}
-
-// TickEntry is one entry of a schedule's history.
-type TickEntry struct {
-	job.Tick
-	// Late is zero for what made no job.
-	Late job.Duration `json:"late,omitempty" doc:"How long after its planned time the tick made its job; jitter counts."`
-}
-
-// TickList is a page of a schedule's history, newest first.
-type TickList struct {
-	Ticks      []TickEntry `json:"ticks"`
-	NextCursor string      `json:"next_cursor,omitempty" doc:"Where the next page begins; absent on the last one."`
-}
 
 func (a *API) scheduleReadRoutes() []route {
 	notFound := []int{http.StatusNotFound}
@@ -52,7 +26,7 @@ func (a *API) scheduleReadRoutes() []route {
 				{name: "queue", kind: "list", doc: "Only schedules that make jobs in one of these queues."},
 				{name: "tag", kind: "list", doc: "Only schedules whose jobs have all of these tags."},
 			}, pageParams(), consistencyParams()),
-			responses: []responseSpec{{status: http.StatusOK, doc: "One page. The Link header with rel=next is where the next one is.", body: typeOf[ScheduleList]()}},
+			responses: []responseSpec{{status: http.StatusOK, doc: "One page. The Link header with rel=next is where the next one is.", body: typeOf[api.ScheduleList]()}},
 			curl:      `"$ORRERY/v1/schedules?state=paused"`,
 			handle:    a.listSchedules,
 		},
@@ -71,7 +45,7 @@ func (a *API) scheduleReadRoutes() []route {
 				{name: "n", kind: "integer", defaultValue: 10, doc: "How many planned times at most, 1 to 1000."},
 				{name: "from", kind: "moment", doc: "Begin at this time instead of now; a duration such as 24h counts from now on.", example: "2027-03-27T00:00:00Z"},
 			}, consistencyParams()),
-			responses: []responseSpec{{status: http.StatusOK, doc: "The planned times.", body: typeOf[NextTicks]()}}, errorStatuses: []int{http.StatusNotFound, http.StatusUnprocessableEntity},
+			responses: []responseSpec{{status: http.StatusOK, doc: "The planned times.", body: typeOf[api.NextTicks]()}}, errorStatuses: []int{http.StatusNotFound, http.StatusUnprocessableEntity},
 			curl:   `"$ORRERY/v1/schedules/nightly/next?n=3"`,
 			handle: a.getNextTicks,
 		},
@@ -80,7 +54,7 @@ func (a *API) scheduleReadRoutes() []route {
 			summary:   "See what the ticks of a schedule did and why, newest first",
 			doc:       "The newest 200 entries are kept. Ticks in a row that came to the same are one entry.",
 			params:    slices.Concat(pageParams(), consistencyParams()),
-			responses: []responseSpec{{status: http.StatusOK, doc: "One page. The Link header with rel=next is where the next one is.", body: typeOf[TickList]()}}, errorStatuses: notFound,
+			responses: []responseSpec{{status: http.StatusOK, doc: "One page. The Link header with rel=next is where the next one is.", body: typeOf[api.TickList]()}}, errorStatuses: notFound,
 			curl:   `"$ORRERY/v1/schedules/nightly/ticks?limit=10"`,
 			handle: a.listTicks,
 		},
@@ -156,7 +130,7 @@ func (a *API) listSchedules(w *response, r *http.Request, q *query) error {
 	if err := a.ensureFresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
-	list := ScheduleList{Schedules: []*Schedule{}}
+	list := api.ScheduleList{Schedules: []*api.Schedule{}}
 	now, size := job.TimeOf(time.Now()), 0
 	for row := range a.machine.SchedulesFrom(w.namespacedKey(after)) {
 		if row.Namespace != w.namespace {
@@ -207,7 +181,7 @@ func (a *API) getNextTicks(w *response, r *http.Request, q *query) error {
 	if from != 0 {
 		after = from - 1 // a tick at this very time counts
 	}
-	list := NextTicks{Paused: row.Paused, PausedUntil: row.PausedUntil}
+	list := api.NextTicks{Paused: row.Paused, PausedUntil: row.PausedUntil}
 	if row.Paused {
 		after = max(after, row.PausedUntil)
 	}
@@ -246,14 +220,14 @@ func (a *API) listTicks(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return err
 	}
-	list := TickList{Ticks: []TickEntry{}}
+	list := api.TickList{Ticks: []api.Tick{}}
 	for i, t := range ticks {
 		if i == p.limit {
 			list.NextCursor = encodeCursor(job.ID(ticks[i-1].Seq), p.scope)
 			setNextLink(w, r, list.NextCursor)
 			break
 		}
-		entry := TickEntry{Tick: *t}
+		entry := api.Tick{Tick: *t}
 		if t.Action == job.TickFired || t.Action == job.TickCaughtUp {
 			entry.Late = max(0, t.At.Sub(t.Planned))
 		}

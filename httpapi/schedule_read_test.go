@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 )
@@ -107,7 +108,7 @@ func TestListSchedules(t *testing.T) {
 		"?type=report&text=nonsense": "",
 	} {
 		var names []string
-		var list ScheduleList
+		var list api.ScheduleList
 		b.get("/v1/schedules" + query).wantStatus(200).decode(&list)
 		for _, s := range list.Schedules {
 			if s.Summary == "" || s.Warnings != nil {
@@ -122,7 +123,7 @@ func TestListSchedules(t *testing.T) {
 	var names []string
 	for target := "/v1/schedules?limit=3&type=report,exec"; target != ""; {
 		r := b.get(target).wantStatus(200)
-		var list ScheduleList
+		var list api.ScheduleList
 		r.decode(&list)
 		for _, s := range list.Schedules {
 			names = append(names, s.Name)
@@ -136,7 +137,7 @@ func TestListSchedules(t *testing.T) {
 	if got := strings.Join(names, " "); got != "cleanup once report/daily report/hourly" {
 		t.Errorf("in pages %s", got)
 	}
-	var list ScheduleList
+	var list api.ScheduleList
 	b.get("/v1/schedules?limit=1").wantStatus(200).decode(&list)
 	b.get("/v1/schedules?limit=1&state=active&cursor="+list.NextCursor).problem(400, "invalid_cursor")
 	b.get("/v1/schedules?cursor=x").problem(400, "invalid_cursor")
@@ -152,7 +153,7 @@ func TestListSchedulesEndsPageEarly(t *testing.T) {
 	for i := range 6 {
 		b.put(fmt.Sprintf("/v1/schedules/s%d", i), `{"expressions":"@daily","template":{"type":"x","payload":`+payload+`}}`).wantStatus(201)
 	}
-	var list ScheduleList
+	var list api.ScheduleList
 	b.get("/v1/schedules?limit=6").wantStatus(200).decode(&list)
 	if n := len(list.Schedules); n != 1 || list.NextCursor == "" {
 		t.Errorf("%d schedules on a page", n)
@@ -167,12 +168,12 @@ func TestSchedulesInOtherLists(t *testing.T) {
 	id := b.post("/v1/schedules/s/run", "").wantStatus(201).job().ID
 	b.post("/v1/schedules/t/run", "").wantStatus(201)
 	b.submit()
-	var jobs JobList
+	var jobs api.JobList
 	b.get("/v1/jobs?schedule=s&consistency=linearizable").wantStatus(200).decode(&jobs)
 	if len(jobs.Jobs) != 1 || jobs.Jobs[0].ID != id || jobs.Jobs[0].Schedule != "s" {
 		t.Errorf("%+v", jobs)
 	}
-	var events EventList
+	var events api.EventList
 	b.get("/v1/events?schedule=s").wantStatus(200).decode(&events)
 	if len(events.Events) != 2 || events.Events[0].Type != job.ScheduleSet || events.Events[1].Type != job.ScheduleFired || events.Events[1].Job != id {
 		t.Errorf("%+v", events.Events)

@@ -10,6 +10,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/cron"
 	"github.com/orrery-io/orrery/internal/due"
@@ -61,20 +62,12 @@ func runePosition(text string, offset int) int {
 	return utf8.RuneCountInString(text[:max(0, min(offset, len(text)))]) + 1
 }
 
-// PlannedTime is one planned time of a schedule.
-type PlannedTime struct {
-	PlannedAt job.Time `json:"planned_at" doc:"The tick: what the expressions name, and what names the tick in the history."`
-	FiresAt   job.Time `json:"fires_at" doc:"When it fires: later by the jitter."`
-	Local     string   `json:"local" doc:"planned_at as a clock in the schedule's zone shows it." example:"2027-03-28T03:00:00+02:00"`
-	Zone      string   `json:"zone" doc:"What the zone is called then." example:"CEST"`
-}
-
 // maxPlannedSearch limits the search for the planned times of one response.
 const maxPlannedSearch = 500 * time.Millisecond
 
 // nextTicks lists up to n planned times after a timestamp. It fails if that takes longer than timeout.
-func nextTicks(rule *cron.Rule, key job.Key, s *job.ScheduleSpec, after time.Time, n int, timeout time.Duration) ([]PlannedTime, error) {
-	list := []PlannedTime{}
+func nextTicks(rule *cron.Rule, key job.Key, s *job.ScheduleSpec, after time.Time, n int, timeout time.Duration) ([]api.PlannedTime, error) {
+	list := []api.PlannedTime{}
 	for start := time.Now(); len(list) < n; {
 		if len(list) > 0 && time.Since(start) >= timeout {
 			return nil, &httpError{
@@ -89,7 +82,7 @@ func nextTicks(rule *cron.Rule, key job.Key, s *job.ScheduleSpec, after time.Tim
 		}
 		local := t.In(rule.Location())
 		zone, _ := local.Zone()
-		list = append(list, PlannedTime{
+		list = append(list, api.PlannedTime{
 			PlannedAt: job.TimeOf(t),
 			FiresAt:   job.TimeOf(t.Add(cron.Jitter(string(key), t, s.Jitter.Duration()))),
 			Local:     local.Format(time.RFC3339),

@@ -10,23 +10,12 @@ import (
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/internal/due"
 )
-
-// Schedule is a schedule: its definition, where it stands, and what that means.
-type Schedule struct {
-	job.Schedule
-	// State is a word of scheduleStates.
-	State string `json:"state" doc:"active; paused; or ended, when no tick is left." enum:"active,paused,ended"`
-	// NextAt takes the place of the row's, which doesn't know of pauses.
-	NextAt job.Time `json:"next_at,omitempty,omitzero" doc:"The planned time of the next tick; absent when there is none, and while it is paused without an end."`
-	// Summary is empty when this version cannot read the expressions.
-	Summary  string   `json:"summary" doc:"When it fires, in plain words."`
-	Warnings []string `json:"warnings,omitempty" doc:"What you should know before you rely on it. Lists leave it out."`
-}
 
 // scheduleResource is all of the API that is about schedules.
 func (a *API) scheduleResource() resource {
@@ -87,7 +76,7 @@ func (a *API) scheduleResource() resource {
 				"paused":  "Fell into a pause.",
 				"unknown": "May have been executed by the agent of a local schedule, or not.",
 			},
-			"TickEntry": {
+			"Tick": {
 				"seq":        "Numbers the entries of one schedule.",
 				"planned_at": "The planned time, the first one of several.",
 				"through":    "The last one of several in a row.",
@@ -114,13 +103,13 @@ func scheduleIfMatchParam() param {
 
 // requestIDParam is the header that makes a repeated request happen once.
 func scheduleResponses(doc string) []responseSpec {
-	return []responseSpec{{status: http.StatusOK, doc: doc, body: typeOf[Schedule]()}}
+	return []responseSpec{{status: http.StatusOK, doc: doc, body: typeOf[api.Schedule]()}}
 }
 
 func (a *API) scheduleWriteRoutes() []route {
 	put := []responseSpec{
-		{status: http.StatusOK, doc: "It was there and is now as the body says. ETag begins with its revision.", body: typeOf[Schedule]()},
-		{status: http.StatusCreated, doc: "It was made.", body: typeOf[Schedule]()},
+		{status: http.StatusOK, doc: "It was there and is now as the body says. ETag begins with its revision.", body: typeOf[api.Schedule]()},
+		{status: http.StatusCreated, doc: "It was made.", body: typeOf[api.Schedule]()},
 	}
 	refusals := []int{http.StatusBadRequest, http.StatusPreconditionFailed, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType}
 	return []route{
@@ -133,7 +122,7 @@ func (a *API) scheduleWriteRoutes() []route {
 				{name: "If-None-Match", in: "header", kind: "string", doc: "* creates only: a schedule that is there already is left as it is.", enum: []string{"*"}},
 				requestIDParam(),
 			},
-			body: typeOf[ScheduleBody](), responses: put, errorStatuses: refusals,
+			body: typeOf[api.ScheduleDefinition](), responses: put, errorStatuses: refusals,
 			curl:   `-X PUT $ORRERY/v1/schedules/nightly --json '{"expressions":"0 3 * * *","timezone":"Europe/Berlin","template":{"type":"report"}}'`,
 			handle: a.putSchedule,
 		},
@@ -173,8 +162,8 @@ func scheduleState(row *job.Schedule) string {
 }
 
 // scheduleView makes the public form of a row. With warn it says what to look out for.
-func (a *API) scheduleView(row *job.Schedule, now job.Time, warn bool) *Schedule {
-	s := &Schedule{Schedule: *row, State: scheduleState(row), NextAt: row.Next}
+func (a *API) scheduleView(row *job.Schedule, now job.Time, warn bool) *api.Schedule {
+	s := &api.Schedule{Schedule: *row, State: scheduleState(row), NextAt: row.Next}
 	// As its next job has them.
 	defaults := a.typeDefaults(row.Namespace, row.Template.Type)
 	s.Template.Spec = row.Template.WithDefaults(defaults)

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 )
@@ -25,9 +26,9 @@ func (b *testAPI) patch(target, body string, headers ...string) *testResponse {
 	return b.send(http.MethodPatch, target, body, headers...)
 }
 
-func (r *testResponse) schedule() *Schedule {
+func (r *testResponse) schedule() *api.Schedule {
 	r.t.Helper()
-	s := new(Schedule)
+	s := new(api.Schedule)
 	r.decode(s)
 	return s
 }
@@ -348,7 +349,7 @@ func TestDeleteSchedule(t *testing.T) {
 	b.send("DELETE", "/v1/schedules/s", "").problem(404, "schedule_not_found")
 	b.send("DELETE", "/v1/schedules/s", "", "If-Match", tag).problem(404, "schedule_not_found")
 	b.get("/v1/schedules/s/ticks").problem(404, "schedule_not_found")
-	var jobs JobList
+	var jobs api.JobList
 	b.get("/v1/jobs?schedule=s&consistency=linearizable").wantStatus(200).decode(&jobs)
 	if len(jobs.Jobs) != 1 {
 		t.Errorf("%d jobs are left", len(jobs.Jobs))

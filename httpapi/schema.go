@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"reflect"
 	"strings"
+	"time"
 
 	"github.com/danielgtaylor/huma/v2"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 )
 
@@ -102,26 +104,31 @@ func enumSchema(names []string) *huma.Schema {
 // newSchemaRegistry returns a registry of schemas that knows the types of package job, those of
 // resources included.
 func newSchemaRegistry(resources []resource) huma.Registry {
-	submission, template := submissionStruct(false), submissionStruct(true)
+	template := templateStruct()
 	reg := huma.NewMapRegistry("#/components/schemas/", func(t reflect.Type, hint string) string {
 		switch t {
-		case submission:
-			return typeOf[Submission]().Name()
 		case template:
-			return typeOf[ScheduleTemplate]().Name()
+			return typeOf[api.ScheduleTemplate]().Name()
 		case typeOf[job.Pause](), typeOf[*job.Pause]():
-			return "Paused" // Pause is the body of a request
+			return "Paused"
 		}
 		return huma.DefaultSchemaNamer(t, hint)
 	})
 	for from, to := range map[reflect.Type]reflect.Type{
-		typeOf[Submission]():       submission,
-		typeOf[ScheduleTemplate](): template,
+		typeOf[api.ScheduleTemplate](): template,
 
 		typeOf[job.JSON]():     typeOf[anyJSON](),
 		typeOf[job.Time]():     typeOf[timestampSchema](),
 		typeOf[job.Duration](): typeOf[durationSchema](),
 		typeOf[job.Labels]():   typeOf[labelsSchema](),
+
+		typeOf[time.Time]():           typeOf[timestampSchema](),
+		typeOf[time.Duration]():       typeOf[durationSchema](),
+		typeOf[api.Expressions]():     typeOf[expressionsSchema](),
+		typeOf[api.JobFilter]():       typeOf[jobFilterSchema](),
+		typeOf[api.JSONObject]():      typeOf[objectSchema](),
+		typeOf[api.PayloadSchema]():   typeOf[jsonSchemaSchema](),
+		typeOf[api.RetentionPolicy](): typeOf[retentionSchema](),
 	} {
 		reg.RegisterTypeAlias(from, to)
 	}

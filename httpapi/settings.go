@@ -8,30 +8,12 @@ import (
 	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/internal/jsonscan"
 )
-
-// Settings are the settings of the cluster.
-type Settings struct {
-	Revision  uint64    `json:"revision" doc:"Grows with each change; 0 when nothing was ever set. The ETag begins with it."`
-	UpdatedAt job.Time  `json:"updated_at,omitempty,omitzero" doc:"When something was set or reset last."`
-	UpdatedBy string    `json:"updated_by,omitempty" doc:"The name of the token with which that was done; absent when there was none."`
-	Settings  []Setting `json:"settings" doc:"All settings, by name."`
-}
-
-// Setting is one setting of the cluster.
-type Setting struct {
-	Name        string `json:"name"`
-	Value       string `json:"value" doc:"What is in force: a duration such as 1d or 15s, a size such as 64MiB, a number, or off."`
-	Default     string `json:"default"`
-	Set         bool   `json:"set" doc:"Somebody has set it; otherwise the default counts, and a later version may bring another."`
-	Unit        string `json:"unit" doc:"What the value is." enum:"duration,size,count"`
-	Range       string `json:"range" doc:"What it may be."`
-	Description string `json:"description"`
-}
 
 // settingsPatchSchema is what the OpenAPI document says of the body of PATCH.
 type settingsPatchSchema struct{}
@@ -58,7 +40,7 @@ func (a *API) settingsResource() resource {
 		tag:         "settings", doc: "What the cluster goes by, the same on every node.",
 		routes:        append(a.settingsRoutes(), a.systemLimitRoutes()...),
 		schemaAliases: map[reflect.Type]reflect.Type{typeOf[job.SettingUnit](): typeOf[settingUnitSchema]()},
-		fieldDocs: fieldDocs{"Bound": {
+		fieldDocs: fieldDocs{"SystemLimit": {
 			"name":        "What is bounded.",
 			"value":       "A number of the unit: bytes, milliseconds, or what the description says.",
 			"unit":        "What the value counts.",
@@ -69,7 +51,7 @@ func (a *API) settingsResource() resource {
 
 func (a *API) settingsRoutes() []route {
 	now := func(doc string) []responseSpec {
-		return []responseSpec{{status: http.StatusOK, doc: doc, body: typeOf[Settings]()}}
+		return []responseSpec{{status: http.StatusOK, doc: doc, body: typeOf[api.Settings]()}}
 	}
 	return []route{
 		{
@@ -112,13 +94,13 @@ func (a *API) writeSettings(w *response) error {
 	applied, _ := a.machine.Applied()
 	w.raiseIndex(applied)
 	w.setRevision(row.Rev)
-	s := &Settings{Revision: row.Rev, UpdatedAt: row.UpdatedAt, UpdatedBy: row.UpdatedBy}
+	s := &api.Settings{Revision: row.Rev, UpdatedAt: row.UpdatedAt, UpdatedBy: row.UpdatedBy}
 	for _, x := range job.AllSettings() {
 		v, set := row.Value(x.Name)
 		if !set {
 			v = x.Default
 		}
-		s.Settings = append(s.Settings, Setting{
+		s.Settings = append(s.Settings, api.Setting{
 			Name: x.Name, Value: x.Format(v), Default: x.Format(x.Default), Set: set,
 			Unit: x.Unit.String(), Range: x.Range(), Description: x.Doc,
 		})

@@ -5,13 +5,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 )
 
 // setting returns one setting of an answer.
-func (r *testResponse) setting(name string) (Settings, Setting) {
+func (r *testResponse) setting(name string) (api.Settings, api.Setting) {
 	r.t.Helper()
-	var all Settings
+	var all api.Settings
 	r.decode(&all)
 	for _, x := range all.Settings {
 		if x.Name == name {
@@ -19,7 +20,7 @@ func (r *testResponse) setting(name string) (Settings, Setting) {
 		}
 	}
 	r.t.Fatalf("no %s in %s", name, r.body)
-	return all, Setting{}
+	return all, api.Setting{}
 }
 
 func TestSettings(t *testing.T) {

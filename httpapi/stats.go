@@ -8,39 +8,16 @@ import (
 	"slices"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 )
 
-// QueueActivity is how many jobs have ended lately, and since when others wait.
-type QueueActivity struct {
-	OldestWaitingAt     job.Time `json:"oldest_waiting_at,omitempty,omitzero" doc:"Since when the pending job waits that has waited longest; absent when none waits, and in long lists."`
-	CompletedLastMinute int64    `json:"completed_last_minute" doc:"How many jobs have completed in a minute that ended up to ten seconds ago."`
-	FailedLastMinute    int64    `json:"failed_last_minute" doc:"How many attempts have failed or timed out in that minute."`
-}
-
-// addCounts adds up what has ended.
-func (f *QueueActivity) addCounts(x *record.TypeCounts, now job.Time) {
+// addActivity adds the recently finished jobs of x to f.
+func addActivity(f *api.QueueActivity, x *record.TypeCounts, now job.Time) {
 	f.CompletedLastMinute += record.RecentCounts(x.Completed).LastMinute(now)
 	f.FailedLastMinute += record.RecentCounts(x.Failed).LastMinute(now)
-}
-
-// TypeStats is how the jobs of a type stand.
-type TypeStats struct {
-	Type   string           `json:"type"`
-	Counts map[string]int64 `json:"counts" doc:"How many jobs there are in each state; states without any are left out."`
-	QueueActivity
-}
-
-// Stats is how the jobs of a namespace stand.
-type Stats struct {
-	Counts map[string]int64 `json:"counts" doc:"How many jobs there are in each state; states without any are left out."`
-	QueueActivity
-	Queues    int         `json:"queues" doc:"How many queues there are."`
-	Types     []TypeStats `json:"types" doc:"By type, those first of which most are waiting or running; 100 at most."`
-	MoreTypes int         `json:"more_types,omitempty" doc:"How many types are left out."`
-	Uncounted int64       `json:"uncounted,omitempty" doc:"How many jobs are in counts and in no type: those from before types were counted, and those of types beyond the 20,000th."`
 }
 
 // maxTypeStats is how many types an answer has.
@@ -55,7 +32,7 @@ func (a *API) statsResource() resource {
 			summary:   "See how the jobs stand, by type",
 			doc:       "From counters that are kept as jobs go their way: it costs the same however many jobs there are.",
 			params:    consistencyParams(),
-			responses: []responseSpec{{status: http.StatusOK, doc: "Counts, and what has ended in the last minute.", body: typeOf[Stats]()}},
+			responses: []responseSpec{{status: http.StatusOK, doc: "Counts, and what has ended in the last minute.", body: typeOf[api.Stats]()}},
 			curl:      `$ORRERY/v1/stats`,
 			handle:    a.getStats,
 		}, a.overviewRoute()},
@@ -63,11 +40,11 @@ func (a *API) statsResource() resource {
 }
 
 // countsByState are counts by the names of the states.
-func countsByState(counts *[10]int64) map[string]int64 {
-	named := map[string]int64{}
+func countsByState(counts *[10]int64) map[job.State]int64 {
+	named := map[job.State]int64{}
 	for _, s := range job.States {
 		if n := counts[s]; n != 0 {
-			named[s.String()] = n
+			named[s] = n
 		}
 	}
 	return named
@@ -81,7 +58,7 @@ func (a *API) getStats(w *response, r *http.Request, q *query) error {
 		return err
 	}
 	var counts [10]int64
-	var s Stats
+	var s api.Stats
 	seeks := &oldestJobFinder{a: a, remaining: maxAgeLookups}
 	for _, info := range a.machine.AllQueues() {
 		if info.Namespace != w.namespace {
@@ -113,7 +90,7 @@ func (a *API) getStats(w *response, r *http.Request, q *query) error {
 }
 
 // typeStats adds up the counters of types over their queues, and into a sum of all.
-func (a *API) typeStats(ctx context.Context, types []record.TypeCounts, seeks *oldestJobFinder, sum QueueActivity) (list []TypeStats, more int, _ QueueActivity) {
+func (a *API) typeStats(ctx context.Context, types []record.TypeCounts, seeks *oldestJobFinder, sum api.QueueActivity) (list []api.TypeStats, more int, _ api.QueueActivity) {
 	now := job.TimeOf(time.Now())
 	slices.SortStableFunc(types, func(a, b record.TypeCounts) int { return cmp.Compare(a.Type, b.Type) })
 	type total struct {
@@ -124,7 +101,7 @@ func (a *API) typeStats(ctx context.Context, types []record.TypeCounts, seeks *o
 	var totals []total
 	for i := range types {
 		x := &types[i]
-		sum.addCounts(x, now)
+		addActivity(&sum, x, now)
 		if i == 0 || types[i-1].Type != x.Type {
 			totals = append(totals, total{})
 		}
@@ -138,11 +115,11 @@ func (a *API) typeStats(ctx context.Context, types []record.TypeCounts, seeks *o
 		}
 	}
 	slices.SortStableFunc(totals, func(a, b total) int { return cmp.Compare(b.open, a.open) })
-	list = []TypeStats{}
+	list = []api.TypeStats{}
 	for _, t := range totals[:min(len(totals), maxTypeStats)] {
-		one := TypeStats{Type: t.from[0].Type, Counts: countsByState(&t.counts)}
+		one := api.TypeStats{Type: t.from[0].Type, Counts: countsByState(&t.counts)}
 		for i := range t.from {
-			one.addCounts(&t.from[i], now)
+			addActivity(&one.QueueActivity, &t.from[i], now)
 			one.OldestWaitingAt = earliest(one.OldestWaitingAt, seeks.ofType(ctx, &t.from[i]))
 		}
 		list = append(list, one)

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -308,12 +307,4 @@ func (a *API) streamSubscription(ctx context.Context, s *stream, sub subscriptio
 			last = events[n-1].ID.String()
 		}
 	}
-}
-
-// escapeNewlines keeps a line of plain text on one line.
-func escapeNewlines(s string) string {
-	if !strings.ContainsAny(s, "\r\n") {
-		return s
-	}
-	return strings.NewReplacer("\r\n", "\\n", "\n", "\\n", "\r", "\\r").Replace(s)
 }

@@ -17,6 +17,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/token"
@@ -106,7 +107,7 @@ func TestEventsPage(t *testing.T) {
 	b.finish(id, b.dispatch(id), job.Completed)
 	types := func(target string) (got []string, next string) {
 		t.Helper()
-		var list EventList
+		var list api.EventList
 		b.get(target).wantStatus(200).decode(&list)
 		for _, e := range list.Events {
 			got = append(got, e.Type.String())
@@ -163,7 +164,7 @@ func TestEventsTrimmed(t *testing.T) {
 	if p.Hint == "" {
 		t.Errorf("%+v", p)
 	}
-	var list EventList
+	var list api.EventList
 	b.get("/v1/events").wantStatus(200).decode(&list)
 	if len(list.Events) != 1 {
 		t.Errorf("%+v", list)
@@ -289,7 +290,7 @@ func TestJobEvents(t *testing.T) {
 	if _, ok := l.next(); ok {
 		t.Error("the stream goes on")
 	}
-	var list JobEvents
+	var list api.JobEvents
 	b.get(fmt.Sprintf("/v1/jobs/%d/events", id)).wantStatus(200).decode(&list)
 	if len(list.Events) != 3 {
 		t.Errorf("%+v", list)

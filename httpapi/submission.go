@@ -8,16 +8,6 @@ import (
 	"github.com/orrery-io/orrery/internal/jsonscan"
 )
 
-// RetryPolicy is what the OpenAPI document says of job.Retry.
-type RetryPolicy struct {
-	Backoff    string           `json:"backoff,omitempty" doc:"How the delay grows." enum:"exponential,linear,fixed,list" default:"exponential"`
-	Initial    durationSchema   `json:"initial,omitzero" doc:"The first delay; 1s by default."`
-	Max        durationSchema   `json:"max,omitzero" doc:"The longest delay; 10m by default."`
-	Multiplier float64          `json:"multiplier,omitempty" doc:"Of exponential; 2 by default." minimum:"1" maximum:"100"`
-	Delays     []durationSchema `json:"delays,omitzero" doc:"Of list: the delay before each attempt; the last one repeats." maxItems:"100"`
-	NoJitter   bool             `json:"no_jitter,omitempty" doc:"Switches the jitter (±25 %) off."`
-}
-
 var retryFields = [...]string{"backoff", "initial", "max", "multiplier", "delays", "no_jitter"}
 
 // submission is a decoded body, before the clock has been asked.

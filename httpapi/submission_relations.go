@@ -17,28 +17,6 @@ import (
 // joinedHeader says in an answer how a submission became a part of a job that was there.
 const joinedHeader = "Orrery-Joined"
 
-// UniquePolicy is what the OpenAPI document says of job.Unique.
-type UniquePolicy struct {
-	By         []string       `json:"by,omitempty" doc:"The parts by which two jobs are the same, besides the type: payload (what an absent list means), queue, tags, JSON pointers into the payload such as /customer/id, or type for nothing else." maxItems:"16"`
-	States     []string       `json:"states,omitempty" doc:"The states in which the job is in the way of others; all in which it has not ended by default. Finished jobs don't count unless they are named." enum:"scheduled,pending,dispatched,running,completed,failed,timed_out,cancelled,expired"`
-	Period     durationSchema `json:"period,omitzero" doc:"How long it is in the way instead, from its submission and whatever becomes of it. It is kept for as long."`
-	OnConflict string         `json:"on_conflict,omitempty" doc:"What becomes of a submission that is the same: the answer is the job that is there; it is refused (409, not_unique), with the id of that job; or it replaces that job while it waits, and waits for its end when an agent has it." enum:"return,reject,replace" default:"return"`
-}
-
-// DebouncePolicy is what the document says of job.Debounce.
-type DebouncePolicy struct {
-	Key     string         `json:"key,omitempty" doc:"Submissions of one type with the same key are one job." maxLength:"256"`
-	Wait    durationSchema `json:"wait" doc:"The job runs when there was no other submission for so long."`
-	MaxWait durationSchema `json:"max_wait,omitzero" doc:"It runs after so long at the latest, counted from the first submission. Without it there is no bound."`
-}
-
-// CollectPolicy is what the document says of job.Collect.
-type CollectPolicy struct {
-	Key  string         `json:"key,omitempty" doc:"Submissions of one type and queue with the same key are one job." maxLength:"256"`
-	Max  int            `json:"max,omitempty" doc:"The job runs as soon as it has so many payloads." minimum:"2" maximum:"1000" default:"100"`
-	Wait durationSchema `json:"wait" doc:"It runs after so long at the latest, counted from the first submission."`
-}
-
 // Dependencies is what the document says of job.DependsOn.
 type Dependencies struct {
 	Jobs      []job.ID `json:"jobs,omitempty" doc:"Ids of jobs that are there. A list of them may stand for the whole." maxItems:"100"`

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 )
 
@@ -30,9 +31,9 @@ func TestUnique(t *testing.T) {
 	b.post("/v1/jobs", `{"type":"echo","payload":{"a":1,"b":[3]},"unique":true}`).wantStatus(http.StatusCreated)
 	b.post("/v1/jobs", `{"type":"echo","payload":{"a":1,"b":[2]}}`).wantStatus(http.StatusCreated) // it doesn't ask
 
-	var a BatchAnswer
+	var a api.BatchResult
 	b.post("/v1/jobs/batch", `[{"type":"echo","payload":{"a":1,"b":[2]},"unique":true},{"type":"echo","payload":{"a":1,"b":[2]},"unique":{"on_conflict":"reject"}}]`).wantStatus(http.StatusOK).decode(&a)
-	if x := a.Items[0]; x.Status != http.StatusOK || x.ID != first.ID || x.Joined != "returned" {
+	if x := a.Items[0]; x.Status != http.StatusOK || x.ID != first.ID || x.Joined != job.DedupReturned {
 		t.Errorf("%+v", x)
 	}
 	if x := a.Items[1]; x.Status != http.StatusConflict || x.Problem.Job != first.ID {
@@ -156,7 +157,7 @@ func TestDependsOn(t *testing.T) {
 	if second.State != job.Scheduled || !slices.Equal(second.WaitingFor, []job.ID{first}) || second.ReadyAt != 0 {
 		t.Errorf("got %+v", second)
 	}
-	var a BatchAnswer
+	var a api.BatchResult
 	b.post("/v1/jobs/batch?atomic=true", `[{"type":"a"},{"type":"b","depends_on":{"items":[0],"on_failure":"go_on"}}]`, "Prefer", "return=representation").wantStatus(http.StatusOK).decode(&a)
 	if j := a.Items[1].Job; !slices.Equal(j.WaitingFor, []job.ID{a.Items[0].ID}) || !slices.Equal(j.DependsOn.Jobs, j.WaitingFor) || j.DependsOn.Items != nil {
 		t.Errorf("got %+v", j)
@@ -179,13 +180,13 @@ func TestDependsOn(t *testing.T) {
 func TestExplainJobRelations(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	explain := func(body string) (x Explanation) {
+	explain := func(body string) (x api.Explanation) {
 		t.Helper()
 		j := b.post("/v1/jobs", body).job()
 		b.get("/v1/jobs/" + j.ID.String() + "/explain").wantStatus(http.StatusOK).decode(&x)
 		return x
 	}
-	says := func(x Explanation, stuck bool, reason, next string) {
+	says := func(x api.Explanation, stuck bool, reason, next string) {
 		t.Helper()
 		if x.Stuck != stuck || !strings.Contains(strings.Join(x.Reasons, "; "), reason) || !strings.Contains(strings.Join(x.Next, "; "), next) {
 			t.Errorf("got %+v, want %q and %q", x, reason, next)

@@ -7,15 +7,11 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/orrery-io/orrery/agentconn"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 )
-
-// SystemLimits are the limits that nobody can change.
-type SystemLimits struct {
-	Limits []job.SystemLimit `json:"limits" doc:"By name."`
-}
 
 // settingUnitSchema is what a number counts.
 type settingUnitSchema struct{}
@@ -48,7 +44,7 @@ func (a *API) systemLimitRoutes() []route {
 		method: http.MethodGet, path: "/v1/limits/system", operationID: "getSystemLimits", tag: "settings", permission: access.View,
 		summary:   "See the limits that nobody can change",
 		doc:       "They bound the work that one request can make. What can be changed is in GET /v1/settings.",
-		responses: []responseSpec{{status: http.StatusOK, doc: "All of them.", body: typeOf[SystemLimits]()}},
+		responses: []responseSpec{{status: http.StatusOK, doc: "All of them.", body: typeOf[api.SystemLimits]()}},
 		curl:      `$ORRERY/v1/limits/system`,
 		handle: func(w *response, r *http.Request, _ *query) error {
 			if _, err := negotiate(r, mediaJSON); err != nil {
@@ -56,7 +52,7 @@ func (a *API) systemLimitRoutes() []route {
 			}
 			all := slices.Concat(job.SystemLimits(), agentconn.Limits(), fsm.Bounds(), requestLimits())
 			slices.SortFunc(all, func(a, b job.SystemLimit) int { return strings.Compare(a.Name, b.Name) })
-			return a.writeJSON(w, http.StatusOK, &SystemLimits{Limits: all})
+			return a.writeJSON(w, http.StatusOK, &api.SystemLimits{Limits: all})
 		},
 	}}
 }

@@ -6,35 +6,13 @@ import (
 	"slices"
 
 	"github.com/danielgtaylor/huma/v2"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/internal/jsonscan"
 )
-
-// Twin is what an agent should be, what it says it is, and where the two differ.
-type Twin struct {
-	job.Twin
-	Difference job.JSON `json:"difference,omitempty" doc:"What of the desired state the agent has not reported so, as a merge patch on what it reports; absent when that is nothing."`
-}
-
-// TwinList is all twins, without their states.
-type TwinList struct {
-	Twins      []TwinLine `json:"twins"`
-	NextCursor string     `json:"next_cursor,omitempty" doc:"There is more: give it as cursor."`
-}
-
-// TwinLine is a twin in a list.
-type TwinLine struct {
-	Agent    string   `json:"agent" doc:"The agent's id."`
-	Desired  uint64   `json:"desired,omitempty" doc:"The version of the desired state; absent when there is none."`
-	Reported uint64   `json:"reported,omitempty" doc:"The version of the reported state; absent when there is none."`
-	Seen     uint64   `json:"seen,omitempty" doc:"The version of the desired state that the agent had when it reported last."`
-	Differs  bool     `json:"differs" doc:"The agent has not reported all of the desired state."`
-	Error    string   `json:"error,omitempty" doc:"Why the agent could not be as desired."`
-	Changed  job.Time `json:"changed" doc:"When one of the two was changed last."`
-}
 
 // twinStateSchema is what the OpenAPI document says of a document of a twin.
 type twinStateSchema struct{}
@@ -80,7 +58,7 @@ func (a *API) twinRoutes() []route {
 			params: slices.Concat([]param{
 				{name: "differs", kind: "boolean", doc: "Only those whose agent has, or has not, reported all of its desired state."},
 			}, pageParams(), consistencyParams()),
-			responses: []responseSpec{{status: http.StatusOK, doc: "One page, by agent. The Link header with rel=next is where the next one is.", body: typeOf[TwinList]()}},
+			responses: []responseSpec{{status: http.StatusOK, doc: "One page, by agent. The Link header with rel=next is where the next one is.", body: typeOf[api.TwinList]()}},
 			curl:      `"$ORRERY/v1/twins?differs=true"`,
 			handle:    a.listTwins,
 		},
@@ -91,7 +69,7 @@ func (a *API) twinRoutes() []route {
 				"When an answer is missing the request can be repeated; what is as it should be stays. id=* takes every agent that is known.",
 			params: []param{selectorParam, {name: "dry_run", kind: "boolean", defaultValue: false, doc: "Only say which agents it would be."}, requestIDParam()},
 			body:   typeOf[twinStateSchema](), bodyTypes: []string{mediaMergePatch, mediaJSON},
-			responses:     []responseSpec{{status: http.StatusOK, doc: "Which they were.", body: typeOf[AgentActionResult]()}},
+			responses:     []responseSpec{{status: http.StatusOK, doc: "Which they were.", body: typeOf[api.AgentActionResult]()}},
 			errorStatuses: []int{http.StatusUnsupportedMediaType},
 			curl:          `-X PATCH "$ORRERY/v1/twins?selector=env=prod" --json '{"fan":{"speed":3}}'`,
 			handle:        a.bulkAgentAction(a.decodeDesiredPatch, twinsPerCommand),
@@ -100,7 +78,7 @@ func (a *API) twinRoutes() []route {
 			method: http.MethodGet, path: "/v1/agents/{id}/twin", operationID: "getTwin", tag: "twins", permission: access.View,
 			summary:       "See what an agent should be, and what it says it is",
 			params:        append(consistencyParams(), ifNoneMatchParam()),
-			responses:     []responseSpec{{status: http.StatusOK, doc: "The twin. ETag begins with the version of the desired state.", body: typeOf[Twin]()}, notModifiedResponse()},
+			responses:     []responseSpec{{status: http.StatusOK, doc: "The twin. ETag begins with the version of the desired state.", body: typeOf[api.Twin]()}, notModifiedResponse()},
 			errorStatuses: []int{http.StatusNotFound},
 			curl:          `$ORRERY/v1/agents/pump-7/twin`,
 			handle:        a.getTwin,
@@ -135,7 +113,7 @@ func (a *API) twinSideRoutes(side job.TwinSide) []route {
 		{name: "If-None-Match", in: "header", kind: "string", doc: "* only when there is no such state yet.", enum: []string{"*"}},
 		requestIDParam(),
 	}
-	answers := []responseSpec{{status: http.StatusOK, doc: "The twin as it is now. ETag begins with the version of the state that was changed.", body: typeOf[Twin]()}}
+	answers := []responseSpec{{status: http.StatusOK, doc: "The twin as it is now. ETag begins with the version of the state that was changed.", body: typeOf[api.Twin]()}}
 	refusals := []int{http.StatusPreconditionFailed, http.StatusUnsupportedMediaType}
 	return []route{
 		{
@@ -171,12 +149,12 @@ func (a *API) listTwins(w *response, r *http.Request, q *query) error {
 	if err := a.ensureFresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
-	list := TwinList{Twins: []TwinLine{}}
+	list := api.TwinList{Twins: []api.TwinSummary{}}
 	for _, t := range a.machine.Twins() {
 		if t.Namespace != w.namespace || t.Agent <= after {
 			continue
 		}
-		line := TwinLine{
+		line := api.TwinSummary{
 			Agent: t.Agent, Desired: t.Desired.Version, Reported: t.Reported.Version, Seen: t.SeenVersion,
 			Differs: t.Difference() != nil, Error: t.Error, Changed: max(t.Desired.UpdatedAt, t.Reported.UpdatedAt),
 		}
@@ -211,7 +189,7 @@ func (a *API) writeTwin(w *response, id string, side job.TwinSide) error {
 		return fsm.ErrNoTwin(id)
 	}
 	w.setRevision(t.Side(side).Version)
-	return a.writeJSON(w, http.StatusOK, &Twin{Twin: *t, Difference: t.Difference()})
+	return a.writeJSON(w, http.StatusOK, &api.Twin{Twin: *t, Difference: t.Difference()})
 }
 
 // twinUpdateHandler returns the handler that patches or replaces a state.

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/orrery-io/orrery/api"
 )
 
 // TestProblemDetailIsFirstFieldError: whoever reads only the detail knows what to change.
@@ -33,9 +35,9 @@ func TestProblemDetailIsFirstFieldError(t *testing.T) {
 	}
 }
 
-func decodeProblem(t *testing.T, r *testResponse) *Problem {
+func decodeProblem(t *testing.T, r *testResponse) *api.Problem {
 	t.Helper()
-	p := new(Problem)
+	p := new(api.Problem)
 	if err := json.Unmarshal(r.body, p); err != nil {
 		t.Fatal(err)
 	}
@@ -136,7 +138,7 @@ func TestDeepObjectQueryParameters(t *testing.T) {
 	b.post("/v1/jobs", `{"type":"x","metadata":{"env":"prod"}}`).wantStatus(201)
 	b.post("/v1/jobs", `{"type":"x","metadata":{"env":"test"}}`).wantStatus(201)
 	for _, q := range []string{"meta.env=prod", "meta[env]=prod", "meta%5Benv%5D=prod"} {
-		var list JobList
+		var list api.JobList
 		b.get("/v1/jobs?consistency=linearizable&" + q).wantStatus(200).decode(&list)
 		if len(list.Jobs) != 1 {
 			t.Errorf("%s: %d jobs", q, len(list.Jobs))

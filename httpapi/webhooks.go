@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
@@ -29,12 +30,6 @@ var errNoSecret = errors.New("this node has no secrets")
 // maxWebhookClockSkew is how old, or early, a signed time may be.
 const maxWebhookClockSkew = 5 * time.Minute
 
-// HookAnswer says which run a webhook has begun.
-type HookAnswer struct {
-	Run      job.ID `json:"run" doc:"The run."`
-	Existing bool   `json:"existing,omitempty" doc:"It had begun already: the delivery was repeated."`
-}
-
 func (a *API) webhookRoute() route {
 	return route{
 		method: http.MethodPost, path: "/v1/hooks/{name}", operationID: "receiveWebhook", tag: "runs", permission: access.Public,
@@ -48,7 +43,7 @@ func (a *API) webhookRoute() route {
 			{name: "X-Hub-Signature-256", in: "header", kind: "string", doc: "sha256= and the HMAC-SHA256 of the body in hexadecimal."},
 		},
 		body:          typeOf[job.JSON](),
-		responses:     []responseSpec{{status: http.StatusAccepted, doc: "The run was recorded.", body: typeOf[HookAnswer]()}},
+		responses:     []responseSpec{{status: http.StatusAccepted, doc: "The run was recorded.", body: typeOf[api.WebhookResult]()}},
 		errorStatuses: []int{http.StatusUnauthorized, http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
 		curl:          `$ORRERY/v1/hooks/github --json '{"ref":"refs/heads/main"}'`,
 		handle:        a.receiveWebhook,
@@ -103,7 +98,7 @@ func (a *API) receiveWebhook(w *response, r *http.Request, _ *query) error {
 	if err != nil {
 		return err
 	}
-	return a.writeJSON(w, http.StatusAccepted, &HookAnswer{Run: res.Job, Existing: res.Existing})
+	return a.writeJSON(w, http.StatusAccepted, &api.WebhookResult{Run: res.Job, Existing: res.Existing})
 }
 
 // findWebhookTrigger returns the trigger that has a webhook, and the name of its workflow; nil when none has.

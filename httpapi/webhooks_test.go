@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 )
 
@@ -31,7 +32,7 @@ func TestWebhook(t *testing.T) {
 	post().problem(http.StatusUnauthorized, "bad_signature")
 	post("X-Hub-Signature-256", "sha256=00").problem(http.StatusUnauthorized, "bad_signature")
 	hub := "sha256=" + hex.EncodeToString(hmacSHA256([]byte("hush"), []byte(body)))
-	var first, again HookAnswer
+	var first, again api.WebhookResult
 	post("X-Hub-Signature-256", hub, "X-GitHub-Delivery", "1").wantStatus(http.StatusAccepted).decode(&first)
 	post("X-Hub-Signature-256", hub, "X-GitHub-Delivery", "1").wantStatus(http.StatusAccepted).decode(&again)
 	if first.Run == 0 || again.Run != first.Run || !again.Existing {
@@ -49,12 +50,12 @@ func TestWebhook(t *testing.T) {
 		return []string{"Webhook-Id", "2", "Webhook-Timestamp", seconds, "Webhook-Signature", "v1," + base64.StdEncoding.EncodeToString(sum)}
 	}
 	post(sign(time.Now().Add(-time.Hour))...).problem(http.StatusUnauthorized, "bad_signature")
-	again = HookAnswer{}
+	again = api.WebhookResult{}
 	post(sign(time.Now())...).wantStatus(http.StatusAccepted).decode(&again)
 	if again.Run == first.Run || again.Existing {
 		t.Errorf("another delivery has begun run %+v", again)
 	}
-	var run Run
+	var run api.Run
 	b.get("/v1/runs/" + first.Run.String()).wantStatus(http.StatusOK).decode(&run)
 	if run.Cause != (job.RunCause{Kind: "webhook", Name: "hook", ID: "1"}) || string(run.RunSpec.Input) != body {
 		t.Errorf("run %+v", run)

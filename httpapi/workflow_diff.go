@@ -5,19 +5,13 @@ import (
 	"fmt"
 	"net/http"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/rogpeppe/go-internal/diff"
 )
-
-// WorkflowDiff is what two definitions of a workflow have that the other has not.
-type WorkflowDiff struct {
-	From int    `json:"from" doc:"The older version."`
-	To   int    `json:"to" doc:"The newer version."`
-	Diff string `json:"diff" doc:"The lines that differ, as diff -u writes them; empty when none do."`
-}
 
 func (a *API) workflowDiffRoute() route {
 	return route{
@@ -27,7 +21,7 @@ func (a *API) workflowDiffRoute() route {
 			{name: "from", kind: "integer", doc: "The older version; the one before by default."},
 			{name: "to", kind: "integer", doc: "The newer version; the newest by default."},
 		}, consistencyParams()...),
-		responses: []responseSpec{{status: http.StatusOK, doc: "What changed.", body: typeOf[WorkflowDiff]()}}, errorStatuses: []int{http.StatusNotFound},
+		responses: []responseSpec{{status: http.StatusOK, doc: "What changed.", body: typeOf[api.WorkflowDiff]()}}, errorStatuses: []int{http.StatusNotFound},
 		curl:   `"$ORRERY/v1/workflows/deploy-app/diff?from=1&to=3"`,
 		handle: a.diffWorkflow,
 	}
@@ -49,7 +43,7 @@ func (a *API) diffWorkflow(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return err
 	}
-	return a.writeJSON(w, http.StatusOK, &WorkflowDiff{From: from, To: to, Diff: text})
+	return a.writeJSON(w, http.StatusOK, &api.WorkflowDiff{From: from, To: to, Diff: text})
 }
 
 // diffVersions returns the unified diff between two versions of a workflow.

@@ -4,20 +4,11 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
-
-// WorkflowPlan is what a run would do.
-type WorkflowPlan struct {
-	Version int           `json:"version" doc:"That of the definition."`
-	Input   rawSchema     `json:"input,omitempty" doc:"The input with its defaults; absent when there is none."`
-	Steps   []PlannedStep `json:"steps" doc:"All steps, in the order of the definition."`
-}
-
-// PlannedStep is what can be said of a step before a run begins.
-type PlannedStep workflow.PlannedStep
 
 func (a *API) workflowPlanRoutes() []route {
 	return []route{
@@ -25,8 +16,8 @@ func (a *API) workflowPlanRoutes() []route {
 			method: http.MethodPost, path: "/v1/workflows/{name}/plan", operationID: "planRun", tag: "workflows", permission: access.View,
 			summary: "Say which steps a run would do, without beginning one",
 			doc:     "Taken that all of them succeed: what depends on what they give is told as such.",
-			body:    typeOf[RunBody](), bodyOptional: true,
-			responses:     []responseSpec{{status: http.StatusOK, doc: "What there is to say.", body: typeOf[WorkflowPlan]()}},
+			body:    typeOf[api.RunRequest](), bodyOptional: true,
+			responses:     []responseSpec{{status: http.StatusOK, doc: "What there is to say.", body: typeOf[api.WorkflowPlan]()}},
 			errorStatuses: []int{http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
 			curl:          `$ORRERY/v1/workflows/deploy-app/plan --json '{"input":{"version":"1.4.2"}}'`,
 			handle:        a.planRun,
@@ -34,13 +25,13 @@ func (a *API) workflowPlanRoutes() []route {
 		{
 			method: http.MethodGet, path: "/v1/schemas/workflow.json", operationID: "getWorkflowSchema", tag: "workflows", permission: access.View,
 			summary:   "Get the JSON Schema of definitions, for editors",
-			responses: []responseSpec{{status: http.StatusOK, doc: "The schema.", body: typeOf[rawSchema]()}},
+			responses: []responseSpec{{status: http.StatusOK, doc: "The schema.", body: typeOf[api.JSONObject]()}},
 			curl:      `$ORRERY/v1/schemas/workflow.json`,
 			handle: func(w *response, r *http.Request, _ *query) error {
 				if _, err := negotiate(r, mediaJSON); err != nil {
 					return err
 				}
-				return a.writeJSON(w, http.StatusOK, rawSchema(workflow.Schema))
+				return a.writeJSON(w, http.StatusOK, api.JSONObject(workflow.Schema))
 			},
 		},
 	}
@@ -59,11 +50,11 @@ func (a *API) planRun(w *response, r *http.Request, _ *query) error {
 	if err != nil {
 		return err
 	}
-	return a.writeJSON(w, http.StatusOK, &WorkflowPlan{Version: c.Spec.Version, Input: rawSchema(c.Spec.Input), Steps: plannedSteps(r.Context(), d, c.Spec.Input)})
+	return a.writeJSON(w, http.StatusOK, &api.WorkflowPlan{Version: c.Spec.Version, Input: api.JSONObject(c.Spec.Input), Steps: plannedSteps(r.Context(), d, c.Spec.Input)})
 }
 
 // planForInput checks an input, and returns what a run of d would do with it.
-func planForInput(ctx context.Context, d *workflow.Definition, given []byte) ([]PlannedStep, error) {
+func planForInput(ctx context.Context, d *workflow.Definition, given []byte) ([]api.PlannedStep, error) {
 	if f := checkJSON("the input", given); f != nil {
 		return nil, f
 	}
@@ -74,10 +65,10 @@ func planForInput(ctx context.Context, d *workflow.Definition, given []byte) ([]
 	return plannedSteps(ctx, d, input), nil
 }
 
-func plannedSteps(ctx context.Context, d *workflow.Definition, input job.JSON) []PlannedStep {
-	steps := []PlannedStep{}
+func plannedSteps(ctx context.Context, d *workflow.Definition, input job.JSON) []api.PlannedStep {
+	steps := []api.PlannedStep{}
 	for _, s := range d.Plan(ctx, input) {
-		steps = append(steps, PlannedStep(s))
+		steps = append(steps, api.PlannedStep(s))
 	}
 	return steps
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/internal/schema"
 )
 
@@ -16,7 +17,7 @@ func TestPlanRun(t *testing.T) {
 		{"id":"a","job":"x"},{"id":"b","if":"${{ input.n > 5 }}","job":"x"},{"id":"c","if":"${{ steps.a.output.ok }}","job":"x"}]}`).wantStatus(201)
 	var plan struct {
 		Input map[string]int
-		Steps []PlannedStep
+		Steps []api.PlannedStep
 	}
 	b.post("/v1/workflows/deploy/plan", "").wantStatus(200).decode(&plan)
 	var will []string
@@ -35,7 +36,7 @@ func TestValidateWorkflowDryRun(t *testing.T) {
 	b := newTestAPI(t)
 	const source = `{"workflow":"w","input":{"n":{"type":"integer","default":2}},"steps":[{"id":"a","if":"${{ input.n > 5 }}","job":"x"}]}`
 	for input, want := range map[string]string{`{}`: "skip", `{"n":6}`: "run"} {
-		var check struct{ Plan []PlannedStep }
+		var check struct{ Plan []api.PlannedStep }
 		b.post("/v1/workflows/validate?input="+url.QueryEscape(input), source).wantStatus(200).decode(&check)
 		if len(check.Plan) != 1 || check.Plan[0].Will != want {
 			t.Errorf("%s: %+v, want %s", input, check.Plan, want)
@@ -52,13 +53,13 @@ func TestDiffWorkflow(t *testing.T) {
 	for _, step := range []string{"one", "two", "three"} {
 		b.send(http.MethodPut, "/v1/workflows/w", "workflow: w\nsteps:\n  - job: "+step+"\n", "Content-Type", "application/yaml")
 	}
-	for query, want := range map[string]WorkflowDiff{
+	for query, want := range map[string]api.WorkflowDiff{
 		"":             {From: 2, To: 3, Diff: "-  - job: two\n+  - job: three\n"},
 		"?from=1":      {From: 1, To: 3, Diff: "-  - job: one\n+  - job: three\n"},
 		"?from=3&to=2": {From: 3, To: 2, Diff: "-  - job: three\n+  - job: two\n"},
 		"?to=1":        {From: 1, To: 1},
 	} {
-		var got WorkflowDiff
+		var got api.WorkflowDiff
 		b.get("/v1/workflows/w/diff" + query).wantStatus(200).decode(&got)
 		if got.From != want.From || got.To != want.To || !strings.Contains(got.Diff, want.Diff) || want.Diff == "" && got.Diff != "" {
 			t.Errorf("%q: %+v", query, got)
@@ -75,7 +76,7 @@ func TestWorkflowSchema(t *testing.T) {
 	if len(faults) > 0 {
 		t.Fatal(faults)
 	}
-	for _, f := range SubmissionFields() {
+	for _, f := range api.SubmissionFields() {
 		if f.NotInTemplate || f.Name == "type" || f.Name == "payload" {
 			continue
 		}

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -20,62 +21,18 @@ import (
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
-// Workflow is a workflow with one of its definitions.
-type Workflow struct {
-	job.Workflow
-	Source string         `json:"source,omitempty" doc:"The definition as it was given; lists leave it out."`
-	Input  rawSchema      `json:"input,omitempty" doc:"The JSON Schema of the input; absent when none is declared."`
-	Steps  []WorkflowStep `json:"steps,omitempty" doc:"The graph of its steps; lists leave it out."`
-}
-
-// rawSchema is a JSON Schema.
-type rawSchema []byte
-
-// MarshalJSON implements json.Marshaler.
-func (s rawSchema) MarshalJSON() ([]byte, error) { return s, nil }
+// objectSchema is any JSON object.
+type objectSchema struct{}
 
 // Schema implements huma.SchemaProvider.
-func (rawSchema) Schema(huma.Registry) *huma.Schema {
+func (objectSchema) Schema(huma.Registry) *huma.Schema {
 	return &huma.Schema{Type: huma.TypeObject, AdditionalProperties: true}
 }
 
-// WorkflowList is a page of workflows, by name.
-type WorkflowList struct {
-	Workflows  []*Workflow `json:"workflows"`
-	NextCursor string      `json:"next_cursor,omitempty" doc:"Where the next page begins; absent on the last one."`
-}
-
-// WorkflowVersions are the definitions that a workflow has had.
-type WorkflowVersions struct {
-	Versions []*job.WorkflowVersion `json:"versions" doc:"Newest first."`
-}
-
-// WorkflowCheck is what can be said of a definition.
-type WorkflowCheck struct {
-	Valid    bool              `json:"valid" doc:"Whether it can be set."`
-	Problems []WorkflowProblem `json:"problems" doc:"What is wrong with it, and where."`
-	Steps    []WorkflowStep    `json:"steps,omitempty" doc:"The graph of its steps, if it is valid."`
-	Plan     []PlannedStep     `json:"plan,omitempty" doc:"Which steps a run would do, if it is valid and the parameter input was given."`
-	Input    rawSchema         `json:"input,omitempty" doc:"The JSON Schema of the input; absent when none is declared."`
-}
-
-// WorkflowStep is one step in the graph of a definition.
-type WorkflowStep workflow.Node
-
-// WorkflowProblem is something that is wrong with a definition.
-type WorkflowProblem workflow.Problem
-
-func stepGraph(d *workflow.Definition) (steps []WorkflowStep) {
-	for _, n := range d.Graph() {
-		steps = append(steps, WorkflowStep(n))
-	}
-	return steps
-}
-
-func workflowProblems(problems []workflow.Problem) []WorkflowProblem {
-	list := make([]WorkflowProblem, len(problems))
+func workflowProblems(problems []workflow.Problem) []api.WorkflowProblem {
+	list := make([]api.WorkflowProblem, len(problems))
 	for i, p := range problems {
-		list[i] = WorkflowProblem(p)
+		list[i] = api.WorkflowProblem(p)
 	}
 	return list
 }
@@ -141,7 +98,7 @@ func (a *API) workflowResource() resource {
 }
 
 func (a *API) workflowReadRoutes() []route {
-	one := []responseSpec{{status: http.StatusOK, doc: "The workflow. ETag begins with its revision.", body: typeOf[Workflow]()}}
+	one := []responseSpec{{status: http.StatusOK, doc: "The workflow. ETag begins with its revision.", body: typeOf[api.Workflow]()}}
 	return []route{
 		{
 			method: http.MethodGet, path: "/v1/workflows", operationID: "listWorkflows", tag: "workflows", permission: access.View,
@@ -149,7 +106,7 @@ func (a *API) workflowReadRoutes() []route {
 			params: slices.Concat([]param{
 				{name: "prefix", kind: "string", doc: "Only workflows whose name begins so."},
 			}, pageParams(), consistencyParams()),
-			responses: []responseSpec{{status: http.StatusOK, doc: "One page. The Link header with rel=next is where the next one is.", body: typeOf[WorkflowList]()}},
+			responses: []responseSpec{{status: http.StatusOK, doc: "One page. The Link header with rel=next is where the next one is.", body: typeOf[api.WorkflowList]()}},
 			curl:      `$ORRERY/v1/workflows`,
 			handle:    a.listWorkflows,
 		},
@@ -167,7 +124,7 @@ func (a *API) workflowReadRoutes() []route {
 			method: http.MethodGet, path: "/v1/workflows/{name}/versions", operationID: "listWorkflowVersions", tag: "workflows", permission: access.View,
 			summary:   "List the definitions that a workflow has had",
 			params:    consistencyParams(),
-			responses: []responseSpec{{status: http.StatusOK, doc: "The newest hundred.", body: typeOf[WorkflowVersions]()}}, errorStatuses: []int{http.StatusNotFound},
+			responses: []responseSpec{{status: http.StatusOK, doc: "The newest hundred.", body: typeOf[api.WorkflowVersions]()}}, errorStatuses: []int{http.StatusNotFound},
 			curl:   `$ORRERY/v1/workflows/deploy-app/versions`,
 			handle: a.listVersions,
 		},
@@ -177,7 +134,7 @@ func (a *API) workflowReadRoutes() []route {
 			params:        []param{{name: "input", kind: "string", doc: "The input of a run as JSON, for a dry run of the definition."}},
 			body:          typeOf[definitionSchema](),
 			bodyTypes:     definitionMediaTypes,
-			responses:     []responseSpec{{status: http.StatusOK, doc: "What there is to say.", body: typeOf[WorkflowCheck]()}},
+			responses:     []responseSpec{{status: http.StatusOK, doc: "What there is to say.", body: typeOf[api.WorkflowCheck]()}},
 			errorStatuses: []int{http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
 			curl:          `$ORRERY/v1/workflows/validate -H 'Content-Type: application/yaml' --data-binary @deploy.yaml`,
 			handle:        a.validateWorkflow,
@@ -200,8 +157,8 @@ func (a *API) workflowWriteRoutes() []route {
 			},
 			body: typeOf[definitionSchema](), bodyTypes: definitionMediaTypes,
 			responses: []responseSpec{
-				{status: http.StatusCreated, doc: "There was none of this name before.", body: typeOf[Workflow]()},
-				{status: http.StatusOK, doc: "The workflow as it is now.", body: typeOf[Workflow]()},
+				{status: http.StatusCreated, doc: "There was none of this name before.", body: typeOf[api.Workflow]()},
+				{status: http.StatusOK, doc: "The workflow as it is now.", body: typeOf[api.Workflow]()},
 			},
 			errorStatuses: refusals,
 			curl:          `-X PUT $ORRERY/v1/workflows/deploy-app -H 'Content-Type: application/yaml' --data-binary @deploy.yaml`,
@@ -232,7 +189,7 @@ func (a *API) listWorkflows(w *response, r *http.Request, q *query) error {
 	if err := a.ensureFresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
-	list := WorkflowList{Workflows: []*Workflow{}}
+	list := api.WorkflowList{Workflows: []*api.Workflow{}}
 	for _, row := range a.machine.Workflows() {
 		if row.Namespace != w.namespace || row.Name <= after || !strings.HasPrefix(row.Name, prefix) {
 			continue
@@ -242,7 +199,7 @@ func (a *API) listWorkflows(w *response, r *http.Request, q *query) error {
 			setNextLink(w, r, list.NextCursor)
 			break
 		}
-		list.Workflows = append(list.Workflows, &Workflow{Workflow: *row})
+		list.Workflows = append(list.Workflows, &api.Workflow{Workflow: *row})
 	}
 	return a.writeJSON(w, http.StatusOK, &list)
 }
@@ -289,10 +246,10 @@ func (a *API) writeWorkflow(w *response, r *http.Request, status int, row *job.W
 	if err != nil {
 		return err
 	}
-	x := &Workflow{Workflow: *row, Source: string(v.Source)}
+	x := &api.Workflow{Workflow: *row, Source: string(v.Source)}
 	x.Version = version
 	if d, err := a.definitions.Get(r.Context(), row.Key(), version); err == nil {
-		x.Steps, x.Input = stepGraph(d), rawSchema(d.InputSchema())
+		x.Steps, x.Input = d.Graph(), api.JSONObject(d.InputSchema())
 	}
 	applied, _ := a.machine.Applied()
 	w.raiseIndex(applied)
@@ -305,7 +262,7 @@ func (a *API) listVersions(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return err
 	}
-	list := WorkflowVersions{Versions: []*job.WorkflowVersion{}}
+	list := api.WorkflowVersions{Versions: []*job.WorkflowVersion{}}
 	for n := row.Version; n > 0 && len(list.Versions) < 100; n = row.VersionBefore(n) {
 		v, err := a.machine.Definition(r.Context(), row.Key(), n)
 		if err != nil {
@@ -343,9 +300,9 @@ func (a *API) validateWorkflow(w *response, r *http.Request, q *query) error {
 		return err
 	}
 	d, problems := a.definitions.Parse(r.Context(), source)
-	check := WorkflowCheck{Valid: d != nil, Problems: workflowProblems(problems)}
+	check := api.WorkflowCheck{Valid: d != nil, Problems: workflowProblems(problems)}
 	if d != nil {
-		check.Steps, check.Input = stepGraph(d), rawSchema(d.InputSchema())
+		check.Steps, check.Input = d.Graph(), api.JSONObject(d.InputSchema())
 	}
 	if d != nil && dry {
 		if check.Plan, err = planForInput(r.Context(), d, []byte(input)); err != nil {

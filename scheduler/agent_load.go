@@ -3,27 +3,12 @@ package scheduler
 import (
 	"maps"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// AgentLoad is how busy an agent is, as the leader knows at this moment. It is not
-// recorded anywhere.
-type AgentLoad struct {
-	Connected bool     `json:"connected"`
-	Session   string   `json:"session,omitempty"`
-	Node      string   `json:"node,omitempty"`
-	Since     job.Time `json:"since,omitempty,omitzero"`
-	// Held is what the agent has; Waiting how much of it is in the agent's own
-	// queue, by its last heartbeat.
-	Held    int `json:"held"`
-	Waiting int `json:"waiting"`
-	// Credit is how much more it would be given now: with prefetch, more than it has slots.
-	Credit int `json:"credit"`
-	// HeldBack is why that is less than its slots; absent otherwise.
-	HeldBack      *HeldBack          `json:"held_back,omitempty"`
-	LastHeartbeat job.Time           `json:"last_heartbeat,omitempty,omitzero"`
-	Gauges        map[string]float64 `json:"gauges,omitempty"`
-}
+// AgentLoad is defined in package api.
+type AgentLoad = api.AgentLoad
 
 // currentTerm returns the term in which this node takes the decisions, nil when it
 // does not.

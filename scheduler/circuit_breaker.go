@@ -3,6 +3,7 @@ package scheduler
 import (
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/scheduler/internal/timerq"
@@ -113,16 +114,8 @@ func (x *circuitBreaker) tripped() bool { return x.trips > 0 }
 // expire implements expirer: the agent is tried again.
 func (x *circuitBreaker) expire(t *term, _ time.Duration, _ *effects) { t.updateCredit(x.agent) }
 
-// HeldBack is why an agent gets less than it has slots.
-type HeldBack struct {
-	// Reason is what it did last with a job: unacknowledged, rejected or lost.
-	Reason string `json:"reason"`
-	// Failures counts the jobs in a row that it did not take.
-	Failures int `json:"failures"`
-	// Window is how many it is given beside those that it executes, from Until on.
-	Window int      `json:"window"`
-	Until  job.Time `json:"until,omitempty,omitzero"`
-}
+// HeldBack is defined in package api.
+type HeldBack = api.HeldBack
 
 // heldBackStatus returns why an agent is held back, nil when it is not.
 func (t *term) heldBackStatus(a *agent) *HeldBack {

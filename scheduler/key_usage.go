@@ -6,35 +6,15 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// KeyUse is what is going on with a key that jobs share, as the leader knows at this moment.
-type KeyUse struct {
-	Key string `json:"key"`
-	// Concurrency and Rate are in force: what is declared for the key, else what the newest
-	// jobs say. Zero and nil are none.
-	Concurrency int            `json:"concurrency,omitempty"`
-	Rate        *job.RateLimit `json:"rate,omitempty"`
-	// Running are the units that count against its concurrency.
-	Running int `json:"running,omitempty"`
-	// Waiting are jobs that wait because one of its limits is full; More means that there
-	// are others, which nobody has counted.
-	Waiting int  `json:"waiting,omitempty"`
-	More    bool `json:"more,omitempty"`
-	// StartsIn is when the next job may start, by its rate; zero is now.
-	StartsIn job.Duration `json:"starts_in,omitempty"`
-	// Turns has what there is to know of it as a fairness key, by queue.
-	Turns []TenantUse `json:"turns,omitempty"`
-}
+// KeyUse is defined in package api.
+type KeyUse = api.KeyUse
 
-// TenantUse is how a tenant stands among those of a queue.
-type TenantUse struct {
-	Queue  string `json:"queue"`
-	Weight int    `json:"weight"`
-	// Jobs is how many of its jobs agents have.
-	Jobs int `json:"jobs"`
-}
+// TenantUse is defined in package api.
+type TenantUse = api.TenantUse
 
 // KeyUsage returns the keys of a namespace that begin with prefix and that jobs name which
 // run or wait: up to most of them, those first for which most jobs wait and run. all is how
@@ -78,7 +58,7 @@ func (x *limiters) collectUsage(namespace, prefix string, use func(name string) 
 		if u := find(key); u != nil {
 			u.Concurrency = cmp.Or(c.declared, c.requested)
 			u.Running += c.running + c.reserved
-			u.addWaiting(&c.waiters)
+			addWaiting(u, &c.waiters)
 		}
 	}
 	for key, m := range x.rates {
@@ -86,7 +66,7 @@ func (x *limiters) collectUsage(namespace, prefix string, use func(name string) 
 			if u.Rate = m.declared; u.Rate == nil && m.requested.N > 0 {
 				u.Rate = new(m.requested)
 			}
-			u.addWaiting(&m.waiters)
+			addWaiting(u, &m.waiters)
 			if first := m.waiters.first(); first != nil {
 				u.StartsIn = job.DurationOf(time.Duration(max(0, m.claimOf(first.group.constraints).nextStart()-x.rateClock())) * time.Microsecond)
 			}
@@ -103,7 +83,7 @@ func (x *limiters) collectUsage(namespace, prefix string, use func(name string) 
 }
 
 // addWaiting adds the jobs of a line.
-func (u *KeyUse) addWaiting(r *fairQueue) {
+func addWaiting(u *KeyUse, r *fairQueue) {
 	for _, p := range r.lanes {
 		for _, m := range p.groups {
 			u.Waiting += m.group.window.Len()

@@ -5,20 +5,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// Turn is how a tenant of a queue stands among the others.
-type Turn struct {
-	// Tenant is a fairness key; "" stands for all jobs without one.
-	Tenant string `json:"tenant"`
-	Weight int    `json:"weight"`
-	// Running is how many of its jobs agents have.
-	Running int `json:"running"`
-	// Waiting is how many others are ready; More means that there are more than that.
-	Waiting int  `json:"waiting"`
-	More    bool `json:"more,omitempty"`
-}
+// Turn is defined in package api.
+type Turn = api.Turn
 
 // Tenants returns the tenants of a queue that have jobs which run or are ready: up to most of
 // them, in the order in which they have their turns, and those for which nothing waits last.
@@ -46,9 +38,9 @@ func (s *Scheduler) Tenants(queue job.Key, most int) (turns []Turn, all int, err
 			at.More = at.More || !g.window.Complete
 		}
 	}
-	maps.DeleteFunc(by, func(_ *tenant, at *Turn) bool { return at.Running == 0 && !at.hasWaiting() })
+	maps.DeleteFunc(by, func(_ *tenant, at *Turn) bool { return at.Running == 0 && !hasWaiting(at) })
 	list := slices.SortedFunc(maps.Keys(by), func(a, b *tenant) int {
-		switch x, y := by[a].hasWaiting(), by[b].hasWaiting(); {
+		switch x, y := hasWaiting(by[a]), hasWaiting(by[b]); {
 		case x && !y, x == y && a.before(b):
 			return -1
 		case y && !x, x == y && b.before(a):
@@ -65,4 +57,4 @@ func (s *Scheduler) Tenants(queue job.Key, most int) (turns []Turn, all int, err
 	return turns, len(list), nil
 }
 
-func (x *Turn) hasWaiting() bool { return x.Waiting > 0 || x.More }
+func hasWaiting(x *Turn) bool { return x.Waiting > 0 || x.More }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/internal/peers"
 	"github.com/orrery-io/orrery/cluster/logstore"
@@ -187,12 +188,9 @@ func (m *Manager) listMembers(ctx context.Context) ([]Member, error) {
 // selfMember is this node as a member.
 func (m *Manager) selfMember(s Server, leads bool) Member {
 	f := Follower{Server: s, Report: m.report(), LastContact: time.Now(), Alive: true}
-	return f.member().withLeader(leads)
-}
-
-func (m Member) withLeader(leader bool) Member {
-	m.Leader = leader
-	return m
+	member := f.member()
+	member.Leader = leads
+	return member
 }
 
 func (f *Follower) member() Member {
@@ -201,7 +199,7 @@ func (f *Follower) member() Member {
 		Applied: f.Report.Applied, Lag: f.Lag, Installing: f.Report.Installing, Draining: f.Report.Draining, DiskProblem: f.Report.DiskProblem,
 		Divergence: f.Report.Divergence, Stuck: f.Report.Stuck, Conflicts: f.Report.Conflicts, Memory: f.Report.Memory, State: f.state(),
 	}
-	m.Address = m.KnownAddress()
+	m.Address = KnownAddress(m.Server)
 	return m
 }
 
@@ -258,70 +256,26 @@ func (m *Manager) LocalMembers() []Member {
 	return list
 }
 
-// Server is one member of the cluster.
-type Server struct {
-	ID      string `json:"id"`
-	Address string `json:"address"`
-	Voter   bool   `json:"voter"`
-}
+// Server is defined in package api.
+type Server = api.Server
 
 // KnownAddress returns the server's address, or "" if the configuration has only a placeholder: another
 // node has taken the address, or the server has never had a cluster port.
-func (s Server) KnownAddress() string {
+func KnownAddress(s Server) string {
 	if s.Address == s.ID || strings.HasPrefix(s.Address, displacedAddress(s.ID, "")) {
 		return ""
 	}
 	return s.Address
 }
 
-// Member is one server of the cluster as the leader sees it.
-type Member struct {
-	Server
-	// Leader is true for the one that leads.
-	Leader bool `json:"leader"`
-	// HTTP is where its API is, "" while that is not known.
-	HTTP    string `json:"http,omitempty"`
-	Version string `json:"version,omitempty"`
-	// Alive is false when the leader has not heard of it for a while; LastContact is
-	// when it last has.
-	Alive       bool      `json:"alive"`
-	LastContact time.Time `json:"last_contact,omitzero"`
-	// DiskProblem says what is wrong with its disk, "" when nothing is known to be.
-	DiskProblem string `json:"trouble,omitempty"`
-	// Divergence is set while this node's state differs from another node's and no majority agrees
-	// on either. It names the log index and each node's checksum.
-	Divergence string `json:"divergence,omitempty"`
-	// Stuck is the cause while the node's write path is stuck.
-	Stuck string `json:"stuck,omitempty"`
-	// Conflicts is the node's Conflicts.List.
-	Conflicts []string `json:"conflicts,omitempty"`
-	// Stale is true when there was no leader to ask: this is what the node that was
-	// asked knows itself, and of the others it knows little.
-	Stale bool `json:"stale,omitempty"`
-	// Applied is how much of the log it has applied, Lag how many entries the leader
-	// is ahead of that.
-	Applied uint64 `json:"applied"`
-	Lag     uint64 `json:"lag"`
-	// Installing is set while it receives a copy of the database.
-	Installing *Installing `json:"installing,omitempty"`
-	// Draining is true while it gives its agents away and takes no new ones.
-	Draining bool `json:"draining,omitempty"`
-	// Memory is what it may have of it and uses; nil when it has not told.
-	Memory *Memory `json:"memory,omitempty"`
-	// State says how it stands, in one word.
-	State MemberState `json:"state"`
-}
+// Member is defined in package api.
+type Member = api.Member
 
-// Memory is how much memory a node may have, and how much of it its heap has in use, in
-// bytes. Full means that it refuses new jobs until there is less in use.
-type Memory struct {
-	Limit int64 `json:"limit"`
-	Used  int64 `json:"used"`
-	Full  bool  `json:"full,omitempty"`
-}
+// Memory is defined in package api.
+type Memory = api.Memory
 
-// MemberState is how a server stands.
-type MemberState string
+// MemberState is defined in package api.
+type MemberState = api.MemberState
 
 // The states of a member.
 const (
@@ -337,8 +291,5 @@ const (
 	MemberUnknown    MemberState = "unknown"  // there is no leader to ask
 )
 
-// Installing is how far a copy of the database has come.
-type Installing struct {
-	Bytes int64 `json:"bytes"`
-	Size  int64 `json:"size"`
-}
+// Installing is defined in package api.
+type Installing = api.SnapshotProgress

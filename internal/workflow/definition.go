@@ -1,6 +1,10 @@
 package workflow
 
-import "github.com/orrery-io/orrery/api/job"
+import (
+	"github.com/orrery-io/orrery/api/job"
+
+	"github.com/orrery-io/orrery/api"
+)
 
 // Definition is a workflow that is ready for use, by several goroutines. It never changes.
 type Definition struct {
@@ -44,40 +48,11 @@ type Concurrency struct {
 	WhenFull job.WhenFull
 }
 
-// Approval is what a step asks people for.
-type Approval struct {
-	// By are the names of those who may answer, Roles the roles; without both it is everybody who may
-	// write to the run.
-	By    []string `json:"by,omitempty"`
-	Roles []string `json:"roles,omitempty"`
-	// Count is how many have to approve.
-	Count int `json:"count"`
-	// Form is a JSON Schema of what is to be filled in; nil is nothing.
-	Form job.JSON `json:"form,omitempty"`
-}
+// Approval is defined in package api.
+type Approval = api.Approval
 
-// Node is one step in the graph of a definition.
-type Node struct {
-	ID string `json:"id"`
-	// Kind is the word that makes the step what it is, such as "job" or "parallel".
-	Kind string `json:"kind"`
-	// Name says what it does: the type of the job, the workflow, the signal.
-	Name string `json:"name,omitempty"`
-	// Needs are the steps for which it waits.
-	Needs []string `json:"needs,omitempty"`
-	// Within is the step that it is a part of, Branch which part; "" is none.
-	Within string `json:"within,omitempty"`
-	Branch string `json:"branch,omitempty"`
-	// Each means that it is done for many items, Undo that it can be undone.
-	Each bool `json:"each,omitempty"`
-	Undo bool `json:"undo,omitempty"`
-	// Finally means that it is done last, whatever became of the run.
-	Finally bool `json:"finally,omitempty"`
-	// Signal is the one for which the step waits; "" for none.
-	Signal string `json:"signal,omitempty"`
-	// Approval is what the step asks people for; nil for others.
-	Approval *Approval `json:"approval,omitempty"`
-}
+// Node is defined in package api.
+type Node = api.WorkflowStep
 
 // Options are what Parse knows from others.
 type Options struct {
@@ -89,13 +64,5 @@ type Options struct {
 	Stored bool
 }
 
-// Problem is something that is wrong with a definition.
-type Problem struct {
-	// Line and Column count from 1, in characters.
-	Line   int `json:"line"`
-	Column int `json:"column"`
-	// Path is the place in the definition: steps[2].with.
-	Path string `json:"path,omitempty"`
-	// Message is a sentence.
-	Message string `json:"message"`
-}
+// Problem is defined in package api.
+type Problem = api.WorkflowProblem

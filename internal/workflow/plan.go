@@ -3,20 +3,13 @@ package workflow
 import (
 	"context"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/budget"
 )
 
-// PlannedStep is what can be said of a step before a run begins.
-type PlannedStep struct {
-	ID string `json:"id"`
-	// Will is "run", "skip", "fail", or "maybe" when that depends on what other steps give.
-	Will string `json:"will"`
-	// Reason says why, for all but those that run.
-	Reason string `json:"reason,omitempty"`
-	// Items is for how many items it is done; zero is unknown, or one that has none.
-	Items int64 `json:"items,omitempty"`
-}
+// PlannedStep is defined in package api.
+type PlannedStep = api.PlannedStep
 
 // The verdicts, from the surest to the least.
 const (

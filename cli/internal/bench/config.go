@@ -67,7 +67,7 @@ type Config struct {
 	Agents, Slots int
 	// AllAgents has each call answered by all agents instead of one.
 	AllAgents bool
-	// SharedConnections is how many connections the callers share, each with a call on a line (client.CallLine);
+	// SharedConnections is how many connections the callers share, each with a call on a line (client.MultiplexedCall);
 	// zero has each caller send requests of its own.
 	SharedConnections int
 	// InFlight bounds, in a closed loop, how many jobs may be submitted and not

@@ -28,7 +28,7 @@ type CallConn struct {
 // NewCallConn returns a line for calls. The caller closes it.
 func (c *Client) NewCallConn() *CallConn { return &CallConn{c: c} }
 
-// callStream is one connection of a CallLine.
+// callStream is one connection of a MultiplexedCall.
 type callStream struct {
 	cancel context.CancelCauseFunc
 	wake   chan struct{} // capacity 1; there is something to send, or the end

@@ -248,7 +248,7 @@ func (n *Network) addressOf(node string) string {
 		return p.Address
 	}
 	member, _ := membership.FindServer(n.node.Status().Servers, node)
-	return cmp.Or(member.KnownAddress(), p.Address)
+	return cmp.Or(membership.KnownAddress(member), p.Address)
 }
 
 // Start passes the network's components to start, in dependency order.

@@ -20,7 +20,7 @@ export const pace = (rate) => (rate ? `${number(rate.n)} every ${rate.per}` : "â
  * @param {any} [limit]  The one that is changed.
  */
 export async function declare(limit) {
-  const body = await schemaOf("LimitBody");
+  const body = await schemaOf("LimitRequest");
   const properties = limit
     ? body.properties
     : {

@@ -29,7 +29,7 @@ export default function EditSchedule({ params }) {
   const [error, setError] = useState(/** @type {Problem | null} */ (null));
   useEffect(() => {
     const load = async () => {
-      const schemas = await Promise.all(["ScheduleBody", "ScheduleTemplate"].map(schemaOf));
+      const schemas = await Promise.all(["ScheduleDefinition", "ScheduleTemplate"].map(schemaOf));
       const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
       if (!name) return setStart({ schemas, body: { expressions: [], timezone: zone, template: {} } });
       const s = await get(path`/v1/schedules/${name}`);

@@ -1,0 +1,133 @@
+package api
+
+import (
+	"time"
+
+	jsonv2 "github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+	"github.com/go-json-experiment/json/v1"
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// encoding/json writes a time.Duration as a number of nanoseconds, but the API expects a string
+// such as "1h30m". Each request type that contains durations therefore implements json.Marshaler
+// with the options below. They also apply to the policies nested in it.
+
+var (
+	// payloadOptions behave like encoding/json, but do not escape <, > and &.
+	payloadOptions = jsonv2.JoinOptions(json.DefaultOptionsV1(), jsontext.EscapeForHTML(false), jsontext.EscapeForJS(false))
+
+	requestOptions = jsonv2.JoinOptions(payloadOptions,
+		jsonv2.WithMarshalers(jsonv2.JoinMarshalers(
+			jsonv2.MarshalToFunc(func(enc *jsontext.Encoder, d *time.Duration) error {
+				return enc.WriteToken(jsontext.String(job.DurationOf(*d).String()))
+			}),
+			// Durations in a user's payload keep their usual encoding.
+			jsonv2.MarshalFunc(func(payload *any) ([]byte, error) { return jsonv2.Marshal(*payload, payloadOptions) }),
+		)),
+		jsonv2.WithUnmarshalers(jsonv2.UnmarshalFunc(func(data []byte, d *time.Duration) error {
+			var parsed job.Duration
+			err := json.Unmarshal(data, &parsed)
+			*d = parsed.Duration()
+			return err
+		})),
+	)
+)
+
+// MarshalJSON implements json.Marshaler.
+func (s Submission) MarshalJSON() ([]byte, error) {
+	type plain Submission
+	return jsonv2.Marshal((*plain)(&s), requestOptions)
+}
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (s *Submission) UnmarshalJSON(data []byte) error {
+	type plain Submission
+	return jsonv2.Unmarshal(data, (*plain)(s), requestOptions)
+}
+
+// MarshalJSON implements json.Marshaler.
+func (d ScheduleDefinition) MarshalJSON() ([]byte, error) {
+	type plain ScheduleDefinition
+	return jsonv2.Marshal((*plain)(&d), requestOptions)
+}
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (d *ScheduleDefinition) UnmarshalJSON(data []byte) error {
+	type plain ScheduleDefinition
+	return jsonv2.Unmarshal(data, (*plain)(d), requestOptions)
+}
+
+// MarshalJSON implements json.Marshaler.
+func (d TypeDefaults) MarshalJSON() ([]byte, error) {
+	type plain TypeDefaults
+	return jsonv2.Marshal((*plain)(&d), requestOptions)
+}
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (d *TypeDefaults) UnmarshalJSON(data []byte) error {
+	type plain TypeDefaults
+	return jsonv2.Unmarshal(data, (*plain)(d), requestOptions)
+}
+
+// MarshalJSON implements json.Marshaler.
+func (r ErrorRule) MarshalJSON() ([]byte, error) {
+	type plain ErrorRule
+	return jsonv2.Marshal((*plain)(&r), requestOptions)
+}
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (r *ErrorRule) UnmarshalJSON(data []byte) error {
+	type plain ErrorRule
+	return jsonv2.Unmarshal(data, (*plain)(r), requestOptions)
+}
+
+// MarshalJSON implements json.Marshaler.
+func (p RetentionPolicy) MarshalJSON() ([]byte, error) {
+	type plain RetentionPolicy
+	return jsonv2.Marshal((*plain)(&p), requestOptions)
+}
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (p *RetentionPolicy) UnmarshalJSON(data []byte) error {
+	type plain RetentionPolicy
+	return jsonv2.Unmarshal(data, (*plain)(p), requestOptions)
+}
+
+// MarshalJSON implements json.Marshaler.
+func (p JobPatch) MarshalJSON() ([]byte, error) {
+	type plain JobPatch
+	return jsonv2.Marshal((*plain)(&p), requestOptions)
+}
+
+// MarshalJSON implements json.Marshaler.
+func (r PauseRequest) MarshalJSON() ([]byte, error) {
+	type plain PauseRequest
+	return jsonv2.Marshal((*plain)(&r), requestOptions)
+}
+
+// MarshalJSON implements json.Marshaler.
+func (r AgentStopRequest) MarshalJSON() ([]byte, error) {
+	type plain AgentStopRequest
+	return jsonv2.Marshal((*plain)(&r), requestOptions)
+}
+
+// MarshalJSON implements json.Marshaler.
+func (t ScheduleTemplate) MarshalJSON() ([]byte, error) { return Submission(t).MarshalJSON() }
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (t *ScheduleTemplate) UnmarshalJSON(data []byte) error {
+	return (*Submission)(t).UnmarshalJSON(data)
+}
+
+// MarshalJSON implements json.Marshaler. Without it, the embedded definition's method would encode
+// only the definition.
+func (r SchedulePreviewRequest) MarshalJSON() ([]byte, error) {
+	type plain ScheduleDefinition
+	return jsonv2.Marshal(&struct {
+		plain
+		Name string    `json:"name,omitempty"`
+		N    int       `json:"n,omitempty"`
+		From time.Time `json:"from,omitzero"`
+	}{plain(r.ScheduleDefinition), r.Name, r.N, r.From}, requestOptions)
+}

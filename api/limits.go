@@ -1,0 +1,51 @@
+package api
+
+import "github.com/orrery-io/orrery/api/job"
+
+// LimitRequest is the body of PUT /v1/limits/{key}.
+type LimitRequest struct {
+	Description string         `json:"description,omitempty" doc:"What it is for." maxLength:"500"`
+	Concurrency int            `json:"concurrency,omitempty" doc:"How many units may run at once; without it, what the jobs say." minimum:"1"`
+	Rate        *job.RateLimit `json:"rate,omitempty" doc:"How many units may start per time; without it, what the jobs say."`
+	Weight      int            `json:"weight,omitempty" doc:"How many turns those have whose fairness key it is, where others have one." minimum:"1" maximum:"1000"`
+}
+
+// Limit is the declaration and current usage of a concurrency, rate or fairness key.
+type Limit struct {
+	job.Limit
+	Declared bool    `json:"declared" doc:"This very key, or pattern, was declared; otherwise jobs name it."`
+	Use      *KeyUse `json:"use,omitempty" doc:"What is going on with the key, as the leader knows; absent for a pattern, for a key that no job names now, and while there is no leader."`
+}
+
+// LimitList lists declared limits and the keys that jobs currently use.
+type LimitList struct {
+	Limits []Limit `json:"limits"`
+	More   int     `json:"more,omitempty" doc:"How many keys in use are not listed; a longer prefix finds them."`
+}
+
+// KeyUse is the current usage of a limit key.
+type KeyUse struct {
+	Key string `json:"key"`
+	// Concurrency and Rate are in force: what is declared for the key, else what the newest
+	// jobs say. Zero and nil are none.
+	Concurrency int            `json:"concurrency,omitempty"`
+	Rate        *job.RateLimit `json:"rate,omitempty"`
+	// Running are the units that count against its concurrency.
+	Running int `json:"running,omitempty"`
+	// Waiting are jobs that wait because one of its limits is full; More means that there
+	// are others, which nobody has counted.
+	Waiting int  `json:"waiting,omitempty"`
+	More    bool `json:"more,omitempty"`
+	// StartsIn is when the next job may start, by its rate; zero is now.
+	StartsIn job.Duration `json:"starts_in,omitempty"`
+	// Turns has what there is to know of it as a fairness key, by queue.
+	Turns []TenantUse `json:"turns,omitempty"`
+}
+
+// TenantUse is the usage of a fairness key in one queue.
+type TenantUse struct {
+	Queue  string `json:"queue"`
+	Weight int    `json:"weight"`
+	// Jobs is how many of its jobs agents have.
+	Jobs int `json:"jobs"`
+}

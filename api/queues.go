@@ -1,0 +1,31 @@
+package api
+
+import "github.com/orrery-io/orrery/api/job"
+
+// Queue is a queue with its job counts.
+type Queue struct {
+	job.Queue
+	Counts map[job.State]int64 `json:"counts" doc:"How many jobs there are in each state; states without any are left out."`
+	QueueActivity
+	Types     []TypeStats `json:"types,omitempty" doc:"By type, those first of which most are waiting or running; 100 at most. Lists of queues leave them out."`
+	MoreTypes int         `json:"more_types,omitempty" doc:"How many types are left out."`
+	Turns     []Turn      `json:"turns,omitempty" doc:"The tenants of the queue, in the order in which they have their turns; 100 at most. Lists of queues leave them out."`
+	MoreTurns int         `json:"more_turns,omitempty" doc:"How many tenants are left out."`
+}
+
+// QueueList lists all queues, ordered by name.
+type QueueList struct {
+	Queues []Queue `json:"queues"`
+}
+
+// Turn is the status of one tenant in a queue's fair scheduling.
+type Turn struct {
+	// Tenant is a fairness key; "" stands for all jobs without one.
+	Tenant string `json:"tenant"`
+	Weight int    `json:"weight"`
+	// Running is how many of its jobs agents have.
+	Running int `json:"running"`
+	// Waiting is how many others are ready; More means that there are more than that.
+	Waiting int  `json:"waiting"`
+	More    bool `json:"more,omitempty"`
+}
