@@ -6,4 +6,4 @@ import "time"
 
 // suspended is not known here: a lease may be thought to last longer by the time
 // for which the machine sleeps.
-func totalSuspended() timeout.Duration { return 0 }
+func suspended() time.Duration { return 0 }
