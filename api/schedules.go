@@ -86,8 +86,8 @@ type Tick struct {
 
 // TickList is a page of a schedule's history, newest first.
 type TickList struct {
-	Ticks      []Tick `json:"ticks"`
-	NextCursor string `json:"next_cursor,omitempty" doc:"Where the next page begins; absent on the last one."`
+	Ticks      []*Tick `json:"ticks"`
+	NextCursor string  `json:"next_cursor,omitempty" doc:"Where the next page begins; absent on the last one."`
 }
 
 // BackfillRequest selects the past time range for which a backfill creates jobs.

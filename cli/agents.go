@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
@@ -73,9 +74,9 @@ func (a *app) listAgents(cmd *cobra.Command, selector string) error {
 	}
 	agents, err := c.SelectAgents(cmd.Context(), selector)
 	now := time.Now()
-	err = output.List[client.Agent]{
+	err = output.List[api.Agent]{
 		Header: []string{"ID", "NAME", "GROUP", "STATUS", "BUSY", "CREDIT", "QUEUES", "TYPES", "SINCE"},
-		Row: func(ag client.Agent) []any {
+		Row: func(ag api.Agent) []any {
 			return []any{
 				ag.ID, ag.Name, ag.Group, agentStatusText(ag), slotUsageText(ag), creditText(ag), strings.Join(ag.Queues, ","),
 				strings.Join(capabilityNames(ag), ","), output.FormatAge(agentStatusSince(ag), now),
@@ -90,7 +91,7 @@ func (a *app) listAgents(cmd *cobra.Command, selector string) error {
 }
 
 // warnOutdatedHandlers names the agents that handle a type in an older version than others.
-func (a *app) warnOutdatedHandlers(agents []client.Agent) {
+func (a *app) warnOutdatedHandlers(agents []api.Agent) {
 	by := make(map[string][]string)
 	for i := range agents {
 		for _, b := range agents[i].Behind {
@@ -109,7 +110,7 @@ func (a *app) warnOutdatedHandlers(agents []client.Agent) {
 }
 
 // outdatedHandlersText is what an agent handles in an older version than others.
-func outdatedHandlersText(ag client.Agent) string {
+func outdatedHandlersText(ag api.Agent) string {
 	var parts []string
 	for _, b := range ag.Behind {
 		parts = append(parts, fmt.Sprintf("%s %s, others have %s", b.Type, cmp.Or(b.Version, "without a version"), b.Newest))
@@ -126,7 +127,7 @@ func newAgentsShowCmd(a *app) *cobra.Command {
 	}
 }
 
-func (a *app) showAgent(ag *client.Agent, now time.Time) error {
+func (a *app) showAgent(ag *api.Agent, now time.Time) error {
 	return a.out.PrintFields(
 		"agent", ag.ID, "name", ag.Name, "group", ag.Group, "status", agentStatusText(*ag), "busy", slotUsageText(*ag), "credit", creditText(*ag),
 		"held back", throttleText(*ag, now),
@@ -138,7 +139,7 @@ func (a *app) showAgent(ag *client.Agent, now time.Time) error {
 	)
 }
 
-func slotUsageText(ag client.Agent) string {
+func slotUsageText(ag api.Agent) string {
 	if ag.Load == nil {
 		return fmt.Sprintf("-/%d", ag.Slots)
 	}
@@ -150,7 +151,7 @@ func slotUsageText(ag client.Agent) string {
 }
 
 // agentStatusText is the agent's status, and whether it is held back.
-func agentStatusText(ag client.Agent) string {
+func agentStatusText(ag api.Agent) string {
 	switch {
 	case ag.Order != nil && !ag.Status.Offline():
 		return job.AgentDraining.String() + ", " + ag.Order.Action.String()
@@ -190,7 +191,7 @@ func withActorAndReason(text, by, reason string) string {
 }
 
 // creditText is how many more jobs the agent would be given now.
-func creditText(ag client.Agent) string {
+func creditText(ag api.Agent) string {
 	if ag.Load == nil {
 		return ""
 	}
@@ -198,7 +199,7 @@ func creditText(ag client.Agent) string {
 }
 
 // throttleText says why an agent gets less than it has slots.
-func throttleText(ag client.Agent, now time.Time) string {
+func throttleText(ag api.Agent, now time.Time) string {
 	if ag.Load == nil || ag.Load.HeldBack == nil {
 		return ""
 	}
@@ -215,7 +216,7 @@ func throttleText(ag client.Agent, now time.Time) string {
 	return text + fmt.Sprintf("it gets %d at once beside what it executes", h.Window)
 }
 
-func capabilityNames(ag client.Agent) []string {
+func capabilityNames(ag api.Agent) []string {
 	names := make([]string, len(ag.Capabilities))
 	for i, c := range ag.Capabilities {
 		if names[i] = c.Type; c.Version != "" {
@@ -226,14 +227,14 @@ func capabilityNames(ag client.Agent) []string {
 }
 
 // agentStatusSince is when the agent came into the status that it has.
-func agentStatusSince(ag client.Agent) job.Time {
+func agentStatusSince(ag api.Agent) job.Time {
 	if ag.Status == job.AgentReady || ag.Status == job.AgentDraining || ag.DisconnectedAt == 0 {
 		return ag.ConnectedAt
 	}
 	return ag.DisconnectedAt
 }
 
-func gaugesText(l *client.AgentLoad) string {
+func gaugesText(l *api.AgentLoad) string {
 	if l == nil {
 		return ""
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
@@ -17,10 +18,10 @@ import (
 type agentAction struct {
 	use, short, long, example string
 	addFlags                  func(cmd *cobra.Command)
-	applyToOne                func(ctx context.Context, c *client.Client, id string) (*client.Agent, error)
-	applyToSelected           func(ctx context.Context, s *client.SelectedAgents) (*client.InstructedAgents, error)
+	applyToOne                func(ctx context.Context, c *client.Client, id string) (*api.Agent, error)
+	applyToSelected           func(ctx context.Context, s *client.SelectedAgents) (*api.AgentActionResult, error)
 	// resultText says what has become of an agent.
-	resultText func(ag *client.Agent) string
+	resultText func(ag *api.Agent) string
 }
 
 func newAgentActionCmd(a *app, v agentAction) *cobra.Command {
@@ -60,7 +61,7 @@ func newAgentActionCmd(a *app, v agentAction) *cobra.Command {
 	return cmd
 }
 
-func (a *app) applyToSelectedAgents(ctx context.Context, s *client.SelectedAgents, many func(context.Context, *client.SelectedAgents) (*client.InstructedAgents, error)) error {
+func (a *app) applyToSelectedAgents(ctx context.Context, s *client.SelectedAgents, many func(context.Context, *client.SelectedAgents) (*api.AgentActionResult, error)) error {
 	x, err := many(ctx, s)
 	switch {
 	case err != nil:
@@ -85,21 +86,21 @@ func newAgentsCordonCmd(a *app) *cobra.Command {
 		example: `  orrery agents cordon web-1 --reason "new disk" --for 2h
   orrery agents cordon --select 'version<2.1'`,
 		addFlags: func(cmd *cobra.Command) { f.register(cmd, "agent") },
-		applyToOne: func(ctx context.Context, c *client.Client, id string) (*client.Agent, error) {
+		applyToOne: func(ctx context.Context, c *client.Client, id string) (*api.Agent, error) {
 			end, err := until()
 			if err != nil {
 				return nil, err
 			}
 			return c.CordonAgent(ctx, id, f.reason, end)
 		},
-		applyToSelected: func(ctx context.Context, s *client.SelectedAgents) (*client.InstructedAgents, error) {
+		applyToSelected: func(ctx context.Context, s *client.SelectedAgents) (*api.AgentActionResult, error) {
 			end, err := until()
 			if err != nil {
 				return nil, err
 			}
 			return s.Cordon(ctx, f.reason, end)
 		},
-		resultText: func(ag *client.Agent) string {
+		resultText: func(ag *api.Agent) string {
 			text := "is cordoned"
 			if ag.Cordoned != nil {
 				text += untilText(ag.Cordoned.Until)
@@ -116,18 +117,18 @@ func newAgentsUncordonCmd(a *app) *cobra.Command {
 	return newAgentActionCmd(a, agentAction{
 		use: "uncordon [ID...]", short: "Give agents jobs again",
 		long: `Give agents jobs again. A shutdown or restart that was not carried out yet is called off.`,
-		applyToOne: func(ctx context.Context, c *client.Client, id string) (*client.Agent, error) {
+		applyToOne: func(ctx context.Context, c *client.Client, id string) (*api.Agent, error) {
 			return c.UncordonAgent(ctx, id)
 		},
-		applyToSelected: func(ctx context.Context, s *client.SelectedAgents) (*client.InstructedAgents, error) {
+		applyToSelected: func(ctx context.Context, s *client.SelectedAgents) (*api.AgentActionResult, error) {
 			return s.Uncordon(ctx)
 		},
-		resultText: func(*client.Agent) string { return "gets jobs again" },
+		resultText: func(*api.Agent) string { return "gets jobs again" },
 	})
 }
 
 func newAgentsOrderCmd(a *app, to job.OrderAction, short, then string) *cobra.Command {
-	var o client.AgentOrder
+	var o api.AgentStopRequest
 	return newAgentActionCmd(a, agentAction{
 		use: to.String() + " [ID...]", short: short,
 		long: short + `.
@@ -141,13 +142,13 @@ that is away is told when it comes back, unless its process has ended by then.` 
 			cmd.Flags().BoolVar(&o.Now, "now", false, "don't wait until its jobs have ended")
 			cmd.Flags().Var(flagtypes.Duration(&o.Within), "within", "wait no longer than this `duration` for the end of its jobs")
 		},
-		applyToOne: func(ctx context.Context, c *client.Client, id string) (*client.Agent, error) {
+		applyToOne: func(ctx context.Context, c *client.Client, id string) (*api.Agent, error) {
 			return c.OrderAgent(ctx, id, to, o)
 		},
-		applyToSelected: func(ctx context.Context, s *client.SelectedAgents) (*client.InstructedAgents, error) {
+		applyToSelected: func(ctx context.Context, s *client.SelectedAgents) (*api.AgentActionResult, error) {
 			return s.Order(ctx, to, o)
 		},
-		resultText: func(ag *client.Agent) string {
+		resultText: func(ag *api.Agent) string {
 			switch {
 			case ag.Order != nil && ag.Load != nil && ag.Load.Held > 0:
 				return "does so after its last job; it has " + textutil.Plural(ag.Load.Held, "job") + " left"
@@ -169,13 +170,13 @@ func newAgentsLabelCmd(a *app) *cobra.Command {
 themselves, and stay when an agent is away. KEY- removes one.`,
 		example: `  orrery agents label web-1 env=prod canary-
   orrery agents label --select group=web tier=front`,
-		applyToOne: func(ctx context.Context, c *client.Client, id string) (*client.Agent, error) {
+		applyToOne: func(ctx context.Context, c *client.Client, id string) (*api.Agent, error) {
 			return c.LabelAgent(ctx, id, labels)
 		},
-		applyToSelected: func(ctx context.Context, s *client.SelectedAgents) (*client.InstructedAgents, error) {
+		applyToSelected: func(ctx context.Context, s *client.SelectedAgents) (*api.AgentActionResult, error) {
 			return s.Label(ctx, labels)
 		},
-		resultText: func(ag *client.Agent) string { return "has the labels " + labelsText(ag.AllLabels()) },
+		resultText: func(ag *api.Agent) string { return "has the labels " + labelsText(ag.AllLabels()) },
 	})
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

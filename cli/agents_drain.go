@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/textutil"
@@ -66,7 +67,7 @@ func (a *app) awaitDrained(ctx context.Context, ids []string) error {
 }
 
 // countDraining counts the agents that are to be gone, and their jobs.
-func countDraining(agents []client.Agent) (left, jobs int) {
+func countDraining(agents []api.Agent) (left, jobs int) {
 	for _, ag := range agents {
 		if ag.Order == nil || ag.Order.Action != job.OrderDrain || ag.Status.Offline() {
 			continue

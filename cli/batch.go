@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
@@ -64,9 +65,9 @@ func (a *app) listBatches(cmd *cobra.Command, opts client.BatchListOptions) erro
 	limit, now := opts.Limit, time.Now()
 	opts.Limit = output.FetchLimit(limit)
 	opts.Linearizable = true
-	return output.List[*client.Batch]{
+	return output.List[*api.Batch]{
 		Header: []string{"ID", "STATE", "JOBS", "ENDED", "BAD", "AGE", "PARENT", "DESCRIPTION"},
-		Row: func(b *client.Batch) []any {
+		Row: func(b *api.Batch) []any {
 			return []any{b.ID, b.State, b.Progress.Total, b.Progress.Ended, b.Progress.Ended - b.Jobs[job.Completed], output.FormatAge(b.CreatedAt, now), output.NumberOrEmpty(int(b.Parent)), b.Description}
 		},
 		Empty: "no batches" + filteredSuffix(cmd),
@@ -100,7 +101,7 @@ func newBatchShowCmd(a *app) *cobra.Command {
 	}
 }
 
-func (a *app) showBatch(b *client.Batch, why []string, now time.Time) error {
+func (a *app) showBatch(b *api.Batch, why []string, now time.Time) error {
 	return a.out.PrintFields(
 		"batch", b.ID,
 		"description", b.Description,
@@ -131,7 +132,7 @@ func batchStatePhrase(s job.BatchState) string {
 }
 
 // batchProgressText is how far a batch is: "45 of 100 jobs, 45 %".
-func batchProgressText(b *client.Batch) string {
+func batchProgressText(b *api.Batch) string {
 	if b.Progress.Total == 0 {
 		return "no jobs"
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
@@ -16,7 +17,7 @@ import (
 
 // batchCreateFlags are those of `batch create`.
 type batchCreateFlags struct {
-	client.BatchDefinition
+	api.BatchDefinition
 	onSuccess, onFailure, onComplete string
 	jobs                             batchInputFlags
 	wait, quiet                      bool
@@ -43,12 +44,13 @@ A callback is a type of job, or a job as JSON. It is made once.`,
 			}
 			for _, x := range []struct {
 				flag, text string
-				to         **client.Submission
+				to         **api.ScheduleTemplate
 			}{{"on-success", f.onSuccess, &f.OnSuccess}, {"on-failure", f.onFailure, &f.OnFailure}, {"on-complete", f.onComplete, &f.OnComplete}} {
-				var err error
-				if *x.to, err = parseCallback(x.flag, x.text); err != nil {
+				callback, err := parseCallback(x.flag, x.text)
+				if err != nil {
 					return err
 				}
+				*x.to = (*api.ScheduleTemplate)(callback)
 			}
 			return a.createBatch(cmd.Context(), &f, args)
 		},
@@ -69,12 +71,12 @@ A callback is a type of job, or a job as JSON. It is made once.`,
 }
 
 // parseCallback reads a job that is given as its type or as JSON; nil for none.
-func parseCallback(flag, text string) (*client.Submission, error) {
+func parseCallback(flag, text string) (*api.Submission, error) {
 	if text = strings.TrimSpace(text); text == "" {
 		return nil, nil
 	}
 	if text[0] != '{' {
-		return &client.Submission{Type: text}, nil
+		return &api.Submission{Type: text}, nil
 	}
 	s, err := parseSubmission([]byte(text))
 	if err != nil {
@@ -99,8 +101,7 @@ func (a *app) createBatch(ctx context.Context, f *batchCreateFlags, args []strin
 		return err
 	}
 	d.Open = d.Open || !from.eof
-	d.From = f.jobs.parentAttempt
-	b, err := c.CreateBatch(ctx, d)
+	b, err := c.CreateBatch(ctx, d, f.jobs.parentAttempt)
 	if err != nil {
 		return err
 	}
@@ -135,7 +136,7 @@ func (a *app) createBatch(ctx context.Context, f *batchCreateFlags, args []strin
 
 // warnStuckBatch says why a batch that was just made does not come to its end, if nothing will
 // happen to its jobs by itself.
-func (a *app) warnStuckBatch(ctx context.Context, c *client.Client, b *client.Batch) {
+func (a *app) warnStuckBatch(ctx context.Context, c *client.Client, b *api.Batch) {
 	if b.State != job.BatchRunning {
 		return
 	}
@@ -231,7 +232,7 @@ func newBatchCancelCmd(a *app) *cobra.Command {
 		Example: `  orrery batch cancel 42 --reason "wrong file"`,
 		Args:    argRange(1, -1, "the ids of batches"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.changeBatches(cmd.Context(), args, func(c *client.Client, ctx context.Context, id job.ID) (*client.Batch, error) {
+			return a.changeBatches(cmd.Context(), args, func(c *client.Client, ctx context.Context, id job.ID) (*api.Batch, error) {
 				return c.CancelBatch(ctx, id, reason)
 			})
 		},
@@ -253,7 +254,7 @@ func newBatchRmCmd(a *app) *cobra.Command {
 }
 
 // changeBatches does something to each batch in turn.
-func (a *app) changeBatches(ctx context.Context, args []string, do func(*client.Client, context.Context, job.ID) (*client.Batch, error)) error {
+func (a *app) changeBatches(ctx context.Context, args []string, do func(*client.Client, context.Context, job.ID) (*api.Batch, error)) error {
 	ids, err := parseIDs("batch", args)
 	if err != nil {
 		return err

@@ -78,7 +78,7 @@ const (
 )
 
 // nextChunk reads as many jobs as one request has.
-func (x *submissionReader) nextChunk() (jobs []client.Submission, err error) {
+func (x *submissionReader) nextChunk() (jobs []api.Submission, err error) {
 	for size := 0; !x.eof && len(jobs) < maxChunkJobs && size < maxChunkBytes; {
 		text, err := x.reader.ReadBytes('\n')
 		if x.eof = errors.Is(err, io.EOF); err != nil && !x.eof {
@@ -100,7 +100,7 @@ func (x *submissionReader) nextChunk() (jobs []client.Submission, err error) {
 }
 
 // parseLine makes a job of a line.
-func (f *batchInputFlags) parseLine(text []byte) (s client.Submission, err error) {
+func (f *batchInputFlags) parseLine(text []byte) (s api.Submission, err error) {
 	if f.jobType == "" {
 		if s, err = parseSubmission(text); err != nil && text[0] != '{' {
 			err = fmt.Errorf("%w; with --type a line is only the payload", err)
@@ -118,7 +118,7 @@ func (f *batchInputFlags) parseLine(text []byte) (s client.Submission, err error
 }
 
 // parseSubmission reads a job as JSON, and refuses fields that there are not.
-func parseSubmission(text []byte) (s client.Submission, err error) {
+func parseSubmission(text []byte) (s api.Submission, err error) {
 	var fields map[string]json.RawMessage
 	if err := json.Unmarshal(text, &fields); err != nil {
 		return s, errors.New("it is no job as JSON, such as {\"type\":\"echo\"}")

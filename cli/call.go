@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
@@ -180,12 +181,12 @@ type callPrinter struct {
 	a              *app
 	multipleAgents bool
 	isExec         bool // its output was shown as it came
-	failed         []*client.CallAnswer
+	failed         []*api.CallAnswer
 	succeeded      int
-	callEnd        client.CallEnd
+	callEnd        api.CallEnd
 }
 
-func (s *callPrinter) printPart(p *client.CallPart) {
+func (s *callPrinter) printPart(p *api.CallPart) {
 	switch {
 	case p.Answer != nil && p.Answer.Outcome != job.Completed.String():
 		s.failed = append(s.failed, p.Answer)

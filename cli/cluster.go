@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/textutil"
@@ -60,7 +62,7 @@ leader it shows what the node that was asked knows, and ends with code 1.`,
 
 // showCluster writes one line about the cluster, the table of its nodes, and a
 // sentence for each thing that is wrong.
-func (a *app) showCluster(cl *client.Cluster, now time.Time) error {
+func (a *app) showCluster(cl *api.ClusterInfo, now time.Time) error {
 	name := cl.ClusterID
 	switch {
 	case name == "" && cl.Refetching:
@@ -89,13 +91,13 @@ func (a *app) showCluster(cl *client.Cluster, now time.Time) error {
 }
 
 // knownMembers are the members, or what is known of them without the leader.
-func knownMembers(cl *client.Cluster) []client.Member {
+func knownMembers(cl *api.ClusterInfo) []api.Member {
 	if len(cl.Members) > 0 {
 		return cl.Members
 	}
-	members := make([]client.Member, len(cl.Servers))
+	members := make([]api.Member, len(cl.Servers))
 	for i, s := range cl.Servers {
-		m := client.Member{Server: s, Leader: s.ID == cl.Leader, Stale: true}
+		m := api.Member{Server: s, Leader: s.ID == cl.Leader, Stale: true}
 		if s.ID == cl.Node {
 			m.Alive, m.Applied, m.Version, m.Installing = true, cl.Applied, cl.Version, cl.Installing
 		}
@@ -104,7 +106,7 @@ func knownMembers(cl *client.Cluster) []client.Member {
 	return members
 }
 
-func membersTable(w io.Writer, members []client.Member, now time.Time) *output.Table {
+func membersTable(w io.Writer, members []api.Member, now time.Time) *output.Table {
 	t := output.NewTable(w, "ID", "ROLE", "STATE", "ADDRESS", "API", "VERSION", "APPLIED", "LAG", "MEMORY", "CONTACT")
 	t.OptionalColumns = []string{"API", "VERSION", "MEMORY", "APPLIED"}
 	for _, m := range members {
@@ -118,12 +120,12 @@ func membersTable(w io.Writer, members []client.Member, now time.Time) *output.T
 		if m.Memory != nil {
 			memory = textutil.FormatBytes(m.Memory.Used) + " of " + textutil.FormatBytes(m.Memory.Limit)
 		}
-		t.AddRow(m.ID, memberRole(m), memberState(m), m.Address, m.HTTP, m.Version, applied, lag, memory, output.FormatAge(m.LastContact, now))
+		t.AddRow(m.ID, memberRole(m), memberState(m), m.Address, m.HTTP, m.Version, applied, lag, memory, output.FormatAge(job.TimeOf(m.LastContact), now))
 	}
 	return t
 }
 
-func memberRole(m client.Member) string {
+func memberRole(m api.Member) string {
 	switch {
 	case m.Leader:
 		return "leader"
@@ -133,21 +135,21 @@ func memberRole(m client.Member) string {
 	return "joining"
 }
 
-func memberState(m client.Member) string {
+func memberState(m api.Member) string {
 	switch {
 	case m.Installing != nil:
 		return "receiving " + snapshotProgressText(m.Installing)
 	case m.State == "troubled":
 		return "in trouble"
 	case m.State != "":
-		return m.State
+		return string(m.State)
 	case m.Alive: // the node that was asked, which says no more of itself
 		return "ready"
 	}
 	return "unknown"
 }
 
-func snapshotProgressText(in *client.Installing) string {
+func snapshotProgressText(in *api.SnapshotProgress) string {
 	if in.Size <= 0 {
 		return textutil.FormatBytes(in.Bytes)
 	}
@@ -158,7 +160,7 @@ func snapshotProgressText(in *client.Installing) string {
 const lagWarningThreshold = 1000
 
 // clusterWarnings are sentences about what is wrong with the cluster, the worst first.
-func clusterWarnings(cl *client.Cluster, members []client.Member, now time.Time) []string {
+func clusterWarnings(cl *api.ClusterInfo, members []api.Member, now time.Time) []string {
 	var all []string
 	say := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
 	voters, alive, stale := 0, 0, false
@@ -201,13 +203,13 @@ func clusterWarnings(cl *client.Cluster, members []client.Member, now time.Time)
 		case m.State == "stopping":
 			say("%s is stopping", m.ID)
 		case m.State == "stopped":
-			say("%s was stopped %s ago; start it again, or take it out with `orrery cluster remove %s`", m.ID, output.FormatAge(m.LastContact, now), m.ID)
+			say("%s was stopped %s ago; start it again, or take it out with `orrery cluster remove %s`", m.ID, output.FormatAge(job.TimeOf(m.LastContact), now), m.ID)
 		case m.State == "restoring":
 			say("%s restores a backup", m.ID)
 		case m.State == "joining" && !m.Alive:
 			say("%s is joining: it has not answered yet", m.ID)
-		case !m.Alive && !m.Stale && m.LastContact != 0:
-			say("%s has been silent for %s; start it again, or take it out with `orrery cluster remove %s`", m.ID, output.FormatAge(m.LastContact, now), m.ID)
+		case !m.Alive && !m.Stale && !m.LastContact.IsZero():
+			say("%s has been silent for %s; start it again, or take it out with `orrery cluster remove %s`", m.ID, output.FormatAge(job.TimeOf(m.LastContact), now), m.ID)
 		case !m.Alive && !m.Stale:
 			say("%s has not been heard of; start it, or take it out with `orrery cluster remove %s`", m.ID, m.ID)
 		case !m.Voter && !m.Stale:
@@ -215,8 +217,8 @@ func clusterWarnings(cl *client.Cluster, members []client.Member, now time.Time)
 		case m.Lag > lagWarningThreshold:
 			say("%s is %d entries behind", m.ID, m.Lag)
 		}
-		if m.Trouble != "" {
-			say("%s: %s", m.ID, m.Trouble)
+		if m.DiskProblem != "" {
+			say("%s: %s", m.ID, m.DiskProblem)
 		}
 		if m.Stuck != "" {
 			say("the write path of %s is stuck: %s; see its log, and restart it if it does not recover", m.ID, m.Stuck)
@@ -253,7 +255,7 @@ func newClusterMembersCmd(a *app) *cobra.Command {
 				return err
 			case a.out.JSON:
 				return output.PrintJSONLines(a.out, members)
-			case slices.ContainsFunc(members, func(m client.Member) bool { return m.Stale }):
+			case slices.ContainsFunc(members, func(m api.Member) bool { return m.Stale }):
 				a.out.Notef("there is no leader to ask; this is what one node knows\n")
 			}
 			return membersTable(a.out.Stdout, members, time.Now()).Flush()
@@ -286,12 +288,12 @@ A new node can name another one itself, with --join at its start.`,
 
 // resolveMember finds the member that a person means: by its id, or by a beginning of it
 // that no other has.
-func (a *app) resolveMember(ctx context.Context, c *client.Client, text string) (client.Member, error) {
+func (a *app) resolveMember(ctx context.Context, c *client.Client, text string) (api.Member, error) {
 	cl, err := c.Cluster(ctx)
 	if err != nil {
-		return client.Member{}, err
+		return api.Member{}, err
 	}
-	var found []client.Member
+	var found []api.Member
 	for _, m := range knownMembers(cl) {
 		if m.ID == text {
 			return m, nil
@@ -304,7 +306,7 @@ func (a *app) resolveMember(ctx context.Context, c *client.Client, text string) 
 	case 1:
 		return found[0], nil
 	case 0:
-		return client.Member{}, exit.Failuref("`orrery cluster members` lists them", "no node of the cluster is called %q", output.Truncate(text, 40))
+		return api.Member{}, exit.Failuref("`orrery cluster members` lists them", "no node of the cluster is called %q", output.Truncate(text, 40))
 	}
-	return client.Member{}, exit.Failuref("give more of the id", "%q is the beginning of several: %s and %s", output.Truncate(text, 40), found[0].ID, found[1].ID)
+	return api.Member{}, exit.Failuref("give more of the id", "%q is the beginning of several: %s and %s", output.Truncate(text, 40), found[0].ID, found[1].ID)
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
@@ -49,7 +50,7 @@ A beginning of the id is enough when no other has it.`,
 	return cmd
 }
 
-func removeMemberPrompt(m client.Member) string {
+func removeMemberPrompt(m api.Member) string {
 	what := m.ID
 	if m.Address != "" {
 		what += " (" + m.Address + ")"
@@ -151,13 +152,13 @@ each. Anomalies do not change the exit code.`,
 	}
 }
 
-func (a *app) showVerification(v *client.Verification) error {
+func (a *app) showVerification(v *api.Verification) error {
 	t := a.out.NewTable("ID", "HASH AT "+fmt.Sprint(v.Index))
 	for _, id := range slices.Sorted(maps.Keys(v.Hashes)) {
 		t.AddRow(id, v.Hashes[id])
 	}
-	for _, id := range slices.Sorted(maps.Keys(v.Faults)) {
-		t.AddRow(id, v.Faults[id])
+	for _, id := range slices.Sorted(maps.Keys(v.Inconsistencies)) {
+		t.AddRow(id, v.Inconsistencies[id])
 	}
 	for _, id := range v.Missing {
 		t.AddRow(id, "no answer")
@@ -181,17 +182,17 @@ func (a *app) showVerification(v *client.Verification) error {
 }
 
 // verificationError is the error of a verification that did not show that all are equal.
-func verificationError(v *client.Verification) error {
+func verificationError(v *api.Verification) error {
 	switch {
 	case len(v.Resyncing) > 0:
 		return exit.Failuref("check the disk, keep db/quarantine-* in the data directory for a bug report, and verify again when the node is ready",
 			"diverged from the majority and now resynchronizing: %s", strings.Join(v.Resyncing, ", "))
-	case len(v.Faults) > 0 && len(v.Hashes) == 0:
+	case len(v.Inconsistencies) > 0 && len(v.Hashes) == 0:
 		return exit.Failuref("keep the data folders as they are, check the disks, and restore an earlier backup; please report this",
 			"no node that has answered has a sound database")
-	case len(v.Faults) > 0:
+	case len(v.Inconsistencies) > 0:
 		return exit.Failuref("if a majority of the nodes is healthy and agrees, stop such a node, check its disk, move its db directory aside and start it again: it gets a copy from the leader",
-			"the database of %s is not sound", textutil.Plural(len(v.Faults), "node"))
+			"the database of %s is not sound", textutil.Plural(len(v.Inconsistencies), "node"))
 	case !v.Equal:
 		return exit.Failuref("no majority agrees, so nothing was changed; keep all data directories, start any voters that are down, and verify again",
 			"the nodes do not hold the same")

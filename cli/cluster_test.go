@@ -13,10 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cluster/keyring"
-	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/rivo/uniseg"
 )
 
@@ -55,63 +54,63 @@ n-three  voter   ready  10.0.0.3:7701  http://10.0.0.3:7700  v1       90       0
 // TestClusterWarnings: what is wrong is said in sentences, and nothing else is.
 func TestClusterWarnings(t *testing.T) {
 	now := time.Now()
-	node := func(id string, change ...func(*client.Member)) client.Member {
-		m := client.Member{Server: client.Server{ID: id, Voter: true}, Alive: true, Version: "v1"}
+	node := func(id string, change ...func(*api.Member)) api.Member {
+		m := api.Member{Server: api.Server{ID: id, Voter: true}, Alive: true, Version: "v1"}
 		for _, c := range change {
 			c(&m)
 		}
 		return m
 	}
-	dead := func(m *client.Member) { m.Alive, m.LastContact = false, job.TimeOf(now.Add(-90*time.Second)) }
-	stale := func(m *client.Member) { m.Stale = true }
+	dead := func(m *api.Member) { m.Alive, m.LastContact = false, now.Add(-90*time.Second) }
+	stale := func(m *api.Member) { m.Stale = true }
 	for _, tt := range []struct {
 		name    string
-		change  func(*client.Cluster)
-		members []client.Member
+		change  func(*api.ClusterInfo)
+		members []api.Member
 		want    []string // the beginnings
 	}{
-		{"all is well", nil, []client.Member{node("a"), node("b"), node("c")}, nil},
-		{"a node alone", nil, []client.Member{node("a")}, nil},
-		{"two", nil, []client.Member{node("a"), node("b")}, []string{"a cluster of two stands the loss of neither"}},
-		{"one of three is gone", nil, []client.Member{node("a"), node("b"), node("c", dead)}, []string{
+		{"all is well", nil, []api.Member{node("a"), node("b"), node("c")}, nil},
+		{"a node alone", nil, []api.Member{node("a")}, nil},
+		{"two", nil, []api.Member{node("a"), node("b")}, []string{"a cluster of two stands the loss of neither"}},
+		{"one of three is gone", nil, []api.Member{node("a"), node("b"), node("c", dead)}, []string{
 			"one more failure loses the majority: 2 of 3 voters live, and 2 are needed",
 			"c has been silent for 90s; start it again, or take it out with `orrery cluster remove c`",
 		}},
-		{"one of five is gone", nil, []client.Member{node("a"), node("b"), node("c", dead), node("d"), node("e")}, []string{"c has been silent"}},
-		{"never heard of", nil, []client.Member{node("a"), node("b"), node("c"), node("d"), node("e", func(m *client.Member) { m.Alive = false })}, []string{"e has not been heard of"}},
-		{"no leader", func(c *client.Cluster) { c.Leader = "" }, []client.Member{node("a", stale), node("b", stale, dead), node("c", stale, dead)}, []string{
+		{"one of five is gone", nil, []api.Member{node("a"), node("b"), node("c", dead), node("d"), node("e")}, []string{"c has been silent"}},
+		{"never heard of", nil, []api.Member{node("a"), node("b"), node("c"), node("d"), node("e", func(m *api.Member) { m.Alive = false })}, []string{"e has not been heard of"}},
+		{"no leader", func(c *api.ClusterInfo) { c.Leader = "" }, []api.Member{node("a", stale), node("b", stale, dead), node("c", stale, dead)}, []string{
 			"there is no leader: nothing can be recorded until 2 of the 3 voters reach each other",
 			"when all came back with other addresses, start one again with --join",
 			"when that many are gone for good: `orrery cluster recover --help`",
 		}},
-		{"a lost database", func(c *client.Cluster) { c.Leader, c.ClusterID, c.Refetching = "", "", true }, nil, []string{
+		{"a lost database", func(c *api.ClusterInfo) { c.Leader, c.ClusterID, c.Refetching = "", "", true }, nil, []string{
 			"start the other nodes; if every node has lost its database, keep the data directories",
 		}},
-		{"the leader is not reached", func(c *client.Cluster) { c.MembersError = "n1 is not reached" }, []client.Member{node("a", stale), node("b", stale), node("c", stale)}, []string{
+		{"the leader is not reached", func(c *api.ClusterInfo) { c.MembersError = "n1 is not reached" }, []api.Member{node("a", stale), node("b", stale), node("c", stale)}, []string{
 			"the leader could not be asked; this is what node n knows: n1 is not reached",
 		}},
-		{"no cluster yet", func(c *client.Cluster) { c.ClusterID, c.Leader = "", "" }, nil, []string{"it waits for the other nodes"}},
-		{"joining and receiving", nil, []client.Member{
-			node("a"), node("b"), node("c"), node("d", func(m *client.Member) { m.Voter, m.Installing = false, &client.Installing{Bytes: 600e6, Size: 1200e6} }),
+		{"no cluster yet", func(c *api.ClusterInfo) { c.ClusterID, c.Leader = "", "" }, nil, []string{"it waits for the other nodes"}},
+		{"joining and receiving", nil, []api.Member{
+			node("a"), node("b"), node("c"), node("d", func(m *api.Member) { m.Voter, m.Installing = false, &api.SnapshotProgress{Bytes: 600e6, Size: 1200e6} }),
 		}, []string{"d receives a copy of the database: 600 MB of 1.2 GB"}},
-		{"joining", nil, []client.Member{node("a"), node("b"), node("c"), node("d", func(m *client.Member) { m.Voter = false })}, []string{"d is joining: it gets its vote"}},
-		{"joining, and not heard of yet", nil, []client.Member{node("a"), node("b"), node("c"), node("d", func(m *client.Member) {
+		{"joining", nil, []api.Member{node("a"), node("b"), node("c"), node("d", func(m *api.Member) { m.Voter = false })}, []string{"d is joining: it gets its vote"}},
+		{"joining, and not heard of yet", nil, []api.Member{node("a"), node("b"), node("c"), node("d", func(m *api.Member) {
 			m.Voter, m.Alive, m.State = false, false, "joining"
 		})}, []string{"d is joining: it has not answered yet"}},
-		{"told to stop", nil, []client.Member{node("a"), node("b"), node("c"), node("d"), node("e", func(m *client.Member) { m.State = "stopping" })}, []string{"e is stopping"}},
-		{"stopped in order", nil, []client.Member{node("a"), node("b"), node("c"), node("d"), node("e", dead, func(m *client.Member) { m.State = "stopped" })}, []string{"e was stopped 90s ago; start it again"}},
-		{"restoring", nil, []client.Member{node("a", func(m *client.Member) { m.State = "restoring" }), node("b"), node("c")}, []string{"a restores a backup"}},
-		{"behind", nil, []client.Member{node("a"), node("b"), node("c", func(m *client.Member) { m.Lag = 12345 })}, []string{"c is 12345 entries behind"}},
-		{"diverged", nil, []client.Member{node("a"), node("b"), node("c", func(m *client.Member) { m.Divergence = "rows differ" })}, []string{"c reports diverged replicas without a majority: rows differ"}},
-		{"stuck", nil, []client.Member{node("a"), node("b"), node("c", func(m *client.Member) { m.Stuck = "why" })}, []string{"the write path of c is stuck: why"}},
-		{"in trouble", nil, []client.Member{node("a"), node("b"), node("c", func(m *client.Member) { m.Trouble = "the disk is full" })}, []string{"c: the disk is full"}},
-		{"out of memory", nil, []client.Member{node("a"), node("b"), node("c", func(m *client.Member) { m.Memory = &client.Memory{Limit: 2, Used: 1, Full: true} })}, []string{"c is near the end of its memory"}},
-		{"draining, and another version", nil, []client.Member{node("a"), node("b"), node("c", func(m *client.Member) { m.Draining, m.Version = true, "v2" })}, []string{
+		{"told to stop", nil, []api.Member{node("a"), node("b"), node("c"), node("d"), node("e", func(m *api.Member) { m.State = "stopping" })}, []string{"e is stopping"}},
+		{"stopped in order", nil, []api.Member{node("a"), node("b"), node("c"), node("d"), node("e", dead, func(m *api.Member) { m.State = "stopped" })}, []string{"e was stopped 90s ago; start it again"}},
+		{"restoring", nil, []api.Member{node("a", func(m *api.Member) { m.State = "restoring" }), node("b"), node("c")}, []string{"a restores a backup"}},
+		{"behind", nil, []api.Member{node("a"), node("b"), node("c", func(m *api.Member) { m.Lag = 12345 })}, []string{"c is 12345 entries behind"}},
+		{"diverged", nil, []api.Member{node("a"), node("b"), node("c", func(m *api.Member) { m.Divergence = "rows differ" })}, []string{"c reports diverged replicas without a majority: rows differ"}},
+		{"stuck", nil, []api.Member{node("a"), node("b"), node("c", func(m *api.Member) { m.Stuck = "why" })}, []string{"the write path of c is stuck: why"}},
+		{"in trouble", nil, []api.Member{node("a"), node("b"), node("c", func(m *api.Member) { m.DiskProblem = "the disk is full" })}, []string{"c: the disk is full"}},
+		{"out of memory", nil, []api.Member{node("a"), node("b"), node("c", func(m *api.Member) { m.Memory = &api.Memory{Limit: 2, Used: 1, Full: true} })}, []string{"c is near the end of its memory"}},
+		{"draining, and another version", nil, []api.Member{node("a"), node("b"), node("c", func(m *api.Member) { m.Draining, m.Version = true, "v2" })}, []string{
 			"c is being drained", "versions differ",
 		}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			cl := &client.Cluster{ClusterID: "c", Node: "n", Leader: "a"}
+			cl := &api.ClusterInfo{ClusterID: "c", Node: "n", Leader: "a"}
 			if tt.change != nil {
 				tt.change(cl)
 			}
@@ -386,9 +385,9 @@ func TestServerSettings(t *testing.T) {
 
 // The ids are what one copies into the next command.
 func TestMembersTable_narrow(t *testing.T) {
-	members := []client.Member{{
-		Server: client.Server{ID: "n-k3xq7w2abc", Address: "192.168.100.101:7701"}, HTTP: "https://192.168.100.101:7700",
-		State: "ready", Version: "v0.1.0", Applied: 1234567, Memory: &client.Memory{Used: 123e6, Limit: 19e9},
+	members := []api.Member{{
+		Server: api.Server{ID: "n-k3xq7w2abc", Address: "192.168.100.101:7701"}, HTTP: "https://192.168.100.101:7700",
+		State: "ready", Version: "v0.1.0", Applied: 1234567, Memory: &api.Memory{Used: 123e6, Limit: 19e9},
 	}}
 	for _, width := range []int{60, 80, 100} {
 		var b bytes.Buffer

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
@@ -141,14 +142,14 @@ var completeOpenRuns = completeRuns(job.RunPending, job.RunRunning, job.RunPause
 // completeRuns lists the runs in certain states.
 func completeRuns(states ...job.RunState) completer {
 	return func(ctx context.Context, c *client.Client, _ string) ([]cobra.Completion, error) {
-		return completions(c.Runs(ctx, client.RunListOptions{States: states, Limit: 50}), func(r *client.Run) cobra.Completion {
+		return completions(c.Runs(ctx, client.RunListOptions{States: states, Limit: 50}), func(r *api.Run) cobra.Completion {
 			return cobra.CompletionWithDesc(r.ID.String(), r.Workflow+", "+r.State.String())
 		})
 	}
 }
 
 func completeWorkflows(ctx context.Context, c *client.Client, _ string) ([]cobra.Completion, error) {
-	return completions(c.Workflows(ctx), func(w *client.Workflow) cobra.Completion {
+	return completions(c.Workflows(ctx), func(w *api.Workflow) cobra.Completion {
 		return cobra.CompletionWithDesc(w.Name, w.Description)
 	})
 }
@@ -157,7 +158,7 @@ func completeWorkflows(ctx context.Context, c *client.Client, _ string) ([]cobra
 func completeBatches(states ...job.BatchState) completer {
 	return func(ctx context.Context, c *client.Client, _ string) ([]cobra.Completion, error) {
 		opts := client.BatchListOptions{States: states, Limit: maxCompletions, PageSize: maxCompletions}
-		return completions(c.Batches(ctx, opts), func(b *client.Batch) cobra.Completion {
+		return completions(c.Batches(ctx, opts), func(b *api.Batch) cobra.Completion {
 			return cobra.CompletionWithDesc(b.ID.String(), b.State.String()+" "+b.Description)
 		})
 	}
@@ -229,7 +230,7 @@ func completeNodes(ctx context.Context, c *client.Client, _ string) (list []cobr
 
 func completeSchedules(ctx context.Context, c *client.Client, prefix string) ([]cobra.Completion, error) {
 	opts := client.ScheduleOptions{Prefix: prefix, Limit: maxCompletions, PageSize: maxCompletions}
-	return completions(c.Schedules(ctx, opts), func(s *client.Schedule) cobra.Completion {
+	return completions(c.Schedules(ctx, opts), func(s *api.Schedule) cobra.Completion {
 		return cobra.CompletionWithDesc(s.Name, s.Summary)
 	})
 }

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
@@ -191,7 +192,7 @@ func TestFilesReplacedByPipesBlockNeitherReloadNorShutdown(t *testing.T) {
 	expect(fmt.Sprintf("%s: a pipe cannot be read again", tokens))
 	c, err := client.New(client.Config{Addr: "http://" + addr, Token: secret})
 	must(t, err)
-	_, err = c.Submit(t.Context(), client.Submission{Type: "echo"})
+	_, err = c.Submit(t.Context(), api.Submission{Type: "echo"})
 	must(t, err)
 	must(t, node.cmd.Process.Signal(syscall.SIGHUP))
 	node.terminate()

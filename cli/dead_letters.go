@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
@@ -60,7 +61,7 @@ func newDeadLsCmd(a *app) *cobra.Command {
 	return cmd
 }
 
-func (a *app) showDeadLetters(d *client.DeadLetters, now time.Time) error {
+func (a *app) showDeadLetters(d *api.DeadLetters, now time.Time) error {
 	t := a.out.NewTable("TYPE", "ERROR", "COUNT", "OLDEST", "NEWEST", "GROUP", "MESSAGE")
 	for _, g := range d.Groups {
 		t.AddRow(g.Type, g.ErrorKind, g.Count, output.FormatAge(g.Oldest, now), output.FormatAge(g.Newest, now), g.ErrorGroup, g.Message)
@@ -108,7 +109,7 @@ func (f *deadLetterFlags) register(cmd *cobra.Command) {
 func (a *app) bulkChangeDeadLetters(ctx context.Context, f *deadLetterFlags, sel client.DeadLetterSelection, done string) error {
 	b := client.Bulk{Action: f.action}
 	if f.action == job.BulkRedrive {
-		b.Set = client.Change{Payload: sel.Payload, Queue: sel.Queue}
+		b.Set = api.JobPatch{Payload: sel.Payload, Queue: sel.Queue}
 	} else {
 		f.bulk.filter = append(f.bulk.filter, "state=failed,timed_out")
 	}
@@ -153,7 +154,7 @@ func newDeadPurgeCmd(a *app) *cobra.Command {
 	return cmd
 }
 
-type deadLetterAction func(*client.Client, context.Context, client.DeadLetterSelection) (client.Affected, error)
+type deadLetterAction func(*client.Client, context.Context, client.DeadLetterSelection) (api.DeadLetterResult, error)
 
 // changeDeadLetters does something to dead letters: those with the ids given, or those
 // that the flags select, after having shown how many they are and asked.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
@@ -96,7 +97,7 @@ func (a *app) runBulkOperation(ctx context.Context, f *bulkFlags, b client.Bulk,
 }
 
 // matchedJobsText is how many jobs a preview has found, for people.
-func matchedJobsText(p *client.Preview) string {
+func matchedJobsText(p *api.OperationPreview) string {
 	if p.AtLeast {
 		return "at least " + textutil.Plural(p.Matched, "job")
 	}
@@ -108,7 +109,7 @@ func matchedJobsText(p *client.Preview) string {
 const operationPollWait = 2 * time.Second
 
 // followOperation waits for the end of an operation, and shows how far it is to a person.
-func (a *app) followOperation(ctx context.Context, c *client.Client, o *client.Operation, done string) error {
+func (a *app) followOperation(ctx context.Context, c *client.Client, o *api.Operation, done string) error {
 	id, shown := o.ID, false
 	for o.State == job.OperationRunning {
 		next, err := c.Operation(ctx, id, operationPollWait)
@@ -134,7 +135,7 @@ func (a *app) followOperation(ctx context.Context, c *client.Client, o *client.O
 }
 
 // skippedJobsText says what an operation did not change.
-func skippedJobsText(o *client.Operation) (text string) {
+func skippedJobsText(o *api.Operation) (text string) {
 	if o.Skipped > 0 {
 		text += fmt.Sprintf(", %d passed over that had changed meanwhile", o.Skipped)
 	}
@@ -146,7 +147,7 @@ func skippedJobsText(o *client.Operation) (text string) {
 
 // operationError is the error of an operation that did not do all that it was to do, nil
 // when it did.
-func operationError(o *client.Operation) error {
+func operationError(o *api.Operation) error {
 	hint := fmt.Sprintf("`orrery operation show %d` says more", o.ID)
 	switch {
 	case o.State == job.OperationCancelled:

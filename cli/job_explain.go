@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
@@ -34,7 +35,7 @@ func newJobExplainCmd(a *app) *cobra.Command {
 
 // explainSubmission says what would become of a submission. One that would be refused is an
 // error, as it would be without --explain.
-func (a *app) explainSubmission(ctx context.Context, s client.Submission) error {
+func (a *app) explainSubmission(ctx context.Context, s api.Submission) error {
 	c, err := a.newClient()
 	if err != nil {
 		return err
@@ -46,7 +47,7 @@ func (a *app) explainSubmission(ctx context.Context, s client.Submission) error 
 	case a.out.JSON:
 		return a.out.PrintJSON(x)
 	case x.Problem != nil:
-		return x.Problem
+		return client.ProblemError(x.Problem)
 	}
 	switch x.Outcome {
 	case "starts":

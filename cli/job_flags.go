@@ -70,7 +70,7 @@ func flagFor(field api.SubmissionField) submissionFlag {
 
 // register declares the flags that set fields of s, for the template of a schedule those
 // that it may have.
-func (f *jobFlags) register(cmd *cobra.Command, s *client.Submission, template bool) {
+func (f *jobFlags) register(cmd *cobra.Command, s *api.Submission, template bool) {
 	fields := map[string]any{} // pointers into s, by the names in JSON
 	for field, value := range reflect.ValueOf(s).Elem().Fields() {
 		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
@@ -105,14 +105,14 @@ func (f *jobFlags) register(cmd *cobra.Command, s *client.Submission, template b
 			flags.Var(flagtypes.Concurrency(to), x.name, x.usage)
 		case *[]job.Rate:
 			flags.Var(flagtypes.Rate(to), x.name, x.usage)
-		case **client.Unique, **client.Debounce, **client.Collect:
+		case **api.UniquePolicy, **api.DebouncePolicy, **api.CollectPolicy:
 			parts := flagtypes.NewStruct(to)
 			flags.Var(parts, x.name, x.usage)
 			_ = cmd.RegisterFlagCompletionFunc(x.name, parts.Complete)
 		case **job.DependsOn:
 			flags.Var(flagtypes.NewStruct(to), x.name, x.usage)
 		default:
-			panic(fmt.Sprintf("--%s has no field %s in client.Submission that it could set", x.name, field.Name))
+			panic(fmt.Sprintf("--%s has no field %s in api.Submission that it could set", x.name, field.Name))
 		}
 	}
 	flags.Lookup("unique").NoOptDefVal = "payload" // as without any part
@@ -120,7 +120,7 @@ func (f *jobFlags) register(cmd *cobra.Command, s *client.Submission, template b
 }
 
 // fillPayload completes what the flags alone cannot set: what the job is to work on.
-func (f *jobFlags) fillPayload(a *app, cmd *cobra.Command, s *client.Submission, args []string) error {
+func (f *jobFlags) fillPayload(a *app, cmd *cobra.Command, s *api.Submission, args []string) error {
 	dash := cmd.ArgsLenAtDash()
 	if dash >= 0 {
 		switch {

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
@@ -50,7 +51,7 @@ func (a *app) followLog(ctx context.Context, c *client.Client, id job.ID) error 
 }
 
 func (a *app) showLog(ctx context.Context, c *client.Client, id job.ID, opts client.LogOptions, raw bool) error {
-	opts.OnGap = func(cut client.LogCut) {
+	opts.OnGap = func(cut api.LogGap) {
 		a.out.Notef("… %s of %d bytes are missing here\n", textutil.Plural(cut.Lines, "line"), cut.Bytes)
 	}
 	attempt, n := 0, 0

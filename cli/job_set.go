@@ -2,7 +2,9 @@ package cli
 
 import (
 	"context"
+	"reflect"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
@@ -12,7 +14,7 @@ import (
 
 // jobChangeFlags say what becomes different about a job.
 type jobChangeFlags struct {
-	client.Change
+	api.JobPatch
 	payload string
 }
 
@@ -43,18 +45,18 @@ func newJobSetCmd(a *app) *cobra.Command {
 			if f.Payload, err = a.readPayload(cmd, f.payload); err != nil {
 				return err
 			}
-			if f.IsZero() {
+			if reflect.ValueOf(f.JobPatch).IsZero() {
 				return exit.Usagef("say what changes: --priority, --queue, --run-at or --payload")
 			}
 			if byFilter {
-				return a.runBulkOperation(cmd.Context(), &many, client.Bulk{Action: job.BulkSet, Set: f.Change}, "changed")
+				return a.runBulkOperation(cmd.Context(), &many, client.Bulk{Action: job.BulkSet, Set: f.JobPatch}, "changed")
 			}
 			var opts []client.ActionOption
 			if rev != 0 {
 				opts = append(opts, client.AtRevision(rev))
 			}
 			return a.changeJobs(cmd.Context(), args, func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
-				return c.Set(ctx, id, f.Change, opts...)
+				return c.Set(ctx, id, f.JobPatch, opts...)
 			})
 		},
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
@@ -25,7 +26,7 @@ type submitFlags struct {
 }
 
 func newJobSubmitCmd(a *app) *cobra.Command {
-	var s client.Submission
+	var s api.Submission
 	var f submitFlags
 	cmd := &cobra.Command{
 		Use:   "submit TYPE [flags] [-- ARGV...]",
@@ -93,7 +94,7 @@ docs/policies.md says what each of them promises.`,
 }
 
 // submitJob submits, and shows as much of the rest as was asked for.
-func (a *app) submitJob(ctx context.Context, s client.Submission, f submitFlags) error {
+func (a *app) submitJob(ctx context.Context, s api.Submission, f submitFlags) error {
 	c, err := a.newClient()
 	if err != nil {
 		return err
@@ -198,7 +199,7 @@ func readySuffix(j *job.Job) string {
 }
 
 // submitInterruptedError is the error of submitting a job when no node has answered.
-func submitInterruptedError(ctx context.Context, s client.Submission, err error) error {
+func submitInterruptedError(ctx context.Context, s api.Submission, err error) error {
 	if ctx.Err() == nil {
 		return err
 	}

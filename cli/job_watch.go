@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
@@ -37,7 +38,7 @@ when the job completed, and 3 when it ended in any other way.`,
 				}
 				return nil
 			}
-			var last client.JobPart
+			var last api.JobPart
 			for p, err := range c.Watch(ctx, id, opts) {
 				if err != nil {
 					return err
@@ -66,7 +67,7 @@ when the job completed, and 3 when it ended in any other way.`,
 }
 
 // showWatchEvent shows one thing that comes of a job.
-func (a *app) showWatchEvent(p *client.JobPart) error {
+func (a *app) showWatchEvent(p *api.JobPart) error {
 	switch {
 	case a.out.JSON:
 		return a.out.PrintJSONLine(p)

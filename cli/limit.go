@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
@@ -36,9 +37,9 @@ func newLimitLsCmd(a *app) *cobra.Command {
 		Args:    argRange(0, 1, "the beginning of keys"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			limits, more, err := c.Limits(ctx, strings.Join(args, ""))
-			err = output.List[client.Limit]{
+			err = output.List[api.Limit]{
 				Header: []string{"KEY", "AT ONCE", "RATE", "WEIGHT", "RUNNING", "WAITING", "DECLARED", "DESCRIPTION"},
-				Row: func(l client.Limit) []any {
+				Row: func(l api.Limit) []any {
 					running, waiting, declared := "", "", "no"
 					if l.Use != nil {
 						running, waiting = limitRunningText(l.Use), limitWaitingText(l.Use)
@@ -60,7 +61,7 @@ func newLimitLsCmd(a *app) *cobra.Command {
 }
 
 // effectiveLimits is what counts for a key.
-func effectiveLimits(l *client.Limit) (atOnce, rate string) {
+func effectiveLimits(l *api.Limit) (atOnce, rate string) {
 	n, pace := l.Concurrency, l.Rate
 	if l.Use != nil {
 		n, pace = l.Use.Concurrency, l.Use.Rate
@@ -73,7 +74,7 @@ func effectiveLimits(l *client.Limit) (atOnce, rate string) {
 
 // limitRunningText is how much of a limit is in use; of a tenant without one, how many of its jobs
 // agents have.
-func limitRunningText(u *client.KeyUse) string {
+func limitRunningText(u *api.KeyUse) string {
 	n := u.Running
 	if u.Concurrency == 0 {
 		for _, x := range u.Turns {
@@ -86,7 +87,7 @@ func limitRunningText(u *client.KeyUse) string {
 	return fmt.Sprint(n)
 }
 
-func limitWaitingText(u *client.KeyUse) string {
+func limitWaitingText(u *api.KeyUse) string {
 	if u.More {
 		return fmt.Sprintf("%d+", u.Waiting)
 	}
@@ -145,7 +146,7 @@ func newLimitShowCmd(a *app) *cobra.Command {
 	}
 }
 
-func (a *app) showLimit(l *client.Limit, now time.Time) error {
+func (a *app) showLimit(l *api.Limit, now time.Time) error {
 	declared, running, waiting, next := l.Summary(), "", "", ""
 	if !l.Declared {
 		declared = "nothing for this key; what jobs say counts, or a pattern"

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
@@ -30,9 +31,9 @@ func newNamespaceLsCmd(a *app) *cobra.Command {
 		Short:   "List namespaces and what is in them",
 		Args:    noArgs(),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			return output.List[client.Namespace]{
+			return output.List[api.Namespace]{
 				Header: []string{"NAMESPACE", "WAITING", "ACTIVE", "ENDED", "SCHEDULES", "AGENTS", "DESCRIPTION"},
-				Row: func(n client.Namespace) []any {
+				Row: func(n api.Namespace) []any {
 					waiting, active, ended := namespaceJobTotals(&n)
 					return []any{n.Name, waiting, active, ended, n.Schedules, n.Agents, n.Description}
 				},
@@ -42,7 +43,7 @@ func newNamespaceLsCmd(a *app) *cobra.Command {
 }
 
 // namespaceJobTotals counts the jobs of a namespace.
-func namespaceJobTotals(n *client.Namespace) (waiting, active, ended int64) {
+func namespaceJobTotals(n *api.Namespace) (waiting, active, ended int64) {
 	for state, count := range n.Jobs {
 		switch {
 		case state.Terminal():
@@ -76,7 +77,7 @@ func newNamespaceCreateCmd(a *app) *cobra.Command {
 				return err
 			}
 			if a.out.JSON {
-				return output.PrintJSONLines(a.out, []*client.Namespace{n})
+				return output.PrintJSONLines(a.out, []*api.Namespace{n})
 			}
 			a.out.Statusf("namespace %s is there; use it with --namespace %s\n", n.Name, n.Name)
 			return nil
@@ -97,7 +98,7 @@ func newNamespaceShowCmd(a *app) *cobra.Command {
 				return err
 			}
 			if a.out.JSON {
-				return output.PrintJSONLines(a.out, []*client.Namespace{n})
+				return output.PrintJSONLines(a.out, []*api.Namespace{n})
 			}
 			a.out.Printf("namespace %s\n", n.Name)
 			if n.Description != "" {

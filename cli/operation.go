@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
@@ -33,9 +34,9 @@ func newOperationLsCmd(a *app) *cobra.Command {
 		Args:    noArgs(),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			now := time.Now()
-			return output.List[client.Operation]{
+			return output.List[api.Operation]{
 				Header: []string{"ID", "ACTION", "STATE", "DONE", "SKIPPED", "FAILED", "OF", "AGE", "BY", "FILTER"},
-				Row: func(o client.Operation) []any {
+				Row: func(o api.Operation) []any {
 					return []any{o.ID, o.Action, operationStateText(&o), o.Done, o.Skipped, o.Failed, operationTotalText(&o), output.FormatAge(o.CreatedAt, now), o.CreatedBy, o.Filter}
 				},
 				Empty: "no operations",
@@ -45,7 +46,7 @@ func newOperationLsCmd(a *app) *cobra.Command {
 }
 
 // operationStateText is the state, with how far it is while that changes.
-func operationStateText(o *client.Operation) string {
+func operationStateText(o *api.Operation) string {
 	if o.State == job.OperationRunning {
 		return progressText(job.Progress{Percent: max(o.Progress, 0.1)})
 	}
@@ -53,7 +54,7 @@ func operationStateText(o *client.Operation) string {
 }
 
 // operationTotalText is how many jobs an operation was about at its start.
-func operationTotalText(o *client.Operation) string {
+func operationTotalText(o *api.Operation) string {
 	if o.TotalIsLowerBound {
 		return fmt.Sprintf("%d+", o.Total)
 	}
@@ -84,7 +85,7 @@ func newOperationShowCmd(a *app) *cobra.Command {
 	return cmd
 }
 
-func (a *app) showOperation(o *client.Operation, now time.Time) error {
+func (a *app) showOperation(o *api.Operation, now time.Time) error {
 	ended := ""
 	if o.FinishedAt != 0 {
 		ended = output.FormatAge(o.FinishedAt, now) + " ago"

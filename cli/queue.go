@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
@@ -32,9 +33,9 @@ func newQueueLsCmd(a *app) *cobra.Command {
 		Args:    noArgs(),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			now := time.Now()
-			return output.List[client.Queue]{
+			return output.List[api.Queue]{
 				Header: []string{"QUEUE", "SCHEDULED", "PENDING", "ACTIVE", "COMPLETED", "DEAD", "OTHER", "OLDEST", "DONE/MIN", "PAUSED"},
-				Row: func(q client.Queue) []any {
+				Row: func(q api.Queue) []any {
 					n := q.Counts
 					paused := ""
 					if q.Paused {

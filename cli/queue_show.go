@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/textutil"
@@ -35,7 +36,7 @@ in the order in which they have their turns.`,
 	}
 }
 
-func (a *app) showQueue(q *client.Queue, now time.Time) error {
+func (a *app) showQueue(q *api.Queue, now time.Time) error {
 	paused, oldest := "", ""
 	if q.Paused {
 		paused = pauseText(q.PausedAt, q.PausedBy, q.PausedUntil, q.Reason, now)

@@ -3,10 +3,10 @@ package cli
 import (
 	"strings"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
-	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
 
@@ -69,7 +69,7 @@ func newNamespaceRetentionCmd(a *app) *cobra.Command {
 }
 
 // parseRetention reads "7d", or "completed=1h" and the like, or "none".
-func parseRetention(args []string) (none client.Retention, err error) {
+func parseRetention(args []string) (none api.RetentionPolicy, err error) {
 	if len(args) == 1 && args[0] == "none" {
 		return none, nil
 	}
@@ -101,7 +101,7 @@ func parseRetention(args []string) (none client.Retention, err error) {
 		}
 		*at = d
 	}
-	return client.Retention{
+	return api.RetentionPolicy{
 		Completed: keep.Completed.Duration(), Failed: keep.Failed.Duration(), TimedOut: keep.TimedOut.Duration(),
 		Cancelled: keep.Cancelled.Duration(), Expired: keep.Expired.Duration(),
 	}, nil

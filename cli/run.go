@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
@@ -58,9 +59,9 @@ func (a *app) listRuns(cmd *cobra.Command, opts client.RunListOptions) error {
 	}
 	limit, now := opts.Limit, time.Now()
 	opts.Limit = output.FetchLimit(limit)
-	return output.List[*client.Run]{
+	return output.List[*api.Run]{
 		Header: []string{"ID", "WORKFLOW", "VERSION", "STATE", "STEPS", "AGE", "TOOK", "ERROR"},
-		Row: func(r *client.Run) []any {
+		Row: func(r *api.Run) []any {
 			ended, why, long := 0, "", ""
 			for i := range r.Steps {
 				if r.Steps[i].State.Ended() {
@@ -104,7 +105,7 @@ func newRunShowCmd(a *app) *cobra.Command {
 	}
 }
 
-func (a *app) showRun(r *client.Run, why []string, now time.Time) error {
+func (a *app) showRun(r *api.Run, why []string, now time.Time) error {
 	cause, reason := "", r.Reason
 	if r.Cause.Kind != "" {
 		cause = strings.TrimSpace(r.Cause.Kind + " " + r.Cause.Name + " " + r.Cause.ID)
@@ -188,7 +189,7 @@ func (a *app) waitRun(ctx context.Context, c *client.Client, id job.ID) error {
 }
 
 // reportRunOutcome says how a run has ended; the error is for a bad end.
-func (a *app) reportRunOutcome(r *client.Run) error {
+func (a *app) reportRunOutcome(r *api.Run) error {
 	if r.State == job.RunCompleted {
 		if !a.out.JSON {
 			a.out.Notef("run %d completed after %s\n", r.ID, output.FormatElapsed(r.EndedAt.Sub(r.CreatedAt).Duration()))

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/sdk/go/client"
@@ -120,8 +121,8 @@ func newRunSignalCmd(a *app) *cobra.Command {
 	return cmd
 }
 
-func newRunVoteCmd(a *app, word, short, done string, vote func(*client.Client, context.Context, job.ID, string, client.Vote) (*client.Run, error)) *cobra.Command {
-	var v client.Vote
+func newRunVoteCmd(a *app, word, short, done string, vote func(*client.Client, context.Context, job.ID, string, api.VoteRequest) (*api.Run, error)) *cobra.Command {
+	var v api.VoteRequest
 	var step, form string
 	cmd := &cobra.Command{
 		Use: word + " ID", Short: short,

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/output"
-	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/rivo/uniseg"
 )
 
@@ -21,7 +21,7 @@ var stepSymbols = map[job.RunStepState]string{
 }
 
 // drawGraph draws the steps of a definition, with how far a run of it is; nil is none.
-func drawGraph(steps []client.WorkflowStep, r *client.Run, now time.Time) string {
+func drawGraph(steps []api.WorkflowStep, r *api.Run, now time.Time) string {
 	type line struct{ left, right string }
 	var lines []line
 	depth, last := map[string]int{}, map[string]string{} // by step, and by the step and branch that it is in
@@ -86,7 +86,7 @@ func durableStepLines(s *job.Steps, now time.Time) (lines []string) {
 }
 
 // stepKindText is what a step does, and for what it waits besides the step before it.
-func stepKindText(s *client.WorkflowStep, before string) string {
+func stepKindText(s *api.WorkflowStep, before string) string {
 	text := s.Kind
 	if s.Name != "" {
 		text += " " + s.Name

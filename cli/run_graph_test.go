@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
@@ -33,8 +34,8 @@ func TestDrawGraphWithDurableSteps(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	drawn := func(r *client.Run) string {
-		return drawGraph([]client.WorkflowStep{{ID: "buy", Kind: "job"}}, r, time.Now())
+	drawn := func(r *api.Run) string {
+		return drawGraph([]api.WorkflowStep{{ID: "buy", Kind: "job"}}, r, time.Now())
 	}
 	for want := "✓ charge\n  ◷ waits for the signal go"; !strings.Contains(drawn(r), want); {
 		if r, err = node.Run(ctx, r.ID); err != nil {

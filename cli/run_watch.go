@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
@@ -72,10 +73,10 @@ func (a *app) watchRun(ctx context.Context, c *client.Client, id job.ID) error {
 }
 
 // newRunRenderer returns what shows a run each time that it has changed.
-func (a *app) newRunRenderer() func(r *client.Run) error {
+func (a *app) newRunRenderer() func(r *api.Run) error {
 	if a.out.JSON {
 		last := uint64(0)
-		return func(r *client.Run) error {
+		return func(r *api.Run) error {
 			if sum := runFingerprint(r); sum != last {
 				last = sum
 				return a.out.PrintJSONLine(r)
@@ -85,7 +86,7 @@ func (a *app) newRunRenderer() func(r *client.Run) error {
 	}
 	if !output.IsTerminal(a.out.Stderr) {
 		told := map[string]string{}
-		return func(r *client.Run) error {
+		return func(r *api.Run) error {
 			for i := range r.Steps {
 				s := &r.Steps[i]
 				text := s.State.String()
@@ -101,7 +102,7 @@ func (a *app) newRunRenderer() func(r *client.Run) error {
 		}
 	}
 	high := 0
-	return func(r *client.Run) error {
+	return func(r *api.Run) error {
 		text := fmt.Sprintf("run %d of %s: %s\n%s", r.ID, r.Workflow, r.State, drawGraph(r.Graph, r, time.Now()))
 		var b strings.Builder
 		if high > 0 {
@@ -122,7 +123,7 @@ func (a *app) newRunRenderer() func(r *client.Run) error {
 }
 
 // runFingerprint tells two answers about a run apart.
-func runFingerprint(r *client.Run) (sum uint64) {
+func runFingerprint(r *api.Run) (sum uint64) {
 	sum = uint64(r.State)
 	for i := range r.Steps {
 		s := &r.Steps[i]

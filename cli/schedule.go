@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/cli/internal/definitions"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
@@ -55,9 +56,9 @@ none is changed. Dates, versions and long numbers stay as they are written.`,
 					return fmt.Errorf("schedule %s, so nothing was changed: %w", d.Name, err)
 				}
 			}
-			return applyDefinitions(a, "schedule", list, func(d definitions.Definition) (*client.Schedule, error) {
+			return applyDefinitions(a, "schedule", list, func(d definitions.Definition) (*api.Schedule, error) {
 				return c.PutScheduleBody(cmd.Context(), d.Name, d.Body, client.Precondition{})
-			}, func(s *client.Schedule) {
+			}, func(s *api.Schedule) {
 				a.out.Printf("schedule %s is set: %s\n", s.Name, s.Summary)
 				a.printWarnings(s.Warnings)
 			})

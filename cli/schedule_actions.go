@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/cli/internal/output"
@@ -104,7 +105,7 @@ func newScheduleRmCmd(a *app) *cobra.Command {
 }
 
 func newScheduleBackfillCmd(a *app) *cobra.Command {
-	var b client.Backfill
+	var b api.BackfillRequest
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "backfill NAME --from TIME [--to TIME]",
@@ -131,7 +132,7 @@ It shows how many there are, and asks.`,
 	return cmd
 }
 
-func (a *app) backfill(ctx context.Context, name string, b client.Backfill, yes bool) error {
+func (a *app) backfill(ctx context.Context, name string, b api.BackfillRequest, yes bool) error {
 	c, err := a.newClient()
 	if err != nil {
 		return err
@@ -170,7 +171,7 @@ func (a *app) backfill(ctx context.Context, name string, b client.Backfill, yes 
 	return nil
 }
 
-func backfillRangeText(b *client.Backfilled) string {
+func backfillRangeText(b *api.BackfillResult) string {
 	switch b.Count {
 	case 0:
 		return ": nothing was planned then"

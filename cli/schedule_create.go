@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
@@ -14,7 +15,7 @@ import (
 )
 
 func newScheduleCreateCmd(a *app) *cobra.Command {
-	var d client.ScheduleDefinition
+	var d api.ScheduleDefinition
 	var f scheduleFlags
 	var replace, keep, dryRun bool
 	var workflow, input string
@@ -51,7 +52,7 @@ command for the exec handler, as in "orrery job submit exec".`,
 				if input != "" && !job.JSON(input).Valid() {
 					return exit.Usagef("--input is not JSON")
 				}
-				d.Template, d.Workflow, d.Input = client.Submission{}, workflow, job.JSON(input)
+				d.Template, d.Workflow, d.Input = api.ScheduleTemplate{}, workflow, job.JSON(input)
 			}
 			switch {
 			case len(d.Expressions) == 0:
@@ -77,7 +78,7 @@ command for the exec handler, as in "orrery job submit exec".`,
 	return cmd
 }
 
-func (a *app) createSchedule(ctx context.Context, name string, d client.ScheduleDefinition, replace, keep bool) error {
+func (a *app) createSchedule(ctx context.Context, name string, d api.ScheduleDefinition, replace, keep bool) error {
 	c, err := a.newClient()
 	if err != nil {
 		return err
@@ -102,7 +103,7 @@ func (a *app) createSchedule(ctx context.Context, name string, d client.Schedule
 const upcomingTicksShown = 3
 
 // reportScheduleSaved tells what has become of a schedule: when it fires, and what to know.
-func (a *app) reportScheduleSaved(ctx context.Context, c *client.Client, s *client.Schedule, what string) error {
+func (a *app) reportScheduleSaved(ctx context.Context, c *client.Client, s *api.Schedule, what string) error {
 	if a.out.JSON {
 		return a.out.PrintJSON(s)
 	}
@@ -118,7 +119,7 @@ func (a *app) reportScheduleSaved(ctx context.Context, c *client.Client, s *clie
 	return a.showPlannedTimes("next", next.Next, time.Now())
 }
 
-func (a *app) previewSchedule(ctx context.Context, name string, d client.ScheduleDefinition) error {
+func (a *app) previewSchedule(ctx context.Context, name string, d api.ScheduleDefinition) error {
 	c, err := a.newClient()
 	if err != nil {
 		return err
@@ -143,7 +144,7 @@ func (a *app) printWarnings(warnings []string) {
 }
 
 // showPlannedTimes shows planned times under a head.
-func (a *app) showPlannedTimes(head string, list []client.PlannedTime, now time.Time) error {
+func (a *app) showPlannedTimes(head string, list []api.PlannedTime, now time.Time) error {
 	if len(list) == 0 {
 		return nil
 	}
@@ -160,7 +161,7 @@ func (a *app) showPlannedTimes(head string, list []client.PlannedTime, now time.
 }
 
 // plannedTimeText is a planned time on a clock of the schedule's zone.
-func plannedTimeText(p client.PlannedTime) string {
+func plannedTimeText(p api.PlannedTime) string {
 	local, err := time.Parse(time.RFC3339, p.Local)
 	if err != nil {
 		return p.PlannedAt.String()

@@ -3,13 +3,14 @@ package cli
 import (
 	"fmt"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
 
 func newScheduleEditCmd(a *app) *cobra.Command {
-	var d client.ScheduleDefinition
+	var d api.ScheduleDefinition
 	var f scheduleFlags
 	cmd := &cobra.Command{
 		Use:   "edit NAME [EXPRESSION...] [flags] [-- ARGV...]",

@@ -11,7 +11,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
-	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
 
@@ -36,7 +35,7 @@ func scheduleFieldsByFlag() map[string]string {
 	return fields
 }
 
-func (f *scheduleFlags) register(cmd *cobra.Command, d *client.ScheduleDefinition) {
+func (f *scheduleFlags) register(cmd *cobra.Command, d *api.ScheduleDefinition) {
 	flags := cmd.Flags()
 	flags.StringArrayVar(&f.every, "every", nil, "fire whenever this `duration` has passed")
 	flags.StringArrayVar(&f.at, "at", nil, "fire once at this `time`, or so long from now")
@@ -53,7 +52,7 @@ func (f *scheduleFlags) register(cmd *cobra.Command, d *client.ScheduleDefinitio
 	flags.StringVar(&d.Agent, "agent", "", "`id` of an agent that keeps the schedule on its disk, and executes it also without a connection")
 	flags.StringVar(&d.Description, "description", "", "`text` for people")
 	flags.StringVar(&d.Template.Type, "type", "", "`type` of the jobs (with a command after --: exec)")
-	f.jobFlags.register(cmd, &d.Template, true)
+	f.jobFlags.register(cmd, (*api.Submission)(&d.Template), true)
 	for name, words := range map[string][]string{"catch-up": {"last", "none", "all"}, "overlap": {"allow", "skip", "queue_one", "cancel_running"}} {
 		_ = cmd.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp))
 	}
@@ -61,7 +60,7 @@ func (f *scheduleFlags) register(cmd *cobra.Command, d *client.ScheduleDefinitio
 
 // fillDefinition completes a definition by what the flags alone cannot set. Args are the name,
 // the expressions, and a command behind the dash.
-func (f *scheduleFlags) fillDefinition(a *app, cmd *cobra.Command, d *client.ScheduleDefinition, args []string) error {
+func (f *scheduleFlags) fillDefinition(a *app, cmd *cobra.Command, d *api.ScheduleDefinition, args []string) error {
 	dash := cmd.ArgsLenAtDash()
 	words := args
 	if dash >= 0 {
@@ -84,7 +83,7 @@ func (f *scheduleFlags) fillDefinition(a *app, cmd *cobra.Command, d *client.Sch
 		return exit.Usagef("the expression has come in %d parts", n).
 			WithHint(fmt.Sprintf("quote it for the shell: '%s'", strings.Join(d.Expressions, " ")))
 	}
-	return f.jobFlags.fillPayload(a, cmd, &d.Template, args)
+	return f.jobFlags.fillPayload(a, cmd, (*api.Submission)(&d.Template), args)
 }
 
 // looksUnquoted reports whether the shell has taken one expression for many: none of the
@@ -100,7 +99,7 @@ func looksUnquoted(parts []string) bool {
 
 // mergePatch makes a merge patch of those fields of a definition whose flags were given, and
 // of the expressions when there are any. A field that is empty then is taken away.
-func (f *scheduleFlags) mergePatch(cmd *cobra.Command, d *client.ScheduleDefinition) (map[string]any, error) {
+func (f *scheduleFlags) mergePatch(cmd *cobra.Command, d *api.ScheduleDefinition) (map[string]any, error) {
 	text, err := json.Marshal(d)
 	if err != nil {
 		return nil, fmt.Errorf("encode the definition: %w", err)

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
@@ -29,9 +30,9 @@ func newScheduleLsCmd(a *app) *cobra.Command {
 				empty = "no schedules" + suffix
 			}
 			now := time.Now()
-			return output.List[*client.Schedule]{
+			return output.List[*api.Schedule]{
 				Header: []string{"NAME", "WHEN", "ZONE", "NEXT", "LAST", "OPEN", "STATE"},
-				Row: func(s *client.Schedule) []any {
+				Row: func(s *api.Schedule) []any {
 					return []any{s.Name, scheduleSummaryText(s), s.Timezone, output.FormatTimeUntil(s.NextAt, now), output.FormatAge(s.LastTick, now), s.Open, scheduleNote(s, now)}
 				},
 				Empty: empty,
@@ -52,12 +53,12 @@ func newScheduleLsCmd(a *app) *cobra.Command {
 }
 
 // scheduleSummaryText is the summary without the zone, which has a column of its own.
-func scheduleSummaryText(s *client.Schedule) string {
+func scheduleSummaryText(s *api.Schedule) string {
 	return strings.TrimSuffix(s.Summary, ", "+s.Timezone)
 }
 
 // scheduleNote is the state, and why it is that.
-func scheduleNote(s *client.Schedule, now time.Time) string {
+func scheduleNote(s *api.Schedule, now time.Time) string {
 	text := s.State
 	if s.PausedUntil != 0 {
 		text += ", goes on " + output.FormatTimeUntil(s.PausedUntil, now)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/textutil"
@@ -43,7 +44,7 @@ func newScheduleShowCmd(a *app) *cobra.Command {
 	}
 }
 
-func (a *app) showSchedule(s *client.Schedule, next *client.NextTicks, ticks []*client.Tick) error {
+func (a *app) showSchedule(s *api.Schedule, next *api.NextTicks, ticks []*api.Tick) error {
 	now := time.Now()
 	t := &s.Template
 	err := a.out.PrintFields(
@@ -95,7 +96,7 @@ func (a *app) showSchedule(s *client.Schedule, next *client.NextTicks, ticks []*
 	return a.showTicks(ticks)
 }
 
-func scheduleStateText(s *client.Schedule, now time.Time) string {
+func scheduleStateText(s *api.Schedule, now time.Time) string {
 	switch {
 	case s.Paused:
 		text := "paused for " + output.FormatAge(s.PausedAt, now)
@@ -139,7 +140,7 @@ func tickCountsText(c job.TickCounts) string {
 	return strings.Join(parts, ", ")
 }
 
-func openJobsText(s *client.Schedule) string {
+func openJobsText(s *api.Schedule) string {
 	if s.Open == 0 {
 		return ""
 	}
@@ -155,7 +156,7 @@ func openJobsText(s *client.Schedule) string {
 	return text
 }
 
-func lastTickText(s *client.Schedule, now time.Time) string {
+func lastTickText(s *api.Schedule, now time.Time) string {
 	switch {
 	case s.LastTick == 0 && s.LastJob == 0:
 		return ""

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/cli/internal/exit"
-	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
@@ -152,7 +152,7 @@ func TestScheduleEdit(t *testing.T) {
 
 // TestScheduleFlags: every flag that says what a schedule is belongs to a field.
 func TestScheduleFlags(t *testing.T) {
-	cmd, d := &cobra.Command{}, client.ScheduleDefinition{}
+	cmd, d := &cobra.Command{}, api.ScheduleDefinition{}
 	new(scheduleFlags).register(cmd, &d)
 	fields := scheduleFieldsByFlag()
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {

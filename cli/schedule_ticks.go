@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
@@ -91,7 +92,7 @@ func newScheduleTicksCmd(a *app) *cobra.Command {
 	return cmd
 }
 
-func (a *app) showTicks(ticks []*client.Tick) error {
+func (a *app) showTicks(ticks []*api.Tick) error {
 	t := a.out.NewTable("PLANNED", "DID", "LATE", "JOB", "WHY")
 	for _, x := range ticks {
 		did, late, id := x.Action.String(), "", ""

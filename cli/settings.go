@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
@@ -43,7 +44,7 @@ belongs to one node is a flag of ` + "`orrery server`" + `.`,
 	return cmd
 }
 
-func showSettings(a *app, s *client.Settings) error {
+func showSettings(a *app, s *api.Settings) error {
 	if a.out.JSON {
 		return a.out.PrintJSON(s)
 	}

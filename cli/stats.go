@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/cli/internal/top"
 	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
@@ -29,13 +30,13 @@ func newStatsCmd(a *app) *cobra.Command {
 	}
 }
 
-func (a *app) showStats(s *client.Stats, now time.Time) error {
-	all := client.TypeStats{Type: "(all)", Counts: s.Counts, Flow: s.Flow}
+func (a *app) showStats(s *api.Stats, now time.Time) error {
+	all := api.TypeStats{Type: "(all)", Counts: s.Counts, QueueActivity: s.QueueActivity}
 	return a.showTypeStats(s.Types, s.MoreTypes, &all, now)
 }
 
 // showTypeStats shows how types of jobs stand, with their sum unless all is nil.
-func (a *app) showTypeStats(types []client.TypeStats, more int, all *client.TypeStats, now time.Time) error {
+func (a *app) showTypeStats(types []api.TypeStats, more int, all *api.TypeStats, now time.Time) error {
 	if all != nil {
 		types = append(slices.Clip(types), *all)
 	}

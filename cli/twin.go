@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
@@ -33,9 +34,9 @@ func newTwinLsCmd(a *app) *cobra.Command {
 		Use: "ls", Aliases: []string{"list"}, Short: "List twins, and whether the agents are as desired", Args: noArgs(),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			now := time.Now()
-			return output.List[client.TwinLine]{
+			return output.List[api.TwinSummary]{
 				Header: []string{"AGENT", "AS DESIRED", "DESIRED", "REPORTED", "SEEN", "CHANGED", "ERROR"},
-				Row: func(x client.TwinLine) []any {
+				Row: func(x api.TwinSummary) []any {
 					as := "yes"
 					if x.Differs {
 						as = "no"
@@ -55,7 +56,7 @@ func newTwinShowCmd(a *app) *cobra.Command {
 	}
 }
 
-func (a *app) showTwin(t *client.Twin, now time.Time) error {
+func (a *app) showTwin(t *api.Twin, now time.Time) error {
 	version := func(s *job.TwinState) string {
 		if s.Version == 0 {
 			return "none"
@@ -144,7 +145,7 @@ func (a *app) setTwins(ctx context.Context, selector string, dry bool, args []st
 	}
 	s := c.AgentsBy(selector)
 	s.DryRun = dry
-	return a.applyToSelectedAgents(ctx, s, func(ctx context.Context, s *client.SelectedAgents) (*client.InstructedAgents, error) {
+	return a.applyToSelectedAgents(ctx, s, func(ctx context.Context, s *client.SelectedAgents) (*api.AgentActionResult, error) {
 		return s.PatchDesired(ctx, patch)
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/definitions"
 	"github.com/orrery-io/orrery/cli/internal/output"
@@ -35,9 +36,9 @@ func newTypeLsCmd(a *app) *cobra.Command {
 		Args:    noArgs(),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			now := time.Now()
-			return output.List[*client.JobType]{
+			return output.List[*api.JobType]{
 				Header: []string{"TYPE", "AGENTS", "SCHEMA", "DEFAULTS", "ERRORS", "PAUSED", "DESCRIPTION"},
-				Row: func(x *client.JobType) []any {
+				Row: func(x *api.JobType) []any {
 					schema := ""
 					if len(x.Schema) > 0 {
 						schema = "yes"
@@ -50,7 +51,7 @@ func newTypeLsCmd(a *app) *cobra.Command {
 	}
 }
 
-func typePauseText(t *client.JobType, now time.Time) string {
+func typePauseText(t *api.JobType, now time.Time) string {
 	if !t.Paused {
 		return ""
 	}
@@ -100,7 +101,7 @@ func newTypeShowCmd(a *app) *cobra.Command {
 	}
 }
 
-func (a *app) showType(t *client.JobType, now time.Time) error {
+func (a *app) showType(t *api.JobType, now time.Time) error {
 	err := a.out.PrintFields(
 		"type", t.Name,
 		"what", t.Description,
@@ -148,9 +149,9 @@ leaves out is said no longer; pauses stay.`,
 			if err != nil {
 				return err
 			}
-			return applyDefinitions(a, "type", list, func(d definitions.Definition) (*client.JobType, error) {
+			return applyDefinitions(a, "type", list, func(d definitions.Definition) (*api.JobType, error) {
 				return c.PutTypeBody(cmd.Context(), d.Name, d.Body, client.Precondition{})
-			}, func(t *client.JobType) { a.out.Printf("type %s is set\n", t.Name) })
+			}, func(t *api.JobType) { a.out.Printf("type %s is set\n", t.Name) })
 		},
 	}
 	registerFileFlag(cmd, &files, "a `file`")

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
@@ -91,7 +92,7 @@ func declaredWorkflowName(source []byte) string {
 }
 
 // checkWorkflow says what is wrong with a definition.
-func (a *app) checkWorkflow(cmd *cobra.Command, c *client.Client, f *workflowFile) (*client.WorkflowCheck, error) {
+func (a *app) checkWorkflow(cmd *cobra.Command, c *client.Client, f *workflowFile) (*api.WorkflowCheck, error) {
 	check, err := c.CheckWorkflow(cmd.Context(), f.source)
 	if err != nil || check.Valid {
 		return check, err
@@ -197,9 +198,9 @@ func newWorkflowLsCmd(a *app) *cobra.Command {
 		Args:    noArgs(),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			now := time.Now()
-			return output.List[*client.Workflow]{
+			return output.List[*api.Workflow]{
 				Header: []string{"NAME", "VERSION", "OPEN", "COMPLETED", "FAILED", "CHANGED", "DESCRIPTION"},
-				Row: func(w *client.Workflow) []any {
+				Row: func(w *api.Workflow) []any {
 					return []any{w.Name, w.Version, w.Runs.Open(), w.Runs[job.RunCompleted], w.Runs[job.RunFailed] + w.Runs[job.RunTimedOut], output.FormatAge(w.UpdatedAt, now), w.Description}
 				},
 				Empty: "no workflows; `orrery workflow apply -f FILE` sets one",
@@ -250,7 +251,7 @@ func newWorkflowGraphCmd(a *app) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		var steps []client.WorkflowStep
+		var steps []api.WorkflowStep
 		if _, err := os.Stat(args[0]); err == nil || args[0] == "-" {
 			list, err := a.readWorkflows(args)
 			if err != nil {

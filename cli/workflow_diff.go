@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/sdk/go/client"
@@ -53,7 +54,7 @@ are named. With -f, show what ` + "`orrery workflow apply`" + ` would change.`,
 			if err != nil {
 				return err
 			}
-			name := func(w *client.Workflow) string { return fmt.Sprintf("%s, version %d", w.Name, w.Version) }
+			name := func(w *api.Workflow) string { return fmt.Sprintf("%s, version %d", w.Name, w.Version) }
 			a.printDiff(name(old), old.Source, name(next), next.Source)
 			return nil
 		},
@@ -71,7 +72,7 @@ func (a *app) diffWorkflowFiles(cmd *cobra.Command, c *client.Client, files []st
 	for _, f := range list {
 		old, err := c.Workflow(cmd.Context(), f.name, 0)
 		if e, ok := errors.AsType[*client.Error](err); ok && e.Status == 404 {
-			old, err = &client.Workflow{Workflow: job.Workflow{Name: f.name}}, nil
+			old, err = &api.Workflow{Workflow: job.Workflow{Name: f.name}}, nil
 		}
 		if err != nil {
 			return err
@@ -91,7 +92,7 @@ func (a *app) printDiff(from, old, to, next string) {
 
 // previousVersion returns the version that precedes w's, or w's own if it is the first. The numbers
 // skip ahead after a restore.
-func previousVersion(ctx context.Context, c *client.Client, w *client.Workflow) (int, error) {
+func previousVersion(ctx context.Context, c *client.Client, w *api.Workflow) (int, error) {
 	const listed = 100 // the server lists only this many, newest first
 	list, err := c.WorkflowVersions(ctx, w.Name)
 	if err != nil {

@@ -220,7 +220,7 @@ func (a *API) listTicks(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return err
 	}
-	list := api.TickList{Ticks: []api.Tick{}}
+	list := api.TickList{Ticks: []*api.Tick{}}
 	for i, t := range ticks {
 		if i == p.limit {
 			list.NextCursor = encodeCursor(job.ID(ticks[i-1].Seq), p.scope)
@@ -231,7 +231,7 @@ func (a *API) listTicks(w *response, r *http.Request, q *query) error {
 		if t.Action == job.TickFired || t.Action == job.TickCaughtUp {
 			entry.Late = max(0, t.At.Sub(t.Planned))
 		}
-		list.Ticks = append(list.Ticks, entry)
+		list.Ticks = append(list.Ticks, &entry)
 	}
 	return a.writeJSON(w, http.StatusOK, &list)
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
@@ -38,8 +39,8 @@ func TestBatchCallbacksFireOnceAcrossFailovers(t *testing.T) {
 	agent.Handle(a, "work", func(ctx context.Context, j *agent.Job[int]) (int, error) {
 		if j.Args%(first/more) == 0 && j.Args < first {
 			// The key keeps an attempt that is made again from adding a second one.
-			next := client.Submission{Type: "work", Payload: first + j.Args, IdempotencyKey: j.ID.String()}
-			if _, err := c.AddToBatch(ctx, j.Batch, []client.Submission{next}, client.AddOptions{Atomic: true, From: client.Attempt{Job: j.ID, Fence: j.Fence}}); err != nil {
+			next := api.Submission{Type: "work", Payload: first + j.Args, IdempotencyKey: j.ID.String()}
+			if _, err := c.AddToBatch(ctx, j.Batch, []api.Submission{next}, client.AddOptions{Atomic: true, From: client.Attempt{Job: j.ID, Fence: j.Fence}}); err != nil {
 				return 0, err
 			}
 		}
@@ -57,14 +58,14 @@ func TestBatchCallbacksFireOnceAcrossFailovers(t *testing.T) {
 	defer wg.Wait()
 	defer stop()
 
-	d := client.BatchDefinition{
-		OnSuccess: &client.Submission{Type: "callback", Payload: "success"}, OnFailure: &client.Submission{Type: "callback", Payload: "failure"},
-		OnComplete: &client.Submission{Type: "callback", Payload: "complete"},
+	d := api.BatchDefinition{
+		OnSuccess: &api.ScheduleTemplate{Type: "callback", Payload: "success"}, OnFailure: &api.ScheduleTemplate{Type: "callback", Payload: "failure"},
+		OnComplete: &api.ScheduleTemplate{Type: "callback", Payload: "complete"},
 	}
 	for i := range first {
-		d.Jobs = append(d.Jobs, client.Submission{Type: "work", Payload: i, Retry: client.Retry{Backoff: job.BackoffFixed, Initial: 100 * time.Millisecond}, MaxAttempts: 50})
+		d.Jobs = append(d.Jobs, api.Submission{Type: "work", Payload: i, Retry: api.RetryPolicy{Backoff: job.BackoffFixed, Initial: 100 * time.Millisecond}, MaxAttempts: 50})
 	}
-	b, err := c.CreateBatch(ctx, d)
+	b, err := c.CreateBatch(ctx, d, client.Attempt{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
@@ -69,7 +70,7 @@ func BenchmarkIdleLatency(b *testing.B) {
 	payload := job.JSON(`"` + string(slices.Repeat([]byte("x"), 198)) + `"`)
 	one := func() time.Duration {
 		begin := time.Now()
-		j, err := c.Submit(ctx, client.Submission{Type: "noop", Payload: payload})
+		j, err := c.Submit(ctx, api.Submission{Type: "noop", Payload: payload})
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -105,9 +106,9 @@ func BenchmarkEndToEnd(b *testing.B) {
 	const batch = 500
 	var arrived atomic.Int64
 	c := benchNode(b, 64, func(*agent.RawJob) { arrived.Add(1) })
-	jobs := make([]client.Submission, batch)
+	jobs := make([]api.Submission, batch)
 	for i := range jobs {
-		jobs[i] = client.Submission{Type: "noop", Payload: job.JSON(`"` + string(slices.Repeat([]byte("x"), 198)) + `"`)}
+		jobs[i] = api.Submission{Type: "noop", Payload: job.JSON(`"` + string(slices.Repeat([]byte("x"), 198)) + `"`)}
 	}
 	begin := time.Now()
 	var senders sync.WaitGroup
@@ -151,7 +152,7 @@ func BenchmarkLogLines(b *testing.B) {
 			j.Line("stdout", text)
 		}
 	})
-	jobs := slices.Repeat([]client.Submission{{Type: "noop"}}, batch)
+	jobs := slices.Repeat([]api.Submission{{Type: "noop"}}, batch)
 	begin := time.Now()
 	n := 0
 	for b.Loop() {

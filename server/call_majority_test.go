@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
@@ -39,7 +40,7 @@ func TestCallsWorkWithoutQuorum(t *testing.T) {
 	}
 	nodes[1].spawn()
 	f.eventually("the agent executes a job", func() (bool, string) {
-		j, err := c.SubmitAndWait(timeoutContext(t), client.Submission{Type: "ping"})
+		j, err := c.SubmitAndWait(timeoutContext(t), api.Submission{Type: "ping"})
 		return err == nil && j.State == job.Completed, fmt.Sprint(err)
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/keyring"
 	"github.com/orrery-io/orrery/internal/testenv"
@@ -127,7 +128,7 @@ func (f *testCluster) eventually(what string, ok func() (bool, string)) {
 }
 
 // status is how a node sees the cluster.
-func (v *testNode) status() (*client.Cluster, error) {
+func (v *testNode) status() (*api.ClusterInfo, error) {
 	return v.client.Cluster(timeoutContext(v.parent.t))
 }
 
@@ -143,9 +144,9 @@ func (v *testNode) id() string {
 
 // waitForAgreement waits until these nodes see the same cluster with that many voters, all at
 // their addresses and alive, and the same leader.
-func (f *testCluster) waitForAgreement(voters int, list ...*testNode) *client.Cluster {
+func (f *testCluster) waitForAgreement(voters int, list ...*testNode) *api.ClusterInfo {
 	f.t.Helper()
-	var seen *client.Cluster
+	var seen *api.ClusterInfo
 	f.eventually(fmt.Sprintf("%d voters", voters), func() (bool, string) {
 		seen = nil
 		for _, v := range list {
@@ -162,7 +163,7 @@ func (f *testCluster) waitForAgreement(voters int, list ...*testNode) *client.Cl
 					return false, state
 				}
 			}
-			if !slices.ContainsFunc(c.Members, func(m client.Member) bool {
+			if !slices.ContainsFunc(c.Members, func(m api.Member) bool {
 				return m.ID == c.Node && m.Address == v.cluster && m.HTTP == "http://"+v.http
 			}) {
 				return false, state
@@ -178,7 +179,7 @@ func (f *testCluster) waitForAgreement(voters int, list ...*testNode) *client.Cl
 func submitToEach(t *testing.T, list ...*testNode) {
 	t.Helper()
 	for i, v := range list {
-		j, err := v.client.Submit(timeoutContext(t), client.Submission{Type: "none", Payload: i})
+		j, err := v.client.Submit(timeoutContext(t), api.Submission{Type: "none", Payload: i})
 		if err != nil {
 			t.Fatalf("submit to %s: %v", v.http, err)
 		}
@@ -378,7 +379,7 @@ func TestOutdatedDatabaseIsNeverServed(t *testing.T) {
 }
 
 // clusterStatus is what a node says of the cluster at this moment.
-func clusterStatus(t *testing.T, v *testNode) (*client.Cluster, error) {
+func clusterStatus(t *testing.T, v *testNode) (*api.ClusterInfo, error) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+v.http+"/v1/cluster", http.NoBody)
 	if err != nil {
@@ -389,7 +390,7 @@ func clusterStatus(t *testing.T, v *testNode) (*client.Cluster, error) {
 		return nil, err
 	}
 	defer resp.Body.Close()
-	c := new(client.Cluster)
+	c := new(api.ClusterInfo)
 	return c, json.NewDecoder(resp.Body).Decode(c)
 }
 
@@ -400,7 +401,7 @@ func TestStandaloneNodeGrowsIntoCluster(t *testing.T) {
 	// It has worked alone, without a cluster port.
 	first.spawn(clusterEnv+"=", keyEnv+"=")
 	mustBeReady(t, first)
-	j, err := first.client.Submit(timeoutContext(t), client.Submission{Type: "none", Payload: "alone"})
+	j, err := first.client.Submit(timeoutContext(t), api.Submission{Type: "none", Payload: "alone"})
 	if err != nil {
 		t.Fatal(err)
 	}

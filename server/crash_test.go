@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/sdk/go/agent"
@@ -69,9 +70,9 @@ func TestNodeKilled(t *testing.T) {
 		c := newClient(t, addr)
 		submitters.Go(func() {
 			for n := w; submitCtx.Err() == nil; n += 8 {
-				j, err := c.Submit(submitCtx, client.Submission{
+				j, err := c.Submit(submitCtx, api.Submission{
 					Type: "work", Payload: n, IdempotencyKey: fmt.Sprintf("key-%d", n),
-					Retry: client.Retry{Backoff: job.BackoffFixed, Initial: 10 * time.Millisecond},
+					Retry: api.RetryPolicy{Backoff: job.BackoffFixed, Initial: 10 * time.Millisecond},
 				})
 				if err != nil {
 					continue // unknown or refused: it was not acknowledged
@@ -183,7 +184,7 @@ func TestAgentKilled(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "go-on")
 
 	first := startChild(t, "agent", httpEnv+"="+addr, idEnv+"=first")
-	j, err := c.Submit(ctx, client.Submission{Type: "hold", Payload: heldJob{file}})
+	j, err := c.Submit(ctx, api.Submission{Type: "hold", Payload: heldJob{file}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -211,7 +212,7 @@ func TestAgentPaused(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "go-on")
 
 	paused := startChild(t, "agent", httpEnv+"="+addr, idEnv+"=paused")
-	j, err := c.Submit(ctx, client.Submission{Type: "hold", Payload: heldJob{file}})
+	j, err := c.Submit(ctx, api.Submission{Type: "hold", Payload: heldJob{file}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -293,7 +294,7 @@ func TestFullDisk(t *testing.T) {
 	payload := make([]byte, 256<<10)
 	for range 1000 {
 		short, cancel := context.WithTimeout(ctx, 20*time.Second)
-		j, err := c.Submit(short, client.Submission{Type: "big", PayloadBytes: payload})
+		j, err := c.Submit(short, api.Submission{Type: "big", PayloadBytes: payload})
 		cancel()
 		if err != nil {
 			break
@@ -344,7 +345,7 @@ func startOnFullDisk(ctx context.Context, t *testing.T, disk, addr string, env [
 	var writer sync.WaitGroup
 	writer.Go(func() {
 		for writing.Err() == nil {
-			j, err := c.Submit(writing, client.Submission{Type: "big", PayloadBytes: payload})
+			j, err := c.Submit(writing, api.Submission{Type: "big", PayloadBytes: payload})
 			if err == nil {
 				acked = append(acked, j.ID)
 			}

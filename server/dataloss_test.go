@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
@@ -46,8 +47,8 @@ func TestNodeStopsWhenItLosesFiles(t *testing.T) {
 			t.Parallel()
 			data, addr := newDataDir(t), freeAddr(t)
 			env := []string{dataEnv + "=" + data, httpEnv + "=" + addr}
-			node, api := startChild(t, "node", env...), newClient(t, addr)
-			before, err := api.Submit(timeoutContext(t), client.Submission{Type: "before"})
+			node, cl := startChild(t, "node", env...), newClient(t, addr)
+			before, err := cl.Submit(timeoutContext(t), api.Submission{Type: "before"})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -58,7 +59,7 @@ func TestNodeStopsWhenItLosesFiles(t *testing.T) {
 			defer cancel()
 			go func() { <-node.exited; cancel() }()
 			if !c.idle {
-				if _, err := api.Submit(ctx, client.Submission{Type: "after"}); err == nil {
+				if _, err := cl.Submit(ctx, api.Submission{Type: "after"}); err == nil {
 					t.Fatal("a job was acknowledged after the loss")
 				}
 			}
@@ -76,10 +77,10 @@ func TestNodeStopsWhenItLosesFiles(t *testing.T) {
 				t.Fatal(err)
 			}
 			startChild(t, "node", env...)
-			if _, err := api.Restore(timeoutContext(t), backup[1], client.RestoreOptions{}); err != nil {
+			if _, err := cl.Restore(timeoutContext(t), backup[1], client.RestoreOptions{}); err != nil {
 				t.Fatal(err)
 			}
-			if j, err := api.Get(timeoutContext(t), before.ID); err != nil || j.Type != "before" {
+			if j, err := cl.Get(timeoutContext(t), before.ID); err != nil || j.Type != "before" {
 				t.Errorf("after the restore: %+v, %v", j, err)
 			}
 		})

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/testenv"
@@ -146,8 +147,8 @@ func TestStatusExplainsSnapshotThatDoesNotFit(t *testing.T) {
 			if err != nil {
 				return false, err.Error()
 			}
-			return slices.ContainsFunc(c.Members, func(m client.Member) bool {
-				return m.ID == id && strings.Contains(m.Trouble, text)
+			return slices.ContainsFunc(c.Members, func(m api.Member) bool {
+				return m.ID == id && strings.Contains(m.DiskProblem, text)
 			}), fmt.Sprintf("%+v", c.Members)
 		})
 	}

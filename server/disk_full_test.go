@@ -10,11 +10,11 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/sdk/go/agent"
-	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // TestFullDiskWithholdsResults lets running jobs return more data than the disk can hold. The node
@@ -59,7 +59,7 @@ func TestFullDiskWithholdsResults(t *testing.T) {
 	go func() { _ = a.Run(agentCtx) }()
 	var ids []job.ID
 	for range jobs {
-		j, err := v.client.Submit(ctx, client.Submission{Type: "large", Payload: struct{}{}})
+		j, err := v.client.Submit(ctx, api.Submission{Type: "large", Payload: struct{}{}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -123,7 +123,7 @@ func TestFullDiskWithholdsResults(t *testing.T) {
 	// The agent reconnected while the disk was full. It must get new jobs again.
 	var last *job.Job
 	f.eventually("jobs are accepted again", func() (bool, string) {
-		last, err = v.client.Submit(ctx, client.Submission{Type: "large", Payload: struct{}{}})
+		last, err = v.client.Submit(ctx, api.Submission{Type: "large", Payload: struct{}{}})
 		return err == nil, fmt.Sprint(err)
 	})
 	if j, err := v.client.Wait(ctx, last.ID); err != nil || j.State != job.Completed {

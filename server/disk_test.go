@@ -10,9 +10,9 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/testenv"
-	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // TestDiskBudget submits jobs to a node on a small disk until it rejects them. The node must
@@ -49,7 +49,7 @@ func TestDiskBudget(t *testing.T) {
 
 	release := filepath.Join(t.TempDir(), "release")
 	startChild(t, "agent", httpEnv+"="+v.http, idEnv+"=worker")
-	running, err := v.client.Submit(ctx, client.Submission{Type: "hold", Payload: heldJob{release}})
+	running, err := v.client.Submit(ctx, api.Submission{Type: "hold", Payload: heldJob{release}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
@@ -62,7 +63,7 @@ func TestJobStream(t *testing.T) {
 	})
 	submit := func(typ string, payload any) job.ID {
 		t.Helper()
-		j, err := c.Submit(t.Context(), client.Submission{Type: typ, Payload: payload})
+		j, err := c.Submit(t.Context(), api.Submission{Type: typ, Payload: payload})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -177,7 +178,7 @@ func TestJobStream(t *testing.T) {
 }
 
 // describePart is a part in a few words: the attempt and what there is.
-func describePart(p *client.JobPart) string {
+func describePart(p *api.JobPart) string {
 	text := fmt.Sprint(p.Attempt, " ")
 	switch {
 	case p.Line != nil:

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/sdk/go/client"
@@ -35,11 +36,11 @@ func TestLargeRestart(t *testing.T) {
 	c := newClient(t, addr)
 
 	random := rand.NewChaCha8([32]byte{1})
-	jobs := make([]client.Submission, 3000)
+	jobs := make([]api.Submission, 3000)
 	for i := range jobs {
 		payload := make([]byte, 3000)
 		_, _ = random.Read(payload)
-		jobs[i] = client.Submission{Type: "nobody.does", PayloadBytes: payload}
+		jobs[i] = api.Submission{Type: "nobody.does", PayloadBytes: payload}
 	}
 	var last job.ID
 	submit := func() error {

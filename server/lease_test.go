@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
@@ -46,7 +47,7 @@ func TestGrantedLeaseSurvivesShorterSettingAndRestart(t *testing.T) {
 		}
 	}
 	first := startChild(t, "worker", httpEnv+"="+list[0].http, idEnv+"=first")
-	j, err := list[0].client.Submit(ctx, client.Submission{
+	j, err := list[0].client.Submit(ctx, api.Submission{
 		Type: "exec", Payload: map[string]any{"argv": []string{"sh", "-c", overlapDetectorScript, "sh", dir}},
 	})
 	if err != nil {

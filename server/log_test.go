@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server/internal/datadir"
 )
 
@@ -35,7 +35,7 @@ func TestEmbeddedNodeWithBlockedHandler(t *testing.T) {
 	case <-time.After(testTimeout):
 		t.Fatal("the node did not become ready")
 	}
-	if _, err := newClient(t, s.URL()).Submit(timeoutContext(t), client.Submission{Type: "echo"}); err != nil {
+	if _, err := newClient(t, s.URL()).Submit(timeoutContext(t), api.Submission{Type: "echo"}); err != nil {
 		t.Error(err)
 	}
 	t.Run("backup to another file system", func(t *testing.T) {

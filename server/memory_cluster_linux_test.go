@@ -13,10 +13,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/sdk/go/agent"
-	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // lowMemoryCluster is three nodes with little memory, each with a limit of its own.
@@ -159,11 +159,11 @@ func (c *lowMemoryCluster) requireAlive(when string) {
 }
 
 // clusterView is how a node sees the cluster.
-func (n *lowMemoryNode) clusterView() *client.Cluster {
+func (n *lowMemoryNode) clusterView() *api.ClusterInfo {
 	if s, err := n.status(); err == nil {
 		return s
 	}
-	return &client.Cluster{}
+	return &api.ClusterInfo{}
 }
 
 // TestLowMemoryCluster has three nodes with little memory do everything at once, while

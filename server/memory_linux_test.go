@@ -18,6 +18,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/sdk/go/agent"
@@ -296,8 +297,8 @@ func TestLowMemoryResidentRows(t *testing.T) {
 	}
 	taken := 0
 	for i := range 60 {
-		_, err := n.client.PutSchedule(timeoutContext(t), fmt.Sprintf("s%d", i), client.ScheduleDefinition{
-			Expressions: []string{"@daily"}, Template: client.Submission{Type: "none", Payload: json.RawMessage(randomPayload(job.MaxPayload))},
+		_, err := n.client.PutSchedule(timeoutContext(t), fmt.Sprintf("s%d", i), api.ScheduleDefinition{
+			Expressions: []string{"@daily"}, Template: api.ScheduleTemplate{Type: "none", Payload: json.RawMessage(randomPayload(job.MaxPayload))},
 		}, client.Precondition{})
 		switch {
 		case err == nil:
@@ -339,7 +340,7 @@ func TestLowMemoryResidentRows(t *testing.T) {
 	if rejected.Load() == 0 {
 		t.Error("260 agents with 55 KiB of labels each were accepted, although there is room for 12 MiB")
 	}
-	if _, err := n.client.Submit(timeoutContext(t), client.Submission{Type: "none"}); err != nil {
+	if _, err := n.client.Submit(timeoutContext(t), api.Submission{Type: "none"}); err != nil {
 		t.Error("a small job is refused: ", err)
 	}
 	n.stop()

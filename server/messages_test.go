@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
@@ -28,7 +29,7 @@ func TestAgentMessagesReachListeners(t *testing.T) {
 	runAgent(t, c, s.URL(), "deaf", func(*agent.Agent) {})
 
 	// Somebody listens once the first message comes through.
-	heard := make(chan client.AgentMessage)
+	heard := make(chan api.AgentMessage)
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	go func() {

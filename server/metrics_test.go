@@ -16,8 +16,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/sdk/go/agent"
-	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server/internal/secrets"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
@@ -115,7 +115,7 @@ func exerciseNode(ctx context.Context, t *testing.T, s *Server) {
 	defer wg.Wait()
 	defer end()
 	c := newClient(t, s.Addr())
-	x, err := c.Submit(ctx, client.Submission{Type: "fail", MaxAttempts: 1})
+	x, err := c.Submit(ctx, api.Submission{Type: "fail", MaxAttempts: 1})
 	if err != nil {
 		t.Fatal(err)
 	}

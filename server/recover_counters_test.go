@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/sdk/go/client"
@@ -29,7 +30,7 @@ func TestCountersSurviveDisasters(t *testing.T) {
 	}
 	nodes := f.bootstrap(3)
 	lagging, node := nodes[0], nodes[1]
-	held, err := lagging.client.Submit(ctx, client.Submission{Type: "hold", Payload: heldJob{File: filepath.Join(t.TempDir(), "never")}})
+	held, err := lagging.client.Submit(ctx, api.Submission{Type: "hold", Payload: heldJob{File: filepath.Join(t.TempDir(), "never")}})
 	must(held, err)
 	definition := func(name string) []byte { return fmt.Appendf(nil, "{workflow: w, steps: [{job: %s}]}", name) }
 	must(lagging.client.PutWorkflow(ctx, "w", definition("first"), client.Precondition{}))
@@ -75,7 +76,7 @@ func TestCountersSurviveDisasters(t *testing.T) {
 			running, err = c.Get(ctx, held.ID)
 			return err == nil && position != "", fmt.Sprint(running, err)
 		})
-		j, err := c.Submit(ctx, client.Submission{Type: "nobody"})
+		j, err := c.Submit(ctx, api.Submission{Type: "nobody"})
 		must(j, err)
 		w, err := c.PutWorkflow(ctx, "w", definition(stage), client.Precondition{})
 		must(w, err)

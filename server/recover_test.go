@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server/recovery"
 )
@@ -50,7 +51,7 @@ func TestRecovery(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	c, stop := runStandalone(t, dir)
-	j, err := c.Submit(t.Context(), client.Submission{Type: "echo"})
+	j, err := c.Submit(t.Context(), api.Submission{Type: "echo"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/testenv"
-	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server/recovery"
 )
 
@@ -53,7 +53,7 @@ func (v *testNode) waitForConflict(text string) {
 		if err != nil {
 			return false, err.Error()
 		}
-		return slices.ContainsFunc(c.Members, func(m client.Member) bool {
+		return slices.ContainsFunc(c.Members, func(m api.Member) bool {
 			return m.State == "troubled" && strings.Contains(strings.Join(m.Conflicts, "\n"), text)
 		}), fmt.Sprintf("%+v", c.Members)
 	})
@@ -76,7 +76,7 @@ func submitContinuously(t *testing.T, nodes []*testNode) (stop func() map[job.ID
 		c := newClient(t, "http://"+v.http)
 		submitters.Go(func() {
 			for n := i; ctx.Err() == nil; n += len(nodes) {
-				if j, err := c.Submit(ctx, client.Submission{Type: "none", Payload: n}); err == nil {
+				if j, err := c.Submit(ctx, api.Submission{Type: "none", Payload: n}); err == nil {
 					mu.Lock()
 					if other, ok := acked[j.ID]; ok {
 						t.Errorf("ID %d was issued for payloads %d and %d", j.ID, other, n)
@@ -291,7 +291,7 @@ func TestRolledBackMajority(t *testing.T) {
 	mustBeReady(t, rolledBack)
 	var last job.ID
 	for range 20 {
-		j, err := intact.client.Submit(timeoutContext(t), client.Submission{Type: "none"})
+		j, err := intact.client.Submit(timeoutContext(t), api.Submission{Type: "none"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -354,7 +354,7 @@ func TestRestoreEndsOpenJobStreams(t *testing.T) {
 	addr := freeAddr(t)
 	startChild(t, "node", dataEnv+"="+newDataDir(t), httpEnv+"="+addr)
 	c, ctx := newClient(t, addr), timeoutContext(t)
-	j, err := c.Submit(ctx, client.Submission{Type: "none"})
+	j, err := c.Submit(ctx, api.Submission{Type: "none"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/sdk/go/agent"
@@ -79,7 +80,7 @@ func TestCompletedStepsAreNotRepeated(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 4*testTimeout)
 	defer cancel()
 	file := filepath.Join(t.TempDir(), "steps")
-	j, err := c.Submit(ctx, client.Submission{Type: "steps", Payload: file})
+	j, err := c.Submit(ctx, api.Submission{Type: "steps", Payload: file})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/sdk/go/client"
@@ -301,7 +302,7 @@ func (in *incident) onExt4() (image, mount string) {
 func (in *incident) submitToBrokenDisk() {
 	ctx, cancel := context.WithTimeout(in.t.Context(), 2*time.Second)
 	defer cancel()
-	if j, err := in.nodes[0].client.Submit(ctx, client.Submission{Type: "lost"}); err == nil {
+	if j, err := in.nodes[0].client.Submit(ctx, api.Submission{Type: "lost"}); err == nil {
 		in.t.Errorf("job %d was acknowledged", j.ID)
 	}
 }
@@ -432,7 +433,7 @@ func movedAtRunTime(in *incident) string {
 // damagedRow damages a finished job, which the first node does not read at startup, and then reads it.
 func damagedRow(in *incident) string {
 	v := in.nodes[0]
-	j, err := v.client.Submit(timeoutContext(in.t), client.Submission{Type: "damaged"})
+	j, err := v.client.Submit(timeoutContext(in.t), api.Submission{Type: "damaged"})
 	in.must(err)
 	_, err = v.client.Cancel(timeoutContext(in.t), j.ID, "")
 	in.must(err)

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/internal/testenv"
@@ -234,7 +235,7 @@ func (in *incident) must(err error) {
 func (in *incident) submit(v *testNode) {
 	in.t.Helper()
 	kind := "job" + strconv.Itoa(len(in.jobs))
-	j, err := v.client.Submit(timeoutContext(in.t), client.Submission{Type: kind})
+	j, err := v.client.Submit(timeoutContext(in.t), api.Submission{Type: kind})
 	in.must(err)
 	in.jobs[j.ID] = kind
 }
@@ -311,7 +312,7 @@ func (in *incident) awaitVoters(nodes ...*testNode) {
 	for _, v := range nodes {
 		v.parent.eventually("a voter", func() (bool, string) {
 			c, err := v.status()
-			return err == nil && slices.ContainsFunc(c.Servers, func(m client.Server) bool { return m.ID == c.Node && m.Voter }), v.http
+			return err == nil && slices.ContainsFunc(c.Servers, func(m api.Server) bool { return m.ID == c.Node && m.Voter }), v.http
 		})
 	}
 }

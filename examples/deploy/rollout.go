@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -69,7 +70,7 @@ func fetchAppStates(ctx context.Context, c *client.Client, selector string) (map
 
 // install has a machine install a version, and looks how the app is then.
 func install(ctx context.Context, c *client.Client, id, version string) error {
-	j, err := client.Submit(ctx, c, "app.install", InstallArgs{version}, func(s *client.Submission) {
+	j, err := client.Submit(ctx, c, "app.install", InstallArgs{version}, func(s *api.Submission) {
 		s.Requires, s.MaxAttempts, s.Timeout = "id="+id, 3, 5*time.Minute
 		s.ExpiresIn = time.Minute // nobody wants it tomorrow, when the machine is back
 	})

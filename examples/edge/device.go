@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
@@ -33,7 +34,7 @@ func deviceConfig(id string, addrs ...string) agent.Config {
 
 // submitMeasurement has the device measure, now or when it is back.
 func submitMeasurement(ctx context.Context, c *client.Client, id string, m MeasureArgs) (*job.Job, error) {
-	return client.Submit(ctx, c, "measure", m, func(s *client.Submission) {
+	return client.Submit(ctx, c, "measure", m, func(s *api.Submission) {
 		s.Queue, s.Lease = "device/"+id, time.Hour
 	})
 }
@@ -44,9 +45,9 @@ func scheduleMeasurement(ctx context.Context, c *client.Client, id, when string,
 	if err != nil {
 		return err
 	}
-	_, err = c.PutSchedule(ctx, "measure-"+id, client.ScheduleDefinition{
+	_, err = c.PutSchedule(ctx, "measure-"+id, api.ScheduleDefinition{
 		Expressions: []string{when}, Agent: id, Overlap: job.OverlapSkip,
-		Template: client.Submission{Type: "measure", Queue: "device/" + id, Payload: job.JSON(payload)},
+		Template: api.ScheduleTemplate{Type: "measure", Queue: "device/" + id, Payload: job.JSON(payload)},
 	}, client.Precondition{})
 	return err
 }

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
@@ -135,9 +136,9 @@ func (o *orrery) Submit(ctx context.Context) error {
 }
 
 func (o *orrery) SubmitBatch(ctx context.Context, jobs int) error {
-	batch := make([]client.Submission, jobs)
+	batch := make([]api.Submission, jobs)
 	for i := range batch {
-		batch[i] = client.Submission{Type: jobType, Payload: json.RawMessage(payload)}
+		batch[i] = api.Submission{Type: jobType, Payload: json.RawMessage(payload)}
 	}
 	result, err := o.client().SubmitBatch(ctx, batch, client.BatchOptions{})
 	if err != nil {
@@ -180,7 +181,7 @@ type orreryHTTP struct {
 }
 
 func startOrreryHTTP(_ *slog.Logger, urls []string) (queue, error) {
-	body, err := json.Marshal(client.Submission{Type: jobType, Payload: json.RawMessage(payload)})
+	body, err := json.Marshal(api.Submission{Type: jobType, Payload: json.RawMessage(payload)})
 	if err != nil {
 		return nil, err
 	}

@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
@@ -39,10 +40,10 @@ type callRecord struct {
 	parts     int
 
 	took    time.Duration
-	answers []client.CallAnswer
+	answers []api.CallAnswer
 	// data are the parts of the answers, as they came.
 	data []callPart
-	end  *client.CallEnd
+	end  *api.CallEnd
 	// errorCode is the code of the error that came instead of all that.
 	errorCode string
 }
@@ -154,8 +155,8 @@ func (l *callWorkload) callPlain(ctx context.Context, r *rand.Rand, x *callRecor
 		return
 	}
 	if resp.StatusCode == http.StatusOK {
-		x.answers = []client.CallAnswer{{Agent: x.agent, Outcome: job.Completed.String(), Result: text}}
-		x.end = &client.CallEnd{Reason: "answered", Asked: 1}
+		x.answers = []api.CallAnswer{{Agent: x.agent, Outcome: job.Completed.String(), Result: text}}
+		x.end = &api.CallEnd{Reason: "answered", Asked: 1}
 		return
 	}
 	var p struct {

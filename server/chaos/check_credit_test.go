@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -54,7 +55,7 @@ func (e *harness) creditShortfall(ctx context.Context) string {
 	if err != nil {
 		return err.Error()
 	}
-	loads := map[string]*client.AgentLoad{}
+	loads := map[string]*api.AgentLoad{}
 	for _, a := range agents {
 		loads[a.ID] = a.Load
 	}
@@ -71,7 +72,7 @@ func (e *harness) creditShortfall(ctx context.Context) string {
 
 // expectedCredit is how many jobs an agent is given when it has none: as many as it has slots,
 // unless it was stopped or cut off so often that it has to show first that it takes them.
-func expectedCredit(slots int, l *client.AgentLoad) int {
+func expectedCredit(slots int, l *api.AgentLoad) int {
 	if l.HeldBack == nil {
 		return slots
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
@@ -68,7 +69,7 @@ func (e *harness) checkLogs(ctx context.Context, jobs []*job.Job, stamps []execu
 	e.logf("%d lines in the logs of %d attempts", lines, attempts)
 }
 
-func readLog(ctx context.Context, c *client.Client, id job.ID, attempt int) (lines []client.LogLine, err error) {
+func readLog(ctx context.Context, c *client.Client, id job.ID, attempt int) (lines []api.LogLine, err error) {
 	for l, err := range c.Logs(ctx, id, client.LogOptions{Attempt: attempt}) {
 		if err != nil {
 			return nil, err
@@ -81,7 +82,7 @@ func readLog(ctx context.Context, c *client.Client, id job.ID, attempt int) (lin
 // checkLog looks at the kept log of an attempt, of which the agent logged so many
 // lines: each is there once and in order, or counted as missing right where it is. Of
 // an attempt whose result was recorded all are there, since they are few.
-func checkLog(j *job.Job, a *job.Attempt, lines []client.LogLine, logged int, f *violationLog) {
+func checkLog(j *job.Job, a *job.Attempt, lines []api.LogLine, logged int, f *violationLog) {
 	where := fmt.Sprintf("the log of attempt %d (%d) of job %d, %s", a.Number, a.Fence, j.ID, a.Outcome)
 	last, missing := int64(0), int64(0)
 	for _, l := range lines {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
@@ -20,7 +21,7 @@ func (e *harness) waitForRuns(ctx context.Context) {
 		e.violations.add(20, "%v", err)
 		return
 	}
-	var open []*client.Run
+	var open []*api.Run
 	var last error
 	for start := time.Now(); time.Since(start) < drainTimeout && ctx.Err() == nil; sleepContext(ctx, 200*time.Millisecond) {
 		open, last = nil, nil
@@ -48,7 +49,7 @@ func (e *harness) waitForRuns(ctx context.Context) {
 
 // delayedByClockJump reports whether a run waits, or one with its key does, for a moment that was reckoned from a clock that had
 // been set forward.
-func (e *harness) delayedByClockJump(ctx context.Context, r *client.Run) bool {
+func (e *harness) delayedByClockJump(ctx context.Context, r *api.Run) bool {
 	if len(e.clockJumps) == 0 {
 		return false
 	}
@@ -92,7 +93,7 @@ func (e *harness) checkRuns(ctx context.Context) {
 		e.violations.add(20, "%v", err)
 		return
 	}
-	has := map[string][]*client.Run{}
+	has := map[string][]*api.Run{}
 	counts := map[string]job.RunCounts{}
 	for r, err := range c.Runs(ctx, client.RunListOptions{Linearizable: true, PageSize: 500}) {
 		if err != nil {

@@ -7,13 +7,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 func TestCheckCalls(t *testing.T) {
-	answer := func(agent, token string) client.CallAnswer {
-		return client.CallAnswer{Agent: agent, Outcome: "completed", Result: fmt.Appendf(nil, `{"token":%q,"agent":%q}`, token, agent)}
+	answer := func(agent, token string) api.CallAnswer {
+		return api.CallAnswer{Agent: agent, Outcome: "completed", Result: fmt.Appendf(nil, `{"token":%q,"agent":%q}`, token, agent)}
 	}
 	did := func(agent string, what ...string) (out []activityRecord) {
 		for _, w := range what {
@@ -21,30 +22,30 @@ func TestCheckCalls(t *testing.T) {
 		}
 		return out
 	}
-	answered := &client.CallEnd{Reason: "answered", Asked: 1}
-	none := []client.CallAnswer{}
+	answered := &api.CallEnd{Reason: "answered", Asked: 1}
+	none := []api.CallAnswer{}
 	tests := []struct {
 		name  string
 		call  callRecord
 		notes []activityRecord
 		want  string
 	}{
-		{"one answer", callRecord{answers: []client.CallAnswer{answer("a1", "t")}, end: answered}, did("a1", "begin", "end"), ""},
-		{"that of another call", callRecord{answers: []client.CallAnswer{answer("a1", "x")}, end: answered}, did("a1", "begin", "end"), "17"},
-		{"of another agent", callRecord{agent: "a2", answers: []client.CallAnswer{answer("a1", "t")}, end: answered}, did("a1", "begin", "end"), "17 17"},
-		{"one that nobody gave", callRecord{answers: []client.CallAnswer{answer("a1", "t")}, end: answered}, nil, "17"},
-		{"begun by two", callRecord{answers: []client.CallAnswer{answer("a1", "t")}, end: answered}, append(did("a2", "begin", "end"), did("a1", "begin", "end")...), "17"},
-		{"all were asked", callRecord{broadcast: true, answers: []client.CallAnswer{answer("a1", "t"), answer("a2", "t")}, end: &client.CallEnd{Reason: "answered", Asked: 2}}, append(did("a2", "begin", "end"), did("a1", "begin", "end")...), ""},
-		{"one of all has begun it twice", callRecord{broadcast: true, answers: []client.CallAnswer{answer("a1", "t")}, end: answered}, did("a1", "begin", "begin", "end"), "17"},
+		{"one answer", callRecord{answers: []api.CallAnswer{answer("a1", "t")}, end: answered}, did("a1", "begin", "end"), ""},
+		{"that of another call", callRecord{answers: []api.CallAnswer{answer("a1", "x")}, end: answered}, did("a1", "begin", "end"), "17"},
+		{"of another agent", callRecord{agent: "a2", answers: []api.CallAnswer{answer("a1", "t")}, end: answered}, did("a1", "begin", "end"), "17 17"},
+		{"one that nobody gave", callRecord{answers: []api.CallAnswer{answer("a1", "t")}, end: answered}, nil, "17"},
+		{"begun by two", callRecord{answers: []api.CallAnswer{answer("a1", "t")}, end: answered}, append(did("a2", "begin", "end"), did("a1", "begin", "end")...), "17"},
+		{"all were asked", callRecord{broadcast: true, answers: []api.CallAnswer{answer("a1", "t"), answer("a2", "t")}, end: &api.CallEnd{Reason: "answered", Asked: 2}}, append(did("a2", "begin", "end"), did("a1", "begin", "end")...), ""},
+		{"one of all has begun it twice", callRecord{broadcast: true, answers: []api.CallAnswer{answer("a1", "t")}, end: answered}, did("a1", "begin", "begin", "end"), "17"},
 		{"refused, and begun", callRecord{errorCode: "agent_busy"}, did("a1", "begin", "end"), "17"},
 		{"no answer, and begun", callRecord{errorCode: client.CodeNoResponse}, did("a1", "begin", "end"), ""},
 		{"nobody waits", callRecord{errorCode: client.CodeNoResponse}, did("a1", "begin"), "17"},
-		{"no end", callRecord{answers: []client.CallAnswer{answer("a1", "t")}}, did("a1", "begin", "end"), "17"},
-		{"answered, and somebody silent", callRecord{answers: none, end: &client.CallEnd{Reason: "answered", Asked: 1, Silent: []string{"a1"}}}, nil, "17"},
-		{"out of time", callRecord{took: 2 * time.Second, end: &client.CallEnd{Reason: "timeout", Asked: 1, Silent: []string{"a1"}}}, nil, ""},
-		{"out of time too early", callRecord{took: time.Millisecond, end: &client.CallEnd{Reason: "timeout", Asked: 1, Silent: []string{"a1"}}}, nil, "17"},
-		{"a part is missing", callRecord{parts: 2, data: []callPart{{"t", "a1", 2}}, answers: []client.CallAnswer{answer("a1", "t")}, end: answered}, did("a1", "begin", "end"), "17 17"},
-		{"all parts", callRecord{parts: 2, data: []callPart{{"t", "a1", 1}, {"t", "a1", 2}}, answers: []client.CallAnswer{answer("a1", "t")}, end: answered}, did("a1", "begin", "end"), ""},
+		{"no end", callRecord{answers: []api.CallAnswer{answer("a1", "t")}}, did("a1", "begin", "end"), "17"},
+		{"answered, and somebody silent", callRecord{answers: none, end: &api.CallEnd{Reason: "answered", Asked: 1, Silent: []string{"a1"}}}, nil, "17"},
+		{"out of time", callRecord{took: 2 * time.Second, end: &api.CallEnd{Reason: "timeout", Asked: 1, Silent: []string{"a1"}}}, nil, ""},
+		{"out of time too early", callRecord{took: time.Millisecond, end: &api.CallEnd{Reason: "timeout", Asked: 1, Silent: []string{"a1"}}}, nil, "17"},
+		{"a part is missing", callRecord{parts: 2, data: []callPart{{"t", "a1", 2}}, answers: []api.CallAnswer{answer("a1", "t")}, end: answered}, did("a1", "begin", "end"), "17 17"},
+		{"all parts", callRecord{parts: 2, data: []callPart{{"t", "a1", 1}, {"t", "a1", 2}}, answers: []api.CallAnswer{answer("a1", "t")}, end: answered}, did("a1", "begin", "end"), ""},
 	}
 	for _, tt := range tests {
 		tt.call.token, tt.call.opts.Timeout = "t", time.Second
@@ -55,27 +56,27 @@ func TestCheckCalls(t *testing.T) {
 }
 
 func TestStreamChecker(t *testing.T) {
-	part := func(attempt int, at int64, n int) client.JobPart {
-		return client.JobPart{ID: fmt.Sprintf("%d.0.%d", attempt, at+int64(n)), Attempt: attempt, DataBytes: expectedOutput(7, attempt, at, n)}
+	part := func(attempt int, at int64, n int) api.JobPart {
+		return api.JobPart{ID: fmt.Sprintf("%d.0.%d", attempt, at+int64(n)), Attempt: attempt, DataBytes: expectedOutput(7, attempt, at, n)}
 	}
-	missing := func(attempt int, at, n int64) client.JobPart {
-		return client.JobPart{ID: fmt.Sprintf("%d.0.%d", attempt, at+n), Attempt: attempt, Missing: n}
+	missing := func(attempt int, at, n int64) api.JobPart {
+		return api.JobPart{ID: fmt.Sprintf("%d.0.%d", attempt, at+n), Attempt: attempt, Missing: n}
 	}
-	end := func(attempt int, at int64) client.JobPart {
-		return client.JobPart{ID: fmt.Sprintf("%d.0.%d", attempt, at), Attempt: attempt, End: &client.JobEnd{State: job.Completed}}
+	end := func(attempt int, at int64) api.JobPart {
+		return api.JobPart{ID: fmt.Sprintf("%d.0.%d", attempt, at), Attempt: attempt, End: &api.JobEnd{State: job.Completed}}
 	}
 	for _, tt := range []struct {
 		name  string
-		parts []client.JobPart
+		parts []api.JobPart
 		good  bool
 	}{
-		{"all of it", []client.JobPart{part(1, 0, 40), part(1, 40, 24), end(1, 64)}, true},
-		{"a second attempt", []client.JobPart{part(1, 0, 40), part(2, 0, 64), end(2, 64)}, true},
-		{"a gap that is told", []client.JobPart{part(1, 0, 10), missing(1, 10, 30), part(1, 40, 24), end(1, 64)}, true},
-		{"a gap that is not", []client.JobPart{part(1, 0, 10), part(1, 40, 24)}, false},
-		{"a repetition", []client.JobPart{part(1, 0, 40), part(1, 8, 32)}, false},
-		{"the attempt before", []client.JobPart{part(2, 0, 40), part(1, 0, 40)}, false},
-		{"the end is not there", []client.JobPart{part(1, 0, 40), end(1, 40)}, false},
+		{"all of it", []api.JobPart{part(1, 0, 40), part(1, 40, 24), end(1, 64)}, true},
+		{"a second attempt", []api.JobPart{part(1, 0, 40), part(2, 0, 64), end(2, 64)}, true},
+		{"a gap that is told", []api.JobPart{part(1, 0, 10), missing(1, 10, 30), part(1, 40, 24), end(1, 64)}, true},
+		{"a gap that is not", []api.JobPart{part(1, 0, 10), part(1, 40, 24)}, false},
+		{"a repetition", []api.JobPart{part(1, 0, 40), part(1, 8, 32)}, false},
+		{"the attempt before", []api.JobPart{part(2, 0, 40), part(1, 0, 40)}, false},
+		{"the end is not there", []api.JobPart{part(1, 0, 40), end(1, 40)}, false},
 	} {
 		x, wrong := streamChecker{id: 7, lines: 2}, ""
 		for i := range tt.parts {
@@ -90,14 +91,14 @@ func TestStreamChecker(t *testing.T) {
 }
 
 func TestCheckTwin(t *testing.T) {
-	twin := func(desired, reported string) *client.Twin {
-		return &client.Twin{Twin: job.Twin{Desired: job.TwinState{State: job.JSON(desired)}, Reported: job.TwinState{State: job.JSON(reported)}}}
+	twin := func(desired, reported string) *api.Twin {
+		return &api.Twin{Twin: job.Twin{Desired: job.TwinState{State: job.JSON(desired)}, Reported: job.TwinState{State: job.JSON(reported)}}}
 	}
 	l := &twinWorkload{fields: map[[2]string]*counterBounds{{"a1", "w"}: {acked: 3, unknown: 1}}, sums: map[[2]string]*counterBounds{{"a1", "sum"}: {acked: 5}}}
 	taken := []activityRecord{{Agent: "a1", Kind: "told", PID: 9, Number: 2}, {Agent: "a1", Kind: "twin", Desired: job.JSON(`{"w":3,"sum":5}`)}}
 	for _, tt := range []struct {
 		name string
-		twin *client.Twin
+		twin *api.Twin
 		want string
 	}{
 		{"as acknowledged", twin(`{"w":3,"sum":5}`, `{"told-9":2}`), ""},

@@ -5,29 +5,29 @@ package chaos
 import (
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 func TestCheckLog(t *testing.T) {
-	line := func(seq, cut int64) client.LogLine {
-		return client.LogLine{LogLine: job.LogLine{Seq: seq, DroppedLines: cut, Text: expectedLogLine(7, int(seq))}}
+	line := func(seq, cut int64) api.LogLine {
+		return api.LogLine{LogLine: job.LogLine{Seq: seq, DroppedLines: cut, Text: expectedLogLine(7, int(seq))}}
 	}
 	wrong := line(2, 0)
 	wrong.Text = expectedLogLine(6, 2)
 	tests := []struct {
 		name    string
 		outcome job.Outcome
-		lines   []client.LogLine
+		lines   []api.LogLine
 		want    string
 	}{
-		{"all of them", job.OutcomeCompleted, []client.LogLine{line(1, 0), line(2, 0), line(3, 0)}, ""},
-		{"the first ones of a lost attempt", job.OutcomeLost, []client.LogLine{line(1, 0), line(2, 0)}, ""},
-		{"one in the middle is not there", job.OutcomeLost, []client.LogLine{line(1, 0), line(3, 0)}, "10"},
-		{"one in the middle is said to be missing", job.OutcomeFailed, []client.LogLine{line(1, 0), line(3, 1)}, "10"},
-		{"the last one is not there", job.OutcomeCompleted, []client.LogLine{line(1, 0), line(2, 0)}, "10"},
-		{"one comes twice", job.OutcomeCompleted, []client.LogLine{line(1, 0), line(1, 0), line(2, 0)}, "10"},
-		{"one is of another attempt", job.OutcomeCompleted, []client.LogLine{line(1, 0), wrong, line(3, 0)}, "10"},
+		{"all of them", job.OutcomeCompleted, []api.LogLine{line(1, 0), line(2, 0), line(3, 0)}, ""},
+		{"the first ones of a lost attempt", job.OutcomeLost, []api.LogLine{line(1, 0), line(2, 0)}, ""},
+		{"one in the middle is not there", job.OutcomeLost, []api.LogLine{line(1, 0), line(3, 0)}, "10"},
+		{"one in the middle is said to be missing", job.OutcomeFailed, []api.LogLine{line(1, 0), line(3, 1)}, "10"},
+		{"the last one is not there", job.OutcomeCompleted, []api.LogLine{line(1, 0), line(2, 0)}, "10"},
+		{"one comes twice", job.OutcomeCompleted, []api.LogLine{line(1, 0), line(1, 0), line(2, 0)}, "10"},
+		{"one is of another attempt", job.OutcomeCompleted, []api.LogLine{line(1, 0), wrong, line(3, 0)}, "10"},
 		{"none at all", job.OutcomeCompleted, nil, "10"},
 	}
 	for _, tt := range tests {

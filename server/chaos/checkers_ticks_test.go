@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // scheduleEpoch is when the schedule of a script is made; its planned times are 1, 2, 3 …
@@ -254,7 +254,7 @@ func TestCheckTicksFinalState(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			events := eventsFromScript(t, "s", script)
-			row := &client.Schedule{Schedule: job.Schedule{ID: 7, Queued: plannedAt(4), Ticks: job.TickCounts{Fired: 2, Skipped: 2}}}
+			row := &api.Schedule{Schedule: job.Schedule{ID: 7, Queued: plannedAt(4), Ticks: job.TickCounts{Fired: 2, Skipped: 2}}}
 			x := &scheduleInstance{scheduleCase: scheduleCase{name: "s", overlap: job.OverlapQueueOne}, id: 7, anchor: scheduleEpoch, final: row, finalAt: plannedAt(7)}
 			for _, ev := range events {
 				if ev.Subject.Kind != job.KindSchedule || ev.Type == job.ScheduleSet {
@@ -264,7 +264,7 @@ func TestCheckTicksFinalState(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				x.ticks = append([]*client.Tick{{Tick: job.Tick{Planned: te.from, Count: 1, At: ev.Time, Action: te.action, Job: ev.Job}}}, x.ticks...)
+				x.ticks = append([]*api.Tick{{Tick: job.Tick{Planned: te.from, Count: 1, At: ev.Time, Action: te.action, Job: ev.Job}}}, x.ticks...)
 			}
 			tt.change(x)
 			if got := violatedInvariants(func(f *violationLog) { checkTicks(events, []*scheduleInstance{x}, nil, f) }); got != tt.want {

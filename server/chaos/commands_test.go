@@ -21,6 +21,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
@@ -87,9 +88,9 @@ func runCommand(role string) error {
 func (e *harness) commandRecordFile() string { return filepath.Join(e.dir, "commands.jsonl") }
 
 // commandSubmission returns a job whose command runs for the given number of steps.
-func (e *harness) commandSubmission(steps int) client.Submission {
-	return client.Submission{
-		Type: "exec", Retry: client.Retry{Backoff: job.BackoffFixed, Initial: 50 * time.Millisecond}, MaxAttempts: 50,
+func (e *harness) commandSubmission(steps int) api.Submission {
+	return api.Submission{
+		Type: "exec", Retry: api.RetryPolicy{Backoff: job.BackoffFixed, Initial: 50 * time.Millisecond}, MaxAttempts: 50,
 		Payload: map[string]any{"argv": []string{os.Args[0]}, "env": map[string]any{
 			roleEnv: commandRole, commandRecordFileEnv: e.commandRecordFile(), commandStepsEnv: steps,
 		}},

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -262,7 +263,7 @@ func (e *harness) checkEqualAfterCorruption(ctx context.Context, n *node, id, wh
 	if err != nil {
 		return err
 	}
-	var v *client.Verification
+	var v *api.Verification
 	for range 3 {
 		if err = e.waitCaughtUp(ctx, n, 45*time.Second); err == nil {
 			v, err = c.Verify(ctx)
@@ -287,7 +288,7 @@ func (e *harness) checkEqualAfterCorruption(ctx context.Context, n *node, id, wh
 		e.undetectedCorruptions++
 		return e.replaceNode(ctx, n, id)
 	case !v.Equal:
-		e.violations.add(4, "%s went on with %s, and the rows differ (it is %s): %v %v", n.name, what, id, v.Hashes, v.Faults)
+		e.violations.add(4, "%s went on with %s, and the rows differ (it is %s): %v %v", n.name, what, id, v.Hashes, v.Inconsistencies)
 		e.saveDatabases(ctx)
 	}
 	return nil

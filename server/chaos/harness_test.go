@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -238,7 +239,7 @@ func (e *harness) waitForCommit(ctx context.Context, limit time.Duration) (time.
 			return 0, err
 		}
 		short, cancel := context.WithTimeout(ctx, 2*time.Second)
-		_, err = c.Submit(short, client.Submission{Type: "probe", Queue: "probes"})
+		_, err = c.Submit(short, api.Submission{Type: "probe", Queue: "probes"})
 		cancel()
 		if err == nil {
 			return time.Since(start), nil

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
@@ -69,7 +70,7 @@ func (l *jobWorkload) submit(ctx context.Context, seed, who uint64) {
 // submitOne submits a job, and cancels or retries it at times.
 func (l *jobWorkload) submitOne(ctx context.Context, c *client.Client, r *rand.Rand, token string) {
 	w := workPayload{Token: token, Kind: "quick"}
-	s := client.Submission{Type: "work", Metadata: map[string]string{"token": token}, Retry: client.Retry{Backoff: job.BackoffFixed, Initial: 50 * time.Millisecond}, MaxAttempts: 20}
+	s := api.Submission{Type: "work", Metadata: map[string]string{"token": token}, Retry: api.RetryPolicy{Backoff: job.BackoffFixed, Initial: 50 * time.Millisecond}, MaxAttempts: 20}
 	switch k := r.IntN(100); {
 	case k < 10:
 		w.Kind, w.Steps = "slow", 10+r.IntN(60)

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
@@ -33,15 +34,15 @@ func (e *harness) submitLimited(ctx context.Context) {
 	r := rand.New(rand.NewPCG(e.seed, 600))
 	for sleepContext(ctx, time.Duration(100+r.IntN(200))*time.Millisecond) {
 		c := e.jobs.client(r)
-		jobs := make([]client.Submission, 1+r.IntN(3))
+		jobs := make([]api.Submission, 1+r.IntN(3))
 		for i := range jobs {
-			jobs[i] = client.Submission{
+			jobs[i] = api.Submission{
 				Type: concurrencyLimitedType, Payload: workPayload{Kind: "slow", Steps: r.IntN(6)},
 				Concurrency: []job.Concurrency{{Key: "few", Limit: concurrencyLimit}}, MaxAttempts: 20,
 			}
 		}
-		_, _ = c.CreateBatch(ctx, client.BatchDefinition{Jobs: jobs, OnComplete: &client.Submission{Type: callbackType}})
-		_, _ = c.Submit(ctx, client.Submission{Type: rateLimitedType, Payload: workPayload{Kind: "quick"}, Rate: []job.Rate{rateLimit}})
+		_, _ = c.CreateBatch(ctx, api.BatchDefinition{Jobs: jobs, OnComplete: &api.ScheduleTemplate{Type: callbackType}}, client.Attempt{})
+		_, _ = c.Submit(ctx, api.Submission{Type: rateLimitedType, Payload: workPayload{Kind: "quick"}, Rate: []job.Rate{rateLimit}})
 	}
 }
 

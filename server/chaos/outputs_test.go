@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
@@ -55,7 +56,7 @@ func (l *outputWorkload) submit(ctx, watching context.Context, seed uint64) {
 		if r.IntN(4) == 0 { // more than is kept for who comes late
 			s = outputPayload{Lines: 20_000 + r.IntN(50_000), MaxLinesPerChunk: 4000, Pause: 1}
 		}
-		j, err := c.Submit(ctx, client.Submission{Type: outputType, Payload: s, MaxAttempts: 20, Retry: client.Retry{Backoff: job.BackoffFixed, Initial: 50 * time.Millisecond}})
+		j, err := c.Submit(ctx, api.Submission{Type: outputType, Payload: s, MaxAttempts: 20, Retry: api.RetryPolicy{Backoff: job.BackoffFixed, Initial: 50 * time.Millisecond}})
 		if err != nil {
 			continue // whether it is there or not, nobody follows it
 		}
@@ -104,7 +105,7 @@ type streamChecker struct {
 
 // checkPart takes the next part: what comes goes on where the last part ended, or says how much is
 // missing. It returns what is wrong with it.
-func (x *streamChecker) checkPart(p *client.JobPart) (wrong string) {
+func (x *streamChecker) checkPart(p *api.JobPart) (wrong string) {
 	if p.Attempt < x.attempt || x.finished {
 		return fmt.Sprintf("attempt %d comes after attempt %d", p.Attempt, x.attempt)
 	}

@@ -345,7 +345,7 @@ func (e *harness) verify(ctx context.Context) {
 	case v.Anomalies != nil:
 		e.violations.add(4, "verify at %d: anomalies %+v", v.Index, *v.Anomalies)
 	case !v.Equal || len(v.Missing) > 0 || len(v.Hashes) != len(e.nodes):
-		e.violations.add(4, "verify at %d: equal %t, missing %v, hashes %v, faults %v", v.Index, v.Equal, v.Missing, v.Hashes, v.Faults)
+		e.violations.add(4, "verify at %d: equal %t, missing %v, hashes %v, faults %v", v.Index, v.Equal, v.Missing, v.Hashes, v.Inconsistencies)
 		e.saveDatabases(ctx)
 	default:
 		e.logf("verify: %d nodes are equal at %d", len(v.Hashes), v.Index)

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
@@ -71,12 +72,12 @@ func scheduleCases() []scheduleCase {
 	}
 }
 
-func (t scheduleCase) definition() client.ScheduleDefinition {
-	return client.ScheduleDefinition{
+func (t scheduleCase) definition() api.ScheduleDefinition {
+	return api.ScheduleDefinition{
 		Expressions: []string{t.expression},
-		CatchUp:     client.CatchUp{Policy: t.catchUp.Policy, Window: t.catchUp.Window.Duration(), Max: t.catchUp.Max},
+		CatchUp:     api.CatchUpConfig{Policy: t.catchUp.Policy, Window: t.catchUp.Window.Duration(), Max: t.catchUp.Max},
 		Overlap:     t.overlap,
-		Template:    client.Submission{Type: tickType, Payload: t.payload, Retry: client.Retry{Backoff: job.BackoffFixed, Initial: 50 * time.Millisecond}, MaxAttempts: 20},
+		Template:    api.ScheduleTemplate{Type: tickType, Payload: t.payload, Retry: api.RetryPolicy{Backoff: job.BackoffFixed, Initial: 50 * time.Millisecond}, MaxAttempts: 20},
 	}
 }
 
@@ -89,10 +90,10 @@ type scheduleInstance struct {
 	anchor job.Time
 	// final is the schedule at the end of the run, and at is when it was asked for;
 	// nil when it was deleted before.
-	final   *client.Schedule
+	final   *api.Schedule
 	finalAt job.Time
 	// ticks is its history then, newest first.
-	ticks []*client.Tick
+	ticks []*api.Tick
 }
 
 // scheduleWorkload makes and changes schedules, and remembers which there were.

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
@@ -77,8 +78,8 @@ func (e *harness) putSchedules(ctx context.Context, expression string) error {
 				return
 			}
 			for name := range names {
-				_, err := c.PutSchedule(ctx, name, client.ScheduleDefinition{
-					Expressions: []string{expression}, Template: client.Submission{Type: idleType},
+				_, err := c.PutSchedule(ctx, name, api.ScheduleDefinition{
+					Expressions: []string{expression}, Template: api.ScheduleTemplate{Type: idleType},
 				}, client.Precondition{})
 				if err != nil {
 					cancel(fmt.Errorf("put %s: %w", name, err))

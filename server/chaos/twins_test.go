@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -182,7 +183,7 @@ func (e *harness) checkTwins(ctx context.Context, notes []activityRecord) {
 }
 
 // check compares a twin with what was acknowledged, and with what its agent did: invariant 19.
-func (l *twinWorkload) check(node, agent string, t *client.Twin, notes []activityRecord, f *violationLog) {
+func (l *twinWorkload) check(node, agent string, t *api.Twin, notes []activityRecord, f *violationLog) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var desired, reported, taken map[string]int

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
@@ -22,8 +23,8 @@ func (e *harness) submitDuplicates(ctx context.Context, who uint64) {
 	r := rand.New(rand.NewPCG(e.seed, 500+who))
 	for n := 0; sleepContext(ctx, time.Duration(20+r.IntN(60))*time.Millisecond); n++ {
 		c := e.jobs.client(r)
-		j, err := c.Submit(ctx, client.Submission{
-			Type: uniqueType, Payload: r.IntN(3), Unique: &client.Unique{OnConflict: job.OnConflict(r.IntN(2))},
+		j, err := c.Submit(ctx, api.Submission{
+			Type: uniqueType, Payload: r.IntN(3), Unique: &api.UniquePolicy{OnConflict: job.OnConflict(r.IntN(2))},
 		})
 		if err == nil && r.IntN(3) == 0 { // the others find it
 			_, _ = c.Cancel(ctx, j.ID, "chaos")

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
@@ -134,7 +135,7 @@ func driveSignal(ctx context.Context, l *workflowWorkload, r *rand.Rand, x *work
 }
 
 // waitForRun waits until a run is as somebody wants it.
-func (l *workflowWorkload) waitForRun(ctx context.Context, r *rand.Rand, x *workflowRun, what string, is func(*client.Run) bool) {
+func (l *workflowWorkload) waitForRun(ctx context.Context, r *rand.Rand, x *workflowRun, what string, is func(*api.Run) bool) {
 	l.retryUntilDone(ctx, r, fmt.Sprintf("to see %s of run %d (%s)", what, x.id, x.name), func(ctx context.Context, c *client.Client) error {
 		got, err := c.Run(ctx, x.id)
 		if err == nil && !is(got) {
@@ -144,7 +145,7 @@ func (l *workflowWorkload) waitForRun(ctx context.Context, r *rand.Rand, x *work
 	})
 }
 
-func isWaitingOrEnded(x *client.Run) bool {
+func isWaitingOrEnded(x *api.Run) bool {
 	return x.State.Ended() || len(x.Steps) > 0 && x.Steps[0].State == job.StepWaiting
 }
 
@@ -159,9 +160,9 @@ func driveApproval(ctx context.Context, l *workflowWorkload, r *rand.Rand, x *wo
 	l.waitForRun(ctx, r, x, "the question", isWaitingOrEnded)
 	l.retryUntilDone(ctx, r, "an answer", func(ctx context.Context, c *client.Client) (err error) {
 		if x.in.N%3 == 0 {
-			_, err = c.Reject(ctx, x.id, "ok", client.Vote{Reason: "chaos"})
+			_, err = c.Reject(ctx, x.id, "ok", api.VoteRequest{Reason: "chaos"})
 		} else {
-			_, err = c.Approve(ctx, x.id, "ok", client.Vote{})
+			_, err = c.Approve(ctx, x.id, "ok", api.VoteRequest{})
 		}
 		return err
 	})
@@ -180,7 +181,7 @@ func drivePause(ctx context.Context, l *workflowWorkload, r *rand.Rand, x *workf
 }
 
 func driveRetry(ctx context.Context, l *workflowWorkload, r *rand.Rand, x *workflowRun) {
-	l.waitForRun(ctx, r, x, "the end", func(x *client.Run) bool { return x.State.Ended() })
+	l.waitForRun(ctx, r, x, "the end", func(x *api.Run) bool { return x.State.Ended() })
 	in := x.in
 	in.Bad = []int{}
 	l.retryUntilDone(ctx, r, "another try", func(ctx context.Context, c *client.Client) error {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server"
@@ -42,7 +43,7 @@ func startNode(t *testing.T) *client.Client {
 }
 
 // fetchQueue is the queue of a measurement as the node has it.
-func fetchQueue(t *testing.T, c *client.Client, name string) *client.Queue {
+func fetchQueue(t *testing.T, c *client.Client, name string) *api.Queue {
 	t.Helper()
 	q, err := c.Queue(t.Context(), name, true)
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
@@ -156,7 +157,7 @@ func (w *workflowBenchmark) measureThroughput(ctx context.Context) (rate float64
 				}
 				for ahead+n-done.Load() > max(int64(w.cfg.InFlight), n) && sleepContext(ctx, 5*time.Millisecond) {
 				}
-				if _, err := w.api.StartRuns(ctx, w.name, make([]client.RunStart, n)); err != nil {
+				if _, err := w.api.StartRuns(ctx, w.name, make([]api.RunRequest, n)); err != nil {
 					fail(err)
 				}
 			}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/textutil"
@@ -36,9 +37,9 @@ func (d *demo) submit(ctx context.Context, files []inputFile, linger job.Duratio
 	ids := make([]job.ID, 0, len(files))
 	for len(files) > 0 {
 		n := min(len(files), submitBatchSize)
-		batch := make([]client.Submission, n)
+		batch := make([]api.Submission, n)
 		for i, f := range files[:n] {
-			batch[i] = client.Submission{
+			batch[i] = api.Submission{
 				Type: hashJobType, Payload: hashArgs{f.path, linger}, Tags: []string{"demo"},
 				Metadata: map[string]string{"file": textutil.Prefix(f.name, job.MaxLabelValue)},
 			}
@@ -49,7 +50,7 @@ func (d *demo) submit(ctx context.Context, files []inputFile, linger job.Duratio
 		}
 		for i, it := range res.Items {
 			if it.Problem != nil {
-				return nil, fmt.Errorf("submit the job for %s: %w", files[i].name, it.Problem)
+				return nil, fmt.Errorf("submit the job for %s: %w", files[i].name, client.ProblemError(it.Problem))
 			}
 			ids = append(ids, it.ID)
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gdamore/tcell/v3"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
@@ -46,9 +47,9 @@ func Run(ctx context.Context, c *client.Client, out *output.Printer, rewriteHint
 // snapshot is one reading of all that is shown.
 type snapshot struct {
 	At       time.Time        `json:"at"`
-	Overview *client.Overview `json:"overview"`
-	Stats    *client.Stats    `json:"stats"`
-	Cluster  *client.Cluster  `json:"cluster"`
+	Overview *api.Overview    `json:"overview"`
+	Stats    *api.Stats       `json:"stats"`
+	Cluster  *api.ClusterInfo `json:"cluster"`
 }
 
 func fetchSnapshot(ctx context.Context, c *client.Client) (d snapshot, err error) {

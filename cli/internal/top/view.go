@@ -10,10 +10,10 @@ import (
 
 	"github.com/gdamore/tcell/v3"
 	"github.com/gdamore/tcell/v3/color"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/textutil"
-	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 const (
@@ -43,12 +43,12 @@ type styledLine struct {
 // sortOrders are the ways to sort types, the largest first.
 var sortOrders = []struct {
 	name string
-	of   func(client.TypeStats) int64
+	of   func(api.TypeStats) int64
 }{
-	{"pending", func(t client.TypeStats) int64 { return t.Counts[job.Pending] }},
-	{"active", func(t client.TypeStats) int64 { return t.Counts[job.Dispatched] + t.Counts[job.Running] }},
-	{"done", func(t client.TypeStats) int64 { return t.CompletedLastMinute }},
-	{"failed", func(t client.TypeStats) int64 { return t.FailedLastMinute }},
+	{"pending", func(t api.TypeStats) int64 { return t.Counts[job.Pending] }},
+	{"active", func(t api.TypeStats) int64 { return t.Counts[job.Dispatched] + t.Counts[job.Running] }},
+	{"done", func(t api.TypeStats) int64 { return t.CompletedLastMinute }},
+	{"failed", func(t api.TypeStats) int64 { return t.FailedLastMinute }},
 }
 
 // render returns the lines of a screen, and keeps the scrolling within the types that there are.
@@ -131,7 +131,7 @@ func (v *view) summaryLines(width, most int) (all []styledLine) {
 // typeLines is the table of types, with its head.
 func (v *view) typeLines(width int) (all []styledLine) {
 	of := sortOrders[v.sortIndex].of
-	sorted := slices.SortedFunc(slices.Values(v.Stats.Types), func(a, b client.TypeStats) int {
+	sorted := slices.SortedFunc(slices.Values(v.Stats.Types), func(a, b api.TypeStats) int {
 		return cmp.Or(cmp.Compare(of(b), of(a)), cmp.Compare(a.Type, b.Type))
 	})
 	var text strings.Builder
@@ -146,20 +146,20 @@ func (v *view) typeLines(width int) (all []styledLine) {
 }
 
 // nodesText says who leads, and which nodes are not ready; in red when something is amiss.
-func nodesText(c *client.Cluster) (string, color.Color) {
+func nodesText(c *api.ClusterInfo) (string, color.Color) {
 	if c.Leader == "" {
 		return fmt.Sprintf("%d, none leads", len(c.Servers)), color.Red
 	}
 	parts, look := []string{fmt.Sprintf("%d, %s leads", len(c.Servers), c.Leader)}, color.Default
 	for i := range c.Members {
 		if m := &c.Members[i]; m.State != "ready" {
-			parts, look = append(parts, m.ID+" is "+cmp.Or(m.State, "unknown")), color.Red
+			parts, look = append(parts, m.ID+" is "+string(cmp.Or(m.State, "unknown"))), color.Red
 		}
 	}
 	return strings.Join(parts, ", "), look
 }
 
-func attentionText(x client.Attention) string {
+func attentionText(x api.AttentionItem) string {
 	jobs := textutil.Plural(x.Count, "job")
 	switch x.Kind {
 	case "agents_away":
@@ -196,7 +196,7 @@ func sparkline(values []int64) string {
 
 // TypeStatsTable returns a table of job counts and rates by type. `orrery stats` and `orrery queue
 // show` use it too.
-func TypeStatsTable(w io.Writer, types []client.TypeStats, now time.Time) *output.Table {
+func TypeStatsTable(w io.Writer, types []api.TypeStats, now time.Time) *output.Table {
 	t := output.NewTable(w, "TYPE", "SCHEDULED", "PENDING", "OLDEST", "ACTIVE", "DONE/MIN", "FAILED/MIN", "DEAD")
 	for _, x := range types {
 		n := x.Counts

@@ -16,6 +16,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/orrery-io/orrery/api"
 )
 
 // What a node may take until a backup begins, and for a whole restore, beyond
@@ -157,7 +159,7 @@ type RestoreOptions struct {
 // Restore replaces everything in the cluster with what a backup holds. The cluster
 // checks the file before it replaces anything. When the error is of the code
 // CodeNoResponse, look at the cluster: it may be restored, or not.
-func (c *Client) Restore(ctx context.Context, path string, opts RestoreOptions) (*Cluster, error) {
+func (c *Client) Restore(ctx context.Context, path string, opts RestoreOptions) (*api.ClusterInfo, error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return nil, fmt.Errorf("restore: %w", err)
@@ -185,7 +187,7 @@ func (c *Client) Restore(ctx context.Context, path string, opts RestoreOptions) 
 			return &progressReader{r: io.NewSectionReader(file, 0, size), total: size, report: opts.Progress}
 		},
 	}
-	cl := new(Cluster)
+	cl := new(api.ClusterInfo)
 	if err := c.call(ctx, r, cl); err != nil {
 		return nil, err
 	}

@@ -9,34 +9,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 )
-
-// BatchDefinition is what a user says of a batch: jobs that are counted together, and jobs
-// that are made when all of them have ended. The zero value is an empty batch, which ends at
-// once.
-type BatchDefinition struct {
-	Description string            `json:"description,omitempty"`
-	Tags        []string          `json:"tags,omitempty"`
-	Metadata    map[string]string `json:"metadata,omitempty"`
-	// Parent is a batch that shall not end before this one; zero is none.
-	Parent job.ID `json:"parent,omitempty"`
-	// Open means that AddToBatch will add more jobs: it does not end before CloseBatch.
-	Open bool `json:"open,omitempty"`
-	// Jobs are its first ones, up to job.MaxBatch and 4 MiB: all are recorded with the
-	// batch, or nothing is.
-	Jobs []Submission `json:"jobs,omitempty"`
-	// The callbacks are jobs that are made when the batch has ended, each once at most:
-	// OnComplete however it ended, OnFailure when not every job has completed, OnSuccess
-	// when every job has, if need be later, after some were retried. Delay and ExpiresIn
-	// count from then; RunAt, IdempotencyKey and Batch are not set. Nil is none.
-	OnSuccess  *Submission `json:"on_success,omitempty"`
-	OnFailure  *Submission `json:"on_failure,omitempty"`
-	OnComplete *Submission `json:"on_complete,omitempty"`
-	// From is the attempt that makes the batch; a closed parent takes it from a running job
-	// of its own only.
-	From Attempt `json:"-"`
-}
 
 // Attempt names an attempt of a job: in a handler, its ID and Fence. The zero Attempt is
 // none.
@@ -54,35 +29,15 @@ func (a Attempt) addToQuery(q url.Values) {
 	}
 }
 
-// Batch is a batch with how far it is.
-type Batch struct {
-	job.Batch
-	Progress BatchProgress `json:"progress"`
-}
-
-// BatchProgress is how far a batch is.
-type BatchProgress struct {
-	// Total is how many jobs it has, Ended how many of them have ended, well or badly.
-	Total   int64   `json:"total"`
-	Ended   int64   `json:"ended"`
-	Percent float64 `json:"percent"`
-}
-
-// CreatedBatch is a batch that was just made.
-type CreatedBatch struct {
-	Batch
-	// JobIDs are those of its first jobs, in their order.
-	JobIDs []job.ID `json:"job_ids"`
-}
-
 func batchPath(id job.ID) string { return "/v1/batches/" + id.String() }
 
-// CreateBatch makes a batch with its first jobs. When it returns without an error all of it
-// is durable.
-func (c *Client) CreateBatch(ctx context.Context, d BatchDefinition) (*CreatedBatch, error) {
-	b := new(CreatedBatch)
+// CreateBatch creates a batch with its first jobs. When it returns without an error, all of them
+// are durable. If a handler creates the batch, from identifies its attempt: a closed parent batch
+// accepts new batches only from its own running jobs. Otherwise pass the zero Attempt.
+func (c *Client) CreateBatch(ctx context.Context, d api.BatchDefinition, from Attempt) (*api.CreatedBatch, error) {
+	b := new(api.CreatedBatch)
 	r := request{method: http.MethodPost, path: "/v1/batches", query: url.Values{}, body: d, idempotent: true}
-	d.From.addToQuery(r.query)
+	from.addToQuery(r.query)
 	if err := c.call(ctx, r, b); err != nil {
 		return nil, err
 	}
@@ -100,9 +55,9 @@ type AddOptions struct {
 
 // AddToBatch adds up to job.MaxBatch jobs to a batch. The error is about all of them; a job
 // that was refused on its own has a Problem in its item.
-func (c *Client) AddToBatch(ctx context.Context, id job.ID, jobs []Submission, opts AddOptions) (*BatchResult, error) {
+func (c *Client) AddToBatch(ctx context.Context, id job.ID, jobs []api.Submission, opts AddOptions) (*api.BatchResult, error) {
 	if len(jobs) == 0 {
-		return &BatchResult{}, nil
+		return &api.BatchResult{}, nil
 	}
 	body, err := encodeSubmissions(jobs)
 	if err != nil {
@@ -117,14 +72,14 @@ func (c *Client) AddToBatch(ctx context.Context, id job.ID, jobs []Submission, o
 }
 
 // CloseBatch has an open batch end with the last of its jobs.
-func (c *Client) CloseBatch(ctx context.Context, id job.ID) (*Batch, error) {
+func (c *Client) CloseBatch(ctx context.Context, id job.ID) (*api.Batch, error) {
 	return c.requestBatch(ctx, request{method: http.MethodPost, path: batchPath(id) + "/close", idempotent: true})
 }
 
 // CancelBatch cancels what has not ended of a batch, nested batches included, which may take
 // a while: look at its State. The reason is kept and may be empty.
-func (c *Client) CancelBatch(ctx context.Context, id job.ID, reason string) (*Batch, error) {
-	return c.requestBatch(ctx, request{method: http.MethodPost, path: batchPath(id) + "/cancel", body: reasonBody{reason}, idempotent: true})
+func (c *Client) CancelBatch(ctx context.Context, id job.ID, reason string) (*api.Batch, error) {
+	return c.requestBatch(ctx, request{method: http.MethodPost, path: batchPath(id) + "/cancel", body: api.ReasonRequest{Reason: reason}, idempotent: true})
 }
 
 // DeleteBatch forgets a batch that has ended. Its jobs stay.
@@ -133,12 +88,12 @@ func (c *Client) DeleteBatch(ctx context.Context, id job.ID) error {
 }
 
 // Batch returns a batch as it is now.
-func (c *Client) Batch(ctx context.Context, id job.ID) (*Batch, error) {
+func (c *Client) Batch(ctx context.Context, id job.ID) (*api.Batch, error) {
 	return c.requestBatch(ctx, request{method: http.MethodGet, path: batchPath(id)})
 }
 
-func (c *Client) requestBatch(ctx context.Context, r request) (*Batch, error) {
-	b := new(Batch)
+func (c *Client) requestBatch(ctx context.Context, r request) (*api.Batch, error) {
+	b := new(api.Batch)
 	if err := c.call(ctx, r, b); err != nil {
 		return nil, err
 	}
@@ -147,26 +102,15 @@ func (c *Client) requestBatch(ctx context.Context, r request) (*Batch, error) {
 
 // WaitBatch returns the batch once it has ended, well or badly; look at its State. It goes on
 // through the restart of a node as Wait does, and returns what that would.
-func (c *Client) WaitBatch(ctx context.Context, id job.ID) (*Batch, error) {
-	return pollUntilEnded(ctx, func(poll time.Duration) (*Batch, error) {
+func (c *Client) WaitBatch(ctx context.Context, id job.ID) (*api.Batch, error) {
+	return pollUntilEnded(ctx, func(poll time.Duration) (*api.Batch, error) {
 		return c.requestBatch(ctx, request{method: http.MethodGet, path: batchPath(id), query: url.Values{"wait": {poll.String()}}, wait: poll})
-	}, func(b *Batch) bool { return b.State.Ended() })
-}
-
-// BatchExplanation says why a batch has not ended, or how it has.
-type BatchExplanation struct {
-	Batch job.ID         `json:"batch"`
-	State job.BatchState `json:"state"`
-	// Stuck means that it does not end until somebody acts.
-	Stuck bool `json:"stuck"`
-	// Reasons and Next are sentences: why it has not ended, and what can be done over HTTP.
-	Reasons []string `json:"reasons"`
-	Next    []string `json:"next"`
+	}, func(b *api.Batch) bool { return b.State.Ended() })
 }
 
 // ExplainBatch says why a batch has not ended.
-func (c *Client) ExplainBatch(ctx context.Context, id job.ID) (*BatchExplanation, error) {
-	x := new(BatchExplanation)
+func (c *Client) ExplainBatch(ctx context.Context, id job.ID) (*api.BatchExplanation, error) {
+	x := new(api.BatchExplanation)
 	if err := c.call(ctx, request{method: http.MethodGet, path: batchPath(id) + "/explain"}, x); err != nil {
 		return nil, err
 	}
@@ -191,11 +135,7 @@ type BatchListOptions struct {
 
 // Batches yields batches newest first, fetching page after page. It ends after the first
 // error.
-func (c *Client) Batches(ctx context.Context, opts BatchListOptions) iter.Seq2[*Batch, error] {
-	type page struct {
-		Batches    []*Batch `json:"batches"`
-		NextCursor string   `json:"next_cursor"`
-	}
+func (c *Client) Batches(ctx context.Context, opts BatchListOptions) iter.Seq2[*api.Batch, error] {
 	q := url.Values{}
 	for key, value := range map[string]string{
 		"state": strings.Join(stringsOf(opts.States), ","), "tag": strings.Join(opts.Tags, ","), "text": opts.Text,
@@ -210,8 +150,8 @@ func (c *Client) Batches(ctx context.Context, opts BatchListOptions) iter.Seq2[*
 	if opts.Linearizable {
 		q.Set("consistency", "linearizable")
 	}
-	return paginate(opts.Limit, opts.PageSize, q, func(q url.Values) ([]*Batch, string, error) {
-		var p page
+	return paginate(opts.Limit, opts.PageSize, q, func(q url.Values) ([]*api.Batch, string, error) {
+		var p api.BatchList
 		err := c.call(ctx, request{method: http.MethodGet, path: "/v1/batches", query: q}, &p)
 		return p.Batches, p.NextCursor, err
 	})

@@ -4,16 +4,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 func TestCreateBatch(t *testing.T) {
 	b := setup(t, respondWith(201, `{"id":7,"state":"running","jobs":{"pending":2},"progress":{"total":2},"job_ids":[8,9]}`))
-	x, err := b.client.CreateBatch(t.Context(), client.BatchDefinition{
-		Description: "d", Parent: 3, Jobs: []client.Submission{{Type: "a", Delay: time.Second}, {Type: "b"}},
-		OnSuccess: &client.Submission{Type: "c", ExpiresIn: time.Hour}, From: client.Attempt{Job: 5, Fence: 6},
-	})
+	x, err := b.client.CreateBatch(t.Context(), api.BatchDefinition{
+		Description: "d", Parent: 3, Jobs: []api.Submission{{Type: "a", Delay: time.Second}, {Type: "b"}},
+		OnSuccess: &api.ScheduleTemplate{Type: "c", ExpiresIn: time.Hour},
+	}, client.Attempt{Job: 5, Fence: 6})
 	if err != nil || x.ID != 7 || x.State != job.BatchRunning || x.Jobs[job.Pending] != 2 || len(x.JobIDs) != 2 || x.Progress.Total != 2 {
 		t.Fatalf("got %+v, %v", x, err)
 	}
@@ -26,7 +27,7 @@ func TestCreateBatch(t *testing.T) {
 
 func TestAddToBatch(t *testing.T) {
 	b := setup(t, respondWith(200, `{"items":[{"status":201,"id":8}],"accepted":1}`))
-	res, err := b.client.AddToBatch(t.Context(), 7, []client.Submission{{Type: "a"}}, client.AddOptions{Atomic: true})
+	res, err := b.client.AddToBatch(t.Context(), 7, []api.Submission{{Type: "a"}}, client.AddOptions{Atomic: true})
 	if err != nil || res.Items[0].ID != 8 {
 		t.Errorf("got %+v, %v", res, err)
 	}

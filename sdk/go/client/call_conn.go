@@ -12,6 +12,7 @@ import (
 
 	"github.com/go-json-experiment/json/v1"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 )
 
@@ -42,37 +43,23 @@ type callStream struct {
 
 // callReply is what comes back; an error means that whether the agent has answered nobody knows.
 type callReply struct {
-	ID uint64 `json:"id"`
-	CallAnswer
+	api.MultiplexedReply
 
 	err error
 }
 
-// lineCall is a line of the request.
-type lineCall struct {
-	ID           uint64       `json:"id"`
-	Agent        string       `json:"agent,omitempty"`
-	Type         string       `json:"type,omitempty"`
-	Payload      rawBody      `json:"payload,omitempty"`
-	PayloadBytes []byte       `json:"payload_bytes,omitempty"`
-	Timeout      job.Duration `json:"timeout,omitempty"`
-	Hangup       bool         `json:"hangup,omitempty"`
-}
-
-// MarshalJSON implements json.Marshaler.
-func (e rawBody) MarshalJSON() ([]byte, error) { return e, nil }
-
 // Ask has an agent answer with its handler for jobs of a type. args is as for Client.Call; a timeout of zero
 // is 30 s. An answer that is not a good one is no error: its Outcome says so.
-func (l *CallConn) Ask(ctx context.Context, agent, typ string, args any, timeout time.Duration) (*CallAnswer, error) {
-	call := lineCall{Agent: agent, Type: typ, Timeout: job.DurationOf(timeout)}
+func (l *CallConn) Ask(ctx context.Context, agent, typ string, args any, timeout time.Duration) (*api.CallAnswer, error) {
+	call := api.MultiplexedCall{Agent: agent, Type: typ, Timeout: job.DurationOf(timeout)}
 	if raw, ok := args.([]byte); ok {
 		call.PayloadBytes = raw
 	} else if args != nil {
-		var err error
-		if call.Payload, err = encodeJSON(args); err != nil {
+		payload, err := encodeJSON(args)
+		if err != nil {
 			return nil, err
 		}
+		call.Payload = job.JSON(payload)
 	}
 	conn := l.connection()
 	answer := make(chan callReply, 1)
@@ -159,7 +146,7 @@ func (x *callStream) run(ctx context.Context, c *Client) error {
 }
 
 // startCall sends a call, whose number it fills in.
-func (x *callStream) startCall(c *lineCall, answer chan callReply) error {
+func (x *callStream) startCall(c *api.MultiplexedCall, answer chan callReply) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.err != nil {
@@ -175,7 +162,7 @@ func (x *callStream) startCall(c *lineCall, answer chan callReply) error {
 }
 
 // send adds a line to what is sent next; x.mu is held.
-func (x *callStream) send(c *lineCall) error {
+func (x *callStream) send(c *api.MultiplexedCall) error {
 	line, err := encodeJSON(c)
 	if err != nil {
 		return err
@@ -191,7 +178,7 @@ func (x *callStream) cancelCall(id uint64) {
 	defer x.mu.Unlock()
 	if x.pending[id] != nil {
 		delete(x.pending, id)
-		_ = x.send(&lineCall{ID: id, Hangup: true})
+		_ = x.send(&api.MultiplexedCall{ID: id, Hangup: true})
 	}
 }
 

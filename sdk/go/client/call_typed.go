@@ -5,6 +5,7 @@ import (
 	"context"
 	"iter"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 )
 
@@ -22,7 +23,7 @@ func Stream[P any](ctx context.Context, c *Client, typ string, args any, opts Ca
 			case p.End != nil && p.End.Expired():
 				err = &CallError{End: p.End}
 			case len(p.Data)+len(p.DataBytes) > 0:
-				err = decodeAnswer(&CallAnswer{Agent: p.Agent, Result: p.Data, ResultBytes: p.DataBytes}, &part)
+				err = decodeAnswer(&api.CallAnswer{Agent: p.Agent, Result: p.Data, ResultBytes: p.DataBytes}, &part)
 			default:
 				continue
 			}
@@ -33,16 +34,13 @@ func Stream[P any](ctx context.Context, c *Client, typ string, args any, opts Ca
 	}
 }
 
-// Expired reports whether the call's time has run out, or that of its stall timer.
-func (e *CallEnd) Expired() bool { return e.Reason == "timeout" || e.Reason == "stalled" }
-
 // BroadcastResult are what has come of a Broadcast. Each agent that was asked is in one of Results,
 // Failures and Silent, by its id.
 type BroadcastResult[R any] struct {
 	Results map[string]R
 	// Failures are each a *CallError, or say why a result can't be decoded.
 	Failures map[string]error
-	CallEnd
+	api.CallEnd
 }
 
 // Broadcast calls all agents that fit, or as many as opts.Target says, and decodes what they

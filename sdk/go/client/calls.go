@@ -15,6 +15,7 @@ import (
 	"time"
 	"unicode/utf16"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 )
 
@@ -86,71 +87,38 @@ func (u *readTracker) Read(p []byte) (int, error) {
 	return u.Reader.Read(p)
 }
 
-// CallAnswer is what an agent has answered.
-type CallAnswer struct {
-	Agent string `json:"agent"`
-	// Outcome is completed, failed, timed_out or cancelled.
-	Outcome string `json:"outcome"`
-	// Result is JSON, ResultBytes are raw bytes.
-	Result      job.JSON     `json:"result,omitempty"`
-	ResultBytes []byte       `json:"result_bytes,omitempty"`
-	Error       *job.Failure `json:"error,omitempty"`
-	TookMS      int64        `json:"took_ms"`
-}
-
-// CallEnd says how a call has ended.
-type CallEnd struct {
-	// Reason is answered, enough, sentinel, timeout or stalled.
-	Reason string `json:"ended"`
-	Asked  int    `json:"asked"`
-	// Silent are the agents that have not answered.
-	Silent []string `json:"silent,omitempty"`
-}
-
-// CallPart is one thing that comes while a call is answered; besides Agent one field is set.
-type CallPart struct {
-	Agent    string        `json:"agent,omitempty"`
-	Line     *job.LogLine  `json:"line,omitempty"`
-	Progress *job.Progress `json:"progress,omitempty"`
-	// Data is a part of the answer in JSON, DataBytes in raw bytes.
-	Data      job.JSON    `json:"data,omitempty"`
-	DataBytes []byte      `json:"data_bytes,omitempty"`
-	Answer    *CallAnswer `json:"answer,omitempty"`
-	End       *CallEnd    `json:"end,omitempty"`
-}
-
 // Call has agents answer at once, with their handlers for jobs of a type, and yields what comes
 // of it; the last part is the end. No job is made. args is encoded with encoding/json, raw bytes
 // as []byte are sent as they are, and nil is no payload. Who stops reading, or whose ctx ends,
 // ends the handlers.
-func (c *Client) Call(ctx context.Context, typ string, args any, opts CallOptions) iter.Seq2[CallPart, error] {
-	return func(yield func(CallPart, error) bool) {
+func (c *Client) Call(ctx context.Context, typ string, args any, opts CallOptions) iter.Seq2[api.CallPart, error] {
+	return func(yield func(api.CallPart, error) bool) {
 		r, err := callRequest(typ, args, opts)
 		if err != nil {
-			yield(CallPart{}, err)
+			yield(api.CallPart{}, err)
 			return
 		}
 		r.stream = true
 		r.header.Set("Accept", "application/x-ndjson")
 		resp, err := c.do(ctx, r)
 		if err != nil {
-			yield(CallPart{}, err)
+			yield(api.CallPart{}, err)
 			return
 		}
 		defer resp.Body.Close()
 		dec := json.NewDecoder(resp.Body)
 		for {
-			var p CallPart
+			var p api.CallPart
 			switch err := dec.Decode(&p); {
 			case err == nil:
 			case ctx.Err() != nil:
-				yield(CallPart{}, context.Cause(ctx))
+				yield(api.CallPart{}, context.Cause(ctx))
 				return
 			case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-				yield(CallPart{}, &Error{Code: CodeNoResponse, Detail: "the call broke off", Hint: "the node's log may say why"})
+				yield(api.CallPart{}, &Error{Code: CodeNoResponse, Detail: "the call broke off", Hint: "the node's log may say why"})
 				return
 			default:
-				yield(CallPart{}, streamDecodeError(err))
+				yield(api.CallPart{}, streamDecodeError(err))
 				return
 			}
 			if !yield(p, nil) || p.End != nil {
@@ -250,7 +218,7 @@ func Ask[R any](ctx context.Context, c *Client, typ string, args any, opts CallO
 
 // firstAnswer returns the first answer or, when there is none, how the call has ended. One that streams
 // nothing has a plain answer, after which the connection serves others.
-func (c *Client) firstAnswer(ctx context.Context, typ string, args any, opts CallOptions) (*CallAnswer, *CallEnd, error) {
+func (c *Client) firstAnswer(ctx context.Context, typ string, args any, opts CallOptions) (*api.CallAnswer, *api.CallEnd, error) {
 	if opts.Input != nil {
 		for p, err := range c.Call(ctx, typ, args, opts) {
 			if err != nil || p.Answer != nil || p.End != nil {
@@ -267,17 +235,14 @@ func (c *Client) firstAnswer(ctx context.Context, typ string, args any, opts Cal
 	if err != nil {
 		return nil, nil, err
 	}
-	var all struct {
-		Answers []CallAnswer `json:"answers"`
-		CallEnd
-	}
+	var all api.CallResult
 	if err := c.call(ctx, r, &all); err != nil || len(all.Answers) == 0 {
 		return nil, &all.CallEnd, err
 	}
 	return &all.Answers[0], nil, nil
 }
 
-func decodeAnswer(a *CallAnswer, into any) error {
+func decodeAnswer(a *api.CallAnswer, into any) error {
 	if raw, ok := into.(*[]byte); ok {
 		if *raw = a.ResultBytes; *raw == nil {
 			*raw = a.Result
@@ -298,8 +263,8 @@ func decodeAnswer(a *CallAnswer, into any) error {
 
 // CallError says that an agent has not answered well, or not at all.
 type CallError struct {
-	Answer *CallAnswer // nil when there was none
-	End    *CallEnd    // nil when there was an answer
+	Answer *api.CallAnswer // nil when there was none
+	End    *api.CallEnd    // nil when there was an answer
 }
 
 // Error says who has failed and how.

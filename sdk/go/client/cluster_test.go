@@ -28,7 +28,7 @@ func TestCluster(t *testing.T) {
 	if err != nil || cl.Leader != "n1" || cl.Term != 3 || !cl.Servers[0].Voter || len(cl.Members) != 2 {
 		t.Fatalf("cluster %+v, %v", cl, err)
 	}
-	if m := cl.Members[1]; m.Lag != 4 || m.Installing.Size != 4 || !m.Draining || m.LastContact == 0 || m.Voter {
+	if m := cl.Members[1]; m.Lag != 4 || m.Installing.Size != 4 || !m.Draining || m.LastContact.IsZero() || m.Voter {
 		t.Errorf("member %+v", m)
 	}
 	members, err := b.client.Members(t.Context())

@@ -3,7 +3,7 @@
 // them, and follows the feed of everything that happens.
 //
 //	c, err := client.New(client.Config{Addr: "http://127.0.0.1:7700"})
-//	j, err := c.SubmitAndWait(ctx, client.Submission{
+//	j, err := c.SubmitAndWait(ctx, api.Submission{
 //		Type:    "email.send",
 //		Payload: map[string]string{"to": "ada@example.org"},
 //	})

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/trust"
 )
@@ -60,6 +61,12 @@ type Error struct {
 	RetryAfter time.Duration `json:"-"`
 
 	cause error
+}
+
+// ProblemError converts a problem that is part of a successful response, such as a rejected item
+// of a batch, to an error.
+func ProblemError(p *api.Problem) *Error {
+	return &Error{Status: p.Status, Type: p.Type, Title: p.Title, Detail: p.Detail, Code: p.Code, Hint: p.Hint, Job: p.Job, Errors: p.Errors}
 }
 
 // Message says what is wrong without the hint, in one line.

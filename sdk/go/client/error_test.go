@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
@@ -20,7 +21,7 @@ func TestRetriesIdempotentRequests(t *testing.T) {
 	unknown := respondWith(504, `{"status":504,"code":"outcome_unknown","detail":"it may or may not have happened"}`)
 	ok := respondWith(200, `{"id":7,"state":"pending"}`)
 	submit := func(ctx context.Context, c *client.Client) error {
-		_, err := c.Submit(ctx, client.Submission{Type: "echo"})
+		_, err := c.Submit(ctx, api.Submission{Type: "echo"})
 		return err
 	}
 	get := func(ctx context.Context, c *client.Client) error {
@@ -233,7 +234,7 @@ func TestShuttingDown(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if j, err := c.Submit(t.Context(), client.Submission{Type: "echo"}); err != nil || j.ID != 7 || time.Since(began) != 0 {
+		if j, err := c.Submit(t.Context(), api.Submission{Type: "echo"}); err != nil || j.ID != 7 || time.Since(began) != 0 {
 			t.Errorf("%v %v after %s", j, err, time.Since(began))
 		}
 	})

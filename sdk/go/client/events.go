@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 )
 
@@ -84,10 +85,7 @@ func (c *Client) Events(ctx context.Context, opts EventOptions) iter.Seq2[job.Ev
 // asked for.
 func (c *Client) latestEventCursor(ctx context.Context, q url.Values) (events []job.Event, next string, err error) {
 	q.Set("after", cursorLatest)
-	var page struct {
-		Events []job.Event `json:"events"`
-		Next   string      `json:"next"`
-	}
+	var page api.EventList
 	err = c.call(ctx, request{method: http.MethodGet, path: "/v1/events", query: q}, &page)
 	return page.Events, page.Next, err
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
@@ -30,7 +31,7 @@ func Example() {
 		fmt.Println(err)
 		return
 	}
-	j, err := client.Submit(ctx, c, "email.send", Email{To: "ada@example.org"}, func(s *client.Submission) {
+	j, err := client.Submit(ctx, c, "email.send", Email{To: "ada@example.org"}, func(s *api.Submission) {
 		s.Priority = new(9)
 		s.Timeout = time.Minute
 	})
@@ -63,10 +64,10 @@ func ExampleWait() {
 func ExampleClient_SubmitAndWait() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	j, err := exampleClient().SubmitAndWait(ctx, client.Submission{
+	j, err := exampleClient().SubmitAndWait(ctx, api.Submission{
 		Type:    "email.send",
 		Payload: Email{To: "ada@example.org"},
-		Retry:   client.Retry{Backoff: job.BackoffFixed, Initial: 5 * time.Second},
+		Retry:   api.RetryPolicy{Backoff: job.BackoffFixed, Initial: 5 * time.Second},
 		Timeout: 30 * time.Second,
 	})
 	if err != nil {
@@ -83,9 +84,9 @@ func ExampleClient_SubmitAndWait() {
 
 func ExampleClient_SubmitBatch() {
 	ctx, c := context.Background(), exampleClient()
-	var batch []client.Submission
+	var batch []api.Submission
 	for _, to := range []string{"ann@example.org", "bob@example.org", "cy@example.org"} {
-		batch = append(batch, client.Submission{Type: "email.send", Payload: Email{To: to}})
+		batch = append(batch, api.Submission{Type: "email.send", Payload: Email{To: to}})
 	}
 	batch[1].Type = "not a name"
 	res, err := c.SubmitBatch(ctx, batch, client.BatchOptions{})
@@ -116,7 +117,7 @@ func ExampleClient_SubmitBatch() {
 func ExampleClient_List() {
 	ctx, c := context.Background(), exampleClient()
 	for i := range 5 {
-		s := client.Submission{Type: "email.send", Tags: []string{"newsletter"}, Payload: Email{To: fmt.Sprintf("%d@example.org", i)}}
+		s := api.Submission{Type: "email.send", Tags: []string{"newsletter"}, Payload: Email{To: fmt.Sprintf("%d@example.org", i)}}
 		if _, err := c.SubmitAndWait(ctx, s); err != nil {
 			fmt.Println(err)
 			return
@@ -148,7 +149,7 @@ func ExampleClient_List() {
 
 func ExampleClient_Events() {
 	ctx, c := context.Background(), exampleClient()
-	j, err := c.Submit(ctx, client.Submission{Type: "email.send", Payload: Email{To: "ada@example.org"}})
+	j, err := c.Submit(ctx, api.Submission{Type: "email.send", Payload: Email{To: "ada@example.org"}})
 	if err != nil {
 		fmt.Println(err)
 		return
@@ -175,7 +176,7 @@ func ExampleClient_Events() {
 
 func ExampleClient_Logs() {
 	ctx, c := context.Background(), exampleClient()
-	j, err := c.Submit(ctx, client.Submission{Type: "email.send", Payload: Email{To: "ada@example.org"}})
+	j, err := c.Submit(ctx, api.Submission{Type: "email.send", Payload: Email{To: "ada@example.org"}})
 	if err != nil {
 		fmt.Println(err)
 		return
@@ -194,12 +195,12 @@ func ExampleClient_Logs() {
 
 func ExampleClient_PutSchedule() {
 	ctx, c := context.Background(), exampleClient()
-	nightly := client.ScheduleDefinition{
+	nightly := api.ScheduleDefinition{
 		Expressions: []string{"30 2 * * *"},
 		Timezone:    "Europe/Berlin",
 		Overlap:     job.OverlapSkip,
-		CatchUp:     client.CatchUp{Policy: job.CatchUpLast, Window: 6 * time.Hour},
-		Template: client.Submission{
+		CatchUp:     api.CatchUpConfig{Policy: job.CatchUpLast, Window: 6 * time.Hour},
+		Template: api.ScheduleTemplate{
 			Type:    "email.send",
 			Payload: Email{To: "ops@example.org"},
 			Timeout: 10 * time.Minute,

@@ -4,21 +4,21 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 func TestExplainSubmission(t *testing.T) {
 	b := setup(t, respondWith(200, `{"outcome":"joins","reasons":["job 7 is the same"],"next":[],"job":7,"joined":"returned"}`),
 		respondWith(200, `{"outcome":"refused","reasons":["no"],"next":[],"problem":{"status":400,"code":"invalid_value","detail":"no"}}`))
-	x, err := b.client.ExplainSubmission(t.Context(), client.Submission{Type: "a", Delay: time.Second, Unique: &client.Unique{}})
+	x, err := b.client.ExplainSubmission(t.Context(), api.Submission{Type: "a", Delay: time.Second, Unique: &api.UniquePolicy{}})
 	if err != nil || x.Outcome != "joins" || x.Job != 7 || x.Joined != job.DedupReturned {
 		t.Errorf("got %+v, %v", x, err)
 	}
 	if c := b.requests()[0]; c.path != "/v1/explain" || c.body != `{"type":"a","unique":{"on_conflict":"return"},"delay":"1s"}` {
 		t.Errorf("%s %s", c.path, c.body)
 	}
-	if x, err = b.client.ExplainSubmission(t.Context(), client.Submission{}); err != nil || x.Problem.Code != "invalid_value" {
+	if x, err = b.client.ExplainSubmission(t.Context(), api.Submission{}); err != nil || x.Problem.Code != "invalid_value" {
 		t.Errorf("got %+v, %v", x, err)
 	}
 }

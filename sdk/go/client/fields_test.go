@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // fillEveryField sets every field of v, so that tests know of those that are added later.
@@ -52,8 +52,8 @@ func jsonRoundTrip[T any](t *testing.T, v *T) *T {
 }
 
 func TestSubmissionEncodesEveryField(t *testing.T) {
-	for field := range reflect.TypeFor[client.Submission]().Fields() {
-		s := new(client.Submission)
+	for field := range reflect.TypeFor[api.Submission]().Fields() {
+		s := new(api.Submission)
 		fillEveryField(reflect.ValueOf(s).Elem().FieldByIndex(field.Index))
 		if back := jsonRoundTrip(t, s); !reflect.DeepEqual(back, s) {
 			t.Errorf("%s: got %+v, want %+v", field.Name, back, s)
@@ -68,7 +68,7 @@ func TestSubmissionRawPayload(t *testing.T) {
 		`1},{"type":"b"`:                        "",
 		`{`:                                     "",
 	} {
-		got, err := client.Submission{Type: "a", Payload: json.RawMessage(payload)}.MarshalJSON()
+		got, err := api.Submission{Type: "a", Payload: json.RawMessage(payload)}.MarshalJSON()
 		if (err != nil) != (want == "") || err == nil && string(got) != want {
 			t.Errorf("%s: got %s, %v; want %s", payload, got, err, want)
 		}

@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"strconv"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 )
 
@@ -21,28 +22,6 @@ type WatchOptions struct {
 	// DropIfSlow has the handler not wait for this reader, which then misses output that it reads too
 	// slowly.
 	DropIfSlow bool
-}
-
-// JobPart is one thing that comes of a job while it is done. Besides ID and Attempt one field is set.
-type JobPart struct {
-	ID      string `json:"id"`
-	Attempt int    `json:"attempt,omitempty"`
-	// State is where the job stands now.
-	State    job.State     `json:"state,omitempty"`
-	Line     *job.LogLine  `json:"line,omitempty"`
-	Progress *job.Progress `json:"progress,omitempty"`
-	// Data is a part of the job's output in JSON, DataBytes in raw bytes.
-	Data      job.JSON `json:"data,omitempty"`
-	DataBytes []byte   `json:"data_bytes,omitempty"`
-	// Missing bytes of the output are missing here, and nobody has them any more.
-	Missing int64   `json:"missing,omitempty"`
-	End     *JobEnd `json:"end,omitempty"`
-}
-
-// JobEnd says how a job has ended.
-type JobEnd struct {
-	State job.State    `json:"state"`
-	Error *job.Failure `json:"error,omitempty"`
 }
 
 func (o *WatchOptions) query() url.Values {
@@ -58,21 +37,21 @@ func (o *WatchOptions) query() url.Values {
 
 // Watch yields all that comes of a job until it has ended, which is the last part. An interrupted
 // connection is taken up again where it broke off, at another node if need be.
-func (c *Client) Watch(ctx context.Context, id job.ID, opts WatchOptions) iter.Seq2[JobPart, error] {
-	return func(yield func(JobPart, error) bool) {
+func (c *Client) Watch(ctx context.Context, id job.ID, opts WatchOptions) iter.Seq2[api.JobPart, error] {
+	return func(yield func(api.JobPart, error) bool) {
 		r := request{method: http.MethodGet, path: jobPath(id) + "/stream", query: opts.query(), stream: true, lastEventID: opts.After}
 		err := c.follow(ctx, r, func(ev sseEvent) (more bool, err error) {
 			if ev.Name == "error" {
 				return false, decodeStreamError(ev.Data)
 			}
-			var p JobPart
+			var p api.JobPart
 			if err := json.Unmarshal(ev.Data, &p); err != nil {
 				return false, streamDecodeError(err)
 			}
 			return yield(p, nil) && p.End == nil, nil
 		})
 		if err != nil && err != errStreamDone { //nolint:errorlint // it is never wrapped
-			yield(JobPart{}, err)
+			yield(api.JobPart{}, err)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 )
 
@@ -17,21 +18,9 @@ func (c *Client) Get(ctx context.Context, id job.ID) (*job.Job, error) {
 	return c.getJob(ctx, id, 0)
 }
 
-// Explanation says why a job is where it is.
-type Explanation struct {
-	Job   job.ID    `json:"job"`
-	State job.State `json:"state"`
-	// Stuck means that nothing happens to it until somebody acts, or an agent comes.
-	Stuck bool `json:"stuck"`
-	// Reasons and Next are sentences: why it is not running, and what can be done over
-	// HTTP.
-	Reasons []string `json:"reasons"`
-	Next    []string `json:"next"`
-}
-
 // Explain says why a job is not running, as the leader knows at the moment.
-func (c *Client) Explain(ctx context.Context, id job.ID) (*Explanation, error) {
-	x := new(Explanation)
+func (c *Client) Explain(ctx context.Context, id job.ID) (*api.Explanation, error) {
+	x := new(api.Explanation)
 	if err := c.call(ctx, request{method: http.MethodGet, path: jobPath(id) + "/explain"}, x); err != nil {
 		return nil, err
 	}
@@ -95,7 +84,7 @@ func pollUntilEnded[T any](ctx context.Context, get func(poll time.Duration) (*T
 // Cancel ends a waiting job, and asks a running one to stop; look at its State.
 // The reason is kept with the job and may be empty.
 func (c *Client) Cancel(ctx context.Context, id job.ID, reason string, opts ...ActionOption) (*job.Job, error) {
-	return c.jobAction(ctx, id, "cancel", reasonBody{reason}, opts)
+	return c.jobAction(ctx, id, "cancel", api.ReasonRequest{Reason: reason}, opts)
 }
 
 // Signal sends a signal to a job: the first step that waits for one of this name gets the payload,
@@ -117,21 +106,12 @@ func (c *Client) Promote(ctx context.Context, id job.ID, opts ...ActionOption) (
 // PauseJob keeps a waiting job from being started until it is resumed or, unless it is zero,
 // until a time. The reason is kept and may be empty. A running job is refused.
 func (c *Client) PauseJob(ctx context.Context, id job.ID, reason string, until time.Time, opts ...ActionOption) (*job.Job, error) {
-	return c.jobAction(ctx, id, "pause", pauseBody{reason, until}, opts)
+	return c.jobAction(ctx, id, "pause", api.PauseRequest{Reason: reason, Until: until}, opts)
 }
 
 // ResumeJob undoes PauseJob. The job gets its place in the queue back.
 func (c *Client) ResumeJob(ctx context.Context, id job.ID, opts ...ActionOption) (*job.Job, error) {
 	return c.jobAction(ctx, id, "resume", nil, opts)
-}
-
-type reasonBody struct {
-	Reason string `json:"reason,omitempty"`
-}
-
-type pauseBody struct {
-	Reason string    `json:"reason,omitempty"`
-	Until  time.Time `json:"until,omitzero"`
 }
 
 // ActionOption says when something is done to a job.
@@ -179,9 +159,7 @@ func (c *Client) ReadPart(ctx context.Context, id job.ID, part Part) ([]byte, er
 
 // JobEvents returns what happened to one job, oldest first.
 func (c *Client) JobEvents(ctx context.Context, id job.ID) ([]job.Event, error) {
-	var page struct {
-		Events []job.Event `json:"events"`
-	}
+	var page api.JobEvents
 	err := c.call(ctx, request{method: http.MethodGet, path: jobPath(id) + "/events"}, &page)
 	return page.Events, err
 }
@@ -201,16 +179,12 @@ type ListOptions struct {
 // List yields jobs newest first, fetching page after page. It ends after the
 // first error.
 func (c *Client) List(ctx context.Context, opts ListOptions) iter.Seq2[*job.Job, error] {
-	type page struct {
-		Jobs       []*job.Job `json:"jobs"`
-		NextCursor string     `json:"next_cursor"`
-	}
 	q := opts.query()
 	if opts.Linearizable {
 		q.Set("consistency", "linearizable")
 	}
 	return paginate(opts.Limit, opts.PageSize, q, func(q url.Values) ([]*job.Job, string, error) {
-		var p page
+		var p api.JobList
 		err := c.call(ctx, request{method: http.MethodGet, path: "/v1/jobs", query: q}, &p)
 		return p.Jobs, p.NextCursor, err
 	})

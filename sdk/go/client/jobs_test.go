@@ -9,16 +9,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 func TestSubmit(t *testing.T) {
 	b := setup(t, respondWith(201, `{"id":7,"type":"echo","queue":"default","state":"pending"}`))
-	j, err := b.client.Submit(t.Context(), client.Submission{
+	j, err := b.client.Submit(t.Context(), api.Submission{
 		Type: "echo", Payload: json.RawMessage(`{"a":"<&>"}`), Priority: new(0), Delay: 90 * time.Second,
 		RunAt: time.Unix(1, 0).UTC(), Tags: []string{"x"},
-		Retry: client.Retry{Backoff: job.BackoffFixed, Initial: time.Second},
+		Retry: api.RetryPolicy{Backoff: job.BackoffFixed, Initial: time.Second},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -40,7 +41,7 @@ func TestSubmit(t *testing.T) {
 
 func TestSubmit_bareTypeSendsNothingElse(t *testing.T) {
 	b := setup(t, respondWith(201, `{"id":1}`))
-	if _, err := b.client.Submit(t.Context(), client.Submission{Type: "echo"}); err != nil {
+	if _, err := b.client.Submit(t.Context(), api.Submission{Type: "echo"}); err != nil {
 		t.Fatal(err)
 	}
 	if got := b.requests()[0].body; got != `{"type":"echo"}` {
@@ -50,7 +51,7 @@ func TestSubmit_bareTypeSendsNothingElse(t *testing.T) {
 
 func TestSubmit_unencodablePayload(t *testing.T) {
 	b := setup(t, respondWith(201, `{}`))
-	_, err := b.client.Submit(t.Context(), client.Submission{Type: "echo", Payload: func() {}})
+	_, err := b.client.Submit(t.Context(), api.Submission{Type: "echo", Payload: func() {}})
 	if err == nil || !strings.Contains(err.Error(), "encode") || len(b.requests()) != 0 {
 		t.Errorf("error %v after %d requests", err, len(b.requests()))
 	}
@@ -63,7 +64,7 @@ func TestSubmitAndWait(t *testing.T) {
 		dropConnection, dropConnection, // one try and its repetition
 		respondWith(200, `{"id":7,"state":"completed","result":{"n":1}}`),
 	)
-	j, err := b.client.SubmitAndWait(t.Context(), client.Submission{Type: "echo"})
+	j, err := b.client.SubmitAndWait(t.Context(), api.Submission{Type: "echo"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +86,7 @@ func TestSubmitAndWait_endsWithContext(t *testing.T) {
 		cancel()
 		<-r.Context().Done()
 	})
-	j, err := b.client.SubmitAndWait(ctx, client.Submission{Type: "echo"})
+	j, err := b.client.SubmitAndWait(ctx, api.Submission{Type: "echo"})
 	if !errors.Is(err, context.Canceled) || j == nil || j.ID != 7 {
 		t.Errorf("got %v, %v; want the job as last seen and the reason", j, err)
 	}
@@ -119,7 +120,7 @@ func TestActionsAtRevision(t *testing.T) {
 func TestSubmitBatch(t *testing.T) {
 	b := setup(t, respondWith(200, `{"items":[{"status":201,"job":{"id":7,"state":"pending"}},{"status":200,"id":3},`+
 		`{"status":422,"problem":{"status":422,"code":"invalid","detail":"no"}}],"accepted":2,"refused":1}`))
-	jobs := []client.Submission{{Type: "a"}, {Type: "b"}, {Type: "?"}}
+	jobs := []api.Submission{{Type: "a"}, {Type: "b"}, {Type: "?"}}
 	res, err := b.client.SubmitBatch(t.Context(), jobs, client.BatchOptions{Atomic: true})
 	if err != nil {
 		t.Fatal(err)

@@ -8,26 +8,9 @@ import (
 	"net/url"
 	"strconv"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 )
-
-// LogLine is one line of a job's log.
-type LogLine struct {
-	// Attempt is the number of the attempt that logged it.
-	Attempt int       `json:"attempt"`
-	Fence   job.Fence `json:"fence"`
-	job.LogLine
-}
-
-// LogCut says what of a log is missing: what passed the bound on what is kept of one
-// attempt, came too fast, or could not be kept while the cluster had no leader.
-type LogCut struct {
-	Attempt int   `json:"attempt"`
-	Lines   int64 `json:"lines"`
-	Bytes   int64 `json:"bytes"`
-	// After is the number of the last line before the gap.
-	After int64 `json:"after"`
-}
 
 // LogOptions says which lines to read.
 type LogOptions struct {
@@ -49,14 +32,14 @@ type LogOptions struct {
 	// Tail it reads backwards, from the newest lines to the oldest.
 	Before int64
 	// OnGap is called before the line in front of which some are missing.
-	OnGap func(LogCut)
+	OnGap func(api.LogGap)
 }
 
 // Logs yields the lines of a job's log, oldest first. It ends after the first
 // error. When following, an interrupted connection is taken up again where it
 // broke off.
-func (c *Client) Logs(ctx context.Context, id job.ID, opts LogOptions) iter.Seq2[LogLine, error] {
-	return func(yield func(LogLine, error) bool) {
+func (c *Client) Logs(ctx context.Context, id job.ID, opts LogOptions) iter.Seq2[api.LogLine, error] {
+	return func(yield func(api.LogLine, error) bool) {
 		if opts.Follow {
 			c.followLog(ctx, id, opts, yield)
 			return
@@ -83,15 +66,15 @@ func (o LogOptions) query() url.Values {
 }
 
 // reportGap tells what is missing before a line.
-func (o LogOptions) reportGap(l LogLine) {
-	if l.DroppedLines > 0 && o.OnGap != nil {
-		o.OnGap(LogCut{Attempt: l.Attempt, Lines: l.DroppedLines, Bytes: l.DroppedBytes, After: l.Seq - l.DroppedLines - 1})
+func (o LogOptions) reportGap(l api.LogLine) {
+	if gap := l.GapBefore(); gap != nil && o.OnGap != nil {
+		o.OnGap(*gap)
 	}
 }
 
 const logPageSize = 1000
 
-func (c *Client) readLog(ctx context.Context, id job.ID, opts LogOptions, yield func(LogLine, error) bool) {
+func (c *Client) readLog(ctx context.Context, id job.ID, opts LogOptions, yield func(api.LogLine, error) bool) {
 	q := opts.query()
 	left := opts.Limit
 	for {
@@ -100,13 +83,9 @@ func (c *Client) readLog(ctx context.Context, id job.ID, opts LogOptions, yield 
 			size = min(size, left)
 		}
 		q.Set("limit", strconv.Itoa(size))
-		var page struct {
-			Attempt   int       `json:"attempt"`
-			Lines     []LogLine `json:"lines"`
-			NextAfter int64     `json:"next_after"`
-		}
+		var page api.JobLog
 		if err := c.call(ctx, request{method: http.MethodGet, path: jobPath(id) + "/logs", query: q}, &page); err != nil {
-			yield(LogLine{}, err)
+			yield(api.LogLine{}, err)
 			return
 		}
 		for _, l := range page.Lines {
@@ -127,14 +106,14 @@ func (c *Client) readLog(ctx context.Context, id job.ID, opts LogOptions, yield 
 	}
 }
 
-func (c *Client) followLog(ctx context.Context, id job.ID, opts LogOptions, yield func(LogLine, error) bool) {
+func (c *Client) followLog(ctx context.Context, id job.ID, opts LogOptions, yield func(api.LogLine, error) bool) {
 	q := opts.query()
 	q.Set("follow", "true")
-	var seen LogLine
+	var seen api.LogLine
 	each := func(ev sseEvent) (more bool, err error) {
 		switch ev.Name {
 		case "log":
-			var l LogLine
+			var l api.LogLine
 			if err := json.Unmarshal(ev.Data, &l); err != nil {
 				return false, streamDecodeError(err)
 			}
@@ -162,6 +141,6 @@ func (c *Client) followLog(ctx context.Context, id job.ID, opts LogOptions, yiel
 	}
 	r := request{method: http.MethodGet, path: jobPath(id) + "/logs", query: q, stream: true}
 	if err := c.follow(ctx, r, each); err != nil && err != errStreamDone { //nolint:errorlint // it is never wrapped
-		yield(LogLine{}, err)
+		yield(api.LogLine{}, err)
 	}
 }

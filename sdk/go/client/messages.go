@@ -7,18 +7,8 @@ import (
 	"net/http"
 	"net/url"
 
-	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/api"
 )
-
-// AgentMessage is one that an agent has sent to whoever listens.
-type AgentMessage struct {
-	Topic string `json:"topic,omitempty"`
-	// Data is JSON, DataBytes raw bytes; one of them is there.
-	Data      job.JSON `json:"data,omitempty"`
-	DataBytes []byte   `json:"data_bytes,omitempty"`
-	// Missing messages before this one were read too slowly.
-	Missing int `json:"missing,omitempty"`
-}
 
 // SendMessage sends a message to an agent: []byte as raw bytes, anything else by encoding/json, of at most
 // 1 MiB. Nobody answers. Without an error it is on its way over the agent's connection.
@@ -36,18 +26,18 @@ func (c *Client) SendMessage(ctx context.Context, agent, topic string, message a
 
 // Messages yields what an agent sends from now on, on whichever node it is, until ctx ends. An
 // interrupted connection is made again; what the agent sends meanwhile is missing.
-func (c *Client) Messages(ctx context.Context, agent string) iter.Seq2[AgentMessage, error] {
-	return func(yield func(AgentMessage, error) bool) {
+func (c *Client) Messages(ctx context.Context, agent string) iter.Seq2[api.AgentMessage, error] {
+	return func(yield func(api.AgentMessage, error) bool) {
 		r := request{method: http.MethodGet, path: "/v1/agents/" + url.PathEscape(agent) + "/messages", stream: true}
 		err := c.follow(ctx, r, func(ev sseEvent) (more bool, err error) {
-			var m AgentMessage
+			var m api.AgentMessage
 			if err := json.Unmarshal(ev.Data, &m); err != nil {
 				return false, streamDecodeError(err)
 			}
 			return yield(m, nil), nil
 		})
 		if err != nil && err != errStreamDone { //nolint:errorlint // it is never wrapped
-			yield(AgentMessage{}, err)
+			yield(api.AgentMessage{}, err)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
@@ -11,7 +12,7 @@ import (
 func TestChange(t *testing.T) {
 	b := setup(t, respondWith(200, `{"id":7,"state":"pending","priority":0}`), respondWith(204, ``))
 	at := time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC)
-	j, err := b.client.Set(t.Context(), 7, client.Change{Priority: new(0), Queue: "q", RunAt: at, Payload: []int{1}}, client.AtRevision(3))
+	j, err := b.client.Set(t.Context(), 7, api.JobPatch{Priority: new(0), Queue: "q", RunAt: at, Payload: []int{1}}, client.AtRevision(3))
 	if err != nil || j.ID != 7 {
 		t.Fatalf("job %+v, %v", j, err)
 	}
@@ -37,7 +38,7 @@ func TestOperations(t *testing.T) {
 		respondWith(200, `{"id":9,"action":"redrive","state":"completed","done":11,"failed":1,"errors":[{"job":3,"message":"no"}],"progress":100}`),
 		respondWith(200, `{"id":9,"action":"redrive","state":"cancelled"}`),
 	)
-	what := client.Bulk{Action: job.BulkRedrive, Filter: client.Filter{States: []job.State{job.Failed}}, Set: client.Change{Queue: "again"}, PerSecond: 100}
+	what := client.Bulk{Action: job.BulkRedrive, Filter: client.Filter{States: []job.State{job.Failed}}, Set: api.JobPatch{Queue: "again"}, PerSecond: 100}
 	if p, err := b.client.PreviewOperation(t.Context(), what); err != nil || p.Matched != 12 || !p.AtLeast {
 		t.Fatalf("preview %+v, %v", p, err)
 	}

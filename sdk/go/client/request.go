@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/jsonobject"
 
@@ -83,8 +84,8 @@ func (c *Client) call(ctx context.Context, r request, out any) error {
 
 // decodeResponse reads an answer of a media type into out.
 func decodeResponse(media string, data []byte, out any) error {
-	if res, ok := out.(*BatchResult); ok && media == job.RowsMediaType {
-		return res.decodeRows(data)
+	if res, ok := out.(*api.BatchResult); ok && media == job.RowsMediaType {
+		return decodeRows(res, data)
 	}
 	return json.Unmarshal(data, out)
 }

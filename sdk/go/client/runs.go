@@ -9,15 +9,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 )
-
-// Run is one execution of a workflow.
-type Run struct {
-	job.Run
-	// Graph has all steps of the definition, when it was asked for.
-	Graph []WorkflowStep `json:"graph,omitempty"`
-}
 
 // RunOptions says how a run is begun. The zero value is the newest definition.
 type RunOptions struct {
@@ -33,12 +27,8 @@ func runPath(id job.ID) string { return "/v1/runs/" + id.String() }
 
 // StartRun begins a run of a workflow. Input is encoded as JSON; nil is none, and the definition has its
 // defaults. When it returns without an error the run is durable.
-func (c *Client) StartRun(ctx context.Context, workflow string, input any, opts RunOptions) (*Run, error) {
-	body := struct {
-		Input   any      `json:"input,omitempty"`
-		Version int      `json:"version,omitempty"`
-		Tags    []string `json:"tags,omitempty"`
-	}{input, opts.Version, opts.Tags}
+func (c *Client) StartRun(ctx context.Context, workflow string, input any, opts RunOptions) (*api.Run, error) {
+	body := api.RunRequest{Input: input, Version: opts.Version, Tags: opts.Tags}
 	r := request{method: http.MethodPost, path: workflowPath(workflow) + "/runs", body: body, idempotent: true, header: http.Header{}}
 	if opts.Key != "" {
 		r.header.Set("Idempotency-Key", opts.Key)
@@ -46,31 +36,16 @@ func (c *Client) StartRun(ctx context.Context, workflow string, input any, opts 
 	return c.requestRun(ctx, r)
 }
 
-// PlannedStep is what can be said of a step before a run begins.
-type PlannedStep struct {
-	ID string `json:"id"`
-	// Will is "run", "skip", "fail", or "maybe" when that depends on what other steps give; Reason says why.
-	Will   string `json:"will"`
-	Reason string `json:"reason,omitempty"`
-	// Items is for how many items it is done; zero is unknown.
-	Items int64 `json:"items,omitempty"`
-}
-
 // PlanRun says which steps a run would do if all of them succeed, without beginning one.
-func (c *Client) PlanRun(ctx context.Context, workflow string, input any, version int) ([]PlannedStep, error) {
-	body := struct {
-		Input   any `json:"input,omitempty"`
-		Version int `json:"version,omitempty"`
-	}{input, version}
-	var x struct {
-		Steps []PlannedStep `json:"steps"`
-	}
+func (c *Client) PlanRun(ctx context.Context, workflow string, input any, version int) ([]api.PlannedStep, error) {
+	body := api.RunRequest{Input: input, Version: version}
+	var x api.WorkflowPlan
 	err := c.call(ctx, request{method: http.MethodPost, path: workflowPath(workflow) + "/plan", body: body, idempotent: true}, &x)
 	return x.Steps, err
 }
 
-func (c *Client) requestRun(ctx context.Context, r request) (*Run, error) {
-	x := new(Run)
+func (c *Client) requestRun(ctx context.Context, r request) (*api.Run, error) {
+	x := new(api.Run)
 	if err := c.call(ctx, r, x); err != nil {
 		return nil, err
 	}
@@ -78,66 +53,57 @@ func (c *Client) requestRun(ctx context.Context, r request) (*Run, error) {
 }
 
 // Run returns a run with its steps, and with the graph of its definition.
-func (c *Client) Run(ctx context.Context, id job.ID) (*Run, error) {
+func (c *Client) Run(ctx context.Context, id job.ID) (*api.Run, error) {
 	return c.requestRun(ctx, request{method: http.MethodGet, path: runPath(id), query: url.Values{"graph": {"true"}}})
 }
 
 // WaitRun returns the run once it has ended, well or badly; look at its State. It goes on through the
 // restart of a node as Wait does, and returns what that would.
-func (c *Client) WaitRun(ctx context.Context, id job.ID) (*Run, error) {
-	return pollUntilEnded(ctx, func(poll time.Duration) (*Run, error) {
+func (c *Client) WaitRun(ctx context.Context, id job.ID) (*api.Run, error) {
+	return pollUntilEnded(ctx, func(poll time.Duration) (*api.Run, error) {
 		return c.requestRun(ctx, request{method: http.MethodGet, path: runPath(id), query: url.Values{"wait": {poll.String()}}, wait: poll})
-	}, func(r *Run) bool { return r.State.Ended() })
+	}, func(r *api.Run) bool { return r.State.Ended() })
 }
 
 // runAction says something to a run, and returns it as it stands once that was heard.
-func (c *Client) runAction(ctx context.Context, id job.ID, what string, body any) (*Run, error) {
+func (c *Client) runAction(ctx context.Context, id job.ID, what string, body any) (*api.Run, error) {
 	return c.requestRun(ctx, request{method: http.MethodPost, path: runPath(id) + "/" + what, body: body, idempotent: true})
 }
 
 // PauseRun has a run begin no steps until it is resumed; what runs goes on.
-func (c *Client) PauseRun(ctx context.Context, id job.ID, reason string) (*Run, error) {
-	return c.runAction(ctx, id, "pause", reasonBody{reason})
+func (c *Client) PauseRun(ctx context.Context, id job.ID, reason string) (*api.Run, error) {
+	return c.runAction(ctx, id, "pause", api.ReasonRequest{Reason: reason})
 }
 
 // ResumeRun has a paused run go on.
-func (c *Client) ResumeRun(ctx context.Context, id job.ID) (*Run, error) {
+func (c *Client) ResumeRun(ctx context.Context, id job.ID) (*api.Run, error) {
 	return c.runAction(ctx, id, "resume", nil)
 }
 
 // CancelRun asks what a run has begun to stop, and has it end as cancelled.
-func (c *Client) CancelRun(ctx context.Context, id job.ID, reason string) (*Run, error) {
-	return c.runAction(ctx, id, "cancel", reasonBody{reason})
+func (c *Client) CancelRun(ctx context.Context, id job.ID, reason string) (*api.Run, error) {
+	return c.runAction(ctx, id, "cancel", api.ReasonRequest{Reason: reason})
 }
 
 // RetryRun has a run that did not complete go on where it failed: what has completed keeps its result. An
 // input that isn't nil replaces the one that it had.
-func (c *Client) RetryRun(ctx context.Context, id job.ID, input any) (*Run, error) {
-	return c.runAction(ctx, id, "retry", struct {
-		Input any `json:"input,omitempty"`
-	}{input})
+func (c *Client) RetryRun(ctx context.Context, id job.ID, input any) (*api.Run, error) {
+	return c.runAction(ctx, id, "retry", api.RetryRunRequest{Input: input})
 }
 
 // SignalRun tells a run something: the first step that waits for a signal of this name gets the payload,
 // also when it begins to wait later.
-func (c *Client) SignalRun(ctx context.Context, id job.ID, name string, payload any) (*Run, error) {
+func (c *Client) SignalRun(ctx context.Context, id job.ID, name string, payload any) (*api.Run, error) {
 	return c.runAction(ctx, id, "signals/"+url.PathEscape(name), payload)
 }
 
-// Vote is an answer to a step that waits for an approval.
-type Vote struct {
-	Reason string `json:"reason,omitempty"`
-	// Form is what the step asks for; nil is nothing.
-	Form any `json:"form,omitempty"`
-}
-
 // Approve says yes to a step that waits for an approval, Reject says no.
-func (c *Client) Approve(ctx context.Context, id job.ID, step string, v Vote) (*Run, error) {
+func (c *Client) Approve(ctx context.Context, id job.ID, step string, v api.VoteRequest) (*api.Run, error) {
 	return c.runAction(ctx, id, "steps/"+url.PathEscape(step)+"/approve", v)
 }
 
 // Reject says no to a step that waits for an approval.
-func (c *Client) Reject(ctx context.Context, id job.ID, step string, v Vote) (*Run, error) {
+func (c *Client) Reject(ctx context.Context, id job.ID, step string, v api.VoteRequest) (*api.Run, error) {
 	return c.runAction(ctx, id, "steps/"+url.PathEscape(step)+"/reject", v)
 }
 
@@ -148,9 +114,7 @@ func (c *Client) DeleteRun(ctx context.Context, id job.ID) error {
 
 // ExplainRun says in sentences why a run has not ended, and what to do next.
 func (c *Client) ExplainRun(ctx context.Context, id job.ID) ([]string, error) {
-	var x struct {
-		Reasons []string `json:"reasons"`
-	}
+	var x api.RunExplanation
 	err := c.call(ctx, request{method: http.MethodGet, path: runPath(id) + "/explain"}, &x)
 	return x.Reasons, err
 }
@@ -164,10 +128,7 @@ func (c *Client) RunItems(ctx context.Context, id job.ID, step string, states ..
 			q.Set("state", strings.Join(stringsOf(states), ","))
 		}
 		for {
-			var page struct {
-				Items []*job.RunItem `json:"items"`
-				Next  int64          `json:"next"`
-			}
+			var page api.RunItems
 			if err := c.call(ctx, request{method: http.MethodGet, path: runPath(id) + "/steps/" + url.PathEscape(step) + "/items", query: q}, &page); err != nil {
 				yield(nil, err)
 				return
@@ -200,11 +161,7 @@ type RunListOptions struct {
 }
 
 // Runs yields runs newest first, fetching page after page. It ends after the first error.
-func (c *Client) Runs(ctx context.Context, opts RunListOptions) iter.Seq2[*Run, error] {
-	type page struct {
-		Runs       []*Run `json:"runs"`
-		NextCursor string `json:"next_cursor"`
-	}
+func (c *Client) Runs(ctx context.Context, opts RunListOptions) iter.Seq2[*api.Run, error] {
 	q := url.Values{}
 	for key, value := range map[string]string{
 		"workflow": opts.Workflow, "state": strings.Join(stringsOf(opts.States), ","), "tag": strings.Join(opts.Tags, ","),
@@ -219,37 +176,16 @@ func (c *Client) Runs(ctx context.Context, opts RunListOptions) iter.Seq2[*Run, 
 	if opts.Linearizable {
 		q.Set("consistency", "linearizable")
 	}
-	return paginate(opts.Limit, opts.PageSize, q, func(q url.Values) ([]*Run, string, error) {
-		var p page
+	return paginate(opts.Limit, opts.PageSize, q, func(q url.Values) ([]*api.Run, string, error) {
+		var p api.RunList
 		err := c.call(ctx, request{method: http.MethodGet, path: "/v1/runs", query: q}, &p)
 		return p.Runs, p.NextCursor, err
 	})
 }
 
-// RunStart asks for one of many runs.
-type RunStart struct {
-	// Input is encoded as JSON; nil is none.
-	Input any `json:"input,omitempty"`
-	// Version, Tags and Key are as in RunOptions.
-	Version int      `json:"version,omitempty"`
-	Tags    []string `json:"tags,omitempty"`
-	Key     string   `json:"idempotency_key,omitempty"`
-}
-
-// StartedRun says what became of one of many runs.
-type StartedRun struct {
-	// ID is zero when the run was refused, and Problem says why then.
-	ID job.ID `json:"id,omitempty"`
-	// Existing means that it was there before: its key stands for it.
-	Existing bool   `json:"existing,omitempty"`
-	Problem  *Error `json:"problem,omitempty"`
-}
-
 // StartRuns begins up to 1000 runs of a workflow, each on its own. The error is about all of them.
-func (c *Client) StartRuns(ctx context.Context, workflow string, runs []RunStart) ([]StartedRun, error) {
-	var x struct {
-		Runs []StartedRun `json:"runs"`
-	}
+func (c *Client) StartRuns(ctx context.Context, workflow string, runs []api.RunRequest) ([]api.StartRunResult, error) {
+	var x api.StartRunsResult
 	err := c.call(ctx, request{method: http.MethodPost, path: workflowPath(workflow) + "/runs/batch", body: runs, idempotent: true}, &x)
 	return x.Runs, err
 }

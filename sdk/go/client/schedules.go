@@ -9,91 +9,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 )
-
-// ScheduleDefinition is what a user says of a schedule. Expressions and the type of
-// the template are required; a zero field means the node's default.
-type ScheduleDefinition struct {
-	Description string `json:"description,omitempty"`
-	// Expressions say when: cron with 5 or 6 fields, "@daily" and the like, "@every
-	// 90s", "@at 2027-01-31T08:00:00Z". docs/schedules.md has the language.
-	Expressions []string `json:"expressions"`
-	// Timezone is the IANA name of the zone in which they are read; "" means UTC.
-	Timezone string `json:"timezone,omitempty"`
-	// Start and End bound the planned times, Start included, End not; zero means no
-	// bound.
-	Start time.Time `json:"start,omitzero"`
-	End   time.Time `json:"end,omitzero"`
-	// Exclude takes dates and weekly windows out.
-	Exclude []string `json:"exclude,omitempty"`
-	// Jitter delays each tick by something below it; at most 24 h.
-	Jitter time.Duration `json:"jitter,omitempty"`
-	// CatchUp says what becomes of ticks that could not fire in their time.
-	CatchUp CatchUp `json:"catch_up,omitzero"`
-	// Overlap says what a tick does while jobs of the schedule have not ended.
-	Overlap job.OverlapPolicy `json:"overlap,omitempty"`
-	// Template is the job that each tick makes; RunAt and IdempotencyKey are not set.
-	Template Submission `json:"template,omitzero"`
-	// Workflow has each tick begin a run of it with Input, instead of making a job of Template.
-	Workflow string   `json:"workflow,omitempty"`
-	Input    job.JSON `json:"input,omitempty"`
-	// Agent makes the schedule local: this agent executes the ticks, also without a connection.
-	Agent string `json:"agent,omitempty"`
-}
-
-// Schedule is a schedule: its definition, where it stands, and what that means.
-type Schedule struct {
-	job.Schedule
-	// State is "active", "paused" or "ended".
-	State string `json:"state"`
-	// NextAt is the planned time of the next tick; zero when there is none, and while
-	// the schedule is paused without an end.
-	NextAt job.Time `json:"next_at,omitzero"`
-	// Summary says when it fires, in plain words.
-	Summary string `json:"summary"`
-	// Warnings are what one should know before one relies on it. Lists leave them out.
-	Warnings []string `json:"warnings,omitempty"`
-}
-
-// PlannedTime is one planned time of a schedule.
-type PlannedTime struct {
-	PlannedAt job.Time `json:"planned_at"`
-	// FiresAt is later by the jitter.
-	FiresAt job.Time `json:"fires_at"`
-	// Local is PlannedAt as a clock in the schedule's zone shows it (RFC 3339), Zone
-	// what the zone is called then.
-	Local string `json:"local"`
-	Zone  string `json:"zone"`
-}
-
-// NextTicks is what a schedule plans.
-type NextTicks struct {
-	// Next has fewer than were asked for when there are no more.
-	Next []PlannedTime `json:"next"`
-	// Paused without an end means that nothing of this fires before the schedule is
-	// resumed. What is planned up to PausedUntil is left out.
-	Paused      bool     `json:"paused,omitempty"`
-	PausedUntil job.Time `json:"paused_until,omitzero"`
-}
-
-// SchedulePreview says what a schedule would do.
-type SchedulePreview struct {
-	// Summary says when it would fire, in plain words; Plain are the expressions with
-	// numbers for names, and in place of H what it stands for.
-	Summary  string        `json:"summary"`
-	Plain    []string      `json:"plain"`
-	Warnings []string      `json:"warnings"`
-	Next     []PlannedTime `json:"next"`
-}
-
-// Tick is one entry of a schedule's history.
-type Tick struct {
-	job.Tick
-	// Late is how long after its planned time the tick made its job; zero for what
-	// made none.
-	Late job.Duration `json:"late,omitempty"`
-}
 
 func schedulePath(name, verb string) string {
 	path := "/v1/schedules/" + url.PathEscape(name)
@@ -137,25 +55,21 @@ func (o *ScheduleOptions) query() url.Values {
 
 // Schedules yields schedules by name, fetching page after page. It ends after the
 // first error.
-func (c *Client) Schedules(ctx context.Context, opts ScheduleOptions) iter.Seq2[*Schedule, error] {
-	type page struct {
-		Schedules  []*Schedule `json:"schedules"`
-		NextCursor string      `json:"next_cursor"`
-	}
-	return paginate(opts.Limit, opts.PageSize, opts.query(), func(q url.Values) ([]*Schedule, string, error) {
-		var p page
+func (c *Client) Schedules(ctx context.Context, opts ScheduleOptions) iter.Seq2[*api.Schedule, error] {
+	return paginate(opts.Limit, opts.PageSize, opts.query(), func(q url.Values) ([]*api.Schedule, string, error) {
+		var p api.ScheduleList
 		err := c.call(ctx, request{method: http.MethodGet, path: "/v1/schedules", query: q}, &p)
 		return p.Schedules, p.NextCursor, err
 	})
 }
 
 // Schedule returns a schedule as it is now.
-func (c *Client) Schedule(ctx context.Context, name string) (*Schedule, error) {
+func (c *Client) Schedule(ctx context.Context, name string) (*api.Schedule, error) {
 	return c.requestSchedule(ctx, request{method: http.MethodGet, path: schedulePath(name, "")})
 }
 
-func (c *Client) requestSchedule(ctx context.Context, r request) (*Schedule, error) {
-	s := new(Schedule)
+func (c *Client) requestSchedule(ctx context.Context, r request) (*api.Schedule, error) {
+	s := new(api.Schedule)
 	if err := c.call(ctx, r, s); err != nil {
 		return nil, err
 	}
@@ -187,19 +101,19 @@ const CodePreconditionFailed = "precondition_failed"
 
 // PutSchedule makes a schedule or gives it another definition. A pause and the history
 // stay. When the times change it starts counting from now on.
-func (c *Client) PutSchedule(ctx context.Context, name string, d ScheduleDefinition, when Precondition) (*Schedule, error) {
+func (c *Client) PutSchedule(ctx context.Context, name string, d api.ScheduleDefinition, when Precondition) (*api.Schedule, error) {
 	return c.PutScheduleBody(ctx, name, d, when)
 }
 
 // PutScheduleBody is PutSchedule with a body of any kind that encodes as the JSON of a
 // definition, such as a json.RawMessage.
-func (c *Client) PutScheduleBody(ctx context.Context, name string, body any, when Precondition) (*Schedule, error) {
+func (c *Client) PutScheduleBody(ctx context.Context, name string, body any, when Precondition) (*api.Schedule, error) {
 	return c.requestSchedule(ctx, request{method: http.MethodPut, path: schedulePath(name, ""), body: body, header: when.header(), idempotent: true})
 }
 
 // PatchSchedule changes some fields of a schedule: patch encodes as a JSON merge patch
 // (RFC 7396) on a ScheduleDefinition.
-func (c *Client) PatchSchedule(ctx context.Context, name string, patch any, when Precondition) (*Schedule, error) {
+func (c *Client) PatchSchedule(ctx context.Context, name string, patch any, when Precondition) (*api.Schedule, error) {
 	return c.requestSchedule(ctx, request{method: http.MethodPatch, path: schedulePath(name, ""), body: patch, header: when.header(), idempotent: true})
 }
 
@@ -212,7 +126,7 @@ func (c *Client) DeleteSchedule(ctx context.Context, name string, when Precondit
 // as recorded. The reason is kept in the history and may be empty.
 func (c *Client) RunSchedule(ctx context.Context, name, reason string) (*job.Job, error) {
 	j := emptyJob()
-	r := request{method: http.MethodPost, path: schedulePath(name, "run"), body: reasonBody{reason}, idempotent: true}
+	r := request{method: http.MethodPost, path: schedulePath(name, "run"), body: api.ReasonRequest{Reason: reason}, idempotent: true}
 	if err := c.call(ctx, r, j); err != nil {
 		return nil, err
 	}
@@ -221,43 +135,19 @@ func (c *Client) RunSchedule(ctx context.Context, name, reason string) (*job.Job
 
 // PauseSchedule has nothing fire until the schedule is resumed or, unless it is zero,
 // until a time. The reason is shown with the schedule and may be empty.
-func (c *Client) PauseSchedule(ctx context.Context, name, reason string, until time.Time) (*Schedule, error) {
-	return c.requestSchedule(ctx, request{method: http.MethodPost, path: schedulePath(name, "pause"), body: pauseBody{reason, until}, idempotent: true})
+func (c *Client) PauseSchedule(ctx context.Context, name, reason string, until time.Time) (*api.Schedule, error) {
+	return c.requestSchedule(ctx, request{method: http.MethodPost, path: schedulePath(name, "pause"), body: api.PauseRequest{Reason: reason, Until: until}, idempotent: true})
 }
 
 // ResumeSchedule undoes PauseSchedule. What was planned meanwhile does not fire.
-func (c *Client) ResumeSchedule(ctx context.Context, name string) (*Schedule, error) {
+func (c *Client) ResumeSchedule(ctx context.Context, name string) (*api.Schedule, error) {
 	return c.requestSchedule(ctx, request{method: http.MethodPost, path: schedulePath(name, "resume"), idempotent: true})
-}
-
-// Backfill says for which range of the past jobs are made.
-type Backfill struct {
-	// From is the first planned time that counts. To itself does not count; zero
-	// means now.
-	From time.Time `json:"from"`
-	To   time.Time `json:"to,omitzero"`
-	// Reason is kept in the history and may be empty.
-	Reason string `json:"reason,omitempty"`
-	// DryRun only counts.
-	DryRun bool `json:"dry_run,omitempty"`
-}
-
-// Backfilled says what a backfill did.
-type Backfilled struct {
-	// Count is how many planned times there are in the range, from First to Last.
-	Count int      `json:"count"`
-	First job.Time `json:"first,omitzero"`
-	Last  job.Time `json:"last,omitzero"`
-	// Jobs are those that were made, in the order of the planned times.
-	Jobs []job.ID `json:"jobs"`
-	// DryRun means that nothing was made.
-	DryRun bool `json:"dry_run,omitempty"`
 }
 
 // BackfillSchedule makes one job for each planned time of a range of the past, up to
 // job.MaxBackfill, all of them or none.
-func (c *Client) BackfillSchedule(ctx context.Context, name string, b Backfill) (*Backfilled, error) {
-	res := new(Backfilled)
+func (c *Client) BackfillSchedule(ctx context.Context, name string, b api.BackfillRequest) (*api.BackfillResult, error) {
+	res := new(api.BackfillResult)
 	r := request{method: http.MethodPost, path: schedulePath(name, "backfill"), body: b, idempotent: true}
 	if err := c.call(ctx, r, res); err != nil {
 		return nil, err
@@ -267,7 +157,7 @@ func (c *Client) BackfillSchedule(ctx context.Context, name string, b Backfill) 
 
 // NextTicks returns up to n planned times of a schedule, from a moment on; zero means
 // now, and an n of zero 10.
-func (c *Client) NextTicks(ctx context.Context, name string, n int, from time.Time) (*NextTicks, error) {
+func (c *Client) NextTicks(ctx context.Context, name string, n int, from time.Time) (*api.NextTicks, error) {
 	q := url.Values{}
 	if n > 0 {
 		q.Set("n", strconv.Itoa(n))
@@ -275,7 +165,7 @@ func (c *Client) NextTicks(ctx context.Context, name string, n int, from time.Ti
 	if !from.IsZero() {
 		q.Set("from", job.TimeOf(from).String())
 	}
-	next := new(NextTicks)
+	next := new(api.NextTicks)
 	if err := c.call(ctx, request{method: http.MethodGet, path: schedulePath(name, "next"), query: q}, next); err != nil {
 		return nil, err
 	}
@@ -295,20 +185,15 @@ type PreviewOptions struct {
 
 // PreviewSchedule says what a schedule would do, without saving it. It refuses what
 // PutSchedule refuses.
-func (c *Client) PreviewSchedule(ctx context.Context, d ScheduleDefinition, opts PreviewOptions) (*SchedulePreview, error) {
-	body := struct {
-		definitionJSON
-		Name string    `json:"name,omitempty"`
-		N    int       `json:"n,omitempty"`
-		From time.Time `json:"from,omitzero"`
-	}{d.json(), opts.Name, opts.N, opts.From}
+func (c *Client) PreviewSchedule(ctx context.Context, d api.ScheduleDefinition, opts PreviewOptions) (*api.SchedulePreview, error) {
+	body := api.SchedulePreviewRequest{ScheduleDefinition: d, Name: opts.Name, N: opts.N, From: opts.From}
 	return c.PreviewScheduleBody(ctx, body)
 }
 
 // PreviewScheduleBody is PreviewSchedule with a body of any kind that encodes as JSON:
 // a definition and the fields name, n and from.
-func (c *Client) PreviewScheduleBody(ctx context.Context, body any) (*SchedulePreview, error) {
-	p := new(SchedulePreview)
+func (c *Client) PreviewScheduleBody(ctx context.Context, body any) (*api.SchedulePreview, error) {
+	p := new(api.SchedulePreview)
 	r := request{method: http.MethodPost, path: "/v1/schedules/preview", body: body, idempotent: true}
 	if err := c.call(ctx, r, p); err != nil {
 		return nil, err
@@ -329,17 +214,13 @@ type TickOptions struct {
 
 // Ticks yields the history of a schedule, newest first: what each tick did and why. It
 // ends after the first error.
-func (c *Client) Ticks(ctx context.Context, name string, opts TickOptions) iter.Seq2[*Tick, error] {
-	type page struct {
-		Ticks      []*Tick `json:"ticks"`
-		NextCursor string  `json:"next_cursor"`
-	}
+func (c *Client) Ticks(ctx context.Context, name string, opts TickOptions) iter.Seq2[*api.Tick, error] {
 	q := url.Values{}
 	if opts.Linearizable {
 		q.Set("consistency", "linearizable")
 	}
-	return paginate(opts.Limit, opts.PageSize, q, func(q url.Values) ([]*Tick, string, error) {
-		var p page
+	return paginate(opts.Limit, opts.PageSize, q, func(q url.Values) ([]*api.Tick, string, error) {
+		var p api.TickList
 		err := c.call(ctx, request{method: http.MethodGet, path: schedulePath(name, "ticks"), query: q}, &p)
 		return p.Ticks, p.NextCursor, err
 	})

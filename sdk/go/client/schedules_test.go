@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
@@ -19,10 +20,10 @@ const nightlyScheduleJSON = `{"id":3,"name":"nightly","expressions":["0 3 * * *"
 
 func TestPutSchedule(t *testing.T) {
 	b := setup(t, respondWith(201, nightlyScheduleJSON))
-	s, err := b.client.PutSchedule(t.Context(), "a/b", client.ScheduleDefinition{
+	s, err := b.client.PutSchedule(t.Context(), "a/b", api.ScheduleDefinition{
 		Expressions: []string{"0 3 * * *"}, Timezone: "Europe/Berlin", Overlap: job.OverlapSkip, Exclude: []string{"12-24"}, Jitter: time.Minute,
-		CatchUp:  client.CatchUp{Policy: job.CatchUpAll, Max: 5},
-		Template: client.Submission{Type: "report", Payload: json.RawMessage(`{"a":"<&>"}`), Priority: new(0)},
+		CatchUp:  api.CatchUpConfig{Policy: job.CatchUpAll, Max: 5},
+		Template: api.ScheduleTemplate{Type: "report", Payload: json.RawMessage(`{"a":"<&>"}`), Priority: new(0)},
 	}, client.Precondition{Absent: true})
 	if err != nil {
 		t.Fatal(err)
@@ -41,7 +42,7 @@ func TestPutSchedule(t *testing.T) {
 
 func TestPutSchedule_bareDefinitionSendsNothingElse(t *testing.T) {
 	b := setup(t, respondWith(200, nightlyScheduleJSON))
-	if _, err := b.client.PutSchedule(t.Context(), "s", client.ScheduleDefinition{Expressions: []string{"@daily"}, Template: client.Submission{Type: "x"}}, client.Precondition{Revision: 17}); err != nil {
+	if _, err := b.client.PutSchedule(t.Context(), "s", api.ScheduleDefinition{Expressions: []string{"@daily"}, Template: api.ScheduleTemplate{Type: "x"}}, client.Precondition{Revision: 17}); err != nil {
 		t.Fatal(err)
 	}
 	if c := b.requests()[0]; c.body != `{"expressions":["@daily"],"template":{"type":"x"}}` || c.header.Get("If-Match") != `"17"` || c.header.Get("If-None-Match") != "" {
@@ -52,11 +53,11 @@ func TestPutSchedule_bareDefinitionSendsNothingElse(t *testing.T) {
 func TestPutSchedule_refused(t *testing.T) {
 	b := setup(t, respondWith(400, `{"code":"invalid_schedule","detail":"one thing in the request is wrong","errors":[{"pointer":"/expressions/0","detail":"at position 3: 25 is no hour","position":3}]}`),
 		respondWith(412, `{"code":"precondition_failed","detail":"schedule s is there already"}`))
-	_, err := b.client.PutSchedule(t.Context(), "s", client.ScheduleDefinition{}, client.Precondition{})
+	_, err := b.client.PutSchedule(t.Context(), "s", api.ScheduleDefinition{}, client.Precondition{})
 	if e, ok := errors.AsType[*client.Error](err); !ok || e.Errors[0].Position != 3 || !strings.Contains(err.Error(), "expressions/0 at position 3: 25 is no hour") {
 		t.Errorf("error %v", err)
 	}
-	_, err = b.client.PutSchedule(t.Context(), "s", client.ScheduleDefinition{}, client.Precondition{Absent: true})
+	_, err = b.client.PutSchedule(t.Context(), "s", api.ScheduleDefinition{}, client.Precondition{Absent: true})
 	if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != client.CodePreconditionFailed {
 		t.Errorf("error %v", err)
 	}
@@ -132,11 +133,11 @@ func TestRunAndBackfillSchedule(t *testing.T) {
 	if err != nil || j.ID != 9 || j.Schedule != "s" {
 		t.Errorf("%+v, %v", j, err)
 	}
-	res, err := b.client.BackfillSchedule(t.Context(), "s", client.Backfill{From: time.UnixMilli(1801382400000).UTC(), DryRun: true})
+	res, err := b.client.BackfillSchedule(t.Context(), "s", api.BackfillRequest{From: time.UnixMilli(1801382400000).UTC(), DryRun: true})
 	if err != nil || res.Count != 2 || !slices.Equal(res.Jobs, []job.ID{10, 11}) || res.Last.Sub(res.First) != job.Hour {
 		t.Errorf("%+v, %v", res, err)
 	}
-	if _, err := b.client.BackfillSchedule(t.Context(), "s", client.Backfill{From: time.UnixMilli(1), To: time.UnixMilli(2)}); err == nil || !strings.Contains(err.Error(), "there are 25000") {
+	if _, err := b.client.BackfillSchedule(t.Context(), "s", api.BackfillRequest{From: time.UnixMilli(1), To: time.UnixMilli(2)}); err == nil || !strings.Contains(err.Error(), "there are 25000") {
 		t.Errorf("error %v", err)
 	}
 	want := []string{`{"reason":"why"}`, `{"from":"2027-01-31T08:00:00Z","dry_run":true}`, `{"from":"1970-01-01T00:00:00.001Z","to":"1970-01-01T00:00:00.002Z"}`}
@@ -157,7 +158,7 @@ func TestNextTicksAndPreview(t *testing.T) {
 	if next, err = b.client.NextTicks(t.Context(), "s", 0, time.Time{}); err != nil || next.Paused {
 		t.Errorf("%+v, %v", next, err)
 	}
-	p, err := b.client.PreviewSchedule(t.Context(), client.ScheduleDefinition{Expressions: []string{"@daily"}, Template: client.Submission{Type: "x"}}, client.PreviewOptions{Name: "s", N: 1})
+	p, err := b.client.PreviewSchedule(t.Context(), api.ScheduleDefinition{Expressions: []string{"@daily"}, Template: api.ScheduleTemplate{Type: "x"}}, client.PreviewOptions{Name: "s", N: 1})
 	if err != nil || p.Summary != "s" || p.Plain[0] != "0 3 * * *" || len(p.Next) != 1 || p.Warnings[0] != "w" {
 		t.Errorf("%+v, %v", p, err)
 	}
@@ -178,7 +179,7 @@ func TestTicks(t *testing.T) {
 		respondWith(200, `{"ticks":[{"seq":2,"planned_at":"2027-01-31T08:00:00.000Z","count":3,"at_least":true,"action":"missed","reason":"late"}],"next_cursor":"c"}`),
 		respondWith(200, `{"ticks":[{"seq":1,"action":"caught_up","job":4,"late":"1m30s"}],"next_cursor":"d"}`),
 	)
-	var ticks []*client.Tick
+	var ticks []*api.Tick
 	for x, err := range b.client.Ticks(t.Context(), "s", client.TickOptions{Limit: 2, PageSize: 1, Linearizable: true}) {
 		if err != nil {
 			t.Fatal(err)

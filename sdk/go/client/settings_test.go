@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -14,7 +15,7 @@ func TestSettings(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := client.Setting{Name: "max_lost", Value: "2", Default: "5", Set: true, Unit: "count", Range: "0 to 100", Description: "d"}
+	want := api.Setting{Name: "max_lost", Value: "2", Default: "5", Set: true, Unit: "count", Range: "0 to 100", Description: "d"}
 	if s.Revision != 17 || s.UpdatedAt == 0 || len(s.Settings) != 1 || s.Settings[0] != want {
 		t.Errorf("got %+v", s)
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
@@ -172,7 +173,7 @@ func TestLogs_follow(t *testing.T) {
 	opts := client.LogOptions{
 		Follow: true, Tail: 5,
 		OnProgress: func(p job.Progress) { percent = p.Percent },
-		OnGap:      func(c client.LogCut) { cut = c.Lines },
+		OnGap:      func(c api.LogGap) { cut = c.Lines },
 	}
 	for l, err := range b.client.Logs(t.Context(), 7, opts) {
 		if err != nil {
@@ -191,7 +192,7 @@ func TestLogs_follow(t *testing.T) {
 func TestLogs_read(t *testing.T) {
 	b := setup(t, respondWith(200, `{"lines":[`+sseLogLine(2, 20, 1)+`,`+withDroppedLines(sseLogLine(2, 20, 11), 9)+`],"cut":{"lines":9},"attempt":2}`))
 	n, cut := 0, int64(0)
-	for l, err := range b.client.Logs(t.Context(), 7, client.LogOptions{Attempt: 2, OnGap: func(c client.LogCut) { cut = c.Lines + c.After }}) {
+	for l, err := range b.client.Logs(t.Context(), 7, client.LogOptions{Attempt: 2, OnGap: func(c api.LogGap) { cut = c.Lines + c.After }}) {
 		if err != nil || l.Attempt != 2 || l.Level != "info" {
 			t.Fatalf("line %+v, %v", l, err)
 		}

@@ -3,18 +3,21 @@ package client
 import (
 	"encoding/json"
 	"fmt"
+	"reflect"
 	"slices"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/jsonobject"
 )
 
-// MarshalJSON writes the body of POST /v1/jobs.
-func (s Submission) MarshalJSON() ([]byte, error) { return s.appendJSON(nil) }
-
-// appendJSON appends what the tags of Submission say. Most of its fields are empty, and finding
+// appendSubmission appends what the tags of Submission say. Most of its fields are empty, and finding
 // that out by reflection took longer than all else that Submit does.
-func (s *Submission) appendJSON(b []byte) (rawBody, error) {
+func appendSubmission(b []byte, s *api.Submission) (rawBody, error) {
+	if s.Unique != nil || s.Debounce != nil || s.Collect != nil || !s.StartBy.IsZero() || !reflect.ValueOf(&s.Retry).Elem().IsZero() {
+		text, err := encodeJSON(s)
+		return append(b, text...), err
+	}
 	o := new(jsonobject.Open(slices.Grow(b, 256)))
 	o.String("type", s.Type)
 	o.OptionalString("queue", s.Queue)
@@ -30,7 +33,6 @@ func (s *Submission) appendJSON(b []byte) (rawBody, error) {
 	jsonobject.Optional(o, "priority", s.Priority)
 	jsonobject.Any(o, "run_at", s.RunAt, !s.RunAt.IsZero())
 	jsonobject.Optional(o, "max_attempts", s.MaxAttempts)
-	jsonobject.Any(o, "retry", s.Retry, !s.Retry.IsZero())
 	jsonobject.Any(o, "tags", s.Tags, len(s.Tags) > 0)
 	jsonobject.Any(o, "metadata", s.Metadata, len(s.Metadata) > 0)
 	o.OptionalString("correlation_id", s.CorrelationID)
@@ -42,9 +44,6 @@ func (s *Submission) appendJSON(b []byte) (rawBody, error) {
 	o.OptionalString("fairness_key_from", s.FairnessKeyFrom)
 	o.OptionalString("requires", s.Requires)
 	o.OptionalString("placement", s.Placement)
-	jsonobject.Optional(o, "unique", s.Unique)
-	jsonobject.Optional(o, "debounce", s.Debounce)
-	jsonobject.Optional(o, "collect", s.Collect)
 	jsonobject.Optional(o, "depends_on", s.DependsOn)
 	jsonobject.Optional(o, "batch", s.Batch)
 	jsonobject.Optional(o, "delay", job.DurationOf(s.Delay))
@@ -60,7 +59,7 @@ func (s *Submission) appendJSON(b []byte) (rawBody, error) {
 }
 
 // encodeSubmissions returns a JSON array.
-func encodeSubmissions(jobs []Submission) (b rawBody, err error) {
+func encodeSubmissions(jobs []api.Submission) (b rawBody, err error) {
 	b = rawBody("[")
 	for i := range jobs {
 		if i == 1 { // the others are probably like the first
@@ -69,7 +68,7 @@ func encodeSubmissions(jobs []Submission) (b rawBody, err error) {
 		if i > 0 {
 			b = append(b, ',')
 		}
-		if b, err = jobs[i].appendJSON(b); err != nil {
+		if b, err = appendSubmission(b, &jobs[i]); err != nil {
 			return nil, err
 		}
 	}

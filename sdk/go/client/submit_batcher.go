@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 )
 
@@ -163,7 +164,7 @@ func (s *submitBatcher) send(batch []*pendingSubmit) {
 	res, err := s.c.submitCoalesced(ctx, batch)
 	var rest sync.WaitGroup
 	for i, x := range batch {
-		var item BatchItem
+		var item api.BatchItem
 		if err == nil {
 			item = res.Items[i]
 		}
@@ -173,7 +174,7 @@ func (s *submitBatcher) send(batch []*pendingSubmit) {
 		case item.Job != nil:
 			x.job = item.Job
 		case item.Problem != nil && item.Problem.Status != http.StatusTooManyRequests:
-			x.err = item.Problem
+			x.err = ProblemError(item.Problem)
 		default:
 			// Nothing of it was recorded, and alone it may be; or only its id came back.
 			rest.Go(func() { s.sendAlone(x, item.ID) })
@@ -202,7 +203,7 @@ func isRequestRejected(err error) bool {
 }
 
 // submitCoalesced submits a batch of which each gets its own answer.
-func (c *Client) submitCoalesced(ctx context.Context, batch []*pendingSubmit) (*BatchResult, error) {
+func (c *Client) submitCoalesced(ctx context.Context, batch []*pendingSubmit) (*api.BatchResult, error) {
 	size := len("]")
 	for _, x := range batch {
 		size += len(",") + len(x.body)

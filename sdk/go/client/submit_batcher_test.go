@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
@@ -58,7 +59,7 @@ func (n *batchingServer) RoundTrip(r *http.Request) (*http.Response, error) {
 		if err := json.Unmarshal(body, &list); err != nil || r.Header.Get("Prefer") != "return=representation" {
 			n.t.Errorf("batch %s, %v", body, err)
 		}
-		var res client.BatchResult
+		var res api.BatchResult
 		for _, raw := range list {
 			res.Items = append(res.Items, n.itemFor(raw, true))
 		}
@@ -80,19 +81,19 @@ func (n *batchingServer) RoundTrip(r *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-func (n *batchingServer) itemFor(raw []byte, shared bool) client.BatchItem {
+func (n *batchingServer) itemFor(raw []byte, shared bool) api.BatchItem {
 	var s struct{ Type string }
 	if err := json.Unmarshal(raw, &s); err != nil {
 		n.t.Error(err)
 	}
 	switch {
 	case strings.HasPrefix(s.Type, "bad"):
-		return client.BatchItem{Status: 400, Problem: &client.Error{Status: 400, Code: "bad", Detail: s.Type}}
+		return api.BatchItem{Status: 400, Problem: &api.Problem{Status: 400, Code: "bad", Detail: s.Type}}
 	case strings.HasPrefix(s.Type, "busy") && shared:
-		return client.BatchItem{Status: 429, Problem: &client.Error{Status: 429, Code: "overloaded"}}
+		return api.BatchItem{Status: 429, Problem: &api.Problem{Status: 429, Code: "overloaded"}}
 	}
 	j := &job.Job{ID: job.ID(n.ids.Add(1)), Spec: &job.Spec{Type: s.Type}, State: job.Pending}
-	return client.BatchItem{Status: 201, ID: j.ID, Job: j}
+	return api.BatchItem{Status: 201, ID: j.ID, Job: j}
 }
 
 // TestConcurrentSubmitsAreBatched lets sixty submit at once: the first goes alone, and the others share the
@@ -119,7 +120,7 @@ func TestConcurrentSubmitsAreBatched(t *testing.T) {
 				for i := range callers {
 					typ := fmt.Sprint(tt.typ, i)
 					wg.Go(func() {
-						j, err := c.Submit(t.Context(), client.Submission{Type: typ})
+						j, err := c.Submit(t.Context(), api.Submission{Type: typ})
 						e, _ := errors.AsType[*client.Error](err)
 						if tt.refused && (e == nil || e.Detail != typ) || !tt.refused && (err != nil || j.Type != typ) {
 							t.Errorf("%s: %+v, %v", typ, j, err)
@@ -141,7 +142,7 @@ func TestConcurrentSubmitsAreBatched(t *testing.T) {
 			c := n.client()
 			for round := range int64(3) {
 				for range 5 {
-					go func() { _, _ = c.Submit(t.Context(), client.Submission{Type: "a"}) }()
+					go func() { _, _ = c.Submit(t.Context(), api.Submission{Type: "a"}) }()
 				}
 				<-time.After(10 * time.Millisecond)
 				if got := n.requests.Load(); got != round+2 {
@@ -163,7 +164,7 @@ func TestConcurrentSubmitsAreBatched(t *testing.T) {
 					ctx = impatient
 				}
 				wg.Go(func() {
-					if _, err := c.Submit(ctx, client.Submission{Type: "a"}); (err != nil) != leaves {
+					if _, err := c.Submit(ctx, api.Submission{Type: "a"}); (err != nil) != leaves {
 						t.Errorf("leaves: %t, %v", leaves, err)
 					}
 				})

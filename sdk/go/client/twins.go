@@ -5,40 +5,14 @@ import (
 	"net/http"
 	"net/url"
 
-	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/api"
 )
 
-// Twin is what an agent should be, and what it says it is.
-type Twin struct {
-	job.Twin
-	// Difference is what of the desired state the agent has not reported so, as a merge patch on
-	// what it reports; nil when that is nothing.
-	Difference job.JSON `json:"difference,omitempty"`
-}
-
-// TwinLine is a twin in a list. Its numbers are versions; zero is a state that there is not.
-type TwinLine struct {
-	Agent    string `json:"agent"`
-	Desired  uint64 `json:"desired,omitempty"`
-	Reported uint64 `json:"reported,omitempty"`
-	// Seen is the version of the desired state that the agent had when it reported last.
-	Seen uint64 `json:"seen,omitempty"`
-	// Differs means that the agent has not reported all of its desired state.
-	Differs bool `json:"differs"`
-	// Error says why the agent could not be as desired.
-	Error   string   `json:"error,omitempty"`
-	Changed job.Time `json:"changed"`
-}
-
 // Twins returns all twins, by agent.
-func (c *Client) Twins(ctx context.Context) ([]TwinLine, error) {
-	type page struct {
-		Twins      []TwinLine `json:"twins"`
-		NextCursor string     `json:"next_cursor"`
-	}
-	var all []TwinLine
-	for t, err := range paginate(0, 0, url.Values{}, func(q url.Values) ([]TwinLine, string, error) {
-		var p page
+func (c *Client) Twins(ctx context.Context) ([]api.TwinSummary, error) {
+	var all []api.TwinSummary
+	for t, err := range paginate(0, 0, url.Values{}, func(q url.Values) ([]api.TwinSummary, string, error) {
+		var p api.TwinList
 		err := c.call(ctx, request{method: http.MethodGet, path: "/v1/twins", query: q}, &p)
 		return p.Twins, p.NextCursor, err
 	}) {
@@ -51,29 +25,29 @@ func (c *Client) Twins(ctx context.Context) ([]TwinLine, error) {
 }
 
 // PatchDesired is Client.PatchDesired for all of them, without a condition.
-func (s *SelectedAgents) PatchDesired(ctx context.Context, patch any) (*InstructedAgents, error) {
+func (s *SelectedAgents) PatchDesired(ctx context.Context, patch any) (*api.AgentActionResult, error) {
 	return s.send(ctx, http.MethodPatch, "/v1/twins", patch)
 }
 
 // Twin returns the twin of an agent. The code of the error is twin_not_found when nothing was
 // said of it.
-func (c *Client) Twin(ctx context.Context, agent string) (*Twin, error) {
+func (c *Client) Twin(ctx context.Context, agent string) (*api.Twin, error) {
 	return c.requestTwin(ctx, request{method: http.MethodGet, path: twinPath(agent)})
 }
 
 // PatchDesired changes parts of what an agent should be: patch encodes as a JSON merge patch
 // (RFC 7396). The condition is about the version of the desired state.
-func (c *Client) PatchDesired(ctx context.Context, agent string, patch any, when Precondition) (*Twin, error) {
+func (c *Client) PatchDesired(ctx context.Context, agent string, patch any, when Precondition) (*api.Twin, error) {
 	return c.requestTwin(ctx, request{method: http.MethodPatch, path: twinPath(agent) + "/desired", body: patch, header: when.header(), idempotent: true})
 }
 
 // PutDesired says anew what an agent should be: state encodes as a JSON object.
-func (c *Client) PutDesired(ctx context.Context, agent string, state any, when Precondition) (*Twin, error) {
+func (c *Client) PutDesired(ctx context.Context, agent string, state any, when Precondition) (*api.Twin, error) {
 	return c.requestTwin(ctx, request{method: http.MethodPut, path: twinPath(agent) + "/desired", body: state, header: when.header(), idempotent: true})
 }
 
 // PatchReported changes parts of what is known of an agent that has no connection of its own.
-func (c *Client) PatchReported(ctx context.Context, agent string, patch any, when Precondition) (*Twin, error) {
+func (c *Client) PatchReported(ctx context.Context, agent string, patch any, when Precondition) (*api.Twin, error) {
 	return c.requestTwin(ctx, request{method: http.MethodPatch, path: twinPath(agent) + "/reported", body: patch, header: when.header(), idempotent: true})
 }
 
@@ -82,8 +56,8 @@ func (c *Client) DeleteTwin(ctx context.Context, agent string) error {
 	return c.call(ctx, request{method: http.MethodDelete, path: twinPath(agent), idempotent: true}, nil)
 }
 
-func (c *Client) requestTwin(ctx context.Context, r request) (*Twin, error) {
-	t := new(Twin)
+func (c *Client) requestTwin(ctx context.Context, r request) (*api.Twin, error) {
+	t := new(api.Twin)
 	if err := c.call(ctx, r, t); err != nil {
 		return nil, err
 	}

@@ -5,13 +5,14 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 )
 
 // Submit submits a job of the given type whose payload is args, with the node's defaults
 // for everything else; options change the submission. It returns as Client.Submit does.
-func Submit[T any](ctx context.Context, c *Client, typ string, args T, options ...func(*Submission)) (*job.Job, error) {
-	s := Submission{Type: typ, Payload: args}
+func Submit[T any](ctx context.Context, c *Client, typ string, args T, options ...func(*api.Submission)) (*job.Job, error) {
+	s := api.Submission{Type: typ, Payload: args}
 	for _, o := range options {
 		o(&s)
 	}

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 )
 
@@ -31,7 +32,7 @@ func TestTyped(t *testing.T) {
 		t.Fatal(err)
 	}
 	type sum struct{ Sum int }
-	j, err := Submit(t.Context(), c, "add", []int{2, 3}, func(s *Submission) { s.Timeout = time.Minute })
+	j, err := Submit(t.Context(), c, "add", []int{2, 3}, func(s *api.Submission) { s.Timeout = time.Minute })
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
@@ -64,7 +65,7 @@ func TestUnknownOutcomeSurvivesRetry(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, err = c.Submit(t.Context(), client.Submission{Type: "x"})
+		_, err = c.Submit(t.Context(), api.Submission{Type: "x"})
 		if e, ok := errors.AsType[*client.Error](err); !ok || e.Kind() != want {
 			t.Errorf("after %d: %v", status, err)
 		}

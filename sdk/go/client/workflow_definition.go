@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 )
 
@@ -37,7 +38,7 @@ type StepDefinition struct {
 	// Needs are steps of the same list; nil means the one before, and an empty list none.
 	Needs []string
 	// Job does the step, and Undo undoes it. Texts in the payload can have expressions.
-	Job, Compensate *Submission
+	Job, Compensate *api.Submission
 	// Steps are done as a group, or for each item.
 	Steps []StepDefinition
 	// ForEach is a list, or an expression that gives one: Job or Steps are done for each of its entries, Limit at
@@ -109,7 +110,7 @@ func (d definitionObject) putIf(name string, value any, there bool) {
 }
 
 // putSubmission puts the fields of a job into the step that it does.
-func (d definitionObject) putSubmission(s *Submission) error {
+func (d definitionObject) putSubmission(s *api.Submission) error {
 	raw, err := json.Marshal(s)
 	if err != nil {
 		return err

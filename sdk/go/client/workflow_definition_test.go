@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/sdk/go/client"
@@ -19,18 +20,18 @@ func deploymentWorkflow() client.WorkflowDefinition {
 		Timeout:   time.Hour,
 		OnFailure: "compensate",
 		Steps: []client.StepDefinition{
-			{ID: "fetch", Job: &client.Submission{Type: "exec", Payload: map[string]any{"argv": []string{"fetch", "${{ input.version }}"}}, MaxAttempts: 3}},
+			{ID: "fetch", Job: &api.Submission{Type: "exec", Payload: map[string]any{"argv": []string{"fetch", "${{ input.version }}"}}, MaxAttempts: 3}},
 			{
 				ID: "install", ForEach: "${{ steps.fetch.output.files }}", Limit: 8,
-				Job:        &client.Submission{Type: "exec", Payload: "install ${{ item }}", Timeout: time.Minute},
-				Compensate: &client.Submission{Type: "exec", Payload: "uninstall ${{ item }}"},
+				Job:        &api.Submission{Type: "exec", Payload: "install ${{ item }}", Timeout: time.Minute},
+				Compensate: &api.Submission{Type: "exec", Payload: "uninstall ${{ item }}"},
 			},
 			{ID: "both", Fields: map[string]any{"parallel": map[string][]client.StepDefinition{
 				"a": {{Fields: map[string]any{"log": "a < b && b > c"}}},
-				"b": {{If: "input.version != '1'", Job: &client.Submission{Type: "check"}}},
+				"b": {{If: "input.version != '1'", Job: &api.Submission{Type: "check"}}},
 			}}},
 		},
-		Finally: []client.StepDefinition{{ContinueOnError: true, Job: &client.Submission{Type: "tell"}}},
+		Finally: []client.StepDefinition{{ContinueOnError: true, Job: &api.Submission{Type: "tell"}}},
 		Fields:  map[string]any{"concurrency": map[string]any{"limit": 2}},
 	}
 }
