@@ -1,34 +1,57 @@
-// Package agentconn holds the sockets of the agents that are connected to this
-// node, and passes messages between them and the leader.
+// Package agentconn holds the WebSocket connections of the agents on this node, and passes messages
+// between them and the leader. Package agentconn/relay carries those messages across nodes.
 //
-// A Hub decides nothing. It upgrades the connection, takes the agent's hello, and
-// opens a session at the leader with an Up envelope; from then on what the agent
-// says goes where the table of kinds in package wire says (route.go), most of it to the
-// leader, and what the leader says goes to the agent, in order, until the socket goes and
-// a Down envelope ends the session. On the way it does
-// what the leader should not be bothered with: it checks and bounds what agents
-// send, gathers log lines and progress so that they cost few entries of the log,
-// shows them live to followers, and remembers which attempts an agent has, so
-// that a new leader can be told.
+// A Hub makes no scheduling decisions. It upgrades a connection, reads the agent's hello, and opens
+// a session at the leader with an envelope that has SessionUp set. It then routes the agent's
+// messages by the kind table in package wire, and writes the leader's messages to the agent in
+// order. An envelope with SessionDown ends the session. The hub also takes work off the leader: it
+// validates and truncates messages, batches log lines and progress, streams them to followers, and
+// tracks the attempts that each agent holds so that it can report them to a new leader.
 //
-// A session has a reader, and a writer while there is something to write:
+// A session has one reader goroutine, and a writer goroutine while its queue is not empty:
 //
-//	socket ──▶ reader ──▶ check, bound, gather ──▶ Config.SendToLeader
+//	socket ──▶ reader ──▶ validate, batch logs ──▶ Config.SendToLeader
 //	socket ◀── writer ◀── bounded queue ◀───────── Hub.Deliver
 //
-// The reader sends the leader one envelope for each frame. The writer sends everything
-// that is in the queue in few frames, and then looks again: batches grow under load, and
-// nothing waits when there is none. Neither side ever waits for the other: an agent that
-// does not read is disconnected, with the reason in its Down envelope. A dispatch that does not reach the agent is handed back
-// to the leader as if the agent had rejected it (refuse.go).
+// The reader sends the leader one envelope per frame. The writer sends the whole queue in as few
+// frames as possible, so batches grow under load and nothing waits when the session is idle. Neither
+// blocks the other: an agent that does not read is disconnected. A dispatch that cannot be delivered
+// is returned to the leader as a reject.
 //
-// # What a link loses
+// # Lost messages
 //
-// The leader may be on another node, and the link to it may lose messages. Then every
-// session is announced again, with another Up (LeaderChanged). It says what the agent has,
-// which results it keeps, and which dispatches this node has given to it or is about to,
-// so that the leader knows which got lost. Down says the same of a session that has ended,
-// and is repeated for a while whenever sessions are announced (refuse.go). Rejects, which
-// agents send once, are repeated until the leader has answered a heartbeat that came after
-// them (rejects.go).
+// The link to a leader on another node may lose messages. Hub.LeaderChanged then announces every
+// session again, with the attempts and results that the agent holds and the dispatches that it has
+// not acknowledged, so the leader can tell which were lost. It also repeats the SessionDown of
+// recently closed sessions. An agent sends a reject only once, so the hub repeats it until the
+// leader has acknowledged a later heartbeat.
+//
+// # Using coder/websocket
+//
+// The design follows from these properties of the WebSocket library:
+//
+//   - A context that expires during any Read or Write closes the whole connection. A session
+//     therefore has one long-lived reader and one writer with a bounded queue, and uses socket
+//     deadlines for its timeouts.
+//   - The default read limit is only 32 KiB. The hub disables it and enforces Config.MaxFrameSize
+//     itself, so that it can report the error to the agent.
+//   - Ping only returns if another goroutine is reading from the connection.
+//   - Accept completes the upgrade, after which no HTTP error can be sent. Authenticate the request
+//     before it reaches Hub.ServeHTTP.
+//   - Compression costs memory for each connection. Keep it disabled.
+//
+// # Files
+//
+//	hub.go             Hub, its configuration and the session registry; drain.go sends agents away
+//	upgrade.go         the WebSocket handshake; hello.go validates the first message
+//	session.go         the reader and the end of a session; writer.go has the send queue
+//	route.go           where each message goes; validate.go checks and truncates it
+//	attempts.go        the attempts that an agent holds
+//	undeliverable.go   dispatches that cannot be delivered; rejects.go repeats rejects
+//	log_batcher.go     batching and rate limiting of job logs; log_follower.go streams them live
+//	job_output.go      streamed job output and its flow control
+//	calls.go           calls to agents; call_input.go streams their input
+//	posts.go           messages to and from agents
+//	throttle.go        slowing down agents that flood the node
+//	large_frames.go    memory limits, with payload_budget.go and reply_budget.go
 package agentconn

@@ -110,7 +110,7 @@ func (l *fakeLeader) waitSessionUp(t testing.TB) wire.Envelope {
 	return env
 }
 
-// waitSessionDown waits for the session's Down and returns its code.
+// waitSessionDown waits for the session's SessionDown and returns its code.
 func (l *fakeLeader) waitSessionDown(t testing.TB) string {
 	t.Helper()
 	for {

@@ -178,7 +178,7 @@ func (h *Hub) Run(ctx context.Context) error {
 }
 
 // Deliver passes envelopes of the leader on to the agents. It does not block, and keeps no
-// list of messages. A dispatch to a session that is no more is answered with its Down.
+// list of messages. A dispatch to a session that is no more is answered with its SessionDown.
 func (h *Hub) Deliver(envs []wire.Envelope) {
 	for i := range envs {
 		env := &envs[i]
@@ -202,7 +202,7 @@ func (h *Hub) Deliver(envs []wire.Envelope) {
 }
 
 // LeaderChanged announces every session to the leader again, with the attempts that its agent
-// has now, and repeats the Down of those that have ended lately.
+// has now, and repeats the SessionDown of those that have ended lately.
 func (h *Hub) LeaderChanged() {
 	if downs := h.closedSessions.all(time.Now()); len(downs) > 0 {
 		h.cfg.SendToLeader(downs)

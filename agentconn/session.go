@@ -93,7 +93,7 @@ type heartbeatState struct {
 
 // closeReason is why a session ends, and how.
 type closeReason struct {
-	// code and reason are for the log, the metrics and the leader's Down.
+	// code and reason are for the log, the metrics and the leader's SessionDown.
 	code, reason string
 	// status is that of the WebSocket's close.
 	status websocket.StatusCode

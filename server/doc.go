@@ -1,21 +1,32 @@
-// Package server builds one node out of the packages below it and runs it: the
-// state machine, consensus, the leader's scheduler, the hub of agents, and the
-// HTTP API, in one process and one data folder.
+// Package server assembles and runs one Orrery node: the state machine, Raft, the leader's
+// services, the agent hub and the HTTP API. Use it to embed a node in your own program.
 //
-// New checks the configuration and opens everything, so that what is wrong with
-// the folder or the address is said before anything runs. Run blocks until its
-// context ends or a part fails; it stops the parts in the opposite order.
+// New validates the configuration and opens the data directory and the ports, so that it reports
+// problems before anything runs. Run blocks until its context ends or a component fails.
 //
-// A data folder holds:
+// A data directory contains:
 //
-//	LOCK       held while a node runs, so that two never share a folder
-//	node.json  who this node is, and which layout the folder has
-//	db/        the state machine's database, by generation
-//	raft/      the log, and what Raft must remember about votes
-//	backups/   the backups that the node makes of itself
-//	scratch/   files that nobody needs after a restart
+//	LOCK           held while a node runs, so that two nodes never share a directory
+//	node.json      the node's identity and the layout version
+//	founding.json  the state of the bootstrap protocol
+//	db/            the state machine's database, by generation
+//	raft/          the Raft log and votes
+//	backups/       automatic backups
+//	scratch/       temporary files, deleted at startup
 //
-// founding.json is there while nodes agree on who begins a cluster.
+// The package only connects components. Its main files are:
+//
+//	config.go  Config
+//	server.go  Server, New and Close
+//	wiring.go  the creation of each component
+//	run.go     the startup and shutdown order, and readiness
+//	leader.go  the services that run on the leader
+//	memory.go  each component's share of the memory budget; disk.go connects the disk budget
+//	admin.go   the adapter behind the API's cluster operations, such as draining
+//
+// The logic that belongs to a node as a whole is under internal/: datadir (locking, identity and
+// data loss), peers (the cluster network and split-brain detection), httpserver, secrets, reload,
+// fdbudget, localbackup and notify. Package server/recovery implements disaster recovery.
 package server
 
 //go:generate go test -run ^TestMetricsDocument$ -update .

@@ -2,12 +2,15 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/scheduler/batches"
 	"github.com/orrery-io/orrery/scheduler/leader"
 	"github.com/orrery-io/orrery/scheduler/operations"
@@ -15,6 +18,7 @@ import (
 	"github.com/orrery-io/orrery/scheduler/retention"
 	"github.com/orrery-io/orrery/scheduler/runs"
 	"github.com/orrery-io/orrery/scheduler/schedules"
+	"github.com/orrery-io/orrery/server/internal/notify"
 )
 
 // leaderServices returns what this node runs while it leads. A new service gets its line
@@ -92,4 +96,36 @@ func (s *Server) proposeBackground(ctx context.Context, items ...command.Item) (
 // confirmLead makes sure that this node led in a term at a moment after the call.
 func (s *Server) confirmLead(ctx context.Context, term uint64) error {
 	return s.node.ConfirmLeadership(ctx, term)
+}
+
+// newRunService creates the service that executes workflow runs. Its calls to agents go through the
+// HTTP API's code, which is created later.
+func (s *Server) newRunService() (*runs.Service, error) {
+	sender, err := notify.NewSender(s.cfg.NotifyAllow, s.sockets.Notify)
+	if err != nil {
+		return nil, fmt.Errorf("%w: notify-allow: %w", ErrConfig, err)
+	}
+	return runs.New(runsMemory(s.memory, runs.Config{
+		Machine: s.machine, Propose: s.proposeBackground, Log: s.cfg.Log, Registerer: s.metrics,
+		Definitions: s.definitions,
+		Admitter:    s.admitter,
+		DiskLevel:   func() disk.Level { return s.node.DiskLevel() },
+		Agents:      func(namespace, selector string) []string { return s.api.SelectAgents(namespace, selector) },
+		Call: func(ctx context.Context, namespace string, c *workflow.Call) (job.JSON, *job.RunError) {
+			return s.api.CallForRun(ctx, namespace, c)
+		},
+		Notify: sender.Send,
+	})), nil
+}
+
+// prepareEntryFunc returns the hook that runs before each log entry is encoded. It first adds the
+// next transitions of runs, and then assigns agents to the jobs that are ready.
+func (s *Server) prepareEntryFunc(workflows *runs.Service) func([]command.Item) func([]command.Result, error) {
+	return func(items []command.Item) func([]command.Result, error) {
+		runsDone, schedulerDone := workflows.Prepare(items), s.sched.Prepare(items)
+		return func(results []command.Result, err error) {
+			schedulerDone(results, err)
+			runsDone(results, err)
+		}
+	}
 }

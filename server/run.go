@@ -16,23 +16,23 @@ import (
 	"github.com/orrery-io/orrery/server/internal/httpserver"
 )
 
-// ErrRestartRequired is in the error of Run when the node has to begin anew with what the leader
-// has: whoever runs it makes another one of the same Config. The program orrery does.
+// ErrRestartRequired matches the error of Run when the node has discarded its state to fetch the
+// leader's. The caller should create and run a new Server with the same Config, as the orrery
+// command does.
 var ErrRestartRequired = cluster.ErrRestartToResync
 
-// component is one of the node's services while it runs.
+// component is one of the node's running services.
 type component struct {
 	name string
-	// stopEarly is for a part that serves others: it begins to end when the node does, beside
-	// those that it needs.
+	// stopEarly cancels the component as soon as shutdown starts, instead of waiting for its turn.
 	stopEarly bool
 	cancel    context.CancelFunc
 	done      chan struct{}
 	err       error
 }
 
-// startComponent runs a part until its stop is called. A part that ends earlier ends the
-// node: its error becomes the cause with which fail is called.
+// startComponent runs a component until it is cancelled. If it returns earlier, fail is called with
+// its error, which stops the node.
 func startComponent(name string, run func(context.Context) error, fail context.CancelCauseFunc) *component {
 	ctx, stop := context.WithCancel(context.Background())
 	p := &component{name: name, cancel: stop, done: make(chan struct{})}
@@ -49,56 +49,56 @@ func startComponent(name string, run func(context.Context) error, fail context.C
 	return p
 }
 
-// stopAndWait stops the part, waits for it, and returns what it returned.
+// stopAndWait cancels the component, waits for it and returns its error.
 func (p *component) stopAndWait() error {
 	p.cancel()
 	<-p.done
 	return p.err
 }
 
-// Run runs the node until ctx ends or a part fails, then stops it in order: no new
-// requests, agents told to reconnect, consensus, and last the database, flushed.
-// It returns nil on ordinary cancellation. It may be called once.
+// Run runs the node until ctx ends or a component fails. It then stops accepting requests, tells
+// agents to reconnect elsewhere, stops Raft and flushes the database. It returns nil after an
+// ordinary cancellation. Call it only once.
 func (s *Server) Run(ctx context.Context) error {
 	defer s.Close()
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 
-	// In the order in which they need each other; they end in the opposite one, so that
-	// whatever is under way can still be finished, and told to the other nodes.
-	parts := []*component{startComponent("memory", s.memory.Watch, fail), startComponent("database", s.machine.Run, fail), startComponent("caches", s.pruneCaches, fail)}
-	begin := func(name string, run func(context.Context) error) {
-		parts = append(parts, startComponent(name, run, fail))
+	// Components start in dependency order and stop in reverse, so that work in flight can still be
+	// finished and reported to the other nodes.
+	components := []*component{startComponent("memory", s.memory.Watch, fail), startComponent("database", s.machine.Run, fail), startComponent("caches", s.pruneCaches, fail)}
+	start := func(name string, run func(context.Context) error) {
+		components = append(components, startComponent(name, run, fail))
 	}
-	serve := func(name string, run func(context.Context) error) {
-		begin(name, run)
-		parts[len(parts)-1].stopEarly = true
+	startFrontend := func(name string, run func(context.Context) error) {
+		start(name, run)
+		components[len(components)-1].stopEarly = true
 	}
-	begin("disk", s.disk.Run)
-	begin("data directory", s.data.Pins().Watch)
+	start("disk", s.disk.Run)
+	start("data directory", s.data.Pins().Watch)
 	if s.net != nil {
-		s.net.Start(begin)
+		s.net.Start(start)
 	}
-	begin("consensus", s.node.Run)
-	begin("readiness", s.awaitReady)
-	begin("relay", s.relay.Run)
-	serve("agents", s.hub.Run)
+	start("consensus", s.node.Run)
+	start("readiness", s.awaitReady)
+	start("relay", s.relay.Run)
+	startFrontend("agents", s.hub.Run)
 	if s.net != nil {
-		begin("members", s.net.SyncMembers)
+		start("members", s.net.SyncMembers)
 	}
-	serve("backups", s.backups.Run)
+	startFrontend("backups", s.backups.Run)
 	if s.profileListener != nil {
-		serve("profiles", func(ctx context.Context) error {
+		startFrontend("profiles", func(ctx context.Context) error {
 			return httpserver.ServeProfile(ctx, s.profileListener, httpapi.BodyTimeout)
 		})
 	}
-	begin("files", s.reloader.Run)
-	serve("http", s.serveHTTP)
+	start("files", s.reloader.Run)
+	startFrontend("http", s.serveHTTP)
 	s.log.InfoContext(ctx, "node started", obs.Node(s.data.NodeID()), obs.Addr(s.Addr()), obs.Path(s.data.Path()))
 
 	<-ctx.Done()
 	cause := context.Cause(ctx)
-	err := s.stop(context.WithoutCancel(ctx), parts)
+	err := s.stop(context.WithoutCancel(ctx), components)
 	if lost := s.data.Pins().Check(); lost != nil {
 		ctx := context.WithoutCancel(ctx)
 		s.log.ErrorContext(ctx, "the data directory has lost a file; saving a backup of the open database", obs.Err(lost))
@@ -115,17 +115,17 @@ func (s *Server) Run(ctx context.Context) error {
 	return cause
 }
 
-// stop ends the parts, and returns what is wrong with that.
-func (s *Server) stop(ctx context.Context, parts []*component) (err error) {
+// stop stops the components in reverse order and returns their errors.
+func (s *Server) stop(ctx context.Context, components []*component) (err error) {
 	began := time.Now()
 	s.stopping.Store(true)
 	s.api.Close()
-	for _, p := range parts {
+	for _, p := range components {
 		if p.stopEarly {
 			p.cancel()
 		}
 	}
-	for _, p := range slices.Backward(parts) {
+	for _, p := range slices.Backward(components) {
 		since := time.Now()
 		err = errors.Join(err, p.stopAndWait())
 		if took := time.Since(since); took > slowStopThreshold {
@@ -136,11 +136,11 @@ func (s *Server) stop(ctx context.Context, parts []*component) (err error) {
 	return err
 }
 
-// slowStopThreshold is from when on the log names a part that holds up the end of the node.
+// slowStopThreshold is the time after which a component that delays shutdown is logged.
 const slowStopThreshold = time.Second
 
-// serveHTTP answers HTTP until ctx ends. Who comes before it is known that the database
-// stays has to wait.
+// serveHTTP serves the API until ctx ends. Clients wait until the startup checks have confirmed
+// that the database is usable.
 func (s *Server) serveHTTP(ctx context.Context) error {
 	select {
 	case <-s.node.StartupChecked():
@@ -154,64 +154,11 @@ func (s *Server) serveHTTP(ctx context.Context) error {
 	return httpserver.Serve(ctx, s.listener, cfg)
 }
 
-// onDatabaseDamage ends a node whose database is damaged, when others have what it had.
+// onDatabaseDamage stops a node whose database is corrupt, if other nodes have its data.
 func (s *Server) onDatabaseDamage(err error) {
 	if s.node != nil {
 		go s.node.ReportCorruption(err) // the reader may hold what reading the log needs
 	}
-}
-
-// Addr is the address that the node listens on, with the real port.
-func (s *Server) Addr() string { return s.listener.Addr().String() }
-
-// URL is where this node's API is, as seen from this machine.
-func (s *Server) URL() string {
-	if s.secrets.Certificate != nil {
-		return "https://" + s.Addr()
-	}
-	return "http://" + s.Addr()
-}
-
-// ID is the id of this node.
-func (s *Server) ID() string { return s.data.NodeID() }
-
-// ClusterAddr is where other nodes reach this one, "" for a node alone.
-func (s *Server) ClusterAddr() string {
-	if s.net == nil {
-		return ""
-	}
-	return s.net.Addr()
-}
-
-// Ready is closed once the node has a leader, which may be itself, and has caught up
-// with it.
-func (s *Server) Ready() <-chan struct{} { return s.ready }
-
-// Close releases the resources that New opened and flushes the log. Run calls it before returning.
-func (s *Server) Close() {
-	s.closeOnce.Do(func() {
-		defer s.logQueue.Flush()
-		if s.listener != nil {
-			_ = s.listener.Close()
-		}
-		if s.profileListener != nil {
-			_ = s.profileListener.Close()
-		}
-		if s.node != nil {
-			s.node.Close()
-		}
-		if s.net != nil {
-			s.net.Close()
-		}
-		if s.machine != nil {
-			if err := s.machine.Close(); err != nil {
-				s.log.Error("close database", obs.Err(err))
-			}
-		}
-		if s.data != nil {
-			_ = s.data.Close()
-		}
-	})
 }
 
 // awaitReady closes ready once this node has a leader and has caught up with it. It then prunes
@@ -244,7 +191,3 @@ func (s *Server) awaitReady(ctx context.Context) error {
 		}
 	}
 }
-
-// Reload reads the token file, the TLS certificate and the cluster key again, and logs the outcome
-// for each. A file that cannot be read keeps its previous value. It is safe for concurrent use.
-func (s *Server) Reload(ctx context.Context) { s.reloader.Reload(ctx) }

@@ -5,16 +5,12 @@ import (
 	"context"
 	"log/slog"
 	"net"
-	"regexp"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/orrery-io/orrery/agentconn"
 	"github.com/orrery-io/orrery/agentconn/relay"
-	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/logqueue"
@@ -26,17 +22,15 @@ import (
 	"github.com/orrery-io/orrery/scheduler/runs"
 	"github.com/orrery-io/orrery/server/internal/datadir"
 	"github.com/orrery-io/orrery/server/internal/fdbudget"
-	"github.com/orrery-io/orrery/server/internal/httpserver"
 	"github.com/orrery-io/orrery/server/internal/localbackup"
 	"github.com/orrery-io/orrery/server/internal/peers"
 	"github.com/orrery-io/orrery/server/internal/reload"
 	"github.com/orrery-io/orrery/server/internal/seam"
 	"github.com/orrery-io/orrery/server/internal/secrets"
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/collectors"
 )
 
-// Server is one node.
+// Server is one node of a cluster, or a standalone node.
 type Server struct {
 	cfg             Config
 	log             *slog.Logger
@@ -44,12 +38,12 @@ type Server struct {
 	data            *datadir.Dir
 	listener        net.Listener
 	secrets         *secrets.Secrets
-	profileListener net.Listener // nil without profiles
+	profileListener net.Listener // nil unless Config.Profile is set
 	machine         *fsm.Machine
 	admitter        *admission.Admitter
 	// definitions caches parsed workflows for the API and the runs service.
 	definitions *runs.Definitions
-	net         *peers.Network // nil on a node alone
+	net         *peers.Network // nil on a standalone node
 	node        seam.Node
 	sched       *scheduler.Scheduler
 	services    []leader.Service
@@ -57,7 +51,7 @@ type Server struct {
 	relay       *relay.Relay
 	backups     *localbackup.Service
 	api         *httpapi.API
-	url         string // of the API, as others reach it
+	url         string // the advertised URL of the API
 	memory      *memory.Budget
 	apiMemory   httpapi.MemoryBudget
 	disk        *disk.Budget
@@ -71,9 +65,9 @@ type Server struct {
 	closeOnce   sync.Once
 }
 
-// New checks cfg, opens the data folder and the address, and builds the node. It
-// starts nothing; a Server that is never run must be closed. Its errors are
-// sentences for the person who starts the node, and ErrConfig when cfg itself is wrong.
+// New validates cfg, opens the data directory and the listeners, and builds the node. It starts
+// nothing. Call Close on a Server that you never run. Its errors are written for the operator, and
+// match ErrConfig if cfg itself is invalid.
 func New(cfg Config) (_ *Server, err error) {
 	cfg.HTTP = cmp.Or(cfg.HTTP, "127.0.0.1:7700")
 	cfg.Version = cmp.Or(cfg.Version, "devel")
@@ -100,234 +94,62 @@ func New(cfg Config) (_ *Server, err error) {
 	return s, nil
 }
 
-// standalone reports whether the node is meant to have no others.
+// standalone reports whether the node runs without a cluster port.
 func (s *Server) standalone() bool { return s.cfg.Cluster == "" }
 
-func (s *Server) limitSockets(ctx context.Context) (err error) {
-	s.sockets, err = fdbudget.Compute(ctx, s.memory, s.cfg.MaxConnections, s.log)
-	return err
-}
+// Addr returns the address that the HTTP API listens on, with the actual port.
+func (s *Server) Addr() string { return s.listener.Addr().String() }
 
-func (s *Server) loadSecrets(ctx context.Context) (err error) {
-	s.secrets, err = secrets.Load(ctx, secrets.Config{
-		Token: s.cfg.Token, TokenFile: s.cfg.TokenFile, TLSCert: s.cfg.TLSCert, TLSKey: s.cfg.TLSKey,
-		Reloader: s.reloader, Log: s.log, Registerer: s.metrics,
-	})
-	return err
-}
-
-// openHTTP listens for clients and agents.
-func (s *Server) openHTTP(ctx context.Context) (err error) {
-	if s.listener, err = s.newListener(ctx); err != nil {
-		return err
-	}
-	if s.cfg.Profile != "" {
-		if s.profileListener, err = httpserver.ListenProfile(ctx, s.cfg.Profile); err != nil {
-			return err
-		}
-	}
-	s.listener = httpserver.LimitConnections(s.listener, connectionLimits(s.memory, s.sockets), s.metrics)
-	return nil
-}
-
-// openData locks the data directory.
-func (s *Server) openData(ctx context.Context) (err error) {
-	if s.data, err = datadir.Open(s.cfg.Data, s.cfg.Version); err == nil && s.data.IsNew() {
-		s.log.InfoContext(ctx, "the data directory is empty, so this is a new node; if it should have data, stop the node and check that its volume is mounted", obs.Path(s.data.Path()))
-	}
-	return err
-}
-
-// openMachine opens the state machine.
-func (s *Server) openMachine(ctx context.Context) (err error) {
-	// What the heap has in use includes the headroom of the collector; this does not.
-	live := collectors.GoRuntimeMetricsRule{Matcher: regexp.MustCompile("^/gc/heap/live:bytes$")}
-	s.metrics.MustRegister(collectors.NewGoCollector(collectors.WithGoCollectorRuntimeMetrics(live)), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	conf := fsmMemory(s.memory, fsm.Config{Dir: s.data.Join(datadir.DatabaseDir), Pins: s.data.Pins(), OnDamage: s.onDatabaseDamage, DiskReserve: s.disk.Reserve, Log: s.log, Registerer: s.metrics})
-	conf.DirtyBytes = int(s.capToDiskReserve(int64(conf.DirtyBytes)))
-	if s.machine, err = cluster.OpenMachine(ctx, conf, s.data.Join(datadir.RaftDir), s.data.NodeID(), s.standalone()); err != nil {
-		return err
-	}
-	if err = s.data.SetClusterID(s.machine.ClusterID()); err != nil {
-		return err
-	}
-	return s.data.ResetScratch()
-}
-
-// openNode makes this node's part in the cluster, and what it does when it leads.
-func (s *Server) openNode(context.Context) (err error) {
-	if !s.standalone() {
-		if err = s.openNetwork(); err != nil {
-			return err
-		}
-	}
-	if s.url, err = httpserver.AdvertisedURL(s.cfg.HTTPAdvertise, s.Addr(), s.ClusterAddr(), s.secrets.Certificate != nil); err != nil {
-		return err
-	}
-	s.relay = s.newRelay()
-	s.sched = scheduler.New(schedulerMemory(s.memory, scheduler.Config{
-		GroupBytes:   s.cfg.parts.GroupBytes,
-		Machine:      s.machine,
-		Propose:      s.propose,
-		Confirm:      s.confirmLead,
-		Send:         s.relay.Deliver,
-		DiskCritical: s.diskCritical(),
-		OnRepair:     s.cfg.OnRepair,
-		MetricNames:  s.cfg.MetricNames,
-		Log:          s.log,
-		Registerer:   s.metrics,
-	}))
-	s.openCaches()
-	workflows, err := s.newRunService()
-	if err != nil {
-		return err
-	}
-	s.services = s.leaderServices(workflows)
-	conf := clusterMemory(s.memory, s.clusterConfig(s.prepareEntryFunc(workflows)))
-	conf.DiskReserve, conf.DiskAllowance = s.disk.Reserve, s.disk.Allowance
-	if s.cfg.DiskReserve >= 0 { // a disabled budget measures too rarely
-		conf.DiskFree = s.disk.Free
-	}
-	conf.DiskLevel, conf.SnapshotThreshold = s.disk.Level, s.snapshotThreshold(conf.SnapshotThreshold)
-	if s.node, err = s.newNode(conf); err != nil {
-		return err
-	}
-	if s.net != nil {
-		s.net.Attach(s.node)
-	}
-	s.node.OnLeaderChange(s.relay.LeaderChanged)
-	return nil
-}
-
-func (s *Server) clusterConfig(prepare func([]command.Item) func([]command.Result, error)) cluster.Config {
-	conf := cluster.Config{
-		ID:                    s.data.NodeID(),
-		Dir:                   s.data.Join(datadir.RaftDir),
-		Machine:               s.machine,
-		Version:               s.cfg.Version,
-		Prepare:               prepare,
-		OnLeadership:          s.runLeaderTerm,
-		Pins:                  s.data.Pins(),
-		OnHang:                s.cfg.OnHang,
-		JoinedBefore:          s.data.ClusterID() != "",
-		HeartbeatTimeout:      s.cfg.ElectionTimeout,
-		ElectionTimeout:       s.cfg.ElectionTimeout,
-		LeaseTimeout:          s.cfg.ElectionTimeout / 2,
-		SnapshotThreshold:     s.cfg.SnapshotThreshold,
-		MinVotersAfterCleanup: max(3, s.cfg.BootstrapExpect),
-		WatchdogTimeout:       s.cfg.Watchdog,
-		Log:                   s.log,
-		Registerer:            s.metrics,
-	}
-	if s.net != nil {
-		s.net.Configure(&conf)
-		conf.HTTP, conf.Draining, conf.Stopping = s.url, s.draining.Load, s.stopping.Load
-	}
-	return conf
-}
-
-// openAgentHub makes the hub of the agents that connect here, and binds it to the leader's
-// scheduler, wherever that is.
-func (s *Server) openAgentHub(context.Context) error {
-	s.hub = agentconn.New(agentMemory(s.memory, agentconn.Config{
-		NodeID:       s.data.NodeID(),
-		ClusterID:    s.machine.ClusterID,
-		SendToLeader: s.relay.SendToLeader,
-		Congested:    s.congested,
-		// Others than agents must get in, too.
-		MaxSessions: min(20_000, s.sockets.Clients/4*3),
-		NodeURLs:    s.agentURLs,
-		Log:         s.log,
-		Registerer:  s.metrics,
-	}))
-	s.relay.Bind(s.hub, s.sched)
-	return nil
-}
-
-func (s *Server) newAPI() *httpapi.API {
-	var bootstrapStatus func() string
-	readOnly := func() error { return nil }
-	if s.net != nil {
-		bootstrapStatus, readOnly = s.net.BootstrapStatus, s.net.CheckSplitBrain
-	}
-	var expiry func() time.Time
+// URL returns the URL of this node's API as seen from this machine.
+func (s *Server) URL() string {
 	if s.secrets.Certificate != nil {
-		expiry = s.secrets.Certificate.Expiry
+		return "https://" + s.Addr()
 	}
-	return httpapi.New(httpapi.Config{
-		Machine:           s.machine,
-		Node:              s.node,
-		Admitter:          s.admitter,
-		Definitions:       s.definitions,
-		Cluster:           clusterAdmin{s},
-		Scheduler:         s.relay,
-		Hub:               s.relay,
-		Caller:            s.relay,
-		Tokens:            s.secrets.Tokens,
-		WebhookSecret:     secrets.WebhookLookup(s.cfg.WebhookSecrets),
-		Version:           s.cfg.Version,
-		Draining:          s.draining.Load,
-		BootstrapStatus:   bootstrapStatus,
-		ReadOnly:          readOnly,
-		CertificateExpiry: expiry,
-		TempDir:           s.data.Join(datadir.ScratchDir),
-		DiskReserve:       s.disk.Reserve,
-		DiskLow:           s.diskLow,
-		Memory:            s.apiMemory,
-		Gatherer:          s.metrics,
-		Registerer:        s.metrics,
-		Log:               s.log,
+	return "http://" + s.Addr()
+}
+
+// ID returns the ID of this node.
+func (s *Server) ID() string { return s.data.NodeID() }
+
+// ClusterAddr returns the address at which other nodes reach this one, or "" on a standalone node.
+func (s *Server) ClusterAddr() string {
+	if s.net == nil {
+		return ""
+	}
+	return s.net.Addr()
+}
+
+// Ready returns a channel that is closed once the node has a leader, which may be itself, and has
+// caught up with it.
+func (s *Server) Ready() <-chan struct{} { return s.ready }
+
+// Reload reads the token file, the TLS certificate and the cluster key again, and logs the outcome
+// for each. A file that cannot be read keeps its previous value. It is safe for concurrent use.
+func (s *Server) Reload(ctx context.Context) { s.reloader.Reload(ctx) }
+
+// Close releases the resources that New opened and flushes the log. Run calls it before returning.
+func (s *Server) Close() {
+	s.closeOnce.Do(func() {
+		defer s.logQueue.Flush()
+		if s.listener != nil {
+			_ = s.listener.Close()
+		}
+		if s.profileListener != nil {
+			_ = s.profileListener.Close()
+		}
+		if s.node != nil {
+			s.node.Close()
+		}
+		if s.net != nil {
+			s.net.Close()
+		}
+		if s.machine != nil {
+			if err := s.machine.Close(); err != nil {
+				s.log.Error("close database", obs.Err(err))
+			}
+		}
+		if s.data != nil {
+			_ = s.data.Close()
+		}
 	})
-}
-
-// newRelay creates the relay between agents and the leader.
-func (s *Server) newRelay() *relay.Relay {
-	cfg := relay.Config{NodeID: s.data.NodeID(), Congested: s.congested, StreamMemory: s.apiMemory.Streams, Log: s.log}
-	if s.net != nil {
-		cfg.Mesh, cfg.PeerIDs = s.net.Mesh(), s.net.PeerIDs
-	}
-	return relay.New(cfg)
-}
-
-// openNetwork opens the cluster port.
-func (s *Server) openNetwork() (err error) {
-	s.net, err = peers.Open(linkMemory(s.memory, peers.Config{
-		Listen:          s.cfg.Cluster,
-		Advertise:       s.cfg.Advertise,
-		Join:            s.cfg.Join,
-		BootstrapExpect: s.cfg.BootstrapExpect,
-		KeyFile:         s.cfg.KeyFile,
-		Version:         s.cfg.Version,
-		Data:            s.data,
-		Machine:         s.machine,
-		HTTPURL:         func() string { return s.url },
-		Draining:        s.draining.Load,
-		Drain:           s.drain,
-		OnSync:          func() { s.hub.NodesChanged() },
-		MaxHandshakes:   s.sockets.Handshakes,
-		Reloader:        s.reloader,
-		Log:             s.log,
-		Registerer:      s.metrics,
-	}))
-	return err
-}
-
-// agentURLs returns the API URLs of all nodes that accept agents, starting with this node's.
-func (s *Server) agentURLs() (urls []string) {
-	if !s.draining.Load() {
-		urls = append(urls, s.url)
-	}
-	if s.net != nil {
-		urls = append(urls, s.net.PeerURLs()...)
-	}
-	return urls
-}
-
-func (s *Server) openBackups(context.Context) (err error) {
-	s.backups, err = localbackup.New(localbackup.Config{
-		Data: s.data, Machine: s.machine, Disk: s.disk,
-		Interval: s.cfg.BackupEvery, Keep: s.cfg.BackupKeep, Version: s.cfg.Version,
-		Log: s.log, Registerer: s.metrics,
-	})
-	return err
 }

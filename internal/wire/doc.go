@@ -1,18 +1,22 @@
-// Package wire defines what agents and nodes say to each other: the messages, the
-// frames that carry them, and the envelopes in which a node relays an agent's
-// messages to the leader and back.
+// Package wire defines the agent protocol: its messages, the frames that carry them, and the
+// envelopes in which a node relays them to and from the leader. docs/agent-protocol.md describes the
+// protocol from an agent's side.
 //
-// A frame is an array of messages. A message is an object with exactly one field,
-// whose name is the kind: [{"ack":{…}},{"result":{…}}]. A receiver skips kinds and
-// fields that it does not know. In the subprotocol orrery.v1.json a frame is one
-// WebSocket text message of JSON; in orrery.v1.msgpack it is one binary message of
-// MessagePack with the same field names.
+// A frame is an array of messages. A message is an object with exactly one field, whose name is the
+// kind: [{"ack":{…}},{"result":{…}}]. A receiver skips unknown kinds and fields. In the subprotocol
+// orrery.v1.json, a frame is one WebSocket text message of JSON. In orrery.v1.msgpack, it is one
+// binary message of MessagePack with the same field names.
 //
-// Each kind of message has a line in the table of kind.go, which says where it goes: to the
-// session itself, to the leader, to those who follow a job, or to the agent. A new kind is a
-// struct, a field of Message, and a line there; tests miss what is left out.
+// To add a kind of message, add a struct, a field of Message and a row in the table in kind.go. The
+// tests fail if one of them is missing.
 //
-// docs/agent-protocol.md tells the protocol from an agent's side.
+// The main files are:
+//
+//	message.go   the messages; local.go has those for schedules that run on an agent
+//	kind.go      the name and destination of each kind
+//	frame.go     encoding and decoding; scan.go enforces the limits before anything is allocated
+//	envelope.go  the envelope between a node and the leader
+//	pool.go      pooled message slices
 package wire
 
 //go:generate go tool -modfile=../../tools.mod msgp -tests=false -io=false -file=message.go -o=message_gen.go

@@ -9,18 +9,18 @@ type Envelope struct {
 	Node string `msg:"n"`
 	// Agent is the agent's id.
 	Agent string `msg:"a"`
-	// SessionUp opens the session at the leader; the first envelope of a session, and
-	// again whenever the leader has changed (with what the agent holds now).
+	// SessionUp opens the session at the leader. It is set in the first envelope of a session, and
+	// whenever the session is announced again, with the attempts that the agent holds at that time.
 	SessionUp *Hello `msg:"u,omitempty"`
-	// Reannounced comes with an Up of a session that the agent was welcomed to before, and with
-	// a Down of one of which the node doesn't know what it has given to the agent.
+	// Reannounced is set with SessionUp if the agent has already been welcomed to this session, and
+	// with SessionDown if the node no longer knows what it dispatched to the agent.
 	Reannounced bool `msg:"g,omitempty"`
-	// UnackedDispatches comes with Up and Down: dispatches that the node has given to the agent,
-	// or with Up is about to, and of which it has not heard since. Others that were
-	// not acknowledged have not reached the node, or will not reach the agent.
+	// UnackedDispatches accompanies SessionUp and SessionDown. It lists the dispatches that the node
+	// has written to the agent (or, with SessionUp, has queued) and that the agent has not
+	// acknowledged. Any other unacknowledged dispatch will never reach the agent.
 	UnackedDispatches []HeldAttempt `msg:"t,omitempty"`
-	// SessionDown ends it: from the node, the connection is gone; from the leader, the
-	// node shall close the connection, telling the agent Down.
+	// SessionDown ends the session. From a node, it means that the connection is gone. From the
+	// leader, it tells the node to send this error to the agent and close the connection.
 	SessionDown *Error `msg:"d,omitempty"`
 	// Messages are the agent's, or for the agent.
 	Messages []Message `msg:"m,omitempty"`

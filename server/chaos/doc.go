@@ -1,28 +1,36 @@
-// Package chaos proves the guarantees of Orrery with real processes: it starts
-// nodes and agents of the real program, breaks what can break (processes,
-// networks, disks, clocks) while clients work with them, and looks at the end,
-// from outside, whether everything that was promised is true.
+// Package chaos tests Orrery's guarantees with real processes. It starts nodes and agents, injects
+// process, network, disk and clock faults while clients use the cluster, and then checks 22
+// invariants from the outside.
 //
-// All of it is in the tests of this package, so nothing of it is in the program.
-// scripts/chaos.sh runs it; a plain go test runs only the tests of the checkers
-// themselves.
+// The package contains only tests. scripts/chaos.sh runs the suite; a plain go test runs only the
+// unit tests of the checkers.
 //
-//	seed ──▶ schedule of faults ──────────────┐
+//	seed ──▶ fault plan ──────────────────────┐
 //	                                          ▼
-//	clients ── proxies ──▶ nodes (orrery server, each its own disk) ◀── proxies ── agents
-//	   │                      ▲  proxies between each two of them              │
-//	   ▼                      │                                                ▼
-//	history                 watch: terms, applied, event feed        executions, fake resource
-//	   └──────────────────────────────┬────────────────────────────────────────┘
+//	clients ── proxies ──▶ nodes (orrery server, each on its own disk) ◀── proxies ── agents
+//	   │                      ▲  proxies between each pair of nodes               │
+//	   ▼                      │                                                   ▼
+//	history                 watcher: terms, applied index, event feed    executions, fenced resource
+//	   └──────────────────────────────┬───────────────────────────────────────────┘
 //	                                  ▼
-//	                        twenty-two invariants (check_*_test.go)
+//	                              invariants
 //
-// The schedule is a function of the seed. What exactly a fault meets is not: that
-// is up to the scheduler of the operating system. So a seed gives the same faults
-// in the same order, and the history of a failed run is kept.
+// The seed determines which faults occur and in which order, but not the operating system's
+// scheduling. A failure may therefore not repeat, so the history of a failed run is kept.
 //
-// As root on Linux each node has a small file system of its own, which can be
-// frozen, filled, and cut off from its unwritten pages as by a loss of power;
-// the process then also lives in namespaces of its own, so that nothing of it
-// stays behind. Without root those faults are left out, and the run says so.
+// As root on Linux, each node gets a small file system that can be frozen, filled, or made to lose
+// its unsynced writes, and the suite runs in its own namespaces so that it leaves nothing behind.
+// Without root, the suite skips those faults and reports that.
+//
+// The main files are:
+//
+//	run_test.go       one run, from startup to the last check
+//	harness_test.go   the state of a run; node_test.go starts the nodes
+//	faults*_test.go   the faults
+//	history_test.go   the list of invariants
+//	check_*_test.go   the checkers; checkers*_test.go has their unit tests
+//	agent_test.go     the agent processes
+//	proxy_test.go     the network, with netns_test.go
+//
+// Most other files contain one workload each, such as jobs_test.go and schedules_test.go.
 package chaos
