@@ -55,7 +55,7 @@ func (z *Envelope) MarshalMsg(b []byte) (o []byte, err error) {
 			} else {
 				o, err = z.SessionUp.MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "Up")
+					err = msgp.WrapError(err, "SessionUp")
 					return
 				}
 			}
@@ -72,7 +72,7 @@ func (z *Envelope) MarshalMsg(b []byte) (o []byte, err error) {
 			for za0001 := range z.UnackedDispatches {
 				o, err = z.UnackedDispatches[za0001].MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "Sent", za0001)
+					err = msgp.WrapError(err, "UnackedDispatches", za0001)
 					return
 				}
 			}
@@ -85,7 +85,7 @@ func (z *Envelope) MarshalMsg(b []byte) (o []byte, err error) {
 			} else {
 				o, err = z.SessionDown.MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "Down")
+					err = msgp.WrapError(err, "SessionDown")
 					return
 				}
 			}
@@ -155,21 +155,21 @@ func (z *Envelope) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				bts, err = z.SessionUp.UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Up")
+					err = msgp.WrapError(err, "SessionUp")
 					return
 				}
 			}
 		case "g":
 			z.Reannounced, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Again")
+				err = msgp.WrapError(err, "Reannounced")
 				return
 			}
 		case "t":
 			var zb0002 uint32
 			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Sent")
+				err = msgp.WrapError(err, "UnackedDispatches")
 				return
 			}
 			if cap(z.UnackedDispatches) >= int(zb0002) {
@@ -180,7 +180,7 @@ func (z *Envelope) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			for za0001 := range z.UnackedDispatches {
 				bts, err = z.UnackedDispatches[za0001].UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Sent", za0001)
+					err = msgp.WrapError(err, "UnackedDispatches", za0001)
 					return
 				}
 			}
@@ -197,7 +197,7 @@ func (z *Envelope) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				bts, err = z.SessionDown.UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Down")
+					err = msgp.WrapError(err, "SessionDown")
 					return
 				}
 			}
