@@ -18,10 +18,7 @@ import (
 // agent with one handler over a real WebSocket.
 func benchNode(b *testing.B, slots int, handler func(j *agent.RawJob)) *client.Client {
 	b.Helper()
-	s, err := New(Config{Data: b.TempDir(), HTTP: "127.0.0.1:0", Version: "bench"})
-	if err != nil {
-		b.Fatal(err)
-	}
+	s := startNode(b, Config{Version: "bench"})
 	a, err := agent.New(agent.Config{Addrs: []string{s.URL()}, ID: "bench", Slots: slots})
 	if err != nil {
 		b.Fatal(err)
@@ -30,15 +27,8 @@ func benchNode(b *testing.B, slots int, handler func(j *agent.RawJob)) *client.C
 		handler(j.RawJob)
 		return struct{}{}, nil
 	})
-	ctx, cancel := context.WithCancel(context.WithoutCancel(b.Context()))
-	agentCtx, stopAgent := context.WithCancel(ctx)
-	var node, worker sync.WaitGroup
-	node.Go(func() {
-		if err := s.Run(ctx); err != nil {
-			b.Errorf("node: %v", err)
-		}
-	})
-	<-s.Ready()
+	agentCtx, stopAgent := context.WithCancel(context.WithoutCancel(b.Context()))
+	var worker sync.WaitGroup
 	worker.Go(func() {
 		if err := a.Run(agentCtx); err != nil {
 			b.Errorf("agent: %v", err)
@@ -47,8 +37,6 @@ func benchNode(b *testing.B, slots int, handler func(j *agent.RawJob)) *client.C
 	b.Cleanup(func() {
 		stopAgent()
 		worker.Wait()
-		cancel()
-		node.Wait()
 	})
 	c, err := client.New(client.Config{Addr: s.URL()})
 	if err != nil {

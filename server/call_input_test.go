@@ -16,39 +16,6 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// runAgent connects an agent until the test ends, and returns when it is ready.
-func runAgent(t *testing.T, c *client.Client, url, id string, register func(a *agent.Agent)) {
-	t.Helper()
-	connected := make(chan struct{}, 1)
-	a, err := agent.New(agent.Config{Addrs: []string{url}, ID: id, Slots: 2, Hooks: agent.Hooks{Connected: func(string) {
-		select {
-		case connected <- struct{}{}:
-		default:
-		}
-	}}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	register(a)
-	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context())) // ended by the clean-up
-	ended := make(chan error, 1)
-	go func() { ended <- a.Run(ctx) }()
-	t.Cleanup(func() {
-		stop()
-		if err := <-ended; err != nil {
-			t.Error(err)
-		}
-	})
-	select {
-	case <-connected:
-	case err := <-ended:
-		t.Fatal(err)
-	}
-	if _, err := c.Agent(t.Context(), id); err != nil {
-		t.Fatal(err)
-	}
-}
-
 // TestCallInput sends to a handler while it answers, over real connections.
 func TestCallInput(t *testing.T) {
 	t.Parallel()

@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"errors"
-	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -12,10 +11,7 @@ import (
 
 func TestFailedLeaderServiceDoesNotStopNode(t *testing.T) {
 	t.Parallel()
-	s, err := New(Config{Data: t.TempDir(), HTTP: "127.0.0.1:0"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := newNode(t, Config{})
 	var failures atomic.Int32
 	again := make(chan struct{})
 	s.services = append(s.services, leader.Service{Name: "bad", Lead: func(ctx context.Context, _ uint64) error {
@@ -26,14 +22,6 @@ func TestFailedLeaderServiceDoesNotStopNode(t *testing.T) {
 		<-ctx.Done()
 		return nil
 	}})
-	ctx, stop := context.WithCancel(t.Context())
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		if err := s.Run(ctx); err != nil {
-			t.Error(err)
-		}
-	})
+	runNode(t, s)
 	<-again
-	stop()
-	wg.Wait()
 }

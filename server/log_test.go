@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"io"
 	"log/slog"
 	"os"
@@ -19,22 +18,8 @@ func TestEmbeddedNodeWithBlockedHandler(t *testing.T) {
 	t.Parallel()
 	r, w := io.Pipe() // never read
 	defer r.Close()
-	s, err := New(Config{
-		Data: newDataDir(t), HTTP: "127.0.0.1:0",
-		Log: slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: slog.LevelDebug})),
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, stop := context.WithCancel(t.Context())
-	defer stop()
-	stopped := make(chan error, 1)
-	go func() { stopped <- s.Run(ctx) }()
-	select {
-	case <-s.Ready():
-	case <-time.After(testTimeout):
-		t.Fatal("the node did not become ready")
-	}
+	s := newNode(t, Config{Log: slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: slog.LevelDebug}))})
+	ctx, stop := t.Context(), runNode(t, s)
 	if _, err := newClient(t, s.URL()).Submit(timeoutContext(t), api.Submission{Type: "echo"}); err != nil {
 		t.Error(err)
 	}
@@ -55,13 +40,5 @@ func TestEmbeddedNodeWithBlockedHandler(t *testing.T) {
 			t.Errorf("left on the data disk: %v", left)
 		}
 	})
-	stop()
-	select {
-	case err := <-stopped:
-		if err != nil {
-			t.Error(err)
-		}
-	case <-time.After(testTimeout):
-		t.Fatal("the node did not stop")
-	}
+	stop() // while the handler is still blocked
 }

@@ -40,20 +40,8 @@ type metricDoc struct {
 // it rewrites with -update.
 func TestMetricsDocument(t *testing.T) {
 	t.Parallel()
-	s, err := New(Config{Data: t.TempDir(), HTTP: "127.0.0.1:0", Cluster: "127.0.0.1:0", KeyFile: newKeyFile(t), BootstrapExpect: 1})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, stop := context.WithCancel(t.Context())
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		if err := s.Run(ctx); err != nil {
-			t.Error(err)
-		}
-	})
-	defer wg.Wait()
-	defer stop()
-	<-s.Ready()
+	s := startNode(t, Config{Cluster: "127.0.0.1:0", KeyFile: newKeyFile(t), BootstrapExpect: 1})
+	ctx := t.Context()
 	exerciseNode(ctx, t, s)
 	families := scrapeNode(ctx, t, s)
 	// This node has no certificate.

@@ -1,11 +1,9 @@
 package server
 
 import (
-	"context"
 	"io"
 	"net/http"
 	"strings"
-	"sync"
 	"testing"
 )
 
@@ -16,18 +14,7 @@ func TestProfile(t *testing.T) {
 			t.Errorf("%s: %v", addr, err)
 		}
 	}
-	s, err := New(Config{Data: t.TempDir(), HTTP: "127.0.0.1:0", Profile: "127.0.0.1:0"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, stop := context.WithCancel(t.Context())
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		if err := s.Run(ctx); err != nil {
-			t.Error(err)
-		}
-	})
-	<-s.Ready()
+	s := startNode(t, Config{Profile: "127.0.0.1:0"})
 	for _, path := range []string{"goroutine?debug=1", "heap?debug=1", "mutex?debug=1", "block?debug=1", "profile?seconds=1"} {
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+s.profileListener.Addr().String()+"/debug/pprof/"+path, nil)
 		if err != nil {
@@ -43,6 +30,4 @@ func TestProfile(t *testing.T) {
 			t.Errorf("%s: %s, %d bytes, %v", path, resp.Status, len(body), err)
 		}
 	}
-	stop()
-	wg.Wait()
 }

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"encoding/json"
 	"os"
 	"path/filepath"
@@ -13,38 +12,12 @@ import (
 	"github.com/orrery-io/orrery/server/recovery"
 )
 
-// runStandalone runs a node alone on a folder until the test, or the function that is
-// returned, ends it.
+// runStandalone runs a standalone node in dir until the test ends or stop is called.
 func runStandalone(t *testing.T, dir string) (c *client.Client, stop func()) {
 	t.Helper()
-	s, err := New(Config{Data: dir, HTTP: "127.0.0.1:0", OnRepair: failOnRepair(t)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
-	ended := make(chan error, 1)
-	go func() { ended <- s.Run(ctx) }()
-	select {
-	case <-s.Ready():
-	case err := <-ended:
-		t.Fatal(err)
-	}
-	if c, err = client.New(client.Config{Addr: s.URL()}); err != nil {
-		t.Fatal(err)
-	}
-	stopped := false
-	stop = func() {
-		if stopped {
-			return
-		}
-		stopped = true
-		cancel()
-		if err := <-ended; err != nil {
-			t.Error(err)
-		}
-	}
-	t.Cleanup(stop)
-	return c, stop
+	s := newNode(t, Config{Data: dir, OnRepair: func(what string) { t.Errorf("the leader repaired its accounting: %s", what) }})
+	stop = runNode(t, s)
+	return newClient(t, s.URL()), stop
 }
 
 func TestRecovery(t *testing.T) {
@@ -106,9 +79,4 @@ func TestRecoveryRejectsNonDataDirectory(t *testing.T) {
 	if entries, err := os.ReadDir(dir); err != nil || len(entries) != 0 {
 		t.Errorf("something was made: %v %v", entries, err)
 	}
-}
-
-// failOnRepair fails the test when a leader finds that it had counted wrong.
-func failOnRepair(t *testing.T) func(string) {
-	return func(what string) { t.Errorf("the leader had counted wrong: %s", what) }
 }

@@ -1,9 +1,7 @@
 package server
 
 import (
-	"context"
 	"fmt"
-	"sync"
 	"testing"
 	"time"
 
@@ -16,8 +14,9 @@ import (
 func BenchmarkRestart(b *testing.B) {
 	for _, n := range []int{0, 100_000} {
 		b.Run(fmt.Sprint("schedules=", n), func(b *testing.B) {
-			dir := b.TempDir()
-			stop, s := startNodeInDir(b, dir)
+			cfg := Config{Data: b.TempDir(), Version: "bench"}
+			s := newNode(b, cfg)
+			stop := runNode(b, s)
 			now := job.TimeOf(time.Now())
 			spec := job.ScheduleSpec{Expressions: []string{"0 3 1 1 *"}, Timezone: "Europe/Berlin", Template: job.Template{Spec: job.Spec{Type: "report", Payload: job.JSON(`{"for":"everybody"}`)}}}
 			spec.Normalize()
@@ -32,7 +31,8 @@ func BenchmarkRestart(b *testing.B) {
 			}
 			stop()
 			for b.Loop() {
-				stop, s = startNodeInDir(b, dir)
+				s = newNode(b, cfg)
+				stop = runNode(b, s)
 				b.StopTimer()
 				if got := len(s.machine.Schedules()); got != n {
 					b.Fatalf("%d schedules, want %d", got, n)
@@ -42,26 +42,4 @@ func BenchmarkRestart(b *testing.B) {
 			}
 		})
 	}
-}
-
-// startNodeInDir starts a node in a folder, waits until it is ready, and returns what stops
-// it.
-func startNodeInDir(b *testing.B, dir string) (stop func(), s *Server) {
-	b.Helper()
-	s, err := New(Config{Data: dir, HTTP: "127.0.0.1:0", Version: "bench"})
-	if err != nil {
-		b.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(context.WithoutCancel(b.Context()))
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		if err := s.Run(ctx); err != nil {
-			b.Errorf("node: %v", err)
-		}
-	})
-	<-s.Ready()
-	return sync.OnceFunc(func() {
-		cancel()
-		wg.Wait()
-	}), s
 }

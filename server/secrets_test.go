@@ -48,31 +48,6 @@ func writeCertificate(t *testing.T, dir string, serial int64, expires time.Durat
 	return certFile, keyFile
 }
 
-// startNode runs a node until the test ends.
-func startNode(t *testing.T, cfg Config) *Server {
-	t.Helper()
-	cfg.Data, cfg.HTTP = t.TempDir(), "127.0.0.1:0"
-	s, err := New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context())) // ended by the clean-up
-	ended := make(chan error, 1)
-	go func() { ended <- s.Run(ctx) }()
-	t.Cleanup(func() {
-		stop()
-		if err := <-ended; err != nil {
-			t.Error(err)
-		}
-	})
-	select {
-	case <-s.Ready():
-	case <-time.After(time.Minute):
-		t.Fatal("the node is not ready")
-	}
-	return s
-}
-
 const (
 	tokenA = "aaaaaaaaaaaaaaaaaaaa"
 	tokenB = "bbbbbbbbbbbbbbbbbbbb"

@@ -140,16 +140,3 @@ func incrementCounter(ctx context.Context, c *client.Client, doubtful *atomic.In
 		}
 	}
 }
-
-// leader is the one of these nodes that leads now.
-func (f *testCluster) leader(list ...*testNode) *testNode {
-	f.t.Helper()
-	c := f.waitForAgreement(len(list), list...)
-	for _, v := range list {
-		if v.id() == c.Leader {
-			return v
-		}
-	}
-	f.t.Fatalf("no node is the leader %s", c.Leader)
-	return nil
-}

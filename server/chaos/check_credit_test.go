@@ -47,10 +47,7 @@ const creditRepairedLogLine = `msg="an agent was counted wrong; repaired"`
 // creditShortfall says which of the suite's agents would not be given as many jobs as it
 // has slots.
 func (e *harness) creditShortfall(ctx context.Context) string {
-	c, err := client.New(client.Config{Insecure: true, Token: apiToken, Addr: e.nodes[0].http})
-	if err != nil {
-		return err.Error()
-	}
+	c := newClient(client.Config{Addr: e.nodes[0].http})
 	agents, err := c.Agents(ctx)
 	if err != nil {
 		return err.Error()

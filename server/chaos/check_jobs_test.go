@@ -51,10 +51,7 @@ func (e *harness) waitForJobs(ctx context.Context) time.Duration {
 
 // listJobs returns the jobs that a node has, asked directly and linearizably.
 func (e *harness) listJobs(ctx context.Context, n *node, f client.Filter) ([]*job.Job, error) {
-	c, err := client.New(client.Config{Insecure: true, Token: apiToken, Addr: n.http})
-	if err != nil {
-		return nil, err
-	}
+	c := newClient(client.Config{Addr: n.http})
 	var out []*job.Job
 	for j, err := range c.List(ctx, client.ListOptions{Filter: f, Linearizable: true, PageSize: 500}) {
 		if err != nil {

@@ -28,11 +28,7 @@ func (e *harness) checkLogs(ctx context.Context, jobs []*job.Job, stamps []execu
 		k := attemptKey{s.Job, s.Fence}
 		logged[k] = max(logged[k], s.Lines)
 	}
-	c, err := client.New(client.Config{Insecure: true, Token: apiToken, Addr: e.nodes[0].http})
-	if err != nil {
-		e.violations.add(10, "%v", err)
-		return
-	}
+	c := newClient(client.Config{Addr: e.nodes[0].http})
 	work := make(chan *job.Job)
 	var wg sync.WaitGroup
 	var mu sync.Mutex

@@ -16,11 +16,7 @@ import (
 
 // waitForRuns waits until all runs have ended: invariant 20.
 func (e *harness) waitForRuns(ctx context.Context) {
-	c, err := client.New(client.Config{Insecure: true, Token: apiToken, Addr: e.nodes[0].http})
-	if err != nil {
-		e.violations.add(20, "%v", err)
-		return
-	}
+	c := newClient(client.Config{Addr: e.nodes[0].http})
 	var open []*api.Run
 	var last error
 	for start := time.Now(); time.Since(start) < drainTimeout && ctx.Err() == nil; sleepContext(ctx, 200*time.Millisecond) {
@@ -88,11 +84,7 @@ var openRunStates = slices.DeleteFunc(slices.Clone(job.RunStates[:]), job.RunSta
 
 // checkRuns compares what became of runs with what a model says.
 func (e *harness) checkRuns(ctx context.Context) {
-	c, err := client.New(client.Config{Insecure: true, Token: apiToken, Addr: e.nodes[0].http})
-	if err != nil {
-		e.violations.add(20, "%v", err)
-		return
-	}
+	c := newClient(client.Config{Addr: e.nodes[0].http})
 	has := map[string][]*api.Run{}
 	counts := map[string]job.RunCounts{}
 	for r, err := range c.Runs(ctx, client.RunListOptions{Linearizable: true, PageSize: 500}) {

@@ -20,10 +20,7 @@ func clusterFaults() []fault {
 	return []fault{
 		{name: "rolling-restart", hold: time.Second, minNodes: 3, run: rollingRestart},
 		{name: "transfer", hold: 200 * time.Millisecond, minNodes: 3, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
-			c, err := client.New(client.Config{Insecure: true, Token: apiToken, Addrs: e.shuffledAddrs(r)})
-			if err != nil {
-				return err
-			}
+			c := newClient(client.Config{Addrs: e.shuffledAddrs(r)})
 			if _, err := c.TransferLeadership(ctx, ""); err != nil {
 				e.logf("  not transferred: %v", err)
 			}
@@ -135,10 +132,7 @@ func (e *harness) makeFollowerLag(ctx context.Context, r *rand.Rand, hold time.D
 			continue
 		}
 		for range 2 { // what trails the first marker goes with the second
-			c, err := client.New(client.Config{Insecure: true, Token: apiToken, Addr: o.http})
-			if err != nil {
-				return nil, err
-			}
+			c := newClient(client.Config{Addr: o.http})
 			short, cancel := context.WithTimeout(ctx, snapshotTimeout)
 			_, err = c.Snapshot(short)
 			cancel()
@@ -219,10 +213,7 @@ func (e *harness) replaceNode(ctx context.Context, n *node, id string) error {
 	r := rand.New(rand.NewPCG(e.seed, uint64(n.generation)))
 	var last error
 	for range 20 {
-		c, err := client.New(client.Config{Insecure: true, Token: apiToken, Addrs: e.shuffledAddrs(r)})
-		if err != nil {
-			return err
-		}
+		c := newClient(client.Config{Addrs: e.shuffledAddrs(r)})
 		if _, last = c.RemoveMember(ctx, id, true); last == nil || !sleepContext(ctx, 500*time.Millisecond) {
 			break
 		}
@@ -259,11 +250,9 @@ func (e *harness) replaceNode(ctx context.Context, n *node, id string) error {
 // index, only the comparison finds: a known gap, and the node is replaced.
 func (e *harness) checkEqualAfterCorruption(ctx context.Context, n *node, id, what string) error {
 	r := rand.New(rand.NewPCG(e.seed, 3))
-	c, err := client.New(client.Config{Insecure: true, Token: apiToken, Addrs: e.shuffledAddrs(r)})
-	if err != nil {
-		return err
-	}
+	c := newClient(client.Config{Addrs: e.shuffledAddrs(r)})
 	var v *api.Verification
+	var err error
 	for range 3 {
 		if err = e.waitCaughtUp(ctx, n, 45*time.Second); err == nil {
 			v, err = c.Verify(ctx)

@@ -67,10 +67,7 @@ func (l *feedListener) follow(ctx context.Context, seed uint64) {
 
 // readFeed reads all that a node has of the feed, directly.
 func readFeed(ctx context.Context, n *node) ([]job.Event, error) {
-	c, err := client.New(client.Config{Insecure: true, Token: apiToken, Addr: n.http, Timeout: 30 * time.Second})
-	if err != nil {
-		return nil, err
-	}
+	c := newClient(client.Config{Addr: n.http, Timeout: 30 * time.Second})
 	var events []job.Event
 	for e, err := range c.Events(ctx, client.EventOptions{After: new(job.EventID), NoFollow: true}) {
 		if err != nil {

@@ -234,12 +234,9 @@ func (e *harness) waitForCommit(ctx context.Context, limit time.Duration) (time.
 	r := rand.New(rand.NewPCG(e.seed, uint64(elapsedNanos())))
 	var last error
 	for time.Since(start) < 4*limit && ctx.Err() == nil {
-		c, err := client.New(client.Config{Insecure: true, Token: apiToken, Addrs: e.shuffledAddrs(r), Timeout: time.Second})
-		if err != nil {
-			return 0, err
-		}
+		c := newClient(client.Config{Addrs: e.shuffledAddrs(r), Timeout: time.Second})
 		short, cancel := context.WithTimeout(ctx, 2*time.Second)
-		_, err = c.Submit(short, api.Submission{Type: "probe", Queue: "probes"})
+		_, err := c.Submit(short, api.Submission{Type: "probe", Queue: "probes"})
 		cancel()
 		if err == nil {
 			return time.Since(start), nil

@@ -41,10 +41,7 @@ func newJobWorkload(addrs []string, pause time.Duration) *jobWorkload {
 func (l *jobWorkload) client(r *rand.Rand) *client.Client {
 	addrs := append([]string(nil), l.addrs...)
 	r.Shuffle(len(addrs), func(i, k int) { addrs[i], addrs[k] = addrs[k], addrs[i] })
-	c, err := client.New(client.Config{Insecure: true, Token: apiToken, Addrs: addrs, Timeout: 10 * time.Second, HTTP: pooledClient})
-	if err != nil {
-		panic(err)
-	}
+	c := newClient(client.Config{Addrs: addrs, Timeout: 10 * time.Second, HTTP: pooledClient})
 	return c
 }
 

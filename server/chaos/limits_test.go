@@ -77,11 +77,7 @@ func (e *harness) checkLimits(ctx context.Context, events []job.Event, stamps []
 
 // checkBatches compares the batches with the callbacks that there are: invariant 16.
 func (e *harness) checkBatches(ctx context.Context, callbacks map[job.ID]int) (batches int) {
-	c, err := client.New(client.Config{Insecure: true, Token: apiToken, Addr: e.nodes[0].http})
-	if err != nil {
-		e.violations.add(16, "%v", err)
-		return 0
-	}
+	c := newClient(client.Config{Addr: e.nodes[0].http})
 	for b, err := range c.Batches(ctx, client.BatchListOptions{}) {
 		if err != nil {
 			e.violations.add(16, "list the batches: %v", err)

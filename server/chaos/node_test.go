@@ -14,6 +14,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // node is one server of the cluster under test.
@@ -312,4 +314,15 @@ func (c *cluster) waitReady(ctx context.Context, n *node, limit time.Duration) e
 		time.Sleep(20 * time.Millisecond)
 	}
 	return fmt.Errorf("%s is not ready after %s: %w", n.name, limit, last)
+}
+
+// newClient returns a client with the suite's token. It panics if cfg is invalid, which is a bug in
+// the suite.
+func newClient(cfg client.Config) *client.Client {
+	cfg.Insecure, cfg.Token = true, apiToken
+	c, err := client.New(cfg)
+	if err != nil {
+		panic(err)
+	}
+	return c
 }

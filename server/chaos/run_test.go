@@ -329,11 +329,7 @@ func (e *harness) readExecutionRecords() (out []executionRecord, err error) {
 
 // verify lets the nodes compare their rows.
 func (e *harness) verify(ctx context.Context) {
-	c, err := client.New(client.Config{Insecure: true, Token: apiToken, Addr: e.nodes[0].http})
-	if err != nil {
-		e.violations.add(4, "%v", err)
-		return
-	}
+	c := newClient(client.Config{Addr: e.nodes[0].http})
 	v, err := c.Verify(ctx)
 	if ce, ok := errors.AsType[*client.Error](err); ok && ce.Status == http.StatusNotFound || ok && ce.Code == "node_alone" {
 		e.logf("NOT CHECKED: this program has no verify: %v", err)

@@ -281,10 +281,7 @@ func (l *scheduleWorkload) close(ctx context.Context, seed uint64) {
 
 // listSchedules returns the schedules that a node has, as text by name.
 func listSchedules(ctx context.Context, n *node) (map[string]string, error) {
-	c, err := client.New(client.Config{Insecure: true, Token: apiToken, Addr: n.http})
-	if err != nil {
-		return nil, err
-	}
+	c := newClient(client.Config{Addr: n.http})
 	out := map[string]string{}
 	for s, err := range c.Schedules(ctx, client.ScheduleOptions{Linearizable: true}) {
 		if err != nil {

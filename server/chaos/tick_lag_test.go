@@ -72,11 +72,7 @@ func (e *harness) putSchedules(ctx context.Context, expression string) error {
 	var wg sync.WaitGroup
 	for i := range connections {
 		wg.Go(func() {
-			c, err := client.New(client.Config{Insecure: true, Token: apiToken, Addr: e.nodes[i%len(e.nodes)].http})
-			if err != nil {
-				cancel(err)
-				return
-			}
+			c := newClient(client.Config{Addr: e.nodes[i%len(e.nodes)].http})
 			for name := range names {
 				_, err := c.PutSchedule(ctx, name, api.ScheduleDefinition{
 					Expressions: []string{expression}, Template: api.ScheduleTemplate{Type: idleType},
@@ -185,10 +181,7 @@ func formatPercentiles(d []time.Duration) string {
 // collectTicks listens at a node until it has heard of so many ticks that are planned in a
 // time, or ctx ends.
 func collectTicks(ctx context.Context, n *node, from, to job.Time, want int) (ticks []tickLag) {
-	c, err := client.New(client.Config{Insecure: true, Token: apiToken, Addr: n.http})
-	if err != nil {
-		return nil
-	}
+	c := newClient(client.Config{Addr: n.http})
 	for ev, err := range c.Events(ctx, client.EventOptions{Types: []job.EventType{job.ScheduleFired}}) {
 		now := time.Now()
 		var planned job.Time

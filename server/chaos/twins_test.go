@@ -139,10 +139,7 @@ func (e *harness) settleTwins(ctx context.Context) {
 // unconvergedTwin says which agent is not as desired; "" when all are.
 func (e *harness) unconvergedTwin(ctx context.Context) string {
 	for _, n := range e.nodes {
-		c, err := client.New(client.Config{Insecure: true, Token: apiToken, Addr: n.http})
-		if err != nil {
-			return err.Error()
-		}
+		c := newClient(client.Config{Addr: n.http})
 		twins, err := c.Twins(ctx)
 		if err != nil {
 			return err.Error()
@@ -159,11 +156,7 @@ func (e *harness) unconvergedTwin(ctx context.Context) string {
 // checkTwins looks at the twins of all nodes.
 func (e *harness) checkTwins(ctx context.Context, notes []activityRecord) {
 	for _, n := range e.nodes {
-		c, err := client.New(client.Config{Insecure: true, Token: apiToken, Addr: n.http})
-		if err != nil {
-			e.violations.add(19, "%v", err)
-			continue
-		}
+		c := newClient(client.Config{Addr: n.http})
 		for _, agent := range e.twins.agents {
 			t, err := c.Twin(ctx, agent)
 			if err != nil {
