@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -264,7 +265,7 @@ func describeDefault(text string, def any) string {
 	if def == nil {
 		return text
 	}
-	word := fmt.Sprint(def)
+	word := fmt.Sprint(reflect.Indirect(reflect.ValueOf(def)))
 	if s, ok := def.(string); ok {
 		word = strconv.Quote(s)
 	}

@@ -124,6 +124,7 @@ func newSchemaRegistry(resources []resource) huma.Registry {
 
 		typeOf[time.Time]():           typeOf[timestampSchema](),
 		typeOf[time.Duration]():       typeOf[durationSchema](),
+		typeOf[[]job.State]():         typeOf[[]jobStateSchema](), // huma would take it for bytes
 		typeOf[api.Expressions]():     typeOf[expressionsSchema](),
 		typeOf[api.JobFilter]():       typeOf[jobFilterSchema](),
 		typeOf[api.JSONObject]():      typeOf[objectSchema](),
