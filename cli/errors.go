@@ -15,8 +15,7 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// reportError prints err with its hint and returns the exit code. rewriteHint rewrites the hint; see
-// app.rewriteHint.
+// reportError prints err with its hint and returns the exit code.
 func reportError(w io.Writer, err error, rewriteHint func(string) string) int {
 	if err == nil {
 		return exit.OK
