@@ -41,7 +41,7 @@ type session struct {
 	// upstreamMu is held while anything is sent to the leader, which keeps the order.
 	upstreamMu sync.Mutex
 	hello      *wire.Hello // as last announced, never changed in place; nil before
-	downSent   bool        // Down was sent; nothing may follow
+	downSent   bool        // SessionDown was sent; nothing may follow
 	logBatcher
 	unackedRejects rejectTracker
 

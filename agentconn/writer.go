@@ -46,7 +46,7 @@ func (s *session) enqueue(msgs []wire.Message) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closeReason != nil {
-		return false // Down tells what the agent has got
+		return false // SessionDown reports what the agent received
 	}
 	var queued map[attemptKey]bool // once there is no room
 	for _, m := range msgs {

@@ -145,7 +145,7 @@ step_chaos() { scripts/chaos.sh --quick --duration 45s; }
 step_long_tests() { ORRERY_TEST_LONG=1 go test -parallel 2 -timeout 60m ./...; }
 step_long_race() {
 	ORRERY_TEST_LONG=1 CGO_ENABLED=1 go test "${race_flags[@]}" -vet=off -cpu 1 -parallel 2 -timeout 30m \
-		-run 'TestNodeKilled$|TestLossyLinksLoseNoAttempts|TestPartitions|TestConcurrentUniqueSubmissions' ./server ./cluster/clustertest
+		-run 'TestNodeKilled$|TestLossyLinksLoseNoAttempts|TestPartitions|TestConcurrentUniqueSubmissions' ./server ./agentconn/relay ./cluster/clustertest
 }
 step_long_chaos() { scripts/chaos.sh --quick; }
 

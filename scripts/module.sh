@@ -44,7 +44,7 @@ grep -qF -- "$version" "$tmp/said"
 
 mkdir "$tmp/app"
 git show "$tree:examples/embedded/main.go" >"$tmp/app/main.go"
-git show "$tree:server/servertest/clienttest_test.go" | sed 's/^package .*/package main_test/' >"$tmp/app/main_test.go"
+git show "$tree:server/servertest/servertest_test.go" | sed 's/^package .*/package main_test/' >"$tmp/app/main_test.go"
 cd "$tmp/app"
 echo "go get $module@$version, in a fresh module"
 go mod init example.org/app 2>/dev/null
