@@ -13,25 +13,24 @@ import (
 // such as "1h30m". Each request type that contains durations therefore implements json.Marshaler
 // with the options below. They also apply to the policies nested in it.
 
-var (
-	// payloadOptions behave like encoding/json, but do not escape <, > and &.
-	payloadOptions = jsonv2.JoinOptions(json.DefaultOptionsV1(), jsontext.EscapeForHTML(false), jsontext.EscapeForJS(false))
-
-	requestOptions = jsonv2.JoinOptions(payloadOptions,
-		jsonv2.WithMarshalers(jsonv2.JoinMarshalers(
-			jsonv2.MarshalToFunc(func(enc *jsontext.Encoder, d *time.Duration) error {
-				return enc.WriteToken(jsontext.String(job.DurationOf(*d).String()))
-			}),
-			// Durations in a user's payload keep their usual encoding.
-			jsonv2.MarshalFunc(func(payload *any) ([]byte, error) { return jsonv2.Marshal(*payload, payloadOptions) }),
-		)),
-		jsonv2.WithUnmarshalers(jsonv2.UnmarshalFunc(func(data []byte, d *time.Duration) error {
-			var parsed job.Duration
-			err := json.Unmarshal(data, &parsed)
-			*d = parsed.Duration()
-			return err
-		})),
-	)
+// requestOptions otherwise behave like encoding/json, but do not escape <, > and &.
+var requestOptions = jsonv2.JoinOptions(
+	json.DefaultOptionsV1(), jsontext.EscapeForHTML(false), jsontext.EscapeForJS(false),
+	jsonv2.WithMarshalers(jsonv2.JoinMarshalers(
+		jsonv2.MarshalToFunc(func(enc *jsontext.Encoder, d *time.Duration) error {
+			return enc.WriteToken(jsontext.String(job.DurationOf(*d).String()))
+		}),
+		// Durations in a user's payload keep their usual encoding.
+		jsonv2.MarshalToFunc(func(enc *jsontext.Encoder, payload *any) error {
+			return jsonv2.MarshalEncode(enc, *payload, jsonv2.WithMarshalers(nil))
+		}),
+	)),
+	jsonv2.WithUnmarshalers(jsonv2.UnmarshalFunc(func(data []byte, d *time.Duration) error {
+		var parsed job.Duration
+		err := json.Unmarshal(data, &parsed)
+		*d = parsed.Duration()
+		return err
+	})),
 )
 
 // MarshalJSON implements json.Marshaler.
