@@ -12,8 +12,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/orrery-io/orrery/api"
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/token"
@@ -187,23 +185,10 @@ const (
 
 // encodeJSON appends v as JSON and a newline, without turning <, > and & into
 // escapes: payloads stay as users wrote them.
-func encodeJSON(b *bytes.Buffer, v any) (err error) {
-	line := func(text []byte, err error) error {
-		b.Write(append(text, '\n'))
-		return err
-	}
-	switch v := v.(type) {
-	case *job.Job:
-		b.Grow(jobJSONSize(v))
-		err = line(appendJob(b.AvailableBuffer(), v))
-	case *api.BatchResult:
-		err = line(appendBatchAnswer(b.AvailableBuffer(), v))
-	default:
-		enc := json.NewEncoder(b)
-		enc.SetEscapeHTML(false)
-		err = enc.Encode(v)
-	}
-	if err != nil {
+func encodeJSON(b *bytes.Buffer, v any) error {
+	enc := json.NewEncoder(b)
+	enc.SetEscapeHTML(false)
+	if err := enc.Encode(v); err != nil {
 		return fmt.Errorf("encode answer: %w", err)
 	}
 	return nil
