@@ -112,10 +112,6 @@ func (s *stream) event(id, name string, v any) error {
 
 // encode adds a value as a line of JSON.
 func (s *stream) encode(v any) error {
-	if e, ok := v.(*job.Event); ok {
-		s.buf.Write(append(e.AppendJSON(s.buf.AvailableBuffer()), '\n'))
-		return nil
-	}
 	if err := s.enc.Encode(v); err != nil {
 		return fmt.Errorf("encode event: %w", err)
 	}

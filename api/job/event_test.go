@@ -1,0 +1,19 @@
+package job
+
+import (
+	"slices"
+	"testing"
+)
+
+func TestEventKinds(t *testing.T) {
+	got := EventKinds()
+	for _, want := range []string{KindJob, KindQueue, KindSchedule} {
+		if !slices.Contains(got, want) {
+			t.Errorf("%s is not among %q", want, got)
+		}
+	}
+	slices.Sort(got)
+	if len(slices.Compact(got)) != len(EventKinds()) {
+		t.Errorf("some are there twice: %q", EventKinds())
+	}
+}
