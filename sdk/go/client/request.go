@@ -17,7 +17,6 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/jsonobject"
 
 	"github.com/go-json-experiment/json/v1"
 )
@@ -308,11 +307,13 @@ func encodeJSON(v any) (rawBody, error) {
 	if text, ok := v.(rawBody); ok {
 		return text, nil
 	}
-	text, err := jsonobject.Append(nil, v)
-	if err != nil {
+	var buf bytes.Buffer
+	enc := json.NewEncoder(&buf)
+	enc.SetEscapeHTML(false) // escapes would make payloads longer than the user wrote them
+	if err := enc.Encode(v); err != nil {
 		return nil, fmt.Errorf("encode the request: %w", err)
 	}
-	return text, nil
+	return bytes.TrimSuffix(buf.Bytes(), []byte("\n")), nil
 }
 
 // sleep waits, and returns why ctx ended when it does first.

@@ -23,7 +23,7 @@ const (
 // error, the job is durable. Calls that are made at the same time share requests to the
 // node, and each gets its own answer.
 func (c *Client) Submit(ctx context.Context, s api.Submission) (*job.Job, error) {
-	body, err := appendSubmission(nil, &s)
+	body, err := encodeSubmission(&s)
 	if err != nil {
 		return nil, err
 	}
@@ -125,4 +125,29 @@ func (c *Client) submitBatch(ctx context.Context, n int, r request) (*api.BatchR
 		}
 	}
 	return res, nil
+}
+
+// encodeSubmission calls MarshalJSON directly, so that the result is not scanned a second time.
+func encodeSubmission(s *api.Submission) (rawBody, error) {
+	body, err := s.MarshalJSON()
+	if err != nil {
+		return nil, fmt.Errorf("encode the request: %w", err)
+	}
+	return body, nil
+}
+
+// encodeSubmissions returns a JSON array.
+func encodeSubmissions(jobs []api.Submission) (rawBody, error) {
+	body := rawBody("[")
+	for i := range jobs {
+		one, err := encodeSubmission(&jobs[i])
+		if err != nil {
+			return nil, err
+		}
+		if i > 0 {
+			body = append(body, ',')
+		}
+		body = append(body, one...)
+	}
+	return append(body, ']'), nil
 }
