@@ -21,7 +21,7 @@ import (
 func TestSuggestionsForOtherSchema(t *testing.T) {
 	t.Parallel()
 	testenv.RequireLong(t, "builds a second binary")
-	migration := fmt.Sprintf("../fsm/schema/%04d.sql", schema.Newest+1)
+	migration := fmt.Sprintf("../fsm/schema/migrations/%04d.sql", schema.Newest+1)
 	newer := programEnv + "=" + buildVariant(t, migration, "CREATE TABLE added (id INTEGER PRIMARY KEY) STRICT;")
 	upgrade := func(in *incident) {
 		in.stop(in.nodes...)
