@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
@@ -113,7 +113,7 @@ func runRandomFaults(t *testing.T, seed uint64) {
 		case what == 6 && whole():
 			// One at a time: what two have lost is lost.
 			c.stop(t, i)
-			if _, err := fsm.Quarantine(filepath.Join(c.dirs[i], "db")); err != nil {
+			if _, err := database.Quarantine(filepath.Join(c.dirs[i], "db")); err != nil {
 				t.Fatal(err)
 			}
 			refills++

@@ -13,6 +13,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
@@ -222,13 +223,13 @@ func TestLostDatabase(t *testing.T) {
 			c.start(t, lost)
 			n := c.node(lost)
 			_, err := n.machine.Job(t.Context(), id)
-			if !fsm.IsDatabaseLost(err) {
+			if !database.IsLost(err) {
 				t.Fatalf("reading says %v", err)
 			}
 			n.expectError = true
 			n.ReportCorruption(err)
 			n.ReportCorruption(err) // another reader
-			if err := n.stop(); !fsm.IsDatabaseLost(err) {
+			if err := n.stop(); !database.IsLost(err) {
 				t.Errorf("the node ends with %v", err)
 			}
 			c.start(t, lost)
@@ -255,7 +256,7 @@ func TestLostDatabase(t *testing.T) {
 				mustSucceed(t, m.Close())
 				t.Fatal("it was opened")
 			}
-			if !fsm.IsDatabaseLost(err) {
+			if !database.IsLost(err) {
 				t.Errorf("it says %v", err)
 			}
 			if _, err := os.Stat(file); err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/database"
 )
 
 // recoverNode recovers what is in dir.
@@ -143,7 +144,7 @@ func TestRecover(t *testing.T) {
 			}
 			// Without a database, the log is the only copy of the first job.
 			dir := c.dirs[0]
-			if _, err := fsm.Quarantine(filepath.Join(dir, "db")); err != nil {
+			if _, err := database.Quarantine(filepath.Join(dir, "db")); err != nil {
 				t.Fatal(err)
 			}
 			editLog(t, filepath.Join(dir, "raft"), func(s *editedLog) {
@@ -196,7 +197,7 @@ func TestRecover(t *testing.T) {
 		for i := range c.nodes {
 			c.stop(t, i)
 		}
-		if _, err := fsm.Quarantine(filepath.Join(c.dirs[0], "db")); err != nil {
+		if _, err := database.Quarantine(filepath.Join(c.dirs[0], "db")); err != nil {
 			t.Fatal(err)
 		}
 		for range 2 {

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
@@ -151,7 +152,7 @@ func (n *Node) otherServers() ([]raft.Server, error) {
 // has no way to the others: then nothing is quarantined.
 func OpenMachine(ctx context.Context, cfg fsm.Config, raftDir, id string, alone bool) (*fsm.Machine, error) {
 	m, err := fsm.Open(ctx, cfg)
-	if err == nil || alone || !fsm.IsDatabaseLost(err) {
+	if err == nil || alone || !database.IsLost(err) {
 		return m, err
 	}
 	conf, failed := loggedConfiguration(raftDir)
@@ -165,7 +166,7 @@ func OpenMachine(ctx context.Context, cfg fsm.Config, raftDir, id string, alone 
 	if len(servers) == 0 || len(servers) == 1 && servers[0].ID == raft.ServerID(id) {
 		return nil, err // nobody else has it
 	}
-	quarantined, failed := fsm.Quarantine(cfg.Dir)
+	quarantined, failed := database.Quarantine(cfg.Dir)
 	if failed != nil {
 		return nil, errors.Join(err, failed)
 	}

@@ -59,7 +59,7 @@ func (a *entryApplier) applyItems(items []command.Item) ([]command.Result, error
 // applyItem applies one command, or gives the first answer to a request again.
 func (a *entryApplier) applyItem(it *command.Item, r *command.Result) error {
 	if it.Request != nil {
-		if known, err := a.requests.replay(it, r, a.index, a.now); known || err != nil {
+		if known, err := a.requests.Replay(it, r, a.index, a.now); known || err != nil {
 			return err
 		}
 	}
@@ -77,7 +77,7 @@ func (a *entryApplier) applyItem(it *command.Item, r *command.Result) error {
 		*r = command.Result{Index: a.index, Err: no.cause}
 	}
 	if it.Request != nil {
-		a.requests.add(it, r, a.now)
+		a.requests.Add(it, r, a.now)
 	}
 	return nil
 }
@@ -108,7 +108,7 @@ func (a *entryApplier) requireJob(id job.ID) (*job.Job, error) {
 
 // findJob reads a job, nil when there is none.
 func (a *entryApplier) findJob(id job.ID) (*job.Job, error) {
-	return a.jobs.Get(context.Background(), id)
+	return a.tables.Jobs.Get(context.Background(), id)
 }
 
 // requireAttempt reads a job that fence is the current attempt of; the error is a refusal
@@ -148,7 +148,7 @@ func (a *entryApplier) storeJob(old, next *job.Job) {
 	if old.State != next.State && (next.Relations != nil || next.Unique != nil || len(old.WaitingFor) > 0) {
 		a.updateRelations(old, next)
 	}
-	a.jobs.Put(next.ID, next)
+	a.tables.Jobs.Put(next.ID, next)
 }
 
 // eventSubject is that of an event about something with a key.

@@ -14,10 +14,10 @@ import (
 
 // setAgent records an agent's row.
 func (a *entryApplier) setAgent(c *command.SetAgent) error {
-	if !a.hasNamespace(c.Agent.Namespace) {
+	if !a.tables.HasNamespace(c.Agent.Namespace) {
 		return reject(ErrNoNamespace(c.Agent.Namespace)) // it was removed while the agent connected
 	}
-	old, err := a.agents.Get(context.Background(), c.Agent.Key())
+	old, err := a.tables.Agents.Get(context.Background(), c.Agent.Key())
 	if err != nil {
 		return err
 	}
@@ -43,7 +43,7 @@ func (a *entryApplier) setAgent(c *command.SetAgent) error {
 		next.FirstSeenAt = a.now
 	}
 	a.recordConnection(old, &next)
-	a.agents.Put(next.Key(), &next)
+	a.tables.Agents.Put(next.Key(), &next)
 	a.emit(t, next.Key(), next.Status.String())
 	return nil
 }
@@ -83,7 +83,7 @@ var disconnectReasons = map[job.AgentStatus]string{
 
 // agentGone records that a session ended, unless there is a newer one.
 func (a *entryApplier) agentGone(c *command.AgentGone) error {
-	old, err := a.agents.Get(context.Background(), job.Key(c.ID))
+	old, err := a.tables.Agents.Get(context.Background(), job.Key(c.ID))
 	if err != nil {
 		return err
 	}
@@ -99,7 +99,7 @@ func (a *entryApplier) agentGone(c *command.AgentGone) error {
 		next.DisconnectedAt = a.now
 	}
 	a.appendAgentHistory(&next, next.Status.String(), disconnectReasons[next.Status])
-	a.agents.Put(next.Key(), &next)
+	a.tables.Agents.Put(next.Key(), &next)
 	a.emit(job.AgentGone, next.Key(), next.Status.String())
 	return nil
 }
@@ -108,14 +108,14 @@ func (a *entryApplier) agentGone(c *command.AgentGone) error {
 func (a *entryApplier) deleteAgents(c *command.ForgetAgents, r *command.Result) error {
 	for _, id := range c.IDs {
 		key := job.Key(id)
-		old, err := a.agents.Get(context.Background(), key)
+		old, err := a.tables.Agents.Get(context.Background(), key)
 		if err != nil {
 			return err
 		}
 		if old == nil || !old.Status.Offline() {
 			continue
 		}
-		a.agents.Remove(key)
+		a.tables.Agents.Remove(key)
 		a.deleteUnconfiguredTwin(key)
 		r.Count++
 	}

@@ -15,7 +15,7 @@ import (
 // is told of the others.
 func (a *entryApplier) updateAgents(ids []string, r *command.Result, e job.EventType, change func(next *job.Agent) (detail string, changed bool)) error {
 	for _, id := range ids {
-		old, err := a.agents.Get(context.Background(), job.Key(id))
+		old, err := a.tables.Agents.Get(context.Background(), job.Key(id))
 		if err != nil {
 			return err
 		}
@@ -28,7 +28,7 @@ func (a *entryApplier) updateAgents(ids []string, r *command.Result, e job.Event
 			continue
 		}
 		a.appendAgentHistory(&next, agentHistoryVerbs[e], detail)
-		a.agents.Put(next.Key(), &next)
+		a.tables.Agents.Put(next.Key(), &next)
 		r.Count++
 		a.emit(e, next.Key(), detail)
 	}
@@ -56,7 +56,7 @@ func (a *entryApplier) labelAgents(c *command.LabelAgents, r *command.Result) er
 		return job.LabelsOf(m)
 	}
 	for _, id := range c.IDs {
-		old, err := a.agents.Get(context.Background(), job.Key(id))
+		old, err := a.tables.Agents.Get(context.Background(), job.Key(id))
 		if err != nil {
 			return err
 		}

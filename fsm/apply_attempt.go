@@ -45,10 +45,10 @@ func (a *entryApplier) checkNotPaused(j *job.Job) *job.Error {
 	if l := a.pausedLimitFor(j); l != nil {
 		what = "limit " + l.Key
 	}
-	if a.typePaused(j) {
+	if a.tables.TypePaused(j) {
 		what = "type " + j.Type
 	}
-	if a.queues.isPaused(j.QueueKey()) {
+	if a.tables.Queues.IsPaused(j.QueueKey()) {
 		what = "queue " + j.Queue
 	}
 	if what == "" {
@@ -138,7 +138,7 @@ func (a *entryApplier) saveCheckpoint(c *command.SaveCheckpoint) error {
 	}
 	j := new(*old)
 	j.Checkpoint = &job.Checkpoint{Fence: c.Fence, Seq: c.Seq, At: a.now, Bytes: len(c.Data), Data: c.Data}
-	a.jobs.Put(j.ID, j)
+	a.tables.Jobs.Put(j.ID, j)
 	return nil
 }
 

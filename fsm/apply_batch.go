@@ -82,7 +82,7 @@ func (a *entryApplier) checkBatchJobs(batch job.ID, jobs []command.Submit) error
 func (a *entryApplier) insertBatch(b *job.Batch) error {
 	a.storeOpenBatch()
 	a.openBatch = b
-	a.batches.count(b, 1)
+	a.tables.Batches.AddToTotals(b, 1)
 	a.emitBatch(job.BatchSubmitted, b, b.Description)
 	a.scheduleBatchCheck(b)
 	if b.Parent == 0 {
@@ -218,18 +218,18 @@ func (a *entryApplier) cancelBatch(c *command.CancelBatch) error {
 func (a *entryApplier) deleteBatches(c *command.DeleteBatches, r *command.Result) error {
 	a.storeOpenBatch()
 	for _, id := range c.Batches {
-		b, err := a.batches.Get(context.Background(), id)
+		b, err := a.tables.Batches.Get(context.Background(), id)
 		if err != nil {
 			return err
 		}
 		if b == nil || !c.AllNamespaces && b.Namespace != a.namespace {
 			continue
 		}
-		if orphan := c.AllNamespaces && !a.hasNamespace(b.Namespace); !orphan && (!b.State.Ended() || b.Unfinished() > 0) {
+		if orphan := c.AllNamespaces && !a.tables.HasNamespace(b.Namespace); !orphan && (!b.State.Ended() || b.Unfinished() > 0) {
 			continue
 		}
-		a.batches.Remove(id)
-		a.batches.count(b, -1)
+		a.tables.Batches.Remove(id)
+		a.tables.Batches.AddToTotals(b, -1)
 		a.emitBatch(job.BatchDeleted, b, "")
 		r.Count++
 	}

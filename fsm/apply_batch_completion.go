@@ -17,7 +17,7 @@ func (a *entryApplier) findBatch(id job.ID) (*job.Batch, error) {
 	if a.openBatch != nil && a.openBatch.ID == id {
 		return a.openBatch, nil
 	}
-	return a.batches.Get(context.Background(), id)
+	return a.tables.Batches.Get(context.Background(), id)
 }
 
 // editBatch returns a batch to be changed, nil when there is none. It is good until another
@@ -27,7 +27,7 @@ func (a *entryApplier) editBatch(id job.ID) (*job.Batch, error) {
 	if a.openBatch != nil && a.openBatch.ID == id {
 		return a.openBatch, nil
 	}
-	old, err := a.batches.Get(context.Background(), id)
+	old, err := a.tables.Batches.Get(context.Background(), id)
 	if err != nil || old == nil {
 		return nil, err
 	}
@@ -40,16 +40,16 @@ func (a *entryApplier) editBatch(id job.ID) (*job.Batch, error) {
 // storeOpenBatch stores the batch that was changed last.
 func (a *entryApplier) storeOpenBatch() {
 	if a.openBatch != nil {
-		a.batches.Put(a.openBatch.ID, a.openBatch)
+		a.tables.Batches.Put(a.openBatch.ID, a.openBatch)
 		a.openBatch = nil
 	}
 }
 
 // setBatchState gives a batch that is changed another state.
 func (a *entryApplier) setBatchState(b *job.Batch, next job.BatchState) {
-	a.batches.count(b, -1)
+	a.tables.Batches.AddToTotals(b, -1)
 	b.State = next
-	a.batches.count(b, 1)
+	a.tables.Batches.AddToTotals(b, 1)
 }
 
 // countJobInBatch keeps the counts of a batch: a job of it was old, nil for a new one, and is next.
@@ -154,7 +154,7 @@ func (a *entryApplier) createCallback(b *job.Batch, c *job.Template) {
 	if j.Batch != 0 {
 		a.countJobInBatch(nil, j)
 	}
-	a.jobs.Insert(j.ID, j)
+	a.tables.Jobs.Insert(j.ID, j)
 	a.emitJob(job.JobSubmitted, j)
 }
 

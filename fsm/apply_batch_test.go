@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
 )
 
 func callbackTemplate(typ string) *job.Template {
@@ -533,7 +534,7 @@ func TestBatches_memory(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
 	b := setupNewest(t)
-	const n = 2 * maxCachedBatches / 500 * 500
+	const n = 2 * tables.MaxCachedBatches / 500 * 500
 	for range n / 500 {
 		commands := make([]command.Command, 500)
 		for i := range commands {
@@ -543,8 +544,8 @@ func TestBatches_memory(t *testing.T) {
 	}
 	b.flush()
 	held := 0
-	b.m.state.batches.Each(func(job.ID, *job.Batch) { held++ })
-	if held > maxCachedBatches+maxCachedBatches/4 {
+	b.m.state.tables.Batches.Each(func(job.ID, *job.Batch) { held++ })
+	if held > tables.MaxCachedBatches+tables.MaxCachedBatches/4 {
 		t.Errorf("%d of %d batches are in memory", held, n)
 	}
 	b.wantBatch(1, job.BatchOpen)

@@ -29,7 +29,7 @@ func (a *entryApplier) migrateSchema(c *command.Migrate) error {
 		return schema.ErrTooNew(c.To, a.newestSchema)
 	}
 	if c.To >= schema.Policies && a.schema < schema.Policies {
-		a.typeCounts.startCounting(a.lastID)
+		a.tables.TypeCounts.StartCounting(a.lastID)
 	}
 	a.schema, a.pendingMigration = c.To, c.To
 	return nil

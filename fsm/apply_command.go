@@ -100,7 +100,7 @@ func withoutResult[C command.Command](f func(*entryApplier, C) error) commandHan
 
 // applyCommand applies one command.
 func (a *entryApplier) applyCommand(it *command.Item, r *command.Result) error {
-	if !a.hasNamespace(it.Namespace) {
+	if !a.tables.HasNamespace(it.Namespace) {
 		return reject(ErrNoNamespace(it.Namespace))
 	}
 	c := it.Command

@@ -33,13 +33,13 @@ func (a *entryApplier) acquireDedupKey(j *job.Job) {
 	if until := record.DedupKeyExpiry(j); until != 0 {
 		row.Hash = binary.BigEndian.AppendUint64(nil, uint64(until)) //nolint:gosec // not negative
 	}
-	a.keys.Put(job.KeyOf(j.Namespace, ties.DedupKey), row)
+	a.tables.Keys.Put(job.KeyOf(j.Namespace, ties.DedupKey), row)
 }
 
 // releaseDedupKey takes the key from a job that is not stored yet.
 func (a *entryApplier) releaseDedupKey(j *job.Job) {
 	ties := j.CopyRelations()
-	a.keys.Remove(job.KeyOf(j.Namespace, ties.DedupKey))
+	a.tables.Keys.Remove(job.KeyOf(j.Namespace, ties.DedupKey))
 	ties.DedupKey = ""
 	j.SetRelations(ties)
 }
@@ -51,9 +51,9 @@ func (a *entryApplier) deleteDedupKey(j *job.Job) error {
 		return nil
 	}
 	key := job.KeyOf(j.Namespace, j.Relations.DedupKey)
-	row, err := a.keys.Get(context.Background(), key)
+	row, err := a.tables.Keys.Get(context.Background(), key)
 	if err == nil && row != nil && row.Job == j.ID {
-		a.keys.Remove(key)
+		a.tables.Keys.Remove(key)
 	}
 	return err
 }
@@ -64,7 +64,7 @@ func (a *entryApplier) dedupKeyHolder(namespace string, s *job.Spec) (job.ID, er
 	if claim == "" {
 		return 0, nil
 	}
-	row, err := a.keys.Get(context.Background(), job.KeyOf(namespace, claim))
+	row, err := a.tables.Keys.Get(context.Background(), job.KeyOf(namespace, claim))
 	if err != nil || row == nil || row.ExpiresAt() != 0 && row.ExpiresAt() <= a.now {
 		return 0, err
 	}
@@ -149,7 +149,7 @@ func (a *entryApplier) mergeIntoDuplicate(c *command.Submit, r *command.Result) 
 	default:
 		j := new(*m.existing)
 		a.releaseDedupKey(j) // its successor gets the key
-		a.jobs.Put(j.ID, j)
+		a.tables.Jobs.Put(j.ID, j)
 		return j.ID, nil
 	}
 	r.Job, r.Existing, r.Joined = m.id, true, m.mergeKind

@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/segment"
 )
 
 // uniqueSubmit is a submission that is the same as others with its digest.
@@ -28,7 +29,7 @@ func onConflict(x job.OnConflict) func(*job.Unique) {
 func (b *harness) checkConsistency() {
 	b.t.Helper()
 	b.flush()
-	if err := b.m.store.readOnlyView().check(b.t.Context(), b.index); err != nil {
+	if err := newView(b.m.store).check(b.t.Context(), b.index); err != nil {
 		b.t.Error(err)
 	}
 }
@@ -105,7 +106,7 @@ func TestUnique(t *testing.T) {
 		forever := func(u *job.Unique) { u.States = job.StatesOf(job.States...) }
 		first := b.mustApply(uniqueSubmit("a", forever)).Job
 		b.endAs(first, job.OutcomeCompleted, job.Completed)
-		b.completeJobs(minSegmentJobs)
+		b.completeJobs(segment.MinJobs)
 		b.reopen()
 		if r := b.mustApply(uniqueSubmit("a", forever)); r.Job != first {
 			t.Errorf("got %+v", r)

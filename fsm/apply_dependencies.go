@@ -127,7 +127,7 @@ func (a *entryApplier) unlinkDependent(x pendingUnlink) error {
 func (a *entryApplier) storeRelations(old *job.Job, ties job.Relations) {
 	j := new(*old)
 	j.SetRelations(ties)
-	a.jobs.Put(j.ID, j)
+	a.tables.Jobs.Put(j.ID, j)
 }
 
 // reacquireDedupKey gives a job the key back that it held before, unless another has it.
@@ -141,7 +141,7 @@ func (a *entryApplier) reacquireDedupKey(id job.ID) error {
 	}
 	j := new(*old)
 	a.acquireDedupKey(j)
-	a.jobs.Put(j.ID, j)
+	a.tables.Jobs.Put(j.ID, j)
 	return nil
 }
 
@@ -183,7 +183,7 @@ func (a *entryApplier) notifyDependents(id job.ID) error {
 		j.EventIndexes = appendTrail(j.EventIndexes, a.index)
 		a.emitJob(job.JobReleasingDependents, j).Detail = fmt.Sprintf("%d more jobs wait to hear of its end", rest)
 	}
-	a.jobs.Put(id, j)
+	a.tables.Jobs.Put(id, j)
 	return nil
 }
 
@@ -284,7 +284,7 @@ func (a *entryApplier) failByDependency(j, on *job.Job) {
 // whose dependencies exceed the row cache would otherwise load them again for each of its jobs.
 func (a *entryApplier) loadDependency(id job.ID) (*job.Job, error) {
 	// A row that this entry has changed or deleted stays in the cache, so a.read is never stale.
-	if j, ok := a.jobs.Peek(id); ok {
+	if j, ok := a.tables.Jobs.Peek(id); ok {
 		return j, nil
 	}
 	if j := a.dependencyCache[id]; j != nil {

@@ -230,10 +230,10 @@ func (a *entryApplier) deleteJobs(c *command.Delete, r *command.Result) error {
 			return err
 		}
 		if old.IdempotencyKey != "" {
-			a.keys.Remove(job.KeyOf(old.Namespace, old.IdempotencyKey))
+			a.tables.Keys.Remove(job.KeyOf(old.Namespace, old.IdempotencyKey))
 		}
 		a.updateCounters(old, nil)
-		a.jobs.Remove(id)
+		a.tables.Jobs.Remove(id)
 		e := a.emitJob(job.JobDeleted, old)
 		e.State, e.Row = 0, nil
 		r.Count++

@@ -21,7 +21,7 @@ func (a *entryApplier) checkLocalSchedule(old *job.Schedule, c *command.SetSched
 		return nil
 	}
 	n := 0
-	a.schedules.Each(func(_ job.Key, s *job.Schedule) {
+	a.tables.Schedules.Each(func(_ job.Key, s *job.Schedule) {
 		if s.Agent == c.Spec.Agent && s.Namespace == a.namespace {
 			n++
 		}
@@ -52,7 +52,7 @@ func (a *entryApplier) reportTicks(c *command.ReportTicks) error {
 	if c.Rev == s.Rev && (c.Next == 0 || c.Next > s.Cursor) {
 		s.Next = c.Next
 	}
-	a.schedules.Put(s.Key(), s)
+	a.tables.Schedules.Put(s.Key(), s)
 	return nil
 }
 
@@ -121,7 +121,7 @@ func (a *entryApplier) insertLocalJob(s *job.Schedule, c *command.LocalTick) (*j
 	last.HasLog = w.save(j.ID)
 	a.assignErrorGroup(j, c.ErrorPattern)
 	a.updateCounters(born, j)
-	a.jobs.Insert(j.ID, j)
+	a.tables.Jobs.Insert(j.ID, j)
 	return j, nil
 }
 

@@ -46,7 +46,7 @@ func (a *entryApplier) appendLog(c *command.AppendLog, r *command.Result) error 
 			j.Attempts[i].HasLog = true
 		}
 	}
-	a.jobs.Put(j.ID, j) // nothing that a listener would want to know
+	a.tables.Jobs.Put(j.ID, j) // nothing that a listener would want to know
 	return nil
 }
 
@@ -82,7 +82,7 @@ func (a *entryApplier) loadLogHead(id job.ID, at *job.Attempt) (*record.LogHead,
 	if !at.HasLog {
 		return new(record.LogHead), nil
 	}
-	h, err := a.logHeads.Get(context.Background(), record.AttemptKey{id, at.Fence})
+	h, err := a.tables.LogHeads.Get(context.Background(), record.AttemptKey{Job: id, Fence: at.Fence})
 	if err != nil {
 		return nil, err
 	}
@@ -130,7 +130,7 @@ func (w *logWriter) save(id job.ID) bool {
 	if w.linesAdded == 0 {
 		return false
 	}
-	w.logHeads.Put(record.AttemptKey{id, w.fence}, w.head)
+	w.tables.LogHeads.Put(record.AttemptKey{Job: id, Fence: w.fence}, w.head)
 	return true
 }
 
@@ -185,7 +185,7 @@ func (w *logWriter) ensureChunk(size int) error {
 	}
 	h := w.head
 	if n := len(h.Chunks); n > 0 && n > w.frozenChunks() && h.Chunks[n-1].Bytes+size <= maxChunkBytes {
-		old, err := w.logChunks.Get(context.Background(), h.Chunks[n-1].ID)
+		old, err := w.tables.LogChunks.Get(context.Background(), h.Chunks[n-1].ID)
 		if err != nil {
 			return err
 		}
@@ -218,7 +218,7 @@ func (w *logWriter) frozenChunks() int {
 // closeChunk stores the chunk being written.
 func (w *logWriter) closeChunk() {
 	if w.openChunk != nil {
-		w.logChunks.Put(w.openRef.ID, w.openChunk)
+		w.tables.LogChunks.Put(w.openRef.ID, w.openChunk)
 		w.openChunk, w.openRef = nil, nil
 	}
 }
@@ -231,7 +231,7 @@ func (w *logWriter) dropOldestTailChunk() {
 	h.CutBytes += int64(old.Bytes) - record.LogLineOverhead*int64(old.Lines) + old.CutBytes
 	h.TailBytes -= int64(old.Bytes)
 	h.Chunks = slices.Delete(h.Chunks, h.Head, h.Head+1)
-	w.logChunks.Remove(old.ID)
+	w.tables.LogChunks.Remove(old.ID)
 	if w.openRef != nil {
 		w.openRef = &h.Chunks[len(h.Chunks)-1]
 	}
@@ -242,14 +242,14 @@ func (a *entryApplier) deleteLog(id job.ID, t *job.Attempt) error {
 	if !t.HasLog {
 		return nil
 	}
-	key := record.AttemptKey{id, t.Fence}
-	h, err := a.logHeads.Get(context.Background(), key)
+	key := record.AttemptKey{Job: id, Fence: t.Fence}
+	h, err := a.tables.LogHeads.Get(context.Background(), key)
 	if err != nil || h == nil {
 		return err
 	}
 	for _, c := range h.Chunks {
-		a.logChunks.Remove(c.ID)
+		a.tables.LogChunks.Remove(c.ID)
 	}
-	a.logHeads.Remove(key)
+	a.tables.LogHeads.Remove(key)
 	return nil
 }

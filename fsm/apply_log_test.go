@@ -120,7 +120,7 @@ func TestLog(t *testing.T) {
 		}
 		b.flush()
 		var n int
-		if err := b.m.store.listPool.QueryRowContext(t.Context(), "SELECT count(*) FROM log_chunks").Scan(&n); err != nil || n != len(b.logHead(id, f).Chunks) {
+		if err := b.m.store.ListPool.QueryRowContext(t.Context(), "SELECT count(*) FROM log_chunks").Scan(&n); err != nil || n != len(b.logHead(id, f).Chunks) {
 			t.Errorf("%d chunks are stored, %v; the head knows %d", n, err, len(b.logHead(id, f).Chunks))
 		}
 	})
@@ -172,7 +172,7 @@ func TestLog(t *testing.T) {
 
 func (b *harness) logHead(id job.ID, f job.Fence) *record.LogHead {
 	b.t.Helper()
-	h, err := b.m.state.logHeads.Get(b.t.Context(), record.AttemptKey{id, f})
+	h, err := b.m.state.tables.LogHeads.Get(b.t.Context(), record.AttemptKey{Job: id, Fence: f})
 	if err != nil || h == nil {
 		b.t.Fatalf("head %v, %v", h, err)
 	}

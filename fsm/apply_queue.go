@@ -6,6 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 )
@@ -15,17 +16,15 @@ func (a *entryApplier) setQueue(c *command.SetQueue) error {
 	key := a.namespacedKey(c.Queue)
 	// Before that schema a node may have a version that makes the queue.
 	if !c.Paused && a.schema >= schema.Settings {
-		if _, ok := a.queues.get(key); !ok {
+		if _, ok := a.tables.Queues.Get(key); !ok {
 			return reject(errNoQueue(c.Queue))
 		}
 	}
-	q := a.queues.edit(key)
-	q.removed.Store(false)
-	old := q.info.Load()
+	old := a.tables.Queues.Ensure(key)
 	if !c.Paused && c.Until != 0 && c.Until != old.PausedUntil {
 		return nil // it got another pause since the leader looked
 	}
-	next := emptyQueue(key)
+	next := tables.EmptyQueue(key)
 	next.Paused, next.Retention = c.Paused, old.Retention
 	if c.Paused {
 		next.Reason, next.PausedAt, next.PausedBy, next.PausedUntil = c.Reason, a.now, a.actor, c.Until
@@ -33,7 +32,7 @@ func (a *entryApplier) setQueue(c *command.SetQueue) error {
 			next.PausedAt = old.PausedAt
 		}
 	}
-	q.info.Store(&next)
+	a.tables.Queues.Put(key, &next)
 	if old.Paused == next.Paused && old.PausedUntil == next.PausedUntil {
 		return nil
 	}
@@ -48,14 +47,14 @@ func (a *entryApplier) setQueue(c *command.SetQueue) error {
 // deleteQueue removes a queue that is empty.
 func (a *entryApplier) deleteQueue(c *command.DeleteQueue) error {
 	key := a.namespacedKey(c.Queue)
-	info, ok := a.queues.get(key)
+	info, ok := a.tables.Queues.Get(key)
 	if !ok {
 		return reject(errNoQueue(c.Queue))
 	}
 	if err := checkQueueEmpty(&info); err != nil {
 		return reject(err)
 	}
-	a.queues.remove(key)
+	a.tables.Queues.Remove(key)
 	a.emit(job.QueueDeleted, key, "")
 	return nil
 }

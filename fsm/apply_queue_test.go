@@ -31,7 +31,7 @@ func (b *harness) endAs(id job.ID, outcome job.Outcome, next job.State) {
 func (b *harness) queueRows() (n int) {
 	b.t.Helper()
 	b.flush()
-	if err := b.m.store.listPool.QueryRowContext(b.t.Context(), "SELECT count(*) FROM queues").Scan(&n); err != nil {
+	if err := b.m.store.ListPool.QueryRowContext(b.t.Context(), "SELECT count(*) FROM queues").Scan(&n); err != nil {
 		b.t.Fatal(err)
 	}
 	return n

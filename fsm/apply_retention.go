@@ -14,27 +14,25 @@ func (a *entryApplier) setRetention(c *command.SetRetention) error {
 		return a.setNamespaceRetention(keep)
 	}
 	key := a.namespacedKey(c.Queue)
-	if _, ok := a.queues.get(key); !ok && keep == nil {
+	if _, ok := a.tables.Queues.Get(key); !ok && keep == nil {
 		return reject(errNoQueue(c.Queue))
 	}
-	q := a.queues.edit(key)
-	q.removed.Store(false)
-	next := new(*q.info.Load())
+	next := new(*a.tables.Queues.Ensure(key))
 	next.Retention = keep
-	q.info.Store(next)
+	a.tables.Queues.Put(key, next)
 	a.emit(job.QueueSet, key, describeRetention(keep))
 	return nil
 }
 
 func (a *entryApplier) setNamespaceRetention(keep *job.Retention) error {
-	old, _ := a.namespaces.Peek(job.Key(a.namespace))
+	old, _ := a.tables.Namespaces.Peek(job.Key(a.namespace))
 	if old == nil {
 		return reject(job.Errorf(job.Conflict, "default_namespace", "how long jobs of the namespace %s are kept is a setting of the cluster", job.DefaultNamespace).
 			WithHint("change retention_completed and the like with PATCH /v1/settings"))
 	}
 	next := new(*old)
 	next.Retention = keep
-	a.namespaces.Put(job.Key(next.Name), next)
+	a.tables.Namespaces.Put(job.Key(next.Name), next)
 	a.emit(job.NamespaceSet, job.Key(next.Name), describeRetention(keep)).Subject.Namespace = ""
 	return nil
 }

@@ -47,7 +47,7 @@ func ErrNoRun(id job.ID) *job.Error {
 
 // requireRun reads a run of the command's namespace; the error is a refusal when there is none.
 func (a *entryApplier) requireRun(id job.ID) (*job.Run, error) {
-	r, err := a.runs.Get(context.Background(), id)
+	r, err := a.tables.Runs.Get(context.Background(), id)
 	if err == nil && (r == nil || r.Namespace != a.namespace) {
 		err = reject(ErrNoRun(id))
 	}
@@ -58,7 +58,7 @@ func (a *entryApplier) requireRun(id job.ID) (*job.Run, error) {
 func (a *entryApplier) startRun(c *command.StartRun, r *command.Result) error {
 	key := record.RunIdempotencyKey(a.namespace, c.IdempotencyKey)
 	if c.IdempotencyKey != "" {
-		row, err := a.keys.Get(context.Background(), key)
+		row, err := a.tables.Keys.Get(context.Background(), key)
 		if err != nil {
 			return err
 		}
@@ -80,7 +80,7 @@ func (a *entryApplier) startRun(c *command.StartRun, r *command.Result) error {
 	run := a.newRun(&c.Spec, c.IdempotencyKey)
 	run.Chain = link
 	if c.IdempotencyKey != "" {
-		a.keys.Put(key, &record.KeyRow{Job: run.ID, Hash: c.BodyHash})
+		a.tables.Keys.Put(key, &record.KeyRow{Job: run.ID, Hash: c.BodyHash})
 	}
 	a.storeRun(nil, run)
 	a.emitRun(job.RunSubmitted, run, run.Workflow)
@@ -94,7 +94,7 @@ func (a *entryApplier) applyInlineTransition(c *command.AdvanceRun, id job.ID, r
 	if c == nil {
 		return nil
 	}
-	run, err := a.runs.Get(context.Background(), id)
+	run, err := a.tables.Runs.Get(context.Background(), id)
 	if err != nil || run == nil || run.TransitionCount != c.ExpectedTransition || len(run.Inbox) != c.Change.Consumed || a.reopensOrphan(run, c) {
 		return err
 	}
@@ -150,7 +150,7 @@ func (a *entryApplier) storeRun(old, next *job.Run) {
 			if next != nil {
 				w.AddToCounts(next, 1)
 			}
-			a.workflows.Put(w.Key(), w)
+			a.tables.Workflows.Put(w.Key(), w)
 		}
 	}
 	if run.Cause.Kind == record.CauseSchedule && old != nil && next != nil && old.State.Ended() != next.State.Ended() {
@@ -159,17 +159,17 @@ func (a *entryApplier) storeRun(old, next *job.Run) {
 	a.countOpenInChain(old, next)
 	switch {
 	case next == nil:
-		a.runs.Remove(old.ID)
+		a.tables.Runs.Remove(old.ID)
 	case old == nil:
-		a.runs.Insert(next.ID, next)
+		a.tables.Runs.Insert(next.ID, next)
 	default:
-		a.runs.Put(next.ID, next)
+		a.tables.Runs.Put(next.ID, next)
 	}
 }
 
 // workflowOf returns the workflow of a run, or nil if it was deleted.
 func (a *entryApplier) workflowOf(r *job.Run) *job.Workflow {
-	if w, _ := a.workflows.Peek(job.KeyOf(r.Namespace, r.Workflow)); w != nil && w.OwnsRun(r) {
+	if w, _ := a.tables.Workflows.Peek(job.KeyOf(r.Namespace, r.Workflow)); w != nil && w.OwnsRun(r) {
 		return w
 	}
 	return nil
@@ -185,7 +185,7 @@ func (a *entryApplier) reopensOrphan(r *job.Run, c *command.AdvanceRun) bool {
 // background, and reopening one in the meantime would leave it without a parent.
 func (a *entryApplier) checkAncestors(r *job.Run) error {
 	for ref := r.Parent; ref != nil; {
-		parent, err := a.runs.Get(context.Background(), ref.Run)
+		parent, err := a.tables.Runs.Get(context.Background(), ref.Run)
 		if err != nil {
 			return err
 		}
@@ -200,7 +200,7 @@ func (a *entryApplier) checkAncestors(r *job.Run) error {
 
 // checkWorkflowExists returns an error if the workflow version that spec names does not exist.
 func (a *entryApplier) checkWorkflowExists(namespace string, spec *job.RunSpec) *job.Error {
-	if w, _ := a.workflows.Peek(job.KeyOf(namespace, spec.Workflow)); w == nil || spec.Version != 0 && !w.HasVersion(spec.Version) {
+	if w, _ := a.tables.Workflows.Peek(job.KeyOf(namespace, spec.Workflow)); w == nil || spec.Version != 0 && !w.HasVersion(spec.Version) {
 		return ErrNoWorkflow(spec.Workflow)
 	}
 	return nil
@@ -214,7 +214,7 @@ func (a *entryApplier) emitRun(t job.EventType, r *job.Run, text string) {
 
 // appendToInbox appends a message to the inbox of a run. It does nothing if the run was deleted.
 func (a *entryApplier) appendToInbox(id job.ID, m *job.RunMessage, text string) error {
-	old, err := a.runs.Get(context.Background(), id)
+	old, err := a.tables.Runs.Get(context.Background(), id)
 	if err != nil || old == nil || isRedundantMessage(old.Inbox, m.Kind) {
 		return err
 	}
@@ -227,7 +227,7 @@ func (a *entryApplier) appendToInbox(id job.ID, m *job.RunMessage, text string) 
 		m = shortenMessage(*m)
 	}
 	next.Inbox = append(old.Inbox, *m) //nolint:gocritic // versions share the array, of which each sees its own part
-	a.runs.Put(id, next)
+	a.tables.Runs.Put(id, next)
 	a.emitRun(job.RunNotified, next, text)
 	return nil
 }
@@ -285,7 +285,7 @@ func (a *entryApplier) spillOutput(run *job.Run, m job.RunMessage) *job.RunMessa
 		m.Spilled = run.Inbox[i].Spilled + 1
 	}
 	ref := job.SpillRef(run.ID, m.Spilled)
-	a.runItems.Put(ref, &job.RunItem{StepRef: ref, State: job.StepCompleted, Output: m.Payload})
+	a.tables.RunItems.Put(ref, &job.RunItem{StepRef: ref, State: job.StepCompleted, Output: m.Payload})
 	m.Payload = nil
 	return &m
 }
@@ -334,7 +334,7 @@ func (a *entryApplier) advanceRun(c *command.AdvanceRun, r *command.Result) erro
 	next := old.WithTransition(&c.Change)
 	for i := range len(old.Inbox) - len(next.Inbox) {
 		if n := old.Inbox[i].Spilled; n != 0 {
-			a.runItems.Remove(job.SpillRef(old.ID, n))
+			a.tables.RunItems.Remove(job.SpillRef(old.ID, n))
 		}
 	}
 	for i := range next.Steps {
@@ -343,11 +343,11 @@ func (a *entryApplier) advanceRun(c *command.AdvanceRun, r *command.Result) erro
 		}
 	}
 	for i := range c.Change.Items {
-		a.runItems.Put(c.Change.Items[i].StepRef, &c.Change.Items[i])
+		a.tables.RunItems.Put(c.Change.Items[i].StepRef, &c.Change.Items[i])
 	}
 	for _, list := range c.Change.Lists {
 		ref := job.StepRef{Run: next.ID, Step: list.Step, Item: job.ListItem}
-		a.runItems.Put(ref, &job.RunItem{StepRef: ref, Output: list.Items})
+		a.tables.RunItems.Put(ref, &job.RunItem{StepRef: ref, Output: list.Items})
 	}
 	r.Job, r.Dispatched = next.ID, len(c.Jobs) > 0
 	find := next.StepFinder(len(c.Jobs) + len(c.Runs) + len(c.StopRuns) + len(c.EndedSteps))
@@ -414,7 +414,7 @@ func (a *entryApplier) resolveOutputs(run *job.Run, c *command.AdvanceRun) error
 		}
 		m := &run.Inbox[ref.Message]
 		if *output = m.Payload; m.Spilled != 0 {
-			row, err := a.runItems.Get(context.Background(), job.SpillRef(run.ID, m.Spilled))
+			row, err := a.tables.RunItems.Get(context.Background(), job.SpillRef(run.ID, m.Spilled))
 			if err != nil {
 				return err
 			}
@@ -432,7 +432,7 @@ func (a *entryApplier) linkStep(find func(string) *job.RunStep, ref *job.StepRef
 		return
 	}
 	if ref.Item > 0 {
-		a.runItems.Put(*ref, &job.RunItem{StepRef: *ref, State: job.StepRunning, Job: id, Child: child})
+		a.tables.RunItems.Put(*ref, &job.RunItem{StepRef: *ref, State: job.StepRunning, Job: id, Child: child})
 		return
 	}
 	if s := find(ref.Step); s != nil {
@@ -466,7 +466,7 @@ func (a *entryApplier) reparentRun(x *command.ChildRunMessage) error {
 	if x.Step == nil {
 		return nil
 	}
-	old, err := a.runs.Get(context.Background(), x.Run)
+	old, err := a.tables.Runs.Get(context.Background(), x.Run)
 	if err != nil || old == nil {
 		return err
 	}
@@ -518,18 +518,18 @@ func transitionDetail(steps []job.RunStep, r *job.Run) string {
 // deleteRuns removes runs that have ended.
 func (a *entryApplier) deleteRuns(c *command.DeleteRuns, r *command.Result) error {
 	for _, id := range c.Runs {
-		run, err := a.runs.Get(context.Background(), id)
+		run, err := a.tables.Runs.Get(context.Background(), id)
 		if err != nil {
 			return err
 		}
 		if run == nil || !c.AllNamespaces && run.Namespace != a.namespace {
 			continue
 		}
-		if orphan := c.AllNamespaces && !a.hasNamespace(run.Namespace); !orphan && (!run.State.Ended() || run.ChainTotals != nil && run.ChainTotals.Open > 0) {
+		if orphan := c.AllNamespaces && !a.tables.HasNamespace(run.Namespace); !orphan && (!run.State.Ended() || run.ChainTotals != nil && run.ChainTotals.Open > 0) {
 			continue
 		}
 		if run.Parent != nil {
-			if parent, err := a.runs.Get(context.Background(), run.Parent.Run); err != nil || parent != nil {
+			if parent, err := a.tables.Runs.Get(context.Background(), run.Parent.Run); err != nil || parent != nil {
 				if err != nil {
 					return err
 				}
@@ -537,17 +537,17 @@ func (a *entryApplier) deleteRuns(c *command.DeleteRuns, r *command.Result) erro
 			}
 		}
 		if run.IdempotencyKey != "" {
-			a.keys.Remove(record.RunIdempotencyKey(run.Namespace, run.IdempotencyKey))
+			a.tables.Keys.Remove(record.RunIdempotencyKey(run.Namespace, run.IdempotencyKey))
 		}
 		for i := range run.Steps {
 			if run.Steps[i].Loop != nil {
-				a.runItems.removeRun(id)
+				a.tables.RunItems.RemoveRun(id)
 				break
 			}
 		}
 		for i := range run.Inbox {
 			if n := run.Inbox[i].Spilled; n != 0 {
-				a.runItems.Remove(job.SpillRef(id, n))
+				a.tables.RunItems.Remove(job.SpillRef(id, n))
 			}
 		}
 		a.storeRun(run, nil)

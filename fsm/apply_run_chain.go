@@ -24,7 +24,7 @@ func (a *entryApplier) chainOf(origin *job.Run) (*runChain, error) {
 		*link = *origin.Chain
 	}
 	if link.Root != 0 {
-		r, err := a.runs.Get(context.Background(), link.Root)
+		r, err := a.tables.Runs.Get(context.Background(), link.Root)
 		if err != nil {
 			return nil, err
 		}
@@ -110,7 +110,7 @@ func (a *entryApplier) countOpenInChain(old, next *job.Run) {
 
 // updateChainTotals changes the totals of a root run, unless it was deleted.
 func (a *entryApplier) updateChainTotals(root job.ID, change func(*job.ChainTotals)) {
-	old, err := a.runs.Get(context.Background(), root)
+	old, err := a.tables.Runs.Get(context.Background(), root)
 	if err != nil {
 		a.fatalErr = err
 	}
@@ -123,7 +123,7 @@ func (a *entryApplier) updateChainTotals(root job.ID, change func(*job.ChainTota
 		*next.ChainTotals = *old.ChainTotals
 	}
 	change(next.ChainTotals)
-	a.runs.Put(root, next)
+	a.tables.Runs.Put(root, next)
 }
 
 // joinChain returns the position of the run that c starts, or nil if no run caused it. The error is
@@ -131,7 +131,7 @@ func (a *entryApplier) updateChainTotals(root job.ID, change func(*job.ChainTota
 func (a *entryApplier) joinChain(c *command.StartRun) (link *job.RunChain, err error) {
 	var origin *job.Run
 	if c.Origin != 0 {
-		if origin, err = a.runs.Get(context.Background(), c.Origin); err != nil {
+		if origin, err = a.tables.Runs.Get(context.Background(), c.Origin); err != nil {
 			return nil, err
 		}
 	}

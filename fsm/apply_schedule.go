@@ -11,7 +11,7 @@ import (
 // requireSchedule reads a schedule; the error is a refusal when there is none, or when rev
 // is neither zero nor its revision.
 func (a *entryApplier) requireSchedule(name string, rev uint64) (*job.Schedule, error) {
-	s, err := a.schedules.Get(context.Background(), a.namespacedKey(name))
+	s, err := a.tables.Schedules.Get(context.Background(), a.namespacedKey(name))
 	switch {
 	case err != nil:
 		return nil, err
@@ -30,7 +30,7 @@ func errScheduleRevision(s *job.Schedule) *job.Error {
 
 // setSchedule makes a schedule or gives it another definition.
 func (a *entryApplier) setSchedule(c *command.SetSchedule, r *command.Result) error {
-	old, err := a.schedules.Get(context.Background(), a.namespacedKey(c.Name))
+	old, err := a.tables.Schedules.Get(context.Background(), a.namespacedKey(c.Name))
 	if err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func (a *entryApplier) setSchedule(c *command.SetSchedule, r *command.Result) er
 		}
 		next.Cursor, next.Next = max(next.Cursor, c.Cursor), c.Next
 	}
-	a.schedules.Put(next.Key(), next)
+	a.tables.Schedules.Put(next.Key(), next)
 	what := "changed"
 	if old == nil {
 		what = "created"
@@ -126,7 +126,7 @@ func (a *entryApplier) pauseSchedule(c *command.PauseSchedule) error {
 		next.PausedAt, next.PauseReason, next.PausedUntil, next.PausedBy = 0, "", 0, ""
 		next.PausedThrough = a.leaderClock
 	}
-	a.schedules.Put(next.Key(), next)
+	a.tables.Schedules.Put(next.Key(), next)
 	a.emit(t, next.Key(), c.Reason)
 	return nil
 }
@@ -138,9 +138,9 @@ func (a *entryApplier) deleteSchedule(c *command.DeleteSchedule) error {
 		return err
 	}
 	for seq := max(1, old.Seq-job.MaxTicksKept+1); seq <= old.Seq; seq++ {
-		a.ticks.Remove(record.TickKey{old.Key(), seq})
+		a.tables.Ticks.Remove(record.TickKey{Schedule: old.Key(), Seq: seq})
 	}
-	a.schedules.Remove(old.Key())
+	a.tables.Schedules.Remove(old.Key())
 	a.emit(job.ScheduleDeleted, old.Key(), "")
 	return nil
 }
@@ -150,9 +150,9 @@ func (a *entryApplier) deleteSchedule(c *command.DeleteSchedule) error {
 func (a *entryApplier) appendTickHistory(s *job.Schedule, t job.Tick) {
 	s.Seq++
 	t.Seq, t.At = s.Seq, a.now
-	a.ticks.Put(record.TickKey{s.Key(), s.Seq}, &t)
+	a.tables.Ticks.Put(record.TickKey{Schedule: s.Key(), Seq: s.Seq}, &t)
 	if gone := s.Seq - job.MaxTicksKept; gone > 0 {
-		a.ticks.Remove(record.TickKey{s.Key(), gone})
+		a.tables.Ticks.Remove(record.TickKey{Schedule: s.Key(), Seq: gone})
 	}
 }
 
@@ -167,7 +167,7 @@ func (a *entryApplier) trackScheduleJob(old, next *job.Job) {
 
 // updateOpenCount keeps the count of what a schedule has made and has not ended: one has, or is open again.
 func (a *entryApplier) updateOpenCount(key job.Key, id job.ID, ended bool) {
-	row, _ := a.schedules.Peek(key)
+	row, _ := a.tables.Schedules.Peek(key)
 	if row == nil || id < row.ID {
 		return // the schedule was deleted, and perhaps made anew
 	}
@@ -181,7 +181,7 @@ func (a *entryApplier) updateOpenCount(key job.Key, id job.ID, ended bool) {
 	} else { // retried or redriven
 		addOpenJob(s, id)
 	}
-	a.schedules.Put(s.Key(), s)
+	a.tables.Schedules.Put(s.Key(), s)
 }
 
 // addOpenJob counts a job that has not ended.

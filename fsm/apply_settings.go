@@ -12,7 +12,7 @@ import (
 // setSettings changes the settings of the cluster. The event and the revision are left
 // out when nothing becomes different.
 func (a *entryApplier) setSettings(c *command.SetSettings) error {
-	old := a.settingsRow()
+	old := a.tables.SettingsRow()
 	if c.CheckRev && c.Rev != old.Rev {
 		return reject(job.Errorf(job.Conflict, "revision_conflict", "the settings were changed meanwhile, their revision is %d", old.Rev).
 			WithHint("read them again, and repeat your change on what they are now"))
@@ -31,7 +31,7 @@ func (a *entryApplier) setSettings(c *command.SetSettings) error {
 	if next.Settings().Lease != a.activeSettings.Lease {
 		next.LongestLease = max(a.activeSettings.LongestLease, next.Settings().Lease)
 	}
-	a.settings.Put(record.SettingsKey, next)
+	a.tables.Settings.Put(record.SettingsKey, next)
 	a.activeSettings = next.Settings()
 	a.emit(job.SettingsChanged, "", describeSettingsChange(old, next)).Subject.Namespace = "" // they are the cluster's
 	return nil
@@ -39,23 +39,15 @@ func (a *entryApplier) setSettings(c *command.SetSettings) error {
 
 // narrowLease forgets that agents may hold a longer lease than the one in force.
 func (a *entryApplier) narrowLease(c *command.NarrowLease) error {
-	old := a.settingsRow()
+	old := a.tables.SettingsRow()
 	if old.Rev != c.Rev || a.activeSettings.LongestLease == a.activeSettings.Lease {
 		return nil
 	}
 	next := new(*old)
 	next.LongestLease = 0
-	a.settings.Put(record.SettingsKey, next)
+	a.tables.Settings.Put(record.SettingsKey, next)
 	a.activeSettings = next.Settings()
 	return nil
-}
-
-// settingsRow is the newest version, a zero one when nothing was ever set.
-func (s *state) settingsRow() *job.SettingsRow {
-	if row, _ := s.settings.Peek(record.SettingsKey); row != nil {
-		return row
-	}
-	return new(job.SettingsRow)
 }
 
 // describeSettingsChange says which settings differ, and how.
@@ -85,5 +77,5 @@ func formatSetting(x *job.Setting, v int64, set bool) string {
 func (m *Machine) Settings() *job.SettingsRow {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
-	return m.state.settingsRow()
+	return m.state.tables.SettingsRow()
 }

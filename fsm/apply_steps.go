@@ -24,7 +24,7 @@ func (a *entryApplier) saveStep(c *command.SaveStep) error {
 	}
 	j := new(*old)
 	j.Steps = steps
-	a.jobs.Put(j.ID, j)
+	a.tables.Jobs.Put(j.ID, j)
 	return nil
 }
 

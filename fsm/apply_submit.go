@@ -179,7 +179,7 @@ func (a *entryApplier) findByIdempotencyKey(c *command.Submit) (job.ID, error) {
 	if key == "" {
 		return 0, nil
 	}
-	row, err := a.keys.Get(context.Background(), a.namespacedKey(key))
+	row, err := a.tables.Keys.Get(context.Background(), a.namespacedKey(key))
 	if err != nil || row == nil {
 		return 0, err
 	}
@@ -213,7 +213,7 @@ func (a *entryApplier) insertJob(c *command.Submit, behind job.ID) (id job.ID, d
 	}
 	j.RunStep = c.Step
 	if j.IdempotencyKey != "" {
-		a.keys.Put(a.namespacedKey(j.IdempotencyKey), &record.KeyRow{Job: j.ID, Hash: c.BodyHash})
+		a.tables.Keys.Put(a.namespacedKey(j.IdempotencyKey), &record.KeyRow{Job: j.ID, Hash: c.BodyHash})
 	}
 	a.emitJob(job.JobSubmitted, j)
 	if c.Assign != nil && j.State == job.Pending && a.checkNotPaused(j) == nil {
@@ -226,7 +226,7 @@ func (a *entryApplier) insertJob(c *command.Submit, behind job.ID) (id job.ID, d
 	if j.Batch != 0 {
 		a.countJobInBatch(nil, j)
 	}
-	a.jobs.Insert(j.ID, j)
+	a.tables.Jobs.Insert(j.ID, j)
 	switch {
 	case dispatched:
 		a.emitAttempt(job.JobDispatched, j)

@@ -54,7 +54,7 @@ func (a *entryApplier) recordTick(c *command.Tick, r *command.Result) error {
 	default:
 		return reject(job.Errorf(job.Invalid, "unknown_action", "a tick cannot be recorded as %s", c.Action))
 	}
-	a.schedules.Put(s.Key(), s)
+	a.tables.Schedules.Put(s.Key(), s)
 	return nil
 }
 
@@ -132,7 +132,7 @@ func (a *entryApplier) emitUnfiredTicks(t job.EventType, s *job.Schedule, x *job
 // command. That was decided when they were queued.
 func (a *entryApplier) fireQueuedTicks() error {
 	for _, key := range a.idleSchedules {
-		old, _ := a.schedules.Peek(key)
+		old, _ := a.tables.Schedules.Peek(key)
 		if old == nil || old.Queued == 0 || old.Open > 0 || old.Paused {
 			continue
 		}
@@ -151,7 +151,7 @@ func (a *entryApplier) fireQueuedTicks() error {
 			a.fireTick(s, &t, run)
 			a.appendTickHistory(s, t)
 		}
-		a.schedules.Put(s.Key(), s)
+		a.tables.Schedules.Put(s.Key(), s)
 	}
 	a.idleSchedules = a.idleSchedules[:0]
 	return nil
@@ -199,7 +199,7 @@ func (a *entryApplier) insertScheduledJob(s *job.Schedule, planned job.Time) job
 		a.acquireDedupKey(j)
 	}
 	a.updateCounters(nil, j)
-	a.jobs.Insert(j.ID, j)
+	a.tables.Jobs.Insert(j.ID, j)
 	a.emitJob(job.JobSubmitted, j)
 	a.emitFired(s, j)
 	addOpenJob(s, j.ID)
@@ -226,7 +226,7 @@ func (a *entryApplier) emitFired(s *job.Schedule, j *job.Job) {
 // newJobFromTemplate makes the row of a job of a template, with what that leaves to the job's type.
 func (a *entryApplier) newJobFromTemplate(namespace string, t *job.Template) *job.Job {
 	var defaults *job.Defaults
-	if of := a.typeOf(job.KeyOf(namespace, t.Type)); of != nil {
+	if of := a.tables.TypeOf(job.KeyOf(namespace, t.Type)); of != nil {
 		defaults = of.Defaults
 	}
 	spec := t.Instantiate(a.leaderClock, defaults)
@@ -290,6 +290,6 @@ func (a *entryApplier) runSchedule(c *command.RunSchedule, r *command.Result) er
 		}
 		addHistory(t, r.Jobs[0])
 	}
-	a.schedules.Put(s.Key(), s)
+	a.tables.Schedules.Put(s.Key(), s)
 	return nil
 }

@@ -24,7 +24,7 @@ func (a *entryApplier) changeTwin(c *command.ChangeTwin, r *command.Result) erro
 		}
 	}
 	for _, next := range changed {
-		a.twins.Put(next.Key(), next)
+		a.tables.Twins.Put(next.Key(), next)
 		side, event := next.Side(c.Side), job.TwinDesiredSet
 		if c.Side == job.TwinReported {
 			event = job.TwinReportedSet
@@ -40,11 +40,11 @@ func (a *entryApplier) changeTwin(c *command.ChangeTwin, r *command.Result) erro
 // patchedTwin is what becomes of a twin, nil when it stays as it is.
 func (a *entryApplier) patchedTwin(key job.Key, c *command.ChangeTwin) (*job.Twin, error) {
 	namespace, id := key.Split()
-	if !a.hasNamespace(namespace) {
+	if !a.tables.HasNamespace(namespace) {
 		return nil, reject(ErrNoNamespace(namespace))
 	}
 	next := &job.Twin{Namespace: namespace, Agent: id}
-	if old, _ := a.twins.Peek(key); old != nil {
+	if old, _ := a.tables.Twins.Peek(key); old != nil {
 		*next = *old
 	}
 	side := next.Side(c.Side)
@@ -79,12 +79,12 @@ func (a *entryApplier) patchedTwin(key job.Key, c *command.ChangeTwin) (*job.Twi
 
 // deleteTwin forgets a twin.
 func (a *entryApplier) deleteTwin(c *command.DeleteTwin) error {
-	old, _ := a.twins.Peek(c.Agent)
+	old, _ := a.tables.Twins.Peek(c.Agent)
 	if old == nil {
 		_, id := c.Agent.Split()
 		return reject(ErrNoTwin(id))
 	}
-	a.twins.Remove(c.Agent)
+	a.tables.Twins.Remove(c.Agent)
 	a.emit(job.TwinDeleted, c.Agent, "")
 	return nil
 }
@@ -92,7 +92,7 @@ func (a *entryApplier) deleteTwin(c *command.DeleteTwin) error {
 // deleteUnconfiguredTwin removes the twin of an agent that is forgotten, unless somebody has said what the
 // agent should be.
 func (a *entryApplier) deleteUnconfiguredTwin(key job.Key) {
-	if old, _ := a.twins.Peek(key); old != nil && old.Desired.Version == 0 {
-		a.twins.Remove(key)
+	if old, _ := a.tables.Twins.Peek(key); old != nil && old.Desired.Version == 0 {
+		a.tables.Twins.Remove(key)
 	}
 }

@@ -24,7 +24,7 @@ func ErrNoVersion(w *job.Workflow, version int) *job.Error {
 // workflowIfMatch reads a workflow for a command that changes it, nil when there is none; the error is a
 // refusal when the condition does not hold.
 func (a *entryApplier) workflowIfMatch(name string, when command.Condition) (*job.Workflow, error) {
-	w, _ := a.workflows.Peek(a.namespacedKey(name))
+	w, _ := a.tables.Workflows.Peek(a.namespacedKey(name))
 	rev := uint64(0)
 	if w != nil {
 		rev = w.Rev
@@ -48,7 +48,7 @@ func (a *entryApplier) setWorkflow(c *command.SetWorkflow, r *command.Result) er
 	}
 	next := &job.Workflow{Namespace: a.namespace, Name: c.Name, CreatedAt: a.now, CreatedAfterID: a.lastID}
 	if r.Existing = old != nil; old != nil {
-		newest, err := a.workflowVersions.Get(context.Background(), job.VersionKey(old.Key(), old.Version))
+		newest, err := a.tables.WorkflowVersions.Get(context.Background(), job.VersionKey(old.Key(), old.Version))
 		if err != nil {
 			return err
 		}
@@ -66,15 +66,15 @@ func (a *entryApplier) setWorkflow(c *command.SetWorkflow, r *command.Result) er
 	}
 	next.Description, next.HasTriggers, next.TriggerBytes = c.Description, c.Triggered, c.TriggerBytes
 	next.Rev, next.UpdatedAt, next.UpdatedBy = a.index, a.now, a.actor
-	a.workflows.Put(next.Key(), next)
+	a.tables.Workflows.Put(next.Key(), next)
 	v := &job.WorkflowVersion{Namespace: a.namespace, Name: c.Name, Version: next.Version, Source: c.Source, CreatedAt: a.now, CreatedBy: a.actor}
-	a.workflowVersions.Put(v.Key(), v)
+	a.tables.WorkflowVersions.Put(v.Key(), v)
 	a.emit(job.WorkflowSet, next.Key(), fmt.Sprintf("version %d", next.Version))
 	return nil
 }
 
 func (a *entryApplier) countWorkflows() (n int) {
-	a.workflows.Each(func(job.Key, *job.Workflow) { n++ })
+	a.tables.Workflows.Each(func(job.Key, *job.Workflow) { n++ })
 	return n
 }
 
@@ -91,9 +91,9 @@ func (a *entryApplier) deleteWorkflow(c *command.DeleteWorkflow) error {
 			WithHint("cancel them or wait until they finish; the count includes child runs of other runs"))
 	}
 	for v := old.Version; v > 0; v = old.VersionBefore(v) {
-		a.workflowVersions.Remove(job.VersionKey(old.Key(), v))
+		a.tables.WorkflowVersions.Remove(job.VersionKey(old.Key(), v))
 	}
-	a.workflows.Remove(old.Key())
+	a.tables.Workflows.Remove(old.Key())
 	a.emit(job.WorkflowDeleted, old.Key(), "")
 	return nil
 }
@@ -101,7 +101,7 @@ func (a *entryApplier) deleteWorkflow(c *command.DeleteWorkflow) error {
 // advanceTriggerCursors notes how far triggers have come, and which could not begin a run.
 func (a *entryApplier) advanceTriggerCursors(c *command.SeenEvents) error {
 	var behind []*job.Workflow
-	a.workflows.Each(func(_ job.Key, w *job.Workflow) {
+	a.tables.Workflows.Each(func(_ job.Key, w *job.Workflow) {
 		if w.HasTriggers && w.TriggerIndex < c.Through {
 			behind = append(behind, w)
 		}
@@ -109,16 +109,16 @@ func (a *entryApplier) advanceTriggerCursors(c *command.SeenEvents) error {
 	for _, w := range behind {
 		next := new(*w)
 		next.TriggerIndex = c.Through
-		a.workflows.Put(next.Key(), next)
+		a.tables.Workflows.Put(next.Key(), next)
 	}
 	for _, x := range c.Errors {
-		w, _ := a.workflows.Peek(x.Workflow)
+		w, _ := a.tables.Workflows.Peek(x.Workflow)
 		if w == nil {
 			continue
 		}
 		next := new(*w)
 		next.TriggerError, next.TriggerErrorAt = record.TruncateDetail(x.Text), a.now
-		a.workflows.Put(next.Key(), next)
+		a.tables.Workflows.Put(next.Key(), next)
 		if !x.Quiet {
 			a.emit(job.WorkflowTriggerFailed, next.Key(), x.Text)
 		}

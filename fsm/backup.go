@@ -11,9 +11,11 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/disk"
@@ -45,7 +47,6 @@ const (
 	sqlMakeBackup  = sqlBackupTable + `;
 INSERT INTO backup SELECT ?, cluster_id, applied_index, applied_term, ? FROM meta;
 UPDATE meta SET stamp = NULL, applied_index = 0, applied_term = 0, conf_index = 0, conf = NULL, marker_index = 0, marker_term = 0, marker_conf_index = 0, marker_conf = NULL`
-	sqlIsBackup   = "SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name = 'backup'"
 	sqlReadBackup = "SELECT made_at, cluster_id, applied_index, applied_term, version, (SELECT last_id FROM meta) FROM backup"
 	// The recorded time goes on from the later one, but not from one that the clock has
 	// not reached: a clock that was set forward and back is forgotten with a restore.
@@ -88,14 +89,7 @@ func (m *Machine) RescueBackup(ctx context.Context, path string, madeAt time.Tim
 		if err := m.flushLocked(flushOptions{allRows: true}); err != nil {
 			return err
 		}
-		var size int64
-		if err := m.store.conn.QueryRowContext(ctx, "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size").Scan(&size); err != nil {
-			return err
-		}
-		if err := CheckFreeSpace(part, size, 0); err != nil {
-			return err
-		}
-		return m.store.conn.Raw(func(raw any) error { return copyDatabase(ctx, raw, part) })
+		return m.store.CopyFromWriter(ctx, part, func(size int64) error { return CheckFreeSpace(part, size, 0) })
 	})
 	return err
 }
@@ -114,23 +108,23 @@ func (m *Machine) writeBackup(ctx context.Context, path string, madeAt time.Time
 		return info, err
 	}
 	if err := convertToBackup(ctx, part, madeAt, version); err != nil {
-		return info, fmt.Errorf("make a backup of the copy: %w", explainError(part, err))
+		return info, fmt.Errorf("make a backup of the copy: %w", database.Explain(part, err))
 	}
 	if info, err = readBackupInfo(ctx, part); err != nil {
 		return info, err
 	}
-	consistent := func(ctx context.Context, tx *sql.Tx) (err error) {
+	consistent := func(ctx context.Context, tx database.Queryer) (err error) {
 		info.Anomalies, err = checkConsistent(ctx, tx, info.Index)
 		return err
 	}
-	if err := runFileChecks(ctx, part, checkRowChecksums, consistent); err != nil {
-		return info, m.readError(explainError(m.store.path, err)) // what was copied is
+	if err := database.RunFileChecks(ctx, part, checkRowChecksums, consistent); err != nil {
+		return info, m.readError(database.Explain(m.store.Path, err)) // what was copied is
 	}
 	if err := addTrailer(ctx, part); err != nil {
 		return info, err
 	}
 	info.Size += trailerSize
-	if err := syncPath(part); err != nil {
+	if err := database.SyncPath(part); err != nil {
 		return info, err
 	}
 	if err := os.Rename(part, path); err != nil {
@@ -138,13 +132,13 @@ func (m *Machine) writeBackup(ctx context.Context, path string, madeAt time.Time
 	}
 	LogAnomalies(ctx, m.log, info.Anomalies)
 	m.log.InfoContext(ctx, "backup made", obs.Path(path), obs.Index(info.Index), obs.Took(time.Since(start)))
-	return info, syncPath(filepath.Dir(path))
+	return info, database.SyncPath(filepath.Dir(path))
 }
 
 // checkBackupSpace refuses a copy of the database that the disk cannot hold.
 func (m *Machine) checkBackupSpace(path string) error {
 	m.swapMu.RLock()
-	db := m.store.path
+	db := m.store.Path
 	m.swapMu.RUnlock()
 	info, err := os.Stat(db)
 	if err != nil {
@@ -177,38 +171,7 @@ func SpaceNeeded(size, reserve int64) int64 {
 }
 
 func convertToBackup(ctx context.Context, path string, madeAt time.Time, version string) error {
-	return execOnFile(ctx, path, sqlMakeBackup, int64(job.TimeOf(madeAt)), version)
-}
-
-// execOnFile runs statements on a file that nobody else has open, in one transaction.
-// Every statement gets the arguments that it names.
-func execOnFile(ctx context.Context, path, query string, args ...any) error {
-	return editFile(ctx, path, func(tx *sql.Tx) error {
-		_, err := tx.ExecContext(ctx, query, args...)
-		return err
-	})
-}
-
-// editFile changes a file that nobody else has open, in one transaction.
-func editFile(ctx context.Context, path string, change func(*sql.Tx) error) (err error) {
-	address, err := fileDSN(path, "rw", "journal_mode(DELETE)", "synchronous(FULL)")
-	if err != nil {
-		return err
-	}
-	db, err := sql.Open("sqlite", address)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, db.Close()) }()
-	db.SetMaxOpenConns(1)
-	tx, err := db.BeginTx(ctx, nil)
-	if err != nil {
-		return err
-	}
-	if err := change(tx); err != nil {
-		return errors.Join(err, tx.Rollback())
-	}
-	return tx.Commit()
+	return database.ExecOnFile(ctx, path, sqlMakeBackup, int64(job.TimeOf(madeAt)), version)
 }
 
 // CheckBackup reads all of a file, and returns what it says of itself when it is a
@@ -225,7 +188,7 @@ func CheckBackup(ctx context.Context, path string) (BackupInfo, error) {
 	if err != nil {
 		return info, err
 	}
-	if err := runFileChecks(ctx, path, checkRowChecksums); err != nil {
+	if err := database.RunFileChecks(ctx, path, checkRowChecksums); err != nil {
 		return info, errDamagedBackup(ctx, err)
 	}
 	return info, nil
@@ -235,7 +198,7 @@ func CheckBackup(ctx context.Context, path string) (BackupInfo, error) {
 func checkBackupHeader(path string) error {
 	f, err := os.Open(path)
 	if err != nil {
-		return job.Errorf(job.Invalid, "backup_unreadable", "the file %s cannot be read (%s)", path, pathErrorReason(err))
+		return job.Errorf(job.Invalid, "backup_unreadable", "the file %s cannot be read (%s)", path, database.PathErrorReason(err))
 	}
 	defer f.Close()
 	header := make([]byte, 72)
@@ -264,7 +227,7 @@ func errDamagedBackup(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	if isOpenError(err) {
+	if database.IsOpenError(err) {
 		return job.Errorf(job.Unavailable, "backup_unreadable", "the file cannot be opened (%v); check its permissions and the limit on open files, and try again", err)
 	}
 	return job.Errorf(job.Invalid, "backup_damaged", "the file is damaged (%v); give another backup", err)
@@ -273,14 +236,10 @@ func errDamagedBackup(ctx context.Context, err error) error {
 func readBackupInfo(ctx context.Context, path string) (info BackupInfo, err error) {
 	stat, err := os.Stat(path)
 	if err != nil {
-		return info, job.Errorf(job.Invalid, "backup_unreadable", "the file %s cannot be read (%s)", path, pathErrorReason(err))
+		return info, job.Errorf(job.Invalid, "backup_unreadable", "the file %s cannot be read (%s)", path, database.PathErrorReason(err))
 	}
 	info.Size = stat.Size()
-	address, err := fileDSN(path, "ro", "cache_size(-8000)")
-	if err != nil {
-		return info, err
-	}
-	db, err := sql.Open("sqlite", address+"&immutable=1")
+	db, err := database.OpenImmutable(path)
 	if err != nil {
 		return info, err
 	}
@@ -304,8 +263,10 @@ func readBackupInfo(ctx context.Context, path string) (info BackupInfo, err erro
 		return info, bad(errors.New(answer))
 	}
 	for _, check := range []func() (string, error){
-		func() (string, error) { return checkSchemaObjects(ctx, db, schema.Migrations(), sqlBackupTable) },
-		func() (string, error) { return checkInvariants(ctx, db, backupInvariants) },
+		func() (string, error) {
+			return database.CheckSchemaObjects(ctx, db, schema.Migrations(), sqlBackupTable)
+		},
+		func() (string, error) { return database.CheckInvariants(ctx, db, backupInvariants) },
 	} {
 		if detail, err := check(); err != nil || detail != "" {
 			return info, bad(cmp.Or(err, errors.New(detail)))
@@ -316,22 +277,6 @@ func readBackupInfo(ctx context.Context, path string) (info BackupInfo, err erro
 	}
 	info.CreatedAt, info.Index, info.Term = job.Time(at), uint64(index), uint64(term) //nolint:gosec // log indexes
 	return info, nil
-}
-
-// isBackup reports whether a received file is a backup; Install refuses what is
-// neither that nor a snapshot.
-func isBackup(ctx context.Context, path string) bool {
-	address, err := fileDSN(path, "ro")
-	if err != nil {
-		return false
-	}
-	db, err := sql.Open("sqlite", address+"&immutable=1")
-	if err != nil {
-		return false
-	}
-	defer db.Close()
-	var marked int
-	return db.QueryRowContext(ctx, sqlIsBackup).Scan(&marked) == nil && marked == 1
 }
 
 // backupToSnapshot turns a backup into a snapshot at the given log index, which becomes the base of all
@@ -354,7 +299,7 @@ func (m *Machine) backupToSnapshot(ctx context.Context, path string, at Snapshot
 	clusterSchema, longest := m.state.schema, m.state.activeSettings.LongestLease
 	m.applyMu.Unlock()
 	silent = max(silent, m.Settings().RestoreHoldRemaining(now))
-	err = editFile(ctx, path, func(tx *sql.Tx) error {
+	err = database.EditFile(ctx, path, func(tx *sql.Tx) error {
 		var foreign bool
 		if err := tx.QueryRowContext(ctx, "SELECT cluster_id <> ? FROM meta", cluster).Scan(&foreign); err != nil {
 			return err
@@ -376,7 +321,7 @@ func (m *Machine) backupToSnapshot(ctx context.Context, path string, at Snapshot
 		}))
 	})
 	if err != nil {
-		return fmt.Errorf("make a snapshot of the backup: %w", explainError(path, err))
+		return fmt.Errorf("make a snapshot of the backup: %w", database.Explain(path, err))
 	}
 	return nil
 }
@@ -385,7 +330,7 @@ func (m *Machine) backupToSnapshot(ctx context.Context, path string, at Snapshot
 // now; 0 when no agent has anything.
 func (m *Machine) longestActiveLease(ctx context.Context) (longest job.Duration, err error) {
 	lease := m.Settings().Settings().LongestLease
-	m.state.jobs.Each(func(_ job.ID, j *job.Job) { // SQLite may not know yet that an agent has them
+	m.state.tables.Jobs.Each(func(_ job.ID, j *job.Job) { // SQLite may not know yet that an agent has them
 		if j.State.Active() {
 			longest = max(longest, j.Lease, lease)
 		}
@@ -438,3 +383,10 @@ func editSettings(ctx context.Context, tx *sql.Tx, clusterSchema int, change fun
 	_, err = tx.ExecContext(ctx, "INSERT OR REPLACE INTO settings (name, doc) VALUES (?, ?)", record.SettingsKey, record.AppendChecksum(doc))
 	return err
 }
+
+// backupInvariants are what must be true of a backup besides. Its log index is that of the
+// last entry that it holds, and stays far from where numbers end.
+var backupInvariants = append(slices.Clone(database.Invariants), []database.Invariant{
+	{Violation: "it does not say once when it was made", Query: "SELECT count(*) <> 1 FROM backup"},
+	{Violation: "its log index or term is none", Query: "SELECT count(*) FROM backup WHERE applied_index NOT BETWEEN 0 AND 1 << 53 OR applied_term NOT BETWEEN 0 AND 1 << 31"},
+}...)

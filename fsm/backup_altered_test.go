@@ -11,6 +11,8 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/segment"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/tinylib/msgp/msgp"
@@ -25,7 +27,7 @@ func populatedHarness(t *testing.T, seed uint64) *harness {
 	a := newLogGenerator(seed, b)
 	a.generate(25)
 	b.flush()
-	b.completeJobs(minSegmentJobs)
+	b.completeJobs(segment.MinJobs)
 	for i := range 3 {
 		id := b.mustApply(keyedSubmit(fmt.Sprint("k", i), "h")).Job
 		b.mustApply(&command.SetQueue{Queue: b.job(id).Queue})
@@ -157,7 +159,7 @@ func useAltered(t *testing.T, path string, info BackupInfo) {
 	b.verify()
 	b.reopen()
 	b.verify()
-	if found, err := b.m.store.readOnlyView().inspect(t.Context(), b.index); err != nil || len(found.corrections) > 0 {
+	if found, err := newView(b.m.store).inspect(t.Context(), b.index); err != nil || len(found.corrections) > 0 {
 		t.Errorf("afterwards %+v, %v", found, err)
 	}
 }
@@ -315,12 +317,12 @@ func TestAlteredBackups_keys(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i := range tableSpecs {
-		for column := range strings.SplitSeq(tableSpecs[i].keyColumns, ", ") {
-			t.Run(tableSpecs[i].name+" "+column, func(t *testing.T) {
+	for i := range tables.Specs {
+		for column := range strings.SplitSeq(tables.Specs[i].KeyColumns, ", ") {
+			t.Run(tables.Specs[i].Name+" "+column, func(t *testing.T) {
 				changed := int64(0)
 				path := alteredBackup(t, content, func(db *sql.DB) {
-					result, err := db.ExecContext(t.Context(), fmt.Sprintf("UPDATE %s SET %s = CAST(%[2]s AS BLOB) WHERE typeof(%[2]s) = 'text'", tableSpecs[i].name, column))
+					result, err := db.ExecContext(t.Context(), fmt.Sprintf("UPDATE %s SET %s = CAST(%[2]s AS BLOB) WHERE typeof(%[2]s) = 'text'", tables.Specs[i].Name, column))
 					if err != nil {
 						t.Fatal(err)
 					}

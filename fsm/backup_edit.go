@@ -8,6 +8,7 @@ import (
 	"os"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 )
@@ -35,8 +36,8 @@ func editBackup(ctx context.Context, path string, change func(*sql.Tx) error) er
 	if err := os.Truncate(path, size); err != nil {
 		return err
 	}
-	if err := editFile(ctx, path, change); err != nil {
-		return explainError(path, err)
+	if err := database.EditFile(ctx, path, change); err != nil {
+		return database.Explain(path, err)
 	}
 	return addTrailer(ctx, path)
 }
@@ -75,7 +76,7 @@ func activeSchedules(ctx context.Context, tx *sql.Tx) (list []*job.Schedule, err
 	}
 	defer func() { err = errors.Join(err, rows.Close()) }()
 	for rows.Next() {
-		doc, err := resultRow{rows}.scanDoc()
+		doc, err := database.Row{rows}.ScanDoc()
 		if err != nil {
 			return nil, err
 		}

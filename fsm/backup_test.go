@@ -12,6 +12,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/disk"
 )
@@ -30,7 +31,7 @@ func (b *harness) logicalRows() (all []string) {
 	b.t.Helper()
 	b.flush()
 	for _, query := range replicatedRowQueries(b.m.SchemaVersion())[2:] { // neither meta nor the feed
-		err := b.m.store.eachRow(b.t.Context(), query, func(r resultRow) error {
+		err := b.m.store.EachRow(b.t.Context(), query, func(r database.Row) error {
 			cols, err := r.Columns()
 			if err != nil {
 				return err
@@ -234,7 +235,7 @@ func TestBackupRejectsBadInput(t *testing.T) {
 		var told []error
 		b := setup(t, Config{Dir: dir, OnDamage: func(err error) { told = append(told, err) }})
 		to := t.TempDir()
-		if _, err := b.m.Backup(t.Context(), filepath.Join(to, "b"), time.Now(), ""); !IsDatabaseLost(err) {
+		if _, err := b.m.Backup(t.Context(), filepath.Join(to, "b"), time.Now(), ""); !database.IsLost(err) {
 			t.Errorf("it says %v", err)
 		}
 		if len(told) != 1 {

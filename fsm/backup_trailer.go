@@ -10,6 +10,7 @@ import (
 	"os"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/internal/ctxio"
 )
 
@@ -47,12 +48,12 @@ func encodeTrailer(n int64, sum []byte) []byte {
 func checkTrailer(ctx context.Context, path string) (size int64, err error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return 0, job.Errorf(job.Invalid, "backup_unreadable", "the file %s cannot be read (%s)", path, pathErrorReason(err))
+		return 0, job.Errorf(job.Invalid, "backup_unreadable", "the file %s cannot be read (%s)", path, database.PathErrorReason(err))
 	}
 	defer f.Close()
 	info, err := f.Stat()
 	if err != nil {
-		return 0, job.Errorf(job.Invalid, "backup_unreadable", "the file %s cannot be read (%s)", path, pathErrorReason(err))
+		return 0, job.Errorf(job.Invalid, "backup_unreadable", "the file %s cannot be read (%s)", path, database.PathErrorReason(err))
 	}
 	size = info.Size() - trailerSize
 	have := make([]byte, trailerSize)

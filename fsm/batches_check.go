@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 )
@@ -18,11 +19,11 @@ func (c *consistencyChecker) checkBatches(ctx context.Context, s *dbView) error 
 		return nil
 	}
 	unfinished := make(map[job.ID]int64)
-	err := s.each(ctx, "SELECT id, namespace, state, coalesce(parent, 0), doc FROM batches ORDER BY id", func(r resultRow) error {
+	err := s.each(ctx, "SELECT id, namespace, state, coalesce(parent, 0), doc FROM batches ORDER BY id", func(r database.Row) error {
 		var id, parent job.ID
 		var namespace string
 		var state job.BatchState
-		doc, err := r.scanDoc(&id, &namespace, &state, &parent)
+		doc, err := r.ScanDoc(&id, &namespace, &state, &parent)
 		if err != nil {
 			return err
 		}

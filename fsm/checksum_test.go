@@ -8,6 +8,8 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/internal/segment"
 	"github.com/orrery-io/orrery/fsm/schema"
 )
 
@@ -37,13 +39,13 @@ func TestRowChecksums(t *testing.T) {
 		flipBit(t, statePath(dir), "jobs")
 		var told []error
 		b := setup(t, Config{Dir: dir, OnDamage: func(err error) { told = append(told, err) }})
-		if _, err := b.m.Job(t.Context(), 1); !IsDatabaseLost(err) {
+		if _, err := b.m.Job(t.Context(), 1); !database.IsLost(err) {
 			t.Errorf("reading the job says %v", err)
 		}
-		if _, _, err := b.m.Jobs(t.Context(), JobFilter{}, 0, 10); !IsDatabaseLost(err) {
+		if _, _, err := b.m.Jobs(t.Context(), JobFilter{}, 0, 10); !database.IsLost(err) {
 			t.Errorf("listing jobs says %v", err)
 		}
-		if len(told) != 2 || !IsDatabaseLost(told[0]) {
+		if len(told) != 2 || !database.IsLost(told[0]) {
 			t.Errorf("told of %v", told)
 		}
 	})
@@ -54,10 +56,10 @@ func TestRowChecksums(t *testing.T) {
 		b.flush()
 		// Whoever opens the database now looks for jobs that are pending in an index without them.
 		execFile(t, statePath(b.m.cfg.Dir), `PRAGMA writable_schema = on; UPDATE sqlite_schema SET sql = 'CREATE INDEX jobs_due ON jobs (ready_at) WHERE state = 2' WHERE name = 'jobs_due'`)
-		if _, err := b.m.Hash(t.Context(), b.mustApply(&command.Verify{}).Index); !IsDatabaseLost(err) {
+		if _, err := b.m.Hash(t.Context(), b.mustApply(&command.Verify{}).Index); !database.IsLost(err) {
 			t.Errorf("the hash says %v", err)
 		}
-		if len(told) != 1 || !IsDatabaseLost(told[0]) {
+		if len(told) != 1 || !database.IsLost(told[0]) {
 			t.Errorf("told of %v", told)
 		}
 	})
@@ -67,27 +69,27 @@ func TestRowChecksums(t *testing.T) {
 		var told []error
 		b := setup(t, Config{Dir: dir, OnDamage: func(err error) { told = append(told, err) }})
 		b.index, _ = b.m.Applied()
-		if _, err := b.m.Hash(t.Context(), b.mustApply(&command.Verify{}).Index); !IsDatabaseLost(err) {
+		if _, err := b.m.Hash(t.Context(), b.mustApply(&command.Verify{}).Index); !database.IsLost(err) {
 			t.Errorf("the hash says %v", err)
 		}
-		if len(told) != 1 || !IsDatabaseLost(told[0]) {
+		if len(told) != 1 || !database.IsLost(told[0]) {
 			t.Errorf("told of %v", told)
 		}
 	})
 	t.Run("and one in a segment", func(t *testing.T) {
 		b := setup(t, Config{})
 		b.mustApply(&command.Migrate{To: schema.Newest})
-		id := b.completeJobs(minSegmentJobs)[3]
+		id := b.completeJobs(segment.MinJobs)[3]
 		b.close()
 		flipBit(t, statePath(b.cfg.Dir), "segments")
 		b.open()
-		if _, err := b.m.Job(t.Context(), id); !IsDatabaseLost(err) {
+		if _, err := b.m.Job(t.Context(), id); !database.IsLost(err) {
 			t.Errorf("reading the job says %v", err)
 		}
-		if _, _, err := b.m.Jobs(t.Context(), JobFilter{}, 0, 10); !IsDatabaseLost(err) {
+		if _, _, err := b.m.Jobs(t.Context(), JobFilter{}, 0, 10); !database.IsLost(err) {
 			t.Errorf("listing jobs says %v", err)
 		}
-		if _, err := b.m.Hash(t.Context(), b.mustApply(&command.Verify{}).Index); !IsDatabaseLost(err) {
+		if _, err := b.m.Hash(t.Context(), b.mustApply(&command.Verify{}).Index); !database.IsLost(err) {
 			t.Errorf("the hash says %v", err)
 		}
 	})
@@ -96,7 +98,7 @@ func TestRowChecksums(t *testing.T) {
 		flipBit(t, statePath(dir), "feed")
 		b := setup(t, Config{Dir: dir})
 		s := b.m.Subscribe(job.EventID{})
-		if _, err := s.Next(t.Context()); !IsDatabaseLost(err) {
+		if _, err := s.Next(t.Context()); !database.IsLost(err) {
 			t.Errorf("the feed says %v", err)
 		}
 	})
@@ -107,7 +109,7 @@ func TestRowChecksums(t *testing.T) {
 		if err == nil {
 			_ = m.Close()
 		}
-		if !IsDatabaseLost(err) {
+		if !database.IsLost(err) {
 			t.Errorf("opening says %v", err)
 		}
 	})
@@ -127,7 +129,7 @@ func TestRaftConfigurationChecksum(t *testing.T) {
 			execFile(t, statePath(b.cfg.Dir), "UPDATE meta SET "+column+" = x'736572766572730a0a0a0a'")
 			_, err := Open(t.Context(), b.cfg)
 			wantCode(t, err, "database_damaged")
-			if !IsDatabaseLost(err) {
+			if !database.IsLost(err) {
 				t.Error("it is not taken for lost")
 			}
 		})
@@ -147,7 +149,7 @@ func TestGenerationsAreKeptUntilOneOpens(t *testing.T) {
 		t.Fatal(err)
 	}
 	writeFile(t, statePath(dir), "this is no database, and too short for one")
-	if _, err := Open(t.Context(), Config{Dir: dir}); !IsDatabaseLost(err) {
+	if _, err := Open(t.Context(), Config{Dir: dir}); !database.IsLost(err) {
 		t.Fatalf("it says %v", err)
 	}
 	if _, err := os.Stat(other); err != nil {

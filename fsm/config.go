@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/orrery-io/orrery/fsm/internal/requestlog"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/atomicfs"
 	"github.com/prometheus/client_golang/prometheus"
@@ -73,7 +74,7 @@ func (c *Config) normalize() {
 	c.RingBytes = cmp.Or(c.RingBytes, 32<<20)
 	c.ResidentBytes = cmp.Or(c.ResidentBytes, 1<<30)
 	c.TriggerBytes = cmp.Or(c.TriggerBytes, 64<<20)
-	c.requestBytes = cmp.Or(c.requestBytes, maxRequestBytes)
+	c.requestBytes = cmp.Or(c.requestBytes, requestlog.MaxBytes)
 	if c.migrations == nil {
 		c.migrations = schema.Migrations()
 	}

@@ -11,7 +11,10 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // consistencyChecker compares the rows of a database with one another: what one table says of another
@@ -116,20 +119,20 @@ func (c *consistencyChecker) run(ctx context.Context, s *dbView) error {
 // checkKeyTypes refuses rows whose key should be a text and is none. SQLite takes it for another
 // one, and Go for the same: such a row could neither be replaced nor deleted.
 func (s *dbView) checkKeyTypes(ctx context.Context) error {
-	for i := range tableSpecs {
-		k := &tableSpecs[i]
-		if k.sinceVersion > s.version {
+	for i := range tables.Specs {
+		k := &tables.Specs[i]
+		if k.SinceVersion > s.version {
 			continue
 		}
-		for column := range strings.SplitSeq(k.keyColumns, ", ") {
+		for column := range strings.SplitSeq(k.KeyColumns, ", ") {
 			query := fmt.Sprintf(`SELECT count(*) FROM pragma_table_info('%s') AS c WHERE c.name = '%s' AND c.type = 'TEXT'
-				AND EXISTS (SELECT 1 FROM %[1]s WHERE typeof(%[2]s) <> 'text')`, k.name, column)
+				AND EXISTS (SELECT 1 FROM %[1]s WHERE typeof(%[2]s) <> 'text')`, k.Name, column)
 			var wrong int
 			if err := s.QueryRowContext(ctx, query).Scan(&wrong); err != nil {
 				return err
 			}
 			if wrong > 0 {
-				return fmt.Errorf("%s has a row whose %s is no text", k.name, column)
+				return fmt.Errorf("%s has a row whose %s is no text", k.Name, column)
 			}
 		}
 	}
@@ -193,7 +196,7 @@ func (c *consistencyChecker) checkJobs(ctx context.Context, s *dbView) error {
 		c.tallyRelations(j)
 		for i := range j.Attempts {
 			if j.Attempts[i].HasLog {
-				addToHash(&c.logHeads, record.AttemptKey{j.ID, j.Attempts[i].Fence})
+				addToHash(&c.logHeads, record.AttemptKey{Job: j.ID, Fence: j.Attempts[i].Fence})
 			}
 		}
 		// A schedule that was deleted and made anew does not count the jobs of the one before.
@@ -254,7 +257,7 @@ func (c *consistencyChecker) checkQueues(ctx context.Context, s *dbView) error {
 }
 
 func (c *consistencyChecker) checkIdempotencyKeys(ctx context.Context, s *dbView) error {
-	return s.each(ctx, "SELECT key, job, hash FROM keys", func(r resultRow) error {
+	return s.each(ctx, "SELECT key, job, hash FROM keys", func(r database.Row) error {
 		var key any // text, which a string could be read from a number as well
 		var row record.KeyRow
 		if err := r.Scan(&key, &row.Job, &row.Hash); err != nil {
@@ -270,9 +273,9 @@ func (c *consistencyChecker) checkIdempotencyKeys(ctx context.Context, s *dbView
 }
 
 func (c *consistencyChecker) checkLogHeads(ctx context.Context, s *dbView) error {
-	return s.each(ctx, "SELECT job, fence, doc FROM log_heads", func(r resultRow) error {
+	return s.each(ctx, "SELECT job, fence, doc FROM log_heads", func(r database.Row) error {
 		var k record.AttemptKey
-		doc, err := r.scanDoc(&k.Job, &k.Fence)
+		doc, err := r.ScanDoc(&k.Job, &k.Fence)
 		if err != nil {
 			return err
 		}
@@ -315,9 +318,9 @@ func (c *consistencyChecker) checkLogHead(h *record.LogHead, fence job.Fence) bo
 }
 
 func (c *consistencyChecker) checkLogChunks(ctx context.Context, s *dbView) error {
-	return s.each(ctx, "SELECT id, doc FROM log_chunks", func(r resultRow) error {
+	return s.each(ctx, "SELECT id, doc FROM log_chunks", func(r database.Row) error {
 		var id int64
-		doc, err := r.scanDoc(&id)
+		doc, err := r.ScanDoc(&id)
 		if err != nil {
 			return err
 		}
@@ -345,9 +348,9 @@ func (c *consistencyChecker) checkLogChunks(ctx context.Context, s *dbView) erro
 
 // eachNamedDoc calls f for the rows of a table whose key is a text, and its document.
 func eachNamedDoc[T any, P record.Document[T]](ctx context.Context, s *dbView, query string, f func(job.Key, *T) error) error {
-	return s.each(ctx, query, func(r resultRow) error {
+	return s.each(ctx, query, func(r database.Row) error {
 		var key job.Key
-		doc, err := r.scanDoc(&key)
+		doc, err := r.ScanDoc(&key)
 		if err != nil {
 			return err
 		}
@@ -356,5 +359,15 @@ func eachNamedDoc[T any, P record.Document[T]](ctx context.Context, s *dbView, q
 			return err
 		}
 		return f(key, x)
+	})
+}
+
+// checkNoStagedJobs refuses a backup with young jobs: none is made with them.
+func (s *dbView) checkNoStagedJobs(ctx context.Context) error {
+	if s.version < schema.StagedJobs {
+		return nil
+	}
+	return s.each(ctx, "SELECT id FROM young", func(database.Row) error {
+		return errors.New("it has jobs outside of their table")
 	})
 }

@@ -3,11 +3,11 @@ package fsm
 import (
 	"bufio"
 	"context"
-	"database/sql"
 	"errors"
 	"io"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
 	"modernc.org/sqlite"
 )
 
@@ -18,21 +18,21 @@ const CodeInconsistent = "database_inconsistent"
 
 // dbView are the rows of a database that doesn't change, or of a read transaction.
 type dbView struct {
-	queryer
+	database.Queryer
 	version int // of the schema
 }
 
-// readOnlyView is for a store to which nothing is written.
-func (s *store) readOnlyView() *dbView { return &dbView{s.listPool, s.version} }
+// newView returns a view of a database that nothing writes to.
+func newView(db *database.DB) *dbView { return &dbView{db.ListPool, db.Version()} }
 
 // each calls f for every row of a query.
-func (s *dbView) each(ctx context.Context, query string, f func(resultRow) error) error {
-	return selectRows(ctx, s, query, nil, func(r resultRow) (bool, error) { return true, f(r) })
+func (s *dbView) each(ctx context.Context, query string, f func(database.Row) error) error {
+	return database.ForEachRow(ctx, s, query, f)
 }
 
 // checkConsistent is contents.inspect for a node's own rows, whose seals have been checked.
-func checkConsistent(ctx context.Context, q queryer, index uint64) (job.AnomalyReport, error) {
-	s := &dbView{queryer: q}
+func checkConsistent(ctx context.Context, q database.Queryer, index uint64) (job.AnomalyReport, error) {
+	s := &dbView{Queryer: q}
 	if err := q.QueryRowContext(ctx, "PRAGMA user_version").Scan(&s.version); err != nil {
 		return job.AnomalyReport{}, err
 	}
@@ -47,32 +47,8 @@ func checkConsistent(ctx context.Context, q queryer, index uint64) (job.AnomalyR
 		WithHint("check the disk and keep the data directory; `orrery cluster verify` shows whether another node has an intact copy")
 }
 
-// runFileChecks runs checks on a file that nobody changes, up to the first that fails.
-func runFileChecks(ctx context.Context, path string, checks ...func(context.Context, *sql.Tx) error) error {
-	address, err := fileDSN(path, "ro", "cache_size(-8000)")
-	if err != nil {
-		return err
-	}
-	db, err := sql.Open("sqlite", address+"&immutable=1")
-	if err != nil {
-		return err
-	}
-	defer db.Close()
-	tx, err := db.BeginTx(ctx, nil)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = tx.Rollback() }()
-	for _, check := range checks {
-		if err := check(ctx, tx); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // checkRowChecksums reads all rows.
-func checkRowChecksums(ctx context.Context, tx *sql.Tx) error {
+func checkRowChecksums(ctx context.Context, tx database.Queryer) error {
 	h := &rowHasher{w: bufio.NewWriter(io.Discard)}
 	return h.hashAll(ctx, tx)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/segment"
 )
 
 // TestInconsistentDatabaseIsReported: what has no checksum, and would make a restore refuse, is found by a verification and
@@ -25,10 +26,10 @@ func TestInconsistentDatabaseIsReported(t *testing.T) {
 		t.Run(change, func(t *testing.T) {
 			b := setupNewest(t)
 			b.m.cfg.OnDamage = func(err error) { t.Errorf("the node would give up its database: %v", err) }
-			b.completeJobs(minSegmentJobs)
+			b.completeJobs(segment.MinJobs)
 			b.mustApply(keyedSubmit("k", "h"))
 			b.verify()
-			db, err := sql.Open("sqlite", b.m.store.path)
+			db, err := sql.Open("sqlite", b.m.store.Path)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -70,10 +70,10 @@ func (a *entryApplier) startRecovered() {
 	if a.schema < schema.Settings {
 		return
 	}
-	next := new(*a.settingsRow())
+	next := new(*a.tables.SettingsRow())
 	next.RestoreIndex = a.index
 	// Agents may still run attempts that only the lost nodes knew about.
 	next.RestoredAt, next.RestoreHold = a.leaderClock, max(a.activeSettings.LongestLease, next.RestoreHoldRemaining(a.leaderClock))
-	a.settings.Put(record.SettingsKey, next)
+	a.tables.Settings.Put(record.SettingsKey, next)
 	a.activeSettings = next.Settings()
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -105,10 +106,10 @@ func (m *Machine) groupsFromCounters(f *JobFilter, g *deadLetterGrouper) bool {
 	m.applyMu.Lock() // both kinds of counters between the same two entries
 	defer m.applyMu.Unlock()
 	ungrouped := int64(0)
-	for _, q := range m.state.queues.byKey {
-		ungrouped += q.counts[job.Failed].Load() + q.counts[job.TimedOut].Load()
-	}
-	m.state.errorGroups.Each(func(_ job.Key, x *record.ErrorGroup) {
+	m.state.tables.Queues.EachCount(func(_ job.Key, counts *[10]atomic.Int64) {
+		ungrouped += counts[job.Failed].Load() + counts[job.TimedOut].Load()
+	})
+	m.state.tables.ErrorGroups.Each(func(_ job.Key, x *record.ErrorGroup) {
 		ungrouped -= x.Count
 		if x.Namespace == f.Namespace && matchesAny(f.Queues, x.Queue) && matchesAny(f.Types, x.Type) &&
 			matchesAny(f.ErrorKinds, x.Kind) && (f.ErrorGroup == "" || f.ErrorGroup == x.ID) {

@@ -3,12 +3,10 @@ package fsm
 import (
 	"context"
 	"database/sql"
-	"encoding/binary"
 	"slices"
 	"sort"
 	"sync"
 
-	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 )
 
@@ -51,39 +49,6 @@ func (m *Machine) Digest(index uint64) Digest {
 		return Digest{}
 	}
 	return h.digests[n-1]
-}
-
-// writeDigest stores the digest in the transaction of the rows that it describes.
-func (s *store) writeDigest(d Digest) error {
-	if d.Index == 0 {
-		return nil
-	}
-	if s.stmts.putDigest == nil { // older schemas do not have the column
-		err := s.stmts.prepareAll(context.Background(), s.raw, []statementSpec{{&s.stmts.putDigest, "UPDATE meta SET digest = ?"}})
-		if err != nil {
-			return err
-		}
-	}
-	doc, err := binary.Append(nil, binary.BigEndian, d)
-	if err != nil {
-		return err
-	}
-	return s.stmts.putDigest.exec(record.AppendChecksum(doc))
-}
-
-func (s *store) loadDigest(ctx context.Context) (d Digest, err error) {
-	if s.version < schema.Digest {
-		return d, nil
-	}
-	var doc []byte
-	if err := s.lookupPool.QueryRowContext(ctx, "SELECT digest FROM meta").Scan(&doc); err != nil || doc == nil {
-		return d, err
-	}
-	if doc, err = record.VerifyChecksum(doc); err != nil {
-		return d, err
-	}
-	_, err = binary.Decode(doc, binary.BigEndian, &d)
-	return d, err
 }
 
 // clearDigest removes the digest from a backup that is being restored. Its position may belong to

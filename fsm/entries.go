@@ -84,7 +84,7 @@ func (m *Machine) applyLocked(e *Entry, a *entryApplier, items []command.Item) (
 	if err != nil {
 		return nil, 0, err
 	}
-	if err := m.state.requests.finishEntry(e.Index, a.now); err != nil {
+	if err := m.state.requests.FinishEntry(e.Index, a.now); err != nil {
 		return nil, 0, err
 	}
 	m.state.lastTime = a.now

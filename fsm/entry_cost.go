@@ -2,8 +2,6 @@ package fsm
 
 import (
 	"context"
-	"database/sql"
-	"errors"
 	"math"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -62,19 +60,19 @@ func (m *Machine) addOneJobCost(w *EntryCost, id job.ID) {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
 	w.Own += m.batchCostShare(id)
-	if m.state.jobs.Stats.LargestRow() <= largeRowBytes {
+	if m.state.tables.Jobs.Stats.LargestRow() <= largeRowBytes {
 		return
 	}
-	n := m.rowSize(id)
+	n := m.state.tables.Jobs.RowSize(id)
 	w.Own += n
-	j, _ := m.state.jobs.Peek(id)
+	j, _ := m.state.tables.Jobs.Peek(id)
 	if j == nil && n <= largeRowBytes {
-		j, _ = m.state.jobs.Get(context.Background(), id) // apply reports a read error
+		j, _ = m.state.tables.Jobs.Get(context.Background(), id) // apply reports a read error
 	}
 	if j != nil {
 		for _, other := range j.WaitingFor {
 			if w.markCounted(other) {
-				w.Related += m.rowSize(other)
+				w.Related += m.state.tables.Jobs.RowSize(other)
 			}
 		}
 	}
@@ -82,33 +80,21 @@ func (m *Machine) addOneJobCost(w *EntryCost, id job.ID) {
 
 // batchCostShare returns a job's share of the batches that may end with it, and of their callbacks.
 func (m *Machine) batchCostShare(id job.ID) (n int) {
-	if m.state.batches.callbackBytes.Load() <= callbackCostThreshold {
+	if m.state.tables.Batches.CallbackBytes.Load() <= callbackCostThreshold {
 		return 0
 	}
-	j, _ := m.state.jobs.Peek(id)
+	j, _ := m.state.tables.Jobs.Peek(id)
 	if j == nil {
 		return 0
 	}
 	for batch, share := j.Batch, int64(1); batch != 0; {
-		b, err := m.state.batches.Get(context.Background(), batch)
+		b, err := m.state.tables.Batches.Get(context.Background(), batch)
 		if err != nil || b == nil {
 			break
 		}
 		share = min(share*max(b.Unfinished(), 1), math.MaxInt32)
 		n += 2 * record.BatchSize(b) / int(share)
 		batch = b.Parent
-	}
-	return n
-}
-
-func (m *Machine) rowSize(id job.ID) int {
-	if n, ok := m.state.jobs.SizeOf(id); ok {
-		return n
-	}
-	var n int
-	err := m.store.lookups.size.QueryRowContext(context.Background(), int64(id)).Scan(&n)
-	if err != nil && !errors.Is(err, sql.ErrNoRows) {
-		return 0 // whoever reads the row meets the same
 	}
 	return n
 }
@@ -220,13 +206,13 @@ func (m *Machine) addRelatedCost(w *EntryCost, namespace string, c *command.Subm
 	defer m.swapMu.RUnlock()
 	ids := record.Prerequisites(s, 0, c.CompletedDeps)
 	if joins {
-		if row, err := m.state.keys.Get(context.Background(), job.KeyOf(namespace, record.DedupKey(s))); err == nil && row != nil {
+		if row, err := m.state.tables.Keys.Get(context.Background(), job.KeyOf(namespace, record.DedupKey(s))); err == nil && row != nil {
 			ids = append(ids, row.Job)
 		}
 	}
 	for _, id := range ids {
 		if w.markCounted(id) {
-			w.Related += m.rowSize(id)
+			w.Related += m.state.tables.Jobs.RowSize(id)
 		}
 	}
 }
@@ -246,6 +232,6 @@ func dependencyCount(s *job.Spec) int {
 func (m *Machine) runCost(id job.ID) int {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
-	n, _ := m.state.runs.SizeOf(id)
+	n, _ := m.state.tables.Runs.SizeOf(id)
 	return n
 }

@@ -2,11 +2,14 @@ package fsm
 
 import (
 	"context"
+	"database/sql/driver"
 	"fmt"
 	"math"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
@@ -14,6 +17,8 @@ const (
 	sqlReadFeed = "SELECT idx, doc FROM feed WHERE idx >= ? AND idx <= ? ORDER BY idx"
 	sqlFeedSize = "SELECT idx, length(doc) FROM feed ORDER BY idx LIMIT 10000"
 	sqlFeedHas  = "SELECT idx FROM feed WHERE idx <= ? LIMIT 1"
+	sqlPutFeed  = "INSERT INTO feed (idx, doc) VALUES (?, ?)"
+	sqlTrimFeed = "DELETE FROM feed WHERE idx <= ?"
 	sqlFeedSum  = "SELECT coalesce(sum(length(doc)), 0) FROM feed WHERE idx <= ?"
 )
 
@@ -30,7 +35,7 @@ func (m *Machine) storedEvents(ctx context.Context, cursor job.EventID, last uin
 
 // storesEventsThrough reports whether SQLite has events of an entry up to index.
 func (m *Machine) storesEventsThrough(ctx context.Context, index uint64) (found bool, err error) {
-	err = m.queryRows(ctx, sqlFeedHas, []any{int64(index)}, func(resultRow) (bool, error) { //nolint:gosec // a log index
+	err = m.queryRows(ctx, sqlFeedHas, []any{int64(index)}, func(database.Row) (bool, error) { //nolint:gosec // a log index
 		found = true
 		return false, nil
 	})
@@ -39,9 +44,9 @@ func (m *Machine) storesEventsThrough(ctx context.Context, index uint64) (found 
 
 // eachStoredFeedEntry reads the stored batches of a range of entries, until f returns false.
 func (m *Machine) eachStoredFeedEntry(ctx context.Context, first, last uint64, f func(*feedEntry) bool) error {
-	return m.queryRows(ctx, sqlReadFeed, []any{int64(first), int64(min(last, 1<<63-1))}, func(r resultRow) (bool, error) { //nolint:gosec // log indexes
+	return m.queryRows(ctx, sqlReadFeed, []any{int64(first), int64(min(last, 1<<63-1))}, func(r database.Row) (bool, error) { //nolint:gosec // log indexes
 		var index int64
-		doc, err := r.scanDoc(&index)
+		doc, err := r.ScanDoc(&index)
 		if err != nil {
 			return false, err
 		}
@@ -108,7 +113,7 @@ func (m *Machine) feedTrimPoint(limit int64) (through uint64) {
 		return 0
 	}
 	over += limit / 16 // so that it is not needed again at once
-	err := m.queryRows(context.Background(), sqlFeedSize, nil, func(r resultRow) (bool, error) {
+	err := m.queryRows(context.Background(), sqlFeedSize, nil, func(r database.Row) (bool, error) {
 		var index, n int64
 		if err := r.Scan(&index, &n); err != nil {
 			return false, err
@@ -131,10 +136,39 @@ func (m *Machine) TriggerCursor() uint64 {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
 	seen := uint64(math.MaxUint64)
-	m.state.workflows.Each(func(_ job.Key, w *job.Workflow) {
+	m.state.tables.Workflows.Each(func(_ job.Key, w *job.Workflow) {
 		if w.HasTriggers {
 			seen = min(seen, w.TriggerIndex)
 		}
 	})
 	return seen
+}
+
+// writeFeed stores entries and deletes the events up to the log index trimmed. It returns the new
+// size of the stored feed. restoreIndex is the log index of the last restore or recovery.
+func (m *Machine) writeFeed(tx *database.Tx, entries []*feedEntry, trimmed, restoreIndex uint64) (size int64, err error) {
+	size = m.feedSize.Load()
+	var doc []byte
+	for _, x := range entries {
+		doc = record.AppendChecksum(appendFeedEntry(doc[:0], x))
+		size += int64(len(doc))
+		if err := tx.Exec(sqlPutFeed, int64(x.index), doc); err != nil { //nolint:gosec // a log index
+			return 0, err
+		}
+	}
+	// A recovery hides the stored events but keeps them until the next trim: see SubscribeStored.
+	if trimmed <= max(m.feedDeleted, restoreIndex) {
+		return size, nil
+	}
+	through := int64(trimmed) //nolint:gosec // a log index
+	err = tx.Query(sqlFeedSum, []int64{through}, func(row []driver.Value) error {
+		n, _ := row[0].(int64)
+		size -= n
+		return nil
+	})
+	if err != nil {
+		return 0, err
+	}
+	m.feedDeleted = trimmed
+	return size, tx.Exec(sqlTrimFeed, through)
 }

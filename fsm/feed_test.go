@@ -193,7 +193,7 @@ func TestFeed(t *testing.T) {
 			t.Errorf("%d bytes are left", n)
 		}
 		var sum int64
-		if err := b.m.store.listPool.QueryRowContext(t.Context(), "SELECT sum(length(doc)) FROM feed").Scan(&sum); err != nil || sum != b.m.Stats().FeedBytes {
+		if err := b.m.store.ListPool.QueryRowContext(t.Context(), "SELECT sum(length(doc)) FROM feed").Scan(&sum); err != nil || sum != b.m.Stats().FeedBytes {
 			t.Errorf("the size is kept as %d, and is %d, %v", b.m.Stats().FeedBytes, sum, err)
 		}
 		if _, ok := b.m.FeedTrimIndex(math.MaxUint64); ok {

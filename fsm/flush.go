@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/obs"
 )
@@ -27,24 +29,12 @@ type flushBatch struct {
 	migrateTo     int
 	hasStagedJobs bool // some jobs have no row yet
 
-	tables   []stateTable // with the rows that they have taken
-	feed     []*feedEntry
-	requests []requestRow
-	// Rows of requests up to drop are deleted if dropRequests is set.
-	expiredRequestRow int64
-	dropRequests      bool
-
-	buf []byte // buffer
+	rows int // how many are written
+	feed []*feedEntry
 }
 
-// rowCount is how many rows are written.
-func (f *flushBatch) rowCount() int {
-	n := len(f.feed) + len(f.requests)
-	for _, k := range f.tables {
-		n += k.takenCount()
-	}
-	return n
-}
+// maxRowsForCompaction is the size from which a flush has no time to compact segments.
+const maxRowsForCompaction = 4096
 
 // flushOptions says what a flush is for, beyond writing what is dirty.
 type flushOptions struct {
@@ -150,7 +140,7 @@ func (m *Machine) flushLocked(why flushOptions) error {
 	if !m.collectDirty(f, why) {
 		return nil
 	}
-	m.busy.Store(float64(f.rowCount()) > busyRowsPerSecond*start.Sub(m.lastFlush).Seconds())
+	m.busy.Store(float64(f.rows) > busyRowsPerSecond*start.Sub(m.lastFlush).Seconds())
 	m.lastFlush = start
 	m.writing.Store(true)
 	if f.migrateTo != 0 { // readers ask for the columns that there are
@@ -158,16 +148,21 @@ func (m *Machine) flushLocked(why flushOptions) error {
 		defer m.swapMu.Unlock()
 	}
 	var feedBytes int64
-	err := m.store.conn.Raw(func(any) (err error) {
-		if err := m.store.paceCheckpoints(m.busy.Load()); err != nil {
+	err := m.store.Write(database.WriteOptions{Sync: why.sync, Busy: m.busy.Load(), MigrateTo: f.migrateTo}, func(tx *database.Tx) (err error) {
+		if err := m.state.tables.Write(tx, f.rows < maxRowsForCompaction); err != nil {
 			return err
 		}
-		feedBytes, err = m.store.writeFlush(f, m.feedSize.Load(), why.sync, m.cfg.migrations)
-		return err
+		if feedBytes, err = m.writeFeed(tx, f.feed, f.feedTrimmed, f.base); err != nil {
+			return err
+		}
+		if err := m.state.requests.Write(tx); err != nil {
+			return err
+		}
+		return f.writeMeta(tx, feedBytes)
 	})
 	m.writing.Store(false)
 	if err != nil {
-		err = fmt.Errorf("flush up to log index %d: %w", f.index, explainError(m.store.path, err))
+		err = fmt.Errorf("flush up to log index %d: %w", f.index, err)
 		m.fail(err)
 		m.log.Error("the database can't be written; this node stops", obs.Err(err))
 		return err
@@ -176,8 +171,8 @@ func (m *Machine) flushLocked(why flushOptions) error {
 		m.schema.Store(int64(f.migrateTo))
 	}
 	m.finishFlush(f, feedBytes, why)
-	m.metrics.observeFlush(f.rowCount(), time.Since(start))
-	f.release()
+	m.metrics.observeFlush(f.rows, time.Since(start))
+	clear(f.feed)
 	return nil
 }
 
@@ -195,7 +190,7 @@ func (m *Machine) collectDirty(f *flushBatch, why flushOptions) bool {
 		}
 		m.adoptConfiguration(m.marker)
 	}
-	if s.index == m.stored.Load() && s.pendingMigration == 0 && !why.force && !s.jobs.hasStaged {
+	if s.index == m.stored.Load() && s.pendingMigration == 0 && !why.force && !s.tables.Jobs.HasStaged() {
 		return false
 	}
 	select {
@@ -208,17 +203,12 @@ func (m *Machine) collectDirty(f *flushBatch, why flushOptions) bool {
 	f.conf, f.digest, f.base = s.raftConfig, s.digest, s.activeSettings.RestoreIndex
 	f.marker, f.migrateTo = why.marker, s.pendingMigration
 	s.pendingMigration = 0
-	f.tables = s.tables
-	s.jobs.writeAllRows = why.allRows || !m.busy.Load() || s.schema < schema.StagedJobs
-	for _, k := range f.tables {
-		k.takeDirty()
-	}
-	f.hasStagedJobs = s.jobs.hasStaged
-	s.jobs.lastFlushedID = s.lastID
 	f.feed, s.unflushedFeed, s.unflushedFeedBytes = s.unflushedFeed, f.feed[:0], 0
-	f.requests, s.requests.pending = s.requests.pending, f.requests[:0]
-	f.expiredRequestRow, f.dropRequests = s.requests.expiredThrough, s.requests.expiredThrough != s.requests.deletedThrough
-	s.requests.deletedThrough = f.expiredRequestRow
+	f.rows = len(f.feed) + s.requests.TakeDirty() + s.tables.TakeDirty(tables.Flush{
+		PreviousIndex: f.previousIndex, LastID: s.lastID,
+		MayStage: !why.allRows && m.busy.Load() && s.schema >= schema.StagedJobs,
+	})
+	f.hasStagedJobs = s.tables.Jobs.HasStaged()
 	return true
 }
 
@@ -234,23 +224,9 @@ func (m *Machine) finishFlush(f *flushBatch, feedBytes int64, why flushOptions) 
 	if why.sync {
 		m.synced.Store(f.index)
 	}
-	for _, k := range f.tables {
-		k.markFlushed()
-	}
+	m.state.tables.MarkFlushed()
 	m.applyMu.Lock()
-	m.state.requests.markFlushed(f.index)
+	m.state.requests.MarkFlushed(f.index)
 	m.applyMu.Unlock()
 	m.flushDone.Broadcast()
-}
-
-// release lets go of rows, and keeps the room.
-func (f *flushBatch) release() {
-	for _, k := range f.tables {
-		k.releaseTaken()
-	}
-	clear(f.feed)
-	clear(f.requests)
-	if cap(f.buf) > 1<<20 {
-		f.buf = nil
-	}
 }

@@ -11,15 +11,11 @@ import (
 	"github.com/orrery-io/orrery/fsm/schema"
 )
 
-func jobTypeSize(t *job.Type) int {
-	return 500 + t.Msgsize() + 48*len(t.Errors)
-}
-
 // Type returns what is said of a type of jobs, nil when that is nothing.
 func (m *Machine) Type(key job.Key) *job.Type {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
-	return m.state.typeOf(key)
+	return m.state.tables.TypeOf(key)
 }
 
 // Types returns all types of jobs of which something is said, in the order of their keys.
@@ -27,29 +23,15 @@ func (m *Machine) Types() []*job.Type {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
 	var list []*job.Type
-	m.state.types.Each(func(_ job.Key, t *job.Type) { list = append(list, t) })
+	m.state.tables.Types.Each(func(_ job.Key, t *job.Type) { list = append(list, t) })
 	slices.SortFunc(list, func(a, b *job.Type) int { return a.Key().Compare(b.Key()) })
 	return list
-}
-
-func (s *state) typeOf(key job.Key) *job.Type {
-	if s.types.Stats.Bytes() == 0 {
-		return nil // as in most clusters
-	}
-	t, _ := s.types.Peek(key)
-	return t
-}
-
-// typePaused reports whether a job is kept from its dispatch because its type is paused.
-func (s *state) typePaused(j *job.Job) bool {
-	t := s.typeOf(job.KeyOf(j.Namespace, j.Type))
-	return t != nil && t.Paused
 }
 
 // typeIfMatch reads a type for a command that changes it, nil when nothing is said of it; the
 // error is a refusal when the condition does not hold.
 func (a *entryApplier) typeIfMatch(name string, when command.Condition) (*job.Type, error) {
-	t := a.typeOf(a.namespacedKey(name))
+	t := a.tables.TypeOf(a.namespacedKey(name))
 	rev := uint64(0)
 	if t != nil {
 		rev = t.Rev
@@ -86,7 +68,7 @@ func (a *entryApplier) setType(c *command.SetType, r *command.Result) error {
 		return nil
 	}
 	next.TypeSpec, next.UpdatedBy = c.Spec, a.actor
-	a.types.Put(next.Key(), next)
+	a.tables.Types.Put(next.Key(), next)
 	a.emit(job.TypeSet, next.Key(), what)
 	return nil
 }
@@ -109,7 +91,7 @@ func (a *entryApplier) deleteType(c *command.DeleteType) error {
 	if err != nil {
 		return err
 	}
-	a.types.Remove(old.Key())
+	a.tables.Types.Remove(old.Key())
 	a.emit(job.TypeDeleted, old.Key(), "")
 	return nil
 }
@@ -135,7 +117,7 @@ func (a *entryApplier) pauseType(c *command.PauseType) error {
 	} else {
 		next.PausedAt, next.PauseReason, next.PausedUntil, next.PausedBy = 0, "", 0, ""
 	}
-	a.types.Put(next.Key(), next)
+	a.tables.Types.Put(next.Key(), next)
 	a.emit(event, next.Key(), c.Reason)
 	return nil
 }

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 )
@@ -16,27 +16,11 @@ import (
 // looked at for a new key.
 const maxLimits = 10_000
 
-func limitSize(l *job.Limit) int {
-	n := 400 + len(l.Key) + len(l.Description)
-	if l.Paused != nil {
-		n += 100 + len(l.Paused.Reason)
-	}
-	return n
-}
-
-func rateSize(*record.RateRow) int { return 200 }
-
 // Limits returns all limits that are declared or paused, by namespace and key.
 func (m *Machine) Limits() []*job.Limit {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
-	return m.state.allLimits()
-}
-
-func (s *state) allLimits() (list []*job.Limit) {
-	s.limits.Each(func(_ job.Key, l *job.Limit) { list = append(list, l) })
-	slices.SortFunc(list, func(a, b *job.Limit) int { return a.ID().Compare(b.ID()) })
-	return list
+	return m.state.tables.AllLimits()
 }
 
 // Limit returns a limit that is declared, or paused, by its own key, not by one that fits its
@@ -44,7 +28,7 @@ func (s *state) allLimits() (list []*job.Limit) {
 func (m *Machine) Limit(id job.Key) (*job.Limit, bool) {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
-	l, _ := m.state.limits.Peek(id)
+	l, _ := m.state.tables.Limits.Peek(id)
 	return l, l != nil
 }
 
@@ -53,7 +37,7 @@ func (m *Machine) Limit(id job.Key) (*job.Limit, bool) {
 func (m *Machine) NextRateStart(key job.Key) int64 {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
-	if r, _ := m.state.rates.Peek(key); r != nil {
+	if r, _ := m.state.tables.Rates.Peek(key); r != nil {
 		return r.Next
 	}
 	return 0
@@ -63,7 +47,7 @@ func (m *Machine) NextRateStart(key job.Key) int64 {
 func (m *Machine) HasRatesBefore(next int64) (found bool) {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
-	m.state.rates.Each(func(_ job.Key, r *record.RateRow) { found = found || r.Next < next })
+	m.state.tables.Rates.Each(func(_ job.Key, r *record.RateRow) { found = found || r.Next < next })
 	return found
 }
 
@@ -74,14 +58,14 @@ func (a *entryApplier) chargeRate(m command.RateCharge) {
 		return
 	}
 	next := int64(a.now)*1000 + m.After
-	if old, _ := a.rates.Peek(m.Key); old == nil || old.Next < next {
-		a.rates.Put(m.Key, &record.RateRow{Next: next})
+	if old, _ := a.tables.Rates.Peek(m.Key); old == nil || old.Next < next {
+		a.tables.Rates.Put(m.Key, &record.RateRow{Next: next})
 	}
 }
 
 // pruneRates removes rows that bound nothing any more.
 func (a *entryApplier) pruneRates(c *command.ForgetRates) error {
-	removeWhere(a.rates, func(r *record.RateRow) bool { return r.Next < c.Before })
+	tables.RemoveWhere(a.tables.Rates, func(r *record.RateRow) bool { return r.Next < c.Before })
 	return nil
 }
 
@@ -92,7 +76,7 @@ func (a *entryApplier) setLimit(c *command.SetLimit, r *command.Result) error {
 	if faults := next.Validate(); len(faults) > 0 {
 		return reject(job.Errorf(job.Invalid, "invalid_limit", "%s", faults[0].Error()))
 	}
-	old, _ := a.limits.Peek(next.ID())
+	old, _ := a.tables.Limits.Peek(next.ID())
 	if err := checkLimitRevision(old, c.Rev, next.Key); err != nil {
 		return err
 	}
@@ -116,7 +100,7 @@ func (a *entryApplier) checkLimitCount(old *job.Limit) error {
 		return nil
 	}
 	n := 0
-	a.limits.Each(func(job.Key, *job.Limit) { n++ })
+	a.tables.Limits.Each(func(job.Key, *job.Limit) { n++ })
 	if n < maxLimits {
 		return nil
 	}
@@ -127,9 +111,9 @@ func (a *entryApplier) checkLimitCount(old *job.Limit) error {
 // putLimit stores a limit, or forgets one of which nothing is said any more.
 func (a *entryApplier) putLimit(l *job.Limit) {
 	if l.Declared() || l.Paused != nil {
-		a.limits.Put(l.ID(), l)
+		a.tables.Limits.Put(l.ID(), l)
 	} else {
-		a.limits.Remove(l.ID())
+		a.tables.Limits.Remove(l.ID())
 	}
 	a.pausedKeys = nil
 }
@@ -140,7 +124,7 @@ func (a *entryApplier) pauseLimit(c *command.PauseLimit) error {
 	if faults := probe.Validate(); len(faults) > 0 {
 		return reject(job.Errorf(job.Invalid, "invalid_limit", "%s", faults[0].Error()))
 	}
-	old, _ := a.limits.Peek(probe.ID())
+	old, _ := a.tables.Limits.Peek(probe.ID())
 	if err := checkLimitRevision(old, c.Rev, c.Key); err != nil {
 		return err
 	}
@@ -177,7 +161,7 @@ func (a *entryApplier) pausedLimitFor(j *job.Job) *job.Limit {
 		return nil
 	}
 	if a.pausedKeys == nil {
-		a.pausedKeys = new(job.PausedKeysOf(a.allLimits()))
+		a.pausedKeys = new(job.PausedKeysOf(a.tables.AllLimits()))
 	}
 	return a.pausedKeys.ForSpec(j.Namespace, j.Spec)
 }
@@ -185,7 +169,7 @@ func (a *entryApplier) pausedLimitFor(j *job.Job) *job.Limit {
 // deleteLimit takes back a declaration: what jobs carry counts again. A pause stays.
 func (a *entryApplier) deleteLimit(c *command.DeleteLimit) error {
 	id := a.namespacedKey(c.Key)
-	old, _ := a.limits.Peek(id)
+	old, _ := a.tables.Limits.Peek(id)
 	if old == nil || !old.Declared() {
 		return reject(ErrNoLimit(c.Key))
 	}

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/notify"
-	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
@@ -22,11 +22,11 @@ type Machine struct {
 	cfg     Config
 	log     *slog.Logger
 	metrics *metrics
-	dir     generation
+	dir     database.Generation
 
 	// swapMu keeps readers out while Install replaces store and state.
 	swapMu sync.RWMutex
-	store  *store
+	store  *database.DB
 	state  *state // apply's; of readers only what is safe for them
 
 	// applyMu is held by apply for one entry, and by the flusher while it takes
@@ -45,6 +45,7 @@ type Machine struct {
 	ring          eventRing
 
 	flushState
+	feedDeleted   uint64
 	feedSize      atomic.Int64
 	verifications verificationLog
 	digests       digestHistory
@@ -76,19 +77,6 @@ type flushState struct {
 	wakeUrgent chan struct{} // much is
 }
 
-// rowLoaders are the by-id reads of the overlay tables.
-type rowLoaders struct {
-	job     func(context.Context, job.ID) (*job.Job, error)
-	key     func(context.Context, job.Key) (*record.KeyRow, error)
-	head    func(context.Context, record.AttemptKey) (*record.LogHead, error)
-	chunk   func(context.Context, int64) (*job.LogChunk, error)
-	batch   func(context.Context, job.ID) (*job.Batch, error)
-	version func(context.Context, job.Key) (*job.WorkflowVersion, error)
-	run     func(context.Context, job.ID) (*job.Run, error)
-	item    func(context.Context, job.StepRef) (*job.RunItem, error)
-	request func(context.Context, int64) ([]byte, error)
-}
-
 // Open opens the database in cfg.Dir, makes one when there is none, and checks
 // that it can be worked with: not damaged as far as a quick look shows, ours, and
 // of a schema that this program knows. It starts nothing and replays nothing.
@@ -103,89 +91,48 @@ func Open(ctx context.Context, cfg Config) (*Machine, error) {
 		stopped:    make(chan struct{}),
 	}
 	var err error
-	if m.dir, err = openCurrentGeneration(cfg.Dir); err != nil {
+	if m.dir, err = database.CurrentGeneration(cfg.Dir); err != nil {
 		return nil, err
 	}
 	if err := m.openGeneration(ctx); err != nil {
 		return nil, err
 	}
-	if m.dir.uncommitted {
-		err = m.commitFirstGeneration()
-	} else {
-		err = m.dir.removeLeftovers()
-	}
-	if err != nil {
-		m.store.close()
+	if err := m.dir.Activate(m.applied.Load() == 0); err != nil {
+		m.store.Close()
 		return nil, err
 	}
 	m.pinFiles()
 	m.metrics = newMetrics(m, cfg.Registerer)
-	m.log.InfoContext(ctx, "database opened", obs.Path(m.store.path), obs.Index(m.applied.Load()), obs.Took(time.Since(start)))
+	m.log.InfoContext(ctx, "database opened", obs.Path(m.store.Path), obs.Index(m.applied.Load()), obs.Took(time.Since(start)))
 	return m, nil
-}
-
-// commitFirstGeneration names the first generation in CURRENT, once its database is there.
-func (m *Machine) commitFirstGeneration() error {
-	if m.applied.Load() > 0 {
-		return job.Errorf(job.Unavailable, "current_missing",
-			"the file %s/%s is missing, but there is a database; %s", m.cfg.Dir, currentFile, m.dir.currentRemedy([]int{m.dir.number}))
-	}
-	if err := m.dir.commit(); err != nil {
-		return fmt.Errorf("write %s: %w", currentFile, err)
-	}
-	return nil
 }
 
 // openGeneration opens the current generation and loads what is resident. The caller has
 // exclusive use of the machine.
 func (m *Machine) openGeneration(ctx context.Context) error {
-	st, err := openStore(ctx, m.dir.path(), m.cfg.migrations)
+	st, err := database.Open(ctx, m.dir.Path(), m.cfg.migrations)
 	if err != nil {
 		return err
 	}
-	m.store = st
-	// The loaders look up the store each time: Install replaces it. They are
-	// called by readers and by apply, which both keep Install away.
-	s := newState(&m.cfg, rowLoaders{
-		job: func(ctx context.Context, id job.ID) (*job.Job, error) { return m.store.readJob(ctx, id) },
-		key: func(ctx context.Context, key job.Key) (*record.KeyRow, error) { return m.store.readKey(ctx, key) },
-		head: func(ctx context.Context, k record.AttemptKey) (*record.LogHead, error) {
-			return m.store.readLogHead(ctx, k)
-		},
-		chunk: func(ctx context.Context, id int64) (*job.LogChunk, error) { return m.store.readLogChunk(ctx, id) },
-		batch: func(ctx context.Context, id job.ID) (*job.Batch, error) {
-			return queryDoc[job.Batch](ctx, m.store, "batch", sqlGetBatch, int64(id))
-		},
-		version: func(ctx context.Context, key job.Key) (*job.WorkflowVersion, error) {
-			return queryDoc[job.WorkflowVersion](ctx, m.store, "workflow", sqlGetVersion, string(key))
-		},
-		run: func(ctx context.Context, id job.ID) (*job.Run, error) {
-			return queryDoc[job.Run](ctx, m.store, "run", sqlGetRun, int64(id))
-		},
-		item: func(ctx context.Context, x job.StepRef) (*job.RunItem, error) {
-			return queryDoc[job.RunItem](ctx, m.store, "item", sqlGetItem, int64(x.Run), x.Step, x.Item)
-		},
-		request: func(ctx context.Context, row int64) ([]byte, error) { return m.store.readRequestRow(ctx, row) },
-	})
-	marker, feedBytes, err := st.loadState(ctx, s)
+	s, marker, feedBytes, err := loadState(ctx, st, &m.cfg)
 	if err == nil {
-		err = st.syncWAL(ctx)
+		err = st.SyncWAL()
 	}
 	if err != nil {
-		st.close()
+		st.Close()
 		return err
 	}
 	m.applyMu.Lock()
-	m.state, m.marker = s, marker
+	m.store, m.state, m.marker = st, s, marker
 	m.adoptConfiguration(marker)
 	m.digests.reset(s.digest)
 	m.setPosition(s.index, s.term)
 	m.applyMu.Unlock()
-	m.loadCorruptMark()
+	m.corruptSnapshot.Store(m.dir.IsMarkedCorrupt())
 	m.flushBuf = flushBatch{}
 	m.stored.Store(s.index)
 	m.flushed.Store(s.index)
-	if s.jobs.hasStaged {
+	if s.tables.Jobs.HasStaged() {
 		m.flushed.Store(0)
 	}
 	m.synced.Store(s.index)
@@ -193,6 +140,7 @@ func (m *Machine) openGeneration(ctx context.Context) error {
 	m.schema.Store(int64(s.schema))
 	id := s.clusterID // apply writes to the state
 	m.clusterID.Store(&id)
+	m.feedDeleted = s.feedTrimmed
 	m.feedSize.Store(feedBytes)
 	m.loadCount.Add(1)
 	m.ring.reset(s.index)
@@ -210,7 +158,7 @@ func (m *Machine) Close() error {
 		m.verifications.stop()
 		m.swapMu.Lock()
 		defer m.swapMu.Unlock()
-		m.store.close()
+		m.store.Close()
 		m.metrics.unregister(m.cfg.Registerer)
 	})
 	return nil
@@ -329,7 +277,7 @@ func (m *Machine) Configuration() (index uint64, conf []byte) {
 func (m *Machine) Job(ctx context.Context, id job.ID) (*job.Job, error) {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
-	j, err := m.state.jobs.Get(ctx, id)
+	j, err := m.state.tables.Jobs.Get(ctx, id)
 	if err != nil {
 		return nil, m.readError(err)
 	}
@@ -344,8 +292,14 @@ func (m *Machine) readError(err error) error {
 	if errors.Is(m.fatalError(), job.ErrClosed) {
 		return job.ErrClosed
 	}
-	if IsDatabaseLost(err) {
+	if database.IsLost(err) {
 		m.cfg.OnDamage(err)
 	}
 	return err
 }
+
+// pinFiles reports the files of the generation in use to Config.Pins.
+func (m *Machine) pinFiles() { m.cfg.Pins.Set("database", m.dir.Files()...) }
+
+// unpinFiles must be called before the generation in use changes.
+func (m *Machine) unpinFiles() { m.cfg.Pins.Set("database") }

@@ -85,10 +85,10 @@ func TestBackPressure(t *testing.T) {
 		}
 		b.flush()
 		id = b.mustApply(submission(nil)).Job
-		before := m.state.jobs.dirtyBytes()
+		before := dirtyJobBytes(m)
 		b.dispatch(id)
 		b.finish(id, job.OutcomeCompleted, job.Completed, nil)
-		if after := m.state.jobs.dirtyBytes(); after > 2*before {
+		if after := dirtyJobBytes(m); after > 2*before {
 			t.Errorf("one job weighs %d bytes in its third version, %d in its first", after, before)
 		}
 	})
@@ -122,4 +122,9 @@ func TestMetrics(t *testing.T) {
 		}
 	}
 	b.reopen() // a closed machine leaves nothing behind in the registry
+}
+
+func dirtyJobBytes(m *Machine) int {
+	_, bytes := m.state.tables.Jobs.Stats.Dirty()
+	return bytes
 }

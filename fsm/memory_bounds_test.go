@@ -27,12 +27,12 @@ func TestLargeJobsAreBoundedInBytes(t *testing.T) {
 	within := func(t *testing.T, when string) {
 		t.Helper()
 		b.flush()
-		if held := b.m.state.jobs.Stats.Bytes(); held > 9<<20 || held < 0 {
+		if held := b.m.state.tables.Jobs.Stats.Bytes(); held > 9<<20 || held < 0 {
 			t.Errorf("%s: %d bytes of jobs are in memory", when, held)
 		}
 		sum := int64(0)
-		b.m.state.jobs.Each(func(_ job.ID, j *job.Job) { sum += int64(record.JobSize(j)) })
-		if held := b.m.state.jobs.Stats.Bytes(); sum != held {
+		b.m.state.tables.Jobs.Each(func(_ job.ID, j *job.Job) { sum += int64(record.JobSize(j)) })
+		if held := b.m.state.tables.Jobs.Stats.Bytes(); sum != held {
 			t.Errorf("%s: %d bytes are counted, there are %d", when, held, sum)
 		}
 	}

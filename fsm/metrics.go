@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-
 	"github.com/prometheus/client_golang/prometheus"
 )
 
@@ -47,8 +46,8 @@ func newMetrics(m *Machine, r prometheus.Registerer) *metrics {
 		gauge("orrery_fsm_applied_index", "Log index of the newest entry applied.", func() float64 { return float64(m.applied.Load()) }),
 		gauge("orrery_fsm_flushed_index", "Log index up to which SQLite has everything.", func() float64 { return float64(m.flushed.Load()) }),
 		gauge("orrery_fsm_feed_bytes", "Size of the stored event feed.", func() float64 { return float64(m.feedSize.Load()) }),
-		gauge("orrery_fsm_database_bytes", "Size of the database with its write-ahead log.", func() float64 { return float64(m.lockedDatabaseBytes()) }),
-		gauge("orrery_fsm_wal_bytes", "Size of the write-ahead log of the database alone.", func() float64 { return float64(m.walBytes()) }),
+		gauge("orrery_fsm_database_bytes", "Size of the database with its write-ahead log.", func() float64 { main, wal := m.fileSizes(); return float64(main + wal) }),
+		gauge("orrery_fsm_wal_bytes", "Size of the write-ahead log of the database alone.", func() float64 { _, wal := m.fileSizes(); return float64(wal) }),
 		gauge("orrery_fsm_request_answers", "Answers to requests with an id that are remembered; a batch is one.", func() float64 { return float64(m.RequestStats().Results) }),
 		gauge("orrery_fsm_request_bytes", "Size of the remembered answers in the database; new ids are refused when it reaches 768 MiB.", func() float64 { return float64(m.RequestStats().Bytes) }),
 		gauge("orrery_fsm_request_age_seconds", "Age of the oldest remembered answer, by the log's time.", func() float64 { return m.RequestStats().Age.Duration().Seconds() }),

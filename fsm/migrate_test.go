@@ -32,7 +32,7 @@ func TestMigrationsAreInOrder(t *testing.T) {
 func TestMigrate(t *testing.T) {
 	t.Parallel()
 	version := func(b *harness) (v int) {
-		if err := b.m.store.listPool.QueryRowContext(b.t.Context(), "PRAGMA user_version").Scan(&v); err != nil {
+		if err := b.m.store.ListPool.QueryRowContext(b.t.Context(), "PRAGMA user_version").Scan(&v); err != nil {
 			b.t.Fatal(err)
 		}
 		return v
@@ -52,7 +52,7 @@ func TestMigrate(t *testing.T) {
 		}
 		for range 2 {
 			var name string
-			if err := b.m.store.listPool.QueryRowContext(t.Context(), "SELECT name FROM two WHERE id = 7").Scan(&name); err != nil || name != "seven" {
+			if err := b.m.store.ListPool.QueryRowContext(t.Context(), "SELECT name FROM two WHERE id = 7").Scan(&name); err != nil || name != "seven" {
 				t.Errorf("got %q, %v", name, err)
 			}
 			if version(b) != schema.Newest+2 || b.m.SchemaVersion() != schema.Newest+2 {

@@ -9,29 +9,18 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/internal/rowcache"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // maxNamespaces bounds how many there may be: their rows stay in memory.
 const maxNamespaces = 10_000
 
-func namespaceSize(n *job.Namespace) int { return 300 + len(n.Description) }
-
-// hasNamespace reports whether there is a namespace; "" is the default one.
-func (s *state) hasNamespace(name string) bool {
-	if name == "" {
-		return true
-	}
-	row, _ := s.namespaces.Peek(job.Key(name))
-	return row != nil
-}
-
 // HasNamespace reports whether there is a namespace, as far as this node has applied.
 func (m *Machine) HasNamespace(name string) bool {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
-	return m.state.hasNamespace(name)
+	return m.state.tables.HasNamespace(name)
 }
 
 // ErrNoNamespace says that there is no such namespace.
@@ -54,42 +43,42 @@ func (m *Machine) Namespaces() []NamespaceInfo {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
 	list := []NamespaceInfo{{Namespace: job.Namespace{Name: job.DefaultNamespace}}}
-	m.state.namespaces.Each(func(_ job.Key, row *job.Namespace) { list = append(list, NamespaceInfo{Namespace: *row}) })
+	m.state.tables.Namespaces.Each(func(_ job.Key, row *job.Namespace) { list = append(list, NamespaceInfo{Namespace: *row}) })
 	slices.SortFunc(list[1:], func(a, b NamespaceInfo) int { return strings.Compare(a.Name, b.Name) })
-	m.state.countContents(list)
+	countContents(m.state.tables, list)
 	return list
 }
 
 // countContents counts what namespaces hold.
-func (s *state) countContents(list []NamespaceInfo) {
+func countContents(s *tables.Set, list []NamespaceInfo) {
 	byName := make(map[string]*NamespaceInfo, len(list))
 	for i := range list {
 		byName[list[i].Name] = &list[i]
 	}
 	byName[""] = byName[job.DefaultNamespace]
-	for _, q := range s.queues.all() {
+	for _, q := range s.Queues.All() {
 		if n := byName[q.Namespace]; n != nil {
 			for state, count := range q.Counts {
 				n.Jobs[state] += count
 			}
 		}
 	}
-	s.schedules.Each(func(_ job.Key, x *job.Schedule) {
+	s.Schedules.Each(func(_ job.Key, x *job.Schedule) {
 		if n := byName[x.Namespace]; n != nil {
 			n.Schedules++
 		}
 	})
-	s.workflows.Each(func(_ job.Key, x *job.Workflow) {
+	s.Workflows.Each(func(_ job.Key, x *job.Workflow) {
 		if n := byName[x.Namespace]; n != nil {
 			n.Workflows++
 		}
 	})
-	s.types.Each(func(_ job.Key, x *job.Type) {
+	s.Types.Each(func(_ job.Key, x *job.Type) {
 		if n := byName[x.Namespace]; n != nil {
 			n.Types++
 		}
 	})
-	s.agents.Each(func(_ job.Key, x *job.Agent) {
+	s.Agents.Each(func(_ job.Key, x *job.Agent) {
 		if n := byName[x.Namespace]; n != nil && !x.Status.Offline() {
 			n.Agents++
 		}
@@ -99,7 +88,7 @@ func (s *state) countContents(list []NamespaceInfo) {
 // setNamespace makes a namespace, or describes it anew.
 func (a *entryApplier) setNamespace(c *command.SetNamespace, r *command.Result) error {
 	key := job.Key(c.Name)
-	old, _ := a.namespaces.Peek(key)
+	old, _ := a.tables.Namespaces.Peek(key)
 	next := &job.Namespace{Name: c.Name, Description: c.Description, CreatedAt: a.now, CreatedBy: a.actor}
 	switch r.Existing = old != nil; {
 	case c.Name == job.DefaultNamespace:
@@ -110,13 +99,13 @@ func (a *entryApplier) setNamespace(c *command.SetNamespace, r *command.Result) 
 		next.CreatedAt, next.CreatedBy, next.Retention = old.CreatedAt, old.CreatedBy, old.Retention
 	default:
 		n := 0
-		a.namespaces.Each(func(job.Key, *job.Namespace) { n++ })
+		a.tables.Namespaces.Each(func(job.Key, *job.Namespace) { n++ })
 		if n >= maxNamespaces {
 			return reject(job.Errorf(job.Overloaded, "too_many_namespaces", "there are %d namespaces, and there can't be more", n).
 				WithHint("remove one that is not needed any more"))
 		}
 	}
-	a.namespaces.Put(key, next)
+	a.tables.Namespaces.Put(key, next)
 	a.emit(job.NamespaceSet, key, c.Description).Subject.Namespace = ""
 	return nil
 }
@@ -125,7 +114,7 @@ func (a *entryApplier) setNamespace(c *command.SetNamespace, r *command.Result) 
 // without jobs and of agents that have gone, and with its limits, twins and operations.
 func (a *entryApplier) deleteNamespace(c *command.DeleteNamespace) error {
 	key := job.Key(c.Name)
-	row, _ := a.namespaces.Peek(key)
+	row, _ := a.tables.Namespaces.Peek(key)
 	switch {
 	case c.Name == job.DefaultNamespace:
 		return reject(job.Errorf(job.Conflict, "default_namespace", "the namespace %s can't be removed", c.Name))
@@ -133,36 +122,23 @@ func (a *entryApplier) deleteNamespace(c *command.DeleteNamespace) error {
 		return reject(ErrNoNamespace(c.Name))
 	}
 	has := []NamespaceInfo{{Namespace: *row}}
-	a.countContents(has)
+	countContents(a.tables, has)
 	if err := has[0].checkEmpty(); err != nil {
 		return reject(err)
 	}
-	for _, q := range a.queues.all() {
+	for _, q := range a.tables.Queues.All() {
 		if q.Namespace == c.Name {
-			a.queues.remove(q.Key())
+			a.tables.Queues.Remove(q.Key())
 		}
 	}
-	removeWhere(a.agents.Table, func(x *job.Agent) bool { return x.Namespace == c.Name })
-	removeWhere(a.operations, func(x *job.Operation) bool { return x.Namespace == c.Name })
-	removeWhere(a.limits, func(x *job.Limit) bool { return x.Namespace == c.Name })
-	removeWhere(a.twins, func(x *job.Twin) bool { return x.Namespace == c.Name })
+	tables.RemoveWhere(a.tables.Agents.Table, func(x *job.Agent) bool { return x.Namespace == c.Name })
+	tables.RemoveWhere(a.tables.Operations, func(x *job.Operation) bool { return x.Namespace == c.Name })
+	tables.RemoveWhere(a.tables.Limits, func(x *job.Limit) bool { return x.Namespace == c.Name })
+	tables.RemoveWhere(a.tables.Twins, func(x *job.Twin) bool { return x.Namespace == c.Name })
 	a.pausedKeys = nil
-	a.namespaces.Remove(key)
+	a.tables.Namespaces.Remove(key)
 	a.emit(job.NamespaceDeleted, key, "").Subject.Namespace = ""
 	return nil
-}
-
-// removeWhere removes those resident rows of a kind that are to go.
-func removeWhere[V any](r *rowcache.Table[job.Key, V], goes func(*V) bool) {
-	var keys []job.Key
-	r.Each(func(k job.Key, x *V) {
-		if goes(x) {
-			keys = append(keys, k)
-		}
-	})
-	for _, k := range keys {
-		r.Remove(k)
-	}
 }
 
 // checkEmpty says what keeps a namespace from being removed, nil when nothing does.

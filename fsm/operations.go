@@ -13,16 +13,12 @@ import (
 	"github.com/orrery-io/orrery/fsm/schema"
 )
 
-func operationSize(o *job.Operation) int {
-	return 500 + len(o.Filter) + len(o.Reason) + len(o.Error) + len(o.Set.Payload) + len(o.Set.PayloadBytes) + 8*len(o.Revisit) + 300*len(o.Errors)
-}
-
 // Operations returns all operations, the newest first.
 func (m *Machine) Operations() []*job.Operation {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
 	var list []*job.Operation
-	m.state.operations.Each(func(_ job.Key, o *job.Operation) { list = append(list, o) })
+	m.state.tables.Operations.Each(func(_ job.Key, o *job.Operation) { list = append(list, o) })
 	slices.SortFunc(list, func(a, b *job.Operation) int { return int(b.ID - a.ID) })
 	return list
 }
@@ -31,7 +27,7 @@ func (m *Machine) Operations() []*job.Operation {
 func (m *Machine) Operation(key job.Key) (*job.Operation, error) {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
-	o, _ := m.state.operations.Peek(key)
+	o, _ := m.state.tables.Operations.Peek(key)
 	if o == nil {
 		return nil, job.ErrOperationNotFound
 	}
@@ -44,7 +40,7 @@ func (a *entryApplier) startOperation(c *command.StartOperation, r *command.Resu
 		return reject(job.Errorf(job.Invalid, "unknown_action", "there is no operation of the kind %d", c.Action))
 	}
 	running := 0
-	a.operations.Each(func(_ job.Key, o *job.Operation) {
+	a.tables.Operations.Each(func(_ job.Key, o *job.Operation) {
 		// Deletions have a limit of their own, because other operations wait while the disk is full.
 		if o.State == job.OperationRunning && (o.Action == job.BulkDelete) == (c.Action == job.BulkDelete) {
 			running++
@@ -59,7 +55,7 @@ func (a *entryApplier) startOperation(c *command.StartOperation, r *command.Resu
 		ID: a.lastID, Namespace: a.namespace, Action: c.Action, Filter: c.Filter, Set: c.Set, Reason: c.Reason, PerSecond: c.PerSecond,
 		State: job.OperationRunning, Rev: 1, CreatedAt: a.now, CreatedBy: a.actor, MaxJobID: a.lastID - 1, Total: c.Total, TotalIsLowerBound: c.AtLeast,
 	}
-	a.operations.Put(o.Key(), o)
+	a.tables.Operations.Put(o.Key(), o)
 	a.emitOperation(job.OperationStarted, o, fmt.Sprintf("%s %s", o.Action, o.Filter))
 	r.Job = o.ID
 	return nil
@@ -72,7 +68,7 @@ func (a *entryApplier) emitOperation(t job.EventType, o *job.Operation, text str
 
 // requireRunningOperation reads an operation of the command's namespace that is running.
 func (a *entryApplier) requireRunningOperation(id job.ID) (*job.Operation, error) {
-	o, _ := a.operations.Peek(job.OperationKey(a.namespace, id))
+	o, _ := a.tables.Operations.Peek(job.OperationKey(a.namespace, id))
 	switch {
 	case o == nil:
 		return nil, reject(job.ErrOperationNotFound)
@@ -117,7 +113,7 @@ func (a *entryApplier) stepOperation(c *command.StepOperation, r *command.Result
 	if c.Last && len(o.Revisit) == 0 {
 		a.finishOperation(o, job.OperationCompleted)
 	}
-	a.operations.Put(o.Key(), o)
+	a.tables.Operations.Put(o.Key(), o)
 	return nil
 }
 
@@ -195,7 +191,7 @@ func (a *entryApplier) endOperation(c *command.EndOperation, r *command.Result) 
 		state, o.Error = job.OperationFailed, record.TruncateDetail(c.Error)
 	}
 	a.finishOperation(o, state)
-	a.operations.Put(o.Key(), o)
+	a.tables.Operations.Put(o.Key(), o)
 	r.Job = o.ID
 	return nil
 }
@@ -203,8 +199,8 @@ func (a *entryApplier) endOperation(c *command.EndOperation, r *command.Result) 
 // deleteOperations removes operations that have ended.
 func (a *entryApplier) deleteOperations(c *command.ForgetOperations, r *command.Result) error {
 	for _, key := range c.Keys {
-		if o, _ := a.operations.Peek(job.Key(key)); o != nil && o.State != job.OperationRunning {
-			a.operations.Remove(job.Key(key))
+		if o, _ := a.tables.Operations.Peek(job.Key(key)); o != nil && o.State != job.OperationRunning {
+			a.tables.Operations.Remove(job.Key(key))
 			r.Count++
 		}
 	}

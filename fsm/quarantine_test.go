@@ -8,23 +8,24 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/database"
 )
 
 func TestQuarantine(t *testing.T) {
 	t.Parallel()
 	t.Run("a damaged database is kept, and an empty one takes its place", func(t *testing.T) {
 		dir := databaseWithJob(t)
-		file := filepath.Join(dir, "gen-1", databaseFile)
+		file := filepath.Join(dir, "gen-1", database.FileName)
 		writeFile(t, file, strings.Repeat("damaged ", 1000))
 		_, err := Open(t.Context(), Config{Dir: dir})
-		if !IsDatabaseLost(err) {
+		if !database.IsLost(err) {
 			t.Fatalf("Open says %v", err)
 		}
-		path, err := Quarantine(dir)
+		path, err := database.Quarantine(dir)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if b, err := os.ReadFile(filepath.Join(path, "gen-1", databaseFile)); err != nil || !strings.HasPrefix(string(b), "damaged") {
+		if b, err := os.ReadFile(filepath.Join(path, "gen-1", database.FileName)); err != nil || !strings.HasPrefix(string(b), "damaged") {
 			t.Errorf("it was not kept: %.20q, %v", b, err)
 		}
 		b := setup(t, Config{Dir: dir})
@@ -37,7 +38,7 @@ func TestQuarantine(t *testing.T) {
 	})
 	t.Run("nothing is nothing", func(t *testing.T) {
 		for _, dir := range []string{t.TempDir(), filepath.Join(t.TempDir(), "none")} {
-			if path, err := Quarantine(dir); path != "" || err != nil {
+			if path, err := database.Quarantine(dir); path != "" || err != nil {
 				t.Errorf("moved to %q, %v", path, err)
 			}
 		}
@@ -60,10 +61,10 @@ func TestQuarantine(t *testing.T) {
 				if err := m.Close(); err != nil {
 					t.Error(err)
 				}
-			} else if !IsDatabaseLost(err) {
+			} else if !database.IsLost(err) {
 				t.Errorf("after %q: %v", moved, err)
 			}
-			if _, err := Quarantine(dir); err != nil {
+			if _, err := database.Quarantine(dir); err != nil {
 				t.Fatal(err)
 			}
 			b := setup(t, Config{Dir: dir})
@@ -83,7 +84,7 @@ func TestReset(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := os.Stat(filepath.Join(quarantined, "gen-1", databaseFile)); err != nil {
+	if _, err := os.Stat(filepath.Join(quarantined, "gen-1", database.FileName)); err != nil {
 		t.Error(err)
 	}
 	if _, err := b.m.Job(t.Context(), 1); err == nil {

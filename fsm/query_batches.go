@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 )
@@ -17,7 +18,7 @@ func (m *Machine) Batch(ctx context.Context, id job.ID) (*job.Batch, error) {
 	}
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
-	b, err := m.state.batches.Get(ctx, id)
+	b, err := m.state.tables.Batches.Get(ctx, id)
 	if err != nil {
 		return nil, m.readError(err)
 	}
@@ -59,12 +60,12 @@ const (
 
 // candidateIDs returns up to limit ids below another one, newest first, among which are those of the
 // filter.
-func (f *BatchFilter) candidateIDs(ctx context.Context, s *store, before job.ID, limit int) (ids []job.ID, err error) {
+func (f *BatchFilter) candidateIDs(ctx context.Context, s *database.DB, before job.ID, limit int) (ids []job.ID, err error) {
 	read := func(query string, args ...any) {
 		if err != nil {
 			return
 		}
-		err = s.queryRows(ctx, query+sqlBatchesOrder, append(args, int64(before), limit), func(r resultRow) (bool, error) {
+		err = s.QueryRows(ctx, query+sqlBatchesOrder, append(args, int64(before), limit), func(r database.Row) (bool, error) {
 			ids = append(ids, 0)
 			return true, r.Scan(&ids[len(ids)-1])
 		})
@@ -110,7 +111,7 @@ func (m *Machine) Batches(ctx context.Context, f BatchFilter, after job.ID, limi
 			if len(list) >= limit || size >= batchPageBytes {
 				return list, next, nil
 			}
-			b, err := m.state.batches.Get(ctx, id)
+			b, err := m.state.tables.Batches.Get(ctx, id)
 			if err != nil {
 				return nil, 0, m.readError(err)
 			}
@@ -135,7 +136,7 @@ func (m *Machine) CancellingBatches(ctx context.Context) (ids []job.ID, err erro
 	if err := m.Flush(ctx); err != nil {
 		return nil, err
 	}
-	err = m.queryRows(ctx, sqlCancellingBatches, nil, func(r resultRow) (bool, error) {
+	err = m.queryRows(ctx, sqlCancellingBatches, nil, func(r database.Row) (bool, error) {
 		ids = append(ids, 0)
 		return true, r.Scan(&ids[len(ids)-1])
 	})
@@ -148,9 +149,9 @@ func (m *Machine) AllBatches(ctx context.Context, after job.ID, limit int) (list
 		return nil, nil
 	}
 	size := 0
-	err = m.queryRows(ctx, sqlBatchRows, []any{int64(after), limit}, func(r resultRow) (bool, error) {
+	err = m.queryRows(ctx, sqlBatchRows, []any{int64(after), limit}, func(r database.Row) (bool, error) {
 		var id int64
-		doc, err := r.scanDoc(&id)
+		doc, err := r.ScanDoc(&id)
 		if err != nil {
 			return false, err
 		}
@@ -169,7 +170,7 @@ func (m *Machine) CountBatches() (n [job.BatchCancelled + 1]int64) {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
 	for i := range n {
-		n[i] = m.state.batches.counts[i].Load()
+		n[i] = m.state.tables.Batches.Counts[i].Load()
 	}
 	return n
 }

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/internal/segment"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 )
@@ -37,7 +39,7 @@ func (e *FinishedJob) decodeKeyedColumn(keyed int64) {
 }
 
 // IDRange is the first id of the block that the job belongs to.
-func (e *FinishedJob) IDRange() job.ID { return idRangeStart(e.ID) }
+func (e *FinishedJob) IDRange() job.ID { return segment.RangeStart(e.ID) }
 
 // FinishedJobsQuery says which jobs that have ended FinishedJobs lists.
 type FinishedJobsQuery struct {
@@ -63,19 +65,19 @@ func (m *Machine) FinishedJobs(ctx context.Context, q FinishedJobsQuery) (rows [
 	if !q.WithNames {
 		query = strings.Replace(query, "place", "''", 1)
 	}
-	query = record.AdaptToSchema(s.version, query)
-	if s.version < schema.Settings {
+	query = record.AdaptToSchema(s.Version(), query)
+	if s.Version() < schema.Settings {
 		query = strings.Replace(query, "coalesce(keyed, 0)", "0", 1)
 	}
 	add := func(e FinishedJob) (more bool) {
 		rows = append(rows, e)
 		return len(rows) < q.Limit
 	}
-	err = s.inReadTx(ctx, func(db queryer) error {
-		x := jobScan{q: db, ascending: true, from: q.After, skipSegments: !s.hasSegments.Load(), noSegmentIndex: s.version < schema.SegmentIndex, skipRange: q.SkipRange}
-		x.where, x.args = " AND (finished_from <= ? OR due <= ?)", []any{int64(q.Now.Add(-q.MinRetention)), int64(q.Now)}
-		x.visit = func(p *packedJob) (bool, error) {
-			j, err := p.decode()
+	err = s.InReadTx(ctx, func(db database.Queryer) error {
+		x := segment.Scan{DB: db, Ascending: true, From: q.After, SkipSegments: s.Version() < schema.Segments, NoSegmentIndex: s.Version() < schema.SegmentIndex, SkipRange: q.SkipRange}
+		x.Where, x.Args = " AND (finished_from <= ? OR due <= ?)", []any{int64(q.Now.Add(-q.MinRetention)), int64(q.Now)}
+		x.Visit = func(p *segment.PackedJob) (bool, error) {
+			j, err := p.Decode()
 			if err != nil {
 				return false, err
 			}
@@ -83,7 +85,7 @@ func (m *Machine) FinishedJobs(ctx context.Context, q FinishedJobsQuery) (rows [
 			e.decodeKeyedColumn(record.KeyedColumn(j))
 			return add(e), nil
 		}
-		return x.mergeWithRows(ctx, query, []any{int64(q.After), q.Limit}, func(r resultRow) (job.ID, func() (bool, error), error) {
+		return x.MergeWithRows(ctx, query, []any{int64(q.After), q.Limit}, func(r database.Row) (job.ID, func() (bool, error), error) {
 			var e FinishedJob
 			var keyed int64
 			var place string

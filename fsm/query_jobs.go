@@ -101,7 +101,7 @@ func (m *Machine) SelectJobs(ctx context.Context, f JobFilter, after, through jo
 				return nil
 			}
 			reached = j.ID
-			if j = m.state.jobs.Fill(j.ID, j); j != nil && f.Matches(j) {
+			if j = m.state.tables.Jobs.Fill(j.ID, j); j != nil && f.Matches(j) {
 				jobs = append(jobs, JobRevision{j.ID, j.Rev})
 			}
 			if len(jobs) == limit {
@@ -214,14 +214,12 @@ func (m *Machine) countFromTypes(f JobFilter) (n int64, ok bool) {
 		missing += sign * some
 		return some
 	}
-	for key, q := range m.state.queues.byKey {
-		each(key, &q.counts, 1)
-	}
-	for key, t := range m.state.typeCounts.byKey {
-		if some := each(key.Queue, &t.counts, -1); slices.Contains(types, key.Typ) {
+	m.state.tables.Queues.EachCount(func(key job.Key, counts *[10]atomic.Int64) { each(key, counts, 1) })
+	m.state.tables.TypeCounts.EachCount(func(key record.QueueTypeKey, counts *[10]atomic.Int64) {
+		if some := each(key.Queue, counts, -1); slices.Contains(types, key.Type) {
 			n += some
 		}
-	}
+	})
 	return n, missing == 0
 }
 

@@ -67,7 +67,7 @@ func (m *Machine) JobLog(ctx context.Context, id job.ID, q LogQuery) ([]LogRow, 
 func (m *Machine) tailStart(ctx context.Context, head *record.LogHead, q LogQuery) (int64, error) {
 	left := q.Tail
 	for _, c := range slices.Backward(head.Chunks) {
-		chunk, err := m.state.logChunks.Get(ctx, c.ID)
+		chunk, err := m.state.tables.LogChunks.Get(ctx, c.ID)
 		if err != nil {
 			return 0, err
 		}
@@ -88,7 +88,7 @@ func (m *Machine) tailStart(ctx context.Context, head *record.LogHead, q LogQuer
 
 // attemptLog appends the lines of one attempt.
 func (m *Machine) attemptLog(ctx context.Context, rows []LogRow, id job.ID, a *job.Attempt, q LogQuery) ([]LogRow, error) {
-	head, err := m.state.logHeads.Get(ctx, record.AttemptKey{id, a.Fence})
+	head, err := m.state.tables.LogHeads.Get(ctx, record.AttemptKey{Job: id, Fence: a.Fence})
 	if err != nil || head == nil {
 		return rows, err
 	}
@@ -99,7 +99,7 @@ func (m *Machine) attemptLog(ctx context.Context, rows []LogRow, id job.ID, a *j
 	}
 	size := 0
 	for i, c := range head.Chunks {
-		chunk, err := m.state.logChunks.Get(ctx, c.ID)
+		chunk, err := m.state.tables.LogChunks.Get(ctx, c.ID)
 		if err != nil {
 			return nil, err
 		}
@@ -133,7 +133,7 @@ func (m *Machine) attemptLog(ctx context.Context, rows []LogRow, id job.ID, a *j
 func (m *Machine) LogSeq(ctx context.Context, id job.ID, fence job.Fence) (int64, error) {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
-	head, err := m.state.logHeads.Get(ctx, record.AttemptKey{id, fence})
+	head, err := m.state.tables.LogHeads.Get(ctx, record.AttemptKey{Job: id, Fence: fence})
 	switch {
 	case err != nil:
 		return 0, m.readError(err)
@@ -148,14 +148,14 @@ func (m *Machine) LogSeq(ctx context.Context, id job.ID, fence job.Fence) (int64
 func (m *Machine) Agents() []*job.Agent {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
-	return slices.Collect(m.state.agents.From(""))
+	return slices.Collect(m.state.tables.Agents.From(""))
 }
 
 // Agent returns one agent, or job.ErrAgentNotFound.
 func (m *Machine) Agent(key job.Key) (*job.Agent, error) {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
-	a, ok := m.state.agents.Peek(key)
+	a, ok := m.state.tables.Agents.Peek(key)
 	if !ok || a == nil {
 		return nil, job.ErrAgentNotFound
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
 )
 
@@ -65,17 +66,17 @@ func (m *Machine) advanceReadyGroup(ctx context.Context, g *ReadyGroup, end stri
 }
 
 // queryReady is list for a query of this file.
-func (m *Machine) queryReady(ctx context.Context, query string, args []any, f func(resultRow) (bool, error)) error {
+func (m *Machine) queryReady(ctx context.Context, query string, args []any, f func(database.Row) (bool, error)) error {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
-	if err := m.store.queryRows(ctx, record.AdaptToSchema(m.store.version, query), args, f); err != nil {
+	if err := m.store.QueryRows(ctx, record.AdaptToSchema(m.store.Version(), query), args, f); err != nil {
 		return m.readError(err)
 	}
 	return nil
 }
 
 func (m *Machine) seekReadyGroup(ctx context.Context, g *ReadyGroup, query string, args ...any) (found bool, err error) {
-	err = m.queryReady(ctx, query, args, func(r resultRow) (bool, error) {
+	err = m.queryReady(ctx, query, args, func(r database.Row) (bool, error) {
 		found = true
 		var place string
 		var claims []byte
@@ -138,7 +139,7 @@ func (m *Machine) oldestInGroup(ctx context.Context, g *ReadyGroup, seeks *int) 
 	found := true
 	for priority := job.MaxPriority + 1; found && *seeks > 0; *seeks-- {
 		found = false
-		err = m.queryReady(ctx, sqlOldestReady, g.args(priority), func(r resultRow) (bool, error) {
+		err = m.queryReady(ctx, sqlOldestReady, g.args(priority), func(r database.Row) (bool, error) {
 			found = true
 			var at job.Time
 			err := r.Scan(&priority, &at)
@@ -153,9 +154,9 @@ func (m *Machine) oldestInGroup(ctx context.Context, g *ReadyGroup, seeks *int) 
 }
 
 // scanJob reads a row of an id and a document.
-func (r resultRow) scanJob() (*job.Job, error) {
+func scanJob(r database.Row) (*job.Job, error) {
 	var id int64
-	doc, err := r.scanDoc(&id)
+	doc, err := r.ScanDoc(&id)
 	if err != nil {
 		return nil, err
 	}
@@ -184,13 +185,13 @@ func ReadyJobOf(j *job.Job) ReadyJob {
 func (m *Machine) ReadyJobs(ctx context.Context, group ReadyGroup, after ReadyPos, limit int) ([]ReadyJob, error) {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
-	t := m.state.jobs
+	t := m.state.tables.Jobs
 	unpin := t.Pin()
 	defer unpin()
 	var jobs []ReadyJob
 	last, scanned := after, 0
-	collect := func(r resultRow) (bool, error) {
-		j, err := r.scanJob()
+	collect := func(r database.Row) (bool, error) {
+		j, err := scanJob(r)
 		if err != nil {
 			return false, err
 		}
@@ -218,7 +219,7 @@ func (m *Machine) ReadyJobs(ctx context.Context, group ReadyGroup, after ReadyPo
 			{sqlReadyLater, group.args(last.Priority, int64(last.ReadyAt), limit)},
 			{sqlReadyBelow, group.args(last.Priority, limit)},
 		} {
-			if err := m.store.queryRows(ctx, record.AdaptToSchema(m.store.version, step.query), step.args, collect); err != nil {
+			if err := m.store.QueryRows(ctx, record.AdaptToSchema(m.store.Version(), step.query), step.args, collect); err != nil {
 				return nil, m.readError(err)
 			}
 			if more = scanned > 0; more {

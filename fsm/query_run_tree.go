@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/schema"
 )
 
@@ -22,7 +23,7 @@ func (m *Machine) DeletedParents(ctx context.Context, after job.ID, limit int) (
 		return nil, 0, nil
 	}
 	examined := 0
-	err = m.queryRows(ctx, sqlRunParents, []any{int64(after), limit}, func(r resultRow) (bool, error) {
+	err = m.queryRows(ctx, sqlRunParents, []any{int64(after), limit}, func(r database.Row) (bool, error) {
 		var exists int64
 		if err := r.Scan(&next, &exists); err != nil {
 			return false, err
@@ -47,7 +48,7 @@ type ChildRun struct {
 // ChildRuns lists up to limit direct children of a run, in ID order after the given ID. Only flushed
 // rows are considered.
 func (m *Machine) ChildRuns(ctx context.Context, parent, after job.ID, limit int) (list []ChildRun, err error) {
-	err = m.queryRows(ctx, sqlChildRuns, []any{int64(parent), int64(after), limit}, func(r resultRow) (bool, error) {
+	err = m.queryRows(ctx, sqlChildRuns, []any{int64(parent), int64(after), limit}, func(r database.Row) (bool, error) {
 		var id, size int64
 		err := r.Scan(&id, &size)
 		list = append(list, ChildRun{ID: job.ID(id), Bytes: int(size)})

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 )
@@ -13,7 +14,7 @@ import (
 func (m *Machine) Workflow(key job.Key) *job.Workflow {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
-	w, _ := m.state.workflows.Peek(key)
+	w, _ := m.state.tables.Workflows.Peek(key)
 	return w
 }
 
@@ -22,7 +23,7 @@ func (m *Machine) Workflows() []*job.Workflow {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
 	var list []*job.Workflow
-	m.state.workflows.Each(func(_ job.Key, w *job.Workflow) { list = append(list, w) })
+	m.state.tables.Workflows.Each(func(_ job.Key, w *job.Workflow) { list = append(list, w) })
 	slices.SortFunc(list, func(a, b *job.Workflow) int { return a.Key().Compare(b.Key()) })
 	return list
 }
@@ -34,7 +35,7 @@ func (m *Machine) Definition(ctx context.Context, workflow job.Key, version int)
 	}
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
-	v, err := m.state.workflowVersions.Get(ctx, job.VersionKey(workflow, version))
+	v, err := m.state.tables.WorkflowVersions.Get(ctx, job.VersionKey(workflow, version))
 	return v, m.readError(err)
 }
 
@@ -43,7 +44,7 @@ func (m *Machine) Definition(ctx context.Context, workflow job.Key, version int)
 func (m *Machine) DefinitionInMemory(workflow job.Key, version int) *job.WorkflowVersion {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
-	v, _ := m.state.workflowVersions.Peek(job.VersionKey(workflow, version))
+	v, _ := m.state.tables.WorkflowVersions.Peek(job.VersionKey(workflow, version))
 	return v
 }
 
@@ -54,7 +55,7 @@ func (m *Machine) WorkflowRun(ctx context.Context, id job.ID) (*job.Run, error) 
 	}
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
-	r, err := m.state.runs.Get(ctx, id)
+	r, err := m.state.tables.Runs.Get(ctx, id)
 	if err != nil {
 		return nil, m.readError(err)
 	}
@@ -68,7 +69,7 @@ func (m *Machine) WorkflowRun(ctx context.Context, id job.ID) (*job.Run, error) 
 func (m *Machine) RunInMemory(id job.ID) *job.Run {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
-	r, _ := m.state.runs.Peek(id)
+	r, _ := m.state.tables.Runs.Peek(id)
 	return r
 }
 
@@ -76,7 +77,7 @@ func (m *Machine) RunInMemory(id job.ID) *job.Run {
 func (m *Machine) JobInMemory(id job.ID) *job.Job {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
-	j, _ := m.state.jobs.Peek(id)
+	j, _ := m.state.tables.Jobs.Peek(id)
 	return j
 }
 
@@ -84,7 +85,7 @@ func (m *Machine) JobInMemory(id job.ID) *job.Job {
 func (m *Machine) RunItem(ctx context.Context, ref job.StepRef) (*job.RunItem, error) {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
-	x, err := m.state.runItems.Get(ctx, ref)
+	x, err := m.state.tables.RunItems.Get(ctx, ref)
 	return x, m.readError(err)
 }
 
@@ -125,12 +126,12 @@ const (
 )
 
 // candidateIDs returns up to limit ids below another one, newest first, among which are those of the filter.
-func (f *RunFilter) candidateIDs(ctx context.Context, s *store, before job.ID, limit int) (ids []job.ID, err error) {
+func (f *RunFilter) candidateIDs(ctx context.Context, s *database.DB, before job.ID, limit int) (ids []job.ID, err error) {
 	read := func(query string, args ...any) {
 		if err != nil {
 			return
 		}
-		err = s.queryRows(ctx, query+sqlRunsOrder, append(args, int64(before), limit), func(r resultRow) (bool, error) {
+		err = s.QueryRows(ctx, query+sqlRunsOrder, append(args, int64(before), limit), func(r database.Row) (bool, error) {
 			ids = append(ids, 0)
 			return true, r.Scan(&ids[len(ids)-1])
 		})
@@ -176,7 +177,7 @@ func (m *Machine) Runs(ctx context.Context, f RunFilter, after job.ID, limit int
 			if len(list) >= limit || size >= runPageBytes {
 				return list, next, nil
 			}
-			r, err := m.state.runs.Get(ctx, id)
+			r, err := m.state.tables.Runs.Get(ctx, id)
 			if err != nil {
 				return nil, 0, m.readError(err)
 			}
@@ -214,8 +215,8 @@ func (m *Machine) RunItems(ctx context.Context, run job.ID, step string, states 
 		which += ")"
 	}
 	size := 0
-	err = m.queryRows(ctx, sqlRunItems+which+way, append(args, after, limit), func(r resultRow) (bool, error) {
-		doc, err := r.scanDoc()
+	err = m.queryRows(ctx, sqlRunItems+which+way, append(args, after, limit), func(r database.Row) (bool, error) {
+		doc, err := r.ScanDoc()
 		if err != nil {
 			return false, err
 		}
@@ -241,7 +242,7 @@ func (m *Machine) DueRuns(ctx context.Context, until job.Time, after DueRun, lim
 	if m.SchemaVersion() < schema.Runs {
 		return nil, nil
 	}
-	err = m.queryRows(ctx, sqlDueRuns, []any{int64(until), int64(after.At), int64(after.ID), limit}, func(r resultRow) (bool, error) {
+	err = m.queryRows(ctx, sqlDueRuns, []any{int64(until), int64(after.At), int64(after.ID), limit}, func(r database.Row) (bool, error) {
 		list = append(list, DueRun{})
 		x := &list[len(list)-1]
 		return true, r.Scan(&x.ID, &x.At)
@@ -274,7 +275,7 @@ func (m *Machine) RunsWithLeaderActions(ctx context.Context) (ids []job.ID, err 
 	if err := m.Flush(ctx); err != nil {
 		return nil, err
 	}
-	err = m.queryRows(ctx, sqlActingRuns, nil, func(r resultRow) (bool, error) {
+	err = m.queryRows(ctx, sqlActingRuns, nil, func(r database.Row) (bool, error) {
 		ids = append(ids, 0)
 		return true, r.Scan(&ids[len(ids)-1])
 	})
@@ -285,7 +286,7 @@ func (m *Machine) RunsWithLeaderActions(ctx context.Context) (ids []job.ID, err 
 // may not fit in memory together.
 func (m *Machine) runSummaries(ctx context.Context, query string, args ...any) (list []*job.Run, err error) {
 	var ids []job.ID
-	err = m.queryRows(ctx, query, args, func(r resultRow) (bool, error) {
+	err = m.queryRows(ctx, query, args, func(r database.Row) (bool, error) {
 		ids = append(ids, 0)
 		return true, r.Scan(&ids[len(ids)-1])
 	})
@@ -326,9 +327,9 @@ func (m *Machine) AllRuns(ctx context.Context, after job.ID, limit int) (list []
 		return nil, nil
 	}
 	size := 0
-	err = m.queryRows(ctx, sqlRunsFrom, []any{int64(after), limit}, func(r resultRow) (bool, error) {
+	err = m.queryRows(ctx, sqlRunsFrom, []any{int64(after), limit}, func(r database.Row) (bool, error) {
 		var id int64
-		doc, err := r.scanDoc(&id)
+		doc, err := r.ScanDoc(&id)
 		if err != nil {
 			return false, err
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
 )
 
@@ -47,13 +48,13 @@ func (m *Machine) ExpiringJobs(ctx context.Context, until job.Time, limit int) (
 func (m *Machine) scanTimeIndex(ctx context.Context, query string, until job.Time, limit int, at func(*job.Job) job.Time) (ids []job.ID, next job.Time, err error) {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
-	err = m.store.queryRows(ctx, query, []any{-1}, func(r resultRow) (bool, error) {
+	err = m.store.QueryRows(ctx, query, []any{-1}, func(r database.Row) (bool, error) {
 		var id, t int64
 		if err := r.Scan(&id, &t); err != nil {
 			return false, err
 		}
 		when := job.Time(t)
-		if j, ok := m.state.jobs.Peek(job.ID(id)); ok {
+		if j, ok := m.state.tables.Jobs.Peek(job.ID(id)); ok {
 			if j == nil {
 				return true, nil
 			}
@@ -100,7 +101,7 @@ const maxActivePageBytes = 4 << 20
 func (m *Machine) activePage(ctx context.Context, after job.ID, limit int) ([]*job.Job, error) {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
-	t := m.state.jobs
+	t := m.state.tables.Jobs
 	unpin := t.Pin()
 	defer unpin()
 	for {
@@ -108,8 +109,8 @@ func (m *Machine) activePage(ctx context.Context, after job.ID, limit int) ([]*j
 		end := job.ID(math.MaxInt64) // behind it not all is read
 		for i, s := range []string{"3", "4"} {
 			size := 0
-			err := m.store.queryRows(ctx, sqlActiveJobs+s+sqlActiveOrder, []any{int64(after), limit}, func(r resultRow) (bool, error) {
-				j, err := r.scanJob()
+			err := m.store.QueryRows(ctx, sqlActiveJobs+s+sqlActiveOrder, []any{int64(after), limit}, func(r database.Row) (bool, error) {
+				j, err := scanJob(r)
 				if err != nil {
 					return false, err
 				}

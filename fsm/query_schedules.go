@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 )
@@ -19,7 +20,7 @@ func (m *Machine) Schedules() []*job.Schedule { return slices.Collect(m.Schedule
 func (m *Machine) SchedulesFrom(key job.Key) iter.Seq[*job.Schedule] {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
-	return m.state.schedules.From(key)
+	return m.state.tables.Schedules.From(key)
 }
 
 // LocalSchedules returns those that name an agent, in no order.
@@ -27,7 +28,7 @@ func (m *Machine) LocalSchedules() []*job.Schedule {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
 	var list []*job.Schedule
-	m.state.schedules.Each(func(_ job.Key, s *job.Schedule) {
+	m.state.tables.Schedules.Each(func(_ job.Key, s *job.Schedule) {
 		if s.Agent != "" {
 			list = append(list, s)
 		}
@@ -39,7 +40,7 @@ func (m *Machine) LocalSchedules() []*job.Schedule {
 func (m *Machine) Schedule(key job.Key) (*job.Schedule, error) {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
-	s, ok := m.state.schedules.Peek(key)
+	s, ok := m.state.tables.Schedules.Peek(key)
 	if !ok || s == nil {
 		return nil, job.ErrScheduleNotFound
 	}
@@ -56,8 +57,8 @@ func (m *Machine) Ticks(ctx context.Context, schedule job.Key, before int64, lim
 		before = 1<<63 - 1
 	}
 	var list []*job.Tick
-	err := m.queryRows(ctx, sqlTicks, []any{string(schedule), before, limit}, func(r resultRow) (bool, error) {
-		doc, err := r.scanDoc()
+	err := m.queryRows(ctx, sqlTicks, []any{string(schedule), before, limit}, func(r database.Row) (bool, error) {
+		doc, err := r.ScanDoc()
 		if err != nil {
 			return false, err
 		}

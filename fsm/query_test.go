@@ -8,10 +8,12 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 )
@@ -371,7 +373,7 @@ func TestCounters(t *testing.T) {
 		for _, q := range b.m.Queues() {
 			for _, s := range job.States {
 				var n int64
-				err := b.m.store.listPool.QueryRowContext(t.Context(), "SELECT count(*) FROM jobs WHERE queue = ? AND state = ?", q.Name, s).Scan(&n)
+				err := b.m.store.ListPool.QueryRowContext(t.Context(), "SELECT count(*) FROM jobs WHERE queue = ? AND state = ?", q.Name, s).Scan(&n)
 				if err != nil || n != q.Counts[s] {
 					t.Errorf("queue %s: %d jobs are %s, counted %d, %v", q.Name, n, s, q.Counts[s], err)
 				}
@@ -405,8 +407,8 @@ func TestColumnsMatchDocuments(t *testing.T) {
 
 func compareProjection(t *testing.T, b *harness, rows int) {
 	t.Helper()
-	n, jobColumns := 0, len(b.m.store.stmts.jobRow)
-	err := b.m.store.eachRow(t.Context(), "SELECT * FROM jobs ORDER BY id", func(r resultRow) error {
+	n, jobColumns := 0, strings.Count(record.JobColumns(b.m.SchemaVersion()), ",")+1
+	err := b.m.store.EachRow(t.Context(), "SELECT * FROM jobs ORDER BY id", func(r database.Row) error {
 		n++
 		got := make([]any, jobColumns)
 		to := make([]any, jobColumns)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/testenv"
 )
@@ -169,7 +170,7 @@ func TestReplicas(t *testing.T) {
 					continue
 				}
 				compareReplicas(t, model, replica, third)
-				if err := model.m.store.readOnlyView().check(t.Context(), model.index); err != nil {
+				if err := newView(model.m.store).check(t.Context(), model.index); err != nil {
 					t.Fatalf("a backup of this would be refused: %v", err)
 				}
 			}
@@ -229,7 +230,7 @@ func diffTables(t *testing.T, a, b *harness) {
 	t.Helper()
 	for _, query := range replicatedRowQueries(a.m.SchemaVersion()) {
 		dump := func(x *harness) (rows []string) {
-			err := x.m.store.eachRow(t.Context(), query, func(r resultRow) error {
+			err := x.m.store.EachRow(t.Context(), query, func(r database.Row) error {
 				cols, err := r.Columns()
 				if err != nil {
 					return err

@@ -1,14 +1,15 @@
 package fsm
 
 import (
+	"context"
 	"fmt"
-	"math"
 	"reflect"
 	"slices"
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/requestlog"
 )
 
 // requestItem is a submission as a request with an id.
@@ -30,7 +31,7 @@ func requestBatch(id string, n int) []command.Item {
 func (b *harness) requestRows() (n int) {
 	b.t.Helper()
 	b.flush()
-	if err := b.m.store.listPool.QueryRowContext(b.t.Context(), "SELECT count(*) FROM requests").Scan(&n); err != nil {
+	if err := b.m.store.ListPool.QueryRowContext(b.t.Context(), "SELECT count(*) FROM requests").Scan(&n); err != nil {
 		b.t.Fatal(err)
 	}
 	return n
@@ -39,7 +40,7 @@ func (b *harness) requestRows() (n int) {
 // advanceRequestClock lets time pass as the clock of requests has it, with an id now and then.
 func (b *harness) advanceRequestClock(d job.Duration) {
 	for d > 0 {
-		step := min(d, maxClockStep)
+		step := min(d, requestlog.MaxClockStep)
 		b.now += job.Time(step)
 		d -= step
 		b.applyItems(requestItem(fmt.Sprint("at ", b.now)))
@@ -212,8 +213,8 @@ func TestRequestsExpire(t *testing.T) {
 			t.Errorf("afterwards: %+v", r)
 		}
 		b.advanceRequestClock(2 * command.RequestTTL)
-		if n, s := b.requestRows(), b.m.RequestStats(); n > 25 || s.Results > 25 || len(b.m.state.requests.index.generations) > 8 {
-			t.Errorf("%d rows, %+v, %d generations", n, s, len(b.m.state.requests.index.generations))
+		if n, s := b.requestRows(), b.m.RequestStats(); n > 25 || s.Results > 25 || s.IndexGenerations > 8 {
+			t.Errorf("%d rows, %+v, %d generations", n, s, s.IndexGenerations)
 		}
 	})
 	t.Run("not because a clock jumps", func(t *testing.T) {
@@ -286,62 +287,55 @@ func TestRecordedResult(t *testing.T) {
 	wantCode(t, err, "request_id_reused")
 }
 
-// TestResultEncodingKeepsAllFields proves that no field of a result is forgotten, also not one
-// that somebody adds: each of them comes back from a row when it alone is set.
-func TestResultEncodingKeepsAllFields(t *testing.T) {
-	t.Parallel()
-	set := map[string]any{
-		"Job": job.ID(7), "Jobs": []job.ID{5, 9}, "Existing": true, "Joined": job.DedupCollected,
-		"Repeated": true, "Count": 3, "LogSeq": int64(4), "Err": job.ErrJobNotFound,
-	}
-	for f := range reflect.TypeFor[command.Result]().Fields() {
-		if f.Name == "Index" || f.Name == "Dispatched" || f.Name == "Run" || f.Name == "Transitioned" {
-			continue // the row's, and what a repeated result never says
-		}
-		var want command.Result
-		reflect.ValueOf(&want).Elem().FieldByIndex(f.Index).Set(reflect.ValueOf(set[f.Name]))
-		b, err := encodeResults(requestTime{}, []storedResult{{partCount: 1, result: want}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, err := decodeResults(0, b, func(_ requestTime, x *storedResult) {
-			if !reflect.DeepEqual(x.result, want) {
-				t.Errorf("%s: %+v became %+v", f.Name, want, x.result)
+// BenchmarkRequests applies jobs with a request each, and batches of one.
+func BenchmarkRequests(b *testing.B) {
+	for _, name := range []string{"none", "single", "batch"} {
+		b.Run(name, func(b *testing.B) {
+			m := benchMachine(b)
+			ctx, cancel := context.WithCancel(b.Context())
+			done := make(chan error, 1)
+			go func() { done <- m.Run(ctx) }()
+			c := &lifecycleGenerator{index: 1, now: 1_700_000_000_000}
+			t := &benchTimer{b: b}
+			n := 0
+			for b.Loop() {
+				b.StopTimer()
+				items := make([]command.Item, jobsPerEntry)
+				r := command.NewRequest(fmt.Sprint("batch-", c.index))
+				for i := range items {
+					items[i].Command = &command.Submit{Spec: job.Spec{Type: "email.send", Queue: "default", Payload: payload200, Priority: 4, MaxAttempts: 5}}
+					switch name {
+					case "single":
+						items[i].Request = command.NewRequest(fmt.Sprintf("single-request-of-%d", n))
+						n++
+					case "batch":
+						items[i].Request, items[i].Part = r, uint32(i) //nolint:gosec // small
+					}
+				}
+				entries := []Entry{c.entry(b, items)}
+				t.start()
+				if _, err := m.Apply(entries); err != nil {
+					b.Fatal(err)
+				}
+				t.stop()
+				t.jobs += jobsPerEntry
+				b.StartTimer()
 			}
-		}); err != nil {
-			t.Errorf("%s: %v", f.Name, err)
-		}
+			b.StopTimer()
+			t.start()
+			if err := m.flushNow(flushOptions{}); err != nil {
+				b.Fatal(err)
+			}
+			t.stop()
+			t.report()
+			cancel()
+			if err := <-done; err != nil {
+				b.Fatal(err)
+			}
+			s := m.RequestStats()
+			if s.Results > 0 {
+				b.ReportMetric(float64(s.Bytes)/float64(s.Results), "bytes/request")
+			}
+		})
 	}
-}
-
-func FuzzDecodeResults(f *testing.F) {
-	add := func(list ...storedResult) {
-		b, err := encodeResults(requestTime{1_700_000_000_000, 600_000}, list)
-		if err != nil {
-			f.Fatal(err)
-		}
-		f.Add(b)
-	}
-	add(storedResult{partCount: 1, expiresAt: 1_200_000, result: command.Result{Job: 7}})
-	add(storedResult{firstPart: 3, partCount: 500, result: command.Result{Job: math.MaxInt64 / 2}}, storedResult{partCount: 1, result: command.Result{Jobs: []job.ID{5, 6, 7}, Count: 3}})
-	add(storedResult{partCount: 1, result: command.Result{Jobs: []job.ID{5, 9}, Existing: true}}, storedResult{partCount: 1, result: command.Result{Err: job.ErrJobNotFound}})
-	f.Add([]byte{})
-	f.Fuzz(func(t *testing.T, b []byte) {
-		decode := func(b []byte) (now requestTime, list []storedResult, err error) {
-			now, err = decodeResults(0, b, func(_ requestTime, x *storedResult) { list = append(list, *x) })
-			return now, list, err
-		}
-		now, list, err := decode(b)
-		if err != nil || len(list) == 0 {
-			return
-		}
-		once, err := encodeResults(now, list)
-		if err != nil {
-			return // more jobs than an answer may have
-		}
-		_, again, err := decode(once)
-		if err != nil || !reflect.DeepEqual(list, again) {
-			t.Errorf("%+v became %+v, %v", list, again, err)
-		}
-	})
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
+	"github.com/orrery-io/orrery/fsm/internal/segment"
 	"github.com/tinylib/msgp/msgp"
 )
 
@@ -15,18 +16,29 @@ import (
 func (b *harness) checkRowsRoundTrip() {
 	b.m.applyMu.Lock()
 	defer b.m.applyMu.Unlock()
-	rereadDirty(b.t, "jobs", b.m.state.jobs.Table)
-	rereadDirty(b.t, "batches", b.m.state.batches.Table)
-	rereadDirty(b.t, "run_items", b.m.state.runItems.Table)
-	rereadDirty(b.t, "error_groups", b.m.state.errorGroups.Table)
-	for _, k := range b.m.state.tables {
-		if k, ok := k.(interface{ reread(testing.TB) }); ok {
-			k.reread(b.t)
-		}
-	}
+	s := b.m.state.tables
+	rereadDirty(b.t, "jobs", s.Jobs.Table)
+	rereadDirty(b.t, "keys", s.Keys)
+	rereadDirty(b.t, "logHeads", s.LogHeads)
+	rereadDirty(b.t, "logChunks", s.LogChunks)
+	rereadDirty(b.t, "agents", s.Agents.Table)
+	rereadDirty(b.t, "schedules", s.Schedules.Table)
+	rereadDirty(b.t, "ticks", s.Ticks)
+	rereadDirty(b.t, "namespaces", s.Namespaces)
+	rereadDirty(b.t, "limits", s.Limits)
+	rereadDirty(b.t, "rates", s.Rates)
+	rereadDirty(b.t, "types", s.Types)
+	rereadDirty(b.t, "settings", s.Settings)
+	rereadDirty(b.t, "batches", s.Batches.Table)
+	rereadDirty(b.t, "operations", s.Operations)
+	rereadDirty(b.t, "errorGroups", s.ErrorGroups.Table)
+	rereadDirty(b.t, "workflows", s.Workflows)
+	rereadDirty(b.t, "workflowVersions", s.WorkflowVersions)
+	rereadDirty(b.t, "runs", s.Runs)
+	rereadDirty(b.t, "runItems", s.RunItems.Table)
+	rereadDirty(b.t, "twins", s.Twins)
+	rereadDirty(b.t, "sticky", s.Sticky)
 }
-
-func (r *cachedTable[K, V]) reread(t testing.TB) { rereadDirty(t, r.tableSpec.name, r.table) }
 
 func rereadDirty[K comparable, V any](t testing.TB, name string, table *rowcache.Table[K, V]) {
 	skip, _ := table.Stats.Dirty()
@@ -36,7 +48,7 @@ func rereadDirty[K comparable, V any](t testing.TB, name string, table *rowcache
 			return
 		}
 		row, ok := any(c.Row).(msgp.Marshaler)
-		if size, _ := table.SizeOf(c.Key); !ok || size > maxPackedJobBytes {
+		if size, _ := table.SizeOf(c.Key); !ok || size > segment.MaxJobBytes {
 			return
 		}
 		doc, _ := row.MarshalMsg(nil)

@@ -5,24 +5,13 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// queueRowSize is about what a queue keeps in memory.
-const queueRowSize = 400
-
 // ResidentMemoryFull reports whether the rows that stay in memory for as long as they exist, such as
 // schedules, queues and agents, have taken the part that they may have. Apply goes on
 // all the same: it is for the leader to take no more of them.
 func (m *Machine) ResidentMemoryFull() bool {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
-	return m.residentBytes() >= int64(m.cfg.ResidentBytes)
-}
-
-// residentBytes returns the size of the rows that always stay in memory. The caller holds m.gate.
-func (m *Machine) residentBytes() (bytes int64) {
-	for _, k := range m.state.tables {
-		bytes += k.residentBytes()
-	}
-	return bytes
+	return m.state.tables.ResidentBytes() >= int64(m.cfg.ResidentBytes)
 }
 
 // CheckTriggers returns an error if a command would raise the total of job.Workflow.TriggerBytes
@@ -36,7 +25,7 @@ func (m *Machine) CheckTriggers(it *command.Item) *job.Error {
 	defer m.swapMu.RUnlock()
 	own, left := 0, m.cfg.TriggerBytes
 	key := job.KeyOf(it.Namespace, c.Name)
-	m.state.workflows.Each(func(k job.Key, w *job.Workflow) {
+	m.state.tables.Workflows.Each(func(k job.Key, w *job.Workflow) {
 		if k == key {
 			own = w.TriggerBytes
 		} else {
@@ -104,7 +93,7 @@ func (m *Machine) agentMemoryFull() bool {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
 	limit := int64(m.cfg.ResidentBytes)
-	return m.state.agents.Stats.Bytes() >= limit/4 && m.residentBytes() >= limit+limit/4
+	return m.state.tables.Agents.Stats.Bytes() >= limit/4 && m.state.tables.ResidentBytes() >= limit+limit/4
 }
 
 // createsQueue reports whether any of the jobs is for a new queue.

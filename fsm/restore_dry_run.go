@@ -9,13 +9,14 @@ import (
 	"io"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"reflect"
 	"strings"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/internal/segment"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/ctxio"
 )
@@ -34,14 +35,14 @@ func DryRunRestore(ctx context.Context, path string, info BackupInfo) (anomalies
 		return anomalies, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(folder)) }()
-	dir := generation{dir: folder, number: 1}
-	if err := os.MkdirAll(filepath.Join(folder, dir.name()), 0o700); err != nil {
+	dir, err := database.NewGeneration(folder)
+	if err != nil {
 		return anomalies, err
 	}
-	if err := copyBackup(ctx, path, dir.path()); err != nil {
+	if err := copyBackup(ctx, path, dir.Path()); err != nil {
 		return anomalies, err
 	}
-	found, err := restoreAndExercise(ctx, &dir, info)
+	found, err := restoreAndExercise(ctx, folder, &dir, info)
 	switch {
 	case err == nil:
 		return found.AnomalyReport, found.applyCorrections(ctx, path)
@@ -70,21 +71,21 @@ func copyBackup(ctx context.Context, from, to string) (err error) {
 }
 
 // restoreAndExercise does it, in a folder that has the file as its first generation.
-func restoreAndExercise(ctx context.Context, dir *generation, info BackupInfo) (found *anomalyLog, err error) {
+func restoreAndExercise(ctx context.Context, folder string, dir *database.Generation, info BackupInfo) (found *anomalyLog, err error) {
 	at := info.Index + 1
-	err = execOnFile(ctx, dir.path(), sqlRestoreBackup, int64(at), int64(info.Term), int64(0), nil, "", int64(0), int64(0), int64(0), int64(job.TimeOf(time.Now()))) //nolint:gosec // log indexes
+	err = database.ExecOnFile(ctx, dir.Path(), sqlRestoreBackup, int64(at), int64(info.Term), int64(0), nil, "", int64(0), int64(0), int64(0), int64(job.TimeOf(time.Now()))) //nolint:gosec // log indexes
 	if err != nil {
 		return nil, err
 	}
-	if err := errors.Join(assignNewStamp(ctx, dir.path()), dir.commit()); err != nil {
+	if err := errors.Join(database.AssignNewStamp(ctx, dir.Path()), dir.Commit()); err != nil {
 		return nil, err
 	}
-	m, err := Open(ctx, Config{Dir: dir.dir, Log: slog.New(slog.DiscardHandler)})
+	m, err := Open(ctx, Config{Dir: folder, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, m.Close()) }()
-	if found, err = m.store.readOnlyView().inspect(ctx, info.Index); err != nil {
+	if found, err = newView(m.store).inspect(ctx, info.Index); err != nil {
 		return nil, err
 	}
 	run, cancel := context.WithCancel(ctx)
@@ -136,7 +137,7 @@ func (m *Machine) runSmokeTest(ctx context.Context, index, term uint64) error {
 			return fmt.Errorf("%T: %w", c, err)
 		}
 	}
-	row, err := m.store.readJob(ctx, made.Job)
+	row, err := m.state.tables.Jobs.ReadStored(ctx, made.Job)
 	if err != nil {
 		return err
 	}
@@ -151,10 +152,10 @@ func (m *Machine) runSmokeTest(ctx context.Context, index, term uint64) error {
 func (s *dbView) checkJobColumns(ctx context.Context, f func(*job.Job) error) error {
 	names := strings.Split(record.JobColumns(s.version), ", ")
 	args := make([]driver.NamedValue, len(names))
-	if err := s.checkSegments(ctx, f); err != nil {
+	if err := segment.Check(ctx, s, s.version, f); err != nil {
 		return err
 	}
-	return s.each(ctx, "SELECT "+record.JobColumns(s.version)+" FROM jobs", func(r resultRow) error {
+	return s.each(ctx, "SELECT "+record.JobColumns(s.version)+" FROM jobs", func(r database.Row) error {
 		have, to := make([]any, len(args)), make([]any, len(args))
 		var doc sql.RawBytes
 		for i := range have {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/tinylib/msgp/msgp"
@@ -25,7 +26,7 @@ func rowTypes(t *testing.T) []reflect.Type {
 	t.Helper()
 	// These two tables keep counters instead of a row cache.
 	types := []reflect.Type{reflect.TypeFor[record.QueueInfo](), reflect.TypeFor[record.TypeCounts]()}
-	for field := range reflect.TypeFor[state]().Fields() {
+	for field := range reflect.TypeFor[tables.Set]().Fields() {
 		table := field.Type
 		if table.Kind() == reflect.Pointer {
 			table = table.Elem()
@@ -37,8 +38,8 @@ func rowTypes(t *testing.T) []reflect.Type {
 			types = append(types, put.Type.In(1).Elem())
 		}
 	}
-	if len(types) != len(tableSpecs) {
-		t.Fatalf("found %d row types for %d kinds of rows; add the new type to rowTypes", len(types), len(tableSpecs))
+	if len(types) != len(tables.Specs) {
+		t.Fatalf("found %d row types for %d kinds of rows; add the new type to rowTypes", len(types), len(tables.Specs))
 	}
 	return types
 }

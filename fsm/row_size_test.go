@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 )
@@ -28,7 +29,7 @@ func TestSizesCountVariableFields(t *testing.T) {
 		"inbox error":     message(job.RunMessage{Error: &job.RunError{Message: text}}),
 		"inbox reason":    message(job.RunMessage{Text: text}),
 		"inbox steps":     message(job.RunMessage{JobSteps: &job.Steps{Done: []job.Step{{Name: text}}}}),
-		"trigger error":   workflowSize(&job.Workflow{TriggerError: text}),
+		"trigger error":   tables.WorkflowSize(&job.Workflow{TriggerError: text}),
 	} {
 		if weight < size {
 			t.Errorf("%s: %d bytes have a weight of %d", field, size, weight)

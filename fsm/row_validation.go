@@ -8,7 +8,8 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/internal/requestlog"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 )
@@ -158,10 +159,10 @@ func (c *consistencyChecker) checkTicks(ctx context.Context, s *dbView) error {
 		})
 	}
 	newest := make(map[job.Key]int64)
-	err := s.each(ctx, sqlTickRows, func(r resultRow) error {
+	err := s.each(ctx, sqlTickRows, func(r database.Row) error {
 		var key job.Key
 		var seq int64
-		doc, err := r.scanDoc(&key, &seq)
+		doc, err := r.ScanDoc(&key, &seq)
 		if err != nil {
 			return err
 		}
@@ -226,36 +227,6 @@ func (c *consistencyChecker) checkSettings(ctx context.Context, s *dbView) error
 	})
 }
 
-// checkRequests reads what is remembered of requests: their clock only goes forward, never
-// faster than time, and they name ids that were given.
 func (c *consistencyChecker) checkRequests(ctx context.Context, s *dbView) error {
-	var before job.Duration
-	return s.each(ctx, sqlReadRequests, func(r resultRow) error {
-		var index int64
-		doc, err := r.scanDoc(&index)
-		if err != nil {
-			return err
-		}
-		good := index > 0 && uint64(index) <= c.index //nolint:gosec // positive
-		at, err := decodeResults(index, doc, func(at requestTime, x *storedResult) {
-			good = good && x.expiresAt >= at.clock && x.expiresAt-at.clock <= maxRequestTTL && c.idsWereIssued(&x.result, x.partCount)
-		})
-		if err != nil {
-			return err
-		}
-		if !good || at.clock < before || at.clock > job.Duration(at.time) || !validTimes(at.time) {
-			return fmt.Errorf("the request ids of log entry %d are none that were recorded", index)
-		}
-		before = at.clock
-		return nil
-	})
-}
-
-// maxRequestTTL is how long a request may be remembered. No version kept it for so long.
-const maxRequestTTL = max(job.Day, command.RequestTTL)
-
-// idsWereIssued reports whether the job that the result of count parts begins with was given, and
-// those that follow it. Jobs of a result may be such as were only asked for.
-func (c *consistencyChecker) idsWereIssued(r *command.Result, count uint32) bool {
-	return r.Job >= 0 && r.Job <= c.lastID && (count == 1 || r.Job+job.ID(count)-1 <= c.lastID)
+	return requestlog.Check(ctx, s, c.index, c.lastID)
 }

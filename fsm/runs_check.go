@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 )
@@ -58,12 +59,12 @@ func (c *consistencyChecker) checkRuns(ctx context.Context, s *dbView) error {
 	if s.version < schema.Runs {
 		return nil
 	}
-	err := s.each(ctx, "SELECT id, namespace, workflow, state, coalesce(parent, 0), coalesce(wake, 0), doc FROM runs ORDER BY id", func(r resultRow) error {
+	err := s.each(ctx, "SELECT id, namespace, workflow, state, coalesce(parent, 0), coalesce(wake, 0), doc FROM runs ORDER BY id", func(r database.Row) error {
 		var id, parent job.ID
 		var wake job.Time
 		var namespace, workflow string
 		var state job.RunState
-		doc, err := r.scanDoc(&id, &namespace, &workflow, &state, &parent, &wake)
+		doc, err := r.ScanDoc(&id, &namespace, &workflow, &state, &parent, &wake)
 		if err != nil {
 			return err
 		}
@@ -95,10 +96,10 @@ func (c *consistencyChecker) checkRuns(ctx context.Context, s *dbView) error {
 	if err != nil {
 		return err
 	}
-	return s.each(ctx, "SELECT run, step, item, state, doc FROM run_items", func(r resultRow) error {
+	return s.each(ctx, "SELECT run, step, item, state, doc FROM run_items", func(r database.Row) error {
 		var ref job.StepRef
 		var state job.RunStepState
-		doc, err := r.scanDoc(&ref.Run, &ref.Step, &ref.Item, &state)
+		doc, err := r.ScanDoc(&ref.Run, &ref.Step, &ref.Item, &state)
 		if err != nil {
 			return err
 		}

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/internal/segment"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 )
@@ -29,7 +31,7 @@ type jobSearch struct {
 	// pinCache means that the caller asks the overlay for the newest versions of jobs.
 	pinCache bool
 
-	q               queryer
+	q               database.Queryer
 	schema          int
 	singleNamespace bool // the default namespace is the only one
 	// filtersBeyondState means that the filter asks for more than states: then jobs in segments are
@@ -52,8 +54,8 @@ type sourceCursor struct {
 	position, end job.ID
 	done          bool
 	found         []*job.Job
-	segmentScan   *jobScan    // of a packed source
-	packed        []packedJob // of it, not looked at yet
+	segmentScan   *segment.Scan       // of a packed source
+	packed        []segment.PackedJob // of it, not looked at yet
 	// readLimit is how many jobs are read at a time, and each how many rows are looked at before
 	// the clock is.
 	readLimit, scanLimit int
@@ -77,12 +79,12 @@ func (m *Machine) withSearch(ctx context.Context, x *jobSearch, f func() error) 
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
 	x.schema, x.singleNamespace = m.SchemaVersion(), true
-	m.state.namespaces.Each(func(job.Key, *job.Namespace) { x.singleNamespace = false })
-	if t := m.state.jobs; x.pinCache {
+	m.state.tables.Namespaces.Each(func(job.Key, *job.Namespace) { x.singleNamespace = false })
+	if t := m.state.tables.Jobs; x.pinCache {
 		unpin := t.Pin()
 		defer unpin()
 	}
-	err := m.store.inReadTx(ctx, func(q queryer) error {
+	err := m.store.InReadTx(ctx, func(q database.Queryer) error {
 		x.q = q
 		if err := x.open(ctx); err != nil {
 			return err
@@ -137,10 +139,10 @@ func (x *jobSearch) openSegments(ctx context.Context, s *sourceCursor) error {
 	if x.ascending {
 		s.position = low
 	}
-	s.segmentScan = &jobScan{q: x.q, ascending: x.ascending, from: s.position, noSegmentIndex: x.schema < schema.SegmentIndex}
-	s.segmentScan.where, s.segmentScan.args = segmentConditions(x.filter, x.schema)
-	s.segmentScan.where += " AND id >= ? AND id < ?"
-	s.segmentScan.args = append(s.segmentScan.args, int64(idRangeStart(low+1)), int64(high))
+	s.segmentScan = &segment.Scan{DB: x.q, Ascending: x.ascending, From: s.position, NoSegmentIndex: x.schema < schema.SegmentIndex}
+	s.segmentScan.Where, s.segmentScan.Args = segment.Conditions(x.filter, x.schema)
+	s.segmentScan.Where += " AND id >= ? AND id < ?"
+	s.segmentScan.Args = append(s.segmentScan.Args, int64(segment.RangeStart(low+1)), int64(high))
 	return nil
 }
 
@@ -204,11 +206,11 @@ func (x *jobSearch) readNext(ctx context.Context, s *sourceCursor) error {
 	if len(s.packed) > 0 {
 		return nil // unpack resumes the current block
 	}
-	if err := s.segmentScan.loadNextRange(ctx); err != nil {
+	if err := s.segmentScan.LoadNextRange(ctx); err != nil {
 		return err
 	}
-	s.packed, s.segmentScan.pending = s.segmentScan.pending, nil
-	s.position, s.done = s.segmentScan.from, len(s.packed) == 0
+	s.packed, s.segmentScan.Pending = s.segmentScan.Pending, nil
+	s.position, s.done = s.segmentScan.From, len(s.packed) == 0
 	return x.skipByCreationTime(s)
 }
 
@@ -216,7 +218,7 @@ func (x *jobSearch) readNext(ctx context.Context, s *sourceCursor) error {
 // filter says, without a look at each.
 func (x *jobSearch) skipByCreationTime(s *sourceCursor) (err error) {
 	outside := func(i int) bool {
-		j, bad := s.packed[i].decode()
+		j, bad := s.packed[i].Decode()
 		if bad != nil {
 			err = bad
 			return false
@@ -237,17 +239,17 @@ func (x *jobSearch) skipByCreationTime(s *sourceCursor) (err error) {
 func (x *jobSearch) scanPacked(s *sourceCursor) error {
 	for len(s.found) == 0 && len(s.packed) > 0 && s.uncheckedBytes < deadlineCheckBytes {
 		p := s.packed[0]
-		s.packed, s.position = s.packed[1:], p.id
+		s.packed, s.position = s.packed[1:], p.ID
 		if len(s.packed) == 0 {
-			s.position = s.segmentScan.from
+			s.position = s.segmentScan.From
 		}
-		if p.id <= x.low || p.id >= x.high {
+		if p.ID <= x.low || p.ID >= x.high {
 			continue
 		}
 		if x.filtersBeyondState {
 			x.scanned++
 		}
-		doc, err := p.doc()
+		doc, err := p.Doc()
 		if err != nil {
 			return err
 		}
@@ -322,14 +324,14 @@ func (x *jobSearch) readRows(ctx context.Context, s *sourceCursor) error {
 	size, stopped := 0, false
 	var id job.ID // the last row scanned
 	query := "SELECT id, doc" + s.sql + s.where + x.orderedRangeSQL()
-	err = selectRows(ctx, x.q, query, slices.Concat(s.args, s.whereArgs, []any{int64(s.position), int64(end)}), func(r resultRow) (bool, error) {
+	err = database.SelectRows(ctx, x.q, query, slices.Concat(s.args, s.whereArgs, []any{int64(s.position), int64(end)}), func(r database.Row) (bool, error) {
 		if s.uncheckedBytes >= deadlineCheckBytes {
 			s.uncheckedBytes = 0
 			if stopped = x.pastDeadline() || ctx.Err() != nil; stopped {
 				return false, context.Cause(ctx)
 			}
 		}
-		doc, err := r.scanDoc(&id)
+		doc, err := r.ScanDoc(&id)
 		s.uncheckedBytes += len(doc)
 		if err != nil || !x.mayMatch(doc) {
 			return true, err

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 )
@@ -113,7 +114,7 @@ func (x *jobSearch) bySchedule() (list []indexSource) {
 	if x.schema < schema.Schedules {
 		return nil
 	}
-	names := keyStrings(job.KeysOf(x.filter.Namespace, x.filter.Schedules))
+	names := record.KeyStrings(job.KeysOf(x.filter.Namespace, x.filter.Schedules))
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
 		list = append(list, indexSource{sql: sqlFromSchedule, args: []any{name}, covers: byNamespace})
@@ -239,7 +240,7 @@ func (w *placeWalk) seek(query string, args ...any) (p placeKey, found bool) {
 		return p, false
 	}
 	w.seeks--
-	w.err = selectRows(w.ctx, w.search.q, query, args, func(r resultRow) (bool, error) {
+	w.err = database.SelectRows(w.ctx, w.search.q, query, args, func(r database.Row) (bool, error) {
 		found = true
 		var at string
 		err := r.Scan(&at, &p.state)
@@ -320,7 +321,7 @@ func (x *jobSearch) conditions(s *indexSource) (text string, args []any) {
 		cond(f.Namespace != "", "place >= ? || '~' AND place < ? || x'7f'", f.Namespace, f.Namespace)
 	}
 	if s.covers&byQueue == 0 {
-		in("substr(place, 1, instr(place, ' ') - 1)", keyStrings(job.KeysOf(f.Namespace, f.Queues)))
+		in("substr(place, 1, instr(place, ' ') - 1)", record.KeyStrings(job.KeysOf(f.Namespace, f.Queues)))
 	}
 	if s.covers&byType == 0 {
 		in("type", f.Types)
@@ -333,7 +334,7 @@ func (x *jobSearch) conditions(s *indexSource) (text string, args []any) {
 		}
 		cond(true, "batch IN ("+strings.Join(ids, ", ")+")")
 	}
-	in("agent", keyStrings(job.KeysOf(f.Namespace, f.Agents)))
+	in("agent", record.KeyStrings(job.KeysOf(f.Namespace, f.Agents)))
 	in("error_kind", f.ErrorKinds)
 	for _, t := range f.Tags {
 		cond(true, "instr(tags, ?) > 0", "|"+t+"|")
@@ -350,15 +351,6 @@ func toAnySlice(list []string) []any {
 		out[i] = s
 	}
 	return out
-}
-
-// keyStrings are keys for a query.
-func keyStrings(keys []job.Key) []string {
-	list := make([]string, len(keys))
-	for i, k := range keys {
-		list[i] = string(k)
-	}
-	return list
 }
 
 // stateInSQL is a condition; the numbers are ours, so they may stand in the text.

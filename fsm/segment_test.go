@@ -13,7 +13,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/testenv"
 )
@@ -109,7 +108,7 @@ func (x *segmentComparison) runWorkload(n int) {
 func (x *segmentComparison) segments() (segments, loose int) {
 	x.t.Helper()
 	x.packed.flush()
-	err := x.packed.m.store.listPool.QueryRowContext(x.t.Context(), "SELECT (SELECT count(*) FROM segments), (SELECT count(*) FROM jobs WHERE state = 5)").Scan(&segments, &loose)
+	err := x.packed.m.store.ListPool.QueryRowContext(x.t.Context(), "SELECT (SELECT count(*) FROM segments), (SELECT count(*) FROM jobs WHERE state = 5)").Scan(&segments, &loose)
 	if err != nil {
 		x.t.Fatal(err)
 	}
@@ -276,38 +275,4 @@ func TestSegments(t *testing.T) {
 	if err := strictDryRunRestore(t.Context(), path, info); err != nil {
 		t.Error(err)
 	}
-}
-
-// FuzzDecodeSegment reads segments that somebody else has made.
-func FuzzDecodeSegment(f *testing.F) {
-	var s segmentBuilder
-	for i := range 3 {
-		if _, err := s.add(&job.Job{ID: job.ID(10 + 7*i), Spec: new(job.Spec), State: job.Completed}); err != nil {
-			f.Fatal(err)
-		}
-	}
-	sealed, err := s.encode()
-	if err != nil {
-		f.Fatal(err)
-	}
-	plain, err := record.VerifyChecksum(sealed)
-	if err != nil {
-		f.Fatal(err)
-	}
-	f.Add(plain)
-	f.Add([]byte{})
-	f.Fuzz(func(t *testing.T, doc []byte) {
-		jobs, err := decodeSegment(10, record.AppendChecksum(bytes.Clone(doc)))
-		if err == nil && (len(jobs) == 0 || jobs[0].id < 10) {
-			t.Errorf("%d jobs", len(jobs))
-		}
-		if err == nil && !slices.IsSortedFunc(jobs, func(a, b packedJob) int { return int(a.id - b.id) }) {
-			t.Error("not in order")
-		}
-		for i := range jobs {
-			if j, err := jobs[i].decode(); err == nil && j == nil {
-				t.Errorf("job %d is nothing", jobs[i].id)
-			}
-		}
-	})
 }

@@ -1,21 +1,16 @@
 package fsm
 
 import (
-	"cmp"
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
-	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/obs"
-	"modernc.org/sqlite"
 )
 
 // MarkSnapshot makes the database stand for a snapshot: everything dirty and the marker
@@ -35,9 +30,6 @@ func (m *Machine) MarkSnapshot(ctx context.Context, marker SnapshotMarker) error
 	return nil
 }
 
-// copyPages is how many pages are copied between two looks at ctx.
-const copyPages = 2048
-
 // CopyTo writes a consistent copy of the live database to a new file and returns
 // its size. The copy holds the marker, and rows that may be newer than it. The
 // writer goes on meanwhile.
@@ -45,98 +37,30 @@ func (m *Machine) CopyTo(ctx context.Context, path string) (size int64, err erro
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return 0, err
 	}
-	c, done, err := m.beginReadSnapshot(ctx)
+	snapshot, err := m.beginReadSnapshot(ctx)
 	if err != nil {
 		return 0, m.readError(err)
 	}
-	defer func() { err = errors.Join(err, done()) }()
-	if before, err := os.Stat(m.store.path); err != nil {
-		return 0, err
-	} else if err := disk.CheckSnapshot(filepath.Dir(path), before.Size(), m.cfg.DiskReserve()); err != nil {
-		return 0, err
-	} else if err := preallocate(path, before.Size()); err != nil {
-		_ = os.Remove(path)
-		return 0, err
-	}
-	if err := c.Raw(func(raw any) error { return copyDatabase(ctx, raw, path) }); err != nil {
-		_ = os.Remove(path)
-		return 0, fmt.Errorf("copy the database to %s: %w", path, explainError(path, err))
-	}
-	if err := syncPath(path); err != nil {
-		return 0, err
-	}
-	info, err := os.Stat(path)
-	if err != nil {
-		return 0, err
-	}
-	return info.Size(), os.Truncate(path, info.Size()) // gives back what was reserved in vain
+	defer m.swapMu.RUnlock()
+	defer func() { err = errors.Join(err, snapshot.Close()) }()
+	return snapshot.CopyTo(ctx, path, m.cfg.DiskReserve())
 }
 
-// beginReadSnapshot returns a connection inside a read transaction, which sees everything that was applied
-// before, each job with its row. Without a transaction a copy would begin again after every
-// flush, and never end. Install waits until done was called.
-func (m *Machine) beginReadSnapshot(ctx context.Context) (c *sql.Conn, done func() error, err error) {
+// beginReadSnapshot flushes and starts a read transaction that sees everything applied so far.
+// Without one, a copy would restart after every flush. On success the caller holds swapMu for
+// reading, which keeps Install waiting, and must release it.
+func (m *Machine) beginReadSnapshot(ctx context.Context) (*database.ReadSnapshot, error) {
 	m.flushMu.Lock()
 	defer m.flushMu.Unlock()
 	if err := m.flushLocked(flushOptions{allRows: true}); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	m.swapMu.RLock()
-	// A connection of its own: those of the pool may be busy, and the flusher waits.
-	address, err := readerDSN(m.store.path)
+	snapshot, err := m.store.BeginSnapshot(ctx)
 	if err != nil {
 		m.swapMu.RUnlock()
-		return nil, nil, err
 	}
-	db, err := sql.Open("sqlite", address)
-	if err != nil {
-		m.swapMu.RUnlock()
-		return nil, nil, err
-	}
-	done = func() error {
-		defer m.swapMu.RUnlock()
-		if c != nil {
-			_ = c.Close()
-		}
-		return db.Close() // which ends the transaction
-	}
-	if c, err = db.Conn(ctx); err == nil {
-		_, err = c.ExecContext(ctx, "BEGIN")
-	}
-	if err == nil {
-		var index int64
-		err = c.QueryRowContext(ctx, "SELECT applied_index FROM meta").Scan(&index) // now it has its view
-	}
-	if err != nil {
-		return nil, nil, errors.Join(explainError(m.store.path, err), done())
-	}
-	return c, done, nil
-}
-
-// copyDatabase copies the database of a driver connection to a file.
-func copyDatabase(ctx context.Context, raw any, path string) error {
-	src, ok := raw.(interface {
-		NewBackup(string) (*sqlite.Backup, error)
-	})
-	if !ok {
-		return fmt.Errorf("the SQLite driver's %T cannot copy", raw)
-	}
-	to, err := fileDSN(path, "rwc", "journal_mode(OFF)", "synchronous(OFF)")
-	if err != nil {
-		return err
-	}
-	b, err := src.NewBackup(to)
-	if err != nil {
-		return err
-	}
-	for more := true; more && err == nil; {
-		if ctx.Err() != nil {
-			err = context.Cause(ctx)
-			break
-		}
-		more, err = b.Step(copyPages)
-	}
-	return errors.Join(err, b.Finish())
+	return snapshot, err
 }
 
 // Install replaces the database by a received file: it is checked, becomes the
@@ -154,10 +78,10 @@ func (m *Machine) Install(ctx context.Context, path string, at SnapshotMarker) (
 		return SnapshotMarker{}, err
 	}
 	start := time.Now()
-	if err := checkWALMatches(path); err != nil {
+	if err := database.CheckWALMatches(path); err != nil {
 		return SnapshotMarker{}, err
 	}
-	restoring := at.Index > 0 && isBackup(ctx, path)
+	restoring := at.Index > 0 && database.IsBackup(ctx, path)
 	if restoring {
 		if err := m.backupToSnapshot(ctx, path, at); err != nil {
 			return SnapshotMarker{}, err
@@ -168,10 +92,10 @@ func (m *Machine) Install(ctx context.Context, path string, at SnapshotMarker) (
 		return SnapshotMarker{}, err
 	}
 	// It is another file than the one that it is a copy of.
-	if err := assignNewStamp(ctx, path); err != nil {
-		return SnapshotMarker{}, fmt.Errorf("install snapshot %d: %w", marker.Index, explainError(path, err))
+	if err := database.AssignNewStamp(ctx, path); err != nil {
+		return SnapshotMarker{}, fmt.Errorf("install snapshot %d: %w", marker.Index, database.Explain(path, err))
 	}
-	next, err := m.dir.adopt(path)
+	next, err := m.dir.Adopt(path)
 	if err == nil && !restoring { // a backup has been checked already
 		err = m.markIfCorrupt(ctx, next)
 	}
@@ -185,82 +109,44 @@ func (m *Machine) Install(ctx context.Context, path string, at SnapshotMarker) (
 		return SnapshotMarker{}, fmt.Errorf("install snapshot %d: %w", marker.Index, err)
 	}
 	m.appliedSignal.Broadcast()
-	m.log.InfoContext(ctx, "snapshot installed", obs.Index(m.applied.Load()), obs.Path(m.store.path), obs.Took(time.Since(start)))
+	m.log.InfoContext(ctx, "snapshot installed", obs.Index(m.applied.Load()), obs.Path(m.store.Path), obs.Took(time.Since(start)))
 	return marker, nil
 }
 
 // switchGeneration switches to a generation once that has been opened, loaded and synced. The
 // caller has exclusive use of the machine. What was there is deleted last: an error
 // before leaves it in use, and a crash leaves one of the two to the next start.
-func (m *Machine) switchGeneration(ctx context.Context, next generation) error {
+func (m *Machine) switchGeneration(ctx context.Context, next database.Generation) error {
 	m.unpinFiles()
 	defer m.pinFiles()
 	old, before := m.dir, m.store
 	m.dir = next
 	if err := m.openGeneration(ctx); err != nil {
-		m.dir, m.store = old, before
-		return errors.Join(err, old.removeOthers([]int{next.number}))
+		m.dir = old
+		return errors.Join(err, next.Remove())
 	}
-	before.close()
-	if err := m.dir.commit(); err != nil {
+	before.Close()
+	if err := m.dir.Commit(); err != nil {
 		m.fail(fmt.Errorf("take the received database into use: %w", err))
 		return err
 	}
-	return m.dir.removeOthers([]int{old.number})
+	return old.Remove()
 }
 
-// checkSnapshotFile looks at a received database before it is used: every page, the
-// schema, that it is a snapshot, and that it does not take this node back.
+// checkSnapshotFile checks that a received database is intact, is a snapshot, and is not older than
+// this node's state. It returns the file's marker.
 func (m *Machine) checkSnapshotFile(ctx context.Context, path string) (marker SnapshotMarker, err error) {
-	if err := checkOpenable(path); err != nil {
-		return marker, err
-	}
-	address, err := fileDSN(path, "rw", "journal_mode(DELETE)", "cache_size(-8000)")
-	if err != nil {
-		return marker, err
-	}
-	db, err := sql.Open("sqlite", address)
-	if err != nil {
-		return marker, err
-	}
-	defer db.Close()
-	db.SetMaxOpenConns(1)
-	c, err := db.Conn(ctx)
-	if err != nil {
-		return marker, explainError(path, err)
-	}
-	defer c.Close()
-	if err := integrityCheck(ctx, c, path); err != nil {
-		// One turned bit of the sender may be in an index, which can be made anew.
-		m.log.WarnContext(ctx, "the received database is damaged; its indexes are made anew", obs.Err(err))
-		if _, e := c.ExecContext(ctx, "REINDEX"); e != nil || integrityCheck(ctx, c, path) != nil {
-			return marker, explainError(path, err)
-		}
-	}
-	var app, version int
-	if err := c.QueryRowContext(ctx, "SELECT (SELECT * FROM pragma_application_id), (SELECT * FROM pragma_user_version)").Scan(&app, &version); err != nil {
-		return marker, explainError(path, err)
-	}
-	if app != schema.ApplicationID || version < 1 {
-		return marker, job.Errorf(job.Unavailable, "database_foreign", "%s is not a snapshot of Orrery", path)
-	}
-	if version > schema.LastVersion(m.cfg.migrations) {
-		return marker, schema.ErrTooNew(version, schema.LastVersion(m.cfg.migrations))
-	}
-	if detail, err := checkSchemaObjects(ctx, c, m.cfg.migrations); err != nil || detail != "" {
-		return marker, cmp.Or(explainError(path, err), errDamaged(path, detail))
-	}
-	if detail, err := checkInvariants(ctx, c, databaseInvariants); err != nil || detail != "" {
-		return marker, cmp.Or(explainError(path, err), errDamaged(path, detail))
-	}
 	var applied, index, term, confIndex int64
-	err = c.QueryRowContext(ctx, "SELECT applied_index, marker_index, marker_term, marker_conf_index, marker_conf FROM meta").
-		Scan(&applied, &index, &term, &confIndex, &marker.Configuration)
+	err = database.CheckReceived(ctx, path, m.cfg.migrations, m.log, func(q database.Queryer) error {
+		err := q.QueryRowContext(ctx, "SELECT applied_index, marker_index, marker_term, marker_conf_index, marker_conf FROM meta").
+			Scan(&applied, &index, &term, &confIndex, &marker.Configuration)
+		if err == nil {
+			marker.Configuration, err = record.VerifyChecksum(marker.Configuration)
+		}
+		return database.Explain(path, err)
+	})
 	if err != nil {
-		return marker, explainError(path, err)
-	}
-	if marker.Configuration, err = record.VerifyChecksum(marker.Configuration); err != nil {
-		return marker, explainError(path, err)
+		return marker, err
 	}
 	marker.Index, marker.Term, marker.ConfigurationIndex = uint64(index), uint64(term), uint64(confIndex) //nolint:gosec // log indexes
 	switch have := m.applied.Load(); {
@@ -272,4 +158,51 @@ func (m *Machine) checkSnapshotFile(ctx context.Context, path string) (marker Sn
 		return marker, job.Errorf(job.Invalid, "snapshot_older", "%s ends at log index %d, and this node is at %d already", path, applied, have)
 	}
 	return marker, nil
+}
+
+// Reset quarantines the database, returns where it is now, and goes on with an empty
+// one. Nobody calls Apply meanwhile; readers wait. A database that was already empty is deleted
+// instead, and the path is "".
+func (m *Machine) Reset(ctx context.Context) (quarantined string, err error) {
+	m.flushMu.Lock()
+	defer m.flushMu.Unlock()
+	if err := m.fatalError(); err != nil {
+		return "", err
+	}
+	m.verifications.stop()
+	m.swapMu.Lock()
+	defer m.swapMu.Unlock()
+	m.unpinFiles()
+	m.store.Close()
+	if quarantined, err = m.replaceWithEmpty(ctx); err != nil {
+		err = fmt.Errorf("begin with an empty database: %w", err)
+		m.fail(err)
+		return "", err
+	}
+	m.pinFiles()
+	m.appliedSignal.Broadcast()
+	m.log.InfoContext(ctx, "database quarantined, an empty one begun", obs.Path(quarantined))
+	return quarantined, nil
+}
+
+// replaceWithEmpty replaces the closed database by an empty one.
+func (m *Machine) replaceWithEmpty(ctx context.Context) (quarantined string, err error) {
+	if quarantined, err = database.Quarantine(m.cfg.Dir); err != nil {
+		return "", err
+	}
+	// A node resets the empty database that replaced a damaged one. That must not displace the
+	// damaged one as the latest.
+	if m.applied.Load() == 0 && m.ClusterID() == "" {
+		if err := os.RemoveAll(quarantined); err != nil {
+			return "", err
+		}
+		quarantined = ""
+	}
+	if m.dir, err = database.CurrentGeneration(m.cfg.Dir); err != nil {
+		return "", err
+	}
+	if err := m.openGeneration(ctx); err != nil {
+		return "", err
+	}
+	return quarantined, m.dir.Activate(m.applied.Load() == 0)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
@@ -307,7 +308,7 @@ func TestInstallInterrupted(t *testing.T) {
 		if err := os.Mkdir(filepath.Join(dir, "gen-2"), 0o700); err != nil {
 			t.Fatal(err)
 		}
-		writeFile(t, filepath.Join(dir, "gen-2", databaseFile), "half a file")
+		writeFile(t, filepath.Join(dir, "gen-2", database.FileName), "half a file")
 		writeFile(t, filepath.Join(dir, "CURRENT.new"), "gen-")
 		b := setup(t, Config{Dir: dir})
 		b.job(1)
@@ -320,7 +321,7 @@ func TestInstallInterrupted(t *testing.T) {
 		if err := os.CopyFS(filepath.Join(dir, "gen-2"), os.DirFS(filepath.Join(dir, "gen-1"))); err != nil {
 			t.Fatal(err)
 		}
-		writeFile(t, filepath.Join(dir, currentFile), "gen-2\n")
+		writeFile(t, filepath.Join(dir, database.CurrentFile), "gen-2\n")
 		b := setup(t, Config{Dir: dir})
 		b.job(1)
 		if _, err := os.Stat(filepath.Join(dir, "gen-1")); !errors.Is(err, os.ErrNotExist) {
@@ -425,7 +426,7 @@ func TestInstallThatCannotBeOpenedChangesNothing(t *testing.T) {
 	b := setup(t, Config{})
 	first := b.mustApply(submission(nil)).Job
 	want := b.logicalRows()
-	if _, err := b.m.Install(t.Context(), received, SnapshotMarker{}); !IsDatabaseLost(err) {
+	if _, err := b.m.Install(t.Context(), received, SnapshotMarker{}); !database.IsLost(err) {
 		t.Fatalf("it says %v", err)
 	}
 	if got := b.logicalRows(); !slices.Equal(got, want) {
@@ -438,7 +439,7 @@ func TestInstallThatCannotBeOpenedChangesNothing(t *testing.T) {
 	if b.job(first).State != job.Pending {
 		t.Error("the job is not there")
 	}
-	if left, err := filepath.Glob(filepath.Join(b.cfg.Dir, generationPrefix+"*")); err != nil || len(left) != 1 {
+	if left, err := filepath.Glob(filepath.Join(b.cfg.Dir, database.GenerationPrefix+"*")); err != nil || len(left) != 1 {
 		t.Errorf("there are %q, %v", left, err)
 	}
 }

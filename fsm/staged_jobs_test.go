@@ -25,7 +25,7 @@ func TestStagedJobs(t *testing.T) {
 		}
 		rows := func(young, jobs int) {
 			t.Helper()
-			if x, y := count(b.m.store.listPool, "young"), count(b.m.store.listPool, "jobs"); x != young || y != jobs {
+			if x, y := count(b.m.store.ListPool, "young"), count(b.m.store.ListPool, "jobs"); x != young || y != jobs {
 				t.Errorf("%d young jobs and %d rows, want %d and %d", x, y, young, jobs)
 			}
 		}

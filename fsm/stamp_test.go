@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/database"
 )
 
 // crashImage is a folder as it is when the process is killed now, with everything flushed.
@@ -25,7 +26,7 @@ func (b *harness) crashImage() (dir string) {
 
 // path is the database of b in a copy of its folder.
 func (b *harness) path(dir string) string {
-	return filepath.Join(dir, b.m.dir.name(), databaseFile)
+	return filepath.Join(dir, b.m.dir.Name(), database.FileName)
 }
 
 func fileContent(t *testing.T, path string) string {
@@ -84,7 +85,7 @@ func TestSwappedDatabase(t *testing.T) {
 		{name: "the file from when its log began", file: fits, log: log},
 		{name: "an older copy of itself", file: older, log: log, refused: true},
 		{name: "an older copy without a log", file: older},
-		{name: "a copy from another node", file: fileContent(t, filepath.Join(other.cfg.Dir, "gen-2", databaseFile)), log: log, refused: true},
+		{name: "a copy from another node", file: fileContent(t, filepath.Join(other.cfg.Dir, "gen-2", database.FileName)), log: log, refused: true},
 		{name: "a backup", file: fileContent(t, backup), log: log, refused: true},
 		{name: "a backup without a log", file: fileContent(t, backup), refused: true},
 		{name: "an older log of itself", file: copied, log: fileContent(t, statePath(early)+"-wal")},
@@ -166,10 +167,10 @@ func TestGenerationsHaveDistinctStamps(t *testing.T) {
 	t.Run("an install that was killed before its commit", func(t *testing.T) {
 		b, received := fresh(t)
 		dir := b.crashImage()
-		if _, err := (generation{dir: dir, number: 1}).adopt(received); err != nil {
+		if _, err := (database.Generation{Dir: dir, Number: 1}).Adopt(received); err != nil {
 			t.Fatal(err)
 		}
-		writeFile(t, filepath.Join(dir, "gen-2", databaseFile+"-wal"), fileContent(t, statePath(dir)+"-wal"))
+		writeFile(t, filepath.Join(dir, "gen-2", database.FileName+"-wal"), fileContent(t, statePath(dir)+"-wal"))
 		whole(t, dir, 10)
 		if _, err := os.Stat(filepath.Join(dir, "gen-2")); err == nil {
 			t.Error("the other generation is still there")
@@ -181,7 +182,7 @@ func TestGenerationsHaveDistinctStamps(t *testing.T) {
 		if err := os.Mkdir(filepath.Join(b.cfg.Dir, "gen-2"), 0o700); err != nil {
 			t.Fatal(err)
 		}
-		writeFile(t, filepath.Join(b.cfg.Dir, "gen-2", databaseFile+"-wal"), log)
+		writeFile(t, filepath.Join(b.cfg.Dir, "gen-2", database.FileName+"-wal"), log)
 		if _, err := b.m.Install(t.Context(), received, SnapshotMarker{}); err != nil {
 			t.Fatal(err)
 		}
@@ -190,11 +191,11 @@ func TestGenerationsHaveDistinctStamps(t *testing.T) {
 	t.Run("an install that was killed after its commit", func(t *testing.T) {
 		b, received := fresh(t)
 		dir := b.crashImage()
-		next, err := (generation{dir: dir, number: 1}).adopt(received)
+		next, err := (database.Generation{Dir: dir, Number: 1}).Adopt(received)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := next.commit(); err != nil {
+		if err := next.Commit(); err != nil {
 			t.Fatal(err)
 		}
 		whole(t, dir, 20)
@@ -208,7 +209,7 @@ func TestGenerationsHaveDistinctStamps(t *testing.T) {
 	t.Run("quarantined with its log", func(t *testing.T) {
 		b, _ := fresh(t)
 		dir := b.crashImage()
-		quarantined, err := Quarantine(dir)
+		quarantined, err := database.Quarantine(dir)
 		if err != nil {
 			t.Fatal(err)
 		}

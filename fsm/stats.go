@@ -1,10 +1,6 @@
 package fsm
 
-import (
-	"os"
-
-	"github.com/orrery-io/orrery/api/job"
-)
+import "github.com/orrery-io/orrery/api/job"
 
 // Stats is how the machine stands, for people and dashboards.
 type Stats struct {
@@ -28,17 +24,18 @@ type Stats struct {
 func (m *Machine) Stats() Stats {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
+	main, wal := m.store.FileSizes()
 	s := Stats{
 		Applied:       m.applied.Load(),
 		Flushed:       m.flushed.Load(),
 		Synced:        m.synced.Load(),
-		DatabaseBytes: m.databaseBytes(),
+		DatabaseBytes: main + wal,
 		FeedBytes:     m.feedSize.Load(),
 		FirstEvent:    m.FirstEvent(),
 		LastEvent:     m.LastEvent(),
 		SchemaVersion: m.SchemaVersion(),
 	}
-	for _, q := range m.state.queues.all() {
+	for _, q := range m.state.tables.Queues.All() {
 		if !q.Removed {
 			s.Queues++
 		}
@@ -46,48 +43,22 @@ func (m *Machine) Stats() Stats {
 			s.Jobs[i] += n
 		}
 	}
-	m.state.agents.Each(func(job.Key, *job.Agent) { s.Agents++ })
+	m.state.tables.Agents.Each(func(job.Key, *job.Agent) { s.Agents++ })
 	m.applyMu.Lock()
 	s.DirtyJobs, s.DirtyBytes = m.state.dirtyTotals()
 	m.applyMu.Unlock()
 	return s
 }
 
-// walBytes is what the write-ahead log of the database takes on disk; zero when there
-// is none.
-func (m *Machine) walBytes() int64 {
-	m.swapMu.RLock()
-	defer m.swapMu.RUnlock()
-	info, err := os.Stat(m.dir.path() + "-wal")
-	if err != nil {
-		return 0
-	}
-	return info.Size()
-}
-
-// lockedDatabaseBytes is databaseBytes for those who don't hold the gate.
-func (m *Machine) lockedDatabaseBytes() int64 {
-	m.swapMu.RLock()
-	defer m.swapMu.RUnlock()
-	return m.databaseBytes()
-}
-
-// databaseBytes is what the database takes on disk. It looks at the files without
-// opening them: a second open and close would drop SQLite's locks. The caller holds
-// the gate.
-func (m *Machine) databaseBytes() int64 {
-	var n int64
-	path := m.dir.path()
-	for _, suffix := range []string{"", "-wal"} {
-		if info, err := os.Stat(path + suffix); err == nil {
-			n += info.Size()
-		}
-	}
-	return n
-}
-
 func (m *Machine) jobCacheLookups() (hits, misses int64) {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
-	return m.state.jobs.Stats.Lookups()
+	return m.state.tables.Jobs.Stats.Lookups()
+}
+
+// fileSizes returns the sizes of the database file and of its write-ahead log.
+func (m *Machine) fileSizes() (main, wal int64) {
+	m.swapMu.RLock()
+	defer m.swapMu.RUnlock()
+	return m.store.FileSizes()
 }

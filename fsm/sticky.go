@@ -5,6 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 )
@@ -13,13 +14,11 @@ import (
 // every job.
 const stickyRefreshInterval = job.Hour
 
-func stickySize(r *record.StickyRow) int { return 300 + len(r.Agent) }
-
 // StickyAgent returns the agent that had the newest job with a sticky key, "" when none is known.
 func (m *Machine) StickyAgent(key job.Key) string {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
-	if r, _ := m.state.sticky.Peek(key); r != nil {
+	if r, _ := m.state.tables.Sticky.Peek(key); r != nil {
 		return r.Agent
 	}
 	return ""
@@ -29,7 +28,7 @@ func (m *Machine) StickyAgent(key job.Key) string {
 func (m *Machine) HasStickyBefore(at job.Time) (found bool) {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
-	m.state.sticky.Each(func(_ job.Key, r *record.StickyRow) { found = found || r.UsedAt < at })
+	m.state.tables.Sticky.Each(func(_ job.Key, r *record.StickyRow) { found = found || r.UsedAt < at })
 	return found
 }
 
@@ -43,14 +42,14 @@ func (a *entryApplier) recordStickyAgent(j *job.Job) {
 		return
 	}
 	key := job.KeyOf(j.Namespace, p.By)
-	if old, _ := a.sticky.Peek(key); old == nil || old.Agent != j.Agent || a.now.Sub(old.UsedAt) >= stickyRefreshInterval {
-		a.sticky.Put(key, &record.StickyRow{Agent: j.Agent, UsedAt: a.now})
+	if old, _ := a.tables.Sticky.Peek(key); old == nil || old.Agent != j.Agent || a.now.Sub(old.UsedAt) >= stickyRefreshInterval {
+		a.tables.Sticky.Put(key, &record.StickyRow{Agent: j.Agent, UsedAt: a.now})
 	}
 }
 
 // pruneStickyKeys removes keys that were not used for long.
 func (a *entryApplier) pruneStickyKeys(c *command.ForgetSticky) error {
-	removeWhere(a.sticky, func(r *record.StickyRow) bool { return r.UsedAt < c.Before })
+	tables.RemoveWhere(a.tables.Sticky, func(r *record.StickyRow) bool { return r.UsedAt < c.Before })
 	return nil
 }
 

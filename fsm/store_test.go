@@ -11,6 +11,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/database"
 )
 
 // databaseWithJob is a data folder with a job in it.
@@ -36,7 +37,7 @@ func execFile(t *testing.T, path, query string) {
 	}
 }
 
-func statePath(dir string) string { return filepath.Join(dir, "gen-1", databaseFile) }
+func statePath(dir string) string { return filepath.Join(dir, "gen-1", database.FileName) }
 
 func TestOpenRejectsBadDatabases(t *testing.T) {
 	t.Parallel()
@@ -84,20 +85,20 @@ func TestOpenRejectsBadDatabases(t *testing.T) {
 			}
 		}, "database_missing"},
 		{"a missing CURRENT", func(t *testing.T, dir string) {
-			if err := os.Remove(filepath.Join(dir, currentFile)); err != nil {
+			if err := os.Remove(filepath.Join(dir, database.CurrentFile)); err != nil {
 				t.Fatal(err)
 			}
 		}, "current_missing"},
 		{"a missing CURRENT of a later generation", func(t *testing.T, dir string) {
-			if err := errors.Join(os.Remove(filepath.Join(dir, currentFile)), os.Rename(filepath.Join(dir, "gen-1"), filepath.Join(dir, "gen-4"))); err != nil {
+			if err := errors.Join(os.Remove(filepath.Join(dir, database.CurrentFile)), os.Rename(filepath.Join(dir, "gen-1"), filepath.Join(dir, "gen-4"))); err != nil {
 				t.Fatal(err)
 			}
 		}, "current_missing"},
 		{"a CURRENT with something else in it", func(t *testing.T, dir string) {
-			writeFile(t, filepath.Join(dir, currentFile), "../../etc")
+			writeFile(t, filepath.Join(dir, database.CurrentFile), "../../etc")
 		}, "current_damaged"},
 		{"an empty CURRENT", func(t *testing.T, dir string) {
-			writeFile(t, filepath.Join(dir, currentFile), "")
+			writeFile(t, filepath.Join(dir, database.CurrentFile), "")
 		}, "current_damaged"},
 		{"a folder in the place of the database", func(t *testing.T, dir string) {
 			if err := errors.Join(os.Remove(statePath(dir)), os.Mkdir(statePath(dir), 0o700)); err != nil {
@@ -159,11 +160,11 @@ func TestOpenContinuesAnInterruptedFirstStart(t *testing.T) {
 	dir := t.TempDir()
 	b := setup(t, Config{Dir: dir})
 	b.close()
-	if err := os.Remove(filepath.Join(dir, currentFile)); err != nil {
+	if err := os.Remove(filepath.Join(dir, database.CurrentFile)); err != nil {
 		t.Fatal(err)
 	}
 	b.open()
-	if _, err := os.Stat(filepath.Join(dir, currentFile)); err != nil {
+	if _, err := os.Stat(filepath.Join(dir, database.CurrentFile)); err != nil {
 		t.Error(err)
 	}
 }
@@ -181,10 +182,11 @@ func TestFullDisk(t *testing.T) {
 	b.mustApply(submission(nil))
 	b.flush()
 	var pages int
-	if err := m.store.conn.QueryRowContext(t.Context(), "PRAGMA page_count").Scan(&pages); err != nil {
+	if err := m.store.ListPool.QueryRowContext(t.Context(), "PRAGMA page_count").Scan(&pages); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := m.store.conn.ExecContext(t.Context(), fmt.Sprintf("PRAGMA max_page_count = %d", pages+2)); err != nil {
+	limit := func(tx *database.Tx) error { return tx.Exec(fmt.Sprintf("PRAGMA max_page_count = %d", pages+2)) }
+	if err := m.store.Write(database.WriteOptions{}, limit); err != nil {
 		t.Fatal(err)
 	}
 	done := make(chan error, 1)
@@ -216,7 +218,7 @@ func TestFullDisk(t *testing.T) {
 	if index, _ := b.m.Applied(); index != 1 {
 		t.Errorf("applied %d after the restart, want 1: what was not written comes again", index)
 	}
-	if err := integrityCheck(t.Context(), b.m.store.conn, dir); err != nil {
+	if err := database.IntegrityCheck(t.Context(), b.m.store.ListPool, dir); err != nil {
 		t.Error(err)
 	}
 }

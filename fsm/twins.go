@@ -9,15 +9,11 @@ import (
 	"github.com/orrery-io/orrery/fsm/schema"
 )
 
-func twinSize(t *job.Twin) int {
-	return 400 + len(t.Desired.State) + len(t.Reported.State) + len(t.Error)
-}
-
 // Twin returns the twin of an agent, nil when there is none.
 func (m *Machine) Twin(agent job.Key) *job.Twin {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
-	t, _ := m.state.twins.Peek(agent)
+	t, _ := m.state.tables.Twins.Peek(agent)
 	return t
 }
 
@@ -26,7 +22,7 @@ func (m *Machine) Twins() []*job.Twin {
 	m.swapMu.RLock()
 	defer m.swapMu.RUnlock()
 	var list []*job.Twin
-	m.state.twins.Each(func(_ job.Key, t *job.Twin) { list = append(list, t) })
+	m.state.tables.Twins.Each(func(_ job.Key, t *job.Twin) { list = append(list, t) })
 	slices.SortFunc(list, func(a, b *job.Twin) int { return a.Key().Compare(b.Key()) })
 	return list
 }

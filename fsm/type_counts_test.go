@@ -6,6 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 )
@@ -16,8 +17,8 @@ func (b *harness) compareCounters() {
 	b.t.Helper()
 	b.flush()
 	types, groups := map[record.QueueTypeKey]*[10]int64{}, map[job.Key]int64{}
-	err := b.m.store.readOnlyView().checkJobColumns(b.t.Context(), func(j *job.Job) error {
-		key := record.QueueTypeKey{j.QueueKey(), j.Type}
+	err := newView(b.m.store).checkJobColumns(b.t.Context(), func(j *job.Job) error {
+		key := record.QueueTypeKey{Queue: j.QueueKey(), Type: j.Type}
 		if types[key] == nil {
 			types[key] = new([10]int64)
 		}
@@ -41,7 +42,7 @@ func (b *harness) compareCounters() {
 		}
 		for _, x := range b.m.TypeCounts(name) {
 			n++
-			if want := types[record.QueueTypeKey{job.KeyOf(x.Namespace, x.Queue), x.Type}]; want == nil || x.Counts != *want {
+			if want := types[record.QueueTypeKey{Queue: job.KeyOf(x.Namespace, x.Queue), Type: x.Type}]; want == nil || x.Counts != *want {
 				b.t.Errorf("%s in %s counts %v, want %v", x.Type, x.Queue, x.Counts, want)
 			}
 		}
@@ -50,14 +51,14 @@ func (b *harness) compareCounters() {
 		b.t.Errorf("%d types are counted, there are %d", n, len(types))
 	}
 	n = 0
-	b.m.state.errorGroups.Each(func(key job.Key, g *record.ErrorGroup) {
+	b.m.state.tables.ErrorGroups.Each(func(key job.Key, g *record.ErrorGroup) {
 		n++
 		if g.Count != groups[key] {
 			b.t.Errorf("group %s counts %d dead letters, there are %d", key, g.Count, groups[key])
 		}
 	})
-	if n != len(groups) || n != b.m.state.errorGroups.count {
-		b.t.Errorf("%d groups are counted, and %d kept in mind; there are %d", n, b.m.state.errorGroups.count, len(groups))
+	if n != len(groups) || n != b.m.state.tables.ErrorGroups.Count {
+		b.t.Errorf("%d groups are counted, and %d kept in mind; there are %d", n, b.m.state.tables.ErrorGroups.Count, len(groups))
 	}
 }
 
@@ -216,12 +217,12 @@ func TestErrorGroups(t *testing.T) {
 	b.compareCounters()
 
 	t.Run("there are only so many", func(t *testing.T) {
-		b.m.state.errorGroups.count = maxErrorPatterns
+		b.m.state.tables.ErrorGroups.Count = tables.MaxErrorPatterns
 		a, c := b.job(die("mail", "smtp", "no route")), b.job(die("mail", "smtp", "no disk"))
 		if a.ErrorGroup != c.ErrorGroup || a.ErrorGroup == "" {
 			t.Errorf("their groups are %q and %q", a.ErrorGroup, c.ErrorGroup)
 		}
-		b.m.state.errorGroups.count = maxErrorGroups
+		b.m.state.tables.ErrorGroups.Count = tables.MaxErrorGroups
 		if x := b.job(die("mail", "other", "x")); x.ErrorGroup != "" {
 			t.Errorf("its group is %q", x.ErrorGroup)
 		}

@@ -6,14 +6,16 @@ import (
 	"crypto/sha256"
 	"database/sql"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"sync"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/notify"
+	"github.com/orrery-io/orrery/fsm/internal/segment"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 )
@@ -27,9 +29,9 @@ func replicatedRowQueries(version int) []string {
 		"SELECT idx, doc FROM feed ORDER BY idx",
 		"SELECT idx, doc FROM requests ORDER BY idx",
 	}
-	for i := range tableSpecs {
-		if tableSpecs[i].sinceVersion <= version {
-			all = append(all, tableSpecs[i].selectAllSQL())
+	for i := range tables.Specs {
+		if tables.Specs[i].SinceVersion <= version {
+			all = append(all, tables.Specs[i].SelectAllSQL())
 		}
 	}
 	return all
@@ -127,24 +129,11 @@ func (h *verificationLog) find(index uint64) *verification {
 func (m *Machine) startVerification(index uint64) error {
 	sum := sha256.New()
 	w := &rowHasher{w: bufio.NewWriterSize(sum, 64<<10)}
-	// A connection of its own: the pool's may be busy, and apply must not wait.
-	address, err := readerDSN(m.store.path)
-	if err != nil {
-		return err
-	}
-	db, err := sql.Open("sqlite", address)
-	if err != nil {
-		return err
-	}
 	ctx, cancel := context.WithCancel(context.Background())
-	tx, err := db.BeginTx(ctx, nil)
-	if err == nil {
-		var at int64
-		err = tx.QueryRowContext(ctx, "SELECT applied_index FROM meta").Scan(&at) // now it has its view
-	}
+	tx, err := m.store.BeginSnapshot(ctx)
 	if err != nil {
 		cancel()
-		return errors.Join(explainError(m.store.path, err), db.Close())
+		return err
 	}
 	x := &verification{index: index, done: make(chan struct{}), cancel: cancel}
 	m.verifications.mu.Lock()
@@ -158,28 +147,29 @@ func (m *Machine) startVerification(index uint64) error {
 	go func() {
 		defer close(x.done)
 		defer cancel()
-		defer db.Close()
-		defer func() { _ = tx.Rollback() }()
+		defer tx.Close()
 		err := w.hashAll(ctx, tx)
 		if err == nil {
-			err = integrityCheck(ctx, tx, m.store.path)
+			err = database.IntegrityCheck(ctx, tx, m.store.Path)
 		}
 		if err == nil {
 			x.anomalies, err = checkConsistent(ctx, tx, index)
 		}
 		if err != nil {
-			x.err = m.readError(explainError(m.store.path, err))
+			x.err = m.readError(database.Explain(m.store.Path, err))
 			return
 		}
 		LogAnomalies(ctx, m.log, x.anomalies)
-		m.clearCorruptMark()
+		if m.dir.ClearCorruptMark() {
+			m.corruptSnapshot.Store(false)
+		}
 		x.sum = sum.Sum(nil)
 	}()
 	return nil
 }
 
 // hashAll hashes all logical rows.
-func (h *rowHasher) hashAll(ctx context.Context, tx *sql.Tx) error {
+func (h *rowHasher) hashAll(ctx context.Context, tx database.Queryer) error {
 	var version int
 	if err := tx.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil {
 		return err
@@ -188,7 +178,7 @@ func (h *rowHasher) hashAll(ctx context.Context, tx *sql.Tx) error {
 		h.writeNumber('t', int64(i))
 		h.scanTargets = h.scanTargets[:0]
 		var err error
-		if query == tableSpecs[0].selectAllSQL() && version >= schema.Segments {
+		if query == tables.Specs[0].SelectAllSQL() && version >= schema.Segments {
 			err = h.hashJobs(ctx, tx, query)
 		} else {
 			err = h.hashTable(ctx, tx, query)
@@ -200,24 +190,24 @@ func (h *rowHasher) hashAll(ctx context.Context, tx *sql.Tx) error {
 	return h.w.Flush()
 }
 
-func (h *rowHasher) hashTable(ctx context.Context, tx *sql.Tx, query string) error {
-	return selectRows(ctx, tx, query, nil, func(r resultRow) (bool, error) { return true, h.hashRow(r) })
+func (h *rowHasher) hashTable(ctx context.Context, tx database.Queryer, query string) error {
+	return database.SelectRows(ctx, tx, query, nil, func(r database.Row) (bool, error) { return true, h.hashRow(r) })
 }
 
 // hashJobs hashes all jobs as if each had a row.
-func (h *rowHasher) hashJobs(ctx context.Context, tx *sql.Tx, query string) error {
+func (h *rowHasher) hashJobs(ctx context.Context, tx database.Queryer, query string) error {
 	var sealed []byte
-	x := jobScan{q: tx, ascending: true, noSegmentIndex: true, visit: func(p *packedJob) (bool, error) {
-		doc, err := p.doc()
+	x := segment.Scan{DB: tx, Ascending: true, NoSegmentIndex: true, Visit: func(p *segment.PackedJob) (bool, error) {
+		doc, err := p.Doc()
 		if err != nil {
 			return false, err
 		}
 		sealed = record.AppendChecksum(append(sealed[:0], doc...))
-		h.writeBytes('v', strconv.AppendInt(nil, int64(p.id), 10))
+		h.writeBytes('v', strconv.AppendInt(nil, int64(p.ID), 10))
 		h.writeBytes('v', sealed)
 		return true, nil
 	}}
-	return x.mergeWithRows(ctx, query, nil, func(r resultRow) (job.ID, func() (bool, error), error) {
+	return x.MergeWithRows(ctx, query, nil, func(r database.Row) (job.ID, func() (bool, error), error) {
 		if err := h.scan(r); err != nil {
 			return 0, nil, err
 		}
@@ -234,7 +224,7 @@ type rowHasher struct {
 	docColumn   int // which of them is the document, -1 for none
 }
 
-func (h *rowHasher) hashRow(r resultRow) error {
+func (h *rowHasher) hashRow(r database.Row) error {
 	err := h.scan(r)
 	if err == nil {
 		h.writeRow()
@@ -243,7 +233,7 @@ func (h *rowHasher) hashRow(r resultRow) error {
 }
 
 // scan reads a row, and checks its document.
-func (h *rowHasher) scan(r resultRow) error {
+func (h *rowHasher) scan(r database.Row) error {
 	if len(h.scanTargets) == 0 {
 		cols, err := r.Columns()
 		if err != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/database"
 )
 
 // TestPaceCheckpoints: little waits to be synced at a quiet node, and more at a busy one.
@@ -25,16 +26,16 @@ func TestPaceCheckpoints(t *testing.T) {
 				time.Sleep(busyFlushInterval)
 				synctest.Wait()
 			}
-			info, err := os.Stat(b.m.store.path + "-wal") // it doesn't shrink
+			info, err := os.Stat(b.m.store.Path + "-wal") // it doesn't shrink
 			if err != nil {
 				t.Fatal(err)
 			}
 			return info.Size() / 4096
 		}
-		if n := longest(150, 1); n > 2*idleCheckpointPages {
+		if n := longest(150, 1); n > 2*database.IdleCheckpointPages {
 			t.Errorf("quiet: %d pages", n)
 		}
-		if n := longest(6, busyRowsPerSecond); n < 2*idleCheckpointPages {
+		if n := longest(6, busyRowsPerSecond); n < 2*database.IdleCheckpointPages {
 			t.Errorf("busy: %d pages", n)
 		}
 	})

@@ -9,7 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster"
-	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/server/internal/datadir"
@@ -175,7 +175,7 @@ func (s *Server) awaitReady(ctx context.Context) error {
 			}
 			s.readyOnce.Do(func() { close(s.ready) })
 			if s.net != nil && len(s.net.PeerIDs()) > 0 {
-				fsm.PruneQuarantine(ctx, s.data.Join(datadir.DatabaseDir), s.log)
+				database.PruneQuarantine(ctx, s.data.Join(datadir.DatabaseDir), s.log)
 			}
 			<-ctx.Done()
 			return nil

@@ -14,9 +14,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/internal/atomicfs"
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/orrery-io/orrery/internal/remedy"
+	"github.com/prometheus/client_golang/prometheus"
 )
 
 // deleteBatchSize is how many entries one transaction deletes, so that new entries don't wait

@@ -51,5 +51,14 @@ func ErrorGroupKey(queue job.Key, group string) job.Key { return queue + job.Key
 // counted.
 type QueueTypeKey struct {
 	Queue job.Key
-	Typ   string
+	Type  string
+}
+
+// KeyStrings are keys for a query.
+func KeyStrings(keys []job.Key) []string {
+	list := make([]string, len(keys))
+	for i, k := range keys {
+		list[i] = string(k)
+	}
+	return list
 }

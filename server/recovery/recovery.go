@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/internal/atomicfs"
 	"github.com/orrery-io/orrery/server/internal/datadir"
 )
@@ -89,7 +90,7 @@ func (r *Recovery) chooseDatabase(ctx context.Context) error {
 	if err != nil && !errors.Is(err, cluster.ErrNothingToRecover) {
 		return err
 	}
-	quarantined := fsm.LatestQuarantine(live)
+	quarantined := database.LatestQuarantine(live)
 	if applied, _ := r.machine.Applied(); applied > 0 || quarantined == "" {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/database"
 )
 
 // errStopped is what raft gets instead of results once the machine has failed. It is
@@ -119,7 +120,7 @@ func (a *Applier) apply(logs []*raft.Log, out []any) {
 // fail makes sure that nothing is applied after what failed, and ends the node.
 func (a *Applier) fail(err error) {
 	if a.failed.CompareAndSwap(false, true) {
-		if fsm.IsDatabaseLost(err) {
+		if database.IsLost(err) {
 			err = a.cfg.OnCorruption(err)
 		}
 		a.cfg.Fail(err)

@@ -1,0 +1,29 @@
+package fsm
+
+import (
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/schema"
+)
+
+// assignErrorGroup sets the dead-letter group of a job that is not stored yet. A job that is not a
+// dead letter has none.
+func (a *entryApplier) assignErrorGroup(j *job.Job, pattern string) {
+	switch {
+	case !j.State.DeadLetter():
+		j.ErrorGroup = ""
+	case j.ErrorGroup == "" && a.schema >= schema.Policies:
+		a.tables.ErrorGroups.Assign(j, pattern)
+	}
+}
+
+// updateCounters keeps the counters: a job was old and is next; either may be nil.
+func (a *entryApplier) updateCounters(old, next *job.Job) {
+	a.tables.Queues.Update(old, next)
+	if a.schema < schema.Policies {
+		return
+	}
+	a.tables.TypeCounts.Update(old, next, a.now)
+	if old != nil && old.ErrorGroup != "" || next != nil && next.ErrorGroup != "" {
+		a.tables.ErrorGroups.Update(old, next, a.now)
+	}
+}

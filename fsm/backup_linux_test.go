@@ -1,0 +1,27 @@
+package fsm
+
+import (
+	"syscall"
+	"testing"
+)
+
+// TestBackupReleasesPreallocatedSpace checks that a backup takes no more of the disk than its size.
+func TestBackupReleasesPreallocatedSpace(t *testing.T) {
+	t.Parallel()
+	room := func(path string) (size, given int64) {
+		t.Helper()
+		var s syscall.Stat_t
+		if err := syscall.Stat(path, &s); err != nil {
+			t.Fatal(err)
+		}
+		return s.Size, s.Blocks * 512
+	}
+
+	b := setup(t, Config{})
+	for range 100 {
+		b.mustApply(submission(nil))
+	}
+	if size, given := room(b.backup()); given > size+1<<20 {
+		t.Errorf("a backup of %d bytes keeps %d of the disk", size, given)
+	}
+}

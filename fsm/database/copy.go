@@ -1,0 +1,121 @@
+package database
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/orrery-io/orrery/internal/disk"
+	"modernc.org/sqlite"
+)
+
+// ReadSnapshot is a read transaction on a connection of its own. It keeps seeing the database as it
+// was when the transaction started, while the writer continues.
+type ReadSnapshot struct {
+	*sql.Conn
+	pool *sql.DB
+	path string
+}
+
+// BeginSnapshot starts a ReadSnapshot. It does not use the pools, so it never waits for a query.
+func (s *DB) BeginSnapshot(ctx context.Context) (*ReadSnapshot, error) {
+	address, err := readerDSN(s.Path)
+	if err != nil {
+		return nil, err
+	}
+	r := &ReadSnapshot{path: s.Path}
+	if r.pool, err = sql.Open("sqlite", address); err != nil {
+		return nil, err
+	}
+	if r.Conn, err = r.pool.Conn(ctx); err == nil {
+		_, err = r.ExecContext(ctx, "BEGIN")
+	}
+	if err == nil { // the first read fixes the transaction's view
+		err = r.QueryRowContext(ctx, "SELECT applied_index FROM meta").Scan(new(int64))
+	}
+	if err != nil {
+		return nil, errors.Join(Explain(s.Path, err), r.Close())
+	}
+	return r, nil
+}
+
+// Close ends the transaction.
+func (r *ReadSnapshot) Close() error {
+	if r.Conn != nil {
+		_ = r.Conn.Close()
+	}
+	return r.pool.Close()
+}
+
+// CopyTo writes the snapshot to a new file, fsyncs it and returns its size. It fails without
+// writing if the copy would not leave enough of the disk reserve, which is given in bytes.
+func (r *ReadSnapshot) CopyTo(ctx context.Context, path string, reserve int64) (size int64, err error) {
+	before, err := os.Stat(r.path)
+	if err != nil {
+		return 0, err
+	}
+	if err := disk.CheckSnapshot(filepath.Dir(path), before.Size(), reserve); err != nil {
+		return 0, err
+	}
+	if err := preallocate(path, before.Size()); err != nil {
+		_ = os.Remove(path)
+		return 0, err
+	}
+	if err := r.Raw(func(raw any) error { return copyDatabase(ctx, raw, path) }); err != nil {
+		_ = os.Remove(path)
+		return 0, fmt.Errorf("copy the database to %s: %w", path, Explain(path, err))
+	}
+	if err := SyncPath(path); err != nil {
+		return 0, err
+	}
+	info, err := os.Stat(path)
+	if err != nil {
+		return 0, err
+	}
+	return info.Size(), os.Truncate(path, info.Size()) // releases what was preallocated but not used
+}
+
+// CopyFromWriter copies the database to path through the writer's open connection, so it works
+// after the files have been deleted. It first passes the size of the copy to checkSpace.
+func (s *DB) CopyFromWriter(ctx context.Context, path string, checkSpace func(size int64) error) error {
+	var size int64
+	if err := s.conn.QueryRowContext(ctx, "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size").Scan(&size); err != nil {
+		return err
+	}
+	if err := checkSpace(size); err != nil {
+		return err
+	}
+	return s.conn.Raw(func(raw any) error { return copyDatabase(ctx, raw, path) })
+}
+
+// copyPages is how many pages are copied between two looks at ctx.
+const copyPages = 2048
+
+// copyDatabase copies the database of a driver connection to a file.
+func copyDatabase(ctx context.Context, raw any, path string) error {
+	src, ok := raw.(interface {
+		NewBackup(string) (*sqlite.Backup, error)
+	})
+	if !ok {
+		return fmt.Errorf("the SQLite driver's %T cannot copy", raw)
+	}
+	to, err := fileDSN(path, "rwc", "journal_mode(OFF)", "synchronous(OFF)")
+	if err != nil {
+		return err
+	}
+	b, err := src.NewBackup(to)
+	if err != nil {
+		return err
+	}
+	for more := true; more && err == nil; {
+		if ctx.Err() != nil {
+			err = context.Cause(ctx)
+			break
+		}
+		more, err = b.Step(copyPages)
+	}
+	return errors.Join(err, b.Finish())
+}

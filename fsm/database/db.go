@@ -1,0 +1,277 @@
+package database
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/remedy"
+)
+
+// DB is an open state database. It has one connection that writes and two pools that read.
+//
+// The read methods are safe for concurrent use. Write, SyncWAL, Shrink and CopyFromWriter use the
+// writer's connection, and the caller must not run two of them concurrently.
+type DB struct {
+	Path       string
+	migrations []schema.Migration
+	version    atomic.Int64 // of the schema
+
+	writer     *sql.DB
+	conn       *sql.Conn // the writer's only connection
+	raw        driver.Conn
+	statements map[string]*Statement // prepared on conn, by SQL text
+	stamp      fileStamp             // of the last transaction
+	walPages   int                   // see paceCheckpoints
+	encodeBuf  []byte                // see Tx.Encode
+
+	// ListPool serves scans and searches, which may take long.
+	ListPool *sql.DB
+	// lookupPool serves reads by primary key, including those of apply.
+	lookupPool *sql.DB
+	lookups    sync.Map // of SQL text to *sql.Stmt, prepared on lookupPool
+}
+
+// Version returns the schema version as of the last commit.
+func (s *DB) Version() int { return int(s.version.Load()) }
+
+// The shape of the pools. Lists may take long; they must not keep apply from
+// reading a row.
+const (
+	lookupConns = 2
+	listConns   = 4
+)
+
+// fileDSN is the address of a database file for the driver. PRAGMAs belong here: as
+// statements they would reach one pooled connection only.
+func fileDSN(path, mode string, pragmas ...string) (string, error) {
+	abs, err := filepath.Abs(path)
+	if err != nil {
+		return "", err
+	}
+	q := url.Values{"mode": {mode}, "_pragma": pragmas}
+	u := url.URL{Scheme: "file", Path: abs, RawQuery: q.Encode()}
+	return u.String(), nil
+}
+
+const busyTimeout = "busy_timeout(10000)"
+
+func writerDSN(path string) (string, error) {
+	pragmas := []string{
+		busyTimeout,
+		"cache_size(-8000)",
+		"foreign_keys(0)",
+		"journal_mode(WAL)",
+		"journal_size_limit(67108864)",
+		"synchronous(NORMAL)",
+		"temp_store(MEMORY)",
+	}
+	// Only for a new file: in an existing one, the pragma would commit a transaction without a stamp.
+	if info, err := os.Stat(path); err != nil || info.Size() == 0 {
+		pragmas = slices.Insert(pragmas, 1, "auto_vacuum(INCREMENTAL)")
+	}
+	return fileDSN(path, "rwc", pragmas...)
+}
+
+func readerDSN(path string) (string, error) {
+	return fileDSN(path, "rw", busyTimeout, "cache_size(-2000)", "foreign_keys(0)", "query_only(1)", "temp_store(MEMORY)")
+}
+
+// Open opens the database at path and makes one there when the file is
+// missing. It refuses what is damaged, foreign or newer.
+func Open(ctx context.Context, path string, list []schema.Migration) (_ *DB, err error) {
+	if err := checkOpenable(path); err != nil {
+		return nil, err
+	}
+	if err := CheckWALMatches(path); err != nil {
+		return nil, err
+	}
+	s := &DB{Path: path, migrations: list, statements: map[string]*Statement{}}
+	defer func() {
+		if err != nil {
+			s.Close()
+		}
+	}()
+	wdsn, err := writerDSN(path)
+	if err != nil {
+		return nil, err
+	}
+	rdsn, err := readerDSN(path)
+	if err != nil {
+		return nil, err
+	}
+	if s.writer, err = sql.Open("sqlite", wdsn); err != nil {
+		return nil, err
+	}
+	s.writer.SetMaxOpenConns(1)
+	if s.conn, err = s.writer.Conn(ctx); err != nil {
+		return nil, Explain(path, err)
+	}
+	version, err := s.checkSchema(ctx, list)
+	if err != nil {
+		return nil, Explain(path, err)
+	}
+	s.version.Store(int64(version))
+	if err = s.checkPages(ctx); err != nil {
+		return nil, Explain(path, err)
+	}
+	if err = s.readStamp(ctx); err != nil {
+		return nil, Explain(path, err)
+	}
+	if err = s.conn.Raw(func(c any) error {
+		s.raw = c.(driver.Conn)
+		return nil
+	}); err != nil {
+		return nil, Explain(path, err)
+	}
+	if s.lookupPool, err = openReaders(rdsn, lookupConns); err != nil {
+		return nil, err
+	}
+	if s.ListPool, err = openReaders(rdsn, listConns); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+func openReaders(rdsn string, n int) (*sql.DB, error) {
+	db, err := sql.Open("sqlite", rdsn)
+	if err != nil {
+		return nil, err
+	}
+	db.SetMaxOpenConns(n)
+	db.SetMaxIdleConns(n)
+	return db, nil
+}
+
+// checkOpenable finds out, before SQLite opens the file, whether it can be opened at all:
+// SQLite says "out of memory" and the like for that.
+func checkOpenable(path string) error {
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return job.Errorf(job.Unavailable, "database_unreadable",
+			"the database %s cannot be opened (%s); make the data folder readable and writable for the user that runs this node", path, PathErrorReason(err))
+	}
+	return f.Close()
+}
+
+// checkSchema makes an empty database ours, and returns the version of its schema.
+func (s *DB) checkSchema(ctx context.Context, list []schema.Migration) (int, error) {
+	var app, version, objects int
+	for _, q := range []struct {
+		sql string
+		to  *int
+	}{
+		{"PRAGMA application_id", &app},
+		{"PRAGMA user_version", &version},
+		{"SELECT count(*) FROM sqlite_schema", &objects},
+	} {
+		if err := s.conn.QueryRowContext(ctx, q.sql).Scan(q.to); err != nil {
+			return 0, err
+		}
+	}
+	if objects == 0 && version == 0 {
+		return 1, s.create(ctx, list)
+	}
+	if app != schema.ApplicationID {
+		return 0, job.Errorf(job.Unavailable, "database_foreign",
+			"%s is a SQLite database of another program; put the original file back if you have it; otherwise, %s", s.Path, remedy.LostDatabase)
+	}
+	if version > schema.LastVersion(list) {
+		return 0, schema.ErrTooNew(version, schema.LastVersion(list))
+	}
+	detail, err := CheckSchemaObjects(ctx, s.conn, list)
+	switch {
+	case err != nil || detail == "":
+		return version, err
+	case IsBackup(ctx, s.Path):
+		return 0, errBackupAsDatabase(s.Path)
+	}
+	return 0, DamagedError(s.Path, detail)
+}
+
+// create creates the tables of schema version 1 in one transaction.
+func (s *DB) create(ctx context.Context, list []schema.Migration) error {
+	exec := func(query string) error {
+		_, err := s.conn.ExecContext(ctx, query)
+		return err
+	}
+	if err := exec("BEGIN IMMEDIATE"); err != nil {
+		return err
+	}
+	err := exec(fmt.Sprintf("PRAGMA application_id = %d", schema.ApplicationID))
+	if err == nil {
+		err = schema.Migrate(exec, list, 0, 1)
+	}
+	if err == nil {
+		first := newStamp()
+		_, err = s.conn.ExecContext(ctx, sqlStamp, first[:])
+	}
+	if err == nil {
+		err = exec("COMMIT")
+	}
+	if err != nil {
+		_, _ = s.conn.ExecContext(context.WithoutCancel(ctx), "ROLLBACK") // SQLite may have rolled back already
+	}
+	return err
+}
+
+// maxCheckOnOpenBytes is up to which size a database is checked page by page when it is
+// opened. Beyond it the check would delay the start by more than it is worth.
+const maxCheckOnOpenBytes = 16 << 20
+
+func (s *DB) checkPages(ctx context.Context) error {
+	info, err := os.Stat(s.Path)
+	if err != nil || info.Size() > maxCheckOnOpenBytes {
+		return err
+	}
+	return IntegrityCheck(ctx, s.conn, s.Path)
+}
+
+// IntegrityCheck reads every page of a database, and compares its indexes with the rows: a job
+// that an index lacks would never be found by it. So one turned bit is noticed where no
+// document has it.
+func IntegrityCheck(ctx context.Context, c Queryer, path string) error {
+	var answer string
+	if err := c.QueryRowContext(ctx, "PRAGMA integrity_check(1)").Scan(&answer); err != nil {
+		return err
+	}
+	if answer != "ok" {
+		return DamagedError(path, answer)
+	}
+	return nil
+}
+
+func (s *DB) Close() {
+	if s.conn != nil {
+		_ = s.conn.Raw(func(any) error {
+			for _, x := range s.statements {
+				_ = x.stmt.Close()
+			}
+			clear(s.statements)
+			return nil
+		})
+		_ = s.conn.Close()
+	}
+	for _, stmt := range s.lookups.Range {
+		_ = stmt.(*sql.Stmt).Close()
+	}
+	for _, db := range []*sql.DB{s.lookupPool, s.ListPool, s.writer} {
+		if db != nil {
+			_ = db.Close()
+		}
+	}
+}

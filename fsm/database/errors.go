@@ -1,0 +1,101 @@
+package database
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/disk"
+	"github.com/orrery-io/orrery/internal/remedy"
+	"modernc.org/sqlite"
+	sqlite3 "modernc.org/sqlite/lib"
+)
+
+// IsLost reports whether err, from Open or from a Machine, says that the database in
+// the folder is missing or damaged. What another node has can replace it then; see
+// Quarantine.
+func IsLost(err error) bool {
+	if e, ok := errors.AsType[*sqlite.Error](err); ok && (e.Code()&0xff == sqlite3.SQLITE_CORRUPT || e.Code()&0xff == sqlite3.SQLITE_NOTADB) {
+		return true
+	}
+	e, ok := errors.AsType[*job.Error](err)
+	return ok && slices.Contains([]string{"database_damaged", "database_missing", "current_damaged", "current_missing"}, e.Code)
+}
+
+// Explain turns what SQLite says into a sentence with a remedy. Other errors stay
+// as they are.
+func Explain(path string, err error) error {
+	if errors.Is(err, record.ErrBadChecksum) || errors.Is(err, record.ErrDamagedSegment) {
+		return DamagedError(path, err.Error())
+	}
+	e, ok := errors.AsType[*sqlite.Error](err)
+	if !ok {
+		return err
+	}
+	text := strings.TrimSpace(e.Error())
+	switch e.Code() & 0xff {
+	case sqlite3.SQLITE_FULL:
+		return fmt.Errorf("%w (%s)", errDiskFull(path), text)
+	case sqlite3.SQLITE_IOERR:
+		// With its own files SQLite says so when there is no room for the shared
+		// memory of the write-ahead log.
+		if isDiskFull(path) {
+			return fmt.Errorf("%w (%s)", errDiskFull(path), text)
+		}
+		return fmt.Errorf("%w (%s)", job.Errorf(job.Unavailable, "disk_error",
+			"the disk that holds %s reports an error; check the disk and start this node again", path), text)
+	case sqlite3.SQLITE_NOTADB:
+		return job.Errorf(job.Unavailable, "database_damaged",
+			"%s is not a SQLite database; %s", path, remedy.LostDatabase)
+	case sqlite3.SQLITE_CORRUPT:
+		return DamagedError(path, text)
+	case sqlite3.SQLITE_CANTOPEN, sqlite3.SQLITE_PERM, sqlite3.SQLITE_READONLY:
+		return job.Errorf(job.Unavailable, "database_unreadable",
+			"the database %s cannot be opened for writing (%s); check the limit on open files and the free inodes (`df -i`), and make the data folder readable and writable for the user that runs this node", path, text)
+	case sqlite3.SQLITE_BUSY, sqlite3.SQLITE_LOCKED:
+		return job.Errorf(job.Unavailable, "database_locked",
+			"the database %s is in use by another program; stop that one first", path)
+	default:
+		return err
+	}
+}
+
+func DamagedError(path, detail string) error {
+	return job.Errorf(job.Unavailable, "database_damaged",
+		"the database %s is damaged (%s); %s", path, strings.Join(strings.Fields(detail), " "), remedy.LostDatabase)
+}
+
+func errDiskFull(path string) *job.Error {
+	return job.Errorf(job.Unavailable, "disk_full",
+		"the disk that holds %s is full; free some space and start this node again, nothing was damaged", path)
+}
+
+// minFreeBytes is what SQLite needs to open a database, in bytes.
+const minFreeBytes = 256 << 10
+
+// isDiskFull reports whether the file system that holds path has hardly any room.
+func isDiskFull(path string) bool {
+	free, err := disk.Free(filepath.Dir(path))
+	return err == nil && free < minFreeBytes
+}
+
+// IsOpenError reports whether err is a failure to open a file, which says nothing about its contents.
+func IsOpenError(err error) bool {
+	if e, ok := errors.AsType[*sqlite.Error](err); ok {
+		return e.Code()&0xff == sqlite3.SQLITE_CANTOPEN
+	}
+	e, ok := errors.AsType[*fs.PathError](err)
+	return ok && e.Op == "open"
+}
+
+func PathErrorReason(err error) string {
+	if pe, ok := errors.AsType[*fs.PathError](err); ok {
+		return pe.Err.Error()
+	}
+	return err.Error()
+}

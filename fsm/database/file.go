@@ -1,0 +1,143 @@
+package database
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"log/slog"
+	"os"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/obs"
+)
+
+// ExecOnFile runs statements on a file that nobody else has open, in one transaction.
+// Every statement gets the arguments that it names.
+func ExecOnFile(ctx context.Context, path, query string, args ...any) error {
+	return EditFile(ctx, path, func(tx *sql.Tx) error {
+		_, err := tx.ExecContext(ctx, query, args...)
+		return err
+	})
+}
+
+// EditFile changes a file that nobody else has open, in one transaction.
+func EditFile(ctx context.Context, path string, change func(*sql.Tx) error) (err error) {
+	address, err := fileDSN(path, "rw", "journal_mode(DELETE)", "synchronous(FULL)")
+	if err != nil {
+		return err
+	}
+	db, err := sql.Open("sqlite", address)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, db.Close()) }()
+	db.SetMaxOpenConns(1)
+	tx, err := db.BeginTx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	if err := change(tx); err != nil {
+		return errors.Join(err, tx.Rollback())
+	}
+	return tx.Commit()
+}
+
+// RunFileChecks runs checks on a file that nobody changes, up to the first that fails.
+func RunFileChecks(ctx context.Context, path string, checks ...func(context.Context, Queryer) error) error {
+	db, err := OpenImmutable(path)
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	tx, err := db.BeginTx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = tx.Rollback() }()
+	for _, check := range checks {
+		if err := check(ctx, tx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// IsBackup reports whether a received file is a backup; Install refuses what is
+// neither that nor a snapshot.
+func IsBackup(ctx context.Context, path string) bool {
+	db, err := OpenImmutable(path)
+	if err != nil {
+		return false
+	}
+	defer db.Close()
+	var marked int
+	return db.QueryRowContext(ctx, "SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name = 'backup'").Scan(&marked) == nil && marked == 1
+}
+
+// SyncPath flushes a file or folder to the disk.
+func SyncPath(path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
+}
+
+// OpenImmutable opens a database file that nothing changes, for reading. The caller must close it.
+func OpenImmutable(path string) (*sql.DB, error) {
+	address, err := fileDSN(path, "ro", "cache_size(-8000)")
+	if err != nil {
+		return nil, err
+	}
+	return sql.Open("sqlite", address+"&immutable=1")
+}
+
+// CheckReceived checks a database file from another node before it is used: every page, the schema
+// and the invariants. It rebuilds damaged indexes. If the file is intact, it returns the result of
+// inspect, which may read the file.
+func CheckReceived(ctx context.Context, path string, migrations []schema.Migration, log *slog.Logger, inspect func(Queryer) error) error {
+	if err := checkOpenable(path); err != nil {
+		return err
+	}
+	address, err := fileDSN(path, "rw", "journal_mode(DELETE)", "cache_size(-8000)")
+	if err != nil {
+		return err
+	}
+	db, err := sql.Open("sqlite", address)
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	db.SetMaxOpenConns(1)
+	c, err := db.Conn(ctx)
+	if err != nil {
+		return Explain(path, err)
+	}
+	defer c.Close()
+	if err := IntegrityCheck(ctx, c, path); err != nil {
+		// A flipped bit on the sender's disk may have hit an index, which can be rebuilt.
+		log.WarnContext(ctx, "the received database is damaged; its indexes are made anew", obs.Err(err))
+		if _, e := c.ExecContext(ctx, "REINDEX"); e != nil || IntegrityCheck(ctx, c, path) != nil {
+			return Explain(path, err)
+		}
+	}
+	var app, version int
+	if err := c.QueryRowContext(ctx, "SELECT (SELECT * FROM pragma_application_id), (SELECT * FROM pragma_user_version)").Scan(&app, &version); err != nil {
+		return Explain(path, err)
+	}
+	if app != schema.ApplicationID || version < 1 {
+		return job.Errorf(job.Unavailable, "database_foreign", "%s is not a snapshot of Orrery", path)
+	}
+	if version > schema.LastVersion(migrations) {
+		return schema.ErrTooNew(version, schema.LastVersion(migrations))
+	}
+	if detail, err := CheckSchemaObjects(ctx, c, migrations); err != nil || detail != "" {
+		return cmp.Or(Explain(path, err), DamagedError(path, detail))
+	}
+	if detail, err := CheckInvariants(ctx, c, Invariants); err != nil || detail != "" {
+		return cmp.Or(Explain(path, err), DamagedError(path, detail))
+	}
+	return inspect(c)
+}

@@ -1,0 +1,224 @@
+package database
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	durable "github.com/orrery-io/orrery/internal/atomicfs"
+	"github.com/orrery-io/orrery/internal/remedy"
+)
+
+// Generation is the folder with the databases: gen-N/state.db, and CURRENT that
+// names the generation in use. A received snapshot becomes the next generation,
+// and CURRENT is renamed over atomically. Renaming the file itself would put it
+// beside the old one's -wal, and SQLite would show the old content.
+type Generation struct {
+	Dir         string
+	Number      int
+	uncommitted bool // CURRENT has not been written yet
+}
+
+const (
+	CurrentFile      = "CURRENT"
+	FileName         = "state.db"
+	GenerationPrefix = "gen-"
+)
+
+func (g Generation) Name() string { return GenerationPrefix + strconv.Itoa(g.Number) }
+func (g Generation) Path() string { return filepath.Join(g.Dir, g.Name(), FileName) }
+
+// CurrentGeneration finds the generation in use, or prepares the first one in an
+// empty folder.
+func CurrentGeneration(folder string) (Generation, error) {
+	g := Generation{Dir: folder}
+	if err := durable.MkdirAll(folder); err != nil {
+		return g, job.Errorf(job.Unavailable, "data_unreadable",
+			"the directory %s cannot be created (%s); make the data directory writable for the user that runs this node, and move aside any file of that name", folder, PathErrorReason(err))
+	}
+	found, err := g.listNumbers()
+	if err != nil {
+		return g, err
+	}
+	current, err := os.ReadFile(filepath.Join(folder, CurrentFile))
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		if len(found) > 1 || len(found) == 1 && found[0] != 1 {
+			return g, job.Errorf(job.Unavailable, "current_missing",
+				"the file %s is missing; %s", filepath.Join(folder, CurrentFile), g.currentRemedy(found))
+		}
+		g.Number, g.uncommitted = 1, true
+		return g, durable.MkdirAll(filepath.Join(folder, g.Name()))
+	case err != nil:
+		return g, job.Errorf(job.Unavailable, "data_unreadable",
+			"the file %s cannot be read (%s); make the data folder readable for the user that runs this node", filepath.Join(folder, CurrentFile), PathErrorReason(err))
+	}
+	if g.Number = parseGeneration(strings.TrimSpace(string(current))); g.Number == 0 {
+		return g, job.Errorf(job.Unavailable, "current_damaged",
+			"the file %s holds %.40q instead of the name of a gen- directory; %s", filepath.Join(folder, CurrentFile), current, g.currentRemedy(found))
+	}
+	if _, err := os.Stat(g.Path()); errors.Is(err, fs.ErrNotExist) {
+		return g, job.Errorf(job.Unavailable, "database_missing",
+			"the database %s is missing; %s", g.Path(), g.currentRemedy(found))
+	}
+	return g, nil
+}
+
+// currentRemedy returns the advice for a CURRENT file that names no database: point it to the
+// newest generation that has one.
+func (g Generation) currentRemedy(found []int) string {
+	for _, g.Number = range slices.Backward(found) {
+		if _, err := os.Stat(g.Path()); err == nil {
+			return fmt.Sprintf("write %s into %s and try again", g.Name(), filepath.Join(g.Dir, CurrentFile))
+		}
+	}
+	return remedy.LostDatabase
+}
+
+// listNumbers returns the numbers of the gen- folders.
+func (g Generation) listNumbers() ([]int, error) {
+	entries, err := os.ReadDir(g.Dir)
+	if err != nil {
+		return nil, job.Errorf(job.Unavailable, "data_unreadable",
+			"the folder %s cannot be read (%s); make it readable for the user that runs this node", g.Dir, PathErrorReason(err))
+	}
+	var found []int
+	for _, e := range entries {
+		if n := parseGeneration(e.Name()); n > 0 && e.IsDir() {
+			found = append(found, n)
+		}
+	}
+	slices.Sort(found)
+	return found, nil
+}
+
+// parseGeneration is N for "gen-N", 0 for everything else.
+func parseGeneration(name string) int {
+	text, ok := strings.CutPrefix(name, GenerationPrefix)
+	n, err := strconv.Atoi(text)
+	if !ok || err != nil || n < 1 || strconv.Itoa(n) != text {
+		return 0
+	}
+	return n
+}
+
+// removeLeftovers deletes what an interrupted Install left. The one in use has been opened.
+func (g Generation) removeLeftovers() error {
+	found, err := g.listNumbers()
+	if err != nil {
+		return err
+	}
+	for _, n := range found {
+		if n == g.Number {
+			continue
+		}
+		if err := (Generation{Dir: g.Dir, Number: n}).Remove(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Adopt moves a database file into the next generation, and returns that. It is
+// not in use before commit.
+func (g Generation) Adopt(file string) (Generation, error) {
+	next := Generation{Dir: g.Dir, Number: g.Number + 1}
+	folder := filepath.Join(next.Dir, next.Name())
+	if err := os.RemoveAll(folder); err != nil {
+		return next, err
+	}
+	if err := os.Mkdir(folder, 0o700); err != nil {
+		return next, err
+	}
+	if err := os.Rename(file, next.Path()); err != nil {
+		return next, err
+	}
+	return next, errors.Join(SyncPath(next.Path()), SyncPath(folder), SyncPath(next.Dir))
+}
+
+// Commit makes g the generation in use, whatever happens afterwards.
+func (g *Generation) Commit() error {
+	current := filepath.Join(g.Dir, CurrentFile)
+	f, err := os.OpenFile(current+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString(g.Name() + "\n")
+	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(current+".new", current); err != nil {
+		return err
+	}
+	g.uncommitted = false
+	return SyncPath(g.Dir)
+}
+
+// corruptFile exists next to a database that was already corrupt when it arrived as a snapshot.
+const corruptFile = "CORRUPT"
+
+func (g Generation) corruptPath() string { return filepath.Join(g.Dir, g.Name(), corruptFile) }
+
+// Files returns the files that must not be deleted while the generation is in use.
+func (g Generation) Files() []string {
+	db := g.Path()
+	return []string{db, db + "-wal", db + "-shm", filepath.Join(g.Dir, CurrentFile)}
+}
+
+// Activate completes startup, after the generation's database has been opened. It writes CURRENT for
+// the first generation, and otherwise removes what an interrupted installation left behind. empty
+// reports whether the database has applied no log entry.
+func (g *Generation) Activate(empty bool) error {
+	switch {
+	case !g.uncommitted:
+		return g.removeLeftovers()
+	case !empty:
+		return job.Errorf(job.Unavailable, "current_missing",
+			"the file %s/%s is missing, but there is a database; %s", g.Dir, CurrentFile, g.currentRemedy([]int{g.Number}))
+	}
+	if err := g.Commit(); err != nil {
+		return fmt.Errorf("write %s: %w", CurrentFile, err)
+	}
+	return nil
+}
+
+// Remove deletes a generation that is not in use.
+func (g Generation) Remove() error {
+	if err := os.RemoveAll(filepath.Join(g.Dir, g.Name())); err != nil {
+		return fmt.Errorf("remove old generation: %w", err)
+	}
+	return nil
+}
+
+// NewGeneration creates the directory of the first generation in dir. The caller stores a database
+// at Path and then calls Commit.
+func NewGeneration(dir string) (Generation, error) {
+	g := Generation{Dir: dir, Number: 1}
+	return g, os.MkdirAll(filepath.Join(dir, g.Name()), 0o700)
+}
+
+// MarkCorrupt durably records that the database was already corrupt when it arrived as a snapshot.
+func (g Generation) MarkCorrupt() error {
+	if err := os.WriteFile(g.corruptPath(), nil, 0o600); err != nil {
+		return err
+	}
+	return SyncPath(filepath.Dir(g.corruptPath()))
+}
+
+// IsMarkedCorrupt reports whether MarkCorrupt has been called and the mark has not been cleared.
+func (g Generation) IsMarkedCorrupt() bool {
+	_, err := os.Stat(g.corruptPath())
+	return err == nil
+}
+
+// ClearCorruptMark removes the mark of MarkCorrupt, and reports whether it is gone.
+func (g Generation) ClearCorruptMark() bool {
+	err := os.Remove(g.corruptPath())
+	return err == nil || errors.Is(err, fs.ErrNotExist)
+}

@@ -1,0 +1,30 @@
+package database
+
+import (
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+)
+
+func TestPreallocate(t *testing.T) {
+	t.Parallel()
+	room := func(path string) (size, given int64) {
+		t.Helper()
+		var s syscall.Stat_t
+		if err := syscall.Stat(path, &s); err != nil {
+			t.Fatal(err)
+		}
+		return s.Size, s.Blocks * 512
+	}
+	path := filepath.Join(t.TempDir(), "file")
+	if err := preallocate(path, 10<<20); err != nil {
+		t.Fatal(err)
+	}
+	if size, given := room(path); size != 0 || given < 10<<20 {
+		t.Errorf("a file of %d bytes has %d of the disk", size, given)
+	}
+	if err := preallocate(path, 1); !os.IsExist(err) {
+		t.Errorf("a file that is there: %v", err)
+	}
+}

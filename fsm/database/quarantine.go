@@ -1,0 +1,109 @@
+package database
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/orrery-io/orrery/internal/obs"
+)
+
+// quarantinePrefix begins the names of folders with databases that are no longer used.
+const quarantinePrefix = "quarantine-"
+
+// Quarantine moves the database in dir, whatever state it is in, to a folder beside
+// it, whose path it returns, so that Open makes an empty one. Nobody may have it
+// open. It returns "" when there is nothing to move. After a crash it may be called
+// again.
+//
+// An empty database under a log that is not empty is no new beginning: whoever calls
+// this must see to it that the content comes again from another node.
+func Quarantine(dir string) (path string, err error) {
+	entries, err := os.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", nil
+	}
+	if err != nil {
+		return "", fmt.Errorf("quarantine the database: %w", err)
+	}
+	var move []string
+	last := 0
+	for _, e := range entries {
+		name := e.Name()
+		last = max(last, quarantineNumber(name))
+		if name == CurrentFile || name == CurrentFile+".new" || parseGeneration(name) > 0 {
+			move = append(move, name)
+		}
+	}
+	if len(move) == 0 {
+		return "", nil
+	}
+	path = filepath.Join(dir, quarantinePrefix+strconv.Itoa(last+1))
+	if err := os.Mkdir(path, 0o700); err != nil {
+		return "", fmt.Errorf("quarantine the database: %w", err)
+	}
+	// CURRENT is the first in the order of names: without it nothing that is left
+	// behind by a crash is taken for a database.
+	for _, name := range move {
+		if err := os.Rename(filepath.Join(dir, name), filepath.Join(path, name)); err != nil {
+			return "", fmt.Errorf("quarantine the database: %w", err)
+		}
+		if err := errors.Join(SyncPath(path), SyncPath(dir)); err != nil {
+			return "", fmt.Errorf("quarantine the database: %w", err)
+		}
+	}
+	return path, nil
+}
+
+// quarantineNumber returns N for "quarantine-N", and 0 for any other name.
+func quarantineNumber(name string) int {
+	text, ok := strings.CutPrefix(name, quarantinePrefix)
+	if n, err := strconv.Atoi(text); ok && err == nil && n > 0 {
+		return n
+	}
+	return 0
+}
+
+// LatestQuarantine returns the directory of the database in dir that was quarantined last, or "" if
+// there is none. Open accepts it as Config.Dir.
+func LatestQuarantine(dir string) string {
+	entries, _ := os.ReadDir(dir)
+	last := 0
+	for _, e := range entries {
+		last = max(last, quarantineNumber(e.Name()))
+	}
+	if last == 0 {
+		return ""
+	}
+	return filepath.Join(dir, quarantinePrefix+strconv.Itoa(last))
+}
+
+// PruneQuarantine deletes the quarantined databases in dir except the first and the latest, so that
+// repeated failures cannot fill the disk. It logs each deletion and each error.
+//
+// Call it only when the node has caught up with a leader. Until then, any of the quarantined
+// databases may be the last good copy.
+func PruneQuarantine(ctx context.Context, dir string, log *slog.Logger) {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		log.WarnContext(ctx, "cannot list quarantined databases", obs.Err(err))
+		return
+	}
+	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return quarantineNumber(e.Name()) == 0 })
+	slices.SortFunc(entries, func(a, b fs.DirEntry) int { return quarantineNumber(a.Name()) - quarantineNumber(b.Name()) })
+	for i := 1; i < len(entries)-1; i++ {
+		path := filepath.Join(dir, entries[i].Name())
+		if err := os.RemoveAll(path); err != nil {
+			log.WarnContext(ctx, "cannot delete a quarantined database", obs.Path(path), obs.Err(err))
+			continue
+		}
+		log.WarnContext(ctx, "deleted a quarantined database; only the first and the latest are kept", obs.Path(path))
+	}
+}

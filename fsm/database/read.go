@@ -1,0 +1,138 @@
+package database
+
+import (
+	"context"
+	"database/sql"
+
+	"github.com/orrery-io/orrery/fsm/record"
+)
+
+// Queryer is a database, a connection or a transaction.
+type Queryer interface {
+	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
+	QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row
+}
+
+// Row is one row of a result.
+type Row struct{ *sql.Rows }
+
+// ScanDoc reads a row whose last column is a document. The document is valid
+// until the next row.
+func (r Row) ScanDoc(cols ...any) ([]byte, error) {
+	var doc sql.RawBytes
+	if err := r.Scan(append(cols, &doc)...); err != nil {
+		return nil, err
+	}
+	return record.VerifyChecksum(doc)
+}
+
+// EachRow calls f for every row of a query, on the pool for lists.
+func (s *DB) EachRow(ctx context.Context, query string, f func(Row) error) error {
+	return s.QueryRows(ctx, query, nil, func(r Row) (bool, error) { return true, f(r) })
+}
+
+// QueryRows calls f for the rows of a query until it returns false.
+func (s *DB) QueryRows(ctx context.Context, query string, args []any, f func(Row) (bool, error)) error {
+	return Explain(s.Path, SelectRows(ctx, s.ListPool, query, args, f))
+}
+
+// InReadTx calls f with one state of the database, from which it may read several queries.
+func (s *DB) InReadTx(ctx context.Context, f func(Queryer) error) error {
+	tx, err := s.ListPool.BeginTx(ctx, nil)
+	if err == nil {
+		err = f(tx)
+		_ = tx.Rollback() // nothing was written
+	}
+	return Explain(s.Path, err)
+}
+
+// SelectRows calls f for the rows of a query until it returns false.
+func SelectRows(ctx context.Context, q Queryer, query string, args []any, f func(Row) (bool, error)) error {
+	rows, err := q.QueryContext(ctx, query, args...)
+	if err != nil {
+		return err
+	}
+	return visitRows(ctx, rows, f)
+}
+
+// visitRows calls f for each row until f returns false, and closes rows.
+func visitRows(ctx context.Context, rows *sql.Rows, f func(Row) (bool, error)) error {
+	defer rows.Close()
+	for rows.Next() {
+		more, err := f(Row{rows})
+		if err != nil {
+			return err
+		}
+		if !more {
+			return rows.Close()
+		}
+	}
+	if err := rows.Err(); err != nil {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		return err
+	}
+	return rows.Close()
+}
+
+// LookupRow runs a query for one row and scans the row into dest. It returns sql.ErrNoRows if there
+// is none. Like LookupDoc, it never waits for a long query and is not interrupted by ctx.
+func (s *DB) LookupRow(ctx context.Context, query string, args []any, dest ...any) error {
+	ctx = context.WithoutCancel(ctx)
+	stmt, err := s.lookupStatement(ctx, query)
+	if err == nil {
+		err = stmt.QueryRowContext(ctx, args...).Scan(dest...)
+	}
+	return Explain(s.Path, err)
+}
+
+// Lookup is like LookupRow, but calls f for each row until f returns false.
+func (s *DB) Lookup(ctx context.Context, query string, args []any, f func(Row) (bool, error)) error {
+	// A cancelable context would cost a goroutine for a query that takes a few microseconds.
+	ctx = context.WithoutCancel(ctx)
+	stmt, err := s.lookupStatement(ctx, query)
+	if err != nil {
+		return Explain(s.Path, err)
+	}
+	rows, err := stmt.QueryContext(ctx, args...)
+	if err != nil {
+		return Explain(s.Path, err)
+	}
+	return Explain(s.Path, visitRows(ctx, rows, f))
+}
+
+// LookupDoc runs a query for one document and decodes it. It returns nil if there is none.
+func LookupDoc[T any, P record.Document[T]](ctx context.Context, s *DB, query string, args ...any) (v *T, err error) {
+	err = s.Lookup(ctx, query, args, func(r Row) (bool, error) {
+		doc, err := r.ScanDoc()
+		if err == nil {
+			v, err = record.DecodeDoc[T, P](doc)
+		}
+		return false, err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return v, nil
+}
+
+// lookupStatement prepares a query on first use, because an old schema may not have its table.
+func (s *DB) lookupStatement(ctx context.Context, query string) (*sql.Stmt, error) {
+	if stmt, ok := s.lookups.Load(query); ok {
+		return stmt.(*sql.Stmt), nil
+	}
+	stmt, err := s.lookupPool.PrepareContext(ctx, query) //nolint:sqlclosecheck // closed by Close
+	if err != nil {
+		return nil, err
+	}
+	if other, raced := s.lookups.LoadOrStore(query, stmt); raced {
+		return other.(*sql.Stmt), stmt.Close()
+	}
+	return stmt, nil
+}
+
+// ForEachRow calls f for every row of a query that has no parameters.
+func ForEachRow(ctx context.Context, q Queryer, query string, f func(Row) error) error {
+	return SelectRows(ctx, q, query, nil, func(r Row) (bool, error) { return true, f(r) })
+}

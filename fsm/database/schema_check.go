@@ -1,0 +1,138 @@
+package database
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/orrery-io/orrery/fsm/schema"
+)
+
+// schemaObject is an entry of a database's schema.
+type schemaObject struct{ Kind, Name, table, sql string }
+
+const sqlObjects = "SELECT type, name, tbl_name, coalesce(sql, '') FROM sqlite_schema ORDER BY type, name"
+
+func readSchemaObjects(ctx context.Context, q Queryer) (list []schemaObject, err error) {
+	rows, err := q.QueryContext(ctx, sqlObjects)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, rows.Close()) }()
+	for rows.Next() {
+		var o schemaObject
+		if err := rows.Scan(&o.Kind, &o.Name, &o.table, &o.sql); err != nil {
+			return nil, err
+		}
+		list = append(list, o)
+	}
+	return list, rows.Err()
+}
+
+// knownSchemas caches expectedObjects by its arguments. A process only ever sees a few schemas.
+var knownSchemas sync.Map // of string to []object
+
+// ExpectedObjects returns the tables and indexes of a schema version, plus those that the statements in
+// more create. The caller must not modify the result.
+func ExpectedObjects(ctx context.Context, list []schema.Migration, version int, more ...string) ([]schemaObject, error) {
+	key := fmt.Sprint(list, version, more)
+	if objects, ok := knownSchemas.Load(key); ok {
+		return objects.([]schemaObject), nil
+	}
+	objects, err := buildSchema(ctx, list, version, more)
+	if err == nil {
+		knownSchemas.Store(key, objects)
+	}
+	return objects, err
+}
+
+// buildSchema creates a schema in a temporary database and returns its objects.
+func buildSchema(ctx context.Context, list []schema.Migration, version int, more []string) (objects []schemaObject, err error) {
+	db, err := sql.Open("sqlite", ":memory:")
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, db.Close()) }()
+	db.SetMaxOpenConns(1)
+	exec := func(query string) error {
+		_, err := db.ExecContext(ctx, query)
+		return err
+	}
+	if err := schema.Migrate(exec, list, 0, version); err != nil {
+		return nil, err
+	}
+	for _, query := range more {
+		if err := exec(query); err != nil {
+			return nil, err
+		}
+	}
+	return readSchemaObjects(ctx, db)
+}
+
+// CheckSchemaObjects compares the schema of a database with the one that this program makes
+// for its version, text for text: SQLite believes whatever stands there, also a table
+// that lacks a column, and runs triggers of anybody. It returns what differs, "" for
+// nothing.
+func CheckSchemaObjects(ctx context.Context, q Queryer, list []schema.Migration, more ...string) (detail string, err error) {
+	var version int
+	if err := q.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil {
+		return "", err
+	}
+	want, err := ExpectedObjects(ctx, list, version, more...)
+	if err != nil {
+		return "", err
+	}
+	have, err := readSchemaObjects(ctx, q)
+	if err != nil {
+		return "", err
+	}
+	for _, o := range have {
+		i := slices.IndexFunc(want, func(w schemaObject) bool { return w.Kind == o.Kind && w.Name == o.Name })
+		switch {
+		case i < 0:
+			return fmt.Sprintf("it has the %s %.40q, which is not ours", o.Kind, o.Name), nil
+		case want[i] != o:
+			return fmt.Sprintf("its %s %s is not as version %d of the schema has it", o.Kind, o.Name, version), nil
+		}
+	}
+	for _, w := range want {
+		if !slices.Contains(have, w) {
+			return fmt.Sprintf("it lacks the %s %s", w.Kind, w.Name), nil
+		}
+	}
+	return "", nil
+}
+
+// Invariant is what must be true of the rows of a database.
+type Invariant struct{ Violation, Query string }
+
+// Invariants are what must be true of the rows of any database, each a query that gives
+// the number of rows which break it.
+var Invariants = []Invariant{
+	{"there is not one row of meta", "SELECT count(*) <> 1 FROM meta"},
+	{"counters are negative or too large", `SELECT count(*) FROM meta WHERE last_id NOT BETWEEN 0 AND (1 << 48) - 1 OR last_chunk NOT BETWEEN 0 AND 1 << 62
+		OR last_time NOT BETWEEN 0 AND 253402300799999 OR applied_index < 0 OR feed_trimmed < 0 OR marker_index < 0`},
+	{"jobs have ids that were never given", "SELECT count(*) FROM jobs WHERE id NOT BETWEEN 1 AND (SELECT last_id FROM meta)"},
+	{"chunks of logs have ids that were never given", "SELECT count(*) FROM log_chunks WHERE id NOT BETWEEN 1 AND (SELECT last_chunk FROM meta)"},
+	{"idempotency keys name jobs that never were", "SELECT count(*) FROM keys WHERE job NOT BETWEEN 1 AND (SELECT last_id FROM meta)"},
+	{"request ids are of log entries that were never applied", "SELECT count(*) FROM requests WHERE idx < 1"},
+	{"logs belong to jobs that are not there", "SELECT count(*) FROM log_heads WHERE job NOT IN (SELECT id FROM jobs)"},
+}
+
+// CheckInvariants returns which rule the rows of a database break, "" for none.
+func CheckInvariants(ctx context.Context, q Queryer, list []Invariant) (detail string, err error) {
+	for _, r := range list {
+		var n int64
+		if err := q.QueryRowContext(ctx, r.Query).Scan(&n); err != nil {
+			return "", fmt.Errorf("%s: %w", strings.TrimSpace(r.Query), err)
+		}
+		if n != 0 {
+			return r.Violation, nil
+		}
+	}
+	return "", nil
+}

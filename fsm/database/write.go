@@ -1,0 +1,231 @@
+package database
+
+import (
+	"context"
+	"database/sql/driver"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/tinylib/msgp/msgp"
+)
+
+// WriteOptions configures a transaction.
+type WriteOptions struct {
+	// Sync makes the commit wait for fsync.
+	Sync bool
+	// Busy selects larger and less frequent checkpoints of the write-ahead log.
+	Busy bool
+	// MigrateTo raises the schema to this version at the start of the transaction, unless the
+	// schema has reached it already.
+	MigrateTo int
+}
+
+// Tx is a write transaction. It is valid only during the call of Write that created it.
+//
+// It uses the SQLite driver directly, because database/sql would lock, copy and convert the
+// arguments of every row.
+type Tx struct {
+	// Version is the schema version within the transaction.
+	Version int
+
+	db *DB
+}
+
+// Write runs f in a transaction, which it commits if f returns nil.
+func (s *DB) Write(o WriteOptions, f func(*Tx) error) error {
+	return s.withWriter(func() error {
+		if err := s.paceCheckpoints(o.Busy); err != nil {
+			return err
+		}
+		return s.transaction(o, f)
+	})
+}
+
+// SyncWAL fsyncs what a previous process may have left in the operating system's cache. A commit
+// with synchronous=FULL syncs the whole write-ahead log.
+func (s *DB) SyncWAL() error {
+	return s.withWriter(func() error {
+		return s.transaction(WriteOptions{Sync: true}, func(*Tx) error { return nil })
+	})
+}
+
+// withWriter calls f with exclusive use of s.raw.
+func (s *DB) withWriter(f func() error) error {
+	return Explain(s.Path, s.conn.Raw(func(any) error { return f() }))
+}
+
+// transaction runs f in a transaction that also advances the stamp. Call it inside withWriter.
+func (s *DB) transaction(o WriteOptions, f func(*Tx) error) (err error) {
+	if o.Sync {
+		if err := s.setSynchronous("FULL"); err != nil {
+			return err
+		}
+		defer func() {
+			if e := s.setSynchronous("NORMAL"); err == nil {
+				err = e
+			}
+		}()
+	}
+	tx := &Tx{db: s, Version: max(s.Version(), o.MigrateTo)}
+	if err := tx.Exec("BEGIN IMMEDIATE"); err != nil {
+		return err
+	}
+	if tx.Version > s.Version() {
+		err = schema.Migrate(s.execRaw, s.migrations, s.Version(), tx.Version)
+	}
+	if err == nil {
+		err = f(tx)
+	}
+	next := s.stamp.next()
+	if err == nil {
+		err = tx.Exec(sqlStamp, next[:])
+	}
+	if err == nil {
+		err = tx.Exec("COMMIT")
+	}
+	if err != nil {
+		_ = tx.Exec("ROLLBACK") // SQLite may have rolled back already
+		return err
+	}
+	s.stamp = next
+	s.version.Store(int64(tx.Version))
+	if cap(s.encodeBuf) > 1<<20 {
+		s.encodeBuf = nil
+	}
+	return nil
+}
+
+// Exec runs a statement, which is prepared on first use. Values must be int64, string, []byte or
+// nil. Never pass a time.Time: its text differs between nodes.
+func (tx *Tx) Exec(query string, values ...driver.Value) error {
+	_, err := tx.run(query, values)
+	return err
+}
+
+// ExecCount is like Exec, and returns the number of changed rows.
+func (tx *Tx) ExecCount(query string, values ...driver.Value) (int64, error) {
+	result, err := tx.run(query, values)
+	if err != nil {
+		return 0, err
+	}
+	return result.RowsAffected()
+}
+
+func (tx *Tx) run(query string, values []driver.Value) (driver.Result, error) {
+	s, err := tx.Prepare(query)
+	if err != nil {
+		return nil, err
+	}
+	for i, v := range values {
+		s.Args[i].Value = v
+	}
+	return s.stmt.ExecContext(context.Background(), s.Args)
+}
+
+// Query calls f for each row of a query. f may keep the values.
+func (tx *Tx) Query(query string, args []int64, f func([]driver.Value) error) error {
+	return tx.db.queryRaw(query, args, f)
+}
+
+// Encode returns v as a document with its checksum. The next call overwrites the result.
+func (tx *Tx) Encode(v msgp.Marshaler) ([]byte, error) {
+	doc, err := v.MarshalMsg(tx.db.encodeBuf[:0])
+	if err != nil {
+		return nil, err
+	}
+	tx.db.encodeBuf = record.AppendChecksum(doc)
+	return tx.db.encodeBuf, nil
+}
+
+// Statement is a prepared statement of the writer. Use it only inside a transaction.
+type Statement struct {
+	// Args has one element for each parameter. Set their values before you call Exec.
+	Args []driver.NamedValue
+
+	stmt executable
+}
+
+// executable is a prepared statement of the SQLite driver.
+type executable interface {
+	driver.Stmt
+	driver.StmtExecContext
+}
+
+// Prepare returns the prepared statement for query. It stays valid until the database is closed.
+func (tx *Tx) Prepare(query string) (*Statement, error) {
+	if s := tx.db.statements[query]; s != nil {
+		return s, nil
+	}
+	c, ok := tx.db.raw.(driver.ConnPrepareContext)
+	if !ok {
+		return nil, fmt.Errorf("the SQLite driver's %T cannot prepare", tx.db.raw)
+	}
+	stmt, err := c.PrepareContext(context.Background(), query)
+	if err != nil {
+		return nil, fmt.Errorf("prepare %.40s: %w", query, err)
+	}
+	s := &Statement{Args: make([]driver.NamedValue, strings.Count(query, "?"))}
+	if s.stmt, ok = stmt.(executable); !ok {
+		return nil, errors.Join(fmt.Errorf("the SQLite driver's %T cannot execute", stmt), stmt.Close())
+	}
+	for i := range s.Args {
+		s.Args[i].Ordinal = i + 1
+	}
+	tx.db.statements[query] = s
+	return s, nil
+}
+
+// Exec runs the statement with the current values of Args.
+func (s *Statement) Exec() error {
+	_, err := s.stmt.ExecContext(context.Background(), s.Args)
+	return err
+}
+
+// setSynchronous sets what a commit waits for. SQLite does that when it compiles the
+// PRAGMA, not when it runs it: as a prepared statement it would do nothing. It runs
+// inside the connection's Raw.
+func (s *DB) setSynchronous(level string) error { return s.execRaw("PRAGMA synchronous = " + level) }
+
+// execRaw runs SQL, also several statements, inside the connection's Raw.
+func (s *DB) execRaw(query string) error {
+	x, ok := s.raw.(driver.ExecerContext)
+	if !ok {
+		return fmt.Errorf("the SQLite driver's %T cannot execute", s.raw)
+	}
+	_, err := x.ExecContext(context.Background(), query, nil)
+	return err
+}
+
+// queryRaw reads rows inside the connection's Raw. f may keep their values.
+func (s *DB) queryRaw(query string, args []int64, f func([]driver.Value) error) error {
+	q, ok := s.raw.(driver.QueryerContext)
+	if !ok {
+		return fmt.Errorf("the SQLite driver's %T cannot query", s.raw)
+	}
+	named := make([]driver.NamedValue, len(args))
+	for i, x := range args {
+		named[i] = driver.NamedValue{Ordinal: i + 1, Value: x}
+	}
+	rows, err := q.QueryContext(context.Background(), query, named)
+	if err != nil {
+		return err
+	}
+	defer rows.Close() // once: the driver would free its memory twice
+	values := make([]driver.Value, len(rows.Columns()))
+	for {
+		if err = rows.Next(values); err == nil {
+			err = f(values)
+		}
+		if err != nil {
+			break
+		}
+	}
+	if errors.Is(err, io.EOF) {
+		return nil
+	}
+	return err
+}

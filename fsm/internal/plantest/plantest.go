@@ -1,0 +1,76 @@
+// Package plantest pins the query plans of a package's frequent SQL queries in a golden file.
+//
+// A changed plan can turn a seek into a scan of the whole table. Review the change, and then run the
+// test with -update.
+package plantest
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/schema"
+)
+
+var update = flag.Bool("update", false, "rewrite the golden files")
+
+const golden = "testdata/plans.txt"
+
+// Query is a SQL statement with a description.
+type Query struct{ Name, SQL string }
+
+// OpenDB returns an empty database with the newest schema. It is closed when the test ends.
+func OpenDB(t testing.TB) *database.DB {
+	t.Helper()
+	db, err := database.Open(t.Context(), filepath.Join(t.TempDir(), "state.db"), schema.Migrations())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(db.Close)
+	if err := db.Write(database.WriteOptions{MigrateTo: schema.Newest}, func(*database.Tx) error { return nil }); err != nil {
+		t.Fatal(err)
+	}
+	return db
+}
+
+// Check fails the test if a query sorts its results, or if the plans differ from testdata/plans.txt.
+func Check(t *testing.T, queries []Query) {
+	t.Helper()
+	db := OpenDB(t)
+	var out strings.Builder
+	for _, q := range queries {
+		fmt.Fprintf(&out, "%s\n", q.Name)
+		args := make([]any, strings.Count(q.SQL, "?"))
+		for i := range args {
+			args[i] = 1
+		}
+		err := db.QueryRows(t.Context(), "EXPLAIN QUERY PLAN "+q.SQL, args, func(r database.Row) (bool, error) {
+			var step string
+			err := r.Scan(new(int), new(int), new(int), &step)
+			fmt.Fprintf(&out, "\t%s\n", step)
+			if strings.Contains(step, "TEMP B-TREE") {
+				t.Errorf("%s sorts: %s", q.Name, step)
+			}
+			return true, err
+		})
+		if err != nil {
+			t.Fatalf("%s: %v", q.SQL, err)
+		}
+	}
+	if *update {
+		if err := os.WriteFile(golden, []byte(out.String()), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	want, err := os.ReadFile(golden)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if out.String() != string(want) {
+		t.Errorf("the plans have changed; they are now\n%s", out.String())
+	}
+}

@@ -1,0 +1,234 @@
+package requestlog
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+)
+
+// requestTime is when an entry with requests was recorded: by its own time, and by the
+// clock of the requestLog.
+type requestTime struct {
+	time  job.Time
+	clock job.Duration
+}
+
+// requestKey stands for the id of a request: half of its SHA-256.
+type requestKey [16]byte
+
+func keyOfRequest(id string) (k requestKey) {
+	sum := sha256.Sum256([]byte(id))
+	copy(k[:], sum[:])
+	return k
+}
+
+func (k *requestKey) hash() uint32 { return binary.BigEndian.Uint32(k[:]) }
+
+// storedResult is what is remembered of a request: the result of one of its parts, or of
+// many in a row of which each made the job after the one before.
+type storedResult struct {
+	key       requestKey
+	digest    [16]byte
+	firstPart uint32         // the first part
+	partCount uint32         // parts, at least one
+	expiresAt job.Duration   // by the clock of the requestLog
+	result    command.Result // of the first part
+}
+
+// plain reports whether a result says no more than which job was made.
+func isJobOnlyResult(r *command.Result) bool {
+	return r.Err == nil && len(r.Jobs) == 0 && r.Count == 0 && !r.Existing && r.Joined == 0 && !r.Replayed && r.LogSeq == 0
+}
+
+// covers reports whether the answer is one to a part.
+func (x *storedResult) covers(part uint32) bool {
+	return part >= x.firstPart && part-x.firstPart < x.partCount
+}
+
+// resultFor returns the answer to a part that it has.
+func (x *storedResult) resultFor(part uint32) command.Result {
+	r := x.result
+	if part != x.firstPart {
+		r.Job += job.ID(part - x.firstPart)
+	}
+	r.Replayed, r.Dispatched, r.Run, r.Transitioned = true, false, 0, false
+	return r
+}
+
+// appendResult adds an answer to a list, as a part of the last one when it follows it.
+func appendResult(list []storedResult, x *storedResult) []storedResult {
+	if n := len(list); n > 0 {
+		last := &list[n-1]
+		if last.key == x.key && last.firstPart+last.partCount == x.firstPart && last.expiresAt == x.expiresAt && last.digest == x.digest &&
+			last.result.Index == x.result.Index && last.result.Job != 0 && last.result.Job+job.ID(last.partCount) == x.result.Job &&
+			isJobOnlyResult(&last.result) && isJobOnlyResult(&x.result) {
+			last.partCount++
+			return list
+		}
+	}
+	return append(list, *x)
+}
+
+// requestFormat is the first byte of a stored row of answers.
+const requestFormat = 1
+
+// What the result of an answer is stored as.
+const (
+	encodingJobID      = iota // the job
+	encodingJobRange          // a result whose jobs follow one another: the first, how many, and the rest of it
+	encodingFullResult        // a result
+)
+
+var errMalformedRequestRow = errors.New("a row of request ids is malformed")
+
+// encodeResults encodes the answers that one entry gave. After the format byte and the
+// times come, for each: key, digest, first part, parts, how long it is kept, and the
+// result.
+func encodeResults(at requestTime, list []storedResult) ([]byte, error) {
+	b := binary.AppendVarint([]byte{requestFormat}, int64(at.time))
+	b = binary.AppendVarint(b, int64(at.clock))
+	for i := range list {
+		x := &list[i]
+		b = append(b, x.key[:]...)
+		b = append(b, x.digest[:]...)
+		b = binary.AppendUvarint(b, uint64(x.firstPart))
+		b = binary.AppendUvarint(b, uint64(x.partCount))
+		b = binary.AppendVarint(b, int64(x.expiresAt-at.clock))
+		r := x.result
+		r.Index, r.Dispatched, r.Run, r.Transitioned = 0, false, 0, false // the row's; see command.Result
+		switch {
+		case isJobOnlyResult(&r):
+			b = append(b, encodingJobID)
+			b = binary.AppendUvarint(b, uint64(r.Job)) //nolint:gosec // not negative
+			continue
+		case areConsecutive(r.Jobs):
+			b = append(b, encodingJobRange)
+			b = binary.AppendUvarint(b, uint64(r.Jobs[0])) //nolint:gosec // not negative
+			b = binary.AppendUvarint(b, uint64(len(r.Jobs)))
+			r.Jobs = nil
+		default:
+			b = append(b, encodingFullResult)
+		}
+		var err error
+		if b, err = r.MarshalMsg(b); err != nil {
+			return nil, err
+		}
+	}
+	return b, nil
+}
+
+// areConsecutive reports whether there are jobs, and each is the one after the one before.
+func areConsecutive(jobs []job.ID) bool {
+	for i := range jobs {
+		if jobs[i] != jobs[0]+job.ID(i) {
+			return false
+		}
+	}
+	return len(jobs) > 0
+}
+
+// decodeResults calls f with every answer of a row, which is another one after f has
+// returned. It returns when the row was recorded.
+func decodeResults(index int64, b []byte, f func(at requestTime, x *storedResult)) (at requestTime, _ error) {
+	r := resultReader{buf: b}
+	if r.byte() != requestFormat {
+		return at, errMalformedRequestRow
+	}
+	at = requestTime{time: job.Time(r.varint()), clock: job.Duration(r.varint())}
+	var x storedResult
+	for len(r.buf) > 0 && !r.malformed {
+		x = storedResult{}
+		copy(x.key[:], r.bytes(len(x.key)))
+		copy(x.digest[:], r.bytes(len(x.digest)))
+		x.firstPart, x.partCount = r.uint32(), r.uint32()
+		x.expiresAt = at.clock + job.Duration(r.varint())
+		r.result(&x.result)
+		x.result.Index = uint64(index) //nolint:gosec // a log index
+		if r.malformed || x.partCount == 0 {
+			break
+		}
+		f(at, &x)
+	}
+	if r.malformed {
+		return at, errMalformedRequestRow
+	}
+	return at, nil
+}
+
+// resultReader reads a row; bad is set by whatever is not there.
+type resultReader struct {
+	buf       []byte
+	malformed bool
+}
+
+func (r *resultReader) bytes(n int) []byte {
+	if len(r.buf) < n {
+		r.malformed, r.buf = true, nil
+		return nil
+	}
+	x := r.buf[:n]
+	r.buf = r.buf[n:]
+	return x
+}
+
+func (r *resultReader) byte() byte {
+	if x := r.bytes(1); x != nil {
+		return x[0]
+	}
+	return 0
+}
+
+func (r *resultReader) uvarint() uint64 {
+	x, n := binary.Uvarint(r.buf)
+	if n <= 0 {
+		r.malformed, r.buf = true, nil
+		return 0
+	}
+	r.buf = r.buf[n:]
+	return x
+}
+
+func (r *resultReader) varint() int64 {
+	x, n := binary.Varint(r.buf)
+	if n <= 0 {
+		r.malformed, r.buf = true, nil
+		return 0
+	}
+	r.buf = r.buf[n:]
+	return x
+}
+
+func (r *resultReader) uint32() uint32 {
+	x := r.uvarint()
+	r.malformed = r.malformed || x > 1<<32-1
+	return uint32(x) //nolint:gosec // checked
+}
+
+func (r *resultReader) result(to *command.Result) {
+	switch kind := r.byte(); kind {
+	case encodingJobID:
+		to.Job = job.ID(r.uvarint()) //nolint:gosec // what was an id is one
+	case encodingJobRange, encodingFullResult:
+		var first, n uint64
+		if kind == encodingJobRange {
+			if first, n = r.uvarint(), r.uvarint(); n > command.MaxItems {
+				r.malformed = true
+				return
+			}
+		}
+		rest, err := to.UnmarshalMsg(r.buf)
+		if err != nil {
+			r.malformed, r.buf = true, nil
+			return
+		}
+		r.buf = rest
+		for i := range n {
+			to.Jobs = append(to.Jobs, job.ID(first+i)) //nolint:gosec // what was an id is one
+		}
+	default:
+		r.malformed = true
+	}
+}

@@ -1,0 +1,70 @@
+package requestlog
+
+import (
+	"math"
+	"reflect"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+)
+
+// TestResultEncodingKeepsAllFields proves that no field of a result is forgotten, also not one
+// that somebody adds: each of them comes back from a row when it alone is set.
+func TestResultEncodingKeepsAllFields(t *testing.T) {
+	t.Parallel()
+	set := map[string]any{
+		"Job": job.ID(7), "Jobs": []job.ID{5, 9}, "Existing": true, "Joined": job.DedupCollected,
+		"Replayed": true, "Count": 3, "LogSeq": int64(4), "Err": job.ErrJobNotFound,
+	}
+	for f := range reflect.TypeFor[command.Result]().Fields() {
+		if f.Name == "Index" || f.Name == "Dispatched" || f.Name == "Run" || f.Name == "Transitioned" {
+			continue // the row's, and what a repeated result never says
+		}
+		var want command.Result
+		reflect.ValueOf(&want).Elem().FieldByIndex(f.Index).Set(reflect.ValueOf(set[f.Name]))
+		b, err := encodeResults(requestTime{}, []storedResult{{partCount: 1, result: want}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := decodeResults(0, b, func(_ requestTime, x *storedResult) {
+			if !reflect.DeepEqual(x.result, want) {
+				t.Errorf("%s: %+v became %+v", f.Name, want, x.result)
+			}
+		}); err != nil {
+			t.Errorf("%s: %v", f.Name, err)
+		}
+	}
+}
+
+func FuzzDecodeResults(f *testing.F) {
+	add := func(list ...storedResult) {
+		b, err := encodeResults(requestTime{1_700_000_000_000, 600_000}, list)
+		if err != nil {
+			f.Fatal(err)
+		}
+		f.Add(b)
+	}
+	add(storedResult{partCount: 1, expiresAt: 1_200_000, result: command.Result{Job: 7}})
+	add(storedResult{firstPart: 3, partCount: 500, result: command.Result{Job: math.MaxInt64 / 2}}, storedResult{partCount: 1, result: command.Result{Jobs: []job.ID{5, 6, 7}, Count: 3}})
+	add(storedResult{partCount: 1, result: command.Result{Jobs: []job.ID{5, 9}, Existing: true}}, storedResult{partCount: 1, result: command.Result{Err: job.ErrJobNotFound}})
+	f.Add([]byte{})
+	f.Fuzz(func(t *testing.T, b []byte) {
+		decode := func(b []byte) (now requestTime, list []storedResult, err error) {
+			now, err = decodeResults(0, b, func(_ requestTime, x *storedResult) { list = append(list, *x) })
+			return now, list, err
+		}
+		now, list, err := decode(b)
+		if err != nil || len(list) == 0 {
+			return
+		}
+		once, err := encodeResults(now, list)
+		if err != nil {
+			return // more jobs than an answer may have
+		}
+		_, again, err := decode(once)
+		if err != nil || !reflect.DeepEqual(list, again) {
+			t.Errorf("%+v became %+v, %v", list, again, err)
+		}
+	})
+}

@@ -1,0 +1,273 @@
+package requestlog
+
+import (
+	"fmt"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/record"
+)
+
+// MaxBytes is how much room the remembered requests may take in the database.
+// One that made a single job takes about 45 bytes, and so does a batch: enough for
+// 29,000 requests in each second that one is remembered, which is more than any cluster has
+// taken so far (docs/performance.md). Beyond it new ones are refused. It may not differ
+// between nodes.
+const MaxBytes = 768 << 20
+
+// sqliteRowOverhead is what a row of SQLite takes besides its document, roughly.
+const sqliteRowOverhead = 16
+
+// MaxClockStep is the most that the clock of the requestLog goes on from one entry to the
+// next: what a wall clock that jumps ahead takes from a request's time. It may not
+// differ between nodes.
+const MaxClockStep = job.Minute
+
+// idleClockStep is how far apart the rows are that only let the clock go on.
+const idleClockStep = job.Second
+
+// Log remembers the answers to requests for as long as each says, so that one
+// that comes again gets the first answer instead of happening twice, and another one
+// with its id is refused. The answers of an entry are one row of SQLite; in memory is
+// only an index of them. It belongs to apply, under the machine's applyMu.
+type Log struct {
+	maxBytes int64
+	db       *database.DB
+	index    requestIndex
+
+	// lastTime is the newest entry with requests that were carried out. How long a request is
+	// remembered goes by the time that has passed between such entries.
+	lastTime requestTime
+
+	rows           []requestRowSummary // remembered, oldest first
+	resultCount    int64               // in them
+	bytes          int64
+	expiredThrough int64 // rows up to this one are forgotten
+	deletedThrough int64 // the same, as SQLite knows it
+
+	entryResults    []storedResult // by the entry that is applied
+	rejectedInEntry bool           // it held a request that was refused
+	lastLookup      requestLookup  // the one that apply looked for last
+	taken           []requestRow   // being written by the flusher
+	takenExpiry     int64          // rows up to this one are deleted by that flush; 0 for none
+	pending         []requestRow   // not taken by a flush yet
+	unflushed       []requestRow   // not in SQLite yet, oldest first; the last of them are pending
+
+	rejected, mismatched int64 // for the metrics
+}
+
+// requestRowSummary is what is known of a row without reading it.
+type requestRowSummary struct {
+	row       int64
+	at        requestTime
+	expiresAt job.Duration // when the last of its answers expires
+	count     int32        // answers
+	bytes     int32
+}
+
+// requestRow is a row to be written: the answers of one entry.
+type requestRow struct {
+	row int64
+	doc []byte
+}
+
+// requestLookup are all remembered answers to one id.
+type requestLookup struct {
+	id      string
+	key     requestKey
+	results []storedResult
+}
+
+// Replay fills in the result of an item that must not happen: because it has happened
+// already, because its id belongs to another request, or because there is no room to
+// remember it. It returns false when it shall happen.
+func (l *Log) Replay(it *command.Item, r *command.Result, index uint64, now job.Time) (bool, error) {
+	if err := l.lookup(it.Request.ID, l.clockAt(now)); err != nil {
+		return false, err
+	}
+	for i := range l.lastLookup.results {
+		x := &l.lastLookup.results[i]
+		if x.digest != it.Request.Digest {
+			l.mismatched++
+			*r = command.Result{Index: index, Err: errRequestReused(it.Request.ID)}
+			return true, nil
+		}
+		if x.covers(it.Part) {
+			*r = x.resultFor(it.Part)
+			return true, nil
+		}
+	}
+	if len(l.lastLookup.results) == 0 && l.bytes >= l.maxBytes {
+		l.rejected++
+		l.rejectedInEntry = true
+		*r = command.Result{Index: index, Err: errRequestsFull(l.maxBytes)}
+		return true, nil
+	}
+	return false, nil
+}
+
+func errRequestReused(key string) *job.Error {
+	_, id := job.Key(key).Split()
+	return job.Errorf(job.IdempotencyMismatch, "request_id_reused", "the request id %q was used before for a different request", id).
+		WithHint("use a new id for each request, and repeat one with exactly the same method, path and body")
+}
+
+func errRequestsFull(limit int64) *job.Error {
+	return job.Errorf(job.Overloaded, "request_ids_full", "the cluster remembers as many request ids as it may (%d MiB), and takes no new ones until some expire", limit>>20).
+		WithHint("try again in a few seconds, put many jobs into one batch, or leave Orrery-Request-Id out where doing it twice does no harm")
+}
+
+// clockAt is the time of the entry that is applied.
+func (l *Log) clockAt(now job.Time) requestTime {
+	step := max(0, job.Duration(now-l.lastTime.time))
+	return requestTime{time: now, clock: l.lastTime.clock + min(step, MaxClockStep)}
+}
+
+// lookup makes asked the answers to an id.
+func (l *Log) lookup(id string, now requestTime) error {
+	if l.lastLookup.id == id {
+		return nil
+	}
+	l.lastLookup.id, l.lastLookup.key, l.lastLookup.results = "", keyOfRequest(id), l.lastLookup.results[:0]
+	var err error
+	if l.lastLookup.results, err = l.find(l.lastLookup.results, l.lastLookup.key, now.clock); err != nil {
+		return err
+	}
+	for i := range l.entryResults {
+		if l.entryResults[i].key == l.lastLookup.key {
+			l.lastLookup.results = append(l.lastLookup.results, l.entryResults[i])
+		}
+	}
+	l.lastLookup.id = id
+	return nil
+}
+
+// find appends the answers of earlier entries to a key.
+func (l *Log) find(to []storedResult, key requestKey, clock job.Duration) ([]storedResult, error) {
+	for _, row := range l.index.candidateRows(nil, key, l.expiredThrough) {
+		doc, err := l.read(row)
+		if err == nil {
+			_, err = decodeResults(row, doc, func(_ requestTime, x *storedResult) {
+				if x.key == key && x.expiresAt > clock {
+					to = append(to, *x)
+				}
+			})
+		}
+		if err != nil {
+			return to, fmt.Errorf("read the request ids of log entry %d: %w", row, err)
+		}
+	}
+	return to, nil
+}
+
+// Add remembers the result of an item that has happened.
+func (l *Log) Add(it *command.Item, r *command.Result, now job.Time) {
+	x := storedResult{
+		key: l.lastLookup.key, digest: it.Request.Digest, firstPart: it.Part, partCount: 1,
+		expiresAt: l.clockAt(now).clock + it.Request.TTL, result: *r,
+	}
+	l.entryResults = appendResult(l.entryResults, &x)
+	l.lastLookup.results = appendResult(l.lastLookup.results, &x)
+}
+
+// FinishEntry stores what an entry gave with the next flush, and forgets what has expired.
+// The clock is stored with answers: an entry that gave none leaves everything as it is.
+// But while new requests are refused it goes on by rows without answers.
+func (l *Log) FinishEntry(index uint64, now job.Time) error {
+	next, full := l.clockAt(now), l.rejectedInEntry
+	l.lastLookup.id, l.rejectedInEntry = "", false
+	if len(l.entryResults) == 0 && (!full || next.clock < l.lastTime.clock+idleClockStep) {
+		return nil
+	}
+	l.lastTime = next
+	l.expire()
+	doc, err := encodeResults(l.lastTime, l.entryResults)
+	if err != nil {
+		return err
+	}
+	row := requestRow{row: int64(index), doc: doc} //nolint:gosec // a log index
+	l.pending = append(l.pending, row)
+	l.unflushed = append(l.unflushed, row)
+	sum := requestRowSummary{row: row.row, at: l.lastTime, bytes: int32(len(doc) + record.ChecksumSize + sqliteRowOverhead)} //nolint:gosec // an entry's
+	for i := range l.entryResults {
+		l.indexResult(&sum, &l.entryResults[i])
+	}
+	l.appendSummary(sum)
+	clear(l.entryResults)
+	l.entryResults = l.entryResults[:0]
+	return nil
+}
+
+// indexResult takes an answer of a row into the index.
+func (l *Log) indexResult(sum *requestRowSummary, x *storedResult) {
+	sum.count++
+	sum.expiresAt = max(sum.expiresAt, x.expiresAt)
+	l.index.add(x.key, sum.row, sum.at.clock)
+}
+
+func (l *Log) appendSummary(sum requestRowSummary) {
+	l.rows = append(l.rows, sum)
+	l.resultCount += int64(sum.count)
+	l.bytes += int64(sum.bytes)
+}
+
+// expire forgets rows, the oldest first, as long as everything in them has expired. All
+// nodes forget the same ones at the same entry.
+func (l *Log) expire() {
+	n := 0
+	for n < len(l.rows) && l.rows[n].expiresAt <= l.lastTime.clock {
+		l.resultCount -= int64(l.rows[n].count)
+		l.bytes -= int64(l.rows[n].bytes)
+		l.expiredThrough = l.rows[n].row
+		n++
+	}
+	if n == 0 {
+		return
+	}
+	if l.rows = l.rows[n:]; len(l.rows) == 0 {
+		l.rows = nil
+	}
+	l.index.drop(l.expiredThrough)
+}
+
+// Stats is what a machine remembers of requests.
+type Stats struct {
+	// Results is how many runs of parts are remembered: one for each request but for
+	// batches with refusals in them or of several log entries. Bytes is their room.
+	Results, Bytes int64
+	// Age is that of the oldest, by the log's time.
+	Age job.Duration
+	// Rejected and Mismatched count, since the start, the requests that there was no room
+	// for, and those whose id belonged to another one.
+	Rejected, Mismatched int64
+	// IndexGenerations is the number of hash tables in the index.
+	IndexGenerations int
+}
+
+// Stats returns statistics. now is the time of the last applied entry.
+func (l *Log) Stats(now job.Time) Stats {
+	s := Stats{Results: l.resultCount, Bytes: l.bytes, Rejected: l.rejected, Mismatched: l.mismatched, IndexGenerations: len(l.index.generations)}
+	if len(l.rows) > 0 {
+		s.Age = max(0, job.Duration(now-l.rows[0].at.time))
+	}
+	return s
+}
+
+// Result returns the stored result of one part of a request, and whether there is one. now is the
+// time of the last applied entry. It returns an error if the ID belongs to a different request.
+func (l *Log) Result(r *command.Request, part uint32, now job.Time) (command.Result, bool, error) {
+	found, err := l.find(nil, keyOfRequest(r.ID), l.clockAt(now).clock)
+	if err != nil {
+		return command.Result{}, false, err
+	}
+	for i := range found {
+		switch x := &found[i]; {
+		case x.digest != r.Digest:
+			return command.Result{}, false, errRequestReused(r.ID)
+		case x.covers(part):
+			return x.resultFor(part), true, nil
+		}
+	}
+	return command.Result{}, false, nil
+}

@@ -1,0 +1,14 @@
+package requestlog
+
+import (
+	"testing"
+
+	"github.com/orrery-io/orrery/fsm/internal/plantest"
+)
+
+func TestQueryPlans(t *testing.T) {
+	t.Parallel()
+	plantest.Check(t, []plantest.Query{
+		{Name: "trim of request ids", SQL: sqlTrimRequests},
+	})
+}

@@ -1,0 +1,103 @@
+package requestlog
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/record"
+)
+
+const (
+	sqlReadRequests = "SELECT idx, doc FROM requests ORDER BY idx"
+	sqlGetRequests  = "SELECT doc FROM requests WHERE idx = ?"
+	sqlPutRequests  = "INSERT INTO requests (idx, doc) VALUES (?, ?)"
+	sqlTrimRequests = "DELETE FROM requests WHERE idx <= ?"
+)
+
+// TakeDirty collects the changes for the next Write and returns the number of new rows.
+func (l *Log) TakeDirty() int {
+	l.taken, l.pending = l.pending, l.taken[:0]
+	l.takenExpiry = 0
+	if l.expiredThrough != l.deletedThrough {
+		l.takenExpiry, l.deletedThrough = l.expiredThrough, l.expiredThrough
+	}
+	return len(l.taken)
+}
+
+// Write stores what TakeDirty has collected. It is the only method that may run while apply does.
+func (l *Log) Write(tx *database.Tx) error {
+	var doc []byte
+	for _, r := range l.taken {
+		doc = record.AppendChecksum(append(doc[:0], r.doc...))
+		if err := tx.Exec(sqlPutRequests, r.row, doc); err != nil {
+			return err
+		}
+	}
+	if l.takenExpiry == 0 {
+		return nil
+	}
+	return tx.Exec(sqlTrimRequests, l.takenExpiry)
+}
+
+// MarkFlushed lets go of what SQLite has. The caller holds applyMu.
+func (l *Log) MarkFlushed(index uint64) {
+	clear(l.taken)
+	n := 0
+	for n < len(l.unflushed) && l.unflushed[n].row <= int64(index) { //nolint:gosec // a log index
+		n++
+	}
+	clear(l.unflushed[:n])
+	if l.unflushed = l.unflushed[n:]; len(l.unflushed) == 0 {
+		l.unflushed = nil
+	}
+}
+
+// Load reads the index of the requests in db. Once the rows take maxBytes, new requests are rejected.
+func Load(ctx context.Context, db *database.DB, maxBytes int64) (*Log, error) {
+	l := &Log{maxBytes: maxBytes, db: db}
+	err := db.EachRow(ctx, sqlReadRequests, func(r database.Row) error {
+		var index int64
+		doc, err := r.ScanDoc(&index)
+		if err != nil {
+			return err
+		}
+		return l.loadRow(index, doc)
+	})
+	if err != nil {
+		return nil, fmt.Errorf("load request ids: %w", err)
+	}
+	return l, nil
+}
+
+// loadRow takes in a row of SQLite, the oldest first.
+func (l *Log) loadRow(row int64, doc []byte) error {
+	sum := requestRowSummary{row: row, bytes: int32(len(doc) + record.ChecksumSize + sqliteRowOverhead)} //nolint:gosec // an entry's
+	at, err := decodeResults(row, doc, func(at requestTime, x *storedResult) {
+		sum.at = at
+		l.indexResult(&sum, x)
+	})
+	if err != nil {
+		return fmt.Errorf("of log entry %d: %w", row, err)
+	}
+	sum.at, l.lastTime = at, at
+	l.appendSummary(sum)
+	return nil
+}
+
+// read returns a row, which may not be in SQLite yet.
+func (l *Log) read(row int64) ([]byte, error) {
+	if i, ok := slices.BinarySearchFunc(l.unflushed, row, func(x requestRow, row int64) int { return int(x.row - row) }); ok {
+		return l.unflushed[i].doc, nil
+	}
+	var doc []byte
+	err := l.db.LookupRow(context.Background(), sqlGetRequests, []any{row}, &doc)
+	if err == nil {
+		doc, err = record.VerifyChecksum(doc)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read request ids: %w", database.Explain(l.db.Path, err))
+	}
+	return doc, nil
+}

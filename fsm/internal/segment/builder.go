@@ -1,0 +1,200 @@
+package segment
+
+import (
+	"cmp"
+	"database/sql/driver"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/minio/minlz"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
+)
+
+// A completed job does not change (but for lines of its log that come late), is seldom read, and there are more of them than of
+// all others together. So they are not written one by one, but as segments: many in one row,
+// compressed, without an entry in any index. Ids are divided into blocks, and a segment has
+// jobs of one block, which makes a job easy to find although segments of the same block may
+// lie across each other.
+//
+// Which jobs are in which segment depends on when a node has flushed, so it differs between
+// nodes; the jobs do not. Whoever reads all jobs reads both (segment_read.go).
+
+const (
+	// idRangeBits says how many ids a block has. Lists unpack a block at a time, at most 4 MiB.
+	idRangeBits = 10
+	// MinJobs is how many jobs of a block must have completed since the last flush
+	// for a segment; fewer are written as rows, which are packed later.
+	MinJobs = 32
+	// maxSegmentBytes bounds the documents of a segment: a job of it is read with all others.
+	// maxPackedJobBytes bounds the document of one job; a larger one is a row for ever.
+	maxSegmentBytes = 128 << 10
+	MaxJobBytes     = 4 << 10
+	// targetBlockBytes is how much of the documents is compressed together, as a fold: who reads a job
+	// unfolds no others.
+	targetBlockBytes = 16 << 10
+	// maxSegmentNames is how many names of queues or types a segment lists.
+	maxSegmentNames = 16
+)
+
+// RangeStart returns the first id of a job's block.
+func RangeStart(id job.ID) job.ID { return id &^ (1<<idRangeBits - 1) }
+
+// IsPackable reports whether a job may be in a segment. One of a schedule or a batch is found by an
+// index, one with a log is what the rows of the log refer to, and one of which others are still
+// to be told changes once more.
+func IsPackable(j *job.Job) bool {
+	return j.State == job.Completed && j.Schedule == "" && j.Batch == 0 && !j.NotifyingDependents() &&
+		!slices.ContainsFunc(j.Attempts, func(a job.Attempt) bool { return a.HasLog })
+}
+
+// builder collects jobs for a row. The zero segment is an empty one.
+type builder struct {
+	summary
+	count     int
+	index     []byte // for each job how far its id is from the one before, and how long its document is
+	docs      []byte
+	blockEnds []int // of the folds of docs that are full
+	terms     searchTerms
+	plain     []byte // buffers of encode
+	doc       []byte
+}
+
+// summary is what the columns of a segment say of its jobs.
+type summary struct {
+	id, last                 job.ID
+	createdFrom, createdTo   job.Time
+	finishedFrom, finishedTo job.Time
+	earliestExpiry           job.Time // 0 for none
+	queues, types            nameSet
+}
+
+// nameSet are a small set of names.
+type nameSet struct {
+	list       []string
+	overflowed bool
+}
+
+func (n *nameSet) add(name string) {
+	if n.overflowed || len(n.list) > 0 && n.list[len(n.list)-1] == name || slices.Contains(n.list, name) {
+		return
+	}
+	n.list = append(n.list, name)
+	n.overflowed = len(n.list) > maxSegmentNames
+}
+
+// column is the set as it is stored, nil for many names.
+func (n *nameSet) column() any {
+	if n.overflowed {
+		return nil
+	}
+	return "|" + strings.Join(n.list, "|") + "|"
+}
+
+// add takes a job whose id is higher than those before; false means that its document is
+// too large.
+func (s *builder) add(j *job.Job) (bool, error) {
+	was := len(s.docs)
+	docs, err := j.MarshalMsg(s.docs)
+	if err != nil {
+		return false, fmt.Errorf("encode job %d: %w", j.ID, err)
+	}
+	if len(docs)-was > MaxJobBytes {
+		return false, nil
+	}
+	s.docs = docs
+	s.indexJob(j, len(docs)-was)
+	return true, nil
+}
+
+// addDoc takes a job that was encoded before.
+func (s *builder) addDoc(j *job.Job, doc []byte) {
+	s.docs = append(s.docs, doc...)
+	s.indexJob(j, len(doc))
+}
+
+// indexJob appends a job to the index, and to what the columns say.
+func (s *builder) indexJob(j *job.Job, size int) {
+	if s.count == 0 {
+		s.summary = summary{
+			id: j.ID, last: j.ID, createdFrom: j.CreatedAt, createdTo: j.CreatedAt,
+			finishedFrom: j.FinishedAt, finishedTo: j.FinishedAt,
+			queues: nameSet{list: s.queues.list[:0]}, types: nameSet{list: s.types.list[:0]},
+		}
+	}
+	s.index = binary.AppendUvarint(s.index, uint64(j.ID-s.last)) //nolint:gosec // ids grow
+	s.index = binary.AppendUvarint(s.index, uint64(size))        //nolint:gosec // a length
+	s.count++
+	if from := s.lastBlockEnd(); len(s.docs)-from >= targetBlockBytes {
+		s.blockEnds = append(s.blockEnds, len(s.docs))
+	}
+	s.last = j.ID
+	s.createdFrom, s.createdTo = min(s.createdFrom, j.CreatedAt), max(s.createdTo, j.CreatedAt)
+	s.finishedFrom, s.finishedTo = min(s.finishedFrom, j.FinishedAt), max(s.finishedTo, j.FinishedAt)
+	if j.Retention != 0 {
+		if due := j.FinishedAt.Add(j.Retention); s.earliestExpiry == 0 || due < s.earliestExpiry {
+			s.earliestExpiry = due
+		}
+	}
+	s.queues.add(string(j.QueueKey()))
+	s.types.add(j.Type)
+	s.terms.add(j)
+}
+
+// lastBlockEnd is where the last full fold ends.
+func (s *builder) lastBlockEnd() int {
+	if len(s.blockEnds) == 0 {
+		return 0
+	}
+	return s.blockEnds[len(s.blockEnds)-1]
+}
+
+// encode returns the document of the row, valid until the next call: how many jobs there
+// are and the index, and then the folds of their documents.
+func (s *builder) encode() ([]byte, error) {
+	s.plain = binary.AppendUvarint(s.plain[:0], uint64(s.count)) //nolint:gosec // a count
+	s.plain = append(s.plain, s.index...)
+	s.doc = s.doc[:0]
+	err := s.compress(s.plain)
+	from := 0
+	for _, end := range s.blockEnds {
+		err = cmp.Or(err, s.compress(s.docs[from:end]))
+		from = end
+	}
+	if from < len(s.docs) {
+		err = cmp.Or(err, s.compress(s.docs[from:]))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("compress %d jobs: %w", s.count, err)
+	}
+	s.doc = record.AppendChecksum(s.doc)
+	return s.doc, nil
+}
+
+// compress appends a fold to the document, with its length in front.
+func (s *builder) compress(plain []byte) (err error) {
+	at := len(s.doc)
+	s.doc, err = minlz.AppendEncoded(append(s.doc, make([]byte, blockHeaderBytes)...), plain, minlz.LevelFastest)
+	if err == nil {
+		binary.BigEndian.PutUint32(s.doc[at:], uint32(len(s.doc)-at-blockHeaderBytes)) //nolint:gosec // some KiB
+	}
+	return err
+}
+
+// segmentColumns is how many columns a segment has; the document is the last.
+const segmentColumns = 10
+
+// columns are those of the row, without the document.
+func (s *builder) columns() [segmentColumns]driver.Value {
+	return [segmentColumns]driver.Value{
+		int64(s.id), int64(s.last), int64(s.createdFrom), int64(s.createdTo), int64(s.finishedFrom), int64(s.finishedTo),
+		record.NullIfZero(int64(s.earliestExpiry)), s.queues.column(), s.types.column(), nil,
+	}
+}
+
+// reset empties the segment, and keeps its room.
+func (s *builder) reset() {
+	s.count, s.index, s.docs, s.blockEnds, s.terms = 0, s.index[:0], s.docs[:0], s.blockEnds[:0], s.terms[:0]
+}

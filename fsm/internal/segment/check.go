@@ -1,0 +1,71 @@
+package segment
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/schema"
+)
+
+// Check compares the columns of all segments with the jobs that they have, sees to
+// it that none has a job of another one or of a row, and calls f for each job.
+func Check(ctx context.Context, q database.Queryer, version int, f func(*job.Job) error) error {
+	if version < schema.Segments {
+		return nil
+	}
+	var block job.ID
+	seen := make(map[job.ID]bool) // of the block
+	var again builder             // as the jobs would be written now
+	last := "NULL"
+	if version >= schema.Policies {
+		last = "words"
+	}
+	return database.ForEachRow(ctx, q, "SELECT id, last, created_from, created_to, finished_from, finished_to, due, queues, types, doc, "+last+" FROM segments ORDER BY id", func(r database.Row) error {
+		have, to := make([]any, segmentColumns+1), make([]any, segmentColumns+1)
+		for i := range have {
+			to[i] = &have[i]
+		}
+		if err := r.Scan(to...); err != nil {
+			return err
+		}
+		id, _ := have[0].(int64)
+		doc, _ := have[segmentColumns-1].([]byte)
+		jobs, err := decodeSegment(job.ID(id), doc)
+		if err != nil {
+			return err
+		}
+		if b := RangeStart(job.ID(id)); b != block {
+			block = b
+			clear(seen)
+		}
+		again.reset()
+		for _, p := range jobs {
+			j, err := p.Decode()
+			if err != nil {
+				return err
+			}
+			if j.ID != p.ID || seen[j.ID] || RangeStart(j.ID) != block || !IsPackable(j) {
+				return fmt.Errorf("segment %d has job %d, which does not belong there", id, p.ID)
+			}
+			seen[j.ID] = true
+			doc, _ := p.Doc() // as for the job
+			again.addDoc(j, doc)
+			if err := f(j); err != nil {
+				return err
+			}
+		}
+		if w, ok := have[segmentColumns].([]byte); ok && !bytes.Equal(w, again.terms) {
+			return fmt.Errorf("segment %d has other words than its jobs", id)
+		}
+		columns := again.columns()
+		for i, want := range columns[:segmentColumns-1] {
+			if have[i] != want {
+				return fmt.Errorf("column %d of segment %d says %v, and its jobs %v", i, id, have[i], want)
+			}
+		}
+		return nil
+	})
+}

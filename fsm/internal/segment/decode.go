@@ -1,0 +1,156 @@
+package segment
+
+import (
+	"cmp"
+	"encoding/binary"
+	"slices"
+
+	"github.com/minio/minlz"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
+)
+
+// PackedJob is a job in a segment.
+type PackedJob struct {
+	ID         job.ID
+	block      *compressedBlock
+	start, end int32 // where its document is in that
+}
+
+// compressedBlock are documents that were compressed together. They are unfolded when the first of them is
+// asked for, by one goroutine; then any may read them.
+type compressedBlock struct {
+	compressed []byte
+	plain      []byte
+	size       int32 // of plain
+}
+
+// blockHeaderBytes is how many bytes the length of a fold takes, which stands before it.
+const blockHeaderBytes = 4
+
+// packedFromDoc is a job that is in no segment yet.
+func packedFromDoc(id job.ID, doc []byte) PackedJob {
+	size := int32(len(doc)) //nolint:gosec // a document
+	return PackedJob{id, &compressedBlock{plain: doc, size: size}, 0, size}
+}
+
+// Doc returns the document of the job.
+func (p *PackedJob) Doc() ([]byte, error) {
+	if err := p.block.decompress(); err != nil {
+		return nil, err
+	}
+	return p.block.plain[p.start:p.end:p.end], nil
+}
+
+func (p *PackedJob) Decode() (*job.Job, error) {
+	doc, err := p.Doc()
+	if err != nil {
+		return nil, err
+	}
+	return record.DecodeDoc[job.Job](doc)
+}
+
+func (f *compressedBlock) decompress() (err error) {
+	if f.plain == nil {
+		f.plain, err = decompressBlock(f.compressed, int(f.size))
+		f.compressed = nil
+	}
+	if err == nil && len(f.plain) != int(f.size) {
+		err = record.ErrDamagedSegment
+	}
+	return err
+}
+
+// maxDecompressedBytes bounds what a fold may unfold to, in bytes.
+const maxDecompressedBytes = 4 << 20
+
+func decompressBlock(folded []byte, most int) ([]byte, error) {
+	if n, err := minlz.DecodedLen(folded); err != nil || n > most {
+		return nil, record.ErrDamagedSegment
+	}
+	plain, err := minlz.Decode(nil, folded)
+	if err != nil {
+		return nil, record.ErrDamagedSegment
+	}
+	return plain, nil
+}
+
+// blockReader are those of a segment, to be read.
+type blockReader []byte
+
+// next returns the next one, still compressed.
+func (f *blockReader) next() ([]byte, error) {
+	if len(*f) < blockHeaderBytes {
+		return nil, record.ErrDamagedSegment
+	}
+	n, rest := binary.BigEndian.Uint32(*f), (*f)[blockHeaderBytes:]
+	if uint64(n) > uint64(len(rest)) {
+		return nil, record.ErrDamagedSegment
+	}
+	*f = rest[n:]
+	return rest[:n:n], nil
+}
+
+// decodeSegment returns the jobs of a segment, in the order of their ids: one at least. Their
+// documents are in sealed until they are asked for.
+func decodeSegment(id job.ID, sealed []byte) ([]PackedJob, error) {
+	doc, err := record.VerifyChecksum(sealed)
+	if err != nil {
+		return nil, err
+	}
+	rest := blockReader(doc)
+	index, err := rest.next()
+	if err == nil {
+		index, err = decompressBlock(index, maxDecompressedBytes)
+	}
+	if err != nil {
+		return nil, err
+	}
+	number := func() int32 {
+		x, n := binary.Uvarint(index)
+		if n <= 0 || x > maxDecompressedBytes {
+			err = record.ErrDamagedSegment
+			return 0
+		}
+		index = index[n:]
+		return int32(x) //nolint:gosec // bounded
+	}
+	count := int(number())
+	if err != nil || count == 0 || count > len(index)/2 {
+		return nil, record.ErrDamagedSegment
+	}
+	list := make([]PackedJob, count)
+	var in *compressedBlock
+	for i := range list {
+		if in == nil || in.size >= targetBlockBytes {
+			in = new(compressedBlock)
+			if in.compressed, err = rest.next(); err != nil {
+				return nil, err
+			}
+		}
+		id += job.ID(number())
+		from := in.size
+		in.size += number()
+		if err != nil {
+			return nil, err
+		}
+		list[i] = PackedJob{id, in, from, in.size}
+	}
+	if len(index) > 0 || len(rest) > 0 {
+		return nil, record.ErrDamagedSegment
+	}
+	return list, nil
+}
+
+// sortPackedByID sorts the jobs of several segments.
+func sortPackedByID(list []PackedJob) {
+	slices.SortFunc(list, func(a, b PackedJob) int { return cmp.Compare(a.ID, b.ID) })
+}
+
+func findPacked(jobs []PackedJob, id job.ID) *PackedJob {
+	i, ok := slices.BinarySearchFunc(jobs, id, func(p PackedJob, id job.ID) int { return cmp.Compare(p.ID, id) })
+	if !ok {
+		return nil
+	}
+	return &jobs[i]
+}

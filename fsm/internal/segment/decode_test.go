@@ -1,0 +1,44 @@
+package segment
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
+)
+
+// FuzzDecodeSegment reads segments that somebody else has made.
+func FuzzDecodeSegment(f *testing.F) {
+	var s builder
+	for i := range 3 {
+		if _, err := s.add(&job.Job{ID: job.ID(10 + 7*i), Spec: new(job.Spec), State: job.Completed}); err != nil {
+			f.Fatal(err)
+		}
+	}
+	sealed, err := s.encode()
+	if err != nil {
+		f.Fatal(err)
+	}
+	plain, err := record.VerifyChecksum(sealed)
+	if err != nil {
+		f.Fatal(err)
+	}
+	f.Add(plain)
+	f.Add([]byte{})
+	f.Fuzz(func(t *testing.T, doc []byte) {
+		jobs, err := decodeSegment(10, record.AppendChecksum(bytes.Clone(doc)))
+		if err == nil && (len(jobs) == 0 || jobs[0].ID < 10) {
+			t.Errorf("%d jobs", len(jobs))
+		}
+		if err == nil && !slices.IsSortedFunc(jobs, func(a, b PackedJob) int { return int(a.ID - b.ID) }) {
+			t.Error("not in order")
+		}
+		for i := range jobs {
+			if j, err := jobs[i].Decode(); err == nil && j == nil {
+				t.Errorf("job %d is nothing", jobs[i].ID)
+			}
+		}
+	})
+}

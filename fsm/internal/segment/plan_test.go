@@ -1,0 +1,17 @@
+package segment
+
+import (
+	"testing"
+
+	"github.com/orrery-io/orrery/fsm/internal/plantest"
+)
+
+func TestQueryPlans(t *testing.T) {
+	t.Parallel()
+	plantest.Check(t, []plantest.Query{
+		{Name: "the segments that may have a job", SQL: sqlFindSegments},
+		{Name: "segments to look at, newest first", SQL: sqlSegmentsDown + " AND created_from < ? AND types = ? AND instr(words, ?) > 0 ORDER BY id DESC"},
+		{Name: "segments to look at, oldest first", SQL: sqlSegmentsUp + " ORDER BY id"},
+		{Name: "delete of jobs", SQL: sqlDropJobs},
+	})
+}

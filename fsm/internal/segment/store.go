@@ -1,0 +1,257 @@
+package segment
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"fmt"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
+)
+
+const (
+	sqlPutSegment = `INSERT INTO segments (id, last, created_from, created_to, finished_from, finished_to, due, queues, types, doc)
+		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`
+	// Since there is a column for words.
+	sqlPutSegmentWords = `INSERT INTO segments (id, last, created_from, created_to, finished_from, finished_to, due, queues, types, doc, words)
+		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`
+	sqlDropJobs    = "DELETE FROM jobs WHERE id BETWEEN ? AND ?"
+	sqlDropSegment = "DELETE FROM segments WHERE id = ?"
+	// Those of a block that may have a job between two ids.
+	sqlSegmentsOf = "SELECT id, doc FROM segments WHERE id >= ? AND id <= ? AND last >= ? ORDER BY id"
+	// The rows of a block that could be in a segment.
+	sqlUnpackedJobs = "SELECT id, doc FROM jobs NOT INDEXED WHERE id >= ? AND id < ? AND state = 5 AND schedule IS NULL AND length(doc) <= ? ORDER BY id"
+)
+
+const (
+	// A block of which compactAtRows completed jobs are rows, or which has compactAtSegments
+	// segments, is packed anew when no more ids of it are given. Both count.
+	compactAtRows     = 512
+	compactAtSegments = 16
+)
+
+// AddCompactionDebt counts what there is to pack in a block: a segment as so many rows that it takes
+// compactAtSegments of them.
+func (w *Store) AddCompactionDebt(block job.ID, jobs int) {
+	if jobs >= MinJobs {
+		jobs = compactAtRows / compactAtSegments
+	}
+	if w.compactionDebt == nil {
+		w.compactionDebt = make(map[job.ID]int)
+	}
+	w.compactionDebt[block] += jobs
+}
+
+// DeleteJobRows deletes rows of jobs, and returns how many there were. The ids are in order: jobs
+// that were submitted together often end together, and a range costs less than its ids.
+func DeleteJobRows(tx *database.Tx, ids []job.ID) (n int, err error) {
+	for len(ids) > 0 && err == nil {
+		row := 1
+		for row < len(ids) && ids[row] == ids[0]+job.ID(row) {
+			row++
+		}
+		var dropped int64
+		dropped, err = tx.ExecCount(sqlDropJobs, int64(ids[0]), int64(ids[row-1]))
+		n, ids = n+int(dropped), ids[row:]
+	}
+	return n, err
+}
+
+// Add puts a job into the open segment; false means that it has to be a row.
+func (w *Store) Add(tx *database.Tx, j *job.Job) (bool, error) {
+	if err := w.finishIfFull(tx); err != nil {
+		return false, err
+	}
+	return w.builder.add(j)
+}
+
+// finishIfFull writes the open segment if it is full.
+func (w *Store) finishIfFull(tx *database.Tx) error {
+	if len(w.builder.docs) < maxSegmentBytes {
+		return nil
+	}
+	return w.Finish(tx)
+}
+
+// Finish writes the open segment.
+func (w *Store) Finish(tx *database.Tx) error {
+	g := &w.builder
+	if g.count == 0 {
+		return nil
+	}
+	defer g.reset()
+	doc, err := g.encode()
+	if err != nil {
+		return err
+	}
+	columns := g.columns()
+	columns[segmentColumns-1] = doc
+	if tx.Version >= schema.Policies {
+		return tx.Exec(sqlPutSegmentWords, append(columns[:], g.terms.column())...)
+	}
+	return tx.Exec(sqlPutSegment, columns[:]...)
+}
+
+// Delete deletes the jobs of gone, which are of one block and in order, from the
+// segments that have them.
+func (w *Store) Delete(tx *database.Tx, ids []job.ID) error {
+	isGone := func(p PackedJob) bool {
+		_, found := slices.BinarySearch(ids, p.ID)
+		return found
+	}
+	list, err := readSegments(tx, ids[0], ids[len(ids)-1])
+	for _, jobs := range list {
+		if err == nil && slices.ContainsFunc(jobs, isGone) {
+			err = w.rewriteSegments(tx, jobs[:1], slices.DeleteFunc(slices.Clone(jobs), isGone))
+		}
+	}
+	return err
+}
+
+// readSegments returns the jobs of each segment that may have one between two ids of a block.
+func readSegments(tx *database.Tx, first, last job.ID) (list [][]PackedJob, err error) {
+	err = tx.Query(sqlSegmentsOf, []int64{int64(RangeStart(first)), int64(last), int64(first)}, func(row []driver.Value) error {
+		id, _ := row[0].(int64)
+		doc, _ := row[1].([]byte)
+		jobs, err := decodeSegment(job.ID(id), doc)
+		list = append(list, jobs)
+		return err
+	})
+	if err != nil {
+		err = fmt.Errorf("read the segments of jobs %d to %d: %w", first, last, err)
+	}
+	return list, err
+}
+
+// rewriteSegments puts segments with these jobs, in order, in the place of those that begin with
+// the others.
+func (w *Store) rewriteSegments(tx *database.Tx, old, jobs []PackedJob) error {
+	w.rewritten = true
+	for _, p := range old {
+		if err := tx.Exec(sqlDropSegment, int64(p.ID)); err != nil {
+			return err
+		}
+	}
+	for _, p := range jobs {
+		j, err := p.Decode()
+		if err != nil {
+			return err
+		}
+		if err := w.finishIfFull(tx); err != nil {
+			return err
+		}
+		doc, _ := p.Doc() // as for the job
+		w.builder.addDoc(j, doc)
+	}
+	return w.Finish(tx)
+}
+
+// CompactOne packs one block of which there is much to pack, and of which no more ids are given.
+func (w *Store) CompactOne(tx *database.Tx, lastID job.ID) error {
+	for block, n := range w.compactionDebt {
+		if n >= compactAtRows && block < RangeStart(lastID) {
+			delete(w.compactionDebt, block)
+			return w.compactRange(tx, block)
+		}
+	}
+	return nil
+}
+
+// compactRange brings the completed jobs of a block, rows and small segments, into few segments.
+func (w *Store) compactRange(tx *database.Tx, block job.ID) error {
+	end := block + 1<<idRangeBits
+	list, err := readSegments(tx, block, end-1)
+	if err != nil {
+		return err
+	}
+	var old, jobs []PackedJob
+	for _, x := range list {
+		old, jobs = append(old, x[0]), append(jobs, x...)
+	}
+	packedBefore := len(jobs)
+	err = tx.Query(sqlUnpackedJobs, []int64{int64(block), int64(end), MaxJobBytes + record.ChecksumSize}, func(row []driver.Value) error {
+		id, _ := row[0].(int64)
+		sealed, _ := row[1].([]byte)
+		doc, err := record.VerifyChecksum(sealed)
+		if err != nil {
+			return err
+		}
+		p := packedFromDoc(job.ID(id), doc)
+		j, err := p.Decode()
+		if err == nil && IsPackable(j) {
+			jobs = append(jobs, p)
+		}
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("pack the jobs from %d: %w", block, err)
+	}
+	rows := make([]job.ID, len(jobs)-packedBefore)
+	for i, p := range jobs[packedBefore:] {
+		rows[i] = p.ID
+	}
+	if _, err := DeleteJobRows(tx, rows); err != nil {
+		return err
+	}
+	sortPackedByID(jobs)
+	return w.rewriteSegments(tx, old, jobs)
+}
+
+// Store writes and compacts the segments of one database, and reads single jobs from them. The zero
+// value is ready to use.
+//
+// Cached and Read are safe for concurrent use. Only the flusher calls the other methods.
+type Store struct {
+	cache          blockCache
+	builder        builder        // the open segment
+	rewritten      bool           // the current transaction has replaced a segment
+	compactionDebt map[job.ID]int // by ID range: how much there is to compact, since startup
+}
+
+// Committed must be called after each commit. It drops cached blocks that may be out of date.
+func (w *Store) Committed() {
+	if w.rewritten {
+		w.rewritten = false
+		w.cache.clear()
+	}
+}
+
+// Cached returns a job from the blocks that were read recently. If the job is not among them, it
+// returns nil and the epoch to pass to Read.
+func (w *Store) Cached(id job.ID) (p *PackedJob, epoch uint64) { return w.cache.find(id) }
+
+// Read reads a job that is in a segment, nil when it is in none. epoch is from before the
+// search for it.
+func (w *Store) Read(ctx context.Context, db *database.DB, id job.ID, epoch uint64) (j *job.Job, err error) {
+	err = db.Lookup(ctx, sqlFindSegments, []any{int64(RangeStart(id)), int64(id), int64(id)}, func(r database.Row) (bool, error) {
+		var first job.ID
+		var doc sql.RawBytes
+		if err := r.Scan(&first, &doc); err != nil {
+			return false, err
+		}
+		jobs, err := decodeSegment(first, doc)
+		if err != nil {
+			return false, err
+		}
+		p := findPacked(jobs, id)
+		if p == nil {
+			return true, nil
+		}
+		if j, err = p.Decode(); err != nil {
+			return false, err
+		}
+		var kept []PackedJob
+		for _, other := range jobs {
+			if other.block == p.block {
+				kept = append(kept, other)
+			}
+		}
+		w.cache.put(kept, epoch)
+		return false, nil
+	})
+	return j, err
+}

@@ -1,0 +1,64 @@
+package segment
+
+import (
+	"encoding/binary"
+	"hash/fnv"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// searchTerms are what people look for in jobs: their correlation ids, tags and metadata, as four
+// bytes each. Segments have them in a column, so that those without a word are passed over
+// unread. Where four bytes are found by chance, the jobs themselves decide.
+type searchTerms []byte
+
+// maxTermsBytes bounds the column; a segment with more has none, and is always read.
+const maxTermsBytes = 16 << 10
+
+// Kinds of words, so that a tag is no correlation id.
+const (
+	termCorrelation = 'c'
+	termTag         = 't'
+	termMetadata    = 'm'
+)
+
+func appendTerm(w []byte, kind byte, parts ...string) []byte {
+	h := fnv.New32a()
+	_, _ = h.Write([]byte{kind})
+	for _, p := range parts {
+		_, _ = h.Write([]byte(p))
+		_, _ = h.Write([]byte{0})
+	}
+	return binary.BigEndian.AppendUint32(w, h.Sum32())
+}
+
+func (w *searchTerms) add(j *job.Job) {
+	if j.CorrelationID != "" {
+		*w = appendTerm(*w, termCorrelation, j.CorrelationID)
+	}
+	for _, t := range j.Tags {
+		*w = appendTerm(*w, termTag, t)
+	}
+	for _, l := range j.Metadata {
+		*w = appendTerm(*w, termMetadata, l.Key, l.Value)
+	}
+}
+
+// column is what is stored: nil for too many, and otherwise never nil.
+func (w searchTerms) column() any {
+	if len(w) > maxTermsBytes {
+		return nil
+	}
+	return append([]byte{}, w...)
+}
+
+// termConditions are the part of a filter that the column decides.
+func termConditions(f *job.Filter) (where string, args []any) {
+	var w searchTerms
+	w.add(&job.Job{Spec: &job.Spec{CorrelationID: f.CorrelationID, Tags: f.Tags, Metadata: f.Metadata}})
+	for ; len(w) > 0; w = w[4:] {
+		where += " AND (words IS NULL OR instr(words, ?) > 0)"
+		args = append(args, []byte(w[:4]))
+	}
+	return where, args
+}

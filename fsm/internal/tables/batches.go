@@ -1,0 +1,92 @@
+package tables
+
+import (
+	"context"
+	"database/sql/driver"
+	"fmt"
+	"sync/atomic"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/internal/rowcache"
+	"github.com/orrery-io/orrery/fsm/record"
+)
+
+// MaxCachedBatches bounds the rows of batches that are kept in memory although SQLite has them.
+// All in memory take at most a sixteenth of what jobs may.
+const MaxCachedBatches = 4096
+
+// BatchTable are batches. Only those that change or were asked for lately are in memory, and
+// how many there are in each state.
+type BatchTable struct {
+	*rowcache.Table[job.ID, job.Batch]
+	stateTable
+	Counts [job.BatchCancelled + 1]atomic.Int64
+	// CallbackBytes estimates the jobs that the callbacks of all batches may still create.
+	CallbackBytes atomic.Int64
+}
+
+// callbackOverhead allows for the defaults of a callback's type, which its template does not include.
+const callbackOverhead = 4 << 10
+
+// callbackBytes estimates the jobs that b may still create. A failed batch can succeed later.
+func callbackBytes(b *job.Batch) (n int64) {
+	if b.State == job.BatchSucceeded || b.State == job.BatchCancelled {
+		return 0
+	}
+	for _, c := range [...]*job.Template{b.OnSuccess, b.OnFailure, b.OnComplete} {
+		if c != nil && (b.State != job.BatchFailed || c == b.OnSuccess) {
+			n += int64(c.Msgsize()) + callbackOverhead
+		}
+	}
+	return n
+}
+
+// AddToTotals adds b to the totals if sign is 1, and subtracts it if sign is -1.
+func (r *BatchTable) AddToTotals(b *job.Batch, sign int64) {
+	r.Counts[b.State].Add(sign)
+	r.CallbackBytes.Add(sign * callbackBytes(b))
+}
+
+func newBatchTable(s *Set, k *Spec, m *tableEnv) stateTable {
+	t := rowcache.New(rowcache.Config[job.ID, job.Batch]{
+		Hash: hashID[job.ID], Size: record.BatchSize, Load: m.loadBatch,
+		MaxRows: MaxCachedBatches, MaxBytes: int64(m.cfg.CachedBytes) / 16,
+	})
+	s.Batches = &BatchTable{Table: t, stateTable: newCachedTable(k, t, rowWriter[job.ID, job.Batch]{
+		key: func(id job.ID) []driver.Value { return []driver.Value{int64(id), nil, nil, nil, nil}[:1] },
+		value: func(tx *database.Tx, columns []driver.Value, row *job.Batch) ([]driver.Value, error) {
+			doc, err := tx.Encode(row)
+			return append(columns, row.Namespace, int64(row.State), record.NullIfZero(int64(row.Parent)), doc), err
+		},
+	})}
+	return s.Batches
+}
+
+// load counts the batches that there are.
+func (r *BatchTable) load(ctx context.Context, st *database.DB) error {
+	query := fmt.Sprintf("SELECT doc FROM batches WHERE state IN (%d, %d, %d, %d)", job.BatchOpen, job.BatchRunning, job.BatchCancelling, job.BatchFailed)
+	err := st.EachRow(ctx, query, func(x database.Row) error {
+		doc, err := x.ScanDoc()
+		if err != nil {
+			return err
+		}
+		b, err := record.DecodeDoc[job.Batch](doc)
+		if err == nil {
+			r.CallbackBytes.Add(callbackBytes(b))
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return st.EachRow(ctx, "SELECT state, count(*) FROM batches GROUP BY state", func(x database.Row) error {
+		var state job.BatchState
+		var n int64
+		err := x.Scan(&state, &n)
+		if err == nil && int(state) < len(r.Counts) {
+			r.Counts[state].Add(n)
+		}
+		return err
+	})
+}

@@ -1,0 +1,89 @@
+package tables
+
+import (
+	"context"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/internal/rowcache"
+	"github.com/orrery-io/orrery/fsm/record"
+)
+
+const (
+	// MaxErrorPatterns is from how many groups on messages no longer tell groups apart, and
+	// maxErrorGroups from how many on there are no new ones.
+	MaxErrorPatterns = 5_000
+	MaxErrorGroups   = 10_000
+)
+
+func errorGroupSize(g *record.ErrorGroup) int { return 400 + len(g.Message) }
+
+// ErrorGroupTable is the table of dead-letter groups, with its row count.
+type ErrorGroupTable struct {
+	*rowcache.Table[job.Key, record.ErrorGroup]
+	stateTable
+	Count int
+}
+
+func newErrorGroupTable(s *Set, k *Spec, m *tableEnv) stateTable {
+	s.ErrorGroups = new(ErrorGroupTable)
+	s.ErrorGroups.stateTable = newResidentTable(&s.ErrorGroups.Table, k, m, errorGroupSize)
+	return s.ErrorGroups
+}
+
+func (r *ErrorGroupTable) load(ctx context.Context, st *database.DB) error {
+	err := r.stateTable.load(ctx, st)
+	r.Each(func(job.Key, *record.ErrorGroup) { r.Count++ })
+	return err
+}
+
+// assignErrorGroup says to which group a job belongs that is becoming a dead letter, in a row that
+// is not stored yet. Other jobs belong to none.
+func (r *ErrorGroupTable) Assign(j *job.Job, pattern string) {
+	kind := ""
+	if j.Error != nil {
+		kind = j.Error.Kind
+	}
+	for _, group := range []struct {
+		id   string
+		most int
+	}{{job.ErrorGroupOf(j.Type, kind, pattern), MaxErrorPatterns}, {job.ErrorGroupOf(j.Type, kind, ""), MaxErrorGroups}} {
+		row, _ := r.Peek(record.ErrorGroupKey(j.QueueKey(), group.id))
+		if row != nil || r.Count < group.most {
+			j.ErrorGroup = group.id
+			return
+		}
+	}
+}
+
+// updateErrorGroups counts that a job was old and is next in the groups of dead letters; either
+// may be nil.
+func (r *ErrorGroupTable) Update(old, next *job.Job, now job.Time) {
+	if old != nil && old.ErrorGroup != "" {
+		key := record.ErrorGroupKey(old.QueueKey(), old.ErrorGroup)
+		if row, _ := r.Peek(key); row != nil && row.Count > 1 {
+			g := new(*row)
+			g.Count--
+			r.Put(key, g)
+		} else if row != nil {
+			r.Remove(key)
+			r.Count--
+		}
+	}
+	if next == nil || next.ErrorGroup == "" {
+		return
+	}
+	key := record.ErrorGroupKey(next.QueueKey(), next.ErrorGroup)
+	g := &record.ErrorGroup{Namespace: next.Namespace, Queue: next.Queue, ID: next.ErrorGroup, Type: next.Type, First: now}
+	if row, _ := r.Peek(key); row != nil {
+		g = new(*row)
+	} else {
+		r.Count++
+	}
+	g.Count++
+	g.Last, g.Newest = now, next.ID
+	if e := next.Error; e != nil {
+		g.Kind, g.Message = e.Kind, record.TruncateDetail(e.Message)
+	}
+	r.Put(key, g)
+}

@@ -1,0 +1,196 @@
+package tables
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/internal/rowcache"
+	"github.com/orrery-io/orrery/fsm/internal/segment"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
+)
+
+// JobTable is the table of jobs. Jobs are most of the data, so a flush writes them in bulk, and
+// packs completed ones into segments.
+type JobTable struct {
+	*rowcache.Table[job.ID, job.Job]
+
+	tableSpec *Spec
+	db        *database.DB
+	segments  segment.Store
+
+	// The remaining fields belong to the flusher.
+	flush   Flush
+	changes []jobChange // collected by the current flush
+	rows    jobWriter
+	staging stagingWriter
+
+	// Scratch space for writeRange.
+	superseded, deleted, stale []job.ID
+}
+
+type jobChange = rowcache.Change[job.ID, job.Job]
+
+func newJobTable(s *Set, k *Spec, m *tableEnv) stateTable {
+	t := &JobTable{tableSpec: k, db: m.db}
+	t.Table = rowcache.New(rowcache.Config[job.ID, job.Job]{
+		Hash: hashID[job.ID], Size: record.JobSize, Load: t.ReadStored,
+		Cold:    func(j *job.Job) bool { return j.State.Terminal() },
+		MaxRows: m.cfg.CachedJobs, MaxBytes: int64(m.cfg.CachedBytes),
+	})
+	s.Jobs = t
+	return t
+}
+
+// ReadStored reads a job from its row or segment, bypassing the row cache. It returns nil if SQLite
+// does not have the job.
+func (t *JobTable) ReadStored(ctx context.Context, id job.ID) (*job.Job, error) {
+	// A job in a segment has no row, and is often read together with its neighbors.
+	p, epoch := t.segments.Cached(id)
+	if p != nil {
+		return p.Decode()
+	}
+	j, err := database.LookupDoc[job.Job](ctx, t.db, sqlGetJob, int64(id))
+	if err == nil && j == nil && t.db.Version() >= schema.Segments {
+		j, err = t.segments.Read(ctx, t.db, id, epoch)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read job %d: %w", id, err)
+	}
+	return j, nil
+}
+
+// RowSize returns the size of a job in memory or else of its row, without loading it. It returns 0
+// for a job that has neither, and after a read error, which apply will report.
+func (t *JobTable) RowSize(id job.ID) int {
+	if n, ok := t.SizeOf(id); ok {
+		return n
+	}
+	var n int
+	if t.db.LookupRow(context.Background(), sqlJobSize, []any{int64(id)}, &n) != nil {
+		return 0
+	}
+	return n
+}
+
+func (t *JobTable) spec() *Spec                              { return t.tableSpec }
+func (t *JobTable) load(context.Context, *database.DB) error { return nil }
+func (t *JobTable) residentBytes() int64                     { return 0 }
+func (t *JobTable) takenCount() int                          { return len(t.changes) }
+func (t *JobTable) releaseTaken()                            { clear(t.changes) }
+
+func (t *JobTable) dirtyBytes() int {
+	_, bytes := t.Stats.Dirty()
+	return bytes
+}
+
+func (t *JobTable) takeDirty() {
+	var postpone func(*job.Job) bool
+	if t.staging.active = t.flush.MayStage && t.shouldStage(); t.staging.active {
+		postpone = t.isStageable
+	}
+	t.changes = t.TakeDirty(t.changes[:0], postpone)
+	t.staging.lastFlushedID = t.flush.LastID
+}
+
+func (t *JobTable) markFlushed() {
+	t.segments.Committed()
+	t.Flushed(t.changes)
+}
+
+// write stores completed jobs in segments if there are enough of them, and all others as rows.
+func (t *JobTable) write(tx *database.Tx) error {
+	// In ID order, SQLite walks its B-tree only once.
+	changes := t.changes
+	slices.SortFunc(changes, func(a, b jobChange) int { return int(a.Key - b.Key) })
+	if err := t.rows.begin(tx); err != nil {
+		return err
+	}
+	if err := t.staging.begin(tx); err != nil {
+		return err
+	}
+	for len(changes) > 0 {
+		start := segment.RangeStart(changes[0].Key)
+		n, packable := 0, 0
+		for n < len(changes) && segment.RangeStart(changes[n].Key) == start {
+			if j := changes[n].Row; tx.Version >= schema.Segments && j != nil && segment.IsPackable(j) && !t.completedEarlier(j) {
+				packable++
+			}
+			n++
+		}
+		if err := t.writeRange(tx, changes[:n], packable >= segment.MinJobs); err != nil {
+			return err
+		}
+		if packable > 0 {
+			t.segments.AddCompactionDebt(start, packable)
+		}
+		changes = changes[n:]
+	}
+	if err := t.staging.finish(tx); err != nil {
+		return err
+	}
+	return t.rows.finish()
+}
+
+// writeRange writes the changes of one ID range. If pack is set, completed jobs go into segments.
+func (t *JobTable) writeRange(tx *database.Tx, changes []jobChange, pack bool) error {
+	hasSegments := tx.Version >= schema.Segments
+	t.superseded, t.deleted, t.stale = t.superseded[:0], t.deleted[:0], t.stale[:0]
+	for i := range changes {
+		c := &changes[i]
+		if c.Row == nil {
+			if c.Stored {
+				t.deleted = append(t.deleted, c.Key)
+			}
+			continue
+		}
+		if c.Postponed {
+			if err := t.staging.add(tx, c.Row); err != nil {
+				return err
+			}
+			continue
+		}
+		if hasSegments && t.completedEarlier(c.Row) {
+			t.stale = append(t.stale, c.Key) // a segment may have an older version
+		} else if pack && segment.IsPackable(c.Row) {
+			packed, err := t.segments.Add(tx, c.Row)
+			if err != nil {
+				return err
+			}
+			if packed {
+				if c.Stored {
+					t.superseded = append(t.superseded, c.Key)
+				}
+				continue
+			}
+		}
+		if err := t.rows.put(c.Row); err != nil {
+			return err
+		}
+	}
+	if _, err := segment.DeleteJobRows(tx, t.superseded); err != nil {
+		return err
+	}
+	n, err := segment.DeleteJobRows(tx, t.deleted)
+	if err != nil {
+		return err
+	}
+	if n < len(t.deleted) && hasSegments { // some of the deleted jobs had no row
+		t.stale = append(t.stale, t.deleted...)
+		slices.Sort(t.stale)
+	}
+	if err := t.segments.Finish(tx); err != nil || len(t.stale) == 0 {
+		return err
+	}
+	return t.segments.Delete(tx, t.stale)
+}
+
+// completedEarlier reports whether a job had completed before this flush. It changes again if its
+// first log lines arrive late, and is stored as a row from then on.
+func (t *JobTable) completedEarlier(j *job.Job) bool {
+	n := len(j.EventIndexes)
+	return j.State == job.Completed && (n == 0 || j.EventIndexes[n-1] <= t.flush.PreviousIndex)
+}

@@ -1,0 +1,80 @@
+package tables
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/record"
+)
+
+// The queries that load a row after a cache miss.
+const (
+	sqlGetJob     = "SELECT doc FROM jobs WHERE id = ?"
+	sqlJobSize    = "SELECT length(doc) FROM jobs WHERE id = ?"
+	sqlGetKey     = "SELECT job, hash FROM keys WHERE key = ?"
+	sqlGetHead    = "SELECT doc FROM log_heads WHERE job = ? AND fence = ?"
+	sqlGetChunk   = "SELECT doc FROM log_chunks WHERE id = ?"
+	sqlGetBatch   = "SELECT doc FROM batches WHERE id = ?"
+	sqlGetRun     = "SELECT doc FROM runs WHERE id = ?"
+	sqlGetVersion = "SELECT doc FROM workflow_versions WHERE name = ?"
+	sqlGetItem    = "SELECT doc FROM run_items WHERE run = ? AND step = ? AND item = ?"
+)
+
+func (m *tableEnv) loadKey(ctx context.Context, key job.Key) (*record.KeyRow, error) {
+	var row record.KeyRow
+	var id int64
+	err := m.db.LookupRow(ctx, sqlGetKey, []any{string(key)}, &id, &row.Hash)
+	if errors.Is(err, sql.ErrNoRows) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read idempotency key: %w", err)
+	}
+	row.Job = job.ID(id)
+	return &row, nil
+}
+
+func (m *tableEnv) loadLogHead(ctx context.Context, k record.AttemptKey) (*record.LogHead, error) {
+	h, err := database.LookupDoc[record.LogHead](ctx, m.db, sqlGetHead, int64(k.Job), int64(k.Fence)) //nolint:gosec // a log index
+	if err != nil {
+		return nil, fmt.Errorf("read log of job %d: %w", k.Job, err)
+	}
+	return h, nil
+}
+
+func (m *tableEnv) loadLogChunk(ctx context.Context, id int64) (*job.LogChunk, error) {
+	c, err := database.LookupDoc[job.LogChunk](ctx, m.db, sqlGetChunk, id)
+	if err != nil {
+		return nil, fmt.Errorf("read log chunk %d: %w", id, err)
+	}
+	return c, nil
+}
+
+func (m *tableEnv) loadBatch(ctx context.Context, id job.ID) (*job.Batch, error) {
+	return loadDoc[job.Batch](ctx, m.db, "batch", sqlGetBatch, int64(id))
+}
+
+func (m *tableEnv) loadWorkflowVersion(ctx context.Context, key job.Key) (*job.WorkflowVersion, error) {
+	return loadDoc[job.WorkflowVersion](ctx, m.db, "workflow", sqlGetVersion, string(key))
+}
+
+func (m *tableEnv) loadRun(ctx context.Context, id job.ID) (*job.Run, error) {
+	return loadDoc[job.Run](ctx, m.db, "run", sqlGetRun, int64(id))
+}
+
+func (m *tableEnv) loadRunItem(ctx context.Context, ref job.StepRef) (*job.RunItem, error) {
+	return loadDoc[job.RunItem](ctx, m.db, "item", sqlGetItem, int64(ref.Run), ref.Step, ref.Item)
+}
+
+// loadDoc reads one document, or returns nil. An error names the kind of row and its key.
+func loadDoc[V any, P record.Document[V]](ctx context.Context, db *database.DB, kind, query string, key ...any) (*V, error) {
+	v, err := database.LookupDoc[V, P](ctx, db, query, key...)
+	if err != nil {
+		return nil, fmt.Errorf("read %s %v: %w", kind, key, err)
+	}
+	return v, nil
+}

@@ -1,0 +1,96 @@
+package tables
+
+import (
+	"sync"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
+)
+
+// minutesKept is how many minutes are remembered.
+const minutesKept = 60
+
+// MinuteHistory remembers the last hour of each namespace, about 4 KB each. It is this node's alone: nothing of it is stored,
+// so it begins with the process, or with another database.
+type MinuteHistory struct {
+	mu          sync.Mutex
+	byNamespace map[string]*[minutesKept]record.MinuteStats
+}
+
+// add counts that a job was old and is next; old is nil for a new one.
+func (m *MinuteHistory) add(old, next *job.Job, now job.Time) {
+	started := next.State == job.Dispatched && (old == nil || old.Fence != next.Fence)
+	completed := next.State == job.Completed && (old == nil || old.State != job.Completed)
+	failed := old != nil && next.Failures > old.Failures
+	if old != nil && !started && !completed && !failed {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	at := m.bucket(next.Namespace, now)
+	if old == nil {
+		at.Submitted++
+	}
+	if completed {
+		at.Completed++
+	}
+	if failed {
+		at.Failed++
+	}
+	if started {
+		waited := max(0, job.Duration(next.StartedAt-next.ReadyAt))
+		at.Started++
+		at.TotalWait += waited
+		at.MaxWait = max(at.MaxWait, waited)
+	}
+}
+
+// bucket returns the minute that it is.
+func (m *MinuteHistory) bucket(namespace string, now job.Time) *record.MinuteStats {
+	begin := now - now%job.Time(job.Minute)
+	ring := m.byNamespace[namespace]
+	if ring == nil {
+		for name, old := range m.byNamespace { // of namespaces that are gone, or asleep
+			if isIdleHistory(old, begin) {
+				delete(m.byNamespace, name)
+			}
+		}
+		if m.byNamespace == nil {
+			m.byNamespace = map[string]*[minutesKept]record.MinuteStats{}
+		}
+		ring = new([minutesKept]record.MinuteStats)
+		m.byNamespace[namespace] = ring
+	}
+	at := &ring[begin/job.Time(job.Minute)%minutesKept]
+	if at.Start != begin {
+		*at = record.MinuteStats{Start: begin}
+	}
+	return at
+}
+
+func isIdleHistory(ring *[minutesKept]record.MinuteStats, now job.Time) bool {
+	for i := range ring {
+		if now-ring[i].Start < job.Time(minutesKept*job.Minute) {
+			return false
+		}
+	}
+	return true
+}
+
+func (t *MinuteHistory) LastHour(namespace string, now job.Time) []record.MinuteStats {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	list := make([]record.MinuteStats, minutesKept)
+	ring := t.byNamespace[namespace]
+	for i := range list {
+		begin := now - now%job.Time(job.Minute) - job.Time(minutesKept-1-i)*job.Time(job.Minute)
+		list[i].Start = begin
+		if ring == nil {
+			continue
+		}
+		if at := ring[begin/job.Time(job.Minute)%minutesKept]; at.Start == begin {
+			list[i] = at
+		}
+	}
+	return list
+}

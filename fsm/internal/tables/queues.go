@@ -1,0 +1,219 @@
+package tables
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/internal/rowcache"
+	"github.com/orrery-io/orrery/fsm/record"
+)
+
+// QueueTable holds all queues, with their counters. Apply is the only one who
+// changes it; anybody may read.
+type QueueTable struct {
+	*Spec
+	writer  rowWriter[job.Key, record.QueueInfo]
+	changes []rowcache.Change[job.Key, record.QueueInfo] // taken by a flush
+
+	mu       sync.RWMutex // guards the map, not what it points to
+	byKey    map[job.Key]*queueRow
+	lastUsed *queueRow // most commands are for the same queue as the one before
+
+	dirty    []*queueRow
+	flushGen uint64
+}
+
+type queueRow struct {
+	key    job.Key
+	info   atomic.Pointer[job.Queue]
+	counts [10]atomic.Int64
+	// removed is as in QueueInfo.
+	removed  atomic.Bool
+	flushGen uint64 // of the flush that writes it
+}
+
+// EmptyQueue is a queue of which nothing is known but its key.
+func EmptyQueue(key job.Key) (q job.Queue) {
+	q.Namespace, q.Name = key.Split()
+	return q
+}
+
+func newQueueTable(k *Spec) *QueueTable {
+	return &QueueTable{
+		Spec:     k,
+		writer:   documentWriter[job.Key, record.QueueInfo](textKey),
+		byKey:    make(map[job.Key]*queueRow),
+		flushGen: 1,
+	}
+}
+
+// edit returns a queue for a change, and makes it when it is new. Only apply calls
+// it.
+func (t *QueueTable) edit(key job.Key) *queueRow {
+	q := t.lastUsed
+	if q == nil || q.key != key {
+		if q = t.byKey[key]; q == nil {
+			q = t.add(record.QueueInfo{Queue: EmptyQueue(key)})
+		}
+		t.lastUsed = q
+	}
+	if q.flushGen != t.flushGen {
+		q.flushGen = t.flushGen
+		t.dirty = append(t.dirty, q)
+	}
+	return q
+}
+
+// Remove takes a queue away, with its pause. Only apply calls it, with one that it has.
+func (t *QueueTable) Remove(key job.Key) {
+	q := t.edit(key)
+	fresh := EmptyQueue(key)
+	q.info.Store(&fresh)
+	q.removed.Store(true)
+	t.dropIfEmpty(q)
+}
+
+// dropIfEmpty drops the row of a removed queue that counts no job any more.
+func (t *QueueTable) dropIfEmpty(q *queueRow) {
+	for i := range q.counts {
+		if q.counts[i].Load() != 0 {
+			return
+		}
+	}
+	t.mu.Lock()
+	delete(t.byKey, q.key)
+	t.mu.Unlock()
+	t.lastUsed = nil
+}
+
+// IsPaused reports whether a queue is. Only apply calls it.
+func (t *QueueTable) IsPaused(key job.Key) bool {
+	q := t.byKey[key]
+	return q != nil && q.info.Load().Paused
+}
+
+func (t *QueueTable) add(x record.QueueInfo) *queueRow {
+	q := &queueRow{key: x.Key()}
+	q.info.Store(&x.Queue)
+	q.removed.Store(x.Removed)
+	for i, n := range x.Counts {
+		q.counts[i].Store(n)
+	}
+	t.mu.Lock()
+	t.byKey[q.key] = q
+	t.mu.Unlock()
+	return q
+}
+
+func (q *queueRow) snapshot() record.QueueInfo {
+	x := record.QueueInfo{Queue: *q.info.Load(), Removed: q.removed.Load()}
+	for i := range x.Counts {
+		x.Counts[i] = q.counts[i].Load()
+	}
+	return x
+}
+
+func (t *QueueTable) load(ctx context.Context, s *database.DB) error {
+	return loadDocs(ctx, s, t.Spec, func(_ job.Key, q *record.QueueInfo) { t.add(*q) })
+}
+
+// takeDirty takes what is dirty for a flush. The caller excludes apply.
+func (t *QueueTable) takeDirty() {
+	t.changes = t.changes[:0]
+	for _, q := range t.dirty {
+		switch t.byKey[q.key] {
+		case q:
+			x := q.snapshot()
+			t.changes = append(t.changes, rowcache.Change[job.Key, record.QueueInfo]{Key: q.key, Row: &x, Stored: true})
+		case nil:
+			t.changes = append(t.changes, rowcache.Change[job.Key, record.QueueInfo]{Key: q.key, Stored: true})
+		default: // made anew since, and dirty as well
+		}
+	}
+	clear(t.dirty)
+	t.dirty = t.dirty[:0]
+	t.flushGen++
+}
+
+func (t *QueueTable) write(tx *database.Tx) error {
+	return writeChanges(tx, t.Spec, &t.writer, t.changes)
+}
+
+func (t *QueueTable) dirtyBytes() int      { return 300 * len(t.dirty) }
+func (t *QueueTable) residentBytes() int64 { return queueRowSize * int64(t.count()) }
+func (t *QueueTable) takenCount() int      { return len(t.changes) }
+func (t *QueueTable) markFlushed()         {}
+func (t *QueueTable) releaseTaken()        { clear(t.changes) }
+
+func (t *QueueTable) Get(key job.Key) (record.QueueInfo, bool) {
+	t.mu.RLock()
+	q := t.byKey[key]
+	t.mu.RUnlock()
+	if q == nil || q.removed.Load() {
+		return record.QueueInfo{}, false
+	}
+	return q.snapshot(), true
+}
+
+// All returns every queue, the removed ones that still count jobs among them, in the order
+// of their keys.
+func (t *QueueTable) All() []record.QueueInfo {
+	t.mu.RLock()
+	list := make([]record.QueueInfo, 0, len(t.byKey))
+	for _, q := range t.byKey {
+		list = append(list, q.snapshot())
+	}
+	t.mu.RUnlock()
+	slices.SortFunc(list, func(a, b record.QueueInfo) int { return a.Key().Compare(b.Key()) })
+	return list
+}
+
+// count returns how many queues there are.
+func (t *QueueTable) count() int {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return len(t.byKey)
+}
+
+// updateQueueCounts keeps the counters: a job was old and is next; either may be nil.
+func (t *QueueTable) Update(old, next *job.Job) {
+	if old != nil {
+		q := t.edit(old.QueueKey())
+		q.counts[old.State].Add(-1)
+		if next == nil && q.removed.Load() {
+			t.dropIfEmpty(q)
+		}
+	}
+	if next != nil {
+		q := t.edit(next.QueueKey())
+		q.counts[next.State].Add(1)
+		if q.removed.Load() {
+			q.removed.Store(false)
+		}
+	}
+}
+
+// queueRowSize is about what a queue keeps in memory.
+const queueRowSize = 400
+
+// Ensure returns a queue's pause and retention, creating or reviving the queue if necessary. Only
+// apply calls it.
+func (t *QueueTable) Ensure(key job.Key) *job.Queue {
+	q := t.edit(key)
+	q.removed.Store(false)
+	return q.info.Load()
+}
+
+// Put replaces the pause and retention of a queue. Only apply calls it, after Ensure.
+func (t *QueueTable) Put(key job.Key, info *job.Queue) { t.edit(key).info.Store(info) }
+
+// EachCount calls f with the job counts of every queue. Apply must be stopped.
+func (t *QueueTable) EachCount(f func(job.Key, *[10]atomic.Int64)) {
+	for key, q := range t.byKey {
+		f(key, &q.counts)
+	}
+}

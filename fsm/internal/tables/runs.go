@@ -1,0 +1,103 @@
+package tables
+
+import (
+	"database/sql/driver"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/internal/rowcache"
+	"github.com/orrery-io/orrery/fsm/record"
+)
+
+// The rows of runs, versions and items that are kept in memory although SQLite has them. Runs take
+// at most an eighth of what jobs may.
+const (
+	maxCachedRuns     = 16_384
+	maxCachedVersions = 1024
+	maxCachedItems    = 16_384
+)
+
+func newRunTable(s *Set, k *Spec, m *tableEnv) stateTable {
+	s.Runs = rowcache.New(rowcache.Config[job.ID, job.Run]{
+		Hash: hashID[job.ID], Size: record.RunSize, Load: m.loadRun,
+		Cold:    func(r *job.Run) bool { return r.State.Ended() },
+		MaxRows: maxCachedRuns, MaxBytes: int64(m.cfg.CachedBytes) / 8,
+	})
+	return newCachedTable(k, s.Runs, rowWriter[job.ID, job.Run]{
+		key: func(id job.ID) []driver.Value {
+			return []driver.Value{int64(id), nil, nil, nil, nil, nil, nil, nil, nil}[:1]
+		},
+		value: func(tx *database.Tx, columns []driver.Value, r *job.Run) ([]driver.Value, error) {
+			doc, err := tx.Encode(r)
+			return append(columns, r.Namespace, r.Workflow, int64(r.State), record.NullIfZero(int64(record.ParentRunID(r))), record.NullIfZero(int64(record.RunWakeTime(r))), record.RunKeyColumn(r), record.NullIfZero(record.ActsColumn(r)), doc), err
+		},
+	})
+}
+
+func newWorkflowVersionTable(s *Set, k *Spec, m *tableEnv) stateTable {
+	s.WorkflowVersions = rowcache.New(rowcache.Config[job.Key, job.WorkflowVersion]{
+		Hash: m.hashKey, Load: m.loadWorkflowVersion,
+		Size:    func(v *job.WorkflowVersion) int { return 300 + len(v.Source) },
+		MaxRows: maxCachedVersions, MaxBytes: int64(m.cfg.CachedBytes) / 16,
+	})
+	return newCachedTable(k, s.WorkflowVersions, documentWriter[job.Key, job.WorkflowVersion](textKey))
+}
+
+// RunItemTable is the table of loop items. Deleting a run deletes all its items with one statement.
+type RunItemTable struct {
+	*rowcache.Table[job.StepRef, job.RunItem]
+	stateTable
+	deletedRuns, flushingRuns []job.ID // runs deleted since the last flush, and those of the current flush
+}
+
+func newRunItemTable(s *Set, k *Spec, m *tableEnv) stateTable {
+	t := rowcache.New(rowcache.Config[job.StepRef, job.RunItem]{
+		Hash: func(ref job.StepRef) uint32 {
+			return m.hashKey(job.Key(ref.Step)) + hashID(ref.Run)*0x9e3779b1 + uint32(ref.Item) //nolint:gosec // only a hash
+		},
+		Size:    func(x *job.RunItem) int { return 300 + len(x.Output) + x.Error.Size() },
+		Cold:    func(x *job.RunItem) bool { return x.State.Ended() },
+		Load:    m.loadRunItem,
+		MaxRows: maxCachedItems, MaxBytes: int64(m.cfg.CachedBytes) / 16,
+	})
+	s.RunItems = &RunItemTable{Table: t, stateTable: newCachedTable(k, t, rowWriter[job.StepRef, job.RunItem]{
+		key: func(ref job.StepRef) []driver.Value {
+			return []driver.Value{int64(ref.Run), ref.Step, ref.Item, nil, nil}[:3]
+		},
+		value: func(tx *database.Tx, columns []driver.Value, x *job.RunItem) ([]driver.Value, error) {
+			doc, err := tx.Encode(x)
+			return append(columns, int64(x.State), doc), err
+		},
+	})}
+	return s.RunItems
+}
+
+// RemoveRun removes the items of a run.
+func (r *RunItemTable) RemoveRun(id job.ID) {
+	var mine []job.StepRef
+	r.EachDirty(func(c rowcache.Change[job.StepRef, job.RunItem]) {
+		if c.Key.Run == id && c.Row != nil {
+			mine = append(mine, c.Key)
+		}
+	})
+	for _, key := range mine {
+		r.Remove(key)
+	}
+	r.deletedRuns = append(r.deletedRuns, id)
+}
+
+func (r *RunItemTable) takeDirty() {
+	r.stateTable.takeDirty()
+	r.deletedRuns, r.flushingRuns = r.flushingRuns[:0], r.deletedRuns
+}
+
+func (r *RunItemTable) takenCount() int { return r.stateTable.takenCount() + len(r.flushingRuns) }
+
+func (r *RunItemTable) write(tx *database.Tx) error {
+	for _, id := range r.flushingRuns {
+		if err := tx.Exec("DELETE FROM run_items WHERE run = ?", int64(id)); err != nil {
+			return err
+		}
+	}
+	return r.stateTable.write(tx)
+}

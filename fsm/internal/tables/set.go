@@ -1,0 +1,171 @@
+package tables
+
+import (
+	"context"
+	"fmt"
+	"hash/maphash"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/internal/rowcache"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
+)
+
+// Set holds every table of one database.
+type Set struct {
+	Jobs             *JobTable
+	Keys             *rowcache.Table[job.Key, record.KeyRow]
+	LogHeads         *rowcache.Table[record.AttemptKey, record.LogHead]
+	LogChunks        *rowcache.Table[int64, job.LogChunk]
+	Queues           *QueueTable
+	Agents           rowcache.SortedTable[job.Key, job.Agent]
+	Schedules        rowcache.SortedTable[job.Key, job.Schedule]
+	Ticks            *rowcache.Table[record.TickKey, job.Tick] // only what is not flushed yet
+	Namespaces       *rowcache.Table[job.Key, job.Namespace]
+	Limits           *rowcache.Table[job.Key, job.Limit]
+	Twins            *rowcache.Table[job.Key, job.Twin]
+	Workflows        *rowcache.Table[job.Key, job.Workflow]
+	WorkflowVersions *rowcache.Table[job.Key, job.WorkflowVersion]
+	Runs             *rowcache.Table[job.ID, job.Run]
+	RunItems         *RunItemTable
+	Rates            *rowcache.Table[job.Key, record.RateRow]
+	Sticky           *rowcache.Table[job.Key, record.StickyRow]
+	Types            *rowcache.Table[job.Key, job.Type]
+	Settings         *rowcache.Table[job.Key, job.SettingsRow]
+	Operations       *rowcache.Table[job.Key, job.Operation]
+	TypeCounts       *TypeCountTable
+	ErrorGroups      *ErrorGroupTable
+	Batches          *BatchTable
+
+	all []stateTable // in the order of Specs
+}
+
+// Config limits the rows that stay in memory after they have been flushed.
+type Config struct {
+	// CachedJobs limits the number of jobs, and of idempotency keys.
+	CachedJobs int
+	// CachedBytes limits the size of jobs. Runs, batches and others get fractions of it.
+	CachedBytes int
+	// ChunkBytes limits the size of job logs.
+	ChunkBytes int
+}
+
+// Load returns the tables of db, with the resident rows in memory. lastID is the highest ID that
+// has been issued.
+func Load(ctx context.Context, db *database.DB, cfg Config, lastID job.ID) (*Set, error) {
+	s := new(Set)
+	seed := maphash.MakeSeed() // affects only the layout in memory
+	env := &tableEnv{cfg: cfg, db: db, hashKey: func(k job.Key) uint32 { return uint32(maphash.String(seed, string(k))) }}
+	for i := range Specs {
+		spec := &Specs[i]
+		t := spec.newTable(s, spec, env)
+		s.all = append(s.all, t)
+		if spec.SinceVersion > db.Version() {
+			continue
+		}
+		if err := t.load(ctx, db); err != nil {
+			return nil, fmt.Errorf("load %s: %w", spec.Name, err)
+		}
+	}
+	if err := s.Jobs.loadStaged(ctx, lastID); err != nil {
+		return nil, fmt.Errorf("load young jobs: %w", err)
+	}
+	return s, nil
+}
+
+// DirtyBytes returns the size of the rows that no flush has collected yet. Call it from apply or
+// while apply is stopped.
+func (s *Set) DirtyBytes() (n int) {
+	for _, t := range s.all {
+		n += t.dirtyBytes()
+	}
+	return n
+}
+
+// ResidentBytes returns the size of the rows that stay in memory until they are deleted.
+func (s *Set) ResidentBytes() (n int64) {
+	for _, t := range s.all {
+		n += t.residentBytes()
+	}
+	return n
+}
+
+// Flush describes a flush to TakeDirty.
+type Flush struct {
+	// PreviousIndex is the log index of the previous flush.
+	PreviousIndex uint64
+	// LastID is the highest ID that has been issued.
+	LastID job.ID
+	// MayStage allows new jobs to be stored without a row of their own; see staged_jobs.go.
+	MayStage bool
+}
+
+// TakeDirty collects the dirty rows for Write and returns their number. Apply must be stopped.
+func (s *Set) TakeDirty(f Flush) (rows int) {
+	s.Jobs.flush = f
+	for _, t := range s.all {
+		t.takeDirty()
+		rows += t.takenCount()
+	}
+	return rows
+}
+
+// Write stores the collected rows. If compact is set, it also compacts one range of completed jobs.
+func (s *Set) Write(tx *database.Tx, compact bool) error {
+	for _, t := range s.all {
+		if err := t.write(tx); err != nil {
+			return err
+		}
+	}
+	if !compact || tx.Version < schema.Segments {
+		return nil
+	}
+	return s.Jobs.segments.CompactOne(tx, s.Jobs.flush.LastID)
+}
+
+// MarkFlushed must be called after the commit. It makes the collected rows evictable.
+func (s *Set) MarkFlushed() {
+	for _, t := range s.all {
+		t.markFlushed()
+		t.releaseTaken()
+	}
+}
+
+// SettingsRow is the newest version, a zero one when nothing was ever set.
+func (s *Set) SettingsRow() *job.SettingsRow {
+	if row, _ := s.Settings.Peek(record.SettingsKey); row != nil {
+		return row
+	}
+	return new(job.SettingsRow)
+}
+
+func (s *Set) TypeOf(key job.Key) *job.Type {
+	if s.Types.Stats.Bytes() == 0 {
+		return nil // as in most clusters
+	}
+	t, _ := s.Types.Peek(key)
+	return t
+}
+
+// TypePaused reports whether a job is kept from its dispatch because its type is paused.
+func (s *Set) TypePaused(j *job.Job) bool {
+	t := s.TypeOf(job.KeyOf(j.Namespace, j.Type))
+	return t != nil && t.Paused
+}
+
+func (s *Set) AllLimits() (list []*job.Limit) {
+	s.Limits.Each(func(_ job.Key, l *job.Limit) { list = append(list, l) })
+	slices.SortFunc(list, func(a, b *job.Limit) int { return a.ID().Compare(b.ID()) })
+	return list
+}
+
+// HasNamespace reports whether there is a namespace; "" is the default one.
+func (s *Set) HasNamespace(name string) bool {
+	if name == "" {
+		return true
+	}
+	row, _ := s.Namespaces.Peek(job.Key(name))
+	return row != nil
+}

@@ -1,0 +1,55 @@
+package tables
+
+import (
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
+)
+
+func logChunkSize(c *job.LogChunk) int {
+	n := 100
+	for i := range c.Lines {
+		n += 64 + len(c.Lines[i].Text)
+	}
+	return n
+}
+
+// agentSize counts an agent's text, and the headers of it.
+func agentSize(a *job.Agent) int {
+	return 300 + a.Msgsize() + 32*len(a.Capabilities) + 16*len(a.Queues)
+}
+
+func scheduleSize(s *job.Schedule) int {
+	return 500 + s.Msgsize()
+}
+
+func settingsSize(*job.SettingsRow) int { return 500 }
+
+func jobTypeSize(t *job.Type) int {
+	return 500 + t.Msgsize() + 48*len(t.Errors)
+}
+
+func limitSize(l *job.Limit) int {
+	n := 400 + len(l.Key) + len(l.Description)
+	if l.Paused != nil {
+		n += 100 + len(l.Paused.Reason)
+	}
+	return n
+}
+
+func rateSize(*record.RateRow) int { return 200 }
+
+func namespaceSize(n *job.Namespace) int { return 300 + len(n.Description) }
+
+func operationSize(o *job.Operation) int {
+	return 500 + len(o.Filter) + len(o.Reason) + len(o.Error) + len(o.Set.Payload) + len(o.Set.PayloadBytes) + 8*len(o.Revisit) + 300*len(o.Errors)
+}
+
+func WorkflowSize(w *job.Workflow) int {
+	return 400 + len(w.Name) + len(w.Description) + len(w.TriggerError)
+}
+
+func stickySize(r *record.StickyRow) int { return 300 + len(r.Agent) }
+
+func twinSize(t *job.Twin) int {
+	return 400 + len(t.Desired.State) + len(t.Reported.State) + len(t.Error)
+}

@@ -1,0 +1,98 @@
+package tables
+
+import (
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/schema"
+)
+
+// Spec is one kind of rows: those of one table in SQLite, and what is of them in memory.
+type Spec struct {
+	Name string // of the table
+	// KeyColumns and value are its columns; those that are projected from a document are in
+	// neither. No value means one column, doc.
+	KeyColumns, valueColumns string
+	SinceVersion             int // the version of the schema that brought the table
+	// newTable makes the part of an empty state that has the rows in memory.
+	newTable func(*Set, *Spec, *tableEnv) stateTable
+}
+
+// Specs has all of them, in the order in which they are written and hashed. Whatever the
+// machine does with rows it does with this table. Not in it are the events and the answers
+// to requests, which are appended and trimmed and never change.
+var Specs = [...]Spec{
+	{"jobs", "id", "", 1, newJobTable},
+	{"keys", "key", "job, hash", 1, newKeyTable},
+	{"log_heads", "job, fence", "", 1, newLogHeadTable},
+	{"log_chunks", "id", "", 1, newLogChunkTable},
+	{"queues", "name", "", 1, attachQueueTable},
+	{"agents", "id", "", 1, newAgentTable},
+	{"schedules", "name", "", schema.Schedules, newScheduleTable},
+	{"ticks", "schedule, seq", "", schema.Schedules, newTickTable},
+	{"namespaces", "name", "", schema.Namespaces, func(s *Set, k *Spec, m *tableEnv) stateTable {
+		return newResidentTable(&s.Namespaces, k, m, namespaceSize)
+	}},
+	{"limits", "key", "", schema.Policies, func(s *Set, k *Spec, m *tableEnv) stateTable {
+		return newResidentTable(&s.Limits, k, m, limitSize)
+	}},
+	{"rates", "key", "", schema.Policies, func(s *Set, k *Spec, m *tableEnv) stateTable {
+		return newResidentTable(&s.Rates, k, m, rateSize)
+	}},
+	{"types", "name", "", schema.Policies, func(s *Set, k *Spec, m *tableEnv) stateTable {
+		return newResidentTable(&s.Types, k, m, jobTypeSize)
+	}},
+	{"settings", "name", "", schema.Settings, func(s *Set, k *Spec, m *tableEnv) stateTable {
+		return newResidentTable(&s.Settings, k, m, settingsSize)
+	}},
+	{"batches", "id", "namespace, state, parent, doc", schema.Policies, newBatchTable},
+	{"operations", "name", "", schema.Policies, func(s *Set, k *Spec, m *tableEnv) stateTable {
+		return newResidentTable(&s.Operations, k, m, operationSize)
+	}},
+	{"type_counts", "queue, type", "", schema.Policies, newTypeCountTable},
+	{"error_groups", "name", "", schema.Policies, newErrorGroupTable},
+	{"workflows", "name", "", schema.Runs, func(s *Set, k *Spec, m *tableEnv) stateTable {
+		return newResidentTable(&s.Workflows, k, m, WorkflowSize)
+	}},
+	{"workflow_versions", "name", "", schema.Runs, newWorkflowVersionTable},
+	{"runs", "id", "namespace, workflow, state, parent, wake, key, acts, doc", schema.Runs, newRunTable},
+	{"run_items", "run, step, item", "state, doc", schema.Runs, newRunItemTable},
+	{"twins", "name", "", schema.Twins, func(s *Set, k *Spec, m *tableEnv) stateTable {
+		return newResidentTable(&s.Twins, k, m, twinSize)
+	}},
+	{"sticky", "name", "", schema.Placement, func(s *Set, k *Spec, m *tableEnv) stateTable {
+		return newResidentTable(&s.Sticky, k, m, stickySize)
+	}},
+}
+
+// tableEnv is what kinds need of the machine for their rows in memory.
+type tableEnv struct {
+	cfg     Config
+	db      *database.DB
+	hashKey func(job.Key) uint32 // over the shards of a table
+}
+
+func (k *Spec) spec() *Spec { return k }
+
+// columns are those that make a row.
+func (k *Spec) columns() string {
+	if k.valueColumns == "" {
+		return k.KeyColumns + ", doc"
+	}
+	return k.KeyColumns + ", " + k.valueColumns
+}
+
+// SelectAllSQL reads all rows in the order of their keys.
+func (k *Spec) SelectAllSQL() string {
+	return "SELECT " + k.columns() + " FROM " + k.Name + " ORDER BY " + k.KeyColumns
+}
+
+func (k *Spec) putSQL() string {
+	columns := k.columns()
+	return "INSERT OR REPLACE INTO " + k.Name + " (" + columns + ") VALUES (?" + strings.Repeat(", ?", strings.Count(columns, ",")) + ")"
+}
+
+func (k *Spec) deleteSQL() string {
+	return "DELETE FROM " + k.Name + " WHERE " + strings.ReplaceAll(k.KeyColumns, ",", " = ? AND") + " = ?"
+}

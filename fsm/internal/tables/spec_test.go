@@ -1,0 +1,60 @@
+package tables
+
+import (
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/internal/plantest"
+)
+
+func tableNamed(t *testing.T, name string) *Spec {
+	t.Helper()
+	for i := range Specs {
+		if Specs[i].Name == name {
+			return &Specs[i]
+		}
+	}
+	t.Fatalf("there is no table %s", name)
+	return nil
+}
+
+// TestSpecsMatchSchemaAndSet checks that every Spec has its table's primary key and creates one field of Set.
+func TestSpecsMatchSchemaAndSet(t *testing.T) {
+	t.Parallel()
+	db := plantest.OpenDB(t)
+	set, err := Load(t.Context(), db, Config{}, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i := range Specs {
+		k := &Specs[i]
+		var key []string
+		err := db.EachRow(t.Context(), "SELECT name FROM pragma_table_info('"+k.Name+"') WHERE pk > 0 ORDER BY pk", func(r database.Row) error {
+			key = append(key, "")
+			return r.Scan(&key[len(key)-1])
+		})
+		if err != nil || strings.Join(key, ", ") != k.KeyColumns {
+			t.Errorf("the key of %s is %q, and the kind says %q; %v", k.Name, key, k.KeyColumns, err)
+		}
+		if set.all[i].spec() != k {
+			t.Errorf("the rows of %s are at another place than their kind", k.Name)
+		}
+	}
+	// Every table in the state belongs to a kind. Otherwise it would be nil, or never flushed.
+	state := reflect.ValueOf(set).Elem()
+	found := 0
+	for field, value := range state.Fields() {
+		if !field.Type.Implements(reflect.TypeFor[stateTable]()) && !strings.Contains(field.Type.String(), "rowcache.") {
+			continue
+		}
+		found++
+		if value.IsZero() {
+			t.Errorf("no kind creates the table state.%s", field.Name)
+		}
+	}
+	if found != len(Specs) {
+		t.Errorf("there are %d kinds, but the state has %d tables", len(Specs), found)
+	}
+}

@@ -1,0 +1,170 @@
+package tables
+
+import (
+	"context"
+	"database/sql/driver"
+	"fmt"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/internal/rowcache"
+	"github.com/orrery-io/orrery/fsm/record"
+)
+
+// stateTable is what the machine does with the rows of a kind.
+type stateTable interface {
+	spec() *Spec
+	// load reads the rows that are resident, none for other kinds.
+	load(ctx context.Context, st *database.DB) error
+	// dirtyBytes is roughly how many bytes the dirty rows have, and stays how many the rows
+	// that leave memory only when they are deleted.
+	dirtyBytes() int
+	residentBytes() int64
+
+	// A flush calls these in order. take collects the dirty rows while apply is stopped, taken
+	// counts them, write stores them in SQLite, wrote marks them clean after the commit, and
+	// forget drops the references to them.
+	takeDirty()
+	takenCount() int
+	write(tx *database.Tx) error
+	markFlushed()
+	releaseTaken()
+}
+
+// cachedTable is the stateTable of a table that has a row cache and is written one row at a time.
+//
+// Keep this type behind the stateTable interface. If a field of Machine could reach it, every
+// importer of this package would compile its methods again (see package rowcache).
+type cachedTable[K comparable, V any] struct {
+	tableSpec *Spec
+	table     *rowcache.Table[K, V]
+	writer    rowWriter[K, V]
+	changes   []rowcache.Change[K, V] // taken by the current flush
+	// loadAll reads the whole table at startup. It is nil if rows are loaded on demand.
+	loadAll func(context.Context, *database.DB) error
+}
+
+func (r *cachedTable[K, V]) spec() *Spec     { return r.tableSpec }
+func (r *cachedTable[K, V]) takeDirty()      { r.changes = r.table.TakeDirty(r.changes[:0], nil) }
+func (r *cachedTable[K, V]) takenCount() int { return len(r.changes) }
+func (r *cachedTable[K, V]) markFlushed()    { r.table.Flushed(r.changes) }
+func (r *cachedTable[K, V]) releaseTaken()   { clear(r.changes) }
+
+func (r *cachedTable[K, V]) write(tx *database.Tx) error {
+	return writeChanges(tx, r.tableSpec, &r.writer, r.changes)
+}
+
+func (r *cachedTable[K, V]) load(ctx context.Context, st *database.DB) error {
+	if r.loadAll == nil {
+		return nil
+	}
+	return r.loadAll(ctx, st)
+}
+
+func (r *cachedTable[K, V]) dirtyBytes() int {
+	_, bytes := r.table.Stats.Dirty()
+	return bytes
+}
+
+func (r *cachedTable[K, V]) residentBytes() int64 {
+	if r.loadAll == nil {
+		return 0
+	}
+	return r.table.Stats.Bytes()
+}
+
+// newCachedTable returns the stateTable of a table whose rows are loaded on demand.
+func newCachedTable[K comparable, V any](k *Spec, t *rowcache.Table[K, V], w rowWriter[K, V]) stateTable {
+	return &cachedTable[K, V]{tableSpec: k, table: t, writer: w}
+}
+
+// newResidentTable creates a table of named documents that is entirely in memory, stores it in *table
+// and returns its stateTable.
+func newResidentTable[V any, P record.Document[V]](table **rowcache.Table[job.Key, V], k *Spec, m *tableEnv, size func(*V) int) stateTable {
+	t := rowcache.New(rowcache.Config[job.Key, V]{Hash: m.hashKey, Size: size})
+	*table = t
+	return &cachedTable[job.Key, V]{
+		tableSpec: k, table: t, writer: documentWriter[job.Key, V, P](textKey),
+		loadAll: func(ctx context.Context, st *database.DB) error {
+			return loadDocs[V, P](ctx, st, k, func(key job.Key, row *V) { t.Fill(key, row) })
+		},
+	}
+}
+
+// loadDocs calls f for every row of a table that consists of a key and a document.
+func loadDocs[V any, P record.Document[V]](ctx context.Context, st *database.DB, k *Spec, f func(job.Key, *V)) error {
+	return st.EachRow(ctx, k.SelectAllSQL(), func(r database.Row) error {
+		var key job.Key
+		doc, err := r.ScanDoc(&key)
+		if err != nil {
+			return err
+		}
+		row, err := record.DecodeDoc[V, P](doc)
+		if err == nil {
+			f(key, row)
+		}
+		return err
+	})
+}
+
+// rowWriter converts rows to SQL values for writeChanges.
+type rowWriter[K comparable, V any] struct {
+	// key returns the primary key columns.
+	key func(K) []driver.Value
+	// value appends the remaining columns.
+	value func(tx *database.Tx, columns []driver.Value, row *V) ([]driver.Value, error)
+}
+
+// documentWriter returns the writer for rows that consist of a key and a document.
+func documentWriter[K comparable, V any, P record.Document[V]](key func(K) []driver.Value) rowWriter[K, V] {
+	return rowWriter[K, V]{key: key, value: func(tx *database.Tx, columns []driver.Value, row *V) ([]driver.Value, error) {
+		doc, err := tx.Encode(P(row))
+		return append(columns, doc), err
+	}}
+}
+
+// writeChanges inserts, replaces or deletes one row for each change.
+func writeChanges[K comparable, V any](tx *database.Tx, k *Spec, w *rowWriter[K, V], changes []rowcache.Change[K, V]) error {
+	if len(changes) == 0 {
+		return nil
+	}
+	putSQL, deleteSQL := k.putSQL(), k.deleteSQL()
+	for _, c := range changes {
+		columns := w.key(c.Key)
+		if c.Row == nil {
+			if err := tx.Exec(deleteSQL, columns...); err != nil {
+				return err
+			}
+			continue
+		}
+		columns, err := w.value(tx, columns, c.Row)
+		if err != nil {
+			return fmt.Errorf("encode a row of %s: %w", k.Name, err)
+		}
+		if err := tx.Exec(putSQL, columns...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// textKey and integerKey are the key of a kind that has it in one column, with room for the
+// document.
+func textKey(k job.Key) []driver.Value  { return []driver.Value{string(k), nil}[:1] }
+func integerKey(k int64) []driver.Value { return []driver.Value{k, nil}[:1] }
+
+// hashID hashes a sequential ID for a row cache.
+func hashID[T ~int64 | ~uint64](id T) uint32 { return uint32(id) }
+
+// RemoveWhere removes those resident rows of a kind that are to go.
+func RemoveWhere[V any](r *rowcache.Table[job.Key, V], goes func(*V) bool) {
+	var keys []job.Key
+	r.Each(func(k job.Key, x *V) {
+		if goes(x) {
+			keys = append(keys, k)
+		}
+	})
+	for _, k := range keys {
+		r.Remove(k)
+	}
+}

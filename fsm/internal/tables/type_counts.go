@@ -1,0 +1,272 @@
+package tables
+
+import (
+	"context"
+	"database/sql/driver"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/internal/rowcache"
+	"github.com/orrery-io/orrery/fsm/record"
+)
+
+// TypeCountTable counts the jobs of each type in each queue, as QueueTable does for queues, and
+// how many of them end. Apply is the only one who changes it; anybody may read.
+type TypeCountTable struct {
+	*Spec
+	writer  rowWriter[record.QueueTypeKey, record.TypeCounts]
+	changes []rowcache.Change[record.QueueTypeKey, record.TypeCounts] // taken by a flush
+
+	mu       sync.RWMutex // guards the map, not what it points to
+	byKey    map[record.QueueTypeKey]*typeCountRow
+	lastUsed *typeCountRow // most commands are for the same type as the one before
+
+	Minutes MinuteHistory
+
+	// countedAfter is the newest job that is not counted: the table began then.
+	countedAfter job.ID
+	dirty        []*typeCountRow
+	flushGen     uint64
+}
+
+type typeCountRow struct {
+	key               record.QueueTypeKey
+	counts            [10]atomic.Int64
+	completed, failed slidingCounter
+	flushGen          uint64 // of the flush that writes it
+}
+
+const (
+	// typeCountRowSize is about what a type of a queue keeps in memory.
+	typeCountRowSize = 600
+	// MaxCountedTypes is how many rows there may be. Jobs of further types are marked, and not
+	// counted: who makes up a type for each job must not fill the memory.
+	MaxCountedTypes = 20_000
+)
+
+// slidingCounter is Recent while it is counted.
+type slidingCounter [record.RecentSlots]atomic.Uint64
+
+func (r *slidingCounter) add(now job.Time) {
+	slot := uint64(now / job.Time(record.RecentSlotWidth)) //nolint:gosec // a time since 1970
+	at := &r[slot%record.RecentSlots]
+	n := at.Load()
+	if n>>32 != slot {
+		n = slot << 32
+	}
+	at.Store(n + 1)
+}
+
+func (r *slidingCounter) load() (x record.RecentCounts) {
+	for i := range r {
+		x[i] = r[i].Load()
+	}
+	return x
+}
+
+func newTypeCountTable(s *Set, k *Spec, _ *tableEnv) stateTable {
+	s.TypeCounts = &TypeCountTable{
+		Spec: k, byKey: make(map[record.QueueTypeKey]*typeCountRow), flushGen: 1,
+		writer: documentWriter[record.QueueTypeKey, record.TypeCounts](func(k record.QueueTypeKey) []driver.Value {
+			return []driver.Value{string(k.Queue), k.Type, nil}[:2]
+		}),
+	}
+	return s.TypeCounts
+}
+
+// StartCounting has jobs counted that come from now on.
+func (t *TypeCountTable) StartCounting(after job.ID) {
+	t.countedAfter = after
+	t.edit(record.QueueTypeKey{})
+}
+
+// edit returns the row of a type for a change, and makes it when it is new.
+func (t *TypeCountTable) edit(key record.QueueTypeKey) *typeCountRow {
+	r := t.lastUsed
+	if r == nil || r.key != key {
+		if r = t.byKey[key]; r == nil {
+			r = t.add(key, &record.TypeCounts{})
+		}
+		t.lastUsed = r
+	}
+	if r.flushGen != t.flushGen {
+		r.flushGen = t.flushGen
+		t.dirty = append(t.dirty, r)
+	}
+	return r
+}
+
+func (t *TypeCountTable) add(key record.QueueTypeKey, x *record.TypeCounts) *typeCountRow {
+	r := &typeCountRow{key: key}
+	for i, n := range x.Counts {
+		r.counts[i].Store(n)
+	}
+	for i := range x.Completed {
+		r.completed[i].Store(x.Completed[i])
+		r.failed[i].Store(x.Failed[i])
+	}
+	t.mu.Lock()
+	t.byKey[key] = r
+	t.mu.Unlock()
+	return r
+}
+
+// Update counts that a job was old and is next; either may be nil.
+func (t *TypeCountTable) Update(old, next *job.Job, now job.Time) {
+	if next != nil {
+		t.Minutes.add(old, next, now)
+	}
+	if next != nil && (old == nil || old.Queue != next.Queue) {
+		next.ExcludedFromTypeCounts = len(t.byKey) >= MaxCountedTypes && t.byKey[record.QueueTypeKey{Queue: next.QueueKey(), Type: next.Type}] == nil
+	}
+	if next != nil && t.isCounted(next) {
+		r := t.edit(record.QueueTypeKey{Queue: next.QueueKey(), Type: next.Type})
+		r.counts[next.State].Add(1)
+		switch {
+		case next.State == job.Completed:
+			r.completed.add(now)
+		case old != nil && next.Failures > old.Failures:
+			r.failed.add(now)
+		}
+	}
+	if old != nil && t.isCounted(old) {
+		r := t.edit(record.QueueTypeKey{Queue: old.QueueKey(), Type: old.Type})
+		r.counts[old.State].Add(-1)
+		if next == nil || next.Queue != old.Queue {
+			t.dropIfEmpty(r)
+		}
+	}
+}
+
+// isCounted reports whether a job is among those that are counted.
+// A job with neither a queue nor a type is not, because its key is that of the row holding after.
+func (t *TypeCountTable) isCounted(j *job.Job) bool {
+	return j.ID > t.countedAfter && !j.ExcludedFromTypeCounts && (j.Type != "" || j.QueueKey() != "")
+}
+
+// dropIfEmpty drops a row that counts no job any more.
+func (t *TypeCountTable) dropIfEmpty(r *typeCountRow) {
+	for i := range r.counts {
+		if r.counts[i].Load() != 0 {
+			return
+		}
+	}
+	t.mu.Lock()
+	delete(t.byKey, r.key)
+	t.mu.Unlock()
+	t.lastUsed = nil
+}
+
+func (r *typeCountRow) snapshot() record.TypeCounts {
+	x := record.TypeCounts{Type: r.key.Type, Completed: r.completed.load(), Failed: r.failed.load()}
+	x.Namespace, x.Queue = r.key.Queue.Split()
+	for i := range x.Counts {
+		x.Counts[i] = r.counts[i].Load()
+	}
+	return x
+}
+
+func (t *TypeCountTable) load(ctx context.Context, s *database.DB) error {
+	return s.EachRow(ctx, t.SelectAllSQL(), func(r database.Row) error {
+		var key record.QueueTypeKey
+		doc, err := r.ScanDoc(&key.Queue, &key.Type)
+		if err != nil {
+			return err
+		}
+		x, err := record.DecodeDoc[record.TypeCounts](doc)
+		if err != nil {
+			return err
+		}
+		if key == (record.QueueTypeKey{}) {
+			t.countedAfter = x.After
+		}
+		t.add(key, x)
+		return nil
+	})
+}
+
+// takeDirty takes what is dirty for a flush. The caller excludes apply.
+func (t *TypeCountTable) takeDirty() {
+	t.changes = t.changes[:0]
+	for _, r := range t.dirty {
+		switch t.byKey[r.key] {
+		case r:
+			x := r.snapshot()
+			if r.key == (record.QueueTypeKey{}) {
+				x.After = t.countedAfter
+			}
+			t.changes = append(t.changes, rowcache.Change[record.QueueTypeKey, record.TypeCounts]{Key: r.key, Row: &x, Stored: true})
+		case nil:
+			t.changes = append(t.changes, rowcache.Change[record.QueueTypeKey, record.TypeCounts]{Key: r.key, Stored: true})
+		default: // made anew since, and dirty as well
+		}
+	}
+	clear(t.dirty)
+	t.dirty = t.dirty[:0]
+	t.flushGen++
+}
+
+func (t *TypeCountTable) write(tx *database.Tx) error {
+	return writeChanges(tx, t.Spec, &t.writer, t.changes)
+}
+func (t *TypeCountTable) dirtyBytes() int { return 300 * len(t.dirty) }
+func (t *TypeCountTable) takenCount() int { return len(t.changes) }
+func (t *TypeCountTable) markFlushed()    {}
+func (t *TypeCountTable) releaseTaken()   { clear(t.changes) }
+
+func (t *TypeCountTable) residentBytes() int64 {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return typeCountRowSize * int64(len(t.byKey))
+}
+
+// EachCount calls f with the job counts of every type in every queue. Apply must be stopped.
+func (t *TypeCountTable) EachCount(f func(record.QueueTypeKey, *[10]atomic.Int64)) {
+	for key, r := range t.byKey {
+		f(key, &r.counts)
+	}
+}
+
+func (t *TypeCountTable) InNamespace(namespace string) []record.TypeCounts {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	var list []record.TypeCounts
+	for key, r := range t.byKey {
+		if ns, _ := key.Queue.Split(); ns == namespace && key != (record.QueueTypeKey{}) {
+			list = append(list, r.snapshot())
+		}
+	}
+	slices.SortFunc(list, func(a, b record.TypeCounts) int {
+		if a.Queue != b.Queue {
+			return strings.Compare(a.Queue, b.Queue)
+		}
+		return strings.Compare(a.Type, b.Type)
+	})
+	return list
+}
+
+func (t *TypeCountTable) Totals() []record.QueueInfo {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	places := make(map[string]int)
+	var list []record.QueueInfo
+	for key, r := range t.byKey {
+		if key == (record.QueueTypeKey{}) {
+			continue
+		}
+		i, ok := places[key.Type]
+		if !ok {
+			i = len(list)
+			places[key.Type] = i
+			list = append(list, record.QueueInfo{Queue: job.Queue{Name: key.Type}})
+		}
+		for s := range r.counts {
+			list[i].Counts[s] += r.counts[s].Load()
+		}
+	}
+	return list
+}

@@ -1,0 +1,102 @@
+package fsm
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/internal/requestlog"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
+)
+
+// The table meta has one row, with the position in the log and the counters of the state.
+const (
+	sqlReadMeta  = "SELECT applied_index, applied_term, last_time, last_id, last_chunk, cluster_id, feed_trimmed, feed_bytes, conf_index, conf, marker_index, marker_term, marker_conf_index, marker_conf FROM meta"
+	sqlPutMeta   = "UPDATE meta SET applied_index = ?, applied_term = ?, last_time = ?, last_id = ?, last_chunk = ?, cluster_id = ?, feed_trimmed = ?, feed_bytes = ?, conf_index = ?, conf = ?"
+	sqlPutMarker = "UPDATE meta SET marker_index = ?, marker_term = ?, marker_conf_index = ?, marker_conf = ?"
+)
+
+// loadState reads the row of meta and everything that stays in memory.
+func loadState(ctx context.Context, db *database.DB, cfg *Config) (s *state, marker SnapshotMarker, feedBytes int64, err error) {
+	s = &state{schema: db.Version(), newestSchema: schema.LastVersion(cfg.migrations)}
+	if marker, feedBytes, err = s.loadMeta(ctx, db); err != nil {
+		return nil, marker, 0, fmt.Errorf("load state: %w", database.Explain(db.Path, err))
+	}
+	if s.index < marker.Index {
+		return nil, marker, 0, database.DamagedError(db.Path, fmt.Sprintf("it ends at log index %d, before its own snapshot marker %d", s.index, marker.Index))
+	}
+	if s.digest, err = loadDigest(ctx, db); err != nil {
+		return nil, marker, 0, fmt.Errorf("load digest: %w", database.Explain(db.Path, err))
+	}
+	limits := tables.Config{CachedJobs: cfg.CachedJobs, CachedBytes: cfg.CachedBytes, ChunkBytes: cfg.ChunkBytes}
+	if s.tables, err = tables.Load(ctx, db, limits, s.lastID); err != nil {
+		return nil, marker, 0, err
+	}
+	s.activeSettings = s.tables.SettingsRow().Settings()
+	if s.requests, err = requestlog.Load(ctx, db, cfg.requestBytes); err != nil {
+		return nil, marker, 0, err
+	}
+	return s, marker, feedBytes, nil
+}
+
+func (s *state) loadMeta(ctx context.Context, db *database.DB) (marker SnapshotMarker, feedBytes int64, err error) {
+	var index, term, id, trimmed, conf, markerIndex, markerTerm, markerConf int64
+	err = db.LookupRow(ctx, sqlReadMeta, nil,
+		&index, &term, &s.lastTime, &id, &s.lastChunkID, &s.clusterID, &trimmed, &feedBytes, &conf, &s.raftConfig.data,
+		&markerIndex, &markerTerm, &markerConf, &marker.Configuration,
+	)
+	if err != nil {
+		return marker, 0, err
+	}
+	s.index, s.term, s.lastID, s.feedTrimmed, s.raftConfig.index = uint64(index), uint64(term), job.ID(id), uint64(trimmed), uint64(conf) //nolint:gosec // log indexes
+	marker.Index, marker.Term, marker.ConfigurationIndex = uint64(markerIndex), uint64(markerTerm), uint64(markerConf)                    //nolint:gosec // log indexes
+	if s.raftConfig.data, err = record.VerifyChecksum(s.raftConfig.data); err == nil {
+		marker.Configuration, err = record.VerifyChecksum(marker.Configuration)
+	}
+	return marker, feedBytes, err
+}
+
+// writeMeta stores the position, marker and digest of a flush, in the transaction of its rows.
+func (f *flushBatch) writeMeta(tx *database.Tx, feedBytes int64) error {
+	if m := f.marker; m != nil {
+		if err := tx.Exec(sqlPutMarker, int64(m.Index), int64(m.Term), int64(m.ConfigurationIndex), record.CopyWithChecksum(m.Configuration)); err != nil { //nolint:gosec // log indexes
+			return err
+		}
+	}
+	if err := writeDigest(tx, f.digest); err != nil {
+		return err
+	}
+	return tx.Exec(sqlPutMeta, int64(f.index), int64(f.term), int64(f.lastTime), int64(f.lastID), f.lastChunk, f.clusterID, //nolint:gosec // log indexes
+		int64(f.feedTrimmed), feedBytes, int64(f.conf.index), record.CopyWithChecksum(f.conf.data)) //nolint:gosec // log indexes
+}
+
+// writeDigest stores the digest in the transaction of the rows that it describes.
+func writeDigest(tx *database.Tx, d Digest) error {
+	if d.Index == 0 {
+		return nil
+	}
+	doc, err := binary.Append(nil, binary.BigEndian, d)
+	if err != nil {
+		return err
+	}
+	return tx.Exec("UPDATE meta SET digest = ?", record.AppendChecksum(doc))
+}
+
+func loadDigest(ctx context.Context, db *database.DB) (d Digest, err error) {
+	if db.Version() < schema.Digest {
+		return d, nil
+	}
+	var doc []byte
+	if err := db.LookupRow(ctx, "SELECT digest FROM meta", nil, &doc); err != nil || doc == nil {
+		return d, err
+	}
+	if doc, err = record.VerifyChecksum(doc); err != nil {
+		return d, err
+	}
+	_, err = binary.Decode(doc, binary.BigEndian, &d)
+	return d, err
+}
