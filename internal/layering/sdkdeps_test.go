@@ -1,22 +1,41 @@
 package layering
 
 import (
+	"slices"
 	"strings"
 	"testing"
 )
 
-// TestSDKsStaySmall looks at everything that programs of others compile with the SDKs.
+// TestSDKsStaySmall checks the modules that "go mod tidy" downloads for a user of the Go SDK.
+// That includes the modules that the tests of each imported package of ours need.
 func TestSDKsStaySmall(t *testing.T) {
-	deps := string(goCommand(t, "list", "-deps", module+"/client", module+"/agent", module+"/agent/builtin"))
-	for dep := range strings.Lines(deps) {
-		dep = strings.TrimSpace(dep)
-		for _, heavy := range []string{"modernc.org/", "github.com/hashicorp/", "go.etcd.io/", "github.com/prometheus/", "github.com/spf13/", "github.com/danielgtaylor/"} {
-			if strings.HasPrefix(dep, heavy) {
-				t.Errorf("the SDKs pull %s into the programs of their users", dep)
+	base := []string{module, "github.com/go-json-experiment/json", "github.com/philhofer/fwd", "github.com/tinylib/msgp"}
+	agent := slices.Concat(base, []string{"github.com/coder/websocket"})
+	for pkg, allowed := range map[string][]string{
+		"sdk/go/client":          base,
+		"sdk/go/agent":           agent,
+		"sdk/go/agent/agenttest": agent,
+		"sdk/go/agent/builtin": slices.Concat(agent, []string{
+			"github.com/coreos/go-systemd/v22", "github.com/godbus/dbus/v5", "github.com/shirou/gopsutil/v4", "github.com/ebitengine/purego",
+			"github.com/tklauser/go-sysconf", "github.com/tklauser/numcpus", "golang.org/x/sys",
+		}),
+	} {
+		ours := listDeps(t, `{{if and .Module .Module.Main}}{{.ImportPath}}{{end}}`, module+"/"+pkg)
+		if !slices.Contains(ours, module+"/"+pkg) {
+			t.Fatalf("the dependencies of %s are %q", pkg, ours)
+		}
+		for _, dep := range listDeps(t, `{{with .Module}}{{.Path}}{{end}}`, append([]string{"-test"}, ours...)...) {
+			if !slices.Contains(allowed, dep) {
+				t.Errorf("%s, a package that it imports or one of their tests needs the module %s", pkg, dep)
 			}
 		}
 	}
-	if !strings.Contains(deps, module+"/agent\n") {
-		t.Errorf("the list is %q", deps)
-	}
+}
+
+// listDeps returns the distinct results of a "go list" format for packages and their dependencies.
+func listDeps(t *testing.T, format string, args ...string) []string {
+	t.Helper()
+	list := strings.Fields(string(goCommand(t, append([]string{"list", "-deps", "-f", format}, args...)...)))
+	slices.Sort(list)
+	return slices.Compact(list)
 }

@@ -1,18 +1,20 @@
-package agent
+package agentconn_test
 
 import (
 	"context"
+	"log/slog"
 	"net/http/httptest"
 	"testing"
 	"time"
 
 	"github.com/orrery-io/orrery/agentconn"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
-// TestHub lets an agent speak with the node's own side of the protocol; only the
-// leader is played.
-func TestHub(t *testing.T) {
+// TestGoAgent connects the Go SDK's agent to a real hub. Only the leader is simulated.
+func TestGoAgent(t *testing.T) {
 	toLeader := make(chan wire.Envelope, 1000)
 	hub := agentconn.New(agentconn.Config{NodeID: "n1", SendToLeader: func(envs []wire.Envelope) {
 		for _, e := range envs {
@@ -51,21 +53,38 @@ func TestHub(t *testing.T) {
 	isUp := func(e *wire.Envelope) bool { return e.SessionUp != nil }
 	isResult := has(func(m *wire.Message) bool { return m.Result != nil })
 
-	h := newBlockingHandler()
-	run := runAgent(t, Config{Addrs: []string{server.URL}, ID: "a1", Slots: 2}, func(a *Agent) {
-		Handle(a, "hold", h.run)
-		t.Cleanup(func() { _ = a.Close() })
+	a, err := agent.New(agent.Config{Addrs: []string{server.URL}, ID: "a1", Slots: 2, Log: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	started, release, stopped := make(chan *agent.Job[job.JSON], 2), make(chan struct{}), make(chan struct{}, 2)
+	agent.Handle(a, "hold", func(ctx context.Context, j *agent.Job[job.JSON]) (string, error) {
+		started <- j
+		select {
+		case <-release:
+			return "done", nil
+		case <-ctx.Done():
+			stopped <- struct{}{}
+			return "", ctx.Err()
+		}
 	})
+	run := make(chan error, 1)
+	go func() { run <- a.Run(context.Background()) }() //nolint:usetesting // Close ends it
+	t.Cleanup(func() { _ = a.Close() })
+	welcome := wire.Message{Welcome: &wire.Welcome{Session: "s", Node: "n1", Cluster: "c", Lease: 15_000, Margin: 3000, Heartbeat: 5000}}
+	dispatch := func(id job.ID) wire.Message {
+		return wire.Message{Dispatch: &wire.Dispatch{Job: id, Fence: 5, Type: "hold", Queue: "default", Attempt: 1, MaxAttempts: 5, CreatedAt: 1}}
+	}
 	up := next("hello", isUp)
 	deliver := func(msgs ...wire.Message) {
 		hub.Deliver([]wire.Envelope{{Session: up.Session, Node: up.Node, Agent: up.Agent, Messages: msgs}})
 	}
-	deliver(wire.Message{Welcome: newWelcome()})
-	deliver(dispatchMessage(1, 5, "hold"), dispatchMessage(2, 5, "hold"))
+	deliver(welcome)
+	deliver(dispatch(1), dispatch(2))
 	next("ack", has(func(m *wire.Message) bool { return m.Ack != nil && m.Ack.Job == 2 }))
-	(<-h.started).Logf("hello")
-	<-h.started
-	h.release <- nil
+	(<-started).Logf("hello")
+	<-started
+	release <- struct{}{}
 	first := next("result", isResult)
 
 	// Another leader: it learns what there is, and hears the result again.
@@ -74,11 +93,11 @@ func TestHub(t *testing.T) {
 	if len(again.SessionUp.Held) != 1 || len(again.SessionUp.Outbox) != 1 || again.Session != up.Session {
 		t.Errorf("the new leader hears %+v", again.SessionUp)
 	}
-	deliver(wire.Message{Welcome: newWelcome()})
+	deliver(welcome)
 	next("result again", isResult)
 	for _, m := range first.Messages {
 		if m.Result != nil {
-			deliver(resultAckMessage(m.Result.Job, m.Result.Fence))
+			deliver(wire.Message{ResultAck: &wire.ResultAck{Job: m.Result.Job, Fence: m.Result.Fence, Accepted: true}})
 		}
 	}
 	next("heartbeat", has(func(m *wire.Message) bool { return m.Heartbeat != nil && len(m.Heartbeat.Held) == 1 }))
@@ -89,7 +108,10 @@ func TestHub(t *testing.T) {
 		t.Errorf("hub: %v", err)
 	}
 	down := next("end of the session", func(e *wire.Envelope) bool { return e.SessionDown != nil })
-	expect(t, "ended", down.SessionDown.Code, "shutdown")
-	expect(t, "handlers told to stop", len(h.stopCauses), 0)
-	expect(t, "Run has ended", len(run), 0)
+	if code := down.SessionDown.Code; code != "shutdown" {
+		t.Errorf("the session ended with %q, want shutdown", code)
+	}
+	if len(stopped) != 0 || len(run) != 0 {
+		t.Errorf("%d handlers were stopped, and Run returned %d times; want neither", len(stopped), len(run))
+	}
 }

@@ -1,4 +1,4 @@
-package client_test
+package workflowtest_test
 
 import (
 	"encoding/json"

@@ -1,0 +1,317 @@
+package servertest_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/orrery-io/orrery/server"
+)
+
+// Email is the payload of the jobs, Receipt their result.
+type (
+	Email   struct{ To string }
+	Receipt struct{ ID string }
+)
+
+func Example_submit() {
+	ctx := context.Background()
+	c, err := client.New(client.Config{Addr: exampleURL()}) // http://127.0.0.1:7700
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	j, err := client.Submit(ctx, c, "email.send", Email{To: "ada@example.org"}, func(s *api.Submission) {
+		s.Priority = new(9)
+		s.Timeout = time.Minute
+	})
+	if err != nil {
+		fmt.Println(err) // nothing was submitted, or with job.Unknown nobody knows
+		return
+	}
+	receipt, err := client.Wait[Receipt](ctx, c, j.ID)
+	fmt.Println(receipt.ID, err)
+	// Output: receipt for ada@example.org <nil>
+}
+
+func Example_wait() {
+	ctx, c := context.Background(), exampleClient()
+	j, err := client.Submit(ctx, c, "email.send", Email{To: "nobody"})
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	_, err = client.Wait[Receipt](ctx, c, j.ID)
+	if ended, ok := errors.AsType[*client.NoResultError](err); ok {
+		fmt.Println(ended.Job.State, "after attempt", ended.Job.Attempt())
+		fmt.Println(ended.Job.Error.Kind, "-", ended.Job.Error.Message)
+	}
+	// Output:
+	// failed after attempt 1
+	// smtp - nobody is no address
+}
+
+func Example_submitAndWait() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	j, err := exampleClient().SubmitAndWait(ctx, api.Submission{
+		Type:    "email.send",
+		Payload: Email{To: "ada@example.org"},
+		Retry:   api.RetryPolicy{Backoff: job.BackoffFixed, Initial: 5 * time.Second},
+		Timeout: 30 * time.Second,
+	})
+	if err != nil {
+		fmt.Println(err) // ctx ended, or no node can be reached
+		return
+	}
+	fmt.Printf("%s %s\n", j.State, j.Result)
+	// Times and durations of a job are those of package job; they print and convert.
+	fmt.Println(j.FinishedAt.Sub(j.CreatedAt).Duration() < time.Minute, j.Timeout)
+	// Output:
+	// completed {"ID":"receipt for ada@example.org"}
+	// true 30s
+}
+
+func Example_submitBatch() {
+	ctx, c := context.Background(), exampleClient()
+	var batch []api.Submission
+	for _, to := range []string{"ann@example.org", "bob@example.org", "cy@example.org"} {
+		batch = append(batch, api.Submission{Type: "email.send", Payload: Email{To: to}})
+	}
+	batch[1].Type = "not a name"
+	res, err := c.SubmitBatch(ctx, batch, client.BatchOptions{})
+	if err != nil {
+		fmt.Println(err) // about the batch as a whole
+		return
+	}
+	fmt.Println(res.Accepted, "accepted,", res.Refused, "refused")
+	for i, item := range res.Items {
+		if item.Problem != nil {
+			fmt.Printf("%d: %s\n", i, item.Problem.Code)
+			continue
+		}
+		j, err := c.Wait(ctx, item.ID)
+		if err != nil {
+			fmt.Println(err)
+			return
+		}
+		fmt.Printf("%d: %s\n", i, j.State)
+	}
+	// Output:
+	// 2 accepted, 1 refused
+	// 0: completed
+	// 1: invalid_value
+	// 2: completed
+}
+
+func Example_list() {
+	ctx, c := context.Background(), exampleClient()
+	for i := range 5 {
+		s := api.Submission{Type: "email.send", Tags: []string{"newsletter"}, Payload: Email{To: fmt.Sprintf("%d@example.org", i)}}
+		if _, err := c.SubmitAndWait(ctx, s); err != nil {
+			fmt.Println(err)
+			return
+		}
+	}
+	opts := client.ListOptions{
+		Filter: client.Filter{
+			Tags:         []string{"newsletter"},
+			States:       []job.State{job.Completed, job.Failed},
+			CreatedAfter: time.Now().Add(-24 * time.Hour),
+		},
+		PageSize:     2, // pages are fetched as the loop goes on
+		Linearizable: true,
+	}
+	for j, err := range c.List(ctx, opts) {
+		if err != nil {
+			fmt.Println(err)
+			return
+		}
+		fmt.Printf("%s %s\n", j.Payload, j.State)
+	}
+	// Output:
+	// {"To":"4@example.org"} completed
+	// {"To":"3@example.org"} completed
+	// {"To":"2@example.org"} completed
+	// {"To":"1@example.org"} completed
+	// {"To":"0@example.org"} completed
+}
+
+func Example_events() {
+	ctx, c := context.Background(), exampleClient()
+	j, err := c.Submit(ctx, api.Submission{Type: "email.send", Payload: Email{To: "ada@example.org"}})
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	// The zero EventID is before every event; nil would follow from now on.
+	opts := client.EventOptions{After: new(job.EventID), Jobs: []job.ID{j.ID}}
+	for e, err := range c.Events(ctx, opts) {
+		if err != nil {
+			fmt.Println(err)
+			return
+		}
+		// Keep e.ID to go on behind it later.
+		if e.Type == job.JobSubmitted || e.EndsJob() {
+			fmt.Println(e.Type, e.Queue, e.State)
+		}
+		if e.EndsJob() {
+			break
+		}
+	}
+	// Output:
+	// job.submitted default pending
+	// job.completed default completed
+}
+
+func Example_logs() {
+	ctx, c := context.Background(), exampleClient()
+	j, err := c.Submit(ctx, api.Submission{Type: "email.send", Payload: Email{To: "ada@example.org"}})
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	for l, err := range c.Logs(ctx, j.ID, client.LogOptions{Follow: true}) {
+		if err != nil {
+			fmt.Println(err)
+			return
+		}
+		fmt.Printf("attempt %d, line %d, %s: %s\n", l.Attempt, l.Seq, l.Level, l.Text)
+	}
+	// Output:
+	// attempt 1, line 1, info: connecting
+	// attempt 1, line 2, info: sent to ada@example.org
+}
+
+func Example_putSchedule() {
+	ctx, c := context.Background(), exampleClient()
+	nightly := api.ScheduleDefinition{
+		Expressions: []string{"30 2 * * *"},
+		Timezone:    "Europe/Berlin",
+		Overlap:     job.OverlapSkip,
+		CatchUp:     api.CatchUpConfig{Policy: job.CatchUpLast, Window: 6 * time.Hour},
+		Template: api.ScheduleTemplate{
+			Type:    "email.send",
+			Payload: Email{To: "ops@example.org"},
+			Timeout: 10 * time.Minute,
+		},
+	}
+	s, err := c.PutSchedule(ctx, "nightly", nightly, client.Precondition{Absent: true})
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	fmt.Println(s.Name, "is", s.State, "-", s.Summary)
+
+	next, err := c.NextTicks(ctx, "nightly", 2, time.Date(2027, 3, 27, 12, 0, 0, 0, time.UTC))
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	for _, p := range next.Next {
+		fmt.Println(p.Local, p.Zone)
+	}
+
+	// A second one under the name is refused while Absent says that there is none.
+	_, err = c.PutSchedule(ctx, "nightly", nightly, client.Precondition{Absent: true})
+	if e, ok := errors.AsType[*client.Error](err); ok {
+		fmt.Println(e.Code)
+	}
+	if err := c.DeleteSchedule(ctx, "nightly", client.Precondition{Revision: s.Rev}); err != nil {
+		fmt.Println(err)
+	}
+	// Output:
+	// nightly is active - at 02:30 every day, Europe/Berlin
+	// 2027-03-28T03:00:00+02:00 CEST
+	// 2027-03-29T02:30:00+02:00 CEST
+	// precondition_failed
+}
+
+func Example_error() {
+	_, err := exampleClient().Get(context.Background(), 1_000_000_000)
+	fmt.Println(errors.Is(err, job.ErrJobNotFound))
+	if e, ok := errors.AsType[*client.Error](err); ok {
+		fmt.Println(e.Kind() == job.NotFound, e.Status, e.Code)
+	}
+	// Output:
+	// true
+	// true 404 job_not_found
+}
+
+// The examples share one node and one agent in this process. stopServer is nil until
+// startServer has run.
+var (
+	startServer = sync.OnceValues(startExampleServer)
+	stopServer  func()
+)
+
+// TestMain stops the server if an example started it.
+func TestMain(m *testing.M) {
+	code := m.Run()
+	if stopServer != nil {
+		stopServer()
+	}
+	os.Exit(code)
+}
+
+func startExampleServer() (url string, err error) {
+	data, err := os.MkdirTemp("", "examples-")
+	if err != nil {
+		return "", err
+	}
+	node, err := server.New(server.Config{Data: data, HTTP: "127.0.0.1:0"})
+	if err != nil {
+		return "", err
+	}
+	a, err := agent.New(agent.Config{Addrs: []string{node.URL()}, Slots: 4, Log: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		return "", err
+	}
+	agent.Handle(a, "email.send", func(_ context.Context, j *agent.Job[Email]) (Receipt, error) {
+		if !strings.Contains(j.Args.To, "@") {
+			return Receipt{}, agent.Permanent(&agent.Error{Kind: "smtp", Message: j.Args.To + " is no address"})
+		}
+		j.Logf("connecting")
+		j.Logf("sent to %s", j.Args.To)
+		return Receipt{ID: "receipt for " + j.Args.To}, nil
+	})
+	ctx, stopNode := context.WithCancel(context.Background())
+	agentCtx, stopAgent := context.WithCancel(ctx)
+	var runs, agents sync.WaitGroup
+	runs.Go(func() { _ = node.Run(ctx) })
+	agents.Go(func() { _ = a.Run(agentCtx) })
+	stopServer = func() {
+		stopAgent()
+		agents.Wait()
+		stopNode()
+		runs.Wait()
+		_ = os.RemoveAll(data)
+	}
+	return node.URL(), nil
+}
+
+func exampleURL() string {
+	url, err := startServer()
+	if err != nil {
+		panic(err)
+	}
+	return url
+}
+
+func exampleClient() *client.Client {
+	c, err := client.New(client.Config{Addr: exampleURL()})
+	if err != nil {
+		panic(err)
+	}
+	return c
+}
