@@ -1,6 +1,7 @@
 package api
 
 import (
+	stdjson "encoding/json"
 	"time"
 
 	jsonv2 "github.com/go-json-experiment/json"
@@ -36,6 +37,9 @@ var requestOptions = jsonv2.JoinOptions(
 // MarshalJSON implements json.Marshaler.
 func (s Submission) MarshalJSON() ([]byte, error) {
 	type plain Submission
+	if raw, ok := s.Payload.(stdjson.RawMessage); ok && len(raw) == 0 {
+		s.Payload = nil
+	}
 	return jsonv2.Marshal((*plain)(&s), requestOptions)
 }
 

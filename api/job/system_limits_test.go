@@ -13,7 +13,7 @@ import (
 // TestSystemLimitsListEveryMaximum proves that no constant that bounds something is missing in the list, and that
 // names are there once.
 func TestSystemLimitsListEveryMaximum(t *testing.T) {
-	source, err := os.ReadFile("bounds.go")
+	source, err := os.ReadFile("system_limits.go")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -71,7 +71,7 @@ func TestMembershipChanges(t *testing.T) {
 		t.Error(index, err)
 	}
 	want := []string{
-		`join {"address":"10.0.0.3:7701"}`, `remove {"id":"n3"}`, `remove {"force":true,"id":"n3"}`, `drain {"id":"n2","on":false}`,
+		`join {"address":"10.0.0.3:7701"}`, `remove {"id":"n3"}`, `remove {"id":"n3","force":true}`, `drain {"id":"n2","on":false}`,
 		`transfer `, `transfer {"to":"n3"}`, `verify `, `snapshot `,
 	}
 	for i, got := range b.requests() {

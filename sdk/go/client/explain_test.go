@@ -15,7 +15,7 @@ func TestExplainSubmission(t *testing.T) {
 	if err != nil || x.Outcome != "joins" || x.Job != 7 || x.Joined != job.DedupReturned {
 		t.Errorf("got %+v, %v", x, err)
 	}
-	if c := b.requests()[0]; c.path != "/v1/explain" || c.body != `{"type":"a","unique":{"on_conflict":"return"},"delay":"1s"}` {
+	if c := b.requests()[0]; c.path != "/v1/explain" || c.body != `{"type":"a","delay":"1s","unique":{}}` {
 		t.Errorf("%s %s", c.path, c.body)
 	}
 	if x, err = b.client.ExplainSubmission(t.Context(), api.Submission{}); err != nil || x.Problem.Code != "invalid_value" {

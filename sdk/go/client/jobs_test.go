@@ -29,7 +29,7 @@ func TestSubmit(t *testing.T) {
 	}
 	c := b.requests()[0]
 	want := `{"type":"echo","payload":{"a":"<&>"},"priority":0,"run_at":"1970-01-01T00:00:01Z",` +
-		`"retry":{"backoff":"fixed","initial":"1s"},"tags":["x"],"delay":"1m30s"}`
+		`"delay":"1m30s","retry":{"backoff":"fixed","initial":"1s"},"tags":["x"]}`
 	if c.body != want {
 		t.Errorf("body\n%s, want\n%s", c.body, want)
 	}

@@ -33,8 +33,8 @@ func TestPutSchedule(t *testing.T) {
 		t.Errorf("got %+v", s)
 	}
 	c := b.requests()[0]
-	want := `{"expressions":["0 3 * * *"],"timezone":"Europe/Berlin","exclude":["12-24"],"catch_up":{"policy":"all","max":5},"overlap":"skip",` +
-		`"template":{"type":"report","payload":{"a":"<&>"},"priority":0},"jitter":"1m"}`
+	want := `{"expressions":["0 3 * * *"],"timezone":"Europe/Berlin","exclude":["12-24"],"jitter":"1m","catch_up":{"policy":"all","max":5},"overlap":"skip",` +
+		`"template":{"type":"report","payload":{"a":"<&>"},"priority":0}}`
 	if c.method != http.MethodPut || c.path != "/v1/schedules/a%2Fb" || c.body != want || c.header.Get("If-None-Match") != "*" || c.header.Get("If-Match") != "" || c.header.Get("Orrery-Request-Id") == "" {
 		t.Errorf("%s %s %v\n%s, want\n%s", c.method, c.path, c.header, c.body, want)
 	}
