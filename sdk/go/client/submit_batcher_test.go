@@ -63,18 +63,7 @@ func (n *batchingServer) RoundTrip(r *http.Request) (*http.Response, error) {
 		for _, raw := range list {
 			res.Items = append(res.Items, n.itemFor(raw, true))
 		}
-		var jobs []*job.Job
-		for _, item := range res.Items {
-			if item.Job != nil && strings.HasPrefix(item.Job.Type, "row") {
-				jobs = append(jobs, item.Job)
-			}
-		}
-		if rows, _ := job.AppendRows(nil, jobs); len(jobs) > 0 {
-			w.Header().Set("Content-Type", job.RowsMediaType)
-			_, _ = w.Write(rows)
-		} else {
-			_ = json.NewEncoder(w).Encode(&res)
-		}
+		_ = json.NewEncoder(w).Encode(&res)
 	}
 	resp := w.Result()
 	resp.Request = r
