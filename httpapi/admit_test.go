@@ -19,7 +19,7 @@ func (noTypes) Type(job.Key) *job.Type { return nil }
 
 // admitUntyped admits a submission whose type has no definition.
 func admitUntyped(s *submission, now job.Time) (*command.Submit, error) {
-	return (&API{admitter: admission.New(noTypes{})}).admitSubmission(new(response), s, fieldPath{}, now)
+	return (&submitHandler{admitter: admission.New(noTypes{})}).admitSubmission(new(response), s, fieldPath{}, now)
 }
 
 const (

@@ -8,9 +8,6 @@ import (
 	"github.com/orrery-io/orrery/internal/connlimit"
 )
 
-// anonymousBodyTimeout replaces BodyTimeout for requests without valid credentials.
-const anonymousBodyTimeout = 10 * time.Second
-
 var errAnonymousBudget = job.Errorf(job.Overloaded, "memory_full", "this node has too many unauthenticated requests in flight").
 	WithHint("retry in a second, or send a token")
 
@@ -27,7 +24,7 @@ func (a *API) serveOverLimit(w *response, r *http.Request) {
 	default:
 		connlimit.CountRejection(r)
 		a.serveAnonymous(w, r, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
-			a.writeError(w, r, errTooManyConnections)
+			w.writeError(r, errTooManyConnections)
 		}))
 	}
 }
@@ -51,7 +48,7 @@ func (a *API) serveAnonymous(w *response, r *http.Request, handler http.Handler)
 	}
 	if !ok {
 		w.bodyRead = true // do not drain the body, since that would hold memory outside the budget
-		a.writeError(w, r, errAnonymousBudget)
+		w.writeError(r, errAnonymousBudget)
 		return
 	}
 	handler.ServeHTTP(w, r)

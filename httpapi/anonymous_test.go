@@ -33,8 +33,8 @@ func servePipes(t *testing.T, room MemoryBudget) (send func(input string) net.Co
 	t.Helper()
 	api := New(Config{Tokens: token.NewSet(), Memory: room})
 	api.mux.HandleFunc("POST /webhook", func(rw http.ResponseWriter, r *http.Request) {
-		if _, err := api.readBody(rw.(*response), r, maxSubmissionBody); err != nil {
-			api.writeError(rw.(*response), r, err)
+		if _, err := responseOf(rw).readBody(r, maxSubmissionBody); err != nil {
+			responseOf(rw).writeError(r, err)
 		}
 	})
 	srv, pipes := &http.Server{Handler: api}, make(pipeListener)

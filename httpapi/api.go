@@ -3,71 +3,36 @@ package httpapi
 import (
 	"cmp"
 	"context"
-	"fmt"
+	"errors"
 	"log/slog"
 	"net/http"
-	"runtime/debug"
-	"slices"
 	"sync"
 	"time"
 
-	"github.com/orrery-io/orrery/agentconn"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/httpapi/internal/access"
-	"github.com/orrery-io/orrery/internal/connlimit"
-	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/token"
-	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/internal/workflow"
-	"github.com/orrery-io/orrery/scheduler"
 	"github.com/orrery-io/orrery/scheduler/admission"
 	"github.com/orrery-io/orrery/scheduler/runs"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Node is what the API needs of consensus; *cluster.Node implements it.
-type Node interface {
-	// Propose records commands, one result each.
-	Propose(ctx context.Context, items ...command.Item) ([]command.Result, error)
-	// ReadIndex returns a log index that is applied here and holds everything that
-	// was acknowledged anywhere before the call.
-	ReadIndex(ctx context.Context) (uint64, error)
-	Status() cluster.Status
-}
-
-// Scheduler tells how busy agents are, and why jobs wait. On every node it is what the
-// leader's *scheduler.Scheduler says.
+// Scheduler reports agent load and explains why jobs are waiting. On every node, it returns the
+// view of the leader's scheduler.
 type Scheduler interface {
-	AgentLoad(key job.Key) (scheduler.AgentLoad, bool)
-	Explain(ctx context.Context, id job.ID) ([]scheduler.Reason, error)
-	Foresee(ctx context.Context, namespace string, s *job.Spec) (scheduler.Outlook, error)
-	KeyUses(ctx context.Context, namespace, prefix string, most int) (uses []scheduler.KeyUse, all int, err error)
-	Turns(ctx context.Context, queue job.Key, most int) (turns []scheduler.Turn, all int, err error)
+	agentScheduler
+	jobScheduler
+	limitScheduler
+	queueScheduler
+	submitScheduler
 }
 
-// Hub reaches the agents' sockets, on whichever node they are.
+// Hub accepts agent connections and communicates with the agents on all nodes.
 type Hub interface {
 	http.Handler
-	FollowLog(id job.ID) *agentconn.LogFollower
-	// Output gives each what an attempt sends whose agent is connected to a node, until the
-	// attempt has ended. The error is that of each, or says why there is no more for now.
-	Output(ctx context.Context, node string, opts agentconn.OutputOptions, each func(c *wire.Chunk) error) error
-	// Post gives a message to an agent; an error means that the agent does not get it.
-	Post(ctx context.Context, to *job.Agent, p *wire.Post) error
-	// Listen gives each what an agent sends that is connected to a node, with how many messages are
-	// missing before that, until ctx ends or the node can't be reached.
-	Listen(ctx context.Context, node string, agent job.Key, each func(posts []*wire.Post, dropped int) error) error
-}
-
-// Caller has agents answer calls, on whichever node they are.
-type Caller interface {
-	// Ask gives a call to agents, and what its caller sends meanwhile, and tells what each of them says, which ends with a reply;
-	// one that can't be reached has a reply that says so. tell is called by one goroutine at
-	// a time, and its error ends it all. Ask returns when all have answered, or why not.
-	Ask(ctx context.Context, req *agentconn.CallRequest, tell func(agent job.Key, m *wire.Message) error) error
+	callHub
+	outputHub
 }
 
 // Config is what an API is made of. Machine, Node, Scheduler and Hub are needed.
@@ -121,195 +86,93 @@ type Config struct {
 	Log *slog.Logger
 }
 
-// API answers HTTP. It is an http.Handler; New starts nothing, and Close ends what
-// requests have opened. Safe for concurrent use.
+// API is the HTTP handler of a node. It is safe for concurrent use.
 type API struct {
-	machine   *fsm.Machine
-	node      Node
-	scheduler Scheduler
-	hub       Hub
-	caller    Caller
-	cluster   Cluster
-	nodeStatus
-	approvals    approvalCache
-	tempDir      string
-	version      string
-	gatherer     prometheus.Gatherer
-	log          *slog.Logger
-	auth         *authenticator
-	metrics      *metrics
-	buffers      bufferPool
-	memory       MemoryBudget
-	drainTimeout time.Duration
-	watchers     *watchers
-	admitter     *admission.Admitter
-	// definitions caches parsed workflows.
-	definitions *runs.Definitions
-	// mux has all routes, routes is what it was made from.
+	server  *Server
+	backend *Backend
+	machine *fsm.Machine
+	auth    *authenticator
+	metrics *metrics
+	log     *slog.Logger
+
 	mux    *http.ServeMux
 	routes []route
-	// openAPIDocument is the OpenAPI document, made when somebody asks for it.
+	// openAPIDocument builds the OpenAPI document on first use.
 	openAPIDocument func() ([]byte, error)
-	backupLocks
-	// longRequests are the requests that open has let in.
-	longRequests longRequests
+
+	// The handlers that are used outside their own routes.
+	health *nodeHandler
+	agents *agentHandler
+	calls  *callHandler
 }
 
-// nodeStatus is what the server knows of this node beside Raft; see Config.
-type nodeStatus struct {
-	draining          func() bool
-	bootstrapStatus   func() string
-	readOnly          func() error
-	certificateExpiry func() time.Time
-	diskReserve       func() int64
-	diskLow           func() bool
-}
-
-// backupLocks are locks on what takes the whole node.
-type backupLocks struct {
-	// restoring is held while a restore is taken, backingUp while a backup is made and sent.
-	restoring, backingUp sync.Mutex
-}
-
-// New makes an API.
+// New returns an API. It starts no goroutines. Call Close to end open streams.
 func New(cfg Config) *API {
+	cfg.setDefaults()
 	a := &API{
-		machine:      cfg.Machine,
-		node:         cfg.Node,
-		scheduler:    cfg.Scheduler,
-		hub:          cfg.Hub,
-		caller:       cfg.Caller,
-		admitter:     cmp.Or(cfg.Admitter, admission.New(cfg.Machine)),
-		cluster:      cfg.Cluster,
-		nodeStatus:   nodeStatus{draining: cfg.Draining, bootstrapStatus: cfg.BootstrapStatus, readOnly: cfg.ReadOnly, certificateExpiry: cfg.CertificateExpiry, diskReserve: cfg.DiskReserve, diskLow: cfg.DiskLow},
-		tempDir:      cfg.TempDir,
-		version:      cfg.Version,
-		memory:       cfg.Memory,
-		drainTimeout: defaultDrainTimeout,
-		gatherer:     cfg.Gatherer,
-		log:          cfg.Log,
-		auth:         newAuthenticator(cfg.Tokens, cfg.AllowedHosts),
-		mux:          http.NewServeMux(),
+		server:  NewServer(cfg.Memory, cfg.Log),
+		backend: NewBackend(cfg.Machine, cfg.Node, cfg.Log),
+		machine: cfg.Machine,
+		auth:    newAuthenticator(cfg.Tokens, cfg.AllowedHosts),
+		log:     cfg.Log,
+		mux:     http.NewServeMux(),
 	}
-	if a.auth.webhookSecret = cfg.WebhookSecret; a.auth.webhookSecret == nil {
-		a.auth.webhookSecret = func(string) ([]byte, error) { return nil, errNoSecret }
-	}
-	a.definitions = cmp.Or(cfg.Definitions, runs.NewDefinitions(cfg.Machine, workflow.Options{ParseSubmission: DecodeStepTemplate}, 0))
-	if a.log == nil {
-		a.log = slog.New(slog.DiscardHandler)
-	}
-	if a.draining == nil {
-		a.draining = func() bool { return false }
-	}
-	if a.diskReserve == nil {
-		a.diskReserve = func() int64 { return 0 }
-	}
-	if a.gatherer == nil {
-		a.gatherer = prometheus.NewRegistry()
-	}
-	a.metrics = newMetrics(cfg.Registerer, func() float64 { return float64(a.longRequests.count()) })
-	a.watchers = &watchers{
-		subscribe: func() subscription { return a.machine.Subscribe(a.machine.LastEvent()) },
-		log:       a.log,
-	}
-	resources := a.resources()
+	a.metrics = newMetrics(cfg.Registerer, func() float64 { return float64(a.server.OpenRequests()) })
+
+	var resources []resource
+	a.openAPIDocument = sync.OnceValues(func() ([]byte, error) { return buildOpenAPI(cfg.Version, resources) })
+	resources = a.newResources(&cfg)
 	for _, r := range resources {
-		for i := range r.routes {
-			if rt := &r.routes[i]; !r.clusterwide {
-				rt.namespaced, rt.params = true, slices.Concat(rt.params, namespaceParams())
-				if !slices.Contains(rt.errorStatuses, http.StatusNotFound) {
-					rt.errorStatuses = append([]int{http.StatusNotFound}, rt.errorStatuses...) // there is no such namespace
-				}
-			}
+		if !r.clusterwide {
+			addNamespaceParams(r.routes)
 		}
 		a.routes = append(a.routes, r.routes...)
 	}
-	a.openAPIDocument = sync.OnceValues(func() ([]byte, error) { return buildOpenAPI(a.version, resources) })
-	a.registerRoutes(a.mux, a.routes)
-	a.registerDashboard()
+	a.registerRoutes(a.routes)
+	a.registerDashboard(&sessionHandler{auth: a.auth, version: cfg.Version})
 	a.mux.HandleFunc("/", func(rw http.ResponseWriter, r *http.Request) {
-		w, ok := rw.(*response)
-		if !ok {
-			w = &response{ResponseWriter: rw}
-		}
-		a.writeError(w, r, a.unmatchedRouteError(w, r))
+		w := responseOf(rw)
+		w.writeError(r, a.unmatchedRouteError(w, r))
 	})
 	return a
 }
 
-// resources is the table of everything that the API answers, in the order of the document.
-func (a *API) resources() []resource {
-	return []resource{
-		a.jobResource(), a.batchResource(), a.workflowResource(), a.runResource(), a.queueResource(), a.limitResource(), a.typeResource(), a.statsResource(), a.scheduleResource(), a.deadLetterResource(), a.operationResource(),
-		a.agentResource(), a.twinResource(), a.callResource(), a.eventResource(), a.namespaceResource(), a.settingsResource(), a.clusterResource(), a.nodeResource(),
+// setDefaults replaces the nil fields that handlers rely on.
+func (cfg *Config) setDefaults() {
+	cfg.Admitter = cmp.Or(cfg.Admitter, admission.New(cfg.Machine))
+	cfg.Definitions = cmp.Or(cfg.Definitions, runs.NewDefinitions(cfg.Machine, workflow.Options{ParseSubmission: DecodeStepTemplate}, 0))
+	if cfg.WebhookSecret == nil {
+		cfg.WebhookSecret = func(string) ([]byte, error) { return nil, errNoSecret }
+	}
+	if cfg.Log == nil {
+		cfg.Log = slog.New(slog.DiscardHandler)
+	}
+	if cfg.Draining == nil {
+		cfg.Draining = func() bool { return false }
+	}
+	if cfg.DiskReserve == nil {
+		cfg.DiskReserve = func() int64 { return 0 }
+	}
+	if cfg.Gatherer == nil {
+		cfg.Gatherer = prometheus.NewRegistry()
 	}
 }
 
-// ServeHTTP implements http.Handler.
-func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
-	began := time.Now()
-	w := &response{ResponseWriter: rw, reservation: reservation{budget: &a.memory}}
-	defer w.releaseAll()
-	a.metrics.inFlight.Inc()
-	defer a.metrics.inFlight.Dec()
-	defer func() {
-		if v := recover(); v != nil {
-			a.handlePanic(w, r, v)
-		}
-		took := time.Since(began)
-		a.metrics.observe(r.Pattern, w, took)
-		if ctx := r.Context(); a.log.Enabled(ctx, slog.LevelDebug) {
-			a.log.DebugContext(ctx, "request answered", methodAttr(r.Method), urlPathAttr(r.URL.Path), statusAttr(w.status), obs.Took(took), tokenAttr(w.principal))
-		}
-	}()
-	w.Header().Set("X-Content-Type-Options", "nosniff")
-	if !a.auth.authenticated(r) {
-		a.serveAnonymous(w, r, a.mux)
-		return
-	}
-	if !connlimit.Authenticated(r) {
-		a.serveOverLimit(w, r)
-		return
-	}
-	if r.ProtoMajor > 1 {
-		a.serveHTTP2(w, r)
-		return
-	}
-	a.mux.ServeHTTP(w, r)
-}
-
-// handlePanic answers after a panic. http.ErrAbortHandler goes on to the server,
-// which knows it.
-func (a *API) handlePanic(w *response, r *http.Request, v any) {
-	if v == http.ErrAbortHandler { //nolint:errorlint // it is a value that was panicked with, never wrapped
-		panic(v)
-	}
-	a.writeError(w, r, fmt.Errorf("panic: %v\n%s", v, debug.Stack()))
-	if w.streaming || w.status != http.StatusInternalServerError {
-		// Part of an answer is out; cutting the connection says that it is not all.
-		panic(http.ErrAbortHandler)
-	}
-}
-
-// Close ends all streams, and lets requests that wait for something answer with
-// what there is. It does not end the answering of other requests. It may be called
-// more than once.
+// Close ends all streams and makes waiting requests return the current state. Other requests are
+// still served. Close is idempotent.
 func (a *API) Close() {
-	a.longRequests.close()
-	a.watchers.close()
+	a.server.Close()
+	a.backend.Close()
 }
 
-// tokenAttr is the name of the token that a request came with; the token itself is
-// nowhere in the log.
-func tokenAttr(who access.Principal) slog.Attr {
-	if who.Kind != access.Token {
-		return slog.Attr{}
-	}
-	return obs.Token(who.Name)
+// SelectAgents returns the sorted IDs of the ready agents that match a selector. Workflow runs use it.
+func (a *API) SelectAgents(namespace, selector string) []string {
+	return a.agents.readyAgentIDs(namespace, selector)
 }
 
-// The attributes of log records that only the API has.
-func methodAttr(m string) slog.Attr      { return slog.String("method", m) }
-func urlPathAttr(p string) slog.Attr     { return slog.String("url_path", p) }
-func statusAttr(s int) slog.Attr         { return slog.Int("status", s) }
-func referenceAttr(ref string) slog.Attr { return slog.String("reference", ref) }
+// CallForRun executes the call step of a workflow run, in the same way as a call made over HTTP.
+func (a *API) CallForRun(ctx context.Context, namespace string, call *workflow.Call) (job.JSON, *job.RunError) {
+	return a.calls.CallForRun(ctx, namespace, call)
+}
+
+var errNoSecret = errors.New("this node has no secrets")

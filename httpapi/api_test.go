@@ -156,6 +156,7 @@ func (k *fakeKeyUsage) KeyUses(_ context.Context, _, prefix string, most int) (u
 // testAPI is an API over a real machine.
 type testAPI struct {
 	*API
+	cfg       Config
 	t         testing.TB
 	node      *testNode
 	hub       *agentconn.Hub
@@ -202,12 +203,23 @@ func newTestAPIWithMachine(t testing.TB, conf fsm.Config, change ...func(*Config
 	for _, c := range change {
 		c(&cfg)
 	}
-	b.API = New(cfg)
-	t.Cleanup(b.Close)
+	b.API, b.cfg = New(cfg), cfg
+	t.Cleanup(func() { b.Close() })
 	b.propose(&command.Migrate{To: schema.Newest}, &command.Init{ClusterID: "c1"})
 	b.node.count = 0
 	return b
 }
+
+// reconfigure replaces the API with one that has a changed Config and the same state machine.
+func (b *testAPI) reconfigure(change func(*Config)) {
+	b.Close()
+	b.cfg.Registerer = nil // the metrics are already registered
+	change(&b.cfg)
+	b.API = New(b.cfg)
+}
+
+// setNode makes the API propose commands through node.
+func (b *testAPI) setNode(node Node) { b.reconfigure(func(c *Config) { c.Node = node }) }
 
 // propose records commands and fails the test when one is refused.
 func (b *testAPI) propose(commands ...command.Command) []command.Result {

@@ -94,7 +94,7 @@ func TestEveryRouteHasPermission(t *testing.T) {
 		}
 	}
 	// Were it forgotten nevertheless:
-	b.registerRoutes(b.mux, []route{{method: "GET", path: "/forgotten", handle: func(*response, *http.Request, *query) error { return nil }}})
+	b.registerRoutes([]route{{method: "GET", path: "/forgotten", handle: func(*response, *http.Request, *query) error { return nil }}})
 	b.get("/forgotten").problem(403, "not_permitted")
 }
 
@@ -188,14 +188,14 @@ func TestPanicReturns500(t *testing.T) {
 	t.Parallel()
 	var log strings.Builder
 	b := newTestAPI(t, func(c *Config) { c.Log = textLog(&log) })
-	b.registerRoutes(b.mux, []route{{method: "GET", path: "/boom", permission: access.Public, handle: func(*response, *http.Request, *query) error { panic("secret") }}})
+	b.registerRoutes([]route{{method: "GET", path: "/boom", permission: access.Public, handle: func(*response, *http.Request, *query) error { panic("secret") }}})
 	r := b.get("/boom")
 	r.problem(500, "internal")
 	if strings.Contains(string(r.body), "secret") || !strings.Contains(log.String(), "secret") {
 		t.Errorf("client: %s; log: %s", r.body, log.String())
 	}
 	// Half an answer is cut off rather than ended well.
-	b.registerRoutes(b.mux, []route{{method: "GET", path: "/half", permission: access.Public, handle: func(w *response, _ *http.Request, _ *query) error {
+	b.registerRoutes([]route{{method: "GET", path: "/half", permission: access.Public, handle: func(w *response, _ *http.Request, _ *query) error {
 		_, _ = w.Write([]byte("{"))
 		panic("later")
 	}}})

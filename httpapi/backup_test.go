@@ -140,10 +140,10 @@ func TestRestore(t *testing.T) {
 	if r := post(target).wantStatus(200); !bytes.Contains(r.body, []byte(`"anomalies":3`)) {
 		t.Errorf("no anomalies in %s", r.body)
 	}
-	if !bytes.Equal(c.restored, file) || filepath.Dir(c.path) != b.tempDir {
+	if !bytes.Equal(c.restored, file) || filepath.Dir(c.path) != b.cfg.TempDir {
 		t.Errorf("%d bytes in %s", len(c.restored), c.path)
 	}
-	checkDirEmpty(t, b.tempDir)
+	checkDirEmpty(t, b.cfg.TempDir)
 	post(target, "Repr-Digest", digestHeader(file)).wantStatus(200)
 	post(target, "Repr-Digest", "sha-512=:AA==:, "+digestHeader(file)).wantStatus(200)
 	b.post(target, string(file), "Content-Type", "").wantStatus(200) // curl -T
@@ -167,7 +167,7 @@ func TestRestore(t *testing.T) {
 	if c.recordedCalls() != "" {
 		t.Errorf("asked %s", c.recordedCalls())
 	}
-	checkDirEmpty(t, b.tempDir)
+	checkDirEmpty(t, b.cfg.TempDir)
 }
 
 // TestRestoreRejectsConcurrentRestore and goes on when the client leaves.
@@ -198,7 +198,7 @@ func TestRestoreRejectsConcurrentRestore(t *testing.T) {
 	if c.recordedCalls() != "restore" {
 		t.Errorf("asked %s", c.recordedCalls())
 	}
-	checkDirEmpty(t, b.tempDir)
+	checkDirEmpty(t, b.cfg.TempDir)
 }
 
 func TestRestoreRejectsTruncatedBody(t *testing.T) {
@@ -228,7 +228,7 @@ func TestRestoreRejectsTruncatedBody(t *testing.T) {
 	if c.recordedCalls() != "" {
 		t.Errorf("asked %s", c.recordedCalls())
 	}
-	checkDirEmpty(t, b.tempDir)
+	checkDirEmpty(t, b.cfg.TempDir)
 }
 
 func TestRestoreChecksDiskSpace(t *testing.T) {
@@ -246,7 +246,7 @@ func TestRestoreChecksDiskSpace(t *testing.T) {
 	if c.recordedCalls() != "" {
 		t.Errorf("asked %s", c.recordedCalls())
 	}
-	checkDirEmpty(t, b.tempDir)
+	checkDirEmpty(t, b.cfg.TempDir)
 }
 
 func TestFormatBytes(t *testing.T) {
@@ -261,15 +261,19 @@ func TestFormatBytes(t *testing.T) {
 func TestBackupAndRestoreRespectDiskReserve(t *testing.T) {
 	t.Parallel()
 	b, c := withCluster(t)
-	b.diskReserve = func() int64 { return 1 << 60 }
+	b.reconfigure(func(c *Config) {
+		c.DiskReserve = func() int64 { return 1 << 60 }
+	})
 	b.post("/v1/cluster/backup", "").problem(507, "disk_full")
 
 	// The reserve is reached during an upload of unknown length.
 	var reserve int64
-	b.diskReserve = func() int64 {
-		defer func() { reserve = 1 << 60 }()
-		return reserve
-	}
+	b.reconfigure(func(c *Config) {
+		c.DiskReserve = func() int64 {
+			defer func() { reserve = 1 << 60 }()
+			return reserve
+		}
+	})
 	r := httptest.NewRequestWithContext(t.Context(), "POST", "/v1/cluster/restore?confirm=true", strings.NewReader("x"))
 	r.Host, r.ContentLength = "localhost", -1
 	w := httptest.NewRecorder()
@@ -278,7 +282,7 @@ func TestBackupAndRestoreRespectDiskReserve(t *testing.T) {
 	if c.recordedCalls() != "" {
 		t.Errorf("the cluster received %s", c.recordedCalls())
 	}
-	checkDirEmpty(t, b.tempDir)
+	checkDirEmpty(t, b.cfg.TempDir)
 }
 
 // stalledWriter blocks every write until its write deadline is moved into the past.
@@ -306,7 +310,9 @@ func TestStalledBackupIsAbortedWhenDiskFills(t *testing.T) {
 	b, c := withCluster(t)
 	c.content = []byte("backup")
 	var reserve atomic.Int64
-	b.diskReserve = reserve.Load
+	b.reconfigure(func(c *Config) {
+		c.DiskReserve = reserve.Load
+	})
 	r := httptest.NewRequestWithContext(t.Context(), "POST", "/v1/cluster/backup", nil)
 	r.Host = "localhost"
 	defer func() {

@@ -11,7 +11,7 @@ func TestBatchAdmissionStopsWhenTheClientDisconnects(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	// The API has no admitter, so admitting a job would panic.
-	if _, err := new(API).decodeBatch(ctx, &response{}, []byte(`{"jobs":[{"type":"x"}]}`), 0); !errors.Is(err, context.Canceled) {
+	if _, err := (&batchHandler{submissions: new(submitHandler)}).decodeBatch(ctx, &response{}, []byte(`{"jobs":[{"type":"x"}]}`), 0); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v", err)
 	}
 }

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -22,7 +23,7 @@ func (r *testResponse) batch() *api.CreatedBatch {
 func TestBatches(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	if got := fieldNames(typeOf[api.BatchDefinition]()); !slices.Equal(got, batchFields) {
+	if got := fieldNames(reflect.TypeFor[api.BatchDefinition]()); !slices.Equal(got, batchFields) {
 		t.Errorf("BatchBody has %q, the decoder reads %q", got, batchFields)
 	}
 	r := b.post("/v1/batches", `{"description":"import","tags":["x"],"metadata":{"k":"v"},

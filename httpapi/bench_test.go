@@ -27,7 +27,7 @@ func BenchmarkSubmit(b *testing.B) {
 		b.Run(bb.name, func(b *testing.B) {
 			t := newTestAPI(b)
 			id := t.submit()
-			t.API.node = fixedNode{id, t.node.index}
+			t.setNode(fixedNode{id, t.node.index})
 			w := &discardWriter{header: http.Header{}}
 			b.ReportAllocs()
 			for b.Loop() {
@@ -60,7 +60,7 @@ func BenchmarkBatch(b *testing.B) {
 	t := newTestAPI(b)
 	raw := []byte("[" + strings.Repeat(`{"type":"email.send","queue":"mail","payload":{"to":"ada@example.org","subject":"hello"}},`, 999) + `{"type":"x"}]`)
 	id := t.submit()
-	t.API.node = fixedNode{id, t.node.index}
+	t.setNode(fixedNode{id, t.node.index})
 	w := &discardWriter{header: http.Header{}}
 	b.ReportAllocs()
 	for b.Loop() {
@@ -98,7 +98,7 @@ func BenchmarkEncodeJob(b *testing.B) {
 func BenchmarkSubmitHTTP(b *testing.B) {
 	t := newTestAPI(b)
 	id := t.submit()
-	t.API.node = fixedNode{id, t.node.index}
+	t.setNode(fixedNode{id, t.node.index})
 	srv := httptest.NewServer(t)
 	defer srv.Close()
 	const text = `{"type":"email.send","queue":"mail","payload":{"to":"ada@example.org","subject":"hello"}}`
@@ -140,7 +140,7 @@ func BenchmarkParseFilter(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		if f := q.jobFilter(1_700_000_000_000); len(f.States) != 2 || q.err() != nil {
+		if f := parseJobFilter(q, 1_700_000_000_000); len(f.States) != 2 || q.err() != nil {
 			b.Fatal(f, q.err())
 		}
 	}

@@ -144,8 +144,8 @@ func TestCallAgents(t *testing.T) {
 			t.Errorf("%s: %+v", tt.query, res)
 		}
 	}
-	before := b.caller.(*testCaller).asked.Load()
-	if res, _ := ask("gone"); len(res.Answers) != 1 || res.Answers[0].Error == nil || b.caller.(*testCaller).asked.Load() != before+1 {
+	before := b.cfg.Caller.(*testCaller).asked.Load()
+	if res, _ := ask("gone"); len(res.Answers) != 1 || res.Answers[0].Error == nil || b.cfg.Caller.(*testCaller).asked.Load() != before+1 {
 		t.Errorf("an agent has gone in the middle, and perhaps done it: %+v", res)
 	}
 	if res, who := ask("echo?target=50%25"); res.Asked != 2 || len(who) != 2 {
@@ -205,8 +205,8 @@ func TestCallStepWaitsForCapacity(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newCallTestAPI(t)
-		busy := &busyCaller{Caller: b.caller, rejections: 10}
-		b.caller = busy
+		busy := &busyCaller{Caller: b.cfg.Caller, rejections: 10}
+		b.reconfigure(func(c *Config) { c.Caller = busy })
 		call := &workflow.Call{Type: "echo", Agents: "id=a1", Payload: job.JSON("7"), Timeout: job.Minute}
 		if output, err := b.CallForRun(t.Context(), "", call); err != nil || string(output) != "7" {
 			t.Errorf("got %s, %+v", output, err)

@@ -10,20 +10,17 @@ import (
 
 // registerDashboard registers the page at / and its files. They hold nothing of the cluster, so everybody gets them: the
 // page asks for a token when the API wants one. Programs that ask for / are sent to the documentation.
-func (a *API) registerDashboard() {
+func (a *API) registerDashboard(sessions *sessionHandler) {
 	site := dashboard.Load()
 	public := func(serve func(w *response, r *http.Request) error) http.HandlerFunc {
 		return func(rw http.ResponseWriter, r *http.Request) {
-			w, ok := rw.(*response)
-			if !ok {
-				w = &response{ResponseWriter: rw}
-			}
+			w := responseOf(rw)
 			err := a.auth.authorize(w, r, access.Public)
 			if err == nil {
 				err = serve(w, r)
 			}
 			if err != nil {
-				a.writeError(w, r, err)
+				w.writeError(r, err)
 			}
 		}
 	}
@@ -42,8 +39,8 @@ func (a *API) registerDashboard() {
 		}
 		return nil
 	}))
-	a.mux.HandleFunc("GET "+sessionPath, public(func(w *response, _ *http.Request) error { return a.writeSession(w) }))
-	a.mux.HandleFunc("PUT "+sessionPath, public(a.signIn))
+	a.mux.HandleFunc("GET "+sessionPath, public(func(w *response, _ *http.Request) error { return sessions.writeSession(w) }))
+	a.mux.HandleFunc("PUT "+sessionPath, public(sessions.signIn))
 	a.mux.HandleFunc("DELETE "+sessionPath, public(func(w *response, _ *http.Request) error {
 		signOut(w)
 		return nil

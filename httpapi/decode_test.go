@@ -184,10 +184,10 @@ func TestSubmissionFields(t *testing.T) {
 	t.Parallel()
 	doc, _ := loadOpenAPI(t, newTestAPI(t))
 	values := map[reflect.Type]string{
-		typeOf[string](): `"x"`, typeOf[int](): `1`, typeOf[job.Duration](): `"1h"`, typeOf[job.Time](): `"2100-01-01T00:00:00Z"`, typeOf[job.JSON](): `{}`,
-		typeOf[[]byte](): `"AA=="`, typeOf[[]string](): `["x"]`, typeOf[job.Labels](): `{"k":"v"}`, typeOf[job.Retry](): `{"initial":"1s"}`, typeOf[job.ID](): `1`,
-		typeOf[*job.Unique](): `true`, typeOf[*job.Debounce](): `{"wait":"1s"}`, typeOf[*job.Collect](): `{"wait":"1s"}`, typeOf[*job.DependsOn](): `[1]`,
-		typeOf[[]job.Concurrency](): `[{"key":"k"}]`, typeOf[[]job.Rate](): `[{"key":"k"}]`,
+		reflect.TypeFor[string](): `"x"`, reflect.TypeFor[int](): `1`, reflect.TypeFor[job.Duration](): `"1h"`, reflect.TypeFor[job.Time](): `"2100-01-01T00:00:00Z"`, reflect.TypeFor[job.JSON](): `{}`,
+		reflect.TypeFor[[]byte](): `"AA=="`, reflect.TypeFor[[]string](): `["x"]`, reflect.TypeFor[job.Labels](): `{"k":"v"}`, reflect.TypeFor[job.Retry](): `{"initial":"1s"}`, reflect.TypeFor[job.ID](): `1`,
+		reflect.TypeFor[*job.Unique](): `true`, reflect.TypeFor[*job.Debounce](): `{"wait":"1s"}`, reflect.TypeFor[*job.Collect](): `{"wait":"1s"}`, reflect.TypeFor[*job.DependsOn](): `[1]`,
+		reflect.TypeFor[[]job.Concurrency](): `[{"key":"k"}]`, reflect.TypeFor[[]job.Rate](): `[{"key":"k"}]`,
 	}
 	for i := range submissionFields {
 		f := &submissionFields[i]
@@ -206,9 +206,9 @@ func TestSubmissionFields(t *testing.T) {
 		}
 	}
 	for documented, read := range map[reflect.Type][]string{
-		typeOf[api.RetryPolicy](): retryFields[:], typeOf[api.UniquePolicy](): uniqueFields[:], typeOf[api.DebouncePolicy](): debounceFields[:],
-		typeOf[api.CollectPolicy](): collectFields[:], typeOf[Dependencies](): dependsOnFields[:],
-		typeOf[job.Concurrency](): concurrencyFields, typeOf[job.Rate](): rateFields, typeOf[job.RateLimit](): paceFields,
+		reflect.TypeFor[api.RetryPolicy](): retryFields[:], reflect.TypeFor[api.UniquePolicy](): uniqueFields[:], reflect.TypeFor[api.DebouncePolicy](): debounceFields[:],
+		reflect.TypeFor[api.CollectPolicy](): collectFields[:], reflect.TypeFor[Dependencies](): dependsOnFields[:],
+		reflect.TypeFor[job.Concurrency](): concurrencyFields, reflect.TypeFor[job.Rate](): rateFields, reflect.TypeFor[job.RateLimit](): paceFields,
 	} {
 		if got := fieldNames(documented); !slices.Equal(got, read) {
 			t.Errorf("%s has %q, read are %q", documented, got, read)

@@ -74,7 +74,7 @@ func TestErrorReachesClientWithUnreadBody(t *testing.T) {
 func TestDrainTimesOut(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	b.drainTimeout = 50 * time.Millisecond
+	b.server.DrainTimeout = 50 * time.Millisecond
 	srv := httptest.NewServer(b.API)
 	defer srv.Close()
 	for _, size := range []int{1000, maxBatchBody} {

@@ -82,7 +82,7 @@ func TestExplainRescheduledJob(t *testing.T) {
 	} {
 		j.State, j.ReadyAt = job.Scheduled, later
 		var x jobExplainer
-		new(API).explainJobState(t.Context(), &x, j, now)
+		new(jobHandler).explainJobState(t.Context(), &x, j, now)
 		if got := strings.Join(x.Reasons, "; "); !strings.Contains(got, later.String()) {
 			t.Errorf("%s: %q does not mention %s", name, got, later)
 		}

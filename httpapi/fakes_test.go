@@ -129,7 +129,7 @@ func textLog(w *strings.Builder) *slog.Logger {
 func (b *testAPI) waitForOpenStreams(n int) {
 	b.t.Helper()
 	for {
-		if b.longRequests.count() >= n {
+		if b.server.OpenRequests() >= n {
 			return
 		}
 		if err := b.t.Context().Err(); err != nil {
@@ -143,7 +143,7 @@ func (b *testAPI) waitForOpenStreams(n int) {
 func (b *testAPI) waitForClosedStreams() {
 	b.t.Helper()
 	for {
-		if b.longRequests.count() == 0 {
+		if b.server.OpenRequests() == 0 {
 			return
 		}
 		if err := b.t.Context().Err(); err != nil {

@@ -229,6 +229,6 @@ func parseFilter(text string, now job.Time) (fsm.JobFilter, error) {
 	if err != nil {
 		return fsm.JobFilter{}, err
 	}
-	f := q.jobFilter(now)
+	f := parseJobFilter(q, now)
 	return f, q.err()
 }

@@ -46,7 +46,7 @@ func (h *busyHub) Output(_ context.Context, _ string, _ agentconn.OutputOptions,
 func TestJobStreamRetriesBusyNode(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	b.API.hub = &busyHub{localHub: localHub{b.hub}}
+	b.reconfigure(func(c *Config) { c.Hub = &busyHub{localHub: localHub{b.hub}} })
 	id := b.submit()
 	b.propose(&command.Finish{Job: id, Fence: b.dispatch(id), NextState: job.Completed, Outcome: job.OutcomeCompleted, OutputBytes: 9})
 	if got := b.send("GET", "/v1/jobs/1/stream", "", "Accept", mediaBinary); string(got.body) != "all of it" {

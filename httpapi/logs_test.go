@@ -180,7 +180,7 @@ func TestLogsFollow(t *testing.T) {
 			sessions <- envs[0].Session
 		}
 	}})
-	b.API.hub = localHub{b.hub}
+	b.reconfigure(func(c *Config) { c.Hub = localHub{b.hub} })
 	url := b.serve()
 	c := b.connectTestAgent(url)
 	id := b.submit()

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 	"net/http"
+	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
@@ -36,7 +37,7 @@ func (a *API) resolveNamespace(ctx context.Context, r *http.Request, q *query) (
 		return name, nil
 	}
 	// One that was just made at another node is found here too.
-	if err := a.catchUp(ctx); err != nil {
+	if err := a.backend.catchUp(ctx); err != nil {
 		return "", err
 	}
 	if !a.machine.HasNamespace(name) {
@@ -45,13 +46,14 @@ func (a *API) resolveNamespace(ctx context.Context, r *http.Request, q *query) (
 	return name, nil
 }
 
-// namespacedURL is a path with the namespace in which it means what the answer is about.
-func (w *response) namespacedURL(path string) string {
-	if w.namespace == "" {
-		return path
+// addNamespaceParams marks routes as namespaced, and documents the parameters and the 404 response
+// that this implies.
+func addNamespaceParams(routes []route) {
+	for i := range routes {
+		rt := &routes[i]
+		rt.namespaced, rt.params = true, slices.Concat(rt.params, namespaceParams())
+		if !slices.Contains(rt.errorStatuses, http.StatusNotFound) {
+			rt.errorStatuses = append([]int{http.StatusNotFound}, rt.errorStatuses...)
+		}
 	}
-	return path + "?namespace=" + w.namespace
 }
-
-// namespacedKey is that of something in the namespace that the request is about.
-func (w *response) namespacedKey(name string) job.Key { return job.KeyOf(w.namespace, name) }

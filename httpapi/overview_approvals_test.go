@@ -15,9 +15,10 @@ func TestRestoreDropsCachedApprovals(t *testing.T) {
 	b := newTestAPI(t)
 	b.submit()
 	ctx, m := t.Context(), b.API.machine
+	h := &overviewHandler{machine: m}
 	wantApprovals := func(when string, want int) {
 		t.Helper()
-		if found, err := b.pendingApprovals(ctx, job.DefaultNamespace); err != nil || len(found) != want {
+		if found, err := h.pendingApprovals(ctx, job.DefaultNamespace); err != nil || len(found) != want {
 			t.Fatalf("%s: got %v, %v; want %d entries", when, found, err, want)
 		}
 	}
@@ -26,7 +27,7 @@ func TestRestoreDropsCachedApprovals(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantApprovals("without runs", 0)
-	b.approvals.scans[job.DefaultNamespace] = approvalScan{found: []api.AttentionItem{{Kind: "approvals"}}, expires: time.Now().Add(time.Hour)}
+	h.approvals.scans[job.DefaultNamespace] = approvalScan{found: []api.AttentionItem{{Kind: "approvals"}}, expires: time.Now().Add(time.Hour)}
 	wantApprovals("while cached", 1)
 
 	index, term := m.Applied()

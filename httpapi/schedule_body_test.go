@@ -30,13 +30,13 @@ func fieldNames(t reflect.Type) (names []string) {
 // says, and with what answers have.
 func TestScheduleFields(t *testing.T) {
 	t.Parallel()
-	if got := fieldNames(typeOf[api.ScheduleDefinition]()); !slices.Equal(got, scheduleFields()) {
+	if got := fieldNames(reflect.TypeFor[api.ScheduleDefinition]()); !slices.Equal(got, scheduleFields()) {
 		t.Errorf("ScheduleBody has %q, the decoder reads %q", got, scheduleFields())
 	}
-	if got := fieldNames(typeOf[api.CatchUpConfig]()); !slices.Equal(got, catchUpFields()) {
+	if got := fieldNames(reflect.TypeFor[api.CatchUpConfig]()); !slices.Equal(got, catchUpFields()) {
 		t.Errorf("CatchUpBody has %q, the decoder reads %q", got, catchUpFields())
 	}
-	shown := fieldNames(typeOf[api.Schedule]())
+	shown := fieldNames(reflect.TypeFor[api.Schedule]())
 	for _, name := range append(scheduleFields(), readOnlyScheduleFields()...) {
 		if !slices.Contains(shown, name) {
 			t.Errorf("no answer has %s", name)
@@ -47,7 +47,7 @@ func TestScheduleFields(t *testing.T) {
 			t.Errorf("the decoder does not know %s, which answers have", name)
 		}
 	}
-	body, fields := fieldNames(typeOf[api.SchedulePreviewRequest]()), append(scheduleFields(), previewFields()...)
+	body, fields := fieldNames(reflect.TypeFor[api.SchedulePreviewRequest]()), append(scheduleFields(), previewFields()...)
 	if !slices.Equal(body, fields) {
 		t.Errorf("Preview has %q, the decoder reads %q", body, fields)
 	}

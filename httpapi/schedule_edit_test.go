@@ -40,7 +40,7 @@ func TestQueuedTickFollowsScheduleEdit(t *testing.T) {
 			open := b.post("/v1/schedules/s/run", "").wantStatus(201).job().ID
 			b.send(http.MethodPut, "/v1/schedules/s", tt.before).wantStatus(200)
 			row := b.scheduleRow("s")
-			run, err := b.scheduledRun(t.Context(), "", &row.ScheduleSpec)
+			run, err := (&scheduleHandler{definitions: b.cfg.Definitions}).scheduledRun(t.Context(), "", &row.ScheduleSpec)
 			if err != nil {
 				t.Fatal(err)
 			}

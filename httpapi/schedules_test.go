@@ -173,7 +173,7 @@ func (n *racingNode) Propose(ctx context.Context, items ...command.Item) ([]comm
 func TestSetScheduleWithConcurrentChanges(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	race := func(f func(try int) command.Command) { b.API.node = &racingNode{testNode: b.node, race: f} }
+	race := func(f func(try int) command.Command) { b.setNode(&racingNode{testNode: b.node, race: f}) }
 	set := func(change func(*job.ScheduleSpec)) command.Command {
 		c := &command.SetSchedule{Name: "s", Spec: b.storedSchedule("s").ScheduleSpec, Rev: b.storedSchedule("s").Rev}
 		change(&c.Spec)
@@ -203,7 +203,7 @@ func TestSetScheduleWithConcurrentChanges(t *testing.T) {
 			t.Errorf("overlap %s, description %q", s.Overlap, s.Description)
 		}
 		before := b.storedSchedule("s").Rev
-		b.API.node = b.node
+		b.setNode(b.node)
 		b.patch("/v1/schedules/s", `{"overlap":"skip"}`, "Orrery-Request-Id", "r2").wantStatus(200)
 		if b.storedSchedule("s").Rev != before {
 			t.Error("a request that was repeated has happened twice")
@@ -219,7 +219,7 @@ func TestSetScheduleWithConcurrentChanges(t *testing.T) {
 		b.patch("/v1/schedules/s", `{"overlap":"allow"}`).problem(404, "schedule_not_found")
 	})
 	t.Run("a revision is meant", func(t *testing.T) {
-		b.API.node = b.node
+		b.setNode(b.node)
 		tag := b.put("/v1/schedules/s", nightlySchedule).wantStatus(201).header.Get("ETag")
 		race(func(int) command.Command {
 			return set(func(s *job.ScheduleSpec) { s.Description += "x" })

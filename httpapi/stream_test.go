@@ -226,11 +226,10 @@ func TestSubscriptionStreamSendsKeepAlives(t *testing.T) {
 		feed := make(chan []job.Event)
 		w := httptest.NewRecorder()
 		s := newStream(&response{ResponseWriter: w}, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", http.NoBody), mediaSSE)
-		a := &API{log: discard()}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error)
 		go func() {
-			done <- a.streamSubscription(ctx, s, chanFeed(feed), func(*job.Event) (bool, error) { return true, nil })
+			done <- streamSubscription(ctx, s, chanFeed(feed), func(*job.Event) (bool, error) { return true, nil })
 		}()
 		time.Sleep(keepAliveInterval + time.Second) // of the bubble
 		feed <- []job.Event{{ID: job.EventID{Index: 7, N: 1}}}
@@ -315,9 +314,7 @@ func TestStreamsEndWithClient(t *testing.T) {
 		l.resp.Body.Close()
 		b.waitForClosedStreams()
 	}
-	b.watchers.mu.Lock()
-	defer b.watchers.mu.Unlock()
-	if n := len(b.watchers.byID); n != 0 {
+	if n := b.backend.WatchedIDs(); n != 0 {
 		t.Errorf("%d jobs are still watched", n)
 	}
 }

@@ -1,0 +1,139 @@
+package httpapi
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/schema"
+)
+
+// proposeTimeout bounds how long a request waits until its commands are recorded.
+const proposeTimeout = 30 * time.Second
+
+// proposeCommand is ProposeOne for a request that consists of one command. It attaches the request
+// ID, so the body must have been read.
+func (b *Backend) proposeCommand(w *response, r *http.Request, c command.Command) (command.Result, error) {
+	item, err := w.commandItem(r, c)
+	if err != nil {
+		return command.Result{}, err
+	}
+	return b.proposeOne(r.Context(), w, item)
+}
+
+// proposeOne records one command, waits until this node has applied it, and says
+// so in the answer's header.
+func (b *Backend) proposeOne(ctx context.Context, w *response, item command.Item) (command.Result, error) {
+	results, err := b.propose(ctx, w, item)
+	if err != nil {
+		return command.Result{}, err
+	}
+	res := results[0]
+	if res.Replayed {
+		w.markRepeated()
+	}
+	if err := res.Error(); err != nil {
+		return res, err
+	}
+	if err := b.machine.WaitApplied(ctx, res.Index); err != nil {
+		return res, err
+	}
+	w.setIndex(res.Index)
+	return res, nil
+}
+
+// propose records commands on behalf of a request and its sender.
+func (b *Backend) propose(ctx context.Context, w *response, items ...command.Item) ([]command.Result, error) {
+	for i := range items {
+		items[i].Actor, items[i].Namespace = w.principal.Name, w.namespace
+		if err := b.checkSupported(ctx, items[i].Command); err != nil {
+			return nil, err
+		}
+	}
+	if err := b.checkRelatedJobs(items...); err != nil {
+		return nil, err
+	}
+	if size := b.startedRunBytes(items); size > unmeteredBodyBytes && !w.reserveBody(size) {
+		return nil, errNoMemory
+	}
+	limit, cancel := context.WithTimeout(ctx, proposeTimeout)
+	defer cancel()
+	results, err := b.node.Propose(limit, items...)
+	if err != nil {
+		if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
+			return nil, job.ErrOutcomeUnknown
+		}
+		return nil, err
+	}
+	return results, nil
+}
+
+// checkSupported rejects a command that some nodes do not support yet, because an older leader would ignore
+// its unknown fields.
+func (b *Backend) checkSupported(ctx context.Context, c command.Command) error {
+	supported := func() bool {
+		version := b.machine.SchemaVersion()
+		return version >= schema.Newest || command.Since(c) <= version
+	}
+	if supported() {
+		return nil
+	}
+	// A new version takes effect with the next flush, which may follow the node's readiness.
+	if err := b.machine.Flush(ctx); err != nil || supported() {
+		return err
+	}
+	return command.ErrTooNew(c.Kind())
+}
+
+// checkRelatedJobs applies the related_jobs limit to all submissions of a request together.
+func (b *Backend) checkRelatedJobs(items ...command.Item) error {
+	size := b.machine.RelatedBytes(items...)
+	if size <= fsm.MaxRelatedBytes {
+		return nil
+	}
+	return job.Errorf(job.TooLarge, "too_large", "the jobs that this request depends on, replaces or is collected into total %d bytes; the limit is %d", size, fsm.MaxRelatedBytes).
+		WithHint("nothing was created, and only completed dependencies do not count; submit fewer jobs per request, or put the large jobs in a batch and use its callback instead of depends_on")
+}
+
+// startedRunBytes returns the size of the runs and scheduled jobs that items start. A request with an
+// empty body can start megabytes of them, so they are charged to the memory for request bodies.
+func (b *Backend) startedRunBytes(items []command.Item) (size int64) {
+	for i := range items {
+		switch c := items[i].Command.(type) {
+		case *command.StartRun, *command.RunSchedule:
+			size += int64(c.Msgsize() + b.machine.ExpandedBytes(&items[i]))
+		}
+	}
+	return size
+}
+
+// alreadyRecorded reports whether a part of a request was recorded before, by its id or by the
+// idempotency key of its job: then it is proposed although it comes too late by now, and
+// gets the answer of then.
+func (b *Backend) alreadyRecorded(w *response, r *http.Request, part uint32, key string) bool {
+	q, err := w.dedupRequest(r)
+	if err != nil || q == nil && key == "" {
+		return false
+	}
+	if !w.caughtUp {
+		if b.catchUp(r.Context()) != nil {
+			return false
+		}
+		w.caughtUp = true
+	}
+	if q != nil {
+		// The error may be that the id belongs to another request: that is said then.
+		if _, found, err := b.machine.RecordedResult(q, part); found || err != nil {
+			return true
+		}
+	}
+	if key == "" {
+		return false
+	}
+	found, err := b.machine.HasIdempotencyKey(r.Context(), w.namespacedKey(key))
+	return found && err == nil
+}

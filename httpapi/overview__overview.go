@@ -1,0 +1,162 @@
+package httpapi
+
+import (
+	"cmp"
+	"net/http"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/scheduler/runs"
+)
+
+// overviewHandler serves /v1/overview.
+type overviewHandler struct {
+	backend     *Backend
+	machine     *fsm.Machine
+	definitions *runs.Definitions
+	// certificateExpiry returns when the node's TLS certificate expires. It is nil without TLS.
+	certificateExpiry func() time.Time
+
+	approvals approvalCache
+}
+
+// maxAttentionItems bounds the list.
+const maxAttentionItems = 100
+
+// certificateWarningPeriod is how long before its expiry a certificate needs attention.
+const certificateWarningPeriod = 14 * 24 * time.Hour
+
+func (h *overviewHandler) overviewRoute() route {
+	return route{
+		method: http.MethodGet, path: "/v1/overview", operationID: "getOverview", tag: "stats", permission: access.View,
+		summary:   "See the last hour, and what needs a person",
+		doc:       "It costs the same however many jobs there are.",
+		params:    consistencyParams(),
+		responses: []responseSpec{{status: http.StatusOK, doc: "How things stand.", body: reflect.TypeFor[api.Overview]()}},
+		curl:      `$ORRERY/v1/overview`,
+		handle:    h.getOverview,
+	}
+}
+
+func (h *overviewHandler) getOverview(w *response, r *http.Request, q *query) error {
+	if err := h.backend.prepareRead(w, r, q); err != nil {
+		return err
+	}
+	o := api.Overview{Attention: []api.AttentionItem{}}
+	for _, m := range h.machine.LastHour(w.namespace, job.TimeOf(time.Now())) {
+		one := api.MinuteStats{At: m.Start, Submitted: m.Submitted, Completed: m.Completed, Failed: m.Failed, Started: m.Started, LongestWait: m.MaxWait}
+		if m.Started > 0 {
+			one.Waited = m.TotalWait / job.Duration(m.Started)
+		}
+		o.Minutes = append(o.Minutes, one)
+	}
+	agents := h.backend.agentsInNamespace(w.namespace)
+	o.Agents = agentTotals(agents)
+	if o.Agents.Away > 0 {
+		o.Attention = append(o.Attention, api.AttentionItem{Kind: "agents_away", Count: int64(o.Agents.Away)})
+	}
+	o.Attention = append(o.Attention, h.blockedWork(w.namespace, agents)...)
+	approvals, err := h.pendingApprovals(r.Context(), w.namespace)
+	if err != nil {
+		return err
+	}
+	o.Attention = append(o.Attention, approvals...)
+	if h.certificateExpiry != nil && time.Until(h.certificateExpiry()) < certificateWarningPeriod {
+		o.Attention = append(o.Attention, api.AttentionItem{Kind: "certificate", Count: 1, Until: job.TimeOf(h.certificateExpiry())})
+	}
+	slices.SortFunc(o.Attention, func(x, y api.AttentionItem) int {
+		return cmp.Or(cmp.Compare(x.Kind, y.Kind), cmp.Compare(y.Count, x.Count), cmp.Compare(x.Queue+x.Type+x.Workflow, y.Queue+y.Type+y.Workflow))
+	})
+	o.Attention = o.Attention[:min(len(o.Attention), maxAttentionItems)]
+	return w.writeJSON(http.StatusOK, &o)
+}
+
+func agentTotals(agents []*job.Agent) (t api.AgentTotals) {
+	for _, x := range agents {
+		switch x.Status {
+		case job.AgentReady:
+			if x.Cordoned != nil {
+				t.Cordoned++
+				continue
+			}
+			t.Ready++
+			t.Slots += x.Slots
+		case job.AgentDraining:
+			t.Draining++
+		case job.AgentDisconnected, job.AgentLost:
+			t.Away++
+		case job.AgentLeft:
+		}
+	}
+	return t
+}
+
+// blockedWork lists what keeps the jobs of a namespace from being done.
+func (h *overviewHandler) blockedWork(namespace string, agents []*job.Agent) []api.AttentionItem {
+	var dead int64
+	var list []api.AttentionItem
+	paused := map[string]bool{}
+	for _, info := range h.machine.Queues() {
+		if info.Namespace != namespace {
+			continue
+		}
+		dead += info.Counts[job.Failed] + info.Counts[job.TimedOut]
+		if paused[info.Name] = info.Paused; info.Paused && info.Waiting() > 0 {
+			list = append(list, api.AttentionItem{Kind: "queue_paused", Queue: info.Name, Count: info.Waiting(), Since: info.PausedAt})
+		}
+	}
+	if dead > 0 {
+		list = append(list, api.AttentionItem{Kind: "dead_letters", Count: dead})
+	}
+	waiting := map[queueAndType]int64{}
+	for _, x := range h.machine.TypeCounts(namespace) {
+		if n := x.Counts[job.Pending]; n > 0 && !paused[x.Queue] {
+			waiting[queueAndType{x.Queue, x.Type}] = n
+		}
+	}
+	for _, t := range h.machine.Types() {
+		if !t.Paused || t.Namespace != namespace {
+			continue
+		}
+		var n int64
+		for w := range waiting {
+			if w.typ == t.Name {
+				n += waiting[w]
+				delete(waiting, w)
+			}
+		}
+		if n > 0 {
+			list = append(list, api.AttentionItem{Kind: "type_paused", Type: t.Name, Count: n, Since: t.PausedAt})
+		}
+	}
+	for w, n := range withoutAgent(waiting, agents) {
+		list = append(list, api.AttentionItem{Kind: "no_agent", Type: w.typ, Queue: w.queue, Count: n})
+	}
+	return list
+}
+
+// queueAndType is what agents offer: to take jobs of a type from a queue.
+type queueAndType struct{ queue, typ string }
+
+// withoutAgent leaves of what waits what no connected agent takes.
+func withoutAgent(waiting map[queueAndType]int64, agents []*job.Agent) map[queueAndType]int64 {
+	for _, x := range agents {
+		if len(waiting) == 0 {
+			break
+		}
+		if x.Status != job.AgentReady && x.Status != job.AgentDraining {
+			continue
+		}
+		for _, queue := range x.Queues {
+			for i := range x.Capabilities {
+				delete(waiting, queueAndType{queue, x.Capabilities[i].Type})
+			}
+		}
+	}
+	return waiting
+}

@@ -1,0 +1,176 @@
+package httpapi
+
+import (
+	"fmt"
+	"log/slog"
+	"net/http"
+	"runtime/debug"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/internal/connlimit"
+	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/spelling"
+	"github.com/orrery-io/orrery/internal/textutil"
+)
+
+// ServeHTTP implements http.Handler.
+func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
+	began := time.Now()
+	w := a.server.NewResponse(rw)
+	defer w.releaseAll()
+	a.metrics.inFlight.Inc()
+	defer a.metrics.inFlight.Dec()
+	defer func() {
+		if v := recover(); v != nil {
+			a.handlePanic(w, r, v)
+		}
+		took := time.Since(began)
+		a.metrics.observe(r.Pattern, w, took)
+		if ctx := r.Context(); a.log.Enabled(ctx, slog.LevelDebug) {
+			a.log.DebugContext(ctx, "request answered", methodAttr(r.Method), urlPathAttr(r.URL.Path), statusAttr(w.status), obs.Took(took), tokenAttr(w.principal))
+		}
+	}()
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	if !a.auth.authenticated(r) {
+		a.serveAnonymous(w, r, a.mux)
+		return
+	}
+	if !connlimit.Authenticated(r) {
+		a.serveOverLimit(w, r)
+		return
+	}
+	if r.ProtoMajor > 1 {
+		a.serveHTTP2(w, r)
+		return
+	}
+	a.mux.ServeHTTP(w, r)
+}
+
+// handlePanic answers after a panic. http.ErrAbortHandler goes on to the server,
+// which knows it.
+func (a *API) handlePanic(w *response, r *http.Request, v any) {
+	if v == http.ErrAbortHandler { //nolint:errorlint // it is a value that was panicked with, never wrapped
+		panic(v)
+	}
+	w.writeError(r, fmt.Errorf("panic: %v\n%s", v, debug.Stack()))
+	if w.streaming || w.status != http.StatusInternalServerError {
+		// Part of an answer is out; cutting the connection says that it is not all.
+		panic(http.ErrAbortHandler)
+	}
+}
+
+// serveHTTP2 serves an authenticated HTTP/2 request within Room.Multiplexed.
+func (a *API) serveHTTP2(w *response, r *http.Request) {
+	size := connlimit.RequestSize(r)
+	if !a.server.Memory.HTTP2Requests.Acquire(size) {
+		// The response has no body, because the client could stall one with flow control.
+		w.Header().Set("Retry-After", "1")
+		w.WriteHeader(http.StatusTooManyRequests)
+		return
+	}
+	defer a.server.Memory.HTTP2Requests.Release(size)
+	a.mux.ServeHTTP(w, r)
+	// Keep the request charged until the client has accepted the response.
+	rc := http.NewResponseController(w.ResponseWriter)
+	defer limitHTTP2WriteTime(rc)()
+	_ = rc.Flush()
+}
+
+// registerRoutes puts the routes on the mux.
+func (a *API) registerRoutes(routes []route) {
+	for i := range routes {
+		rt := &routes[i]
+		names := rt.queryNames()
+		reserves := rt.reservesMemory()
+		a.mux.HandleFunc(rt.pattern(), func(rw http.ResponseWriter, r *http.Request) {
+			w := responseOf(rw)
+			if err := a.auth.authorize(w, r, rt.permission); err != nil {
+				w.writeError(r, err)
+				return
+			}
+			if err := a.health.checkAvailable(rt); err != nil {
+				w.writeError(r, err)
+				return
+			}
+			if rt.method == http.MethodGet {
+				w.ifNoneMatch = r.Header["If-None-Match"]
+			}
+			q, err := parseQuery(r.URL.RawQuery, names)
+			if err == nil && rt.namespaced {
+				w.namespace, err = a.resolveNamespace(r.Context(), r, q)
+				q.namespace = w.namespace
+			}
+			if err == nil && reserves {
+				err = w.waitForResponseMemory(r.Context(), listMemory)
+			}
+			if err == nil {
+				err = rt.handle(w, r, q)
+			}
+			if err != nil {
+				w.writeError(r, err)
+			}
+		})
+	}
+}
+
+// unmatchedRouteError answers what no route takes: 405 when another method would do, else
+// 404.
+func (a *API) unmatchedRouteError(w *response, r *http.Request) error {
+	// What is refused must not tell a stranger which routes there are.
+	if err := a.auth.authorize(w, r, access.View); err != nil {
+		return err
+	}
+	var allow []string
+	for _, m := range []string{http.MethodGet, http.MethodHead, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete} {
+		c := *r
+		c.Method = m
+		if _, pattern := a.mux.Handler(&c); pattern != "" && pattern != "/" {
+			allow = append(allow, m)
+		}
+	}
+	if len(allow) > 0 {
+		return errMethodNotAllowed(r.Method, r.URL.Path, strings.Join(allow, ", "))
+	}
+	return errNoRoute(textutil.Excerpt(r.Method), r.URL.Path, a.nearestRoute(r.URL.Path))
+}
+
+func (a *API) nearestRoute(path string) string {
+	path = "/" + strings.Trim(path, "/")
+	var known, alike []string // alike have as many parts
+	for i := range a.routes {
+		like := fillPathParams(a.routes[i].path, path)
+		known = append(known, like)
+		if strings.Count(like, "/") == strings.Count(path, "/") {
+			alike = append(alike, like)
+		}
+	}
+	for _, some := range [][]string{alike, known} {
+		if near := spelling.Nearest(path, some); near != "" {
+			return near
+		}
+	}
+	// The prefix of the version is what people forget.
+	if near := spelling.Nearest("/v1"+path, known); near != "" {
+		return near
+	}
+	return ""
+}
+
+// responseOf returns the writer that ServeHTTP passed to the mux.
+func responseOf(rw http.ResponseWriter) *response {
+	w, _ := rw.(*response)
+	return w
+}
+
+// tokenAttr is the name of the token that a request came with; the token itself is
+// nowhere in the log.
+func tokenAttr(who access.Principal) slog.Attr {
+	if who.Kind != access.Token {
+		return slog.Attr{}
+	}
+	return obs.Token(who.Name)
+}
+
+func statusAttr(s int) slog.Attr { return slog.Int("status", s) }

@@ -1,0 +1,60 @@
+package httpapi
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/scheduler/runs"
+)
+
+// admitSchedule validates the target of a schedule: its job template, or its workflow and input.
+// It returns the run that a tick would start now, or nil if the schedule creates jobs.
+func (h *scheduleHandler) admitSchedule(ctx context.Context, w *response, s *job.ScheduleSpec) (*job.RunSpec, error) {
+	if s.Workflow == "" {
+		return nil, h.submissions.admitTemplate(w, &s.Template, fieldPath{parent: "/template"})
+	}
+	return h.scheduledRun(ctx, w.namespace, s)
+}
+
+// runScheduleCommand admits the job or run that a stored schedule would start now, and returns the
+// command that starts it.
+func (h *scheduleHandler) runScheduleCommand(ctx context.Context, w *response, row *job.Schedule, reason string) (*command.RunSchedule, error) {
+	spec := row.ScheduleSpec
+	run, err := h.admitSchedule(ctx, w, &spec)
+	if err != nil {
+		return nil, err
+	}
+	return &command.RunSchedule{Schedule: row.Name, Rev: row.Rev, Reason: reason, Run: run, Keys: command.ChangedKeys(&row.Template, &spec.Template)}, nil
+}
+
+// scheduledRun is what a tick of a schedule begins now; nil for one that makes jobs.
+func (h *scheduleHandler) scheduledRun(ctx context.Context, namespace string, s *job.ScheduleSpec) (*job.RunSpec, error) {
+	if s.Workflow == "" {
+		return nil, nil //nolint:nilnil // it makes a job
+	}
+	spec, err := h.definitions.NewRunSpec(ctx, namespace, s.Workflow, 0, s.Input)
+	if wrong, ok := errors.AsType[*runs.InputError](err); ok {
+		return nil, errInvalidFields("invalid_input", prefixPointers(fieldPath{"", "input"}, wrong.Fields))
+	}
+	if job.KindOf(err) == job.NotFound {
+		return nil, errInvalidFields("invalid_value", []job.FieldError{{Pointer: "/workflow", Detail: "is " + s.Workflow + ", and there is no such workflow"}})
+	}
+	return spec, err
+}
+
+// writeStartedRun answers with a run that was begun by hand.
+func (h *scheduleHandler) writeStartedRun(w *response, r *http.Request, id job.ID, wait time.Duration) error {
+	run, err := h.machine.WorkflowRun(r.Context(), id)
+	if err == nil && wait > 0 {
+		run, err = h.runs.awaitRun(r.Context(), w, id, wait)
+	}
+	if err != nil {
+		return err
+	}
+	w.Header().Set("Location", w.namespacedURL("/v1/runs/"+id.String()))
+	return h.runs.writeRun(w, r, http.StatusCreated, run, false)
+}
