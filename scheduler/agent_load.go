@@ -28,7 +28,7 @@ func (s *Scheduler) AgentLoad(key job.Key) (AgentLoad, bool) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	a := t.agents[key]
+	a := t.agents.byKey[key]
 	if a == nil {
 		return AgentLoad{}, false
 	}
@@ -44,30 +44,19 @@ func (s *Scheduler) AgentLoads() (map[job.Key]AgentLoad, bool) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	all := make(map[job.Key]AgentLoad, len(t.agents))
-	for key, a := range t.agents {
+	all := make(map[job.Key]AgentLoad, len(t.agents.byKey))
+	for key, a := range t.agents.byKey {
 		all[key] = t.agentLoad(a)
 	}
 	return all, true
 }
 
-// credit is how much more an agent would be given now.
-func (t *term) credit(a *agent) int {
-	switch {
-	case a.class == nil || !t.breakerAllows(a):
-		return 0
-	case a.breaker.window > 0:
-		return min(a.running+a.breaker.window, a.maxInflight(t.s.cfg.MaxPrefetch)) - a.inflight()
-	}
-	return max(0, a.maxInflight(t.s.cfg.MaxPrefetch)-a.inflight())
-}
-
 func (t *term) agentLoad(a *agent) AgentLoad {
 	l := AgentLoad{
 		Connected: a.connected, Session: a.session, Node: a.node, Since: job.TimeOf(a.connectedAt),
-		Held: len(a.attempts) - a.finishing, LastHeartbeat: job.TimeOf(a.renewedAtWall), Gauges: maps.Clone(a.gauges),
+		Held: len(a.attempts) - a.finishing, LastHeartbeat: job.TimeOf(a.lease.renewedAtWall), Gauges: maps.Clone(a.gauges),
 	}
-	l.Credit, l.HeldBack = t.credit(a), t.heldBackStatus(a)
+	l.Credit, l.HeldBack = t.credits.available(a), t.credits.heldBackStatus(a)
 	for _, att := range a.attempts {
 		if att.phase == phaseQueued {
 			l.Waiting++

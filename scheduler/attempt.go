@@ -126,91 +126,31 @@ func (att *attempt) hasStarted() bool {
 	return att.phase == phaseRunning || att.startedAt != 0 || att.progressRecordedAt != 0 || att.pendingProgress != nil || att.logSeq > 0
 }
 
-// addAttempt notes that an agent has a job, as the row says.
-func (t *term) addAttempt(a *agent, row *job.Job) *attempt {
-	att := &attempt{
-		id: row.ID, fence: row.Fence, jobType: row.Type, agent: a, agentIndex: len(a.attempts),
-		retryPolicy: retryPolicy{
-			maxAttempts: row.MaxAttempts, failures: row.Failures, lost: row.Lost, snoozed: row.Snoozed, retry: row.Retry,
-			timeout: row.Timeout.Duration(), lease: row.Lease.Duration(),
-		},
-		phase: phaseSent, stopState: stopState{cancelled: row.CancelRequested, cancelReason: row.CancelReason},
-	}
-	if row.State == job.Running {
-		att.phase = phaseRunning
-	}
-	att.timer.Owner = att
-	a.attempts = append(a.attempts, att)
-	t.attempts[att.id] = att
-	t.acquireConstraints(att, a, row)
-	return att
-}
-
-// removeAttempt lets go of an attempt that the log has ended. It may be called twice.
+// removeAttempt removes an attempt whose end is committed. It may be called twice.
 func (t *term) removeAttempt(att *attempt) {
-	if !att.transition(onFinishCommitted) {
+	if !t.attempts.remove(att) {
 		return
 	}
-	t.timers.Stop(&att.timer)
-	t.releaseDispatch(att)
-	if t.attempts[att.id] == att {
-		delete(t.attempts, att.id)
-	}
-	a := att.agent
-	last := len(a.attempts) - 1
-	a.attempts[att.agentIndex] = a.attempts[last]
-	a.attempts[att.agentIndex].agentIndex = att.agentIndex
-	a.attempts[last] = nil
-	a.attempts = a.attempts[:last]
-	if att.startedAt != 0 {
-		a.running--
-	}
-	if att.slotFreed {
-		a.finishing--
-	} else {
-		t.updateCredit(a)
-	}
-	switch {
+	switch a := att.agent; {
 	case len(a.attempts) > 0:
 	case a.leaseExpired:
 		t.removeAgentIfGone(a)
 	case a.row.Order != nil:
-		t.idleWithOrder = append(t.idleWithOrder, a)
+		t.agents.idleWithOrder = append(t.agents.idleWithOrder, a)
 	}
-	if att.constraints != nil {
-		t.limiters.release(att.constraints, att.slotFreed, att.zone) // last: whoever waits for it finds the agent free
-	}
+	t.attempts.releaseConstraints(att) // last, so that waiting jobs find the agent free
 }
 
-// acquireConstraints counts the attempt against what its job shares with others.
-func (t *term) acquireConstraints(att *attempt, a *agent, row *job.Job) {
-	d := groupKeyOf(row)
-	if d.claims == "" && len(t.limiters.virtualTime) == 0 {
-		return
+// completedSteps are the steps that the next attempt need not do.
+func completedSteps(row *job.Job) []wire.CompletedStep {
+	if row.Steps == nil {
+		return nil
 	}
-	if g := t.groups[d]; g != nil && g.constraints != nil {
-		att.constraints = g.constraints
-		att.constraints.refs++
-	} else {
-		att.constraints = t.limiters.retain(d)
+	done := make([]wire.CompletedStep, len(row.Steps.Done))
+	for i, s := range row.Steps.Done {
+		done[i] = wire.CompletedStep{Name: s.Name, Result: s.Result}
 	}
-	if att.constraints != nil {
-		att.zone = t.limiters.acquire(att.constraints, a)
-	}
-}
-
-// freeSlot counts the attempt's slot as free from now on: the agent has sent the
-// result, or the attempt is taken from it.
-func (t *term) freeSlot(att *attempt) {
-	if att.slotFreed || att.phase == phaseFinished {
-		return
-	}
-	att.slotFreed = true
-	att.agent.finishing++
-	if att.constraints != nil {
-		att.constraints.addInflight(-1)
-	}
-	t.updateCredit(att.agent)
+	return done
 }
 
 // sendDispatch sends the attempt to its agent, which is connected and welcomed.
@@ -219,12 +159,12 @@ func (t *term) sendDispatch(att *attempt, row *job.Job, now time.Duration, fx *e
 	att.transition(onSend)
 	decided := cmp.Or(att.sentAt, max(now, 1)) // also of one that is sent again
 	att.unsentJob, att.session, att.sentAt, att.inflightAtSend = nil, a.session, max(now, 1), a.inflight()
-	att.seq, att.omittedUntil = t.seqForMessage(a, now), 0
+	att.seq, att.omittedUntil = t.sequence.nextForMessage(a, now), 0
 	if att.unackedKiB == 0 {
-		t.chargeDispatch(att, row)
+		t.credits.chargeDispatch(att, row)
 	}
 	att.ackBy = now + t.settings.AckTimeout.Duration()
-	t.armAttemptTimer(att)
+	t.attempts.armTimer(att)
 	fx.send(a, wire.Message{Dispatch: &wire.Dispatch{
 		Job: row.ID, Fence: row.Fence, Type: row.Type, Queue: row.Queue,
 		Attempt: row.Attempt(), MaxAttempts: row.MaxAttempts, Priority: row.Priority,
@@ -247,10 +187,10 @@ const maxRateLimitedStartDelay = 2 * time.Second
 // for it again: where everything takes long it would never run.
 func startWithin(att *attempt, row *job.Job, decided time.Duration) int64 {
 	n := len(row.Attempts)
-	if att.agent.lastBeatAck == 0 || att.constraints == nil || len(att.constraints.rates) == 0 || n > 1 && row.Attempts[n-2].Outcome == job.OutcomeRevoked {
+	if att.agent.lease.lastBeatAck == 0 || att.constraints == nil || len(att.constraints.rates) == 0 || n > 1 && row.Attempts[n-2].Outcome == job.OutcomeRevoked {
 		return 0
 	}
-	return max(1, (decided - att.agent.lastBeatAck + maxRateLimitedStartDelay).Milliseconds())
+	return max(1, (decided - att.agent.lease.lastBeatAck + maxRateLimitedStartDelay).Milliseconds())
 }
 
 // resendDispatch sends a dispatch that was lost between this node and the agent's. The agent
@@ -267,20 +207,10 @@ func (t *term) resendDispatch(att *attempt, fx *effects) {
 			a := att.agent
 			if att.phase == phaseLostInTransit && att.overdueReason == "" && a.welcomed && a.session == session && row.Fence == att.fence && row.State.Active() {
 				att.resent = true
-				t.sendDispatch(att, row, t.now(), fx)
+				t.sendDispatch(att, row, t.clock.now(), fx)
 			}
 		})
 	})
-}
-
-// acknowledge notes that the agent has the attempt.
-func (t *term) acknowledge(att *attempt) {
-	if !att.transition(onAck) {
-		return
-	}
-	att.ackBy = 0
-	t.releaseDispatch(att)
-	t.armAttemptTimer(att)
 }
 
 // markStarted records when the handler started, and arms the leader's timeout for the attempt.
@@ -289,39 +219,21 @@ func (t *term) markStarted(att *attempt, since, now time.Duration) {
 	if att.startedAt == 0 {
 		att.startedAt = max(since, 1)
 		att.agent.running++
-		t.noteDeliverySuccess(att.agent)
+		t.credits.noteSuccess(att.agent)
 		if now-att.startedAt >= shortJobDuration {
 			att.agent.noteLongJob()
-			t.durations.set(att.jobType, max(t.durations[att.jobType], shortJobDuration))
-			t.updateCredit(att.agent)
+			t.credits.durations.set(att.jobType, max(t.credits.durations[att.jobType], shortJobDuration))
+			t.credits.update(att.agent)
 		}
 		if att.timeout > 0 {
 			att.timeoutAt = max(att.startedAt+att.timeout, now) + t.settings.CancelGrace.Duration()
-			t.armAttemptTimer(att)
+			t.attempts.armTimer(att)
 		}
 	}
 }
 
-// armAttemptTimer sets the timer to the attempt's earliest deadline.
-func (t *term) armAttemptTimer(att *attempt) {
-	earliest := att.progressAt
-	if att.agent.connected {
-		// Without a connection nothing may be concluded but from the lease.
-		for _, at := range [...]time.Duration{att.ackBy, att.timeoutAt, att.stopBy} {
-			if at != 0 && (earliest == 0 || at < earliest) {
-				earliest = at
-			}
-		}
-	}
-	if earliest == 0 || att.phase.finishing() {
-		t.timers.Stop(&att.timer)
-		return
-	}
-	t.timers.Set(&att.timer, earliest)
-}
-
-// expire implements expirer.
-func (att *attempt) expire(t *term, now time.Duration, fx *effects) {
+// handleAttemptDeadline handles the deadlines of an attempt that have passed.
+func (t *term) handleAttemptDeadline(att *attempt, now time.Duration, fx *effects) {
 	if att.phase.finishing() {
 		return
 	}
@@ -347,7 +259,7 @@ func (att *attempt) expire(t *term, now time.Duration, fx *effects) {
 			att.ackBy = 0 // the agent's next heartbeat tells, or its lease ends
 		}
 	}
-	t.armAttemptTimer(att)
+	t.attempts.armTimer(att)
 }
 
 // sendDrop tells the agent that it no longer owns the attempt.
@@ -367,10 +279,10 @@ func (t *term) proposeFinish(att *attempt, fin *command.Finish, fx *effects, ans
 	}
 	took := time.Duration(-1)
 	if att.sentAt > 0 {
-		took = t.now() - att.sentAt
+		took = t.clock.now() - att.sentAt
 	}
-	t.armAttemptTimer(att)
-	t.freeSlot(att)
+	t.attempts.armTimer(att)
+	t.attempts.freeSlot(att)
 	size := finishBytes(fin)
 	t.resultBytes.Add(size)
 	fx.propose(fin, func(r command.Result, err error, fx *effects) {
@@ -388,7 +300,7 @@ func (t *term) proposeFinish(att *attempt, fin *command.Finish, fx *effects, ans
 		case r.Err == nil:
 			t.s.metrics.observeOutcome(att.jobType, fin, took)
 			if fin.Outcome != job.OutcomeRevoked && fin.Outcome != job.OutcomeLost {
-				t.clearAvoidance(att.id)
+				t.backoffs.remove(att.id)
 			}
 			t.removeAttempt(att)
 		default:

@@ -28,12 +28,12 @@ func (t *term) auditAgent(a *agent) {
 		}
 	}
 	// The feed has told of everything that was decided, or nothing is being decided.
-	told := a.proposing == 0 && a.lastDispatchIndex <= t.feedIndex
+	told := a.proposing == 0 && a.lastDispatchIndex <= t.feed.index
 	switch {
 	case told && a.reserved != 0:
 		t.reportRepair(a, "reserved", a.reserved, 0)
 		for a.reserved > 0 {
-			t.unreserve(a)
+			t.credits.unreserve(a)
 		}
 	case a.finishing != freed:
 		t.reportRepair(a, "freed", a.finishing, freed)
@@ -44,7 +44,7 @@ func (t *term) auditAgent(a *agent) {
 	default:
 		return
 	}
-	t.updateCredit(a)
+	t.credits.update(a)
 }
 
 // reportRepair tells of a difference in one of the counters, or in whether the agent
@@ -92,7 +92,7 @@ func (t *term) auditAttempts(ctx context.Context, before map[auditMismatch]bool)
 	}
 	found := make(map[auditMismatch]bool)
 	t.withLock(ctx, func(fx *effects) {
-		for _, att := range t.attempts {
+		for _, att := range t.attempts.byID {
 			row := rows[att.id]
 			if row != nil && row.Fence == att.fence && row.Agent == att.agent.id {
 				continue
@@ -107,7 +107,7 @@ func (t *term) auditAttempts(ctx context.Context, before map[auditMismatch]bool)
 			t.removeAttempt(att)
 		}
 		for id, row := range rows {
-			if att := t.attempts[id]; att != nil && att.fence == row.Fence {
+			if att := t.attempts.byID[id]; att != nil && att.fence == row.Fence {
 				continue
 			}
 			d := auditMismatch{job: id, fence: row.Fence, recorded: true}
@@ -117,11 +117,11 @@ func (t *term) auditAttempts(ctx context.Context, before map[auditMismatch]bool)
 			}
 			a := t.getOrAddAgent(row.AgentKey())
 			t.reportRepair(a, "held", 0, 1)
-			att := t.addAttempt(a, row)
-			att.session, att.seq = a.session, t.nextSeq(a)
-			t.startAckTimeout(att, t.now())
-			t.armAttemptTimer(att)
-			t.updateCredit(a)
+			att := t.attempts.add(a, row)
+			att.session, att.seq = a.session, t.sequence.next(a)
+			t.startAckTimeout(att, t.clock.now())
+			t.attempts.armTimer(att)
+			t.credits.update(a)
 		}
 	})
 	return found, nil

@@ -45,8 +45,8 @@ func TestAudit(t *testing.T) {
 			runTest(t, Config{Registerer: reg}, func(b *harness) {
 				x := b.agent("x", 1)
 				b.corruptAgent(func(tm *term) {
-					tt.wrong(tm.agents["x"])
-					tm.updateCredit(tm.agents["x"])
+					tt.wrong(tm.agents.byKey["x"])
+					tm.credits.update(tm.agents.byKey["x"])
 				})
 				id := b.submit(job.Spec{})
 				x.sendHeartbeat()
@@ -71,14 +71,14 @@ func TestAudit(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.agent("x", 1)
 			tm := b.s.term.Load()
-			tm.withLock(t.Context(), func(*effects) { tm.reserveCredit(tm.agents["x"], 1) })
+			tm.withLock(t.Context(), func(*effects) { tm.credits.reserve(tm.agents.byKey["x"], 1) })
 			x.sendHeartbeat()
-			tm.withLock(t.Context(), func(*effects) { tm.settleReservation(tm.agents["x"], tm.feedIndex+1) })
+			tm.withLock(t.Context(), func(*effects) { tm.credits.settle(tm.agents.byKey["x"], tm.feed.index+1) })
 			x.sendHeartbeat()
 			if l, _ := b.s.AgentLoad("x"); l.Credit != 0 {
 				t.Errorf("got %+v", l)
 			}
-			tm.withLock(t.Context(), func(*effects) { tm.releaseReservation(tm.agents["x"]) })
+			tm.withLock(t.Context(), func(*effects) { tm.credits.release(tm.agents.byKey["x"]) })
 		})
 	})
 
@@ -88,7 +88,7 @@ func TestAudit(t *testing.T) {
 			id := b.submit(job.Spec{})
 			x.complete(x.acceptOne())
 			b.advance(11 * time.Second)
-			b.corruptAgent(func(tm *term) { tm.acknowledge(tm.addAttempt(tm.agents["x"], b.job(id))) })
+			b.corruptAgent(func(tm *term) { tm.attempts.acknowledge(tm.attempts.add(tm.agents.byKey["x"], b.job(id))) })
 			b.advance(10 * time.Second)
 			if len(b.repairs) != 0 {
 				t.Errorf("found %q at once", b.repairs)
@@ -120,7 +120,7 @@ func TestAudit(t *testing.T) {
 			x := b.agent("x", 1)
 			id := b.submit(job.Spec{})
 			x.dispatches()
-			b.corruptAgent(func(tm *term) { tm.removeAttempt(tm.attempts[id]) })
+			b.corruptAgent(func(tm *term) { tm.removeAttempt(tm.attempts.byID[id]) })
 			b.advance(21 * time.Second)
 			b.wantRepairs(t, "held was 0 and is 1")
 			b.advance(20 * time.Second)

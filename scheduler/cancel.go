@@ -11,7 +11,7 @@ import (
 // handleCancelRequest acts on the request to end an active job: the agent is asked to
 // stop it. While it has no connection its lease runs, or it comes again.
 func (t *term) handleCancelRequest(id job.ID, fence job.Fence, reason string, now time.Duration, fx *effects) {
-	att := t.attempts[id]
+	att := t.attempts.byID[id]
 	if att == nil || att.fence != fence {
 		return
 	}
@@ -34,7 +34,7 @@ func (t *term) sendCancel(att *attempt, now time.Duration, fx *effects) {
 	}
 	grace := t.settings.CancelGrace
 	att.stopBy = now + grace.Duration() + t.settings.LeaseMargin().Duration()
-	t.armAttemptTimer(att)
+	t.attempts.armTimer(att)
 	fx.send(att.agent, wire.Message{Cancel: &wire.Cancel{
 		Job: att.id, Fence: att.fence, Reason: att.cancelReason, Grace: int64(grace),
 	}})
@@ -62,7 +62,7 @@ func (t *term) finishIfOverdue(att *attempt, fx *effects) bool {
 			Error: &job.Failure{Kind: "cancelled", Message: att.overdueReason},
 		}, fx, nil)
 	default:
-		t.proposeFinish(att, t.finishAfterFailure(att, job.OutcomeTimedOut, &job.Failure{Kind: "timeout", Message: att.overdueReason}, 0), fx, nil)
+		t.proposeFinish(att, t.outcomes.finishAfterFailure(att, job.OutcomeTimedOut, &job.Failure{Kind: "timeout", Message: att.overdueReason}, 0), fx, nil)
 	}
 	return true
 }

@@ -9,14 +9,12 @@ import (
 	"github.com/orrery-io/orrery/scheduler/internal/timerq"
 )
 
-// An agent that sends heartbeats and does not take what it is given would get every job
-// again and again, for as long as it has slots. So one that fails several times in a row
-// is held back: it gets nothing for a while, which doubles each time, and then as many
-// jobs as its window, one at first. Each job that it begins or ends doubles the window,
-// until it is as large as its slots. What runs at the agent already does not count.
+// An agent that sends heartbeats but does not take its jobs would receive every job again and again.
+// After several consecutive failures its circuit breaker trips: the agent receives nothing for a
+// pause that doubles each time, and then only a window of jobs, starting with one. Each job that it
+// starts or finishes doubles the window until it covers all slots. Running jobs do not count.
 //
-// An agent that nobody knows begins with a window too, a larger one: jobs that may be
-// executed only once end when it does not take them, and it shall not get thousands first.
+// A new agent also starts with a window, because at-most-once jobs fail if it does not take them.
 
 const (
 	// maxConsecutiveFailures is how many failures in a row are taken for accidents.
@@ -38,7 +36,7 @@ const (
 	failureLost     deliveryFailure = "lost"
 )
 
-// circuitBreaker is how an agent has dealt with what it was given.
+// circuitBreaker tracks whether an agent takes the jobs that it is sent.
 type circuitBreaker struct {
 	agent *agent
 	// failures counts those in a row, last is what the newest one was.
@@ -52,79 +50,91 @@ type circuitBreaker struct {
 	timer  timerq.Timer
 }
 
-// noteDeliveryFailure notes that an agent has not taken the attempt, over the connection that it still
-// has: a process that was started anew cannot know of it. The job goes to another agent
-// first.
-func (t *term) noteDeliveryFailure(att *attempt, how deliveryFailure, now time.Duration) {
-	if !att.phase.finishing() && att.session == att.agent.session {
-		t.avoidAgent(att, now)
-		t.countBreakerFailure(att, how, now)
+// tripped reports whether the agent is held back because of failures.
+func (x *circuitBreaker) tripped() bool { return x.trips > 0 }
+
+// fail records a failure. It returns the pause if the breaker trips, and zero otherwise.
+func (x *circuitBreaker) fail(how deliveryFailure, now time.Duration) (pause time.Duration) {
+	x.failures++
+	x.lastFailure = how
+	if x.failures <= maxConsecutiveFailures || now < x.until {
+		return 0
+	}
+	pause = min(minBreakerPause<<min(x.trips, 10), maxBreakerPause)
+	x.trips++
+	x.window, x.until = 1, now+pause
+	return pause
+}
+
+// succeed records a success, and removes the window once it covers all slots.
+func (x *circuitBreaker) succeed(slots int) {
+	x.failures = 0
+	if x.window *= 2; x.window >= slots {
+		x.window, x.trips, x.until = 0, 0, 0
 	}
 }
 
-// countBreakerFailure holds the agent back if that was one failure too many.
-func (t *term) countBreakerFailure(att *attempt, how deliveryFailure, now time.Duration) {
+// noteDeliveryFailure records that an agent did not take an attempt, so that the job is offered to
+// other agents first. Only the current session counts: a restarted process cannot know the attempt.
+func (t *term) noteDeliveryFailure(att *attempt, how deliveryFailure, now time.Duration) {
+	if !att.phase.finishing() && att.session == att.agent.session {
+		t.backoffs.add(att, now)
+		t.credits.noteFailure(att, how, now)
+	}
+}
+
+// noteFailure counts a failure against the agent's breaker, and holds the agent back if it trips.
+func (cr *creditTracker) noteFailure(att *attempt, how deliveryFailure, now time.Duration) {
 	a := att.agent
 	if att.session != a.session || a.row.Status != job.AgentReady {
 		return
 	}
 	x := &a.breaker
-	x.failures++
-	x.lastFailure = how
-	if x.failures <= maxConsecutiveFailures || now < x.until {
+	pause := x.fail(how, now)
+	if pause == 0 {
 		return
 	}
-	pause := min(minBreakerPause<<min(x.trips, 10), maxBreakerPause)
-	x.trips++
-	x.window, x.until = 1, now+pause
-	t.timers.Set(&x.timer, x.until)
-	t.s.metrics.heldBack[how].Inc()
-	t.log.Warn("agent held back: it does not take what it is given",
+	cr.timers.Set(&x.timer, x.until)
+	cr.heldBack[how].Inc()
+	cr.log.Warn("agent held back: it does not take what it is given",
 		obs.Agent(a.id), obs.Session(a.session), obs.Reason(string(how)), obs.Count(x.failures), obs.Took(pause))
-	t.updateCredit(a)
+	cr.update(a)
 }
 
-// noteDeliverySuccess notes that an agent has begun or ended what it was given.
-func (t *term) noteDeliverySuccess(a *agent) {
+// noteSuccess records that an agent has started or finished a job.
+func (cr *creditTracker) noteSuccess(a *agent) {
 	x := &a.breaker
-	x.failures = 0
-	if x.window == 0 {
+	limited, tripped := x.window > 0, x.tripped()
+	x.succeed(a.row.Slots)
+	if !limited {
 		return
 	}
-	if x.window *= 2; x.window >= a.row.Slots {
-		if x.tripped() {
-			t.log.Info("agent is no longer held back", obs.Agent(a.id), obs.Session(a.session))
+	if x.window == 0 {
+		if tripped {
+			cr.log.Info("agent is no longer held back", obs.Agent(a.id), obs.Session(a.session))
 		}
-		x.window, x.trips, x.until = 0, 0, 0
-		t.timers.Stop(&x.timer)
+		cr.timers.Stop(&x.timer)
 	}
-	t.updateCredit(a)
+	cr.update(a)
 }
 
-// breakerAllows reports whether the agent may be given another job, as far as it has taken
-// those before.
-func (t *term) breakerAllows(a *agent) bool {
+// breakerAllows reports whether the agent's breaker permits another job.
+func (cr *creditTracker) breakerAllows(a *agent) bool {
 	x := &a.breaker
-	return x.window == 0 || t.now() >= x.until && a.inflight() < a.running+x.window
+	return x.window == 0 || cr.clock.now() >= x.until && a.inflight() < a.running+x.window
 }
-
-// tripped reports whether the agent has failed so often that it gets less.
-func (x *circuitBreaker) tripped() bool { return x.trips > 0 }
-
-// expire implements expirer: the agent is tried again.
-func (x *circuitBreaker) expire(t *term, _ time.Duration, _ *effects) { t.updateCredit(x.agent) }
 
 // HeldBack is defined in package api.
 type HeldBack = api.HeldBack
 
-// heldBackStatus returns why an agent is held back, nil when it is not.
-func (t *term) heldBackStatus(a *agent) *HeldBack {
+// heldBackStatus describes a tripped breaker, and returns nil for any other.
+func (cr *creditTracker) heldBackStatus(a *agent) *HeldBack {
 	x := &a.breaker
 	if !x.tripped() {
 		return nil
 	}
 	h := &HeldBack{Reason: string(x.lastFailure), Failures: x.failures, Window: x.window}
-	if wait := x.until - t.now(); wait > 0 {
+	if wait := x.until - cr.clock.now(); wait > 0 {
 		h.Until = job.TimeOf(time.Now().Add(wait))
 	}
 	return h

@@ -65,14 +65,14 @@ func TestCircuitBreaker(t *testing.T) {
 				if h.HeldBack == nil || h.HeldBack.Reason != tt.reason || h.Credit > 1 {
 					t.Errorf("it is shown as %+v of %+v", h.HeldBack, h)
 				}
-				before := b.s.term.Load().agents["bad"].breaker.failures
+				before := b.s.term.Load().agents.byKey["bad"].breaker.failures
 				for range 3 * 60 {
 					b.submit(job.Spec{})
 					tt.live(b, bad)
 					good.completeAll()
 					b.advance(time.Second)
 				}
-				if n := b.s.term.Load().agents["bad"].breaker.failures - before; n > 12 {
+				if n := b.s.term.Load().agents.byKey["bad"].breaker.failures - before; n > 12 {
 					t.Errorf("in three minutes it failed %d times more", n)
 				}
 			})

@@ -37,13 +37,13 @@ func classCostOf(row *job.Agent) classCost {
 }
 
 // checkClassCost returns an error if a connecting agent would take the links of all classes beyond
-// Config.GroupBytes. The first class is always accepted.
-func (t *term) checkClassCost(key job.Key, b classCost) *wire.Error {
+// maxBytes. The first class is always accepted.
+func (reg *agentRegistry) checkClassCost(key job.Key, b classCost, maxBytes int) *wire.Error {
 	if b.links == 0 {
 		return nil
 	}
 	counted, links := make(map[uint64]bool), b.links
-	for _, other := range t.agents {
+	for _, other := range reg.byKey {
 		switch x := other.classCost; {
 		case x.links == 0 || !other.connected || counted[x.classHash]:
 		case x.classHash == b.classHash:
@@ -52,7 +52,7 @@ func (t *term) checkClassCost(key job.Key, b classCost) *wire.Error {
 			counted[x.classHash], links = true, links+x.links
 		}
 	}
-	if len(counted) == 0 || links*linkBytes <= t.budget.limit {
+	if len(counted) == 0 || links*linkBytes <= maxBytes {
 		return nil
 	}
 	return &wire.Error{Code: "memory_full", Message: fmt.Sprintf(

@@ -8,43 +8,48 @@ import (
 	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
-// A leader may have been deposed without knowing it: cut off from the others, or
-// stopped for a while with messages waiting in its sockets. What an agent builds upon is
-// therefore said only when a majority has confirmed this node, after the agent's message
-// was read: that the lease is renewed, that the agent is registered, that it does not
-// own what it has, that its result is refused. A leader that gets no confirmation says
-// nothing, and leases end as they should. What the log has recorded in this term needs
-// none: its commitment was one.
+// confirmQueue holds the responses that may be sent only if this node is still the leader.
+//
+// A leader can be deposed without knowing it, after a partition or a pause of its process. So lease
+// renewals, welcomes, orders to drop attempts and rejections of results wait until a majority has
+// confirmed the leadership, after the agent's message was read. Without a confirmation nothing is
+// sent and the leases expire. A command that was committed in this term needs no confirmation.
+//
+// The queue is limited by what agents can send before a leader without a majority steps down.
+type confirmQueue struct {
+	waiting []func(now time.Duration, fx *effects)
+	kick    chan struct{}
+}
+
+func newConfirmQueue() *confirmQueue { return &confirmQueue{kick: newKick()} }
+
+// add arranges for f to be called under the mutex after the next confirmation.
+func (cq *confirmQueue) add(f func(now time.Duration, fx *effects)) {
+	cq.waiting = append(cq.waiting, f)
+	kick(cq.kick)
+}
+
+// take removes and returns the waiting functions.
+func (cq *confirmQueue) take() []func(now time.Duration, fx *effects) {
+	waiting := cq.waiting
+	cq.waiting = nil
+	return waiting
+}
 
 // confirmInterval is the least time between two rounds, which gathers what comes meanwhile.
 const confirmInterval = 10 * time.Millisecond
 
-// confirmations are what may be said only if this node still leads.
-type confirmations struct {
-	unconfirmed []func(now time.Duration, fx *effects)
-	confirmKick chan struct{} // see kick
-}
-
-// whenConfirmed has f called, under the mutex, once it is certain that this node still
-// led after now. What waits is bounded by what agents say until a leader without a
-// majority is deposed.
-func (t *term) whenConfirmed(f func(now time.Duration, fx *effects)) {
-	t.unconfirmed = append(t.unconfirmed, f)
-	kick(t.confirmKick)
-}
-
-// confirmLoop asks once for all that waits.
+// confirmLoop requests one confirmation for each batch of waiting responses.
 func (t *term) confirmLoop(ctx context.Context) error {
 	refused := false
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-t.confirmKick:
+		case <-t.confirms.kick:
 		}
 		t.mu.Lock()
-		waiting := t.unconfirmed
-		t.unconfirmed = nil
+		waiting := t.confirms.take()
 		t.mu.Unlock()
 		for len(waiting) > 0 && t.s.cfg.Confirm != nil {
 			err := t.s.cfg.Confirm(ctx, t.raftTerm)
@@ -64,7 +69,7 @@ func (t *term) confirmLoop(ctx context.Context) error {
 		}
 		refused = false
 		t.withLock(ctx, func(fx *effects) {
-			now := t.now()
+			now := t.clock.now()
 			for _, f := range waiting {
 				f(now, fx)
 			}

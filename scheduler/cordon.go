@@ -2,7 +2,6 @@ package scheduler
 
 import (
 	"slices"
-	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -14,7 +13,7 @@ import (
 
 // handleAgentChange takes over what operators have said of an agent.
 func (t *term) handleAgentChange(key job.Key, fx *effects) {
-	a := t.agents[key]
+	a := t.agents.byKey[key]
 	if a == nil {
 		return
 	}
@@ -23,11 +22,11 @@ func (t *term) handleAgentChange(key job.Key, fx *effects) {
 	switch {
 	case !a.welcomed:
 	case !a.row.AcceptsJobs():
-		t.disableAgent(a)
-		t.recheckSticky(a)
+		t.placement.disableAgent(a)
+		t.placement.recheckSticky(a)
 		t.executeOrder(a, fx)
 	case a.row.Status == job.AgentReady && (a.class == nil || !slices.Equal(was, a.row.ServerLabels)):
-		t.enableAgent(a)
+		t.placement.enableAgent(a)
 	}
 }
 
@@ -59,7 +58,7 @@ func (t *term) executeOrder(a *agent, fx *effects) {
 		if o.Deadline == 0 || left > 0 {
 			if o.Deadline != 0 {
 				a.drainTimer.Owner = (*drainDeadline)(a)
-				t.timers.Set(&a.drainTimer, t.now()+left)
+				t.timers.Set(&a.drainTimer, t.clock.now()+left)
 			}
 			return
 		}
@@ -71,15 +70,10 @@ func (t *term) executeOrder(a *agent, fx *effects) {
 // drainDeadline is an agent that is not waited for much longer.
 type drainDeadline agent
 
-// expire implements expirer.
-func (p *drainDeadline) expire(t *term, _ time.Duration, fx *effects) {
-	t.executeOrder((*agent)(p), fx)
-}
-
 // executeIdleOrders does so for agents of which the last job has just ended.
 func (t *term) executeIdleOrders(fx *effects) {
-	for _, a := range t.idleWithOrder {
+	for _, a := range t.agents.idleWithOrder {
 		t.executeOrder(a, fx)
 	}
-	t.idleWithOrder = slices.Delete(t.idleWithOrder, 0, len(t.idleWithOrder))
+	t.agents.idleWithOrder = slices.Delete(t.agents.idleWithOrder, 0, len(t.agents.idleWithOrder))
 }

@@ -26,7 +26,7 @@ func (t *term) dispatchLoop(ctx context.Context) error {
 	for {
 		t.mu.Lock()
 		clear(decisions)
-		decisions = t.match(decisions[:0], maxDecisions, wallNow())
+		decisions = t.matcher.match(decisions[:0], maxDecisions, wallNow())
 		items = items[:0]
 		commands := make([]command.Dispatch, len(decisions))
 		for i, d := range decisions {
@@ -39,7 +39,7 @@ func (t *term) dispatchLoop(ctx context.Context) error {
 			select {
 			case <-ctx.Done():
 				return nil
-			case <-t.dispatchKick:
+			case <-t.matcher.dispatchKick:
 				continue
 			}
 		}
@@ -82,51 +82,20 @@ func (t *term) settleDispatches(ctx context.Context, decisions []decision, resul
 			t.limiters.settle(d.reservation, recorded)
 			switch {
 			case err != nil:
-				t.settleReservation(d.agent, 0)
-				t.enqueue(d.group, d.entry)
+				t.credits.settle(d.agent, 0)
+				t.ready.enqueue(d.group, d.entry)
 			case results[i].Err == nil:
-				t.settleReservation(d.agent, results[i].Index)
+				t.credits.settle(d.agent, results[i].Index)
 			case results[i].Err.Code == fsm.CodeHeld:
-				t.settleReservation(d.agent, 0)
-				t.enqueue(d.group, d.entry)
+				t.credits.settle(d.agent, 0)
+				t.ready.enqueue(d.group, d.entry)
 			default:
 				// It is no longer pending, or not there: the window was behind.
 				t.s.metrics.refusedDispatches.Inc()
-				t.settleReservation(d.agent, 0)
+				t.credits.settle(d.agent, 0)
 			}
 		}
 	})
-}
-
-// reserveCredit takes one of the agent's credits for a decision that is to be recorded, about
-// a job of a size. decided must be called for it, once.
-func (t *term) reserveCredit(a *agent, kib int) {
-	a.reserved++
-	a.proposing++
-	a.reservedKiB += kib
-	t.dispatchKiB += kib
-	t.dispatchCount++
-	a.lastDispatch = t.dispatchCount
-	t.updateCredit(a)
-}
-
-// settleReservation ends a decision: index is the entry that has recorded the dispatch, and then
-// the reservation is held until the feed tells of it; 0 is none.
-func (t *term) settleReservation(a *agent, index uint64) {
-	a.proposing--
-	if index == 0 {
-		t.releaseReservation(a)
-		return
-	}
-	a.lastDispatchIndex = max(a.lastDispatchIndex, index)
-}
-
-// releaseReservation gives back a reservation.
-func (t *term) releaseReservation(a *agent) {
-	if a.reserved > 0 {
-		t.unreserve(a)
-		t.updateCredit(a)
-	}
 }
 
 // wallNow is the wall clock in the words of the log.

@@ -33,30 +33,30 @@ func (s *Scheduler) DryRun(ctx context.Context, namespace string, spec *job.Spec
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.dryRun(row, matches), nil
+	return t.explainer.dryRun(row, matches), nil
 }
 
-func (t *term) dryRun(row *job.Job, matches selectorMatches) (x Outlook) {
+func (ex *explainer) dryRun(row *job.Job, matches selectorMatches) (x Outlook) {
 	d := groupKeyOf(row)
 	// It would be behind all that waits: that is where a group without any jobs stands.
-	g := &readyGroup{key: d, window: window.Window{Complete: true}, constraints: t.limiters.retain(d)}
+	g := &readyGroup{key: d, window: window.Window{Complete: true}, constraints: ex.limiters.retain(d)}
 	if g.constraints != nil {
-		defer t.limiters.unref(g.constraints)
+		defer ex.limiters.unref(g.constraints)
 	}
-	x.Reasons = t.explainGates(g)
-	for _, c := range t.classes {
+	x.Reasons = ex.explainGates(g)
+	for _, c := range ex.ready.classes {
 		all := c.fairQueues[d.queue]
 		if all == nil || !c.serves(d) {
 			continue
 		}
-		if why := t.explainFairness(g, all.fairQueue); len(why) > 0 {
+		if why := explainFairness(g, all.fairQueue); len(why) > 0 {
 			x.Reasons = append(x.Reasons, why...)
 			break
 		}
 	}
-	about, free := t.explainAgents(row, matches)
+	about, free := ex.explainAgents(row, matches)
 	if x.Reasons = append(x.Reasons, about...); len(x.Reasons) == 0 && free != nil {
-		x.Agent, x.Placed = free.id, t.explainPlacement(row, free)
+		x.Agent, x.Placed = free.id, ex.explainPlacement(row, free)
 	}
 	return x
 }

@@ -21,21 +21,36 @@ type effects struct {
 	afterUnlock []func(ctx context.Context)
 }
 
-// mail has the envelopes to be sent, in the order in which they were decided; sending
-// means that somebody is about it.
-type mail struct {
-	outbox  []wire.Envelope
-	sending bool
+// outbox holds the envelopes to send, in the order in which they were decided. Only one goroutine
+// sends at a time, also on behalf of others. Otherwise an order to drop an attempt could overtake
+// the acknowledgement of its result.
+type outbox struct {
+	envelopes []wire.Envelope
+	sending   bool
 }
 
-// withLock runs f under the mutex, and then carries out what follows from it.
+// push appends envelopes, and reports whether the caller has become the sender. The sender must
+// call take until it returns nothing.
+func (o *outbox) push(envelopes []wire.Envelope) (sender bool) {
+	o.envelopes = append(o.envelopes, envelopes...)
+	sender = !o.sending && len(o.envelopes) > 0
+	o.sending = o.sending || sender
+	return sender
+}
+
+// take removes and returns all envelopes. If there are none, the caller is no longer the sender.
+func (o *outbox) take() []wire.Envelope {
+	envelopes := o.envelopes
+	o.envelopes, o.sending = nil, len(envelopes) > 0
+	return envelopes
+}
+
+// withLock calls f with the mutex held, and then executes the effects that f collected.
 func (t *term) withLock(ctx context.Context, f func(fx *effects)) {
 	var fx effects
 	t.mu.Lock()
 	f(&fx)
-	t.outbox = append(t.outbox, fx.envelopes...)
-	sends := !t.sending && len(t.outbox) > 0
-	t.sending = t.sending || sends
+	sends := t.outbox.push(fx.envelopes)
 	t.mu.Unlock()
 	if sends {
 		t.flushOutbox()
@@ -46,16 +61,11 @@ func (t *term) withLock(ctx context.Context, f func(fx *effects)) {
 	}
 }
 
-// flushOutbox sends what is in the outbox until it is empty. One goroutine does so at a time,
-// also for others, so that envelopes leave in the order in which they were decided: an
-// agent that was told to drop an attempt before it was told that its result is recorded
-// would never know that.
+// flushOutbox sends envelopes until the outbox is empty.
 func (t *term) flushOutbox() {
 	for {
 		t.mu.Lock()
-		envelopes := t.outbox
-		t.outbox = nil
-		t.sending = len(envelopes) > 0
+		envelopes := t.outbox.take()
 		t.mu.Unlock()
 		if len(envelopes) == 0 {
 			return
@@ -103,13 +113,4 @@ func (fx *effects) closeSession(to wire.Envelope, why *wire.Error) {
 // mutex.
 func (fx *effects) propose(c command.Command, done func(r command.Result, err error, fx *effects)) {
 	fx.proposals = append(fx.proposals, pendingProposal{command.Item{Command: c}, done})
-}
-
-// kick wakes the one who waits on c, a channel of capacity 1: more kicks before it
-// has woken are one.
-func kick(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

@@ -98,60 +98,187 @@ func (s *Scheduler) Explain(ctx context.Context, id job.ID) ([]Reason, error) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.explain(row, matches), nil
+	return t.explainer.explain(row, matches), nil
 }
 
-func (t *term) explain(row *job.Job, matches selectorMatches) []Reason {
+// explainer describes why a job waits, by querying the components that match does. The caller holds
+// the mutex.
+type explainer struct {
+	store     interface{ Agents() []*job.Agent }
+	clock     termClock
+	agents    *agentRegistry
+	attempts  *attemptTable
+	ready     *readyGroups
+	limiters  *limiters
+	placement *placement
+	credits   *creditTracker
+	backoffs  *rejectBackoffs
+}
+
+func (ex *explainer) explain(row *job.Job, matches selectorMatches) []Reason {
 	var reasons []Reason
 	d := groupKeyOf(row)
-	if t.groups[d] == nil && t.budget.mayBeSpilled(d) {
-		g := t.getOrAddGroup(d) // only to ask the gates
-		reasons = t.explainGates(g)
+	if ex.ready.groups[d] == nil && ex.ready.budget.mayBeSpilled(d) {
+		g := ex.ready.getOrAddGroup(d) // only to ask the gates
+		reasons = ex.explainGates(g)
 		if d.claims != "" {
 			reasons = append(reasons, Reason{Kind: FairnessWait, Text: "queue " + nameOf(d.queue) + " has more distinct selectors and keys than fit in the leader's memory, so its jobs take turns"})
 		}
 		if !g.refilling {
-			t.removeGroup(g)
+			ex.ready.removeGroup(g)
 		}
-	} else if g := t.groups[d]; g != nil {
-		reasons = t.explainGates(g)
+	} else if g := ex.ready.groups[d]; g != nil {
+		reasons = ex.explainGates(g)
 		for _, m := range g.links {
 			if m.lane == nil {
 				continue
 			}
-			if why := t.explainFairness(g, m.lane.owner); len(why) > 0 {
+			if why := explainFairness(g, m.lane.owner); len(why) > 0 {
 				reasons = append(reasons, why...)
 				break
 			}
 		}
 	}
-	about, _ := t.explainAgents(row, matches)
+	about, _ := ex.explainAgents(row, matches)
 	return append(reasons, about...)
 }
 
-// explainGates returns what the gates answer about a group.
-func (t *term) explainGates(g *readyGroup) (reasons []Reason) {
-	for _, x := range t.gates {
+// explainGates returns a reason for each gate that blocks a group.
+func (ex *explainer) explainGates(g *readyGroup) (reasons []Reason) {
+	for _, x := range ex.ready.gates {
 		if r := x.check(g); r != nil {
-			reasons = append(reasons, r.explain())
+			reasons = append(reasons, ex.explainBlocker(r))
 		}
 	}
 	return reasons
 }
 
-// explainAgents says for each of the agents that could have a job why it does not get it; or
-// which one is free for it, the least loaded first.
-func (t *term) explainAgents(row *job.Job, matches selectorMatches) (about []Reason, free *agent) {
+func (ex *explainer) explainBlocker(r *blocker) Reason {
+	switch l := r.limiter.(type) {
+	case *semaphore:
+		return ex.explainSemaphore(l)
+	case *rateLimiter:
+		return ex.explainRate(l)
+	default:
+		return r.explain()
+	}
+}
+
+// explainSemaphore lists the jobs that hold a full semaphore.
+func (ex *explainer) explainSemaphore(c *semaphore) Reason {
+	var holders []job.ID
+	for _, att := range ex.attempts.byID {
+		if att.constraints != nil && slices.ContainsFunc(att.constraints.semaphores, func(o semaphoreClaim) bool { return o.semaphore == c }) {
+			holders = append(holders, att.id)
+		}
+	}
+	slices.Sort(holders)
+	_, name := c.key.Split()
+	text := fmt.Sprintf("limit %s is full: %d in use", name, c.running+c.reserved)
+	if c.declared > 0 {
+		text += fmt.Sprintf(" of %d", c.declared)
+	}
+	if len(holders) > 0 {
+		text += ", by " + formatJobIDs(holders)
+	}
+	return Reason{Kind: LimitFull, Text: text, Key: name}
+}
+
+func formatJobIDs(ids []job.ID) string {
+	const most = 3
+	words := make([]string, 0, most+1)
+	for _, id := range ids[:min(len(ids), most)] {
+		words = append(words, id.String())
+	}
+	if more := len(ids) - most; more > 0 {
+		words = append(words, fmt.Sprintf("%d more", more))
+	}
+	if len(ids) == 1 {
+		return "job " + words[0]
+	}
+	return "jobs " + strings.Join(words[:len(words)-1], ", ") + " and " + words[len(words)-1]
+}
+
+// explainRate describes when a rate limiter lets the next job start.
+func (ex *explainer) explainRate(m *rateLimiter) Reason {
+	_, name := m.key.Split()
+	text := "rate " + name + " is used up"
+	if m.declared != nil {
+		text += ", " + m.declared.String()
+	}
+	if first := m.waiters.first(); first != nil {
+		in := time.Duration(max(0, m.claimOf(first.group.constraints).nextStart()-ex.limiters.rateClock())) * time.Microsecond
+		text += fmt.Sprintf("; the next job starts in %s", job.DurationOf(in))
+	}
+	return Reason{Kind: RateFull, Text: text, Key: name}
+}
+
+// explainFairness describes the tenant that is ahead of the group's tenant in r, if there is one.
+func explainFairness(g *readyGroup, r *fairQueue) []Reason {
+	own := g.tenant()
+	if own == nil || !r.hasEarlier(g) {
+		return nil
+	}
+	first := r.first().group.tenant()
+	if first == own {
+		return nil
+	}
+	return []Reason{{Kind: FairnessWait, Text: fmt.Sprintf("it is the turn of others in queue %s: %s has %d jobs with agents, %s has %d",
+		nameOf(g.key.queue), tenantName(own), own.inflight, tenantName(first), first.inflight)}}
+}
+
+func tenantName(x *tenant) string {
+	if x.name == "" {
+		return "what has no fairness key"
+	}
+	return "tenant " + x.name
+}
+
+// explainPlacement returns a clause that says why the job's placement chooses an agent. It is empty
+// for the default placement.
+func (ex *explainer) explainPlacement(row *job.Job, a *agent) string {
+	p, _ := job.ParsePlacement(row.Placement)
+	switch p.Strategy {
+	case job.RoundRobin:
+		return "it got its last job longest ago (round_robin)"
+	case job.Pack:
+		return "it is the fullest with a free slot (pack)"
+	case job.Lowest, job.Highest:
+		if v, ok := a.gauges[p.By]; ok {
+			return fmt.Sprintf("its %s is %g (%s)", p.By, v, p)
+		}
+		return fmt.Sprintf("no free agent reports %s (%s)", p.By, p)
+	case job.Spread:
+		v, _ := a.row.Label(p.By)
+		return fmt.Sprintf("the fewest such jobs run where %s is %q (%s)", p.By, v, p)
+	case job.Sticky:
+		if ex.placement.stickyHolder(row) == a.id {
+			return "it has " + describeStickyKey(row.Placement)
+		}
+		return "it is the least loaded, and gets " + describeStickyKey(row.Placement)
+	default:
+		return ""
+	}
+}
+
+// describeStickyKey names a sticky key.
+func describeStickyKey(placement string) string {
+	p, _ := job.ParsePlacement(placement)
+	return fmt.Sprintf("the sticky key %q", p.By)
+}
+
+// explainAgents returns the agent that would receive a job, or the reasons why none does.
+func (ex *explainer) explainAgents(row *job.Job, matches selectorMatches) (about []Reason, free *agent) {
 	if matches.invalid != nil {
 		return []Reason{{Kind: InvalidSelector, Text: "its selector is no longer valid, so no agent can run it: requires " + matches.invalid.Error()}}, nil
 	}
 	var able []*agent
-	for _, a := range t.agents {
+	for _, a := range ex.agents.byKey {
 		if a.connected && a.row.Namespace == row.Namespace && handlesJob(&a.row, row.Spec) {
 			able = append(able, a)
 		}
 	}
-	holder := t.stickyHolder(row)
+	holder := ex.placement.stickyHolder(row)
 	if len(able) > 0 && row.Requires != "" {
 		if fits, evaluated := matches.matched[holder]; evaluated && !fits {
 			holder = ""
@@ -162,7 +289,7 @@ func (t *term) explainAgents(row *job.Job, matches selectorMatches) (about []Rea
 		}
 	}
 	if len(able) == 0 && holder == "" {
-		text := ExplainUnhandled(t.s.machine.Agents(), row.Namespace, row.Spec)
+		text := ExplainUnhandled(ex.store.Agents(), row.Namespace, row.Spec)
 		if text == "" {
 			text = "no agent is connected"
 		}
@@ -177,7 +304,7 @@ func (t *term) explainAgents(row *job.Job, matches selectorMatches) (about []Rea
 		if holder != "" && a.id != holder {
 			continue
 		}
-		r, ok := t.explainAgent(a, row)
+		r, ok := ex.explainAgent(a, row)
 		switch {
 		case ok:
 			ready = append(ready, a)
@@ -189,7 +316,7 @@ func (t *term) explainAgents(row *job.Job, matches selectorMatches) (about []Rea
 		}
 	}
 	if len(ready) > 0 {
-		return nil, t.preferredAgent(row, ready)
+		return nil, ex.placement.preferredAgent(row, ready)
 	}
 	if holder != "" && len(about) == 0 {
 		about = append(about, Reason{Kind: AgentBusy, Agent: holder, Text: fmt.Sprintf("agent %s is away for a moment, and the job waits for it: it has %s", holder, describeStickyKey(row.Placement))})
@@ -197,10 +324,10 @@ func (t *term) explainAgents(row *job.Job, matches selectorMatches) (about []Rea
 	return about, nil
 }
 
-// explainAgent says why an agent does not get a job that it could have; ok means that it does.
-func (t *term) explainAgent(a *agent, row *job.Job) (r Reason, ok bool) {
-	now := t.now()
-	switch av := t.avoided[row.ID]; {
+// explainAgent returns why an agent that serves a job does not receive it, or true if it would.
+func (ex *explainer) explainAgent(a *agent, row *job.Job) (r Reason, ok bool) {
+	now := ex.clock.now()
+	switch av := ex.backoffs.byJob[row.ID]; {
 	case a.row.Order != nil:
 		return Reason{Kind: AgentDraining, Text: fmt.Sprintf("agent %s takes nothing new before its %s", a.id, a.row.Order.Action)}, false
 	case a.row.Cordoned != nil:
@@ -210,9 +337,9 @@ func (t *term) explainAgent(a *agent, row *job.Job) (r Reason, ok bool) {
 	case av != nil && av.until[a.id] > now:
 		again := job.DurationOf(av.until[a.id] - now).Duration().Round(time.Second)
 		return Reason{Kind: AgentRejected, Text: fmt.Sprintf("agent %s did not take it%s; it may be offered to it again in %s", a.id, withReason(lastFailureOn(row, a.id)), max(again, time.Second))}, false
-	case t.credit(a) > 0 && t.acceptsType(a, row.Type):
+	case ex.credits.available(a) > 0 && ex.credits.acceptsType(a, row.Type):
 		return Reason{}, true
-	case t.heldBackStatus(a) != nil:
+	case ex.credits.heldBackStatus(a) != nil:
 		return Reason{Kind: AgentHeldBack, Text: fmt.Sprintf("agent %s is held back, because it did not take what it was given", a.id)}, false
 	}
 	return Reason{Kind: AgentBusy, Text: fmt.Sprintf("agent %s is busy: it has %d jobs and %d slots", a.id, a.inflight(), a.row.Slots)}, false
@@ -226,21 +353,6 @@ func lastFailureOn(row *job.Job, agent string) string {
 		}
 	}
 	return ""
-}
-
-// explainQueuePause says by whom a queue is paused, and since when.
-func (t *term) explainQueuePause(queue job.Key) Reason {
-	_, name := queue.Split()
-	text := "queue " + name + " is paused"
-	if q, err := t.s.machine.Queue(queue); err == nil && q.Paused {
-		text += " since " + q.PausedAt.String()
-		if q.PausedBy != "" {
-			text += " by " + q.PausedBy
-		}
-		text += untilText(q.PausedUntil) + withReason(q.Reason)
-		return Reason{Kind: QueuePaused, Text: text, Until: q.PausedUntil}
-	}
-	return Reason{Kind: QueuePaused, Text: text}
 }
 
 // pauseText says since when, by whom, until when and why something is held up.
@@ -305,13 +417,13 @@ func (t *term) matchSelector(ctx context.Context, row *job.Job) (selectorMatches
 	if row.Requires == "" {
 		return selectorMatches{}, nil
 	}
-	s, invalid := t.pools.cache.Parse(row.Requires)
+	s, invalid := t.placement.cache.Parse(row.Requires)
 	if invalid != nil {
 		return selectorMatches{invalid: invalid}, nil //nolint:nilerr // it is the explanation
 	}
 	var able []selector.Agent
 	t.mu.Lock()
-	for _, a := range t.agents {
+	for _, a := range t.agents.byKey {
 		if a.connected && a.row.Namespace == row.Namespace && handlesJob(&a.row, row.Spec) {
 			able = append(able, selector.Agent{Agent: new(a.row), Gauges: a.gauges})
 		}

@@ -9,9 +9,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/scheduler/internal/window"
 )
 
 // feedBatchSize is how many events are handled before the mutex is let go.
@@ -32,18 +30,24 @@ func (t *term) feedLoop(ctx context.Context, sub subscription) error {
 			chunk := rest[:min(len(rest), feedBatchSize)]
 			rest = rest[len(chunk):]
 			t.withLock(ctx, func(fx *effects) {
-				now := t.now()
+				now := t.clock.now()
 				for i := range chunk {
 					t.handleEvent(chunk, i, now, fx)
 				}
 				t.executeIdleOrders(fx)
 				if len(rest) == 0 {
-					t.feedIndex = chunk[len(chunk)-1].ID.Index
-					t.feedAdvanced()
+					t.advanceFeed(chunk[len(chunk)-1].ID.Index)
 				}
 			})
 		}
 	}
+}
+
+// advanceFeed moves the feed cursor and releases the state that was waiting for it.
+func (t *term) advanceFeed(index uint64) {
+	t.feed.index = index
+	t.limiters.releaseCommitted()
+	t.ready.removeDeferred()
 }
 
 // loadEventRows gives events their rows that were read back from the store without. A
@@ -78,28 +82,18 @@ func (t *term) loadEventRows(ctx context.Context, events []job.Event) []job.Even
 	return events
 }
 
-// feedAdvanced does what has waited for the feed to come as far as it is now.
-func (t *term) feedAdvanced() {
-	t.limiters.releaseThrough()
-	groups := t.removeAfterFeed
-	t.removeAfterFeed = nil
-	for _, g := range groups {
-		t.removeIfUnused(g)
-	}
-}
-
 // handleEvent handles events[i].
 func (t *term) handleEvent(events []job.Event, i int, now time.Duration, fx *effects) {
 	e := &events[i]
 	switch e.Type {
 	case job.QueuePaused:
-		t.setQueuePaused(e.Subject.Key(), true)
+		t.gates.setQueuePaused(e.Subject.Key(), true)
 		return
 	case job.QueueResumed, job.QueueDeleted:
-		t.setQueuePaused(e.Subject.Key(), false)
+		t.gates.setQueuePaused(e.Subject.Key(), false)
 		return
 	case job.TypePaused, job.TypeResumed, job.TypeDeleted:
-		t.setTypePaused(e.Subject.Key(), e.Type == job.TypePaused)
+		t.gates.setTypePaused(e.Subject.Key(), e.Type == job.TypePaused)
 		return
 	case job.SettingsChanged:
 		t.reloadSettings()
@@ -118,12 +112,12 @@ func (t *term) handleEvent(events []job.Event, i int, now time.Duration, fx *eff
 			return // it is remembered, and changes nothing now
 		}
 	case job.TwinDesiredSet, job.TwinDeleted:
-		if a := t.agents[e.Subject.Key()]; a != nil {
+		if a := t.agents.byKey[e.Subject.Key()]; a != nil {
 			t.sendTwin(a, fx)
 		}
 		return
 	case job.ScheduleSet, job.ScheduleDeleted, job.SchedulePaused, job.ScheduleResumed:
-		t.scheduleChanged(e.Subject.Key())
+		t.local.reload(e.Subject.Key())
 		return
 	case job.JobReleasingDependents:
 		t.due.expiry.wakeBy(e.Time) // it is in the same index
@@ -136,7 +130,7 @@ func (t *term) handleEvent(events []job.Event, i int, now time.Duration, fx *eff
 	if e.Type == job.JobChanged || e.Type == job.JobMerged && e.Row != nil {
 		d := groupKeyOfEvent(e)
 		d.queue = e.Subject.KeyFor(cmp.Or(e.FromQueue, e.Queue))
-		t.removeJob(d, e.Job)
+		t.ready.removeJob(d, e.Job)
 	}
 	switch {
 	case e.State == job.Pending:
@@ -152,7 +146,7 @@ func (t *term) handleEvent(events []job.Event, i int, now time.Duration, fx *eff
 	case e.State == job.Scheduled:
 		t.removeAttemptOf(e.Job)
 		if e.Type == job.JobPaused {
-			t.removeJob(groupKeyOfEvent(e), e.Job)
+			t.ready.removeJob(groupKeyOfEvent(e), e.Job)
 		}
 		if e.Row != nil {
 			t.due.due.wakeBy(e.Row.WakesAt())
@@ -160,7 +154,7 @@ func (t *term) handleEvent(events []job.Event, i int, now time.Duration, fx *eff
 		}
 	case e.Type == job.JobCancelled, e.Type == job.JobExpired:
 		t.removeAttemptOf(e.Job)
-		t.removeJob(groupKeyOfEvent(e), e.Job)
+		t.ready.removeJob(groupKeyOfEvent(e), e.Job)
 	default:
 		t.removeAttemptOf(e.Job)
 	}
@@ -170,37 +164,33 @@ func (t *term) handleEvent(events []job.Event, i int, now time.Duration, fx *eff
 func (t *term) loadLimits() {
 	limits := t.s.machine.Limits()
 	t.limiters.setDeclared(limits)
-	t.setPausedKeys(limits)
+	t.gates.setPausedKeys(limits)
 }
 
 // namespaceDeleted drops the state that mirrors the rows of a deleted namespace. Those rows are
 // removed without events of their own, and a new namespace with the same name must not inherit them.
 func (t *term) namespaceDeleted(name string) {
 	t.loadLimits()
-	for queue := range t.pauses {
-		if namespace, _ := queue.Split(); namespace == name {
-			t.setQueuePaused(queue, false)
-		}
-	}
+	t.gates.resumeQueues(name)
 }
 
 // handleActiveEvent handles an event about a job that an agent has.
 func (t *term) handleActiveEvent(e *job.Event, now time.Duration, fx *effects) {
 	switch e.Type {
 	case job.JobDispatched:
-		t.removeJob(groupKeyOfEvent(e), e.Job)
-		a := t.agents[e.Subject.KeyFor(e.Agent)]
+		t.ready.removeJob(groupKeyOfEvent(e), e.Job)
+		a := t.agents.byKey[e.Subject.KeyFor(e.Agent)]
 		if a != nil && a.reserved > 0 {
-			t.unreserve(a)
+			t.credits.unreserve(a)
 		}
 		if e.Row != nil && e.Row.Fence == e.Fence {
 			t.handleDispatched(e.Row, now, fx)
 		} else if a != nil {
-			t.updateCredit(a) // the row has gone on since
+			t.credits.update(a) // the row has gone on since
 		}
 	case job.JobStarted:
-		if att := t.attempts[e.Job]; att != nil && att.fence == e.Fence {
-			t.acknowledge(att)
+		if att := t.attempts.byID[e.Job]; att != nil && att.fence == e.Fence {
+			t.attempts.acknowledge(att)
 			att.transition(onStart)
 		}
 	case job.JobCancelRequested:
@@ -208,34 +198,17 @@ func (t *term) handleActiveEvent(e *job.Event, now time.Duration, fx *effects) {
 		if e.Row != nil {
 			reason = e.Row.CancelReason
 		}
-		if att := t.attempts[e.Job]; att != nil {
+		if att := t.attempts.byID[e.Job]; att != nil {
 			t.handleCancelRequest(e.Job, att.fence, reason, now, fx)
 		}
 	default:
 	}
 }
 
-// addPendingJob takes a job into its group's window, or leaves it to the database when the
-// window does not reach so far.
+// addPendingJob makes a pending job available for dispatch, and watches its deadline.
 func (t *term) addPendingJob(row *job.Job) {
 	t.due.watchExpiry(row)
-	if g := t.groupOrSpill(groupKeyOf(row)); g != nil {
-		t.enqueue(g, pendingJobOf(fsm.ReadyJobOf(row)))
-	}
-}
-
-// enqueue puts an entry into the window of g, or of the group that has taken its
-// place.
-func (mt *matching) enqueue(g *readyGroup, e window.Job) {
-	if g = mt.groupOrSpill(g.key); g == nil {
-		return
-	}
-	g.arrivals++
-	if !g.window.Add(e) && g.refilling {
-		g.lateArrivals = append(g.lateArrivals, e)
-	}
-	g.shrinkIfUnserved()
-	mt.activateGroup(g)
+	t.ready.addJob(row)
 }
 
 // groupKeyOfEvent is that of the event's job. Without a row one with claims is not found; then
@@ -247,31 +220,23 @@ func groupKeyOfEvent(e *job.Event) groupKey {
 	return groupKey{queue: e.Subject.KeyFor(e.Queue), typ: e.JobType}
 }
 
-// removeJob takes a job out of its group's window.
-func (mt *matching) removeJob(d groupKey, id job.ID) {
-	if g := mt.groups[d]; g != nil {
-		g.window.Remove(id)
-		mt.removeIfUnused(g)
-	}
-}
-
 // removeAttemptOf lets go of a job's attempt, which is over.
 func (t *term) removeAttemptOf(id job.ID) {
-	if att := t.attempts[id]; att != nil {
+	if att := t.attempts.byID[id]; att != nil {
 		t.removeAttempt(att)
 	}
 }
 
 // handleDispatched makes the attempt that the log has given to an agent, and sends it.
 func (t *term) handleDispatched(row *job.Job, now time.Duration, fx *effects) {
-	if att := t.attempts[row.ID]; att != nil {
+	if att := t.attempts.byID[row.ID]; att != nil {
 		if att.fence == row.Fence {
 			return // known from the load
 		}
 		t.removeAttempt(att)
 	}
 	a := t.getOrAddAgent(row.AgentKey())
-	att := t.addAttempt(a, row)
+	att := t.attempts.add(a, row)
 	att.phase, att.unsentJob = phaseUnsent, row
 	t.s.metrics.observeDispatch(row)
 	switch {
@@ -283,5 +248,5 @@ func (t *term) handleDispatched(row *job.Job, now time.Duration, fx *effects) {
 		t.sendDispatch(att, row, now, fx)
 	default: // its welcome sends it
 	}
-	t.updateCredit(a)
+	t.credits.update(a)
 }

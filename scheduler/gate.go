@@ -1,72 +1,86 @@
 package scheduler
 
 import (
-	"time"
-
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/scheduler/internal/timerq"
 )
 
-// groupKey is what decides who may have a job, and when. Jobs with the same demand are one
-// group, and a group that has to wait never holds up another.
-type groupKey struct {
-	queue  job.Key
-	typ    string
-	claims job.ConstraintKey
-}
-
-func groupKeyOf(j *job.Job) groupKey { return groupKey{j.QueueKey(), j.Type, j.ConstraintKey()} }
-
-// gate stands between a group and its dispatch. All gates are asked before the group's
-// first job is given to an agent, and by Explain.
+// A gate can block the dispatch of a group's jobs.
 type gate interface {
 	// check returns nil when the group's next job may be dispatched now, or what it waits for.
 	// It is called for every dispatch, and changes nothing.
 	check(g *readyGroup) *blocker
 }
 
-// blocker is a gate's "not now". The gate lifts it when it may answer otherwise.
+// blocker is the reason why a gate blocks groups. The gate unblocks them when that may have changed.
 type blocker struct {
-	// explain says it to people. It is called under the term's mutex.
+	// explain describes the blocker to users. It is called under the mutex, and is nil for a limit.
 	explain func() Reason
-	// waiters has the groups that wait for it.
+	// waiters holds the blocked groups.
 	waiters fairQueue
-	// limiter is what the refusal belongs to when those that wait go on one by one, see
-	// relieve; roomy means that it is to be looked at.
+	// limiter is set if the blocker belongs to a limit, whose waiters are unblocked one at a time.
+	// recheckQueued is set while it is in limiters.recheck.
 	limiter       limiter
 	recheckQueued bool
 }
 
 func newBlocker(why func() Reason) *blocker { return &blocker{explain: why} }
 
-// passesGates asks the gates about a group. One that is refused is not asked about again until
-// the refusal is lifted.
-func (mt *matching) passesGates(g *readyGroup) bool {
+// passesGates reports whether the group's next job may be dispatched. A blocked group is not checked
+// again until it is unblocked.
+func (rg *readyGroups) passesGates(g *readyGroup) bool {
 	for i := 0; g.blockedBy == nil; i++ {
-		if i == len(mt.gates) {
+		if i == len(rg.gates) {
 			return true
 		}
-		g.blockedBy = mt.gates[i].check(g)
+		g.blockedBy = rg.gates[i].check(g)
 	}
 	r := g.blockedBy
 	r.waiters.push(&g.waitLink, g.head())
 	if r.limiter != nil {
 		r.limiter.armWakeup(r.waiters.first().group.constraints)
-		mt.limiters.queueOverflow(g)
+		rg.limiters.queueOverflow(g)
 	}
 	return false
 }
 
-// unblock lets the groups that wait for a refusal to end ask again.
-func (mt *matching) unblock(r *blocker) {
+// unblock lets all groups that wait for r check the gates again.
+func (rg *readyGroups) unblock(r *blocker) {
 	for _, g := range r.waiters.drain() {
 		g.blockedBy = nil
-		mt.activateGroup(g)
+		rg.activateGroup(g)
 	}
 }
 
-// queuePauseGate is the gate of paused queues.
+// dispatchGates holds the gates other than limits: pauses, the hold after a restore, and low disk
+// space.
+type dispatchGates struct {
+	queues  queuePauseGate
+	types   typePauseGate
+	keys    keyPauseGate
+	restore restoreGate
+	disk    diskGate
+
+	ready *readyGroups
+	store pauseStore
+}
+
+// pauseStore is the part of the state machine that describes pauses.
+type pauseStore interface {
+	Queue(key job.Key) (record.QueueInfo, error)
+	Type(key job.Key) *job.Type
+}
+
+// newDispatchGates creates open gates, and installs them ahead of the existing gates of ready.
+func newDispatchGates(ready *readyGroups, store pauseStore) *dispatchGates {
+	dg := &dispatchGates{queues: make(queuePauseGate), types: make(typePauseGate), ready: ready, store: store}
+	ready.gates = append([]gate{dg.queues, dg.types, &dg.keys, &dg.restore}, ready.gates...)
+	return dg
+}
+
+// queuePauseGate blocks the groups of paused queues.
 type queuePauseGate map[job.Key]*blocker
 
 func (p queuePauseGate) check(g *readyGroup) *blocker {
@@ -76,16 +90,40 @@ func (p queuePauseGate) check(g *readyGroup) *blocker {
 	return p[g.key.queue]
 }
 
-// setQueuePaused stops or resumes the groups of a queue.
-func (t *term) setQueuePaused(queue job.Key, paused bool) {
-	r := t.pauses[queue]
+// setQueuePaused blocks or unblocks the groups of a queue.
+func (dg *dispatchGates) setQueuePaused(queue job.Key, paused bool) {
+	r := dg.queues[queue]
 	switch {
 	case paused && r == nil:
-		t.pauses[queue] = newBlocker(func() Reason { return t.explainQueuePause(queue) })
+		dg.queues[queue] = newBlocker(func() Reason { return dg.explainQueuePause(queue) })
 	case !paused && r != nil:
-		delete(t.pauses, queue)
-		t.unblock(r)
+		delete(dg.queues, queue)
+		dg.ready.unblock(r)
 	}
+}
+
+// resumeQueues unblocks all paused queues of a namespace.
+func (dg *dispatchGates) resumeQueues(namespace string) {
+	for queue := range dg.queues {
+		if in, _ := queue.Split(); in == namespace {
+			dg.setQueuePaused(queue, false)
+		}
+	}
+}
+
+// explainQueuePause describes who paused a queue, and when.
+func (dg *dispatchGates) explainQueuePause(queue job.Key) Reason {
+	_, name := queue.Split()
+	text := "queue " + name + " is paused"
+	if q, err := dg.store.Queue(queue); err == nil && q.Paused {
+		text += " since " + q.PausedAt.String()
+		if q.PausedBy != "" {
+			text += " by " + q.PausedBy
+		}
+		text += untilText(q.PausedUntil) + withReason(q.Reason)
+		return Reason{Kind: QueuePaused, Text: text, Until: q.PausedUntil}
+	}
+	return Reason{Kind: QueuePaused, Text: text}
 }
 
 // restoreGate holds back dispatch after a restore or recovery, until the leases of attempts from the
@@ -94,22 +132,22 @@ type restoreGate struct{ *blocker }
 
 func (r *restoreGate) check(*readyGroup) *blocker { return r.blocker }
 
-// holdAfterRestore closes that gate for as long as the leases may last.
+// holdAfterRestore blocks dispatch for the rest of the hold after a restore, if there is one.
 func (t *term) holdAfterRestore(row *job.SettingsRow) {
 	left := row.RestoreHoldRemaining(wallNow())
 	if left <= 0 {
 		return
 	}
 	t.log.Info("dispatch is on hold until the leases from before the restore or recovery have expired", obs.Took(left.Duration()))
-	t.restored.blocker = newBlocker(func() Reason {
+	t.gates.restore.blocker = newBlocker(func() Reason {
 		return Reason{Kind: Restored, Text: "the cluster was restored or recovered, and agents may still run earlier attempts for " + row.RestoreHold.String() + " after that"}
 	})
-	t.timers.Set(&timerq.Timer{Owner: t.restored}, t.now()+left.Duration())
+	t.timers.Set(&timerq.Timer{Owner: &t.gates.restore}, t.clock.now()+left.Duration())
 }
 
-// expire implements expirer.
-func (r *restoreGate) expire(t *term, _ time.Duration, _ *effects) {
-	was := r.blocker
-	r.blocker = nil
-	t.unblock(was)
+// endRestoreHold opens the restore gate.
+func (dg *dispatchGates) endRestoreHold() {
+	was := dg.restore.blocker
+	dg.restore.blocker = nil
+	dg.ready.unblock(was)
 }

@@ -20,20 +20,15 @@ type diskGate struct {
 
 func (d *diskGate) check(*readyGroup) *blocker { return d.blocked }
 
-// watchDisk installs the gate if Config.DiskCritical is set.
-func (t *term) watchDisk() {
-	if t.s.cfg.DiskCritical == nil {
-		return
-	}
-	d := new(diskGate)
-	d.poll.Owner = d
-	t.gates = append([]gate{d}, t.gates...)
-	d.expire(t, t.now(), nil)
+// installDiskGate makes the disk gate the first gate.
+func (dg *dispatchGates) installDiskGate() {
+	dg.disk.poll.Owner = &dg.disk
+	dg.ready.gates = append([]gate{&dg.disk}, dg.ready.gates...)
 }
 
-// expire implements expirer.
-func (d *diskGate) expire(t *term, now time.Duration, _ *effects) {
-	switch critical := t.s.cfg.DiskCritical(); {
+// setDiskCritical closes or opens the disk gate.
+func (dg *dispatchGates) setDiskCritical(critical bool) {
+	switch d := &dg.disk; {
 	case critical && d.blocked == nil:
 		d.blocked = newBlocker(func() Reason {
 			return Reason{Kind: DiskCritical, Text: "no jobs are dispatched while the cluster is critically low on disk space; cancel and delete runs, delete jobs or add space"}
@@ -41,9 +36,14 @@ func (d *diskGate) expire(t *term, now time.Duration, _ *effects) {
 	case !critical && d.blocked != nil:
 		was := d.blocked
 		d.blocked = nil
-		t.unblock(was)
+		dg.ready.unblock(was)
 	}
-	t.timers.Set(&d.poll, now+diskPollInterval)
+}
+
+// pollDisk updates the disk gate and schedules the next poll.
+func (t *term) pollDisk(now time.Duration) {
+	t.gates.setDiskCritical(t.s.cfg.DiskCritical())
+	t.timers.Set(&t.gates.disk.poll, now+diskPollInterval)
 }
 
 // withheldReports records which reports of an attempt the log rejected because the disk is full. The agent
@@ -54,10 +54,10 @@ type withheldReports struct{ result, log bool }
 // has returned, so the attempt can no longer time out. Heartbeats keep its lease valid.
 func (t *term) withholdResult(att *attempt, fx *effects) {
 	att.withheld.result = true
-	t.acknowledge(att)
-	t.markStarted(att, t.now(), t.now())
+	t.attempts.acknowledge(att)
+	t.markStarted(att, t.clock.now(), t.clock.now())
 	att.timeoutAt = 0
-	t.armAttemptTimer(att)
+	t.attempts.armTimer(att)
 	switch {
 	case att.cancelled:
 		t.discardResult(att, fx)
@@ -78,7 +78,7 @@ func (t *term) discardResult(att *attempt, fx *effects) {
 func (t *term) explainWithheld(id job.ID) []Reason {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if att := t.attempts[id]; att == nil || !att.withheld.result {
+	if att := t.attempts.byID[id]; att == nil || !att.withheld.result {
 		return nil
 	}
 	return []Reason{{Kind: DiskCritical, Text: "its agent keeps the result until the cluster has disk space for it; delete finished jobs and runs or add space"}}

@@ -40,9 +40,9 @@ func (p *keyPauseGate) pausedLimit(g *readyGroup) *job.Limit {
 	return nil
 }
 
-// setPausedKeys takes over which limits are paused now.
-func (t *term) setPausedKeys(limits []*job.Limit) {
-	p := t.keys
+// setPausedKeys blocks the groups of the paused limits, and unblocks all others.
+func (dg *dispatchGates) setPausedKeys(limits []*job.Limit) {
+	p := &dg.keys
 	p.keys = job.PausedKeysOf(limits)
 	before := p.blockers
 	p.blockers = make(map[job.Key]*blocker)
@@ -52,21 +52,21 @@ func (t *term) setPausedKeys(limits []*job.Limit) {
 		}
 		id := l.ID()
 		if p.blockers[id] = before[id]; p.blockers[id] == nil {
-			p.blockers[id] = newBlocker(func() Reason { return t.explainKeyPause(id) })
+			p.blockers[id] = newBlocker(func() Reason { return dg.explainKeyPause(id) })
 		}
 	}
 	for id, r := range before {
 		if p.blockers[id] == nil {
-			t.unblock(r)
+			dg.ready.unblock(r)
 		}
 	}
 }
 
-// explainKeyPause says by whom a limit is paused, and since when.
-func (t *term) explainKeyPause(id job.Key) Reason {
+// explainKeyPause describes who paused a limit, and when.
+func (dg *dispatchGates) explainKeyPause(id job.Key) Reason {
 	_, name := id.Split()
 	x := Reason{Kind: KeyPaused, Key: name, Text: "limit " + name + " is paused"}
-	if l := t.keys.keys.ForKey(id); l != nil {
+	if l := dg.keys.keys.ForKey(id); l != nil {
 		x.Text += " since " + l.Paused.At.String()
 		if l.Paused.By != "" {
 			x.Text += " by " + l.Paused.By

@@ -19,22 +19,22 @@ func (d groupKey) typeKey() job.Key {
 }
 
 // setTypePaused stops or resumes the groups of a type.
-func (t *term) setTypePaused(key job.Key, paused bool) {
-	r := t.types[key]
+func (dg *dispatchGates) setTypePaused(key job.Key, paused bool) {
+	r := dg.types[key]
 	switch {
 	case paused && r == nil:
-		t.types[key] = newBlocker(func() Reason { return t.explainTypePause(key) })
+		dg.types[key] = newBlocker(func() Reason { return dg.explainTypePause(key) })
 	case !paused && r != nil:
-		delete(t.types, key)
-		t.unblock(r)
+		delete(dg.types, key)
+		dg.ready.unblock(r)
 	}
 }
 
-// explainTypePause says by whom a type is paused, and since when.
-func (t *term) explainTypePause(key job.Key) Reason {
+// explainTypePause describes who paused a job type, and when.
+func (dg *dispatchGates) explainTypePause(key job.Key) Reason {
 	_, name := key.Split()
 	x := Reason{Kind: TypePaused, Text: "type " + name + " is paused"}
-	if row := t.s.machine.Type(key); row != nil && row.Paused {
+	if row := dg.store.Type(key); row != nil && row.Paused {
 		x.Text += " since " + row.PausedAt.String()
 		if row.PausedBy != "" {
 			x.Text += " by " + row.PausedBy

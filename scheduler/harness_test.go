@@ -75,7 +75,7 @@ func runTestOn(t *testing.T, cfg Config, wrap func(machine) machine, f func(b *h
 		})
 		cfg.Machine, cfg.Propose, cfg.Send = m, b.propose, b.send
 		cfg.OnRepair = b.repaired
-		b.s = newScheduler(cfg, wrap(stateMachine{m}))
+		b.s = newScheduler(cfg, wrap(newStateMachine(m)))
 		defer func() { // also when f ends the test
 			b.stop()
 			cancel()

@@ -2,7 +2,6 @@ package scheduler
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -11,31 +10,6 @@ import (
 
 // inboxBatchSize is how many envelopes are handled before the mutex is let go.
 const inboxBatchSize = 256
-
-// inbox has what the agents have said and nobody has handled yet, in the order in which it
-// came.
-type inbox struct {
-	mu        sync.Mutex
-	envelopes []wire.Envelope
-	kick      chan struct{}
-}
-
-func (x *inbox) put(envelopes []wire.Envelope) {
-	x.mu.Lock()
-	x.envelopes = append(x.envelopes, envelopes...)
-	x.mu.Unlock()
-	kick(x.kick)
-}
-
-// take returns what there is, and keeps the emptied slice free for the next.
-func (x *inbox) take(free []wire.Envelope) []wire.Envelope {
-	clear(free)
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	taken := x.envelopes
-	x.envelopes = free[:0]
-	return taken
-}
 
 // inboxLoop handles what the agents say, in the order in which it came.
 func (t *term) inboxLoop(ctx context.Context) error {
@@ -54,7 +28,7 @@ func (t *term) inboxLoop(ctx context.Context) error {
 			chunk := rest[:min(len(rest), inboxBatchSize)]
 			rest = rest[len(chunk):]
 			t.withLock(ctx, func(fx *effects) {
-				now := t.now()
+				now := t.clock.now()
 				for i := range chunk {
 					t.handleEnvelope(&chunk[i], now, fx)
 				}
@@ -69,12 +43,12 @@ func (t *term) handleEnvelope(env *wire.Envelope, now time.Duration, fx *effects
 		t.openSession(*env, now, fx)
 	}
 	for i := range env.Messages {
-		if m := &env.Messages[i]; env.SessionDown == nil || !env.Reannounced || !t.isAmbiguousReject(m.Reject) {
+		if m := &env.Messages[i]; env.SessionDown == nil || !env.Reannounced || !t.attempts.isAmbiguousReject(m.Reject) {
 			t.handleMessage(env, m, now, fx)
 		}
 	}
 	if env.SessionDown != nil {
-		a := t.agents[job.Key(env.Agent)]
+		a := t.agents.byKey[job.Key(env.Agent)]
 		if a != nil && !env.Reannounced {
 			t.revokeUndelivered(a, env, fx)
 			t.revokeAfterBye(a, env, fx)
@@ -83,16 +57,6 @@ func (t *term) handleEnvelope(env *wire.Envelope, now time.Duration, fx *effects
 			t.closeSession(a, job.AgentDisconnected, fx)
 		}
 	}
-}
-
-// isAmbiguousReject reports whether a reject is of a dispatch that was sent twice: a node that knows
-// nothing of the session any more may have given the first to the agent.
-func (t *term) isAmbiguousReject(m *wire.Reject) bool {
-	if m == nil {
-		return false
-	}
-	att := t.attempts[m.Job]
-	return att != nil && att.fence == m.Fence && att.resent
 }
 
 // handleMessage handles one message of an agent. Reports about an attempt count from
@@ -107,7 +71,7 @@ func (t *term) handleMessage(env *wire.Envelope, m *wire.Message, now time.Durat
 		t.handleHeartbeat(*env, m.Heartbeat, now, fx)
 		return
 	}
-	a := t.agents[job.Key(env.Agent)]
+	a := t.agents.byKey[job.Key(env.Agent)]
 	if a == nil {
 		return
 	}
@@ -124,18 +88,18 @@ func (t *term) handleMessage(env *wire.Envelope, m *wire.Message, now time.Durat
 	case m.Log != nil:
 		t.handleLog(a, m.Log, now, fx)
 	case m.Checkpoint != nil:
-		t.handleCheckpoint(a, m.Checkpoint, fx)
+		t.reports.handleCheckpoint(a, m.Checkpoint, fx)
 	case m.Step != nil:
-		t.handleStep(a, m.Step, fx)
+		t.reports.handleStep(a, m.Step, fx)
 	case m.Twin != nil && newest:
-		t.handleTwinReport(a, m.Twin, fx)
+		t.reports.handleTwinReport(a, m.Twin, fx)
 	case m.TwinAck != nil && newest:
 		a.twin.acked, a.twin.ackOverdue = m.TwinAck.Version, false
 	case m.Schedules != nil && newest:
 		a.local.subscribed, a.local.version = true, m.Schedules.Version
-		t.sendSchedules(a)
+		t.local.send(a)
 	case m.Ticks != nil && newest:
-		t.handleTicks(a, m.Ticks, fx)
+		t.reports.handleTicks(a, m.Ticks, fx)
 	case m.Drain != nil && newest:
 		t.handleDrain(a, fx)
 	case m.Bye != nil && newest:

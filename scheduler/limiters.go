@@ -2,21 +2,67 @@ package scheduler
 
 import (
 	"slices"
-	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/scheduler/internal/timerq"
 )
 
-// What jobs share with others: limits on how much runs at once (counter), limits on how much
-// starts per time (meter), and the turns of their tenant (rota). What is counted stands for
-// what is recorded: units of a key are held by attempts, from the dispatch in the feed to the
-// end there, so no two ends of one attempt give back twice. A decision that is on its way
-// into the log counts as well.
+// limiters holds the concurrency semaphores, rate limiters and tenants that groups and attempts refer
+// to. Each is reference counted and exists only while it is in use.
+//
+// The counts mirror committed state. An attempt holds its units from its dispatch to its end as the
+// feed reports them, so they cannot be released twice. A proposed dispatch holds a reservation.
+type limiters struct {
+	semaphores map[job.Key]*semaphore
+	rates      map[job.Key]*rateLimiter
+	// idleRates holds rateLimiter.next for keys that no job refers to, until that time has passed. The
+	// log has it too, but on a clock that can jump. Keys beyond maxIdleRates rely on the log.
+	idleRates map[job.Key]int64
+	tenants   map[tenantKey]*tenant
+	// virtualTime has the queues that use fair queuing, with the highest virtual time of their tenants.
+	virtualTime map[job.Key]float64
+	declared    declaredLimits
+	// clockOffset is the log's time at the start of the term, in microseconds; see rateClock.
+	clockOffset int64
+	logSkew     int64 // see updateLogSkew
+	// recheck lists the limits that may have capacity for their waiters.
+	recheck []*blocker
+	// committed holds the reservations of committed dispatches until the feed reports them.
+	committed []committedReservation
+	// overflowing lists the blocked groups whose when_full policy must be applied.
+	overflowing []*readyGroup
 
-// constraints is what the jobs of a group need of that. Groups without claims have none, unless
-// others of their queue have fairness keys.
+	store                      rateStore
+	placement                  placementRefs
+	clock                      termClock
+	feed                       *feedCursor
+	timers                     *timerq.Queue
+	dispatchKick, overflowKick chan struct{}
+}
+
+// rateStore is the part of the state machine that carries rate limits from one leader to the next.
+type rateStore interface {
+	NextRateStart(key job.Key) int64
+	LastTime() job.Time
+}
+
+// placementRefs manages the sticky key or spread zones of constraints, which share their lifetime.
+type placementRefs interface {
+	retain(s *constraints, d groupKey, p job.Placement)
+	unref(s *constraints)
+}
+
+func newLimiters(cfg *matcherConfig, dispatchKick chan struct{}) *limiters {
+	return &limiters{
+		semaphores: make(map[job.Key]*semaphore), rates: make(map[job.Key]*rateLimiter), idleRates: make(map[job.Key]int64),
+		tenants: make(map[tenantKey]*tenant), virtualTime: make(map[job.Key]float64),
+		store: cfg.store, clock: cfg.clock, feed: cfg.feed, timers: cfg.timers, dispatchKick: dispatchKick, overflowKick: newKick(),
+	}
+}
+
+// constraints is what each job of a group needs of limits, fairness and placement. It is nil for a
+// group without any, unless its queue uses fair queuing.
 type constraints struct {
 	semaphores []semaphoreClaim
 	rates      []rateClaim
@@ -30,14 +76,14 @@ type constraints struct {
 	refs int
 }
 
-// semaphoreClaim is what each job of a group takes of a counter.
+// semaphoreClaim is the number of units that each job of a group takes from a semaphore.
 type semaphoreClaim struct {
 	*semaphore
 	units, limit int
 	whenFull     job.WhenFull
 }
 
-// rateClaim is what each job of a group takes of a meter when it starts.
+// rateClaim is the number of units that each job of a group takes from a rate limiter when it starts.
 type rateClaim struct {
 	*rateLimiter
 	units    int64
@@ -45,7 +91,7 @@ type rateClaim struct {
 	whenFull job.WhenFull
 }
 
-// semaphore is how much of what names a key runs.
+// semaphore counts the units held by the jobs that share a concurrency key.
 type semaphore struct {
 	key       job.Key
 	declared  int // the limit that is declared for the key, 0 for none
@@ -57,7 +103,7 @@ type semaphore struct {
 	blocker
 }
 
-// rateLimiter is from when on more may start of what names a key.
+// rateLimiter tracks the earliest time at which the next job with a rate key may start.
 type rateLimiter struct {
 	key       job.Key
 	declared  *job.RateLimit
@@ -70,32 +116,6 @@ type rateLimiter struct {
 	blocker
 }
 
-// limiters are all counters, meters and tenants that something refers to.
-type limiters struct {
-	t          *term
-	semaphores map[job.Key]*semaphore
-	rates      map[job.Key]*rateLimiter
-	// idleRates holds meter.next for keys that no job refers to, until that time has passed. The log
-	// has it too, but on a clock that can jump. Keys beyond maxIdleRates rely on the log.
-	idleRates  map[job.Key]int64
-	tenants    map[tenantKey]*tenant
-	stickyKeys map[job.Key]*stickyKey
-	// virtualTime are the queues in which tenants take turns, with how many the last one has had.
-	virtualTime map[job.Key]float64
-	declared    declaredLimits
-	// clockOffset is what the log's clock showed when the term's clock began, in microseconds: see
-	// marks.
-	clockOffset int64
-	logSkew     int64 // see updateLogSkew
-	// recheck are limits that may have room for those that wait for them.
-	recheck []*blocker
-	// committed are decisions that were recorded, until the feed has told of them.
-	committed []committedReservation
-	// overflowing are groups with jobs that do not wait for a limit.
-	overflowing  []*readyGroup
-	overflowKick chan struct{} // see kick
-}
-
 type tenantKey struct {
 	queue job.Key
 	name  string
@@ -106,40 +126,32 @@ type committedReservation struct {
 	reservation reservation
 }
 
-// reservation is what a decision has counted.
+// reservation is what a proposed dispatch has reserved.
 type reservation struct {
 	constraints *constraints
 	zone        *spreadZone // nil when the job is not spread
 }
 
-func newLimiters() *limiters {
-	return &limiters{
-		semaphores: make(map[job.Key]*semaphore), rates: make(map[job.Key]*rateLimiter), idleRates: make(map[job.Key]int64),
-		tenants: make(map[tenantKey]*tenant), virtualTime: make(map[job.Key]float64), stickyKeys: make(map[job.Key]*stickyKey),
-		overflowKick: make(chan struct{}, 1),
-	}
-}
-
 // rateClock is the clock of rates, in microseconds: it goes on from where the log stood when the
 // term began, by no other clock than this process's own. So a wall clock that is set lets
 // nothing start early.
-func (x *limiters) rateClock() int64 { return x.clockOffset + x.t.now().Microseconds() }
+func (x *limiters) rateClock() int64 { return x.clockOffset + x.clock.now().Microseconds() }
 
 // startClock sets the clock of rates at the beginning of a term. It may stand before that of the
 // log, when nothing was recorded for a while, and never after it.
 func (x *limiters) startClock(log job.Time) {
-	x.clockOffset = int64(log)*1000 - x.t.now().Microseconds()
+	x.clockOffset = int64(log)*1000 - x.clock.now().Microseconds()
 }
 
 // updateLogSkew returns the microseconds by which the log's clock is ahead of marks. That happens when
 // the term starts after an idle period or an outage, and when the wall clock is set forward. The
 // log's clock advances only with entries, so the result is the largest difference seen.
 func (x *limiters) updateLogSkew() int64 {
-	x.logSkew = max(x.logSkew, int64(x.t.s.machine.LastTime())*1000-x.rateClock())
+	x.logSkew = max(x.logSkew, int64(x.store.LastTime())*1000-x.rateClock())
 	return x.logSkew
 }
 
-// retain returns what jobs of a group share, nil for nothing. Whoever keeps it calls unref.
+// retain returns the constraints for a group key, or nil if it has none. The caller must call unref.
 func (x *limiters) retain(d groupKey) *constraints {
 	_, fair := x.virtualTime[d.queue]
 	if d.claims == "" && !fair {
@@ -151,13 +163,8 @@ func (x *limiters) retain(d groupKey) *constraints {
 	}
 	namespace, _ := d.queue.Split()
 	s := &constraints{refs: 1, tenant: x.retainTenant(tenantKey{d.queue, c.Fairness})}
-	switch p, _ := job.ParsePlacement(c.Placement); p.Strategy {
-	case job.Sticky:
-		s.sticky = x.retainSticky(job.KeyOf(namespace, p.By))
-	case job.Spread:
-		s.zones = x.t.getOrAddPool(requirementOf(d)).zones
-		s.zones.refs++
-	default:
+	if p, _ := job.ParsePlacement(c.Placement); p.Strategy == job.Sticky || p.Strategy == job.Spread {
+		x.placement.retain(s, d, p)
 	}
 	for _, a := range c.Concurrency {
 		c := semaphoreClaim{x.retainSemaphore(job.KeyOf(namespace, a.Key)), max(1, a.Units), a.Limit, a.WhenFull}
@@ -188,7 +195,7 @@ func (x *limiters) retainSemaphore(key job.Key) *semaphore {
 	c := x.semaphores[key]
 	if c == nil {
 		c = &semaphore{key: key}
-		c.explain, c.limiter = func() Reason { return x.explainSemaphore(c) }, c
+		c.limiter = c
 		if l := x.declared.find(key); l != nil {
 			c.declared = l.Concurrency
 		}
@@ -203,11 +210,11 @@ func (x *limiters) retainRate(key job.Key) *rateLimiter {
 	if m == nil {
 		next, ok := x.idleRates[key]
 		if !ok {
-			next = x.t.s.machine.NextRateStart(key) - x.updateLogSkew()
+			next = x.store.NextRateStart(key) - x.updateLogSkew()
 		}
 		delete(x.idleRates, key)
 		m = &rateLimiter{key: key, owner: x, next: next}
-		m.explain, m.limiter = func() Reason { return x.explainRate(m) }, m
+		m.limiter = m
 		m.timer.Owner = m
 		if l := x.declared.find(key); l != nil {
 			m.declared = l.Rate
@@ -260,7 +267,7 @@ func (x *limiters) unref(s *constraints) {
 	}
 	for _, c := range s.rates {
 		if c.refs--; c.refs == 0 {
-			x.t.timers.Stop(&c.timer)
+			x.timers.Stop(&c.timer)
 			delete(x.rates, c.rateLimiter.key)
 			x.updateLogSkew() // an entry has just been applied, so the log's clock is current
 			if c.next > x.rateClock() && len(x.idleRates) < maxIdleRates {
@@ -268,13 +275,8 @@ func (x *limiters) unref(s *constraints) {
 			}
 		}
 	}
-	if s.sticky != nil {
-		if s.sticky.refs--; s.sticky.refs == 0 {
-			delete(x.stickyKeys, s.sticky.key)
-		}
-	}
-	if s.zones != nil {
-		s.zones.refs--
+	if s.sticky != nil || s.zones != nil {
+		x.placement.unref(s)
 	}
 	if a := s.tenant; a != nil {
 		if a.refs--; a.refs == 0 {
@@ -283,8 +285,8 @@ func (x *limiters) unref(s *constraints) {
 	}
 }
 
-// reserve counts the decision to give a job of a group to an agent, and returns what the log must
-// know of it.
+// reserve counts a proposed dispatch to an agent, and returns the rate charges for the log. The
+// caller must call settle once.
 func (x *limiters) reserve(s *constraints, to *agent) (counted reservation, marks []command.RateCharge) {
 	if s == nil {
 		return counted, nil
@@ -311,23 +313,23 @@ func (x *limiters) reserve(s *constraints, to *agent) (counted reservation, mark
 	return counted, marks
 }
 
-// settle ends a decision: index is the entry that has recorded it, and then it counts until
-// the feed has told of the attempt; 0 is none.
+// settle records the outcome of a proposed dispatch. index is the entry that committed it, and the
+// reservation then lasts until the feed reports that entry. Zero releases the reservation.
 func (x *limiters) settle(s reservation, index uint64) {
 	switch {
 	case s.constraints == nil:
-	case index > x.t.feedIndex:
+	case index > x.feed.index:
 		x.committed = append(x.committed, committedReservation{index, s})
 	default:
 		x.releaseReservation(s)
 	}
 }
 
-// releaseThrough ends the decisions of which the feed has told.
-func (x *limiters) releaseThrough() {
+// releaseCommitted releases the reservations whose entries the feed has reported.
+func (x *limiters) releaseCommitted() {
 	kept := x.committed[:0]
 	for _, d := range x.committed {
-		if d.index > x.t.feedIndex {
+		if d.index > x.feed.index {
 			kept = append(kept, d)
 		} else {
 			x.releaseReservation(d.reservation)
@@ -357,7 +359,7 @@ func (s *constraints) addInflight(n int) {
 	}
 }
 
-// acquire counts an attempt at an agent, whose use of s ends with end.
+// acquire counts an attempt on an agent, until release.
 func (x *limiters) acquire(s *constraints, a *agent) *spreadZone {
 	if s.sticky != nil && s.sticky.holder == "" {
 		s.sticky.holder = a.id
@@ -369,8 +371,8 @@ func (x *limiters) acquire(s *constraints, a *agent) *spreadZone {
 	return s.zones.addJob(a)
 }
 
-// release is the end of an attempt in the feed. One whose slot was freed before has made room for
-// its tenant then: whose turn it is was asked at once.
+// release reverses acquire. If freed is set, the tenant's count was already lowered when the
+// attempt's slot was freed.
 func (x *limiters) release(s *constraints, freed bool, where *spreadZone) {
 	where.addJobs(-1)
 	for _, c := range s.semaphores {
@@ -383,16 +385,11 @@ func (x *limiters) release(s *constraints, freed bool, where *spreadZone) {
 	x.unref(s)
 }
 
-// queueRecheck has the dispatch loop look whether one of those that wait for a limit may go on.
+// queueRecheck makes the dispatch loop check whether a limit has capacity for its waiters.
 func (x *limiters) queueRecheck(r *blocker) {
 	if !r.recheckQueued && len(r.waiters.lanes) > 0 {
 		r.recheckQueued = true
 		x.recheck = append(x.recheck, r)
-		kick(x.t.dispatchKick)
+		kick(x.dispatchKick)
 	}
-}
-
-// expire implements expirer: the next may start.
-func (m *rateLimiter) expire(t *term, _ time.Duration, _ *effects) {
-	t.limiters.queueRecheck(&m.blocker)
 }

@@ -2,20 +2,51 @@ package scheduler
 
 import (
 	"cmp"
-	"fmt"
+	"context"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
-// limiter is what a group waits for that one of those before it takes.
+// limiter is a semaphore or rate limiter that groups wait for.
 type limiter interface {
 	// hasCapacity reports whether a job of the group may have its part now.
 	hasCapacity(s *constraints) bool
 	// armWakeup has the limit say when it has room again.
 	armWakeup(s *constraints)
+}
+
+// pruneIdleRates deletes the idle rates that have passed. It returns the current time on the log's
+// clock, in microseconds.
+func (x *limiters) pruneIdleRates() int64 {
+	now := x.rateClock()
+	maps.DeleteFunc(x.idleRates, func(_ job.Key, next int64) bool { return next <= now })
+	return now + x.updateLogSkew()
+}
+
+// pruneRatesInterval is how often rates that no longer limit anything are deleted.
+const pruneRatesInterval = 10 * time.Second
+
+// pruneRatesLoop deletes such rates from memory and from the state machine.
+func (t *term) pruneRatesLoop(ctx context.Context) error {
+	for leader.Sleep(ctx, pruneRatesInterval) {
+		t.mu.Lock()
+		before := t.limiters.pruneIdleRates() - pruneRatesInterval.Microseconds()
+		t.mu.Unlock()
+		if !t.s.machine.HasRatesBefore(before) {
+			continue
+		}
+		if _, err := t.s.propose(ctx, command.Item{Command: &command.ForgetRates{Before: before}}); err != nil && ctx.Err() == nil {
+			t.log.WarnContext(ctx, "old rates not forgotten", obs.Err(err))
+		}
+	}
+	return nil
 }
 
 // effectiveLimit is the limit in force for the claim, 0 for none.
@@ -70,7 +101,7 @@ func (m *rateLimiter) hasCapacity(s *constraints) bool {
 func (m *rateLimiter) armWakeup(s *constraints) {
 	if c := m.claimOf(s); c != nil {
 		in := time.Duration(max(0, c.nextStart()-m.owner.rateClock())) * time.Microsecond
-		m.owner.t.timers.Set(&m.timer, m.owner.t.now()+in)
+		m.owner.timers.Set(&m.timer, m.owner.clock.now()+in)
 	}
 }
 
@@ -94,10 +125,10 @@ func (x *limiters) check(g *readyGroup) *blocker {
 	return nil
 }
 
-// unblockLimited lets those that wait for a limit with room ask again, one after the other, until
-// there is something to decide. It returns false when there is nothing.
-func (mt *matching) unblockLimited() bool {
-	x := mt.limiters
+// unblockLimited unblocks the groups that wait for limits with free capacity, one at a time, until a
+// class becomes active. It returns false if none does.
+func (rg *readyGroups) unblockLimited() bool {
+	x := rg.limiters
 	for len(x.recheck) > 0 {
 		r := x.recheck[len(x.recheck)-1]
 		m := r.waiters.first()
@@ -111,7 +142,7 @@ func (mt *matching) unblockLimited() bool {
 		}
 		r.waiters.remove(m)
 		m.group.blockedBy = nil
-		if mt.activateGroup(m.group); len(mt.activeClasses) > 0 {
+		if rg.activateGroup(m.group); len(rg.activeClasses) > 0 {
 			return true
 		}
 	}
@@ -185,92 +216,4 @@ func (x *limiters) setDeclared(list []*job.Limit) {
 			a.reorder()
 		}
 	}
-}
-
-// enableFairness has the tenants of a queue take turns from now on.
-func (mt *matching) enableFairness(queue job.Key) {
-	mt.limiters.virtualTime[queue] = 0
-	for _, g := range mt.groups {
-		if g.key.queue != queue {
-			continue
-		}
-		for _, m := range g.links {
-			m.class.removeLink(m)
-		}
-		if g.constraints == nil {
-			g.constraints = mt.limiters.retain(g.key)
-		}
-		mt.activateGroup(g)
-	}
-}
-
-// explainSemaphore says who has what a job waits for.
-func (x *limiters) explainSemaphore(c *semaphore) Reason {
-	var holders []job.ID
-	for _, att := range x.t.attempts {
-		if att.constraints != nil && slices.ContainsFunc(att.constraints.semaphores, func(o semaphoreClaim) bool { return o.semaphore == c }) {
-			holders = append(holders, att.id)
-		}
-	}
-	slices.Sort(holders)
-	_, name := c.key.Split()
-	text := fmt.Sprintf("limit %s is full: %d in use", name, c.running+c.reserved)
-	if c.declared > 0 {
-		text += fmt.Sprintf(" of %d", c.declared)
-	}
-	if len(holders) > 0 {
-		text += ", by " + formatJobIDs(holders)
-	}
-	return Reason{Kind: LimitFull, Text: text, Key: name}
-}
-
-func formatJobIDs(ids []job.ID) string {
-	const most = 3
-	words := make([]string, 0, most+1)
-	for _, id := range ids[:min(len(ids), most)] {
-		words = append(words, id.String())
-	}
-	if more := len(ids) - most; more > 0 {
-		words = append(words, fmt.Sprintf("%d more", more))
-	}
-	if len(ids) == 1 {
-		return "job " + words[0]
-	}
-	return "jobs " + strings.Join(words[:len(words)-1], ", ") + " and " + words[len(words)-1]
-}
-
-// explainRate says when the next job may start.
-func (x *limiters) explainRate(m *rateLimiter) Reason {
-	_, name := m.key.Split()
-	text := "rate " + name + " is used up"
-	if m.declared != nil {
-		text += ", " + m.declared.String()
-	}
-	if first := m.waiters.first(); first != nil {
-		in := time.Duration(max(0, m.claimOf(first.group.constraints).nextStart()-x.rateClock())) * time.Microsecond
-		text += fmt.Sprintf("; the next job starts in %s", job.DurationOf(in))
-	}
-	return Reason{Kind: RateFull, Text: text, Key: name}
-}
-
-// explainFairness says whose turns in a rota come before those of the group's tenant, none for
-// nobody's.
-func (t *term) explainFairness(g *readyGroup, r *fairQueue) []Reason {
-	own := g.tenant()
-	if own == nil || !r.hasEarlier(g) {
-		return nil
-	}
-	first := r.first().group.tenant()
-	if first == own {
-		return nil
-	}
-	return []Reason{{Kind: FairnessWait, Text: fmt.Sprintf("it is the turn of others in queue %s: %s has %d jobs with agents, %s has %d",
-		nameOf(g.key.queue), tenantName(own), own.inflight, tenantName(first), first.inflight)}}
-}
-
-func tenantName(x *tenant) string {
-	if x.name == "" {
-		return "what has no fairness key"
-	}
-	return "tenant " + x.name
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"hash/fnv"
+	"log/slog"
 	"slices"
 	"strconv"
 	"time"
@@ -15,11 +16,21 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// localSchedules finds the local schedules of an agent, and the agent of one that was deleted.
-// The zero value has none.
+// localSchedules indexes the schedules that agents run themselves, and sends them to those agents.
 type localSchedules struct {
 	ofAgent map[job.Key][]job.Key // sorted
 	agentOf map[job.Key]job.Key
+
+	store    scheduleStore
+	agents   *agentRegistry
+	confirms *confirmQueue
+	log      *slog.Logger
+}
+
+// scheduleStore is the part of the state machine that localSchedules reads.
+type scheduleStore interface {
+	Schedule(key job.Key) (*job.Schedule, error)
+	Type(key job.Key) *job.Type
 }
 
 func (l *localSchedules) add(row *job.Schedule) {
@@ -53,13 +64,13 @@ type localScheduleSync struct {
 	subscribed, sending, saving bool
 }
 
-// scheduleChanged tells the agent that had a schedule, and the one that has it.
-func (t *term) scheduleChanged(key job.Key) {
-	t.sendSchedules(t.agents[t.local.agentOf[key]])
-	t.local.remove(key)
-	if row, err := t.s.machine.Schedule(key); err == nil && row.Agent != "" {
-		t.local.add(row)
-		t.sendSchedules(t.agents[t.local.agentOf[key]])
+// reload handles a changed schedule, and notifies its previous and its current agent.
+func (l *localSchedules) reload(key job.Key) {
+	l.send(l.agents.byKey[l.agentOf[key]])
+	l.remove(key)
+	if row, err := l.store.Schedule(key); err == nil && row.Agent != "" {
+		l.add(row)
+		l.send(l.agents.byKey[l.agentOf[key]])
 	}
 }
 
@@ -67,22 +78,22 @@ func (t *term) scheduleChanged(key job.Key) {
 // has its own copy of its job type's defaults, and all agents may ask at the same time.
 const maxScheduleBytes = 4 << 20
 
-// sendSchedules sends an agent its local schedules, unless it already has them. The agent deletes
+// send sends an agent its local schedules, unless it already has them. The agent deletes
 // schedules that are not in the list, so only a leader that a majority has confirmed sends one.
-func (t *term) sendSchedules(a *agent) {
+func (l *localSchedules) send(a *agent) {
 	if a == nil || !a.local.subscribed || a.local.sending {
 		return
 	}
 	a.local.sending = true
-	t.whenConfirmed(func(_ time.Duration, fx *effects) {
+	l.confirms.add(func(_ time.Duration, fx *effects) {
 		a.local.sending = false
 		if fx.scheduleBytes >= maxScheduleBytes {
-			t.sendSchedules(a) // in the next round
+			l.send(a) // in the next round
 			return
 		}
-		m, err := t.encodeSchedules(a)
+		m, err := l.encode(a)
 		if err != nil {
-			t.log.Error("local schedules not sent", obs.Agent(a.id), obs.Err(err))
+			l.log.Error("local schedules not sent", obs.Agent(a.id), obs.Err(err))
 			return
 		}
 		for i := range m.List {
@@ -95,12 +106,12 @@ func (t *term) sendSchedules(a *agent) {
 	})
 }
 
-// encodeSchedules returns the definitions of an agent's local schedules, with the defaults of their
+// encode returns the definitions of an agent's local schedules, with the defaults of their
 // types. The version is a checksum of them.
-func (t *term) encodeSchedules(a *agent) (*wire.Schedules, error) {
+func (l *localSchedules) encode(a *agent) (*wire.Schedules, error) {
 	m, sum := &wire.Schedules{Now: int64(wallNow())}, fnv.New64a()
-	for _, key := range t.local.ofAgent[a.key] {
-		row, err := t.s.machine.Schedule(key)
+	for _, key := range l.ofAgent[a.key] {
+		row, err := l.store.Schedule(key)
 		if err != nil || row.Agent != a.id {
 			continue // it was deleted, as the feed is about to tell
 		}
@@ -108,7 +119,7 @@ func (t *term) encodeSchedules(a *agent) (*wire.Schedules, error) {
 			ID: row.ID, Namespace: row.Namespace, Name: row.Name, ScheduleSpec: row.ScheduleSpec, Rev: row.Rev,
 			CreatedAt: row.CreatedAt, UpdatedAt: row.UpdatedAt, IntervalAnchor: row.IntervalAnchor, Paused: row.Paused, PausedUntil: row.PausedUntil,
 		}
-		if of := t.s.machine.Type(job.KeyOf(row.Namespace, row.Template.Type)); of != nil {
+		if of := l.store.Type(job.KeyOf(row.Namespace, row.Template.Type)); of != nil {
 			def.Template.Spec = row.Template.WithDefaults(of.Defaults)
 		}
 		var text bytes.Buffer
@@ -127,8 +138,8 @@ func (t *term) encodeSchedules(a *agent) (*wire.Schedules, error) {
 // handleTicks proposes a report of ticks and acknowledges it. Each agent has one report in flight,
 // and reports share the budget for log lines at the size of the jobs that they create. A report that
 // does not fit is dropped, and the agent sends it again.
-func (t *term) handleTicks(a *agent, m *wire.Ticks, fx *effects) {
-	if a.local.saving || t.reportBytes > 0 && t.reportBytes+m.Msgsize() > t.s.cfg.LogBytes {
+func (buf *reportBuffer) handleTicks(a *agent, m *wire.Ticks, fx *effects) {
+	if a.local.saving || buf.used > 0 && !buf.fits(m.Msgsize()) {
 		return
 	}
 	c := &command.ReportTicks{Schedule: m.Schedule, ID: m.ID, Agent: a.id, Rev: m.Revision, Next: job.Time(m.Next)}
@@ -137,12 +148,12 @@ func (t *term) handleTicks(a *agent, m *wire.Ticks, fx *effects) {
 	for i := range m.Ticks {
 		c.Ticks = append(c.Ticks, localTick(&m.Ticks[i]))
 	}
-	size := m.Msgsize() + t.s.machine.ExpandedBytes(&item)
+	size := m.Msgsize() + buf.store.ExpandedBytes(&item)
 	a.local.saving = true
-	t.reportBytes += size
+	buf.used += size
 	session := a.session
 	done := func(r command.Result, err error, fx *effects) {
-		t.reportBytes -= size
+		buf.used -= size
 		a.local.saving = false
 		ack := wire.TicksAck{Seq: m.Seq}
 		switch {

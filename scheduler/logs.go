@@ -26,33 +26,36 @@ const (
 	lateLogWindow = job.Minute
 )
 
-// handleLog has the lines of an attempt's log recorded that follow the last one taken.
-// They come before its end, because the record loop keeps the order. When some are
-// missing in front of them the agent is asked for those.
+// handleLog handles log lines from an agent.
 func (t *term) handleLog(a *agent, m *wire.Log, now time.Duration, fx *effects) {
-	att := t.ownedAttempt(a, m.Job, m.Fence)
-	if att == nil {
+	if att := t.attempts.owned(a, m.Job, m.Fence); att != nil {
+		t.reports.addLines(att, m, now, fx)
+	} else {
 		t.handleLateLog(a, m, fx)
-		return
 	}
+}
+
+// addLines proposes the lines that follow the last accepted one, and asks the agent to resend any
+// that are missing. Proposals keep their order, so the lines are committed before the attempt's end.
+func (buf *reportBuffer) addLines(att *attempt, m *wire.Log, now time.Duration, fx *effects) {
 	if att.phase.finishing() {
 		return // they came before the result, or come again for its answer
 	}
 	lines, size, gap := followingLines(m.Lines, att.logSeq)
 	if gap && now >= att.resendAt {
 		att.resendAt = now + logResendInterval
-		fx.send(a, wire.Message{LogAck: &wire.LogAck{Job: att.id, Fence: att.fence, Seq: att.logSeq, Resend: true}})
+		fx.send(att.agent, wire.Message{LogAck: &wire.LogAck{Job: att.id, Fence: att.fence, Seq: att.logSeq, Resend: true}})
 	}
 	if len(lines) == 0 {
 		return
 	}
-	if t.reportBytes+size > t.s.cfg.LogBytes {
-		t.s.metrics.droppedLogLines.Add(float64(len(lines)))
+	if !buf.fits(size) {
+		buf.droppedLines.Add(float64(len(lines)))
 		return
 	}
 	last := lines[len(lines)-1].Seq
 	att.logSeq, att.resends = last, 0
-	t.appendLog(&command.AppendLog{Job: att.id, Fence: att.fence, Lines: lines}, size, fx, func(recorded int64, known bool, fx *effects) {
+	buf.appendLog(&command.AppendLog{Job: att.id, Fence: att.fence, Lines: lines}, size, fx, func(recorded int64, known bool, fx *effects) {
 		switch {
 		case !known, recorded < last:
 			att.logSeq = min(att.logSeq, max(recorded, att.committedLogSeq)) // the agent sends the rest again
@@ -86,17 +89,17 @@ func (t *term) handleLateLog(a *agent, m *wire.Log, fx *effects) {
 			}
 			was = i >= 0 && row.Attempts[i].FinishedAt.Add(lateLogWindow) >= job.TimeOf(time.Now())
 		}
-		t.withLock(ctx, func(fx *effects) { t.recordLateLog(a, m, was, fx) })
+		t.withLock(ctx, func(fx *effects) { t.reports.recordLateLog(a, m, was, fx) })
 	})
 }
 
-// recordLateLog has late lines recorded, or tells the agent to forget them. What becomes of
-// them is for apply to decide, by the time of the log.
-func (t *term) recordLateLog(a *agent, m *wire.Log, was bool, fx *effects) {
+// recordLateLog proposes the lines of an attempt that ended recently, or only acknowledges them if
+// recent is false. Apply decides whether to store them.
+func (buf *reportBuffer) recordLateLog(a *agent, m *wire.Log, recent bool, fx *effects) {
 	forget := func(fx *effects) {
 		fx.send(a, wire.Message{LogAck: &wire.LogAck{Job: m.Job, Fence: m.Fence, Seq: m.Lines[len(m.Lines)-1].Seq}})
 	}
-	if !was {
+	if !recent {
 		forget(fx)
 		return
 	}
@@ -106,25 +109,25 @@ func (t *term) recordLateLog(a *agent, m *wire.Log, was bool, fx *effects) {
 		c.Lines[i] = logLineOf(&m.Lines[i])
 		size += lineCost(&m.Lines[i])
 	}
-	if t.reportBytes+size > t.s.cfg.LogBytes {
-		t.s.metrics.droppedLogLines.Add(float64(len(m.Lines)))
+	if !buf.fits(size) {
+		buf.droppedLines.Add(float64(len(m.Lines)))
 		return
 	}
-	t.appendLog(c, size, fx, func(_ int64, known bool, fx *effects) {
+	buf.appendLog(c, size, fx, func(_ int64, known bool, fx *effects) {
 		if known { // stored, or never to be
 			forget(fx)
 		}
 	})
 }
 
-// appendLog proposes lines, and tells done the last line that is recorded now; known
-// is false when nobody knows.
-func (t *term) appendLog(c *command.AppendLog, size int, fx *effects, done func(recorded int64, known bool, fx *effects)) {
-	t.reportBytes += size
+// appendLog proposes lines, and calls done with the last committed line. known is false if the
+// outcome is unknown.
+func (buf *reportBuffer) appendLog(c *command.AppendLog, size int, fx *effects, done func(recorded int64, known bool, fx *effects)) {
+	buf.used += size
 	last := c.Lines[len(c.Lines)-1].Seq
 	fx.propose(c, func(r command.Result, err error, fx *effects) {
-		t.reportBytes -= size
-		if att := t.attempts[c.Job]; att != nil && att.fence == c.Fence {
+		buf.used -= size
+		if att := buf.attempts.byID[c.Job]; att != nil && att.fence == c.Fence {
 			att.withheld.log = leader.NoDiskSpace(err)
 		}
 		switch {
@@ -138,14 +141,13 @@ func (t *term) appendLog(c *command.AppendLog, size int, fx *effects, done func(
 	})
 }
 
-// waitForLogLines reports whether a result has to wait for lines that were logged before
-// it, and asks the agent for them.
-func (t *term) waitForLogLines(att *attempt, from wire.Envelope, res *wire.Result, fx *effects) bool {
+// waitForLogLines reports whether a result must wait for earlier log lines, and requests them.
+func (buf *reportBuffer) waitForLogLines(att *attempt, from wire.Envelope, res *wire.Result, fx *effects) bool {
 	if res.LogSeq <= att.logSeq || att.withheld.log {
 		return false
 	}
 	if att.resends++; att.resends > maxLogResends {
-		t.log.Warn("lines of a log did not come", obs.JobID(att.id), obs.Fence(att.fence), obs.Count(int(res.LogSeq-att.logSeq)))
+		buf.log.Warn("lines of a log did not come", obs.JobID(att.id), obs.Fence(att.fence), obs.Count(int(res.LogSeq-att.logSeq)))
 		return false
 	}
 	fx.sendTo(from, wire.Message{LogAck: &wire.LogAck{Job: att.id, Fence: att.fence, Seq: att.logSeq, Resend: true}})

@@ -9,10 +9,15 @@ import (
 	"github.com/orrery-io/orrery/fsm/record"
 )
 
-// machine is what the scheduler asks of the state machine. A *fsm.Machine is one,
-// but for the type of its subscriptions: see stateMachine.
+// machine is the state machine as the scheduler sees it. Tests wrap it to inject faults.
 type machine interface {
-	feedSource
+	machineState
+	Subscribe(after job.EventID) subscription
+}
+
+// machineState lists the methods of *fsm.Machine that the scheduler calls.
+type machineState interface {
+	LastEvent() job.EventID
 	pendingJobStore
 	Job(ctx context.Context, id job.ID) (*job.Job, error)
 	EachActive(ctx context.Context, f func(*job.Job) error) error
@@ -37,12 +42,6 @@ type machine interface {
 	ExpandedBytes(it *command.Item) int
 }
 
-// feedSource is the change feed.
-type feedSource interface {
-	LastEvent() job.EventID
-	Subscribe(after job.EventID) subscription
-}
-
 // subscription is a place in the feed.
 type subscription interface {
 	Next(ctx context.Context) ([]job.Event, error)
@@ -59,10 +58,15 @@ type pendingJobStore interface {
 	ExpiringJobs(ctx context.Context, until job.Time, limit int) (ids []job.ID, next job.Time, err error)
 }
 
-// stateMachine makes a machine of a *fsm.Machine.
-type stateMachine struct{ *fsm.Machine }
+// stateMachine adapts *fsm.Machine, whose Subscribe returns a concrete type, to machine.
+type stateMachine struct {
+	machineState
+	subscribe func(after job.EventID) subscription
+}
 
-var _ machine = stateMachine{}
+func newStateMachine(m *fsm.Machine) stateMachine {
+	return stateMachine{m, func(after job.EventID) subscription { return m.Subscribe(after) }}
+}
 
 // Subscribe implements machine.
-func (m stateMachine) Subscribe(after job.EventID) subscription { return m.Machine.Subscribe(after) }
+func (m stateMachine) Subscribe(after job.EventID) subscription { return m.subscribe(after) }

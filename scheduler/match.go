@@ -1,90 +1,68 @@
 package scheduler
 
 import (
+	"log/slog"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/scheduler/internal/timerq"
 	"github.com/orrery-io/orrery/scheduler/internal/window"
+	"github.com/prometheus/client_golang/prometheus"
 )
 
-// matching is what jobs and agents are matched by: the groups of waiting jobs, the classes
-// of agents, and what stands between them. It is used under the term's mutex.
-type matching struct {
-	groups map[groupKey]*readyGroup
-	// byRequirement has the groups by what an agent must offer for them.
-	byRequirement map[requirement][]*readyGroup
-	windowUsage   *window.Usage
-	limiters      *limiters
-	classes       map[string]*agentClass
-	// activeClasses are the classes to be matched, refills the groups whose windows run low.
-	activeClasses []*agentClass
-	refills       []*readyGroup
-	// removeAfterFeed are groups that can be forgotten once the feed has come far enough.
-	removeAfterFeed []*readyGroup
-	// gates are asked in this order; they are pauses, types, keys, restored and shared.
-	gates     []gate
-	pauses    queuePauseGate
-	types     typePauseGate
-	keys      *keyPauseGate
-	restored  *restoreGate
-	durations typeDurations
-	pools     pools
-	budget    groupBudget
+// matcher assigns ready jobs to agents. It only decides and reserves; the caller proposes the
+// dispatches and settles the reservations.
+type matcher struct {
+	ready     *readyGroups
+	gates     *dispatchGates
+	limiters  *limiters
+	placement *placement
+	credits   *creditTracker
+	backoffs  *rejectBackoffs
 
-	dispatchKick, refillKick chan struct{} // see kick
+	clock termClock
+	// dispatchKick is signaled when match may have work.
+	dispatchKick chan struct{}
 }
 
-func newMatching(groupLimit int) matching {
-	p, types, keys, r, x := make(queuePauseGate), make(typePauseGate), new(keyPauseGate), new(restoreGate), newLimiters()
-	return matching{
-		groups: make(map[groupKey]*readyGroup), byRequirement: make(map[requirement][]*readyGroup), limiters: x, windowUsage: new(window.Usage), classes: make(map[string]*agentClass),
-		gates: []gate{p, types, keys, r, x}, pauses: p, types: types, keys: keys, restored: r, durations: make(typeDurations), pools: newPools(),
-		budget: newGroupBudget(groupLimit), dispatchKick: make(chan struct{}, 1), refillKick: make(chan struct{}, 1),
+// matcherConfig holds what the matcher's components need from the rest of the scheduler.
+type matcherConfig struct {
+	store    matcherStore
+	clock    termClock
+	feed     *feedCursor
+	timers   *timerq.Queue
+	agents   *agentRegistry
+	log      *slog.Logger
+	heldBack map[deliveryFailure]prometheus.Counter
+	// These limits are as in Config.
+	groupBytes, outBytes, maxPrefetch int
+}
+
+// matcherStore is the part of the state machine that the matcher's components read.
+type matcherStore interface {
+	rateStore
+	stickyStore
+	pauseStore
+}
+
+// newMatcher creates a matcher and its components.
+func newMatcher(cfg matcherConfig) *matcher {
+	mt := &matcher{clock: cfg.clock, dispatchKick: newKick()}
+	mt.limiters = newLimiters(&cfg, mt.dispatchKick)
+	mt.ready = newReadyGroups(&cfg, mt.limiters, mt.dispatchKick)
+	mt.gates = newDispatchGates(mt.ready, cfg.store)
+	mt.credits = &creditTracker{
+		durations: make(typeDurations), outBytes: cfg.outBytes, maxPrefetch: cfg.maxPrefetch,
+		clock: cfg.clock, timers: cfg.timers, ready: mt.ready, log: cfg.log, heldBack: cfg.heldBack, dispatchKick: mt.dispatchKick,
 	}
+	mt.backoffs = &rejectBackoffs{byJob: make(map[job.ID]*rejectBackoff), clock: cfg.clock, timers: cfg.timers, ready: mt.ready}
+	mt.placement = newPlacement(&cfg, mt.ready, mt.credits)
+	// A group needs its pool, and a pool links itself to its groups, so these calls go both ways.
+	mt.ready.placement, mt.limiters.placement = mt.placement, mt.placement
+	return mt
 }
 
-// nextGroup returns the group whose head comes first of all that the class has and the gates
-// admit.
-func (mt *matching) nextGroup(c *agentClass) *readyGroup {
-	for len(c.ready) > 0 {
-		m := c.ready[0]
-		g := m.group
-		if m.fairQueue != nil {
-			g = mt.nextFairGroup(m.fairQueue)
-		} else if _, ok := g.window.Head(); !ok || !mt.passesGates(g) {
-			g = nil
-		}
-		if g == nil {
-			c.ready.remove(m)
-			continue
-		}
-		first, _ := g.window.Head()
-		if first == m.head {
-			return g
-		}
-		m.head = first
-		c.ready.down(0)
-	}
-	return nil
-}
-
-// nextFairGroup returns the group whose tenant has its turn, of those that the gates admit.
-func (mt *matching) nextFairGroup(r *fairQueue) *readyGroup {
-	for m := r.first(); m != nil; m = r.first() {
-		first, ok := m.group.window.Head()
-		switch {
-		case !ok || !mt.passesGates(m.group):
-			r.remove(m)
-		case first != m.head:
-			m.head = first
-			m.lane.groups.down(0)
-		default:
-			return m.group
-		}
-	}
-	return nil
-}
-
-// decision gives a job to an agent. The agent's credit is reserved.
+// decision assigns a job to an agent. The agent's credit and the job's limits are reserved.
 type decision struct {
 	entry       window.Job
 	group       *readyGroup
@@ -93,9 +71,42 @@ type decision struct {
 	rateMarks   []command.RateCharge
 }
 
-// preferEarlierGroup returns the group that comes first of all from which the next agent of a class may get a
-// job: g, or one of a pool that it belongs to, or of its own class.
-func (t *term) preferEarlierGroup(g *readyGroup, c *agentClass) *readyGroup {
+// match appends decisions until there are limit of them or no more are possible.
+func (mt *matcher) match(decisions []decision, limit int, now job.Time) []decision {
+	for len(decisions) < limit && !mt.credits.sendLimitReached() && (len(mt.ready.activeClasses) > 0 || mt.ready.unblockLimited()) {
+		c := mt.ready.activeClasses[len(mt.ready.activeClasses)-1]
+		g := mt.ready.nextGroup(c)
+		if g != nil && len(c.available.entries) > 0 {
+			g = mt.preferEarlierGroup(g, c)
+		}
+		if g == nil || len(c.available.entries) == 0 || !mt.credits.acceptsType(c.available.entries[0].agent, g.key.typ) {
+			c.active = false
+			mt.ready.activeClasses = mt.ready.activeClasses[:len(mt.ready.activeClasses)-1]
+			continue
+		}
+		e, _ := g.window.Pop()
+		if g.window.NeedsRefill() {
+			mt.ready.requestRefill(g)
+		}
+		if e.Expires != 0 && e.Expires <= now {
+			continue // the expiry loop ends it
+		}
+		a := mt.chooseAgent(g, e.ID)
+		if a == nil {
+			mt.backoffs.park(g, e)
+			continue
+		}
+		mt.credits.reserve(a, e.KiB())
+		s, marks := mt.limiters.reserve(g.constraints, a)
+		decisions = append(decisions, decision{e, g, a, s, marks})
+		mt.placement.assignSticky(g, a)
+	}
+	return decisions
+}
+
+// preferEarlierGroup returns the group with the earliest job that the next agent of c may run: g, or
+// a group from the agent's own class or one of its pools.
+func (mt *matcher) preferEarlierGroup(g *readyGroup, c *agentClass) *readyGroup {
 	a := c.available.entries[0].agent
 	if len(a.pools) == 0 {
 		return g
@@ -105,7 +116,7 @@ func (t *term) preferEarlierGroup(g *readyGroup, c *agentClass) *readyGroup {
 		if o == c || len(o.ready) == 0 {
 			return
 		}
-		if other := t.nextGroup(o); other != nil {
+		if other := mt.ready.nextGroup(o); other != nil {
 			if head, _ := other.window.Head(); head.Before(first) {
 				g, first = other, head
 			}
@@ -118,35 +129,15 @@ func (t *term) preferEarlierGroup(g *readyGroup, c *agentClass) *readyGroup {
 	return g
 }
 
-// match makes at most limit decisions.
-func (t *term) match(decisions []decision, limit int, now job.Time) []decision {
-	for len(decisions) < limit && !t.sendLimitReached() && (len(t.activeClasses) > 0 || t.unblockLimited()) {
-		c := t.activeClasses[len(t.activeClasses)-1]
-		g := t.nextGroup(c)
-		if g != nil && len(c.available.entries) > 0 {
-			g = t.preferEarlierGroup(g, c)
-		}
-		if g == nil || len(c.available.entries) == 0 || !t.acceptsType(c.available.entries[0].agent, g.key.typ) {
-			c.active = false
-			t.activeClasses = t.activeClasses[:len(t.activeClasses)-1]
-			continue
-		}
-		e, _ := g.window.Pop()
-		if g.window.NeedsRefill() {
-			t.requestRefill(g)
-		}
-		if e.Expires != 0 && e.Expires <= now {
-			continue // the expiry loop ends it
-		}
-		a := t.chooseAgent(g, e.ID)
-		if a == nil {
-			t.parkJob(g, e)
-			continue
-		}
-		t.reserveCredit(a, e.KiB())
-		s, marks := t.limiters.reserve(g.constraints, a)
-		decisions = append(decisions, decision{e, g, a, s, marks})
-		t.assignSticky(g, a)
+// chooseAgent returns the agent for a job of g, or nil. It skips agents that recently failed to take
+// the job. id is zero for a job that is being submitted.
+func (mt *matcher) chooseAgent(g *readyGroup, id job.ID) *agent {
+	if av := mt.backoffs.byJob[id]; av != nil {
+		now := mt.clock.now()
+		return g.bestAgentWhere(func(a *agent) bool { return av.until[a.id] <= now && mt.credits.acceptsType(a, g.key.typ) })
 	}
-	return decisions
+	if a := g.bestAgent(); a != nil && mt.credits.acceptsType(a, g.key.typ) {
+		return a
+	}
+	return nil
 }

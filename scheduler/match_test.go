@@ -7,35 +7,46 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/scheduler/internal/timerq"
 	"github.com/orrery-io/orrery/scheduler/internal/window"
 )
 
-// newTestTerm is a term without loops, machine or agents that speak.
-func newTestTerm(tb testing.TB) *term {
-	tb.Helper()
-	s := newScheduler(Config{}, nil)
-	return newTerm(s, 1)
+// newTestMatcher returns a matcher and its components, without a scheduler or a state machine.
+func newTestMatcher() *matcher {
+	var cfg Config
+	cfg.setDefaults()
+	return newMatcher(matcherConfig{
+		store: new(fakeStore), clock: termClock{time.Now()}, feed: new(feedCursor), timers: timerq.New(), agents: newAgentRegistry(), log: cfg.Log,
+		groupBytes: cfg.GroupBytes, outBytes: cfg.OutBytes,
+	})
+}
+
+// newTestAgent registers an agent that is not enabled yet.
+func newTestAgent(m *matcher, key job.Key) *agent {
+	a := m.placement.agents.add(key)
+	m.credits.initAgent(a)
+	return a
 }
 
 // addTestAgent makes an agent that is ready for work.
-func addTestAgent(t *term, id string, slots int, queues, types []string) *agent {
-	a := t.getOrAddAgent(job.Key(id))
+func addTestAgent(t *matcher, id string, slots int, queues, types []string) *agent {
+	a := newTestAgent(t, job.Key(id))
 	a.row = job.Agent{ID: id, Slots: slots, Queues: queues}
 	for _, typ := range types {
 		a.row.Capabilities = append(a.row.Capabilities, job.Capability{Type: typ})
 	}
 	a.connected, a.welcomed = true, true
-	t.enableAgent(a)
+	t.placement.enableAgent(a)
 	return a
 }
 
-func addPendingJobs(t *term, queue, typ string, ids ...job.ID) {
+func addPendingJobs(t *matcher, queue, typ string, ids ...job.ID) {
 	for _, id := range ids {
-		t.addPendingJob(&job.Job{ID: id, ReadyAt: job.Time(id), State: job.Pending, Spec: &job.Spec{Queue: queue, Type: typ, Priority: 4}})
+		t.ready.addJob(&job.Job{ID: id, ReadyAt: job.Time(id), State: job.Pending, Spec: &job.Spec{Queue: queue, Type: typ, Priority: 4}})
 	}
 }
 
-func matchAll(t *term) (pairs []string) {
+func matchAll(t *matcher) (pairs []string) {
 	for _, d := range t.match(nil, 1000, 1) {
 		pairs = append(pairs, fmt.Sprintf("%d→%s", d.entry.ID, d.agent.id))
 	}
@@ -47,83 +58,83 @@ func TestMatch(t *testing.T) {
 	q := []string{"default"}
 	tests := []struct {
 		name string
-		set  func(t *term)
+		set  func(t *matcher)
 		want []string
 	}{
-		{"the agent with the least load for its slots gets the job", func(t *term) {
+		{"the agent with the least load for its slots gets the job", func(t *matcher) {
 			addTestAgent(t, "busy", 4, q, []string{"a"}).reserved = 2
 			addTestAgent(t, "idle", 1, q, []string{"a"})
 			addPendingJobs(t, "default", "a", 1)
 		}, []string{"1→idle"}},
-		{"equally loaded agents take turns", func(t *term) {
+		{"equally loaded agents take turns", func(t *matcher) {
 			addTestAgent(t, "x", 2, q, []string{"a"})
 			addTestAgent(t, "y", 2, q, []string{"a"})
 			addPendingJobs(t, "default", "a", 1, 2, 3, 4)
 		}, []string{"1→x", "2→y", "3→x", "4→y"}},
-		{"nobody gets more than its slots", func(t *term) {
+		{"nobody gets more than its slots", func(t *matcher) {
 			addTestAgent(t, "x", 2, q, []string{"a"})
 			addPendingJobs(t, "default", "a", 1, 2, 3)
 		}, []string{"1→x", "2→x"}},
-		{"a group without an agent does not block another", func(t *term) {
+		{"a group without an agent does not block another", func(t *matcher) {
 			addPendingJobs(t, "default", "nobody", 1, 2)
 			addPendingJobs(t, "default", "a", 3)
 			addTestAgent(t, "x", 2, q, []string{"a"})
 		}, []string{"3→x"}},
-		{"a paused queue does not block another", func(t *term) {
+		{"a paused queue does not block another", func(t *matcher) {
 			addTestAgent(t, "x", 2, []string{"slow", "fast"}, []string{"a"})
-			t.setQueuePaused("slow", true)
+			t.gates.setQueuePaused("slow", true)
 			addPendingJobs(t, "slow", "a", 1)
 			addPendingJobs(t, "fast", "a", 2)
 		}, []string{"2→x"}},
-		{"a queue that is resumed goes on", func(t *term) {
+		{"a queue that is resumed goes on", func(t *matcher) {
 			addTestAgent(t, "x", 2, q, []string{"a"})
-			t.setQueuePaused("default", true)
+			t.gates.setQueuePaused("default", true)
 			addPendingJobs(t, "default", "a", 1)
 			if d := matchAll(t); len(d) > 0 {
 				panic(d)
 			}
-			t.setQueuePaused("default", false)
+			t.gates.setQueuePaused("default", false)
 		}, []string{"1→x"}},
-		{"a queue paused with its work already offered stands still", func(t *term) {
+		{"a queue paused with its work already offered stands still", func(t *matcher) {
 			addPendingJobs(t, "default", "a", 1)
 			addTestAgent(t, "x", 2, q, []string{"a"})
-			t.setQueuePaused("default", true)
+			t.gates.setQueuePaused("default", true)
 		}, nil},
-		{"jobs of several types keep their common order", func(t *term) {
+		{"jobs of several types keep their common order", func(t *matcher) {
 			addPendingJobs(t, "default", "a", 1, 4)
 			addPendingJobs(t, "default", "b", 2, 3)
 			addTestAgent(t, "x", 3, q, []string{"a", "b"})
 		}, []string{"1→x", "2→x", "3→x"}},
-		{"an agent takes only from its own queues", func(t *term) {
+		{"an agent takes only from its own queues", func(t *matcher) {
 			addTestAgent(t, "x", 3, []string{"mine"}, []string{"a"})
 			addPendingJobs(t, "default", "a", 1)
 			addPendingJobs(t, "mine", "a", 2)
 		}, []string{"2→x"}},
-		{"a narrow and a wide agent share the work", func(t *term) {
+		{"a narrow and a wide agent share the work", func(t *matcher) {
 			addTestAgent(t, "narrow", 1, q, []string{"a"})
 			addTestAgent(t, "wide", 2, q, []string{"a", "b"})
 			addPendingJobs(t, "default", "a", 1, 2)
 			addPendingJobs(t, "default", "b", 3, 4)
 		}, []string{"1→narrow", "2→wide", "3→wide"}},
-		{"an agent that is withdrawn gets nothing", func(t *term) {
+		{"an agent that is withdrawn gets nothing", func(t *matcher) {
 			a := addTestAgent(t, "x", 3, q, []string{"a"})
 			addPendingJobs(t, "default", "a", 1)
-			t.disableAgent(a)
+			t.placement.disableAgent(a)
 		}, nil},
-		{"a job whose deadline has passed is left to expire", func(t *term) {
+		{"a job whose deadline has passed is left to expire", func(t *matcher) {
 			addTestAgent(t, "x", 3, q, []string{"a"})
-			t.addPendingJob(&job.Job{ID: 1, State: job.Pending, Spec: &job.Spec{Queue: "default", Type: "a", ExpiresAt: 1}})
+			t.ready.addJob(&job.Job{ID: 1, State: job.Pending, Spec: &job.Spec{Queue: "default", Type: "a", ExpiresAt: 1}})
 			addPendingJobs(t, "default", "a", 2)
 		}, []string{"2→x"}},
-		{"a job withdrawn from its window is not given to anybody", func(t *term) {
+		{"a job withdrawn from its window is not given to anybody", func(t *matcher) {
 			addTestAgent(t, "x", 3, q, []string{"a"})
 			addPendingJobs(t, "default", "a", 1, 2)
-			t.removeJob(groupKey{queue: "default", typ: "a"}, 1)
+			t.ready.removeJob(groupKey{queue: "default", typ: "a"}, 1)
 		}, []string{"2→x"}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			m := newTestTerm(t)
+			m := newTestMatcher()
 			tt.set(m)
 			if got := matchAll(m); !slices.Equal(got, tt.want) {
 				t.Errorf("got %v, want %v", got, tt.want)
@@ -134,48 +145,48 @@ func TestMatch(t *testing.T) {
 
 func TestMatchRemovesUnusedGroups(t *testing.T) {
 	t.Parallel()
-	m := newTestTerm(t)
+	m := newTestMatcher()
 	for id := range job.ID(1000) {
 		typ := fmt.Sprint("type-", id)
 		addPendingJobs(m, "default", typ, id+1)
-		m.removeJob(groupKey{queue: "default", typ: typ}, id+1)
+		m.ready.removeJob(groupKey{queue: "default", typ: typ}, id+1)
 	}
 	a := addTestAgent(m, "x", 1, []string{"default"}, []string{"a"})
 	addPendingJobs(m, "default", "a", 5000)
 	if got := matchAll(m); !slices.Equal(got, []string{"5000→x"}) {
 		t.Error(got)
 	}
-	m.disableAgent(a)
-	m.setQueuePaused("mail", true)
-	m.setQueuePaused("mail", false)
-	if len(m.groups) != 0 || len(m.classes) != 0 || len(m.pauses) != 0 {
-		t.Errorf("%d groups, %d classes and %d pauses are left", len(m.groups), len(m.classes), len(m.pauses))
+	m.placement.disableAgent(a)
+	m.gates.setQueuePaused("mail", true)
+	m.gates.setQueuePaused("mail", false)
+	if len(m.ready.groups) != 0 || len(m.ready.classes) != 0 || len(m.gates.queues) != 0 {
+		t.Errorf("%d groups, %d classes and %d pauses are left", len(m.ready.groups), len(m.ready.classes), len(m.gates.queues))
 	}
 }
 
 func TestManyUnservedGroupsAreNotCached(t *testing.T) {
 	t.Parallel()
-	m := newTestTerm(t)
+	m := newTestMatcher()
 	for id := range job.ID(window.TotalSize + 1000) {
 		addPendingJobs(m, "default", fmt.Sprint("type-", id%1000), id+1)
 	}
-	if m.windowUsage.Jobs > window.TotalSize {
-		t.Errorf("%d jobs are in memory", m.windowUsage.Jobs)
+	if m.ready.windowUsage.Jobs > window.TotalSize {
+		t.Errorf("%d jobs are in memory", m.ready.windowUsage.Jobs)
 	}
 }
 
 func TestUnservedGroupHasSmallWindow(t *testing.T) {
 	t.Parallel()
-	m := newTestTerm(t)
+	m := newTestMatcher()
 	for id := range job.ID(10 * unservedWindowSize) {
 		addPendingJobs(m, "default", "a", id+1)
 	}
-	g := m.groups[groupKey{queue: "default", typ: "a"}]
+	g := m.ready.groups[groupKey{queue: "default", typ: "a"}]
 	if g.window.Len() > unservedWindowSize || g.window.Complete {
 		t.Errorf("%d jobs in memory, complete %v", g.window.Len(), g.window.Complete)
 	}
 	addTestAgent(m, "x", 1, []string{"default"}, []string{"a"})
-	if !slices.Contains(m.refills, g) {
+	if !slices.Contains(m.ready.refills, g) {
 		t.Error("the window is not filled for the agent that has come")
 	}
 }
@@ -222,7 +233,7 @@ func TestPrefetch_canBeBoundedOrSwitchedOff(t *testing.T) {
 func BenchmarkMatch(b *testing.B) {
 	for _, agents := range []int{1, 100, 10_000} {
 		b.Run(fmt.Sprintf("%d agents, 8 groups", agents), func(b *testing.B) {
-			t := newTestTerm(b)
+			t := newTestMatcher()
 			types := []string{"a", "b", "c", "d", "e", "f", "g", "h"}
 			for i := range agents {
 				addTestAgent(t, fmt.Sprint("agent-", i), 100, []string{"default"}, types)
@@ -232,9 +243,9 @@ func BenchmarkMatch(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
 				id++
-				t.enqueue(t.getOrAddGroup(groupKey{queue: "default", typ: types[id%8]}), window.Job{ID: id, ReadyAt: job.Time(id)})
+				t.ready.enqueue(t.ready.getOrAddGroup(groupKey{queue: "default", typ: types[id%8]}), window.Job{ID: id, ReadyAt: job.Time(id)})
 				decisions = t.match(decisions[:0], 10, 1)
-				t.releaseReservation(decisions[0].agent)
+				t.credits.release(decisions[0].agent)
 			}
 		})
 	}
@@ -242,16 +253,15 @@ func BenchmarkMatch(b *testing.B) {
 
 // BenchmarkMatch_keys has 10,000 groups whose jobs name keys of their own, half of them full.
 func BenchmarkMatch_keys(b *testing.B) {
-	t := newTestTerm(b)
-	t.limiters.t = t
+	t := newTestMatcher()
 	addTestAgent(t, "agent", 100, []string{"default"}, []string{"a"})
 	groups := make([]*readyGroup, 10_000)
 	for i := range groups {
 		spec := job.Spec{Type: "a", Queue: "default", Concurrency: []job.Concurrency{{Key: fmt.Sprint("key-", i), Limit: 1}}}
-		groups[i] = t.getOrAddGroup(groupKeyOf(&job.Job{Spec: &spec}))
+		groups[i] = t.ready.getOrAddGroup(groupKeyOf(&job.Job{Spec: &spec}))
 		if i%2 == 0 {
 			groups[i].constraints.semaphores[0].running = 1
-			t.enqueue(groups[i], window.Job{ID: job.ID(i + 1), ReadyAt: 1})
+			t.ready.enqueue(groups[i], window.Job{ID: job.ID(i + 1), ReadyAt: 1})
 		}
 	}
 	id := job.ID(len(groups))
@@ -259,9 +269,9 @@ func BenchmarkMatch_keys(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		id++
-		t.enqueue(groups[int(id)%len(groups)|1], window.Job{ID: id, ReadyAt: job.Time(id)})
+		t.ready.enqueue(groups[int(id)%len(groups)|1], window.Job{ID: id, ReadyAt: job.Time(id)})
 		decisions = t.match(decisions[:0], 10, 1)
-		t.releaseReservation(decisions[0].agent)
+		t.credits.release(decisions[0].agent)
 		t.limiters.settle(decisions[0].reservation, 0)
 	}
 }

@@ -68,25 +68,25 @@ func newMetrics(s *Scheduler, reg prometheus.Registerer) *metrics {
 	}
 	gauge("leading_terms", "1 on the node that takes the decisions.", func(*term) int { return 1 })
 	gauge("agents_connected", "Agents with a session.", func(t *term) int {
-		return t.countAgents(func(a *agent) bool { return a.connected })
+		return t.agents.count(func(a *agent) bool { return a.connected })
 	})
 	gauge("agents_held_back", "Connected agents that get less than they have slots, because they did not take what they were given.", func(t *term) int {
-		return t.countAgents(func(a *agent) bool { return a.connected && a.breaker.tripped() })
+		return t.agents.count(func(a *agent) bool { return a.connected && a.breaker.tripped() })
 	})
 	gauge("credit", "How many more jobs all agents together would be given now; with jobs that are short, more than they have free slots, because some wait at the agents.", func(t *term) int {
 		n := 0
-		for _, a := range t.agents {
-			n += t.credit(a)
+		for _, a := range t.agents.byKey {
+			n += t.credits.available(a)
 		}
 		return n
 	})
 	gauge("idle_agents_without_credit", "Agents that are ready, have nothing, and would be given nothing; more than a moment above agents_held_back is a fault.", func(t *term) int {
-		return t.countAgents(func(a *agent) bool { return a.class != nil && len(a.attempts) == 0 && t.credit(a) == 0 })
+		return t.agents.count(func(a *agent) bool { return a.class != nil && len(a.attempts) == 0 && t.credits.available(a) == 0 })
 	})
-	gauge("active_attempts", "Jobs that agents have.", func(t *term) int { return len(t.attempts) })
+	gauge("active_attempts", "Jobs that agents have.", func(t *term) int { return len(t.attempts.byID) })
 	gauge("window_jobs", "Waiting jobs in memory.", func(t *term) int {
 		n := 0
-		for _, g := range t.groups {
+		for _, g := range t.ready.groups {
 			n += g.window.Len()
 		}
 		return n
@@ -95,16 +95,6 @@ func newMetrics(s *Scheduler, reg prometheus.Registerer) *metrics {
 		reg.MustRegister(newQueueMetrics(s), newDepthMetrics(s))
 	}
 	return m
-}
-
-// countAgents counts those of which f is true.
-func (t *term) countAgents(f func(*agent) bool) (n int) {
-	for _, a := range t.agents {
-		if f(a) {
-			n++
-		}
-	}
-	return n
 }
 
 // observeDispatch counts a dispatch.

@@ -66,8 +66,6 @@ type depthMetrics struct {
 	names namedSeries
 }
 
-var _ prometheus.Collector = (*depthMetrics)(nil)
-
 func newDepthMetrics(s *Scheduler) *depthMetrics {
 	return &depthMetrics{
 		s:       s,

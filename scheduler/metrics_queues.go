@@ -34,8 +34,6 @@ type queueMetrics struct {
 	agesAt time.Time
 }
 
-var _ prometheus.Collector = (*queueMetrics)(nil)
-
 func newQueueMetrics(s *Scheduler) *queueMetrics {
 	return &queueMetrics{
 		s:       s,

@@ -1,17 +1,95 @@
 package scheduler
 
 import (
-	"fmt"
 	"math"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/selector"
 )
 
-// Who gets a job is decided by how the agents stand in line that may have it and have credit: the
-// first one gets it. For most jobs that is the least loaded. Those with another placement have a
-// pool of their own, in which the agents stand as the placement says (see order); so finding the
-// agent takes as long as a heap does, however many there are.
+// placement decides which agents may run a group's jobs, and in which order they are chosen.
+//
+// By default a job goes to the least loaded agent that serves its queue and type. Jobs with a selector
+// or another strategy get a pool: an additional class whose heap is ordered by that strategy
+// (pool.go, selection.go, spread.go). Jobs with a sticky key get a pool of one agent (sticky.go).
+type placement struct {
+	pools map[requirement]*agentClass
+	// byFact indexes each pool by a fact that holds for all of its agents, or by the zero fact.
+	// agentsByFact indexes the agents by all of their facts.
+	byFact       map[selector.IndexKey]map[*agentClass]struct{}
+	agentsByFact map[selector.IndexKey]map[*agent]struct{}
+	// usingGauges has the pools whose members or order depend on heartbeats.
+	usingGauges map[*agentClass]struct{}
+	// cache holds the compiled selectors. Pools do not keep them, because one can take over 100 KB.
+	// It is also used without the mutex.
+	cache selector.Cache
+	// waiting has the pools that wait for selectionLoop, by namespace.
+	waiting map[string][]*agentClass
+	kick    chan struct{}
+	// sweepAt is the number of pools at which sweepPools looks for idle ones.
+	sweepAt    int
+	stickyKeys map[job.Key]*stickyKey
+
+	store   stickyStore
+	agents  *agentRegistry
+	ready   *readyGroups
+	credits *creditTracker
+}
+
+func newPlacement(cfg *matcherConfig, ready *readyGroups, credits *creditTracker) *placement {
+	return &placement{
+		pools: make(map[requirement]*agentClass), usingGauges: make(map[*agentClass]struct{}),
+		byFact: make(map[selector.IndexKey]map[*agentClass]struct{}), agentsByFact: make(map[selector.IndexKey]map[*agent]struct{}),
+		waiting: make(map[string][]*agentClass), kick: newKick(), stickyKeys: make(map[job.Key]*stickyKey),
+		store: cfg.store, agents: cfg.agents, ready: ready, credits: credits,
+	}
+}
+
+// enableAgent makes an agent eligible for jobs, according to its current row.
+func (pl *placement) enableAgent(a *agent) {
+	pl.disableAgent(a)
+	a.class = pl.ready.getOrAddClass(&a.row)
+	pl.ready.addClassMember(a.class)
+	pl.joinPools(a)
+	pl.recheckSticky(a) // it may offer something else than before
+	pl.credits.update(a)
+}
+
+// disableAgent stops offering jobs to an agent.
+func (pl *placement) disableAgent(a *agent) {
+	if a.class == nil {
+		return
+	}
+	a.class.available.remove(&a.classEntry)
+	pl.leavePools(a)
+	c := a.class
+	a.class = nil
+	pl.ready.removeClassMember(c)
+}
+
+// retain gives s the sticky key or the spread zones that p names.
+func (pl *placement) retain(s *constraints, d groupKey, p job.Placement) {
+	if p.Strategy == job.Sticky {
+		namespace, _ := d.queue.Split()
+		s.sticky = pl.retainSticky(job.KeyOf(namespace, p.By))
+		return
+	}
+	s.zones = pl.getOrAddPool(requirementOf(d)).zones
+	s.zones.refs++
+}
+
+// unref reverses retain.
+func (pl *placement) unref(s *constraints) {
+	if s.sticky != nil {
+		if s.sticky.refs--; s.sticky.refs == 0 {
+			delete(pl.stickyKeys, s.sticky.key)
+		}
+	}
+	if s.zones != nil {
+		s.zones.refs--
+	}
+}
 
 // placementOrder is how agents stand in line; nil is the least loaded first.
 type placementOrder struct {
@@ -110,22 +188,8 @@ func (g *readyGroup) bestAgentWhere(allowed func(*agent) bool) *agent {
 	return best.agent
 }
 
-// chooseAgent returns the agent that gets a job of g, nil when nobody may have it now. The
-// agents that have failed to take it a moment ago are passed over; id 0 is a job that
-// nobody was given yet.
-func (t *term) chooseAgent(g *readyGroup, id job.ID) *agent {
-	if av := t.avoided[id]; av != nil {
-		now := t.now()
-		return g.bestAgentWhere(func(a *agent) bool { return av.until[a.id] <= now && t.acceptsType(a, g.key.typ) })
-	}
-	if a := g.bestAgent(); a != nil && t.acceptsType(a, g.key.typ) {
-		return a
-	}
-	return nil
-}
-
-// preferredAgent returns the agent of those that are free which gets a job.
-func (t *term) preferredAgent(row *job.Job, free []*agent) *agent {
+// preferredAgent returns the agent in free that the job's placement would choose.
+func (pl *placement) preferredAgent(row *job.Job, free []*agent) *agent {
 	o := requirementOf(groupKeyOf(row))
 	if o.placement == "" {
 		return slices.MinFunc(free, func(a, b *agent) int {
@@ -135,7 +199,7 @@ func (t *term) preferredAgent(row *job.Job, free []*agent) *agent {
 			return 1
 		})
 	}
-	c := t.getOrAddPool(o)
+	c := pl.getOrAddPool(o)
 	var best *agentEntry
 	c.forEachAvailable(func(p *agentEntry) {
 		if slices.Contains(free, p.agent) && (best == nil || c.available.order.before(p, best)) {
@@ -146,36 +210,4 @@ func (t *term) preferredAgent(row *job.Job, free []*agent) *agent {
 		return free[0]
 	}
 	return best.agent
-}
-
-// explainPlacement says in a clause why the placement of a job takes an agent; "" for the least loaded.
-func (t *term) explainPlacement(row *job.Job, a *agent) string {
-	p, _ := job.ParsePlacement(row.Placement)
-	switch p.Strategy {
-	case job.RoundRobin:
-		return "it got its last job longest ago (round_robin)"
-	case job.Pack:
-		return "it is the fullest with a free slot (pack)"
-	case job.Lowest, job.Highest:
-		if v, ok := a.gauges[p.By]; ok {
-			return fmt.Sprintf("its %s is %g (%s)", p.By, v, p)
-		}
-		return fmt.Sprintf("no free agent reports %s (%s)", p.By, p)
-	case job.Spread:
-		v, _ := a.row.Label(p.By)
-		return fmt.Sprintf("the fewest such jobs run where %s is %q (%s)", p.By, v, p)
-	case job.Sticky:
-		if t.stickyHolder(row) == a.id {
-			return "it has " + describeStickyKey(row.Placement)
-		}
-		return "it is the least loaded, and gets " + describeStickyKey(row.Placement)
-	default:
-		return ""
-	}
-}
-
-// describeStickyKey names a sticky key.
-func describeStickyKey(placement string) string {
-	p, _ := job.ParsePlacement(placement)
-	return fmt.Sprintf("the sticky key %q", p.By)
 }

@@ -12,10 +12,10 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// placedSpec gives n jobs with a placement to the agents of a term, and returns who got them.
-func placedSpec(t *term, placement string, n int) (ids []string) {
+// placedSpec gives n jobs with a placement to the agents of a matcher, and returns who got them.
+func placedSpec(t *matcher, placement string, n int) (ids []string) {
 	for i := range n {
-		t.addPendingJob(&job.Job{ID: job.ID(i + 1), ReadyAt: job.Time(i + 1), State: job.Pending, Spec: &job.Spec{Queue: "default", Type: "work", Placement: placement}})
+		t.ready.addJob(&job.Job{ID: job.ID(i + 1), ReadyAt: job.Time(i + 1), State: job.Pending, Spec: &job.Spec{Queue: "default", Type: "work", Placement: placement}})
 	}
 	for _, d := range t.match(nil, 1000, 1) {
 		ids = append(ids, d.agent.id)
@@ -50,15 +50,15 @@ func TestPlacement(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.placement+" "+tt.want, func(t *testing.T) {
 			t.Parallel()
-			m := newTestTerm(t)
+			m := newTestMatcher()
 			for _, id := range []string{"a", "b", "c"} {
 				if s, ok := tt.agents[id]; ok {
-					a := m.getOrAddAgent(job.Key(id))
+					a := newTestAgent(m, job.Key(id))
 					a.row.Labels = job.LabelsOf(map[string]string{"zone": s.zone})
 					a.gauges, a.reserved = map[string]float64{"gpu": s.gpu}, s.load
 					a.row.Slots, a.row.Queues, a.row.Capabilities = s.slots, []string{"default"}, []job.Capability{{Type: "work"}}
 					a.connected, a.welcomed = true, true
-					m.enableAgent(a)
+					m.placement.enableAgent(a)
 				}
 			}
 			if got := strings.Join(placedSpec(m, tt.placement, tt.jobs), " "); got != tt.want {
@@ -179,20 +179,20 @@ func BenchmarkPlacement(b *testing.B) {
 	for _, placement := range []string{"", "round_robin", "pack", "lowest gpu", "spread serial", "spread env"} {
 		for _, agents := range []int{100, 10_000} {
 			b.Run(fmt.Sprintf("%s/%d", placement, agents), func(b *testing.B) {
-				t := poolTerm(agents)
+				t := matcherWithAgents(agents)
 				for i := range agents {
-					a := t.agents[job.Key(fmt.Sprint("agent-", i))]
+					a := t.placement.agents.byKey[job.Key(fmt.Sprint("agent-", i))]
 					a.row.Slots, a.gauges, a.breaker.window = 1000, map[string]float64{"gpu": float64(i)}, 0
-					t.updateCredit(a)
+					t.credits.update(a)
 				}
-				g := t.getOrAddGroup(groupKeyOf(&job.Job{Spec: &job.Spec{Type: "work", Queue: "default", Placement: placement}}))
+				g := t.ready.getOrAddGroup(groupKeyOf(&job.Job{Spec: &job.Spec{Type: "work", Queue: "default", Placement: placement}}))
 				b.ReportAllocs()
 				for b.Loop() {
 					a := t.chooseAgent(g, 0)
-					t.reserveCredit(a, 1)
+					t.credits.reserve(a, 1)
 					s, _ := t.limiters.reserve(g.constraints, a)
 					t.limiters.settle(s, 0)
-					t.settleReservation(a, 0)
+					t.credits.settle(a, 0)
 				}
 			})
 		}

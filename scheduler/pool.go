@@ -8,15 +8,12 @@ import (
 	"github.com/orrery-io/orrery/internal/selector"
 )
 
-// A job may ask for more than a type and a queue: its requirement selects the agents that may
-// have it. Those that do, for one queue, type and requirement, are a pool: a class that an agent
-// belongs to besides its own. There is one for as long as such jobs wait, so agents and jobs
-// without requirements have nothing to do with it.
-//
-// Which agents a pool takes, and which pools an agent belongs to, is found by facts (see
-// selector.Fact): with ten thousand agents, a job for one of them costs a look at that one.
+// A pool is the set of agents that meet one requirement: a queue, a type, and a selector or
+// placement. It is a class that agents belong to in addition to their own, and exists only while
+// such jobs are pending. Pools and agents find each other through facts (selector.IndexKey), so a
+// job for one of ten thousand agents examines only that agent.
 
-// agentEntry is an agent's place among those of a class that have credit.
+// agentEntry is an agent's position in the heap of a class or pool.
 type agentEntry struct {
 	agent *agent
 	class *agentClass
@@ -25,34 +22,7 @@ type agentEntry struct {
 	heapIndex int
 }
 
-// pools finds them.
-type pools struct {
-	all map[requirement]*agentClass
-	// byFact has them by a fact that holds for all of their agents; those without any are
-	// under the zero fact. agents has the agents by theirs.
-	byFact map[selector.IndexKey]map[*agentClass]struct{}
-	agents map[selector.IndexKey]map[*agent]struct{}
-	// usingGauges are those whose agents change with what heartbeats say.
-	usingGauges map[*agentClass]struct{}
-	// cache holds the compiled selectors. Pools do not keep them, because one can take over 100 KB.
-	// It is also used without the mutex.
-	cache selector.Cache
-	// waiting has the pools that wait for selectionLoop, by namespace.
-	waiting map[string][]*agentClass
-	kick    chan struct{}
-	// sweepAt is how many pools there must be to look for idle ones.
-	sweepAt int
-}
-
-func newPools() pools {
-	return pools{
-		all: make(map[requirement]*agentClass), usingGauges: make(map[*agentClass]struct{}),
-		waiting: make(map[string][]*agentClass), kick: make(chan struct{}, 1),
-		byFact: make(map[selector.IndexKey]map[*agentClass]struct{}), agents: make(map[selector.IndexKey]map[*agent]struct{}),
-	}
-}
-
-// requirementOf is what an agent must offer for a group.
+// requirementOf returns what a group needs from an agent, apart from its sticky key.
 func requirementOf(d groupKey) requirement {
 	o := requirement{queue: d.queue, typ: d.typ}
 	if d.claims != "" {
@@ -64,6 +34,11 @@ func requirementOf(d groupKey) requirement {
 	}
 	return o
 }
+
+// findPool returns the pool for a requirement, or nil.
+func (pl *placement) findPool(o requirement) *agentClass { return pl.pools[o] }
+
+func (pl *placement) poolCount() int { return len(pl.pools) }
 
 func addToSet[K, V comparable](to map[K]map[V]struct{}, key K, v V) {
 	if to[key] == nil {
@@ -79,23 +54,22 @@ func removeFromSet[K, V comparable](from map[K]map[V]struct{}, key K, v V) {
 }
 
 // getOrAddPool returns the pool for an offer. A new pool may be empty until selectionLoop has filled it.
-func (t *term) getOrAddPool(o requirement) *agentClass {
-	p := &t.pools
-	if c := p.all[o]; c != nil {
+func (pl *placement) getOrAddPool(o requirement) *agentClass {
+	if c := pl.pools[o]; c != nil {
 		return c
 	}
-	t.sweepPools()
+	pl.sweepPools()
 	c := &agentClass{pool: &o, queues: map[job.Key]struct{}{o.queue: {}}, types: map[string]struct{}{o.typ: {}}}
 	way, _ := job.ParsePlacement(o.placement)
 	c.available.order, c.zones = placementOrderOf(way), zonesFor(c, way)
-	p.all[o] = c
+	pl.pools[o] = c
 	if c.simple = selector.IsSimple(o.requires); c.simple {
-		s, err := p.cache.Parse(o.requires)
-		t.openPool(c, s, err)
+		s, err := pl.cache.Parse(o.requires)
+		pl.openPool(c, s, err)
 	} else {
-		p.enqueue(c)
+		pl.enqueue(c)
 	}
-	t.chargeMembers(c)
+	pl.chargeMembers(c)
 	return c
 }
 
@@ -104,45 +78,45 @@ const memberBytes = 100
 
 // chargeMembers updates the share of the group budget that a pool's members use. Until its selector
 // has been evaluated, a pool is assumed to contain every agent.
-func (mt *matching) chargeMembers(c *agentClass) {
+func (pl *placement) chargeMembers(c *agentClass) {
 	members := len(c.members)
 	if c.closed {
 		members = 0
 	} else if c.queued && !c.evaluated {
-		members = len(mt.pools.agents[c.fact])
+		members = len(pl.agentsByFact[c.fact])
 	}
-	mt.budget.charge(c.pool.queue, memberBytes*members-c.charged)
-	if c.charged = memberBytes * members; mt.budget.used > mt.budget.limit {
-		kick(mt.budget.kick)
+	pl.ready.budget.charge(c.pool.queue, memberBytes*members-c.charged)
+	if c.charged = memberBytes * members; pl.ready.budget.used > pl.ready.budget.limit {
+		kick(pl.ready.budget.kick)
 	}
 }
 
 // openPool indexes a pool whose selector has been parsed, and finds its members.
-func (t *term) openPool(c *agentClass, s *selector.Selector, err error) {
-	p, o := &t.pools, c.pool
+func (pl *placement) openPool(c *agentClass, s *selector.Selector, err error) {
+	o := c.pool
 	// A stored selector may exceed limits that were introduced later. Explain reports that.
 	c.invalidSelector, c.compiled = err != nil, true
 	if s.NeedsGauges() || c.available.order.usesGauges() {
-		p.usingGauges[c] = struct{}{}
+		pl.usingGauges[c] = struct{}{}
 	}
-	some := p.agents[selector.IndexKey{}]
+	some := pl.agentsByFact[selector.IndexKey{}]
 	facts := s.IndexKeys()
 	if o.agent != "" {
 		facts = []selector.IndexKey{agentIDFact(o.agent)}
 	}
 	for _, f := range facts {
-		if of := p.agents[f]; len(of) <= len(some) {
+		if of := pl.agentsByFact[f]; len(of) <= len(some) {
 			c.fact, some = f, of
 		}
 	}
-	addToSet(p.byFact, c.fact, c)
+	addToSet(pl.byFact, c.fact, c)
 	var members []*agent
 	b := budget.WithLimit(inlineSteps)
 	for a := range some {
-		member, decided := c.matchInline(a, &p.cache, b)
+		member, decided := c.matchInline(a, &pl.cache, b)
 		if !decided {
 			c.allPending = true
-			p.enqueue(c)
+			pl.enqueue(c)
 			return
 		}
 		if member {
@@ -150,28 +124,28 @@ func (t *term) openPool(c *agentClass, s *selector.Selector, err error) {
 		}
 	}
 	for _, a := range members {
-		t.setMember(a, c, true)
+		pl.setMember(a, c, true)
 	}
 }
 
-// indexAgent keeps an agent by its facts.
-func (t *term) indexAgent(a *agent) {
+// indexAgent adds an agent to agentsByFact.
+func (pl *placement) indexAgent(a *agent) {
 	a.profile = new(a.row)
 	a.facts = append(a.facts[:0], selector.IndexKey{})
 	selector.EachIndexKey(&a.row, func(f selector.IndexKey) { a.facts = append(a.facts, f) })
 	for _, f := range a.facts {
-		addToSet(t.pools.agents, f, a)
+		addToSet(pl.agentsByFact, f, a)
 	}
 }
 
-// joinPools makes an agent that has just got its class a member of the pools that it fits.
-func (t *term) joinPools(a *agent) {
-	t.indexAgent(a)
+// joinPools adds a newly enabled agent to the pools that it matches.
+func (pl *placement) joinPools(a *agent) {
+	pl.indexAgent(a)
 	b := budget.WithLimit(inlineSteps)
 	for _, f := range a.facts {
-		for c := range t.pools.byFact[f] {
+		for c := range pl.byFact[f] {
 			c.rejected = c.invalidSelector
-			t.updateMembership(a, c, b)
+			pl.updateMembership(a, c, b)
 		}
 	}
 }
@@ -192,22 +166,22 @@ func (a *agent) selectorInput() selector.Agent {
 }
 
 // setMember adds an agent to a pool or removes it.
-func (t *term) setMember(a *agent, c *agentClass, member bool) {
+func (pl *placement) setMember(a *agent, c *agentClass, member bool) {
 	switch p := c.members[a]; {
 	case member && p == nil:
-		t.joinPool(a, c)
+		pl.joinPool(a, c)
 	case !member && p != nil:
-		t.leavePool(a, slices.Index(a.pools, p))
+		pl.leavePool(a, slices.Index(a.pools, p))
 	}
 }
 
-func (t *term) joinPool(a *agent, c *agentClass) {
+func (pl *placement) joinPool(a *agent, c *agentClass) {
 	p := &agentEntry{agent: a, class: c}
 	if c.members == nil {
 		c.members = make(map[*agent]*agentEntry)
 	}
 	c.members[a] = p
-	t.chargeMembers(c)
+	pl.chargeMembers(c)
 	if c.zones != nil {
 		p.zone = c.zones.zoneOf(a)
 	}
@@ -215,60 +189,59 @@ func (t *term) joinPool(a *agent, c *agentClass) {
 	if a.classEntry.heapIndex > 0 { // it has credit
 		c.markAvailable(p)
 	}
-	t.addClassMember(c)
+	pl.ready.addClassMember(c)
 }
 
-func (t *term) leavePool(a *agent, i int) {
+func (pl *placement) leavePool(a *agent, i int) {
 	p := a.pools[i]
 	p.class.markUnavailable(p)
 	delete(p.class.members, a)
-	t.chargeMembers(p.class)
+	pl.chargeMembers(p.class)
 	a.pools = slices.Delete(a.pools, i, i+1)
-	t.removeClassMember(p.class)
+	pl.ready.removeClassMember(p.class)
 }
 
-// leavePools is for an agent that gets no jobs any more.
-func (t *term) leavePools(a *agent) {
+// leavePools removes an agent from all pools and from the index.
+func (pl *placement) leavePools(a *agent) {
 	for len(a.pools) > 0 {
-		t.leavePool(a, len(a.pools)-1)
+		pl.leavePool(a, len(a.pools)-1)
 	}
 	for _, f := range a.facts {
-		removeFromSet(t.pools.agents, f, a)
+		removeFromSet(pl.agentsByFact, f, a)
 	}
 	a.facts = nil
 }
 
-// gaugesChanged looks again at the pools that depend on what a heartbeat says.
-func (t *term) gaugesChanged(a *agent) {
-	if a.class == nil || len(t.pools.usingGauges) == 0 {
+// gaugesChanged reevaluates the pools that depend on the agent's gauges.
+func (pl *placement) gaugesChanged(a *agent) {
+	if a.class == nil || len(pl.usingGauges) == 0 {
 		return
 	}
 	b := budget.WithLimit(inlineSteps)
-	for c := range t.pools.usingGauges {
-		t.updateMembership(a, c, b)
+	for c := range pl.usingGauges {
+		pl.updateMembership(a, c, b)
 	}
-	t.updateCredit(a)
+	pl.credits.update(a)
 }
 
 // maxIdlePools is how many pools without jobs may stay, so that the next job finds its own.
 const maxIdlePools = 64
 
 // sweepPools closes the pools without jobs if there are many, or if sweepAt is negative.
-func (mt *matching) sweepPools() {
-	p := &mt.pools
-	if p.sweepAt >= 0 && len(p.all) < max(maxIdlePools, p.sweepAt) {
+func (pl *placement) sweepPools() {
+	if pl.sweepAt >= 0 && len(pl.pools) < max(maxIdlePools, pl.sweepAt) {
 		return
 	}
 	members := make(map[*agent]struct{})
-	for o, c := range p.all {
-		if len(mt.byRequirement[o]) > 0 || c.zones != nil && c.zones.refs > 0 {
+	for o, c := range pl.pools {
+		if len(pl.ready.byRequirement[o]) > 0 || c.zones != nil && c.zones.refs > 0 {
 			continue
 		}
 		c.closed = true
-		mt.chargeMembers(c)
-		delete(p.all, o)
-		delete(p.usingGauges, c)
-		removeFromSet(p.byFact, c.fact, c)
+		pl.chargeMembers(c)
+		delete(pl.pools, o)
+		delete(pl.usingGauges, c)
+		removeFromSet(pl.byFact, c.fact, c)
 		for a := range c.members {
 			members[a] = struct{}{}
 		}
@@ -276,5 +249,5 @@ func (mt *matching) sweepPools() {
 	for a := range members {
 		a.pools = slices.DeleteFunc(a.pools, func(x *agentEntry) bool { return x.class.closed })
 	}
-	p.sweepAt = 2 * len(p.all)
+	pl.sweepAt = 2 * len(pl.pools)
 }

@@ -154,7 +154,7 @@ func (b *harness) checkPoolEntries() {
 	t := b.s.term.Load()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, g := range t.groups {
+	for _, g := range t.ready.groups {
 		if _, waits := g.window.Head(); !waits {
 			continue
 		}
@@ -162,16 +162,16 @@ func (b *harness) checkPoolEntries() {
 		if err != nil {
 			b.t.Fatal(err)
 		}
-		for _, a := range t.agents {
-			if a.class != nil && (g.requirement.agent == "" || g.requirement.agent == a.id) && s.Matches(a.selectorInput()) && t.credit(a) > 0 && t.acceptsType(a, g.key.typ) {
+		for _, a := range t.agents.byKey {
+			if a.class != nil && (g.requirement.agent == "" || g.requirement.agent == a.id) && s.Matches(a.selectorInput()) && t.credits.available(a) > 0 && t.credits.acceptsType(a, g.key.typ) {
 				b.t.Fatalf("a job that requires %q waits, and agent %s is free: %+v", s, a.id, a.row.Labels)
 			}
 		}
 	}
-	for o, c := range t.pools.all {
+	for o, c := range t.placement.pools {
 		s, _ := selector.Parse(o.requires) // isCandidate covers invalid selectors
 		n := 0
-		for _, a := range t.agents {
+		for _, a := range t.agents.byKey {
 			in := false
 			for _, p := range a.pools {
 				in = in || p.class == c
@@ -194,31 +194,30 @@ func (b *harness) checkPoolEntries() {
 func BenchmarkRequires(b *testing.B) {
 	for _, agents := range []int{100, 10_000} {
 		b.Run(fmt.Sprint(agents), func(b *testing.B) {
-			t := poolTerm(agents)
+			t := matcherWithAgents(agents)
 			b.ReportAllocs()
 			for i := 0; b.Loop(); i++ {
 				d := groupKeyOf(&job.Job{Spec: &job.Spec{Type: "work", Queue: "default", Requires: fmt.Sprint("serial=", i%agents)}})
-				g := t.getOrAddGroup(d)
+				g := t.ready.getOrAddGroup(d)
 				a := t.chooseAgent(g, 0)
 				if a == nil || a.id != fmt.Sprint("agent-", i%agents) {
 					b.Fatal("the wrong agent")
 				}
-				t.removeIfUnused(g)
+				t.ready.removeIfUnused(g)
 			}
 		})
 	}
 }
 
-// poolTerm is a term with agents and nothing else.
-func poolTerm(agents int) *term {
-	t := newTerm(newScheduler(Config{}, nil), 1)
-	t.startedAt = time.Now()
+// matcherWithAgents returns a matcher with labeled agents and no jobs.
+func matcherWithAgents(agents int) *matcher {
+	t := newTestMatcher()
 	for i := range agents {
 		id := fmt.Sprint("agent-", i)
-		a := t.getOrAddAgent(job.Key(id))
+		a := newTestAgent(t, job.Key(id))
 		a.row.Name, a.row.Queues, a.row.Capabilities = id, []string{"default"}, []job.Capability{{Type: "work"}}
 		a.row.Labels = job.LabelsOf(map[string]string{"serial": fmt.Sprint(i), "env": "prod"})
-		t.enableAgent(a)
+		t.placement.enableAgent(a)
 	}
 	return t
 }

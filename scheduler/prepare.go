@@ -61,7 +61,7 @@ func (s *Scheduler) Prepare(items []command.Item) func([]command.Result, error) 
 		if !locked {
 			locked = true
 			t.mu.Lock()
-			p = &preparation{t: t, appliedIndex: t.feedIndex}
+			p = &preparation{t: t, appliedIndex: t.feed.index}
 		}
 		p.tryAssign(i, items[i].Namespace, sub)
 	}
@@ -94,25 +94,25 @@ func (s *Scheduler) Prepare(items []command.Item) func([]command.Result, error) 
 func (p *preparation) tryAssign(item int, namespace string, sub *command.Submit) {
 	t := p.t
 	d := groupKey{job.KeyOf(namespace, sub.Spec.Queue), sub.Spec.Type, sub.Spec.ConstraintKey()}
-	g := t.groups[d]
+	g := t.ready.groups[d]
 	if g == nil {
-		if g = t.addGroupIfServed(d); g == nil {
+		if g = t.ready.addGroupIfServed(d); g == nil {
 			return
 		}
 	}
 	if !g.served() {
 		return
 	}
-	if t.passesGates(g) && g.proposing == 0 && g.waitForIndex <= t.feedIndex && !g.window.HasJobAhead(sub.Spec.Priority) && !t.sendLimitReached() && !g.tenantsWaiting() {
-		if a := t.chooseAgent(g, 0); a != nil {
+	if t.ready.passesGates(g) && g.proposing == 0 && g.waitForIndex <= t.feed.index && !g.window.HasJobAhead(sub.Spec.Priority) && !t.credits.sendLimitReached() && !g.tenantsWaiting() {
+		if a := t.matcher.chooseAgent(g, 0); a != nil {
 			kib := 1 + (len(sub.Spec.Payload)+len(sub.Spec.PayloadBytes))>>10
-			t.reserveCredit(a, kib)
+			t.credits.reserve(a, kib)
 			assign := a.assignment()
 			s, marks := t.limiters.reserve(g.constraints, a)
 			assign.Rates = marks
 			sub.Assign = &assign
 			p.assigned = append(p.assigned, assignment{item, a, s})
-			t.assignSticky(g, a)
+			t.placement.assignSticky(g, a)
 			return
 		}
 	}
@@ -134,25 +134,6 @@ func (g *readyGroup) tenantsWaiting() bool {
 	})
 }
 
-// addGroupIfServed returns a new group for the key if any class serves it.
-func (mt *matching) addGroupIfServed(k groupKey) *readyGroup {
-	if k.claims != "" {
-		if mt.budget.mayBeSpilled(k) || !mt.budget.fits(k) {
-			return nil
-		}
-		g := mt.getOrAddGroup(k)
-		if !g.served() {
-			mt.removeIfUnused(g)
-			return nil
-		}
-		return g
-	}
-	if mt.exemptFromBudget(k) && !mt.budget.mayBeSpilled(k) {
-		return mt.getOrAddGroup(k)
-	}
-	return nil
-}
-
 // done settles the reservations.
 func (p *preparation) done(results []command.Result, err error) {
 	t := p.t
@@ -166,10 +147,10 @@ func (p *preparation) done(results []command.Result, err error) {
 	}
 	for _, x := range p.assigned {
 		if err == nil && x.item < len(results) && dispatchedByEntry(&results[x.item], own, p.appliedIndex) {
-			t.settleReservation(x.agent, own)
+			t.credits.settle(x.agent, own)
 			t.limiters.settle(x.reservation, own)
 		} else {
-			t.settleReservation(x.agent, 0)
+			t.credits.settle(x.agent, 0)
 			t.limiters.settle(x.reservation, 0)
 		}
 	}
@@ -181,7 +162,7 @@ func (p *preparation) done(results []command.Result, err error) {
 		if err == nil && len(results) > 0 {
 			g.waitForIndex = max(g.waitForIndex, results[0].Index)
 		}
-		t.removeIfUnused(g)
+		t.ready.removeIfUnused(g)
 	}
 }
 

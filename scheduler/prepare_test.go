@@ -44,8 +44,8 @@ func TestPrepare(t *testing.T) {
 
 	t.Run("what cannot run now is left alone", func(t *testing.T) {
 		s, m := prepared(t)
-		addTestAgent(m, "x", 10, queues, types)
-		m.setQueuePaused("paused", true)
+		addTestAgent(m.matcher, "x", 10, queues, types)
+		m.gates.setQueuePaused("paused", true)
 		items := []command.Item{
 			submission(job.Spec{RunAt: job.TimeOf(time.Now().Add(time.Hour))}),
 			submission(job.Spec{Type: "other"}),
@@ -65,7 +65,7 @@ func TestPrepare(t *testing.T) {
 
 	t.Run("credit is not spent twice, and comes back when an assignment was not carried out", func(t *testing.T) {
 		s, m := prepared(t)
-		a := addTestAgent(m, "x", 2, queues, types)
+		a := addTestAgent(m.matcher, "x", 2, queues, types)
 		items := []command.Item{submission(job.Spec{}), submission(job.Spec{}), submission(job.Spec{})}
 		done := s.Prepare(items)
 		if assignOf(items[0]) == nil || assignOf(items[1]) == nil || assignOf(items[2]) != nil || a.inflight() != 2 {
@@ -84,8 +84,8 @@ func TestPrepare(t *testing.T) {
 
 	t.Run("the answer of a request that was recorded before spends nothing", func(t *testing.T) {
 		s, m := prepared(t)
-		a := addTestAgent(m, "x", 2, queues, types)
-		m.feedIndex = 8
+		a := addTestAgent(m.matcher, "x", 2, queues, types)
+		m.feed.index = 8
 		done := s.Prepare([]command.Item{submission(job.Spec{}), submission(job.Spec{})})
 		done([]command.Result{{Index: 7, Job: 1, Dispatched: true}, {Index: 9, Job: 2, Dispatched: true}}, nil)
 		if a.inflight() != 1 {
@@ -125,8 +125,8 @@ func TestPrepare(t *testing.T) {
 
 	t.Run("it does not overtake what waits", func(t *testing.T) {
 		s, m := prepared(t)
-		addPendingJobs(m, "default", "work", 1)
-		addTestAgent(m, "x", 2, queues, types)
+		addPendingJobs(m.matcher, "default", "work", 1)
+		addTestAgent(m.matcher, "x", 2, queues, types)
 		items := []command.Item{submission(job.Spec{Priority: 9}), submission(job.Spec{})}
 		s.Prepare(items)
 		if assignOf(items[0]) == nil || assignOf(items[1]) != nil {
@@ -136,10 +136,10 @@ func TestPrepare(t *testing.T) {
 
 	t.Run("it does not overtake a submission that the feed has not told of yet", func(t *testing.T) {
 		s, m := prepared(t)
-		a := addTestAgent(m, "x", 1, queues, types)
+		a := addTestAgent(m.matcher, "x", 1, queues, types)
 		first := s.Prepare([]command.Item{submission(job.Spec{}), submission(job.Spec{})})
-		m.removeAttempt(m.addAttempt(a, &job.Job{ID: 1, Spec: new(job.Spec)}))
-		m.releaseReservation(a) // the agent is free again
+		m.removeAttempt(m.attempts.add(a, &job.Job{ID: 1, Spec: new(job.Spec)}))
+		m.credits.release(a) // the agent is free again
 		try := func() bool {
 			items := []command.Item{submission(job.Spec{})}
 			s.Prepare(items)(nil, errors.New("no"))
@@ -152,7 +152,7 @@ func TestPrepare(t *testing.T) {
 		if try() {
 			t.Error("overtook one that is recorded")
 		}
-		m.feedIndex = 7
+		m.feed.index = 7
 		if !try() {
 			t.Error("does not go on when the feed has told")
 		}
@@ -176,10 +176,13 @@ func BenchmarkPrepare(b *testing.B) {
 		set  func(t *term)
 	}{
 		{"nobody serves it", func(*term) {}},
-		{"all are busy", func(t *term) { addTestAgent(t, "x", 1, queues, types).reserved = 1; t.updateCredit(t.agents["x"]) }},
+		{"all are busy", func(t *term) {
+			addTestAgent(t.matcher, "x", 1, queues, types).reserved = 1
+			t.credits.update(t.agents.byKey["x"])
+		}},
 		{"assigned", func(t *term) {
 			for i := range 100 {
-				addTestAgent(t, fmt.Sprint("agent-", i), 1000, queues, types)
+				addTestAgent(t.matcher, fmt.Sprint("agent-", i), 1000, queues, types)
 			}
 		}},
 	} {

@@ -14,18 +14,18 @@ const progressInterval = time.Second
 
 // handleAck takes an agent's word that it has a dispatch.
 func (t *term) handleAck(a *agent, m *wire.Ack) {
-	if att := t.ownedAttempt(a, m.Job, m.Fence); att != nil {
-		t.acknowledge(att)
+	if att := t.attempts.owned(a, m.Job, m.Fence); att != nil {
+		t.attempts.acknowledge(att)
 	}
 }
 
 // handleStart takes an agent's word that a handler has been running for a while.
 func (t *term) handleStart(a *agent, m *wire.Start, now time.Duration, fx *effects) {
-	att := t.ownedAttempt(a, m.Job, m.Fence)
+	att := t.attempts.owned(a, m.Job, m.Fence)
 	if att == nil || att.phase.finishing() {
 		return
 	}
-	t.acknowledge(att)
+	t.attempts.acknowledge(att)
 	t.markStarted(att, now-time.Duration(max(0, m.Running))*time.Millisecond, now)
 	if att.phase != phaseRunning {
 		t.recordStart(att, fx)
@@ -40,7 +40,7 @@ func (t *term) recordStart(att *attempt, fx *effects) {
 // handleProgress keeps the newest progress of an attempt, and has it recorded at once
 // or when the last record is old enough.
 func (t *term) handleProgress(a *agent, m *wire.Progress, now time.Duration, fx *effects) {
-	att := t.ownedAttempt(a, m.Job, m.Fence)
+	att := t.attempts.owned(a, m.Job, m.Fence)
 	if att == nil || att.phase.finishing() {
 		return
 	}
@@ -52,34 +52,11 @@ func (t *term) handleProgress(a *agent, m *wire.Progress, now time.Duration, fx 
 	} else {
 		att.progressAt = att.progressRecordedAt + progressInterval
 	}
-	t.armAttemptTimer(att)
+	t.attempts.armTimer(att)
 }
 
 func (t *term) recordProgress(att *attempt, now time.Duration, fx *effects) {
 	p := *att.pendingProgress
 	att.pendingProgress, att.progressRecordedAt, att.progressAt = nil, max(now, 1), 0
 	fx.propose(&command.Progress{Job: att.id, Fence: att.fence, Progress: p}, nil)
-}
-
-// handleCheckpoint has a checkpoint recorded, and tells the agent. One that is passed over comes
-// again: there is one at a time of an attempt, and they share the room of log lines.
-func (t *term) handleCheckpoint(a *agent, m *wire.Checkpoint, fx *effects) {
-	att, size := t.ownedAttempt(a, m.Job, m.Fence), len(m.Data)
-	if att == nil || att.phase.finishing() || att.savingCheckpoint || t.reportBytes+size > t.s.cfg.LogBytes {
-		return
-	}
-	att.savingCheckpoint = true
-	t.reportBytes += size
-	fx.propose(&command.SaveCheckpoint{Job: m.Job, Fence: m.Fence, Seq: m.Seq, Data: m.Data}, func(r command.Result, err error, fx *effects) {
-		att.savingCheckpoint = false
-		t.reportBytes -= size
-		if err != nil {
-			return
-		}
-		ack := wire.CheckpointAck{Job: m.Job, Fence: m.Fence, Seq: m.Seq}
-		if r.Err != nil {
-			ack.Reason = r.Err.Message
-		}
-		fx.send(a, wire.Message{CheckpointAck: &ack})
-	})
 }

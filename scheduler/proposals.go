@@ -2,14 +2,15 @@ package scheduler
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
-// pendingProposal is a command on its way into the log.
+// pendingProposal is a command that waits for proposeLoop, which keeps their order. Their number is
+// limited indirectly: results by Scheduler.Backlog, reports by Config.LogBytes, and the rest by the
+// number of agents.
 type pendingProposal struct {
 	item command.Item
 	done func(r command.Result, err error, fx *effects)
@@ -21,36 +22,6 @@ const maxProposalItems = 2000
 // retryDelay is how long to wait before something that was refused for a passing reason
 // is tried again.
 const retryDelay = 50 * time.Millisecond
-
-// proposalQueue is the queue of commands that the record loop proposes, in the order in
-// which they were pushed. It is not bounded by itself: of results the nodes take only a
-// little more while Scheduler.Backlog is large, logs are bounded by Config.LogBytes, and
-// the rest by the agents' number.
-type proposalQueue struct {
-	mu      sync.Mutex
-	pending []pendingProposal
-	wake    chan struct{} // capacity 1
-}
-
-func (r *proposalQueue) push(records []pendingProposal) {
-	if len(records) == 0 {
-		return
-	}
-	r.mu.Lock()
-	r.pending = append(r.pending, records...)
-	r.mu.Unlock()
-	kick(r.wake)
-}
-
-// take returns what waits, and keeps the emptied slice free for the next.
-func (r *proposalQueue) take(free []pendingProposal) []pendingProposal {
-	clear(free)
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	taken := r.pending
-	r.pending = free[:0]
-	return taken
-}
 
 // proposeLoop proposes what has been pushed, all of it at once, as soon as the
 // proposal before has returned.
@@ -65,7 +36,7 @@ func (t *term) proposeLoop(ctx context.Context) error {
 			select {
 			case <-ctx.Done():
 				return nil
-			case <-t.proposals.wake:
+			case <-t.proposals.kick:
 				continue
 			}
 		}

@@ -2,48 +2,66 @@ package scheduler
 
 import (
 	"context"
+	"log/slog"
 	"slices"
+	"sync"
 
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/scheduler/internal/window"
 	"github.com/orrery-io/orrery/scheduler/leader"
+	"github.com/prometheus/client_golang/prometheus"
 )
 
-// requestRefill asks for more of a group's jobs from the database.
-func (mt *matching) requestRefill(g *readyGroup) {
+// groupLoader reads pending jobs from the database into readyGroups. It refills windows (this file),
+// and loads and evicts spilled groups (spill.go). Its methods take the mutex themselves, and never
+// hold it while reading. The exceptions are evict, whose caller holds it, and loadGroups, which runs
+// before the term's goroutines start.
+type groupLoader struct {
+	mu        *sync.Mutex
+	store     pendingJobStore
+	clock     termClock
+	log       *slog.Logger
+	refills   prometheus.Counter
+	ready     *readyGroups
+	placement *placement
+	attempts  *attemptTable
+}
+
+// requestRefill queues a group for groupLoader.refillLoop.
+func (rg *readyGroups) requestRefill(g *readyGroup) {
 	if g.refilling || !g.served() || g.blockedBy != nil && !g.hasOverflow() {
 		return
 	}
 	g.refilling = true
-	mt.refills = append(mt.refills, g)
-	kick(mt.refillKick)
+	rg.refills = append(rg.refills, g)
+	kick(rg.refillKick)
 }
 
-// refillLoop fills the windows that run low, one after the other.
-func (t *term) refillLoop(ctx context.Context) error {
+// refillLoop refills the windows that run low, one at a time.
+func (gl *groupLoader) refillLoop(ctx context.Context) error {
 	for {
-		t.mu.Lock()
-		groups := t.refills
-		t.refills = nil
-		t.mu.Unlock()
+		gl.mu.Lock()
+		groups := gl.ready.refills
+		gl.ready.refills = nil
+		gl.mu.Unlock()
 		if len(groups) == 0 {
 			select {
 			case <-ctx.Done():
 				return nil
-			case <-t.refillKick:
+			case <-gl.ready.refillKick:
 				continue
 			}
 		}
 		// One flush is for all of them: there may be thousands, with a few jobs each.
-		flushed := t.s.machine.Flush(ctx)
+		flushed := gl.store.Flush(ctx)
 		for _, g := range groups {
-			if err := t.fillWindow(ctx, g, flushed); err != nil {
+			if err := gl.fillWindow(ctx, g, flushed); err != nil {
 				if ctx.Err() != nil {
 					return nil //nolint:nilerr // the term is over
 				}
 				// Not a reason to end the term: other groups go on.
-				t.log.ErrorContext(ctx, "window not refilled", obs.Queue(string(g.key.queue)), obs.JobType(g.key.typ), obs.Err(err))
+				gl.log.ErrorContext(ctx, "window not refilled", obs.Queue(string(g.key.queue)), obs.JobType(g.key.typ), obs.Err(err))
 				if !leader.Sleep(ctx, retryDelay) {
 					return nil
 				}
@@ -52,19 +70,18 @@ func (t *term) refillLoop(ctx context.Context) error {
 	}
 }
 
-// fillWindow reads the jobs that follow those in the window. Three things keep the
-// window exact although the database may lag behind the log:
+// fillWindow reads the jobs that follow a group's window. The window stays exact although the
+// database lags behind the log:
 //
-//   - the flush before the read makes everything visible that was applied before it;
-//   - what becomes ready behind the window while the read is going on is kept in
-//     group.late, and offered again when the window reaches further;
-//   - what was dispatched or ended since is left out by ReadyJobs, which knows the
-//     newest version of each row. That also has the jobs in the cache when their
-//     dispatch is applied.
-func (t *term) fillWindow(ctx context.Context, g *readyGroup, flushed error) error {
-	t.mu.Lock()
+//   - The flush before the read makes all applied entries visible.
+//   - Jobs that become ready beyond the window during the read are kept in lateArrivals, and are
+//     added once the window covers them.
+//   - ReadyJobs omits jobs that were dispatched or finished since, because it knows the newest version
+//     of each row. It also caches the rows for when their dispatch is applied.
+func (gl *groupLoader) fillWindow(ctx context.Context, g *readyGroup, flushed error) error {
+	gl.mu.Lock()
 	after, limit := g.window.Through, min(refillPageSize, max(1, g.window.Capacity()-g.window.Len()))
-	t.mu.Unlock()
+	gl.mu.Unlock()
 
 	var (
 		entries []window.Job
@@ -73,12 +90,12 @@ func (t *term) fillWindow(ctx context.Context, g *readyGroup, flushed error) err
 	)
 	err := flushed
 	if err == nil {
-		entries, reached, all, err = t.readPending(ctx, g.key, after, limit)
+		entries, reached, all, err = gl.readPending(ctx, g.key, after, limit)
 	}
-	t.s.metrics.refills.Inc()
+	gl.refills.Inc()
 
-	t.mu.Lock()
-	defer t.mu.Unlock()
+	gl.mu.Lock()
+	defer gl.mu.Unlock()
 	late := g.lateArrivals
 	g.refilling, g.lateArrivals = false, nil
 	if err != nil {
@@ -87,16 +104,16 @@ func (t *term) fillWindow(ctx context.Context, g *readyGroup, flushed error) err
 	}
 	if g.window.Through != after || g.window.Complete {
 		// The window was cut meanwhile: what was read lies behind it.
-		t.activateGroup(g)
+		gl.ready.activateGroup(g)
 		return nil
 	}
-	entries = slices.DeleteFunc(entries, func(e window.Job) bool { return t.attempts[e.ID] != nil })
+	entries = slices.DeleteFunc(entries, func(e window.Job) bool { return gl.attempts.byID[e.ID] != nil })
 	g.window.Fill(entries, reached, all)
 	for _, e := range late {
 		g.window.Add(e)
 	}
-	t.activateGroup(g)
-	t.removeIfUnused(g)
+	gl.ready.activateGroup(g)
+	gl.ready.removeIfUnused(g)
 	return nil
 }
 
@@ -104,11 +121,11 @@ func (d groupKey) readyGroup() fsm.ReadyGroup {
 	return fsm.ReadyGroup{Queue: d.queue, Type: d.typ, Claims: d.claims}
 }
 
-// readPending returns the waiting jobs of a group behind after, where the read has come
-// to, and whether that was all.
-func (t *term) readPending(ctx context.Context, k groupKey, after window.Job, limit int) (entries []window.Job, reached window.Job, all bool, err error) {
+// readPending returns up to limit pending jobs that follow after, the last position read, and whether
+// the group has no more.
+func (gl *groupLoader) readPending(ctx context.Context, k groupKey, after window.Job, limit int) (entries []window.Job, reached window.Job, all bool, err error) {
 	pos := fsm.ReadyPos{Priority: int(after.Priority), ReadyAt: after.ReadyAt, ID: after.ID}
-	rows, err := t.s.machine.ReadyJobs(ctx, k.readyGroup(), pos, limit)
+	rows, err := gl.store.ReadyJobs(ctx, k.readyGroup(), pos, limit)
 	if err != nil {
 		return nil, window.Job{}, false, err
 	}

@@ -12,31 +12,11 @@ import (
 	"github.com/orrery-io/orrery/scheduler/internal/window"
 )
 
-// How long a job is kept from an agent that has failed to take it: minRejectBackoff, doubled
-// with each such failure of the job up to maxRejectBackoff.
-const (
-	minRejectBackoff = time.Second
-	maxRejectBackoff = 30 * time.Second
-)
-
-// rejectBackoff is which agents a job is not given to for a while, because they have
-// rejected it, not acknowledged it or lost it.
-type rejectBackoff struct {
-	id         job.ID
-	until      map[string]time.Duration
-	rejections int
-	// group and entry are set while the job is parked: every agent that has credit for
-	// it has failed to take it.
-	group *readyGroup
-	entry window.Job
-	timer timerq.Timer
-}
-
 // handleReject takes back an attempt that its agent will not execute. The handler has
 // not begun, so this is safe for jobs that may be executed only once. When the agent has
 // said before that it has, only a result ends the attempt, or the end of its lease.
 func (t *term) handleReject(a *agent, m *wire.Reject, now time.Duration, fx *effects) {
-	att := t.ownedAttempt(a, m.Job, m.Fence)
+	att := t.attempts.owned(a, m.Job, m.Fence)
 	if att == nil || att.phase.finishing() {
 		return
 	}
@@ -45,9 +25,9 @@ func (t *term) handleReject(a *agent, m *wire.Reject, now time.Duration, fx *eff
 			obs.Agent(a.id), obs.JobID(att.id), obs.Fence(att.fence))
 		return
 	}
-	t.avoidAgent(att, now)
+	t.backoffs.add(att, now)
 	if !att.phase.acknowledged() || a.running == 0 {
-		t.countBreakerFailure(att, failureRejected, now) // else it is busy, and another may be idle
+		t.credits.noteFailure(att, failureRejected, now) // else it is busy, and another may be idle
 	}
 	reason := textutil.Prefix(m.Reason, maxFailureMessage)
 	if reason == "" {
@@ -63,27 +43,54 @@ func (t *term) handleReject(a *agent, m *wire.Reject, now time.Duration, fx *eff
 	t.proposeFinish(att, fin, fx, nil)
 }
 
-// avoidAgent has a job go to another agent than that of its attempt for a while.
-func (t *term) avoidAgent(att *attempt, now time.Duration) {
-	av := t.avoided[att.id]
+// A job is kept from an agent that failed to take it for minRejectBackoff. The time doubles with each
+// such failure of the job, up to maxRejectBackoff.
+const (
+	minRejectBackoff = time.Second
+	maxRejectBackoff = 30 * time.Second
+)
+
+// rejectBackoff lists the agents that recently rejected, ignored or lost one job.
+type rejectBackoff struct {
+	id         job.ID
+	until      map[string]time.Duration
+	rejections int
+	// group and entry are set while the job is parked: every agent that has credit for
+	// it has failed to take it.
+	group *readyGroup
+	entry window.Job
+	timer timerq.Timer
+}
+
+// rejectBackoffs keeps jobs away from the agents that recently failed to take them.
+type rejectBackoffs struct {
+	byJob map[job.ID]*rejectBackoff
+
+	clock  termClock
+	timers *timerq.Queue
+	ready  *readyGroups
+}
+
+// add keeps the attempt's job away from its agent for a while.
+func (rb *rejectBackoffs) add(att *attempt, now time.Duration) {
+	av := rb.byJob[att.id]
 	if av == nil {
 		av = &rejectBackoff{id: att.id, until: make(map[string]time.Duration)}
 		av.timer.Owner = av
-		t.avoided[att.id] = av
+		rb.byJob[att.id] = av
 	}
 	backOff := min(minRejectBackoff<<min(av.rejections, 10), maxRejectBackoff)
 	av.rejections++
 	av.until[att.agent.id] = now + backOff
 	// Kept for longer than it is heeded, so that the back-off grows.
-	t.timers.Set(&av.timer, now+2*maxRejectBackoff)
+	rb.timers.Set(&av.timer, now+2*maxRejectBackoff)
 }
 
-// parkJob keeps a job out of its window until the first of the agents that have
-// failed to take it may be tried again, or minRejectBackoff has passed: another agent may
-// have come free.
-func (t *term) parkJob(g *readyGroup, e window.Job) {
-	av := t.avoided[e.ID]
-	now := t.now()
+// park holds a job that no available agent may have. It returns to its group when the first backoff
+// ends, or after minRejectBackoff, because another agent may have become free.
+func (rb *rejectBackoffs) park(g *readyGroup, e window.Job) {
+	av := rb.byJob[e.ID]
+	now := rb.clock.now()
 	earliest := now + minRejectBackoff
 	for _, at := range av.until {
 		if at > now {
@@ -91,24 +98,24 @@ func (t *term) parkJob(g *readyGroup, e window.Job) {
 		}
 	}
 	av.group, av.entry = g, e
-	t.timers.Set(&av.timer, earliest)
+	rb.timers.Set(&av.timer, earliest)
 }
 
-// expire implements expirer.
-func (av *rejectBackoff) expire(t *term, now time.Duration, _ *effects) {
+// expire returns a parked job to its group, or deletes an entry that is no longer needed.
+func (rb *rejectBackoffs) expire(av *rejectBackoff, now time.Duration) {
 	if g := av.group; g != nil {
 		av.group = nil
-		t.timers.Set(&av.timer, now+2*maxRejectBackoff)
-		t.enqueue(g, av.entry)
+		rb.timers.Set(&av.timer, now+2*maxRejectBackoff)
+		rb.ready.enqueue(g, av.entry)
 		return
 	}
-	delete(t.avoided, av.id)
+	delete(rb.byJob, av.id)
 }
 
-// clearAvoidance forgets the rejections of a job that an agent has executed.
-func (t *term) clearAvoidance(id job.ID) {
-	if av := t.avoided[id]; av != nil {
-		t.timers.Stop(&av.timer)
-		delete(t.avoided, id)
+// remove deletes the backoffs of a job that an agent has executed.
+func (rb *rejectBackoffs) remove(id job.ID) {
+	if av := rb.byJob[id]; av != nil {
+		rb.timers.Stop(&av.timer)
+		delete(rb.byJob, id)
 	}
 }

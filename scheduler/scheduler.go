@@ -107,7 +107,7 @@ const (
 )
 
 // New returns a Scheduler. It starts nothing.
-func New(cfg Config) *Scheduler { return newScheduler(cfg, stateMachine{cfg.Machine}) }
+func New(cfg Config) *Scheduler { return newScheduler(cfg, newStateMachine(cfg.Machine)) }
 
 func newScheduler(cfg Config, m machine) *Scheduler {
 	cfg.setDefaults()
@@ -121,13 +121,12 @@ func newScheduler(cfg Config, m machine) *Scheduler {
 // again, for the same term as well.
 func (s *Scheduler) Lead(ctx context.Context, number uint64) error {
 	t := newTerm(s, number)
-	t.seq = max(t.seq, s.lastSeq)
-	defer func() { s.lastSeq = t.seq }()
+	t.sequence.last = max(t.sequence.last, s.lastSeq)
+	defer func() { s.lastSeq = t.sequence.last }()
 	s.earlyMu.Lock()
 	for _, a := range s.early {
 		if time.Since(a.at) < earlyEnvelopeTTL {
-			t.inbox.envelopes = append(t.inbox.envelopes, a.env)
-			t.countResultBytes([]wire.Envelope{a.env})
+			t.deliver([]wire.Envelope{a.env})
 		}
 	}
 	s.early = nil
@@ -146,7 +145,7 @@ func (s *Scheduler) FeedIndex() uint64 {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.feedIndex
+	return t.feed.index
 }
 
 // Deliver takes what agents and their nodes say. It does not block.

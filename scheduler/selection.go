@@ -3,6 +3,7 @@ package scheduler
 import (
 	"context"
 	"slices"
+	"sync"
 
 	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/selector"
@@ -58,9 +59,9 @@ func (c *agentClass) matchInline(a *agent, cache *selector.Cache, b *budget.Budg
 }
 
 // updateMembership updates an agent's membership of a pool, now or by way of selectionLoop.
-func (t *term) updateMembership(a *agent, c *agentClass, b *budget.Budget) {
-	if member, decided := c.matchInline(a, &t.pools.cache, b); decided {
-		t.setMember(a, c, member)
+func (pl *placement) updateMembership(a *agent, c *agentClass, b *budget.Budget) {
+	if member, decided := c.matchInline(a, &pl.cache, b); decided {
+		pl.setMember(a, c, member)
 		return
 	}
 	if !c.allPending {
@@ -69,18 +70,18 @@ func (t *term) updateMembership(a *agent, c *agentClass, b *budget.Budget) {
 		}
 		c.pending[a] = struct{}{}
 	}
-	t.pools.enqueue(c)
+	pl.enqueue(c)
 }
 
 // enqueue hands a pool to selectionLoop.
-func (p *pools) enqueue(c *agentClass) {
+func (pl *placement) enqueue(c *agentClass) {
 	if c.queued {
 		return
 	}
 	c.queued = true
 	namespace, _ := c.pool.queue.Split()
-	p.waiting[namespace] = append(p.waiting[namespace], c)
-	kick(p.kick)
+	pl.waiting[namespace] = append(pl.waiting[namespace], c)
+	kick(pl.kick)
 }
 
 // selectionRound is the work of selectionLoop for one pool: compiling its selector, or evaluating it for
@@ -97,25 +98,25 @@ type selectionRound struct {
 }
 
 // selectionLoop runs one round per namespace at a time, in slices, so that expensive selectors
-// delay only the other selectors of their own namespace.
-func (t *term) selectionLoop(ctx context.Context) error {
+// delay only the other selectors of their own namespace. mu is the mutex that guards pl.
+func (pl *placement) selectionLoop(ctx context.Context, mu *sync.Mutex) error {
 	rounds := make(map[string]*selectionRound)
 	for ctx.Err() == nil {
-		t.mu.Lock()
-		t.startRounds(rounds)
-		t.mu.Unlock()
+		mu.Lock()
+		pl.startRounds(rounds)
+		mu.Unlock()
 		if len(rounds) == 0 {
 			select {
 			case <-ctx.Done():
-			case <-t.pools.kick:
+			case <-pl.kick:
 			}
 		}
 		for namespace, r := range rounds {
-			if r.runSlice(&t.pools.cache) {
+			if r.runSlice(&pl.cache) {
 				delete(rounds, namespace)
-				t.mu.Lock()
-				t.finishRound(r)
-				t.mu.Unlock()
+				mu.Lock()
+				pl.finishRound(r)
+				mu.Unlock()
 			}
 		}
 	}
@@ -123,26 +124,25 @@ func (t *term) selectionLoop(ctx context.Context) error {
 }
 
 // startRounds starts a round for each namespace that has a waiting pool and no round.
-func (t *term) startRounds(rounds map[string]*selectionRound) {
-	p := &t.pools
-	for namespace, queue := range p.waiting {
+func (pl *placement) startRounds(rounds map[string]*selectionRound) {
+	for namespace, queue := range pl.waiting {
 		for len(queue) > 0 && rounds[namespace] == nil {
 			if !queue[0].closed {
-				rounds[namespace] = p.newRound(queue[0])
+				rounds[namespace] = pl.newRound(queue[0])
 			}
 			queue[0], queue = nil, queue[1:]
 		}
-		if p.waiting[namespace] = queue; len(queue) == 0 {
-			delete(p.waiting, namespace)
+		if pl.waiting[namespace] = queue; len(queue) == 0 {
+			delete(pl.waiting, namespace)
 		}
 	}
 }
 
-func (p *pools) newRound(c *agentClass) *selectionRound {
+func (pl *placement) newRound(c *agentClass) *selectionRound {
 	r := &selectionRound{pool: c, compile: !c.compiled}
 	candidates := c.pending
 	if c.allPending {
-		candidates = p.agents[c.fact]
+		candidates = pl.agentsByFact[c.fact]
 	}
 	c.pending, c.allPending = nil, false
 	for a := range candidates {
@@ -171,13 +171,13 @@ func (r *selectionRound) runSlice(cache *selector.Cache) bool {
 }
 
 // finishRound applies the results of a round.
-func (t *term) finishRound(r *selectionRound) {
+func (pl *placement) finishRound(r *selectionRound) {
 	c := r.pool
 	if c.queued = false; c.closed {
 		return
 	}
 	if r.compile {
-		t.openPool(c, r.selector, r.err)
+		pl.openPool(c, r.selector, r.err)
 		c.rejected = c.invalidSelector
 	} else {
 		c.evaluated = true
@@ -185,18 +185,18 @@ func (t *term) finishRound(r *selectionRound) {
 	for i, a := range r.agents {
 		// An agent that was enlisted again in the meantime has a new profile, and is pending again.
 		if a.class != nil && a.profile == r.snapshots[i].Agent {
-			t.setMember(a, c, r.results[i])
+			pl.setMember(a, c, r.results[i])
 			c.rejected = !r.results[i]
 		}
 	}
-	t.chargeMembers(c)
-	t.wakeClass(c)
+	pl.chargeMembers(c)
+	pl.ready.wakeClass(c)
 	if len(c.pending) > 0 {
-		t.pools.enqueue(c)
+		pl.enqueue(c)
 	}
 	if c.pool.agent != "" && c.rejected {
-		for _, g := range slices.Clone(t.byRequirement[*c.pool]) {
-			t.reindexGroup(g)
+		for _, g := range slices.Clone(pl.ready.byRequirement[*c.pool]) {
+			pl.reindexGroup(g)
 		}
 	}
 }

@@ -11,13 +11,13 @@ import (
 )
 
 // runRounds does the work of selectionLoop until none is left.
-func (t *term) runRounds() {
+func (t *matcher) runRounds() {
 	rounds := make(map[string]*selectionRound)
-	for t.startRounds(rounds); len(rounds) > 0; t.startRounds(rounds) {
+	for t.placement.startRounds(rounds); len(rounds) > 0; t.placement.startRounds(rounds) {
 		for namespace, r := range rounds {
-			if r.runSlice(&t.pools.cache) {
+			if r.runSlice(&t.placement.cache) {
 				delete(rounds, namespace)
-				t.finishRound(r)
+				t.placement.finishRound(r)
 			}
 		}
 	}
@@ -30,13 +30,13 @@ func offerRequiring(requires string) requirement {
 func TestOnlyCheapSelectorsAreEvaluatedUnderTheMutex(t *testing.T) {
 	t.Parallel()
 	const agents = 2 * inlineSteps
-	x := poolTerm(agents)
+	x := matcherWithAgents(agents)
 	for requires, want := range map[string]struct{ inline, later int }{
 		"serial=7":               {1, 1},
 		"env=prod":               {0, agents},
 		`(labels.serial == "7")`: {0, 1},
 	} {
-		c := x.getOrAddPool(offerRequiring(requires))
+		c := x.placement.getOrAddPool(offerRequiring(requires))
 		inline := c.size
 		if x.runRounds(); inline != want.inline || c.size != want.later {
 			t.Errorf("%s: %d members under the mutex and %d later, want %+v", requires, inline, c.size, want)
@@ -46,14 +46,14 @@ func TestOnlyCheapSelectorsAreEvaluatedUnderTheMutex(t *testing.T) {
 
 func TestEnlistingAnAgentHasOneBudgetForAllPools(t *testing.T) {
 	t.Parallel()
-	x := poolTerm(1)
+	x := matcherWithAgents(1)
 	for i := range inlineSteps {
 		o := offerRequiring(fmt.Sprint("env!=", i))
-		x.byRequirement[o] = []*readyGroup{{window: window.Window{Complete: true}, requirement: o}}
-		x.getOrAddPool(o)
+		x.ready.byRequirement[o] = []*readyGroup{{window: window.Window{Complete: true}, requirement: o}}
+		x.placement.getOrAddPool(o)
 	}
-	a := x.agents["agent-0"]
-	x.enableAgent(a)
+	a := x.placement.agents.byKey["agent-0"]
+	x.placement.enableAgent(a)
 	inline := len(a.pools)
 	if x.runRounds(); inline == inlineSteps || len(a.pools) != inlineSteps {
 		t.Errorf("the agent joined %d pools under the mutex and %d in total", inline, len(a.pools))
@@ -62,18 +62,18 @@ func TestEnlistingAnAgentHasOneBudgetForAllPools(t *testing.T) {
 
 func TestResultForAnOutdatedAgentIsDiscarded(t *testing.T) {
 	t.Parallel()
-	x := poolTerm(1)
-	c := x.getOrAddPool(offerRequiring(`labels.env.startsWith("prod")`))
+	x := matcherWithAgents(1)
+	c := x.placement.getOrAddPool(offerRequiring(`labels.env.startsWith("prod")`))
 	x.runRounds()
-	a := x.agents["agent-0"]
-	x.enableAgent(a)
+	a := x.placement.agents.byKey["agent-0"]
+	x.placement.enableAgent(a)
 	rounds := make(map[string]*selectionRound)
-	x.startRounds(rounds)
+	x.placement.startRounds(rounds)
 	a.row.Labels = job.LabelsOf(map[string]string{"env": "dev"})
-	x.enableAgent(a)
+	x.placement.enableAgent(a)
 	for _, r := range rounds {
-		r.runSlice(&x.pools.cache)
-		x.finishRound(r)
+		r.runSlice(&x.placement.cache)
+		x.placement.finishRound(r)
 	}
 	if len(rounds) != 1 || c.size != 0 {
 		t.Errorf("after %d rounds with its old labels, the pool has %d members", len(rounds), c.size)

@@ -121,11 +121,11 @@ func (b *groupBudget) spillGroup(d groupKey) {
 }
 
 // exemptFromBudget reports whether d has no claims and an agent, so that its group is created in any case.
-func (mt *matching) exemptFromBudget(d groupKey) bool {
+func (rg *readyGroups) exemptFromBudget(d groupKey) bool {
 	if d.claims != "" {
 		return false
 	}
-	for _, c := range mt.classes {
+	for _, c := range rg.classes {
 		if c.serves(d) {
 			return true
 		}
@@ -167,16 +167,16 @@ func (g *readyGroup) estimateBytes() int {
 }
 
 // groupOrSpill returns the group for a pending job, or nil if the job is left to spillLoop.
-func (mt *matching) groupOrSpill(d groupKey) *readyGroup {
-	if g := mt.groups[d]; g != nil {
+func (rg *readyGroups) groupOrSpill(d groupKey) *readyGroup {
+	if g := rg.groups[d]; g != nil {
 		return g
 	}
 	// A when_full policy must be applied now, so such a group may exceed its queue's share.
-	if b := &mt.budget; !b.fits(d) && !mt.exemptFromBudget(d) && (b.used >= b.limit || !hasOverflowPolicy(d)) {
+	if b := &rg.budget; !b.fits(d) && !rg.exemptFromBudget(d) && (b.used >= b.limit || !hasOverflowPolicy(d)) {
 		b.spillGroup(d)
 		return nil
 	}
-	return mt.getOrAddGroup(d)
+	return rg.getOrAddGroup(d)
 }
 
 // hasOverflowPolicy reports whether any limit of d has a when_full policy other than waiting.
@@ -188,82 +188,82 @@ func hasOverflowPolicy(d groupKey) bool {
 }
 
 // loadGroups creates the groups of the stored pending jobs, as far as they fit.
-func (t *term) loadGroups(ctx context.Context) error {
+func (gl *groupLoader) loadGroups(ctx context.Context) error {
 	var at fsm.ReadyGroup
 	for {
-		if found, err := t.s.machine.NextReadyGroup(ctx, &at); err != nil || !found {
+		if found, err := gl.store.NextReadyGroup(ctx, &at); err != nil || !found {
 			return err
 		}
-		if d := (groupKey{at.Queue, at.Type, at.Claims}); t.budget.fits(d) || t.exemptFromBudget(d) {
-			t.addGroup(&readyGroup{key: d, window: window.Window{Through: window.Start}})
+		if d := (groupKey{at.Queue, at.Type, at.Claims}); gl.ready.budget.fits(d) || gl.ready.exemptFromBudget(d) {
+			gl.ready.addGroup(&readyGroup{key: d, window: window.Window{Through: window.Start}})
 		} else {
-			t.budget.spillGroup(d)
+			gl.ready.budget.spillGroup(d)
 		}
 	}
 }
 
 // spillLoop loads spilled groups, and releases groups and pools that have no jobs.
-func (t *term) spillLoop(ctx context.Context) error {
+func (gl *groupLoader) spillLoop(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-t.budget.kick:
+		case <-gl.ready.budget.kick:
 		}
 		var err error
-		for until := t.now() + cleanupInterval; t.now() < until; {
+		for until := gl.clock.now() + cleanupInterval; gl.clock.now() < until; {
 			more := false
 			if err == nil {
-				more, err = t.scanQueues(ctx)
+				more, err = gl.scanQueues(ctx)
 			}
 			if !more && !leader.Sleep(ctx, scanInterval) {
 				return nil
 			}
 		}
 		if err == nil {
-			err = t.releaseEmpty(ctx)
+			err = gl.releaseEmpty(ctx)
 		}
 		if err != nil && ctx.Err() == nil {
-			t.log.ErrorContext(ctx, "failed to read groups of pending jobs", obs.Err(err))
+			gl.log.ErrorContext(ctx, "failed to read groups of pending jobs", obs.Err(err))
 		}
-		t.mu.Lock()
-		t.evict()
-		if t.pools.sweepAt = 0; len(t.budget.spilled) > 0 {
-			t.pools.sweepAt = -1 // the members of idle pools use the space that the scans need
+		gl.mu.Lock()
+		gl.evict()
+		if gl.placement.sweepAt = 0; len(gl.ready.budget.spilled) > 0 {
+			gl.placement.sweepAt = -1 // the members of idle pools use the space that the scans need
 		}
-		t.sweepPools()
-		if len(t.budget.spilled)+len(t.budget.unverified) > 0 {
-			kick(t.budget.kick)
+		gl.placement.sweepPools()
+		if len(gl.ready.budget.spilled)+len(gl.ready.budget.unverified) > 0 {
+			kick(gl.ready.budget.kick)
 		}
-		t.mu.Unlock()
+		gl.mu.Unlock()
 	}
 }
 
 // scanQueues advances the scan of each spilled queue by a page. It reports whether a scan can
 // continue immediately.
-func (t *term) scanQueues(ctx context.Context) (more bool, err error) {
+func (gl *groupLoader) scanQueues(ctx context.Context) (more bool, err error) {
 	due, flush := make(map[job.Key]*spillScan), false
-	t.mu.Lock()
-	for queue, s := range t.budget.spilled {
-		if s.notBefore > t.now() {
+	gl.mu.Lock()
+	for queue, s := range gl.ready.budget.spilled {
+		if s.notBefore > gl.clock.now() {
 			continue
 		}
-		if s.stalled = !t.budget.below(queue, 1); s.stalled {
+		if s.stalled = !gl.ready.budget.below(queue, 1); s.stalled {
 			continue
 		}
 		if due[queue] = s; s.after.Queue == "" {
 			s.missed, flush = false, true
 		}
 	}
-	t.mu.Unlock()
+	gl.mu.Unlock()
 	if flush {
 		// Jobs that were spilled before missed was reset must be visible to the pass.
-		if err := t.s.machine.Flush(ctx); err != nil {
+		if err := gl.store.Flush(ctx); err != nil {
 			return false, err
 		}
 	}
 	for queue, s := range due {
-		again, err := t.scanQueue(ctx, queue, s)
+		again, err := gl.scanQueue(ctx, queue, s)
 		if err != nil {
 			return false, err
 		}
@@ -273,19 +273,19 @@ func (t *term) scanQueues(ctx context.Context) (more bool, err error) {
 }
 
 // scanQueue loads up to a page of groups, and reports whether the scan can continue immediately.
-func (t *term) scanQueue(ctx context.Context, queue job.Key, s *spillScan) (bool, error) {
+func (gl *groupLoader) scanQueue(ctx context.Context, queue job.Key, s *spillScan) (bool, error) {
 	for range scanPageSize {
 		next := s.after
 		next.Queue = queue
-		found, err := t.s.machine.NextReadyGroup(ctx, &next)
+		found, err := gl.store.NextReadyGroup(ctx, &next)
 		if err != nil {
 			return false, err
 		}
 		if !found || next.Queue != queue {
-			t.finishScan(queue, s)
+			gl.finishScan(queue, s)
 			return false, nil
 		}
-		if !t.loadSpilled(groupKey{queue, next.Type, next.Claims}) {
+		if !gl.loadSpilled(groupKey{queue, next.Type, next.Claims}) {
 			return false, nil
 		}
 		s.after = next
@@ -294,67 +294,67 @@ func (t *term) scanQueue(ctx context.Context, queue job.Key, s *spillScan) (bool
 }
 
 // loadSpilled creates the group for d if it is spilled. It returns false if there is no space.
-func (t *term) loadSpilled(d groupKey) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.groups[d] != nil || d.claims == "" && !t.exemptFromBudget(d) {
+func (gl *groupLoader) loadSpilled(d groupKey) bool {
+	gl.mu.Lock()
+	defer gl.mu.Unlock()
+	if gl.ready.groups[d] != nil || d.claims == "" && !gl.ready.exemptFromBudget(d) {
 		return true
 	}
-	if d.claims != "" && !t.budget.below(d.queue, 1) {
+	if d.claims != "" && !gl.ready.budget.below(d.queue, 1) {
 		return false
 	}
-	t.removeIfUnused(t.getOrAddGroup(d)) // its jobs may have been canceled since they were read
+	gl.ready.removeIfUnused(gl.ready.getOrAddGroup(d)) // its jobs may have been canceled since they were read
 	return true
 }
 
 // finishScan ends a pass. A pass that needed evictions is followed by a pause of the same length,
 // which limits the CPU time spent on jobs that stay blocked.
-func (t *term) finishScan(queue job.Key, s *spillScan) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
+func (gl *groupLoader) finishScan(queue job.Key, s *spillScan) {
+	gl.mu.Lock()
+	defer gl.mu.Unlock()
 	if !s.missed {
-		delete(t.budget.spilled, queue)
+		delete(gl.ready.budget.spilled, queue)
 		return
 	}
 	if s.stalledAt != 0 {
-		s.notBefore = 2*t.now() - s.stalledAt
+		s.notBefore = 2*gl.clock.now() - s.stalledAt
 	}
 	s.after, s.stalledAt = fsm.ReadyGroup{}, 0
 }
 
 // evict makes space for stalled scans. It spills groups that have had their turn, from the queues
 // that use a large part of the budget. While the budget is exceeded, groups do not get their turn.
-func (t *term) evict() {
+func (gl *groupLoader) evict() {
 	stalled := false
-	for _, s := range t.budget.spilled {
+	for _, s := range gl.ready.budget.spilled {
 		if stalled = stalled || s.stalled; s.stalled && s.stalledAt == 0 {
-			s.stalledAt = t.now()
+			s.stalledAt = gl.clock.now()
 		}
 	}
 	// Pools grow after their groups were admitted, when more agents connect.
-	excess := t.budget.used - t.budget.limit
+	excess := gl.ready.budget.used - gl.ready.budget.limit
 	if !stalled && excess <= 0 {
 		return
 	}
 	var victims []*readyGroup
-	for _, g := range t.groups {
-		if g.key.claims == "" || t.budget.below(g.key.queue, 2) || g.refilling || g.proposing > 0 {
+	for _, g := range gl.ready.groups {
+		if g.key.claims == "" || gl.ready.budget.below(g.key.queue, 2) || g.refilling || g.proposing > 0 {
 			continue
 		}
-		if c := t.pools.all[g.requirement]; c != nil && c.queued && !c.evaluated {
+		if c := gl.placement.pools[g.requirement]; c != nil && c.queued && !c.evaluated {
 			continue // its agents are not known yet
 		}
 		if g.evictionsSurvived++; excess > 0 || g.evictionsSurvived > runnableGraceEvictions || g.evictionsSurvived > blockedGraceEvictions && g.blocked() {
 			victims, excess = append(victims, g), excess-g.bytes
-			if c := t.pools.all[g.requirement]; c != nil && len(t.byRequirement[g.requirement]) == 1 {
+			if c := gl.placement.pools[g.requirement]; c != nil && len(gl.ready.byRequirement[g.requirement]) == 1 {
 				excess -= c.charged
 			}
 		}
 	}
 	for _, g := range victims {
 		g.window.Clear()
-		t.removeGroup(g)
-		t.budget.spill(g.key.queue)
+		gl.ready.removeGroup(g)
+		gl.ready.budget.spill(g.key.queue)
 	}
 }
 
@@ -362,37 +362,37 @@ func (t *term) evict() {
 func (g *readyGroup) blocked() bool { return !g.served() || g.blockedBy != nil }
 
 // releaseEmpty removes the unverified groups that have no pending jobs in the database.
-func (t *term) releaseEmpty(ctx context.Context) error {
+func (gl *groupLoader) releaseEmpty(ctx context.Context) error {
 	arrivals := make(map[*readyGroup]uint64)
-	t.mu.Lock()
-	for g := range t.budget.unverified {
+	gl.mu.Lock()
+	for g := range gl.ready.budget.unverified {
 		arrivals[g] = g.arrivals
 	}
-	t.mu.Unlock()
+	gl.mu.Unlock()
 	if len(arrivals) == 0 {
 		return nil
 	}
-	if err := t.s.machine.Flush(ctx); err != nil {
+	if err := gl.store.Flush(ctx); err != nil {
 		return err
 	}
 	for g, before := range arrivals {
-		t.mu.Lock()
+		gl.mu.Lock()
 		if g.arrivals != before {
-			t.mu.Unlock()
+			gl.mu.Unlock()
 			continue // the flush may have missed a job, so check again next time
 		}
-		delete(t.budget.unverified, g)
-		t.mu.Unlock()
-		entries, _, _, err := t.readPending(ctx, g.key, window.Start, 1)
+		delete(gl.ready.budget.unverified, g)
+		gl.mu.Unlock()
+		entries, _, _, err := gl.readPending(ctx, g.key, window.Start, 1)
 		if err != nil {
 			return err
 		}
-		t.mu.Lock()
+		gl.mu.Lock()
 		if len(entries) == 0 && g.arrivals == before && !g.refilling {
 			g.window.Complete = true
-			t.removeIfUnused(g)
+			gl.ready.removeIfUnused(g)
 		}
-		t.mu.Unlock()
+		gl.mu.Unlock()
 	}
 	return nil
 }

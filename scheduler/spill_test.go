@@ -24,7 +24,7 @@ func (b *harness) groupUsage() (bytes, pools, spilled int) {
 	t := b.s.term.Load()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.budget.used, len(t.pools.all), len(t.budget.spilled)
+	return t.ready.budget.used, len(t.placement.pools), len(t.ready.budget.spilled)
 }
 
 func TestSpilledJobsAreDispatchedPastBlockedOnes(t *testing.T) {
@@ -77,7 +77,7 @@ func TestUnservedGroupsAreSpilledUntilAnAgentConnects(t *testing.T) {
 			b.advance(time.Second)
 			x := b.s.term.Load()
 			x.mu.Lock()
-			groups := len(x.groups)
+			groups := len(x.ready.groups)
 			x.mu.Unlock()
 			if _, _, spilled := b.groupUsage(); groups > 15 || spilled != 0 {
 				t.Fatalf("%d groups and %d spilled queues are in memory", groups, spilled)
@@ -178,20 +178,20 @@ func TestGroupEstimateCoversRetainedHeap(t *testing.T) { //nolint:paralleltest /
 		}},
 	} {
 		runTest(t, Config{}, func(b *harness) {
-			x := newTerm(b.s, 1)
+			x := newTerm(b.s, 1).matcher
 			before := heap()
 			for i := range c.n {
 				spec := &job.Spec{Type: "work", Queue: "default"}
 				c.set(spec, i)
-				x.enqueue(x.getOrAddGroup(groupKeyOf(&job.Job{Spec: spec})), window.Job{ID: job.ID(i + 1)})
+				x.ready.enqueue(x.ready.getOrAddGroup(groupKeyOf(&job.Job{Spec: spec})), window.Job{ID: job.ID(i + 1)})
 			}
 			x.runRounds()
-			x.pools.cache = selector.Cache{}
+			x.placement.cache = selector.Cache{}
 			retained := heap() - before
-			t.Logf("%s: %d bytes per group, estimated %d", c.name, retained/c.n, x.budget.used/c.n)
+			t.Logf("%s: %d bytes per group, estimated %d", c.name, retained/c.n, x.ready.budget.used/c.n)
 			const noise = 1 << 20 // includes the CEL environment
-			if retained > x.budget.used+noise {
-				t.Errorf("%s: groups retain %d bytes but are charged %d", c.name, retained, x.budget.used)
+			if retained > x.ready.budget.used+noise {
+				t.Errorf("%s: groups retain %d bytes but are charged %d", c.name, retained, x.ready.budget.used)
 			}
 		})
 	}

@@ -32,7 +32,7 @@ func (s *Scheduler) Tenants(queue job.Key, most int) (turns []Turn, all int, err
 			by[x] = &Turn{Tenant: x.name, Weight: x.weight, Running: x.inflight}
 		}
 	}
-	for _, g := range t.groups {
+	for _, g := range t.ready.groups {
 		if at := by[g.tenant()]; at != nil {
 			at.Waiting += g.window.Len()
 			at.More = at.More || !g.window.Complete

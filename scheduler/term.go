@@ -14,71 +14,110 @@ import (
 	"github.com/orrery-io/orrery/scheduler/internal/timerq"
 )
 
-// term is all that the leader knows in one term of leadership. What it needs to
-// match jobs and agents is guarded by one mutex, held for as long as it takes to
-// handle a batch of events or messages; never while proposing, sending or reading
-// the database.
+// term is the scheduler's state for one term of leadership. It wires the components together, runs
+// the loops, and handles the agent messages and feed events that involve several of them.
+//
+// One mutex guards all components. It is held while a batch of events or messages is handled, and
+// never while proposing, sending or reading the database. Components do not refer to the term.
 type term struct {
-	s         *Scheduler
-	log       *slog.Logger
-	raftTerm  uint64
-	startedAt time.Time
-
-	// loaded means that the term knows enough to decide. Before that, the state
-	// below is the loader's alone.
+	s        *Scheduler
+	log      *slog.Logger
+	raftTerm uint64
+	clock    termClock
+	// loaded is set once load has finished. Until then only load may use the guarded fields.
 	loaded atomic.Bool
 
-	mu sync.Mutex
-	// settings are those in force, never changed in place.
-	settings *job.Settings
-	agents   map[job.Key]*agent
-	attempts map[job.ID]*attempt
-	matching
-	// avoided are the jobs that an agent has rejected.
-	avoided map[job.ID]*rejectBackoff
-	timers  *timerq.Queue
-	mail
-	confirmations
-	inflightBytes
-	lastListID    uint64
-	dispatchCount uint64
-	// seq is the last that was given to a dispatch, or to what vouches for those
-	// before it. It has the term in its upper bits, so it grows over terms as well.
-	seq uint64
-	// storedAgents are the rows of agents from earlier terms that have not come Up yet.
-	storedAgents map[job.Key]*job.Agent
-	// idleWithOrder are agents whose last job has ended, and that were told to stop or to restart then.
-	idleWithOrder []*agent
-	// feedIndex is the log index up to which the feed has been handled.
-	feedIndex uint64
-
-	proposals proposalQueue
+	// These fields are safe for concurrent use.
+	inbox     *mailbox[wire.Envelope]
+	proposals *mailbox[pendingProposal]
 	due       dueJobs
-	inbox     inbox
-	local     localSchedules
+	loader    *groupLoader // takes mu itself
+	// resultBytes is the size of the results that wait to be committed.
+	resultBytes atomic.Int64
+
+	// mu guards the remaining fields.
+	mu sync.Mutex
+	// settings is replaced, never modified.
+	settings *job.Settings
+	feed     *feedCursor
+	timers   *timerq.Queue
+
+	// The matcher, and those of its components that the handlers use directly.
+	matcher   *matcher
+	ready     *readyGroups
+	gates     *dispatchGates
+	limiters  *limiters
+	placement *placement
+	credits   *creditTracker
+	backoffs  *rejectBackoffs
+
+	// Agents and their attempts.
+	agents   *agentRegistry
+	leases   leases
+	attempts *attemptTable
+	sequence sequencer
+	confirms *confirmQueue
+	outbox   outbox
+	reports  *reportBuffer
+	local    *localSchedules
+
+	// Decisions that read the components above.
+	outcomes  outcomePolicy
+	whenFull  whenFullPolicy
+	explainer explainer
 }
 
+// termClock is a monotonic clock that starts with the term. Deadlines are durations on this clock.
+type termClock struct{ start time.Time }
+
+func (c termClock) now() time.Duration { return time.Since(c.start) }
+
+// feedCursor is the log index up to which the term has handled the change feed.
+type feedCursor struct{ index uint64 }
+
 func newTerm(s *Scheduler, number uint64) *term {
-	signal := func() chan struct{} { return make(chan struct{}, 1) }
-	log := s.cfg.Log.With(obs.Term(number))
+	cfg, store := &s.cfg, s.machine
 	t := &term{
-		s: s, raftTerm: number, seq: number << seqBits, startedAt: time.Now(), log: log,
-		settings: (*job.SettingsRow)(nil).Settings(), // until load
-		agents:   make(map[job.Key]*agent), attempts: make(map[job.ID]*attempt), matching: newMatching(s.cfg.GroupBytes),
-		avoided: make(map[job.ID]*rejectBackoff), storedAgents: make(map[job.Key]*job.Agent),
-		proposals: proposalQueue{wake: signal()}, timers: timerq.New(), confirmations: confirmations{confirmKick: signal()},
-		inbox: inbox{kick: signal()},
-		due: dueJobs{
-			machine: s.machine, propose: s.propose, log: log,
-			due: wallAlarm{kick: signal()}, expiry: wallAlarm{kick: signal()},
-		},
+		s: s, raftTerm: number, log: cfg.Log.With(obs.Term(number)), clock: termClock{time.Now()},
+		inbox: newMailbox[wire.Envelope](), proposals: newMailbox[pendingProposal](),
+		feed: new(feedCursor), timers: timerq.New(),
+		agents: newAgentRegistry(), sequence: sequencer{last: number << seqBits}, confirms: newConfirmQueue(),
+		outcomes: outcomePolicy{store: store},
 	}
-	t.limiters.t = t
+	t.setSettings(nil) // the defaults, until load
+	t.due = dueJobs{
+		machine: store, propose: s.propose, log: t.log,
+		due: wallAlarm{kick: newKick()}, expiry: wallAlarm{kick: newKick()},
+	}
+
+	m := newMatcher(matcherConfig{
+		store: store, clock: t.clock, feed: t.feed, timers: t.timers, agents: t.agents, log: t.log, heldBack: s.metrics.heldBack,
+		groupBytes: cfg.GroupBytes, outBytes: cfg.OutBytes, maxPrefetch: cfg.MaxPrefetch,
+	})
+	t.matcher, t.ready, t.gates, t.limiters = m, m.ready, m.gates, m.limiters
+	t.placement, t.credits, t.backoffs = m.placement, m.credits, m.backoffs
+
+	t.leases = leases{timers: t.timers}
+	t.attempts = newAttemptTable(t.timers, m)
+	t.reports = &reportBuffer{limit: cfg.LogBytes, attempts: t.attempts, store: store, log: t.log, droppedLines: s.metrics.droppedLogLines}
+	t.local = &localSchedules{store: store, agents: t.agents, confirms: t.confirms, log: t.log}
+	t.whenFull = whenFullPolicy{attempts: t.attempts, log: t.log}
+	t.loader = &groupLoader{
+		mu: &t.mu, store: store, clock: t.clock, log: t.log, refills: s.metrics.refills,
+		ready: m.ready, placement: m.placement, attempts: t.attempts,
+	}
+	t.explainer = explainer{
+		store: store, clock: t.clock, agents: t.agents, attempts: t.attempts,
+		ready: m.ready, limiters: m.limiters, placement: m.placement, credits: m.credits, backoffs: m.backoffs,
+	}
 	return t
 }
 
-// now is the term's clock, which only goes forward.
-func (t *term) now() time.Duration { return time.Since(t.startedAt) }
+// setSettings applies the cluster's settings. A nil row selects the defaults.
+func (t *term) setSettings(row *job.SettingsRow) {
+	t.settings = row.Settings()
+	t.outcomes.maxSnoozes = t.settings.MaxSnoozes
+}
 
 // run loads the term and runs its loops until ctx ends or one of them fails.
 func (t *term) run(ctx context.Context) error {
@@ -90,7 +129,7 @@ func (t *term) run(ctx context.Context) error {
 		}
 		return fmt.Errorf("load: %w", err)
 	}
-	t.log.InfoContext(ctx, "term loaded", obs.Count(len(t.attempts)), obs.Took(time.Since(began)))
+	t.log.InfoContext(ctx, "term loaded", obs.Count(len(t.attempts.byID)), obs.Took(time.Since(began)))
 	defer t.log.InfoContext(ctx, "term ended")
 
 	parent := ctx
@@ -102,8 +141,9 @@ func (t *term) run(ctx context.Context) error {
 		t.inboxLoop, t.confirmLoop, t.proposeLoop,
 		// Two, so that decisions need not wait for the entry before theirs.
 		t.dispatchLoop, t.dispatchLoop,
-		t.timerLoop, t.refillLoop, t.overflowLoop, t.pruneRatesLoop, t.due.dueLoop, t.due.expiryLoop, t.auditLoop,
-		t.selectionLoop, t.spillLoop,
+		t.timerLoop, t.loader.refillLoop, t.overflowLoop, t.pruneRatesLoop, t.due.dueLoop, t.due.expiryLoop, t.auditLoop,
+		func(ctx context.Context) error { return t.placement.selectionLoop(ctx, &t.mu) },
+		t.loader.spillLoop,
 	} {
 		wg.Go(func() {
 			if err := loop(ctx); err != nil {
@@ -132,19 +172,22 @@ func (t *term) load(ctx context.Context) (subscription, error) {
 	if err := m.Flush(ctx); err != nil {
 		return nil, err
 	}
-	t.feedIndex = last.Index
-	t.settings = m.Settings().Settings()
+	t.feed.index = last.Index
+	t.setSettings(m.Settings())
 	t.holdAfterRestore(m.Settings())
-	t.watchDisk()
+	if t.s.cfg.DiskCritical != nil {
+		t.gates.installDiskGate()
+		t.pollDisk(t.clock.now())
+	}
 	t.limiters.startClock(m.LastTime())
 	t.loadLimits()
 	for _, q := range m.Queues() {
 		if q.Paused {
-			t.setQueuePaused(q.Key(), true)
+			t.gates.setQueuePaused(q.Key(), true)
 		}
 	}
 	for _, row := range m.Types() {
-		t.setTypePaused(row.Key(), row.Paused)
+		t.gates.setTypePaused(row.Key(), row.Paused)
 	}
 	for _, row := range m.LocalSchedules() {
 		t.local.add(row)
@@ -157,12 +200,12 @@ func (t *term) load(ctx context.Context) (subscription, error) {
 		a.row, a.session, a.node = *row, row.Session, row.Node
 		a.row.Slots, a.row.History = max(1, row.Slots), nil // that is for the log to keep
 		a.connectedAt, a.left = row.ConnectedAt.Time(), row.Status == job.AgentLeft
-		t.storedAgents[row.Key()] = row
+		t.agents.stored[row.Key()] = row
 	}
 	if err := m.EachActive(ctx, func(row *job.Job) error { return t.resumeAttempt(ctx, row) }); err != nil {
 		return nil, fmt.Errorf("active jobs: %w", err)
 	}
-	if err := t.loadGroups(ctx); err != nil {
+	if err := t.loader.loadGroups(ctx); err != nil {
 		return nil, fmt.Errorf("groups: %w", err)
 	}
 	t.loaded.Store(true)
@@ -172,7 +215,7 @@ func (t *term) load(ctx context.Context) (subscription, error) {
 // resumeAttempt takes over an attempt that was dispatched in a term before.
 func (t *term) resumeAttempt(ctx context.Context, row *job.Job) (err error) {
 	a := t.getOrAddAgent(row.AgentKey())
-	att := t.addAttempt(a, row)
+	att := t.attempts.add(a, row)
 	if row.Attempts[len(row.Attempts)-1].HasLog {
 		if att.logSeq, err = t.s.machine.LogSeq(ctx, row.ID, row.Fence); err != nil {
 			return fmt.Errorf("log of job %d: %w", row.ID, err)
@@ -190,5 +233,5 @@ func (t *term) resumeAttempt(ctx context.Context, row *job.Job) (err error) {
 // outstanding, which their credit limits.
 func (t *term) deliver(envelopes []wire.Envelope) {
 	t.countResultBytes(envelopes)
-	t.inbox.put(envelopes)
+	t.inbox.push(envelopes)
 }

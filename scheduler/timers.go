@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"context"
+	"fmt"
 	"time"
 )
 
@@ -18,7 +19,7 @@ func (t *term) timerLoop(ctx context.Context) error {
 		}
 		var wait time.Duration
 		t.withLock(ctx, func(fx *effects) {
-			now := t.now()
+			now := t.clock.now()
 			for tm := t.timers.PopDue(now); tm != nil; tm = t.timers.PopDue(now) {
 				t.handleTimer(tm.Owner, now, fx)
 			}
@@ -30,7 +31,24 @@ func (t *term) timerLoop(ctx context.Context) error {
 
 // handleTimer handles an expired timer according to the type of its owner.
 func (t *term) handleTimer(owner any, now time.Duration, fx *effects) {
-	owner.(interface {
-		expire(*term, time.Duration, *effects)
-	}).expire(t, now, fx)
+	switch o := owner.(type) {
+	case *attempt:
+		t.handleAttemptDeadline(o, now, fx)
+	case *agent:
+		t.handleLeaseExpiry(o, now, fx)
+	case *drainDeadline:
+		t.executeOrder((*agent)(o), fx)
+	case *circuitBreaker:
+		t.credits.update(o.agent)
+	case *rateLimiter:
+		t.limiters.queueRecheck(&o.blocker)
+	case *rejectBackoff:
+		t.backoffs.expire(o, now)
+	case *restoreGate:
+		t.gates.endRestoreHold()
+	case *diskGate:
+		t.pollDisk(now)
+	default:
+		panic(fmt.Sprintf("scheduler: timer with an owner of type %T", owner))
+	}
 }

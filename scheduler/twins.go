@@ -53,23 +53,22 @@ func (t *term) resendTwin(a *agent, fx *effects) {
 	}
 }
 
-// handleTwinReport has what an agent says of itself recorded, and tells the agent. One that is
-// passed over comes again: there is one at a time of an agent, and they share the room of log
-// lines.
-func (t *term) handleTwinReport(a *agent, m *wire.Twin, fx *effects) {
+// handleTwinReport proposes an agent's reported state and acknowledges it. Each agent has at most one
+// report in flight.
+func (buf *reportBuffer) handleTwinReport(a *agent, m *wire.Twin, fx *effects) {
 	size := len(m.Reported)
-	if a.twin.saving || t.reportBytes+size > t.s.cfg.LogBytes {
+	if a.twin.saving || !buf.fits(size) {
 		return
 	}
 	a.twin.saving = true
-	t.reportBytes += size
+	buf.used += size
 	session := a.session
 	if size == 0 {
 		m.Reported = job.JSON("{}") // only how it went with the desired state
 	}
 	c := &command.ChangeTwin{Agents: []job.Key{a.key}, Side: job.TwinReported, Patch: m.Reported, Replace: m.Replace, SeenVersion: m.Version, Error: m.Error}
 	fx.propose(c, func(r command.Result, err error, fx *effects) {
-		t.reportBytes -= size
+		buf.used -= size
 		if a.session != session {
 			return // the agent says it again over its new one
 		}

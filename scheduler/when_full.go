@@ -4,15 +4,19 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
+	"log/slog"
 	"slices"
-	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/scheduler/leader"
 )
+
+// whenFullPolicy cancels jobs according to the when_full setting of the limit that blocks them.
+type whenFullPolicy struct {
+	attempts *attemptTable
+	log      *slog.Logger
+}
 
 // queueOverflow has a group looked at that waits for a limit, if its jobs are not to wait.
 func (x *limiters) queueOverflow(g *readyGroup) {
@@ -41,9 +45,9 @@ func (t *term) overflowLoop(ctx context.Context) error {
 			t.limiters.overflowing = nil
 			for _, g := range groups {
 				if g.hasOverflow() {
-					t.applyWhenFull(g, g.blockedBy.limiter, fx)
+					t.whenFull.apply(g, g.blockedBy.limiter, fx)
 					if g.window.NeedsRefill() {
-						t.requestRefill(g)
+						t.ready.requestRefill(g)
 					}
 				}
 			}
@@ -51,8 +55,8 @@ func (t *term) overflowLoop(ctx context.Context) error {
 	}
 }
 
-// applyWhenFull does what the group's jobs say for when the limit that they wait for is full.
-func (t *term) applyWhenFull(g *readyGroup, l limiter, fx *effects) {
+// apply applies the policy of l to the jobs in the window of g, which l blocks.
+func (wf *whenFullPolicy) apply(g *readyGroup, l limiter, fx *effects) {
 	waiting := g.window.IDs()
 	if len(waiting) == 0 {
 		return
@@ -60,18 +64,18 @@ func (t *term) applyWhenFull(g *readyGroup, l limiter, fx *effects) {
 	switch l := l.(type) {
 	case *rateLimiter:
 		if l.claimOf(g.constraints).whenFull == job.DropWhenFull {
-			t.cancelWaiting(g, waiting, "rate "+nameOf(l.key)+" was used up", fx)
+			wf.cancelWaiting(g, waiting, "rate "+nameOf(l.key)+" was used up", fx)
 		}
 	case *semaphore:
 		i := slices.IndexFunc(g.constraints.semaphores, func(c semaphoreClaim) bool { return c.semaphore == l })
 		c := &g.constraints.semaphores[i]
 		switch c.whenFull {
 		case job.DropWhenFull:
-			t.cancelWaiting(g, waiting, "limit "+nameOf(l.key)+" was full", fx)
+			wf.cancelWaiting(g, waiting, "limit "+nameOf(l.key)+" was full", fx)
 		case job.KeepNewest:
-			t.keepNewest(g, c, waiting, fx)
+			wf.keepNewest(g, c, waiting, fx)
 		case job.CancelOldest:
-			t.cancelOldest(g, c, waiting, fx)
+			wf.cancelOldest(g, c, waiting, fx)
 		case job.QueueWhenFull:
 		}
 	}
@@ -82,22 +86,22 @@ func nameOf(key job.Key) string {
 	return name
 }
 
-// cancelWaiting cancels waiting jobs of a group. They leave its window at once, so that nobody gets
-// them meanwhile.
-func (t *term) cancelWaiting(g *readyGroup, ids []job.ID, why string, fx *effects) {
+// cancelWaiting cancels pending jobs. They leave the window immediately, so they cannot be dispatched
+// in the meantime.
+func (wf *whenFullPolicy) cancelWaiting(g *readyGroup, ids []job.ID, why string, fx *effects) {
 	for _, id := range ids {
 		g.window.Remove(id)
-		t.proposeCancel(g, id, why, fx)
+		wf.proposeCancel(g, id, why, fx)
 	}
 }
 
-func (t *term) proposeCancel(g *readyGroup, id job.ID, why string, fx *effects) {
+func (wf *whenFullPolicy) proposeCancel(g *readyGroup, id job.ID, why string, fx *effects) {
 	namespace, _ := g.key.queue.Split()
 	fx.proposals = append(fx.proposals, pendingProposal{
 		item: command.Item{Namespace: namespace, Command: &command.Cancel{Job: id, Reason: why}},
 		done: func(_ command.Result, err error, _ *effects) {
 			if err != nil {
-				t.log.Warn("job not cancelled for a limit", obs.JobID(id), obs.Err(err))
+				wf.log.Warn("job not cancelled for a limit", obs.JobID(id), obs.Err(err))
 			}
 		},
 	})
@@ -110,34 +114,21 @@ type limitContender struct {
 	attempt *attempt // nil for a waiting job
 }
 
-// semaphoreHolders returns the jobs that hold units of c, except those that are already being canceled.
-func (t *term) semaphoreHolders(c *semaphoreClaim) (list []limitContender) {
-	for _, att := range t.attempts {
-		if att.constraints == nil || att.cancelled || att.displaced {
-			continue
-		}
-		if i := slices.IndexFunc(att.constraints.semaphores, func(o semaphoreClaim) bool { return o.semaphore == c.semaphore }); i >= 0 {
-			list = append(list, limitContender{id: att.id, units: att.constraints.semaphores[i].units, attempt: att})
-		}
-	}
-	return list
-}
-
 // keepNewest cancels all waiting jobs but the newest, and that one too if a newer job is running.
-func (t *term) keepNewest(g *readyGroup, c *semaphoreClaim, waiting []job.ID, fx *effects) {
+func (wf *whenFullPolicy) keepNewest(g *readyGroup, c *semaphoreClaim, waiting []job.ID, fx *effects) {
 	newest := waiting[len(waiting)-1]
-	for _, h := range t.semaphoreHolders(c) {
+	for _, h := range wf.attempts.semaphoreHolders(c) {
 		newest = max(newest, h.id)
 	}
 	older := slices.DeleteFunc(waiting, func(id job.ID) bool { return id == newest })
-	t.cancelWaiting(g, older, fmt.Sprintf("job %d came after it, and of those that wait for limit %s only the newest is kept", newest, nameOf(c.key)), fx)
+	wf.cancelWaiting(g, older, fmt.Sprintf("job %d came after it, and of those that wait for limit %s only the newest is kept", newest, nameOf(c.key)), fx)
 }
 
 // cancelOldest gives the limit to the newest jobs, running or waiting, and cancels the others.
 // Age is submission order. A job that waits again after a retry, snooze or redrive keeps its age,
 // so it never displaces a newer job.
-func (t *term) cancelOldest(g *readyGroup, c *semaphoreClaim, waiting []job.ID, fx *effects) {
-	all := t.semaphoreHolders(c)
+func (wf *whenFullPolicy) cancelOldest(g *readyGroup, c *semaphoreClaim, waiting []job.ID, fx *effects) {
+	all := wf.attempts.semaphoreHolders(c)
 	for _, id := range waiting {
 		all = append(all, limitContender{id: id, units: c.units})
 	}
@@ -151,12 +142,12 @@ func (t *term) cancelOldest(g *readyGroup, c *semaphoreClaim, waiting []job.ID, 
 			free -= units
 			displacing = displacing || x.attempt == nil
 		case x.attempt == nil:
-			t.cancelWaiting(g, []job.ID{x.id}, why, fx)
+			wf.cancelWaiting(g, []job.ID{x.id}, why, fx)
 		default:
 			free = 0 // older jobs do not outlive this one
 			if displacing {
 				x.attempt.displaced = true
-				t.proposeCancel(g, x.id, why, fx)
+				wf.proposeCancel(g, x.id, why, fx)
 			}
 		}
 	}
@@ -173,25 +164,4 @@ func (x *limiters) recheckOverflow(c *semaphoreClaim) {
 			x.queueOverflow(m.group)
 		}
 	}
-}
-
-// pruneRatesInterval is how often the log forgets rates that bound nothing any more.
-const pruneRatesInterval = 10 * time.Second
-
-// pruneRatesLoop has them forgotten.
-func (t *term) pruneRatesLoop(ctx context.Context) error {
-	for leader.Sleep(ctx, pruneRatesInterval) {
-		t.mu.Lock()
-		now := t.limiters.rateClock()
-		maps.DeleteFunc(t.limiters.idleRates, func(_ job.Key, next int64) bool { return next <= now })
-		before := now + t.limiters.updateLogSkew() - pruneRatesInterval.Microseconds()
-		t.mu.Unlock()
-		if !t.s.machine.HasRatesBefore(before) {
-			continue
-		}
-		if _, err := t.s.propose(ctx, command.Item{Command: &command.ForgetRates{Before: before}}); err != nil && ctx.Err() == nil {
-			t.log.WarnContext(ctx, "old rates not forgotten", obs.Err(err))
-		}
-	}
-	return nil
 }

@@ -1,0 +1,45 @@
+package scheduler
+
+import "github.com/orrery-io/orrery/api/job"
+
+// agentRegistry holds the agents that are connected, have a running lease or still own attempts.
+type agentRegistry struct {
+	byKey map[job.Key]*agent
+	// stored has the rows of agents whose sessions have not been announced in this term yet.
+	stored map[job.Key]*job.Agent
+	// idleWithOrder lists the agents that were ordered to stop or restart and have just finished
+	// their last attempt.
+	idleWithOrder []*agent
+}
+
+func newAgentRegistry() *agentRegistry {
+	return &agentRegistry{byKey: make(map[job.Key]*agent), stored: make(map[job.Key]*job.Agent)}
+}
+
+// add registers a new agent without a session.
+func (reg *agentRegistry) add(key job.Key) *agent {
+	namespace, id := key.Split()
+	a := &agent{key: key, id: id, row: job.Agent{Namespace: namespace, ID: id, Slots: 1}}
+	a.classEntry.agent = a
+	reg.byKey[key] = a
+	return a
+}
+
+// removeIfDisconnected removes a, and reports whether it did.
+func (reg *agentRegistry) removeIfDisconnected(a *agent) bool {
+	if reg.byKey[a.key] != a || a.connected {
+		return false
+	}
+	delete(reg.byKey, a.key)
+	return true
+}
+
+// count returns the number of agents for which f returns true.
+func (reg *agentRegistry) count(f func(*agent) bool) (n int) {
+	for _, a := range reg.byKey {
+		if f(a) {
+			n++
+		}
+	}
+	return n
+}

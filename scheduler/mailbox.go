@@ -1,0 +1,45 @@
+package scheduler
+
+import "sync"
+
+// mailbox is an unbounded FIFO queue with any number of producers and one consumer. Its users
+// limit what they push.
+type mailbox[T any] struct {
+	mu    sync.Mutex
+	items []T
+	// kick is signaled after each push.
+	kick chan struct{}
+}
+
+func newMailbox[T any]() *mailbox[T] { return &mailbox[T]{kick: newKick()} }
+
+func (m *mailbox[T]) push(items []T) {
+	if len(items) == 0 {
+		return
+	}
+	m.mu.Lock()
+	m.items = append(m.items, items...)
+	m.mu.Unlock()
+	kick(m.kick)
+}
+
+// take removes and returns all items. The mailbox reuses spare, the result of the previous call.
+func (m *mailbox[T]) take(spare []T) []T {
+	clear(spare)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	taken := m.items
+	m.items = spare[:0]
+	return taken
+}
+
+// newKick returns a channel for kick.
+func newKick() chan struct{} { return make(chan struct{}, 1) }
+
+// kick wakes the receiver of c without blocking. Kicks before it wakes up are merged into one.
+func kick(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

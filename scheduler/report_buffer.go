@@ -1,0 +1,66 @@
+package scheduler
+
+import (
+	"log/slog"
+
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// reportBuffer proposes what agents report while they work, and limits the bytes that wait to be
+// committed. It handles log lines (logs.go), checkpoints, steps, twins (twins.go) and ticks
+// (local_schedules.go). A report that does not fit is dropped, and the agent sends it again.
+type reportBuffer struct {
+	used, limit int
+
+	attempts     *attemptTable
+	store        interface{ ExpandedBytes(it *command.Item) int }
+	log          *slog.Logger
+	droppedLines prometheus.Counter
+}
+
+// fits reports whether the buffer has space for size more bytes.
+func (buf *reportBuffer) fits(size int) bool { return buf.used+size <= buf.limit }
+
+// handleCheckpoint proposes a checkpoint and acknowledges it. Each attempt has at most one in flight.
+func (buf *reportBuffer) handleCheckpoint(a *agent, m *wire.Checkpoint, fx *effects) {
+	att, size := buf.attempts.owned(a, m.Job, m.Fence), len(m.Data)
+	if att == nil || att.phase.finishing() || att.savingCheckpoint || !buf.fits(size) {
+		return
+	}
+	att.savingCheckpoint = true
+	buf.used += size
+	fx.propose(&command.SaveCheckpoint{Job: m.Job, Fence: m.Fence, Seq: m.Seq, Data: m.Data}, func(r command.Result, err error, fx *effects) {
+		att.savingCheckpoint = false
+		buf.used -= size
+		if err != nil {
+			return
+		}
+		ack := wire.CheckpointAck{Job: m.Job, Fence: m.Fence, Seq: m.Seq}
+		if r.Err != nil {
+			ack.Reason = r.Err.Message
+		}
+		fx.send(a, wire.Message{CheckpointAck: &ack})
+	})
+}
+
+// handleStep proposes a completed step and acknowledges it. A duplicate has no effect.
+func (buf *reportBuffer) handleStep(a *agent, m *wire.Step, fx *effects) {
+	att, size := buf.attempts.owned(a, m.Job, m.Fence), len(m.Result)
+	if att == nil || att.phase.finishing() || !buf.fits(size) {
+		return
+	}
+	buf.used += size
+	fx.propose(&command.SaveStep{Job: m.Job, Fence: m.Fence, Name: m.Name, Result: m.Result}, func(r command.Result, err error, fx *effects) {
+		buf.used -= size
+		if err != nil {
+			return
+		}
+		ack := wire.StepAck{Job: m.Job, Fence: m.Fence, Name: m.Name}
+		if r.Err != nil {
+			ack.Reason = r.Err.Message
+		}
+		fx.send(a, wire.Message{StepAck: &ack})
+	})
+}

@@ -1,0 +1,63 @@
+package scheduler
+
+import (
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// Results count toward the backlog from their arrival until they are committed. Nodes slow down
+// their agents while it is large.
+
+// Backlog returns the bytes of results that wait to be committed on this node.
+func (s *Scheduler) Backlog() int64 {
+	if t := s.term.Load(); t != nil {
+		return t.resultBytes.Load()
+	}
+	return 0
+}
+
+// resultBytes returns the size of the parts of a result that can be large.
+func resultBytes(res *wire.Result) int64 {
+	n := len(res.Result) + len(res.ResultBytes)
+	if res.Error != nil {
+		n += len(res.Error.Message) + len(res.Error.Stack)
+	}
+	return int64(n)
+}
+
+// finishBytes is like resultBytes for the command that records a result.
+func finishBytes(fin *command.Finish) int64 {
+	n := len(fin.Result) + len(fin.ResultBytes)
+	if fin.Error != nil {
+		n += len(fin.Error.Message) + len(fin.Error.Stack)
+	}
+	return int64(n)
+}
+
+// envelopeResultBytes returns the sum of resultBytes for an envelope.
+func envelopeResultBytes(env *wire.Envelope) (n int64) {
+	for i := range env.Messages {
+		if res := env.Messages[i].Result; res != nil {
+			n += resultBytes(res)
+		}
+	}
+	return n
+}
+
+// countResultBytes adds the results in envelopes to the backlog.
+func (t *term) countResultBytes(envelopes []wire.Envelope) {
+	n := int64(0)
+	for i := range envelopes {
+		n += envelopeResultBytes(&envelopes[i])
+	}
+	if n > 0 {
+		t.resultBytes.Add(n)
+	}
+}
+
+// withoutValue returns a copy of a result without its value, for when only its outcome matters.
+func withoutValue(res *wire.Result) *wire.Result {
+	c := *res
+	c.Result, c.ResultBytes = nil, nil
+	return &c
+}

@@ -1,0 +1,195 @@
+package scheduler
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// outcomePolicy decides what happens to a job when an attempt ends: it completes, is retried after a
+// backoff, is snoozed or fails.
+type outcomePolicy struct {
+	store outcomeStore
+	// maxSnoozes is the cluster's current setting.
+	maxSnoozes int64
+}
+
+// outcomeStore is the part of the state machine that outcomePolicy reads.
+type outcomeStore interface {
+	Job(ctx context.Context, id job.ID) (*job.Job, error)
+	Type(key job.Key) *job.Type
+	SchemaVersion() int
+}
+
+// finishFromResult converts an agent's result to the command that ends the attempt.
+func (op *outcomePolicy) finishFromResult(att *attempt, res *wire.Result) *command.Finish {
+	failure, retryAfter := failureOf(res.Error)
+	switch res.Outcome {
+	case job.OutcomeCompleted.String():
+		return &command.Finish{
+			Job: att.id, Fence: att.fence, Outcome: job.OutcomeCompleted, NextState: job.Completed,
+			Result: res.Result, ResultBytes: res.ResultBytes,
+		}
+	case job.OutcomeTimedOut.String():
+		if failure == nil {
+			failure = &job.Failure{Kind: "timeout", Message: "the attempt took longer than its timeout"}
+		}
+		return op.finishAfterFailure(att, job.OutcomeTimedOut, failure, retryAfter)
+	case job.OutcomeCancelled.String():
+		if failure == nil {
+			failure = &job.Failure{Kind: "cancelled", Message: "the attempt was cancelled"}
+		}
+	case job.OutcomeSnoozed.String():
+		if res.Wait != nil && !op.atStepLimit(att) {
+			return finishSuspended(att, res)
+		}
+		if res.Wait != nil {
+			failure = &job.Failure{Kind: "too_many_steps", Message: fmt.Sprintf("a job has at most %d steps, its waits included", job.MaxSteps), Permanent: true}
+			return op.finishAfterFailure(att, job.OutcomeFailed, failure, 0)
+		}
+		if failure == nil {
+			failure = &job.Failure{Kind: "snoozed", Message: "the handler has put the job off"}
+		}
+		return op.snooze(att, job.OutcomeFailed, failure, job.Duration(res.Snooze))
+	case job.OutcomeFailed.String():
+		if failure == nil {
+			failure = &job.Failure{Kind: "error", Message: "the attempt failed without saying why"}
+		}
+	default:
+		failure = &job.Failure{Kind: "protocol", Message: fmt.Sprintf("the agent reported the outcome %q, which does not exist", textutil.Prefix(res.Outcome, maxFailureKind))}
+	}
+	// An agent that stopped without having been asked to has failed.
+	return op.finishAfterFailure(att, job.OutcomeFailed, failure, retryAfter)
+}
+
+// finishAfterFailure ends an attempt that failed or timed out. The handler's instructions take
+// precedence over the type's error policies, and those over the job's retry policy.
+func (op *outcomePolicy) finishAfterFailure(att *attempt, outcome job.Outcome, failure *job.Failure, retryAfter job.Duration) *command.Finish {
+	last := failure.Permanent
+	if !last && retryAfter <= 0 && !att.cancelled {
+		if p := op.errorPolicyFor(att, failure); p != nil {
+			if p.Action == job.ErrorSnooze {
+				return op.snooze(att, outcome, failure, op.policyDelay(p, att))
+			}
+			last, retryAfter = p.Action == job.ErrorFail, jittered(p.Delay, att.retry.NoJitter)
+		}
+	}
+	return op.retryOrFail(att, outcome, failure, last, retryAfter)
+}
+
+// retryOrFail counts a failure. The job is retried after retryAfter or its own backoff, unless last
+// is set or it has no attempts left.
+func (op *outcomePolicy) retryOrFail(att *attempt, outcome job.Outcome, failure *job.Failure, last bool, retryAfter job.Duration) *command.Finish {
+	fin := &command.Finish{Job: att.id, Fence: att.fence, Outcome: outcome, Error: failure}
+	if att.cancelled {
+		return asCancelled(fin)
+	}
+	if last || att.failures+1 >= att.maxAttempts {
+		fin.NextState = job.Failed
+		if outcome == job.OutcomeTimedOut {
+			fin.NextState = job.TimedOut
+		}
+		return fin
+	}
+	delay := retryAfter
+	if delay <= 0 {
+		delay = jittered(att.retry.Delay(att.failures+1), att.retry.NoJitter)
+	}
+	fin.NextState = job.Pending
+	if delay > 0 {
+		fin.NextState, fin.RunAt = job.Scheduled, wallNow().Add(delay)
+	}
+	return fin
+}
+
+// errorPolicyFor returns the type's policy for a failure, or nil. It reads the current type, so a
+// change also applies to existing jobs.
+func (op *outcomePolicy) errorPolicyFor(att *attempt, failure *job.Failure) *job.ErrorPolicy {
+	namespace, _ := att.agent.key.Split()
+	if row := op.store.Type(job.KeyOf(namespace, att.jobType)); row != nil {
+		return row.ErrorPolicyFor(failure)
+	}
+	return nil
+}
+
+// policyDelay returns the delay of an error policy, which defaults to the job's backoff.
+func (op *outcomePolicy) policyDelay(p *job.ErrorPolicy, att *attempt) job.Duration {
+	delay := p.Delay
+	if delay == 0 {
+		delay = att.retry.Delay(att.failures + 1)
+	}
+	return jittered(delay, att.retry.NoJitter)
+}
+
+// snoozeSchemaVersion is the first schema version in which every node supports snoozed attempts.
+const snoozeSchemaVersion = 6
+
+// snooze ends an attempt without counting a failure, and delays the job. Beyond maxSnoozes each
+// snooze counts as a failure, so that no job is delayed forever unnoticed.
+func (op *outcomePolicy) snooze(att *attempt, outcome job.Outcome, failure *job.Failure, wait job.Duration) *command.Finish {
+	wait = min(max(wait, job.MinSnooze), job.MaxDuration)
+	if int64(att.snoozed) >= op.maxSnoozes {
+		tired := *failure
+		tired.Message = textutil.Prefix(fmt.Sprintf("it was put off %d times before, and the setting max_snoozes is %d: %s", att.snoozed, op.maxSnoozes, failure.Message), maxFailureMessage)
+		return op.retryOrFail(att, outcome, &tired, false, wait)
+	}
+	if op.store.SchemaVersion() < snoozeSchemaVersion {
+		return op.retryOrFail(att, outcome, failure, false, wait)
+	}
+	fin := &command.Finish{
+		Job: att.id, Fence: att.fence, Outcome: job.OutcomeSnoozed, Error: failure,
+		NextState: job.Scheduled, RunAt: wallNow().Add(wait),
+	}
+	if att.cancelled {
+		return asCancelled(fin)
+	}
+	return fin
+}
+
+// atStepLimit reports whether a job has the maximum number of steps. A wait counts as a step.
+func (op *outcomePolicy) atStepLimit(att *attempt) bool {
+	row, err := op.store.Job(context.Background(), att.id) // in memory, as all that agents have
+	return err == nil && row.Steps != nil && len(row.Steps.Done) >= job.MaxSteps
+}
+
+// finishSuspended ends an attempt whose step sleeps or waits for a signal. That is not a failure,
+// and does not count toward max_snoozes.
+func finishSuspended(att *attempt, res *wire.Result) *command.Finish {
+	fin := &command.Finish{
+		Job: att.id, Fence: att.fence, Outcome: job.OutcomeSnoozed, NextState: job.Scheduled,
+		Wait: &job.StepWait{Step: res.Wait.Step, Signal: res.Wait.Signal},
+	}
+	if res.Snooze > 0 || res.Wait.Signal == "" {
+		fin.Wait.Until = wallNow().Add(job.Duration(res.Snooze))
+	}
+	if att.cancelled {
+		fin.Wait = nil
+		return asCancelled(fin)
+	}
+	return fin
+}
+
+// asCancelled returns a copy of fin that ends the job as canceled.
+func asCancelled(fin *command.Finish) *command.Finish {
+	c := *fin
+	c.NextState, c.RunAt = job.Cancelled, 0
+	switch fin.Outcome {
+	case job.OutcomeLost, job.OutcomeRevoked:
+	default:
+		c.Outcome = job.OutcomeCancelled
+	}
+	return &c
+}
+
+// jittered varies d by up to 25%, so that jobs that failed together are not retried together.
+func jittered(d job.Duration, exact bool) job.Duration {
+	if exact || d <= 0 {
+		return d
+	}
+	return max(1, job.Duration(float64(d)*(0.75+0.5*rand.Float64()))) //nolint:gosec // not a secret
+}

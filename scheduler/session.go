@@ -1,0 +1,307 @@
+package scheduler
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/scheduler/leader"
+)
+
+// getOrAddAgent returns the agent with the given key. A new agent has no session, and starts with
+// the longest lease that an earlier leader may have granted it.
+func (t *term) getOrAddAgent(key job.Key) *agent {
+	if a := t.agents.byKey[key]; a != nil {
+		return a
+	}
+	a := t.agents.add(key)
+	t.credits.initAgent(a)
+	t.leases.start(a, t.settings.LongestLease.Duration(), t.clock.now())
+	return a
+}
+
+// removeAgentIfGone removes an agent whose lease has expired and that has no attempts, unless it
+// has connected again.
+func (t *term) removeAgentIfGone(a *agent) {
+	if t.agents.removeIfDisconnected(a) {
+		t.leases.stop(a)
+		t.placement.disableAgent(a)
+	}
+}
+
+// isNewAgent reports whether no agent of this id was ever here, so that none can count by a lease
+// that was longer than it is now.
+func (t *term) isNewAgent(key job.Key) bool {
+	_, err := t.s.machine.Agent(key)
+	return errors.Is(err, job.ErrAgentNotFound)
+}
+
+// openSession handles an agent that has connected, or whose node announces it to a new leader. The
+// agent is welcomed once its row is committed.
+func (t *term) openSession(env wire.Envelope, now time.Duration, fx *effects) {
+	row := agentRowFromHello(env)
+	cost := classCostOf(&row)
+	if err := t.agents.checkClassCost(job.Key(env.Agent), cost, t.s.cfg.GroupBytes); err != nil {
+		fx.closeSession(env, err)
+		return
+	}
+	_, met := t.agents.byKey[job.Key(env.Agent)]
+	a := t.getOrAddAgent(job.Key(env.Agent))
+	if !met && !env.Reannounced && env.SessionUp.Seen == 0 && t.isNewAgent(a.key) {
+		a.lease.shorten(t.settings.Lease.Duration(), now)
+	}
+	if env.Reannounced && a.session != "" && a.session != env.Session {
+		// The node tells of a connection that the agent has left for a newer one, and
+		// what it says of the agent's attempts is out of date.
+		fx.closeSession(env, sessionReplacedError())
+		return
+	}
+	if a.connected && a.session != env.Session {
+		t.replaceSession(a, &env, now, fx)
+	}
+	t.placement.disableAgent(a)
+	known := a.welcomed && !a.unrecorded && a.session == env.Session
+	was := a.row
+	if a.session != env.Session {
+		a.connectedAt = time.Now()
+	}
+	a.session, a.node, a.connected, a.welcomed, a.leaseExpired, a.left = env.Session, env.Node, true, false, false, false
+	a.seq.welcome, a.seq.firstUnseen, a.lease.lastBeatAck, a.sentOrder = 0, 0, 0, 0
+	t.sequence.skipPast(a, env.SessionUp.Seen)
+	a.twin = newTwinSync(env.SessionUp)
+	a.local.subscribed = false // it asks after each welcome
+	renewedAt, leaseEnd := a.lease.renewedAt, a.lease.end
+	t.leases.renew(a, now)
+	first := a.row.FirstSeenAt
+	draining := a.row.Session == env.Session && a.row.Status == job.AgentDraining
+	a.row, a.classCost = row, cost
+	if draining {
+		a.row.Status = job.AgentDraining // said on this connection, after its hello
+	}
+	a.row.FirstSeenAt, a.row.ConnectedAt = first, job.TimeOf(a.connectedAt)
+	t.applyOperatorState(a, &env, fx)
+
+	drop := t.rebindAttempts(a, env, now, fx)
+	session := env.Session
+	if stored := t.agents.stored[a.key]; known && sameRegistration(&was, &a.row) || stored != nil && sameRegistration(stored, &a.row) {
+		// The leader has changed, or a link was lost, but the agent is as it was: its
+		// row stands.
+		delete(t.agents.stored, a.key)
+		t.confirms.add(func(_ time.Duration, fx *effects) {
+			if a.connected && a.session == session {
+				t.welcome(a, env.Reannounced, drop, fx)
+			}
+		})
+		return
+	}
+	delete(t.agents.stored, a.key)
+	t.recordSession(a, fx, func(err error, fx *effects) {
+		if err == nil || leader.NoDiskSpace(err) && len(a.attempts) > 0 {
+			// On a full disk the agent may deliver its results and learn of cancellations, but
+			// nothing is written: an agent can reconnect any number of times.
+			t.welcome(a, env.Reannounced, drop, fx)
+			return
+		}
+		if a.lease.renewedAt == now {
+			// The agent was not welcomed, so it must not keep its attempts by trying again.
+			t.leases.rollBack(a, renewedAt, leaseEnd)
+		}
+		fx.closeSession(a.envelope(), registrationError(err))
+	})
+}
+
+// recordSession proposes the agent's row. It calls done with the outcome, unless the session has
+// ended by then.
+func (t *term) recordSession(a *agent, fx *effects, done func(error, *effects)) {
+	session := a.session
+	a.unrecorded = false
+	fx.propose(&command.SetAgent{Agent: a.row}, func(r command.Result, err error, fx *effects) {
+		if err == nil && r.Err != nil {
+			err = r.Err
+		}
+		if e, ok := errors.AsType[*job.Error](err); ok && e.Kind != job.Unknown && a.session == session {
+			a.unrecorded = true
+			// The stored row describes an earlier session, whose end nothing else would record.
+			if row, err := t.s.machine.Agent(a.key); err == nil && !row.Status.Offline() {
+				fx.propose(&command.AgentGone{ID: string(a.key), Session: row.Session, Status: job.AgentDisconnected}, nil)
+			}
+		}
+		if a.session == session && a.connected {
+			done(err, fx)
+		}
+	})
+}
+
+// retryRecording records a session that was welcomed on a full disk. The agent gets new jobs
+// only after that has succeeded.
+func (t *term) retryRecording(a *agent, fx *effects) {
+	if !a.unrecorded || !a.welcomed {
+		return
+	}
+	t.recordSession(a, fx, func(err error, fx *effects) {
+		switch {
+		case err == nil:
+			t.welcome(a, true, nil, fx)
+		case !leader.NoDiskSpace(err):
+			fx.closeSession(a.envelope(), registrationError(err))
+		}
+	})
+}
+
+// recordGone records the end of the agent's newest session.
+func (a *agent) recordGone(status job.AgentStatus, fx *effects) {
+	if !a.unrecorded {
+		fx.propose(&command.AgentGone{ID: string(a.key), Session: a.session, Status: status}, nil)
+	}
+}
+
+// registrationError tells an agent why its row was not recorded. It tries again, unless what it
+// says of itself is refused.
+func registrationError(err error) *wire.Error {
+	e, ok := errors.AsType[*job.Error](err)
+	if !ok || e.Kind == job.Unknown || e.Kind == job.Unavailable {
+		return &wire.Error{Code: "unavailable", Message: "the registration could not be recorded; connect again"}
+	}
+	return &wire.Error{Code: e.Code, Message: e.Message, Fatal: e.Kind != job.TooLarge && e.Kind != job.Overloaded && e.Kind != job.NotFound}
+}
+
+// duplicateIDWindow is how soon after each other an agent's open connection must be replaced
+// for two processes to be at it. One that lost its connection without the node having
+// noticed does so once.
+const duplicateIDWindow = 2 * time.Minute
+
+// replaceSession ends the session of an agent that has opened another one.
+func (t *term) replaceSession(a *agent, env *wire.Envelope, now time.Duration, fx *effects) {
+	fx.closeSession(a.envelope(), sessionReplacedError())
+	if a.replacements++; a.replacements == 1 || now-a.replacedAt > duplicateIDWindow {
+		a.replacements = 1
+		t.log.Info("session replaced", obs.Agent(a.id), obs.Session(a.session), obs.Node(a.node))
+	} else {
+		t.log.Warn("two processes connect with one agent id, and each ends the other's connection; give every process an id of its own",
+			obs.Agent(a.id), obs.Count(a.replacements), slog.String("sessions", a.session+", "+env.Session), slog.String("nodes", a.node+", "+env.Node))
+	}
+	a.replacedAt = now
+}
+
+// sessionReplacedError is said to a connection that is not the agent's newest.
+func sessionReplacedError() *wire.Error {
+	return &wire.Error{Code: "replaced", Message: "the agent has connected again; this connection is no longer used. If that was another process, give each an id of its own"}
+}
+
+// agentRowFromHello makes the agent's row from its hello.
+func agentRowFromHello(env wire.Envelope) job.Agent {
+	h := env.SessionUp
+	queues := h.Queues
+	if len(queues) == 0 {
+		queues = []string{job.DefaultQueue}
+	}
+	status := job.AgentReady
+	if h.Draining {
+		status = job.AgentDraining
+	}
+	namespace, id := job.Key(env.Agent).Split()
+	return job.Agent{
+		Namespace: namespace, ID: id, Name: cmp.Or(h.Name, id), Group: h.Group, Labels: job.LabelsOf(h.Labels),
+		Capabilities: h.Capabilities, Queues: queues, Slots: max(1, h.Slots), Version: h.Version,
+		Status: status, Session: env.Session, Node: env.Node,
+	}
+}
+
+// sameRegistration reports whether there is nothing new to record.
+func sameRegistration(a, b *job.Agent) bool {
+	return a.Session == b.Session && a.Node == b.Node && a.Status == b.Status && a.Name == b.Name && a.Group == b.Group &&
+		a.Slots == b.Slots && a.Version == b.Version && slices.Equal(a.Labels, b.Labels) &&
+		slices.Equal(a.Queues, b.Queues) && slices.Equal(a.Capabilities, b.Capabilities)
+}
+
+// welcome tells the agent that it is registered, and lets work go to it.
+func (t *term) welcome(a *agent, again bool, drop []wire.HeldAttempt, fx *effects) {
+	a.welcomed = true
+	number := t.grantLease(a, drop, fx)
+	if !again {
+		a.seq.welcome = number
+	}
+	now := t.clock.now()
+	for _, att := range a.attempts {
+		if att.seq == 0 && att.phase != phaseUnsent {
+			att.seq = t.sequence.highest(a) // of another leader, and ahead of this welcome
+		}
+		switch {
+		case att.phase == phaseUnsent:
+			t.sendDispatch(att, att.unsentJob, now, fx)
+		case att.phase == phaseLostInTransit:
+			t.resendDispatch(att, fx)
+		case att.cancelled:
+			t.sendCancel(att, now, fx)
+		}
+	}
+	t.sendTwin(a, fx)
+	if a.unrecorded || a.row.Status != job.AgentReady || !a.row.AcceptsJobs() {
+		t.executeOrder(a, fx)
+		return
+	}
+	// Not before the welcome is on its way: the other loops send for themselves.
+	fx.afterUnlock = append(fx.afterUnlock, func(ctx context.Context) {
+		t.withLock(ctx, func(*effects) {
+			if a.connected && a.welcomed && a.row.Status == job.AgentReady && a.row.AcceptsJobs() && a.class == nil {
+				t.placement.enableAgent(a)
+			}
+		})
+	})
+}
+
+// closeSession notes that a session has ended. The lease goes on.
+func (t *term) closeSession(a *agent, status job.AgentStatus, fx *effects) {
+	t.disconnect(a, fx)
+	a.recordGone(status, fx)
+}
+
+// handleBye notes that an agent has left in order. Right before it has listed what it
+// still has: whatever else it had been given by then it no longer executes, so there is
+// no lease to wait for. The end of the session tells of what came later.
+func (t *term) handleBye(a *agent, fx *effects) {
+	for _, att := range a.attempts {
+		switch {
+		case att.lastListID == a.lastListID && att.lastListID != 0, att.phase.finishing(), att.phase == phaseUnsent:
+		case att.seq == 0, att.seq > a.seq.seen:
+		case att.phase.acknowledged():
+			t.markLost(att, "the agent left without finishing it", fx)
+		default:
+			t.revoke(att, "the agent left before it received the dispatch", fx)
+		}
+	}
+	a.left = true
+	t.placement.recheckSticky(a)
+	t.closeSession(a, job.AgentLeft, fx)
+}
+
+// disconnect stops giving work to a. What was never sent to it is taken back at
+// once; for all else the lease decides, or the agent when it comes again.
+func (t *term) disconnect(a *agent, fx *effects) {
+	t.placement.disableAgent(a)
+	a.connected, a.welcomed = false, false
+	for _, att := range a.attempts {
+		t.credits.releaseDispatch(att)
+		if att.phase == phaseUnsent {
+			t.revoke(att, "the agent disconnected before it could be sent", fx)
+		}
+	}
+}
+
+// handleDrain stops giving new work to an agent that asked for it.
+func (t *term) handleDrain(a *agent, fx *effects) {
+	if a.row.Status == job.AgentDraining {
+		return
+	}
+	t.placement.disableAgent(a)
+	a.row.Status = job.AgentDraining
+	t.placement.recheckSticky(a)
+	fx.propose(&command.SetAgent{Agent: a.row}, nil)
+}
