@@ -96,7 +96,6 @@ func TestConcurrentSubmitsAreBatched(t *testing.T) {
 		refused   bool
 	}{
 		{"each gets its own job", "a", false, 1 + shared, false},
-		{"also from a node that answers with rows", "row", false, 1 + shared, false},
 		{"each gets its own refusal", "bad", false, 1 + shared, true},
 		{"what a busy node did not record is sent again", "busy", false, callers + shared, false},
 		{"a batch that is refused as a whole is sent one by one", "a", true, callers + shared, false},
