@@ -8,19 +8,8 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/workflow"
-	"github.com/orrery-io/orrery/scheduler/admission"
 )
-
-type noTypes struct{}
-
-func (noTypes) Type(job.Key) *job.Type { return nil }
-
-// admitUntyped admits a submission whose type has no definition.
-func admitUntyped(s *submission, now job.Time) (*command.Submit, error) {
-	return (&submitHandler{admitter: admission.New(noTypes{})}).admitSubmission(new(response), s, fieldPath{}, now)
-}
 
 const (
 	argvType    = `{"schema":{"type":"object","properties":{"argv":{"const":["false"]}}}}`

@@ -106,7 +106,7 @@ func (h *agentHandler) decodeLabelPatch(w *response, r *http.Request) (func(ids 
 	set := make(map[string]string)
 	names := []string{"server_labels"}
 	d.object(fieldPath{}, b.Bytes(), names, func(_ int, value []byte) {
-		at := fieldPath{"", names[0]}
+		at := fieldAt("", names[0])
 		if len(value) == 0 || value[0] != '{' {
 			d.wrongType(at, "an object", value)
 			return
@@ -116,7 +116,7 @@ func (h *agentHandler) decodeLabelPatch(w *response, r *http.Request) (func(ids 
 			if string(value) == "null" {
 				c.Reset = append(c.Reset, name)
 			} else {
-				set[name] = d.string(fieldPath{at.String(), name}, value)
+				set[name] = d.string(fieldAt(at.String(), name), value)
 			}
 		}
 	})

@@ -203,6 +203,7 @@ func newTestAPIWithMachine(t testing.TB, conf fsm.Config, change ...func(*Config
 	for _, c := range change {
 		c(&cfg)
 	}
+	cfg.setDefaults()
 	b.API, b.cfg = New(cfg), cfg
 	t.Cleanup(func() { b.Close() })
 	b.propose(&command.Migrate{To: schema.Newest}, &command.Init{ClusterID: "c1"})

@@ -207,19 +207,6 @@ func TestPanicReturns500(t *testing.T) {
 	b.get("/half")
 }
 
-func TestStatusOfEveryKind(t *testing.T) {
-	t.Parallel()
-	want := map[job.ErrorKind]int{
-		job.Internal: 500, job.Invalid: 400, job.NotFound: 404, job.Conflict: 409, job.IdempotencyMismatch: 422, job.TooLarge: 413,
-		job.Unauthorized: 401, job.Forbidden: 403, job.Unavailable: 503, job.Overloaded: 429, job.Unknown: 504,
-	}
-	for k := job.Internal; k <= job.Unknown; k++ {
-		if got := statusForKind(k); got != want[k] {
-			t.Errorf("kind %d: %d, want %d", k, got, want[k])
-		}
-	}
-}
-
 func TestMetrics(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)

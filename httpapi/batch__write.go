@@ -135,7 +135,7 @@ func (h *batchHandler) decodeBatch(ctx context.Context, w *response, raw []byte,
 	c := &command.CreateBatch{}
 	var inner, late error
 	d.object(fieldPath{}, raw, batchFields, func(n int, value []byte) {
-		p := fieldPath{"", batchFields[n]}
+		p := fieldAt("", batchFields[n])
 		var err error
 		switch s := &c.Spec; p.name {
 		case "description":
@@ -212,7 +212,7 @@ func (h *batchHandler) decodeBatchJobs(ctx context.Context, w *response, d *deco
 		var c *command.Submit
 		s, wrong := decodeSubmission(p, raw)
 		if wrong == nil && s.spec.Batch != 0 {
-			wrong = errInvalidFields("invalid_value", []job.FieldError{{Pointer: fieldPath{p.String(), "batch"}.String(), Detail: "has no place here: the job belongs to the batch that is made"}})
+			wrong = errInvalidFields("invalid_value", []job.FieldError{{Pointer: fieldAt(p.String(), "batch").String(), Detail: "has no place here: the job belongs to the batch that is made"}})
 		}
 		if wrong == nil {
 			c, wrong = h.submissions.admitSubmission(w, s, p, now)

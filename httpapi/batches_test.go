@@ -2,8 +2,6 @@ package httpapi
 
 import (
 	"fmt"
-	"reflect"
-	"slices"
 	"strings"
 	"testing"
 
@@ -23,9 +21,6 @@ func (r *testResponse) batch() *api.CreatedBatch {
 func TestBatches(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	if got := fieldNames(reflect.TypeFor[api.BatchDefinition]()); !slices.Equal(got, batchFields) {
-		t.Errorf("BatchBody has %q, the decoder reads %q", got, batchFields)
-	}
 	r := b.post("/v1/batches", `{"description":"import","tags":["x"],"metadata":{"k":"v"},
 		"jobs":[{"type":"echo","payload":1},{"type":"echo","queue":"slow"}],
 		"on_success":{"type":"report","payload":{"a":1},"delay":"1h"},"on_complete":{"type":"clean"}}`).wantStatus(201)

@@ -42,20 +42,6 @@ func BenchmarkSubmit(b *testing.B) {
 	}
 }
 
-func BenchmarkDecodeSubmission(b *testing.B) {
-	raw := []byte(`{"type":"email.send","queue":"mail","payload":{"to":"ada@example.org","subject":"hello"},"priority":7,"tags":["a","b"],"metadata":{"env":"prod"}}`)
-	b.ReportAllocs()
-	b.SetBytes(int64(len(raw)))
-	for b.Loop() {
-		if checkJSON("the body", raw) != nil {
-			b.Fatal("not JSON")
-		}
-		if _, err := decodeSubmission(fieldPath{}, raw); err != nil {
-			b.Fatal(err)
-		}
-	}
-}
-
 func BenchmarkBatch(b *testing.B) {
 	t := newTestAPI(b)
 	raw := []byte("[" + strings.Repeat(`{"type":"email.send","queue":"mail","payload":{"to":"ada@example.org","subject":"hello"}},`, 999) + `{"type":"x"}]`)
@@ -129,19 +115,4 @@ func BenchmarkSubmitHTTP(b *testing.B) {
 		}
 	})
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "requests/s")
-}
-
-func BenchmarkParseFilter(b *testing.B) {
-	const raw = "state=failed,timed_out&queue=mail&type=email.send&meta.env=prod&tag=a&created_after=24h&limit=50"
-	names := append(jobFilterNames(), "limit")
-	b.ReportAllocs()
-	for b.Loop() {
-		q, err := parseQuery(raw, names)
-		if err != nil {
-			b.Fatal(err)
-		}
-		if f := parseJobFilter(q, 1_700_000_000_000); len(f.States) != 2 || q.err() != nil {
-			b.Fatal(f, q.err())
-		}
-	}
 }

@@ -183,7 +183,7 @@ func (l *callSession) startCall(ctx context.Context, line []byte) error {
 	}
 	c, d := api.MultiplexedCall{Timeout: job.DurationOf(defaultCallTimeout)}, decoder{}
 	d.object(fieldPath{}, line, callLineFields, func(n int, value []byte) {
-		switch p := (fieldPath{"", callLineFields[n]}); n {
+		switch p := fieldAt("", callLineFields[n]); n {
 		case 0:
 			c.ID = uint64(d.integer(p, value, 1, math.MaxInt64))
 		case 1:
@@ -201,7 +201,7 @@ func (l *callSession) startCall(ctx context.Context, line []byte) error {
 		}
 	})
 	if c.Timeout > 24*job.Hour {
-		d.fail("invalid_value", fieldPath{"", "timeout"}, "must be at most 24h")
+		d.fail("invalid_value", fieldAt("", "timeout"), "must be at most 24h")
 	}
 	if c.Hangup {
 		l.mu.Lock()

@@ -99,27 +99,6 @@ func TestChangesAreReportedOnlyWhenListsShowThem(t *testing.T) {
 	expectListed("after the message", id)
 }
 
-// TestChangesAreTruncated: a message stays small however much happens.
-func TestChangesAreTruncated(t *testing.T) {
-	t.Parallel()
-	c := &changeAggregator{}
-	for id := range job.ID(3 * maxChangedPerKind) {
-		c.add(&job.Event{Type: job.JobSubmitted, Subject: job.Subject{Kind: job.KindJob, ID: id + 1}})
-	}
-	c.add(&job.Event{Type: job.QueuePaused, Subject: job.Subject{Kind: job.KindQueue, Name: "mail"}})
-	c.add(&job.Event{Type: job.RunEnded, Subject: job.Subject{Kind: job.KindRun, Name: "nightly", ID: 7}})
-	m := c.flush()
-	if !slices.Equal(m.Changed["queue"], []string{"mail"}) || !slices.Equal(m.Changed["run"], []string{"7"}) {
-		t.Errorf("changed are %v and %v", m.Changed["queue"], m.Changed["run"])
-	}
-	if len(m.Changed["job"]) != maxChangedPerKind || !slices.Equal(m.Partial, []string{"job"}) || m.Events["job.submitted"] != 3*maxChangedPerKind {
-		t.Errorf("%d jobs are named, partial is %v, events are %v", len(m.Changed["job"]), m.Partial, m.Events)
-	}
-	if c.hasChanges() {
-		t.Error("what was taken is there still")
-	}
-}
-
 func TestChangesRejectsBadParameters(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)

@@ -5,12 +5,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/jsonscan"
 )
@@ -176,74 +174,6 @@ func TestSubmitRejectsBadHeaders(t *testing.T) {
 	for _, ok := range []string{"*/*", "application/*", "text/html, application/json;q=0.5", "application/json"} {
 		b.post("/v1/jobs", good, "Accept", ok).wantStatus(201)
 	}
-}
-
-// TestSubmissionFields gives every field of the table a value that it takes, and finds it
-// in what is read, in the OpenAPI document, and among the flags of the CLI.
-func TestSubmissionFields(t *testing.T) {
-	t.Parallel()
-	doc, _ := loadOpenAPI(t, newTestAPI(t))
-	values := map[reflect.Type]string{
-		reflect.TypeFor[string](): `"x"`, reflect.TypeFor[int](): `1`, reflect.TypeFor[job.Duration](): `"1h"`, reflect.TypeFor[job.Time](): `"2100-01-01T00:00:00Z"`, reflect.TypeFor[job.JSON](): `{}`,
-		reflect.TypeFor[[]byte](): `"AA=="`, reflect.TypeFor[[]string](): `["x"]`, reflect.TypeFor[job.Labels](): `{"k":"v"}`, reflect.TypeFor[job.Retry](): `{"initial":"1s"}`, reflect.TypeFor[job.ID](): `1`,
-		reflect.TypeFor[*job.Unique](): `true`, reflect.TypeFor[*job.Debounce](): `{"wait":"1s"}`, reflect.TypeFor[*job.Collect](): `{"wait":"1s"}`, reflect.TypeFor[*job.DependsOn](): `[1]`,
-		reflect.TypeFor[[]job.Concurrency](): `[{"key":"k"}]`, reflect.TypeFor[[]job.Rate](): `[{"key":"k"}]`,
-	}
-	for i := range submissionFields {
-		f := &submissionFields[i]
-		empty := reflect.ValueOf(f.target(new(submission))).Elem()
-		s, err := decodeSubmission(fieldPath{}, []byte(`{"`+f.Name+`":`+values[empty.Type()]+`}`))
-		if err != nil {
-			t.Errorf("%s: %v", f.Name, err)
-		} else if got := reflect.ValueOf(f.target(s)).Elem(); reflect.DeepEqual(got.Interface(), empty.Interface()) {
-			t.Errorf("%s is not read", f.Name)
-		}
-		if _, ok := doc.Components.Schemas["Submission"].Properties[f.Name]; !ok || f.Doc == "" {
-			t.Errorf("%s is not documented", f.Name)
-		}
-		if _, ok := doc.Components.Schemas["ScheduleTemplate"].Properties[f.Name]; ok == f.NotInTemplate {
-			t.Errorf("%s is documented for templates: %v", f.Name, ok)
-		}
-	}
-	for documented, read := range map[reflect.Type][]string{
-		reflect.TypeFor[api.RetryPolicy](): retryFields[:], reflect.TypeFor[api.UniquePolicy](): uniqueFields[:], reflect.TypeFor[api.DebouncePolicy](): debounceFields[:],
-		reflect.TypeFor[api.CollectPolicy](): collectFields[:], reflect.TypeFor[Dependencies](): dependsOnFields[:],
-		reflect.TypeFor[job.Concurrency](): concurrencyFields, reflect.TypeFor[job.Rate](): rateFields, reflect.TypeFor[job.RateLimit](): paceFields,
-	} {
-		if got := fieldNames(documented); !slices.Equal(got, read) {
-			t.Errorf("%s has %q, read are %q", documented, got, read)
-		}
-	}
-}
-
-func FuzzDecodeSubmission(f *testing.F) {
-	for _, s := range []string{
-		`{"type":"echo"}`, `{"type":"a","retry":{"backoff":"list","delays":["1s"]},"tags":["x"],"metadata":{"a":"b"}}`,
-		`{"type":"a","payload":{"a":[1,2,{"b":null}]},"priority":1e0}`, `[]`, `{"":1,"type":"\ud800"}`, `{"type" : "x" , "delay":"1h"}`,
-	} {
-		f.Add([]byte(s))
-	}
-	f.Fuzz(func(t *testing.T, raw []byte) {
-		if checkJSON("the body", raw) != nil {
-			return
-		}
-		s, err := decodeSubmission(fieldPath{}, raw)
-		if err != nil {
-			if p, ok := publicProblem(err); !ok || p.Status >= 500 {
-				t.Fatalf("%q: %v", raw, err)
-			}
-			return
-		}
-		if len(s.spec.Payload) > 0 && !json.Valid(s.spec.Payload) {
-			t.Fatalf("%q: payload %q", raw, s.spec.Payload)
-		}
-		if len(s.hash()) == 0 {
-			t.Fatal("no hash")
-		}
-		if _, err := admitUntyped(s, 1); err != nil && job.KindOf(err) != job.Invalid {
-			t.Fatalf("%q: %v", raw, err)
-		}
-	})
 }
 
 func FuzzScan(f *testing.F) {

@@ -61,23 +61,6 @@ func (h localHub) Listen(ctx context.Context, _ string, agent job.Key, each func
 	}
 }
 
-func discard() *slog.Logger { return slog.New(slog.DiscardHandler) }
-
-// chanFeed is a feed that a test writes. Closing the channel breaks it.
-type chanFeed chan []job.Event
-
-func (f chanFeed) Next(ctx context.Context) ([]job.Event, error) {
-	select {
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
-	case events, ok := <-f:
-		if !ok {
-			return nil, errors.New("broken")
-		}
-		return events, nil
-	}
-}
-
 // fixedNode answers every command with the same job.
 type fixedNode struct {
 	id    job.ID

@@ -45,7 +45,7 @@ func (h *jobHandler) jobEditRoutes() []route {
 func decodeJobPatch(d *decoder, p fieldPath, raw []byte) (c job.Change) {
 	faults := len(d.fieldErrors)
 	d.object(p, raw, jobPatchFields, func(n int, value []byte) {
-		at := fieldPath{p.String(), jobPatchFields[n]}
+		at := fieldAt(p.String(), jobPatchFields[n])
 		switch jobPatchFields[n] {
 		case "priority":
 			c.Priority = new(int(d.integer(at, value, 0, job.MaxPriority)))
@@ -75,7 +75,7 @@ func decodeJobPatch(d *decoder, p fieldPath, raw []byte) (c job.Change) {
 		case name == "run_at" || name == "delay":
 			c.RunAt = distantPast
 		default:
-			d.fail("invalid_value", fieldPath{p.String(), name}, "can't be taken away: give another value")
+			d.fail("invalid_value", fieldAt(p.String(), name), "can't be taken away: give another value")
 		}
 	}
 	for _, e := range c.Validate() {

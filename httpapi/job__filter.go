@@ -140,7 +140,7 @@ func decodeJobFilter(d *decoder, p fieldPath, raw []byte, now job.Time) job.Filt
 			d.fail(wrong.cause.Code, p, "%s", wrong.cause.Message)
 		}
 		for _, e := range wrong.fields {
-			d.fail(wrong.cause.Code, fieldPath{p.String(), e.Pointer[1:]}, "%s", e.Detail)
+			d.fail(wrong.cause.Code, fieldAt(p.String(), e.Pointer[1:]), "%s", e.Detail)
 		}
 	}
 	return f
@@ -153,7 +153,7 @@ func filterObjectToQuery(d *decoder, p fieldPath, raw []byte) *query {
 	parent := p.String()
 	for key, value := range jsonscan.Members(raw) {
 		name, _ := jsonscan.Unquote(key)
-		at := fieldPath{parent, name}
+		at := fieldAt(parent, name)
 		switch {
 		case !isKnownName(known, name):
 			d.fail("unknown_field", at, "is not a field here%s", spellingHint(d.fieldErrors, name, known))

@@ -77,7 +77,7 @@ func (h *limitHandler) applyLimitPatch(id job.Key, key string, patch []byte) (*c
 		c.Rev = l.Rev
 	}
 	d.object(fieldPath{}, job.JSON(said).MergePatch(patch), limitFields, func(n int, value []byte) {
-		decodeLimitField(&d, fieldPath{"", limitFields[n]}, limitFields[n], value, &c.Limit)
+		decodeLimitField(&d, fieldAt("", limitFields[n]), limitFields[n], value, &c.Limit)
 	})
 	return c, d.err()
 }

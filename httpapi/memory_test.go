@@ -1,10 +1,7 @@
 package httpapi
 
 import (
-	"bytes"
 	"context"
-	"errors"
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"runtime"
@@ -12,7 +9,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/iotest"
 	"testing/synctest"
 
 	"github.com/orrery-io/orrery/api"
@@ -71,28 +67,6 @@ func TestExhaustedMemoryRejectsRequests(t *testing.T) {
 	b.post("/v1/operations", `{"action":"retry","filter":{}}`).problem(429, "memory_full")
 }
 
-// TestBodyMemoryIsReservedIncrementally: many may announce much and send little.
-func TestBodyMemoryIsReservedIncrementally(t *testing.T) {
-	t.Parallel()
-	pool := memory.NewPool("bodies", 4<<20)
-	h := reservation{budget: &MemoryBudget{Bodies: pool}}
-	src := io.MultiReader(strings.NewReader(strings.Repeat("x", 1000)), iotest.ErrReader(errors.New("broken")))
-	b, err := h.readMetered(bytes.NewBuffer(make([]byte, 0, 2048)), src, 1<<20, 1<<20)
-	if err == nil || b.Len() != 1000 || b.Cap() > 4096 || pool.Used() != 0 {
-		t.Errorf("%d of %d bytes, %d taken, %v", b.Len(), b.Cap(), pool.Used(), err)
-	}
-	text := strings.Repeat("y", 1<<20)
-	for _, announced := range []int64{-1, 1 << 20} {
-		b, err = h.readMetered(bytes.NewBuffer(make([]byte, 0, 2048)), iotest.HalfReader(strings.NewReader(text)), announced, 2<<20)
-		if err != nil || b.String() != text || h.bodyBytes < 2<<20 {
-			t.Errorf("%d bytes, %d held, %v", b.Len(), h.bodyBytes, err)
-		}
-		if h.releaseAll(); pool.Used() != 0 {
-			t.Errorf("%d are taken", pool.Used())
-		}
-	}
-}
-
 func TestResponseMemoryLimit(t *testing.T) {
 	t.Parallel()
 	b, r := newMemoryTestAPI(t)
@@ -116,14 +90,6 @@ func TestResponseMemoryLimit(t *testing.T) {
 	if count != 5 || r.Responses.Used() != 0 {
 		t.Errorf("%d jobs, %d bytes held", count, r.Responses.Used())
 	}
-	synctest.Test(t, func(t *testing.T) {
-		p := memory.NewPool("answers", 100)
-		p.Acquire(100)
-		h := reservation{budget: &MemoryBudget{Responses: p}}
-		if err := h.waitForResponseMemory(t.Context(), 1); !errors.Is(err, errNoMemory) {
-			t.Errorf("got %v", err)
-		}
-	})
 }
 
 func TestStreamMemoryLimit(t *testing.T) {

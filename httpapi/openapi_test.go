@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/scheduler"
@@ -372,5 +373,18 @@ func TestDocsNeedNoNetwork(t *testing.T) {
 	}
 	if !strings.HasPrefix(r.header.Get("Content-Type"), "text/html") || r.header.Get("X-Content-Type-Options") != "nosniff" {
 		t.Errorf("headers %v", r.header)
+	}
+}
+
+func TestSubmissionFieldsAreDocumented(t *testing.T) {
+	t.Parallel()
+	doc, _ := loadOpenAPI(t, newTestAPI(t))
+	for _, f := range api.SubmissionFields() {
+		if _, ok := doc.Components.Schemas["Submission"].Properties[f.Name]; !ok || f.Doc == "" {
+			t.Errorf("%s is not documented", f.Name)
+		}
+		if _, ok := doc.Components.Schemas["ScheduleTemplate"].Properties[f.Name]; ok == f.NotInTemplate {
+			t.Errorf("%s is documented for templates: %v", f.Name, ok)
+		}
 	}
 }

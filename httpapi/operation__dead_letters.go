@@ -160,7 +160,7 @@ func (h *operationHandler) readSelection(w *response, r *http.Request, q *query,
 			}
 			check := job.Spec{Type: "x", Queue: "x", MaxAttempts: 1, Payload: s.payload}
 			for _, e := range check.Validate() {
-				d.fail("invalid_value", fieldPath{e.Pointer, ""}, "%s", e.Detail)
+				d.fail("invalid_value", fieldAt(e.Pointer, ""), "%s", e.Detail)
 			}
 		case "queue":
 			if s.queue = d.string(p, value); s.queue != "" || value[0] == '"' {

@@ -130,8 +130,8 @@ func (f *jobStream) resume(text string) error {
 	if err != nil {
 		return err
 	}
-	attempt, rest, _ := strings.Cut(text, ".")
-	line, at, _ := strings.Cut(rest, ".")
+	attempt, remainder, _ := strings.Cut(text, ".")
+	line, at, _ := strings.Cut(remainder, ".")
 	n, err1 := strconv.Atoi(attempt)
 	after, err2 := strconv.ParseInt(line, 10, 64)
 	length, err3 := strconv.ParseInt(at, 10, 64)

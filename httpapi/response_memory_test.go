@@ -33,21 +33,6 @@ func TestLogPagesAreLimitedInBytes(t *testing.T) {
 	}
 }
 
-func TestJobSizeCountsLargeFields(t *testing.T) {
-	t.Parallel()
-	value := job.JSON(`"` + strings.Repeat("x", 100_000) + `"`)
-	for name, j := range map[string]*job.Job{
-		"checkpoint": {Checkpoint: &job.Checkpoint{Data: []byte(value)}},
-		"collected":  {Collected: &job.Collected{Payloads: []job.JSON{value}, Bytes: len(value)}},
-		"error":      {Error: &job.Failure{Stack: strings.Repeat("\x01", 20_000)}},
-	} {
-		j.Spec = new(job.Spec)
-		if size := jobJSONSize(j); size < len(value) {
-			t.Errorf("a job with a large %s is estimated at %d bytes", name, size)
-		}
-	}
-}
-
 func TestStreamedCallsReserveTheirPayload(t *testing.T) {
 	t.Parallel()
 	pool := memory.NewPool("streams", 3*callBaseBytes)

@@ -98,7 +98,7 @@ func (w *response) decodeBody(r *http.Request, limit int64, optional bool, names
 	}
 	var d decoder
 	d.object(fieldPath{}, b.Bytes(), names, func(n int, value []byte) {
-		set(&d, fieldPath{"", names[n]}, names[n], value)
+		set(&d, fieldAt("", names[n]), names[n], value)
 	})
 	return d.err()
 }

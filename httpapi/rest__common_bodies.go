@@ -91,7 +91,7 @@ func decodeRetention(d *decoder, p fieldPath, raw []byte) *job.Retention {
 	}
 	parent := p.String()
 	d.object(p, raw, names, func(n int, value []byte) {
-		*r.Field(terminalStates[n]) = d.duration(fieldPath{parent, names[n]}, value, false)
+		*r.Field(terminalStates[n]) = d.duration(fieldAt(parent, names[n]), value, false)
 	})
 	return r.OrNil()
 }

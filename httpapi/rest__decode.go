@@ -19,6 +19,9 @@ import (
 // It becomes text only when there is something to say about it.
 type fieldPath struct{ parent, name string }
 
+// fieldAt returns the path of the field name in the object at the JSON pointer parent.
+func fieldAt(parent, name string) fieldPath { return fieldPath{parent, name} }
+
 // String returns the JSON pointer (RFC 6901).
 func (p fieldPath) String() string {
 	if p.name == "" {
@@ -99,12 +102,12 @@ func (d *decoder) object(p fieldPath, raw []byte, names []string, set func(name 
 				if parent == "" {
 					parent = p.String()
 				}
-				d.fail("unknown_field", fieldPath{parent, name}, "%s", d.unknownFieldMessage(name, names))
+				d.fail("unknown_field", fieldAt(parent, name), "%s", d.unknownFieldMessage(name, names))
 				continue
 			}
 		}
 		if seen&(1<<n) != 0 {
-			d.fail("duplicate_field", fieldPath{p.String(), names[n]}, "is there twice")
+			d.fail("duplicate_field", fieldAt(p.String(), names[n]), "is there twice")
 			continue
 		}
 		seen |= 1 << n
@@ -288,7 +291,7 @@ func (d *decoder) array(p fieldPath, raw []byte, what string, most int, each fun
 	}
 	parent := p.String()
 	for n, value := range jsonscan.Elements(raw) {
-		at := fieldPath{parent, strconv.Itoa(n)}
+		at := fieldAt(parent, strconv.Itoa(n))
 		if isNull(value) {
 			d.wrongType(at, "one of the "+what, value)
 			continue
@@ -326,7 +329,7 @@ func (d *decoder) labels(p fieldPath, raw []byte) job.Labels {
 			d.fail("wrong_type", p, "has a key that is not a valid string")
 			continue
 		}
-		at := fieldPath{parent, name}
+		at := fieldAt(parent, name)
 		if _, twice := m[name]; twice {
 			d.fail("duplicate_field", at, "is there twice")
 			continue

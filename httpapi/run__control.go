@@ -100,7 +100,7 @@ func (h *runHandler) retryRun(w *response, r *http.Request, _ *query) error {
 	}
 	err = h.sendRunMessage(w, r, m)
 	if wrong, ok := errors.AsType[*runs.InputError](err); ok {
-		return errInvalidFields("invalid_input", prefixPointers(fieldPath{"", "input"}, wrong.Fields))
+		return errInvalidFields("invalid_input", prefixPointers(fieldAt("", "input"), wrong.Fields))
 	}
 	return err
 }

@@ -62,7 +62,7 @@ func (h *runHandler) decodeRun(ctx context.Context, w *response, name string, p 
 	var d decoder
 	if len(raw) > 0 {
 		d.object(p, raw, runFields, func(n int, value []byte) {
-			switch at := (fieldPath{parent, runFields[n]}); runFields[n] {
+			switch at := fieldAt(parent, runFields[n]); runFields[n] {
 			case "input":
 				input = bytes.Clone(value)
 			case "version":
@@ -82,7 +82,7 @@ func (h *runHandler) decodeRun(ctx context.Context, w *response, name string, p 
 	}
 	spec, err := h.definitions.NewRunSpecWithin(ctx, w.namespace, name, version, input, w.workBudget)
 	if wrong, ok := errors.AsType[*runs.InputError](err); ok {
-		return nil, errInvalidFields("invalid_input", prefixPointers(fieldPath{parent, "input"}, wrong.Fields))
+		return nil, errInvalidFields("invalid_input", prefixPointers(fieldAt(parent, "input"), wrong.Fields))
 	}
 	if err != nil {
 		return nil, err
@@ -130,12 +130,12 @@ func (h *runHandler) readRun(w *response, r *http.Request, name string) (*comman
 
 // prependField adds a field to an object, or makes one.
 func prependField(raw []byte, name string, value []byte) []byte {
-	rest := bytes.TrimSpace(bytes.TrimPrefix(raw, []byte("{")))
+	members := bytes.TrimSpace(bytes.TrimPrefix(raw, []byte("{")))
 	out := slices.Concat([]byte(`{"`), []byte(name), []byte(`":`), value)
-	if len(rest) == 0 || rest[0] == '}' {
+	if len(members) == 0 || members[0] == '}' {
 		return append(out, '}')
 	}
-	return slices.Concat(out, []byte(","), rest)
+	return slices.Concat(out, []byte(","), members)
 }
 
 // pathWorkflowName returns the name of the workflow that a request wants to run.

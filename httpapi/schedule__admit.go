@@ -38,7 +38,7 @@ func (h *scheduleHandler) scheduledRun(ctx context.Context, namespace string, s 
 	}
 	spec, err := h.definitions.NewRunSpec(ctx, namespace, s.Workflow, 0, s.Input)
 	if wrong, ok := errors.AsType[*runs.InputError](err); ok {
-		return nil, errInvalidFields("invalid_input", prefixPointers(fieldPath{"", "input"}, wrong.Fields))
+		return nil, errInvalidFields("invalid_input", prefixPointers(fieldAt("", "input"), wrong.Fields))
 	}
 	if job.KindOf(err) == job.NotFound {
 		return nil, errInvalidFields("invalid_value", []job.FieldError{{Pointer: "/workflow", Detail: "is " + s.Workflow + ", and there is no such workflow"}})

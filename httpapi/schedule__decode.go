@@ -40,7 +40,7 @@ func decodeScheduleWith(raw []byte, more []string, set func(d *decoder, p fieldP
 	names := append(known, readOnlyScheduleFields()...)
 	has := false
 	d.object(fieldPath{}, raw, names, func(n int, value []byte) {
-		p := fieldPath{"", names[n]}
+		p := fieldAt("", names[n])
 		switch {
 		case slices.Contains(more, names[n]):
 			set(&d, p, value)
@@ -54,7 +54,7 @@ func decodeScheduleWith(raw []byte, more []string, set func(d *decoder, p fieldP
 		}
 	})
 	if !has && s.Workflow == "" && (len(d.fieldErrors) == 0 || d.fieldErrors[0].Pointer != "") {
-		d.fail("missing_field", fieldPath{"", "template"}, "is required: the job that each tick makes, such as {\"type\":\"report\"}")
+		d.fail("missing_field", fieldAt("", "template"), "is required: the job that each tick makes, such as {\"type\":\"report\"}")
 	}
 	s.Normalize()
 	if err := mergeFieldErrors(&d, inner); err != nil {
@@ -128,7 +128,7 @@ func decodeCatchUp(d *decoder, p fieldPath, raw []byte) (c job.CatchUp) {
 	}
 	names, parent := catchUpFields(), p.String()
 	d.object(p, raw, names, func(n int, value []byte) {
-		at := fieldPath{parent, names[n]}
+		at := fieldAt(parent, names[n])
 		switch names[n] {
 		case "policy":
 			d.unmarshalText(at, value, &c.Policy)

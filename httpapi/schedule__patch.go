@@ -67,11 +67,11 @@ func checkSchedulePatch(patch []byte) error {
 		}
 		switch top[n] {
 		case "catch_up":
-			d.object(fieldPath{"", "catch_up"}, value, catchUpFields(), none)
+			d.object(fieldAt("", "catch_up"), value, catchUpFields(), none)
 		case "template":
-			d.object(fieldPath{"", "template"}, value, submissionNames, func(n int, value []byte) {
+			d.object(fieldAt("", "template"), value, submissionNames, func(n int, value []byte) {
 				if names := nestedFields(submissionNames[n]); names != nil && value[0] == '{' {
-					d.object(fieldPath{"/template", submissionNames[n]}, value, names, none)
+					d.object(fieldAt("/template", submissionNames[n]), value, names, none)
 				}
 			})
 		}

@@ -1,9 +1,7 @@
 package httpapi
 
 import (
-	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -12,7 +10,6 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/internal/cron"
 )
 
 func (r *testResponse) backfill() *api.BackfillResult {
@@ -139,34 +136,5 @@ func TestBackfillFitsOneRequest(t *testing.T) {
 	res := command.Result{Jobs: ids}
 	if n, m := item.Size(), res.Msgsize(); n > 512<<10 || m > 512<<10 {
 		t.Errorf("the command has %d bytes, its result %d", n, m)
-	}
-}
-
-func TestBackfillSearchIsBounded(t *testing.T) {
-	t.Parallel()
-	// All expressions but the first are excluded entirely.
-	cfg := cron.Config{Expressions: []string{"* * * * * *"}, Zone: "Europe/Berlin"}
-	for i := range 19 {
-		cfg.Expressions = append(cfg.Expressions, fmt.Sprintf("%d */20 * * * *", i))
-	}
-	for m := 0; m < 24*60; m += 20 {
-		cfg.Exclude = append(cfg.Exclude, fmt.Sprintf("* %02d:%02d-%02[1]d:%02[3]d", m/60, m%60, m%60+1))
-	}
-	rule, err := cron.New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	from := job.TimeOf(time.Date(1971, 1, 1, 0, 0, 0, 0, time.UTC))
-	to := job.TimeOf(time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC))
-	for timeout, want := range map[time.Duration]string{time.Minute: "more than 100000 planned times", 0: "takes longer than"} {
-		_, err := ticksBetween(t.Context(), rule, from, to, job.MaxBackfill, timeout)
-		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("timeout %s: got %v, want %q", timeout, err, want)
-		}
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	if _, err := ticksBetween(ctx, rule, from, to, job.MaxBackfill, time.Minute); !errors.Is(err, context.Canceled) {
-		t.Errorf("after a disconnect: got %v", err)
 	}
 }

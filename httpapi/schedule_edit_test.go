@@ -40,9 +40,12 @@ func TestQueuedTickFollowsScheduleEdit(t *testing.T) {
 			open := b.post("/v1/schedules/s/run", "").wantStatus(201).job().ID
 			b.send(http.MethodPut, "/v1/schedules/s", tt.before).wantStatus(200)
 			row := b.scheduleRow("s")
-			run, err := (&scheduleHandler{definitions: b.cfg.Definitions}).scheduledRun(t.Context(), "", &row.ScheduleSpec)
-			if err != nil {
-				t.Fatal(err)
+			var run *job.RunSpec
+			if row.Workflow != "" {
+				var err error
+				if run, err = b.cfg.Definitions.NewRunSpec(t.Context(), "", row.Workflow, 0, row.Input); err != nil {
+					t.Fatal(err)
+				}
 			}
 			b.propose(&command.Tick{Schedule: "s", Rev: row.Rev, Planned: row.Cursor + 1, Action: job.TickQueued, Run: run})
 

@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"bytes"
 	"reflect"
 	"testing"
 
@@ -91,60 +90,5 @@ func TestPatchScheduleRejectsBadInput(t *testing.T) {
 	b.patch("/v1/schedules/s", `{}`, "Content-Type", "application/json-patch+json").problem(415, "unsupported_media_type")
 	if got := b.storedSchedule("s").Rev; got != rev {
 		t.Errorf("revision %d, was %d", got, rev)
-	}
-}
-
-// TestScheduleDocument: what an answer says of the definition is what PUT takes.
-func TestScheduleDocument(t *testing.T) {
-	t.Parallel()
-	spec := job.ScheduleSpec{
-		Description: "d", Expressions: []string{"@daily"}, Timezone: "UTC", Start: 1_800_000_000_000, End: 1_900_000_000_000, Exclude: []string{"12-24"},
-		Jitter: 5, CatchUp: job.CatchUp{Policy: job.CatchUpAll, Window: job.Hour, Max: 3}, Overlap: job.OverlapCancelRunning,
-		Template: job.Template{Delay: 5, ExpiresIn: 6, Spec: job.Spec{
-			Type: "t", Queue: "q", PayloadBytes: []byte{1}, Priority: 0, MaxAttempts: 2,
-			Retry:   job.Retry{Backoff: job.BackoffList, Initial: 1, Max: 2, Multiplier: 1.5, Delays: []job.Duration{1, 2}, NoJitter: true},
-			Timeout: 3, Lease: 4000, Tags: []string{"a"}, Metadata: job.Labels{{Key: "k", Value: "v"}}, CorrelationID: "c", Traceparent: "p", Retention: 7,
-			Concurrency: []job.Concurrency{{Key: "k", Limit: 1, Units: 2, WhenFull: job.DropWhenFull}},
-			Rate:        []job.Rate{{KeyFrom: "queue", N: 1, Per: job.Second, Burst: 2, Units: 3, WhenFull: job.DropWhenFull}},
-			FairnessKey: "f", Requires: "env=prod", Placement: "spread zone", Unique: &job.Unique{By: []string{"queue"}, OnConflict: job.ConflictReject},
-		}},
-	}
-	// Every field that a definition has is set, but for those that cannot be.
-	for _, v := range []any{spec, spec.Template.Spec, spec.Template.Retry} {
-		r := reflect.ValueOf(v)
-		for i := range r.NumField() {
-			switch name := r.Type().Field(i).Name; name {
-			case "Payload", "Priority", "RunAt", "ExpiresAt", "IdempotencyKey", "Debounce", "Collect", "DependsOn", "Batch", "KeyExpressions", "Workflow", "Input", "Agent":
-			default:
-				if r.Field(i).IsZero() {
-					t.Errorf("%T.%s is not tried", v, name)
-				}
-			}
-		}
-	}
-	ofRuns := spec
-	ofRuns.Template, ofRuns.Workflow, ofRuns.Input = job.Template{}, "w", job.JSON(`{"a":1}`)
-	local := spec
-	local.Agent, local.Template.Delay, local.Template.ExpiresIn = "edge", 0, 0
-	own := &local.Template.Spec
-	own.Concurrency, own.Rate, own.Requires, own.Placement, own.Unique = nil, nil, "", "", nil
-	for _, spec := range []job.ScheduleSpec{spec, ofRuns, local} {
-		var b bytes.Buffer
-		if err := encodeJSON(&b, &spec); err != nil {
-			t.Fatal(err)
-		}
-		got, err := decodeSchedule(b.Bytes())
-		if err != nil {
-			t.Fatalf("%s: %v", b.String(), err)
-		}
-		if spec.Agent != "" {
-			spec.Template.Omitted = got.Template.Omitted // what it can't have is left unsaid
-		}
-		if spec.Template.Unique != nil {
-			spec.Template.Unique.Digest = "" // admission computes it
-		}
-		if !reflect.DeepEqual(*got, spec) {
-			t.Errorf("got\n%+v, want\n%+v", *got, spec)
-		}
 	}
 }

@@ -166,7 +166,7 @@ func decodeSettingsPatch(c *command.SetSettings, patch []byte) error {
 	d := decoder{fieldNoun: "setting"}
 	names, all := job.SettingNames(), job.AllSettings()
 	d.object(fieldPath{}, patch, names, func(n int, value []byte) {
-		x, p := &all[n], fieldPath{"", names[n]}
+		x, p := &all[n], fieldAt("", names[n])
 		text := string(value)
 		switch {
 		case value[0] == '"':

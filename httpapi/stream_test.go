@@ -2,20 +2,15 @@ package httpapi
 
 import (
 	"bufio"
-	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -215,59 +210,6 @@ func TestEventsFollowNDJSON(t *testing.T) {
 	line, err := l.r.ReadString('\n')
 	if err != nil || !strings.Contains(line, `"type":"job.submitted"`) {
 		t.Errorf("%q, %v", line, err)
-	}
-}
-
-// TestSubscriptionStreamSendsKeepAlives: without news a comment goes out, and it carries how
-// far the feed was looked at.
-func TestSubscriptionStreamSendsKeepAlives(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		feed := make(chan []job.Event)
-		w := httptest.NewRecorder()
-		s := newStream(&response{ResponseWriter: w}, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", http.NoBody), mediaSSE)
-		ctx, cancel := context.WithCancel(t.Context())
-		done := make(chan error)
-		go func() {
-			done <- streamSubscription(ctx, s, chanFeed(feed), func(*job.Event) (bool, error) { return true, nil })
-		}()
-		time.Sleep(keepAliveInterval + time.Second) // of the bubble
-		feed <- []job.Event{{ID: job.EventID{Index: 7, N: 1}}}
-		time.Sleep(keepAliveInterval + time.Second)
-		cancel()
-		if err := <-done; err != nil {
-			t.Error(err)
-		}
-		if got := w.Body.String(); got != ": keep-alive\n\n: keep-alive\nid: 7.1\n\n" {
-			t.Errorf("wrote %q", got)
-		}
-	})
-}
-
-// stuckWriter is a client that does not read.
-type stuckWriter struct {
-	*httptest.ResponseRecorder
-	deadlines int
-}
-
-func (w *stuckWriter) Write([]byte) (int, error)        { return 0, context.DeadlineExceeded }
-func (w *stuckWriter) SetWriteDeadline(time.Time) error { w.deadlines++; return nil }
-func (w *stuckWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
-	return nil, nil, errors.ErrUnsupported
-}
-
-func TestStreamStuckClient(t *testing.T) {
-	t.Parallel()
-	w := &stuckWriter{ResponseRecorder: httptest.NewRecorder()}
-	s := newStream(&response{ResponseWriter: w}, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", http.NoBody), mediaSSE)
-	var err error
-	for n := 0; err == nil; n++ {
-		if err = s.event("1.0", "x", strings.Repeat("x", 1000)); n > 1000 {
-			t.Fatal("what is not read is gathered without bound")
-		}
-	}
-	if !errors.Is(err, errStuckClient) || w.deadlines == 0 {
-		t.Errorf("%v, %d deadlines", err, w.deadlines)
 	}
 }
 

@@ -28,7 +28,7 @@ func decodeConcurrency(d *decoder, p fieldPath, raw []byte) (list []job.Concurre
 		var c job.Concurrency
 		parent := p.String()
 		d.object(p, raw, concurrencyFields, func(n int, value []byte) {
-			at := fieldPath{parent, concurrencyFields[n]}
+			at := fieldAt(parent, concurrencyFields[n])
 			switch at.name {
 			case "key":
 				c.Key = d.string(at, value)
@@ -53,7 +53,7 @@ func decodeRates(d *decoder, p fieldPath, raw []byte) (list []job.Rate) {
 		var pace job.RateLimit
 		parent := p.String()
 		d.object(p, raw, rateFields, func(n int, value []byte) {
-			at := fieldPath{parent, rateFields[n]}
+			at := fieldAt(parent, rateFields[n])
 			switch at.name {
 			case "key":
 				r.Key = d.string(at, value)
@@ -77,7 +77,7 @@ func decodeRates(d *decoder, p fieldPath, raw []byte) (list []job.Rate) {
 func decodePace(d *decoder, p fieldPath, raw []byte) (pace job.RateLimit) {
 	parent := p.String()
 	d.object(p, raw, paceFields, func(n int, value []byte) {
-		decodePaceField(d, fieldPath{parent, paceFields[n]}, value, &pace)
+		decodePaceField(d, fieldAt(parent, paceFields[n]), value, &pace)
 	})
 	return pace
 }

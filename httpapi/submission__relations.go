@@ -30,7 +30,7 @@ func decodeUnique(d *decoder, p fieldPath, raw []byte) *job.Unique {
 	}
 	parent := p.String()
 	d.object(p, raw, uniqueFields[:], func(n int, value []byte) {
-		at := fieldPath{parent, uniqueFields[n]}
+		at := fieldAt(parent, uniqueFields[n])
 		switch at.name {
 		case "by":
 			u.By = d.strings(at, value, job.MaxUniqueBy)
@@ -52,7 +52,7 @@ func decodeUnique(d *decoder, p fieldPath, raw []byte) *job.Unique {
 func decodeDebounce(d *decoder, p fieldPath, raw []byte) *job.Debounce {
 	x, parent := &job.Debounce{}, p.String()
 	d.object(p, raw, debounceFields[:], func(n int, value []byte) {
-		at := fieldPath{parent, debounceFields[n]}
+		at := fieldAt(parent, debounceFields[n])
 		switch at.name {
 		case "key":
 			x.Key = d.string(at, value)
@@ -68,7 +68,7 @@ func decodeDebounce(d *decoder, p fieldPath, raw []byte) *job.Debounce {
 func decodeCollect(d *decoder, p fieldPath, raw []byte) *job.Collect {
 	x, parent := &job.Collect{Max: job.DefaultCollect}, p.String()
 	d.object(p, raw, collectFields[:], func(n int, value []byte) {
-		at := fieldPath{parent, collectFields[n]}
+		at := fieldAt(parent, collectFields[n])
 		switch at.name {
 		case "key":
 			x.Key = d.string(at, value)
@@ -94,7 +94,7 @@ func decodeDependsOn(d *decoder, p fieldPath, raw []byte) *job.DependsOn {
 		return x
 	}
 	d.object(p, raw, dependsOnFields[:], func(n int, value []byte) {
-		at := fieldPath{parent, dependsOnFields[n]}
+		at := fieldAt(parent, dependsOnFields[n])
 		switch at.name {
 		case "jobs":
 			ids(at, value)

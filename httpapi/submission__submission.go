@@ -60,17 +60,17 @@ func (s *submission) decode(p fieldPath, raw []byte) error {
 				*to = append(job.JSON(nil), value...)
 			}
 		default:
-			f.decode(&d, fieldPath{parent, f.Name}, value, to)
+			f.decode(&d, fieldAt(parent, f.Name), value, to)
 		}
 	})
 	if n := max(payload, len(s.spec.PayloadBytes)); n > job.MaxPayload {
-		return errTooLarge(fieldPath{parent, "payload"}.String(), fmt.Sprintf("is %d bytes; the limit is %d", n, job.MaxPayload))
+		return errTooLarge(fieldAt(parent, "payload").String(), fmt.Sprintf("is %d bytes; the limit is %d", n, job.MaxPayload))
 	}
 	if s.presentFields&bothStartFields == bothStartFields {
-		d.fail("invalid_value", fieldPath{parent, "delay"}, "can't stand beside run_at: give one of them, not both")
+		d.fail("invalid_value", fieldAt(parent, "delay"), "can't stand beside run_at: give one of them, not both")
 	}
 	if s.presentFields&bothExpiryFields == bothExpiryFields {
-		d.fail("invalid_value", fieldPath{parent, "expires_in"}, "can't stand beside start_by: give one of them, not both")
+		d.fail("invalid_value", fieldAt(parent, "expires_in"), "can't stand beside start_by: give one of them, not both")
 	}
 	return d.err()
 }
@@ -78,7 +78,7 @@ func (s *submission) decode(p fieldPath, raw []byte) error {
 func decodeRetry(d *decoder, p fieldPath, raw []byte) (r job.Retry) {
 	parent := p.String()
 	d.object(p, raw, retryFields[:], func(name int, value []byte) {
-		at := fieldPath{parent, retryFields[name]}
+		at := fieldAt(parent, retryFields[name])
 		switch retryFields[name] {
 		case "backoff":
 			d.unmarshalText(at, value, &r.Backoff)

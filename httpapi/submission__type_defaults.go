@@ -24,7 +24,7 @@ func decodeTypeDefaults(d *decoder, p fieldPath, raw []byte) *job.Defaults {
 	d.object(p, raw, typeDefaultNames, func(n int, value []byte) {
 		f := typeDefaultFields[n]
 		named |= f.typeDefault
-		f.decode(d, fieldPath{parent, f.Name}, value, f.target(&s))
+		f.decode(d, fieldAt(parent, f.Name), value, f.target(&s))
 	})
 	out := job.DefaultsOf(&s.spec, named)
 	if out != nil {

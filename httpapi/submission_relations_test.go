@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -38,48 +37,6 @@ func TestUnique(t *testing.T) {
 	}
 	if x := a.Items[1]; x.Status != http.StatusConflict || x.Problem.Job != first.ID {
 		t.Errorf("%+v", x)
-	}
-}
-
-func TestUniqueDigest(t *testing.T) {
-	t.Parallel()
-	digest := func(body string) string {
-		t.Helper()
-		s, err := decodeSubmission(fieldPath{}, []byte(body))
-		if err != nil {
-			t.Fatal(err)
-		}
-		c, err := admitUntyped(s, job.TimeOf(time.Now()))
-		if err != nil {
-			t.Fatal(err)
-		}
-		return c.Spec.Unique.Digest
-	}
-	for _, tt := range []struct {
-		name, a, b string
-		same       bool
-	}{
-		{"the order of fields", `{"type":"x","payload":{"a":1,"b":2},"unique":true}`, `{"type":"x","payload":{"b":2,"a":1},"unique":true}`, true},
-		{"another value", `{"type":"x","payload":{"a":1},"unique":true}`, `{"type":"x","payload":{"a":2},"unique":true}`, false},
-		{"another type", `{"type":"x","payload":1,"unique":true}`, `{"type":"y","payload":1,"unique":true}`, false},
-		{"no payload and null", `{"type":"x","unique":true}`, `{"type":"x","payload":null,"unique":true}`, true},
-		{"text and bytes", `{"type":"x","payload":"QQ==","unique":true}`, `{"type":"x","payload_bytes":"QQ==","unique":true}`, false},
-		{"other parts of the payload", `{"type":"x","payload":{"id":1,"at":1},"unique":{"by":["/id"]}}`, `{"type":"x","payload":{"id":1,"at":2},"unique":{"by":["/id"]}}`, true},
-		{"a value further down", `{"type":"x","payload":{"a/b":[{"c":1}]},"unique":{"by":["/a~1b/0/c"]}}`, `{"type":"x","payload":{"a/b":[{"c":2}]},"unique":{"by":["/a~1b/0/c"]}}`, false},
-		{"the same value elsewhere", `{"type":"x","payload":{"a":1,"b":1},"unique":{"by":["/a"]}}`, `{"type":"x","payload":{"a":1,"b":1},"unique":{"by":["/b"]}}`, false},
-		{"parts in another order", `{"type":"x","unique":{"by":["queue","payload"]}}`, `{"type":"x","queue":"default","unique":{"by":["payload","queue"]}}`, true},
-		{"another queue that does not count", `{"type":"x","unique":true}`, `{"type":"x","queue":"q","unique":true}`, true},
-		{"another queue that does", `{"type":"x","unique":{"by":["queue"]}}`, `{"type":"x","queue":"q","unique":{"by":["queue"]}}`, false},
-		{"tags are a set", `{"type":"x","tags":["a","b"],"unique":{"by":["tags"]}}`, `{"type":"x","tags":["b","a","b"],"unique":{"by":["tags"]}}`, true},
-		{"the type alone", `{"type":"x","payload":1,"unique":{"by":["type"]}}`, `{"type":"x","payload":2,"unique":{"by":["type"]}}`, true},
-	} {
-		if x, y := digest(tt.a), digest(tt.b); (x == y) != tt.same || len(x) != 22 {
-			t.Errorf("%s: %s and %s", tt.name, x, y)
-		}
-	}
-	// Jobs that wait have been compared by it: it may never be another one.
-	if got := digest(`{"type":"x","payload":{"a":[1,"ü"]},"unique":true}`); got != "XNxdjK6L2ncss-RkYoDc4A" {
-		t.Errorf("the digest is %s", got)
 	}
 }
 

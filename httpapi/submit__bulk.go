@@ -145,7 +145,7 @@ func (h *submitHandler) decodeBulk(w *response, r *http.Request, body bulkBody, 
 		if err := r.Context().Err(); err != nil {
 			return nil, err
 		}
-		p := fieldPath{"", strconv.Itoa(i)}
+		p := fieldAt("", strconv.Itoa(i))
 		if !body.atomic {
 			// Each job is answered for on its own: what is wrong with it stands at
 			// its own pointers.
@@ -379,7 +379,7 @@ func (x *batchTarget) assign(p fieldPath, s *submission) error {
 	}
 	if s.spec.Batch != 0 && s.spec.Batch != x.batch {
 		return errInvalidFields("invalid_value", []job.FieldError{{
-			Pointer: fieldPath{p.String(), "batch"}.String(), Detail: fmt.Sprintf("is %d, and the request is about batch %d: leave it out", s.spec.Batch, x.batch),
+			Pointer: fieldAt(p.String(), "batch").String(), Detail: fmt.Sprintf("is %d, and the request is about batch %d: leave it out", s.spec.Batch, x.batch),
 		}})
 	}
 	s.spec.Batch = x.batch

@@ -63,7 +63,7 @@ func decodeType(raw []byte) (*job.TypeSpec, error) {
 	known := jobTypeFields()
 	names := append(known, readOnlyTypeFields()...)
 	d.object(fieldPath{}, raw, names, func(n int, value []byte) {
-		p := fieldPath{"", names[n]}
+		p := fieldAt("", names[n])
 		switch names[n] {
 		case "description":
 			s.Description = d.string(p, value)
@@ -96,7 +96,7 @@ func decodeType(raw []byte) (*job.TypeSpec, error) {
 func decodeErrorPolicy(d *decoder, p fieldPath, raw []byte) (e job.ErrorPolicy) {
 	names, parent := []string{"match", "do", "delay"}, p.String()
 	d.object(p, raw, names, func(n int, value []byte) {
-		at := fieldPath{parent, names[n]}
+		at := fieldAt(parent, names[n])
 		switch names[n] {
 		case "match":
 			e.Match = d.string(at, value)

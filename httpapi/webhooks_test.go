@@ -1,6 +1,9 @@
 package httpapi
 
 import (
+	"bytes"
+	"crypto/hmac"
+	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
 	"errors"
@@ -31,7 +34,7 @@ func TestWebhook(t *testing.T) {
 	}
 	post().problem(http.StatusUnauthorized, "bad_signature")
 	post("X-Hub-Signature-256", "sha256=00").problem(http.StatusUnauthorized, "bad_signature")
-	hub := "sha256=" + hex.EncodeToString(hmacSHA256([]byte("hush"), []byte(body)))
+	hub := "sha256=" + hex.EncodeToString(sign([]byte("hush"), []byte(body)))
 	var first, again api.WebhookResult
 	post("X-Hub-Signature-256", hub, "X-GitHub-Delivery", "1").wantStatus(http.StatusAccepted).decode(&first)
 	post("X-Hub-Signature-256", hub, "X-GitHub-Delivery", "1").wantStatus(http.StatusAccepted).decode(&again)
@@ -46,7 +49,7 @@ func TestWebhook(t *testing.T) {
 		problem(http.StatusConflict, "webhook_taken")
 	sign := func(at time.Time) []string {
 		seconds := strconv.FormatInt(at.Unix(), 10)
-		sum := hmacSHA256([]byte("hush"), []byte("2."+seconds+"."), []byte(body))
+		sum := sign([]byte("hush"), []byte("2."+seconds+"."), []byte(body))
 		return []string{"Webhook-Id", "2", "Webhook-Timestamp", seconds, "Webhook-Signature", "v1," + base64.StdEncoding.EncodeToString(sum)}
 	}
 	post(sign(time.Now().Add(-time.Hour))...).problem(http.StatusUnauthorized, "bad_signature")
@@ -61,4 +64,11 @@ func TestWebhook(t *testing.T) {
 		t.Errorf("run %+v", run)
 	}
 	b.send(http.MethodPost, "/v1/hooks/other", body, "Content-Type", "application/json").problem(http.StatusNotFound, "webhook_not_found")
+}
+
+// sign returns the HMAC-SHA256 of the concatenated parts.
+func sign(secret []byte, parts ...[]byte) []byte {
+	mac := hmac.New(sha256.New, secret)
+	mac.Write(bytes.Join(parts, nil))
+	return mac.Sum(nil)
 }

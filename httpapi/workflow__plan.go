@@ -61,7 +61,7 @@ func planForInput(ctx context.Context, d *workflow.Definition, given []byte) ([]
 	}
 	input, faults := d.ValidateInput(job.JSON(given))
 	if len(faults) > 0 {
-		return nil, errInvalidFields("invalid_input", prefixPointers(fieldPath{"", "input"}, faults))
+		return nil, errInvalidFields("invalid_input", prefixPointers(fieldAt("", "input"), faults))
 	}
 	return plannedSteps(ctx, d, input), nil
 }

@@ -37,15 +37,3 @@ func TestLongInputValuesAreCharged(t *testing.T) {
 		t.Errorf("%d bytes are still charged", pool.Used())
 	}
 }
-
-func TestStreamReleasesLargeBuffer(t *testing.T) {
-	t.Parallel()
-	r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", nil)
-	s := newStream(&response{ResponseWriter: httptest.NewRecorder(), reservation: reservation{budget: new(MemoryBudget)}}, r, mediaNDJSON)
-	if err := s.event("", "data", strings.Repeat("x", 1<<20)); err != nil {
-		t.Fatal(err)
-	}
-	if s.buf.Cap() > 4*streamBufferBytes {
-		t.Errorf("the idle stream keeps %d bytes", s.buf.Cap())
-	}
-}

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"context"
 	"path/filepath"
 	"testing"
 	"time"
@@ -8,13 +9,13 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 func TestRestoreDropsCachedApprovals(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	b.submit()
-	ctx, m := t.Context(), b.API.machine
+	ctx, m := t.Context(), openMachine(t)
 	h := &overviewHandler{machine: m}
 	wantApprovals := func(when string, want int) {
 		t.Helper()
@@ -35,4 +36,36 @@ func TestRestoreDropsCachedApprovals(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantApprovals("after the restore", 0)
+}
+
+// openMachine returns the running state machine of a new cluster.
+func openMachine(t *testing.T) *fsm.Machine {
+	t.Helper()
+	m, err := fsm.Open(t.Context(), fsm.Config{Dir: t.TempDir()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
+	done := make(chan error, 1)
+	go func() { done <- m.Run(ctx) }()
+	t.Cleanup(func() {
+		stop()
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+		if err := m.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	e := command.Entry{Time: job.TimeOf(time.Now()), Version: "test", Items: []command.Item{
+		{Command: &command.Migrate{To: schema.Newest}}, {Command: &command.Init{ClusterID: "c1"}},
+	}}
+	data, err := e.Append(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := m.Apply([]fsm.Entry{{Index: 1, Term: 1, Data: data}}); err != nil {
+		t.Fatal(err)
+	}
+	return m
 }

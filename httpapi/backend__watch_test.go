@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"log/slog"
 	"testing"
 	"testing/synctest"
 
@@ -13,7 +14,7 @@ func TestWatchersShareSubscription(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		feed := make(chan []job.Event)
 		opened := 0
-		ws := &watchers{log: discard(), subscribe: func() subscription { opened++; return chanFeed(feed) }}
+		ws := &watchers{log: slog.New(slog.DiscardHandler), subscribe: func() subscription { opened++; return chanFeed(feed) }}
 		var waiters []*watcher
 		for range 1000 {
 			waiters = append(waiters, ws.watch(1, true))

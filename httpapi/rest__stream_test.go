@@ -1,0 +1,54 @@
+package httpapi
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestStreamReleasesLargeBuffer(t *testing.T) {
+	t.Parallel()
+	r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", nil)
+	s := newStream(&response{ResponseWriter: httptest.NewRecorder(), reservation: reservation{budget: new(MemoryBudget)}}, r, mediaNDJSON)
+	if err := s.event("", "data", strings.Repeat("x", 1<<20)); err != nil {
+		t.Fatal(err)
+	}
+	if s.buf.Cap() > 4*streamBufferBytes {
+		t.Errorf("the idle stream keeps %d bytes", s.buf.Cap())
+	}
+}
+
+// stuckWriter is a client that does not read.
+type stuckWriter struct {
+	*httptest.ResponseRecorder
+	deadlines int
+}
+
+func (w *stuckWriter) Write([]byte) (int, error) { return 0, context.DeadlineExceeded }
+
+func (w *stuckWriter) SetWriteDeadline(time.Time) error { w.deadlines++; return nil }
+
+func (w *stuckWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	return nil, nil, errors.ErrUnsupported
+}
+
+func TestStreamStuckClient(t *testing.T) {
+	t.Parallel()
+	w := &stuckWriter{ResponseRecorder: httptest.NewRecorder()}
+	s := newStream(&response{ResponseWriter: w}, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", http.NoBody), mediaSSE)
+	var err error
+	for n := 0; err == nil; n++ {
+		if err = s.event("1.0", "x", strings.Repeat("x", 1000)); n > 1000 {
+			t.Fatal("what is not read is gathered without bound")
+		}
+	}
+	if !errors.Is(err, errStuckClient) || w.deadlines == 0 {
+		t.Errorf("%v, %d deadlines", err, w.deadlines)
+	}
+}
