@@ -8,6 +8,8 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/callapi"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
@@ -50,7 +52,7 @@ func TestAdmission(t *testing.T) {
 		{"POST", "/v1/dead-letters/redrive", `{"filter":{},"payload":$P}`, nil},
 		{"POST", "/v1/agents/a2/call/echo", `$P`, nil},
 		{"POST", "/v1/call/echo", `$P`, nil},
-		{"POST", "/v1/calls", `{"id":1,"agent":"a2","type":"echo","payload":$P}`, []string{"Content-Type", mediaNDJSON}},
+		{"POST", "/v1/calls", `{"id":1,"agent":"a2","type":"echo","payload":$P}`, []string{"Content-Type", rest.MediaNDJSON}},
 	} {
 		dead := b.deadLetter()
 		for i, payload := range payloads {
@@ -65,8 +67,8 @@ func TestAdmission(t *testing.T) {
 	}
 
 	b.send(http.MethodPatch, "/v1/jobs/"+waiting.String(), `{"payload_bytes":"AA=="}`).problem(400, "invalid_payload")
-	b.post("/v1/agents/a2/call/echo", invalidArgv, "Content-Type", mediaBinary).problem(400, "invalid_payload")
-	b.post("/v1/agents/a2/call/echo?input=true", "", payloadHeader, invalidArgv).problem(400, "invalid_payload")
+	b.post("/v1/agents/a2/call/echo", invalidArgv, "Content-Type", rest.MediaBinary).problem(400, "invalid_payload")
+	b.post("/v1/agents/a2/call/echo?input=true", "", callapi.PayloadHeader, invalidArgv).problem(400, "invalid_payload")
 }
 
 func TestAdmissionOfWorkflowCall(t *testing.T) {
@@ -110,7 +112,7 @@ func TestRejectedRedriveChangesNothing(t *testing.T) {
 	b.send(http.MethodPut, "/v1/types/echo", argvType).wantStatus(201)
 	// These jobs fill a chunk, so the rejected job is in a later one.
 	var ids []string
-	for size := 0; size < maxPageBytes; size += job.MaxPayload {
+	for size := 0; size < rest.MaxPageBytes; size += job.MaxPayload {
 		ids = append(ids, b.deadLetter(func(s *job.Spec) { s.Type, s.PayloadBytes = "other", make([]byte, job.MaxPayload) }).String())
 	}
 	ids = append(ids, b.deadLetter().String())

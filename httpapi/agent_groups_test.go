@@ -10,6 +10,8 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/agentapi"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/scheduler"
 )
 
@@ -45,7 +47,7 @@ func TestLargeFleet(t *testing.T) {
 	if sum := groups("?gauge=cpu&selector=group=web"); sum.Total != 1090 || sum.Max != 7 || sum.Groups[0].Mean != 7 {
 		t.Errorf("by a gauge: %+v", sum)
 	}
-	if sum := groups("?by=host"); len(sum.Groups) != maxAgentGroups || sum.MoreGroups != size-maxAgentGroups {
+	if sum := groups("?by=host"); len(sum.Groups) != agentapi.MaxAgentGroups || sum.MoreGroups != size-agentapi.MaxAgentGroups {
 		t.Errorf("by a label: %d groups, and %d more", len(sum.Groups), sum.MoreGroups)
 	}
 
@@ -77,7 +79,7 @@ func TestLargeLabels(t *testing.T) {
 		labels = append(labels, fmt.Sprintf(`"k%d":"%s"`, i, strings.Repeat("<", 1000)))
 	}
 	before := b.node.proposed()
-	b.send(http.MethodPatch, "/v1/agents?selector=id=*", `{"server_labels":{`+strings.Join(labels, ",")+`}}`, "Content-Type", mediaJSON).wantStatus(200)
+	b.send(http.MethodPatch, "/v1/agents?selector=id=*", `{"server_labels":{`+strings.Join(labels, ",")+`}}`, "Content-Type", rest.MediaJSON).wantStatus(200)
 	if n := b.node.proposed() - before; n < 3 {
 		t.Errorf("3 MB of labels were proposed in %d commands, so memory was not checked in between", n)
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/connlimit"
 )
 
@@ -16,7 +17,7 @@ var errTooManyConnections = job.Errorf(job.Unavailable, "too_many_connections", 
 
 // serveOverLimit serves an authenticated request for whose connection there is no slot. It answers
 // health checks and metrics, rejects everything else, and closes the connection.
-func (a *API) serveOverLimit(w *response, r *http.Request) {
+func (a *API) serveOverLimit(w *rest.Response, r *http.Request) {
 	w.Header().Set("Connection", "close")
 	switch r.URL.Path {
 	case "/healthz", "/readyz", "/metrics":
@@ -24,31 +25,31 @@ func (a *API) serveOverLimit(w *response, r *http.Request) {
 	default:
 		connlimit.CountRejection(r)
 		a.serveAnonymous(w, r, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
-			w.writeError(r, errTooManyConnections)
+			w.WriteError(r, errTooManyConnections)
 		}))
 	}
 }
 
 // serveAnonymous serves a request without valid credentials, within the budget that all such
 // requests share and with deadlines in both directions.
-func (a *API) serveAnonymous(w *response, r *http.Request, handler http.Handler) {
+func (a *API) serveAnonymous(w *rest.Response, r *http.Request, handler http.Handler) {
 	share, ok := connlimit.Begin(r)
 	defer share.End()
-	w.anonymous = share
+	w.Anonymous = share
 	rc := http.NewResponseController(w.ResponseWriter)
 	if r.ProtoMajor == 1 {
-		_ = rc.SetWriteDeadline(time.Now().Add(responseTimeout))
+		_ = rc.SetWriteDeadline(time.Now().Add(rest.ResponseTimeout))
 	} else {
 		defer limitHTTP2WriteTime(rc)()
 	}
 	// Without a body, an HTTP/1 server is already reading to detect a disconnect, and a
 	// deadline would cancel the request.
 	if r.ContentLength != 0 || r.ProtoMajor > 1 {
-		_ = rc.SetReadDeadline(time.Now().Add(anonymousBodyTimeout))
+		_ = rc.SetReadDeadline(time.Now().Add(rest.AnonymousBodyTimeout))
 	}
 	if !ok {
-		w.bodyRead = true // do not drain the body, since that would hold memory outside the budget
-		w.writeError(r, errAnonymousBudget)
+		w.BodyRead = true // do not drain the body, since that would hold memory outside the budget
+		w.WriteError(r, errAnonymousBudget)
 		return
 	}
 	handler.ServeHTTP(w, r)
@@ -62,7 +63,7 @@ func (a *API) serveAnonymous(w *response, r *http.Request, handler http.Handler)
 // Setting a future deadline instead would keep a stream that was already reset in memory until then.
 func limitHTTP2WriteTime(rc *http.ResponseController) (stop func()) {
 	expired := make(chan struct{})
-	timer := time.AfterFunc(responseTimeout, func() {
+	timer := time.AfterFunc(rest.ResponseTimeout, func() {
 		defer close(expired)
 		_ = rc.SetWriteDeadline(time.Unix(1, 0))
 	})

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/connlimit"
 	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/token"
@@ -29,12 +30,12 @@ func (p pipeListener) Close() error { close(p); return nil }
 func (pipeListener) Addr() net.Addr { return &net.UnixAddr{} }
 
 // servePipes serves an API that requires a token and returns a function that sends it raw input.
-func servePipes(t *testing.T, room MemoryBudget) (send func(input string) net.Conn) {
+func servePipes(t *testing.T, room rest.MemoryBudget) (send func(input string) net.Conn) {
 	t.Helper()
 	api := New(Config{Tokens: token.NewSet(), Memory: room})
 	api.mux.HandleFunc("POST /webhook", func(rw http.ResponseWriter, r *http.Request) {
-		if _, err := responseOf(rw).readBody(r, maxSubmissionBody); err != nil {
-			responseOf(rw).writeError(r, err)
+		if _, err := responseOf(rw).ReadBody(r, rest.MaxSubmissionBody); err != nil {
+			responseOf(rw).WriteError(r, err)
 		}
 	})
 	srv, pipes := &http.Server{Handler: api}, make(pipeListener)
@@ -53,18 +54,18 @@ func servePipes(t *testing.T, room MemoryBudget) (send func(input string) net.Co
 func TestAnonymousRequestsHaveDeadlines(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		send := servePipes(t, MemoryBudget{})
+		send := servePipes(t, rest.MemoryBudget{})
 		for _, line := range []string{"GET /healthz", "GET /", "GET //redirected", "OPTIONS *", "PUT /dashboard/session", "POST /webhook", "POST /v1/jobs"} {
 			for _, body := range []string{"Content-Length: 1", "Transfer-Encoding: chunked", "Content-Length: 1\r\nExpect: 100-continue"} {
 				conn := send(line + " HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\n" + body + "\r\n\r\n")
-				conn.SetDeadline(time.Now().Add(anonymousBodyTimeout + defaultDrainTimeout + time.Second))
+				conn.SetDeadline(time.Now().Add(rest.AnonymousBodyTimeout + rest.DefaultDrainTimeout + time.Second))
 				if _, err := io.Copy(io.Discard, conn); err != nil {
 					t.Errorf("%s with %q and no body: the connection stayed open: %v", line, body, err)
 				}
 			}
 		}
 		conn := send("GET /docs HTTP/1.1\r\nHost: x\r\n\r\n")
-		time.Sleep(responseTimeout + time.Second)
+		time.Sleep(rest.ResponseTimeout + time.Second)
 		if n, _ := conn.Read(make([]byte, 1)); n > 0 {
 			t.Error("the server kept waiting for a client that does not read")
 		}
@@ -75,7 +76,7 @@ func TestAnonymousBodiesUseTheirOwnBudget(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		bodies := memory.NewPool("bodies", 64<<20)
-		send := servePipes(t, MemoryBudget{Bodies: bodies})
+		send := servePipes(t, rest.MemoryBudget{Bodies: bodies})
 		upload := func(size, sent int) net.Conn {
 			return send(fmt.Sprintf("POST /webhook HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s", size, strings.Repeat(" ", sent)))
 		}

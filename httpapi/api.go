@@ -11,6 +11,20 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/httpapi/internal/agentapi"
+	"github.com/orrery-io/orrery/httpapi/internal/auth"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/callapi"
+	"github.com/orrery-io/orrery/httpapi/internal/clusterapi"
+	"github.com/orrery-io/orrery/httpapi/internal/jobapi"
+	"github.com/orrery-io/orrery/httpapi/internal/limitapi"
+	"github.com/orrery-io/orrery/httpapi/internal/nodeapi"
+	"github.com/orrery-io/orrery/httpapi/internal/openapi"
+	"github.com/orrery-io/orrery/httpapi/internal/outputapi"
+	"github.com/orrery-io/orrery/httpapi/internal/queueapi"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/httpapi/internal/submission"
+	"github.com/orrery-io/orrery/httpapi/internal/submitapi"
 	"github.com/orrery-io/orrery/internal/token"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/scheduler/admission"
@@ -21,24 +35,24 @@ import (
 // Scheduler reports agent load and explains why jobs are waiting. On every node, it returns the
 // view of the leader's scheduler.
 type Scheduler interface {
-	agentScheduler
-	jobScheduler
-	limitScheduler
-	queueScheduler
-	submitScheduler
+	agentapi.Scheduler
+	jobapi.Scheduler
+	limitapi.Scheduler
+	queueapi.Scheduler
+	submitapi.Scheduler
 }
 
 // Hub accepts agent connections and communicates with the agents on all nodes.
 type Hub interface {
 	http.Handler
-	callHub
-	outputHub
+	callapi.Hub
+	outputapi.Hub
 }
 
 // Config is what an API is made of. Machine, Node, Scheduler and Hub are needed.
 type Config struct {
 	Machine   *fsm.Machine
-	Node      Node
+	Node      backend.Node
 	Scheduler Scheduler
 	Hub       Hub
 	// Admitter admits jobs. Nil creates one for Machine.
@@ -46,9 +60,9 @@ type Config struct {
 	// Definitions caches the parsed workflows of Machine. Nil creates a cache.
 	Definitions *runs.Definitions
 	// Caller reaches agents directly; nil reaches none.
-	Caller Caller
+	Caller callapi.Caller
 	// Cluster are the nodes together; nil refuses all that is asked of them.
-	Cluster Cluster
+	Cluster clusterapi.Cluster
 	// Draining tells whether this node gives its agents away; nil means never.
 	Draining func() bool
 	// BootstrapStatus says what this node waits for while it belongs to no cluster, "" for
@@ -74,7 +88,7 @@ type Config struct {
 	// answers to.
 	AllowedHosts []string
 	// Memory is the memory for requests.
-	Memory MemoryBudget
+	Memory rest.MemoryBudget
 	// Version is that of the program.
 	Version string
 	// Gatherer is what /metrics shows; nil shows nothing.
@@ -88,51 +102,51 @@ type Config struct {
 
 // API is the HTTP handler of a node. It is safe for concurrent use.
 type API struct {
-	server  *Server
-	backend *Backend
+	server  *rest.Server
+	backend *backend.Backend
 	machine *fsm.Machine
-	auth    *authenticator
+	auth    *auth.Authenticator
 	metrics *metrics
 	log     *slog.Logger
 
 	mux    *http.ServeMux
-	routes []route
+	routes []rest.Route
 	// openAPIDocument builds the OpenAPI document on first use.
 	openAPIDocument func() ([]byte, error)
 
 	// The handlers that are used outside their own routes.
-	health *nodeHandler
-	agents *agentHandler
-	calls  *callHandler
+	health *nodeapi.Handler
+	agents *agentapi.Handler
+	calls  *callapi.Handler
 }
 
 // New returns an API. It starts no goroutines. Call Close to end open streams.
 func New(cfg Config) *API {
 	cfg.setDefaults()
 	a := &API{
-		server:  NewServer(cfg.Memory, cfg.Log),
-		backend: NewBackend(cfg.Machine, cfg.Node, cfg.Log),
+		server:  rest.NewServer(cfg.Memory, cfg.Log),
+		backend: backend.New(cfg.Machine, cfg.Node, cfg.Log),
 		machine: cfg.Machine,
-		auth:    newAuthenticator(cfg.Tokens, cfg.AllowedHosts),
+		auth:    auth.New(cfg.Tokens, cfg.AllowedHosts),
 		log:     cfg.Log,
 		mux:     http.NewServeMux(),
 	}
 	a.metrics = newMetrics(cfg.Registerer, func() float64 { return float64(a.server.OpenRequests()) })
 
-	var resources []resource
-	a.openAPIDocument = sync.OnceValues(func() ([]byte, error) { return buildOpenAPI(cfg.Version, resources) })
+	var resources []rest.Resource
+	a.openAPIDocument = sync.OnceValues(func() ([]byte, error) { return openapi.Build(cfg.Version, resources) })
 	resources = a.newResources(&cfg)
 	for _, r := range resources {
-		if !r.clusterwide {
-			addNamespaceParams(r.routes)
+		if !r.Clusterwide {
+			addNamespaceParams(r.Routes)
 		}
-		a.routes = append(a.routes, r.routes...)
+		a.routes = append(a.routes, r.Routes...)
 	}
 	a.registerRoutes(a.routes)
-	a.registerDashboard(&sessionHandler{auth: a.auth, version: cfg.Version})
+	a.registerDashboard(&auth.Sessions{Auth: a.auth, Version: cfg.Version})
 	a.mux.HandleFunc("/", func(rw http.ResponseWriter, r *http.Request) {
 		w := responseOf(rw)
-		w.writeError(r, a.unmatchedRouteError(w, r))
+		w.WriteError(r, a.unmatchedRouteError(w, r))
 	})
 	return a
 }
@@ -140,7 +154,7 @@ func New(cfg Config) *API {
 // setDefaults replaces the nil fields that handlers rely on.
 func (cfg *Config) setDefaults() {
 	cfg.Admitter = cmp.Or(cfg.Admitter, admission.New(cfg.Machine))
-	cfg.Definitions = cmp.Or(cfg.Definitions, runs.NewDefinitions(cfg.Machine, workflow.Options{ParseSubmission: DecodeStepTemplate}, 0))
+	cfg.Definitions = cmp.Or(cfg.Definitions, runs.NewDefinitions(cfg.Machine, workflow.Options{ParseSubmission: submission.DecodeStepTemplate}, 0))
 	if cfg.WebhookSecret == nil {
 		cfg.WebhookSecret = func(string) ([]byte, error) { return nil, errNoSecret }
 	}
@@ -167,7 +181,7 @@ func (a *API) Close() {
 
 // SelectAgents returns the sorted IDs of the ready agents that match a selector. Workflow runs use it.
 func (a *API) SelectAgents(namespace, selector string) []string {
-	return a.agents.readyAgentIDs(namespace, selector)
+	return a.agents.ReadyAgentIDs(namespace, selector)
 }
 
 // CallForRun executes the call step of a workflow run, in the same way as a call made over HTTP.

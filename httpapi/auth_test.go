@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/token"
 	"github.com/orrery-io/orrery/internal/wire"
 )
@@ -79,22 +80,22 @@ func TestEveryRouteHasPermission(t *testing.T) {
 	b := newTestAPI(t)
 	for i := range b.routes {
 		rt := &b.routes[i]
-		changes := rt.method != http.MethodGet && rt.operationID != "previewSchedule" && rt.operationID != "explainSubmission" && rt.operationID != "validateWorkflow" && rt.operationID != "receiveWebhook" && rt.operationID != "planRun"
-		switch rt.permission {
+		changes := rt.Method != http.MethodGet && rt.OperationID != "previewSchedule" && rt.OperationID != "explainSubmission" && rt.OperationID != "validateWorkflow" && rt.OperationID != "receiveWebhook" && rt.OperationID != "planRun"
+		switch rt.Permission {
 		case access.Public, access.View:
 			if changes {
-				t.Errorf("%s needs only %s", rt.pattern(), rt.permission)
+				t.Errorf("%s needs only %s", rt.Pattern(), rt.Permission)
 			}
 		case access.Submit, access.Operate, access.Admin, access.Connect:
-			if !changes && rt.operationID != "connectAgent" {
-				t.Errorf("%s needs %s", rt.pattern(), rt.permission)
+			if !changes && rt.OperationID != "connectAgent" {
+				t.Errorf("%s needs %s", rt.Pattern(), rt.Permission)
 			}
 		default:
-			t.Errorf("%s names no permission: nobody may use it", rt.pattern())
+			t.Errorf("%s names no permission: nobody may use it", rt.Pattern())
 		}
 	}
 	// Were it forgotten nevertheless:
-	b.registerRoutes([]route{{method: "GET", path: "/forgotten", handle: func(*response, *http.Request, *query) error { return nil }}})
+	b.registerRoutes([]rest.Route{{Method: "GET", Path: "/forgotten", Handle: func(*rest.Response, *http.Request, *rest.Query) error { return nil }}})
 	b.get("/forgotten").problem(403, "not_permitted")
 }
 
@@ -188,14 +189,14 @@ func TestPanicReturns500(t *testing.T) {
 	t.Parallel()
 	var log strings.Builder
 	b := newTestAPI(t, func(c *Config) { c.Log = textLog(&log) })
-	b.registerRoutes([]route{{method: "GET", path: "/boom", permission: access.Public, handle: func(*response, *http.Request, *query) error { panic("secret") }}})
+	b.registerRoutes([]rest.Route{{Method: "GET", Path: "/boom", Permission: access.Public, Handle: func(*rest.Response, *http.Request, *rest.Query) error { panic("secret") }}})
 	r := b.get("/boom")
 	r.problem(500, "internal")
 	if strings.Contains(string(r.body), "secret") || !strings.Contains(log.String(), "secret") {
 		t.Errorf("client: %s; log: %s", r.body, log.String())
 	}
 	// Half an answer is cut off rather than ended well.
-	b.registerRoutes([]route{{method: "GET", path: "/half", permission: access.Public, handle: func(w *response, _ *http.Request, _ *query) error {
+	b.registerRoutes([]rest.Route{{Method: "GET", Path: "/half", Permission: access.Public, Handle: func(w *rest.Response, _ *http.Request, _ *rest.Query) error {
 		_, _ = w.Write([]byte("{"))
 		panic("later")
 	}}})

@@ -20,6 +20,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/httpapi/internal/clusterapi"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
@@ -37,7 +39,7 @@ func TestBackup(t *testing.T) {
 		t.Errorf("%d bytes, want %d", len(r.body), len(c.content))
 	}
 	h := r.header
-	if h.Get("Content-Type") != mediaBinary || h.Get("Orrery-Index") == "" || h.Get("Orrery-Anomalies") != "2" || h.Get("Content-Length") != strconv.Itoa(len(c.content)) || h.Get("Repr-Digest") != digestHeader(c.content) ||
+	if h.Get("Content-Type") != rest.MediaBinary || h.Get("Orrery-Index") == "" || h.Get("Orrery-Anomalies") != "2" || h.Get("Content-Length") != strconv.Itoa(len(c.content)) || h.Get("Repr-Digest") != digestHeader(c.content) ||
 		!strings.HasPrefix(h.Get("Content-Disposition"), `attachment; filename="orrery-2`) {
 		t.Errorf("%v", h)
 	}
@@ -72,12 +74,12 @@ func TestChunkDeadline(t *testing.T) {
 		done  int64
 		want  time.Duration
 	}{
-		{0, 0, chunkTimeout},
-		{10 * time.Second, 0, chunkTimeout},                  // the beginning took long
-		{time.Hour, 1 << 20, chunkTimeout + time.Second},     // it is over
-		{time.Second, 100 << 20, time.Second + chunkTimeout}, // what is fast may rest as long
+		{0, 0, clusterapi.ChunkTimeout},
+		{10 * time.Second, 0, clusterapi.ChunkTimeout},                  // the beginning took long
+		{time.Hour, 1 << 20, clusterapi.ChunkTimeout + time.Second},     // it is over
+		{time.Second, 100 << 20, time.Second + clusterapi.ChunkTimeout}, // what is fast may rest as long
 	} {
-		got := chunkDeadline(begun.Add(-tt.since), tt.done).Sub(begun.Add(-tt.since))
+		got := clusterapi.ChunkDeadline(begun.Add(-tt.since), tt.done).Sub(begun.Add(-tt.since))
 		if got < tt.want-time.Millisecond || got > tt.want+10*time.Second {
 			t.Errorf("%s after the beginning, %d bytes done: %s, want %s", tt.since, tt.done, got, tt.want)
 		}
@@ -135,7 +137,7 @@ func TestRestore(t *testing.T) {
 	file := bytes.Repeat([]byte("abcdefghij"), 200_000)
 	const target = "/v1/cluster/restore?confirm=true"
 	post := func(target string, headers ...string) *testResponse {
-		return b.post(target, string(file), append([]string{"Content-Type", mediaBinary}, headers...)...)
+		return b.post(target, string(file), append([]string{"Content-Type", rest.MediaBinary}, headers...)...)
 	}
 	if r := post(target).wantStatus(200); !bytes.Contains(r.body, []byte(`"anomalies":3`)) {
 		t.Errorf("no anomalies in %s", r.body)
@@ -163,7 +165,7 @@ func TestRestore(t *testing.T) {
 	post(target, "Repr-Digest", "sha-256=:x:").problem(400, "invalid_header")
 	post(target, "Content-Digest", "sha-256=:AAAA:").problem(400, "invalid_header")
 	b.post(target, "{}").problem(415, "unsupported_media_type")
-	b.post(target, "", "Content-Type", mediaBinary).problem(400, "no_body")
+	b.post(target, "", "Content-Type", rest.MediaBinary).problem(400, "no_body")
 	if c.recordedCalls() != "" {
 		t.Errorf("asked %s", c.recordedCalls())
 	}
@@ -191,7 +193,7 @@ func TestRestoreRejectsConcurrentRestore(t *testing.T) {
 		b.ServeHTTP(httptest.NewRecorder(), r)
 	}()
 	<-entered
-	b.post("/v1/cluster/restore?confirm=true", "x", "Content-Type", mediaBinary).problem(409, "restore_runs")
+	b.post("/v1/cluster/restore?confirm=true", "x", "Content-Type", rest.MediaBinary).problem(409, "restore_runs")
 	cancel()
 	close(leave)
 	<-done

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
 // BenchmarkSubmit is the whole handler of POST /v1/jobs with a machine that has
@@ -70,7 +71,7 @@ func BenchmarkEncodeJob(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		buf.Reset()
-		if err := encodeJSON(&buf, j); err != nil {
+		if err := rest.EncodeJSON(&buf, j); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
 func TestBulkSubmit(t *testing.T) {
@@ -42,7 +43,7 @@ func TestBulkSubmit(t *testing.T) {
 func TestBulkSubmitReturnsJobs(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	large := `{"type":"large","payload":"` + strings.Repeat("x", maxPageBytes-2) + `"}`
+	large := `{"type":"large","payload":"` + strings.Repeat("x", rest.MaxPageBytes-2) + `"}`
 	for _, target := range []string{"/v1/jobs/batch", "/v1/jobs/batch?atomic=true"} {
 		var a api.BatchResult
 		r := b.post(target, `[{"type":"a"},`+large+`,{"type":"c"}]`, "Prefer", "return=representation").wantStatus(200)

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/httpapi/internal/callapi"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
 // TestMultiplexedCalls makes many calls in one request.
@@ -20,16 +22,16 @@ func TestMultiplexedCalls(t *testing.T) {
 	t.Parallel()
 	b := newCallTestAPI(t)
 	var lines strings.Builder
-	for i := range 2 * maxConcurrentCalls {
+	for i := range 2 * callapi.MaxConcurrentCalls {
 		fmt.Fprintf(&lines, `{"id":%d,"agent":"a%d","type":"echo","payload":[%d]}`+"\n\n", i+1, (i+1)%3+1, i+1)
 	}
 	for i, line := range []string{
 		`{"id":%d,"agent":"a1","type":"fail"}`, `{"id":%d,"agent":"nobody","type":"echo"}`, `{"id":%d,"agent":"a1","typ":"echo"}`,
-		`{"id":%d,"agent":"a2","type":"silent","timeout":"1ms"}`, `{"id":%d,"agent":"a1","type":"echo","payload":"` + strings.Repeat("x", maxCallLineBytes*7/8) + `"}`,
+		`{"id":%d,"agent":"a2","type":"silent","timeout":"1ms"}`, `{"id":%d,"agent":"a1","type":"echo","payload":"` + strings.Repeat("x", callapi.MaxCallLineBytes*7/8) + `"}`,
 	} {
 		fmt.Fprintf(&lines, line+"\n", 1000+i)
 	}
-	r := b.send("POST", "/v1/calls", lines.String(), "Content-Type", mediaNDJSON).wantStatus(200)
+	r := b.send("POST", "/v1/calls", lines.String(), "Content-Type", rest.MediaNDJSON).wantStatus(200)
 	kinds := map[uint64]string{}
 	for line := range strings.Lines(string(r.body)) {
 		var a api.MultiplexedReply
@@ -40,7 +42,7 @@ func TestMultiplexedCalls(t *testing.T) {
 		switch {
 		case a.Error != nil:
 			kind = a.Error.Kind
-		case a.ID >= 1000 && len(a.Result) > maxCallLineBytes/2, string(a.Result) == fmt.Sprintf("[%d]", a.ID) && a.Agent == fmt.Sprintf("a%d", a.ID%3+1):
+		case a.ID >= 1000 && len(a.Result) > callapi.MaxCallLineBytes/2, string(a.Result) == fmt.Sprintf("[%d]", a.ID) && a.Agent == fmt.Sprintf("a%d", a.ID%3+1):
 			kind = "answered"
 		}
 		if kinds[a.ID] != "" {
@@ -61,10 +63,10 @@ func TestMultiplexedCalls(t *testing.T) {
 			t.Errorf("call %d: %s", id, kind)
 		}
 	}
-	if len(kinds) != 2*maxConcurrentCalls {
+	if len(kinds) != 2*callapi.MaxConcurrentCalls {
 		t.Errorf("%d calls have an answer", len(kinds))
 	}
-	if r := b.send("POST", "/v1/calls", "{", "Content-Type", mediaNDJSON).wantStatus(200); !strings.Contains(string(r.body), `{"id":0,"agent":"","outcome":"failed","error":{"kind":"invalid_json"`) {
+	if r := b.send("POST", "/v1/calls", "{", "Content-Type", rest.MediaNDJSON).wantStatus(200); !strings.Contains(string(r.body), `{"id":0,"agent":"","outcome":"failed","error":{"kind":"invalid_json"`) {
 		t.Errorf("after no JSON: %s", r.body)
 	}
 	b.send("POST", "/v1/calls", `{}`).problem(http.StatusUnsupportedMediaType, "unsupported_media_type")
@@ -81,7 +83,7 @@ func TestMultiplexedCallsShareConnection(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	req.Header.Set("Content-Type", mediaNDJSON)
+	req.Header.Set("Content-Type", rest.MediaNDJSON)
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		t.Fatal(err)
@@ -112,7 +114,7 @@ func TestMultiplexedCallsOutlastReadTimeout(t *testing.T) {
 	defer srv.Close()
 	in, out := io.Pipe()
 	defer out.Close()
-	resp, err := srv.Client().Post(srv.URL+"/v1/calls", mediaNDJSON, in)
+	resp, err := srv.Client().Post(srv.URL+"/v1/calls", rest.MediaNDJSON, in)
 	if err != nil {
 		t.Fatal(err)
 	}

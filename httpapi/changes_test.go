@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
 // openChangesStream opens the stream of changes, and returns what reads its next message.
@@ -26,7 +27,7 @@ func openChangesStream(b *testAPI, target string) func() api.Changes {
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	r.Header.Set("Accept", mediaNDJSON)
+	r.Header.Set("Accept", rest.MediaNDJSON)
 	answer, err := server.Client().Do(r)
 	if err != nil {
 		b.t.Fatal(err)
@@ -104,5 +105,5 @@ func TestChangesRejectsBadParameters(t *testing.T) {
 	b := newTestAPI(t)
 	b.get("/v1/changes", "Accept", "text/csv").problem(406, "not_acceptable")
 	b.get("/v1/changes").wantStatus(200)
-	b.get("/v1/changes?every=1ms", "Accept", mediaSSE).problem(400, "invalid_value")
+	b.get("/v1/changes?every=1ms", "Accept", rest.MediaSSE).problem(400, "invalid_value")
 }

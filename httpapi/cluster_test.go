@@ -16,6 +16,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
 // testCluster notes what is asked of it.
@@ -170,7 +171,7 @@ func TestClusterRoutesReportErrors(t *testing.T) {
 		b.post("/v1/cluster/"+path, body).problem(409, "last_voter")
 	}
 	b.post("/v1/cluster/backup", "").problem(409, "last_voter")
-	b.post("/v1/cluster/restore?confirm=true", "x", "Content-Type", mediaBinary).problem(409, "last_voter")
+	b.post("/v1/cluster/restore?confirm=true", "x", "Content-Type", rest.MediaBinary).problem(409, "last_voter")
 
 	// How the cluster looks can be seen all the same.
 	var info api.ClusterInfo
@@ -179,7 +180,7 @@ func TestClusterRoutesReportErrors(t *testing.T) {
 		t.Errorf("%+v", info)
 	}
 	c.err = fmt.Errorf("%w: an election", job.ErrOutcomeUnknown)
-	if p := b.post("/v1/cluster/restore?confirm=true", "x", "Content-Type", mediaBinary).problem(504, "outcome_unknown"); !strings.Contains(p.Hint, "does no harm") {
+	if p := b.post("/v1/cluster/restore?confirm=true", "x", "Content-Type", rest.MediaBinary).problem(504, "outcome_unknown"); !strings.Contains(p.Hint, "does no harm") {
 		t.Error(p.Hint)
 	}
 	c.err = errors.New("a secret")
@@ -216,16 +217,16 @@ func TestNoCluster(t *testing.T) {
 	answers := []string{"/healthz", "/readyz", "/metrics", "/openapi.json", "/docs", "/v1/cluster", "/v1/cluster/join", "/v1/agents/connect"}
 	for i := range b.routes {
 		rt := &b.routes[i]
-		if slices.Contains(answers, rt.path) {
-			if rt.operationID != "readiness" && !rt.servedWithoutCluster {
-				t.Errorf("%s is refused", rt.pattern())
+		if slices.Contains(answers, rt.Path) {
+			if rt.OperationID != "readiness" && !rt.ServedWithoutCluster {
+				t.Errorf("%s is refused", rt.Pattern())
 			}
 			continue
 		}
-		path := strings.NewReplacer("{id}", "1", "{name}", "x").Replace(rt.path)
-		p := b.send(rt.method, path, "{}").problem(503, "no_cluster")
+		path := strings.NewReplacer("{id}", "1", "{name}", "x").Replace(rt.Path)
+		p := b.send(rt.Method, path, "{}").problem(503, "no_cluster")
 		if !strings.Contains(p.Detail, "waiting for 2 more nodes") || p.Hint == "" {
-			t.Errorf("%s: %+v", rt.pattern(), p)
+			t.Errorf("%s: %+v", rt.Pattern(), p)
 		}
 	}
 	for _, path := range []string{"/healthz", "/v1/cluster", "/openapi.json"} {

@@ -6,25 +6,27 @@ import (
 
 	"github.com/orrery-io/orrery/httpapi/dashboard"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/httpapi/internal/auth"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
 // registerDashboard registers the page at / and its files. They hold nothing of the cluster, so everybody gets them: the
 // page asks for a token when the API wants one. Programs that ask for / are sent to the documentation.
-func (a *API) registerDashboard(sessions *sessionHandler) {
+func (a *API) registerDashboard(sessions *auth.Sessions) {
 	site := dashboard.Load()
-	public := func(serve func(w *response, r *http.Request) error) http.HandlerFunc {
+	public := func(serve func(w *rest.Response, r *http.Request) error) http.HandlerFunc {
 		return func(rw http.ResponseWriter, r *http.Request) {
 			w := responseOf(rw)
-			err := a.auth.authorize(w, r, access.Public)
+			err := a.auth.Authorize(w, r, access.Public)
 			if err == nil {
 				err = serve(w, r)
 			}
 			if err != nil {
-				w.writeError(r, err)
+				w.WriteError(r, err)
 			}
 		}
 	}
-	a.mux.HandleFunc("GET /{$}", public(func(w *response, r *http.Request) error {
+	a.mux.HandleFunc("GET /{$}", public(func(w *rest.Response, r *http.Request) error {
 		w.Header().Set("Vary", "Accept")
 		if strings.Contains(r.Header.Get("Accept"), "text/html") {
 			site.ServePage(w, r)
@@ -33,16 +35,16 @@ func (a *API) registerDashboard(sessions *sessionHandler) {
 		}
 		return nil
 	}))
-	a.mux.HandleFunc("GET "+dashboard.AssetPrefix+"{version}/{file...}", public(func(w *response, r *http.Request) error {
+	a.mux.HandleFunc("GET "+dashboard.AssetPrefix+"{version}/{file...}", public(func(w *rest.Response, r *http.Request) error {
 		if !site.ServeFile(w, r, r.PathValue("version"), r.PathValue("file")) {
-			return errNoRoute(r.Method, r.URL.Path, "")
+			return rest.NoRoute(r.Method, r.URL.Path, "")
 		}
 		return nil
 	}))
-	a.mux.HandleFunc("GET "+sessionPath, public(func(w *response, _ *http.Request) error { return sessions.writeSession(w) }))
-	a.mux.HandleFunc("PUT "+sessionPath, public(sessions.signIn))
-	a.mux.HandleFunc("DELETE "+sessionPath, public(func(w *response, _ *http.Request) error {
-		signOut(w)
+	a.mux.HandleFunc("GET "+auth.SessionPath, public(func(w *rest.Response, _ *http.Request) error { return sessions.WriteSession(w) }))
+	a.mux.HandleFunc("PUT "+auth.SessionPath, public(sessions.SignIn))
+	a.mux.HandleFunc("DELETE "+auth.SessionPath, public(func(w *rest.Response, _ *http.Request) error {
+		auth.SignOut(w)
 		return nil
 	}))
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/memory"
 )
 
@@ -53,9 +54,9 @@ func TestErrorReachesClientWithUnreadBody(t *testing.T) {
 		status int
 		code   string
 	}{
-		{"/v1/jobs/batch", maxBatchBody, 429, "memory_full"}, // while it is read
-		{"/v1/jobs", maxBatchBody, 413, "too_large"},         // by its length
-		{"/v1/nothing", maxBatchBody, 404, "not_found"},      // whatever it is
+		{"/v1/jobs/batch", rest.MaxBatchBody, 429, "memory_full"}, // while it is read
+		{"/v1/jobs", rest.MaxBatchBody, 413, "too_large"},         // by its length
+		{"/v1/nothing", rest.MaxBatchBody, 404, "not_found"},      // whatever it is
 		{"/v1/nothing", 100, 404, "not_found"},
 	} {
 		resp, p, err := postBeforeReading(t, addr, test.path, test.body)
@@ -77,7 +78,7 @@ func TestDrainTimesOut(t *testing.T) {
 	b.server.DrainTimeout = 50 * time.Millisecond
 	srv := httptest.NewServer(b.API)
 	defer srv.Close()
-	for _, size := range []int{1000, maxBatchBody} {
+	for _, size := range []int{1000, rest.MaxBatchBody} {
 		conn, err := net.Dial("tcp", srv.Listener.Addr().String())
 		if err != nil {
 			t.Fatal(err)
@@ -110,7 +111,7 @@ func TestDrainIsBounded(t *testing.T) {
 	body := new(endlessBody)
 	r := httptest.NewRequest(http.MethodPost, "http://127.0.0.1/v1/nothing", body)
 	b.API.ServeHTTP(httptest.NewRecorder(), r)
-	if body.read < maxBatchBody || body.read > maxBatchBody+2<<20 {
+	if body.read < rest.MaxBatchBody || body.read > rest.MaxBatchBody+2<<20 {
 		t.Errorf("%d bytes were read", body.read)
 	}
 	waits := new(endlessBody)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/submitapi"
 	"github.com/orrery-io/orrery/scheduler"
 )
 
@@ -68,8 +69,8 @@ func TestSubmissionDryRun(t *testing.T) {
 					t.Errorf("%q, and foreseen was %q", p.Detail, x.Problem.Detail)
 				}
 			case x.Job != 0:
-				if j := r.job(); j.ID != x.Job || r.header.Get(joinedHeader) != x.Joined.String() {
-					t.Errorf("job %d, %s", j.ID, r.header.Get(joinedHeader))
+				if j := r.job(); j.ID != x.Job || r.header.Get(submitapi.JoinedHeader) != x.Joined.String() {
+					t.Errorf("job %d, %s", j.ID, r.header.Get(submitapi.JoinedHeader))
 				}
 			case (r.job().State == job.Failed) != (x.Outcome == "fails"):
 				t.Errorf("the job is %s", r.job().State)

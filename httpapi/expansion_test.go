@@ -12,6 +12,10 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/agentapi"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/httpapi/internal/runapi"
+	"github.com/orrery-io/orrery/httpapi/internal/submitapi"
 )
 
 func arrayOf(item string, n int) string {
@@ -40,7 +44,7 @@ func TestRunBatchLimitsExpandedSize(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	putLargeDefault(b)
-	p := wantExpansionError(b, "/v1/workflows/w/runs/batch", arrayOf("{}", maxRunsPerRequest), "8 MiB")
+	p := wantExpansionError(b, "/v1/workflows/w/runs/batch", arrayOf("{}", runapi.MaxRunsPerRequest), "8 MiB")
 	if !strings.Contains(p.Hint, "at most 33 of these runs") {
 		t.Errorf("hint: %s", p.Hint)
 	}
@@ -66,7 +70,7 @@ func TestRunBatchStopsWhenTheClientDisconnects(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	r := httptest.NewRequestWithContext(ctx, http.MethodPost, "http://127.0.0.1:7700/v1/workflows/w/runs/batch", strings.NewReader("[{}]"))
-	r.Header.Set("Content-Type", mediaJSON)
+	r.Header.Set("Content-Type", rest.MediaJSON)
 	b.ServeHTTP(httptest.NewRecorder(), r)
 	if b.node.proposed() != before {
 		t.Error("the runs were proposed")
@@ -98,7 +102,7 @@ func TestBackfillCountsWorkflowInput(t *testing.T) {
 func TestRedriveSplitsCopiesOfALargePayload(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	const n = maxPageBytes/job.MaxPayload + 1
+	const n = rest.MaxPageBytes/job.MaxPayload + 1
 	for range n {
 		b.deadLetter()
 	}
@@ -139,7 +143,7 @@ func TestBatchLimitsSelectorMatches(t *testing.T) {
 	const agents = 500
 	addAgents(b, agents)
 	batch := func(selector string) string {
-		jobs := make([]string, maxSelectorMatches/agents+2)
+		jobs := make([]string, submitapi.MaxSelectorMatches/agents+2)
 		for i := range jobs {
 			jobs[i] = fmt.Sprintf(`{"type":"x","requires":"%s%d"}`, selector, i)
 		}
@@ -152,11 +156,11 @@ func TestBatchLimitsSelectorMatches(t *testing.T) {
 func TestTwinPatchIsSplit(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	addAgents(b, twinsPerCommand+1)
+	addAgents(b, agentapi.TwinsPerCommand+1)
 	before := b.node.proposed()
 	var got api.AgentActionResult
 	b.send("PATCH", "/v1/twins?selector=id=*", `{"fan":3}`).wantStatus(200).decode(&got)
-	if commands := b.node.proposed() - before; got.Changed != twinsPerCommand+1 || commands != 2 {
+	if commands := b.node.proposed() - before; got.Changed != agentapi.TwinsPerCommand+1 || commands != 2 {
 		t.Errorf("changed %d twins in %d commands", got.Changed, commands)
 	}
 }

@@ -2,59 +2,80 @@ package httpapi
 
 import (
 	"slices"
+
+	"github.com/orrery-io/orrery/httpapi/internal/agentapi"
+	"github.com/orrery-io/orrery/httpapi/internal/batchapi"
+	"github.com/orrery-io/orrery/httpapi/internal/callapi"
+	"github.com/orrery-io/orrery/httpapi/internal/clusterapi"
+	"github.com/orrery-io/orrery/httpapi/internal/eventapi"
+	"github.com/orrery-io/orrery/httpapi/internal/jobapi"
+	"github.com/orrery-io/orrery/httpapi/internal/limitapi"
+	"github.com/orrery-io/orrery/httpapi/internal/namespaceapi"
+	"github.com/orrery-io/orrery/httpapi/internal/nodeapi"
+	"github.com/orrery-io/orrery/httpapi/internal/operationapi"
+	"github.com/orrery-io/orrery/httpapi/internal/outputapi"
+	"github.com/orrery-io/orrery/httpapi/internal/overviewapi"
+	"github.com/orrery-io/orrery/httpapi/internal/queueapi"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/httpapi/internal/runapi"
+	"github.com/orrery-io/orrery/httpapi/internal/scheduleapi"
+	"github.com/orrery-io/orrery/httpapi/internal/settingsapi"
+	"github.com/orrery-io/orrery/httpapi/internal/submitapi"
+	"github.com/orrery-io/orrery/httpapi/internal/typeapi"
+	"github.com/orrery-io/orrery/httpapi/internal/workflowapi"
 )
 
 // newResources creates the handler of each area and returns all resources, in the order of the
 // OpenAPI document. To add an area, create its handler here and list its resource.
-func (a *API) newResources(cfg *Config) []resource {
+func (a *API) newResources(cfg *Config) []rest.Resource {
 	b, m := a.backend, cfg.Machine
 
-	jobs := &jobHandler{backend: b, machine: m, admitter: cfg.Admitter, scheduler: cfg.Scheduler, diskLow: cfg.DiskLow}
-	submissions := &submitHandler{backend: b, machine: m, admitter: cfg.Admitter, scheduler: cfg.Scheduler, jobs: jobs}
-	output := &outputHandler{backend: b, machine: m, hub: cfg.Hub}
-	batches := &batchHandler{backend: b, machine: m, jobs: jobs, submissions: submissions}
-	operations := &operationHandler{backend: b, machine: m, node: cfg.Node, admitter: cfg.Admitter}
+	jobs := &jobapi.Handler{Backend: b, Machine: m, Admitter: cfg.Admitter, Scheduler: cfg.Scheduler, DiskLow: cfg.DiskLow}
+	submissions := &submitapi.Handler{Backend: b, Machine: m, Admitter: cfg.Admitter, Scheduler: cfg.Scheduler, Jobs: jobs}
+	output := &outputapi.Handler{Backend: b, Machine: m, Hub: cfg.Hub}
+	batches := &batchapi.Handler{Backend: b, Machine: m, Jobs: jobs, Submissions: submissions}
+	operations := &operationapi.Handler{Backend: b, Machine: m, Node: cfg.Node, Admitter: cfg.Admitter}
 
-	queues := &queueHandler{backend: b, machine: m, scheduler: cfg.Scheduler}
-	limits := &limitHandler{backend: b, machine: m, scheduler: cfg.Scheduler}
-	types := &typeHandler{backend: b, machine: m, admitter: cfg.Admitter}
+	queues := &queueapi.Handler{Backend: b, Machine: m, Scheduler: cfg.Scheduler}
+	limits := &limitapi.Handler{Backend: b, Machine: m, Scheduler: cfg.Scheduler}
+	types := &typeapi.Handler{Backend: b, Machine: m, Admitter: cfg.Admitter}
 
-	runs := &runHandler{
-		backend: b, machine: m, definitions: cfg.Definitions, submissions: submissions,
-		auth: a.auth, webhookSecret: cfg.WebhookSecret, diskLow: cfg.DiskLow,
+	runs := &runapi.Handler{
+		Backend: b, Machine: m, Definitions: cfg.Definitions, Submissions: submissions,
+		Auth: a.auth, WebhookSecret: cfg.WebhookSecret, DiskLow: cfg.DiskLow,
 	}
-	workflows := &workflowHandler{backend: b, machine: m, definitions: cfg.Definitions, runs: runs}
-	schedules := &scheduleHandler{
-		backend: b, machine: m, admitter: cfg.Admitter, definitions: cfg.Definitions, submissions: submissions, runs: runs,
+	workflows := &workflowapi.Handler{Backend: b, Machine: m, Definitions: cfg.Definitions, Runs: runs}
+	schedules := &scheduleapi.Handler{
+		Backend: b, Machine: m, Admitter: cfg.Admitter, Definitions: cfg.Definitions, Submissions: submissions, Runs: runs,
 	}
 
-	a.agents = &agentHandler{backend: b, machine: m, scheduler: cfg.Scheduler, hub: cfg.Hub}
-	a.calls = &callHandler{backend: b, machine: m, admitter: cfg.Admitter, agents: a.agents, hub: cfg.Hub, caller: cfg.Caller}
+	a.agents = &agentapi.Handler{Backend: b, Machine: m, Scheduler: cfg.Scheduler, Hub: cfg.Hub}
+	a.calls = &callapi.Handler{Backend: b, Machine: m, Admitter: cfg.Admitter, Agents: a.agents, Hub: cfg.Hub, Caller: cfg.Caller}
 
-	events := &eventHandler{backend: b, machine: m, node: cfg.Node}
-	overview := &overviewHandler{backend: b, machine: m, definitions: cfg.Definitions, certificateExpiry: cfg.CertificateExpiry}
-	namespaces := &namespaceHandler{backend: b, machine: m}
-	settings := &settingsHandler{backend: b, machine: m}
-	cluster := &clusterHandler{
-		machine: m, node: cfg.Node, cluster: cfg.Cluster, version: cfg.Version, log: cfg.Log,
-		bootstrapStatus: cfg.BootstrapStatus, tempDir: cfg.TempDir, diskReserve: cfg.DiskReserve,
+	events := &eventapi.Handler{Backend: b, Machine: m, Node: cfg.Node}
+	overview := &overviewapi.Handler{Backend: b, Machine: m, Definitions: cfg.Definitions, CertificateExpiry: cfg.CertificateExpiry}
+	namespaces := &namespaceapi.Handler{Backend: b, Machine: m}
+	settings := &settingsapi.Handler{Backend: b, Machine: m}
+	cluster := &clusterapi.Handler{
+		Machine: m, Node: cfg.Node, Cluster: cfg.Cluster, Version: cfg.Version, Log: cfg.Log,
+		BootstrapStatus: cfg.BootstrapStatus, TempDir: cfg.TempDir, DiskReserve: cfg.DiskReserve,
 	}
-	a.health = &nodeHandler{
-		server: a.server, machine: m, node: cfg.Node, version: cfg.Version, gatherer: cfg.Gatherer,
-		openAPIDocument: a.openAPIDocument, bootstrapStatus: cfg.BootstrapStatus, draining: cfg.Draining, readOnly: cfg.ReadOnly,
+	a.health = &nodeapi.Handler{
+		Server: a.server, Machine: m, Node: cfg.Node, Version: cfg.Version, Gatherer: cfg.Gatherer,
+		OpenAPIDocument: a.openAPIDocument, BootstrapStatus: cfg.BootstrapStatus, Draining: cfg.Draining, ReadOnly: cfg.ReadOnly,
 	}
 
 	// These two resources combine the routes of several handlers.
-	jobResource := jobs.jobResource()
-	jobResource.routes = slices.Concat(submissions.routes(), jobResource.routes, output.routes())
-	statsResource := queues.statsResource()
-	statsResource.routes = append(statsResource.routes, overview.overviewRoute())
+	jobResource := jobs.Resource()
+	jobResource.Routes = slices.Concat(submissions.Routes(), jobResource.Routes, output.Routes())
+	statsResource := queues.StatsResource()
+	statsResource.Routes = append(statsResource.Routes, overview.Route())
 
-	return []resource{
-		jobResource, batches.batchResource(), workflows.workflowResource(), runs.runResource(),
-		queues.queueResource(), limits.limitResource(), types.typeResource(), statsResource,
-		schedules.scheduleResource(), operations.deadLetterResource(), operations.operationResource(),
-		a.agents.agentResource(), a.agents.twinResource(), a.calls.callResource(), events.eventResource(),
-		namespaces.namespaceResource(), settings.settingsResource(), cluster.clusterResource(), a.health.nodeResource(),
+	return []rest.Resource{
+		jobResource, batches.Resource(), workflows.Resource(), runs.Resource(),
+		queues.Resource(), limits.Resource(), types.Resource(), statsResource,
+		schedules.Resource(), operations.DeadLetterResource(), operations.Resource(),
+		a.agents.Resource(), a.agents.TwinResource(), a.calls.Resource(), events.Resource(),
+		namespaces.Resource(), settings.Resource(), cluster.Resource(), a.health.Resource(),
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
 // TestJobActionsIfMatch: an action is done only on the revision that the client has seen.
@@ -15,12 +16,12 @@ func TestJobActionsIfMatch(t *testing.T) {
 	id := b.submit()
 	path := "/v1/jobs/" + id.String()
 	tag := b.get(path).wantStatus(200).header.Get("ETag")
-	rev, _ := parseETag(tag)
+	rev, _ := rest.ParseETag(tag)
 	other := fmt.Sprintf(`"%d"`, rev+1)
 
 	p := b.post(path+"/cancel", "", "If-Match", other)
 	said := p.problem(412, "precondition_failed")
-	if got, ok := parseETag(p.header.Get("ETag")); !ok || got != rev || !strings.Contains(said.Detail, fmt.Sprint(rev)) {
+	if got, ok := rest.ParseETag(p.header.Get("ETag")); !ok || got != rev || !strings.Contains(said.Detail, fmt.Sprint(rev)) {
 		t.Errorf("ETag %s, %+v", p.header.Get("ETag"), said)
 	}
 	if j := b.get(path).wantStatus(200).job(); j.State != job.Pending {

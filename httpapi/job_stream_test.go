@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/agentconn"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -49,7 +50,7 @@ func TestJobStreamRetriesBusyNode(t *testing.T) {
 	b.reconfigure(func(c *Config) { c.Hub = &busyHub{localHub: localHub{b.hub}} })
 	id := b.submit()
 	b.propose(&command.Finish{Job: id, Fence: b.dispatch(id), NextState: job.Completed, Outcome: job.OutcomeCompleted, OutputBytes: 9})
-	if got := b.send("GET", "/v1/jobs/1/stream", "", "Accept", mediaBinary); string(got.body) != "all of it" {
+	if got := b.send("GET", "/v1/jobs/1/stream", "", "Accept", rest.MediaBinary); string(got.body) != "all of it" {
 		t.Errorf("%d %s", got.status, got.body)
 	}
 }

@@ -11,6 +11,9 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/httpapi/internal/submission"
+	"github.com/orrery-io/orrery/httpapi/internal/typeapi"
 )
 
 func TestTypeResource(t *testing.T) {
@@ -163,11 +166,11 @@ func TestJobTypeBody(t *testing.T) {
 		}
 		return names
 	}
-	if got := fields(api.JobTypeDefinition{}); !slices.Equal(got, jobTypeFields()) {
-		t.Errorf("documented are %q, and read %q", got, jobTypeFields())
+	if got := fields(api.JobTypeDefinition{}); !slices.Equal(got, typeapi.JobTypeFields()) {
+		t.Errorf("documented are %q, and read %q", got, typeapi.JobTypeFields())
 	}
-	if got := fields(api.TypeDefaults{}); !slices.Equal(got, typeDefaultNames) {
-		t.Errorf("documented are %q, and read %q", got, typeDefaultNames)
+	if got := fields(api.TypeDefaults{}); !slices.Equal(got, submission.TypeDefaultNames) {
+		t.Errorf("documented are %q, and read %q", got, submission.TypeDefaultNames)
 	}
 }
 
@@ -236,7 +239,7 @@ func TestSystemLimits(t *testing.T) {
 		}
 		have[x.Name] = x.Value
 	}
-	if have["payload"] != job.MaxPayload || have["page"] != maxPageSize || have["agent_queues"] == 0 {
+	if have["payload"] != job.MaxPayload || have["page"] != rest.MaxPageSize || have["agent_queues"] == 0 {
 		t.Errorf("%v", have)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/operationapi"
 	"github.com/orrery-io/orrery/scheduler"
 )
 
@@ -274,7 +275,7 @@ func TestDeadLetters(t *testing.T) {
 func TestDeadLettersInChunks(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	const n = deadLettersPerCommand + 20
+	const n = operationapi.DeadLettersPerCommand + 20
 	agent := job.Agent{ID: "a1", Name: "a1", Slots: 9999, Queues: []string{"default"}, Capabilities: []job.Capability{{Type: "echo"}}, Status: job.AgentReady, Session: "s1", Node: "n1"}
 	b.propose(&command.SetAgent{Agent: agent})
 	for range n {
@@ -284,7 +285,7 @@ func TestDeadLettersInChunks(t *testing.T) {
 	}
 	var a api.DeadLetterResult
 	b.post("/v1/dead-letters/redrive", `{"filter":{}}`, "Orrery-Request-Id", "r").wantStatus(200).decode(&a)
-	if a.Matched != n || a.Changed != n || len(a.IDs) != maxReportedIDs {
+	if a.Matched != n || a.Changed != n || len(a.IDs) != operationapi.MaxReportedIDs {
 		t.Errorf("matched %d, changed %d, %d ids", a.Matched, a.Changed, len(a.IDs))
 	}
 }

@@ -14,12 +14,13 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/memory"
 )
 
 // newMemoryTestAPI is an API with room for little.
-func newMemoryTestAPI(t *testing.T) (*testAPI, *MemoryBudget) {
-	r := &MemoryBudget{Bodies: memory.NewPool("bodies", 4<<20), Responses: memory.NewPool("answers", 8<<20), Streams: memory.NewPool("streams", 4*waitMemory)}
+func newMemoryTestAPI(t *testing.T) (*testAPI, *rest.MemoryBudget) {
+	r := &rest.MemoryBudget{Bodies: memory.NewPool("bodies", 4<<20), Responses: memory.NewPool("answers", 8<<20), Streams: memory.NewPool("streams", 4*rest.WaitMemory)}
 	full := false
 	r.Exhausted = func() bool { return full }
 	b := newTestAPI(t, func(c *Config) { c.Memory = *r })
@@ -96,12 +97,12 @@ func TestStreamMemoryLimit(t *testing.T) {
 	t.Parallel()
 	b, r := newMemoryTestAPI(t)
 	id := b.submit()
-	r.Streams.Acquire(4 * waitMemory)
+	r.Streams.Acquire(4 * rest.WaitMemory)
 	b.get("/v1/jobs/"+id.String()+"?wait=10s").problem(503, "too_many_streams")
-	b.send(http.MethodGet, "/v1/events", "", "Accept", mediaSSE).problem(503, "too_many_streams")
-	b.send(http.MethodGet, "/v1/jobs/"+id.String()+"/logs", "", "Accept", mediaSSE).problem(503, "too_many_streams")
-	b.send(http.MethodGet, "/v1/jobs/"+id.String()+"/events", "", "Accept", mediaSSE).problem(503, "too_many_streams")
-	r.Streams.Release(4 * waitMemory)
+	b.send(http.MethodGet, "/v1/events", "", "Accept", rest.MediaSSE).problem(503, "too_many_streams")
+	b.send(http.MethodGet, "/v1/jobs/"+id.String()+"/logs", "", "Accept", rest.MediaSSE).problem(503, "too_many_streams")
+	b.send(http.MethodGet, "/v1/jobs/"+id.String()+"/events", "", "Accept", rest.MediaSSE).problem(503, "too_many_streams")
+	r.Streams.Release(4 * rest.WaitMemory)
 	b.get("/v1/jobs/" + id.String() + "?wait=1ms").wantStatus(200)
 }
 

@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
@@ -43,12 +44,12 @@ func newMetrics(reg prometheus.Registerer, streams func() float64) *metrics {
 }
 
 // observe counts an answered request.
-func (m *metrics) observe(route string, w *response, took time.Duration) {
+func (m *metrics) observe(route string, w *rest.Response, took time.Duration) {
 	if route == "" || route == "/" {
 		route = "none"
 	}
-	m.requests.WithLabelValues(route, statusLabel(w.status)).Inc()
-	if !w.streaming {
+	m.requests.WithLabelValues(route, statusLabel(w.Status)).Inc()
+	if !w.Streaming {
 		m.durations.WithLabelValues(route).Observe(took.Seconds())
 	}
 }

@@ -7,23 +7,24 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // namespaceParams are those of every route about what belongs to a namespace.
-func namespaceParams() []param {
-	return []param{
-		{name: "namespace", kind: "string", defaultValue: job.DefaultNamespace, doc: "Where everything is that the request is about. Nothing reaches from one namespace into another."},
-		{name: job.NamespaceHeader, in: "header", kind: "string", doc: "The same as the parameter namespace."},
+func namespaceParams() []rest.Param {
+	return []rest.Param{
+		{Name: "namespace", Kind: "string", DefaultValue: job.DefaultNamespace, Doc: "Where everything is that the request is about. Nothing reaches from one namespace into another."},
+		{Name: job.NamespaceHeader, In: "header", Kind: "string", Doc: "The same as the parameter namespace."},
 	}
 }
 
 // resolveNamespace finds out which namespace a request is about, and that there is one.
-func (a *API) resolveNamespace(ctx context.Context, r *http.Request, q *query) (string, error) {
-	name, given := q.string("namespace")
+func (a *API) resolveNamespace(ctx context.Context, r *http.Request, q *rest.Query) (string, error) {
+	name, given := q.String("namespace")
 	for _, header := range r.Header.Values(job.NamespaceHeader) {
 		if given && header != name {
-			return "", errInvalidHeader(job.NamespaceHeader, "names another namespace than the rest of the request: give one of them, or the same")
+			return "", rest.InvalidHeader(job.NamespaceHeader, "names another namespace than the rest of the request: give one of them, or the same")
 		}
 		name, given = header, true
 	}
@@ -31,13 +32,13 @@ func (a *API) resolveNamespace(ctx context.Context, r *http.Request, q *query) (
 		return "", nil
 	}
 	if wrong := job.ValidateNamespace(name); wrong != "" {
-		return "", errInvalid("invalid_name", "%q is not the name of a namespace: it %s", textutil.Excerpt(name), wrong)
+		return "", rest.Invalid("invalid_name", "%q is not the name of a namespace: it %s", textutil.Excerpt(name), wrong)
 	}
 	if a.machine.HasNamespace(name) {
 		return name, nil
 	}
 	// One that was just made at another node is found here too.
-	if err := a.backend.catchUp(ctx); err != nil {
+	if err := a.backend.CatchUp(ctx); err != nil {
 		return "", err
 	}
 	if !a.machine.HasNamespace(name) {
@@ -48,12 +49,12 @@ func (a *API) resolveNamespace(ctx context.Context, r *http.Request, q *query) (
 
 // addNamespaceParams marks routes as namespaced, and documents the parameters and the 404 response
 // that this implies.
-func addNamespaceParams(routes []route) {
+func addNamespaceParams(routes []rest.Route) {
 	for i := range routes {
 		rt := &routes[i]
-		rt.namespaced, rt.params = true, slices.Concat(rt.params, namespaceParams())
-		if !slices.Contains(rt.errorStatuses, http.StatusNotFound) {
-			rt.errorStatuses = append([]int{http.StatusNotFound}, rt.errorStatuses...)
+		rt.Namespaced, rt.Params = true, slices.Concat(rt.Params, namespaceParams())
+		if !slices.Contains(rt.ErrorStatuses, http.StatusNotFound) {
+			rt.ErrorStatuses = append([]int{http.StatusNotFound}, rt.ErrorStatuses...)
 		}
 	}
 }

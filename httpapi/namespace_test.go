@@ -13,17 +13,17 @@ func TestEveryRouteIsNamespaced(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	for _, rt := range b.routes {
-		target := strings.NewReplacer("{id}", "1", "{name}", "x").Replace(rt.path)
-		kind, _, _ := strings.Cut(strings.TrimPrefix(rt.path, "/v1/"), "/")
-		if !rt.namespaced {
+		target := strings.NewReplacer("{id}", "1", "{name}", "x").Replace(rt.Path)
+		kind, _, _ := strings.Cut(strings.TrimPrefix(rt.Path, "/v1/"), "/")
+		if !rt.Namespaced {
 			if slices.Contains([]string{"jobs", "queues", "schedules", "dead-letters", "agents"}, kind) {
-				t.Errorf("%s is about no namespace", rt.pattern())
+				t.Errorf("%s is about no namespace", rt.Pattern())
 			}
 			continue
 		}
-		b.send(rt.method, target+"?namespace=elsewhere", "").problem(404, "namespace_not_found")
-		b.send(rt.method, target, "", job.NamespaceHeader, "elsewhere").problem(404, "namespace_not_found")
-		b.send(rt.method, target+"?namespace=No", "").problem(400, "invalid_name")
+		b.send(rt.Method, target+"?namespace=elsewhere", "").problem(404, "namespace_not_found")
+		b.send(rt.Method, target, "", job.NamespaceHeader, "elsewhere").problem(404, "namespace_not_found")
+		b.send(rt.Method, target+"?namespace=No", "").problem(400, "invalid_name")
 	}
 }
 

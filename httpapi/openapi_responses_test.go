@@ -10,6 +10,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/santhosh-tekuri/jsonschema/v6"
 )
 
@@ -61,7 +62,9 @@ func (c *responseCopy) Write(p []byte) (int, error) {
 	return n, err
 }
 
-func isJSONMedia(media string) bool { return media == mediaJSON || strings.HasSuffix(media, "+json") }
+func isJSONMedia(media string) bool {
+	return media == rest.MediaJSON || strings.HasSuffix(media, "+json")
+}
 
 // contract validates responses. It loads the document once and compiles each schema on first use.
 type contract struct {
@@ -159,12 +162,12 @@ func TestContractRejectsWrongResponses(t *testing.T) {
 		media, body string
 		valid       bool
 	}{
-		{200, mediaJSON, `{"operations":[]}`, true},
-		{200, mediaJSON, `{"operations":null}`, false},
-		{200, mediaJSON, `{}`, false},
-		{200, mediaJSON, `{"operations":[],"extra":1}`, false},
-		{200, mediaText, ``, false},
-		{201, mediaJSON, `{"operations":[]}`, false},
+		{200, rest.MediaJSON, `{"operations":[]}`, true},
+		{200, rest.MediaJSON, `{"operations":null}`, false},
+		{200, rest.MediaJSON, `{}`, false},
+		{200, rest.MediaJSON, `{"operations":[],"extra":1}`, false},
+		{200, rest.MediaText, ``, false},
+		{201, rest.MediaJSON, `{"operations":[]}`, false},
 		{500, "application/problem+json", `{}`, false},
 	} {
 		if err := sharedContract.check(b.API, "GET /v1/operations", tt.status, tt.media, []byte(tt.body)); (err == nil) != tt.valid {

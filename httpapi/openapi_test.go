@@ -83,7 +83,7 @@ func TestOpenAPIListsEveryRoute(t *testing.T) {
 		}
 	}
 	for i := range b.routes {
-		if p := b.routes[i].pattern(); !slices.Contains(listed, p) {
+		if p := b.routes[i].Pattern(); !slices.Contains(listed, p) {
 			t.Errorf("%s is not documented", p)
 		}
 	}

@@ -11,6 +11,8 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/operationapi"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/scheduler/operations"
 )
 
@@ -120,22 +122,22 @@ func TestOperationsBadInput(t *testing.T) {
 func TestDeadLettersBackground(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	for range maxInlineDeadLetters + 1 {
+	for range operationapi.MaxInlineDeadLetters + 1 {
 		b.deadLetter()
 	}
 	b.startBulkRunner()
 	const body = `{"filter":{"type":"echo"},"queue":"again"}`
 	var a, again api.DeadLetterResult
 	b.post("/v1/dead-letters/redrive", body, "Orrery-Request-Id", "a").wantStatus(202).decode(&a)
-	if a.Operation == nil || a.Matched != maxInlineDeadLetters+1 || a.Changed != 0 {
+	if a.Operation == nil || a.Matched != operationapi.MaxInlineDeadLetters+1 || a.Changed != 0 {
 		t.Fatalf("%+v", a)
 	}
 	var o api.Operation
 	b.get("/v1/operations/" + a.Operation.ID.String() + "?wait=1m").wantStatus(200).decode(&o)
-	if o.State != job.OperationCompleted || o.Done != maxInlineDeadLetters+1 || b.machine.Stats().Jobs[job.Failed] != 0 {
+	if o.State != job.OperationCompleted || o.Done != operationapi.MaxInlineDeadLetters+1 || b.machine.Stats().Jobs[job.Failed] != 0 {
 		t.Errorf("%+v", o)
 	}
-	if q, err := b.machine.Queue("again"); err != nil || q.Counts[job.Pending] != maxInlineDeadLetters+1 {
+	if q, err := b.machine.Queue("again"); err != nil || q.Counts[job.Pending] != operationapi.MaxInlineDeadLetters+1 {
 		t.Errorf("the queue is %+v, %v", q, err)
 	}
 	// Repeated when there are none any more, it is the same operation.
@@ -154,7 +156,7 @@ func TestPatchJob(t *testing.T) {
 		return b.send(http.MethodPatch, path, body, headers...)
 	}
 
-	r := patch(`{"priority":0,"queue":"mail","payload":{"a":[1, 2]},"delay":"1h"}`, "Content-Type", mediaMergePatch).wantStatus(200)
+	r := patch(`{"priority":0,"queue":"mail","payload":{"a":[1, 2]},"delay":"1h"}`, "Content-Type", rest.MediaMergePatch).wantStatus(200)
 	if j := r.job(); j.Priority != 0 || j.Queue != "mail" || j.State != job.Scheduled {
 		t.Errorf("%s", r.body)
 	}
@@ -167,7 +169,7 @@ func TestPatchJob(t *testing.T) {
 	if j := patch(`{"payload_bytes":"AA=="}`).wantStatus(200).job(); len(j.Payload) != 0 || len(j.PayloadBytes) != 1 {
 		t.Errorf("%+v", j)
 	}
-	rev, _ := parseETag(b.get(path).header.Get("ETag"))
+	rev, _ := rest.ParseETag(b.get(path).header.Get("ETag"))
 	patch(`{"priority":7}`, "If-Match", fmt.Sprintf(`"%d"`, rev-1)).problem(412, "precondition_failed")
 	patch(`{"priority":7}`, "If-Match", fmt.Sprintf(`"%d"`, rev)).wantStatus(200)
 

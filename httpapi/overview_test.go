@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/overviewapi"
 )
 
 func TestOverview(t *testing.T) {
@@ -48,7 +49,7 @@ func TestOverview(t *testing.T) {
 
 func TestOverviewWarnsOfExpiringCertificate(t *testing.T) {
 	t.Parallel()
-	for left, want := range map[time.Duration]bool{-time.Hour: true, 24 * time.Hour: true, 2 * certificateWarningPeriod: false} {
+	for left, want := range map[time.Duration]bool{-time.Hour: true, 24 * time.Hour: true, 2 * overviewapi.CertificateWarningPeriod: false} {
 		end := time.Now().Add(left)
 		b := newTestAPI(t, func(c *Config) { c.CertificateExpiry = func() time.Time { return end } })
 		var o api.Overview

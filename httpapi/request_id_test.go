@@ -12,6 +12,8 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/operationapi"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
 // TestRequestIDReuseIsRejected sends another request with an id that was used, after each kind
@@ -105,12 +107,12 @@ func TestRepeatedRequestReturnsFirstResult(t *testing.T) {
 			t.Errorf("%d answers", n)
 		}
 		lines := "{\"type\":\"echo\"}\n{\"type\":\"echo\"}\n"
-		b.send("POST", "/v1/jobs/batch", lines, "Content-Type", mediaNDJSON, "Orrery-Request-Id", "b").wantStatus(200).decode(&first)
-		b.send("POST", "/v1/jobs/batch", lines, "Content-Type", mediaNDJSON, "Orrery-Request-Id", "b").wantStatus(200).decode(&again)
+		b.send("POST", "/v1/jobs/batch", lines, "Content-Type", rest.MediaNDJSON, "Orrery-Request-Id", "b").wantStatus(200).decode(&first)
+		b.send("POST", "/v1/jobs/batch", lines, "Content-Type", rest.MediaNDJSON, "Orrery-Request-Id", "b").wantStatus(200).decode(&again)
 		if first.Items[1].ID != again.Items[1].ID {
 			t.Errorf("%+v, first %+v", again, first)
 		}
-		b.send("POST", "/v1/jobs/batch", lines+lines, "Content-Type", mediaNDJSON, "Orrery-Request-Id", "b").problem(422, "request_id_reused")
+		b.send("POST", "/v1/jobs/batch", lines+lines, "Content-Type", rest.MediaNDJSON, "Orrery-Request-Id", "b").problem(422, "request_id_reused")
 	})
 	t.Run("an id that looks like that of a part is another one", func(t *testing.T) {
 		b := newTestAPI(t)
@@ -205,7 +207,7 @@ func TestRepeatedDeadLetterRequest(t *testing.T) {
 		t.Run(by, func(t *testing.T) {
 			b := newTestAPI(t)
 			var ids []string
-			for range 2*deadLettersPerCommand + 10 {
+			for range 2*operationapi.DeadLettersPerCommand + 10 {
 				ids = append(ids, fmt.Sprint(b.deadLetter()))
 			}
 			body := `{"filter":{}}`
@@ -220,7 +222,7 @@ func TestRepeatedDeadLetterRequest(t *testing.T) {
 			b.node.fail(nil)
 			var first, again api.DeadLetterResult
 			send().wantStatus(200).decode(&first)
-			if first.Matched != 2*deadLettersPerCommand+10 || first.Changed != first.Matched || len(first.IDs) != maxReportedIDs {
+			if first.Matched != 2*operationapi.DeadLettersPerCommand+10 || first.Changed != first.Matched || len(first.IDs) != operationapi.MaxReportedIDs {
 				t.Errorf("matched %d, changed %d", first.Matched, first.Changed)
 			}
 			b.deadLetter()
@@ -245,11 +247,11 @@ func TestEveryWriteAcceptsRequestID(t *testing.T) {
 	without := []string{"previewSchedule", "explainSubmission", "validateWorkflow", "receiveWebhook", "planRun", "callMany", "callAgent", "callAgents", "sendMessage", "joinCluster", "removeMember", "transferLeadership", "drainNode", "verifyCluster", "takeSnapshot", "makeBackup", "restoreBackup"}
 	b := newTestAPI(t)
 	for _, rt := range b.routes {
-		if rt.method == http.MethodGet || slices.Contains(without, rt.operationID) {
+		if rt.Method == http.MethodGet || slices.Contains(without, rt.OperationID) {
 			continue
 		}
-		if !slices.ContainsFunc(rt.params, func(p param) bool { return p.name == requestIDHeader }) {
-			t.Errorf("%s %s doesn't know %s", rt.method, rt.path, requestIDHeader)
+		if !slices.ContainsFunc(rt.Params, func(p rest.Param) bool { return p.Name == rest.RequestIDHeader }) {
+			t.Errorf("%s %s doesn't know %s", rt.Method, rt.Path, rest.RequestIDHeader)
 		}
 	}
 }

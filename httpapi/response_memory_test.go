@@ -8,6 +8,9 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/callapi"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/httpapi/internal/scheduleapi"
 	"github.com/orrery-io/orrery/internal/memory"
 )
 
@@ -27,7 +30,7 @@ func TestLogPagesAreLimitedInBytes(t *testing.T) {
 		}
 	}
 	for query, want := range map[string]int{"": 100, "?tail=90": 90, "?limit=70": 70, "?tail=60&before=71": 60} {
-		if n := strings.Count(string(b.get(path+query, "Accept", mediaText).wantStatus(200).body), "\n"); n != want {
+		if n := strings.Count(string(b.get(path+query, "Accept", rest.MediaText).wantStatus(200).body), "\n"); n != want {
 			t.Errorf("%q returns %d lines of text, want %d", query, n, want)
 		}
 	}
@@ -35,11 +38,11 @@ func TestLogPagesAreLimitedInBytes(t *testing.T) {
 
 func TestStreamedCallsReserveTheirPayload(t *testing.T) {
 	t.Parallel()
-	pool := memory.NewPool("streams", 3*callBaseBytes)
+	pool := memory.NewPool("streams", 3*callapi.CallBaseBytes)
 	pool.Acquire(1) // an empty pool accepts any size
-	b := newCallTestAPIWithMemory(t, MemoryBudget{Streams: pool})
-	b.post("/v1/call/echo", `"`+strings.Repeat("x", 2*callBaseBytes)+`"`, "Accept", mediaNDJSON).problem(503, "too_many_streams")
-	b.post("/v1/call/echo", `"x"`, "Accept", mediaNDJSON).wantStatus(200)
+	b := newCallTestAPIWithMemory(t, rest.MemoryBudget{Streams: pool})
+	b.post("/v1/call/echo", `"`+strings.Repeat("x", 2*callapi.CallBaseBytes)+`"`, "Accept", rest.MediaNDJSON).problem(503, "too_many_streams")
+	b.post("/v1/call/echo", `"x"`, "Accept", rest.MediaNDJSON).wantStatus(200)
 }
 
 func TestSchedulePagesCountWorkflowInputs(t *testing.T) {
@@ -47,12 +50,12 @@ func TestSchedulePagesCountWorkflowInputs(t *testing.T) {
 	b := newTestAPI(t)
 	input := job.JSON(`{"text":"` + strings.Repeat("x", 600_000) + `"}`)
 	for _, name := range []string{"a", "b", "c"} {
-		spec, err := decodeSchedule([]byte(`{"expressions":"0 3 * * *","workflow":"w"}`))
+		spec, err := scheduleapi.DecodeSchedule([]byte(`{"expressions":"0 3 * * *","workflow":"w"}`))
 		if err != nil {
 			t.Fatal(err)
 		}
 		spec.Input = input
-		c, err := newSetScheduleCommand(name, nil, spec, 1_000_000)
+		c, err := scheduleapi.NewSetScheduleCommand(name, nil, spec, 1_000_000)
 		if err != nil {
 			t.Fatal(err)
 		}

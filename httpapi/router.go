@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/connlimit"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/spelling"
@@ -19,7 +20,7 @@ import (
 func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	began := time.Now()
 	w := a.server.NewResponse(rw)
-	defer w.releaseAll()
+	defer w.ReleaseAll()
 	a.metrics.inFlight.Inc()
 	defer a.metrics.inFlight.Dec()
 	defer func() {
@@ -29,11 +30,11 @@ func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 		took := time.Since(began)
 		a.metrics.observe(r.Pattern, w, took)
 		if ctx := r.Context(); a.log.Enabled(ctx, slog.LevelDebug) {
-			a.log.DebugContext(ctx, "request answered", methodAttr(r.Method), urlPathAttr(r.URL.Path), statusAttr(w.status), obs.Took(took), tokenAttr(w.principal))
+			a.log.DebugContext(ctx, "request answered", rest.MethodAttr(r.Method), rest.URLPathAttr(r.URL.Path), statusAttr(w.Status), obs.Took(took), tokenAttr(w.Principal))
 		}
 	}()
 	w.Header().Set("X-Content-Type-Options", "nosniff")
-	if !a.auth.authenticated(r) {
+	if !a.auth.Authenticated(r) {
 		a.serveAnonymous(w, r, a.mux)
 		return
 	}
@@ -50,19 +51,19 @@ func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 
 // handlePanic answers after a panic. http.ErrAbortHandler goes on to the server,
 // which knows it.
-func (a *API) handlePanic(w *response, r *http.Request, v any) {
+func (a *API) handlePanic(w *rest.Response, r *http.Request, v any) {
 	if v == http.ErrAbortHandler { //nolint:errorlint // it is a value that was panicked with, never wrapped
 		panic(v)
 	}
-	w.writeError(r, fmt.Errorf("panic: %v\n%s", v, debug.Stack()))
-	if w.streaming || w.status != http.StatusInternalServerError {
+	w.WriteError(r, fmt.Errorf("panic: %v\n%s", v, debug.Stack()))
+	if w.Streaming || w.Status != http.StatusInternalServerError {
 		// Part of an answer is out; cutting the connection says that it is not all.
 		panic(http.ErrAbortHandler)
 	}
 }
 
 // serveHTTP2 serves an authenticated HTTP/2 request within Room.Multiplexed.
-func (a *API) serveHTTP2(w *response, r *http.Request) {
+func (a *API) serveHTTP2(w *rest.Response, r *http.Request) {
 	size := connlimit.RequestSize(r)
 	if !a.server.Memory.HTTP2Requests.Acquire(size) {
 		// The response has no body, because the client could stall one with flow control.
@@ -79,37 +80,37 @@ func (a *API) serveHTTP2(w *response, r *http.Request) {
 }
 
 // registerRoutes puts the routes on the mux.
-func (a *API) registerRoutes(routes []route) {
+func (a *API) registerRoutes(routes []rest.Route) {
 	for i := range routes {
 		rt := &routes[i]
-		names := rt.queryNames()
-		reserves := rt.reservesMemory()
-		a.mux.HandleFunc(rt.pattern(), func(rw http.ResponseWriter, r *http.Request) {
+		names := rt.QueryNames()
+		reserves := rt.ReservesMemory()
+		a.mux.HandleFunc(rt.Pattern(), func(rw http.ResponseWriter, r *http.Request) {
 			w := responseOf(rw)
-			if err := a.auth.authorize(w, r, rt.permission); err != nil {
-				w.writeError(r, err)
+			if err := a.auth.Authorize(w, r, rt.Permission); err != nil {
+				w.WriteError(r, err)
 				return
 			}
-			if err := a.health.checkAvailable(rt); err != nil {
-				w.writeError(r, err)
+			if err := a.health.CheckAvailable(rt); err != nil {
+				w.WriteError(r, err)
 				return
 			}
-			if rt.method == http.MethodGet {
-				w.ifNoneMatch = r.Header["If-None-Match"]
+			if rt.Method == http.MethodGet {
+				w.IfNoneMatch = r.Header["If-None-Match"]
 			}
-			q, err := parseQuery(r.URL.RawQuery, names)
-			if err == nil && rt.namespaced {
-				w.namespace, err = a.resolveNamespace(r.Context(), r, q)
-				q.namespace = w.namespace
+			q, err := rest.ParseQuery(r.URL.RawQuery, names)
+			if err == nil && rt.Namespaced {
+				w.Namespace, err = a.resolveNamespace(r.Context(), r, q)
+				q.Namespace = w.Namespace
 			}
 			if err == nil && reserves {
-				err = w.waitForResponseMemory(r.Context(), listMemory)
+				err = w.WaitForResponseMemory(r.Context(), rest.ListMemory)
 			}
 			if err == nil {
-				err = rt.handle(w, r, q)
+				err = rt.Handle(w, r, q)
 			}
 			if err != nil {
-				w.writeError(r, err)
+				w.WriteError(r, err)
 			}
 		})
 	}
@@ -117,9 +118,9 @@ func (a *API) registerRoutes(routes []route) {
 
 // unmatchedRouteError answers what no route takes: 405 when another method would do, else
 // 404.
-func (a *API) unmatchedRouteError(w *response, r *http.Request) error {
+func (a *API) unmatchedRouteError(w *rest.Response, r *http.Request) error {
 	// What is refused must not tell a stranger which routes there are.
-	if err := a.auth.authorize(w, r, access.View); err != nil {
+	if err := a.auth.Authorize(w, r, access.View); err != nil {
 		return err
 	}
 	var allow []string
@@ -131,16 +132,16 @@ func (a *API) unmatchedRouteError(w *response, r *http.Request) error {
 		}
 	}
 	if len(allow) > 0 {
-		return errMethodNotAllowed(r.Method, r.URL.Path, strings.Join(allow, ", "))
+		return rest.MethodNotAllowed(r.Method, r.URL.Path, strings.Join(allow, ", "))
 	}
-	return errNoRoute(textutil.Excerpt(r.Method), r.URL.Path, a.nearestRoute(r.URL.Path))
+	return rest.NoRoute(textutil.Excerpt(r.Method), r.URL.Path, a.nearestRoute(r.URL.Path))
 }
 
 func (a *API) nearestRoute(path string) string {
 	path = "/" + strings.Trim(path, "/")
 	var known, alike []string // alike have as many parts
 	for i := range a.routes {
-		like := fillPathParams(a.routes[i].path, path)
+		like := rest.FillPathParams(a.routes[i].Path, path)
 		known = append(known, like)
 		if strings.Count(like, "/") == strings.Count(path, "/") {
 			alike = append(alike, like)
@@ -159,8 +160,8 @@ func (a *API) nearestRoute(path string) string {
 }
 
 // responseOf returns the writer that ServeHTTP passed to the mux.
-func responseOf(rw http.ResponseWriter) *response {
-	w, _ := rw.(*response)
+func responseOf(rw http.ResponseWriter) *rest.Response {
+	w, _ := rw.(*rest.Response)
 	return w
 }
 

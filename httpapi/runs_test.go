@@ -6,12 +6,13 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/runapi"
 )
 
 func TestRunViewShowsRetryInput(t *testing.T) {
 	t.Parallel()
 	r := &job.Run{RunSpec: job.RunSpec{Input: job.JSON(`{"code":3}`)}, RunStatus: job.RunStatus{Input: job.JSON(`{"code":0}`)}}
-	text, err := json.Marshal(runView(r))
+	text, err := json.Marshal(runapi.RunView(r))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -26,7 +27,7 @@ func TestRunViewShowsRetryInput(t *testing.T) {
 
 func TestListedRunWithoutStepsHasAnEmptyArray(t *testing.T) {
 	t.Parallel()
-	if text, err := json.Marshal(briefSteps(nil)); err != nil || string(text) != "[]" {
+	if text, err := json.Marshal(runapi.BriefSteps(nil)); err != nil || string(text) != "[]" {
 		t.Errorf("steps = %s, %v; want []", text, err)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
 func (r *testResponse) backfill() *api.BackfillResult {
@@ -132,7 +133,7 @@ func TestBackfillFitsOneRequest(t *testing.T) {
 	for i := range times {
 		times[i], ids[i] = 253402300799999, 1<<62
 	}
-	item := command.Item{Command: &command.RunSchedule{Schedule: strings.Repeat("x", job.MaxName), Times: times, Reason: strings.Repeat("x", maxReasonBytes)}}
+	item := command.Item{Command: &command.RunSchedule{Schedule: strings.Repeat("x", job.MaxName), Times: times, Reason: strings.Repeat("x", rest.MaxReasonBytes)}}
 	res := command.Result{Jobs: ids}
 	if n, m := item.Size(), res.Msgsize(); n > 512<<10 || m > 512<<10 {
 		t.Errorf("the command has %d bytes, its result %d", n, m)

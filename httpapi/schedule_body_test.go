@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/httpapi/internal/scheduleapi"
 )
 
 // BenchmarkListSchedules is a page of 10,000 schedules, first and in the middle.
@@ -16,13 +18,13 @@ func BenchmarkListSchedules(b *testing.B) {
 			Template: job.Template{Spec: job.Spec{Type: "report", Payload: job.JSON(`{"a":1}`)}},
 		}
 		spec.Normalize()
-		c, err := newSetScheduleCommand(fmt.Sprintf("s%05d", i), nil, &spec, 1_800_000_000_000)
+		c, err := scheduleapi.NewSetScheduleCommand(fmt.Sprintf("s%05d", i), nil, &spec, 1_800_000_000_000)
 		if err != nil {
 			b.Fatal(err)
 		}
 		t.propose(c)
 	}
-	for name, query := range map[string]string{"first": "", "none_of_them": "&text=nothing", "in_the_middle": "&cursor=" + encodeNameCursor("s05000", "schedules?")} {
+	for name, query := range map[string]string{"first": "", "none_of_them": "&text=nothing", "in_the_middle": "&cursor=" + rest.EncodeNameCursor("s05000", "schedules?")} {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
 				if r := t.get("/v1/schedules?limit=50" + query); r.status != 200 {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
 const (
@@ -72,9 +73,9 @@ func TestRepeatedRunNowAfterScheduleEdit(t *testing.T) {
 	b := newTestAPI(t)
 	b.send(http.MethodPut, "/v1/workflows/w", `{"workflow":"w","steps":[{"log":"x"}]}`).wantStatus(201)
 	b.send(http.MethodPut, "/v1/schedules/s", jobSchedule).wantStatus(201)
-	first := b.post("/v1/schedules/s/run", "", requestIDHeader, "r1").wantStatus(201).job()
+	first := b.post("/v1/schedules/s/run", "", rest.RequestIDHeader, "r1").wantStatus(201).job()
 	b.send(http.MethodPut, "/v1/schedules/s", workflowSchedule).wantStatus(200)
-	if again := b.post("/v1/schedules/s/run", "", requestIDHeader, "r1").wantStatus(201).job(); again.ID != first.ID {
+	if again := b.post("/v1/schedules/s/run", "", rest.RequestIDHeader, "r1").wantStatus(201).job(); again.ID != first.ID {
 		t.Errorf("got job %d, want %d", again.ID, first.ID)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
 func TestPatchSchedule(t *testing.T) {
@@ -48,7 +49,7 @@ func TestPatchSchedule(t *testing.T) {
 			b.put("/v1/schedules/s", full)
 			want := spec()
 			tt.want(&want)
-			for _, media := range []string{mediaMergePatch, mediaJSON} {
+			for _, media := range []string{rest.MediaMergePatch, rest.MediaJSON} {
 				b.patch("/v1/schedules/s", tt.patch, "Content-Type", media).wantStatus(200)
 				if got := spec(); !reflect.DeepEqual(got, want) {
 					t.Errorf("%s: got\n%+v, want\n%+v", media, got, want)
@@ -86,7 +87,7 @@ func TestPatchScheduleRejectsBadInput(t *testing.T) {
 		})
 	}
 	b.patch("/v1/schedules/none", `{"overlap":"skip"}`).problem(404, "schedule_not_found")
-	b.patch("/v1/schedules/s", `{`, "Content-Type", mediaMergePatch).problem(400, "invalid_json")
+	b.patch("/v1/schedules/s", `{`, "Content-Type", rest.MediaMergePatch).problem(400, "invalid_json")
 	b.patch("/v1/schedules/s", `{}`, "Content-Type", "application/json-patch+json").problem(415, "unsupported_media_type")
 	if got := b.storedSchedule("s").Rev; got != rev {
 		t.Errorf("revision %d, was %d", got, rev)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/httpapi/internal/auth"
 	"github.com/orrery-io/orrery/internal/token"
 )
 
@@ -32,7 +33,7 @@ func cookieOf(b *testAPI, secret, origin string) string {
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	r := b.put(sessionPath, string(body), "Origin", origin).wantStatus(200)
+	r := b.put(auth.SessionPath, string(body), "Origin", origin).wantStatus(200)
 	c, err := http.ParseSetCookie(r.header.Get("Set-Cookie"))
 	if err != nil {
 		b.t.Fatal(err)
@@ -50,8 +51,8 @@ func TestSession(t *testing.T) {
 		c.Tokens = token.NewSet(token.Token{Name: "ci", Secret: secret})
 		c.AllowedHosts = []string{"example.org"}
 	})
-	who := func(headers ...string) (s session) {
-		if err := json.Unmarshal(b.get(sessionPath, headers...).wantStatus(200).body, &s); err != nil {
+	who := func(headers ...string) (s auth.Session) {
+		if err := json.Unmarshal(b.get(auth.SessionPath, headers...).wantStatus(200).body, &s); err != nil {
 			t.Fatal(err)
 		}
 		return s
@@ -59,11 +60,11 @@ func TestSession(t *testing.T) {
 	if s := who(); s.SignedIn || !slices.Equal(s.Permissions, []string{"public"}) {
 		t.Errorf("a stranger is %+v", s)
 	}
-	b.put(sessionPath, `{"token":"wrong"}`).problem(401, "wrong_token")
+	b.put(auth.SessionPath, `{"token":"wrong"}`).problem(401, "wrong_token")
 
 	const here = "http://127.0.0.1:7700"
 	cookie := cookieOf(b, secret, here)
-	if !strings.HasPrefix(cookie, secureCookie+"=") {
+	if !strings.HasPrefix(cookie, auth.SecureCookie+"=") {
 		t.Errorf("on the machine itself the cookie is %s", cookie)
 	}
 	if s := who("Cookie", cookie); !s.SignedIn || s.Name != "ci" || !slices.Contains(s.Permissions, "admin") {
@@ -71,7 +72,7 @@ func TestSession(t *testing.T) {
 	}
 	b.get("/v1/jobs", "Cookie", cookie).wantStatus(200)
 	b.get("/v1/jobs", "Cookie", cookie+"x").problem(401, "wrong_token")
-	b.get("/v1/jobs", "Cookie", secureCookie+"=~").problem(401, "no_token")
+	b.get("/v1/jobs", "Cookie", auth.SecureCookie+"=~").problem(401, "no_token")
 
 	// What changes something must come from a page of this node, and say so.
 	const work = `{"type":"echo"}`
@@ -82,7 +83,7 @@ func TestSession(t *testing.T) {
 	b.post("/v1/jobs", work, "Cookie", cookie, "Sec-Fetch-Site", "same-site").problem(403, "cross_origin")
 	b.get("/v1/jobs", "Cookie", cookie, "Sec-Fetch-Site", "cross-site", "Sec-Fetch-Mode", "no-cors").problem(403, "cross_origin")
 
-	out := b.send("DELETE", sessionPath, "", "Cookie", cookie, "Origin", here).wantStatus(204)
+	out := b.send("DELETE", auth.SessionPath, "", "Cookie", cookie, "Origin", here).wantStatus(204)
 	for _, line := range out.header.Values("Set-Cookie") {
 		if !strings.Contains(line, "Max-Age=0") {
 			t.Errorf("signing out leaves %s", line)
@@ -94,7 +95,7 @@ func TestSession(t *testing.T) {
 func TestSessionWithoutTokens(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	if r := b.put(sessionPath, `{"token":"any"}`).wantStatus(200); r.header.Get("Set-Cookie") != "" || !strings.Contains(string(r.body), `"signed_in":true`) {
+	if r := b.put(auth.SessionPath, `{"token":"any"}`).wantStatus(200); r.header.Get("Set-Cookie") != "" || !strings.Contains(string(r.body), `"signed_in":true`) {
 		t.Errorf("%v %s", r.header, r.body)
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
 // countingWriter counts the events of a stream that nobody reads.
@@ -49,7 +50,7 @@ func BenchmarkFanOut(b *testing.B) {
 				if err != nil {
 					b.Fatal(err)
 				}
-				r.Header.Set("Accept", mediaSSE)
+				r.Header.Set("Accept", rest.MediaSSE)
 				w := &countingWriter{header: http.Header{}, begun: &begun, left: &left, done: done}
 				streams.Go(func() { t.ServeHTTP(w, r) })
 			}

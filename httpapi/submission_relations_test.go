@@ -9,6 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/submitapi"
 )
 
 func TestUnique(t *testing.T) {
@@ -16,7 +17,7 @@ func TestUnique(t *testing.T) {
 	b := newTestAPI(t)
 	first := b.post("/v1/jobs", `{"type":"echo","payload":{"a":1,"b":[2]},"unique":true}`).wantStatus(http.StatusCreated).job()
 	r := b.post("/v1/jobs", `{"payload":{ "b":[2], "a":1 },"unique":{},"type":"echo","priority":9}`).wantStatus(http.StatusOK)
-	if j := r.job(); j.ID != first.ID || j.Priority != 4 || r.header.Get(joinedHeader) != "returned" || r.header.Get("Content-Location") != "/v1/jobs/"+first.ID.String() {
+	if j := r.job(); j.ID != first.ID || j.Priority != 4 || r.header.Get(submitapi.JoinedHeader) != "returned" || r.header.Get("Content-Location") != "/v1/jobs/"+first.ID.String() {
 		t.Errorf("got %+v, %v", j, r.header)
 	}
 	p := b.post("/v1/jobs", `{"type":"echo","payload":{"a":1,"b":[2]},"unique":{"on_conflict":"reject"}}`).problem(http.StatusConflict, "not_unique")
@@ -24,7 +25,7 @@ func TestUnique(t *testing.T) {
 		t.Errorf("%+v", p)
 	}
 	r = b.post("/v1/jobs", `{"type":"echo","payload":{"a":1,"b":[2]},"unique":{"on_conflict":"replace"},"tags":["x"]}`).wantStatus(http.StatusOK)
-	if j := r.job(); j.ID != first.ID || len(j.Tags) != 1 || r.header.Get(joinedHeader) != "replaced" {
+	if j := r.job(); j.ID != first.ID || len(j.Tags) != 1 || r.header.Get(submitapi.JoinedHeader) != "replaced" {
 		t.Errorf("got %+v, %v", j, r.header)
 	}
 	b.post("/v1/jobs", `{"type":"echo","payload":{"a":1,"b":[3]},"unique":true}`).wantStatus(http.StatusCreated)

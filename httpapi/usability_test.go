@@ -113,18 +113,18 @@ func TestHeadRequests(t *testing.T) {
 	b.put("/v1/schedules/s", nightlySchedule).wantStatus(201)
 	for i := range b.routes {
 		rt := &b.routes[i]
-		if rt.method != "GET" || rt.path == "/v1/agents/connect" || rt.path == "/v1/agents/{id}/messages" || strings.HasPrefix(rt.path, "/v1/cluster") {
+		if rt.Method != "GET" || rt.Path == "/v1/agents/connect" || rt.Path == "/v1/agents/{id}/messages" || strings.HasPrefix(rt.Path, "/v1/cluster") {
 			continue
 		}
 		name := "s"
-		if strings.HasPrefix(rt.path, "/v1/queues") {
+		if strings.HasPrefix(rt.Path, "/v1/queues") {
 			name = "default"
 		}
 		jobID := fmt.Sprint(id)
-		if strings.HasPrefix(rt.path, "/v1/agents") {
+		if strings.HasPrefix(rt.Path, "/v1/agents") {
 			jobID = "a1"
 		}
-		target := strings.NewReplacer("{id}", jobID, "{name}", name).Replace(rt.path)
+		target := strings.NewReplacer("{id}", jobID, "{name}", name).Replace(rt.Path)
 		want := b.get(target)
 		if r := b.send("HEAD", target, ""); r.status != want.status || r.header.Get("Content-Type") != want.header.Get("Content-Type") {
 			t.Errorf("HEAD %s: %d %v, GET %d %v", target, r.status, r.header, want.status, want.header)

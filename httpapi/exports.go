@@ -1,0 +1,34 @@
+package httpapi
+
+import (
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/callapi"
+	"github.com/orrery-io/orrery/httpapi/internal/clusterapi"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/httpapi/internal/submission"
+)
+
+// The types of Config fields that are declared by the internal package that uses them.
+type (
+	// Node proposes commands and confirms reads. *cluster.Node implements it.
+	Node = backend.Node
+	// Caller sends calls to agents on any node.
+	Caller = callapi.Caller
+	// Cluster changes the membership, and takes and restores backups.
+	Cluster = clusterapi.Cluster
+	// MemoryBudget limits the memory of requests in flight.
+	MemoryBudget = rest.MemoryBudget
+)
+
+// BodyTimeout is the time that a client has to send a request. Use it as the ReadTimeout of the
+// http.Server.
+const BodyTimeout = rest.BodyTimeout
+
+// ErrStandalone is what a Cluster returns for membership operations on a node without a cluster port.
+var ErrStandalone = clusterapi.ErrStandalone
+
+// DecodeStepTemplate decodes the job of a workflow step with the same rules as a submission.
+func DecodeStepTemplate(raw []byte) (*job.Template, []job.FieldError) {
+	return submission.DecodeStepTemplate(raw)
+}

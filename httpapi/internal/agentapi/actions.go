@@ -1,0 +1,282 @@
+package agentapi
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/jsonscan"
+)
+
+// agentPatchSchema is what the OpenAPI document says of the body of PATCH.
+type agentPatchSchema struct{}
+
+// Schema implements huma.SchemaProvider.
+func (agentPatchSchema) Schema(huma.Registry) *huma.Schema {
+	return &huma.Schema{
+		Type:        huma.TypeObject,
+		Description: "A JSON merge patch. Only server_labels can be changed: null removes a label.",
+		Examples:    []any{map[string]any{"server_labels": map[string]any{"env": "prod", "canary": nil}}},
+	}
+}
+
+// agentActionDecoder make a command of what a request says of agents, whose keys it gets.
+type agentActionDecoder func(w *rest.Response, r *http.Request) (func(ids []string) command.Command, error)
+
+// agentActionRoutes has each action twice: for one agent, and for all that a selector takes.
+func (h *Handler) agentActionRoutes() []rest.Route {
+	var all []rest.Route
+	add := func(x rest.Route, verb, one, many string, read agentActionDecoder) {
+		x.Tag, x.Permission = "agents", access.Operate
+		x.ErrorStatuses = []int{http.StatusNotFound}
+		if x.Method == "" {
+			x.Method = http.MethodPost
+		}
+		about, curl, id := x.Doc, x.Curl, x.OperationID
+		x.Path, x.Summary, x.Params = "/v1/agents/{id}"+verb, one, []rest.Param{rest.RequestIDParam()}
+		x.Responses = []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The agent as it is now.", Body: reflect.TypeFor[api.Agent]()}}
+		x.Curl, x.Handle = `$ORRERY/v1/agents/laptop`+verb+curl, h.singleAgentAction(read)
+		if curl == "" {
+			x.Curl = `-X POST ` + x.Curl
+		}
+		all = append(all, x)
+		x.OperationID, x.Path, x.Summary = id+"s", "/v1/agents"+verb, many
+		x.Doc = "All at once, or in steps of 1000. id=* takes every agent. " + about
+		x.Params = []rest.Param{SelectorParam, {Name: "dry_run", Kind: "boolean", DefaultValue: false, Doc: "Only say which agents it would be."}, rest.RequestIDParam()}
+		x.Responses = []rest.ResponseSpec{{Status: http.StatusOK, Doc: "Which they were.", Body: reflect.TypeFor[api.AgentActionResult]()}}
+		x.Curl, x.Handle = `"$ORRERY/v1/agents`+verb+`?selector=env=prod"`+curl, h.bulkAgentAction(read, agentsPerCommand)
+		if curl == "" {
+			x.Curl = `-X POST ` + x.Curl
+		}
+		all = append(all, x)
+	}
+	add(rest.Route{
+		Method: http.MethodPatch, OperationID: "patchAgent", Body: reflect.TypeFor[agentPatchSchema](), BodyTypes: []string{rest.MediaMergePatch, rest.MediaJSON},
+		Doc:  "Labels of the server win over those that an agent gives itself, and stay when it is away. Only this request changes them.",
+		Curl: ` -X PATCH --json '{"server_labels":{"env":"prod"}}'`,
+	}, "", "Change the server's labels of an agent", "Change the server's labels of many agents", h.decodeLabelPatch)
+	add(rest.Route{
+		OperationID: "cordonAgent", Body: reflect.TypeFor[api.PauseRequest](), BodyOptional: true,
+		Doc:  "It begins no more jobs, until it is uncordoned or until the time that is given; what runs goes on, and calls reach it. Of one that is cordoned already, reason and end are changed.",
+		Curl: ` --json '{"reason":"new disk","for":"2h"}'`,
+	}, "/cordon", "Give an agent no more jobs", "Give many agents no more jobs", h.cordonDecoder(true))
+	add(rest.Route{
+		OperationID: "uncordonAgent",
+		Doc:         "A shutdown or restart that has not been carried out is called off.",
+	}, "/uncordon", "Give an agent jobs again", "Give many agents jobs again", h.cordonDecoder(false))
+	for _, to := range []job.OrderAction{job.OrderShutdown, job.OrderRestart, job.OrderDrain} {
+		then := map[job.OrderAction]string{job.OrderShutdown: "end", job.OrderRestart: "begin anew", job.OrderDrain: "end, and stay away from jobs"}[to]
+		doc := "It begins no more jobs, and goes when those that it has have ended. One that is away is told when it comes back, unless its process has ended by then."
+		if to == job.OrderDrain {
+			doc += " It is cordoned as well, so a process that comes back gets no jobs until the agent is uncordoned. While its state is draining, load.held tells how many jobs are left."
+		}
+		add(rest.Route{
+			OperationID: to.String() + "Agent", Body: reflect.TypeFor[api.AgentStopRequest](), BodyOptional: true,
+			Doc: doc, Curl: ` --json '{"reason":"upgrade"}'`,
+		}, "/"+to.String(), "Have an agent finish and "+then, "The same for many agents: "+to.String(), h.stopDecoder(to))
+	}
+	return append(all, rest.Route{
+		Method: http.MethodDelete, Path: "/v1/agents/{id}", OperationID: "deleteAgent", Tag: "agents", Permission: access.Operate,
+		Summary:   "Forget an agent that is gone",
+		Doc:       "With what operators have said of it. Agents of which they have said nothing are forgotten by themselves, by the setting agent_retention.",
+		Params:    []rest.Param{rest.RequestIDParam()},
+		Responses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is forgotten."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
+		Curl:   `-X DELETE $ORRERY/v1/agents/laptop`,
+		Handle: h.deleteAgent,
+	})
+}
+
+// decodeLabelPatch reads a patch of the server's labels.
+func (h *Handler) decodeLabelPatch(w *rest.Response, r *http.Request) (func(ids []string) command.Command, error) {
+	b, err := w.ReadJSON(r, rest.MaxSmallBody, rest.MediaMergePatch, rest.MediaJSON)
+	if err != nil {
+		return nil, err
+	}
+	defer rest.PutBuffer(b)
+	var d rest.Decoder
+	var c command.LabelAgents
+	set := make(map[string]string)
+	names := []string{"server_labels"}
+	d.Object(rest.FieldPath{}, b.Bytes(), names, func(_ int, value []byte) {
+		at := rest.FieldAt("", names[0])
+		if len(value) == 0 || value[0] != '{' {
+			d.WrongType(at, "an object", value)
+			return
+		}
+		for key, value := range jsonscan.Members(value) {
+			name, _ := jsonscan.Unquote(key)
+			if string(value) == "null" {
+				c.Reset = append(c.Reset, name)
+			} else {
+				set[name] = d.String(rest.FieldAt(at.String(), name), value)
+			}
+		}
+	})
+	c.Set = job.LabelsOf(set)
+	for _, e := range job.ValidateLabels("/server_labels", c.Set) {
+		d.AddError("invalid_value", e)
+	}
+	slices.Sort(c.Reset)
+	return func(ids []string) command.Command {
+		x := c
+		x.IDs = ids
+		return &x
+	}, d.Err()
+}
+
+func (h *Handler) cordonDecoder(on bool) agentActionDecoder {
+	return func(w *rest.Response, r *http.Request) (func(ids []string) command.Command, error) {
+		var p backend.PauseRequest
+		var err error
+		if on {
+			p, err = h.Backend.ReadPause(w, r)
+		} else {
+			err = w.RequireEmptyBody(r)
+		}
+		return func(ids []string) command.Command {
+			return &command.CordonAgents{IDs: ids, Cordoned: on, Reason: p.Reason, Until: p.Until}
+		}, err
+	}
+}
+
+func (h *Handler) stopDecoder(to job.OrderAction) agentActionDecoder {
+	return func(w *rest.Response, r *http.Request) (func(ids []string) command.Command, error) {
+		c := command.OrderAgents{Action: to}
+		err := w.DecodeBody(r, rest.MaxSmallBody, true, []string{"reason", "now", "within"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
+			switch name {
+			case "now":
+				c.Immediate = d.Boolean(p, value)
+			case "within":
+				c.Until = job.TimeOf(time.Now()).Add(d.Duration(p, value, false))
+			default:
+				c.Reason = rest.DecodeReason(d, p, value)
+			}
+		})
+		return func(ids []string) command.Command {
+			x := c
+			x.IDs = ids
+			return &x
+		}, err
+	}
+}
+
+// singleAgentAction records what is said of the agent in the path.
+func (h *Handler) singleAgentAction(read agentActionDecoder) rest.HandlerFunc {
+	return func(w *rest.Response, r *http.Request, _ *rest.Query) error {
+		id, err := rest.PathName(r, "id", "an agent")
+		if err != nil {
+			return err
+		}
+		of, err := read(w, r)
+		if err != nil {
+			return err
+		}
+		if err := h.Backend.CatchUp(r.Context()); err != nil {
+			return err
+		}
+		key := w.NamespacedKey(id)
+		if _, err := h.Machine.Agent(key); err != nil {
+			return WrapNotFound(id, err)
+		}
+		if _, err := h.Backend.ProposeCommand(w, r, of([]string{string(key)})); err != nil {
+			return err
+		}
+		agent, err := h.Machine.Agent(key)
+		if err != nil {
+			return WrapNotFound(id, err)
+		}
+		return w.WriteJSON(http.StatusOK, h.agentView(agent))
+	}
+}
+
+// agentsPerCommand is how many agents one command is about.
+const agentsPerCommand = 1000
+
+// maxAgentCommandBytes limits the size of a change times the number of agents in one command.
+const maxAgentCommandBytes = 1 << 20
+
+// bulkAgentAction records what is said of all agents that the selector takes.
+func (h *Handler) bulkAgentAction(read agentActionDecoder, perCommand int) rest.HandlerFunc {
+	return func(w *rest.Response, r *http.Request, q *rest.Query) error {
+		s, dry := ParseSelector(q), q.Boolean("dry_run", false)
+		if s == nil && len(q.FieldErrors) == 0 {
+			q.Fail("missing_parameter", "selector", "is required; id=* takes every agent")
+		}
+		if err := q.Err(); err != nil {
+			return err
+		}
+		of, err := read(w, r)
+		if err != nil {
+			return err
+		}
+		if err := h.Backend.CatchUp(r.Context()); err != nil {
+			return err
+		}
+		agents, err := h.SelectAgents(r.Context(), s, h.Backend.AgentsInNamespace(w.Namespace))
+		if err != nil {
+			return err
+		}
+		said := &api.AgentActionResult{Agents: []string{}, DryRun: dry}
+		var keys []string
+		for _, x := range agents {
+			said.Agents = append(said.Agents, x.ID)
+			keys = append(keys, string(x.Key()))
+		}
+		if dry {
+			return w.WriteJSON(http.StatusOK, said)
+		}
+		// Each agent stores its own copy of the change, and memory is checked before each command.
+		perCommand := max(1, min(perCommand, maxAgentCommandBytes/of(nil).Msgsize()))
+		part := uint32(0)
+		for some := range slices.Chunk(keys, perCommand) {
+			item, err := w.CommandItem(r, of(some))
+			if err != nil {
+				return err
+			}
+			item.Part = part
+			part++
+			res, err := h.Backend.ProposeOne(r.Context(), w, item)
+			if e, ok := errors.AsType[*job.Error](err); ok && said.Changed > 0 && e.Kind != job.Unknown {
+				partial := *e
+				partial.Message = fmt.Sprintf("only %d of %d agents were changed: %s", said.Changed, len(keys), e.Message)
+				return &partial
+			} else if err != nil {
+				return err
+			}
+			said.Changed += int64(res.Count)
+		}
+		return w.WriteJSON(http.StatusOK, said)
+	}
+}
+
+func (h *Handler) deleteAgent(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	id, err := rest.PathName(r, "id", "an agent")
+	if err != nil {
+		return err
+	}
+	if err := w.RequireEmptyBody(r); err != nil {
+		return err
+	}
+	res, err := h.Backend.ProposeCommand(w, r, &command.ForgetAgents{IDs: []string{string(w.NamespacedKey(id))}})
+	if err != nil {
+		return err
+	}
+	if res.Count == 0 {
+		if _, err := h.Machine.Agent(w.NamespacedKey(id)); err != nil {
+			return WrapNotFound(id, err)
+		}
+		return job.Errorf(job.Conflict, "agent_connected", "agent %s is connected", id).WithHint("POST /v1/agents/%s/shutdown ends it", id)
+	}
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}

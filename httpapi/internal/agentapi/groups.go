@@ -1,0 +1,153 @@
+package agentapi
+
+import (
+	"cmp"
+	"maps"
+	"net/http"
+	"reflect"
+	"slices"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/scheduler"
+)
+
+// The bounds of AgentGroups.
+const (
+	MaxAgentGroups    = 50
+	maxAgentsInGroups = 1000
+	maxDistinctNames  = 500
+)
+
+func (h *Handler) agentGroupsRoute() rest.Route {
+	return rest.Route{
+		Method: http.MethodGet, Path: "/v1/agent-groups", OperationID: "groupAgents", Tag: "agents", Permission: access.View,
+		Summary: "Sum up agents by group or label",
+		Params: append(backend.ConsistencyParams(), SelectorParam,
+			rest.Param{Name: "by", Kind: "string", DefaultValue: "group", Doc: "What a group has in common: group, node, version, status, or the key of a label."},
+			rest.Param{Name: "gauge", Kind: "string", Doc: "The gauge that is an agent's value; without it, how busy the agent is."}),
+		Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The groups.", Body: reflect.TypeFor[api.AgentGroups]()}},
+		Curl:      `"$ORRERY/v1/agent-groups?by=region&gauge=cpu"`,
+		Handle:    h.groupAgents,
+	}
+}
+
+func (h *Handler) groupAgents(w *rest.Response, r *http.Request, q *rest.Query) error {
+	s, by, gauge := ParseSelector(q), q.NonEmptyString("by", job.MaxName), q.NonEmptyString("gauge", job.MaxName)
+	if err := h.Backend.PrepareRead(w, r, q); err != nil {
+		return err
+	}
+	agents, err := h.SelectAgents(r.Context(), s, h.Backend.AgentsInNamespace(w.Namespace))
+	if err != nil {
+		return err
+	}
+	return w.WriteJSON(http.StatusOK, h.buildAgentGroups(agents, cmp.Or(by, "group"), gauge))
+}
+
+// buildAgentGroups returns the groups of agents, which are sorted by id.
+func (h *Handler) buildAgentGroups(agents []*job.Agent, by, gauge string) *api.AgentGroups {
+	sum, groups := &api.AgentGroups{Total: len(agents)}, map[string]*agentGroupBuilder{}
+	labels, gauges, types := boundedNameSet{}, boundedNameSet{}, boundedNameSet{}
+	for _, x := range agents {
+		name := groupName(x, by)
+		g := groups[name]
+		if g == nil {
+			g = &agentGroupBuilder{AgentGroup: api.AgentGroup{Name: name}}
+			groups[name] = g
+		}
+		load, known := h.Scheduler.AgentLoad(x.Key())
+		var value *float64
+		if v, ok := agentGaugeValue(x, &load, gauge); known && ok {
+			value, sum.Max = &v, max(sum.Max, v)
+		}
+		g.addAgent(x, value)
+		for _, l := range x.AllLabels() {
+			labels.add(l.Key)
+		}
+		for name := range load.Gauges {
+			gauges.add(name)
+		}
+		for _, c := range x.Capabilities {
+			types.add(c.Type)
+		}
+	}
+	sum.Groups, sum.MoreGroups = largestGroups(groups), max(0, len(groups)-MaxAgentGroups)
+	sum.Labels, sum.Gauges, sum.Types = labels.sorted(), gauges.sorted(), types.sorted()
+	return sum
+}
+
+// agentGroupBuilder accumulates one group.
+type agentGroupBuilder struct {
+	api.AgentGroup
+	valueCount int // agents in Mean
+}
+
+func (g *agentGroupBuilder) addAgent(x *job.Agent, value *float64) {
+	g.Count++
+	if x.Status.Offline() {
+		g.Away++
+	}
+	if value != nil { // without a sum, which huge gauges would make infinite
+		g.valueCount++
+		g.Mean += *value/float64(g.valueCount) - g.Mean/float64(g.valueCount)
+	}
+	if len(g.Agents) < maxAgentsInGroups {
+		g.Agents = append(g.Agents, api.AgentValue{ID: x.ID, State: x.State(), Value: value})
+	}
+}
+
+// largestGroups returns the groups that are shown, by name. Each shows an equal share of agents, and what
+// small ones leave of theirs goes to the larger ones.
+func largestGroups(groups map[string]*agentGroupBuilder) []*api.AgentGroup {
+	list := []*api.AgentGroup{}
+	for _, g := range groups {
+		list = append(list, &g.AgentGroup)
+	}
+	slices.SortFunc(list, func(x, y *api.AgentGroup) int { return cmp.Or(y.Count-x.Count, cmp.Compare(x.Name, y.Name)) })
+	list = list[:min(len(list), MaxAgentGroups)]
+	room := maxAgentsInGroups
+	for i, g := range slices.Backward(list) {
+		g.Agents = g.Agents[:min(len(g.Agents), room/(i+1))]
+		room -= len(g.Agents)
+	}
+	slices.SortFunc(list, func(x, y *api.AgentGroup) int { return cmp.Compare(x.Name, y.Name) })
+	return list
+}
+
+func groupName(x *job.Agent, by string) string {
+	switch by {
+	case "group":
+		return x.Group
+	case "node":
+		return x.Node
+	case "version":
+		return x.Version
+	case "status":
+		return x.Status.String()
+	}
+	value, _ := x.Label(by)
+	return value
+}
+
+// agentGaugeValue returns a gauge of an agent that is connected; for "" how busy it is.
+func agentGaugeValue(x *job.Agent, load *scheduler.AgentLoad, gauge string) (float64, bool) {
+	if gauge == "" {
+		return float64(load.Held) / float64(max(1, x.Slots)), !x.Status.Offline()
+	}
+	value, ok := load.Gauges[gauge]
+	return value, ok && !x.Status.Offline()
+}
+
+// boundedNameSet is a set of at most maxDistinctNames.
+type boundedNameSet map[string]struct{}
+
+func (s boundedNameSet) add(name string) {
+	if len(s) < maxDistinctNames {
+		s[name] = struct{}{}
+	}
+}
+
+func (s boundedNameSet) sorted() []string { return append([]string{}, slices.Sorted(maps.Keys(s))...) }

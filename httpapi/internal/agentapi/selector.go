@@ -1,0 +1,104 @@
+package agentapi
+
+import (
+	"context"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/selector"
+	"github.com/orrery-io/orrery/internal/spelling"
+)
+
+// SelectorParam chooses agents.
+var SelectorParam = rest.Param{
+	Name: "selector", Kind: "string", Example: "env=prod,group!=web,gpu_utilization<50",
+	Doc: "Which agents: terms that must all fit, or an expression in CEL. docs/agents.md has both.",
+}
+
+// ParseSelector reads selectorParam, such as "env=prod,group!=web"; nil takes every agent.
+func ParseSelector(q *rest.Query) *selector.Selector {
+	text, _ := q.String(SelectorParam.Name)
+	s, err := selector.Parse(text)
+	if err != nil {
+		q.Fail("invalid_selector", SelectorParam.Name, "%v", err)
+	}
+	return s
+}
+
+// selectorSubject is what is known of an agent, as far as a selector asks for it.
+func (h *Handler) selectorSubject(s *selector.Selector, agent *job.Agent) selector.Agent {
+	k := selector.Agent{Agent: agent}
+	if s.NeedsGauges() {
+		load, _ := h.Scheduler.AgentLoad(agent.Key())
+		k.Gauges = load.Gauges
+	}
+	return k
+}
+
+// SelectAgents returns those of the agents that a selector takes.
+func (h *Handler) SelectAgents(ctx context.Context, s *selector.Selector, agents []*job.Agent) ([]*job.Agent, error) {
+	if s == nil {
+		return agents, nil
+	}
+	known := make([]selector.Agent, len(agents))
+	for i, x := range agents {
+		known[i] = h.selectorSubject(s, x)
+	}
+	matches, err := s.Select(ctx, known)
+	selected := make([]*job.Agent, len(matches))
+	for i, x := range matches {
+		selected[i] = x.Agent
+	}
+	return selected, err
+}
+
+// NoAgentError says why nobody answers calls of a type.
+func (h *Handler) NoAgentError(ctx context.Context, typ string, s *selector.Selector, agents []*job.Agent) error {
+	var types []string
+	var there []selector.Agent
+	for _, x := range agents {
+		if x.Status != job.AgentReady {
+			continue
+		}
+		for _, c := range x.Capabilities {
+			types = append(types, c.Type)
+		}
+		there = append(there, h.selectorSubject(s, x))
+	}
+	fits, err := s.Select(ctx, there)
+	switch {
+	case err != nil:
+		return err
+	case !slices.Contains(types, typ):
+		return job.Errorf(job.NotFound, "no_agent", "no agent is connected that handles the type %q%s", typ, spelling.DidYouMean(typ, types)).
+			WithHint("GET /v1/agents lists who is there, and with which types")
+	case len(fits) == 0:
+		why := s.DescribeUnknownNames(there)
+		if why != "" {
+			why = ": " + why
+		}
+		return job.Errorf(job.NotFound, "no_agent", "the selector fits none of the agents that are connected%s", why).
+			WithHint("GET /v1/agents lists them with their labels")
+	}
+	return job.Errorf(job.NotFound, "no_agent", "none of the agents that the selector fits handles the type %q", typ).
+		WithHint("GET /v1/agents lists who is there, and with which types")
+}
+
+// ReadyAgentIDs returns the ids of the agents that are ready and that a selector takes, in their order.
+func (h *Handler) ReadyAgentIDs(namespace, text string) []string {
+	s, err := selector.Parse(text)
+	if err != nil {
+		return nil // it was good when the definition was set
+	}
+	// A selector that is too expensive matches no agent, which fails the step.
+	agents, _ := h.SelectAgents(context.Background(), s, h.Backend.AgentsInNamespace(namespace))
+	var ids []string
+	for _, x := range agents {
+		if x.Status == job.AgentReady {
+			ids = append(ids, x.ID)
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}

@@ -1,0 +1,281 @@
+package agentapi
+
+import (
+	"bytes"
+	"net/http"
+	"reflect"
+	"slices"
+
+	"github.com/danielgtaylor/huma/v2"
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/jsonscan"
+)
+
+// twinStateSchema is what the OpenAPI document says of a document of a twin.
+type twinStateSchema struct{}
+
+// Schema implements huma.SchemaProvider.
+func (twinStateSchema) Schema(huma.Registry) *huma.Schema {
+	return &huma.Schema{
+		Type:        huma.TypeObject,
+		Description: "Any JSON object, of at most 32 KiB. Fields that are null are not kept.",
+		Examples:    []any{map[string]any{"fan": map[string]any{"speed": 3}}},
+	}
+}
+
+// TwinResource is all of the API that is about twins.
+func (h *Handler) TwinResource() rest.Resource {
+	return rest.Resource{
+		Tag: "twins", Doc: "What agents should be, and what they say they are: also while they are away.",
+		Routes: h.twinRoutes(),
+		FieldDocs: rest.FieldDocs{
+			"Twin": {
+				"namespace": "That of the agent; absent for the default one.",
+				"agent":     "The agent's id.",
+				"desired":   "What the agent should be.",
+				"reported":  "What it says it is.",
+				"seen":      "The version of the desired state that the agent had when it reported last.",
+				"error":     "Why the agent could not be as that version asks for; absent when it could.",
+			},
+			"TwinState": {
+				"version":    "Grows with each change, and is never used twice: for If-Match. Absent when there is no such state.",
+				"state":      "A JSON object.",
+				"updated_at": "When it was changed last.",
+				"updated_by": "The name of the token with which that was done; absent for the agent itself.",
+			},
+		},
+	}
+}
+
+func (h *Handler) twinRoutes() []rest.Route {
+	routes := []rest.Route{
+		{
+			Method: http.MethodGet, Path: "/v1/twins", OperationID: "listTwins", Tag: "twins", Permission: access.View,
+			Summary: "List twins, without their states",
+			Params: slices.Concat([]rest.Param{
+				{Name: "differs", Kind: "boolean", Doc: "Only those whose agent has, or has not, reported all of its desired state."},
+			}, rest.PageParams(), backend.ConsistencyParams()),
+			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page, by agent. The Link header with rel=next is where the next one is.", Body: reflect.TypeFor[api.TwinList]()}},
+			Curl:      `"$ORRERY/v1/twins?differs=true"`,
+			Handle:    h.listTwins,
+		},
+		{
+			Method: http.MethodPatch, Path: "/v1/twins", OperationID: "patchTwins", Tag: "twins", Permission: access.Operate,
+			Summary: "Change parts of what many agents should be",
+			Doc: "For all agents that the selector takes at this moment, in steps of 100: those of a step change together. A JSON merge patch as for one agent. " +
+				"When an answer is missing the request can be repeated; what is as it should be stays. id=* takes every agent that is known.",
+			Params: []rest.Param{SelectorParam, {Name: "dry_run", Kind: "boolean", DefaultValue: false, Doc: "Only say which agents it would be."}, rest.RequestIDParam()},
+			Body:   reflect.TypeFor[twinStateSchema](), BodyTypes: []string{rest.MediaMergePatch, rest.MediaJSON},
+			Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "Which they were.", Body: reflect.TypeFor[api.AgentActionResult]()}},
+			ErrorStatuses: []int{http.StatusUnsupportedMediaType},
+			Curl:          `-X PATCH "$ORRERY/v1/twins?selector=env=prod" --json '{"fan":{"speed":3}}'`,
+			Handle:        h.bulkAgentAction(h.decodeDesiredPatch, TwinsPerCommand),
+		},
+		{
+			Method: http.MethodGet, Path: "/v1/agents/{id}/twin", OperationID: "getTwin", Tag: "twins", Permission: access.View,
+			Summary:       "See what an agent should be, and what it says it is",
+			Params:        append(backend.ConsistencyParams(), rest.IfNoneMatchParam()),
+			Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The twin. ETag begins with the version of the desired state.", Body: reflect.TypeFor[api.Twin]()}, rest.NotModifiedResponse()},
+			ErrorStatuses: []int{http.StatusNotFound},
+			Curl:          `$ORRERY/v1/agents/pump-7/twin`,
+			Handle:        h.getTwin,
+		},
+		{
+			Method: http.MethodDelete, Path: "/v1/agents/{id}/twin", OperationID: "deleteTwin", Tag: "twins", Permission: access.Operate,
+			Summary:       "Forget what an agent should be, and what it says it is",
+			Doc:           "The agent stays as it is. What it reports later makes a new twin.",
+			Params:        []rest.Param{rest.RequestIDParam()},
+			Responses:     []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is gone."}},
+			ErrorStatuses: []int{http.StatusNotFound},
+			Curl:          `-X DELETE $ORRERY/v1/agents/pump-7/twin`,
+			Handle:        h.deleteTwin,
+		},
+	}
+	for _, side := range []job.TwinSide{job.TwinDesired, job.TwinReported} {
+		routes = append(routes, h.twinSideRoutes(side)...)
+	}
+	return routes
+}
+
+// twinSideRoutes change one of the two states.
+func (h *Handler) twinSideRoutes(side job.TwinSide) []rest.Route {
+	path, name, what := "/v1/agents/{id}/twin/"+side.String(), "Desired", "what an agent should be"
+	doc := "It is recorded for an agent that is away, too, or was never there. A connected one is told at once."
+	if side == job.TwinReported {
+		name, what = "Reported", "what is known of an agent"
+		doc = "Agents report over their own connection; this is for those that have none."
+	}
+	params := []rest.Param{
+		{Name: "If-Match", In: "header", Kind: "string", Doc: "Only when this state has this version; * means any.", Example: `"1234"`},
+		{Name: "If-None-Match", In: "header", Kind: "string", Doc: "* only when there is no such state yet.", Enum: []string{"*"}},
+		rest.RequestIDParam(),
+	}
+	answers := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The twin as it is now. ETag begins with the version of the state that was changed.", Body: reflect.TypeFor[api.Twin]()}}
+	refusals := []int{http.StatusPreconditionFailed, http.StatusUnsupportedMediaType}
+	return []rest.Route{
+		{
+			Method: http.MethodPatch, Path: path, OperationID: "patch" + name, Tag: "twins", Permission: access.Operate,
+			Summary: "Change parts of " + what,
+			Doc:     "A JSON merge patch (RFC 7396): only what is named changes, and null takes a field away. Patches of different fields never undo each other. " + doc,
+			Params:  params, Body: reflect.TypeFor[twinStateSchema](), BodyTypes: []string{rest.MediaMergePatch, rest.MediaJSON}, Responses: answers, ErrorStatuses: refusals,
+			Curl:   `-X PATCH $ORRERY` + rest.FillPathParams(path, "/v1/agents/pump-7/twin/"+side.String()) + ` --json '{"fan":{"speed":3}}'`,
+			Handle: h.twinUpdateHandler(side, false),
+		},
+		{
+			Method: http.MethodPut, Path: path, OperationID: "put" + name, Tag: "twins", Permission: access.Operate,
+			Summary: "Say anew " + what, Doc: doc,
+			Params: params, Body: reflect.TypeFor[twinStateSchema](), Responses: answers, ErrorStatuses: refusals,
+			Curl:   `-X PUT $ORRERY` + rest.FillPathParams(path, "/v1/agents/pump-7/twin/"+side.String()) + ` --json '{"fan":{"speed":3}}'`,
+			Handle: h.twinUpdateHandler(side, true),
+		},
+	}
+}
+
+func (h *Handler) listTwins(w *rest.Response, r *http.Request, q *rest.Query) error {
+	_, asked := q.String("differs")
+	differs := q.Boolean("differs", false)
+	limit, scope := int(q.Integer("limit", 50, 1, rest.MaxPageSize)), q.CursorScope("twins")
+	after := q.NameCursor(scope)
+	if err := h.Backend.PrepareRead(w, r, q); err != nil {
+		return err
+	}
+	list := api.TwinList{Twins: []api.TwinSummary{}}
+	for _, t := range h.Machine.Twins() {
+		if t.Namespace != w.Namespace || t.Agent <= after {
+			continue
+		}
+		line := api.TwinSummary{
+			Agent: t.Agent, Desired: t.Desired.Version, Reported: t.Reported.Version, Seen: t.SeenVersion,
+			Differs: t.Difference() != nil, Error: t.Error, Changed: max(t.Desired.UpdatedAt, t.Reported.UpdatedAt),
+		}
+		if asked && line.Differs != differs {
+			continue
+		}
+		if n := len(list.Twins); n == limit {
+			list.NextCursor = w.LinkNextNamePage(r, list.Twins[n-1].Agent, scope)
+			break
+		}
+		list.Twins = append(list.Twins, line)
+	}
+	return w.WriteJSON(http.StatusOK, &list)
+}
+
+func (h *Handler) getTwin(w *rest.Response, r *http.Request, q *rest.Query) error {
+	id, err := rest.PathName(r, "id", "an agent")
+	if err != nil {
+		return err
+	}
+	if err := h.Backend.EnsureFresh(r.Context(), w, q); err != nil {
+		return err
+	}
+	return h.writeTwin(w, id, job.TwinDesired)
+}
+
+// writeTwin answers with a twin, and with the version of one of its states.
+func (h *Handler) writeTwin(w *rest.Response, id string, side job.TwinSide) error {
+	t := h.Machine.Twin(w.NamespacedKey(id))
+	if t == nil {
+		return fsm.ErrNoTwin(id)
+	}
+	w.SetRevision(t.Side(side).Version)
+	return w.WriteJSON(http.StatusOK, &api.Twin{Twin: *t, Difference: t.Difference()})
+}
+
+// twinUpdateHandler returns the handler that patches or replaces a state.
+func (h *Handler) twinUpdateHandler(side job.TwinSide, replace bool) rest.HandlerFunc {
+	types := []string{rest.MediaMergePatch, rest.MediaJSON}
+	if replace {
+		types = types[1:]
+	}
+	return func(w *rest.Response, r *http.Request, _ *rest.Query) error {
+		id, err := rest.PathName(r, "id", "an agent")
+		if err != nil {
+			return err
+		}
+		when, err := rest.ReadPrecondition(r)
+		if err != nil {
+			return err
+		}
+		c := &command.ChangeTwin{
+			Agents: []job.Key{w.NamespacedKey(id)}, Side: side, Replace: replace,
+			Precondition: when,
+		}
+		if c.Patch, err = h.readTwinState(w, r, types); err != nil {
+			return err
+		}
+		res, err := h.Backend.ProposeCommand(w, r, c)
+		if rest.IsRevisionConflict(err) || when.Exists && job.KindOf(err) == job.NotFound {
+			if err := h.Machine.WaitApplied(r.Context(), res.Index); err != nil {
+				return err
+			}
+			return twinPreconditionError(id, h.Machine.Twin(w.NamespacedKey(id)), side)
+		}
+		if err != nil {
+			return err
+		}
+		return h.writeTwin(w, id, side)
+	}
+}
+
+// TwinsPerCommand limits the twins that one command patches. Apply merges the patch into each of
+// them, which takes milliseconds for the largest documents.
+const TwinsPerCommand = 100
+
+// decodeDesiredPatch reads a patch of what many agents should be.
+func (h *Handler) decodeDesiredPatch(w *rest.Response, r *http.Request) (func(ids []string) command.Command, error) {
+	patch, err := h.readTwinState(w, r, []string{rest.MediaMergePatch, rest.MediaJSON})
+	return func(ids []string) command.Command {
+		c := &command.ChangeTwin{Side: job.TwinDesired, Patch: patch}
+		for _, id := range ids {
+			c.Agents = append(c.Agents, job.Key(id))
+		}
+		return c
+	}, err
+}
+
+// readTwinState reads a body that is a state of a twin, or a patch of one.
+func (h *Handler) readTwinState(w *rest.Response, r *http.Request, types []string) (job.JSON, error) {
+	b, err := w.ReadJSON(r, rest.MaxSmallBody, types...)
+	if err != nil {
+		return nil, err
+	}
+	defer rest.PutBuffer(b)
+	if wrong := job.ValidateTwinState(b.Bytes()); wrong != "" {
+		return nil, rest.Invalid("invalid_twin", "the state %s", wrong)
+	}
+	return bytes.Clone(jsonscan.Trim(b.Bytes())), nil
+}
+
+// twinPreconditionError refuses a change of a state that has not the version that a request wants.
+func twinPreconditionError(id string, t *job.Twin, side job.TwinSide) error {
+	f := &rest.HTTPError{Status: http.StatusPreconditionFailed}
+	if t == nil || t.Side(side).Version == 0 {
+		f.Cause = job.Errorf(job.Conflict, "precondition_failed", "agent %s has no %s state", id, side).WithHint("leave If-Match out to make one")
+		return f
+	}
+	f.Revision = t.Side(side).Version
+	f.Cause = job.Errorf(job.Conflict, "precondition_failed", "the %s state of agent %s has version %d", side, id, f.Revision).
+		WithHint("read it again, and repeat your change on what it is now")
+	return f
+}
+
+func (h *Handler) deleteTwin(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	id, err := rest.PathName(r, "id", "an agent")
+	if err != nil {
+		return err
+	}
+	if err := w.RequireEmptyBody(r); err != nil {
+		return err
+	}
+	if _, err := h.Backend.ProposeCommand(w, r, &command.DeleteTwin{Agent: w.NamespacedKey(id)}); err != nil {
+		return err
+	}
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}

@@ -1,0 +1,139 @@
+package auth
+
+import (
+	"net"
+	"net/http"
+	"net/netip"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/internal/token"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// Authenticator decides who may speak with the node at all.
+//
+// A node with a token wants it in every request but those for health and
+// documentation. A node without one listens on loopback, where the danger is a web
+// page elsewhere that makes the browser on this machine speak with it: directly,
+// which the browser's own headers show (cross-origin protection), or under a name
+// that was made to point here (DNS rebinding), which the Host header shows.
+type Authenticator struct {
+	tokens *token.Set // nil means none
+	// allowedHosts are names that a node without a token answers to besides loopback.
+	allowedHosts []string
+	origin       http.CrossOriginProtection
+}
+
+func New(tokens *token.Set, hosts []string) *Authenticator {
+	return &Authenticator{tokens: tokens, allowedHosts: hosts}
+}
+
+// Authorize finds out who asks, which it notes in w, and returns why that is refused; nil when
+// it is not.
+func (g *Authenticator) Authorize(w *rest.Response, r *http.Request, need access.Permission) error {
+	if g.tokens == nil && !g.isTrustedHost(r.Host) {
+		return &rest.HTTPError{Cause: job.Errorf(job.Forbidden, "foreign_host", "this node does not answer to the name %q", textutil.Excerpt(r.Host)).
+			WithHint("use 127.0.0.1 or localhost; for other names, start the node with a token")}
+	}
+	if err := g.checkOrigin(r); err != nil {
+		return &rest.HTTPError{Cause: job.Errorf(job.Forbidden, "cross_origin", "a page of another origin may not do this").
+			WithHint("send the request from a program, or from a page that this node serves")}
+	}
+	var unknown error
+	if g.tokens == nil {
+		w.Principal = access.Principal{Kind: access.Local}
+	} else if w.Grant, unknown = g.requestGrant(r); unknown == nil {
+		w.Principal = access.Principal{Kind: access.Token, Name: w.Grant.Name}
+	}
+	switch {
+	case w.Principal.May(need):
+		return nil
+	case unknown != nil:
+		return unknown
+	}
+	return &rest.HTTPError{Cause: job.Errorf(job.Forbidden, "not_permitted", "this needs the permission %q", need)}
+}
+
+// Authenticated reports whether a request has a valid token or, on a node without tokens, comes
+// from a local client. Unlike admit, it does not depend on the route.
+func (g *Authenticator) Authenticated(r *http.Request) bool {
+	if g.tokens == nil {
+		return g.isTrustedHost(r.Host) && g.checkOrigin(r) == nil
+	}
+	_, err := g.requestGrant(r)
+	return err == nil
+}
+
+// checkOrigin refuses what a page of another origin makes a browser send, also as a GET:
+// an upgrade changes things, and lists, waits and streams cost. A link that somebody
+// follows is fine.
+func (g *Authenticator) checkOrigin(r *http.Request) error {
+	asked := r.URL.Path == wire.ConnectPath || strings.HasPrefix(r.URL.Path, "/v1/") && r.Header.Get("Sec-Fetch-Mode") != "navigate"
+	if asked && (r.Method == http.MethodGet || r.Method == http.MethodHead) {
+		c := *r
+		c.Method = http.MethodPost
+		return g.origin.Check(&c)
+	}
+	return g.origin.Check(r)
+}
+
+// requestGrant returns the token of a request, or why it has none that is in force. The header counts before the cookie of
+// a browser.
+func (g *Authenticator) requestGrant(r *http.Request) (*token.Grant, error) {
+	scheme, given, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	if !strings.EqualFold(scheme, "Bearer") || given == "" {
+		given = cookieToken(r)
+	}
+	if given == "" {
+		return nil, &rest.HTTPError{Cause: job.Errorf(job.Unauthorized, "no_token", "this node wants a token").
+			WithHint("send it as \"Authorization: Bearer …\"; it is in the file that the node was started with")}
+	}
+	return g.lookupToken(given)
+}
+
+// lookupToken returns what is known of a token, or that it is not in force.
+func (g *Authenticator) lookupToken(given string) (*token.Grant, error) {
+	if grant := g.tokens.Find(strings.TrimSpace(given)); grant != nil {
+		return grant, nil
+	}
+	return nil, &rest.HTTPError{Cause: job.Errorf(job.Unauthorized, "wrong_token", "this is not the token of this node").
+		WithHint("it is in the file that the node was started with")}
+}
+
+// isTrustedHost reports whether a Host header names this machine's loopback, or a host that
+// was allowed.
+func (g *Authenticator) isTrustedHost(hostport string) bool {
+	host := stripPort(hostport)
+	return isLoopback(host) || g.isAllowedHost(host)
+}
+
+// stripPort is a Host header without its port.
+func stripPort(hostport string) string {
+	host := hostport
+	if h, _, err := net.SplitHostPort(hostport); err == nil {
+		host = h
+	}
+	return strings.TrimSuffix(strings.TrimSuffix(strings.TrimPrefix(host, "["), "]"), ".")
+}
+
+// isLoopback reports whether a name means this machine everywhere.
+func isLoopback(host string) bool {
+	if addr, err := netip.ParseAddr(host); err == nil {
+		return addr.Unmap().IsLoopback()
+	}
+	host = strings.ToLower(host)
+	return host == "localhost" || strings.HasSuffix(host, ".localhost")
+}
+
+func (g *Authenticator) isAllowedHost(host string) bool {
+	for _, h := range g.allowedHosts {
+		if strings.EqualFold(h, host) {
+			return true
+		}
+	}
+	return false
+}

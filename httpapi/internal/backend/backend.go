@@ -1,0 +1,36 @@
+package backend
+
+import (
+	"context"
+	"log/slog"
+
+	"github.com/orrery-io/orrery/cluster"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+)
+
+// Backend connects request handlers to the replicated state. It is safe for concurrent use.
+type Backend struct {
+	machine  *fsm.Machine
+	node     Node
+	watchers *watchers
+}
+
+// New returns a Backend that reads from machine and proposes commands through node.
+func New(machine *fsm.Machine, node Node, log *slog.Logger) *Backend {
+	subscribe := func() Subscription { return machine.Subscribe(machine.LastEvent()) }
+	return &Backend{machine: machine, node: node, watchers: &watchers{subscribe: subscribe, log: log}}
+}
+
+// Close stops the goroutine that notifies watchers. It is idempotent.
+func (b *Backend) Close() { b.watchers.close() }
+
+// Node is what the API needs of consensus; *cluster.Node implements it.
+type Node interface {
+	// Propose records commands, one result each.
+	Propose(ctx context.Context, items ...command.Item) ([]command.Result, error)
+	// ReadIndex returns a log index that is applied here and holds everything that
+	// was acknowledged anywhere before the call.
+	ReadIndex(ctx context.Context) (uint64, error)
+	Status() cluster.Status
+}

@@ -1,0 +1,140 @@
+package backend
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+)
+
+// ProposeTimeout bounds how long a request waits until its commands are recorded.
+const ProposeTimeout = 30 * time.Second
+
+// ProposeCommand is ProposeOne for a request that consists of one command. It attaches the request
+// ID, so the body must have been read.
+func (b *Backend) ProposeCommand(w *rest.Response, r *http.Request, c command.Command) (command.Result, error) {
+	item, err := w.CommandItem(r, c)
+	if err != nil {
+		return command.Result{}, err
+	}
+	return b.ProposeOne(r.Context(), w, item)
+}
+
+// ProposeOne records one command, waits until this node has applied it, and says
+// so in the answer's header.
+func (b *Backend) ProposeOne(ctx context.Context, w *rest.Response, item command.Item) (command.Result, error) {
+	results, err := b.Propose(ctx, w, item)
+	if err != nil {
+		return command.Result{}, err
+	}
+	res := results[0]
+	if res.Replayed {
+		w.MarkRepeated()
+	}
+	if err := res.Error(); err != nil {
+		return res, err
+	}
+	if err := b.machine.WaitApplied(ctx, res.Index); err != nil {
+		return res, err
+	}
+	w.SetIndex(res.Index)
+	return res, nil
+}
+
+// Propose records commands on behalf of a request and its sender.
+func (b *Backend) Propose(ctx context.Context, w *rest.Response, items ...command.Item) ([]command.Result, error) {
+	for i := range items {
+		items[i].Actor, items[i].Namespace = w.Principal.Name, w.Namespace
+		if err := b.CheckSupported(ctx, items[i].Command); err != nil {
+			return nil, err
+		}
+	}
+	if err := b.CheckRelatedJobs(items...); err != nil {
+		return nil, err
+	}
+	if size := b.startedRunBytes(items); size > rest.UnmeteredBodyBytes && !w.ReserveBody(size) {
+		return nil, rest.ErrNoMemory
+	}
+	limit, cancel := context.WithTimeout(ctx, ProposeTimeout)
+	defer cancel()
+	results, err := b.node.Propose(limit, items...)
+	if err != nil {
+		if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
+			return nil, job.ErrOutcomeUnknown
+		}
+		return nil, err
+	}
+	return results, nil
+}
+
+// CheckSupported rejects a command that some nodes do not support yet, because an older leader would ignore
+// its unknown fields.
+func (b *Backend) CheckSupported(ctx context.Context, c command.Command) error {
+	supported := func() bool {
+		version := b.machine.SchemaVersion()
+		return version >= schema.Newest || command.Since(c) <= version
+	}
+	if supported() {
+		return nil
+	}
+	// A new version takes effect with the next flush, which may follow the node's readiness.
+	if err := b.machine.Flush(ctx); err != nil || supported() {
+		return err
+	}
+	return command.ErrTooNew(c.Kind())
+}
+
+// CheckRelatedJobs applies the related_jobs limit to all submissions of a request together.
+func (b *Backend) CheckRelatedJobs(items ...command.Item) error {
+	size := b.machine.RelatedBytes(items...)
+	if size <= fsm.MaxRelatedBytes {
+		return nil
+	}
+	return job.Errorf(job.TooLarge, "too_large", "the jobs that this request depends on, replaces or is collected into total %d bytes; the limit is %d", size, fsm.MaxRelatedBytes).
+		WithHint("nothing was created, and only completed dependencies do not count; submit fewer jobs per request, or put the large jobs in a batch and use its callback instead of depends_on")
+}
+
+// startedRunBytes returns the size of the runs and scheduled jobs that items start. A request with an
+// empty body can start megabytes of them, so they are charged to the memory for request bodies.
+func (b *Backend) startedRunBytes(items []command.Item) (size int64) {
+	for i := range items {
+		switch c := items[i].Command.(type) {
+		case *command.StartRun, *command.RunSchedule:
+			size += int64(c.Msgsize() + b.machine.ExpandedBytes(&items[i]))
+		}
+	}
+	return size
+}
+
+// AlreadyRecorded reports whether a part of a request was recorded before, by its id or by the
+// idempotency key of its job: then it is proposed although it comes too late by now, and
+// gets the answer of then.
+func (b *Backend) AlreadyRecorded(w *rest.Response, r *http.Request, part uint32, key string) bool {
+	q, err := w.DedupRequest(r)
+	if err != nil || q == nil && key == "" {
+		return false
+	}
+	if !w.CaughtUp {
+		if b.CatchUp(r.Context()) != nil {
+			return false
+		}
+		w.CaughtUp = true
+	}
+	if q != nil {
+		// The error may be that the id belongs to another request: that is said then.
+		if _, found, err := b.machine.RecordedResult(q, part); found || err != nil {
+			return true
+		}
+	}
+	if key == "" {
+		return false
+	}
+	found, err := b.machine.HasIdempotencyKey(r.Context(), w.NamespacedKey(key))
+	return found && err == nil
+}

@@ -1,0 +1,102 @@
+package backend
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/textutil"
+)
+
+// ConsistencyParams are what reads have in common.
+func ConsistencyParams() []rest.Param {
+	return []rest.Param{
+		{Name: "consistency", Kind: "string", Enum: []string{"stale", "linearizable"}, DefaultValue: "stale", Doc: "linearizable: the answer includes everything that was acknowledged anywhere before the request. stale: it is at most as old as Orrery-Index says."},
+		{Name: "min_index", Kind: "integer", Doc: "Answer only when this node has applied this log index, as from an Orrery-Index header."},
+	}
+}
+
+// catchUpTimeout bounds how long a read waits for min_index.
+const catchUpTimeout = 5 * time.Second
+
+// EnsureFresh waits until this node satisfies the request's consistency and min_index parameters,
+// and sets the Orrery-Index header. It first returns any errors that q has collected.
+func (b *Backend) EnsureFresh(ctx context.Context, w *rest.Response, q *rest.Query) error {
+	return b.applyConsistency(ctx, w, q, false)
+}
+
+// PrepareRead checks that the client accepts JSON and then calls EnsureFresh.
+func (b *Backend) PrepareRead(w *rest.Response, r *http.Request, q *rest.Query) error {
+	if _, err := rest.Negotiate(r, rest.MediaJSON); err != nil {
+		return err
+	}
+	return b.applyConsistency(r.Context(), w, q, false)
+}
+
+// PrepareList is PrepareRead for lists that are queried from the database instead of memory.
+func (b *Backend) PrepareList(w *rest.Response, r *http.Request, q *rest.Query) error {
+	if _, err := rest.Negotiate(r, rest.MediaJSON); err != nil {
+		return err
+	}
+	return b.applyConsistency(r.Context(), w, q, true)
+}
+
+// applyConsistency implements EnsureFresh. With flush, a request that asks for a consistency level
+// also flushes recent changes to the database, from which lists are read.
+func (b *Backend) applyConsistency(ctx context.Context, w *rest.Response, q *rest.Query, flush bool) error {
+	consistency, _ := q.String("consistency")
+	least := uint64(q.Integer("min_index", 0, 0, 1<<62)) //nolint:gosec // not negative
+	switch consistency {
+	case "", "stale", "linearizable":
+	default:
+		q.Fail("invalid_value", "consistency", "is %q; it must be stale or linearizable", textutil.Excerpt(consistency))
+	}
+	if err := q.Err(); err != nil {
+		return err
+	}
+	exact := false
+	if consistency == "linearizable" {
+		limit, cancel := context.WithTimeout(ctx, ProposeTimeout)
+		defer cancel()
+		if _, err := b.node.ReadIndex(limit); err != nil {
+			return err
+		}
+		exact = true
+	}
+	if least > 0 {
+		limit, cancel := context.WithTimeout(ctx, catchUpTimeout)
+		defer cancel()
+		if err := b.machine.WaitApplied(limit, least); err != nil {
+			if errors.Is(err, context.DeadlineExceeded) {
+				applied, _ := b.machine.Applied()
+				return job.Errorf(job.Unavailable, "behind", "this node has applied %d, not yet %d", applied, least).
+					WithHint("try again, or ask another node")
+			}
+			return err
+		}
+		exact = true
+	}
+	applied, _ := b.machine.Applied()
+	w.SetIndex(applied)
+	if flush && exact {
+		return b.machine.Flush(ctx)
+	}
+	return nil
+}
+
+// CatchUp makes sure that this node knows everything that was acknowledged anywhere.
+func (b *Backend) CatchUp(ctx context.Context) error {
+	limit, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	defer cancel()
+	_, err := b.node.ReadIndex(limit)
+	return err
+}
+
+// AgentsInNamespace returns the agents of a namespace.
+func (b *Backend) AgentsInNamespace(namespace string) []*job.Agent {
+	return slices.DeleteFunc(b.machine.Agents(), func(x *job.Agent) bool { return x.Namespace != namespace })
+}

@@ -1,0 +1,38 @@
+package backend
+
+import (
+	"strconv"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/textutil"
+)
+
+// RestoreSuffix ties a position to the history since the last restore or recovery. It is for positions
+// whose numbers can repeat after one, such as attempt numbers. It is empty if there was none.
+func (b *Backend) RestoreSuffix() string {
+	if base := b.machine.Settings().RestoreIndex; base != 0 {
+		return "-" + strconv.FormatUint(base, 10)
+	}
+	return ""
+}
+
+// CutRestoreSuffix removes the restoreSuffix from the Last-Event-ID of a log or output stream. It rejects
+// an ID from before the last restore or recovery.
+func (b *Backend) CutRestoreSuffix(id string) (string, error) {
+	suffix := b.RestoreSuffix()
+	position, ok := strings.CutSuffix(id, suffix)
+	if !ok {
+		return "", job.Errorf(job.NotFound, "events_trimmed", "the stream cannot resume after %q: the cluster was restored or recovered since", textutil.Excerpt(id)).
+			WithHint("read the stream again without Last-Event-ID")
+	}
+	return position, nil
+}
+
+// EndOnRestore makes every write to s fail with errRestored once the cluster has been restored.
+func (b *Backend) EndOnRestore(s *rest.Stream) {
+	s.IDSuffix = b.RestoreSuffix()
+	base := b.machine.Settings().RestoreIndex
+	s.Restored = func() bool { return b.machine.Settings().RestoreIndex != base }
+}

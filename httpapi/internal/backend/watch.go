@@ -1,0 +1,205 @@
+package backend
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/obs"
+)
+
+// Subscription is what watchers need of fsm.Subscription.
+type Subscription interface {
+	Next(ctx context.Context) ([]job.Event, error)
+}
+
+// watchers wake requests that wait for something to happen to one job or batch. However
+// many there are, they share one subscription to the feed, and an event costs one
+// look into a map. The subscription begins with the first watcher and ends with
+// close.
+type watchers struct {
+	// subscribe opens the feed after what has happened so far.
+	subscribe func() Subscription
+	log       *slog.Logger
+
+	mu   sync.Mutex
+	byID map[job.ID][]*Watcher
+	// stop ends the pump; nil when it does not run. done is closed by it.
+	stop   context.CancelFunc
+	done   chan struct{}
+	closed bool
+}
+
+// Watcher waits for one job or batch.
+type Watcher struct {
+	owner *watchers
+	id    job.ID
+	// Wake has room for one: being woken twice is being woken once. Whoever waits
+	// looks at the row afterwards.
+	Wake chan struct{}
+	// onlyEnd means that only its end matters.
+	onlyEnd bool
+}
+
+// watch begins to watch a job or a batch. Everything that is recorded after it returns wakes
+// the watcher, so look at the job only then. The caller closes the watcher.
+func (ws *watchers) watch(id job.ID, ending bool) *Watcher {
+	w := &Watcher{owner: ws, id: id, Wake: make(chan struct{}, 1), onlyEnd: ending}
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	if ws.byID == nil {
+		ws.byID = map[job.ID][]*Watcher{}
+	}
+	ws.byID[id] = append(ws.byID[id], w)
+	if ws.stop == nil && !ws.closed {
+		ctx, stop := context.WithCancel(context.Background())
+		ws.stop, ws.done = stop, make(chan struct{})
+		go ws.run(ctx, ws.subscribe())
+	}
+	return w
+}
+
+// Close ends the watching.
+func (w *Watcher) Close() {
+	ws := w.owner
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	list := ws.byID[w.id]
+	for i, x := range list {
+		if x == w {
+			list[i] = list[len(list)-1]
+			list[len(list)-1] = nil
+			list = list[:len(list)-1]
+			break
+		}
+	}
+	if len(list) == 0 {
+		delete(ws.byID, w.id)
+		return
+	}
+	ws.byID[w.id] = list
+}
+
+func (w *Watcher) notify() {
+	select {
+	case w.Wake <- struct{}{}:
+	default:
+	}
+}
+
+// run hands events to watchers until ctx ends.
+func (ws *watchers) run(ctx context.Context, sub Subscription) {
+	defer close(ws.done)
+	for {
+		events, err := sub.Next(ctx)
+		if ctx.Err() != nil {
+			return
+		}
+		if err != nil {
+			// Nothing is lost: everybody looks for themselves, and the feed is
+			// taken up again where it is now.
+			ws.log.WarnContext(ctx, "feed for waiting requests broke off", obs.Err(err))
+			sub = ws.subscribe()
+			ws.wakeAll()
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(100 * time.Millisecond):
+			}
+			continue
+		}
+		ws.dispatch(events)
+	}
+}
+
+func (ws *watchers) dispatch(events []job.Event) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	if len(ws.byID) == 0 {
+		return
+	}
+	for i := range events {
+		e := &events[i]
+		list := ws.byID[cmp.Or(e.Job, e.Subject.ID)]
+		if len(list) == 0 {
+			continue
+		}
+		over := e.EndsJob() || e.Type == job.JobDeleted || e.Type == job.BatchEnded || e.Type == job.BatchDeleted || e.Type == job.RunEnded || e.Type == job.RunDeleted
+		for _, w := range list {
+			if over || !w.onlyEnd {
+				w.notify()
+			}
+		}
+	}
+}
+
+func (ws *watchers) wakeAll() {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	for _, list := range ws.byID {
+		for _, w := range list {
+			w.notify()
+		}
+	}
+}
+
+// close ends the pump and waits for it.
+func (ws *watchers) close() {
+	ws.mu.Lock()
+	ws.closed = true
+	stop, done := ws.stop, ws.done
+	ws.mu.Unlock()
+	if stop != nil {
+		stop()
+		<-done
+	}
+}
+
+// AwaitRow is await for whatever has an id, which read returns.
+func AwaitRow[T any](ctx context.Context, b *Backend, w *rest.Response, id job.ID, d time.Duration, ending bool, read func(context.Context, job.ID) (*T, error), enough func(*T) (bool, error)) (*T, error) {
+	watch := b.watchers.watch(id, ending)
+	defer watch.Close()
+	waiting, stop, err := w.OpenLongRequest(ctx, rest.WaitMemory)
+	if err != nil {
+		return nil, err
+	}
+	defer stop()
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	for last := false; ; {
+		// What is read is not kept while this waits: rows may be large, and waiting
+		// requests many.
+		row, err := read(ctx, id)
+		if err != nil {
+			return nil, err
+		}
+		if ok, err := enough(row); ok || last || err != nil {
+			return row, err
+		}
+		select {
+		case <-watch.Wake:
+		case <-timer.C:
+			last = true
+		case <-waiting.Done():
+			if ctx.Err() != nil {
+				return nil, ctx.Err()
+			}
+			last = true
+		}
+	}
+}
+
+// Watch returns a watcher that is woken by every later event of a job, batch or run, or only by
+// its end. Read the row after calling Watch, and close the watcher when done.
+func (b *Backend) Watch(id job.ID, onlyEnd bool) *Watcher { return b.watchers.watch(id, onlyEnd) }
+
+// WatchedIDs returns the number of jobs, batches and runs that have a watcher.
+func (b *Backend) WatchedIDs() int {
+	b.watchers.mu.Lock()
+	defer b.watchers.mu.Unlock()
+	return len(b.watchers.byID)
+}

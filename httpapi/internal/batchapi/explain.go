@@ -1,0 +1,97 @@
+package batchapi
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/httpapi/internal/jobapi"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+)
+
+func (h *Handler) explainBatch(w *rest.Response, r *http.Request, q *rest.Query) error {
+	b, err := h.requestedBatch(w, r, q)
+	if err != nil {
+		return err
+	}
+	x := &batchExplainer{Batch: b.ID, State: b.State, Reasons: []string{}, Next: []string{}}
+	if b.State.Ended() {
+		x.explainFinished(b)
+	} else if err := h.explainUnfinishedBatch(r.Context(), x, b); err != nil {
+		return err
+	}
+	return w.WriteJSON(http.StatusOK, x)
+}
+
+// batchExplainer builds the explanation of a batch.
+type batchExplainer api.BatchExplanation
+
+func (x *batchExplainer) addReason(format string, args ...any) {
+	x.Reasons = append(x.Reasons, fmt.Sprintf(format, args...))
+}
+
+func (x *batchExplainer) addNextStep(format string, args ...any) {
+	x.Next = append(x.Next, fmt.Sprintf(format, args...))
+}
+
+// explainFinished is about a batch that has.
+func (x *batchExplainer) explainFinished(b *job.Batch) {
+	x.addReason("it has ended as %s, with %d of %d jobs completed", b.State, b.Jobs[job.Completed], b.Jobs.Total())
+	if n := b.Jobs.Unfinished(); n > 0 {
+		x.addReason("%d of its jobs were retried since, and have not ended", n)
+	}
+	if b.Jobs[job.Failed]+b.Jobs[job.TimedOut] > 0 && b.State == job.BatchFailed {
+		x.addNextStep("GET /v1/jobs?batch=%d&state=failed,timed_out lists what has failed; when all of that is retried and completes, the batch succeeds", b.ID)
+	}
+	if b.Batches.Failed > 0 {
+		x.addNextStep("GET /v1/batches?parent=%d&state=failed,cancelled lists the batches in it that have failed", b.ID)
+	}
+}
+
+// explainUnfinishedBatch is about a batch that has not ended.
+func (h *Handler) explainUnfinishedBatch(ctx context.Context, x *batchExplainer, b *job.Batch) error {
+	switch b.State {
+	case job.BatchOpen:
+		x.addReason("it is open, and does not end before it is closed")
+		x.addNextStep("POST /v1/batches/%d/close closes it", b.ID)
+		x.Stuck = b.Unfinished() == 0
+	case job.BatchCancelling:
+		x.addReason("its jobs are being cancelled, except for callbacks of nested batches")
+	default:
+	}
+	for _, s := range job.States {
+		if n := b.Jobs[s]; n > 0 && !s.Terminal() {
+			x.addReason("%d of its jobs are %s", n, s)
+		}
+	}
+	if n := b.Batches.Unfinished; n > 0 {
+		x.addReason("%d batches in it have not ended", n)
+		x.addNextStep("GET /v1/batches?parent=%d&state=open,running,cancelling lists them", b.ID)
+	}
+	if b.Jobs.Unfinished() == 0 {
+		return nil
+	}
+	x.addNextStep("GET /v1/jobs?batch=%d&state=scheduled,pending,dispatched,running lists them", b.ID)
+	// What holds one up holds up most of the others.
+	f := fsm.JobFilter{Namespace: b.Namespace, Batches: []job.ID{b.ID}, States: []job.State{job.Scheduled, job.Pending}}
+	some, _, err := h.Machine.Jobs(ctx, f, 0, 1)
+	if err != nil || len(some) == 0 {
+		return err
+	}
+	if j := some[0]; b.State == job.BatchCancelling && j.CallbackOf != 0 {
+		x.addReason("job %d is a callback of batch %d and must finish first, because it may have to clean up", j.ID, j.CallbackOf)
+		x.addNextStep("POST /v1/jobs/%d/cancel cancels the callback", j.ID)
+	}
+	one := &jobapi.Explainer{}
+	h.Jobs.ExplainJobState(ctx, one, some[0], job.TimeOf(time.Now()))
+	for _, why := range one.Reasons {
+		x.addReason("job %d of it waits: %s", some[0].ID, why)
+	}
+	x.Next = append(x.Next, one.Next...)
+	x.Stuck = x.Stuck || one.Stuck && b.Jobs[job.Dispatched]+b.Jobs[job.Running] == 0
+	return nil
+}

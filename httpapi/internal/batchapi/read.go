@@ -1,0 +1,162 @@
+package batchapi
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"reflect"
+	"slices"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+)
+
+func batchView(b *job.Batch) *api.Batch {
+	p := api.BatchProgress{Total: b.Jobs.Total()}
+	if p.Ended = p.Total - b.Jobs.Unfinished(); p.Total > 0 {
+		p.Percent = float64(p.Ended*1000/p.Total) / 10
+	}
+	return &api.Batch{Batch: *b, Progress: p}
+}
+
+func (h *Handler) batchReadRoutes() []rest.Route {
+	return []rest.Route{
+		{
+			Method: http.MethodGet, Path: "/v1/batches", OperationID: "listBatches", Tag: "batches", Permission: access.View,
+			Summary: "List batches, newest first",
+			Params: slices.Concat([]rest.Param{
+				{Name: "state", Kind: "list", Doc: "Only batches in one of these states.", Enum: rest.EnumNames(job.BatchOpen, job.BatchCancelled)},
+				{Name: "parent", Kind: "integer", Doc: "Only batches with this parent."},
+				{Name: "tag", Kind: "list", Doc: "Only batches with all of these tags."},
+				{Name: "text", Kind: "string", Doc: "Only batches in whose description this text occurs."},
+			}, rest.PageParams(), backend.ConsistencyParams()),
+			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page. The Link header with rel=next is where the next one is.", Body: reflect.TypeFor[api.BatchList]()}},
+			Curl:      `"$ORRERY/v1/batches?state=open,running"`,
+			Handle:    h.listBatches,
+		},
+		{
+			Method: http.MethodGet, Path: "/v1/batches/{id}", OperationID: "getBatch", Tag: "batches", Permission: access.View,
+			Summary: "Get a batch with its counts, now or when it has ended",
+			Doc:     "Its jobs are listed by GET /v1/jobs?batch=ID.",
+			Params: slices.Concat([]rest.Param{
+				{Name: "wait", Kind: "duration", Doc: "Wait for the end of the batch for up to this long, at most 10m; then it comes as it is.", Example: "30s"},
+			}, backend.ConsistencyParams()),
+			Responses: batchResponses(), ErrorStatuses: []int{http.StatusNotFound},
+			Curl:   `"$ORRERY/v1/batches/42?wait=30s"`,
+			Handle: h.getBatch,
+		},
+		{
+			Method: http.MethodGet, Path: "/v1/batches/{id}/explain", OperationID: "explainBatch", Tag: "batches", Permission: access.View,
+			Summary:   "Say why a batch has not ended",
+			Params:    backend.ConsistencyParams(),
+			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "In sentences.", Body: reflect.TypeFor[api.BatchExplanation]()}}, ErrorStatuses: []int{http.StatusNotFound},
+			Curl:   `$ORRERY/v1/batches/42/explain`,
+			Handle: h.explainBatch,
+		},
+	}
+}
+
+func batchResponses() []rest.ResponseSpec {
+	return []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The batch as it is now.", Body: reflect.TypeFor[api.Batch]()}}
+}
+
+func (h *Handler) listBatches(w *rest.Response, r *http.Request, q *rest.Query) error {
+	f := fsm.BatchFilter{
+		Namespace: w.Namespace, Parent: job.ID(q.Integer("parent", 0, 1, 1<<62)), Tags: q.List("tag"), Text: q.NonEmptyString("text", rest.MaxSearchText),
+	}
+	f.States = rest.EnumList[job.BatchState](q, "state")
+	p := q.Page("batches")
+	if err := h.Backend.PrepareList(w, r, q); err != nil {
+		return err
+	}
+	rows, next, err := h.Machine.Batches(r.Context(), f, p.After, p.Limit)
+	if err != nil {
+		return err
+	}
+	list := api.BatchList{Batches: make([]*api.Batch, len(rows))}
+	for i, b := range rows {
+		list.Batches[i] = batchView(b)
+	}
+	if next != 0 {
+		list.NextCursor = w.LinkNextPage(r, next, p.Scope)
+	}
+	return w.WriteJSON(http.StatusOK, &list)
+}
+
+func (h *Handler) getBatch(w *rest.Response, r *http.Request, q *rest.Query) error {
+	wait := q.Wait()
+	b, err := h.requestedBatch(w, r, q)
+	if err == nil && wait > 0 && !b.State.Ended() {
+		b, err = backend.AwaitRow(r.Context(), h.Backend, w, b.ID, wait, true, h.Machine.Batch, func(b *job.Batch) (bool, error) { return b.State.Ended(), nil })
+		applied, _ := h.Machine.Applied()
+		w.SetIndex(applied)
+	}
+	if err == nil {
+		err = w.ReserveResponse(r, b.Msgsize())
+	}
+	if err != nil {
+		return err
+	}
+	return w.WriteJSON(http.StatusOK, batchView(b))
+}
+
+// requestedBatch returns the batch that a request to read names.
+func (h *Handler) requestedBatch(w *rest.Response, r *http.Request, q *rest.Query) (*job.Batch, error) {
+	id, err := pathBatchID(r)
+	if err != nil {
+		return nil, err
+	}
+	if err := h.Backend.PrepareRead(w, r, q); err != nil {
+		return nil, err
+	}
+	return h.findBatch(r.Context(), w, id)
+}
+
+// pathBatchID parses the batch ID in the path.
+func pathBatchID(r *http.Request) (job.ID, error) { return rest.PathID(r, "a batch's id") }
+
+// findBatch returns a batch as this node knows it. That there is none is said only after the
+// leader was asked how far the log has come.
+func (h *Handler) findBatch(ctx context.Context, w *rest.Response, id job.ID) (*job.Batch, error) {
+	for asked := false; ; asked = true {
+		b, err := h.Machine.Batch(ctx, id)
+		if err == nil && b.Namespace != w.Namespace {
+			err = job.ErrBatchNotFound
+		}
+		if !errors.Is(err, job.ErrBatchNotFound) {
+			return b, err
+		}
+		if asked {
+			e := *job.ErrBatchNotFound
+			e.Message = "there is no batch " + id.String()
+			return nil, &e
+		}
+		if err := h.Backend.CatchUp(ctx); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// writeBatch answers with a batch as it is now.
+func (h *Handler) writeBatch(w *rest.Response, r *http.Request, id job.ID) error {
+	b, err := h.findBatch(r.Context(), w, id)
+	if err != nil {
+		return err
+	}
+	applied, _ := h.Machine.Applied()
+	w.RaiseIndex(applied)
+	return w.WriteJSON(http.StatusOK, batchView(b))
+}
+
+// updateBatch proposes a command about a batch, and answers with it.
+func (h *Handler) updateBatch(w *rest.Response, r *http.Request, id job.ID, c command.Command) error {
+	if _, err := h.Backend.ProposeCommand(w, r, c); err != nil {
+		return err
+	}
+	return h.writeBatch(w, r, id)
+}

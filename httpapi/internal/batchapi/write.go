@@ -1,0 +1,294 @@
+package batchapi
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"reflect"
+	"strconv"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/httpapi/internal/submission"
+	"github.com/orrery-io/orrery/httpapi/internal/submitapi"
+)
+
+// batchFields are the fields of a batch that a user gives.
+var batchFields = []string{"description", "tags", "metadata", "parent", "open", "jobs", "on_success", "on_failure", "on_complete"}
+
+// fromAttemptParams say which attempt adds to a batch.
+func fromAttemptParams() []rest.Param {
+	return []rest.Param{
+		{Name: "from", Kind: "integer", Doc: "The job that adds, while it runs. A closed batch takes jobs and batches from its own jobs only."},
+		{Name: "fence", Kind: "integer", Doc: "That of the attempt that adds, so that one which is over by now adds nothing."},
+	}
+}
+
+func (h *Handler) batchWriteRoutes() []rest.Route {
+	refusals := []int{http.StatusNotFound, http.StatusConflict}
+	many := []int{http.StatusNotFound, http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity, http.StatusTooManyRequests, http.StatusGatewayTimeout}
+	return []rest.Route{
+		{
+			Method: http.MethodPost, Path: "/v1/batches", OperationID: "createBatch", Tag: "batches", Permission: access.Submit,
+			Summary:   "Make a batch of jobs",
+			Doc:       "Up to 10,000 jobs and 4 MiB at once (8 MiB with type defaults applied); more are added while the batch is open. A batch that is neither open nor has jobs ends at once. Each callback is made once at most, whatever happens to nodes and jobs.",
+			Params:    append(fromAttemptParams(), rest.RequestIDParam()),
+			Body:      reflect.TypeFor[api.BatchDefinition](),
+			Responses: []rest.ResponseSpec{{Status: http.StatusCreated, Doc: "The batch was recorded with its jobs. Location says where it is.", Body: reflect.TypeFor[api.CreatedBatch]()}}, ErrorStatuses: many,
+			Curl:   `$ORRERY/v1/batches --json '{"jobs":[{"type":"echo","payload":1},{"type":"echo","payload":2}],"on_success":{"type":"echo","payload":"done"}}'`,
+			Handle: h.createBatch,
+		},
+		{
+			Method: http.MethodPost, Path: "/v1/batches/{id}/jobs", OperationID: "addToBatch", Tag: "batches", Permission: access.Submit,
+			Summary: "Add jobs to a batch",
+			Doc:     "While it is open, or from a running job of it. The body and the answer are those of POST /v1/jobs/batch.",
+			Params: append([]rest.Param{
+				{Name: "atomic", Kind: "boolean", DefaultValue: false, Doc: "All jobs or none."},
+				{Name: "Prefer", In: "header", Kind: "string", Doc: "return=representation has the jobs in the answer.", Example: "return=representation"},
+			}, append(fromAttemptParams(), rest.RequestIDParam())...),
+			Body: reflect.TypeFor[[]api.Submission](), BodyTypes: []string{rest.MediaJSON, rest.MediaNDJSON},
+			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What became of each job.", Body: reflect.TypeFor[api.BatchResult]()}}, ErrorStatuses: many,
+			Curl:   `$ORRERY/v1/batches/42/jobs --json '[{"type":"echo","payload":3}]'`,
+			Handle: h.addToBatch,
+		},
+		{
+			Method: http.MethodPost, Path: "/v1/batches/{id}/close", OperationID: "closeBatch", Tag: "batches", Permission: access.Submit,
+			Summary: "Close a batch, so that it ends with the last of its jobs",
+			Params:  []rest.Param{rest.RequestIDParam()}, Responses: batchResponses(), ErrorStatuses: refusals,
+			Curl:   `-X POST $ORRERY/v1/batches/42/close`,
+			Handle: h.closeBatch,
+		},
+		{
+			Method: http.MethodPost, Path: "/v1/batches/{id}/cancel", OperationID: "cancelBatch", Tag: "batches", Permission: access.Submit,
+			Summary: "Cancel what has not ended of a batch, nested batches included",
+			Doc:     "The leader cancels the jobs, many at a time; when the last one has ended the batch is cancelled, and on_failure and on_complete are made.",
+			Params:  []rest.Param{rest.RequestIDParam()}, Body: reflect.TypeFor[api.ReasonRequest](), BodyOptional: true, Responses: batchResponses(), ErrorStatuses: refusals,
+			Curl:   `$ORRERY/v1/batches/42/cancel --json '{"reason":"wrong file"}'`,
+			Handle: h.cancelBatch,
+		},
+		{
+			Method: http.MethodDelete, Path: "/v1/batches/{id}", OperationID: "deleteBatch", Tag: "batches", Permission: access.Operate,
+			Summary:   "Forget a batch that has ended",
+			Doc:       "Its jobs stay for as long as they are kept. Batches are forgotten by themselves when the jobs that ended as theirs did would be.",
+			Params:    []rest.Param{rest.RequestIDParam()},
+			Responses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is gone."}}, ErrorStatuses: refusals,
+			Curl:   `-X DELETE $ORRERY/v1/batches/42`,
+			Handle: h.deleteBatch,
+		},
+	}
+}
+
+// parseFromAttempt reads which attempt adds to a batch, nil when that is not said.
+func parseFromAttempt(q *rest.Query) *command.Attempt {
+	at := &command.Attempt{Job: job.ID(q.Integer("from", 0, 1, 1<<62)), Fence: job.Fence(q.Integer("fence", 0, 1, 1<<62))} //nolint:gosec // not negative
+	switch {
+	case at.Job != 0:
+		return at
+	case at.Fence != 0:
+		q.Fail("invalid_value", "fence", "goes with from, the job that it belongs to")
+	}
+	return nil
+}
+
+func (h *Handler) createBatch(w *rest.Response, r *http.Request, q *rest.Query) error {
+	from := parseFromAttempt(q)
+	if err := q.Err(); err != nil {
+		return err
+	}
+	if _, err := rest.Negotiate(r, rest.MediaJSON); err != nil {
+		return err
+	}
+	if r.Header.Get("Idempotency-Key") != "" {
+		return rest.InvalidHeader("Idempotency-Key", "is for one job; send Orrery-Request-Id to make a batch once")
+	}
+	b, err := w.ReadJSON(r, rest.MaxAtomicBody, rest.MediaJSON)
+	if err != nil {
+		return err
+	}
+	defer rest.PutBuffer(b)
+	c, err := h.decodeBatch(r.Context(), w, b.Bytes(), job.TimeOf(time.Now()))
+	if err != nil && (c == nil || !h.Backend.AlreadyRecorded(w, r, 0, "")) {
+		return err
+	}
+	c.Caller = from
+	res, err := h.Backend.ProposeCommand(w, r, c)
+	if err != nil {
+		return err
+	}
+	row, err := h.findBatch(r.Context(), w, res.Job)
+	if err != nil {
+		return err
+	}
+	w.Header().Set("Location", w.NamespacedURL("/v1/batches/"+res.Job.String()))
+	answer := &api.CreatedBatch{Batch: *batchView(row), JobIDs: res.Jobs}
+	if answer.JobIDs == nil {
+		answer.JobIDs = []job.ID{}
+	}
+	return w.WriteJSON(http.StatusCreated, answer)
+}
+
+// decodeBatch reads what a user says of a batch. What it returns shares no memory with raw.
+// When all that is wrong is that a job comes too late, it returns the command and an error.
+func (h *Handler) decodeBatch(ctx context.Context, w *rest.Response, raw []byte, now job.Time) (*command.CreateBatch, error) {
+	var d rest.Decoder
+	c := &command.CreateBatch{}
+	var inner, late error
+	d.Object(rest.FieldPath{}, raw, batchFields, func(n int, value []byte) {
+		p := rest.FieldAt("", batchFields[n])
+		var err error
+		switch s := &c.Spec; p.Name {
+		case "description":
+			s.Description = d.String(p, value)
+		case "tags":
+			s.Tags = d.Strings(p, value, job.MaxTags)
+		case "metadata":
+			s.Metadata = d.Labels(p, value)
+		case "parent":
+			s.Parent = job.ID(d.Integer(p, value, 1, 1<<62))
+		case "open":
+			c.Open = d.Boolean(p, value)
+		case "jobs":
+			c.Jobs, late, err = h.decodeBatchJobs(ctx, w, &d, p, value, now)
+		case "on_success":
+			s.OnSuccess, err = h.decodeCallback(w, p, value)
+		case "on_failure":
+			s.OnFailure, err = h.decodeCallback(w, p, value)
+		case "on_complete":
+			s.OnComplete, err = h.decodeCallback(w, p, value)
+		}
+		if err = rest.MergeFieldErrors(&d, err); err != nil && inner == nil {
+			inner = err
+		}
+	})
+	if inner != nil {
+		return nil, inner
+	}
+	if len(d.FieldErrors) == 0 {
+		for _, f := range c.Spec.Validate() {
+			d.AddError("invalid_value", f)
+		}
+	}
+	if err := d.Err(); err != nil {
+		return nil, err
+	}
+	submits := make([]*command.Submit, len(c.Jobs))
+	for i := range c.Jobs {
+		submits[i] = &c.Jobs[i]
+	}
+	if err := submitapi.CheckDependencyCount(submits); err != nil {
+		return nil, err
+	}
+	// Mark completed dependencies, which do not count toward related_jobs.
+	states := map[job.ID]job.State{}
+	for _, s := range submits {
+		if h.Submissions.ResolveDependencies(ctx, w, rest.FieldPath{}, s, states) != nil {
+			break // apply checks the rest, and reports a missing dependency
+		}
+	}
+	return c, late
+}
+
+// decodeCallback reads a job that the end of a batch makes.
+func (h *Handler) decodeCallback(w *rest.Response, p rest.FieldPath, raw []byte) (*job.Template, error) {
+	t, err := submission.DecodeTemplate(p, raw)
+	t.Normalize()
+	if err == nil {
+		err = h.Submissions.AdmitTemplate(w, &t, p)
+	}
+	return &t, err
+}
+
+// decodeBatchJobs reads the jobs of a batch. late says what is wrong with those that are good but
+// for the time.
+func (h *Handler) decodeBatchJobs(ctx context.Context, w *rest.Response, d *rest.Decoder, p rest.FieldPath, raw []byte, now job.Time) (jobs []command.Submit, late, err error) {
+	expanded := h.Submissions.NewExpansionBudget(ctx, w, "jobs", rest.MaxAtomicBody)
+	var stopped error
+	d.Array(p, raw, "jobs", job.MaxBatch, func(p rest.FieldPath, raw []byte) {
+		// Each job may evaluate a schema and expressions.
+		if stopped = cmp.Or(stopped, ctx.Err()); stopped != nil {
+			return
+		}
+		var c *command.Submit
+		s, wrong := submission.Decode(p, raw)
+		if wrong == nil && s.Spec.Batch != 0 {
+			wrong = rest.InvalidFields("invalid_value", []job.FieldError{{Pointer: rest.FieldAt(p.String(), "batch").String(), Detail: "has no place here: the job belongs to the batch that is made"}})
+		}
+		if wrong == nil {
+			c, wrong = h.Submissions.AdmitSubmission(w, s, p, now)
+		}
+		if stopped = expanded.AddJob(c, wrong); stopped != nil {
+			return
+		}
+		switch {
+		case wrong == nil:
+		case c != nil:
+			late = wrong
+		default:
+			if wrong = rest.MergeFieldErrors(d, wrong); wrong != nil && err == nil {
+				err = wrong
+			}
+			return
+		}
+		jobs = append(jobs, *c)
+	})
+	return jobs, late, cmp.Or(stopped, err)
+}
+
+func (h *Handler) addToBatch(w *rest.Response, r *http.Request, q *rest.Query) error {
+	id, err := pathBatchID(r)
+	if err != nil {
+		return err
+	}
+	return h.Submissions.SubmitBulk(w, r, q, submitapi.BatchTarget{Batch: id, From: parseFromAttempt(q)})
+}
+
+func (h *Handler) closeBatch(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	id, err := pathBatchID(r)
+	if err == nil {
+		err = w.RequireEmptyBody(r)
+	}
+	if err != nil {
+		return err
+	}
+	return h.updateBatch(w, r, id, &command.CloseBatch{Batch: id})
+}
+
+func (h *Handler) cancelBatch(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	id, err := pathBatchID(r)
+	if err != nil {
+		return err
+	}
+	reason, err := w.ReadReason(r)
+	if err != nil {
+		return err
+	}
+	return h.updateBatch(w, r, id, &command.CancelBatch{Batch: id, Reason: reason})
+}
+
+func (h *Handler) deleteBatch(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	id, err := pathBatchID(r)
+	if err == nil {
+		err = w.RequireEmptyBody(r)
+	}
+	if err != nil {
+		return err
+	}
+	res, err := h.Backend.ProposeCommand(w, r, &command.DeleteBatches{Batches: []job.ID{id}})
+	if err != nil {
+		return err
+	}
+	if res.Count == 0 {
+		b, err := h.findBatch(r.Context(), w, id)
+		if err != nil {
+			return err
+		}
+		return job.Errorf(job.Conflict, "batch_not_ended", "batch %d is %s, and %s of its jobs have not ended", id, b.State, strconv.FormatInt(b.Unfinished(), 10)).
+			WithHint("wait for its end, or cancel it first")
+	}
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}

@@ -1,0 +1,31 @@
+package batchapi
+
+import (
+	"context"
+	"errors"
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/httpapi/internal/resttest"
+	"github.com/orrery-io/orrery/httpapi/internal/submitapi"
+)
+
+func TestBatchAdmissionStopsWhenTheClientDisconnects(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	// The API has no admitter, so admitting a job would panic.
+	if _, err := (&Handler{Submissions: new(submitapi.Handler)}).decodeBatch(ctx, &rest.Response{}, []byte(`{"jobs":[{"type":"x"}]}`), 0); !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestBatchFieldsMatchAPIType(t *testing.T) {
+	t.Parallel()
+	if got := resttest.FieldNames(reflect.TypeFor[api.BatchDefinition]()); !slices.Equal(got, batchFields) {
+		t.Errorf("BatchBody has %q, the decoder reads %q", got, batchFields)
+	}
+}

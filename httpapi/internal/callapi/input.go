@@ -1,0 +1,175 @@
+package callapi
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/orrery-io/orrery/agentconn"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/jsonscan"
+	"github.com/orrery-io/orrery/internal/memory"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+const (
+	// PayloadHeader has the payload of a call whose body is its input.
+	PayloadHeader = "Orrery-Payload"
+	// inputChunkSize is how much of a body is read at once, in bytes.
+	inputChunkSize = 64 << 10
+	// defaultInputTimeout is how long a call with input has when it names no time.
+	defaultInputTimeout = 24 * time.Hour
+	// inputBufferBytes is the memory for a call's buffered input, in bytes.
+	inputBufferBytes = 448 << 10
+	// inputValueCopies is how many long input values a call can hold: one being read, one buffered, and
+	// one queued for the agent.
+	inputValueCopies = 3
+)
+
+// errInputFull is not a 429 or 503, which clients retry: the handlers are already running.
+var errInputFull = job.Errorf(job.TooLarge, "too_large", "this node has no memory to buffer a long value of the input").
+	WithHint("send shorter values, make fewer calls at a time, or raise --memory")
+
+// memoryNeeded returns the bytes that the call takes from Room.Streams when it starts.
+func (c *callRequest) memoryNeeded() int64 {
+	if c.input != nil {
+		return CallBaseBytes + inputBufferBytes
+	}
+	return CallBaseBytes
+}
+
+// prepareInput prepares a call whose body is what the handler reads while it runs.
+func (c *callRequest) prepareInput(r *http.Request) error {
+	c.call.Input = true
+	c.input = agentconn.NewCallInput()
+	if media, err := rest.CheckContentType(r, rest.MediaNDJSON); err == nil {
+		c.inputIsNDJSON = media == rest.MediaNDJSON
+	}
+	payload := []byte(r.Header.Get(PayloadHeader))
+	if len(payload) == 0 {
+		return nil
+	}
+	if f := rest.CheckJSON("the header "+PayloadHeader, payload); f != nil {
+		return f
+	}
+	c.call.Payload = jsonscan.Trim(payload)
+	return nil
+}
+
+// streamInput streams the request body to the agents once one of them reads it, and cancels the call if that
+// fails. Long JSON values are charged to streams until stop, which ends the copy and waits for it.
+func (c *callRequest) streamInput(ctx context.Context, w *rest.Response, r *http.Request, streams *memory.Pool) (_ context.Context, stop func()) {
+	if c.input == nil {
+		return ctx, func() {}
+	}
+	rc := http.NewResponseController(w.ResponseWriter)
+	_ = rc.EnableFullDuplex()           // HTTP/2 always is
+	_ = rc.SetReadDeadline(time.Time{}) // the body is a stream that may outlast BodyTimeout
+	if r.ProtoMajor == 1 {
+		w.Header().Set("Connection", "close") // what is left of the body is no request
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	done := make(chan struct{})
+	long := &inputReservation{pool: streams}
+	go func() {
+		defer close(done)
+		if c.input.WaitForReader(ctx) != nil {
+			return
+		}
+		copyTo := copyBytes
+		if c.inputIsNDJSON {
+			copyTo = long.copyValues
+		}
+		if err := copyTo(ctx, c.input, r.Body); err != nil {
+			cancel(err)
+			return
+		}
+		c.input.End()
+	}()
+	return ctx, func() {
+		cancel(nil)
+		_ = rc.SetReadDeadline(time.Unix(1, 0)) // ends a read that waits
+		<-done
+		streams.Release(long.held)
+	}
+}
+
+var errBrokenInput = &rest.HTTPError{Cause: job.Errorf(job.Invalid, "broken_body", "the body ended early"), Status: http.StatusBadRequest}
+
+// copyBytes passes on raw bytes as they come.
+func copyBytes(ctx context.Context, in *agentconn.CallInput, body io.Reader) error {
+	buf := make([]byte, inputChunkSize)
+	for {
+		n, err := body.Read(buf)
+		if n > 0 {
+			part := buf[:n:n]
+			if n < inputChunkSize/2 {
+				part = bytes.Clone(part)
+			} else {
+				buf = make([]byte, inputChunkSize)
+			}
+			if err := in.Put(ctx, wire.Chunk{Bytes: part}); err != nil {
+				return err
+			}
+		}
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return errBrokenInput
+		}
+	}
+}
+
+// inputReservation is the memory that a call has reserved for input values longer than inputChunkSize.
+type inputReservation struct {
+	pool *memory.Pool
+	held int64
+}
+
+// reserve reports whether there is memory for values of size bytes.
+func (l *inputReservation) reserve(size int) bool {
+	more := max(inputValueCopies*int64(size-inputChunkSize)-l.held, 0)
+	if !l.pool.Acquire(more) {
+		return false
+	}
+	l.held += more
+	return true
+}
+
+// copyValues copies JSON values, one per line, from body to in.
+func (l *inputReservation) copyValues(ctx context.Context, in *agentconn.CallInput, body io.Reader) error {
+	lines := bufio.NewReaderSize(body, inputChunkSize)
+	var line []byte
+	for {
+		part, err := lines.ReadSlice('\n')
+		line = append(line, part...)
+		switch {
+		case len(line) > job.MaxPayload+1:
+			return rest.TooLarge("", "a value of the input is longer than 1 MiB")
+		case !l.reserve(len(line)):
+			return errInputFull
+		case errors.Is(err, bufio.ErrBufferFull):
+			continue
+		case err != nil && !errors.Is(err, io.EOF):
+			return errBrokenInput
+		}
+		if value := jsonscan.Trim(line); len(value) > 0 {
+			if f := rest.CheckJSON("a line of the input", value); f != nil {
+				return f
+			}
+			if err := in.Put(ctx, wire.Chunk{Data: value}); err != nil {
+				return err
+			}
+			line = nil
+		}
+		if err != nil {
+			return nil //nolint:nilerr // the body has ended
+		}
+	}
+}

@@ -1,0 +1,40 @@
+package callapi
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/agentconn"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/memory"
+)
+
+func TestLongInputValuesAreCharged(t *testing.T) {
+	t.Parallel()
+	const size = 512 << 10
+	pool := memory.NewPool("streams", 2<<20)
+	start := func() (context.Context, func(), error) {
+		c := &callRequest{input: agentconn.NewCallInput(), inputIsNDJSON: true}
+		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", strings.NewReader(`"`+strings.Repeat("x", size)+`"`))
+		ctx, stop := c.streamInput(t.Context(), &rest.Response{ResponseWriter: httptest.NewRecorder()}, r, pool)
+		_, err := c.input.NewReader().Next(ctx)
+		return ctx, stop, err
+	}
+	_, stopFirst, err := start()
+	if err != nil || pool.Used() < size {
+		t.Errorf("first call: error %v, %d bytes charged", err, pool.Used())
+	}
+	ctx, stopSecond, _ := start()
+	if err := context.Cause(ctx); !errors.Is(err, errInputFull) {
+		t.Errorf("second call: error %v, want %v", err, errInputFull)
+	}
+	stopFirst()
+	stopSecond()
+	if pool.Used() != 0 {
+		t.Errorf("%d bytes are still charged", pool.Used())
+	}
+}

@@ -1,0 +1,194 @@
+package callapi
+
+import (
+	"bytes"
+	"context"
+	"net/http"
+	"reflect"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/httpapi/internal/agentapi"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/jsonscan"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+func (h *Handler) messageRoutes() []rest.Route {
+	return []rest.Route{
+		{
+			Method: http.MethodPost, Path: "/v1/agents/{id}/messages", OperationID: "sendMessage", Tag: "calls", Permission: access.Submit,
+			Summary: "Send a message to an agent",
+			Doc:     "The body is JSON or raw bytes, at most 1 MiB. Nobody answers, and nothing is kept: 202 means that the message is on its way over the agent's connection. An agent that is not there, or takes no messages, is an error.",
+			Params:  []rest.Param{{Name: "topic", Kind: "string", Doc: "What it is about."}},
+			Body:    reflect.TypeFor[job.JSON](), BodyTypes: []string{rest.MediaJSON, rest.MediaBinary},
+			Responses:     []rest.ResponseSpec{{Status: http.StatusAccepted, Doc: "It is on its way."}},
+			ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusTooManyRequests},
+			Curl:          `"$ORRERY/v1/agents/laptop/messages?topic=reload" --json '{"config":7}'`,
+			Handle:        h.sendMessage,
+		},
+		{
+			Method: http.MethodGet, Path: "/v1/agents/{id}/messages", OperationID: "listenToAgent", Tag: "calls", Permission: access.View,
+			Summary: "Listen to the messages of an agent",
+			Doc:     "From now on, on whichever node the agent is and will be. What it sends while nobody listens is gone, and so is what it sends while it changes nodes.",
+			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What it sends.", Media: map[string]string{
+				rest.MediaNDJSON: "An AgentMessage on each line.",
+				rest.MediaSSE:    "Events: message.",
+				rest.MediaText:   "A line each.",
+			}}},
+			ErrorStatuses: []int{http.StatusNotFound},
+			Curl:          `-N "$ORRERY/v1/agents/laptop/messages"`,
+			Handle:        h.listenToAgent,
+		},
+	}
+}
+
+func (h *Handler) sendMessage(w *rest.Response, r *http.Request, q *rest.Query) error {
+	id, err := rest.PathName(r, "id", "an agent")
+	if err != nil {
+		return err
+	}
+	p := &wire.Post{}
+	if topic, ok := q.String("topic"); ok {
+		if detail := job.ValidateName(topic); detail != "" {
+			q.Fail("invalid_value", "topic", "%s", detail)
+		}
+		p.Topic = topic
+	}
+	if err := q.Err(); err != nil {
+		return err
+	}
+	media, err := rest.CheckContentType(r, rest.MediaJSON, rest.MediaBinary)
+	if err != nil {
+		return err
+	}
+	b, err := w.ReadBody(r, job.MaxPayload)
+	if err != nil {
+		return err
+	}
+	defer rest.PutBuffer(b)
+	if body := bytes.Clone(b.Bytes()); media == rest.MediaBinary {
+		p.Bytes = body
+	} else {
+		if f := rest.CheckJSON("the body", body); f != nil {
+			return f
+		}
+		p.Data = jsonscan.Trim(body)
+	}
+	agent, err := h.Machine.Agent(w.NamespacedKey(id))
+	if err != nil {
+		return agentapi.WrapNotFound(id, err)
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), backend.ProposeTimeout)
+	defer cancel()
+	if err := h.Hub.Post(ctx, agent, p); err != nil {
+		return err
+	}
+	w.WriteHeader(http.StatusAccepted)
+	return nil
+}
+
+func (h *Handler) listenToAgent(w *rest.Response, r *http.Request, q *rest.Query) error {
+	id, err := rest.PathName(r, "id", "an agent")
+	if err != nil {
+		return err
+	}
+	format, err := rest.Negotiate(r, rest.MediaNDJSON, rest.MediaSSE, rest.MediaText)
+	if err == nil {
+		err = q.Err()
+	}
+	if err != nil {
+		return err
+	}
+	key := w.NamespacedKey(id)
+	if _, err := h.Machine.Agent(key); err != nil {
+		return agentapi.WrapNotFound(id, err)
+	}
+	ctx, stop, err := w.OpenStream(r, rest.FollowMemory)
+	if err != nil {
+		return err
+	}
+	defer stop()
+	messages := make(chan api.AgentMessage)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		h.forwardAgentMessages(ctx, key, messages)
+	}()
+	defer func() {
+		stop()
+		<-done
+	}()
+	s := rest.NewStream(w, r, format)
+	if s == nil {
+		return nil
+	}
+	s.SendRetryHint()
+	alive := rest.NewKeepAliveTicker()
+	defer alive.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case m := <-messages:
+			err = s.Event("", "message", &m)
+			if err == nil {
+				err = s.Flush()
+			}
+		case <-alive.C:
+			err = s.KeepAlive("")
+		}
+		if err != nil {
+			return nil //nolint:nilerr // the client has gone
+		}
+	}
+}
+
+// agentMovePollInterval is how often a listener checks whether the agent has moved to another node.
+const agentMovePollInterval = 500 * time.Millisecond
+
+// forwardAgentMessages puts what an agent sends into messages, and follows it from node to node, until ctx ends.
+func (h *Handler) forwardAgentMessages(ctx context.Context, key job.Key, messages chan<- api.AgentMessage) {
+	look := time.NewTicker(agentMovePollInterval)
+	defer look.Stop()
+	for ctx.Err() == nil {
+		node := ""
+		if agent, err := h.Machine.Agent(key); err == nil {
+			node = agent.Node
+		}
+		there, leave := context.WithCancel(ctx)
+		ended := make(chan struct{})
+		go func() {
+			defer close(ended)
+			_ = h.Hub.Listen(there, node, key, func(posts []*wire.Post, dropped int) error {
+				for _, p := range posts {
+					select {
+					case messages <- api.AgentMessage{Topic: p.Topic, Data: p.Data, DataBytes: p.Bytes, Missing: dropped}:
+						dropped = 0
+					case <-ctx.Done():
+						return ctx.Err()
+					}
+				}
+				return nil
+			})
+		}()
+		for moved := false; !moved && ctx.Err() == nil; {
+			select {
+			case <-ctx.Done():
+			case <-look.C:
+				agent, err := h.Machine.Agent(key)
+				moved = err == nil && agent.Node != node
+				select {
+				case <-ended:
+					moved = true
+				default:
+				}
+			}
+		}
+		leave()
+		<-ended
+	}
+}

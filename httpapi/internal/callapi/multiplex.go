@@ -1,0 +1,297 @@
+package callapi
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"math"
+	"net/http"
+	"reflect"
+	"runtime"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/jsonscan"
+	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+const (
+	// MaxConcurrentCalls is how many calls of one request are under way, or answered and not yet written, at
+	// most; the next lines wait in the connection.
+	MaxConcurrentCalls = 128
+	// MaxCallLineBytes bounds a line, and the result in an answer, in bytes. Whoever has more makes a request of
+	// its own for it.
+	MaxCallLineBytes = 32 << 10
+	// callSessionBytes is what all that can keep.
+	callSessionBytes = 2 * MaxConcurrentCalls * MaxCallLineBytes
+)
+
+func (h *Handler) multiplexedCallsRoute() rest.Route {
+	return rest.Route{
+		Method: http.MethodPost, Path: "/v1/calls", OperationID: "callMany", Tag: "calls", Permission: access.Submit,
+		Summary: "Call agents again and again over one connection",
+		Doc:     "Each line of the body is a CallLine, which is called when it comes, beside the others. The answers come as soon as they are there, in any order. So a call costs much less than a request of its own. Lines, and results, have at most 32 KiB. The request may last as long as it likes; with its end, or when it breaks off, open calls are waited for, or ended.",
+		Body:    reflect.TypeFor[api.MultiplexedCall](), BodyTypes: []string{rest.MediaNDJSON},
+		Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The answers.", Body: reflect.TypeFor[api.MultiplexedReply](), Media: map[string]string{
+			rest.MediaNDJSON: "A CallReply on each line.",
+		}}},
+		ErrorStatuses: []int{http.StatusUnsupportedMediaType, http.StatusTooManyRequests},
+		Curl:          `$ORRERY/v1/calls -H 'Content-Type: application/x-ndjson' -d '{"id":1,"agent":"laptop","type":"echo","payload":"hello"}'`,
+		Handle:        h.serveMultiplexedCalls,
+	}
+}
+
+// callSession are the calls of one request.
+type callSession struct {
+	h *Handler
+	w *rest.Response
+	// slots has room for maxConcurrentCalls; wake has it for one token, and says that there are answers.
+	slots, wake chan struct{}
+	calls       sync.WaitGroup
+
+	mu      sync.Mutex
+	replies []api.MultiplexedReply
+	cancels map[uint64]context.CancelCauseFunc
+}
+
+func (h *Handler) serveMultiplexedCalls(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	if _, err := rest.CheckContentType(r, rest.MediaNDJSON); err != nil {
+		return err
+	}
+	if h.Caller == nil {
+		return job.Errorf(job.Unavailable, "no_agents", "this node can't reach agents")
+	}
+	ctx, end, stop, err := w.OpenCall(r, callSessionBytes)
+	if err != nil {
+		return err
+	}
+	defer stop()
+	rc := http.NewResponseController(w.ResponseWriter)
+	_ = rc.EnableFullDuplex()           // HTTP/2 always is
+	_ = rc.SetReadDeadline(time.Time{}) // the body is a stream that may outlast BodyTimeout
+	s := rest.NewStream(w, r, rest.MediaNDJSON)
+	if s == nil {
+		return nil
+	}
+	l := &callSession{h: h, w: w, slots: make(chan struct{}, MaxConcurrentCalls), wake: make(chan struct{}, 1), cancels: make(map[uint64]context.CancelCauseFunc)}
+	over := make(chan struct{})
+	go func() {
+		defer close(over)
+		if err := l.readCalls(ctx, r.Body); err != nil {
+			l.abort(ctx, err)
+		}
+		l.calls.Wait()
+	}()
+	defer func() {
+		end(nil)
+		_ = rc.SetReadDeadline(time.Unix(1, 0)) // ends a read that waits
+		<-over
+	}()
+	l.writeReplies(ctx, s, over)
+	return nil
+}
+
+// abort ends all calls, and says why with an answer to none of them.
+func (l *callSession) abort(ctx context.Context, err error) {
+	l.mu.Lock()
+	for _, hangUp := range l.cancels {
+		hangUp(err)
+	}
+	l.mu.Unlock()
+	p, ok := rest.PublicProblem(err)
+	if !ok {
+		return
+	}
+	select {
+	case l.slots <- struct{}{}:
+		l.replyError(&api.MultiplexedCall{}, p.Code, p.Detail)
+	case <-ctx.Done():
+	}
+}
+
+// writeReplies writes the answers as they come, until there are no more.
+func (l *callSession) writeReplies(ctx context.Context, s *rest.Stream, over <-chan struct{}) {
+	alive := rest.NewKeepAliveTicker()
+	defer alive.Stop()
+	var spare []api.MultiplexedReply
+	for done := false; !done; {
+		select {
+		case <-l.wake:
+			runtime.Gosched() // answers that are nearly there go into the same write
+		case <-over:
+			done = true
+		case <-alive.C:
+			if s.KeepAlive("") != nil {
+				return
+			}
+		case <-ctx.Done():
+			return
+		}
+		l.mu.Lock()
+		answers := l.replies
+		l.replies = spare[:0]
+		l.mu.Unlock()
+		for i := range answers {
+			if s.Event("", "", &answers[i]) != nil {
+				return
+			}
+			<-l.slots
+		}
+		if s.Flush() != nil {
+			return
+		}
+		clear(answers)
+		spare = answers
+	}
+}
+
+// readCalls begins a call with each line, until the body ends.
+func (l *callSession) readCalls(ctx context.Context, body io.Reader) error {
+	lines := bufio.NewReaderSize(body, MaxCallLineBytes)
+	for {
+		line, err := lines.ReadSlice('\n')
+		switch {
+		case errors.Is(err, bufio.ErrBufferFull):
+			return rest.TooLarge("", "a line has more than 32 KiB; make a request of its own for such a call")
+		case err != nil && !errors.Is(err, io.EOF):
+			return errBrokenInput
+		}
+		if line = jsonscan.Trim(line); len(line) > 0 {
+			if err := l.startCall(ctx, bytes.Clone(line)); err != nil {
+				return err
+			}
+		}
+		if err != nil {
+			return nil //nolint:nilerr // the body has ended
+		}
+	}
+}
+
+var callLineFields = []string{"id", "agent", "type", "payload", "payload_bytes", "timeout", "hangup"}
+
+// startCall has the agent of a line called. The error is why the request can't go on.
+func (l *callSession) startCall(ctx context.Context, line []byte) error {
+	if f := rest.CheckJSON("a line", line); f != nil {
+		return f
+	}
+	c, d := api.MultiplexedCall{Timeout: job.DurationOf(defaultCallTimeout)}, rest.Decoder{}
+	d.Object(rest.FieldPath{}, line, callLineFields, func(n int, value []byte) {
+		switch p := rest.FieldAt("", callLineFields[n]); n {
+		case 0:
+			c.ID = uint64(d.Integer(p, value, 1, math.MaxInt64))
+		case 1:
+			c.Agent = d.String(p, value)
+		case 2:
+			c.Type = d.String(p, value)
+		case 3:
+			c.Payload = jsonscan.Trim(value)
+		case 4:
+			c.PayloadBytes = d.Base64(p, value)
+		case 5:
+			c.Timeout = d.Duration(p, value, false)
+		case 6:
+			c.Hangup = d.Boolean(p, value)
+		}
+	})
+	if c.Timeout > 24*job.Hour {
+		d.Fail("invalid_value", rest.FieldAt("", "timeout"), "must be at most 24h")
+	}
+	if c.Hangup {
+		l.mu.Lock()
+		hangUp := l.cancels[c.ID]
+		l.mu.Unlock()
+		if hangUp != nil {
+			hangUp(nil)
+		}
+		return nil
+	}
+	select {
+	case l.slots <- struct{}{}:
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	if err := d.Err(); err != nil {
+		l.replyError(&c, "invalid_call", err.Error())
+		return nil
+	}
+	row, err := l.h.Machine.Agent(l.w.NamespacedKey(c.Agent))
+	if err != nil {
+		l.replyError(&c, "agent_not_found", "there is no agent "+textutil.Excerpt(c.Agent))
+		return nil //nolint:nilerr // it is in the answer
+	}
+	ctx, hangUp := context.WithCancelCause(ctx)
+	l.mu.Lock()
+	_, twice := l.cancels[c.ID]
+	if !twice {
+		l.cancels[c.ID] = hangUp
+	}
+	l.mu.Unlock()
+	if twice {
+		hangUp(nil)
+		return rest.Invalid("invalid_call", "two open calls have the id %d", c.ID)
+	}
+	l.calls.Go(func() { l.runCall(ctx, hangUp, &c, row) })
+	return nil
+}
+
+// runCall has an agent answer.
+func (l *callSession) runCall(ctx context.Context, hangUp context.CancelCauseFunc, c *api.MultiplexedCall, row *job.Agent) {
+	one := callRequest{agents: []*job.Agent{row}, timeout: c.Timeout.Duration(), call: wire.Call{
+		Type: c.Type, Payload: c.Payload, PayloadBytes: c.PayloadBytes, Timeout: c.Timeout.Duration().Milliseconds(),
+	}}
+	var last *api.CallAnswer
+	var err error
+	rejection := l.h.admitCall(l.w.Namespace, &one.call)
+	if rejection == nil {
+		_, err = l.h.executeCall(ctx, hangUp, &one, func(p *api.CallPart) error {
+			if p.Answer != nil {
+				last = p.Answer
+			}
+			return nil
+		})
+	}
+	l.mu.Lock()
+	delete(l.cancels, c.ID)
+	l.mu.Unlock()
+	hangUp(nil)
+	switch {
+	case rejection != nil:
+		e := toRunError(rejection)
+		l.replyError(c, e.Kind, e.Message)
+	case last != nil && len(last.Result)+len(last.ResultBytes) > MaxCallLineBytes:
+		l.replyError(c, "too_large", "the result has more than 32 KiB; make a request of its own for such a call")
+	case last != nil:
+		if e := last.Error; e != nil && len(e.Message)+len(e.Stack) > MaxCallLineBytes {
+			e.Message, e.Stack = strings.Clone(strings.ToValidUTF8(e.Message[:min(len(e.Message), MaxCallLineBytes)], "")), ""
+		}
+		l.queueReply(api.MultiplexedReply{c.ID, *last})
+	case err == nil:
+		l.replyError(c, "call_timed_out", "the agent has not answered in time")
+	default:
+		<-l.slots // nobody waits for it
+	}
+}
+
+// replyError answers in the place of the agent.
+func (l *callSession) replyError(c *api.MultiplexedCall, kind, message string) {
+	l.queueReply(api.MultiplexedReply{c.ID, api.CallAnswer{Agent: c.Agent, Outcome: job.OutcomeFailed.String(), Error: &job.Failure{Kind: kind, Message: message}}})
+}
+
+// queueReply has an answer written, which makes room for another call.
+func (l *callSession) queueReply(r api.MultiplexedReply) {
+	l.mu.Lock()
+	l.replies = append(l.replies, r)
+	l.mu.Unlock()
+	select {
+	case l.wake <- struct{}{}:
+	default:
+	}
+}

@@ -1,0 +1,96 @@
+package callapi
+
+import (
+	"bytes"
+	"encoding/json"
+	"reflect"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// parseCallDuration reads a length of time, at most a day.
+func parseCallDuration(q *rest.Query, name string, or time.Duration) time.Duration {
+	text, ok := q.String(name)
+	if !ok {
+		return or
+	}
+	d, err := job.ParseDuration(text)
+	if err != nil || d <= 0 || d > 24*job.Hour {
+		q.Fail("invalid_value", name, "is %q; it must be a duration such as 30s, at most 24h", textutil.Excerpt(text))
+		return or
+	}
+	return d.Duration()
+}
+
+// targetCount returns how many of n agents are meant.
+func targetCount(q *rest.Query, text string, n int) int {
+	percent, isPercent := strings.CutSuffix(text, "%")
+	k, err := strconv.Atoi(percent)
+	switch {
+	case text == "", text == "one":
+		return min(1, n)
+	case text == "all":
+		return n
+	case err != nil || k < 1 || isPercent && k > 100:
+		q.Fail("invalid_value", "target", "is %q; it must be a number, a percentage such as 20%%, or all", textutil.Excerpt(text))
+		return 0
+	case isPercent:
+		return (n*k + 99) / 100
+	}
+	return min(k, n)
+}
+
+// parseFireAndForget reads the mode of a call.
+func parseFireAndForget(q *rest.Query) bool {
+	mode, given := q.String("mode")
+	if given && mode != "wait" && mode != "forget" {
+		q.Fail("invalid_value", "mode", "is %q; it must be wait or forget", textutil.Excerpt(mode))
+	}
+	return mode == "forget"
+}
+
+// maxSentinelBytes bounds a sentinel, in bytes.
+const maxSentinelBytes = 1 << 10
+
+// sentinel is a JSON value that ends a call when an agent says it. Nil is none.
+type sentinel struct{ value any }
+
+func parseSentinel(q *rest.Query) *sentinel {
+	text, given := q.String("sentinel")
+	if !given {
+		return nil
+	}
+	if len(text) > maxSentinelBytes || !json.Valid([]byte(text)) {
+		q.Fail("invalid_value", "sentinel", `is %q; it must be JSON of at most 1 KiB, such as true or "done" with its quotes`, textutil.Excerpt(text))
+		return nil
+	}
+	return &sentinel{decodeExactJSON([]byte(text))}
+}
+
+// matches reports whether a chunk or a reply is the sentinel, however its fields are ordered or spaced.
+func (s *sentinel) matches(m *wire.Message) bool {
+	var said job.JSON
+	switch {
+	case s == nil:
+	case m.Reply != nil:
+		said = m.Reply.Result
+	default:
+		said = m.Chunk.Data
+	}
+	// An escape is up to six times as long as its character.
+	return len(said) > 0 && len(said) <= 6*maxSentinelBytes && reflect.DeepEqual(decodeExactJSON(said), s.value)
+}
+
+// decodeExactJSON decodes valid JSON, with numbers as they are written.
+func decodeExactJSON(text []byte) (v any) {
+	dec := json.NewDecoder(bytes.NewReader(text))
+	dec.UseNumber()
+	_ = dec.Decode(&v)
+	return v
+}

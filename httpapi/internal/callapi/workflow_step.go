@@ -1,0 +1,90 @@
+package callapi
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/selector"
+	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/workflow"
+)
+
+// CallForRun executes a call step. While the agents or their nodes have no capacity for another call,
+// it retries for up to the step's timeout. That is safe because no handler has received the call.
+func (h *Handler) CallForRun(ctx context.Context, namespace string, of *workflow.Call) (job.JSON, *job.RunError) {
+	deadline := time.Now().Add(of.Timeout.Duration())
+	for backoff := 50 * time.Millisecond; ; backoff = min(2*backoff, time.Second) {
+		output, failed := h.tryCall(ctx, namespace, of)
+		if failed == nil || failed.Kind != "too_many_streams" && failed.Kind != "agent_busy" || time.Until(deadline) < backoff {
+			return output, failed
+		}
+		select {
+		case <-ctx.Done():
+			return nil, failed
+		case <-time.After(backoff/2 + rand.N(backoff/2)):
+		}
+	}
+}
+
+// tryCall sends the call of a step to one of its agents.
+func (h *Handler) tryCall(ctx context.Context, namespace string, of *workflow.Call) (job.JSON, *job.RunError) {
+	s, err := selector.Parse(of.Agents)
+	if err != nil {
+		return nil, &job.RunError{Kind: "invalid", Message: err.Error()}
+	}
+	call := wire.Call{Type: of.Type, Payload: of.Payload, Timeout: int64(of.Timeout)}
+	if err := h.admitCall(namespace, &call); err != nil {
+		return nil, toRunError(err)
+	}
+	all := h.Backend.AgentsInNamespace(namespace)
+	fit, err := h.Agents.SelectAgents(ctx, s, slices.DeleteFunc(slices.Clone(all), func(x *job.Agent) bool {
+		return x.Status != job.AgentReady || !slices.ContainsFunc(x.Capabilities, func(has job.Capability) bool { return has.Type == of.Type })
+	}))
+	if err != nil {
+		return nil, toRunError(err)
+	}
+	if len(fit) == 0 {
+		return nil, toRunError(h.Agents.NoAgentError(ctx, of.Type, s, all))
+	}
+	rand.Shuffle(len(fit), func(i, j int) { fit[i], fit[j] = fit[j], fit[i] })
+	c := &callRequest{
+		call:   call,
+		agents: fit[:1], fallbackAgents: fit[1:], timeout: of.Timeout.Duration(),
+	}
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	var last *api.CallAnswer
+	var parts []string
+	size := 0
+	end, err := h.executeCall(ctx, stop, c, func(p *api.CallPart) error {
+		if p.Answer != nil {
+			last = p.Answer
+		} else if len(p.Data) > 0 && size <= job.MaxOutput { // beyond it, the step fails or ignores the parts
+			parts, size = append(parts, string(p.Data)), size+len(p.Data)+1
+		}
+		return nil
+	})
+	if err == nil {
+		err = callError(last, end)
+	}
+	switch {
+	case err != nil:
+		return nil, toRunError(err)
+	case len(last.Result) > 0 || len(parts) == 0:
+		return last.Result, nil
+	}
+	return job.JSON("[" + strings.Join(parts, ",") + "]"), nil // what it has sent in parts
+}
+
+func toRunError(err error) *job.RunError {
+	if e, ok := rest.PublicProblem(err); ok {
+		return &job.RunError{Kind: e.Code, Message: e.Detail}
+	}
+	return &job.RunError{Kind: "internal", Message: err.Error()}
+}

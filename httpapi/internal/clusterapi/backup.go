@@ -1,0 +1,352 @@
+package clusterapi
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"hash"
+	"io"
+	"net/http"
+	"os"
+	"reflect"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cluster"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/ctxio"
+	"github.com/orrery-io/orrery/internal/disk"
+	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/textutil"
+)
+
+const (
+	// maxRestoreBytes bounds the body of a restore, in bytes; the disk bounds it first.
+	maxRestoreBytes = 1 << 40
+	// ChunkTimeout bounds how long a client may take for each piece of a file, and
+	// slowest, in bytes a second, for all of it: whoever is slower keeps the disk full
+	// for nothing.
+	ChunkTimeout      = time.Minute
+	chunkSize         = 1 << 20
+	minBytesPerSecond = 1 << 20
+	// restoreTimeout bounds the replacement once the file is there.
+	restoreTimeout = time.Hour
+)
+
+// backupFileSchema is a file as a body.
+type backupFileSchema struct{}
+
+func (h *Handler) backupRoutes() []rest.Route {
+	digest := rest.Param{Name: "Repr-Digest", In: "header", Kind: "string", Doc: "SHA-256 of the file (RFC 9530); a file that arrives otherwise is refused.", Example: "sha-256=:47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU=:"}
+	return []rest.Route{
+		{
+			Method: http.MethodPost, Path: "/v1/cluster/backup", OperationID: "makeBackup", Tag: "cluster", Permission: access.Admin,
+			Summary:       "Make a backup of the whole cluster in one file",
+			Doc:           "A copy of the database that holds everything that was acknowledged before the request; the work goes on meanwhile. The header Repr-Digest has its SHA-256, and Content-Length its size: an answer that is shorter is none. The header Orrery-Anomalies has the number of intact rows that break a rule; POST /v1/cluster/verify lists them with repairs. A node makes one at a time, when its disk has room for it, and cuts off who takes less than 1 MiB/s for long.",
+			Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The file.", Media: map[string]string{rest.MediaBinary: "An SQLite database."}}},
+			ErrorStatuses: []int{http.StatusConflict, http.StatusServiceUnavailable, http.StatusInsufficientStorage},
+			Curl:          `-X POST -fOJ $ORRERY/v1/cluster/backup`,
+			Handle:        h.downloadBackup,
+		},
+		{
+			Method: http.MethodPost, Path: "/v1/cluster/restore", OperationID: "restoreBackup", Tag: "cluster", Permission: access.Admin,
+			Summary: "Replace everything in the cluster with a backup",
+			Doc:     "The file is checked before anything is replaced. Afterwards all nodes hold what it holds, and what was recorded since it was made is gone. Make a backup of the present first.",
+			Params: []rest.Param{
+				{Name: "confirm", Kind: "boolean", Doc: "Must be true: everything is replaced."},
+				{Name: "pause_schedules", Kind: "boolean", Doc: "Pause all schedules of the backup, so that nothing fires which was planned since it was made. Resume each when you know that it may go on."},
+				digest,
+			},
+			Body: reflect.TypeFor[backupFileSchema](), BodyTypes: []string{rest.MediaBinary},
+			Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The cluster holds what the file holds.", Body: reflect.TypeFor[api.ClusterInfo]()}},
+			ErrorStatuses: []int{http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity, http.StatusServiceUnavailable, http.StatusInsufficientStorage},
+			Curl:          `-H 'Content-Type: application/octet-stream' -T backup.db -X POST "$ORRERY/v1/cluster/restore?confirm=true"`,
+			Handle:        h.restoreBackup,
+		},
+	}
+}
+
+// downloadBackup sends a copy of the database. When it breaks off in the middle the
+// connection is cut, so that nobody takes a part for the whole.
+func (h *Handler) downloadBackup(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	c, err := h.requireCluster()
+	if err != nil {
+		return err
+	}
+	if _, err := rest.Negotiate(r, rest.MediaBinary); err != nil {
+		return err
+	}
+	if !h.backingUp.TryLock() {
+		return job.Errorf(job.Conflict, "backup_runs", "this node is making another backup at the moment").
+			WithHint("wait until it is done, or ask another node")
+	}
+	defer h.backingUp.Unlock()
+	if err := h.checkDiskSpace(h.Machine.Stats().DatabaseBytes, backupSpaceHint); err != nil {
+		return err
+	}
+	w.Streaming = true
+	began := time.Now()
+	applied, _ := h.Machine.Applied()
+	ctx, stop := disk.Watch(r.Context(), h.tempDirOrDefault(), h.DiskReserve)
+	defer stop()
+	file, anomalies, err := c.Backup(ctx)
+	if err != nil {
+		return backupError(ctx, err)
+	}
+	defer os.Remove(file.Name()) // not earlier, because the disk budget looks for it
+	defer file.Close()
+	sum := sha256.New()
+	size, err := io.Copy(sum, ctxio.NewReader(ctx, file))
+	if err == nil {
+		_, err = file.Seek(0, io.SeekStart)
+	}
+	if err != nil {
+		return backupError(ctx, fmt.Errorf("read the backup: %w", err))
+	}
+	w.SetIndex(applied)
+	header := w.Header()
+	header.Set("Content-Type", rest.MediaBinary)
+	header.Set("Content-Length", strconv.FormatInt(size, 10))
+	header.Set("Content-Disposition", `attachment; filename="orrery-`+began.UTC().Format("20060102T150405Z")+`.db"`)
+	header.Set("Repr-Digest", formatDigest(sum))
+	header.Set("Orrery-Anomalies", strconv.Itoa(anomalies))
+	header.Set("Cache-Control", "no-store")
+	// The deadlines below stay on the connection, so it serves no other request.
+	header.Set("Connection", "close")
+	w.WriteHeader(http.StatusOK)
+	rc := http.NewResponseController(w.ResponseWriter)
+	// Interrupt a blocked write, so that a slow client cannot keep the copy on a full disk.
+	interrupted := make(chan struct{})
+	disarm := context.AfterFunc(ctx, func() {
+		defer close(interrupted)
+		_ = rc.SetWriteDeadline(time.Now())
+	})
+	defer func() {
+		if !disarm() {
+			<-interrupted
+		}
+	}()
+	piece := make([]byte, chunkSize)
+	begun := time.Now()
+	for left := size; left > 0; {
+		n, err := io.ReadFull(file, piece[:min(left, chunkSize)])
+		if err != nil {
+			h.Log.ErrorContext(r.Context(), "backup broke off", obs.Err(err))
+			panic(http.ErrAbortHandler)
+		}
+		_ = rc.SetWriteDeadline(ChunkDeadline(begun, size-left))
+		if err = ctx.Err(); err == nil {
+			_, err = w.Write(piece[:n])
+		}
+		if err != nil {
+			if short, ok := errors.AsType[*disk.SpaceError](context.Cause(ctx)); ok {
+				h.Log.ErrorContext(ctx, "backup broke off", obs.Err(short))
+				panic(http.ErrAbortHandler)
+			}
+			return fmt.Errorf("send the backup after %s of %s: %w", textutil.FormatBytes(size-left), textutil.FormatBytes(size), err)
+		}
+		left -= int64(n)
+	}
+	h.Log.InfoContext(r.Context(), "backup sent", obs.Bytes(size), obs.Took(time.Since(began)))
+	return nil
+}
+
+// ChunkDeadline is when a client must have taken or sent the next piece of a file of
+// which it had done so many bytes.
+func ChunkDeadline(begun time.Time, done int64) time.Time {
+	whole := begun.Add(ChunkTimeout + time.Duration(done/minBytesPerSecond)*time.Second)
+	if next := time.Now().Add(ChunkTimeout); next.Before(whole) {
+		return next
+	}
+	return whole
+}
+
+// formatDigest is the value of a Repr-Digest header.
+func formatDigest(sum hash.Hash) string {
+	return "sha-256=:" + base64.StdEncoding.EncodeToString(sum.Sum(nil)) + ":"
+}
+
+// restoreBackup takes a file and lets the cluster replace its state with it.
+func (h *Handler) restoreBackup(w *rest.Response, r *http.Request, q *rest.Query) error {
+	c, err := h.requireCluster()
+	if err != nil {
+		return err
+	}
+	confirmed, paused := q.Boolean("confirm", false), q.Boolean("pause_schedules", false)
+	if err := q.Err(); err != nil {
+		return err
+	}
+	if !confirmed {
+		return &rest.HTTPError{Cause: job.Errorf(job.Invalid, "not_confirmed", "a restore replaces everything in the cluster with what the file holds").
+			WithHint("make a backup of the present first; then send the request with ?confirm=true")}
+	}
+	if r.Header.Get("Content-Type") != "" { // curl -T sends none
+		if _, err := rest.CheckContentType(r, rest.MediaBinary, "application/vnd.sqlite3"); err != nil {
+			return err
+		}
+	}
+	want, err := expectedDigest(r)
+	if err != nil {
+		return err
+	}
+	if !h.restoring.TryLock() {
+		return job.Errorf(job.Conflict, "restore_runs", "this node is taking another restore at the moment").WithHint("wait until it is done")
+	}
+	defer h.restoring.Unlock()
+	w.Streaming = true
+	file, err := h.receiveRestoreFile(w, r, want)
+	if err != nil {
+		return err
+	}
+	defer os.Remove(file)
+	// From here on the client's leaving changes nothing: it ends as a whole.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), restoreTimeout)
+	defer cancel()
+	anomalies, err := c.Restore(ctx, file, cluster.RestoreOptions{PauseSchedules: paused, Consume: true})
+	if err != nil {
+		if errors.Is(err, job.ErrOutcomeUnknown) {
+			e := *job.ErrOutcomeUnknown
+			e.Message = "leadership changed during the restore: the cluster holds what the file holds, or is as it was"
+			e.Hint = "look at it; restoring the same file again does no harm"
+			return &e
+		}
+		return err
+	}
+	info := h.describeCluster(w, r)
+	info.Anomalies = anomalies
+	return w.WriteJSON(http.StatusOK, info)
+}
+
+// expectedDigest reads which SHA-256 the client says that the body has; nil when it
+// says none.
+func expectedDigest(r *http.Request) ([]byte, error) {
+	for _, name := range []string{"Repr-Digest", "Content-Digest"} {
+		for part := range strings.SplitSeq(r.Header.Get(name), ",") {
+			text, ok := strings.CutPrefix(strings.TrimSpace(part), "sha-256=:")
+			if !ok {
+				continue
+			}
+			sum, err := base64.StdEncoding.DecodeString(strings.TrimSuffix(text, ":"))
+			if err != nil || len(sum) != sha256.Size || !strings.HasSuffix(text, ":") {
+				return nil, rest.InvalidHeader(name, "must be a SHA-256 such as sha-256=:…: with the sum in base64")
+			}
+			return sum, nil
+		}
+	}
+	return nil, nil
+}
+
+// receiveRestoreFile writes the body into a file and returns its path. The caller removes it.
+func (h *Handler) receiveRestoreFile(w *rest.Response, r *http.Request, want []byte) (_ string, err error) {
+	if r.ContentLength > maxRestoreBytes {
+		return "", rest.TooLarge("", fmt.Sprintf("the body is %s; the limit is %s", textutil.FormatBytes(r.ContentLength), textutil.FormatBytes(maxRestoreBytes)))
+	}
+	if err := h.checkDiskSpace(r.ContentLength, restoreSpaceHint); err != nil {
+		return "", err
+	}
+	file, err := os.CreateTemp(h.TempDir, "restore-*.db")
+	if err != nil {
+		return "", fmt.Errorf("take a restore: %w", err)
+	}
+	defer func() {
+		err = errors.Join(err, file.Close())
+		if err != nil {
+			_ = os.Remove(file.Name())
+		}
+	}()
+	sum := sha256.New()
+	size, err := h.copyBody(w, r, io.MultiWriter(file, sum))
+	switch {
+	case errors.Is(err, syscall.ENOSPC):
+		return "", errDiskFull(restoreSpaceHint, "the disk of this node became full after %s of the file", textutil.FormatBytes(size))
+	case err != nil:
+		return "", err
+	case size == 0:
+		return "", rest.Invalid("no_body", "the request has no body; send the file that a backup gave")
+	case want != nil && !bytes.Equal(want, sum.Sum(nil)):
+		return "", rest.Invalid("digest_mismatch", "the body is not what its digest says: it was changed on the way; send it again")
+	}
+	return file.Name(), nil
+}
+
+// copyBody copies the body while the client goes on sending and the disk has room.
+func (h *Handler) copyBody(w *rest.Response, r *http.Request, to io.Writer) (size int64, err error) {
+	rc := http.NewResponseController(w.ResponseWriter)
+	piece := make([]byte, chunkSize)
+	begun := time.Now()
+	for {
+		_ = rc.SetReadDeadline(ChunkDeadline(begun, size))
+		n, err := r.Body.Read(piece)
+		size += int64(n)
+		if n > 0 {
+			if err := h.checkDiskSpace(max(r.ContentLength-size, 0)+int64(n), restoreSpaceHint); err != nil {
+				return size, err
+			}
+			if _, err := to.Write(piece[:n]); err != nil {
+				return size, fmt.Errorf("take a restore: %w", err)
+			}
+		}
+		switch {
+		case errors.Is(err, io.EOF): // a body that breaks off ends with another error
+			return size, nil
+		case errors.Is(err, os.ErrDeadlineExceeded):
+			return size, rest.Invalid("slow_body", "the body comes too slowly: nothing for %s, or less than %s a second", ChunkTimeout, textutil.FormatBytes(minBytesPerSecond))
+		case err != nil:
+			return size, rest.Invalid("broken_body", "the body ended early")
+		case size > maxRestoreBytes:
+			return size, rest.TooLarge("", "the body is longer than the limit of "+textutil.FormatBytes(maxRestoreBytes))
+		}
+	}
+}
+
+const (
+	backupSpaceHint  = "add disk space, or send the request to a node that has more; deleting runs and finished jobs makes a backup smaller"
+	restoreSpaceHint = "add disk space, or restore into a new, empty cluster whose disks hold two copies of the backup and the disk reserve"
+)
+
+func (h *Handler) tempDirOrDefault() string { return cmp.Or(h.TempDir, os.TempDir()) }
+
+// checkDiskSpace returns an error with the given hint if more bytes do not fit into the scratch directory.
+func (h *Handler) checkDiskSpace(more int64, hint string) error {
+	free, err := disk.Free(h.tempDirOrDefault())
+	if err != nil {
+		return err
+	}
+	more = max(more, 0)
+	if need := fsm.SpaceNeeded(more, h.DiskReserve()); free < need {
+		return errDiskFull(hint, "the disk of this node has %s free and needs %s: %s for the file, and %s that must remain free",
+			textutil.FormatBytes(free), textutil.FormatBytes(need), textutil.FormatBytes(more), textutil.FormatBytes(need-more))
+	}
+	return nil
+}
+
+// backupError returns err, or a disk_full error if disk.Watch cancelled ctx.
+func backupError(ctx context.Context, err error) error {
+	if short, ok := errors.AsType[*disk.SpaceError](context.Cause(ctx)); ok {
+		return errDiskFull(backupSpaceHint, "the backup was aborted, because the free disk space of this node fell to %s", textutil.FormatBytes(short.Free))
+	}
+	return err
+}
+
+func errDiskFull(hint, format string, args ...any) error {
+	return &rest.HTTPError{
+		Cause:  job.Errorf(job.Unavailable, "disk_full", format, args...).WithHint("%s", hint),
+		Status: http.StatusInsufficientStorage,
+	}
+}
+
+// Schema implements huma.SchemaProvider.
+func (backupFileSchema) Schema(huma.Registry) *huma.Schema {
+	return &huma.Schema{Type: huma.TypeString, Format: "binary", Description: "The file that a backup gave."}
+}

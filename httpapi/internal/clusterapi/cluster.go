@@ -1,0 +1,411 @@
+package clusterapi
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"net/http"
+	"os"
+	"reflect"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cluster"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+)
+
+// Handler serves /v1/cluster.
+type Handler struct {
+	Machine *fsm.Machine
+	Node    backend.Node
+	// Cluster may be nil, in which case cluster operations fail with ErrStandalone.
+	Cluster Cluster
+	Version string
+	Log     *slog.Logger
+	// BootstrapStatus describes what a node without a cluster is waiting for. It may be nil.
+	BootstrapStatus func() string
+	// TempDir holds uploaded backups. If it is empty, the system default is used.
+	TempDir string
+	// DiskReserve returns the number of bytes that must remain free on disk.
+	DiskReserve func() int64
+
+	// A node runs at most one restore and one backup at a time.
+	restoring, backingUp sync.Mutex
+}
+
+// Cluster is what the API needs of the nodes together. Its errors that clients may
+// see are *job.Error. A node alone has one too: for it there are backups, snapshots
+// and verification, and ErrStandalone for the rest.
+type Cluster interface {
+	// Members are the servers as the leader sees them.
+	Members(ctx context.Context) ([]cluster.Member, error)
+	// Join tells this node of another one, by the address of its cluster port.
+	Join(ctx context.Context, addr string) error
+	// Remove takes a server out of the cluster; with force also when too few of the
+	// others answer for a majority.
+	Remove(ctx context.Context, id string, force bool) error
+	// Transfer makes another server the leader, any when to is "", and returns which.
+	Transfer(ctx context.Context, to string) (leader string, err error)
+	// Drain makes a node give its agents away and take no new ones, until it is
+	// called with on false.
+	Drain(ctx context.Context, id string, on bool) error
+	// Verify compares the rows of all servers.
+	Verify(ctx context.Context) (cluster.Verification, error)
+	// Snapshot sets a marker on this node and returns its index.
+	Snapshot(ctx context.Context) (index uint64, err error)
+	// Backup returns a copy of the database, positioned at its beginning. The caller
+	// closes and deletes the file.
+	Backup(ctx context.Context) (file *os.File, anomalies int, err error)
+	// Restore checks the file, and replaces the state of the whole cluster with it.
+	Restore(ctx context.Context, path string, how cluster.RestoreOptions) (anomalies int, err error)
+}
+
+// ErrStandalone is the answer of a node without others to what needs others.
+var ErrStandalone = &job.Error{
+	Kind: job.Conflict, Code: "node_alone",
+	Message: "this node is alone: it was started without --cluster",
+	Hint:    "start it with --cluster HOST:PORT and --cluster-key-file FILE to let other nodes join",
+}
+
+// The limits on how long a request to the cluster may take.
+const (
+	membersTimeout    = 5 * time.Second // more than a leader is given to answer
+	membershipTimeout = 30 * time.Second
+	snapshotTimeout   = 2 * time.Minute
+	verifyTimeout     = 10 * time.Minute
+)
+
+func newClusterInfo(version string, st cluster.Status) *api.ClusterInfo {
+	return &api.ClusterInfo{
+		ClusterID: st.ClusterID, Version: version, Node: st.ID, Leader: st.Leader, State: st.State, Term: st.Term,
+		Commit: st.Commit, Applied: st.Applied, Synced: st.Synced, Snapshot: st.Snapshot,
+		LogFirst: st.LogFirst, LogLast: st.LogLast, LastContact: st.LastContact, Installing: st.Installing,
+		Refetching: st.Refetching,
+		Servers:    append([]cluster.Server{}, st.Servers...),
+	}
+}
+
+// Resource is all of the API that is about the nodes together.
+func (h *Handler) Resource() rest.Resource {
+	return rest.Resource{
+		Clusterwide: true,
+		Tag:         "cluster", Doc: "The nodes together: members, leadership, backups.",
+		Routes: h.clusterRoutes(),
+		FieldDocs: rest.FieldDocs{
+			"Server": {
+				"id":      "The node's id, the same for ever.",
+				"address": "Where the other nodes reach it.",
+				"voter":   "Whether it counts for majorities; not before it has caught up.",
+			},
+			"Member": {
+				"id":           "The node's id, the same for ever.",
+				"address":      "Where the other nodes reach it.",
+				"voter":        "Whether it counts for majorities; not before it has caught up.",
+				"leader":       "Whether it leads.",
+				"http":         "Where its API is.",
+				"version":      "Of the program on it.",
+				"alive":        "Whether the leader has heard of it lately.",
+				"last_contact": "When the leader last has.",
+				"applied":      "How much of the log it has applied.",
+				"lag":          "How many entries the leader is ahead of that.",
+				"installing":   "How much of a copy of the database it has received; absent while it receives none.",
+				"trouble":      "What is wrong with its disk; absent when nothing is known to be.",
+				"divergence":   "Set while this node's state differs from another node's and no majority agrees on either. Names the log index and each node's checksum.",
+				"stuck":        "The cause while the node's write path is stuck; absent otherwise.",
+				"conflicts":    "Misconfigured nodes that this node has seen in the last two minutes: nodes of other clusters with the same key, duplicate node IDs, and members unknown to the leader. Each entry includes the fix.",
+				"stale":        "There was no leader to ask: this is what the node that answered knows itself.",
+				"draining":     "It gives its agents away and takes no new ones.",
+				"state":        "How it stands: ready, joining, installing (it receives a copy of the database), restoring, draining, troubled, stopping, stopped, silent, or unknown without a leader to ask.",
+			},
+			"SnapshotProgress": {
+				"bytes": "How much has arrived.",
+				"size":  "How much there is.",
+			},
+			"AnomalyReport": {
+				"count": "The total number of anomalies.",
+				"list":  "The first 100 anomalies.",
+			},
+			"Anomaly": {
+				"resource": "The affected data, such as job 42.",
+				"problem":  "The rule that the data breaks.",
+				"repair":   "How to remove the anomaly.",
+			},
+			"Verification": {
+				"anomalies": "Rows that are intact but break a rule. They do not affect equal, backups or restores. Absent if there are none.",
+				"index":     "The place in the log at which all were compared.",
+				"equal":     "Every server that answered has the same rows.",
+				"hashes":    "What each server has, by id.",
+				"missing":   "The servers that did not answer.",
+				"faults":    "How the rows of a server contradict each other, by id. It has no hash then, and equal is false.",
+				"resyncing": "The nodes that differ from a majority of the voters. Each quarantines its database and fetches the state from the leader.",
+			},
+		},
+	}
+}
+
+func (h *Handler) clusterRoutes() []rest.Route {
+	info := func(doc string) []rest.ResponseSpec {
+		return []rest.ResponseSpec{{Status: http.StatusOK, Doc: doc, Body: reflect.TypeFor[api.ClusterInfo]()}}
+	}
+	return append([]rest.Route{
+		{
+			Method: http.MethodGet, Path: "/v1/cluster", OperationID: "getCluster", Tag: "cluster", Permission: access.View, ServedWithoutCluster: true,
+			Summary:   "Get how the cluster looks from this node",
+			Doc:       "It answers without a leader too.",
+			Responses: info("This node and the members of the cluster."),
+			Curl:      `$ORRERY/v1/cluster`,
+			Handle: func(w *rest.Response, r *http.Request, _ *rest.Query) error {
+				if _, err := rest.Negotiate(r, rest.MediaJSON); err != nil {
+					return err
+				}
+				return h.writeClusterInfo(w, r)
+			},
+		},
+		{
+			Method: http.MethodPost, Path: "/v1/cluster/join", OperationID: "joinCluster", Tag: "cluster", Permission: access.Admin, ServedWithoutCluster: true,
+			Summary:   "Tell this node of another one",
+			Doc:       "The two find each other and all that either knows. One that has never been in a cluster joins that of the other: it gets a copy of the database first and its vote when it has caught up. Clusters are never merged.",
+			Body:      reflect.TypeFor[api.JoinRequest](),
+			Responses: info("The other node has answered."), ErrorStatuses: []int{http.StatusConflict, http.StatusServiceUnavailable},
+			Curl:   `$ORRERY/v1/cluster/join --json '{"address":"10.0.0.2:7701"}'`,
+			Handle: h.joinCluster,
+		},
+		{
+			Method: http.MethodPost, Path: "/v1/cluster/remove", OperationID: "removeMember", Tag: "cluster", Permission: access.Admin,
+			Summary:   "Take a server out of the cluster",
+			Doc:       "It stops for good, and can come back only as a new node: if the cluster is healthy, move its data directory aside and start it with --join. Jobs that its agents run go on elsewhere.",
+			Body:      reflect.TypeFor[api.RemoveRequest](),
+			Responses: info("The server is no member any more."), ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusServiceUnavailable},
+			Curl:   `$ORRERY/v1/cluster/remove --json '{"id":"n-k3xq7w2abc"}'`,
+			Handle: h.removeMember,
+		},
+		{
+			Method: http.MethodPost, Path: "/v1/cluster/transfer", OperationID: "transferLeadership", Tag: "cluster", Permission: access.Admin,
+			Summary: "Make another server the leader",
+			Body:    reflect.TypeFor[api.TransferRequest](), BodyOptional: true,
+			Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "Another server leads.", Body: reflect.TypeFor[api.TransferResult]()}},
+			ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusServiceUnavailable},
+			Curl:          `-X POST $ORRERY/v1/cluster/transfer`,
+			Handle:        h.transferLeadership,
+		},
+		{
+			Method: http.MethodPost, Path: "/v1/cluster/drain", OperationID: "drainNode", Tag: "cluster", Permission: access.Admin,
+			Summary:   "Let a node give its agents away",
+			Doc:       "Its agents connect to other nodes and keep what they run; it takes no new ones and is not ready (/readyz) until the draining ends. It stays a member and keeps its vote.",
+			Body:      reflect.TypeFor[api.DrainRequest](),
+			Responses: info("The node is told."), ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusServiceUnavailable},
+			Curl:   `$ORRERY/v1/cluster/drain --json '{"id":"n-k3xq7w2abc","on":true}'`,
+			Handle: h.drainNode,
+		},
+		{
+			Method: http.MethodPost, Path: "/v1/cluster/verify", OperationID: "verifyCluster", Tag: "cluster", Permission: access.Admin,
+			Summary:   "Compare the rows of all servers",
+			Doc:       "Every server hashes all its rows at the same place of the log. It takes a while in a large database, and goes on beside the work. A node that differs from a majority of the voters stops and resynchronizes.",
+			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What the comparison gave. Look at equal.", Body: reflect.TypeFor[cluster.Verification]()}}, ErrorStatuses: []int{http.StatusServiceUnavailable},
+			Curl:   `-X POST $ORRERY/v1/cluster/verify`,
+			Handle: h.verifyCluster,
+		},
+		{
+			Method: http.MethodPost, Path: "/v1/cluster/snapshot", OperationID: "takeSnapshot", Tag: "cluster", Permission: access.Admin,
+			Summary:   "Sync the database of this node and cut its log",
+			Doc:       "A node does this by itself; before it is stopped for long, it makes its log short.",
+			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The marker is set.", Body: reflect.TypeFor[api.SnapshotResult]()}},
+			Curl:      `-X POST $ORRERY/v1/cluster/snapshot`,
+			Handle:    h.takeSnapshot,
+		},
+	}, h.backupRoutes()...)
+}
+
+// requireCluster is the cluster to be asked.
+func (h *Handler) requireCluster() (Cluster, error) {
+	if h.Cluster == nil {
+		return nil, ErrStandalone
+	}
+	return h.Cluster, nil
+}
+
+// writeClusterInfo answers with how the cluster looks from here now.
+func (h *Handler) writeClusterInfo(w *rest.Response, r *http.Request) error {
+	return w.WriteJSON(http.StatusOK, h.describeCluster(w, r))
+}
+
+// describeCluster returns this node's view of the cluster and sets the index header.
+func (h *Handler) describeCluster(w *rest.Response, r *http.Request) *api.ClusterInfo {
+	var members []cluster.Member
+	var err error
+	if h.Cluster != nil {
+		ctx, cancel := context.WithTimeout(r.Context(), membersTimeout)
+		defer cancel()
+		members, err = h.Cluster.Members(ctx)
+	}
+	// This node is looked at last: that the leader is gone is noticed meanwhile.
+	info := newClusterInfo(h.Version, h.Node.Status())
+	if err != nil {
+		info.MembersError = w.ToProblem(r.Context(), err).Detail
+	} else {
+		info.Members = members
+	}
+	if info.ClusterID == "" && !info.Refetching && h.BootstrapStatus != nil {
+		info.Waiting = h.BootstrapStatus()
+	}
+	w.SetIndex(info.Applied)
+	return info
+}
+
+func (h *Handler) joinCluster(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	c, err := h.requireCluster()
+	if err != nil {
+		return err
+	}
+	addr := ""
+	err = w.DecodeBody(r, rest.MaxSmallBody, false, []string{"address"}, func(d *rest.Decoder, p rest.FieldPath, _ string, value []byte) {
+		addr = d.String(p, value)
+	})
+	if err != nil {
+		return err
+	}
+	if host, port, err := net.SplitHostPort(addr); err != nil || host == "" || port == "" {
+		return rest.InvalidFields("invalid_value", []job.FieldError{{Pointer: "/address", Detail: "must be the address of a node's cluster port, such as 10.0.0.2:7701"}})
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), membershipTimeout)
+	defer cancel()
+	if err := c.Join(ctx, addr); err != nil {
+		return err
+	}
+	return h.writeClusterInfo(w, r)
+}
+
+// decodeNodeID reads the id of a node.
+func decodeNodeID(d *rest.Decoder, p rest.FieldPath, raw []byte) string {
+	id := d.String(p, raw)
+	if detail := job.ValidateName(id); detail != "" && raw[0] == '"' {
+		d.Fail("invalid_value", p, "is not the id of a node: it %s", detail)
+	}
+	return id
+}
+
+// errNoNodeID is the refusal of a body that doesn't say which node is meant.
+func errNoNodeID() error {
+	return rest.InvalidFields("missing_field", []job.FieldError{{Pointer: "/id", Detail: "is missing: the id of a node, as in GET /v1/cluster"}})
+}
+
+func (h *Handler) removeMember(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	c, err := h.requireCluster()
+	if err != nil {
+		return err
+	}
+	var req api.RemoveRequest
+	err = w.DecodeBody(r, rest.MaxSmallBody, false, []string{"id", "force"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
+		switch name {
+		case "id":
+			req.ID = decodeNodeID(d, p, value)
+		case "force":
+			req.Force = d.Boolean(p, value)
+		}
+	})
+	switch {
+	case err != nil:
+		return err
+	case req.ID == "":
+		return errNoNodeID()
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), membershipTimeout)
+	defer cancel()
+	if err := c.Remove(ctx, req.ID, req.Force); err != nil {
+		return err
+	}
+	return h.writeClusterInfo(w, r)
+}
+
+func (h *Handler) transferLeadership(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	c, err := h.requireCluster()
+	if err != nil {
+		return err
+	}
+	to := ""
+	err = w.DecodeBody(r, rest.MaxSmallBody, true, []string{"to"}, func(d *rest.Decoder, p rest.FieldPath, _ string, value []byte) {
+		to = decodeNodeID(d, p, value)
+	})
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), membershipTimeout)
+	defer cancel()
+	leader, err := c.Transfer(ctx, to)
+	if err != nil {
+		return err
+	}
+	applied, _ := h.Machine.Applied()
+	w.SetIndex(applied)
+	return w.WriteJSON(http.StatusOK, &api.TransferResult{Leader: leader})
+}
+
+func (h *Handler) drainNode(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	c, err := h.requireCluster()
+	if err != nil {
+		return err
+	}
+	id, on := "", true
+	err = w.DecodeBody(r, rest.MaxSmallBody, false, []string{"id", "on"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
+		switch name {
+		case "id":
+			id = decodeNodeID(d, p, value)
+		case "on":
+			on = d.Boolean(p, value)
+		}
+	})
+	switch {
+	case err != nil:
+		return err
+	case id == "":
+		return errNoNodeID()
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), membershipTimeout)
+	defer cancel()
+	if err := c.Drain(ctx, id, on); err != nil {
+		return err
+	}
+	return h.writeClusterInfo(w, r)
+}
+
+func (h *Handler) verifyCluster(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	c, err := h.requireCluster()
+	if err != nil {
+		return err
+	}
+	if err := w.RequireEmptyBody(r); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), verifyTimeout)
+	defer cancel()
+	w.Streaming = true // how long it takes says nothing about the API
+	v, err := c.Verify(ctx)
+	if err != nil {
+		return err
+	}
+	w.SetIndex(v.Index)
+	return w.WriteJSON(http.StatusOK, &v)
+}
+
+func (h *Handler) takeSnapshot(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	c, err := h.requireCluster()
+	if err != nil {
+		return err
+	}
+	if err := w.RequireEmptyBody(r); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), snapshotTimeout)
+	defer cancel()
+	index, err := c.Snapshot(ctx)
+	if err != nil {
+		return err
+	}
+	w.SetIndex(index)
+	return w.WriteJSON(http.StatusOK, &api.SnapshotResult{Index: index})
+}

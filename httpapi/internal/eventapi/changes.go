@@ -1,0 +1,228 @@
+package eventapi
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"reflect"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/textutil"
+)
+
+// A page that shows things wants to know which of them are others now, not each event: a busy cluster has more of those
+// than a browser can read. So changes are summed up, and a listener costs the node the same however much happens.
+
+const (
+	// maxChangedPerKind is how many resources of a kind a message names.
+	maxChangedPerKind = 200
+	// changesPollInterval is between two looks at the feed while much happens: short enough for the events to be in memory.
+	changesPollInterval = 50 * time.Millisecond
+	// backlogThreshold is how many events come at once when there are more behind them.
+	backlogThreshold = 256
+	// changesKeepAlive is how often there is a message when nothing happens.
+	changesKeepAlive = 5 * time.Second
+)
+
+func (h *Handler) changesRoute() rest.Route {
+	return rest.Route{
+		Method: http.MethodGet, Path: "/v1/changes", OperationID: "followChanges", Tag: "events", Permission: access.View,
+		Summary: "Follow what changes, summed up",
+		Doc:     "For pages that show things: at most one message in each period, which names what has changed and counts the events. The first one comes at once, with nothing in it; then it tells what happens next, and comes every five seconds at least, so that a listener knows how old it is what it shows. After a reconnect everything may have changed. As JSON it is one message, without changes.",
+		Params: []rest.Param{
+			{Name: "namespace", Kind: "string", Doc: "Only what is of this namespace, or of the whole cluster."},
+			{Name: "every", Kind: "duration", DefaultValue: "1s", Doc: "The period, 100ms to 1m."},
+		},
+		Responses: []rest.ResponseSpec{{
+			Status: http.StatusOK, Doc: "The changes.", Body: reflect.TypeFor[api.Changes](),
+			Media: map[string]string{rest.MediaSSE: "One server-sent event for each message: event = changes.", rest.MediaNDJSON: "One message on each line."},
+		}},
+		Curl:   `-N -H 'Accept: text/event-stream' "$ORRERY/v1/changes?every=2s"`,
+		Handle: h.followChanges,
+	}
+}
+
+func (h *Handler) followChanges(w *rest.Response, r *http.Request, q *rest.Query) error {
+	format, err := rest.Negotiate(r, rest.MediaJSON, rest.MediaSSE, rest.MediaNDJSON)
+	if err != nil {
+		return err
+	}
+	namespace, _ := q.String("namespace")
+	every := time.Second
+	if text, ok := q.String("every"); ok {
+		d, err := job.ParseDuration(text)
+		if every = d.Duration(); err != nil || every < 100*time.Millisecond || every > time.Minute {
+			q.Fail("invalid_value", "every", "%q is no duration from 100ms to 1m", textutil.Excerpt(text))
+		}
+	}
+	if err := q.Err(); err != nil {
+		return err
+	}
+	// Before the answer begins: what happens after that is in it.
+	sum := &changeAggregator{namespace: namespace, sub: h.Machine.SubscribeWithoutRows(h.Machine.LastEvent())}
+	if format == rest.MediaJSON {
+		return w.WriteJSON(http.StatusOK, h.changesMessage(sum))
+	}
+	ctx, stop, err := w.OpenStream(r, rest.StreamMemory)
+	if err != nil {
+		return err
+	}
+	defer stop()
+	// Clients reload their lists when the stream opens, and no message reports earlier changes.
+	if err := h.Machine.WaitFlushed(ctx); err != nil {
+		return err
+	}
+	s := rest.NewStream(w, r, format)
+	if s == nil {
+		return nil
+	}
+	s.SendRetryHint()
+	if err := h.streamChanges(ctx, s, sum, every); err != nil {
+		s.Fail(ctx, err)
+	}
+	return nil
+}
+
+// streamChanges sends what the feed says, until ctx ends: at once when nothing was sent for a period.
+func (h *Handler) streamChanges(ctx context.Context, s *rest.Stream, sum *changeAggregator, every time.Duration) error {
+	// The first one comes at once: the listener knows by it that it is connected, and who leads.
+	if err := h.sendChanges(s, sum); err != nil {
+		return err
+	}
+	for next := time.Now(); ; {
+		if sum.hasChanges() && !time.Now().Before(next) || time.Since(next) >= changesKeepAlive-every {
+			next = time.Now().Add(every)
+			// A client that reloads a list because of this message must find the changes in it.
+			if err := h.Machine.WaitFlushed(ctx); ctx.Err() != nil {
+				return nil //nolint:nilerr // the stream has ended
+			} else if err != nil {
+				return err
+			}
+			if err := h.sendChanges(s, sum); err != nil {
+				return err
+			}
+		}
+		until := next.Add(changesKeepAlive - every)
+		if sum.hasChanges() {
+			until = next
+		}
+		if err := sum.readEvents(ctx, until); err != nil || ctx.Err() != nil {
+			return err
+		}
+	}
+}
+
+func (h *Handler) sendChanges(s *rest.Stream, sum *changeAggregator) error {
+	if err := s.Event("", "changes", h.changesMessage(sum)); err != nil {
+		return err
+	}
+	return s.Flush()
+}
+
+// changesMessage is the message for what was gathered.
+func (h *Handler) changesMessage(sum *changeAggregator) *api.Changes {
+	m := sum.flush()
+	m.At, m.Leader = job.TimeOf(time.Now()), h.Node.Status().Leader
+	m.Index, _ = h.Machine.Applied()
+	return m
+}
+
+// changeAggregator gathers what events are about.
+type changeAggregator struct {
+	namespace     string // "" for all
+	sub           *fsm.Subscription
+	countsByType  [256]int64
+	changedByKind map[string]*changedSet
+	// hasBacklog means that there are probably more events already.
+	hasBacklog bool
+}
+
+// changedSet are resources of one kind.
+type changedSet struct {
+	keys      map[string]struct{}
+	order     []string
+	truncated bool
+}
+
+func (c *changeAggregator) hasChanges() bool { return len(c.changedByKind) > 0 }
+
+// readEvents adds the events that come next. Without any it returns at the given time.
+func (c *changeAggregator) readEvents(ctx context.Context, until time.Time) error {
+	if c.hasChanges() && !c.hasBacklog {
+		pause := time.NewTimer(min(changesPollInterval, time.Until(until)))
+		defer pause.Stop()
+		select {
+		case <-pause.C:
+		case <-ctx.Done():
+		}
+	}
+	limit, cancel := context.WithDeadline(ctx, until)
+	defer cancel()
+	events, err := c.sub.Next(limit)
+	switch {
+	case ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded):
+		return nil
+	case err != nil:
+		return err
+	}
+	for i := range events {
+		c.add(&events[i])
+	}
+	c.hasBacklog = len(events) >= backlogThreshold
+	return nil
+}
+
+func (c *changeAggregator) add(e *job.Event) {
+	if c.namespace != "" && e.Subject.Namespace != "" && e.Subject.Namespace != c.namespace {
+		return
+	}
+	c.countsByType[e.Type]++
+	if c.changedByKind == nil {
+		c.changedByKind = map[string]*changedSet{}
+	}
+	of := c.changedByKind[e.Subject.Kind]
+	if of == nil {
+		of = &changedSet{keys: map[string]struct{}{}}
+		c.changedByKind[e.Subject.Kind] = of
+	}
+	if of.truncated {
+		return
+	}
+	key := e.Subject.Name // that of a run is its workflow's
+	if e.Subject.ID != 0 {
+		key = strconv.FormatInt(int64(e.Subject.ID), 10)
+	}
+	if _, known := of.keys[key]; known {
+		return
+	}
+	if of.truncated = len(of.order) == maxChangedPerKind; !of.truncated {
+		of.keys[key] = struct{}{}
+		of.order = append(of.order, key)
+	}
+}
+
+// flush returns what was gathered, and begins anew.
+func (c *changeAggregator) flush() *api.Changes {
+	m := &api.Changes{Events: map[string]int64{}, Changed: map[string][]string{}}
+	for t, n := range c.countsByType {
+		if n > 0 {
+			m.Events[job.EventType(t).String()] = n //nolint:gosec // an index of 256
+		}
+	}
+	for kind, of := range c.changedByKind {
+		m.Changed[kind] = of.order
+		if of.truncated {
+			m.Partial = append(m.Partial, kind)
+		}
+	}
+	slices.Sort(m.Partial)
+	*c = changeAggregator{namespace: c.namespace, sub: c.sub, hasBacklog: c.hasBacklog}
+	return m
+}

@@ -1,0 +1,62 @@
+package eventapi
+
+import (
+	"context"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/httpapi/internal/resttest"
+)
+
+// TestChangesAreTruncated: a message stays small however much happens.
+func TestChangesAreTruncated(t *testing.T) {
+	t.Parallel()
+	c := &changeAggregator{}
+	for id := range job.ID(3 * maxChangedPerKind) {
+		c.add(&job.Event{Type: job.JobSubmitted, Subject: job.Subject{Kind: job.KindJob, ID: id + 1}})
+	}
+	c.add(&job.Event{Type: job.QueuePaused, Subject: job.Subject{Kind: job.KindQueue, Name: "mail"}})
+	c.add(&job.Event{Type: job.RunEnded, Subject: job.Subject{Kind: job.KindRun, Name: "nightly", ID: 7}})
+	m := c.flush()
+	if !slices.Equal(m.Changed["queue"], []string{"mail"}) || !slices.Equal(m.Changed["run"], []string{"7"}) {
+		t.Errorf("changed are %v and %v", m.Changed["queue"], m.Changed["run"])
+	}
+	if len(m.Changed["job"]) != maxChangedPerKind || !slices.Equal(m.Partial, []string{"job"}) || m.Events["job.submitted"] != 3*maxChangedPerKind {
+		t.Errorf("%d jobs are named, partial is %v, events are %v", len(m.Changed["job"]), m.Partial, m.Events)
+	}
+	if c.hasChanges() {
+		t.Error("what was taken is there still")
+	}
+}
+
+// TestSubscriptionStreamSendsKeepAlives: without news a comment goes out, and it carries how
+// far the feed was looked at.
+func TestSubscriptionStreamSendsKeepAlives(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		feed := make(chan []job.Event)
+		w := httptest.NewRecorder()
+		s := rest.NewStream(&rest.Response{ResponseWriter: w}, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", http.NoBody), rest.MediaSSE)
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan error)
+		go func() {
+			done <- streamSubscription(ctx, s, resttest.ChanFeed(feed), func(*job.Event) (bool, error) { return true, nil })
+		}()
+		time.Sleep(rest.KeepAliveInterval + time.Second) // of the bubble
+		feed <- []job.Event{{ID: job.EventID{Index: 7, N: 1}}}
+		time.Sleep(rest.KeepAliveInterval + time.Second)
+		cancel()
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+		if got := w.Body.String(); got != ": keep-alive\n\n: keep-alive\nid: 7.1\n\n" {
+			t.Errorf("wrote %q", got)
+		}
+	})
+}

@@ -1,0 +1,153 @@
+package jobapi
+
+import (
+	"net/http"
+	"reflect"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/httpapi/internal/submission"
+	"github.com/orrery-io/orrery/internal/jsonscan"
+)
+
+var jobPatchFields = []string{"priority", "queue", "run_at", "delay", "payload", "payload_bytes"}
+
+func (h *Handler) jobEditRoutes() []rest.Route {
+	return []rest.Route{
+		{
+			Method: http.MethodPatch, Path: "/v1/jobs/{id}", OperationID: "patchJob", Tag: "jobs", Permission: access.Submit,
+			Summary: "Change a job that waits",
+			Doc: "What is named is changed, at once: priority, queue, time, payload. A job that an agent has, or that has ended, is refused (409, wrong_state); " +
+				"a dead letter gets another payload or queue when it is redriven. A job that was put into another queue keeps its age. " +
+				"A new payload must match the schema of the job's type (400, invalid_payload). " +
+				"An edit must not change a value by which the job is unique, or a key that was computed from an expression (400, key_changed).",
+			Params: []rest.Param{jobIfMatchParam(), rest.RequestIDParam()},
+			Body:   reflect.TypeFor[api.JobPatch](), BodyTypes: []string{rest.MediaMergePatch, rest.MediaJSON},
+			Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The job as it is now.", Body: reflect.TypeFor[job.Job]()}},
+			ErrorStatuses: []int{http.StatusBadRequest, http.StatusNotFound, http.StatusConflict, http.StatusPreconditionFailed, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
+			Curl:          `-X PATCH $ORRERY/v1/jobs/42 --json '{"priority":9,"run_at":null}'`,
+			Handle:        h.patchJob,
+		},
+		{
+			Method: http.MethodDelete, Path: "/v1/jobs/{id}", OperationID: "deleteJob", Tag: "jobs", Permission: access.Operate,
+			Summary:   "Remove a job that has ended",
+			Doc:       "With its attempts, its log and its idempotency key.",
+			Params:    []rest.Param{rest.RequestIDParam()},
+			Responses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is gone."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
+			Curl:   `-X DELETE $ORRERY/v1/jobs/42`,
+			Handle: h.deleteJob,
+		},
+	}
+}
+
+// DecodePatch reads the object at p. null for the time means at once; the others have none.
+func DecodePatch(d *rest.Decoder, p rest.FieldPath, raw []byte) (c job.Change) {
+	faults := len(d.FieldErrors)
+	d.Object(p, raw, jobPatchFields, func(n int, value []byte) {
+		at := rest.FieldAt(p.String(), jobPatchFields[n])
+		switch jobPatchFields[n] {
+		case "priority":
+			c.Priority = new(int(d.Integer(at, value, 0, job.MaxPriority)))
+		case "queue":
+			if c.Queue = d.String(at, value); c.Queue == "" && value[0] == '"' {
+				d.Fail("invalid_value", at, "is empty")
+			}
+		case "run_at":
+			c.RunAt = d.Timestamp(at, value)
+		case "delay":
+			if c.Delay = d.Duration(at, value, true); c.Delay == 0 {
+				c.RunAt = distantPast
+			}
+		case "payload":
+			c.Payload = append(job.JSON(nil), value...)
+		case "payload_bytes":
+			c.PayloadBytes = d.Base64(at, value)
+		}
+	})
+	if len(d.FieldErrors) > faults {
+		return c
+	}
+	for key, value := range jsonscan.Members(jsonscan.Trim(raw)) {
+		name, _ := jsonscan.Unquote(key)
+		switch {
+		case !rest.IsNull(value):
+		case name == "run_at" || name == "delay":
+			c.RunAt = distantPast
+		default:
+			d.Fail("invalid_value", rest.FieldAt(p.String(), name), "can't be taken away: give another value")
+		}
+	}
+	for _, e := range c.Validate() {
+		d.AddError("invalid_value", job.FieldError{Pointer: p.String() + e.Pointer, Detail: e.Detail})
+	}
+	return c
+}
+
+// distantPast is a time that has passed by every clock.
+const distantPast job.Time = 1
+
+func (h *Handler) patchJob(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	b, err := w.ReadJSON(r, rest.MaxSubmissionBody, rest.MediaMergePatch, rest.MediaJSON)
+	if err != nil {
+		return err
+	}
+	defer rest.PutBuffer(b)
+	var d rest.Decoder
+	c := DecodePatch(&d, rest.FieldPath{}, b.Bytes())
+	if err := d.Err(); err != nil {
+		return err
+	}
+	id, err := rest.PathJobID(r)
+	if err != nil {
+		return err
+	}
+	// A job's type never changes, so the result still holds when the command is applied.
+	j, err := h.Backend.FindJob(r.Context(), w, id)
+	if err == nil {
+		err = submission.AdmitEdit(h.Admitter.Edit(&c), j)
+	}
+	if err != nil && !h.Backend.AlreadyRecorded(w, r, 0, "") {
+		return backend.WrapJobNotFound(id, err)
+	}
+	return h.proposeJobAction(w, r, func(id job.ID, rev uint64) command.Command { return &command.SetJob{Job: id, Rev: rev, Set: c} })
+}
+
+func (h *Handler) deleteJob(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	id, err := rest.PathJobID(r)
+	if err != nil {
+		return err
+	}
+	if err := w.RequireEmptyBody(r); err != nil {
+		return err
+	}
+	item, err := w.CommandItem(r, &command.Delete{Jobs: []job.ID{id}})
+	if err != nil {
+		return err
+	}
+	// The command itself is for jobs of all namespaces. Whoever repeats the request finds
+	// none any more, and gets the first answer.
+	if _, err := h.Backend.FindJob(r.Context(), w, id); err != nil && !h.Backend.AlreadyRecorded(w, r, 0, "") {
+		return backend.WrapJobNotFound(id, err)
+	}
+	res, err := h.Backend.ProposeOne(r.Context(), w, item)
+	if err != nil {
+		return err
+	}
+	if res.Count == 0 {
+		j, err := h.Machine.Job(r.Context(), id)
+		if err != nil {
+			return backend.WrapJobNotFound(id, err)
+		}
+		if j.State.Terminal() {
+			return job.Errorf(job.Conflict, "awaited", "jobs wait for job %d to be run again, so it can't be deleted", id).
+				WithHint("retry it, or cancel those that wait: GET /v1/jobs?state=scheduled lists them")
+		}
+		return job.WrongStateError(id, j.State, job.ActDelete).WithHint("cancel it first: POST /v1/jobs/%d/cancel", id)
+	}
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}

@@ -1,0 +1,211 @@
+package jobapi
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"reflect"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/scheduler"
+)
+
+func (h *Handler) explainRoutes() []rest.Route {
+	return []rest.Route{{
+		Method: http.MethodGet, Path: "/v1/jobs/{id}/explain", OperationID: "explainJob", Tag: "jobs", Permission: access.View,
+		Summary:   "Say why a job is not running",
+		Doc:       "Any node answers. Why a job that is ready is not dispatched the leader says: what holds up its queue, and for each agent that could have it why it does not get it.",
+		Params:    backend.ConsistencyParams(),
+		Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "In sentences.", Body: reflect.TypeFor[api.Explanation]()}}, ErrorStatuses: []int{http.StatusNotFound},
+		Curl:   `$ORRERY/v1/jobs/42/explain`,
+		Handle: h.explainJob,
+	}}
+}
+
+func (h *Handler) explainJob(w *rest.Response, r *http.Request, q *rest.Query) error {
+	id, err := rest.PathJobID(r)
+	if err != nil {
+		return err
+	}
+	if err := h.Backend.PrepareRead(w, r, q); err != nil {
+		return err
+	}
+	j, err := h.Backend.FindJob(r.Context(), w, id)
+	if err != nil {
+		return backend.WrapJobNotFound(id, err)
+	}
+	x := &Explainer{Job: id, State: j.State, Reasons: []string{}, Next: []string{}}
+	h.ExplainJobState(r.Context(), x, j, job.TimeOf(time.Now()))
+	return w.WriteJSON(http.StatusOK, x)
+}
+
+// Explainer builds the explanation of a job.
+type Explainer api.Explanation
+
+func (x *Explainer) AddReason(format string, args ...any) {
+	x.Reasons = append(x.Reasons, fmt.Sprintf(format, args...))
+}
+
+func (x *Explainer) addNextStep(format string, args ...any) {
+	x.Next = append(x.Next, fmt.Sprintf(format, args...))
+}
+
+// explainStep is about a job of which a step waits.
+func (x *Explainer) explainStep(j *job.Job, now job.Time) {
+	w, until := j.Steps.Wait, ""
+	if j.ReadyAt != 0 { // differs from w.Until if the job was rescheduled
+		until = fmt.Sprintf(" until %s, for %s", j.ReadyAt, j.ReadyAt.Sub(now).Short())
+	}
+	if w.Signal == "" {
+		x.AddReason("its handler sleeps%s", until)
+	} else {
+		x.AddReason("its handler waits for the signal %s%s", w.Signal, until)
+		x.addNextStep("POST /v1/jobs/%d/signals/%s sends it", j.ID, w.Signal)
+	}
+	x.suggestAction(j, "promote", "runs it now, without waiting")
+}
+
+func (h *Handler) ExplainJobState(ctx context.Context, x *Explainer, j *job.Job, now job.Time) {
+	switch {
+	case j.State.Terminal():
+		x.AddReason("it has ended as %s", j.State)
+		if j.State.DeadLetter() {
+			x.suggestAction(j, "retry", "runs it again")
+		}
+	case j.State.Active() && j.CancelRequested:
+		x.AddReason("agent %s was asked to stop it", j.Agent)
+	case j.State.Active():
+		x.AddReason("agent %s has it, in attempt %d, for %s", j.Agent, j.Attempt(), now.Sub(j.StartedAt))
+		if h.DiskLow != nil && h.DiskLow() {
+			reasons, _ := h.Scheduler.Explain(ctx, j.ID) // the reasons are optional
+			for i := range reasons {
+				x.AddReason("%s", reasons[i].Text)
+			}
+		}
+	case j.Paused != nil:
+		x.explainPause(j)
+	case j.State == job.Scheduled && j.Steps.Waiting():
+		x.explainStep(j, now)
+	case j.State == job.Scheduled && j.ReadyAt == 0:
+		h.explainDependencies(ctx, x, j)
+	case j.State == job.Scheduled && j.ReadyAt > now && (j.Debounce != nil || j.Collected != nil) && j.Attempt() == 0:
+		explainDebounceOrCollect(x, j, now)
+	case j.State == job.Scheduled && j.ReadyAt > now:
+		what := "its time has not come"
+		if j.Attempt() > 0 {
+			what = describeLastAttempt(j) + ", and the next one has not come"
+		}
+		x.AddReason("%s: it is ready at %s, in %s", what, j.ReadyAt, j.ReadyAt.Sub(now).Short())
+		if j.Attempt() > 0 {
+			x.suggestAction(j, "retry", "runs it now")
+		} else {
+			x.suggestAction(j, "promote", "runs it now")
+		}
+	default:
+		// The leader knows why it is not dispatched.
+		reasons, err := h.Scheduler.Explain(ctx, j.ID)
+		x.ExplainWaiting(j, reasons, err)
+	}
+}
+
+// suggestAction names what can be done to the job; that is nothing for one which is not there yet.
+func (x *Explainer) suggestAction(j *job.Job, verb, what string) {
+	if j.ID != 0 {
+		x.addNextStep("POST /v1/jobs/%d/%s %s", j.ID, verb, what)
+	}
+}
+
+// describeLastAttempt says what became of it.
+func describeLastAttempt(j *job.Job) string {
+	if n := len(j.Attempts); n > 0 && j.Attempts[n-1].Outcome == job.OutcomeSnoozed {
+		text := fmt.Sprintf("attempt %d was put off, as %d have been so far", j.Attempt(), j.Snoozed)
+		if e := j.Attempts[n-1].Error; e != nil {
+			text += " (" + e.Message + ")"
+		}
+		return text
+	}
+	return fmt.Sprintf("attempt %d has failed", j.Attempt())
+}
+
+// explainPause is about a job that somebody keeps from being started.
+func (x *Explainer) explainPause(j *job.Job) {
+	text := fmt.Sprintf("it is paused since %s", j.Paused.At)
+	if j.Paused.By != "" {
+		text += " by " + j.Paused.By
+	}
+	if j.Paused.Until != 0 {
+		text += " until " + j.Paused.Until.String()
+	}
+	if j.Paused.Reason != "" {
+		text += ": " + j.Paused.Reason
+	}
+	x.AddReason("%s", text)
+	x.suggestAction(j, "resume", "lets it go on")
+	x.Stuck = j.Paused.Until == 0
+}
+
+// ExplainWaiting is about a job that is ready, and for which the leader has given reasons.
+func (x *Explainer) ExplainWaiting(j *job.Job, reasons []scheduler.Reason, err error) {
+	switch {
+	case err != nil && job.KindOf(err) == job.Invalid:
+		x.AddReason("the cause can't be determined: %s", err)
+		return
+	case err != nil:
+		x.AddReason("there is no leader to ask, and without one no job is dispatched")
+		return
+	case len(reasons) == 0:
+		x.AddReason("an agent is free: it is about to be dispatched")
+		return
+	}
+	start, wait := false, false
+	for _, r := range reasons {
+		x.AddReason("%s", r.Text)
+		switch r.Kind {
+		case scheduler.QueuePaused:
+			x.Stuck = x.Stuck || r.Until == 0
+			x.addNextStep("POST /v1/queues/%s/resume lets its jobs go on", j.Queue)
+		case scheduler.LimitFull:
+			wait = true
+			x.addNextStep(`PATCH /v1/limits/%s {"concurrency":N} lets more run at once`, url.PathEscape(r.Key))
+		case scheduler.RateFull:
+			wait = true
+			x.addNextStep(`PATCH /v1/limits/%s {"rate":{"n":N,"per":"1s"}} lets more start`, url.PathEscape(r.Key))
+		case scheduler.FairnessWait:
+			wait = true
+			x.addNextStep(`PATCH /v1/limits/%s {"weight":N} gives it more turns`, url.PathEscape(cmp.Or(j.FairnessKey, "KEY")))
+		case scheduler.TypePaused:
+			x.Stuck = x.Stuck || r.Until == 0
+			x.addNextStep("POST /v1/types/%s/resume lets its jobs go on", j.Type)
+		case scheduler.KeyPaused:
+			x.Stuck = x.Stuck || r.Until == 0
+			x.addNextStep("POST /v1/limits/%s/resume lets its jobs go on", url.PathEscape(r.Key))
+		case scheduler.AgentCordoned:
+			start, wait = start || r.Until == 0, wait || r.Until != 0
+			x.addNextStep("POST /v1/agents/%s/uncordon gives it jobs again", r.Agent)
+		case scheduler.InvalidSelector:
+			x.Stuck = true
+			x.suggestAction(j, "cancel", "cancels it; a job's selector can't be edited, so submit it again with a valid one")
+		case scheduler.NoAgent, scheduler.AgentDraining:
+			start = true
+		default:
+			wait = true
+		}
+	}
+	switch {
+	case start && !wait:
+		x.Stuck = true
+		x.addNextStep("start an agent that handles %s and takes jobs of queue %s", j.Type, j.Queue)
+		if j.Requires != "" {
+			x.addNextStep("PATCH /v1/agents/ID gives an agent labels, should that be what it lacks")
+		}
+	case !x.Stuck && len(x.Next) == 0:
+		x.addNextStep("it begins when a slot is free and those ahead of it have begun; more slots or more agents help")
+	}
+}

@@ -1,0 +1,29 @@
+package jobapi
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// TestExplainRescheduledJob checks that the explanation has the job's current ready time, whatever
+// the job was waiting for before it was rescheduled.
+func TestExplainRescheduledJob(t *testing.T) {
+	t.Parallel()
+	now := job.TimeOf(time.Now())
+	later := now.Add(job.Hour)
+	for name, j := range map[string]*job.Job{
+		"sleeping step":   {Spec: &job.Spec{}, Steps: &job.Steps{Wait: &job.StepWait{Step: "sleep 1", Until: now - 1}}},
+		"signal":          {Spec: &job.Spec{}, Steps: &job.Steps{Wait: &job.StepWait{Step: "signal 1", Signal: "go"}}},
+		"full collection": {Spec: &job.Spec{Collect: &job.Collect{Max: 2}}},
+	} {
+		j.State, j.ReadyAt = job.Scheduled, later
+		var x Explainer
+		new(Handler).ExplainJobState(t.Context(), &x, j, now)
+		if got := strings.Join(x.Reasons, "; "); !strings.Contains(got, later.String()) {
+			t.Errorf("%s: %q does not mention %s", name, got, later)
+		}
+	}
+}

@@ -1,0 +1,204 @@
+package jobapi
+
+import (
+	"errors"
+	"net/url"
+	"strings"
+
+	"github.com/danielgtaylor/huma/v2"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/jsonscan"
+)
+
+// The filter grammar, the same in every place where jobs are selected. A filter is
+// a list of name=value in the form of a URL's query:
+//
+//	state=failed,timed_out&queue=mail&meta.env=prod&created_after=24h
+//
+// Values of one name are alternatives, divided by commas or given by repeating the
+// name; only tags must all be there. Different names must all fit, and so must
+// different keys of meta. Times are RFC 3339, or a duration that is counted back
+// from now.
+
+// metaPrefix leads the names that select by metadata.
+const metaPrefix = job.MetaPrefix
+
+// jobFilterNames are the names of the grammar; one that ends in * stands for all that
+// begin so.
+func jobFilterNames() []string {
+	names := make([]string, 0, len(FilterParams()))
+	for _, p := range FilterParams() {
+		names = append(names, p.Name)
+	}
+	return names
+}
+
+// noIndexNote ends the documentation of what no index answers.
+const noIndexNote = " No index answers for it: jobs are looked at one by one, see scanned in the answer."
+
+func FilterParams() []rest.Param {
+	return []rest.Param{
+		{Name: "state", Kind: "list", Doc: "Only jobs in one of these states.", Enum: stateNames(), Example: "failed,timed_out"},
+		{Name: "queue", Kind: "list", Doc: "Only jobs of one of these queues."},
+		{Name: "type", Kind: "list", Doc: "Only jobs of one of these types."},
+		{Name: "tag", Kind: "list", Doc: "Only jobs with all of these tags." + noIndexNote},
+		{Name: "agent", Kind: "list", Doc: "Only jobs that one of these agents has, or had last." + noIndexNote},
+		{Name: "schedule", Kind: "list", Doc: "Only jobs that one of these schedules made."},
+		{Name: "batch", Kind: "list", Doc: "Only jobs that one of these batches counts."},
+		{Name: "error_kind", Kind: "list", Doc: "Only jobs whose last error is of one of these kinds." + noIndexNote},
+		{Name: "error_group", Kind: "string", Doc: "Only dead letters that failed alike: error_group of one of them, as GET /v1/dead-letters has it for each group."},
+		{Name: metaPrefix + "*", Kind: "string", Doc: "Only jobs whose metadata has this value under the key that follows the dot, as in meta.env=prod." + noIndexNote},
+		{Name: "correlation_id", Kind: "string", Doc: "Only jobs with this correlation id."},
+		{Name: "text", Kind: "string", Doc: "Only jobs in which this text occurs: in type, queue, tags, metadata, correlation id, error or payload." + noIndexNote},
+		{Name: "created_after", Kind: "moment", Doc: "Only jobs submitted at or after this time; a duration such as 24h counts back from now."},
+		{Name: "created_before", Kind: "moment", Doc: "Only jobs submitted before this time."},
+		{Name: "finished_after", Kind: "moment", Doc: "Only jobs that ended at or after this time." + noIndexNote},
+		{Name: "finished_before", Kind: "moment", Doc: "Only jobs that ended before this time." + noIndexNote},
+	}
+}
+
+func stateNames() []string {
+	names := make([]string, len(job.States))
+	for i, s := range job.States {
+		names[i] = s.String()
+	}
+	return names
+}
+
+// ParseFilter reads the filter among a request's parameters.
+func ParseFilter(q *rest.Query, now job.Time) (f fsm.JobFilter) {
+	for _, s := range q.List("state") {
+		v, err := job.ParseState(s)
+		if err != nil {
+			q.Fail("invalid_value", "state", "%s", rest.ErrorWithSuggestion(err))
+			continue
+		}
+		f.States = append(f.States, v)
+	}
+	f.Queues = q.Names("queue")
+	f.Types = q.Names("type")
+	f.Agents = q.Names("agent")
+	f.Schedules = q.Names("schedule")
+	f.Batches = q.Ids("batch", "a batch")
+	f.Tags = q.List("tag")
+	f.ErrorKinds = q.List("error_kind")
+	f.Metadata = parseMetadataFilter(q)
+	f.ErrorGroup = q.NonEmptyString("error_group", job.MaxKeyBytes)
+	f.CorrelationID = q.NonEmptyString("correlation_id", job.MaxKeyBytes)
+	f.Text = q.NonEmptyString("text", rest.MaxSearchText)
+	f.CreatedAfter = q.Timestamp("created_after", now)
+	f.CreatedBefore = q.Timestamp("created_before", now)
+	f.FinishedAfter = q.Timestamp("finished_after", now)
+	f.FinishedBefore = q.Timestamp("finished_before", now)
+	return f
+}
+
+func parseMetadataFilter(q *rest.Query) job.Labels {
+	m := map[string]string{}
+	for name := range q.Values {
+		key, ok := strings.CutPrefix(name, metaPrefix)
+		if !ok || key == "" {
+			continue
+		}
+		if v, ok := q.String(name); ok {
+			m[key] = v
+		}
+	}
+	labels := job.LabelsOf(m)
+	for _, e := range job.ValidateLabels("", labels) {
+		q.Fail("invalid_value", metaPrefix+"*", "%s", strings.TrimPrefix(e.Error(), ": "))
+	}
+	return labels
+}
+
+// DecodeFilter reads a filter in a body: text of the grammar, or an object with the same
+// names, whose values are texts or lists of texts.
+func DecodeFilter(d *rest.Decoder, p rest.FieldPath, raw []byte, now job.Time) job.Filter {
+	var q *rest.Query
+	var err error
+	before := len(d.FieldErrors)
+	switch raw[0] {
+	case '"':
+		q, err = rest.ParseQuery(d.String(p, raw), jobFilterNames())
+	case '{':
+		q = filterObjectToQuery(d, p, raw)
+	default:
+		d.WrongType(p, "an object or text such as \"type=a&queue=b\"", raw)
+		return job.Filter{}
+	}
+	var f job.Filter
+	if len(d.FieldErrors) > before {
+		return f
+	}
+	if err == nil {
+		f = ParseFilter(q, now)
+		err = q.Err()
+	}
+	if wrong, ok := errors.AsType[*rest.HTTPError](err); ok {
+		if len(wrong.Fields) == 0 {
+			d.Fail(wrong.Cause.Code, p, "%s", wrong.Cause.Message)
+		}
+		for _, e := range wrong.Fields {
+			d.Fail(wrong.Cause.Code, rest.FieldAt(p.String(), e.Pointer[1:]), "%s", e.Detail)
+		}
+	}
+	return f
+}
+
+// filterObjectToQuery turns a filter that is an object into parameters.
+func filterObjectToQuery(d *rest.Decoder, p rest.FieldPath, raw []byte) *rest.Query {
+	values := url.Values{}
+	known := append(jobFilterNames(), "metadata")
+	parent := p.String()
+	for key, value := range jsonscan.Members(raw) {
+		name, _ := jsonscan.Unquote(key)
+		at := rest.FieldAt(parent, name)
+		switch {
+		case !rest.IsKnownName(known, name):
+			d.Fail("unknown_field", at, "is not a field here%s", rest.SpellingHint(d.FieldErrors, name, known))
+		case values[name] != nil:
+			d.Fail("duplicate_field", at, "is there twice")
+		case rest.IsNull(value):
+		case name == "metadata":
+			for _, l := range d.Labels(at, value) {
+				values[metaPrefix+l.Key] = []string{l.Value}
+			}
+		case value[0] == '[':
+			d.Array(at, value, "texts", rest.MaxListValues, func(p rest.FieldPath, raw []byte) {
+				values[name] = append(values[name], d.String(p, raw))
+			})
+		default:
+			values[name] = []string{d.String(at, value)}
+		}
+	}
+	return &rest.Query{Values: values}
+}
+
+// jobFilterSchema is a filter in a body.
+type jobFilterSchema struct{}
+
+// Schema implements huma.SchemaProvider.
+func (jobFilterSchema) Schema(huma.Registry) *huma.Schema {
+	props := map[string]*huma.Schema{"metadata": rest.LabelsSchema{}.Schema(nil)}
+	for _, p := range FilterParams() {
+		if strings.HasSuffix(p.Name, "*") {
+			continue
+		}
+		s := &huma.Schema{Description: p.Doc, Type: huma.TypeString}
+		if p.Kind == "list" {
+			s = &huma.Schema{Description: p.Doc, OneOf: []*huma.Schema{
+				{Type: huma.TypeString}, {Type: huma.TypeArray, Items: &huma.Schema{Type: huma.TypeString}},
+			}}
+		}
+		props[p.Name] = s
+	}
+	return &huma.Schema{
+		Description: "The parameters of GET /v1/jobs: as an object, or as text in the form of a query (type=a&queue=b).",
+		OneOf: []*huma.Schema{
+			{Type: huma.TypeObject, Properties: props, AdditionalProperties: false},
+			{Type: huma.TypeString},
+		},
+	}
+}

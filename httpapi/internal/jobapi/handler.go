@@ -1,0 +1,120 @@
+package jobapi
+
+import (
+	"context"
+	"net/http"
+	"reflect"
+	"slices"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/httpapi/internal/submission"
+	"github.com/orrery-io/orrery/scheduler"
+	"github.com/orrery-io/orrery/scheduler/admission"
+)
+
+// Scheduler is the part of the scheduler that this package uses.
+type Scheduler interface {
+	// Explain returns the reasons why a job is not being dispatched.
+	Explain(ctx context.Context, id job.ID) ([]scheduler.Reason, error)
+}
+
+// Handler serves the routes that read, explain and control existing jobs.
+type Handler struct {
+	Backend   *backend.Backend
+	Machine   *fsm.Machine
+	Admitter  *admission.Admitter
+	Scheduler Scheduler
+	// DiskLow reports whether disk space is low. It may be nil.
+	DiskLow func() bool
+}
+
+// Resource is all of the API that is about jobs.
+func (h *Handler) Resource() rest.Resource {
+	return rest.Resource{
+		Tag: "jobs", Doc: "Submit, watch and control jobs. " + builtinHandlersDoc,
+		Routes: slices.Concat(h.jobRoutes(), h.jobEditRoutes(), h.jobPauseRoutes(), h.explainRoutes(), h.signalRoutes()),
+		SchemaAliases: map[reflect.Type]reflect.Type{
+			reflect.TypeFor[[]job.State]():   reflect.TypeFor[[]jobStateSchema](), // huma would take it for bytes
+			reflect.TypeFor[api.JobFilter](): reflect.TypeFor[jobFilterSchema](),
+			reflect.TypeFor[job.State]():     reflect.TypeFor[jobStateSchema](),
+			reflect.TypeFor[job.Outcome]():   reflect.TypeFor[outcomeSchema](),
+			reflect.TypeFor[job.Retry]():     reflect.TypeFor[api.RetryPolicy](),
+			reflect.TypeFor[job.WhenFull]():  reflect.TypeFor[submission.WhenFullSchema](),
+
+			reflect.TypeFor[job.Unique]():    reflect.TypeFor[api.UniquePolicy](),
+			reflect.TypeFor[job.Debounce]():  reflect.TypeFor[api.DebouncePolicy](),
+			reflect.TypeFor[job.Collect]():   reflect.TypeFor[api.CollectPolicy](),
+			reflect.TypeFor[job.DependsOn](): reflect.TypeFor[submission.Dependencies](),
+		},
+		FieldDocs: jobDocs(),
+	}
+}
+
+// builtinHandlersDoc tells what the handlers of the binary take, as docs/handlers.md has it.
+const builtinHandlersDoc = `Agents that come with Orrery handle the type "echo", which returns its payload; "sleep", payload {"for":"2s"}; ` +
+	`"fail", payload {"message":"…","kind":"…","permanent":true,"snooze":"5s","times":2}, all optional; and with --exec also ` +
+	`"exec", payload {"argv":["sh","-c","…"],"env":{"A":"1"},"dir":"/tmp","stdin":"…","raw":false,"timeout":"30s","limits":{"memory":"1GiB"},"files":{"in.txt":"…"},"outputs":["out/*"]}, of which argv is required. ` +
+	"Other fields fail the job. docs/handlers.md says more."
+
+func (h *Handler) jobRoutes() []rest.Route {
+	actRefusals := []int{http.StatusNotFound, http.StatusConflict, http.StatusPreconditionFailed}
+	oneJob := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The job as it is now.", Body: reflect.TypeFor[job.Job]()}}
+	return []rest.Route{
+		{
+			Method: http.MethodGet, Path: "/v1/jobs", OperationID: "listJobs", Tag: "jobs", Permission: access.View,
+			Summary: "List jobs, newest first",
+			Doc:     "All parameters of the filter must fit; values of one parameter, divided by commas, are alternatives.",
+			Params: slices.Concat(FilterParams(), []rest.Param{
+				{Name: "brief", Kind: "boolean", DefaultValue: false, Doc: "Leave out what is long: payloads, results, attempts, steps, and where errors happened."},
+			}, rest.PageParams(), backend.ConsistencyParams()),
+			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page. The Link header with rel=next is where the next one is.", Body: reflect.TypeFor[api.JobList]()}},
+			Curl:      `"$ORRERY/v1/jobs?state=failed,timed_out&created_after=24h&limit=20"`,
+			Handle:    h.listJobs,
+		},
+		{
+			Method: http.MethodGet, Path: "/v1/jobs/{id}", OperationID: "getJob", Tag: "jobs", Permission: access.View,
+			Summary: "Get a job, now or when something has happened to it",
+			Doc:     "With wait alone, the answer comes when the job has ended. With wait and min_index, it comes when the job has changed at that log index or later, or has ended. When the time passes, it comes with the job as it is.",
+			Params: slices.Concat([]rest.Param{
+				{Name: "wait", Kind: "duration", Doc: "How long to wait, at most 10m.", Example: "30s"},
+				rest.IfNoneMatchParam(),
+			}, backend.ConsistencyParams()),
+			Responses: append(slices.Clone(oneJob), rest.NotModifiedResponse()), ErrorStatuses: []int{http.StatusNotFound},
+			Curl:   `"$ORRERY/v1/jobs/42?wait=30s"`,
+			Handle: h.getJob,
+		},
+		{
+			Method: http.MethodPost, Path: "/v1/jobs/{id}/cancel", OperationID: "cancelJob", Tag: "jobs", Permission: access.Submit,
+			Summary: "Cancel a job",
+			Doc:     "A waiting job is cancelled at once. For a running one the agent is asked to stop: cancel_requested is set, and the job ends as cancelled when the agent has stopped, or its time for that has passed.",
+			Params:  []rest.Param{jobIfMatchParam(), rest.RequestIDParam()},
+			Body:    reflect.TypeFor[api.ReasonRequest](), BodyOptional: true,
+			Responses: oneJob, ErrorStatuses: actRefusals,
+			Curl:   `$ORRERY/v1/jobs/42/cancel --json '{"reason":"not needed any more"}'`,
+			Handle: h.cancelJob,
+		},
+		{
+			Method: http.MethodPost, Path: "/v1/jobs/{id}/retry", OperationID: "retryJob", Tag: "jobs", Permission: access.Submit,
+			Summary:   "Run an ended job again, or the next attempt now",
+			Doc:       "A job that has exhausted its attempts gets a full set again. Returns 409 schedule_mismatch for a job of a local schedule whose type or payload differs from the schedule's template.",
+			Params:    []rest.Param{jobIfMatchParam(), rest.RequestIDParam()},
+			Responses: oneJob, ErrorStatuses: actRefusals,
+			Curl:   `-X POST $ORRERY/v1/jobs/42/retry`,
+			Handle: h.jobAction(func(id job.ID, rev uint64) command.Command { return &command.Retry{Job: id, Rev: rev} }),
+		},
+		{
+			Method: http.MethodPost, Path: "/v1/jobs/{id}/promote", OperationID: "promoteJob", Tag: "jobs", Permission: access.Submit,
+			Summary:   "Run a delayed job now",
+			Params:    []rest.Param{jobIfMatchParam(), rest.RequestIDParam()},
+			Responses: oneJob, ErrorStatuses: actRefusals,
+			Curl:   `-X POST $ORRERY/v1/jobs/42/promote`,
+			Handle: h.jobAction(func(id job.ID, rev uint64) command.Command { return &command.Promote{Job: id, Rev: rev} }),
+		},
+	}
+}

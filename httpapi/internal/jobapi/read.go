@@ -1,0 +1,94 @@
+package jobapi
+
+import (
+	"net/http"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+)
+
+func (h *Handler) getJob(w *rest.Response, r *http.Request, q *rest.Query) error {
+	id, err := rest.PathJobID(r)
+	if err != nil {
+		return err
+	}
+	if _, err := rest.Negotiate(r, rest.MediaJSON); err != nil {
+		return err
+	}
+	wait := q.Wait()
+	least := uint64(q.Integer("min_index", 0, 0, 1<<62)) //nolint:gosec // not negative
+	if err := q.Err(); err != nil {
+		return err
+	}
+	if wait > 0 && least > 0 {
+		// The wait is for the job's change, not for the node to catch up.
+		delete(q.Values, "min_index")
+	}
+	if err := h.Backend.EnsureFresh(r.Context(), w, q); err != nil {
+		return err
+	}
+	j, err := h.Backend.FindJob(r.Context(), w, id)
+	switch {
+	case err != nil:
+	case wait > 0 && least > 0:
+		j, err = h.Backend.AwaitJob(r.Context(), w, id, wait, false, func(j *job.Job) (bool, error) {
+			return backend.LastChangeIndex(j) >= least || j.State.Terminal(), nil
+		})
+	case wait > 0 && !j.State.Terminal():
+		j, err = h.Backend.AwaitJobEnd(r.Context(), w, id, wait)
+	}
+	if err != nil {
+		return backend.WrapJobNotFound(id, err)
+	}
+	if j, err = h.Backend.ReserveJobResponse(r.Context(), w, j); err != nil {
+		return backend.WrapJobNotFound(id, err)
+	}
+	if wait > 0 {
+		w.SetIndex(backend.LastChangeIndex(j))
+	}
+	w.SetRevision(j.Rev)
+	return h.Backend.WriteJob(r.Context(), w, http.StatusOK, j)
+}
+
+func (h *Handler) listJobs(w *rest.Response, r *http.Request, q *rest.Query) error {
+	f := ParseFilter(q, job.TimeOf(time.Now()))
+	f.Namespace = w.Namespace
+	brief := q.Boolean("brief", false)
+	p := q.Page("jobs")
+	if err := h.Backend.PrepareList(w, r, q); err != nil {
+		return err
+	}
+	began := time.Now()
+	found, err := h.Machine.ListJobs(r.Context(), f, p.After, p.Limit, rest.MaxScanTime)
+	if err != nil {
+		return err
+	}
+	rest.SetSearchTiming(w, began)
+	list := api.JobList{Jobs: append([]*job.Job{}, found.Jobs...), Scanned: found.Scanned}
+	if brief {
+		for i, j := range list.Jobs {
+			list.Jobs[i] = briefJob(j)
+		}
+	}
+	if found.Next != 0 {
+		list.NextCursor = w.LinkNextPage(r, found.Next, p.Scope)
+	}
+	return w.WriteJSON(http.StatusOK, &list)
+}
+
+// briefJob returns the job without what may be long.
+func briefJob(j *job.Job) *job.Job {
+	short, spec := *j, *j.Spec
+	spec.Payload, spec.PayloadBytes = nil, nil
+	short.Spec, short.Result, short.ResultBytes = &spec, nil, nil
+	short.Attempts, short.Steps, short.Collected, short.WaitingFor = nil, nil, nil, nil
+	if e := j.Error; e != nil && e.Stack != "" {
+		without := *e
+		without.Stack = ""
+		short.Error = &without
+	}
+	return &short
+}

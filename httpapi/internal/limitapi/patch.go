@@ -1,0 +1,84 @@
+package limitapi
+
+import (
+	"cmp"
+	"encoding/json"
+	"net/http"
+
+	"github.com/danielgtaylor/huma/v2"
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+)
+
+// limitPatchSchema is what the OpenAPI document says of the body of PATCH.
+type limitPatchSchema struct{}
+
+// Schema implements huma.SchemaProvider.
+func (limitPatchSchema) Schema(huma.Registry) *huma.Schema {
+	return &huma.Schema{
+		Type:        huma.TypeObject,
+		Description: "A JSON merge patch on the body of PUT.",
+		Examples:    []any{map[string]any{"weight": 3, "rate": nil}},
+	}
+}
+
+// maxPatchAttempts is how often a patch is made anew when somebody else was faster.
+const maxPatchAttempts = 5
+
+func (h *Handler) patchLimit(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	if _, err := rest.CheckContentType(r, rest.MediaMergePatch, rest.MediaJSON); err != nil {
+		return err
+	}
+	key, err := pathLimitKey(r)
+	if err != nil {
+		return err
+	}
+	rev, err := limitIfMatch(r)
+	if err != nil {
+		return err
+	}
+	b, err := w.ReadBody(r, rest.MaxSmallBody)
+	if err != nil {
+		return err
+	}
+	defer rest.PutBuffer(b)
+	if f := rest.CheckJSON("the body", b.Bytes()); f != nil {
+		return f
+	}
+	for try := 1; ; try++ {
+		if err := h.Backend.CatchUp(r.Context()); err != nil {
+			return err
+		}
+		c, err := h.applyLimitPatch(w.NamespacedKey(key), key, b.Bytes())
+		if err != nil {
+			return err
+		}
+		c.Rev = cmp.Or(rev, c.Rev)
+		if err := h.setLimit(w, r, c, rev); !rest.IsRevisionConflict(err) || rev != 0 || try == maxPatchAttempts {
+			return err
+		}
+	}
+}
+
+// applyLimitPatch makes the command for what a limit becomes by a patch, in its revision.
+func (h *Handler) applyLimitPatch(id job.Key, key string, patch []byte) (*command.SetLimit, error) {
+	var d rest.Decoder
+	d.Object(rest.FieldPath{}, patch, limitFields, func(int, []byte) {}) // a null for what is no field would go unnoticed
+	if err := d.Err(); err != nil {
+		return nil, err
+	}
+	c, said := &command.SetLimit{Limit: job.Limit{Key: key}}, []byte("{}")
+	if l, ok := h.Machine.Limit(id); ok {
+		var err error
+		if said, err = json.Marshal(api.LimitRequest{l.Description, l.Concurrency, l.Rate, l.Weight}); err != nil {
+			return nil, err
+		}
+		c.Rev = l.Rev
+	}
+	d.Object(rest.FieldPath{}, job.JSON(said).MergePatch(patch), limitFields, func(n int, value []byte) {
+		decodeLimitField(&d, rest.FieldAt("", limitFields[n]), limitFields[n], value, &c.Limit)
+	})
+	return c, d.Err()
+}

@@ -1,0 +1,70 @@
+package limitapi
+
+import (
+	"net/http"
+	"reflect"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+)
+
+func (h *Handler) limitPauseRoutes() []rest.Route {
+	one := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The limit as it is now.", Body: reflect.TypeFor[api.Limit]()}}
+	return []rest.Route{
+		{
+			Method: http.MethodPost, Path: "/v1/limits/{key}/pause", OperationID: "pauseLimit", Tag: "limits", Permission: access.Operate,
+			Summary: "Pause what names a key",
+			Doc: "No job that names the key, for a limit or as its fairness key, is given to an agent until it is resumed, or until the time that is given; what runs goes on. " +
+				"A pattern such as tenant:* pauses all keys that begin so. Nothing need be declared for the key. Of one that is paused already, reason and end are changed.",
+			Params: []rest.Param{limitIfMatchParam(), rest.RequestIDParam()},
+			Body:   reflect.TypeFor[api.PauseRequest](), BodyOptional: true,
+			Responses: one, ErrorStatuses: []int{http.StatusNotFound, http.StatusPreconditionFailed},
+			Curl:   `$ORRERY/v1/limits/tenant:acme/pause --json '{"reason":"their API is down","for":"2h"}'`,
+			Handle: h.pauseLimit,
+		},
+		{
+			Method: http.MethodPost, Path: "/v1/limits/{key}/resume", OperationID: "resumeLimit", Tag: "limits", Permission: access.Operate,
+			Summary:   "Resume what names a key",
+			Doc:       "A pattern that is paused as well, and fits the key, goes on holding it up.",
+			Params:    []rest.Param{limitIfMatchParam(), rest.RequestIDParam()},
+			Responses: one, ErrorStatuses: []int{http.StatusPreconditionFailed},
+			Curl:   `-X POST $ORRERY/v1/limits/tenant:acme/resume`,
+			Handle: h.resumeLimit,
+		},
+	}
+}
+
+func (h *Handler) pauseLimit(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	p, err := h.Backend.ReadPause(w, r)
+	if err != nil {
+		return err
+	}
+	return h.setLimitPaused(w, r, &command.PauseLimit{Paused: true, Reason: p.Reason, Until: p.Until})
+}
+
+func (h *Handler) resumeLimit(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	if err := w.RequireEmptyBody(r); err != nil {
+		return err
+	}
+	return h.setLimitPaused(w, r, new(command.PauseLimit))
+}
+
+func (h *Handler) setLimitPaused(w *rest.Response, r *http.Request, c *command.PauseLimit) (err error) {
+	if c.Key, err = pathLimitKey(r); err != nil {
+		return err
+	}
+	if c.Rev, err = limitIfMatch(r); err != nil {
+		return err
+	}
+	if _, err := h.proposeLimit(r, w, c, c.Rev); err != nil {
+		return err
+	}
+	view, err := h.limitView(r.Context(), w, c.Key)
+	if err != nil {
+		return err
+	}
+	w.SetRevision(view.Rev)
+	return w.WriteJSON(http.StatusOK, view)
+}

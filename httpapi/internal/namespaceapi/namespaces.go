@@ -1,0 +1,204 @@
+package namespaceapi
+
+import (
+	"net/http"
+	"reflect"
+	"slices"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/textutil"
+)
+
+// Handler serves /v1/namespaces.
+type Handler struct {
+	Backend *backend.Backend
+	Machine *fsm.Machine
+}
+
+// Resource is all of the API that is about namespaces.
+func (h *Handler) Resource() rest.Resource {
+	one := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The namespace as it is now.", Body: reflect.TypeFor[api.Namespace]()}}
+	return rest.Resource{
+		Tag: "namespaces", Clusterwide: true,
+		Doc: "What jobs, queues, schedules and agents belong to. Nothing reaches from one into another.",
+		FieldDocs: rest.FieldDocs{"Namespace": {
+			"created_at": "When it was made; absent for the default one.",
+			"created_by": "The name of the token with which it was made.",
+			"retention":  "How long jobs in it are kept after they ended; what is absent is left to the settings of the cluster.",
+		}},
+		Routes: append([]rest.Route{
+			{
+				Method: http.MethodGet, Path: "/v1/namespaces", OperationID: "listNamespaces", Tag: "namespaces", Permission: access.View,
+				Summary:   "List namespaces with what they hold",
+				Params:    backend.ConsistencyParams(),
+				Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "All of them.", Body: reflect.TypeFor[api.NamespaceList]()}},
+				Curl:      `$ORRERY/v1/namespaces`,
+				Handle:    h.listNamespaces,
+			},
+			{
+				Method: http.MethodGet, Path: "/v1/namespaces/{name}", OperationID: "getNamespace", Tag: "namespaces", Permission: access.View,
+				Summary:   "Get a namespace with what it holds",
+				Params:    backend.ConsistencyParams(),
+				Responses: one, ErrorStatuses: []int{http.StatusNotFound},
+				Curl:   `$ORRERY/v1/namespaces/default`,
+				Handle: h.getNamespace,
+			},
+			{
+				Method: http.MethodPut, Path: "/v1/namespaces/{name}", OperationID: "setNamespace", Tag: "namespaces", Permission: access.Admin,
+				Summary: "Make a namespace, or describe it anew",
+				Doc:     "Names are up to 63 lower case letters, digits and hyphens. A description that is left out stays as it is.",
+				Params:  []rest.Param{rest.RequestIDParam()},
+				Body:    reflect.TypeFor[api.NamespaceRequest](), BodyOptional: true,
+				Responses:     append([]rest.ResponseSpec{{Status: http.StatusCreated, Doc: "It was made.", Body: reflect.TypeFor[api.Namespace]()}}, one...),
+				ErrorStatuses: []int{http.StatusConflict},
+				Curl:          `-X PUT $ORRERY/v1/namespaces/team-a --json '{"description":"everything of team A"}'`,
+				Handle:        h.setNamespace,
+			},
+			{
+				Method: http.MethodDelete, Path: "/v1/namespaces/{name}", OperationID: "deleteNamespace", Tag: "namespaces", Permission: access.Admin,
+				Summary:   "Remove an empty namespace",
+				Doc:       "It is refused, and says why, while the namespace holds jobs, also ended ones, schedules, workflows, types, or agents that are connected.",
+				Params:    []rest.Param{rest.RequestIDParam()},
+				Responses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is gone."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
+				Curl:   `-X DELETE $ORRERY/v1/namespaces/team-a`,
+				Handle: h.deleteNamespace,
+			},
+		}, h.namespaceRetentionRoutes()...),
+	}
+}
+
+func namespaceView(n *fsm.NamespaceInfo) api.Namespace {
+	s := api.Namespace{Namespace: n.Namespace, Jobs: map[job.State]int64{}, Schedules: n.Schedules, Types: n.Types, Agents: n.Agents}
+	for _, state := range job.States {
+		if count := n.Jobs[state]; count != 0 {
+			s.Jobs[state] = count
+		}
+	}
+	return s
+}
+
+func (h *Handler) listNamespaces(w *rest.Response, r *http.Request, q *rest.Query) error {
+	if err := h.Backend.PrepareRead(w, r, q); err != nil {
+		return err
+	}
+	list := api.NamespaceList{Namespaces: []api.Namespace{}}
+	for _, n := range h.Machine.Namespaces() {
+		list.Namespaces = append(list.Namespaces, namespaceView(&n))
+	}
+	return w.WriteJSON(http.StatusOK, &list)
+}
+
+func (h *Handler) getNamespace(w *rest.Response, r *http.Request, q *rest.Query) error {
+	name, err := pathNamespace(r)
+	if err != nil {
+		return err
+	}
+	if err := h.Backend.EnsureFresh(r.Context(), w, q); err != nil {
+		return err
+	}
+	return h.writeNamespace(w, http.StatusOK, name)
+}
+
+func pathNamespace(r *http.Request) (string, error) {
+	name := r.PathValue("name")
+	if wrong := job.ValidateNamespace(name); wrong != "" {
+		return "", rest.Invalid("invalid_name", "%q is not the name of a namespace: it %s", textutil.Excerpt(name), wrong)
+	}
+	return name, nil
+}
+
+func (h *Handler) writeNamespace(w *rest.Response, status int, name string) error {
+	all := h.Machine.Namespaces()
+	i := slices.IndexFunc(all, func(n fsm.NamespaceInfo) bool { return n.Name == name })
+	if i < 0 {
+		return fsm.ErrNoNamespace(name)
+	}
+	return w.WriteJSON(status, namespaceView(&all[i]))
+}
+
+func (h *Handler) setNamespace(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	name, err := pathNamespace(r)
+	if err != nil {
+		return err
+	}
+	c := &command.SetNamespace{Name: name}
+	for _, n := range h.Machine.Namespaces() {
+		if n.Name == name {
+			c.Description = n.Description // unless another one is given
+		}
+	}
+	err = w.DecodeBody(r, rest.MaxSmallBody, true, []string{"description"}, func(d *rest.Decoder, p rest.FieldPath, _ string, value []byte) {
+		if c.Description = d.String(p, value); len(c.Description) > job.MaxDescription {
+			d.Fail("invalid_value", p, "is %d bytes long; the limit is %d", len(c.Description), job.MaxDescription)
+		}
+	})
+	if err != nil {
+		return err
+	}
+	res, err := h.Backend.ProposeCommand(w, r, c)
+	if err != nil {
+		return err
+	}
+	status := http.StatusCreated
+	if res.Existing {
+		status = http.StatusOK
+	}
+	return h.writeNamespace(w, status, name)
+}
+
+func (h *Handler) deleteNamespace(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	name, err := pathNamespace(r)
+	if err != nil {
+		return err
+	}
+	if err := w.RequireEmptyBody(r); err != nil {
+		return err
+	}
+	if _, err := h.Backend.ProposeCommand(w, r, &command.DeleteNamespace{Name: name}); err != nil {
+		return err
+	}
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}
+
+func (h *Handler) namespaceRetentionRoutes() []rest.Route {
+	return []rest.Route{{
+		Method: http.MethodPut, Path: "/v1/namespaces/{name}/retention", OperationID: "setNamespaceRetention", Tag: "namespaces", Permission: access.Admin,
+		Summary:   "Say how long jobs of a namespace are kept after they ended",
+		Doc:       rest.RetentionDoc + " For the default namespace the settings say it.",
+		Params:    []rest.Param{rest.RequestIDParam()},
+		Body:      reflect.TypeFor[rest.RetentionSchema](),
+		Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The namespace as it is now.", Body: reflect.TypeFor[api.Namespace]()}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
+		Curl:   `-X PUT $ORRERY/v1/namespaces/team-a/retention --json '{"completed":"1h"}'`,
+		Handle: h.setNamespaceRetention,
+	}}
+}
+
+func (h *Handler) setNamespaceRetention(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	name, err := pathNamespace(r)
+	if err != nil {
+		return err
+	}
+	keep, err := w.ReadRetention(r)
+	if err != nil {
+		return err
+	}
+	item, err := w.CommandItem(r, &command.SetRetention{Retention: keep})
+	if err != nil {
+		return err
+	}
+	w.Namespace = name // what the command is about
+	if name == job.DefaultNamespace {
+		w.Namespace = ""
+	}
+	if _, err := h.Backend.ProposeOne(r.Context(), w, item); err != nil {
+		return err
+	}
+	return h.writeNamespace(w, http.StatusOK, name)
+}

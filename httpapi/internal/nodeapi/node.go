@@ -1,0 +1,223 @@
+package nodeapi
+
+import (
+	"cmp"
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"net/http"
+	"reflect"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cluster"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+)
+
+// Handler serves health checks, metrics and the API documentation.
+type Handler struct {
+	Server   *rest.Server
+	Machine  *fsm.Machine
+	Node     backend.Node
+	Version  string
+	Gatherer prometheus.Gatherer
+	// OpenAPIDocument returns the body of /openapi.json.
+	OpenAPIDocument func() ([]byte, error)
+	// BootstrapStatus describes what a node without a cluster is waiting for. It may be nil.
+	BootstrapStatus func() string
+	// Draining reports whether the node is handing its agents to other nodes.
+	Draining func() bool
+	// ReadOnly returns an error while the node must reject writes. It may be nil.
+	ReadOnly func() error
+}
+
+// docsPage shows the OpenAPI document without anything from elsewhere.
+//
+//go:embed docs.html
+var docsPage []byte
+
+// Resource is all of the API that is about the node that answers.
+func (h *Handler) Resource() rest.Resource {
+	return rest.Resource{
+		Clusterwide: true,
+		Tag:         "node", Doc: "The node that answers.",
+		Routes: h.nodeRoutes(),
+	}
+}
+
+func (h *Handler) nodeRoutes() []rest.Route {
+	metrics := promhttp.HandlerFor(h.Gatherer, promhttp.HandlerOpts{MaxRequestsInFlight: maxConcurrentScrapes})
+	return []rest.Route{
+		{
+			Method: http.MethodGet, Path: "/healthz", OperationID: "health", Tag: "node", Permission: access.Public, ServedWithoutCluster: true,
+			Summary:   "Ask whether the process lives",
+			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "It does.", Body: reflect.TypeFor[api.Health]()}},
+			Curl:      `$ORRERY/healthz`,
+			Handle: func(w *rest.Response, _ *http.Request, _ *rest.Query) error {
+				return w.WriteJSON(http.StatusOK, &api.Health{Status: "ok", Version: h.Version})
+			},
+		},
+		{
+			Method: http.MethodGet, Path: "/readyz", OperationID: "readiness", Tag: "node", Permission: access.Public, ServedWithoutCluster: true,
+			Summary:   "Ask whether the node can do its work",
+			Doc:       "A node is ready when it is a voter, knows a leader that a majority follows, and can catch up with it within two seconds. It is not ready while it is being drained or its write path is stuck. A node that has just joined becomes ready only when it is safe to replace the next one. Use this for load balancers and rolling restarts; a node that is not ready still serves what it can.",
+			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "It can.", Body: reflect.TypeFor[api.Health]()}}, ErrorStatuses: []int{http.StatusServiceUnavailable},
+			Curl:   `$ORRERY/readyz`,
+			Handle: h.checkReadiness,
+		},
+		{
+			Method: http.MethodGet, Path: "/metrics", OperationID: "metrics", Tag: "node", Permission: access.View, ServedWithoutCluster: true,
+			Summary:   "Get metrics for Prometheus",
+			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "All metrics of the node.", Media: map[string]string{rest.MediaText: "The text format of Prometheus."}}},
+			Curl:      `$ORRERY/metrics`,
+			Handle: func(w *rest.Response, r *http.Request, _ *rest.Query) error {
+				metrics.ServeHTTP(w, r)
+				return nil
+			},
+		},
+		{
+			Method: http.MethodGet, Path: "/openapi.json", OperationID: "openapi", Tag: "node", Permission: access.Public, ServedWithoutCluster: true,
+			Summary:   "Get this document",
+			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "OpenAPI 3.1.", Body: reflect.TypeFor[map[string]any]()}, rest.NotModifiedResponse()},
+			Curl:      `$ORRERY/openapi.json`,
+			Handle: func(w *rest.Response, _ *http.Request, _ *rest.Query) error {
+				b, err := h.OpenAPIDocument()
+				if err != nil {
+					return err
+				}
+				if !w.WriteNotModified(b) {
+					w.Header().Set("Content-Type", rest.MediaJSON)
+					_, _ = w.Write(b)
+				}
+				return nil
+			},
+		},
+		{
+			Method: http.MethodGet, Path: "/docs", OperationID: "docs", Tag: "node", Permission: access.Public, ServedWithoutCluster: true,
+			Summary:   "Read this document in a browser",
+			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "A page that needs no network.", Media: map[string]string{"text/html": "The page."}}, rest.NotModifiedResponse()},
+			Handle: func(w *rest.Response, _ *http.Request, _ *rest.Query) error {
+				header := w.Header()
+				if w.WriteNotModified(docsPage) {
+					return nil
+				}
+				header.Set("Content-Type", "text/html; charset=utf-8")
+				header.Set("Content-Security-Policy", "default-src 'none'; script-src 'unsafe-inline'; style-src 'unsafe-inline'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'")
+				_, _ = w.Write(docsPage)
+				return nil
+			},
+		},
+	}
+}
+
+// readinessTimeout bounds how long this node may need to catch up with the leader when it
+// is asked whether it is ready.
+const readinessTimeout = 2 * time.Second
+
+// checkReadiness says whether requests should be sent here: whether this node knows a leader
+// that a majority follows, and is abreast of it.
+func (h *Handler) checkReadiness(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	if h.Server.Closed() {
+		return job.ErrClosed
+	}
+	st := h.Node.Status()
+	switch {
+	case st.Stuck != "":
+		return job.Errorf(job.Unavailable, "write_path_stuck", "the write path of this node is stuck: %s", st.Stuck).
+			WithHint("use another node; the log of this one has goroutine stacks; restart it if it does not recover")
+	case st.Installing != nil, st.Leader == "" && st.Refetching, st.Leader == "" && st.ClusterID == "":
+		return h.errNoState(&st)
+	case st.Leader == "":
+		return job.ErrNotLeader
+	case st.Joining != "":
+		return job.Errorf(job.Unavailable, "joining", "this node has not finished joining the cluster: %s", st.Joining).
+			WithHint("do not stop another node yet; `orrery cluster status` shows the progress")
+	case h.Draining():
+		return job.Errorf(job.Unavailable, "draining", "this node is being drained").WithHint("use another node; `orrery cluster drain %s --off` ends the draining", st.ID)
+	}
+	if err := h.checkWritable(); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), readinessTimeout)
+	defer cancel()
+	if _, err := h.Node.ReadIndex(ctx); err != nil {
+		if errors.Is(err, context.DeadlineExceeded) && r.Context().Err() == nil {
+			return job.Errorf(job.Unavailable, "behind", "this node could not catch up with the leader within %s; it has applied %d", readinessTimeout, st.Applied).
+				WithHint("use another node meanwhile")
+		}
+		return err
+	}
+	return w.WriteJSON(http.StatusOK, &api.Health{Status: "ready", Version: h.Version})
+}
+
+// CheckAvailable returns why this node cannot serve a route now, or nil if it can.
+func (h *Handler) CheckAvailable(rt *rest.Route) error {
+	if rt.ServedWithoutCluster {
+		return nil
+	}
+	if err := h.checkHasState(); err != nil || rt.Method == http.MethodGet || rt.Tag == "cluster" {
+		return err
+	}
+	return h.checkWritable()
+}
+
+func (h *Handler) checkWritable() error {
+	if h.ReadOnly == nil {
+		return nil
+	}
+	return h.ReadOnly()
+}
+
+// checkHasState returns why this node has nothing to show or to change, nil when it has: a
+// node that belongs to no cluster yet must not say that there is nothing.
+func (h *Handler) checkHasState() error {
+	if h.BootstrapStatus == nil || h.Machine.ClusterID() != "" {
+		return nil // a node alone begins its cluster by itself
+	}
+	st := h.Node.Status()
+	if st.ClusterID != "" {
+		return nil
+	}
+	return h.errNoState(&st)
+}
+
+// errNoState says what a node waits for that has no database.
+func (h *Handler) errNoState(st *cluster.Status) error {
+	switch {
+	case st.Installing != nil:
+		return job.Errorf(job.Unavailable, "receiving_database", "this node is receiving a copy of the database: %s", formatInstallProgress(st.Installing)).
+			WithHint("use another node meanwhile")
+	case st.Refetching:
+		return job.Errorf(job.Unavailable, "database_lost", "this node has lost its database, and waits for the leader to send it a copy").
+			WithHint("start the other nodes; if every node has lost its database, keep the data directories: stop all nodes and run `orrery cluster recover` on the one with the most recent data (compare them with --dry-run)")
+	}
+	return job.Errorf(job.Unavailable, "no_cluster", "this node belongs to no cluster yet: %s", cmp.Or(h.bootstrapMessage(), "it waits for the other nodes")).
+		WithHint("start the other nodes; its log says more")
+}
+
+// bootstrapMessage is what this node waits for while it belongs to no cluster, "" for nothing.
+func (h *Handler) bootstrapMessage() string {
+	if h.BootstrapStatus == nil {
+		return ""
+	}
+	return h.BootstrapStatus()
+}
+
+// formatInstallProgress is how far a copy of the database has come, for people.
+func formatInstallProgress(in *cluster.Installing) string {
+	if in.Size <= 0 {
+		return textutil.FormatBytes(in.Bytes)
+	}
+	return fmt.Sprintf("%s of %s (%d %%)", textutil.FormatBytes(in.Bytes), textutil.FormatBytes(in.Size), 100*in.Bytes/in.Size)
+}
+
+// maxConcurrentScrapes limits concurrent requests for /metrics, each of which reads all queues. More get 503.
+const maxConcurrentScrapes = 4

@@ -1,0 +1,386 @@
+package outputapi
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/agentconn"
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// errOutputGap ends a stream of raw bytes, which has no other way to say it.
+var errOutputGap = errors.New("a part of the output is missing")
+
+const (
+	// outputRetryInterval is how long it is waited before an agent's node is asked for output once more, and maxOutputRetries how
+	// often one that has too many streams is asked for the end of it.
+	outputRetryInterval = 500 * time.Millisecond
+	maxOutputRetries    = 20
+	// outputGracePeriod is how long a stream may go on without a part when the end of the attempt is recorded.
+	outputGracePeriod = 2 * time.Second
+)
+
+func (h *Handler) jobStreamRoute() rest.Route {
+	return rest.Route{
+		Method: http.MethodGet, Path: "/v1/jobs/{id}/stream", OperationID: "streamJob", Tag: "jobs", Permission: access.View,
+		Summary: "Follow all that comes of a job, until it ends",
+		Doc:     "State, log, progress and output in one order: a part of the output comes after the lines that were logged before it. Logs are kept, output is not: the node of the agent has the newest MiB of it, for a minute after the end. A handler waits for those who follow, up to 10 s for one that reads nothing.",
+		Params: []rest.Param{
+			{Name: "attempt", Kind: "integer", Doc: "Which attempt to begin with; the newest by default."},
+			{Name: "skip", Kind: "boolean", Doc: "Have the handler not wait, and miss output that is read too slowly."},
+			{Name: "Last-Event-ID", In: "header", Kind: "string", Doc: "The id of the last part that was received, on whichever node. What is missing since is said."},
+		},
+		Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What comes.", Media: map[string]string{
+			rest.MediaNDJSON: "A JobPart on each line.",
+			rest.MediaSSE:    "Events: state, line, progress, data, missing, and last end. Each has a JobPart.",
+			rest.MediaText:   "A line each.",
+			rest.MediaBinary: "The output of one attempt alone: bytes as they are, JSON a line each. It breaks off where something is missing.",
+		}}},
+		ErrorStatuses: []int{http.StatusNotFound},
+		Curl:          `-N "$ORRERY/v1/jobs/42/stream"`,
+		Handle:        h.streamJob,
+	}
+}
+
+func (h *Handler) streamJob(w *rest.Response, r *http.Request, q *rest.Query) error {
+	id, err := rest.PathJobID(r)
+	if err != nil {
+		return err
+	}
+	format, err := rest.Negotiate(r, rest.MediaNDJSON, rest.MediaSSE, rest.MediaText, rest.MediaBinary)
+	if err != nil {
+		return err
+	}
+	f := &jobStream{h: h, skipWhenSlow: q.Boolean("skip", false)}
+	f.logs = logFollower{h: h, id: id, attempt: int(q.Integer("attempt", 0, 1, 1<<30)), sink: f}
+	if text := r.Header.Get("Last-Event-ID"); text != "" {
+		if err := f.resume(text); err != nil {
+			return err
+		}
+	}
+	if err := q.Err(); err != nil {
+		return err
+	}
+	j, err := h.Backend.FindJob(r.Context(), w, id)
+	if err != nil {
+		return backend.WrapJobNotFound(id, err)
+	}
+	if f.logs.attempt > j.Attempt() {
+		return job.Errorf(job.NotFound, "attempt_not_found", "job %d has no attempt %d; it had %d", id, f.logs.attempt, j.Attempt())
+	}
+	ctx, stop, err := w.OpenStream(r, rest.FollowMemory)
+	if err != nil {
+		return err
+	}
+	defer stop()
+	f.live = h.Hub.FollowLog(id)
+	defer f.live.Close()
+	f.watch = h.Backend.Watch(id, false)
+	defer f.watch.Close()
+	if f.stream = rest.NewStream(w, r, format); f.stream == nil {
+		return nil
+	}
+	h.Backend.EndOnRestore(f.stream)
+	f.stream.SendRetryHint()
+	err = f.run(ctx)
+	if format == rest.MediaBinary && (err != nil || ctx.Err() != nil) {
+		_ = f.stream.Flush()
+		panic(http.ErrAbortHandler) // raw bytes have no other way to show that they are incomplete
+	}
+	if err != nil {
+		f.stream.Fail(ctx, err)
+	}
+	return nil
+}
+
+// jobStream writes all that comes of a job. It belongs to the request's goroutine.
+type jobStream struct {
+	h            *Handler
+	stream       *rest.Stream
+	logs         logFollower
+	live         *agentconn.LogFollower
+	watch        *backend.Watcher
+	skipWhenSlow bool
+	// state is the one that was shown last, at how much of the attempt's output was. resumed means
+	// that the client has what is before.
+	state        job.State
+	outputOffset int64
+	resumed      bool
+	// pendingChunk is a part that waits for the lines before it, since so many looks at the kept log.
+	pendingChunk *wire.Chunk
+	pollsWaited  int
+}
+
+// lastEventID is that of the last part: attempt, line and length of the output.
+func (f *jobStream) lastEventID() string {
+	return strconv.Itoa(f.logs.attempt) + "." + strconv.FormatInt(f.logs.lastSeq, 10) + "." + strconv.FormatInt(f.outputOffset, 10) + f.stream.IDSuffix
+}
+
+func (f *jobStream) resume(text string) error {
+	text, err := f.h.Backend.CutRestoreSuffix(text)
+	if err != nil {
+		return err
+	}
+	attempt, remainder, _ := strings.Cut(text, ".")
+	line, at, _ := strings.Cut(remainder, ".")
+	n, err1 := strconv.Atoi(attempt)
+	after, err2 := strconv.ParseInt(line, 10, 64)
+	length, err3 := strconv.ParseInt(at, 10, 64)
+	if errors.Join(err1, err2, err3) != nil || min(int64(n), after, length) < 0 {
+		return rest.InvalidHeader("Last-Event-ID", "is not an id of this stream, such as 1.42.4096")
+	}
+	f.logs.attempt, f.logs.lastSeq, f.outputOffset, f.resumed = n, after, length, true
+	return nil
+}
+
+// run shows one attempt after the other until the job has ended.
+func (f *jobStream) run(ctx context.Context) error {
+	alive := rest.NewKeepAliveTicker()
+	defer alive.Stop()
+	for {
+		j, err := f.h.Machine.Job(ctx, f.logs.id)
+		if errors.Is(err, job.ErrJobNotFound) {
+			return f.stream.Flush() // deleted meanwhile
+		}
+		if err != nil {
+			return err
+		}
+		if f.logs.attempt == 0 {
+			f.logs.attempt = j.Attempt()
+		}
+		if err := f.sendState(j); err != nil {
+			return err
+		}
+		if f.logs.attempt > 0 && f.logs.onlyAttempt < f.logs.attempt {
+			if err := f.streamAttempt(ctx, j, alive.C); err != nil || ctx.Err() != nil || f.stream.Format == rest.MediaBinary {
+				return errors.Join(err, f.stream.Flush())
+			}
+			continue
+		}
+		if f.logs.attempt < j.Attempt() {
+			f.logs.attempt, f.logs.lastSeq, f.outputOffset = f.logs.attempt+1, 0, 0
+			continue
+		}
+		if j.State.Terminal() {
+			return errors.Join(f.sendEvent("end", &api.JobPart{End: &api.JobEnd{State: j.State, Error: j.Error}}), f.stream.Flush())
+		}
+		if err := f.stream.Flush(); err != nil {
+			return err
+		}
+		if more, err := rest.WaitWithKeepAlive(ctx, f.stream, f.watch.Wake, alive.C, ""); !more || err != nil {
+			return err
+		}
+	}
+}
+
+// streamAttempt shows what comes of the present attempt until it is over.
+func (f *jobStream) streamAttempt(ctx context.Context, j *job.Job, alive <-chan time.Time) error {
+	f.logs.onlyAttempt = f.logs.attempt
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	recorded, over := context.WithCancel(ctx)
+	defer over()
+	parts := make(chan *wire.Chunk)
+	go func(j *job.Job, attempt int, at int64) {
+		defer close(parts)
+		f.h.fetchOutput(ctx, recorded, j, attempt, agentconn.OutputOptions{Job: j.ID, Offset: at, Lossy: f.skipWhenSlow}, parts)
+	}(j, f.logs.attempt, f.outputOffset)
+	look := time.NewTicker(logPollInterval)
+	defer look.Stop()
+	live := f.live.C
+	j, ended, err := f.logs.catchUp(ctx)
+	for err == nil && ctx.Err() == nil {
+		if ended {
+			over()
+			if parts == nil && f.pendingChunk == nil {
+				return f.reportMissingTail(j)
+			}
+		}
+		if f.pendingChunk != nil && (ended || f.pendingChunk.LogSeq <= f.logs.lastSeq || f.pollsWaited > 1) {
+			err = f.sendChunk(f.pendingChunk)
+			f.pendingChunk, f.pollsWaited = nil, 0
+			continue
+		}
+		from := parts
+		if f.pendingChunk != nil {
+			from = nil
+		}
+		if f.pendingChunk == nil && f.stream.Buf.Len() < rest.StreamBufferBytes/2 {
+			runtime.Gosched() // fetchOutput offers the next part, if it has one
+			select {          // what is there already goes into the same write
+			case c, more := <-parts:
+				parts, err = f.receiveChunk(parts, c, more)
+				continue
+			default:
+			}
+		}
+		if err = f.stream.Flush(); err != nil {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+		case c, more := <-from:
+			parts, err = f.receiveChunk(parts, c, more)
+		case u, ok := <-live:
+			if !ok {
+				live = nil // the hub has ended; what is kept goes on
+				continue
+			}
+			j, ended, err = f.logs.handleLiveUpdate(ctx, j, u)
+		case <-f.watch.Wake:
+			if j, ended, err = f.logs.catchUp(ctx); err == nil && !ended {
+				err = f.sendState(j)
+			}
+		case <-look.C:
+			f.pollsWaited++
+			j, ended, err = f.logs.catchUp(ctx)
+		case <-alive:
+			err = f.stream.KeepAlive("")
+		}
+	}
+	return err
+}
+
+// receiveChunk holds a part, or notes that there are no more.
+func (f *jobStream) receiveChunk(parts chan *wire.Chunk, c *wire.Chunk, more bool) (chan *wire.Chunk, error) {
+	if !more {
+		return nil, nil
+	}
+	if c.LogSeq <= f.logs.lastSeq {
+		return parts, f.sendChunk(c)
+	}
+	f.pendingChunk, f.pollsWaited = c, 0
+	return parts, nil
+}
+
+// fetchOutput puts what an attempt sends into parts, wherever its agent is, until there is no more.
+// recorded ends when the end of the attempt is.
+func (h *Handler) fetchOutput(ctx, recorded context.Context, j *job.Job, number int, opts agentconn.OutputOptions, parts chan<- *wire.Chunk) {
+	var at job.Attempt
+	for i := range j.Attempts {
+		if j.Attempts[i].Number == number {
+			at = j.Attempts[i]
+		}
+	}
+	if opts.Fence, opts.AttemptEnded = at.Fence, at.FinishedAt != 0; at.Fence == 0 {
+		return // so old that it is no longer kept
+	}
+	for tries := 0; ctx.Err() == nil; {
+		if x, err := h.Machine.Agent(job.KeyOf(j.Namespace, at.Agent)); err == nil && x.Node != "" && (!opts.AttemptEnded || at.FinishedAt != 0) {
+			at.Node = x.Node
+		}
+		err := h.fetchOutputFromNode(ctx, recorded, at.Node, &opts, parts)
+		e, _ := errors.AsType[*job.Error](err)
+		if err == nil || opts.AttemptEnded && (tries == maxOutputRetries || e == nil || e.Code != "too_many_streams") {
+			return
+		}
+		next := recorded
+		if opts.AttemptEnded {
+			next, tries = ctx, tries+1
+		}
+		again := time.NewTimer(outputRetryInterval)
+		select {
+		case <-next.Done():
+			opts.AttemptEnded = true
+		case <-again.C:
+		}
+		again.Stop()
+	}
+}
+
+// fetchOutputFromNode is fetchOutput for one node. When the end of the attempt is recorded the node ends the stream; one that does
+// not know of it has outputGracePeriod for that after the last part.
+func (h *Handler) fetchOutputFromNode(ctx, recorded context.Context, node string, opts *agentconn.OutputOptions, parts chan<- *wire.Chunk) error {
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	silent := time.AfterFunc(outputGracePeriod, stop)
+	silent.Stop()
+	defer silent.Stop()
+	if !opts.AttemptEnded {
+		defer context.AfterFunc(recorded, func() { silent.Reset(outputGracePeriod) })()
+	}
+	return h.Hub.Output(ctx, node, *opts, func(c *wire.Chunk) error {
+		select {
+		case parts <- c:
+			opts.Offset = c.At + c.OutputLength()
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		if recorded.Err() != nil && !opts.AttemptEnded {
+			silent.Reset(outputGracePeriod)
+		}
+		return nil
+	})
+}
+
+// sendState shows the job's state when it is another one.
+func (f *jobStream) sendState(j *job.Job) error {
+	if j.State == f.state || j.State.Terminal() {
+		return nil // the end says it
+	}
+	f.state = j.State
+	return f.sendEvent("state", &api.JobPart{State: j.State})
+}
+
+// line implements logSink.
+func (f *jobStream) line(l api.LogLine) error {
+	return f.sendEvent("line", &api.JobPart{Line: &l.LogLine})
+}
+
+// progress implements logSink.
+func (f *jobStream) progress(p *job.Progress) error {
+	return f.sendEvent("progress", &api.JobPart{Progress: p})
+}
+
+// reportMissingTail says what is missing at the end of an attempt's output.
+func (f *jobStream) reportMissingTail(j *job.Job) error {
+	i := slices.IndexFunc(j.Attempts, func(at job.Attempt) bool { return at.Number == f.logs.attempt })
+	if i < 0 || j.Attempts[i].OutputBytes <= f.outputOffset {
+		return nil
+	}
+	if f.stream.Format == rest.MediaBinary {
+		return errOutputGap
+	}
+	missing := j.Attempts[i].OutputBytes - f.outputOffset
+	f.outputOffset = j.Attempts[i].OutputBytes
+	return f.sendEvent("missing", &api.JobPart{Missing: missing})
+}
+
+// sendChunk shows a part of the output, and before it what is missing.
+func (f *jobStream) sendChunk(c *wire.Chunk) error {
+	missing := c.At - f.outputOffset
+	f.outputOffset = c.At
+	if missing > 0 {
+		if f.stream.Format == rest.MediaBinary && f.resumed {
+			return errOutputGap
+		}
+		if err := f.sendEvent("missing", &api.JobPart{Missing: missing}); err != nil {
+			return err
+		}
+	}
+	f.resumed = true
+	f.outputOffset += c.OutputLength()
+	if f.stream.Format == rest.MediaBinary {
+		return f.stream.WriteChunk(c)
+	}
+	return f.sendEvent("data", &api.JobPart{Data: c.Data, DataBytes: c.Bytes})
+}
+
+func (f *jobStream) sendEvent(name string, p *api.JobPart) error {
+	if f.stream.Format == rest.MediaBinary {
+		return nil
+	}
+	p.ID, p.Attempt = f.lastEventID(), f.logs.attempt
+	return f.stream.Event(p.ID, name, p)
+}

@@ -1,0 +1,380 @@
+package outputapi
+
+import (
+	"context"
+	"errors"
+	"math"
+	"net/http"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/orrery-io/orrery/agentconn"
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// Hub provides live logs and output from the agents that run jobs.
+type Hub interface {
+	// FollowLog subscribes to the live log lines and progress of a job.
+	FollowLog(id job.ID) *agentconn.LogFollower
+	// Output calls each for every output chunk of an attempt whose agent is connected to node, until
+	// the attempt ends. It returns the error from each, or the reason why no more output is available.
+	Output(ctx context.Context, node string, opts agentconn.OutputOptions, each func(c *wire.Chunk) error) error
+}
+
+// Handler serves the logs, events, live output and stored results of jobs.
+type Handler struct {
+	Backend *backend.Backend
+	Machine *fsm.Machine
+	Hub     Hub
+}
+
+func (h *Handler) logRoutes() []rest.Route {
+	follow := rest.Param{Name: "follow", Kind: "boolean", Doc: "Go on until the job ends. By default only as text/event-stream."}
+	resume := rest.Param{Name: "Last-Event-ID", In: "header", Kind: "string", Doc: "Where a stream of server-sent events goes on."}
+	return []rest.Route{
+		h.jobStreamRoute(),
+		{
+			Method: http.MethodGet, Path: "/v1/jobs/{id}/logs", OperationID: "getJobLogs", Tag: "jobs", Permission: access.View,
+			Summary: "Read or follow what a job logs",
+			Doc:     "Lines are shown live and kept, up to a bound for each attempt. Followed, the stream goes on through all attempts to come until the job ends.",
+			Params: slices.Concat([]rest.Param{
+				{Name: "attempt", Kind: "integer", Doc: "Which attempt; the newest by default."},
+				{Name: "tail", Kind: "integer", Doc: "Begin so many lines before the end."},
+				{Name: "after", Kind: "integer", Doc: "Begin after the line with this number."},
+				{Name: "before", Kind: "integer", Doc: "End before the line with this number: with tail, the way to read backwards."},
+				{Name: "limit", Kind: "integer", DefaultValue: 1000, Doc: "The maximum number of lines, 1 to 10000. A JSON page also ends after about 1 MiB of text; continue with next_after."},
+				follow, resume,
+			}, backend.ConsistencyParams()),
+			Responses: []rest.ResponseSpec{{
+				Status: http.StatusOK, Doc: "The lines.", Body: reflect.TypeFor[api.JobLog](),
+				Media: map[string]string{
+					rest.MediaSSE:    "Events: log (data = a line), cut before the line after a gap, progress, and last end (data = job and state).",
+					rest.MediaNDJSON: "One line of the log on each line; the one after a gap has cut and cut_bytes.",
+					rest.MediaText:   "Time, level and text on each line; a gap is a line that begins with …, and … at the end means that the text goes on in the next line.",
+				},
+			}},
+			ErrorStatuses: []int{http.StatusNotFound},
+			Curl:          `-N -H 'Accept: text/plain' "$ORRERY/v1/jobs/42/logs?follow=true"`,
+			Handle:        h.getLogs,
+		},
+		{
+			Method: http.MethodGet, Path: "/v1/jobs/{id}/events", OperationID: "getJobEvents", Tag: "jobs", Permission: access.View,
+			Summary: "Read or follow what happens to a job",
+			Params:  slices.Concat([]rest.Param{follow, resume}, backend.ConsistencyParams()),
+			Responses: []rest.ResponseSpec{{
+				Status: http.StatusOK, Doc: "The events.", Body: reflect.TypeFor[api.JobEvents](),
+				Media: map[string]string{
+					rest.MediaSSE:    "One server-sent event each, and last end (data = job and state).",
+					rest.MediaNDJSON: "One event on each line.",
+				},
+			}},
+			ErrorStatuses: []int{http.StatusNotFound},
+			Curl:          `$ORRERY/v1/jobs/42/events`,
+			Handle:        h.getJobEvents,
+		},
+	}
+}
+
+// endEvent is the last event of a stream that follows a job.
+type endEvent struct {
+	Job   job.ID    `json:"job"`
+	State job.State `json:"state"`
+}
+
+// maxLogLines bounds the lines of one answer.
+const maxLogLines = 10_000
+
+// logRequest is which lines are asked for.
+type logRequest struct {
+	id      job.ID
+	attempt int
+	after   int64
+	before  int64
+	tail    int
+	limit   int
+	// singleAttempt means that the attempts after it are not followed.
+	singleAttempt bool
+}
+
+func (h *Handler) getLogs(w *rest.Response, r *http.Request, q *rest.Query) error {
+	id, err := rest.PathJobID(r)
+	if err != nil {
+		return err
+	}
+	format, err := rest.Negotiate(r, rest.MediaJSON, rest.MediaSSE, rest.MediaNDJSON, rest.MediaText)
+	if err != nil {
+		return err
+	}
+	req := logRequest{
+		id:      id,
+		attempt: int(q.Integer("attempt", 0, 1, math.MaxInt32)),
+		after:   q.Integer("after", 0, 0, math.MaxInt64),
+		before:  q.Integer("before", 0, 1, math.MaxInt64),
+		tail:    int(q.Integer("tail", 0, 1, maxLogLines)),
+		limit:   int(q.Integer("limit", 1000, 1, maxLogLines)),
+	}
+	req.singleAttempt = req.attempt != 0
+	follow := q.Boolean("follow", format == rest.MediaSSE)
+	if follow && format == rest.MediaJSON {
+		q.Fail("invalid_value", "follow", "needs Accept: %s, %s or %s", rest.MediaSSE, rest.MediaNDJSON, rest.MediaText)
+	}
+	if _, ok := q.Values["limit"]; ok && follow {
+		q.Fail("invalid_value", "limit", "is for pages; a stream that is followed has none")
+	}
+	if req.before > 0 && follow {
+		q.Fail("invalid_value", "before", "is for pages; a stream that is followed has no end")
+	}
+	if text := r.Header.Get("Last-Event-ID"); text != "" {
+		text, err := h.Backend.CutRestoreSuffix(text)
+		if err != nil {
+			return err
+		}
+		attempt, after, err := parseLineID(text)
+		if err != nil {
+			return err
+		}
+		if req.singleAttempt && attempt != req.attempt {
+			return rest.InvalidHeader("Last-Event-ID", "is of another attempt than the one asked for")
+		}
+		req.attempt, req.after, req.tail = attempt, after, 0
+	}
+	if err := q.Err(); err != nil {
+		return err
+	}
+	if err := h.Backend.EnsureFresh(r.Context(), w, q); err != nil {
+		return err
+	}
+	j, err := h.Backend.FindJob(r.Context(), w, id)
+	if err != nil {
+		return backend.WrapJobNotFound(id, err)
+	}
+	if req.attempt > j.Attempt() {
+		return job.Errorf(job.NotFound, "attempt_not_found", "job %d has no attempt %d; it had %d", id, req.attempt, j.Attempt())
+	}
+	if follow {
+		return h.followLog(w, r, format, req)
+	}
+	if format != rest.MediaJSON {
+		return h.streamLog(w, r, format, jobSkeleton(j), req)
+	}
+	page, err := h.logPage(r.Context(), j, req, rest.MaxPageBytes)
+	if err != nil {
+		return err
+	}
+	return w.WriteJSON(http.StatusOK, page)
+}
+
+// streamLog sends up to req.limit stored lines, reading one small page at a time.
+func (h *Handler) streamLog(w *rest.Response, r *http.Request, format string, j *job.Job, req logRequest) error {
+	ctx, stop, err := w.OpenStream(r, rest.StreamMemory)
+	if err != nil {
+		return err
+	}
+	defer stop()
+	page, err := h.logPage(ctx, j, req, streamPageBytes)
+	if err != nil {
+		return err
+	}
+	s := rest.NewStream(w, r, format)
+	if s == nil {
+		return nil
+	}
+	h.Backend.EndOnRestore(s)
+	for {
+		for _, l := range page.Lines {
+			if err := (logStream{s}).line(l); err != nil {
+				s.Fail(ctx, err)
+				return nil
+			}
+		}
+		req.after, req.tail, req.limit = page.NextAfter, 0, req.limit-len(page.Lines)
+		if req.after == 0 || req.limit == 0 {
+			break
+		}
+		if page, err = h.logPage(ctx, j, req, streamPageBytes); err != nil {
+			s.Fail(ctx, err)
+			panic(http.ErrAbortHandler) // shows the client that the response is incomplete
+		}
+	}
+	if format == rest.MediaSSE {
+		if err := s.Event("", "end", endEvent{j.ID, j.State}); err != nil {
+			return err
+		}
+	}
+	if err := s.Flush(); err != nil {
+		s.Fail(ctx, err)
+	}
+	return nil
+}
+
+// lineID is the id of a line in a stream: "attempt.seq".
+func lineID(l api.LogLine) string {
+	return strconv.Itoa(l.Attempt) + "." + strconv.FormatInt(l.Seq, 10)
+}
+
+func parseLineID(text string) (attempt int, seq int64, err error) {
+	before, after, _ := strings.Cut(text, ".")
+	attempt, err1 := strconv.Atoi(before)
+	seq, err2 := strconv.ParseInt(after, 10, 64)
+	if err1 != nil || err2 != nil || attempt < 0 || seq < 0 {
+		return 0, 0, rest.InvalidHeader("Last-Event-ID", "is not an id of this stream, such as 1.42")
+	}
+	return attempt, seq, nil
+}
+
+// getJobEvents answers with what happened to a job, and goes on until it ends when
+// asked to.
+func (h *Handler) getJobEvents(w *rest.Response, r *http.Request, q *rest.Query) error {
+	id, err := rest.PathJobID(r)
+	if err != nil {
+		return err
+	}
+	format, err := rest.Negotiate(r, rest.MediaJSON, rest.MediaSSE, rest.MediaNDJSON)
+	if err != nil {
+		return err
+	}
+	follow := q.Boolean("follow", format == rest.MediaSSE)
+	if follow && format == rest.MediaJSON {
+		q.Fail("invalid_value", "follow", "needs Accept: %s or %s", rest.MediaSSE, rest.MediaNDJSON)
+	}
+	if err := q.Err(); err != nil {
+		return err
+	}
+	var last job.EventID
+	if text := r.Header.Get("Last-Event-ID"); text != "" {
+		if last, err = job.ParseEventID(text); err != nil {
+			return rest.InvalidHeader("Last-Event-ID", err.Error())
+		}
+	}
+	if err := h.Backend.EnsureFresh(r.Context(), w, q); err != nil {
+		return err
+	}
+	if _, err := h.Backend.FindJob(r.Context(), w, id); err != nil {
+		return backend.WrapJobNotFound(id, err)
+	}
+	if last != (job.EventID{}) {
+		if err := h.Machine.CheckCursor(last); err != nil {
+			return err
+		}
+	}
+	events, err := h.Machine.JobEvents(r.Context(), id)
+	if err != nil {
+		return backend.WrapJobNotFound(id, err)
+	}
+	if format == rest.MediaJSON {
+		return w.WriteJSON(http.StatusOK, &api.JobEvents{Events: append([]job.Event{}, events...)})
+	}
+	ctx, stop, err := w.OpenStream(r, rest.StreamMemory)
+	if err != nil {
+		return err
+	}
+	defer stop()
+	s := rest.NewStream(w, r, format)
+	if s == nil {
+		return nil
+	}
+	h.Backend.EndOnRestore(s)
+	s.SendRetryHint()
+	if err := h.streamJobEvents(ctx, s, id, last, follow); err != nil {
+		s.Fail(ctx, err)
+	}
+	return nil
+}
+
+func (h *Handler) streamJobEvents(ctx context.Context, s *rest.Stream, id job.ID, last job.EventID, follow bool) error {
+	watch := h.Backend.Watch(id, false)
+	defer watch.Close()
+	alive := rest.NewKeepAliveTicker()
+	defer alive.Stop()
+	for {
+		// The state is looked at first: events of what comes after it are at worst
+		// sent before it is shown.
+		j, err := h.Machine.Job(ctx, id)
+		if errors.Is(err, job.ErrJobNotFound) {
+			return s.Flush() // deleted meanwhile
+		}
+		if err != nil {
+			return err
+		}
+		events, err := h.Machine.JobEvents(ctx, id)
+		if err != nil && !errors.Is(err, job.ErrJobNotFound) {
+			return err
+		}
+		for i := range events {
+			e := &events[i]
+			if !last.Less(e.ID) {
+				continue
+			}
+			last = e.ID
+			if err := s.Event(e.ID.String(), e.Type.String(), e); err != nil {
+				return err
+			}
+		}
+		if j.State.Terminal() || !follow {
+			if s.Format == rest.MediaSSE {
+				if err := s.Event("", "end", endEvent{id, j.State}); err != nil {
+					return err
+				}
+			}
+			return s.Flush()
+		}
+		if err := s.Flush(); err != nil {
+			return err
+		}
+		if more, err := rest.WaitWithKeepAlive(ctx, s, watch.Wake, alive.C, last.String()); !more || err != nil {
+			return err
+		}
+	}
+}
+
+// streamPageBytes is how much log text a stream reads at a time.
+const streamPageBytes = 128 << 10
+
+// logPage reads stored lines of one attempt. The page ends early once their text exceeds maxBytes as JSON.
+func (h *Handler) logPage(ctx context.Context, j *job.Job, req logRequest, maxBytes int) (*api.JobLog, error) {
+	page := &api.JobLog{Job: j.ID, Attempt: req.attempt, State: j.State, Lines: []api.LogLine{}}
+	if page.Attempt == 0 {
+		page.Attempt = j.Attempt()
+	}
+	if page.Attempt == 0 {
+		return page, nil
+	}
+	rows, err := h.Machine.JobLog(ctx, j.ID, fsm.LogQuery{
+		Attempt: page.Attempt, After: req.after, Before: req.before, Tail: req.tail, Limit: req.limit + 1, MaxBytes: maxBytes,
+	})
+	if err != nil {
+		return nil, err
+	}
+	n := 0
+	for size := 0; n < min(len(rows), req.limit) && size <= maxBytes; n++ {
+		size += rest.JSONStringSize(rows[n].Text)
+	}
+	if n < len(rows) {
+		rows, page.NextAfter = rows[:n], rows[n-1].Seq
+	}
+	for i := range rows {
+		row := &rows[i]
+		l := api.LogLine{Attempt: row.Attempt, Fence: row.Fence, LogLine: row.LogLine}
+		switch gap := l.GapBefore(); {
+		case gap == nil:
+		case page.Cut == nil:
+			page.Cut = gap
+		default:
+			page.Cut.Lines += gap.Lines
+			page.Cut.Bytes += gap.Bytes
+		}
+		page.Lines = append(page.Lines, l)
+	}
+	return page, nil
+}
+
+// Routes returns the routes of this package, which are part of the jobs resource.
+func (h *Handler) Routes() []rest.Route { return append(h.logRoutes(), h.blobRoutes()...) }

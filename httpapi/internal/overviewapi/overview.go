@@ -1,0 +1,164 @@
+package overviewapi
+
+import (
+	"cmp"
+	"net/http"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/scheduler/runs"
+)
+
+// Handler serves /v1/overview.
+type Handler struct {
+	Backend     *backend.Backend
+	Machine     *fsm.Machine
+	Definitions *runs.Definitions
+	// CertificateExpiry returns when the node's TLS certificate expires. It is nil without TLS.
+	CertificateExpiry func() time.Time
+
+	approvals approvalCache
+}
+
+// maxAttentionItems bounds the list.
+const maxAttentionItems = 100
+
+// CertificateWarningPeriod is how long before its expiry a certificate needs attention.
+const CertificateWarningPeriod = 14 * 24 * time.Hour
+
+func (h *Handler) Route() rest.Route {
+	return rest.Route{
+		Method: http.MethodGet, Path: "/v1/overview", OperationID: "getOverview", Tag: "stats", Permission: access.View,
+		Summary:   "See the last hour, and what needs a person",
+		Doc:       "It costs the same however many jobs there are.",
+		Params:    backend.ConsistencyParams(),
+		Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "How things stand.", Body: reflect.TypeFor[api.Overview]()}},
+		Curl:      `$ORRERY/v1/overview`,
+		Handle:    h.getOverview,
+	}
+}
+
+func (h *Handler) getOverview(w *rest.Response, r *http.Request, q *rest.Query) error {
+	if err := h.Backend.PrepareRead(w, r, q); err != nil {
+		return err
+	}
+	o := api.Overview{Attention: []api.AttentionItem{}}
+	for _, m := range h.Machine.LastHour(w.Namespace, job.TimeOf(time.Now())) {
+		one := api.MinuteStats{At: m.Start, Submitted: m.Submitted, Completed: m.Completed, Failed: m.Failed, Started: m.Started, LongestWait: m.MaxWait}
+		if m.Started > 0 {
+			one.Waited = m.TotalWait / job.Duration(m.Started)
+		}
+		o.Minutes = append(o.Minutes, one)
+	}
+	agents := h.Backend.AgentsInNamespace(w.Namespace)
+	o.Agents = agentTotals(agents)
+	if o.Agents.Away > 0 {
+		o.Attention = append(o.Attention, api.AttentionItem{Kind: "agents_away", Count: int64(o.Agents.Away)})
+	}
+	o.Attention = append(o.Attention, h.blockedWork(w.Namespace, agents)...)
+	approvals, err := h.pendingApprovals(r.Context(), w.Namespace)
+	if err != nil {
+		return err
+	}
+	o.Attention = append(o.Attention, approvals...)
+	if h.CertificateExpiry != nil && time.Until(h.CertificateExpiry()) < CertificateWarningPeriod {
+		o.Attention = append(o.Attention, api.AttentionItem{Kind: "certificate", Count: 1, Until: job.TimeOf(h.CertificateExpiry())})
+	}
+	slices.SortFunc(o.Attention, func(x, y api.AttentionItem) int {
+		return cmp.Or(cmp.Compare(x.Kind, y.Kind), cmp.Compare(y.Count, x.Count), cmp.Compare(x.Queue+x.Type+x.Workflow, y.Queue+y.Type+y.Workflow))
+	})
+	o.Attention = o.Attention[:min(len(o.Attention), maxAttentionItems)]
+	return w.WriteJSON(http.StatusOK, &o)
+}
+
+func agentTotals(agents []*job.Agent) (t api.AgentTotals) {
+	for _, x := range agents {
+		switch x.Status {
+		case job.AgentReady:
+			if x.Cordoned != nil {
+				t.Cordoned++
+				continue
+			}
+			t.Ready++
+			t.Slots += x.Slots
+		case job.AgentDraining:
+			t.Draining++
+		case job.AgentDisconnected, job.AgentLost:
+			t.Away++
+		case job.AgentLeft:
+		}
+	}
+	return t
+}
+
+// blockedWork lists what keeps the jobs of a namespace from being done.
+func (h *Handler) blockedWork(namespace string, agents []*job.Agent) []api.AttentionItem {
+	var dead int64
+	var list []api.AttentionItem
+	paused := map[string]bool{}
+	for _, info := range h.Machine.Queues() {
+		if info.Namespace != namespace {
+			continue
+		}
+		dead += info.Counts[job.Failed] + info.Counts[job.TimedOut]
+		if paused[info.Name] = info.Paused; info.Paused && info.Waiting() > 0 {
+			list = append(list, api.AttentionItem{Kind: "queue_paused", Queue: info.Name, Count: info.Waiting(), Since: info.PausedAt})
+		}
+	}
+	if dead > 0 {
+		list = append(list, api.AttentionItem{Kind: "dead_letters", Count: dead})
+	}
+	waiting := map[queueAndType]int64{}
+	for _, x := range h.Machine.TypeCounts(namespace) {
+		if n := x.Counts[job.Pending]; n > 0 && !paused[x.Queue] {
+			waiting[queueAndType{x.Queue, x.Type}] = n
+		}
+	}
+	for _, t := range h.Machine.Types() {
+		if !t.Paused || t.Namespace != namespace {
+			continue
+		}
+		var n int64
+		for w := range waiting {
+			if w.typ == t.Name {
+				n += waiting[w]
+				delete(waiting, w)
+			}
+		}
+		if n > 0 {
+			list = append(list, api.AttentionItem{Kind: "type_paused", Type: t.Name, Count: n, Since: t.PausedAt})
+		}
+	}
+	for w, n := range withoutAgent(waiting, agents) {
+		list = append(list, api.AttentionItem{Kind: "no_agent", Type: w.typ, Queue: w.queue, Count: n})
+	}
+	return list
+}
+
+// queueAndType is what agents offer: to take jobs of a type from a queue.
+type queueAndType struct{ queue, typ string }
+
+// withoutAgent leaves of what waits what no connected agent takes.
+func withoutAgent(waiting map[queueAndType]int64, agents []*job.Agent) map[queueAndType]int64 {
+	for _, x := range agents {
+		if len(waiting) == 0 {
+			break
+		}
+		if x.Status != job.AgentReady && x.Status != job.AgentDraining {
+			continue
+		}
+		for _, queue := range x.Queues {
+			for i := range x.Capabilities {
+				delete(waiting, queueAndType{queue, x.Capabilities[i].Type})
+			}
+		}
+	}
+	return waiting
+}

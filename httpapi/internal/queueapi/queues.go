@@ -1,0 +1,265 @@
+package queueapi
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/scheduler"
+)
+
+// Scheduler is the part of the scheduler that this package uses.
+type Scheduler interface {
+	// Turns returns up to most tenants of a queue in dispatch order, and the total number of tenants.
+	Turns(ctx context.Context, queue job.Key, most int) (turns []scheduler.Turn, all int, err error)
+}
+
+// Handler serves /v1/queues and /v1/stats.
+type Handler struct {
+	Backend   *backend.Backend
+	Machine   *fsm.Machine
+	Scheduler Scheduler
+}
+
+// maxTenants is how many tenants an answer has.
+const maxTenants = 100
+
+// Resource is all of the API that is about queues.
+func (h *Handler) Resource() rest.Resource {
+	return rest.Resource{
+		Tag: "queues", Doc: "What waits where; pause and resume.",
+		Routes: append(h.queueRoutes(), h.queueRetentionRoutes()...),
+		FieldDocs: rest.FieldDocs{"Turn": {
+			"tenant":  "The fairness key; empty for all jobs without one.",
+			"weight":  "How many turns it has where others have one.",
+			"running": "How many of its jobs agents have.",
+			"waiting": "How many others are ready.",
+			"more":    "There are more of these than that.",
+		}},
+	}
+}
+
+func (h *Handler) queueRoutes() []rest.Route {
+	one := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The queue as it is now.", Body: reflect.TypeFor[api.Queue]()}}
+	return []rest.Route{
+		{
+			Method: http.MethodGet, Path: "/v1/queues", OperationID: "listQueues", Tag: "queues", Permission: access.View,
+			Summary:   "List queues with their counts",
+			Params:    backend.ConsistencyParams(),
+			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "All queues, by name.", Body: reflect.TypeFor[api.QueueList]()}},
+			Curl:      `$ORRERY/v1/queues`,
+			Handle:    h.listQueues,
+		},
+		{
+			Method: http.MethodGet, Path: "/v1/queues/{name}", OperationID: "getQueue", Tag: "queues", Permission: access.View,
+			Summary:   "Get a queue with its counts, types and tenants",
+			Params:    backend.ConsistencyParams(),
+			Responses: one, ErrorStatuses: []int{http.StatusNotFound},
+			Curl:   `$ORRERY/v1/queues/default`,
+			Handle: h.getQueue,
+		},
+		{
+			Method: http.MethodPost, Path: "/v1/queues/{name}/pause", OperationID: "pauseQueue", Tag: "queues", Permission: access.Operate,
+			Summary: "Pause a queue",
+			Doc:     "Nothing of the queue is given to agents until it is resumed, or until the time that is given; what runs goes on. The queue need not exist yet. Of one that is paused already, reason and end are changed.",
+			Params:  []rest.Param{rest.RequestIDParam()},
+			Body:    reflect.TypeFor[api.PauseRequest](), BodyOptional: true,
+			Responses: one,
+			Curl:      `$ORRERY/v1/queues/default/pause --json '{"reason":"maintenance","for":"2h"}'`,
+			Handle:    h.setQueuePaused(true),
+		},
+		{
+			Method: http.MethodPost, Path: "/v1/queues/{name}/resume", OperationID: "resumeQueue", Tag: "queues", Permission: access.Operate,
+			Summary:   "Resume a queue",
+			Params:    []rest.Param{rest.RequestIDParam()},
+			Responses: one, ErrorStatuses: []int{http.StatusNotFound},
+			Curl:   `-X POST $ORRERY/v1/queues/default/resume`,
+			Handle: h.setQueuePaused(false),
+		},
+		{
+			Method: http.MethodDelete, Path: "/v1/queues/{name}", OperationID: "deleteQueue", Tag: "queues", Permission: access.Operate,
+			Summary: "Remove an empty queue",
+			Doc: "A queue is empty when all of its jobs have ended and none is a dead letter. Those that completed, were cancelled or expired stay as long as they would have. " +
+				"The queue leaves lists and metrics, and its pause ends. The next job makes it anew, also one of a schedule.",
+			Params:    []rest.Param{rest.RequestIDParam()},
+			Responses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is gone."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
+			Curl:   `-X DELETE $ORRERY/v1/queues/default`,
+			Handle: h.deleteQueue,
+		},
+	}
+}
+
+func queueView(info *record.QueueInfo) api.Queue {
+	return api.Queue{Queue: info.Queue, Counts: countsByState(&info.Counts)}
+}
+
+// queueDetailView shows a queue with its types, its tenants, and how much gets done.
+func (h *Handler) queueDetailView(ctx context.Context, info *record.QueueInfo) (api.Queue, error) {
+	q := queueView(info)
+	seeks := &oldestJobFinder{h: h, remaining: maxAgeLookups}
+	q.OldestWaitingAt = seeks.inQueue(ctx, info)
+	types := slices.DeleteFunc(h.Machine.TypeCounts(info.Namespace), func(x record.TypeCounts) bool { return x.Queue != info.Name })
+	q.Types, q.MoreTypes, q.QueueActivity = h.typeStats(ctx, types, seeks, q.QueueActivity)
+	// Without a leader nobody has a turn.
+	if turns, all, err := h.Scheduler.Turns(ctx, job.KeyOf(info.Namespace, info.Name), maxTenants); err == nil {
+		q.Turns, q.MoreTurns = turns, all-len(turns)
+	}
+	return q, seeks.err
+}
+
+func (h *Handler) listQueues(w *rest.Response, r *http.Request, q *rest.Query) error {
+	if err := h.Backend.PrepareRead(w, r, q); err != nil {
+		return err
+	}
+	flows, now := map[string]*api.QueueActivity{}, job.TimeOf(time.Now())
+	types := h.Machine.TypeCounts(w.Namespace)
+	for i := range types {
+		x := &types[i]
+		if flows[x.Queue] == nil {
+			flows[x.Queue] = new(api.QueueActivity)
+		}
+		addActivity(flows[x.Queue], x, now)
+	}
+	list := api.QueueList{Queues: []api.Queue{}}
+	seeks := &oldestJobFinder{h: h, remaining: maxAgeLookups}
+	for _, info := range h.Machine.Queues() {
+		if info.Namespace != w.Namespace {
+			continue
+		}
+		one := queueView(&info)
+		if f := flows[info.Name]; f != nil {
+			one.QueueActivity = *f
+		}
+		one.OldestWaitingAt = seeks.inQueue(r.Context(), &info)
+		list.Queues = append(list.Queues, one)
+	}
+	if seeks.err != nil {
+		return seeks.err
+	}
+	return w.WriteJSON(http.StatusOK, &list)
+}
+
+func (h *Handler) getQueue(w *rest.Response, r *http.Request, q *rest.Query) error {
+	name, err := rest.PathName(r, "name", "a queue")
+	if err != nil {
+		return err
+	}
+	if err := h.Backend.EnsureFresh(r.Context(), w, q); err != nil {
+		return err
+	}
+	info, err := h.Machine.Queue(w.NamespacedKey(name))
+	if errors.Is(err, job.ErrQueueNotFound) {
+		return errQueueNotFound("there is no queue %q", name)
+	}
+	if err != nil {
+		return err
+	}
+	whole, err := h.queueDetailView(r.Context(), &info)
+	if err != nil {
+		return err
+	}
+	return w.WriteJSON(http.StatusOK, &whole)
+}
+
+func (h *Handler) setQueuePaused(paused bool) rest.HandlerFunc {
+	return func(w *rest.Response, r *http.Request, _ *rest.Query) error {
+		name, err := rest.PathName(r, "name", "a queue")
+		if err != nil {
+			return err
+		}
+		var p backend.PauseRequest
+		if paused {
+			p, err = h.Backend.ReadPause(w, r)
+		} else {
+			err = w.RequireEmptyBody(r)
+		}
+		if err != nil {
+			return err
+		}
+		if _, err := h.Backend.ProposeCommand(w, r, &command.SetQueue{Queue: name, Paused: paused, Reason: p.Reason, Until: p.Until}); err != nil {
+			return err
+		}
+		info, err := h.Machine.Queue(w.NamespacedKey(name))
+		if errors.Is(err, job.ErrQueueNotFound) {
+			done := "resumed"
+			if paused {
+				done = "paused"
+			}
+			return errQueueNotFound("queue %q was %s, and has been removed since", name, done)
+		}
+		if err != nil {
+			return err
+		}
+		whole, err := h.queueDetailView(r.Context(), &info)
+		if err != nil {
+			return err
+		}
+		return w.WriteJSON(http.StatusOK, &whole)
+	}
+}
+
+func (h *Handler) deleteQueue(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	name, err := rest.PathName(r, "name", "a queue")
+	if err != nil {
+		return err
+	}
+	if err := w.RequireEmptyBody(r); err != nil {
+		return err
+	}
+	if _, err := h.Backend.ProposeCommand(w, r, &command.DeleteQueue{Queue: name}); err != nil {
+		return err
+	}
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}
+
+// errQueueNotFound is job.ErrQueueNotFound with another message.
+func errQueueNotFound(format string, args ...any) error {
+	e := *job.ErrQueueNotFound
+	e.Message = fmt.Sprintf(format, args...)
+	return &e
+}
+
+func (h *Handler) queueRetentionRoutes() []rest.Route {
+	return []rest.Route{{
+		Method: http.MethodPut, Path: "/v1/queues/{name}/retention", OperationID: "setQueueRetention", Tag: "queues", Permission: access.Operate,
+		Summary:   "Say how long jobs of a queue are kept after they ended",
+		Doc:       rest.RetentionDoc,
+		Params:    []rest.Param{rest.RequestIDParam()},
+		Body:      reflect.TypeFor[rest.RetentionSchema](),
+		Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The queue as it is now.", Body: reflect.TypeFor[api.Queue]()}}, ErrorStatuses: []int{http.StatusNotFound},
+		Curl:   `-X PUT $ORRERY/v1/queues/default/retention --json '{"completed":"1h","failed":"90d"}'`,
+		Handle: h.setQueueRetention,
+	}}
+}
+
+func (h *Handler) setQueueRetention(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	name, err := rest.PathName(r, "name", "a queue")
+	if err != nil {
+		return err
+	}
+	keep, err := w.ReadRetention(r)
+	if err != nil {
+		return err
+	}
+	if _, err := h.Backend.ProposeCommand(w, r, &command.SetRetention{Queue: name, Retention: keep}); err != nil {
+		return err
+	}
+	info, err := h.Machine.Queue(w.NamespacedKey(name))
+	if err != nil {
+		return errQueueNotFound("queue %q was changed, and has been removed since", name)
+	}
+	return w.WriteJSON(http.StatusOK, queueView(&info))
+}

@@ -1,0 +1,170 @@
+package queueapi
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+)
+
+// addActivity adds the recently finished jobs of x to f.
+func addActivity(f *api.QueueActivity, x *record.TypeCounts, now job.Time) {
+	f.CompletedLastMinute += record.RecentCounts(x.Completed).LastMinute(now)
+	f.FailedLastMinute += record.RecentCounts(x.Failed).LastMinute(now)
+}
+
+// maxTypeStats is how many types an answer has.
+const maxTypeStats = 100
+
+// StatsResource is all of the API that is about how things stand.
+func (h *Handler) StatsResource() rest.Resource {
+	return rest.Resource{
+		Tag: "stats", Doc: "How much waits, how long, and how much gets done.",
+		Routes: []rest.Route{{
+			Method: http.MethodGet, Path: "/v1/stats", OperationID: "getStats", Tag: "stats", Permission: access.View,
+			Summary:   "See how the jobs stand, by type",
+			Doc:       "From counters that are kept as jobs go their way: it costs the same however many jobs there are.",
+			Params:    backend.ConsistencyParams(),
+			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "Counts, and what has ended in the last minute.", Body: reflect.TypeFor[api.Stats]()}},
+			Curl:      `$ORRERY/v1/stats`,
+			Handle:    h.getStats,
+		}},
+	}
+}
+
+// countsByState are counts by the names of the states.
+func countsByState(counts *[10]int64) map[job.State]int64 {
+	named := map[job.State]int64{}
+	for _, s := range job.States {
+		if n := counts[s]; n != 0 {
+			named[s] = n
+		}
+	}
+	return named
+}
+
+func (h *Handler) getStats(w *rest.Response, r *http.Request, q *rest.Query) error {
+	if err := h.Backend.PrepareRead(w, r, q); err != nil {
+		return err
+	}
+	var counts [10]int64
+	var s api.Stats
+	seeks := &oldestJobFinder{h: h, remaining: maxAgeLookups}
+	for _, info := range h.Machine.AllQueues() {
+		if info.Namespace != w.Namespace {
+			continue
+		}
+		if !info.Removed {
+			s.Queues++
+		}
+		for state, n := range info.Counts {
+			counts[state] += n
+			s.Uncounted += n
+		}
+		s.OldestWaitingAt = earliest(s.OldestWaitingAt, seeks.inQueue(r.Context(), &info))
+	}
+	s.Counts = countsByState(&counts)
+	types := h.Machine.TypeCounts(w.Namespace)
+	for i := range types {
+		for _, n := range types[i].Counts {
+			s.Uncounted -= n
+		}
+	}
+	// Both were read one after the other, while jobs came and went.
+	s.Uncounted = max(0, s.Uncounted)
+	s.Types, s.MoreTypes, s.QueueActivity = h.typeStats(r.Context(), types, seeks, s.QueueActivity)
+	if seeks.err != nil {
+		return seeks.err
+	}
+	return w.WriteJSON(http.StatusOK, &s)
+}
+
+// typeStats adds up the counters of types over their queues, and into a sum of all.
+func (h *Handler) typeStats(ctx context.Context, types []record.TypeCounts, seeks *oldestJobFinder, sum api.QueueActivity) (list []api.TypeStats, more int, _ api.QueueActivity) {
+	now := job.TimeOf(time.Now())
+	slices.SortStableFunc(types, func(a, b record.TypeCounts) int { return cmp.Compare(a.Type, b.Type) })
+	type total struct {
+		from   []record.TypeCounts
+		counts [10]int64
+		open   int64
+	}
+	var totals []total
+	for i := range types {
+		x := &types[i]
+		addActivity(&sum, x, now)
+		if i == 0 || types[i-1].Type != x.Type {
+			totals = append(totals, total{})
+		}
+		t := &totals[len(totals)-1]
+		t.from = append(t.from, *x)
+		for state, n := range x.Counts {
+			t.counts[state] += n
+			if !job.State(state).Terminal() { //nolint:gosec // an index of ten
+				t.open += n
+			}
+		}
+	}
+	slices.SortStableFunc(totals, func(a, b total) int { return cmp.Compare(b.open, a.open) })
+	list = []api.TypeStats{}
+	for _, t := range totals[:min(len(totals), maxTypeStats)] {
+		one := api.TypeStats{Type: t.from[0].Type, Counts: countsByState(&t.counts)}
+		for i := range t.from {
+			addActivity(&one.QueueActivity, &t.from[i], now)
+			one.OldestWaitingAt = earliest(one.OldestWaitingAt, seeks.ofType(ctx, &t.from[i]))
+		}
+		list = append(list, one)
+	}
+	return list, len(totals) - len(list), sum
+}
+
+func earliest(a, b job.Time) job.Time {
+	if a == 0 || b != 0 && b < a {
+		return b
+	}
+	return a
+}
+
+// maxAgeLookups is how many queues, or types of queues, an answer finds the oldest job of.
+const maxAgeLookups = 200
+
+// oldestJobFinder looks up how old what waits is, while there are looks left. The first error stays.
+type oldestJobFinder struct {
+	h         *Handler
+	remaining int
+	err       error
+}
+
+func (g *oldestJobFinder) lookup(waiting int64, f func() (job.Time, error)) job.Time {
+	if g.err != nil || g.remaining == 0 || waiting == 0 {
+		return 0
+	}
+	g.remaining--
+	at, err := f()
+	if err != nil && !errors.Is(err, context.Canceled) {
+		g.err = err
+	}
+	return at
+}
+
+// maxOldestSeeks bounds what the question costs how old the oldest job of a queue or a type is.
+const maxOldestSeeks = 100
+
+func (g *oldestJobFinder) inQueue(ctx context.Context, q *record.QueueInfo) job.Time {
+	return g.lookup(q.Waiting(), func() (job.Time, error) { return g.h.Machine.OldestReady(ctx, q.Key(), maxOldestSeeks) })
+}
+
+func (g *oldestJobFinder) ofType(ctx context.Context, x *record.TypeCounts) job.Time {
+	return g.lookup(x.Counts[job.Pending], func() (job.Time, error) {
+		return g.h.Machine.OldestOfType(ctx, job.KeyOf(x.Namespace, x.Queue), x.Type, maxOldestSeeks)
+	})
+}

@@ -1,0 +1,129 @@
+package rest
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/jsonscan"
+)
+
+// The limits on bodies, in bytes.
+const (
+	// MaxSmallBody is for bodies of a few fields.
+	MaxSmallBody = 64 << 10
+	// MaxSubmissionBody lets a payload of job.MaxPayload through, in base64 too, with
+	// everything around it.
+	MaxSubmissionBody = job.MaxPayload*4/3 + 256<<10
+	// MaxBatchBody is for many submissions.
+	MaxBatchBody = 16 << 20
+	// MaxAtomicBody is for those that become one command, and so one entry of the log.
+	MaxAtomicBody = 4 << 20
+)
+
+// BodyTimeout is the time a client has to send a request. The server must use it as its
+// ReadTimeout. Routes that stream their request body replace the deadline.
+const BodyTimeout = time.Minute
+
+// ReadBody reads a body of at most limit bytes. The buffer goes back to a.buffers when
+// the caller is done with it.
+func (w *Response) ReadBody(r *http.Request, limit int64) (*bytes.Buffer, error) {
+	if r.ContentLength > limit {
+		return nil, TooLarge("", fmt.Sprintf("the body is %d bytes; the limit is %d", r.ContentLength, limit))
+	}
+	if limit > MaxSmallBody && w.MemoryExhausted() {
+		return nil, ErrNoMemory
+	}
+	b := GetBuffer()
+	var err error
+	if body := io.LimitReader(r.Body, limit+1); r.ContentLength > 0 && r.ContentLength <= UnmeteredBodyBytes {
+		b.Grow(int(r.ContentLength) + bytes.MinRead)
+		_, err = b.ReadFrom(body)
+	} else {
+		b, err = w.readMetered(b, body, r.ContentLength, limit)
+	}
+	switch n := int64(b.Len()); {
+	case errors.Is(err, ErrNoMemory):
+	case err != nil && errors.Is(err, os.ErrDeadlineExceeded):
+		timeout := BodyTimeout
+		if w.Anonymous != nil {
+			timeout = AnonymousBodyTimeout
+		}
+		err = Invalid("slow_body", "the body did not arrive within %s", timeout)
+	case err != nil:
+		err = Invalid("broken_body", "the body ended early")
+	case n > limit:
+		err = TooLarge("", fmt.Sprintf("the body is longer than the limit of %d bytes", limit))
+	}
+	if err != nil {
+		PutBuffer(b)
+		return nil, err
+	}
+	w.BodyRead = true
+	w.hashBody(r, b.Bytes())
+	return b, nil
+}
+
+// DecodeBody reads a body of at most limit bytes into the fields that set knows. When optional, no body
+// at all is as good as {}.
+func (w *Response) DecodeBody(r *http.Request, limit int64, optional bool, names []string, set func(d *Decoder, p FieldPath, name string, value []byte)) error {
+	if optional && r.ContentLength == 0 {
+		return nil
+	}
+	if _, err := CheckContentType(r, MediaJSON); err != nil {
+		if optional && r.Header.Get("Content-Type") == "" && r.ContentLength < 0 {
+			// A chunked body that may turn out to be empty.
+			if b, err := w.ReadBody(r, 0); err == nil {
+				PutBuffer(b)
+				return nil
+			}
+		}
+		return err
+	}
+	b, err := w.ReadBody(r, limit)
+	if err != nil {
+		return err
+	}
+	defer PutBuffer(b)
+	if optional && len(jsonscan.Trim(b.Bytes())) == 0 {
+		return nil
+	}
+	if f := CheckJSON("the body", b.Bytes()); f != nil {
+		return f
+	}
+	var d Decoder
+	d.Object(FieldPath{}, b.Bytes(), names, func(n int, value []byte) {
+		set(&d, FieldAt("", names[n]), names[n], value)
+	})
+	return d.Err()
+}
+
+// ReadJSON reads a request body that has one of the given media types and at most limit bytes, and
+// checks that it is valid JSON. The caller passes the buffer to PutBuffer when it is done.
+func (w *Response) ReadJSON(r *http.Request, limit int64, mediaTypes ...string) (*bytes.Buffer, error) {
+	if _, err := CheckContentType(r, mediaTypes...); err != nil {
+		return nil, err
+	}
+	b, err := w.ReadBody(r, limit)
+	if err != nil {
+		return nil, err
+	}
+	if f := CheckJSON("the body", b.Bytes()); f != nil {
+		PutBuffer(b)
+		return nil, f
+	}
+	return b, nil
+}
+
+// RequireEmptyBody accepts a missing body or an empty JSON object, and rejects anything else.
+func (w *Response) RequireEmptyBody(r *http.Request) error {
+	return w.DecodeBody(r, MaxSmallBody, true, nil, func(*Decoder, FieldPath, string, []byte) {})
+}
+
+// AnonymousBodyTimeout replaces BodyTimeout for requests without valid credentials.
+const AnonymousBodyTimeout = 10 * time.Second

@@ -1,0 +1,121 @@
+package rest
+
+import (
+	"bytes"
+	"net/http"
+
+	"github.com/danielgtaylor/huma/v2"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/jsonscan"
+)
+
+// MaxReasonBytes bounds a reason, in bytes.
+const MaxReasonBytes = 500
+
+// ReadReason reads an optional body of type Reason.
+func (w *Response) ReadReason(r *http.Request) (reason string, err error) {
+	err = w.DecodeBody(r, MaxSmallBody, true, []string{"reason"}, func(d *Decoder, p FieldPath, _ string, value []byte) {
+		reason = DecodeReason(d, p, value)
+	})
+	return reason, err
+}
+
+// DecodeReason reads why somebody does something.
+func DecodeReason(d *Decoder, p FieldPath, value []byte) string {
+	text := d.String(p, value)
+	if len(text) > MaxReasonBytes {
+		d.Fail("out_of_range", p, "is %d bytes long; the limit is %d", len(text), MaxReasonBytes)
+	}
+	return text
+}
+
+// ReadSignal reads a body that is what a signal says, null for none.
+func (w *Response) ReadSignal(r *http.Request) (job.JSON, error) {
+	if r.ContentLength == 0 {
+		return job.JSON("null"), nil
+	}
+	b, err := w.ReadJSON(r, job.MaxStepsSize, MediaJSON)
+	if err != nil {
+		return nil, err
+	}
+	defer PutBuffer(b)
+	payload := job.JSON(bytes.Clone(jsonscan.Trim(b.Bytes())))
+	if payload.Depth() > job.MaxDepth {
+		return nil, Invalid("too_deep", "the body is nested more than %d levels deep", job.MaxDepth)
+	}
+	return payload, nil
+}
+
+// SignalPayloadSchema is what the OpenAPI document says of the body of a signal.
+type SignalPayloadSchema struct{}
+
+// Schema implements huma.SchemaProvider.
+func (SignalPayloadSchema) Schema(huma.Registry) *huma.Schema {
+	return &huma.Schema{Description: "Any JSON value, which the handler gets; null without a body.", Examples: []any{map[string]any{"by": "ann"}}}
+}
+
+// RetentionDoc is what both routes have in common.
+const RetentionDoc = "It counts for jobs that don't say it themselves, also for those that have ended already. The most specific one counts: that of the job, of its type, of its queue, of its namespace, of the cluster (the settings retention_completed and so on). What the body leaves out is said no longer."
+
+// TerminalStates are those in which jobs are kept for a while.
+var TerminalStates = []job.State{job.Completed, job.Failed, job.TimedOut, job.Cancelled, job.Expired}
+
+// ReadRetention reads a body that says how long jobs are kept.
+func (w *Response) ReadRetention(r *http.Request) (*job.Retention, error) {
+	b, err := w.ReadJSON(r, MaxSmallBody, MediaJSON)
+	if err != nil {
+		return nil, err
+	}
+	defer PutBuffer(b)
+	var d Decoder
+	keep := DecodeRetention(&d, FieldPath{}, jsonscan.Trim(b.Bytes()))
+	for _, f := range keep.Validate("") {
+		d.AddError("invalid_value", f)
+	}
+	return keep, d.Err()
+}
+
+// DecodeRetention reads how long jobs are kept: one duration for all, or one for each end state.
+func DecodeRetention(d *Decoder, p FieldPath, raw []byte) *job.Retention {
+	r := new(job.Retention)
+	if raw[0] == '"' {
+		keep := d.Duration(p, raw, false)
+		for _, s := range TerminalStates {
+			*r.Field(s) = keep
+		}
+		return r.OrNil()
+	}
+	names := make([]string, len(TerminalStates))
+	for i, s := range TerminalStates {
+		names[i] = s.String()
+	}
+	parent := p.String()
+	d.Object(p, raw, names, func(n int, value []byte) {
+		*r.Field(TerminalStates[n]) = d.Duration(FieldAt(parent, names[n]), value, false)
+	})
+	return r.OrNil()
+}
+
+// RetentionSchema is how long jobs are kept after they ended.
+type RetentionSchema struct{}
+
+// Schema implements huma.SchemaProvider.
+func (RetentionSchema) Schema(r huma.Registry) *huma.Schema {
+	one := DurationSchema{}.Schema(r)
+	each := &huma.Schema{Type: huma.TypeObject, Properties: map[string]*huma.Schema{}, AdditionalProperties: false}
+	for _, s := range TerminalStates {
+		each.Properties[s.String()] = one
+	}
+	return &huma.Schema{OneOf: []*huma.Schema{one, each}, Examples: []any{map[string]any{"completed": "1h", "failed": "30d"}}}
+}
+
+// ReadOnlyFieldHint says which request sets a field that is no part of the definition.
+func ReadOnlyFieldHint(name string) string {
+	switch name {
+	case "paused", "pause_reason", "paused_until":
+		return ", and POST …/pause or …/resume"
+	case "name":
+		return ": it stands in the path"
+	}
+	return ""
+}

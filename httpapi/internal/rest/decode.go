@@ -1,0 +1,340 @@
+package rest
+
+import (
+	"encoding"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/jsonscan"
+	"github.com/orrery-io/orrery/internal/spelling"
+	"github.com/orrery-io/orrery/internal/textutil"
+)
+
+// FieldPath is the place of a field: the JSON pointer of what holds it, and its name.
+// It becomes text only when there is something to say about it.
+type FieldPath struct{ Parent, Name string }
+
+// FieldAt returns the path of the field name in the object at the JSON pointer parent.
+func FieldAt(parent, name string) FieldPath { return FieldPath{parent, name} }
+
+// String returns the JSON pointer (RFC 6901).
+func (p FieldPath) String() string {
+	if p.Name == "" {
+		return p.Parent
+	}
+	name := p.Name
+	if strings.ContainsAny(name, "~/") {
+		name = strings.ReplaceAll(strings.ReplaceAll(name, "~", "~0"), "/", "~1")
+	}
+	return p.Parent + "/" + textutil.Excerpt(name)
+}
+
+// Decoder reads a body of which checkJSON has said that it is valid JSON, and
+// collects everything that is wrong with it. The zero decoder is ready to use.
+type Decoder struct {
+	FieldErrors []job.FieldError
+	errorCode   string
+	// FieldNoun is what the fields of the object are for people; "" means a field.
+	FieldNoun string
+}
+
+// MaxFieldErrors bounds what one answer says; the rest is seldom news.
+const MaxFieldErrors = 20
+
+// SpellingHint returns a spelling hint for the next error after those reported. It skips the search if
+// that error will be dropped.
+func SpellingHint(reported []job.FieldError, name string, known []string) string {
+	if len(reported) >= MaxFieldErrors {
+		return ""
+	}
+	return spelling.DidYouMean(name, known)
+}
+
+func (d *Decoder) Fail(code string, p FieldPath, format string, args ...any) {
+	d.AddError(code, job.FieldError{Pointer: p.String(), Detail: fmt.Sprintf(format, args...)})
+}
+
+// AddError notes what somebody else has found.
+func (d *Decoder) AddError(code string, e job.FieldError) {
+	switch {
+	case d.errorCode == "":
+		d.errorCode = code
+	case d.errorCode != code:
+		d.errorCode = "invalid_request"
+	}
+	if len(d.FieldErrors) < MaxFieldErrors {
+		d.FieldErrors = append(d.FieldErrors, e)
+	}
+}
+
+func (d *Decoder) WrongType(p FieldPath, want string, raw []byte) {
+	d.Fail("wrong_type", p, "must be %s, not %s", want, JSONTypeName(raw))
+}
+
+// Err returns what is wrong, nil when nothing is.
+func (d *Decoder) Err() error {
+	if len(d.FieldErrors) == 0 {
+		return nil
+	}
+	return InvalidFields(d.errorCode, d.FieldErrors)
+}
+
+// Object hands every field of the object at p to set, by its index in names.
+// Unknown and repeated fields are refused; null is as if the field were absent.
+func (d *Decoder) Object(p FieldPath, raw []byte, names []string, set func(name int, value []byte)) {
+	raw = jsonscan.Trim(raw)
+	if len(raw) == 0 || raw[0] != '{' {
+		d.WrongType(p, "an object", raw)
+		return
+	}
+	var seen uint64
+	parent := ""
+	for key, value := range jsonscan.Members(raw) {
+		n := indexOfQuoted(names, key)
+		if n < 0 {
+			name, err := jsonscan.Unquote(key)
+			if n = indexOf(names, name); n < 0 || err != nil {
+				if parent == "" {
+					parent = p.String()
+				}
+				d.Fail("unknown_field", FieldAt(parent, name), "%s", d.unknownFieldMessage(name, names))
+				continue
+			}
+		}
+		if seen&(1<<n) != 0 {
+			d.Fail("duplicate_field", FieldAt(p.String(), names[n]), "is there twice")
+			continue
+		}
+		seen |= 1 << n
+		if !IsNull(value) {
+			set(n, value)
+		}
+	}
+}
+
+// unknownFieldMessage says that there is no field of a name. Of those that have a word of their own
+// all are named when none is near.
+func (d *Decoder) unknownFieldMessage(name string, names []string) string {
+	near := SpellingHint(d.FieldErrors, name, names)
+	switch {
+	case d.FieldNoun == "":
+		return "is not a field here" + near
+	case near == "":
+		near = fmt.Sprintf("; the %ss are %s", d.FieldNoun, strings.Join(names, ", "))
+	}
+	return "is not a " + d.FieldNoun + near
+}
+
+// indexOfQuoted looks for a key that still has its quotes.
+func indexOfQuoted(names []string, quoted []byte) int {
+	if len(quoted) < 2 {
+		return -1
+	}
+	key := quoted[1 : len(quoted)-1]
+	for i, n := range names {
+		if n == string(key) {
+			return i
+		}
+	}
+	return -1
+}
+
+func indexOf(names []string, name string) int {
+	for i, n := range names {
+		if n == name {
+			return i
+		}
+	}
+	return -1
+}
+
+// String reads a string.
+func (d *Decoder) String(p FieldPath, raw []byte) string {
+	if raw[0] != '"' {
+		d.WrongType(p, "a string", raw)
+		return ""
+	}
+	s, err := jsonscan.Unquote(raw)
+	if err != nil {
+		d.Fail("wrong_type", p, "is not a valid string")
+	}
+	return s
+}
+
+// Integer reads a whole number from least to most.
+func (d *Decoder) Integer(p FieldPath, raw []byte, least, most int64) int64 {
+	if JSONTypeName(raw) != "a number" {
+		d.WrongType(p, "a whole number", raw)
+		return least
+	}
+	n, err := strconv.ParseInt(string(raw), 10, 64)
+	if err != nil {
+		f, ferr := strconv.ParseFloat(string(raw), 64)
+		switch {
+		case ferr == nil && f != math.Trunc(f):
+			d.Fail("wrong_type", p, "is %s; it must be a whole number", textutil.Excerpt(string(raw)))
+			return least
+		case ferr != nil || f < float64(least) || f > float64(most):
+			d.Fail("out_of_range", p, "is %s; it must be %d to %d", textutil.Excerpt(string(raw)), least, most)
+			return least
+		}
+		n = int64(f) // 1e2, 4.0
+	}
+	if n < least || n > most {
+		d.Fail("out_of_range", p, "is %d; it must be %d to %d", n, least, most)
+		return least
+	}
+	return n
+}
+
+// Float reads a number.
+func (d *Decoder) Float(p FieldPath, raw []byte) float64 {
+	if JSONTypeName(raw) != "a number" {
+		d.WrongType(p, "a number", raw)
+		return 0
+	}
+	f, err := strconv.ParseFloat(string(raw), 64)
+	if err != nil {
+		d.Fail("out_of_range", p, "is %s, which is too large", textutil.Excerpt(string(raw)))
+	}
+	return f
+}
+
+// Boolean reads true or false.
+func (d *Decoder) Boolean(p FieldPath, raw []byte) bool {
+	if JSONTypeName(raw) != "a boolean" {
+		d.WrongType(p, "true or false", raw)
+		return false
+	}
+	return raw[0] == 't'
+}
+
+// Duration reads text such as "1h30m". It must be longer than zero unless zero is
+// allowed.
+func (d *Decoder) Duration(p FieldPath, raw []byte, zero bool) job.Duration {
+	if raw[0] != '"' {
+		d.WrongType(p, `a duration such as "250ms", "30s" or "1h30m"`, raw)
+		return 0
+	}
+	v, err := job.ParseDuration(d.String(p, raw))
+	switch {
+	case err != nil:
+		d.Fail("invalid_value", p, "%v", err)
+	case v == 0 && !zero:
+		d.Fail("out_of_range", p, "must be longer than zero")
+	}
+	return v
+}
+
+// Timestamp reads an RFC 3339 time.
+func (d *Decoder) Timestamp(p FieldPath, raw []byte) job.Time {
+	if raw[0] != '"' {
+		d.WrongType(p, `a time such as "2027-01-31T08:00:00Z"`, raw)
+		return 0
+	}
+	var t job.Time
+	d.UnmarshalText(p, raw, &t)
+	return t
+}
+
+// UnmarshalText reads a string that its type understands.
+func (d *Decoder) UnmarshalText(p FieldPath, raw []byte, to encoding.TextUnmarshaler) {
+	if raw[0] != '"' {
+		d.WrongType(p, "a string", raw)
+		return
+	}
+	if err := to.UnmarshalText([]byte(d.String(p, raw))); err != nil {
+		d.Fail("invalid_value", p, "%s", ErrorWithSuggestion(err))
+	}
+}
+
+// ErrorWithSuggestion says what is wrong with a value, and which word was probably meant.
+func ErrorWithSuggestion(err error) string {
+	if e, ok := errors.AsType[*job.EnumError](err); ok {
+		return e.MessageWithSuggestion(spelling.Nearest(e.Value, e.Known))
+	}
+	return err.Error()
+}
+
+// Base64 reads base64.
+func (d *Decoder) Base64(p FieldPath, raw []byte) []byte {
+	if raw[0] != '"' {
+		d.WrongType(p, "a string of base64", raw)
+		return nil
+	}
+	text := d.String(p, raw)
+	b, err := base64.StdEncoding.DecodeString(text)
+	if err != nil {
+		d.Fail("invalid_value", p, "is not base64 with padding (RFC 4648)")
+	}
+	return b
+}
+
+// Array hands every element of an array to each, up to most of them.
+func (d *Decoder) Array(p FieldPath, raw []byte, what string, most int, each func(p FieldPath, raw []byte)) {
+	if raw[0] != '[' {
+		d.WrongType(p, "an array of "+what, raw)
+		return
+	}
+	count := 0
+	for range jsonscan.Elements(raw) {
+		count++
+	}
+	if count > most {
+		d.Fail("out_of_range", p, "has %d entries; the limit is %d", count, most)
+		return
+	}
+	parent := p.String()
+	for n, value := range jsonscan.Elements(raw) {
+		at := FieldAt(parent, strconv.Itoa(n))
+		if IsNull(value) {
+			d.WrongType(at, "one of the "+what, value)
+			continue
+		}
+		each(at, value)
+	}
+}
+
+// Strings reads an array of strings.
+func (d *Decoder) Strings(p FieldPath, raw []byte, most int) []string {
+	var out []string
+	d.Array(p, raw, "strings", most, func(p FieldPath, raw []byte) { out = append(out, d.String(p, raw)) })
+	return out
+}
+
+// Labels reads an object whose values are strings.
+func (d *Decoder) Labels(p FieldPath, raw []byte) job.Labels {
+	if raw[0] != '{' {
+		d.WrongType(p, "an object whose values are strings", raw)
+		return nil
+	}
+	count := 0
+	for range jsonscan.Members(raw) {
+		count++
+	}
+	if count > job.MaxLabels {
+		d.Fail("out_of_range", p, "has %d entries; the limit is %d", count, job.MaxLabels)
+		return nil
+	}
+	m := make(map[string]string, count)
+	parent := p.String()
+	for key, value := range jsonscan.Members(raw) {
+		name, err := jsonscan.Unquote(key)
+		if err != nil {
+			d.Fail("wrong_type", p, "has a key that is not a valid string")
+			continue
+		}
+		at := FieldAt(parent, name)
+		if _, twice := m[name]; twice {
+			d.Fail("duplicate_field", at, "is there twice")
+			continue
+		}
+		m[name] = d.String(at, value)
+	}
+	return job.LabelsOf(m)
+}

@@ -1,0 +1,29 @@
+package rest
+
+import (
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+func TestStatusOfEveryKind(t *testing.T) {
+	t.Parallel()
+	want := map[job.ErrorKind]int{
+		job.Internal: 500, job.Invalid: 400, job.NotFound: 404, job.Conflict: 409, job.IdempotencyMismatch: 422, job.TooLarge: 413,
+		job.Unauthorized: 401, job.Forbidden: 403, job.Unavailable: 503, job.Overloaded: 429, job.Unknown: 504,
+	}
+	for k := job.Internal; k <= job.Unknown; k++ {
+		if got := statusForKind(k); got != want[k] {
+			t.Errorf("kind %d: %d, want %d", k, got, want[k])
+		}
+	}
+}
+
+func TestDroppedErrorsGetNoSuggestion(t *testing.T) {
+	t.Parallel()
+	for reported, want := range map[int]string{MaxFieldErrors - 1: `; did you mean "queue"?`, MaxFieldErrors: ""} {
+		if got := SpellingHint(make([]job.FieldError, reported), "qeue", []string{"queue"}); got != want {
+			t.Errorf("after %d errors: got %q, want %q", reported, got, want)
+		}
+	}
+}

@@ -1,0 +1,79 @@
+package rest
+
+import (
+	"fmt"
+	"hash/crc32"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"github.com/orrery-io/orrery/fsm/command"
+)
+
+// An entity tag is the revision of what the answer shows, which If-Match is about, and a
+// checksum of the answer, which If-None-Match is about: ticks, say, change a schedule's
+// answer and not its revision.
+
+var Castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// SetRevision makes the answer carry an entity tag that begins with a revision.
+func (w *Response) SetRevision(rev uint64) { w.revision, w.hasRevision = rev, true }
+
+// WriteNotModified sets the entity tag of body, and reports whether the client has it already:
+// then the answer has been given.
+func (w *Response) WriteNotModified(body []byte) bool {
+	tag := fmt.Sprintf(`"%d-%08x"`, w.revision, crc32.Checksum(body, Castagnoli))
+	w.Header().Set("ETag", tag)
+	for _, line := range w.IfNoneMatch {
+		for one := range strings.SplitSeq(line, ",") {
+			if one = strings.TrimPrefix(strings.TrimSpace(one), "W/"); one == tag || one == "*" {
+				w.WriteHeader(http.StatusNotModified)
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// ParseETag reads the revision from an entity tag as answers have it, or from one that
+// is the revision alone.
+func ParseETag(tag string) (uint64, bool) {
+	text, quoted := strings.CutPrefix(tag, `"`)
+	text, closed := strings.CutSuffix(text, `"`)
+	text, sum, long := strings.Cut(text, "-")
+	rev, err := strconv.ParseUint(text, 10, 64)
+	return rev, quoted && closed && err == nil && (!long || sum != "") && text == strconv.FormatUint(rev, 10)
+}
+
+func IfNoneMatchParam() Param {
+	return Param{Name: "If-None-Match", In: "header", Kind: "string", Doc: "The ETag of an answer that the client has: when nothing has changed the answer is 304, without a body.", Example: `"7-1d2c3b4a"`}
+}
+
+// NotModifiedResponse is the success of a GET with If-None-Match.
+func NotModifiedResponse() ResponseSpec {
+	return ResponseSpec{Status: http.StatusNotModified, Doc: "The answer is the one that If-None-Match names."}
+}
+
+func ReadPrecondition(r *http.Request) (command.Condition, error) {
+	var c command.Condition
+	match, none := r.Header.Values("If-Match"), r.Header.Values("If-None-Match")
+	switch {
+	case len(match) > 0 && len(none) > 0:
+		return c, InvalidHeader("If-None-Match", "cannot go with If-Match")
+	case len(none) > 0:
+		if c.Absent = len(none) == 1 && strings.TrimSpace(none[0]) == "*"; !c.Absent {
+			return c, InvalidHeader("If-None-Match", "must be *, which means: only when there is none yet")
+		}
+	case len(match) > 0:
+		text := strings.TrimSpace(match[0])
+		if c.Exists = len(match) == 1 && text == "*"; c.Exists {
+			return c, nil
+		}
+		rev, ok := ParseETag(text)
+		if !ok || rev == 0 || len(match) > 1 {
+			return c, InvalidHeader("If-Match", `must be * or one revision as in an ETag, such as "1234" with its quotes`)
+		}
+		c.Rev, c.Exists = rev, true
+	}
+	return c, nil
+}

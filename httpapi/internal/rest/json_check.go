@@ -1,0 +1,73 @@
+package rest
+
+import (
+	"encoding/json"
+	"errors"
+	"unicode/utf8"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/jsonscan"
+)
+
+// CheckJSON says what is wrong with a text, which the answer calls what; nil means
+// that it is one JSON value in valid UTF-8.
+func CheckJSON(what string, b []byte) *HTTPError {
+	if job.JSON(b).Valid() {
+		return nil
+	}
+	if len(jsonscan.Trim(b)) == 0 {
+		return Invalid("invalid_json", "%s is empty; it must be JSON", what)
+	}
+	if !utf8.Valid(b) {
+		at := 0
+		for at < len(b) {
+			r, n := utf8.DecodeRune(b[at:])
+			if r == utf8.RuneError && n == 1 {
+				break
+			}
+			at += n
+		}
+		return Invalid("invalid_utf8", "%s is not valid UTF-8 at byte %d", what, at)
+	}
+	var ignored json.RawMessage
+	err := json.Unmarshal(b, &ignored)
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
+		line, column := lineAndColumn(b, int(syntax.Offset))
+		return Invalid("invalid_json", "%s is not valid JSON at line %d, column %d: %s", what, line, column, syntax.Error())
+	}
+	return Invalid("invalid_json", "%s is not valid JSON: %v", what, err)
+}
+
+// lineAndColumn turns an offset into line and column, counted from 1.
+func lineAndColumn(b []byte, offset int) (line, column int) {
+	line, column = 1, 1
+	for _, c := range b[:max(0, min(offset-1, len(b)))] {
+		column++
+		if c == '\n' {
+			line, column = line+1, 1
+		}
+	}
+	return line, column
+}
+
+// JSONTypeName says what sort of value b is, for people.
+func JSONTypeName(b []byte) string {
+	if len(b) == 0 {
+		return "nothing"
+	}
+	switch b[0] {
+	case '"':
+		return "a string"
+	case '{':
+		return "an object"
+	case '[':
+		return "an array"
+	case 't', 'f':
+		return "a boolean"
+	case 'n':
+		return "null"
+	}
+	return "a number"
+}
+
+func IsNull(b []byte) bool { return len(b) == 4 && b[0] == 'n' }

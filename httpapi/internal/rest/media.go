@@ -1,0 +1,113 @@
+package rest
+
+import (
+	"mime"
+	"net/http"
+	"strconv"
+	"strings"
+)
+
+// Media types of request and response bodies.
+const (
+	MediaJSON       = "application/json"
+	MediaNDJSON     = "application/x-ndjson"
+	MediaSSE        = "text/event-stream"
+	MediaText       = "text/plain"
+	MediaBinary     = "application/octet-stream"
+	MediaYAML       = "application/yaml"
+	MediaMergePatch = "application/merge-patch+json" // RFC 7396
+)
+
+// CheckContentType checks the type of a body against those that are understood, and
+// returns which one it is.
+func CheckContentType(r *http.Request, want ...string) (string, error) {
+	got := r.Header.Get("Content-Type")
+	if e := r.Header.Get("Content-Encoding"); e != "" && e != "identity" {
+		return "", errEncoding(e)
+	}
+	for _, t := range want {
+		if got == t {
+			return t, nil
+		}
+	}
+	media, params, err := mime.ParseMediaType(got)
+	if err != nil {
+		return "", errMediaType(got, want)
+	}
+	if c := params["charset"]; c != "" && !strings.EqualFold(c, "utf-8") {
+		return "", errMediaType(got, want)
+	}
+	for _, t := range want {
+		if media == t {
+			return t, nil
+		}
+	}
+	if media == "application/ndjson" || media == "application/jsonl" {
+		for _, t := range want {
+			if t == MediaNDJSON {
+				return t, nil
+			}
+		}
+	}
+	return "", errMediaType(got, want)
+}
+
+// Negotiate returns which of the offers the client wants most; the first one is
+// taken when it does not mind.
+func Negotiate(r *http.Request, offers ...string) (string, error) {
+	lines := r.Header["Accept"]
+	if len(lines) == 0 {
+		return offers[0], nil
+	}
+	if len(lines) == 1 && (lines[0] == "*/*" || lines[0] == offers[0]) {
+		return offers[0], nil
+	}
+	best, bestQ := "", 0.0
+	for _, offer := range offers {
+		quality, specific := 0.0, -1
+		for _, line := range lines {
+			for part := range strings.SplitSeq(line, ",") {
+				media, weight := parseMediaRange(part)
+				s := mediaSpecificity(media, offer)
+				if s > specific {
+					quality, specific = weight, s
+				}
+			}
+		}
+		if quality > bestQ {
+			best, bestQ = offer, quality
+		}
+	}
+	if best == "" {
+		return "", errNotAcceptable(offers)
+	}
+	return best, nil
+}
+
+// parseMediaRange splits "text/html;q=0.8".
+func parseMediaRange(part string) (media string, quality float64) {
+	media, params, _ := strings.Cut(part, ";")
+	quality = 1
+	for p := range strings.SplitSeq(params, ";") {
+		name, value, _ := strings.Cut(strings.TrimSpace(p), "=")
+		if strings.EqualFold(name, "q") {
+			if q, err := strconv.ParseFloat(value, 64); err == nil && q >= 0 && q <= 1 {
+				quality = q
+			}
+		}
+	}
+	return strings.ToLower(strings.TrimSpace(media)), quality
+}
+
+// mediaSpecificity says how exactly a media range names offer: -1 is not at all.
+func mediaSpecificity(media, offer string) int {
+	switch {
+	case media == offer:
+		return 2
+	case media == "*/*":
+		return 0
+	case strings.HasSuffix(media, "/*") && strings.HasPrefix(offer, media[:len(media)-1]):
+		return 1
+	}
+	return -1
+}

@@ -1,0 +1,63 @@
+package rest
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"strings"
+	"testing"
+	"testing/iotest"
+	"testing/synctest"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/memory"
+)
+
+// TestBodyMemoryIsReservedIncrementally: many may announce much and send little.
+func TestBodyMemoryIsReservedIncrementally(t *testing.T) {
+	t.Parallel()
+	pool := memory.NewPool("bodies", 4<<20)
+	h := reservation{budget: &MemoryBudget{Bodies: pool}}
+	src := io.MultiReader(strings.NewReader(strings.Repeat("x", 1000)), iotest.ErrReader(errors.New("broken")))
+	b, err := h.readMetered(bytes.NewBuffer(make([]byte, 0, 2048)), src, 1<<20, 1<<20)
+	if err == nil || b.Len() != 1000 || b.Cap() > 4096 || pool.Used() != 0 {
+		t.Errorf("%d of %d bytes, %d taken, %v", b.Len(), b.Cap(), pool.Used(), err)
+	}
+	text := strings.Repeat("y", 1<<20)
+	for _, announced := range []int64{-1, 1 << 20} {
+		b, err = h.readMetered(bytes.NewBuffer(make([]byte, 0, 2048)), iotest.HalfReader(strings.NewReader(text)), announced, 2<<20)
+		if err != nil || b.String() != text || h.bodyBytes < 2<<20 {
+			t.Errorf("%d bytes, %d held, %v", b.Len(), h.bodyBytes, err)
+		}
+		if h.ReleaseAll(); pool.Used() != 0 {
+			t.Errorf("%d are taken", pool.Used())
+		}
+	}
+}
+
+func TestJobSizeCountsLargeFields(t *testing.T) {
+	t.Parallel()
+	value := job.JSON(`"` + strings.Repeat("x", 100_000) + `"`)
+	for name, j := range map[string]*job.Job{
+		"checkpoint": {Checkpoint: &job.Checkpoint{Data: []byte(value)}},
+		"collected":  {Collected: &job.Collected{Payloads: []job.JSON{value}, Bytes: len(value)}},
+		"error":      {Error: &job.Failure{Stack: strings.Repeat("\x01", 20_000)}},
+	} {
+		j.Spec = new(job.Spec)
+		if size := JobJSONSize(j); size < len(value) {
+			t.Errorf("a job with a large %s is estimated at %d bytes", name, size)
+		}
+	}
+}
+
+func TestWaitForResponseMemoryTimesOut(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		p := memory.NewPool("answers", 100)
+		p.Acquire(100)
+		h := reservation{budget: &MemoryBudget{Responses: p}}
+		if err := h.WaitForResponseMemory(t.Context(), 1); !errors.Is(err, ErrNoMemory) {
+			t.Errorf("got %v", err)
+		}
+	})
+}

@@ -1,0 +1,32 @@
+package rest
+
+import (
+	"net/http"
+	"strconv"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/textutil"
+)
+
+// PathID parses the path parameter id. In the error message, what describes the expected value,
+// such as "a job's id".
+func PathID(r *http.Request, what string) (job.ID, error) {
+	text := r.PathValue("id")
+	id, err := strconv.ParseInt(text, 10, 64)
+	if err != nil || id <= 0 || text[0] == '+' {
+		return 0, Invalid("invalid_id", "%q is not %s; ids are whole numbers such as 42", textutil.Excerpt(text), what)
+	}
+	return job.ID(id), nil
+}
+
+// PathJobID parses the job ID in the path.
+func PathJobID(r *http.Request) (job.ID, error) { return PathID(r, "a job's id") }
+
+// PathName reads a name from the path.
+func PathName(r *http.Request, param, what string) (string, error) {
+	name := r.PathValue(param)
+	if detail := job.ValidateName(name); detail != "" {
+		return "", Invalid("invalid_name", "%q is not the name of %s: it %s", textutil.Excerpt(name), what, detail)
+	}
+	return name, nil
+}

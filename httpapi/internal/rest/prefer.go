@@ -1,0 +1,86 @@
+package rest
+
+import (
+	"iter"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// MaxWait bounds how long a request may wait.
+const MaxWait = 10 * time.Minute
+
+// Wait returns how long the request may wait: text such as "30s", or seconds.
+func (q *Query) Wait() time.Duration {
+	v, ok := q.String("wait")
+	if !ok {
+		return 0
+	}
+	if n, err := strconv.ParseUint(v, 10, 31); err == nil {
+		return min(time.Duration(n)*time.Second, MaxWait)
+	}
+	d, err := job.ParseDuration(v)
+	if err != nil {
+		q.Fail("invalid_value", "wait", "%v", err)
+		return 0
+	}
+	return min(d.Duration(), MaxWait)
+}
+
+// RequestedWait returns how long a request wants to wait for a result. The wait parameter overrides
+// the Prefer header; fromHeader reports whether the header was used.
+func RequestedWait(r *http.Request, q *Query) (wait time.Duration, fromHeader bool) {
+	if d := q.Wait(); d > 0 {
+		return d, false
+	}
+	return preferredWait(r)
+}
+
+// ConfirmWait reports in the Preference-Applied header that "Prefer: wait" was honored.
+func (w *Response) ConfirmWait(wait time.Duration) {
+	w.Header().Set("Preference-Applied", "wait="+strconv.Itoa(int(wait/time.Second)))
+}
+
+// preferredWait reads "Prefer: wait=30" (RFC 7240), in seconds or as a duration.
+// What cannot be understood is not honoured, as the RFC wants it.
+func preferredWait(r *http.Request) (time.Duration, bool) {
+	for name, value := range preferences(r) {
+		if !strings.EqualFold(name, "wait") {
+			continue
+		}
+		if n, err := strconv.ParseUint(value, 10, 31); err == nil {
+			return min(time.Duration(n)*time.Second, MaxWait), true
+		}
+		if d, err := job.ParseDuration(value); err == nil {
+			return min(d.Duration(), MaxWait), true
+		}
+	}
+	return 0, false
+}
+
+// WantsRepresentation reports whether the header Prefer asks for what a request has made.
+func WantsRepresentation(r *http.Request) bool {
+	for name, value := range preferences(r) {
+		if strings.EqualFold(name, "return") {
+			return strings.EqualFold(value, "representation")
+		}
+	}
+	return false
+}
+
+// preferences are those of the header Prefer (RFC 7240).
+func preferences(r *http.Request) iter.Seq2[string, string] {
+	return func(yield func(string, string) bool) {
+		for _, line := range r.Header["Prefer"] {
+			for part := range strings.FieldsFuncSeq(line, func(c rune) bool { return c == ',' || c == ';' }) {
+				name, value, _ := strings.Cut(strings.TrimSpace(part), "=")
+				if !yield(strings.TrimSpace(name), strings.Trim(strings.TrimSpace(value), `"`)) {
+					return
+				}
+			}
+		}
+	}
+}

@@ -1,0 +1,230 @@
+package rest
+
+import (
+	"maps"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/textutil"
+)
+
+// Query holds the query parameters of a request. Its getters collect what is
+// wrong; err returns that.
+type Query struct {
+	// Namespace is the one that the request is about, however it was named.
+	Namespace   string
+	Values      url.Values
+	FieldErrors []job.FieldError
+	errorCode   string
+}
+
+// ParseQuery refuses parameters that the route does not know. A known name that
+// ends in * stands for everything that begins so.
+func ParseQuery(raw string, known []string) (*Query, error) {
+	if raw == "" {
+		return &Query{}, nil
+	}
+	values, err := url.ParseQuery(raw)
+	if err != nil {
+		return nil, Invalid("invalid_query", "the query is not well formed: %s", textutil.Excerpt(err.Error()))
+	}
+	q := &Query{Values: normalizeDeepObjects(values, known)}
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		if !IsKnownName(known, name) {
+			q.Fail("unknown_parameter", name, "is not a parameter here%s", SpellingHint(q.FieldErrors, name, known))
+		}
+	}
+	return q, q.Err()
+}
+
+// normalizeDeepObjects writes meta[env], which is how clients made from the OpenAPI document say it, as
+// meta.env.
+func normalizeDeepObjects(values url.Values, known []string) url.Values {
+	for name, all := range values {
+		object, key, ok := strings.Cut(strings.TrimSuffix(name, "]"), "[")
+		if ok && strings.HasSuffix(name, "]") && slices.Contains(known, object+".*") {
+			delete(values, name)
+			dot := object + "." + key
+			values[dot] = append(values[dot], all...)
+		}
+	}
+	return values
+}
+
+func IsKnownName(known []string, name string) bool {
+	for _, k := range known {
+		if k == name {
+			return true
+		}
+		if prefix, ok := strings.CutSuffix(k, "*"); ok && len(name) > len(prefix) && strings.HasPrefix(name, prefix) {
+			return true
+		}
+	}
+	return false
+}
+
+// Fail notes what is wrong with a parameter. In the answer its place is "?name".
+func (q *Query) Fail(code, name, format string, args ...any) {
+	var d Decoder
+	d.Fail(code, FieldPath{}, format, args...)
+	switch {
+	case q.errorCode == "":
+		q.errorCode = code
+	case q.errorCode != code:
+		q.errorCode = "invalid_request"
+	}
+	if len(q.FieldErrors) < MaxFieldErrors {
+		q.FieldErrors = append(q.FieldErrors, job.FieldError{Pointer: "?" + textutil.Excerpt(name), Detail: d.FieldErrors[0].Detail})
+	}
+}
+
+func (q *Query) Err() error {
+	if len(q.FieldErrors) == 0 {
+		return nil
+	}
+	return InvalidFields(q.errorCode, q.FieldErrors)
+}
+
+// String returns a parameter that may be given once.
+func (q *Query) String(name string) (string, bool) {
+	all, ok := q.Values[name]
+	if !ok {
+		return "", false
+	}
+	if len(all) > 1 {
+		q.Fail("duplicate_parameter", name, "is there %d times", len(all))
+		return "", false
+	}
+	return all[0], true
+}
+
+// List returns the values of a parameter that may be repeated, and may hold
+// several values with commas between them.
+func (q *Query) List(name string) []string {
+	var out []string
+	for _, v := range q.Values[name] {
+		for part := range strings.SplitSeq(v, ",") {
+			if part = strings.TrimSpace(part); part != "" {
+				out = append(out, part)
+			} else {
+				q.Fail("invalid_value", name, "has an empty entry")
+			}
+		}
+	}
+	if len(out) > MaxListValues {
+		q.Fail("out_of_range", name, "has %d entries; the limit is %d", len(out), MaxListValues)
+		return nil
+	}
+	return out
+}
+
+// MaxListValues bounds the values of one parameter.
+const MaxListValues = 100
+
+// Integer returns a whole number from least to most; or, when it is not given.
+func (q *Query) Integer(name string, or, least, most int64) int64 {
+	v, ok := q.String(name)
+	if !ok {
+		return or
+	}
+	n, err := strconv.ParseInt(v, 10, 64)
+	if err != nil || n < least || n > most {
+		q.Fail("out_of_range", name, "is %q; it must be a whole number from %d to %d", textutil.Excerpt(v), least, most)
+		return or
+	}
+	return n
+}
+
+// Boolean returns true or false; "?name" alone is true.
+func (q *Query) Boolean(name string, or bool) bool {
+	v, ok := q.String(name)
+	if !ok {
+		return or
+	}
+	switch v {
+	case "true", "1", "":
+		return true
+	case "false", "0":
+		return false
+	}
+	q.Fail("invalid_value", name, "is %q; it must be true or false", textutil.Excerpt(v))
+	return or
+}
+
+// MaxSearchText bounds the text that is searched for, in bytes.
+const MaxSearchText = 200
+
+// Names returns a list of names of queues, types or agents.
+func (q *Query) Names(name string) []string {
+	all := q.List(name)
+	for _, v := range all {
+		if detail := job.ValidateName(v); detail != "" {
+			q.Fail("invalid_value", name, "%q %s", textutil.Excerpt(v), detail)
+			return nil
+		}
+	}
+	return all
+}
+
+// Ids returns a list of ids; what says whose.
+func (q *Query) Ids(name, what string) (ids []job.ID) {
+	for _, text := range q.List(name) {
+		id, err := strconv.ParseInt(text, 10, 64)
+		if err != nil || id <= 0 {
+			q.Fail("invalid_value", name, "%q is not the id of %s", textutil.Excerpt(text), what)
+			return nil
+		}
+		ids = append(ids, job.ID(id))
+	}
+	return ids
+}
+
+// NonEmptyString returns a text that is not empty when it is given.
+func (q *Query) NonEmptyString(name string, most int) string {
+	v, ok := q.String(name)
+	switch {
+	case ok && v == "":
+		q.Fail("invalid_value", name, "is empty")
+	case len(v) > most:
+		q.Fail("out_of_range", name, "is %d bytes long; the limit is %d", len(v), most)
+		return ""
+	}
+	return v
+}
+
+// Timestamp returns a time: RFC 3339, or how long before now.
+func (q *Query) Timestamp(name string, now job.Time) job.Time {
+	v, ok := q.String(name)
+	if !ok {
+		return 0
+	}
+	if d, err := job.ParseDuration(v); err == nil {
+		return max(1, now-job.Time(d))
+	}
+	var t job.Time
+	// A + in a query is a blank to the parser, and part of a time zone to people.
+	if err := t.UnmarshalText([]byte(strings.Replace(v, " ", "+", 1))); err != nil || t == 0 {
+		q.Fail("invalid_value", name, "%q is neither a time such as 2027-01-31T08:00:00Z nor a duration such as 24h", textutil.Excerpt(v))
+		return 0
+	}
+	return t
+}
+
+// EnumList reads a parameter with states; the first that is none is a fault of the query.
+func EnumList[S any, P interface {
+	*S
+	UnmarshalText(text []byte) error
+}](q *Query, name string) (list []S) {
+	for _, text := range q.List(name) {
+		var s S
+		if err := P(&s).UnmarshalText([]byte(text)); err != nil {
+			q.Fail("invalid_value", name, "%s", ErrorWithSuggestion(err))
+			continue
+		}
+		list = append(list, s)
+	}
+	return list
+}

@@ -1,0 +1,78 @@
+package rest
+
+import (
+	"fmt"
+
+	"github.com/danielgtaylor/huma/v2"
+)
+
+// AnyJSON is any JSON value.
+type AnyJSON struct{}
+
+// Schema implements huma.SchemaProvider.
+func (AnyJSON) Schema(huma.Registry) *huma.Schema {
+	return &huma.Schema{Description: "Any JSON value."}
+}
+
+// TimestampSchema is a time.
+type TimestampSchema struct{}
+
+// Schema implements huma.SchemaProvider.
+func (TimestampSchema) Schema(huma.Registry) *huma.Schema {
+	return &huma.Schema{Type: huma.TypeString, Format: "date-time", Examples: []any{"2027-01-31T08:00:00.000Z"}}
+}
+
+// DurationSchema is a length of time.
+type DurationSchema struct{}
+
+// Schema implements huma.SchemaProvider.
+func (DurationSchema) Schema(huma.Registry) *huma.Schema {
+	return &huma.Schema{
+		Type: huma.TypeString, Examples: []any{"1h30m"}, Description: "A duration such as 250ms, 30s, 1h30m or 7d.",
+		Pattern: `^([0-9]+d)?([0-9.]+(ms|s|m|h|us|µs|ns))*$`,
+	}
+}
+
+// LabelsSchema is an object whose values are strings.
+type LabelsSchema struct{}
+
+// Schema implements huma.SchemaProvider.
+func (LabelsSchema) Schema(huma.Registry) *huma.Schema {
+	return &huma.Schema{Type: huma.TypeObject, AdditionalProperties: &huma.Schema{Type: huma.TypeString}}
+}
+
+// StateCountsSchema counts jobs by state.
+type StateCountsSchema struct{}
+
+// Schema implements huma.SchemaProvider.
+func (StateCountsSchema) Schema(huma.Registry) *huma.Schema {
+	return &huma.Schema{Type: huma.TypeObject, AdditionalProperties: &huma.Schema{Type: huma.TypeInteger, Format: "int64"}}
+}
+
+// ObjectSchema is any JSON object.
+type ObjectSchema struct{}
+
+// Schema implements huma.SchemaProvider.
+func (ObjectSchema) Schema(huma.Registry) *huma.Schema {
+	return &huma.Schema{Type: huma.TypeObject, AdditionalProperties: true}
+}
+
+// EnumNames are the words for the values from one to another, both included.
+func EnumNames[T interface {
+	~uint8
+	fmt.Stringer
+}](from, to T) []string {
+	var words []string
+	for v := from; v <= to; v++ {
+		words = append(words, v.String())
+	}
+	return words
+}
+
+func EnumSchema(names []string) *huma.Schema {
+	s := &huma.Schema{Type: huma.TypeString}
+	for _, n := range names {
+		s.Enum = append(s.Enum, n)
+	}
+	return s
+}

@@ -1,0 +1,224 @@
+package rest
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+const (
+	// KeepAliveInterval is how often a stream without news says that it is alive.
+	KeepAliveInterval = 15 * time.Second
+	// streamWriteTimeout bounds how long a client may take to read what was written to it.
+	// One that takes longer is cut off; it can resume.
+	streamWriteTimeout = 10 * time.Second
+	// StreamBufferBytes is how much is gathered before it is written, in bytes.
+	StreamBufferBytes = 64 << 10
+)
+
+var ErrStuckClient = errors.New("the client does not read")
+
+// Stream writes server-sent events, NDJSON or plain lines. What it gathers is
+// written by flush. It belongs to the request's goroutine.
+type Stream struct {
+	w      *Response
+	rc     *http.ResponseController
+	Format string
+	Buf    bytes.Buffer
+	enc    *json.Encoder
+	// IDSuffix ends the IDs of log lines and output: see restoreSuffix.
+	IDSuffix string
+	// Restored reports whether the cluster was restored since the stream began. It may be nil.
+	Restored func() bool
+}
+
+// errRestored ends a stream about a job, whose attempt and line numbers repeat after a restore.
+var errRestored = job.Errorf(job.NotFound, "events_trimmed", "the cluster was restored while this stream was open, so what it has sent may have been rolled back").
+	WithHint("read the stream again from the start")
+
+// NewStream begins an answer that goes on. A nil stream means that only the
+// headers were asked for.
+func NewStream(w *Response, r *http.Request, format string) *Stream {
+	s := &Stream{w: w, rc: http.NewResponseController(w.ResponseWriter), Format: format}
+	s.enc = json.NewEncoder(&s.Buf)
+	s.enc.SetEscapeHTML(false)
+	h := w.Header()
+	h.Set("Content-Type", format)
+	if format == MediaText {
+		h.Set("Content-Type", MediaText+"; charset=utf-8")
+	}
+	h.Set("Cache-Control", "no-store")
+	h.Set("X-Accel-Buffering", "no")
+	// The write deadline stays on a connection of HTTP/1, so it serves no other request.
+	if r.ProtoMajor == 1 {
+		h.Set("Connection", "close")
+	}
+	w.Streaming = true
+	w.WriteHeader(http.StatusOK)
+	w.ReleaseAll()
+	if r.Method == http.MethodHead {
+		return nil
+	}
+	_ = s.rc.Flush()
+	return s
+}
+
+// Event adds one event. In NDJSON and plain text it is a line: v, or text. id and
+// name are for server-sent events only; without an id the client's last one stays.
+func (s *Stream) Event(id, name string, v any) error {
+	switch s.Format {
+	case MediaSSE:
+		if id != "" {
+			s.Buf.WriteString("id: ")
+			s.Buf.WriteString(id)
+			s.Buf.WriteByte('\n')
+		}
+		s.Buf.WriteString("event: ")
+		s.Buf.WriteString(name)
+		s.Buf.WriteString("\ndata: ")
+		if err := s.encode(v); err != nil {
+			return err
+		}
+		s.Buf.WriteByte('\n')
+	case MediaText:
+		s.Buf.WriteString(fmt.Sprint(v))
+		s.Buf.WriteByte('\n')
+	default:
+		if err := s.encode(v); err != nil {
+			return err
+		}
+	}
+	if s.Buf.Len() >= StreamBufferBytes {
+		return s.Flush()
+	}
+	return nil
+}
+
+// encode adds a value as a line of JSON.
+func (s *Stream) encode(v any) error {
+	if err := s.enc.Encode(v); err != nil {
+		return fmt.Errorf("encode event: %w", err)
+	}
+	return nil
+}
+
+// WriteChunk adds a part of an output as it is. What is large is not copied.
+func (s *Stream) WriteChunk(c *wire.Chunk) error {
+	if len(c.Data) > 0 {
+		s.Buf.Write(c.Data)
+		s.Buf.WriteByte('\n')
+	} else if len(c.Bytes) < StreamBufferBytes/2 {
+		s.Buf.Write(c.Bytes)
+	} else {
+		if err := s.Flush(); err != nil {
+			return err
+		}
+		return s.write(c.Bytes)
+	}
+	if s.Buf.Len() >= StreamBufferBytes {
+		return s.Flush()
+	}
+	return nil
+}
+
+// KeepAlive tells the client, and what stands between, that the stream goes on. The id
+// is the last event that was looked at, sent or not, so that a client whose filter
+// lets little through resumes close to the end.
+func (s *Stream) KeepAlive(id string) error {
+	switch s.Format {
+	case MediaSSE:
+		s.Buf.WriteString(": keep-alive\n")
+		if id != "" {
+			s.Buf.WriteString("id: " + id + "\n")
+		}
+		s.Buf.WriteByte('\n')
+	case MediaNDJSON:
+		s.Buf.WriteByte('\n')
+	default:
+		return nil
+	}
+	return s.Flush()
+}
+
+// Flush writes the buffer, which the client must read within streamWriteTimeout. It releases a buffer that
+// a large event has grown, because an idle stream is not charged for that.
+func (s *Stream) Flush() error {
+	if s.Restored != nil && s.Restored() {
+		s.Buf.Reset()
+		return errRestored
+	}
+	if s.Buf.Len() == 0 {
+		return nil
+	}
+	err := s.write(s.Buf.Bytes())
+	if s.Buf.Reset(); s.Buf.Cap() > 4*StreamBufferBytes {
+		s.Buf = bytes.Buffer{}
+	}
+	return err
+}
+
+func (s *Stream) write(b []byte) error {
+	_ = s.rc.SetWriteDeadline(time.Now().Add(streamWriteTimeout))
+	_, err := s.w.Write(b)
+	if err == nil {
+		err = s.rc.Flush()
+	}
+	if err != nil {
+		return errors.Join(ErrStuckClient, err)
+	}
+	return nil
+}
+
+// SendRetryHint tells an EventSource how long to wait before it connects again.
+func (s *Stream) SendRetryHint() {
+	if s.Format == MediaSSE {
+		s.Buf.WriteString("retry: 1000\n\n")
+	}
+}
+
+// Fail ends a stream with the reason, where the format has a place for it.
+func (s *Stream) Fail(ctx context.Context, err error) {
+	if errors.Is(err, ErrStuckClient) || ctx.Err() != nil {
+		s.w.server.log.DebugContext(ctx, "stream ended", obs.Err(err))
+		return
+	}
+	restored := s.Restored != nil && s.Restored()
+	if restored {
+		err, s.Restored = errRestored, nil
+		s.Buf.Reset()
+	}
+	p := s.w.ToProblem(ctx, err)
+	if s.Format == MediaSSE {
+		_ = s.Event("", "error", p)
+		_ = s.Flush()
+	} else if restored {
+		panic(http.ErrAbortHandler) // shows the client that the response is incomplete
+	}
+}
+
+func NewKeepAliveTicker() *time.Ticker { return time.NewTicker(KeepAliveInterval) }
+
+// WaitWithKeepAlive waits until something wakes a stream that has sent all there is, and
+// keeps it alive meanwhile. more is false when the stream is to end.
+func WaitWithKeepAlive(ctx context.Context, s *Stream, wake <-chan struct{}, alive <-chan time.Time, id string) (more bool, err error) {
+	for {
+		select {
+		case <-ctx.Done():
+			return false, nil
+		case <-wake:
+			return true, nil
+		case <-alive:
+			if err := s.KeepAlive(id); err != nil {
+				return false, err
+			}
+		}
+	}
+}

@@ -1,0 +1,40 @@
+package resttest
+
+import (
+	"context"
+	"errors"
+	"reflect"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// ChanFeed is an event subscription that a test writes to. Closing the channel makes Next fail.
+type ChanFeed chan []job.Event
+
+// Next returns the next batch of events.
+func (f ChanFeed) Next(ctx context.Context) ([]job.Event, error) {
+	select {
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	case events, ok := <-f:
+		if !ok {
+			return nil, errors.New("broken")
+		}
+		return events, nil
+	}
+}
+
+// FieldNames returns the JSON names of the fields of a struct type, including embedded ones.
+func FieldNames(t reflect.Type) (names []string) {
+	for f := range t.Fields() {
+		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+		switch {
+		case f.Anonymous && name == "":
+			names = append(names, FieldNames(f.Type)...)
+		case name != "-":
+			names = append(names, name)
+		}
+	}
+	return names
+}

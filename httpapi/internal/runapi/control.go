@@ -1,0 +1,155 @@
+package runapi
+
+import (
+	"bytes"
+	"errors"
+	"net/http"
+	"reflect"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/scheduler/runs"
+)
+
+// runMessageTimeout is how long a request waits until the leader has decided what follows from what it told a
+// run. That takes milliseconds; when nobody leads the answer is the run as it was.
+const runMessageTimeout = 2 * time.Second
+
+func (h *Handler) runControlRoutes() []rest.Route {
+	refusals := []int{http.StatusNotFound, http.StatusConflict, http.StatusUnsupportedMediaType}
+	one := func(word job.RunMessageKind, path, id, summary, doc, curl string) rest.Route {
+		return rest.Route{
+			Method: http.MethodPost, Path: "/v1/runs/{id}/" + path, OperationID: id, Tag: "runs", Permission: access.Submit,
+			Summary: summary, Doc: doc, Params: []rest.Param{rest.RequestIDParam()}, Body: reflect.TypeFor[api.ReasonRequest](), BodyOptional: true,
+			Responses: runResponses(), ErrorStatuses: refusals, Curl: curl,
+			Handle: func(w *rest.Response, r *http.Request, _ *rest.Query) error {
+				reason, err := w.ReadReason(r)
+				if err != nil {
+					return err
+				}
+				return h.sendRunMessage(w, r, &job.RunMessage{Kind: word, Text: reason})
+			},
+		}
+	}
+	return []rest.Route{
+		one(job.RunPause, "pause", "pauseRun", "Pause a run", "It begins no steps until it is resumed; what runs goes on. Times that pass meanwhile count from then.",
+			`$ORRERY/v1/runs/42/pause --json '{"reason":"wrong night"}'`),
+		one(job.RunResume, "resume", "resumeRun", "Resume a run that is paused", "", `-X POST $ORRERY/v1/runs/42/resume`),
+		one(job.RunCancel, "cancel", "cancelRun", "Cancel a run", "What it has begun is asked to stop. Then it undoes what it did, if its definition says so, and does what is to be done finally.",
+			`$ORRERY/v1/runs/42/cancel --json '{"reason":"wrong version"}'`),
+		{
+			Method: http.MethodPost, Path: "/v1/runs/{id}/retry", OperationID: "retryRun", Tag: "runs", Permission: access.Submit,
+			Summary: "Have a run go on where it failed",
+			Doc:     "Steps and items that have completed keep their results; only the others are done again. A descendant of a deleted run returns 404 parent_deleted.",
+			Params:  []rest.Param{rest.RequestIDParam()}, Body: reflect.TypeFor[api.RetryRunRequest](), BodyOptional: true,
+			Responses: runResponses(), ErrorStatuses: refusals,
+			Curl:   `-X POST $ORRERY/v1/runs/42/retry`,
+			Handle: h.retryRun,
+		},
+		{
+			Method: http.MethodPost, Path: "/v1/runs/{id}/signals/{name}", OperationID: "signalRun", Tag: "runs", Permission: access.Submit,
+			Summary: "Send a signal to a run",
+			Doc:     "The first step that waits for a signal of this name gets the body, also when it begins to wait later.",
+			Params:  []rest.Param{rest.RequestIDParam()}, Body: reflect.TypeFor[rest.SignalPayloadSchema](), BodyOptional: true,
+			Responses: runResponses(), ErrorStatuses: refusals,
+			Curl:   `-X POST $ORRERY/v1/runs/42/signals/ready --json '{"by":"ann"}'`,
+			Handle: h.signalRun,
+		},
+		h.voteRoute("approve", true, "Approve a step that waits for that"),
+		h.voteRoute("reject", false, "Reject a step that waits for an approval"),
+	}
+}
+
+func (h *Handler) voteRoute(word string, yes bool, summary string) rest.Route {
+	return rest.Route{
+		Method: http.MethodPost, Path: "/v1/runs/{id}/steps/{step}/" + word, OperationID: word + "Step", Tag: "runs", Permission: access.Submit,
+		Summary: summary, Params: []rest.Param{rest.RequestIDParam()}, Body: reflect.TypeFor[api.VoteRequest](), BodyOptional: true,
+		Responses: runResponses(), ErrorStatuses: []int{http.StatusForbidden, http.StatusNotFound, http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
+		Curl: `$ORRERY/v1/runs/42/steps/verify/` + word + ` --json '{"reason":"looks good"}'`,
+		Handle: func(w *rest.Response, r *http.Request, _ *rest.Query) error {
+			m := &job.RunMessage{Kind: job.RunVote, Step: r.PathValue("step"), Approve: yes, By: w.Principal.Name}
+			err := w.DecodeBody(r, rest.MaxSmallBody, true, []string{"reason", "form"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
+				if name == "reason" {
+					m.Text = d.String(p, value)
+				} else {
+					m.Payload = bytes.Clone(value)
+				}
+			})
+			if err != nil {
+				return err
+			}
+			if m.Payload.Depth() > job.MaxDepth {
+				return rest.Invalid("too_deep", "the form is nested more than %d levels deep", job.MaxDepth)
+			}
+			return h.sendRunMessage(w, r, m)
+		},
+	}
+}
+
+func (h *Handler) retryRun(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	m := &job.RunMessage{Kind: job.RunRetry}
+	err := w.DecodeBody(r, rest.MaxSubmissionBody, true, []string{"input"}, func(_ *rest.Decoder, _ rest.FieldPath, _ string, value []byte) { m.Payload = bytes.Clone(value) })
+	if err != nil {
+		return err
+	}
+	if m.Payload.Depth() > job.MaxDepth {
+		return rest.Invalid("too_deep", "the input is nested more than %d levels deep", job.MaxDepth)
+	}
+	err = h.sendRunMessage(w, r, m)
+	if wrong, ok := errors.AsType[*runs.InputError](err); ok {
+		return rest.InvalidFields("invalid_input", rest.PrefixPointers(rest.FieldAt("", "input"), wrong.Fields))
+	}
+	return err
+}
+
+func (h *Handler) signalRun(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	name, err := rest.PathName(r, "name", "a signal")
+	if err != nil {
+		return err
+	}
+	payload, err := w.ReadSignal(r)
+	if err != nil {
+		return err
+	}
+	return h.sendRunMessage(w, r, &job.RunMessage{Kind: job.RunSignal, Name: name, Payload: payload})
+}
+
+// sendRunMessage tells a run something that it can hear as it stands now, and answers with it once that was
+// heard.
+func (h *Handler) sendRunMessage(w *rest.Response, r *http.Request, m *job.RunMessage) error {
+	id, err := pathRunID(r)
+	if err != nil {
+		return err
+	}
+	run, err := h.findRun(r.Context(), w, id)
+	if err != nil {
+		return err
+	}
+	if h.Definitions.CheckMessage(r.Context(), run, m) != nil {
+		// This node may know less than whoever asks.
+		if err := h.Backend.CatchUp(r.Context()); err != nil {
+			return err
+		}
+		if run, err = h.findRun(r.Context(), w, id); err != nil {
+			return err
+		}
+		if err := h.Definitions.CheckMessage(r.Context(), run, m); err != nil {
+			return err
+		}
+	}
+	if _, err := h.Backend.ProposeCommand(w, r, &command.TellRun{Run: id, Message: *m}); err != nil {
+		return err
+	}
+	run, err = backend.AwaitRow(r.Context(), h.Backend, w, id, runMessageTimeout, false, h.Machine.WorkflowRun, func(r *job.Run) (bool, error) { return len(r.Inbox) == 0, nil })
+	if err != nil {
+		return err
+	}
+	applied, _ := h.Machine.Applied()
+	w.RaiseIndex(applied)
+	return h.WriteRun(w, r, http.StatusOK, run, false)
+}

@@ -1,0 +1,254 @@
+package runapi
+
+import (
+	"context"
+	"net/http"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/textutil"
+)
+
+// RunView returns the run with the input that counts.
+func RunView(r *job.Run) *api.Run {
+	shown := &api.Run{Run: *r}
+	shown.RunSpec.Input = r.EffectiveInput()
+	return shown
+}
+
+func (h *Handler) runReadRoutes() []rest.Route {
+	return []rest.Route{
+		{
+			Method: http.MethodGet, Path: "/v1/runs", OperationID: "listRuns", Tag: "runs", Permission: access.View,
+			Summary: "List runs, newest first",
+			Doc:     "Runs that are a part of another one are only listed with parent.",
+			Params: slices.Concat([]rest.Param{
+				{Name: "workflow", Kind: "string", Doc: "Only runs of this workflow."},
+				{Name: "state", Kind: "list", Doc: "Only runs in one of these states.", Enum: rest.EnumNames(job.RunPending, job.RunTimedOut)},
+				{Name: "tag", Kind: "list", Doc: "Only runs with all of these tags."},
+				{Name: "parent", Kind: "integer", Doc: "Only runs that this run has begun."},
+			}, rest.PageParams(), backend.ConsistencyParams()),
+			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page. The Link header with rel=next is where the next one is.", Body: reflect.TypeFor[api.RunList]()}},
+			Curl:      `"$ORRERY/v1/runs?workflow=deploy-app&state=running,failed"`,
+			Handle:    h.listRuns,
+		},
+		{
+			Method: http.MethodGet, Path: "/v1/runs/{id}", OperationID: "getRun", Tag: "runs", Permission: access.View,
+			Summary: "Get a run with its steps, now or when it has ended",
+			Params: slices.Concat([]rest.Param{
+				{Name: "wait", Kind: "duration", Doc: "Wait for the end of the run for up to this long, at most 10m; then it comes as it is.", Example: "30s"},
+				{Name: "graph", Kind: "boolean", DefaultValue: false, Doc: "With all steps of the definition, also those that have not begun."},
+			}, backend.ConsistencyParams()),
+			Responses: runResponses(), ErrorStatuses: []int{http.StatusNotFound},
+			Curl:   `"$ORRERY/v1/runs/42?wait=30s"`,
+			Handle: h.getRun,
+		},
+		{
+			Method: http.MethodGet, Path: "/v1/runs/{id}/steps/{step}/items", OperationID: "listRunItems", Tag: "runs", Permission: access.View,
+			Summary: "List the items of a step that does something for many",
+			Params: slices.Concat([]rest.Param{
+				{Name: "state", Kind: "list", Doc: "Only items in one of these states.", Enum: rest.EnumNames(job.StepRunning, job.StepTimedOut)},
+				{Name: "after", Kind: "integer", Doc: "Begin after this item."},
+				{Name: "limit", Kind: "integer", Doc: "How many items a page has at most, 1 to 1000; 50 by default."},
+			}, backend.ConsistencyParams()),
+			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page, in the order of the items.", Body: reflect.TypeFor[api.RunItems]()}}, ErrorStatuses: []int{http.StatusNotFound},
+			Curl:   `"$ORRERY/v1/runs/42/steps/install/items?state=failed"`,
+			Handle: h.listRunItems,
+		},
+		{
+			Method: http.MethodGet, Path: "/v1/runs/{id}/explain", OperationID: "explainRun", Tag: "runs", Permission: access.View,
+			Summary:   "Say why a run has not ended",
+			Params:    backend.ConsistencyParams(),
+			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "In sentences.", Body: reflect.TypeFor[api.RunExplanation]()}}, ErrorStatuses: []int{http.StatusNotFound},
+			Curl:   `$ORRERY/v1/runs/42/explain`,
+			Handle: h.explainRun,
+		},
+	}
+}
+
+func runResponses() []rest.ResponseSpec {
+	return []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The run as it is now.", Body: reflect.TypeFor[api.Run]()}}
+}
+
+func (h *Handler) listRuns(w *rest.Response, r *http.Request, q *rest.Query) error {
+	f := fsm.RunFilter{
+		Namespace: w.Namespace, Workflow: q.NonEmptyString("workflow", job.MaxName), Parent: job.ID(q.Integer("parent", 0, 1, 1<<62)), Tags: q.List("tag"),
+	}
+	f.States = rest.EnumList[job.RunState](q, "state")
+	p := q.Page("runs")
+	if err := h.Backend.PrepareList(w, r, q); err != nil {
+		return err
+	}
+	rows, next, err := h.Machine.Runs(r.Context(), f, p.After, p.Limit)
+	if err != nil {
+		return err
+	}
+	list := api.RunList{Runs: make([]*api.Run, len(rows))}
+	for i, row := range rows {
+		list.Runs[i] = RunView(row)
+		list.Runs[i].Steps = BriefSteps(row.Steps)
+	}
+	if next != 0 {
+		list.NextCursor = w.LinkNextPage(r, next, p.Scope)
+	}
+	return w.WriteJSON(http.StatusOK, &list)
+}
+
+// BriefSteps returns the steps without their outputs and forms, for lists.
+func BriefSteps(steps []job.RunStep) []job.RunStep {
+	short := append([]job.RunStep{}, steps...) // never nil, which would be encoded as null
+	for i := range short {
+		short[i].Output, short[i].Votes = nil, slices.Clone(short[i].Votes)
+		for k := range short[i].Votes {
+			short[i].Votes[k].Form = nil
+		}
+	}
+	return short
+}
+
+// pathRunID parses the run ID in the path.
+func pathRunID(r *http.Request) (job.ID, error) { return rest.PathID(r, "a run's id") }
+
+// findRun returns a run as this node knows it. That there is none is said only after the leader was
+// asked how far the log has come.
+func (h *Handler) findRun(ctx context.Context, w *rest.Response, id job.ID) (*job.Run, error) {
+	for asked := false; ; asked = true {
+		run, err := h.Machine.WorkflowRun(ctx, id)
+		if err == nil && run.Namespace != w.Namespace {
+			err = fsm.ErrNoRun(id)
+		}
+		if job.KindOf(err) != job.NotFound || asked {
+			return run, err
+		}
+		if err := h.Backend.CatchUp(ctx); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// requestedRun returns the run that a request to read names.
+func (h *Handler) requestedRun(w *rest.Response, r *http.Request, q *rest.Query) (*job.Run, error) {
+	id, err := pathRunID(r)
+	if err != nil {
+		return nil, err
+	}
+	if err := h.Backend.PrepareRead(w, r, q); err != nil {
+		return nil, err
+	}
+	return h.findRun(r.Context(), w, id)
+}
+
+func (h *Handler) getRun(w *rest.Response, r *http.Request, q *rest.Query) error {
+	wait, graph := q.Wait(), q.Boolean("graph", false)
+	run, err := h.requestedRun(w, r, q)
+	if err == nil && wait > 0 {
+		run, err = h.AwaitRun(r.Context(), w, run.ID, wait)
+	}
+	if err != nil {
+		return err
+	}
+	return h.WriteRun(w, r, http.StatusOK, run, graph)
+}
+
+// AwaitRun returns a run once it has ended, or as it is when the time has passed.
+func (h *Handler) AwaitRun(ctx context.Context, w *rest.Response, id job.ID, wait time.Duration) (*job.Run, error) {
+	run, err := backend.AwaitRow(ctx, h.Backend, w, id, wait, true, h.Machine.WorkflowRun, func(r *job.Run) (bool, error) { return r.State.Ended() && len(r.Inbox) == 0, nil })
+	applied, _ := h.Machine.Applied()
+	w.SetIndex(applied)
+	return run, err
+}
+
+func (h *Handler) WriteRun(w *rest.Response, r *http.Request, status int, run *job.Run, graph bool) error {
+	x := RunView(run)
+	x.Steps = h.withDurableSteps(run.Steps)
+	if size := x.Msgsize(); size > rest.UnmeteredResponseBytes && !w.TryReserveResponse(3*int64(size)) {
+		// Drop the run while waiting and read it again, because any number of requests can wait.
+		id := run.ID
+		if err := w.ReserveResponse(r, size); err != nil {
+			return err
+		}
+		again, err := h.Machine.WorkflowRun(r.Context(), id)
+		if err != nil {
+			return err
+		}
+		applied, _ := h.Machine.Applied()
+		w.RaiseIndex(applied)
+		return h.WriteRun(w, r, status, again, graph)
+	}
+	if graph {
+		if d, err := h.Definitions.ForRun(r.Context(), run); err == nil {
+			x.Graph = d.Graph()
+		}
+	}
+	return w.WriteJSON(status, x)
+}
+
+// withDurableSteps returns the steps of a run, those that are being done with what their jobs have done in steps.
+func (h *Handler) withDurableSteps(steps []job.RunStep) []job.RunStep {
+	all := append(make([]job.RunStep, 0, len(steps)), steps...)
+	for i := range all {
+		if s := &all[i]; s.State == job.StepRunning && s.Job != 0 {
+			if j := h.Machine.JobInMemory(s.Job); j != nil {
+				s.JobSteps = j.Steps.Summary()
+			}
+		}
+	}
+	return all
+}
+
+func (h *Handler) listRunItems(w *rest.Response, r *http.Request, q *rest.Query) error {
+	step := r.PathValue("step")
+	states, after, limit := rest.EnumList[job.RunStepState](q, "state"), q.Integer("after", 0, 0, 1<<62), int(q.Integer("limit", 50, 1, 1000))
+	run, err := h.requestedRun(w, r, q)
+	if err != nil {
+		return err
+	}
+	if run.Step(step) == nil {
+		return errNoStep(run, step)
+	}
+	if err := h.Machine.Flush(r.Context()); err != nil {
+		return err
+	}
+	items, more, err := h.Machine.RunItems(r.Context(), run.ID, step, states, after, false, limit)
+	if err != nil {
+		return err
+	}
+	list := api.RunItems{Items: append([]*job.RunItem{}, items...)}
+	if more {
+		list.Next = items[len(items)-1].Item
+	}
+	return w.WriteJSON(http.StatusOK, &list)
+}
+
+func errNoStep(run *job.Run, step string) error {
+	return job.Errorf(job.NotFound, "step_not_found", "no step %q has begun in run %d", textutil.Excerpt(step), run.ID).
+		WithHint("GET /v1/runs/%d?graph=true has all steps of the definition", run.ID)
+}
+
+func (h *Handler) explainRun(w *rest.Response, r *http.Request, q *rest.Query) error {
+	run, err := h.requestedRun(w, r, q)
+	if err != nil {
+		return err
+	}
+	reasons, err := h.Definitions.Explain(r.Context(), run)
+	if err != nil {
+		return err
+	}
+	switch {
+	case h.DiskLow == nil || !h.DiskLow() || run.State.Ended():
+	case run.HasMessage(job.RunCancel):
+		reasons = slices.Insert(reasons, 0, "The run was cancelled, and the cancellation may be waiting for disk space. "+
+			"Delete finished jobs and runs or add disk space; `orrery cluster status` names the nodes.")
+	default:
+		reasons = slices.Insert(reasons, 0, "Disk space is low, so the run may be paused with signals and results that it has not processed yet. "+
+			"Cancel and delete runs, delete finished jobs or add disk space; `orrery cluster status` names the nodes.")
+	}
+	return w.WriteJSON(http.StatusOK, &api.RunExplanation{State: run.State, Reasons: reasons})
+}

@@ -1,0 +1,220 @@
+package runapi
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"reflect"
+	"slices"
+	"strconv"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/jsonscan"
+	"github.com/orrery-io/orrery/scheduler/runs"
+)
+
+var runFields = []string{"input", "version", "tags", "idempotency_key"}
+
+func (h *Handler) runWriteRoutes() []rest.Route {
+	return []rest.Route{
+		h.runBatchRoute(), h.webhookRoute(),
+		{
+			Method: http.MethodPost, Path: "/v1/workflows/{name}/runs", OperationID: "startRun", Tag: "runs", Permission: access.Submit,
+			Summary: "Begin a run of a workflow",
+			Params: []rest.Param{
+				{Name: "wait", Kind: "duration", Doc: "Answer when the run has ended, or after this long, at most 10m.", Example: "30s"},
+				{Name: "Prefer", In: "header", Kind: "string", Doc: "wait=30 is the same in seconds.", Example: "wait=30"},
+				{Name: "Idempotency-Key", In: "header", Kind: "string", Doc: "The same key with the same body returns the first run for as long as that is kept.", Example: "order-17"},
+				rest.RequestIDParam(),
+			},
+			Body: reflect.TypeFor[api.RunRequest](), BodyOptional: true,
+			Responses: []rest.ResponseSpec{
+				{Status: http.StatusCreated, Doc: "The run was recorded. Location says where it is.", Body: reflect.TypeFor[api.Run]()},
+				{Status: http.StatusOK, Doc: "The run that the idempotency key stands for.", Body: reflect.TypeFor[api.Run]()},
+			},
+			ErrorStatuses: []int{http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity, http.StatusTooManyRequests, http.StatusGatewayTimeout},
+			Curl:          `$ORRERY/v1/workflows/deploy-app/runs --json '{"input":{"version":"1.4.2"}}'`,
+			Handle:        h.startRun,
+		},
+		{
+			Method: http.MethodDelete, Path: "/v1/runs/{id}", OperationID: "deleteRun", Tag: "runs", Permission: access.Operate,
+			Summary:   "Delete a run that has ended",
+			Doc:       "Its child runs and their descendants are deleted in the background. Its jobs stay. A child run cannot be deleted while its parent exists.",
+			Params:    []rest.Param{rest.RequestIDParam()},
+			Responses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is there no more."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
+			Curl:   `-X DELETE $ORRERY/v1/runs/42`,
+			Handle: h.deleteRun,
+		},
+	}
+}
+
+// decodeRun reads what a run is asked for with, at p; nothing is as good as an empty object.
+func (h *Handler) decodeRun(ctx context.Context, w *rest.Response, name string, p rest.FieldPath, raw []byte) (*command.StartRun, error) {
+	c, version, parent := new(command.StartRun), 0, p.String()
+	var input job.JSON
+	var tags []string
+	var d rest.Decoder
+	if len(raw) > 0 {
+		d.Object(p, raw, runFields, func(n int, value []byte) {
+			switch at := rest.FieldAt(parent, runFields[n]); runFields[n] {
+			case "input":
+				input = bytes.Clone(value)
+			case "version":
+				version = int(d.Integer(at, value, 1, job.HighestVersion))
+			case "tags":
+				tags = d.Strings(at, value, job.MaxTags)
+			case "idempotency_key":
+				c.IdempotencyKey = d.String(at, value)
+			}
+		})
+	}
+	for _, f := range job.ValidateTags(tags) {
+		d.AddError("invalid_value", job.FieldError{Pointer: parent + f.Pointer, Detail: f.Detail})
+	}
+	if err := d.Err(); err != nil {
+		return nil, err
+	}
+	spec, err := h.Definitions.NewRunSpecWithin(ctx, w.Namespace, name, version, input, w.WorkBudget)
+	if wrong, ok := errors.AsType[*runs.InputError](err); ok {
+		return nil, rest.InvalidFields("invalid_input", rest.PrefixPointers(rest.FieldAt(parent, "input"), wrong.Fields))
+	}
+	if err != nil {
+		return nil, err
+	}
+	spec.Tags = tags
+	c.Spec = *spec
+	if len(c.IdempotencyKey) > job.MaxKeyBytes {
+		return nil, rest.InvalidFields("invalid_value", []job.FieldError{{Pointer: parent + "/idempotency_key", Detail: "is too long"}})
+	}
+	if c.IdempotencyKey != "" {
+		hash := sha256.Sum256(append([]byte(name+"\n"+strconv.Itoa(version)+"\n"), jsonscan.Canonical(input)...))
+		c.BodyHash = hash[:]
+	}
+	return c, nil
+}
+
+// ReadRun reads a body that asks for one run, and the header that belongs to it.
+func (h *Handler) ReadRun(w *rest.Response, r *http.Request, name string) (*command.StartRun, error) {
+	var raw []byte
+	if r.ContentLength != 0 {
+		if _, err := rest.CheckContentType(r, rest.MediaJSON); err != nil {
+			return nil, err
+		}
+		b, err := w.ReadBody(r, rest.MaxSubmissionBody)
+		if err != nil {
+			return nil, err
+		}
+		defer rest.PutBuffer(b)
+		if raw = jsonscan.Trim(b.Bytes()); len(raw) > 0 {
+			if f := rest.CheckJSON("the body", raw); f != nil {
+				return nil, f
+			}
+		}
+	}
+	key := r.Header.Get("Idempotency-Key")
+	if key != "" {
+		text, err := json.Marshal(key)
+		if err != nil || len(raw) > 0 && raw[0] != '{' {
+			return nil, rest.InvalidHeader("Idempotency-Key", "goes with a body that is an object")
+		}
+		raw = prependField(raw, "idempotency_key", text)
+	}
+	return h.decodeRun(r.Context(), w, name, rest.FieldPath{}, raw)
+}
+
+// prependField adds a field to an object, or makes one.
+func prependField(raw []byte, name string, value []byte) []byte {
+	members := bytes.TrimSpace(bytes.TrimPrefix(raw, []byte("{")))
+	out := slices.Concat([]byte(`{"`), []byte(name), []byte(`":`), value)
+	if len(members) == 0 || members[0] == '}' {
+		return append(out, '}')
+	}
+	return slices.Concat(out, []byte(","), members)
+}
+
+// PathWorkflowName returns the name of the workflow that a request wants to run.
+func (h *Handler) PathWorkflowName(w *rest.Response, r *http.Request) (string, error) {
+	name, err := rest.PathName(r, "name", "a workflow")
+	if err == nil && h.Machine.Workflow(w.NamespacedKey(name)) == nil {
+		err = h.Backend.CatchUp(r.Context())
+	}
+	return name, err
+}
+
+func (h *Handler) startRun(w *rest.Response, r *http.Request, q *rest.Query) error {
+	wait, prefer := rest.RequestedWait(r, q)
+	if err := q.Err(); err != nil {
+		return err
+	}
+	name, err := h.PathWorkflowName(w, r)
+	if err != nil {
+		return err
+	}
+	c, err := h.ReadRun(w, r, name)
+	if err != nil {
+		return err
+	}
+	res, err := h.Backend.ProposeCommand(w, r, c)
+	if err != nil {
+		return err
+	}
+	w.ReleaseBody()
+	var run *job.Run
+	if wait > 0 {
+		run, err = h.AwaitRun(r.Context(), w, res.Job, wait)
+	} else {
+		run, err = h.Machine.WorkflowRun(r.Context(), res.Job)
+	}
+	if err != nil {
+		return err
+	}
+	if prefer {
+		w.ConfirmWait(wait)
+	}
+	location, status := w.NamespacedURL("/v1/runs/"+res.Job.String()), http.StatusCreated
+	if res.Existing {
+		status = http.StatusOK
+		w.Header().Set("Content-Location", location)
+	} else {
+		w.Header().Set("Location", location)
+	}
+	return h.WriteRun(w, r, status, run, false)
+}
+
+func (h *Handler) deleteRun(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	id, err := pathRunID(r)
+	if err == nil {
+		err = w.RequireEmptyBody(r)
+	}
+	if err != nil {
+		return err
+	}
+	res, err := h.Backend.ProposeCommand(w, r, &command.DeleteRuns{Runs: []job.ID{id}})
+	if err != nil {
+		return err
+	}
+	if res.Count == 0 {
+		run, err := h.findRun(r.Context(), w, id)
+		if err != nil {
+			return err
+		}
+		if run.State.Ended() && run.Parent != nil {
+			return job.Errorf(job.Conflict, "run_needed", "run %d does a step of run %d, which may still ask it to undo that", id, run.Parent.Run).
+				WithHint("delete run %d first", run.Parent.Run)
+		}
+		if run.State.Ended() && run.ChainTotals != nil && run.ChainTotals.Open > 0 {
+			return job.Errorf(job.Conflict, "run_needed", "run %d caused %d runs that have not ended", id, run.ChainTotals.Open).
+				WithHint("wait for those runs, or cancel them first")
+		}
+		return job.Errorf(job.Conflict, "run_not_ended", "run %d is %s", id, run.State).WithHint("wait for its end, or cancel it first")
+	}
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}

@@ -1,0 +1,193 @@
+package runapi
+
+import (
+	"bytes"
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/hex"
+	"net/http"
+	"reflect"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/jsonscan"
+	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/internal/workflow"
+)
+
+// A webhook is a request from outside that begins a run. Who sends it has no token: the body is signed,
+// as Standard Webhooks say (https://www.standardwebhooks.com) or as GitHub and others do it.
+
+// maxWebhookClockSkew is how old, or early, a signed time may be.
+const maxWebhookClockSkew = 5 * time.Minute
+
+func (h *Handler) webhookRoute() rest.Route {
+	return rest.Route{
+		Method: http.MethodPost, Path: "/v1/hooks/{name}", OperationID: "receiveWebhook", Tag: "runs", Permission: access.Public,
+		Summary: "Begin a run by a webhook",
+		Doc: "The workflow that has a trigger with this webhook gets the body. It must be signed with the webhook's secret, in webhook-signature with webhook-id and webhook-timestamp, or in X-Hub-Signature-256; " +
+			"without a secret a token is needed. A delivery that is repeated, by webhook-id, X-GitHub-Delivery or Idempotency-Key, begins one run; X-Hub-Signature-256 signs no id, so with it the same body is the same delivery.",
+		Params: []rest.Param{
+			{Name: "webhook-id", In: "header", Kind: "string", Doc: "That of the delivery."},
+			{Name: "webhook-timestamp", In: "header", Kind: "string", Doc: "When it was signed, in seconds since 1970; at most five minutes off."},
+			{Name: "webhook-signature", In: "header", Kind: "string", Doc: "v1, and the HMAC-SHA256 of id.timestamp.body in base64."},
+			{Name: "X-Hub-Signature-256", In: "header", Kind: "string", Doc: "sha256= and the HMAC-SHA256 of the body in hexadecimal."},
+		},
+		Body:          reflect.TypeFor[job.JSON](),
+		Responses:     []rest.ResponseSpec{{Status: http.StatusAccepted, Doc: "The run was recorded.", Body: reflect.TypeFor[api.WebhookResult]()}},
+		ErrorStatuses: []int{http.StatusUnauthorized, http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
+		Curl:          `$ORRERY/v1/hooks/github --json '{"ref":"refs/heads/main"}'`,
+		Handle:        h.receiveWebhook,
+	}
+}
+
+func (h *Handler) receiveWebhook(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	name, err := rest.PathName(r, "name", "a webhook")
+	if err != nil {
+		return err
+	}
+	owner, of := h.findWebhookTrigger(r.Context(), w.Namespace, name)
+	if of == nil || of.Webhook.Secret == "" {
+		if err := h.Auth.Authorize(w, r, access.Submit); err != nil {
+			return err // a stranger does not learn which there are
+		}
+		if of == nil {
+			return job.Errorf(job.NotFound, "webhook_not_found", "no workflow has a trigger with the webhook %q", name)
+		}
+	}
+	if _, err := rest.CheckContentType(r, rest.MediaJSON); err != nil {
+		return err
+	}
+	b, err := w.ReadBody(r, rest.MaxSubmissionBody)
+	if err != nil {
+		return err
+	}
+	defer rest.PutBuffer(b)
+	if of.Webhook.Secret != "" {
+		if err := h.verifySignature(r, of.Webhook.Secret, b.Bytes()); err != nil {
+			return err
+		}
+	}
+	if f := rest.CheckJSON("the body", b.Bytes()); f != nil {
+		return f
+	}
+	spec, err := h.Definitions.TriggeredRunSpec(r.Context(), w.Namespace, owner, of, bytes.Clone(jsonscan.Trim(b.Bytes())), nil)
+	if err != nil {
+		return rest.Invalid("invalid_webhook", "workflow %s can't begin with this body: %s", owner, err)
+	}
+	delivery := deliveryID(r.Header)
+	spec.Cause = job.RunCause{Kind: "webhook", Name: name, ID: textutil.Excerpt(delivery)}
+	c := &command.StartRun{Spec: *spec}
+	if of.Webhook.Secret != "" && strings.HasPrefix(r.Header.Get("X-Hub-Signature-256"), "sha256=") {
+		delivery = b.String() // nothing else is signed: who replays it can make up an id
+	}
+	if delivery != "" {
+		sum := sha256.Sum256([]byte(delivery))
+		c.IdempotencyKey = "webhook/" + name + "/" + hex.EncodeToString(sum[:16])
+	}
+	res, err := h.Backend.ProposeOne(r.Context(), w, command.Item{Command: c})
+	if err != nil {
+		return err
+	}
+	return w.WriteJSON(http.StatusAccepted, &api.WebhookResult{Run: res.Job, Existing: res.Existing})
+}
+
+// findWebhookTrigger returns the trigger that has a webhook, and the name of its workflow; nil when none has.
+func (h *Handler) findWebhookTrigger(ctx context.Context, namespace, name string) (string, *workflow.Trigger) {
+	for _, row := range h.Machine.Workflows() {
+		if !row.HasTriggers || row.Namespace != namespace {
+			continue
+		}
+		d, err := h.Definitions.Get(ctx, row.Key(), row.Version)
+		if err != nil {
+			continue
+		}
+		for i := range d.Triggers {
+			if x := &d.Triggers[i]; x.Webhook != nil && x.Webhook.Name == name {
+				return row.Name, x
+			}
+		}
+	}
+	return "", nil
+}
+
+// CheckWebhooksUnique refuses a definition with a webhook that another workflow has: only one would get its requests.
+func (h *Handler) CheckWebhooksUnique(ctx context.Context, namespace string, d *workflow.Definition) error {
+	for _, x := range d.Triggers {
+		if x.Webhook == nil {
+			continue
+		}
+		if owner, of := h.findWebhookTrigger(ctx, namespace, x.Webhook.Name); of != nil && owner != d.Name {
+			return job.Errorf(job.Conflict, "webhook_taken", "workflow %s has the webhook %q already", owner, x.Webhook.Name).
+				WithHint("give this one another name")
+		}
+	}
+	return nil
+}
+
+// deliveryID is what tells a delivery from others, "" for nothing.
+func deliveryID(h http.Header) string {
+	for _, name := range []string{"Webhook-Id", "X-Github-Delivery", "Idempotency-Key"} {
+		if id := h.Get(name); id != "" {
+			return id
+		}
+	}
+	return ""
+}
+
+// verifySignature refuses a body that isn't signed with a secret.
+func (h *Handler) verifySignature(r *http.Request, name string, body []byte) error {
+	no := func(why string) error {
+		return job.Errorf(job.Unauthorized, "bad_signature", "the webhook is not signed as it must be: %s", why)
+	}
+	secret, err := h.WebhookSecret(name)
+	if err != nil {
+		return job.Errorf(job.Unavailable, "no_secret", "this node does not have the secret of the webhook").
+			WithHint("start every node with --webhook-secrets FILE, which has a line %s=SECRET", name)
+	}
+	if hub, ok := strings.CutPrefix(r.Header.Get("X-Hub-Signature-256"), "sha256="); ok {
+		given, err := hex.DecodeString(hub)
+		if err != nil || !hmac.Equal(given, hmacSHA256(secret, body)) {
+			return no("X-Hub-Signature-256 is that of another body or secret")
+		}
+		return nil
+	}
+	id, at := r.Header.Get("Webhook-Id"), r.Header.Get("Webhook-Timestamp")
+	seconds, err := strconv.ParseInt(at, 10, 64)
+	if err != nil || id == "" {
+		return no("webhook-id, webhook-timestamp and webhook-signature are needed, or X-Hub-Signature-256")
+	}
+	if off := time.Since(time.Unix(seconds, 0)); off > maxWebhookClockSkew || off < -maxWebhookClockSkew {
+		return no("webhook-timestamp is more than five minutes off")
+	}
+	if text, ok := strings.CutPrefix(string(secret), "whsec_"); ok {
+		if key, err := base64.StdEncoding.DecodeString(text); err == nil {
+			secret = key
+		}
+	}
+	want := hmacSHA256(secret, []byte(id+"."+at+"."), body)
+	for one := range strings.FieldsSeq(r.Header.Get("Webhook-Signature")) {
+		if text, ok := strings.CutPrefix(one, "v1,"); ok {
+			if given, err := base64.StdEncoding.DecodeString(text); err == nil && hmac.Equal(given, want) {
+				return nil
+			}
+		}
+	}
+	return no("webhook-signature is that of another body or secret")
+}
+
+func hmacSHA256(secret []byte, parts ...[]byte) []byte {
+	h := hmac.New(sha256.New, secret)
+	for _, p := range parts {
+		_, _ = h.Write(p)
+	}
+	return h.Sum(nil)
+}

@@ -1,0 +1,152 @@
+package scheduleapi
+
+import (
+	"fmt"
+	"net/http"
+	"reflect"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+)
+
+func (h *Handler) scheduleActionRoutes() []rest.Route {
+	refusals := []int{http.StatusNotFound, http.StatusPreconditionFailed}
+	return []rest.Route{
+		{
+			Method: http.MethodPost, Path: "/v1/schedules/preview", OperationID: "previewSchedule", Tag: "schedules", Permission: access.View,
+			Summary:       "See what a schedule would do, without saving it",
+			Doc:           "Refuses what PUT refuses.",
+			Body:          reflect.TypeFor[api.SchedulePreviewRequest](),
+			Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "In words, with warnings, and the next planned times.", Body: reflect.TypeFor[api.SchedulePreview]()}},
+			ErrorStatuses: []int{http.StatusBadRequest, http.StatusUnprocessableEntity},
+			Curl:          `$ORRERY/v1/schedules/preview --json '{"expressions":"0 0 31 * *","n":3,"template":{"type":"report"}}'`,
+			Handle:        h.previewSchedule,
+		},
+		{
+			Method: http.MethodPost, Path: "/v1/schedules/{name}/run", OperationID: "runSchedule", Tag: "schedules", Permission: access.Operate,
+			Summary: "Make a job of a schedule now",
+			Doc:     "Beside the planned ones, whatever the times and the overlap policy are, and also while it is paused. With Prefer: wait=30, or wait=30s, the answer comes when the job has ended.",
+			Params: []rest.Param{
+				{Name: "wait", Kind: "duration", Doc: "Wait for the end of the job for up to this long, at most 10m.", Example: "30s"},
+				{Name: "Prefer", In: "header", Kind: "string", Doc: "wait=30 waits for the end of the job for up to 30 seconds.", Example: "wait=30"},
+				rest.RequestIDParam(),
+			},
+			Body: reflect.TypeFor[api.ReasonRequest](), BodyOptional: true,
+			Responses:     []rest.ResponseSpec{{Status: http.StatusCreated, Doc: "The job; the run, for a schedule that names a workflow. Location says where it is.", Body: reflect.TypeFor[job.Job]()}},
+			ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
+			Curl:          `-X POST $ORRERY/v1/schedules/nightly/run`,
+			Handle:        h.runSchedule,
+		},
+		{
+			Method: http.MethodPost, Path: "/v1/schedules/{name}/pause", OperationID: "pauseSchedule", Tag: "schedules", Permission: access.Operate,
+			Summary: "Pause a schedule",
+			Doc:     "Nothing fires until it is resumed, or until the time that is given. What was planned meanwhile does not fire afterwards; the history says how much that was. Of one that is paused already, reason and end are changed.",
+			Params:  []rest.Param{scheduleIfMatchParam(), rest.RequestIDParam()},
+			Body:    reflect.TypeFor[api.PauseRequest](), BodyOptional: true,
+			Responses: scheduleResponses("The schedule as it is now."), ErrorStatuses: refusals,
+			Curl:   `$ORRERY/v1/schedules/nightly/pause --json '{"reason":"migration","for":"2h"}'`,
+			Handle: h.pauseSchedule,
+		},
+		{
+			Method: http.MethodPost, Path: "/v1/schedules/{name}/resume", OperationID: "resumeSchedule", Tag: "schedules", Permission: access.Operate,
+			Summary:   "Resume a schedule",
+			Params:    []rest.Param{scheduleIfMatchParam(), rest.RequestIDParam()},
+			Responses: scheduleResponses("The schedule as it is now."), ErrorStatuses: refusals,
+			Curl:   `-X POST $ORRERY/v1/schedules/nightly/resume`,
+			Handle: h.resumeSchedule,
+		},
+		{
+			Method: http.MethodPost, Path: "/v1/schedules/{name}/backfill", OperationID: "backfillSchedule", Tag: "schedules", Permission: access.Operate,
+			Summary:       "Make the jobs of a range of the past",
+			Doc:           fmt.Sprintf("Atomically creates one job for each planned time in the range, up to %d, including times that have already fired. The overlap policy is ignored. Returns 422 range_too_expensive if finding the planned times takes too long.", job.MaxBackfill),
+			Params:        []rest.Param{rest.RequestIDParam()},
+			Body:          reflect.TypeFor[api.BackfillRequest](),
+			Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "How many, and which jobs.", Body: reflect.TypeFor[api.BackfillResult]()}},
+			ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusUnprocessableEntity},
+			Curl:          `$ORRERY/v1/schedules/nightly/backfill --json '{"from":"2026-01-01T00:00:00Z","to":"2026-01-08T00:00:00Z","dry_run":true}'`,
+			Handle:        h.backfill,
+		},
+	}
+}
+
+func (h *Handler) runSchedule(w *rest.Response, r *http.Request, q *rest.Query) error {
+	name, err := rest.PathName(r, "name", "a schedule")
+	if err != nil {
+		return err
+	}
+	wait, prefer := rest.RequestedWait(r, q)
+	if err := q.Err(); err != nil {
+		return err
+	}
+	reason, err := w.ReadReason(r)
+	if err != nil {
+		return err
+	}
+	// The command is tied to the revision that is read here, so it must be the current one.
+	if err := h.Backend.CatchUp(r.Context()); err != nil {
+		return err
+	}
+	var c *command.RunSchedule
+	row, err := h.Machine.Schedule(w.NamespacedKey(name))
+	if err == nil {
+		c, err = h.runScheduleCommand(r.Context(), w, row, reason)
+	}
+	if err != nil {
+		if !h.Backend.AlreadyRecorded(w, r, 0, "") {
+			return wrapScheduleNotFound(name, err)
+		}
+		c = &command.RunSchedule{Schedule: name} // not applied: the request has a recorded result
+	}
+	res, err := h.Backend.ProposeCommand(w, r, c)
+	if err != nil {
+		return wrapScheduleNotFound(name, err)
+	}
+	// A repeated request may have created a job although the schedule now starts runs, or the reverse.
+	if _, err := h.Machine.WorkflowRun(r.Context(), res.Job); err == nil {
+		return h.writeStartedRun(w, r, res.Job, wait)
+	}
+	j, err := h.Machine.Job(r.Context(), res.Job)
+	if err == nil && wait > 0 {
+		j, err = h.Backend.AwaitJobEnd(r.Context(), w, res.Job, wait)
+	}
+	if err != nil {
+		return backend.WrapDeletedSince(&res, err)
+	}
+	header := w.Header()
+	if prefer {
+		w.ConfirmWait(wait)
+	}
+	header.Set("Location", w.NamespacedURL("/v1/jobs/"+res.Job.String()))
+	return h.Backend.WriteJob(r.Context(), w, http.StatusCreated, j)
+}
+
+func (h *Handler) pauseSchedule(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	p, err := h.Backend.ReadPause(w, r)
+	if err != nil {
+		return err
+	}
+	return h.setSchedulePaused(w, r, &command.PauseSchedule{Paused: true, Reason: p.Reason, Until: p.Until})
+}
+
+func (h *Handler) resumeSchedule(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	err := w.RequireEmptyBody(r)
+	if err != nil {
+		return err
+	}
+	return h.setSchedulePaused(w, r, &command.PauseSchedule{})
+}
+
+func (h *Handler) setSchedulePaused(w *rest.Response, r *http.Request, c *command.PauseSchedule) error {
+	name, err := h.proposeScheduleChange(w, r, func(name string, rev uint64) command.Command {
+		c.Name, c.Rev = name, rev
+		return c
+	})
+	if err != nil {
+		return err
+	}
+	return h.writeSchedule(w, r, http.StatusOK, name)
+}

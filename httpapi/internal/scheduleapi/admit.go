@@ -1,0 +1,61 @@
+package scheduleapi
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/scheduler/runs"
+)
+
+// admitSchedule validates the target of a schedule: its job template, or its workflow and input.
+// It returns the run that a tick would start now, or nil if the schedule creates jobs.
+func (h *Handler) admitSchedule(ctx context.Context, w *rest.Response, s *job.ScheduleSpec) (*job.RunSpec, error) {
+	if s.Workflow == "" {
+		return nil, h.Submissions.AdmitTemplate(w, &s.Template, rest.FieldPath{Parent: "/template"})
+	}
+	return h.scheduledRun(ctx, w.Namespace, s)
+}
+
+// runScheduleCommand admits the job or run that a stored schedule would start now, and returns the
+// command that starts it.
+func (h *Handler) runScheduleCommand(ctx context.Context, w *rest.Response, row *job.Schedule, reason string) (*command.RunSchedule, error) {
+	spec := row.ScheduleSpec
+	run, err := h.admitSchedule(ctx, w, &spec)
+	if err != nil {
+		return nil, err
+	}
+	return &command.RunSchedule{Schedule: row.Name, Rev: row.Rev, Reason: reason, Run: run, Keys: command.ChangedKeys(&row.Template, &spec.Template)}, nil
+}
+
+// scheduledRun is what a tick of a schedule begins now; nil for one that makes jobs.
+func (h *Handler) scheduledRun(ctx context.Context, namespace string, s *job.ScheduleSpec) (*job.RunSpec, error) {
+	if s.Workflow == "" {
+		return nil, nil //nolint:nilnil // it makes a job
+	}
+	spec, err := h.Definitions.NewRunSpec(ctx, namespace, s.Workflow, 0, s.Input)
+	if wrong, ok := errors.AsType[*runs.InputError](err); ok {
+		return nil, rest.InvalidFields("invalid_input", rest.PrefixPointers(rest.FieldAt("", "input"), wrong.Fields))
+	}
+	if job.KindOf(err) == job.NotFound {
+		return nil, rest.InvalidFields("invalid_value", []job.FieldError{{Pointer: "/workflow", Detail: "is " + s.Workflow + ", and there is no such workflow"}})
+	}
+	return spec, err
+}
+
+// writeStartedRun answers with a run that was begun by hand.
+func (h *Handler) writeStartedRun(w *rest.Response, r *http.Request, id job.ID, wait time.Duration) error {
+	run, err := h.Machine.WorkflowRun(r.Context(), id)
+	if err == nil && wait > 0 {
+		run, err = h.Runs.AwaitRun(r.Context(), w, id, wait)
+	}
+	if err != nil {
+		return err
+	}
+	w.Header().Set("Location", w.NamespacedURL("/v1/runs/"+id.String()))
+	return h.Runs.WriteRun(w, r, http.StatusCreated, run, false)
+}

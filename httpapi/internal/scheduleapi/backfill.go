@@ -1,0 +1,190 @@
+package scheduleapi
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/cron"
+	"github.com/orrery-io/orrery/internal/due"
+)
+
+const (
+	// maxBackfillBytes bounds the jobs or runs that one backfill creates, with defaults applied.
+	maxBackfillBytes = 16 << 20
+	// maxTicksCounted is how far the ticks of a range that is too long are counted.
+	maxTicksCounted = 100_000
+	// maxBackfillSearch bounds the time spent finding the ticks of one backfill.
+	maxBackfillSearch = 2 * time.Second
+)
+
+func (h *Handler) backfill(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	name, err := rest.PathName(r, "name", "a schedule")
+	if err != nil {
+		return err
+	}
+	b, err := h.readBackfill(w, r)
+	if err != nil {
+		return err
+	}
+	// The times are those of the definition that everybody knows of.
+	if err := h.Backend.CatchUp(r.Context()); err != nil {
+		return err
+	}
+	if done, err := h.replayBackfill(w, r, b); done || err != nil {
+		return err
+	}
+	row, err := h.Machine.Schedule(w.NamespacedKey(name))
+	if err != nil {
+		return wrapScheduleNotFound(name, err)
+	}
+	rule, err := cronRule(row)
+	if err != nil {
+		return err
+	}
+	c, err := h.runScheduleCommand(r.Context(), w, row, b.reason)
+	if err != nil {
+		return err
+	}
+	size := row.Template.Msgsize()
+	if c.Run != nil {
+		size = c.Run.Msgsize()
+	} else if defaults := h.typeDefaults(w.Namespace, row.Template.Type); defaults != nil {
+		size += defaults.Msgsize()
+	}
+	times, err := ticksBetween(r.Context(), rule, b.from, b.to, min(job.MaxBackfill, max(1, maxBackfillBytes/size)), maxBackfillSearch)
+	if err != nil {
+		return err
+	}
+	ans := api.BackfillResult{Count: len(times), Jobs: []job.ID{}, DryRun: b.dryRun}
+	if len(times) > 0 {
+		ans.First, ans.Last = times[0], times[len(times)-1]
+	}
+	if !b.dryRun && len(times) > 0 {
+		c.Times = times
+		res, err := h.Backend.ProposeCommand(w, r, c)
+		if err != nil {
+			return wrapScheduleNotFound(name, err)
+		}
+		ans.Jobs = res.Jobs
+	}
+	return w.WriteJSON(http.StatusOK, &ans)
+}
+
+// replayBackfill answers a request that was recorded before: what is planned in its range
+// may be more by now.
+func (h *Handler) replayBackfill(w *rest.Response, r *http.Request, b *backfillRequest) (bool, error) {
+	request, err := w.DedupRequest(r)
+	if request == nil || err != nil || b.dryRun {
+		return false, err
+	}
+	res, found, err := h.Machine.RecordedResult(request, 0)
+	if err == nil {
+		err = res.Error()
+	}
+	if err != nil || !found {
+		return false, err
+	}
+	w.MarkRepeated()
+	ans := api.BackfillResult{Count: len(res.Jobs), Jobs: res.Jobs}
+	for _, id := range res.Jobs {
+		j, err := h.Machine.Job(r.Context(), id)
+		if errors.Is(err, job.ErrJobNotFound) {
+			continue // it was deleted since
+		}
+		if err != nil {
+			return false, err
+		}
+		if ans.First == 0 {
+			ans.First = j.Tick
+		}
+		ans.Last = j.Tick
+	}
+	return true, w.WriteJSON(http.StatusOK, &ans)
+}
+
+// backfillRequest is a decoded body.
+type backfillRequest struct {
+	from, to job.Time
+	reason   string
+	dryRun   bool
+}
+
+func (h *Handler) readBackfill(w *rest.Response, r *http.Request) (*backfillRequest, error) {
+	now := job.TimeOf(time.Now())
+	b := &backfillRequest{to: now}
+	names := []string{"from", "to", "reason", "dry_run"}
+	err := w.DecodeBody(r, rest.MaxSmallBody, false, names, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
+		switch name {
+		case "from":
+			b.from = d.Timestamp(p, value)
+		case "to":
+			if b.to = d.Timestamp(p, value); b.to > now {
+				d.Fail("invalid_value", p, "is in the future; what is planned then fires by itself")
+			}
+		case "reason":
+			b.reason = rest.DecodeReason(d, p, value)
+		case "dry_run":
+			b.dryRun = d.Boolean(p, value)
+		}
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case b.from == 0:
+		return nil, rest.InvalidFields("missing_field", []job.FieldError{{Pointer: "/from", Detail: "is required: the first planned time that counts"}})
+	case b.from >= b.to:
+		return nil, rest.InvalidFields("invalid_value", []job.FieldError{{Pointer: "/from", Detail: "must be before to, which is " + b.to.String()}})
+	}
+	return b, nil
+}
+
+// ticksBetween returns the planned times from one moment up to another, itself not
+// included. More than most of them are refused.
+// The search stops when ctx is canceled or after timeout.
+func ticksBetween(ctx context.Context, rule *cron.Rule, from, to job.Time, most int, timeout time.Duration) ([]job.Time, error) {
+	var times []job.Time
+	n := 0
+	var over job.Time // the first one too many
+	start, partial := time.Now(), false
+	for t := due.Next(rule, from-1); t != 0 && t < to; t = due.Next(rule, t) {
+		if ctx.Err() != nil {
+			return nil, context.Cause(ctx)
+		}
+		late := n > 0 && time.Since(start) >= timeout
+		if late && over == 0 {
+			return nil, &rest.HTTPError{
+				Cause: job.Errorf(job.Invalid, "range_too_expensive", "finding the planned times in this range takes longer than %s", timeout).
+					WithHint("split the range at %q or earlier, or simplify the schedule's expressions and exclusions", t),
+				Status: http.StatusUnprocessableEntity,
+			}
+		}
+		if partial = late || n == maxTicksCounted; partial {
+			break
+		}
+		switch {
+		case n < most:
+			times = append(times, t)
+		case n == most:
+			over = t
+		}
+		n++
+	}
+	if over == 0 {
+		return times, nil
+	}
+	count := strconv.Itoa(n)
+	if partial {
+		count = "more than " + count
+	}
+	return nil, &rest.HTTPError{
+		Cause: job.Errorf(job.Invalid, "too_many_ticks", "there are %s planned times in this range; one backfill makes at most %d jobs of this schedule", count, most).
+			WithHint("divide the range: with \"to\": %q it has %d, and the next one begins there", over, most),
+		Status: http.StatusUnprocessableEntity,
+	}
+}

@@ -1,0 +1,91 @@
+package scheduleapi
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+	"time"
+	"unicode/utf8"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/cron"
+	"github.com/orrery-io/orrery/internal/due"
+)
+
+// cronRule makes the rule of a schedule, of which name, anchor and definition count. The
+// error says what is wrong at which place of which expression.
+func cronRule(row *job.Schedule) (*cron.Rule, error) {
+	rule, err := due.CompileRule(row)
+	if wrong, ok := errors.AsType[*cron.Error](err); ok {
+		return nil, rest.InvalidFields("invalid_schedule", cronFieldErrors(wrong, &row.ScheduleSpec))
+	}
+	return rule, err
+}
+
+// cronFieldErrors turns the faults of a rule into those of fields of the body.
+func cronFieldErrors(wrong *cron.Error, s *job.ScheduleSpec) []job.FieldError {
+	var fields []job.FieldError
+	for _, f := range wrong.Faults {
+		var list []string
+		pointer := "/" + f.Field
+		switch f.Field {
+		case cron.FieldExpressions:
+			list = s.Expressions
+		case cron.FieldExclude:
+			list = s.Exclude
+		case cron.FieldZone:
+			pointer = "/timezone"
+		case cron.FieldEnd:
+			pointer = "/end"
+		}
+		e := job.FieldError{Pointer: pointer, Detail: f.Message}
+		if f.Index >= 0 && f.Index < len(list) {
+			e.Pointer += "/" + strconv.Itoa(f.Index)
+			e.Position = runePosition(list[f.Index], f.Offset)
+			e.Detail = fmt.Sprintf("at position %d: %s", e.Position, f.Message)
+		}
+		if fields = append(fields, e); len(fields) == rest.MaxFieldErrors {
+			break
+		}
+	}
+	return fields
+}
+
+// runePosition counts characters from 1 up to an offset in bytes.
+func runePosition(text string, offset int) int {
+	return utf8.RuneCountInString(text[:max(0, min(offset, len(text)))]) + 1
+}
+
+// maxPlannedSearch limits the search for the planned times of one response.
+const maxPlannedSearch = 500 * time.Millisecond
+
+// nextTicks lists up to n planned times after a timestamp. It fails if that takes longer than timeout.
+func nextTicks(rule *cron.Rule, key job.Key, s *job.ScheduleSpec, after time.Time, n int, timeout time.Duration) ([]api.PlannedTime, error) {
+	list := []api.PlannedTime{}
+	for start := time.Now(); len(list) < n; {
+		if len(list) > 0 && time.Since(start) >= timeout {
+			return nil, &rest.HTTPError{
+				Cause: job.Errorf(job.Invalid, "range_too_expensive", "finding %d planned times takes longer than %s", n, timeout).
+					WithHint("request at most %d, or simplify the schedule's expressions and exclusions", len(list)),
+				Status: http.StatusUnprocessableEntity,
+			}
+		}
+		t, ok := rule.Next(after)
+		if !ok {
+			break
+		}
+		local := t.In(rule.Location())
+		zone, _ := local.Zone()
+		list = append(list, api.PlannedTime{
+			PlannedAt: job.TimeOf(t),
+			FiresAt:   job.TimeOf(t.Add(cron.Jitter(string(key), t, s.Jitter.Duration()))),
+			Local:     local.Format(time.RFC3339),
+			Zone:      zone,
+		})
+		after = t
+	}
+	return list, nil
+}

@@ -1,0 +1,58 @@
+package scheduleapi
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/cron"
+)
+
+func TestBackfillSearchIsBounded(t *testing.T) {
+	t.Parallel()
+	// All expressions but the first are excluded entirely.
+	cfg := cron.Config{Expressions: []string{"* * * * * *"}, Zone: "Europe/Berlin"}
+	for i := range 19 {
+		cfg.Expressions = append(cfg.Expressions, fmt.Sprintf("%d */20 * * * *", i))
+	}
+	for m := 0; m < 24*60; m += 20 {
+		cfg.Exclude = append(cfg.Exclude, fmt.Sprintf("* %02d:%02d-%02[1]d:%02[3]d", m/60, m%60, m%60+1))
+	}
+	rule, err := cron.New(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	from := job.TimeOf(time.Date(1971, 1, 1, 0, 0, 0, 0, time.UTC))
+	to := job.TimeOf(time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC))
+	for timeout, want := range map[time.Duration]string{time.Minute: "more than 100000 planned times", 0: "takes longer than"} {
+		_, err := ticksBetween(t.Context(), rule, from, to, job.MaxBackfill, timeout)
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("timeout %s: got %v, want %q", timeout, err, want)
+		}
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if _, err := ticksBetween(ctx, rule, from, to, job.MaxBackfill, time.Minute); !errors.Is(err, context.Canceled) {
+		t.Errorf("after a disconnect: got %v", err)
+	}
+}
+
+func TestPlannedTimesSearchIsBounded(t *testing.T) {
+	t.Parallel()
+	rule, err := cron.New(cron.Config{Expressions: []string{"* * * * *"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if list, err := nextTicks(rule, "s", &job.ScheduleSpec{}, time.Now(), 1, 0); err != nil || len(list) != 1 {
+		t.Errorf("the first planned time: got %v, %v", list, err)
+	}
+	_, err = nextTicks(rule, "s", &job.ScheduleSpec{}, time.Now(), 2, 0)
+	if f, ok := errors.AsType[*rest.HTTPError](err); !ok || f.Cause.Code != "range_too_expensive" {
+		t.Errorf("got %v, want range_too_expensive", err)
+	}
+}

@@ -1,0 +1,149 @@
+package scheduleapi
+
+import (
+	"bytes"
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/httpapi/internal/resttest"
+	"github.com/orrery-io/orrery/httpapi/internal/submission"
+)
+
+// TestScheduleFields compares what the decoder reads with what the OpenAPI document
+// says, and with what answers have.
+func TestScheduleFields(t *testing.T) {
+	t.Parallel()
+	if got := resttest.FieldNames(reflect.TypeFor[api.ScheduleDefinition]()); !slices.Equal(got, scheduleFields()) {
+		t.Errorf("ScheduleBody has %q, the decoder reads %q", got, scheduleFields())
+	}
+	if got := resttest.FieldNames(reflect.TypeFor[api.CatchUpConfig]()); !slices.Equal(got, catchUpFields()) {
+		t.Errorf("CatchUpBody has %q, the decoder reads %q", got, catchUpFields())
+	}
+	shown := resttest.FieldNames(reflect.TypeFor[api.Schedule]())
+	for _, name := range append(scheduleFields(), readOnlyScheduleFields()...) {
+		if !slices.Contains(shown, name) {
+			t.Errorf("no answer has %s", name)
+		}
+	}
+	for _, name := range shown {
+		if !slices.Contains(append(scheduleFields(), readOnlyScheduleFields()...), name) {
+			t.Errorf("the decoder does not know %s, which answers have", name)
+		}
+	}
+	body, fields := resttest.FieldNames(reflect.TypeFor[api.SchedulePreviewRequest]()), append(scheduleFields(), previewFields()...)
+	if !slices.Equal(body, fields) {
+		t.Errorf("Preview has %q, the decoder reads %q", body, fields)
+	}
+}
+
+func FuzzDecodeSchedule(f *testing.F) {
+	for _, s := range []string{
+		nightlyScheduleSeed, everyHourSeed, `{}`, `[]`, `{"expressions":["H H L * ?","@every 90s"],"exclude":["12-24..12-26","SAT,SUN"],"catch_up":"all","template":{"type":"a"}}`,
+		`{"expressions":"0 0 30 2 *","timezone":"x","start":"2027-01-01T00:00:00Z","template":{"type":"a","retry":{"backoff":"list","delays":["1s"]}}}`,
+		`{"expressions":"ä ö ü","template":{"payload":{"a":"\u0000"}},"id":1}`,
+	} {
+		f.Add([]byte(s), []byte(`{"overlap":"skip","template":{"payload":{"x":null}}}`))
+	}
+	f.Fuzz(func(t *testing.T, raw, patch []byte) {
+		if rest.CheckJSON("the body", raw) != nil {
+			return
+		}
+		spec, err := DecodeSchedule(raw)
+		if err != nil {
+			p, ok := rest.PublicProblem(err)
+			if !ok || p.Status >= 500 || len(p.Errors) == 0 {
+				t.Fatalf("%q: %v", raw, err)
+			}
+			for _, e := range p.Errors {
+				if e.Detail == "" || e.Position < 0 || e.Position > len(raw)+1 {
+					t.Fatalf("%q: %+v", raw, e)
+				}
+			}
+			return
+		}
+		// What was taken can be recorded, and comes back from its own document.
+		if _, err := NewSetScheduleCommand("s", nil, spec, 1_800_000_000_000); err != nil {
+			t.Fatalf("%q: %v", raw, err)
+		}
+		var b bytes.Buffer
+		if err := rest.EncodeJSON(&b, spec); err != nil {
+			t.Fatal(err)
+		}
+		again, err := DecodeSchedule(job.JSON(b.Bytes()).MergePatch(submission.ClearInheritedPatch(spec.Template.Omitted)))
+		if err != nil {
+			t.Fatalf("%q: %v", b.Bytes(), err)
+		}
+		again.Template.Payload = spec.Template.Payload // white space may go
+		if !spec.Equal(again) {
+			t.Fatalf("%q comes back as %q", raw, b.Bytes())
+		}
+		if rest.CheckJSON("the body", patch) == nil && checkSchedulePatch(patch) == nil {
+			if _, err := applySchedulePatch(spec, patch); err != nil && job.KindOf(err) != job.Invalid && job.KindOf(err) != job.TooLarge {
+				t.Fatalf("%q: %v", patch, err)
+			}
+		}
+	})
+}
+
+// TestScheduleDocument: what an answer says of the definition is what PUT takes.
+func TestScheduleDocument(t *testing.T) {
+	t.Parallel()
+	spec := job.ScheduleSpec{
+		Description: "d", Expressions: []string{"@daily"}, Timezone: "UTC", Start: 1_800_000_000_000, End: 1_900_000_000_000, Exclude: []string{"12-24"},
+		Jitter: 5, CatchUp: job.CatchUp{Policy: job.CatchUpAll, Window: job.Hour, Max: 3}, Overlap: job.OverlapCancelRunning,
+		Template: job.Template{Delay: 5, ExpiresIn: 6, Spec: job.Spec{
+			Type: "t", Queue: "q", PayloadBytes: []byte{1}, Priority: 0, MaxAttempts: 2,
+			Retry:   job.Retry{Backoff: job.BackoffList, Initial: 1, Max: 2, Multiplier: 1.5, Delays: []job.Duration{1, 2}, NoJitter: true},
+			Timeout: 3, Lease: 4000, Tags: []string{"a"}, Metadata: job.Labels{{Key: "k", Value: "v"}}, CorrelationID: "c", Traceparent: "p", Retention: 7,
+			Concurrency: []job.Concurrency{{Key: "k", Limit: 1, Units: 2, WhenFull: job.DropWhenFull}},
+			Rate:        []job.Rate{{KeyFrom: "queue", N: 1, Per: job.Second, Burst: 2, Units: 3, WhenFull: job.DropWhenFull}},
+			FairnessKey: "f", Requires: "env=prod", Placement: "spread zone", Unique: &job.Unique{By: []string{"queue"}, OnConflict: job.ConflictReject},
+		}},
+	}
+	// Every field that a definition has is set, but for those that cannot be.
+	for _, v := range []any{spec, spec.Template.Spec, spec.Template.Retry} {
+		r := reflect.ValueOf(v)
+		for i := range r.NumField() {
+			switch name := r.Type().Field(i).Name; name {
+			case "Payload", "Priority", "RunAt", "ExpiresAt", "IdempotencyKey", "Debounce", "Collect", "DependsOn", "Batch", "KeyExpressions", "Workflow", "Input", "Agent":
+			default:
+				if r.Field(i).IsZero() {
+					t.Errorf("%T.%s is not tried", v, name)
+				}
+			}
+		}
+	}
+	ofRuns := spec
+	ofRuns.Template, ofRuns.Workflow, ofRuns.Input = job.Template{}, "w", job.JSON(`{"a":1}`)
+	local := spec
+	local.Agent, local.Template.Delay, local.Template.ExpiresIn = "edge", 0, 0
+	own := &local.Template.Spec
+	own.Concurrency, own.Rate, own.Requires, own.Placement, own.Unique = nil, nil, "", "", nil
+	for _, spec := range []job.ScheduleSpec{spec, ofRuns, local} {
+		var b bytes.Buffer
+		if err := rest.EncodeJSON(&b, &spec); err != nil {
+			t.Fatal(err)
+		}
+		got, err := DecodeSchedule(b.Bytes())
+		if err != nil {
+			t.Fatalf("%s: %v", b.String(), err)
+		}
+		if spec.Agent != "" {
+			spec.Template.Omitted = got.Template.Omitted // what it can't have is left unsaid
+		}
+		if spec.Template.Unique != nil {
+			spec.Template.Unique.Digest = "" // admission computes it
+		}
+		if !reflect.DeepEqual(*got, spec) {
+			t.Errorf("got\n%+v, want\n%+v", *got, spec)
+		}
+	}
+}
+
+const everyHourSeed = `{"expressions":"@every 1h from 2020-01-01T00:00:00Z","overlap":"skip","template":{"type":"echo","payload":"x"}}`
+
+const nightlyScheduleSeed = `{"expressions":"0 3 * * *","timezone":"Europe/Berlin","template":{"type":"echo","payload":{"a":1}}}`

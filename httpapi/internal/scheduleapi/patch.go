@@ -1,0 +1,99 @@
+package scheduleapi
+
+import (
+	"bytes"
+	"net/http"
+
+	"github.com/danielgtaylor/huma/v2"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/httpapi/internal/submission"
+	"github.com/orrery-io/orrery/internal/jsonscan"
+)
+
+// schedulePatchSchema is what the OpenAPI document says of the body of PATCH.
+type schedulePatchSchema struct{}
+
+// Schema implements huma.SchemaProvider.
+func (schedulePatchSchema) Schema(huma.Registry) *huma.Schema {
+	return &huma.Schema{
+		Type:        huma.TypeObject,
+		Description: "A JSON merge patch on a ScheduleBody: fields that are named are changed, null takes one away, lists are replaced as a whole.",
+		Examples:    []any{map[string]any{"overlap": "skip", "jitter": nil}},
+	}
+}
+
+func (h *Handler) patchSchedule(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	if _, err := rest.CheckContentType(r, rest.MediaMergePatch, rest.MediaJSON); err != nil {
+		return err
+	}
+	b, err := w.ReadBody(r, rest.MaxSubmissionBody)
+	if err != nil {
+		return err
+	}
+	defer rest.PutBuffer(b)
+	patch := b.Bytes()
+	if f := rest.CheckJSON("the body", patch); f != nil {
+		return f
+	}
+	if err := checkSchedulePatch(patch); err != nil {
+		return err
+	}
+	name := r.PathValue("name")
+	return h.setSchedule(w, r, func(old *job.Schedule) (*job.ScheduleSpec, error) {
+		if old == nil {
+			if err := h.Backend.CatchUp(r.Context()); err != nil {
+				return nil, err
+			}
+			if old, err = h.Machine.Schedule(w.NamespacedKey(name)); err != nil {
+				return nil, wrapScheduleNotFound(name, err)
+			}
+		}
+		// Patching copies the whole schedule several times, however small the patch is.
+		if size := old.Msgsize(); size > rest.UnmeteredBodyBytes && !w.ReserveBody(int64(2*len(patch)+6*size)) {
+			return nil, rest.ErrNoMemory
+		}
+		return applySchedulePatch(&old.ScheduleSpec, patch)
+	})
+}
+
+// checkSchedulePatch refuses names that no schedule has: a null for one of them would go
+// unnoticed otherwise.
+func checkSchedulePatch(patch []byte) error {
+	var d rest.Decoder
+	top := scheduleFields()
+	none := func(int, []byte) {}
+	d.Object(rest.FieldPath{}, patch, append(top, readOnlyScheduleFields()...), func(n int, value []byte) {
+		if n >= len(top) || value[0] != '{' {
+			return // decodeSchedule says what is wrong with it
+		}
+		switch top[n] {
+		case "catch_up":
+			d.Object(rest.FieldAt("", "catch_up"), value, catchUpFields(), none)
+		case "template":
+			d.Object(rest.FieldAt("", "template"), value, submission.FieldNames, func(n int, value []byte) {
+				if names := submission.NestedFields(submission.FieldNames[n]); names != nil && value[0] == '{' {
+					d.Object(rest.FieldAt("/template", submission.FieldNames[n]), value, names, none)
+				}
+			})
+		}
+	})
+	return d.Err()
+}
+
+// applySchedulePatch applies a merge patch to a definition.
+func applySchedulePatch(old *job.ScheduleSpec, patch []byte) (*job.ScheduleSpec, error) {
+	var b bytes.Buffer
+	if err := rest.EncodeJSON(&b, old); err != nil {
+		return nil, err
+	}
+	said := job.JSON(b.Bytes()).MergePatch(submission.ClearInheritedPatch(old.Template.Omitted))
+	spec, err := DecodeSchedule(said.MergePatch(patch))
+	if err != nil {
+		return nil, err
+	}
+	if p := old.Template.Payload; bytes.Equal(jsonscan.Canonical(p), jsonscan.Canonical(spec.Template.Payload)) {
+		spec.Template.Payload = p // as it was sent
+	}
+	return spec, nil
+}

@@ -1,0 +1,132 @@
+package scheduleapi
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/cron"
+	"github.com/orrery-io/orrery/internal/due"
+	"github.com/orrery-io/orrery/scheduler"
+	"github.com/orrery-io/orrery/scheduler/admission"
+)
+
+// scheduleStates are the words for where a schedule stands.
+func scheduleStates() []string { return []string{"active", "paused", "ended"} }
+
+func scheduleState(row *job.Schedule) string {
+	switch {
+	case row.Paused:
+		return "paused"
+	case row.Next == 0 && row.Queued == 0:
+		return "ended"
+	}
+	return "active"
+}
+
+// scheduleView makes the public form of a row. With warn it says what to look out for.
+func (h *Handler) scheduleView(row *job.Schedule, now job.Time, warn bool) *api.Schedule {
+	s := &api.Schedule{Schedule: *row, State: scheduleState(row), NextAt: row.Next}
+	// As its next job has them.
+	defaults := h.typeDefaults(row.Namespace, row.Template.Type)
+	s.Template.Spec = row.Template.WithDefaults(defaults)
+	if row.Template.Omitted&job.FieldFairness != 0 {
+		s.Template.FairnessKeyFrom = ""
+		if defaults != nil {
+			s.Template.FairnessKeyFrom = defaults.FairnessKeyFrom
+		}
+	}
+	rule, err := cronRule(row)
+	if err != nil {
+		// It was recorded by a version that could read it.
+		s.Warnings = []string{"this version of Orrery cannot read when it fires: " + err.Error()}
+		return s
+	}
+	s.Summary = rule.Describe()
+	switch {
+	case !row.Paused:
+	case row.PausedUntil == 0:
+		s.NextAt = 0
+	default:
+		s.NextAt = due.Next(rule, max(row.PausedUntil, row.Cursor))
+	}
+	if warn {
+		s.Warnings = h.scheduleWarnings(rule, &s.Schedule, now)
+	}
+	return s
+}
+
+// typeDefaults are those of a type of jobs, nil when there are none.
+func (h *Handler) typeDefaults(namespace, typ string) *job.Defaults {
+	if row := h.Machine.Type(job.KeyOf(namespace, typ)); row != nil {
+		return row.Defaults
+	}
+	return nil
+}
+
+// writeSchedule answers with a schedule as it is now.
+func (h *Handler) writeSchedule(w *rest.Response, r *http.Request, status int, name string) error {
+	row, err := h.Machine.Schedule(w.NamespacedKey(name))
+	if err != nil {
+		return wrapScheduleNotFound(name, err)
+	}
+	// The row is not newer than what is applied now.
+	applied, _ := h.Machine.Applied()
+	w.RaiseIndex(applied)
+	if err := w.ReserveResponse(r, row.Msgsize()); err != nil {
+		return err
+	}
+	w.SetRevision(row.Rev)
+	return w.WriteJSON(status, h.scheduleView(row, job.TimeOf(time.Now()), true))
+}
+
+// scheduleWarnings are what a user should know of a schedule that is in order: about its
+// times, and about the jobs that it would make now.
+func (h *Handler) scheduleWarnings(rule *cron.Rule, s *job.Schedule, now job.Time) []string {
+	list := rule.Warnings(now.Time())
+	if s.Workflow != "" {
+		if _, err := h.scheduledRun(context.Background(), s.Namespace, &s.ScheduleSpec); err != nil {
+			list = append(list, "its workflow can't run any more: "+err.Error())
+		}
+		return list
+	}
+	if s.Agent != "" {
+		list = append(list, h.localScheduleWarnings(s, now)...)
+	} else if text := scheduler.ExplainUnhandled(h.Machine.Agents(), s.Namespace, &s.Template.Spec); text != "" {
+		list = append(list, text)
+	}
+	if _, rejection := h.Admitter.Job(s.Namespace, &s.Template, now); rejection != nil {
+		problem := "its job is no longer valid: "
+		if rejection.Code == admission.CodeInvalidPayload {
+			problem = "its payload does not fit the schema of type " + s.Template.Type + " any more: "
+		}
+		for _, f := range rejection.Fields {
+			list = append(list, problem+rest.FormatFieldError(f))
+		}
+	}
+	return list
+}
+
+// localScheduleWarnings say what the agent of a local schedule doesn't know, or has not told.
+func (h *Handler) localScheduleWarnings(s *job.Schedule, now job.Time) []string {
+	const soon = 5 * job.Second // by then an agent that is connected has a change
+	var list []string
+	agent, err := h.Machine.Agent(job.KeyOf(s.Namespace, s.Agent))
+	away := err != nil || agent.Status != job.AgentReady
+	switch unheard := away || s.Rev != 0 && now.Sub(s.UpdatedAt) > soon; {
+	case unheard && s.AgentRev == 0:
+		list = append(list, "agent "+s.Agent+" does not have it yet: it has to connect, with a folder (--outbox)")
+	case unheard && s.AgentRev != s.Rev:
+		list = append(list, "agent "+s.Agent+" has not heard of the last change, and goes on as before until it does")
+	case !s.Paused && s.Next != 0 && now.Sub(s.Next) > s.Jitter+job.TickGracePeriod:
+		list = append(list, "agent "+s.Agent+" has not reported the ticks from "+s.Next.String()+" on")
+	}
+	if err == nil && !slices.ContainsFunc(agent.Capabilities, func(c job.Capability) bool { return c.Type == s.Template.Type }) {
+		list = append(list, "agent "+s.Agent+" does not handle jobs of type "+s.Template.Type)
+	}
+	return list
+}

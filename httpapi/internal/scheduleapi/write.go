@@ -1,0 +1,295 @@
+package scheduleapi
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/url"
+	"reflect"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/due"
+)
+
+func (h *Handler) scheduleWriteRoutes() []rest.Route {
+	put := []rest.ResponseSpec{
+		{Status: http.StatusOK, Doc: "It was there and is now as the body says. ETag begins with its revision.", Body: reflect.TypeFor[api.Schedule]()},
+		{Status: http.StatusCreated, Doc: "It was made.", Body: reflect.TypeFor[api.Schedule]()},
+	}
+	refusals := []int{http.StatusBadRequest, http.StatusPreconditionFailed, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType}
+	return []rest.Route{
+		{
+			Method: http.MethodPut, Path: "/v1/schedules/{name}", OperationID: "putSchedule", Tag: "schedules", Permission: access.Operate,
+			Summary: "Create or replace a schedule",
+			Doc:     "What the body leaves out gets its default. A pause and the history stay. When the times change, it starts counting from now on; a body that is what is there already changes nothing.",
+			Params: []rest.Param{
+				scheduleIfMatchParam(),
+				{Name: "If-None-Match", In: "header", Kind: "string", Doc: "* creates only: a schedule that is there already is left as it is.", Enum: []string{"*"}},
+				rest.RequestIDParam(),
+			},
+			Body: reflect.TypeFor[api.ScheduleDefinition](), Responses: put, ErrorStatuses: refusals,
+			Curl:   `-X PUT $ORRERY/v1/schedules/nightly --json '{"expressions":"0 3 * * *","timezone":"Europe/Berlin","template":{"type":"report"}}'`,
+			Handle: h.putSchedule,
+		},
+		{
+			Method: http.MethodPatch, Path: "/v1/schedules/{name}", OperationID: "patchSchedule", Tag: "schedules", Permission: access.Operate,
+			Summary: "Change some fields of a schedule",
+			Doc:     "A JSON merge patch (RFC 7396) on the body of PUT: what is named changes, null takes it away.",
+			Params:  []rest.Param{scheduleIfMatchParam(), rest.RequestIDParam()},
+			Body:    reflect.TypeFor[schedulePatchSchema](), BodyTypes: []string{rest.MediaMergePatch, rest.MediaJSON},
+			Responses: scheduleResponses("The schedule as it is now."), ErrorStatuses: append([]int{http.StatusNotFound}, refusals...),
+			Curl:   `-X PATCH $ORRERY/v1/schedules/nightly --json '{"overlap":"skip"}'`,
+			Handle: h.patchSchedule,
+		},
+		{
+			Method: http.MethodDelete, Path: "/v1/schedules/{name}", OperationID: "deleteSchedule", Tag: "schedules", Permission: access.Operate,
+			Summary:   "Delete a schedule with its history",
+			Doc:       "Jobs that it made stay and go on.",
+			Params:    []rest.Param{scheduleIfMatchParam(), rest.RequestIDParam()},
+			Responses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is gone."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusPreconditionFailed},
+			Curl:   `-X DELETE $ORRERY/v1/schedules/nightly`,
+			Handle: h.deleteSchedule,
+		},
+	}
+}
+
+// scheduleSpecFunc makes the definition of a schedule from what it is, nil when there is
+// none.
+type scheduleSpecFunc func(old *job.Schedule) (*job.ScheduleSpec, error)
+
+func (h *Handler) putSchedule(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	spec, err := h.readSchedule(w, r)
+	if err != nil {
+		return err
+	}
+	return h.setSchedule(w, r, func(*job.Schedule) (*job.ScheduleSpec, error) { return spec, nil })
+}
+
+// maxSetAttempts is how often a change is made anew because somebody else was faster.
+const maxSetAttempts = 10
+
+// setSchedule records a definition and answers with it.
+func (h *Handler) setSchedule(w *rest.Response, r *http.Request, make scheduleSpecFunc) error {
+	name, err := rest.PathName(r, "name", "a schedule")
+	if err != nil {
+		return err
+	}
+	request, err := w.DedupRequest(r)
+	if err != nil {
+		return err
+	}
+	when, err := rest.ReadPrecondition(r)
+	if err != nil {
+		return err
+	}
+	for try := range uint32(maxSetAttempts) {
+		part := command.Item{Request: request, Part: try}
+		if known, done, err := h.replaySetSchedule(w, r, name, &part); done || err != nil {
+			return err
+		} else if known {
+			continue
+		}
+		old, err := h.findScheduleMatching(r.Context(), w, name, when)
+		var spec *job.ScheduleSpec
+		var run *job.RunSpec
+		if err == nil {
+			spec, err = make(old)
+		}
+		if err == nil {
+			run, err = h.admitSchedule(r.Context(), w, spec)
+		}
+		if err != nil {
+			// The leader was asked: this node may know by now that it is a repetition.
+			if _, done, e := h.replaySetSchedule(w, r, name, &part); done {
+				return e
+			}
+			return err
+		}
+		if old != nil && request == nil && old.ScheduleSpec.Equal(spec) {
+			// What is there is asked of the leader: this node may be behind.
+			if err := h.Backend.CatchUp(r.Context()); err != nil {
+				return err
+			}
+			if row, err := h.Machine.Schedule(w.NamespacedKey(name)); err == nil && row.Rev == old.Rev {
+				return h.writeSchedule(w, r, http.StatusOK, name)
+			}
+			continue
+		}
+		c, err := NewSetScheduleCommand(name, old, spec, job.TimeOf(time.Now()))
+		if err != nil {
+			return err
+		}
+		c.Run, part.Command = run, c
+		done, err := h.trySetSchedule(w, r, name, part)
+		if done || err != nil {
+			return err
+		}
+	}
+	return job.Errorf(job.Conflict, "revision_conflict", "schedule %s is being changed by others all the time", name).WithHint("try again")
+}
+
+// trySetSchedule proposes a definition, and answers. It returns false when
+// the schedule was changed meanwhile.
+func (h *Handler) trySetSchedule(w *rest.Response, r *http.Request, name string, item command.Item) (bool, error) {
+	res, err := h.Backend.ProposeOne(r.Context(), w, item)
+	switch {
+	case rest.IsRevisionConflict(err), errors.Is(err, job.ErrScheduleNotFound):
+		return false, h.Machine.WaitApplied(r.Context(), res.Index)
+	case err != nil:
+		return true, err
+	}
+	return true, h.writeSetResult(w, r, name, &res)
+}
+
+func (h *Handler) writeSetResult(w *rest.Response, r *http.Request, name string, res *command.Result) error {
+	status := http.StatusOK
+	if !res.Existing {
+		status = http.StatusCreated
+		w.Header().Set("Location", w.NamespacedURL(schedulePath(name)))
+	}
+	return h.writeSchedule(w, r, status, name)
+}
+
+// replaySetSchedule looks for the answer to a try of the same request, before anything is
+// compared with what the schedule is now. It is known; and unless somebody else was
+// faster then, the request is answered.
+func (h *Handler) replaySetSchedule(w *rest.Response, r *http.Request, name string, part *command.Item) (known, done bool, _ error) {
+	if part.Request == nil {
+		return false, false, nil
+	}
+	res, known, err := h.Machine.RecordedResult(part.Request, part.Part)
+	if err != nil || !known {
+		return false, err != nil, err
+	}
+	err = res.Error()
+	if rest.IsRevisionConflict(err) || errors.Is(err, job.ErrScheduleNotFound) {
+		return true, false, nil
+	}
+	w.MarkRepeated()
+	if err == nil {
+		if err = h.Machine.WaitApplied(r.Context(), res.Index); err == nil {
+			w.SetIndex(res.Index)
+			err = h.writeSetResult(w, r, name, &res)
+		}
+	}
+	return true, true, err
+}
+
+func schedulePath(name string) string { return "/v1/schedules/" + url.PathEscape(name) }
+
+// NewSetScheduleCommand makes the command that gives a schedule a definition, with now as the
+// moment from which a new one, or one with other times, counts.
+func NewSetScheduleCommand(name string, old *job.Schedule, spec *job.ScheduleSpec, now job.Time) (*command.SetSchedule, error) {
+	c := &command.SetSchedule{Name: name, Spec: *spec, Anchor: now - now%job.Time(job.Second)}
+	if old != nil {
+		c.Rev, c.Anchor = old.Rev, old.IntervalAnchor
+	}
+	rule, err := cronRule(&job.Schedule{Name: name, IntervalAnchor: c.Anchor, ScheduleSpec: *spec})
+	if err != nil {
+		return nil, err
+	}
+	if old == nil || !old.SameTimes(spec) {
+		c.Cursor = now
+		if old != nil {
+			c.Cursor = max(now, old.Cursor)
+		}
+		c.Next = due.Next(rule, c.Cursor)
+	}
+	return c, nil
+}
+
+func preconditionHolds(when command.Condition, row *job.Schedule) bool {
+	switch {
+	case row == nil:
+		return !when.Exists
+	case when.Rev != 0 && when.Rev != row.Rev:
+		return false
+	}
+	return !when.Absent
+}
+
+func preconditionError(when command.Condition, name string, row *job.Schedule) error {
+	var e *job.Error
+	switch {
+	case row == nil:
+		e = job.Errorf(job.Conflict, "precondition_failed", "there is no schedule %q", name).WithHint("leave If-Match out to create it")
+	case when.Absent:
+		e = job.Errorf(job.Conflict, "precondition_failed", "schedule %s is there already", name).WithHint("leave If-None-Match out to replace it")
+	default:
+		e = job.Errorf(job.Conflict, "precondition_failed", "schedule %s was changed meanwhile: its revision is %d, not %d", name, row.Rev, when.Rev).
+			WithHint("read it again, and repeat your change on what it is now")
+	}
+	f := &rest.HTTPError{Cause: e, Status: http.StatusPreconditionFailed}
+	if row != nil {
+		f.Revision = row.Rev
+	}
+	return f
+}
+
+// findScheduleMatching returns the schedule that a condition is about, nil when there is none and
+// there need not be. A broken condition is said only after the leader was asked.
+func (h *Handler) findScheduleMatching(ctx context.Context, w *rest.Response, name string, when command.Condition) (*job.Schedule, error) {
+	for asked := false; ; asked = true {
+		row, err := h.Machine.Schedule(w.NamespacedKey(name))
+		if err != nil && !errors.Is(err, job.ErrScheduleNotFound) {
+			return nil, err
+		}
+		if preconditionHolds(when, row) {
+			return row, nil
+		}
+		if asked {
+			return nil, preconditionError(when, name, row)
+		}
+		if err := h.Backend.CatchUp(ctx); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// proposeScheduleChange proposes a command about a schedule that is there, for the revision that the
+// request names, and returns the schedule's name.
+func (h *Handler) proposeScheduleChange(w *rest.Response, r *http.Request, make func(name string, rev uint64) command.Command) (string, error) {
+	name, err := rest.PathName(r, "name", "a schedule")
+	if err != nil {
+		return "", err
+	}
+	when, err := rest.ReadPrecondition(r)
+	if err != nil {
+		return "", err
+	}
+	if when.Absent {
+		return "", rest.InvalidHeader("If-None-Match", "makes no sense here")
+	}
+	res, err := h.Backend.ProposeCommand(w, r, make(name, when.Rev))
+	if !rest.IsRevisionConflict(err) {
+		return name, wrapScheduleNotFound(name, err)
+	}
+	if err := h.Machine.WaitApplied(r.Context(), res.Index); err != nil {
+		return "", err
+	}
+	row, err := h.Machine.Schedule(w.NamespacedKey(name))
+	if err != nil {
+		return "", wrapScheduleNotFound(name, err)
+	}
+	return "", preconditionError(when, name, row)
+}
+
+func (h *Handler) deleteSchedule(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	err := w.RequireEmptyBody(r)
+	if err != nil {
+		return err
+	}
+	_, err = h.proposeScheduleChange(w, r, func(name string, rev uint64) command.Command {
+		return &command.DeleteSchedule{Name: name, Rev: rev}
+	})
+	if err != nil {
+		return err
+	}
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}

@@ -1,0 +1,196 @@
+package settingsapi
+
+import (
+	"net/http"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/danielgtaylor/huma/v2"
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/jsonscan"
+)
+
+// Handler serves /v1/settings and /v1/limits/system.
+type Handler struct {
+	Backend *backend.Backend
+	Machine *fsm.Machine
+}
+
+// settingsPatchSchema is what the OpenAPI document says of the body of PATCH.
+type settingsPatchSchema struct{}
+
+// Schema implements huma.SchemaProvider.
+func (settingsPatchSchema) Schema(huma.Registry) *huma.Schema {
+	s := &huma.Schema{
+		Type:                 huma.TypeObject,
+		Description:          "A JSON merge patch on the values, by name: what is named is set, null returns to the default.",
+		Properties:           map[string]*huma.Schema{},
+		AdditionalProperties: false,
+		Examples:             []any{map[string]any{"retention_completed": "7d", "cancel_grace": nil}},
+	}
+	for _, x := range job.AllSettings() {
+		s.Properties[x.Name] = &huma.Schema{Type: huma.TypeString, Nullable: true, Description: x.Doc + " " + x.Range() + "; " + x.Format(x.Default) + " when it is not set."}
+	}
+	return s
+}
+
+// Resource is all of the API that is about settings.
+func (h *Handler) Resource() rest.Resource {
+	return rest.Resource{
+		Clusterwide: true,
+		Tag:         "settings", Doc: "What the cluster goes by, the same on every node.",
+		Routes:        append(h.settingsRoutes(), h.systemLimitRoutes()...),
+		SchemaAliases: map[reflect.Type]reflect.Type{reflect.TypeFor[job.SettingUnit](): reflect.TypeFor[settingUnitSchema]()},
+		FieldDocs: rest.FieldDocs{"SystemLimit": {
+			"name":        "What is bounded.",
+			"value":       "A number of the unit: bytes, milliseconds, or what the description says.",
+			"unit":        "What the value counts.",
+			"description": "What it means.",
+		}},
+	}
+}
+
+func (h *Handler) settingsRoutes() []rest.Route {
+	now := func(doc string) []rest.ResponseSpec {
+		return []rest.ResponseSpec{{Status: http.StatusOK, Doc: doc, Body: reflect.TypeFor[api.Settings]()}}
+	}
+	return []rest.Route{
+		{
+			Method: http.MethodGet, Path: "/v1/settings", OperationID: "getSettings", Tag: "settings", Permission: access.View,
+			Summary:   "See the settings of the cluster",
+			Params:    append(backend.ConsistencyParams(), rest.IfNoneMatchParam()),
+			Responses: append(now("All settings, with what they mean. ETag begins with the revision."), rest.NotModifiedResponse()),
+			Curl:      `$ORRERY/v1/settings`,
+			Handle:    h.getSettings,
+		},
+		{
+			Method: http.MethodPatch, Path: "/v1/settings", OperationID: "patchSettings", Tag: "settings", Permission: access.Admin,
+			Summary: "Change settings of the cluster",
+			Doc:     "A JSON merge patch (RFC 7396) on the values by name: what is named is set, null returns to the default. It takes effect at once, on all nodes.",
+			Params: []rest.Param{
+				{Name: "If-Match", In: "header", Kind: "string", Doc: "Only when the settings have this revision, as in the ETag of an answer; * means any. The ETag of a 412 tells the revision that they have.", Example: `"1234"`},
+				rest.RequestIDParam(),
+			},
+			Body: reflect.TypeFor[settingsPatchSchema](), BodyTypes: []string{rest.MediaMergePatch, rest.MediaJSON},
+			Responses:     now("The settings as they are now."),
+			ErrorStatuses: []int{http.StatusBadRequest, http.StatusPreconditionFailed, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
+			Curl:          `-X PATCH $ORRERY/v1/settings --json '{"retention_completed":"7d"}'`,
+			Handle:        h.patchSettings,
+		},
+	}
+}
+
+func (h *Handler) getSettings(w *rest.Response, r *http.Request, q *rest.Query) error {
+	if err := h.Backend.PrepareRead(w, r, q); err != nil {
+		return err
+	}
+	return h.writeSettings(w)
+}
+
+func (h *Handler) writeSettings(w *rest.Response) error {
+	row := h.Machine.Settings()
+	applied, _ := h.Machine.Applied()
+	w.RaiseIndex(applied)
+	w.SetRevision(row.Rev)
+	s := &api.Settings{Revision: row.Rev, UpdatedAt: row.UpdatedAt, UpdatedBy: row.UpdatedBy}
+	for _, x := range job.AllSettings() {
+		v, set := row.Value(x.Name)
+		if !set {
+			v = x.Default
+		}
+		s.Settings = append(s.Settings, api.Setting{
+			Name: x.Name, Value: x.Format(v), Default: x.Format(x.Default), Set: set,
+			Unit: x.Unit.String(), Range: x.Range(), Description: x.Doc,
+		})
+	}
+	return w.WriteJSON(http.StatusOK, s)
+}
+
+func (h *Handler) patchSettings(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	if _, err := rest.CheckContentType(r, rest.MediaMergePatch, rest.MediaJSON); err != nil {
+		return err
+	}
+	c, err := settingsCondition(r)
+	if err != nil {
+		return err
+	}
+	b, err := w.ReadBody(r, rest.MaxSmallBody)
+	if err != nil {
+		return err
+	}
+	defer rest.PutBuffer(b)
+	if f := rest.CheckJSON("the body", b.Bytes()); f != nil {
+		return f
+	}
+	if err := decodeSettingsPatch(c, b.Bytes()); err != nil {
+		return err
+	}
+	_, err = h.Backend.ProposeCommand(w, r, c)
+	if rest.IsRevisionConflict(err) && c.CheckRev {
+		e := job.Errorf(job.Conflict, "precondition_failed", "the settings were changed meanwhile: their revision is not %d any more", c.Rev).
+			WithHint("read them again, and repeat your change on what they are now")
+		return &rest.HTTPError{Cause: e, Status: http.StatusPreconditionFailed, Revision: h.Machine.Settings().Rev}
+	}
+	if err != nil {
+		return err
+	}
+	return h.writeSettings(w)
+}
+
+// settingsCondition makes the command for a request, still without changes.
+func settingsCondition(r *http.Request) (*command.SetSettings, error) {
+	c := new(command.SetSettings)
+	if len(r.Header.Values("If-None-Match")) > 0 {
+		return nil, rest.InvalidHeader("If-None-Match", "makes no sense here")
+	}
+	match := r.Header.Values("If-Match")
+	if len(match) == 0 || len(match) == 1 && strings.TrimSpace(match[0]) == "*" {
+		return c, nil
+	}
+	rev, ok := rest.ParseETag(strings.TrimSpace(match[0]))
+	if !ok || len(match) > 1 {
+		return nil, rest.InvalidHeader("If-Match", `must be * or one revision as in an ETag, such as "1234" with its quotes`)
+	}
+	c.CheckRev, c.Rev = true, rev
+	return c, nil
+}
+
+// decodeSettingsPatch reads a merge patch into c.
+func decodeSettingsPatch(c *command.SetSettings, patch []byte) error {
+	d := rest.Decoder{FieldNoun: "setting"}
+	names, all := job.SettingNames(), job.AllSettings()
+	d.Object(rest.FieldPath{}, patch, names, func(n int, value []byte) {
+		x, p := &all[n], rest.FieldAt("", names[n])
+		text := string(value)
+		switch {
+		case value[0] == '"':
+			text = d.String(p, value)
+		case rest.JSONTypeName(value) != "a number" || x.Unit == job.UnitDuration:
+			d.WrongType(p, "text such as "+strconv.Quote(x.Format(x.Default)), value)
+			return
+		}
+		v, err := x.Parse(text)
+		if err != nil {
+			d.Fail("invalid_value", p, "%v", err)
+			return
+		}
+		c.Set = append(c.Set, job.SettingValue{Name: x.Name, Value: v})
+	})
+	if err := d.Err(); err != nil {
+		return err
+	}
+	for key, value := range jsonscan.Members(jsonscan.Trim(patch)) {
+		if name, err := jsonscan.Unquote(key); err == nil && rest.IsNull(value) && slices.Contains(names, name) {
+			c.Reset = append(c.Reset, name)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,28 @@
+package submission
+
+import (
+	"fmt"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/scheduler/admission"
+)
+
+// RejectionError converts a rejection of the job at p in the request body to an API error.
+func RejectionError(p rest.FieldPath, r *admission.Rejection) error {
+	if r == nil {
+		return nil
+	}
+	return rest.InvalidFields(r.Code, rest.PrefixPointers(p, r.Fields))
+}
+
+// AdmitEdit admits a change to the stored job j.
+func AdmitEdit(edit *admission.Edit, j *job.Job) error {
+	r := edit.Admit(j)
+	if r == nil {
+		return nil
+	}
+	f := rest.InvalidFields(r.Code, r.Fields)
+	f.Cause.Message += fmt.Sprintf(" (job %d, type %s)", j.ID, j.Type)
+	return f
+}

@@ -1,0 +1,157 @@
+package submission
+
+import (
+	"cmp"
+	"maps"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+)
+
+// submissionField has what the decoder needs to read one field of api.Submission.
+type submissionField struct {
+	api.SubmissionField
+	// min and max bound a number or the length of a list. A duration may be zero if min is zero.
+	min, max int64
+	// typeDefault identifies the field in a job type's defaults. It is zero if there can be no default.
+	typeDefault job.FieldSet
+	// target returns a pointer to the field's destination, whose Go type selects the decoder.
+	target func(*Submission) any
+}
+
+// submissionFields is derived from the struct tags of api.Submission.
+var submissionFields = func() (fields []submissionField) {
+	typeDefaults := map[string]job.FieldSet{
+		"queue": job.FieldQueue, "priority": job.FieldPriority, "max_attempts": job.FieldMaxAttempts, "retry": job.FieldRetry,
+		"timeout": job.FieldTimeout, "lease": job.FieldLease, "tags": job.FieldTags, "concurrency": job.FieldConcurrency,
+		"rate": job.FieldRate, "fairness_key": job.FieldFairness, "fairness_key_from": job.FieldFairness,
+		"requires": job.FieldRequires, "placement": job.FieldPlacement,
+	}
+	for _, f := range api.SubmissionFields() {
+		field := submissionField{SubmissionField: f, typeDefault: typeDefaults[f.Name], target: submissionTarget(f.Name)}
+		tag := f.Field.Tag
+		field.min, _ = strconv.ParseInt(tag.Get("minimum"), 10, 64) // zero without the tag
+		field.max, _ = strconv.ParseInt(cmp.Or(tag.Get("maximum"), tag.Get("maxItems"), tag.Get("maxLength")), 10, 64)
+		if _, ok := field.target(new(Submission)).(*job.Duration); ok && f.Name != "delay" {
+			field.min = 1
+		}
+		fields = append(fields, field)
+	}
+	return fields
+}()
+
+// submissionTarget returns submissionField.target for the named field. With four exceptions, that
+// is the job.Spec field with the same JSON name.
+func submissionTarget(name string) func(*Submission) any {
+	switch name {
+	case "delay":
+		return func(s *Submission) any { return &s.delay }
+	case "expires_in":
+		return func(s *Submission) any { return &s.expiresIn }
+	case "start_by":
+		return func(s *Submission) any { return &s.Spec.ExpiresAt }
+	case "fairness_key_from":
+		return func(s *Submission) any { return &s.fairnessKeyFrom }
+	}
+	for f := range reflect.TypeFor[job.Spec]().Fields() {
+		if jsonName, _, _ := strings.Cut(f.Tag.Get("json"), ","); jsonName == name {
+			return func(s *Submission) any { return reflect.ValueOf(&s.Spec).Elem().Field(f.Index[0]).Addr().Interface() }
+		}
+	}
+	panic("job.Spec has no field for " + name + " of api.Submission")
+}
+
+// FieldNames are the names of the fields, by their places in the table.
+var FieldNames = func() (names []string) {
+	for i := range submissionFields {
+		names = append(names, submissionFields[i].Name)
+	}
+	return names
+}()
+
+// Fields of which only one can be given, as bits by their places in the table.
+var (
+	bothStartFields  = submissionBits("run_at", "delay")
+	bothExpiryFields = submissionBits("start_by", "expires_in")
+)
+
+func submissionBits(names ...string) (bits uint64) {
+	for _, name := range names {
+		bits |= 1 << slices.Index(FieldNames, name)
+	}
+	return bits
+}
+
+// decode decodes a value into the result of f.target, according to its Go type.
+func (f *submissionField) decode(d *rest.Decoder, p rest.FieldPath, value []byte, to any) {
+	switch to := to.(type) {
+	case *string:
+		*to = d.String(p, value)
+	case *int:
+		*to = int(d.Integer(p, value, f.min, f.max))
+	case *job.Duration:
+		*to = d.Duration(p, value, f.min == 0)
+	case *job.Time:
+		*to = d.Timestamp(p, value)
+	case *[]string:
+		*to = d.Strings(p, value, int(f.max))
+	case *job.Labels:
+		*to = d.Labels(p, value)
+	case *[]byte:
+		*to = d.Base64(p, value)
+	case *[]job.Concurrency:
+		*to = decodeConcurrency(d, p, value)
+	case *[]job.Rate:
+		*to = decodeRates(d, p, value)
+	case *job.Retry:
+		*to = decodeRetry(d, p, value)
+	case **job.Unique:
+		*to = decodeUnique(d, p, value)
+	case **job.Debounce:
+		*to = decodeDebounce(d, p, value)
+	case **job.Collect:
+		*to = decodeCollect(d, p, value)
+	case **job.DependsOn:
+		*to = decodeDependsOn(d, p, value)
+	case *job.ID:
+		*to = job.ID(d.Integer(p, value, 1, 1<<62))
+	default:
+		panic("nothing reads " + f.Name) // a test reads every field
+	}
+}
+
+// TemplateStruct returns the type that documents api.ScheduleTemplate: a struct with only the
+// fields that a template may have.
+func TemplateStruct() reflect.Type {
+	var fields []reflect.StructField
+	for _, f := range api.SubmissionFields() {
+		if !f.NotInTemplate {
+			// The first doc tag takes precedence.
+			f.Field.Tag = reflect.StructTag("doc:"+strconv.Quote(f.TemplateDoc)+" ") + f.Field.Tag
+			fields = append(fields, f.Field)
+		}
+	}
+	return reflect.StructOf(fields)
+}
+
+// FieldDocs returns the descriptions of the submission or template fields, overridden and
+// extended by own. It documents responses that repeat those fields.
+func FieldDocs(template bool, own map[string]string) map[string]string {
+	docs := map[string]string{}
+	for _, f := range api.SubmissionFields() {
+		if docs[f.Name] = f.Doc; template {
+			docs[f.Name] = f.TemplateDoc
+		}
+	}
+	maps.Copy(docs, own)
+	return docs
+}
+
+// KeyFromDoc documents key_from.
+const KeyFromDoc = "An expression (CEL) that key is computed from when the request is taken, such as \"tenant:\" + payload.tenant. " +
+	"It may name type, queue, priority, payload, tags and metadata. Jobs show the key alone."

@@ -1,0 +1,65 @@
+package submission
+
+import (
+	"net/http"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+)
+
+// FromRequest decodes a body, which it does not keep, with the headers that belong to it.
+func FromRequest(r *http.Request, body []byte) (*Submission, error) {
+	if f := rest.CheckJSON("the body", body); f != nil {
+		return nil, f
+	}
+	s, err := Decode(rest.FieldPath{}, body)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.applyHeaders(r); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// applyHeaders takes over what may be given as a header instead of a field.
+func (s *Submission) applyHeaders(r *http.Request) error {
+	if keys := r.Header.Values("Idempotency-Key"); len(keys) > 0 {
+		// The draft standard wants quotes around the key; most leave them out.
+		key := strings.TrimSpace(keys[0])
+		if n := len(key); n >= 2 && key[0] == '"' && key[n-1] == '"' {
+			key = key[1 : n-1]
+		}
+		switch {
+		case len(keys) > 1 || key == "":
+			return rest.InvalidHeader("Idempotency-Key", "must be there once, with one key")
+		case s.Spec.IdempotencyKey != "" && s.Spec.IdempotencyKey != key:
+			return rest.InvalidFields("idempotency_key_differs", []job.FieldError{
+				{Pointer: "/idempotency_key", Detail: "differs from the header Idempotency-Key; give one of them, or the same"},
+			})
+		}
+		s.Spec.IdempotencyKey = key
+	}
+	if s.Spec.Traceparent == "" {
+		// One that is malformed is as if it were absent (W3C Trace Context 3.2.2).
+		if tp := r.Header.Get("Traceparent"); validTraceparent(tp) {
+			s.Spec.Traceparent = tp
+		}
+	}
+	return nil
+}
+
+// validTraceparent reports whether s is version-traceid-parentid-flags in
+// hexadecimal.
+func validTraceparent(s string) bool {
+	if len(s) != 55 || s[2] != '-' || s[35] != '-' || s[52] != '-' {
+		return false
+	}
+	for i, c := range []byte(s) {
+		if i != 2 && i != 35 && i != 52 && (c < '0' || c > '9') && (c < 'a' || c > 'f') {
+			return false
+		}
+	}
+	return s[:2] != "ff"
+}

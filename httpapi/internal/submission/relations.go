@@ -1,0 +1,123 @@
+package submission
+
+import (
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+)
+
+// The fields of a submission that are about other jobs.
+
+// Dependencies is what the document says of job.DependsOn.
+type Dependencies struct {
+	Jobs      []job.ID `json:"jobs,omitempty" doc:"Ids of jobs that are there. A list of them may stand for the whole." maxItems:"100"`
+	Items     []int    `json:"items,omitempty" doc:"Places of earlier jobs in the same atomic batch, counted from 0." maxItems:"100"`
+	OnFailure string   `json:"on_failure,omitempty" doc:"What becomes of the job when one of them ends and has not completed: it fails, too; it goes on; or it waits until that one was run again." enum:"fail,go_on,wait" default:"fail"`
+}
+
+var (
+	uniqueFields    = [...]string{"by", "states", "period", "on_conflict"}
+	debounceFields  = [...]string{"key", "wait", "max_wait"}
+	collectFields   = [...]string{"key", "max", "wait"}
+	dependsOnFields = [...]string{"jobs", "items", "on_failure"}
+)
+
+// decodeUnique reads an object, or true for the policy without any choice.
+func decodeUnique(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Unique {
+	u := &job.Unique{}
+	if string(raw) == "true" {
+		return u
+	}
+	parent := p.String()
+	d.Object(p, raw, uniqueFields[:], func(n int, value []byte) {
+		at := rest.FieldAt(parent, uniqueFields[n])
+		switch at.Name {
+		case "by":
+			u.By = d.Strings(at, value, job.MaxUniqueBy)
+		case "states":
+			d.Array(at, value, "states", len(job.States), func(p rest.FieldPath, raw []byte) {
+				var s job.State
+				d.UnmarshalText(p, raw, &s)
+				u.States |= 1 << s
+			})
+		case "period":
+			u.Period = d.Duration(at, value, false)
+		case "on_conflict":
+			d.UnmarshalText(at, value, &u.OnConflict)
+		}
+	})
+	return u
+}
+
+func decodeDebounce(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Debounce {
+	x, parent := &job.Debounce{}, p.String()
+	d.Object(p, raw, debounceFields[:], func(n int, value []byte) {
+		at := rest.FieldAt(parent, debounceFields[n])
+		switch at.Name {
+		case "key":
+			x.Key = d.String(at, value)
+		case "wait":
+			x.Wait = d.Duration(at, value, false)
+		case "max_wait":
+			x.MaxWait = d.Duration(at, value, false)
+		}
+	})
+	return x
+}
+
+func decodeCollect(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Collect {
+	x, parent := &job.Collect{Max: job.DefaultCollect}, p.String()
+	d.Object(p, raw, collectFields[:], func(n int, value []byte) {
+		at := rest.FieldAt(parent, collectFields[n])
+		switch at.Name {
+		case "key":
+			x.Key = d.String(at, value)
+		case "max":
+			x.Max = int(d.Integer(at, value, 2, job.MaxCollect))
+		case "wait":
+			x.Wait = d.Duration(at, value, false)
+		}
+	})
+	return x
+}
+
+// decodeDependsOn reads an object, or the ids alone.
+func decodeDependsOn(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.DependsOn {
+	x, parent := &job.DependsOn{}, p.String()
+	ids := func(p rest.FieldPath, raw []byte) {
+		d.Array(p, raw, "ids", job.MaxDependencies, func(p rest.FieldPath, raw []byte) {
+			x.Jobs = append(x.Jobs, job.ID(d.Integer(p, raw, 1, 1<<53)))
+		})
+	}
+	if raw[0] == '[' {
+		ids(p, raw)
+		return x
+	}
+	d.Object(p, raw, dependsOnFields[:], func(n int, value []byte) {
+		at := rest.FieldAt(parent, dependsOnFields[n])
+		switch at.Name {
+		case "jobs":
+			ids(at, value)
+		case "items":
+			d.Array(at, value, "places", job.MaxDependencies, func(p rest.FieldPath, raw []byte) {
+				x.Items = append(x.Items, int(d.Integer(p, raw, 0, job.MaxBatch-1)))
+			})
+		case "on_failure":
+			d.UnmarshalText(at, value, &x.OnFailure)
+		}
+	})
+	return x
+}
+
+// NestedFields are the names of the fields inside of a submission's fields, for those that
+// have some.
+func NestedFields(field string) []string {
+	switch field {
+	case "retry":
+		return retryFields[:]
+	case "unique":
+		return slices.Clone(uniqueFields[:])
+	}
+	return nil
+}

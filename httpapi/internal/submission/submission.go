@@ -1,0 +1,131 @@
+package submission
+
+import (
+	"crypto/sha256"
+	"fmt"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/jsonscan"
+)
+
+var retryFields = [...]string{"backoff", "initial", "max", "multiplier", "delays", "no_jitter"}
+
+// Submission is a decoded body, before the clock has been asked.
+type Submission struct {
+	Spec             job.Spec
+	delay, expiresIn job.Duration
+	// presentFields are the fields that it has, as bits by their places in the table.
+	presentFields uint64
+	// fairnessKeyFrom is an expression for the fairness key.
+	fairnessKeyFrom string
+}
+
+// inheritedFields are the fields that it leaves to its type.
+func (s *Submission) inheritedFields() job.FieldSet {
+	var fields, said job.FieldSet
+	for i := range submissionFields {
+		if s.presentFields&(1<<i) == 0 {
+			fields |= submissionFields[i].typeDefault
+		} else {
+			said |= submissionFields[i].typeDefault
+		}
+	}
+	return fields &^ said
+}
+
+// Decode reads one submission at p. What it returns shares no memory
+// with raw. raw must have passed checkJSON.
+func Decode(p rest.FieldPath, raw []byte) (*Submission, error) {
+	s := new(Submission)
+	if err := s.Decode(p, raw); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// Decode is decodeSubmission into s, whatever was there.
+func (s *Submission) Decode(p rest.FieldPath, raw []byte) error {
+	var d rest.Decoder
+	*s = Submission{}
+	s.Spec.Priority = job.DefaultPriority
+	s.Spec.MaxAttempts = job.DefaultMaxAttempts
+	payload := 0
+	parent := p.String()
+	d.Object(p, raw, FieldNames, func(n int, value []byte) {
+		s.presentFields |= 1 << n
+		f := &submissionFields[n]
+		switch to := f.target(s).(type) {
+		case *job.JSON:
+			if payload = len(value); payload <= job.MaxPayload {
+				*to = append(job.JSON(nil), value...)
+			}
+		default:
+			f.decode(&d, rest.FieldAt(parent, f.Name), value, to)
+		}
+	})
+	if n := max(payload, len(s.Spec.PayloadBytes)); n > job.MaxPayload {
+		return rest.TooLarge(rest.FieldAt(parent, "payload").String(), fmt.Sprintf("is %d bytes; the limit is %d", n, job.MaxPayload))
+	}
+	if s.presentFields&bothStartFields == bothStartFields {
+		d.Fail("invalid_value", rest.FieldAt(parent, "delay"), "can't stand beside run_at: give one of them, not both")
+	}
+	if s.presentFields&bothExpiryFields == bothExpiryFields {
+		d.Fail("invalid_value", rest.FieldAt(parent, "expires_in"), "can't stand beside start_by: give one of them, not both")
+	}
+	return d.Err()
+}
+
+func decodeRetry(d *rest.Decoder, p rest.FieldPath, raw []byte) (r job.Retry) {
+	parent := p.String()
+	d.Object(p, raw, retryFields[:], func(name int, value []byte) {
+		at := rest.FieldAt(parent, retryFields[name])
+		switch retryFields[name] {
+		case "backoff":
+			d.UnmarshalText(at, value, &r.Backoff)
+		case "initial":
+			r.Initial = d.Duration(at, value, false)
+		case "max":
+			r.Max = d.Duration(at, value, false)
+		case "multiplier":
+			r.Multiplier = d.Float(at, value)
+		case "delays":
+			d.Array(at, value, "durations", job.MaxAttempts, func(p rest.FieldPath, raw []byte) {
+				r.Delays = append(r.Delays, d.Duration(p, raw, true))
+			})
+		case "no_jitter":
+			r.NoJitter = d.Boolean(at, value)
+		}
+	})
+	return r
+}
+
+// Template returns the submission in the form that admission takes.
+func (s *Submission) Template() job.Template {
+	return job.Template{Spec: s.Spec, Delay: s.delay, ExpiresIn: s.expiresIn, FairnessKeyFrom: s.fairnessKeyFrom, Omitted: s.inheritedFields()}
+}
+
+// Hash tells two submissions apart. It is computed over what was asked for, not
+// over its text: neither white space nor the order of fields matters, in the
+// payload neither. The idempotency key and the trace, which may differ between two
+// tries, are left out; so are the moments that a delay works out to.
+func (s *Submission) Hash() []byte {
+	spec := s.Spec
+	spec.IdempotencyKey, spec.Traceparent = "", ""
+	spec.Batch = 0 // compared by itself
+	spec.Normalize()
+	spec.Payload = jsonscan.Canonical(spec.Payload)
+	h := sha256.New()
+	// Rows are encoded without maps, so equal Specs have equal encodings.
+	b, err := spec.MarshalMsg(nil)
+	if err != nil {
+		// Nothing in a Spec can fail to encode; a hash of nothing matches nothing.
+		return []byte{0}
+	}
+	fmt.Fprintf(h, "%d %d ", s.delay, s.expiresIn)
+	if s.fairnessKeyFrom != "" {
+		fmt.Fprintf(h, "%q ", s.fairnessKeyFrom)
+	}
+	_, _ = h.Write(b)
+	return h.Sum(nil)
+}

@@ -1,0 +1,143 @@
+package submission
+
+import (
+	"encoding/json"
+	"reflect"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/httpapi/internal/resttest"
+	"github.com/orrery-io/orrery/scheduler/admission"
+)
+
+type noTypes struct{}
+
+func (noTypes) Type(job.Key) *job.Type { return nil }
+
+// admitUntyped admits a submission whose type has no definition.
+func admitUntyped(s *Submission, now job.Time) (*command.Submit, error) {
+	t := s.Template()
+	c, rejection := admission.New(noTypes{}).Job("", &t, now)
+	return c, RejectionError(rest.FieldPath{}, rejection)
+}
+
+func FuzzDecodeSubmission(f *testing.F) {
+	for _, s := range []string{
+		`{"type":"echo"}`, `{"type":"a","retry":{"backoff":"list","delays":["1s"]},"tags":["x"],"metadata":{"a":"b"}}`,
+		`{"type":"a","payload":{"a":[1,2,{"b":null}]},"priority":1e0}`, `[]`, `{"":1,"type":"\ud800"}`, `{"type" : "x" , "delay":"1h"}`,
+	} {
+		f.Add([]byte(s))
+	}
+	f.Fuzz(func(t *testing.T, raw []byte) {
+		if rest.CheckJSON("the body", raw) != nil {
+			return
+		}
+		s, err := Decode(rest.FieldPath{}, raw)
+		if err != nil {
+			if p, ok := rest.PublicProblem(err); !ok || p.Status >= 500 {
+				t.Fatalf("%q: %v", raw, err)
+			}
+			return
+		}
+		if len(s.Spec.Payload) > 0 && !json.Valid(s.Spec.Payload) {
+			t.Fatalf("%q: payload %q", raw, s.Spec.Payload)
+		}
+		if len(s.Hash()) == 0 {
+			t.Fatal("no hash")
+		}
+		if _, err := admitUntyped(s, 1); err != nil && job.KindOf(err) != job.Invalid {
+			t.Fatalf("%q: %v", raw, err)
+		}
+	})
+}
+
+func TestUniqueDigest(t *testing.T) {
+	t.Parallel()
+	digest := func(body string) string {
+		t.Helper()
+		s, err := Decode(rest.FieldPath{}, []byte(body))
+		if err != nil {
+			t.Fatal(err)
+		}
+		c, err := admitUntyped(s, job.TimeOf(time.Now()))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return c.Spec.Unique.Digest
+	}
+	for _, tt := range []struct {
+		name, a, b string
+		same       bool
+	}{
+		{"the order of fields", `{"type":"x","payload":{"a":1,"b":2},"unique":true}`, `{"type":"x","payload":{"b":2,"a":1},"unique":true}`, true},
+		{"another value", `{"type":"x","payload":{"a":1},"unique":true}`, `{"type":"x","payload":{"a":2},"unique":true}`, false},
+		{"another type", `{"type":"x","payload":1,"unique":true}`, `{"type":"y","payload":1,"unique":true}`, false},
+		{"no payload and null", `{"type":"x","unique":true}`, `{"type":"x","payload":null,"unique":true}`, true},
+		{"text and bytes", `{"type":"x","payload":"QQ==","unique":true}`, `{"type":"x","payload_bytes":"QQ==","unique":true}`, false},
+		{"other parts of the payload", `{"type":"x","payload":{"id":1,"at":1},"unique":{"by":["/id"]}}`, `{"type":"x","payload":{"id":1,"at":2},"unique":{"by":["/id"]}}`, true},
+		{"a value further down", `{"type":"x","payload":{"a/b":[{"c":1}]},"unique":{"by":["/a~1b/0/c"]}}`, `{"type":"x","payload":{"a/b":[{"c":2}]},"unique":{"by":["/a~1b/0/c"]}}`, false},
+		{"the same value elsewhere", `{"type":"x","payload":{"a":1,"b":1},"unique":{"by":["/a"]}}`, `{"type":"x","payload":{"a":1,"b":1},"unique":{"by":["/b"]}}`, false},
+		{"parts in another order", `{"type":"x","unique":{"by":["queue","payload"]}}`, `{"type":"x","queue":"default","unique":{"by":["payload","queue"]}}`, true},
+		{"another queue that does not count", `{"type":"x","unique":true}`, `{"type":"x","queue":"q","unique":true}`, true},
+		{"another queue that does", `{"type":"x","unique":{"by":["queue"]}}`, `{"type":"x","queue":"q","unique":{"by":["queue"]}}`, false},
+		{"tags are a set", `{"type":"x","tags":["a","b"],"unique":{"by":["tags"]}}`, `{"type":"x","tags":["b","a","b"],"unique":{"by":["tags"]}}`, true},
+		{"the type alone", `{"type":"x","payload":1,"unique":{"by":["type"]}}`, `{"type":"x","payload":2,"unique":{"by":["type"]}}`, true},
+	} {
+		if x, y := digest(tt.a), digest(tt.b); (x == y) != tt.same || len(x) != 22 {
+			t.Errorf("%s: %s and %s", tt.name, x, y)
+		}
+	}
+	// Jobs that wait have been compared by it: it may never be another one.
+	if got := digest(`{"type":"x","payload":{"a":[1,"ü"]},"unique":true}`); got != "XNxdjK6L2ncss-RkYoDc4A" {
+		t.Errorf("the digest is %s", got)
+	}
+}
+
+func BenchmarkDecodeSubmission(b *testing.B) {
+	raw := []byte(`{"type":"email.send","queue":"mail","payload":{"to":"ada@example.org","subject":"hello"},"priority":7,"tags":["a","b"],"metadata":{"env":"prod"}}`)
+	b.ReportAllocs()
+	b.SetBytes(int64(len(raw)))
+	for b.Loop() {
+		if rest.CheckJSON("the body", raw) != nil {
+			b.Fatal("not JSON")
+		}
+		if _, err := Decode(rest.FieldPath{}, raw); err != nil {
+			b.Fatal(err)
+		}
+	}
+}
+
+// TestSubmissionFields checks that every field of api.Submission is decoded.
+func TestSubmissionFields(t *testing.T) {
+	t.Parallel()
+	values := map[reflect.Type]string{
+		reflect.TypeFor[string](): `"x"`, reflect.TypeFor[int](): `1`, reflect.TypeFor[job.Duration](): `"1h"`, reflect.TypeFor[job.Time](): `"2100-01-01T00:00:00Z"`, reflect.TypeFor[job.JSON](): `{}`,
+		reflect.TypeFor[[]byte](): `"AA=="`, reflect.TypeFor[[]string](): `["x"]`, reflect.TypeFor[job.Labels](): `{"k":"v"}`, reflect.TypeFor[job.Retry](): `{"initial":"1s"}`, reflect.TypeFor[job.ID](): `1`,
+		reflect.TypeFor[*job.Unique](): `true`, reflect.TypeFor[*job.Debounce](): `{"wait":"1s"}`, reflect.TypeFor[*job.Collect](): `{"wait":"1s"}`, reflect.TypeFor[*job.DependsOn](): `[1]`,
+		reflect.TypeFor[[]job.Concurrency](): `[{"key":"k"}]`, reflect.TypeFor[[]job.Rate](): `[{"key":"k"}]`,
+	}
+	for i := range submissionFields {
+		f := &submissionFields[i]
+		empty := reflect.ValueOf(f.target(new(Submission))).Elem()
+		s, err := Decode(rest.FieldPath{}, []byte(`{"`+f.Name+`":`+values[empty.Type()]+`}`))
+		if err != nil {
+			t.Errorf("%s: %v", f.Name, err)
+		} else if got := reflect.ValueOf(f.target(s)).Elem(); reflect.DeepEqual(got.Interface(), empty.Interface()) {
+			t.Errorf("%s is not read", f.Name)
+		}
+	}
+	for documented, read := range map[reflect.Type][]string{
+		reflect.TypeFor[api.RetryPolicy](): retryFields[:], reflect.TypeFor[api.UniquePolicy](): uniqueFields[:], reflect.TypeFor[api.DebouncePolicy](): debounceFields[:],
+		reflect.TypeFor[api.CollectPolicy](): collectFields[:], reflect.TypeFor[Dependencies](): dependsOnFields[:],
+		reflect.TypeFor[job.Concurrency](): concurrencyFields, reflect.TypeFor[job.Rate](): rateFields, reflect.TypeFor[job.RateLimit](): paceFields,
+	} {
+		if got := resttest.FieldNames(documented); !slices.Equal(got, read) {
+			t.Errorf("%s has %q, read are %q", documented, got, read)
+		}
+	}
+}

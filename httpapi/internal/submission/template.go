@@ -1,0 +1,59 @@
+package submission
+
+import (
+	"errors"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+)
+
+// DecodeTemplate reads the job of each tick, with the decoder of submissions.
+func DecodeTemplate(p rest.FieldPath, raw []byte) (job.Template, error) {
+	s, err := Decode(p, raw)
+	if err != nil {
+		return job.Template{}, err
+	}
+	return s.Template(), nil
+}
+
+// DecodeStepTemplate reads what a step of a workflow says of its job: the fields of a submission but for
+// those that fix a moment or make two jobs one.
+func DecodeStepTemplate(raw []byte) (*job.Template, []job.FieldError) {
+	if f := rest.CheckJSON("the step", raw); f != nil {
+		return nil, errorFields(f)
+	}
+	t, err := DecodeTemplate(rest.FieldPath{}, raw)
+	if err != nil {
+		return nil, errorFields(err)
+	}
+	t.Normalize()
+	for _, x := range []struct {
+		set             bool
+		pointer, detail string
+	}{
+		{t.RunAt != 0, "/run_at", "has no place in a step: give delay, or have a step wait before it"},
+		{t.ExpiresAt != 0, "/start_by", "has no place in a step: give expires_in"},
+		{t.IdempotencyKey != "", "/idempotency_key", "has no place in a step: it is done once as it is"},
+		{t.Batch != 0, "/batch", "has no place in a step: a job of a run belongs to that"},
+		{t.Unique != nil, "/unique", "has no place in a step: give the run a key instead"},
+		{t.Debounce != nil, "/debounce", "has no place in a step"},
+		{t.Collect != nil, "/collect", "has no place in a step"},
+		{t.DependsOn != nil, "/depends_on", "has no place in a step: say which steps it needs"},
+	} {
+		if x.set {
+			return nil, []job.FieldError{{Pointer: x.pointer, Detail: x.detail}}
+		}
+	}
+	if wrong := t.Validate(); len(wrong) > 0 {
+		return nil, wrong
+	}
+	return &t, nil
+}
+
+// errorFields are the fields that an error of this package is about.
+func errorFields(err error) []job.FieldError {
+	if f, ok := errors.AsType[*rest.HTTPError](err); ok && len(f.Fields) > 0 {
+		return f.Fields
+	}
+	return []job.FieldError{{Detail: err.Error()}}
+}

@@ -1,0 +1,49 @@
+package submission
+
+import (
+	"bytes"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+)
+
+// typeDefaultFields are the fields of a submission for which a type may have a default.
+var typeDefaultFields, TypeDefaultNames = func() (fields []*submissionField, names []string) {
+	for i := range submissionFields {
+		if f := &submissionFields[i]; f.typeDefault != 0 {
+			fields, names = append(fields, f), append(names, f.Name)
+		}
+	}
+	return fields, names
+}()
+
+// DecodeTypeDefaults reads them with the decoders of submissions.
+func DecodeTypeDefaults(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Defaults {
+	var s Submission
+	var named job.FieldSet
+	parent := p.String()
+	d.Object(p, raw, TypeDefaultNames, func(n int, value []byte) {
+		f := typeDefaultFields[n]
+		named |= f.typeDefault
+		f.decode(d, rest.FieldAt(parent, f.Name), value, f.target(&s))
+	})
+	out := job.DefaultsOf(&s.Spec, named)
+	if out != nil {
+		out.FairnessKeyFrom = s.fairnessKeyFrom
+	}
+	return out
+}
+
+// ClearInheritedPatch is a patch that takes away what a template leaves to its type.
+func ClearInheritedPatch(fields job.FieldSet) []byte {
+	if fields == 0 {
+		return []byte("{}")
+	}
+	patch := []byte(`{"template":{`)
+	for _, f := range typeDefaultFields {
+		if f.typeDefault&fields != 0 {
+			patch = append(patch, `"`+f.Name+`":null,`...)
+		}
+	}
+	return append(bytes.TrimSuffix(patch, []byte(",")), "}}"...)
+}

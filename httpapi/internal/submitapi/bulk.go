@@ -1,0 +1,397 @@
+package submitapi
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/httpapi/internal/submission"
+	"github.com/orrery-io/orrery/internal/jsonscan"
+)
+
+// bulkSubmission is a batch while it is being recorded.
+type bulkSubmission struct {
+	response api.BatchResult
+	// submits are the good ones, places where they stand in the answer.
+	submits      []*command.Submit
+	indexes      []int
+	target       BatchTarget
+	decodeBuffer submission.Submission // one job after the other
+	// needsJSONCheck means that the text of a job may not be JSON.
+	needsJSONCheck bool
+}
+
+func (b *bulkSubmission) rejectItem(place int, p *api.Problem) {
+	b.response.Items[place] = api.BatchItem{Index: place, Status: p.Status, Problem: p}
+	b.response.Refused++
+}
+
+// submitBatch answers POST /v1/jobs/batch.
+func (h *Handler) submitBatch(w *rest.Response, r *http.Request, q *rest.Query) error {
+	return h.SubmitBulk(w, r, q, BatchTarget{})
+}
+
+func batchBodyLimit(atomic bool) int64 {
+	if atomic {
+		return rest.MaxAtomicBody
+	}
+	return rest.MaxBatchBody
+}
+
+// SubmitBulk records the jobs of a request, and answers for each of them.
+func (h *Handler) SubmitBulk(w *rest.Response, r *http.Request, q *rest.Query, to BatchTarget) error {
+	atomic := q.Boolean("atomic", false)
+	if err := q.Err(); err != nil {
+		return err
+	}
+	if _, err := rest.Negotiate(r, rest.MediaJSON); err != nil {
+		return err
+	}
+	if r.Header.Get("Idempotency-Key") != "" {
+		return rest.InvalidHeader("Idempotency-Key", "is for one job; give each job of a batch its own idempotency_key, or send Orrery-Request-Id")
+	}
+	media, err := rest.CheckContentType(r, rest.MediaJSON, rest.MediaNDJSON)
+	if err != nil {
+		return err
+	}
+	body, err := w.ReadBody(r, batchBodyLimit(atomic))
+	if err != nil {
+		return err
+	}
+	b, err := h.decodeBulk(w, r, bulkBody{body.Bytes(), media == rest.MediaNDJSON, atomic}, to)
+	rest.PutBuffer(body)
+	if err != nil {
+		return err
+	}
+	request, err := w.DedupRequest(r)
+	if err != nil {
+		return err
+	}
+	if atomic {
+		err = h.proposeAtomic(r.Context(), w, b, request)
+	} else {
+		err = h.proposeEach(r.Context(), w, b, request)
+	}
+	if err != nil {
+		return err
+	}
+	if rest.WantsRepresentation(r) {
+		h.attachJobs(r.Context(), w, &b.response)
+		if jobs := createdJobs(&b.response); jobs != nil && strings.HasPrefix(r.Header.Get("Accept"), job.RowsMediaType+",") {
+			return h.writeJobRows(w, jobs)
+		}
+	}
+	return w.WriteJSON(http.StatusOK, &b.response)
+}
+
+// createdJobs returns the jobs when they are all that there is to say: each submission has made a
+// new one. Otherwise it returns nil.
+func createdJobs(b *api.BatchResult) []*job.Job {
+	jobs := make([]*job.Job, len(b.Items))
+	for i, item := range b.Items {
+		if item.Status != http.StatusCreated || item.Job == nil {
+			return nil
+		}
+		jobs[i] = item.Job
+	}
+	return jobs
+}
+
+// writeJobRows answers with jobs as job.RowsMediaType.
+func (h *Handler) writeJobRows(w *rest.Response, jobs []*job.Job) error {
+	b := rest.GetBuffer()
+	defer rest.PutBuffer(b)
+	rows, err := job.AppendRows(b.AvailableBuffer(), jobs)
+	if err != nil {
+		return err
+	}
+	b.Write(rows)
+	w.WriteBody(http.StatusOK, job.RowsMediaType, b)
+	return nil
+}
+
+// bulkBody is the body of a request with many jobs.
+type bulkBody struct {
+	raw    []byte
+	ndjson bool // it is NDJSON, not an array
+	atomic bool
+}
+
+// decodeBulk makes the commands of a batch, which share no memory with its text.
+func (h *Handler) decodeBulk(w *rest.Response, r *http.Request, body bulkBody, to BatchTarget) (*bulkSubmission, error) {
+	raw, err := body.split()
+	if err != nil {
+		return nil, err
+	}
+	if len(raw) == 0 {
+		return nil, rest.Invalid("empty_batch", "the batch has no jobs")
+	}
+	b := &bulkSubmission{target: to, needsJSONCheck: body.ndjson, submits: make([]*command.Submit, 0, len(raw)), indexes: make([]int, 0, len(raw))}
+	b.response.Items = make([]api.BatchItem, len(raw))
+	now := job.TimeOf(time.Now())
+	var wrong []job.FieldError
+	var first error
+	states := map[job.ID]job.State{}
+	expanded := h.NewExpansionBudget(r.Context(), w, "jobs", batchBodyLimit(body.atomic))
+	for i := range raw {
+		// Each job may evaluate a schema and expressions.
+		if err := r.Context().Err(); err != nil {
+			return nil, err
+		}
+		p := rest.FieldAt("", strconv.Itoa(i))
+		if !body.atomic {
+			// Each job is answered for on its own: what is wrong with it stands at
+			// its own pointers.
+			p = rest.FieldPath{}
+		}
+		submit, err := h.decodeBatchItem(w, b, p, raw[i], now)
+		if err == nil && !body.atomic {
+			err = checkNoBatchItems(p, submit)
+		}
+		if err == nil {
+			err = h.ResolveDependencies(r.Context(), w, p, submit, states)
+		}
+		if err != nil && submit != nil && h.Backend.AlreadyRecorded(w, r, rest.RequestPart(body.atomic, i), submit.Spec.IdempotencyKey) {
+			err = nil
+		}
+		if err := expanded.AddJob(submit, err); err != nil {
+			return nil, err
+		}
+		switch {
+		case err == nil:
+			b.submits, b.indexes = append(b.submits, submit), append(b.indexes, i)
+		case body.atomic:
+			if first == nil {
+				first = err
+			}
+			wrong = append(wrong, fieldErrorsOf(err, p)...)
+		default:
+			b.rejectItem(i, w.ToProblem(r.Context(), err))
+		}
+	}
+	if first != nil {
+		return nil, atomicBatchError(first, wrong)
+	}
+	if err := CheckDependencyCount(b.submits); err != nil {
+		return nil, err
+	}
+	return b, nil
+}
+
+// attachJobs puts the jobs beside their ids, as far as there is room. Without a job the client
+// has to ask for it.
+func (h *Handler) attachJobs(ctx context.Context, w *rest.Response, answer *api.BatchResult) {
+	w.ReleaseBody()
+	size := 0
+	for i := range answer.Items {
+		item := &answer.Items[i]
+		if item.ID == 0 {
+			continue
+		}
+		j, err := h.Machine.Job(ctx, item.ID)
+		if err != nil {
+			continue // deleted since, or the client's next request hears why
+		}
+		if size += rest.JobJSONSize(j); size > rest.MaxPageBytes || size > rest.UnmeteredResponseBytes && !w.TryReserveResponse(3*int64(size)) {
+			return
+		}
+		item.Job = j
+		w.RaiseIndex(backend.LastChangeIndex(j))
+	}
+	w.Header().Set("Preference-Applied", "return=representation")
+}
+
+// decodeBatchItem reads one job, which stands at p.
+func (h *Handler) decodeBatchItem(w *rest.Response, b *bulkSubmission, p rest.FieldPath, raw []byte, now job.Time) (*command.Submit, error) {
+	if b.needsJSONCheck {
+		if f := rest.CheckJSON("the job", raw); f != nil {
+			return nil, f
+		}
+	}
+	s, to := &b.decodeBuffer, &b.target
+	err := s.Decode(p, raw)
+	if err == nil {
+		err = to.assign(p, s)
+	}
+	if err != nil {
+		return nil, err
+	}
+	c, err := h.AdmitSubmission(w, s, p, now)
+	if c != nil {
+		c.Caller = to.From
+	}
+	return c, err
+}
+
+// split returns the text of each job. Those of an array are valid JSON.
+func (m bulkBody) split() (items [][]byte, _ error) {
+	body := m.raw
+	if m.ndjson {
+		for line := range bytes.Lines(body) {
+			if line = jsonscan.Trim(line); len(line) > 0 {
+				if items = append(items, line); len(items) > job.MaxBatch {
+					return nil, errTooManyJobs()
+				}
+			}
+		}
+		return items, nil
+	}
+	if f := rest.CheckJSON("the body", body); f != nil {
+		return nil, f
+	}
+	body = jsonscan.Trim(body)
+	if body[0] != '[' {
+		return nil, rest.InvalidFields("wrong_type", []job.FieldError{{Pointer: "", Detail: "must be an array of jobs, not " + rest.JSONTypeName(body)}})
+	}
+	for _, item := range jsonscan.Elements(body) {
+		if items = append(items, item); len(items) > job.MaxBatch {
+			return nil, errTooManyJobs()
+		}
+	}
+	return items, nil
+}
+
+func errTooManyJobs() error {
+	return rest.TooLarge("", fmt.Sprintf("has more than %d jobs, which is the limit", job.MaxBatch))
+}
+
+// fieldErrorsOf makes entries for the answer to an atomic batch of what is wrong with
+// the job at p.
+func fieldErrorsOf(err error, p rest.FieldPath) []job.FieldError {
+	problem, ok := rest.PublicProblem(err)
+	if !ok {
+		return nil
+	}
+	if len(problem.Errors) == 0 {
+		return []job.FieldError{{Pointer: p.String(), Detail: problem.Detail}}
+	}
+	return problem.Errors
+}
+
+// atomicBatchError refuses a batch as a whole. Its kind is that of the first mistake.
+func atomicBatchError(first error, wrong []job.FieldError) error {
+	problem, ok := rest.PublicProblem(first)
+	if !ok {
+		return first
+	}
+	n := len(wrong)
+	wrong = wrong[:min(n, rest.MaxFieldErrors)]
+	e := job.Errorf(job.KindOf(first), problem.Code, "%s; %d mistakes in the batch, of which nothing was recorded", rest.FormatFieldError(wrong[0]), n)
+	return &rest.HTTPError{Cause: e, Fields: wrong}
+}
+
+// proposeAtomic records all jobs in one command, or none.
+func (h *Handler) proposeAtomic(ctx context.Context, w *rest.Response, b *bulkSubmission, request *command.Request) error {
+	all := &command.SubmitAll{Jobs: make([]command.Submit, len(b.submits))}
+	for i, s := range b.submits {
+		all.Jobs[i] = *s
+	}
+	res, err := h.Backend.ProposeOne(ctx, w, command.Item{Request: request, Command: all})
+	if err != nil {
+		return err
+	}
+	if len(res.Jobs) != len(b.submits) {
+		return fmt.Errorf("atomic batch of %d: %d ids", len(b.submits), len(res.Jobs))
+	}
+	for i, jobID := range res.Jobs {
+		b.response.Items[i] = api.BatchItem{Index: i, Status: http.StatusCreated, ID: jobID}
+	}
+	b.response.Accepted = len(res.Jobs)
+	return nil
+}
+
+// proposeEach records each job on its own.
+func (h *Handler) proposeEach(ctx context.Context, w *rest.Response, b *bulkSubmission, request *command.Request) error {
+	if len(b.submits) == 0 {
+		return nil
+	}
+	items := make([]command.Item, len(b.submits))
+	for i, s := range b.submits {
+		items[i] = command.Item{Request: request, Part: rest.RequestPart(false, b.indexes[i]), Command: s}
+	}
+	results, err := h.Backend.Propose(ctx, w, items...)
+	if err != nil {
+		return err
+	}
+	var last uint64
+	again := true
+	for i, res := range results {
+		place := b.indexes[i]
+		again = again && res.Replayed
+		if err := res.Error(); err != nil {
+			if rest.IsRequestIDError(err) || b.response.Accepted == 0 && b.target.rejectsRequest(err) {
+				return err
+			}
+			b.rejectItem(place, w.ToProblem(ctx, err))
+			continue
+		}
+		item := api.BatchItem{Index: place, Status: http.StatusCreated, ID: res.Job, Existing: res.Existing}
+		if res.Existing {
+			item.Status = http.StatusOK
+		}
+		if res.Joined != 0 {
+			item.Joined = res.Joined
+		}
+		b.response.Items[place] = item
+		b.response.Accepted++
+		last = max(last, res.Index)
+	}
+	if again {
+		w.MarkRepeated()
+	}
+	if last > 0 {
+		w.SetIndex(last)
+	}
+	return h.Machine.WaitApplied(ctx, last)
+}
+
+// CheckDependencyCount refuses a batch that depends on more jobs than one request may.
+func CheckDependencyCount(submits []*command.Submit) error {
+	n := 0
+	for _, c := range submits {
+		if d := c.Spec.DependsOn; d != nil {
+			n += len(d.Jobs) + len(d.Items)
+		}
+	}
+	if n <= job.MaxBatch {
+		return nil
+	}
+	return rest.TooLarge("", fmt.Sprintf("has %d dependencies together, and the limit is %d", n, job.MaxBatch))
+}
+
+// BatchTarget says where the jobs of a request with many go; the zero one is no batch.
+type BatchTarget struct {
+	Batch job.ID
+	From  *command.Attempt
+}
+
+// assign puts a submission that stood at p into the batch.
+func (x *BatchTarget) assign(p rest.FieldPath, s *submission.Submission) error {
+	if x.Batch == 0 {
+		return nil
+	}
+	if s.Spec.Batch != 0 && s.Spec.Batch != x.Batch {
+		return rest.InvalidFields("invalid_value", []job.FieldError{{
+			Pointer: rest.FieldAt(p.String(), "batch").String(), Detail: fmt.Sprintf("is %d, and the request is about batch %d: leave it out", s.Spec.Batch, x.Batch),
+		}})
+	}
+	s.Spec.Batch = x.Batch
+	return nil
+}
+
+// rejectsRequest reports whether a whole request is refused because its batch takes nothing.
+func (x *BatchTarget) rejectsRequest(err error) bool {
+	e, ok := rest.PublicProblem(err)
+	codes := []string{job.ErrBatchNotFound.Code, "batch_closed", "batch_cancelled", job.ErrJobNotFound.Code, job.ErrStaleFence.Code}
+	return ok && x.Batch != 0 && slices.Contains(codes, e.Code)
+}

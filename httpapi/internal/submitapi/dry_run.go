@@ -1,0 +1,120 @@
+package submitapi
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/jobapi"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/httpapi/internal/submission"
+)
+
+func (h *Handler) explainSubmission(w *rest.Response, r *http.Request, q *rest.Query) error {
+	if err := h.Backend.EnsureFresh(r.Context(), w, q); err != nil {
+		return err
+	}
+	b, err := h.readSubmissionBody(w, r)
+	if err != nil {
+		return err
+	}
+	defer rest.PutBuffer(b)
+	now := job.TimeOf(time.Now())
+	x, err := h.dryRunSubmission(r, w, b.Bytes(), now)
+	if err != nil {
+		p, ok := rest.PublicProblem(err)
+		if !ok || p.Status >= http.StatusInternalServerError {
+			return err
+		}
+		x = &api.SubmissionDryRun{Outcome: "refused", Reasons: []string{p.Detail}, Next: []string{}, Job: p.Job, Problem: p}
+		if p.Hint != "" {
+			x.Next = append(x.Next, p.Hint)
+		}
+	}
+	return w.WriteJSON(http.StatusOK, x)
+}
+
+// dryRunSubmission says what would become of a submission. The error is what it would be refused with.
+func (h *Handler) dryRunSubmission(r *http.Request, w *rest.Response, body []byte, now job.Time) (*api.SubmissionDryRun, error) {
+	s, err := submission.FromRequest(r, body)
+	if err != nil {
+		return nil, err
+	}
+	c, err := h.admitSingle(r.Context(), w, s, now)
+	if err == nil {
+		err = h.Backend.CheckSupported(r.Context(), c)
+	}
+	if err == nil {
+		err = h.Backend.CheckRelatedJobs(command.Item{Namespace: w.Namespace, Command: c})
+	}
+	if err != nil {
+		return nil, err
+	}
+	p, err := h.Machine.DryRunSubmit(r.Context(), w.Namespace, c, now)
+	if err != nil {
+		return nil, err
+	}
+	x := &api.SubmissionDryRun{Outcome: "joins", Reasons: []string{}, Next: []string{}, Job: p.Existing}
+	if p.Job != nil {
+		h.dryRunNewJob(r.Context(), x, p.Job, now)
+		return x, nil
+	}
+	if p.Joined != 0 {
+		x.Joined = p.Joined
+	}
+	x.Reasons = append(x.Reasons, describeJoin(p.Existing, p.Joined))
+	x.Next = append(x.Next, "GET /v1/jobs/"+p.Existing.String()+"/explain says where that one stands")
+	return x, nil
+}
+
+// describeJoin says how a submission becomes a part of a job.
+func describeJoin(id job.ID, how job.DedupOutcome) string {
+	it := "job " + id.String()
+	switch how {
+	case job.DedupReturned:
+		return it + " is the same, and would be the answer"
+	case job.DedupReplaced:
+		return it + " is the same, and would get what this submission says"
+	case job.DedupDebounced:
+		return it + " has the same key: it would get what this submission says, and be put off"
+	case job.DedupCollected:
+		return it + " collects submissions with the same key, and would get this payload, too"
+	}
+	return "the idempotency key was used before, with the same body: " + it + " would be the answer"
+}
+
+// dryRunNewJob is about a submission that would make a job of its own. It is explained as that
+// job would be.
+func (h *Handler) dryRunNewJob(ctx context.Context, x *api.SubmissionDryRun, j *job.Job, now job.Time) {
+	spec := *j.Spec
+	spec.Payload, spec.PayloadBytes = nil, nil
+	x.Submission = &spec
+	if j.State == job.Failed {
+		x.Outcome = "fails"
+		x.Reasons = append(x.Reasons, j.Error.Message)
+		x.Next = append(x.Next, "depends_on.on_failure says what becomes of the job then: wait and go_on keep it from failing")
+		return
+	}
+	why := &jobapi.Explainer{Reasons: x.Reasons, Next: x.Next}
+	outlook, err := h.Scheduler.Foresee(ctx, j.Namespace, &spec)
+	if x.Outcome = "waits"; j.State == job.Pending {
+		why.ExplainWaiting(j, outlook.Reasons, err)
+		if x.Agent = outlook.Agent; x.Agent != "" {
+			x.Outcome, why.Reasons = "starts", []string{"agent " + x.Agent + " is free"}
+			if outlook.Placed != "" {
+				why.Reasons[0] += ", and " + outlook.Placed
+			}
+		}
+	} else {
+		h.Jobs.ExplainJobState(ctx, why, j, now)
+		for _, r := range outlook.Reasons {
+			if r.IsPersistent() {
+				why.AddReason("as things are, it would not begin then either: %s", r.Text)
+			}
+		}
+	}
+	x.Stuck, x.Reasons, x.Next = why.Stuck, why.Reasons, why.Next
+}

@@ -1,0 +1,132 @@
+package submitapi
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/selector"
+	"github.com/orrery-io/orrery/scheduler/admission"
+)
+
+// expansionFactor is how many times its body limit a batch may measure with defaults applied.
+const expansionFactor = 2
+
+// emptySubmitSize is the fixed part of Submit.Msgsize. Most of it is omitted from the encoding.
+var emptySubmitSize = new(command.Submit).Msgsize()
+
+// expansionBudget bounds the memory and work that a batch request causes. The body limit is not enough,
+// because each item receives its own copy of stored defaults and is validated by stored schemas.
+type expansionBudget struct {
+	h        *Handler
+	w        *rest.Response
+	itemNoun string // "jobs" or "runs"
+	limit    int64
+
+	size  int64
+	items int
+
+	// selectors has the distinct selectors so far, and members estimates the agents that they match.
+	selectors  map[selectorKey]bool
+	matchCount int
+	// agentsByFact counts the namespace's agents by fact. The zero fact counts all of them.
+	agentsByFact map[selector.IndexKey]int
+}
+
+// MaxSelectorMatches limits the matches of agents and distinct selectors in one request. The scheduler
+// keeps about 100 bytes for each match while the jobs are pending.
+const MaxSelectorMatches = 500_000
+
+// selectorKey identifies the jobs for which the scheduler keeps one set of matching agents.
+type selectorKey struct{ queue, jobType, requires string }
+
+// NewExpansionBudget also sets w.work, which ends when ctx is canceled.
+func (h *Handler) NewExpansionBudget(ctx context.Context, w *rest.Response, noun string, bodyLimit int64) *expansionBudget {
+	w.WorkBudget = budget.New(ctx, admission.MaxRequestSteps)
+	return &expansionBudget{h: h, w: w, itemNoun: noun, limit: expansionFactor * bodyLimit}
+}
+
+// AddJob counts one job. Either c or rejection may be nil.
+func (e *expansionBudget) AddJob(c *command.Submit, rejection error) error {
+	size := 0
+	if c != nil {
+		size = c.Msgsize() - emptySubmitSize
+		e.addSelector(&c.Spec)
+	}
+	return e.add(size, rejection)
+}
+
+// addSelector counts the agents that a job's selector can match, judging by its equality tests.
+func (e *expansionBudget) addSelector(spec *job.Spec) {
+	key := selectorKey{spec.Queue, spec.Type, spec.Requires}
+	if spec.Requires == "" || e.selectors[key] {
+		return
+	}
+	if e.selectors == nil {
+		e.selectors = make(map[selectorKey]bool)
+	}
+	if e.selectors[key] = true; len(e.selectors) == 1 {
+		return // the common case of one selector does not need the agents
+	}
+	if e.agentsByFact == nil {
+		agents := e.h.Backend.AgentsInNamespace(e.w.Namespace)
+		e.agentsByFact = map[selector.IndexKey]int{{}: len(agents)}
+		for _, agent := range agents {
+			selector.EachIndexKey(agent, func(f selector.IndexKey) { e.agentsByFact[f]++ })
+		}
+	}
+	s, err := e.h.Admitter.WithBudget(e.w.WorkBudget).Selector(spec.Requires)
+	if err != nil {
+		return // the budget is exhausted, which add reports
+	}
+	members := e.agentsByFact[selector.IndexKey{}]
+	for _, f := range s.IndexKeys() {
+		members = min(members, e.agentsByFact[f])
+	}
+	e.matchCount += members
+}
+
+// AddRun counts one run. Either c or rejection may be nil.
+func (e *expansionBudget) AddRun(c *command.StartRun, rejection error) error {
+	size := 0
+	if c != nil {
+		size = c.Msgsize()
+	}
+	return e.add(size, rejection)
+}
+
+// add counts one item and charges it to the node's memory for request bodies. An error rejects
+// the whole request. Rejections count too, because they can quote a stored schema.
+func (e *expansionBudget) add(size int, rejection error) error {
+	if f, ok := errors.AsType[*rest.HTTPError](rejection); ok {
+		size += len(f.Cause.Message)
+		for _, field := range f.Fields {
+			size += len(field.Pointer) + len(field.Detail)
+		}
+	}
+	e.items++
+	e.size += int64(size)
+	switch err := e.w.WorkBudget.Err(); {
+	case errors.Is(err, budget.ErrExceeded):
+		return e.tooLarge(fmt.Sprintf("%d work units for one request", admission.MaxRequestSteps), "simplify their schemas, key expressions and selectors")
+	case err != nil:
+		return err
+	case e.matchCount > MaxSelectorMatches:
+		return e.tooLarge(fmt.Sprintf("%d matches of agents and distinct selectors for one request", MaxSelectorMatches), "use fewer distinct selectors")
+	case e.size > e.limit:
+		return e.tooLarge(fmt.Sprintf("%d MiB for one request, including their defaults and validation errors", e.limit>>20), "make the defaults smaller")
+	case e.size > rest.UnmeteredBodyBytes && !e.w.ReserveBody(e.size):
+		return rest.ErrNoMemory
+	}
+	return nil
+}
+
+func (e *expansionBudget) tooLarge(limit, fix string) error {
+	f := rest.TooLarge("", fmt.Sprintf("the first %d %s exceed the limit of %s", e.items, e.itemNoun, limit))
+	f.Cause = f.Cause.WithHint("nothing was created; send at most %d of these %s per request, or %s", max(1, e.items-1), e.itemNoun, fix)
+	return f
+}

@@ -1,0 +1,20 @@
+package submitapi
+
+import (
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/httpapi/internal/submission"
+)
+
+// typePoliciesSchemaVersion is the schema of the state with which every node knows types.
+const typePoliciesSchemaVersion = 6
+
+// AdmitTemplate admits the template at p and stores its computed keys in it.
+func (h *Handler) AdmitTemplate(w *rest.Response, t *job.Template, p rest.FieldPath) error {
+	if h.Machine.SchemaVersion() < typePoliciesSchemaVersion {
+		t.Omitted = 0
+	}
+	return submission.RejectionError(p, h.Admitter.Template(w.Namespace, t, job.TimeOf(time.Now())))
+}

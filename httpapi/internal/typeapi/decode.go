@@ -1,0 +1,120 @@
+package typeapi
+
+import (
+	"bytes"
+	"fmt"
+	"net/http"
+
+	"github.com/danielgtaylor/huma/v2"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/httpapi/internal/submission"
+	"github.com/orrery-io/orrery/internal/jsonscan"
+	"github.com/orrery-io/orrery/internal/schema"
+)
+
+func errorPolicyDocs() map[string]string {
+	return map[string]string{
+		"match": "Which failures: by their kind, or by \"kind: message\"; * is any text.",
+		"do":    "What follows.",
+		"delay": "Until the next attempt; absent for what the job's retry policy says.",
+	}
+}
+
+// jsonSchemaSchema is a JSON Schema.
+type jsonSchemaSchema struct{}
+
+// Schema implements huma.SchemaProvider.
+func (jsonSchemaSchema) Schema(huma.Registry) *huma.Schema {
+	return &huma.Schema{OneOf: []*huma.Schema{{Type: huma.TypeObject}, {Type: huma.TypeBoolean}}}
+}
+
+func JobTypeFields() []string {
+	return []string{"description", "schema", "defaults", "errors", "retention"}
+}
+
+// readOnlyTypeFields are fields that only answers have: see readOnlyScheduleFields.
+func readOnlyTypeFields() []string {
+	return []string{
+		"namespace", "name", "revision", "created_at", "updated_at", "updated_by", "paused", "pause_reason", "paused_at", "paused_by", "paused_until", "agents",
+	}
+}
+
+// readType reads what is said of a type.
+func (h *Handler) readType(w *rest.Response, r *http.Request) (*job.TypeSpec, error) {
+	b, err := w.ReadJSON(r, 4*job.MaxSchema, rest.MediaJSON)
+	if err != nil {
+		return nil, err
+	}
+	defer rest.PutBuffer(b)
+	s, err := decodeType(b.Bytes())
+	if err != nil {
+		return nil, err
+	}
+	if faults := h.Admitter.CheckDefaults(s.Defaults); len(faults) > 0 {
+		return nil, rest.InvalidFields("invalid_value", rest.PrefixPointers(rest.FieldPath{Parent: "/defaults"}, faults))
+	}
+	return s, nil
+}
+
+// decodeType reads a definition. What it returns is checked and shares no memory with raw,
+// which must have passed checkJSON.
+func decodeType(raw []byte) (*job.TypeSpec, error) {
+	var d rest.Decoder
+	s := new(job.TypeSpec)
+	known := JobTypeFields()
+	names := append(known, readOnlyTypeFields()...)
+	d.Object(rest.FieldPath{}, raw, names, func(n int, value []byte) {
+		p := rest.FieldAt("", names[n])
+		switch names[n] {
+		case "description":
+			s.Description = d.String(p, value)
+		case "schema":
+			s.Schema = bytes.Clone(jsonscan.Trim(value))
+		case "defaults":
+			s.Defaults = submission.DecodeTypeDefaults(&d, p, value)
+		case "errors":
+			d.Array(p, value, "policies", job.MaxErrorPolicies, func(p rest.FieldPath, raw []byte) { s.Errors = append(s.Errors, decodeErrorPolicy(&d, p, raw)) })
+		case "retention":
+			s.Retention = rest.DecodeRetention(&d, p, value)
+		default:
+			d.Fail("read_only_field", p, "is not for you to set; leave it out%s", rest.ReadOnlyFieldHint(names[n]))
+		}
+	})
+	if len(d.FieldErrors) == 0 {
+		for _, f := range s.Validate() {
+			d.AddError("invalid_value", f)
+		}
+	}
+	if len(d.FieldErrors) == 0 && len(s.Schema) > 0 {
+		_, faults := schema.New(s.Schema)
+		for _, f := range faults {
+			d.AddError("invalid_schema", job.FieldError{Pointer: "/schema" + f.Pointer, Detail: f.Detail})
+		}
+	}
+	return s, d.Err()
+}
+
+func decodeErrorPolicy(d *rest.Decoder, p rest.FieldPath, raw []byte) (e job.ErrorPolicy) {
+	names, parent := []string{"match", "do", "delay"}, p.String()
+	d.Object(p, raw, names, func(n int, value []byte) {
+		at := rest.FieldAt(parent, names[n])
+		switch names[n] {
+		case "match":
+			e.Match = d.String(at, value)
+		case "do":
+			d.UnmarshalText(at, value, &e.Action)
+		case "delay":
+			e.Delay = d.Duration(at, value, false)
+		}
+	})
+	return e
+}
+
+func retentionDocs() map[string]string {
+	docs := map[string]string{}
+	for _, s := range rest.TerminalStates {
+		docs[s.String()] = fmt.Sprintf("For jobs that ended as %s; absent for what is said less specifically.", s)
+	}
+	return docs
+}

@@ -1,0 +1,311 @@
+package typeapi
+
+import (
+	"errors"
+	"net/http"
+	"net/url"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/danielgtaylor/huma/v2"
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/httpapi/internal/submission"
+	"github.com/orrery-io/orrery/scheduler/admission"
+)
+
+// Handler serves /v1/types.
+type Handler struct {
+	Backend  *backend.Backend
+	Machine  *fsm.Machine
+	Admitter *admission.Admitter
+}
+
+// errorActionSchema is what can follow an error.
+type errorActionSchema struct{}
+
+// Schema implements huma.SchemaProvider.
+func (errorActionSchema) Schema(huma.Registry) *huma.Schema {
+	return rest.EnumSchema(rest.EnumNames(job.ErrorRetry, job.ErrorSnooze))
+}
+
+// Resource is all of the API that is about types of jobs.
+func (h *Handler) Resource() rest.Resource {
+	return rest.Resource{
+		Tag:    "types",
+		Doc:    "What can be said of a type of jobs: what its payload looks like, defaults, what follows its errors. A type of which nothing is said is as good as any.",
+		Routes: slices.Concat(h.typeRoutes(), h.typePauseRoutes()),
+		SchemaAliases: map[reflect.Type]reflect.Type{
+			reflect.TypeFor[job.ErrorAction]():   reflect.TypeFor[errorActionSchema](),
+			reflect.TypeFor[api.PayloadSchema](): reflect.TypeFor[jsonSchemaSchema](),
+		},
+		FieldDocs: rest.FieldDocs{
+			"JobType": {
+				"namespace":    "Where it is; absent for the default one.",
+				"name":         "The type, as jobs name it.",
+				"description":  "For people.",
+				"schema":       "The JSON Schema of the payload.",
+				"defaults":     "What its jobs get that don't say it themselves.",
+				"errors":       "What follows certain failures.",
+				"retention":    "How long its jobs are kept after they ended; what is absent is left to their queue.",
+				"revision":     "Changes with everything here. The ETag begins with it.",
+				"created_at":   "When something was said of it first.",
+				"updated_at":   "When it was changed last.",
+				"updated_by":   "The name of the token with which its definition was changed last; absent when there was none.",
+				"paused":       "Whether none of its jobs is given to an agent.",
+				"pause_reason": "Why it is paused.",
+				"paused_at":    "Since when it has been paused.",
+				"paused_by":    "The name of the token with which it was paused; absent when there was none.",
+				"paused_until": "When it goes on by itself; absent when it doesn't.",
+			},
+			"Defaults":    submission.FieldDocs(false, nil),
+			"ErrorPolicy": errorPolicyDocs(),
+			"Retention":   retentionDocs(),
+		},
+	}
+}
+
+func (h *Handler) typeRoutes() []rest.Route {
+	one := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The type as it is now. ETag begins with its revision.", Body: reflect.TypeFor[api.JobType]()}}
+	refusals := []int{http.StatusBadRequest, http.StatusPreconditionFailed, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType}
+	return []rest.Route{
+		{
+			Method: http.MethodGet, Path: "/v1/types", OperationID: "listTypes", Tag: "types", Permission: access.View,
+			Summary: "List the types of which something is said, by name",
+			Params: slices.Concat([]rest.Param{
+				{Name: "prefix", Kind: "string", Doc: "Only types whose name begins so."},
+				{Name: "paused", Kind: "boolean", Doc: "Only types that are paused, or only those that are not."},
+			}, rest.PageParams(), backend.ConsistencyParams()),
+			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page. The Link header with rel=next is where the next one is.", Body: reflect.TypeFor[api.JobTypeList]()}},
+			Curl:      `$ORRERY/v1/types`,
+			Handle:    h.listTypes,
+		},
+		{
+			Method: http.MethodGet, Path: "/v1/types/{name}", OperationID: "getType", Tag: "types", Permission: access.View,
+			Summary:   "Get what is said of a type",
+			Params:    append(backend.ConsistencyParams(), rest.IfNoneMatchParam()),
+			Responses: append(slices.Clone(one), rest.NotModifiedResponse()), ErrorStatuses: []int{http.StatusNotFound},
+			Curl:   `$ORRERY/v1/types/email.send`,
+			Handle: h.getType,
+		},
+		{
+			Method: http.MethodPut, Path: "/v1/types/{name}", OperationID: "putType", Tag: "types", Permission: access.Operate,
+			Summary: "Describe a type, or describe it anew",
+			Doc: "What the body leaves out is said no longer; a pause stays. Schema and defaults count for jobs that are submitted from now on, and for the next ones of schedules; " +
+				"errors and retention for all that are there.",
+			Params: []rest.Param{
+				typeIfMatchParam(),
+				{Name: "If-None-Match", In: "header", Kind: "string", Doc: "* creates only: of a type of which something is said nothing is changed.", Enum: []string{"*"}},
+				rest.RequestIDParam(),
+			},
+			Body:          reflect.TypeFor[api.JobTypeDefinition](),
+			Responses:     append([]rest.ResponseSpec{{Status: http.StatusCreated, Doc: "Nothing was said of it before.", Body: reflect.TypeFor[api.JobType]()}}, one...),
+			ErrorStatuses: refusals,
+			Curl:          `-X PUT $ORRERY/v1/types/email.send --json '{"schema":{"type":"object","required":["to"]},"defaults":{"timeout":"30s"},"errors":[{"match":"smtp: 4*","do":"snooze","delay":"5m"}]}'`,
+			Handle:        h.putType,
+		},
+		{
+			Method: http.MethodDelete, Path: "/v1/types/{name}", OperationID: "deleteType", Tag: "types", Permission: access.Operate,
+			Summary:   "Forget what is said of a type",
+			Doc:       "Its jobs stay, and there can be new ones. A pause of the type ends.",
+			Params:    []rest.Param{typeIfMatchParam(), rest.RequestIDParam()},
+			Responses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "Nothing is said of it any more."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusPreconditionFailed},
+			Curl:   `-X DELETE $ORRERY/v1/types/email.send`,
+			Handle: h.deleteType,
+		},
+	}
+}
+
+func (h *Handler) typePauseRoutes() []rest.Route {
+	one := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The type as it is now.", Body: reflect.TypeFor[api.JobType]()}}
+	return []rest.Route{
+		{
+			Method: http.MethodPost, Path: "/v1/types/{name}/pause", OperationID: "pauseType", Tag: "types", Permission: access.Operate,
+			Summary: "Pause a type",
+			Doc:     "No job of the type is given to an agent until it is resumed, or until the time that is given; what runs goes on. There need not be such jobs yet. Of one that is paused already, reason and end are changed.",
+			Params:  []rest.Param{typeIfMatchParam(), rest.RequestIDParam()},
+			Body:    reflect.TypeFor[api.PauseRequest](), BodyOptional: true,
+			Responses: one, ErrorStatuses: []int{http.StatusPreconditionFailed},
+			Curl:   `$ORRERY/v1/types/email.send/pause --json '{"reason":"wrong template","for":"2h"}'`,
+			Handle: h.pauseType,
+		},
+		{
+			Method: http.MethodPost, Path: "/v1/types/{name}/resume", OperationID: "resumeType", Tag: "types", Permission: access.Operate,
+			Summary:   "Resume a type",
+			Params:    []rest.Param{typeIfMatchParam(), rest.RequestIDParam()},
+			Responses: one, ErrorStatuses: []int{http.StatusNotFound, http.StatusPreconditionFailed},
+			Curl:   `-X POST $ORRERY/v1/types/email.send/resume`,
+			Handle: h.resumeType,
+		},
+	}
+}
+
+func typeIfMatchParam() rest.Param {
+	return rest.Param{Name: "If-Match", In: "header", Kind: "string", Doc: "Only when the type has this revision, as in the ETag of an answer; * means any. The ETag of a 412 tells the revision that it has.", Example: `"1234"`}
+}
+
+// typeView makes the public form of a row.
+func (h *Handler) typeView(row *job.Type) *api.JobType {
+	x := &api.JobType{Type: *row}
+	for _, g := range h.Machine.Agents() {
+		if g.Namespace == row.Namespace && !g.Status.Offline() && slices.ContainsFunc(g.Capabilities, func(c job.Capability) bool { return c.Type == row.Name }) {
+			x.Agents++
+		}
+	}
+	return x
+}
+
+func (h *Handler) listTypes(w *rest.Response, r *http.Request, q *rest.Query) error {
+	prefix, limit, scope := q.NonEmptyString("prefix", job.MaxName), int(q.Integer("limit", 50, 1, rest.MaxPageSize)), q.CursorScope("types")
+	_, only := q.String("paused")
+	paused := q.Boolean("paused", false)
+	after := q.NameCursor(scope)
+	if err := h.Backend.PrepareRead(w, r, q); err != nil {
+		return err
+	}
+	list, size := api.JobTypeList{Types: []*api.JobType{}}, 0
+	for _, row := range h.Machine.Types() {
+		if row.Namespace != w.Namespace || row.Name <= after || !strings.HasPrefix(row.Name, prefix) || only && row.Paused != paused {
+			continue
+		}
+		if n := len(list.Types); n == limit || size >= rest.MaxPageBytes {
+			list.NextCursor = w.LinkNextNamePage(r, list.Types[n-1].Name, scope)
+			break
+		}
+		list.Types = append(list.Types, h.typeView(row))
+		size += row.Msgsize()
+	}
+	return w.WriteJSON(http.StatusOK, &list)
+}
+
+func (h *Handler) getType(w *rest.Response, r *http.Request, q *rest.Query) error {
+	name, err := rest.PathName(r, "name", "a type")
+	if err != nil {
+		return err
+	}
+	if err := h.Backend.EnsureFresh(r.Context(), w, q); err != nil {
+		return err
+	}
+	if h.Machine.Type(w.NamespacedKey(name)) == nil {
+		if err := h.Backend.CatchUp(r.Context()); err != nil {
+			return err
+		}
+	}
+	return h.writeType(w, http.StatusOK, name)
+}
+
+// writeType answers with a type as it is now.
+func (h *Handler) writeType(w *rest.Response, status int, name string) error {
+	row := h.Machine.Type(w.NamespacedKey(name))
+	if row == nil {
+		return fsm.ErrNoType(name)
+	}
+	applied, _ := h.Machine.Applied()
+	w.RaiseIndex(applied)
+	w.SetRevision(row.Rev)
+	return w.WriteJSON(status, h.typeView(row))
+}
+
+func (h *Handler) putType(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	c := new(command.SetType)
+	spec, err := h.readType(w, r)
+	if err != nil {
+		return err
+	}
+	c.Spec = *spec
+	res, name, err := h.proposeTypeChange(w, r, func(name string, when command.Condition) command.Command {
+		c.Name, c.Precondition = name, when
+		return c
+	})
+	if err != nil {
+		return err
+	}
+	status := http.StatusOK
+	if !res.Existing {
+		status = http.StatusCreated
+		w.Header().Set("Location", w.NamespacedURL("/v1/types/"+url.PathEscape(name)))
+	}
+	return h.writeType(w, status, name)
+}
+
+func (h *Handler) deleteType(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	if err := w.RequireEmptyBody(r); err != nil {
+		return err
+	}
+	_, _, err := h.proposeTypeChange(w, r, func(name string, when command.Condition) command.Command {
+		return &command.DeleteType{Name: name, Precondition: when}
+	})
+	if err == nil {
+		w.WriteHeader(http.StatusNoContent)
+	}
+	return err
+}
+
+func (h *Handler) pauseType(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	p, err := h.Backend.ReadPause(w, r)
+	if err != nil {
+		return err
+	}
+	return h.setTypePaused(w, r, &command.PauseType{Paused: true, Reason: p.Reason, Until: p.Until})
+}
+
+func (h *Handler) resumeType(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	if err := w.RequireEmptyBody(r); err != nil {
+		return err
+	}
+	return h.setTypePaused(w, r, new(command.PauseType))
+}
+
+func (h *Handler) setTypePaused(w *rest.Response, r *http.Request, c *command.PauseType) error {
+	_, name, err := h.proposeTypeChange(w, r, func(name string, when command.Condition) command.Command {
+		c.Name, c.Precondition = name, when
+		return c
+	})
+	if err != nil {
+		return err
+	}
+	return h.writeType(w, http.StatusOK, name)
+}
+
+// proposeTypeChange proposes a command about the type that a request names, on the request's
+// condition.
+func (h *Handler) proposeTypeChange(w *rest.Response, r *http.Request, make func(name string, when command.Condition) command.Command) (res command.Result, name string, err error) {
+	if name, err = rest.PathName(r, "name", "a type"); err != nil {
+		return res, name, err
+	}
+	when, err := rest.ReadPrecondition(r)
+	if err != nil {
+		return res, name, err
+	}
+	res, err = h.Backend.ProposeCommand(w, r, make(name, when))
+	if rest.IsRevisionConflict(err) || when.Exists && errors.Is(err, job.ErrTypeNotFound) {
+		if err := h.Machine.WaitApplied(r.Context(), res.Index); err != nil {
+			return res, name, err
+		}
+		err = typePreconditionError(name, h.Machine.Type(w.NamespacedKey(name)), when)
+	}
+	return res, name, err
+}
+
+// typePreconditionError refuses a change of a type that is not as the request wants it.
+func typePreconditionError(name string, row *job.Type, when command.Condition) error {
+	f := &rest.HTTPError{Status: http.StatusPreconditionFailed}
+	switch {
+	case row == nil:
+		f.Cause = job.Errorf(job.Conflict, "precondition_failed", "nothing is said of the type %q", name).WithHint("leave If-Match out to describe it")
+		return f
+	case when.Absent:
+		f.Cause = job.Errorf(job.Conflict, "precondition_failed", "something is said of the type %s already", name).WithHint("leave If-None-Match out to replace it")
+	default:
+		f.Cause = job.Errorf(job.Conflict, "precondition_failed", "type %s was changed meanwhile: its revision is %d, not %d", name, row.Rev, when.Rev).
+			WithHint("read it again, and repeat your change on what it is now")
+	}
+	f.Revision = row.Rev
+	return f
+}

@@ -1,0 +1,77 @@
+package workflowapi
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"reflect"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/rogpeppe/go-internal/diff"
+)
+
+func (h *Handler) workflowDiffRoute() rest.Route {
+	return rest.Route{
+		Method: http.MethodGet, Path: "/v1/workflows/{name}/diff", OperationID: "diffWorkflow", Tag: "workflows", Permission: access.View,
+		Summary: "Say what changed between two definitions of a workflow",
+		Params: append([]rest.Param{
+			{Name: "from", Kind: "integer", Doc: "The older version; the one before by default."},
+			{Name: "to", Kind: "integer", Doc: "The newer version; the newest by default."},
+		}, backend.ConsistencyParams()...),
+		Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What changed.", Body: reflect.TypeFor[api.WorkflowDiff]()}}, ErrorStatuses: []int{http.StatusNotFound},
+		Curl:   `"$ORRERY/v1/workflows/deploy-app/diff?from=1&to=3"`,
+		Handle: h.diffWorkflow,
+	}
+}
+
+func (h *Handler) diffWorkflow(w *rest.Response, r *http.Request, q *rest.Query) error {
+	from, to := int(q.Integer("from", 0, 1, job.HighestVersion)), int(q.Integer("to", 0, 1, job.HighestVersion))
+	row, err := h.requestedWorkflow(w, r, q)
+	if err != nil {
+		return err
+	}
+	if to == 0 {
+		to = row.Version
+	}
+	if from == 0 {
+		from = cmp.Or(row.VersionBefore(to), to)
+	}
+	text, err := h.diffVersions(r, row, from, to)
+	if err != nil {
+		return err
+	}
+	return w.WriteJSON(http.StatusOK, &api.WorkflowDiff{From: from, To: to, Diff: text})
+}
+
+// diffVersions returns the unified diff between two versions of a workflow.
+func (h *Handler) diffVersions(r *http.Request, row *job.Workflow, from, to int) (string, error) {
+	defer budget.ClientParsing.Acquire()()
+	if err := r.Context().Err(); err != nil {
+		return "", err
+	}
+	old, err := h.workflowVersion(r, row, from)
+	if err != nil {
+		return "", err
+	}
+	next, err := h.workflowVersion(r, row, to)
+	if err != nil {
+		return "", err
+	}
+	name := func(version int) string { return fmt.Sprintf("%s, version %d", row.Name, version) }
+	return string(diff.Diff(name(from), old.Source, name(to), next.Source)), nil
+}
+
+// workflowVersion returns a definition that a workflow has had.
+func (h *Handler) workflowVersion(r *http.Request, row *job.Workflow, version int) (*job.WorkflowVersion, error) {
+	v, err := h.Machine.Definition(r.Context(), row.Key(), version)
+	if err == nil && v == nil {
+		err = fsm.ErrNoVersion(row, version)
+	}
+	return v, err
+}

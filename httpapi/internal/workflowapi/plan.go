@@ -1,0 +1,76 @@
+package workflowapi
+
+import (
+	"context"
+	"net/http"
+	"reflect"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/workflow"
+)
+
+func (h *Handler) workflowPlanRoutes() []rest.Route {
+	return []rest.Route{
+		{
+			Method: http.MethodPost, Path: "/v1/workflows/{name}/plan", OperationID: "planRun", Tag: "workflows", Permission: access.View,
+			Summary: "Say which steps a run would do, without beginning one",
+			Doc:     "Taken that all of them succeed: what depends on what they give is told as such.",
+			Body:    reflect.TypeFor[api.RunRequest](), BodyOptional: true,
+			Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What there is to say.", Body: reflect.TypeFor[api.WorkflowPlan]()}},
+			ErrorStatuses: []int{http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
+			Curl:          `$ORRERY/v1/workflows/deploy-app/plan --json '{"input":{"version":"1.4.2"}}'`,
+			Handle:        h.planRun,
+		},
+		{
+			Method: http.MethodGet, Path: "/v1/schemas/workflow.json", OperationID: "getWorkflowSchema", Tag: "workflows", Permission: access.View,
+			Summary:   "Get the JSON Schema of definitions, for editors",
+			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The schema.", Body: reflect.TypeFor[api.JSONObject]()}},
+			Curl:      `$ORRERY/v1/schemas/workflow.json`,
+			Handle: func(w *rest.Response, r *http.Request, _ *rest.Query) error {
+				if _, err := rest.Negotiate(r, rest.MediaJSON); err != nil {
+					return err
+				}
+				return w.WriteJSON(http.StatusOK, api.JSONObject(workflow.Schema))
+			},
+		},
+	}
+}
+
+func (h *Handler) planRun(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	name, err := h.Runs.PathWorkflowName(w, r)
+	if err != nil {
+		return err
+	}
+	c, err := h.Runs.ReadRun(w, r, name)
+	if err != nil {
+		return err
+	}
+	d, err := h.Definitions.Get(r.Context(), w.NamespacedKey(name), c.Spec.Version)
+	if err != nil {
+		return err
+	}
+	return w.WriteJSON(http.StatusOK, &api.WorkflowPlan{Version: c.Spec.Version, Input: api.JSONObject(c.Spec.Input), Steps: plannedSteps(r.Context(), d, c.Spec.Input)})
+}
+
+// planForInput checks an input, and returns what a run of d would do with it.
+func planForInput(ctx context.Context, d *workflow.Definition, given []byte) ([]api.PlannedStep, error) {
+	if f := rest.CheckJSON("the input", given); f != nil {
+		return nil, f
+	}
+	input, faults := d.ValidateInput(job.JSON(given))
+	if len(faults) > 0 {
+		return nil, rest.InvalidFields("invalid_input", rest.PrefixPointers(rest.FieldAt("", "input"), faults))
+	}
+	return plannedSteps(ctx, d, input), nil
+}
+
+func plannedSteps(ctx context.Context, d *workflow.Definition, input job.JSON) []api.PlannedStep {
+	steps := []api.PlannedStep{}
+	for _, s := range d.Plan(ctx, input) {
+		steps = append(steps, api.PlannedStep(s))
+	}
+	return steps
+}

@@ -1,0 +1,442 @@
+package workflowapi
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/danielgtaylor/huma/v2"
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/httpapi/internal/runapi"
+	"github.com/orrery-io/orrery/internal/workflow"
+	"github.com/orrery-io/orrery/scheduler/runs"
+)
+
+// Handler serves the routes for workflow definitions.
+type Handler struct {
+	Backend     *backend.Backend
+	Machine     *fsm.Machine
+	Definitions *runs.Definitions
+	Runs        *runapi.Handler
+}
+
+func workflowProblems(problems []workflow.Problem) []api.WorkflowProblem {
+	list := make([]api.WorkflowProblem, len(problems))
+	for i, p := range problems {
+		list[i] = api.WorkflowProblem(p)
+	}
+	return list
+}
+
+// definitionMediaTypes are the media types of definitions. YAML has had several.
+var definitionMediaTypes = []string{rest.MediaYAML, rest.MediaJSON, "text/yaml", "application/x-yaml", "text/plain"}
+
+// definitionSchema is what the OpenAPI document says of the body.
+type definitionSchema struct{}
+
+// Schema implements huma.SchemaProvider.
+func (definitionSchema) Schema(huma.Registry) *huma.Schema {
+	return &huma.Schema{Description: "A definition: docs/workflows.md, and GET /v1/schemas/workflow.json for editors."}
+}
+
+// Resource is all of the API that is about workflows.
+func (h *Handler) Resource() rest.Resource {
+	return rest.Resource{
+		Tag:    "workflows",
+		Doc:    "Definitions of steps that are done one after the other, side by side, or for many items.",
+		Routes: slices.Concat(h.workflowReadRoutes(), h.workflowWriteRoutes(), h.workflowPlanRoutes(), []rest.Route{h.workflowDiffRoute()}),
+		SchemaAliases: map[reflect.Type]reflect.Type{
+			reflect.TypeFor[job.RunCounts](): reflect.TypeFor[rest.StateCountsSchema](),
+		},
+		FieldDocs: rest.FieldDocs{
+			"Workflow": {
+				"namespace":   "Where it is, and its runs with it; absent for the default one.",
+				"name":        "Runs name it.",
+				"description": "For people.",
+				"version":     "Of the newest definition, which is the one that runs.",
+				"revision":    "Changes with every new definition. The ETag begins with it.",
+				"created_at":  "When its first definition was set.",
+				"updated_at":  "When the newest one was.",
+				"updated_by":  "The name of the token with which that was done; absent when there was none.",
+				"triggered":   "Whether something begins runs of it by itself.",
+				"runs":        "How many runs it has in each state; states without any are left out.",
+			},
+			"WorkflowVersion": {
+				"namespace": "Where it is; absent for the default one.", "name": "That of the workflow.", "version": "Counts from 1, and skips ahead after a restore or recovery.",
+				"created_at": "When it was set.", "created_by": "The name of the token with which that was done; absent when there was none.",
+			},
+			"WorkflowProblem": {
+				"line": "Where it is, from 1.", "column": "From 1, in characters.", "path": "The place in the definition.", "message": "What is wrong there.",
+			},
+			"PlannedStep": {
+				"id": "Names the step.", "will": "run, skip, fail, or maybe when that depends on what other steps give.",
+				"reason": "Why, unless it runs.", "items": "For how many items it is done; absent when that is not known.",
+			},
+			"WorkflowStep": {
+				"id": "Names the step.", "kind": "What sort of step it is.", "name": "What it does: the type of the job, the workflow, the signal.",
+				"needs": "The steps for which it waits.", "within": "The step that it is a part of.", "branch": "Which part of that.",
+				"each": "It is done for many items.", "undo": "It can be undone.", "finally": "It is done last, whatever became of the run.",
+				"signal": "The signal for which it waits.", "approval": "What it asks people for.",
+			},
+			"Approval": {
+				"by": "The names of the tokens that may answer.", "roles": "The roles that may; without both it is everybody who may submit.",
+				"count": "How many have to approve.", "form": "The JSON Schema of what is to be filled in.",
+			},
+		},
+	}
+}
+
+func (h *Handler) workflowReadRoutes() []rest.Route {
+	one := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The workflow. ETag begins with its revision.", Body: reflect.TypeFor[api.Workflow]()}}
+	return []rest.Route{
+		{
+			Method: http.MethodGet, Path: "/v1/workflows", OperationID: "listWorkflows", Tag: "workflows", Permission: access.View,
+			Summary: "List workflows, by name",
+			Params: slices.Concat([]rest.Param{
+				{Name: "prefix", Kind: "string", Doc: "Only workflows whose name begins so."},
+			}, rest.PageParams(), backend.ConsistencyParams()),
+			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page. The Link header with rel=next is where the next one is.", Body: reflect.TypeFor[api.WorkflowList]()}},
+			Curl:      `$ORRERY/v1/workflows`,
+			Handle:    h.listWorkflows,
+		},
+		{
+			Method: http.MethodGet, Path: "/v1/workflows/{name}", OperationID: "getWorkflow", Tag: "workflows", Permission: access.View,
+			Summary: "Get a workflow with its newest definition, or with an older one",
+			Params: slices.Concat([]rest.Param{
+				{Name: "version", Kind: "integer", Doc: "That of the definition; the newest by default."},
+			}, backend.ConsistencyParams(), []rest.Param{rest.IfNoneMatchParam()}),
+			Responses: append(one, rest.NotModifiedResponse()), ErrorStatuses: []int{http.StatusNotFound},
+			Curl:   `$ORRERY/v1/workflows/deploy-app`,
+			Handle: h.getWorkflow,
+		},
+		{
+			Method: http.MethodGet, Path: "/v1/workflows/{name}/versions", OperationID: "listWorkflowVersions", Tag: "workflows", Permission: access.View,
+			Summary:   "List the definitions that a workflow has had",
+			Params:    backend.ConsistencyParams(),
+			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The newest hundred.", Body: reflect.TypeFor[api.WorkflowVersions]()}}, ErrorStatuses: []int{http.StatusNotFound},
+			Curl:   `$ORRERY/v1/workflows/deploy-app/versions`,
+			Handle: h.listVersions,
+		},
+		{
+			Method: http.MethodPost, Path: "/v1/workflows/validate", OperationID: "validateWorkflow", Tag: "workflows", Permission: access.View,
+			Summary:       "Say what is wrong with a definition, without setting it",
+			Params:        []rest.Param{{Name: "input", Kind: "string", Doc: "The input of a run as JSON, for a dry run of the definition."}},
+			Body:          reflect.TypeFor[definitionSchema](),
+			BodyTypes:     definitionMediaTypes,
+			Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What there is to say.", Body: reflect.TypeFor[api.WorkflowCheck]()}},
+			ErrorStatuses: []int{http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
+			Curl:          `$ORRERY/v1/workflows/validate -H 'Content-Type: application/yaml' --data-binary @deploy.yaml`,
+			Handle:        h.validateWorkflow,
+		},
+	}
+}
+
+func (h *Handler) workflowWriteRoutes() []rest.Route {
+	refusals := []int{http.StatusBadRequest, http.StatusConflict, http.StatusPreconditionFailed, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType}
+	match := rest.Param{Name: "If-Match", In: "header", Kind: "string", Doc: "Only when the workflow has this revision, as in the ETag of an answer; * means any.", Example: `"1234"`}
+	return []rest.Route{
+		{
+			Method: http.MethodPut, Path: "/v1/workflows/{name}", OperationID: "putWorkflow", Tag: "workflows", Permission: access.Operate,
+			Summary: "Set the definition of a workflow",
+			Doc:     "It becomes the next version; the same text again changes nothing. Runs under way keep the version with which they began.",
+			Params: []rest.Param{
+				match,
+				{Name: "If-None-Match", In: "header", Kind: "string", Doc: "* creates only: a workflow that is there is not changed.", Enum: []string{"*"}},
+				rest.RequestIDParam(),
+			},
+			Body: reflect.TypeFor[definitionSchema](), BodyTypes: definitionMediaTypes,
+			Responses: []rest.ResponseSpec{
+				{Status: http.StatusCreated, Doc: "There was none of this name before.", Body: reflect.TypeFor[api.Workflow]()},
+				{Status: http.StatusOK, Doc: "The workflow as it is now.", Body: reflect.TypeFor[api.Workflow]()},
+			},
+			ErrorStatuses: refusals,
+			Curl:          `-X PUT $ORRERY/v1/workflows/deploy-app -H 'Content-Type: application/yaml' --data-binary @deploy.yaml`,
+			Handle:        h.putWorkflow,
+		},
+		{
+			Method: http.MethodDelete, Path: "/v1/workflows/{name}", OperationID: "deleteWorkflow", Tag: "workflows", Permission: access.Operate,
+			Summary:   "Remove a workflow with all versions",
+			Doc:       "It must have no open runs, including child runs of other runs. Finished runs are kept.",
+			Params:    []rest.Param{match, rest.RequestIDParam()},
+			Responses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is there no more."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusPreconditionFailed},
+			Curl:   `-X DELETE $ORRERY/v1/workflows/deploy-app`,
+			Handle: h.deleteWorkflow,
+		},
+	}
+}
+
+func (h *Handler) listWorkflows(w *rest.Response, r *http.Request, q *rest.Query) error {
+	prefix, limit, scope := q.NonEmptyString("prefix", job.MaxName), int(q.Integer("limit", 50, 1, rest.MaxPageSize)), q.CursorScope("workflows")
+	after := q.NameCursor(scope)
+	if err := h.Backend.PrepareRead(w, r, q); err != nil {
+		return err
+	}
+	list := api.WorkflowList{Workflows: []*api.Workflow{}}
+	for _, row := range h.Machine.Workflows() {
+		if row.Namespace != w.Namespace || row.Name <= after || !strings.HasPrefix(row.Name, prefix) {
+			continue
+		}
+		if n := len(list.Workflows); n == limit {
+			list.NextCursor = w.LinkNextNamePage(r, list.Workflows[n-1].Name, scope)
+			break
+		}
+		list.Workflows = append(list.Workflows, &api.Workflow{Workflow: *row})
+	}
+	return w.WriteJSON(http.StatusOK, &list)
+}
+
+// requestedWorkflow returns the workflow that a request to read names.
+func (h *Handler) requestedWorkflow(w *rest.Response, r *http.Request, q *rest.Query) (*job.Workflow, error) {
+	name, err := rest.PathName(r, "name", "a workflow")
+	if err == nil {
+		err = h.Backend.PrepareRead(w, r, q)
+	}
+	if err != nil {
+		return nil, err
+	}
+	row := h.Machine.Workflow(w.NamespacedKey(name))
+	if row == nil {
+		if err := h.Backend.CatchUp(r.Context()); err != nil {
+			return nil, err
+		}
+		if row = h.Machine.Workflow(w.NamespacedKey(name)); row == nil {
+			return nil, fsm.ErrNoWorkflow(name)
+		}
+	}
+	return row, nil
+}
+
+func (h *Handler) getWorkflow(w *rest.Response, r *http.Request, q *rest.Query) error {
+	version := int(q.Integer("version", 0, 1, job.HighestVersion))
+	row, err := h.requestedWorkflow(w, r, q)
+	if err != nil {
+		return err
+	}
+	return h.writeWorkflow(w, r, http.StatusOK, row, version)
+}
+
+// writeWorkflow answers with a workflow and one of its definitions; the newest for version 0.
+func (h *Handler) writeWorkflow(w *rest.Response, r *http.Request, status int, row *job.Workflow, version int) error {
+	if version == 0 {
+		version = row.Version
+	}
+	v, err := h.workflowVersion(r, row, version)
+	if err != nil {
+		return err
+	}
+	x := &api.Workflow{Workflow: *row, Source: string(v.Source)}
+	x.Version = version
+	if d, err := h.Definitions.Get(r.Context(), row.Key(), version); err == nil {
+		x.Steps, x.Input = d.Graph(), api.JSONObject(d.InputSchema())
+	}
+	applied, _ := h.Machine.Applied()
+	w.RaiseIndex(applied)
+	w.SetRevision(row.Rev)
+	return w.WriteJSON(status, x)
+}
+
+func (h *Handler) listVersions(w *rest.Response, r *http.Request, q *rest.Query) error {
+	row, err := h.requestedWorkflow(w, r, q)
+	if err != nil {
+		return err
+	}
+	list := api.WorkflowVersions{Versions: []*job.WorkflowVersion{}}
+	for n := row.Version; n > 0 && len(list.Versions) < 100; n = row.VersionBefore(n) {
+		v, err := h.Machine.Definition(r.Context(), row.Key(), n)
+		if err != nil {
+			return err
+		}
+		if v != nil {
+			v = new(*v)
+			v.Source = nil // the list does not include it, and 100 of them can take 50 MB
+			list.Versions = append(list.Versions, v)
+		}
+	}
+	return w.WriteJSON(http.StatusOK, &list)
+}
+
+// readDefinition reads a body that is a definition. What it returns shares no memory with buffers.
+func (h *Handler) readDefinition(w *rest.Response, r *http.Request) ([]byte, error) {
+	if _, err := rest.CheckContentType(r, definitionMediaTypes...); err != nil {
+		return nil, err
+	}
+	b, err := w.ReadBody(r, job.MaxDefinition)
+	if err != nil {
+		return nil, err
+	}
+	defer rest.PutBuffer(b)
+	return bytes.Clone(b.Bytes()), nil
+}
+
+func (h *Handler) validateWorkflow(w *rest.Response, r *http.Request, q *rest.Query) error {
+	input, dry := q.String("input")
+	if err := q.Err(); err != nil {
+		return err
+	}
+	source, err := h.readDefinition(w, r)
+	if err != nil {
+		return err
+	}
+	d, problems := h.Definitions.Parse(r.Context(), source)
+	check := api.WorkflowCheck{Valid: d != nil, Problems: workflowProblems(problems)}
+	if d != nil {
+		check.Steps, check.Input = d.Graph(), api.JSONObject(d.InputSchema())
+	}
+	if d != nil && dry {
+		if check.Plan, err = planForInput(r.Context(), d, []byte(input)); err != nil {
+			return err
+		}
+	}
+	return w.WriteJSON(http.StatusOK, &check)
+}
+
+// errInvalidDefinition refuses a definition that is wrong.
+func errInvalidDefinition(problems []workflow.Problem) error {
+	var fields []job.FieldError
+	for _, p := range problems[:min(len(problems), rest.MaxFieldErrors)] {
+		text := p.Message
+		if p.Line > 0 {
+			text = fmt.Sprintf("line %d, column %d: %s", p.Line, p.Column, p.Message)
+		}
+		fields = append(fields, job.FieldError{Pointer: p.Path, Detail: text})
+	}
+	f := rest.InvalidFields("invalid_workflow", fields)
+	f.Cause.Message = fields[0].Detail
+	if n := len(problems) - 1; n > 0 {
+		f.Cause.Message += " (and " + strconv.Itoa(n) + " more)"
+	}
+	return f
+}
+
+func (h *Handler) putWorkflow(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	name, err := rest.PathName(r, "name", "a workflow")
+	if err != nil {
+		return err
+	}
+	when, err := rest.ReadPrecondition(r)
+	if err != nil {
+		return err
+	}
+	source, err := h.readDefinition(w, r)
+	if err != nil {
+		return err
+	}
+	d, problems := h.Definitions.Parse(r.Context(), source)
+	if d == nil {
+		return errInvalidDefinition(problems)
+	}
+	if d.Name != "" && d.Name != name {
+		return rest.InvalidFields("invalid_workflow", []job.FieldError{{Pointer: "workflow", Detail: fmt.Sprintf("is %s, and the address names %s", d.Name, name)}})
+	}
+	if err := h.Runs.CheckWebhooksUnique(r.Context(), w.Namespace, d); err != nil {
+		return err
+	}
+	set := command.SetWorkflow{
+		Name: name, Description: d.Description, Source: source, Triggered: len(d.Triggers) > 0, TriggerBytes: d.TriggerBytes(),
+		Precondition: when,
+	}
+	res, err := h.proposeWorkflowChange(w, r, name, when, new(set))
+	if errors.Is(err, command.ErrDiskFull) && !set.Triggered && !when.Exists && !when.Absent {
+		// Removing triggers is allowed at every disk level, if the command cannot create a workflow.
+		if old := h.Machine.Workflow(w.NamespacedKey(name)); old != nil && old.HasTriggers {
+			set.Precondition.Exists = true
+			res, err = h.proposeWorkflowChange(w, r, name, when, &set)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	status := http.StatusOK
+	if !res.Existing {
+		status = http.StatusCreated
+		w.Header().Set("Location", w.NamespacedURL("/v1/workflows/"+url.PathEscape(name)))
+	}
+	row := h.Machine.Workflow(w.NamespacedKey(name))
+	if row == nil {
+		return fsm.ErrNoWorkflow(name)
+	}
+	return h.writeWorkflow(w, r, status, row, 0)
+}
+
+func (h *Handler) deleteWorkflow(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	name, err := rest.PathName(r, "name", "a workflow")
+	if err == nil {
+		err = w.RequireEmptyBody(r)
+	}
+	if err != nil {
+		return err
+	}
+	when, err := rest.ReadPrecondition(r)
+	if err != nil {
+		return err
+	}
+	c := &command.DeleteWorkflow{Name: name, Precondition: when}
+	if _, err := h.proposeWorkflowChange(w, r, name, when, c); err != nil {
+		if e, ok := errors.AsType[*job.Error](err); ok && e.Code == "runs_open" {
+			return h.withOpenRuns(r.Context(), e, job.KeyOf(w.Namespace, name))
+		}
+		return err
+	}
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}
+
+// withOpenRuns adds a few open runs of a workflow to the hint of e, because run lists omit child
+// runs. It returns e unchanged if it finds none.
+func (h *Handler) withOpenRuns(ctx context.Context, e *job.Error, workflow job.Key) *job.Error {
+	const examples = 5
+	open, err := h.Machine.OpenRuns(ctx, workflow, examples)
+	if err != nil || len(open) == 0 {
+		return e
+	}
+	names := make([]string, len(open))
+	for i, run := range open {
+		root := run
+		for root.Parent != nil {
+			parent, err := h.Machine.WorkflowRun(ctx, root.Parent.Run)
+			if err != nil {
+				break
+			}
+			root = parent
+		}
+		if names[i] = run.ID.String(); root != run {
+			names[i] += " (part of run " + root.ID.String() + ")"
+		}
+	}
+	return e.WithHint("cancel them or wait until they finish; open runs include %s", strings.Join(names, ", "))
+}
+
+// proposeWorkflowChange proposes a command about a workflow, on the request's condition.
+func (h *Handler) proposeWorkflowChange(w *rest.Response, r *http.Request, name string, when command.Condition, c command.Command) (command.Result, error) {
+	res, err := h.Backend.ProposeCommand(w, r, c)
+	e, ok := rest.PublicProblem(err)
+	if !ok || e.Code != "revision_conflict" && !(when.Exists && e.Code == "workflow_not_found") {
+		return res, err
+	}
+	if err := h.Machine.WaitApplied(r.Context(), res.Index); err != nil {
+		return res, err
+	}
+	f := &rest.HTTPError{Status: http.StatusPreconditionFailed}
+	row := h.Machine.Workflow(w.NamespacedKey(name))
+	if row == nil {
+		f.Cause = job.Errorf(job.Conflict, "precondition_failed", "there is no workflow %q", name).WithHint("leave If-Match out to make it")
+		return res, f
+	}
+	f.Revision = row.Rev
+	f.Cause = job.Errorf(job.Conflict, "precondition_failed", "workflow %s is there with the revision %d", name, row.Rev).
+		WithHint("read it again, and repeat your change on what it is now")
+	return res, f
+}
