@@ -123,8 +123,8 @@ func (m fakeExplainer) Explain(_ context.Context, id job.ID) ([]scheduler.Reason
 	return reasons, nil
 }
 
-// Foresee gives the reasons of job 0. Without any, agent a1 is free.
-func (m fakeExplainer) Foresee(context.Context, string, *job.Spec) (scheduler.Outlook, error) {
+// DryRun gives the reasons of job 0. Without any, agent a1 is free.
+func (m fakeExplainer) DryRun(context.Context, string, *job.Spec) (scheduler.Outlook, error) {
 	reasons, ok := m[0]
 	switch {
 	case !ok:
@@ -141,11 +141,11 @@ type fakeKeyUsage struct {
 	turns []scheduler.Turn
 }
 
-func (k *fakeKeyUsage) Turns(_ context.Context, _ job.Key, most int) (turns []scheduler.Turn, all int, err error) {
+func (k *fakeKeyUsage) Tenants(_ context.Context, _ job.Key, most int) (turns []scheduler.Turn, all int, err error) {
 	return k.turns[:min(len(k.turns), most)], len(k.turns), nil
 }
 
-func (k *fakeKeyUsage) KeyUses(_ context.Context, _, prefix string, most int) (uses []scheduler.KeyUse, all int, err error) {
+func (k *fakeKeyUsage) KeyUsage(_ context.Context, _, prefix string, most int) (uses []scheduler.KeyUse, all int, err error) {
 	for _, u := range k.uses {
 		if strings.HasPrefix(u.Key, prefix) {
 			uses = append(uses, u)

@@ -25,7 +25,7 @@ import (
 // testCaller answers as agents would: by what the type says.
 type testCaller struct{ asked atomic.Int64 }
 
-func (c *testCaller) Ask(ctx context.Context, req *agentconn.CallRequest, tell func(job.Key, *wire.Message) error) error {
+func (c *testCaller) CallAgents(ctx context.Context, req *agentconn.CallRequest, tell func(job.Key, *wire.Message) error) error {
 	c.asked.Add(1)
 	call := &req.Call
 	for _, a := range req.Agents {
@@ -195,9 +195,9 @@ type busyCaller struct {
 	rejections int
 }
 
-func (c *busyCaller) Ask(ctx context.Context, req *agentconn.CallRequest, tell func(job.Key, *wire.Message) error) error {
+func (c *busyCaller) CallAgents(ctx context.Context, req *agentconn.CallRequest, tell func(job.Key, *wire.Message) error) error {
 	if c.rejections == 0 {
-		return c.Caller.Ask(ctx, req, tell)
+		return c.Caller.CallAgents(ctx, req, tell)
 	}
 	c.rejections--
 	return tell(req.Agents[0].Key(), &wire.Message{Reply: &wire.Reply{Outcome: "failed", Error: &wire.Failure{Kind: "too_many_streams"}}})

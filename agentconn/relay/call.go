@@ -15,10 +15,10 @@ import (
 // adds if it streams input. Unread replies are limited separately, by agentconn.Config.ReplyBytes.
 const callMemoryBytes, callInputMemoryBytes = 64 << 10, 512 << 10
 
-// Ask sends a call to each of the request's agents, through the node that the agent is connected
+// CallAgents sends a call to each of the request's agents, through the node that the agent is connected
 // to. It passes their chunks and replies to onMessage, one at a time, and stops at the first error
 // that onMessage returns.
-func (r *Relay) Ask(ctx context.Context, req *agentconn.CallRequest, onMessage func(agent job.Key, m *wire.Message) error) error {
+func (r *Relay) CallAgents(ctx context.Context, req *agentconn.CallRequest, onMessage func(agent job.Key, m *wire.Message) error) error {
 	sink := replySink{cancel: func(error) {}, onMessage: onMessage}
 	if len(req.Agents) == 1 && req.Input == nil { // there is nobody else to stop
 		r.callNode(ctx, r.nodeOf(req.Agents[0]), &nodeCall{agents: []job.Key{req.Agents[0].Key()}, call: &req.Call}, &sink)

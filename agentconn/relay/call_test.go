@@ -43,7 +43,7 @@ func TestCallsReachAgentsOnEveryNode(t *testing.T) {
 		w.setLeader(nil) // nobody leads
 		for _, x := range w.nodes {
 			said := map[string]int{}
-			err := x.relay.Ask(w.t.Context(), &agentconn.CallRequest{Agents: agents, Call: wire.Call{Type: "work", Payload: job.JSON(`"hello"`), Timeout: 1000}}, func(by job.Key, m *wire.Message) error {
+			err := x.relay.CallAgents(w.t.Context(), &agentconn.CallRequest{Agents: agents, Call: wire.Call{Type: "work", Payload: job.JSON(`"hello"`), Timeout: 1000}}, func(by job.Key, m *wire.Message) error {
 				switch {
 				case m.Chunk != nil && m.Chunk.Line != nil:
 					said[m.Chunk.Line.Text]++
@@ -59,7 +59,7 @@ func TestCallsReachAgentsOnEveryNode(t *testing.T) {
 		// One that is not where the record says it is has an answer, too.
 		gone := *agents[1]
 		gone.ID = "gone"
-		if err := w.nodes[0].relay.Ask(w.t.Context(), &agentconn.CallRequest{Agents: []*job.Agent{&gone}, Call: wire.Call{Type: "work"}}, func(_ job.Key, m *wire.Message) error {
+		if err := w.nodes[0].relay.CallAgents(w.t.Context(), &agentconn.CallRequest{Agents: []*job.Agent{&gone}, Call: wire.Call{Type: "work"}}, func(_ job.Key, m *wire.Message) error {
 			if m.Reply.Error.Kind != "agent_not_connected" {
 				t.Errorf("%+v", m.Reply.Error)
 			}
@@ -92,7 +92,7 @@ func TestRemoteCallAppliesBackpressure(t *testing.T) {
 			t.Fatal(err)
 		}
 		enough, read := errors.New("enough"), 0
-		err = w.nodes[0].relay.Ask(w.t.Context(), &agentconn.CallRequest{Agents: []*job.Agent{row}, Call: wire.Call{Type: "work"}}, func(_ job.Key, m *wire.Message) error {
+		err = w.nodes[0].relay.CallAgents(w.t.Context(), &agentconn.CallRequest{Agents: []*job.Agent{row}, Call: wire.Call{Type: "work"}}, func(_ job.Key, m *wire.Message) error {
 			synctest.Wait()
 			if ahead := int(sent.Load()) - read; ahead > 2<<20 {
 				t.Errorf("%d bytes were sent before they were read", ahead)
@@ -172,7 +172,7 @@ func TestCallInputReachesAllNodes(t *testing.T) {
 			}
 		}()
 		answers := 0
-		err := w.nodes[0].relay.Ask(w.t.Context(), &agentconn.CallRequest{Agents: agents, Call: wire.Call{Type: "work", Input: true}, Input: in}, func(by job.Key, m *wire.Message) error {
+		err := w.nodes[0].relay.CallAgents(w.t.Context(), &agentconn.CallRequest{Agents: agents, Call: wire.Call{Type: "work", Input: true}, Input: in}, func(by job.Key, m *wire.Message) error {
 			if m.Reply == nil || m.Reply.Error == nil || m.Reply.Error.Message != fmt.Sprint(parts, " parts: EOF") {
 				t.Errorf("%s: %+v", by, m.Reply)
 			}

@@ -57,7 +57,7 @@ func TestCallsUnderConnectionFaults(t *testing.T) {
 				for n := i; ctx.Err() == nil; n += 12 {
 					question := strconv.Itoa(n)
 					heard := map[job.Key]int{}
-					err := w.nodes[i%3].relay.Ask(w.t.Context(), &agentconn.CallRequest{Agents: agents, Call: wire.Call{Type: "work", Payload: job.JSON(question), Timeout: 5000}}, func(by job.Key, m *wire.Message) error {
+					err := w.nodes[i%3].relay.CallAgents(w.t.Context(), &agentconn.CallRequest{Agents: agents, Call: wire.Call{Type: "work", Payload: job.JSON(question), Timeout: 5000}}, func(by job.Key, m *wire.Message) error {
 						heard[by]++
 						mu.Lock()
 						defer mu.Unlock()

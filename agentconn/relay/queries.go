@@ -28,16 +28,16 @@ type (
 	}
 )
 
-// KeyUses returns the usage of up to limit keys with the given prefix, and the total number of such
+// KeyUsage returns the usage of up to limit keys with the given prefix, and the total number of such
 // keys. It queries the leader.
-func (r *Relay) KeyUses(ctx context.Context, namespace, prefix string, limit int) ([]scheduler.KeyUse, int, error) {
+func (r *Relay) KeyUsage(ctx context.Context, namespace, prefix string, limit int) ([]scheduler.KeyUse, int, error) {
 	a, err := queryLeader(ctx, r, methodKeyUsage, keyUsageRequest{namespace, prefix, limit}, r.keyUsageLocal)
 	return a.Uses, a.Total, err
 }
 
-// Turns returns up to limit tenants of a queue, and the total number of tenants. It queries the
+// Tenants returns up to limit tenants of a queue, and the total number of tenants. It queries the
 // leader.
-func (r *Relay) Turns(ctx context.Context, queue job.Key, limit int) ([]scheduler.Turn, int, error) {
+func (r *Relay) Tenants(ctx context.Context, queue job.Key, limit int) ([]scheduler.Turn, int, error) {
 	a, err := queryLeader(ctx, r, methodTenants, tenantsRequest{queue, limit}, r.tenantsLocal)
 	return a.Tenants, a.Total, err
 }
@@ -101,9 +101,9 @@ type dryRunRequest struct {
 	Spec      job.Spec
 }
 
-// Foresee returns the result of a scheduling dry run for s. It queries the leader, without sending
+// DryRun returns the result of a scheduling dry run for s. It queries the leader, without sending
 // the payload.
-func (r *Relay) Foresee(ctx context.Context, namespace string, s *job.Spec) (scheduler.Outlook, error) {
+func (r *Relay) DryRun(ctx context.Context, namespace string, s *job.Spec) (scheduler.Outlook, error) {
 	q := dryRunRequest{namespace, *s}
 	q.Spec.Payload, q.Spec.PayloadBytes = nil, nil
 	return queryLeader(ctx, r, methodDryRun, q, r.dryRunLocal)

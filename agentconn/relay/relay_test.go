@@ -113,7 +113,7 @@ func TestJobsRunOnAgentsOfEveryNode(t *testing.T) {
 			if err != nil || len(reasons) != 1 || reasons[0].Kind != scheduler.NoAgent {
 				t.Errorf("%s says of the job: %v, %v", x.id, reasons, err)
 			}
-			outlook, err := x.relay.Foresee(w.t.Context(), "", w.job(id).Spec)
+			outlook, err := x.relay.DryRun(w.t.Context(), "", w.job(id).Spec)
 			if err != nil || len(outlook.Reasons) != 1 || outlook.Reasons[0] != reasons[0] {
 				t.Errorf("%s says of another one like it: %+v, %v", x.id, outlook, err)
 			}

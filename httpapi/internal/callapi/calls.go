@@ -28,11 +28,11 @@ import (
 
 // Caller sends calls to agents on any node.
 type Caller interface {
-	// Ask sends a call and its input to agents, and invokes tell for each message that they send.
+	// CallAgents sends a call and its input to agents, and invokes tell for each message that they send.
 	// Every agent's last message is a reply; an unreachable agent gets an error reply. tell is never
 	// invoked concurrently, and an error from it ends the call. Ask returns when all agents have
 	// replied or the call has failed.
-	Ask(ctx context.Context, req *agentconn.CallRequest, tell func(agent job.Key, m *wire.Message) error) error
+	CallAgents(ctx context.Context, req *agentconn.CallRequest, tell func(agent job.Key, m *wire.Message) error) error
 }
 
 // Hub exchanges messages with agents on any node.
@@ -289,7 +289,7 @@ func (h *Handler) executeCall(ctx context.Context, stop context.CancelCauseFunc,
 	var err error
 	for again {
 		again = false
-		err = h.Caller.Ask(ctx, &agentconn.CallRequest{Agents: c.agents, Call: c.call, Input: c.input}, func(agent job.Key, m *wire.Message) error {
+		err = h.Caller.CallAgents(ctx, &agentconn.CallRequest{Agents: c.agents, Call: c.call, Input: c.input}, func(agent job.Key, m *wire.Message) error {
 			heard()
 			if m.Reply != nil {
 				if again = len(c.fallbackAgents) > 0 && canTryAnotherAgent(m.Reply); again {

@@ -22,9 +22,9 @@ import (
 
 // Scheduler is the part of the scheduler that this package uses.
 type Scheduler interface {
-	// KeyUses returns the usage of up to most keys with the given prefix, and the total number of such
+	// KeyUsage returns the usage of up to most keys with the given prefix, and the total number of such
 	// keys.
-	KeyUses(ctx context.Context, namespace, prefix string, most int) (uses []scheduler.KeyUse, all int, err error)
+	KeyUsage(ctx context.Context, namespace, prefix string, most int) (uses []scheduler.KeyUse, all int, err error)
 }
 
 // Handler serves /v1/limits.
@@ -160,7 +160,7 @@ func (h *Handler) listLimits(w *rest.Response, r *http.Request, q *rest.Query) e
 		return err
 	}
 	list := api.LimitList{Limits: []api.Limit{}}
-	uses, all, err := h.Scheduler.KeyUses(r.Context(), w.Namespace, prefix, most)
+	uses, all, err := h.Scheduler.KeyUsage(r.Context(), w.Namespace, prefix, most)
 	if err != nil && !errors.Is(err, job.ErrNotLeader) {
 		return err // without a leader nothing runs or waits for a limit
 	}
@@ -231,7 +231,7 @@ func (h *Handler) limitView(ctx context.Context, w *rest.Response, key string) (
 	if l, ok := h.Machine.Limit(job.KeyOf(w.Namespace, key)); ok {
 		view.Limit, view.Declared = *l, l.Declared()
 	}
-	uses, _, err := h.Scheduler.KeyUses(ctx, w.Namespace, key, 1000)
+	uses, _, err := h.Scheduler.KeyUsage(ctx, w.Namespace, key, 1000)
 	if err != nil && !errors.Is(err, job.ErrNotLeader) {
 		return nil, err
 	}

@@ -22,8 +22,8 @@ import (
 
 // Scheduler is the part of the scheduler that this package uses.
 type Scheduler interface {
-	// Turns returns up to most tenants of a queue in dispatch order, and the total number of tenants.
-	Turns(ctx context.Context, queue job.Key, most int) (turns []scheduler.Turn, all int, err error)
+	// Tenants returns up to most tenants of a queue in dispatch order, and the total number of tenants.
+	Tenants(ctx context.Context, queue job.Key, most int) (turns []scheduler.Turn, all int, err error)
 }
 
 // Handler serves /v1/queues and /v1/stats.
@@ -113,7 +113,7 @@ func (h *Handler) queueDetailView(ctx context.Context, info *record.QueueInfo) (
 	types := slices.DeleteFunc(h.Machine.TypeCounts(info.Namespace), func(x record.TypeCounts) bool { return x.Queue != info.Name })
 	q.Types, q.MoreTypes, q.QueueActivity = h.typeStats(ctx, types, seeks, q.QueueActivity)
 	// Without a leader nobody has a turn.
-	if turns, all, err := h.Scheduler.Turns(ctx, job.KeyOf(info.Namespace, info.Name), maxTenants); err == nil {
+	if turns, all, err := h.Scheduler.Tenants(ctx, job.KeyOf(info.Namespace, info.Name), maxTenants); err == nil {
 		q.Turns, q.MoreTurns = turns, all-len(turns)
 	}
 	return q, seeks.err

@@ -99,7 +99,7 @@ func (h *Handler) dryRunNewJob(ctx context.Context, x *api.SubmissionDryRun, j *
 		return
 	}
 	why := &jobapi.Explainer{Reasons: x.Reasons, Next: x.Next}
-	outlook, err := h.Scheduler.Foresee(ctx, j.Namespace, &spec)
+	outlook, err := h.Scheduler.DryRun(ctx, j.Namespace, &spec)
 	if x.Outcome = "waits"; j.State == job.Pending {
 		why.ExplainWaiting(j, outlook.Reasons, err)
 		if x.Agent = outlook.Agent; x.Agent != "" {

@@ -18,8 +18,8 @@ import (
 
 // Scheduler is the part of the scheduler that this package uses.
 type Scheduler interface {
-	// Foresee predicts whether a job with this spec would be dispatched now, and to which agent.
-	Foresee(ctx context.Context, namespace string, s *job.Spec) (scheduler.Outlook, error)
+	// DryRun predicts whether a job with this spec would be dispatched now, and to which agent.
+	DryRun(ctx context.Context, namespace string, s *job.Spec) (scheduler.Outlook, error)
 }
 
 // Handler serves job submissions, and admits jobs for the other handlers that create them.
