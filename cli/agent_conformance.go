@@ -7,7 +7,7 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/conformance"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
-	"github.com/orrery-io/orrery/internal/spelling"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/spf13/cobra"
 )
 
@@ -88,8 +88,8 @@ next:
 			}
 		}
 		e := exit.Usagef("there is no case %q", output.Truncate(name, 40))
-		if e.Hint = "`orrery agent conformance --list` lists them"; spelling.Nearest(name, known) != "" {
-			e.Hint = fmt.Sprintf("did you mean %q? %s", spelling.Nearest(name, known), e.Hint)
+		if e.Hint = "`orrery agent conformance --list` lists them"; textutil.Nearest(name, known) != "" {
+			e.Hint = fmt.Sprintf("did you mean %q? %s", textutil.Nearest(name, known), e.Hint)
 		}
 		return nil, e
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/cli/internal/output"
-	"github.com/orrery-io/orrery/internal/spelling"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -129,7 +129,7 @@ func parseSubmission(text []byte) (s api.Submission, err error) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		if !slices.Contains(known, name) {
-			return s, fmt.Errorf("%q is not a field of a job%s", output.Truncate(name, 40), spelling.DidYouMean(name, known))
+			return s, fmt.Errorf("%q is not a field of a job%s", output.Truncate(name, 40), textutil.DidYouMean(name, known))
 		}
 	}
 	if err := json.Unmarshal(text, &s); err != nil {

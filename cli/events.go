@@ -9,7 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
-	"github.com/orrery-io/orrery/internal/spelling"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -87,7 +87,7 @@ func parseEventTypes(names []string) (list []job.EventType, err error) {
 	for _, name := range names {
 		t, err := job.ParseEventType(name)
 		if w, ok := errors.AsType[*job.EnumError](err); ok {
-			near := cmp.Or(spelling.Nearest(name, w.Known), spelling.Nearest("job."+name, w.Known))
+			near := cmp.Or(textutil.Nearest(name, w.Known), textutil.Nearest("job."+name, w.Known))
 			return nil, exit.Usagef("--type: %s", w.MessageWithSuggestion(near))
 		}
 		list = append(list, t)

@@ -10,7 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
-	"github.com/orrery-io/orrery/internal/spelling"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -156,7 +156,7 @@ func unknownQueueText(ctx context.Context, c *client.Client, name string) (strin
 	for i := range queues {
 		known[i] = queues[i].Name
 	}
-	return fmt.Sprintf("there is no queue %s%s", name, spelling.DidYouMean(name, known)), nil
+	return fmt.Sprintf("there is no queue %s%s", name, textutil.DidYouMean(name, known)), nil
 }
 
 // requireQueue is the error of a command about a queue that is not there; nil when it is.

@@ -15,7 +15,7 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/atomicfs"
-	"github.com/orrery-io/orrery/internal/spelling"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/internal/yamldoc"
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v3"
@@ -87,7 +87,7 @@ func (a *app) resolveFilters(parts []string) (string, error) {
 			}
 			text, ok := all[name]
 			if !ok {
-				return "", exit.Usagef("there is no saved search %q%s", output.Truncate(name, 40), spelling.DidYouMean(name, slices.Collect(maps.Keys(all)))).
+				return "", exit.Usagef("there is no saved search %q%s", output.Truncate(name, 40), textutil.DidYouMean(name, slices.Collect(maps.Keys(all)))).
 					WithHint("`orrery job search ls` lists them")
 			}
 			texts[i] = text
@@ -190,7 +190,7 @@ func checkFilterParam(name string) error {
 	if slices.Contains(known, name) || strings.HasPrefix(name, job.MetaPrefix) && name != job.MetaPrefix {
 		return nil
 	}
-	return exit.Usagef("%q is not a parameter of a filter%s", output.Truncate(name, 40), spelling.DidYouMean(name, known)).
+	return exit.Usagef("%q is not a parameter of a filter%s", output.Truncate(name, 40), textutil.DidYouMean(name, known)).
 		WithHint(fmt.Sprintf("they are %s and %sKEY", strings.Join(known, ", "), job.MetaPrefix))
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/internal/memory"
-	"github.com/orrery-io/orrery/internal/spelling"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/server"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -130,7 +130,7 @@ func (a *app) loadServerConfig(cmd *cobra.Command, file string) error {
 		file = a.getenv(config.EnvName("config"))
 	}
 	err := config.Fill(cmd.Flags(), config.Source{
-		File: file, Getenv: a.getenv, Nearest: spelling.Nearest,
+		File: file, Getenv: a.getenv, Nearest: textutil.Nearest,
 		ExcludedFlags: []string{"help", "config", "addr", "json", "ca-file", "pin"},
 	})
 	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {

@@ -10,7 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
-	"github.com/orrery-io/orrery/internal/spelling"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
@@ -70,10 +70,10 @@ func nearestFlag(cmd *cobra.Command, name string) string {
 	}
 	cmd.Flags().VisitAll(see)
 	cmd.InheritedFlags().VisitAll(see)
-	if near := spelling.Nearest(name, known); near != "" {
+	if near := textutil.Nearest(name, known); near != "" {
 		return near
 	}
-	return spelling.Nearest(flagSynonyms[name], known)
+	return textutil.Nearest(flagSynonyms[name], known)
 }
 
 // invalidValueText says why a flag can't have a value.
@@ -101,7 +101,7 @@ func invalidValueText(invalid *pflag.InvalidValueError) string {
 
 // enumErrorText names the word that was meant, or all that there are.
 func enumErrorText(e *job.EnumError) string {
-	return e.MessageWithSuggestion(spelling.Nearest(e.Value, e.Known))
+	return e.MessageWithSuggestion(textutil.Nearest(e.Value, e.Known))
 }
 
 // unknownCommandError is the error of a word that is no command of cmd.
@@ -125,7 +125,7 @@ func nearestCommands(cmd *cobra.Command, word string) []string {
 			paths[name] = c.CommandPath()
 		}
 	}
-	if near := spelling.Nearest(word, known); near != "" {
+	if near := textutil.Nearest(word, known); near != "" {
 		return []string{paths[near]}
 	}
 	var found []string

@@ -14,7 +14,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/internal/snapshot"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/internal/ctxio"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/wallclock"
 )
@@ -242,7 +242,7 @@ func (s *restorer) copyBackup(ctx context.Context, path string, size int64) (_ s
 	if err != nil {
 		return "", err
 	}
-	_, err = io.Copy(to, ctxio.NewReader(ctx, from))
+	_, err = io.Copy(to, ctxutil.NewReader(ctx, from))
 	if err = errors.Join(err, to.Close()); err != nil {
 		return "", errors.Join(err, os.Remove(to.Name()))
 	}

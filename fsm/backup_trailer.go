@@ -11,7 +11,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
-	"github.com/orrery-io/orrery/internal/ctxio"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 )
 
 // A backup ends with a trailer behind what SQLite knows of: trailerMagic, how many
@@ -30,7 +30,7 @@ func addTrailer(ctx context.Context, path string) (err error) {
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
 	h := sha256.New()
-	n, err := io.Copy(h, ctxio.NewReader(ctx, f))
+	n, err := io.Copy(h, ctxutil.NewReader(ctx, f))
 	if err != nil {
 		return err
 	}
@@ -67,7 +67,7 @@ func checkTrailer(ctx context.Context, path string) (size int64, err error) {
 			"the file does not end like a backup: it was cut off, or is none; give one that `orrery backup` has made")
 	}
 	h := sha256.New()
-	if _, err := io.Copy(h, ctxio.NewReader(ctx, io.LimitReader(f, size))); err != nil {
+	if _, err := io.Copy(h, ctxutil.NewReader(ctx, io.LimitReader(f, size))); err != nil {
 		return 0, errDamagedBackup(ctx, err)
 	}
 	if !bytes.Equal(have, encodeTrailer(size, h.Sum(nil))) {

@@ -18,7 +18,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/segment"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/internal/ctxio"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 )
 
 // DryRunRestore uses a backup as a cluster would after restoring it, on a copy beside it that
@@ -66,7 +66,7 @@ func copyBackup(ctx context.Context, from, to string) (err error) {
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(dst, ctxio.NewReader(ctx, io.LimitReader(src, size)))
+	_, err = io.Copy(dst, ctxutil.NewReader(ctx, io.LimitReader(src, size)))
 	return errors.Join(err, dst.Close())
 }
 

@@ -12,7 +12,6 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/connlimit"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/internal/spelling"
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
@@ -148,12 +147,12 @@ func (a *API) nearestRoute(path string) string {
 		}
 	}
 	for _, some := range [][]string{alike, known} {
-		if near := spelling.Nearest(path, some); near != "" {
+		if near := textutil.Nearest(path, some); near != "" {
 			return near
 		}
 	}
 	// The prefix of the version is what people forget.
-	if near := spelling.Nearest("/v1"+path, known); near != "" {
+	if near := textutil.Nearest("/v1"+path, known); near != "" {
 		return near
 	}
 	return ""

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
 // What the leader counts for an agent is soft: nothing would notice a mistake, and a slot
@@ -70,7 +70,7 @@ type auditMismatch struct {
 // recorded.
 func (t *term) auditLoop(ctx context.Context) error {
 	var before map[auditMismatch]bool
-	for leader.Sleep(ctx, t.s.cfg.AuditEvery) {
+	for ctxutil.Sleep(ctx, t.s.cfg.AuditEvery) {
 		now, err := t.auditAttempts(ctx, before)
 		if err != nil && ctx.Err() == nil {
 			t.log.WarnContext(ctx, "attempts not compared with what is recorded", obs.Err(err))

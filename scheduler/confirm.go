@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
 // confirmQueue holds the responses that may be sent only if this node is still the leader.
@@ -63,7 +63,7 @@ func (t *term) confirmLoop(ctx context.Context) error {
 				refused = true
 				t.log.WarnContext(ctx, "no majority confirms this leader; agents get no answer", obs.Count(len(waiting)), obs.Err(err))
 			}
-			if !leader.Sleep(ctx, retryDelay) {
+			if !ctxutil.Sleep(ctx, retryDelay) {
 				return nil
 			}
 		}
@@ -74,7 +74,7 @@ func (t *term) confirmLoop(ctx context.Context) error {
 				f(now, fx)
 			}
 		})
-		if t.s.cfg.Confirm != nil && !leader.Sleep(ctx, confirmInterval) {
+		if t.s.cfg.Confirm != nil && !ctxutil.Sleep(ctx, confirmInterval) {
 			return nil
 		}
 	}

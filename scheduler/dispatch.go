@@ -6,9 +6,9 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/wallclock"
-	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
 // maxDecisions bounds one proposal of the dispatch loop.
@@ -50,7 +50,7 @@ func (t *term) dispatchLoop(ctx context.Context) error {
 		t.settleDispatches(ctx, decisions, results, err)
 		if err != nil {
 			t.log.WarnContext(ctx, "dispatches not recorded", obs.Count(len(items)), obs.Err(err))
-			if !leader.Sleep(ctx, retryDelay) {
+			if !ctxutil.Sleep(ctx, retryDelay) {
 				return nil
 			}
 		}

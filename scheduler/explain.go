@@ -10,7 +10,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/selector"
-	"github.com/orrery-io/orrery/internal/spelling"
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // ReasonKind is what a Reason is about.
@@ -400,7 +400,7 @@ func ExplainUnhandled(agents []*job.Agent, namespace string, s *job.Spec) string
 	case handled:
 		return fmt.Sprintf("no connected agent that handles %s takes jobs of queue %s", s.Type, s.Queue)
 	}
-	return fmt.Sprintf("no connected agent handles jobs of type %s%s", s.Type, spelling.DidYouMean(s.Type, types))
+	return fmt.Sprintf("no connected agent handles jobs of type %s%s", s.Type, textutil.DidYouMean(s.Type, types))
 }
 
 // selectorMatches is the result of a job's selector for the agents that offer its type and queue.

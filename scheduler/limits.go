@@ -10,8 +10,8 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
 // limiter is a semaphore or rate limiter that groups wait for.
@@ -35,7 +35,7 @@ const pruneRatesInterval = 10 * time.Second
 
 // pruneRatesLoop deletes such rates from memory and from the state machine.
 func (t *term) pruneRatesLoop(ctx context.Context) error {
-	for leader.Sleep(ctx, pruneRatesInterval) {
+	for ctxutil.Sleep(ctx, pruneRatesInterval) {
 		t.mu.Lock()
 		before := t.limiters.pruneIdleRates() - pruneRatesInterval.Microseconds()
 		t.mu.Unlock()

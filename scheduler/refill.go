@@ -7,9 +7,9 @@ import (
 	"sync"
 
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/scheduler/internal/window"
-	"github.com/orrery-io/orrery/scheduler/leader"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
@@ -62,7 +62,7 @@ func (gl *groupLoader) refillLoop(ctx context.Context) error {
 				}
 				// Not a reason to end the term: other groups go on.
 				gl.log.ErrorContext(ctx, "window not refilled", obs.Queue(string(g.key.queue)), obs.JobType(g.key.typ), obs.Err(err))
-				if !leader.Sleep(ctx, retryDelay) {
+				if !ctxutil.Sleep(ctx, retryDelay) {
 					return nil
 				}
 			}

@@ -7,9 +7,9 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/scheduler/internal/window"
-	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
 // Every pending job can have claims of its own, and therefore its own group, pool and limiters.
@@ -216,7 +216,7 @@ func (gl *groupLoader) spillLoop(ctx context.Context) error {
 			if err == nil {
 				more, err = gl.scanQueues(ctx)
 			}
-			if !more && !leader.Sleep(ctx, scanInterval) {
+			if !more && !ctxutil.Sleep(ctx, scanInterval) {
 				return nil
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/workflow"
@@ -64,7 +65,7 @@ func (s *Server) runLeaderTerm(ctx context.Context, term uint64) error {
 				s.log.WarnContext(ctx, "leadership not handed over", obs.Term(term), obs.Err(err))
 			}
 		}
-		if !leader.Sleep(ctx, serviceRestartDelay) {
+		if !ctxutil.Sleep(ctx, serviceRestartDelay) {
 			return nil
 		}
 	}

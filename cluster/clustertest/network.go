@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/cluster"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 )
 
 // Network brings messages from node to node. What it does to them is told for each
@@ -215,12 +216,5 @@ func sleep(ctx context.Context, d time.Duration) bool {
 	if d <= 0 {
 		return ctx.Err() == nil
 	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return ctxutil.Sleep(ctx, d)
 }

@@ -10,10 +10,9 @@ import (
 	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/overloads"
 	"cel.dev/cel-go/common/types"
-
 	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/expression"
-	"github.com/orrery-io/orrery/internal/spelling"
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // assumedLength is the number of labels, gauges, queues or capabilities that estimate assumes.
@@ -126,10 +125,10 @@ var undeclaredPattern = regexp.MustCompile(`^undeclared reference to '([^']*)'`)
 // rewriteCELError makes of what CEL says what a person can follow.
 func rewriteCELError(message string) string {
 	switch m := undeclaredPattern.FindStringSubmatch(message); {
-	case m != nil && spelling.Nearest(m[1], variables) == "":
+	case m != nil && textutil.Nearest(m[1], variables) == "":
 		return "there is no \"" + m[1] + "\"; a label is labels." + m[1] + ", a gauge gauges." + m[1]
 	case m != nil:
-		return "there is no \"" + m[1] + "\"" + spelling.DidYouMean(m[1], variables)
+		return "there is no \"" + m[1] + "\"" + textutil.DidYouMean(m[1], variables)
 	case message == expression.SingleEqualsMessage:
 		return "a single = is for the short form, as in env=prod,group=web; write == here"
 	case strings.Contains(message, "(double, int)"), strings.Contains(message, "(int, double)"):

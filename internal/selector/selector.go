@@ -11,7 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/expression"
-	"github.com/orrery-io/orrery/internal/spelling"
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // MaxLength is how long a selector may be, in bytes.
@@ -152,12 +152,12 @@ func (s *Selector) DescribeUnknownNames(agents []Agent) string {
 	}
 	for _, name := range s.labels {
 		if !known["label"+name] {
-			return "no agent has the label \"" + name + "\"" + spelling.DidYouMean(name, append(labels, builtinFields...))
+			return "no agent has the label \"" + name + "\"" + textutil.DidYouMean(name, append(labels, builtinFields...))
 		}
 	}
 	for _, name := range s.gauges {
 		if !known["gauge"+name] && !known["label"+name] {
-			return "no agent reports the gauge \"" + name + "\"" + spelling.DidYouMean(name, gauges)
+			return "no agent reports the gauge \"" + name + "\"" + textutil.DidYouMean(name, gauges)
 		}
 	}
 	return ""

@@ -9,7 +9,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/expression"
-	"github.com/orrery-io/orrery/internal/spelling"
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
@@ -353,10 +352,10 @@ func (r *termParser) resolveName(name string, at int) (t term, err error) {
 	case dot && rest != "" && group == "gauges":
 		t.source, t.name = sourceGauge, rest
 		return t, nil
-	case dot && spelling.Nearest(group, []string{"labels", "gauges"}) != "":
-		return t, r.errorAt(at, "%q is neither labels nor gauges%s", textutil.Truncate(group, maxQuotedBytes), spelling.DidYouMean(group, []string{"labels", "gauges"}))
+	case dot && textutil.Nearest(group, []string{"labels", "gauges"}) != "":
+		return t, r.errorAt(at, "%q is neither labels nor gauges%s", textutil.Truncate(group, maxQuotedBytes), textutil.DidYouMean(group, []string{"labels", "gauges"}))
 	case slices.Contains([]string{"queues", "types", "groups", "names", "ids", "nodes"}, name):
-		return t, r.errorAt(at, "%q is a list%s", name, spelling.DidYouMean(name, builtinFields))
+		return t, r.errorAt(at, "%q is a list%s", name, textutil.DidYouMean(name, builtinFields))
 	}
 	t.name = name
 	return t, nil

@@ -4,10 +4,9 @@ import (
 	"slices"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
-
 	"github.com/orrery-io/orrery/internal/budget"
-	"github.com/orrery-io/orrery/internal/spelling"
+	"github.com/orrery-io/orrery/internal/textutil"
+	"go.yaml.in/yaml/v3"
 )
 
 // resolveNeeds finds the steps for which one waits: the one before it, unless it says others.
@@ -52,7 +51,7 @@ func (p *parser) explainBadNeed(b *branch, s *step, id string) string {
 				ids = append(ids, x.id)
 			}
 		}
-		return "there is no step \"" + id + "\"" + spelling.DidYouMean(id, ids)
+		return "there is no step \"" + id + "\"" + textutil.DidYouMean(id, ids)
 	}
 	for in := s.parent(); in != nil; in = in.parent() {
 		if in == other {

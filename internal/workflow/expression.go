@@ -13,7 +13,6 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 	"github.com/orrery-io/orrery/api/job"
 	expr "github.com/orrery-io/orrery/internal/expression"
-	"github.com/orrery-io/orrery/internal/spelling"
 	"github.com/orrery-io/orrery/internal/textutil"
 	"go.yaml.in/yaml/v3"
 )
@@ -268,7 +267,7 @@ var functionNames = []string{
 // rewriteCELError makes of what CEL says what a person can follow.
 func rewriteCELError(message string) string {
 	if m := undeclaredPattern.FindStringSubmatch(message); m != nil {
-		return "there is no \"" + m[1] + "\"" + spelling.DidYouMean(m[1], functionNames)
+		return "there is no \"" + m[1] + "\"" + textutil.DidYouMean(m[1], functionNames)
 	}
 	if m := overloadPattern.FindStringSubmatch(message); m != nil {
 		operator := strings.Trim(m[1], "_!")
@@ -344,7 +343,7 @@ func (e *expression) followPath(sc *scope, raw job.JSON) (job.JSON, *evalError) 
 			if sc.budget.Spend(len(raw) / 2) {
 				names = fieldNames(raw)
 			}
-			hint := spelling.DidYouMean(s.name, names[:min(len(names), 1000)])
+			hint := textutil.DidYouMean(s.name, names[:min(len(names), 1000)])
 			if hint == "" && len(names) > 0 && len(names) <= 10 {
 				hint = "; it has " + truncateText(strings.Join(names, ", "))
 			}

@@ -7,12 +7,11 @@ import (
 	"strings"
 
 	"cel.dev/cel-go/cel"
-	"go.yaml.in/yaml/v3"
-
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/schema"
-	"github.com/orrery-io/orrery/internal/spelling"
+	"github.com/orrery-io/orrery/internal/textutil"
+	"go.yaml.in/yaml/v3"
 )
 
 // inputSchema is what a workflow wants to be told.
@@ -216,7 +215,7 @@ func (d *Definition) ValidateInputWithin(given job.JSON, b *budget.Budget) (job.
 	for i, f := range in.schema.CheckWithin(filled, b) {
 		detail := f.Detail
 		if detail == "is not a field here" && i < maxSuggestions {
-			detail += spelling.DidYouMean(f.Pointer[strings.LastIndexByte(f.Pointer, '/')+1:], in.names)
+			detail += textutil.DidYouMean(f.Pointer[strings.LastIndexByte(f.Pointer, '/')+1:], in.names)
 		}
 		faults = append(faults, job.FieldError{Pointer: f.Pointer, Detail: detail})
 	}

@@ -7,13 +7,12 @@ import (
 	"strings"
 
 	"cel.dev/cel-go/cel"
-	"go.yaml.in/yaml/v3"
-
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/budget"
 	expr "github.com/orrery-io/orrery/internal/expression"
 	"github.com/orrery-io/orrery/internal/schema"
-	"github.com/orrery-io/orrery/internal/spelling"
+	"github.com/orrery-io/orrery/internal/textutil"
+	"go.yaml.in/yaml/v3"
 )
 
 // parser reads one definition.
@@ -247,7 +246,7 @@ func (s *source) integer(n *yaml.Node, path string, most int) int {
 func (s *source) enum(n *yaml.Node, path, what string, words ...string) int {
 	i := slices.Index(words, n.Value)
 	if i < 0 {
-		s.errorf(n, path, "%s must be %s, not %q%s", what, strings.Join(words, " or "), n.Value, spelling.DidYouMean(n.Value, words))
+		s.errorf(n, path, "%s must be %s, not %q%s", what, strings.Join(words, " or "), n.Value, textutil.DidYouMean(n.Value, words))
 	}
 	return max(i, 0)
 }

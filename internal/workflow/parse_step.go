@@ -6,10 +6,9 @@ import (
 	"strings"
 
 	"cel.dev/cel-go/cel"
-	"go.yaml.in/yaml/v3"
-
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/spelling"
+	"github.com/orrery-io/orrery/internal/textutil"
+	"go.yaml.in/yaml/v3"
 )
 
 // stepFieldsOfAll are the fields that every step may have.
@@ -62,8 +61,8 @@ func (p *parser) kindOfStep(n *yaml.Node, path string) *stepKind {
 	switch len(found) {
 	case 0:
 		for i := 0; i+1 < len(n.Content); i += 2 {
-			if key := n.Content[i]; !slices.Contains(commonStepFields, key.Value) && spelling.Nearest(key.Value, kindNames) != "" {
-				p.errorf(key, path, "a step has no %q%s", key.Value, spelling.DidYouMean(key.Value, kindNames))
+			if key := n.Content[i]; !slices.Contains(commonStepFields, key.Value) && textutil.Nearest(key.Value, kindNames) != "" {
+				p.errorf(key, path, "a step has no %q%s", key.Value, textutil.DidYouMean(key.Value, kindNames))
 				return nil
 			}
 		}

@@ -11,12 +11,11 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
-	"go.yaml.in/yaml/v3"
-
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/budget"
-	"github.com/orrery-io/orrery/internal/spelling"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/internal/yamldoc"
+	"go.yaml.in/yaml/v3"
 )
 
 // Limits of a definition.
@@ -223,7 +222,7 @@ func (s *source) forEachField(n *yaml.Node, path, what string, known []string, s
 }
 
 func (s *source) unknownField(key *yaml.Node, path, what string, known []string) {
-	hint := spelling.DidYouMean(key.Value, known)
+	hint := textutil.DidYouMean(key.Value, known)
 	if hint == "" {
 		hint = "; it has " + strings.Join(known, ", ")
 	}

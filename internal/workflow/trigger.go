@@ -5,11 +5,10 @@ import (
 	"strings"
 
 	"cel.dev/cel-go/cel"
-	"go.yaml.in/yaml/v3"
-
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/budget"
-	"github.com/orrery-io/orrery/internal/spelling"
+	"github.com/orrery-io/orrery/internal/textutil"
+	"go.yaml.in/yaml/v3"
 )
 
 // Trigger begins runs by itself. Event or Webhook is set.
@@ -142,7 +141,7 @@ func (p *parser) readEvent(n *yaml.Node, at exprContext, path string) *Event {
 		for _, x := range types {
 			typ := p.text(x, path)
 			if known := job.EventTypes(); !slices.Contains(known, typ) {
-				hint := spelling.DidYouMean(typ, known)
+				hint := textutil.DidYouMean(typ, known)
 				p.errorf(x, path, "there is no event %q%s", typ, joinWithOr(hint, "; there are "+strings.Join(known[:min(len(known), 8)], ", ")+" …"))
 			}
 			e.Types = append(e.Types, typ)

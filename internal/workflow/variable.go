@@ -4,8 +4,7 @@ import (
 	"strings"
 
 	"cel.dev/cel-go/cel"
-
-	"github.com/orrery-io/orrery/internal/spelling"
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // variableRoot is what a variable belongs to.
@@ -78,7 +77,7 @@ func (p *parser) resolveVariable(at exprContext, names []string, test string) (v
 	case at.cause != "" && names[0] == at.cause:
 		return p.internVariable(at.cause, variable{root: causeRoot, typ: cel.DynType}), 1, ""
 	case at.cause != "" && at.step == nil:
-		return nil, 0, "only " + at.cause + " is known here" + spelling.DidYouMean(names[0], []string{at.cause})
+		return nil, 0, "only " + at.cause + " is known here" + textutil.DidYouMean(names[0], []string{at.cause})
 	}
 	switch names[0] {
 	case "input":
@@ -114,7 +113,7 @@ func (p *parser) resolveVariable(at exprContext, names []string, test string) (v
 	if p.input.has(names[0]) {
 		return nil, 0, "there is no \"" + names[0] + "\"; that of the input is input." + names[0]
 	}
-	return nil, 0, "there is no \"" + names[0] + "\"" + spelling.DidYouMean(names[0], known)
+	return nil, 0, "there is no \"" + names[0] + "\"" + textutil.DidYouMean(names[0], known)
 }
 
 // internVariable keeps each variable once: they are compared by address.
@@ -135,7 +134,7 @@ func (p *parser) resolveInput(names []string, test string) (*variable, int, stri
 		if len(p.input.names) == 0 {
 			return nil, 0, "the workflow has no input; declare " + field + " under input"
 		}
-		hint := spelling.DidYouMean(field, p.input.names)
+		hint := textutil.DidYouMean(field, p.input.names)
 		if hint == "" {
 			hint = "; it has " + strings.Join(p.input.names, ", ")
 		}
@@ -158,7 +157,7 @@ func (p *parser) resolveStep(at exprContext, names []string, test string) (*vari
 		for _, x := range p.all {
 			known = append(known, x.id)
 		}
-		return nil, 0, "there is no step \"" + id + "\"" + spelling.DidYouMean(id, known)
+		return nil, 0, "there is no step \"" + id + "\"" + textutil.DidYouMean(id, known)
 	}
 	p.spend(10)
 	if wrong := checkVisibility(at, s, p.budget); wrong != "" {
@@ -173,7 +172,7 @@ func (p *parser) resolveStep(at exprContext, names []string, test string) (*vari
 	case field == "":
 		return nil, 0, "name what of the step: steps." + id + ".output"
 	case field != "output" && field != "outputs" && field != "state" && field != "error" && field != "items":
-		return nil, 0, "a step has no \"" + field + "\"" + joinWithOr(spelling.DidYouMean(field, stepFields), "; it has "+strings.Join(stepFields, ", ")+"; what it has given is steps."+id+".output."+field)
+		return nil, 0, "a step has no \"" + field + "\"" + joinWithOr(textutil.DidYouMean(field, stepFields), "; it has "+strings.Join(stepFields, ", ")+"; what it has given is steps."+id+".output."+field)
 	case loop && field == "output":
 		return nil, 0, "the step is done for many items: steps." + id + ".outputs is the list of what they have given"
 	case !loop && (field == "outputs" || field == "items"):
@@ -190,7 +189,7 @@ func (p *parser) resolveStep(at exprContext, names []string, test string) (*vari
 		v.typ = cel.ListType(v.typ)
 	} else if len(names) > 3 {
 		if s.outputSchema.closed && !s.outputSchema.has(names[3]) {
-			return nil, 0, "the step returns no \"" + names[3] + "\"" + joinWithOr(spelling.DidYouMean(names[3], s.outputSchema.names), "; it returns "+strings.Join(s.outputSchema.names, ", "))
+			return nil, 0, "the step returns no \"" + names[3] + "\"" + joinWithOr(textutil.DidYouMean(names[3], s.outputSchema.names), "; it returns "+strings.Join(s.outputSchema.names, ", "))
 		}
 		v.name, v.typ = names[3], s.outputSchema.typeOf(names[3])
 		return p.internVariable("steps."+id+".output."+v.name, v), 4, ""
@@ -207,7 +206,7 @@ func (p *parser) resolveRun(at exprContext, names []string) (*variable, int, str
 	case at.beforeStart:
 		return nil, 0, "the run has not begun here: only input is known"
 	case field != "id" && field != "workflow" && field != "version" && field != "state" && field != "error" && field != "started_at":
-		return nil, 0, "a run has no \"" + field + "\"" + joinWithOr(spelling.DidYouMean(field, runFields), "; it has "+strings.Join(runFields, ", "))
+		return nil, 0, "a run has no \"" + field + "\"" + joinWithOr(textutil.DidYouMean(field, runFields), "; it has "+strings.Join(runFields, ", "))
 	case !at.afterAllSteps && (at.step == nil || !at.step.inFinally()) && (field == "state" || field == "error"):
 		return nil, 0, "run." + field + " is only known in finally: before, the run is running"
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/scheduler/leader"
 	"github.com/prometheus/client_golang/prometheus"
@@ -88,7 +89,7 @@ func (s *Service) rescanLoop(ctx context.Context, _ uint64) error {
 		for _, id := range ids {
 			s.tryCancel(ctx, id)
 		}
-		if !leader.Sleep(ctx, rescanInterval) {
+		if !ctxutil.Sleep(ctx, rescanInterval) {
 			return nil
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
@@ -104,7 +105,7 @@ func (r retrier) waitForDisk(ctx context.Context, items ...command.Item) ([]comm
 		if len(rejected) == 0 {
 			return results, nil
 		}
-		if !Sleep(ctx, pause) {
+		if !ctxutil.Sleep(ctx, pause) {
 			return nil, ctx.Err()
 		}
 		retried, err := r.propose(ctx, rejected...)
@@ -135,7 +136,7 @@ func (r retrier) propose(ctx context.Context, items ...command.Item) ([]command.
 			return slices.Repeat([]command.Result{{Err: rejection}}, len(items)), nil
 		}
 		if kind := job.KindOf(err); kind == job.Unavailable || kind == job.Overloaded {
-			if !Sleep(ctx, retryDelay) {
+			if !ctxutil.Sleep(ctx, retryDelay) {
 				return nil, err
 			}
 			continue
@@ -176,16 +177,4 @@ func (r retrier) bisect(ctx context.Context, items []command.Item) ([]command.Re
 		return nil, err
 	}
 	return slices.Concat(first, second), nil
-}
-
-// Sleep waits for d, and reports false when ctx has ended before.
-func Sleep(ctx context.Context, d time.Duration) bool {
-	tm := time.NewTimer(d)
-	defer tm.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-tm.C:
-		return true
-	}
 }

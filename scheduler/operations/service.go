@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/wallclock"
 	"github.com/orrery-io/orrery/scheduler/admission"
@@ -123,14 +124,14 @@ func (s *Service) workLoop(ctx context.Context, _ uint64) error {
 			}
 			rest = min(rest, w.runOnce(ctx))
 		}
-		leader.Sleep(ctx, rest)
+		ctxutil.Sleep(ctx, rest)
 	}
 	return nil
 }
 
 // pruneLoop removes what has ended long ago.
 func (s *Service) pruneLoop(ctx context.Context, _ uint64) error {
-	for leader.Sleep(ctx, pruneInterval) {
+	for ctxutil.Sleep(ctx, pruneInterval) {
 		before, kept := job.TimeOf(wallclock.Now()).Add(-finishedRetention), 0
 		var keys []string
 		for _, o := range s.machine.Operations() {

@@ -6,8 +6,8 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
 // maxDeleteBytes limits the stored size of the runs that one entry deletes, because applying the
@@ -26,7 +26,7 @@ func (s *Service) orphanLoop(ctx context.Context, _ uint64) error {
 		if err != nil {
 			pause = sweepInterval
 		}
-		if !leader.Sleep(ctx, pause) {
+		if !ctxutil.Sleep(ctx, pause) {
 			return nil
 		}
 	}
@@ -64,13 +64,13 @@ func (s *Service) deleteOrphans(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if after = next; after == 0 || !leader.Sleep(ctx, sweepPause) {
+		if after = next; after == 0 || !ctxutil.Sleep(ctx, sweepPause) {
 			break
 		}
 	}
 	for {
 		events, err := deletions.Next(follow)
-		if err != nil || !leader.Sleep(ctx, sweepPause) {
+		if err != nil || !ctxutil.Sleep(ctx, sweepPause) {
 			return nil //nolint:nilerr // a scan replaces events that were trimmed or hidden by a restore
 		}
 		parents := make([]job.ID, len(events))
@@ -102,7 +102,7 @@ func (s *Service) deleteChildren(ctx context.Context, parents []job.ID) (skipped
 		}
 		skipped = skipped || int(results[0].Count) < len(ids)
 		ids, size = nil, 0
-		leader.Sleep(ctx, sweepPause)
+		ctxutil.Sleep(ctx, sweepPause)
 		return ctx.Err()
 	}
 	for _, parent := range parents {

@@ -9,8 +9,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/wallclock"
-	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
 // tableSweeper is a kind of rows that are swept in the order of their ids: runs, or batches. It remembers until when
@@ -53,7 +53,7 @@ func (t *tableSweeper[T]) sweep(ctx context.Context, s *Service) error {
 			after, t.pages = max(after, known[0].last), append(t.pages, known[0])
 		}
 		p, full, err := t.sweepPage(ctx, s, after)
-		if err != nil || !full || !leader.Sleep(ctx, sweepPause) {
+		if err != nil || !full || !ctxutil.Sleep(ctx, sweepPause) {
 			return err
 		}
 		after, t.pages = p.last, append(t.pages, p)

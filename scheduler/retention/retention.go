@@ -7,9 +7,9 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/wallclock"
-	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
 const (
@@ -34,7 +34,7 @@ func (s *Service) sweepLoop(ctx context.Context, _ uint64) error {
 	wait, before := sweepInterval, new(blockCache)
 	runs, batches := s.runSweeper(), s.batchSweeper()
 	for {
-		if !leader.Sleep(ctx, wait) {
+		if !ctxutil.Sleep(ctx, wait) {
 			return nil
 		}
 		wait = sweepInterval
@@ -77,7 +77,7 @@ func (s *Service) sweepJobs(ctx context.Context, before *blockCache) (read, remo
 			return read, removed, err
 		}
 		q.After = next
-		if !leader.Sleep(ctx, sweepPause) {
+		if !ctxutil.Sleep(ctx, sweepPause) {
 			return read, removed, nil
 		}
 	}
@@ -149,7 +149,7 @@ func (s *Service) pruneStickyKeys(ctx context.Context) error {
 
 // trimFeedLoop keeps the stored feed at its size.
 func (s *Service) trimFeedLoop(ctx context.Context, _ uint64) error {
-	for leader.Sleep(ctx, trimInterval) {
+	for ctxutil.Sleep(ctx, trimInterval) {
 		through, ok := s.machine.FeedTrimIndex(s.waitsIndex())
 		// What the scheduler has not heard of yet is kept: without it the term would end.
 		through = min(through, max(s.feedIndex(), 1)-1)

@@ -10,8 +10,8 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
 // Runs that share a key wait in their rows until they are told to begin. How many go on is read when one
@@ -142,7 +142,7 @@ func (t *term) admitLoop(ctx context.Context, _ uint64) error {
 		}
 		if err != nil && ctx.Err() == nil {
 			t.log.ErrorContext(ctx, "runs that wait for their key not admitted", obs.Err(err))
-			leader.Sleep(ctx, time.Second)
+			ctxutil.Sleep(ctx, time.Second)
 		}
 	}
 }

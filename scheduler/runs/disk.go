@@ -7,9 +7,9 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/workflow"
-	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
 const (
@@ -100,7 +100,7 @@ func (s *shard) park(id job.ID, level disk.Level) {
 
 // resumeParked queues parked runs again when disk space returns, until ctx ends.
 func (t *term) resumeParked(ctx context.Context, _ uint64) error {
-	for leader.Sleep(ctx, time.Second) {
+	for ctxutil.Sleep(ctx, time.Second) {
 		for level := t.DiskLevel() + 1; level <= disk.Full; level++ {
 			for _, s := range t.shards {
 				s.mu.Lock()

@@ -10,8 +10,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
 const (
@@ -106,7 +106,7 @@ func (t *term) runMatcher(ctx context.Context, m *eventMatcher) {
 				if ctx.Err() == nil {
 					t.log.ErrorContext(ctx, "reading events for waiting steps failed", obs.Workflow(string(m.workflow)), obs.Err(err))
 				}
-				leader.Sleep(ctx, triggerRetryDelay)
+				ctxutil.Sleep(ctx, triggerRetryDelay)
 				continue
 			}
 		}

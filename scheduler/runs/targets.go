@@ -8,8 +8,8 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
 // targetCheckInterval is how often the leader checks that the agents of a step are still there.
@@ -25,7 +25,7 @@ func (t *term) watchTargets(ctx context.Context, a *action) {
 	}
 	after := a.spec.Targets.UnreachableAfter
 	awaySince := make([]time.Time, len(agents))
-	for leader.Sleep(ctx, targetCheckInterval) {
+	for ctxutil.Sleep(ctx, targetCheckInterval) {
 		w := &runEnv{term: t, ctx: ctx, run: a.run}
 		ready := make(map[string]bool)
 		for _, id := range w.Agents("") {

@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/workflow"
@@ -29,7 +30,7 @@ func (t *term) shardLoop(ctx context.Context, s *shard) error {
 		for _, r := range taken {
 			s.add(r.namespace, r.id)
 		}
-		if !leader.Sleep(ctx, time.Second) {
+		if !ctxutil.Sleep(ctx, time.Second) {
 			break
 		}
 	}

@@ -14,9 +14,9 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/workflow"
-	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
 // A trigger begins a run for each event that it names, once: the run has an idempotency key with the id of the
@@ -176,7 +176,7 @@ func (t *term) proposeIdempotent(ctx context.Context, items ...command.Item) ([]
 		if results, err := t.Propose(ctx, items...); err == nil && !slices.ContainsFunc(results, transient) {
 			return results, true
 		}
-		if !leader.Sleep(ctx, triggerRetryDelay) {
+		if !ctxutil.Sleep(ctx, triggerRetryDelay) {
 			return nil, false
 		}
 	}

@@ -9,8 +9,8 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
 const (
@@ -118,7 +118,7 @@ func (t *term) lookaheadLoop(ctx context.Context, _ uint64) error {
 		if err != nil {
 			wait = time.Second
 		}
-		if !leader.Sleep(ctx, wait) {
+		if !ctxutil.Sleep(ctx, wait) {
 			return nil
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/cron"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/due"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/scheduler/leader"
@@ -107,9 +108,9 @@ func (t *term) commit(ctx context.Context, r *tickBatch) {
 		case err != nil:
 			// The outcome is unknown, so the schedules are decided again from their rows.
 			t.log.WarnContext(ctx, "ticks not recorded", obs.Count(len(r.items)), obs.Err(err))
-			leader.Sleep(ctx, retryDelay)
+			ctxutil.Sleep(ctx, retryDelay)
 		case t.handleResults(ctx, r, results):
-			leader.Sleep(ctx, retryDelay)
+			ctxutil.Sleep(ctx, retryDelay)
 		}
 	}
 	for _, x := range r.entries {
@@ -267,7 +268,7 @@ func (t *term) skipRejected(ctx context.Context, namespace string, c *command.Ti
 	skip.Action, skip.Reason, skip.Run = job.TickSkipped, why.Message, nil
 	t.log.WarnContext(ctx, "tick rejected and skipped", obs.Schedule(c.Schedule), obs.Err(why))
 	if results, err := t.propose(ctx, command.Item{Namespace: namespace, Command: &skip}); err != nil || results[0].Err != nil {
-		leader.Sleep(ctx, retryDelay)
+		ctxutil.Sleep(ctx, retryDelay)
 		return
 	}
 	t.metrics.ticks[job.TickSkipped].Add(float64(c.Count))

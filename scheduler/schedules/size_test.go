@@ -11,6 +11,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
@@ -86,7 +87,7 @@ func TestLargeCatchUpsTakeTurnsWithOtherSchedules(t *testing.T) {
 		}
 		b.schedule("small", "@every 10s", nil)
 		b.restartAfter(12*time.Second, func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
-			leader.Sleep(ctx, 10*time.Millisecond)
+			ctxutil.Sleep(ctx, 10*time.Millisecond)
 			return b.Propose(ctx, items...)
 		})
 		b.advance(25 * time.Millisecond) // two rounds of each loop

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
@@ -81,7 +82,7 @@ func (b *activityLog) registerHandlers(a *agent.Agent) {
 			}
 		}
 		for range q.Steps {
-			if !sleepContext(ctx, stepDuration) {
+			if !ctxutil.Sleep(ctx, stepDuration) {
 				return callPart{}, context.Cause(ctx)
 			}
 		}
@@ -93,7 +94,7 @@ func (b *activityLog) registerHandlers(a *agent.Agent) {
 			if err := j.Send(expectedOutput(j.ID, j.Attempt, int64(line)*outputLineBytes, n*outputLineBytes)); err != nil {
 				return struct{}{}, err
 			}
-			if line += n; !sleepContext(ctx, time.Duration(j.Args.Pause)*time.Millisecond) {
+			if line += n; !ctxutil.Sleep(ctx, time.Duration(j.Args.Pause)*time.Millisecond) {
 				return struct{}{}, context.Cause(ctx)
 			}
 		}

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
 	"golang.org/x/sys/unix"
@@ -150,7 +151,7 @@ func runAgent(ctx context.Context) error {
 		agent.Handle(a, typ, func(ctx context.Context, j *agent.Job[workPayload]) (workResult, error) { return rec.runJob(ctx, j, s) })
 	}
 	agent.Handle(a, workflowJobType, func(ctx context.Context, j *agent.Job[stepPayload]) (string, error) {
-		if !sleepContext(ctx, time.Duration(j.Args.Steps)*stepDuration) {
+		if !ctxutil.Sleep(ctx, time.Duration(j.Args.Steps)*stepDuration) {
 			return "", context.Cause(ctx)
 		}
 		if j.Args.Fail {

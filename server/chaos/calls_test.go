@@ -17,6 +17,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -55,7 +56,7 @@ const callTimeout = 12 * time.Second
 func (l *callWorkload) run(ctx context.Context, seed, who uint64) {
 	r := rand.New(rand.NewPCG(seed, 9000+who))
 	c := l.load.client(r)
-	for n := 0; sleepContext(ctx, time.Duration(40+r.IntN(80))*time.Millisecond); n++ {
+	for n := 0; ctxutil.Sleep(ctx, time.Duration(40+r.IntN(80))*time.Millisecond); n++ {
 		if n%50 == 49 {
 			c = l.load.client(r)
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -21,7 +22,7 @@ const creditTimeout = 20 * time.Second
 // each has all of its slots, and no node has found that it had counted wrong.
 func (e *harness) checkCredit(ctx context.Context) {
 	short := "no agents could be listed"
-	for end := time.Now().Add(creditTimeout); short != "" && time.Now().Before(end) && ctx.Err() == nil; sleepContext(ctx, 200*time.Millisecond) {
+	for end := time.Now().Add(creditTimeout); short != "" && time.Now().Before(end) && ctx.Err() == nil; ctxutil.Sleep(ctx, 200*time.Millisecond) {
 		short = e.creditShortfall(ctx)
 	}
 	if short != "" {

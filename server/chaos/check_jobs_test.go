@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -38,7 +39,7 @@ func (e *harness) waitForJobs(ctx context.Context) time.Duration {
 		if err == nil && len(left) == 0 {
 			return time.Since(start)
 		}
-		sleepContext(ctx, 200*time.Millisecond)
+		ctxutil.Sleep(ctx, 200*time.Millisecond)
 	}
 	for _, j := range left {
 		e.violations.add(2, "job %d (%s) is still %s after %s", j.ID, j.Metadata, j.State, drainTimeout)

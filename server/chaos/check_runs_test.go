@@ -11,6 +11,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -19,7 +20,7 @@ func (e *harness) waitForRuns(ctx context.Context) {
 	c := newClient(client.Config{Addr: e.nodes[0].http})
 	var open []*api.Run
 	var last error
-	for start := time.Now(); time.Since(start) < drainTimeout && ctx.Err() == nil; sleepContext(ctx, 200*time.Millisecond) {
+	for start := time.Now(); time.Since(start) < drainTimeout && ctx.Err() == nil; ctxutil.Sleep(ctx, 200*time.Millisecond) {
 		open, last = nil, nil
 		for r, err := range c.Runs(ctx, client.RunListOptions{States: openRunStates, Linearizable: true, PageSize: 500}) {
 			if err != nil {

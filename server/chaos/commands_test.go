@@ -23,6 +23,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -106,10 +107,10 @@ func (e *harness) startOverdueCommand(ctx context.Context, r *rand.Rand) *agentP
 	s, c := e.commandSubmission(300), e.jobs.client(r)
 	s.Lease, s.Timeout, s.MaxAttempts = 8*time.Second, time.Second, 4
 	j, err := c.Submit(ctx, s)
-	for err == nil && j.State != job.Running && sleepContext(ctx, 50*time.Millisecond) {
+	for err == nil && j.State != job.Running && ctxutil.Sleep(ctx, 50*time.Millisecond) {
 		j, err = c.Get(ctx, j.ID)
 	}
-	if err != nil || j.State != job.Running || !sleepContext(ctx, 200*time.Millisecond) { // time for the process to start
+	if err != nil || j.State != job.Running || !ctxutil.Sleep(ctx, 200*time.Millisecond) { // time for the process to start
 		return nil
 	}
 	for _, w := range e.agents {
@@ -126,7 +127,7 @@ func (e *harness) submitCommands(ctx context.Context) {
 	c := e.jobs.client(r)
 	var again sync.WaitGroup
 	defer again.Wait()
-	for sleepContext(ctx, time.Second) {
+	for ctxutil.Sleep(ctx, time.Second) {
 		s := e.commandSubmission(50 + r.IntN(200))
 		how := r.IntN(4)
 		if how < 2 {
@@ -146,13 +147,13 @@ func (e *harness) submitCommands(ctx context.Context) {
 // cancelAndRetry cancels a job that may be running, and has it executed again as soon as it is
 // cancelled.
 func cancelAndRetry(ctx context.Context, c *client.Client, id job.ID) {
-	if !sleepContext(ctx, 500*time.Millisecond) {
+	if !ctxutil.Sleep(ctx, 500*time.Millisecond) {
 		return
 	}
 	if _, err := c.Cancel(ctx, id, "chaos"); err != nil {
 		return
 	}
-	for sleepContext(ctx, 100*time.Millisecond) {
+	for ctxutil.Sleep(ctx, 100*time.Millisecond) {
 		_, err := c.Retry(ctx, id)
 		if e, ok := errors.AsType[*client.Error](err); !ok || e.Kind() != job.Conflict {
 			return // it is refused until the job has ended

@@ -7,12 +7,13 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 )
 
 // runFailovers kills the leader again and again, and nothing else.
 func (e *harness) runFailovers(ctx context.Context) error {
 	for i := range e.kills {
-		if !sleepContext(ctx, 2*time.Second) {
+		if !ctxutil.Sleep(ctx, 2*time.Second) {
 			return context.Cause(ctx)
 		}
 		n, err := e.leader(ctx)
@@ -23,7 +24,7 @@ func (e *harness) runFailovers(ctx context.Context) error {
 		e.recordLeaderKill()
 		e.kill(n)
 		e.journal.write("killed", n.name)
-		if !sleepContext(ctx, 4*time.Second) {
+		if !ctxutil.Sleep(ctx, 4*time.Second) {
 			return context.Cause(ctx)
 		}
 		if err := e.healAndCheckRecovery(ctx, "the death of the leader"); err != nil {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/coder/websocket"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -35,9 +36,9 @@ func leaseFaults() []fault {
 			}
 			for end := time.Now().Add(hold); time.Now().Before(end) && ctx.Err() == nil; {
 				e.net.block(links...)
-				sleepContext(ctx, e.lease*time.Duration(47+r.IntN(30))/100)
+				ctxutil.Sleep(ctx, e.lease*time.Duration(47+r.IntN(30))/100)
 				e.net.heal()
-				sleepContext(ctx, time.Duration(300+r.IntN(400))*time.Millisecond)
+				ctxutil.Sleep(ctx, time.Duration(300+r.IntN(400))*time.Millisecond)
 			}
 			return nil
 		}},
@@ -50,7 +51,7 @@ func leaseFaults() []fault {
 			}
 			n.process().pause()
 			defer n.process().resume()
-			sleepContext(ctx, min(hold, maxPauseDuration))
+			ctxutil.Sleep(ctx, min(hold, maxPauseDuration))
 			return nil
 		}},
 		{name: "bad-agents", hold: 4 * time.Second, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
@@ -65,7 +66,7 @@ func leaseFaults() []fault {
 			return nil
 		}},
 		{name: "repeat-requests", hold: 1500 * time.Millisecond, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
-			for end := time.Now().Add(hold); time.Now().Before(end) && ctx.Err() == nil; sleepContext(ctx, 50*time.Millisecond) {
+			for end := time.Now().Add(hold); time.Now().Before(end) && ctx.Err() == nil; ctxutil.Sleep(ctx, 50*time.Millisecond) {
 				e.jobs.submitRepeatedly(ctx, e.shuffledAddrs(r), fmt.Sprintf("repeated-%x", r.Uint64()))
 			}
 			return nil
@@ -130,7 +131,7 @@ type badAgent struct {
 func (l *badAgent) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		l.connect(ctx)
-		sleepContext(ctx, 100*time.Millisecond)
+		ctxutil.Sleep(ctx, 100*time.Millisecond)
 	}
 }
 

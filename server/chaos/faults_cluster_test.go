@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -24,7 +25,7 @@ func clusterFaults() []fault {
 			if _, err := c.TransferLeadership(ctx, ""); err != nil {
 				e.logf("  not transferred: %v", err)
 			}
-			sleepContext(ctx, hold)
+			ctxutil.Sleep(ctx, hold)
 			return nil
 		}},
 		{name: "install", hold: 2 * time.Second, minNodes: 3, run: forceSnapshotInstall},
@@ -40,7 +41,7 @@ func clusterFaults() []fault {
 				return err
 			}
 			e.kill(n)
-			sleepContext(ctx, hold)
+			ctxutil.Sleep(ctx, hold)
 			return e.replaceNode(ctx, n, st.Node)
 		}},
 	}
@@ -56,7 +57,7 @@ func wipeNode(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration)
 		}
 	}
 	e.kill(n)
-	sleepContext(ctx, hold)
+	ctxutil.Sleep(ctx, hold)
 	if err := os.RemoveAll(n.dataDir()); err != nil {
 		return err
 	}
@@ -95,7 +96,7 @@ func rollingRestart(ctx context.Context, e *harness, r *rand.Rand, _ time.Durati
 			e.violations.add(7, "rolling restart: %v", err)
 			return err
 		}
-		sleepContext(ctx, 500*time.Millisecond)
+		ctxutil.Sleep(ctx, 500*time.Millisecond)
 	}
 	if k := e.jobs.failures.Load() - failed; k > 0 {
 		e.jobs.mu.Lock()
@@ -126,7 +127,7 @@ func (e *harness) makeFollowerLag(ctx context.Context, r *rand.Rand, hold time.D
 		return nil, err
 	}
 	e.kill(n)
-	sleepContext(ctx, hold)
+	ctxutil.Sleep(ctx, hold)
 	for _, o := range e.nodes {
 		if o == n {
 			continue
@@ -139,7 +140,7 @@ func (e *harness) makeFollowerLag(ctx context.Context, r *rand.Rand, hold time.D
 			if err != nil {
 				e.logf("  no snapshot on %s: %v", o.name, err)
 			}
-			sleepContext(ctx, 200*time.Millisecond)
+			ctxutil.Sleep(ctx, 200*time.Millisecond)
 		}
 	}
 	return n, nil
@@ -167,16 +168,16 @@ func freezeLeaderDuringInstall(ctx context.Context, e *harness, r *rand.Rand, ho
 	if err := e.start(n); err != nil {
 		return err
 	}
-	for end := time.Now().Add(4 * time.Second); time.Now().Before(end) && ctx.Err() == nil; sleepContext(ctx, 5*time.Millisecond) {
+	for end := time.Now().Add(4 * time.Second); time.Now().Before(end) && ctx.Err() == nil; ctxutil.Sleep(ctx, 5*time.Millisecond) {
 		text, err := os.ReadFile(l.logFile)
 		if err == nil && bytes.Contains(text[len(before):], []byte("database copied for another node")) {
 			e.logf("  %s is frozen while it sends its database", l.name)
-			sleepContext(ctx, 300*time.Millisecond)
+			ctxutil.Sleep(ctx, 300*time.Millisecond)
 			break
 		}
 	}
 	l.process().pause()
-	sleepContext(ctx, hold)
+	ctxutil.Sleep(ctx, hold)
 	l.process().resume()
 	e.net.heal()
 	return e.waitCaughtUp(ctx, n, 60*time.Second)
@@ -193,7 +194,7 @@ func (e *harness) waitCaughtUp(ctx context.Context, n *node, limit time.Duration
 		return err
 	}
 	var st clusterStatus
-	for end := time.Now().Add(limit); time.Now().Before(end) && ctx.Err() == nil; sleepContext(ctx, 50*time.Millisecond) {
+	for end := time.Now().Add(limit); time.Now().Before(end) && ctx.Err() == nil; ctxutil.Sleep(ctx, 50*time.Millisecond) {
 		if st, err = e.cluster.status(ctx, n); err == nil && st.Applied >= goal.Commit {
 			return nil
 		}
@@ -214,7 +215,7 @@ func (e *harness) replaceNode(ctx context.Context, n *node, id string) error {
 	var last error
 	for range 20 {
 		c := newClient(client.Config{Addrs: e.shuffledAddrs(r)})
-		if _, last = c.RemoveMember(ctx, id, true); last == nil || !sleepContext(ctx, 500*time.Millisecond) {
+		if _, last = c.RemoveMember(ctx, id, true); last == nil || !ctxutil.Sleep(ctx, 500*time.Millisecond) {
 			break
 		}
 	}
@@ -226,7 +227,7 @@ func (e *harness) replaceNode(ctx context.Context, n *node, id string) error {
 	if err := e.start(n); err != nil {
 		return err
 	}
-	for end := time.Now().Add(60 * time.Second); time.Now().Before(end) && ctx.Err() == nil; sleepContext(ctx, 100*time.Millisecond) {
+	for end := time.Now().Add(60 * time.Second); time.Now().Before(end) && ctx.Err() == nil; ctxutil.Sleep(ctx, 100*time.Millisecond) {
 		st, err := e.cluster.status(ctx, n)
 		if err != nil {
 			continue

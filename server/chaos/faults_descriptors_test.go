@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"golang.org/x/sys/unix"
 )
 
@@ -102,7 +103,7 @@ func (e *harness) failOpens(ctx context.Context, n *node, hold time.Duration) er
 	if err := unix.Prlimit(n.process().pid(), unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: 3, Max: 3}, nil); err != nil {
 		return err
 	}
-	sleepContext(ctx, hold)
+	ctxutil.Sleep(ctx, hold)
 	e.kill(n)
 	if err := e.start(n); err != nil {
 		return err

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/ctxutil"
 )
 
 // diskHangTimeout is how long a write may hang until the node ends itself (5 s), and room
@@ -24,11 +26,11 @@ func diskFaults() []fault {
 				if err := n.disk.freeze(); err != nil {
 					return err
 				}
-				sleepContext(ctx, 150*time.Millisecond)
+				ctxutil.Sleep(ctx, 150*time.Millisecond)
 				if err := n.disk.thaw(); err != nil {
 					return err
 				}
-				sleepContext(ctx, 20*time.Millisecond)
+				ctxutil.Sleep(ctx, 20*time.Millisecond)
 			}
 			return nil
 		}},
@@ -63,11 +65,11 @@ func hangDisk(ctx context.Context, e *harness, _ *rand.Rand, hold time.Duration)
 	}
 	defer func() { _ = n.disk.thaw() }()
 	if len(e.nodes) == 1 {
-		sleepContext(ctx, diskHangTimeout)
+		ctxutil.Sleep(ctx, diskHangTimeout)
 	} else {
 		// Another one takes over while the disk still hangs.
 		taken := false
-		for end := time.Now().Add(diskHangTimeout); time.Now().Before(end) && ctx.Err() == nil && !taken; sleepContext(ctx, 50*time.Millisecond) {
+		for end := time.Now().Add(diskHangTimeout); time.Now().Before(end) && ctx.Err() == nil && !taken; ctxutil.Sleep(ctx, 50*time.Millisecond) {
 			l := e.cluster.leader(ctx)
 			if l != nil && l != n {
 				st, err := e.cluster.status(ctx, l)
@@ -77,7 +79,7 @@ func hangDisk(ctx context.Context, e *harness, _ *rand.Rand, hold time.Duration)
 		if !taken && ctx.Err() == nil {
 			e.violations.add(7, "the disk of the leader %s hung for %s, and no other took over", n.name, diskHangTimeout)
 		}
-		sleepContext(ctx, hold)
+		ctxutil.Sleep(ctx, hold)
 	}
 	if err := n.disk.thaw(); err != nil {
 		return err
@@ -143,7 +145,7 @@ func cutPower(ctx context.Context, e *harness, hold time.Duration, nodes ...*nod
 	for _, n := range nodes {
 		e.kill(n)
 	}
-	sleepContext(ctx, hold)
+	ctxutil.Sleep(ctx, hold)
 	for _, n := range nodes {
 		if err := n.disk.powerOn(); err != nil {
 			return err

@@ -9,6 +9,8 @@ import (
 	"os"
 	"sync"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/ctxutil"
 )
 
 // logPipe carries a node's output to its log file, as a log collector would.
@@ -90,12 +92,12 @@ func blockLogs(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration
 		defer output.resume()
 	}
 	e.net.block(linksBetween([]string{follower.name}, e.otherNodeNames(follower))...)
-	sleepContext(ctx, hold)
+	ctxutil.Sleep(ctx, hold)
 	if _, err := e.waitForCommit(ctx, maxUnavailability); err != nil && ctx.Err() == nil {
 		e.violations.add(7, "no job could be submitted while the logs were blocked: %v", err)
 	}
 	e.net.heal()
-	sleepContext(ctx, hold)
+	ctxutil.Sleep(ctx, hold)
 	leader, err := e.leader(ctx)
 	if err != nil {
 		return err

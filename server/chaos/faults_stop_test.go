@@ -7,6 +7,8 @@ import (
 	"math/rand/v2"
 	"sync"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/ctxutil"
 )
 
 // Limits of what stopping may take here, where a busy machine breaks things all the time;
@@ -27,11 +29,11 @@ func stopFaults() []fault {
 				return err
 			}
 			e.net.block(linksBetween([]string{n.name}, e.otherNodeNames(n))...)
-			sleepContext(ctx, hold)
+			ctxutil.Sleep(ctx, hold)
 			if heals {
 				e.net.heal()
 				// From no time to time enough to hear of the new leader.
-				sleepContext(ctx, time.Duration(r.IntN(300))*time.Millisecond)
+				ctxutil.Sleep(ctx, time.Duration(r.IntN(300))*time.Millisecond)
 			}
 			e.stopUnderLoad(ctx, n)
 			return nil
@@ -59,7 +61,7 @@ func (e *harness) stopUnderLoad(ctx context.Context, n *node) {
 			if err != nil {
 				return
 			}
-			sleepContext(stopped, 20*time.Millisecond)
+			ctxutil.Sleep(stopped, 20*time.Millisecond)
 		}
 	})
 	if err := n.process().stop(stopTimeout); err != nil {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 )
 
 // fault is something that can happen.
@@ -103,7 +104,7 @@ func processFaults() []fault {
 			}
 			e.recordLeaderKill()
 			e.kill(n)
-			sleepContext(ctx, hold)
+			ctxutil.Sleep(ctx, hold)
 			return nil
 		}},
 		{name: "lease-change", hold: 300 * time.Millisecond, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
@@ -118,7 +119,7 @@ func processFaults() []fault {
 			// Whoever leads next knows only what is recorded of what agents were granted.
 			e.recordLeaderKill()
 			e.kill(n)
-			sleepContext(ctx, hold)
+			ctxutil.Sleep(ctx, hold)
 			return nil
 		}},
 		{name: "kill-follower", hold: time.Second, minNodes: 3, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
@@ -127,14 +128,14 @@ func processFaults() []fault {
 				return err
 			}
 			e.kill(n)
-			sleepContext(ctx, hold)
+			ctxutil.Sleep(ctx, hold)
 			return nil
 		}},
 		{name: "kill-all", hold: 300 * time.Millisecond, minNodes: 3, run: func(ctx context.Context, e *harness, _ *rand.Rand, hold time.Duration) error {
 			for _, n := range e.nodes {
 				e.kill(n)
 			}
-			sleepContext(ctx, hold)
+			ctxutil.Sleep(ctx, hold)
 			return nil
 		}},
 		{name: "pause-leader", hold: 2 * time.Second, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
@@ -154,7 +155,7 @@ func processFaults() []fault {
 			}
 			n.process().pause()
 			defer n.process().resume()
-			sleepContext(ctx, hold)
+			ctxutil.Sleep(ctx, hold)
 			return nil
 		}},
 		{name: "clock-jump", hold: 1500 * time.Millisecond, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
@@ -186,7 +187,7 @@ func (e *harness) jumpClock(ctx context.Context, n *node, by, hold time.Duration
 	if err := set(by); err != nil {
 		return err
 	}
-	sleepContext(ctx, hold)
+	ctxutil.Sleep(ctx, hold)
 	return set(0)
 }
 
@@ -198,7 +199,7 @@ func (e *harness) recordLeaderKill() {
 // readFromPausedNode sends linearizable reads to a node that is stopped, so that they lie
 // there when it goes on: then it must notice that it leads no longer.
 func (e *harness) readFromPausedNode(ctx context.Context, n *node, hold time.Duration) {
-	sleepContext(ctx, hold/2)
+	ctxutil.Sleep(ctx, hold/2)
 	e.registers.mu.Lock()
 	hot := slices.Clone(e.registers.all)
 	e.registers.mu.Unlock()
@@ -208,7 +209,7 @@ func (e *harness) readFromPausedNode(ctx context.Context, n *node, hold time.Dur
 		for _, x := range hot {
 			go e.registers.readAt(ctx, x, at, 10+int(nextReaderID.Add(1)))
 		}
-		sleepContext(ctx, 100*time.Millisecond)
+		ctxutil.Sleep(ctx, 100*time.Millisecond)
 	}
 }
 
@@ -220,7 +221,7 @@ func networkFaults() []fault {
 				return err
 			}
 			e.net.block(links(e, n)...)
-			sleepContext(ctx, hold)
+			ctxutil.Sleep(ctx, hold)
 			return nil
 		}}
 	}
@@ -262,21 +263,21 @@ func networkFaults() []fault {
 				return err
 			}
 			e.net.block(linksBetween([]string{l.name}, e.otherNodeNames(l)[:1])...)
-			sleepContext(ctx, hold)
+			ctxutil.Sleep(ctx, hold)
 			return nil
 		}},
 		{name: "shatter", hold: 2 * time.Second, minNodes: 3, run: func(ctx context.Context, e *harness, _ *rand.Rand, hold time.Duration) error {
 			e.net.block(linksBetween(e.nodeNames(), e.nodeNames())...)
-			sleepContext(ctx, hold)
+			ctxutil.Sleep(ctx, hold)
 			return nil
 		}},
 		{name: "flap", hold: 2 * time.Second, minNodes: 3, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
 			for end := time.Now().Add(hold); time.Now().Before(end) && ctx.Err() == nil; {
 				n := e.nodes[r.IntN(len(e.nodes))]
 				e.net.block(fromNodes(e, n)...)
-				sleepContext(ctx, time.Duration(100+r.IntN(400))*time.Millisecond)
+				ctxutil.Sleep(ctx, time.Duration(100+r.IntN(400))*time.Millisecond)
 				e.net.heal()
-				sleepContext(ctx, time.Duration(100+r.IntN(300))*time.Millisecond)
+				ctxutil.Sleep(ctx, time.Duration(100+r.IntN(300))*time.Millisecond)
 			}
 			return nil
 		}},
@@ -287,7 +288,7 @@ func networkFaults() []fault {
 			before, stall := e.watcher.highestTerm(), time.Duration(0)
 			for end := time.Now().Add(hold); time.Now().Before(end) && ctx.Err() == nil; {
 				start := time.Now()
-				sleepContext(ctx, 20*time.Millisecond)
+				ctxutil.Sleep(ctx, 20*time.Millisecond)
 				stall = max(stall, time.Since(start))
 			}
 			// A machine that stands still makes nodes miss heartbeats too.
@@ -301,9 +302,9 @@ func networkFaults() []fault {
 				for _, n := range e.nodes {
 					e.net.resetOnData(link{n.name, clientsParty})
 				}
-				sleepContext(ctx, 30*time.Millisecond)
+				ctxutil.Sleep(ctx, 30*time.Millisecond)
 				e.net.heal()
-				sleepContext(ctx, 100*time.Millisecond)
+				ctxutil.Sleep(ctx, 100*time.Millisecond)
 			}
 			return nil
 		}},
@@ -316,12 +317,12 @@ func agentFaults() []fault {
 		{name: "agent-kill", hold: time.Second, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
 			w := pick(e, r)
 			w.process().kill()
-			sleepContext(ctx, hold)
+			ctxutil.Sleep(ctx, hold)
 			return w.start()
 		}},
 		{name: "supervisor-kill", hold: time.Second, needsRoot: true, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
 			e.killSupervisors(pick(e, r))
-			sleepContext(ctx, hold)
+			ctxutil.Sleep(ctx, hold)
 			return nil
 		}},
 		{name: "agent-pause", hold: 5 * time.Second, scalesWithLease: true, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
@@ -332,13 +333,13 @@ func agentFaults() []fault {
 			}
 			w.pause()
 			defer w.resume()
-			sleepContext(ctx, hold)
+			ctxutil.Sleep(ctx, hold)
 			return nil
 		}},
 		{name: "agent-cut", hold: 4 * time.Second, scalesWithLease: true, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
 			// From all nodes, past its lease: it must stop its work by itself.
 			e.net.block(linksBetween([]string{pick(e, r).config.ID}, e.nodeNames())...)
-			sleepContext(ctx, hold)
+			ctxutil.Sleep(ctx, hold)
 			return nil
 		}},
 		{name: "agent-cut-from-one", hold: 2 * time.Second, minNodes: 3, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
@@ -346,7 +347,7 @@ func agentFaults() []fault {
 			for _, w := range e.agents {
 				e.net.block(linksBetween([]string{w.config.ID}, []string{n.name})...)
 			}
-			sleepContext(ctx, hold)
+			ctxutil.Sleep(ctx, hold)
 			return nil
 		}},
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -61,7 +62,7 @@ func (l *feedListener) follow(ctx context.Context, seed uint64) {
 		l.mu.Lock()
 		l.resumed++
 		l.mu.Unlock()
-		sleepContext(ctx, 50*time.Millisecond)
+		ctxutil.Sleep(ctx, 50*time.Millisecond)
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -242,7 +243,7 @@ func (e *harness) waitForCommit(ctx context.Context, limit time.Duration) (time.
 			return time.Since(start), nil
 		}
 		last = err
-		sleepContext(ctx, 20*time.Millisecond)
+		ctxutil.Sleep(ctx, 20*time.Millisecond)
 	}
 	return time.Since(start), last
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -131,7 +132,7 @@ func (l *jobWorkload) recordSubmission(ctx context.Context, token string, j *job
 // redrive retries the jobs that have failed for good, now and then, until ctx ends.
 func (l *jobWorkload) redrive(ctx context.Context, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 999))
-	for sleepContext(ctx, time.Second) {
+	for ctxutil.Sleep(ctx, time.Second) {
 		c := l.client(r)
 		for j, err := range c.List(ctx, client.ListOptions{Filter: client.Filter{States: []job.State{job.Failed}, Types: []string{"work"}}, Limit: 20}) {
 			if err != nil {
@@ -139,18 +140,6 @@ func (l *jobWorkload) redrive(ctx context.Context, seed uint64) {
 			}
 			_, _ = c.Retry(ctx, j.ID)
 		}
-	}
-}
-
-// sleepContext waits, and reports false when ctx ends first.
-func sleepContext(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }
 

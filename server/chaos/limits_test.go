@@ -11,6 +11,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -32,7 +33,7 @@ var rateLimit = job.Rate{Key: "slow", N: 6, Per: job.Minute, Burst: 20, WhenFull
 // submitLimited submits such jobs until ctx ends.
 func (e *harness) submitLimited(ctx context.Context) {
 	r := rand.New(rand.NewPCG(e.seed, 600))
-	for sleepContext(ctx, time.Duration(100+r.IntN(200))*time.Millisecond) {
+	for ctxutil.Sleep(ctx, time.Duration(100+r.IntN(200))*time.Millisecond) {
 		c := e.jobs.client(r)
 		jobs := make([]api.Submission, 1+r.IntN(3))
 		for i := range jobs {

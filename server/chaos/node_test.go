@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -246,7 +247,7 @@ func (c *cluster) setLease(ctx context.Context, lease time.Duration, limit time.
 		if ctx.Err() != nil {
 			return fmt.Errorf("set the lease to %s: %w", lease, err)
 		}
-		sleepContext(ctx, 200*time.Millisecond)
+		ctxutil.Sleep(ctx, 200*time.Millisecond)
 	}
 }
 

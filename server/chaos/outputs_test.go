@@ -13,6 +13,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -51,7 +52,7 @@ type outputWorkload struct {
 func (l *outputWorkload) submit(ctx, watching context.Context, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 9100))
 	c := l.load.client(r)
-	for n := uint64(0); sleepContext(ctx, time.Duration(300+r.IntN(900))*time.Millisecond); n++ {
+	for n := uint64(0); ctxutil.Sleep(ctx, time.Duration(300+r.IntN(900))*time.Millisecond); n++ {
 		s := outputPayload{Lines: 1 + r.IntN(2000), MaxLinesPerChunk: 100, Pause: 20 + r.IntN(80)}
 		if r.IntN(4) == 0 { // more than is kept for who comes late
 			s = outputPayload{Lines: 20_000 + r.IntN(50_000), MaxLinesPerChunk: 4000, Pause: 1}
@@ -81,7 +82,7 @@ func (l *outputWorkload) follow(ctx context.Context, r *rand.Rand, x *streamChec
 			}
 		}
 		cancel()
-		sleepContext(ctx, 10*time.Millisecond)
+		ctxutil.Sleep(ctx, 10*time.Millisecond)
 	}
 	if !x.finished {
 		l.violations.add(18, "the stream of job %d has not ended", x.id)

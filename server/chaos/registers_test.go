@@ -18,6 +18,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/ctxutil"
 )
 
 // A register is a job that no agent takes, so that only clients change it: cancel
@@ -162,7 +164,7 @@ func (g *registerWorkload) requestWithRetry(ctx context.Context, r *mrand.Rand, 
 		}
 		if try == 0 {
 			node = (node + 1) % len(g.addrs)
-			sleepContext(ctx, 50*time.Millisecond)
+			ctxutil.Sleep(ctx, 50*time.Millisecond)
 		}
 	}
 	return a, open, node
@@ -181,7 +183,7 @@ func (g *registerWorkload) create(ctx context.Context, r *mrand.Rand) (*register
 			g.mu.Unlock()
 			return x, nil
 		}
-		if !sleepContext(ctx, 100*time.Millisecond) {
+		if !ctxutil.Sleep(ctx, 100*time.Millisecond) {
 			return nil, context.Cause(ctx)
 		}
 	}
@@ -208,7 +210,7 @@ func (g *registerWorkload) run(ctx context.Context, seed uint64, slot int, pace 
 		for who := range 4 {
 			rr := mrand.New(mrand.NewPCG(r.Uint64(), uint64(who)))
 			wg.Go(func() {
-				for sleepContext(some, time.Duration(rr.Int64N(int64(2*pace)))) {
+				for ctxutil.Sleep(some, time.Duration(rr.Int64N(int64(2*pace)))) {
 					if who == 0 || who == 1 && rr.IntN(4) == 0 {
 						g.write(ctx, x, rr, who)
 					} else {

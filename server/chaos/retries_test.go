@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -57,7 +58,7 @@ func newRetryWorkload(regs *registerWorkload, f *violationLog) *retryWorkload {
 // run sends requests until ctx ends.
 func (p *retryWorkload) run(ctx context.Context, seed uint64, pace time.Duration) {
 	r := mrand.New(mrand.NewPCG(seed, 7000))
-	for sleepContext(ctx, time.Duration(r.Int64N(int64(2*pace)))) {
+	for ctxutil.Sleep(ctx, time.Duration(r.Int64N(int64(2*pace)))) {
 		old := p.pick(r)
 		switch k := r.IntN(10); {
 		case old == nil || k < 4:

@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -227,7 +228,7 @@ func (e *harness) injectFaults(ctx context.Context, plan []plannedFault) (err er
 		return e.runFailovers(ctx)
 	}
 	for i, p := range plan {
-		if !sleepContext(ctx, p.delay) {
+		if !ctxutil.Sleep(ctx, p.delay) {
 			return context.Cause(ctx)
 		}
 		e.logf("%d/%d %s for %s", i+1, len(plan), p.fault.name, p.hold.Round(time.Millisecond))

@@ -15,6 +15,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -125,7 +126,7 @@ func (l *scheduleWorkload) retryUntilDone(ctx context.Context, r *rand.Rand, wha
 		case l.violations.abandoned.Load():
 			return false
 		}
-		if !sleepContext(ctx, 100*time.Millisecond) {
+		if !ctxutil.Sleep(ctx, 100*time.Millisecond) {
 			l.violations.add(8, "%s was not done within %s: %v", what, operationTimeout, err)
 			return false
 		}
@@ -206,7 +207,7 @@ func (l *scheduleWorkload) run(ctx context.Context, seed uint64, t scheduleCase,
 func sleepUntilNearTick(ctx context.Context, r *rand.Rand) bool {
 	at := time.Now().Add(time.Duration(1+r.IntN(5)) * time.Second).Truncate(time.Second)
 	at = at.Add(time.Duration(r.IntN(40)-30) * time.Millisecond)
-	return sleepContext(ctx, time.Until(at))
+	return ctxutil.Sleep(ctx, time.Until(at))
 }
 
 // pause pauses a schedule for some seconds, with an end or until it is resumed.
@@ -223,7 +224,7 @@ func (l *scheduleWorkload) pause(ctx context.Context, r *rand.Rand, t scheduleCa
 		}
 		return err
 	})
-	sleepContext(ctx, time.Duration(1500+r.IntN(3000))*time.Millisecond)
+	ctxutil.Sleep(ctx, time.Duration(1500+r.IntN(3000))*time.Millisecond)
 	l.resume(ctx, r, t)
 }
 
@@ -259,7 +260,7 @@ func (l *scheduleWorkload) close(ctx context.Context, seed uint64) {
 	for _, x := range l.liveInstances() {
 		l.resume(ctx, r, x.scheduleCase)
 	}
-	sleepContext(ctx, settleTime)
+	ctxutil.Sleep(ctx, settleTime)
 	for _, x := range l.liveInstances() {
 		x.finalAt = job.TimeOf(time.Now())
 		l.retryUntilDone(ctx, r, "pausing schedule "+x.name, func(ctx context.Context, c *client.Client) (err error) {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -120,10 +121,10 @@ func (e *harness) measureLag(ctx context.Context, minutes int) error {
 	var wg sync.WaitGroup
 	want := e.schedules * minutes
 	wg.Go(func() { ticks = collectTicks(hearing, follower, job.TimeOf(from), job.TimeOf(to), want) })
-	sleepContext(ctx, time.Until(from))
+	ctxutil.Sleep(ctx, time.Until(from))
 	before, err := e.fetchLagHistogram(ctx, l)
 	if err == nil {
-		sleepContext(ctx, time.Until(to))
+		ctxutil.Sleep(ctx, time.Until(to))
 		wg.Wait()
 	}
 	hush()

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -40,7 +41,7 @@ func (l *twinWorkload) run(ctx context.Context, seed, who uint64) {
 	r := rand.New(rand.NewPCG(seed, 9300+who))
 	lives := map[string]int{}
 	c := l.load.client(r)
-	for n := 0; sleepContext(ctx, time.Duration(50+r.IntN(150))*time.Millisecond); n++ {
+	for n := 0; ctxutil.Sleep(ctx, time.Duration(50+r.IntN(150))*time.Millisecond); n++ {
 		if n%50 == 49 {
 			c = l.load.client(r)
 		}
@@ -128,7 +129,7 @@ const twinTimeout = 30 * time.Second
 // settleTwins waits until all agents are as desired, on all nodes.
 func (e *harness) settleTwins(ctx context.Context) {
 	why := "nobody was asked"
-	for end := time.Now().Add(twinTimeout); why != "" && time.Now().Before(end) && ctx.Err() == nil; sleepContext(ctx, 100*time.Millisecond) {
+	for end := time.Now().Add(twinTimeout); why != "" && time.Now().Before(end) && ctx.Err() == nil; ctxutil.Sleep(ctx, 100*time.Millisecond) {
 		why = e.unconvergedTwin(ctx)
 	}
 	if why != "" {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -21,7 +22,7 @@ const uniqueType = "unique"
 // it has made, until ctx ends. Several of it race.
 func (e *harness) submitDuplicates(ctx context.Context, who uint64) {
 	r := rand.New(rand.NewPCG(e.seed, 500+who))
-	for n := 0; sleepContext(ctx, time.Duration(20+r.IntN(60))*time.Millisecond); n++ {
+	for n := 0; ctxutil.Sleep(ctx, time.Duration(20+r.IntN(60))*time.Millisecond); n++ {
 		c := e.jobs.client(r)
 		j, err := c.Submit(ctx, api.Submission{
 			Type: uniqueType, Payload: r.IntN(3), Unique: &api.UniquePolicy{OnConflict: job.OnConflict(r.IntN(2))},

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/ctxutil"
 )
 
 // clusterWatcher asks all nodes again and again how they see the cluster.
@@ -31,7 +33,7 @@ func (w *clusterWatcher) highestTerm() uint64 {
 func (w *clusterWatcher) follow(ctx context.Context, n *node) {
 	var p *process
 	var applied uint64
-	for sleepContext(ctx, 150*time.Millisecond) {
+	for ctxutil.Sleep(ctx, 150*time.Millisecond) {
 		now := n.process()
 		if !now.alive() {
 			continue

@@ -14,6 +14,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -53,7 +54,7 @@ func (l *workflowWorkload) retryUntilDone(ctx context.Context, r *rand.Rand, wha
 		if l.violations.abandoned.Load() {
 			return
 		}
-		if !sleepContext(ctx, 100*time.Millisecond) {
+		if !ctxutil.Sleep(ctx, 100*time.Millisecond) {
 			l.violations.add(20, "%s was not done within %s: %v", what, operationTimeout, err)
 			return
 		}
@@ -72,7 +73,7 @@ func (l *workflowWorkload) run(ctx context.Context, seed, who uint64, pace time.
 	}
 	var steering sync.WaitGroup
 	defer steering.Wait()
-	for n := 0; sleepContext(ctx, time.Duration(r.Int64N(int64(2*pace)))); n++ {
+	for n := 0; ctxutil.Sleep(ctx, time.Duration(r.Int64N(int64(2*pace)))); n++ {
 		x := &workflowRun{workflowCase: &l.cases[r.IntN(len(l.cases))], in: randomRunInput(r, fmt.Sprintf("f%d-%d", who, n))}
 		if x.name == "flow-retried" {
 			x.in.Bad = []int{[]int{1, 3, 10, 11}[r.IntN(4)]}
@@ -173,7 +174,7 @@ func drivePause(ctx context.Context, l *workflowWorkload, r *rand.Rand, x *workf
 		_, err := c.PauseRun(ctx, x.id, "chaos")
 		return err
 	})
-	sleepContext(ctx, time.Duration(r.IntN(500))*time.Millisecond)
+	ctxutil.Sleep(ctx, time.Duration(r.IntN(500))*time.Millisecond)
 	l.retryUntilDone(ctx, r, "the end of a pause", func(ctx context.Context, c *client.Client) error {
 		_, err := c.ResumeRun(ctx, x.id)
 		return err
@@ -191,7 +192,7 @@ func driveRetry(ctx context.Context, l *workflowWorkload, r *rand.Rand, x *workf
 }
 
 func driveCancel(ctx context.Context, l *workflowWorkload, r *rand.Rand, x *workflowRun) {
-	sleepContext(ctx, time.Duration(r.IntN(100))*time.Millisecond)
+	ctxutil.Sleep(ctx, time.Duration(r.IntN(100))*time.Millisecond)
 	l.retryUntilDone(ctx, r, "a cancellation", func(ctx context.Context, c *client.Client) error {
 		_, err := c.CancelRun(ctx, x.id, "chaos")
 		return err

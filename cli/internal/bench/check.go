@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 )
 
 // verifyCounts compares what was counted here with what the cluster has. When everything
@@ -72,7 +73,7 @@ func (r *benchmark) countJobs(ctx context.Context) (byState map[job.State]int64,
 		if before == deleted {
 			return q.Counts, deleted - r.initialState.deleted, nil
 		}
-		if !sleepContext(ctx, pollInterval) {
+		if !ctxutil.Sleep(ctx, pollInterval) {
 			return nil, 0, context.Cause(ctx)
 		}
 	}
@@ -131,7 +132,7 @@ func (r *benchmark) cleanup(ctx context.Context) error {
 		if left < last {
 			last, since = left, time.Now()
 		}
-		if time.Since(since) > stallTimeout || !sleepContext(ctx, pollInterval) {
+		if time.Since(since) > stallTimeout || !ctxutil.Sleep(ctx, pollInterval) {
 			return fmt.Errorf("clean up: %d jobs are left in the queue %s", left, r.queue)
 		}
 		if left, _, err = r.unfinishedJobs(ctx); err != nil {

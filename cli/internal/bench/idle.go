@@ -6,6 +6,8 @@ import (
 	"os"
 	"strings"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/ctxutil"
 )
 
 // measureIdleAgents connects agents and holds them.
@@ -26,7 +28,7 @@ func (r *benchmark) measureIdleAgents(ctx context.Context) error {
 	r.setStage("holding the agents", r.cfg.Duration, all.connected.Load)
 	connected := r.sampler.sampleAll(ctx, r.now)
 	held := r.now()
-	sleepContext(ctx, r.cfg.Duration)
+	ctxutil.Sleep(ctx, r.cfg.Duration)
 	r.interval.endAt(r.now())
 	r.sampleBoundary(ctx, false)
 	seconds := (r.now() - held).Seconds()

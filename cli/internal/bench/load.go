@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/ctxutil"
 )
 
 // generateLoad submits until the measured time is over, cfg.Jobs are submitted, or ctx
@@ -33,7 +35,7 @@ func (r *benchmark) generateLoad(ctx context.Context) error {
 	}
 	var all, marking sync.WaitGroup
 	marking.Go(func() {
-		if sleepContext(inner, time.Duration(r.interval.begin.Load())-r.now()) {
+		if ctxutil.Sleep(inner, time.Duration(r.interval.begin.Load())-r.now()) {
 			r.sampleBoundary(inner, true)
 		}
 	})

@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"os"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/ctxutil"
 )
 
 // sender submits jobs over one connection.
@@ -82,7 +84,7 @@ func (s *sender) send(ctx context.Context, t ticket) error {
 			pause = retryDelay
 			s.nextTarget()
 		}
-		if time.Since(began)+pause > retryDeadline || !sleepContext(ctx, pause) {
+		if time.Since(began)+pause > retryDeadline || !ctxutil.Sleep(ctx, pause) {
 			s.recordFailure(t, unclear)
 			return nil
 		}
@@ -175,16 +177,4 @@ func networkErrorKind(err error) string {
 		return "no answer in time"
 	}
 	return "connection lost"
-}
-
-// sleepContext waits; false means that ctx ended first.
-func sleepContext(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

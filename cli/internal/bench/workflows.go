@@ -14,6 +14,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
@@ -115,7 +116,7 @@ func (w *workflowBenchmark) runOnce(ctx context.Context) error {
 func (w *workflowBenchmark) measureLatency(ctx context.Context) (p50, p99 float64, err error) {
 	list := make([]float64, w.cfg.LatencyRuns)
 	for i := range list {
-		if !sleepContext(ctx, 20*time.Millisecond) {
+		if !ctxutil.Sleep(ctx, 20*time.Millisecond) {
 			return 0, 0, context.Cause(ctx)
 		}
 		began := time.Now()
@@ -155,7 +156,7 @@ func (w *workflowBenchmark) measureThroughput(ctx context.Context) (rate float64
 				if n <= 0 {
 					return
 				}
-				for ahead+n-done.Load() > max(int64(w.cfg.InFlight), n) && sleepContext(ctx, 5*time.Millisecond) {
+				for ahead+n-done.Load() > max(int64(w.cfg.InFlight), n) && ctxutil.Sleep(ctx, 5*time.Millisecond) {
 				}
 				if _, err := w.api.StartRuns(ctx, w.name, make([]api.RunRequest, n)); err != nil {
 					fail(err)
@@ -165,7 +166,7 @@ func (w *workflowBenchmark) measureThroughput(ctx context.Context) (rate float64
 	}
 	defer all.Wait()
 	for done.Load() < want {
-		if !sleepContext(ctx, 10*time.Millisecond) {
+		if !ctxutil.Sleep(ctx, 10*time.Millisecond) {
 			return 0, context.Cause(ctx)
 		}
 		n, err := ended()

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/cli/internal/config"
-	"github.com/orrery-io/orrery/internal/spelling"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/spf13/pflag"
 )
 
@@ -42,7 +42,7 @@ func fill(t *testing.T, args []string, env map[string]string, file string) (*set
 	if err := f.Parse(args); err != nil {
 		t.Fatal(err)
 	}
-	src := config.Source{Getenv: func(k string) string { return env[k] }, ExcludedFlags: []string{"help"}, Nearest: spelling.Nearest}
+	src := config.Source{Getenv: func(k string) string { return env[k] }, ExcludedFlags: []string{"help"}, Nearest: textutil.Nearest}
 	if file != "" {
 		src.File = filepath.Join(t.TempDir(), "orrery.yaml")
 		if err := os.WriteFile(src.File, []byte(file), 0o600); err != nil {
@@ -138,6 +138,6 @@ func FuzzFill(f *testing.F) {
 			t.Fatal(err)
 		}
 		set, _ := newTestFlags()
-		_ = config.Fill(set, config.Source{File: path, Nearest: spelling.Nearest})
+		_ = config.Fill(set, config.Source{File: path, Nearest: textutil.Nearest})
 	})
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/selector"
-	"github.com/orrery-io/orrery/internal/spelling"
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // SelectorParam chooses agents.
@@ -71,7 +71,7 @@ func (h *Handler) NoAgentError(ctx context.Context, typ string, s *selector.Sele
 	case err != nil:
 		return err
 	case !slices.Contains(types, typ):
-		return job.Errorf(job.NotFound, "no_agent", "no agent is connected that handles the type %q%s", typ, spelling.DidYouMean(typ, types)).
+		return job.Errorf(job.NotFound, "no_agent", "no agent is connected that handles the type %q%s", typ, textutil.DidYouMean(typ, types)).
 			WithHint("GET /v1/agents lists who is there, and with which types")
 	case len(fits) == 0:
 		why := s.DescribeUnknownNames(there)

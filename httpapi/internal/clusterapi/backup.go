@@ -25,7 +25,7 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
-	"github.com/orrery-io/orrery/internal/ctxio"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/textutil"
@@ -107,7 +107,7 @@ func (h *Handler) downloadBackup(w *rest.Response, r *http.Request, _ *rest.Quer
 	defer os.Remove(file.Name()) // not earlier, because the disk budget looks for it
 	defer file.Close()
 	sum := sha256.New()
-	size, err := io.Copy(sum, ctxio.NewReader(ctx, file))
+	size, err := io.Copy(sum, ctxutil.NewReader(ctx, file))
 	if err == nil {
 		_, err = file.Seek(0, io.SeekStart)
 	}

@@ -11,7 +11,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/jsonscan"
-	"github.com/orrery-io/orrery/internal/spelling"
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
@@ -52,7 +51,7 @@ func SpellingHint(reported []job.FieldError, name string, known []string) string
 	if len(reported) >= MaxFieldErrors {
 		return ""
 	}
-	return spelling.DidYouMean(name, known)
+	return textutil.DidYouMean(name, known)
 }
 
 func (d *Decoder) Fail(code string, p FieldPath, format string, args ...any) {
@@ -256,7 +255,7 @@ func (d *Decoder) UnmarshalText(p FieldPath, raw []byte, to encoding.TextUnmarsh
 // ErrorWithSuggestion says what is wrong with a value, and which word was probably meant.
 func ErrorWithSuggestion(err error) string {
 	if e, ok := errors.AsType[*job.EnumError](err); ok {
-		return e.MessageWithSuggestion(spelling.Nearest(e.Value, e.Known))
+		return e.MessageWithSuggestion(textutil.Nearest(e.Value, e.Known))
 	}
 	return err.Error()
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/orrery-io/orrery/cluster/backup"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/blocking"
-	"github.com/orrery-io/orrery/internal/ctxio"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/server/internal/datadir"
@@ -133,7 +133,7 @@ func copyDurably(ctx context.Context, from, to string) error {
 		return err
 	}
 	defer os.Remove(part)
-	if _, err = io.Copy(dst, ctxio.NewReader(ctx, src)); err == nil {
+	if _, err = io.Copy(dst, ctxutil.NewReader(ctx, src)); err == nil {
 		err = dst.Sync()
 	}
 	if err := errors.Join(err, dst.Close()); err != nil {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/jsonscan"
-	"github.com/orrery-io/orrery/internal/spelling"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
@@ -45,7 +45,7 @@ func decodeStrict(payload job.JSON, v any) error {
 		return badPayloadError("has a %s as %q, which does not fit", t.Value, t.Field)
 	}
 	if name, ok := strings.CutPrefix(err.Error(), "json: unknown field "); ok {
-		if near := spelling.Nearest(strings.Trim(name, `"`), fields); near != "" {
+		if near := textutil.Nearest(strings.Trim(name, `"`), fields); near != "" {
 			name += " (did you mean " + strconv.Quote(near) + "?)"
 		}
 		return badPayloadError("has the unknown field %s; the fields are %s", name, strings.Join(fields, ", "))

@@ -1,10 +1,8 @@
-package spelling_test
+package textutil
 
 import (
 	"strings"
 	"testing"
-
-	"github.com/orrery-io/orrery/internal/spelling"
 )
 
 func TestNearest(t *testing.T) {
@@ -13,14 +11,14 @@ func TestNearest(t *testing.T) {
 		"paylod": "payload", "prio": "priority", "Queue": "queue", "maxattempts": "max_attempts", "tag": "tags", "meta": "metadata",
 		"idempotencyKey": "idempotency_key", "tpye": "type", "run": "run_at", "zzz": "", "": "", strings.Repeat("x", 1000): "",
 	} {
-		if got := spelling.Nearest(word, known); got != want {
+		if got := Nearest(word, known); got != want {
 			t.Errorf("Nearest(%.20q) = %q, want %q", word, got, want)
 		}
 	}
-	if got := spelling.DidYouMean("paylod", known); got != `; did you mean "payload"?` {
+	if got := DidYouMean("paylod", known); got != `; did you mean "payload"?` {
 		t.Error(got)
 	}
-	if got := spelling.DidYouMean("zzz", known); got != "" {
+	if got := DidYouMean("zzz", known); got != "" {
 		t.Error(got)
 	}
 }

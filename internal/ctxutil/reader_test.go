@@ -1,4 +1,4 @@
-package ctxio_test
+package ctxutil_test
 
 import (
 	"context"
@@ -7,12 +7,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/orrery-io/orrery/internal/ctxio"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 )
 
 func TestReaderEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
-	r := ctxio.NewReader(ctx, strings.NewReader("onetwo"))
+	r := ctxutil.NewReader(ctx, strings.NewReader("onetwo"))
 	first := make([]byte, 3)
 	if _, err := io.ReadFull(r, first); err != nil || string(first) != "one" {
 		t.Fatalf("read %q, %v before the end", first, err)
@@ -25,7 +25,7 @@ func TestReaderEndsWithItsContext(t *testing.T) {
 }
 
 func TestReaderPassesThroughEOF(t *testing.T) {
-	all, err := io.ReadAll(ctxio.NewReader(t.Context(), strings.NewReader("all")))
+	all, err := io.ReadAll(ctxutil.NewReader(t.Context(), strings.NewReader("all")))
 	if err != nil || string(all) != "all" {
 		t.Fatalf("read %q, %v", all, err)
 	}
