@@ -104,7 +104,7 @@ def generate(job: orrery.BlockingJob) -> dict[str, Any]:
         began, tokens = time.monotonic(), []
         for token in model.generate(prompt, most):
             tokens.append(token)
-            if job.called:
+            if job.is_call:
                 job.send(token)
             else:
                 job.progress(100 * len(tokens) / most)

@@ -9,118 +9,120 @@ from datetime import datetime, timezone
 from typing import TYPE_CHECKING, Any
 
 from . import _text
-from ._lease import seconds
-from ._lines import MAX_PROGRESS, Kept, LineBuffer
-from ._output import WINDOW, Part
+from ._lease import ms_to_seconds
+from ._log_buffer import MAX_PROGRESS_BYTES, LogUsage, LogBuffer
+from ._chunks import CREDIT_WINDOW, EncodedChunk
 from .job import Job
 from .outcomes import Stop
 
 if TYPE_CHECKING:
     from ._executor import Executor
-    from ._run import Run
+    from ._runner import HandlerRun
 
 
 class Phase(enum.Enum):
-    WAITING = enum.auto()  # in the agent's own queue
+    QUEUED = enum.auto()  # in the agent's own queue
     RUNNING = enum.auto()  # has a handler that has not returned, whatever it was told
-    ENDED = enum.auto()  # the result may wait for its acknowledgement
+    FINISHED = enum.auto()  # the result may wait for its acknowledgement
 
 
-class Held:
+class AttemptState:
     """An attempt, from the dispatch to the acknowledgement of its result. The executor's lock
     guards it."""
 
-    def __init__(self, dispatch: dict[str, Any], executor: Executor, kept: Kept, came: float) -> None:
+    def __init__(self, dispatch: dict[str, Any], executor: Executor, kept: LogUsage, came: float) -> None:
         self._executor = executor
         self.id: int = dispatch["job"]
         self.fence: int = dispatch["fence"]
         self.key = {"job": self.id, "fence": self.fence}
-        self.lease = seconds(dispatch.get("lease_ms"))  # the job's own; zero is the session's
-        self.job = job_of(dispatch, self)
-        self.phase = Phase.WAITING
-        self.run: Run | None = None
-        self.came, self.started = came, 0.0
+        self.lease = ms_to_seconds(dispatch.get("lease_ms"))  # the job's own; zero is the session's
+        self.job = job_from_dispatch(dispatch, self)
+        self.phase = Phase.QUEUED
+        self.run: HandlerRun | None = None
+        self.received_at, self.started_at = came, 0.0
         # When it is too late for the handler to begin; None is never.
-        self.start_by: float | None = None
+        self.start_deadline: float | None = None
         self.start_sent = self.lease_lost = False
         # Since when nothing more is reported about the attempt; None while it is the agent's.
         self.revoked_at: float | None = None
         # The newest of the other attempts of the same job that are still here, and the one that
         # waits for the end of this one.
-        self.older: Held | None = None
-        self.successor: Held | None = None
+        self.previous: AttemptState | None = None
+        self.successor: AttemptState | None = None
         # The message, its place in the outbox, and when it was last given to a connection.
         self.result = b""
-        self.order, self.sent_at = 0, 0.0
-        self.kept = 0  # what it counts in the outbox, in bytes
-        self.lines = LineBuffer(kept)
+        self.outbox_seq, self.sent_at = 0, 0.0
+        self.retained_bytes = 0  # what it counts in the outbox, in bytes
+        self.log_buffer = LogBuffer(kept)
         # How long its output is so far, and how much more may be sent over this connection, in bytes.
-        self.sent, self.credit = 0, WINDOW
-        self.saving = asyncio.Lock()  # one checkpoint is under way at a time
+        self.output_bytes, self.credit = 0, CREDIT_WINDOW
+        self.checkpoint_lock = asyncio.Lock()  # one checkpoint is under way at a time
         self.checkpoint_seq = 0
         # The answer to the last checkpoint: its reason, "" when it is recorded, None before.
-        self.checkpoint_answer: str | None = None
+        self.checkpoint_ack: str | None = None
 
     @property
     def revoked(self) -> bool:
         return self.revoked_at is not None
 
-    # What follows implements job.Told.
+    # What follows implements job.HandlerSink.
 
     @property
-    def why(self) -> Stop | None:
-        return self.run.why if self.run else None
+    def stop_cause(self) -> Stop | None:
+        return self.run.stop_cause if self.run else None
 
-    def say(self, level: str, text: str) -> None:
-        self._executor.say(self, level, text)
+    def write_log(self, level: str, text: str) -> None:
+        self._executor.write_log(self, level, text)
 
-    def report(self, progress: dict[str, Any]) -> None:
-        progress["message"] = _text.clip(progress["message"], MAX_PROGRESS)
-        self._executor.report(self, progress)
+    def report_progress(self, progress: dict[str, Any]) -> None:
+        progress["message"] = _text.truncate(progress["message"], MAX_PROGRESS_BYTES)
+        self._executor.report_progress(self, progress)
 
     @property
-    def crowded(self) -> bool:
-        return self._executor.crowded(self)
+    def log_full(self) -> bool:
+        return self._executor.log_full(self)
 
-    async def room(self) -> None:
-        await self._executor.until(lambda: not self._executor.crowded(self))
+    async def wait_for_log_space(self) -> None:
+        await self._executor.wait_until(lambda: not self._executor.log_full(self))
 
-    async def save(self, data: bytes) -> None:
-        await self._executor.save(self, data)
+    async def save_checkpoint(self, data: bytes) -> None:
+        await self._executor.save_checkpoint(self, data)
 
     async def send(self, part: Any) -> None:
         """Sends output as soon as there is credit. Without a connection it is missing for who follows later."""
-        e, encoded = self._executor, Part.of(part)
-        if not e.linked or self.revoked:
+        e, encoded = self._executor, EncodedChunk.encode(part)
+        if not e.connected or self.revoked:
             await asyncio.sleep(0)  # a handler that only sends can still be stopped
-        await e.until(lambda: self.credit > 0 or self.revoked)
+        await e.wait_until(lambda: self.credit > 0 or self.revoked)
         with e.lock:
-            if e.linked and encoded.length and self.phase is Phase.RUNNING and not self.revoked:
+            if e.connected and encoded.length and self.phase is Phase.RUNNING and not self.revoked:
                 self.credit -= encoded.cost
-                e.out.send_encoded(encoded.chunk(**self.key, at=self.sent, log_seq=self.lines.seq))
-            self.sent += encoded.length
+                e.send_queue.send_encoded(
+                    encoded.message(**self.key, at=self.output_bytes, log_seq=self.log_buffer.seq)
+                )
+            self.output_bytes += encoded.length
 
-    async def read(self) -> list[Any]:
+    async def read_input(self) -> list[Any]:
         """Returns nothing: only calls have input."""
         return []
 
 
-def payload_of(message: dict[str, Any]) -> Any:
+def decode_payload(message: dict[str, Any]) -> Any:
     """Returns a JSON value, bytes, or None."""
     raw = message.get("payload_bytes")
     return base64.b64decode(raw) if raw else message.get("payload")
 
 
-def moment(ms: int | None) -> datetime | None:
+def datetime_from_ms(ms: int | None) -> datetime | None:
     return datetime.fromtimestamp(ms / 1000, timezone.utc) if ms else None
 
 
-def job_of(d: dict[str, Any], told: Held) -> Job:
+def job_from_dispatch(d: dict[str, Any], told: AttemptState) -> Job:
     """Returns the job of a dispatch as its handler sees it."""
     saved = d.get("checkpoint")
     return Job(
         type=d["type"],
-        payload=payload_of(d),
+        payload=decode_payload(d),
         id=d["job"],
         fence=d["fence"],
         queue=d.get("queue", ""),
@@ -128,16 +130,16 @@ def job_of(d: dict[str, Any], told: Held) -> Job:
         max_attempts=d.get("max_attempts", 1),
         snoozed=d.get("snoozed", 0),
         priority=d.get("priority", 0),
-        saved=base64.b64decode(saved) if saved else None,
-        created_at=moment(d.get("created_at_ms")) or datetime.fromtimestamp(0, timezone.utc),
-        timeout=seconds(d.get("timeout_ms")),
+        last_checkpoint=base64.b64decode(saved) if saved else None,
+        created_at=datetime_from_ms(d.get("created_at_ms")) or datetime.fromtimestamp(0, timezone.utc),
+        timeout=ms_to_seconds(d.get("timeout_ms")),
         metadata=d.get("metadata") or {},
         tags=d.get("tags") or [],
         correlation_id=d.get("correlation_id", ""),
         traceparent=d.get("traceparent", ""),
         schedule=d.get("schedule", ""),
-        tick=moment(d.get("tick_ms")),
+        tick=datetime_from_ms(d.get("tick_ms")),
         batch=d.get("batch", 0),
         callback_of=d.get("callback_of", 0),
-        _told=told,
+        _sink=told,
     )

@@ -10,21 +10,21 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 from . import _clock, _result
-from ._attempt import Held, Phase
-from ._bell import Bell
-from ._holdings import Holdings
-from ._lease import Lease, seconds
-from ._lines import Kept
+from ._attempt import AttemptState, Phase
+from ._notifier import Notifier
+from ._attempt_registry import AttemptRegistry
+from ._lease import Lease, ms_to_seconds
+from ._log_buffer import LogUsage
 from ._log import log
-from ._outgoing import Outgoing
-from ._output import WINDOW
-from ._run import Handler, Run, Runner
-from ._within import within
+from ._send_queue import SendQueue
+from ._chunks import CREDIT_WINDOW
+from ._runner import Handler, HandlerRun, HandlerRunner
+from ._timeout import with_timeout
 from .outcomes import Stop
 
 # After how many seconds without an answer a checkpoint is sent again: it may have been lost with
 # a connection or a leader.
-_SAVE_AGAIN = 1.0
+_CHECKPOINT_RETRY_INTERVAL = 1.0
 
 
 class Executor:
@@ -35,91 +35,91 @@ class Executor:
         self,
         handlers: Mapping[str, Handler],
         slots: int,
-        runner: Runner,
+        runner: HandlerRunner,
         wake_writer: Callable[[], None],
         wake_ticks: Callable[[], None],
     ) -> None:
         self.lock = threading.RLock()
-        self.out = Outgoing(wake_writer)
+        self.send_queue = SendQueue(wake_writer)
         self.lease = Lease()
-        self.holdings = Holdings()
+        self.attempts = AttemptRegistry()
         # The greatest number that a node has sent, over all connections.
-        self.seen = 0
+        self.last_message_number = 0
         # True between a welcome and the loss of that connection.
-        self.linked = False
+        self.connected = False
         # No dispatch is accepted, and no handler begins any more.
         self.draining = self.closed = False
         self.running = 0
-        self.last_begun = 0.0  # when a handler was last begun
-        self.queue: OrderedDict[Held, None] = OrderedDict()
+        self.last_start_at = 0.0  # when a handler was last begun
+        self.queue: OrderedDict[AttemptState, None] = OrderedDict()
         # Ticks come with heartbeats only: new work wakes them.
-        self.asleep = False
+        self.ticks_paused = False
         # A heartbeat is wanted before its time.
-        self.soon = False
+        self.heartbeat_requested = False
         self._handlers = handlers
         self._slots = slots
         self._runner = runner
-        self.wake = wake_ticks
-        self._lines = Kept()
-        self._changes = Bell(runner.loop)
+        self.trigger_tick = wake_ticks
+        self._log_usage = LogUsage()
+        self._changes = Notifier(runner.loop)
 
     # Dispatches.
 
-    def accept(self, d: dict[str, Any]) -> None:
+    def handle_dispatch(self, d: dict[str, Any]) -> None:
         """Takes a dispatch. One that is here already is acknowledged again and otherwise ignored."""
-        self.seen = max(self.seen, d.get("number", 0))
+        self.last_message_number = max(self.last_message_number, d.get("number", 0))
         job, fence = d["job"], d["fence"]
-        if self.holdings.knows(job, fence):
-            self.out.send("ack", job=job, fence=fence)
+        if self.attempts.has_seen(job, fence):
+            self.send_queue.send("ack", job=job, fence=fence)
             return
-        if any(at.fence > fence for at in self.holdings.of(job)):
+        if any(at.fence > fence for at in self.attempts.for_job(job)):
             return  # overtaken by a newer attempt
         if self.draining or self.closed:
-            self.out.send("reject", job=job, fence=fence, reason="the agent is draining")
+            self.send_queue.send("reject", job=job, fence=fence, reason="the agent is draining")
             return
         if d["type"] not in self._handlers:
             reason = f"the agent has no handler for the type {d['type']!r}"
-            self.out.send("reject", job=job, fence=fence, reason=reason)
+            self.send_queue.send("reject", job=job, fence=fence, reason=reason)
             return
-        at = Held(d, self, self._lines, _clock.now())
-        if (within := d.get("start_within_ms")) and self.lease.base is not None:
-            at.start_by = self.lease.base + seconds(within)
+        at = AttemptState(d, self, self._log_usage, _clock.now())
+        if (within := d.get("start_within_ms")) and self.lease.renewed_at is not None:
+            at.start_deadline = self.lease.renewed_at + ms_to_seconds(within)
         # The cluster has given up on every older attempt. One whose handler still runs has to end
         # first: a job is never executed twice at the same time.
         ahead = None
-        for old in self.holdings.of(job):
+        for old in self.attempts.for_job(job):
             if old.phase is Phase.RUNNING:
                 ahead = old
-            if old.phase is not Phase.ENDED:
+            if old.phase is not Phase.FINISHED:
                 self._revoke(old)
-        self.holdings.add(at)
-        self.out.send("ack", **at.key)
+        self.attempts.add(at)
+        self.send_queue.send("ack", **at.key)
         if ahead is not None:
             ahead.successor = at
             return
         self.queue[at] = None
-        self.fill()
+        self.fill_slots()
 
-    def fill(self) -> None:
+    def fill_slots(self) -> None:
         """Begins what can be begun."""
-        runs: list[Run] = []
-        while not self.full and (at := self._begin()) is not None:
-            runs.append(self._run(at))
+        runs: list[HandlerRun] = []
+        while not self.slots_full and (at := self._start_next()) is not None:
+            runs.append(self._create_run(at))
         self._runner.start(runs)
 
-    def _begin(self) -> Held | None:
+    def _start_next(self) -> AttemptState | None:
         """Takes the next attempt out of the queue, None when none may begin. An attempt whose lease may
         have ended, as after a pause of the process or a lost connection, stays in the queue until the
         answer to a heartbeat says that it is still this agent's."""
-        while not (self.closed or self.holdings.full) and self.queue:
+        while not (self.closed or self.attempts.outbox_full) and self.queue:
             now = _clock.now()
             for at in self.queue:
-                late = at.start_by is not None and now > at.start_by
+                late = at.start_deadline is not None and now > at.start_deadline
                 # What is late is handed back, which takes a connection.
-                if self.lease.valid(at.lease, now) and (self.linked or not late):
+                if self.lease.valid(at.lease, now) and (self.connected or not late):
                     break
             else:
-                self.heartbeat_soon()
+                self.request_heartbeat()
                 return None
             del self.queue[at]
             if late:
@@ -127,207 +127,209 @@ class Executor:
                 # job since.
                 self._reject(at, "it came too late for its rate")
                 continue
-            at.phase, at.started = Phase.RUNNING, now
-            self.last_begun = now
+            at.phase, at.started_at = Phase.RUNNING, now
+            self.last_start_at = now
             self.running += 1
-            if self.asleep:
-                self.asleep = False
-                self.wake()
+            if self.ticks_paused:
+                self.ticks_paused = False
+                self.trigger_tick()
             return at
         return None
 
-    def _run(self, at: Held) -> Run:
-        at.run = Run(self._handlers[at.job.type], at.job, lambda value, error: self._finish(at, value, error))
+    def _create_run(self, at: AttemptState) -> HandlerRun:
+        at.run = HandlerRun(self._handlers[at.job.type], at.job, lambda value, error: self._finish(at, value, error))
         return at.run
 
-    def _finish(self, at: Held, value: Any, error: BaseException | None) -> None:
+    def _finish(self, at: AttemptState, value: Any, error: BaseException | None) -> None:
         """Ends an attempt whose handler has returned. It is called on the program's event loop."""
         assert at.run is not None
-        outcome = _result.conclude(value, error, at.run.why, at.run.reason)
+        outcome = _result.build_outcome(value, error, at.run.stop_cause, at.run.reason)
         with self.lock:
-            at.lines.close()
+            at.log_buffer.close()
             self.running -= 1
             successor, at.successor = at.successor, None
-            self._complete(at, outcome)
+            self._queue_result(at, outcome)
             if successor is not None:
                 self.queue[successor] = None
                 self.queue.move_to_end(successor, last=False)
-            self.fill()
+            self.fill_slots()
 
-    def _complete(self, at: Held, outcome: _result.Outcome | None) -> None:
+    def _queue_result(self, at: AttemptState, outcome: _result.Outcome | None) -> None:
         """Puts the result into the outbox. Without one the attempt is forgotten; what its handler
         logged is still sent, unless the attempt was dropped."""
-        at.phase = Phase.ENDED
+        at.phase = Phase.FINISHED
         del at.job  # a result may wait for long, and needs no payload
         if at.revoked:
             self._revoke(at)
-            self.heartbeat_soon()  # the cluster may wait for its end
+            self.request_heartbeat()  # the cluster may wait for its end
         elif outcome is None:
-            self._forget(at)
-            self.heartbeat_soon()  # it no longer lists the attempt
+            self._remove_attempt(at)
+            self.request_heartbeat()  # it no longer lists the attempt
         else:
-            if at.lines.seq:
-                outcome.fields["log_seq"] = at.lines.seq
-            if at.sent:
-                outcome.fields["sent"] = at.sent
-            self.holdings.complete(at, outcome.message("result", at.key))
+            if at.log_buffer.seq:
+                outcome.fields["log_seq"] = at.log_buffer.seq
+            if at.output_bytes:
+                outcome.fields["sent"] = at.output_bytes
+            self.attempts.add_result(at, outcome.message("result", at.key))
             at.sent_at = _clock.now()
-            self.out.report(at)
-        self._changes.ring()
+            self.send_queue.queue_result(at)
+        self._changes.notify_all()
 
     # What nodes say.
 
-    def acknowledge(self, ack: dict[str, Any]) -> None:
+    def handle_result_ack(self, ack: dict[str, Any]) -> None:
         """Forgets a result that was recorded or refused."""
-        at = self.holdings.find(ack["job"], ack["fence"])
-        if at is None or at.phase is not Phase.ENDED:
+        at = self.attempts.find(ack["job"], ack["fence"])
+        if at is None or at.phase is not Phase.FINISHED:
             return
         if not ack.get("accepted"):
             log.info("result refused: job %d, fence %d: %s", at.id, at.fence, ack.get("reason"))
-        full = self.holdings.full
-        self._forget(at)
-        self._changes.ring()
-        if full and not self.holdings.full:
-            self.fill()
+        full = self.attempts.outbox_full
+        self._remove_attempt(at)
+        self._changes.notify_all()
+        if full and not self.attempts.outbox_full:
+            self.fill_slots()
 
-    def logged(self, ack: dict[str, Any]) -> None:
+    def handle_log_ack(self, ack: dict[str, Any]) -> None:
         """Forgets lines that are recorded, and sends the missing ones again."""
-        at = self.holdings.find(ack["job"], ack["fence"])
+        at = self.attempts.find(ack["job"], ack["fence"])
         if at is None:
             return
         resend = bool(ack.get("resend"))
-        at.lines.acknowledge(ack["seq"], resend)
-        self.out.touch(at)
-        if resend and self.linked and at.result:
+        at.log_buffer.acknowledge(ack["seq"], resend)
+        self.send_queue.queue_logs(at)
+        if resend and self.connected and at.result:
             at.sent_at = _clock.now()
-            self.out.report(at)
+            self.send_queue.queue_result(at)
 
-    def saved(self, ack: dict[str, Any]) -> None:
+    def handle_checkpoint_ack(self, ack: dict[str, Any]) -> None:
         """Takes the answer to a checkpoint."""
-        at = self.holdings.find(ack["job"], ack["fence"])
+        at = self.attempts.find(ack["job"], ack["fence"])
         if at is not None and ack["seq"] == at.checkpoint_seq:
-            at.checkpoint_answer = ack.get("reason", "")
-            self._changes.ring()
+            at.checkpoint_ack = ack.get("reason", "")
+            self._changes.notify_all()
 
-    def allow(self, credit: dict[str, Any]) -> None:
+    def handle_credit(self, credit: dict[str, Any]) -> None:
         """Gives an attempt new credit for its output."""
-        if (at := self.holdings.find(credit["job"], credit["fence"])) is not None:
+        if (at := self.attempts.find(credit["job"], credit["fence"])) is not None:
             at.credit += credit.get("bytes", 0)
-            self._changes.ring()
+            self._changes.notify_all()
 
-    def cancel(self, c: dict[str, Any]) -> None:
+    def handle_cancel(self, c: dict[str, Any]) -> None:
         """Stops an attempt, as the cluster wants."""
-        at = self.holdings.find(c["job"], c["fence"])
+        at = self.attempts.find(c["job"], c["fence"])
         if at is None:
             return
         if c.get("drop"):
             self._revoke(at)
-            self._changes.ring()
+            self._changes.notify_all()
         elif at.phase is Phase.RUNNING:
-            self.stop(at, Stop.CANCELLED, c.get("reason", ""))
-        elif at.phase is Phase.WAITING:
-            self._unqueue(at)
-            self._complete(at, _result.cancelled(c.get("reason", "")))
+            self.stop_handler(at, Stop.CANCELLED, c.get("reason", ""))
+        elif at.phase is Phase.QUEUED:
+            self._remove_from_queue(at)
+            self._queue_result(at, _result.cancelled(c.get("reason", "")))
 
-    def drop(self, held: Iterable[dict[str, Any]]) -> None:
+    def revoke_all(self, held: Iterable[dict[str, Any]]) -> None:
         """Revokes attempts that the leader has given to others."""
         for one in held:
-            if (at := self.holdings.find(one["job"], one["fence"])) is not None:
+            if (at := self.attempts.find(one["job"], one["fence"])) is not None:
                 self._revoke(at)
-        self._changes.ring()
+        self._changes.notify_all()
 
     # What handlers say.
 
-    def say(self, at: Held, level: str, text: str) -> None:
+    def write_log(self, at: AttemptState, level: str, text: str) -> None:
         with self.lock:
-            at.lines.add(level, text)
-            self.out.touch(at)
+            at.log_buffer.add(level, text)
+            self.send_queue.queue_logs(at)
 
-    def report(self, at: Held, progress: dict[str, Any]) -> None:
+    def report_progress(self, at: AttemptState, progress: dict[str, Any]) -> None:
         with self.lock:
-            at.lines.progress({name: value for name, value in progress.items() if value})
-            if at.lines.paced():
-                self.out.touch(at)
+            at.log_buffer.set_progress({name: value for name, value in progress.items() if value})
+            if at.log_buffer.progress_due():
+                self.send_queue.queue_logs(at)
 
-    def crowded(self, at: Held) -> bool:
+    def log_full(self, at: AttemptState) -> bool:
         """Whether a handler should wait with more lines: not when waiting is useless."""
-        return at.lines.full and self.linked
+        return at.log_buffer.full and self.connected
 
-    def written(self) -> None:
+    def on_frame_written(self) -> None:
         """Is called after each frame: there is room for more lines."""
         with self.lock:
-            self._changes.ring()
+            self._changes.notify_all()
 
-    async def save(self, at: Held, data: bytes) -> None:
+    async def save_checkpoint(self, at: AttemptState, data: bytes) -> None:
         """Stores a checkpoint."""
         encoded = base64.b64encode(data).decode()
-        async with at.saving:
-            at.checkpoint_answer, at.checkpoint_seq = None, at.checkpoint_seq + 1
-            while at.checkpoint_answer is None:
+        async with at.checkpoint_lock:
+            at.checkpoint_ack, at.checkpoint_seq = None, at.checkpoint_seq + 1
+            while at.checkpoint_ack is None:
                 with self.lock:
-                    self.out.send("checkpoint", **at.key, seq=at.checkpoint_seq, data=encoded)
+                    self.send_queue.send("checkpoint", **at.key, seq=at.checkpoint_seq, data=encoded)
                 try:
-                    await within(_SAVE_AGAIN, self.until(lambda: at.checkpoint_answer is not None))
+                    await with_timeout(
+                        _CHECKPOINT_RETRY_INTERVAL, self.wait_until(lambda: at.checkpoint_ack is not None)
+                    )
                 except asyncio.TimeoutError:
                     pass
-            if at.checkpoint_answer:
-                raise ValueError(f"the checkpoint was refused: {at.checkpoint_answer}")
+            if at.checkpoint_ack:
+                raise ValueError(f"the checkpoint was refused: {at.checkpoint_ack}")
 
-    async def until(self, condition: Callable[[], bool]) -> None:
+    async def wait_until(self, condition: Callable[[], bool]) -> None:
         """Waits on the program's event loop until something is so."""
         while True:
             with self.lock:
                 if condition():
                     return
-                change = self._changes.next()
+                change = self._changes.next_change()
             await change
 
     # Ends of attempts.
 
-    def _revoke(self, at: Held) -> None:
+    def _revoke(self, at: AttemptState) -> None:
         """Makes the agent report nothing more about an attempt. It stops the handler if it runs; an
         attempt whose handler doesn't run is forgotten."""
         if at.revoked_at is None:
             at.revoked_at = _clock.now()
             if at.phase is Phase.RUNNING:
-                self.stop(at, Stop.DROPPED)
+                self.stop_handler(at, Stop.DROPPED)
         if at.phase is Phase.RUNNING:
             return
-        if at.phase is Phase.WAITING:
-            self._unqueue(at)
-        at.lines.detach(again=True)  # a moment after the end lines are still taken
-        self._forget(at)
+        if at.phase is Phase.QUEUED:
+            self._remove_from_queue(at)
+        at.log_buffer.detach(again=True)  # a moment after the end lines are still taken
+        self._remove_attempt(at)
 
-    def lose(self, at: Held) -> None:
+    def expire_lease(self, at: AttemptState) -> None:
         """Stops a handler whose lease has ended."""
         at.lease_lost = True
         log.warning("lease lost; the attempt is told to stop: job %d, fence %d", at.id, at.fence)
-        self.stop(at, Stop.LEASE_LOST)
+        self.stop_handler(at, Stop.LEASE_LOST)
 
-    def _reject(self, at: Held, reason: str) -> None:
+    def _reject(self, at: AttemptState, reason: str) -> None:
         """Hands an attempt back that has not begun."""
-        self.out.send("reject", **at.key, reason=reason)
+        self.send_queue.send("reject", **at.key, reason=reason)
         self._revoke(at)
 
-    def hand_back(self, reason: str, which: Callable[[Held], bool] = lambda _: True) -> None:
+    def reject_queued(self, reason: str, which: Callable[[AttemptState], bool] = lambda _: True) -> None:
         """Rejects the chosen attempts, if they have not begun."""
-        for at in [at for at in self.holdings if at.phase is Phase.WAITING and which(at)]:
+        for at in [at for at in self.attempts if at.phase is Phase.QUEUED and which(at)]:
             self._reject(at, reason)
 
-    def _unqueue(self, at: Held) -> None:
+    def _remove_from_queue(self, at: AttemptState) -> None:
         """Takes a waiting attempt out of the queue, or from behind the one that has to end before it."""
         self.queue.pop(at, None)
-        for old in self.holdings.of(at.id):
+        for old in self.attempts.for_job(at.id):
             if old.successor is at:
                 old.successor = None
 
-    def _forget(self, at: Held) -> None:
-        at.phase = Phase.ENDED
-        at.lines.detach(again=False)
-        self.out.touch(at)
-        self.holdings.remove(at)
+    def _remove_attempt(self, at: AttemptState) -> None:
+        at.phase = Phase.FINISHED
+        at.log_buffer.detach(again=False)
+        self.send_queue.queue_logs(at)
+        self.attempts.remove(at)
 
-    def stop(self, at: Held, why: Stop, reason: str = "") -> None:
+    def stop_handler(self, at: AttemptState, why: Stop, reason: str = "") -> None:
         """Tells the handler of an attempt to stop."""
         if at.run is not None:
             self._runner.stop(at.run, why, reason)
@@ -337,46 +339,46 @@ class Executor:
         with self.lock:
             if not self.draining:
                 self.draining = True
-                self.out.send("drain", reason=reason)
-                self.hand_back("the agent is draining")
-                self._changes.ring()
+                self.send_queue.send("drain", reason=reason)
+                self.reject_queued("the agent is draining")
+                self._changes.notify_all()
 
-    def abort(self) -> None:
+    def cancel_all(self) -> None:
         """Tells every handler to stop, and begins nothing any more."""
         with self.lock:
             self.closed = True
-            for at in self.holdings:
+            for at in self.attempts:
                 if at.phase is Phase.RUNNING:
-                    self.stop(at, Stop.SHUTDOWN)
+                    self.stop_handler(at, Stop.SHUTDOWN)
 
-    def unlink(self) -> None:
+    def handle_disconnect(self) -> None:
         """Ends the session. Handlers go on until their lease ends."""
         with self.lock:
-            self.linked = False
-            self.out.end()
-            for at in self.holdings:
-                at.credit = WINDOW
-            self._changes.ring()
-            self.wake()
+            self.connected = False
+            self.send_queue.end_session()
+            for at in self.attempts:
+                at.credit = CREDIT_WINDOW
+            self._changes.notify_all()
+            self.trigger_tick()
 
     # Looking.
 
     @property
-    def full(self) -> bool:
+    def slots_full(self) -> bool:
         return self.running >= self._slots
 
     @property
-    def delivered(self) -> bool:
+    def results_delivered(self) -> bool:
         """Whether every result has been acknowledged, or there is no connection."""
-        return not self.linked or not self.holdings.outbox()
+        return not self.connected or not self.attempts.outbox()
 
-    def lists(self) -> dict[str, Any]:
+    def attempt_lists(self) -> dict[str, Any]:
         """Returns everything that the agent has, together with the number up to which it has seen
         dispatches."""
-        return {**self.holdings.lists(self.lease.terms.margin), "seen": self.seen}
+        return {**self.attempts.attempt_lists(self.lease.terms.margin), "seen": self.last_message_number}
 
-    def heartbeat_soon(self) -> None:
+    def request_heartbeat(self) -> None:
         """Asks for a heartbeat before its time."""
-        if not self.soon:
-            self.soon = True
-            self.wake()
+        if not self.heartbeat_requested:
+            self.heartbeat_requested = True
+            self.trigger_tick()

@@ -10,99 +10,99 @@ from typing import Any, NamedTuple
 
 # How many heartbeats without an answer are remembered. An answer to one that was forgotten
 # renews nothing.
-_MOST_UNANSWERED = 64
+_MAX_UNACKED = 64
 
 
-class Terms(NamedTuple):
+class LeaseTerms(NamedTuple):
     """What a welcome says of leases, in seconds."""
 
-    length: float
+    duration: float
     margin: float
-    heartbeat: float
+    heartbeat_interval: float
 
     @classmethod
-    def of(cls, welcome: dict[str, Any]) -> Terms:
-        length = seconds(welcome.get("lease_ms"))
+    def from_welcome(cls, welcome: dict[str, Any]) -> LeaseTerms:
+        length = ms_to_seconds(welcome.get("lease_ms"))
         # An interval of zero would mean heartbeats without a pause.
-        heartbeat = seconds(welcome.get("heartbeat_ms")) or max(length / 3, 0.1)
-        return cls(length, seconds(welcome.get("margin_ms")), heartbeat)
+        heartbeat = ms_to_seconds(welcome.get("heartbeat_ms")) or max(length / 3, 0.1)
+        return cls(length, ms_to_seconds(welcome.get("margin_ms")), heartbeat)
 
 
-def seconds(ms: int | None) -> float:
+def ms_to_seconds(ms: int | None) -> float:
     """Converts a length from the wire; absent ones are zero."""
     return max(ms or 0, 0) / 1000
 
 
 class _Grant(NamedTuple):
-    base: float
-    terms: Terms
+    start: float
+    terms: LeaseTerms
 
-    def until(self, own: float) -> float:
-        length = max(own, self.terms.length)
-        return self.base + length - min(self.terms.margin, length / 2)
+    def expires_at(self, own: float) -> float:
+        length = max(own, self.terms.duration)
+        return self.start + length - min(self.terms.margin, length / 2)
 
 
 class Lease:
     """The lease of an agent. There is none before the first welcome."""
 
     def __init__(self) -> None:
-        self.terms = Terms(0, 0, 0)
+        self.terms = LeaseTerms(0, 0, 0)
         # When a heartbeat or hello was sent last.
-        self.last = 0.0
+        self.last_sent_at = 0.0
         # When the one was sent that was answered last.
-        self.base: float | None = None
+        self.renewed_at: float | None = None
         # What was granted before, if a shorter lease has taken its place: it holds until it
         # is over.
-        self._was: _Grant | None = None
+        self._previous: _Grant | None = None
         self._seq = 0
-        self._sent: dict[int, float] = {}
+        self._unacked: dict[int, float] = {}
 
-    def renew(self, terms: Terms, sent: float) -> None:
+    def renew(self, terms: LeaseTerms, sent: float) -> None:
         """Begins a session: the hello, sent at the given time, was answered."""
-        self.terms, self.last = terms, sent
-        self._sent.clear()
-        self.base = sent if self.base is None else max(self.base, sent)
+        self.terms, self.last_sent_at = terms, sent
+        self._unacked.clear()
+        self.renewed_at = sent if self.renewed_at is None else max(self.renewed_at, sent)
 
-    def again(self, terms: Terms) -> None:
+    def update_terms(self, terms: LeaseTerms) -> None:
         """Takes a further welcome on the same connection, which renews nothing: the leader has
         changed, or the lease. A new leader may not answer what went to the old one. A shorter
         lease counts from the next heartbeat on that is answered."""
-        if self.base is not None and terms.length < self.terms.length:
-            now = _Grant(self.base, self.terms)
-            if self._was is None or now.until(0) > self._was.until(0):
-                self._was = now
+        if self.renewed_at is not None and terms.duration < self.terms.duration:
+            now = _Grant(self.renewed_at, self.terms)
+            if self._previous is None or now.expires_at(0) > self._previous.expires_at(0):
+                self._previous = now
         self.terms = terms
-        self._sent.clear()
+        self._unacked.clear()
 
-    def send(self, now: float) -> int:
+    def record_heartbeat(self, now: float) -> int:
         """Numbers a heartbeat that is about to be sent."""
         self._seq += 1
-        if len(self._sent) == _MOST_UNANSWERED:
-            del self._sent[next(iter(self._sent))]
-        self._sent[self._seq] = self.last = now
+        if len(self._unacked) == _MAX_UNACKED:
+            del self._unacked[next(iter(self._unacked))]
+        self._unacked[self._seq] = self.last_sent_at = now
         return self._seq
 
-    def answered(self, seq: int) -> None:
+    def handle_ack(self, seq: int) -> None:
         """Takes the answer to a heartbeat. One that was never sent in this session changes
         nothing."""
-        sent = self._sent.get(seq)
-        if sent is None or self.base is None:
+        sent = self._unacked.get(seq)
+        if sent is None or self.renewed_at is None:
             return
-        self.base = max(self.base, sent)
-        for older in [s for s in self._sent if s <= seq]:
-            del self._sent[older]
+        self.renewed_at = max(self.renewed_at, sent)
+        for older in [s for s in self._unacked if s <= seq]:
+            del self._unacked[older]
 
-    def unanswered(self) -> float | None:
+    def oldest_unacked(self) -> float | None:
         """Returns when the oldest heartbeat without an answer was sent."""
-        return next(iter(self._sent.values()), None)
+        return next(iter(self._unacked.values()), None)
 
-    def until(self, own: float = 0) -> float:
+    def expires_at(self, own: float = 0) -> float:
         """Returns when work must have stopped whose own lease is the given one."""
-        if self.base is None:
+        if self.renewed_at is None:
             return 0
-        end = _Grant(self.base, self.terms).until(own)
-        return end if self._was is None else max(end, self._was.until(own))
+        end = _Grant(self.renewed_at, self.terms).expires_at(own)
+        return end if self._previous is None else max(end, self._previous.expires_at(own))
 
     def valid(self, own: float, now: float) -> bool:
         """Reports whether work with that lease may be begun or go on."""
-        return self.base is not None and now < self.until(own)
+        return self.renewed_at is not None and now < self.expires_at(own)

@@ -18,7 +18,7 @@ _MAX_MESSAGE = 8 << 10
 _MAX_STACK = 32 << 10
 
 # The longest time that can be told, in seconds: a hundred years.
-_LONGEST = 100 * 365 * 86400
+_MAX_DELAY_SECONDS = 100 * 365 * 86400
 
 
 @dataclass
@@ -29,15 +29,15 @@ class Outcome:
     result: bytes = b""  # JSON
 
     def message(self, kind: str, about: dict[str, Any]) -> bytes:
-        text = _text.encode({kind: {**about, **self.fields}})
+        text = _text.encode_json({kind: {**about, **self.fields}})
         return text[:-2] + b',"result":' + self.result + b"}}" if self.result else text
 
 
-def refusal(kind: str, message: str) -> Outcome:
+def rejected(kind: str, message: str) -> Outcome:
     return Outcome({"outcome": "failed", "error": {"kind": kind, "message": message}})
 
 
-def of_value(value: Any) -> Outcome:
+def completed(value: Any) -> Outcome:
     """Returns the outcome for what a handler has returned: bytes as they are, None as no result,
     anything else as JSON. Raises a Failure when it can't be told."""
     if value is None:
@@ -46,13 +46,13 @@ def of_value(value: Any) -> Outcome:
         raw = bytes(value)
         check_size(raw)
         return Outcome({"outcome": "completed", "result_bytes": base64.b64encode(raw).decode()})
-    return Outcome({"outcome": "completed"}, json_of(value))
+    return Outcome({"outcome": "completed"}, encode_result(value))
 
 
-def json_of(value: Any) -> bytes:
+def encode_result(value: Any) -> bytes:
     """Returns what a handler says as JSON that a node takes. Raises a Failure for anything else."""
     try:
-        text = _text.encode(value)
+        text = _text.encode_json(value)
     except (TypeError, ValueError) as why:
         raise Failure(f"the result cannot be encoded: {why}", kind="bad_result", permanent=True) from why
     check_size(text)
@@ -67,7 +67,7 @@ def check_size(raw: bytes) -> None:
         raise Failure(said, kind="result_too_large", permanent=True)
 
 
-def conclude(value: Any, error: BaseException | None, why: Stop | None, reason: str) -> Outcome | None:
+def build_outcome(value: Any, error: BaseException | None, why: Stop | None, reason: str) -> Outcome | None:
     """Returns the outcome of a handler that was told to stop for why, None when there is nothing
     to report.
 
@@ -77,12 +77,12 @@ def conclude(value: Any, error: BaseException | None, why: Stop | None, reason: 
     counts it as lost, which does not use up one of the job's attempts."""
     if error is None:
         try:
-            return of_value(value)
+            return completed(value)
         except Failure as failure:
-            return Outcome({"outcome": "failed", "error": _failure(failure)})
+            return Outcome({"outcome": "failed", "error": _encode_error(failure)})
     if why in (Stop.LEASE_LOST, Stop.DROPPED, Stop.SHUTDOWN):
         return None
-    told = _failure(error)
+    told = _encode_error(error)
     if why is Stop.TIMEOUT:
         stopped = isinstance(error, (asyncio.CancelledError, Stopped, TimeoutError, asyncio.TimeoutError))
         message = Stop.TIMEOUT.value if stopped else f"{Stop.TIMEOUT.value}: {told['message']}"
@@ -90,45 +90,49 @@ def conclude(value: Any, error: BaseException | None, why: Stop | None, reason: 
     if why is Stop.CANCELLED:
         return cancelled(reason)
     if isinstance(error, Snooze):
-        return Outcome({"outcome": "snoozed", "snooze_ms": _ms(error.delay), "error": told})
+        return Outcome({"outcome": "snoozed", "snooze_ms": _seconds_to_ms(error.delay), "error": told})
     return Outcome({"outcome": "failed", "error": told})
 
 
 def cancelled(reason: str) -> Outcome:
     message = f"{Stop.CANCELLED.value}: {reason}" if reason else Stop.CANCELLED.value
     return Outcome(
-        {"outcome": "cancelled", "error": {"kind": "cancelled", "message": _text.clip(message, _MAX_MESSAGE)}}
+        {"outcome": "cancelled", "error": {"kind": "cancelled", "message": _text.truncate(message, _MAX_MESSAGE)}}
     )
 
 
-def _ms(seconds: float) -> int:
+def _seconds_to_ms(seconds: float) -> int:
     """Returns milliseconds, rounded up."""
-    return math.ceil(min(max(seconds, 0), _LONGEST) * 1000) if seconds == seconds else 0
+    return math.ceil(min(max(seconds, 0), _MAX_DELAY_SECONDS) * 1000) if seconds == seconds else 0
 
 
-def _failure(error: BaseException) -> dict[str, Any]:
+def _encode_error(error: BaseException) -> dict[str, Any]:
     """Tells an exception to the cluster."""
-    message = _text.clip(str(error) or type(error).__name__, _MAX_MESSAGE)
+    message = _text.truncate(str(error) or type(error).__name__, _MAX_MESSAGE)
     if isinstance(error, Snooze):
         return {"kind": "snoozed", "message": message}
     if isinstance(error, Failure):
-        told: dict[str, Any] = {"kind": _text.clip(error.kind.strip(), _MAX_KIND) or "error", "message": message}
+        told: dict[str, Any] = {"kind": _text.truncate(error.kind.strip(), _MAX_KIND) or "error", "message": message}
         if error.permanent:
             told["permanent"] = True
         if error.exit_code is not None:
             told["exit_code"] = error.exit_code
         if error.retry_after is not None:
             # Never zero, which would mean the job's own policy.
-            told["retry_after_ms"] = max(1, _ms(error.retry_after))
+            told["retry_after_ms"] = max(1, _seconds_to_ms(error.retry_after))
         return told
     if isinstance(error, asyncio.CancelledError):
         return {"kind": "error", "message": "the handler was cancelled by the program"}
     if isinstance(error, SystemExit):
         message = f"the handler called sys.exit({error.code!r})"
-    return {"kind": _text.clip(type(error).__name__, _MAX_KIND), "message": message, "stack": _stack(error)}
+    return {
+        "kind": _text.truncate(type(error).__name__, _MAX_KIND),
+        "message": message,
+        "stack": _format_traceback(error),
+    }
 
 
-def _stack(error: BaseException) -> str:
+def _format_traceback(error: BaseException) -> str:
     """Returns the traceback, of a long one the end: that is where it happened."""
     text = "".join(traceback.format_exception(type(error), error, error.__traceback__)).encode("utf-8", "replace")
     return text[-_MAX_STACK:].decode("utf-8", "ignore")

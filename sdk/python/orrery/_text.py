@@ -18,7 +18,7 @@ _STRINGS = re.compile(r'"(?:[^"\\]|\\.)*"')
 _BRACKETS = re.compile(r"[\[\]{}]")
 
 
-def encode(value: Any) -> bytes:
+def encode_json(value: Any) -> bytes:
     """Returns JSON without spaces. Raises ValueError or TypeError for what has no JSON, NaN and
     half characters among it."""
     try:
@@ -39,7 +39,7 @@ def too_deep(text: bytes) -> bool:
     return False
 
 
-def valid(text: str) -> str:
+def to_valid_utf8(text: str) -> str:
     """Returns text without the half characters that UTF-8 can't have."""
     try:
         text.encode()
@@ -48,7 +48,7 @@ def valid(text: str) -> str:
     return text
 
 
-def clip(text: str, most: int) -> str:
+def truncate(text: str, most: int) -> str:
     """Returns text of at most so many bytes, saying what was cut."""
     raw = text.encode("utf-8", "replace")
     if len(raw) <= most:
@@ -57,9 +57,9 @@ def clip(text: str, most: int) -> str:
     return raw[: most - len(said.encode())].decode("utf-8", "ignore") + said
 
 
-def pieces(line: str) -> Iterator[tuple[str, bool]]:
+def split_long_line(line: str) -> Iterator[tuple[str, bool]]:
     """Cuts a line into such as are not too long, and says of each whether the line goes on."""
-    raw = valid(line).encode()
+    raw = to_valid_utf8(line).encode()
     while len(raw) > MAX_LINE:
         piece = raw[:MAX_LINE].decode("utf-8", "ignore")
         yield piece, True
@@ -67,6 +67,6 @@ def pieces(line: str) -> Iterator[tuple[str, bool]]:
     yield raw.decode(), False
 
 
-def lines(text: str) -> list[str]:
+def split_lines(text: str) -> list[str]:
     """Cuts text into its lines."""
     return [line.removesuffix("\r") for line in text.removesuffix("\n").split("\n")]

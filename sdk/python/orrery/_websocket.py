@@ -20,7 +20,7 @@ from websockets.typing import Subprotocol
 from websockets.uri import parse_uri
 
 from ._addresses import port_of
-from ._within import within
+from ._timeout import with_timeout
 
 # ClientConnection is what version 10 calls it.
 _Protocol: Any = getattr(websockets.client, "ClientProtocol", None) or getattr(websockets.client, "ClientConnection")
@@ -28,11 +28,11 @@ _Protocol: Any = getattr(websockets.client, "ClientProtocol", None) or getattr(w
 _SUBPROTOCOL = Subprotocol("orrery.v1.json")
 _PATH = "/v1/agents/connect"
 _MAX_FRAME = 2 << 20
-_READ = 256 << 10
-_NORMAL = 1000
+_READ_BUFFER_BYTES = 256 << 10
+_CLOSE_NORMAL = 1000
 
 
-class Refused(Exception):
+class HandshakeRejected(Exception):
     """A node has answered the handshake with something else than a connection."""
 
     def __init__(self, status: int, code: str, message: str) -> None:
@@ -48,7 +48,7 @@ class WebSocket:
         self._reader = reader
         self._writer = writer
         self._protocol = protocol
-        self._parts: list[bytes] = []
+        self._fragments: list[bytes] = []
         self._events: list[Any] = []
 
     @classmethod
@@ -56,18 +56,18 @@ class WebSocket:
         """Connects to a node. Raises Refused when it answers and doesn't want to, and OSError or
         ConnectionError when there is no answer."""
         url = urlsplit(address)
-        reader, writer = await asyncio.open_connection(url.hostname, port_of(url), ssl=tls, limit=_READ)
+        reader, writer = await asyncio.open_connection(url.hostname, port_of(url), ssl=tls, limit=_READ_BUFFER_BYTES)
         try:
             uri = parse_uri(("wss" if tls else "ws") + address.removeprefix(url.scheme) + _PATH)
             protocol = _Protocol(uri, subprotocols=[_SUBPROTOCOL], max_size=_MAX_FRAME)
             ws = cls(reader, writer, protocol)
-            await ws._shake_hands(headers)
+            await ws._handshake(headers)
         except BaseException:
             writer.transport.abort()
             raise
         return ws
 
-    async def _shake_hands(self, headers: dict[str, str]) -> None:
+    async def _handshake(self, headers: dict[str, str]) -> None:
         request = self._protocol.connect()
         for name, value in headers.items():
             request.headers[name] = value
@@ -77,7 +77,7 @@ class WebSocket:
             await self._receive()
         why = self._protocol.handshake_exc
         if isinstance(why, InvalidStatus):
-            raise _refusal(why.response.status_code, why.response.body)
+            raise _handshake_error(why.response.status_code, why.response.body)
         if why is not None:
             raise ConnectionError(f"the handshake has failed: {why}")
         if self._protocol.subprotocol != _SUBPROTOCOL:
@@ -86,7 +86,7 @@ class WebSocket:
         self._events = events[1:]
 
     async def _receive(self) -> None:
-        data = await self._reader.read(_READ)
+        data = await self._reader.read(_READ_BUFFER_BYTES)
         try:
             if data:
                 self._protocol.receive_data(data)
@@ -94,59 +94,59 @@ class WebSocket:
                 self._protocol.receive_eof()
         except (InvalidHandshake, ValueError, EOFError) as why:
             raise ConnectionError(f"that is no node: {why or 'it has hung up'}") from None
-        self._push()  # a pong is short; only write waits
+        self._write_pending()  # a pong is short; only write waits
         if not data:
             raise ConnectionError("the connection was closed")
 
-    def _push(self) -> None:
+    def _write_pending(self) -> None:
         """Writes what the protocol has to say."""
         for data in self._protocol.data_to_send():
             if data:
                 self._writer.write(data)
 
     async def _flush(self) -> None:
-        self._push()
+        self._write_pending()
         await self._writer.drain()
 
     async def read(self) -> bytes:
         """Returns the next message."""
         while True:
             while self._events:
-                if (message := self._take(self._events.pop(0))) is not None:
+                if (message := self._add_fragment(self._events.pop(0))) is not None:
                     return message
             await self._receive()
             self._events = self._protocol.events_received()
 
-    def _take(self, frame: Frame) -> bytes | None:
+    def _add_fragment(self, frame: Frame) -> bytes | None:
         if frame.opcode is Opcode.CLOSE:
             raise ConnectionError("the node has closed the connection")
         if frame.opcode not in (Opcode.TEXT, Opcode.BINARY, Opcode.CONT):
             return None  # a ping is answered by the protocol
-        self._parts.append(bytes(frame.data))
+        self._fragments.append(bytes(frame.data))
         if not frame.fin:
             return None
-        message, self._parts = b"".join(self._parts), []
+        message, self._fragments = b"".join(self._fragments), []
         return message
 
     async def write(self, text: bytes) -> None:
         self._protocol.send_text(text)
         await self._flush()
 
-    async def leave(self) -> None:
+    async def close(self) -> None:
         """Closes in good order, within a second."""
         try:
-            self._protocol.send_close(_NORMAL, "bye")
-            await within(1, self._flush())
+            self._protocol.send_close(_CLOSE_NORMAL, "bye")
+            await with_timeout(1, self._flush())
             self._writer.close()
         except Exception:  # it is closed one way or another
-            self.cut()
+            self.abort()
 
-    def cut(self) -> None:
+    def abort(self) -> None:
         """Closes at once. It may be called more than once."""
         self._writer.transport.abort()
 
 
-def _refusal(status: int, body: bytes | None) -> Refused:
+def _handshake_error(status: int, body: bytes | None) -> HandshakeRejected:
     """Finds the node's own words in a refused handshake."""
     try:
         problem = json.loads(body or b"")
@@ -155,4 +155,4 @@ def _refusal(status: int, body: bytes | None) -> Refused:
     except (ValueError, AttributeError):
         said, hint, code = "", None, ""
     message = said or f"the answer is {status}, not as a node does"
-    return Refused(status, code or f"status_{status}", f"{message}; {hint}" if hint else message)
+    return HandshakeRejected(status, code or f"status_{status}", f"{message}; {hint}" if hint else message)

@@ -16,13 +16,13 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from . import _addresses
-from ._calls import Calls
+from ._calls import CallRegistry
 from ._executor import Executor
 from ._heartbeats import Heartbeats
-from ._link import Access, Link
+from ._connection import ConnectConfig, ConnectionThread
 from ._log import log
-from ._run import Handler, Runner, Threads, adapt
-from ._session import Fatal
+from ._runner import Handler, HandlerRunner, DaemonThreadPool, as_handler
+from ._session import FatalError
 from .job import Job
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -33,8 +33,8 @@ Middleware = Callable[[Job, Handler], Awaitable[Any]]
 
 # How long handlers have to return after they were told to stop because the agent ends, and how
 # long the agent sends results and its goodbye afterwards; in seconds.
-_STOP = 10.0
-_GOODBYE = 2.0
+_HANDLER_STOP_TIMEOUT = 10.0
+_BYE_TIMEOUT = 2.0
 
 _SDK = "orrery-python/0.1.0"
 
@@ -65,7 +65,7 @@ class Agent:
 
     def __init__(
         self,
-        addresses: str | Iterable[str] = _addresses.DEFAULT,
+        addresses: str | Iterable[str] = _addresses.DEFAULT_ADDRESS,
         *,
         id: str | None = None,
         name: str | None = None,
@@ -94,7 +94,7 @@ class Agent:
         _addresses.check_token(token)
         if has_token and not insecure:
             for address in given:
-                _addresses.check_plain(address)
+                _addresses.check_secure(address)
         host = re.sub(r"[^A-Za-z0-9._:/@-]", "-", socket.gethostname())[:100] or "agent"
         self.id = id or f"{host}-{secrets.token_hex(4)}"
         self._slots = slots if slots is not None else os.cpu_count() or 1
@@ -109,20 +109,20 @@ class Agent:
             "version": version,
             "sdk": _SDK,
         }
-        self._access = Access(
+        self._connect_config = ConnectConfig(
             addresses=given,
             token=partial(_read_token, token, token_file),
             has_token=has_token,
             insecure=insecure,
             namespace=namespace,
-            tls=_addresses.Tls(ca_file, ssl_context),
+            tls=_addresses.TlsConfig(ca_file, ssl_context),
         )
         self._drain_timeout = drain_timeout
         self._gauges = gauges
         self._functions: dict[str, Callable[..., Any]] = {}
         self._middleware: list[Middleware] = []
         self._executor: Executor | None = None
-        self._ends: list[Callable[[], object]] = []  # end the waiting, first politely
+        self._drain_steps: list[Callable[[], object]] = []  # end the waiting, first politely
         self._lock = threading.Lock()
 
     def handler(self, type: str) -> Callable[[F], F]:
@@ -155,7 +155,7 @@ class Agent:
     @property
     def connected(self) -> bool:
         """Whether a node has taken the agent."""
-        return self._executor is not None and self._executor.linked
+        return self._executor is not None and self._executor.connected
 
     def run(self) -> None:
         """Runs the agent until the process is told to end. Call it once, from the main thread."""
@@ -165,8 +165,8 @@ class Agent:
         """Has the agent finish what it has and end. Called again, it waits no longer. Any thread may call
         it."""
         with self._lock:
-            if self._ends:
-                self._ends.pop(0)()
+            if self._drain_steps:
+                self._drain_steps.pop(0)()
 
     async def serve(self, *, signals: bool = True) -> None:
         """Connects and executes jobs until drain is called, a node tells the agent to leave, or, with
@@ -179,78 +179,85 @@ class Agent:
         if self._executor is not None:
             raise RuntimeError("an agent runs once")
         loop = asyncio.get_running_loop()
-        link, runner, threads = Link(self._access), Runner(loop), Threads()
-        handlers = {type: self._wrapped(adapt(function, threads)) for type, function in self._functions.items()}
+        link, runner, threads = ConnectionThread(self._connect_config), HandlerRunner(loop), DaemonThreadPool()
+        handlers = {
+            type: self._apply_middleware(as_handler(function, threads)) for type, function in self._functions.items()
+        }
         self._executor = e = Executor(handlers, self._slots, runner, link.wake_writer, link.wake_ticks)
-        calls = Calls(e, handlers, runner)
+        calls = CallRegistry(e, handlers, runner)
         heartbeats = Heartbeats(e, self._gauges)
         ending, hurry = asyncio.Event(), asyncio.Event()
-        self._ends = [lambda: loop.call_soon_threadsafe(ending.set), lambda: loop.call_soon_threadsafe(hurry.set)]
+        self._drain_steps = [
+            lambda: loop.call_soon_threadsafe(ending.set),
+            lambda: loop.call_soon_threadsafe(hurry.set),
+        ]
 
         def leave(reason: str) -> None:
             log.info("draining, as the node asks: %s", reason)
             loop.call_soon_threadsafe(ending.set)
 
-        link.start(e, calls, heartbeats, lambda: self._introduction(handlers), leave)
-        ended = asyncio.ensure_future(asyncio.wrap_future(link.ended))
+        link.start(e, calls, heartbeats, lambda: self._build_hello(handlers), leave)
+        ended = asyncio.ensure_future(asyncio.wrap_future(link.done))
         handled = self._handle_signals(loop) if signals else []
         try:
-            await _first(ended, ending.wait())
+            await _wait_first(ended, ending.wait())
             if not ended.done():
                 log.info("draining")
                 e.drain("the agent is stopping")
-                await _first(ended, hurry.wait(), self._finished(e, calls), timeout=self._drain_timeout)
+                await _wait_first(ended, hurry.wait(), self._wait_idle(e, calls), timeout=self._drain_timeout)
         finally:
             for number in handled:
                 loop.remove_signal_handler(number)
-            await self._stop(link, e, calls, heartbeats, polite=not ended.done())
+            await self._shutdown(link, e, calls, heartbeats, polite=not ended.done())
             threads.abandoned = True
             await asyncio.wait([ended])
             log.flush()
         try:
             ended.result()
-        except Fatal as why:
+        except FatalError as why:
             raise Refused(why.code, str(why)) from None
 
     @staticmethod
-    async def _finished(e: Executor, calls: Calls) -> None:
+    async def _wait_idle(e: Executor, calls: CallRegistry) -> None:
         """Waits until all jobs and calls of an agent that takes no new ones are done."""
-        await e.until(lambda: not e.holdings)
-        await calls.answered()
+        await e.wait_until(lambda: not e.attempts)
+        await calls.wait_idle()
 
-    async def _stop(self, link: Link, e: Executor, calls: Calls, heartbeats: Heartbeats, polite: bool) -> None:
+    async def _shutdown(
+        self, link: ConnectionThread, e: Executor, calls: CallRegistry, heartbeats: Heartbeats, polite: bool
+    ) -> None:
         """Tells all handlers to stop, waits a little for them, and says goodbye."""
         e.drain("the agent is stopping")
-        e.abort()
+        e.cancel_all()
         with e.lock:
-            calls.abort()
-        await _first(e.until(lambda: not e.running), timeout=_STOP)
+            calls.cancel_all()
+        await _wait_first(e.wait_until(lambda: not e.running), timeout=_HANDLER_STOP_TIMEOUT)
         if e.running:
             log.warning("handlers don't return and are left behind: %d", e.running)
         if polite:
             # What ended well at the last moment should still be recorded, and the leader should learn by
             # the last heartbeat what has stopped, to give it to others.
-            await _first(e.until(lambda: e.delivered), timeout=_GOODBYE)
+            await _wait_first(e.wait_until(lambda: e.results_delivered), timeout=_BYE_TIMEOUT)
             heartbeats.send()
-            link.leaving = True
+            link.bye_sent = True
             with e.lock:
-                e.out.send("bye", reason="the agent is stopping")
-            await _first(e.until(lambda: e.out.flushed), timeout=_GOODBYE)
+                e.send_queue.send("bye", reason="the agent is stopping")
+            await _wait_first(e.wait_until(lambda: e.send_queue.flushed), timeout=_BYE_TIMEOUT)
         link.stop()
 
-    def _wrapped(self, handler: Handler) -> Handler:
+    def _apply_middleware(self, handler: Handler) -> Handler:
         for middleware in reversed(self._middleware):
-            handler = partial(_call, middleware, handler)
+            handler = partial(_call_middleware, middleware, handler)
         return handler
 
-    def _introduction(self, handlers: Mapping[str, Handler]) -> dict[str, Any]:
+    def _build_hello(self, handlers: Mapping[str, Handler]) -> dict[str, Any]:
         """Returns the hello, with what the agent has at the moment."""
         e = self._executor
         assert e is not None
         with e.lock:
             return {
                 **self._hello,
-                **e.lists(),
+                **e.attempt_lists(),
                 "capabilities": [{"type": type} for type in sorted(handlers)],
                 "draining": e.draining,
             }
@@ -269,11 +276,11 @@ class Agent:
         return handled
 
 
-async def _call(middleware: Middleware, handler: Handler, job: Job) -> Any:
+async def _call_middleware(middleware: Middleware, handler: Handler, job: Job) -> Any:
     return await middleware(job, handler)
 
 
-async def _first(*awaitables: Awaitable[Any], timeout: float | None = None) -> None:
+async def _wait_first(*awaitables: Awaitable[Any], timeout: float | None = None) -> None:
     """Waits for the first of several things. A future is left as it is, a coroutine is cancelled."""
     tasks = [asyncio.ensure_future(one) for one in awaitables]
     try:

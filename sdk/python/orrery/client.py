@@ -12,12 +12,12 @@ from types import TracebackType
 from typing import Any, TypeVar
 from urllib.parse import quote
 
-from . import _addresses, _events, _text
-from ._http import Broken
-from ._requests import Patience, Requests
-from ._sharing import Sharing
-from .errors import Error, Internal, OutcomeUnknown, of_problem
-from .records import Batch, CallPart, JobRecord, Length, Submission, duration, plain, result_of
+from . import _addresses, _sse, _text
+from ._http import ConnectionBroken
+from ._transport import Backoff, Transport
+from ._batcher import SubmissionBatcher
+from .errors import Error, Internal, OutcomeUnknown, error_from_problem
+from .records import Batch, CallPart, JobRecord, Duration, Submission, format_duration, to_json_value, call_result
 
 T = TypeVar("T")
 
@@ -25,10 +25,10 @@ T = TypeVar("T")
 # proxies. When something on the way cuts sooner, it is halved.
 _LONG_POLL, _SHORT_POLL = 30.0, 0.5
 
-_LOG_PAGE = 10_000  # lines
+_LOG_PAGE_SIZE = 10_000  # lines
 
 # The default of calls, in seconds.
-_CALL = 30.0
+_DEFAULT_CALL_TIMEOUT = 30.0
 
 
 class CallFailed(Exception):
@@ -59,7 +59,7 @@ class Client:
 
     def __init__(
         self,
-        addresses: str | Iterable[str] = _addresses.DEFAULT,
+        addresses: str | Iterable[str] = _addresses.DEFAULT_ADDRESS,
         *,
         token: str = "",
         namespace: str = "",
@@ -76,11 +76,11 @@ class Client:
         if token:
             headers["Authorization"] = f"Bearer {token}"
             for address in given if not insecure else ():
-                _addresses.check_plain(address)
+                _addresses.check_secure(address)
         if namespace:
             headers["Orrery-Namespace"] = namespace
-        self._requests = Requests(given, headers, _addresses.Tls(ca_file, ssl_context), timeout)
-        self._sharing = Sharing(self._requests)
+        self._transport = Transport(given, headers, _addresses.TlsConfig(ca_file, ssl_context), timeout)
+        self._batcher = SubmissionBatcher(self._transport)
 
     async def __aenter__(self) -> Client:
         return self
@@ -92,18 +92,18 @@ class Client:
 
     def close(self) -> None:
         """Closes the connections that are kept."""
-        self._requests.close()
+        self._transport.close()
 
     async def request(self, method: str, path: str, body: Any = None, **query: Any) -> Any:
         """Does any request of the API, such as request("GET", "/v1/queues"), and returns the decoded answer."""
-        return await self._requests.call(method, path, plain(body), query=query)
+        return await self._transport.request_json(method, path, to_json_value(body), query=query)
 
     # Jobs.
 
     async def submit(self, job: Submission | str, payload: Any = None) -> JobRecord:
         """Submits a job and returns it as recorded: it is durable then. job is a Submission, or the type of a
         job with a payload and nothing else."""
-        return JobRecord.of(await self._sharing.submit(_text.encode(_submission(job, payload).body())))
+        return JobRecord.from_json(await self._batcher.submit(_text.encode_json(_as_submission(job, payload).body())))
 
     async def submit_many(self, jobs: Sequence[Submission], *, atomic: bool = False) -> list[JobRecord | Error]:
         """Submits up to 10,000 jobs in one request. Returns for each its job, or why it was refused; with
@@ -117,25 +117,27 @@ class Client:
             return []
         body = [job.body() for job in jobs]
         headers = {"Prefer": "return=representation"}
-        answer = await self._requests.call("POST", path, body, query=query, headers=headers)
-        return [await self._item(item) for item in answer["items"]]
+        answer = await self._transport.request_json("POST", path, body, query=query, headers=headers)
+        return [await self._batch_item_result(item) for item in answer["items"]]
 
-    async def _item(self, item: Mapping[str, Any]) -> JobRecord | Error:
+    async def _batch_item_result(self, item: Mapping[str, Any]) -> JobRecord | Error:
         if item.get("problem"):
-            return of_problem(item["problem"])
-        return JobRecord.of(item["job"]) if item.get("job") else await self.get(item["id"])
+            return error_from_problem(item["problem"])
+        return JobRecord.from_json(item["job"]) if item.get("job") else await self.get(item["id"])
 
     async def get(self, id: int) -> JobRecord:
         """Returns a job as it is now."""
-        return JobRecord.of(await self._requests.call("GET", f"/v1/jobs/{id}"))
+        return JobRecord.from_json(await self._transport.request_json("GET", f"/v1/jobs/{id}"))
 
     async def wait(self, id: int) -> JobRecord:
         """Returns a job once it has ended, well or badly: look at its state. It goes on through the restart of
         a node for up to a minute. asyncio.wait_for bounds it."""
-        return await _wait_for(lambda poll: self._poll(f"/v1/jobs/{id}", poll, JobRecord.of), lambda job: job.ended)
+        return await _poll_until(
+            lambda poll: self._poll(f"/v1/jobs/{id}", poll, JobRecord.from_json), lambda job: job.ended
+        )
 
     async def _poll(self, path: str, poll: float, of: Callable[[Mapping[str, Any]], T]) -> T:
-        return of(await self._requests.call("GET", path, query={"wait": duration(poll)}, wait=poll))
+        return of(await self._transport.request_json("GET", path, query={"wait": format_duration(poll)}, wait=poll))
 
     async def run(self, job: Submission | str, payload: Any = None) -> JobRecord:
         """Submits a job and waits until it has ended, well or badly."""
@@ -144,30 +146,30 @@ class Client:
 
     async def cancel(self, id: int, reason: str = "") -> JobRecord:
         """Ends a waiting job, and asks a running one to stop: look at its state."""
-        return await self._act(id, "cancel", {"reason": reason})
+        return await self._job_action(id, "cancel", {"reason": reason})
 
     async def retry(self, id: int) -> JobRecord:
         """Makes an ended job run again, or one between two attempts run now."""
-        return await self._act(id, "retry")
+        return await self._job_action(id, "retry")
 
     async def promote(self, id: int) -> JobRecord:
         """Makes a delayed job run now."""
-        return await self._act(id, "promote")
+        return await self._job_action(id, "promote")
 
-    async def _act(self, id: int, verb: str, body: Any = None) -> JobRecord:
-        return JobRecord.of(await self._requests.call("POST", f"/v1/jobs/{id}/{verb}", body))
+    async def _job_action(self, id: int, verb: str, body: Any = None) -> JobRecord:
+        return JobRecord.from_json(await self._transport.request_json("POST", f"/v1/jobs/{id}/{verb}", body))
 
     async def explain(self, id: int) -> Mapping[str, Any]:
         """Says why a job is not running, and what can be done."""
-        answer: Mapping[str, Any] = await self._requests.call("GET", f"/v1/jobs/{id}/explain")
+        answer: Mapping[str, Any] = await self._transport.request_json("GET", f"/v1/jobs/{id}/explain")
         return answer
 
     async def logs(self, id: int) -> list[Mapping[str, Any]]:
         """Returns the log of a job's newest attempt: lines with time, level and text."""
         lines: list[Mapping[str, Any]] = []
         while True:
-            query = {"limit": _LOG_PAGE, "after": lines[-1]["seq"] if lines else 0}
-            page = await self._requests.call("GET", f"/v1/jobs/{id}/logs", query=query)
+            query = {"limit": _LOG_PAGE_SIZE, "after": lines[-1]["seq"] if lines else 0}
+            page = await self._transport.request_json("GET", f"/v1/jobs/{id}/logs", query=query)
             lines += page["lines"]
             if not page.get("next_after"):
                 return lines
@@ -181,18 +183,18 @@ class Client:
 
         The names are those of GET /v1/jobs. Values of one name are alternatives; names add up. metadata is a
         mapping, of which all must fit."""
-        query = {name: _term(value) for name, value in filter.items() if name != "metadata"}
+        query = {name: _filter_value(value) for name, value in filter.items() if name != "metadata"}
         query.update({f"meta.{name}": value for name, value in (filter.get("metadata") or {}).items()})
-        async for job in self._paged("/v1/jobs", "jobs", query, limit, page_size):
-            yield JobRecord.of(job)
+        async for job in self._paginate("/v1/jobs", "jobs", query, limit, page_size):
+            yield JobRecord.from_json(job)
 
-    async def _paged(
+    async def _paginate(
         self, path: str, name: str, query: dict[str, Any], limit: int | None, size: int
     ) -> AsyncIterator[Mapping[str, Any]]:
         left = limit
         while left is None or left > 0:
             query["limit"] = size if left is None else min(size, left)
-            page = await self._requests.call("GET", path, query=query)
+            page = await self._transport.request_json("GET", path, query=query)
             for item in page.get(name) or []:
                 yield item
             if left is not None:
@@ -230,8 +232,8 @@ class Client:
             "on_failure": on_failure and on_failure.body(),
             "on_complete": on_complete and on_complete.body(),
         }
-        return Batch.of(
-            await self._requests.call("POST", "/v1/batches", {name: one for name, one in body.items() if one})
+        return Batch.from_json(
+            await self._transport.request_json("POST", "/v1/batches", {name: one for name, one in body.items() if one})
         )
 
     async def add_to_batch(
@@ -242,19 +244,23 @@ class Client:
 
     async def close_batch(self, id: int) -> Batch:
         """Has an open batch end with the last of its jobs."""
-        return Batch.of(await self._requests.call("POST", f"/v1/batches/{id}/close"))
+        return Batch.from_json(await self._transport.request_json("POST", f"/v1/batches/{id}/close"))
 
     async def cancel_batch(self, id: int, reason: str = "") -> Batch:
         """Cancels what has not ended of a batch, which may take a while."""
-        return Batch.of(await self._requests.call("POST", f"/v1/batches/{id}/cancel", {"reason": reason}))
+        return Batch.from_json(
+            await self._transport.request_json("POST", f"/v1/batches/{id}/cancel", {"reason": reason})
+        )
 
     async def batch(self, id: int) -> Batch:
         """Returns a batch as it is now."""
-        return Batch.of(await self._requests.call("GET", f"/v1/batches/{id}"))
+        return Batch.from_json(await self._transport.request_json("GET", f"/v1/batches/{id}"))
 
     async def wait_batch(self, id: int) -> Batch:
         """Returns a batch once it has ended, well or badly."""
-        return await _wait_for(lambda poll: self._poll(f"/v1/batches/{id}", poll, Batch.of), lambda batch: batch.ended)
+        return await _poll_until(
+            lambda poll: self._poll(f"/v1/batches/{id}", poll, Batch.from_json), lambda batch: batch.ended
+        )
 
     # Calls.
 
@@ -268,8 +274,8 @@ class Client:
         target: str | None = None,
         enough: int | None = None,
         sentinel: Any = None,
-        timeout: Length = _CALL,
-        stall: Length | None = None,
+        timeout: Duration = _DEFAULT_CALL_TIMEOUT,
+        stall: Duration | None = None,
     ) -> AsyncGenerator[CallPart, None]:
         """Has agents answer at once, with their handlers for jobs of a type, and yields what comes of it; the
         last part is the end. No job is made. One agent is asked that handles the type, unless agent names one,
@@ -278,30 +284,30 @@ class Client:
         path = f"/v1/agents/{quote(agent, safe='')}/call/" if agent else "/v1/call/"
         choice = {"selector": selector, "target": target, "enough": enough} if not agent else {}
         query = {name: value for name, value in choice.items() if value is not None}
-        query["timeout"] = duration(timeout)
+        query["timeout"] = format_duration(timeout)
         if sentinel is not None:
             query["sentinel"] = json.dumps(sentinel)
         if stall is not None:
-            query["stall"] = duration(stall)
+            query["stall"] = format_duration(stall)
         headers = {"Accept": "application/x-ndjson"}
         body: bytes | None = None
         if isinstance(payload, (bytes, bytearray, memoryview)):
             headers["Content-Type"], body = "application/octet-stream", bytes(payload)
         elif payload is not None:
-            body = _text.encode(payload)
+            body = _text.encode_json(payload)
         # A call that may have begun is not made a second time.
-        answer = await self._requests.stream(
+        answer = await self._transport.stream(
             "POST", path + quote(type, safe=""), body, query=query, headers=headers, repeat=False
         )
         try:
             async for line in answer.lines():
                 if not line:
                     continue
-                part = CallPart.of(json.loads(line))
+                part = CallPart.from_json(json.loads(line))
                 yield part
                 if part.end is not None:
                     return
-        except Broken:
+        except ConnectionBroken:
             pass
         finally:
             answer.close()
@@ -314,7 +320,7 @@ class Client:
         *,
         agent: str | None = None,
         selector: str | None = None,
-        timeout: Length = _CALL,
+        timeout: Duration = _DEFAULT_CALL_TIMEOUT,
     ) -> Any:
         """Has one agent answer, and returns what its handler returns: a JSON value, bytes, or None. Raises
         CallFailed when that is no good answer."""
@@ -326,7 +332,7 @@ class Client:
                 raise CallFailed(None, part.end)
         if answer is None or answer.get("outcome") != "completed":
             raise CallFailed(answer, None)
-        return result_of(answer)
+        return call_result(answer)
 
     # Events.
 
@@ -339,18 +345,18 @@ class Client:
 
         When the connection breaks it is taken up again behind the last event, on another node if need be, for
         up to a minute."""
-        query = {name: _term(value) for name, value in filter.items()}
+        query = {name: _filter_value(value) for name, value in filter.items()}
         if after == "latest":
             # The place is fetched first: a stream that broke off before its first event would otherwise be
             # taken up too late.
-            page = await self._requests.call("GET", "/v1/events", query={**query, "after": after})
+            page = await self._transport.request_json("GET", "/v1/events", query={**query, "after": after})
             for event in page.get("events") or []:
                 yield event
             after = page["next"]
         query["follow"] = "true" if follow else "false"
         if after == "oldest":
             query["after"], after = after, ""
-        async with aclosing(self._follow("/v1/events", query, after, follow)) as events:
+        async with aclosing(self._follow_sse("/v1/events", query, after, follow)) as events:
             async for event in events:
                 yield event
 
@@ -358,33 +364,35 @@ class Client:
         """Yields all that comes of a job until it has ended. Each part has one of state, line, progress, missing
         (a number of bytes), and data: a JSON value or bytes that the handler has sent. A broken connection is taken
         up again as for events."""
-        async with aclosing(self._follow(f"/v1/jobs/{id}/stream", {}, "", True)) as parts:
+        async with aclosing(self._follow_sse(f"/v1/jobs/{id}/stream", {}, "", True)) as parts:
             async for part in parts:
                 if "data_bytes" in part:
                     part["data"] = base64.b64decode(part.pop("data_bytes"))
                 yield part
 
-    async def _follow(self, path: str, query: dict[str, Any], after: str, follow: bool) -> AsyncGenerator[Any, None]:
+    async def _follow_sse(
+        self, path: str, query: dict[str, Any], after: str, follow: bool
+    ) -> AsyncGenerator[Any, None]:
         """Yields the documents of a stream of server-sent events that come after an id."""
-        patience = Patience()
+        patience = Backoff()
         while True:
             began, answer = time.monotonic(), None
             try:
                 headers = {"Accept": "text/event-stream", **({"Last-Event-ID": after} if after else {})}
-                answer = await self._requests.stream("GET", path, query=query, headers=headers)
-                async for sent in _events.read(answer):
+                answer = await self._transport.stream("GET", path, query=query, headers=headers)
+                async for sent in _sse.read_events(answer):
                     after = sent.id or after
                     if sent.name == "end":
                         return
                     if sent.name == "error":
-                        raise of_problem(json.loads(sent.data))
+                        raise error_from_problem(json.loads(sent.data))
                     if sent.data:
-                        patience = Patience()
+                        patience = Backoff()
                         yield json.loads(sent.data)
                 if not follow:
                     return
                 broken: Error = OutcomeUnknown("the node ended the stream", code="no_answer")
-            except Broken as why:
+            except ConnectionBroken as why:
                 broken = OutcomeUnknown(f"the stream broke off: {why}", code="no_answer")
             except ValueError as why:
                 raise Internal(f"the stream cannot be read: {why}", code="bad_answer") from None
@@ -394,11 +402,11 @@ class Client:
                 if answer is not None:
                     answer.close()
             if answer is not None and time.monotonic() - began >= 1:
-                patience = Patience()  # the connection was good; something on the way has cut it
-            await patience.retry(broken)
+                patience = Backoff()  # the connection was good; something on the way has cut it
+            await patience.wait_or_raise(broken)
 
 
-def _submission(job: Submission | str, payload: Any) -> Submission:
+def _as_submission(job: Submission | str, payload: Any) -> Submission:
     if isinstance(job, str):
         return Submission(job, payload)
     if payload is not None:
@@ -406,16 +414,16 @@ def _submission(job: Submission | str, payload: Any) -> Submission:
     return job
 
 
-def _term(value: Any) -> Any:
+def _filter_value(value: Any) -> Any:
     """Returns what a filter says of one name."""
     if isinstance(value, (list, tuple, set, frozenset)):
-        return ",".join(str(plain(one)) for one in value)
-    return plain(value)
+        return ",".join(str(to_json_value(one)) for one in value)
+    return to_json_value(value)
 
 
-async def _wait_for(get: Callable[[float], Coroutine[Any, Any, T]], ended: Callable[[T], bool]) -> T:
+async def _poll_until(get: Callable[[float], Coroutine[Any, Any, T]], ended: Callable[[T], bool]) -> T:
     """Asks for something until it has ended. get waits for that for up to so many seconds."""
-    patience, poll = Patience(), _LONG_POLL
+    patience, poll = Backoff(), _LONG_POLL
     while True:
         began = time.monotonic()
         try:
@@ -423,8 +431,8 @@ async def _wait_for(get: Callable[[float], Coroutine[Any, Any, T]], ended: Calla
         except Error as why:
             if time.monotonic() - began >= _SHORT_POLL and (why.code == "no_answer" or why.status in (502, 504)):
                 poll = max(poll / 2, _SHORT_POLL)  # something on the way has lost patience
-            await patience.retry(why)
+            await patience.wait_or_raise(why)
             continue
         if ended(seen):
             return seen
-        patience = Patience()
+        patience = Backoff()

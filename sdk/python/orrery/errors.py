@@ -90,7 +90,7 @@ _BY_STATUS: dict[int, type[Error]] = {
 }
 
 
-def of_problem(problem: dict[str, Any], status: int = 0, retry_after: float = 0) -> Error:
+def error_from_problem(problem: dict[str, Any], status: int = 0, retry_after: float = 0) -> Error:
     """Makes an error of a problem document."""
     status = status or int(problem.get("status") or 0)
     kind = _BY_STATUS.get(status, Invalid if 400 <= status < 500 else Internal)
@@ -114,7 +114,7 @@ def of_problem(problem: dict[str, Any], status: int = 0, retry_after: float = 0)
     )
 
 
-def of_answer(address: str, status: int, headers: dict[str, str], body: bytes) -> Error:
+def error_from_response(address: str, status: int, headers: dict[str, str], body: bytes) -> Error:
     """Makes an error of an answer that is not a success."""
     retry_after = headers.get("retry-after", "")
     try:
@@ -122,7 +122,7 @@ def of_answer(address: str, status: int, headers: dict[str, str], body: bytes) -
     except ValueError:
         problem = None
     if isinstance(problem, dict):
-        return of_problem(problem, status, float(retry_after) if retry_after.isdigit() else 0)
+        return error_from_problem(problem, status, float(retry_after) if retry_after.isdigit() else 0)
     if b"HTTP request to an HTTPS server" in body:
         return Unavailable(f"{address} speaks https", code="unreachable", status=status, hint=f"use https{address[4:]}")
     kind = _BY_STATUS.get(status, Internal)

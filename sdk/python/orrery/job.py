@@ -20,33 +20,33 @@ T = TypeVar("T")
 MAX_CHECKPOINT = 256 << 10
 
 
-class Told(Protocol):
+class HandlerSink(Protocol):
     """Is told what a handler says: an attempt of a job, or a call."""
 
     @property
-    def why(self) -> Stop | None:
+    def stop_cause(self) -> Stop | None:
         ...
 
-    def say(self, level: str, text: str) -> None:
+    def write_log(self, level: str, text: str) -> None:
         ...
 
-    def report(self, progress: dict[str, Any]) -> None:
+    def report_progress(self, progress: dict[str, Any]) -> None:
         ...
 
     @property
-    def crowded(self) -> bool:
+    def log_full(self) -> bool:
         ...
 
-    async def room(self) -> None:
+    async def wait_for_log_space(self) -> None:
         ...
 
-    async def save(self, data: bytes) -> None:
+    async def save_checkpoint(self, data: bytes) -> None:
         ...
 
     async def send(self, part: Any) -> None:
         ...
 
-    async def read(self) -> list[Any]:
+    async def read_input(self) -> list[Any]:
         ...
 
 
@@ -69,7 +69,7 @@ class Attempt:
     snoozed: int = 0
     priority: int = 4
     # What an earlier attempt has stored with checkpoint.
-    saved: bytes | None = None
+    last_checkpoint: bytes | None = None
     # When the submission was recorded, by the cluster's clock.
     created_at: datetime = field(default_factory=lambda: datetime.now(timezone.utc))
     # Seconds; zero is no limit.
@@ -85,46 +85,46 @@ class Attempt:
     batch: int = 0
     callback_of: int = 0
     # Whether somebody waits for the answer (a call). Then nothing is recorded.
-    called: bool = False
+    is_call: bool = False
 
-    _told: Told | None = field(default=None, repr=False)
+    _sink: HandlerSink | None = field(default=None, repr=False)
 
     @property
     def stopping(self) -> Stop | None:
         """Why the handler was told to stop, None if it wasn't."""
-        return self._told.why if self._told else None
+        return self._sink.stop_cause if self._sink else None
 
     def log(self, text: str, level: str = "info") -> None:
         """Adds text to the job's log. level is debug, info, warn or error, and for the output of a
         process stdout or stderr. Text of several lines becomes several. Lines are kept until the
         cluster has recorded them; of very many those in the middle are left out, and the log says
         how many."""
-        if self._told:
-            self._told.say(level, text)
+        if self._sink:
+            self._sink.write_log(level, text)
 
     def progress(self, percent: float, message: str = "") -> None:
         """Says how far the handler is. It may be called often: only the latest is sent, at most ten
         times per second."""
-        if self._told:
+        if self._sink:
             percent = min(max(percent, 0), 100) if percent == percent else 0
-            self._told.report({"percent": percent, "message": message})
+            self._sink.report_progress({"percent": percent, "message": message})
 
     def step(self, number: int, of: int, message: str = "") -> None:
         """Says that the handler is at one step of several."""
-        if self._told:
+        if self._sink:
             number, of = max(number, 0), max(of, 0)
             percent = min(number / of * 100, 100) if of else 0
-            self._told.report({"percent": percent, "step": number, "steps": of, "message": message})
+            self._sink.report_progress({"percent": percent, "step": number, "steps": of, "message": message})
 
-    async def _save(self, data: bytes) -> None:
+    async def _save_checkpoint(self, data: bytes) -> None:
         if len(data) > MAX_CHECKPOINT:
             raise ValueError(f"the checkpoint has {len(data)} bytes; the limit is {MAX_CHECKPOINT}")
-        if self._told:
-            await self._told.save(bytes(data))
+        if self._sink:
+            await self._sink.save_checkpoint(bytes(data))
 
     async def _send(self, part: Any) -> None:
-        if self._told:
-            await self._told.send(part)
+        if self._sink:
+            await self._sink.send(part)
 
 
 class Job(Attempt):
@@ -133,14 +133,14 @@ class Job(Attempt):
 
     async def drain(self) -> None:
         """Waits while the log grows faster than the connection takes it."""
-        if self._told:
-            await self._told.room()
+        if self._sink:
+            await self._sink.wait_for_log_space()
 
     async def checkpoint(self, data: bytes) -> None:
-        """Stores data, at most 256 KiB, for the job's next attempt, which has it in saved however this
+        """Stores data, at most 256 KiB, for the job's next attempt, which has it in last_checkpoint however this
         one ends. Returns when the cluster has recorded it. A checkpoint replaces the one before, and
         is forgotten when the job has completed."""
-        await self._save(data)
+        await self._save_checkpoint(data)
 
     async def send(self, part: Any) -> None:
         """Sends a part of the answer to whoever has called the handler, or of a job's output to whoever
@@ -149,7 +149,7 @@ class Job(Attempt):
 
     async def input(self) -> AsyncIterator[Any]:
         """Yields what the caller of a call sends meanwhile: bytes, or JSON values. It is for one loop."""
-        while self._told and (parts := await self._told.read()):
+        while self._sink and (parts := await self._sink.read_input()):
             for part in parts:
                 yield part
 
@@ -161,13 +161,13 @@ class BlockingJob(Attempt):
 
     _loop: asyncio.AbstractEventLoop | None = None
     _stopped: threading.Event
-    _waits: concurrent.futures.Future[Any] | None = None
+    _pending_call: concurrent.futures.Future[Any] | None = None
 
     def __post_init__(self) -> None:
         self._stopped = threading.Event()
 
     @classmethod
-    def of(cls, job: Job) -> BlockingJob:
+    def from_job(cls, job: Job) -> BlockingJob:
         blocking = cls.__new__(cls)
         blocking.__dict__.update(job.__dict__)
         blocking.__post_init__()
@@ -177,7 +177,7 @@ class BlockingJob(Attempt):
     def stop(self) -> None:
         """Has the function end at its next call of a method that waits or asks."""
         self._stopped.set()
-        if (waits := self._waits) is not None:
+        if (waits := self._pending_call) is not None:
             waits.cancel()
 
     def check(self) -> None:
@@ -192,27 +192,27 @@ class BlockingJob(Attempt):
 
     def log(self, text: str, level: str = "info") -> None:
         super().log(text, level)
-        if self._told and self._told.crowded:
-            self._wait(self._told.room())
+        if self._sink and self._sink.log_full:
+            self._run_on_loop(self._sink.wait_for_log_space())
 
     def checkpoint(self, data: bytes) -> None:
         """Is Job.checkpoint for a thread."""
-        self._wait(self._save(data))
+        self._run_on_loop(self._save_checkpoint(data))
 
     def send(self, part: Any) -> None:
         """Is Job.send for a thread."""
-        self._wait(self._send(part))
+        self._run_on_loop(self._send(part))
 
     def input(self) -> Iterator[Any]:
         """Is Job.input for a thread."""
-        while self._told and (parts := self._wait(self._told.read())):
+        while self._sink and (parts := self._run_on_loop(self._sink.read_input())):
             yield from parts
 
-    def _wait(self, coroutine: Coroutine[Any, Any, T]) -> T:
+    def _run_on_loop(self, coroutine: Coroutine[Any, Any, T]) -> T:
         """Has the event loop run a coroutine."""
         if self._loop is None:  # in a test
             return asyncio.run(coroutine)
-        self._waits = waits = asyncio.run_coroutine_threadsafe(coroutine, self._loop)
+        self._pending_call = waits = asyncio.run_coroutine_threadsafe(coroutine, self._loop)
         try:
             if self._stopped.is_set():
                 waits.cancel()
@@ -220,15 +220,15 @@ class BlockingJob(Attempt):
         except concurrent.futures.CancelledError:
             raise Stopped(self.stopping or Stop.SHUTDOWN) from None
         finally:
-            self._waits = None
+            self._pending_call = None
 
 
-_current: contextvars.ContextVar[Attempt | None] = contextvars.ContextVar("orrery_job", default=None)
+_current_job: contextvars.ContextVar[Attempt | None] = contextvars.ContextVar("orrery_job", default=None)
 
 
 def current_job() -> Attempt | None:
     """Returns the job that the calling code works for, None outside of handlers."""
-    return _current.get()
+    return _current_job.get()
 
 
 class LogHandler(logging.Handler):
@@ -238,7 +238,7 @@ class LogHandler(logging.Handler):
     """
 
     def emit(self, record: logging.LogRecord) -> None:
-        job = _current.get()
+        job = _current_job.get()
         if job is None or record.name.startswith("orrery."):
             return
         level = (

@@ -46,7 +46,7 @@ class Failure(Exception):
         super().__init__(message)
         self.kind = kind
         self.permanent = permanent
-        self.retry_after = in_seconds(retry_after)
+        self.retry_after = to_seconds(retry_after)
         self.exit_code = exit_code
 
 
@@ -55,10 +55,10 @@ class Snooze(Exception):
     the delay, a second at least. The cluster bounds how often, with its setting max_snoozes."""
 
     def __init__(self, delay: float | timedelta, why: str = "") -> None:
-        seconds = in_seconds(delay) or 0.0
+        seconds = to_seconds(delay) or 0.0
         super().__init__(why or f"put off for {seconds:g} s")
         self.delay = max(seconds, 0.0)
 
 
-def in_seconds(length: float | timedelta | None) -> float | None:
+def to_seconds(length: float | timedelta | None) -> float | None:
     return length.total_seconds() if isinstance(length, timedelta) else length

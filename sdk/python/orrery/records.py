@@ -10,12 +10,12 @@ from datetime import datetime, timedelta, timezone
 from typing import Any
 
 # Lengths are seconds, or a timedelta. They are kept to the millisecond, rounded up.
-Length = float | timedelta
+Duration = float | timedelta
 
-_ENDED = frozenset({"completed", "failed", "timed_out", "cancelled", "expired"})
+_TERMINAL_STATES = frozenset({"completed", "failed", "timed_out", "cancelled", "expired"})
 
 
-def duration(length: Length | str) -> str:
+def format_duration(length: Duration | str) -> str:
     """Returns a length as the API reads it."""
     if isinstance(length, str):
         return length
@@ -23,21 +23,21 @@ def duration(length: Length | str) -> str:
     return f"{math.ceil(round(seconds * 1000, 3))}ms"
 
 
-def timestamp(moment: datetime) -> str:
+def format_timestamp(moment: datetime) -> str:
     """Returns a moment as the API reads it. One without a zone is local, as Python has it."""
     return moment.astimezone(timezone.utc).isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
 
-def plain(value: Any) -> Any:
+def to_json_value(value: Any) -> Any:
     """Returns a policy as JSON: lengths and moments in it become text."""
     if isinstance(value, timedelta):
-        return duration(value)
+        return format_duration(value)
     if isinstance(value, datetime):
-        return timestamp(value)
+        return format_timestamp(value)
     if isinstance(value, Mapping):
-        return {name: plain(one) for name, one in value.items()}
+        return {name: to_json_value(one) for name, one in value.items()}
     if isinstance(value, (list, tuple)):
-        return [plain(one) for one in value]
+        return [to_json_value(one) for one in value]
     return value
 
 
@@ -53,24 +53,24 @@ class Submission:
     priority: int | None = None  # 0 to 9, higher first; 4 by default
     # When the job may first run, or how long from now.
     run_at: datetime | None = None
-    delay: Length | None = None
+    delay: Duration | None = None
     # How many executions may fail or time out; 5 by default.
     max_attempts: int | None = None
     # {"backoff": "fixed", "initial": timedelta(seconds=30)}, for example.
     retry: Mapping[str, Any] | None = None
-    timeout: Length | None = None  # of one attempt
+    timeout: Duration | None = None  # of one attempt
     # The job ends as expired when it was not started within that time, or by that moment.
-    expires_in: Length | None = None
+    expires_in: Duration | None = None
     start_by: datetime | None = None
     # How long an agent may be silent before its attempt counts as lost, if that shall be longer.
-    lease: Length | None = None
+    lease: Duration | None = None
     tags: Sequence[str] | None = None
     metadata: Mapping[str, str] | None = None
     correlation_id: str | None = None
     traceparent: str | None = None
     # Makes a repeated submission return the first job.
     idempotency_key: str | None = None
-    retention: Length | None = None
+    retention: Duration | None = None
     concurrency: Sequence[Mapping[str, Any]] | None = None
     rate: Sequence[Mapping[str, Any]] | None = None
     fairness_key: str | None = None
@@ -97,14 +97,14 @@ class Submission:
                     body["payload_bytes"] = base64.b64encode(value).decode()
                 else:
                     body["payload"] = value
-            elif f.name in _LENGTHS:
-                body[f.name] = duration(value)
+            elif f.name in _DURATION_FIELDS:
+                body[f.name] = format_duration(value)
             else:
-                body[f.name] = plain(value)
+                body[f.name] = to_json_value(value)
         return body
 
 
-_LENGTHS = frozenset({"delay", "timeout", "expires_in", "lease", "retention"})
+_DURATION_FIELDS = frozenset({"delay", "timeout", "expires_in", "lease", "retention"})
 
 
 @dataclass(frozen=True)
@@ -122,14 +122,14 @@ class JobRecord:
     data: Mapping[str, Any] = field(repr=False)
 
     @classmethod
-    def of(cls, data: Mapping[str, Any]) -> JobRecord:
+    def from_json(cls, data: Mapping[str, Any]) -> JobRecord:
         return cls(
             id=data["id"],
             type=data.get("type", ""),
             queue=data.get("queue", ""),
             state=data.get("state", ""),
-            payload=_value(data, "payload"),
-            result=_value(data, "result"),
+            payload=_json_or_bytes(data, "payload"),
+            result=_json_or_bytes(data, "result"),
             error=data.get("error"),
             revision=data.get("revision", 0),
             data=data,
@@ -138,14 +138,14 @@ class JobRecord:
     @property
     def ended(self) -> bool:
         """Whether the job has ended, well or badly."""
-        return self.state in _ENDED
+        return self.state in _TERMINAL_STATES
 
     @property
     def completed(self) -> bool:
         return self.state == "completed"
 
 
-def _value(data: Mapping[str, Any], name: str) -> Any:
+def _json_or_bytes(data: Mapping[str, Any], name: str) -> Any:
     raw = data.get(f"{name}_bytes")
     return base64.b64decode(raw) if raw else data.get(name)
 
@@ -162,7 +162,7 @@ class Batch:
     data: Mapping[str, Any] = field(repr=False)
 
     @classmethod
-    def of(cls, data: Mapping[str, Any]) -> Batch:
+    def from_json(cls, data: Mapping[str, Any]) -> Batch:
         progress = data.get("progress") or {}
         return cls(
             id=data["id"],
@@ -191,7 +191,7 @@ class CallPart:
     end: Mapping[str, Any] | None = None  # ended, asked, silent
 
     @classmethod
-    def of(cls, part: Mapping[str, Any]) -> CallPart:
+    def from_json(cls, part: Mapping[str, Any]) -> CallPart:
         raw = part.get("data_bytes")
         return cls(
             agent=part.get("agent", ""),
@@ -203,6 +203,6 @@ class CallPart:
         )
 
 
-def result_of(answer: Mapping[str, Any]) -> Any:
+def call_result(answer: Mapping[str, Any]) -> Any:
     """Returns what a handler has answered: a JSON value, bytes, or None."""
-    return _value(answer, "result")
+    return _json_or_bytes(answer, "result")

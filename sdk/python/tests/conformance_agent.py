@@ -52,7 +52,7 @@ async def progress(job: orrery.Job) -> None:
 async def checkpoint(job: orrery.Job) -> str | None:
     if (data := (job.payload or {}).get("data")) is not None:
         await job.checkpoint(data.encode())
-    return job.saved.decode() if job.saved is not None else None
+    return job.last_checkpoint.decode() if job.last_checkpoint is not None else None
 
 
 @agent.handler("conformance.snooze")

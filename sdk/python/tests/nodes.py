@@ -23,7 +23,7 @@ ROOT = Path(__file__).resolve().parents[3]
 SDK = ROOT / "sdk" / "python"
 
 # Nothing in the tests depends on how fast something is: they wait for it, for so many seconds at most.
-PATIENCE = 60.0
+TIMEOUT = 60.0
 
 # In its debug mode, in which tests run, asyncio tells about everything that takes long.
 logging.getLogger("asyncio").setLevel(logging.ERROR)
@@ -62,25 +62,25 @@ class Cluster:
             key = [binary(), "cluster", "key", "--out", str(self.folder / "key")]
             subprocess.run(key, check=True, stdout=subprocess.DEVNULL)
         try:
-            while not self._begin(size):
+            while not self._try_start(size):
                 pass  # somebody else was faster at a port
         except BaseException:
             self.close()
             raise
 
-    def _begin(self, size: int) -> bool:
+    def _try_start(self, size: int) -> bool:
         """Starts the nodes, and reports whether all of them run when they answer."""
         ports = free_ports(2 * size)
         self._http, self._cluster = ports[:size], ports[size:]
         self.addresses = [f"http://127.0.0.1:{port}" for port in self._http]
         for n in range(size):
             self.start(n)
-        end = time.monotonic() + 2 * PATIENCE
+        end = time.monotonic() + 2 * TIMEOUT
         while all(node is not None and node.poll() is None for node in self._nodes):
             if time.monotonic() > end:
                 raise TimeoutError(f"the nodes don't begin: {(self.folder / 'n0.log').read_text()[-2000:]}")
             with contextlib.suppress(OSError):
-                self._try("PATCH", "/v1/settings", {"lease": "2s"})
+                self._request_once("PATCH", "/v1/settings", {"lease": "2s"})
                 return True
             time.sleep(0.05)
         for n in range(size):
@@ -105,16 +105,16 @@ class Cluster:
 
     def request(self, method: str, path: str, body: Any = None) -> Any:
         """Does a request without the SDK, for what a node takes a moment to be ready for."""
-        end = time.monotonic() + PATIENCE
+        end = time.monotonic() + TIMEOUT
         while True:
             try:
-                return self._try(method, path, body)
+                return self._request_once(method, path, body)
             except OSError:
                 if time.monotonic() > end:
                     raise
             time.sleep(0.05)
 
-    def _try(self, method: str, path: str, body: Any) -> Any:
+    def _request_once(self, method: str, path: str, body: Any) -> Any:
         request = urllib.request.Request(self.addresses[0] + path, method=method)
         request.add_header("Content-Type", "application/json")
         data = json.dumps(body).encode() if body is not None else None
@@ -127,7 +127,7 @@ class Cluster:
         shutil.rmtree(self.folder, ignore_errors=True)
 
 
-class Program:
+class AgentProcess:
     """An agent in a process of its own, so that it can be killed and stopped."""
 
     def __init__(self, addresses: list[str], id: str, script: str = "worker.py", slots: int = 1, **more: str) -> None:
@@ -145,7 +145,7 @@ class Program:
         self._process.send_signal(how)
 
     def wait(self) -> int:
-        return self._process.wait(PATIENCE)
+        return self._process.wait(TIMEOUT)
 
     def close(self) -> None:
         if self._process.poll() is None:

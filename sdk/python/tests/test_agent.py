@@ -11,7 +11,7 @@ import unittest.mock
 from typing import Any
 
 import orrery
-from nodes import PATIENCE, Cluster
+from nodes import TIMEOUT, Cluster
 from orrery import Failure, Stop, Submission
 
 
@@ -30,21 +30,19 @@ class AgentTest(unittest.IsolatedAsyncioTestCase):
         self.queue = self.id().rsplit(".", 1)[1]
         self.agent = orrery.Agent(self.cluster.addresses, id=self.queue, queues=[self.queue], slots=4)
 
-    async def begin(self) -> None:
+    async def start_agent(self) -> None:
         self._serving = asyncio.create_task(self.agent.serve(signals=False))
-        self.addAsyncCleanup(self.end)
+        self.addAsyncCleanup(self.stop_agent)
 
-    async def end(self) -> None:
+    async def stop_agent(self) -> None:
         self.agent.drain()
-        await asyncio.wait_for(self._serving, PATIENCE)
+        await asyncio.wait_for(self._serving, TIMEOUT)
 
     async def submit(self, type: str, payload: Any = None, **policies: Any) -> orrery.JobRecord:
         return await self.client.submit(Submission(type, payload, queue=self.queue, **policies))
 
     async def run_job(self, type: str, payload: Any = None, **policies: Any) -> orrery.JobRecord:
-        return await asyncio.wait_for(
-            self.client.run(Submission(type, payload, queue=self.queue, **policies)), PATIENCE
-        )
+        return await asyncio.wait_for(self.client.run(Submission(type, payload, queue=self.queue, **policies)), TIMEOUT)
 
     async def test_results_are_what_handlers_return(self) -> None:
         values = [None, 0, False, "", "grüße", [1, {"a": None}], 2**53, b"\x00\xff", b""]
@@ -53,12 +51,12 @@ class AgentTest(unittest.IsolatedAsyncioTestCase):
         async def value(job: orrery.Job) -> Any:
             return values[job.payload]
 
-        await self.begin()
+        await self.start_agent()
         for n, want in enumerate(values):
             with self.subTest(want):
                 self.assertEqual((await self.run_job("value", n)).result, want or (want if want != b"" else None))
 
-    async def test_what_cannot_be_told_fails_for_good(self) -> None:
+    async def test_unencodable_results_fail_permanently(self) -> None:
         deep: list[Any] = []
         for _ in range(70):
             deep = [deep]
@@ -73,7 +71,7 @@ class AgentTest(unittest.IsolatedAsyncioTestCase):
         async def value(job: orrery.Job) -> Any:
             return values[job.payload["kind"]][job.payload["n"]]
 
-        await self.begin()
+        await self.start_agent()
         for kind, few in values.items():
             for n in range(len(few)):
                 with self.subTest(kind, n=n):
@@ -81,7 +79,7 @@ class AgentTest(unittest.IsolatedAsyncioTestCase):
                     assert job.error
                     self.assertEqual((job.state, job.error["kind"], job.data["failures"]), ("failed", kind, 1))
 
-    async def test_failures_carry_what_handlers_say(self) -> None:
+    async def test_failures_include_handler_details(self) -> None:
         @self.agent.handler("fail")
         async def fail(job: orrery.Job) -> None:
             if job.payload == "exit":
@@ -90,7 +88,7 @@ class AgentTest(unittest.IsolatedAsyncioTestCase):
                 raise KeyError("customer")
             raise Failure("550 no such user", kind="smtp", permanent=True, exit_code=7)
 
-        await self.begin()
+        await self.start_agent()
         said = (await self.run_job("fail")).error
         self.assertEqual(said, {"kind": "smtp", "message": "550 no such user", "permanent": True, "exit_code": 7})
         bug = (await self.run_job("fail", "bug", max_attempts=1)).error
@@ -101,31 +99,31 @@ class AgentTest(unittest.IsolatedAsyncioTestCase):
         assert left
         self.assertEqual(left["message"], "the handler called sys.exit(3)")
 
-    async def test_a_later_attempt_knows_the_earlier_ones(self) -> None:
+    async def test_retry_receives_last_checkpoint(self) -> None:
         @self.agent.handler("import")
         async def rows(job: orrery.Job) -> Any:
-            if job.saved is None:
+            if job.last_checkpoint is None:
                 await job.checkpoint(b"row 1")
                 await job.checkpoint(b"row 5000")
                 raise Failure("the connection broke", retry_after=0)
             if job.snoozed == 0:
                 raise orrery.Snooze(0, "not yet")
-            return [job.attempt, job.snoozed, job.saved.decode()]
+            return [job.attempt, job.snoozed, job.last_checkpoint.decode()]
 
-        await self.begin()
+        await self.start_agent()
         job = await self.run_job("import")
         self.assertEqual(job.result, [3, 1, "row 5000"])
         self.assertEqual([a["outcome"] for a in job.data["attempts"]], ["failed", "snoozed", "completed"])
 
-    async def test_plain_functions_run_beside_each_other(self) -> None:
+    async def test_blocking_handlers_run_concurrently(self) -> None:
         together = threading.Barrier(4)
 
         @self.agent.handler("meet")
         def meet(job: orrery.BlockingJob) -> int:
             job.checkpoint(b"here")
-            return together.wait(PATIENCE)
+            return together.wait(TIMEOUT)
 
-        await self.begin()
+        await self.start_agent()
         jobs = await asyncio.gather(*(self.run_job("meet") for _ in range(4)))
         self.assertEqual(sorted(job.result for job in jobs), [0, 1, 2, 3])
 
@@ -150,7 +148,7 @@ class AgentTest(unittest.IsolatedAsyncioTestCase):
             finally:
                 reasons.append(job.stopping)
 
-        await self.begin()
+        await self.start_agent()
         for type in ("coroutine", "function"):
             job = await self.submit(type)
             await begun.get()
@@ -169,7 +167,7 @@ class AgentTest(unittest.IsolatedAsyncioTestCase):
             time.sleep(3)  # longer than the lease
             return job.attempt
 
-        await self.begin()
+        await self.start_agent()
         job = await self.run_job("block")
         self.assertEqual((job.result, job.data["lost"]), (1, 0))
 
@@ -183,7 +181,7 @@ class AgentTest(unittest.IsolatedAsyncioTestCase):
                 await job.drain()
             job.log("x" * (40 << 10) + "\nlast ü\ud800", "stderr")
 
-        await self.begin()
+        await self.start_agent()
         job = await self.run_job("talk")
         lines = await self.client.logs(job.id)
         self.assertEqual([line["seq"] for line in lines], list(range(1, count + 4)))
@@ -203,7 +201,7 @@ class AgentTest(unittest.IsolatedAsyncioTestCase):
         def quiet(_: orrery.BlockingJob) -> None:
             log.warning("the disk is nearly %s", "full")
 
-        await self.begin()
+        await self.start_agent()
         lines = await self.client.logs((await self.run_job("quiet")).id)
         self.assertEqual([(line["level"], line["text"]) for line in lines], [("warn", "the disk is nearly full")])
 
@@ -224,11 +222,11 @@ class AgentTest(unittest.IsolatedAsyncioTestCase):
         def wrapped(job: orrery.BlockingJob) -> Any:
             return job.payload
 
-        await self.begin()
+        await self.start_agent()
         self.assertEqual((await self.run_job("wrapped", 7)).result, [{"inner": 7}])
         self.assertEqual(order, ["outer", "inner"])
 
-    async def test_calls_are_answered_in_parts(self) -> None:
+    async def test_calls_stream_their_response(self) -> None:
         @self.agent.handler("tokens")
         async def tokens(job: orrery.Job) -> Any:
             job.log("thinking")
@@ -240,7 +238,7 @@ class AgentTest(unittest.IsolatedAsyncioTestCase):
         def double(job: orrery.BlockingJob) -> Any:
             return job.payload * 2
 
-        await self.begin()
+        await self.start_agent()
         while not self.agent.connected:
             await asyncio.sleep(0.01)
         parts = [part async for part in self.client.call("tokens", 3, agent=self.agent.id)]
@@ -259,11 +257,11 @@ class AgentTest(unittest.IsolatedAsyncioTestCase):
         def dump(job: orrery.BlockingJob) -> Any:
             yield from sent
 
-        await self.begin()
+        await self.start_agent()
         job = await self.submit("dump")
         self.assertEqual([part["data"] async for part in self.client.watch(job.id) if "data" in part], sent)
 
-    async def test_a_call_waits_for_its_reader_and_ends_with_it(self) -> None:
+    async def test_call_backpressure_and_cancellation(self) -> None:
         sent, ended = 0, asyncio.Event()
 
         @self.agent.handler("endless")
@@ -276,7 +274,7 @@ class AgentTest(unittest.IsolatedAsyncioTestCase):
             finally:
                 ended.set()
 
-        await self.begin()
+        await self.start_agent()
         while not self.agent.connected:
             await asyncio.sleep(0.01)
         parts = self.client.call("endless", agent=self.agent.id)
@@ -289,7 +287,7 @@ class AgentTest(unittest.IsolatedAsyncioTestCase):
                 break
         self.assertLess(sent, 5000, "nobody reads, and the handler goes on")
         await parts.aclose()
-        await asyncio.wait_for(ended.wait(), PATIENCE)
+        await asyncio.wait_for(ended.wait(), TIMEOUT)
 
     async def test_a_function_that_never_returns_is_left_behind(self) -> None:
         begun = threading.Event()
@@ -300,16 +298,16 @@ class AgentTest(unittest.IsolatedAsyncioTestCase):
             begun.set()
             threading.Event().wait()
 
-        with unittest.mock.patch("orrery.agent._STOP", 0.1):
+        with unittest.mock.patch("orrery.agent._HANDLER_STOP_TIMEOUT", 0.1):
             program = threading.Thread(target=agent.run, daemon=True)
             program.start()
             await self.submit("stuck")
-            await asyncio.to_thread(begun.wait, PATIENCE)
+            await asyncio.to_thread(begun.wait, TIMEOUT)
             agent.drain()
-            await asyncio.to_thread(program.join, PATIENCE)
+            await asyncio.to_thread(program.join, TIMEOUT)
         self.assertFalse(program.is_alive(), "the program does not end")
 
-    async def test_a_refused_agent_says_why(self) -> None:
+    async def test_rejected_agent_raises_refused(self) -> None:
         @self.agent.handler("a type with spaces")
         async def handler(job: orrery.Job) -> None:
             ...

@@ -80,7 +80,7 @@ class ClientTest(NodeTest):
         self.assertEqual((await self.client.retry(job.id)).state, "pending")
         self.assertTrue((await self.client.explain(job.id))["reasons"])
 
-    async def test_a_list_goes_over_pages(self) -> None:
+    async def test_list_paginates(self) -> None:
         batch = [Submission("listed", n, tags=["odd" if n % 2 else "even"]) for n in range(25)]
         submitted = await self.client.submit_many(batch)
         ids = [job.id for job in submitted if isinstance(job, orrery.JobRecord)]
@@ -92,7 +92,7 @@ class ClientTest(NodeTest):
         ]
         self.assertEqual(sorted(odd), list(range(1, 25, 2)))
 
-    async def test_refused_jobs_of_a_batch_say_why(self) -> None:
+    async def test_rejected_batch_items_have_errors(self) -> None:
         jobs = [Submission("nobody"), Submission("nobody", priority=77)]
         good, bad = await self.client.submit_many(jobs)
         self.assertIsInstance(good, orrery.JobRecord)
@@ -100,7 +100,7 @@ class ClientTest(NodeTest):
         with self.assertRaises(orrery.Invalid):
             await self.client.submit_many(jobs, atomic=True)
 
-    async def test_errors_have_types_and_say_what_to_do(self) -> None:
+    async def test_errors_have_types_and_hints(self) -> None:
         with self.assertRaises(orrery.NotFound) as missing:
             await self.client.get(10**9)
         self.assertEqual((missing.exception.code, missing.exception.status), ("job_not_found", 404))
@@ -116,7 +116,7 @@ class ClientTest(NodeTest):
             with self.assertRaises((TypeError, ValueError)):
                 await self.client.submit("nobody", payload)
 
-    async def test_events_come_in_order_and_go_on(self) -> None:
+    async def test_events_are_ordered_and_resumable(self) -> None:
         batch = await self.client.create_batch([Submission("seen", n) for n in range(5)])
         stored = self.client.events("oldest", follow=False, job_type="seen")
         before = [event async for event in stored]
@@ -126,7 +126,7 @@ class ClientTest(NodeTest):
         self.assertEqual((await follow.__anext__())["job"], later.id)
         await follow.aclose()
 
-    async def test_nothing_reaches_across_namespaces(self) -> None:
+    async def test_namespaces_are_isolated(self) -> None:
         await self.client.request("PUT", "/v1/namespaces/tenant", {})
         tenant = orrery.Client(self.address, namespace="tenant")
         self.addCleanup(tenant.close)
@@ -145,7 +145,7 @@ class ClientTest(NodeTest):
         self.assertEqual((ended.state, ended.total, ended.done), ("cancelled", 3, 3))
 
 
-class SharingTest(NodeTest):
+class BatcherTest(NodeTest):
     """Submissions that are made at the same time share requests."""
 
     async def asyncSetUp(self) -> None:
@@ -168,7 +168,7 @@ class SharingTest(NodeTest):
         self.assertEqual([job.payload for job in jobs], [n for n in range(200) if n != 7])
         self.assertLess(self.proxy.requests["POST /v1/jobs"] + self.proxy.requests["POST /v1/jobs/batch"], 20)
 
-    async def test_a_caller_that_leaves_takes_nobody_along(self) -> None:
+    async def test_cancelled_caller_does_not_affect_others(self) -> None:
         first = asyncio.create_task(self.client.submit("left", 0))
         others = [asyncio.create_task(self.client.submit("left", n)) for n in range(1, 20)]
         await asyncio.sleep(0)
@@ -176,15 +176,15 @@ class SharingTest(NodeTest):
         answers = await asyncio.gather(first, *others, return_exceptions=True)
         self.assertEqual(sum(isinstance(one, orrery.JobRecord) for one in answers), 19)
 
-    async def test_what_was_answered_into_the_void_happens_once(self) -> None:
+    async def test_lost_response_does_not_duplicate_jobs(self) -> None:
         self.proxy.swallow = 1  # the node records, and nobody hears of it
         await asyncio.gather(*(self.client.submit("void", n) for n in range(50)))
         payloads = Counter([job.payload async for job in self.client.jobs(type="void", consistency="linearizable")])
         self.assertEqual(payloads, Counter(range(50)))
 
 
-class ReachTest(unittest.IsolatedAsyncioTestCase):
-    async def test_a_token_goes_nowhere_in_the_clear(self) -> None:
+class ConnectivityTest(unittest.IsolatedAsyncioTestCase):
+    async def test_token_is_not_sent_over_plain_http(self) -> None:
         for kind in (orrery.Client, orrery.Agent):
             with self.subTest(kind), self.assertRaisesRegex(ValueError, "could read the token"):
                 kind("http://10.0.0.1:7700", token="secret")
@@ -204,7 +204,7 @@ class ReachTest(unittest.IsolatedAsyncioTestCase):
             with self.assertRaisesRegex(orrery.Unavailable, "none of .* can be reached"):
                 await client.submit("nobody")
 
-    async def test_what_may_have_happened_is_not_said_to_have_failed(self) -> None:
+    async def test_unknown_outcome_is_reported_as_unknown(self) -> None:
         cluster = Cluster()
         self.addCleanup(cluster.close)
         proxy = Proxy(cluster.addresses[0])
@@ -220,7 +220,7 @@ class ReachTest(unittest.IsolatedAsyncioTestCase):
             with self.assertRaises(orrery.OutcomeUnknown):
                 await client.submit("nobody")
 
-    async def test_waiting_goes_on_through_a_restart(self) -> None:
+    async def test_wait_survives_node_restart(self) -> None:
         cluster = Cluster()
         self.addCleanup(cluster.close)
         async with orrery.Client(cluster.addresses) as client:
@@ -251,7 +251,7 @@ class Proxy:
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         node_reader, node_writer = await asyncio.open_connection("127.0.0.1", self._port)
         try:
-            while await self._exchange(reader, node_writer) and (answer := await _message(node_reader)):
+            while await self._exchange(reader, node_writer) and (answer := await _read_http_message(node_reader)):
                 if self.swallow:
                     self.swallow -= 1
                     break
@@ -261,13 +261,13 @@ class Proxy:
             node_writer.close()
 
     async def _exchange(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> bool:
-        request = await _message(reader)
+        request = await _read_http_message(reader)
         self.requests[b" ".join(request.split(b" ", 2)[:2]).decode()] += 1
         writer.write(request)
         return bool(request)
 
 
-async def _message(reader: asyncio.StreamReader) -> bytes:
+async def _read_http_message(reader: asyncio.StreamReader) -> bytes:
     """Reads a request or an answer with a length; nothing at the end."""
     try:
         head = await reader.readuntil(b"\r\n\r\n")

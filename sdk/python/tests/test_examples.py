@@ -10,7 +10,7 @@ import unittest
 from typing import Any
 
 import orrery
-from nodes import PATIENCE, ROOT, Cluster, Program
+from nodes import TIMEOUT, ROOT, Cluster, AgentProcess
 from orrery import Submission
 
 
@@ -26,9 +26,9 @@ class ExamplesTest(unittest.IsolatedAsyncioTestCase):
         self.client = orrery.Client(self.cluster.addresses)
         self.addCleanup(self.client.close)
 
-    async def begin(self, example: str, **more: str) -> Program:
+    async def start_example(self, example: str, **more: str) -> AgentProcess:
         """Starts an example, and waits until its agent is there."""
-        program = Program(
+        program = AgentProcess(
             self.cluster.addresses, example, str(ROOT / "examples" / example / "agent.py"), slots=2, **more
         )
         self.addCleanup(program.close)
@@ -36,7 +36,7 @@ class ExamplesTest(unittest.IsolatedAsyncioTestCase):
         return program
 
     async def agent(self, id: str, condition: Any) -> Any:
-        end = time.monotonic() + PATIENCE
+        end = time.monotonic() + TIMEOUT
         while True:
             for agent in (await self.client.request("GET", "/v1/agents"))["agents"]:
                 if agent["id"] == id and condition(agent):
@@ -45,7 +45,7 @@ class ExamplesTest(unittest.IsolatedAsyncioTestCase):
             await asyncio.sleep(0.05)
 
     async def test_the_agent_without_packages(self) -> None:
-        program = await self.begin("python-agent")
+        program = await self.start_example("python-agent")
         jobs = [Submission("echo", {"n": n, "text": "ü" * n}) for n in range(300)]
         batch = await self.client.create_batch([*jobs, Submission("echo", "x" * 100_000)])
         self.assertEqual((await self.client.wait_batch(batch.id)).state, "succeeded")
@@ -63,7 +63,7 @@ class ExamplesTest(unittest.IsolatedAsyncioTestCase):
         smi = folder / "nvidia-smi"
         smi.write_text("#!/bin/sh\necho 80, 10000, 40000\necho 40, 30000, 40000\n")
         smi.chmod(0o755)
-        await self.begin("python-gpu", PATH=f"{folder}:{os.environ['PATH']}")
+        await self.start_example("python-gpu", PATH=f"{folder}:{os.environ['PATH']}")
         parts = [part async for part in self.client.call("llm.generate", {"prompt": "Why is the sky blue?"})]
         self.assertEqual([part.data for part in parts if part.data], ["Why", " is", " the", " sky", " blue?"])
         job = await self.client.run("llm.generate", {"prompt": "To be or not to be", "max_tokens": 4})

@@ -17,7 +17,7 @@ agent = orrery.Agent(
 )
 
 
-def tell(job: orrery.Job, what: str) -> None:
+def record_event(job: orrery.Job, what: str) -> None:
     """Writes by the clock that all processes of the machine share."""
     line = f"{time.clock_gettime(time.CLOCK_MONOTONIC):.6f} {job.id} {job.fence} {agent.id} {what}\n"
     with open(os.environ["ORRERY_TEST_DIARY"], "a") as diary:
@@ -27,14 +27,14 @@ def tell(job: orrery.Job, what: str) -> None:
 @agent.handler("test.work")
 async def work(job: orrery.Job) -> Any:
     """Works for some seconds, tells how long at 20 Hz, and ends as soon as it is told to."""
-    tell(job, "begin")
+    record_event(job, "begin")
     try:
         for _ in range(int(job.payload["seconds"] * 20)):
             await asyncio.sleep(0.05)
-            tell(job, "work")
+            record_event(job, "work")
         return agent.id
     finally:
-        tell(job, "end")
+        record_event(job, "end")
 
 
 if __name__ == "__main__":

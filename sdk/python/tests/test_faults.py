@@ -10,7 +10,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 import orrery
-from nodes import PATIENCE, Cluster, Program
+from nodes import TIMEOUT, Cluster, AgentProcess
 from orrery import Submission
 
 
@@ -24,7 +24,7 @@ class Entry(NamedTuple):
     what: str
 
 
-class Survival(unittest.IsolatedAsyncioTestCase):
+class FaultTest(unittest.IsolatedAsyncioTestCase):
     cluster: Cluster
 
     @classmethod
@@ -38,8 +38,8 @@ class Survival(unittest.IsolatedAsyncioTestCase):
         self.diary = self.cluster.folder / self.id()
         self.diary.touch()
 
-    def agent(self, id: str, slots: int = 1, addresses: list[str] | None = None) -> Program:
-        program = Program(addresses or self.cluster.addresses, id, slots=slots, ORRERY_TEST_DIARY=str(self.diary))
+    def agent(self, id: str, slots: int = 1, addresses: list[str] | None = None) -> AgentProcess:
+        program = AgentProcess(addresses or self.cluster.addresses, id, slots=slots, ORRERY_TEST_DIARY=str(self.diary))
         self.addCleanup(program.close)
         return program
 
@@ -49,13 +49,13 @@ class Survival(unittest.IsolatedAsyncioTestCase):
 
     async def until(self, condition: Callable[[list[Entry]], bool]) -> list[Entry]:
         """Waits until the diary says something."""
-        end = time.monotonic() + PATIENCE
+        end = time.monotonic() + TIMEOUT
         while not condition(entries := self.entries()):
             self.assertLess(time.monotonic(), end, f"it does not happen: {entries}")
             await asyncio.sleep(0.02)
         return entries
 
-    def assert_never_two(self, job: int) -> None:
+    def assert_no_concurrent_attempts(self, job: int) -> None:
         """No attempt of a job works while another one does."""
         spans: dict[int, tuple[float, float]] = {}
         for e in self.entries():
@@ -76,7 +76,7 @@ class Survival(unittest.IsolatedAsyncioTestCase):
         self.assertEqual((ended.state, ended.result), ("completed", "heir"))
         self.assertEqual(ended.data["lost"], 1)
         self.assertEqual(ended.data["failures"], 0)
-        self.assert_never_two(job.id)
+        self.assert_no_concurrent_attempts(job.id)
 
     async def test_a_stopped_agent_finds_its_lease_lost(self) -> None:
         first = self.agent("stopped")
@@ -93,7 +93,7 @@ class Survival(unittest.IsolatedAsyncioTestCase):
         ended = await self.client.wait(job.id)
         self.assertEqual((ended.state, ended.result), ("completed", "successor"))
 
-    async def test_a_job_goes_on_while_its_node_dies(self) -> None:
+    async def test_job_survives_node_failure(self) -> None:
         # The agent is given one address, and learns the others from that node.
         self.agent("steady", addresses=self.cluster.addresses[:1])
         # With a lease of its own it outlasts an election on a busy machine.
@@ -131,7 +131,7 @@ class Survival(unittest.IsolatedAsyncioTestCase):
         ended = await self.client.wait_batch(batch.id)
         self.assertEqual((ended.state, ended.total, ended.done), ("succeeded", 60, 60))
         for id in batch.job_ids:
-            self.assert_never_two(id)
+            self.assert_no_concurrent_attempts(id)
 
     async def test_calls_are_answered_without_a_majority(self) -> None:
         cluster = Cluster(3)

@@ -10,7 +10,7 @@ from typing import Any, TypeVar
 T = TypeVar("T")
 
 
-async def within(seconds: float | None, coroutine: Coroutine[Any, Any, T]) -> T:
+async def with_timeout(seconds: float | None, coroutine: Coroutine[Any, Any, T]) -> T:
     """Returns what a coroutine does, or raises asyncio.TimeoutError after so many seconds; None is no bound.
 
     Before Python 3.12 asyncio.wait_for can lose the cancellation of its caller, and it makes a task for each

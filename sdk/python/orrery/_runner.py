@@ -1,7 +1,7 @@
 """Runs handlers: coroutine functions on the program's event loop, plain ones in threads.
 
-The connection to the node lives in a thread of its own (_link), so heartbeats go on while a
-handler keeps the event loop busy. Only this module and the waits of _bell reach from there into
+The connection to the node lives in a thread of its own (_connection), so heartbeats go on while a
+handler keeps the event loop busy. Only this module and the waits of _notifier reach from there into
 the program's loop.
 """
 
@@ -16,36 +16,36 @@ import threading
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from .job import BlockingJob, Job, _current
+from .job import BlockingJob, Job, _current_job
 from .outcomes import Stop, Stopped
 
 # A handler as middleware sees it, whatever function is behind it.
 Handler = Callable[[Job], Awaitable[Any]]
 
 
-class Run:
+class HandlerRun:
     """One run of a handler."""
 
     def __init__(self, handler: Handler, job: Job, ended: Callable[[Any, BaseException | None], None]) -> None:
         self._handler = handler
         self._job = job
-        self._ended = ended
+        self._on_finish = ended
         # Set when the handler begins: a task that is cancelled before it has begun never does.
         self._task: asyncio.Task[None] | None = None
         # The first reason for which the handler was told to stop, and what was said of it.
-        self.why: Stop | None = None
+        self.stop_cause: Stop | None = None
         self.reason = ""
 
     async def execute(self) -> None:
         loop = asyncio.get_running_loop()
         self._task = asyncio.current_task()
-        _current.set(self._job)
+        _current_job.set(self._job)
         value: Any = None
         error: BaseException | None = None
-        timer = loop.call_later(self._job.timeout, self.stop_here, Stop.TIMEOUT, "") if self._job.timeout else None
+        timer = loop.call_later(self._job.timeout, self.stop_on_loop, Stop.TIMEOUT, "") if self._job.timeout else None
         try:
-            if self.why is not None:  # before it began
-                raise Stopped(self.why)
+            if self.stop_cause is not None:  # before it began
+                raise Stopped(self.stop_cause)
             value = await self._handler(self._job)
         except KeyboardInterrupt:
             raise
@@ -53,38 +53,38 @@ class Run:
             error = why
         if timer is not None:
             timer.cancel()
-        self._ended(value, error)
+        self._on_finish(value, error)
 
-    def stop_here(self, why: Stop, reason: str) -> None:
+    def stop_on_loop(self, why: Stop, reason: str) -> None:
         """Tells the handler to stop, from the program's event loop."""
-        if self.why is None:
-            self.why, self.reason = why, reason
+        if self.stop_cause is None:
+            self.stop_cause, self.reason = why, reason
         if self._task is not None:
             self._task.cancel()
 
 
-class Runner:
+class HandlerRunner:
     """Begins handlers on the event loop of the program. Its methods may be called by any thread."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self.loop = loop
         self._tasks: set[asyncio.Task[None]] = set()
 
-    def start(self, runs: list[Run]) -> None:
+    def start(self, runs: list[HandlerRun]) -> None:
         if runs:
             self.loop.call_soon_threadsafe(self._start, runs)
 
-    def _start(self, runs: list[Run]) -> None:
+    def _start(self, runs: list[HandlerRun]) -> None:
         for run in runs:
             task = self.loop.create_task(run.execute())
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
 
-    def stop(self, run: Run, why: Stop, reason: str = "") -> None:
-        self.loop.call_soon_threadsafe(run.stop_here, why, reason)
+    def stop(self, run: HandlerRun, why: Stop, reason: str = "") -> None:
+        self.loop.call_soon_threadsafe(run.stop_on_loop, why, reason)
 
 
-class Threads:
+class DaemonThreadPool:
     """Runs plain functions. The threads are daemons: one that never returns must not keep the
     program from ending. They are used again, so that what a function keeps in threading.local,
     such as a connection to a database, serves the next one too."""
@@ -96,7 +96,7 @@ class Threads:
         # Set when nobody waits any more for functions that don't return.
         self.abandoned = False
 
-    def run(self, function: Callable[[], Any]) -> concurrent.futures.Future[Any]:
+    def submit(self, function: Callable[[], Any]) -> concurrent.futures.Future[Any]:
         future: concurrent.futures.Future[Any] = concurrent.futures.Future()
         future.set_running_or_notify_cancel()
         self._work.put((future, function))
@@ -106,10 +106,10 @@ class Threads:
             if short:
                 self._idle += 1
         if short:
-            threading.Thread(target=self._serve, name="orrery-handler", daemon=True).start()
+            threading.Thread(target=self._worker_loop, name="orrery-handler", daemon=True).start()
         return future
 
-    def _serve(self) -> None:
+    def _worker_loop(self) -> None:
         while True:
             future, function = self._work.get()
             value: Any = None
@@ -129,7 +129,7 @@ class Threads:
             del future, function, value, error
 
 
-def adapt(function: Callable[..., Any], threads: Threads) -> Handler:
+def as_handler(function: Callable[..., Any], threads: DaemonThreadPool) -> Handler:
     """Makes a handler of any function that a program registers. What a generator yields is sent to
     whoever has called."""
     if inspect.isasyncgenfunction(function):
@@ -142,11 +142,11 @@ def adapt(function: Callable[..., Any], threads: Threads) -> Handler:
     if inspect.iscoroutinefunction(function) or inspect.iscoroutinefunction(getattr(function, "__call__", None)):
         return function
     if inspect.isgeneratorfunction(function):
-        return _in_thread(_draining(function), threads)
+        return _in_thread(_wrap_generator(function), threads)
     return _in_thread(function, threads)
 
 
-def _draining(function: Callable[..., Any]) -> Callable[[BlockingJob], None]:
+def _wrap_generator(function: Callable[..., Any]) -> Callable[[BlockingJob], None]:
     def drain(job: BlockingJob) -> None:
         for part in function(job):
             job.send(part)
@@ -155,11 +155,11 @@ def _draining(function: Callable[..., Any]) -> Callable[[BlockingJob], None]:
     return drain
 
 
-def _in_thread(function: Callable[[BlockingJob], Any], threads: Threads) -> Handler:
+def _in_thread(function: Callable[[BlockingJob], Any], threads: DaemonThreadPool) -> Handler:
     async def handler(job: Job) -> Any:
-        blocking = BlockingJob.of(job)
+        blocking = BlockingJob.from_job(job)
         context = contextvars.copy_context()
-        running = asyncio.wrap_future(threads.run(lambda: context.run(_call, function, blocking)))
+        running = asyncio.wrap_future(threads.submit(lambda: context.run(_call_with_job, function, blocking)))
         while True:
             try:
                 return await asyncio.shield(running)
@@ -174,6 +174,6 @@ def _in_thread(function: Callable[[BlockingJob], Any], threads: Threads) -> Hand
     return handler
 
 
-def _call(function: Callable[[BlockingJob], Any], job: BlockingJob) -> Any:
-    _current.set(job)
+def _call_with_job(function: Callable[[BlockingJob], Any], job: BlockingJob) -> Any:
+    _current_job.set(job)
     return function(job)

@@ -8,26 +8,26 @@ from typing import Any, NamedTuple
 from . import _result, _text
 
 # What a chunk costs besides its text and data, in bytes.
-COST = 64
+CHUNK_OVERHEAD = 64
 
 # The credit that an attempt's output begins with on each connection, and the most that a call's input may have.
-WINDOW = 256 << 10
+CREDIT_WINDOW = 256 << 10
 
 
-class Part(NamedTuple):
+class EncodedChunk(NamedTuple):
     field: bytes  # as it stands in a chunk
     cost: int
     length: int  # in a job's output, where a newline follows each JSON value
 
     @classmethod
-    def of(cls, value: Any) -> Part:
+    def encode(cls, value: Any) -> EncodedChunk:
         """Encodes bytes as they are and anything else as JSON. Raises a Failure for what no node takes."""
         if isinstance(value, (bytes, bytearray, memoryview)):
             raw = bytes(value)
             _result.check_size(raw)
-            return cls(b'"bytes":"%s"' % base64.b64encode(raw), len(raw) + COST, len(raw))
-        data = _result.json_of(value)
-        return cls(b'"data":' + data, len(data) + COST, len(data) + 1)
+            return cls(b'"bytes":"%s"' % base64.b64encode(raw), len(raw) + CHUNK_OVERHEAD, len(raw))
+        data = _result.encode_result(value)
+        return cls(b'"data":' + data, len(data) + CHUNK_OVERHEAD, len(data) + 1)
 
-    def chunk(self, **fields: int) -> bytes:
-        return b'{"chunk":%s,%s}}' % (_text.encode(fields)[:-1], self.field)
+    def message(self, **fields: int) -> bytes:
+        return b'{"chunk":%s,%s}}' % (_text.encode_json(fields)[:-1], self.field)

@@ -9,29 +9,31 @@ from typing import TYPE_CHECKING, Any
 from . import _text
 
 if TYPE_CHECKING:
-    from ._attempt import Held
+    from ._attempt import AttemptState
 
 # Where a new frame begins when there are many messages, in bytes: large enough for the cost of a
 # frame not to matter, small enough not to delay others.
-_SOFT_FRAME = 128 << 10
-_MOST_MESSAGES = 2000
+_TARGET_FRAME_BYTES = 128 << 10
+_MAX_FRAME_MESSAGES = 2000
 
 
-class _Frame:
+class _FrameBuilder:
     def __init__(self) -> None:
         self.messages: list[bytes] = []
         self.size = 0
 
-    def room(self, size: int) -> bool:
+    def has_room(self, size: int) -> bool:
         """Reports whether another message of that size belongs into this frame."""
-        return not self.messages or (self.size + size <= _SOFT_FRAME and len(self.messages) < _MOST_MESSAGES)
+        return not self.messages or (
+            self.size + size <= _TARGET_FRAME_BYTES and len(self.messages) < _MAX_FRAME_MESSAGES
+        )
 
     def add(self, message: bytes) -> None:
         self.messages.append(message)
         self.size += len(message) + 1
 
 
-class Outgoing:
+class SendQueue:
     """Has three parts: control messages in order, results, and the attempts that have log lines
     or progress. One writer per connection takes frames out of it; whatever arrives while one is
     being written goes into the next.
@@ -42,94 +44,94 @@ class Outgoing:
 
     def __init__(self, wake: Callable[[], None]) -> None:
         self._wake = wake
-        self.linked = False
+        self.connected = False
         self._control: deque[bytes] = deque()
         # How many control messages have left. Each result says how many must have before it: the
         # output of its job is among them, and the node takes none after the result.
-        self._taken = 0
-        self._results: deque[tuple[Held, int]] = deque()
-        self._logging: deque[Held] = deque()
-        self._busy = False
+        self._control_sent = 0
+        self._results: deque[tuple[AttemptState, int]] = deque()
+        self._pending_logs: deque[AttemptState] = deque()
+        self._writing = False
 
-    def begin(self, results: list[Held]) -> None:
+    def start_session(self, results: list[AttemptState]) -> None:
         """Opens a session with the results that were not acknowledged."""
-        self.linked = True
+        self.connected = True
         self._control.clear()
-        self.again(results)
+        self.requeue_results(results)
 
-    def again(self, results: list[Held]) -> None:
+    def requeue_results(self, results: list[AttemptState]) -> None:
         """Queues all results once more."""
-        self._results = deque((at, self._taken + len(self._control)) for at in results)
+        self._results = deque((at, self._control_sent + len(self._control)) for at in results)
         self._wake()
 
-    def end(self) -> None:
+    def end_session(self) -> None:
         """Closes the session."""
-        self.linked = self._busy = False
+        self.connected = self._writing = False
         self._control.clear()
         self._results.clear()
 
     @property
     def flushed(self) -> bool:
         """Whether everything has been written, or there is no connection."""
-        return not self.linked or not (self._busy or self._control or self._results or self._logging)
+        return not self.connected or not (self._writing or self._control or self._results or self._pending_logs)
 
     def send(self, kind: str, **fields: Any) -> None:
         """Queues a control message. Without a connection it is dropped."""
-        self.send_encoded(_text.encode({kind: fields}))
+        self.send_encoded(_text.encode_json({kind: fields}))
 
     def send_encoded(self, message: bytes) -> None:
-        if self.linked:
+        if self.connected:
             self._control.append(message)
             self._wake()
 
-    def report(self, at: Held) -> None:
+    def queue_result(self, at: AttemptState) -> None:
         """Queues the result of an attempt."""
-        if self.linked:
-            self._results.append((at, self._taken + len(self._control)))
+        if self.connected:
+            self._results.append((at, self._control_sent + len(self._control)))
             self._wake()
 
-    def touch(self, at: Held) -> None:
+    def queue_logs(self, at: AttemptState) -> None:
         """Queues an attempt that has lines or progress."""
-        if at.lines.waiting and not at.lines.queued:
-            at.lines.queued = True
-            self._logging.append(at)
+        if at.log_buffer.has_unsent and not at.log_buffer.queued:
+            at.log_buffer.queued = True
+            self._pending_logs.append(at)
             self._wake()
 
-    def next(self) -> bytes | None:
+    def next_frame(self) -> bytes | None:
         """Returns the next frame, None when there is nothing to send. Control messages come first,
         so that a heartbeat never waits for logs; then results, each after the log of its attempt;
         then lines and progress of running attempts."""
-        frame = _Frame()
-        while self._control and frame.room(len(self._control[0])):
+        frame = _FrameBuilder()
+        while self._control and frame.has_room(len(self._control[0])):
             frame.add(self._control.popleft())
-            self._taken += 1
+            self._control_sent += 1
         while self._results:
             at, after = self._results[0]
-            if self._taken < after or self._add_lines(frame, at) or not frame.room(len(at.result)):
+            if self._control_sent < after or self._add_log_lines(frame, at) or not frame.has_room(len(at.result)):
                 break
             if not at.revoked:
                 frame.add(at.result)
             self._results.popleft()
-        for _ in range(len(self._logging)):
-            if not frame.room(1):
+        for _ in range(len(self._pending_logs)):
+            if not frame.has_room(1):
                 break
-            at = self._logging.popleft()
-            at.lines.queued = self._add_lines(frame, at)
-            if at.lines.queued:
-                self._logging.append(at)  # behind the others
-        self._busy = bool(frame.messages)
+            at = self._pending_logs.popleft()
+            at.log_buffer.queued = self._add_log_lines(frame, at)
+            if at.log_buffer.queued:
+                self._pending_logs.append(at)  # behind the others
+        self._writing = bool(frame.messages)
         return b"[" + b",".join(frame.messages) + b"]" if frame.messages else None
 
-    def _add_lines(self, frame: _Frame, at: Held) -> bool:
+    def _add_log_lines(self, frame: _FrameBuilder, at: AttemptState) -> bool:
         """Adds lines and progress of an attempt, as far as the frame has room. Reports whether more
         is left."""
-        if not at.lines.waiting:
+        if not at.log_buffer.has_unsent:
             return False
-        if not frame.room(1):
+        if not frame.has_room(1):
             return True
-        lines, progress = at.lines.take(_SOFT_FRAME - frame.size)
+        lines, progress = at.log_buffer.take_unsent(_TARGET_FRAME_BYTES - frame.size)
         if lines:
-            frame.add(_text.encode({"log": {**at.key, "lines": [line.message() for line in lines]}}))
+            frame.add(_text.encode_json({"log": {**at.key, "lines": [line.message() for line in lines]}}))
         if progress is not None and not at.revoked:
-            frame.add(_text.encode({"progress": {**at.key, **progress}}))
-        return at.lines.waiting
+            frame.add(_text.encode_json({"progress": {**at.key, **progress}}))
+        return at.log_buffer.has_unsent

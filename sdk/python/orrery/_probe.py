@@ -6,18 +6,18 @@ import asyncio
 import json
 from collections.abc import Iterable
 
-from ._addresses import Tls
-from ._http import Broken, NotConnected, Pool
+from ._addresses import TlsConfig
+from ._http import ConnectionBroken, NotConnected, ConnectionPool
 
-_PROBE = 1.0  # bounds the question whether nodes are ready, in seconds
+_PROBE_TIMEOUT = 1.0  # bounds the question whether nodes are ready, in seconds
 
 
-async def leaderless(addresses: Iterable[str], tls: Tls) -> bool:
+async def is_leaderless(addresses: Iterable[str], tls: TlsConfig) -> bool:
     """Reports whether a node says that there is no leader, and none that it is ready."""
-    probes = [asyncio.create_task(_probe(Pool(address, tls))) for address in addresses]
+    probes = [asyncio.create_task(_probe_readiness(ConnectionPool(address, tls))) for address in addresses]
     said = set()
     try:
-        for probe in asyncio.as_completed(probes, timeout=_PROBE):
+        for probe in asyncio.as_completed(probes, timeout=_PROBE_TIMEOUT):
             said.add(await probe)
             if "ready" in said:
                 return False
@@ -29,7 +29,7 @@ async def leaderless(addresses: Iterable[str], tls: Tls) -> bool:
     return "no_leader" in said
 
 
-async def _probe(node: Pool) -> str:
+async def _probe_readiness(node: ConnectionPool) -> str:
     """Returns "ready", or the code of the node's problem; "" without either."""
     try:
         answer = await node.request("GET", "/readyz", {}, b"", repeat=False)
@@ -38,5 +38,5 @@ async def _probe(node: Pool) -> str:
         finally:
             answer.close()
             node.close()
-    except (NotConnected, Broken, ValueError, KeyError, TypeError):
+    except (NotConnected, ConnectionBroken, ValueError, KeyError, TypeError):
         return ""

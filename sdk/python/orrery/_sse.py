@@ -5,27 +5,27 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 from typing import NamedTuple
 
-from ._http import Answer
+from ._http import Response
 
 # A node says every 15 s that a stream is alive.
-_SILENCE = 45.0
+_IDLE_TIMEOUT = 45.0
 
 
-class ServerSent(NamedTuple):
+class ServerSentEvent(NamedTuple):
     id: str  # the last one on the stream, of this event or an earlier one
     name: str
     data: bytes
 
 
-async def read(answer: Answer) -> AsyncIterator[ServerSent]:
+async def read_events(answer: Response) -> AsyncIterator[ServerSentEvent]:
     """Yields the events of a stream. An id may come alone, to say how far a filter has looked: then data is
     empty."""
     name = id = told = ""
     data: list[bytes] = []
-    async for line in answer.lines(_SILENCE):
+    async for line in answer.lines(_IDLE_TIMEOUT):
         if not line:
             if data or id != told:
-                yield ServerSent(id, name or "message", b"\n".join(data))
+                yield ServerSentEvent(id, name or "message", b"\n".join(data))
             name, data, told = "", [], id
             continue
         key, _, value = line.partition(b":")

@@ -1,0 +1,127 @@
+"""What an agent keeps and for how long, without a node."""
+
+from __future__ import annotations
+
+import asyncio
+import unittest
+from typing import Any
+
+from orrery import _text
+from orrery._addresses import NodeList, is_trusted
+from orrery._clock import now
+from orrery._executor import Executor
+from orrery._lease import Lease, LeaseTerms
+from orrery._log_buffer import LogUsage, LogBuffer
+from orrery._runner import HandlerRunner
+from orrery.job import Job
+
+
+class LeaseTest(unittest.TestCase):
+    def test_lease_starts_at_last_acked_heartbeat(self) -> None:
+        lease = Lease()
+        self.assertFalse(lease.valid(0, 0), "there is none before the first welcome")
+        lease.renew(LeaseTerms(15, 3, 5), sent=100)
+        self.assertEqual(lease.expires_at(), 112)
+        first, second = lease.record_heartbeat(105), lease.record_heartbeat(110)
+        lease.handle_ack(second)
+        self.assertEqual(lease.expires_at(), 122)
+        lease.handle_ack(first)  # overtaken
+        self.assertEqual(lease.expires_at(), 122)
+        self.assertIsNone(lease.oldest_unacked())
+
+    def test_shorter_terms_keep_earlier_grant(self) -> None:
+        lease = Lease()
+        lease.renew(LeaseTerms(60, 10, 20), sent=0)
+        lease.update_terms(LeaseTerms(15, 3, 5))
+        lease.handle_ack(lease.record_heartbeat(5))
+        self.assertEqual(lease.expires_at(), 50, "a shorter lease counts when the longer one is over")
+        lease.handle_ack(lease.record_heartbeat(45))
+        self.assertEqual(lease.expires_at(), 57)
+        self.assertEqual(lease.expires_at(own=100), 142, "a job's own lease is longer")
+
+
+class LogBufferTest(unittest.TestCase):
+    def test_the_first_and_the_newest_are_kept(self) -> None:
+        kept = LogUsage()
+        lines = LogBuffer(kept)
+        for n in range(50_000):
+            lines.add("info", f"{n:05}")
+        self.assertLess(kept.bytes, 600 << 10)
+        found = []
+        while lines.has_unsent:
+            found += lines.take_unsent(1 << 20)[0]
+        self.assertEqual((found[0].text, found[-1].text), ("00000", "49999"))
+        seq = 0
+        for line in found:
+            seq += line.cut + 1
+            self.assertEqual(line.seq, seq, "a gap that no cut explains")
+        self.assertEqual(sum(line.cut_bytes for line in found), 5 * sum(line.cut for line in found))
+        lines.acknowledge(50_000, resend=False)
+        self.assertEqual(kept.bytes, 0)
+
+    def test_unacked_lines_are_resent(self) -> None:
+        lines = LogBuffer(LogUsage())
+        lines.add("info", "1\n2\n3")
+        self.assertEqual(len(lines.take_unsent(1 << 20)[0]), 3)
+        lines.acknowledge(1, resend=True)
+        self.assertEqual([line.seq for line in lines.take_unsent(1 << 20)[0]], [2, 3])
+        self.assertFalse(lines.has_unsent)
+
+
+class TextTest(unittest.TestCase):
+    def test_depth_ignores_brackets_in_strings(self) -> None:
+        self.assertFalse(_text.too_deep(_text.encode_json(["[" * 100, '\\"[' * 100, [[]] * 100])))
+        for levels, deep in ((64, False), (65, True)):
+            self.assertEqual(_text.too_deep(b"[" * levels + b"]" * levels), deep)
+
+    def test_truncated_text_is_valid_utf8(self) -> None:
+        self.assertEqual(_text.truncate("ü" * 100, 300), "ü" * 100)
+        cut = _text.truncate("ü" * 1000, 100)
+        self.assertLessEqual(len(cut.encode()), 100)
+        self.assertTrue(cut.endswith("… (2000 bytes in all)"))
+        self.assertEqual("".join(piece for piece, _ in _text.split_long_line("€" * 50_000)), "€" * 50_000)
+
+
+class AddressTest(unittest.TestCase):
+    def test_https_is_never_downgraded(self) -> None:
+        plain, secure, near = "http://10.0.0.1:7700", "https://10.0.0.1:7700", "http://127.0.0.1:7710"
+        for told, over, token, want in [
+            (plain, secure, False, False), (secure, secure, True, True), (secure, plain, True, True),
+            (plain, plain, False, True), (plain, near, True, False), (near, near, True, True),
+        ]:  # fmt: skip
+            with self.subTest(told=told, over=over, token=token):
+                self.assertEqual(is_trusted(told, over, [over], token, insecure=False), want)
+
+    def test_current_node_is_tried_last(self) -> None:
+        for _ in range(20):
+            nodes = NodeList(["a"])
+            present = nodes.next()
+            nodes.update(["b", "c"])
+            self.assertEqual({nodes.next(), nodes.next()}, {"b", "c"})
+            self.assertEqual(nodes.next(), present)
+
+
+class OutboxTest(unittest.IsolatedAsyncioTestCase):
+    async def test_full_outbox_blocks_new_attempts(self) -> None:
+        async def large(job: Job) -> Any:
+            return b"x" * 1_000_000  # 1.3 MB as text
+
+        runner = HandlerRunner(asyncio.get_running_loop())
+        executor = Executor({"large": large}, 4, runner, lambda: None, lambda: None)
+        executor.lease.renew(LeaseTerms(1000, 1, 100), now())
+        with executor.lock:
+            for job in range(1, 101):
+                executor.handle_dispatch({"job": job, "fence": 1, "type": "large"})
+        await executor.wait_until(lambda: executor.attempts.outbox_full and not executor.running)
+        kept = executor.attempt_lists()
+        self.assertGreater(len(kept["outbox"]), 40)
+        self.assertGreater(len(kept["held"]), 40)
+        for one in kept["outbox"]:  # the cluster has them
+            with executor.lock:
+                executor.handle_result_ack({**one, "accepted": True})
+        await executor.wait_until(lambda: not executor.queue and not executor.running)
+        self.assertEqual(len(executor.attempt_lists()["outbox"]), len(kept["held"]))
+
+
+if __name__ == "__main__":
+    unittest.main()
