@@ -44,7 +44,7 @@ export function isLoopback(address: string): boolean {
 export const isSecure = (address: string): boolean => address.startsWith("https://");
 
 /** Refuses to send a token to an address where others can read it. */
-export function checkPlain(address: string): void {
+export function checkSecure(address: string): void {
 	if (!isSecure(address) && !isLoopback(address)) {
 		throw new TypeError(
 			`everybody on the way to ${address} could read the token: use https, or allow it with "insecure" in a network that nobody else is in`,

@@ -11,17 +11,17 @@ import type {
 	Schedule,
 	ScheduleDefinition,
 	Submission,
-} from "./documents.js";
-import { hasEnded } from "./documents.js";
+} from "./types.js";
+import { hasEnded } from "./types.js";
 import { CallError, JobEndedError, OrreryError } from "./errors.js";
 import { rawID, type AnyID, type ID } from "./json.js";
-import { Patience, pause } from "./pause.js";
+import { Backoff, sleep } from "./timers.js";
 import { batchQuery, callQuery, eventQuery, jobQuery, logQuery } from "./queries.js";
 import type { BatchFilter, CallOptions, EventOptions, JobFilter, ListOptions, LogOptions } from "./queries.js";
-import { Sharing } from "./sharing.js";
-import { documents, follow } from "./streams.js";
-import { batchBody, durationText, milliseconds, scheduleBody, submissionBody, submissionsBody } from "./submission.js";
-import { readDocument, Transport, type ClientOptions, type Request } from "./transport.js";
+import { SubmissionBatcher } from "./batcher.js";
+import { readNDJSON, followEvents } from "./streams.js";
+import { batchBody, formatDuration, toMilliseconds, scheduleBody, submissionBody, submissionsBody } from "./encode.js";
+import { decodeResponse, Transport, type ClientOptions, type Request } from "./transport.js";
 
 /** Each call can be given up. It rejects with the reason of the signal then. */
 export interface Abortable {
@@ -35,7 +35,7 @@ export interface FromAttempt {
 }
 
 /** How long a node is asked to wait in one request, which stays under the limits of common proxies. */
-const longPoll = 30_000;
+const longPollTimeout = 30_000;
 
 const jobPath = (id: AnyID) => `/v1/jobs/${rawID(id)}`;
 const schedulePath = (name: string) => `/v1/schedules/${encodeURIComponent(name)}`;
@@ -47,13 +47,13 @@ const batchPath = (id: AnyID) => `/v1/batches/${rawID(id)}`;
  */
 export class Client {
 	readonly #transport: Transport;
-	readonly #sharing: Sharing;
+	readonly #batcher: SubmissionBatcher;
 
 	constructor(options: ClientOptions = {}) {
 		this.#transport = new Transport(options);
-		this.#sharing = new Sharing({
-			alone: (body, signal) => this.#post("/v1/jobs", { body, signal }),
-			together: (body, count, signal) => this.#batch(count, { path: "/v1/jobs/batch", body, headers: { prefer: "return=representation" }, signal }),
+		this.#batcher = new SubmissionBatcher({
+			submitOne: (body, signal) => this.#post("/v1/jobs", { body, signal }),
+			submitBatch: (body, count, signal) => this.#postBatch(count, { path: "/v1/jobs/batch", body, headers: { prefer: "return=representation" }, signal }),
 			get: (id, signal) => this.get(id, { signal }),
 		});
 	}
@@ -65,7 +65,7 @@ export class Client {
 
 	/** How many requests the submissions of this client took so far. */
 	get submitted(): { requests: number; jobs: number } {
-		return { ...this.#sharing.sent };
+		return { ...this.#batcher.stats };
 	}
 
 	/** Closes idle connections, so that the process can end at once. The client can be used again. */
@@ -76,7 +76,7 @@ export class Client {
 	/** Any request of the API, for what has no method of its own. Ids in the answer are text. */
 	async request<T = unknown>(method: string, path: string, options: Abortable & { query?: Record<string, string>; body?: unknown } = {}): Promise<T> {
 		const body = options.body === undefined ? undefined : JSON.stringify(options.body);
-		return this.#transport.document({ method, path, query: new URLSearchParams(options.query), body, repeat: true, signal: options.signal });
+		return this.#transport.json({ method, path, query: new URLSearchParams(options.query), body, retryable: true, signal: options.signal });
 	}
 
 	/**
@@ -84,7 +84,7 @@ export class Client {
 	 * that are made at the same time share requests, and each gets its own answer.
 	 */
 	async submit<P>(submission: Submission<P>, options: Abortable = {}): Promise<Job<P>> {
-		return this.#sharing.submit(submissionBody(submission), options.signal) as Promise<Job<P>>;
+		return this.#batcher.submit(submissionBody(submission), options.signal) as Promise<Job<P>>;
 	}
 
 	/** Submits a job, and resolves once it has ended, well or badly: look at its state. */
@@ -102,7 +102,7 @@ export class Client {
 			return { items: [], accepted: 0, refused: 0 };
 		}
 		const query = new URLSearchParams(options.atomic ? { atomic: "true" } : {});
-		return this.#batch(jobs.length, { path: "/v1/jobs/batch", query, body: submissionsBody(jobs), signal: options.signal });
+		return this.#postBatch(jobs.length, { path: "/v1/jobs/batch", query, body: submissionsBody(jobs), signal: options.signal });
 	}
 
 	/** A job as it is now. */
@@ -115,7 +115,7 @@ export class Client {
 	 * restart of a node for up to a minute.
 	 */
 	async wait<P = unknown, R = unknown>(id: AnyID, options: Abortable = {}): Promise<Job<P, R>> {
-		return this.#wait<Job<P, R>>(jobPath(id), (job) => hasEnded(job.state), options.signal);
+		return this.#pollUntil<Job<P, R>>(jobPath(id), (job) => hasEnded(job.state), options.signal);
 	}
 
 	/** Waits for a job, and resolves with its result. A job that did not complete is a JobEndedError. */
@@ -139,14 +139,14 @@ export class Client {
 
 	/** Yields jobs newest first, and fetches page after page. */
 	list<P = unknown, R = unknown>(filter: JobFilter & ListOptions & Abortable = {}): AsyncGenerator<Job<P, R>> {
-		return this.#pages("/v1/jobs", "jobs", jobQuery(filter), filter);
+		return this.#paginate("/v1/jobs", "jobs", jobQuery(filter), filter);
 	}
 
 	/** Yields all that comes of a job until it has ended. A broken connection is taken up again where it was. */
 	async *watch(id: AnyID, options: Abortable = {}): AsyncGenerator<JobPart> {
 		const r: Request = { method: "GET", path: `${jobPath(id)}/stream`, signal: options.signal };
-		for await (const event of follow(this.#transport, r)) {
-			yield readDocument(event.data, r) as JobPart;
+		for await (const event of followEvents(this.#transport, r)) {
+			yield decodeResponse(event.data, r) as JobPart;
 		}
 	}
 
@@ -157,8 +157,8 @@ export class Client {
 		if (options.follow) {
 			query.set("follow", "true");
 			let [fence, seq] = [0n, 0];
-			for await (const event of follow(this.#transport, r)) {
-				const line = event.name === "log" ? (readDocument(event.data, r) as LogLine) : undefined;
+			for await (const event of followEvents(this.#transport, r)) {
+				const line = event.name === "log" ? (decodeResponse(event.data, r) as LogLine) : undefined;
 				const current = BigInt(line?.fence ?? 0);
 				// After a reconnection some may come again.
 				if (line && (current > fence || (current === fence && line.seq > seq))) {
@@ -169,7 +169,7 @@ export class Client {
 			return;
 		}
 		for (;;) {
-			const page = await this.#transport.document<{ attempt: number; lines?: LogLine[]; next_after?: number }>(r);
+			const page = await this.#transport.json<{ attempt: number; lines?: LogLine[]; next_after?: number }>(r);
 			yield* page.lines ?? [];
 			if (!page.next_after) {
 				return;
@@ -192,14 +192,14 @@ export class Client {
 			// The place is fetched first: a stream that broke off before its first event would
 			// otherwise be taken up too late.
 			query.set("after", "latest");
-			const page = await this.#transport.document<{ events?: Event[]; next: string }>(r);
+			const page = await this.#transport.json<{ events?: Event[]; next: string }>(r);
 			yield* page.events ?? [];
 			query.set("after", page.next);
 		} else {
 			query.set("after", options.after);
 		}
-		for await (const event of follow(this.#transport, r)) {
-			yield readDocument(event.data, r) as Event;
+		for await (const event of followEvents(this.#transport, r)) {
+			yield decodeResponse(event.data, r) as Event;
 		}
 	}
 
@@ -210,14 +210,14 @@ export class Client {
 	async *call(type: string, payload?: unknown, options: CallOptions & Abortable = {}): AsyncGenerator<CallPart> {
 		const at = options.agent === undefined ? "/v1/call/" : `/v1/agents/${encodeURIComponent(options.agent)}/call/`;
 		const r: Request = { method: "POST", path: at + encodeURIComponent(type), query: callQuery(options), signal: options.signal };
-		r.wait = milliseconds(options.timeout ?? 30_000);
+		r.wait = toMilliseconds(options.timeout ?? 30_000);
 		if (payload instanceof Uint8Array) {
 			r.body = payload;
 			r.headers = { "content-type": "application/octet-stream" };
 		} else if (payload !== undefined) {
 			r.body = JSON.stringify(payload);
 		}
-		for await (const part of documents(this.#transport, r) as AsyncGenerator<CallPart>) {
+		for await (const part of readNDJSON(this.#transport, r) as AsyncGenerator<CallPart>) {
 			yield part;
 			if (part.end) {
 				return;
@@ -253,7 +253,7 @@ export class Client {
 		if (options.atomic) {
 			query.set("atomic", "true");
 		}
-		return this.#batch(jobs.length, { path: `${batchPath(id)}/jobs`, query, body: submissionsBody(jobs), signal: options.signal });
+		return this.#postBatch(jobs.length, { path: `${batchPath(id)}/jobs`, query, body: submissionsBody(jobs), signal: options.signal });
 	}
 
 	/** Has an open batch end with the last of its jobs. */
@@ -274,18 +274,18 @@ export class Client {
 	/** Resolves with the batch once it has ended, well or badly: look at its state. */
 	async waitBatch(id: AnyID, options: Abortable = {}): Promise<Batch> {
 		const ended = ["succeeded", "failed", "cancelled"];
-		return this.#wait<Batch>(batchPath(id), (batch) => ended.includes(batch.state), options.signal);
+		return this.#pollUntil<Batch>(batchPath(id), (batch) => ended.includes(batch.state), options.signal);
 	}
 
 	/** Yields batches newest first, and fetches page after page. */
 	batches(filter: BatchFilter & ListOptions & Abortable = {}): AsyncGenerator<Batch> {
-		return this.#pages("/v1/batches", "batches", batchQuery(filter), filter);
+		return this.#paginate("/v1/batches", "batches", batchQuery(filter), filter);
 	}
 
 	/** Makes a schedule, or changes the one with that name. The same definition again changes nothing. */
 	async putSchedule(name: string, definition: ScheduleDefinition, options: Abortable = {}): Promise<Schedule> {
 		const body = scheduleBody(definition);
-		return this.#transport.document({ method: "PUT", path: schedulePath(name), body, repeat: true, signal: options.signal });
+		return this.#transport.json({ method: "PUT", path: schedulePath(name), body, retryable: true, signal: options.signal });
 	}
 
 	async schedule(name: string, options: Abortable = {}): Promise<Schedule> {
@@ -298,25 +298,25 @@ export class Client {
 	}
 
 	async deleteSchedule(name: string, options: Abortable = {}): Promise<void> {
-		return this.#transport.document({ method: "DELETE", path: schedulePath(name), repeat: true, signal: options.signal });
+		return this.#transport.json({ method: "DELETE", path: schedulePath(name), retryable: true, signal: options.signal });
 	}
 
 	/** The agents that the cluster remembers, or those that a selector takes: "env=prod,group!=web". */
 	async agents(options: Abortable & { selector?: string } = {}): Promise<AgentInfo[]> {
 		const query = new URLSearchParams(options.selector ? { selector: options.selector } : {});
-		const { agents } = await this.#transport.document<{ agents: AgentInfo[] }>({ method: "GET", path: "/v1/agents", query, signal: options.signal });
+		const { agents } = await this.#transport.json<{ agents: AgentInfo[] }>({ method: "GET", path: "/v1/agents", query, signal: options.signal });
 		return agents;
 	}
 
 	#get<T>(path: string, options: Abortable): Promise<T> {
-		return this.#transport.document({ method: "GET", path, signal: options.signal });
+		return this.#transport.json({ method: "GET", path, signal: options.signal });
 	}
 
 	#post<T>(path: string, r: Partial<Request>): Promise<T> {
-		return this.#transport.document({ ...r, method: "POST", path, repeat: true });
+		return this.#transport.json({ ...r, method: "POST", path, retryable: true });
 	}
 
-	async #batch(count: number, r: Omit<Request, "method">): Promise<BatchResult> {
+	async #postBatch(count: number, r: Omit<Request, "method">): Promise<BatchResult> {
 		const result = await this.#post<BatchResult>(r.path, r);
 		if (result.items.length !== count) {
 			const detail = `the node answered for ${result.items.length} jobs of a batch of ${count}`;
@@ -329,20 +329,20 @@ export class Client {
 	}
 
 	/** Asks for something until it has ended. */
-	async #wait<T>(path: string, ended: (document: T) => boolean, signal: AbortSignal | undefined): Promise<T> {
-		let patience = new Patience();
-		let poll = longPoll;
+	async #pollUntil<T>(path: string, ended: (document: T) => boolean, signal: AbortSignal | undefined): Promise<T> {
+		let patience = new Backoff();
+		let poll = longPollTimeout;
 		for (;;) {
 			const began = performance.now();
 			try {
-				const query = new URLSearchParams({ wait: durationText(poll) });
-				const document = await this.#transport.document<T>({ method: "GET", path, query, wait: poll, signal });
+				const query = new URLSearchParams({ wait: formatDuration(poll) });
+				const document = await this.#transport.json<T>({ method: "GET", path, query, wait: poll, signal });
 				if (ended(document)) {
 					return document;
 				}
-				patience = new Patience();
+				patience = new Backoff();
 			} catch (error) {
-				if (!(error instanceof OrreryError) || !error.passing) {
+				if (!(error instanceof OrreryError) || !error.transient) {
 					throw error;
 				}
 				// Something on the way may have lost patience with a request that waits.
@@ -355,17 +355,17 @@ export class Client {
 				continue;
 			}
 			if (performance.now() - began < 1000) {
-				await pause(100, signal); // a node that answers early must not be asked in a tight loop
+				await sleep(100, signal); // a node that answers early must not be asked in a tight loop
 			}
 		}
 	}
 
 	/** Yields the items of a list, page after page. */
-	async *#pages<T>(path: string, name: string, query: URLSearchParams, options: ListOptions & Abortable): AsyncGenerator<T> {
+	async *#paginate<T>(path: string, name: string, query: URLSearchParams, options: ListOptions & Abortable): AsyncGenerator<T> {
 		const size = options.pageSize ?? 100;
 		for (let left = options.limit ?? Infinity; left > 0; ) {
 			query.set("limit", String(Math.min(size, left)));
-			const page = await this.#transport.document<Record<string, unknown>>({ method: "GET", path, query, signal: options.signal });
+			const page = await this.#transport.json<Record<string, unknown>>({ method: "GET", path, query, signal: options.signal });
 			const items = (page[name] ?? []) as T[];
 			yield* items;
 			left -= items.length;

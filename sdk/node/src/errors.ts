@@ -1,5 +1,5 @@
 import type { ID } from "./json.js";
-import type { CallAnswer, CallEnd, Job } from "./documents.js";
+import type { CallAnswer, CallEnd, Job } from "./types.js";
 
 /** What sort of failure an error is. */
 export type ErrorKind =
@@ -34,7 +34,7 @@ export interface Problem {
 	errors?: FieldError[];
 }
 
-const kinds: Record<string, ErrorKind> = {
+const errorKinds: Record<string, ErrorKind> = {
 	unreachable: "unavailable",
 	untrusted: "unavailable",
 	no_answer: "unknown",
@@ -71,7 +71,7 @@ export class OrreryError extends Error {
 	readonly retryAfter: number;
 
 	constructor(problem: Problem, options: { cause?: unknown; retryAfter?: number } = {}) {
-		super(sentence(problem), options.cause === undefined ? undefined : { cause: options.cause });
+		super(formatProblem(problem), options.cause === undefined ? undefined : { cause: options.cause });
 		this.status = problem.status ?? 0;
 		this.code = problem.code ?? "";
 		this.hint = problem.hint ?? "";
@@ -81,22 +81,22 @@ export class OrreryError extends Error {
 	}
 
 	get kind(): ErrorKind {
-		return kinds[this.code] ?? kinds[this.status] ?? (this.status >= 400 && this.status < 500 ? "invalid" : "internal");
+		return errorKinds[this.code] ?? errorKinds[this.status] ?? (this.status >= 400 && this.status < 500 ? "invalid" : "internal");
 	}
 
 	/** Whether the request certainly reached nobody. */
-	get beforeSending(): boolean {
+	get notSent(): boolean {
 		return this.code === "unreachable" || this.code === "untrusted";
 	}
 
 	/** Whether the cause may pass by itself. */
-	get passing(): boolean {
+	get transient(): boolean {
 		return this.status === 0 ? this.code !== "bad_answer" : [429, 502, 503, 504].includes(this.status);
 	}
 }
 
 /** What is wrong, with the hint, in one line. */
-function sentence(p: Problem): string {
+function formatProblem(p: Problem): string {
 	let text = p.detail ?? p.title?.toLowerCase() ?? `the node answered ${p.status}`;
 	const fields = (p.errors ?? []).filter((e) => !text.includes(e.detail));
 	if (fields.length > 0) {

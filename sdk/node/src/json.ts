@@ -21,43 +21,43 @@ export function rawID(id: AnyID): string {
 }
 
 const longNumber = /[0-9]{16}/;
-const token = /"[^"\\]*(?:\\[^][^"\\]*)*"|-?[0-9]+(?:\.[0-9]+)?(?:[eE][-+]?[0-9]+)?/g;
+const jsonToken = /"[^"\\]*(?:\\[^][^"\\]*)*"|-?[0-9]+(?:\.[0-9]+)?(?:[eE][-+]?[0-9]+)?/g;
 const integer = /^-?[0-9]+$/;
 
 /** Stands before an integer that a number can't hold. Nobody outside of this process knows it. */
-const mark = `${randomUUID()}:`;
+const bigIntMarker = `${randomUUID()}:`;
 
 /** What the users of a cluster write. In it numbers are those of JSON.parse, and nothing is an id. */
-const users = new Set(["payload", "payloads", "result", "data", "metadata", "labels"]);
+const userDataFields = new Set(["payload", "payloads", "result", "data", "metadata", "labels"]);
 
 /** Like JSON.parse, but integers that a number can't hold become text, unless they are a user's. */
 export function parseExact(text: string): unknown {
 	if (!longNumber.test(text)) {
 		return JSON.parse(text);
 	}
-	const marked = text.replace(token, (t) => (integer.test(t) && !Number.isSafeInteger(Number(t)) ? `"${mark}${t}"` : t));
-	return unmark(JSON.parse(marked), false);
+	const marked = text.replace(jsonToken, (t) => (integer.test(t) && !Number.isSafeInteger(Number(t)) ? `"${bigIntMarker}${t}"` : t));
+	return restoreBigInts(JSON.parse(marked), false);
 }
 
-function unmark(value: unknown, user: boolean): unknown {
+function restoreBigInts(value: unknown, user: boolean): unknown {
 	if (typeof value === "string") {
-		if (!value.startsWith(mark)) {
+		if (!value.startsWith(bigIntMarker)) {
 			return value;
 		}
-		const digits = value.slice(mark.length);
+		const digits = value.slice(bigIntMarker.length);
 		return user ? Number(digits) : digits;
 	}
 	if (typeof value === "object" && value !== null) {
 		const fields = value as Record<string, unknown>;
 		for (const key of Object.keys(fields)) {
-			set(fields, key, unmark(fields[key], user || users.has(key)));
+			setOwnProperty(fields, key, restoreBigInts(fields[key], user || userDataFields.has(key)));
 		}
 	}
 	return value;
 }
 
 /** Sets a field of its own: "__proto__" is a name like others in what users write. */
-function set(fields: Record<string, unknown>, key: string, value: unknown): void {
+function setOwnProperty(fields: Record<string, unknown>, key: string, value: unknown): void {
 	if (key === "__proto__") {
 		Object.defineProperty(fields, key, { value, enumerable: true, configurable: true, writable: true });
 	} else {
@@ -65,38 +65,38 @@ function set(fields: Record<string, unknown>, key: string, value: unknown): void
 	}
 }
 
-const ids = new Set([
+const idFields = new Set([
 	"id", "job", "fence", "batch", "parent", "callback_of", "waiting_for", "job_ids", "jobs", "open_jobs", "last_job",
 	"success", "failure", "complete", "through", "position",
 ]);
-const bytes = new Set(["payload_bytes", "result_bytes", "data_bytes"]);
+const bytesFields = new Set(["payload_bytes", "result_bytes", "data_bytes"]);
 
 /** Reads a document of the API: ids become text, and raw bytes Buffers. */
-export function parseDocument(text: string): unknown {
-	return refine(parseExact(text));
+export function parseResponse(text: string): unknown {
+	return convertFields(parseExact(text));
 }
 
-function refine(value: unknown): unknown {
+function convertFields(value: unknown): unknown {
 	if (typeof value !== "object" || value === null) {
 		return value;
 	}
 	if (Array.isArray(value)) {
-		return value.map(refine);
+		return value.map(convertFields);
 	}
 	const fields = value as Record<string, unknown>;
 	for (const key of Object.keys(fields)) {
 		const field = fields[key];
-		if (users.has(key)) {
+		if (userDataFields.has(key)) {
 			continue;
 		}
-		if (ids.has(key) && typeof field === "number") {
+		if (idFields.has(key) && typeof field === "number") {
 			fields[key] = String(field);
-		} else if (ids.has(key) && Array.isArray(field) && typeof field[0] !== "object") {
+		} else if (idFields.has(key) && Array.isArray(field) && typeof field[0] !== "object") {
 			fields[key] = field.map(String);
-		} else if (bytes.has(key) && typeof field === "string") {
+		} else if (bytesFields.has(key) && typeof field === "string") {
 			fields[key] = Buffer.from(field, "base64");
 		} else {
-			refine(field);
+			convertFields(field);
 		}
 	}
 	return fields;

@@ -1,22 +1,22 @@
 import { rawID, type AnyID } from "./json.js";
-import type { BatchState, Duration, State, Time } from "./documents.js";
-import { durationText } from "./submission.js";
+import type { BatchState, Duration, State, Time } from "./types.js";
+import { formatDuration } from "./encode.js";
 
-type One<T> = T | readonly T[];
+type OneOrMany<T> = T | readonly T[];
 
 /** Selects jobs. Values of one field are alternatives; fields add up. */
 export interface JobFilter {
-	state?: One<State>;
-	queue?: One<string>;
-	type?: One<string>;
-	tag?: One<string>;
-	agent?: One<string>;
-	schedule?: One<string>;
-	batch?: One<AnyID>;
+	state?: OneOrMany<State>;
+	queue?: OneOrMany<string>;
+	type?: OneOrMany<string>;
+	tag?: OneOrMany<string>;
+	agent?: OneOrMany<string>;
+	schedule?: OneOrMany<string>;
+	batch?: OneOrMany<AnyID>;
 	/** All must be equal. */
 	metadata?: Record<string, string>;
 	correlation_id?: string;
-	error_kind?: One<string>;
+	error_kind?: OneOrMany<string>;
 	error_group?: string;
 	/** Is looked for in what the job says of itself. */
 	text?: string;
@@ -27,8 +27,8 @@ export interface JobFilter {
 }
 
 export interface BatchFilter {
-	state?: One<BatchState>;
-	tag?: One<string>;
+	state?: OneOrMany<BatchState>;
+	tag?: OneOrMany<string>;
 	parent?: AnyID;
 	/** Occurs in the description. */
 	text?: string;
@@ -61,13 +61,13 @@ export interface EventOptions {
 	/** Starts behind that event, or with "oldest" at the oldest that is kept; otherwise with what happens from now on. */
 	after?: string;
 	/** Such as "job.completed". */
-	types?: One<string>;
-	kind?: One<string>;
-	subject?: One<string>;
-	queue?: One<string>;
-	job?: One<AnyID>;
-	job_type?: One<string>;
-	schedule?: One<string>;
+	types?: OneOrMany<string>;
+	kind?: OneOrMany<string>;
+	subject?: OneOrMany<string>;
+	queue?: OneOrMany<string>;
+	job?: OneOrMany<AnyID>;
+	job_type?: OneOrMany<string>;
+	schedule?: OneOrMany<string>;
 	/** Ends behind the newest event that there was at the call, instead of following. */
 	stored?: boolean;
 }
@@ -94,7 +94,7 @@ export interface CallOptions {
 
 class Query extends URLSearchParams {
 	/** Sets what is given; several values are alternatives. */
-	with(name: string, value: One<string | number | boolean | bigint | Date> | undefined): this {
+	with(name: string, value: OneOrMany<string | number | boolean | bigint | Date> | undefined): this {
 		if (value !== undefined && value !== "" && value !== false) {
 			const all = (Array.isArray(value) ? value : [value]) as unknown[];
 			if (all.length > 0) {
@@ -105,12 +105,12 @@ class Query extends URLSearchParams {
 	}
 }
 
-const idList = (given: One<AnyID> | undefined) => (given === undefined ? undefined : [given].flat().map((id) => rawID(id as AnyID)));
+const idList = (given: OneOrMany<AnyID> | undefined) => (given === undefined ? undefined : [given].flat().map((id) => rawID(id as AnyID)));
 
-const common = (o: ListOptions) => new Query().with("consistency", o.linearizable ? "linearizable" : undefined);
+const listQuery = (o: ListOptions) => new Query().with("consistency", o.linearizable ? "linearizable" : undefined);
 
 export function jobQuery(f: JobFilter & ListOptions): URLSearchParams {
-	const q = common(f).with("batch", idList(f.batch));
+	const q = listQuery(f).with("batch", idList(f.batch));
 	for (const name of [
 		"state", "queue", "type", "tag", "agent", "schedule", "correlation_id", "error_kind", "error_group", "text",
 		"created_after", "created_before", "finished_after", "finished_before",
@@ -124,7 +124,7 @@ export function jobQuery(f: JobFilter & ListOptions): URLSearchParams {
 }
 
 export const batchQuery = (f: BatchFilter & ListOptions): URLSearchParams =>
-	common(f).with("state", f.state).with("tag", f.tag).with("text", f.text).with("parent", idList(f.parent));
+	listQuery(f).with("state", f.state).with("tag", f.tag).with("text", f.text).with("parent", idList(f.parent));
 
 export const logQuery = (o: LogOptions): URLSearchParams =>
 	new Query().with("attempt", o.attempt).with("after", o.after).with("tail", o.tail);
@@ -142,8 +142,8 @@ export const eventQuery = (o: EventOptions): URLSearchParams =>
 
 export function callQuery(o: CallOptions): URLSearchParams {
 	const q = new Query()
-		.with("timeout", o.timeout === undefined ? undefined : durationText(o.timeout))
-		.with("stall", o.stall === undefined ? undefined : durationText(o.stall))
+		.with("timeout", o.timeout === undefined ? undefined : formatDuration(o.timeout))
+		.with("stall", o.stall === undefined ? undefined : formatDuration(o.stall))
 		.with("sentinel", JSON.stringify(o.sentinel))
 		.with("mode", o.forget ? "forget" : undefined);
 	return o.agent === undefined ? q.with("selector", o.selector).with("target", o.target).with("enough", o.enough) : q;

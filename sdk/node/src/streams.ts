@@ -1,15 +1,15 @@
 import type { IncomingMessage } from "node:http";
 
 import { OrreryError, type Problem } from "./errors.js";
-import { parseDocument } from "./json.js";
-import { Patience } from "./pause.js";
-import { interrupted, readDocument, type Request, type Transport } from "./transport.js";
+import { parseResponse } from "./json.js";
+import { Backoff } from "./timers.js";
+import { streamError, decodeResponse, type Request, type Transport } from "./transport.js";
 
 /** Bounds one line, in characters: the largest that a node sends carries a job with payload and result. */
 const maxLine = 8 << 20;
 
 /** Yields the lines of an answer as they come, without their ends. */
-async function* lines(answer: IncomingMessage): AsyncGenerator<string> {
+async function* readLines(answer: IncomingMessage): AsyncGenerator<string> {
 	answer.setEncoding("utf8");
 	let parts: string[] = [];
 	let size = 0;
@@ -34,16 +34,16 @@ async function* lines(answer: IncomingMessage): AsyncGenerator<string> {
 }
 
 /** Yields the documents of an answer in NDJSON. It ends with the stream, also with one that broke off. */
-export async function* documents(transport: Transport, r: Request): AsyncGenerator<unknown> {
-	const answer = await transport.do({ ...r, stream: true, headers: { ...r.headers, accept: "application/x-ndjson" } });
+export async function* readNDJSON(transport: Transport, r: Request): AsyncGenerator<unknown> {
+	const answer = await transport.send({ ...r, stream: true, headers: { ...r.headers, accept: "application/x-ndjson" } });
 	try {
-		for await (const line of lines(answer)) {
+		for await (const line of readLines(answer)) {
 			if (line !== "") {
-				yield readDocument(line, r);
+				yield decodeResponse(line, r);
 			}
 		}
 	} catch (error) {
-		throw interrupted(error, r);
+		throw streamError(error, r);
 	} finally {
 		answer.destroy();
 	}
@@ -60,8 +60,8 @@ export interface ServerEvent {
  * another node if need be, for up to a minute. A stream that cannot even be begun is an error at once.
  * It ends with the event "end".
  */
-export async function* follow(transport: Transport, r: Request): AsyncGenerator<ServerEvent> {
-	let patience = new Patience();
+export async function* followEvents(transport: Transport, r: Request): AsyncGenerator<ServerEvent> {
+	let patience = new Backoff();
 	let lastID = "";
 	let begun = false;
 	for (;;) {
@@ -73,16 +73,16 @@ export async function* follow(transport: Transport, r: Request): AsyncGenerator<
 		let answered = false;
 		let failure: OrreryError;
 		try {
-			const answer = await transport.do({ ...r, headers, stream: true });
+			const answer = await transport.send({ ...r, headers, stream: true });
 			begun = answered = true;
 			try {
-				for await (const event of events(answer, (id) => (lastID = id))) {
-					patience = new Patience();
+				for await (const event of parseEvents(answer, (id) => (lastID = id))) {
+					patience = new Backoff();
 					if (event.name === "end") {
 						return;
 					}
 					if (event.name === "error") {
-						throw new OrreryError(parseDocument(event.data) as Problem);
+						throw new OrreryError(parseResponse(event.data) as Problem);
 					}
 					yield event;
 				}
@@ -91,14 +91,14 @@ export async function* follow(transport: Transport, r: Request): AsyncGenerator<
 			}
 			failure = new OrreryError({ code: "no_answer", detail: "the node ended the stream" });
 		} catch (error) {
-			const cause = interrupted(error, r);
-			if (!(cause instanceof OrreryError) || !begun || !cause.passing) {
+			const cause = streamError(error, r);
+			if (!(cause instanceof OrreryError) || !begun || !cause.transient) {
 				throw cause;
 			}
 			failure = cause;
 		}
 		if (answered && performance.now() - began >= 1000) {
-			patience = new Patience(); // something on the way cuts connections on which nothing is said
+			patience = new Backoff(); // something on the way cuts connections on which nothing is said
 		}
 		if (!(await patience.retry(r.signal))) {
 			throw failure;
@@ -110,11 +110,11 @@ export async function* follow(transport: Transport, r: Request): AsyncGenerator<
  * Yields the events of a stream (HTML standard, section 9.2.6). An id may come alone, to say how far a
  * filter has looked.
  */
-async function* events(answer: IncomingMessage, seen: (id: string) => void): AsyncGenerator<ServerEvent> {
+async function* parseEvents(answer: IncomingMessage, seen: (id: string) => void): AsyncGenerator<ServerEvent> {
 	let name = "";
 	let id: string | undefined;
 	let data: string[] = [];
-	for await (const line of lines(answer)) {
+	for await (const line of readLines(answer)) {
 		if (line === "") {
 			if (id !== undefined) {
 				seen(id);

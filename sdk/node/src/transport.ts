@@ -3,10 +3,10 @@ import * as http from "node:http";
 import * as https from "node:https";
 import type { ConnectionOptions } from "node:tls";
 
-import { checkPlain, checkToken, isSecure, normalizeAddresses } from "./address.js";
+import { checkSecure, checkToken, isSecure, normalizeAddresses } from "./address.js";
 import { OrreryError, type Problem } from "./errors.js";
-import { parseDocument } from "./json.js";
-import { deadline, pause } from "./pause.js";
+import { parseResponse } from "./json.js";
+import { deadline, sleep } from "./timers.js";
 
 /** Which cluster to speak with, and how. */
 export interface ConnectOptions {
@@ -45,7 +45,7 @@ export interface Request {
 	/** For how long the node is asked to wait before it answers, in milliseconds. */
 	wait?: number;
 	/** Sending it a second time does no harm: it carries an id by which the cluster knows it. */
-	repeat?: boolean;
+	retryable?: boolean;
 	/** The answer is read for as long as it lasts. */
 	stream?: boolean;
 	signal?: AbortSignal | undefined;
@@ -56,7 +56,7 @@ const dialTimeout = 5000;
 /** Nodes close a connection that was idle for two minutes; it is not used for as long. */
 const idleTimeout = 60_000;
 /** Bounds what is read of a refusal, in bytes. */
-const maxProblem = 1 << 20;
+const maxErrorBody = 1 << 20;
 
 /** Sends requests to the nodes of one cluster. */
 export class Transport {
@@ -64,7 +64,7 @@ export class Transport {
 	readonly #token: () => string;
 	readonly #headers: Record<string, string>;
 	readonly #timeout: number;
-	readonly #targets: readonly Target[];
+	readonly #nodes: readonly NodeConnection[];
 	/** The index of the node that answered last. */
 	#current = 0;
 
@@ -75,7 +75,7 @@ export class Transport {
 		if (token !== "") {
 			checkToken(typeof token === "string" ? token : "");
 			if (!options.insecure) {
-				this.addrs.forEach(checkPlain);
+				this.addrs.forEach(checkSecure);
 			}
 		}
 		this.#timeout = options.timeout ?? 30_000;
@@ -83,20 +83,20 @@ export class Transport {
 		if (options.namespace) {
 			this.#headers["orrery-namespace"] = options.namespace;
 		}
-		this.#targets = this.addrs.map((addr) => new Target(addr, options.tls));
+		this.#nodes = this.addrs.map((addr) => new NodeConnection(addr, options.tls));
 	}
 
 	/** Closes the connections that nothing is sent over. */
 	close(): void {
-		for (const target of this.#targets) {
+		for (const target of this.#nodes) {
 			target.agent.destroy();
 		}
 	}
 
 	/** Does a request, and reads the document that is the answer. */
-	async document<T>(r: Request): Promise<T> {
+	async json<T>(r: Request): Promise<T> {
 		const { text } = await this.text(r);
-		return (text === "" ? undefined : readDocument(text, r)) as T;
+		return (text === "" ? undefined : decodeResponse(text, r)) as T;
 	}
 
 	/** Does a request, and returns its answer as text. */
@@ -106,11 +106,11 @@ export class Transport {
 	}
 
 	async bytes(r: Request): Promise<{ body: Buffer; headers: http.IncomingHttpHeaders }> {
-		const answer = await this.do(r);
+		const answer = await this.send(r);
 		try {
 			return { body: await readAll(answer), headers: answer.headers };
 		} catch (error) {
-			throw interrupted(error, r);
+			throw streamError(error, r);
 		}
 	}
 
@@ -118,7 +118,7 @@ export class Transport {
 	 * Sends a request until a node has answered: to the one that answered last, then to the others,
 	 * and at least a second time when repeating is harmless.
 	 */
-	async do(r: Request): Promise<http.IncomingMessage> {
+	async send(r: Request): Promise<http.IncomingMessage> {
 		const headers = { ...this.#headers, ...r.headers };
 		if (r.method !== "GET") {
 			headers["orrery-request-id"] = randomUUID(); // the same in every try
@@ -132,18 +132,18 @@ export class Transport {
 			headers["content-type"] ??= "application/json";
 			headers["content-length"] = String(Buffer.byteLength(r.body));
 		}
-		const tries = Math.max(2, this.#targets.length);
+		const tries = Math.max(2, this.#nodes.length);
 		const began = performance.now();
 		let outcome: OrreryError | undefined; // of the last try that has come through
 		for (let n = 1; ; n++) {
 			const at = this.#current;
 			try {
-				return await this.#targets[at]!.send(r, headers, this.#timeout + (r.wait ?? 0));
+				return await this.#nodes[at]!.send(r, headers, this.#timeout + (r.wait ?? 0));
 			} catch (error) {
 				if (!(error instanceof OrreryError)) {
 					throw error;
 				}
-				if (r.method !== "GET" && !turnedAway(error)) {
+				if (r.method !== "GET" && !hadNoEffect(error)) {
 					outcome = error;
 				}
 				if (error.status === 429) {
@@ -154,18 +154,18 @@ export class Transport {
 					if (performance.now() - began + wait > this.#timeout) {
 						throw outcome ?? error;
 					}
-					await pause(wait, r.signal);
+					await sleep(wait, r.signal);
 					n--;
 					continue;
 				}
-				if (n >= tries || !mayRepeat(error, r)) {
+				if (n >= tries || !canRetry(error, r)) {
 					throw outcome ?? error;
 				}
 				if (this.#current === at) {
-					this.#current = (at + 1) % this.#targets.length;
+					this.#current = (at + 1) % this.#nodes.length;
 				}
-				if (this.#targets.length === 1 || (error.status !== 0 && error.code !== "shutting_down")) {
-					await pause(Math.min(Math.max(error.retryAfter, 200), 2000), r.signal);
+				if (this.#nodes.length === 1 || (error.status !== 0 && error.code !== "shutting_down")) {
+					await sleep(Math.min(Math.max(error.retryAfter, 200), 2000), r.signal);
 				}
 			}
 		}
@@ -173,25 +173,25 @@ export class Transport {
 }
 
 /** Whether a try has done nothing, and can't tell what an earlier one did. */
-function turnedAway(error: OrreryError): boolean {
+function hadNoEffect(error: OrreryError): boolean {
 	return ["unavailable", "overloaded", "unauthorized", "forbidden"].includes(error.kind);
 }
 
 /** Whether a request that failed like this may be sent once more. */
-function mayRepeat(error: OrreryError, r: Request): boolean {
-	if (error.beforeSending) {
+function canRetry(error: OrreryError, r: Request): boolean {
+	if (error.notSent) {
 		return true;
 	}
-	if (!r.repeat && r.method !== "GET") {
+	if (!r.retryable && r.method !== "GET") {
 		return false;
 	}
-	return (error.code === "no_answer" && error.cause !== slow) || error.status === 503 || error.code === "outcome_unknown";
+	return (error.code === "no_answer" && error.cause !== timeoutError) || error.status === 503 || error.code === "outcome_unknown";
 }
 
-const slow = new Error("no answer in time");
+const timeoutError = new Error("no answer in time");
 
 /** One node. */
-class Target {
+class NodeConnection {
 	readonly agent: http.Agent;
 	readonly #options: http.RequestOptions;
 	readonly #request: typeof http.request;
@@ -227,7 +227,7 @@ class Target {
 			const req = this.#request({ ...this.#options, method: r.method, path: this.#prefix + r.path + query, headers });
 			let connected = false;
 			const dialled = deadline(dialTimeout, () => req.destroy(new Error("no connection in time")));
-			const answered = deadline(timeout, () => req.destroy(slow));
+			const answered = deadline(timeout, () => req.destroy(timeoutError));
 			const abort = () => req.destroy(signal?.reason as Error);
 			signal?.addEventListener("abort", abort, { once: true });
 			const end = () => {
@@ -248,7 +248,7 @@ class Target {
 			});
 			req.on("error", (error) => {
 				end();
-				reject(signal?.aborted ? (signal.reason as Error) : unanswered(this.addr, error, connected));
+				reject(signal?.aborted ? (signal.reason as Error) : networkError(this.addr, error, connected));
 			});
 			req.on("response", (answer) => {
 				answer.once("close", end);
@@ -260,7 +260,7 @@ class Target {
 					resolve(answer);
 					return;
 				}
-				refusal(this.addr, status, answer).then(reject, (error: Error) => reject(unanswered(this.addr, error, true)));
+				errorFromResponse(this.addr, status, answer).then(reject, (error: Error) => reject(networkError(this.addr, error, true)));
 			});
 			req.end(r.body);
 		});
@@ -282,17 +282,17 @@ async function readAll(answer: http.IncomingMessage, limit = Infinity): Promise<
 }
 
 /** The error of an answer that broke off. */
-export function interrupted(error: unknown, r: Request): Error {
+export function streamError(error: unknown, r: Request): Error {
 	if (r.signal?.aborted) {
 		return r.signal.reason as Error;
 	}
-	return error instanceof OrreryError ? error : unanswered("the node", error as Error, true);
+	return error instanceof OrreryError ? error : networkError("the node", error as Error, true);
 }
 
 /** Reads a document that is an answer to `r`. */
-export function readDocument(text: string, r: Request): unknown {
+export function decodeResponse(text: string, r: Request): unknown {
 	try {
-		return parseDocument(text);
+		return parseResponse(text);
 	} catch (cause) {
 		const detail = `the answer to ${r.method} ${r.path} cannot be read: ${(cause as Error).message}`;
 		throw new OrreryError({ code: "bad_answer", detail, hint: "check that the address is that of an Orrery node" }, { cause });
@@ -300,15 +300,15 @@ export function readDocument(text: string, r: Request): unknown {
 }
 
 /** Makes an error of an answer that is not a success. */
-async function refusal(addr: string, status: number, answer: http.IncomingMessage): Promise<OrreryError> {
-	const text = (await readAll(answer, maxProblem)).toString();
+async function errorFromResponse(addr: string, status: number, answer: http.IncomingMessage): Promise<OrreryError> {
+	const text = (await readAll(answer, maxErrorBody)).toString();
 	const kind = answer.headers["content-type"]?.split(";")[0]?.trim();
 	const seconds = Number(answer.headers["retry-after"]);
 	const retryAfter = seconds > 0 ? seconds * 1000 : 0;
 	let problem: Problem | undefined;
 	if (kind === "application/problem+json" || kind === "application/json") {
 		try {
-			problem = parseDocument(text) as Problem;
+			problem = parseResponse(text) as Problem;
 		} catch {
 			// It is no problem document then.
 		}
@@ -325,8 +325,8 @@ async function refusal(addr: string, status: number, answer: http.IncomingMessag
 }
 
 /** Makes an error of a request that failed before an answer came. */
-function unanswered(addr: string, cause: NodeJS.ErrnoException, connected: boolean): OrreryError {
-	if (cause === slow) {
+function networkError(addr: string, cause: NodeJS.ErrnoException, connected: boolean): OrreryError {
+	if (cause === timeoutError) {
 		const hint = "the node may be overloaded or cut off; what was asked for may still happen";
 		return new OrreryError({ code: connected ? "no_answer" : "unreachable", detail: `${addr} did not answer in time`, hint }, { cause });
 	}

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { Agent, Client, hasEnded, JobError, Snooze, StopError, type AgentOptions, type LogLine } from "orrery";
 
-import { startNode, until, type Node } from "./node.js";
+import { startNode, until, type Node } from "./cluster.js";
 
 const quiet = { info: () => {}, warn: () => {} };
 
@@ -184,7 +184,7 @@ describe("an agent", () => {
 			(agent) =>
 				agent
 					.handle<string>("echo", (job) => {
-						job.log(`called: ${job.called}`);
+						job.log(`called: ${job.isCall}`);
 						return job.payload;
 					})
 					.handle("pour", async (job) => {
@@ -247,7 +247,7 @@ describe("an agent", () => {
 						throw new JobError("crash", { retryAfter: 1 });
 					}
 					late = sleep(10).then(() => job.checkpoint("late")).then(String, String);
-					return job.saved?.toString();
+					return job.lastCheckpoint?.toString();
 				}),
 			async () => {
 				const { result } = await client.submitAndWait({ type: "steps" });

@@ -8,16 +8,16 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { Client } from "orrery";
 
-import { kill, packageFolder, run, start, startCluster, startNode, until } from "./node.js";
+import { kill, packageDir, run, start, startCluster, startNode, until } from "./cluster.js";
 
 let workers = 0;
 
 /** Starts agents in processes of their own, which write what they do into one file. */
-function company(addrs: string, folder: string) {
+function workerPool(addrs: string, folder: string) {
 	const file = join(folder, `said-${++workers}`);
 	writeFileSync(file, "");
 	return {
-		worker: (id: string): ChildProcess => start(process.execPath, [join(packageFolder, "test/dist/worker.js"), addrs, id, file]),
+		worker: (id: string): ChildProcess => start(process.execPath, [join(packageDir, "test/dist/worker.js"), addrs, id, file]),
 		said: (): string[] => readFileSync(file, "utf8").split("\n").slice(0, -1),
 	};
 }
@@ -27,7 +27,7 @@ describe("agents in trouble", () => {
 		const node = await startNode();
 		const client = new Client({ addrs: node.addr });
 		run("settings", "set", "lease=2s", "--addr", node.addr);
-		const { worker, said } = company(node.addr, node.data);
+		const { worker, said } = workerPool(node.addr, node.data);
 		const one = worker("one");
 		const { id } = await client.submit({ type: "rows", payload: 200 });
 		await until("it has begun", () => said().includes("one row 9"));
@@ -45,7 +45,7 @@ describe("agents in trouble", () => {
 		const node = await startNode();
 		const client = new Client({ addrs: node.addr });
 		run("settings", "set", "lease=2s", "--addr", node.addr);
-		const { worker, said } = company(node.addr, node.data);
+		const { worker, said } = workerPool(node.addr, node.data);
 		const one = worker("one");
 		const { id } = await client.submit({ type: "endless" });
 		await until("it has begun", () => said().includes("one works"));
@@ -65,7 +65,7 @@ describe("agents in trouble", () => {
 	it("answers calls without a majority of the nodes", async () => {
 		const [own, ...others] = await startCluster(3);
 		const client = new Client({ addrs: own!.addr });
-		company(own!.addr, own!.data).worker("stays");
+		workerPool(own!.addr, own!.data).worker("stays");
 		await client.wait((await client.submit({ type: "slow", payload: 0 })).id);
 		await Promise.all(others.map((node) => kill(node.child)));
 		await sleep(12_000); // more than two heartbeats
@@ -76,7 +76,7 @@ describe("agents in trouble", () => {
 	it("finishes what it has when it is told to end, and hands back the rest", async () => {
 		const node = await startNode();
 		const client = new Client({ addrs: node.addr });
-		const { worker, said } = company(node.addr, node.data);
+		const { worker, said } = workerPool(node.addr, node.data);
 		const one = worker("one");
 		const jobs = await Promise.all(Array.from({ length: 4 }, () => client.submit({ type: "slow", payload: 500 })));
 		await until("two have begun", () => said().filter((line) => line.includes("begins")).length === 2);
@@ -93,7 +93,7 @@ describe("agents in trouble", () => {
 		const nodes = await startCluster(3);
 		const addrs = nodes.map((node) => node.addr).join();
 		const client = new Client({ addrs });
-		const { worker, said } = company(nodes[0]!.addr, nodes[0]!.data); // it tells them the others
+		const { worker, said } = workerPool(nodes[0]!.addr, nodes[0]!.data); // it tells them the others
 		worker("one");
 		worker("two");
 		await until("both have been told of the other nodes", () => said().length === 2);

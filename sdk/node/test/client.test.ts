@@ -6,7 +6,7 @@ import { after, before, describe, it } from "node:test";
 
 import { Client, OrreryError, type Job } from "orrery";
 
-import { kill, startNode, type Node } from "./node.js";
+import { kill, startNode, type Node } from "./cluster.js";
 
 describe("the client", () => {
 	let node: Node;

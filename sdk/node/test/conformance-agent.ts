@@ -50,7 +50,7 @@ handle("checkpoint", async (job) => {
 	if (job.payload?.data !== undefined) {
 		await job.checkpoint(job.payload.data);
 	}
-	return job.saved?.toString() ?? null;
+	return job.lastCheckpoint?.toString() ?? null;
 });
 handle("snooze", ({ payload }) => {
 	throw new Snooze(payload?.ms ?? 1000);

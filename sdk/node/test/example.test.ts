@@ -4,7 +4,7 @@ import { it } from "node:test";
 
 import { Client } from "orrery";
 
-import { kill, packageFolder, start, startNode, until } from "./node.js";
+import { kill, packageDir, start, startNode, until } from "./cluster.js";
 
 interface Round {
 	machines: number;
@@ -16,7 +16,7 @@ interface Round {
 it("collects readings from all machines that are there (examples/node-collect)", async () => {
 	const { addr } = await startNode();
 	const client = new Client({ addrs: addr });
-	const program = join(packageFolder, "../../examples/node-collect/collect.js");
+	const program = join(packageDir, "../../examples/node-collect/collect.js");
 	const machine = (name: string) => start(process.execPath, [program], { ORRERY_ADDR: addr, MACHINE: name, EVERY: "1s" });
 	const [, , third] = ["one", "two", "three"].map(machine);
 

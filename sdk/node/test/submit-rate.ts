@@ -6,7 +6,7 @@
 // Without an address it starts a node.
 import { Client } from "orrery";
 
-import { startNode } from "./node.js";
+import { startNode } from "./cluster.js";
 
 const callers = 64;
 const addrs = process.argv[2] ?? (await startNode()).addr;

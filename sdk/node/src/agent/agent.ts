@@ -1,20 +1,20 @@
 import type { ClientOptions } from "ws";
 
-import { atMost } from "../pause.js";
-import { Calls } from "./calls.js";
-import { Clock } from "./clock.js";
-import { Executor, type Execute } from "./executor.js";
-import { JobError } from "./failures.js";
-import { heldList, type Held, type Message } from "./frames.js";
+import { withTimeout } from "../timers.js";
+import { CallRegistry } from "./calls.js";
+import { LeaseClock } from "./clock.js";
+import { Executor, type JobHandler } from "./executor.js";
+import { JobError } from "./outcomes.js";
+import { encodeAttemptList, type AttemptRef, type Message } from "./protocol.js";
 import { Heartbeats } from "./heartbeats.js";
 import type { RunningJob } from "./job.js";
 import { Lease } from "./lease.js";
-import { Nodes } from "./nodes.js";
-import { checkName, settings, trusts, type AgentOptions, type Settings } from "./options.js";
-import { Outgoing } from "./outgoing.js";
-import { Reconnection } from "./reconnection.js";
+import { NodeList } from "./node-list.js";
+import { checkName, resolveOptions, trustsAddress, type AgentOptions, type ResolvedOptions } from "./options.js";
+import { SendQueue } from "./send-queue.js";
+import { ReconnectBackoff } from "./reconnection.js";
 import { dial, Session } from "./session.js";
-import { whileLeaderless } from "./silence.js";
+import { waitWhileLeaderless } from "./probe.js";
 
 /** Executes one attempt of a job. What it returns is the result: raw bytes as they are, anything else as JSON. */
 export type Handler<Payload = unknown, Result = unknown> = (job: RunningJob<Payload>) => Result | Promise<Result>;
@@ -40,55 +40,55 @@ export interface RunOptions {
 }
 
 /** How long handlers have to return after they were told to stop because the agent ends, in milliseconds. */
-const stopGrace = 10_000;
+const handlerStopTimeout = 10_000;
 /** How long the agent then sends results and its goodbye. */
 const goodbyeTimeout = 2000;
 /** How long what is ready is still sent to a node that shuts down. */
-const byeTimeout = 200;
+const shutdownFlushTimeout = 200;
 
 /** Connects to a cluster and executes jobs. Give it handlers, and call `run` once. */
 export class Agent {
-	readonly #settings: Settings;
-	readonly #out = new Outgoing();
-	readonly #exec: Executor;
-	readonly #beats: Heartbeats;
-	readonly #calls: Calls;
-	readonly #nodes: Nodes;
+	readonly #settings: ResolvedOptions;
+	readonly #sendQueue = new SendQueue();
+	readonly #executor: Executor;
+	readonly #heartbeats: Heartbeats;
+	readonly #calls: CallRegistry;
+	readonly #nodes: NodeList;
 	readonly #middleware: Middleware[] = [];
 	readonly #capabilities: { type: string; version?: string }[] = [];
 	#session: Session | undefined;
 	/** The session that is about to be given up. */
-	#doubted: Session | undefined;
+	#unresponsiveSession: Session | undefined;
 	/** A hello has no answer yet. */
-	#greeting = false;
-	#begun = false;
-	#leaving = false;
+	#awaitingWelcome = false;
+	#started = false;
+	#draining = false;
 	#closing = false;
-	#saidGoodbye = false;
+	#byeSent = false;
 	/** Those who wait for a condition. */
 	#waiters: { holds: () => boolean; resolve: () => void }[] = [];
 
 	constructor(options: AgentOptions = {}) {
-		const s = (this.#settings = settings(options));
-		const clock = new Clock();
-		const told = ({ job, fence }: Held) => ({ id: job, fence });
-		this.#exec = new Executor(s.slots, new Lease(), () => clock.now(), this.#out, {
-			heartbeatSoon: () => this.#beats.heartbeatSoon(),
-			busy: () => this.#beats.busy(),
-			changed: () => this.#changed(),
-			recorded: (attempt, accepted) => s.hooks?.recorded?.(told(attempt), accepted),
-			dropped: (attempt) => s.hooks?.dropped?.(told(attempt)),
+		const s = (this.#settings = resolveOptions(options));
+		const clock = new LeaseClock();
+		const told = ({ job, fence }: AttemptRef) => ({ id: job, fence });
+		this.#executor = new Executor(s.slots, new Lease(), () => clock.now(), this.#sendQueue, {
+			requestHeartbeat: () => this.#heartbeats.requestHeartbeat(),
+			workAdded: () => this.#heartbeats.resumeTicks(),
+			stateChanged: () => this.#notifyWaiters(),
+			resultAcked: (attempt, accepted) => s.hooks?.recorded?.(told(attempt), accepted),
+			resultDropped: (attempt) => s.hooks?.dropped?.(told(attempt)),
 			warn: (text) => s.logger.warn(text),
 		});
-		const silent = () => void this.#giveUp(this.#session);
-		this.#beats = new Heartbeats(this.#exec, () => s.gauges?.() ?? {}, silent);
-		this.#calls = new Calls(
-			this.#exec.handlers,
-			() => this.#exec.draining,
-			(message) => this.#out.send(message),
-			() => this.#changed(),
+		const silent = () => void this.#closeIfUnresponsive(this.#session);
+		this.#heartbeats = new Heartbeats(this.#executor, () => s.gauges?.() ?? {}, silent);
+		this.#calls = new CallRegistry(
+			this.#executor.handlers,
+			() => this.#executor.draining,
+			(message) => this.#sendQueue.send(message),
+			() => this.#notifyWaiters(),
 		);
-		this.#nodes = new Nodes(s.addrs);
+		this.#nodes = new NodeList(s.addrs);
 	}
 
 	/** The agent's id, as given or made. */
@@ -99,12 +99,12 @@ export class Agent {
 	/** Registers the handler of a job type. Agents answer calls with the same handlers. */
 	handle<Payload = unknown, Result = unknown>(type: string, handler: Handler<Payload, Result>, options: HandlerOptions<Payload> = {}): this {
 		checkName("the job type", type);
-		if (this.#begun || this.#exec.handlers.has(type)) {
-			throw new Error(this.#begun ? "handlers are given before run" : `there are two handlers for the job type ${type}`);
+		if (this.#started || this.#executor.handlers.has(type)) {
+			throw new Error(this.#started ? "handlers are given before run" : `there are two handlers for the job type ${type}`);
 		}
 		const { parse, version } = options;
 		this.#capabilities.push({ type, version });
-		this.#exec.handlers.set(type, (job) => {
+		this.#executor.handlers.set(type, (job) => {
 			if (parse) {
 				try {
 					(job as { payload: unknown }).payload = parse(job.payload);
@@ -133,13 +133,13 @@ export class Agent {
 	 * RefusedError when a node says that trying again cannot help.
 	 */
 	async run({ signal, handleSignals = true }: RunOptions = {}): Promise<void> {
-		if (this.#begun) {
+		if (this.#started) {
 			throw new Error("run was called a second time, or after close");
 		}
-		this.#begun = true;
-		this.#wrap();
-		const end = () => this.#leave("the agent is stopping");
-		const interrupt = () => (this.#leaving ? void this.close() : end());
+		this.#started = true;
+		this.#applyMiddleware();
+		const end = () => this.#startDrain("the agent is stopping");
+		const interrupt = () => (this.#draining ? void this.close() : end());
 		signal?.addEventListener("abort", end, { once: true });
 		if (handleSignals) {
 			process.on("SIGTERM", interrupt).on("SIGINT", interrupt);
@@ -149,26 +149,26 @@ export class Agent {
 		}
 		const life = new AbortController();
 		let refused: unknown;
-		const connected = this.#stayConnected(life.signal).catch((error: unknown) => {
+		const connected = this.#reconnectLoop(life.signal).catch((error: unknown) => {
 			refused = error;
-			this.#changed();
+			this.#notifyWaiters();
 		});
 		try {
-			await this.#when(() => this.#leaving || this.#closing || refused !== undefined);
+			await this.#waitUntil(() => this.#draining || this.#closing || refused !== undefined);
 			if (refused === undefined) {
-				this.#exec.draining = true;
-				await this.#when(() => (this.#exec.empty && this.#calls.idle) || this.#closing || refused !== undefined, this.#settings.drainTimeout);
+				this.#executor.draining = true;
+				await this.#waitUntil(() => (this.#executor.empty && this.#calls.idle) || this.#closing || refused !== undefined, this.#settings.drainTimeout);
 			}
-			await this.#stopAll(refused === undefined);
+			await this.#shutdown(refused === undefined);
 		} finally {
 			life.abort();
 			this.#session?.fail(new Error("the agent has stopped"));
 			await connected;
-			this.#beats.stop();
+			this.#heartbeats.stop();
 			signal?.removeEventListener("abort", end);
 			process.off("SIGTERM", interrupt).off("SIGINT", interrupt);
 			this.#closing = true;
-			this.#changed();
+			this.#notifyWaiters();
 		}
 		if (refused !== undefined) {
 			throw refused;
@@ -177,48 +177,48 @@ export class Agent {
 
 	/** Ends `run` as SIGTERM does: what has begun may finish. */
 	stop(): void {
-		this.#leave("the agent is stopping");
+		this.#startDrain("the agent is stopping");
 	}
 
 	/** Ends `run` without waiting for handlers to finish their work: they are told to stop, and have 10 s to return. */
 	close(): void {
-		this.#begun = true;
+		this.#started = true;
 		this.#closing = true;
-		this.#changed();
+		this.#notifyWaiters();
 	}
 
 	/** Puts the middleware around the handlers. */
-	#wrap(): void {
-		for (const [type, handler] of this.#exec.handlers) {
-			const wrapped = this.#middleware.reduceRight<Execute>((next, wrap) => (job) => wrap(job, async () => next(job)), handler);
-			this.#exec.handlers.set(type, wrapped);
+	#applyMiddleware(): void {
+		for (const [type, handler] of this.#executor.handlers) {
+			const wrapped = this.#middleware.reduceRight<JobHandler>((next, wrap) => (job) => wrap(job, async () => next(job)), handler);
+			this.#executor.handlers.set(type, wrapped);
 		}
 	}
 
 	/** Takes nothing new, and hands back what has not begun. */
-	#leave(reason: string): void {
-		if (!this.#leaving) {
-			this.#leaving = true;
+	#startDrain(reason: string): void {
+		if (!this.#draining) {
+			this.#draining = true;
 			this.#settings.logger.info(`draining: ${reason}`);
-			this.#exec.draining = true;
-			this.#out.send(`{"drain":${JSON.stringify({ reason })}}`);
-			this.#exec.handBack("the agent is draining");
-			this.#changed();
+			this.#executor.draining = true;
+			this.#sendQueue.send(`{"drain":${JSON.stringify({ reason })}}`);
+			this.#executor.rejectQueued("the agent is draining");
+			this.#notifyWaiters();
 		}
 	}
 
 	/** Tells all handlers to stop, waits a little for them, and says goodbye. */
-	async #stopAll(polite: boolean): Promise<void> {
-		const exec = this.#exec;
-		this.#leave("the agent is stopping");
+	async #shutdown(polite: boolean): Promise<void> {
+		const exec = this.#executor;
+		this.#startDrain("the agent is stopping");
 		exec.closed = true;
-		this.#calls.stop();
-		for (const attempt of exec.all()) {
+		this.#calls.cancelAll();
+		for (const attempt of exec.allAttempts()) {
 			if (attempt.phase === "running") {
 				attempt.stop("stopped");
 			}
 		}
-		await this.#when(() => exec.running === 0, stopGrace);
+		await this.#waitUntil(() => exec.running === 0, handlerStopTimeout);
 		if (exec.running > 0) {
 			this.#settings.logger.warn(`${exec.running} handlers don't return and are left behind`);
 		}
@@ -226,17 +226,17 @@ export class Agent {
 			return;
 		}
 		// A node that was just told of the agent gives it work until it hears a goodbye.
-		await this.#when(() => !this.#greeting, goodbyeTimeout);
+		await this.#waitUntil(() => !this.#awaitingWelcome, goodbyeTimeout);
 		// What ended well at the last moment should still be recorded, and the leader should learn by the last
 		// heartbeat what has stopped, to give it to others.
-		await this.#when(() => exec.outbox.count === 0 || !exec.connected, goodbyeTimeout);
+		await this.#waitUntil(() => exec.outbox.count === 0 || !exec.connected, goodbyeTimeout);
 		if (this.#session && exec.connected) {
-			this.#beats.send();
-			this.#out.send('{"bye":{"reason":"the agent is stopping"}}');
-			this.#saidGoodbye = true;
-			await atMost(goodbyeTimeout, this.#out.flushed());
-			this.#session.leave(new Error("the agent has stopped"));
-			await this.#when(() => this.#session === undefined, goodbyeTimeout);
+			this.#heartbeats.send();
+			this.#sendQueue.send('{"bye":{"reason":"the agent is stopping"}}');
+			this.#byeSent = true;
+			await withTimeout(goodbyeTimeout, this.#sendQueue.flushed());
+			this.#session.close(new Error("the agent has stopped"));
+			await this.#waitUntil(() => this.#session === undefined, goodbyeTimeout);
 		}
 		if (exec.outbox.count > 0) {
 			this.#settings.logger.warn(`${exec.outbox.count} results were not acknowledged`);
@@ -244,16 +244,16 @@ export class Agent {
 	}
 
 	/** Connects again and again, to one node after the other, until `life` ends or a node refuses the agent for good. */
-	async #stayConnected(life: AbortSignal): Promise<void> {
-		const again = new Reconnection(this.#nodes, this.#settings.logger);
-		while (!life.aborted && !this.#saidGoodbye) {
+	async #reconnectLoop(life: AbortSignal): Promise<void> {
+		const again = new ReconnectBackoff(this.#nodes, this.#settings.logger);
+		while (!life.aborted && !this.#byeSent) {
 			const addr = this.#nodes.next();
 			const began = performance.now();
 			const { welcomed, why } = await this.#connect(addr, life);
-			if (life.aborted || this.#saidGoodbye) {
+			if (life.aborted || this.#byeSent) {
 				return;
 			}
-			await again.pause({ addr, welcomed, why, lasted: performance.now() - began }, life);
+			await again.wait({ addr, welcomed, why, lasted: performance.now() - began }, life);
 		}
 	}
 
@@ -282,131 +282,131 @@ export class Agent {
 			cut();
 		}
 		let welcomed = false;
-		this.#greeting = true;
-		const sent = this.#exec.now();
+		this.#awaitingWelcome = true;
+		const sent = this.#executor.now();
 		const why = await session.run(
-			this.#hello(),
+			this.#buildHello(),
 			(w) => {
 				welcomed = true;
-				this.#greeting = false;
+				this.#awaitingWelcome = false;
 				this.#session = session;
-				this.#learn(w.nodes, addr);
-				this.#beats.welcome(w, sent);
+				this.#updateNodes(w.nodes, addr);
+				this.#heartbeats.handleWelcome(w, sent);
 				this.#resendAll();
-				this.#out.begin(session, this.#exec.results());
-				if (this.#exec.draining) {
-					this.#out.send('{"drain":{}}');
+				this.#sendQueue.startSession(session, this.#executor.unackedResults());
+				if (this.#executor.draining) {
+					this.#sendQueue.send('{"drain":{}}');
 				}
-				this.#exec.fill();
-				this.#changed();
+				this.#executor.fillSlots();
+				this.#notifyWaiters();
 				s.logger.info(`connected to ${addr}`);
 				s.hooks?.connected?.(addr);
 			},
-			(m) => this.#take(m, session),
+			(m) => this.#handleMessage(m, session),
 		);
 		life.removeEventListener("abort", cut);
-		this.#greeting = false;
-		this.#changed();
+		this.#awaitingWelcome = false;
+		this.#notifyWaiters();
 		if (welcomed) {
 			this.#session = undefined;
-			this.#out.end();
-			for (const attempt of this.#exec.all()) {
-				attempt.lines.makeRoom();
-				attempt.output.disconnected();
+			this.#sendQueue.endSession();
+			for (const attempt of this.#executor.allAttempts()) {
+				attempt.logBuffer.signalSpace();
+				attempt.output.handleDisconnect();
 			}
-			this.#calls.disconnected();
-			this.#changed();
+			this.#calls.handleDisconnect();
+			this.#notifyWaiters();
 			s.hooks?.disconnected?.(addr, why);
 		}
 		return { welcomed, why };
 	}
 
 	/** Carries out one message. */
-	#take(m: Message, session: Session): void {
-		const exec = this.#exec;
-		this.#beats.look();
+	#handleMessage(m: Message, session: Session): void {
+		const exec = this.#executor;
+		this.#heartbeats.checkAfterPause();
 		if (m.dispatch) {
-			exec.accept(m.dispatch);
-			this.#beats.sees(m.dispatch.number);
+			exec.handleDispatch(m.dispatch);
+			this.#heartbeats.recordMessageNumber(m.dispatch.number);
 		} else if (m.result_ack) {
-			exec.acknowledge(m.result_ack);
+			exec.handleResultAck(m.result_ack);
 		} else if (m.log_ack) {
-			exec.logged(m.log_ack);
+			exec.handleLogAck(m.log_ack);
 		} else if (m.checkpoint_ack) {
-			exec.find(m.checkpoint_ack)?.saved(m.checkpoint_ack);
+			exec.find(m.checkpoint_ack)?.handleCheckpointAck(m.checkpoint_ack);
 		} else if (m.call) {
-			this.#calls.begin(m.call);
+			this.#calls.start(m.call);
 		} else if (m.chunk) {
-			this.#calls.input(m.chunk);
+			this.#calls.handleChunk(m.chunk);
 		} else if (m.credit?.job) {
-			exec.find({ job: String(m.credit.job), fence: String(m.credit.fence) })?.output.allow(m.credit.bytes);
+			exec.find({ job: String(m.credit.job), fence: String(m.credit.fence) })?.output.addCredit(m.credit.bytes);
 		} else if (m.credit) {
-			this.#calls.credit(m.credit);
+			this.#calls.handleCredit(m.credit);
 		} else if (m.hangup) {
-			this.#calls.hangUp(m.hangup);
+			this.#calls.handleHangup(m.hangup);
 		} else if (m.beat) {
-			this.#beats.answer(m.beat);
+			this.#heartbeats.handleAck(m.beat);
 		} else if (m.cancel) {
-			exec.cancel(m.cancel);
+			exec.handleCancel(m.cancel);
 		} else if (m.welcome) {
 			// Of a new leader: it may not know what the old one was told.
-			this.#learn(m.welcome.nodes, session.addr);
-			this.#beats.welcome(m.welcome);
+			this.#updateNodes(m.welcome.nodes, session.addr);
+			this.#heartbeats.handleWelcome(m.welcome);
 			this.#resendAll();
-			this.#out.again(exec.results());
-			exec.fill();
+			this.#sendQueue.requeueResults(exec.unackedResults());
+			exec.fillSlots();
 		} else if (m.nodes) {
-			this.#learn(m.nodes.nodes, session.addr);
+			this.#updateNodes(m.nodes.nodes, session.addr);
 		} else if (m.drain) {
-			this.#leave(`the node asks for it: ${m.drain.reason ?? ""}`);
+			this.#startDrain(`the node asks for it: ${m.drain.reason ?? ""}`);
 		} else if (m.bye) {
-			void atMost(byeTimeout, this.#out.flushed()).then(() => session.last(m));
+			void withTimeout(shutdownFlushTimeout, this.#sendQueue.flushed()).then(() => session.handleCloseMessage(m));
 		} else if (m.error?.ignored) {
 			this.#settings.logger.warn(`the node has ignored a message ${m.error.ignored}: ${m.error.message}`);
 		} else {
-			session.last(m); // or something of a later version
+			session.handleCloseMessage(m); // or something of a later version
 		}
 	}
 
 	/** Has lines and starts sent again that the leader may not know. */
 	#resendAll(): void {
-		for (const attempt of this.#exec.all()) {
+		for (const attempt of this.#executor.allAttempts()) {
 			attempt.startSent = false;
-			attempt.sentAt = this.#exec.now();
-			attempt.lines.resend();
-			this.#out.touch(attempt);
+			attempt.sentAt = this.#executor.now();
+			attempt.logBuffer.resend();
+			this.#sendQueue.queueLogs(attempt);
 		}
 	}
 
 	/** Ends a session whose heartbeats are not answered, as soon as another one may do better. */
-	async #giveUp(session: Session | undefined): Promise<void> {
-		if (session === undefined || session === this.#doubted) {
+	async #closeIfUnresponsive(session: Session | undefined): Promise<void> {
+		if (session === undefined || session === this.#unresponsiveSession) {
 			return;
 		}
-		this.#doubted = session;
-		const silent = () => this.#session === session && this.#beats.overdue;
-		await whileLeaderless(this.#nodes, this.#settings.tls ?? {}, silent);
-		this.#doubted = undefined;
+		this.#unresponsiveSession = session;
+		const silent = () => this.#session === session && this.#heartbeats.ackOverdue;
+		await waitWhileLeaderless(this.#nodes, this.#settings.tls ?? {}, silent);
+		this.#unresponsiveSession = undefined;
 		if (silent()) {
 			session.fail(new Error("the node does not answer heartbeats"));
 		}
 	}
 
-	#learn(addrs: readonly string[] | undefined, over: string): void {
-		this.#nodes.learn(addrs ?? [], (addr) => trusts(this.#settings, addr, over));
+	#updateNodes(addrs: readonly string[] | undefined, over: string): void {
+		this.#nodes.update(addrs ?? [], (addr) => trustsAddress(this.#settings, addr, over));
 	}
 
 	/** Introduces the agent with what it has at the moment. */
-	#hello(): string {
+	#buildHello(): string {
 		const { id, name, group, labels, queues, slots, version } = this.#settings;
-		const { held, outbox } = this.#exec.holdings();
+		const { held, outbox } = this.#executor.heldAttempts();
 		const said = { protocol: 1, id, name, group, labels, capabilities: this.#capabilities, queues, slots, version };
-		const more = { sdk: "orrery-node", draining: this.#exec.draining || undefined };
-		return `${JSON.stringify({ ...said, ...more }).slice(0, -1)},"held":${heldList(held)},"outbox":${heldList(outbox)},"seen":${this.#beats.seen}}`;
+		const more = { sdk: "orrery-node", draining: this.#executor.draining || undefined };
+		return `${JSON.stringify({ ...said, ...more }).slice(0, -1)},"held":${encodeAttemptList(held)},"outbox":${encodeAttemptList(outbox)},"seen":${this.#heartbeats.lastMessageNumber}}`;
 	}
 
 	/** Resolves as soon as the condition holds, or after so many milliseconds. */
-	#when(holds: () => boolean, timeout?: number): Promise<void> {
+	#waitUntil(holds: () => boolean, timeout?: number): Promise<void> {
 		return new Promise((resolve) => {
 			const timer = timeout === undefined ? undefined : setTimeout(resolve, timeout);
 			this.#waiters.push({
@@ -416,11 +416,11 @@ export class Agent {
 					resolve();
 				},
 			});
-			this.#changed();
+			this.#notifyWaiters();
 		});
 	}
 
-	#changed(): void {
+	#notifyWaiters(): void {
 		const waiters = this.#waiters;
 		this.#waiters = [];
 		for (const waiter of waiters) {

@@ -1,37 +1,37 @@
-import type { Progress } from "../documents.js";
-import { StopError, type StopReason } from "./failures.js";
-import { aboutAttempt, type Dispatch, type Held, type Message } from "./frames.js";
-import type { JobDetails, Reporter } from "./job.js";
-import { LineBuffer, type LogTotal } from "./lines.js";
+import type { Progress } from "../types.js";
+import { StopError, type StopReason } from "./outcomes.js";
+import { encodeAttemptMessage, type Dispatch, type AttemptRef, type Message } from "./protocol.js";
+import type { JobDetails, HandlerSink } from "./job.js";
+import { LogBuffer, type LogUsage } from "./log-buffer.js";
 import { JobOutput } from "./streams.js";
 
 /** Bounds a checkpoint, in bytes. */
-const maxCheckpoint = 256 << 10;
+const maxCheckpointBytes = 256 << 10;
 /**
  * After how long without an answer a checkpoint is sent again, in milliseconds: it may have been lost with a
  * connection or a leader.
  */
-const saveAgain = 1000;
+const checkpointRetryInterval = 1000;
 
 /** What an attempt needs of the agent. */
-export interface Surroundings {
-	readonly logs: LogTotal;
+export interface AttemptHost {
+	readonly logUsage: LogUsage;
 	readonly connected: boolean;
 	/** Sends a message now, or never. */
 	send(message: string): void;
 	/** Has lines and progress of an attempt sent. */
-	touch(attempt: Attempt): void;
+	queueLogs(attempt: Attempt): void;
 	leaseLeft(attempt: Attempt): number;
 }
 
 /** One attempt that this agent holds, from its dispatch to the acknowledgement of its result. */
-export class Attempt implements Held, Reporter {
+export class Attempt implements AttemptRef, HandlerSink {
 	readonly job: string;
 	readonly fence: string;
-	readonly lines: LineBuffer;
+	readonly logBuffer: LogBuffer;
 	readonly output: JobOutput;
-	readonly #stop = new AbortController();
-	readonly #around: Surroundings;
+	readonly #abort = new AbortController();
+	readonly #host: AttemptHost;
 
 	/**
 	 * `waiting` is in the agent's own queue; `running` has a handler that has not returned, whatever it was told;
@@ -39,8 +39,8 @@ export class Attempt implements Held, Reporter {
 	 */
 	phase: "waiting" | "running" | "ended" = "waiting";
 	/** When the handler was called, and until when it must be, by the agent's clock. */
-	started = 0;
-	startBy = Infinity;
+	startedAt = 0;
+	startDeadline = Infinity;
 	/** The cluster was told that it runs, over this connection. */
 	startSent = false;
 	/** Nothing more is reported about the attempt, since that moment. */
@@ -50,12 +50,12 @@ export class Attempt implements Held, Reporter {
 	/** The message with the result, when it was sent last, and the place in the outbox. */
 	result: string | undefined;
 	sentAt = 0;
-	order = 0;
+	outboxSeq = 0;
 	/** A checkpoint that waits for its answer. */
-	#saving: { seq: number; done: (ack: { reason?: string }) => void } | undefined;
+	#pendingCheckpoint: { seq: number; done: (ack: { reason?: string }) => void } | undefined;
 	#returned = false;
-	#saves: Promise<unknown> = Promise.resolve();
-	#saved = 0;
+	#checkpointChain: Promise<unknown> = Promise.resolve();
+	#checkpointSeq = 0;
 
 	constructor(
 		/** Is forgotten when the handler has returned. */
@@ -64,14 +64,14 @@ export class Attempt implements Held, Reporter {
 		/** The job's own lease, in milliseconds; 0 means the session's. */
 		readonly lease: number,
 		/** When the dispatch came. */
-		readonly came: number,
-		around: Surroundings,
+		readonly receivedAt: number,
+		around: AttemptHost,
 	) {
 		this.job = dispatch!.job;
 		this.fence = dispatch!.fence;
-		this.lines = new LineBuffer(around.logs);
+		this.logBuffer = new LogBuffer(around.logUsage);
 		this.output = new JobOutput(this, around);
-		this.#around = around;
+		this.#host = around;
 	}
 
 	get revoked(): boolean {
@@ -79,40 +79,40 @@ export class Attempt implements Held, Reporter {
 	}
 
 	get signal(): AbortSignal {
-		return this.#stop.signal;
+		return this.#abort.signal;
 	}
 
 	/** Why the handler was told to stop. */
-	get stopped(): StopError | undefined {
-		return this.#stop.signal.reason as StopError | undefined;
+	get stopCause(): StopError | undefined {
+		return this.#abort.signal.reason as StopError | undefined;
 	}
 
 	stop(why: StopReason, detail?: string): void {
-		if (!this.#stop.signal.aborted) {
-			this.#stop.abort(new StopError(why, detail));
-			this.lines.makeRoom();
+		if (!this.#abort.signal.aborted) {
+			this.#abort.abort(new StopError(why, detail));
+			this.logBuffer.signalSpace();
 		}
 	}
 
-	line(level: string, text: string, more: boolean): void {
-		this.lines.add(level, text, more);
-		this.#around.touch(this);
+	writeLogLine(level: string, text: string, more: boolean): void {
+		this.logBuffer.add(level, text, more);
+		this.#host.queueLogs(this);
 	}
 
-	room(): Promise<void> {
-		return this.lines.room(() => this.#around.connected && !this.#stop.signal.aborted);
+	waitForLogSpace(): Promise<void> {
+		return this.logBuffer.waitForSpace(() => this.#host.connected && !this.#abort.signal.aborted);
 	}
 
 	progress(progress: Progress): void {
-		this.lines.report(progress);
-		this.#around.touch(this);
+		this.logBuffer.setProgress(progress);
+		this.#host.queueLogs(this);
 	}
 
 	leaseLeft(): number {
-		return this.#around.leaseLeft(this);
+		return this.#host.leaseLeft(this);
 	}
 
-	look(): void {
+	checkLease(): void {
 		if (this.phase === "running" && this.leaseLeft() <= 0) {
 			this.stop("lease_lost");
 		}
@@ -127,28 +127,28 @@ export class Attempt implements Held, Reporter {
 
 	checkpoint(data: Buffer): Promise<void> {
 		// One at a time is under way.
-		const save = this.#saves.then(() => this.#save(data));
-		this.#saves = save.catch(() => undefined);
+		const save = this.#checkpointChain.then(() => this.#saveCheckpoint(data));
+		this.#checkpointChain = save.catch(() => undefined);
 		return save;
 	}
 
-	async #save(data: Buffer): Promise<void> {
-		if (data.length > maxCheckpoint) {
-			throw new RangeError(`the checkpoint has ${data.length} bytes; the limit is ${maxCheckpoint}`);
+	async #saveCheckpoint(data: Buffer): Promise<void> {
+		if (data.length > maxCheckpointBytes) {
+			throw new RangeError(`the checkpoint has ${data.length} bytes; the limit is ${maxCheckpointBytes}`);
 		}
 		const { signal } = this;
 		signal.throwIfAborted();
 		if (this.#returned) {
 			throw new Error("the handler has returned");
 		}
-		const seq = ++this.#saved;
-		const message = aboutAttempt("checkpoint", this, { seq, data: data.toString("base64") });
-		this.#around.send(message);
-		const again = setInterval(() => this.#around.send(message), saveAgain);
+		const seq = ++this.#checkpointSeq;
+		const message = encodeAttemptMessage("checkpoint", this, { seq, data: data.toString("base64") });
+		this.#host.send(message);
+		const again = setInterval(() => this.#host.send(message), checkpointRetryInterval);
 		let leave = () => {};
 		try {
 			const { reason } = await new Promise<{ reason?: string }>((resolve, reject) => {
-				this.#saving = { seq, done: resolve };
+				this.#pendingCheckpoint = { seq, done: resolve };
 				leave = () => reject(signal.reason as Error);
 				signal.addEventListener("abort", leave, { once: true });
 			});
@@ -158,26 +158,26 @@ export class Attempt implements Held, Reporter {
 		} finally {
 			clearInterval(again);
 			signal.removeEventListener("abort", leave);
-			this.#saving = undefined;
+			this.#pendingCheckpoint = undefined;
 		}
 	}
 
 	/** The handler has returned: it says nothing more. */
-	returned(): void {
+	markReturned(): void {
 		this.#returned = true;
-		this.lines.close();
-		this.#saving?.done({ reason: "the handler has returned" });
+		this.logBuffer.close();
+		this.#pendingCheckpoint?.done({ reason: "the handler has returned" });
 	}
 
 	/** Takes the answer to a checkpoint. */
-	saved(ack: NonNullable<Message["checkpoint_ack"]>): void {
-		if (this.#saving?.seq === ack.seq) {
-			this.#saving.done(ack);
+	handleCheckpointAck(ack: NonNullable<Message["checkpoint_ack"]>): void {
+		if (this.#pendingCheckpoint?.seq === ack.seq) {
+			this.#pendingCheckpoint.done(ack);
 		}
 	}
 
 	/** What its handler is told. */
-	details(): JobDetails<unknown> {
+	jobDetails(): JobDetails<unknown> {
 		const d = this.dispatch!;
 		const id = (x: number | string | undefined) => (x === undefined ? undefined : String(x));
 		return {
@@ -190,7 +190,7 @@ export class Attempt implements Held, Reporter {
 			snoozed: d.snoozed ?? 0,
 			priority: d.priority ?? 0,
 			payload: d.payload_bytes === undefined ? d.payload : Buffer.from(d.payload_bytes, "base64"),
-			saved: d.checkpoint === undefined ? undefined : Buffer.from(d.checkpoint, "base64"),
+			lastCheckpoint: d.checkpoint === undefined ? undefined : Buffer.from(d.checkpoint, "base64"),
 			createdAt: new Date(d.created_at_ms),
 			timeout: d.timeout_ms || undefined,
 			metadata: d.metadata ?? {},
@@ -201,7 +201,7 @@ export class Attempt implements Held, Reporter {
 			tick: d.tick_ms ? new Date(d.tick_ms) : undefined,
 			batch: id(d.batch),
 			callbackOf: id(d.callback_of),
-			called: false,
+			isCall: false,
 		};
 	}
 }

@@ -1,11 +1,11 @@
-import type { Progress } from "../documents.js";
-import type { Execute } from "./executor.js";
-import { completed, failed, StopError, type Outcome } from "./failures.js";
-import type { Call, Message } from "./frames.js";
-import { RunningJob, type Reporter } from "./job.js";
-import { CallInput, chunkCost, encodePart } from "./streams.js";
+import type { Progress } from "../types.js";
+import type { JobHandler } from "./executor.js";
+import { outcomeFromValue, outcomeFromError, StopError, type Outcome } from "./outcomes.js";
+import type { Call, Message } from "./protocol.js";
+import { RunningJob, type HandlerSink } from "./job.js";
+import { CallInput, chunkOverhead, encodeChunk } from "./streams.js";
 
-const maxTimer = 2 ** 31 - 1;
+const maxTimerDelay = 2 ** 31 - 1;
 
 type Send = (message: string) => void;
 
@@ -13,15 +13,15 @@ type Send = (message: string) => void;
  * The calls that the agent answers: with the handlers of jobs, beside them, and only as long as the connection
  * lasts over which they came.
  */
-export class Calls {
-	readonly #open = new Map<string, OpenCall>();
-	readonly #running = new Set<OpenCall>();
+export class CallRegistry {
+	readonly #byID = new Map<string, ActiveCall>();
+	readonly #running = new Set<ActiveCall>();
 
 	constructor(
-		readonly handlers: ReadonlyMap<string, Execute>,
+		readonly handlers: ReadonlyMap<string, JobHandler>,
 		readonly draining: () => boolean,
 		readonly send: Send,
-		readonly answered: () => void,
+		readonly onFinished: () => void,
 	) {}
 
 	/** No handler runs, also none that was called over a former connection. */
@@ -30,12 +30,12 @@ export class Calls {
 	}
 
 	/** Has the handler of a call's type answer it. */
-	begin(m: Call): void {
+	start(m: Call): void {
 		const id = String(m.call);
 		const handler = this.handlers.get(m.type);
 		const refuse = (kind: string, message: string) => {
 			if (!m.forget) {
-				this.send(reply(id, { outcome: "failed", error: { kind, message } }));
+				this.send(encodeReply(id, { outcome: "failed", error: { kind, message } }));
 			}
 		};
 		if (!handler) {
@@ -43,95 +43,95 @@ export class Calls {
 		} else if (this.draining()) {
 			refuse("draining", "the agent is draining");
 		} else {
-			const call = new OpenCall(id, m, this.send);
-			this.#open.set(id, call);
+			const call = new ActiveCall(id, m, this.send);
+			this.#byID.set(id, call);
 			this.#running.add(call);
-			void call.answer(handler, m).finally(() => {
+			void call.runHandler(handler, m).finally(() => {
 				this.#running.delete(call);
-				this.answered();
-				if (this.#open.get(id) === call) {
-					this.#open.delete(id);
+				this.onFinished();
+				if (this.#byID.get(id) === call) {
+					this.#byID.delete(id);
 				}
 			});
 		}
 	}
 
 	/** Gives a call new credit. */
-	credit({ call, bytes }: NonNullable<Message["credit"]>): void {
-		this.#open.get(String(call))?.allow(bytes);
+	handleCredit({ call, bytes }: NonNullable<Message["credit"]>): void {
+		this.#byID.get(String(call))?.addCredit(bytes);
 	}
 
 	/** Keeps what a caller sends for the handler. */
-	input(chunk: NonNullable<Message["chunk"]>): void {
-		this.#open.get(String(chunk.call))?.received?.add(chunk);
+	handleChunk(chunk: NonNullable<Message["chunk"]>): void {
+		this.#byID.get(String(chunk.call))?.callInput?.add(chunk);
 	}
 
 	/** Ends a call for which nobody waits any more. */
-	hangUp({ call, reason }: NonNullable<Message["hangup"]>): void {
-		this.#open.get(String(call))?.leave("cancelled", reason);
+	handleHangup({ call, reason }: NonNullable<Message["hangup"]>): void {
+		this.#byID.get(String(call))?.cancel("cancelled", reason);
 	}
 
 	/**
 	 * Ends all calls but those for which nobody ever waited. Their handlers may take longer, and say nothing more:
 	 * the next connection gives their numbers to other calls.
 	 */
-	disconnected(): void {
-		for (const call of this.#open.values()) {
-			call.disconnected();
+	handleDisconnect(): void {
+		for (const call of this.#byID.values()) {
+			call.handleDisconnect();
 		}
-		this.#open.clear();
+		this.#byID.clear();
 	}
 
 	/** Tells all handlers to stop, because the agent ends. */
-	stop(): void {
+	cancelAll(): void {
 		for (const call of this.#running) {
-			call.leave("stopped");
+			call.cancel("stopped");
 		}
 	}
 }
 
-const reply = (id: string, { result, ...fields }: Outcome) =>
+const encodeReply = (id: string, { result, ...fields }: Outcome) =>
 	`{"reply":{"call":${id},${JSON.stringify(fields).slice(1, -1)}${result === undefined ? "" : `,"result":${result}`}}}`;
 
 /** Something that a handler has said, which waits for credit. */
-interface Chunk {
+interface PendingChunk {
 	part: string;
 	cost: number;
 	done(): void;
 }
 
 /** Lines that wait for credit, at most; of more the newest are left out. */
-const maxWaiting = 10_000;
+const maxPendingChunks = 10_000;
 
 /** One call. What its handler says goes to whoever waits for the answer, in order. */
-class OpenCall implements Reporter {
-	readonly #stop = new AbortController();
+class ActiveCall implements HandlerSink {
+	readonly #abort = new AbortController();
 	#credit: number;
 	/** Nobody listens any more, or ever did. */
 	#ended: boolean;
-	#waiting: Chunk[] = [];
-	readonly received: CallInput | undefined;
+	#pending: PendingChunk[] = [];
+	readonly callInput: CallInput | undefined;
 
 	constructor(
 		readonly id: string,
 		m: Call,
-		readonly tell: Send,
+		readonly sendMessage: Send,
 	) {
 		this.#credit = m.credit ?? 0;
 		this.#ended = m.forget ?? false;
-		this.received = m.input ? new CallInput() : undefined;
+		this.callInput = m.input ? new CallInput() : undefined;
 	}
 
-	async answer(handler: Execute, m: Call): Promise<void> {
-		const timer = m.timeout_ms && m.timeout_ms <= maxTimer ? setTimeout(() => this.leave("timeout"), m.timeout_ms) : undefined;
+	async runHandler(handler: JobHandler, m: Call): Promise<void> {
+		const timer = m.timeout_ms && m.timeout_ms <= maxTimerDelay ? setTimeout(() => this.cancel("timeout"), m.timeout_ms) : undefined;
 		let outcome: Outcome | undefined;
 		try {
 			// As for jobs, whatever came with this one is taken first.
 			await new Promise(setImmediate);
-			outcome = completed(await handler(new RunningJob(details(m), this.#stop.signal, this)));
-			await this.room();
+			outcome = outcomeFromValue(await handler(new RunningJob(callDetails(m), this.#abort.signal, this)));
+			await this.waitForLogSpace();
 		} catch (error) {
-			outcome = failed(error, this.#stop.signal.reason as StopError | undefined);
+			outcome = outcomeFromError(error, this.#abort.signal.reason as StopError | undefined);
 		}
 		clearTimeout(timer);
 		if (outcome?.error?.kind === "no_handler" || outcome?.error?.kind === "draining") {
@@ -140,71 +140,71 @@ class OpenCall implements Reporter {
 		}
 		if (!this.#ended) {
 			this.#ended = true;
-			this.tell(reply(this.id, outcome ?? { outcome: "cancelled", error: { kind: "cancelled", message: "the agent is stopping" } }));
+			this.sendMessage(encodeReply(this.id, outcome ?? { outcome: "cancelled", error: { kind: "cancelled", message: "the agent is stopping" } }));
 		}
-		this.#write();
+		this.#flush();
 	}
 
-	allow(bytes: number): void {
+	addCredit(bytes: number): void {
 		this.#credit += bytes;
-		this.#write();
+		this.#flush();
 	}
 
-	leave(why: "cancelled" | "timeout" | "stopped", reason?: string): void {
-		this.#stop.abort(new StopError(why, reason));
-		this.#write();
+	cancel(why: "cancelled" | "timeout" | "stopped", reason?: string): void {
+		this.#abort.abort(new StopError(why, reason));
+		this.#flush();
 	}
 
-	disconnected(): void {
+	handleDisconnect(): void {
 		if (!this.#ended) {
 			this.#ended = true;
-			this.leave("cancelled", "the connection to the caller is lost");
+			this.cancel("cancelled", "the connection to the caller is lost");
 		}
 	}
 
 	/** Sends what there is credit for. When nobody listens any more the rest is forgotten. */
-	#write(): void {
-		const over = () => this.#ended || this.#stop.signal.aborted;
-		while (this.#waiting.length > 0 && (this.#credit > 0 || over())) {
-			const { part, cost, done } = this.#waiting.shift()!;
+	#flush(): void {
+		const over = () => this.#ended || this.#abort.signal.aborted;
+		while (this.#pending.length > 0 && (this.#credit > 0 || over())) {
+			const { part, cost, done } = this.#pending.shift()!;
 			if (!over()) {
 				this.#credit -= cost;
-				this.tell(`{"chunk":{"call":${this.id},${part}}}`);
+				this.sendMessage(`{"chunk":{"call":${this.id},${part}}}`);
 			}
 			done();
 		}
 	}
 
-	#say(part: string, cost: number): Promise<void> {
+	#queueChunk(part: string, cost: number): Promise<void> {
 		return new Promise((done) => {
-			this.#waiting.push({ part, cost: chunkCost + cost, done });
-			this.#write();
+			this.#pending.push({ part, cost: chunkOverhead + cost, done });
+			this.#flush();
 		});
 	}
 
 	async send(value: unknown): Promise<void> {
-		const part = encodePart(value);
-		this.#stop.signal.throwIfAborted();
+		const part = encodeChunk(value);
+		this.#abort.signal.throwIfAborted();
 		if (part) {
-			await this.#say(part.field, part.size);
+			await this.#queueChunk(part.field, part.size);
 		}
-		this.#stop.signal.throwIfAborted();
+		this.#abort.signal.throwIfAborted();
 	}
 
 	async *input(): AsyncGenerator<unknown> {
-		yield* this.received?.read(this.#stop.signal, (bytes) => this.tell(`{"credit":{"call":${this.id},"bytes":${bytes}}}`)) ?? [];
+		yield* this.callInput?.read(this.#abort.signal, (bytes) => this.sendMessage(`{"credit":{"call":${this.id},"bytes":${bytes}}}`)) ?? [];
 	}
 
-	line(level: string, text: string, more: boolean): void {
-		if (this.#waiting.length < maxWaiting) {
+	writeLogLine(level: string, text: string, more: boolean): void {
+		if (this.#pending.length < maxPendingChunks) {
 			const line = { time_ms: Date.now(), level, text, ...(more ? { more } : {}) };
-			void this.#say(`"line":${JSON.stringify(line)}`, Buffer.byteLength(text));
+			void this.#queueChunk(`"line":${JSON.stringify(line)}`, Buffer.byteLength(text));
 		}
 	}
 
 	/** Resolves when everything was sent that was said so far. */
-	async room(): Promise<void> {
-		const last = this.#waiting.at(-1);
+	async waitForLogSpace(): Promise<void> {
+		const last = this.#pending.at(-1);
 		if (last) {
 			const { done } = last;
 			await new Promise<void>((resolve) => (last.done = () => (done(), resolve())));
@@ -214,7 +214,7 @@ class OpenCall implements Reporter {
 	/** Only the newest progress counts, so one for which there is no credit is left out. */
 	progress(progress: Progress): void {
 		if (this.#credit > 0) {
-			void this.#say(`"progress":${JSON.stringify(progress)}`, 0);
+			void this.#queueChunk(`"progress":${JSON.stringify(progress)}`, 0);
 		}
 	}
 
@@ -226,10 +226,10 @@ class OpenCall implements Reporter {
 	}
 
 	/** A call has no lease. */
-	look(): void {}
+	checkLease(): void {}
 }
 
-const details = (m: Call) => ({
+const callDetails = (m: Call) => ({
 	id: "0",
 	fence: "0",
 	type: m.type,
@@ -239,7 +239,7 @@ const details = (m: Call) => ({
 	snoozed: 0,
 	priority: 0,
 	payload: m.payload_bytes === undefined ? m.payload : Buffer.from(m.payload_bytes, "base64"),
-	saved: undefined,
+	lastCheckpoint: undefined,
 	createdAt: new Date(),
 	timeout: m.timeout_ms,
 	metadata: {},
@@ -250,5 +250,5 @@ const details = (m: Call) => ({
 	tick: undefined,
 	batch: undefined,
 	callbackOf: undefined,
-	called: true,
+	isCall: true,
 });

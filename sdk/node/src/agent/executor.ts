@@ -1,55 +1,55 @@
-import { Attempt, type Surroundings } from "./attempt.js";
-import { completed, failed, StopError, type Outcome } from "./failures.js";
-import { aboutAttempt, type Dispatch, type Held, type Message } from "./frames.js";
+import { Attempt, type AttemptHost } from "./attempt.js";
+import { outcomeFromValue, outcomeFromError, StopError, type Outcome } from "./outcomes.js";
+import { encodeAttemptMessage, type Dispatch, type AttemptRef, type Message } from "./protocol.js";
 import { RunningJob } from "./job.js";
 import type { Lease } from "./lease.js";
-import type { LogTotal } from "./lines.js";
-import type { Outgoing } from "./outgoing.js";
+import type { LogUsage } from "./log-buffer.js";
+import type { SendQueue } from "./send-queue.js";
 
 /** Executes one attempt, or answers a call. */
-export type Execute = (job: RunningJob) => unknown;
+export type JobHandler = (job: RunningJob) => unknown;
 
 /**
  * Bounds what the results keep that were not acknowledged, in bytes, apart from those of the handlers that run:
  * nothing begins beyond it.
  */
-const maxOutbox = 64 << 20;
+const maxOutboxBytes = 64 << 20;
 /** How many attempts are remembered that were forgotten, so that a dispatch that comes twice doesn't run twice. */
-const maxRecent = 4096;
+const maxRecentAttempts = 4096;
 /** The longest time that a timer can have, in milliseconds; it is 24 days. */
-const maxTimer = 2 ** 31 - 1;
+const maxTimerDelay = 2 ** 31 - 1;
 
 /** What the executor tells. */
-export interface Notes {
+export interface ExecutorEvents {
 	/** Asks for a heartbeat before its time. */
-	heartbeatSoon(): void;
+	requestHeartbeat(): void;
 	/** There is work. */
-	busy(): void;
+	workAdded(): void;
 	/** Something has changed for those who wait for an end. */
-	changed(): void;
-	recorded(attempt: Held, accepted: boolean): void;
-	dropped(attempt: Held): void;
+	stateChanged(): void;
+	resultAcked(attempt: AttemptRef, accepted: boolean): void;
+	resultDropped(attempt: AttemptRef): void;
 	warn(text: string): void;
 }
 
-const keyOf = (h: Held) => `${h.job}/${h.fence}`;
+const attemptKey = (h: AttemptRef) => `${h.job}/${h.fence}`;
 
 /**
  * Has every attempt that the agent holds. It runs as many at once as there are slots, and keeps the rest in the
  * order in which they came.
  */
-export class Executor implements Surroundings {
-	readonly logs: LogTotal = { bytes: 0 };
-	readonly handlers = new Map<string, Execute>();
+export class Executor implements AttemptHost {
+	readonly logUsage: LogUsage = { bytes: 0 };
+	readonly handlers = new Map<string, JobHandler>();
 	/** The attempts of each job, the newest last. */
-	readonly #held = new Map<string, Attempt[]>();
+	readonly #attempts = new Map<string, Attempt[]>();
 	#queue: Attempt[] = [];
 	readonly #recent = new Set<string>();
 	running = 0;
 	/** Results that were not acknowledged. */
 	readonly outbox = { count: 0, bytes: 0, last: 0 };
 	/** When a handler was last called. */
-	begun = -Infinity;
+	lastStartAt = -Infinity;
 	draining = false;
 	/** No handler begins any more. */
 	closed = false;
@@ -58,59 +58,59 @@ export class Executor implements Surroundings {
 		readonly slots: number,
 		readonly lease: Lease,
 		readonly now: () => number,
-		readonly out: Outgoing,
-		readonly notes: Notes,
+		readonly sendQueue: SendQueue,
+		readonly events: ExecutorEvents,
 	) {}
 
 	get connected(): boolean {
-		return this.out.connected;
+		return this.sendQueue.connected;
 	}
 
 	get empty(): boolean {
-		return this.#held.size === 0;
+		return this.#attempts.size === 0;
 	}
 
 	get queued(): number {
 		return this.#queue.length;
 	}
 
-	get full(): boolean {
-		return this.outbox.bytes >= maxOutbox;
+	get outboxFull(): boolean {
+		return this.outbox.bytes >= maxOutboxBytes;
 	}
 
 	send(message: string): void {
-		this.out.send(message);
+		this.sendQueue.send(message);
 	}
 
-	touch(attempt: Attempt): void {
-		this.out.touch(attempt);
+	queueLogs(attempt: Attempt): void {
+		this.sendQueue.queueLogs(attempt);
 	}
 
 	leaseLeft(attempt: Attempt): number {
-		if (attempt.revoked || attempt.stopped?.why === "lease_lost") {
+		if (attempt.revoked || attempt.stopCause?.why === "lease_lost") {
 			return 0;
 		}
-		return Math.max(0, this.lease.until(attempt.lease) - this.now());
+		return Math.max(0, this.lease.expiresAt(attempt.lease) - this.now());
 	}
 
 	/** Yields every attempt. */
-	*all(): Generator<Attempt> {
-		for (const attempts of [...this.#held.values()]) {
+	*allAttempts(): Generator<Attempt> {
+		for (const attempts of [...this.#attempts.values()]) {
 			yield* [...attempts];
 		}
 	}
 
-	find(h: Held): Attempt | undefined {
-		return this.#held.get(h.job)?.find((attempt) => attempt.fence === h.fence);
+	find(h: AttemptRef): Attempt | undefined {
+		return this.#attempts.get(h.job)?.find((attempt) => attempt.fence === h.fence);
 	}
 
 	/** Takes a dispatch. One that is here already is acknowledged again and otherwise ignored. */
-	accept(d: Dispatch): void {
-		const ack = aboutAttempt("ack", d);
-		const attempts = this.#held.get(d.job) ?? [];
+	handleDispatch(d: Dispatch): void {
+		const ack = encodeAttemptMessage("ack", d);
+		const attempts = this.#attempts.get(d.job) ?? [];
 		const newest = attempts.at(-1);
-		if (this.find(d) || this.#recent.has(keyOf(d))) {
-			this.out.send(ack);
+		if (this.find(d) || this.#recent.has(attemptKey(d))) {
+			this.sendQueue.send(ack);
 			return;
 		}
 		if (newest && BigInt(newest.fence) > BigInt(d.fence)) {
@@ -126,7 +126,7 @@ export class Executor implements Surroundings {
 		}
 		const attempt = new Attempt(d, d.type, d.lease_ms ?? 0, this.now(), this);
 		if (d.start_within_ms) {
-			attempt.startBy = this.lease.base + d.start_within_ms;
+			attempt.startDeadline = this.lease.renewedAt + d.start_within_ms;
 		}
 		// The cluster has given up on every older attempt. One whose handler still runs has to end first: a
 		// job is never executed twice at the same time.
@@ -139,39 +139,39 @@ export class Executor implements Surroundings {
 				this.revoke(old);
 			}
 		}
-		this.#held.set(d.job, [...(this.#held.get(d.job) ?? []), attempt]);
-		this.out.send(ack);
-		this.notes.busy();
+		this.#attempts.set(d.job, [...(this.#attempts.get(d.job) ?? []), attempt]);
+		this.sendQueue.send(ack);
+		this.events.workAdded();
 		if (ahead) {
 			ahead.successor = attempt;
 		} else {
 			this.#queue.push(attempt);
-			this.fill();
+			this.fillSlots();
 		}
 	}
 
 	/** Begins what can be begun. */
-	fill(): void {
-		while (this.running < this.slots && !this.closed && !this.full) {
+	fillSlots(): void {
+		while (this.running < this.slots && !this.closed && !this.outboxFull) {
 			const now = this.now();
 			// What is late is handed back, which takes a connection. An attempt whose lease may have ended, as
 			// after a pause of the process, stays in the queue until a heartbeat was answered.
-			const i = this.#queue.findIndex((a) => this.lease.valid(a.lease, now) && (this.connected || now <= a.startBy));
+			const i = this.#queue.findIndex((a) => this.lease.valid(a.lease, now) && (this.connected || now <= a.startDeadline));
 			if (i < 0) {
 				if (this.#queue.length > 0) {
-					this.notes.heartbeatSoon();
+					this.events.requestHeartbeat();
 				}
 				return;
 			}
 			const [attempt] = this.#queue.splice(i, 1) as [Attempt];
-			if (now > attempt.startBy) {
+			if (now > attempt.startDeadline) {
 				// This process stood still, or the node did: others may have begun at the rate of this job since.
 				this.reject(attempt, "it came too late for its rate");
 				this.revoke(attempt);
 				continue;
 			}
 			attempt.phase = "running";
-			attempt.started = this.begun = now;
+			attempt.startedAt = this.lastStartAt = now;
 			this.running++;
 			// The acknowledgement leaves first: a handler may keep this thread.
 			setImmediate(() => void this.#execute(attempt));
@@ -179,9 +179,9 @@ export class Executor implements Surroundings {
 	}
 
 	async #execute(attempt: Attempt): Promise<void> {
-		const details = attempt.details();
+		const details = attempt.jobDetails();
 		let timer: NodeJS.Timeout | undefined;
-		if (details.timeout !== undefined && details.timeout <= maxTimer) {
+		if (details.timeout !== undefined && details.timeout <= maxTimerDelay) {
 			timer = setTimeout(() => attempt.stop("timeout"), details.timeout);
 		}
 		let outcome: Outcome | undefined;
@@ -190,64 +190,64 @@ export class Executor implements Surroundings {
 			const job = new RunningJob(details, attempt.signal, attempt);
 			// What was done is reported as done, also when it was told to stop in the meantime: whether it
 			// still counts is for the fence to decide.
-			outcome = completed(await this.handlers.get(attempt.type)!(job));
+			outcome = outcomeFromValue(await this.handlers.get(attempt.type)!(job));
 		} catch (error) {
-			outcome = failed(error, attempt.stopped);
+			outcome = outcomeFromError(error, attempt.stopCause);
 		}
 		clearTimeout(timer);
-		attempt.returned();
+		attempt.markReturned();
 		this.running--;
 		const next = attempt.successor;
 		attempt.successor = undefined;
-		this.#complete(attempt, outcome);
+		this.#queueResult(attempt, outcome);
 		if (next) {
 			this.#queue.unshift(next);
 		}
-		this.fill();
+		this.fillSlots();
 	}
 
 	/**
 	 * Puts the result into the outbox. Without one the attempt is forgotten; what its handler logged is still
 	 * sent, unless the attempt was dropped.
 	 */
-	#complete(attempt: Attempt, outcome: Outcome | undefined): void {
+	#queueResult(attempt: Attempt, outcome: Outcome | undefined): void {
 		attempt.phase = "ended";
 		attempt.dispatch = undefined;
 		if (attempt.revoked || !outcome) {
-			this.#forget(attempt);
-			this.notes.heartbeatSoon(); // the cluster may wait for its end
+			this.#removeAttempt(attempt);
+			this.events.requestHeartbeat(); // the cluster may wait for its end
 		} else {
-			attempt.result = resultMessage(attempt, outcome);
+			attempt.result = encodeResultMessage(attempt, outcome);
 			attempt.sentAt = this.now();
-			attempt.order = ++this.outbox.last;
+			attempt.outboxSeq = ++this.outbox.last;
 			this.outbox.count++;
 			this.outbox.bytes += attempt.result.length;
-			this.out.report(attempt);
+			this.sendQueue.queueResult(attempt);
 		}
-		this.notes.changed();
+		this.events.stateChanged();
 	}
 
 	/** Forgets a result that was recorded or refused. */
-	acknowledge(ack: NonNullable<Message["result_ack"]>): void {
+	handleResultAck(ack: NonNullable<Message["result_ack"]>): void {
 		const attempt = this.find(ack);
 		if (attempt?.phase !== "ended") {
 			return;
 		}
 		if (!ack.accepted) {
-			this.notes.warn(`the result of job ${ack.job} was refused: ${ack.reason}`);
+			this.events.warn(`the result of job ${ack.job} was refused: ${ack.reason}`);
 		}
-		const full = this.full;
-		this.#forget(attempt);
+		const full = this.outboxFull;
+		this.#removeAttempt(attempt);
 		if (full) {
-			this.fill();
+			this.fillSlots();
 		}
-		this.notes.recorded(attempt, ack.accepted ?? false);
+		this.events.resultAcked(attempt, ack.accepted ?? false);
 	}
 
 	/** Forgets lines that are recorded, and sends the missing ones again. */
-	logged(ack: NonNullable<Message["log_ack"]>): void {
+	handleLogAck(ack: NonNullable<Message["log_ack"]>): void {
 		const attempt = this.find(ack);
-		attempt?.lines.acknowledge(ack.seq ?? 0);
+		attempt?.logBuffer.acknowledge(ack.seq ?? 0);
 		if (attempt && ack.resend) {
 			this.resend(attempt);
 		}
@@ -255,17 +255,17 @@ export class Executor implements Surroundings {
 
 	/** Sends the lines of an attempt again that are not known to be recorded, and its result after them. */
 	resend(attempt: Attempt): void {
-		attempt.lines.resend();
+		attempt.logBuffer.resend();
 		if (attempt.phase === "ended") {
 			attempt.sentAt = this.now();
-			this.out.report(attempt);
+			this.sendQueue.queueResult(attempt);
 		} else {
-			this.out.touch(attempt);
+			this.sendQueue.queueLogs(attempt);
 		}
 	}
 
 	/** Carries out a cancel. */
-	cancel(c: NonNullable<Message["cancel"]>): void {
+	handleCancel(c: NonNullable<Message["cancel"]>): void {
 		const attempt = this.find(c);
 		if (!attempt) {
 			return;
@@ -276,14 +276,14 @@ export class Executor implements Surroundings {
 			const waits = attempt.phase === "waiting";
 			attempt.stop("cancelled", c.reason);
 			if (waits) {
-				this.#unqueue(attempt);
-				this.#complete(attempt, failed(attempt.stopped, new StopError("cancelled", c.reason)));
+				this.#removeFromQueue(attempt);
+				this.#queueResult(attempt, outcomeFromError(attempt.stopCause, new StopError("cancelled", c.reason)));
 			}
 		}
 	}
 
 	/** Stops attempts that the leader has given to others. */
-	drop(list: readonly Held[] | undefined): void {
+	revokeAll(list: readonly AttemptRef[] | undefined): void {
 		for (const h of list ?? []) {
 			const attempt = this.find(h);
 			if (attempt) {
@@ -303,53 +303,53 @@ export class Executor implements Surroundings {
 			return;
 		}
 		if (attempt.phase === "waiting") {
-			this.#unqueue(attempt);
+			this.#removeFromQueue(attempt);
 		} else {
-			this.notes.dropped(attempt);
+			this.events.resultDropped(attempt);
 		}
-		attempt.lines.resend(); // a moment after the end lines are still taken
-		this.#forget(attempt);
+		attempt.logBuffer.resend(); // a moment after the end lines are still taken
+		this.#removeAttempt(attempt);
 	}
 
 	/** Takes a waiting attempt out of the queue, or from behind the one that has to end before it. */
-	#unqueue(attempt: Attempt): void {
+	#removeFromQueue(attempt: Attempt): void {
 		this.#queue = this.#queue.filter((one) => one !== attempt);
-		for (const one of this.#held.get(attempt.job) ?? []) {
+		for (const one of this.#attempts.get(attempt.job) ?? []) {
 			if (one.successor === attempt) {
 				one.successor = undefined;
 			}
 		}
 	}
 
-	#forget(attempt: Attempt): void {
+	#removeAttempt(attempt: Attempt): void {
 		if (attempt.result !== undefined) {
 			this.outbox.count--;
 			this.outbox.bytes -= attempt.result.length;
 			attempt.result = undefined;
 		}
 		attempt.phase = "ended";
-		attempt.lines.detach();
-		this.out.touch(attempt);
-		this.#recent.add(keyOf(attempt));
-		if (this.#recent.size > maxRecent) {
+		attempt.logBuffer.detach();
+		this.sendQueue.queueLogs(attempt);
+		this.#recent.add(attemptKey(attempt));
+		if (this.#recent.size > maxRecentAttempts) {
 			this.#recent.delete(this.#recent.values().next().value!);
 		}
-		const left = (this.#held.get(attempt.job) ?? []).filter((one) => one !== attempt);
+		const left = (this.#attempts.get(attempt.job) ?? []).filter((one) => one !== attempt);
 		if (left.length > 0) {
-			this.#held.set(attempt.job, left);
+			this.#attempts.set(attempt.job, left);
 		} else {
-			this.#held.delete(attempt.job);
+			this.#attempts.delete(attempt.job);
 		}
-		this.notes.changed();
+		this.events.stateChanged();
 	}
 
-	reject(h: Held, reason: string): void {
-		this.out.send(aboutAttempt("reject", h, { reason }));
+	reject(h: AttemptRef, reason: string): void {
+		this.sendQueue.send(encodeAttemptMessage("reject", h, { reason }));
 	}
 
 	/** Hands the chosen attempts back, if they have not begun. */
-	handBack(reason: string, which: (attempt: Attempt) => boolean = () => true): void {
-		for (const attempt of this.all()) {
+	rejectQueued(reason: string, which: (attempt: Attempt) => boolean = () => true): void {
+		for (const attempt of this.allAttempts()) {
 			if (attempt.phase === "waiting" && which(attempt)) {
 				this.reject(attempt, reason);
 				this.revoke(attempt);
@@ -358,13 +358,13 @@ export class Executor implements Surroundings {
 	}
 
 	/** Whether an attempt waits for nothing but a slot. */
-	waitsForSlot(attempt: Attempt): boolean {
+	isQueued(attempt: Attempt): boolean {
 		return this.#queue.includes(attempt);
 	}
 
 	/** Results in the order in which they came. */
-	results(): Attempt[] {
-		return [...this.all()].filter((a) => a.phase === "ended" && !a.revoked).sort((a, b) => a.order - b.order);
+	unackedResults(): Attempt[] {
+		return [...this.allAttempts()].filter((a) => a.phase === "ended" && !a.revoked).sort((a, b) => a.outboxSeq - b.outboxSeq);
 	}
 
 	/**
@@ -372,18 +372,18 @@ export class Executor implements Surroundings {
 	 * its handler has returned, because the cluster may give it to another agent after that; but no longer than
 	 * the lease's margin, or a handler that ignores its signal would keep the job for ever.
 	 */
-	holdings(): { held: Held[]; outbox: Held[] } {
+	heldAttempts(): { held: AttemptRef[]; outbox: AttemptRef[] } {
 		const now = this.now();
-		const held = [...this.all()]
+		const held = [...this.allAttempts()]
 			.filter((a) => a.phase !== "ended" && (a.revokedAt === undefined || now - a.revokedAt < this.lease.margin))
 			.map((a) => ({ job: a.job, fence: a.fence, waiting: a.phase === "waiting" }));
-		return { held, outbox: this.results() };
+		return { held, outbox: this.unackedResults() };
 	}
 }
 
 /** The text of a message with a result, which is JSON already. */
-function resultMessage(attempt: Attempt, outcome: Outcome): string {
+function encodeResultMessage(attempt: Attempt, outcome: Outcome): string {
 	const { result, ...fields } = outcome;
-	const text = aboutAttempt("result", attempt, { ...fields, log_seq: attempt.lines.seq || undefined, sent: attempt.output.length || undefined });
+	const text = encodeAttemptMessage("result", attempt, { ...fields, log_seq: attempt.logBuffer.seq || undefined, sent: attempt.output.length || undefined });
 	return result === undefined ? text : `${text.slice(0, -2)},"result":${result}}}`;
 }

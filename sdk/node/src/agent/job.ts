@@ -1,25 +1,25 @@
 import { StringDecoder } from "node:string_decoder";
 import { Writable } from "node:stream";
 
-import type { Progress } from "../documents.js";
+import type { Progress } from "../types.js";
 import type { ID } from "../json.js";
-import { clip } from "./failures.js";
-import { maxLine, pieces, splitLines } from "./lines.js";
+import { truncate } from "./outcomes.js";
+import { maxLogLineBytes, splitLongLine, splitLines } from "./log-buffer.js";
 
 /** For the output of a process it is stdout or stderr. */
 export type Level = "debug" | "info" | "warn" | "error" | "stdout" | "stderr";
 
 /** What a job is told by its handler goes here: to its log, or to whoever has called the handler. */
-export interface Reporter {
+export interface HandlerSink {
 	/** Adds one line, which goes on with the next when `more` is set. */
-	line(level: string, text: string, more: boolean): void;
+	writeLogLine(level: string, text: string, more: boolean): void;
 	/** Resolves when there is room for more lines. */
-	room(): Promise<void>;
+	waitForLogSpace(): Promise<void>;
 	progress(progress: Progress): void;
 	checkpoint(data: Buffer): Promise<void>;
 	leaseLeft(): number;
 	/** Looks whether the job is still this agent's, and tells the handler to stop when it is not. */
-	look(): void;
+	checkLease(): void;
 	send(part: unknown): Promise<void>;
 	input(): AsyncGenerator<unknown>;
 }
@@ -40,7 +40,7 @@ export interface JobDetails<Payload> {
 	/** Raw bytes are a Buffer; without a payload it is undefined. */
 	payload: Payload;
 	/** What an earlier attempt has stored with `checkpoint`. */
-	saved: Buffer | undefined;
+	lastCheckpoint: Buffer | undefined;
 	createdAt: Date;
 	/** Bounds the attempt, in milliseconds. */
 	timeout: number | undefined;
@@ -55,20 +55,20 @@ export interface JobDetails<Payload> {
 	batch: ID | undefined;
 	callbackOf: ID | undefined;
 	/** Answers a call, which nobody records, instead of executing a job: id and fence are "0". */
-	called: boolean;
+	isCall: boolean;
 }
 
 /** One attempt of a job, as its handler sees it. */
 export interface RunningJob<Payload = unknown> extends Readonly<JobDetails<Payload>> {}
 
 export class RunningJob<Payload = unknown> {
-	readonly #to: Reporter;
+	readonly #sink: HandlerSink;
 	readonly #signal: AbortSignal;
 
-	constructor(details: JobDetails<Payload>, signal: AbortSignal, to: Reporter) {
+	constructor(details: JobDetails<Payload>, signal: AbortSignal, to: HandlerSink) {
 		Object.assign(this, details);
 		this.#signal = signal;
-		this.#to = to;
+		this.#sink = to;
 	}
 
 	/**
@@ -77,7 +77,7 @@ export class RunningJob<Payload = unknown> {
 	 * process has just stood still for longer than the lease.
 	 */
 	get signal(): AbortSignal {
-		this.#to.look();
+		this.#sink.checkLease();
 		return this.#signal;
 	}
 
@@ -87,31 +87,31 @@ export class RunningJob<Payload = unknown> {
 	 */
 	log(text: string, level: Level = "info"): void {
 		for (const line of splitLines(text)) {
-			this.#to.line(level, line.text, line.more);
+			this.#sink.writeLogLine(level, line.text, line.more);
 		}
 	}
 
 	/** A stream whose text becomes the job's log: `child.stdout.pipe(job.output("stdout"))`. It slows a fast writer down. */
 	output(level: Level): Writable {
-		return new Output(level, this.#to);
+		return new LogLineWriter(level, this.#sink);
 	}
 
 	/** Says how far the handler is, 0 to 100, and what it is doing. Only the latest is sent. */
 	progress(percent: number, message?: string): void {
-		this.#to.progress({ percent: Math.min(Math.max(percent || 0, 0), 100), message: said(message) });
+		this.#sink.progress({ percent: Math.min(Math.max(percent || 0, 0), 100), message: truncateProgress(message) });
 	}
 
 	/** Says that the handler is at step `n` of several. */
 	step(n: number, of: number, message?: string): void {
-		this.#to.progress({ step: n, steps: of, percent: of > 0 ? Math.min((n / of) * 100, 100) : 0, message: said(message) });
+		this.#sink.progress({ step: n, steps: of, percent: of > 0 ? Math.min((n / of) * 100, 100) : 0, message: truncateProgress(message) });
 	}
 
 	/**
-	 * Stores at most 256 KiB for the job's next attempt, which has it in `saved`, however this one ends. It
+	 * Stores at most 256 KiB for the job's next attempt, which has it in `lastCheckpoint`, however this one ends. It
 	 * resolves when the cluster has recorded it.
 	 */
 	checkpoint(data: string | Uint8Array): Promise<void> {
-		return this.#to.checkpoint(Buffer.from(data as Uint8Array));
+		return this.#sink.checkpoint(Buffer.from(data as Uint8Array));
 	}
 
 	/**
@@ -119,7 +119,7 @@ export class RunningJob<Payload = unknown> {
 	 * another agent may have it, and nothing may be done any more.
 	 */
 	get leaseLeft(): number {
-		return this.#to.leaseLeft();
+		return this.#sink.leaseLeft();
 	}
 
 	/**
@@ -128,71 +128,71 @@ export class RunningJob<Payload = unknown> {
 	 * is to stop.
 	 */
 	send(part: unknown): Promise<void> {
-		return this.#to.send(part);
+		return this.#sink.send(part);
 	}
 
 	/** Yields what the caller of a call sends meanwhile: Buffers, or JSON values. */
 	input<Part = unknown>(): AsyncGenerator<Part> {
-		return this.#to.input() as AsyncGenerator<Part>;
+		return this.#sink.input() as AsyncGenerator<Part>;
 	}
 }
 
 /** Bounds the message of a progress to 1 KiB. */
-const said = (message: string | undefined) => (message === undefined ? undefined : clip(message, 1 << 10));
+const truncateProgress = (message: string | undefined) => (message === undefined ? undefined : truncate(message, 1 << 10));
 
 /** How long the beginning of a line waits for its end: it may be a prompt. */
-const partAfter = 1000;
+const partialLineTimeout = 1000;
 
-class Output extends Writable {
+class LogLineWriter extends Writable {
 	readonly #decoder = new StringDecoder();
-	#part = "";
+	#partial = "";
 	#timer: NodeJS.Timeout | undefined;
 
 	constructor(
 		readonly level: Level,
-		readonly to: Reporter,
+		readonly sink: HandlerSink,
 	) {
 		super({ decodeStrings: true });
 	}
 
 	override _write(chunk: Buffer, _encoding: string, done: () => void): void {
-		const lines = (this.#part + this.#decoder.write(chunk)).split("\n");
-		this.#part = lines.pop()!;
+		const lines = (this.#partial + this.#decoder.write(chunk)).split("\n");
+		this.#partial = lines.pop()!;
 		for (const line of lines) {
-			this.#add(line.replace(/\r$/, ""), false);
+			this.#emitLine(line.replace(/\r$/, ""), false);
 		}
-		if (this.#part.length > maxLine) {
-			this.#pass();
+		if (this.#partial.length > maxLogLineBytes) {
+			this.#emitPartial();
 		}
-		if (this.#part === "") {
+		if (this.#partial === "") {
 			clearTimeout(this.#timer);
 			this.#timer = undefined;
 		} else {
-			this.#timer ??= setTimeout(() => this.#pass(), partAfter).unref();
+			this.#timer ??= setTimeout(() => this.#emitPartial(), partialLineTimeout).unref();
 		}
-		void this.to.room().then(done);
+		void this.sink.waitForLogSpace().then(done);
 	}
 
 	override _final(done: () => void): void {
 		clearTimeout(this.#timer);
-		this.#part += this.#decoder.end();
-		if (this.#part !== "") {
-			this.#add(this.#part, false);
+		this.#partial += this.#decoder.end();
+		if (this.#partial !== "") {
+			this.#emitLine(this.#partial, false);
 		}
 		done();
 	}
 
 	/** Shows the beginning of a line that has not ended. */
-	#pass(): void {
+	#emitPartial(): void {
 		clearTimeout(this.#timer);
 		this.#timer = undefined;
-		this.#add(this.#part, true);
-		this.#part = "";
+		this.#emitLine(this.#partial, true);
+		this.#partial = "";
 	}
 
-	#add(text: string, more: boolean): void {
-		const all = [...pieces(text)];
-		all.forEach((line, i) => this.to.line(this.level, line.text, line.more || (more && i === all.length - 1)));
+	#emitLine(text: string, more: boolean): void {
+		const all = [...splitLongLine(text)];
+		all.forEach((line, i) => this.sink.writeLogLine(this.level, line.text, line.more || (more && i === all.length - 1)));
 	}
 }
 

@@ -1,9 +1,9 @@
 import { randomBytes } from "node:crypto";
 import { availableParallelism, hostname } from "node:os";
 
-import { checkPlain, checkToken, isLoopback, isSecure, normalizeAddresses } from "../address.js";
+import { checkSecure, checkToken, isLoopback, isSecure, normalizeAddresses } from "../address.js";
 import type { ConnectOptions } from "../transport.js";
-import { streamLogger } from "./log.js";
+import { streamLogger } from "./logger.js";
 
 /** What an agent is made from. Everything has a default. */
 export interface AgentOptions extends ConnectOptions {
@@ -53,7 +53,7 @@ export interface Logger {
 }
 
 /** Options as they are used. */
-export interface Settings extends AgentOptions {
+export interface ResolvedOptions extends AgentOptions {
 	addrs: readonly string[];
 	id: string;
 	name: string;
@@ -64,20 +64,20 @@ export interface Settings extends AgentOptions {
 	bearer: () => string;
 }
 
-const names = /^[\p{L}\p{N}._\-:/@]+$/u;
+const namePattern = /^[\p{L}\p{N}._\-:/@]+$/u;
 
 /** Checks a name of the protocol. */
 export function checkName(what: string, name: string): void {
-	if (!names.test(name) || Buffer.byteLength(name) > 200) {
+	if (!namePattern.test(name) || Buffer.byteLength(name) > 200) {
 		throw new TypeError(`${what} ${JSON.stringify(name)} must be letters, digits and . _ - : / @, at most 200 bytes`);
 	}
 }
 
 /** Returns the options as they will be used, or throws for what is wrong with them. */
-export function settings(o: AgentOptions): Settings {
+export function resolveOptions(o: AgentOptions): ResolvedOptions {
 	const host = hostname().replace(/[^A-Za-z0-9._-]/g, "-").slice(0, 100) || "agent";
 	const { token = "" } = o;
-	const all: Settings = {
+	const all: ResolvedOptions = {
 		...o,
 		addrs: normalizeAddresses(o.addrs),
 		id: o.id ?? `${host}-${randomBytes(5).toString("hex")}`,
@@ -100,7 +100,7 @@ export function settings(o: AgentOptions): Settings {
 	if (token !== "") {
 		checkToken(typeof token === "string" ? token : "");
 		if (!o.insecure) {
-			all.addrs.forEach(checkPlain);
+			all.addrs.forEach(checkSecure);
 		}
 	}
 	return all;
@@ -111,7 +111,7 @@ export function settings(o: AgentOptions): Settings {
  * https is https, and in a cluster of which any address is given as https nothing else is listened to: the scheme
  * never falls. A token goes over plain http only to this machine, or where that was allowed.
  */
-export function trusts(s: Settings, told: string, over: string): boolean {
+export function trustsAddress(s: ResolvedOptions, told: string, over: string): boolean {
 	if (isSecure(over) || s.addrs.some(isSecure)) {
 		return isSecure(told) && isSecure(over);
 	}

@@ -1,9 +1,9 @@
 import { WebSocket, type ClientOptions } from "ws";
 
-import { deadline } from "../pause.js";
-import type { NodeError, Message, Welcome } from "./frames.js";
-import { readFrame } from "./frames.js";
-import type { Link } from "./outgoing.js";
+import { deadline } from "../timers.js";
+import type { NodeError, Message, Welcome } from "./protocol.js";
+import { decodeFrame } from "./protocol.js";
+import type { FrameWriter } from "./send-queue.js";
 
 /** How long a node may take to answer the hello, in milliseconds. A cluster without a leader can't. */
 const welcomeTimeout = 10_000;
@@ -23,10 +23,10 @@ export class RefusedError extends Error {
 }
 
 /** Another node will do: this one shuts down, is being drained, or is full. */
-export class RedirectedError extends Error {}
+export class TryOtherNodeError extends Error {}
 
 /** Another process has connected with the agent's id. */
-export class DuplicateError extends Error {}
+export class DuplicateIDError extends Error {}
 
 /** Does a handshake, until `life` ends. It rejects with a RefusedError when the node doesn't want this agent. */
 export function dial(addr: string, timeout: number, life: AbortSignal, options: ClientOptions): Promise<WebSocket> {
@@ -61,14 +61,14 @@ export function dial(addr: string, timeout: number, life: AbortSignal, options: 
 			answer.on("data", (part: string) => (text = (text + part).slice(0, 4096)));
 			answer.on("close", () => {
 				request.destroy();
-				reject(refusal(addr, answer.statusCode ?? 0, text));
+				reject(handshakeError(addr, answer.statusCode ?? 0, text));
 			});
 		});
 	});
 }
 
 /** Finds the node's own words in a refused handshake. */
-function refusal(addr: string, status: number, text: string): Error {
+function handshakeError(addr: string, status: number, text: string): Error {
 	let problem: { code?: string; title?: string; detail?: string; hint?: string } = {};
 	try {
 		problem = (JSON.parse(text) as typeof problem | null) ?? {};
@@ -80,12 +80,12 @@ function refusal(addr: string, status: number, text: string): Error {
 		return new RefusedError(addr, problem.code ?? String(status), said);
 	}
 	const message = `connect to ${addr}: ${said}`;
-	return status === 503 ? new RedirectedError(message) : new Error(message);
+	return status === 503 ? new TryOtherNodeError(message) : new Error(message);
 }
 
 /** One connection from the hello on. */
-export class Session implements Link {
-	#why: Error | undefined;
+export class Session implements FrameWriter {
+	#closeReason: Error | undefined;
 
 	constructor(
 		readonly addr: string,
@@ -102,13 +102,13 @@ export class Session implements Link {
 
 	/** Ends the connection for the first reason given. */
 	fail(why: Error): void {
-		this.#why ??= why;
+		this.#closeReason ??= why;
 		this.socket.terminate();
 	}
 
 	/** Closes in good order, or after a moment anyway. */
-	leave(why: Error, code = 1000): void {
-		this.#why ??= why;
+	close(why: Error, code = 1000): void {
+		this.#closeReason ??= why;
 		this.socket.close(code, "bye");
 		setTimeout(() => this.socket.terminate(), 1000).unref();
 	}
@@ -123,11 +123,11 @@ export class Session implements Link {
 			const silence = "the node did not answer the hello; perhaps the cluster has no leader";
 			const answered = deadline(welcomeTimeout, () => this.fail(new Error(silence)));
 			this.socket.on("message", (data: Buffer) => {
-				if (this.#why) {
+				if (this.#closeReason) {
 					return;
 				}
 				try {
-					for (const message of readFrame(data.toString())) {
+					for (const message of decodeFrame(data.toString())) {
 						if (greeted) {
 							take(message);
 						} else if (message.welcome) {
@@ -135,41 +135,41 @@ export class Session implements Link {
 							answered();
 							begin(message.welcome);
 						} else {
-							this.last(message);
+							this.handleCloseMessage(message);
 						}
 					}
 				} catch (cause) {
 					this.fail(new Error(`a frame of the node cannot be read: ${(cause as Error).message}`, { cause }));
 				}
 			});
-			this.socket.on("error", (error) => (this.#why ??= error));
+			this.socket.on("error", (error) => (this.#closeReason ??= error));
 			this.socket.on("close", (code) => {
 				answered();
-				resolve(this.#why ?? new Error(`the node closed the connection (${code})`));
+				resolve(this.#closeReason ?? new Error(`the node closed the connection (${code})`));
 			});
 			this.socket.send(`[{"hello":${hello}}]`);
 		});
 	}
 
 	/** Takes a node's last word, if the message is one. */
-	last({ bye, error }: Message): boolean {
+	handleCloseMessage({ bye, error }: Message): boolean {
 		if (bye) {
 			const why = `the node said goodbye${bye.reason ? `: ${bye.reason}` : ""}`;
-			this.leave(bye.reconnect ? new RedirectedError(why) : new Error(why));
+			this.close(bye.reconnect ? new TryOtherNodeError(why) : new Error(why));
 			return true;
 		}
 		if (error && !error.ignored) {
-			this.fail(this.#lastWord(error));
+			this.fail(this.#errorFromNode(error));
 			return true;
 		}
 		return false;
 	}
 
-	#lastWord({ code, message, fatal }: NodeError): Error {
+	#errorFromNode({ code, message, fatal }: NodeError): Error {
 		if (fatal) {
 			return new RefusedError(this.addr, code, message);
 		}
 		const text = `the node closed the connection: ${message} (${code})`;
-		return code === "replaced" ? new DuplicateError(text) : new Error(text);
+		return code === "replaced" ? new DuplicateIDError(text) : new Error(text);
 	}
 }

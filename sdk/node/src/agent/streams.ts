@@ -1,14 +1,14 @@
-import { encode } from "./failures.js";
-import { aboutAttempt, type Held, type Message } from "./frames.js";
+import { encodeResult } from "./outcomes.js";
+import { encodeAttemptMessage, type AttemptRef, type Message } from "./protocol.js";
 
 /** What a chunk takes of the credit besides its text and data, in bytes. */
-export const chunkCost = 64;
+export const chunkOverhead = 64;
 /** The credit that an attempt's output begins with on each connection, and the most that a call's input may have. */
-const window = 256 << 10;
+const creditWindow = 256 << 10;
 
 /** Encodes what a handler sends as the field of a chunk, with its size in bytes. It is undefined for nothing. */
-export function encodePart(part: unknown): { field: string; size: number; json: boolean } | undefined {
-	const { result, result_bytes: bytes } = encode(part);
+export function encodeChunk(part: unknown): { field: string; size: number; json: boolean } | undefined {
+	const { result, result_bytes: bytes } = encodeResult(part);
 	if (result !== undefined) {
 		return { field: `"data":${result}`, size: Buffer.byteLength(result), json: true };
 	}
@@ -16,7 +16,7 @@ export function encodePart(part: unknown): { field: string; size: number; json: 
 }
 
 /** Wakes those who wait for a change, in the order in which they came. */
-class Waiters {
+class Notifier {
 	readonly #waiting: (() => void)[] = [];
 
 	/** Rejects when the signal is aborted. */
@@ -34,18 +34,18 @@ class Waiters {
 export class JobOutput {
 	/** How long all of it is so far, in bytes. */
 	length = 0;
-	#credit = window;
-	readonly #waiters = new Waiters();
+	#credit = creditWindow;
+	readonly #waiters = new Notifier();
 
 	constructor(
-		readonly attempt: Held & { readonly signal: AbortSignal; readonly phase: string; readonly lines: { readonly seq: number } },
+		readonly attempt: AttemptRef & { readonly signal: AbortSignal; readonly phase: string; readonly logBuffer: { readonly seq: number } },
 		readonly link: { readonly connected: boolean; send(message: string): void },
 	) {}
 
 	/** Waits for credit. Without a connection nobody follows, and the part is missing for who does later. */
 	async send(value: unknown): Promise<void> {
 		const { attempt, link } = this;
-		const part = encodePart(value);
+		const part = encodeChunk(value);
 		if (!link.connected) {
 			await new Promise(setImmediate); // a handler that only sends must not keep the agent from connecting
 		}
@@ -57,19 +57,19 @@ export class JobOutput {
 			return;
 		}
 		if (link.connected) {
-			this.#credit -= part.size + chunkCost;
-			link.send(`${aboutAttempt("chunk", attempt, { at: this.length, log_seq: attempt.lines.seq }).slice(0, -2)},${part.field}}}`);
+			this.#credit -= part.size + chunkOverhead;
+			link.send(`${encodeAttemptMessage("chunk", attempt, { at: this.length, log_seq: attempt.logBuffer.seq }).slice(0, -2)},${part.field}}}`);
 		}
 		this.length += part.size + (part.json ? 1 : 0); // a newline follows each value
 	}
 
-	allow(bytes: number): void {
+	addCredit(bytes: number): void {
 		this.#credit += bytes;
 		this.#waiters.wake();
 	}
 
-	disconnected(): void {
-		this.allow(window - this.#credit);
+	handleDisconnect(): void {
+		this.addCredit(creditWindow - this.#credit);
 	}
 }
 
@@ -77,7 +77,7 @@ export class JobOutput {
 export class CallInput {
 	readonly #parts: unknown[] = [];
 	#ended = false;
-	readonly #waiters = new Waiters();
+	readonly #waiters = new Notifier();
 
 	add(chunk: NonNullable<Message["chunk"]>): void {
 		if (chunk.bytes) {
@@ -95,7 +95,7 @@ export class CallInput {
 			if (this.#parts.length > 0) {
 				yield this.#parts.shift();
 			} else {
-				allow(window);
+				allow(creditWindow);
 				await this.#waiters.next(signal);
 			}
 		}

@@ -9,9 +9,9 @@ import { after } from "node:test";
 import { fileURLToPath } from "node:url";
 
 /** The folder of the package, whose tests are compiled into test/dist. */
-export const packageFolder = join(dirname(fileURLToPath(import.meta.url)), "../..");
+export const packageDir = join(dirname(fileURLToPath(import.meta.url)), "../..");
 
-const work = mkdtempSync(join(tmpdir(), "orrery-node-sdk-"));
+const tempDir = mkdtempSync(join(tmpdir(), "orrery-node-sdk-"));
 const children = new Set<ChildProcess>();
 
 // Whatever ends the tests, nothing is left behind.
@@ -20,7 +20,7 @@ process.on("SIGTERM", () => process.exit(1));
 
 after(async () => {
 	await Promise.all([...children].map((child) => kill(child)));
-	rmSync(work, { recursive: true, force: true, maxRetries: 5 });
+	rmSync(tempDir, { recursive: true, force: true, maxRetries: 5 });
 });
 
 let built: string | undefined;
@@ -29,9 +29,9 @@ let built: string | undefined;
 function binary(): string {
 	built ??= process.env["ORRERY_BINARY"];
 	if (!built) {
-		built = join(work, "orrery");
+		built = join(tempDir, "orrery");
 		const env = { ...process.env, CGO_ENABLED: "0" };
-		execFileSync("go", ["build", "-trimpath", "-o", built, "."], { cwd: join(packageFolder, "../.."), env, stdio: "inherit" });
+		execFileSync("go", ["build", "-trimpath", "-o", built, "."], { cwd: join(packageDir, "../.."), env, stdio: "inherit" });
 	}
 	return built;
 }
@@ -64,7 +64,7 @@ let nodes = 0;
 
 /** Starts a node and resolves when it is ready. With `old` it is the same one again, after its end. */
 export async function startNode(args: readonly string[] = [], old?: Node): Promise<Node> {
-	const data = old?.data ?? join(work, `data-${++nodes}`);
+	const data = old?.data ?? join(tempDir, `data-${++nodes}`);
 	const http = old ? new URL(old.addr).host : "127.0.0.1:0";
 	const child = start(binary(), ["server", "--data", data, "--http", http, "--log-level", "warn", ...args]);
 	const said: string[] = [];
@@ -81,7 +81,7 @@ export async function startNode(args: readonly string[] = [], old?: Node): Promi
 
 /** Starts the nodes of a cluster. */
 export async function startCluster(count: number): Promise<Node[]> {
-	const key = join(work, `cluster-${++nodes}.key`);
+	const key = join(tempDir, `cluster-${++nodes}.key`);
 	run("cluster", "key", "--out", key);
 	const ports = await freePorts(count);
 	const others = ports.map((port) => `127.0.0.1:${port}`).join();

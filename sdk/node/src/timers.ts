@@ -1,5 +1,5 @@
 /** Waits, or rejects with the reason of `signal` when that is aborted first. */
-export function pause(ms: number, signal?: AbortSignal): Promise<void> {
+export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
 	return new Promise((resolve, reject) => {
 		if (signal?.aborted) {
 			reject(signal.reason as Error);
@@ -18,9 +18,9 @@ export function pause(ms: number, signal?: AbortSignal): Promise<void> {
 }
 
 /** Resolves with `promise`, but after so many milliseconds anyway. */
-export async function atMost(ms: number, promise: Promise<void>): Promise<void> {
+export async function withTimeout(ms: number, promise: Promise<void>): Promise<void> {
 	const over = new AbortController();
-	await Promise.race([promise, pause(ms, over.signal)]).finally(() => over.abort());
+	await Promise.race([promise, sleep(ms, over.signal)]).finally(() => over.abort());
 }
 
 /**
@@ -36,28 +36,28 @@ export function deadline(ms: number, late: () => void): () => void {
 	};
 }
 
-const patienceLasts = 60_000;
-const pauseFirst = 50;
-const pauseMost = 2000;
+const retryWindow = 60_000;
+const minBackoff = 50;
+const maxBackoff = 2000;
 
 /**
  * Says whether, and after which pause, something that was interrupted is taken up again: for a
  * minute, with pauses that grow to two seconds.
  */
-export class Patience {
-	#until = 0;
-	#next = pauseFirst;
+export class Backoff {
+	#deadline = 0;
+	#delay = minBackoff;
 
 	/** Pauses, and returns true when a call that failed for a passing cause may be made again. */
 	async retry(signal?: AbortSignal): Promise<boolean> {
 		const now = performance.now();
-		this.#until ||= now + patienceLasts;
-		if (now > this.#until) {
+		this.#deadline ||= now + retryWindow;
+		if (now > this.#deadline) {
 			return false;
 		}
-		const wait = (this.#next / 2) * (1 + Math.random());
-		this.#next = Math.min(2 * this.#next, pauseMost);
-		await pause(wait, signal);
+		const wait = (this.#delay / 2) * (1 + Math.random());
+		this.#delay = Math.min(2 * this.#delay, maxBackoff);
+		await sleep(wait, signal);
 		return true;
 	}
 }

@@ -1,9 +1,9 @@
 import type { AnyID } from "./json.js";
 import { rawID } from "./json.js";
-import type { BatchDefinition, Duration, Rate, ScheduleDefinition, Submission } from "./documents.js";
+import type { BatchDefinition, Duration, Rate, ScheduleDefinition, Submission } from "./types.js";
 
 /** A length of time as the API reads it. */
-export function durationText(d: Duration): string {
+export function formatDuration(d: Duration): string {
 	if (typeof d === "string") {
 		return d;
 	}
@@ -16,7 +16,7 @@ export function durationText(d: Duration): string {
 const units: Record<string, number> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
 /** The milliseconds of a length of time; 0 for what can't be read, which the node refuses. */
-export function milliseconds(d: Duration): number {
+export function toMilliseconds(d: Duration): number {
 	if (typeof d === "number") {
 		return d;
 	}
@@ -27,7 +27,7 @@ export function milliseconds(d: Duration): number {
 	return sum;
 }
 
-const maybe = (d: Duration | undefined) => (d === undefined ? undefined : durationText(d));
+const maybe = (d: Duration | undefined) => (d === undefined ? undefined : formatDuration(d));
 
 /** The body of POST /v1/jobs. */
 export function submissionBody(s: Submission): string {
@@ -43,7 +43,7 @@ export function submissionBody(s: Submission): string {
 			...s.retry,
 			initial: maybe(s.retry.initial),
 			max: maybe(s.retry.max),
-			delays: s.retry.delays?.map(durationText),
+			delays: s.retry.delays?.map(formatDuration),
 		},
 		rate: s.rate?.map((r: Rate) => ({ ...r, per: maybe(r.per) })),
 		unique: s.unique && { ...s.unique, period: maybe(s.unique.period) },

@@ -1,26 +1,26 @@
 import type { Attempt } from "./attempt.js";
-import { aboutAttempt } from "./frames.js";
+import { encodeAttemptMessage } from "./protocol.js";
 
 /** Where a new frame begins when there are many messages, in bytes; and how many it has at most. */
-const softFrame = 128 << 10;
-const maxMessages = 2000;
+const targetFrameBytes = 128 << 10;
+const maxFrameMessages = 2000;
 /** More than this is not given to a connection before it has taken what it has, in bytes. */
 const maxBuffered = 256 << 10;
 
 /** What frames are written to. */
-export interface Link {
+export interface FrameWriter {
 	readonly bufferedAmount: number;
 	/** `done` is called when the frame has left, or never will. */
 	send(frame: string, done: () => void): void;
 }
 
-class Frame {
+class FrameBuilder {
 	readonly messages: string[] = [];
 	size = 0;
 
 	/** Whether another `bytes` belong into the next frame. */
 	full(bytes: number): boolean {
-		return this.messages.length > 0 && (this.size + bytes > softFrame || this.messages.length >= maxMessages);
+		return this.messages.length > 0 && (this.size + bytes > targetFrameBytes || this.messages.length >= maxFrameMessages);
 	}
 
 	/** Adds a message, unless it belongs into the next frame. */
@@ -39,15 +39,15 @@ class Frame {
 		if (this.full(1)) {
 			return false;
 		}
-		const lines = attempt.lines.takeLines(softFrame - this.size);
-		const messages = lines.length > 0 ? [aboutAttempt("log", attempt, { lines })] : [];
-		const progress = attempt.lines.takeProgress();
+		const lines = attempt.logBuffer.takeLines(targetFrameBytes - this.size);
+		const messages = lines.length > 0 ? [encodeAttemptMessage("log", attempt, { lines })] : [];
+		const progress = attempt.logBuffer.takeProgress();
 		if (progress && !attempt.revoked) {
-			messages.push(aboutAttempt("progress", attempt, progress));
+			messages.push(encodeAttemptMessage("progress", attempt, progress));
 		}
 		this.messages.push(...messages);
 		this.size += messages.reduce((sum, text) => sum + Buffer.byteLength(text), 0);
-		return !attempt.lines.ready;
+		return !attempt.logBuffer.hasUnsent;
 	}
 }
 
@@ -58,39 +58,39 @@ class Frame {
  * Control messages belong to a connection and are dropped with it. Results and lines stay with their attempts
  * until they are acknowledged, and are queued again for a new connection.
  */
-export class Outgoing {
-	#link: Link | undefined;
+export class SendQueue {
+	#writer: FrameWriter | undefined;
 	#control: string[] = [];
 	/** How many control messages have left. */
-	#taken = 0;
+	#controlSent = 0;
 	/** Each follows so many control messages: its job's output is among them, and the node takes none after a result. */
 	#results: { attempt: Attempt; after: number }[] = [];
-	readonly #logging = new Set<Attempt>();
-	#due: "no" | "soon" | "now" = "no";
+	readonly #pendingLogs = new Set<Attempt>();
+	#writeScheduled: "no" | "soon" | "now" = "no";
 	/** Frames that have not left. */
-	#writing = 0;
-	#flushed: (() => void)[] = [];
+	#framesInFlight = 0;
+	#flushWaiters: (() => void)[] = [];
 
 	get connected(): boolean {
-		return this.#link !== undefined;
+		return this.#writer !== undefined;
 	}
 
 	/** Opens a connection with the results that were not acknowledged. */
-	begin(link: Link, results: Attempt[]): void {
-		this.#link = link;
+	startSession(link: FrameWriter, results: Attempt[]): void {
+		this.#writer = link;
 		this.#control = [];
-		this.#writing = 0;
-		this.again(results);
+		this.#framesInFlight = 0;
+		this.requeueResults(results);
 	}
 
 	/** Queues all results once more, for a new leader. */
-	again(results: Attempt[]): void {
-		this.#results = results.map((attempt) => ({ attempt, after: this.#taken + this.#control.length }));
-		this.#soon();
+	requeueResults(results: Attempt[]): void {
+		this.#results = results.map((attempt) => ({ attempt, after: this.#controlSent + this.#control.length }));
+		this.#writeSoon();
 	}
 
-	end(): void {
-		this.#link = undefined;
+	endSession(): void {
+		this.#writer = undefined;
 		this.#control = [];
 		this.#results = [];
 		this.#checkFlushed();
@@ -98,64 +98,64 @@ export class Outgoing {
 
 	/** Queues a control message. Without a connection it is dropped. */
 	send(message: string): void {
-		if (this.#link) {
+		if (this.#writer) {
 			this.#control.push(message);
-			this.#now();
+			this.#writeNow();
 		}
 	}
 
 	/** Queues the result of an attempt. */
-	report(attempt: Attempt): void {
-		if (this.#link) {
-			this.#results.push({ attempt, after: this.#taken + this.#control.length });
-			this.#soon();
+	queueResult(attempt: Attempt): void {
+		if (this.#writer) {
+			this.#results.push({ attempt, after: this.#controlSent + this.#control.length });
+			this.#writeSoon();
 		}
 	}
 
 	/** Queues an attempt that has lines or progress. */
-	touch(attempt: Attempt): void {
-		if (attempt.lines.ready) {
-			this.#logging.add(attempt);
-			this.#soon();
+	queueLogs(attempt: Attempt): void {
+		if (attempt.logBuffer.hasUnsent) {
+			this.#pendingLogs.add(attempt);
+			this.#writeSoon();
 		}
 	}
 
 	/** Resolves when everything queued has left, or the connection is gone. */
 	flushed(): Promise<void> {
 		return new Promise((resolve) => {
-			this.#flushed.push(resolve);
-			this.#soon();
+			this.#flushWaiters.push(resolve);
+			this.#writeSoon();
 		});
 	}
 
 	/** Writes when the handlers that run at the moment have said all that they have to say. */
-	#soon(): void {
-		if (this.#due === "no") {
-			this.#due = "soon";
+	#writeSoon(): void {
+		if (this.#writeScheduled === "no") {
+			this.#writeScheduled = "soon";
 			setImmediate(() => this.#write());
 		}
 	}
 
 	/** Writes before any handler begins. */
-	#now(): void {
-		if (this.#due !== "now") {
-			this.#due = "now";
+	#writeNow(): void {
+		if (this.#writeScheduled !== "now") {
+			this.#writeScheduled = "now";
 			queueMicrotask(() => this.#write());
 		}
 	}
 
 	#write(): void {
-		this.#due = "no";
-		const link = this.#link;
-		while (link && link === this.#link && link.bufferedAmount < maxBuffered) {
-			const frame = this.#next();
+		this.#writeScheduled = "no";
+		const link = this.#writer;
+		while (link && link === this.#writer && link.bufferedAmount < maxBuffered) {
+			const frame = this.#nextFrame();
 			if (frame.length === 0) {
 				break;
 			}
-			this.#writing++;
+			this.#framesInFlight++;
 			link.send(`[${frame.join()}]`, () => {
-				if (link === this.#link) {
-					this.#writing--;
+				if (link === this.#writer) {
+					this.#framesInFlight--;
 					this.#write();
 				}
 			});
@@ -167,37 +167,37 @@ export class Outgoing {
 	 * Returns the messages of the next frame. Control messages come first, so that a heartbeat never waits for
 	 * logs; then results, each after the lines of its attempt; then lines and progress of those that run.
 	 */
-	#next(): string[] {
-		const frame = new Frame();
+	#nextFrame(): string[] {
+		const frame = new FrameBuilder();
 		let n = 0;
 		while (n < this.#control.length && frame.add(this.#control[n]!)) {
 			n++;
 		}
 		this.#control.splice(0, n);
-		this.#taken += n;
-		for (n = 0; n < this.#results.length && this.#results[n]!.after <= this.#taken; n++) {
+		this.#controlSent += n;
+		for (n = 0; n < this.#results.length && this.#results[n]!.after <= this.#controlSent; n++) {
 			const { attempt } = this.#results[n]!;
 			if (!frame.addLines(attempt) || (!attempt.revoked && attempt.result !== undefined && !frame.add(attempt.result))) {
 				break;
 			}
 		}
 		this.#results.splice(0, n);
-		for (const attempt of [...this.#logging]) {
+		for (const attempt of [...this.#pendingLogs]) {
 			if (frame.full(1)) {
 				break;
 			}
-			this.#logging.delete(attempt);
+			this.#pendingLogs.delete(attempt);
 			if (!frame.addLines(attempt)) {
-				this.#logging.add(attempt); // behind the others
+				this.#pendingLogs.add(attempt); // behind the others
 			}
 		}
 		return frame.messages;
 	}
 
 	#checkFlushed(): void {
-		const waiting = this.#control.length + this.#results.length + this.#logging.size + this.#writing;
-		if (!this.#link || waiting === 0) {
-			this.#flushed.splice(0).forEach((resolve) => resolve());
+		const waiting = this.#control.length + this.#results.length + this.#pendingLogs.size + this.#framesInFlight;
+		if (!this.#writer || waiting === 0) {
+			this.#flushWaiters.splice(0).forEach((resolve) => resolve());
 		}
 	}
 }

@@ -7,33 +7,33 @@ const maxNodes = 100;
  * The addresses to connect to, in an order of their own, so that the agents of a node that goes away don't all
  * choose the same other one.
  */
-export class Nodes {
-	#all: string[];
-	#at = 0;
+export class NodeList {
+	#addrs: string[];
+	#nextIndex = 0;
 
-	constructor(readonly given: readonly string[]) {
-		this.#all = shuffled(given);
+	constructor(readonly configured: readonly string[]) {
+		this.#addrs = shuffled(configured);
 	}
 
 	get all(): readonly string[] {
-		return this.#all;
+		return this.#addrs;
 	}
 
 	get count(): number {
-		return this.#all.length;
+		return this.#addrs.length;
 	}
 
 	next(): string {
-		this.#at %= this.#all.length;
-		return this.#all[this.#at++]!;
+		this.#nextIndex %= this.#addrs.length;
+		return this.#addrs[this.#nextIndex++]!;
 	}
 
 	/**
 	 * Replaces what was learnt before by what `believed` lets through. The node that the agent is connected to,
 	 * which `next` returned last, becomes the last to be tried.
 	 */
-	learn(told: readonly string[], believed: (addr: string) => boolean): void {
-		const all = new Set(this.given);
+	update(told: readonly string[], believed: (addr: string) => boolean): void {
+		const all = new Set(this.configured);
 		for (const raw of told) {
 			try {
 				const addr = normalizeAddress(raw);
@@ -44,15 +44,15 @@ export class Nodes {
 				// It is no address, or of a kind to come.
 			}
 		}
-		if (told.length === 0 || (all.size === this.#all.length && this.#all.every((addr) => all.has(addr)))) {
+		if (told.length === 0 || (all.size === this.#addrs.length && this.#addrs.every((addr) => all.has(addr)))) {
 			return; // the same; the order stays
 		}
-		const present = this.#at > 0 ? this.#all[this.#at - 1] : undefined;
-		this.#all = shuffled([...all].filter((addr) => addr !== present));
+		const present = this.#nextIndex > 0 ? this.#addrs[this.#nextIndex - 1] : undefined;
+		this.#addrs = shuffled([...all].filter((addr) => addr !== present));
 		if (present !== undefined && all.has(present)) {
-			this.#all.push(present);
+			this.#addrs.push(present);
 		}
-		this.#at = 0;
+		this.#nextIndex = 0;
 	}
 }
 

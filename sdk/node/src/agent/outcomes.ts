@@ -1,5 +1,5 @@
-import type { Duration } from "../documents.js";
-import { milliseconds } from "../submission.js";
+import type { Duration } from "../types.js";
+import { toMilliseconds } from "../encode.js";
 
 /** A failure with details: a handler throws it to say more than a message. */
 export class JobError extends Error {
@@ -46,7 +46,7 @@ export class Snooze extends Error {
  */
 export type StopReason = "cancelled" | "timeout" | "lease_lost" | "dropped" | "stopped";
 
-const sentences: Record<StopReason, string> = {
+const stopMessages: Record<StopReason, string> = {
 	cancelled: "the job was cancelled",
 	timeout: "the attempt took longer than its timeout",
 	lease_lost: "the agent lost contact with the cluster for longer than its lease",
@@ -61,7 +61,7 @@ export class StopError extends Error {
 		readonly why: StopReason,
 		detail = "",
 	) {
-		super(detail === "" ? sentences[why] : `${sentences[why]}: ${detail}`);
+		super(detail === "" ? stopMessages[why] : `${stopMessages[why]}: ${detail}`);
 	}
 }
 
@@ -84,26 +84,26 @@ export interface Outcome {
 	snooze_ms?: number;
 }
 
-const maxKind = 100;
-export const maxMessage = 8 << 10;
-const maxStack = 32 << 10;
+const maxErrorKindBytes = 100;
+export const maxErrorMessageBytes = 8 << 10;
+const maxStackBytes = 32 << 10;
 /** Bounds a payload and a result, in bytes, and how deep JSON is nested. */
-export const maxResult = 1 << 20;
+export const maxResultBytes = 1 << 20;
 const maxDepth = 64;
 
 /** Returns how an attempt ended whose handler has returned `value`. */
-export function completed(value: unknown): Outcome {
+export function outcomeFromValue(value: unknown): Outcome {
 	try {
-		return { outcome: "completed", ...encode(value) };
+		return { outcome: "completed", ...encodeResult(value) };
 	} catch (error) {
-		return { outcome: "failed", error: failure(error) };
+		return { outcome: "failed", error: toWireFailure(error) };
 	}
 }
 
 /** Encodes what a handler gives: raw bytes as they are, anything else as JSON. */
-export function encode(value: unknown): { result?: string; result_bytes?: string } {
+export function encodeResult(value: unknown): { result?: string; result_bytes?: string } {
 	if (value instanceof Uint8Array) {
-		tooLarge(value.byteLength);
+		checkResultSize(value.byteLength);
 		return { result_bytes: Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString("base64") };
 	}
 	let text: string | undefined;
@@ -115,21 +115,21 @@ export function encode(value: unknown): { result?: string; result_bytes?: string
 	if (text === undefined || text === "null") {
 		return {};
 	}
-	tooLarge(Buffer.byteLength(text));
-	if (depth(text) > maxDepth) {
+	checkResultSize(Buffer.byteLength(text));
+	if (jsonDepth(text) > maxDepth) {
 		throw new JobError(`the result is nested more than ${maxDepth} levels deep`, { kind: "bad_result", permanent: true });
 	}
 	return { result: text };
 }
 
-function tooLarge(bytes: number): void {
-	if (bytes > maxResult) {
-		throw new JobError(`the result is ${bytes} bytes; the limit is ${maxResult}`, { kind: "result_too_large", permanent: true });
+function checkResultSize(bytes: number): void {
+	if (bytes > maxResultBytes) {
+		throw new JobError(`the result is ${bytes} bytes; the limit is ${maxResultBytes}`, { kind: "result_too_large", permanent: true });
 	}
 }
 
 /** How deep JSON is nested. */
-function depth(text: string): number {
+function jsonDepth(text: string): number {
 	let [now, most] = [0, 0];
 	for (const [one] of text.length > 2 * maxDepth ? text.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|[[\]{}]/g) : []) {
 		if (one === "[" || one === "{") {
@@ -146,38 +146,38 @@ function depth(text: string): number {
  * was; undefined when there is nothing to tell. An attempt that was lost, dropped, or cut short by the end
  * of the agent vanishes from the next heartbeat, and the cluster gives the job to another agent.
  */
-export function failed(error: unknown, cause: StopError | undefined): Outcome | undefined {
-	const said = failure(error);
+export function outcomeFromError(error: unknown, cause: StopError | undefined): Outcome | undefined {
+	const said = toWireFailure(error);
 	switch (cause?.why) {
 		case "timeout": {
 			const own = error === cause || said.message.includes(cause.message) || (error as Error | undefined)?.name === "AbortError";
-			const message = own ? cause.message : clip(`${cause.message}: ${said.message}`, maxMessage);
+			const message = own ? cause.message : truncate(`${cause.message}: ${said.message}`, maxErrorMessageBytes);
 			return { outcome: "timed_out", error: { ...said, kind: "timeout", message } };
 		}
 		case "cancelled":
-			return { outcome: "cancelled", error: { kind: "cancelled", message: clip(cause.message, maxMessage) } };
+			return { outcome: "cancelled", error: { kind: "cancelled", message: truncate(cause.message, maxErrorMessageBytes) } };
 		case undefined:
 			break;
 		default:
 			return undefined;
 	}
-	const snooze = find(error, Snooze);
+	const snooze = findCause(error, Snooze);
 	if (snooze && !said.permanent) {
 		const { message } = said;
-		return { outcome: "snoozed", snooze_ms: Math.ceil(milliseconds(snooze.wait)), error: { kind: "snoozed", message } };
+		return { outcome: "snoozed", snooze_ms: Math.ceil(toMilliseconds(snooze.wait)), error: { kind: "snoozed", message } };
 	}
 	return { outcome: "failed", error: said };
 }
 
 /** What is said of something that a handler has thrown. */
-function failure(error: unknown): Failure {
-	const details = find(error, JobError);
+function toWireFailure(error: unknown): Failure {
+	const details = findCause(error, JobError);
 	const said: Failure = {
-		kind: clip(details?.kind.trim() || "error", maxKind),
-		message: clip(error instanceof Error ? error.message || error.name : String(error), maxMessage),
+		kind: truncate(details?.kind.trim() || "error", maxErrorKindBytes),
+		message: truncate(error instanceof Error ? error.message || error.name : String(error), maxErrorMessageBytes),
 	};
 	if (error instanceof Error && error.stack && !details) {
-		said.stack = clip(error.stack, maxStack);
+		said.stack = truncate(error.stack, maxStackBytes);
 	}
 	if (details?.permanent) {
 		said.permanent = true;
@@ -187,13 +187,13 @@ function failure(error: unknown): Failure {
 	}
 	if (details?.retryAfter !== undefined) {
 		// Never zero, which would mean the job's own policy.
-		said.retry_after_ms = Math.max(1, Math.ceil(milliseconds(details.retryAfter)));
+		said.retry_after_ms = Math.max(1, Math.ceil(toMilliseconds(details.retryAfter)));
 	}
 	return said;
 }
 
 /** Finds an error of a class among one and its causes. */
-function find<T extends Error>(error: unknown, kind: abstract new (...args: never[]) => T): T | undefined {
+function findCause<T extends Error>(error: unknown, kind: abstract new (...args: never[]) => T): T | undefined {
 	for (let e = error, n = 0; e instanceof Error && n < 10; e = e.cause, n++) {
 		if (e instanceof kind) {
 			return e;
@@ -203,17 +203,17 @@ function find<T extends Error>(error: unknown, kind: abstract new (...args: neve
 }
 
 /** Bounds text to so many bytes of UTF-8, and says what was cut. */
-export function clip(text: string, bytes: number): string {
+export function truncate(text: string, bytes: number): string {
 	const size = Buffer.byteLength(text);
 	if (size <= bytes) {
 		return text;
 	}
 	const said = `… (${size} bytes in all)`;
-	return wholeCharacters(Buffer.from(text), Math.max(0, bytes - Buffer.byteLength(said))) + said;
+	return utf8Prefix(Buffer.from(text), Math.max(0, bytes - Buffer.byteLength(said))) + said;
 }
 
 /** The first `bytes` bytes of UTF-8 as text, without a part of a character at the end. */
-export function wholeCharacters(text: Buffer, bytes: number): string {
+export function utf8Prefix(text: Buffer, bytes: number): string {
 	let end = bytes;
 	while (end > 0 && end < text.length && (text[end]! & 0xc0) === 0x80) {
 		end--;

@@ -3,7 +3,7 @@ import { parseExact } from "../json.js";
 // The messages of docs/agent-protocol.md, as far as an agent reads them. Ids and fences are numbers in
 // JSON that a number of JavaScript may not hold: they are text here as soon as they were read.
 
-export interface Held {
+export interface AttemptRef {
 	job: string;
 	fence: string;
 	waiting?: boolean;
@@ -16,7 +16,7 @@ export interface Welcome {
 	margin_ms: number;
 	heartbeat_ms?: number;
 	nodes?: string[];
-	drop?: Held[];
+	drop?: AttemptRef[];
 	number?: number | string;
 }
 
@@ -70,11 +70,11 @@ export interface NodeError {
 export interface Message {
 	welcome?: Welcome;
 	dispatch?: Dispatch;
-	result_ack?: Held & { accepted?: boolean; reason?: string };
-	log_ack?: Held & { seq?: number; resend?: boolean };
-	checkpoint_ack?: Held & { seq: number; reason?: string };
-	cancel?: Held & { reason?: string; grace_ms?: number; drop?: boolean };
-	beat?: { seq: number; drop?: Held[]; number?: number | string };
+	result_ack?: AttemptRef & { accepted?: boolean; reason?: string };
+	log_ack?: AttemptRef & { seq?: number; resend?: boolean };
+	checkpoint_ack?: AttemptRef & { seq: number; reason?: string };
+	cancel?: AttemptRef & { reason?: string; grace_ms?: number; drop?: boolean };
+	beat?: { seq: number; drop?: AttemptRef[]; number?: number | string };
 	call?: Call;
 	/** For a call, or for the output of an attempt. */
 	credit?: { call?: number | string; job?: number | string; fence?: number | string; bytes: number };
@@ -87,7 +87,7 @@ export interface Message {
 }
 
 /** Reads a frame. */
-export function readFrame(text: string): Message[] {
+export function decodeFrame(text: string): Message[] {
 	const frame = parseExact(text);
 	if (!Array.isArray(frame)) {
 		throw new TypeError("a frame is an array of messages");
@@ -95,26 +95,26 @@ export function readFrame(text: string): Message[] {
 	for (const message of frame as Message[]) {
 		for (const part of [message.dispatch, message.result_ack, message.log_ack, message.checkpoint_ack, message.cancel]) {
 			if (part) {
-				exactly(part);
+				stringifyIDs(part);
 			}
 		}
-		message.welcome?.drop?.forEach(exactly);
-		message.beat?.drop?.forEach(exactly);
+		message.welcome?.drop?.forEach(stringifyIDs);
+		message.beat?.drop?.forEach(stringifyIDs);
 	}
 	return frame as Message[];
 }
 
-function exactly(part: Held): void {
+function stringifyIDs(part: AttemptRef): void {
 	part.job = String(part.job);
 	part.fence = String(part.fence);
 }
 
 /** The text of a message about an attempt. */
-export function aboutAttempt(kind: string, { job, fence }: Held, fields: object = {}): string {
+export function encodeAttemptMessage(kind: string, { job, fence }: AttemptRef, fields: object = {}): string {
 	const more = JSON.stringify(fields);
 	return `{"${kind}":{"job":${job},"fence":${fence}${more === "{}" ? "" : `,${more.slice(1, -1)}`}}}`;
 }
 
 /** The text of a list of attempts. */
-export const heldList = (list: readonly Held[]): string =>
+export const encodeAttemptList = (list: readonly AttemptRef[]): string =>
 	`[${list.map((h) => `{"job":${h.job},"fence":${h.fence}${h.waiting ? ',"waiting":true' : ""}}`).join()}]`;
