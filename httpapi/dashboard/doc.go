@@ -1,25 +1,25 @@
-// Package dashboard is the web page in the binary. Every node serves it at /, and it needs nothing else: no build step,
-// no network. What is sent is what stands in the folder web, ES modules and style sheets; what it shows and does goes
-// through the public API.
+// Package dashboard embeds the web UI, which every node serves at /. The directory web holds plain ES modules and
+// style sheets that are served as they are, with no build step and no external requests. The UI uses only the public
+// API.
 //
 // # How to add a page
 //
-// Make a file in web/pages, and a line in the table of web/pages.js; that is all. The line says the address, the title,
-// and, for the menu, an icon (web/lib/icons.js), a group, keys and the permission that it takes. The file exports the
-// page as a function of its parameters:
+// Add a file to web/pages and an entry to the table in web/pages.js. The entry gives the path and title and, for the
+// menu, an icon (web/lib/icons.js), a group, a keyboard shortcut and the required permission. The file's default export
+// is the page component:
 //
 //	import { html } from "../lib/ui.js";
 //	import { path } from "../lib/api.js";
 //	import { Actions } from "../lib/action.js";
-//	import { writeFencedResource } from "../lib/resource.js";
-//	import { Card, Head, Loaded, State } from "../lib/states.js";
+//	import { useResource } from "../lib/resource.js";
+//	import { Card, Loaded, PageHeader } from "../lib/components.js";
 //
 //	/** @param {{params: Record<string, string>, query: Record<string, string>}} props */
 //	export default function Queue({ params }) {
 //	  const name = params["name"] ?? "";
-//	  const queue = writeFencedResource(path`/v1/queues/${name}`, { watch: ["queue:" + name] });
+//	  const queue = useResource(path`/v1/queues/${name}`, { watch: ["queue:" + name] });
 //	  return html`<${Loaded} of=${queue}>
-//	    ${(q) => html`<${Head} title=${q.name}>
+//	    ${(q) => html`<${PageHeader} title=${q.name}>
 //	        <${Actions} of=${[{
 //	          label: "Pause", needs: "operate", reason: true, done: `${name} is paused`,
 //	          call: { method: "POST", path: path`/v1/queues/${name}/pause` },
@@ -31,39 +31,45 @@
 //	  </>`;
 //	}
 //
-// What stands in web/lib, each file with its own words at its head:
+// The shared modules in web/lib:
 //
-//   - ui.js: html`…`, hooks and signals, for everything that is drawn; recall and remember, for what a browser keeps
-//   - resource.js: writeFencedResource, one thing of the API, read again when the feed says that it has changed
-//   - current.js: how soon that is
-//   - list.js and table.js: useList and Table, lists of any length with only the rows on the screen
-//   - states.js: Loaded, Failure, Head, Card, Facts, State; units.js: Time, Took, duration, bytes, number, count
-//   - action.js: Actions, buttons that ask, do, can be undone, and show themselves as commands; change, for other writes
-//   - api.js: path, get, send, Problem, for what has no part of its own; session.js: may(permission)
-//   - filter.js: Filter, a field for the filter grammar of a route, completed from the OpenAPI document
-//   - form.js: SchemaField, a form from a JSON Schema (openapi.js has those of the API's bodies); json-view.js: JsonView
-//   - chart.js: Bars; ansi.js: lines of programs in their colours; follow.js: streams that are taken up again
-//   - dialog.js: openDialog, ask; toast.js: toast, failed; keys.js: useCommands, keys that are in the palette as well
-//   - router.js: link, go, setQuery; feed.js: onChanges, for what writeFencedResource can't do
+//   - ui.js: html`…` templates, hooks and signals; loadPreference and savePreference for browser storage
+//   - resource.js: useResource loads one API resource and reloads it when it changes
+//   - auto-refresh.js: limits how often resources are reloaded
+//   - list.js and table.js: useList and Table, for paginated lists that render only the visible rows
+//   - components.js: Loaded, ErrorMessage, PageHeader, Card, DetailList, StateBadge
+//   - format.js: Time, Elapsed, formatDuration, formatBytes, formatNumber, formatCount
+//   - action.js: Actions renders buttons with confirmation, undo and an equivalent command line; mutate sends other writes
+//   - api.js: path, get, send and Problem, for direct requests; session.js: hasPermission
+//   - api_gen.js and api_gen.d.ts: field lists and types generated from api/openapi.json by scripts/generate-types.sh
+//   - filter.js: Filter, an input for a route's filter syntax with completion from the OpenAPI document
+//   - form.js: SchemaField renders a form from a JSON Schema (openapi.js loads the API's); json-view.js: JsonView
+//   - chart.js: BarChart; ansi.js: ANSI colors in log lines; ndjson.js: resumable NDJSON streams
+//   - dialog.js: openDialog, confirmDialog; form-dialog.js: openFormDialog; toast.js: toast, toastError
+//   - shortcuts.js: useCommands registers keyboard shortcuts and command palette entries
+//   - router.js: link, navigate, setQuery; changes.js: onChanges, for updates that useResource cannot handle
 //
-// Some rules that keep it quick and safe. Nothing is asked again and again that the feed tells (GET /v1/changes): name
-// what a page is about in watch. Nothing is loaded that isn't on the screen. Texts of users are put into templates as
-// values, and so are never markup; the policy of the page (Policy) forbids inline script, and turning text into markup.
-// Sides are logical (inline-start), so that pages can be read from right to left. A column that small screens can do
-// without has wide: true.
+// Follow these rules to keep pages fast and safe:
 //
-// scripts/dashboard.sh checks types, style and form of the code, and then every page in a browser, against three nodes
-// with agents. A page that stands in the table is checked there by axe in both themes, on a phone in both directions, and
-// with markup in its data (test/examples.js). What can be done on it is tested by a file in test/pages: each function
-// that it exports is a test, with a namespace of its own and the tools of test/browser.js:
+//   - Do not poll for anything that GET /v1/changes reports. List the page's subjects in the watch option instead.
+//   - Load only what is visible.
+//   - Pass user text to templates as values, so that it is never parsed as markup. The content security policy (Policy)
+//     forbids inline scripts and assigning strings as HTML.
+//   - Use logical CSS properties (inline-start), so that pages work right to left.
+//   - Set wide: true on columns that small screens can omit.
+//
+// scripts/dashboard.sh checks types, lint and formatting, and then tests every page in a browser against three nodes
+// with agents. Every page in the table is checked with axe in both themes, on a phone in both text directions, and with
+// markup in its data (test/examples.js). Tests of a page's actions go in test/pages. Each exported function is a test
+// that gets its own namespace and the helpers of test/browser.js:
 //
 //	/** @param {import("../pages.test.js").Tools} t */
-//	export async function pause({ go, act, state }) {
-//	  await go("queues/mail");
-//	  await act("Pause", { Reason: "a full disk" });
+//	export async function pause({ visit, runAction, state }) {
+//	  await visit("queues/mail");
+//	  await runAction("Pause", { Reason: "a full disk" });
 //	  await state("paused");
 //	}
 //
-// web/vendor holds released files of other projects; vendor.js says which and copies them. Those in lazy/, CodeMirror
-// and dagre, are loaded when an editor or a graph is shown.
+// web/vendor holds released files of other projects; vendor.js lists and copies them. CodeMirror and dagre, in lazy/,
+// are loaded only when an editor or a graph is shown.
 package dashboard

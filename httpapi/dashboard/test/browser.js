@@ -5,7 +5,7 @@ import { execFile } from "node:child_process";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { chromium } from "playwright-core";
-import { apiOf, patience, program, token, until } from "./world.js";
+import { apiClient, defaultTimeout, binaryPath, token, until } from "./harness.js";
 
 /** @typedef {import("playwright-core").Locator} Locator */
 /** @typedef {Awaited<ReturnType<typeof openTab>>} Tab */
@@ -29,7 +29,7 @@ export async function openTab(browser, url, namespace) {
     timezoneId: "Asia/Tokyo",
     reducedMotion: "reduce",
   });
-  context.setDefaultTimeout(patience);
+  context.setDefaultTimeout(defaultTimeout);
   await context.addInitScript(`if (origin !== "null") localStorage["orrery.namespace"] ??= '"${namespace}"'`);
   const value = Buffer.from(token).toString("base64url");
   await context.addCookies([
@@ -57,7 +57,7 @@ export async function openTab(browser, url, namespace) {
   const button = (name, within = main) => within.getByRole("button", { name, exact: true });
 
   /** Opens a page, "jobs/1", and waits until it has loaded. @param {string} path */
-  const go = async (path) => {
+  const visit = async (path) => {
     await page.goto(`${url}/#/${path}`);
     await page.evaluate(() => new Promise(requestAnimationFrame));
     await page.locator("main:not(:has(.loading)) :is(h1, .failure)").first().waitFor();
@@ -88,7 +88,7 @@ export async function openTab(browser, url, namespace) {
   /** Runs a line in a shell, and returns its output. @param {string} line */
   const shell = async (line) => {
     const env = { ...process.env, ORRERY_ADDR: url, ORRERY_TOKEN: token };
-    return (await promisify(execFile)("sh", ["-c", `orrery() { command "$0" "$@"; }; ${line}`, program], { env }))
+    return (await promisify(execFile)("sh", ["-c", `orrery() { command "$0" "$@"; }; ${line}`, binaryPath], { env }))
       .stdout;
   };
 
@@ -97,7 +97,7 @@ export async function openTab(browser, url, namespace) {
    * @param {string} label
    * @param {Record<string, string>} [fields]  For the dialog, if the action has one.
    */
-  const act = async (label, fields, within = main) => {
+  const runAction = async (label, fields, within = main) => {
     const it = button(label, within);
     const { cli } = await commands(it.locator('~ [aria-label="Show as commands"]'), label);
     assert.doesNotMatch(await shell(cli + " --help"), /Available Commands/, cli);
@@ -106,10 +106,10 @@ export async function openTab(browser, url, namespace) {
   };
 
   return {
-    ...{ page, context, url, namespace, errors, dialog, button, go, confirm, commands, shell, act },
-    api: apiOf(url, namespace),
+    ...{ page, context, url, namespace, errors, dialog, button, visit, confirm, commands, shell, runAction },
+    api: apiClient(url, namespace),
     /** Waits for a text. @param {string | RegExp} text */
-    see: (text) => page.getByText(text).filter({ visible: true }).first().waitFor(),
+    expectText: (text) => page.getByText(text).filter({ visible: true }).first().waitFor(),
     /** Waits for the state in the head of the page. @param {string} word */
     state: (word) => page.locator(".page-head .state", { hasText: word }).waitFor(),
     /** Presses Tab until an element has the focus. @param {Locator} to */

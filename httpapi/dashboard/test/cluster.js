@@ -3,11 +3,11 @@
 import assert from "node:assert/strict";
 import { statSync } from "node:fs";
 import { makeExamples } from "./examples.js";
-import { until } from "./world.js";
+import { until } from "./harness.js";
 
 /** @typedef {import("./pages.test.js").Tools} Tools */
 
-export const inOrder = [pages_and_actions_outlive_the_leader_and_their_node, is_verified_backed_up_drained_and_shrunk];
+export const clusterTests = [pages_and_actions_survive_node_failures, verify_back_up_drain_and_remove_a_node];
 
 /** Returns the node that serves the page, and the others, of which the first leads. @param {Tools} t */
 async function roles({ cluster, url, api }) {
@@ -23,44 +23,44 @@ async function roles({ cluster, url, api }) {
 }
 
 /** @param {Tools} t */
-async function pages_and_actions_outlive_the_leader_and_their_node(t) {
-  const { page, api, go, see, button, state } = t;
+async function pages_and_actions_survive_node_failures(t) {
+  const { page, api, visit, expectText, button, state } = t;
   const paths = await makeExamples(api, "some text");
   const { own, leader, third } = await roles(t);
-  await go("jobs/new?type=once");
+  await visit("jobs/new?type=once");
   await leader.kill();
   await button("Submit").click();
   await state("pending");
-  for (const path of paths) await go(path);
+  for (const path of paths) await visit(path);
   assert.equal((await api("GET", "/v1/jobs?type=once")).jobs.length, 1);
 
-  await go("jobs");
+  await visit("jobs");
   await third.kill();
-  await see("no leader");
+  await expectText("no leader");
   await own.kill();
-  await see(/^as of .* ago$/);
+  await expectText(/^as of .* ago$/);
   assert.ok(await page.getByRole("row", { name: "once" }).isVisible(), "what was shown stays");
   await Promise.all([own, leader, third].map((n) => n.restart()));
   await api("POST", "/v1/jobs", { type: "afterwards" });
-  await see("afterwards");
-  await see(/^live$/);
+  await expectText("afterwards");
+  await expectText(/^live$/);
 }
 
 /** @param {Tools} t */
-async function is_verified_backed_up_drained_and_shrunk(t) {
-  const { page, go, see, act } = t;
+async function verify_back_up_drain_and_remove_a_node(t) {
+  const { page, visit, expectText, runAction } = t;
   const { own, third } = await roles(t);
   const card = (/** @type {{id: string}} */ node) => page.locator(".card", { hasText: node.id });
-  await go("cluster");
-  await act("Verify");
-  await see("All have the same rows");
-  const [file] = await Promise.all([page.waitForEvent("download"), act("Download a backup")]);
+  await visit("cluster");
+  await runAction("Verify");
+  await expectText("All have the same rows");
+  const [file] = await Promise.all([page.waitForEvent("download"), runAction("Download a backup")]);
   assert.ok(statSync(await file.path()).size > 10_000);
-  await act("Make leader", {}, card(own));
+  await runAction("Make leader", {}, card(own));
   await card(own).getByText("leader", { exact: true }).waitFor();
-  await act("Drain", {}, card(third));
-  await act("Stop draining", undefined, card(third));
-  await see("takes agents again");
-  await act("Remove", {}, card(third));
-  await see("2 nodes");
+  await runAction("Drain", {}, card(third));
+  await runAction("Stop draining", undefined, card(third));
+  await expectText("takes agents again");
+  await runAction("Remove", {}, card(third));
+  await expectText("2 nodes");
 }

@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { pages } from "../web/pages.js";
-import { until } from "./world.js";
+import { until } from "./harness.js";
 
 /**
  * Makes one of everything, with a text in every field that takes any, and returns the addresses of all pages and views.
- * @param {import("./world.js").Api} api
+ * @param {import("./harness.js").Api} api
  * @param {string} text
  */
 export async function makeExamples(api, text) {

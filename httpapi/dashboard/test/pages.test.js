@@ -5,15 +5,15 @@ import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { after, describe, test } from "node:test";
 import { openBrowser, openTab } from "./browser.js";
-import { inOrder } from "./cluster.js";
-import { apiOf, startCluster, until } from "./world.js";
+import { clusterTests } from "./cluster.js";
+import { apiClient, startCluster, until } from "./harness.js";
 
 /**
- * @typedef {object} Surroundings
- * @property {import("./world.js").Cluster} cluster
+ * @typedef {object} TestEnvironment
+ * @property {import("./harness.js").Cluster} cluster
  * @property {(id: string, ...flags: string[]) => Promise<() => Promise<void>>} startAgent  Returns what kills it.
  *
- * @typedef {import("./browser.js").Tab & Surroundings} Tools
+ * @typedef {import("./browser.js").Tab & TestEnvironment} Tools
  */
 
 const files = await Promise.all(
@@ -29,9 +29,9 @@ let started = 0;
 async function run(f) {
   const namespace = "test-" + ++started;
   const url = cluster.nodes[started % 3]?.url ?? "";
-  await apiOf(url)("PUT", "/v1/namespaces/" + namespace, {});
-  await Promise.all(cluster.nodes.map((n) => until(() => apiOf(n.url)("GET", "/v1/namespaces/" + namespace))));
-  /** @type {Surroundings["startAgent"]} */
+  await apiClient(url)("PUT", "/v1/namespaces/" + namespace, {});
+  await Promise.all(cluster.nodes.map((n) => until(() => apiClient(n.url)("GET", "/v1/namespaces/" + namespace))));
+  /** @type {TestEnvironment["startAgent"]} */
   const startAgent = (id, ...flags) =>
     cluster.startAgent("--namespace", namespace, "--id", id, "--slots", "8", ...flags);
   const [tab, kill] = await Promise.all([openTab(browser, url, namespace), startAgent("ant")]);
@@ -61,5 +61,5 @@ describe("dashboard", () => {
       for (const f of Object.values(tests))
         test(`${file.replace(".js", "")}: ${f.name.replaceAll("_", " ")}`, () => run(f));
   });
-  for (const f of inOrder) test("cluster: " + f.name.replaceAll("_", " "), () => run(f));
+  for (const f of clusterTests) test("cluster: " + f.name.replaceAll("_", " "), () => run(f));
 });

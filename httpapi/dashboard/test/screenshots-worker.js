@@ -3,16 +3,16 @@
 import { createInterface } from "node:readline";
 import { setTimeout as delay } from "node:timers/promises";
 
-const say = (/** @type {object} */ line) => console.log(JSON.stringify(line));
+const writeLine = (/** @type {object} */ line) => console.log(JSON.stringify(line));
 
-say({ types: ["email.send", "invoice.render", "image.resize", "ci.build", "ci.test", "deploy"] });
+writeLine({ types: ["email.send", "invoice.render", "image.resize", "ci.build", "ci.test", "deploy"] });
 for await (const line of createInterface({ input: process.stdin })) {
   const { job } = JSON.parse(line);
   if (!job) continue;
   const { ms = 0, fails = 0, error } = job.payload ?? {};
   for (const step of ms ? ["fetched the order", "rendered 3 pages", "signed the document"] : []) {
     await delay(ms / 3);
-    say({ log: `\x1b[32mok\x1b[0m ${step}` });
+    writeLine({ log: `\x1b[32mok\x1b[0m ${step}` });
   }
-  say(job.attempt <= fails ? { error, kind: "upstream" } : { result: { ok: true, bytes: 48213 } });
+  writeLine(job.attempt <= fails ? { error, kind: "upstream" } : { result: { ok: true, bytes: 48213 } });
 }

@@ -3,7 +3,7 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { pages } from "../web/pages.js";
 import { openBrowser, openTab } from "./browser.js";
-import { startCluster } from "./world.js";
+import { startCluster } from "./harness.js";
 
 const release = `workflow: release
 description: Build, test and ship a version
@@ -27,7 +27,7 @@ steps:
 
 const [cluster, browser] = await Promise.all([startCluster(), openBrowser()]);
 try {
-  const { page, api, go } = await openTab(browser, cluster.nodes[0]?.url ?? "", "default");
+  const { page, api, visit } = await openTab(browser, cluster.nodes[0]?.url ?? "", "default");
   for (const id of ["web-1", "web-2", "web-3", "build-1", "build-2"])
     await cluster.startAgent(
       "--id",
@@ -59,7 +59,7 @@ try {
   });
 
   // The overview draws the last minute as it sees it.
-  await go("");
+  await visit("");
   const bounce = { type: "email.send", max_attempts: 1, payload: { fails: 1, error: "550 mailbox unavailable" } };
   const usual = ["email.send", "invoice.render", "image.resize"];
   for (let second = 0; second < 60; second++) {
@@ -80,7 +80,7 @@ try {
     agents: "web-1",
   };
   for (const { path } of pages) {
-    await go(path.replace(/(\w+)\/:\w+/, (_, kind) => `${kind}/${examples[kind]}`));
+    await visit(path.replace(/(\w+)\/:\w+/, (_, kind) => `${kind}/${examples[kind]}`));
     await delay(600); // previews follow a moment later
     for (const colorScheme of /** @type {const} */ (["light", "dark"])) {
       await page.emulateMedia({ colorScheme });

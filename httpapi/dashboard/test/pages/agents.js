@@ -1,34 +1,34 @@
 // Agents.
 
 import assert from "node:assert/strict";
-import { until } from "../world.js";
+import { until } from "../harness.js";
 
 /** @typedef {import("../pages.test.js").Tools} Tools */
 
 /** @param {Tools} t */
-export async function one_from_cordon_to_drain({ page, api, go, see, act, state }) {
-  await go("agents");
+export async function cordon_and_drain_one_agent({ page, api, visit, expectText, runAction, state }) {
+  await visit("agents");
   await page.getByRole("link", { name: /^ant / }).click();
-  await act("Cordon", { Reason: "new disks" });
+  await runAction("Cordon", { Reason: "new disks" });
   await state("cordoned");
-  await act("Uncordon", {});
+  await runAction("Uncordon", {});
   await state("ready");
   await page.locator(".items").getByText("new disks").waitFor();
-  await act("Set desired state", { Input: '{"fan": 3}' });
-  await see("Difference");
+  await runAction("Set desired state", { Input: '{"fan": 3}' });
+  await expectText("Difference");
   const job = await api("POST", "/v1/jobs", { type: "sleep", payload: { for: "1h" } });
   await until(async () => (await api("GET", `/v1/jobs/${job.id}`)).state === "running");
-  await act("Drain", { Deadline: "1h" });
-  await see("1 job left, until");
+  await runAction("Drain", { Deadline: "1h" });
+  await expectText("1 job left, until");
   await api("POST", `/v1/jobs/${job.id}/cancel`);
-  await act("Forget");
-  await see("No agent has connected yet");
+  await runAction("Forget");
+  await expectText("No agent has connected yet");
 }
 
 /** @param {Tools} t */
-export async function many_by_a_selector({ page, api, go, act, button, startAgent, commands, shell }) {
+export async function act_on_agents_by_selector({ page, api, visit, runAction, button, startAgent, commands, shell }) {
   await Promise.all(["bee", "cat"].map((id) => startAgent(id, "--group", "web")));
-  await go("agents?view=call");
+  await visit("agents?view=call");
   const selector = page.getByLabel("Which agents");
   await selector.fill("group=web");
   await startAgent("dog").then(async (kill) => button("Call all 4").waitFor().then(kill));
@@ -41,15 +41,15 @@ export async function many_by_a_selector({ page, api, go, act, button, startAgen
 
   await button("List").click();
   const both = (/** @type {string} */ hasText) => page.locator(".rows .state", { hasText }).nth(1).waitFor();
-  await act("Cordon", {});
+  await runAction("Cordon", {});
   await both("cordoned");
   assert.equal((await api("GET", "/v1/agents/ant")).state, "ready");
-  await act("Uncordon", {});
+  await runAction("Uncordon", {});
   await both("ready");
   const { agents } = await api("GET", "/v1/agents?selector=group%3Dweb");
-  await act("Restart", {});
+  await runAction("Restart", {});
   for (const { id, session } of agents)
     await until(() => api("GET", "/v1/agents/" + id).then((a) => a.state === "ready" && a.session !== session));
-  await act("Shut down", {});
+  await runAction("Shut down", {});
   await both("left");
 }

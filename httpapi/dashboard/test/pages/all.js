@@ -21,19 +21,19 @@ async function violations(page, options) {
 }
 
 /** @param {Tools} t */
-export async function pass_axe_in_both_themes({ page, api, go, dialog, see }) {
+export async function pass_axe_in_both_themes({ page, api, visit, dialog, expectText }) {
   const found = [];
-  await go("jobs");
-  await see("There are no jobs yet");
+  await visit("jobs");
+  await expectText("There are no jobs yet");
   found.push(...(await violations(page)));
   for (const path of await makeExamples(api, "some text")) {
-    await go(path);
+    await visit(path);
     await page.emulateMedia({ colorScheme: "light" });
     found.push(...(await violations(page)));
     await page.emulateMedia({ colorScheme: "dark" });
     found.push(...(await violations(page, { runOnly: ["color-contrast"] })));
   }
-  await go("limits");
+  await visit("limits");
   for (const open of [() => page.keyboard.press("Control+k"), () => page.getByText("New limit").click()]) {
     await open();
     await dialog.waitFor();
@@ -44,7 +44,7 @@ export async function pass_axe_in_both_themes({ page, api, go, dialog, see }) {
 }
 
 /** @param {Tools} t */
-export async function keep_markup_as_text_and_fit_a_phone_in_both_directions({ page, api, go }) {
+export async function keep_markup_as_text_and_fit_a_phone_in_both_directions({ page, api, visit }) {
   const markup = `"><img/src=x/onerror=owned=1><script>owned=1</script>`;
   // Names don't take it in the first place.
   for (const job of [{ type: markup }, { type: "echo", queue: markup }])
@@ -54,7 +54,7 @@ export async function keep_markup_as_text_and_fit_a_phone_in_both_directions({ p
   await page.setViewportSize({ width: 360, height: 740 });
   const tooWide = [];
   for (const path of await makeExamples(api, markup)) {
-    await go(path);
+    await visit(path);
     if (!without.test(path)) await page.getByText("<script>owned=1</script>").first().waitFor({ state: "attached" });
     assert.equal(await page.locator("main img, body script").count(), 0, path);
     for (const dir of ["rtl", "ltr"]) {
@@ -74,8 +74,8 @@ export async function keep_markup_as_text_and_fit_a_phone_in_both_directions({ p
 }
 
 /** @param {Tools} t */
-export async function open_by_their_keys_within_the_size_budget({ page, go }) {
-  await go("");
+export async function open_by_their_keys_within_the_size_budget({ page, visit }) {
+  await visit("");
   await page.evaluate(() => performance.setResourceTimingBufferSize(5000));
   // The form for a job takes the focus, so it comes last.
   for (const { keys, title } of [...pages.filter((p) => p.icon), ...pages.filter((p) => p.keys && !p.icon)]) {

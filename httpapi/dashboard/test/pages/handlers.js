@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import WebSocket from "ws";
-import { token } from "../world.js";
+import { token } from "../harness.js";
 
 /** @typedef {import("../pages.test.js").Tools} Tools */
 
@@ -38,11 +38,11 @@ async function takeOrders({ url, namespace }) {
 
 /** @param {Tools} t */
 export async function steps_a_signal_and_output(t) {
-  const { page, api, go, see, button, confirm, state } = t;
+  const { page, api, visit, expectText, button, confirm, state } = t;
   const { id } = await api("POST", "/v1/jobs", { type: "order" });
-  await go(`jobs/${id}`);
+  await visit(`jobs/${id}`);
   let leave = await takeOrders(t);
-  await see("ch_7");
+  await expectText("ch_7");
   await button("Send it …").click();
   leave(); // it sends no heartbeats, so it stays no longer than it has to
   await confirm({ Input: '{"by": "ann"}' });

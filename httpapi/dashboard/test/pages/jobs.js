@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { token, until } from "../world.js";
+import { token, until } from "../harness.js";
 
 /** @typedef {import("../pages.test.js").Tools} Tools */
 
@@ -10,25 +10,25 @@ import { token, until } from "../world.js";
 export async function submitted_found_and_deleted_by_keyboard_alone({
   page,
   api,
-  go,
-  see,
+  visit,
+  expectText,
   state,
   button,
   tabTo,
   dialog,
 }) {
   const { keyboard } = page;
-  await go("");
+  await visit("");
   await keyboard.press("n");
   await page.locator("#job-type:focus").waitFor();
   await keyboard.type("echo");
   await keyboard.press("Tab");
   await keyboard.insertText('{"exact": 9007199254740993}');
-  await see("It would begin at once");
+  await expectText("It would begin at once");
   await tabTo(button("Submit"));
   await keyboard.press("Enter");
   await state("completed");
-  await see("9007199254740993");
+  await expectText("9007199254740993");
 
   await keyboard.type("gj");
   await page.locator(".rows").waitFor();
@@ -49,40 +49,49 @@ export async function submitted_found_and_deleted_by_keyboard_alone({
   await keyboard.type("delete\n");
   await dialog.getByText("for good").waitFor();
   await keyboard.press("Enter");
-  await see("There are no jobs yet");
+  await expectText("There are no jobs yet");
   assert.deepEqual((await api("GET", "/v1/jobs")).jobs, []);
 }
 
 /** @param {Tools} t */
-export async function a_waiting_job_is_steered({ page, api, go, act, state, dialog, confirm, button }) {
+export async function pause_edit_and_cancel_a_pending_job({
+  page,
+  api,
+  visit,
+  runAction,
+  state,
+  dialog,
+  confirm,
+  button,
+}) {
   const { id, created_at } = await api("POST", "/v1/jobs", { type: "sleep", payload: { for: "1m" }, delay: "1h" });
-  await go(`jobs/${id}`);
+  await visit(`jobs/${id}`);
   const time = page.locator(".facts time").first();
   assert.ok(
     (await time.innerText()).endsWith(new Date(created_at).toLocaleTimeString("en-GB", { timeZone: "Asia/Tokyo" })),
   );
   assert.match(String(await time.getAttribute("title")), new RegExp(created_at.slice(11, 19) + ".* UTC"));
-  await act("Change …");
+  await runAction("Change …");
   await dialog.getByLabel("Priority").fill("8");
   await dialog.getByLabel("Queue").fill("not a name");
   await button("Change", dialog).click();
   await dialog.getByRole("alert").waitFor();
   await confirm({ Queue: "default" });
   assert.equal((await api("GET", `/v1/jobs/${id}`)).priority, 8, "what was typed outlives an error");
-  await act("Pause", { Reason: "not yet" });
-  await act("Resume");
-  await act("Run now");
+  await runAction("Pause", { Reason: "not yet" });
+  await runAction("Resume");
+  await runAction("Run now");
   await page.getByRole("progressbar").waitFor();
-  await act("Cancel", {});
+  await runAction("Cancel", {});
   await state("cancelled");
-  await act("Delete", {});
+  await runAction("Delete", {});
   await page.waitForURL(/jobs$/);
   await assert.rejects(api("GET", `/v1/jobs/${id}`), /404/);
 }
 
 /** @param {Tools} t */
-export async function a_lost_answer_makes_no_second_job({ page, api, go, button, state }) {
-  await go("jobs/new?type=echo");
+export async function lost_response_does_not_duplicate_a_job({ page, api, visit, button, state }) {
+  await visit("jobs/new?type=echo");
   const lose = async (/** @type {import("playwright-core").Route} */ route) => {
     await route.fetch({ headers: { ...route.request().headers(), Authorization: "Bearer " + token } });
     await route.abort();
@@ -94,14 +103,14 @@ export async function a_lost_answer_makes_no_second_job({ page, api, go, button,
 }
 
 /** @param {Tools} t */
-export async function form_of_a_type({ page, api, go }) {
+export async function payload_form_from_a_type_schema({ page, api, visit }) {
   const schema = {
     type: "object",
     required: ["to"],
     properties: { to: { type: "string", minLength: 3 }, copies: { type: "integer", default: 2 } },
   };
   await api("PUT", "/v1/types/mail.send", { description: "Sends a mail.", schema });
-  await go("jobs/new?type=mail.send");
+  await visit("jobs/new?type=mail.send");
   await page.getByText("Sends a mail.").waitFor();
   await page.getByLabel(/^to\b/).fill("ann");
   await page.getByText("no connected agent handles").waitFor();
@@ -118,11 +127,11 @@ export async function form_of_a_type({ page, api, go }) {
 }
 
 /** @param {Tools} t */
-export async function log_of_a_job({ page, api, go }) {
+export async function log_of_a_job({ page, api, visit }) {
   const script =
     'i=0; while [ $i -lt 300 ]; do i=$((i+1)); printf "\\033[32mline %s\\033[0m\\n" $i; done; echo the end';
   const job = await api("POST", "/v1/jobs", { type: "exec", payload: { argv: ["sh", "-c", script] }, delay: "1h" });
-  await go(`jobs/${job.id}`);
+  await visit(`jobs/${job.id}`);
   await api("POST", `/v1/jobs/${job.id}/promote`);
   const log = page.getByRole("log");
   await log.getByText("the end").waitFor(); // live, and followed
@@ -140,26 +149,34 @@ export async function log_of_a_job({ page, api, go }) {
 }
 
 /** @param {Tools} t */
-export async function failed_attempts_and_another_run({ page, api, go, act }) {
+export async function retry_and_resubmit_a_failed_job({ page, api, visit, runAction }) {
   const payload = { argv: ["sh", "-c", "echo attempt $ORRERY_ATTEMPT; exit 1"] };
   const retry = { backoff: "fixed", initial: "10ms" };
   const job = await api("POST", "/v1/jobs?wait=30s", { type: "exec", payload, max_attempts: 2, retry });
-  await go(`jobs/${job.id}`);
+  await visit(`jobs/${job.id}`);
   await page.getByRole("heading", { name: "2 attempts" }).waitFor();
-  await act("Run again");
+  await runAction("Run again");
   await page
     .getByRole("log")
     .getByText(/^attempt [34]$/)
     .first()
     .waitFor();
-  await act("Submit again …");
+  await runAction("Submit again …");
   await until(async () => (await page.locator("#job-payload").inputValue()).includes("exit 1"));
 }
 
 /** @param {Tools} t */
-export async function many_at_once_searches_and_columns({ page, api, go, see, act, button, confirm }) {
+export async function bulk_actions_saved_searches_and_columns({
+  page,
+  api,
+  visit,
+  expectText,
+  runAction,
+  button,
+  confirm,
+}) {
   await api("POST", "/v1/jobs/batch", Array(250).fill({ type: "nobody", queue: "many" }));
-  await go("jobs?filter=queue%3Dmany");
+  await visit("jobs?filter=queue%3Dmany");
   const last = page.locator('[aria-rowindex="251"]');
   await until(() =>
     page
@@ -169,20 +186,20 @@ export async function many_at_once_searches_and_columns({ page, api, go, see, ac
   );
   assert.ok((await page.locator(".rows .row").count()) < 50, "only rows on the screen are elements");
   await last.getByRole("checkbox").check();
-  await act("Change", { Queue: "other" });
+  await runAction("Change", { Queue: "other" });
   await confirm();
   await until(async () => (await api("GET", "/v1/jobs?queue=other")).jobs.length === 1);
   await button("Select all").click();
   await button("Cancel 249").click();
   await confirm();
-  await see(/^249 jobs cancelled/);
+  await expectText(/^249 jobs cancelled/);
   await page.getByRole("row", { name: "cancelled" }).last().getByRole("checkbox").check();
-  await act("Run again", {});
+  await runAction("Run again", {});
   await until(async () => (await api("GET", "/v1/jobs?queue=many&state=pending")).jobs.length === 1);
   await button("Select all").click();
   await button("Delete 248").click();
   await confirm();
-  await see(/^248 jobs deleted/);
+  await expectText(/^248 jobs deleted/);
 
   await page.getByRole("button", { name: "Searches" }).click();
   await page.getByRole("textbox", { name: "Save" }).fill("The many");
@@ -197,18 +214,18 @@ export async function many_at_once_searches_and_columns({ page, api, go, see, ac
 }
 
 /** @param {Tools} t */
-export async function a_costly_search_is_repeated_when_asked({ page, api, go, see, button }) {
+export async function expensive_search_refreshes_on_request({ page, api, visit, expectText, button }) {
   await page.route("**/v1/jobs?*", async (route) => {
     const headers = { ...route.request().headers(), Authorization: "Bearer " + token };
     const response = await route.fetch({ headers });
     const timing = response.headers()["server-timing"]?.replace(/[\d.]+$/, "2000") ?? "";
     await route.fulfill({ response, headers: { ...response.headers(), "server-timing": timing } });
   });
-  await go("jobs?filter=type%3Drare");
+  await visit("jobs?filter=type%3Drare");
   await until(() => api("POST", "/v1/jobs", { type: "other" }).then(() => button("Search again").isVisible()));
   await api("POST", "/v1/jobs", { type: "rare" });
   await api("GET", "/v1/jobs?consistency=linearizable");
-  await see("No job fits the filter");
+  await expectText("No job fits the filter");
   await button("Search again").click();
   await page.getByRole("row", { name: "rare" }).waitFor();
   await page.unrouteAll({ behavior: "ignoreErrors" });

@@ -2,12 +2,12 @@
 
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
-import { token, until } from "../world.js";
+import { token, until } from "../harness.js";
 
 /** @typedef {import("../pages.test.js").Tools} Tools */
 
 /** @param {Tools} t */
-export async function sign_in_sign_out_and_revocation({ page, context, url, cluster, see }) {
+export async function sign_in_sign_out_and_revocation({ page, context, url, cluster, expectText }) {
   const guest = "guest-" + token;
   writeFileSync(cluster.tokenFile, `ann: ${token}\nbob: ${guest}\n`);
   await context.clearCookies();
@@ -17,7 +17,7 @@ export async function sign_in_sign_out_and_revocation({ page, context, url, clus
   await signIn("not the token at all");
   await page.getByRole("alert").waitFor();
   await signIn(token);
-  await see("Sign out ann");
+  await expectText("Sign out ann");
   const cookies = (await context.cookies()).map((c) => [c.name, c.httpOnly, c.secure, c.sameSite]);
   assert.deepEqual(cookies, [["__Host-orrery", true, true, "Strict"]]);
   assert.equal(await page.evaluate("document.cookie"), "");
@@ -29,13 +29,13 @@ export async function sign_in_sign_out_and_revocation({ page, context, url, clus
   await until(async () => (await fetch(url + "/v1/stats", { headers: { Authorization: "Bearer " + guest } })).ok);
   await page.goto(url + "/#/queues"); // it polls nothing
   await signIn(guest);
-  await see("There are no queues yet");
+  await expectText("There are no queues yet");
   writeFileSync(cluster.tokenFile, `ann: ${token}\n`);
   await field.waitFor();
 }
 
 /** @param {Tools} t */
-export async function a_viewer_is_offered_no_actions({ page, url, api, go, see }) {
+export async function a_viewer_is_offered_no_actions({ page, url, api, visit, expectText }) {
   // Every token may do everything so far, so the node's answer is replaced.
   await page.route("**/dashboard/session", (r) => r.fulfill({ json: { signed_in: true, permissions: ["view"] } }));
   const job = await api("POST", "/v1/jobs", { type: "nobody" });
@@ -51,24 +51,24 @@ export async function a_viewer_is_offered_no_actions({ page, url, api, go, see }
     "cluster",
     "settings",
   ]) {
-    await go(path);
+    await visit(path);
     assert.deepEqual(await page.locator("main :is(.primary, .danger, .actions button)").allTextContents(), [], path);
   }
   await page.goto(url + "/#/jobs/new");
-  await see("needs the permission submit");
+  await expectText("needs the permission submit");
 }
 
 /** @param {Tools} t */
-export async function tabs_share_one_stream({ page, context, url, api, go, see }) {
+export async function tabs_share_one_stream({ page, context, url, api, visit, expectText }) {
   let streams = 0;
   context.on("request", (r) => r.resourceType() === "eventsource" && streams++);
-  await go("jobs");
-  await see(/^live$/);
+  await visit("jobs");
+  await expectText(/^live$/);
   const second = await context.newPage();
   await second.goto(url + "/#/jobs");
   await second.getByText("There are no jobs yet").waitFor();
   await api("POST", "/v1/jobs", { type: "for.both" });
-  await Promise.all([see("for.both"), second.getByText("for.both").waitFor()]);
+  await Promise.all([expectText("for.both"), second.getByText("for.both").waitFor()]);
   assert.equal(streams, 1);
   await page.close();
   await api("POST", "/v1/jobs", { type: "for.the.second" });
@@ -77,27 +77,27 @@ export async function tabs_share_one_stream({ page, context, url, api, go, see }
 }
 
 /** @param {Tools} t */
-export async function namespaces_settings_and_theme({ page, api, go, see, button, confirm, act }) {
+export async function namespaces_settings_and_theme({ page, api, visit, expectText, button, confirm, runAction }) {
   await api("POST", "/v1/jobs", { type: "mine" });
-  await go("settings");
+  await visit("settings");
   await page.getByLabel("Find a setting").fill("cancel_grace");
   await page.getByLabel("cancel_grace").fill("41s");
-  await act("Set");
+  await runAction("Set");
   await button("Reset").waitFor();
   assert.match(JSON.stringify(await api("GET", "/v1/settings")), /"41s"/);
-  await act("Reset");
+  await runAction("Reset");
   await button("Reset").waitFor({ state: "detached" });
 
   await button("New namespace").click();
   await confirm({ name: "fresh" });
-  await go("jobs");
-  await see("mine");
+  await visit("jobs");
+  await expectText("mine");
   await page.getByLabel("Namespace").selectOption("fresh");
-  await see("There are no jobs yet");
+  await expectText("There are no jobs yet");
   await page.getByLabel("Namespace").selectOption("default");
-  await go("settings");
+  await visit("settings");
   const row = page.locator("main li", { hasText: /^fresh/ });
-  await act("Remove", {}, row);
+  await runAction("Remove", {}, row);
   await row.waitFor({ state: "detached" });
 
   await page.getByLabel("Light or dark").click();

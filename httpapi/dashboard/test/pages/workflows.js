@@ -13,12 +13,12 @@ steps:
   - id: ask
     approval: {message: "Go on?", form: {ticket: {type: string}}}
   - {id: each, foreach: "\${{ input.names }}", job: echo, with: {hello: "\${{ item }}"}}
-  - {id: go, wait: {signal: ready, timeout: 1h}}
+  - {id: visit, wait: {signal: ready, timeout: 1h}}
 `;
 
 /** @param {Tools} t */
-export async function editor_completes_validates_and_dry_runs({ page, go, see, act, button, confirm }) {
-  await go("workflows/new");
+export async function editor_completes_validates_and_dry_runs({ page, visit, expectText, runAction, button, confirm }) {
+  await visit("workflows/new");
   const editor = page.getByRole("textbox", { name: "Definition" });
   const write = (/** @type {string} */ text) => editor.press("Control+a").then(() => page.keyboard.insertText(text));
   for (const [text, offer] of /** @type {const} */ ([
@@ -39,27 +39,35 @@ export async function editor_completes_validates_and_dry_runs({ page, go, see, a
   await write(source);
   await button("Dry run").click();
   await confirm({ names: "ann\nbob" });
-  await see("2 items");
+  await expectText("2 items");
   await editor.press("Control+s");
 
-  await act("Edit");
+  await runAction("Edit");
   await write(source.replace("to many", "to all"));
   await button("Save").click();
   await button("Versions").click();
-  await see("+description: Says hello to all");
+  await expectText("+description: Says hello to all");
   await button("Definition").click();
   await editor.getByText("Says hello to all").waitFor();
-  await act("Delete", {});
-  await see("There are no workflows yet");
+  await runAction("Delete", {});
+  await expectText("There are no workflows yet");
 }
 
 /** @param {Tools} t */
-export async function run_is_approved_signalled_rejected_and_cancelled({ page, api, go, see, act, button, state }) {
+export async function run_is_approved_signalled_rejected_and_cancelled({
+  page,
+  api,
+  visit,
+  expectText,
+  runAction,
+  button,
+  state,
+}) {
   await api("PUT", "/v1/workflows/welcome", source);
-  await go("workflows/welcome");
-  await act("Run", { names: Array.from({ length: 60 }, (_, i) => "name-" + i).join("\n") });
+  await visit("workflows/welcome");
+  await runAction("Run", { names: Array.from({ length: 60 }, (_, i) => "name-" + i).join("\n") });
   await button("Approve").waitFor();
-  await go("");
+  await visit("");
   await page.getByText("1 run of welcome waits for approval").click();
   await page.getByLabel("ticket").fill("T-17");
   await button("Approve").click();
@@ -68,40 +76,48 @@ export async function run_is_approved_signalled_rejected_and_cancelled({ page, a
   await button(/^each 60 of 60/).click();
   await button("Next 50").click();
   await page.locator(".items").getByText("name-59").waitFor();
-  await act("Pause", {});
-  await act("Resume");
+  await runAction("Pause", {});
+  await runAction("Resume");
   await button("Send").click();
   await state("completed");
 
-  await act("Run again", {});
+  await runAction("Run again", {});
   await button("Reject").click();
   await state("failed");
-  await act("Resume from failure");
-  await act("Cancel", {});
+  await runAction("Resume from failure");
+  await runAction("Cancel", {});
   await state("cancelled");
-  await act("Delete", {});
-  await see(/^Run \d+ is deleted/);
+  await runAction("Delete", {});
+  await expectText(/^Run \d+ is deleted/);
 }
 
 /** @param {Tools} t */
-export async function failed_run_resumes_with_another_input({ api, go, see, act, state }) {
+export async function failed_run_resumes_with_another_input({ api, visit, expectText, runAction, state }) {
   await api("PUT", "/v1/workflows/fails", {
     workflow: "fails",
     input: { code: { type: "integer", default: 3 } },
     steps: [{ id: "a", job: "exec", max_attempts: 1, with: { argv: ["sh", "-c", "exit ${{ input.code }}"] } }],
   });
   const run = await api("POST", "/v1/workflows/fails/runs?wait=30s", {});
-  await go(`runs/${run.id}`);
-  await see("exit status 3");
-  await act("Resume with changes", { code: "0" });
+  await visit(`runs/${run.id}`);
+  await expectText("exit status 3");
+  await runAction("Resume with changes", { code: "0" });
   await state("completed");
 }
 
 /** @param {Tools} t */
-export async function a_hundred_thousand_items_are_counts_and_pages({ page, api, go, see, act, button, state }) {
+export async function a_hundred_thousand_items_are_counts_and_pages({
+  page,
+  api,
+  visit,
+  expectText,
+  runAction,
+  button,
+  state,
+}) {
   const step = { id: "each", foreach: "${{ range(100000) }}", limit: 120, job: "nobody" };
   await api("PUT", "/v1/workflows/many", { workflow: "many", steps: [step] });
-  await go(`runs/${(await api("POST", "/v1/workflows/many/runs", {})).id}`);
+  await visit(`runs/${(await api("POST", "/v1/workflows/many/runs", {})).id}`);
   const node = button(/^each 0 of 100,000/);
   const width = async () => Number((await node.boundingBox())?.width);
   const before = await width();
@@ -109,11 +125,11 @@ export async function a_hundred_thousand_items_are_counts_and_pages({ page, api,
   await button("125 %").waitFor();
   assert.ok((await width()) > before * 1.2, "the graph is larger");
   if ((await node.getAttribute("aria-pressed")) !== "true") await node.click();
-  await see("99,880 not begun");
+  await expectText("99,880 not begun");
   await button("120 running").click();
   await button("Next 50").click();
   await page.locator(".items .num").getByText("100", { exact: true }).waitFor();
   assert.equal(await page.locator(".items li").count(), 50);
-  await act("Cancel", {});
+  await runAction("Cancel", {});
   await state("cancelled");
 }

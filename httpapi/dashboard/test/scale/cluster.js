@@ -5,7 +5,7 @@ import { request } from "node:http";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { makeExamples } from "../examples.js";
-import { apiOf, freePort, until } from "../world.js";
+import { apiClient, freePort, until } from "../harness.js";
 import { launch } from "./processes.js";
 
 /** @typedef {{dir: string, url: string, pid: number, urls: string[]}} Cluster  url and pid are of the node that serves the pages. */
@@ -32,7 +32,7 @@ export async function startNodes(dir, count) {
   });
   for (const { url } of nodes) await until(async () => (await fetch(url + "/readyz")).ok);
   for (const { url, pid } of nodes) {
-    const { node, leader } = await apiOf(url)("GET", "/v1/cluster");
+    const { node, leader } = await apiClient(url)("GET", "/v1/cluster");
     if (count === 1 || node !== leader) return { dir, url, pid, urls: nodes.map((n) => n.url) };
   }
   throw new Error("there is no node");
@@ -44,7 +44,7 @@ export async function startNodes(dir, count) {
  * @param {string} [method]
  * @param {unknown} [body]
  */
-export async function ask(url, method = "GET", body) {
+export async function callApi(url, method = "GET", body) {
   const sent = request(url, { method, headers: { "Content-Type": "application/json", Accept: "application/json" } });
   const [answer] = await once(sent.end(JSON.stringify(body)), "response");
   const said = await text(answer);
@@ -64,12 +64,12 @@ export async function fill({ url, urls }, { jobs, schedules, agents }, minutes) 
     console.log(`${what} after ${Math.round((Date.now() - began) / 1000)} s`);
   const addr = "--addr=" + urls.join(",");
   orrery("agent", addr, "--id", "ant", "--exec", "--slots", 64);
-  const examples = await makeExamples(apiOf(url), "some text");
+  const examples = await makeExamples(apiClient(url), "some text");
 
   const [waiting, dead] = [Math.ceil(jobs / 50), Math.ceil(jobs / 1000)];
   const failing = { type: "fail", payload: { message: "no such customer", permanent: true } };
   for (let left = dead; left > 0; left -= 500) {
-    await apiOf(url)("POST", "/v1/jobs/batch", Array(Math.min(left, 500)).fill(failing));
+    await apiClient(url)("POST", "/v1/jobs/batch", Array(Math.min(left, 500)).fill(failing));
   }
   await orrery("bench", "e2e", addr, "--keep", "--slots", 500, "--jobs", jobs - waiting - dead).ended;
   await orrery("bench", "submit", addr, "--keep", "--batch", 500, "--connections", 4, "--jobs", waiting).ended;
@@ -79,7 +79,7 @@ export async function fill({ url, urls }, { jobs, schedules, agents }, minutes) 
   const define = async () => {
     for (let i = next++; i < schedules; i = next++) {
       const daily = `${i % 60} ${Math.floor(i / 60) % 24} * * *`;
-      await ask(`${url}/v1/schedules/report-${i}`, "PUT", { expressions: [daily], template: { type: "echo" } });
+      await callApi(`${url}/v1/schedules/report-${i}`, "PUT", { expressions: [daily], template: { type: "echo" } });
     }
   };
   await Promise.all(Array.from({ length: 64 }, define));
@@ -87,7 +87,7 @@ export async function fill({ url, urls }, { jobs, schedules, agents }, minutes) 
 
   const duration = `--duration=${minutes}m`;
   orrery("bench", "idle-agents", addr, duration, "--agents", agents);
-  await until(async () => (await apiOf(url)("GET", "/v1/overview")).agents.ready > agents, minutes * 60_000);
+  await until(async () => (await apiClient(url)("GET", "/v1/overview")).agents.ready > agents, minutes * 60_000);
   done(`${agents} agents`);
   // A job is three events: submitted, dispatched, completed.
   orrery("bench", "e2e", addr, duration, "--keep", "--agents", 1, "--rate", 340, "--batch", 34);

@@ -9,9 +9,9 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import { chromium } from "playwright-core";
-import { freePort, until } from "../world.js";
+import { freePort, until } from "../harness.js";
 import { footprint, launch } from "./processes.js";
-import { atMost, row } from "./report.js";
+import { checkBound, row } from "./report.js";
 
 /** How many samples there are. Growth is counted from the first one on, by which a page is full. */
 const samples = 6;
@@ -85,10 +85,10 @@ export async function measureLive({ url, dir, pid }, paths, minutes) {
       Number(taken.at(-1)?.[of]) - Number(taken[0]?.[of]);
     row(
       "/" + path,
-      atMost(Math.max(...taken.map((s) => s.memory)), 150, "MB"),
-      atMost(grown("heap"), 2, "MB"),
-      atMost(grown("nodes"), 1000, ""), // the charts fill up for an hour
-      atMost(grown("listeners"), 100, ""),
+      checkBound(Math.max(...taken.map((s) => s.memory)), 150, "MB"),
+      checkBound(grown("heap"), 2, "MB"),
+      checkBound(grown("nodes"), 1000, ""), // the charts fill up for an hour
+      checkBound(grown("listeners"), 100, ""),
     );
   }
 }

@@ -28,14 +28,14 @@ process.on("exit", () => {
   rmSync(dir, { recursive: true, force: true, maxRetries: 10 });
 });
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => process.exit(1));
-const patience = 30 + (flags.live ? Number(flags.minutes) : 0);
+const timeoutMinutes = 30 + (flags.live ? Number(flags.minutes) : 0);
 setTimeout(() => {
-  throw new Error(`not done after ${patience} minutes`);
-}, patience * 60_000);
+  throw new Error(`not done after ${timeoutMinutes} minutes`);
+}, timeoutMinutes * 60_000);
 
 const cluster = await startNodes(dir, Number(flags.nodes));
 const sizes = { jobs: Number(flags.jobs), schedules: Number(flags.schedules), agents: Number(flags.agents) };
-const all = await fill(cluster, sizes, patience);
+const all = await fill(cluster, sizes, timeoutMinutes);
 const chosen = flags.pages?.split(",");
 if (flags.scale) await measurePages(cluster, chosen ?? all);
 if (flags.live) await measureLive(cluster, chosen ?? ["", "jobs", "agents", "events"], Number(flags.minutes));

@@ -7,16 +7,16 @@ import { once } from "node:events";
 import { get } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
 import { openBrowser } from "../browser.js";
-import { ask } from "./cluster.js";
+import { callApi } from "./cluster.js";
 import { countEvents } from "./live.js";
 import { cpuTime } from "./processes.js";
-import { atMost, percentile, row } from "./report.js";
+import { checkBound, percentile, row } from "./report.js";
 
 /** For how many milliseconds open tabs are watched: long enough for a costly search to be repeated. */
-const watchFor = 31_000;
+const observationTime = 31_000;
 
 /** How many tabs are watched at once: so few that none of them is slowed down. */
-const together = 10;
+const concurrentTabs = 10;
 
 /**
  * Loads a page, and returns after how many milliseconds it was drawn with nothing left to load.
@@ -75,7 +75,7 @@ async function open(browser, url) {
 /** Returns the milliseconds that requests take, one after the other. @param {Iterable<string>} requests */
 async function replay(requests) {
   const began = performance.now();
-  for (const url of requests) await ask(url);
+  for (const url of requests) await callApi(url);
   return performance.now() - began;
 }
 
@@ -106,7 +106,7 @@ async function requestCost(pid, requests) {
   const rounds = 3;
   const before = cpuTime(pid);
   for (let i = 0; i < rounds; i++) await replay(requests);
-  return (cpuTime(pid) - before) / rounds / watchFor;
+  return (cpuTime(pid) - before) / rounds / observationTime;
 }
 
 /**
@@ -123,9 +123,9 @@ export async function measurePages(cluster, paths) {
   const interactive = await loadTimes(first, cluster.url, paths);
   await first.close();
   row("page", "all its requests, p95", "interactive, no cache", "open tab, of a core");
-  for (let at = 0; at < paths.length; at += together) {
+  for (let at = 0; at < paths.length; at += concurrentTabs) {
     const tabs = [];
-    for (const path of paths.slice(at, at + together)) {
+    for (const path of paths.slice(at, at + concurrentTabs)) {
       tabs.push({ path, ...(await open(browser, `${cluster.url}/#/${path}`)) });
     }
     await sleep(1000);
@@ -139,7 +139,7 @@ export async function measurePages(cluster, paths) {
             .map((url) => [url.replace(/after=[^&]*/, ""), url]),
         ),
     );
-    await sleep(watchFor);
+    await sleep(observationTime);
     await Promise.all(tabs.map((t) => t.page.close()));
     for (const [i, { path, requests }] of tabs.entries()) {
       const times = [];
@@ -147,9 +147,9 @@ export async function measurePages(cluster, paths) {
       const cost = stream + (await requestCost(cluster.pid, requests));
       row(
         "/" + path,
-        atMost(percentile(times, 95), 200, "ms"),
-        atMost(interactive[at + i] ?? NaN, 1000, "ms"),
-        atMost(cost * 100, 1, "%"),
+        checkBound(percentile(times, 95), 200, "ms"),
+        checkBound(interactive[at + i] ?? NaN, 1000, "ms"),
+        checkBound(cost * 100, 1, "%"),
       );
     }
   }

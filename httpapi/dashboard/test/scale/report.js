@@ -6,7 +6,7 @@
  * @param {number} bound
  * @param {string} unit
  */
-export function atMost(value, bound, unit) {
+export function checkBound(value, bound, unit) {
   const met = value <= bound;
   if (!met) process.exitCode = 1;
   return `${value.toFixed(bound < 10 ? 2 : 0).padStart(6)} ≤ ${bound} ${unit}${met ? "" : " MISSED"}`;

@@ -1,23 +1,23 @@
 // What a person can do: a button that asks first when it must, says what was done, and shows itself as a command.
 
 import { cx, html, useEffect, useRef, useState } from "./ui.js";
-import { cli, curl, quote, requestId, send } from "./api.js";
-import { ask, openDialog } from "./dialog.js";
-import { refresh } from "./feed.js";
+import { cliCommand, curlCommand, shellQuote, newRequestId, send } from "./api.js";
+import { confirmDialog, openDialog } from "./dialog.js";
+import { refreshAll } from "./changes.js";
 import { Icon } from "./icons.js";
-import { useCommands } from "./keys.js";
-import { docsOf } from "./openapi.js";
-import { may, session } from "./session.js";
-import { failed, toast } from "./toast.js";
+import { useCommands } from "./shortcuts.js";
+import { docsUrl } from "./openapi.js";
+import { hasPermission, session } from "./session.js";
+import { toastError, toast } from "./toast.js";
 
 /**
  * @typedef {object} Action
  * @property {string} label  A verb: "Pause".
- * @property {import("./api.js").Call} call
+ * @property {import("./api.js").ApiRequest} call
  * @property {string} [needs]  The permission; without it the action isn't offered.
  * @property {(string | number)[]} [cli]  The same for the command orrery: ["queue", "pause", name].
  * @property {string} [done]  What was done: "mail is paused".
- * @property {import("./api.js").Call} [undo]
+ * @property {import("./api.js").ApiRequest} [undo]
  * @property {any} [confirm]  What to say before; without it nothing is asked.
  * @property {boolean} [reason]  Ask for a reason, which goes into the body.
  * @property {boolean} [danger]
@@ -28,20 +28,20 @@ import { failed, toast } from "./toast.js";
  */
 
 /** How long a change is tried again, in milliseconds: longer than an election takes. */
-const patience = 15_000;
+const retryTimeout = 15_000;
 
 /**
  * Sends a change and returns its answer. While there is no leader it is sent again with the same request id, so that it
  * happens once. Routes about the cluster itself know no such id, and are tried once.
- * @param {import("./api.js").Call} call
+ * @param {import("./api.js").ApiRequest} call
  */
-export async function change(call) {
-  const headers = { "Orrery-Request-Id": requestId(), ...call.headers };
-  const end = call.path.startsWith("/v1/cluster/") ? 0 : Date.now() + patience;
+export async function mutate(call) {
+  const headers = { "Orrery-Request-Id": newRequestId(), ...call.headers };
+  const end = call.path.startsWith("/v1/cluster/") ? 0 : Date.now() + retryTimeout;
   for (;;) {
     try {
       const answer = await send({ ...call, headers });
-      if (call.method !== "DELETE") refresh();
+      if (call.method !== "DELETE") refreshAll();
       return answer;
     } catch (err) {
       if (!(/** @type {import("./api.js").Problem} */ (err).temporary) || Date.now() > end) throw err;
@@ -54,14 +54,14 @@ export async function change(call) {
  * Does it, and reports whether that was done.
  * @param {Action} action
  */
-export async function perform(action) {
+export async function performAction(action) {
   if (action.run) {
     action.run();
     return false;
   }
   let { call } = action;
   if (action.confirm || action.reason) {
-    const why = await ask({
+    const why = await confirmDialog({
       title: action.label,
       text: action.confirm,
       yes: action.label,
@@ -72,18 +72,18 @@ export async function perform(action) {
     if (why) call = { ...call, body: { .../** @type {object} */ (call.body ?? {}), reason: why } };
   }
   try {
-    const answer = await change(call);
+    const answer = await mutate(call);
     const { undo } = action;
     if (action.done) {
       toast({
         text: action.done,
-        ...(undo && { action: { label: "Undo", run: () => void change(undo).catch((e) => failed(e, "Undo")) } }),
+        ...(undo && { action: { label: "Undo", run: () => void mutate(undo).catch((e) => toastError(e, "Undo")) } }),
       });
     }
     action.then?.(answer);
     return true;
   } catch (err) {
-    failed(err, action.label);
+    toastError(err, action.label);
     return false;
   }
 }
@@ -91,11 +91,11 @@ export async function perform(action) {
 /** @param {{of: Action}} props */
 function ActionButton({ of }) {
   const [busy, setBusy] = useState(false);
-  if (!may(of.needs)) return null;
+  if (!hasPermission(of.needs)) return null;
   const run = async () => {
     if (busy) return; // a disabled button would lose the focus
     setBusy(true);
-    await perform(of);
+    await performAction(of);
     setBusy(false);
   };
   const look = cx(of.danger && "danger", of.primary && "primary");
@@ -109,7 +109,7 @@ function ActionButton({ of }) {
  * @param {{of: (Action | false | null | undefined)[], about?: string}} props  about tells them apart there.
  */
 export function Actions({ of, about = "Here" }) {
-  const all = /** @type {Action[]} */ (of.filter((a) => a && may(a.needs)));
+  const all = /** @type {Action[]} */ (of.filter((a) => a && hasPermission(a.needs)));
   const newest = useRef(all);
   newest.current = all;
   useCommands(
@@ -118,7 +118,7 @@ export function Actions({ of, about = "Here" }) {
       label,
       run: () => {
         const action = newest.current.find((a) => a.label === label);
-        if (action) void perform(action);
+        if (action) void performAction(action);
       },
     })),
     [all.map((a) => a.label).join("\n")],
@@ -140,7 +140,7 @@ export function Actions({ of, about = "Here" }) {
 
 /**
  * Shows actions as lines for a terminal.
- * @param {{label: string, call?: import("./api.js").Call, cli?: (string | number)[], stdin?: string}[]} actions
+ * @param {{label: string, call?: import("./api.js").ApiRequest, cli?: (string | number)[], stdin?: string}[]} actions
  */
 export const showCommands = (actions) =>
   openDialog(
@@ -150,17 +150,17 @@ export const showCommands = (actions) =>
         ${actions.map(
           (a) =>
             html`<h3>${a.label} ${a.call && html`<${DocsLink} call=${a.call} />`}</h3>
-              ${a.cli && html`<${Command} text=${(a.stdin ? `printf %s ${quote(a.stdin)} | ` : "") + cli(...a.cli)} />`}
-              ${a.call && html`<${Command} text=${curl(a.call, !!session.value?.name)} />`}`,
+              ${a.cli && html`<${CopyableCommand} text=${(a.stdin ? `printf %s ${shellQuote(a.stdin)} | ` : "") + cliCommand(...a.cli)} />`}
+              ${a.call && html`<${CopyableCommand} text=${curlCommand(a.call, !!session.value?.name)} />`}`,
         )}
       </div>`,
     { wide: true },
   );
 
-/** @param {{call: import("./api.js").Call}} props */
+/** @param {{call: import("./api.js").ApiRequest}} props */
 function DocsLink({ call }) {
   const [href, setHref] = useState("docs");
-  useEffect(() => void docsOf(call).then(setHref, () => {}), [call]);
+  useEffect(() => void docsUrl(call).then(setHref, () => {}), [call]);
   return html`<a href=${href} target="_blank" rel="noopener">API reference</a>`;
 }
 
@@ -168,7 +168,7 @@ function DocsLink({ call }) {
  * A line to copy.
  * @param {{text: string}} props
  */
-export function Command({ text }) {
+export function CopyableCommand({ text }) {
   const [copied, setCopied] = useState(false);
   const copy = async () => {
     try {

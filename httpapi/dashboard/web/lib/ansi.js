@@ -2,24 +2,28 @@
 
 import { cx, html } from "./ui.js";
 
-const escapes =
+const escapePattern =
   /\x1b(?:\[([\d;:]*)([ -/]*[@-~])|\][^\x07\x1b]*(?:\x07|\x1b\\)?|[ -/]*[0-~])|[\x00-\x08\x0b-\x1a\x1c-\x1f\x7f]/g; // eslint-disable-line no-control-regex
 
-/** @typedef {{bold: boolean, faint: boolean, italic: boolean, underline: boolean, color: number, back: number}} Look */
+/** @typedef {{bold: boolean, faint: boolean, italic: boolean, underline: boolean, color: number, back: number}} TextStyle */
 
-/** @type {Look} */
-const plain = { bold: false, faint: false, italic: false, underline: false, color: -1, back: -1 };
+/** @type {TextStyle} */
+const defaultStyle = { bold: false, faint: false, italic: false, underline: false, color: -1, back: -1 };
 
 /** Of 256 colours those that are nearest among the 16. @param {number} n */
-function nearest(n) {
+function nearestBasicColor(n) {
   if (n < 16) return n;
   if (n > 231) return [0, 8, 7, 15][Math.floor((n - 232) / 6)] ?? 7;
   const [r, g, b] = [Math.floor((n - 16) / 36), Math.floor((n - 16) / 6) % 6, (n - 16) % 6].map(Number);
-  return named(/** @type {number} */ (r) * 51, /** @type {number} */ (g) * 51, /** @type {number} */ (b) * 51);
+  return rgbToBasicColor(
+    /** @type {number} */ (r) * 51,
+    /** @type {number} */ (g) * 51,
+    /** @type {number} */ (b) * 51,
+  );
 }
 
 /** @param {number} r @param {number} g @param {number} b */
-function named(r, g, b) {
+function rgbToBasicColor(r, g, b) {
   const most = Math.max(r, g, b);
   if (most < 60) return 0;
   const bits = Number(r > most * 0.6) + 2 * Number(g > most * 0.6) + 4 * Number(b > most * 0.6);
@@ -27,16 +31,16 @@ function named(r, g, b) {
 }
 
 /**
- * @param {Look} look
+ * @param {TextStyle} look
  * @param {string} codes
- * @returns {Look}
+ * @returns {TextStyle}
  */
-function change(look, codes) {
+function applyStyleCodes(look, codes) {
   const n = codes.split(/[;:]/).map(Number);
   let next = { ...look };
   for (let i = 0; i < n.length; i++) {
     const code = n[i] ?? 0;
-    if (code === 0) next = { ...plain };
+    if (code === 0) next = { ...defaultStyle };
     else if (code === 1) next.bold = true;
     else if (code === 2) next.faint = true;
     else if (code === 3) next.italic = true;
@@ -47,7 +51,10 @@ function change(look, codes) {
     else if (code === 39) next.color = -1;
     else if (code === 49) next.back = -1;
     else if (code === 38 || code === 48) {
-      const color = n[i + 1] === 5 ? nearest(n[i + 2] ?? 0) : named(n[i + 2] ?? 0, n[i + 3] ?? 0, n[i + 4] ?? 0);
+      const color =
+        n[i + 1] === 5
+          ? nearestBasicColor(n[i + 2] ?? 0)
+          : rgbToBasicColor(n[i + 2] ?? 0, n[i + 3] ?? 0, n[i + 4] ?? 0);
       i += n[i + 1] === 5 ? 2 : 4;
       next[code === 38 ? "color" : "back"] = color;
     } else if (code >= 30 && code < 38) next.color = code - 30;
@@ -61,25 +68,25 @@ function change(look, codes) {
 /**
  * The parts of a line, each with how it looks. What a program has written over is gone.
  * @param {string} text
- * @returns {{text: string, look: Look}[]}
+ * @returns {{text: string, look: TextStyle}[]}
  */
-export function parts(text) {
+export function parseAnsi(text) {
   text = text.replace(/\r+(?=\n|$)/g, "").replace(/^.*\r/gm, "");
   const found = [];
-  let look = plain;
+  let look = defaultStyle;
   let at = 0;
-  for (const m of text.matchAll(escapes)) {
+  for (const m of text.matchAll(escapePattern)) {
     if (m.index > at) found.push({ text: text.slice(at, m.index), look });
     at = m.index + m[0].length;
-    if (m[2] === "m") look = change(look, m[1] ?? "");
+    if (m[2] === "m") look = applyStyleCodes(look, m[1] ?? "");
   }
   if (at < text.length || !found.length) found.push({ text: text.slice(at), look });
   return found;
 }
 
 /** The line as it is read, without colours. @param {string} text */
-export const bare = (text) =>
-  parts(text)
+export const stripAnsi = (text) =>
+  parseAnsi(text)
     .map((p) => p.text)
     .join("");
 
@@ -88,7 +95,7 @@ export const bare = (text) =>
  * @param {string} text
  * @param {string} find  In lower case.
  */
-function marked(text, find) {
+function highlightMatches(text, find) {
   if (!find) return text;
   const shown = [];
   let at = 0;
@@ -104,10 +111,10 @@ function marked(text, find) {
  * @param {string} text
  * @param {string} [find]  What is marked in it, in lower case.
  */
-export const ansi = (text, find = "") =>
-  parts(text).map(({ text: t, look: l }) =>
-    l === plain
-      ? marked(t, find)
+export const renderAnsi = (text, find = "") =>
+  parseAnsi(text).map(({ text: t, look: l }) =>
+    l === defaultStyle
+      ? highlightMatches(t, find)
       : html`<span
           class=${cx(
             l.color >= 0 && "ansi-" + l.color,
@@ -117,6 +124,6 @@ export const ansi = (text, find = "") =>
             l.italic && "italic",
             l.underline && "underline",
           )}
-          >${marked(t, find)}</span
+          >${highlightMatches(t, find)}</span
         >`,
   );

@@ -1,7 +1,7 @@
 // Small charts over time: bars that stand on each other.
 
 import { html } from "./ui.js";
-import { moment } from "./units.js";
+import { formatTime } from "./format.js";
 
 /**
  * @typedef {{name: string, of: (row: any) => number, look: string}} Series  look is a colour of states: good, bad, busy, waiting.
@@ -15,7 +15,7 @@ import { moment } from "./units.js";
  * @param {(n: number) => string} props.show  Numbers with their unit.
  * @param {string} [props.since]  When the first row was.
  */
-export function Bars({ label, rows, series, show, since = "an hour ago" }) {
+export function BarChart({ label, rows, series, show, since = "an hour ago" }) {
   const sums = rows.map((r) => series.reduce((n, s) => n + s.of(r), 0));
   // The axis ends at a round number whose half is whole.
   const highest = Math.max(2, ...sums);
@@ -34,7 +34,7 @@ export function Bars({ label, rows, series, show, since = "an hour ago" }) {
         let top = 100;
         const says = series.map((s) => `${s.name}: ${show(s.of(r))}`).join("\n");
         return html`<g>
-          <title>${moment(r.at)}${"\n"}${says}</title>
+          <title>${formatTime(r.at)}${"\n"}${says}</title>
           <rect x=${i} y="0" width="1" height="100" class="hit" />
           ${series.map((s) => {
             const n = s.of(r);

@@ -4,14 +4,14 @@ import { html, signal, useId, useLayoutEffect, useRef, useState } from "./ui.js"
 import { Icon } from "./icons.js";
 
 /**
- * @typedef {object} Open
+ * @typedef {object} DialogState
  * @property {string} title
  * @property {(close: (answer?: any) => void) => any} content
  * @property {boolean} [wide]
  * @property {(answer: any) => void} answer
  */
 
-const dialogs = signal(/** @type {Open[]} */ ([]));
+const dialogs = signal(/** @type {DialogState[]} */ ([]));
 
 /**
  * Opens a dialog. The promise has what its content closes it with; undefined when it was dismissed.
@@ -27,7 +27,7 @@ export function openDialog(title, content, options = {}) {
 /** Shows the dialogs that are open; stands once in the page. */
 export const Dialogs = () => dialogs.value.map((d) => html`<${Dialog} key=${d} of=${d} />`);
 
-/** @param {{of: Open}} props */
+/** @param {{of: DialogState}} props */
 function Dialog({ of }) {
   const element = useRef(/** @type {HTMLDialogElement | null} */ (null));
   const answer = useRef(/** @type {any} */ (undefined));
@@ -72,12 +72,12 @@ function Dialog({ of }) {
  * @param {{title: string, text?: any, yes: string, danger?: boolean | undefined, reason?: boolean | undefined}} question
  * @returns {Promise<string | null>}
  */
-export async function ask(question) {
-  return (await openDialog(question.title, (close) => html`<${Question} ...${question} close=${close} />`)) ?? null;
+export async function confirmDialog(question) {
+  return (await openDialog(question.title, (close) => html`<${ConfirmForm} ...${question} close=${close} />`)) ?? null;
 }
 
 /** @param {{text?: any, yes: string, danger?: boolean, reason?: boolean, close: (answer?: string) => void}} props */
-function Question({ text, yes, danger, reason, close }) {
+function ConfirmForm({ text, yes, danger, reason, close }) {
   const [why, setWhy] = useState("");
   return html`<form
     method="dialog"

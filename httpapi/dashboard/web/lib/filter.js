@@ -3,12 +3,12 @@
 import { html, useEffect, useRef, useState } from "./ui.js";
 import { get } from "./api.js";
 import { filterParameters } from "./openapi.js";
-import { terms } from "./filter-text.js";
+import { parseTerms } from "./filter-syntax.js";
 import { Icon } from "./icons.js";
-import { useCommands } from "./keys.js";
+import { useCommands } from "./shortcuts.js";
 
 /** Where the values of a parameter are listed that the API's document doesn't name. @type {Record<string, [string, string, string]>} */
-const sources = {
+const valueSources = {
   queue: ["/v1/queues", "queues", "name"],
   type: ["/v1/stats", "types", "type"],
   job_type: ["/v1/stats", "types", "type"],
@@ -17,17 +17,17 @@ const sources = {
   batch: ["/v1/batches", "batches", "id"],
 };
 
-/** @typedef {{text: string, label: string, about: string}} Offer */
+/** @typedef {{text: string, label: string, about: string}} Suggestion */
 
 /**
  * What may follow where the caret stands.
  * @param {string} path
  * @param {string} text
  * @param {number} caret
- * @returns {Promise<{from: number, to: number, offers: Offer[]}>}
+ * @returns {Promise<{from: number, to: number, offers: Suggestion[]}>}
  */
-async function complete(path, text, caret) {
-  const term = terms(text).find((t) => t.from <= caret && caret <= t.to) ?? {
+async function suggestCompletions(path, text, caret) {
+  const term = parseTerms(text).find((t) => t.from <= caret && caret <= t.to) ?? {
     name: "",
     value: "",
     from: caret,
@@ -45,7 +45,7 @@ async function complete(path, text, caret) {
   }
   const p = parameters.find((x) => x.name === term.name);
   let values = p?.schema?.enum ?? p?.schema?.items?.enum;
-  const source = sources[term.name];
+  const source = valueSources[term.name];
   if (!values && source) {
     const answer = await get(source[0]).catch(() => ({}));
     values = (answer[source[1]] ?? []).map((/** @type {any} */ row) => String(row[source[2]]));
@@ -70,7 +70,7 @@ async function complete(path, text, caret) {
  */
 export function Filter({ path, value, onChange, placeholder = "state=failed queue=mail …" }) {
   const [text, setText] = useState(value);
-  const [found, setFound] = useState(/** @type {{from: number, to: number, offers: Offer[]} | null} */ (null));
+  const [found, setFound] = useState(/** @type {{from: number, to: number, offers: Suggestion[]} | null} */ (null));
   const [at, setAt] = useState(-1);
   const input = useRef(/** @type {HTMLInputElement | null} */ (null));
   const turn = useRef(0);
@@ -81,7 +81,9 @@ export function Filter({ path, value, onChange, placeholder = "state=failed queu
     const mine = ++turn.current;
     const field = input.current;
     if (!field) return;
-    const next = await complete(path, field.value, field.selectionStart ?? field.value.length).catch(() => null);
+    const next = await suggestCompletions(path, field.value, field.selectionStart ?? field.value.length).catch(
+      () => null,
+    );
     if (mine !== turn.current || document.activeElement !== field) return;
     setFound(next);
     setAt(-1);
@@ -94,7 +96,7 @@ export function Filter({ path, value, onChange, placeholder = "state=failed queu
     close();
     onChange(text.trim());
   };
-  const take = (/** @type {Offer} */ o) => {
+  const take = (/** @type {Suggestion} */ o) => {
     if (!found) return;
     const head = text.slice(0, found.from) + o.text;
     const isName = /[=.]$/.test(o.text);

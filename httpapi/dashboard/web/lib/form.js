@@ -1,7 +1,7 @@
 // Forms from JSON Schema. What has no field of its own is written as JSON; nothing that was typed is ever lost.
 
 import { html, useEffect, useId, useState } from "./ui.js";
-import { parse, pretty } from "./json.js";
+import { parseJson, prettyJson } from "./json.js";
 
 /**
  * @typedef {object} Schema
@@ -39,18 +39,18 @@ const typeOf = (s) =>
   (Array.isArray(s.type) ? s.type.find((t) => t !== "null") : s.type) ?? (s.properties ? "object" : "");
 
 /** @param {Schema} s */
-const isFlat = (s) => ["string", "number", "integer"].includes(typeOf(s)) && !s.enum;
+const isScalar = (s) => ["string", "number", "integer"].includes(typeOf(s)) && !s.enum;
 
 /**
  * A value as its schema proposes it: defaults, and what is required.
  * @param {Schema} schema
  * @returns {any}
  */
-export function initial(schema) {
+export function initialValue(schema) {
   if (schema.default !== undefined) return structuredClone(schema.default);
   if (schema.const !== undefined) return schema.const;
   if (typeOf(schema) !== "object") return undefined;
-  const fields = Object.entries(schema.properties ?? {}).map(([name, s]) => [name, initial(s)]);
+  const fields = Object.entries(schema.properties ?? {}).map(([name, s]) => [name, initialValue(s)]);
   // An optional object without defaults is left out: {} would lack what it requires.
   return Object.fromEntries(
     fields.filter(([name, v]) => v !== undefined && (JSON.stringify(v) !== "{}" || schema.required?.includes(name))),
@@ -160,7 +160,7 @@ function Input({ schema: s, value, onChange, id, about, invalid, required }) {
       onInput=${set}
     />`;
   }
-  if (type === "array" && s.items && isFlat(s.items)) {
+  if (type === "array" && s.items && isScalar(s.items)) {
     const isNumber = typeOf(s.items) !== "string";
     const lines = (/** @type {any} */ e) => {
       const all = e.target.value.split("\n");
@@ -186,13 +186,13 @@ function Input({ schema: s, value, onChange, id, about, invalid, required }) {
  * @param {{value: any, onChange: (value: any) => void, rows?: number} & Record<string, any>} props
  */
 export function JsonInput({ value, onChange, rows, ...common }) {
-  const [text, setText] = useState(() => (value === undefined ? "" : pretty(value)));
+  const [text, setText] = useState(() => (value === undefined ? "" : prettyJson(value)));
   const [wrong, setWrong] = useState("");
   useEffect(() => {
     // Somebody else has changed the value: the form beside this field, or a reset.
     try {
-      if (JSON.stringify(text.trim() ? parse(text) : undefined) !== JSON.stringify(value))
-        setText(value === undefined ? "" : pretty(value));
+      if (JSON.stringify(text.trim() ? parseJson(text) : undefined) !== JSON.stringify(value))
+        setText(value === undefined ? "" : prettyJson(value));
     } catch {
       // It is being typed.
     }
@@ -201,7 +201,7 @@ export function JsonInput({ value, onChange, rows, ...common }) {
     const next = e.target.value;
     setText(next);
     try {
-      onChange(next.trim() ? parse(next) : undefined);
+      onChange(next.trim() ? parseJson(next) : undefined);
       setWrong("");
       e.target.setCustomValidity("");
     } catch (err) {

@@ -1,12 +1,12 @@
 // JSON to read: objects and lists fold, what is large is folded at first, and drawn only when it is opened.
 
 import { html, useState } from "./ui.js";
-import { ansi } from "./ansi.js";
-import { number } from "./units.js";
+import { renderAnsi } from "./ansi.js";
+import { formatNumber } from "./format.js";
 
 /** How many entries are drawn at once, and how much of a text. */
-const most = 200;
-const mostText = 2000;
+const maxEntries = 200;
+const maxTextLength = 2000;
 
 /**
  * @param {{value: any, name?: string, depth?: number}} props
@@ -15,33 +15,33 @@ export function JsonView({ value, name, depth = 0 }) {
   const isRaw = value !== null && typeof value === "object" && "rawJSON" in value && Object.isFrozen(value);
   const label = name === undefined ? null : html`<span class="json-name">${name}</span>: `;
   if (typeof value === "string" && (value.length > 500 || value.includes("\n")))
-    return html`<${Text} value=${value} label=${label} />`;
+    return html`<${LongText} value=${value} label=${label} />`;
   if (value === null || typeof value !== "object" || isRaw) {
     const kind = value === null ? "null" : isRaw ? "number" : typeof value;
     return html`<div class="json">
       ${label}<span class=${"json-" + kind}>${isRaw ? value.rawJSON : JSON.stringify(value)}</span>
     </div>`;
   }
-  return html`<${Branch} value=${value} label=${label} depth=${depth} />`;
+  return html`<${CollapsibleNode} value=${value} label=${label} depth=${depth} />`;
 }
 
 /** A text of several lines as it is, the beginning of a long one at first. @param {{value: string, label: any}} props */
-function Text({ value, label }) {
+function LongText({ value, label }) {
   const [all, setAll] = useState(false);
-  const part = all ? value : value.slice(0, mostText);
+  const part = all ? value : value.slice(0, maxTextLength);
   return html`<div class="json">
     ${label}
-    <div class="json-text">${ansi(part)}</div>
-    ${part.length < value.length && html`<button type="button" onClick=${() => setAll(true)}>All ${number(value.length)} characters</button>`}
+    <div class="json-text">${renderAnsi(part)}</div>
+    ${part.length < value.length && html`<button type="button" onClick=${() => setAll(true)}>All ${formatNumber(value.length)} characters</button>`}
   </div>`;
 }
 
 /** @param {{value: any, label: any, depth: number}} props */
-function Branch({ value, label, depth }) {
+function CollapsibleNode({ value, label, depth }) {
   const entries = Object.entries(value);
   const list = Array.isArray(value);
   const [open, setOpen] = useState(depth < 2 && entries.length <= 50);
-  const [shown, setShown] = useState(most);
+  const [shown, setShown] = useState(maxEntries);
   const [before, after] = list ? "[]" : "{}";
   if (!entries.length) return html`<div class="json">${label}${before}${after}</div>`;
   return html`<details
@@ -53,7 +53,7 @@ function Branch({ value, label, depth }) {
       ${label}${before}<small>${open ? "" : ` ${entries.length} ${list ? "items" : "fields"} ${after}`}</small>
     </summary>
     ${open && entries.slice(0, shown).map(([k, v]) => html`<${JsonView} key=${k} value=${v} name=${k} depth=${depth + 1} />`)}
-    ${open && entries.length > shown && html`<button type="button" onClick=${() => setShown(shown + most * 5)}>${entries.length - shown} more</button>`}
+    ${open && entries.length > shown && html`<button type="button" onClick=${() => setShown(shown + maxEntries * 5)}>${entries.length - shown} more</button>`}
     ${open && after}
   </details>`;
 }

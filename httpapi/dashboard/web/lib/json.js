@@ -1,13 +1,13 @@
 // JSON without loss: whole numbers beyond 2^53 keep their digits.
 
-const long = /\d{16}/;
+const longDigitRun = /\d{16}/;
 
 /**
  * @param {string} text
  * @returns {any}
  */
-export function parse(text) {
-  if (!long.test(text)) return JSON.parse(text);
+export function parseJson(text) {
+  if (!longDigitRun.test(text)) return JSON.parse(text);
   const raw = /** @type {any} */ (JSON).rawJSON;
   if (!raw) return JSON.parse(text);
   const exact = /** @type {any} */ (
@@ -18,4 +18,4 @@ export function parse(text) {
 }
 
 /** @param {unknown} value */
-export const pretty = (value) => JSON.stringify(value, null, 2) ?? "";
+export const prettyJson = (value) => JSON.stringify(value, null, 2) ?? "";

@@ -2,16 +2,16 @@
 
 import { useEffect, useRef, useState } from "./ui.js";
 import { getWithCost, namespace } from "./api.js";
-import { keepCurrent } from "./current.js";
+import { autoRefresh } from "./auto-refresh.js";
 
 /**
  * A part of the list that one request has answered: it begins after the row with the key, at the cursor.
- * @typedef {{after: string | null, cursor: string | undefined}} Part
+ * @typedef {{after: string | null, cursor: string | undefined}} PageRef
  *
  * @typedef {object} ListState
  * @property {string} of  What the list is of; rows of another one are not shown.
  * @property {any[]} rows
- * @property {Part[]} parts
+ * @property {PageRef[]} parts
  * @property {string | undefined} next  The cursor after the last row.
  * @property {boolean} ended  Whether there is nothing after the last row.
  * @property {number} scanned  How many were looked at one by one for the last answer.
@@ -22,12 +22,12 @@ import { keepCurrent } from "./current.js";
  * Puts an answer in the place of what was there. The rows between its first and its last are what it says; when its last
  * one was not there before, what follows is loaded anew.
  * @param {ListState} s
- * @param {Part} part
+ * @param {PageRef} part
  * @param {any} answer
  * @param {{items: string, key: (row: any) => string}} of
  * @returns {ListState}
  */
-export function merge(s, part, answer, { items, key }) {
+export function mergePage(s, part, answer, { items, key }) {
   const fresh = /** @type {any[]} */ (answer[items]);
   const keys = s.rows.map(key);
   const from = part.after === null ? 0 : keys.indexOf(part.after) + 1;
@@ -63,7 +63,7 @@ export function merge(s, part, answer, { items, key }) {
 /**
  * A list of the API with next_cursor.
  * @param {string} path
- * @param {{items: string, key: (row: any) => string, kind?: string, counts?: string, query?: import("./api.js").Call["query"], size?: number, every?: number}} options
+ * @param {{items: string, key: (row: any) => string, kind?: string, counts?: string, query?: import("./api.js").ApiRequest["query"], size?: number, every?: number}} options
  *   items names the field of the answer that has the rows, kind is that of the feed that they are, counts another
  *   kind whose changes show in them; every is as for useResource.
  * @returns {List}
@@ -83,10 +83,10 @@ export function useList(path, { items, key, kind, counts, query, size = 100, eve
     let loading = false;
     /** Milliseconds that the node has searched since a refresh began, also for the pages that follow from it. */
     let spent = 0;
-    const load = async (/** @type {Part} */ part) => {
+    const load = async (/** @type {PageRef} */ part) => {
       try {
         const { data, cost } = await getWithCost(path, { ...query, limit: size, cursor: part.cursor }, end.signal);
-        set((state.current = merge(state.current, part, data, { items, key })));
+        set((state.current = mergePage(state.current, part, data, { items, key })));
         spent += cost;
       } catch (err) {
         const error = /** @type {import("./api.js").Problem} */ (err);
@@ -115,7 +115,7 @@ export function useList(path, { items, key, kind, counts, query, size = 100, eve
       await more.current();
       return spent;
     };
-    const keeper = keepCurrent(
+    const keeper = autoRefresh(
       refresh,
       (c) => {
         if (!kind) return false;

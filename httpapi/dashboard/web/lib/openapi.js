@@ -5,15 +5,15 @@ import { get } from "./api.js";
 /** @typedef {{name: string, in: string, description?: string, explode?: boolean, schema?: any}} Parameter */
 
 /** @type {Promise<any> | undefined} */
-let loaded;
+let cachedDocument;
 
 /** @returns {Promise<any>} */
-export function openapi() {
-  loaded ??= get("/openapi.json").catch((err) => {
-    loaded = undefined;
+export function loadOpenApi() {
+  cachedDocument ??= get("/openapi.json").catch((err) => {
+    cachedDocument = undefined;
     throw err;
   });
-  return loaded;
+  return cachedDocument;
 }
 
 /**
@@ -22,7 +22,7 @@ export function openapi() {
  * @returns {Promise<Parameter[]>}
  */
 export async function filterParameters(path) {
-  const doc = await openapi();
+  const doc = await loadOpenApi();
   const others = ["brief", "limit", "cursor", "consistency", "min_index", "namespace"];
   return (doc.paths[path]?.get?.parameters ?? []).filter(
     (/** @type {Parameter} */ p) => p.in === "query" && !others.includes(p.name),
@@ -35,7 +35,7 @@ export async function filterParameters(path) {
  * @returns {Promise<any>}
  */
 export async function schemaOf(name) {
-  const doc = await openapi();
+  const doc = await loadOpenApi();
   /** @type {(s: any, depth: number) => any} */
   const fill = (s, depth) => {
     if (Array.isArray(s)) return s.map((x) => fill(x, depth));
@@ -51,10 +51,10 @@ export async function schemaOf(name) {
 
 /**
  * Returns the address at which the node documents the route of a call.
- * @param {import("./api.js").Call} call
+ * @param {import("./api.js").ApiRequest} call
  */
-export async function docsOf({ method, path }) {
-  const { paths } = await openapi();
+export async function docsUrl({ method, path }) {
+  const { paths } = await loadOpenApi();
   const fits = Object.keys(paths).filter((p) => new RegExp(`^${p.replace(/\{\w+\}/g, "[^/]*")}$`).test(path));
   const route = [path, ...fits].map((p) => paths[p]?.[method.toLowerCase()]).find(Boolean);
   return route ? "docs#" + route.operationId : "docs";

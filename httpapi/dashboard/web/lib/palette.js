@@ -2,8 +2,8 @@
 
 import { html, useEffect, useRef, useState } from "./ui.js";
 import { openDialog } from "./dialog.js";
-import { commands, keyNames } from "./keys.js";
-import { go, link } from "./router.js";
+import { commands, formatShortcut } from "./shortcuts.js";
+import { navigate, link } from "./router.js";
 
 let isOpen = false;
 
@@ -18,18 +18,18 @@ export async function openPalette() {
 /**
  * What fits the text: all of its words must occur.
  * @param {string} text
- * @returns {import("./keys.js").Command[]}
+ * @returns {import("./shortcuts.js").Command[]}
  */
-function find(text) {
+function matchCommands(text) {
   const words = text.toLowerCase().split(/\s+/).filter(Boolean);
   const found = commands.value.filter((c) => {
     const name = `${c.group ?? ""} ${c.label}`.toLowerCase();
     return words.every((w) => name.includes(w));
   });
   const query = text.trim();
-  if (/^\d+$/.test(query)) found.unshift({ label: `Job ${query}`, run: () => go(link(["jobs", query])) });
+  if (/^\d+$/.test(query)) found.unshift({ label: `Job ${query}`, run: () => navigate(link(["jobs", query])) });
   else if (query)
-    found.push({ label: `Jobs with “${query}”`, run: () => go(link("jobs", { filter: `text=${query}` })) });
+    found.push({ label: `Jobs with “${query}”`, run: () => navigate(link("jobs", { filter: `text=${query}` })) });
   return found;
 }
 
@@ -38,7 +38,7 @@ function Palette({ close }) {
   const [text, setText] = useState("");
   const [at, setAt] = useState(0);
   const list = useRef(/** @type {HTMLElement | null} */ (null));
-  const found = find(text);
+  const found = matchCommands(text);
   useEffect(
     () => list.current?.querySelector("[aria-selected=true]")?.scrollIntoView({ block: "nearest" }),
     [at, text],
@@ -71,7 +71,7 @@ function Palette({ close }) {
         (c, i) =>
           html`<li id=${"palette-" + i} role="option" aria-selected=${i === at} onClick=${() => close(c.run)}>
             <span>${c.group && html`<small>${c.group}</small> `}${c.label}</span>
-            ${c.keys && html`<span>${keyNames(c.keys).map((k) => html`<kbd>${k}</kbd>`)}</span>`}
+            ${c.keys && html`<span>${formatShortcut(c.keys).map((k) => html`<kbd>${k}</kbd>`)}</span>`}
           </li>`,
       )}
     </ul>

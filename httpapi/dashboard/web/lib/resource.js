@@ -2,12 +2,12 @@
 
 import { useEffect, useRef, useState } from "./ui.js";
 import { getWithCost, namespace } from "./api.js";
-import { keepCurrent } from "./current.js";
-import { concerns } from "./feed.js";
+import { autoRefresh } from "./auto-refresh.js";
+import { affectsSubjects } from "./changes.js";
 
 /**
- * @typedef {object} Watch
- * @property {import("./api.js").Call["query"]} [query]
+ * @typedef {object} ResourceOptions
+ * @property {import("./api.js").ApiRequest["query"]} [query]
  * @property {string[]} [watch]  What it is about: "schedule" for all of a kind, "job:42" for one. It is read again when that changes.
  * @property {number} [every]  Read it again after so many milliseconds, for what the feed doesn't tell.
  */
@@ -16,7 +16,7 @@ import { concerns } from "./feed.js";
  * Loads something, and again when it has changed. What was there stays while it loads.
  * @template [T=any]
  * @param {string | null} path  null loads nothing.
- * @param {Watch} [options]
+ * @param {ResourceOptions} [options]
  * @returns {{data: T | undefined, error: import("./api.js").Problem | undefined, loading: boolean, reload: () => void}}
  */
 export function useResource(path, { query, watch = [], every } = {}) {
@@ -41,7 +41,7 @@ export function useResource(path, { query, watch = [], every } = {}) {
         return 0;
       }
     };
-    const keeper = keepCurrent(load, (c) => concerns(c, watch), every);
+    const keeper = autoRefresh(load, (c) => affectsSubjects(c, watch), every);
     again.current = keeper.again;
     return () => {
       end.abort();

@@ -2,17 +2,17 @@
 
 import { signal } from "./ui.js";
 
-/** @typedef {{path: string, query: Record<string, string>}} Place */
+/** @typedef {{path: string, query: Record<string, string>}} Route */
 
-/** @returns {Place} */
-function read() {
+/** @returns {Route} */
+function parseLocation() {
   const [path = "", query = ""] = location.hash.replace(/^#\/?/, "").split("?", 2);
   return { path, query: Object.fromEntries(new URLSearchParams(query)) };
 }
 
 /** Where the reader is. */
-export const place = signal(read());
-addEventListener("hashchange", () => (place.value = read()));
+export const currentRoute = signal(parseLocation());
+addEventListener("hashchange", () => (currentRoute.value = parseLocation()));
 
 /**
  * The address of a page: link("jobs", {state: "failed"}). Parts of the path are encoded when given as a list.
@@ -32,7 +32,7 @@ export function link(path, query) {
  * Goes to a page.
  * @param {string} to  As link returns it.
  */
-export function go(to) {
+export function navigate(to) {
   location.hash = to;
 }
 
@@ -41,8 +41,8 @@ export function go(to) {
  * @param {Record<string, string | undefined>} change
  */
 export function setQuery(change) {
-  history.replaceState(null, "", link(place.value.path, { ...place.value.query, ...change }));
-  place.value = read();
+  history.replaceState(null, "", link(currentRoute.value.path, { ...currentRoute.value.query, ...change }));
+  currentRoute.value = parseLocation();
 }
 
 /**
@@ -52,7 +52,7 @@ export function setQuery(change) {
  * @param {string} path
  * @returns {{page: P, params: Record<string, string>} | null}
  */
-export function match(pages, path) {
+export function matchPage(pages, path) {
   const parts = path.split("/");
   for (const page of pages) {
     const want = page.path.split("/");

@@ -4,22 +4,22 @@ import { cx, html, signal, useEffect, useErrorBoundary, useState } from "./ui.js
 import { pages } from "../pages.js";
 import { namespace } from "./api.js";
 import { Dialogs, openDialog } from "./dialog.js";
-import { leader, live } from "./feed.js";
+import { leader, connectionStatus } from "./changes.js";
 import { Icon } from "./icons.js";
-import { commands, keyNames, useCommands } from "./keys.js";
+import { commands, formatShortcut, useCommands } from "./shortcuts.js";
 import { openPalette } from "./palette.js";
 import { useResource } from "./resource.js";
-import { go, link, match, place } from "./router.js";
-import { may, mustSignIn, session, signOut, unreachable } from "./session.js";
+import { navigate, link, matchPage, currentRoute } from "./router.js";
+import { hasPermission, mustSignIn, session, signOut, sessionError } from "./session.js";
 import { SignIn } from "./sign-in.js";
-import { Failure, Loading } from "./states.js";
+import { ErrorMessage, Loading } from "./components.js";
 import { toggleTheme } from "./theme.js";
 import { Toasts } from "./toast.js";
-import { duration, now } from "./units.js";
+import { formatDuration, now } from "./format.js";
 
 const menuOpen = signal(false);
 
-const showKeys = () =>
+const showShortcuts = () =>
   openDialog(
     "Keys",
     () =>
@@ -29,7 +29,7 @@ const showKeys = () =>
           .map(
             (c) =>
               html`<div>
-                <dt>${keyNames(c.keys ?? "").map((k) => html`<kbd>${k}</kbd> `)}</dt>
+                <dt>${formatShortcut(c.keys ?? "").map((k) => html`<kbd>${k}</kbd> `)}</dt>
                 <dd>${c.label}</dd>
               </div>`,
           )}
@@ -44,20 +44,20 @@ export function App() {
   if (mustSignIn.value) return html`<${SignIn} /><${Toasts} />`;
   if (!session.value) {
     return html`<main class="sign-in">
-      ${unreachable.value ? html`<${Failure} error=${unreachable.value} />` : html`<${Loading} />`}
+      ${sessionError.value ? html`<${ErrorMessage} error=${sessionError.value} />` : html`<${Loading} />`}
     </main>`;
   }
   return html`<${Shell} />`;
 }
 
 function Shell() {
-  const found = match(pages, place.value.path);
+  const found = matchPage(pages, currentRoute.value.path);
   useCommands([
     ...pages
-      .filter((p) => (p.icon || p.keys) && may(p.needs))
-      .map((p) => ({ group: "Go to", label: p.title, keys: p.keys ?? "", run: () => go(link(p.path)) })),
+      .filter((p) => (p.icon || p.keys) && hasPermission(p.needs))
+      .map((p) => ({ group: "Go to", label: p.title, keys: p.keys ?? "", run: () => navigate(link(p.path)) })),
     { label: "Find a command, a page or a job", keys: "mod+k", run: openPalette },
-    { label: "Show all keys", keys: "?", run: showKeys },
+    { label: "Show all keys", keys: "?", run: showShortcuts },
     { label: "Light or dark", keys: "g t", run: toggleTheme },
     { label: "Read the documentation of the API", run: () => void window.open("docs", "_blank", "noopener") },
   ]);
@@ -65,22 +65,22 @@ function Shell() {
     document.title = (found ? found.page.title + " · " : "") + "Orrery";
     menuOpen.value = false;
   }, [found?.page]);
-  return html`<a class="skip" href="#main" onClick=${skip}>Skip to content</a>
+  return html`<a class="skip" href="#main" onClick=${skipToContent}>Skip to content</a>
     <${Menu} />
     <${TopBar} />
     <main id="main" tabindex="-1">
-      ${found ? html`<${PageView} key=${place.value.path + namespace.value} page=${found.page} params=${found.params} />` : html`<${NoPage} />`}
+      ${found ? html`<${PageView} key=${currentRoute.value.path + namespace.value} page=${found.page} params=${found.params} />` : html`<${NotFoundPage} />`}
     </main>
     <${Toasts} /><${Dialogs} />`;
 }
 
 /** @param {Event} e */
-function skip(e) {
+function skipToContent(e) {
   e.preventDefault(); // the part after the # is the page's address
   document.getElementById("main")?.focus();
 }
 
-const NoPage = () =>
+const NotFoundPage = () =>
   html`<div class="empty">
     <h1>There is no such page</h1>
     <p><a href="#/">To the overview</a></p>
@@ -97,16 +97,17 @@ function PageView({ page, params }) {
   };
   useEffect(load, [page]);
   const [crash, recover] = useErrorBoundary((err) => reportError(err));
-  if (!may(page.needs)) return html`<${Failure} error=${new Error(`This page needs the permission ${page.needs}.`)} />`;
-  if (crash) return html`<${Failure} error=${crash} retry=${recover} />`;
+  if (!hasPermission(page.needs))
+    return html`<${ErrorMessage} error=${new Error(`This page needs the permission ${page.needs}.`)} />`;
+  if (crash) return html`<${ErrorMessage} error=${crash} retry=${recover} />`;
   // A browser never asks again for a module that has failed to load.
-  if (view.error) return html`<${Failure} error=${view.error} retry=${() => location.reload()} />`;
-  return view.show ? html`<${view.show} params=${params} query=${place.value.query} />` : html`<${Loading} />`;
+  if (view.error) return html`<${ErrorMessage} error=${view.error} retry=${() => location.reload()} />`;
+  return view.show ? html`<${view.show} params=${params} query=${currentRoute.value.query} />` : html`<${Loading} />`;
 }
 
 function Menu() {
-  const current = place.value.path.split("/")[0];
-  const items = pages.filter((p) => p.icon && may(p.needs));
+  const current = currentRoute.value.path.split("/")[0];
+  const items = pages.filter((p) => p.icon && hasPermission(p.needs));
   const groups = [...new Set(items.map((p) => p.group ?? ""))];
   return html`<nav class=${cx("menu", menuOpen.value && "open")} aria-label="Pages">
     <a class="brand" href="#/"
@@ -155,18 +156,18 @@ function TopBar() {
     >
       <${Icon} name="menu" />
     </button>
-    <${Namespaces} />
+    <${NamespacePicker} />
     <button type="button" class="find" onClick=${openPalette}>
-      <${Icon} name="search" /><span>Find anything</span> <kbd>${keyNames("mod+k")[0]}</kbd>
+      <${Icon} name="search" /><span>Find anything</span> <kbd>${formatShortcut("mod+k")[0]}</kbd>
     </button>
-    <${Freshness} />
+    <${ConnectionIndicator} />
     <button type="button" class="plain" aria-label="Light or dark" title="Light or dark" onClick=${toggleTheme}>
       <${Icon} name="sun" />
     </button>
   </header>`;
 }
 
-function Namespaces() {
+function NamespacePicker() {
   const { data } = useResource("/v1/namespaces", { watch: ["namespace"] });
   const names = data?.namespaces.map((/** @type {any} */ n) => n.name) ?? [namespace.value];
   if (!names.includes(namespace.value)) names.push(namespace.value);
@@ -179,10 +180,10 @@ function Namespaces() {
 }
 
 /** Says how old what is shown is. */
-function Freshness() {
-  const { connected, at } = live.value;
+function ConnectionIndicator() {
+  const { connected, at } = connectionStatus.value;
   if (connected && leader.value !== "")
     return html`<span class="fresh" title="What is shown follows the cluster."><i></i><span>live</span></span>`;
-  const why = connected ? "no leader" : `as of ${duration(now.value - at)} ago`;
+  const why = connected ? "no leader" : `as of ${formatDuration(now.value - at)} ago`;
   return html`<span class="fresh old" role="status" title="The page connects again by itself."><i></i>${why}</span>`;
 }

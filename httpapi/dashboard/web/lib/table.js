@@ -1,7 +1,7 @@
 // Tables of any length: only the rows on the screen are elements. Arrow keys move, Enter opens, space selects.
 
 import { cx, html, useEffect, useId, useRef, useState } from "./ui.js";
-import { Failure, Loading } from "./states.js";
+import { ErrorMessage, Loading } from "./components.js";
 
 /**
  * @typedef {object} Column
@@ -16,7 +16,7 @@ import { Failure, Loading } from "./states.js";
 const rowHeight = 36;
 
 /** @param {string} [width] */
-const track = (width = "1fr") => (width.endsWith("fr") ? `minmax(0,${width})` : width);
+const gridTrack = (width = "1fr") => (width.endsWith("fr") ? `minmax(0,${width})` : width);
 
 /**
  * @param {object} props
@@ -89,16 +89,16 @@ export function Table({ label, columns, rows, rowKey, onOpen, selected, onSelect
   };
   const tick = selected && onSelect ? "2.2rem " : "";
   const style = {
-    "--tracks": tick + columns.map((c) => track(c.width)).join(" "),
+    "--tracks": tick + columns.map((c) => gridTrack(c.width)).join(" "),
     "--narrow-tracks":
       tick +
       columns
         .filter((c) => !c.wide)
-        .map((c) => track(c.width))
+        .map((c) => gridTrack(c.width))
         .join(" "),
   };
   const notice =
-    (list?.error && html`<${Failure} error=${list.error} retry=${list.reload} />`) ||
+    (list?.error && html`<${ErrorMessage} error=${list.error} retry=${list.reload} />`) ||
     (list?.loading && html`<${Loading} />`) ||
     (!rows.length && (!list || list.ended) && html`<div class="empty">${empty ?? "There are none."}</div>`);
   const activeAt = rows.findIndex((r) => rowKey(r) === active);

@@ -1,13 +1,13 @@
 // Light, dark, or as the system has it.
 
-import { effect, recall, remember, signal } from "./ui.js";
+import { effect, loadPreference, savePreference, signal } from "./ui.js";
 
 /** @typedef {"system" | "light" | "dark"} Theme */
 
-export const theme = signal(/** @type {Theme} */ (recall("theme", "system")));
+export const theme = signal(/** @type {Theme} */ (loadPreference("theme", "system")));
 
 effect(() => {
-  remember("theme", theme.value);
+  savePreference("theme", theme.value);
   if (theme.value === "system") delete document.documentElement.dataset["theme"];
   else document.documentElement.dataset["theme"] = theme.value;
 });

@@ -13,14 +13,14 @@ import { Icon } from "./icons.js";
  */
 
 const toasts = signal(/** @type {{id: number, toast: Toast}[]} */ ([]));
-let last = 0;
+let lastToastId = 0;
 
 /**
  * Shows a message. What it returns changes it, or removes it with null.
  * @param {Toast} toast
  */
 export function toast(toast) {
-  const id = ++last;
+  const id = ++lastToastId;
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   let timer;
   const change = (/** @type {Toast | null} */ next) => {
@@ -39,7 +39,7 @@ export function toast(toast) {
  * @param {unknown} err
  * @param {string} [what]  What was tried.
  */
-export function failed(err, what) {
+export function toastError(err, what) {
   const p = /** @type {import("./api.js").Problem} */ (err);
   toast({ kind: "error", text: what ? `${what}: ${p.message}` : p.message, detail: p.hint });
 }

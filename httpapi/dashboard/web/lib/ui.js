@@ -25,7 +25,7 @@ export const cx = (...names) => names.filter(Boolean).join(" ");
  * @param {T} otherwise
  * @returns {T}
  */
-export function recall(key, otherwise) {
+export function loadPreference(key, otherwise) {
   try {
     const text = localStorage.getItem("orrery." + key);
     return text === null ? otherwise : JSON.parse(text);
@@ -39,7 +39,7 @@ export function recall(key, otherwise) {
  * @param {string} key
  * @param {unknown} value
  */
-export function remember(key, value) {
+export function savePreference(key, value) {
   try {
     localStorage.setItem("orrery." + key, JSON.stringify(value));
   } catch {

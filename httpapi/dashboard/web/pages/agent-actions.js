@@ -1,15 +1,15 @@
 // What is done to agents: to one, or to all that fit a selector.
 
-import { perform } from "../lib/action.js";
-import { flags, path, send } from "../lib/api.js";
-import { askForm } from "../lib/ask-form.js";
-import { go, link } from "../lib/router.js";
-import { failed, toast } from "../lib/toast.js";
-import { count } from "../lib/units.js";
+import { performAction } from "../lib/action.js";
+import { cliFlags, path, send } from "../lib/api.js";
+import { openFormDialog } from "../lib/form-dialog.js";
+import { navigate, link } from "../lib/router.js";
+import { toastError, toast } from "../lib/toast.js";
+import { formatCount } from "../lib/format.js";
 
 /** @typedef {import("../lib/action.js").Action} Action */
 
-const verbs = [
+const agentCommands = [
   { verb: "cordon", label: "Cordon", will: "get no new jobs; running ones go on" },
   { verb: "uncordon", label: "Uncordon", will: "get jobs again" },
   { verb: "drain", label: "Drain", will: "finish running jobs, exit, and stay cordoned", waits: true },
@@ -17,8 +17,8 @@ const verbs = [
   { verb: "shutdown", label: "Shut down", will: "finish running jobs and exit", waits: true, danger: true },
 ];
 
-const reason = { type: "string", title: "Reason" };
-const within = {
+const reasonField = { type: "string", title: "Reason" };
+const deadlineField = {
   type: "string",
   title: "Deadline",
   examples: ["10m"],
@@ -27,21 +27,21 @@ const within = {
 
 /**
  * Asks, and does it.
- * @param {(typeof verbs)[number]} what
+ * @param {(typeof agentCommands)[number]} what
  * @param {string} who
- * @param {import("../lib/api.js").Call} call
+ * @param {import("../lib/api.js").ApiRequest} call
  * @param {string[]} cli
  */
-async function confirm({ verb, label, will, waits }, who, call, cli) {
+async function confirmAndSend({ verb, label, will, waits }, who, call, cli) {
   const text = `${who} will ${will}.`;
-  if (verb === "uncordon") return void perform({ label, confirm: text, call, done: text });
-  const answer = await askForm({
+  if (verb === "uncordon") return void performAction({ label, confirm: text, call, done: text });
+  const answer = await openFormDialog({
     title: label,
     text,
-    schema: { properties: { reason, ...(waits && { within }) } },
+    schema: { properties: { reason: reasonField, ...(waits && { within: deadlineField }) } },
     yes: label,
     call: (body) => ({ ...call, body }),
-    cli: (body) => [...cli, ...flags(body)],
+    cli: (body) => [...cli, ...cliFlags(body)],
   });
   if (answer !== undefined) toast({ text });
 }
@@ -50,16 +50,16 @@ async function confirm({ verb, label, will, waits }, who, call, cli) {
 export const isConnected = (agent) => agent.status === "ready" || agent.status === "draining";
 
 /** @param {any} a @returns {(Action | false)[]} */
-export function actionsOfOne(a) {
+export function agentActions(a) {
   const at = path`/v1/agents/${a.id}`;
-  const offered = verbs.filter(
+  const offered = agentCommands.filter(
     (v) => v.verb !== (a.cordoned ? "cordon" : "uncordon") && !(v.waits && a.status === "left"),
   );
   return [
     ...offered.map((v) => {
       const call = { method: "POST", path: `${at}/${v.verb}` };
       const cli = ["agents", v.verb, a.id];
-      return { ...v, needs: "operate", call, cli, run: () => void confirm(v, a.id, call, cli) };
+      return { ...v, needs: "operate", call, cli, run: () => void confirmAndSend(v, a.id, call, cli) };
     }),
     !isConnected(a) && {
       label: "Forget",
@@ -68,20 +68,20 @@ export function actionsOfOne(a) {
       call: { method: "DELETE", path: at },
       cli: ["agents", "rm", a.id],
       done: `${a.id} is forgotten`,
-      then: () => go(link("agents")),
+      then: () => navigate(link("agents")),
     },
   ];
 }
 
 /** Each counts the agents first. @param {string} selector @returns {Action[]} */
-export const actionsOfMany = (selector) =>
-  verbs.map((v) => {
+export const bulkAgentActions = (selector) =>
+  agentCommands.map((v) => {
     const call = { method: "POST", path: "/v1/agents/" + v.verb, query: { selector } };
     const cli = ["agents", v.verb, "--select", selector];
     const run = async () => {
       const { agents } = await send({ ...call, query: { selector, dry_run: true } });
       const names = agents.slice(0, 5).join(", ") + (agents.length > 5 ? " …" : "");
-      await confirm(v, `${count(agents.length, "agent")} (${names})`, call, cli);
+      await confirmAndSend(v, `${formatCount(agents.length, "agent")} (${names})`, call, cli);
     };
-    return { ...v, needs: "operate", call, cli, run: () => void run().catch((err) => failed(err, v.label)) };
+    return { ...v, needs: "operate", call, cli, run: () => void run().catch((err) => toastError(err, v.label)) };
   });

@@ -2,17 +2,17 @@
 
 import { html, useState } from "../lib/ui.js";
 import { showCommands } from "../lib/action.js";
-import { flags, path, send } from "../lib/api.js";
-import { AnyField } from "../lib/ask-form.js";
-import { initial } from "../lib/form.js";
+import { cliFlags, path, send } from "../lib/api.js";
+import { SchemaOrJsonField } from "../lib/form-dialog.js";
+import { initialValue } from "../lib/form.js";
 import { JsonView } from "../lib/json-view.js";
 import { useResource } from "../lib/resource.js";
-import { may } from "../lib/session.js";
-import { Card, Failure, State } from "../lib/states.js";
-import { duration, number } from "../lib/units.js";
+import { hasPermission } from "../lib/session.js";
+import { Card, ErrorMessage, StateBadge } from "../lib/components.js";
+import { formatDuration, formatNumber } from "../lib/format.js";
 
 /** @param {{types: string[], total: number, first?: string, selector: string}} props  first is the id of one of them. */
-export function Call({ types, total, first, selector }) {
+export function CallForm({ types, total, first, selector }) {
   const [type, setType] = useState(types.includes("exec") ? "exec" : (types[0] ?? ""));
   const [payload, setPayload] = useState(/** @type {any} */ (type === "exec" ? { argv: ["uptime"] } : undefined));
   const [result, setResult] = useState(/** @type {any} */ (null));
@@ -21,8 +21,8 @@ export function Call({ types, total, first, selector }) {
   const schema = useResource(type ? "/v1/types" : null, { query: { prefix: type } }).data?.types.find(
     (/** @type {any} */ t) => t.name === type,
   )?.schema;
-  if (!may("submit")) return null;
-  const body = payload ?? (schema && initial(schema));
+  if (!hasPermission("submit")) return null;
+  const body = payload ?? (schema && initialValue(schema));
   const call = {
     method: "POST",
     path: path`/v1/call/${type}`,
@@ -40,7 +40,7 @@ export function Call({ types, total, first, selector }) {
     }
     setBusy(false);
   };
-  const cli = ["call", type, ...(selector ? ["--select", selector] : []), "--all", ...flags({ payload: body })];
+  const cli = ["call", type, ...(selector ? ["--select", selector] : []), "--all", ...cliFlags({ payload: body })];
   return html`<${Card} title="Call a handler" class="form">
       <form onSubmit=${submit}>
         <label class="field">
@@ -54,10 +54,10 @@ export function Call({ types, total, first, selector }) {
             ${types.map((t) => html`<option value=${t} selected=${t === type}>${t}</option>`)}
           </select>
         </label>
-        <${AnyField} key=${type + !!schema} schema=${schema} value=${body} onChange=${setPayload} title="Payload" errors=${problem?.errors ?? []} />
-        ${problem && html`<${Failure} error=${problem} />`}
+        <${SchemaOrJsonField} key=${type + !!schema} schema=${schema} value=${body} onChange=${setPayload} title="Payload" errors=${problem?.errors ?? []} />
+        ${problem && html`<${ErrorMessage} error=${problem} />`}
         <div class="actions">
-          <button class="primary" disabled=${busy || !total}>${busy ? "Calling …" : `Call ${total === 1 ? first : `all ${number(total)}`}`}</button>
+          <button class="primary" disabled=${busy || !total}>${busy ? "Calling …" : `Call ${total === 1 ? first : `all ${formatNumber(total)}`}`}</button>
           <button type="button" class="plain" onClick=${() => showCommands([{ label: "Call", call, cli }])}>As a command</button>
         </div>
       </form>
@@ -67,8 +67,8 @@ export function Call({ types, total, first, selector }) {
       html`<div class="cards" role="status">
         ${result.answers.map(
           (/** @type {any} */ a) =>
-            html`<${Card} key=${a.agent} title=${a.agent} actions=${html`<small>${duration(a.took_ms)}</small> <${State} of=${a.outcome} />`}>
-              <${Output} of=${a} />
+            html`<${Card} key=${a.agent} title=${a.agent} actions=${html`<small>${formatDuration(a.took_ms)}</small> <${StateBadge} of=${a.outcome} />`}>
+              <${CallOutput} of=${a} />
             </>`,
         )}
         ${result.silent?.length > 0 && html`<${Card} title="No answer from"><p>${result.silent.join(", ")}</p></>`}
@@ -77,7 +77,7 @@ export function Call({ types, total, first, selector }) {
 }
 
 /** What one has answered: the output of a program as it is. @param {{of: any}} props */
-function Output({ of: { result, error } }) {
+function CallOutput({ of: { result, error } }) {
   if (error) return html`<pre class="step-error">${error.message}</pre>`;
   if (typeof result?.stdout === "string") {
     return html`<pre class="step-log" tabindex="0">${result.stdout}<span class="wrong">${result.stderr}</span></pre>

@@ -2,11 +2,11 @@
 
 import { cx, html } from "../lib/ui.js";
 import { link } from "../lib/router.js";
-import { Card } from "../lib/states.js";
-import { count, number } from "../lib/units.js";
+import { Card } from "../lib/components.js";
+import { formatCount, formatNumber } from "../lib/format.js";
 
 /** Up to so many agents have tiles with their names. */
-const mostNamed = 60;
+const maxNamedTiles = 60;
 
 /** @param {{fleet: any, by: string, color: string, selector: string}} props  fleet is of GET /v1/agent-groups. */
 export function AgentMap({ fleet, by, color, selector }) {
@@ -19,35 +19,35 @@ export function AgentMap({ fleet, by, color, selector }) {
       return html`<${Card}
         key=${name}
         title=${html`<a href=${link("agents", { select, by, color })}>${name || `without a ${by}`}</a>`}
-        actions=${html`<small>${count(size, "agent")}, ${away > 0 && `${number(away)} away, `}${shown(mean, color)} on average</small>`}
+        actions=${html`<small>${formatCount(size, "agent")}, ${away > 0 && `${formatNumber(away)} away, `}${formatGauge(mean, color)} on average</small>`}
       >
         <div class="tiles">
-          ${agents.map((/** @type {any} */ a) => html`<${Tile} key=${a.id} agent=${a} color=${color} top=${top} named=${fleet.total <= mostNamed} />`)}
-          ${size > agents.length && html`<small>and ${number(size - agents.length)} more</small>`}
+          ${agents.map((/** @type {any} */ a) => html`<${Tile} key=${a.id} agent=${a} color=${color} top=${top} named=${fleet.total <= maxNamedTiles} />`)}
+          ${size > agents.length && html`<small>and ${formatNumber(size - agents.length)} more</small>`}
         </div>
       </>`;
     })}
-    ${fleet.more_groups && html`<small>and ${count(fleet.more_groups, "more group")}</small>`}
+    ${fleet.more_groups && html`<small>and ${formatCount(fleet.more_groups, "more group")}</small>`}
   </div>`;
 }
 
 /** @param {number} value @param {string} color */
-const shown = (value, color) =>
+const formatGauge = (value, color) =>
   color === "busy"
     ? Math.round(value * 100) + " % busy"
-    : `${color} ${value >= 100 ? number(value) : value.toFixed(2).replace(/\.?0+$/, "")}`;
+    : `${color} ${value >= 100 ? formatNumber(value) : value.toFixed(2).replace(/\.?0+$/, "")}`;
 
 /** @param {{agent: any, color: string, top: number, named: boolean}} props */
 function Tile({ agent: a, color, top, named }) {
   const { value, state } = a;
   const away = state === "lost" || state === "disconnected" || state === "left";
-  const says = `${a.id}: ${state}${value === undefined || away ? "" : ", " + shown(value, color)}`;
+  const says = `${a.id}: ${state}${value === undefined || away ? "" : ", " + formatGauge(value, color)}`;
   return html`<a
     class=${cx("tile", named && "named", away && "away", state === "cordoned" && "cordoned")}
     href=${link(["agents", a.id])}
     title=${says}
     aria-label=${named ? undefined : says}
     style=${away || value === undefined ? undefined : { "--part": Math.round((Math.min(value, top) / top) * 100) + "%" }}
-    >${named && html`<b>${a.id}</b><small>${value === undefined || a.state !== "ready" ? a.state : shown(value, color)}</small>`}</a
+    >${named && html`<b>${a.id}</b><small>${value === undefined || a.state !== "ready" ? a.state : formatGauge(value, color)}</small>`}</a
   >`;
 }

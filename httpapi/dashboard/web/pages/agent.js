@@ -3,40 +3,40 @@
 import { html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
 import { path } from "../lib/api.js";
-import { askForm } from "../lib/ask-form.js";
+import { openFormDialog } from "../lib/form-dialog.js";
 import { JsonView } from "../lib/json-view.js";
 import { useResource } from "../lib/resource.js";
 import { link } from "../lib/router.js";
-import { Card, Facts, Head, Loaded, State } from "../lib/states.js";
+import { Card, DetailList, PageHeader, Loaded, StateBadge } from "../lib/components.js";
 import { toast } from "../lib/toast.js";
-import { Time, count, number } from "../lib/units.js";
-import { actionsOfOne, isConnected } from "./agent-actions.js";
-import { Call } from "./agent-call.js";
+import { Time, formatCount, formatNumber } from "../lib/format.js";
+import { agentActions, isConnected } from "./agent-actions.js";
+import { CallForm } from "./agent-call.js";
 
 /** @param {{params: Record<string, string>}} props */
 export default function Agent({ params }) {
   const id = params["id"] ?? "";
   const agent = useResource(path`/v1/agents/${id}`, { watch: ["agent:" + id], every: 5000 });
-  return html`<${Loaded} of=${agent}>${(/** @type {any} */ a) => html`<${Shown} agent=${a} />`}</>`;
+  return html`<${Loaded} of=${agent}>${(/** @type {any} */ a) => html`<${AgentDetails} agent=${a} />`}</>`;
 }
 
 /** @param {{agent: any}} props */
-function Shown({ agent: a }) {
+function AgentDetails({ agent: a }) {
   const gone = !isConnected(a);
-  const note = html`<${State} of=${a.state} />
+  const note = html`<${StateBadge} of=${a.state} />
     ${a.cordoned && html` cordoned <${Time} at=${a.cordoned.at} ago />${a.cordoned.by && ` by ${a.cordoned.by}`}${a.cordoned.reason && `: ${a.cordoned.reason}`}`}
-    ${a.order && ` · ${a.order.to} requested, ${count(a.load?.held ?? 0, "job")} left`}
+    ${a.order && ` · ${a.order.to} requested, ${formatCount(a.load?.held ?? 0, "job")} left`}
     ${a.order?.until && html`, until <${Time} at=${a.order.until} />`}`;
-  return html`<${Head} title=${a.id} note=${note}><${Actions} of=${actionsOfOne(a)} /></>
+  return html`<${PageHeader} title=${a.id} note=${note}><${Actions} of=${agentActions(a)} /></>
     ${a.load?.held_back && html`<p class="card why waiting">${a.load.held_back.reason ?? "It is given less than it has slots."}</p>`}
     <div class="beside even">
       <${Card} title="Now">
-        <${Facts}
+        <${DetailList}
           of=${[
             [
               "Jobs",
               html`<a href=${link("jobs", { filter: `agent=${a.id} state=running,dispatched` })}
-                >${number(a.load?.held ?? 0)} of ${number(a.slots)}</a
+                >${formatNumber(a.load?.held ?? 0)} of ${formatNumber(a.slots)}</a
               >`,
             ],
             ...Object.entries(a.load?.gauges ?? {}).map(([k, v]) => [
@@ -49,7 +49,7 @@ function Shown({ agent: a }) {
         />
       </>
       <${Card} title="Details">
-        <${Facts}
+        <${DetailList}
           of=${[
             [
               "Handles",
@@ -66,7 +66,7 @@ function Shown({ agent: a }) {
     </div>
     <${Twin} id=${a.id} />
     <${History} id=${a.id} />
-    ${!gone && html`<${Call} types=${a.capabilities.map((/** @type {any} */ c) => c.type).sort()} total=${1} first=${a.id} selector=${"id=" + (/[,|*"]/.test(a.id) ? JSON.stringify(a.id) : a.id)} />`}`;
+    ${!gone && html`<${CallForm} types=${a.capabilities.map((/** @type {any} */ c) => c.type).sort()} total=${1} first=${a.id} selector=${"id=" + (/[,|*"]/.test(a.id) ? JSON.stringify(a.id) : a.id)} />`}`;
 }
 
 /** What has happened to it, newest first. @param {{id: string}} props */
@@ -74,7 +74,7 @@ function History({ id }) {
   const history = useResource(path`/v1/agents/${id}/history`, { watch: ["agent:" + id] });
   const line = (/** @type {any} */ c) =>
     html`<li>
-      <${State} of=${c.what} />
+      <${StateBadge} of=${c.what} />
       <span class="text" title=${c.detail}>${c.detail ?? c.node}</span>
       <small>${c.by && `${c.by}, `}<${Time} at=${c.at} ago /></small>
     </li>`;
@@ -92,7 +92,7 @@ function Twin({ id }) {
   const { data: twin, reload } = useResource(at, { watch: ["twin:" + id, "agent:" + id] });
   const edit = async () => {
     const { desired } = twin ?? {};
-    const answer = await askForm({
+    const answer = await openFormDialog({
       title: `Desired state of ${id}`,
       text: "A connected agent is told at once, others when they come back.",
       schema: null,

@@ -5,12 +5,12 @@ import { Actions } from "../lib/action.js";
 import { Icon } from "../lib/icons.js";
 import { useList } from "../lib/list.js";
 import { useResource } from "../lib/resource.js";
-import { go, link, setQuery } from "../lib/router.js";
-import { Head, Loaded, State } from "../lib/states.js";
+import { navigate, link, setQuery } from "../lib/router.js";
+import { PageHeader, Loaded, StateBadge } from "../lib/components.js";
 import { Table } from "../lib/table.js";
-import { Time, count, number } from "../lib/units.js";
-import { actionsOfMany } from "./agent-actions.js";
-import { Call } from "./agent-call.js";
+import { Time, formatCount, formatNumber } from "../lib/format.js";
+import { bulkAgentActions } from "./agent-actions.js";
+import { CallForm } from "./agent-call.js";
 import { AgentMap } from "./agent-map.js";
 
 /** @param {{query: Record<string, string>}} props */
@@ -24,7 +24,7 @@ export default function Agents({ query }) {
     watch: ["agent"],
     every: 5000,
   });
-  return html`<${Head} title="Agents" note=${agents.data && count(agents.data.total, "agent")}><${Actions} of=${selector ? actionsOfMany(selector) : []} /></>
+  return html`<${PageHeader} title="Agents" note=${agents.data && formatCount(agents.data.total, "agent")}><${Actions} of=${selector ? bulkAgentActions(selector) : []} /></>
     <form
       class="bar"
       role="search"
@@ -51,7 +51,7 @@ export default function Agents({ query }) {
     <${Loaded} of=${agents}>
       ${(/** @type {any} */ all) =>
         all.total || selector
-          ? html`<${Shown} fleet=${all} query=${query} selector=${selector} />`
+          ? html`<${AgentViews} fleet=${all} query=${query} selector=${selector} />`
           : html`<div class="empty">
               <p>No agent has connected yet. One begins with:</p>
               <code>orrery agent --addr ${location.origin}</code>
@@ -60,7 +60,7 @@ export default function Agents({ query }) {
 }
 
 /** @param {{fleet: any, query: Record<string, string>, selector: string}} props */
-function Shown({ fleet, query, selector }) {
+function AgentViews({ fleet, query, selector }) {
   const by = query["by"] ?? "group";
   const color = query["color"] ?? "busy";
   const view = query["view"] ?? "map";
@@ -88,12 +88,12 @@ function Shown({ fleet, query, selector }) {
       }
     </div>
     ${view === "map" && html`<${AgentMap} fleet=${fleet} by=${by} color=${color} selector=${selector} />`}
-    ${view === "list" && html`<${List} selector=${selector} />`}
-    ${view === "call" && html`<${Call} types=${fleet.types} total=${fleet.total} first=${fleet.groups[0]?.agents[0].id} selector=${selector} />`}`;
+    ${view === "list" && html`<${AgentTable} selector=${selector} />`}
+    ${view === "call" && html`<${CallForm} types=${fleet.types} total=${fleet.total} first=${fleet.groups[0]?.agents[0].id} selector=${selector} />`}`;
 }
 
 /** @param {{selector: string}} props */
-function List({ selector }) {
+function AgentTable({ selector }) {
   const list = useList("/v1/agents", {
     items: "agents",
     key: (a) => a.id,
@@ -106,7 +106,7 @@ function List({ selector }) {
     list=${list}
     rows=${list.rows}
     rowKey=${(/** @type {any} */ a) => a.id}
-    onOpen=${(/** @type {any} */ a) => go(link(["agents", a.id]))}
+    onOpen=${(/** @type {any} */ a) => navigate(link(["agents", a.id]))}
     empty="No agent fits."
     columns=${[
       {
@@ -117,13 +117,13 @@ function List({ selector }) {
       {
         title: "Status",
         width: "7rem",
-        cell: (/** @type {any} */ a) => html`<${State} of=${a.state} />`,
+        cell: (/** @type {any} */ a) => html`<${StateBadge} of=${a.state} />`,
       },
       {
         title: "Jobs",
         width: "4.5rem",
         end: true,
-        cell: (/** @type {any} */ a) => `${number(a.load?.held ?? 0)}/${number(a.slots)}`,
+        cell: (/** @type {any} */ a) => `${formatNumber(a.load?.held ?? 0)}/${formatNumber(a.slots)}`,
       },
       { title: "Group", width: "1fr", wide: true, cell: (/** @type {any} */ a) => a.group },
       { title: "Node", width: "1fr", wide: true, cell: (/** @type {any} */ a) => a.node },

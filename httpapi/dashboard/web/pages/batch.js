@@ -4,28 +4,28 @@ import { html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
 import { path } from "../lib/api.js";
 import { useResource } from "../lib/resource.js";
-import { go, link } from "../lib/router.js";
-import { Card, Facts, Head, Loaded, State } from "../lib/states.js";
-import { Sentence, Time, Took, count, number } from "../lib/units.js";
-import { Counts, sum } from "./counts.js";
+import { navigate, link } from "../lib/router.js";
+import { Card, DetailList, PageHeader, Loaded, StateBadge } from "../lib/components.js";
+import { TextWithTimes, Time, Elapsed, formatCount, formatNumber } from "../lib/format.js";
+import { StateCountsBar, sumStates } from "./state-counts.js";
 
 /** @param {{params: Record<string, string>}} props */
 export default function Batch({ params }) {
   const id = params["id"] ?? "";
   const batch = useResource(path`/v1/batches/${id}`, { watch: ["batch:" + id, "job"] });
-  return html`<${Loaded} of=${batch}>${(/** @type {any} */ b) => html`<${Shown} batch=${b} />`}</>`;
+  return html`<${Loaded} of=${batch}>${(/** @type {any} */ b) => html`<${BatchDetails} batch=${b} />`}</>`;
 }
 
 /** @param {{batch: any}} props */
-function Shown({ batch: b }) {
+function BatchDetails({ batch: b }) {
   const at = path`/v1/batches/${b.id}`;
   const name = `Batch ${b.id}`;
   const open = !b.ended_at;
-  const bad = sum(b.jobs, "failed", "timed_out");
+  const bad = sumStates(b.jobs, "failed", "timed_out");
   const why = useResource(open ? at + "/explain" : null, { watch: ["batch:" + b.id, "job"] }).data;
   const callback = (/** @type {string} */ label, /** @type {any} */ template, /** @type {number | undefined} */ job) =>
     template && [label, job ? html`${template.type}, <a href=${link(["jobs", job])}>job ${job}</a>` : template.type];
-  return html`<${Head} title=${html`${b.description || "Batch"} <span class="dim">#${b.id}</span>`} note=${html`<${State} of=${b.state} /> ${b.cancel_reason} made <${Time} at=${b.created_at} ago />${b.created_by && ` by ${b.created_by}`}`}>
+  return html`<${PageHeader} title=${html`${b.description || "Batch"} <span class="dim">#${b.id}</span>`} note=${html`<${StateBadge} of=${b.state} /> ${b.cancel_reason} made <${Time} at=${b.created_at} ago />${b.created_by && ` by ${b.created_by}`}`}>
       <${Actions}
         of=${[
           b.state === "open" && {
@@ -53,20 +53,20 @@ function Shown({ batch: b }) {
             call: { method: "DELETE", path: at },
             cli: ["batch", "rm", b.id],
             done: `${name} is forgotten`,
-            then: () => go(link("batches")),
+            then: () => navigate(link("batches")),
           },
         ]}
       />
     </>
-    <${Card} title=${`${number(b.progress.ended)} of ${count(b.progress.total, "job")} have ended`} actions=${html`<a href=${link("jobs", { filter: "batch=" + b.id })}>Show all</a>`}>
-      <${Counts} counts=${b.jobs} total=${b.progress.total} words />
-      ${bad > 0 && html`<p><a href=${link("dead-letters", { filter: "batch=" + b.id })}>See what went wrong with ${count(bad, "job")}</a></p>`}
+    <${Card} title=${`${formatNumber(b.progress.ended)} of ${formatCount(b.progress.total, "job")} have ended`} actions=${html`<a href=${link("jobs", { filter: "batch=" + b.id })}>Show all</a>`}>
+      <${StateCountsBar} counts=${b.jobs} total=${b.progress.total} words />
+      ${bad > 0 && html`<p><a href=${link("dead-letters", { filter: "batch=" + b.id })}>See what went wrong with ${formatCount(bad, "job")}</a></p>`}
     </>
-    ${why?.reasons?.length > 0 && html`<section class="card why" aria-label="Why it has not ended">${[...why.reasons, ...why.next].map((/** @type {string} */ r) => html`<p><${Sentence} text=${r} /></p>`)}</section>`}
+    ${why?.reasons?.length > 0 && html`<section class="card why" aria-label="Why it has not ended">${[...why.reasons, ...why.next].map((/** @type {string} */ r) => html`<p><${TextWithTimes} text=${r} /></p>`)}</section>`}
     <${Card} title="Details">
-      <${Facts}
+      <${DetailList}
         of=${[
-          ["Duration", html`<${Took} from=${b.created_at} to=${b.ended_at} />`],
+          ["Duration", html`<${Elapsed} from=${b.created_at} to=${b.ended_at} />`],
           b.parent && ["Part of", html`<a href=${link(["batches", b.parent])}>batch ${b.parent}</a>`],
           b.tags && ["Tags", b.tags.join(", ")],
           callback("At its end", b.on_complete, b.callbacks?.complete),

@@ -2,13 +2,13 @@
 
 import { html } from "../lib/ui.js";
 import { Filter } from "../lib/filter.js";
-import { toQuery } from "../lib/filter-text.js";
+import { toQuery } from "../lib/filter-syntax.js";
 import { useList } from "../lib/list.js";
-import { go, link, setQuery } from "../lib/router.js";
-import { Head, State } from "../lib/states.js";
+import { navigate, link, setQuery } from "../lib/router.js";
+import { PageHeader, StateBadge } from "../lib/components.js";
 import { Table } from "../lib/table.js";
-import { Time, number } from "../lib/units.js";
-import { Counts } from "./counts.js";
+import { Time, formatNumber } from "../lib/format.js";
+import { StateCountsBar } from "./state-counts.js";
 
 /** @param {{query: Record<string, string>}} props */
 export default function Batches({ query }) {
@@ -20,7 +20,7 @@ export default function Batches({ query }) {
     counts: "job",
     query: toQuery(filter),
   });
-  return html`<${Head} title="Batches" note="Jobs that are counted together" />
+  return html`<${PageHeader} title="Batches" note="Jobs that are counted together" />
     <div class="bar">
       <${Filter}
         path="/v1/batches"
@@ -34,7 +34,7 @@ export default function Batches({ query }) {
       list=${list}
       rows=${list.rows}
       rowKey=${(/** @type {any} */ b) => String(b.id)}
-      onOpen=${(/** @type {any} */ b) => go(link(["batches", b.id]))}
+      onOpen=${(/** @type {any} */ b) => navigate(link(["batches", b.id]))}
       empty=${html`<p>No batches. One is made with its jobs:</p>
         <code>seq 100 | orrery batch create - --type echo</code>`}
       columns=${[
@@ -43,19 +43,19 @@ export default function Batches({ query }) {
           width: "5rem",
           cell: (/** @type {any} */ b) => html`<a href=${link(["batches", b.id])}>${b.id}</a>`,
         },
-        { title: "State", width: "6.5rem", cell: (/** @type {any} */ b) => html`<${State} of=${b.state} />` },
+        { title: "State", width: "6.5rem", cell: (/** @type {any} */ b) => html`<${StateBadge} of=${b.state} />` },
         { title: "Description", width: "2fr", wide: true, cell: (/** @type {any} */ b) => b.description },
         {
           title: "Progress",
           width: "1.5fr",
-          cell: (/** @type {any} */ b) => html`<${Counts} counts=${b.jobs} total=${b.progress.total} />`,
+          cell: (/** @type {any} */ b) => html`<${StateCountsBar} counts=${b.jobs} total=${b.progress.total} />`,
         },
         {
           title: "Jobs",
           width: "5rem",
           wide: true,
           end: true,
-          cell: (/** @type {any} */ b) => number(b.progress.total),
+          cell: (/** @type {any} */ b) => formatNumber(b.progress.total),
         },
         {
           title: "Created",

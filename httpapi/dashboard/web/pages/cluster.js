@@ -2,19 +2,19 @@
 
 import { html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
-import { ask, send } from "../lib/api.js";
+import { fetchResponse, send } from "../lib/api.js";
 import { useResource } from "../lib/resource.js";
-import { may } from "../lib/session.js";
-import { Card, Facts, Head, Loaded, State } from "../lib/states.js";
-import { failed, toast } from "../lib/toast.js";
-import { Time, bytes, count, number } from "../lib/units.js";
+import { hasPermission } from "../lib/session.js";
+import { Card, DetailList, PageHeader, Loaded, StateBadge } from "../lib/components.js";
+import { toastError, toast } from "../lib/toast.js";
+import { Time, formatBytes, formatCount, formatNumber } from "../lib/format.js";
 
 export default function Cluster() {
   const cluster = useResource("/v1/cluster", { every: 2000 });
-  return html`<${Head} title="Cluster" note=${cluster.data && `${count(cluster.data.servers.length, "node")}, ${cluster.data.leader ? `${cluster.data.leader} leads` : "nobody leads"}`}>
+  return html`<${PageHeader} title="Cluster" note=${cluster.data && `${formatCount(cluster.data.servers.length, "node")}, ${cluster.data.leader ? `${cluster.data.leader} leads` : "nobody leads"}`}>
       <${Actions} of=${[{ label: "Verify", needs: "admin", call: { method: "POST", path: "/v1/cluster/verify" }, cli: ["cluster", "verify"], run: () => void verify() }]} />
     </>
-    <${Loaded} of=${cluster}>${(/** @type {any} */ c) => html`<${Shown} cluster=${c} />`}</>`;
+    <${Loaded} of=${cluster}>${(/** @type {any} */ c) => html`<${ClusterDetails} cluster=${c} />`}</>`;
 }
 
 /** Compares the rows of all nodes. */
@@ -26,7 +26,7 @@ async function verify() {
     if (v.equal && v.anomalies) {
       change({
         kind: "error",
-        text: `All nodes have the same rows. Anomalies: ${number(v.anomalies.count)}.${missing}`,
+        text: `All nodes have the same rows. Anomalies: ${formatNumber(v.anomalies.count)}.${missing}`,
         detail: v.anomalies.list
           .map((/** @type {any} */ a) => `${a.resource} ${a.problem}. Repair: ${a.repair}`)
           .join("\n"),
@@ -35,33 +35,33 @@ async function verify() {
     }
     change(
       v.equal
-        ? { text: `All have the same rows at ${number(v.index)}.${missing}` }
+        ? { text: `All have the same rows at ${formatNumber(v.index)}.${missing}` }
         : {
             kind: "error",
-            text: `The nodes differ at ${number(v.index)}!${missing}`,
+            text: `The nodes differ at ${formatNumber(v.index)}!${missing}`,
             detail: JSON.stringify({ ...v.hashes, ...v.faults }),
           },
     );
   } catch (err) {
     change(null);
-    failed(err, "Verify");
+    toastError(err, "Verify");
   }
 }
 
 /** @param {{cluster: any}} props */
-function Shown({ cluster: c }) {
+function ClusterDetails({ cluster: c }) {
   const members = c.members ?? c.servers;
   return html`${!c.leader && html`<p class="card why bad">Nobody leads: nothing can be changed until a majority of the nodes reach each other.</p>`}
     ${c.members_error && html`<p class="card why waiting">${c.members_error}</p>`}
     <div class="cards narrow">${members.map((/** @type {any} */ m) => html`<${Member} key=${m.id} member=${m} here=${m.id === c.node} many=${members.length > 1} />`)}</div>
     <div class="cards">
       <${Card} title="Raft log">
-        <${Facts}
+        <${DetailList}
           of=${[
-            ["Commit index", number(c.commit)],
-            ["Kept", `${number(c.log_first)} to ${number(c.log_last)}`],
-            ["Synced index", number(c.synced)],
-            ["Term", number(c.term)],
+            ["Commit index", formatNumber(c.commit)],
+            ["Kept", `${formatNumber(c.log_first)} to ${formatNumber(c.log_last)}`],
+            ["Synced index", formatNumber(c.synced)],
+            ["Term", formatNumber(c.term)],
             ["Cluster", html`<code>${c.cluster_id}</code>`],
           ]}
         />
@@ -75,29 +75,29 @@ function Member({ member: m, here, many }) {
   const state = m.leader ? "leader" : m.alive === false ? "unreachable" : (m.state ?? "ready");
   return html`<${Card}
     title=${html`${m.id} ${here && html`<small>this node</small>`}`}
-    actions=${html`<${State} of=${state} />`}
+    actions=${html`<${StateBadge} of=${state} />`}
   >
-    <${Facts}
+    <${DetailList}
       of=${[
-        ["Lag", m.lag === undefined ? undefined : count(m.lag, "entry", "entries")],
+        ["Lag", m.lag === undefined ? undefined : formatCount(m.lag, "entry", "entries")],
         ["Version", m.version],
-        m.memory && ["Memory", `${bytes(m.memory.used)} of ${bytes(m.memory.limit)}`],
+        m.memory && ["Memory", `${formatBytes(m.memory.used)} of ${formatBytes(m.memory.limit)}`],
         m.address && ["Address", m.address],
         !m.alive && m.last_contact && ["Last seen", html`<${Time} at=${m.last_contact} ago />`],
         !m.voter && ["Votes", "not before it has caught up"],
-        m.installing && ["Receives a copy", `${bytes(m.installing.bytes)} of ${bytes(m.installing.size)}`],
+        m.installing && ["Receives a copy", `${formatBytes(m.installing.bytes)} of ${formatBytes(m.installing.size)}`],
       ]}
     />
     ${m.trouble && html`<p class="wrong">${m.trouble}</p>`}
     ${m.stuck && html`<p class="wrong">The write path is stuck: ${m.stuck}</p>`}
     ${m.divergence && html`<p class="wrong">Replicas have diverged and no majority agrees: ${m.divergence}</p>`}
     ${m.conflicts?.map((/** @type {string} */ text) => html`<p class="wrong">${text}</p>`)}
-    ${many && html`<${Actions} about=${m.id} of=${actionsOf(m)} />`}
+    ${many && html`<${Actions} about=${m.id} of=${memberActions(m)} />`}
   </>`;
 }
 
 /** @param {any} member */
-function actionsOf({ id, leader, draining }) {
+function memberActions({ id, leader, draining }) {
   const post = (/** @type {string} */ verb, /** @type {object} */ body) => ({
     needs: "admin",
     call: { method: "POST", path: "/v1/cluster/" + verb, body },
@@ -133,25 +133,25 @@ function actionsOf({ id, leader, draining }) {
   ];
 }
 
-const backup = { method: "POST", path: "/v1/cluster/backup", headers: { Accept: "*/*" } };
+const backupRequest = { method: "POST", path: "/v1/cluster/backup", headers: { Accept: "*/*" } };
 
-async function download() {
+async function downloadBackup() {
   const show = toast({ kind: "busy", text: "Taking a backup …" });
   try {
     const file = document.createElement("a");
-    file.href = URL.createObjectURL(await (await ask(backup)).blob());
+    file.href = URL.createObjectURL(await (await fetchResponse(backupRequest)).blob());
     file.download = `orrery-${new Date().toISOString().slice(0, 19).replaceAll(":", "")}.db`;
     file.click();
     setTimeout(() => URL.revokeObjectURL(file.href), 60_000);
   } catch (err) {
-    failed(err, "Backup");
+    toastError(err, "Backup");
   }
   show(null);
 }
 
 const Backup = () =>
-  may("admin") &&
+  hasPermission("admin") &&
   html`<${Card} title="Backup">
     <p>Everything in one file, while the work goes on. Nodes also keep backups in their data folders (<code>--backup-every</code>).</p>
-    <${Actions} of=${[{ label: "Download a backup", call: backup, cli: ["backup", "orrery.db"], run: download }]} />
+    <${Actions} of=${[{ label: "Download a backup", call: backupRequest, cli: ["backup", "orrery.db"], run: downloadBackup }]} />
   </>`;

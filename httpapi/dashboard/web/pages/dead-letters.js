@@ -1,45 +1,45 @@
 // Jobs that failed for good, grouped by what went wrong: look at one, mend it, run them again, or remove them.
 
 import { html, useMemo } from "../lib/ui.js";
-import { Actions, perform } from "../lib/action.js";
-import { flags, get, search, send } from "../lib/api.js";
-import { askForm } from "../lib/ask-form.js";
-import { Deferred } from "../lib/current.js";
+import { Actions, performAction } from "../lib/action.js";
+import { cliFlags, get, queryString, send } from "../lib/api.js";
+import { openFormDialog } from "../lib/form-dialog.js";
+import { StaleSearchNotice } from "../lib/auto-refresh.js";
 import { Filter } from "../lib/filter.js";
-import { toQuery, withTerm } from "../lib/filter-text.js";
+import { toQuery, withTerm } from "../lib/filter-syntax.js";
 import { useList } from "../lib/list.js";
 import { useResource } from "../lib/resource.js";
-import { go, link, setQuery } from "../lib/router.js";
-import { Card, Failure, Head } from "../lib/states.js";
+import { navigate, link, setQuery } from "../lib/router.js";
+import { Card, ErrorMessage, PageHeader } from "../lib/components.js";
 import { Table } from "../lib/table.js";
-import { failed, toast } from "../lib/toast.js";
-import { Time, count, number } from "../lib/units.js";
+import { toastError, toast } from "../lib/toast.js";
+import { Time, formatCount, formatNumber } from "../lib/format.js";
 
 /** @typedef {Record<string, string>} Query */
 
 /** The flags of the command orrery for a filter. @param {Query} filter */
-const selection = (filter) => (search(filter) ? ["--filter", search(filter).slice(1)] : ["--all"]);
+const filterFlags = (filter) => (queryString(filter) ? ["--filter", queryString(filter).slice(1)] : ["--all"]);
 
 /** Says what was done, or where it goes on when there are many. @param {any} answer @param {string} verb */
-function done(answer, verb) {
+function toastResult(answer, verb) {
   const { operation } = answer;
   if (operation)
     toast({
-      text: `${count(operation.total, "job")} are being ${verb}`,
-      action: { label: "Show", run: () => go(link("operations")) },
+      text: `${formatCount(operation.total, "job")} are being ${verb}`,
+      action: { label: "Show", run: () => navigate(link("operations")) },
     });
-  else toast({ text: `${count(answer.changed, "job")} ${verb}` });
+  else toast({ text: `${formatCount(answer.changed, "job")} ${verb}` });
 }
 
 /**
  * Runs them again, with another payload or in another queue if that is said.
  * @param {Query} filter
  */
-async function redriveWith(filter) {
+async function redriveWithChanges(filter) {
   try {
     const { jobs, total } = await get("/v1/dead-letters", { ...filter, limit: 1 });
-    const answer = await askForm({
-      title: `Run ${count(total, "job")} again`,
+    const answer = await openFormDialog({
+      title: `Run ${formatCount(total, "job")} again`,
       text: "What stands here replaces what they have; what is empty stays as it is.",
       schema: {
         type: "object",
@@ -51,11 +51,16 @@ async function redriveWith(filter) {
       value: total === 1 ? { payload: jobs[0]?.payload } : {},
       yes: "Run again",
       call: (value) => ({ method: "POST", path: "/v1/dead-letters/redrive", body: { filter, ...value } }),
-      cli: ({ payload, queue }) => ["dead", "redrive", ...selection(filter), ...flags({ payload, to_queue: queue })],
+      cli: ({ payload, queue }) => [
+        "dead",
+        "redrive",
+        ...filterFlags(filter),
+        ...cliFlags({ payload, to_queue: queue }),
+      ],
     });
-    if (answer) done(answer, "run again");
+    if (answer) toastResult(answer, "run again");
   } catch (err) {
-    failed(err, "Run again");
+    toastError(err, "Run again");
   }
 }
 
@@ -67,15 +72,15 @@ async function purge(filter) {
   const call = { method: "POST", path: "/v1/dead-letters/purge", body: { filter } };
   try {
     const { matched } = await send({ ...call, body: { filter, dry_run: true } });
-    await perform({
-      label: `Remove ${count(matched, "job")}`,
+    await performAction({
+      label: `Remove ${formatCount(matched, "job")}`,
       danger: true,
       confirm: "They are gone for good then, with their payloads, results and logs.",
       call,
-      then: (a) => done(a, "removed"),
+      then: (a) => toastResult(a, "removed"),
     });
   } catch (err) {
-    failed(err, "Remove");
+    toastError(err, "Remove");
   }
 }
 
@@ -85,9 +90,9 @@ export default function DeadLetters({ query }) {
   const filter = useMemo(() => toQuery(text), [text]);
   const all = useResource("/v1/dead-letters", { query: { ...filter, limit: 1 }, watch: ["job"] });
   const total = all.data?.total ?? 0;
-  const which = selection(filter);
+  const which = filterFlags(filter);
   const redrive = { method: "POST", path: "/v1/dead-letters/redrive", body: { filter } };
-  return html`<${Head} title="Dead letters" note=${all.data && `${count(total, "job")}${all.data.at_least ? " or more" : ""} failed with no attempts left`}>
+  return html`<${PageHeader} title="Dead letters" note=${all.data && `${formatCount(total, "job")}${all.data.at_least ? " or more" : ""} failed with no attempts left`}>
       ${
         total > 0 &&
         html`<${Actions}
@@ -96,17 +101,17 @@ export default function DeadLetters({ query }) {
               label: "Run again",
               needs: "operate",
               primary: true,
-              confirm: `${count(total, "job")} will run again as they are.`,
+              confirm: `${formatCount(total, "job")} will run again as they are.`,
               call: redrive,
               cli: ["dead", "redrive", ...which],
-              then: (/** @type {any} */ a) => done(a, "run again"),
+              then: (/** @type {any} */ a) => toastResult(a, "run again"),
             },
             {
               label: "Run again with changes",
               needs: "operate",
               call: redrive,
               cli: ["dead", "redrive", ...which, "--payload", "@payload.json"],
-              run: () => void redriveWith(filter),
+              run: () => void redriveWithChanges(filter),
             },
             {
               label: "Remove",
@@ -123,8 +128,8 @@ export default function DeadLetters({ query }) {
     <div class="bar">
       <${Filter} path="/v1/dead-letters" value=${text} placeholder="type=email.send text=refused …" onChange=${(/** @type {string} */ t) => setQuery({ filter: t })} />
     </div>
-    <${Deferred} />
-    ${all.error && html`<${Failure} error=${all.error} retry=${all.reload} />`}
+    <${StaleSearchNotice} />
+    ${all.error && html`<${ErrorMessage} error=${all.error} retry=${all.reload} />`}
     ${
       all.data?.groups.length > 0 &&
       html`<${Card} title="What went wrong" class="holds-table">
@@ -134,7 +139,7 @@ export default function DeadLetters({ query }) {
           rowKey=${(/** @type {any} */ g) => g.error_group ?? g.type + g.error_kind}
           onOpen=${(/** @type {any} */ g) => setQuery({ filter: withTerm(text, "error_group", filter["error_group"] ? "" : g.error_group) })}
           columns=${[
-            { title: "Jobs", width: "4rem", end: true, cell: (/** @type {any} */ g) => number(g.count) },
+            { title: "Jobs", width: "4rem", end: true, cell: (/** @type {any} */ g) => formatNumber(g.count) },
             {
               title: "Error",
               width: "4fr",
@@ -152,11 +157,11 @@ export default function DeadLetters({ query }) {
         />
       </>`
     }
-    <${Jobs} filter=${filter} />`;
+    <${DeadLetterTable} filter=${filter} />`;
 }
 
 /** @param {{filter: Query}} props */
-function Jobs({ filter }) {
+function DeadLetterTable({ filter }) {
   // The brief form of jobs has neither payloads nor stack traces.
   const query = { brief: true, state: "failed,timed_out", ...filter };
   const list = useList("/v1/jobs", { items: "jobs", key: (j) => String(j.id), kind: "job", query });
@@ -165,7 +170,7 @@ function Jobs({ filter }) {
     list=${list}
     rows=${list.rows}
     rowKey=${(/** @type {any} */ j) => String(j.id)}
-    onOpen=${(/** @type {any} */ j) => go(link(["jobs", j.id]))}
+    onOpen=${(/** @type {any} */ j) => navigate(link(["jobs", j.id]))}
     empty="None. Jobs that fail with no attempts left would stand here, until you run them again or remove them."
     columns=${[
       { title: "Id", width: "5rem", cell: (/** @type {any} */ j) => html`<a href=${link(["jobs", j.id])}>${j.id}</a>` },
@@ -176,7 +181,7 @@ function Jobs({ filter }) {
         width: "5.5rem",
         wide: true,
         end: true,
-        cell: (/** @type {any} */ j) => number(j.failures),
+        cell: (/** @type {any} */ j) => formatNumber(j.failures),
       },
       {
         title: "Failed",

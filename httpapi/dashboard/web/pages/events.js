@@ -3,24 +3,24 @@
 import { html, useEffect, useState } from "../lib/ui.js";
 import { get, namespace } from "../lib/api.js";
 import { Filter } from "../lib/filter.js";
-import { toQuery } from "../lib/filter-text.js";
-import { onChanges } from "../lib/feed.js";
-import { go, link, setQuery } from "../lib/router.js";
-import { Failure, Head } from "../lib/states.js";
+import { toQuery } from "../lib/filter-syntax.js";
+import { onChanges } from "../lib/changes.js";
+import { navigate, link, setQuery } from "../lib/router.js";
+import { ErrorMessage, PageHeader } from "../lib/components.js";
 import { Table } from "../lib/table.js";
-import { Sentence, Time } from "../lib/units.js";
+import { TextWithTimes, Time } from "../lib/format.js";
 
 /** How many are kept on the page. */
-const most = 2000;
+const maxEvents = 2000;
 
 /** How many are read at once. */
-const page = 500;
+const pageSize = 500;
 
 /** About how many of one second are shown without a filter: nobody reads more, and each costs the node. */
-const readable = 200;
+const maxEventsPerSecond = 200;
 
 /** @param {string} type */
-const look = (type) =>
+const eventColor = (type) =>
   /failed|lost|timed_out|gone/.test(type)
     ? "bad"
     : /completed|ended|connected/.test(type)
@@ -30,7 +30,7 @@ const look = (type) =>
         : "";
 
 /** The page of what an event is about. @param {any} e @returns {string | undefined} */
-function where({ subject: s, job }) {
+function eventLink({ subject: s, job }) {
   const pages = {
     job: "jobs",
     run: "runs",
@@ -72,21 +72,21 @@ export default function Events({ query }) {
         const first = !after;
         if (first) after = `${Math.max(0, (await newest()) - back)}.0`;
         for (let n = 1, more = true; more; n++) {
-          const asked = { ...toQuery(filter), namespace: namespace.value, after, limit: page };
+          const asked = { ...toQuery(filter), namespace: namespace.value, after, limit: pageSize };
           const answer = await get("/v1/events", asked, end.signal);
           const fresh = answer.events.toReversed();
           // The log is of all namespaces, so its end may have little that fits.
-          if (first && n === 1 && fresh.length < 100 && back < most) return setBack(most);
-          more = fresh.length === page;
+          if (first && n === 1 && fresh.length < 100 && back < maxEvents) return setBack(maxEvents);
+          more = fresh.length === pageSize;
           after = answer.next || after;
           // More than can be shown: on with the later half of what is left, without what was before it.
-          const skips = more && n % (most / page) === 0;
+          const skips = more && n % (maxEvents / pageSize) === 0;
           if (skips) after = `${Math.ceil((parseInt(after) + (await newest())) / 2)}.0`;
           if (gap && fresh.length) {
             setEvents([]);
             gap = false;
           }
-          setEvents((old) => (skips ? [] : [...fresh, ...(old ?? [])].slice(0, most)));
+          setEvents((old) => (skips ? [] : [...fresh, ...(old ?? [])].slice(0, maxEvents)));
         }
         setError(null);
       } catch (err) {
@@ -99,8 +99,8 @@ export default function Events({ query }) {
     const forget = onChanges(({ all, events, index = 0 }) => {
       const happened = Object.values(events).reduce((sum, n) => sum + n, 0);
       const behind = index - parseInt(after);
-      if (!filter && !busy && happened > 2 * readable && behind > 1) {
-        after = `${index - Math.ceil((behind * readable) / happened)}.0`;
+      if (!filter && !busy && happened > 2 * maxEventsPerSecond && behind > 1) {
+        after = `${index - Math.ceil((behind * maxEventsPerSecond) / happened)}.0`;
         gap = true;
       }
       if (all || happened) void read();
@@ -110,7 +110,7 @@ export default function Events({ query }) {
       forget();
     };
   }, [filter, held, back, namespace.value]);
-  return html`<${Head} title="Events" />
+  return html`<${PageHeader} title="Events" />
     <div class="bar">
       <${Filter}
         path="/v1/events"
@@ -121,14 +121,14 @@ export default function Events({ query }) {
       <button type="button" aria-pressed=${held} onClick=${() => setHeld(!held)}>Hold</button>
       <button type="button" onClick=${() => setBack(back * 10)}>Further back</button>
     </div>
-    ${error && html`<${Failure} error=${error} />`}
+    ${error && html`<${ErrorMessage} error=${error} />`}
     <${Table}
       label="Events"
       rows=${events ?? []}
       rowKey=${(/** @type {any} */ e) => e.id}
       onOpen=${(/** @type {any} */ e) => {
-        const to = where(e);
-        if (to) go(to);
+        const to = eventLink(e);
+        if (to) navigate(to);
       }}
       empty=${events ? "Nothing that fits has happened lately." : "Loading …"}
       columns=${[
@@ -136,13 +136,13 @@ export default function Events({ query }) {
         {
           title: "Event",
           width: "10rem",
-          cell: (/** @type {any} */ e) => html`<span class=${"state " + look(e.type)}>${e.type}</span>`,
+          cell: (/** @type {any} */ e) => html`<span class=${"state " + eventColor(e.type)}>${e.type}</span>`,
         },
         {
           title: "Subject",
           width: "1fr",
           cell: (/** @type {any} */ e) =>
-            html`<a href=${where(e)}>${e.subject.name ?? `${e.subject.kind} ${e.subject.id ?? ""}`}</a>`,
+            html`<a href=${eventLink(e)}>${e.subject.name ?? `${e.subject.kind} ${e.subject.id ?? ""}`}</a>`,
         },
         { title: "Type", width: "1fr", wide: true, cell: (/** @type {any} */ e) => e.job_type },
         {
@@ -150,7 +150,7 @@ export default function Events({ query }) {
           width: "2fr",
           wide: true,
           cell: (/** @type {any} */ e) =>
-            html`<span title=${e.detail}>${e.detail ? html`<${Sentence} text=${e.detail} />` : e.agent}</span>`,
+            html`<span title=${e.detail}>${e.detail ? html`<${TextWithTimes} text=${e.detail} />` : e.agent}</span>`,
         },
       ]}
     />`;

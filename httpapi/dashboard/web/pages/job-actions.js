@@ -1,12 +1,12 @@
 // What can be done with a job, as it stands.
 
-import { flags, path } from "../lib/api.js";
-import { askForm } from "../lib/ask-form.js";
-import { go, link } from "../lib/router.js";
+import { cliFlags, path } from "../lib/api.js";
+import { openFormDialog } from "../lib/form-dialog.js";
+import { navigate, link } from "../lib/router.js";
 import { toast } from "../lib/toast.js";
 
 /** What of a waiting job can be changed: see PATCH /v1/jobs/{id}. */
-const changes = {
+const jobPatchSchema = {
   type: "object",
   properties: {
     priority: { type: "integer", minimum: 0, maximum: 9, title: "Priority", description: "Higher first." },
@@ -17,17 +17,17 @@ const changes = {
 };
 
 /** @param {any} job */
-async function change(job) {
+async function editJob(job) {
   const changed = (/** @type {object} */ value) =>
     Object.fromEntries(Object.entries(value).filter(([k, v]) => JSON.stringify(v) !== JSON.stringify(job[k])));
   const headers = { "If-Match": `"${job.revision}"` };
-  const answer = await askForm({
+  const answer = await openFormDialog({
     title: `Change job ${job.id}`,
-    schema: changes,
+    schema: jobPatchSchema,
     value: { priority: job.priority, queue: job.queue, payload: job.payload },
     yes: "Change",
     call: (value) => ({ method: "PATCH", path: path`/v1/jobs/${job.id}`, body: changed(value), headers }),
-    cli: ({ delay, ...value }) => ["job", "set", job.id, ...flags({ ...changed(value), run_at: delay })],
+    cli: ({ delay, ...value }) => ["job", "set", job.id, ...cliFlags({ ...changed(value), run_at: delay })],
   });
   if (answer) toast({ text: `Job ${job.id} is changed` });
 }
@@ -36,7 +36,7 @@ async function change(job) {
  * @param {any} job
  * @returns {(import("../lib/action.js").Action | false)[]}
  */
-export function actionsOf(job) {
+export function jobActions(job) {
   const { id, state } = job;
   const waits = state === "pending" || state === "scheduled";
   const post = (/** @type {string} */ verb) => ({ method: "POST", path: path`/v1/jobs/${id}` + "/" + verb });
@@ -80,7 +80,7 @@ export function actionsOf(job) {
     waits && {
       label: "Change …",
       needs: "submit",
-      run: () => void change(job),
+      run: () => void editJob(job),
       call: { method: "PATCH", path: path`/v1/jobs/${id}`, body: { priority: 9 } },
       cli: ["job", "set", id, "--priority", 9],
     },
@@ -97,9 +97,9 @@ export function actionsOf(job) {
     {
       label: "Submit again …",
       needs: "submit",
-      run: () => go(link("jobs/new", { from: String(id) })),
-      call: { method: "POST", path: "/v1/jobs", body: submissionOf(job) },
-      cli: ["job", "submit", job.type, ...flags({ payload: job.payload, queue: job.queue })],
+      run: () => navigate(link("jobs/new", { from: String(id) })),
+      call: { method: "POST", path: "/v1/jobs", body: submissionFromJob(job) },
+      cli: ["job", "submit", job.type, ...cliFlags({ payload: job.payload, queue: job.queue })],
     },
     !!job.finished_at && {
       label: "Delete",
@@ -109,7 +109,7 @@ export function actionsOf(job) {
       call: { method: "DELETE", path: path`/v1/jobs/${id}` },
       cli: ["job", "delete", id],
       done: `Job ${id} is deleted`,
-      then: () => go(link("jobs")),
+      then: () => navigate(link("jobs")),
     },
   ];
 }
@@ -125,5 +125,5 @@ const kept =
  * @param {any} job
  * @returns {Record<string, any>}
  */
-export const submissionOf = (job) =>
+export const submissionFromJob = (job) =>
   Object.fromEntries(kept.filter((k) => job[k] !== undefined && job[k] !== "").map((k) => [k, job[k]]));

@@ -2,8 +2,8 @@
 
 import { cx, html, useState } from "../lib/ui.js";
 import { link } from "../lib/router.js";
-import { Card, State } from "../lib/states.js";
-import { count, duration, now, Time, Took } from "../lib/units.js";
+import { Card, StateBadge } from "../lib/components.js";
+import { formatCount, formatDuration, now, Time, Elapsed } from "../lib/format.js";
 
 /** @param {{job: any}} props */
 export function Attempts({ job }) {
@@ -21,7 +21,7 @@ export function Attempts({ job }) {
   };
   const hidden = attempts.length - shown.length + (job.attempts_dropped ?? 0);
   return html`<${Card}
-    title=${`${count(attempts.length + (job.attempts_dropped ?? 0), "attempt")} in ${duration(span)}`}
+    title=${`${formatCount(attempts.length + (job.attempts_dropped ?? 0), "attempt")} in ${formatDuration(span)}`}
     actions=${hidden > (job.attempts_dropped ?? 0) && html`<button type="button" onClick=${() => setFrom(-attempts.length)}>Show ${hidden} older</button>`}
   >
     <ol class="attempts">
@@ -32,8 +32,8 @@ export function Attempts({ job }) {
             <span class="track" aria-hidden="true"
               ><i class=${cx("state", a.outcome ?? "running")} style=${place(a)}></i
             ></span>
-            <${Took} from=${a.dispatched_at} to=${a.finished_at} />
-            <${State} of=${a.outcome ?? "running"} />
+            <${Elapsed} from=${a.dispatched_at} to=${a.finished_at} />
+            <${StateBadge} of=${a.outcome ?? "running"} />
             <p>
               <a href=${link(["agents", a.agent])}>${a.agent}</a>${" "}
               <small>by ${a.node}, <${Time} at=${a.dispatched_at} /></small>

@@ -1,19 +1,19 @@
 // The log of a job: live, in colour, searched, followed, wrapped, and taken away as a file.
 
-import { cx, html, recall, remember, useEffect, useMemo, useRef, useState } from "../lib/ui.js";
+import { cx, html, loadPreference, savePreference, useEffect, useMemo, useRef, useState } from "../lib/ui.js";
 import { showCommands } from "../lib/action.js";
-import { ansi, bare } from "../lib/ansi.js";
+import { renderAnsi, stripAnsi } from "../lib/ansi.js";
 import { get, path } from "../lib/api.js";
 import { Icon } from "../lib/icons.js";
-import { useCommands } from "../lib/keys.js";
-import { Card, Failure, Loading } from "../lib/states.js";
-import { failed } from "../lib/toast.js";
-import { count, number } from "../lib/units.js";
+import { useCommands } from "../lib/shortcuts.js";
+import { Card, ErrorMessage, Loading } from "../lib/components.js";
+import { toastError } from "../lib/toast.js";
+import { formatCount, formatNumber } from "../lib/format.js";
 
-/** @typedef {import("./job-feed.js").Line} Line */
+/** @typedef {import("./job-stream.js").Line} Line */
 
 /** Which of the colours of states a level has. @type {Record<string, string>} */
-const levels = {
+const levelColors = {
   error: "bad",
   stderr: "bad",
   fatal: "bad",
@@ -24,7 +24,7 @@ const levels = {
 };
 
 /** @param {string} at */
-const clock = (at) =>
+const formatLogTime = (at) =>
   new Date(at).toLocaleTimeString(undefined, { hour12: false }) + "." + at.slice(20, 23).padEnd(3, "0");
 
 /**
@@ -32,15 +32,15 @@ const clock = (at) =>
  * @param {string} find
  * @param {number} before  The attempt of the line before them.
  */
-const draw = (lines, find, before) =>
+const renderLines = (lines, find, before) =>
   html`<div class="lines">
     ${lines.map((l, i) => {
       const opens = l.attempt !== (lines[i - 1]?.attempt ?? before);
-      if (find && !bare(l.text).toLowerCase().includes(find)) return null;
+      if (find && !stripAnsi(l.text).toLowerCase().includes(find)) return null;
       return html`${opens && html`<p class="gap">Attempt ${l.attempt}</p>`}
-        ${l.cut && html`<p class="gap">${count(l.cut, "line")} missing</p>`}
-        <p class=${cx("line", levels[l.level])}>
-          <time title=${l.time}>${clock(l.time)}</time><span>${ansi(l.text, find)}</span>
+        ${l.cut && html`<p class="gap">${formatCount(l.cut, "line")} missing</p>`}
+        <p class=${cx("line", levelColors[l.level])}>
+          <time title=${l.time}>${formatLogTime(l.time)}</time><span>${renderAnsi(l.text, find)}</span>
         </p>`;
     })}
   </div>`;
@@ -50,12 +50,12 @@ const draw = (lines, find, before) =>
  * @param {any} job
  * @param {number} attempt  0 for all of them.
  */
-async function download(job, attempt) {
+async function downloadLog(job, attempt) {
   const texts = [];
   for (const a of attempt ? [attempt] : (job.attempts ?? []).map((/** @type {any} */ x) => x.number)) {
     for (let after = 0; ;) {
       const log = await get(path`/v1/jobs/${job.id}/logs`, { attempt: a, after, limit: 10_000 });
-      texts.push(...log.lines.map((/** @type {any} */ l) => `${l.time} ${l.level.padEnd(6)} ${bare(l.text)}\n`));
+      texts.push(...log.lines.map((/** @type {any} */ l) => `${l.time} ${l.level.padEnd(6)} ${stripAnsi(l.text)}\n`));
       if (!log.next_after) break;
       after = log.next_after;
     }
@@ -70,13 +70,13 @@ async function download(job, attempt) {
 /**
  * @param {object} props
  * @param {any} props.job
- * @param {import("./job-feed.js").JobFeed & {earlier: (() => void) | null}} props.feed
+ * @param {import("./job-stream.js").JobStream & {earlier: (() => void) | null}} props.feed
  * @param {number} props.attempt  0 for the newest and what follows.
  * @param {(attempt: number) => void} props.onAttempt
  */
 export function Log({ job, feed, attempt, onAttempt }) {
   const [search, setSearch] = useState("");
-  const [wrap, setWrap] = useState(() => recall("log.wrap", true));
+  const [wrap, setWrap] = useState(() => loadPreference("log.wrap", true));
   const [follows, setFollows] = useState(true);
   const box = useRef(/** @type {HTMLElement | null} */ (null));
   const field = useRef(/** @type {HTMLInputElement | null} */ (null));
@@ -85,7 +85,7 @@ export function Log({ job, feed, attempt, onAttempt }) {
   const drawn = useMemo(() => new WeakMap(), [find]);
   const { groups } = feed;
   const found = useMemo(
-    () => (find ? groups.flat().filter((l) => bare(l.text).toLowerCase().includes(find)).length : 0),
+    () => (find ? groups.flat().filter((l) => stripAnsi(l.text).toLowerCase().includes(find)).length : 0),
     [groups, find],
   );
   const total = groups.reduce((n, g) => n + g.length, 0);
@@ -120,12 +120,12 @@ export function Log({ job, feed, attempt, onAttempt }) {
       value=${search}
       onInput=${(/** @type {any} */ e) => setSearch(e.target.value)}
     />
-    ${find && html`<small role="status">${count(found, "line")}</small>`}
+    ${find && html`<small role="status">${formatCount(found, "line")}</small>`}
     <button
       type="button"
       aria-pressed=${wrap}
       onClick=${() => {
-        remember("log.wrap", !wrap);
+        savePreference("log.wrap", !wrap);
         setWrap(!wrap);
       }}
     >
@@ -137,7 +137,7 @@ export function Log({ job, feed, attempt, onAttempt }) {
       class="plain"
       aria-label="Download"
       title="Download"
-      onClick=${() => download(job, attempt).catch((e) => failed(e, "Download"))}
+      onClick=${() => downloadLog(job, attempt).catch((e) => toastError(e, "Download"))}
     >
       <${Icon} name="download" />
     </button>
@@ -164,7 +164,7 @@ export function Log({ job, feed, attempt, onAttempt }) {
     </button>
   </div>`;
   return html`<${Card} title="Log" class="log-card" actions=${total > 0 && tools}>
-    ${feed.error && html`<${Failure} error=${feed.error} />`}
+    ${feed.error && html`<${ErrorMessage} error=${feed.error} />`}
     ${feed.loading && html`<${Loading} />`}
     ${
       !feed.loading &&
@@ -185,9 +185,9 @@ export function Log({ job, feed, attempt, onAttempt }) {
         ref=${box}
         onScroll=${onScroll}
       >
-        ${feed.earlier && !find && html`<button type="button" onClick=${feed.earlier}>Earlier lines (${number((groups[0]?.[0]?.seq ?? 1) - 1)})</button>`}
+        ${feed.earlier && !find && html`<button type="button" onClick=${feed.earlier}>Earlier lines (${formatNumber((groups[0]?.[0]?.seq ?? 1) - 1)})</button>`}
         ${groups.map((g, i) => {
-          if (!drawn.has(g)) drawn.set(g, draw(g, find, groups[i - 1]?.at(-1)?.attempt ?? g[0]?.attempt ?? 0));
+          if (!drawn.has(g)) drawn.set(g, renderLines(g, find, groups[i - 1]?.at(-1)?.attempt ?? g[0]?.attempt ?? 0));
           return drawn.get(g);
         })}
       </div>`

@@ -1,21 +1,21 @@
 // A new job: a form from what is said of its type, and what would become of it while it is written.
 
 import { html, useEffect, useLayoutEffect, useRef, useState } from "../lib/ui.js";
-import { change, showCommands } from "../lib/action.js";
-import { get, path, requestId, send } from "../lib/api.js";
-import { initial, JsonInput, SchemaField } from "../lib/form.js";
+import { mutate, showCommands } from "../lib/action.js";
+import { get, path, newRequestId, send } from "../lib/api.js";
+import { initialValue, JsonInput, SchemaField } from "../lib/form.js";
 import { schemaOf } from "../lib/openapi.js";
 import { useResource } from "../lib/resource.js";
-import { go, link } from "../lib/router.js";
-import { Card, Failure, Head } from "../lib/states.js";
+import { navigate, link } from "../lib/router.js";
+import { Card, ErrorMessage, PageHeader } from "../lib/components.js";
 import { toast } from "../lib/toast.js";
-import { submissionOf } from "./job-actions.js";
+import { submissionFromJob } from "./job-actions.js";
 
 /** @typedef {Record<string, any>} Submission */
 
 /** The fields that most jobs have something to say about; the others are behind "All fields". */
-const usual = ["queue", "priority", "delay", "tags"];
-const elsewhere = ["type", "payload", "payload_bytes", "traceparent", "idempotency_key"];
+const commonFields = ["queue", "priority", "delay", "tags"];
+const hiddenOptionFields = ["type", "payload", "payload_bytes", "traceparent", "idempotency_key"];
 
 /** @param {{query: Record<string, string>}} props */
 export default function NewJob({ query }) {
@@ -24,18 +24,18 @@ export default function NewJob({ query }) {
   const [busy, setBusy] = useState(false);
   const [fields, setFields] = useState(/** @type {any} */ (null));
   // The same form sent twice is one job.
-  const request = useRef(requestId());
+  const request = useRef(newRequestId());
   useEffect(() => {
     schemaOf("Submission").then(setFields, setProblem);
     const from = query["from"];
-    if (from) get(path`/v1/jobs/${from}`).then((j) => setJob(submissionOf(j)), setProblem);
+    if (from) get(path`/v1/jobs/${from}`).then((j) => setJob(submissionFromJob(j)), setProblem);
   }, [query["from"]]);
   const typeField = useRef(/** @type {HTMLElement | null} */ (null));
   useLayoutEffect(() => typeField.current?.focus(), []); // autofocus works once in a document
   const known = useKnownTypes();
   const type = useTypeSchema(job["type"]);
   const edit = (/** @type {Submission} */ next) => {
-    request.current = requestId();
+    request.current = newRequestId();
     setJob(next);
   };
   const call = { method: "POST", path: "/v1/jobs", body: job };
@@ -43,9 +43,9 @@ export default function NewJob({ query }) {
     e.preventDefault();
     setBusy(true);
     try {
-      const made = await change({ ...call, headers: { "Orrery-Request-Id": request.current } });
+      const made = await mutate({ ...call, headers: { "Orrery-Request-Id": request.current } });
       toast({ text: `Job ${made.id} is submitted` });
-      go(link(["jobs", made.id]));
+      navigate(link(["jobs", made.id]));
     } catch (err) {
       setProblem(/** @type {import("../lib/api.js").Problem} */ (err));
     }
@@ -57,7 +57,7 @@ export default function NewJob({ query }) {
       type: "object",
       properties: Object.fromEntries(Object.entries(fields.properties).filter(([name]) => pick(name))),
     };
-  return html`<${Head} title="Submit a job" />
+  return html`<${PageHeader} title="Submit a job" />
     <form class="new-job" onSubmit=${submit}>
       <${Card} title="Job">
         <div class="fields">
@@ -80,18 +80,18 @@ export default function NewJob({ query }) {
         </div>
       </>
       <div class="fields">
-        <${Foreseen} job=${job} />
+        <${DryRunPreview} job=${job} />
         <${Card} title="Options">
-          ${fields && html`<${SchemaField} schema=${part((n) => usual.includes(n))} value=${job} errors=${errors} onChange=${edit} />`}
+          ${fields && html`<${SchemaField} schema=${part((n) => commonFields.includes(n))} value=${job} errors=${errors} onChange=${edit} />`}
           <details class="more">
             <summary>All fields</summary>
-            ${fields && html`<${SchemaField} schema=${part((n) => !usual.includes(n) && !elsewhere.includes(n))} value=${job} errors=${errors} onChange=${edit} />`}
+            ${fields && html`<${SchemaField} schema=${part((n) => !commonFields.includes(n) && !hiddenOptionFields.includes(n))} value=${job} errors=${errors} onChange=${edit} />`}
           </details>
         </>
-        ${problem && html`<${Failure} error=${problem} />`}
+        ${problem && html`<${ErrorMessage} error=${problem} />`}
         <footer class="actions">
           <button class="primary" disabled=${busy}>Submit</button>
-          <button type="button" onClick=${() => showCommands([{ label: "Submit", call, ...line(job) }])}>As a command</button>
+          <button type="button" onClick=${() => showCommands([{ label: "Submit", call, ...toCliCommand(job) }])}>As a command</button>
         </footer>
       </div>
     </form>`;
@@ -109,7 +109,7 @@ function PayloadField({ schema, job, onChange, errors }) {
     onChange(next);
   };
   useEffect(() => {
-    if (schema && job["payload"] === undefined) set(initial(schema));
+    if (schema && job["payload"] === undefined) set(initialValue(schema));
   }, [schema]);
   const form = schema?.properties && !asJson;
   return html`${schema?.properties && html`<button type="button" onClick=${() => setAsJson(!asJson)}>${asJson ? "As a form" : "As JSON"}</button>`}
@@ -139,7 +139,7 @@ function PayloadField({ schema, job, onChange, errors }) {
 }
 
 /** What would become of the job, by POST /v1/explain. @param {{job: Submission}} props */
-function Foreseen({ job }) {
+function DryRunPreview({ job }) {
   const [seen, setSeen] = useState(/** @type {any} */ (null));
   const body = JSON.stringify(job);
   useEffect(() => {
@@ -208,7 +208,7 @@ function useTypeSchema(name) {
  * @param {Submission} job
  * @returns {{cli?: string[]}}
  */
-function line({ type, payload, ...rest }) {
+function toCliCommand({ type, payload, ...rest }) {
   const words = ["job", "submit", type];
   if (payload !== undefined) words.push("--payload", JSON.stringify(payload));
   for (const [name, value] of Object.entries(rest)) {

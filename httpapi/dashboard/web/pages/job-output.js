@@ -2,14 +2,14 @@
 
 import { html } from "../lib/ui.js";
 import { showCommands } from "../lib/action.js";
-import { ansi } from "../lib/ansi.js";
+import { renderAnsi } from "../lib/ansi.js";
 import { path } from "../lib/api.js";
 import { Icon } from "../lib/icons.js";
-import { Card } from "../lib/states.js";
-import { bytes } from "../lib/units.js";
+import { Card } from "../lib/components.js";
+import { formatBytes } from "../lib/format.js";
 
 /** @param {any} part */
-function text(part) {
+function chunkText(part) {
   if (!part.data_bytes) return JSON.stringify(part.data) + "\n";
   const raw = atob(part.data_bytes);
   return new TextDecoder().decode(Uint8Array.from(raw, (c) => c.charCodeAt(0)));
@@ -17,7 +17,7 @@ function text(part) {
 
 /**
  * @param {object} props
- * @param {import("./job-feed.js").JobFeed} props.feed
+ * @param {import("./job-stream.js").JobStream} props.feed
  * @param {any} props.job
  */
 export function Output({ feed, job }) {
@@ -43,12 +43,12 @@ export function Output({ feed, job }) {
       <${Icon} name="terminal" />
     </button>`}
   >
-    ${missing > 0 && html`<p class="gap">${bytes(missing)} of it nobody has any more</p>`}
+    ${missing > 0 && html`<p class="gap">${formatBytes(missing)} of it nobody has any more</p>`}
     <pre class="log wrap" tabindex="0" aria-label="Output">${output
-      .map(text)
+      .map(chunkText)
       .join("")
       .split("\n")
       .slice(-500)
-      .flatMap((l) => [ansi(l), "\n"])}</pre>
+      .flatMap((l) => [renderAnsi(l), "\n"])}</pre>
   </>`;
 }

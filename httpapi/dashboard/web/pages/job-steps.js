@@ -1,12 +1,12 @@
 // The steps that a handler has done once and for all, and what it waits for.
 
 import { html } from "../lib/ui.js";
-import { flags, path } from "../lib/api.js";
-import { askForm } from "../lib/ask-form.js";
+import { cliFlags, path } from "../lib/api.js";
+import { openFormDialog } from "../lib/form-dialog.js";
 import { JsonView } from "../lib/json-view.js";
-import { may } from "../lib/session.js";
-import { Card } from "../lib/states.js";
-import { Time } from "../lib/units.js";
+import { hasPermission } from "../lib/session.js";
+import { Card } from "../lib/components.js";
+import { Time } from "../lib/format.js";
 
 /** @param {{job: any}} props */
 export function Steps({ job }) {
@@ -14,7 +14,7 @@ export function Steps({ job }) {
   if (!steps) return null;
   const { done = [], wait, signals = [] } = steps;
   const send = () =>
-    askForm({
+    openFormDialog({
       title: `Signal ${wait.signal}`,
       schema: null,
       yes: "Send",
@@ -23,7 +23,7 @@ export function Steps({ job }) {
         path: path`/v1/jobs/${job.id}/signals/${wait.signal}`,
         body: payload ?? null,
       }),
-      cli: (payload) => ["job", "signal", job.id, wait.signal, ...flags({ payload })],
+      cli: (payload) => ["job", "signal", job.id, wait.signal, ...cliFlags({ payload })],
     });
   return html`<${Card} title="Steps">
     <ol class="steps">
@@ -40,7 +40,7 @@ export function Steps({ job }) {
         html`<li class="waits">
           <b>${wait.step}</b> waits
           ${wait.signal && html` for the signal <b>${wait.signal}</b>`}${wait.until && html` until <${Time} at=${wait.until} />`}${" "}
-          ${wait.signal && may("submit") && html`<button type="button" onClick=${send}>Send it …</button>`}
+          ${wait.signal && hasPermission("submit") && html`<button type="button" onClick=${send}>Send it …</button>`}
         </li>`
       }
     </ol>

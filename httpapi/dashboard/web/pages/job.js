@@ -6,11 +6,11 @@ import { path } from "../lib/api.js";
 import { JsonView } from "../lib/json-view.js";
 import { useResource } from "../lib/resource.js";
 import { link } from "../lib/router.js";
-import { Card, Facts, Head, Loaded, State } from "../lib/states.js";
-import { bytes, duration, now, Time, Took } from "../lib/units.js";
-import { actionsOf } from "./job-actions.js";
+import { Card, DetailList, PageHeader, Loaded, StateBadge } from "../lib/components.js";
+import { formatBytes, formatDuration, now, Time, Elapsed } from "../lib/format.js";
+import { jobActions } from "./job-actions.js";
 import { Attempts } from "./job-attempts.js";
-import { useJobFeed } from "./job-feed.js";
+import { useJobStream } from "./job-stream.js";
 import { Log } from "./job-log.js";
 import { Output } from "./job-output.js";
 import { Steps } from "./job-steps.js";
@@ -19,22 +19,22 @@ import { Steps } from "./job-steps.js";
 export default function Job({ params }) {
   const id = params["id"] ?? "";
   const job = useResource(path`/v1/jobs/${id}`, { watch: ["job:" + id] });
-  return html`<${Loaded} of=${job}>${(/** @type {any} */ j) => html`<${View} job=${j} />`}</>`;
+  return html`<${Loaded} of=${job}>${(/** @type {any} */ j) => html`<${JobPage} job=${j} />`}</>`;
 }
 
 /** @param {{job: any}} props */
-function View({ job }) {
+function JobPage({ job }) {
   const [attempt, setAttempt] = useState(0);
-  const feed = useJobFeed(job, attempt);
-  return html`<${Head}
-      title=${html`${job.type} <span class="dim">#${job.id}</span> <${State} of=${job.state} />`}
+  const feed = useJobStream(job, attempt);
+  return html`<${PageHeader}
+      title=${html`${job.type} <span class="dim">#${job.id}</span> <${StateBadge} of=${job.state} />`}
       note=${html`in <a href=${link("jobs", { filter: `queue=${job.queue}` })}>${job.queue}</a>, submitted${" "}
         <${Time} at=${job.created_at} ago />${job.finished_at && html`, ended <${Time} at=${job.finished_at} ago />`}`}
     >
-      <${Actions} of=${actionsOf(job)} />
+      <${Actions} of=${jobActions(job)} />
     </>
     <${Progress} job=${job} />
-    <${Why} job=${job} />
+    <${Explanation} job=${job} />
     <${Attempts} job=${job} />
     <${Steps} job=${job} />
     <${Log} job=${job} feed=${feed} attempt=${attempt} onAttempt=${setAttempt} />
@@ -58,7 +58,7 @@ function Progress({ job }) {
 }
 
 /** Why it isn't running, and what can be done. @param {{job: any}} props */
-function Why({ job }) {
+function Explanation({ job }) {
   const fine = ["running", "dispatched", "completed"].includes(job.state);
   const why = useResource(fine ? null : path`/v1/jobs/${job.id}/explain`, { watch: [`job:${job.id}`], every: 5000 });
   if (fine) return null;
@@ -70,9 +70,9 @@ function Why({ job }) {
   const next = (data?.next ?? []).filter((/** @type {string} */ n) => !/^(POST|PUT|PATCH|DELETE) /.test(n));
   return html`<section class=${"card why " + (bad ? "bad" : data?.stuck ? "waiting" : "")} aria-label="Why">
     ${bad && e && html`<p class="error-text"><b>${e.kind}</b> ${e.message}</p>`}
-    ${reasons.map((/** @type {string} */ r) => html`<p>${sentence(r)}</p>`)}
-    ${next.map((/** @type {string} */ n) => html`<p class="next">${sentence(n)}</p>`)}
-    ${job.ready_at && Date.parse(job.ready_at) > now.value && !job.finished_at && html`<p>It may run in ${duration(Date.parse(job.ready_at) - now.value)}.</p>`}
+    ${reasons.map((/** @type {string} */ r) => html`<p>${toSentence(r)}</p>`)}
+    ${next.map((/** @type {string} */ n) => html`<p class="next">${toSentence(n)}</p>`)}
+    ${job.ready_at && Date.parse(job.ready_at) > now.value && !job.finished_at && html`<p>It may run in ${formatDuration(Date.parse(job.ready_at) - now.value)}.</p>`}
     ${
       e?.stack &&
       html`<details>
@@ -84,7 +84,7 @@ function Why({ job }) {
 }
 
 /** @param {string} text */
-const sentence = (text) => text.charAt(0).toUpperCase() + text.slice(1) + (/[.!?]$/.test(text) ? "" : ".");
+const toSentence = (text) => text.charAt(0).toUpperCase() + text.slice(1) + (/[.!?]$/.test(text) ? "" : ".");
 
 /** @param {{title: string, job: any, part: "payload" | "result"}} props */
 function Payload({ title, job, part }) {
@@ -93,7 +93,7 @@ function Payload({ title, job, part }) {
   return html`<${Card} title=${title} actions=${html`<a href=${href} download=${`job-${job.id}-${part}`}>Download</a>`}>
     ${
       raw
-        ? html`<p class="dim">${bytes(Math.floor((raw.length * 3) / 4))} of binary data.</p>`
+        ? html`<p class="dim">${formatBytes(Math.floor((raw.length * 3) / 4))} of binary data.</p>`
         : job[part] === undefined
           ? html`<p class="dim">None.</p>`
           : html`<div class="payload" tabindex="0" role="region" aria-label=${title}>
@@ -108,11 +108,11 @@ function Details({ job }) {
   const jobs = (/** @type {string} */ name, /** @type {string} */ value) =>
     html`<a href=${link("jobs", { filter: `${name}=${/\s/.test(value) ? `"${value}"` : value}` })}>${value}</a>`;
   return html`<${Card} title="Details">
-    <${Facts}
+    <${DetailList}
       of=${[
         ["Submitted", html`<${Time} at=${job.created_at} />`],
         ["Last started", job.started_at && html`<${Time} at=${job.started_at} />`],
-        ["Waited", job.started_at && job.ready_at && html`<${Took} from=${job.ready_at} to=${job.started_at} />`],
+        ["Waited", job.started_at && job.ready_at && html`<${Elapsed} from=${job.ready_at} to=${job.started_at} />`],
         ["Priority", job.priority],
         ["Attempts", `${job.failures} of ${job.max_attempts} failed` + (job.lost ? `, ${job.lost} lost` : "")],
         ["Timeout", job.timeout],
@@ -132,7 +132,7 @@ function Details({ job }) {
         ["Tenant", job.fairness_key],
         ["Idempotency key", job.idempotency_key],
         ...Object.entries(job.metadata ?? {}).map(([k, v]) => [k, jobs("meta." + k, String(v))]),
-        ["Checkpoint", job.checkpoint && bytes(job.checkpoint.bytes)],
+        ["Checkpoint", job.checkpoint && formatBytes(job.checkpoint.bytes)],
         ["Revision", job.revision],
       ]}
     />

@@ -1,25 +1,25 @@
 // What is done to many jobs at once: to those that were selected one by one, or to all that fit the filter.
 
 import { html, useEffect, useState } from "../lib/ui.js";
-import { change, showCommands } from "../lib/action.js";
-import { flags, get, path, search, send } from "../lib/api.js";
-import { ask, openDialog } from "../lib/dialog.js";
-import { onChanges } from "../lib/feed.js";
-import { toQuery } from "../lib/filter-text.js";
+import { mutate, showCommands } from "../lib/action.js";
+import { cliFlags, get, path, queryString, send } from "../lib/api.js";
+import { confirmDialog, openDialog } from "../lib/dialog.js";
+import { onChanges } from "../lib/changes.js";
+import { toQuery } from "../lib/filter-syntax.js";
 import { SchemaField } from "../lib/form.js";
 import { Icon } from "../lib/icons.js";
-import { may } from "../lib/session.js";
-import { failed, toast } from "../lib/toast.js";
-import { count, number } from "../lib/units.js";
+import { hasPermission } from "../lib/session.js";
+import { toastError, toast } from "../lib/toast.js";
+import { formatCount, formatNumber } from "../lib/format.js";
 
 /**
  * @typedef {"cancel" | "retry" | "delete" | "set"} Verb
- * @typedef {{verb: Verb, label: string, done: string, danger?: boolean, method: string, end: string}} Way
- * @typedef {{matched: number, at_least: boolean}} Matched
+ * @typedef {{verb: Verb, label: string, done: string, danger?: boolean, method: string, end: string}} BulkAction
+ * @typedef {{matched: number, at_least: boolean}} MatchCount
  */
 
-/** @type {Way[]} */
-const ways = [
+/** @type {BulkAction[]} */
+const bulkActions = [
   { verb: "retry", label: "Run again", done: "run again", method: "POST", end: "/retry" },
   { verb: "set", label: "Change", done: "changed", method: "PATCH", end: "" },
   { verb: "cancel", label: "Cancel", done: "cancelled", danger: true, method: "POST", end: "/cancel" },
@@ -32,17 +32,17 @@ const ways = [
  * @param {string} filter
  * @param {object} [more]
  */
-const operation = (action, filter, more) => ({
+const operationRequest = (action, filter, more) => ({
   method: "POST",
   path: "/v1/operations",
-  body: { action, filter: search(toQuery(filter)).slice(1) || {}, ...more },
+  body: { action, filter: queryString(toQuery(filter)).slice(1) || {}, ...more },
 });
 
-/** @param {Matched} [m] */
-const matched = (m) => (m ? number(m.matched) + (m.at_least ? "+" : "") : "…");
+/** @param {MatchCount} [m] */
+const formatMatchCount = (m) => (m ? formatNumber(m.matched) + (m.at_least ? "+" : "") : "…");
 
 /** What is changed about jobs that wait. */
-const settable = {
+const bulkEditSchema = {
   type: "object",
   properties: {
     priority: { type: "integer", minimum: 0, maximum: 9, title: "Priority", description: "Higher first." },
@@ -52,7 +52,7 @@ const settable = {
 };
 
 /** @param {{close: (set?: object) => void}} props */
-function Settings({ close }) {
+function BulkEditForm({ close }) {
   const [value, setValue] = useState({});
   return html`<form
     onSubmit=${(/** @type {Event} */ e) => {
@@ -61,7 +61,7 @@ function Settings({ close }) {
     }}
   >
     <p>Only jobs that wait can be changed. What is left empty stays as it is.</p>
-    <${SchemaField} schema=${settable} value=${value} onChange=${setValue} />
+    <${SchemaField} schema=${bulkEditSchema} value=${value} onChange=${setValue} />
     <footer>
       <button type="button" onClick=${() => close()}>Back</button>
       <button class="primary" disabled=${!Object.keys(value).length}>Continue</button>
@@ -69,13 +69,13 @@ function Settings({ close }) {
   </form>`;
 }
 
-/** Shows an operation until it has ended. @param {any} op @param {Way} way */
-function watch(op, way) {
+/** Shows an operation until it has ended. @param {any} op @param {BulkAction} way */
+function watchOperation(op, way) {
   const stop = () =>
-    void change({ method: "POST", path: path`/v1/operations/${op.id}/cancel` }).catch((e) => failed(e, "Stop"));
+    void mutate({ method: "POST", path: path`/v1/operations/${op.id}/cancel` }).catch((e) => toastError(e, "Stop"));
   const show = toast({
     kind: "busy",
-    text: `${way.label}: ${count(op.total, "job")}`,
+    text: `${way.label}: ${formatCount(op.total, "job")}`,
     progress: 0,
     action: { label: "Stop", run: stop },
   });
@@ -83,18 +83,18 @@ function watch(op, way) {
     const now = await get(path`/v1/operations/${op.id}`).catch(() => null);
     if (!now) return; // asked again with the next change
     if (!now.finished_at) {
-      const text = `${number(now.done)} of ${count(now.total, "job")} ${way.done}`;
+      const text = `${formatNumber(now.done)} of ${formatCount(now.total, "job")} ${way.done}`;
       return show({ kind: "busy", text, progress: now.progress / 100, action: { label: "Stop", run: stop } });
     }
     forget();
     const rest = [
-      now.skipped && `${number(now.skipped)} left alone`,
-      now.failed && `${number(now.failed)} refused`,
+      now.skipped && `${formatNumber(now.skipped)} left alone`,
+      now.failed && `${formatNumber(now.failed)} refused`,
       now.error,
     ];
     show({
       kind: now.failed || now.error ? "error" : "done",
-      text: `${count(now.done, "job")} ${way.done}`,
+      text: `${formatCount(now.done, "job")} ${way.done}`,
       detail: rest.filter(Boolean).join(", "),
     });
   };
@@ -102,28 +102,28 @@ function watch(op, way) {
   void look();
 }
 
-/** Does it to some jobs, one after the other. @param {string[]} ids @param {Way} way @param {object | undefined} body */
-async function each(ids, way, body) {
+/** Does it to some jobs, one after the other. @param {string[]} ids @param {BulkAction} way @param {object | undefined} body */
+async function applyToEach(ids, way, body) {
   const show = toast({ kind: "busy", text: way.label, progress: 0 });
   let done = 0;
   /** @type {string[]} */
   const wrong = [];
   for (const id of ids) {
     try {
-      await change({ method: way.method, path: path`/v1/jobs/${id}` + way.end, ...(body && { body }) });
+      await mutate({ method: way.method, path: path`/v1/jobs/${id}` + way.end, ...(body && { body }) });
       done++;
     } catch (err) {
       wrong.push(/** @type {Error} */ (err).message);
     }
     show({
       kind: "busy",
-      text: `${number(done)} of ${count(ids.length, "job")} ${way.done}`,
+      text: `${formatNumber(done)} of ${formatCount(ids.length, "job")} ${way.done}`,
       progress: (done + wrong.length) / ids.length,
     });
   }
   show({
     kind: wrong.length ? "error" : "done",
-    text: `${count(done, "job")} ${way.done}`,
+    text: `${formatCount(done, "job")} ${way.done}`,
     detail: wrong.slice(0, 3).join(" "),
   });
 }
@@ -136,16 +136,16 @@ async function each(ids, way, body) {
  * @param {Set<string>} props.selected
  * @param {(s: Set<string>) => void} props.onSelect
  */
-export function Bulk({ filter, all, onAll, selected, onSelect }) {
-  const [counts, setCounts] = useState(/** @type {Partial<Record<Verb, Matched>>} */ ({}));
+export function BulkActionBar({ filter, all, onAll, selected, onSelect }) {
+  const [counts, setCounts] = useState(/** @type {Partial<Record<Verb, MatchCount>>} */ ({}));
   // How many it would be is counted before anything can be done to them.
   useEffect(() => {
     setCounts({});
     if (!all) return;
     const end = new AbortController();
-    for (const { verb } of ways) {
+    for (const { verb } of bulkActions) {
       const more = { dry_run: true, ...(verb === "set" && { set: { priority: 4 } }) };
-      send(operation(verb, filter, more), end.signal).then(
+      send(operationRequest(verb, filter, more), end.signal).then(
         (m) => setCounts((c) => ({ ...c, [verb]: m })),
         (e) => end.signal.aborted || setCounts((c) => ({ ...c, [verb]: { matched: 0, at_least: false, error: e } })),
       );
@@ -157,12 +157,14 @@ export function Bulk({ filter, all, onAll, selected, onSelect }) {
     onAll(false);
     onSelect(new Set());
   };
-  const run = async (/** @type {Way} */ way) => {
+  const run = async (/** @type {BulkAction} */ way) => {
     const set =
-      way.verb === "set" ? await openDialog("Change jobs", (close) => html`<${Settings} close=${close} />`) : undefined;
+      way.verb === "set"
+        ? await openDialog("Change jobs", (close) => html`<${BulkEditForm} close=${close} />`)
+        : undefined;
     if (way.verb === "set" && !set) return;
-    const many = all ? `${matched(counts[way.verb])} jobs` : count(selected.size, "job");
-    const reason = await ask({
+    const many = all ? `${formatMatchCount(counts[way.verb])} jobs` : formatCount(selected.size, "job");
+    const reason = await confirmDialog({
       title: `${way.label} ${many}`,
       text: all
         ? html`All that fit <code>${filter || "no filter: every job"}</code>, as they are now. It can be stopped on the
@@ -176,30 +178,37 @@ export function Bulk({ filter, all, onAll, selected, onSelect }) {
     const more = { ...(reason && { reason }), ...(set && { set }) };
     if (all) {
       try {
-        watch(await change(operation(way.verb, filter, more)), way);
+        watchOperation(await mutate(operationRequest(way.verb, filter, more)), way);
       } catch (err) {
-        return failed(err, way.label);
+        return toastError(err, way.label);
       }
-    } else void each([...selected], way, set ?? (reason ? { reason } : undefined));
+    } else void applyToEach([...selected], way, set ?? (reason ? { reason } : undefined));
     clear();
   };
   const commands = () =>
     showCommands(
-      ways.map(({ label, verb, method, end }) => {
+      bulkActions.map(({ label, verb, method, end }) => {
         const set = verb === "set" ? { priority: 9 } : undefined;
         const [first = ""] = selected;
         return {
           label,
-          call: all ? operation(verb, filter, { set }) : { method, path: path`/v1/jobs/${first}` + end, body: set },
-          cli: ["job", verb, ...(all ? ["--filter", search(toQuery(filter)).slice(1)] : selected), ...flags(set ?? {})],
+          call: all
+            ? operationRequest(verb, filter, { set })
+            : { method, path: path`/v1/jobs/${first}` + end, body: set },
+          cli: [
+            "job",
+            verb,
+            ...(all ? ["--filter", queryString(toQuery(filter)).slice(1)] : selected),
+            ...cliFlags(set ?? {}),
+          ],
         };
       }),
     );
   return html`<div class="bulk" role="group" aria-label="Selected jobs">
-    <b role="status">${all ? "All that fit the filter" : count(selected.size, "job") + " selected"}</b>
+    <b role="status">${all ? "All that fit the filter" : formatCount(selected.size, "job") + " selected"}</b>
     <span class="actions">
-      ${ways
-        .filter((w) => may(all || w.verb === "delete" ? "operate" : "submit"))
+      ${bulkActions
+        .filter((w) => hasPermission(all || w.verb === "delete" ? "operate" : "submit"))
         .map((w) => {
           const n = counts[w.verb];
           return html`<button
@@ -208,7 +217,7 @@ export function Bulk({ filter, all, onAll, selected, onSelect }) {
             disabled=${all && !n?.matched}
             onClick=${() => run(w)}
           >
-            ${w.label} ${all && html`<small>${matched(n)}</small>`}
+            ${w.label} ${all && html`<small>${formatMatchCount(n)}</small>`}
           </button>`;
         })}
       <button type="button" class="plain" aria-label="Show as commands" onClick=${commands}>

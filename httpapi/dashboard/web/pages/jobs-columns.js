@@ -3,16 +3,16 @@
 import { html, useState } from "../lib/ui.js";
 import { openDialog } from "../lib/dialog.js";
 import { link } from "../lib/router.js";
-import { State } from "../lib/states.js";
-import { Time, Took } from "../lib/units.js";
+import { StateBadge } from "../lib/components.js";
+import { Time, Elapsed } from "../lib/format.js";
 
 /** What is new about a job, in its own words. @param {any} j */
-const says = (j) => j.error?.message ?? j.progress?.message ?? j.paused?.reason ?? j.cancel_reason ?? "";
+const latestMessage = (j) => j.error?.message ?? j.progress?.message ?? j.paused?.reason ?? j.cancel_reason ?? "";
 
 /** @type {import("../lib/table.js").Column[]} */
 export const columns = [
   { title: "Id", width: "5.2rem", cell: (j) => html`<a href=${link(["jobs", j.id])} tabindex="-1">${j.id}</a>` },
-  { title: "State", width: "6.5rem", cell: (j) => html`<${State} of=${j.paused ? "paused" : j.state} />` },
+  { title: "State", width: "6.5rem", cell: (j) => html`<${StateBadge} of=${j.paused ? "paused" : j.state} />` },
   { title: "Type", width: "2fr", cell: (j) => j.type },
   { title: "Queue", wide: true, cell: (j) => j.queue },
   { title: "Priority", width: "4rem", wide: true, end: true, cell: (j) => j.priority },
@@ -26,7 +26,7 @@ export const columns = [
     title: "Message",
     width: "2fr",
     wide: true,
-    cell: (j) => html`<span class="dim" title=${says(j)}>${says(j)}</span>`,
+    cell: (j) => html`<span class="dim" title=${latestMessage(j)}>${latestMessage(j)}</span>`,
   },
   { title: "Submitted", width: "7rem", wide: true, end: true, cell: (j) => html`<${Time} at=${j.created_at} ago />` },
   {
@@ -34,18 +34,18 @@ export const columns = [
     width: "6rem",
     wide: true,
     end: true,
-    cell: (j) => html`<${Took} from=${j.ready_at} to=${j.started_at ?? j.finished_at} />`,
+    cell: (j) => html`<${Elapsed} from=${j.ready_at} to=${j.started_at ?? j.finished_at} />`,
   },
   {
     title: "Duration",
     width: "6rem",
     wide: true,
     end: true,
-    cell: (j) => html`<${Took} from=${j.started_at} to=${j.finished_at} />`,
+    cell: (j) => html`<${Elapsed} from=${j.started_at} to=${j.finished_at} />`,
   },
 ];
 
-export const usualColumns = ["Id", "State", "Type", "Queue", "Message", "Submitted", "Duration"];
+export const defaultColumns = ["Id", "State", "Type", "Queue", "Message", "Submitted", "Duration"];
 
 /**
  * Asks which columns to show. The promise has undefined when that stays as it is.
@@ -53,10 +53,10 @@ export const usualColumns = ["Id", "State", "Type", "Queue", "Message", "Submitt
  * @returns {Promise<string[] | undefined>}
  */
 export const chooseColumns = (shown) =>
-  openDialog("Columns", (close) => html`<${Choice} shown=${shown} close=${close} />`);
+  openDialog("Columns", (close) => html`<${ColumnPicker} shown=${shown} close=${close} />`);
 
 /** @param {{shown: string[], close: (shown?: string[]) => void}} props */
-function Choice({ shown, close }) {
+function ColumnPicker({ shown, close }) {
   const [chosen, setChosen] = useState(shown);
   const toggle = (/** @type {string} */ title) =>
     setChosen(chosen.includes(title) ? chosen.filter((t) => t !== title) : [...chosen, title]);
@@ -75,7 +75,7 @@ function Choice({ shown, close }) {
       )}
     </div>
     <footer>
-      <button type="button" onClick=${() => close(usualColumns)}>The usual ones</button>
+      <button type="button" onClick=${() => close(defaultColumns)}>The usual ones</button>
       <button class="primary" disabled=${!chosen.length}>Show</button>
     </footer>
   </form>`;

@@ -1,23 +1,23 @@
 // All jobs that fit a filter, and what can be done with many of them at once.
 
-import { html, recall, remember, useState } from "../lib/ui.js";
-import { Deferred } from "../lib/current.js";
+import { html, loadPreference, savePreference, useState } from "../lib/ui.js";
+import { StaleSearchNotice } from "../lib/auto-refresh.js";
 import { Filter } from "../lib/filter.js";
-import { terms, toQuery, withTerm } from "../lib/filter-text.js";
+import { parseTerms, toQuery, withTerm } from "../lib/filter-syntax.js";
 import { Icon } from "../lib/icons.js";
 import { useList } from "../lib/list.js";
 import { useResource } from "../lib/resource.js";
-import { go, link, setQuery } from "../lib/router.js";
-import { may } from "../lib/session.js";
-import { Head } from "../lib/states.js";
+import { navigate, link, setQuery } from "../lib/router.js";
+import { hasPermission } from "../lib/session.js";
+import { PageHeader } from "../lib/components.js";
 import { Table } from "../lib/table.js";
-import { compact, number } from "../lib/units.js";
-import { Bulk } from "./jobs-bulk.js";
-import { chooseColumns, columns, usualColumns } from "./jobs-columns.js";
-import { Searches } from "./jobs-searches.js";
+import { formatCompact, formatNumber } from "../lib/format.js";
+import { BulkActionBar } from "./jobs-bulk.js";
+import { chooseColumns, columns, defaultColumns } from "./jobs-columns.js";
+import { SavedSearchesButton } from "./jobs-saved-searches.js";
 
 /** What people call states, with the states. @type {[string, string][]} */
-const groups = [
+const stateTabs = [
   ["All", ""],
   ["Waiting", "pending,scheduled"],
   ["Running", "dispatched,running"],
@@ -36,7 +36,7 @@ export default function Jobs({ query }) {
     setSelected(new Set()); // nothing is done to jobs that are no longer shown
   };
   const [selected, setSelected] = useState(/** @type {Set<string>} */ (new Set()));
-  const [shown, setShown] = useState(() => recall("jobs.columns", usualColumns));
+  const [shown, setShown] = useState(() => loadPreference("jobs.columns", defaultColumns));
   const list = useList("/v1/jobs", {
     items: "jobs",
     key: (j) => String(j.id),
@@ -46,64 +46,64 @@ export default function Jobs({ query }) {
   const choose = async () => {
     const next = await chooseColumns(shown);
     if (!next) return;
-    remember("jobs.columns", next);
+    savePreference("jobs.columns", next);
     setShown(next);
   };
-  return html`<${Head} title="Jobs">
-      ${may("submit") && html`<a class="button primary" href=${link("jobs/new")}><${Icon} name="plus" />Submit</a>`}
+  return html`<${PageHeader} title="Jobs">
+      ${hasPermission("submit") && html`<a class="button primary" href=${link("jobs/new")}><${Icon} name="plus" />Submit</a>`}
     </>
     <div class="tabs">
-      <${States} filter=${filter} onChange=${setFilter} />
-      ${may("operate") && html`<button type="button" class="end" aria-pressed=${all} onClick=${() => setAll(!all)}>Select all</button>`}
+      <${StateTabs} filter=${filter} onChange=${setFilter} />
+      ${hasPermission("operate") && html`<button type="button" class="end" aria-pressed=${all} onClick=${() => setAll(!all)}>Select all</button>`}
     </div>
     <div class="bar">
       <${Filter} path="/v1/jobs" value=${filter} onChange=${setFilter} />
-      <${Searches} filter=${filter} onChange=${setFilter} />
+      <${SavedSearchesButton} filter=${filter} onChange=${setFilter} />
       <button type="button" class="plain" aria-label="Choose columns" title="Columns" onClick=${choose}>
         <${Icon} name="columns" />
       </button>
     </div>
-    <${Bulk} filter=${filter} all=${all} onAll=${setAll} selected=${selected} onSelect=${setSelected} />
+    <${BulkActionBar} filter=${filter} all=${all} onAll=${setAll} selected=${selected} onSelect=${setSelected} />
     <${Table}
       label="Jobs"
       list=${list}
       rows=${list.rows}
       rowKey=${(/** @type {any} */ j) => String(j.id)}
-      onOpen=${(/** @type {any} */ j) => go(link(["jobs", j.id]))}
+      onOpen=${(/** @type {any} */ j) => navigate(link(["jobs", j.id]))}
       selected=${selected}
-      onSelect=${may("submit") ? setSelected : undefined}
+      onSelect=${hasPermission("submit") ? setSelected : undefined}
       columns=${columns.filter((c) => shown.includes(c.title))}
       empty=${
         filter
           ? html`<p>No job fits the filter.</p>
               <button type="button" onClick=${() => setFilter("")}>Show all jobs</button>`
           : html`<p>There are no jobs yet.</p>
-              ${may("submit") && html`<a class="button primary" href=${link("jobs/new")}>Submit the first one</a>`}`
+              ${hasPermission("submit") && html`<a class="button primary" href=${link("jobs/new")}>Submit the first one</a>`}`
       }
     />
-    <${Deferred} />
-    ${list.scanned > 0 && html`<p class="dim">${number(list.scanned)} jobs were looked at one by one for this: no index answers for all of the filter.</p>`}`;
+    <${StaleSearchNotice} />
+    ${list.scanned > 0 && html`<p class="dim">${formatNumber(list.scanned)} jobs were looked at one by one for this: no index answers for all of the filter.</p>`}`;
 }
 
 /** How many there are in each state, which is a filter too. @param {{filter: string, onChange: (text: string) => void}} props */
-function States({ filter, onChange }) {
+function StateTabs({ filter, onChange }) {
   const { data } = useResource("/v1/stats", { watch: ["job"] });
-  const current = terms(filter).find((t) => t.name === "state")?.value ?? "";
-  const alone = terms(filter).every((t) => t.name === "state");
+  const current = parseTerms(filter).find((t) => t.name === "state")?.value ?? "";
+  const alone = parseTerms(filter).every((t) => t.name === "state");
   const count = (/** @type {string} */ states) =>
     Object.entries(data?.counts ?? {}).reduce(
       (n, [s, c]) => (!states || states.split(",").includes(s) ? n + Number(c) : n),
       0,
     );
   return html`<div role="group" aria-label="States">
-    ${groups.map(
+    ${stateTabs.map(
       ([name, states]) =>
         html`<button
           type="button"
           aria-pressed=${current === states}
           onClick=${() => onChange(withTerm(filter, "state", states))}
         >
-          ${name} ${data && alone && html`<small>${compact(count(states))}</small>`}
+          ${name} ${data && alone && html`<small>${formatCompact(count(states))}</small>`}
         </button>`,
     )}
   </div>`;

@@ -4,28 +4,28 @@ import { html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
 import { path } from "../lib/api.js";
 import { useResource } from "../lib/resource.js";
-import { go, link } from "../lib/router.js";
-import { Card, Facts, Head, Loaded, State } from "../lib/states.js";
-import { Time, number } from "../lib/units.js";
-import { declare, pace } from "./limits.js";
+import { navigate, link } from "../lib/router.js";
+import { Card, DetailList, PageHeader, Loaded, StateBadge } from "../lib/components.js";
+import { Time, formatNumber } from "../lib/format.js";
+import { editLimit, formatRate } from "./limits.js";
 
 /** @param {{params: Record<string, string>}} props */
 export default function Limit({ params }) {
   const key = params["key"] ?? "";
   const limit = useResource(path`/v1/limits/${key}`, { watch: ["limit:" + key, "job"] });
-  return html`<${Loaded} of=${limit}>${(/** @type {any} */ l) => html`<${Shown} limit=${l} />`}</>`;
+  return html`<${Loaded} of=${limit}>${(/** @type {any} */ l) => html`<${LimitDetails} limit=${l} />`}</>`;
 }
 
 /** @param {{limit: any}} props */
-function Shown({ limit: l }) {
+function LimitDetails({ limit: l }) {
   const at = path`/v1/limits/${l.key}`;
   const pause = { method: "POST", path: at + "/pause" };
   const resume = { method: "POST", path: at + "/resume" };
   const { use = {}, paused } = l;
   const most = l.concurrency ?? use.concurrency;
-  return html`<${Head}
+  return html`<${PageHeader}
       title=${l.key}
-      note=${paused ? html`<${State} of="paused" /> since <${Time} at=${paused.at} ago />${paused.by && ` by ${paused.by}`}${paused.reason && `: ${paused.reason}`}` : l.description}
+      note=${paused ? html`<${StateBadge} of="paused" /> since <${Time} at=${paused.at} ago />${paused.by && ` by ${paused.by}`}${paused.reason && `: ${paused.reason}`}` : l.description}
     >
       <${Actions}
         of=${[
@@ -35,7 +35,7 @@ function Shown({ limit: l }) {
             primary: !paused,
             call: { method: "PUT", path: at, body: { concurrency: most ?? 1 } },
             cli: ["limit", "set", l.key, "--concurrency", most ?? 1],
-            run: () => void declare(l),
+            run: () => void editLimit(l),
           },
           paused
             ? {
@@ -65,20 +65,20 @@ function Shown({ limit: l }) {
             call: { method: "DELETE", path: at },
             cli: ["limit", "rm", l.key],
             done: `${l.key} is no longer declared`,
-            then: () => go(link("limits")),
+            then: () => navigate(link("limits")),
           },
         ]}
       />
     </>
     <${Card} title="Now">
       ${most > 0 && html`<div class="parts-bar" role="img" aria-label=${`${use.running ?? 0} of ${most} run`}>${use.running > 0 && html`<i class="busy" style=${{ flexGrow: use.running }}></i>`}<i style=${{ flexGrow: Math.max(0, most - (use.running ?? 0)) }}></i></div>`}
-      <${Facts}
+      <${DetailList}
         of=${[
-          ["Runs at once", `${number(use.running ?? 0)} of ${most ?? "any number"}`],
-          ["Waits for it", number(use.waiting ?? 0) + (use.more ? " or more" : "")],
-          ["May start", pace(l.rate ?? use.rate)],
+          ["Runs at once", `${formatNumber(use.running ?? 0)} of ${most ?? "any number"}`],
+          ["Waits for it", formatNumber(use.waiting ?? 0) + (use.more ? " or more" : "")],
+          ["May start", formatRate(l.rate ?? use.rate)],
           use.starts_in && ["Next may start in", use.starts_in],
-          l.weight && ["Weight of its turns", number(l.weight)],
+          l.weight && ["Weight of its turns", formatNumber(l.weight)],
           l.updated_at && [
             "Declared",
             html`<${Time} at=${l.updated_at} ago />${l.updated_by && ` by ${l.updated_by}`}`,
@@ -89,7 +89,7 @@ function Shown({ limit: l }) {
     ${
       use.turns?.length > 0 &&
       html`<${Card} title="As a tenant">
-        <${Facts} of=${use.turns.map((/** @type {any} */ t) => [t.queue, `${number(t.jobs)} of its jobs run, weight ${number(t.weight)}`])} />
+        <${DetailList} of=${use.turns.map((/** @type {any} */ t) => [t.queue, `${formatNumber(t.jobs)} of its jobs run, weight ${formatNumber(t.weight)}`])} />
       </>`
     }`;
 }

@@ -1,25 +1,25 @@
 // All limits: how much may run at once or start per time of what names the same key, and how much does.
 
 import { html } from "../lib/ui.js";
-import { flags, path } from "../lib/api.js";
-import { askForm } from "../lib/ask-form.js";
+import { cliFlags, path } from "../lib/api.js";
+import { openFormDialog } from "../lib/form-dialog.js";
 import { schemaOf } from "../lib/openapi.js";
 import { useResource } from "../lib/resource.js";
-import { go, link } from "../lib/router.js";
-import { may } from "../lib/session.js";
-import { Head, Loaded, State } from "../lib/states.js";
+import { navigate, link } from "../lib/router.js";
+import { hasPermission } from "../lib/session.js";
+import { PageHeader, Loaded, StateBadge } from "../lib/components.js";
 import { Table } from "../lib/table.js";
 import { toast } from "../lib/toast.js";
-import { number } from "../lib/units.js";
+import { formatNumber } from "../lib/format.js";
 
 /** How many units may start. @param {any} rate */
-export const pace = (rate) => (rate ? `${number(rate.n)} every ${rate.per}` : "–");
+export const formatRate = (rate) => (rate ? `${formatNumber(rate.n)} every ${rate.per}` : "–");
 
 /**
  * Asks for a limit, and declares it.
  * @param {any} [limit]  The one that is changed.
  */
-export async function declare(limit) {
+export async function editLimit(limit) {
   const body = await schemaOf("LimitRequest");
   const properties = limit
     ? body.properties
@@ -38,7 +38,7 @@ export async function declare(limit) {
         .filter((n) => limit[n] !== undefined)
         .map((n) => [n, limit[n]]),
     );
-  const made = await askForm({
+  const made = await openFormDialog({
     title: limit ? `Change ${limit.key}` : "New limit",
     text: "It counts at once, also for what waits already.",
     schema: { type: "object", required: limit ? [] : ["key"], properties },
@@ -49,7 +49,7 @@ export async function declare(limit) {
       "limit",
       "set",
       limit?.key ?? key ?? "KEY",
-      ...flags({ ...rest, rate: rate && `${rate.n}/${rate.per}` + (rate.burst ? `,burst=${rate.burst}` : "") }),
+      ...cliFlags({ ...rest, rate: rate && `${rate.n}/${rate.per}` + (rate.burst ? `,burst=${rate.burst}` : "") }),
     ],
   });
   if (made) toast({ text: `${made.key} is set` });
@@ -58,15 +58,16 @@ export async function declare(limit) {
 export default function Limits() {
   const limits = useResource("/v1/limits", { watch: ["limit", "job"] });
   const create =
-    may("operate") && html`<button type="button" class="primary" onClick=${() => declare()}>New limit</button>`;
-  return html`<${Head} title="Limits" note="How much runs at once, and starts per time, of what names the same key"><div class="actions">${create}</div></>
+    hasPermission("operate") &&
+    html`<button type="button" class="primary" onClick=${() => editLimit()}>New limit</button>`;
+  return html`<${PageHeader} title="Limits" note="How much runs at once, and starts per time, of what names the same key"><div class="actions">${create}</div></>
     <${Loaded} of=${limits}>
       ${(/** @type {any} */ all) =>
         html`<${Table}
           label="Limits"
           rows=${all.limits}
           rowKey=${(/** @type {any} */ l) => l.key}
-          onOpen=${(/** @type {any} */ l) => go(link(["limits", l.key]))}
+          onOpen=${(/** @type {any} */ l) => navigate(link(["limits", l.key]))}
           empty=${html`<p>Nothing is limited. A job can name keys for that, or you declare a limit for them.</p>
             ${create}`}
           columns=${[
@@ -74,22 +75,28 @@ export default function Limits() {
               title: "Key",
               width: "2fr",
               cell: (/** @type {any} */ l) =>
-                html`<a href=${link(["limits", l.key])}>${l.key}</a> ${l.paused && html`<${State} of="paused" />`}`,
+                html`<a href=${link(["limits", l.key])}>${l.key}</a>
+                  ${l.paused && html`<${StateBadge} of="paused" />`}`,
             },
             {
               title: "Running",
               width: "6rem",
               end: true,
               cell: (/** @type {any} */ l) =>
-                `${number(l.use?.running ?? 0)} of ${l.concurrency ?? l.use?.concurrency ?? "any"}`,
+                `${formatNumber(l.use?.running ?? 0)} of ${l.concurrency ?? l.use?.concurrency ?? "any"}`,
             },
-            { title: "Waiting", width: "5rem", end: true, cell: (/** @type {any} */ l) => number(l.use?.waiting ?? 0) },
+            {
+              title: "Waiting",
+              width: "5rem",
+              end: true,
+              cell: (/** @type {any} */ l) => formatNumber(l.use?.waiting ?? 0),
+            },
             {
               title: "Rate",
               width: "9rem",
               wide: true,
               end: true,
-              cell: (/** @type {any} */ l) => pace(l.rate ?? l.use?.rate),
+              cell: (/** @type {any} */ l) => formatRate(l.rate ?? l.use?.rate),
             },
             {
               title: "Description",

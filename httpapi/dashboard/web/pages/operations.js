@@ -5,12 +5,12 @@ import { Actions } from "../lib/action.js";
 import { path } from "../lib/api.js";
 import { useResource } from "../lib/resource.js";
 import { link } from "../lib/router.js";
-import { Card, Head, Loaded, State } from "../lib/states.js";
-import { Time, count, number } from "../lib/units.js";
+import { Card, PageHeader, Loaded, StateBadge } from "../lib/components.js";
+import { Time, formatCount, formatNumber } from "../lib/format.js";
 
 export default function Operations() {
   const operations = useResource("/v1/operations", { watch: ["operation", "job"] });
-  return html`<${Head} title="Operations" note="What is done to all jobs that fit a filter" />
+  return html`<${PageHeader} title="Operations" note="What is done to all jobs that fit a filter" />
     <${Loaded} of=${operations}>
       ${(/** @type {any} */ all) =>
         all.operations.length
@@ -37,13 +37,13 @@ function Operation({ of: o }) {
   return html`<${Card}
     title=${title}
     actions=${html`<div class="actions">
-      <${State} of=${o.state} />
+      <${StateBadge} of=${o.state} />
       <${Actions} about=${"Operation " + o.id} of=${[running && stop]} />
     </div>`}
   >
     <progress max="100" value=${o.progress} aria-label="Progress"></progress>
     <p class="dim">
-      ${number(o.done)} of ${count(o.total, "job")}${o.skipped ? `, ${number(o.skipped)} had nothing to do` : ""}${o.failed ? `, ${number(o.failed)} refused` : ""} ·${" "}
+      ${formatNumber(o.done)} of ${formatCount(o.total, "job")}${o.skipped ? `, ${formatNumber(o.skipped)} had nothing to do` : ""}${o.failed ? `, ${formatNumber(o.failed)} refused` : ""} ·${" "}
       started <${Time} at=${o.created_at} ago />${o.created_by && ` by ${o.created_by}`}${o.reason && ` · ${o.reason}`}
     </p>
     ${o.error && html`<p class="wrong">${o.error}</p>`}

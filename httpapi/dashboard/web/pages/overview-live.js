@@ -1,13 +1,13 @@
 // Throughput second by second since the page was opened. The feed counts the events anyway, so it costs no request.
 
 import { html, useEffect, useMemo } from "../lib/ui.js";
-import { Bars } from "../lib/chart.js";
-import { onChanges } from "../lib/feed.js";
-import { compact, now } from "../lib/units.js";
+import { BarChart } from "../lib/chart.js";
+import { onChanges } from "../lib/changes.js";
+import { formatCompact, now } from "../lib/format.js";
 
-const seconds = 60;
+const windowSeconds = 60;
 
-export function Live() {
+export function ThroughputChart() {
   /** Counts of events by type, for each of the last seconds. @type {Map<number, Record<string, number>>} */
   const counts = useMemo(() => new Map(), []);
   useEffect(
@@ -17,12 +17,12 @@ export function Live() {
         const sums = counts.get(second) ?? {};
         for (const [type, n] of Object.entries(events)) sums[type] = (sums[type] ?? 0) + n;
         counts.set(second, sums);
-        for (const old of counts.keys()) if (old < second - seconds) counts.delete(old);
+        for (const old of counts.keys()) if (old < second - windowSeconds) counts.delete(old);
       }),
     [],
   );
-  const rows = Array.from({ length: seconds }, (_, i) => {
-    const second = Math.floor(now.value / 1000) - seconds + i;
+  const rows = Array.from({ length: windowSeconds }, (_, i) => {
+    const second = Math.floor(now.value / 1000) - windowSeconds + i;
     return { at: new Date(second * 1000).toISOString(), ...counts.get(second) };
   });
   const sum =
@@ -34,5 +34,11 @@ export function Live() {
     { name: "retried", look: "waiting", of: sum("job.retrying") },
     { name: "failed", look: "bad", of: sum("job.failed", "job.timed_out") },
   ];
-  return html`<${Bars} label="Jobs per second" since="a minute ago" rows=${rows} show=${compact} series=${series} />`;
+  return html`<${BarChart}
+    label="Jobs per second"
+    since="a minute ago"
+    rows=${rows}
+    show=${formatCompact}
+    series=${series}
+  />`;
 }

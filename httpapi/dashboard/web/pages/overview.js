@@ -1,82 +1,82 @@
 // How everything stands: what needs a person, what gets done, what waits, who works.
 
 import { html } from "../lib/ui.js";
-import { Bars } from "../lib/chart.js";
+import { BarChart } from "../lib/chart.js";
 import { Icon } from "../lib/icons.js";
 import { useResource } from "../lib/resource.js";
 import { link } from "../lib/router.js";
-import { may } from "../lib/session.js";
-import { Card, Head, Loaded, State } from "../lib/states.js";
-import { compact, count, duration, moment, now, number, Time } from "../lib/units.js";
-import { Live } from "./overview-live.js";
-import { Try } from "./overview-try.js";
+import { hasPermission } from "../lib/session.js";
+import { Card, PageHeader, Loaded, StateBadge } from "../lib/components.js";
+import { formatCompact, formatCount, formatDuration, formatTime, now, formatNumber, Time } from "../lib/format.js";
+import { ThroughputChart } from "./overview-live.js";
+import { Quickstart } from "./overview-quickstart.js";
 
 /** @type {Record<string, number>} */
-const units = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+const unitMilliseconds = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
 /** The milliseconds of a duration of the API: "1m3.5s". @param {string | undefined} text */
-const milliseconds = (text) =>
+const parseDuration = (text) =>
   [...(text ?? "").matchAll(/([\d.]+)(ms|s|m|h|d)/g)].reduce(
-    (sum, [, n, unit]) => sum + Number(n) * (units[unit ?? ""] ?? 0),
+    (sum, [, n, unit]) => sum + Number(n) * (unitMilliseconds[unit ?? ""] ?? 0),
     0,
   );
 
 export default function Overview() {
   const stats = useResource("/v1/stats", { watch: ["job", "queue"], every: 20_000 });
   const overview = useResource("/v1/overview", { watch: ["job", "agent", "queue", "type", "run"], every: 20_000 });
-  return html`<${Head} title="Overview">
-      ${may("submit") && html`<a class="button primary" href=${link("jobs/new")}><${Icon} name="plus" />Submit a job</a>`}
+  return html`<${PageHeader} title="Overview">
+      ${hasPermission("submit") && html`<a class="button primary" href=${link("jobs/new")}><${Icon} name="plus" />Submit a job</a>`}
     </>
     <${Loaded} of=${stats}>
       ${(/** @type {any} */ s) =>
         html`<${Loaded} of=${overview}>
-          ${(/** @type {any} */ o) => html`<${View} stats=${s} overview=${o} />`}
+          ${(/** @type {any} */ o) => html`<${OverviewContent} stats=${s} overview=${o} />`}
         </>`}
     </>`;
 }
 
 /** @param {{stats: any, overview: any}} props */
-function View({ stats, overview }) {
+function OverviewContent({ stats, overview }) {
   const { minutes, agents, attention } = overview;
   const counts = stats.counts;
   const waiting = counts.pending ?? 0;
   const running = (counts.running ?? 0) + (counts.dispatched ?? 0);
   const last = minutes.at(-2).started ? minutes.at(-2) : minutes.at(-1);
   const none = !Object.keys(counts).length;
-  return html`<${Try} empty=${none} />
+  return html`<${Quickstart} empty=${none} />
     <div class="figures">
-      <${Figure} name="Completed" note="in the last minute" href=${link("jobs", { filter: "state=completed" })} value=${compact(stats.completed_last_minute)} />
-      <${Figure}
+      <${StatCard} name="Completed" note="in the last minute" href=${link("jobs", { filter: "state=completed" })} value=${formatCompact(stats.completed_last_minute)} />
+      <${StatCard}
         name="Failed"
         note="in the last minute"
         href=${link("jobs", { filter: "state=failed,timed_out" })}
-        value=${compact(stats.failed_last_minute)}
+        value=${formatCompact(stats.failed_last_minute)}
         look=${stats.failed_last_minute > 0 ? "bad" : ""}
       />
-      <${Figure}
+      <${StatCard}
         name="Waiting"
         href=${link("jobs", { filter: "state=pending" })}
-        value=${compact(waiting)}
-        note=${stats.oldest_waiting_at ? html`for up to ${duration(now.value - Date.parse(stats.oldest_waiting_at))}` : "nothing waits"}
+        value=${formatCompact(waiting)}
+        note=${stats.oldest_waiting_at ? html`for up to ${formatDuration(now.value - Date.parse(stats.oldest_waiting_at))}` : "nothing waits"}
       />
-      <${Figure}
+      <${StatCard}
         name="Running"
         href=${link("jobs", { filter: "state=dispatched,running" })}
-        value=${compact(running)}
-        note=${`of ${count(agents.slots, "slot")}`}
+        value=${formatCompact(running)}
+        note=${`of ${formatCount(agents.slots, "slot")}`}
       />
-      <${Figure} name="Time to start" value=${last.started ? duration(milliseconds(last.waited)) : "–"} note=${last.started ? `${duration(milliseconds(last.longest_wait))} at most` : "nothing started"} />
+      <${StatCard} name="Time to start" value=${last.started ? formatDuration(parseDuration(last.waited)) : "–"} note=${last.started ? `${formatDuration(parseDuration(last.longest_wait))} at most` : "nothing started"} />
     </div>
     <div class="beside edits even">
-      <${Card} title="Jobs per second"><${Live} /></>
+      <${Card} title="Jobs per second"><${ThroughputChart} /></>
       <${Attention} of=${attention} />
     </div>
     <div class="cards">
       <${Card} title="Jobs per minute">
-        <${Bars}
+        <${BarChart}
           label="Jobs by the minute"
           rows=${minutes}
-          show=${compact}
+          show=${formatCompact}
           series=${[
             { name: "completed", look: "good", of: (/** @type {any} */ m) => m.completed },
             { name: "failed", look: "bad", of: (/** @type {any} */ m) => m.failed },
@@ -84,24 +84,24 @@ function View({ stats, overview }) {
         />
       </>
       <${Card} title="Longest wait for an agent">
-        <${Bars}
+        <${BarChart}
           label="Longest wait by the minute"
           rows=${minutes}
-          show=${duration}
-          series=${[{ name: "longest", look: "busy", of: (/** @type {any} */ m) => milliseconds(m.longest_wait) }]}
+          show=${formatDuration}
+          series=${[{ name: "longest", look: "busy", of: (/** @type {any} */ m) => parseDuration(m.longest_wait) }]}
         />
       </>
     </div>
     <div class="beside even">
       <${Backlog} stats=${stats} />
-      <${Failures} />
-      <${Who} agents=${agents} />
-      <${Nodes} />
+      <${TopErrors} />
+      <${AgentSummary} agents=${agents} />
+      <${NodeSummary} />
     </div>`;
 }
 
 /** @param {{name: string, value: any, note?: any, href?: string, look?: string}} props */
-const Figure = ({ name, value, note, href, look = "" }) =>
+const StatCard = ({ name, value, note, href, look = "" }) =>
   html`<div class=${"card figure " + look}>
     <span>${href ? html`<a href=${href}>${name}</a>` : name}</span>
     <b>${value}</b>
@@ -113,16 +113,16 @@ const Figure = ({ name, value, note, href, look = "" }) =>
  * @param {any} a
  * @returns {[string, string]}
  */
-function say(a) {
-  const jobs = count(a.count, "job");
+function describeAttentionItem(a) {
+  const jobs = formatCount(a.count, "job");
   const waits = a.count === 1 ? "waits" : "wait";
   switch (a.kind) {
     case "agents_away":
-      return [`${count(a.count, "agent")} ${a.count === 1 ? "has" : "have"} vanished`, link("agents")];
+      return [`${formatCount(a.count, "agent")} ${a.count === 1 ? "has" : "have"} vanished`, link("agents")];
     case "approvals":
-      return [`${count(a.count, "run")} of ${a.workflow} ${waits} for approval`, link(["runs", a.run])];
+      return [`${formatCount(a.count, "run")} of ${a.workflow} ${waits} for approval`, link(["runs", a.run])];
     case "certificate":
-      return [`The TLS certificate of this node is valid only until ${moment(a.until)}`, link("cluster")];
+      return [`The TLS certificate of this node is valid only until ${formatTime(a.until)}`, link("cluster")];
     case "dead_letters":
       return [`${jobs} ${a.count === 1 ? "has" : "have"} failed for good`, link("dead-letters")];
     case "no_agent":
@@ -138,7 +138,7 @@ function say(a) {
         link("jobs", { filter: `state=pending type=${a.type}` }),
       ];
     default:
-      return [`${a.kind.replaceAll("_", " ")}: ${number(a.count)}`, link("jobs")];
+      return [`${a.kind.replaceAll("_", " ")}: ${formatNumber(a.count)}`, link("jobs")];
   }
 }
 
@@ -148,7 +148,7 @@ function Attention({ of }) {
     ${!of.length && html`<p class="dim">Nothing: no dead letters, pending approvals, stuck jobs or lost agents.</p>`}
     <ul class="attention">
       ${of.map((a) => {
-        const [text, href] = say(a);
+        const [text, href] = describeAttentionItem(a);
         return html`<li>
           <a href=${href}>${text}</a> ${a.since && html`<small><${Time} at=${a.since} ago /></small>`}
         </li>`;
@@ -171,9 +171,9 @@ function Backlog({ stats }) {
         (/** @type {any} */ t) =>
           html`<li>
             <a href=${link("jobs", { filter: `state=pending type=${t.type}` })}>${t.type}</a>
-            <span class="num">${compact(t.counts.pending)}</span>
+            <span class="num">${formatCompact(t.counts.pending)}</span>
             <span class="num"
-              >${t.oldest_waiting_at ? duration(now.value - Date.parse(t.oldest_waiting_at)) : "–"}</span
+              >${t.oldest_waiting_at ? formatDuration(now.value - Date.parse(t.oldest_waiting_at)) : "–"}</span
             >
           </li>`,
       )}
@@ -182,7 +182,7 @@ function Backlog({ stats }) {
 }
 
 /** Dead letters by what went wrong. */
-function Failures() {
+function TopErrors() {
   const dead = useResource("/v1/dead-letters", { query: { limit: 1 }, watch: ["job"], every: 60_000 });
   return html`<${Card} title="Top errors">
     <${Loaded} of=${dead}>
@@ -195,7 +195,7 @@ function Failures() {
                     <a href=${link("dead-letters", { filter: `error_group=${g.error_group}` })} title=${g.message}
                       >${g.type}: ${g.message}</a
                     >
-                    <span class="num">${compact(g.count)}</span>
+                    <span class="num">${formatCompact(g.count)}</span>
                   </li>`,
               )}
             </ul>`
@@ -205,7 +205,7 @@ function Failures() {
 }
 
 /** @param {{agents: any}} props */
-const Who = ({ agents }) =>
+const AgentSummary = ({ agents }) =>
   html`<${Card} title="Agents">
     <ul class="ranks">
       ${[
@@ -218,14 +218,14 @@ const Who = ({ agents }) =>
         .map(
           ([name, n]) =>
             html`<li>
-              <span><${State} of=${name} /></span><span class="num">${number(n)}</span>
+              <span><${StateBadge} of=${name} /></span><span class="num">${formatNumber(n)}</span>
             </li>`,
         )}
     </ul>
     ${agents.ready === 0 && html`<p class="dim">Without an agent nothing runs: <code>orrery agent</code> starts one.</p>`}
   </>`;
 
-function Nodes() {
+function NodeSummary() {
   const cluster = useResource("/v1/cluster", { every: 5000 });
   return html`<${Card} title="Nodes">
     <${Loaded} of=${cluster}>
@@ -235,9 +235,9 @@ function Nodes() {
             (/** @type {any} */ m) =>
               html`<li>
                 <span class="name">${m.id}</span>
-                ${m.leader ? html`<${State} of="leader" />` : html`<${State} of=${m.alive === false ? "unreachable" : (m.state ?? "ready")} />`}
+                ${m.leader ? html`<${StateBadge} of="leader" />` : html`<${StateBadge} of=${m.alive === false ? "unreachable" : (m.state ?? "ready")} />`}
                 <span class="num" title="How far it is behind the leader"
-                  >${m.lag ? count(m.lag, "entry", "entries") : "current"}</span
+                  >${m.lag ? formatCount(m.lag, "entry", "entries") : "current"}</span
                 >
               </li>`,
           )}

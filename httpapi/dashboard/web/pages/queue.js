@@ -4,27 +4,27 @@ import { html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
 import { path } from "../lib/api.js";
 import { useResource } from "../lib/resource.js";
-import { go, link } from "../lib/router.js";
-import { Card, Facts, Head, Loaded, State } from "../lib/states.js";
+import { navigate, link } from "../lib/router.js";
+import { Card, DetailList, PageHeader, Loaded, StateBadge } from "../lib/components.js";
 import { Table } from "../lib/table.js";
-import { Time, number } from "../lib/units.js";
-import { Counts, sum } from "./counts.js";
+import { Time, formatNumber } from "../lib/format.js";
+import { StateCountsBar, sumStates } from "./state-counts.js";
 
 /** @param {{params: Record<string, string>}} props */
 export default function Queue({ params }) {
   const name = params["name"] ?? "";
   const queue = useResource(path`/v1/queues/${name}`, { watch: ["queue:" + name, "job"] });
-  return html`<${Loaded} of=${queue}>${(/** @type {any} */ q) => html`<${Shown} queue=${q} />`}</>`;
+  return html`<${Loaded} of=${queue}>${(/** @type {any} */ q) => html`<${QueueDetails} queue=${q} />`}</>`;
 }
 
 /** @param {{queue: any}} props */
-function Shown({ queue: q }) {
+function QueueDetails({ queue: q }) {
   const at = path`/v1/queues/${q.name}`;
   const pause = { method: "POST", path: at + "/pause" };
   const resume = { method: "POST", path: at + "/resume" };
   const jobs = (/** @type {string} */ state) => link("jobs", { filter: `queue=${q.name} state=${state}` });
   const size = Object.values(q.counts).reduce((a, b) => Number(a) + Number(b), 0);
-  return html`<${Head} title=${q.name} note=${q.paused && html`<${State} of="paused" /> since <${Time} at=${q.paused_at} ago />${q.paused_by && ` by ${q.paused_by}`}${q.reason && `: ${q.reason}`}`}>
+  return html`<${PageHeader} title=${q.name} note=${q.paused && html`<${StateBadge} of="paused" /> since <${Time} at=${q.paused_at} ago />${q.paused_by && ` by ${q.paused_by}`}${q.reason && `: ${q.reason}`}`}>
       <${Actions}
         of=${[
           q.paused
@@ -54,28 +54,30 @@ function Shown({ queue: q }) {
             call: { method: "DELETE", path: at },
             cli: ["queue", "rm", q.name],
             done: `${q.name} is deleted`,
-            then: () => go(link("queues")),
+            then: () => navigate(link("queues")),
           },
         ]}
       />
     </>
     <${Card} title="Jobs" actions=${html`<a href=${link("jobs", { filter: "queue=" + q.name })}>Show all</a>`}>
-      <${Counts} counts=${q.counts} />
-      <${Facts}
+      <${StateCountsBar} counts=${q.counts} />
+      <${DetailList}
         of=${[
-          ["Waiting", html`<a href=${jobs("pending")}>${number(sum(q.counts, "pending"))}</a>`],
+          ["Waiting", html`<a href=${jobs("pending")}>${formatNumber(sumStates(q.counts, "pending"))}</a>`],
           ["Oldest", html`<${Time} at=${q.oldest_waiting_at} ago />`],
           [
             "Running",
-            html`<a href=${jobs("running,dispatched")}>${number(sum(q.counts, "running", "dispatched"))}</a>`,
+            html`<a href=${jobs("running,dispatched")}
+              >${formatNumber(sumStates(q.counts, "running", "dispatched"))}</a
+            >`,
           ],
-          ["Scheduled", html`<a href=${jobs("scheduled")}>${number(sum(q.counts, "scheduled"))}</a>`],
-          ["Completed last minute", number(q.completed_last_minute)],
-          ["Failed last minute", number(q.failed_last_minute)],
+          ["Scheduled", html`<a href=${jobs("scheduled")}>${formatNumber(sumStates(q.counts, "scheduled"))}</a>`],
+          ["Completed last minute", formatNumber(q.completed_last_minute)],
+          ["Failed last minute", formatNumber(q.failed_last_minute)],
           [
             "Failed",
             html`<a href=${link("dead-letters", { filter: "queue=" + q.name })}
-              >${number(sum(q.counts, "failed", "timed_out"))}</a
+              >${formatNumber(sumStates(q.counts, "failed", "timed_out"))}</a
             >`,
           ],
         ]}
@@ -88,34 +90,34 @@ function Shown({ queue: q }) {
           label="Types"
           rows=${q.types}
           rowKey=${(/** @type {any} */ t) => t.type}
-          onOpen=${(/** @type {any} */ t) => go(link("jobs", { filter: `queue=${q.name} type=${t.type}` }))}
+          onOpen=${(/** @type {any} */ t) => navigate(link("jobs", { filter: `queue=${q.name} type=${t.type}` }))}
           columns=${[
             { title: "Type", width: "2fr", cell: (/** @type {any} */ t) => t.type },
             {
               title: "Waiting",
               width: "5rem",
               end: true,
-              cell: (/** @type {any} */ t) => number(sum(t.counts, "pending")),
+              cell: (/** @type {any} */ t) => formatNumber(sumStates(t.counts, "pending")),
             },
             {
               title: "Running",
               width: "5rem",
               end: true,
-              cell: (/** @type {any} */ t) => number(sum(t.counts, "running", "dispatched")),
+              cell: (/** @type {any} */ t) => formatNumber(sumStates(t.counts, "running", "dispatched")),
             },
             {
               title: "Completed/min",
               width: "7.5rem",
               wide: true,
               end: true,
-              cell: (/** @type {any} */ t) => number(t.completed_last_minute),
+              cell: (/** @type {any} */ t) => formatNumber(t.completed_last_minute),
             },
             {
               title: "Failed",
               width: "5rem",
               wide: true,
               end: true,
-              cell: (/** @type {any} */ t) => number(t.failed_last_minute),
+              cell: (/** @type {any} */ t) => formatNumber(t.failed_last_minute),
             },
           ]}
         />
@@ -123,7 +125,7 @@ function Shown({ queue: q }) {
     }
     ${
       q.turns?.length > 0 &&
-      html`<${Card} title="Turns" class="holds-table" actions=${q.more_turns && html`<small>${number(q.more_turns)} more</small>`}>
+      html`<${Card} title="Turns" class="holds-table" actions=${q.more_turns && html`<small>${formatNumber(q.more_turns)} more</small>`}>
         <${Table}
           label="Tenants in the order of their turns"
           rows=${q.turns}
@@ -138,10 +140,10 @@ function Shown({ queue: q }) {
               title: "Waiting",
               width: "5rem",
               end: true,
-              cell: (/** @type {any} */ t) => number(t.waiting) + (t.more ? "+" : ""),
+              cell: (/** @type {any} */ t) => formatNumber(t.waiting) + (t.more ? "+" : ""),
             },
-            { title: "Running", width: "5rem", end: true, cell: (/** @type {any} */ t) => number(t.running) },
-            { title: "Weight", width: "5rem", end: true, cell: (/** @type {any} */ t) => number(t.weight) },
+            { title: "Running", width: "5rem", end: true, cell: (/** @type {any} */ t) => formatNumber(t.running) },
+            { title: "Weight", width: "5rem", end: true, cell: (/** @type {any} */ t) => formatNumber(t.weight) },
           ]}
         />
       </>`

@@ -2,15 +2,15 @@
 
 import { html } from "../lib/ui.js";
 import { useResource } from "../lib/resource.js";
-import { go, link } from "../lib/router.js";
-import { Head, Loaded, State } from "../lib/states.js";
+import { navigate, link } from "../lib/router.js";
+import { PageHeader, Loaded, StateBadge } from "../lib/components.js";
 import { Table } from "../lib/table.js";
-import { Time, number } from "../lib/units.js";
-import { sum } from "./counts.js";
+import { Time, formatNumber } from "../lib/format.js";
+import { sumStates } from "./state-counts.js";
 
 export default function Queues() {
   const queues = useResource("/v1/queues", { watch: ["queue", "job"] });
-  return html`<${Head} title="Queues" />
+  return html`<${PageHeader} title="Queues" />
     <${Loaded} of=${queues}>
       ${(/** @type {any} */ all) => {
         // First those in which something has waited longest.
@@ -23,20 +23,21 @@ export default function Queues() {
           label="Queues"
           rows=${rows}
           rowKey=${(/** @type {any} */ q) => q.name}
-          onOpen=${(/** @type {any} */ q) => go(link(["queues", q.name]))}
+          onOpen=${(/** @type {any} */ q) => navigate(link(["queues", q.name]))}
           empty="There are no queues yet: one comes into being with the first job in it."
           columns=${[
             {
               title: "Name",
               width: "2fr",
               cell: (/** @type {any} */ q) =>
-                html`<a href=${link(["queues", q.name])}>${q.name}</a> ${q.paused && html`<${State} of="paused" />`}`,
+                html`<a href=${link(["queues", q.name])}>${q.name}</a>
+                  ${q.paused && html`<${StateBadge} of="paused" />`}`,
             },
             {
               title: "Waiting",
               width: "5rem",
               end: true,
-              cell: (/** @type {any} */ q) => number(sum(q.counts, "pending")),
+              cell: (/** @type {any} */ q) => formatNumber(sumStates(q.counts, "pending")),
             },
             {
               title: "Since",
@@ -49,21 +50,21 @@ export default function Queues() {
               width: "5rem",
               wide: true,
               end: true,
-              cell: (/** @type {any} */ q) => number(sum(q.counts, "running", "dispatched")),
+              cell: (/** @type {any} */ q) => formatNumber(sumStates(q.counts, "running", "dispatched")),
             },
             {
               title: "Scheduled",
               width: "5rem",
               wide: true,
               end: true,
-              cell: (/** @type {any} */ q) => number(sum(q.counts, "scheduled")),
+              cell: (/** @type {any} */ q) => formatNumber(sumStates(q.counts, "scheduled")),
             },
             {
               title: "Completed/min",
               width: "7.5rem",
               wide: true,
               end: true,
-              cell: (/** @type {any} */ q) => number(q.completed_last_minute),
+              cell: (/** @type {any} */ q) => formatNumber(q.completed_last_minute),
             },
             {
               title: "Failed",
@@ -71,7 +72,7 @@ export default function Queues() {
               wide: true,
               end: true,
               cell: (/** @type {any} */ q) =>
-                html`<span class=${q.failed_last_minute ? "wrong" : ""}>${number(q.failed_last_minute)}</span>`,
+                html`<span class=${q.failed_last_minute ? "wrong" : ""}>${formatNumber(q.failed_last_minute)}</span>`,
             },
           ]}
         />`;

@@ -1,9 +1,9 @@
 // The form with which a run begins, or goes on with another input.
 
 import { get, path } from "../lib/api.js";
-import { askForm } from "../lib/ask-form.js";
-import { go, link } from "../lib/router.js";
-import { failed, toast } from "../lib/toast.js";
+import { openFormDialog } from "../lib/form-dialog.js";
+import { navigate, link } from "../lib/router.js";
+import { toastError, toast } from "../lib/toast.js";
 
 /**
  * Asks for the input of a workflow, begins a run, and goes there.
@@ -13,7 +13,7 @@ import { failed, toast } from "../lib/toast.js";
 export async function startRun(name, input) {
   try {
     const workflow = await get(path`/v1/workflows/${name}`);
-    const run = await askForm({
+    const run = await openFormDialog({
       title: `Run ${name}`,
       text: workflow.description,
       schema: workflow.input ?? null,
@@ -23,9 +23,9 @@ export async function startRun(name, input) {
       call: (value) => ({ method: "POST", path: path`/v1/workflows/${name}/runs`, body: { input: value } }),
       cli: (value) => ["workflow", "run", name, ...(value === undefined ? [] : ["--input", JSON.stringify(value)])],
     });
-    if (run) go(link(["runs", run.id]));
+    if (run) navigate(link(["runs", run.id]));
   } catch (err) {
-    failed(err, "Run " + name);
+    toastError(err, "Run " + name);
   }
 }
 
@@ -33,10 +33,10 @@ export async function startRun(name, input) {
  * Has a run go on where it failed, with another input.
  * @param {any} run
  */
-export async function retryWith(run) {
+export async function retryWithInput(run) {
   try {
     const workflow = await get(path`/v1/workflows/${run.workflow}`, { version: run.version });
-    const answer = await askForm({
+    const answer = await openFormDialog({
       title: `Resume run ${run.id}`,
       text: "What has completed keeps its result. Only what failed, and what comes after it, sees the new input.",
       schema: workflow.input ?? null,
@@ -48,6 +48,6 @@ export async function retryWith(run) {
     });
     if (answer) toast({ text: `Run ${run.id} goes on` });
   } catch (err) {
-    failed(err, "Resume");
+    toastError(err, "Resume");
   }
 }

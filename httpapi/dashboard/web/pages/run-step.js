@@ -1,30 +1,33 @@
 // One step of a run: how it stands, what it was given, what came of it, and its log.
 
 import { html, useState } from "../lib/ui.js";
-import { ansi } from "../lib/ansi.js";
+import { renderAnsi } from "../lib/ansi.js";
 import { path } from "../lib/api.js";
 import { JsonView } from "../lib/json-view.js";
 import { useResource } from "../lib/resource.js";
 import { link } from "../lib/router.js";
-import { Card, Facts, State } from "../lib/states.js";
-import { Time, Took, number } from "../lib/units.js";
-import { kindOf } from "./flow-graph.js";
+import { Card, DetailList, StateBadge } from "../lib/components.js";
+import { Time, Elapsed, formatNumber } from "../lib/format.js";
+import { stepKindLabel } from "./workflow-graph.js";
 
-/** @param {{run: any, id: string, graph: import("./flow-layout.js").Step[]}} props */
-export function Step({ run, id, graph }) {
+/** @param {{run: any, id: string, graph: import("./workflow-layout.js").Step[]}} props */
+export function StepDetails({ run, id, graph }) {
   const node = graph.find((n) => n.id === id);
   const step = run.steps.find((/** @type {any} */ s) => s.id === id);
   const undo = run.steps.find((/** @type {any} */ s) => s.id === "~" + id);
   return html`<div class="step-parts">
-    <${Card} title=${html`${id} ${node && html`<small>${kindOf(node)}</small>`}`} actions=${step && html`<${State} of=${step.state} />`}>
+    <${Card} title=${html`${id} ${node && html`<small>${stepKindLabel(node)}</small>`}`} actions=${step && html`<${StateBadge} of=${step.state} />`}>
       ${!step && html`<p class="dim">It has not begun${node?.needs?.length ? `; it comes after ${node.needs.join(", ")}` : ""}.</p>`}
       ${
         step &&
-        html`<${Facts}
+        html`<${DetailList}
             of=${[
               step.started_at && ["Started", html`<${Time} at=${step.started_at} />`],
               step.started_at &&
-                step.state !== "skipped" && ["Duration", html`<${Took} from=${step.started_at} to=${step.ended_at} />`],
+                step.state !== "skipped" && [
+                  "Duration",
+                  html`<${Elapsed} from=${step.started_at} to=${step.ended_at} />`,
+                ],
               step.times > 1 && ["Attempts", step.times],
               step.until && !step.ended_at && ["Until", html`<${Time} at=${step.until} />`],
               step.job && ["Job", html`<a href=${link(["jobs", step.job])}>${step.job}</a>`],
@@ -35,7 +38,7 @@ export function Step({ run, id, graph }) {
               ],
             ]}
           />
-          ${step.reason && html`<p>${step.reason}</p>`} ${step.steps && html`<${Inner} of=${step.steps} />`}
+          ${step.reason && html`<p>${step.reason}</p>`} ${step.steps && html`<${HandlerSteps} of=${step.steps} />`}
           ${step.error && html`<pre class="step-error">${step.error.message}</pre>`}
           ${step.votes?.map(
             (/** @type {any} */ v) =>
@@ -51,12 +54,12 @@ export function Step({ run, id, graph }) {
           }`
       }
     </>
-    ${step?.items && html`<${Items} run=${run.id} step=${step} />`} ${step?.job && html`<${JobOf} id=${step.job} />`}
+    ${step?.items && html`<${StepItems} run=${run.id} step=${step} />`} ${step?.job && html`<${StepJob} id=${step.job} />`}
   </div>`;
 }
 
 /** What its job has done in steps of its code. @param {{of: any}} props */
-function Inner({ of }) {
+function HandlerSteps({ of }) {
   return html`<h3>Steps in its code</h3>
     <ol class="inner-steps">
       ${of.done?.map(
@@ -78,7 +81,7 @@ function Inner({ of }) {
 }
 
 /** What a job was given, and the end of its log. @param {{id: number}} props */
-function JobOf({ id }) {
+function StepJob({ id }) {
   const job = useResource(path`/v1/jobs/${id}`, { watch: ["job:" + id] }).data;
   const log = useResource(path`/v1/jobs/${id}/logs`, {
     query: { tail: 200 },
@@ -89,24 +92,24 @@ function JobOf({ id }) {
   ${
     log?.lines.length > 0 &&
     html`<${Card} title="Log" actions=${html`<a href=${link(["jobs", id])}>All of job ${id}</a>`}>
-      <pre class="step-log" tabindex="0">${log.lines.map((/** @type {any} */ l) => html`<span class=${l.level === "stderr" || l.level === "error" ? "wrong" : ""}>${ansi(l.text)}${"\n"}</span>`)}</pre>
+      <pre class="step-log" tabindex="0">${log.lines.map((/** @type {any} */ l) => html`<span class=${l.level === "stderr" || l.level === "error" ? "wrong" : ""}>${renderAnsi(l.text)}${"\n"}</span>`)}</pre>
     </>`
   }`;
 }
 
-const page = 50;
+const pageSize = 50;
 
 /**
  * The items of a step that does something for many: counts, and one page of them.
  * @param {{run: number, step: any}} props
  */
-function Items({ run, step }) {
+function StepItems({ run, step }) {
   const [state, setState] = useState(step.items.failed ? "failed" : "");
   // Where each page began, to go back.
   const [begins, setBegins] = useState([0]);
   const after = begins.at(-1) ?? 0;
   const { data } = useResource(path`/v1/runs/${run}/steps/${step.id}/items`, {
-    query: { state, after, limit: page },
+    query: { state, after, limit: pageSize },
     watch: ["run:" + run],
   });
   const { total, running, completed, failed } = step.items;
@@ -120,20 +123,20 @@ function Items({ run, step }) {
     setState(s);
     setBegins([0]);
   };
-  return html`<${Card} title=${html`${number(total)} items`} actions=${html`<small>${number(waiting)} not begun</small>`}>
+  return html`<${Card} title=${html`${formatNumber(total)} items`} actions=${html`<small>${formatNumber(waiting)} not begun</small>`}>
     <div class="parts-bar" role="img" aria-label=${parts.map(([name, , n]) => `${name}: ${n}`).join(", ")}>
       ${parts.map(([name, look, n]) => n > 0 && html`<i key=${name} class=${look} style=${{ flexGrow: n }}></i>`)}
       ${waiting > 0 && html`<i style=${{ flexGrow: waiting }}></i>`}
     </div>
     <div class="bar">
       <button type="button" aria-pressed=${state === ""} onClick=${() => choose("")}>All</button>
-      ${parts.map(([name, , n]) => html`<button type="button" aria-pressed=${state === name} onClick=${() => choose(name)}>${number(n)} ${name}</button>`)}
+      ${parts.map(([name, , n]) => html`<button type="button" aria-pressed=${state === name} onClick=${() => choose(name)}>${formatNumber(n)} ${name}</button>`)}
     </div>
     <ul class="items">
       ${data?.items.map(
         (/** @type {any} */ i) =>
           html`<li key=${i.item}>
-            <span class="num">${number(i.item)}</span> <${State} of=${i.state} />
+            <span class="num">${formatNumber(i.item)}</span> <${StateBadge} of=${i.state} />
             <span class="text"
               >${i.error ? i.error.message : i.output !== undefined ? JSON.stringify(i.output) : ""}</span
             >
@@ -145,7 +148,7 @@ function Items({ run, step }) {
     </ul>
     <div class="bar">
       <button type="button" disabled=${begins.length < 2} onClick=${() => setBegins(begins.slice(0, -1))}>Previous</button>
-      <button type="button" disabled=${!data?.next} onClick=${() => setBegins([...begins, data.next])}>Next ${page}</button>
+      <button type="button" disabled=${!data?.next} onClick=${() => setBegins([...begins, data.next])}>Next ${pageSize}</button>
     </div>
   </>`;
 }

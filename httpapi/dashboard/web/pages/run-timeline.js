@@ -1,8 +1,8 @@
 // The steps of a run on one line of time.
 
 import { html } from "../lib/ui.js";
-import { Card } from "../lib/states.js";
-import { duration, now, Took } from "../lib/units.js";
+import { Card } from "../lib/components.js";
+import { formatDuration, now, Elapsed } from "../lib/format.js";
 
 /** @param {{run: any}} props */
 export function Timeline({ run }) {
@@ -15,14 +15,14 @@ export function Timeline({ run }) {
     insetInlineStart: `${(99 * (time(s.started_at) - begin)) / span}%`,
     width: `${(100 * (time(s.ended_at) - time(s.started_at))) / span}%`,
   });
-  return html`<${Card} title="Timeline" actions=${html`<small>${duration(span)}</small>`}>
+  return html`<${Card} title="Timeline" actions=${html`<small>${formatDuration(span)}</small>`}>
     <ul class="timeline">
       ${steps.map(
         (s) =>
           html`<li key=${s.id}>
             <span>${s.id}</span>
             <span class="track" aria-hidden="true"><i class=${s.state} style=${place(s)}></i></span>
-            <${Took} from=${s.started_at} to=${s.ended_at} />
+            <${Elapsed} from=${s.started_at} to=${s.ended_at} />
           </li>`,
       )}
     </ul>

@@ -2,32 +2,32 @@
 
 import { html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
-import { flags, path } from "../lib/api.js";
+import { cliFlags, path } from "../lib/api.js";
 import { JsonView } from "../lib/json-view.js";
 import { useResource } from "../lib/resource.js";
-import { go, link, setQuery } from "../lib/router.js";
-import { Card, Facts, Head, Loaded, State } from "../lib/states.js";
-import { Sentence, Time, Took } from "../lib/units.js";
-import { Graph } from "./flow-graph.js";
-import { Answers } from "./run-answers.js";
-import { retryWith, startRun } from "./run-start.js";
-import { Step } from "./run-step.js";
+import { navigate, link, setQuery } from "../lib/router.js";
+import { Card, DetailList, PageHeader, Loaded, StateBadge } from "../lib/components.js";
+import { TextWithTimes, Time, Elapsed } from "../lib/format.js";
+import { Graph } from "./workflow-graph.js";
+import { PendingInputs } from "./run-approvals.js";
+import { retryWithInput, startRun } from "./run-start.js";
+import { StepDetails } from "./run-step.js";
 import { Timeline } from "./run-timeline.js";
 
-const ended = ["completed", "failed", "cancelled", "timed_out"];
+const terminalStates = ["completed", "failed", "cancelled", "timed_out"];
 
 /** @param {{params: Record<string, string>, query: Record<string, string>}} props */
 export default function Run({ params, query }) {
   const id = params["id"] ?? "";
   const run = useResource(path`/v1/runs/${id}`, { query: { graph: true }, watch: ["run:" + id] });
-  return html`<${Loaded} of=${run}>${(/** @type {any} */ r) => html`<${Shown} run=${r} step=${query["step"]} />`}</>`;
+  return html`<${Loaded} of=${run}>${(/** @type {any} */ r) => html`<${RunDetails} run=${r} step=${query["step"]} />`}</>`;
 }
 
 /**
  * The step that is worth a look when none was chosen: the one that failed, or is under way.
  * @param {any} run
  */
-function telling(run) {
+function defaultStepId(run) {
   const open = run.steps.filter((/** @type {any} */ s) => !s.ended_at);
   const waits = open.find((/** @type {any} */ s) => s.state === "waiting");
   const first = run.error?.step || (waits ?? open.at(-1) ?? run.steps.at(-1))?.id || run.graph?.[0]?.id;
@@ -35,18 +35,18 @@ function telling(run) {
 }
 
 /** @param {{run: any, step?: string}} props */
-function Shown({ run, step }) {
-  const chosen = step ?? telling(run);
+function RunDetails({ run, step }) {
+  const chosen = step ?? defaultStepId(run);
   const graph = run.graph ?? run.steps.map((/** @type {any} */ s) => ({ id: s.id, kind: "" }));
-  const open = !ended.includes(run.state);
-  return html`<${Head}
+  const open = !terminalStates.includes(run.state);
+  return html`<${PageHeader}
       title=${html`${run.workflow} <span class="dim">#${run.id}</span>`}
-      note=${html`<${State} of=${run.state} /> ${run.reason && html`${run.reason} · `}started <${Time} at=${run.created_at} ago />${run.created_by && ` by ${run.created_by}`}`}
+      note=${html`<${StateBadge} of=${run.state} /> ${run.reason && html`${run.reason} · `}started <${Time} at=${run.created_at} ago />${run.created_by && ` by ${run.created_by}`}`}
     >
       <${RunActions} run=${run} open=${open} />
     </>
-    ${run.error && html`<${Wrong} run=${run} />`}
-    ${open && html`<${Why} run=${run} />`}
+    ${run.error && html`<${RunError} run=${run} />`}
+    ${open && html`<${RunExplanation} run=${run} />`}
     <div class="beside">
       <${Card} title="Steps">
         <${Graph}
@@ -57,8 +57,8 @@ function Shown({ run, step }) {
         />
       </>
       <div class="step-parts">
-        ${open && html`<${Answers} run=${run} graph=${graph} />`}
-        ${chosen && html`<${Step} key=${chosen} run=${run} id=${chosen} graph=${graph} />`}
+        ${open && html`<${PendingInputs} run=${run} graph=${graph} />`}
+        ${chosen && html`<${StepDetails} key=${chosen} run=${run} id=${chosen} graph=${graph} />`}
         <${Timeline} run=${run} />
       </div>
     </div>
@@ -66,7 +66,7 @@ function Shown({ run, step }) {
       <${Card} title="Input"><${JsonView} value=${run.input ?? null} /></>
       ${run.output !== undefined && html`<${Card} title="Output"><${JsonView} value=${run.output} /></>`}
       <${Card} title="Details">
-        <${Facts}
+        <${DetailList}
           of=${[
             [
               "Workflow",
@@ -74,7 +74,7 @@ function Shown({ run, step }) {
                 >${run.workflow}, version ${run.version}</a
               >`,
             ],
-            ["Duration", html`<${Took} from=${run.started_at} to=${run.ended_at} />`],
+            ["Duration", html`<${Elapsed} from=${run.started_at} to=${run.ended_at} />`],
             run.deadline && open && ["Times out", html`<${Time} at=${run.deadline} ago />`],
             run.parent && [
               "Part of",
@@ -132,13 +132,13 @@ function RunActions({ run, open }) {
           needs: "submit",
           call: to("retry"),
           cli: ["run", "retry", run.id, "--input", JSON.stringify(run.input ?? {})],
-          run: () => void retryWith(run),
+          run: () => void retryWithInput(run),
         },
       !run.parent && {
         label: "Run again",
         needs: "submit",
         call: { method: "POST", path: path`/v1/workflows/${run.workflow}/runs`, body: { input: run.input } },
-        cli: ["workflow", "run", run.workflow, ...flags({ input: run.input })],
+        cli: ["workflow", "run", run.workflow, ...cliFlags({ input: run.input })],
         run: () => void startRun(run.workflow, run.input),
       },
       open &&
@@ -160,14 +160,14 @@ function RunActions({ run, open }) {
         done: `${name} is deleted`,
         call: { method: "DELETE", path: path`/v1/runs/${run.id}` },
         cli: ["run", "rm", run.id],
-        then: () => go(link("runs")),
+        then: () => navigate(link("runs")),
       },
     ]}
   />`;
 }
 
 /** Why it did not complete. @param {{run: any}} props */
-function Wrong({ run }) {
+function RunError({ run }) {
   const { step, item, message } = run.error;
   return html`<section class="card why bad" aria-label="What went wrong">
     <p>
@@ -180,10 +180,10 @@ function Wrong({ run }) {
 }
 
 /** Why it has not ended, in the words of the node. @param {{run: any}} props */
-function Why({ run }) {
+function RunExplanation({ run }) {
   const { data } = useResource(path`/v1/runs/${run.id}/explain`, { watch: ["run:" + run.id] });
   if (!data?.reasons.length) return null;
   return html`<section class="card why" aria-label="Why it has not ended">
-    ${data.reasons.map((/** @type {string} */ r) => html`<p><${Sentence} text=${r} /></p>`)}
+    ${data.reasons.map((/** @type {string} */ r) => html`<p><${TextWithTimes} text=${r} /></p>`)}
   </section>`;
 }

@@ -2,17 +2,17 @@
 
 import { html } from "../lib/ui.js";
 import { Filter } from "../lib/filter.js";
-import { toQuery } from "../lib/filter-text.js";
-import { go, link, setQuery } from "../lib/router.js";
-import { Head, State } from "../lib/states.js";
+import { toQuery } from "../lib/filter-syntax.js";
+import { navigate, link, setQuery } from "../lib/router.js";
+import { PageHeader, StateBadge } from "../lib/components.js";
 import { useList } from "../lib/list.js";
 import { Table } from "../lib/table.js";
-import { Time, Took } from "../lib/units.js";
+import { Time, Elapsed } from "../lib/format.js";
 
 /** @param {{query: Record<string, string>}} props */
 export default function Runs({ query }) {
   const filter = query["filter"] ?? "";
-  return html`<${Head} title="Runs">
+  return html`<${PageHeader} title="Runs">
       <div class="actions"><a class="button" href=${link("workflows")}>Workflows</a></div>
     </>
     <div class="bar">
@@ -35,16 +35,16 @@ export function RunTable({ query, of, empty }) {
   /** @type {import("../lib/table.js").Column[]} */
   const columns = [
     { title: "Id", width: "5rem", cell: (r) => html`<a href=${link(["runs", r.id])}>${r.id}</a>` },
-    { title: "State", width: "7.5rem", cell: (r) => html`<${State} of=${r.state} />` },
+    { title: "State", width: "7.5rem", cell: (r) => html`<${StateBadge} of=${r.state} />` },
     { title: "Workflow", width: "1.5fr", cell: (r) => r.workflow },
-    { title: "Now", width: "2fr", wide: true, cell: standing },
+    { title: "Now", width: "2fr", wide: true, cell: currentSteps },
     { title: "Started", width: "7rem", wide: true, end: true, cell: (r) => html`<${Time} at=${r.created_at} ago />` },
     {
       title: "Duration",
       width: "6rem",
       wide: true,
       end: true,
-      cell: (r) => html`<${Took} from=${r.started_at} to=${r.ended_at} />`,
+      cell: (r) => html`<${Elapsed} from=${r.started_at} to=${r.ended_at} />`,
     },
   ];
   return html`<${Table}
@@ -52,7 +52,7 @@ export function RunTable({ query, of, empty }) {
     list=${list}
     rows=${list.rows}
     rowKey=${(/** @type {any} */ r) => String(r.id)}
-    onOpen=${(/** @type {any} */ r) => go(link(["runs", r.id]))}
+    onOpen=${(/** @type {any} */ r) => navigate(link(["runs", r.id]))}
     columns=${columns.filter((c) => !of || c.title !== "Workflow")}
     empty=${
       empty ??
@@ -63,7 +63,7 @@ export function RunTable({ query, of, empty }) {
 }
 
 /** The steps under way, or why there are none. @param {any} r */
-function standing(r) {
+function currentSteps(r) {
   if (r.error)
     return html`<span class="wrong" title=${r.error.message}
       >${r.error.step && `${r.error.step}: `}${r.error.message}</span

@@ -1,7 +1,7 @@
 // The next two weeks, hour by hour, with how often a schedule fires in each.
 
 import { html } from "../lib/ui.js";
-import { count, moment } from "../lib/units.js";
+import { formatCount, formatTime } from "../lib/format.js";
 
 const days = 14;
 const hour = 3600_000;
@@ -32,9 +32,9 @@ export function Calendar({ next, more }) {
   return html`<div
     class="calendar"
     role="img"
-    aria-label=${`The next ${count(next.length, "tick")}: ${next
+    aria-label=${`The next ${formatCount(next.length, "tick")}: ${next
       .slice(0, 5)
-      .map((n) => moment(n.planned_at))
+      .map((n) => formatTime(n.planned_at))
       .join("; ")}`}
   >
     <div class="hours">
@@ -49,7 +49,9 @@ export function Calendar({ next, more }) {
             at.setHours(h);
             const n = counts.get(at.toDateString() + h) ?? 0;
             const unknown = at.getTime() + hour > last;
-            const title = unknown ? "and so on" : `${moment(at.toISOString())}: ${n ? count(n, "tick") : "nothing"}`;
+            const title = unknown
+              ? "and so on"
+              : `${formatTime(at.toISOString())}: ${n ? formatCount(n, "tick") : "nothing"}`;
             return html`<i
               class=${n ? "fires" : unknown ? "unknown" : at.getTime() + hour < Date.now() ? "past" : ""}
               style=${n ? { opacity: 0.45 + (0.55 * n) / most } : undefined}

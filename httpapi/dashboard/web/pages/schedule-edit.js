@@ -1,24 +1,24 @@
 // The form for a schedule. While one types, the node says in plain words when it would fire, and what to know before.
 
 import { html, useEffect, useState } from "../lib/ui.js";
-import { change, showCommands } from "../lib/action.js";
+import { mutate, showCommands } from "../lib/action.js";
 import { get, path, send } from "../lib/api.js";
 import { SchemaField } from "../lib/form.js";
 import { schemaOf } from "../lib/openapi.js";
-import { go, link } from "../lib/router.js";
-import { Card, Failure, Head, Loading } from "../lib/states.js";
+import { navigate, link } from "../lib/router.js";
+import { Card, ErrorMessage, PageHeader, Loading } from "../lib/components.js";
 import { toast } from "../lib/toast.js";
-import { Time } from "../lib/units.js";
+import { Time } from "../lib/format.js";
 import { Calendar } from "./schedule-calendar.js";
 
 /** @typedef {import("../lib/api.js").Problem} Problem */
 /** @typedef {import("../lib/form.js").Schema} Schema */
 
 /** What most schedules say of their job; the rest is behind "More". */
-const usual = ["type", "payload", "queue", "max_attempts", "timeout"];
+const commonTemplateFields = ["type", "payload", "queue", "max_attempts", "timeout"];
 
 /** What a schedule says instead when it starts a workflow. */
-const ofRuns = ["workflow", "input"];
+const workflowFields = ["workflow", "input"];
 
 const examples = ["*/15 * * * *", "0 9 * * mon-fri", "@daily", "@every 90s", "0 8 1 * *"];
 
@@ -38,7 +38,7 @@ export default function EditSchedule({ params }) {
     };
     load().catch(setError);
   }, [name]);
-  if (error) return html`<${Failure} error=${error} />`;
+  if (error) return html`<${ErrorMessage} error=${error} />`;
   return start ? html`<${Form} ...${start} name=${name} />` : html`<${Loading} />`;
 }
 
@@ -48,7 +48,7 @@ export default function EditSchedule({ params }) {
  * @param {(name: string) => boolean} pick
  * @returns {Schema}
  */
-const part = (schema, pick) => ({
+const pickProperties = (schema, pick) => ({
   type: "object",
   required: schema?.required ?? [],
   properties: Object.fromEntries(Object.entries(schema?.properties ?? {}).filter(([n]) => pick(n))),
@@ -73,14 +73,14 @@ function Form({ name, body: before, revision, schemas }) {
   const save = async (/** @type {Event} */ e) => {
     e.preventDefault();
     try {
-      await change(call);
+      await mutate(call);
       toast({ text: `${to} is set` });
-      go(link(["schedules", to]));
+      navigate(link(["schedules", to]));
     } catch (err) {
       setProblem(/** @type {Problem} */ (err));
     }
   };
-  return html`<${Head} title=${name ? `Edit ${name}` : "New schedule"} />
+  return html`<${PageHeader} title=${name ? `Edit ${name}` : "New schedule"} />
     <form class="beside" onSubmit=${save}>
       <${Card} title="Schedule">
         <div class="fields">
@@ -105,13 +105,13 @@ function Form({ name, body: before, revision, schemas }) {
           ${
             runs
               ? html`<${SchemaField}
-                  schema=${{ ...part(schemas[0], (n) => ofRuns.includes(n)), required: ["workflow"] }}
+                  schema=${{ ...pickProperties(schemas[0], (n) => workflowFields.includes(n)), required: ["workflow"] }}
                   errors=${errors}
                   value=${body}
                   onChange=${setBody}
                 />`
               : html`<${SchemaField}
-                  schema=${part(schemas[1], (n) => usual.includes(n))}
+                  schema=${pickProperties(schemas[1], (n) => commonTemplateFields.includes(n))}
                   pointer="/template"
                   errors=${errors}
                   value=${body.template}
@@ -120,13 +120,13 @@ function Form({ name, body: before, revision, schemas }) {
           }
           <details class="more">
             <summary>More about the schedule</summary>
-            <${SchemaField} schema=${part(schemas[0], (n) => !["expressions", "timezone", "template", ...ofRuns].includes(n))} errors=${errors} value=${body} onChange=${setBody} />
+            <${SchemaField} schema=${pickProperties(schemas[0], (n) => !["expressions", "timezone", "template", ...workflowFields].includes(n))} errors=${errors} value=${body} onChange=${setBody} />
           </details>
           <details class="more" hidden=${runs}>
             <summary>More about its jobs</summary>
-            <${SchemaField} schema=${part(schemas[1], (n) => !usual.includes(n) && n !== "payload_bytes")} pointer="/template" errors=${errors} value=${body.template} onChange=${set("template")} />
+            <${SchemaField} schema=${pickProperties(schemas[1], (n) => !commonTemplateFields.includes(n) && n !== "payload_bytes")} pointer="/template" errors=${errors} value=${body.template} onChange=${set("template")} />
           </details>
-          ${problem && html`<${Failure} error=${problem} />`}
+          ${problem && html`<${ErrorMessage} error=${problem} />`}
           <div class="actions">
             <button class="primary">Save</button>
             <a class="button" href=${name ? link(["schedules", name]) : link("schedules")}>Back</a>

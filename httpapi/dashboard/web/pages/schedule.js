@@ -2,35 +2,35 @@
 
 import { html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
-import { flags, path } from "../lib/api.js";
-import { askForm } from "../lib/ask-form.js";
+import { cliFlags, path } from "../lib/api.js";
+import { openFormDialog } from "../lib/form-dialog.js";
 import { JsonView } from "../lib/json-view.js";
 import { useList } from "../lib/list.js";
 import { useResource } from "../lib/resource.js";
-import { go, link } from "../lib/router.js";
-import { Card, Facts, Head, Loaded, State } from "../lib/states.js";
+import { navigate, link } from "../lib/router.js";
+import { Card, DetailList, PageHeader, Loaded, StateBadge } from "../lib/components.js";
 import { Table } from "../lib/table.js";
 import { toast } from "../lib/toast.js";
-import { Time, count, number } from "../lib/units.js";
+import { Time, formatCount, formatNumber } from "../lib/format.js";
 import { Calendar } from "./schedule-calendar.js";
 
-const most = 1000;
+const maxUpcomingTicks = 1000;
 
 /** @param {{params: Record<string, string>}} props */
 export default function Schedule({ params }) {
   const name = params["name"] ?? "";
   const schedule = useResource(path`/v1/schedules/${name}`, { watch: ["schedule:" + name] });
-  return html`<${Loaded} of=${schedule}>${(/** @type {any} */ s) => html`<${Shown} schedule=${s} />`}</>`;
+  return html`<${Loaded} of=${schedule}>${(/** @type {any} */ s) => html`<${ScheduleDetails} schedule=${s} />`}</>`;
 }
 
 /** @param {{schedule: any}} props */
-function Shown({ schedule: s }) {
+function ScheduleDetails({ schedule: s }) {
   const next = useResource(path`/v1/schedules/${s.name}/next`, {
-    query: { n: most },
+    query: { n: maxUpcomingTicks },
     watch: ["schedule:" + s.name],
   }).data;
   const given = s.workflow ? s.input : s.template.payload;
-  return html`<${Head} title=${s.name} note=${html`<${State} of=${s.state} /> ${s.summary}${s.description && ` · ${s.description}`}`}>
+  return html`<${PageHeader} title=${s.name} note=${html`<${StateBadge} of=${s.state} /> ${s.summary}${s.description && ` · ${s.description}`}`}>
       <${ScheduleActions} schedule=${s} />
     </>
     ${s.warnings?.map((/** @type {string} */ w) => html`<p class="card why waiting" key=${w}>${w}</p>`)}
@@ -44,10 +44,10 @@ function Shown({ schedule: s }) {
     }
     <div class="beside">
       <${Card} title="Next" actions=${s.next_at && html`<${Time} at=${s.next_at} ago />`}>
-        ${next && html`<${Calendar} next=${next.next} more=${next.next.length === most} />`}
+        ${next && html`<${Calendar} next=${next.next} more=${next.next.length === maxUpcomingTicks} />`}
       </>
       <${Card} title="What it does">
-        <${Facts}
+        <${DetailList}
           of=${[
             s.workflow && ["Workflow", html`<a href=${link(["workflows", s.workflow])}>${s.workflow}</a>`],
             s.template && [
@@ -59,10 +59,10 @@ function Shown({ schedule: s }) {
             ["Zone", s.timezone],
             ["Overlap", s.overlap.replaceAll("_", " ")],
             ["Catch-up", `${s.catch_up.policy}, up to ${s.catch_up.window ?? "any time"} late`],
-            ["Fired", number(s.ticks.fired)],
-            ["Missed", number(s.ticks.missed)],
-            ["Skipped", number(s.ticks.skipped)],
-            ["Open jobs", number(s.open)],
+            ["Fired", formatNumber(s.ticks.fired)],
+            ["Missed", formatNumber(s.ticks.missed)],
+            ["Skipped", formatNumber(s.ticks.skipped)],
+            ["Open jobs", formatNumber(s.open)],
           ]}
         />
         ${
@@ -91,7 +91,7 @@ function ScheduleActions({ schedule: s }) {
         then: (/** @type {any} */ { id }) =>
           toast({
             text: `${s.workflow ? "Run" : "Job"} ${id} is submitted`,
-            action: { label: "Show", run: () => go(link([s.workflow ? "runs" : "jobs", id])) },
+            action: { label: "Show", run: () => navigate(link([s.workflow ? "runs" : "jobs", id])) },
           }),
       },
       s.paused
@@ -124,7 +124,7 @@ function ScheduleActions({ schedule: s }) {
         needs: "operate",
         call: { method: "GET", path: at },
         cli: ["schedule", "edit", s.name],
-        run: () => go(link(["schedules", s.name, "edit"])),
+        run: () => navigate(link(["schedules", s.name, "edit"])),
       },
       {
         label: "Delete",
@@ -134,7 +134,7 @@ function ScheduleActions({ schedule: s }) {
         done: `${s.name} is deleted`,
         call: { method: "DELETE", path: at },
         cli: ["schedule", "rm", s.name],
-        then: () => go(link("schedules")),
+        then: () => navigate(link("schedules")),
       },
     ]}
   />`;
@@ -150,37 +150,38 @@ async function backfill(name) {
   const body = { from: ago.toISOString().slice(0, 19) + "Z", to: new Date().toISOString().slice(0, 19) + "Z" };
   const at = path`/v1/schedules/${name}/backfill`;
   let range = body;
-  const counted = await askForm({
+  const counted = await openFormDialog({
     title: `Backfill ${name}`,
     text: "Makes a job for each time in the past at which it would have fired. They are counted first.",
     schema: { type: "object", required: ["from"], properties: { from: time, to: time, reason: { type: "string" } } },
     value: body,
     yes: "Count",
     call: (value) => ({ method: "POST", path: at, body: { ...(range = value), dry_run: true } }),
-    cli: (value) => ["schedule", "backfill", name, ...flags(value), "--dry-run"],
+    cli: (value) => ["schedule", "backfill", name, ...cliFlags(value), "--dry-run"],
   });
   if (!counted) return;
   if (!counted.count) return void toast({ text: "There are no planned times in that range." });
-  const made = await askForm({
+  const made = await openFormDialog({
     title: `Backfill ${name}`,
-    text: html`${count(counted.count, "job")}: from <${Time} at=${counted.first} /> to <${Time} at=${counted.last} />.`,
+    text: html`${formatCount(counted.count, "job")}: from <${Time} at=${counted.first} /> to
+      <${Time} at=${counted.last} />.`,
     schema: { type: "object", properties: { reason: { type: "string", description: "Why, for the others" } } },
-    yes: `Make ${count(counted.count, "job")}`,
+    yes: `Make ${formatCount(counted.count, "job")}`,
     call: (value) => ({ method: "POST", path: at, body: { ...range, ...value } }),
-    cli: (value) => ["schedule", "backfill", name, ...flags({ ...range, ...value })],
+    cli: (value) => ["schedule", "backfill", name, ...cliFlags({ ...range, ...value })],
   });
   if (made)
     toast({
-      text: `${count(made.count, "job")} made`,
-      action: { label: "Show", run: () => go(link("jobs", { filter: "schedule=" + name })) },
+      text: `${formatCount(made.count, "job")} made`,
+      action: { label: "Show", run: () => navigate(link("jobs", { filter: "schedule=" + name })) },
     });
 }
 
 /** The page of what a tick has started, "" for nothing. @param {any} t */
-const started = (t) => (t.run ? link(["runs", t.run]) : t.job ? link(["jobs", t.job]) : "");
+const tickLink = (t) => (t.run ? link(["runs", t.run]) : t.job ? link(["jobs", t.job]) : "");
 
 /** Which colour says how a tick went. @type {Record<string, string>} */
-const looks = {
+const tickColors = {
   fired: "good",
   manual: "good",
   backfilled: "good",
@@ -202,20 +203,20 @@ function History({ name }) {
     list=${list}
     rows=${list.rows}
     rowKey=${(/** @type {any} */ t) => String(t.seq)}
-    onOpen=${(/** @type {any} */ t) => started(t) && go(started(t))}
+    onOpen=${(/** @type {any} */ t) => tickLink(t) && navigate(tickLink(t))}
     empty="It has not fired yet."
     columns=${[
       {
         title: "Planned",
         width: "1.5fr",
         cell: (/** @type {any} */ t) =>
-          html`<${Time} at=${t.planned_at} />${t.count > 1 && ` and ${number(t.count - 1)} more`}`,
+          html`<${Time} at=${t.planned_at} />${t.count > 1 && ` and ${formatNumber(t.count - 1)} more`}`,
       },
       {
         title: "Outcome",
         width: "6.5rem",
         cell: (/** @type {any} */ t) =>
-          html`<span class=${"state " + (looks[t.action] ?? "")}>${t.action.replaceAll("_", " ")}</span>`,
+          html`<span class=${"state " + (tickColors[t.action] ?? "")}>${t.action.replaceAll("_", " ")}</span>`,
       },
       {
         title: "Reason",
@@ -228,7 +229,7 @@ function History({ name }) {
         title: "Started",
         width: "5rem",
         end: true,
-        cell: (/** @type {any} */ t) => started(t) && html`<a href=${started(t)}>${t.run ?? t.job}</a>`,
+        cell: (/** @type {any} */ t) => tickLink(t) && html`<a href=${tickLink(t)}>${t.run ?? t.job}</a>`,
       },
     ]}
   />`;

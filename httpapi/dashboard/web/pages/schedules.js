@@ -2,13 +2,13 @@
 
 import { html } from "../lib/ui.js";
 import { Filter } from "../lib/filter.js";
-import { toQuery } from "../lib/filter-text.js";
+import { toQuery } from "../lib/filter-syntax.js";
 import { useList } from "../lib/list.js";
-import { go, link, setQuery } from "../lib/router.js";
-import { may } from "../lib/session.js";
-import { Head, State } from "../lib/states.js";
+import { navigate, link, setQuery } from "../lib/router.js";
+import { hasPermission } from "../lib/session.js";
+import { PageHeader, StateBadge } from "../lib/components.js";
 import { Table } from "../lib/table.js";
-import { Time } from "../lib/units.js";
+import { Time } from "../lib/format.js";
 
 /** @param {{query: Record<string, string>}} props */
 export default function Schedules({ query }) {
@@ -19,8 +19,9 @@ export default function Schedules({ query }) {
     kind: "schedule",
     query: toQuery(filter),
   });
-  const create = may("operate") && html`<a class="button primary" href=${link("schedules/new")}>New schedule</a>`;
-  return html`<${Head} title="Schedules"><div class="actions">${create}</div></>
+  const create =
+    hasPermission("operate") && html`<a class="button primary" href=${link("schedules/new")}>New schedule</a>`;
+  return html`<${PageHeader} title="Schedules"><div class="actions">${create}</div></>
     <div class="bar">
       <${Filter} path="/v1/schedules" value=${filter} placeholder="state=paused queue=mail …" onChange=${(/** @type {string} */ text) => setQuery({ filter: text })} />
     </div>
@@ -29,7 +30,7 @@ export default function Schedules({ query }) {
       list=${list}
       rows=${list.rows}
       rowKey=${(/** @type {any} */ s) => s.name}
-      onOpen=${(/** @type {any} */ s) => go(link(["schedules", s.name]))}
+      onOpen=${(/** @type {any} */ s) => navigate(link(["schedules", s.name]))}
       empty=${html`<p>${filter ? "No schedule fits." : "No schedules yet: one makes a job each time it fires."}</p>
         ${!filter && create}`}
       columns=${[
@@ -45,7 +46,12 @@ export default function Schedules({ query }) {
           wide: true,
           cell: (/** @type {any} */ s) => (s.workflow ? "workflow " + s.workflow : s.template.type),
         },
-        { title: "State", width: "6rem", wide: true, cell: (/** @type {any} */ s) => html`<${State} of=${s.state} />` },
+        {
+          title: "State",
+          width: "6rem",
+          wide: true,
+          cell: (/** @type {any} */ s) => html`<${StateBadge} of=${s.state} />`,
+        },
         {
           title: "Last",
           width: "7rem",

@@ -1,21 +1,21 @@
 // The settings of the cluster, and its namespaces.
 
 import { html, useState } from "../lib/ui.js";
-import { Actions, perform } from "../lib/action.js";
+import { Actions, performAction } from "../lib/action.js";
 import { namespace, path } from "../lib/api.js";
-import { askForm } from "../lib/ask-form.js";
+import { openFormDialog } from "../lib/form-dialog.js";
 import { useResource } from "../lib/resource.js";
-import { may } from "../lib/session.js";
-import { Card, Head, Loaded } from "../lib/states.js";
+import { hasPermission } from "../lib/session.js";
+import { Card, PageHeader, Loaded } from "../lib/components.js";
 import { toast } from "../lib/toast.js";
-import { count } from "../lib/units.js";
+import { formatCount } from "../lib/format.js";
 
 export default function Settings() {
   const settings = useResource("/v1/settings", { watch: ["settings"] });
   const [find, setFind] = useState("");
   const fits = (/** @type {any} */ s) =>
     !find || `${s.name} ${s.description}`.toLowerCase().includes(find.toLowerCase());
-  return html`<${Head} title="Settings" />
+  return html`<${PageHeader} title="Settings" />
     <${Namespaces} />
     <${Card}
       title="Cluster settings"
@@ -55,7 +55,7 @@ function Setting({ of: s }) {
   };
   const save = (/** @type {Event} */ e) => {
     e.preventDefault();
-    if (value !== null) void perform(set);
+    if (value !== null) void performAction(set);
   };
   return html`<li>
     <form onSubmit=${save}>
@@ -68,7 +68,7 @@ function Setting({ of: s }) {
         <input
           id=${"set-" + s.name}
           size="9"
-          disabled=${!may("admin")}
+          disabled=${!hasPermission("admin")}
           value=${value ?? s.value}
           onInput=${(/** @type {any} */ e) => setValue(e.target.value === s.value ? null : e.target.value)}
         />
@@ -79,7 +79,7 @@ function Setting({ of: s }) {
 }
 
 /** @param {string} name */
-const removal = (name) => ({
+const removeNamespaceAction = (name) => ({
   label: "Remove",
   needs: "admin",
   danger: true,
@@ -92,7 +92,7 @@ const removal = (name) => ({
 function Namespaces() {
   const all = useResource("/v1/namespaces", { watch: ["namespace"] });
   const create = async () => {
-    const made = await askForm({
+    const made = await openFormDialog({
       title: "New namespace",
       text: "What is in it has nothing to do with what is in others: queues, schedules, agents, limits.",
       schema: {
@@ -110,7 +110,7 @@ function Namespaces() {
         action: { label: "Switch to it", run: () => (namespace.value = made.name) },
       });
   };
-  return html`<${Card} title="Namespaces" actions=${may("admin") && html`<button type="button" onClick=${create}>New namespace</button>`}>
+  return html`<${Card} title="Namespaces" actions=${hasPermission("admin") && html`<button type="button" onClick=${create}>New namespace</button>`}>
     <${Loaded} of=${all}>
       ${(/** @type {any} */ l) =>
         html`<ul class="items">
@@ -121,10 +121,14 @@ function Namespaces() {
               <b>${n.name}</b>
               <span class="text">${n.description}</span>
               <small
-                >${count(Number(jobs), "job")}, ${count(n.schedules, "schedule")}, ${count(n.agents, "agent")}</small
+                >${formatCount(Number(jobs), "job")}, ${formatCount(n.schedules, "schedule")},
+                ${formatCount(n.agents, "agent")}</small
               >
               ${!here && html`<button type="button" onClick=${() => (namespace.value = n.name)}>Switch to it</button>`}
-              <${Actions} about=${n.name} of=${[!here && n.name !== "default" && jobs === 0 && removal(n.name)]} />
+              <${Actions}
+                about=${n.name}
+                of=${[!here && n.name !== "default" && jobs === 0 && removeNamespaceAction(n.name)]}
+              />
             </li>`;
           })}
         </ul>`}

@@ -4,13 +4,13 @@ import { html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
 import { path } from "../lib/api.js";
 import { useResource } from "../lib/resource.js";
-import { go, link, setQuery } from "../lib/router.js";
-import { may } from "../lib/session.js";
-import { Card, Head, Loaded } from "../lib/states.js";
-import { Time } from "../lib/units.js";
-import { Diff } from "./flow-diff.js";
-import { Graph, kindOf } from "./flow-graph.js";
-import { Editor } from "./flow-editor.js";
+import { navigate, link, setQuery } from "../lib/router.js";
+import { hasPermission } from "../lib/session.js";
+import { Card, PageHeader, Loaded } from "../lib/components.js";
+import { Time } from "../lib/format.js";
+import { Diff } from "./workflow-diff.js";
+import { Graph, stepKindLabel } from "./workflow-graph.js";
+import { Editor } from "./workflow-source.js";
 import { startRun } from "./run-start.js";
 import { RunTable } from "./runs.js";
 
@@ -20,16 +20,16 @@ export default function Workflow({ params, query }) {
   const version = Number(query["version"]) || undefined;
   const of = useResource(path`/v1/workflows/${name}`, { query: { version }, watch: ["workflow:" + name] });
   return html`<${Loaded} of=${of}>
-    ${(/** @type {any} */ w) => html`<${Shown} workflow=${w} version=${version ?? w.version} query=${query} />`}
+    ${(/** @type {any} */ w) => html`<${WorkflowDetails} workflow=${w} version=${version ?? w.version} query=${query} />`}
   </>`;
 }
 
 /** @param {{workflow: any, version: number, query: Record<string, string>}} props */
-function Shown({ workflow: w, version, query }) {
+function WorkflowDetails({ workflow: w, version, query }) {
   const tab = query["tab"] ?? "graph";
   const step = w.steps?.find((/** @type {any} */ s) => s.id === query["step"]);
   const tabs = { graph: "Graph", source: "Definition", versions: "Versions" };
-  return html`<${Head} title=${w.name} note=${w.description}>
+  return html`<${PageHeader} title=${w.name} note=${w.description}>
       <${Actions}
         of=${[
           {
@@ -46,7 +46,7 @@ function Shown({ workflow: w, version, query }) {
             call: { method: "GET", path: path`/v1/workflows/${w.name}` },
             cli: ["workflow", "show", w.name],
             run: () =>
-              go(link(["workflows", w.name, "edit"], { version: version === w.version ? "" : String(version) })),
+              navigate(link(["workflows", w.name, "edit"], { version: version === w.version ? "" : String(version) })),
           },
           {
             label: "Delete",
@@ -56,7 +56,7 @@ function Shown({ workflow: w, version, query }) {
             done: `${w.name} is deleted`,
             call: { method: "DELETE", path: path`/v1/workflows/${w.name}` },
             cli: ["workflow", "rm", w.name],
-            then: () => go(link("workflows")),
+            then: () => navigate(link("workflows")),
           },
         ]}
       />
@@ -79,7 +79,7 @@ function Shown({ workflow: w, version, query }) {
     </div>
     ${
       tab === "graph" &&
-      html`<${Card} title=${step ? html`${step.id} <small>${kindOf(step)}</small>` : "Steps"}>
+      html`<${Card} title=${step ? html`${step.id} <small>${stepKindLabel(step)}</small>` : "Steps"}>
         <${Graph} steps=${w.steps ?? []} selected=${step?.id} onSelect=${(/** @type {string} */ s) => setQuery({ step: s })} />
       </>`
     }
@@ -90,7 +90,7 @@ function Shown({ workflow: w, version, query }) {
         query=${{ workflow: w.name }}
         of=${w.name}
         empty=${html`<p>It has not run yet.</p>
-          ${may("submit") && html`<button type="button" class="primary" onClick=${() => startRun(w.name)}>Run it</button>`}`}
+          ${hasPermission("submit") && html`<button type="button" class="primary" onClick=${() => startRun(w.name)}>Run it</button>`}`}
       />
     </>`;
 }

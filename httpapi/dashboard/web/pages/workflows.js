@@ -2,25 +2,25 @@
 
 import { html } from "../lib/ui.js";
 import { useList } from "../lib/list.js";
-import { go, link } from "../lib/router.js";
-import { may } from "../lib/session.js";
-import { Head } from "../lib/states.js";
+import { navigate, link } from "../lib/router.js";
+import { hasPermission } from "../lib/session.js";
+import { PageHeader } from "../lib/components.js";
 import { Table } from "../lib/table.js";
-import { Time, number } from "../lib/units.js";
+import { Time, formatNumber } from "../lib/format.js";
 
 /** @typedef {{name: string, description?: string, version: number, triggered?: boolean, updated_at: string, runs: Record<string, number>}} Workflow */
 
-const open = ["pending", "running", "paused", "stopping", "compensating", "finishing"];
+const openStates = ["pending", "running", "paused", "stopping", "compensating", "finishing"];
 
 /** @param {Workflow} w @param {string[]} states */
-const runs = (w, ...states) => states.reduce((n, s) => n + (w.runs[s] ?? 0), 0);
+const countRuns = (w, ...states) => states.reduce((n, s) => n + (w.runs[s] ?? 0), 0);
 
 export default function Workflows() {
   const list = useList("/v1/workflows", { items: "workflows", key: (w) => w.name, kind: "workflow", counts: "run" });
-  return html`<${Head} title="Workflows" note="Steps that are done one after the other, side by side, or for many items">
+  return html`<${PageHeader} title="Workflows" note="Steps that are done one after the other, side by side, or for many items">
       <div class="actions">
         <a class="button" href=${link("runs")}>All runs</a>
-        ${may("operate") && html`<a class="button primary" href=${link("workflows/new")}>New workflow</a>`}
+        ${hasPermission("operate") && html`<a class="button primary" href=${link("workflows/new")}>New workflow</a>`}
       </div>
     </>
     <${Table}
@@ -28,9 +28,9 @@ export default function Workflows() {
       list=${list}
       rows=${list.rows}
       rowKey=${(/** @type {Workflow} */ w) => w.name}
-      onOpen=${(/** @type {Workflow} */ w) => go(link(["workflows", w.name]))}
+      onOpen=${(/** @type {Workflow} */ w) => navigate(link(["workflows", w.name]))}
       empty=${html`<p>There are no workflows yet.</p>
-        ${may("operate") && html`<p><a class="button" href=${link("workflows/new")}>Write the first one</a></p>`}`}
+        ${hasPermission("operate") && html`<p><a class="button" href=${link("workflows/new")}>Write the first one</a></p>`}`}
       columns=${[
         {
           title: "Name",
@@ -38,16 +38,21 @@ export default function Workflows() {
           cell: (/** @type {Workflow} */ w) => html`<a href=${link(["workflows", w.name])}>${w.name}</a>`,
         },
         { title: "Description", width: "3fr", wide: true, cell: (/** @type {Workflow} */ w) => w.description },
-        { title: "Open", width: "4.5rem", end: true, cell: (/** @type {Workflow} */ w) => number(runs(w, ...open)) },
+        {
+          title: "Open",
+          width: "4.5rem",
+          end: true,
+          cell: (/** @type {Workflow} */ w) => formatNumber(countRuns(w, ...openStates)),
+        },
         {
           title: "Failed",
           width: "4.5rem",
           end: true,
           cell: (/** @type {Workflow} */ w) => {
-            const n = runs(w, "failed", "timed_out");
+            const n = countRuns(w, "failed", "timed_out");
             return n
               ? html`<a class="wrong" href=${link("runs", { filter: `workflow=${w.name} state=failed,timed_out` })}
-                  >${number(n)}</a
+                  >${formatNumber(n)}</a
                 >`
               : "0";
           },
@@ -57,7 +62,7 @@ export default function Workflows() {
           width: "6rem",
           wide: true,
           end: true,
-          cell: (/** @type {Workflow} */ w) => number(runs(w, "completed")),
+          cell: (/** @type {Workflow} */ w) => formatNumber(countRuns(w, "completed")),
         },
         { title: "Version", width: "4.5rem", wide: true, end: true, cell: (/** @type {Workflow} */ w) => w.version },
         {

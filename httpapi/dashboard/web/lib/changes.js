@@ -4,7 +4,7 @@
 // closed the next one gets the lock. Without locks (plain HTTP from another machine) each tab has a stream of its own.
 
 import { computed, effect, signal } from "./ui.js";
-import { namespace, refused, search } from "./api.js";
+import { namespace, unauthorizedCount, queryString } from "./api.js";
 import { session } from "./session.js";
 
 /**
@@ -19,7 +19,7 @@ import { session } from "./session.js";
  */
 
 /** Whether the stream is there, and when this tab has last heard of it (milliseconds). */
-export const live = signal({ connected: false, at: Date.now() });
+export const connectionStatus = signal({ connected: false, at: Date.now() });
 
 /** Which node leads, "" for none, null as long as that isn't known. */
 export const leader = signal(/** @type {string | null} */ (null));
@@ -41,7 +41,7 @@ export function onChanges(f) {
  * @param {Changes} c
  * @param {string[]} subjects
  */
-export function concerns(c, subjects) {
+export function affectsSubjects(c, subjects) {
   return (
     !!c.all ||
     subjects.some((subject) => {
@@ -56,25 +56,26 @@ export function concerns(c, subjects) {
 /** @typedef {{changes?: Changes, connected?: boolean, hello?: boolean}} Message */
 
 /** @param {Message} m */
-function hear(m) {
-  if (m.connected !== undefined) live.value = { connected: m.connected, at: m.connected ? Date.now() : live.value.at };
+function handleMessage(m) {
+  if (m.connected !== undefined)
+    connectionStatus.value = { connected: m.connected, at: m.connected ? Date.now() : connectionStatus.value.at };
   const c = m.changes;
   if (!c) return;
-  live.value = { connected: true, at: Date.now() };
+  connectionStatus.value = { connected: true, at: Date.now() };
   const elected = !c.all && leader.value !== null && leader.value !== c.leader;
   if (!c.all) leader.value = c.leader;
   for (const f of listeners) f(c);
-  if (elected) refresh(); // what failed for want of a leader
+  if (elected) refreshAll(); // what failed for want of a leader
 }
 
 /** Everything may have changed. */
-const anew = { at: "", leader: "", events: {}, changed: {}, all: true };
+const everythingChanged = { at: "", leader: "", events: {}, changed: {}, all: true };
 
 /** Has everything on the screen read again, without waiting for the stream. */
-export const refresh = () => listeners.forEach((f) => f(anew));
+export const refreshAll = () => listeners.forEach((f) => f(everythingChanged));
 
 /** How long there may be nothing before the stream counts as broken: the node says something every five seconds. */
-const silence = 12_000;
+const idleTimeout = 12_000;
 
 /**
  * Keeps a stream open, and tells what comes, until the signal ends it.
@@ -82,7 +83,7 @@ const silence = 12_000;
  * @param {(m: Message) => void} tell
  * @param {AbortSignal} end
  */
-function listen(where, tell, end) {
+function openChangeStream(where, tell, end) {
   /** @type {EventSource} */
   let source;
   /** @type {ReturnType<typeof setTimeout>} */
@@ -90,16 +91,16 @@ function listen(where, tell, end) {
   let wait = 500;
   const connect = () => {
     if (end.aborted) return;
-    source = new EventSource("v1/changes" + search({ namespace: where }));
+    source = new EventSource("v1/changes" + queryString({ namespace: where }));
     const alive = () => {
       clearTimeout(timer);
-      timer = setTimeout(again, silence);
+      timer = setTimeout(again, idleTimeout);
     };
     alive();
     source.onopen = () => {
       wait = 500;
       tell({ connected: true });
-      tell({ changes: anew });
+      tell({ changes: everythingChanged });
     };
     source.addEventListener("changes", (e) => {
       alive();
@@ -107,7 +108,7 @@ function listen(where, tell, end) {
     });
     source.onerror = () => {
       // The node has answered, and refused: the token may have been revoked.
-      if (source.readyState === EventSource.CLOSED) refused.value++;
+      if (source.readyState === EventSource.CLOSED) unauthorizedCount.value++;
       again();
     };
   };
@@ -131,8 +132,8 @@ function listen(where, tell, end) {
  * @param {string} where
  * @param {AbortSignal} end
  */
-function share(where, end) {
-  if (!navigator.locks) return listen(where, hear, end);
+function shareStreamAcrossTabs(where, end) {
+  if (!navigator.locks) return openChangeStream(where, handleMessage, end);
   const channel = new BroadcastChannel("orrery.feed." + where);
   let connected = false;
   let leads = false;
@@ -140,10 +141,10 @@ function share(where, end) {
   const tell = (m) => {
     connected = m.connected ?? connected;
     channel.postMessage(m);
-    hear(m);
+    handleMessage(m);
   };
   channel.onmessage = (e) => {
-    if (!e.data.hello) hear(e.data);
+    if (!e.data.hello) handleMessage(e.data);
     else if (leads) channel.postMessage({ connected });
   };
   channel.postMessage({ hello: true });
@@ -151,19 +152,19 @@ function share(where, end) {
   navigator.locks
     .request("orrery.feed." + where, { signal: end }, () => {
       leads = true;
-      listen(where, tell, end);
+      openChangeStream(where, tell, end);
       return new Promise((done) => end.addEventListener("abort", done));
     })
     .catch(() => {}); // ended before it was this tab's turn
 }
 
 /** Follows the changes of the namespace that is shown, while somebody is signed in. */
-export function follow() {
+export function startChangeStream() {
   const signedIn = computed(() => session.value?.signed_in);
   effect(() => {
     if (!signedIn.value) return;
     const end = new AbortController();
-    share(namespace.value, end.signal);
+    shareStreamAcrossTabs(namespace.value, end.signal);
     return () => end.abort();
   });
 }

@@ -8,7 +8,7 @@
  * @param {string} text
  * @returns {Term[]}
  */
-export function terms(text) {
+export function parseTerms(text) {
   const found = [];
   for (const m of text.matchAll(/(?:([^\s=&"]+)=)?("(?:[^"]*)(?:"|$)|[^\s&"]*)/g)) {
     if (!m[0]) continue;
@@ -26,7 +26,7 @@ export function terms(text) {
 export function toQuery(text) {
   /** @type {Record<string, string>} */
   const query = {};
-  for (const { name, value } of terms(text)) {
+  for (const { name, value } of parseTerms(text)) {
     const key = name || "text";
     query[key] = query[key] === undefined ? value : query[key] + (key === "text" ? " " : ",") + value;
   }
@@ -40,7 +40,7 @@ export function toQuery(text) {
  * @param {string} value  "" takes the condition away.
  */
 export function withTerm(text, name, value) {
-  const rest = terms(text)
+  const rest = parseTerms(text)
     .filter((t) => t.name !== name)
     .map((t) => text.slice(t.from, t.to));
   return (value ? [...rest, `${name}=${/\s/.test(value) ? `"${value}"` : value}`] : rest).join(" ");

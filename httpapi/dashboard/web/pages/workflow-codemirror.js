@@ -8,7 +8,7 @@ import { lintGutter, setDiagnostics } from "../vendor/lazy/codemirror-lint.mjs";
 import { EditorState } from "../vendor/lazy/codemirror-state.mjs";
 import { EditorView, keymap, lineNumbers } from "../vendor/lazy/codemirror-view.mjs";
 import { tags } from "../vendor/lazy/lezer-highlight.mjs";
-import { complete } from "./flow-complete.js";
+import { complete } from "./workflow-completion.js";
 
 /** @typedef {{line: number, column: number, message: string}} Problem */
 
@@ -29,7 +29,7 @@ const theme = EditorView.theme({
 });
 
 /** Left to itself, Chromium keeps the colour of replaced text in an inline style, which the page's policy forbids. */
-const typeOver = EditorView.domEventHandlers({
+const replaceSelectionOnInput = EditorView.domEventHandlers({
   beforeinput({ inputType, data }, view) {
     if (inputType !== "insertText" || !data || view.state.selection.main.empty) return false;
     view.dispatch(view.state.replaceSelection(data), { userEvent: "input.type", scrollIntoView: true });
@@ -43,10 +43,10 @@ const typeOver = EditorView.domEventHandlers({
  * @param {string} doc
  * @param {(text: string) => void} [onChange]
  */
-export function mount(host, doc, onChange) {
+export function mountEditor(host, doc, onChange) {
   const editing = [
     history(),
-    typeOver,
+    replaceSelectionOnInput,
     closeBrackets(),
     lintGutter(),
     autocompletion({ override: [complete], icons: false }),

@@ -2,12 +2,12 @@
 
 import { useEffect, useRef, useState } from "../lib/ui.js";
 import { get, path } from "../lib/api.js";
-import { follow } from "../lib/follow.js";
+import { followNdjson } from "../lib/ndjson.js";
 
 /**
  * @typedef {{attempt: number, seq: number, time: string, level: string, text: string, cut?: number}} Line
  *
- * @typedef {object} JobFeed
+ * @typedef {object} JobStream
  * @property {Line[][]} groups  The lines, in groups that never change once they are full.
  * @property {any[]} output  The newest parts of the output: JSON, or bytes in base64.
  * @property {number} missing  How many bytes of the output nobody has any more.
@@ -17,18 +17,18 @@ import { follow } from "../lib/follow.js";
 
 /** How many lines a group has, how many groups are kept, and how many parts of the output. */
 const groupSize = 100;
-const mostGroups = 100;
-const mostParts = 500;
-const firstLines = 2000;
+const maxGroups = 100;
+const maxOutputChunks = 500;
+const initialLines = 2000;
 
-/** @type {JobFeed} */
-const nothing = { groups: [], output: [], missing: 0, loading: true, error: undefined };
+/** @type {JobStream} */
+const emptyStream = { groups: [], output: [], missing: 0, loading: true, error: undefined };
 
 /**
  * @param {Line[][]} groups
  * @param {Line[]} lines
  */
-function append(groups, lines) {
+function appendLines(groups, lines) {
   const next = [...groups];
   const last = next.at(-1);
   let from = 0;
@@ -37,20 +37,20 @@ function append(groups, lines) {
     next[next.length - 1] = [...last, ...lines.slice(0, from)];
   }
   for (; from < lines.length; from += groupSize) next.push(lines.slice(from, from + groupSize));
-  return next.slice(-mostGroups);
+  return next.slice(-maxGroups);
 }
 
 /**
- * @param {JobFeed} state
+ * @param {JobStream} state
  * @param {any[]} parts  As GET /v1/jobs/{id}/stream sends them.
- * @returns {JobFeed}
+ * @returns {JobStream}
  */
-export function take(state, parts) {
+export function applyStreamParts(state, parts) {
   const lines = parts.filter((p) => p.line).map((p) => ({ ...p.line, attempt: p.attempt }));
   const output = parts.filter((p) => p.data !== undefined || p.data_bytes);
   return {
-    groups: lines.length ? append(state.groups, lines) : state.groups,
-    output: output.length ? [...state.output, ...output].slice(-mostParts) : state.output,
+    groups: lines.length ? appendLines(state.groups, lines) : state.groups,
+    output: output.length ? [...state.output, ...output].slice(-maxOutputChunks) : state.output,
     missing: parts.reduce((n, p) => n + (p.missing ?? 0), state.missing),
     loading: false,
     error: undefined,
@@ -61,11 +61,11 @@ export function take(state, parts) {
  * Follows a job from one of its attempts on, or reads an attempt that is over.
  * @param {any} job
  * @param {number} attempt  0 for the newest, and all that follow.
- * @returns {JobFeed & {earlier: (() => void) | null}}  earlier loads the lines before the first one.
+ * @returns {JobStream & {earlier: (() => void) | null}}  earlier loads the lines before the first one.
  */
-export function useJobFeed(job, attempt) {
+export function useJobStream(job, attempt) {
   const { id, finished_at: finished } = job;
-  const [state, set] = useState(nothing);
+  const [state, set] = useState(emptyStream);
   // A job that is run again after its end has a new log to follow.
   const life = useRef({ finished, n: 0 });
   const again = life.current.finished && life.current.finished !== finished;
@@ -73,20 +73,20 @@ export function useJobFeed(job, attempt) {
   const key = `${id} ${attempt} ${life.current.n}`;
   useEffect(() => {
     const end = new AbortController();
-    set(nothing);
+    set(emptyStream);
     const read = async () => {
       const log = await readTail(id, { attempt: attempt || null });
       if (end.signal.aborted) return;
-      set((s) => ({ ...s, loading: false, groups: append([], log.lines) }));
+      set((s) => ({ ...s, loading: false, groups: appendLines([], log.lines) }));
       if (attempt || finished) return;
       const from = log.attempt ? `${log.attempt}.${log.lines.at(-1)?.seq ?? 0}.0` : "";
-      await follow(
+      await followNdjson(
         path`/v1/jobs/${id}/stream`,
         { skip: true },
         {
           from,
           signal: end.signal,
-          hear: (parts) => set((s) => take(s, parts)),
+          hear: (parts) => set((s) => applyStreamParts(s, parts)),
         },
       );
     };
@@ -97,7 +97,7 @@ export function useJobFeed(job, attempt) {
   const earlier = async () => {
     if (!first) return;
     const log = await readTail(id, { attempt: first.attempt, before: first.seq });
-    set((s) => ({ ...s, groups: [...append([], log.lines), ...s.groups] }));
+    set((s) => ({ ...s, groups: [...appendLines([], log.lines), ...s.groups] }));
   };
   return { ...state, earlier: first && first.seq > 1 ? () => void earlier() : null };
 }
@@ -109,10 +109,10 @@ export function useJobFeed(job, attempt) {
  */
 async function readTail(id, query) {
   const logs = path`/v1/jobs/${id}/logs`;
-  const log = await get(logs, { ...query, tail: firstLines, limit: firstLines });
+  const log = await get(logs, { ...query, tail: initialLines, limit: initialLines });
   const lines = [...log.lines];
-  for (let after = log.next_after; after && lines.length < firstLines;) {
-    const page = await get(logs, { ...query, attempt: log.attempt, after, limit: firstLines - lines.length });
+  for (let after = log.next_after; after && lines.length < initialLines;) {
+    const page = await get(logs, { ...query, attempt: log.attempt, after, limit: initialLines - lines.length });
     lines.push(...page.lines);
     after = page.next_after;
   }

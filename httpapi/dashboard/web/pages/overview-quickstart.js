@@ -1,14 +1,14 @@
 // What to do first with a node that has nothing to do.
 
-import { html, recall, remember, useEffect, useState } from "../lib/ui.js";
+import { html, loadPreference, savePreference, useEffect, useState } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
 import { namespace } from "../lib/api.js";
-import { link, go } from "../lib/router.js";
-import { may } from "../lib/session.js";
-import { Card } from "../lib/states.js";
+import { link, navigate } from "../lib/router.js";
+import { hasPermission } from "../lib/session.js";
+import { Card } from "../lib/components.js";
 
 /** @type {{text: string, action: import("../lib/action.js").Action}[]} */
-const first = [
+const quickstartSteps = [
   {
     text: "A job is stored, given to an agent, and its result is kept.",
     action: {
@@ -17,7 +17,7 @@ const first = [
       primary: true,
       call: { method: "POST", path: "/v1/jobs", body: { type: "echo", payload: { hello: "world" } } },
       cli: ["job", "submit", "echo", "--payload", '{"hello":"world"}'],
-      then: (job) => go(link(["jobs", job.id])),
+      then: (job) => navigate(link(["jobs", job.id])),
     },
   },
   {
@@ -32,7 +32,7 @@ const first = [
       },
       cli: ["schedule", "create", "first", "--every", "10s", "--type", "echo"],
       done: "A job comes every ten seconds",
-      then: () => go(link("jobs", { filter: "schedule=first" })),
+      then: () => navigate(link("jobs", { filter: "schedule=first" })),
     },
   },
   {
@@ -46,20 +46,20 @@ const first = [
         body: { type: "sleep", payload: { for: "1m" }, timeout: "2s", max_attempts: 3 },
       },
       cli: ["job", "submit", "sleep", "--payload", '{"for":"1m"}', "--timeout", "2s", "--max-attempts", 3],
-      then: (job) => go(link(["jobs", job.id])),
+      then: (job) => navigate(link(["jobs", job.id])),
     },
   },
 ];
 
 /** It appears while there are no jobs, and stays until it is dismissed. @param {{empty: boolean}} props */
-export function Try({ empty }) {
+export function Quickstart({ empty }) {
   const key = "try." + namespace.value;
-  const [shown, show] = useState(() => empty || recall(key, false));
-  useEffect(() => remember(key, shown), [shown]);
-  if (!shown || !may("submit")) return null;
+  const [shown, show] = useState(() => empty || loadPreference(key, false));
+  useEffect(() => savePreference(key, shown), [shown]);
+  if (!shown || !hasPermission("submit")) return null;
   return html`<${Card} title="Try it" class="try" actions=${html`<button type="button" class="plain" onClick=${() => show(false)}>Dismiss</button>`}>
     <ol>
-      ${first.map(
+      ${quickstartSteps.map(
         ({ text, action }) =>
           html`<li>
             <p>${text}</p>

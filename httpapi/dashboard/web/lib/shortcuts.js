@@ -26,36 +26,37 @@ export function useCommands(list, inputs = []) {
 }
 
 /** @param {KeyboardEvent} e */
-const nameOf = (e) => (e.ctrlKey || e.metaKey ? "mod+" : "") + (e.key === " " ? "space" : e.key.toLowerCase());
+const keyName = (e) => (e.ctrlKey || e.metaKey ? "mod+" : "") + (e.key === " " ? "space" : e.key.toLowerCase());
 
 /** @param {EventTarget | null} at */
-const types = (at) =>
+const isTextInput = (at) =>
   at instanceof HTMLElement && (at.isContentEditable || /^(INPUT|TEXTAREA|SELECT)$/.test(at.tagName));
 
-let before = "";
+let pendingPrefix = "";
 /** @type {ReturnType<typeof setTimeout> | undefined} */
-let forget;
+let prefixTimer;
 
 addEventListener("keydown", (e) => {
   if (e.defaultPrevented || e.altKey) return;
-  const key = nameOf(e);
-  if (!key.startsWith("mod+") && (types(e.composedPath()[0] ?? null) || document.querySelector("dialog[open]"))) return;
+  const key = keyName(e);
+  if (!key.startsWith("mod+") && (isTextInput(e.composedPath()[0] ?? null) || document.querySelector("dialog[open]")))
+    return;
   // The newest wins: a page may use a key that means something else elsewhere.
   const find = (/** @type {string} */ keys) => commands.value.findLast((c) => c.keys === keys);
-  const command = (before && find(before + " " + key)) || find(key);
-  clearTimeout(forget);
-  before = "";
+  const command = (pendingPrefix && find(pendingPrefix + " " + key)) || find(key);
+  clearTimeout(prefixTimer);
+  pendingPrefix = "";
   if (command) {
     e.preventDefault();
     command.run();
   } else if (!key.startsWith("mod+") && key.length === 1) {
-    before = key;
-    forget = setTimeout(() => (before = ""), 1200);
+    pendingPrefix = key;
+    prefixTimer = setTimeout(() => (pendingPrefix = ""), 1200);
   }
 });
 
 /** How keys are written for people. @param {string} keys */
-export const keyNames = (keys) =>
+export const formatShortcut = (keys) =>
   keys
     .split(" ")
     .map((k) =>

@@ -8,7 +8,7 @@ export const Loading = () => html`<p class="loading" role="status">Loading …</
  * What went wrong, with what to do next.
  * @param {{error: Error, retry?: () => void}} props
  */
-export function Failure({ error, retry }) {
+export function ErrorMessage({ error, retry }) {
   const { hint, reference } = /** @type {import("./api.js").Problem} */ (error);
   return html`<div class="failure" role="alert">
     <p><strong>${error.message}</strong></p>
@@ -23,11 +23,11 @@ export function Failure({ error, retry }) {
  */
 export function Loaded({ of, children }) {
   if (of.data !== undefined) return children(of.data);
-  return of.error ? html`<${Failure} error=${of.error} retry=${of.reload} />` : html`<${Loading} />`;
+  return of.error ? html`<${ErrorMessage} error=${of.error} retry=${of.reload} />` : html`<${Loading} />`;
 }
 
 /** Which colour says how a state is meant: good, bad, busy, waiting, quiet. @type {Record<string, string>} */
-const meaning = {
+const stateColors = {
   completed: "good",
   ready: "good",
   leader: "good",
@@ -63,8 +63,8 @@ const meaning = {
  * A state in a word and a colour.
  * @param {{of: string, quiet?: boolean}} props
  */
-export const State = ({ of, quiet }) =>
-  html`<span class=${cx("state", meaning[of] ?? "quiet", quiet && "dot")}>${of.replaceAll("_", " ")}</span>`;
+export const StateBadge = ({ of, quiet }) =>
+  html`<span class=${cx("state", stateColors[of] ?? "quiet", quiet && "dot")}>${of.replaceAll("_", " ")}</span>`;
 
 /**
  * A part of a page with a heading.
@@ -83,7 +83,7 @@ export const Card = ({ title, actions, children, class: name }) =>
  * The head of a page.
  * @param {{title: any, note?: any, children?: any}} props
  */
-export const Head = ({ title, note, children }) =>
+export const PageHeader = ({ title, note, children }) =>
   html`<header class="page-head">
     <div>
       <h1>${title}</h1>
@@ -96,7 +96,7 @@ export const Head = ({ title, note, children }) =>
  * Names with values.
  * @param {{of: ([string, any] | false | null | undefined)[]}} props
  */
-export const Facts = ({ of }) =>
+export const DetailList = ({ of }) =>
   html`<dl class="facts">
     ${of.map(
       (f) =>

@@ -1,30 +1,30 @@
 // A definition in CodeMirror, which is loaded when it is first shown. Problems are marked in the text and listed below.
 
 import { html, useEffect, useRef, useState } from "../lib/ui.js";
-import { Failure, Loading } from "../lib/states.js";
+import { ErrorMessage, Loading } from "../lib/components.js";
 
-/** @typedef {ReturnType<typeof import("./flow-codemirror.js").mount>} Mounted */
+/** @typedef {ReturnType<typeof import("./workflow-codemirror.js").mountEditor>} EditorHandle */
 
 /**
  * @param {object} props
  * @param {string} props.value  The text at first; the editor owns it afterwards.
  * @param {(text: string) => void} [props.onChange]  Without it the text is read-only.
- * @param {import("./flow-codemirror.js").Problem[]} [props.problems]
+ * @param {import("./workflow-codemirror.js").Problem[]} [props.problems]
  */
 export function Editor({ value, onChange, problems }) {
   const host = useRef(/** @type {HTMLElement | null} */ (null));
-  const [editor, setEditor] = useState(/** @type {Mounted | null} */ (null));
+  const [editor, setEditor] = useState(/** @type {EditorHandle | null} */ (null));
   const [error, setError] = useState(/** @type {Error | null} */ (null));
   useEffect(() => {
-    import("./flow-codemirror.js").then(
-      ({ mount }) => host.current && setEditor(mount(host.current, value, onChange)),
+    import("./workflow-codemirror.js").then(
+      ({ mountEditor: mount }) => host.current && setEditor(mount(host.current, value, onChange)),
       () => setError(new Error("The editor could not be loaded from the node.")),
     );
   }, []);
   useEffect(() => editor?.destroy, [editor]);
   useEffect(() => editor?.mark(problems ?? []), [editor, problems]);
   return html`<div dir="ltr" ref=${host}></div>
-    ${error ? html`<${Failure} error=${error} retry=${() => location.reload()} />` : !editor && html`<${Loading} />`}
+    ${error ? html`<${ErrorMessage} error=${error} retry=${() => location.reload()} />` : !editor && html`<${Loading} />`}
     <ul class="problems">
       ${problems?.map(
         (p) =>

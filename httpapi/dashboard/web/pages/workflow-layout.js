@@ -22,14 +22,14 @@ import * as dagre from "../vendor/lazy/dagre.mjs";
  * @typedef {{from: string, to: string, path: string}} Line
  * @typedef {{width: number, height: number, boxes: Box[], labels: Label[], lines: Line[]}} Layout
  *
- * @typedef {{width: number, height: number, place: (x: number, y: number, to: Layout) => void}} Part
+ * @typedef {{width: number, height: number, place: (x: number, y: number, to: Layout) => void}} LayoutBlock
  */
 
 /** Of a step, in pixels. */
 const width = 180;
 const gap = { x: 16, y: 30 };
 const inset = 12;
-const head = 46;
+const groupHeaderHeight = 46;
 const labelHeight = 20;
 
 /**
@@ -43,8 +43,8 @@ export function layout(steps) {
     const key = s.within ?? (s.finally ? "\0finally" : "");
     within.set(key, [...(within.get(key) ?? []), s]);
   }
-  const first = list(within.get("") ?? [], within);
-  const last = list(within.get("\0finally") ?? [], within);
+  const first = layoutSteps(within.get("") ?? [], within);
+  const last = layoutSteps(within.get("\0finally") ?? [], within);
   /** @type {Layout} */
   const all = { width: Math.max(first.width, last.width), height: first.height, boxes: [], labels: [], lines: [] };
   first.place((all.width - first.width) / 2, 0, all);
@@ -61,9 +61,9 @@ export function layout(steps) {
  * One step, with what is part of it.
  * @param {Step} step
  * @param {Map<string, Step[]>} within
- * @returns {Part}
+ * @returns {LayoutBlock}
  */
-function one(step, within) {
+function layoutStep(step, within) {
   const inner = within.get(step.id);
   if (!inner) {
     const height = 50;
@@ -77,14 +77,14 @@ function one(step, within) {
   const named = names.length > 1 || names[0] !== "";
   const branches = names.map((name) => ({
     name,
-    part: list(
+    part: layoutSteps(
       inner.filter((s) => (s.branch ?? "") === name),
       within,
     ),
   }));
   const sum = branches.reduce((w, b) => w + b.part.width, 0) + gap.x * (branches.length - 1);
   const most = Math.max(...branches.map((b) => b.part.height));
-  const top = head + (named ? labelHeight : 0);
+  const top = groupHeaderHeight + (named ? labelHeight : 0);
   const box = { width: sum + inset * 2, height: top + most + inset };
   return {
     ...box,
@@ -92,7 +92,7 @@ function one(step, within) {
       to.boxes.push({ step, x, y, ...box, group: true });
       let at = x + inset;
       for (const { name, part } of branches) {
-        if (named) to.labels.push({ x: at, y: y + head - 2, text: name });
+        if (named) to.labels.push({ x: at, y: y + groupHeaderHeight - 2, text: name });
         part.place(at, y + top, to);
         at += part.width + gap.x;
       }
@@ -104,14 +104,14 @@ function one(step, within) {
  * Steps of which some need others.
  * @param {Step[]} steps
  * @param {Map<string, Step[]>} within
- * @returns {Part}
+ * @returns {LayoutBlock}
  */
-function list(steps, within) {
+function layoutSteps(steps, within) {
   if (!steps.length) return { width: 0, height: 0, place: () => {} };
   const graph = new dagre.graphlib.Graph().setGraph({ nodesep: gap.x, ranksep: gap.y });
   // dagre keeps nodes in plain objects, where a step called "constructor" would be there already.
   const key = (/** @type {string} */ id) => "step " + id;
-  const parts = new Map(steps.map((s) => [s.id, one(s, within)]));
+  const parts = new Map(steps.map((s) => [s.id, layoutStep(s, within)]));
   const edges = steps.flatMap((s) => (s.needs ?? []).filter((id) => parts.has(id)).map((from) => ({ from, to: s.id })));
   for (const [id, part] of parts) graph.setNode(key(id), { width: part.width, height: part.height });
   for (const e of edges) graph.setEdge(key(e.from), key(e.to), {});
@@ -132,14 +132,14 @@ function list(steps, within) {
           ...(bends.length > 1 ? bends : []),
           { x: b.x, y: b.y - b.height / 2 },
         ];
-        to.lines.push({ ...e, path: curve(points.map((p) => ({ x: left + p.x, y: top + p.y }))) });
+        to.lines.push({ ...e, path: curvePath(points.map((p) => ({ x: left + p.x, y: top + p.y }))) });
       }
     },
   };
 }
 
 /** Returns an SVG path that passes each point downwards. @param {{x: number, y: number}[]} points */
-const curve = (points) =>
+const curvePath = (points) =>
   points
     .map(({ x, y }, i) => {
       const from = points[i - 1];

@@ -3,15 +3,16 @@
 import { html } from "../lib/ui.js";
 import { path } from "../lib/api.js";
 import { useResource } from "../lib/resource.js";
-import { Loaded } from "../lib/states.js";
+import { Loaded } from "../lib/components.js";
 
 /** The class of a line of a unified diff, by its first character. @type {Record<string, string>} */
-const looks = { "+": "new", "-": "gone", "@": "dim" };
+const diffLineClasses = { "+": "new", "-": "gone", "@": "dim" };
 
 /** @param {{name: string, version: number}} props */
 export function Diff({ name, version }) {
   const answer = useResource(path`/v1/workflows/${name}/diff`, { query: { to: version } });
-  const line = (/** @type {string} */ text) => html`<span class=${looks[text.charAt(0)]}>${text}${"\n"}</span>`;
+  const line = (/** @type {string} */ text) =>
+    html`<span class=${diffLineClasses[text.charAt(0)]}>${text}${"\n"}</span>`;
   return html`<${Loaded} of=${answer}>
     ${(/** @type {{diff: string}} */ { diff }) =>
       diff

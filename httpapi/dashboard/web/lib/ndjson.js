@@ -1,20 +1,20 @@
 // Streams of the API that are read line by line (NDJSON), and taken up again where they broke off.
 
-import { open } from "./api.js";
-import { parse } from "./json.js";
+import { getResponse } from "./api.js";
+import { parseJson } from "./json.js";
 
 /**
  * Reads a stream until it ends by itself or by the signal.
  * @param {string} path
- * @param {import("./api.js").Call["query"]} query
+ * @param {import("./api.js").ApiRequest["query"]} query
  * @param {{from?: string, signal: AbortSignal, hear: (parts: any[]) => void, lost?: (err: unknown) => void}} options
  *   from is the id after which it begins. hear gets what has come at once. lost hears why it broke off; it is tried again.
  */
-export async function follow(path, query, { from = "", signal, hear, lost }) {
+export async function followNdjson(path, query, { from = "", signal, hear, lost }) {
   let last = from;
   for (let wait = 500; !signal.aborted; wait = Math.min(wait * 2, 10_000)) {
     try {
-      const answer = await open(path, query, {
+      const answer = await getResponse(path, query, {
         accept: "application/x-ndjson",
         signal,
         headers: last ? { "Last-Event-ID": last } : {},
@@ -27,7 +27,7 @@ export async function follow(path, query, { from = "", signal, hear, lost }) {
         if (done) break;
         const lines = (rest + decoder.decode(value, { stream: true })).split("\n");
         rest = lines.pop() ?? "";
-        const parts = lines.filter(Boolean).map(parse);
+        const parts = lines.filter(Boolean).map(parseJson);
         if (!parts.length) continue;
         wait = 500;
         last = parts.findLast((p) => p.id)?.id ?? last;

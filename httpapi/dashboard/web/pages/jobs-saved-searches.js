@@ -1,48 +1,53 @@
 // Filters by name, which this browser keeps.
 
-import { html, signal, recall, remember, useState } from "../lib/ui.js";
+import { html, signal, loadPreference, savePreference, useState } from "../lib/ui.js";
 import { openDialog } from "../lib/dialog.js";
 import { Icon } from "../lib/icons.js";
-import { useCommands } from "../lib/keys.js";
+import { useCommands } from "../lib/shortcuts.js";
 
 /** @typedef {{name: string, filter: string}} Search */
 
-const saved = signal(/** @type {Search[]} */ (recall("jobs.searches", [])));
+const savedSearches = signal(/** @type {Search[]} */ (loadPreference("jobs.searches", [])));
 
 /** @param {Search[]} next */
-function keep(next) {
-  saved.value = next;
-  remember("jobs.searches", next);
+function storeSearches(next) {
+  savedSearches.value = next;
+  savePreference("jobs.searches", next);
 }
 
 /** @param {{filter: string, onChange: (text: string) => void}} props */
-export function Searches({ filter, onChange }) {
+export function SavedSearchesButton({ filter, onChange }) {
   useCommands(
-    saved.value.map((s) => ({ group: "Search", label: s.name, run: () => onChange(s.filter) })),
-    [saved.value],
+    savedSearches.value.map((s) => ({ group: "Search", label: s.name, run: () => onChange(s.filter) })),
+    [savedSearches.value],
   );
   const open = async () => {
-    const chosen = await openDialog("Saved searches", (close) => html`<${Saved} filter=${filter} close=${close} />`);
+    const chosen = await openDialog(
+      "Saved searches",
+      (close) => html`<${SavedSearchesDialog} filter=${filter} close=${close} />`,
+    );
     if (chosen !== undefined) onChange(chosen);
   };
-  const known = filter && saved.value.find((s) => s.filter === filter);
+  const known = filter && savedSearches.value.find((s) => s.filter === filter);
   return html`<button type="button" aria-pressed=${!!known} onClick=${open}>
     <${Icon} name="star" />${known ? known.name : "Searches"}
   </button>`;
 }
 
 /** @param {{filter: string, close: (filter?: string) => void}} props */
-function Saved({ filter, close }) {
+function SavedSearchesDialog({ filter, close }) {
   const [name, setName] = useState("");
   const save = (/** @type {Event} */ e) => {
     e.preventDefault();
-    keep(
-      [...saved.value.filter((s) => s.name !== name), { name, filter }].sort((a, b) => a.name.localeCompare(b.name)),
+    storeSearches(
+      [...savedSearches.value.filter((s) => s.name !== name), { name, filter }].sort((a, b) =>
+        a.name.localeCompare(b.name),
+      ),
     );
     close();
   };
   return html`<ul class="saved">
-      ${saved.value.map(
+      ${savedSearches.value.map(
         (s) =>
           html`<li>
             <button type="button" class="plain" onClick=${() => close(s.filter)}>
@@ -52,7 +57,7 @@ function Saved({ filter, close }) {
               type="button"
               class="plain"
               aria-label=${`Forget ${s.name}`}
-              onClick=${() => keep(saved.value.filter((x) => x !== s))}
+              onClick=${() => storeSearches(savedSearches.value.filter((x) => x !== s))}
             >
               <${Icon} name="close" />
             </button>

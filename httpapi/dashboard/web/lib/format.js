@@ -2,14 +2,15 @@
 
 import { html, signal } from "./ui.js";
 
-const whole = new Intl.NumberFormat(undefined, { maximumFractionDigits: 0 });
-const short = new Intl.NumberFormat(undefined, { notation: "compact", maximumFractionDigits: 1 });
+const integerFormat = new Intl.NumberFormat(undefined, { maximumFractionDigits: 0 });
+const compactFormat = new Intl.NumberFormat(undefined, { notation: "compact", maximumFractionDigits: 1 });
 
 /** @param {number | undefined} n */
-export const number = (n) => (n === undefined ? "–" : whole.format(n));
+export const formatNumber = (n) => (n === undefined ? "–" : integerFormat.format(n));
 
 /** For places with little room: 1.2M. @param {number | undefined} n */
-export const compact = (n) => (n === undefined ? "–" : Math.abs(n) < 10_000 ? whole.format(n) : short.format(n));
+export const formatCompact = (n) =>
+  n === undefined ? "–" : Math.abs(n) < 10_000 ? integerFormat.format(n) : compactFormat.format(n);
 
 /**
  * A number with its noun: "1 job", "1,200 jobs".
@@ -17,10 +18,10 @@ export const compact = (n) => (n === undefined ? "–" : Math.abs(n) < 10_000 ? 
  * @param {string} one
  * @param {string} [many]
  */
-export const count = (n, one, many = one + "s") => `${number(n)} ${n === 1 ? one : many}`;
+export const formatCount = (n, one, many = one + "s") => `${formatNumber(n)} ${n === 1 ? one : many}`;
 
 /** @param {number | undefined} n */
-export function bytes(n) {
+export function formatBytes(n) {
   if (n === undefined) return "–";
   const units = ["B", "KiB", "MiB", "GiB", "TiB"];
   let i = 0;
@@ -29,7 +30,7 @@ export function bytes(n) {
 }
 
 /** How long, from milliseconds: 5 ms, 1.3 s, 4 min 10 s, 3 h 2 min, 5 d 4 h. @param {number} ms */
-export function duration(ms) {
+export function formatDuration(ms) {
   if (ms < 0) ms = 0;
   if (ms < 1000) return `${Math.round(ms)} ms`;
   const s = ms / 1000;
@@ -55,24 +56,24 @@ setInterval(() => {
   if (!document.hidden) now.value = Date.now();
 }, 1000);
 
-const clock = new Intl.DateTimeFormat(undefined, { timeStyle: "medium" });
-const date = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "medium" });
+const timeFormat = new Intl.DateTimeFormat(undefined, { timeStyle: "medium" });
+const dateTimeFormat = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "medium" });
 
 /** In the browser's zone: the time for today, with the date otherwise. @param {string} at */
-export function moment(at) {
+export function formatTime(at) {
   const t = new Date(at);
-  return (t.toDateString() === new Date().toDateString() ? clock : date).format(t);
+  return (t.toDateString() === new Date().toDateString() ? timeFormat : dateTimeFormat).format(t);
 }
 
 /** How long, in one unit, for what is about long ago anyway. @param {number} ms */
-export const roughly = (ms) =>
-  ms < 1000 ? duration(ms) : duration(ms).split(" ").slice(0, 2).join(" ").replace(/\.\d/, "");
+export const formatRoughDuration = (ms) =>
+  ms < 1000 ? formatDuration(ms) : formatDuration(ms).split(" ").slice(0, 2).join(" ").replace(/\.\d/, "");
 
 /** @param {{at: string}} props */
-function Ago({ at }) {
+function RelativeTime({ at }) {
   const ms = now.value - Date.parse(at);
-  if (ms < -900) return html`in ${roughly(-ms)}`;
-  return ms < 1500 ? html`just now` : html`${roughly(ms)} ago`;
+  if (ms < -900) return html`in ${formatRoughDuration(-ms)}`;
+  return ms < 1500 ? html`just now` : html`${formatRoughDuration(ms)} ago`;
 }
 
 /**
@@ -81,24 +82,24 @@ function Ago({ at }) {
  */
 export function Time({ at, ago }) {
   if (!at) return html`<span class="dim">–</span>`;
-  const title = `${date.format(new Date(at))}\n${new Date(at).toISOString().replace("T", " ").replace("Z", " UTC")}`;
-  return html`<time datetime=${at} title=${title}>${ago ? html`<${Ago} at=${at} />` : moment(at)}</time>`;
+  const title = `${dateTimeFormat.format(new Date(at))}\n${new Date(at).toISOString().replace("T", " ").replace("Z", " UTC")}`;
+  return html`<time datetime=${at} title=${title}>${ago ? html`<${RelativeTime} at=${at} />` : formatTime(at)}</time>`;
 }
 
 /**
  * How long something has taken, or takes until now.
  * @param {{from?: string | undefined, to?: string | undefined}} props
  */
-export function Took({ from, to }) {
+export function Elapsed({ from, to }) {
   if (!from) return html`<span class="dim">–</span>`;
-  return html`<span class="num">${duration((to ? Date.parse(to) : now.value) - Date.parse(from))}</span>`;
+  return html`<span class="num">${formatDuration((to ? Date.parse(to) : now.value) - Date.parse(from))}</span>`;
 }
 
 /**
  * A sentence of the node, with the times in it as people read them.
  * @param {{text: string}} props
  */
-export const Sentence = ({ text }) =>
+export const TextWithTimes = ({ text }) =>
   text
     .split(/(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?Z)/)
     .map((part, i) => (i % 2 ? html`<${Time} at=${part} />` : part));

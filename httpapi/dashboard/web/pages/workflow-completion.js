@@ -4,16 +4,19 @@ import { yamlLanguage } from "../vendor/lazy/codemirror-lang-yaml.mjs";
 import { get } from "../lib/api.js";
 
 /** @type {any} */
-let root;
+let rootSchema;
 
 /**
  * Returns the schemas that a schema stands for: itself, what it refers to, its alternatives, its items.
  * @param {any} s
  * @returns {any[]}
  */
-function expand(s) {
+function expandSchema(s) {
   if (typeof s !== "object") return [];
-  return [s, ...[s.$ref && root.$defs[s.$ref.split("/").pop()], s.items, ...(s.anyOf ?? [])].flatMap(expand)];
+  return [
+    s,
+    ...[s.$ref && rootSchema.$defs[s.$ref.split("/").pop()], s.items, ...(s.anyOf ?? [])].flatMap(expandSchema),
+  ];
 }
 
 /**
@@ -32,7 +35,10 @@ function keysAtEnd(text) {
 
 /** @param {string[]} keys */
 const schemasAt = (keys) =>
-  keys.reduce((all, key) => all.flatMap((s) => expand(s.properties?.[key] ?? s.additionalProperties)), expand(root));
+  keys.reduce(
+    (all, key) => all.flatMap((s) => expandSchema(s.properties?.[key] ?? s.additionalProperties)),
+    expandSchema(rootSchema),
+  );
 
 /** @param {string[]} keys @returns {Promise<string[]>} */
 async function valuesAt(keys) {
@@ -48,7 +54,7 @@ async function valuesAt(keys) {
 export async function complete(context) {
   const word = context.matchBefore(/[\w.]*/);
   if (!word || (!word.text && !context.explicit)) return null;
-  root ??= await get("/v1/schemas/workflow.json").catch(() => undefined);
+  rootSchema ??= await get("/v1/schemas/workflow.json").catch(() => undefined);
   const before = context.state.sliceDoc(0, word.from);
   const found = { from: word.from, validFor: /^[\w.]*$/ };
   // Half a pair doesn't parse as one, so a placeholder finishes it.

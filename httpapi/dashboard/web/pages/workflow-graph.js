@@ -1,16 +1,17 @@
 // The steps of a workflow as a graph, with where they stand in a run.
 
 import { cx, html, useLayoutEffect, useMemo, useRef, useState } from "../lib/ui.js";
-import { Took, number } from "../lib/units.js";
-import { layout } from "./flow-layout.js";
+import { Elapsed, formatNumber } from "../lib/format.js";
+import { layout } from "./workflow-layout.js";
 
-/** @typedef {import("./flow-layout.js").Step} Step */
+/** @typedef {import("./workflow-layout.js").Step} Step */
 
 /** What the kinds of steps are for people, where the word doesn't say it. @type {Record<string, string>} */
-const kinds = { steps: "group", set: "value", log: "note", until: "wait", delay: "wait" };
+const kindLabels = { steps: "group", set: "value", log: "note", until: "wait", delay: "wait" };
 
 /** @param {Step} s */
-export const kindOf = (s) => [s.each ? "each" : "", kinds[s.kind] ?? s.kind, s.name].filter(Boolean).join(" · ");
+export const stepKindLabel = (s) =>
+  [s.each ? "each" : "", kindLabels[s.kind] ?? s.kind, s.name].filter(Boolean).join(" · ");
 
 /**
  * @param {object} props
@@ -42,7 +43,7 @@ export function Graph({ steps, states = [], selected, onSelect }) {
     </div>
     <div class="graph" role="group" aria-label="Steps" ref=${box}>
       <div dir="ltr" style=${{ width: l.width + "px", height: l.height + "px", zoom: String(zoom) }}>
-        ${l.boxes.filter((b) => b.group).map((b) => html`<div key=${b.step.id} class="group" style=${place(b)}></div>`)}
+        ${l.boxes.filter((b) => b.group).map((b) => html`<div key=${b.step.id} class="group" style=${boxStyle(b)}></div>`)}
         <svg width=${l.width} height=${l.height} aria-hidden="true">
           ${l.lines.map((x) => html`<path key=${x.from + " " + x.to} d=${x.path} class=${of.get(x.from)?.ended_at && of.has(x.to) && "done"} />`)}
         </svg>
@@ -63,9 +64,9 @@ export function Graph({ steps, states = [], selected, onSelect }) {
 }
 
 /** @param {{x: number, y: number, width: number, height: number}} b */
-const place = (b) => ({ left: b.x + "px", top: b.y + "px", width: b.width + "px", height: b.height + "px" });
+const boxStyle = (b) => ({ left: b.x + "px", top: b.y + "px", width: b.width + "px", height: b.height + "px" });
 
-/** @param {{box: import("./flow-layout.js").Box, state?: any, undone?: any, selected: boolean, onSelect?: (id: string) => void}} props */
+/** @param {{box: import("./workflow-layout.js").Box, state?: any, undone?: any, selected: boolean, onSelect?: (id: string) => void}} props */
 function Node({ box, state, undone, selected, onSelect }) {
   const s = box.step;
   const items = state?.items;
@@ -75,7 +76,7 @@ function Node({ box, state, undone, selected, onSelect }) {
   return html`<button
     type="button"
     class=${cx("node", state?.state, undone && "undone")}
-    style=${place(box.group ? { ...box, height: 44 } : box)}
+    style=${boxStyle(box.group ? { ...box, height: 44 } : box)}
     aria-pressed=${selected}
     title=${s.id}
     onClick=${() => onSelect?.(s.id)}
@@ -83,9 +84,9 @@ function Node({ box, state, undone, selected, onSelect }) {
     <span class="mark" aria-hidden="true"></span>
     <b>${s.id}</b>
     <small
-      >${items ? html`${number(items.completed)} of ${number(items.total)}${items.failed ? `, ${number(items.failed)} failed` : ""}` : kindOf(s)}</small
+      >${items ? html`${formatNumber(items.completed)} of ${formatNumber(items.total)}${items.failed ? `, ${formatNumber(items.failed)} failed` : ""}` : stepKindLabel(s)}</small
     >
     ${state && html`<span class="hidden">${says}</span>`}
-    ${state?.started_at && state.state !== "skipped" && html`<small class="took"><${Took} from=${state.started_at} to=${state.ended_at} /></small>`}
+    ${state?.started_at && state.state !== "skipped" && html`<small class="took"><${Elapsed} from=${state.started_at} to=${state.ended_at} /></small>`}
   </button>`;
 }

@@ -8,11 +8,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 
-export const program = process.env["ORRERY_BINARY"] ?? "orrery";
+export const binaryPath = process.env["ORRERY_BINARY"] ?? "orrery";
 export const token = randomUUID();
 
 /** How long anything is waited for before a test fails, in milliseconds. */
-export const patience = 60_000;
+export const defaultTimeout = 60_000;
 
 /** @typedef {(method: string, path: string, body?: unknown) => Promise<any>} Api */
 /** @typedef {Awaited<ReturnType<typeof startCluster>>} Cluster */
@@ -28,7 +28,7 @@ process.on("SIGTERM", () => process.exit(1));
  * @param {string} ready
  */
 async function start(args, ready) {
-  const child = spawn(program, args, { cwd: import.meta.dirname, stdio: ["ignore", "pipe", "pipe"] });
+  const child = spawn(binaryPath, args, { cwd: import.meta.dirname, stdio: ["ignore", "pipe", "pipe"] });
   children.add(child);
   const ended = new Promise((done) => child.once("exit", done));
   await new Promise((resolve, reject) => {
@@ -62,7 +62,7 @@ const freeAddress = async () => `127.0.0.1:${await freePort()}`;
 export async function startCluster() {
   const data = mkdtempSync(join(tmpdir(), "orrery-dashboard-"));
   const [key, tokenFile] = [join(data, "key"), join(data, "tokens")];
-  execFileSync(program, ["cluster", "key", "--out", key], { stdio: "ignore" });
+  execFileSync(binaryPath, ["cluster", "key", "--out", key], { stdio: "ignore" });
   writeFileSync(tokenFile, `ann: ${token}\n`, { mode: 0o600 });
   const peers = await Promise.all([1, 2, 3].map(freeAddress));
   const nodes = await Promise.all(
@@ -73,7 +73,7 @@ export async function startCluster() {
       args.push("--cluster", peer, "--cluster-key-file", key, "--bootstrap-expect", "3", "--join", peers.join(","));
       let kill = await start(args, url);
       await until(async () => (await fetch(url + "/readyz")).ok);
-      const id = String((await apiOf(url)("GET", "/v1/cluster")).node);
+      const id = String((await apiClient(url)("GET", "/v1/cluster")).node);
       return { id, url, kill: () => kill(), restart: async () => void (kill = await start(args, url)) };
     }),
   );
@@ -96,7 +96,7 @@ export async function startCluster() {
  * Waits until f returns something that is true, and returns that.
  * @param {() => any} f
  */
-export async function until(f, within = patience) {
+export async function until(f, within = defaultTimeout) {
   const error = new Error(`it never came true: ${f}`);
   for (const end = Date.now() + within; Date.now() < end; await delay(50)) {
     try {
@@ -114,7 +114,7 @@ export async function until(f, within = patience) {
  * @param {string} url
  * @returns {Api}
  */
-export const apiOf =
+export const apiClient =
   (url, namespace = "default") =>
   async (method, path, body) => {
     const yaml = typeof body === "string";

@@ -1,33 +1,33 @@
 // What a run waits for from people: approvals with their form, and signals.
 
 import { html, useState } from "../lib/ui.js";
-import { change, showCommands } from "../lib/action.js";
-import { flags, path } from "../lib/api.js";
-import { AnyField } from "../lib/ask-form.js";
-import { initial } from "../lib/form.js";
-import { may } from "../lib/session.js";
-import { Card, Failure } from "../lib/states.js";
+import { mutate, showCommands } from "../lib/action.js";
+import { cliFlags, path } from "../lib/api.js";
+import { SchemaOrJsonField } from "../lib/form-dialog.js";
+import { initialValue } from "../lib/form.js";
+import { hasPermission } from "../lib/session.js";
+import { Card, ErrorMessage } from "../lib/components.js";
 import { toast } from "../lib/toast.js";
-import { Time } from "../lib/units.js";
+import { Time } from "../lib/format.js";
 
-/** @typedef {import("./flow-layout.js").Step} Node */
+/** @typedef {import("./workflow-layout.js").Step} Node */
 
 /** @param {{run: any, graph: Node[]}} props */
-export function Answers({ run, graph }) {
-  if (!may("submit") || run.state === "paused") return null;
+export function PendingInputs({ run, graph }) {
+  if (!hasPermission("submit") || run.state === "paused") return null;
   const nodes = new Map(graph.map((n) => [n.id, n]));
   return run.steps
     .filter((/** @type {any} */ s) => s.state === "waiting")
     .map((/** @type {any} */ s) => {
       const node = nodes.get(s.id);
-      if (node?.approval) return html`<${Approval} key=${s.id} run=${run} step=${s} asks=${node.approval} />`;
-      return node?.signal ? html`<${Signal} key=${s.id} run=${run} step=${s} name=${node.signal} />` : null;
+      if (node?.approval) return html`<${ApprovalForm} key=${s.id} run=${run} step=${s} asks=${node.approval} />`;
+      return node?.signal ? html`<${SignalForm} key=${s.id} run=${run} step=${s} name=${node.signal} />` : null;
     });
 }
 
 /** @param {{run: any, step: any, asks: NonNullable<Node["approval"]>}} props */
-function Approval({ run, step, asks }) {
-  const [form, setForm] = useState(() => (asks.form ? initial(asks.form) : undefined));
+function ApprovalForm({ run, step, asks }) {
+  const [form, setForm] = useState(() => (asks.form ? initialValue(asks.form) : undefined));
   const [reason, setReason] = useState("");
   const [problem, setProblem] = useState(/** @type {import("../lib/api.js").Problem | null} */ (null));
   const call = (/** @type {string} */ word) => ({
@@ -37,7 +37,7 @@ function Approval({ run, step, asks }) {
   });
   const answer = async (/** @type {string} */ word) => {
     try {
-      await change(call(word));
+      await mutate(call(word));
       setProblem(null);
       toast({ text: `${step.id} is ${word}${word.endsWith("e") ? "d" : "ed"}` });
     } catch (err) {
@@ -57,12 +57,12 @@ function Approval({ run, step, asks }) {
         ${who && `Asked: ${who}. `}${asks.count > 1 && `${votes.length} of ${asks.count} have approved. `}
         ${step.until && html`Until <${Time} at=${step.until} />.`}
       </p>
-      ${asks.form && html`<${AnyField} schema=${asks.form} value=${form} onChange=${setForm} pointer="/form" errors=${problem?.errors ?? []} title="Answer" />`}
+      ${asks.form && html`<${SchemaOrJsonField} schema=${asks.form} value=${form} onChange=${setForm} pointer="/form" errors=${problem?.errors ?? []} title="Answer" />`}
       <label class="field">
         <span>Reason <small>optional</small></span>
         <input maxlength="1000" value=${reason} onInput=${(/** @type {any} */ e) => setReason(e.target.value)} />
       </label>
-      ${problem && html`<${Failure} error=${problem} />`}
+      ${problem && html`<${ErrorMessage} error=${problem} />`}
       <div class="actions">
         <button class="primary">Approve</button>
         <button type="button" class="danger" onClick=${() => answer("reject")}>Reject</button>
@@ -74,7 +74,7 @@ function Approval({ run, step, asks }) {
               ["approve", "reject"].map((word) => ({
                 label: word,
                 call: call(word),
-                cli: ["run", word, run.id, ...flags({ step: step.id, reason, form })],
+                cli: ["run", word, run.id, ...cliFlags({ step: step.id, reason, form })],
               })),
             )}
         >
@@ -86,14 +86,14 @@ function Approval({ run, step, asks }) {
 }
 
 /** @param {{run: any, step: any, name: string}} props */
-function Signal({ run, step, name }) {
+function SignalForm({ run, step, name }) {
   const [payload, setPayload] = useState(/** @type {any} */ (undefined));
   const [problem, setProblem] = useState(/** @type {import("../lib/api.js").Problem | null} */ (null));
   const call = { method: "POST", path: path`/v1/runs/${run.id}/signals/${name}`, body: payload };
   const submit = async (/** @type {Event} */ e) => {
     e.preventDefault();
     try {
-      await change(call);
+      await mutate(call);
       toast({ text: `The signal ${name} is sent` });
     } catch (err) {
       setProblem(/** @type {import("../lib/api.js").Problem} */ (err));
@@ -102,11 +102,11 @@ function Signal({ run, step, name }) {
   return html`<${Card} title=${html`${step.id} waits for the signal ${name}`} class="asks">
     <form onSubmit=${submit}>
       ${step.until && html`<p class="dim">Until <${Time} at=${step.until} />.</p>`}
-      <${AnyField} schema=${null} value=${payload} onChange=${setPayload} title="Payload" />
-      ${problem && html`<${Failure} error=${problem} />`}
+      <${SchemaOrJsonField} schema=${null} value=${payload} onChange=${setPayload} title="Payload" />
+      ${problem && html`<${ErrorMessage} error=${problem} />`}
       <div class="actions">
         <button class="primary">Send</button>
-        <button type="button" class="plain" onClick=${() => showCommands([{ label: "Send", call, cli: ["run", "signal", run.id, name, ...flags({ payload })] }])}>
+        <button type="button" class="plain" onClick=${() => showCommands([{ label: "Send", call, cli: ["run", "signal", run.id, name, ...cliFlags({ payload })] }])}>
           As a command
         </button>
       </div>
