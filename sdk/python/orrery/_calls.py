@@ -10,11 +10,11 @@ from typing import Any
 
 from . import _result, _text
 from ._attempt import decode_payload
-from ._notifier import Notifier
+from ._chunks import CHUNK_OVERHEAD, CREDIT_WINDOW, EncodedChunk
 from ._executor import Executor
 from ._lease import ms_to_seconds
 from ._log_buffer import MAX_PROGRESS_BYTES
-from ._chunks import CHUNK_OVERHEAD, CREDIT_WINDOW, EncodedChunk
+from ._notifier import Notifier
 from ._runner import Handler, HandlerRun, HandlerRunner
 from .job import Job
 from .outcomes import Stop

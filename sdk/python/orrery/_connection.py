@@ -16,15 +16,15 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
-from ._addresses import NodeList, TlsConfig, normalize, is_trusted
+from ._addresses import NodeList, TlsConfig, is_trusted, normalize
 from ._calls import CallRegistry
 from ._executor import Executor
 from ._heartbeats import Heartbeats
 from ._log import log
-from ._session import FatalError, TryOtherNodeError, DuplicateIdError, Session
 from ._probe import is_leaderless
-from ._websocket import HandshakeRejected, WebSocket
+from ._session import DuplicateIdError, FatalError, Session, TryOtherNodeError
 from ._timeout import with_timeout
+from ._websocket import HandshakeRejected, WebSocket
 
 # All of these are in seconds. The pause before a new connection grows between the first two.
 _MIN_BACKOFF, _MAX_BACKOFF = 0.1, 10.0

@@ -9,16 +9,16 @@ from collections import OrderedDict
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
-from . import _clock, _result
-from ._attempt import AttemptState, Phase
-from ._notifier import Notifier
+from . import _clock, _result, _text
+from ._attempt import AttemptState, Phase, job_from_dispatch
 from ._attempt_registry import AttemptRegistry
+from ._chunks import CREDIT_WINDOW, EncodedChunk
 from ._lease import Lease, ms_to_seconds
-from ._log_buffer import LogUsage
 from ._log import log
-from ._send_queue import SendQueue
-from ._chunks import CREDIT_WINDOW
+from ._log_buffer import MAX_PROGRESS_BYTES, LogUsage
+from ._notifier import Notifier
 from ._runner import Handler, HandlerRun, HandlerRunner
+from ._send_queue import SendQueue
 from ._timeout import with_timeout
 from .outcomes import Stop
 
@@ -81,7 +81,8 @@ class Executor:
             reason = f"the agent has no handler for the type {d['type']!r}"
             self.send_queue.send("reject", job=job, fence=fence, reason=reason)
             return
-        at = AttemptState(d, self, self._log_usage, _clock.now())
+        at = AttemptState(d, self._log_usage, _clock.now())
+        at.job = job_from_dispatch(d, _AttemptSink(self, at))
         if (within := d.get("start_within_ms")) and self.lease.renewed_at is not None:
             at.start_deadline = self.lease.renewed_at + ms_to_seconds(within)
         # The cluster has given up on every older attempt. One whose handler still runs has to end
@@ -236,44 +237,12 @@ class Executor:
                 self._revoke(at)
         self._changes.notify_all()
 
-    # What handlers say.
-
-    def write_log(self, at: AttemptState, level: str, text: str) -> None:
-        with self.lock:
-            at.log_buffer.add(level, text)
-            self.send_queue.queue_logs(at)
-
-    def report_progress(self, at: AttemptState, progress: dict[str, Any]) -> None:
-        with self.lock:
-            at.log_buffer.set_progress({name: value for name, value in progress.items() if value})
-            if at.log_buffer.progress_due():
-                self.send_queue.queue_logs(at)
-
-    def log_full(self, at: AttemptState) -> bool:
-        """Whether a handler should wait with more lines: not when waiting is useless."""
-        return at.log_buffer.full and self.connected
+    # Waiting for changes.
 
     def on_frame_written(self) -> None:
-        """Is called after each frame: there is room for more lines."""
+        """Wakes handlers that wait for space in their log buffers."""
         with self.lock:
             self._changes.notify_all()
-
-    async def save_checkpoint(self, at: AttemptState, data: bytes) -> None:
-        """Stores a checkpoint."""
-        encoded = base64.b64encode(data).decode()
-        async with at.checkpoint_lock:
-            at.checkpoint_ack, at.checkpoint_seq = None, at.checkpoint_seq + 1
-            while at.checkpoint_ack is None:
-                with self.lock:
-                    self.send_queue.send("checkpoint", **at.key, seq=at.checkpoint_seq, data=encoded)
-                try:
-                    await with_timeout(
-                        _CHECKPOINT_RETRY_INTERVAL, self.wait_until(lambda: at.checkpoint_ack is not None)
-                    )
-                except asyncio.TimeoutError:
-                    pass
-            if at.checkpoint_ack:
-                raise ValueError(f"the checkpoint was refused: {at.checkpoint_ack}")
 
     async def wait_until(self, condition: Callable[[], bool]) -> None:
         """Waits on the program's event loop until something is so."""
@@ -382,3 +351,70 @@ class Executor:
         if not self.heartbeat_requested:
             self.heartbeat_requested = True
             self.trigger_tick()
+
+
+class _AttemptSink:
+    """Implements job.HandlerSink for a job: forwards the handler's logs, progress, checkpoints and output."""
+
+    def __init__(self, executor: Executor, attempt: AttemptState) -> None:
+        self._executor = executor
+        self._attempt = attempt
+
+    @property
+    def stop_cause(self) -> Stop | None:
+        run = self._attempt.run
+        return run.stop_cause if run else None
+
+    def write_log(self, level: str, text: str) -> None:
+        e, at = self._executor, self._attempt
+        with e.lock:
+            at.log_buffer.add(level, text)
+            e.send_queue.queue_logs(at)
+
+    def report_progress(self, progress: dict[str, Any]) -> None:
+        e, at = self._executor, self._attempt
+        progress["message"] = _text.truncate(progress["message"], MAX_PROGRESS_BYTES)
+        with e.lock:
+            at.log_buffer.set_progress({name: value for name, value in progress.items() if value})
+            if at.log_buffer.progress_due():
+                e.send_queue.queue_logs(at)
+
+    @property
+    def log_full(self) -> bool:
+        """Whether the handler should wait before logging more. Without a connection, waiting would not help."""
+        return self._attempt.log_buffer.full and self._executor.connected
+
+    async def wait_for_log_space(self) -> None:
+        await self._executor.wait_until(lambda: not self.log_full)
+
+    async def save_checkpoint(self, data: bytes) -> None:
+        """Sends a checkpoint repeatedly until the cluster acknowledges it."""
+        e, at = self._executor, self._attempt
+        encoded = base64.b64encode(data).decode()
+        async with at.checkpoint_lock:
+            at.checkpoint_ack, at.checkpoint_seq = None, at.checkpoint_seq + 1
+            while at.checkpoint_ack is None:
+                with e.lock:
+                    e.send_queue.send("checkpoint", **at.key, seq=at.checkpoint_seq, data=encoded)
+                try:
+                    await with_timeout(_CHECKPOINT_RETRY_INTERVAL, e.wait_until(lambda: at.checkpoint_ack is not None))
+                except asyncio.TimeoutError:
+                    pass
+            if at.checkpoint_ack:
+                raise ValueError(f"the checkpoint was refused: {at.checkpoint_ack}")
+
+    async def send(self, part: Any) -> None:
+        """Sends output as soon as there is credit. Output produced while disconnected is dropped."""
+        e, at, encoded = self._executor, self._attempt, EncodedChunk.encode(part)
+        if not e.connected or at.revoked:
+            await asyncio.sleep(0)  # lets a handler that only sends be cancelled
+        await e.wait_until(lambda: at.credit > 0 or at.revoked)
+        with e.lock:
+            if e.connected and encoded.length and at.phase is Phase.RUNNING and not at.revoked:
+                at.credit -= encoded.cost
+                e.send_queue.send_encoded(encoded.message(**at.key, at=at.output_bytes, log_seq=at.log_buffer.seq))
+            at.output_bytes += encoded.length
+
+    async def read_input(self) -> list[Any]:
+        """Returns nothing, because only calls have input."""
+        return []

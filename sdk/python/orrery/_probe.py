@@ -7,7 +7,7 @@ import json
 from collections.abc import Iterable
 
 from ._addresses import TlsConfig
-from ._http import ConnectionBroken, NotConnected, ConnectionPool
+from ._http import ConnectionBroken, ConnectionPool, NotConnected
 
 _PROBE_TIMEOUT = 1.0  # bounds the question whether nodes are ready, in seconds
 

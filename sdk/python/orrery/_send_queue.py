@@ -4,12 +4,10 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from . import _text
-
-if TYPE_CHECKING:
-    from ._attempt import AttemptState
+from ._attempt import AttemptState
 
 # Where a new frame begins when there are many messages, in bytes: large enough for the cost of a
 # frame not to matter, small enough not to delay others.

@@ -12,8 +12,8 @@ from ._calls import CallRegistry
 from ._executor import Executor
 from ._heartbeats import Heartbeats
 from ._log import log
-from ._websocket import WebSocket
 from ._timeout import with_timeout
+from ._websocket import WebSocket
 
 # How long a node may take to answer the hello, in seconds. A cluster without a leader can't.
 _WELCOME_TIMEOUT = 10.0

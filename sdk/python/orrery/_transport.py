@@ -13,7 +13,7 @@ from urllib.parse import urlencode
 
 from . import _text
 from ._addresses import TlsConfig
-from ._http import Response, ConnectionBroken, NotConnected, ConnectionPool
+from ._http import ConnectionBroken, ConnectionPool, NotConnected, Response
 from ._timeout import with_timeout
 from .errors import (
     Error,

@@ -17,11 +17,11 @@ from typing import Any, TypeVar
 
 from . import _addresses
 from ._calls import CallRegistry
+from ._connection import ConnectConfig, ConnectionThread
 from ._executor import Executor
 from ._heartbeats import Heartbeats
-from ._connection import ConnectConfig, ConnectionThread
 from ._log import log
-from ._runner import Handler, HandlerRunner, DaemonThreadPool, as_handler
+from ._runner import DaemonThreadPool, Handler, HandlerRunner, as_handler
 from ._session import FatalError
 from .job import Job
 

@@ -13,11 +13,11 @@ from typing import Any, TypeVar
 from urllib.parse import quote
 
 from . import _addresses, _sse, _text
+from ._batcher import SubmissionBatcher
 from ._http import ConnectionBroken
 from ._transport import Backoff, Transport
-from ._batcher import SubmissionBatcher
 from .errors import Error, Internal, OutcomeUnknown, error_from_problem
-from .records import Batch, CallPart, JobRecord, Duration, Submission, format_duration, to_json_value, call_result
+from .records import Batch, CallPart, Duration, JobRecord, Submission, call_result, format_duration, to_json_value
 
 T = TypeVar("T")
 
