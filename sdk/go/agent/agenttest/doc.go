@@ -15,7 +15,7 @@
 // take it away or stop the agent. StartAgent takes whatever can be registered with an
 // agent: middleware, the handlers of package builtin, several handlers.
 //
-// With Job.Called the handler answers a call, and Outcome.Parts is what it sends before.
+// With Job.IsCall the handler answers a call, and Outcome.Parts is what it sends before.
 //
 // Everything works inside a bubble of testing/synctest, where timeouts and leases cost no
 // time.
