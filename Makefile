@@ -14,8 +14,10 @@ test:
 lint:
 	scripts/check.sh lint generated
 
+# Regenerate Go code, api/openapi.json and the types of the SDKs and the dashboard. Needs Node.js.
 generate:
 	go generate ./...
+	scripts/generate-types.sh
 
 # Run everything that CI runs. Needs GNU coreutils, a C compiler, Node.js, Python and Chromium.
 check:

@@ -97,10 +97,11 @@ step_lint() {
 
 # step_generated compares checksums instead of using git diff, so uncommitted work does not matter.
 step_generated() {
-	files '*_gen.go' '*_gen_test.go' | xargs -0 -r sha256sum | sort >"$tmp/before"
+	files '*_gen.go' '*_gen_test.go' api/openapi.json | xargs -0 -r sha256sum | sort >"$tmp/before"
 	go generate ./...
-	files '*_gen.go' '*_gen_test.go' | xargs -0 -r sha256sum | sort >"$tmp/after"
+	files '*_gen.go' '*_gen_test.go' api/openapi.json | xargs -0 -r sha256sum | sort >"$tmp/after"
 	diff "$tmp/before" "$tmp/after" || fail "the generated code was out of date and has now been updated"
+	scripts/generate-types.sh --check
 	echo "$(wc -l <"$tmp/after") generated files are up to date"
 }
 

@@ -2,7 +2,7 @@ import js from "@eslint/js";
 import globals from "globals";
 
 export default [
-  { ignores: ["web/vendor/"] },
+  { ignores: ["web/vendor/", "**/*_gen.*"] },
   js.configs.recommended,
   {
     rules: {

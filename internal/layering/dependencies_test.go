@@ -136,6 +136,12 @@ func TestEveryDependencyHasItsReason(t *testing.T) {
 	if err := json.Unmarshal(text, &node); err != nil {
 		t.Fatalf("read the dashboard's package.json: %v", err)
 	}
+	if text, err = os.ReadFile(filepath.Join(root, "scripts", "typegen", "package.json")); err != nil {
+		t.Fatal(err)
+	}
+	if err := json.Unmarshal(text, &node); err != nil {
+		t.Fatalf("read scripts/typegen/package.json: %v", err)
+	}
 	for _, sentence := range checkReasons(string(doc), readModFile(t, "go.mod"), tools, node, readPython(t)) {
 		t.Error(sentence)
 	}

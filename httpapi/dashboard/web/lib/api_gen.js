@@ -1,0 +1,27 @@
+// Code generated from api/openapi.json by scripts/generate-types.sh. DO NOT EDIT.
+
+export const templateFields = [
+    "concurrency",
+    "correlation_id",
+    "delay",
+    "expires_in",
+    "fairness_key",
+    "fairness_key_from",
+    "lease",
+    "max_attempts",
+    "metadata",
+    "payload",
+    "payload_bytes",
+    "placement",
+    "priority",
+    "queue",
+    "rate",
+    "requires",
+    "retention",
+    "retry",
+    "tags",
+    "timeout",
+    "traceparent",
+    "type",
+    "unique"
+];

@@ -1,0 +1,26 @@
+#!/usr/bin/env bash
+#
+# Generates the API types of the Python SDK, the Node.js SDK and the dashboard from
+# api/openapi.json. After changing the API, run `make generate`, which updates that document first.
+#
+#   scripts/generate-types.sh           rewrite the *_gen.* files
+#   scripts/generate-types.sh --check   change nothing, and fail if a file is out of date
+#
+# Needs Node.js 20 or later with npm. Installs the generators that scripts/typegen/package.json pins.
+
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/typegen"
+
+if (($# > 1)) || [[ ${1---check} != --check ]]; then
+	echo "usage: scripts/generate-types.sh [--check]" >&2
+	exit 2
+fi
+if ! command -v npm >/dev/null || (($(node -p 'process.versions.node.split(".")[0]') < 20)); then
+	echo "generate-types.sh: install Node.js 20 or later, with npm" >&2
+	exit 1
+fi
+if ! cmp -s package-lock.json node_modules/.installed; then
+	npm ci --ignore-scripts --no-audit --no-fund
+	cp package-lock.json node_modules/.installed
+fi
+exec node main.js "$@"

@@ -1,0 +1,111 @@
+// Generates the types of the Node.js SDK and the dashboard with openapi-typescript.
+
+import openapiTS, { astToString } from "openapi-typescript";
+import ts from "typescript";
+import { allowShorthand, document, header, isDuration, refName, selectSchemas, walk } from "./schemas.js";
+
+/** The schemas that the Node.js SDK sends and receives. Schemas that they refer to are included automatically. */
+const requestSchemas = ["Submission", "BatchDefinition", "ScheduleDefinition"];
+const responseSchemas = [
+  "Agent",
+  "BatchResult",
+  "CallResult",
+  "CreatedBatch",
+  "Event",
+  "Job",
+  "LogLine",
+  "Problem",
+  "Schedule",
+];
+
+/** Integer properties with these names may exceed 2^53, so the Node.js SDK represents them as strings. */
+const idFields = [
+  ...["id", "job", "jobs", "job_ids", "open_jobs", "last_job", "waiting_for"],
+  ...["batch", "parent", "callback_of", "success", "failure", "complete"],
+  ...["fence", "through", "position"],
+];
+
+/** Returns "duration", "time", "bytes" or "id" for a value that the Node.js SDK converts, and otherwise undefined. */
+function kindOf(schema, propertyName) {
+  if (isDuration(schema)) return "duration";
+  if (schema.format === "date-time") return "time";
+  if (schema.contentEncoding === "base64") return "bytes";
+  return schema.type === "integer" && idFields.includes(propertyName) ? "id" : undefined;
+}
+
+/** Returns declarations for the schemas. typeNames gives the TypeScript type to use for each result of kindOf. */
+async function declarations(schemas, typeNames = {}) {
+  const overrides = new Map();
+  for (const schema of Object.values(schemas)) {
+    walk(schema, (s, name) => overrides.set(s, typeNames[kindOf(s, name)]));
+  }
+  for (const [schema, typeName] of overrides) if (typeName) schema["x-type"] = typeName;
+  const nodes = await openapiTS(
+    { openapi: document.openapi, info: document.info, components: { schemas } },
+    {
+      defaultNonNullable: false,
+      transform: (schema) => schema["x-type"] && ts.factory.createTypeReferenceNode(schema["x-type"]),
+    },
+  );
+  return astToString(nodes.filter((node) => node.name?.text === "components"));
+}
+
+/** Maps each schema's fields to their kind, or to the name of their schema. Fields that need no encoding are omitted. */
+function fieldKinds(schemas) {
+  const kinds = {};
+  for (const [name, schema] of Object.entries(schemas)) {
+    kinds[name] = {};
+    walk(schema, (s, field) => {
+      const kind = s.$ref ? refName(s.$ref) : kindOf(s, field);
+      if (kind && kind !== "time") kinds[name][field] = kind; // JSON.stringify already handles a Date
+    });
+  }
+  return kinds;
+}
+
+const literal = (value) => JSON.stringify(value, null, 4);
+
+export async function nodeRequests() {
+  const schemas = selectSchemas(...requestSchemas);
+  allowShorthand(schemas.Submission, "depends_on", { type: "array", items: { type: "integer", "x-type": "AnyID" } });
+  return `// ${header}
+
+import type { AnyID, Duration, Time } from "./scalars.js";
+
+${await declarations(schemas, { duration: "Duration", time: "Time", bytes: "Uint8Array", id: "AnyID" })}
+/** For each schema, the fields that need encoding: "duration", "bytes", "id" or the name of a nested schema. */
+export const fieldKinds: Record<string, Record<string, string>> = ${literal(fieldKinds(schemas))};
+`;
+}
+
+export async function nodeResponses() {
+  const schemas = selectSchemas(...responseSchemas);
+  return `// ${header}
+
+import type { ID } from "./scalars.js";
+
+${await declarations(schemas, { bytes: "Buffer", id: "ID" })}
+/** The names of integer fields that are decoded as strings. */
+export const idFields: ReadonlySet<string> = new Set(${literal(idFields)});
+`;
+}
+
+export async function dashboardTypes() {
+  return `// ${header}
+
+${await declarations(structuredClone(document.components.schemas))}
+/** The API type with the given schema name. */
+export type Api<Name extends keyof components["schemas"]> = components["schemas"][Name];
+
+/** The submission fields that can be reused for more than one job. */
+export const templateFields: string[];
+`;
+}
+
+export function dashboardConstants() {
+  const { ScheduleTemplate } = selectSchemas("ScheduleTemplate");
+  return `// ${header}
+
+export const templateFields = ${literal(Object.keys(ScheduleTemplate.properties))};
+`;
+}
