@@ -9,8 +9,8 @@ from dataclasses import dataclass, field, fields
 from datetime import datetime, timedelta, timezone
 from typing import Any
 
-# Lengths are seconds, or a timedelta. They are kept to the millisecond, rounded up.
-Duration = float | timedelta
+from ._submission_gen import DURATION_FIELDS, SubmissionOptions
+from ._submission_gen import Duration as Duration
 
 _TERMINAL_STATES = frozenset({"completed", "failed", "timed_out", "cancelled", "expired"})
 
@@ -41,49 +41,14 @@ def to_json_value(value: Any) -> Any:
     return value
 
 
-@dataclass(kw_only=True)
-class Submission:
-    """Asks for a job. Only type is required; what is None is left to the node. docs/policies.md says what
-    each of the policies promises, and what an object of them has."""
+@dataclass
+class Submission(SubmissionOptions):
+    """A request for a job. Only type is required. Every other field of the API is a keyword argument (see
+    SubmissionOptions), and None selects the node's default. docs/policies.md describes the policies."""
 
-    type: str = field(kw_only=False)
+    type: str
     # Any JSON value, or bytes.
-    payload: Any = field(default=None, kw_only=False)
-    queue: str | None = None
-    priority: int | None = None  # 0 to 9, higher first; 4 by default
-    # When the job may first run, or how long from now.
-    run_at: datetime | None = None
-    delay: Duration | None = None
-    # How many executions may fail or time out; 5 by default.
-    max_attempts: int | None = None
-    # {"backoff": "fixed", "initial": timedelta(seconds=30)}, for example.
-    retry: Mapping[str, Any] | None = None
-    timeout: Duration | None = None  # of one attempt
-    # The job ends as expired when it was not started within that time, or by that moment.
-    expires_in: Duration | None = None
-    start_by: datetime | None = None
-    # How long an agent may be silent before its attempt counts as lost, if that shall be longer.
-    lease: Duration | None = None
-    tags: Sequence[str] | None = None
-    metadata: Mapping[str, str] | None = None
-    correlation_id: str | None = None
-    traceparent: str | None = None
-    # Makes a repeated submission return the first job.
-    idempotency_key: str | None = None
-    retention: Duration | None = None
-    concurrency: Sequence[Mapping[str, Any]] | None = None
-    rate: Sequence[Mapping[str, Any]] | None = None
-    fairness_key: str | None = None
-    fairness_key_from: str | None = None
-    # Which agents may have it: a selector.
-    requires: str | None = None
-    # Which of them gets it: "round_robin", "pack", "lowest GAUGE", "spread LABEL", "sticky KEY".
-    placement: str | None = None
-    unique: bool | Mapping[str, Any] | None = None
-    debounce: Mapping[str, Any] | None = None
-    collect: Mapping[str, Any] | None = None
-    depends_on: Sequence[int] | Mapping[str, Any] | None = None
-    batch: int | None = None
+    payload: Any = None
 
     def body(self) -> dict[str, Any]:
         """Returns the submission as the API reads it."""
@@ -97,14 +62,11 @@ class Submission:
                     body["payload_bytes"] = base64.b64encode(value).decode()
                 else:
                     body["payload"] = value
-            elif f.name in _DURATION_FIELDS:
+            elif f.name in DURATION_FIELDS:
                 body[f.name] = format_duration(value)
             else:
                 body[f.name] = to_json_value(value)
         return body
-
-
-_DURATION_FIELDS = frozenset({"delay", "timeout", "expires_in", "lease", "retention"})
 
 
 @dataclass(frozen=True)
