@@ -14,7 +14,8 @@ import type {
 } from "./types.js";
 import { hasEnded } from "./types.js";
 import { CallError, JobEndedError, OrreryError } from "./errors.js";
-import { rawID, type AnyID, type ID } from "./json.js";
+import { rawID } from "./json.js";
+import type { AnyID } from "./scalars.js";
 import { Backoff, sleep } from "./timers.js";
 import { batchQuery, callQuery, eventQuery, jobQuery, logQuery } from "./queries.js";
 import type { BatchFilter, CallOptions, EventOptions, JobFilter, ListOptions, LogOptions } from "./queries.js";
@@ -380,5 +381,3 @@ export class Client {
 function fromQuery(from: FromAttempt | undefined): URLSearchParams {
 	return new URLSearchParams(from ? { from: rawID(from.job), fence: rawID(from.fence) } : {});
 }
-
-export type { ID };

@@ -1,6 +1,7 @@
-import type { AnyID } from "./json.js";
 import { rawID } from "./json.js";
-import type { BatchDefinition, Duration, Rate, ScheduleDefinition, Submission } from "./types.js";
+import { fieldKinds } from "./requests_gen.js";
+import type { AnyID, Duration } from "./scalars.js";
+import type { BatchDefinition, ScheduleDefinition, Submission } from "./types.js";
 
 /** A length of time as the API reads it. */
 export function formatDuration(d: Duration): string {
@@ -27,80 +28,50 @@ export function toMilliseconds(d: Duration): number {
 	return sum;
 }
 
-const maybe = (d: Duration | undefined) => (d === undefined ? undefined : formatDuration(d));
-
-/** The body of POST /v1/jobs. */
-export function submissionBody(s: Submission): string {
-	const { depends_on: dependsOn, batch, payload_bytes: bytes, ...rest } = s;
-	const text = JSON.stringify({
-		...rest,
-		delay: maybe(s.delay),
-		timeout: maybe(s.timeout),
-		expires_in: maybe(s.expires_in),
-		lease: maybe(s.lease),
-		retention: maybe(s.retention),
-		retry: s.retry && {
-			...s.retry,
-			initial: maybe(s.retry.initial),
-			max: maybe(s.retry.max),
-			delays: s.retry.delays?.map(formatDuration),
-		},
-		rate: s.rate?.map((r: Rate) => ({ ...r, per: maybe(r.per) })),
-		unique: s.unique && { ...s.unique, period: maybe(s.unique.period) },
-		debounce: s.debounce && { ...s.debounce, wait: maybe(s.debounce.wait), max_wait: maybe(s.debounce.max_wait) },
-		collect: s.collect && { ...s.collect, wait: maybe(s.collect.wait) },
-		payload_bytes: bytes && Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString("base64"),
-	});
-	// Ids are numbers in JSON that a number of JavaScript may not hold.
-	const more: string[] = [];
-	if (dependsOn) {
-		const { jobs, ...others } = Array.isArray(dependsOn) ? { jobs: dependsOn } : dependsOn;
-		more.push(`"depends_on":${withFields(JSON.stringify(others), jobs ? [`"jobs":${rawIDs(jobs)}`] : [])}`);
+/**
+ * Encodes a value as JSON. `kind` is an entry of `fieldKinds`, or undefined for a value that needs no conversion.
+ * JSON.stringify alone is not enough, because an ID is a JSON integer that a JavaScript number may not hold.
+ */
+function encode(value: unknown, kind: string | undefined): string | undefined {
+	if (kind === undefined || value === undefined || value === null) {
+		return JSON.stringify(value);
 	}
-	if (batch !== undefined) {
-		more.push(`"batch":${rawID(batch)}`);
+	if (Array.isArray(value)) {
+		// A list of job IDs is the short form of depends_on.
+		return kind === "Dependencies" ? encode({ jobs: value }, kind) : `[${value.map((item) => encode(item, kind)).join()}]`;
 	}
-	return withFields(text, more);
-}
-
-const rawIDs = (ids: readonly AnyID[]) => `[${ids.map(rawID).join()}]`;
-
-/** Adds fields to the text of an object. */
-function withFields(object: string, fields: readonly string[]): string {
-	if (fields.length === 0) {
-		return object;
-	}
-	const inner = object.slice(1, -1);
-	return `{${inner}${inner === "" ? "" : ","}${fields.join()}}`;
-}
-
-export const submissionsBody = (jobs: readonly Submission[]): string => `[${jobs.map(submissionBody).join()}]`;
-
-/** The body of POST /v1/batches. */
-export function batchBody(d: BatchDefinition): string {
-	const { jobs, parent, on_success: success, on_failure: failure, on_complete: complete, ...rest } = d;
-	const more: string[] = [];
-	if (jobs) {
-		more.push(`"jobs":${submissionsBody(jobs)}`);
-	}
-	if (parent !== undefined) {
-		more.push(`"parent":${rawID(parent)}`);
-	}
-	for (const [name, job] of Object.entries({ on_success: success, on_failure: failure, on_complete: complete })) {
-		if (job) {
-			more.push(`"${name}":${submissionBody(job)}`);
+	switch (kind) {
+		case "duration":
+			return JSON.stringify(formatDuration(value as Duration));
+		case "id":
+			return rawID(value as AnyID);
+		case "bytes": {
+			const bytes = value as Uint8Array;
+			return `"${Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString("base64")}"`;
 		}
 	}
-	return withFields(JSON.stringify(rest), more);
+	if (typeof value !== "object") {
+		return JSON.stringify(value); // a short form, such as unique: true
+	}
+	const kinds = fieldKinds[kind]!;
+	const fields: string[] = [];
+	for (const [name, field] of Object.entries(value)) {
+		const json = encode(field, Object.hasOwn(kinds, name) ? kinds[name] : undefined);
+		if (json !== undefined) {
+			fields.push(`${JSON.stringify(name)}:${json}`);
+		}
+	}
+	return `{${fields.join()}}`;
 }
 
-/** The body of PUT /v1/schedules/{name}. */
-export function scheduleBody(d: ScheduleDefinition): string {
-	const { template, jitter, catch_up: catchUp, ...rest } = d;
-	const text = JSON.stringify({
-		...rest,
-		jitter: maybe(jitter),
-		catch_up: catchUp && { ...catchUp, window: maybe(catchUp.window) },
-	});
-	return withFields(text, [`"template":${submissionBody(template)}`]);
-}
+/** Returns the body of POST /v1/jobs. */
+export const submissionBody = (job: Submission): string => encode(job, "Submission")!;
+
+/** Returns the body of POST /v1/jobs/batch. */
+export const submissionsBody = (jobs: readonly Submission[]): string => encode(jobs, "Submission")!;
+
+/** Returns the body of POST /v1/batches. */
+export const batchBody = (batch: BatchDefinition): string => encode(batch, "BatchDefinition")!;
+
+/** Returns the body of PUT /v1/schedules/{name}. */
+export const scheduleBody = (schedule: ScheduleDefinition): string => encode(schedule, "ScheduleDefinition")!;

@@ -1,5 +1,5 @@
-import type { ID } from "./json.js";
-import type { CallAnswer, CallEnd, Job } from "./types.js";
+import type { ID } from "./scalars.js";
+import type { CallAnswer, CallEnd, FieldError, Job, Problem } from "./types.js";
 
 /** What sort of failure an error is. */
 export type ErrorKind =
@@ -15,24 +15,6 @@ export type ErrorKind =
 	/** What was asked for may have happened. */
 	| "unknown"
 	| "internal";
-
-/** What is wrong with one field of a request. */
-export interface FieldError {
-	pointer: string;
-	detail: string;
-}
-
-/** What nodes answer when they refuse something: a problem document (RFC 9457). */
-export interface Problem {
-	status?: number;
-	type?: string;
-	title?: string;
-	detail?: string;
-	code?: string;
-	hint?: string;
-	job?: ID;
-	errors?: FieldError[];
-}
 
 const errorKinds: Record<string, ErrorKind> = {
 	unreachable: "unavailable",

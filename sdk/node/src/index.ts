@@ -6,12 +6,13 @@
 export { Client, type Abortable, type FromAttempt } from "./client.js";
 export type { ClientOptions, ConnectOptions } from "./transport.js";
 export type { BatchFilter, CallOptions, EventOptions, JobFilter, ListOptions, LogOptions } from "./queries.js";
-export { CallError, JobEndedError, OrreryError, type ErrorKind, type FieldError, type Problem } from "./errors.js";
-export type { AnyID, ID } from "./json.js";
+export { CallError, JobEndedError, OrreryError, type ErrorKind } from "./errors.js";
+export type { AnyID, Duration, ID, Time } from "./scalars.js";
 export { hasEnded } from "./types.js";
 export type * from "./types.js";
 export { Agent, type Handler, type HandlerOptions, type Middleware, type RunOptions } from "./agent/agent.js";
 export { JobError, Snooze, StopError, type StopReason } from "./agent/outcomes.js";
 export { RunningJob, type JobDetails, type Level } from "./agent/job.js";
-export type { AgentHooks, AgentOptions, Logger } from "./agent/options.js";
+export type { AgentHooks, AgentOptions } from "./agent/options.js";
+export type { Logger } from "./agent/logger.js";
 export { RefusedError } from "./agent/session.js";

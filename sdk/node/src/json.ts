@@ -1,15 +1,7 @@
 import { randomUUID } from "node:crypto";
 
-/**
- * Ids and fences are numbers up to 2^63 in the API, and JavaScript's numbers are exact up to
- * 2^53. So they are text here, "41", always: exact, equal with ===, a key of a Map, and JSON.
- */
-
-/** What names a job or a batch. Numbers and bigints are taken too, wherever an id is asked for. */
-export type ID = string;
-
-/** An id as it may be given. */
-export type AnyID = string | number | bigint;
+import { idFields } from "./responses_gen.js";
+import type { AnyID } from "./scalars.js";
 
 /** The number in `id` as it stands in JSON. */
 export function rawID(id: AnyID): string {
@@ -65,10 +57,6 @@ function setOwnProperty(fields: Record<string, unknown>, key: string, value: unk
 	}
 }
 
-const idFields = new Set([
-	"id", "job", "fence", "batch", "parent", "callback_of", "waiting_for", "job_ids", "jobs", "open_jobs", "last_job",
-	"success", "failure", "complete", "through", "position",
-]);
 const bytesFields = new Set(["payload_bytes", "result_bytes", "data_bytes"]);
 
 /** Reads a document of the API: ids become text, and raw bytes Buffers. */

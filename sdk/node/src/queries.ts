@@ -1,5 +1,6 @@
-import { rawID, type AnyID } from "./json.js";
-import type { BatchState, Duration, State, Time } from "./types.js";
+import { rawID } from "./json.js";
+import type { AnyID, Duration, Time } from "./scalars.js";
+import type { BatchState, State } from "./types.js";
 import { formatDuration } from "./encode.js";
 
 type OneOrMany<T> = T | readonly T[];

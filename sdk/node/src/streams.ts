@@ -1,9 +1,10 @@
 import type { IncomingMessage } from "node:http";
 
-import { OrreryError, type Problem } from "./errors.js";
+import { OrreryError } from "./errors.js";
 import { parseResponse } from "./json.js";
 import { Backoff } from "./timers.js";
 import { streamError, decodeResponse, type Request, type Transport } from "./transport.js";
+import type { Problem } from "./types.js";
 
 /** Bounds one line, in characters: the largest that a node sends carries a job with payload and result. */
 const maxLine = 8 << 20;

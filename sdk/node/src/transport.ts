@@ -4,9 +4,10 @@ import * as https from "node:https";
 import type { ConnectionOptions } from "node:tls";
 
 import { checkSecure, checkToken, isSecure, normalizeAddresses } from "./address.js";
-import { OrreryError, type Problem } from "./errors.js";
+import { OrreryError } from "./errors.js";
 import { parseResponse } from "./json.js";
 import { deadline, sleep } from "./timers.js";
+import type { Problem } from "./types.js";
 
 /** Which cluster to speak with, and how. */
 export interface ConnectOptions {

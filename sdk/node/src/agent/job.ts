@@ -2,7 +2,7 @@ import { StringDecoder } from "node:string_decoder";
 import { Writable } from "node:stream";
 
 import type { Progress } from "../types.js";
-import type { ID } from "../json.js";
+import type { ID } from "../scalars.js";
 import { truncate } from "./outcomes.js";
 import { maxLogLineBytes, splitLongLine, splitLines } from "./log-buffer.js";
 

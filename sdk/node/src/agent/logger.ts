@@ -1,4 +1,8 @@
-import type { Logger } from "./options.js";
+/** Receives the agent's own log messages. */
+export interface Logger {
+	info(text: string): void;
+	warn(text: string): void;
+}
 
 /** Warnings are dropped while more than this many bytes wait in the stream. */
 const maxBuffered = 1 << 20;

@@ -3,7 +3,7 @@ import { availableParallelism, hostname } from "node:os";
 
 import { checkSecure, checkToken, isLoopback, isSecure, normalizeAddresses } from "../address.js";
 import type { ConnectOptions } from "../transport.js";
-import { streamLogger } from "./logger.js";
+import { streamLogger, type Logger } from "./logger.js";
 
 /** What an agent is made from. Everything has a default. */
 export interface AgentOptions extends ConnectOptions {
@@ -45,11 +45,6 @@ export interface AgentHooks {
 	recorded?(job: { id: string; fence: string }, accepted: boolean): void;
 	/** The cluster waits no longer for a result. */
 	dropped?(job: { id: string; fence: string }): void;
-}
-
-export interface Logger {
-	info(text: string): void;
-	warn(text: string): void;
 }
 
 /** Options as they are used. */

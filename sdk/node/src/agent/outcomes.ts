@@ -1,4 +1,4 @@
-import type { Duration } from "../types.js";
+import type { Duration } from "../scalars.js";
 import { toMilliseconds } from "../encode.js";
 
 /** A failure with details: a handler throws it to say more than a message. */

@@ -1,6 +1,6 @@
 import { sleep } from "../timers.js";
 import type { NodeList } from "./node-list.js";
-import type { Logger } from "./options.js";
+import type { Logger } from "./logger.js";
 import { DuplicateIDError, TryOtherNodeError, RefusedError } from "./session.js";
 
 /** These bound the pause before a new connection, in milliseconds like all of these. */

@@ -1,0 +1,14 @@
+/**
+ * The ID of a job or a batch, or a fencing token, such as "41". The API uses integers up to 2^63, and a JavaScript
+ * number is exact only up to 2^53, so the SDK always returns them as strings.
+ */
+export type ID = string;
+
+/** An ID passed to the SDK. */
+export type AnyID = string | number | bigint;
+
+/** A number of milliseconds, or a string such as "250ms", "1h30m" or "7d". */
+export type Duration = number | string;
+
+/** An RFC 3339 timestamp or a Date. */
+export type Time = string | Date;
