@@ -152,7 +152,13 @@ export async function log_of_a_job({ page, api, visit }) {
 export async function retry_and_resubmit_a_failed_job({ page, api, visit, runAction }) {
   const payload = { argv: ["sh", "-c", "echo attempt $ORRERY_ATTEMPT; exit 1"] };
   const retry = { backoff: "fixed", initial: "10ms" };
-  const job = await api("POST", "/v1/jobs?wait=30s", { type: "exec", payload, max_attempts: 2, retry });
+  const job = await api("POST", "/v1/jobs?wait=30s", {
+    type: "exec",
+    payload,
+    max_attempts: 2,
+    retry,
+    placement: "pack",
+  });
   await visit(`jobs/${job.id}`);
   await page.getByRole("heading", { name: "2 attempts" }).waitFor();
   await runAction("Run again");
@@ -163,6 +169,13 @@ export async function retry_and_resubmit_a_failed_job({ page, api, visit, runAct
     .waitFor();
   await runAction("Submit again …");
   await until(async () => (await page.locator("#job-payload").inputValue()).includes("exit 1"));
+  const [response] = await Promise.all([
+    page.waitForResponse((r) => r.url().endsWith("/v1/jobs") && r.request().method() === "POST"),
+    page.getByRole("button", { name: "Submit", exact: true }).click(),
+  ]);
+  const copy = await response.json();
+  assert.notEqual(copy.id, job.id);
+  assert.deepEqual([copy.payload, copy.max_attempts, copy.retry, copy.placement], [payload, 2, job.retry, "pack"]);
 }
 
 /** @param {Tools} t */

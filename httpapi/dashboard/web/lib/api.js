@@ -22,7 +22,7 @@ export const unauthorizedCount = signal(0);
 
 /** What went wrong, as the API says it (RFC 9457), or that the node can't be reached. */
 export class Problem extends Error {
-  /** @param {{status: number, detail?: string, title?: string, code?: string, hint?: string, reference?: string, errors?: {pointer: string, detail: string}[]}} p */
+  /** @param {Partial<import("./api_gen.js").Api<"Problem">> & {status: number}} p */
   constructor(p) {
     super(p.detail || p.title || `The node has answered with ${p.status}.`);
     this.name = "Problem";

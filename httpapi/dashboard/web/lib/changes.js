@@ -8,14 +8,8 @@ import { namespace, unauthorizedCount, queryString } from "./api.js";
 import { session } from "./session.js";
 
 /**
- * @typedef {object} Changes  See GET /v1/changes.
- * @property {string} at
- * @property {number} [index]
- * @property {string} leader
- * @property {Record<string, number>} events
- * @property {Record<string, string[]>} changed
- * @property {string[]} [partial]
- * @property {boolean} [all]  Anything may have changed: the stream has begun anew.
+ * An item of GET /v1/changes. all means that anything may have changed, because the stream has reconnected.
+ * @typedef {Omit<import("./api_gen.js").Api<"Changes">, "index"> & {index?: number, all?: boolean}} Changes
  */
 
 /** Whether the stream is there, and when this tab has last heard of it (milliseconds). */

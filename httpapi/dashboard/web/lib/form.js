@@ -22,7 +22,7 @@ import { parseJson, prettyJson } from "./json.js";
  * @property {string} [format]
  * @property {any[]} [examples]
  *
- * @typedef {{pointer: string, detail: string}[]} Errors  As a problem of the API has them.
+ * @typedef {import("./api_gen.js").Api<"FieldError">[]} Errors
  *
  * @typedef {object} FieldProps
  * @property {Schema} schema

@@ -7,6 +7,8 @@ import { navigate, link } from "../lib/router.js";
 import { toastError, toast } from "../lib/toast.js";
 import { formatCount } from "../lib/format.js";
 
+/** @import { Api } from "../lib/api_gen.js" */
+
 /** @typedef {import("../lib/action.js").Action} Action */
 
 const agentCommands = [
@@ -46,7 +48,7 @@ async function confirmAndSend({ verb, label, will, waits }, who, call, cli) {
   if (answer !== undefined) toast({ text });
 }
 
-/** @param {any} agent */
+/** @param {Api<"Agent">} agent */
 export const isConnected = (agent) => agent.status === "ready" || agent.status === "draining";
 
 /** @param {any} a @returns {(Action | false)[]} */

@@ -13,6 +13,8 @@ import { Time, formatCount, formatNumber } from "../lib/format.js";
 import { agentActions, isConnected } from "./agent-actions.js";
 import { CallForm } from "./agent-call.js";
 
+/** @import { Api } from "../lib/api_gen.js" */
+
 /** @param {{params: Record<string, string>}} props */
 export default function Agent({ params }) {
   const id = params["id"] ?? "";
@@ -20,7 +22,7 @@ export default function Agent({ params }) {
   return html`<${Loaded} of=${agent}>${(/** @type {any} */ a) => html`<${AgentDetails} agent=${a} />`}</>`;
 }
 
-/** @param {{agent: any}} props */
+/** @param {{agent: Api<"Agent">}} props */
 function AgentDetails({ agent: a }) {
   const gone = !isConnected(a);
   const note = html`<${StateBadge} of=${a.state} />

@@ -9,6 +9,8 @@ import { Card, DetailList, PageHeader, Loaded, StateBadge } from "../lib/compone
 import { TextWithTimes, Time, Elapsed, formatCount, formatNumber } from "../lib/format.js";
 import { StateCountsBar, sumStates } from "./state-counts.js";
 
+/** @import { Api } from "../lib/api_gen.js" */
+
 /** @param {{params: Record<string, string>}} props */
 export default function Batch({ params }) {
   const id = params["id"] ?? "";
@@ -16,7 +18,7 @@ export default function Batch({ params }) {
   return html`<${Loaded} of=${batch}>${(/** @type {any} */ b) => html`<${BatchDetails} batch=${b} />`}</>`;
 }
 
-/** @param {{batch: any}} props */
+/** @param {{batch: Api<"Batch">}} props */
 function BatchDetails({ batch: b }) {
   const at = path`/v1/batches/${b.id}`;
   const name = `Batch ${b.id}`;

@@ -9,6 +9,8 @@ import { Card, DetailList, PageHeader, Loaded, StateBadge } from "../lib/compone
 import { toastError, toast } from "../lib/toast.js";
 import { Time, formatBytes, formatCount, formatNumber } from "../lib/format.js";
 
+/** @import { Api } from "../lib/api_gen.js" */
+
 export default function Cluster() {
   const cluster = useResource("/v1/cluster", { every: 2000 });
   return html`<${PageHeader} title="Cluster" note=${cluster.data && `${formatCount(cluster.data.servers.length, "node")}, ${cluster.data.leader ? `${cluster.data.leader} leads` : "nobody leads"}`}>
@@ -48,7 +50,7 @@ async function verify() {
   }
 }
 
-/** @param {{cluster: any}} props */
+/** @param {{cluster: Api<"ClusterInfo">}} props */
 function ClusterDetails({ cluster: c }) {
   const members = c.members ?? c.servers;
   return html`${!c.leader && html`<p class="card why bad">Nobody leads: nothing can be changed until a majority of the nodes reach each other.</p>`}
@@ -70,7 +72,7 @@ function ClusterDetails({ cluster: c }) {
     </div>`;
 }
 
-/** @param {{member: any, here: boolean, many: boolean}} props */
+/** @param {{member: Api<"Member">, here: boolean, many: boolean}} props */
 function Member({ member: m, here, many }) {
   const state = m.leader ? "leader" : m.alive === false ? "unreachable" : (m.state ?? "ready");
   return html`<${Card}
@@ -96,7 +98,7 @@ function Member({ member: m, here, many }) {
   </>`;
 }
 
-/** @param {any} member */
+/** @param {Api<"Member">} member */
 function memberActions({ id, leader, draining }) {
   const post = (/** @type {string} */ verb, /** @type {object} */ body) => ({
     needs: "admin",

@@ -2,8 +2,11 @@
 
 import { cliFlags, path } from "../lib/api.js";
 import { openFormDialog } from "../lib/form-dialog.js";
+import { submissionFromJob } from "../lib/resubmit.js";
 import { navigate, link } from "../lib/router.js";
 import { toast } from "../lib/toast.js";
+
+/** @import { Api } from "../lib/api_gen.js" */
 
 /** What of a waiting job can be changed: see PATCH /v1/jobs/{id}. */
 const jobPatchSchema = {
@@ -16,10 +19,12 @@ const jobPatchSchema = {
   },
 };
 
-/** @param {any} job */
+/** @param {Api<"Job">} job */
 async function editJob(job) {
   const changed = (/** @type {object} */ value) =>
-    Object.fromEntries(Object.entries(value).filter(([k, v]) => JSON.stringify(v) !== JSON.stringify(job[k])));
+    Object.fromEntries(
+      Object.entries(value).filter(([k, v]) => JSON.stringify(v) !== JSON.stringify(/** @type {any} */ (job)[k])),
+    );
   const headers = { "If-Match": `"${job.revision}"` };
   const answer = await openFormDialog({
     title: `Change job ${job.id}`,
@@ -33,7 +38,7 @@ async function editJob(job) {
 }
 
 /**
- * @param {any} job
+ * @param {Api<"Job">} job
  * @returns {(import("../lib/action.js").Action | false)[]}
  */
 export function jobActions(job) {
@@ -113,17 +118,3 @@ export function jobActions(job) {
     },
   ];
 }
-
-/** What of a job was said at its submission, and can be said again. */
-const kept =
-  "type queue payload payload_bytes priority max_attempts retry timeout lease requires tags metadata correlation_id fairness_key concurrency rate retention unique".split(
-    " ",
-  );
-
-/**
- * The submission of a job like another.
- * @param {any} job
- * @returns {Record<string, any>}
- */
-export const submissionFromJob = (job) =>
-  Object.fromEntries(kept.filter((k) => job[k] !== undefined && job[k] !== "").map((k) => [k, job[k]]));

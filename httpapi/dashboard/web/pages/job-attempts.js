@@ -5,7 +5,9 @@ import { link } from "../lib/router.js";
 import { Card, StateBadge } from "../lib/components.js";
 import { formatCount, formatDuration, now, Time, Elapsed } from "../lib/format.js";
 
-/** @param {{job: any}} props */
+/** @import { Api } from "../lib/api_gen.js" */
+
+/** @param {{job: Api<"Job">}} props */
 export function Attempts({ job }) {
   const attempts = /** @type {any[]} */ (job.attempts ?? []);
   const [from, setFrom] = useState(-10);

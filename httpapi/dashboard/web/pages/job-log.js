@@ -10,6 +10,8 @@ import { Card, ErrorMessage, Loading } from "../lib/components.js";
 import { toastError } from "../lib/toast.js";
 import { formatCount, formatNumber } from "../lib/format.js";
 
+/** @import { Api } from "../lib/api_gen.js" */
+
 /** @typedef {import("./job-stream.js").Line} Line */
 
 /** Which of the colours of states a level has. @type {Record<string, string>} */
@@ -47,7 +49,7 @@ const renderLines = (lines, find, before) =>
 
 /**
  * Takes all lines that are kept of a job as a text.
- * @param {any} job
+ * @param {Api<"Job">} job
  * @param {number} attempt  0 for all of them.
  */
 async function downloadLog(job, attempt) {
@@ -69,7 +71,7 @@ async function downloadLog(job, attempt) {
 
 /**
  * @param {object} props
- * @param {any} props.job
+ * @param {Api<"Job">} props.job
  * @param {import("./job-stream.js").JobStream & {earlier: (() => void) | null}} props.feed
  * @param {number} props.attempt  0 for the newest and what follows.
  * @param {(attempt: number) => void} props.onAttempt

@@ -6,10 +6,10 @@ import { get, path, newRequestId, send } from "../lib/api.js";
 import { initialValue, JsonInput, SchemaField } from "../lib/form.js";
 import { schemaOf } from "../lib/openapi.js";
 import { useResource } from "../lib/resource.js";
+import { submissionFromJob } from "../lib/resubmit.js";
 import { navigate, link } from "../lib/router.js";
 import { Card, ErrorMessage, PageHeader } from "../lib/components.js";
 import { toast } from "../lib/toast.js";
-import { submissionFromJob } from "./job-actions.js";
 
 /** @typedef {Record<string, any>} Submission */
 

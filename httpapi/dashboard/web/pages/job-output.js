@@ -8,6 +8,8 @@ import { Icon } from "../lib/icons.js";
 import { Card } from "../lib/components.js";
 import { formatBytes } from "../lib/format.js";
 
+/** @import { Api } from "../lib/api_gen.js" */
+
 /** @param {any} part */
 function chunkText(part) {
   if (!part.data_bytes) return JSON.stringify(part.data) + "\n";
@@ -18,7 +20,7 @@ function chunkText(part) {
 /**
  * @param {object} props
  * @param {import("./job-stream.js").JobStream} props.feed
- * @param {any} props.job
+ * @param {Api<"Job">} props.job
  */
 export function Output({ feed, job }) {
   const { output, missing } = feed;

@@ -8,22 +8,24 @@ import { hasPermission } from "../lib/session.js";
 import { Card } from "../lib/components.js";
 import { Time } from "../lib/format.js";
 
-/** @param {{job: any}} props */
+/** @import { Api } from "../lib/api_gen.js" */
+
+/** @param {{job: Api<"Job">}} props */
 export function Steps({ job }) {
   const steps = job.steps;
   if (!steps) return null;
   const { done = [], wait, signals = [] } = steps;
-  const send = () =>
+  const send = (/** @type {string} */ signal) =>
     openFormDialog({
-      title: `Signal ${wait.signal}`,
+      title: `Signal ${signal}`,
       schema: null,
       yes: "Send",
       call: (payload) => ({
         method: "POST",
-        path: path`/v1/jobs/${job.id}/signals/${wait.signal}`,
+        path: path`/v1/jobs/${job.id}/signals/${signal}`,
         body: payload ?? null,
       }),
-      cli: (payload) => ["job", "signal", job.id, wait.signal, ...cliFlags({ payload })],
+      cli: (payload) => ["job", "signal", job.id, signal, ...cliFlags({ payload })],
     });
   return html`<${Card} title="Steps">
     <ol class="steps">
@@ -40,7 +42,7 @@ export function Steps({ job }) {
         html`<li class="waits">
           <b>${wait.step}</b> waits
           ${wait.signal && html` for the signal <b>${wait.signal}</b>`}${wait.until && html` until <${Time} at=${wait.until} />`}${" "}
-          ${wait.signal && hasPermission("submit") && html`<button type="button" onClick=${send}>Send it …</button>`}
+          ${wait.signal && hasPermission("submit") && html`<button type="button" onClick=${() => send(wait.signal ?? "")}>Send it …</button>`}
         </li>`
       }
     </ol>

@@ -4,8 +4,10 @@ import { useEffect, useRef, useState } from "../lib/ui.js";
 import { get, path } from "../lib/api.js";
 import { followNdjson } from "../lib/ndjson.js";
 
+/** @import { Api } from "../lib/api_gen.js" */
+
 /**
- * @typedef {{attempt: number, seq: number, time: string, level: string, text: string, cut?: number}} Line
+ * @typedef {import("../lib/api_gen.js").Api<"LogLine">} Line
  *
  * @typedef {object} JobStream
  * @property {Line[][]} groups  The lines, in groups that never change once they are full.
@@ -59,7 +61,7 @@ export function applyStreamParts(state, parts) {
 
 /**
  * Follows a job from one of its attempts on, or reads an attempt that is over.
- * @param {any} job
+ * @param {Api<"Job">} job
  * @param {number} attempt  0 for the newest, and all that follow.
  * @returns {JobStream & {earlier: (() => void) | null}}  earlier loads the lines before the first one.
  */

@@ -15,6 +15,8 @@ import { Log } from "./job-log.js";
 import { Output } from "./job-output.js";
 import { Steps } from "./job-steps.js";
 
+/** @import { Api } from "../lib/api_gen.js" */
+
 /** @param {{params: Record<string, string>}} props */
 export default function Job({ params }) {
   const id = params["id"] ?? "";
@@ -22,7 +24,7 @@ export default function Job({ params }) {
   return html`<${Loaded} of=${job}>${(/** @type {any} */ j) => html`<${JobPage} job=${j} />`}</>`;
 }
 
-/** @param {{job: any}} props */
+/** @param {{job: Api<"Job">}} props */
 function JobPage({ job }) {
   const [attempt, setAttempt] = useState(0);
   const feed = useJobStream(job, attempt);
@@ -46,7 +48,7 @@ function JobPage({ job }) {
     <${Details} job=${job} />`;
 }
 
-/** @param {{job: any}} props */
+/** @param {{job: Api<"Job">}} props */
 function Progress({ job }) {
   const p = job.progress;
   if (!p || job.finished_at) return null;
@@ -57,7 +59,7 @@ function Progress({ job }) {
   </section>`;
 }
 
-/** Why it isn't running, and what can be done. @param {{job: any}} props */
+/** Why it isn't running, and what can be done. @param {{job: Api<"Job">}} props */
 function Explanation({ job }) {
   const fine = ["running", "dispatched", "completed"].includes(job.state);
   const why = useResource(fine ? null : path`/v1/jobs/${job.id}/explain`, { watch: [`job:${job.id}`], every: 5000 });
@@ -86,9 +88,9 @@ function Explanation({ job }) {
 /** @param {string} text */
 const toSentence = (text) => text.charAt(0).toUpperCase() + text.slice(1) + (/[.!?]$/.test(text) ? "" : ".");
 
-/** @param {{title: string, job: any, part: "payload" | "result"}} props */
+/** @param {{title: string, job: Api<"Job">, part: "payload" | "result"}} props */
 function Payload({ title, job, part }) {
-  const raw = job[part + "_bytes"];
+  const raw = part === "payload" ? job.payload_bytes : job.result_bytes;
   const href = `v1/jobs/${job.id}/${part}` + (job.namespace ? `?namespace=${encodeURIComponent(job.namespace)}` : "");
   return html`<${Card} title=${title} actions=${html`<a href=${href} download=${`job-${job.id}-${part}`}>Download</a>`}>
     ${
@@ -103,7 +105,7 @@ function Payload({ title, job, part }) {
   </>`;
 }
 
-/** @param {{job: any}} props */
+/** @param {{job: Api<"Job">}} props */
 function Details({ job }) {
   const jobs = (/** @type {string} */ name, /** @type {string} */ value) =>
     html`<a href=${link("jobs", { filter: `${name}=${/\s/.test(value) ? `"${value}"` : value}` })}>${value}</a>`;

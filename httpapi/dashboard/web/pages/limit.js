@@ -9,6 +9,8 @@ import { Card, DetailList, PageHeader, Loaded, StateBadge } from "../lib/compone
 import { Time, formatNumber } from "../lib/format.js";
 import { editLimit, formatRate } from "./limits.js";
 
+/** @import { Api } from "../lib/api_gen.js" */
+
 /** @param {{params: Record<string, string>}} props */
 export default function Limit({ params }) {
   const key = params["key"] ?? "";
@@ -16,12 +18,14 @@ export default function Limit({ params }) {
   return html`<${Loaded} of=${limit}>${(/** @type {any} */ l) => html`<${LimitDetails} limit=${l} />`}</>`;
 }
 
-/** @param {{limit: any}} props */
+/** @param {{limit: Api<"Limit">}} props */
 function LimitDetails({ limit: l }) {
   const at = path`/v1/limits/${l.key}`;
   const pause = { method: "POST", path: at + "/pause" };
   const resume = { method: "POST", path: at + "/resume" };
-  const { use = {}, paused } = l;
+  const { paused } = l;
+  /** @type {Partial<NonNullable<typeof l.use>>} */
+  const use = l.use ?? {};
   const most = l.concurrency ?? use.concurrency;
   return html`<${PageHeader}
       title=${l.key}
@@ -71,7 +75,7 @@ function LimitDetails({ limit: l }) {
       />
     </>
     <${Card} title="Now">
-      ${most > 0 && html`<div class="parts-bar" role="img" aria-label=${`${use.running ?? 0} of ${most} run`}>${use.running > 0 && html`<i class="busy" style=${{ flexGrow: use.running }}></i>`}<i style=${{ flexGrow: Math.max(0, most - (use.running ?? 0)) }}></i></div>`}
+      ${!!most && html`<div class="parts-bar" role="img" aria-label=${`${use.running ?? 0} of ${most} run`}>${!!use.running && html`<i class="busy" style=${{ flexGrow: use.running }}></i>`}<i style=${{ flexGrow: Math.max(0, most - (use.running ?? 0)) }}></i></div>`}
       <${DetailList}
         of=${[
           ["Runs at once", `${formatNumber(use.running ?? 0)} of ${most ?? "any number"}`],
@@ -87,7 +91,7 @@ function LimitDetails({ limit: l }) {
       />
     </>
     ${
-      use.turns?.length > 0 &&
+      !!use.turns?.length &&
       html`<${Card} title="As a tenant">
         <${DetailList} of=${use.turns.map((/** @type {any} */ t) => [t.queue, `${formatNumber(t.jobs)} of its jobs run, weight ${formatNumber(t.weight)}`])} />
       </>`

@@ -10,6 +10,8 @@ import { Table } from "../lib/table.js";
 import { Time, formatNumber } from "../lib/format.js";
 import { StateCountsBar, sumStates } from "./state-counts.js";
 
+/** @import { Api } from "../lib/api_gen.js" */
+
 /** @param {{params: Record<string, string>}} props */
 export default function Queue({ params }) {
   const name = params["name"] ?? "";
@@ -17,7 +19,7 @@ export default function Queue({ params }) {
   return html`<${Loaded} of=${queue}>${(/** @type {any} */ q) => html`<${QueueDetails} queue=${q} />`}</>`;
 }
 
-/** @param {{queue: any}} props */
+/** @param {{queue: Api<"Queue">}} props */
 function QueueDetails({ queue: q }) {
   const at = path`/v1/queues/${q.name}`;
   const pause = { method: "POST", path: at + "/pause" };
@@ -84,7 +86,7 @@ function QueueDetails({ queue: q }) {
       />
     </>
     ${
-      q.types?.length > 0 &&
+      !!q.types?.length &&
       html`<${Card} title="Types" class="holds-table">
         <${Table}
           label="Types"
@@ -124,7 +126,7 @@ function QueueDetails({ queue: q }) {
       </>`
     }
     ${
-      q.turns?.length > 0 &&
+      !!q.turns?.length &&
       html`<${Card} title="Turns" class="holds-table" actions=${q.more_turns && html`<small>${formatNumber(q.more_turns)} more</small>`}>
         <${Table}
           label="Tenants in the order of their turns"

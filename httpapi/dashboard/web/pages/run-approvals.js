@@ -10,9 +10,11 @@ import { Card, ErrorMessage } from "../lib/components.js";
 import { toast } from "../lib/toast.js";
 import { Time } from "../lib/format.js";
 
+/** @import { Api } from "../lib/api_gen.js" */
+
 /** @typedef {import("./workflow-layout.js").Step} Node */
 
-/** @param {{run: any, graph: Node[]}} props */
+/** @param {{run: Api<"Run">, graph: Node[]}} props */
 export function PendingInputs({ run, graph }) {
   if (!hasPermission("submit") || run.state === "paused") return null;
   const nodes = new Map(graph.map((n) => [n.id, n]));
@@ -25,7 +27,7 @@ export function PendingInputs({ run, graph }) {
     });
 }
 
-/** @param {{run: any, step: any, asks: NonNullable<Node["approval"]>}} props */
+/** @param {{run: Api<"Run">, step: any, asks: NonNullable<Node["approval"]>}} props */
 function ApprovalForm({ run, step, asks }) {
   const [form, setForm] = useState(() => (asks.form ? initialValue(asks.form) : undefined));
   const [reason, setReason] = useState("");
@@ -85,7 +87,7 @@ function ApprovalForm({ run, step, asks }) {
   </>`;
 }
 
-/** @param {{run: any, step: any, name: string}} props */
+/** @param {{run: Api<"Run">, step: any, name: string}} props */
 function SignalForm({ run, step, name }) {
   const [payload, setPayload] = useState(/** @type {any} */ (undefined));
   const [problem, setProblem] = useState(/** @type {import("../lib/api.js").Problem | null} */ (null));

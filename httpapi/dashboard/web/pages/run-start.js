@@ -5,6 +5,8 @@ import { openFormDialog } from "../lib/form-dialog.js";
 import { navigate, link } from "../lib/router.js";
 import { toastError, toast } from "../lib/toast.js";
 
+/** @import { Api } from "../lib/api_gen.js" */
+
 /**
  * Asks for the input of a workflow, begins a run, and goes there.
  * @param {string} name
@@ -31,7 +33,7 @@ export async function startRun(name, input) {
 
 /**
  * Has a run go on where it failed, with another input.
- * @param {any} run
+ * @param {Api<"Run">} run
  */
 export async function retryWithInput(run) {
   try {

@@ -10,7 +10,9 @@ import { Card, DetailList, StateBadge } from "../lib/components.js";
 import { Time, Elapsed, formatNumber } from "../lib/format.js";
 import { stepKindLabel } from "./workflow-graph.js";
 
-/** @param {{run: any, id: string, graph: import("./workflow-layout.js").Step[]}} props */
+/** @import { Api } from "../lib/api_gen.js" */
+
+/** @param {{run: Api<"Run">, id: string, graph: import("./workflow-layout.js").Step[]}} props */
 export function StepDetails({ run, id, graph }) {
   const node = graph.find((n) => n.id === id);
   const step = run.steps.find((/** @type {any} */ s) => s.id === id);
@@ -28,7 +30,7 @@ export function StepDetails({ run, id, graph }) {
                   "Duration",
                   html`<${Elapsed} from=${step.started_at} to=${step.ended_at} />`,
                 ],
-              step.times > 1 && ["Attempts", step.times],
+              (step.times ?? 0) > 1 && ["Attempts", step.times],
               step.until && !step.ended_at && ["Until", html`<${Time} at=${step.until} />`],
               step.job && ["Job", html`<a href=${link(["jobs", step.job])}>${step.job}</a>`],
               step.run && ["Run", html`<a href=${link(["runs", step.run])}>${step.run}</a>`],

@@ -4,7 +4,9 @@ import { html } from "../lib/ui.js";
 import { Card } from "../lib/components.js";
 import { formatDuration, now, Elapsed } from "../lib/format.js";
 
-/** @param {{run: any}} props */
+/** @import { Api } from "../lib/api_gen.js" */
+
+/** @param {{run: Api<"Run">}} props */
 export function Timeline({ run }) {
   const steps = /** @type {any[]} */ (run.steps).filter((s) => s.started_at && s.state !== "skipped");
   if (!steps.length) return null;

@@ -14,6 +14,8 @@ import { retryWithInput, startRun } from "./run-start.js";
 import { StepDetails } from "./run-step.js";
 import { Timeline } from "./run-timeline.js";
 
+/** @import { Api } from "../lib/api_gen.js" */
+
 const terminalStates = ["completed", "failed", "cancelled", "timed_out"];
 
 /** @param {{params: Record<string, string>, query: Record<string, string>}} props */
@@ -25,7 +27,7 @@ export default function Run({ params, query }) {
 
 /**
  * The step that is worth a look when none was chosen: the one that failed, or is under way.
- * @param {any} run
+ * @param {Api<"Run">} run
  */
 function defaultStepId(run) {
   const open = run.steps.filter((/** @type {any} */ s) => !s.ended_at);
@@ -34,7 +36,7 @@ function defaultStepId(run) {
   return first?.replace(/^~/, "");
 }
 
-/** @param {{run: any, step?: string}} props */
+/** @param {{run: Api<"Run">, step?: string}} props */
 function RunDetails({ run, step }) {
   const chosen = step ?? defaultStepId(run);
   const graph = run.graph ?? run.steps.map((/** @type {any} */ s) => ({ id: s.id, kind: "" }));
@@ -92,7 +94,7 @@ function RunDetails({ run, step }) {
     </div>`;
 }
 
-/** @param {{run: any, open: boolean}} props */
+/** @param {{run: Api<"Run">, open: boolean}} props */
 function RunActions({ run, open }) {
   const to = (/** @type {string} */ verb) => ({ method: "POST", path: path`/v1/runs/${run.id}/` + verb });
   const name = `Run ${run.id}`;
@@ -166,9 +168,9 @@ function RunActions({ run, open }) {
   />`;
 }
 
-/** Why it did not complete. @param {{run: any}} props */
+/** Why it did not complete. @param {{run: Api<"Run">}} props */
 function RunError({ run }) {
-  const { step, item, message } = run.error;
+  const { step, item, message } = run.error ?? {};
   return html`<section class="card why bad" aria-label="What went wrong">
     <p>
       <b
@@ -179,7 +181,7 @@ function RunError({ run }) {
   </section>`;
 }
 
-/** Why it has not ended, in the words of the node. @param {{run: any}} props */
+/** Why it has not ended, in the words of the node. @param {{run: Api<"Run">}} props */
 function RunExplanation({ run }) {
   const { data } = useResource(path`/v1/runs/${run.id}/explain`, { watch: ["run:" + run.id] });
   if (!data?.reasons.length) return null;

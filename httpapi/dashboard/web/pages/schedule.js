@@ -14,6 +14,8 @@ import { toast } from "../lib/toast.js";
 import { Time, formatCount, formatNumber } from "../lib/format.js";
 import { Calendar } from "./schedule-calendar.js";
 
+/** @import { Api } from "../lib/api_gen.js" */
+
 const maxUpcomingTicks = 1000;
 
 /** @param {{params: Record<string, string>}} props */
@@ -23,13 +25,13 @@ export default function Schedule({ params }) {
   return html`<${Loaded} of=${schedule}>${(/** @type {any} */ s) => html`<${ScheduleDetails} schedule=${s} />`}</>`;
 }
 
-/** @param {{schedule: any}} props */
+/** @param {{schedule: Api<"Schedule">}} props */
 function ScheduleDetails({ schedule: s }) {
   const next = useResource(path`/v1/schedules/${s.name}/next`, {
     query: { n: maxUpcomingTicks },
     watch: ["schedule:" + s.name],
   }).data;
-  const given = s.workflow ? s.input : s.template.payload;
+  const given = s.workflow ? s.input : s.template?.payload;
   return html`<${PageHeader} title=${s.name} note=${html`<${StateBadge} of=${s.state} /> ${s.summary}${s.description && ` · ${s.description}`}`}>
       <${ScheduleActions} schedule=${s} />
     </>
@@ -75,7 +77,7 @@ function ScheduleDetails({ schedule: s }) {
     <${Card} title="History" class="holds-table"><${History} name=${s.name} /></>`;
 }
 
-/** @param {{schedule: any}} props */
+/** @param {{schedule: Api<"Schedule">}} props */
 function ScheduleActions({ schedule: s }) {
   const at = path`/v1/schedules/${s.name}`;
   const pause = { method: "POST", path: at + "/pause" };

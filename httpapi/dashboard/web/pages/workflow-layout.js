@@ -4,18 +4,7 @@
 import * as dagre from "../vendor/lazy/dagre.mjs";
 
 /**
- * @typedef {object} Step  See WorkflowStep in the API.
- * @property {string} id
- * @property {string} kind
- * @property {string} [name]
- * @property {string[]} [needs]
- * @property {string} [within]
- * @property {string} [branch]
- * @property {boolean} [each]
- * @property {boolean} [undo]
- * @property {boolean} [finally]
- * @property {string} [signal]
- * @property {{by?: string[], roles?: string[], count: number, form?: any}} [approval]
+ * @typedef {import("../lib/api_gen.js").Api<"WorkflowStep">} Step
  *
  * @typedef {{step: Step, x: number, y: number, width: number, height: number, group: boolean}} Box
  * @typedef {{x: number, y: number, text: string}} Label

@@ -14,6 +14,8 @@ import { Editor } from "./workflow-source.js";
 import { startRun } from "./run-start.js";
 import { RunTable } from "./runs.js";
 
+/** @import { Api } from "../lib/api_gen.js" */
+
 /** @param {{params: Record<string, string>, query: Record<string, string>}} props */
 export default function Workflow({ params, query }) {
   const name = params["name"] ?? "";
@@ -24,7 +26,7 @@ export default function Workflow({ params, query }) {
   </>`;
 }
 
-/** @param {{workflow: any, version: number, query: Record<string, string>}} props */
+/** @param {{workflow: Api<"Workflow">, version: number, query: Record<string, string>}} props */
 function WorkflowDetails({ workflow: w, version, query }) {
   const tab = query["tab"] ?? "graph";
   const step = w.steps?.find((/** @type {any} */ s) => s.id === query["step"]);

@@ -8,7 +8,7 @@ import { PageHeader } from "../lib/components.js";
 import { Table } from "../lib/table.js";
 import { Time, formatNumber } from "../lib/format.js";
 
-/** @typedef {{name: string, description?: string, version: number, triggered?: boolean, updated_at: string, runs: Record<string, number>}} Workflow */
+/** @typedef {import("../lib/api_gen.js").Api<"Workflow">} Workflow */
 
 const openStates = ["pending", "running", "paused", "stopping", "compensating", "finishing"];
 

@@ -1,0 +1,19 @@
+// Checks "Submit again" against the OpenAPI document. It needs no browser and no cluster.
+
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import { submissionFromJob } from "../web/lib/resubmit.js";
+
+const { schemas } = JSON.parse(readFileSync(new URL("../../../api/openapi.json", import.meta.url), "utf8")).components;
+
+/** Fields that apply only to the original submission. */
+const singleUse = ["batch", "collect", "debounce", "depends_on", "idempotency_key", "run_at", "traceparent"];
+
+test("resubmitting copies every reusable field of a job, and nothing else", () => {
+  const jobFields = Object.keys(schemas.Job.properties);
+  const job = /** @type {any} */ (Object.fromEntries(jobFields.map((name) => [name, `value of ${name}`])));
+  const reusable = jobFields.filter((name) => name in schemas.Submission.properties && !singleUse.includes(name));
+  assert.ok(reusable.includes("placement"));
+  assert.deepEqual(submissionFromJob(job), Object.fromEntries(reusable.map((name) => [name, job[name]])));
+});
