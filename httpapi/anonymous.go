@@ -9,9 +9,11 @@ import (
 	"github.com/orrery-io/orrery/internal/connlimit"
 )
 
+// errAnonymousBudget rejects a request when unauthenticated requests have used up their shared budget.
 var errAnonymousBudget = job.Errorf(job.Overloaded, "memory_full", "this node has too many unauthenticated requests in flight").
 	WithHint("retry in a second, or send a token")
 
+// errTooManyConnections rejects a request on a connection above the node's limit.
 var errTooManyConnections = job.Errorf(job.Unavailable, "too_many_connections", "this node has reached its connection limit").
 	WithHint("retry in a second, or use another node; --max-connections and the node's limit on open files set the limit")
 

@@ -15,7 +15,6 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/auth"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/callapi"
-	"github.com/orrery-io/orrery/httpapi/internal/clusterapi"
 	"github.com/orrery-io/orrery/httpapi/internal/jobapi"
 	"github.com/orrery-io/orrery/httpapi/internal/limitapi"
 	"github.com/orrery-io/orrery/httpapi/internal/nodeapi"
@@ -49,54 +48,52 @@ type Hub interface {
 	outputapi.Hub
 }
 
-// Config is what an API is made of. Machine, Node, Scheduler and Hub are needed.
+// Config configures an API. Machine, Node, Scheduler and Hub are required.
 type Config struct {
 	Machine   *fsm.Machine
-	Node      backend.Node
+	Node      Node
 	Scheduler Scheduler
 	Hub       Hub
-	// Admitter admits jobs. Nil creates one for Machine.
+	// Admitter admits jobs. If it is nil, New creates one for Machine.
 	Admitter *admission.Admitter
-	// Definitions caches the parsed workflows of Machine. Nil creates a cache.
+	// Definitions caches parsed workflows. If it is nil, New creates a cache.
 	Definitions *runs.Definitions
-	// Caller reaches agents directly; nil reaches none.
-	Caller callapi.Caller
-	// Cluster are the nodes together; nil refuses all that is asked of them.
-	Cluster clusterapi.Cluster
-	// Draining tells whether this node gives its agents away; nil means never.
+	// Caller sends calls to agents. If it is nil, calls are rejected.
+	Caller Caller
+	// Cluster administers the cluster. If it is nil, those routes fail with ErrStandalone.
+	Cluster Cluster
+	// Draining reports whether the node is handing its agents to other nodes. Nil means never.
 	Draining func() bool
-	// BootstrapStatus says what this node waits for while it belongs to no cluster, "" for
-	// nothing in particular; nil never says.
+	// BootstrapStatus describes what the node is waiting for while it has no cluster. It is nil for a
+	// standalone node.
 	BootstrapStatus func() string
 	// ReadOnly returns the error for writes while this node must not accept any. Nil means never.
 	ReadOnly func() error
-	// CertificateExpiry returns when the TLS certificate of this node expires; nil means that it has none.
+	// CertificateExpiry returns when the node's TLS certificate expires. It is nil without TLS.
 	CertificateExpiry func() time.Time
-	// TempDir is a folder for bodies that are too large for memory, on the disk of the
-	// data folder; "" means the system's. What is found in it at a start can be removed.
+	// TempDir holds request bodies that are too large for memory. It should be on the same disk as the
+	// data directory, and may be emptied at startup. Empty means the system default.
 	TempDir string
 	// DiskReserve returns the disk reserve in bytes; see fsm.SpaceNeeded. Nil means none.
 	DiskReserve func() int64
 	// DiskLow reports whether disk space is low. Nil means never.
 	DiskLow func() bool
-	// Tokens are those of which one must come with every request but those for health
-	// and documentation. With nil the node answers to loopback names only.
+	// Tokens are required for all routes except health checks and documentation. If it is nil, the
+	// node accepts only requests addressed to loopback or AllowedHosts.
 	Tokens *token.Set
-	// WebhookSecret returns what the bodies of a webhook are signed with; nil knows none.
+	// WebhookSecret returns the named key for webhook signatures. Nil means that there are none.
 	WebhookSecret func(name string) ([]byte, error)
-	// AllowedHosts are names besides those of loopback that a node without a token
-	// answers to.
+	// AllowedHosts are the names besides loopback that a node without tokens responds to.
 	AllowedHosts []string
-	// Memory is the memory for requests.
-	Memory rest.MemoryBudget
-	// Version is that of the program.
+	// Memory limits the memory of requests in flight.
+	Memory MemoryBudget
+	// Version is the program's version.
 	Version string
-	// Gatherer is what /metrics shows; nil shows nothing.
+	// Gatherer provides the contents of /metrics. It may be nil.
 	Gatherer prometheus.Gatherer
-	// Registerer gets the API's own metrics; nil means none.
+	// Registerer receives the API's own metrics. It may be nil.
 	Registerer prometheus.Registerer
-	// Log gets what goes wrong inside, and at level debug every request; nil means
-	// nowhere.
+	// Log receives internal errors and, at debug level, every request. It may be nil.
 	Log *slog.Logger
 }
 
@@ -189,4 +186,5 @@ func (a *API) CallForRun(ctx context.Context, namespace string, call *workflow.C
 	return a.calls.CallForRun(ctx, namespace, call)
 }
 
+// errNoSecret is the result of every secret lookup if Config.WebhookSecret is nil.
 var errNoSecret = errors.New("this node has no secrets")

@@ -19,7 +19,6 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/schema"
-	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/scheduler"
 	"github.com/prometheus/client_golang/prometheus"
@@ -221,7 +220,7 @@ func (b *testAPI) reconfigure(change func(*Config)) {
 }
 
 // setNode makes the API propose commands through node.
-func (b *testAPI) setNode(node backend.Node) { b.reconfigure(func(c *Config) { c.Node = node }) }
+func (b *testAPI) setNode(node Node) { b.reconfigure(func(c *Config) { c.Node = node }) }
 
 // propose records commands and fails the test when one is refused.
 func (b *testAPI) propose(commands ...command.Command) []command.Result {

@@ -16,7 +16,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/callapi"
-	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/internal/workflow"
@@ -65,9 +64,9 @@ func (c *testCaller) CallAgents(ctx context.Context, req *agentconn.CallRequest,
 	return context.Cause(ctx)
 }
 
-func newCallTestAPI(t *testing.T) *testAPI { return newCallTestAPIWithMemory(t, rest.MemoryBudget{}) }
+func newCallTestAPI(t *testing.T) *testAPI { return newCallTestAPIWithMemory(t, MemoryBudget{}) }
 
-func newCallTestAPIWithMemory(t *testing.T, room rest.MemoryBudget) *testAPI {
+func newCallTestAPIWithMemory(t *testing.T, room MemoryBudget) *testAPI {
 	t.Helper()
 	b := newTestAPI(t, func(c *Config) { c.Caller, c.Memory = new(testCaller), room })
 	for id, env := range map[string]string{"a1": "prod", "a2": "prod", "a3": "test"} {
@@ -183,7 +182,7 @@ func TestCallAgents(t *testing.T) {
 
 func TestCollectedRepliesUseStreamMemory(t *testing.T) {
 	t.Parallel()
-	b := newCallTestAPIWithMemory(t, rest.MemoryBudget{Streams: memory.NewPool("streams", 5*callapi.CallBaseBytes)})
+	b := newCallTestAPIWithMemory(t, MemoryBudget{Streams: memory.NewPool("streams", 5*callapi.CallBaseBytes)})
 	payload := `"` + strings.Repeat("x", 2*callapi.CallBaseBytes) + `"`
 	b.post("/v1/call/echo?target=all", payload).problem(413, "too_large")
 	b.post("/v1/call/echo?target=2", payload).wantStatus(200)
@@ -191,7 +190,7 @@ func TestCollectedRepliesUseStreamMemory(t *testing.T) {
 
 // busyCaller rejects the first calls as a node without capacity does.
 type busyCaller struct {
-	callapi.Caller
+	Caller
 	rejections int
 }
 

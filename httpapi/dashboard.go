@@ -10,8 +10,9 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
-// registerDashboard registers the page at / and its files. They hold nothing of the cluster, so everybody gets them: the
-// page asks for a token when the API wants one. Programs that ask for / are sent to the documentation.
+// registerDashboard registers the dashboard's page, assets and session routes. They contain no cluster
+// data and are public; the page asks for a token if the API requires one. Clients that request /
+// without accepting HTML are redirected to /docs.
 func (a *API) registerDashboard(sessions *auth.Sessions) {
 	site := dashboard.Load()
 	public := func(serve func(w *rest.Response, r *http.Request) error) http.HandlerFunc {

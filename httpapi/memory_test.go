@@ -19,8 +19,8 @@ import (
 )
 
 // newMemoryTestAPI is an API with room for little.
-func newMemoryTestAPI(t *testing.T) (*testAPI, *rest.MemoryBudget) {
-	r := &rest.MemoryBudget{Bodies: memory.NewPool("bodies", 4<<20), Responses: memory.NewPool("answers", 8<<20), Streams: memory.NewPool("streams", 4*rest.WaitMemory)}
+func newMemoryTestAPI(t *testing.T) (*testAPI, *MemoryBudget) {
+	r := &MemoryBudget{Bodies: memory.NewPool("bodies", 4<<20), Responses: memory.NewPool("answers", 8<<20), Streams: memory.NewPool("streams", 4*rest.WaitMemory)}
 	full := false
 	r.Exhausted = func() bool { return full }
 	b := newTestAPI(t, func(c *Config) { c.Memory = *r })

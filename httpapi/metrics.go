@@ -8,8 +8,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// metrics are what the API counts. route is the pattern of the mux, never the
-// path, so their number is bounded.
+// metrics holds the API's Prometheus metrics. The route label is the mux pattern, not the path, which
+// bounds the number of series.
 type metrics struct {
 	requests  *prometheus.CounterVec
 	durations *prometheus.HistogramVec
@@ -43,7 +43,7 @@ func newMetrics(reg prometheus.Registerer, streams func() float64) *metrics {
 	return m
 }
 
-// observe counts an answered request.
+// observe records a finished request.
 func (m *metrics) observe(route string, w *rest.Response, took time.Duration) {
 	if route == "" || route == "/" {
 		route = "none"

@@ -11,7 +11,7 @@ import (
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
-// namespaceParams are those of every route about what belongs to a namespace.
+// namespaceParams returns the parameters that select the namespace of a request.
 func namespaceParams() []rest.Param {
 	return []rest.Param{
 		{Name: "namespace", Kind: "string", DefaultValue: job.DefaultNamespace, Doc: "Where everything is that the request is about. Nothing reaches from one namespace into another."},
@@ -19,7 +19,8 @@ func namespaceParams() []rest.Param {
 	}
 }
 
-// resolveNamespace finds out which namespace a request is about, and that there is one.
+// resolveNamespace returns the namespace of a request, or "" for the default one. It fails if the
+// namespace does not exist.
 func (a *API) resolveNamespace(ctx context.Context, r *http.Request, q *rest.Query) (string, error) {
 	name, given := q.String("namespace")
 	for _, header := range r.Header.Values(job.NamespaceHeader) {

@@ -48,8 +48,7 @@ func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	a.mux.ServeHTTP(w, r)
 }
 
-// handlePanic answers after a panic. http.ErrAbortHandler goes on to the server,
-// which knows it.
+// handlePanic responds with status 500 after a panic. It passes http.ErrAbortHandler on to the server.
 func (a *API) handlePanic(w *rest.Response, r *http.Request, v any) {
 	if v == http.ErrAbortHandler { //nolint:errorlint // it is a value that was panicked with, never wrapped
 		panic(v)
@@ -61,7 +60,7 @@ func (a *API) handlePanic(w *rest.Response, r *http.Request, v any) {
 	}
 }
 
-// serveHTTP2 serves an authenticated HTTP/2 request within Room.Multiplexed.
+// serveHTTP2 serves an authenticated HTTP/2 request within MemoryBudget.HTTP2Requests.
 func (a *API) serveHTTP2(w *rest.Response, r *http.Request) {
 	size := connlimit.RequestSize(r)
 	if !a.server.Memory.HTTP2Requests.Acquire(size) {
@@ -78,7 +77,8 @@ func (a *API) serveHTTP2(w *rest.Response, r *http.Request) {
 	_ = rc.Flush()
 }
 
-// registerRoutes puts the routes on the mux.
+// registerRoutes adds routes to the mux. Before a handler runs, the request is authorized, its query
+// is parsed, its namespace is resolved and memory is reserved for the response.
 func (a *API) registerRoutes(routes []rest.Route) {
 	for i := range routes {
 		rt := &routes[i]
@@ -115,8 +115,8 @@ func (a *API) registerRoutes(routes []rest.Route) {
 	}
 }
 
-// unmatchedRouteError answers what no route takes: 405 when another method would do, else
-// 404.
+// unmatchedRouteError returns the error for a request that matches no route: 405 if the path exists
+// with another method, and 404 otherwise.
 func (a *API) unmatchedRouteError(w *rest.Response, r *http.Request) error {
 	// What is refused must not tell a stranger which routes there are.
 	if err := a.auth.Authorize(w, r, access.View); err != nil {
@@ -136,6 +136,7 @@ func (a *API) unmatchedRouteError(w *rest.Response, r *http.Request) error {
 	return rest.NoRoute(textutil.Excerpt(r.Method), r.URL.Path, a.nearestRoute(r.URL.Path))
 }
 
+// nearestRoute returns the route that a mistyped path probably meant, or "".
 func (a *API) nearestRoute(path string) string {
 	path = "/" + strings.Trim(path, "/")
 	var known, alike []string // alike have as many parts
@@ -164,8 +165,8 @@ func responseOf(rw http.ResponseWriter) *rest.Response {
 	return w
 }
 
-// tokenAttr is the name of the token that a request came with; the token itself is
-// nowhere in the log.
+// tokenAttr returns the log attribute with the name of the request's token. The token itself is never
+// logged.
 func tokenAttr(who access.Principal) slog.Attr {
 	if who.Kind != access.Token {
 		return slog.Attr{}

@@ -8,7 +8,7 @@ import (
 )
 
 // ErrorKind says what sort of thing went wrong, independent of any transport.
-// Only httpapi/errors.go turns kinds into HTTP statuses.
+// Only httpapi/internal/rest/errors.go turns kinds into HTTP statuses.
 type ErrorKind uint8
 
 // The kinds. The numbers are stored in the log and never change.

@@ -1,8 +1,6 @@
 package agentapi
 
 import (
-	"errors"
-	"fmt"
 	"net/http"
 	"reflect"
 	"slices"
@@ -34,7 +32,7 @@ type Handler struct {
 	Hub       http.Handler // accepts WebSocket connections
 }
 
-// Resource is all of the API that is about agents.
+// Resource returns the routes and documentation for agents.
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Tag: "agents", Doc: "Who executes.",
@@ -240,14 +238,9 @@ func (h *Handler) getAgentHistory(w *rest.Response, r *http.Request, q *rest.Que
 	return w.WriteJSON(http.StatusOK, &api.AgentHistory{Changes: append([]job.AgentChange{}, agent.History...)})
 }
 
-// WrapNotFound says which agent it is that does not exist.
+// WrapNotFound adds the agent's ID to job.ErrAgentNotFound. It returns other errors unchanged.
 func WrapNotFound(id string, err error) error {
-	if errors.Is(err, job.ErrAgentNotFound) {
-		e := *job.ErrAgentNotFound
-		e.Message = fmt.Sprintf("there is no agent %q", id)
-		return &e
-	}
-	return err
+	return rest.DescribeNotFound(err, job.ErrAgentNotFound, "there is no agent %q", id)
 }
 
 // connectAgent hands the connection over. It lasts as long as the agent stays.

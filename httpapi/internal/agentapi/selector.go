@@ -10,13 +10,14 @@ import (
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
-// SelectorParam chooses agents.
+// SelectorParam documents the query parameter that selects agents.
 var SelectorParam = rest.Param{
 	Name: "selector", Kind: "string", Example: "env=prod,group!=web,gpu_utilization<50",
 	Doc: "Which agents: terms that must all fit, or an expression in CEL. docs/agents.md has both.",
 }
 
-// ParseSelector reads selectorParam, such as "env=prod,group!=web"; nil takes every agent.
+// ParseSelector parses the selector parameter, such as "env=prod,group!=web". A nil result matches all
+// agents.
 func ParseSelector(q *rest.Query) *selector.Selector {
 	text, _ := q.String(SelectorParam.Name)
 	s, err := selector.Parse(text)
@@ -36,7 +37,7 @@ func (h *Handler) selectorSubject(s *selector.Selector, agent *job.Agent) select
 	return k
 }
 
-// SelectAgents returns those of the agents that a selector takes.
+// SelectAgents returns the agents that match s.
 func (h *Handler) SelectAgents(ctx context.Context, s *selector.Selector, agents []*job.Agent) ([]*job.Agent, error) {
 	if s == nil {
 		return agents, nil
@@ -53,7 +54,7 @@ func (h *Handler) SelectAgents(ctx context.Context, s *selector.Selector, agents
 	return selected, err
 }
 
-// NoAgentError says why nobody answers calls of a type.
+// NoAgentError explains why none of the agents can take a call of type typ.
 func (h *Handler) NoAgentError(ctx context.Context, typ string, s *selector.Selector, agents []*job.Agent) error {
 	var types []string
 	var there []selector.Agent
@@ -85,7 +86,7 @@ func (h *Handler) NoAgentError(ctx context.Context, typ string, s *selector.Sele
 		WithHint("GET /v1/agents lists who is there, and with which types")
 }
 
-// ReadyAgentIDs returns the ids of the agents that are ready and that a selector takes, in their order.
+// ReadyAgentIDs returns the sorted IDs of the ready agents that match the selector text.
 func (h *Handler) ReadyAgentIDs(namespace, text string) []string {
 	s, err := selector.Parse(text)
 	if err != nil {

@@ -29,7 +29,7 @@ func (twinStateSchema) Schema(huma.Registry) *huma.Schema {
 	}
 }
 
-// TwinResource is all of the API that is about twins.
+// TwinResource returns the routes and documentation for twins.
 func (h *Handler) TwinResource() rest.Resource {
 	return rest.Resource{
 		Tag: "twins", Doc: "What agents should be, and what they say they are: also while they are away.",
@@ -270,12 +270,5 @@ func (h *Handler) deleteTwin(w *rest.Response, r *http.Request, _ *rest.Query) e
 	if err != nil {
 		return err
 	}
-	if err := w.RequireEmptyBody(r); err != nil {
-		return err
-	}
-	if _, err := h.Backend.ProposeCommand(w, r, &command.DeleteTwin{Agent: w.NamespacedKey(id)}); err != nil {
-		return err
-	}
-	w.WriteHeader(http.StatusNoContent)
-	return nil
+	return h.Backend.ServeDelete(w, r, &command.DeleteTwin{Agent: w.NamespacedKey(id)})
 }

@@ -14,13 +14,10 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// Authenticator decides who may speak with the node at all.
-//
-// A node with a token wants it in every request but those for health and
-// documentation. A node without one listens on loopback, where the danger is a web
-// page elsewhere that makes the browser on this machine speak with it: directly,
-// which the browser's own headers show (cross-origin protection), or under a name
-// that was made to point here (DNS rebinding), which the Host header shows.
+// Authenticator identifies clients and checks their permissions. A node with tokens requires one for
+// every route that is not public. A node without tokens listens on loopback, where the threat is a
+// remote web page that makes the local browser send requests. The Authenticator rejects such requests
+// by their origin headers, and DNS rebinding by the Host header.
 type Authenticator struct {
 	tokens *token.Set // nil means none
 	// allowedHosts are names that a node without a token answers to besides loopback.
@@ -28,12 +25,14 @@ type Authenticator struct {
 	origin       http.CrossOriginProtection
 }
 
+// New returns an Authenticator. If tokens is nil, it accepts only requests addressed to loopback or to
+// one of hosts.
 func New(tokens *token.Set, hosts []string) *Authenticator {
 	return &Authenticator{tokens: tokens, allowedHosts: hosts}
 }
 
-// Authorize finds out who asks, which it notes in w, and returns why that is refused; nil when
-// it is not.
+// Authorize identifies the client, stores the result in w, and returns an error unless the client has
+// the permission need.
 func (g *Authenticator) Authorize(w *rest.Response, r *http.Request, need access.Permission) error {
 	if g.tokens == nil && !g.isTrustedHost(r.Host) {
 		return &rest.HTTPError{Cause: job.Errorf(job.Forbidden, "foreign_host", "this node does not answer to the name %q", textutil.Excerpt(r.Host)).
@@ -58,8 +57,8 @@ func (g *Authenticator) Authorize(w *rest.Response, r *http.Request, need access
 	return &rest.HTTPError{Cause: job.Errorf(job.Forbidden, "not_permitted", "this needs the permission %q", need)}
 }
 
-// Authenticated reports whether a request has a valid token or, on a node without tokens, comes
-// from a local client. Unlike admit, it does not depend on the route.
+// Authenticated reports whether a request has a valid token or, on a node without tokens, comes from a
+// local client. Unlike Authorize, it does not depend on the route.
 func (g *Authenticator) Authenticated(r *http.Request) bool {
 	if g.tokens == nil {
 		return g.isTrustedHost(r.Host) && g.checkOrigin(r) == nil

@@ -21,6 +21,7 @@ type Sessions struct {
 // and nothing is kept of it here. The browser sends it with whatever is asked of this host, so it counts for less than
 // a header: see cookieToken.
 
+// The names of the cookie that holds the token.
 const (
 	// SecureCookie is taken by browsers only from its very host, by TLS or on the machine itself.
 	SecureCookie = "__Host-orrery"
@@ -28,7 +29,7 @@ const (
 	plainCookie = "orrery"
 )
 
-// Session is who asks, and what they may do.
+// Session describes the client and its permissions to the dashboard.
 type Session struct {
 	// SignedIn means that requests are answered: the node wants no token, or this one.
 	SignedIn bool   `json:"signed_in"`
@@ -38,11 +39,11 @@ type Session struct {
 	Version     string   `json:"version"`
 }
 
-// SessionPath is where the page asks who it is for. It is no part of the API: programs send their token in the header
-// Authorization.
+// SessionPath is the path of the dashboard's session. It is not part of the API: programs send their
+// token in the Authorization header.
 const SessionPath = "/dashboard/session"
 
-// SignOut has the browser forget the token.
+// SignOut deletes the token cookie.
 func SignOut(w *rest.Response) {
 	for _, name := range []string{SecureCookie, plainCookie} {
 		http.SetCookie(w, tokenCookie(name, "", -1))
@@ -50,6 +51,7 @@ func SignOut(w *rest.Response) {
 	w.WriteHeader(http.StatusNoContent)
 }
 
+// WriteSession responds with the client's Session.
 func (h *Sessions) WriteSession(w *rest.Response) error {
 	s := Session{SignedIn: w.Principal.Kind != access.Anonymous, Name: w.Principal.Name, Permissions: []string{}, Version: h.Version}
 	for p := access.Public; p <= access.Connect; p++ {
@@ -61,7 +63,7 @@ func (h *Sessions) WriteSession(w *rest.Response) error {
 	return w.WriteJSON(http.StatusOK, &s)
 }
 
-// SignIn keeps the token of the body in a cookie when it is in force.
+// SignIn checks the token in the request body and stores it in a cookie.
 func (h *Sessions) SignIn(w *rest.Response, r *http.Request) error {
 	var given string
 	err := w.DecodeBody(r, rest.MaxSmallBody, false, []string{"token"}, func(d *rest.Decoder, p rest.FieldPath, _ string, value []byte) {

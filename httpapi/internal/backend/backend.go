@@ -25,7 +25,7 @@ func New(machine *fsm.Machine, node Node, log *slog.Logger) *Backend {
 // Close stops the goroutine that notifies watchers. It is idempotent.
 func (b *Backend) Close() { b.watchers.close() }
 
-// Node is what the API needs of consensus; *cluster.Node implements it.
+// Node is the part of consensus that the API uses. *cluster.Node implements it.
 type Node interface {
 	// Propose records commands, one result each.
 	Propose(ctx context.Context, items ...command.Item) ([]command.Result, error)

@@ -3,7 +3,6 @@ package backend
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -11,9 +10,8 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
-// FindJob returns a job as this node knows it. That there is none is said only after
-// the leader was asked how far the log has come: a job that was just submitted at
-// another node is found here too.
+// FindJob returns a job in the request's namespace. Before it reports that the job does not exist, it
+// catches up with the leader, so it finds jobs that were just submitted to another node.
 func (b *Backend) FindJob(ctx context.Context, w *rest.Response, id job.ID) (*job.Job, error) {
 	j, err := b.localJob(ctx, w, id)
 	if !errors.Is(err, job.ErrJobNotFound) {
@@ -25,7 +23,7 @@ func (b *Backend) FindJob(ctx context.Context, w *rest.Response, id job.ID) (*jo
 	return b.localJob(ctx, w, id)
 }
 
-// localJob returns a job of the namespace that the request is about, as this node knows it.
+// localJob is FindJob without catching up.
 func (b *Backend) localJob(ctx context.Context, w *rest.Response, id job.ID) (*job.Job, error) {
 	j, err := b.machine.Job(ctx, id)
 	if err == nil && j.Namespace != w.Namespace {
@@ -34,17 +32,13 @@ func (b *Backend) localJob(ctx context.Context, w *rest.Response, id job.ID) (*j
 	return j, err
 }
 
-// WrapJobNotFound says which job it is that does not exist.
+// WrapJobNotFound adds the job's ID to job.ErrJobNotFound. It returns other errors unchanged.
 func WrapJobNotFound(id job.ID, err error) error {
-	if errors.Is(err, job.ErrJobNotFound) {
-		e := *job.ErrJobNotFound
-		e.Message = fmt.Sprintf("there is no job %d", id)
-		return &e
-	}
-	return err
+	return rest.DescribeNotFound(err, job.ErrJobNotFound, "there is no job %d", id)
 }
 
-// WrapDeletedSince says what became of the job of a request that was repeated.
+// WrapDeletedSince explains job.ErrJobNotFound for a repeated request whose job has been deleted. It
+// returns other errors unchanged.
 func WrapDeletedSince(res *command.Result, err error) error {
 	if res.Replayed && errors.Is(err, job.ErrJobNotFound) {
 		e := *job.ErrJobNotFound
@@ -54,8 +48,8 @@ func WrapDeletedSince(res *command.Result, err error) error {
 	return err
 }
 
-// WriteJob answers with a row. It may be newer than the index that the answer was to
-// include: whoever reads on at Orrery-Index must not see an older one.
+// WriteJob responds with a job. It raises Orrery-Index to the job's last change, so that a later read
+// at that index cannot return an older version.
 func (b *Backend) WriteJob(ctx context.Context, w *rest.Response, status int, j *job.Job) error {
 	j, err := b.ReserveJobResponse(ctx, w, j)
 	if err != nil {
@@ -65,8 +59,8 @@ func (b *Backend) WriteJob(ctx context.Context, w *rest.Response, status int, j 
 	return w.WriteJSON(status, j)
 }
 
-// ReserveJobResponse takes room for the answer with a row, and returns the row. While there is no
-// room the row is let go, and read again: it may be newer then.
+// ReserveJobResponse reserves the memory to respond with j. If it has to wait, it drops j and reads
+// the job again, so the result may be newer.
 func (b *Backend) ReserveJobResponse(ctx context.Context, w *rest.Response, j *job.Job) (*job.Job, error) {
 	for {
 		n := rest.JobJSONSize(j)
@@ -88,7 +82,7 @@ func (b *Backend) ReserveJobResponse(ctx context.Context, w *rest.Response, j *j
 	}
 }
 
-// LastChangeIndex is the log index at which the job changed last.
+// LastChangeIndex returns the log index of the job's last change.
 func LastChangeIndex(j *job.Job) uint64 {
 	if n := len(j.EventIndexes); n > 0 {
 		return j.EventIndexes[n-1]
@@ -96,14 +90,13 @@ func LastChangeIndex(j *job.Job) uint64 {
 	return 0
 }
 
-// AwaitJobEnd returns the job once it has ended, or as it is when the time has passed
-// or the node closes.
+// AwaitJobEnd returns the job when it finishes. After d, or when the API closes, it returns the job's
+// current state.
 func (b *Backend) AwaitJobEnd(ctx context.Context, w *rest.Response, id job.ID, d time.Duration) (*job.Job, error) {
 	return b.AwaitJob(ctx, w, id, d, true, func(j *job.Job) (bool, error) { return j.State.Terminal(), nil })
 }
 
-// AwaitJob returns the job as soon as enough says so, or as it is when the time has
-// passed or the node closes.
+// AwaitJob is AwaitRow for a job.
 func (b *Backend) AwaitJob(ctx context.Context, w *rest.Response, id job.ID, d time.Duration, ending bool, enough func(*job.Job) (bool, error)) (*job.Job, error) {
 	return AwaitRow(ctx, b, w, id, d, ending, b.machine.Job, enough)
 }

@@ -8,13 +8,14 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
-// PauseRequest is a decoded one.
+// PauseRequest is the decoded body of a pause request.
 type PauseRequest struct {
 	Reason string
 	Until  job.Time // zero is never
 }
 
-// ReadPause reads a body of that kind, which may be missing.
+// ReadPause decodes the optional body of a pause request. It rejects an end time in the past, unless
+// the request is a repetition of one that was recorded.
 func (b *Backend) ReadPause(w *rest.Response, r *http.Request) (x PauseRequest, err error) {
 	now, late := job.TimeOf(time.Now()), false
 	err = w.DecodeBody(r, rest.MaxSmallBody, true, []string{"reason", "until", "for"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
@@ -34,7 +35,7 @@ func (b *Backend) ReadPause(w *rest.Response, r *http.Request) (x PauseRequest, 
 		}
 	})
 	if err == nil && late && !b.AlreadyRecorded(w, r, 0, "") {
-		err = rest.InvalidFields("invalid_value", []job.FieldError{{Pointer: "/until", Detail: "is in the past"}})
+		err = rest.InvalidField("invalid_value", "/until", "is in the past")
 	}
 	return x, err
 }

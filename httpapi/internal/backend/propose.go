@@ -13,7 +13,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
-// ProposeTimeout bounds how long a request waits until its commands are recorded.
+// ProposeTimeout limits how long a request waits for its commands to be committed.
 const ProposeTimeout = 30 * time.Second
 
 // ProposeCommand is ProposeOne for a request that consists of one command. It attaches the request
@@ -26,8 +26,8 @@ func (b *Backend) ProposeCommand(w *rest.Response, r *http.Request, c command.Co
 	return b.ProposeOne(r.Context(), w, item)
 }
 
-// ProposeOne records one command, waits until this node has applied it, and says
-// so in the answer's header.
+// ProposeOne proposes one item, waits until this node has applied it, and sets the Orrery-Index
+// header. If the state machine rejects the command, the result still has its index.
 func (b *Backend) ProposeOne(ctx context.Context, w *rest.Response, item command.Item) (command.Result, error) {
 	results, err := b.Propose(ctx, w, item)
 	if err != nil {
@@ -47,7 +47,8 @@ func (b *Backend) ProposeOne(ctx context.Context, w *rest.Response, item command
 	return res, nil
 }
 
-// Propose records commands on behalf of a request and its sender.
+// Propose proposes items in the request's namespace and in the name of its client, and returns one
+// result for each. After ProposeTimeout it returns job.ErrOutcomeUnknown.
 func (b *Backend) Propose(ctx context.Context, w *rest.Response, items ...command.Item) ([]command.Result, error) {
 	for i := range items {
 		items[i].Actor, items[i].Namespace = w.Principal.Name, w.Namespace
@@ -112,9 +113,9 @@ func (b *Backend) startedRunBytes(items []command.Item) (size int64) {
 	return size
 }
 
-// AlreadyRecorded reports whether a part of a request was recorded before, by its id or by the
-// idempotency key of its job: then it is proposed although it comes too late by now, and
-// gets the answer of then.
+// AlreadyRecorded reports whether a part of the request has been recorded, judging by the request ID
+// or by the idempotency key. Such a request is proposed even if it is no longer valid, so that the
+// client receives the original result.
 func (b *Backend) AlreadyRecorded(w *rest.Response, r *http.Request, part uint32, key string) bool {
 	q, err := w.DedupRequest(r)
 	if err != nil || q == nil && key == "" {
@@ -137,4 +138,16 @@ func (b *Backend) AlreadyRecorded(w *rest.Response, r *http.Request, part uint32
 	}
 	found, err := b.machine.HasIdempotencyKey(r.Context(), w.NamespacedKey(key))
 	return found && err == nil
+}
+
+// ServeDelete serves a request without a body by proposing c and responding with status 204.
+func (b *Backend) ServeDelete(w *rest.Response, r *http.Request, c command.Command) error {
+	if err := w.RequireEmptyBody(r); err != nil {
+		return err
+	}
+	if _, err := b.ProposeCommand(w, r, c); err != nil {
+		return err
+	}
+	w.WriteHeader(http.StatusNoContent)
+	return nil
 }

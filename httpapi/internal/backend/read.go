@@ -12,7 +12,7 @@ import (
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
-// ConsistencyParams are what reads have in common.
+// ConsistencyParams documents the parameters that EnsureFresh reads.
 func ConsistencyParams() []rest.Param {
 	return []rest.Param{
 		{Name: "consistency", Kind: "string", Enum: []string{"stale", "linearizable"}, DefaultValue: "stale", Doc: "linearizable: the answer includes everything that was acknowledged anywhere before the request. stale: it is at most as old as Orrery-Index says."},
@@ -20,7 +20,7 @@ func ConsistencyParams() []rest.Param {
 	}
 }
 
-// catchUpTimeout bounds how long a read waits for min_index.
+// catchUpTimeout limits how long a read waits for this node to catch up.
 const catchUpTimeout = 5 * time.Second
 
 // EnsureFresh waits until this node satisfies the request's consistency and min_index parameters,
@@ -88,7 +88,7 @@ func (b *Backend) applyConsistency(ctx context.Context, w *rest.Response, q *res
 	return nil
 }
 
-// CatchUp makes sure that this node knows everything that was acknowledged anywhere.
+// CatchUp waits until this node has applied every write that any node has acknowledged.
 func (b *Backend) CatchUp(ctx context.Context) error {
 	limit, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
@@ -96,7 +96,7 @@ func (b *Backend) CatchUp(ctx context.Context) error {
 	return err
 }
 
-// AgentsInNamespace returns the agents of a namespace.
+// AgentsInNamespace returns the agents of a namespace, sorted by ID.
 func (b *Backend) AgentsInNamespace(namespace string) []*job.Agent {
 	return slices.DeleteFunc(b.machine.Agents(), func(x *job.Agent) bool { return x.Namespace != namespace })
 }

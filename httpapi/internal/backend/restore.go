@@ -18,7 +18,7 @@ func (b *Backend) RestoreSuffix() string {
 	return ""
 }
 
-// CutRestoreSuffix removes the restoreSuffix from the Last-Event-ID of a log or output stream. It rejects
+// CutRestoreSuffix removes the RestoreSuffix from the Last-Event-ID of a log or output stream. It rejects
 // an ID from before the last restore or recovery.
 func (b *Backend) CutRestoreSuffix(id string) (string, error) {
 	suffix := b.RestoreSuffix()

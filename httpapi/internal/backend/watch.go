@@ -12,15 +12,13 @@ import (
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
-// Subscription is what watchers need of fsm.Subscription.
+// Subscription is the part of the event feed that watchers and streams use.
 type Subscription interface {
 	Next(ctx context.Context) ([]job.Event, error)
 }
 
-// watchers wake requests that wait for something to happen to one job or batch. However
-// many there are, they share one subscription to the feed, and an event costs one
-// look into a map. The subscription begins with the first watcher and ends with
-// close.
+// watchers wakes the requests that wait for a job, batch or run. They share one subscription to the
+// feed, which starts with the first Watcher, so an event costs one map lookup.
 type watchers struct {
 	// subscribe opens the feed after what has happened so far.
 	subscribe func() Subscription
@@ -34,19 +32,17 @@ type watchers struct {
 	closed bool
 }
 
-// Watcher waits for one job or batch.
+// Watcher waits for the events of one job, batch or run.
 type Watcher struct {
 	owner *watchers
 	id    job.ID
-	// Wake has room for one: being woken twice is being woken once. Whoever waits
-	// looks at the row afterwards.
+	// Wake receives a value after one or more events. The receiver must then read the row.
 	Wake chan struct{}
-	// onlyEnd means that only its end matters.
+	// onlyEnd ignores all events except the end and the deletion.
 	onlyEnd bool
 }
 
-// watch begins to watch a job or a batch. Everything that is recorded after it returns wakes
-// the watcher, so look at the job only then. The caller closes the watcher.
+// watch implements Backend.Watch.
 func (ws *watchers) watch(id job.ID, ending bool) *Watcher {
 	w := &Watcher{owner: ws, id: id, Wake: make(chan struct{}, 1), onlyEnd: ending}
 	ws.mu.Lock()
@@ -63,7 +59,7 @@ func (ws *watchers) watch(id job.ID, ending bool) *Watcher {
 	return w
 }
 
-// Close ends the watching.
+// Close unregisters the Watcher.
 func (w *Watcher) Close() {
 	ws := w.owner
 	ws.mu.Lock()
@@ -91,7 +87,7 @@ func (w *Watcher) notify() {
 	}
 }
 
-// run hands events to watchers until ctx ends.
+// run dispatches events until ctx ends.
 func (ws *watchers) run(ctx context.Context, sub Subscription) {
 	defer close(ws.done)
 	for {
@@ -147,7 +143,7 @@ func (ws *watchers) wakeAll() {
 	}
 }
 
-// close ends the pump and waits for it.
+// close stops run and waits for it.
 func (ws *watchers) close() {
 	ws.mu.Lock()
 	ws.closed = true
@@ -159,7 +155,9 @@ func (ws *watchers) close() {
 	}
 }
 
-// AwaitRow is await for whatever has an id, which read returns.
+// AwaitRow reads the job, batch or run with the given ID until enough reports true. After d, or when
+// the API closes, it returns the current row. With ending, it rereads the row only when it finishes or
+// is deleted.
 func AwaitRow[T any](ctx context.Context, b *Backend, w *rest.Response, id job.ID, d time.Duration, ending bool, read func(context.Context, job.ID) (*T, error), enough func(*T) (bool, error)) (*T, error) {
 	watch := b.watchers.watch(id, ending)
 	defer watch.Close()

@@ -21,7 +21,7 @@ type Handler struct {
 	Submissions *submitapi.Handler
 }
 
-// Resource is all of the API that is about batches.
+// Resource returns the routes and documentation for batches.
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Tag: "batches", Doc: "Jobs that are counted together, and jobs that are made when all of them have ended.",

@@ -215,7 +215,7 @@ func (h *Handler) decodeBatchJobs(ctx context.Context, w *rest.Response, d *rest
 		var c *command.Submit
 		s, wrong := submission.Decode(p, raw)
 		if wrong == nil && s.Spec.Batch != 0 {
-			wrong = rest.InvalidFields("invalid_value", []job.FieldError{{Pointer: rest.FieldAt(p.String(), "batch").String(), Detail: "has no place here: the job belongs to the batch that is made"}})
+			wrong = rest.InvalidField("invalid_value", rest.FieldAt(p.String(), "batch").String(), "has no place here: the job belongs to the batch that is made")
 		}
 		if wrong == nil {
 			c, wrong = h.Submissions.AdmitSubmission(w, s, p, now)

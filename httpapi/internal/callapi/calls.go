@@ -3,13 +3,11 @@ package callapi
 import (
 	"bytes"
 	"context"
-	"errors"
 	"maps"
 	"math/rand/v2"
 	"net/http"
 	"reflect"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/orrery-io/orrery/agentconn"
@@ -55,6 +53,7 @@ type Handler struct {
 	Caller Caller
 }
 
+// Limits of a call.
 const (
 	// defaultCallTimeout is how long agents have to answer, and callGracePeriod how much longer it is
 	// waited for those who say that they could not.
@@ -66,15 +65,7 @@ const (
 	CallBaseBytes = 64 << 10
 )
 
-// What ends a call before all have answered.
-var (
-	errEnoughReplies = errors.New("as many as were asked for have answered")
-	errSentinelSeen  = errors.New("an agent has said the sentinel")
-	errCallTimedOut  = errors.New("not all agents have answered in time")
-	errStalled       = errors.New("the agents have said nothing for too long")
-)
-
-// Resource is all of the API with which agents are spoken to directly.
+// Resource returns the routes and documentation for calls and messages.
 func (h *Handler) Resource() rest.Resource {
 	type text = map[string]string
 	streams := text{
@@ -272,271 +263,6 @@ func (h *Handler) callAgents(w *rest.Response, r *http.Request, q *rest.Query) e
 		return h.streamCall(w, r, c, format)
 	}
 	return h.collectReplies(w, r, c)
-}
-
-// executeCall makes a call and tells each what comes of it, but for the end. stop ends ctx.
-func (h *Handler) executeCall(ctx context.Context, stop context.CancelCauseFunc, c *callRequest, each func(p *api.CallPart) error) (api.CallEnd, error) {
-	began := time.Now()
-	total := time.AfterFunc(c.timeout+callGracePeriod, func() { stop(errCallTimedOut) })
-	defer total.Stop()
-	heard := func() {}
-	if c.stallTimeout > 0 {
-		stall := time.AfterFunc(c.stallTimeout, func() { stop(errStalled) })
-		defer stall.Stop()
-		heard = func() { stall.Reset(c.stallTimeout) }
-	}
-	answered, again := make([]job.Key, 0, min(len(c.agents), 1)), true
-	var err error
-	for again {
-		again = false
-		err = h.Caller.CallAgents(ctx, &agentconn.CallRequest{Agents: c.agents, Call: c.call, Input: c.input}, func(agent job.Key, m *wire.Message) error {
-			heard()
-			if m.Reply != nil {
-				if again = len(c.fallbackAgents) > 0 && canTryAnotherAgent(m.Reply); again {
-					return nil
-				}
-				answered = append(answered, agent)
-			}
-			if err := each(callPartFromMessage(agent, m, began)); err != nil {
-				return err
-			}
-			if c.sentinel.matches(m) {
-				return errSentinelSeen
-			}
-			if c.minReplies > 0 && len(answered) >= c.minReplies {
-				return errEnoughReplies
-			}
-			return nil
-		})
-		if again {
-			c.agents, c.fallbackAgents = c.fallbackAgents[:1], c.fallbackAgents[1:]
-		}
-	}
-	end := api.CallEnd{Reason: "answered", Asked: len(c.agents), Silent: unansweredAgents(c.agents, answered)}
-	switch {
-	case errors.Is(err, errEnoughReplies):
-		end.Reason = "enough"
-	case errors.Is(err, errSentinelSeen):
-		end.Reason = "sentinel"
-	case errors.Is(err, errCallTimedOut):
-		end.Reason = "timeout"
-	case errors.Is(err, errStalled):
-		end.Reason = "stalled"
-	default:
-		return end, err
-	}
-	return end, nil
-}
-
-// unansweredAgents are the ids of those that have not answered.
-func unansweredAgents(asked []*job.Agent, answered []job.Key) (ids []string) {
-	if len(answered) == len(asked) {
-		return nil
-	}
-	heard := make(map[job.Key]bool, len(answered))
-	for _, key := range answered {
-		heard[key] = true
-	}
-	for _, x := range asked {
-		if !heard[x.Key()] {
-			ids = append(ids, x.ID)
-		}
-	}
-	slices.Sort(ids)
-	return ids
-}
-
-// canTryAnotherAgent reports whether an agent has not begun to answer, so that another one may.
-func canTryAnotherAgent(r *wire.Reply) bool {
-	return r.Error != nil && slices.Contains([]string{"agent_not_connected", "agent_busy", "no_handler", "draining", "too_many_streams"}, r.Error.Kind)
-}
-
-func callPartFromMessage(agent job.Key, m *wire.Message, began time.Time) *api.CallPart {
-	_, id := agent.Split()
-	p := &api.CallPart{Agent: id}
-	if r := m.Reply; r != nil {
-		p.Answer = &api.CallAnswer{Agent: id, Outcome: r.Outcome, Result: r.Result, ResultBytes: r.ResultBytes, TookMS: time.Since(began).Milliseconds()}
-		if e := r.Error; e != nil {
-			p.Answer.Error = &job.Failure{Kind: e.Kind, Message: e.Message, Stack: e.Stack, ExitCode: e.ExitCode, Permanent: e.Permanent}
-		}
-		return p
-	}
-	c := m.Chunk
-	p.Data, p.DataBytes = c.Data, c.Bytes
-	if l := c.Line; l != nil {
-		p.Line = &job.LogLine{Time: job.Time(l.Time), Level: l.Level, Text: l.Text, Continued: l.More}
-	}
-	if x := c.Progress; x != nil {
-		p.Progress = &job.Progress{Percent: x.Percent, Step: x.Step, Steps: x.Steps, Message: x.Message, At: job.TimeOf(time.Now())}
-	}
-	return p
-}
-
-// writeSingleReply answers with what the one agent returns, as it is. Parts of an answer are written
-// as they come: JSON a line each.
-func (h *Handler) writeSingleReply(w *rest.Response, r *http.Request, c *callRequest) error {
-	ctx, end, stop, err := w.OpenCall(r, c.memoryNeeded())
-	if err != nil {
-		return err
-	}
-	defer stop()
-	ctx, over := c.streamInput(ctx, w, r, w.StreamPool())
-	defer over()
-	var last *api.CallAnswer
-	rc := http.NewResponseController(w.ResponseWriter)
-	limited := false // there is a write deadline, which stays on the connection
-	defer func() {
-		if limited {
-			_ = rc.SetWriteDeadline(time.Time{})
-		}
-	}()
-	write := func(text job.JSON, raw []byte, more bool) error {
-		if w.Status == 0 {
-			switch header := w.Header(); {
-			case more && len(text) > 0:
-				header.Set("Content-Type", rest.MediaNDJSON)
-			case len(raw) > 0:
-				header.Set("Content-Type", rest.MediaBinary)
-			default:
-				header.Set("Content-Type", rest.MediaJSON)
-			}
-			w.Streaming = more
-		}
-		if len(text) > 0 {
-			raw = append(slices.Clip([]byte(text)), '\n')
-		}
-		if more || len(raw) > rest.SocketBufferBytes {
-			_ = rc.SetWriteDeadline(time.Now().Add(rest.ResponseTimeout))
-			limited = true
-		}
-		if _, err := w.Write(raw); err != nil {
-			return errors.Join(rest.ErrStuckClient, err)
-		}
-		if more {
-			return rc.Flush()
-		}
-		return nil
-	}
-	how, err := h.executeCall(ctx, end, c, func(p *api.CallPart) error {
-		if p.Answer != nil {
-			last = p.Answer
-			return nil
-		}
-		if len(p.Data)+len(p.DataBytes) == 0 {
-			return nil
-		}
-		return write(p.Data, p.DataBytes, true)
-	})
-	if how.Reason == "sentinel" && last == nil {
-		return nil // it was the last part that was written
-	}
-	if err == nil {
-		err = callError(last, how)
-	}
-	switch {
-	case err != nil && w.Status != 0:
-		panic(http.ErrAbortHandler) // a part is out; that it is not all the client sees by this
-	case err != nil:
-		return err
-	case w.Status != 0 && len(last.Result)+len(last.ResultBytes) == 0:
-		return nil
-	}
-	return write(last.Result, last.ResultBytes, false)
-}
-
-// callError returns why there is no answer, nil when there is one.
-func callError(x *api.CallAnswer, end api.CallEnd) error {
-	if x == nil {
-		return &rest.HTTPError{Cause: job.Errorf(job.Unknown, "call_timed_out", "agent %s has not answered in time", strings.Join(end.Silent, ", ")), Status: http.StatusGatewayTimeout}
-	}
-	if x.Outcome == job.OutcomeCompleted.String() {
-		return nil
-	}
-	kind, message := "error", "it gave no reason"
-	if x.Error != nil {
-		kind, message = x.Error.Kind, x.Error.Message
-	}
-	switch kind {
-	case "agent_not_connected", "agent_gone", "draining", "too_many_streams":
-		return job.Errorf(job.Unavailable, kind, "%s", message)
-	case "agent_busy":
-		return job.Errorf(job.Overloaded, kind, "%s", message)
-	case "no_handler":
-		return job.Errorf(job.NotFound, kind, "%s", message)
-	}
-	if x.Outcome == job.OutcomeTimedOut.String() {
-		return &rest.HTTPError{Cause: job.Errorf(job.Unknown, "call_timed_out", "%s", message), Status: http.StatusGatewayTimeout}
-	}
-	return &rest.HTTPError{Cause: job.Errorf(job.Invalid, "handler_failed", "the handler has failed: %s: %s", kind, message), Status: http.StatusBadGateway}
-}
-
-// collectReplies answers with all that agents return.
-func (h *Handler) collectReplies(w *rest.Response, r *http.Request, c *callRequest) error {
-	ctx, end, stop, err := w.OpenCall(r, c.memoryNeeded())
-	if err != nil {
-		return err
-	}
-	defer stop()
-	ctx, over := c.streamInput(ctx, w, r, w.StreamPool())
-	defer over()
-	res, size := api.CallResult{Answers: []api.CallAnswer{}}, 0
-	var held int64 // of Streams, in addition to callBaseBytes
-	defer func() { w.StreamPool().Release(held) }()
-	if res.CallEnd, err = h.executeCall(ctx, end, c, func(p *api.CallPart) error {
-		if p.Answer == nil {
-			return nil
-		}
-		size += rest.FailureJSONSize(p.Answer.Error)
-		if size += len(p.Answer.Result) + len(p.Answer.ResultBytes); size > maxCollectedReplyBytes {
-			return job.Errorf(job.TooLarge, "too_large", "the answers are more than %d bytes together", maxCollectedReplyBytes).WithHint("take them as they come, with Accept: %s", rest.MediaNDJSON)
-		}
-		if more := int64(size) - CallBaseBytes - held; more > 0 {
-			// Not a 429, which clients retry: the handlers have already run.
-			if !w.StreamPool().Acquire(more) {
-				return job.Errorf(job.TooLarge, "too_large", "the handlers ran, but this node has no memory to collect %d bytes of replies", size).WithHint("stream them with Accept: %s", rest.MediaNDJSON)
-			}
-			held += more
-		}
-		res.Answers = append(res.Answers, *p.Answer)
-		return nil
-	}); err != nil {
-		return err
-	}
-	if err := w.ReserveResponse(r, size); err != nil {
-		return err
-	}
-	return w.WriteJSON(http.StatusOK, &res)
-}
-
-// streamCall answers with everything as it comes.
-func (h *Handler) streamCall(w *rest.Response, r *http.Request, c *callRequest, format string) error {
-	// Starting the stream releases the memory for the body, but the call keeps its payload.
-	ctx, end, stop, err := w.OpenCall(r, c.memoryNeeded()+int64(len(c.call.Payload)+len(c.call.PayloadBytes)))
-	if err != nil {
-		return err
-	}
-	defer stop()
-	ctx, over := c.streamInput(ctx, w, r, w.StreamPool())
-	defer over()
-	s := rest.NewStream(w, r, format)
-	if s == nil {
-		return nil
-	}
-	how, err := h.executeCall(ctx, end, c, func(p *api.CallPart) error {
-		if err := s.Event("", p.EventName(), p); err != nil {
-			return err
-		}
-		return s.Flush()
-	})
-	if err != nil {
-		s.Fail(ctx, err)
-		return nil
-	}
-	if err := s.Event("", "end", &api.CallPart{End: &how}); err != nil {
-		return nil //nolint:nilerr // the client has gone
-	}
-	_ = s.Flush()
-	return nil
 }
 
 // admitCall admits the payload of a call. Calls run the same handlers as jobs.

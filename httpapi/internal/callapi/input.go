@@ -17,6 +17,7 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
+// Parameters of calls with streamed input.
 const (
 	// PayloadHeader has the payload of a call whose body is its input.
 	PayloadHeader = "Orrery-Payload"
@@ -35,7 +36,7 @@ const (
 var errInputFull = job.Errorf(job.TooLarge, "too_large", "this node has no memory to buffer a long value of the input").
 	WithHint("send shorter values, make fewer calls at a time, or raise --memory")
 
-// memoryNeeded returns the bytes that the call takes from Room.Streams when it starts.
+// memoryNeeded returns the bytes that the call takes from rest.MemoryBudget.Streams when it starts.
 func (c *callRequest) memoryNeeded() int64 {
 	if c.input != nil {
 		return CallBaseBytes + inputBufferBytes

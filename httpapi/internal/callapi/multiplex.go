@@ -23,6 +23,7 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
+// Limits of POST /v1/calls.
 const (
 	// MaxConcurrentCalls is how many calls of one request are under way, or answered and not yet written, at
 	// most; the next lines wait in the connection.
@@ -53,7 +54,7 @@ func (h *Handler) multiplexedCallsRoute() rest.Route {
 type callSession struct {
 	h *Handler
 	w *rest.Response
-	// slots has room for maxConcurrentCalls; wake has it for one token, and says that there are answers.
+	// slots has room for MaxConcurrentCalls; wake has it for one token, and says that there are answers.
 	slots, wake chan struct{}
 	calls       sync.WaitGroup
 

@@ -31,6 +31,7 @@ import (
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
+// Limits of backup downloads and uploads.
 const (
 	// maxRestoreBytes bounds the body of a restore, in bytes; the disk bounds it first.
 	maxRestoreBytes = 1 << 40
@@ -162,8 +163,8 @@ func (h *Handler) downloadBackup(w *rest.Response, r *http.Request, _ *rest.Quer
 	return nil
 }
 
-// ChunkDeadline is when a client must have taken or sent the next piece of a file of
-// which it had done so many bytes.
+// ChunkDeadline returns when a client must have transferred the next chunk of a file, given that it
+// has transferred done bytes since begun.
 func ChunkDeadline(begun time.Time, done int64) time.Time {
 	whole := begun.Add(ChunkTimeout + time.Duration(done/minBytesPerSecond)*time.Second)
 	if next := time.Now().Add(ChunkTimeout); next.Before(whole) {

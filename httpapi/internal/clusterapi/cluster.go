@@ -38,9 +38,8 @@ type Handler struct {
 	restoring, backingUp sync.Mutex
 }
 
-// Cluster is what the API needs of the nodes together. Its errors that clients may
-// see are *job.Error. A node alone has one too: for it there are backups, snapshots
-// and verification, and ErrStandalone for the rest.
+// Cluster administers the cluster. Errors that clients may see are of type *job.Error. A standalone
+// node supports backups, snapshots and verification, and returns ErrStandalone otherwise.
 type Cluster interface {
 	// Members are the servers as the leader sees them.
 	Members(ctx context.Context) ([]cluster.Member, error)
@@ -65,7 +64,7 @@ type Cluster interface {
 	Restore(ctx context.Context, path string, how cluster.RestoreOptions) (anomalies int, err error)
 }
 
-// ErrStandalone is the answer of a node without others to what needs others.
+// ErrStandalone rejects membership operations on a node that has no cluster port.
 var ErrStandalone = &job.Error{
 	Kind: job.Conflict, Code: "node_alone",
 	Message: "this node is alone: it was started without --cluster",
@@ -90,7 +89,7 @@ func newClusterInfo(version string, st cluster.Status) *api.ClusterInfo {
 	}
 }
 
-// Resource is all of the API that is about the nodes together.
+// Resource returns the routes and documentation for cluster administration and backups.
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Clusterwide: true,
@@ -270,7 +269,7 @@ func (h *Handler) joinCluster(w *rest.Response, r *http.Request, _ *rest.Query) 
 		return err
 	}
 	if host, port, err := net.SplitHostPort(addr); err != nil || host == "" || port == "" {
-		return rest.InvalidFields("invalid_value", []job.FieldError{{Pointer: "/address", Detail: "must be the address of a node's cluster port, such as 10.0.0.2:7701"}})
+		return rest.InvalidField("invalid_value", "/address", "must be the address of a node's cluster port, such as 10.0.0.2:7701")
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), membershipTimeout)
 	defer cancel()
@@ -291,7 +290,7 @@ func decodeNodeID(d *rest.Decoder, p rest.FieldPath, raw []byte) string {
 
 // errNoNodeID is the refusal of a body that doesn't say which node is meant.
 func errNoNodeID() error {
-	return rest.InvalidFields("missing_field", []job.FieldError{{Pointer: "/id", Detail: "is missing: the id of a node, as in GET /v1/cluster"}})
+	return rest.InvalidField("missing_field", "/id", "is missing: the id of a node, as in GET /v1/cluster")
 }
 
 func (h *Handler) removeMember(w *rest.Response, r *http.Request, _ *rest.Query) error {

@@ -8,7 +8,6 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -18,7 +17,6 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
-	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // Handler serves /v1/events and /v1/changes.
@@ -28,7 +26,7 @@ type Handler struct {
 	Node    backend.Node
 }
 
-// Resource is all of the API that is about the feed of events.
+// Resource returns the routes and documentation for the event feed.
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Clusterwide: true,
@@ -89,95 +87,6 @@ func (h *Handler) eventRoutes() []rest.Route {
 		Curl:          `-N -H 'Accept: text/event-stream' "$ORRERY/v1/events?types=job.*"`,
 		Handle:        h.listEvents,
 	}}
-}
-
-// eventFilter selects events. The zero eventFilter selects all.
-type eventFilter struct {
-	types      []bool // by job.EventType, the kind of the subject included; nil is all
-	namespaces []string
-	subjects   []string // names
-	ids        []job.ID // of subjects that have no name
-	queues     []string
-	jobTypes   []string
-	schedules  []string
-	jobs       []job.ID
-}
-
-func (f *eventFilter) matches(e *job.Event) bool {
-	if f.types != nil && (int(e.Type) >= len(f.types) || !f.types[e.Type]) {
-		return false
-	}
-	return (len(f.jobs) == 0 || slices.Contains(f.jobs, e.Job)) &&
-		(len(f.jobTypes) == 0 || slices.Contains(f.jobTypes, e.JobType)) &&
-		(len(f.queues) == 0 || slices.Contains(f.queues, e.Queue) || subjectMatches(&e.Subject, job.KindQueue, f.queues)) &&
-		(len(f.schedules) == 0 || subjectMatches(&e.Subject, job.KindSchedule, f.schedules)) &&
-		(len(f.namespaces) == 0 || slices.Contains(f.namespaces, e.Subject.Namespace)) &&
-		(len(f.subjects) == 0 || slices.Contains(f.subjects, e.Subject.Name) || slices.Contains(f.ids, e.Subject.ID))
-}
-
-// subjectMatches reports whether s is a resource of that kind with one of the names.
-func subjectMatches(s *job.Subject, kind string, names []string) bool {
-	return s.Kind == kind && slices.Contains(names, s.Name)
-}
-
-func parseEventFilter(q *rest.Query) eventFilter {
-	f := eventFilter{
-		queues: q.Names("queue"), jobTypes: q.Names("job_type"), schedules: q.Names("schedule"),
-		namespaces: q.Names("namespace"), subjects: q.Names("subject"),
-	}
-	for _, text := range f.subjects {
-		if id, err := strconv.ParseInt(text, 10, 64); err == nil && id > 0 {
-			f.ids = append(f.ids, job.ID(id))
-		}
-	}
-	for _, text := range q.List("job") {
-		id, err := strconv.ParseInt(text, 10, 64)
-		if err != nil || id <= 0 {
-			q.Fail("invalid_value", "job", "%q is not a job's id", textutil.Excerpt(text))
-		}
-		f.jobs = append(f.jobs, job.ID(id))
-	}
-	f.types = parseEventTypes(q)
-	return f
-}
-
-// parseEventTypes reads which types of events are wanted, by types and by the kind of their
-// subjects; nil is all.
-func parseEventTypes(q *rest.Query) []bool {
-	names, kinds := job.EventTypes(), q.List("kind")
-	var types []bool
-	for _, text := range q.List("types") {
-		if types == nil {
-			types = make([]bool, len(names)+1)
-		}
-		prefix, isPrefix := strings.CutSuffix(text, "*")
-		found := false
-		for i, n := range names {
-			if n == text || isPrefix && strings.HasPrefix(n, prefix) {
-				types[i+1], found = true, true
-			}
-		}
-		if !found {
-			q.Fail("invalid_value", "types", "%s", rest.ErrorWithSuggestion(&job.EnumError{Value: text, Description: "an event type", Known: names}))
-		}
-	}
-	if len(kinds) == 0 {
-		return types
-	}
-	for _, kind := range kinds {
-		if known := job.EventKinds(); !slices.Contains(known, kind) {
-			q.Fail("invalid_value", "kind", "%s", rest.ErrorWithSuggestion(&job.EnumError{Value: kind, Description: "a kind of resource", Known: known}))
-		}
-	}
-	all := types == nil
-	if all {
-		types = make([]bool, len(names)+1)
-	}
-	for i := range names {
-		t := job.EventType(i + 1) //nolint:gosec // there are few
-		types[t] = (all || types[t]) && slices.Contains(kinds, t.Kind())
-	}
-	return types
 }
 
 // startPosition reads where to begin.

@@ -44,7 +44,8 @@ func (h *Handler) jobEditRoutes() []rest.Route {
 	}
 }
 
-// DecodePatch reads the object at p. null for the time means at once; the others have none.
+// DecodePatch decodes a job edit. A null run_at or delay means "immediately"; other fields may not be
+// null.
 func DecodePatch(d *rest.Decoder, p rest.FieldPath, raw []byte) (c job.Change) {
 	faults := len(d.FieldErrors)
 	d.Object(p, raw, jobPatchFields, func(n int, value []byte) {

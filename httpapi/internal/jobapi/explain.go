@@ -46,9 +46,10 @@ func (h *Handler) explainJob(w *rest.Response, r *http.Request, q *rest.Query) e
 	return w.WriteJSON(http.StatusOK, x)
 }
 
-// Explainer builds the explanation of a job.
+// Explainer collects the reasons for a job's state and the suggested next steps.
 type Explainer api.Explanation
 
+// AddReason appends a formatted reason.
 func (x *Explainer) AddReason(format string, args ...any) {
 	x.Reasons = append(x.Reasons, fmt.Sprintf(format, args...))
 }
@@ -72,6 +73,7 @@ func (x *Explainer) explainStep(j *job.Job, now job.Time) {
 	x.suggestAction(j, "promote", "runs it now, without waiting")
 }
 
+// ExplainJobState adds the reasons for the state of j to x.
 func (h *Handler) ExplainJobState(ctx context.Context, x *Explainer, j *job.Job, now job.Time) {
 	switch {
 	case j.State.Terminal():
@@ -151,7 +153,7 @@ func (x *Explainer) explainPause(j *job.Job) {
 	x.Stuck = j.Paused.Until == 0
 }
 
-// ExplainWaiting is about a job that is ready, and for which the leader has given reasons.
+// ExplainWaiting explains a job that is ready to run, given the scheduler's reasons or its error.
 func (x *Explainer) ExplainWaiting(j *job.Job, reasons []scheduler.Reason, err error) {
 	switch {
 	case err != nil && job.KindOf(err) == job.Invalid:

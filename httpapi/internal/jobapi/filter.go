@@ -38,6 +38,7 @@ func jobFilterNames() []string {
 // noIndexNote ends the documentation of what no index answers.
 const noIndexNote = " No index answers for it: jobs are looked at one by one, see scanned in the answer."
 
+// FilterParams documents the query parameters of a job filter.
 func FilterParams() []rest.Param {
 	return []rest.Param{
 		{Name: "state", Kind: "list", Doc: "Only jobs in one of these states.", Enum: stateNames(), Example: "failed,timed_out"},
@@ -67,7 +68,7 @@ func stateNames() []string {
 	return names
 }
 
-// ParseFilter reads the filter among a request's parameters.
+// ParseFilter parses the job filter in a query.
 func ParseFilter(q *rest.Query, now job.Time) (f fsm.JobFilter) {
 	for _, s := range q.List("state") {
 		v, err := job.ParseState(s)
@@ -81,7 +82,7 @@ func ParseFilter(q *rest.Query, now job.Time) (f fsm.JobFilter) {
 	f.Types = q.Names("type")
 	f.Agents = q.Names("agent")
 	f.Schedules = q.Names("schedule")
-	f.Batches = q.Ids("batch", "a batch")
+	f.Batches = q.IDs("batch", "a batch")
 	f.Tags = q.List("tag")
 	f.ErrorKinds = q.List("error_kind")
 	f.Metadata = parseMetadataFilter(q)
@@ -113,8 +114,8 @@ func parseMetadataFilter(q *rest.Query) job.Labels {
 	return labels
 }
 
-// DecodeFilter reads a filter in a body: text of the grammar, or an object with the same
-// names, whose values are texts or lists of texts.
+// DecodeFilter decodes a job filter in a request body. The filter is a query string, or an object
+// whose values are strings or lists of strings.
 func DecodeFilter(d *rest.Decoder, p rest.FieldPath, raw []byte, now job.Time) job.Filter {
 	var q *rest.Query
 	var err error

@@ -34,7 +34,7 @@ type Handler struct {
 	DiskLow func() bool
 }
 
-// Resource is all of the API that is about jobs.
+// Resource returns the routes and documentation for jobs.
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Tag: "jobs", Doc: "Submit, watch and control jobs. " + builtinHandlersDoc,

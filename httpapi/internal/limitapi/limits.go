@@ -34,7 +34,7 @@ type Handler struct {
 	Scheduler Scheduler
 }
 
-// Resource is all of the API that is about limits.
+// Resource returns the routes and documentation for limits.
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Tag: "limits", Doc: "What jobs share that name the same key: how many run at once, how many start per time, and the turns of tenants.",

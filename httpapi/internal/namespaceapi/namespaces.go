@@ -21,7 +21,7 @@ type Handler struct {
 	Machine *fsm.Machine
 }
 
-// Resource is all of the API that is about namespaces.
+// Resource returns the routes and documentation for namespaces.
 func (h *Handler) Resource() rest.Resource {
 	one := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The namespace as it is now.", Body: reflect.TypeFor[api.Namespace]()}}
 	return rest.Resource{
@@ -157,14 +157,7 @@ func (h *Handler) deleteNamespace(w *rest.Response, r *http.Request, _ *rest.Que
 	if err != nil {
 		return err
 	}
-	if err := w.RequireEmptyBody(r); err != nil {
-		return err
-	}
-	if _, err := h.Backend.ProposeCommand(w, r, &command.DeleteNamespace{Name: name}); err != nil {
-		return err
-	}
-	w.WriteHeader(http.StatusNoContent)
-	return nil
+	return h.Backend.ServeDelete(w, r, &command.DeleteNamespace{Name: name})
 }
 
 func (h *Handler) namespaceRetentionRoutes() []rest.Route {

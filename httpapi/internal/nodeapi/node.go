@@ -44,7 +44,7 @@ type Handler struct {
 //go:embed docs.html
 var docsPage []byte
 
-// Resource is all of the API that is about the node that answers.
+// Resource returns the routes and documentation for the node itself.
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Clusterwide: true,
@@ -158,7 +158,7 @@ func (h *Handler) checkReadiness(w *rest.Response, r *http.Request, _ *rest.Quer
 	return w.WriteJSON(http.StatusOK, &api.Health{Status: "ready", Version: h.Version})
 }
 
-// CheckAvailable returns why this node cannot serve a route now, or nil if it can.
+// CheckAvailable returns an error if this node cannot currently serve rt.
 func (h *Handler) CheckAvailable(rt *rest.Route) error {
 	if rt.ServedWithoutCluster {
 		return nil

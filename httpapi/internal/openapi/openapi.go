@@ -16,7 +16,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
-// Build makes the document (OpenAPI 3.1, JSON) of all resources.
+// Build returns the OpenAPI 3.1 document for resources, as JSON.
 func Build(version string, resources []rest.Resource) ([]byte, error) {
 	reg := newSchemaRegistry(resources)
 	doc := &huma.OpenAPI{
@@ -140,8 +140,8 @@ func buildOperation(reg huma.Registry, rt *rest.Route, requests map[string]bool)
 	return op
 }
 
-// allErrorStatuses are the statuses of the problems that a route may answer with: its own, and
-// those that follow from what it takes.
+// allErrorStatuses returns the error statuses of a route: those that it lists, and those implied by
+// its permission and parameters.
 func allErrorStatuses(rt *rest.Route) []int {
 	all := append([]int{http.StatusBadRequest, http.StatusForbidden}, rt.ErrorStatuses...)
 	if rt.Permission != access.Public {

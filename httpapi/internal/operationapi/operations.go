@@ -29,7 +29,7 @@ type Handler struct {
 	Admitter *admission.Admitter
 }
 
-// Resource is all of the API that is about operations.
+// Resource returns the routes and documentation for bulk operations.
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Tag: "operations", Doc: "What is done to many jobs: in the background, with progress, to the end.",
@@ -283,7 +283,7 @@ func (h *Handler) readOperation(w *rest.Response, r *http.Request, q *rest.Query
 	err = w.DecodeBody(r, limit, false, []string{"action", "filter", "set", "reason", "per_second", "dry_run"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
 		switch name {
 		case "action":
-			d.UnmarshalText(p, value, &c.Action)
+			d.ParseText(p, value, &c.Action)
 		case "filter":
 			f = new(jobapi.DecodeFilter(d, p, value, now))
 		case "set":
@@ -309,7 +309,7 @@ func (h *Handler) readOperation(w *rest.Response, r *http.Request, q *rest.Query
 // for which it is meant.
 func checkOperation(c *command.StartOperation, f *job.Filter, namespace string) error {
 	bad := func(pointer, format string, args ...any) error {
-		return rest.InvalidFields("invalid_value", []job.FieldError{{Pointer: pointer, Detail: fmt.Sprintf(format, args...)}})
+		return rest.InvalidField("invalid_value", pointer, fmt.Sprintf(format, args...))
 	}
 	redriven := c.Set
 	redriven.Queue, redriven.Payload = "", nil

@@ -2,7 +2,6 @@ package outputapi
 
 import (
 	"context"
-	"errors"
 	"math"
 	"net/http"
 	"reflect"
@@ -228,111 +227,6 @@ func parseLineID(text string) (attempt int, seq int64, err error) {
 		return 0, 0, rest.InvalidHeader("Last-Event-ID", "is not an id of this stream, such as 1.42")
 	}
 	return attempt, seq, nil
-}
-
-// getJobEvents answers with what happened to a job, and goes on until it ends when
-// asked to.
-func (h *Handler) getJobEvents(w *rest.Response, r *http.Request, q *rest.Query) error {
-	id, err := rest.PathJobID(r)
-	if err != nil {
-		return err
-	}
-	format, err := rest.Negotiate(r, rest.MediaJSON, rest.MediaSSE, rest.MediaNDJSON)
-	if err != nil {
-		return err
-	}
-	follow := q.Boolean("follow", format == rest.MediaSSE)
-	if follow && format == rest.MediaJSON {
-		q.Fail("invalid_value", "follow", "needs Accept: %s or %s", rest.MediaSSE, rest.MediaNDJSON)
-	}
-	if err := q.Err(); err != nil {
-		return err
-	}
-	var last job.EventID
-	if text := r.Header.Get("Last-Event-ID"); text != "" {
-		if last, err = job.ParseEventID(text); err != nil {
-			return rest.InvalidHeader("Last-Event-ID", err.Error())
-		}
-	}
-	if err := h.Backend.EnsureFresh(r.Context(), w, q); err != nil {
-		return err
-	}
-	if _, err := h.Backend.FindJob(r.Context(), w, id); err != nil {
-		return backend.WrapJobNotFound(id, err)
-	}
-	if last != (job.EventID{}) {
-		if err := h.Machine.CheckCursor(last); err != nil {
-			return err
-		}
-	}
-	events, err := h.Machine.JobEvents(r.Context(), id)
-	if err != nil {
-		return backend.WrapJobNotFound(id, err)
-	}
-	if format == rest.MediaJSON {
-		return w.WriteJSON(http.StatusOK, &api.JobEvents{Events: append([]job.Event{}, events...)})
-	}
-	ctx, stop, err := w.OpenStream(r, rest.StreamMemory)
-	if err != nil {
-		return err
-	}
-	defer stop()
-	s := rest.NewStream(w, r, format)
-	if s == nil {
-		return nil
-	}
-	h.Backend.EndOnRestore(s)
-	s.SendRetryHint()
-	if err := h.streamJobEvents(ctx, s, id, last, follow); err != nil {
-		s.Fail(ctx, err)
-	}
-	return nil
-}
-
-func (h *Handler) streamJobEvents(ctx context.Context, s *rest.Stream, id job.ID, last job.EventID, follow bool) error {
-	watch := h.Backend.Watch(id, false)
-	defer watch.Close()
-	alive := rest.NewKeepAliveTicker()
-	defer alive.Stop()
-	for {
-		// The state is looked at first: events of what comes after it are at worst
-		// sent before it is shown.
-		j, err := h.Machine.Job(ctx, id)
-		if errors.Is(err, job.ErrJobNotFound) {
-			return s.Flush() // deleted meanwhile
-		}
-		if err != nil {
-			return err
-		}
-		events, err := h.Machine.JobEvents(ctx, id)
-		if err != nil && !errors.Is(err, job.ErrJobNotFound) {
-			return err
-		}
-		for i := range events {
-			e := &events[i]
-			if !last.Less(e.ID) {
-				continue
-			}
-			last = e.ID
-			if err := s.Event(e.ID.String(), e.Type.String(), e); err != nil {
-				return err
-			}
-		}
-		if j.State.Terminal() || !follow {
-			if s.Format == rest.MediaSSE {
-				if err := s.Event("", "end", endEvent{id, j.State}); err != nil {
-					return err
-				}
-			}
-			return s.Flush()
-		}
-		if err := s.Flush(); err != nil {
-			return err
-		}
-		if more, err := rest.WaitWithKeepAlive(ctx, s, watch.Wake, alive.C, last.String()); !more || err != nil {
-			return err
-		}
-	}
 }
 
 // streamPageBytes is how much log text a stream reads at a time.

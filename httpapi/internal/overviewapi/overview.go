@@ -33,6 +33,7 @@ const maxAttentionItems = 100
 // CertificateWarningPeriod is how long before its expiry a certificate needs attention.
 const CertificateWarningPeriod = 14 * 24 * time.Hour
 
+// Route returns GET /v1/overview, which is part of the stats resource.
 func (h *Handler) Route() rest.Route {
 	return rest.Route{
 		Method: http.MethodGet, Path: "/v1/overview", OperationID: "getOverview", Tag: "stats", Permission: access.View,

@@ -36,7 +36,7 @@ type Handler struct {
 // maxTenants is how many tenants an answer has.
 const maxTenants = 100
 
-// Resource is all of the API that is about queues.
+// Resource returns the routes and documentation for queues.
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Tag: "queues", Doc: "What waits where; pause and resume.",
@@ -215,14 +215,7 @@ func (h *Handler) deleteQueue(w *rest.Response, r *http.Request, _ *rest.Query) 
 	if err != nil {
 		return err
 	}
-	if err := w.RequireEmptyBody(r); err != nil {
-		return err
-	}
-	if _, err := h.Backend.ProposeCommand(w, r, &command.DeleteQueue{Queue: name}); err != nil {
-		return err
-	}
-	w.WriteHeader(http.StatusNoContent)
-	return nil
+	return h.Backend.ServeDelete(w, r, &command.DeleteQueue{Queue: name})
 }
 
 // errQueueNotFound is job.ErrQueueNotFound with another message.

@@ -26,7 +26,7 @@ func addActivity(f *api.QueueActivity, x *record.TypeCounts, now job.Time) {
 // maxTypeStats is how many types an answer has.
 const maxTypeStats = 100
 
-// StatsResource is all of the API that is about how things stand.
+// StatsResource returns the routes and documentation for job statistics.
 func (h *Handler) StatsResource() rest.Resource {
 	return rest.Resource{
 		Tag: "stats", Doc: "How much waits, how long, and how much gets done.",

@@ -13,7 +13,7 @@ import (
 	"github.com/orrery-io/orrery/internal/jsonscan"
 )
 
-// The limits on bodies, in bytes.
+// Size limits of request bodies, in bytes.
 const (
 	// MaxSmallBody is for bodies of a few fields.
 	MaxSmallBody = 64 << 10
@@ -30,8 +30,8 @@ const (
 // ReadTimeout. Routes that stream their request body replace the deadline.
 const BodyTimeout = time.Minute
 
-// ReadBody reads a body of at most limit bytes. The buffer goes back to a.buffers when
-// the caller is done with it.
+// ReadBody reads a request body of at most limit bytes and charges it to the memory budget. The caller
+// passes the buffer to PutBuffer when it is done.
 func (w *Response) ReadBody(r *http.Request, limit int64) (*bytes.Buffer, error) {
 	if r.ContentLength > limit {
 		return nil, TooLarge("", fmt.Sprintf("the body is %d bytes; the limit is %d", r.ContentLength, limit))
@@ -69,8 +69,8 @@ func (w *Response) ReadBody(r *http.Request, limit int64) (*bytes.Buffer, error)
 	return b, nil
 }
 
-// DecodeBody reads a body of at most limit bytes into the fields that set knows. When optional, no body
-// at all is as good as {}.
+// DecodeBody reads a JSON object of at most limit bytes and calls set for each field. It rejects
+// fields that are not in names. If optional is true, a missing body is treated as {}.
 func (w *Response) DecodeBody(r *http.Request, limit int64, optional bool, names []string, set func(d *Decoder, p FieldPath, name string, value []byte)) error {
 	if optional && r.ContentLength == 0 {
 		return nil

@@ -9,10 +9,10 @@ import (
 	"github.com/orrery-io/orrery/internal/jsonscan"
 )
 
-// MaxReasonBytes bounds a reason, in bytes.
+// MaxReasonBytes limits the reason that a client gives for an action.
 const MaxReasonBytes = 500
 
-// ReadReason reads an optional body of type Reason.
+// ReadReason decodes an optional body of the form {"reason": "..."}.
 func (w *Response) ReadReason(r *http.Request) (reason string, err error) {
 	err = w.DecodeBody(r, MaxSmallBody, true, []string{"reason"}, func(d *Decoder, p FieldPath, _ string, value []byte) {
 		reason = DecodeReason(d, p, value)
@@ -20,7 +20,7 @@ func (w *Response) ReadReason(r *http.Request) (reason string, err error) {
 	return reason, err
 }
 
-// DecodeReason reads why somebody does something.
+// DecodeReason decodes a string of at most MaxReasonBytes.
 func DecodeReason(d *Decoder, p FieldPath, value []byte) string {
 	text := d.String(p, value)
 	if len(text) > MaxReasonBytes {
@@ -29,7 +29,7 @@ func DecodeReason(d *Decoder, p FieldPath, value []byte) string {
 	return text
 }
 
-// ReadSignal reads a body that is what a signal says, null for none.
+// ReadSignal returns the payload of a signal, which is JSON null if there is no body.
 func (w *Response) ReadSignal(r *http.Request) (job.JSON, error) {
 	if r.ContentLength == 0 {
 		return job.JSON("null"), nil
@@ -46,7 +46,7 @@ func (w *Response) ReadSignal(r *http.Request) (job.JSON, error) {
 	return payload, nil
 }
 
-// SignalPayloadSchema is what the OpenAPI document says of the body of a signal.
+// SignalPayloadSchema documents the body that ReadSignal reads.
 type SignalPayloadSchema struct{}
 
 // Schema implements huma.SchemaProvider.
@@ -54,13 +54,13 @@ func (SignalPayloadSchema) Schema(huma.Registry) *huma.Schema {
 	return &huma.Schema{Description: "Any JSON value, which the handler gets; null without a body.", Examples: []any{map[string]any{"by": "ann"}}}
 }
 
-// RetentionDoc is what both routes have in common.
+// RetentionDoc describes the routes that set a retention policy.
 const RetentionDoc = "It counts for jobs that don't say it themselves, also for those that have ended already. The most specific one counts: that of the job, of its type, of its queue, of its namespace, of the cluster (the settings retention_completed and so on). What the body leaves out is said no longer."
 
-// TerminalStates are those in which jobs are kept for a while.
+// TerminalStates lists the states for which a retention period can be set.
 var TerminalStates = []job.State{job.Completed, job.Failed, job.TimedOut, job.Cancelled, job.Expired}
 
-// ReadRetention reads a body that says how long jobs are kept.
+// ReadRetention decodes and validates a body that is a retention policy.
 func (w *Response) ReadRetention(r *http.Request) (*job.Retention, error) {
 	b, err := w.ReadJSON(r, MaxSmallBody, MediaJSON)
 	if err != nil {
@@ -75,7 +75,8 @@ func (w *Response) ReadRetention(r *http.Request) (*job.Retention, error) {
 	return keep, d.Err()
 }
 
-// DecodeRetention reads how long jobs are kept: one duration for all, or one for each end state.
+// DecodeRetention decodes a retention policy: one duration, or an object with a duration for each
+// terminal state.
 func DecodeRetention(d *Decoder, p FieldPath, raw []byte) *job.Retention {
 	r := new(job.Retention)
 	if raw[0] == '"' {
@@ -96,7 +97,7 @@ func DecodeRetention(d *Decoder, p FieldPath, raw []byte) *job.Retention {
 	return r.OrNil()
 }
 
-// RetentionSchema is how long jobs are kept after they ended.
+// RetentionSchema documents the values that DecodeRetention accepts.
 type RetentionSchema struct{}
 
 // Schema implements huma.SchemaProvider.
@@ -109,7 +110,8 @@ func (RetentionSchema) Schema(r huma.Registry) *huma.Schema {
 	return &huma.Schema{OneOf: []*huma.Schema{one, each}, Examples: []any{map[string]any{"completed": "1h", "failed": "30d"}}}
 }
 
-// ReadOnlyFieldHint says which request sets a field that is no part of the definition.
+// ReadOnlyFieldHint returns the suffix of an error message that explains how to set a read-only field,
+// or "".
 func ReadOnlyFieldHint(name string) string {
 	switch name {
 	case "paused", "pause_reason", "paused_until":

@@ -16,7 +16,7 @@ const (
 	cursorSize   = 1 + 8 + 4
 )
 
-// encodeCursor makes the cursor after id, for the list that scope names.
+// encodeCursor returns the cursor that follows id in the list identified by scope.
 func encodeCursor(id job.ID, scope string) string {
 	b := make([]byte, 0, cursorSize)
 	b = append(b, cursorFormat)
@@ -25,8 +25,8 @@ func encodeCursor(id job.ID, scope string) string {
 	return base64.RawURLEncoding.EncodeToString(b)
 }
 
-// decodeCursor is the inverse of encodeCursor. The second result is false for
-// what is no cursor, or one of another list.
+// decodeCursor reverses encodeCursor. It reports false if the cursor is malformed or belongs to
+// another list.
 func decodeCursor(text, scope string) (job.ID, bool) {
 	b, err := base64.RawURLEncoding.Strict().DecodeString(text)
 	if err != nil || len(b) != cursorSize || b[0] != cursorFormat {
@@ -50,7 +50,7 @@ const (
 	nameCursorHeaderSize = 1 + 4
 )
 
-// EncodeNameCursor makes the cursor after a name, for the list that scope names.
+// EncodeNameCursor returns the cursor that follows name in the list identified by scope.
 func EncodeNameCursor(name, scope string) string {
 	b := make([]byte, 0, nameCursorHeaderSize+len(name))
 	b = append(b, nameCursorFormat)
@@ -58,8 +58,8 @@ func EncodeNameCursor(name, scope string) string {
 	return base64.RawURLEncoding.EncodeToString(append(b, name...))
 }
 
-// decodeNameCursor is the inverse of encodeNameCursor. The second result is false for
-// what is no cursor, or one of another list.
+// decodeNameCursor reverses EncodeNameCursor. It reports false if the cursor is malformed or belongs
+// to another list.
 func decodeNameCursor(text, scope string) (string, bool) {
 	b, err := base64.RawURLEncoding.Strict().DecodeString(text)
 	if err != nil || len(b) <= nameCursorHeaderSize || b[0] != nameCursorFormat {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -14,8 +15,8 @@ import (
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
-// FieldPath is the place of a field: the JSON pointer of what holds it, and its name.
-// It becomes text only when there is something to say about it.
+// FieldPath locates a field in a request body by its name and the JSON pointer of its parent. It is
+// only formatted when there is an error. The zero value is the whole body.
 type FieldPath struct{ Parent, Name string }
 
 // FieldAt returns the path of the field name in the object at the JSON pointer parent.
@@ -33,8 +34,8 @@ func (p FieldPath) String() string {
 	return p.Parent + "/" + textutil.Excerpt(name)
 }
 
-// Decoder reads a body of which checkJSON has said that it is valid JSON, and
-// collects everything that is wrong with it. The zero decoder is ready to use.
+// Decoder decodes JSON that has passed CheckJSON and collects all validation errors, which Err
+// returns. The zero value is ready to use.
 type Decoder struct {
 	FieldErrors []job.FieldError
 	errorCode   string
@@ -42,7 +43,7 @@ type Decoder struct {
 	FieldNoun string
 }
 
-// MaxFieldErrors bounds what one answer says; the rest is seldom news.
+// MaxFieldErrors limits the validation errors in one response.
 const MaxFieldErrors = 20
 
 // SpellingHint returns a spelling hint for the next error after those reported. It skips the search if
@@ -54,11 +55,12 @@ func SpellingHint(reported []job.FieldError, name string, known []string) string
 	return textutil.DidYouMean(name, known)
 }
 
+// Fail records a validation error for the field at p.
 func (d *Decoder) Fail(code string, p FieldPath, format string, args ...any) {
 	d.AddError(code, job.FieldError{Pointer: p.String(), Detail: fmt.Sprintf(format, args...)})
 }
 
-// AddError notes what somebody else has found.
+// AddError records a validation error that was found elsewhere.
 func (d *Decoder) AddError(code string, e job.FieldError) {
 	switch {
 	case d.errorCode == "":
@@ -71,11 +73,12 @@ func (d *Decoder) AddError(code string, e job.FieldError) {
 	}
 }
 
+// WrongType records that raw is not of the JSON type that want describes.
 func (d *Decoder) WrongType(p FieldPath, want string, raw []byte) {
 	d.Fail("wrong_type", p, "must be %s, not %s", want, JSONTypeName(raw))
 }
 
-// Err returns what is wrong, nil when nothing is.
+// Err returns the recorded errors as one error, or nil.
 func (d *Decoder) Err() error {
 	if len(d.FieldErrors) == 0 {
 		return nil
@@ -83,8 +86,8 @@ func (d *Decoder) Err() error {
 	return InvalidFields(d.errorCode, d.FieldErrors)
 }
 
-// Object hands every field of the object at p to set, by its index in names.
-// Unknown and repeated fields are refused; null is as if the field were absent.
+// Object calls set for each field of an object, with the field's index in names. It records an error
+// for unknown and duplicate fields, and skips null values.
 func (d *Decoder) Object(p FieldPath, raw []byte, names []string, set func(name int, value []byte)) {
 	raw = jsonscan.Trim(raw)
 	if len(raw) == 0 || raw[0] != '{' {
@@ -97,7 +100,7 @@ func (d *Decoder) Object(p FieldPath, raw []byte, names []string, set func(name 
 		n := indexOfQuoted(names, key)
 		if n < 0 {
 			name, err := jsonscan.Unquote(key)
-			if n = indexOf(names, name); n < 0 || err != nil {
+			if n = slices.Index(names, name); n < 0 || err != nil {
 				if parent == "" {
 					parent = p.String()
 				}
@@ -116,8 +119,8 @@ func (d *Decoder) Object(p FieldPath, raw []byte, names []string, set func(name 
 	}
 }
 
-// unknownFieldMessage says that there is no field of a name. Of those that have a word of their own
-// all are named when none is near.
+// unknownFieldMessage returns the error text for an unknown field. If FieldNoun is set and no name is
+// similar, the text lists all names.
 func (d *Decoder) unknownFieldMessage(name string, names []string) string {
 	near := SpellingHint(d.FieldErrors, name, names)
 	switch {
@@ -129,7 +132,7 @@ func (d *Decoder) unknownFieldMessage(name string, names []string) string {
 	return "is not a " + d.FieldNoun + near
 }
 
-// indexOfQuoted looks for a key that still has its quotes.
+// indexOfQuoted returns the index in names of a key that still has its quotes, or -1.
 func indexOfQuoted(names []string, quoted []byte) int {
 	if len(quoted) < 2 {
 		return -1
@@ -137,15 +140,6 @@ func indexOfQuoted(names []string, quoted []byte) int {
 	key := quoted[1 : len(quoted)-1]
 	for i, n := range names {
 		if n == string(key) {
-			return i
-		}
-	}
-	return -1
-}
-
-func indexOf(names []string, name string) int {
-	for i, n := range names {
-		if n == name {
 			return i
 		}
 	}
@@ -165,7 +159,7 @@ func (d *Decoder) String(p FieldPath, raw []byte) string {
 	return s
 }
 
-// Integer reads a whole number from least to most.
+// Integer decodes an integer between least and most, inclusive.
 func (d *Decoder) Integer(p FieldPath, raw []byte, least, most int64) int64 {
 	if JSONTypeName(raw) != "a number" {
 		d.WrongType(p, "a whole number", raw)
@@ -213,8 +207,7 @@ func (d *Decoder) Boolean(p FieldPath, raw []byte) bool {
 	return raw[0] == 't'
 }
 
-// Duration reads text such as "1h30m". It must be longer than zero unless zero is
-// allowed.
+// Duration decodes a string such as "1h30m". It rejects a zero duration unless zero is true.
 func (d *Decoder) Duration(p FieldPath, raw []byte, zero bool) job.Duration {
 	if raw[0] != '"' {
 		d.WrongType(p, `a duration such as "250ms", "30s" or "1h30m"`, raw)
@@ -237,12 +230,12 @@ func (d *Decoder) Timestamp(p FieldPath, raw []byte) job.Time {
 		return 0
 	}
 	var t job.Time
-	d.UnmarshalText(p, raw, &t)
+	d.ParseText(p, raw, &t)
 	return t
 }
 
-// UnmarshalText reads a string that its type understands.
-func (d *Decoder) UnmarshalText(p FieldPath, raw []byte, to encoding.TextUnmarshaler) {
+// ParseText decodes a string into to.
+func (d *Decoder) ParseText(p FieldPath, raw []byte, to encoding.TextUnmarshaler) {
 	if raw[0] != '"' {
 		d.WrongType(p, "a string", raw)
 		return
@@ -252,7 +245,8 @@ func (d *Decoder) UnmarshalText(p FieldPath, raw []byte, to encoding.TextUnmarsh
 	}
 }
 
-// ErrorWithSuggestion says what is wrong with a value, and which word was probably meant.
+// ErrorWithSuggestion returns the text of err. For an unknown enum value, it suggests the most similar
+// one.
 func ErrorWithSuggestion(err error) string {
 	if e, ok := errors.AsType[*job.EnumError](err); ok {
 		return e.MessageWithSuggestion(textutil.Nearest(e.Value, e.Known))
@@ -274,7 +268,8 @@ func (d *Decoder) Base64(p FieldPath, raw []byte) []byte {
 	return b
 }
 
-// Array hands every element of an array to each, up to most of them.
+// Array calls each for every element of an array with at most most elements. Error messages call the
+// elements what.
 func (d *Decoder) Array(p FieldPath, raw []byte, what string, most int, each func(p FieldPath, raw []byte)) {
 	if raw[0] != '[' {
 		d.WrongType(p, "an array of "+what, raw)

@@ -6,10 +6,9 @@ import (
 	"time"
 )
 
-// A request can be refused before its body was read. When a connection is closed on bytes
-// that nobody has read, the system tells the client that it broke, and a client that writes
-// all before it reads anything never sees why it was refused. So the answer is sent, and
-// what is still coming is read and thrown away, for as much and as long as this.
+// A request can be rejected before its body is read. Closing a connection with unread data resets it,
+// and a client that writes its whole request first would never see the error. The server therefore
+// sends the error and then discards the rest of the body, within these limits.
 const (
 	// maxDrainBytes lets the largest body through that a client sends in good faith.
 	maxDrainBytes = MaxBatchBody + 1<<20
@@ -18,16 +17,15 @@ const (
 	DefaultDrainTimeout = 5 * time.Second
 )
 
-// drainBody is called with the answer written. Before, the read deadline was set; the server
-// sets it anew for the next request.
+// drainBody discards the rest of the request body. The caller has written the response and set a read
+// deadline.
 func (w *Response) drainBody(r *http.Request) {
 	w.ReleaseBody()
 	_ = http.NewResponseController(w.ResponseWriter).Flush()
 	_, _ = io.CopyN(io.Discard, r.Body, maxDrainBytes)
 }
 
-// hasUnreadBody reports whether there may be something of the body that was not read and that the
-// client sends without being told to.
+// hasUnreadBody reports whether the client may still be sending a body that has not been read.
 func (w *Response) hasUnreadBody(r *http.Request) bool {
 	return !w.BodyRead && r.Body != nil && r.Body != http.NoBody && r.Header.Get("Expect") == ""
 }

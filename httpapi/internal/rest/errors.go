@@ -18,17 +18,15 @@ import (
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
-// HTTPError is an error that knows more than a job.Error: which fields are wrong, or
-// a status that belongs to HTTP alone.
+// HTTPError adds HTTP details to a job.Error, such as the invalid fields or a specific status.
 type HTTPError struct {
 	Cause *job.Error
-	// Status overrides the one of the kind; zero means that of the kind.
+	// Status, if not zero, overrides the status for the kind of Cause.
 	Status int
 	Fields []job.FieldError
-	// allow goes into the Allow header.
+	// allow is the value of the Allow header.
 	allow string
-	// Revision is what the ETag header says of a row that is not as the request wants it;
-	// zero is none.
+	// Revision, if not zero, is sent as the ETag after a failed precondition.
 	Revision uint64
 }
 
@@ -38,7 +36,7 @@ func (f *HTTPError) Error() string { return f.Cause.Error() }
 // Unwrap makes errors.As find the job.Error.
 func (f *HTTPError) Unwrap() error { return f.Cause }
 
-// statusForKind is the only place where kinds become HTTP statuses.
+// statusForKind maps an error kind to its HTTP status. No other code does.
 func statusForKind(k job.ErrorKind) int {
 	switch k {
 	case job.Invalid:
@@ -66,8 +64,7 @@ func statusForKind(k job.ErrorKind) int {
 	return http.StatusInternalServerError
 }
 
-// defaultHint is what to do next about codes that come from further down, where the
-// API is not known.
+// defaultHint returns the hint for an error code from a lower layer, which cannot refer to routes.
 func defaultHint(code string) string {
 	switch code {
 	case job.ErrJobNotFound.Code:
@@ -90,12 +87,12 @@ func defaultHint(code string) string {
 	return ""
 }
 
-// Invalid is a request that can never succeed as it is.
+// Invalid returns a 400 error.
 func Invalid(code, format string, args ...any) *HTTPError {
 	return &HTTPError{Cause: job.Errorf(job.Invalid, code, format, args...)}
 }
 
-// InvalidFields is a request with mistakes in it. There must be at least one.
+// InvalidFields returns a 400 error for one or more validation errors.
 func InvalidFields(code string, fields []job.FieldError) *HTTPError {
 	detail := FormatFieldError(fields[0])
 	switch n := len(fields) - 1; {
@@ -109,7 +106,7 @@ func InvalidFields(code string, fields []job.FieldError) *HTTPError {
 	return &HTTPError{Cause: job.Errorf(job.Invalid, code, "%s", detail), Fields: fields}
 }
 
-// FormatFieldError is a fault together with where it is: "priority is 10; it must be 0 to 9".
+// FormatFieldError prefixes a validation error with its field: "priority is 10; it must be 0 to 9".
 func FormatFieldError(e job.FieldError) string {
 	switch place := strings.TrimLeft(e.Pointer, "/?"); {
 	case place != "":
@@ -120,6 +117,7 @@ func FormatFieldError(e job.FieldError) string {
 	return e.Detail
 }
 
+// TooLarge returns a 413 error for the field at pointer, or for the whole body if pointer is empty.
 func TooLarge(pointer, detail string) *HTTPError {
 	return &HTTPError{
 		Cause:  job.Errorf(job.TooLarge, "too_large", "%s", FormatFieldError(job.FieldError{Pointer: pointer, Detail: detail})),
@@ -127,6 +125,7 @@ func TooLarge(pointer, detail string) *HTTPError {
 	}
 }
 
+// NoRoute returns the 404 error for an unknown path. It suggests near unless that is empty.
 func NoRoute(method, path, near string) *HTTPError {
 	e := job.Errorf(job.NotFound, "no_such_route", "there is no %s %s", method, textutil.Excerpt(path))
 	if near != "" {
@@ -137,6 +136,7 @@ func NoRoute(method, path, near string) *HTTPError {
 	return &HTTPError{Cause: e}
 }
 
+// MethodNotAllowed returns a 405 error with the Allow header allow.
 func MethodNotAllowed(method, path, allow string) *HTTPError {
 	return &HTTPError{
 		Cause:  job.Errorf(job.Invalid, "method_not_allowed", "%s cannot be used with %s", textutil.Excerpt(method), textutil.Excerpt(path)).WithHint("allowed: %s", allow),
@@ -170,8 +170,8 @@ func errEncoding(got string) *HTTPError {
 	}
 }
 
-// PublicProblem makes the public form of err. The second result is false for a fault
-// of our own, whose text must not reach a client.
+// PublicProblem converts err to a response body. It reports false for an internal error, whose text
+// must not reach a client.
 func PublicProblem(err error) (*api.Problem, bool) {
 	p := &api.Problem{}
 	f, isFault := errors.AsType[*HTTPError](err)
@@ -208,7 +208,8 @@ func setTypeAndTitle(p *api.Problem) {
 	p.Title = http.StatusText(p.Status)
 }
 
-// internalProblem logs err under a new reference and returns what the client is told.
+// internalProblem logs err with a random reference and returns a problem that contains only the
+// reference.
 func (w *Response) internalProblem(ctx context.Context, err error, attrs ...any) *api.Problem {
 	p := &api.Problem{
 		Status:    http.StatusInternalServerError,
@@ -221,7 +222,7 @@ func (w *Response) internalProblem(ctx context.Context, err error, attrs ...any)
 	return p
 }
 
-// ToProblem makes the public form of any error.
+// ToProblem converts any error to a response body. It logs and hides internal errors.
 func (w *Response) ToProblem(ctx context.Context, err error) *api.Problem {
 	if p, ok := PublicProblem(err); ok {
 		return p
@@ -229,10 +230,11 @@ func (w *Response) ToProblem(ctx context.Context, err error) *api.Problem {
 	return w.internalProblem(ctx, err)
 }
 
-// retryAfterSeconds is how many seconds a client is asked to wait before it tries again.
+// retryAfterSeconds is the Retry-After header of 429 and 503 responses.
 const retryAfterSeconds = "1"
 
-// WriteError answers with err.
+// WriteError responds with err as application/problem+json (RFC 9457). If the response has already
+// started, it only logs the error.
 func (w *Response) WriteError(r *http.Request, err error) {
 	if r.Context().Err() != nil && errors.Is(err, context.Canceled) {
 		// The client is gone: nobody reads an answer.
@@ -285,15 +287,17 @@ func (w *Response) WriteError(r *http.Request, err error) {
 	}
 }
 
+// InvalidHeader returns a 400 error for a request header.
 func InvalidHeader(name, detail string) error {
 	return InvalidFields("invalid_header", []job.FieldError{{Pointer: name, Detail: detail}})
 }
 
+// IsRevisionConflict reports whether a command was rejected because the row has another revision.
 func IsRevisionConflict(err error) bool {
 	return errors.Is(err, &job.Error{Kind: job.Conflict, Code: "revision_conflict"})
 }
 
-// PrefixPointers moves faults to where what they are about stands.
+// PrefixPointers prepends p to the pointers of fields, in place, and returns fields.
 func PrefixPointers(p FieldPath, fields []job.FieldError) []job.FieldError {
 	if parent := p.String(); parent != "" {
 		for i := range fields {
@@ -303,8 +307,8 @@ func PrefixPointers(p FieldPath, fields []job.FieldError) []job.FieldError {
 	return fields
 }
 
-// MergeFieldErrors takes over what is wrong with the template. What is not about its fields is
-// returned.
+// MergeFieldErrors adds the validation errors in inner to d and returns nil. It returns any other kind
+// of error unchanged.
 func MergeFieldErrors(d *Decoder, inner error) error {
 	f, ok := inner.(*HTTPError) //nolint:errorlint // made by the decoder, never wrapped
 	if !ok || f.Cause.Kind != job.Invalid {
@@ -316,9 +320,26 @@ func MergeFieldErrors(d *Decoder, inner error) error {
 	return nil
 }
 
-// The attributes of log records that only the API has.
+// MethodAttr returns the log attribute for a request method.
 func MethodAttr(m string) slog.Attr { return slog.String("method", m) }
 
+// URLPathAttr returns the log attribute for a request path.
 func URLPathAttr(p string) slog.Attr { return slog.String("url_path", p) }
 
 func referenceAttr(ref string) slog.Attr { return slog.String("reference", ref) }
+
+// InvalidField returns a 400 error for the single field at a JSON pointer.
+func InvalidField(code, pointer, detail string) *HTTPError {
+	return InvalidFields(code, []job.FieldError{{Pointer: pointer, Detail: detail}})
+}
+
+// DescribeNotFound returns a copy of notFound with a more specific message if err is notFound, and
+// err otherwise.
+func DescribeNotFound(err error, notFound *job.Error, format string, args ...any) error {
+	if !errors.Is(err, notFound) {
+		return err
+	}
+	e := *notFound
+	e.Message = fmt.Sprintf(format, args...)
+	return &e
+}

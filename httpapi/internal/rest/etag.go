@@ -10,17 +10,15 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// An entity tag is the revision of what the answer shows, which If-Match is about, and a
-// checksum of the answer, which If-None-Match is about: ticks, say, change a schedule's
-// answer and not its revision.
-
+// Castagnoli is the CRC table for ETags.
 var Castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// SetRevision makes the answer carry an entity tag that begins with a revision.
+// SetRevision makes WriteBody send an ETag. The ETag consists of rev, which If-Match compares, and a
+// checksum of the body, which If-None-Match needs because a body can change without its revision.
 func (w *Response) SetRevision(rev uint64) { w.revision, w.hasRevision = rev, true }
 
-// WriteNotModified sets the entity tag of body, and reports whether the client has it already:
-// then the answer has been given.
+// WriteNotModified sets the ETag for body. If that matches If-None-Match, it responds with 304 and
+// reports true.
 func (w *Response) WriteNotModified(body []byte) bool {
 	tag := fmt.Sprintf(`"%d-%08x"`, w.revision, crc32.Checksum(body, Castagnoli))
 	w.Header().Set("ETag", tag)
@@ -35,8 +33,7 @@ func (w *Response) WriteNotModified(body []byte) bool {
 	return false
 }
 
-// ParseETag reads the revision from an entity tag as answers have it, or from one that
-// is the revision alone.
+// ParseETag returns the revision in an ETag. The checksum is optional.
 func ParseETag(tag string) (uint64, bool) {
 	text, quoted := strings.CutPrefix(tag, `"`)
 	text, closed := strings.CutSuffix(text, `"`)
@@ -45,15 +42,17 @@ func ParseETag(tag string) (uint64, bool) {
 	return rev, quoted && closed && err == nil && (!long || sum != "") && text == strconv.FormatUint(rev, 10)
 }
 
+// IfNoneMatchParam documents the If-None-Match header of a GET route.
 func IfNoneMatchParam() Param {
 	return Param{Name: "If-None-Match", In: "header", Kind: "string", Doc: "The ETag of an answer that the client has: when nothing has changed the answer is 304, without a body.", Example: `"7-1d2c3b4a"`}
 }
 
-// NotModifiedResponse is the success of a GET with If-None-Match.
+// NotModifiedResponse documents the 304 response of a GET route.
 func NotModifiedResponse() ResponseSpec {
 	return ResponseSpec{Status: http.StatusNotModified, Doc: "The answer is the one that If-None-Match names."}
 }
 
+// ReadPrecondition parses the If-Match and If-None-Match headers of a write (RFC 9110, section 13.1).
 func ReadPrecondition(r *http.Request) (command.Condition, error) {
 	var c command.Condition
 	match, none := r.Header.Values("If-Match"), r.Header.Values("If-None-Match")

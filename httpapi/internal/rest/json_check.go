@@ -9,8 +9,8 @@ import (
 	"github.com/orrery-io/orrery/internal/jsonscan"
 )
 
-// CheckJSON says what is wrong with a text, which the answer calls what; nil means
-// that it is one JSON value in valid UTF-8.
+// CheckJSON returns an error unless b is one JSON value in valid UTF-8. The message calls the text
+// what. Check the result for nil before converting it to an error.
 func CheckJSON(what string, b []byte) *HTTPError {
 	if job.JSON(b).Valid() {
 		return nil
@@ -50,7 +50,7 @@ func lineAndColumn(b []byte, offset int) (line, column int) {
 	return line, column
 }
 
-// JSONTypeName says what sort of value b is, for people.
+// JSONTypeName describes the type of a JSON value for error messages, such as "a string".
 func JSONTypeName(b []byte) string {
 	if len(b) == 0 {
 		return "nothing"
@@ -70,4 +70,5 @@ func JSONTypeName(b []byte) string {
 	return "a number"
 }
 
+// IsNull reports whether a valid JSON value is null.
 func IsNull(b []byte) bool { return len(b) == 4 && b[0] == 'n' }

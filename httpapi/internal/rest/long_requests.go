@@ -9,9 +9,8 @@ import (
 	"github.com/orrery-io/orrery/internal/token"
 )
 
-// OpenLongRequest returns a context for something that may last: it ends with the request,
-// and when the API closes. The caller calls stop. It is refused when there are so many
-// that there is no room for so many bytes.
+// OpenLongRequest reserves room bytes for a request that waits or streams. The returned context ends
+// with ctx or when the Server closes. The caller must call stop.
 func (w *Response) OpenLongRequest(ctx context.Context, room int64) (_ context.Context, stop func(), err error) {
 	if !w.server.Memory.Streams.Acquire(room) {
 		return nil, nil, errTooManyStreams
@@ -25,8 +24,8 @@ func (w *Response) OpenLongRequest(ctx context.Context, room int64) (_ context.C
 	}, nil
 }
 
-// OpenStream is open for an answer that goes on: it ends also when the token is withdrawn
-// that the request came with.
+// OpenStream is OpenLongRequest for a streamed response. The context also ends when the client's token
+// is revoked.
 func (w *Response) OpenStream(r *http.Request, room int64) (_ context.Context, stop func(), _ error) {
 	ctx, shut, err := w.OpenLongRequest(r.Context(), room)
 	if err != nil || w.Grant == nil {
@@ -41,8 +40,8 @@ func (w *Response) OpenStream(r *http.Request, room int64) (_ context.Context, s
 	}, nil
 }
 
-// OpenCall is openStream for a call. The context is the only one that a call needs: who has it can end it,
-// with a cause.
+// OpenCall is OpenStream for a call to agents. It also returns a function that ends the context with a
+// cause.
 func (w *Response) OpenCall(r *http.Request, room int64) (_ context.Context, end context.CancelCauseFunc, stop func(), _ error) {
 	if !w.server.Memory.Streams.Acquire(room) {
 		return nil, nil, nil, errTooManyStreams
@@ -60,8 +59,8 @@ func (w *Response) OpenCall(r *http.Request, room int64) (_ context.Context, end
 	}, nil
 }
 
-// longRequests are requests that may last, streams and waits: they end when the API closes. The
-// zero lasting has none. Safe for concurrent use.
+// longRequests tracks open streams and waiting requests so that Server.Close can cancel them. The zero
+// value is ready to use, and it is safe for concurrent use.
 type longRequests struct {
 	mu      sync.Mutex
 	cancels map[int64]context.CancelCauseFunc
@@ -69,7 +68,7 @@ type longRequests struct {
 	closed  bool
 }
 
-// add has cancel called at the end, at once when that has come, until forget is called.
+// add registers cancel until forget is called. If the set is closed, it calls cancel immediately.
 func (l *longRequests) add(cancel context.CancelCauseFunc) (forget func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

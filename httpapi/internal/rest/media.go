@@ -18,8 +18,8 @@ const (
 	MediaMergePatch = "application/merge-patch+json" // RFC 7396
 )
 
-// CheckContentType checks the type of a body against those that are understood, and
-// returns which one it is.
+// CheckContentType returns the media type of the request body, or a 415 error if it is not one of
+// want.
 func CheckContentType(r *http.Request, want ...string) (string, error) {
 	got := r.Header.Get("Content-Type")
 	if e := r.Header.Get("Content-Encoding"); e != "" && e != "identity" {
@@ -52,8 +52,8 @@ func CheckContentType(r *http.Request, want ...string) (string, error) {
 	return "", errMediaType(got, want)
 }
 
-// Negotiate returns which of the offers the client wants most; the first one is
-// taken when it does not mind.
+// Negotiate returns the offered media type that the Accept header prefers, or a 406 error. The first
+// offer is the default.
 func Negotiate(r *http.Request, offers ...string) (string, error) {
 	lines := r.Header["Accept"]
 	if len(lines) == 0 {
@@ -99,7 +99,7 @@ func parseMediaRange(part string) (media string, quality float64) {
 	return strings.ToLower(strings.TrimSpace(media)), quality
 }
 
-// mediaSpecificity says how exactly a media range names offer: -1 is not at all.
+// mediaSpecificity returns how specifically a media range matches offer: 0 to 2, or -1 for no match.
 func mediaSpecificity(media, offer string) int {
 	switch {
 	case media == offer:

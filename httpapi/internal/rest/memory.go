@@ -13,43 +13,39 @@ import (
 	"github.com/orrery-io/orrery/internal/memory"
 )
 
-// MemoryBudget is the memory that requests may have while they are under way. The zero Room
-// has no bounds.
+// MemoryBudget limits the memory of requests in flight. The zero value has no limits.
 type MemoryBudget struct {
-	// Bodies is for what clients send, twice over because of what is decoded from it. A
-	// body takes it as it arrives, not as it is announced; when there is none left the
-	// request is refused.
+	// Bodies covers request bodies, counted twice to include their decoded form. It is charged as data
+	// arrives. When it is used up, requests are rejected.
 	Bodies *memory.Pool
-	// Responses is for lists, and for single rows that are large, until the client has
-	// read them. Requests wait for it for a moment, and are refused then.
+	// Responses covers lists and large rows until the client has read them. Requests wait for it
+	// briefly and are then rejected.
 	Responses *memory.Pool
-	// Streams is for streams and waiting requests; when there is none left they are
-	// refused.
+	// Streams covers streams, calls and waiting requests. When it is used up, they are rejected.
 	Streams *memory.Pool
 	// HTTP2Requests is for the headers and handlers of authenticated HTTP/2 requests, which the limit
 	// on connections does not bound. When it is used up, they are rejected.
 	HTTP2Requests *memory.Pool
-	// Exhausted reports whether the node has so little memory left that it takes nothing new;
-	// nil means never.
+	// Exhausted reports whether the node is too low on memory to accept new work. It may be nil.
 	Exhausted func() bool
 }
 
-// What a request holds of the room, in bytes.
+// How much memory requests reserve, in bytes.
 const (
-	// UnmeteredBodyBytes and unmeteredResponseBytes are how large a body and a single row may be to be read
-	// and answered without asking: the cap on connections bounds them.
+	// Bodies and responses up to these sizes need no reservation, because the connection limit bounds
+	// their total.
 	UnmeteredBodyBytes, UnmeteredResponseBytes = 32 << 10, 32 << 10
-	// ListMemory is for one page: the rows, their text, and the encoder's copy of that.
+	// ListMemory covers one page: its rows, their JSON and the encoder's copy.
 	ListMemory = 4 * MaxPageBytes
-	// StreamMemory is for a stream of events: what it has gathered, and the events that it
-	// has not written yet. followMemory is for one of a log, with the lines that wait for it.
+	// StreamMemory covers the buffers of an event stream, and FollowMemory those of a log stream.
 	StreamMemory, FollowMemory = 256 << 10, 2 << 20
-	// WaitMemory is for a request that waits for a job.
+	// WaitMemory covers a request that waits for a result.
 	WaitMemory = 16 << 10
-	// responseMemoryTimeout is how long a request waits for room for its answer.
+	// responseMemoryTimeout limits how long a request waits for response memory.
 	responseMemoryTimeout = 5 * time.Second
 )
 
+// Errors for requests that exceed the MemoryBudget.
 var (
 	ErrNoMemory = job.Errorf(job.Overloaded, "memory_full", "this node has no memory left for the request at the moment").
 			WithHint("try again in a second, or use another node; --memory is how much it may have")
@@ -57,12 +53,12 @@ var (
 				WithHint("try again later, use another node, or raise --memory")
 )
 
-// MemoryExhausted reports whether nothing new is taken.
+// MemoryExhausted reports whether the node is too low on memory to accept new work.
 func (w *Response) MemoryExhausted() bool {
 	return w.server.Memory.Exhausted != nil && w.server.Memory.Exhausted()
 }
 
-// reservation is what one request has of the room.
+// reservation is one request's share of the MemoryBudget.
 type reservation struct {
 	budget                   *MemoryBudget
 	bodyBytes, responseBytes int64
@@ -70,7 +66,7 @@ type reservation struct {
 	Anonymous *connlimit.Request
 }
 
-// ReserveBody makes what the request holds for its body so many bytes.
+// ReserveBody raises the reservation for the request body to n bytes and reports whether it succeeded.
 func (h *reservation) ReserveBody(n int64) bool {
 	if h.budget == nil || n <= h.bodyBytes {
 		return true
@@ -86,7 +82,7 @@ func (h *reservation) ReserveBody(n int64) bool {
 	return true
 }
 
-// ReleaseBody gives back what was for the body.
+// ReleaseBody releases the reservation for the request body.
 func (h *reservation) ReleaseBody() {
 	if h.budget != nil && h.Anonymous == nil {
 		h.budget.Bodies.Release(h.bodyBytes)
@@ -94,7 +90,7 @@ func (h *reservation) ReleaseBody() {
 	h.bodyBytes = 0
 }
 
-// TryReserveResponse takes room for an answer if there is some now.
+// TryReserveResponse raises the reservation for the response to n bytes if they are available now.
 func (h *reservation) TryReserveResponse(n int64) bool {
 	if h.budget == nil || n <= h.responseBytes {
 		return true
@@ -106,7 +102,8 @@ func (h *reservation) TryReserveResponse(n int64) bool {
 	return true
 }
 
-// WaitForResponseMemory waits for room for an answer.
+// WaitForResponseMemory raises the reservation for the response to n bytes. It returns ErrNoMemory if
+// they do not become available within responseMemoryTimeout.
 func (h *reservation) WaitForResponseMemory(ctx context.Context, n int64) error {
 	if h.budget == nil || n <= h.responseBytes {
 		return nil
@@ -142,7 +139,7 @@ func (h *reservation) ReserveResponse(r *http.Request, size int) error {
 	return err
 }
 
-// ShrinkResponse gives back what the answer does not need of what it holds.
+// ShrinkResponse lowers the reservation for the response to n bytes.
 func (h *reservation) ShrinkResponse(n int64) {
 	if h.budget != nil && n < h.responseBytes {
 		h.budget.Responses.Release(h.responseBytes - n)
@@ -150,14 +147,14 @@ func (h *reservation) ShrinkResponse(n int64) {
 	}
 }
 
-// ReleaseAll gives everything back.
+// ReleaseAll releases the reservations for the body and the response.
 func (h *reservation) ReleaseAll() {
 	h.ReleaseBody()
 	h.ShrinkResponse(0)
 }
 
-// readMetered reads src to its end into b, or into a larger buffer that it returns instead.
-// Memory is taken as the body arrives: many clients may announce much, and send little.
+// readMetered reads src into b, or into a larger buffer that it returns instead. It reserves memory as
+// data arrives, because a client can announce a large body and send little.
 func (h *reservation) readMetered(b *bytes.Buffer, src io.Reader, announced, limit int64) (*bytes.Buffer, error) {
 	for {
 		if b.Available() == 0 {

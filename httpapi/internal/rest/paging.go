@@ -9,14 +9,16 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
+// MaxPageSize is the largest value of the limit parameter.
 const MaxPageSize = 500
 
-// MaxPageBytes ends a page early, so that large payloads don't add up.
+// MaxPageBytes is the approximate size at which a page ends early.
 const MaxPageBytes = 1 << 20
 
-// MaxScanTime bounds how long a list looks at jobs one by one.
+// MaxScanTime limits how long a list scans jobs without an index.
 const MaxScanTime = 500 * time.Millisecond
 
+// PageParams documents the limit and cursor parameters.
 func PageParams() []Param {
 	return []Param{
 		{Name: "limit", Kind: "integer", DefaultValue: 50, Doc: "How many at most, 1 to 500. A page may be shorter although there is more."},
@@ -24,15 +26,16 @@ func PageParams() []Param {
 	}
 }
 
-// pageRequest is which part of a list is asked for.
-type pageRequest struct {
+// PageRequest identifies a page of a list that is sorted by ID.
+type PageRequest struct {
 	Limit int
 	After job.ID
 	Scope string
 }
 
-func (q *Query) Page(list string) pageRequest {
-	p := pageRequest{Limit: int(q.Integer("limit", 50, 1, MaxPageSize)), Scope: q.CursorScope(list)}
+// Page parses the limit and cursor parameters for the named list.
+func (q *Query) Page(list string) PageRequest {
+	p := PageRequest{Limit: int(q.Integer("limit", 50, 1, MaxPageSize)), Scope: q.CursorScope(list)}
 	if text, ok := q.String("cursor"); ok {
 		id, good := decodeCursor(text, p.Scope)
 		if !good {
@@ -43,8 +46,7 @@ func (q *Query) Page(list string) pageRequest {
 	return p
 }
 
-// CursorScope names what a cursor belongs to: the parameters that make the list what it
-// is, without where in it the reader stands.
+// CursorScope identifies a list together with its filter. A cursor is valid only within its scope.
 func (q *Query) CursorScope(list string) string {
 	v := url.Values{}
 	for name, values := range q.Values {
@@ -68,7 +70,7 @@ func (q *Query) NameCursor(scope string) (after string) {
 	return after
 }
 
-// badCursor notes that a cursor belongs elsewhere.
+// badCursor records that the cursor does not belong to this list.
 func (q *Query) badCursor() {
 	q.Fail("invalid_cursor", "cursor", "is not a cursor of this list with these parameters; leave it out to begin at the top")
 }
@@ -97,8 +99,8 @@ func (w *Response) setNextLink(r *http.Request, cursor string) {
 	w.Header().Set("Link", "<"+r.URL.EscapedPath()+"?"+v.Encode()+`>; rel="next"`)
 }
 
-// SetSearchTiming tells how many milliseconds a search has taken (W3C Server Timing), so that who repeats it can do so
-// the more seldom the more it costs.
+// SetSearchTiming reports the duration of a search in the Server-Timing header, so that polling
+// clients can repeat expensive searches less often.
 func SetSearchTiming(w *Response, began time.Time) {
 	w.Header().Set("Server-Timing", fmt.Sprintf("search;dur=%.1f", time.Since(began).Seconds()*1000))
 }

@@ -22,7 +22,8 @@ func PathID(r *http.Request, what string) (job.ID, error) {
 // PathJobID parses the job ID in the path.
 func PathJobID(r *http.Request) (job.ID, error) { return PathID(r, "a job's id") }
 
-// PathName reads a name from the path.
+// PathName returns a path parameter that must be a valid name. In the error message, what describes
+// the resource, such as "a queue".
 func PathName(r *http.Request, param, what string) (string, error) {
 	name := r.PathValue(param)
 	if detail := job.ValidateName(name); detail != "" {

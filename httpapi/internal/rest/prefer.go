@@ -10,10 +10,10 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// MaxWait bounds how long a request may wait.
+// MaxWait limits how long a request may wait for a result.
 const MaxWait = 10 * time.Minute
 
-// Wait returns how long the request may wait: text such as "30s", or seconds.
+// Wait returns the wait parameter, which is a duration or a number of seconds, capped at MaxWait.
 func (q *Query) Wait() time.Duration {
 	v, ok := q.String("wait")
 	if !ok {
@@ -44,8 +44,7 @@ func (w *Response) ConfirmWait(wait time.Duration) {
 	w.Header().Set("Preference-Applied", "wait="+strconv.Itoa(int(wait/time.Second)))
 }
 
-// preferredWait reads "Prefer: wait=30" (RFC 7240), in seconds or as a duration.
-// What cannot be understood is not honoured, as the RFC wants it.
+// preferredWait parses "Prefer: wait=30". It ignores invalid values, as RFC 7240 requires.
 func preferredWait(r *http.Request) (time.Duration, bool) {
 	for name, value := range preferences(r) {
 		if !strings.EqualFold(name, "wait") {
@@ -61,7 +60,7 @@ func preferredWait(r *http.Request) (time.Duration, bool) {
 	return 0, false
 }
 
-// WantsRepresentation reports whether the header Prefer asks for what a request has made.
+// WantsRepresentation reports whether the request has "Prefer: return=representation".
 func WantsRepresentation(r *http.Request) bool {
 	for name, value := range preferences(r) {
 		if strings.EqualFold(name, "return") {
@@ -71,7 +70,7 @@ func WantsRepresentation(r *http.Request) bool {
 	return false
 }
 
-// preferences are those of the header Prefer (RFC 7240).
+// preferences yields the names and values in the Prefer header (RFC 7240).
 func preferences(r *http.Request) iter.Seq2[string, string] {
 	return func(yield func(string, string) bool) {
 		for _, line := range r.Header["Prefer"] {

@@ -11,8 +11,8 @@ import (
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
-// Query holds the query parameters of a request. Its getters collect what is
-// wrong; err returns that.
+// Query holds the query parameters of a request. Its getters collect validation errors, which Err
+// returns.
 type Query struct {
 	// Namespace is the one that the request is about, however it was named.
 	Namespace   string
@@ -21,8 +21,7 @@ type Query struct {
 	errorCode   string
 }
 
-// ParseQuery refuses parameters that the route does not know. A known name that
-// ends in * stands for everything that begins so.
+// ParseQuery parses a query string and rejects parameters that are not in known.
 func ParseQuery(raw string, known []string) (*Query, error) {
 	if raw == "" {
 		return &Query{}, nil
@@ -40,8 +39,7 @@ func ParseQuery(raw string, known []string) (*Query, error) {
 	return q, q.Err()
 }
 
-// normalizeDeepObjects writes meta[env], which is how clients made from the OpenAPI document say it, as
-// meta.env.
+// normalizeDeepObjects rewrites meta[env], which generated clients send, as meta.env.
 func normalizeDeepObjects(values url.Values, known []string) url.Values {
 	for name, all := range values {
 		object, key, ok := strings.Cut(strings.TrimSuffix(name, "]"), "[")
@@ -54,6 +52,7 @@ func normalizeDeepObjects(values url.Values, known []string) url.Values {
 	return values
 }
 
+// IsKnownName reports whether name is in known. An entry that ends in * matches by prefix.
 func IsKnownName(known []string, name string) bool {
 	for _, k := range known {
 		if k == name {
@@ -66,7 +65,7 @@ func IsKnownName(known []string, name string) bool {
 	return false
 }
 
-// Fail notes what is wrong with a parameter. In the answer its place is "?name".
+// Fail records a validation error for a parameter. Its pointer in the response is "?name".
 func (q *Query) Fail(code, name, format string, args ...any) {
 	var d Decoder
 	d.Fail(code, FieldPath{}, format, args...)
@@ -81,6 +80,7 @@ func (q *Query) Fail(code, name, format string, args ...any) {
 	}
 }
 
+// Err returns the recorded errors as one error, or nil.
 func (q *Query) Err() error {
 	if len(q.FieldErrors) == 0 {
 		return nil
@@ -121,10 +121,11 @@ func (q *Query) List(name string) []string {
 	return out
 }
 
-// MaxListValues bounds the values of one parameter.
+// MaxListValues limits the values of one parameter.
 const MaxListValues = 100
 
-// Integer returns a whole number from least to most; or, when it is not given.
+// Integer returns an integer between least and most, inclusive. If the parameter is absent, it returns
+// or.
 func (q *Query) Integer(name string, or, least, most int64) int64 {
 	v, ok := q.String(name)
 	if !ok {
@@ -154,7 +155,7 @@ func (q *Query) Boolean(name string, or bool) bool {
 	return or
 }
 
-// MaxSearchText bounds the text that is searched for, in bytes.
+// MaxSearchText limits the length of a search string, in bytes.
 const MaxSearchText = 200
 
 // Names returns a list of names of queues, types or agents.
@@ -169,8 +170,8 @@ func (q *Query) Names(name string) []string {
 	return all
 }
 
-// Ids returns a list of ids; what says whose.
-func (q *Query) Ids(name, what string) (ids []job.ID) {
+// IDs returns a list of IDs. In error messages, what describes the resource, such as "a batch".
+func (q *Query) IDs(name, what string) (ids []job.ID) {
 	for _, text := range q.List(name) {
 		id, err := strconv.ParseInt(text, 10, 64)
 		if err != nil || id <= 0 {
@@ -182,7 +183,7 @@ func (q *Query) Ids(name, what string) (ids []job.ID) {
 	return ids
 }
 
-// NonEmptyString returns a text that is not empty when it is given.
+// NonEmptyString returns a parameter of 1 to most bytes, or "" if it is absent.
 func (q *Query) NonEmptyString(name string, most int) string {
 	v, ok := q.String(name)
 	switch {
@@ -195,7 +196,7 @@ func (q *Query) NonEmptyString(name string, most int) string {
 	return v
 }
 
-// Timestamp returns a time: RFC 3339, or how long before now.
+// Timestamp returns a parameter that is an RFC 3339 time or a duration before now.
 func (q *Query) Timestamp(name string, now job.Time) job.Time {
 	v, ok := q.String(name)
 	if !ok {
@@ -213,7 +214,7 @@ func (q *Query) Timestamp(name string, now job.Time) job.Time {
 	return t
 }
 
-// EnumList reads a parameter with states; the first that is none is a fault of the query.
+// EnumList parses a list of enum values, such as states.
 func EnumList[S any, P interface {
 	*S
 	UnmarshalText(text []byte) error

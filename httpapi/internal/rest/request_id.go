@@ -12,16 +12,17 @@ import (
 	"github.com/orrery-io/orrery/internal/jsonscan"
 )
 
-// RequestIDHeader carries the id by which the cluster recognises a repeated request, and
-// repeatedHeader says that an answer is the one of then.
+// RequestIDHeader carries the ID by which the cluster recognizes a repeated request. RepeatedHeader
+// marks the response to such a request.
 const (
 	RequestIDHeader = "Orrery-Request-Id"
 	RepeatedHeader  = "Orrery-Repeated"
 )
 
-// MaxRequestIDBytes is how long a client's id may be.
+// MaxRequestIDBytes limits the length of a request ID.
 const MaxRequestIDBytes = 100
 
+// RequestIDParam documents the request ID header.
 func RequestIDParam() Param {
 	return Param{
 		Name: RequestIDHeader, In: "header", Kind: "string",
@@ -38,9 +39,8 @@ func requestID(r *http.Request) (string, error) {
 	return id, nil
 }
 
-// DedupRequest returns what makes a request repeatable, nil when it has no id. Its body must
-// have been read. It is the same request whatever the white space, the order of fields,
-// and how long its answer may wait.
+// DedupRequest returns the request's ID and fingerprint, or nil if it has no ID. The body must have
+// been read. The fingerprint ignores white space, field order and the wait parameter.
 func (w *Response) DedupRequest(r *http.Request) (*command.Request, error) {
 	id, err := requestID(r)
 	if id == "" || err != nil {
@@ -62,7 +62,7 @@ func (w *Response) DedupRequest(r *http.Request) (*command.Request, error) {
 	return command.NewRequest(string(w.NamespacedKey(id)), asks...), nil
 }
 
-// hashBody keeps the digest of a body, which request needs.
+// hashBody stores the digest of the body for DedupRequest.
 func (w *Response) hashBody(r *http.Request, body []byte) {
 	if r.Header.Get(RequestIDHeader) == "" {
 		return
@@ -83,22 +83,24 @@ func (w *Response) hashBody(r *http.Request, body []byte) {
 	w.bodyDigest = sha256.Sum256(text)
 }
 
-// MarkRepeated says in the answer that nothing happened now.
+// MarkRepeated tells the client that the response is the result of an earlier request with the same
+// ID.
 func (w *Response) MarkRepeated() { w.Header().Set(RepeatedHeader, "true") }
 
-// CommandItem makes the command of a request that takes only one.
+// CommandItem pairs a command with the request's ID.
 func (w *Response) CommandItem(r *http.Request, c command.Command) (command.Item, error) {
 	q, err := w.DedupRequest(r)
 	return command.Item{Request: q, Command: c}, err
 }
 
-// IsRequestIDError reports whether a whole request is refused because of its id.
+// IsRequestIDError reports whether err rejects the whole request because of its ID.
 func IsRequestIDError(err error) bool {
 	e, ok := PublicProblem(err)
 	return ok && (e.Code == "request_id_reused" || e.Code == "request_ids_full")
 }
 
-// RequestPart is which part of a request the job at a place of a batch is.
+// RequestPart returns the part number under which the item at index place of a bulk request is
+// deduplicated.
 func RequestPart(atomic bool, place int) uint32 {
 	if atomic {
 		return 0

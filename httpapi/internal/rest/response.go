@@ -17,41 +17,42 @@ import (
 	"github.com/orrery-io/orrery/internal/token"
 )
 
-// Response is the ResponseWriter of one request; it remembers what was answered.
-// It belongs to the request's goroutine.
+// Response is the http.ResponseWriter of one request. It also holds the request's state: its client,
+// namespace and memory reservation. Only the request's goroutine may use it.
 type Response struct {
 	http.ResponseWriter
 	reservation
 	server *Server
-	// Status is 0 until the answer begins.
+	// Status is 0 until the response starts.
 	Status int
 	size   int64
-	// Streaming means that how long the request took says nothing.
+	// Streaming excludes the request from the duration metric.
 	Streaming bool
-	// appliedIndex is the index that was stated last; zero for none.
+	// appliedIndex is the value of the Orrery-Index header, or zero.
 	appliedIndex uint64
-	// bodyDigest is the digest of the request's body, if the request has an id.
+	// bodyDigest is the digest of the request body, if the request has an ID.
 	bodyDigest [32]byte
-	// Principal is whom the request comes from, and grant the token that says so; nil means none.
+	// Principal is the authenticated client.
 	Principal access.Principal
-	// Namespace is the one that the request is about; "" is the default one.
+	// Namespace is the request's namespace. It is "" for the default one.
 	Namespace string
-	Grant     *token.Grant
-	// revision stands in the ETag, which only a tagged answer has; unless is If-None-Match
-	// of a GET.
+	// Grant is the client's token, or nil.
+	Grant *token.Grant
+	// revision is part of the ETag, which is sent only if hasRevision is set.
 	revision    uint64
 	hasRevision bool
+	// IfNoneMatch is the If-None-Match header of a GET request.
 	IfNoneMatch []string
-	// BodyRead means that the request's body was read to its end.
+	// BodyRead is set when the request body has been read completely.
 	BodyRead bool
-	// CaughtUp means that this node knows what was acknowledged before the request.
+	// CaughtUp is set when this node has applied all writes acknowledged before the request.
 	CaughtUp bool
-	// WorkBudget is the budget for admitting the items of a batch request. It is nil for other requests.
+	// WorkBudget limits the admission of a bulk request. It is nil for other requests.
 	WorkBudget *budget.Budget
 }
 
-// statusClientGone is what is counted when the client left before the answer. It
-// is never sent.
+// statusClientGone is the status in metrics and logs if the client disconnected before the response.
+// It is never sent.
 const statusClientGone = 499
 
 // WriteHeader implements http.ResponseWriter.
@@ -75,8 +76,8 @@ func (w *Response) Write(b []byte) (int, error) {
 // Unwrap lets http.ResponseController and a WebSocket upgrade get through.
 func (w *Response) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// Hijack implements http.Hijacker, for an agent's connection: it ends when the token that
-// it was opened with is withdrawn.
+// Hijack implements http.Hijacker for agent connections. The connection is closed when its token is
+// revoked.
 func (w *Response) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	conn, rw, err := http.NewResponseController(w.ResponseWriter).Hijack()
 	if err == nil && w.Grant != nil {
@@ -87,7 +88,7 @@ func (w *Response) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	return conn, rw, err
 }
 
-// revocableConn is a connection that is closed when its token is withdrawn.
+// revocableConn is a connection that is closed when its token is revoked.
 type revocableConn struct {
 	net.Conn
 	valid context.Context //nolint:containedctx // it is the life of the token
@@ -113,20 +114,20 @@ func (c *revocableConn) Close() error {
 // NetConn returns the connection below, for its options.
 func (c *revocableConn) NetConn() net.Conn { return c.Conn }
 
-// SetIndex states how fresh the answer is: the log index that it includes at least.
+// SetIndex sets the Orrery-Index header: the response reflects at least this log index.
 func (w *Response) SetIndex(i uint64) {
 	w.appliedIndex = i
 	w.Header().Set("Orrery-Index", strconv.FormatUint(i, 10))
 }
 
-// RaiseIndex raises the index that index has stated.
+// RaiseIndex is SetIndex, but never lowers the index.
 func (w *Response) RaiseIndex(i uint64) {
 	if i > w.appliedIndex {
 		w.SetIndex(i)
 	}
 }
 
-// WriteJSON answers with v as JSON.
+// WriteJSON responds with v as JSON.
 func (w *Response) WriteJSON(status int, v any) error {
 	b := GetBuffer()
 	defer PutBuffer(b)
@@ -137,7 +138,7 @@ func (w *Response) WriteJSON(status int, v any) error {
 	return nil
 }
 
-// WriteBody answers with a whole body.
+// WriteBody responds with the contents of b, or with 304 if the client has them already.
 func (w *Response) WriteBody(status int, media string, b *bytes.Buffer) {
 	w.ReleaseBody()
 	w.ShrinkResponse(int64(b.Cap()))
@@ -158,6 +159,8 @@ func (w *Response) WriteBody(status int, media string, b *bytes.Buffer) {
 	_ = rc.SetWriteDeadline(time.Time{})
 }
 
+// A response larger than SocketBufferBytes can block, so the client must read it within
+// ResponseTimeout.
 const (
 	// SocketBufferBytes is what the kernel takes without the client reading, in bytes.
 	SocketBufferBytes = 32 << 10
@@ -165,8 +168,8 @@ const (
 	ResponseTimeout = time.Minute
 )
 
-// EncodeJSON appends v as JSON and a newline, without turning <, > and & into
-// escapes: payloads stay as users wrote them.
+// EncodeJSON appends v as JSON and a newline. It does not escape HTML characters, so payloads stay as
+// users wrote them.
 func EncodeJSON(b *bytes.Buffer, v any) error {
 	enc := json.NewEncoder(b)
 	enc.SetEscapeHTML(false)
@@ -176,7 +179,8 @@ func EncodeJSON(b *bytes.Buffer, v any) error {
 	return nil
 }
 
-// NamespacedURL is a path with the namespace in which it means what the answer is about.
+// NamespacedURL adds the request's namespace to path as a query parameter, unless it is the default
+// one.
 func (w *Response) NamespacedURL(path string) string {
 	if w.Namespace == "" {
 		return path
@@ -184,5 +188,5 @@ func (w *Response) NamespacedURL(path string) string {
 	return path + "?namespace=" + w.Namespace
 }
 
-// NamespacedKey is that of something in the namespace that the request is about.
+// NamespacedKey returns the key of the named resource in the request's namespace.
 func (w *Response) NamespacedKey(name string) job.Key { return job.KeyOf(w.Namespace, name) }

@@ -9,59 +9,53 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 )
 
-// Route is everything there is to know about one route. Handler and documentation
-// are made from the same value, see the package comment.
+// Route describes one endpoint. The router, the check for unknown parameters and the OpenAPI document
+// are all derived from it.
 type Route struct {
 	Method, Path string
-	// OperationID names the operation in the OpenAPI document, summary and doc describe it,
-	// tag groups it.
+	// These fields name, describe and group the operation in the OpenAPI document.
 	OperationID, Summary, Doc, Tag string
-	// Permission is what it takes to use the route; without one nobody may.
+	// Permission is required to use the route. The zero value denies everyone.
 	Permission access.Permission
-	// ServedWithoutCluster means that a node answers that belongs to no cluster yet: what is asked is
-	// about the node itself.
+	// ServedWithoutCluster marks routes that work before the node has joined a cluster.
 	ServedWithoutCluster bool
-	// Namespaced is set for the routes of a resource that belongs to namespaces.
+	// Namespaced is set by the router unless the resource is Clusterwide.
 	Namespaced bool
-	// Params are the query and header parameters, and those of the path. A query
-	// parameter that is not among them is refused.
+	// Params lists the query and header parameters. Other query parameters are rejected.
 	Params []Param
-	// Body is the type of the request's body, nil for none; bodyTypes are its media
-	// types, application/json when empty.
+	// Body is the type of the request body, or nil. BodyTypes lists its media types and defaults to
+	// application/json.
 	Body         reflect.Type
 	BodyTypes    []string
 	BodyOptional bool
-	// Responses are the successes; refusals are the statuses of problems besides
-	// those that every route may answer with.
+	// Responses lists the successful responses. ErrorStatuses lists the error statuses beyond those
+	// that any route can return.
 	Responses     []ResponseSpec
 	ErrorStatuses []int
-	// Curl is an example: what follows "curl" and a blank, with $ORRERY for the
-	// node's address.
+	// Curl holds the arguments of an example curl command, with $ORRERY for the node's address.
 	Curl   string
 	Handle HandlerFunc
 }
 
-// Resource is everything that the API has of one kind of thing. A new one is one more line
-// in API.resources.
+// Resource is a group of routes with their documentation. It corresponds to an OpenAPI tag.
 type Resource struct {
-	// Tag groups its routes in the OpenAPI document, and doc describes it there.
+	// Tag groups the routes in the OpenAPI document, and Doc describes the group.
 	Tag, Doc string
-	// Clusterwide means that it belongs to the whole cluster instead of to a namespace.
+	// Clusterwide is set if the resource does not belong to a namespace.
 	Clusterwide bool
 	Routes      []Route
 	FieldDocs   FieldDocs
-	// SchemaAliases stand in the document for types of other packages that encode themselves.
+	// SchemaAliases maps types with a custom JSON encoding to the types that document them.
 	SchemaAliases map[reflect.Type]reflect.Type
 }
 
-// FieldDocs are what the document says of the fields of types of other packages: by
-// schema, then by field. Types of this package say it in their tags.
+// FieldDocs holds OpenAPI descriptions by schema name and field name, for types without doc tags.
 type FieldDocs map[string]map[string]string
 
-// HandlerFunc answers a request. An error that it returns becomes a problem.
+// HandlerFunc serves a request. If it returns an error, the router passes that to WriteError.
 type HandlerFunc func(w *Response, r *http.Request, q *Query) error
 
-// Param is one parameter. The zero in means query.
+// Param describes a parameter. An empty In means a query parameter.
 type Param struct {
 	Name, In, Doc string
 	// Kind is string, integer, boolean, moment, duration or list.
@@ -71,19 +65,19 @@ type Param struct {
 	Example      any
 }
 
-// ResponseSpec is one success.
+// ResponseSpec describes a successful response.
 type ResponseSpec struct {
 	Status int
 	Doc    string
-	// Body is the type of the JSON body; nil for none. media are other media types
-	// in which the answer is available, and what they hold.
+	// Body is the type of the JSON body, or nil. Media describes the other available media types.
 	Body  reflect.Type
 	Media map[string]string
 }
 
+// Pattern returns the route's http.ServeMux pattern.
 func (rt *Route) Pattern() string { return rt.Method + " " + rt.Path }
 
-// QueryNames are the names for parseQuery.
+// QueryNames returns the names of the route's query parameters.
 func (rt *Route) QueryNames() []string {
 	var names []string
 	for _, p := range rt.Params {
@@ -94,9 +88,9 @@ func (rt *Route) QueryNames() []string {
 	return names
 }
 
-// ReservesMemory reports whether a request gets listMemory before its handler runs. That is the default
+// ReservesMemory reports whether a request gets ListMemory before its handler runs. That is the default
 // for reads, so that a new route cannot forget it. A route that can wait or stream would hold the
-// memory for too long, so it must call reserveResponse or tryReserveResponse itself.
+// memory for too long, so it must call ReserveResponse or TryReserveResponse itself.
 func (rt *Route) ReservesMemory() bool {
 	names := rt.QueryNames()
 	switch {
@@ -108,7 +102,7 @@ func (rt *Route) ReservesMemory() bool {
 	return len(rt.Responses) > 0 && rt.Responses[0].Body != nil && len(rt.Responses[0].Media) == 0
 }
 
-// PathParams are the names in braces.
+// PathParams returns the names of the route's path parameters.
 func (rt *Route) PathParams() []string {
 	var names []string
 	for part := range strings.SplitSeq(rt.Path, "/") {
@@ -119,8 +113,7 @@ func (rt *Route) PathParams() []string {
 	return names
 }
 
-// FillPathParams puts the ids and names of a path that was asked for into a route's path, so that
-// what is near to /v1/jobs/42/log is /v1/jobs/42/logs.
+// FillPathParams replaces the parameters in a route's path with the corresponding segments of asked.
 func FillPathParams(route, asked string) string {
 	parts, given := strings.Split(route, "/"), strings.Split(asked, "/")
 	if len(given) == len(parts)-1 && parts[1] == "v1" {

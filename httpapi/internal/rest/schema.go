@@ -6,7 +6,8 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 )
 
-// AnyJSON is any JSON value.
+// AnyJSON documents an arbitrary JSON value. Like the other schema types, it stands in for a type with
+// a custom JSON encoding, which huma cannot inspect.
 type AnyJSON struct{}
 
 // Schema implements huma.SchemaProvider.
@@ -14,7 +15,7 @@ func (AnyJSON) Schema(huma.Registry) *huma.Schema {
 	return &huma.Schema{Description: "Any JSON value."}
 }
 
-// TimestampSchema is a time.
+// TimestampSchema documents an RFC 3339 time.
 type TimestampSchema struct{}
 
 // Schema implements huma.SchemaProvider.
@@ -22,7 +23,7 @@ func (TimestampSchema) Schema(huma.Registry) *huma.Schema {
 	return &huma.Schema{Type: huma.TypeString, Format: "date-time", Examples: []any{"2027-01-31T08:00:00.000Z"}}
 }
 
-// DurationSchema is a length of time.
+// DurationSchema documents a duration string.
 type DurationSchema struct{}
 
 // Schema implements huma.SchemaProvider.
@@ -33,7 +34,7 @@ func (DurationSchema) Schema(huma.Registry) *huma.Schema {
 	}
 }
 
-// LabelsSchema is an object whose values are strings.
+// LabelsSchema documents an object with string values.
 type LabelsSchema struct{}
 
 // Schema implements huma.SchemaProvider.
@@ -41,7 +42,7 @@ func (LabelsSchema) Schema(huma.Registry) *huma.Schema {
 	return &huma.Schema{Type: huma.TypeObject, AdditionalProperties: &huma.Schema{Type: huma.TypeString}}
 }
 
-// StateCountsSchema counts jobs by state.
+// StateCountsSchema documents an object with a count for each state.
 type StateCountsSchema struct{}
 
 // Schema implements huma.SchemaProvider.
@@ -57,7 +58,7 @@ func (ObjectSchema) Schema(huma.Registry) *huma.Schema {
 	return &huma.Schema{Type: huma.TypeObject, AdditionalProperties: true}
 }
 
-// EnumNames are the words for the values from one to another, both included.
+// EnumNames returns the names of the values in the inclusive range from to to.
 func EnumNames[T interface {
 	~uint8
 	fmt.Stringer
@@ -69,6 +70,7 @@ func EnumNames[T interface {
 	return words
 }
 
+// EnumSchema returns the schema of a string that is one of names.
 func EnumSchema(names []string) *huma.Schema {
 	s := &huma.Schema{Type: huma.TypeString}
 	for _, n := range names {

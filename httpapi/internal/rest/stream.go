@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
+// Limits of streamed responses.
 const (
 	// KeepAliveInterval is how often a stream without news says that it is alive.
 	KeepAliveInterval = 15 * time.Second
@@ -24,17 +25,18 @@ const (
 	StreamBufferBytes = 64 << 10
 )
 
+// ErrStuckClient wraps the error of a failed write to a client.
 var ErrStuckClient = errors.New("the client does not read")
 
-// Stream writes server-sent events, NDJSON or plain lines. What it gathers is
-// written by flush. It belongs to the request's goroutine.
+// Stream writes a response as server-sent events, NDJSON or lines of text. It buffers them until
+// Flush. Only the request's goroutine may use it.
 type Stream struct {
 	w      *Response
 	rc     *http.ResponseController
 	Format string
 	Buf    bytes.Buffer
 	enc    *json.Encoder
-	// IDSuffix ends the IDs of log lines and output: see restoreSuffix.
+	// IDSuffix ends the IDs of log lines and output: see RestoreSuffix.
 	IDSuffix string
 	// Restored reports whether the cluster was restored since the stream began. It may be nil.
 	Restored func() bool
@@ -44,8 +46,8 @@ type Stream struct {
 var errRestored = job.Errorf(job.NotFound, "events_trimmed", "the cluster was restored while this stream was open, so what it has sent may have been rolled back").
 	WithHint("read the stream again from the start")
 
-// NewStream begins an answer that goes on. A nil stream means that only the
-// headers were asked for.
+// NewStream sends the headers of a streamed response in the media type format. It returns nil for a
+// HEAD request.
 func NewStream(w *Response, r *http.Request, format string) *Stream {
 	s := &Stream{w: w, rc: http.NewResponseController(w.ResponseWriter), Format: format}
 	s.enc = json.NewEncoder(&s.Buf)
@@ -71,8 +73,8 @@ func NewStream(w *Response, r *http.Request, format string) *Stream {
 	return s
 }
 
-// Event adds one event. In NDJSON and plain text it is a line: v, or text. id and
-// name are for server-sent events only; without an id the client's last one stays.
+// Event writes v as one event or line. Only server-sent events use id and name; an empty id keeps the
+// client's last one.
 func (s *Stream) Event(id, name string, v any) error {
 	switch s.Format {
 	case MediaSSE:
@@ -110,7 +112,7 @@ func (s *Stream) encode(v any) error {
 	return nil
 }
 
-// WriteChunk adds a part of an output as it is. What is large is not copied.
+// WriteChunk writes a chunk of job output unchanged. It does not copy large chunks.
 func (s *Stream) WriteChunk(c *wire.Chunk) error {
 	if len(c.Data) > 0 {
 		s.Buf.Write(c.Data)
@@ -129,9 +131,8 @@ func (s *Stream) WriteChunk(c *wire.Chunk) error {
 	return nil
 }
 
-// KeepAlive tells the client, and what stands between, that the stream goes on. The id
-// is the last event that was looked at, sent or not, so that a client whose filter
-// lets little through resumes close to the end.
+// KeepAlive keeps an idle connection open. The id is that of the last event examined, sent or not, so
+// that a client with a selective filter resumes near the end of the feed.
 func (s *Stream) KeepAlive(id string) error {
 	switch s.Format {
 	case MediaSSE:
@@ -177,14 +178,14 @@ func (s *Stream) write(b []byte) error {
 	return nil
 }
 
-// SendRetryHint tells an EventSource how long to wait before it connects again.
+// SendRetryHint sets the reconnection delay of an EventSource client.
 func (s *Stream) SendRetryHint() {
 	if s.Format == MediaSSE {
 		s.Buf.WriteString("retry: 1000\n\n")
 	}
 }
 
-// Fail ends a stream with the reason, where the format has a place for it.
+// Fail ends the stream, and sends err if the format can represent errors.
 func (s *Stream) Fail(ctx context.Context, err error) {
 	if errors.Is(err, ErrStuckClient) || ctx.Err() != nil {
 		s.w.server.log.DebugContext(ctx, "stream ended", obs.Err(err))
@@ -204,10 +205,10 @@ func (s *Stream) Fail(ctx context.Context, err error) {
 	}
 }
 
+// NewKeepAliveTicker returns a ticker for calls to KeepAlive.
 func NewKeepAliveTicker() *time.Ticker { return time.NewTicker(KeepAliveInterval) }
 
-// WaitWithKeepAlive waits until something wakes a stream that has sent all there is, and
-// keeps it alive meanwhile. more is false when the stream is to end.
+// WaitWithKeepAlive waits for wake while it keeps s alive. It reports false if the stream must end.
 func WaitWithKeepAlive(ctx context.Context, s *Stream, wake <-chan struct{}, alive <-chan time.Time, id string) (more bool, err error) {
 	for {
 		select {

@@ -9,11 +9,11 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// ChanFeed is an event subscription that a test writes to. Closing the channel makes Next fail.
-type ChanFeed chan []job.Event
+// Feed is an event subscription that a test writes to. Closing the channel makes Next fail.
+type Feed chan []job.Event
 
 // Next returns the next batch of events.
-func (f ChanFeed) Next(ctx context.Context) ([]job.Event, error) {
+func (f Feed) Next(ctx context.Context) ([]job.Event, error) {
 	select {
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)

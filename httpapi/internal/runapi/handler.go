@@ -27,7 +27,7 @@ type Handler struct {
 	DiskLow func() bool
 }
 
-// Resource is all of the API that is about runs.
+// Resource returns the routes and documentation for workflow runs.
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Tag: "runs", Doc: "Executions of workflows.",

@@ -16,7 +16,7 @@ import (
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
-// RunView returns the run with the input that counts.
+// RunView converts a run to its API form, with the input of its latest retry.
 func RunView(r *job.Run) *api.Run {
 	shown := &api.Run{Run: *r}
 	shown.RunSpec.Input = r.EffectiveInput()
@@ -157,7 +157,7 @@ func (h *Handler) getRun(w *rest.Response, r *http.Request, q *rest.Query) error
 	return h.WriteRun(w, r, http.StatusOK, run, graph)
 }
 
-// AwaitRun returns a run once it has ended, or as it is when the time has passed.
+// AwaitRun returns the run when it finishes, or its current state after wait.
 func (h *Handler) AwaitRun(ctx context.Context, w *rest.Response, id job.ID, wait time.Duration) (*job.Run, error) {
 	run, err := backend.AwaitRow(ctx, h.Backend, w, id, wait, true, h.Machine.WorkflowRun, func(r *job.Run) (bool, error) { return r.State.Ended() && len(r.Inbox) == 0, nil })
 	applied, _ := h.Machine.Applied()
@@ -165,6 +165,7 @@ func (h *Handler) AwaitRun(ctx context.Context, w *rest.Response, id job.ID, wai
 	return run, err
 }
 
+// WriteRun responds with a run. With graph, it includes all steps of the definition.
 func (h *Handler) WriteRun(w *rest.Response, r *http.Request, status int, run *job.Run, graph bool) error {
 	x := RunView(run)
 	x.Steps = h.withDurableSteps(run.Steps)

@@ -91,7 +91,7 @@ func (h *Handler) decodeRun(ctx context.Context, w *rest.Response, name string, 
 	spec.Tags = tags
 	c.Spec = *spec
 	if len(c.IdempotencyKey) > job.MaxKeyBytes {
-		return nil, rest.InvalidFields("invalid_value", []job.FieldError{{Pointer: parent + "/idempotency_key", Detail: "is too long"}})
+		return nil, rest.InvalidField("invalid_value", parent+"/idempotency_key", "is too long")
 	}
 	if c.IdempotencyKey != "" {
 		hash := sha256.Sum256(append([]byte(name+"\n"+strconv.Itoa(version)+"\n"), jsonscan.Canonical(input)...))
@@ -100,7 +100,7 @@ func (h *Handler) decodeRun(ctx context.Context, w *rest.Response, name string, 
 	return c, nil
 }
 
-// ReadRun reads a body that asks for one run, and the header that belongs to it.
+// ReadRun decodes the body and the idempotency key of a request to start the named workflow.
 func (h *Handler) ReadRun(w *rest.Response, r *http.Request, name string) (*command.StartRun, error) {
 	var raw []byte
 	if r.ContentLength != 0 {
@@ -139,7 +139,8 @@ func prependField(raw []byte, name string, value []byte) []byte {
 	return slices.Concat(out, []byte(","), members)
 }
 
-// PathWorkflowName returns the name of the workflow that a request wants to run.
+// PathWorkflowName returns the workflow name in the path. If this node does not have the workflow, it
+// first catches up with the leader.
 func (h *Handler) PathWorkflowName(w *rest.Response, r *http.Request) (string, error) {
 	name, err := rest.PathName(r, "name", "a workflow")
 	if err == nil && h.Machine.Workflow(w.NamespacedKey(name)) == nil {

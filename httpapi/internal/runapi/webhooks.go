@@ -119,7 +119,7 @@ func (h *Handler) findWebhookTrigger(ctx context.Context, namespace, name string
 	return "", nil
 }
 
-// CheckWebhooksUnique refuses a definition with a webhook that another workflow has: only one would get its requests.
+// CheckWebhooksUnique rejects a definition with a webhook name that another workflow uses.
 func (h *Handler) CheckWebhooksUnique(ctx context.Context, namespace string, d *workflow.Definition) error {
 	for _, x := range d.Triggers {
 		if x.Webhook == nil {

@@ -42,7 +42,7 @@ func (h *Handler) scheduledRun(ctx context.Context, namespace string, s *job.Sch
 		return nil, rest.InvalidFields("invalid_input", rest.PrefixPointers(rest.FieldAt("", "input"), wrong.Fields))
 	}
 	if job.KindOf(err) == job.NotFound {
-		return nil, rest.InvalidFields("invalid_value", []job.FieldError{{Pointer: "/workflow", Detail: "is " + s.Workflow + ", and there is no such workflow"}})
+		return nil, rest.InvalidField("invalid_value", "/workflow", "is "+s.Workflow+", and there is no such workflow")
 	}
 	return spec, err
 }

@@ -137,9 +137,9 @@ func (h *Handler) readBackfill(w *rest.Response, r *http.Request) (*backfillRequ
 	case err != nil:
 		return nil, err
 	case b.from == 0:
-		return nil, rest.InvalidFields("missing_field", []job.FieldError{{Pointer: "/from", Detail: "is required: the first planned time that counts"}})
+		return nil, rest.InvalidField("missing_field", "/from", "is required: the first planned time that counts")
 	case b.from >= b.to:
-		return nil, rest.InvalidFields("invalid_value", []job.FieldError{{Pointer: "/from", Detail: "must be before to, which is " + b.to.String()}})
+		return nil, rest.InvalidField("invalid_value", "/from", "must be before to, which is "+b.to.String())
 	}
 	return b, nil
 }

@@ -26,9 +26,8 @@ func readOnlyScheduleFields() []string {
 
 func catchUpFields() []string { return []string{"policy", "window", "max"} }
 
-// DecodeSchedule reads what a user says of a schedule. What it returns is checked
-// and complete, but for what only package cron can tell, and shares no memory with
-// raw, which must have passed checkJSON.
+// DecodeSchedule decodes, normalizes and validates a schedule definition. raw must have passed
+// rest.CheckJSON. The result shares no memory with it.
 func DecodeSchedule(raw []byte) (*job.ScheduleSpec, error) {
 	return decodeScheduleWith(raw, nil, nil)
 }
@@ -113,7 +112,7 @@ func decodeScheduleField(d *rest.Decoder, s *job.ScheduleSpec, p rest.FieldPath,
 	case "catch_up":
 		s.CatchUp = decodeCatchUp(d, p, value)
 	case "overlap":
-		d.UnmarshalText(p, value, &s.Overlap)
+		d.ParseText(p, value, &s.Overlap)
 	case "workflow":
 		s.Workflow = d.String(p, value)
 	case "agent":
@@ -125,7 +124,7 @@ func decodeScheduleField(d *rest.Decoder, s *job.ScheduleSpec, p rest.FieldPath,
 
 func decodeCatchUp(d *rest.Decoder, p rest.FieldPath, raw []byte) (c job.CatchUp) {
 	if raw[0] == '"' {
-		d.UnmarshalText(p, raw, &c.Policy)
+		d.ParseText(p, raw, &c.Policy)
 		return c
 	}
 	names, parent := catchUpFields(), p.String()
@@ -133,7 +132,7 @@ func decodeCatchUp(d *rest.Decoder, p rest.FieldPath, raw []byte) (c job.CatchUp
 		at := rest.FieldAt(parent, names[n])
 		switch names[n] {
 		case "policy":
-			d.UnmarshalText(at, value, &c.Policy)
+			d.ParseText(at, value, &c.Policy)
 		case "window":
 			c.Window = d.Duration(at, value, false)
 		case "max":

@@ -28,7 +28,7 @@ type Handler struct {
 	Runs        *runapi.Handler
 }
 
-// Resource is all of the API that is about schedules.
+// Resource returns the routes and documentation for schedules.
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Tag: "schedules", Doc: "Jobs that make themselves: by cron, by interval, at one time.",
@@ -113,7 +113,7 @@ func scheduleIfMatchParam() rest.Param {
 	return rest.Param{Name: "If-Match", In: "header", Kind: "string", Doc: "Only when the schedule has this revision, as in the ETag of an answer; * means any. The ETag of a 412 tells the revision that it has.", Example: `"1234"`}
 }
 
-// requestIDParam is the header that makes a repeated request happen once.
+// RequestIDParam is the header that makes a repeated request happen once.
 func scheduleResponses(doc string) []rest.ResponseSpec {
 	return []rest.ResponseSpec{{Status: http.StatusOK, Doc: doc, Body: reflect.TypeFor[api.Schedule]()}}
 }

@@ -65,7 +65,7 @@ func checkSchedulePatch(patch []byte) error {
 	none := func(int, []byte) {}
 	d.Object(rest.FieldPath{}, patch, append(top, readOnlyScheduleFields()...), func(n int, value []byte) {
 		if n >= len(top) || value[0] != '{' {
-			return // decodeSchedule says what is wrong with it
+			return // DecodeSchedule says what is wrong with it
 		}
 		switch top[n] {
 		case "catch_up":

@@ -3,7 +3,6 @@ package scheduleapi
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"reflect"
 	"slices"
@@ -237,10 +236,5 @@ func (h *Handler) findSchedule(ctx context.Context, w *rest.Response, name strin
 
 // wrapScheduleNotFound says which schedule it is that does not exist.
 func wrapScheduleNotFound(name string, err error) error {
-	if errors.Is(err, job.ErrScheduleNotFound) {
-		e := *job.ErrScheduleNotFound
-		e.Message = fmt.Sprintf("there is no schedule %q", name)
-		return &e
-	}
-	return err
+	return rest.DescribeNotFound(err, job.ErrScheduleNotFound, "there is no schedule %q", name)
 }

@@ -182,8 +182,8 @@ func (h *Handler) replaySetSchedule(w *rest.Response, r *http.Request, name stri
 
 func schedulePath(name string) string { return "/v1/schedules/" + url.PathEscape(name) }
 
-// NewSetScheduleCommand makes the command that gives a schedule a definition, with now as the
-// moment from which a new one, or one with other times, counts.
+// NewSetScheduleCommand returns the command that creates or replaces a schedule. A new schedule, or
+// one whose times change, starts counting at now.
 func NewSetScheduleCommand(name string, old *job.Schedule, spec *job.ScheduleSpec, now job.Time) (*command.SetSchedule, error) {
 	c := &command.SetSchedule{Name: name, Spec: *spec, Anchor: now - now%job.Time(job.Second)}
 	if old != nil {
@@ -203,6 +203,8 @@ func NewSetScheduleCommand(name string, old *job.Schedule, spec *job.ScheduleSpe
 	return c, nil
 }
 
+// preconditionHolds reports whether a schedule satisfies If-Match and If-None-Match. row is nil if the
+// schedule does not exist.
 func preconditionHolds(when command.Condition, row *job.Schedule) bool {
 	switch {
 	case row == nil:
@@ -213,6 +215,7 @@ func preconditionHolds(when command.Condition, row *job.Schedule) bool {
 	return !when.Absent
 }
 
+// preconditionError returns the 412 error for a schedule that does not satisfy when.
 func preconditionError(when command.Condition, name string, row *job.Schedule) error {
 	var e *job.Error
 	switch {

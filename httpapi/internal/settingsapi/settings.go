@@ -42,7 +42,7 @@ func (settingsPatchSchema) Schema(huma.Registry) *huma.Schema {
 	return s
 }
 
-// Resource is all of the API that is about settings.
+// Resource returns the routes and documentation for settings and system limits.
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Clusterwide: true,

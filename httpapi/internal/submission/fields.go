@@ -66,7 +66,7 @@ func submissionTarget(name string) func(*Submission) any {
 	panic("job.Spec has no field for " + name + " of api.Submission")
 }
 
-// FieldNames are the names of the fields, by their places in the table.
+// FieldNames lists the JSON names of a submission's fields.
 var FieldNames = func() (names []string) {
 	for i := range submissionFields {
 		names = append(names, submissionFields[i].Name)

@@ -8,7 +8,8 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
-// FromRequest decodes a body, which it does not keep, with the headers that belong to it.
+// FromRequest decodes a request body and applies the Idempotency-Key and traceparent headers. The
+// result shares no memory with body.
 func FromRequest(r *http.Request, body []byte) (*Submission, error) {
 	if f := rest.CheckJSON("the body", body); f != nil {
 		return nil, f

@@ -40,7 +40,7 @@ func decodeConcurrency(d *rest.Decoder, p rest.FieldPath, raw []byte) (list []jo
 			case "units":
 				c.Units = int(d.Integer(at, value, 1, job.MaxUnits))
 			case "when_full":
-				d.UnmarshalText(at, value, &c.WhenFull)
+				d.ParseText(at, value, &c.WhenFull)
 			}
 		})
 		list = append(list, c)
@@ -63,7 +63,7 @@ func decodeRates(d *rest.Decoder, p rest.FieldPath, raw []byte) (list []job.Rate
 			case "units":
 				r.Units = int(d.Integer(at, value, 1, job.MaxUnits))
 			case "when_full":
-				d.UnmarshalText(at, value, &r.WhenFull)
+				d.ParseText(at, value, &r.WhenFull)
 			default:
 				decodePaceField(d, at, value, &pace)
 			}
@@ -74,7 +74,7 @@ func decodeRates(d *rest.Decoder, p rest.FieldPath, raw []byte) (list []job.Rate
 	return list
 }
 
-// DecodePace reads a pace that stands alone.
+// DecodePace decodes a rate limit without a key.
 func DecodePace(d *rest.Decoder, p rest.FieldPath, raw []byte) (pace job.RateLimit) {
 	parent := p.String()
 	d.Object(p, raw, paceFields, func(n int, value []byte) {

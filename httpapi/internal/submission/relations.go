@@ -38,13 +38,13 @@ func decodeUnique(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Unique {
 		case "states":
 			d.Array(at, value, "states", len(job.States), func(p rest.FieldPath, raw []byte) {
 				var s job.State
-				d.UnmarshalText(p, raw, &s)
+				d.ParseText(p, raw, &s)
 				u.States |= 1 << s
 			})
 		case "period":
 			u.Period = d.Duration(at, value, false)
 		case "on_conflict":
-			d.UnmarshalText(at, value, &u.OnConflict)
+			d.ParseText(at, value, &u.OnConflict)
 		}
 	})
 	return u
@@ -104,14 +104,13 @@ func decodeDependsOn(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Depends
 				x.Items = append(x.Items, int(d.Integer(p, raw, 0, job.MaxBatch-1)))
 			})
 		case "on_failure":
-			d.UnmarshalText(at, value, &x.OnFailure)
+			d.ParseText(at, value, &x.OnFailure)
 		}
 	})
 	return x
 }
 
-// NestedFields are the names of the fields inside of a submission's fields, for those that
-// have some.
+// NestedFields returns the names of the fields inside the given submission field, or nil.
 func NestedFields(field string) []string {
 	switch field {
 	case "retry":

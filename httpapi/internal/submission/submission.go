@@ -11,7 +11,8 @@ import (
 
 var retryFields = [...]string{"backoff", "initial", "max", "multiplier", "delays", "no_jitter"}
 
-// Submission is a decoded body, before the clock has been asked.
+// Submission is a decoded job submission, before admission applies defaults and resolves relative
+// times.
 type Submission struct {
 	Spec             job.Spec
 	delay, expiresIn job.Duration
@@ -34,8 +35,8 @@ func (s *Submission) inheritedFields() job.FieldSet {
 	return fields &^ said
 }
 
-// Decode reads one submission at p. What it returns shares no memory
-// with raw. raw must have passed checkJSON.
+// Decode decodes the submission at p. raw must have passed rest.CheckJSON. The result shares no memory
+// with it.
 func Decode(p rest.FieldPath, raw []byte) (*Submission, error) {
 	s := new(Submission)
 	if err := s.Decode(p, raw); err != nil {
@@ -44,7 +45,7 @@ func Decode(p rest.FieldPath, raw []byte) (*Submission, error) {
 	return s, nil
 }
 
-// Decode is decodeSubmission into s, whatever was there.
+// Decode is like the function Decode, but overwrites s.
 func (s *Submission) Decode(p rest.FieldPath, raw []byte) error {
 	var d rest.Decoder
 	*s = Submission{}
@@ -82,7 +83,7 @@ func decodeRetry(d *rest.Decoder, p rest.FieldPath, raw []byte) (r job.Retry) {
 		at := rest.FieldAt(parent, retryFields[name])
 		switch retryFields[name] {
 		case "backoff":
-			d.UnmarshalText(at, value, &r.Backoff)
+			d.ParseText(at, value, &r.Backoff)
 		case "initial":
 			r.Initial = d.Duration(at, value, false)
 		case "max":
@@ -105,10 +106,9 @@ func (s *Submission) Template() job.Template {
 	return job.Template{Spec: s.Spec, Delay: s.delay, ExpiresIn: s.expiresIn, FairnessKeyFrom: s.fairnessKeyFrom, Omitted: s.inheritedFields()}
 }
 
-// Hash tells two submissions apart. It is computed over what was asked for, not
-// over its text: neither white space nor the order of fields matters, in the
-// payload neither. The idempotency key and the trace, which may differ between two
-// tries, are left out; so are the moments that a delay works out to.
+// Hash identifies the content of a submission, to detect a reused idempotency key. It ignores white
+// space and field order, including in the payload. It excludes the key, the trace context and the
+// absolute times that delays resolve to, since those may differ between retries.
 func (s *Submission) Hash() []byte {
 	spec := s.Spec
 	spec.IdempotencyKey, spec.Traceparent = "", ""

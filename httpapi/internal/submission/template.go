@@ -7,7 +7,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
-// DecodeTemplate reads the job of each tick, with the decoder of submissions.
+// DecodeTemplate decodes the job template of a schedule, batch callback or workflow step.
 func DecodeTemplate(p rest.FieldPath, raw []byte) (job.Template, error) {
 	s, err := Decode(p, raw)
 	if err != nil {
@@ -16,8 +16,8 @@ func DecodeTemplate(p rest.FieldPath, raw []byte) (job.Template, error) {
 	return s.Template(), nil
 }
 
-// DecodeStepTemplate reads what a step of a workflow says of its job: the fields of a submission but for
-// those that fix a moment or make two jobs one.
+// DecodeStepTemplate decodes and validates the job of a workflow step. It rejects the fields that set
+// an absolute time or relate the job to other jobs.
 func DecodeStepTemplate(raw []byte) (*job.Template, []job.FieldError) {
 	if f := rest.CheckJSON("the step", raw); f != nil {
 		return nil, errorFields(f)

@@ -17,7 +17,7 @@ var typeDefaultFields, TypeDefaultNames = func() (fields []*submissionField, nam
 	return fields, names
 }()
 
-// DecodeTypeDefaults reads them with the decoders of submissions.
+// DecodeTypeDefaults decodes the defaults of a job type with the same rules as a submission.
 func DecodeTypeDefaults(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Defaults {
 	var s Submission
 	var named job.FieldSet
@@ -34,7 +34,8 @@ func DecodeTypeDefaults(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Defa
 	return out
 }
 
-// ClearInheritedPatch is a patch that takes away what a template leaves to its type.
+// ClearInheritedPatch returns a merge patch that removes the given fields from a schedule's template,
+// so that they are still inherited from the job type.
 func ClearInheritedPatch(fields job.FieldSet) []byte {
 	if fields == 0 {
 		return []byte("{}")

@@ -48,7 +48,8 @@ func batchBodyLimit(atomic bool) int64 {
 	return rest.MaxBatchBody
 }
 
-// SubmitBulk records the jobs of a request, and answers for each of them.
+// SubmitBulk submits the jobs in the request body, optionally into a batch, and responds with the
+// result for each.
 func (h *Handler) SubmitBulk(w *rest.Response, r *http.Request, q *rest.Query, to BatchTarget) error {
 	atomic := q.Boolean("atomic", false)
 	if err := q.Err(); err != nil {
@@ -251,7 +252,7 @@ func (m bulkBody) split() (items [][]byte, _ error) {
 	}
 	body = jsonscan.Trim(body)
 	if body[0] != '[' {
-		return nil, rest.InvalidFields("wrong_type", []job.FieldError{{Pointer: "", Detail: "must be an array of jobs, not " + rest.JSONTypeName(body)}})
+		return nil, rest.InvalidField("wrong_type", "", "must be an array of jobs, not "+rest.JSONTypeName(body))
 	}
 	for _, item := range jsonscan.Elements(body) {
 		if items = append(items, item); len(items) > job.MaxBatch {
@@ -355,7 +356,7 @@ func (h *Handler) proposeEach(ctx context.Context, w *rest.Response, b *bulkSubm
 	return h.Machine.WaitApplied(ctx, last)
 }
 
-// CheckDependencyCount refuses a batch that depends on more jobs than one request may.
+// CheckDependencyCount limits the total number of dependencies in one request.
 func CheckDependencyCount(submits []*command.Submit) error {
 	n := 0
 	for _, c := range submits {
@@ -369,7 +370,7 @@ func CheckDependencyCount(submits []*command.Submit) error {
 	return rest.TooLarge("", fmt.Sprintf("has %d dependencies together, and the limit is %d", n, job.MaxBatch))
 }
 
-// BatchTarget says where the jobs of a request with many go; the zero one is no batch.
+// BatchTarget is the batch that a bulk submission adds its jobs to. The zero value means no batch.
 type BatchTarget struct {
 	Batch job.ID
 	From  *command.Attempt

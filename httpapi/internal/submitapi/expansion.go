@@ -19,9 +19,9 @@ const expansionFactor = 2
 // emptySubmitSize is the fixed part of Submit.Msgsize. Most of it is omitted from the encoding.
 var emptySubmitSize = new(command.Submit).Msgsize()
 
-// expansionBudget bounds the memory and work that a batch request causes. The body limit is not enough,
+// ExpansionBudget bounds the memory and work that a batch request causes. The body limit is not enough,
 // because each item receives its own copy of stored defaults and is validated by stored schemas.
-type expansionBudget struct {
+type ExpansionBudget struct {
 	h        *Handler
 	w        *rest.Response
 	itemNoun string // "jobs" or "runs"
@@ -44,14 +44,15 @@ const MaxSelectorMatches = 500_000
 // selectorKey identifies the jobs for which the scheduler keeps one set of matching agents.
 type selectorKey struct{ queue, jobType, requires string }
 
-// NewExpansionBudget also sets w.work, which ends when ctx is canceled.
-func (h *Handler) NewExpansionBudget(ctx context.Context, w *rest.Response, noun string, bodyLimit int64) *expansionBudget {
+// NewExpansionBudget returns the budget for one bulk request. It also sets w.WorkBudget, which ends
+// when ctx is canceled.
+func (h *Handler) NewExpansionBudget(ctx context.Context, w *rest.Response, noun string, bodyLimit int64) *ExpansionBudget {
 	w.WorkBudget = budget.New(ctx, admission.MaxRequestSteps)
-	return &expansionBudget{h: h, w: w, itemNoun: noun, limit: expansionFactor * bodyLimit}
+	return &ExpansionBudget{h: h, w: w, itemNoun: noun, limit: expansionFactor * bodyLimit}
 }
 
 // AddJob counts one job. Either c or rejection may be nil.
-func (e *expansionBudget) AddJob(c *command.Submit, rejection error) error {
+func (e *ExpansionBudget) AddJob(c *command.Submit, rejection error) error {
 	size := 0
 	if c != nil {
 		size = c.Msgsize() - emptySubmitSize
@@ -61,7 +62,7 @@ func (e *expansionBudget) AddJob(c *command.Submit, rejection error) error {
 }
 
 // addSelector counts the agents that a job's selector can match, judging by its equality tests.
-func (e *expansionBudget) addSelector(spec *job.Spec) {
+func (e *ExpansionBudget) addSelector(spec *job.Spec) {
 	key := selectorKey{spec.Queue, spec.Type, spec.Requires}
 	if spec.Requires == "" || e.selectors[key] {
 		return
@@ -91,7 +92,7 @@ func (e *expansionBudget) addSelector(spec *job.Spec) {
 }
 
 // AddRun counts one run. Either c or rejection may be nil.
-func (e *expansionBudget) AddRun(c *command.StartRun, rejection error) error {
+func (e *ExpansionBudget) AddRun(c *command.StartRun, rejection error) error {
 	size := 0
 	if c != nil {
 		size = c.Msgsize()
@@ -101,7 +102,7 @@ func (e *expansionBudget) AddRun(c *command.StartRun, rejection error) error {
 
 // add counts one item and charges it to the node's memory for request bodies. An error rejects
 // the whole request. Rejections count too, because they can quote a stored schema.
-func (e *expansionBudget) add(size int, rejection error) error {
+func (e *ExpansionBudget) add(size int, rejection error) error {
 	if f, ok := errors.AsType[*rest.HTTPError](rejection); ok {
 		size += len(f.Cause.Message)
 		for _, field := range f.Fields {
@@ -125,7 +126,7 @@ func (e *expansionBudget) add(size int, rejection error) error {
 	return nil
 }
 
-func (e *expansionBudget) tooLarge(limit, fix string) error {
+func (e *ExpansionBudget) tooLarge(limit, fix string) error {
 	f := rest.TooLarge("", fmt.Sprintf("the first %d %s exceed the limit of %s", e.items, e.itemNoun, limit))
 	f.Cause = f.Cause.WithHint("nothing was created; send at most %d of these %s per request, or %s", max(1, e.items-1), e.itemNoun, fix)
 	return f

@@ -73,7 +73,7 @@ func (h *Handler) submitRoutes() []rest.Route {
 	}
 }
 
-// JoinedHeader says in an answer how a submission became a part of a job that was there.
+// JoinedHeader reports how a submission was merged into an existing job.
 const JoinedHeader = "Orrery-Joined"
 
 // joinedResponses document the answers of a submission that found a job.

@@ -16,7 +16,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/submission"
 )
 
-// submitJob answers POST /v1/jobs: the hot path.
+// submitJob serves POST /v1/jobs, the hot path: decode, admit, propose, respond.
 func (h *Handler) submitJob(w *rest.Response, r *http.Request, q *rest.Query) error {
 	wait, prefer := rest.RequestedWait(r, q)
 	if err := q.Err(); err != nil {
@@ -35,14 +35,21 @@ func (h *Handler) submitJob(w *rest.Response, r *http.Request, q *rest.Query) er
 		return err
 	}
 	w.ReleaseBody()
+	return h.writeSubmitted(w, r, &res, wait, prefer)
+}
+
+// writeSubmitted responds with the job that a submission created or joined, after waiting up to
+// wait for it to finish. prefer is set if the wait came from the Prefer header.
+func (h *Handler) writeSubmitted(w *rest.Response, r *http.Request, res *command.Result, wait time.Duration, prefer bool) error {
 	var j *job.Job
+	var err error
 	if wait > 0 {
 		j, err = h.Backend.AwaitJobEnd(r.Context(), w, res.Job, wait)
 	} else {
 		j, err = h.Machine.Job(r.Context(), res.Job)
 	}
 	if err != nil {
-		return backend.WrapDeletedSince(&res, err)
+		return backend.WrapDeletedSince(res, err)
 	}
 	header := w.Header()
 	if prefer {
@@ -62,8 +69,7 @@ func (h *Handler) submitJob(w *rest.Response, r *http.Request, q *rest.Query) er
 	return h.Backend.WriteJob(r.Context(), w, code, j)
 }
 
-// readSubmission reads the body of POST /v1/jobs and the headers that belong to
-// it. Nothing of what it returns is in the request's buffers.
+// readSubmission decodes the body and headers of POST /v1/jobs.
 func (h *Handler) readSubmission(w *rest.Response, r *http.Request) (*submission.Submission, error) {
 	b, err := h.readSubmissionBody(w, r)
 	if err != nil {
@@ -73,7 +79,7 @@ func (h *Handler) readSubmission(w *rest.Response, r *http.Request) (*submission
 	return submission.FromRequest(r, b.Bytes())
 }
 
-// readSubmissionBody returns a buffer that is to be given back.
+// readSubmissionBody reads the body of a submission. The caller passes it to rest.PutBuffer.
 func (h *Handler) readSubmissionBody(w *rest.Response, r *http.Request) (*bytes.Buffer, error) {
 	if _, err := rest.Negotiate(r, rest.MediaJSON); err != nil {
 		return nil, err
@@ -84,8 +90,8 @@ func (h *Handler) readSubmissionBody(w *rest.Response, r *http.Request) (*bytes.
 	return w.ReadBody(r, rest.MaxSubmissionBody)
 }
 
-// admitSingle makes the command of a submission that stands in no batch. With an error it
-// may return the command as well, see API.knew.
+// admitSingle admits a submission that is not part of a bulk request. Like AdmitSubmission, it may
+// return a command together with an error.
 func (h *Handler) admitSingle(ctx context.Context, w *rest.Response, s *submission.Submission, now job.Time) (*command.Submit, error) {
 	c, err := h.AdmitSubmission(w, s, rest.FieldPath{}, now)
 	if err == nil {
@@ -97,8 +103,9 @@ func (h *Handler) admitSingle(ctx context.Context, w *rest.Response, s *submissi
 	return c, err
 }
 
-// AdmitSubmission admits the submission at p. It may return a command together with an error; see
-// admission.Admitter.Job and API.knew.
+// AdmitSubmission applies defaults to the submission at p, validates it and returns its command. If
+// only a deadline has passed, it returns the command together with an error, so that the caller can
+// still propose a repeated request; see backend.Backend.AlreadyRecorded.
 func (h *Handler) AdmitSubmission(w *rest.Response, s *submission.Submission, p rest.FieldPath, now job.Time) (*command.Submit, error) {
 	t := s.Template()
 	c, rejection := h.Admitter.WithBudget(w.WorkBudget).Job(w.Namespace, &t, now)
@@ -108,9 +115,8 @@ func (h *Handler) AdmitSubmission(w *rest.Response, s *submission.Submission, p 
 	return c, submission.RejectionError(p, rejection)
 }
 
-// ResolveDependencies looks for the jobs that a submission at p depends on. Those that have
-// completed are noted in the command: that is final. states, if not nil, caches the lookups of
-// one request, so that a large job is read once however many submissions depend on it.
+// ResolveDependencies checks that the dependencies of c exist, and records those that have completed.
+// states, if not nil, caches the lookups of one request, so that each job is read once.
 func (h *Handler) ResolveDependencies(ctx context.Context, w *rest.Response, p rest.FieldPath, c *command.Submit, states map[job.ID]job.State) error {
 	if c.Spec.DependsOn == nil {
 		return nil
@@ -142,10 +148,10 @@ func (h *Handler) ResolveDependencies(ctx context.Context, w *rest.Response, p r
 	return nil
 }
 
-// checkNoBatchItems refuses places in a batch where there is no atomic one.
+// checkNoBatchItems rejects depends_on.items, which only an atomic bulk request may use.
 func checkNoBatchItems(p rest.FieldPath, c *command.Submit) error {
 	if d := c.Spec.DependsOn; d == nil || len(d.Items) == 0 {
 		return nil
 	}
-	return rest.InvalidFields("invalid_value", []job.FieldError{{Pointer: p.String() + "/depends_on/items", Detail: "names places in an atomic batch, and this is none; give the ids of jobs that are there"}})
+	return rest.InvalidField("invalid_value", p.String()+"/depends_on/items", "names places in an atomic batch, and this is none; give the ids of jobs that are there")
 }

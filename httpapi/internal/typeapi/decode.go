@@ -29,6 +29,7 @@ func (jsonSchemaSchema) Schema(huma.Registry) *huma.Schema {
 	return &huma.Schema{OneOf: []*huma.Schema{{Type: huma.TypeObject}, {Type: huma.TypeBoolean}}}
 }
 
+// JobTypeFields returns the names of the fields that a client may set in a job type.
 func JobTypeFields() []string {
 	return []string{"description", "schema", "defaults", "errors", "retention"}
 }
@@ -103,7 +104,7 @@ func decodeErrorPolicy(d *rest.Decoder, p rest.FieldPath, raw []byte) (e job.Err
 		case "match":
 			e.Match = d.String(at, value)
 		case "do":
-			d.UnmarshalText(at, value, &e.Action)
+			d.ParseText(at, value, &e.Action)
 		case "delay":
 			e.Delay = d.Duration(at, value, false)
 		}

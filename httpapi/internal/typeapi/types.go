@@ -35,7 +35,7 @@ func (errorActionSchema) Schema(huma.Registry) *huma.Schema {
 	return rest.EnumSchema(rest.EnumNames(job.ErrorRetry, job.ErrorSnooze))
 }
 
-// Resource is all of the API that is about types of jobs.
+// Resource returns the routes and documentation for job types.
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Tag:    "types",

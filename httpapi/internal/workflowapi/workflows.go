@@ -52,7 +52,7 @@ func (definitionSchema) Schema(huma.Registry) *huma.Schema {
 	return &huma.Schema{Description: "A definition: docs/workflows.md, and GET /v1/schemas/workflow.json for editors."}
 }
 
-// Resource is all of the API that is about workflows.
+// Resource returns the routes and documentation for workflow definitions.
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Tag:    "workflows",
@@ -339,7 +339,7 @@ func (h *Handler) putWorkflow(w *rest.Response, r *http.Request, _ *rest.Query) 
 		return errInvalidDefinition(problems)
 	}
 	if d.Name != "" && d.Name != name {
-		return rest.InvalidFields("invalid_workflow", []job.FieldError{{Pointer: "workflow", Detail: fmt.Sprintf("is %s, and the address names %s", d.Name, name)}})
+		return rest.InvalidField("invalid_workflow", "workflow", fmt.Sprintf("is %s, and the address names %s", d.Name, name))
 	}
 	if err := h.Runs.CheckWebhooksUnique(r.Context(), w.Namespace, d); err != nil {
 		return err

@@ -1,0 +1,7 @@
+// Package auth authenticates requests and checks the permissions defined in package access.
+//
+// Main files:
+//
+//   - auth.go: bearer tokens, and the origin and Host checks
+//   - session.go: the dashboard's token cookie
+package auth

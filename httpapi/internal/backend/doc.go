@@ -1,0 +1,11 @@
+// Package backend connects request handlers to the replicated state. Reads use the local state
+// machine, on any node. Writes are proposed to the cluster.
+//
+// Main files:
+//
+//   - propose.go: proposes commands and recognizes repeated requests
+//   - read.go: the consistency and min_index parameters
+//   - jobs.go: finds, awaits and responds with a job
+//   - watch.go: wakes requests that wait for a job, batch or run
+//   - restore.go: invalidates stream positions after a restore
+package backend

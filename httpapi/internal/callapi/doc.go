@@ -1,0 +1,12 @@
+// Package callapi serves calls and messages, which reach agents directly and are not stored.
+//
+// Main files:
+//
+//   - calls.go: the routes, and the choice of agents
+//   - execute.go: runs a call, with its timeouts and fallback agents
+//   - respond.go: returns one reply, all replies or a stream
+//   - input.go: streams the request body to the agent
+//   - multiplex.go: many calls over one request
+//   - messages.go: one-way messages
+//   - workflow_step.go: calls made by workflow runs
+package callapi

@@ -1,0 +1,148 @@
+package callapi
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/agentconn"
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// What ends a call before all have answered.
+var (
+	errEnoughReplies = errors.New("as many as were asked for have answered")
+	errSentinelSeen  = errors.New("an agent has said the sentinel")
+	errCallTimedOut  = errors.New("not all agents have answered in time")
+	errStalled       = errors.New("the agents have said nothing for too long")
+)
+
+// executeCall makes a call and tells each what comes of it, but for the end. stop ends ctx.
+func (h *Handler) executeCall(ctx context.Context, stop context.CancelCauseFunc, c *callRequest, each func(p *api.CallPart) error) (api.CallEnd, error) {
+	began := time.Now()
+	total := time.AfterFunc(c.timeout+callGracePeriod, func() { stop(errCallTimedOut) })
+	defer total.Stop()
+	heard := func() {}
+	if c.stallTimeout > 0 {
+		stall := time.AfterFunc(c.stallTimeout, func() { stop(errStalled) })
+		defer stall.Stop()
+		heard = func() { stall.Reset(c.stallTimeout) }
+	}
+	answered, again := make([]job.Key, 0, min(len(c.agents), 1)), true
+	var err error
+	for again {
+		again = false
+		err = h.Caller.CallAgents(ctx, &agentconn.CallRequest{Agents: c.agents, Call: c.call, Input: c.input}, func(agent job.Key, m *wire.Message) error {
+			heard()
+			if m.Reply != nil {
+				if again = len(c.fallbackAgents) > 0 && canTryAnotherAgent(m.Reply); again {
+					return nil
+				}
+				answered = append(answered, agent)
+			}
+			if err := each(callPartFromMessage(agent, m, began)); err != nil {
+				return err
+			}
+			if c.sentinel.matches(m) {
+				return errSentinelSeen
+			}
+			if c.minReplies > 0 && len(answered) >= c.minReplies {
+				return errEnoughReplies
+			}
+			return nil
+		})
+		if again {
+			c.agents, c.fallbackAgents = c.fallbackAgents[:1], c.fallbackAgents[1:]
+		}
+	}
+	end := api.CallEnd{Reason: "answered", Asked: len(c.agents), Silent: unansweredAgents(c.agents, answered)}
+	switch {
+	case errors.Is(err, errEnoughReplies):
+		end.Reason = "enough"
+	case errors.Is(err, errSentinelSeen):
+		end.Reason = "sentinel"
+	case errors.Is(err, errCallTimedOut):
+		end.Reason = "timeout"
+	case errors.Is(err, errStalled):
+		end.Reason = "stalled"
+	default:
+		return end, err
+	}
+	return end, nil
+}
+
+// unansweredAgents are the ids of those that have not answered.
+func unansweredAgents(asked []*job.Agent, answered []job.Key) (ids []string) {
+	if len(answered) == len(asked) {
+		return nil
+	}
+	heard := make(map[job.Key]bool, len(answered))
+	for _, key := range answered {
+		heard[key] = true
+	}
+	for _, x := range asked {
+		if !heard[x.Key()] {
+			ids = append(ids, x.ID)
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// canTryAnotherAgent reports whether an agent has not begun to answer, so that another one may.
+func canTryAnotherAgent(r *wire.Reply) bool {
+	return r.Error != nil && slices.Contains([]string{"agent_not_connected", "agent_busy", "no_handler", "draining", "too_many_streams"}, r.Error.Kind)
+}
+
+func callPartFromMessage(agent job.Key, m *wire.Message, began time.Time) *api.CallPart {
+	_, id := agent.Split()
+	p := &api.CallPart{Agent: id}
+	if r := m.Reply; r != nil {
+		p.Answer = &api.CallAnswer{Agent: id, Outcome: r.Outcome, Result: r.Result, ResultBytes: r.ResultBytes, TookMS: time.Since(began).Milliseconds()}
+		if e := r.Error; e != nil {
+			p.Answer.Error = &job.Failure{Kind: e.Kind, Message: e.Message, Stack: e.Stack, ExitCode: e.ExitCode, Permanent: e.Permanent}
+		}
+		return p
+	}
+	c := m.Chunk
+	p.Data, p.DataBytes = c.Data, c.Bytes
+	if l := c.Line; l != nil {
+		p.Line = &job.LogLine{Time: job.Time(l.Time), Level: l.Level, Text: l.Text, Continued: l.More}
+	}
+	if x := c.Progress; x != nil {
+		p.Progress = &job.Progress{Percent: x.Percent, Step: x.Step, Steps: x.Steps, Message: x.Message, At: job.TimeOf(time.Now())}
+	}
+	return p
+}
+
+// callError returns why there is no answer, nil when there is one.
+func callError(x *api.CallAnswer, end api.CallEnd) error {
+	if x == nil {
+		return &rest.HTTPError{Cause: job.Errorf(job.Unknown, "call_timed_out", "agent %s has not answered in time", strings.Join(end.Silent, ", ")), Status: http.StatusGatewayTimeout}
+	}
+	if x.Outcome == job.OutcomeCompleted.String() {
+		return nil
+	}
+	kind, message := "error", "it gave no reason"
+	if x.Error != nil {
+		kind, message = x.Error.Kind, x.Error.Message
+	}
+	switch kind {
+	case "agent_not_connected", "agent_gone", "draining", "too_many_streams":
+		return job.Errorf(job.Unavailable, kind, "%s", message)
+	case "agent_busy":
+		return job.Errorf(job.Overloaded, kind, "%s", message)
+	case "no_handler":
+		return job.Errorf(job.NotFound, kind, "%s", message)
+	}
+	if x.Outcome == job.OutcomeTimedOut.String() {
+		return &rest.HTTPError{Cause: job.Errorf(job.Unknown, "call_timed_out", "%s", message), Status: http.StatusGatewayTimeout}
+	}
+	return &rest.HTTPError{Cause: job.Errorf(job.Invalid, "handler_failed", "the handler has failed: %s: %s", kind, message), Status: http.StatusBadGateway}
+}

@@ -1,0 +1,153 @@
+package callapi
+
+import (
+	"errors"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+)
+
+// writeSingleReply answers with what the one agent returns, as it is. Parts of an answer are written
+// as they come: JSON a line each.
+func (h *Handler) writeSingleReply(w *rest.Response, r *http.Request, c *callRequest) error {
+	ctx, end, stop, err := w.OpenCall(r, c.memoryNeeded())
+	if err != nil {
+		return err
+	}
+	defer stop()
+	ctx, over := c.streamInput(ctx, w, r, w.StreamPool())
+	defer over()
+	var last *api.CallAnswer
+	rc := http.NewResponseController(w.ResponseWriter)
+	limited := false // there is a write deadline, which stays on the connection
+	defer func() {
+		if limited {
+			_ = rc.SetWriteDeadline(time.Time{})
+		}
+	}()
+	write := func(text job.JSON, raw []byte, more bool) error {
+		if w.Status == 0 {
+			switch header := w.Header(); {
+			case more && len(text) > 0:
+				header.Set("Content-Type", rest.MediaNDJSON)
+			case len(raw) > 0:
+				header.Set("Content-Type", rest.MediaBinary)
+			default:
+				header.Set("Content-Type", rest.MediaJSON)
+			}
+			w.Streaming = more
+		}
+		if len(text) > 0 {
+			raw = append(slices.Clip([]byte(text)), '\n')
+		}
+		if more || len(raw) > rest.SocketBufferBytes {
+			_ = rc.SetWriteDeadline(time.Now().Add(rest.ResponseTimeout))
+			limited = true
+		}
+		if _, err := w.Write(raw); err != nil {
+			return errors.Join(rest.ErrStuckClient, err)
+		}
+		if more {
+			return rc.Flush()
+		}
+		return nil
+	}
+	how, err := h.executeCall(ctx, end, c, func(p *api.CallPart) error {
+		if p.Answer != nil {
+			last = p.Answer
+			return nil
+		}
+		if len(p.Data)+len(p.DataBytes) == 0 {
+			return nil
+		}
+		return write(p.Data, p.DataBytes, true)
+	})
+	if how.Reason == "sentinel" && last == nil {
+		return nil // it was the last part that was written
+	}
+	if err == nil {
+		err = callError(last, how)
+	}
+	switch {
+	case err != nil && w.Status != 0:
+		panic(http.ErrAbortHandler) // a part is out; that it is not all the client sees by this
+	case err != nil:
+		return err
+	case w.Status != 0 && len(last.Result)+len(last.ResultBytes) == 0:
+		return nil
+	}
+	return write(last.Result, last.ResultBytes, false)
+}
+
+// collectReplies answers with all that agents return.
+func (h *Handler) collectReplies(w *rest.Response, r *http.Request, c *callRequest) error {
+	ctx, end, stop, err := w.OpenCall(r, c.memoryNeeded())
+	if err != nil {
+		return err
+	}
+	defer stop()
+	ctx, over := c.streamInput(ctx, w, r, w.StreamPool())
+	defer over()
+	res, size := api.CallResult{Answers: []api.CallAnswer{}}, 0
+	var held int64 // of Streams, in addition to CallBaseBytes
+	defer func() { w.StreamPool().Release(held) }()
+	if res.CallEnd, err = h.executeCall(ctx, end, c, func(p *api.CallPart) error {
+		if p.Answer == nil {
+			return nil
+		}
+		size += rest.FailureJSONSize(p.Answer.Error)
+		if size += len(p.Answer.Result) + len(p.Answer.ResultBytes); size > maxCollectedReplyBytes {
+			return job.Errorf(job.TooLarge, "too_large", "the answers are more than %d bytes together", maxCollectedReplyBytes).WithHint("take them as they come, with Accept: %s", rest.MediaNDJSON)
+		}
+		if more := int64(size) - CallBaseBytes - held; more > 0 {
+			// Not a 429, which clients retry: the handlers have already run.
+			if !w.StreamPool().Acquire(more) {
+				return job.Errorf(job.TooLarge, "too_large", "the handlers ran, but this node has no memory to collect %d bytes of replies", size).WithHint("stream them with Accept: %s", rest.MediaNDJSON)
+			}
+			held += more
+		}
+		res.Answers = append(res.Answers, *p.Answer)
+		return nil
+	}); err != nil {
+		return err
+	}
+	if err := w.ReserveResponse(r, size); err != nil {
+		return err
+	}
+	return w.WriteJSON(http.StatusOK, &res)
+}
+
+// streamCall answers with everything as it comes.
+func (h *Handler) streamCall(w *rest.Response, r *http.Request, c *callRequest, format string) error {
+	// Starting the stream releases the memory for the body, but the call keeps its payload.
+	ctx, end, stop, err := w.OpenCall(r, c.memoryNeeded()+int64(len(c.call.Payload)+len(c.call.PayloadBytes)))
+	if err != nil {
+		return err
+	}
+	defer stop()
+	ctx, over := c.streamInput(ctx, w, r, w.StreamPool())
+	defer over()
+	s := rest.NewStream(w, r, format)
+	if s == nil {
+		return nil
+	}
+	how, err := h.executeCall(ctx, end, c, func(p *api.CallPart) error {
+		if err := s.Event("", p.EventName(), p); err != nil {
+			return err
+		}
+		return s.Flush()
+	})
+	if err != nil {
+		s.Fail(ctx, err)
+		return nil
+	}
+	if err := s.Event("", "end", &api.CallPart{End: &how}); err != nil {
+		return nil //nolint:nilerr // the client has gone
+	}
+	_ = s.Flush()
+	return nil
+}

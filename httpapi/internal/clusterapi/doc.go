@@ -1,0 +1,7 @@
+// Package clusterapi serves cluster administration.
+//
+// Main files:
+//
+//   - cluster.go: status, membership, leadership transfer, drain, verification and snapshots
+//   - backup.go: backup download and restore
+package clusterapi

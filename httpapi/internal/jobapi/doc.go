@@ -1,0 +1,11 @@
+// Package jobapi serves the routes for existing jobs. Package submitapi creates jobs, and package
+// outputapi serves their logs and results.
+//
+// Main files:
+//
+//   - read.go: get and list
+//   - filter.go: the job filter, which bulk operations also use
+//   - actions.go: cancel, retry, promote, pause and signal
+//   - edit.go: patch and delete
+//   - explain.go: why a job is not running
+package jobapi

@@ -1,0 +1,8 @@
+// Package operationapi serves the routes that change many jobs.
+//
+// Main files:
+//
+//   - operations.go: bulk operations, which the leader runs in the background
+//   - dead_letters.go: lists the dead-letter queue
+//   - redrive.go: redrives and purges dead letters
+package operationapi

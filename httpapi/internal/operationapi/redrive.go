@@ -1,0 +1,365 @@
+package operationapi
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/jobapi"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/httpapi/internal/submission"
+	"github.com/orrery-io/orrery/scheduler/admission"
+)
+
+// deadLetterSelection is which dead letters a request is about, and what to do to them.
+type deadLetterSelection struct {
+	ids       []job.ID
+	filter    fsm.JobFilter
+	hasIDs    bool
+	hasFilter bool
+	dryRun    bool
+	payload   job.JSON
+	queue     string
+	// edit admits the new payload for each selected job. It is nil if the payload is unchanged.
+	edit *admission.Edit
+}
+
+// admit returns an error if the request may not be applied to j.
+func (s *deadLetterSelection) admit(j *job.Job) error {
+	if s.edit == nil || j.RunStep != nil || j.Unadmitted { // these jobs are never redriven
+		return nil
+	}
+	return submission.AdmitEdit(s.edit, j)
+}
+
+// MaxSelectedIDs bounds ids in one request.
+const MaxSelectedIDs = 10_000
+
+// readSelection reads the body of redrive and purge.
+func (h *Handler) readSelection(w *rest.Response, r *http.Request, q *rest.Query, names ...string) (*deadLetterSelection, error) {
+	s := &deadLetterSelection{dryRun: q.Boolean("dry_run", false)}
+	if err := q.Err(); err != nil {
+		return nil, err
+	}
+	now := job.TimeOf(time.Now())
+	large := 0
+	err := w.DecodeBody(r, rest.MaxSubmissionBody, false, names, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
+		switch name {
+		case "ids":
+			s.hasIDs = true
+			d.Array(p, value, "ids", MaxSelectedIDs, func(p rest.FieldPath, raw []byte) {
+				s.ids = append(s.ids, job.ID(d.Integer(p, raw, 1, math.MaxInt64)))
+			})
+		case "filter":
+			s.hasFilter = true
+			s.filter = jobapi.DecodeFilter(d, p, value, now)
+		case "payload":
+			if large = len(value); large <= job.MaxPayload {
+				s.payload = append(job.JSON(nil), value...)
+			}
+			check := job.Spec{Type: "x", Queue: "x", MaxAttempts: 1, Payload: s.payload}
+			for _, e := range check.Validate() {
+				d.Fail("invalid_value", rest.FieldAt(e.Pointer, ""), "%s", e.Detail)
+			}
+		case "queue":
+			if s.queue = d.String(p, value); s.queue != "" || value[0] == '"' {
+				if detail := job.ValidateName(s.queue); detail != "" {
+					d.Fail("invalid_value", p, "%s", detail)
+				}
+			}
+		case "dry_run":
+			s.dryRun = d.Boolean(p, value) || s.dryRun
+		}
+	})
+	s.filter.Namespace = w.Namespace
+	switch {
+	case err != nil:
+		return nil, err
+	case large > job.MaxPayload:
+		return nil, rest.TooLarge("/payload", fmt.Sprintf("is %d bytes; the limit is %d", large, job.MaxPayload))
+	case s.hasIDs == s.hasFilter:
+		return nil, rest.InvalidField("invalid_value", "", `give ids or filter, one of them; {"filter":{}} selects all dead letters`)
+	case s.hasFilter && !restrictToDeadLetters(&s.filter):
+		return nil, rest.InvalidField("invalid_value", "/filter/state", "must be failed or timed_out: others are no dead letters")
+	}
+	return s, nil
+}
+
+func (h *Handler) redrive(w *rest.Response, r *http.Request, q *rest.Query) error {
+	s, err := h.readSelection(w, r, q, "ids", "filter", "payload", "queue", "dry_run")
+	if err != nil {
+		return err
+	}
+	if many, err := h.startBulkIfLarge(w, r, s, job.BulkRedrive); many || err != nil {
+		return err
+	}
+	if c := (&job.Change{Payload: s.payload, Queue: s.queue}); c.MayChangeKeys() {
+		s.edit = h.Admitter.Edit(c)
+	}
+	return h.updateDeadLetters(w, r, s, func(ids []job.ID) command.Command {
+		return &command.Redrive{Jobs: ids, Payload: s.payload, Queue: s.queue}
+	})
+}
+
+func (h *Handler) purge(w *rest.Response, r *http.Request, q *rest.Query) error {
+	s, err := h.readSelection(w, r, q, "ids", "filter", "dry_run")
+	if err != nil {
+		return err
+	}
+	if many, err := h.startBulkIfLarge(w, r, s, job.BulkDelete); many || err != nil {
+		return err
+	}
+	return h.updateDeadLetters(w, r, s, func(ids []job.ID) command.Command {
+		return &command.Delete{Jobs: ids, OnlyDead: true}
+	})
+}
+
+// Limits of a redrive or purge request.
+const (
+	// DeadLettersPerCommand is how many jobs one command changes.
+	DeadLettersPerCommand = 500
+	// MaxReportedIDs is how many ids an answer lists.
+	MaxReportedIDs = 100
+)
+
+// deadLetterUpdate is what a request does to dead letters, chunk by chunk.
+type deadLetterUpdate struct {
+	selection  *deadLetterSelection
+	newCommand func([]job.ID) command.Command
+	request    *command.Request
+	part       uint32 // of the next command
+	// after is the last job that was looked at; zero at the beginning.
+	after    job.ID
+	response api.DeadLetterResult
+}
+
+// errConcurrentRetry says that another try of the same request was faster.
+var errConcurrentRetry = errors.New("the same request is being carried out by another node")
+
+// updateDeadLetters does to all that are selected what make says. Each chunk is a part of the
+// request, and an empty one ends it: one that is repeated goes on where it ended.
+func (h *Handler) updateDeadLetters(w *rest.Response, r *http.Request, s *deadLetterSelection, make func([]job.ID) command.Command) error {
+	q, err := w.DedupRequest(r)
+	if err != nil {
+		return err
+	}
+	// What is selected is what is dead in the cluster, not what this node has heard of.
+	limit, cancel := context.WithTimeout(r.Context(), backend.ProposeTimeout)
+	defer cancel()
+	if _, err := h.Node.ReadIndex(limit); err != nil {
+		return err
+	}
+	for {
+		c := &deadLetterUpdate{selection: s, newCommand: make, request: q}
+		c.response = api.DeadLetterResult{DryRun: s.dryRun, IDs: []job.ID{}}
+		done, err := h.resumeDeadLetterUpdate(c)
+		if done {
+			w.MarkRepeated()
+		} else if err == nil {
+			err = h.applyDeadLetterUpdate(r.Context(), w, c)
+		}
+		if errors.Is(err, errConcurrentRetry) {
+			continue
+		}
+		if e, ok := errors.AsType[*job.Error](err); ok && e.Kind == job.Overloaded && c.response.Changed > 0 {
+			return e.WithHint("%d jobs were already changed; repeat the request for the rest. %s", c.response.Changed, e.Hint)
+		}
+		if err != nil {
+			return err
+		}
+		return w.WriteJSON(http.StatusOK, &c.response)
+	}
+}
+
+// resumeDeadLetterUpdate takes over what the same request has done before, and reports whether that
+// was everything.
+func (h *Handler) resumeDeadLetterUpdate(c *deadLetterUpdate) (done bool, err error) {
+	for c.request != nil && !c.selection.dryRun {
+		res, found, err := h.Machine.RecordedResult(c.request, c.part)
+		if err == nil {
+			err = res.Error()
+		}
+		if err != nil || !found {
+			return false, err
+		}
+		if len(res.Jobs) == 0 {
+			return true, nil
+		}
+		c.recordChunk(res.Jobs, res.Count)
+	}
+	return false, nil
+}
+
+// recordChunk counts a chunk that is done.
+func (c *deadLetterUpdate) recordChunk(ids []job.ID, changed int) {
+	c.response.Matched += int64(len(ids))
+	c.response.IDs = append(c.response.IDs, ids[:min(len(ids), MaxReportedIDs-len(c.response.IDs))]...)
+	c.response.Changed += int64(changed)
+	c.part++
+	c.after = ids[len(ids)-1]
+}
+
+// applyDeadLetterUpdate does what is left.
+func (h *Handler) applyDeadLetterUpdate(ctx context.Context, w *rest.Response, c *deadLetterUpdate) error {
+	record := func(ids []job.ID) (command.Result, error) {
+		res, err := h.Backend.ProposeOne(ctx, w, command.Item{Request: c.request, Part: c.part, Command: c.newCommand(ids)})
+		if err == nil && res.Replayed {
+			err = errConcurrentRetry
+		}
+		return res, err
+	}
+	change := func(ids []job.ID) error {
+		// Each job receives a copy of the new payload.
+		for chunk := range slices.Chunk(ids, max(1, rest.MaxPageBytes/max(1, len(c.selection.payload)))) {
+			changed := 0
+			if !c.selection.dryRun {
+				res, err := record(chunk)
+				if err != nil {
+					return err
+				}
+				changed = res.Count
+			}
+			c.recordChunk(chunk, changed)
+		}
+		return nil
+	}
+	each := h.forEachDeadLetterByFilter
+	if c.selection.hasIDs {
+		each = h.forEachDeadLetterByID
+	}
+	if c.selection.edit != nil {
+		// Admit the edit for the whole selection first, so that a rejection changes nothing.
+		if err := each(ctx, c.selection, c.after, func([]job.ID) error { return nil }); err != nil {
+			return err
+		}
+	}
+	err := each(ctx, c.selection, c.after, change)
+	if err == nil && c.request != nil && !c.selection.dryRun {
+		_, err = record(nil)
+	}
+	return err
+}
+
+// forEachDeadLetterByID hands those of the ids behind after that are dead letters to change, once
+// each.
+func (h *Handler) forEachDeadLetterByID(ctx context.Context, s *deadLetterSelection, after job.ID, change func([]job.ID) error) error {
+	slices.Sort(s.ids)
+	ids := slices.Compact(s.ids)
+	first, found := slices.BinarySearch(ids, after)
+	if found {
+		first++
+	}
+	for part := range slices.Chunk(ids[first:], DeadLettersPerCommand) {
+		var dead []job.ID
+		size := 0
+		for _, id := range part {
+			j, err := h.Machine.Job(ctx, id)
+			if errors.Is(err, job.ErrJobNotFound) {
+				continue
+			}
+			if err != nil {
+				return err
+			}
+			if j.State.DeadLetter() && j.Namespace == s.filter.Namespace {
+				if err := s.admit(j); err != nil {
+					return err
+				}
+				dead = append(dead, id)
+				size += rest.JobJSONSize(j)
+			}
+			if size >= rest.MaxPageBytes {
+				if err := change(dead); err != nil {
+					return err
+				}
+				dead, size = nil, 0
+			}
+		}
+		if err := change(dead); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// forEachDeadLetterByFilter hands everything that the filter selects behind after to change. Jobs that
+// die in the meantime are not in it.
+func (h *Handler) forEachDeadLetterByFilter(ctx context.Context, s *deadLetterSelection, after job.ID, change func([]job.ID) error) error {
+	if err := h.Machine.Flush(ctx); err != nil {
+		return err
+	}
+	for {
+		jobs, next, err := h.Machine.Jobs(ctx, s.filter, after, DeadLettersPerCommand)
+		if err != nil {
+			return err
+		}
+		ids := make([]job.ID, len(jobs))
+		for i, j := range jobs {
+			if err := s.admit(j); err != nil {
+				return err
+			}
+			ids[i] = j.ID
+		}
+		if err := change(ids); err != nil {
+			return err
+		}
+		if next == 0 {
+			return nil
+		}
+		after = next
+	}
+}
+
+// MaxInlineDeadLetters is the most dead letters that a filter may match before the request starts a
+// background operation instead.
+const MaxInlineDeadLetters = 2000
+
+// startBulkIfLarge begins an operation when the filter selects many dead letters, or has been
+// begun by this request before, and reports whether that was the answer.
+func (h *Handler) startBulkIfLarge(w *rest.Response, r *http.Request, s *deadLetterSelection, action job.BulkAction) (done bool, err error) {
+	if !s.hasFilter || s.dryRun {
+		return false, nil
+	}
+	q, err := w.DedupRequest(r)
+	if err != nil {
+		return false, err
+	}
+	if err := h.Backend.CatchUp(r.Context()); err != nil {
+		return false, err
+	}
+	if err := h.Machine.Flush(r.Context()); err != nil {
+		return false, err
+	}
+	n, all, err := h.Machine.CountJobsWithin(r.Context(), s.filter, maxCountTime)
+	if err != nil {
+		return false, err
+	}
+	if q != nil {
+		// What a request has begun it goes on with, whatever there is by now.
+		if first, found, err := h.Machine.RecordedResult(q, 0); err == nil && found {
+			if first.Job == 0 {
+				return false, nil
+			}
+			n, all = max(n, MaxInlineDeadLetters+1), true
+		}
+	}
+	if all && n <= MaxInlineDeadLetters {
+		return false, nil
+	}
+	o, err := h.proposeOperation(w, r, &command.StartOperation{
+		Action: action, Filter: s.filter.String(), Set: job.Change{Payload: s.payload, Queue: s.queue}, Total: n, AtLeast: !all,
+	})
+	if err != nil {
+		return false, err
+	}
+	w.Header().Set("Location", w.NamespacedURL("/v1/operations/"+o.ID.String()))
+	return true, w.WriteJSON(http.StatusAccepted, &api.DeadLetterResult{Matched: o.Total, IDs: []job.ID{}, Operation: new(operationView(o))})
+}

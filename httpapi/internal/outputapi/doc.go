@@ -1,0 +1,10 @@
+// Package outputapi serves what a job produces.
+//
+// Main files:
+//
+//   - logs.go: stored log lines
+//   - log_follow.go: merges live and stored log lines
+//   - job_events.go: the events of one job
+//   - job_stream.go: state, logs, progress and output in one stream
+//   - blobs.go: raw payload, result and checkpoint
+package outputapi

@@ -1,0 +1,7 @@
+// Package typeapi serves job types: payload schemas, defaults and error policies.
+//
+// Main files:
+//
+//   - types.go: the routes
+//   - decode.go: decodes a type definition
+package typeapi
