@@ -167,7 +167,7 @@ func TestClusterChanges(t *testing.T) {
 		{"cluster join 10.0.0.4:7701", "", `POST /v1/cluster/join {"address":"10.0.0.4:7701"}`, "10.0.0.4:7701 has answered"},
 		{"cluster remove n-three --yes", "", `POST /v1/cluster/remove {"id":"n-three"}`, "n-three is no member any more; 3 nodes left"},
 		{"cluster remove n-th", "y\n", `POST /v1/cluster/remove {"id":"n-three"}`, "no member any more"},
-		{"cluster remove n-one --yes --force", "", `POST /v1/cluster/remove {"force":true,"id":"n-one"}`, "no member any more"},
+		{"cluster remove n-one --yes --force", "", `POST /v1/cluster/remove {"id":"n-one","force":true}`, "no member any more"},
 		{"cluster drain n-two", "", `POST /v1/cluster/drain {"id":"n-two","on":true}`, "gives its agents away"},
 		{"cluster drain n-two --off", "", `POST /v1/cluster/drain {"id":"n-two","on":false}`, "takes agents again"},
 		{"cluster transfer", "", `POST /v1/cluster/transfer`, "n-two leads now"},

@@ -40,8 +40,8 @@ func TestJobSubmit(t *testing.T) {
 				"--tag", "x,y", "--meta", "k=v=w", "--meta", "l=a,b", "--key", "k1", "--correlation-id", "c", "--retention", "7d",
 			},
 			"",
-			`{"type":"a","queue":"q","priority":0,"max_attempts":3,"tags":["x","y"],` +
-				`"metadata":{"k":"v=w","l":"a,b"},"correlation_id":"c","idempotency_key":"k1","delay":"10m","timeout":"30s","expires_in":"24h","lease":"5s","retention":"168h"}`,
+			`{"type":"a","queue":"q","priority":0,"delay":"10m","max_attempts":3,"timeout":"30s","lease":"5s","expires_in":"24h","tags":["x","y"],` +
+				`"metadata":{"k":"v=w","l":"a,b"},"correlation_id":"c","idempotency_key":"k1","retention":"168h"}`,
 		},
 		{"a fixed time", []string{"a", "--run-at", "2027-01-31T09:00:00+01:00"}, "", `{"type":"a","run_at":"2027-01-31T08:00:00Z"}`},
 	}

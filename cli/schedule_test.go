@@ -12,7 +12,7 @@ import (
 
 const (
 	nightlyScheduleJSON = `{"id":3,"name":"nightly","description":"for the board","expressions":["0 3 * * *","@every 7d"],"timezone":"Europe/Berlin","overlap":"queue_one","jitter":"5m","exclude":["12-24"],` +
-		`"catch_up":{"policy":"all","window":"2h","max":5},"template":{"type":"report","queue":"slow","payload":{"a":1},"priority":4,"max_attempts":5,"delay":"10s","tags":["x"]},"revision":17,` +
+		`"jitter":"1m","catch_up":{"policy":"all","window":"2h","max":5},"template":{"type":"report","queue":"slow","payload":{"a":1},"priority":4,"max_attempts":5,"delay":"10s","tags":["x"]},"revision":17,` +
 		`"updated_at":"2027-01-30T08:00:00.000Z","ticks":{"fired":4,"missed":2,"skipped":1,"paused":0},"open":7,"open_jobs":[4,5,6,7,8,9],"last_tick":"2027-01-31T02:00:00.000Z","last_job":9,` +
 		`"queued":"2027-02-01T02:00:00.000Z","state":"active","next_at":"2999-02-02T02:00:00.000Z","summary":"at 03:00 every day, Europe/Berlin","warnings":["watch\u001b out"]}`
 	pausedScheduleJSON = `{"name":"old","expressions":["@daily"],"timezone":"UTC","template":{"type":"x","queue":"q"},"paused":true,"pause_reason":"too loud","paused_by":"ci","paused_at":"2027-01-30T08:00:00.000Z",` +
@@ -37,8 +37,8 @@ func TestScheduleCreate(t *testing.T) {
 			"every flag", strings.Fields("s @daily --type x --timezone UTC --start 2027-01-01T00:00:00Z --end 2027-01-02T00:00:00Z --exclude 12-24 --exclude sat,sun --jitter 1m --catch-up all --catch-up-window 2h " +
 				"--catch-up-max 5 --overlap skip --description d --payload {\"a\":1.0} --queue q --priority 0 --delay 1s --max-attempts 2 --timeout 3s --expires-in 4s --lease 5s --retention 6s --tag a,b --meta k=v --correlation-id c"),
 			`PUT /v1/schedules/s {"description":"d","expressions":["@daily"],"timezone":"UTC","start":"2027-01-01T00:00:00Z","end":"2027-01-02T00:00:00Z","exclude":["12-24","sat,sun"],` +
-				`"catch_up":{"policy":"all","window":"2h","max":5},"overlap":"skip","template":{"type":"x","queue":"q","payload":{"a":1.0},"priority":0,"max_attempts":2,` +
-				`"tags":["a","b"],"metadata":{"k":"v"},"correlation_id":"c","delay":"1s","timeout":"3s","expires_in":"4s","lease":"5s","retention":"6s"},"jitter":"1m"}`,
+				`"jitter":"1m","catch_up":{"policy":"all","window":"2h","max":5},"overlap":"skip","template":{"type":"x","queue":"q","payload":{"a":1.0},"priority":0,"delay":"1s","max_attempts":2,` +
+				`"timeout":"3s","lease":"5s","expires_in":"4s","tags":["a","b"],"metadata":{"k":"v"},"correlation_id":"c","retention":"6s"}}`,
 		},
 	}
 	for _, tt := range tests {
