@@ -389,7 +389,7 @@ func (a *admissionControl) currentFilter(service bool, size, unmeasured int64) (
 	case a.throttling.Load():
 		s.newWorkErr = errFollowersLagging
 	}
-	if a.cfg.Machine.ResidentMemoryFull() {
+	if a.cfg.Machine.Cost().ResidentMemoryFull() {
 		s.residentChecker = a.cfg.Machine
 	}
 	if have := a.cfg.Machine.SchemaVersion(); have < a.cfg.newestSchema {
@@ -404,14 +404,14 @@ func (s commandFilter) check(it *command.Item) *job.Error {
 		return nil // the proposer refuses it
 	}
 	if s.triggerChecker != nil {
-		if err := s.triggerChecker.CheckTriggers(it); err != nil {
+		if err := s.triggerChecker.Cost().CheckTriggers(it); err != nil {
 			return err
 		}
 	}
 	switch k := it.Command.Kind(); {
 	case s.clusterSchema != 0 && command.Since(it.Command) > s.clusterSchema:
 		return command.ErrTooNew(k)
-	case s.residentChecker != nil && s.residentChecker.GrowsResidentMemory(it):
+	case s.residentChecker != nil && s.residentChecker.Cost().GrowsResidentMemory(it):
 		return errResidentMemoryFull
 	case s.cleanupBytes != nil && command.ConfiguresCleanup(it.Command) && (s.diskFull != nil || k.Creates()):
 		return s.chargeCleanup(it.Command)

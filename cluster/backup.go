@@ -14,6 +14,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/internal/snapshot"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/backupfile"
+	"github.com/orrery-io/orrery/fsm/integrity"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/wallclock"
@@ -22,17 +24,17 @@ import (
 // Backup writes everything that was acknowledged before the call, on any node, to one
 // fsynced file. It copies this node's database without blocking writes. An existing file is
 // replaced only when the backup is complete, and an error leaves no file behind. It needs a leader.
-func (n *Node) Backup(ctx context.Context, path string) (fsm.BackupInfo, error) {
+func (n *Node) Backup(ctx context.Context, path string) (backupfile.Info, error) {
 	if _, err := n.ReadIndex(ctx); err != nil {
-		return fsm.BackupInfo{}, err
+		return backupfile.Info{}, err
 	}
 	info, err := n.cfg.Machine.Backup(ctx, path, time.Now(), n.cfg.Version)
 	if errors.Is(err, syscall.ENOSPC) {
-		return fsm.BackupInfo{}, job.Errorf(job.Unavailable, "disk_full", "node %s has no space or no free inodes for a backup", n.cfg.ID).
+		return backupfile.Info{}, job.Errorf(job.Unavailable, "disk_full", "node %s has no space or no free inodes for a backup", n.cfg.ID).
 			WithHint("check `df` and `df -i` for its data directory, or take the backup from another node")
 	}
 	if err != nil {
-		return fsm.BackupInfo{}, fmt.Errorf("back up: %w", err)
+		return backupfile.Info{}, fmt.Errorf("back up: %w", err)
 	}
 	return info, nil
 }
@@ -57,7 +59,7 @@ func (n *Node) Backup(ctx context.Context, path string) (fsm.BackupInfo, error) 
 // A *job.Error of kind Invalid means that the file was rejected. After job.ErrOutcomeUnknown,
 // the backup was restored either on every node or on none.
 func (n *Node) Restore(ctx context.Context, path string, how RestoreOptions) (anomalies int, err error) {
-	info, err := fsm.CheckBackup(ctx, path)
+	info, err := backupfile.Check(ctx, path)
 	if err != nil {
 		return 0, err
 	}
@@ -116,22 +118,22 @@ type RestoreOptions struct {
 // restoreRequest is a backup to be restored between two terms.
 type restoreRequest struct {
 	path string // of a file in the folder of snapshots, removed by restore
-	info fsm.BackupInfo
+	info backupfile.Info
 	done chan error // capacity 1
 }
 
 // restoreOnLeader restores a file on the leader, deletes it, and returns its number of anomalies.
 func (s *restorer) restoreOnLeader(ctx context.Context, path string, how RestoreOptions) (anomalies int, err error) {
-	info, err := fsm.CheckBackup(ctx, path)
+	info, err := backupfile.Check(ctx, path)
 	if err == nil {
 		err = s.checkDiskSpace(info.Size)
 	}
 	if err == nil && how.PauseSchedules {
-		_, err = fsm.PauseSchedules(ctx, path, "restored from a backup")
+		_, err = backupfile.PauseSchedules(ctx, path, "restored from a backup")
 	}
 	if err == nil {
 		info.Anomalies, err = fsm.DryRunRestore(ctx, path, info)
-		fsm.LogAnomalies(ctx, s.log, info.Anomalies)
+		integrity.LogAnomalies(ctx, s.log, info.Anomalies)
 	}
 	if err != nil {
 		return 0, errors.Join(err, os.Remove(path))

@@ -12,7 +12,9 @@ import (
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/cost"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/atomicfs"
 	"github.com/orrery-io/orrery/internal/disk"
@@ -30,10 +32,6 @@ type Machine interface {
 	ClusterID() string
 	SchemaVersion() int
 	Settings() *job.SettingsRow
-	ResidentMemoryFull() bool
-	GrowsResidentMemory(it *command.Item) bool
-	ExpandedBytes(it *command.Item) int
-	CheckTriggers(it *command.Item) *job.Error
 	Operation(key job.Key) (*job.Operation, error)
 
 	Marker() (fsm.SnapshotMarker, bool)
@@ -43,13 +41,14 @@ type Machine interface {
 	CopyTo(ctx context.Context, path string) (size int64, err error)
 	Install(ctx context.Context, path string, at fsm.SnapshotMarker) (fsm.SnapshotMarker, error)
 	Reset(ctx context.Context) (quarantined string, err error)
-	Backup(ctx context.Context, path string, madeAt time.Time, version string) (fsm.BackupInfo, error)
+	Backup(ctx context.Context, path string, madeAt time.Time, version string) (backupfile.Info, error)
 	SyncedIndex() uint64
 	Flushing() bool
 	Hash(ctx context.Context, index uint64) ([]byte, error)
 	Anomalies(index uint64) job.AnomalyReport
 	Digest(index uint64) fsm.Digest
 	CorruptSnapshot() bool
+	Cost() *cost.Estimator
 }
 
 var _ Machine = (*fsm.Machine)(nil)

@@ -133,7 +133,7 @@ func (w *unmeasuredWrites) finish(size int64) { w.finished.Add(size) }
 func (a *admissionControl) writeSize(items []command.Item) (size int64) {
 	for i := range items {
 		if items[i].Command != nil {
-			size += int64(items[i].Size() + a.cfg.Machine.ExpandedBytes(&items[i]))
+			size += int64(items[i].Size() + a.cfg.Machine.Cost().ExpandedBytes(&items[i]))
 		}
 	}
 	return size

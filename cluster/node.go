@@ -145,7 +145,7 @@ func (n *Node) logConfig(file logstore.Backend) logstore.Config {
 
 func (n *Node) proposerConfig() proposer.Config {
 	return proposer.Config{
-		Version: n.cfg.Version, Prepare: n.lifecycle.stalls.prepare, OnCommit: n.commitNotifier.onCommit, Fail: n.lifecycle.fail, EstimateTouchedRows: touchedRowsEstimator(n.cfg.Machine),
+		Version: n.cfg.Version, Prepare: n.lifecycle.stalls.prepare, OnCommit: n.commitNotifier.onCommit, Fail: n.lifecycle.fail, EstimateTouchedRows: n.cfg.Machine.Cost().FitEntry,
 		Apply: func(data []byte) raft.ApplyFuture {
 			return n.raft.Load().ApplyLog(raft.Log{Data: data, Extensions: logstore.Checksum(data)}, 0)
 		},

@@ -275,13 +275,3 @@ func (n *Node) awaitLeaderReady(ctx context.Context) error {
 		}
 	}
 }
-
-// touchedRowsEstimator returns the machine's estimate of the rows that commands load; see proposer.Config.EstimateTouchedRows.
-func touchedRowsEstimator(m Machine) func([]command.Item, int) (int, int) {
-	if w, ok := m.(interface {
-		FitEntry(items []command.Item, limit int) (n, bytes int)
-	}); ok {
-		return w.FitEntry
-	}
-	return func(items []command.Item, _ int) (int, int) { return len(items), 0 }
-}

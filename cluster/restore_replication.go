@@ -11,7 +11,7 @@ import (
 	"github.com/orrery-io/orrery/cluster/internal/peers"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/cluster/membership"
-	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/obs"
 )
@@ -26,7 +26,7 @@ import (
 func (s *restorer) checkDiskSpace(size int64) error {
 	var full []string
 	check := func(id string, free, reserve int64) {
-		if need := fsm.SpaceNeeded(size, reserve); free < need {
+		if need := backupfile.SpaceNeeded(size, reserve); free < need {
 			full = append(full, fmt.Sprintf("%s (%d MiB free) needs %d MiB", id, free>>20, disk.CeilMiB(need)))
 		}
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/internal/peers"
 	"github.com/orrery-io/orrery/cluster/internal/snapshot"
-	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/backupfile"
 )
 
 // methodRestore brings a backup to the leader, in pieces; the last one has it
@@ -68,7 +68,7 @@ func (s *restorer) restoreHandlers() map[string]Handler {
 
 // sendBackup sends a backup to the leader and has it restored. It returns the index
 // behind it.
-func (s *restorer) sendBackup(ctx context.Context, leader, path string, info fsm.BackupInfo, how RestoreOptions) (uploadReply, error) {
+func (s *restorer) sendBackup(ctx context.Context, leader, path string, info backupfile.Info, how RestoreOptions) (uploadReply, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return uploadReply{}, job.Errorf(job.Invalid, "backup_unreadable", "the file %s cannot be read (%v)", path, err)

@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/cluster/internal/machinetest"
 	"github.com/orrery-io/orrery/cluster/proposer"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/cost"
 )
 
 // blocker blocks the first goroutine that passes it after arm, until release.
@@ -168,7 +169,7 @@ func TestProposerThatTakesNoCommandsIsStuck(t *testing.T) {
 		n, commit := &Node{}, make(blockedFuture)
 		d := &stallDetector{nodeDeps: nodeDeps{node: n, cfg: &cfg, log: cfg.Log}}
 		n.proposer = proposer.New(proposer.Config{
-			Prepare: d.prepare, Apply: func([]byte) raft.ApplyFuture { return commit }, EstimateTouchedRows: touchedRowsEstimator(nil),
+			Prepare: d.prepare, Apply: func([]byte) raft.ApplyFuture { return commit }, EstimateTouchedRows: (*cost.Estimator)(nil).FitEntry,
 			MaxEntryItems: 1, MaxEntryBytes: 1 << 20, MaxTouchedBytes: 1 << 20, MaxQueuedItems: 10, MaxQueuedBytes: 1 << 20,
 		})
 		n.proposer.Open()

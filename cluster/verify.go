@@ -11,8 +11,8 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/internal/peers"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/integrity"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
@@ -125,7 +125,7 @@ func (n *Node) Verify(ctx context.Context) (Verification, error) {
 // isInconsistent reports whether err means that a node's rows contradict each other.
 func isInconsistent(err error) bool {
 	e, ok := errors.AsType[*job.Error](err)
-	return ok && e.Code == fsm.CodeInconsistent
+	return ok && e.Code == integrity.CodeInconsistent
 }
 
 // compareHashes compares the hashes of a verification.

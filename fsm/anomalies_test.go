@@ -11,12 +11,15 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/integrity"
 )
 
-// check is like inspect, but treats an anomaly as an error.
-func (s *dbView) check(ctx context.Context, index uint64) error {
-	found, err := s.inspect(ctx, index)
+// inspectStrictly is like integrity.Inspect, but treats an anomaly as an error.
+func inspectStrictly(ctx context.Context, db *database.DB, index uint64) error {
+	found, err := integrity.Inspect(ctx, db, index)
 	if err == nil && found.Count > 0 {
 		return fmt.Errorf("anomalies: %+v", found.AnomalyReport)
 	}
@@ -24,7 +27,7 @@ func (s *dbView) check(ctx context.Context, index uint64) error {
 }
 
 // strictDryRunRestore is like Trial, but treats an anomaly as an error.
-func strictDryRunRestore(ctx context.Context, path string, info BackupInfo) error {
+func strictDryRunRestore(ctx context.Context, path string, info backupfile.Info) error {
 	found, err := DryRunRestore(ctx, path, info)
 	if err == nil && found.Count > 0 {
 		return fmt.Errorf("anomalies: %+v", found)
@@ -122,7 +125,7 @@ func TestPauseSchedulesInNamespaces(t *testing.T) {
 	spec := b.scheduleRow("s").ScheduleSpec
 	b.applyItems(command.Item{Namespace: "shop", Command: &command.SetSchedule{Name: "s", Spec: spec}})
 	path := b.backup()
-	if n, err := PauseSchedules(t.Context(), path, "restored"); err != nil || n != 2 {
+	if n, err := backupfile.PauseSchedules(t.Context(), path, "restored"); err != nil || n != 2 {
 		t.Fatalf("%d paused, %v", n, err)
 	}
 	c, _ := restoreIntoNew(t, path)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 )
@@ -25,12 +26,12 @@ type entryApplier struct {
 	actor, namespace string
 	events           []job.Event
 	followUps
-	idleSchedules   []job.Key  // schedules with a queued tick that have no open job any more
-	openBatch       *job.Batch // see changing
-	batchesToCheck  []job.ID   // batches that may have ended with the command
-	fatalErr        error      // why a row can't be read; the process must stop
-	verifyRequested bool       // somebody wants the hash of the state after the entry
-	feedEntry       *feedEntry // the events, once the entry is complete
+	idleSchedules   []job.Key   // schedules with a queued tick that have no open job any more
+	openBatch       *job.Batch  // see changing
+	batchesToCheck  []job.ID    // batches that may have ended with the command
+	fatalErr        error       // why a row can't be read; the process must stop
+	verifyRequested bool        // somebody wants the hash of the state after the entry
+	feedEntry       *feed.Entry // the events, once the entry is complete
 	// replacedSpecBytes is how many bytes of specs only the events still keep.
 	replacedSpecBytes int
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/fsm/query"
 )
 
 func callbackTemplate(typ string) *job.Template {
@@ -405,7 +406,7 @@ func TestCancelBatch(t *testing.T) {
 func TestBatch_events(t *testing.T) {
 	t.Parallel()
 	b := setupNewest(t)
-	from := b.m.LastEvent()
+	from := b.m.Feed().LastEvent()
 	c := createBatchCommand(1)
 	c.Spec.Description, c.Open = "import", true
 	r := b.mustApply(c)
@@ -485,10 +486,10 @@ func TestBatches_lists(t *testing.T) {
 	id := b.mustApply(nested).Job
 	all = append(all, parent, id)
 	b.flush()
-	list := func(f BatchFilter, limit int) (ids []job.ID) {
+	list := func(f query.BatchFilter, limit int) (ids []job.ID) {
 		t.Helper()
 		for after := job.ID(0); ; {
-			rows, next, err := b.m.Batches(t.Context(), f, after, limit)
+			rows, next, err := b.m.Query().Batches(t.Context(), f, after, limit)
 			if err != nil || len(rows) > limit {
 				t.Fatalf("%d rows, %v", len(rows), err)
 			}
@@ -502,23 +503,23 @@ func TestBatches_lists(t *testing.T) {
 		}
 	}
 	for _, limit := range []int{1, 3, 100} {
-		if got := list(BatchFilter{}, limit); !slices.Equal(got, all) {
+		if got := list(query.BatchFilter{}, limit); !slices.Equal(got, all) {
 			t.Errorf("%d at a time: %v, want %v", limit, got, all)
 		}
-		if got := list(BatchFilter{States: []job.BatchState{job.BatchRunning}}, limit); !slices.Equal(got, open) {
+		if got := list(query.BatchFilter{States: []job.BatchState{job.BatchRunning}}, limit); !slices.Equal(got, open) {
 			t.Errorf("%d at a time: running are %v, want %v", limit, got, open)
 		}
 	}
-	if got := list(BatchFilter{Parent: parent}, 10); !slices.Equal(got, []job.ID{id}) {
+	if got := list(query.BatchFilter{Parent: parent}, 10); !slices.Equal(got, []job.ID{id}) {
 		t.Errorf("in %d are %v", parent, got)
 	}
-	if got := list(BatchFilter{Tags: []string{"t", "b"}}, 10); len(got) != 5 {
+	if got := list(query.BatchFilter{Tags: []string{"t", "b"}}, 10); len(got) != 5 {
 		t.Errorf("with two tags are %v", got)
 	}
-	if got := list(BatchFilter{Namespace: "a"}, 10); len(got) != 1 {
+	if got := list(query.BatchFilter{Namespace: "a"}, 10); len(got) != 1 {
 		t.Errorf("in another namespace are %v", got)
 	}
-	jobs, _, err := b.m.Jobs(t.Context(), JobFilter{Batches: []job.ID{open[0], open[1]}}, 0, 10)
+	jobs, _, err := b.m.Query().Jobs(t.Context(), job.Filter{Batches: []job.ID{open[0], open[1]}}, 0, 10)
 	if err != nil || len(jobs) != 2 || jobs[0].Batch != open[1] {
 		t.Errorf("jobs %+v, %v", jobs, err)
 	}
@@ -544,7 +545,7 @@ func TestBatches_memory(t *testing.T) {
 	}
 	b.flush()
 	held := 0
-	b.m.state.tables.Batches.Each(func(job.ID, *job.Batch) { held++ })
+	b.m.live.Tables.Batches.Each(func(job.ID, *job.Batch) { held++ })
 	if held > tables.MaxCachedBatches+tables.MaxCachedBatches/4 {
 		t.Errorf("%d of %d batches are in memory", held, n)
 	}

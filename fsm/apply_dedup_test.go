@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/segment"
+	"github.com/orrery-io/orrery/fsm/query"
 )
 
 // uniqueSubmit is a submission that is the same as others with its digest.
@@ -29,7 +30,7 @@ func onConflict(x job.OnConflict) func(*job.Unique) {
 func (b *harness) checkConsistency() {
 	b.t.Helper()
 	b.flush()
-	if err := newView(b.m.store).check(b.t.Context(), b.index); err != nil {
+	if err := inspectStrictly(b.t.Context(), b.m.live.DB, b.index); err != nil {
 		b.t.Error(err)
 	}
 }
@@ -131,7 +132,7 @@ func TestUnique(t *testing.T) {
 			t.Errorf("within the hour: %+v", r)
 		}
 		b.checkConsistency()
-		rows, _, err := b.m.FinishedJobs(t.Context(), FinishedJobsQuery{Limit: 10, Now: b.now})
+		rows, _, err := b.m.Query().FinishedJobs(t.Context(), query.FinishedJobsQuery{Limit: 10, Now: b.now})
 		if err != nil || len(rows) != 1 || rows[0].UniqueUntil != b.job(first).CreatedAt.Add(job.Hour) || rows[0].HasIdempotencyKey {
 			t.Errorf("what retention hears: %+v, %v", rows, err)
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/cost"
 	"github.com/orrery-io/orrery/fsm/record"
 )
 
@@ -25,7 +26,7 @@ const (
 
 // maxUnlinkedBytes limits followUps.parted. It exceeds the dependencies of any one request, including
 // their in-memory overhead, so that dependents which share them can fail in the same entry.
-const maxUnlinkedBytes = MaxRelatedBytes + 1<<20
+const maxUnlinkedBytes = cost.MaxRelatedBytes + 1<<20
 
 // followUps are what a command has left to do for jobs that are tied to others.
 type followUps struct {
@@ -35,8 +36,10 @@ type followUps struct {
 	notifyCost        int      // jobs that heard of an end in this entry, see maxNotifiedPerEntry
 	notifyingJob      job.ID   // the one that they hear of
 
-	// unlinkCost counts the dependencies that are rewritten in this entry because a dependent failed.
-	unlinkCost EntryCost
+	// unlinked holds the dependencies that this entry rewrites because a dependent failed, and
+	// unlinkedBytes is their size.
+	unlinked      map[job.ID]bool
+	unlinkedBytes int
 	// dependencyCache holds the dependencies that this entry has loaded, and dependencyCacheBytes is their size.
 	dependencyCache      map[job.ID]*job.Job
 	dependencyCacheBytes int
@@ -162,7 +165,7 @@ func (a *entryApplier) notifyDependents(id job.ID) error {
 	}
 	ties := done.CopyRelations()
 	a.notifyingJob = id
-	for len(ties.Dependents) > 0 && a.notifyCost < maxNotifiedPerEntry && a.unlinkCost.Related <= maxUnlinkedBytes {
+	for len(ties.Dependents) > 0 && a.notifyCost < maxNotifiedPerEntry && a.unlinkedBytes <= maxUnlinkedBytes {
 		next := ties.Dependents[0]
 		ties.Dependents = ties.Dependents[1:]
 		waits, err := a.notifyDependent(next, done)
@@ -229,15 +232,19 @@ func (a *entryApplier) notifyDependent(id job.ID, done *job.Job) (waits bool, er
 // are rewritten when j fails.
 func (a *entryApplier) chargeDependencies(j *job.Job, except job.ID) error {
 	for _, id := range j.WaitingFor {
-		if id == except || !a.unlinkCost.markCounted(id) {
+		if id == except || a.unlinked[id] {
 			continue
 		}
+		if a.unlinked == nil {
+			a.unlinked = map[job.ID]bool{}
+		}
+		a.unlinked[id] = true
 		other, err := a.findJob(id)
 		if err != nil {
 			return err
 		}
 		if other != nil {
-			a.unlinkCost.Related += record.JobSize(other)
+			a.unlinkedBytes += record.JobSize(other)
 		}
 	}
 	return nil

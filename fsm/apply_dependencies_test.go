@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"context"
 	"slices"
 	"strings"
 	"testing"
@@ -111,10 +110,10 @@ func TestDependsOn(t *testing.T) {
 		late := b.mustApply(submission(func(s *job.Spec) { s.RunAt = b.now + 1000 })).Job
 		for range 2 {
 			b.flush()
-			if due, next, err := b.m.DueJobs(t.Context(), b.now, 10); err != nil || len(due) != 0 || next != b.job(late).ReadyAt {
+			if due, next, err := b.m.Query().DueJobs(t.Context(), b.now, 10); err != nil || len(due) != 0 || next != b.job(late).ReadyAt {
 				t.Errorf("due are %v, next %d, %v", due, next-b.now, err)
 			}
-			if due, _, err := b.m.DueJobs(t.Context(), b.now+5000, 10); err != nil || !slices.Equal(due, []job.ID{late}) {
+			if due, _, err := b.m.Query().DueJobs(t.Context(), b.now+5000, 10); err != nil || !slices.Equal(due, []job.ID{late}) {
 				t.Errorf("later are due %v, %v", due, err)
 			}
 			b.reopen()
@@ -215,7 +214,7 @@ func TestDependsOn_many(t *testing.T) {
 		b.t.Helper()
 		for {
 			b.flush()
-			ids, _, err := b.m.ExpiringJobs(t.Context(), b.now, 100)
+			ids, _, err := b.m.Query().ExpiringJobs(t.Context(), b.now, 100)
 			if err != nil {
 				b.t.Fatal(err)
 			}
@@ -275,11 +274,7 @@ func TestDependsOn_many(t *testing.T) {
 // lastReleasing is the job of the newest event of that type.
 func (b *harness) lastReleasing() (id job.ID) {
 	b.t.Helper()
-	events, err := b.m.storedEvents(context.Background(), job.EventID{}, 1<<62, 1<<20)
-	if err != nil {
-		b.t.Fatal(err)
-	}
-	for _, e := range events {
+	for _, e := range feedOf(b.t, b.m) {
 		if e.Type == job.JobReleasingDependents {
 			id = e.Job
 		}

@@ -157,7 +157,7 @@ func TestDelete(t *testing.T) {
 	}
 	b.finish(waiting, job.OutcomeCompleted, job.Completed, nil)
 	b.flush()
-	feed := b.m.Subscribe(b.m.LastEvent())
+	feed := b.m.Feed().Subscribe(b.m.Feed().LastEvent())
 	if r := b.mustApply(&command.Delete{Jobs: all}); r.Count != 2 {
 		t.Errorf("counted %d", r.Count)
 	}
@@ -173,7 +173,7 @@ func TestDelete(t *testing.T) {
 		}
 		b.reopen()
 		var n int
-		err := b.m.store.ListPool.QueryRowContext(t.Context(),
+		err := b.m.live.DB.ListPool.QueryRowContext(t.Context(),
 			"SELECT (SELECT count(*) FROM jobs) + (SELECT count(*) FROM log_heads) + (SELECT count(*) FROM log_chunks) + (SELECT count(*) FROM keys)").Scan(&n)
 		if err != nil || n != 0 {
 			t.Errorf("%d rows left, %v", n, err)
@@ -187,7 +187,7 @@ func TestDelete(t *testing.T) {
 func TestSetQueue(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
-	feed := b.m.Subscribe(job.EventID{})
+	feed := b.m.Feed().Subscribe(job.EventID{})
 	b.mustApply(&command.SetQueue{Queue: "q", Paused: true, Reason: "maintenance"})
 	at := b.now
 	b.mustApply(&command.SetQueue{Queue: "q", Paused: true, Reason: "longer"})
@@ -205,7 +205,7 @@ func TestSetQueue(t *testing.T) {
 	if q, _ := b.m.Queue("q"); q.Paused || q.Reason != "" || q.PausedAt != 0 {
 		t.Errorf("got %+v", q)
 	}
-	feed = b.m.Subscribe(feed.Cursor())
+	feed = b.m.Feed().Subscribe(feed.Cursor())
 	var got []job.EventType
 	for len(got) < 4 {
 		events, err := feed.Next(t.Context())
@@ -251,7 +251,7 @@ func TestAgents(t *testing.T) {
 		}
 		b.reopen()
 	}
-	events, err := b.m.Subscribe(job.EventID{}).Next(t.Context())
+	events, err := b.m.Feed().Subscribe(job.EventID{}).Next(t.Context())
 	if err != nil || !slices.Equal(eventTypes(events), []job.EventType{job.AgentConnected, job.AgentConnected, job.AgentChanged, job.AgentGone, job.AgentGone}) {
 		t.Errorf("events %v, %v", events, err)
 	}

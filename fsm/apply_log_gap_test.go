@@ -7,11 +7,12 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/query"
 )
 
 // formatLogGaps writes a log as "1 2 +3 6": the numbers of the lines, and before them with a
 // plus how many are said to be missing.
-func formatLogGaps(rows []LogRow) string {
+func formatLogGaps(rows []query.LogRow) string {
 	var s strings.Builder
 	for _, r := range rows {
 		if r.DroppedLines > 0 {
@@ -35,7 +36,7 @@ func TestLogGaps(t *testing.T) {
 	}
 	want := func(t *testing.T, b *harness, id job.ID, want string) {
 		t.Helper()
-		if got := formatLogGaps(b.logOf(id, LogQuery{})); got != want {
+		if got := formatLogGaps(b.logOf(id, query.LogQuery{})); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
@@ -62,10 +63,10 @@ func TestLogGaps(t *testing.T) {
 		b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: cut(logLines(3, 2, 10), 2)})
 		b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: cut(logLines(10, 1, 10), 8)})
 		want(t, b, id, "+2 3 4 +5 10 ")
-		if rows := b.logOf(id, LogQuery{Before: 10, Tail: 1}); len(rows) != 1 || rows[0].Seq != 4 {
+		if rows := b.logOf(id, query.LogQuery{Before: 10, Tail: 1}); len(rows) != 1 || rows[0].Seq != 4 {
 			t.Errorf("before the last line: %v", rows)
 		}
-		if rows := b.logOf(id, LogQuery{After: 4}); rows[0].DroppedBytes != 50 {
+		if rows := b.logOf(id, query.LogQuery{After: 4}); rows[0].DroppedBytes != 50 {
 			t.Errorf("%d bytes are said to be missing", rows[0].DroppedBytes)
 		}
 	})
@@ -79,7 +80,7 @@ func TestLogGaps(t *testing.T) {
 			b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: cut(logLines(seq+4, 6, 100), 4)})
 		}
 		last := int64(0)
-		for _, r := range b.logOf(id, LogQuery{}) {
+		for _, r := range b.logOf(id, query.LogQuery{}) {
 			if r.Seq != last+r.DroppedLines+1 {
 				t.Fatalf("line %d after %d, cut %d", r.Seq, last, r.DroppedLines)
 			}
@@ -117,7 +118,7 @@ func TestLogGaps(t *testing.T) {
 		b.mustApply(late("agent-1", 2))
 		b.now += 10
 		b.mustReject(late("agent-1", 3), job.ErrStaleFence.Code)
-		if got := formatLogGaps(b.logOf(id, LogQuery{Attempt: 1})); got != "1 2 " {
+		if got := formatLogGaps(b.logOf(id, query.LogQuery{Attempt: 1})); got != "1 2 " {
 			t.Errorf("the first attempt has %q", got)
 		}
 		want(t, b, id, "1 2 ")

@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/fsm/record"
 )
 
@@ -20,16 +21,16 @@ func logLines(from, n int, size int) []job.LogLine {
 	return list
 }
 
-func (b *harness) logOf(id job.ID, q LogQuery) []LogRow {
+func (b *harness) logOf(id job.ID, q query.LogQuery) []query.LogRow {
 	b.t.Helper()
-	rows, err := b.m.JobLog(b.t.Context(), id, q)
+	rows, err := b.m.Query().JobLog(b.t.Context(), id, q)
 	if err != nil {
 		b.t.Fatal(err)
 	}
 	return rows
 }
 
-func lineSeqs(rows []LogRow) []int64 {
+func lineSeqs(rows []query.LogRow) []int64 {
 	list := make([]int64, len(rows))
 	for i := range rows {
 		list[i] = rows[i].Seq
@@ -43,7 +44,7 @@ func TestLog(t *testing.T) {
 		b := setup(t, Config{})
 		id := b.mustApply(submission(nil)).Job
 		f := b.dispatch(id)
-		if rows := b.logOf(id, LogQuery{}); len(rows) != 0 {
+		if rows := b.logOf(id, query.LogQuery{}); len(rows) != 0 {
 			t.Errorf("a log before the first line: %v", rows)
 		}
 		rev := b.job(id).Rev
@@ -57,7 +58,7 @@ func TestLog(t *testing.T) {
 			t.Errorf("log lines changed the revision from %d to %d", rev, got)
 		}
 		for range 2 {
-			rows := b.logOf(id, LogQuery{})
+			rows := b.logOf(id, query.LogQuery{})
 			if len(rows) != 100 {
 				t.Fatalf("%d lines", len(rows))
 			}
@@ -80,7 +81,7 @@ func TestLog(t *testing.T) {
 		b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(1, 5, 10)})
 		b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(3, 5, 10)})
 		b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: []job.LogLine{{Text: "without a number"}}})
-		if got := fmt.Sprint(lineSeqs(b.logOf(id, LogQuery{}))); got != "[1 2 3 4 5 6 7 8]" {
+		if got := fmt.Sprint(lineSeqs(b.logOf(id, query.LogQuery{}))); got != "[1 2 3 4 5 6 7 8]" {
 			t.Errorf("got %v", got)
 		}
 	})
@@ -97,7 +98,7 @@ func TestLog(t *testing.T) {
 				b.reopen()
 			}
 		}
-		rows := b.logOf(id, LogQuery{})
+		rows := b.logOf(id, query.LogQuery{})
 		kept, gaps := int64(0), 0
 		for i, r := range rows {
 			kept += int64(len(r.Text)) + record.LogLineOverhead
@@ -120,7 +121,7 @@ func TestLog(t *testing.T) {
 		}
 		b.flush()
 		var n int
-		if err := b.m.store.ListPool.QueryRowContext(t.Context(), "SELECT count(*) FROM log_chunks").Scan(&n); err != nil || n != len(b.logHead(id, f).Chunks) {
+		if err := b.m.live.DB.ListPool.QueryRowContext(t.Context(), "SELECT count(*) FROM log_chunks").Scan(&n); err != nil || n != len(b.logHead(id, f).Chunks) {
 			t.Errorf("%d chunks are stored, %v; the head knows %d", n, err, len(b.logHead(id, f).Chunks))
 		}
 	})
@@ -130,7 +131,7 @@ func TestLog(t *testing.T) {
 		id := b.mustApply(submission(nil)).Job
 		f := b.dispatch(id)
 		b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(1, 3, 6<<10)})
-		rows := b.logOf(id, LogQuery{})
+		rows := b.logOf(id, query.LogQuery{})
 		if len(rows) != 1 || rows[0].Seq != 3 || rows[0].DroppedLines != 2 {
 			t.Errorf("got lines %v, cut %d", lineSeqs(rows), rows[0].DroppedLines)
 		}
@@ -147,24 +148,24 @@ func TestLog(t *testing.T) {
 		}
 		for _, tt := range []struct {
 			name string
-			q    LogQuery
+			q    query.LogQuery
 			want string
 		}{
-			{"newest", LogQuery{}, "[1 2 3]"},
-			{"first", LogQuery{Attempt: 1}, "[1]"},
-			{"one without a log", LogQuery{Attempt: 2}, "[]"},
-			{"one that never was", LogQuery{Attempt: 9}, "[]"},
-			{"all", LogQuery{Attempt: -1}, "[1 1 2 3]"},
-			{"after", LogQuery{After: 2}, "[3]"},
-			{"tail", LogQuery{Tail: 2}, "[2 3]"},
-			{"limit", LogQuery{Limit: 2}, "[1 2]"},
-			{"tail and limit", LogQuery{Tail: 2, Limit: 1}, "[2]"},
+			{"newest", query.LogQuery{}, "[1 2 3]"},
+			{"first", query.LogQuery{Attempt: 1}, "[1]"},
+			{"one without a log", query.LogQuery{Attempt: 2}, "[]"},
+			{"one that never was", query.LogQuery{Attempt: 9}, "[]"},
+			{"all", query.LogQuery{Attempt: -1}, "[1 1 2 3]"},
+			{"after", query.LogQuery{After: 2}, "[3]"},
+			{"tail", query.LogQuery{Tail: 2}, "[2 3]"},
+			{"limit", query.LogQuery{Limit: 2}, "[1 2]"},
+			{"tail and limit", query.LogQuery{Tail: 2, Limit: 1}, "[2]"},
 		} {
 			if got := fmt.Sprint(lineSeqs(b.logOf(id, tt.q))); got != tt.want {
 				t.Errorf("%s: got %v, want %s", tt.name, got, tt.want)
 			}
 		}
-		if _, err := b.m.JobLog(t.Context(), 77, LogQuery{}); err == nil {
+		if _, err := b.m.Query().JobLog(t.Context(), 77, query.LogQuery{}); err == nil {
 			t.Error("the log of an unknown job was read")
 		}
 	})
@@ -172,7 +173,7 @@ func TestLog(t *testing.T) {
 
 func (b *harness) logHead(id job.ID, f job.Fence) *record.LogHead {
 	b.t.Helper()
-	h, err := b.m.state.tables.LogHeads.Get(b.t.Context(), record.AttemptKey{Job: id, Fence: f})
+	h, err := b.m.live.Tables.LogHeads.Get(b.t.Context(), record.AttemptKey{Job: id, Fence: f})
 	if err != nil || h == nil {
 		b.t.Fatalf("head %v, %v", h, err)
 	}

@@ -5,13 +5,14 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 func (b *harness) readyJobs() (ids []job.ID) {
 	b.t.Helper()
 	b.flush()
-	rows, err := b.m.ReadyJobs(b.t.Context(), ReadyGroup{Queue: "default", Type: "email.send"}, ReadyPos{}, 10)
+	rows, err := b.m.Query().ReadyJobs(b.t.Context(), query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyPos{}, 10)
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -24,7 +25,7 @@ func (b *harness) readyJobs() (ids []job.ID) {
 func (b *harness) dueJobs() (due []job.ID, next job.Time) {
 	b.t.Helper()
 	b.flush()
-	due, next, err := b.m.DueJobs(b.t.Context(), b.now, 10)
+	due, next, err := b.m.Query().DueJobs(b.t.Context(), b.now, 10)
 	if err != nil {
 		b.t.Fatal(err)
 	}

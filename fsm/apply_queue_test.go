@@ -31,7 +31,7 @@ func (b *harness) endAs(id job.ID, outcome job.Outcome, next job.State) {
 func (b *harness) queueRows() (n int) {
 	b.t.Helper()
 	b.flush()
-	if err := b.m.store.ListPool.QueryRowContext(b.t.Context(), "SELECT count(*) FROM queues").Scan(&n); err != nil {
+	if err := b.m.live.DB.ListPool.QueryRowContext(b.t.Context(), "SELECT count(*) FROM queues").Scan(&n); err != nil {
 		b.t.Fatal(err)
 	}
 	return n
@@ -132,7 +132,7 @@ func TestRemovedQueue(t *testing.T) {
 		b.mustApply(&command.Delete{Jobs: []job.ID{other}})
 		for range 2 {
 			b.wantNoQueue()
-			if n, err := b.m.CountJobs(t.Context(), JobFilter{Queues: []string{"mail"}}); n != 1 || err != nil || b.m.Stats().Jobs[job.Completed] != 1 {
+			if n, err := b.m.Query().CountJobs(t.Context(), job.Filter{Queues: []string{"mail"}}); n != 1 || err != nil || b.m.Stats().Jobs[job.Completed] != 1 {
 				t.Errorf("%d jobs are counted, %v, and %v", n, err, b.m.Stats().Jobs)
 			}
 			if n := b.queueRows(); n != 1 {

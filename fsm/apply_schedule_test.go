@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/feed"
 )
 
 // harnessWithSchedule makes a machine whose schema knows schedules, with one named "s".
@@ -60,7 +61,7 @@ func (b *harness) completeJob(id job.ID) {
 func (b *harness) tickActions(name string) (all []job.TickAction) {
 	b.t.Helper()
 	b.flush()
-	list, err := b.m.Ticks(b.t.Context(), job.Key(name), 0, 1000)
+	list, err := b.m.Query().Ticks(b.t.Context(), job.Key(name), 0, 1000)
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -171,12 +172,12 @@ func TestTick(t *testing.T) {
 	})
 	t.Run("tells the feed", func(t *testing.T) {
 		b := harnessWithSchedule(t, job.OverlapAllow)
-		from := b.m.LastEvent()
+		from := b.m.Feed().LastEvent()
 		fired := b.nextTick("s", 10, job.TickFired)
 		id := b.mustApply(fired).Job
 		b.mustApply(b.nextTick("s", 10, job.TickMissed))
 		b.flush()
-		for _, sub := range []*Subscription{b.m.Subscribe(from), b.m.Subscribe(from)} {
+		for _, sub := range []*feed.Subscription{b.m.Feed().Subscribe(from), b.m.Feed().Subscribe(from)} {
 			var got []job.Event
 			for len(got) < 3 {
 				events, err := sub.Next(t.Context())
@@ -252,7 +253,7 @@ func TestTicksEmitEvents(t *testing.T) {
 			b := harnessWithSchedule(t, tt.overlap)
 			want := tt.do(b)
 			b.flush()
-			sub := b.m.Subscribe(job.EventID{})
+			sub := b.m.Feed().Subscribe(job.EventID{})
 			var got []string
 			for n := len(want); len(got) < n; {
 				events, err := sub.Next(t.Context())
@@ -373,7 +374,7 @@ func TestSetSchedule(t *testing.T) {
 		b := harnessWithSchedule(t, job.OverlapAllow)
 		id := b.mustApply(&command.RunSchedule{Schedule: "s", Times: []job.Time{5, 7, 9}, Reason: "why"}).Jobs[0]
 		b.flush()
-		history, err := b.m.Ticks(t.Context(), "s", 0, 9)
+		history, err := b.m.Query().Ticks(t.Context(), "s", 0, 9)
 		if err != nil || len(history) != 1 {
 			t.Fatalf("history %+v, %v", history, err)
 		}
@@ -400,11 +401,11 @@ func TestTickHistory(t *testing.T) {
 		b.mustApply(b.nextTick("s", 1, job.TickMissed))
 	}
 	b.flush()
-	first, err := b.m.Ticks(t.Context(), "s", 0, 50)
+	first, err := b.m.Query().Ticks(t.Context(), "s", 0, 50)
 	if err != nil || len(first) != 50 || first[0].Seq != job.MaxTicksKept+extra {
 		t.Fatalf("%d entries, the first %+v, %v", len(first), first[0], err)
 	}
-	rest, err := b.m.Ticks(t.Context(), "s", first[49].Seq, 1000)
+	rest, err := b.m.Query().Ticks(t.Context(), "s", first[49].Seq, 1000)
 	if err != nil || len(rest) != job.MaxTicksKept-50 || rest[len(rest)-1].Seq != extra+1 {
 		t.Fatalf("%d more, the last %+v, %v", len(rest), rest[len(rest)-1], err)
 	}

@@ -71,11 +71,3 @@ func formatSetting(x *job.Setting, v int64, set bool) string {
 	}
 	return x.Format(v)
 }
-
-// Settings returns the settings of the cluster as they were set; Settings of the row
-// are those in force.
-func (m *Machine) Settings() *job.SettingsRow {
-	m.swapMu.RLock()
-	defer m.swapMu.RUnlock()
-	return m.state.tables.SettingsRow()
-}

@@ -51,7 +51,7 @@ func TestSubmit(t *testing.T) {
 	})
 	t.Run("an assignment dispatches in the same entry", func(t *testing.T) {
 		b := setup(t, Config{})
-		feed := b.m.Subscribe(job.EventID{})
+		feed := b.m.Feed().Subscribe(job.EventID{})
 		s := submission(nil)
 		a := assign()
 		s.Assign = &a

@@ -96,3 +96,9 @@ func (a *entryApplier) deleteUnconfiguredTwin(key job.Key) {
 		a.tables.Twins.Remove(key)
 	}
 }
+
+// ErrNoTwin says that nothing is known of what an agent should be, nor has it said what it is.
+func ErrNoTwin(agent string) *job.Error {
+	return job.Errorf(job.NotFound, "twin_not_found", "agent %s has no twin", agent).
+		WithHint("PATCH /v1/agents/%s/twin/desired makes one, also before the agent comes", agent)
+}

@@ -17,7 +17,7 @@ func TestTriggerMemoryIsLimitedAcrossWorkflows(t *testing.T) {
 	}
 	want := func(fits bool, c *command.SetWorkflow) {
 		t.Helper()
-		if err := b.m.CheckTriggers(&command.Item{Command: c}); (err == nil) != fits {
+		if err := b.m.Cost().CheckTriggers(&command.Item{Command: c}); (err == nil) != fits {
 			t.Errorf("%s with %d bytes: got %v, want accepted=%v", c.Name, c.TriggerBytes, err, fits)
 		}
 	}

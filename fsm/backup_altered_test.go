@@ -10,9 +10,12 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/integrity"
 	"github.com/orrery-io/orrery/fsm/internal/segment"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/tinylib/msgp/msgp"
@@ -105,9 +108,9 @@ func execMutation(t *testing.T, db *sql.DB, query string, args ...any) {
 }
 
 // tryBackup does what a restore does before anything is touched.
-func tryBackup(t *testing.T, path string) (BackupInfo, error) {
+func tryBackup(t *testing.T, path string) (backupfile.Info, error) {
 	t.Helper()
-	info, err := CheckBackup(t.Context(), path)
+	info, err := backupfile.Check(t.Context(), path)
 	if err == nil {
 		info.Anomalies, err = DryRunRestore(t.Context(), path, info)
 	}
@@ -120,7 +123,7 @@ func tryBackup(t *testing.T, path string) (BackupInfo, error) {
 // useAltered restores a file, and goes on from it: everything that agents have is worked
 // on and ended, everything that has ended is deleted, the schedules are run, and the rows
 // can be verified and opened again. Nothing of that may stop the machine.
-func useAltered(t *testing.T, path string, info BackupInfo) {
+func useAltered(t *testing.T, path string, info backupfile.Info) {
 	t.Helper()
 	b := setup(t, Config{})
 	b.allowAnomalies = info.Anomalies.Count > 0
@@ -142,7 +145,7 @@ func useAltered(t *testing.T, path string, info BackupInfo) {
 			b.apply(&command.AppendLog{Job: i, Fence: j.Fence, Lines: logLines(int(b.logSeq(i, j.Fence))+1, 30, 400)})
 			b.apply(&command.Finish{Job: i, Fence: j.Fence, Outcome: job.OutcomeFailed, NextState: job.Failed, LogSeq: b.logSeq(i, j.Fence) + 2})
 		}
-		if _, err := b.m.JobLog(t.Context(), i, LogQuery{Attempt: -1}); err != nil {
+		if _, err := b.m.Query().JobLog(t.Context(), i, query.LogQuery{Attempt: -1}); err != nil {
 			t.Fatal(err)
 		}
 		if j.IdempotencyKey != "" {
@@ -159,7 +162,7 @@ func useAltered(t *testing.T, path string, info BackupInfo) {
 	b.verify()
 	b.reopen()
 	b.verify()
-	if found, err := newView(b.m.store).inspect(t.Context(), b.index); err != nil || len(found.corrections) > 0 {
+	if found, err := integrity.Inspect(t.Context(), b.m.live.DB, b.index); err != nil || found.HasCorrections() {
 		t.Errorf("afterwards %+v, %v", found, err)
 	}
 }

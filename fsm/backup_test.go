@@ -11,8 +11,10 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/integrity"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/disk"
 )
@@ -30,8 +32,8 @@ func (b *harness) backup() string {
 func (b *harness) logicalRows() (all []string) {
 	b.t.Helper()
 	b.flush()
-	for _, query := range replicatedRowQueries(b.m.SchemaVersion())[2:] { // neither meta nor the feed
-		err := b.m.store.EachRow(b.t.Context(), query, func(r database.Row) error {
+	for _, query := range integrity.ReplicatedRowQueries(b.m.SchemaVersion())[2:] { // neither meta nor the feed
+		err := b.m.live.DB.EachRow(b.t.Context(), query, func(r database.Row) error {
 			cols, err := r.Columns()
 			if err != nil {
 				return err
@@ -63,7 +65,7 @@ func TestBackup(t *testing.T) {
 	b.markSnapshot(b.index)
 	want, index := b.logicalRows(), b.index
 	path := b.backup()
-	info, err := CheckBackup(t.Context(), path)
+	info, err := backupfile.Check(t.Context(), path)
 	if err != nil || info.Index != index || info.Term != 1 || info.ClusterID != "old" || info.Version != "v9" || info.CreatedAt != b.now {
 		t.Fatalf("%+v, %v", info, err)
 	}
@@ -77,7 +79,7 @@ func TestBackup(t *testing.T) {
 	restore := func(t *testing.T, c *harness, at SnapshotMarker) {
 		t.Helper()
 		before := c.m.LastTime()
-		feed := c.m.Subscribe(c.m.LastEvent())
+		feed := c.m.Feed().Subscribe(c.m.Feed().LastEvent())
 		got, err := c.m.Install(t.Context(), copyFile(t, path), at)
 		if err != nil || got.Index != at.Index || got.Term != at.Term || string(got.Configuration) != string(at.Configuration) {
 			t.Fatalf("%+v, %v", got, err)
@@ -111,7 +113,7 @@ func TestBackup(t *testing.T) {
 		if _, err := b.m.Job(t.Context(), lost); err == nil {
 			t.Errorf("job %d is still there", lost)
 		}
-		sub := b.m.Subscribe(b.m.LastEvent())
+		sub := b.m.Feed().Subscribe(b.m.Feed().LastEvent())
 		next := b.mustApply(submission(nil)).Job
 		if next <= lost {
 			t.Errorf("job %d got the id of another: %d", next, lost)
@@ -209,17 +211,17 @@ func TestBackupRejectsBadInput(t *testing.T) {
 		{"no meta", file(t, content, "DELETE FROM meta"), "backup_damaged"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			_, err := CheckBackup(t.Context(), tt.path)
+			_, err := backupfile.Check(t.Context(), tt.path)
 			wantCode(t, err, tt.code)
 		})
 	}
-	if _, err := CheckBackup(t.Context(), good); err != nil {
+	if _, err := backupfile.Check(t.Context(), good); err != nil {
 		t.Error(err)
 	}
 
 	t.Run("a column that says something else than its job", func(t *testing.T) {
 		path := file(t, content, "UPDATE jobs SET state = 5 WHERE id = 9")
-		info, err := CheckBackup(t.Context(), path)
+		info, err := backupfile.Check(t.Context(), path)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -259,7 +261,7 @@ func TestBackupRejectsBadInput(t *testing.T) {
 	t.Run("no folder, no room", func(t *testing.T) {
 		_, err := b.m.Backup(t.Context(), filepath.Join(t.TempDir(), "none", "b"), time.Now(), "")
 		wantCode(t, err, "backup_folder")
-		wantCode(t, CheckFreeSpace(good, 1<<60, 0), "disk_full")
+		wantCode(t, backupfile.CheckFreeSpace(good, 1<<60, 0), "disk_full")
 	})
 }
 
@@ -270,11 +272,11 @@ func editBackupFile(t *testing.T, path string, change func()) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Truncate(path, info.Size()-trailerSize); err != nil {
+	if err := os.Truncate(path, info.Size()-backupfile.TrailerSize); err != nil {
 		t.Fatal(err)
 	}
 	change()
-	if err := addTrailer(t.Context(), path); err != nil {
+	if err := backupfile.AddTrailer(t.Context(), path); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -316,11 +318,11 @@ func TestDamagedBackups(t *testing.T) {
 		}
 		path := filepath.Join(t.TempDir(), "b")
 		writeFile(t, path, string(damaged))
-		fits := random.IntN(3) == 0 && len(damaged) > int(trailerSize)
+		fits := random.IntN(3) == 0 && len(damaged) > int(backupfile.TrailerSize)
 		if fits {
 			editBackupFile(t, path, func() {})
 		}
-		info, err := CheckBackup(t.Context(), path)
+		info, err := backupfile.Check(t.Context(), path)
 		if err == nil {
 			_, err = DryRunRestore(t.Context(), path, info)
 		}
@@ -357,11 +359,11 @@ func TestPauseSchedules(t *testing.T) {
 	}
 	b.mustApply(&command.PauseSchedule{Name: "paused", Paused: true, Reason: "by hand"})
 	path := b.backup()
-	n, err := PauseSchedules(t.Context(), path, "restored")
+	n, err := backupfile.PauseSchedules(t.Context(), path, "restored")
 	if err != nil || n != 1 {
 		t.Fatalf("%d paused, %v", n, err)
 	}
-	info, err := CheckBackup(t.Context(), path)
+	info, err := backupfile.Check(t.Context(), path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -424,7 +426,7 @@ func TestRestoreKeepsLongestLease(t *testing.T) {
 				t.Errorf("the lease is %s, and an agent may hold one of %s", before.Lease, before.LongestLease)
 			}
 			path = b.backup()
-			info, err := CheckBackup(t.Context(), path)
+			info, err := backupfile.Check(t.Context(), path)
 			if err == nil {
 				err = strictDryRunRestore(t.Context(), path, info)
 			}

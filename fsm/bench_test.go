@@ -246,7 +246,7 @@ func BenchmarkJob(b *testing.B) {
 // sees it.
 func BenchmarkLatency(b *testing.B) {
 	bb := setup(b, Config{FlushEvery: 20 * time.Millisecond})
-	s := bb.m.Subscribe(bb.m.LastEvent())
+	s := bb.m.Feed().Subscribe(bb.m.Feed().LastEvent())
 	b.ReportAllocs()
 	for b.Loop() {
 		bb.mustApply(submission(nil))

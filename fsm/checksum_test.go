@@ -42,7 +42,7 @@ func TestRowChecksums(t *testing.T) {
 		if _, err := b.m.Job(t.Context(), 1); !database.IsLost(err) {
 			t.Errorf("reading the job says %v", err)
 		}
-		if _, _, err := b.m.Jobs(t.Context(), JobFilter{}, 0, 10); !database.IsLost(err) {
+		if _, _, err := b.m.Query().Jobs(t.Context(), job.Filter{}, 0, 10); !database.IsLost(err) {
 			t.Errorf("listing jobs says %v", err)
 		}
 		if len(told) != 2 || !database.IsLost(told[0]) {
@@ -86,7 +86,7 @@ func TestRowChecksums(t *testing.T) {
 		if _, err := b.m.Job(t.Context(), id); !database.IsLost(err) {
 			t.Errorf("reading the job says %v", err)
 		}
-		if _, _, err := b.m.Jobs(t.Context(), JobFilter{}, 0, 10); !database.IsLost(err) {
+		if _, _, err := b.m.Query().Jobs(t.Context(), job.Filter{}, 0, 10); !database.IsLost(err) {
 			t.Errorf("listing jobs says %v", err)
 		}
 		if _, err := b.m.Hash(t.Context(), b.mustApply(&command.Verify{}).Index); !database.IsLost(err) {
@@ -97,7 +97,7 @@ func TestRowChecksums(t *testing.T) {
 		dir := databaseWithJob(t)
 		flipBit(t, statePath(dir), "feed")
 		b := setup(t, Config{Dir: dir})
-		s := b.m.Subscribe(job.EventID{})
+		s := b.m.Feed().Subscribe(job.EventID{})
 		if _, err := s.Next(t.Context()); !database.IsLost(err) {
 			t.Errorf("the feed says %v", err)
 		}

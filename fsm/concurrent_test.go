@@ -10,6 +10,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/query"
 )
 
 // TestConcurrentReaders asks everything that can be asked, from many goroutines, while the
@@ -53,7 +54,7 @@ func TestConcurrentReaders(t *testing.T) {
 		return err
 	})
 	ask(func() error {
-		jobs, _, err := b.m.Jobs(ctx, JobFilter{States: []job.State{job.Pending, job.Completed}}, 0, 20)
+		jobs, _, err := b.m.Query().Jobs(ctx, job.Filter{States: []job.State{job.Pending, job.Completed}}, 0, 20)
 		for i := 1; i < len(jobs); i++ {
 			if jobs[i].ID >= jobs[i-1].ID {
 				return errors.New("not in order")
@@ -62,11 +63,11 @@ func TestConcurrentReaders(t *testing.T) {
 		return err
 	})
 	ask(func() error {
-		_, err := b.m.ReadyJobs(ctx, ReadyGroup{Queue: "default", Type: "email.send"}, ReadyPos{}, 20)
+		_, err := b.m.Query().ReadyJobs(ctx, query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyPos{}, 20)
 		return err
 	})
 	ask(func() error {
-		_, err := b.m.activePage(ctx, 0, 20)
+		_, err := b.m.reader.ActiveJobs(ctx, 0, 20)
 		return err
 	})
 	ask(func() error {
@@ -84,7 +85,7 @@ func TestConcurrentReaders(t *testing.T) {
 		b.m.FeedTrimIndex(math.MaxUint64)
 		return b.m.WaitApplied(ctx, index)
 	})
-	feed := b.m.Subscribe(job.EventID{})
+	feed := b.m.Feed().Subscribe(job.EventID{})
 	seen := job.EventID{}
 	ask(func() error {
 		events, err := feed.Next(ctx)

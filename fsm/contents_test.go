@@ -10,6 +10,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/integrity"
 	"github.com/orrery-io/orrery/fsm/internal/segment"
 )
 
@@ -29,7 +30,7 @@ func TestInconsistentDatabaseIsReported(t *testing.T) {
 			b.completeJobs(segment.MinJobs)
 			b.mustApply(keyedSubmit("k", "h"))
 			b.verify()
-			db, err := sql.Open("sqlite", b.m.store.Path)
+			db, err := sql.Open("sqlite", b.m.live.DB.Path)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -40,7 +41,7 @@ func TestInconsistentDatabaseIsReported(t *testing.T) {
 			_, verified := b.m.Hash(t.Context(), b.mustApply(&command.Verify{}).Index)
 			_, saved := b.m.Backup(t.Context(), path, time.Now(), "v")
 			for _, err := range []error{verified, saved} {
-				if e, ok := errors.AsType[*job.Error](err); !ok || e.Code != CodeInconsistent {
+				if e, ok := errors.AsType[*job.Error](err); !ok || e.Code != integrity.CodeInconsistent {
 					t.Errorf("got %v", err)
 				}
 			}

@@ -48,8 +48,8 @@ func NextBase(known uint64, now time.Time) (uint64, error) {
 
 // LastID returns the highest ID that has been issued or skipped.
 func (m *Machine) LastID() job.ID {
-	m.applyMu.Lock()
-	defer m.applyMu.Unlock()
+	m.live.ApplyMu.Lock()
+	defer m.live.ApplyMu.Unlock()
 	return m.state.lastID
 }
 

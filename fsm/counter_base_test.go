@@ -47,16 +47,16 @@ func TestRecoveredInit(t *testing.T) {
 	b := setupNewest(t)
 	b.mustApply(&command.Init{ClusterID: "old"})
 	id := b.mustApply(submission(nil)).Job
-	cursor := b.m.LastEvent()
+	cursor := b.m.Feed().LastEvent()
 
 	const base = 1 << 42
 	b.index = base - 1
 	b.mustApply(&command.Init{ClusterID: "new", Replaces: "old", Recovered: true})
 	b.reopen()
 
-	_, err := b.m.Subscribe(cursor).Next(t.Context())
+	_, err := b.m.Feed().Subscribe(cursor).Next(t.Context())
 	wantCode(t, err, "events_trimmed")
-	events, err := b.m.SubscribeStored(job.EventID{}, job.JobSubmitted).Poll(t.Context())
+	events, err := b.m.Feed().SubscribeStored(job.EventID{}, job.JobSubmitted).Poll(t.Context())
 	if err != nil || len(events) != 1 || events[0].Job != id {
 		t.Errorf("triggers get %v, %v; want the submission of job %d", events, err, id)
 	}

@@ -1,13 +1,9 @@
 package fsm
 
 import (
-	"context"
-	"database/sql"
 	"slices"
 	"sort"
 	"sync"
-
-	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // minDigests is how many recent digests are kept for comparisons with nodes that lag. The history
@@ -49,15 +45,4 @@ func (m *Machine) Digest(index uint64) Digest {
 		return Digest{}
 	}
 	return h.digests[n-1]
-}
-
-// clearDigest removes the digest from a backup that is being restored. Its position may belong to
-// the log of another cluster, and must not be compared with the same position in this one.
-func clearDigest(ctx context.Context, tx *sql.Tx) error {
-	var version int
-	if err := tx.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil || version < schema.Digest {
-		return err
-	}
-	_, err := tx.ExecContext(ctx, "UPDATE meta SET digest = NULL")
-	return err
 }

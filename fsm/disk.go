@@ -9,13 +9,13 @@ import (
 
 // DiskUsage returns the space that the database uses and is about to use.
 func (m *Machine) DiskUsage(ctx context.Context) (disk.DatabaseUsage, error) {
-	m.swapMu.RLock()
-	defer m.swapMu.RUnlock()
-	d := disk.DatabaseUsage{Promised: m.state.tables.Batches.CallbackBytes.Load()}
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	d := disk.DatabaseUsage{Promised: m.live.Tables.Batches.CallbackBytes.Load()}
 	var err error
-	d.Used, d.Reusable, err = m.store.PageUsage(ctx)
-	m.applyMu.Lock()
-	defer m.applyMu.Unlock()
+	d.Used, d.Reusable, err = m.live.DB.PageUsage(ctx)
+	m.live.ApplyMu.Lock()
+	defer m.live.ApplyMu.Unlock()
 	_, bytes := m.state.dirtyTotals()
 	d.Unflushed = int64(bytes)
 	return d, err
@@ -25,12 +25,12 @@ func (m *Machine) DiskUsage(ctx context.Context) (disk.DatabaseUsage, error) {
 // delays flushes only briefly, so call it repeatedly. A database that was created without
 // auto_vacuum keeps its free pages.
 func (m *Machine) Shrink() error {
-	m.flushMu.Lock()
-	defer m.flushMu.Unlock()
+	m.flusher.mu.Lock()
+	defer m.flusher.mu.Unlock()
 	if err := m.fatalError(); err != nil {
 		return err
 	}
-	if err := m.store.Shrink(); err != nil {
+	if err := m.live.DB.Shrink(); err != nil {
 		return fmt.Errorf("shrink the database: %w", err)
 	}
 	return nil

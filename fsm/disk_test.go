@@ -72,7 +72,7 @@ func TestCallbacksCountBeforeTheyAreCreated(t *testing.T) {
 	if promised < n*512<<10 {
 		t.Errorf("%d bytes are promised", promised)
 	}
-	if got := b.m.JobCost(jobs[n-1]); got < 1<<20 {
+	if got := b.m.Cost().JobCost(jobs[n-1]); got < 1<<20 {
 		t.Errorf("the last job of a batch weighs %d bytes", got)
 	}
 	b.reopen()

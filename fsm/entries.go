@@ -3,9 +3,8 @@ package fsm
 import (
 	"fmt"
 
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/fsm/schema"
 )
 
@@ -55,12 +54,13 @@ func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
 	}
 	m.metrics.commands.Add(float64(len(decoded.Items)))
 	decoded.Release()
-	m.publish(&a)
+	m.feed.Publish(a.feedEntry, a.feedTrimmed, m.flusher.stored.Load())
+	m.appliedSignal.Broadcast()
 	clear(a.events)
 	m.eventBuf = a.events[:0]
 	m.metrics.entries.Inc()
 	m.wakeFlusher(jobs)
-	if a.verifyRequested || m.state.schema != int(m.schema.Load()) {
+	if a.verifyRequested || m.state.schema != int(m.live.Schema.Load()) {
 		if err := m.flushAndVerify(&a); err != nil {
 			return nil, err
 		}
@@ -71,8 +71,8 @@ func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
 // applyLocked applies the items under the lock that keeps the flusher out. It returns
 // how many jobs are dirty afterwards.
 func (m *Machine) applyLocked(e *Entry, a *entryApplier, items []command.Item) ([]command.Result, int, error) {
-	m.applyMu.Lock()
-	defer m.applyMu.Unlock()
+	m.live.ApplyMu.Lock()
+	defer m.live.ApplyMu.Unlock()
 	if e.Term < m.state.term {
 		return nil, 0, fmt.Errorf("log entry %d has term %d, but term %d was applied before: the log does not belong to this database", e.Index, e.Term, m.state.term)
 	}
@@ -97,9 +97,9 @@ func (m *Machine) applyLocked(e *Entry, a *entryApplier, items []command.Item) (
 	}
 	m.setPosition(e.Index, e.Term)
 	if len(a.events) > 0 {
-		a.feedEntry = newFeedEntry(a)
+		a.feedEntry = feed.NewEntry(a.index, a.now, a.events, a.replacedSpecBytes)
 		m.state.unflushedFeed = append(m.state.unflushedFeed, a.feedEntry)
-		m.state.unflushedFeedBytes += a.feedEntry.exclusiveBytes
+		m.state.unflushedFeedBytes += a.feedEntry.ExclusiveBytes
 	}
 	jobs, bytes := m.state.dirtyTotals()
 	if bytes > m.cfg.DirtyBytes/2 {
@@ -108,53 +108,26 @@ func (m *Machine) applyLocked(e *Entry, a *entryApplier, items []command.Item) (
 	return results, jobs, nil
 }
 
-// newFeedEntry copies the events out of the buffer in which they were collected: a
-// batch stays in memory for long, and shall not be larger than it must.
-func newFeedEntry(a *entryApplier) *feedEntry {
-	x := &feedEntry{index: a.index, time: a.now, events: make([]job.Event, len(a.events))}
-	x.bytes = 200 * len(a.events)
-	x.exclusiveBytes = x.bytes + a.replacedSpecBytes
-	copy(x.events, a.events)
-	for i := range a.events {
-		if j := a.events[i].Row; j != nil {
-			x.bytes += record.JobSize(j)
-			x.exclusiveBytes += record.JobVersionSize(j)
-		}
-	}
-	return x
-}
-
-// publish tells everybody about an entry.
-func (m *Machine) publish(a *entryApplier) {
-	if a.feedTrimmed != m.feedTrimmed.Load() {
-		m.feedTrimmed.Store(a.feedTrimmed)
-	}
-	if len(a.events) > 0 {
-		m.ring.add(a.feedEntry, m.stored.Load())
-	}
-	m.appliedSignal.Broadcast()
-}
-
 // wakeFlusher tells the flusher that there is work.
 func (m *Machine) wakeFlusher(jobs int) {
 	select {
-	case m.wake <- struct{}{}:
+	case m.flusher.wake <- struct{}{}:
 	default:
 	}
 	if jobs < m.cfg.DirtyRows/2 {
 		return
 	}
 	select {
-	case m.wakeUrgent <- struct{}{}:
+	case m.flusher.wakeUrgent <- struct{}{}:
 	default:
 	}
 }
 
 // flushIfOverBudget holds apply up while too much is dirty.
 func (m *Machine) flushIfOverBudget() error {
-	m.applyMu.Lock()
+	m.live.ApplyMu.Lock()
 	jobs, bytes := m.state.dirtyTotals()
-	m.applyMu.Unlock()
+	m.live.ApplyMu.Unlock()
 	if jobs < m.cfg.DirtyRows && bytes < m.cfg.DirtyBytes {
 		return nil
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/cost"
 )
 
 // TestFitEntry finds a command that names jobs and whose entry would not be bounded by
@@ -15,23 +16,23 @@ import (
 func TestFitEntry(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
-	id := b.mustApply(submission(func(s *job.Spec) { s.Payload = job.JSON(`"` + strings.Repeat("x", 2*largeRowBytes) + `"`) })).Job
+	id := b.mustApply(submission(func(s *job.Spec) { s.Payload = job.JSON(`"` + strings.Repeat("x", 2*wantLargeRowBytes) + `"`) })).Job
 	for _, k := range command.Kinds() {
 		c := command.New(k)
 		v := reflect.ValueOf(c).Elem()
 		want := 0
 		if f := v.FieldByName("Job"); f.IsValid() && f.Type() == reflect.TypeFor[job.ID]() {
 			f.Set(reflect.ValueOf(id))
-			want = largeRowBytes
+			want = wantLargeRowBytes
 		}
 		if f := v.FieldByName("Jobs"); f.IsValid() && f.Type() == reflect.TypeFor[[]job.ID]() {
 			f.Set(reflect.ValueOf([]job.ID{id, id}))
-			want = 2 * largeRowBytes
+			want = 2 * wantLargeRowBytes
 		}
 		if k == command.KindAppendLog || k == command.KindDelete {
 			want = 0 // they leave no row of a job in memory
 		}
-		if _, got := b.m.FitEntry([]command.Item{{Command: c}}, MaxRelatedBytes); got < want || want == 0 && got != 0 {
+		if _, got := b.m.Cost().FitEntry([]command.Item{{Command: c}}, cost.MaxRelatedBytes); got < want || want == 0 && got != 0 {
 			t.Errorf("%s touches %d bytes, want %d or more", k, got, want)
 		}
 	}
@@ -40,7 +41,7 @@ func TestFitEntry(t *testing.T) {
 func TestFitEntryCountsRelatedJobs(t *testing.T) {
 	t.Parallel()
 	b := setupNewest(t)
-	const size = 2 * largeRowBytes
+	const size = 2 * wantLargeRowBytes
 	payload := job.JSON(`"` + strings.Repeat("x", size) + `"`)
 	debounce := &job.Debounce{Key: "k", Wait: job.Hour}
 	large := b.mustApply(submission(func(s *job.Spec) { s.Payload, s.Debounce = payload, debounce })).Job
@@ -54,7 +55,7 @@ func TestFitEntryCountsRelatedJobs(t *testing.T) {
 		"new batch":    &command.CreateBatch{Jobs: []command.Submit{*dependent(), *dependent()}},
 		"cancellation": &command.Cancel{Job: b.mustApply(dependent()).Job},
 	} {
-		if _, got := b.m.FitEntry([]command.Item{{Command: c}}, MaxRelatedBytes); got < size || got >= 2*size {
+		if _, got := b.m.Cost().FitEntry([]command.Item{{Command: c}}, cost.MaxRelatedBytes); got < size || got >= 2*size {
 			t.Errorf("%s touches %d bytes, want one row of about %d", name, got, size)
 		}
 	}
@@ -64,7 +65,7 @@ func TestFitEntryCountsSharedJobsOnce(t *testing.T) {
 	t.Parallel()
 	b := setupNewest(t)
 	const size = 1_000_000
-	const fit = MaxRelatedBytes / size
+	const fit = cost.MaxRelatedBytes / size
 	payload := job.JSON(`"` + strings.Repeat("x", size) + `"`)
 	var submits, cancels []command.Item
 	for range fit + 1 {
@@ -76,7 +77,7 @@ func TestFitEntryCountsSharedJobsOnce(t *testing.T) {
 	for name, items := range map[string][]command.Item{"submissions": submits, "cancellations": cancels} {
 		const limit, rounds = 2 << 20, 20
 		items = append(slices.Repeat(items[:fit], rounds), items[fit])
-		if got, _ := b.m.FitEntry(items, limit); got != fit*rounds {
+		if got, _ := b.m.Cost().FitEntry(items, limit); got != fit*rounds {
 			t.Errorf("%d %s share an entry, want %d", got, name, fit*rounds)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/cost"
 )
 
 func TestSmallCommandsCountAtExpandedSize(t *testing.T) {
@@ -32,7 +33,7 @@ func TestSmallCommandsCountAtExpandedSize(t *testing.T) {
 		"twins":            {&command.ChangeTwin{Agents: []job.Key{"a", "b"}, Patch: job.JSON("{}")}, 2},
 		"redrive":          {&command.Redrive{Jobs: make([]job.ID, 4), Payload: text}, 3},
 	} {
-		if _, got := b.m.FitEntry([]command.Item{{Command: c.command}}, MaxRelatedBytes); got/size != c.copies {
+		if _, got := b.m.Cost().FitEntry([]command.Item{{Command: c.command}}, cost.MaxRelatedBytes); got/size != c.copies {
 			t.Errorf("%s touches %d bytes, want %d copies of %d", name, got, c.copies, size)
 		}
 	}

@@ -3,17 +3,17 @@ package fsm
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"reflect"
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/feed"
 )
 
 // readEvents takes events until it has n.
-func readEvents(t *testing.T, s *Subscription, n int) []job.Event {
+func readEvents(t *testing.T, s *feed.Subscription, n int) []job.Event {
 	t.Helper()
 	var all []job.Event
 	for len(all) < n {
@@ -53,24 +53,24 @@ func TestFeed(t *testing.T) {
 	t.Run("the ring, SQLite and a restart tell the same", func(t *testing.T) {
 		b := setup(t, Config{})
 		fill(b, 50)
-		live := withoutRows(readEvents(t, b.m.Subscribe(job.EventID{}), 150))
+		live := withoutRows(readEvents(t, b.m.Feed().Subscribe(job.EventID{}), 150))
 		for i := 1; i < len(live); i++ {
 			if !live[i-1].ID.Less(live[i].ID) {
 				t.Fatalf("%s before %s", live[i-1].ID, live[i].ID)
 			}
 		}
 		b.reopen()
-		if stored := readEvents(t, b.m.Subscribe(job.EventID{}), 150); !reflect.DeepEqual(live, stored) {
+		if stored := readEvents(t, b.m.Feed().Subscribe(job.EventID{}), 150); !reflect.DeepEqual(live, stored) {
 			t.Errorf("stored events differ:\n%+v\n%+v", live[0], stored[0])
 		}
 	})
 	t.Run("a listener resumes anywhere without a gap or a repeat", func(t *testing.T) {
 		b := setup(t, Config{})
 		fill(b, 5)
-		all := withoutRows(readEvents(t, b.m.Subscribe(job.EventID{}), 15))
+		all := withoutRows(readEvents(t, b.m.Feed().Subscribe(job.EventID{}), 15))
 		for range 2 {
 			for i, e := range all[:14] {
-				if got := withoutRows(readEvents(t, b.m.Subscribe(e.ID), 14-i)); !reflect.DeepEqual(got, all[i+1:]) {
+				if got := withoutRows(readEvents(t, b.m.Feed().Subscribe(e.ID), 14-i)); !reflect.DeepEqual(got, all[i+1:]) {
 					t.Errorf("after %s: %v", e.ID, got)
 				}
 			}
@@ -82,7 +82,7 @@ func TestFeed(t *testing.T) {
 		fill(b, 30)
 		b.reopen()
 		fill(b, 30) // these are in the ring
-		all := readEvents(t, b.m.Subscribe(job.EventID{}), 180)
+		all := readEvents(t, b.m.Feed().Subscribe(job.EventID{}), 180)
 		for i, e := range all {
 			if want := (job.EventID{Index: uint64(i/3 + 1), N: uint32(i % 3)}); e.ID != want {
 				t.Fatalf("event %d has id %s, want %s", i, e.ID, want)
@@ -95,15 +95,11 @@ func TestFeed(t *testing.T) {
 		for i := range batch {
 			batch[i] = submission(nil)
 		}
-		slow := b.m.Subscribe(job.EventID{})
-		const entries = maxRingEvents/1000 + 20
+		slow := b.m.Feed().Subscribe(job.EventID{})
+		const entries = wantMaxRingEvents/1000 + 20
 		for range entries {
 			b.apply(batch...)
 			b.flush()
-		}
-		r := &b.m.ring
-		if r.eventCount > maxRingEvents || r.base == 0 {
-			t.Errorf("the ring holds %d events, its base is %d", r.eventCount, r.base)
 		}
 		seen := readEvents(t, slow, 1000*entries)
 		for i, e := range seen {
@@ -112,21 +108,18 @@ func TestFeed(t *testing.T) {
 			}
 		}
 	})
-	t.Run("the ring is bounded by bytes", func(t *testing.T) {
+	t.Run("events that exceed the ring are read from SQLite", func(t *testing.T) {
 		b := setup(t, Config{})
 		big := job.JSON(`"` + string(make([]byte, job.MaxPayload-2)) + `"`)
 		for range 2 * b.m.cfg.RingBytes / job.MaxPayload {
 			b.mustApply(submission(func(x *job.Spec) { x.Payload = big }))
 			b.flush()
 		}
-		if b.m.ring.bytes > b.m.cfg.RingBytes {
-			t.Errorf("the ring holds %d bytes", b.m.ring.bytes)
-		}
-		readEvents(t, b.m.Subscribe(job.EventID{}), 2*b.m.cfg.RingBytes/job.MaxPayload)
+		readEvents(t, b.m.Feed().Subscribe(job.EventID{}), 2*b.m.cfg.RingBytes/job.MaxPayload)
 	})
 	t.Run("waits for the next event and for its context", func(t *testing.T) {
 		b := setup(t, Config{})
-		s := b.m.Subscribe(b.m.LastEvent())
+		s := b.m.Feed().Subscribe(b.m.Feed().LastEvent())
 		got := make(chan []job.Event)
 		go func() {
 			events, _ := s.Next(t.Context())
@@ -149,13 +142,13 @@ func TestFeed(t *testing.T) {
 		b.mustApply(&command.TrimFeed{Through: 4})
 		for range 2 {
 			for _, after := range []job.EventID{{}, {Index: 2, N: math.MaxUint32}, {Index: 4, N: 1}} {
-				_, err := b.m.Subscribe(after).Next(t.Context())
+				_, err := b.m.Feed().Subscribe(after).Next(t.Context())
 				wantCode(t, err, "events_trimmed")
 			}
-			if first := b.m.FirstEvent(); first != endOfEntry(4) {
+			if first := b.m.Feed().FirstEvent(); first != afterEntry(4) {
 				t.Errorf("first event %s", first)
 			}
-			events := readEvents(t, b.m.Subscribe(b.m.FirstEvent()), 18)
+			events := readEvents(t, b.m.Feed().Subscribe(b.m.Feed().FirstEvent()), 18)
 			if events[0].ID.Index != 5 {
 				t.Errorf("begins with %s", events[0].ID)
 			}
@@ -167,7 +160,7 @@ func TestFeed(t *testing.T) {
 		b.mustApply(&command.TrimFeed{Through: 2}) // backwards: nothing happens
 		b.mustApply(&command.TrimFeed{Through: math.MaxUint64})
 		b.flush()
-		if got := b.m.FirstEvent(); got != endOfEntry(b.index-1) {
+		if got := b.m.Feed().FirstEvent(); got != afterEntry(b.index-1) {
 			t.Errorf("first event %s, a trim reaches up to the entry before its own", got)
 		}
 		if n := b.m.Stats().FeedBytes; n != 0 {
@@ -193,7 +186,7 @@ func TestFeed(t *testing.T) {
 			t.Errorf("%d bytes are left", n)
 		}
 		var sum int64
-		if err := b.m.store.ListPool.QueryRowContext(t.Context(), "SELECT sum(length(doc)) FROM feed").Scan(&sum); err != nil || sum != b.m.Stats().FeedBytes {
+		if err := b.m.live.DB.ListPool.QueryRowContext(t.Context(), "SELECT sum(length(doc)) FROM feed").Scan(&sum); err != nil || sum != b.m.Stats().FeedBytes {
 			t.Errorf("the size is kept as %d, and is %d, %v", b.m.Stats().FeedBytes, sum, err)
 		}
 		if _, ok := b.m.FeedTrimIndex(math.MaxUint64); ok {
@@ -210,7 +203,7 @@ func TestFeed_ofSomeTypes(t *testing.T) {
 		b.mustApply(&command.SetQueue{Queue: "q"})
 	}
 	types := []job.EventType{job.QueuePaused, job.QueueResumed}
-	live := b.m.SubscribeTypes(b.m.LastEvent(), types...)
+	live := b.m.Feed().SubscribeTypes(b.m.Feed().LastEvent(), types...)
 	for range 3 {
 		b.apply(submission(nil), submission(nil))
 		changed()
@@ -223,71 +216,12 @@ func TestFeed_ofSomeTypes(t *testing.T) {
 	}
 	// The same from the store, and what follows from the ring.
 	b.flush()
-	b.m.ring.reset(b.index)
-	late := b.m.SubscribeTypes(job.EventID{}, types...)
+	b.m.feed.Reset(b.index, 0, b.m.feed.Size())
+	late := b.m.Feed().SubscribeTypes(job.EventID{}, types...)
 	if again := readEvents(t, late, 6); !reflect.DeepEqual(withoutRows(got), withoutRows(again)) {
 		t.Errorf("got %v, want %v", again, got)
 	}
 	b.apply(submission(nil))
 	changed()
 	readEvents(t, late, 2)
-}
-
-func TestFeedEntryEncoding(t *testing.T) {
-	t.Parallel()
-	x := &feedEntry{index: 77, time: 123456, events: []job.Event{
-		{Type: job.JobSubmitted, Job: 5, JobType: "a", Queue: "default", State: job.Pending},
-		{Type: job.JobDispatched, Job: 5, JobType: "a", Queue: "default", State: job.Dispatched, Fence: 77, Attempt: 1, Agent: "g"},
-		{Type: job.JobFailed, Job: 2, JobType: "b", Queue: "default", State: job.Failed, Fence: 9, Attempt: 300, Agent: "g", Detail: "no"},
-		{Type: job.AgentGone, Subject: job.Subject{Name: "g"}, Detail: "lost"},
-		{Type: job.ScheduleFired, Subject: job.Subject{Name: "s"}, Job: 5, JobType: "a", Queue: "default", State: job.Pending},
-		{Type: job.QueuePaused, Subject: job.Subject{Name: "default", Namespace: "other"}},
-		{Type: job.SettingsChanged, Detail: "lease"},
-		{Type: job.JobChanged, Job: 5, JobType: "a", Queue: "default", FromQueue: "mail", State: job.Pending},
-		{Type: job.JobSubmitted, Job: math.MaxInt64},
-		{Type: job.JobSubmitted, Job: 1},
-	}}
-	for i := range 40 { // more words than are looked back for
-		x.events = append(x.events, job.Event{Type: job.JobReady, Job: job.ID(i), JobType: fmt.Sprint("t", i%20), Queue: fmt.Sprint("q", i%3)})
-	}
-	for i := range x.events {
-		x.events[i].ID = job.EventID{Index: 77, N: uint32(i)}
-		x.events[i].Time = x.time
-		s := &x.events[i].Subject
-		if s.Kind = x.events[i].Type.Kind(); s.Kind == job.KindJob {
-			s.ID = x.events[i].Job
-		}
-		if s.Namespace == "" && s.Kind != "settings" {
-			s.Namespace = job.DefaultNamespace
-		}
-	}
-	doc := appendFeedEntry(nil, x)
-	got, err := decodeFeedEntry(77, doc)
-	if err != nil || !reflect.DeepEqual(got.events, x.events) || got.time != x.time {
-		t.Fatalf("got %+v, %v", got, err)
-	}
-	for n := range doc {
-		if _, err := decodeFeedEntry(77, doc[:n]); err == nil {
-			t.Errorf("%d of %d bytes were decoded", n, len(doc))
-		}
-	}
-	if _, err := decodeFeedEntry(77, append(doc, 0)); err == nil {
-		t.Error("a byte too many was decoded")
-	}
-}
-
-func FuzzDecodeFeedEntry(f *testing.F) {
-	f.Add(appendFeedEntry(nil, &feedEntry{time: 1, events: []job.Event{{Type: job.JobReady, Job: 1, JobType: "a", Queue: "a"}, {Job: 3, Detail: "x"}}}))
-	f.Add(appendFeedEntry(nil, &feedEntry{time: 1, events: []job.Event{{Type: job.QueuePaused, Subject: job.Subject{Namespace: "n", Name: "q", ID: 7}}}}))
-	f.Add([]byte{feedFormat, 0, 0xdd, 0xff, 0xff, 0xff, 0xff})
-	f.Fuzz(func(t *testing.T, doc []byte) {
-		x, err := decodeFeedEntry(1, doc)
-		if err != nil {
-			return
-		}
-		again, err := decodeFeedEntry(1, appendFeedEntry(nil, x))
-		if err != nil || !reflect.DeepEqual(x, again) {
-			t.Errorf("%+v became %+v, %v", x, again, err)
-		}
-	})
 }

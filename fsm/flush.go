@@ -3,10 +3,14 @@ package fsm
 import (
 	"context"
 	"fmt"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/feed"
+	"github.com/orrery-io/orrery/fsm/internal/notify"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/obs"
@@ -30,7 +34,7 @@ type flushBatch struct {
 	hasStagedJobs bool // some jobs have no row yet
 
 	rows int // how many are written
-	feed []*feedEntry
+	feed []*feed.Entry
 }
 
 // maxRowsForCompaction is the size from which a flush has no time to compact segments.
@@ -59,7 +63,7 @@ func (m *Machine) Run(ctx context.Context) error {
 	pace := time.NewTimer(0)
 	defer pace.Stop()
 	for {
-		if m.flushed.Load() < m.stored.Load() { // young jobs are left
+		if m.flusher.flushed.Load() < m.flusher.stored.Load() { // young jobs are left
 			m.wakeFlusher(0)
 		}
 		select {
@@ -67,14 +71,14 @@ func (m *Machine) Run(ctx context.Context) error {
 			return m.flushNow(flushOptions{sync: true, force: true, allRows: true})
 		case <-m.stopped:
 			return m.fatalError()
-		case <-m.wake:
+		case <-m.flusher.wake:
 		}
 		start := time.Now()
 		if err := m.flushNow(flushOptions{}); err != nil {
 			return err
 		}
 		every := m.cfg.FlushEvery
-		if m.busy.Load() {
+		if m.flusher.busy.Load() {
 			every = max(every, busyFlushInterval)
 		}
 		pace.Reset(max(0, every-time.Since(start)))
@@ -82,7 +86,7 @@ func (m *Machine) Run(ctx context.Context) error {
 		case <-ctx.Done():
 		case <-m.stopped:
 		case <-pace.C:
-		case <-m.wakeUrgent:
+		case <-m.flusher.wakeUrgent:
 		}
 	}
 }
@@ -90,12 +94,12 @@ func (m *Machine) Run(ctx context.Context) error {
 // Flush makes everything that was applied before the call readable in SQLite.
 func (m *Machine) Flush(context.Context) error {
 	index := m.applied.Load()
-	if m.flushed.Load() >= index {
+	if m.flusher.flushed.Load() >= index {
 		return m.fatalError()
 	}
-	m.flushMu.Lock()
-	defer m.flushMu.Unlock()
-	if m.flushed.Load() >= index {
+	m.flusher.mu.Lock()
+	defer m.flusher.mu.Unlock()
+	if m.flusher.flushed.Load() >= index {
 		return m.fatalError() // the flush that was under way had it
 	}
 	return m.flushLocked(flushOptions{allRows: true})
@@ -107,8 +111,8 @@ func (m *Machine) Flush(context.Context) error {
 func (m *Machine) WaitFlushed(ctx context.Context) error {
 	index := m.applied.Load()
 	for {
-		flushed := m.flushDone.Wait()
-		if m.flushed.Load() >= index {
+		flushed := m.flusher.flushDone.Wait()
+		if m.flusher.flushed.Load() >= index {
 			return nil
 		}
 		select {
@@ -122,12 +126,12 @@ func (m *Machine) WaitFlushed(ctx context.Context) error {
 }
 
 // Flushing reports whether a flush is writing to SQLite. It never waits.
-func (m *Machine) Flushing() bool { return m.writing.Load() }
+func (m *Machine) Flushing() bool { return m.flusher.writing.Load() }
 
 // flushNow writes what is dirty now. It waits for a flush under way.
 func (m *Machine) flushNow(why flushOptions) error {
-	m.flushMu.Lock()
-	defer m.flushMu.Unlock()
+	m.flusher.mu.Lock()
+	defer m.flusher.mu.Unlock()
 	return m.flushLocked(why)
 }
 
@@ -136,23 +140,23 @@ func (m *Machine) flushLocked(why flushOptions) error {
 		return err
 	}
 	start := time.Now()
-	f := &m.flushBuf
+	f := &m.flusher.batch
 	if !m.collectDirty(f, why) {
 		return nil
 	}
-	m.busy.Store(float64(f.rows) > busyRowsPerSecond*start.Sub(m.lastFlush).Seconds())
-	m.lastFlush = start
-	m.writing.Store(true)
+	m.flusher.busy.Store(float64(f.rows) > busyRowsPerSecond*start.Sub(m.flusher.lastFlush).Seconds())
+	m.flusher.lastFlush = start
+	m.flusher.writing.Store(true)
 	if f.migrateTo != 0 { // readers ask for the columns that there are
-		m.swapMu.Lock()
-		defer m.swapMu.Unlock()
+		m.live.SwapMu.Lock()
+		defer m.live.SwapMu.Unlock()
 	}
-	var feedBytes int64
-	err := m.store.Write(database.WriteOptions{Sync: why.sync, Busy: m.busy.Load(), MigrateTo: f.migrateTo}, func(tx *database.Tx) (err error) {
-		if err := m.state.tables.Write(tx, f.rows < maxRowsForCompaction); err != nil {
+	err := m.live.DB.Write(database.WriteOptions{Sync: why.sync, Busy: m.flusher.busy.Load(), MigrateTo: f.migrateTo}, func(tx *database.Tx) error {
+		if err := m.live.Tables.Write(tx, f.rows < maxRowsForCompaction); err != nil {
 			return err
 		}
-		if feedBytes, err = m.writeFeed(tx, f.feed, f.feedTrimmed, f.base); err != nil {
+		feedBytes, err := m.feed.Write(tx, f.feed, f.feedTrimmed, f.base)
+		if err != nil {
 			return err
 		}
 		if err := m.state.requests.Write(tx); err != nil {
@@ -160,7 +164,7 @@ func (m *Machine) flushLocked(why flushOptions) error {
 		}
 		return f.writeMeta(tx, feedBytes)
 	})
-	m.writing.Store(false)
+	m.flusher.writing.Store(false)
 	if err != nil {
 		err = fmt.Errorf("flush up to log index %d: %w", f.index, err)
 		m.fail(err)
@@ -168,9 +172,9 @@ func (m *Machine) flushLocked(why flushOptions) error {
 		return err
 	}
 	if f.migrateTo != 0 {
-		m.schema.Store(int64(f.migrateTo))
+		m.live.Schema.Store(int64(f.migrateTo))
 	}
-	m.finishFlush(f, feedBytes, why)
+	m.finishFlush(f, why)
 	m.metrics.observeFlush(f.rows, time.Since(start))
 	clear(f.feed)
 	return nil
@@ -179,8 +183,8 @@ func (m *Machine) flushLocked(why flushOptions) error {
 // collectDirty collects what is dirty, between two entries. It reports whether there is
 // anything to write.
 func (m *Machine) collectDirty(f *flushBatch, why flushOptions) bool {
-	m.applyMu.Lock()
-	defer m.applyMu.Unlock()
+	m.live.ApplyMu.Lock()
+	defer m.live.ApplyMu.Unlock()
 	s := m.state
 	if why.marker != nil {
 		m.marker = *why.marker
@@ -190,15 +194,15 @@ func (m *Machine) collectDirty(f *flushBatch, why flushOptions) bool {
 		}
 		m.adoptConfiguration(m.marker)
 	}
-	if s.index == m.stored.Load() && s.pendingMigration == 0 && !why.force && !s.tables.Jobs.HasStaged() {
+	if s.index == m.flusher.stored.Load() && s.pendingMigration == 0 && !why.force && !s.tables.Jobs.HasStaged() {
 		return false
 	}
 	select {
-	case <-m.wakeUrgent: // it was about these rows, and another flush at once would write the young ones
+	case <-m.flusher.wakeUrgent: // it was about these rows, and another flush at once would write the young ones
 	default:
 	}
 	f.index, f.term, f.lastTime = s.index, s.term, s.lastTime
-	f.previousIndex = m.stored.Load()
+	f.previousIndex = m.flusher.stored.Load()
 	f.lastID, f.lastChunk, f.clusterID, f.feedTrimmed = s.lastID, s.lastChunkID, s.clusterID, s.feedTrimmed
 	f.conf, f.digest, f.base = s.raftConfig, s.digest, s.activeSettings.RestoreIndex
 	f.marker, f.migrateTo = why.marker, s.pendingMigration
@@ -206,27 +210,46 @@ func (m *Machine) collectDirty(f *flushBatch, why flushOptions) bool {
 	f.feed, s.unflushedFeed, s.unflushedFeedBytes = s.unflushedFeed, f.feed[:0], 0
 	f.rows = len(f.feed) + s.requests.TakeDirty() + s.tables.TakeDirty(tables.Flush{
 		PreviousIndex: f.previousIndex, LastID: s.lastID,
-		MayStage: !why.allRows && m.busy.Load() && s.schema >= schema.StagedJobs,
+		MayStage: !why.allRows && m.flusher.busy.Load() && s.schema >= schema.StagedJobs,
 	})
 	f.hasStagedJobs = s.tables.Jobs.HasStaged()
 	return true
 }
 
 // finishFlush tells everybody that SQLite has what the flush held.
-func (m *Machine) finishFlush(f *flushBatch, feedBytes int64, why flushOptions) {
-	m.feedSize.Store(feedBytes)
-	m.stored.Store(f.index)
+func (m *Machine) finishFlush(f *flushBatch, why flushOptions) {
+	m.feed.Committed()
+	m.flusher.stored.Store(f.index)
 	if f.hasStagedJobs {
-		m.flushed.Store(f.previousIndex) // what was young then has rows now
+		m.flusher.flushed.Store(f.previousIndex) // what was young then has rows now
 	} else {
-		m.flushed.Store(f.index)
+		m.flusher.flushed.Store(f.index)
 	}
 	if why.sync {
-		m.synced.Store(f.index)
+		m.flusher.synced.Store(f.index)
 	}
-	m.state.tables.MarkFlushed()
-	m.applyMu.Lock()
+	m.live.Tables.MarkFlushed()
+	m.live.ApplyMu.Lock()
 	m.state.requests.MarkFlushed(f.index)
-	m.applyMu.Unlock()
-	m.flushDone.Broadcast()
+	m.live.ApplyMu.Unlock()
+	m.flusher.flushDone.Broadcast()
+}
+
+// flushState is the progress of the flusher.
+type flushState struct {
+	// mu is held during a flush. Acquire it before the locks of tables.Live.
+	mu        sync.Mutex
+	batch     flushBatch  // reused for each flush
+	lastFlush time.Time   // when the last flush started
+	busy      atomic.Bool // so many rows change that flushes should be less frequent
+	writing   atomic.Bool // see Machine.Flushing
+
+	// Log indexes.
+	stored  atomic.Uint64 // entries up to this one are in SQLite
+	flushed atomic.Uint64 // queries find all changes of entries up to this one
+	synced  atomic.Uint64 // entries up to this one have been fsynced
+
+	flushDone  notify.Broadcaster // flushed has advanced
+	wake       chan struct{}      // there are dirty rows
+	wakeUrgent chan struct{}      // there are so many that the flusher should not pause
 }

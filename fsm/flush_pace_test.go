@@ -26,7 +26,7 @@ func TestFlushPace(t *testing.T) {
 			t.Helper()
 			time.Sleep(d)
 			synctest.Wait()
-			if got := b.m.flushed.Load() == b.index; got != flushed {
+			if got := b.m.flusher.flushed.Load() == b.index; got != flushed {
 				t.Errorf("after %s, flushed is %t", d, got)
 			}
 		}

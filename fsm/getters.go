@@ -1,10 +1,14 @@
 package fsm
 
 import (
+	"context"
+	"iter"
 	"slices"
+	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // Queues returns every queue with its counters, in the order of their keys.
@@ -14,16 +18,16 @@ func (m *Machine) Queues() []record.QueueInfo {
 
 // AllQueues is like Queues, but includes deleted queues that still count finished jobs.
 func (m *Machine) AllQueues() []record.QueueInfo {
-	m.swapMu.RLock()
-	defer m.swapMu.RUnlock()
-	return m.state.tables.Queues.All()
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	return m.live.Tables.Queues.All()
 }
 
 // Queue returns one queue, or job.ErrQueueNotFound.
 func (m *Machine) Queue(key job.Key) (record.QueueInfo, error) {
-	m.swapMu.RLock()
-	defer m.swapMu.RUnlock()
-	q, ok := m.state.tables.Queues.Get(key)
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	q, ok := m.live.Tables.Queues.Get(key)
 	if !ok {
 		return record.QueueInfo{}, job.ErrQueueNotFound
 	}
@@ -34,23 +38,355 @@ func (m *Machine) Queue(key job.Key) (record.QueueInfo, error) {
 // type. Jobs from before the schema had these counters are not among them: those of a queue
 // tell how many these are.
 func (m *Machine) TypeCounts(namespace string) []record.TypeCounts {
-	m.swapMu.RLock()
-	defer m.swapMu.RUnlock()
-	return m.state.tables.TypeCounts.InNamespace(namespace)
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	return m.live.Tables.TypeCounts.InNamespace(namespace)
 }
 
 // TypeTotals returns how many jobs of each type there are in all queues and namespaces, in
 // the form of a queue that is called like the type.
 func (m *Machine) TypeTotals() []record.QueueInfo {
-	m.swapMu.RLock()
-	defer m.swapMu.RUnlock()
-	return m.state.tables.TypeCounts.Totals()
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	return m.live.Tables.TypeCounts.Totals()
 }
 
 // LastHour returns the last sixty minutes of a namespace, oldest first, the one that goes on last, as far as this node
 // has seen them: those in which nothing happened have zeros.
 func (m *Machine) LastHour(namespace string, now job.Time) []record.MinuteStats {
-	m.swapMu.RLock()
-	defer m.swapMu.RUnlock()
-	return m.state.tables.TypeCounts.Minutes.LastHour(namespace, now)
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	return m.live.Tables.TypeCounts.Minutes.LastHour(namespace, now)
+}
+
+// Job returns the newest version of a job, or job.ErrJobNotFound.
+func (m *Machine) Job(ctx context.Context, id job.ID) (*job.Job, error) { return m.live.Job(ctx, id) }
+
+// JobInMemory returns the newest version of a job if that is in memory, else nil.
+func (m *Machine) JobInMemory(id job.ID) *job.Job {
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	j, _ := m.live.Tables.Jobs.Peek(id)
+	return j
+}
+
+// HasIdempotencyKey reports whether a job has an idempotency key, as far as this node has applied.
+func (m *Machine) HasIdempotencyKey(ctx context.Context, key job.Key) (bool, error) {
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	row, err := m.live.Tables.Keys.Get(ctx, key)
+	if err != nil {
+		return false, m.live.ReadError(err)
+	}
+	return row != nil, nil
+}
+
+// LogSeq returns the number of the last line that is stored of an attempt's log, 0
+// when there is none.
+func (m *Machine) LogSeq(ctx context.Context, id job.ID, fence job.Fence) (int64, error) {
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	head, err := m.live.Tables.LogHeads.Get(ctx, record.AttemptKey{Job: id, Fence: fence})
+	switch {
+	case err != nil:
+		return 0, m.live.ReadError(err)
+	case head == nil:
+		return 0, nil
+	default:
+		return head.LastSeq, nil
+	}
+}
+
+// Settings returns the settings of the cluster as they were set; Settings of the row
+// are those in force.
+func (m *Machine) Settings() *job.SettingsRow {
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	return m.live.Tables.SettingsRow()
+}
+
+// Agents returns every agent that is known, in the order of their keys.
+func (m *Machine) Agents() []*job.Agent {
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	return slices.Collect(m.live.Tables.Agents.From(""))
+}
+
+// Agent returns one agent, or job.ErrAgentNotFound.
+func (m *Machine) Agent(key job.Key) (*job.Agent, error) {
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	a, ok := m.live.Tables.Agents.Peek(key)
+	if !ok || a == nil {
+		return nil, job.ErrAgentNotFound
+	}
+	return a, nil
+}
+
+// Twin returns the twin of an agent, nil when there is none.
+func (m *Machine) Twin(agent job.Key) *job.Twin {
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	t, _ := m.live.Tables.Twins.Peek(agent)
+	return t
+}
+
+// Twins returns all twins, by namespace and agent.
+func (m *Machine) Twins() []*job.Twin {
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	var list []*job.Twin
+	m.live.Tables.Twins.Each(func(_ job.Key, t *job.Twin) { list = append(list, t) })
+	slices.SortFunc(list, func(a, b *job.Twin) int { return a.Key().Compare(b.Key()) })
+	return list
+}
+
+// StickyAgent returns the agent that had the newest job with a sticky key, "" when none is known.
+func (m *Machine) StickyAgent(key job.Key) string {
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	if r, _ := m.live.Tables.Sticky.Peek(key); r != nil {
+		return r.Agent
+	}
+	return ""
+}
+
+// HasStickyBefore reports whether command.ForgetSticky would find something.
+func (m *Machine) HasStickyBefore(at job.Time) (found bool) {
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	m.live.Tables.Sticky.Each(func(_ job.Key, r *record.StickyRow) { found = found || r.UsedAt < at })
+	return found
+}
+
+// Type returns what is said of a type of jobs, nil when that is nothing.
+func (m *Machine) Type(key job.Key) *job.Type {
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	return m.live.Tables.TypeOf(key)
+}
+
+// Types returns all types of jobs of which something is said, in the order of their keys.
+func (m *Machine) Types() []*job.Type {
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	var list []*job.Type
+	m.live.Tables.Types.Each(func(_ job.Key, t *job.Type) { list = append(list, t) })
+	slices.SortFunc(list, func(a, b *job.Type) int { return a.Key().Compare(b.Key()) })
+	return list
+}
+
+// Limits returns all limits that are declared or paused, by namespace and key.
+func (m *Machine) Limits() []*job.Limit {
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	return m.live.Tables.AllLimits()
+}
+
+// Limit returns a limit that is declared, or paused, by its own key, not by one that fits its
+// pattern.
+func (m *Machine) Limit(id job.Key) (*job.Limit, bool) {
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	l, _ := m.live.Tables.Limits.Peek(id)
+	return l, l != nil
+}
+
+// NextRateStart returns from when on more may start of what names the key of a rate, in the
+// microseconds of the log's clock; zero is at any time.
+func (m *Machine) NextRateStart(key job.Key) int64 {
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	if r, _ := m.live.Tables.Rates.Peek(key); r != nil {
+		return r.Next
+	}
+	return 0
+}
+
+// HasRatesBefore reports whether command.ForgetRates would find something.
+func (m *Machine) HasRatesBefore(next int64) (found bool) {
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	m.live.Tables.Rates.Each(func(_ job.Key, r *record.RateRow) { found = found || r.Next < next })
+	return found
+}
+
+// HasNamespace reports whether there is a namespace, as far as this node has applied.
+func (m *Machine) HasNamespace(name string) bool {
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	return m.live.Tables.HasNamespace(name)
+}
+
+// NamespaceInfo is a namespace with what it holds.
+type NamespaceInfo struct {
+	job.Namespace
+	// Jobs counts jobs by state, as QueueInfo does; Agents those that are connected.
+	Jobs                                [10]int64
+	Schedules, Workflows, Types, Agents int
+}
+
+// Namespaces returns every namespace with what it holds, the default one first, then by
+// name.
+func (m *Machine) Namespaces() []NamespaceInfo {
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	list := []NamespaceInfo{{Namespace: job.Namespace{Name: job.DefaultNamespace}}}
+	m.live.Tables.Namespaces.Each(func(_ job.Key, row *job.Namespace) { list = append(list, NamespaceInfo{Namespace: *row}) })
+	slices.SortFunc(list[1:], func(a, b NamespaceInfo) int { return strings.Compare(a.Name, b.Name) })
+	countContents(m.live.Tables, list)
+	return list
+}
+
+// Batch returns the newest version of a batch, or job.ErrBatchNotFound.
+func (m *Machine) Batch(ctx context.Context, id job.ID) (*job.Batch, error) {
+	if m.SchemaVersion() < schema.Policies {
+		return nil, job.ErrBatchNotFound
+	}
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	b, err := m.live.Tables.Batches.Get(ctx, id)
+	if err != nil {
+		return nil, m.live.ReadError(err)
+	}
+	if b == nil {
+		return nil, job.ErrBatchNotFound
+	}
+	return b, nil
+}
+
+// CountBatches returns how many batches there are in each state, in all namespaces.
+func (m *Machine) CountBatches() (n [job.BatchCancelled + 1]int64) {
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	for i := range n {
+		n[i] = m.live.Tables.Batches.Counts[i].Load()
+	}
+	return n
+}
+
+// Operations returns all operations, the newest first.
+func (m *Machine) Operations() []*job.Operation {
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	var list []*job.Operation
+	m.live.Tables.Operations.Each(func(_ job.Key, o *job.Operation) { list = append(list, o) })
+	slices.SortFunc(list, func(a, b *job.Operation) int { return int(b.ID - a.ID) })
+	return list
+}
+
+// Operation returns one operation, or job.ErrOperationNotFound.
+func (m *Machine) Operation(key job.Key) (*job.Operation, error) {
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	o, _ := m.live.Tables.Operations.Peek(key)
+	if o == nil {
+		return nil, job.ErrOperationNotFound
+	}
+	return o, nil
+}
+
+// Schedules returns every schedule, in the order of their keys.
+func (m *Machine) Schedules() []*job.Schedule { return slices.Collect(m.SchedulesFrom("")) }
+
+// SchedulesFrom returns the schedules from a key on, by namespace and name.
+func (m *Machine) SchedulesFrom(key job.Key) iter.Seq[*job.Schedule] {
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	return m.live.Tables.Schedules.From(key)
+}
+
+// LocalSchedules returns those that name an agent, in no order.
+func (m *Machine) LocalSchedules() []*job.Schedule {
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	var list []*job.Schedule
+	m.live.Tables.Schedules.Each(func(_ job.Key, s *job.Schedule) {
+		if s.Agent != "" {
+			list = append(list, s)
+		}
+	})
+	return list
+}
+
+// Schedule returns the newest version of a schedule, or job.ErrScheduleNotFound.
+func (m *Machine) Schedule(key job.Key) (*job.Schedule, error) {
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	s, ok := m.live.Tables.Schedules.Peek(key)
+	if !ok || s == nil {
+		return nil, job.ErrScheduleNotFound
+	}
+	return s, nil
+}
+
+// Workflow returns a workflow, nil when there is none.
+func (m *Machine) Workflow(key job.Key) *job.Workflow {
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	w, _ := m.live.Tables.Workflows.Peek(key)
+	return w
+}
+
+// Workflows returns all workflows, by namespace and name.
+func (m *Machine) Workflows() []*job.Workflow {
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	var list []*job.Workflow
+	m.live.Tables.Workflows.Each(func(_ job.Key, w *job.Workflow) { list = append(list, w) })
+	slices.SortFunc(list, func(a, b *job.Workflow) int { return a.Key().Compare(b.Key()) })
+	return list
+}
+
+// Definition returns one version of a workflow, nil when there is none.
+func (m *Machine) Definition(ctx context.Context, workflow job.Key, version int) (*job.WorkflowVersion, error) {
+	if m.SchemaVersion() < schema.Runs {
+		return nil, nil //nolint:nilnil // there is none
+	}
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	v, err := m.live.Tables.WorkflowVersions.Get(ctx, job.VersionKey(workflow, version))
+	return v, m.live.ReadError(err)
+}
+
+// DefinitionInMemory is like Definition but never reads from disk. It returns nil if the version
+// is not in memory.
+func (m *Machine) DefinitionInMemory(workflow job.Key, version int) *job.WorkflowVersion {
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	v, _ := m.live.Tables.WorkflowVersions.Peek(job.VersionKey(workflow, version))
+	return v
+}
+
+// WorkflowRun returns the newest version of a run, or an error of kind job.NotFound.
+func (m *Machine) WorkflowRun(ctx context.Context, id job.ID) (*job.Run, error) {
+	if m.SchemaVersion() < schema.Runs {
+		return nil, ErrNoRun(id)
+	}
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	r, err := m.live.Tables.Runs.Get(ctx, id)
+	if err != nil {
+		return nil, m.live.ReadError(err)
+	}
+	if r == nil {
+		return nil, ErrNoRun(id)
+	}
+	return r, nil
+}
+
+// RunInMemory returns the newest version of a run if that is in memory, else nil.
+func (m *Machine) RunInMemory(id job.ID) *job.Run {
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	r, _ := m.live.Tables.Runs.Peek(id)
+	return r
+}
+
+// RunItem returns one item of a step, nil when it has not begun.
+func (m *Machine) RunItem(ctx context.Context, ref job.StepRef) (*job.RunItem, error) {
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	x, err := m.live.Tables.RunItems.Get(ctx, ref)
+	return x, m.live.ReadError(err)
 }

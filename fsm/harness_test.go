@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"math"
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -37,9 +38,12 @@ const maxSeenRows = 2000
 
 // recordRows keeps the rows that the newest entry has made.
 func (b *harness) recordRows() {
-	x := b.m.ring.entryAt(b.index)
-	for i := 0; x != nil && i < len(x.events) && len(b.seenRows) < maxSeenRows; i++ {
-		if row := x.events[i].Row; row != nil {
+	events, err := b.m.feed.SubscribeStored(afterEntry(b.index - 1)).Poll(context.Background())
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	for i := 0; i < len(events) && len(b.seenRows) < maxSeenRows; i++ {
+		if row := events[i].Row; row != nil {
 			b.seenRows = append(b.seenRows, seenRow{row, b.encoded(row)})
 		}
 	}
@@ -224,3 +228,17 @@ func wantCode(t testing.TB, err error, code string) {
 		t.Fatalf("got %v, want an error with code %q", err, code)
 	}
 }
+
+// Limits of the subpackages that the tests rely on.
+const (
+	wantMaxPageBytes       = 1 << 20
+	wantMaxActivePageBytes = 4 << 20
+	wantDeadlineCheckBytes = 1 << 20
+	wantMaxSeeks           = 400
+	wantLargeRowBytes      = 64 << 10
+	wantMaxRingEvents      = 16_384
+	wantMaxVerifications   = 8
+)
+
+// afterEntry returns the position after all events of a log entry.
+func afterEntry(index uint64) job.EventID { return job.EventID{Index: index, N: math.MaxUint32} }

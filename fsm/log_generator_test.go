@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"reflect"
+	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -53,7 +54,7 @@ func (a *logGenerator) jobInState(states ...job.State) job.ID {
 	for range 8 {
 		id := a.randomJobs()
 		j, err := a.b.m.Job(context.Background(), id)
-		if err == nil && matchesAnyState(states, j.State) {
+		if err == nil && (len(states) == 0 || slices.Contains(states, j.State)) {
 			return id
 		}
 	}

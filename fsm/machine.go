@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -10,72 +9,64 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/cost"
 	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/feed"
+	"github.com/orrery-io/orrery/fsm/integrity"
 	"github.com/orrery-io/orrery/fsm/internal/notify"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
-// Machine is the state machine with its database. Open makes one; Run writes to
-// disk while Apply goes on; everything else is reading, and safe for concurrent
-// use.
+// Machine is the replicated state machine and its database. Create it with Open, call Run in a
+// goroutine of its own, and call Apply from one goroutine. All other methods are safe for
+// concurrent use.
+//
+// Machine itself returns single rows and resident tables. Use Query for lists and searches, Feed
+// for events, and Cost to estimate what a command will cost.
 type Machine struct {
 	cfg     Config
 	log     *slog.Logger
 	metrics *metrics
 	dir     database.Generation
 
-	// swapMu keeps readers out while Install replaces store and state.
-	swapMu sync.RWMutex
-	store  *database.DB
-	state  *state // apply's; of readers only what is safe for them
+	live   tables.Live
+	state  *state         // replaced together with live.Tables; changed under live.ApplyMu
+	marker SnapshotMarker // under live.ApplyMu
 
-	// applyMu is held by apply for one entry, and by the flusher while it takes
-	// what is dirty: it sees the state between entries only.
-	applyMu sync.Mutex
-	marker  SnapshotMarker // under applyMu
-
-	applied       atomic.Uint64               // index of position, for those who need no more
-	position      atomic.Pointer[logPosition] // changed under applyMu
-	feedTrimmed   atomic.Uint64
-	loadCount     atomic.Uint64 // see Loads
-	schema        atomic.Int64
+	// Copies of parts of state, for readers that must not wait for apply.
+	applied       atomic.Uint64 // position's index
+	position      atomic.Pointer[logPosition]
 	clusterID     atomic.Pointer[string]
-	appliedSignal notify.Broadcaster // applied has moved
-	eventBuf      []job.Event        // buffer of apply
-	ring          eventRing
-
-	flushState
-	feedDeleted   uint64
-	feedSize      atomic.Int64
-	verifications verificationLog
+	loadCount     atomic.Uint64
 	digests       digestHistory
+	appliedSignal notify.Broadcaster // applied has advanced
 
+	eventBuf []job.Event // reused by apply for each entry
+
+	flusher   flushState
+	feed      *feed.Feed
+	reader    *query.Reader
+	estimator *cost.Estimator
+
+	verifier        integrity.Verifier
 	corruptSnapshot atomic.Bool
 
-	stopped  chan struct{} // closed by fail
-	fatalErr atomic.Pointer[error]
-	failMu   sync.Mutex
-
+	stopped   chan struct{} // closed by fail
+	fatalErr  atomic.Pointer[error]
+	failMu    sync.Mutex
 	closeOnce sync.Once
 }
 
-// flushState is how far the database is, and what the flusher works with.
-type flushState struct {
-	// flushMu is held during a flush. Lock order: flushMu, gate, applyMu.
-	flushMu   sync.Mutex
-	flushBuf  flushBatch    // buffers, used again
-	lastFlush time.Time     // a flush began
-	busy      atomic.Bool   // so much changes that flushes are to be fewer
-	writing   atomic.Bool   // see Flushing
-	stored    atomic.Uint64 // entries up to it are in SQLite
-	flushed   atomic.Uint64 // and queries find all that they have changed
-	synced    atomic.Uint64 // fsynced
+// Query returns the reader for lists, searches and the scheduler's indexes.
+func (m *Machine) Query() *query.Reader { return m.reader }
 
-	flushDone notify.Broadcaster // flushed has advanced
+// Feed returns the event feed.
+func (m *Machine) Feed() *feed.Feed { return m.feed }
 
-	wake       chan struct{} // something is dirty
-	wakeUrgent chan struct{} // much is
-}
+// Cost returns the estimator of the memory and disk space that commands use.
+func (m *Machine) Cost() *cost.Estimator { return m.estimator }
 
 // Open opens the database in cfg.Dir, makes one when there is none, and checks
 // that it can be worked with: not damaged as far as a quick look shows, ours, and
@@ -84,12 +75,15 @@ func Open(ctx context.Context, cfg Config) (*Machine, error) {
 	cfg.normalize()
 	start := time.Now()
 	m := &Machine{
-		cfg:        cfg,
-		log:        cfg.Log,
-		ring:       eventRing{maxBytes: cfg.RingBytes},
-		flushState: flushState{wake: make(chan struct{}, 1), wakeUrgent: make(chan struct{}, 1)},
-		stopped:    make(chan struct{}),
+		cfg:     cfg,
+		log:     cfg.Log,
+		flusher: flushState{wake: make(chan struct{}, 1), wakeUrgent: make(chan struct{}, 1)},
+		stopped: make(chan struct{}),
 	}
+	m.live.Err, m.live.OnDamage = m.fatalError, func(err error) { m.cfg.OnDamage(err) }
+	m.feed = feed.New(&m.live, cfg.RingBytes)
+	m.reader = query.NewReader(&m.live, m.Flush)
+	m.estimator = cost.NewEstimator(&m.live, cfg.ResidentBytes, cfg.TriggerBytes)
 	var err error
 	if m.dir, err = database.CurrentGeneration(cfg.Dir); err != nil {
 		return nil, err
@@ -98,12 +92,12 @@ func Open(ctx context.Context, cfg Config) (*Machine, error) {
 		return nil, err
 	}
 	if err := m.dir.Activate(m.applied.Load() == 0); err != nil {
-		m.store.Close()
+		m.live.DB.Close()
 		return nil, err
 	}
 	m.pinFiles()
 	m.metrics = newMetrics(m, cfg.Registerer)
-	m.log.InfoContext(ctx, "database opened", obs.Path(m.store.Path), obs.Index(m.applied.Load()), obs.Took(time.Since(start)))
+	m.log.InfoContext(ctx, "database opened", obs.Path(m.live.DB.Path), obs.Index(m.applied.Load()), obs.Took(time.Since(start)))
 	return m, nil
 }
 
@@ -122,29 +116,26 @@ func (m *Machine) openGeneration(ctx context.Context) error {
 		st.Close()
 		return err
 	}
-	m.applyMu.Lock()
-	m.store, m.state, m.marker = st, s, marker
+	m.live.ApplyMu.Lock()
+	m.live.DB, m.live.Tables, m.state, m.marker = st, s.tables, s, marker
 	m.adoptConfiguration(marker)
 	m.digests.reset(s.digest)
 	m.setPosition(s.index, s.term)
-	m.applyMu.Unlock()
+	m.live.ApplyMu.Unlock()
 	m.corruptSnapshot.Store(m.dir.IsMarkedCorrupt())
-	m.flushBuf = flushBatch{}
-	m.stored.Store(s.index)
-	m.flushed.Store(s.index)
+	m.flusher.batch = flushBatch{}
+	m.flusher.stored.Store(s.index)
+	m.flusher.flushed.Store(s.index)
 	if s.tables.Jobs.HasStaged() {
-		m.flushed.Store(0)
+		m.flusher.flushed.Store(0)
 	}
-	m.synced.Store(s.index)
-	m.feedTrimmed.Store(s.feedTrimmed)
-	m.schema.Store(int64(s.schema))
+	m.flusher.synced.Store(s.index)
+	m.live.Schema.Store(int64(s.schema))
 	id := s.clusterID // apply writes to the state
 	m.clusterID.Store(&id)
-	m.feedDeleted = s.feedTrimmed
-	m.feedSize.Store(feedBytes)
 	m.loadCount.Add(1)
-	m.ring.reset(s.index)
-	m.flushDone.Broadcast()
+	m.feed.Reset(s.index, s.feedTrimmed, feedBytes)
+	m.flusher.flushDone.Broadcast()
 	return nil
 }
 
@@ -152,13 +143,13 @@ func (m *Machine) openGeneration(ctx context.Context) error {
 // flush comes again from the log.
 func (m *Machine) Close() error {
 	m.closeOnce.Do(func() {
-		m.flushMu.Lock()
-		defer m.flushMu.Unlock()
+		m.flusher.mu.Lock()
+		defer m.flusher.mu.Unlock()
 		m.fail(job.ErrClosed)
-		m.verifications.stop()
-		m.swapMu.Lock()
-		defer m.swapMu.Unlock()
-		m.store.Close()
+		m.verifier.Stop()
+		m.live.SwapMu.Lock()
+		defer m.live.SwapMu.Unlock()
+		m.live.DB.Close()
 		m.metrics.unregister(m.cfg.Registerer)
 	})
 	return nil
@@ -173,7 +164,7 @@ func (m *Machine) fail(err error) {
 		m.fatalErr.Store(&err)
 		close(m.stopped)
 		m.appliedSignal.Broadcast()
-		m.ring.appended.Broadcast()
+		m.feed.Wake()
 	}
 }
 
@@ -234,24 +225,24 @@ func (m *Machine) ClusterID() string { return *m.clusterID.Load() }
 func (m *Machine) LastTime() job.Time { return m.position.Load().time }
 
 // SchemaVersion is the version that the newest Migrate brought the schema to.
-func (m *Machine) SchemaVersion() int { return int(m.schema.Load()) }
+func (m *Machine) SchemaVersion() int { return m.live.SchemaVersion() }
 
 // SyncedIndex is the index up to which everything is in SQLite and fsynced: the log
 // may be truncated up to it.
-func (m *Machine) SyncedIndex() uint64 { return m.synced.Load() }
+func (m *Machine) SyncedIndex() uint64 { return m.flusher.synced.Load() }
 
 // Marker returns the newest snapshot marker; false when there never was one.
 func (m *Machine) Marker() (SnapshotMarker, bool) {
-	m.applyMu.Lock()
-	defer m.applyMu.Unlock()
+	m.live.ApplyMu.Lock()
+	defer m.live.ApplyMu.Unlock()
 	return m.marker, m.marker.Index > 0
 }
 
 // StoreConfiguration remembers the cluster's configuration as of a log index; it
 // is stored with the next flush.
 func (m *Machine) StoreConfiguration(index uint64, conf []byte) {
-	m.applyMu.Lock()
-	defer m.applyMu.Unlock()
+	m.live.ApplyMu.Lock()
+	defer m.live.ApplyMu.Unlock()
 	if index >= m.state.raftConfig.index {
 		m.state.raftConfig = raftConfiguration{index, append([]byte(nil), conf...)}
 	}
@@ -268,34 +259,9 @@ func (m *Machine) adoptConfiguration(x SnapshotMarker) {
 // Configuration returns the newest configuration that StoreConfiguration, Mark or
 // Install brought; 0 and nil when there was none.
 func (m *Machine) Configuration() (index uint64, conf []byte) {
-	m.applyMu.Lock()
-	defer m.applyMu.Unlock()
+	m.live.ApplyMu.Lock()
+	defer m.live.ApplyMu.Unlock()
 	return m.state.raftConfig.index, m.state.raftConfig.data
-}
-
-// Job returns the newest version of a job, or job.ErrJobNotFound.
-func (m *Machine) Job(ctx context.Context, id job.ID) (*job.Job, error) {
-	m.swapMu.RLock()
-	defer m.swapMu.RUnlock()
-	j, err := m.state.tables.Jobs.Get(ctx, id)
-	if err != nil {
-		return nil, m.readError(err)
-	}
-	if j == nil {
-		return nil, job.ErrJobNotFound
-	}
-	return j, nil
-}
-
-// readError replaces what a read says after Close, and tells of damage.
-func (m *Machine) readError(err error) error {
-	if errors.Is(m.fatalError(), job.ErrClosed) {
-		return job.ErrClosed
-	}
-	if database.IsLost(err) {
-		m.cfg.OnDamage(err)
-	}
-	return err
 }
 
 // pinFiles reports the files of the generation in use to Config.Pins.

@@ -125,6 +125,6 @@ func TestMetrics(t *testing.T) {
 }
 
 func dirtyJobBytes(m *Machine) int {
-	_, bytes := m.state.tables.Jobs.Stats.Dirty()
+	_, bytes := m.live.Tables.Jobs.Stats.Dirty()
 	return bytes
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/fsm/record"
 )
 
@@ -27,12 +28,12 @@ func TestLargeJobsAreBoundedInBytes(t *testing.T) {
 	within := func(t *testing.T, when string) {
 		t.Helper()
 		b.flush()
-		if held := b.m.state.tables.Jobs.Stats.Bytes(); held > 9<<20 || held < 0 {
+		if held := b.m.live.Tables.Jobs.Stats.Bytes(); held > 9<<20 || held < 0 {
 			t.Errorf("%s: %d bytes of jobs are in memory", when, held)
 		}
 		sum := int64(0)
-		b.m.state.tables.Jobs.Each(func(_ job.ID, j *job.Job) { sum += int64(record.JobSize(j)) })
-		if held := b.m.state.tables.Jobs.Stats.Bytes(); sum != held {
+		b.m.live.Tables.Jobs.Each(func(_ job.ID, j *job.Job) { sum += int64(record.JobSize(j)) })
+		if held := b.m.live.Tables.Jobs.Stats.Bytes(); sum != held {
 			t.Errorf("%s: %d bytes are counted, there are %d", when, held, sum)
 		}
 	}
@@ -45,11 +46,11 @@ func TestLargeJobsAreBoundedInBytes(t *testing.T) {
 		}
 		within(t, "read")
 	})
-	for _, f := range []JobFilter{{}, {States: []job.State{job.Pending}}, {States: []job.State{job.Pending, job.Dispatched, job.Scheduled}}, {Text: "xx"}} {
+	for _, f := range []job.Filter{{}, {States: []job.State{job.Pending}}, {States: []job.State{job.Pending, job.Dispatched, job.Scheduled}}, {Text: "xx"}} {
 		t.Run("listed", func(t *testing.T) {
 			var got []job.ID
 			for after := job.ID(0); ; {
-				page, next, err := b.m.Jobs(t.Context(), f, after, 1000)
+				page, next, err := b.m.Query().Jobs(t.Context(), f, after, 1000)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -57,7 +58,7 @@ func TestLargeJobsAreBoundedInBytes(t *testing.T) {
 				for _, j := range page {
 					got, size = append(got, j.ID), size+record.JobSize(j)
 				}
-				if size > 2*maxPageBytes+job.MaxPayload {
+				if size > 2*wantMaxPageBytes+job.MaxPayload {
 					t.Fatalf("a page has %d bytes", size)
 				}
 				if after = next; next == 0 {
@@ -70,7 +71,7 @@ func TestLargeJobsAreBoundedInBytes(t *testing.T) {
 		})
 	}
 	t.Run("ready", func(t *testing.T) {
-		ready, err := b.m.ReadyJobs(t.Context(), ReadyGroup{Queue: "default", Type: "email.send"}, ReadyPos{}, 1000)
+		ready, err := b.m.Query().ReadyJobs(t.Context(), query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyPos{}, 1000)
 		if err != nil || len(ready) != count || ready[0].Bytes < job.MaxPayload {
 			t.Fatalf("got %d, %v", len(ready), err)
 		}
@@ -86,7 +87,7 @@ func TestLargeJobsAreBoundedInBytes(t *testing.T) {
 		b.flush()
 		var got []job.ID
 		for after := job.ID(0); ; {
-			page, err := b.m.activePage(t.Context(), after, 1000)
+			page, err := b.m.reader.ActiveJobs(t.Context(), after, 1000)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -97,7 +98,7 @@ func TestLargeJobsAreBoundedInBytes(t *testing.T) {
 			for _, j := range page {
 				after, got, size = j.ID, append(got, j.ID), size+record.JobSize(j)
 			}
-			if size > maxActivePageBytes+2*job.MaxPayload {
+			if size > wantMaxActivePageBytes+2*job.MaxPayload {
 				t.Fatalf("a page has %d bytes", size)
 			}
 		}

@@ -44,8 +44,8 @@ func newMetrics(m *Machine, r prometheus.Registerer) *metrics {
 	x.collectors = []prometheus.Collector{
 		x.entries, x.skipped, x.commands, x.applyWaits, x.flushDuration, x.flushRows,
 		gauge("orrery_fsm_applied_index", "Log index of the newest entry applied.", func() float64 { return float64(m.applied.Load()) }),
-		gauge("orrery_fsm_flushed_index", "Log index up to which SQLite has everything.", func() float64 { return float64(m.flushed.Load()) }),
-		gauge("orrery_fsm_feed_bytes", "Size of the stored event feed.", func() float64 { return float64(m.feedSize.Load()) }),
+		gauge("orrery_fsm_flushed_index", "Log index up to which SQLite has everything.", func() float64 { return float64(m.flusher.flushed.Load()) }),
+		gauge("orrery_fsm_feed_bytes", "Size of the stored event feed.", func() float64 { return float64(m.feed.Size()) }),
 		gauge("orrery_fsm_database_bytes", "Size of the database with its write-ahead log.", func() float64 { main, wal := m.fileSizes(); return float64(main + wal) }),
 		gauge("orrery_fsm_wal_bytes", "Size of the write-ahead log of the database alone.", func() float64 { _, wal := m.fileSizes(); return float64(wal) }),
 		gauge("orrery_fsm_request_answers", "Answers to requests with an id that are remembered; a batch is one.", func() float64 { return float64(m.RequestStats().Results) }),

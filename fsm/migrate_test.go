@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/fsm/schema"
 )
 
@@ -32,7 +33,7 @@ func TestMigrationsAreInOrder(t *testing.T) {
 func TestMigrate(t *testing.T) {
 	t.Parallel()
 	version := func(b *harness) (v int) {
-		if err := b.m.store.ListPool.QueryRowContext(b.t.Context(), "PRAGMA user_version").Scan(&v); err != nil {
+		if err := b.m.live.DB.ListPool.QueryRowContext(b.t.Context(), "PRAGMA user_version").Scan(&v); err != nil {
 			b.t.Fatal(err)
 		}
 		return v
@@ -52,7 +53,7 @@ func TestMigrate(t *testing.T) {
 		}
 		for range 2 {
 			var name string
-			if err := b.m.store.ListPool.QueryRowContext(t.Context(), "SELECT name FROM two WHERE id = 7").Scan(&name); err != nil || name != "seven" {
+			if err := b.m.live.DB.ListPool.QueryRowContext(t.Context(), "SELECT name FROM two WHERE id = 7").Scan(&name); err != nil || name != "seven" {
 				t.Errorf("got %q, %v", name, err)
 			}
 			if version(b) != schema.Newest+2 || b.m.SchemaVersion() != schema.Newest+2 {
@@ -127,16 +128,16 @@ func TestMigrate_while_reading(t *testing.T) {
 	t.Parallel()
 	for range 10 {
 		b := setup(t, Config{})
-		group := ReadyGroupOf(b.job(b.mustApply(submission(nil)).Job))
+		group := query.ReadyGroupOf(b.job(b.mustApply(submission(nil)).Job))
 		b.flush()
 		done, failed := make(chan struct{}), make(chan error, 1)
 		go func() {
 			defer close(failed)
 			for {
-				_, _, jobs := b.m.Jobs(t.Context(), JobFilter{Queues: []string{"default"}}, 0, 10)
-				_, ready := b.m.ReadyJobs(t.Context(), group, ReadyPos{}, 10)
-				_, groups := b.m.ReadyGroups(t.Context())
-				_, _, ended := b.m.FinishedJobs(t.Context(), FinishedJobsQuery{Limit: 10, WithNames: true})
+				_, _, jobs := b.m.Query().Jobs(t.Context(), job.Filter{Queues: []string{"default"}}, 0, 10)
+				_, ready := b.m.Query().ReadyJobs(t.Context(), group, query.ReadyPos{}, 10)
+				_, groups := readyGroups(t.Context(), b.m)
+				_, _, ended := b.m.Query().FinishedJobs(t.Context(), query.FinishedJobsQuery{Limit: 10, WithNames: true})
 				if err := errors.Join(jobs, ready, groups, ended); err != nil {
 					failed <- err
 					return

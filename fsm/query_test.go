@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 )
@@ -60,32 +61,32 @@ func TestJobs(t *testing.T) {
 	}
 	tests := []struct {
 		name  string
-		f     JobFilter
+		f     job.Filter
 		match func(*job.Job) bool
 	}{
-		{"everything", JobFilter{}, func(*job.Job) bool { return true }},
-		{"one open state", JobFilter{States: []job.State{job.Pending}}, func(j *job.Job) bool { return j.State == job.Pending }},
-		{"completed", JobFilter{States: []job.State{job.Completed}}, func(j *job.Job) bool { return j.State == job.Completed }},
-		{"several open states", JobFilter{States: []job.State{job.Failed, job.Pending, job.Failed}}, func(j *job.Job) bool { return j.State == job.Failed || j.State == job.Pending }},
-		{"open and completed", JobFilter{States: []job.State{job.Completed, job.Running}}, func(j *job.Job) bool { return j.State == job.Completed || j.State == job.Running }},
-		{"queue", JobFilter{Queues: []string{"reports", "none"}}, func(j *job.Job) bool { return j.Queue == "reports" }},
-		{"queue and state", JobFilter{Queues: []string{"default"}, States: []job.State{job.Failed}}, func(j *job.Job) bool { return j.Queue == "default" && j.State == job.Failed }},
-		{"type", JobFilter{Types: []string{"report.make"}}, func(j *job.Job) bool { return j.Type == "report.make" }},
-		{"agent", JobFilter{Agents: []string{"agent-1"}}, func(j *job.Job) bool { return j.Agent == "agent-1" }},
-		{"a tag", JobFilter{Tags: []string{"big"}}, func(j *job.Job) bool { return j.ID == last }},
-		{"both tags", JobFilter{Tags: []string{"q3", "big"}}, func(j *job.Job) bool { return j.ID == last }},
-		{"part of a tag", JobFilter{Tags: []string{"bi"}}, func(*job.Job) bool { return false }},
-		{"a tag too many", JobFilter{Tags: []string{"big", "q4"}}, func(*job.Job) bool { return false }},
-		{"metadata", JobFilter{Metadata: job.Labels{{Key: "env", Value: "prod"}}}, func(j *job.Job) bool { return j.ID == last }},
-		{"other metadata", JobFilter{Metadata: job.Labels{{Key: "env", Value: "prod"}, {Key: "team", Value: "blue"}}}, func(*job.Job) bool { return false }},
-		{"correlation id", JobFilter{CorrelationID: "order-7"}, func(j *job.Job) bool { return j.ID == last }},
-		{"error kind", JobFilter{ErrorKinds: []string{"exit"}}, func(j *job.Job) bool { return j.ID == last }},
-		{"text of the payload", JobFilter{Text: "quarterly FIG"}, func(j *job.Job) bool { return j.ID == last }},
-		{"text of the error", JobFilter{Text: "on fire", States: []job.State{job.Failed, job.Completed}}, func(j *job.Job) bool { return j.ID == last }},
-		{"text of the metadata", JobFilter{Text: "blue"}, func(j *job.Job) bool { return j.ID == last }},
-		{"no such text", JobFilter{Text: "nowhere"}, func(*job.Job) bool { return false }},
-		{"created", JobFilter{CreatedAfter: all[5].CreatedAt, CreatedBefore: all[9].CreatedAt}, func(j *job.Job) bool { return j.ID >= 5 && j.ID < 9 }},
-		{"finished", JobFilter{FinishedAfter: all[6].FinishedAt, FinishedBefore: all[15].FinishedAt}, func(j *job.Job) bool {
+		{"everything", job.Filter{}, func(*job.Job) bool { return true }},
+		{"one open state", job.Filter{States: []job.State{job.Pending}}, func(j *job.Job) bool { return j.State == job.Pending }},
+		{"completed", job.Filter{States: []job.State{job.Completed}}, func(j *job.Job) bool { return j.State == job.Completed }},
+		{"several open states", job.Filter{States: []job.State{job.Failed, job.Pending, job.Failed}}, func(j *job.Job) bool { return j.State == job.Failed || j.State == job.Pending }},
+		{"open and completed", job.Filter{States: []job.State{job.Completed, job.Running}}, func(j *job.Job) bool { return j.State == job.Completed || j.State == job.Running }},
+		{"queue", job.Filter{Queues: []string{"reports", "none"}}, func(j *job.Job) bool { return j.Queue == "reports" }},
+		{"queue and state", job.Filter{Queues: []string{"default"}, States: []job.State{job.Failed}}, func(j *job.Job) bool { return j.Queue == "default" && j.State == job.Failed }},
+		{"type", job.Filter{Types: []string{"report.make"}}, func(j *job.Job) bool { return j.Type == "report.make" }},
+		{"agent", job.Filter{Agents: []string{"agent-1"}}, func(j *job.Job) bool { return j.Agent == "agent-1" }},
+		{"a tag", job.Filter{Tags: []string{"big"}}, func(j *job.Job) bool { return j.ID == last }},
+		{"both tags", job.Filter{Tags: []string{"q3", "big"}}, func(j *job.Job) bool { return j.ID == last }},
+		{"part of a tag", job.Filter{Tags: []string{"bi"}}, func(*job.Job) bool { return false }},
+		{"a tag too many", job.Filter{Tags: []string{"big", "q4"}}, func(*job.Job) bool { return false }},
+		{"metadata", job.Filter{Metadata: job.Labels{{Key: "env", Value: "prod"}}}, func(j *job.Job) bool { return j.ID == last }},
+		{"other metadata", job.Filter{Metadata: job.Labels{{Key: "env", Value: "prod"}, {Key: "team", Value: "blue"}}}, func(*job.Job) bool { return false }},
+		{"correlation id", job.Filter{CorrelationID: "order-7"}, func(j *job.Job) bool { return j.ID == last }},
+		{"error kind", job.Filter{ErrorKinds: []string{"exit"}}, func(j *job.Job) bool { return j.ID == last }},
+		{"text of the payload", job.Filter{Text: "quarterly FIG"}, func(j *job.Job) bool { return j.ID == last }},
+		{"text of the error", job.Filter{Text: "on fire", States: []job.State{job.Failed, job.Completed}}, func(j *job.Job) bool { return j.ID == last }},
+		{"text of the metadata", job.Filter{Text: "blue"}, func(j *job.Job) bool { return j.ID == last }},
+		{"no such text", job.Filter{Text: "nowhere"}, func(*job.Job) bool { return false }},
+		{"created", job.Filter{CreatedAfter: all[5].CreatedAt, CreatedBefore: all[9].CreatedAt}, func(j *job.Job) bool { return j.ID >= 5 && j.ID < 9 }},
+		{"finished", job.Filter{FinishedAfter: all[6].FinishedAt, FinishedBefore: all[15].FinishedAt}, func(j *job.Job) bool {
 			return j.FinishedAt >= all[6].FinishedAt && j.FinishedAt < all[15].FinishedAt
 		}},
 	}
@@ -101,7 +102,7 @@ func TestJobs(t *testing.T) {
 				var got []job.ID
 				after := job.ID(0)
 				for pages := 0; ; pages++ {
-					jobs, next, err := b.m.Jobs(t.Context(), tt.f, after, limit)
+					jobs, next, err := b.m.Query().Jobs(t.Context(), tt.f, after, limit)
 					if err != nil {
 						t.Fatal(err)
 					}
@@ -118,7 +119,7 @@ func TestJobs(t *testing.T) {
 					t.Errorf("limit %d: got %v, want %v", limit, got, want)
 				}
 			}
-			if n, err := b.m.CountJobs(t.Context(), tt.f); err != nil || n != int64(len(want)) {
+			if n, err := b.m.Query().CountJobs(t.Context(), tt.f); err != nil || n != int64(len(want)) {
 				t.Errorf("counted %d, %v; want %d", n, err, len(want))
 			}
 		})
@@ -127,7 +128,7 @@ func TestJobs(t *testing.T) {
 		gone := errors.New("gone")
 		ctx, cancel := context.WithCancelCause(t.Context())
 		cancel(gone)
-		if _, _, err := b.m.Jobs(ctx, JobFilter{}, 0, 10); err == nil {
+		if _, _, err := b.m.Query().Jobs(ctx, job.Filter{}, 0, 10); err == nil {
 			t.Error("was answered")
 		}
 	})
@@ -144,7 +145,7 @@ func TestDeadLetterGroups(t *testing.T) {
 		})
 	}
 	b.flush()
-	all, err := b.m.DeadLetterGroups(t.Context(), JobFilter{}, 0)
+	all, err := b.m.Query().DeadLetterGroups(t.Context(), job.Filter{}, 0)
 	if err != nil || len(all.Groups) != 3 || all.Total != 9 || all.AtLeast || all.Scanned != 9 {
 		t.Fatalf("%+v, %v", all, err)
 	}
@@ -157,15 +158,15 @@ func TestDeadLetterGroups(t *testing.T) {
 	}
 	for _, tt := range []struct {
 		name string
-		f    JobFilter
+		f    job.Filter
 		want int64
 	}{
-		{"by type", JobFilter{Types: []string{"report.make"}}, 1},
-		{"by text", JobFilter{Text: "printer"}, 1},
-		{"timed out", JobFilter{States: []job.State{job.TimedOut, job.Pending}}, 3},
-		{"no dead letters", JobFilter{States: []job.State{job.Pending}}, 0},
+		{"by type", job.Filter{Types: []string{"report.make"}}, 1},
+		{"by text", job.Filter{Text: "printer"}, 1},
+		{"timed out", job.Filter{States: []job.State{job.TimedOut, job.Pending}}, 3},
+		{"no dead letters", job.Filter{States: []job.State{job.Pending}}, 0},
 	} {
-		some, err := b.m.DeadLetterGroups(t.Context(), tt.f, 0)
+		some, err := b.m.Query().DeadLetterGroups(t.Context(), tt.f, 0)
 		var n int64
 		for _, g := range some.Groups {
 			n += g.Count
@@ -204,12 +205,12 @@ func TestReadyJobs(t *testing.T) {
 	}
 	check := func(t *testing.T) {
 		t.Helper()
-		for _, g := range []ReadyGroup{{"default", "a", ""}, {"default", "b", ""}, {"other", "a", ""}, {"other", "none", ""}} {
+		for _, g := range []query.ReadyGroup{{"default", "a", ""}, {"default", "b", ""}, {"other", "a", ""}, {"other", "none", ""}} {
 			for _, limit := range []int{1, 3, 100} {
 				var got []job.ID
-				var after ReadyPos
+				var after query.ReadyPos
 				for {
-					jobs, err := b.m.ReadyJobs(t.Context(), g, after, limit)
+					jobs, err := b.m.Query().ReadyJobs(t.Context(), g, after, limit)
 					if err != nil || len(jobs) > limit {
 						t.Fatalf("%d jobs, %v", len(jobs), err)
 					}
@@ -229,8 +230,8 @@ func TestReadyJobs(t *testing.T) {
 	}
 	t.Run("in the order of priority, then age", check)
 	t.Run("the groups that wait", func(t *testing.T) {
-		groups, err := b.m.ReadyGroups(t.Context())
-		if err != nil || !slices.Equal(groups, []ReadyGroup{{"default", "a", ""}, {"default", "b", ""}, {"other", "a", ""}, {"other", "b", ""}}) {
+		groups, err := readyGroups(t.Context(), b.m)
+		if err != nil || !slices.Equal(groups, []query.ReadyGroup{{"default", "a", ""}, {"default", "b", ""}, {"other", "a", ""}, {"other", "b", ""}}) {
 			t.Errorf("got %v, %v", groups, err)
 		}
 	})
@@ -248,7 +249,7 @@ func TestReadyJobs(t *testing.T) {
 			b.mustApply(submission(nil))
 		}
 		b.reopen()
-		if _, err := b.m.ReadyJobs(t.Context(), ReadyGroup{Queue: "default", Type: "email.send"}, ReadyPos{}, 100); err != nil {
+		if _, err := b.m.Query().ReadyJobs(t.Context(), query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyPos{}, 100); err != nil {
 			t.Fatal(err)
 		}
 		_, before := b.m.jobCacheLookups()
@@ -269,24 +270,24 @@ func TestDueJobs(t *testing.T) {
 		b.mustApply(submission(func(x *job.Spec) { x.RunAt = base + job.Time(10*((i*7)%10)) }))
 	}
 	b.flush()
-	due, next, err := b.m.DueJobs(t.Context(), base+35, 100)
+	due, next, err := b.m.Query().DueJobs(t.Context(), base+35, 100)
 	if err != nil || len(due) != 4 || next != base+40 {
 		t.Errorf("due %v, next %d, %v", due, next-base, err)
 	}
 	if !slices.IsSortedFunc(due, func(x, y job.ID) int { return cmp.Compare(b.job(x).ReadyAt, b.job(y).ReadyAt) }) {
 		t.Errorf("not in order: %v", due)
 	}
-	if due, next, _ := b.m.DueJobs(t.Context(), base+35, 2); len(due) != 2 || next != base+20 {
+	if due, next, _ := b.m.Query().DueJobs(t.Context(), base+35, 2); len(due) != 2 || next != base+20 {
 		t.Errorf("limited: due %v, next %d", due, next-base)
 	}
 	b.mustApply(&command.Promote{Job: due[0]}) // not flushed, perhaps
-	if again, _, _ := b.m.DueJobs(t.Context(), base+35, 100); slices.Contains(again, due[0]) {
+	if again, _, _ := b.m.Query().DueJobs(t.Context(), base+35, 100); slices.Contains(again, due[0]) {
 		t.Errorf("a promoted job is due: %v", again)
 	}
-	if due, next, err := b.m.DueJobs(t.Context(), base+1000, 100); err != nil || len(due) != 9 || next != 0 {
+	if due, next, err := b.m.Query().DueJobs(t.Context(), base+1000, 100); err != nil || len(due) != 9 || next != 0 {
 		t.Errorf("due %v, next %d, %v", due, next, err)
 	}
-	if _, next, _ := b.m.DueJobs(t.Context(), 0, 100); next == 0 {
+	if _, next, _ := b.m.Query().DueJobs(t.Context(), 0, 100); next == 0 {
 		t.Error("nothing is next")
 	}
 }
@@ -305,7 +306,7 @@ func TestExpiringJobs(t *testing.T) {
 	b.dispatch(revoked)
 	b.finish(revoked, job.OutcomeRevoked, job.Pending, nil)
 	b.flush()
-	got, next, err := b.m.ExpiringJobs(t.Context(), at+50, 100)
+	got, next, err := b.m.Query().ExpiringJobs(t.Context(), at+50, 100)
 	if err != nil || !slices.Equal(got, []job.ID{first, second, revoked}) || next != at+100 {
 		t.Errorf("got %v, next %d, %v", got, next-at, err)
 	}
@@ -328,7 +329,7 @@ func TestActiveAndEndedJobs(t *testing.T) {
 		var got []job.ID
 		after := job.ID(0)
 		for {
-			jobs, err := b.m.activePage(t.Context(), after, limit)
+			jobs, err := b.m.reader.ActiveJobs(t.Context(), after, limit)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -343,7 +344,7 @@ func TestActiveAndEndedJobs(t *testing.T) {
 		}
 		got, after = nil, 0
 		for {
-			rows, next, err := b.m.FinishedJobs(t.Context(), FinishedJobsQuery{After: after, Limit: limit, Now: b.now})
+			rows, next, err := b.m.Query().FinishedJobs(t.Context(), query.FinishedJobsQuery{After: after, Limit: limit, Now: b.now})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -373,7 +374,7 @@ func TestCounters(t *testing.T) {
 		for _, q := range b.m.Queues() {
 			for _, s := range job.States {
 				var n int64
-				err := b.m.store.ListPool.QueryRowContext(t.Context(), "SELECT count(*) FROM jobs WHERE queue = ? AND state = ?", q.Name, s).Scan(&n)
+				err := b.m.live.DB.ListPool.QueryRowContext(t.Context(), "SELECT count(*) FROM jobs WHERE queue = ? AND state = ?", q.Name, s).Scan(&n)
 				if err != nil || n != q.Counts[s] {
 					t.Errorf("queue %s: %d jobs are %s, counted %d, %v", q.Name, n, s, q.Counts[s], err)
 				}
@@ -408,7 +409,7 @@ func TestColumnsMatchDocuments(t *testing.T) {
 func compareProjection(t *testing.T, b *harness, rows int) {
 	t.Helper()
 	n, jobColumns := 0, strings.Count(record.JobColumns(b.m.SchemaVersion()), ",")+1
-	err := b.m.store.EachRow(t.Context(), "SELECT * FROM jobs ORDER BY id", func(r database.Row) error {
+	err := b.m.live.DB.EachRow(t.Context(), "SELECT * FROM jobs ORDER BY id", func(r database.Row) error {
 		n++
 		got := make([]any, jobColumns)
 		to := make([]any, jobColumns)
@@ -440,19 +441,19 @@ func compareProjection(t *testing.T, b *harness, rows int) {
 func TestJobs_of_schedules(t *testing.T) {
 	t.Parallel()
 	b := mixedJobs(t)
-	list := func(f JobFilter, after job.ID, limit int) ([]job.ID, job.ID) {
+	list := func(f job.Filter, after job.ID, limit int) ([]job.ID, job.ID) {
 		t.Helper()
 		b.flush()
-		jobs, next, err := b.m.Jobs(t.Context(), f, after, limit)
+		jobs, next, err := b.m.Query().Jobs(t.Context(), f, after, limit)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return listIDs(jobs), next
 	}
-	if got, _ := list(JobFilter{Schedules: []string{"a"}}, 0, 9); len(got) != 0 {
+	if got, _ := list(job.Filter{Schedules: []string{"a"}}, 0, 9); len(got) != 0 {
 		t.Errorf("before there were schedules: %v", got)
 	}
-	if n, err := b.m.CountJobs(t.Context(), JobFilter{Schedules: []string{"a"}}); n != 0 || err != nil {
+	if n, err := b.m.Query().CountJobs(t.Context(), job.Filter{Schedules: []string{"a"}}); n != 0 || err != nil {
 		t.Errorf("before there were schedules: %d, %v", n, err)
 	}
 	b.mustApply(&command.Migrate{To: schema.Newest})
@@ -474,14 +475,14 @@ func TestJobs_of_schedules(t *testing.T) {
 	b.mustApply(&command.Cancel{Job: made["a"][2]})
 	tests := []struct {
 		name   string
-		filter JobFilter
+		filter job.Filter
 		want   []job.ID
 	}{
-		{"one", JobFilter{Schedules: []string{"a"}}, made["a"]},
-		{"two, one of them twice", JobFilter{Schedules: []string{"c", "a", "c"}}, both},
-		{"with a state", JobFilter{Schedules: []string{"a"}, States: []job.State{job.Cancelled, job.Running}}, made["a"][2:3]},
-		{"with a queue in which there are none", JobFilter{Schedules: []string{"a"}, Queues: []string{"nowhere"}}, nil},
-		{"one that made none", JobFilter{Schedules: []string{"d"}}, nil},
+		{"one", job.Filter{Schedules: []string{"a"}}, made["a"]},
+		{"two, one of them twice", job.Filter{Schedules: []string{"c", "a", "c"}}, both},
+		{"with a state", job.Filter{Schedules: []string{"a"}, States: []job.State{job.Cancelled, job.Running}}, made["a"][2:3]},
+		{"with a queue in which there are none", job.Filter{Schedules: []string{"a"}, Queues: []string{"nowhere"}}, nil},
+		{"one that made none", job.Filter{Schedules: []string{"d"}}, nil},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -499,9 +500,22 @@ func TestJobs_of_schedules(t *testing.T) {
 			if !slices.Equal(paged, tt.want) {
 				t.Errorf("in pages %v, want %v", paged, tt.want)
 			}
-			if n, err := b.m.CountJobs(t.Context(), tt.filter); err != nil || n != int64(len(tt.want)) {
+			if n, err := b.m.Query().CountJobs(t.Context(), tt.filter); err != nil || n != int64(len(tt.want)) {
 				t.Errorf("counted %d, %v, want %d", n, err, len(tt.want))
 			}
 		})
+	}
+}
+
+// readyGroups lists all groups of pending jobs.
+func readyGroups(ctx context.Context, m *Machine) ([]query.ReadyGroup, error) {
+	var groups []query.ReadyGroup
+	var last query.ReadyGroup
+	for {
+		found, err := m.Query().NextReadyGroup(ctx, &last)
+		if err != nil || !found {
+			return groups, err
+		}
+		groups = append(groups, last)
 	}
 }

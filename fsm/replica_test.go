@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/integrity"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/testenv"
 )
@@ -54,44 +55,22 @@ func (b *harness) reopenAndReplay() {
 }
 
 // everything that is in a feed.
-func feedOf(t *testing.T, m *Machine) []job.Event {
+func feedOf(t testing.TB, m *Machine) []job.Event {
 	t.Helper()
-	s := m.Subscribe(m.FirstEvent())
+	s := m.Feed().Subscribe(m.Feed().FirstEvent())
 	var all []job.Event
-	for s.Cursor().Less(m.LastEvent()) {
-		ctx, cancel := context.WithCancel(t.Context())
-		cancel()
-		events, err := s.drain(ctx)
+	for s.Cursor().Less(m.Feed().LastEvent()) {
+		before := s.Cursor()
+		events, err := s.Poll(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if len(events) == 0 {
+		if s.Cursor() == before {
 			break
 		}
 		all = append(all, withoutRows(events)...)
 	}
 	return all
-}
-
-// drain is Next without waiting.
-func (s *Subscription) drain(ctx context.Context) ([]job.Event, error) {
-	for {
-		events, base, ok := s.m.ring.eventsAfter(s.cursor, maxEventsPerRead)
-		if !ok {
-			var err error
-			if events, err = s.m.storedEvents(context.WithoutCancel(ctx), s.cursor, base, maxEventsPerRead); err != nil {
-				return nil, err
-			}
-			if len(events) == 0 {
-				s.cursor = endOfEntry(base)
-				continue
-			}
-		}
-		if len(events) > 0 {
-			s.cursor = events[len(events)-1].ID
-		}
-		return events, nil
-	}
 }
 
 // With -seeds 100 TestReplicas replays as many logs, which takes minutes.
@@ -170,7 +149,7 @@ func TestReplicas(t *testing.T) {
 					continue
 				}
 				compareReplicas(t, model, replica, third)
-				if err := newView(model.m.store).check(t.Context(), model.index); err != nil {
+				if err := inspectStrictly(t.Context(), model.m.live.DB, model.index); err != nil {
 					t.Fatalf("a backup of this would be refused: %v", err)
 				}
 			}
@@ -228,9 +207,9 @@ func compareReplicas(t *testing.T, bundles ...*harness) {
 // diffTables says in which tables two machines differ.
 func diffTables(t *testing.T, a, b *harness) {
 	t.Helper()
-	for _, query := range replicatedRowQueries(a.m.SchemaVersion()) {
+	for _, query := range integrity.ReplicatedRowQueries(a.m.SchemaVersion()) {
 		dump := func(x *harness) (rows []string) {
-			err := x.m.store.EachRow(t.Context(), query, func(r database.Row) error {
+			err := x.m.live.DB.EachRow(t.Context(), query, func(r database.Row) error {
 				cols, err := r.Columns()
 				if err != nil {
 					return err

@@ -31,7 +31,7 @@ func requestBatch(id string, n int) []command.Item {
 func (b *harness) requestRows() (n int) {
 	b.t.Helper()
 	b.flush()
-	if err := b.m.store.ListPool.QueryRowContext(b.t.Context(), "SELECT count(*) FROM requests").Scan(&n); err != nil {
+	if err := b.m.live.DB.ListPool.QueryRowContext(b.t.Context(), "SELECT count(*) FROM requests").Scan(&n); err != nil {
 		b.t.Fatal(err)
 	}
 	return n

@@ -14,9 +14,9 @@ import (
 // checkRowsRoundTrip proves, after each entry of each test, that the newest rows are the same when they are read back. Else the
 // next version depends on whether a node had the row in memory. An empty list is read back as none, for one.
 func (b *harness) checkRowsRoundTrip() {
-	b.m.applyMu.Lock()
-	defer b.m.applyMu.Unlock()
-	s := b.m.state.tables
+	b.m.live.ApplyMu.Lock()
+	defer b.m.live.ApplyMu.Unlock()
+	s := b.m.live.Tables
 	rereadDirty(b.t, "jobs", s.Jobs.Table)
 	rereadDirty(b.t, "keys", s.Keys)
 	rereadDirty(b.t, "logHeads", s.LogHeads)

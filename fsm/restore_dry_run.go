@@ -3,22 +3,16 @@ package fsm
 import (
 	"context"
 	"database/sql"
-	"database/sql/driver"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"os"
-	"reflect"
-	"strings"
-	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/database"
-	"github.com/orrery-io/orrery/fsm/internal/segment"
-	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/internal/ctxutil"
+	"github.com/orrery-io/orrery/fsm/integrity"
 )
 
 // DryRunRestore uses a backup as a cluster would after restoring it, on a copy beside it that
@@ -29,7 +23,7 @@ import (
 //
 // Anomalies do not fail the trial. Trial returns them and corrects wrong counters in the file, so
 // the caller must own the file.
-func DryRunRestore(ctx context.Context, path string, info BackupInfo) (anomalies job.AnomalyReport, err error) {
+func DryRunRestore(ctx context.Context, path string, info backupfile.Info) (anomalies job.AnomalyReport, err error) {
 	folder := path + ".trial"
 	if err := os.RemoveAll(folder); err != nil {
 		return anomalies, err
@@ -39,42 +33,25 @@ func DryRunRestore(ctx context.Context, path string, info BackupInfo) (anomalies
 	if err != nil {
 		return anomalies, err
 	}
-	if err := copyBackup(ctx, path, dir.Path()); err != nil {
+	if err := backupfile.CopyContents(ctx, path, dir.Path()); err != nil {
 		return anomalies, err
 	}
 	found, err := restoreAndExercise(ctx, folder, &dir, info)
 	switch {
+	case err == nil && found.HasCorrections():
+		return found.AnomalyReport, backupfile.Edit(ctx, path, func(tx *sql.Tx) error { return found.Correct(ctx, tx) })
 	case err == nil:
-		return found.AnomalyReport, found.applyCorrections(ctx, path)
+		return found.AnomalyReport, nil
 	case ctx.Err() != nil:
 		return anomalies, context.Cause(ctx)
 	}
 	return anomalies, job.Errorf(job.Invalid, "backup_unusable", "the file is no state that a cluster can go on from (%v); give another backup", err)
 }
 
-func copyBackup(ctx context.Context, from, to string) (err error) {
-	size, err := checkTrailer(ctx, from)
-	if err != nil {
-		return err
-	}
-	src, err := os.Open(from)
-	if err != nil {
-		return err
-	}
-	defer src.Close()
-	dst, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(dst, ctxutil.NewReader(ctx, io.LimitReader(src, size)))
-	return errors.Join(err, dst.Close())
-}
-
 // restoreAndExercise does it, in a folder that has the file as its first generation.
-func restoreAndExercise(ctx context.Context, folder string, dir *database.Generation, info BackupInfo) (found *anomalyLog, err error) {
+func restoreAndExercise(ctx context.Context, folder string, dir *database.Generation, info backupfile.Info) (found *integrity.Findings, err error) {
 	at := info.Index + 1
-	err = database.ExecOnFile(ctx, dir.Path(), sqlRestoreBackup, int64(at), int64(info.Term), int64(0), nil, "", int64(0), int64(0), int64(0), int64(job.TimeOf(time.Now()))) //nolint:gosec // log indexes
-	if err != nil {
+	if err := backupfile.Detach(ctx, dir.Path(), at, info.Term); err != nil {
 		return nil, err
 	}
 	if err := errors.Join(database.AssignNewStamp(ctx, dir.Path()), dir.Commit()); err != nil {
@@ -85,7 +62,7 @@ func restoreAndExercise(ctx context.Context, folder string, dir *database.Genera
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, m.Close()) }()
-	if found, err = newView(m.store).inspect(ctx, info.Index); err != nil {
+	if found, err = integrity.Inspect(ctx, m.live.DB, info.Index); err != nil {
 		return nil, err
 	}
 	run, cancel := context.WithCancel(ctx)
@@ -137,7 +114,7 @@ func (m *Machine) runSmokeTest(ctx context.Context, index, term uint64) error {
 			return fmt.Errorf("%T: %w", c, err)
 		}
 	}
-	row, err := m.state.tables.Jobs.ReadStored(ctx, made.Job)
+	row, err := m.live.Tables.Jobs.ReadStored(ctx, made.Job)
 	if err != nil {
 		return err
 	}
@@ -145,40 +122,4 @@ func (m *Machine) runSmokeTest(ctx context.Context, index, term uint64) error {
 		return fmt.Errorf("job %d was completed, and is not on the disk as such", made.Job)
 	}
 	return nil
-}
-
-// checkJobColumns compares the columns of all jobs that repeat what a document says with
-// the document, and calls f for each job.
-func (s *dbView) checkJobColumns(ctx context.Context, f func(*job.Job) error) error {
-	names := strings.Split(record.JobColumns(s.version), ", ")
-	args := make([]driver.NamedValue, len(names))
-	if err := segment.Check(ctx, s, s.version, f); err != nil {
-		return err
-	}
-	return s.each(ctx, "SELECT "+record.JobColumns(s.version)+" FROM jobs", func(r database.Row) error {
-		have, to := make([]any, len(args)), make([]any, len(args))
-		var doc sql.RawBytes
-		for i := range have {
-			to[i] = &have[i]
-		}
-		to[record.DocColumn] = &doc
-		if err := r.Scan(to...); err != nil {
-			return err
-		}
-		plain, err := record.VerifyChecksum(doc)
-		if err != nil {
-			return err
-		}
-		j, err := record.DecodeDoc[job.Job](plain)
-		if err != nil {
-			return err
-		}
-		record.BindJob(args, j, nil)
-		for i := range args {
-			if i != record.DocColumn && !reflect.DeepEqual(have[i], args[i].Value) {
-				return fmt.Errorf("column %s of job %d says %v, and the job %v", names[i], j.ID, have[i], args[i].Value)
-			}
-		}
-		return f(j)
-	})
 }

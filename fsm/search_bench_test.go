@@ -9,6 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/query"
 )
 
 // BenchmarkList lists the first page by each kind of filter, with many waiting jobs:
@@ -40,7 +41,7 @@ func BenchmarkList(b *testing.B) {
 		b.Fatal(err)
 	}
 	pending := []job.State{job.Pending}
-	for _, f := range []JobFilter{
+	for _, f := range []job.Filter{
 		{},
 		{States: pending},
 		{States: []job.State{job.Completed}},
@@ -53,10 +54,10 @@ func BenchmarkList(b *testing.B) {
 		{Text: "nowhere"},
 	} {
 		b.Run(f.String(), func(b *testing.B) {
-			page := new(JobPage)
+			page := new(query.JobPage)
 			for b.Loop() {
 				var err error
-				if page, err = m.ListJobs(b.Context(), f, 0, 50, 500*time.Millisecond); err != nil {
+				if page, err = m.Query().ListJobs(b.Context(), f, 0, 50, 500*time.Millisecond); err != nil {
 					b.Fatal(err)
 				}
 			}

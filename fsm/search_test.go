@@ -1,8 +1,6 @@
 package fsm
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -85,7 +83,7 @@ func TestSearch(t *testing.T) {
 	mid := all[len(all)/2]
 	group := all[slices.IndexFunc(all, func(j *job.Job) bool { return j.ErrorGroup != "" && j.Namespace == "" })].ErrorGroup
 	var found int
-	for _, f := range []JobFilter{
+	for _, f := range []job.Filter{
 		{},
 		{Namespace: "team"},
 		{States: []job.State{job.Pending}},
@@ -128,7 +126,7 @@ func TestSearch(t *testing.T) {
 				t.Errorf("%q of %q in %s: %d jobs, want %d", f.String(), f.Namespace, most, len(got), len(want))
 			}
 		}
-		if n, err := b.m.CountJobs(t.Context(), f); err != nil || n != int64(len(want)) {
+		if n, err := b.m.Query().CountJobs(t.Context(), f); err != nil || n != int64(len(want)) {
 			t.Errorf("%q of %q: counted %d, %v, want %d", f.String(), f.Namespace, n, err, len(want))
 		}
 		slices.Reverse(want)
@@ -142,10 +140,10 @@ func TestSearch(t *testing.T) {
 }
 
 // listAllPages lists jobs page by page.
-func (b *harness) listAllPages(f JobFilter, most time.Duration) (ids []job.ID) {
+func (b *harness) listAllPages(f job.Filter, most time.Duration) (ids []job.ID) {
 	b.t.Helper()
 	for after, pages := job.ID(0), 0; ; pages++ {
-		page, err := b.m.ListJobs(b.t.Context(), f, after, 97, most)
+		page, err := b.m.Query().ListJobs(b.t.Context(), f, after, 97, most)
 		if err != nil || len(page.Jobs) > 97 || pages > 10_000 {
 			b.t.Fatalf("page %d has %d jobs, %v", pages, len(page.Jobs), err)
 		}
@@ -163,11 +161,11 @@ func (b *harness) listAllPages(f JobFilter, most time.Duration) (ids []job.ID) {
 }
 
 // selectAll selects jobs as an operation does.
-func (b *harness) selectAll(f JobFilter) (ids []job.ID) {
+func (b *harness) selectAll(f job.Filter) (ids []job.ID) {
 	b.t.Helper()
 	through := b.m.state.lastID
 	for after := job.ID(0); after < through; {
-		jobs, reached, err := b.m.SelectJobs(b.t.Context(), f, after, through, 101, time.Millisecond)
+		jobs, reached, err := b.m.Query().SelectJobs(b.t.Context(), f, after, through, 101, time.Millisecond)
 		if err != nil || reached <= after {
 			b.t.Fatalf("after %d it reached %d, %v", after, reached, err)
 		}
@@ -195,7 +193,7 @@ func TestSearch_newest(t *testing.T) {
 	b.mustApply(&command.Cancel{Job: 3})
 	b.mustApply(&command.SetJob{Job: 4, Set: job.Change{Priority: new(9)}})
 	b.mustApply(&command.SetJob{Job: 5, Set: job.Change{Queue: "mail"}})
-	if got := b.selectAll(JobFilter{States: []job.State{job.Pending}, Queues: []string{"default"}}); !slices.Equal(got, []job.ID{1, 2, 4, 6, 7, 8, 9, 10}) {
+	if got := b.selectAll(job.Filter{States: []job.State{job.Pending}, Queues: []string{"default"}}); !slices.Equal(got, []job.ID{1, 2, 4, 6, 7, 8, 9, 10}) {
 		t.Errorf("selected %v", got)
 	}
 }
@@ -206,17 +204,17 @@ func TestSearch_scanned(t *testing.T) {
 	skipIfShort(t)
 	b, all := searchFixture(t, 4000)
 	for _, tt := range []struct {
-		f     JobFilter
+		f     job.Filter
 		scans bool
 	}{
-		{JobFilter{States: []job.State{job.Completed, job.Pending, job.Expired}}, false},
-		{JobFilter{States: []job.State{job.Pending}, Queues: []string{"q1"}}, false},
-		{JobFilter{States: []job.State{job.Failed, job.Scheduled}, Types: []string{"type1"}, Namespace: "team"}, false},
-		{JobFilter{States: []job.State{job.Pending}, CreatedAfter: all[1000].CreatedAt}, false},
-		{JobFilter{States: []job.State{job.Pending}, Tags: []string{"none"}}, true},
-		{JobFilter{Text: "nowhere"}, true},
+		{job.Filter{States: []job.State{job.Completed, job.Pending, job.Expired}}, false},
+		{job.Filter{States: []job.State{job.Pending}, Queues: []string{"q1"}}, false},
+		{job.Filter{States: []job.State{job.Failed, job.Scheduled}, Types: []string{"type1"}, Namespace: "team"}, false},
+		{job.Filter{States: []job.State{job.Pending}, CreatedAfter: all[1000].CreatedAt}, false},
+		{job.Filter{States: []job.State{job.Pending}, Tags: []string{"none"}}, true},
+		{job.Filter{Text: "nowhere"}, true},
 	} {
-		page, err := b.m.ListJobs(t.Context(), tt.f, 0, 10, time.Minute)
+		page, err := b.m.Query().ListJobs(t.Context(), tt.f, 0, 10, time.Minute)
 		if err != nil || (page.Scanned > 0) != tt.scans || page.Scanned > int64(len(all)) {
 			t.Errorf("%q has looked at %d jobs, %v", tt.f.String(), page.Scanned, err)
 		}
@@ -229,34 +227,15 @@ func TestSearch_manyPlaces(t *testing.T) {
 	skipIfShort(t)
 	b := setupNewest(t)
 	var want []job.ID
-	for i := range 3 * maxSeeks {
+	for i := range 3 * wantMaxSeeks {
 		id := b.mustApply(submission(func(s *job.Spec) { s.Queue, s.Type = fmt.Sprint("q", i), fmt.Sprint("t", i%2) })).Job
 		if i%2 == 0 {
 			want = append([]job.ID{id}, want...)
 		}
 	}
 	b.flush()
-	if got := b.listAllPages(JobFilter{Types: []string{"t0"}}, time.Minute); !slices.Equal(got, want) {
+	if got := b.listAllPages(job.Filter{Types: []string{"t0"}}, time.Minute); !slices.Equal(got, want) {
 		t.Errorf("listed %d jobs, want %d", len(got), len(want))
-	}
-}
-
-func TestContainsFold(t *testing.T) {
-	t.Parallel()
-	for _, tt := range []struct {
-		doc, text string
-		want      bool
-	}{
-		{"a printer ON fire", "Printer on", true},
-		{"a printer", "printers", false},
-		{"", "", true},
-		{"", "a", false},
-		{"aab", "ab", true},
-		{"x", "ü", true}, // it does not know
-	} {
-		if got := new(jobSearch).containsFold([]byte(tt.doc), tt.text); got != tt.want {
-			t.Errorf("%q in %q: %t", tt.text, tt.doc, got)
-		}
 	}
 }
 
@@ -268,7 +247,7 @@ func TestSearchChecksDeadlineByBytes(t *testing.T) {
 		complete   bool
 	}{"rows": {8, 500_000, false}, "segments": {1000, 3000, true}} {
 		b := setupNewest(t)
-		f := JobFilter{Text: strings.Repeat("a", 199) + "b"}
+		f := job.Filter{Text: strings.Repeat("a", 199) + "b"}
 		var submits, dispatches, ends []command.Command
 		for i := range tt.jobs {
 			text := strings.Repeat("A", tt.size)
@@ -288,11 +267,11 @@ func TestSearchChecksDeadlineByBytes(t *testing.T) {
 		}
 		b.flush()
 
-		page, err := b.m.ListJobs(t.Context(), f, 0, 10, time.Nanosecond)
+		page, err := b.m.Query().ListJobs(t.Context(), f, 0, 10, time.Nanosecond)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if page.Next == 0 || page.Scanned*int64(tt.size) > 2*deadlineCheckBytes {
+		if page.Next == 0 || page.Scanned*int64(tt.size) > 2*wantDeadlineCheckBytes {
 			t.Errorf("%s: scanned %d jobs after the deadline, next is %d", name, page.Scanned, page.Next)
 		}
 		for _, got := range [][]job.ID{b.listAllPages(f, time.Nanosecond), b.listAllPages(f, 0), b.selectAll(f)} {
@@ -300,20 +279,8 @@ func TestSearchChecksDeadlineByBytes(t *testing.T) {
 				t.Errorf("%s: found %v, want job 1", name, got)
 			}
 		}
-		if n, err := b.m.CountJobs(t.Context(), JobFilter{Text: "aa"}); n != int64(tt.jobs) || err != nil {
+		if n, err := b.m.Query().CountJobs(t.Context(), job.Filter{Text: "aa"}); n != int64(tt.jobs) || err != nil {
 			t.Errorf("%s: counted %d jobs, %v", name, n, err)
-		}
-
-		ctx, cancel := context.WithCancel(t.Context())
-		x := &jobSearch{filter: &f, maxJobs: 10, maxBytes: maxPageBytes}
-		err = b.m.withSearch(ctx, x, func() error {
-			cancel()
-			_, _, _, err := x.next(ctx)
-			return err
-		})
-		cancel()
-		if !errors.Is(err, context.Canceled) {
-			t.Errorf("%s: got %v after cancellation", name, err)
 		}
 	}
 }

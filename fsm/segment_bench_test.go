@@ -47,11 +47,11 @@ func BenchmarkPacked(b *testing.B) {
 		}
 	})
 	middle := c.now - 1000
-	for _, f := range []JobFilter{{}, {Types: []string{"email.send"}, CreatedBefore: middle}, {Types: []string{"none"}}} {
+	for _, f := range []job.Filter{{}, {Types: []string{"email.send"}, CreatedBefore: middle}, {Types: []string{"none"}}} {
 		b.Run(f.String(), func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
-				if _, err := m.ListJobs(b.Context(), f, 0, 50, 500*time.Millisecond); err != nil {
+				if _, err := m.Query().ListJobs(b.Context(), f, 0, 50, 500*time.Millisecond); err != nil {
 					b.Fatal(err)
 				}
 			}

@@ -12,7 +12,9 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/testenv"
 )
@@ -108,7 +110,7 @@ func (x *segmentComparison) runWorkload(n int) {
 func (x *segmentComparison) segments() (segments, loose int) {
 	x.t.Helper()
 	x.packed.flush()
-	err := x.packed.m.store.ListPool.QueryRowContext(x.t.Context(), "SELECT (SELECT count(*) FROM segments), (SELECT count(*) FROM jobs WHERE state = 5)").Scan(&segments, &loose)
+	err := x.packed.m.live.DB.ListPool.QueryRowContext(x.t.Context(), "SELECT (SELECT count(*) FROM segments), (SELECT count(*) FROM jobs WHERE state = 5)").Scan(&segments, &loose)
 	if err != nil {
 		x.t.Fatal(err)
 	}
@@ -125,7 +127,7 @@ func (x *segmentComparison) compare() {
 		x.t.Error("their rows have different hashes")
 	}
 	mid := x.rows.now - 5
-	for _, f := range []JobFilter{
+	for _, f := range []job.Filter{
 		{},
 		{States: []job.State{job.Completed}},
 		{States: []job.State{job.Completed, job.Failed, job.Pending}},
@@ -149,14 +151,14 @@ func (x *segmentComparison) compare() {
 		{Text: "LONGLONG"},
 		{Text: "type0", States: []job.State{job.Completed}},
 	} {
-		a, err := x.rows.m.CountJobs(x.t.Context(), f)
-		b, err2 := x.packed.m.CountJobs(x.t.Context(), f)
+		a, err := x.rows.m.Query().CountJobs(x.t.Context(), f)
+		b, err2 := x.packed.m.Query().CountJobs(x.t.Context(), f)
 		if a != b || err != nil || err2 != nil {
 			x.t.Errorf("%+v: %d and %d jobs, %v, %v", f, a, b, err, err2)
 		}
 		for after, page := job.ID(0), 0; page < 4; page++ {
-			a, nextA, err := x.rows.m.Jobs(x.t.Context(), f, after, 300)
-			b, nextB, err2 := x.packed.m.Jobs(x.t.Context(), f, after, 300)
+			a, nextA, err := x.rows.m.Query().Jobs(x.t.Context(), f, after, 300)
+			b, nextB, err2 := x.packed.m.Query().Jobs(x.t.Context(), f, after, 300)
 			if err != nil || err2 != nil || !reflect.DeepEqual(a, b) || nextA != nextB {
 				x.t.Errorf("%+v after %d: %d and %d jobs, then %d and %d, %v, %v", f, after, len(a), len(b), nextA, nextB, err, err2)
 			}
@@ -167,12 +169,12 @@ func (x *segmentComparison) compare() {
 	}
 	for range 20 {
 		after, through := job.ID(x.r.Int64N(int64(x.lastID))), 1+job.ID(x.r.Int64N(int64(x.lastID)))
-		f := JobFilter{CreatedAfter: 1 + job.Time(x.r.Int64N(int64(x.rows.now))), CreatedBefore: 1 + job.Time(x.r.Int64N(int64(x.rows.now)))}
+		f := job.Filter{CreatedAfter: 1 + job.Time(x.r.Int64N(int64(x.rows.now))), CreatedBefore: 1 + job.Time(x.r.Int64N(int64(x.rows.now)))}
 		if x.r.IntN(2) == 0 {
 			f.CreatedBefore = 0
 		}
-		a, _, err := x.rows.m.SelectJobs(x.t.Context(), f, after, through, 300, time.Minute)
-		b, _, err2 := x.packed.m.SelectJobs(x.t.Context(), f, after, through, 300, time.Minute)
+		a, _, err := x.rows.m.Query().SelectJobs(x.t.Context(), f, after, through, 300, time.Minute)
+		b, _, err2 := x.packed.m.Query().SelectJobs(x.t.Context(), f, after, through, 300, time.Minute)
 		if err != nil || err2 != nil || !slices.Equal(a, b) {
 			x.t.Errorf("%+v after %d through %d: %d and %d jobs, %v, %v", f, after, through, len(a), len(b), err, err2)
 		}
@@ -196,7 +198,7 @@ func (x *segmentComparison) compare() {
 func expiredJobs(b *harness, keep job.Duration) (ids []job.ID) {
 	b.t.Helper()
 	for after := job.ID(0); ; {
-		rows, next, err := b.m.FinishedJobs(b.t.Context(), FinishedJobsQuery{After: after, Limit: 700, Now: b.now, MinRetention: keep})
+		rows, next, err := b.m.Query().FinishedJobs(b.t.Context(), query.FinishedJobsQuery{After: after, Limit: 700, Now: b.now, MinRetention: keep})
 		if err != nil {
 			b.t.Fatal(err)
 		}
@@ -268,7 +270,7 @@ func TestSegments(t *testing.T) {
 	if _, err := x.packed.m.Backup(t.Context(), path, time.Now(), "test"); err != nil {
 		t.Fatal(err)
 	}
-	info, err := CheckBackup(t.Context(), path)
+	info, err := backupfile.Check(t.Context(), path)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -39,9 +39,9 @@ func (m *Machine) CopyTo(ctx context.Context, path string) (size int64, err erro
 	}
 	snapshot, err := m.beginReadSnapshot(ctx)
 	if err != nil {
-		return 0, m.readError(err)
+		return 0, m.live.ReadError(err)
 	}
-	defer m.swapMu.RUnlock()
+	defer m.live.SwapMu.RUnlock()
 	defer func() { err = errors.Join(err, snapshot.Close()) }()
 	return snapshot.CopyTo(ctx, path, m.cfg.DiskReserve())
 }
@@ -50,15 +50,15 @@ func (m *Machine) CopyTo(ctx context.Context, path string) (size int64, err erro
 // Without one, a copy would restart after every flush. On success the caller holds swapMu for
 // reading, which keeps Install waiting, and must release it.
 func (m *Machine) beginReadSnapshot(ctx context.Context) (*database.ReadSnapshot, error) {
-	m.flushMu.Lock()
-	defer m.flushMu.Unlock()
+	m.flusher.mu.Lock()
+	defer m.flusher.mu.Unlock()
 	if err := m.flushLocked(flushOptions{allRows: true}); err != nil {
 		return nil, err
 	}
-	m.swapMu.RLock()
-	snapshot, err := m.store.BeginSnapshot(ctx)
+	m.live.SwapMu.RLock()
+	snapshot, err := m.live.DB.BeginSnapshot(ctx)
 	if err != nil {
-		m.swapMu.RUnlock()
+		m.live.SwapMu.RUnlock()
 	}
 	return snapshot, err
 }
@@ -72,8 +72,8 @@ func (m *Machine) beginReadSnapshot(ctx context.Context) (*database.ReadSnapshot
 //
 // A file that is refused leaves everything as it was.
 func (m *Machine) Install(ctx context.Context, path string, at SnapshotMarker) (SnapshotMarker, error) {
-	m.flushMu.Lock()
-	defer m.flushMu.Unlock()
+	m.flusher.mu.Lock()
+	defer m.flusher.mu.Unlock()
 	if err := m.fatalError(); err != nil {
 		return SnapshotMarker{}, err
 	}
@@ -102,14 +102,14 @@ func (m *Machine) Install(ctx context.Context, path string, at SnapshotMarker) (
 	if err != nil {
 		return SnapshotMarker{}, fmt.Errorf("install snapshot %d: %w", marker.Index, err)
 	}
-	m.verifications.stop()
-	m.swapMu.Lock()
-	defer m.swapMu.Unlock()
+	m.verifier.Stop()
+	m.live.SwapMu.Lock()
+	defer m.live.SwapMu.Unlock()
 	if err := m.switchGeneration(ctx, next); err != nil {
 		return SnapshotMarker{}, fmt.Errorf("install snapshot %d: %w", marker.Index, err)
 	}
 	m.appliedSignal.Broadcast()
-	m.log.InfoContext(ctx, "snapshot installed", obs.Index(m.applied.Load()), obs.Path(m.store.Path), obs.Took(time.Since(start)))
+	m.log.InfoContext(ctx, "snapshot installed", obs.Index(m.applied.Load()), obs.Path(m.live.DB.Path), obs.Took(time.Since(start)))
 	return marker, nil
 }
 
@@ -119,7 +119,7 @@ func (m *Machine) Install(ctx context.Context, path string, at SnapshotMarker) (
 func (m *Machine) switchGeneration(ctx context.Context, next database.Generation) error {
 	m.unpinFiles()
 	defer m.pinFiles()
-	old, before := m.dir, m.store
+	old, before := m.dir, m.live.DB
 	m.dir = next
 	if err := m.openGeneration(ctx); err != nil {
 		m.dir = old
@@ -164,16 +164,16 @@ func (m *Machine) checkSnapshotFile(ctx context.Context, path string) (marker Sn
 // one. Nobody calls Apply meanwhile; readers wait. A database that was already empty is deleted
 // instead, and the path is "".
 func (m *Machine) Reset(ctx context.Context) (quarantined string, err error) {
-	m.flushMu.Lock()
-	defer m.flushMu.Unlock()
+	m.flusher.mu.Lock()
+	defer m.flusher.mu.Unlock()
 	if err := m.fatalError(); err != nil {
 		return "", err
 	}
-	m.verifications.stop()
-	m.swapMu.Lock()
-	defer m.swapMu.Unlock()
+	m.verifier.Stop()
+	m.live.SwapMu.Lock()
+	defer m.live.SwapMu.Unlock()
 	m.unpinFiles()
-	m.store.Close()
+	m.live.DB.Close()
 	if quarantined, err = m.replaceWithEmpty(ctx); err != nil {
 		err = fmt.Errorf("begin with an empty database: %w", err)
 		m.fail(err)

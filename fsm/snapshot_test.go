@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
@@ -134,7 +135,7 @@ func TestCopyAndInstall(t *testing.T) {
 	follower := setup(t, Config{})
 	follower.replay(leader.log[:3]) // it was there before, and fell behind
 	old := follower.job(1)
-	feed := follower.m.Subscribe(follower.m.LastEvent())
+	feed := follower.m.Feed().Subscribe(follower.m.Feed().LastEvent())
 	got, err := follower.m.Install(t.Context(), path, SnapshotMarker{})
 	if err != nil {
 		t.Fatal(err)
@@ -162,7 +163,7 @@ func TestCopyAndInstall(t *testing.T) {
 	}
 	// A subscription from before goes on without a gap.
 	var seen []job.EventID
-	for len(seen) == 0 || seen[len(seen)-1].Less(leader.m.LastEvent()) {
+	for len(seen) == 0 || seen[len(seen)-1].Less(leader.m.Feed().LastEvent()) {
 		events, err := feed.Next(t.Context())
 		if err != nil {
 			t.Fatal(err)
@@ -171,7 +172,7 @@ func TestCopyAndInstall(t *testing.T) {
 			seen = append(seen, e.ID)
 		}
 	}
-	all := leader.m.Subscribe(job.EventID{Index: 3})
+	all := leader.m.Feed().Subscribe(job.EventID{Index: 3})
 	for i := 0; i < len(seen); {
 		events, err := all.Next(t.Context())
 		if err != nil {
@@ -296,7 +297,7 @@ func TestInstall_index(t *testing.T) {
 	if _, err := b.m.Install(t.Context(), path, SnapshotMarker{}); err != nil {
 		t.Fatal(err)
 	}
-	if jobs, err := b.m.ReadyJobs(t.Context(), ReadyGroup{Queue: "default", Type: "email.send"}, ReadyPos{}, 10); err != nil || len(jobs) != 1 {
+	if jobs, err := b.m.Query().ReadyJobs(t.Context(), query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyPos{}, 10); err != nil || len(jobs) != 1 {
 		t.Errorf("the index has %v, %v", jobs, err)
 	}
 }
@@ -357,7 +358,7 @@ func TestCopyWhileWriting(t *testing.T) {
 			t.Fatal(err)
 		}
 		applied, _ := f.m.Applied()
-		if n, err := f.m.CountJobs(t.Context(), JobFilter{Types: []string{"email.send"}}); err != nil || uint64(n) != 2*(applied-1) {
+		if n, err := f.m.Query().CountJobs(t.Context(), job.Filter{Types: []string{"email.send"}}); err != nil || uint64(n) != 2*(applied-1) {
 			t.Errorf("the copy is at index %d and holds %d jobs, %v", applied, n, err)
 		}
 		if q, _ := f.m.Queue("default"); uint64(q.Counts[job.Pending]) != 2*(applied-1) {
@@ -390,13 +391,13 @@ func TestClose(t *testing.T) {
 	if _, err := m.Job(t.Context(), 12); !errors.Is(err, job.ErrClosed) {
 		t.Errorf("job: %v", err)
 	}
-	if _, _, err := m.Jobs(t.Context(), JobFilter{}, 0, 10); !errors.Is(err, job.ErrClosed) {
+	if _, _, err := m.Query().Jobs(t.Context(), job.Filter{}, 0, 10); !errors.Is(err, job.ErrClosed) {
 		t.Errorf("jobs: %v", err)
 	}
 	if err := m.WaitApplied(t.Context(), 100); !errors.Is(err, job.ErrClosed) {
 		t.Errorf("wait: %v", err)
 	}
-	if _, err := m.Subscribe(m.LastEvent()).Next(t.Context()); !errors.Is(err, job.ErrClosed) {
+	if _, err := m.Feed().Subscribe(m.Feed().LastEvent()).Next(t.Context()); !errors.Is(err, job.ErrClosed) {
 		t.Errorf("next event: %v", err)
 	}
 	if _, err := m.Apply([]Entry{{Index: 100}}); !errors.Is(err, job.ErrClosed) {

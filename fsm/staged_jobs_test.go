@@ -25,7 +25,7 @@ func TestStagedJobs(t *testing.T) {
 		}
 		rows := func(young, jobs int) {
 			t.Helper()
-			if x, y := count(b.m.store.ListPool, "young"), count(b.m.store.ListPool, "jobs"); x != young || y != jobs {
+			if x, y := count(b.m.live.DB.ListPool, "young"), count(b.m.live.DB.ListPool, "jobs"); x != young || y != jobs {
 				t.Errorf("%d young jobs and %d rows, want %d and %d", x, y, young, jobs)
 			}
 		}
@@ -35,7 +35,7 @@ func TestStagedJobs(t *testing.T) {
 			time.Sleep(time.Minute)
 			b.mustApply(&command.SetQueue{Queue: "other", Paused: true}) // flushed at once
 			synctest.Wait()
-			b.m.busy.Store(true)
+			b.m.flusher.busy.Store(true)
 			for i := range 10 {
 				id := b.mustApply(submission(nil)).Job
 				if i < 6 {
@@ -51,7 +51,7 @@ func TestStagedJobs(t *testing.T) {
 
 		open := churn()
 		rows(1, 6) // the young ones are all in one row
-		if at := b.m.flushed.Load(); at >= b.index {
+		if at := b.m.flusher.flushed.Load(); at >= b.index {
 			t.Errorf("everything up to %d is said to be found, and some jobs are not", at)
 		}
 		b.mustApply(&command.Cancel{Job: open[0]})

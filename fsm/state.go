@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/fsm/internal/requestlog"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 )
@@ -40,8 +41,8 @@ type state struct {
 	activeSettings *job.Settings   // derived from the settings row
 	pausedKeys     *job.PausedKeys // derived from the limits on demand; nil after a limit changes
 
-	unflushedFeed      []*feedEntry // not collected by a flush yet
-	unflushedFeedBytes int          // memory that unflushedFeed uses
+	unflushedFeed      []*feed.Entry // not collected by a flush yet
+	unflushedFeedBytes int           // memory that unflushedFeed uses
 }
 
 // raftConfiguration is that of Raft, who the members are, and the entry that it came with.

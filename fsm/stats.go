@@ -22,20 +22,20 @@ type Stats struct {
 
 // Stats returns how the machine stands.
 func (m *Machine) Stats() Stats {
-	m.swapMu.RLock()
-	defer m.swapMu.RUnlock()
-	main, wal := m.store.FileSizes()
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	main, wal := m.live.DB.FileSizes()
 	s := Stats{
 		Applied:       m.applied.Load(),
-		Flushed:       m.flushed.Load(),
-		Synced:        m.synced.Load(),
+		Flushed:       m.flusher.flushed.Load(),
+		Synced:        m.flusher.synced.Load(),
 		DatabaseBytes: main + wal,
-		FeedBytes:     m.feedSize.Load(),
-		FirstEvent:    m.FirstEvent(),
-		LastEvent:     m.LastEvent(),
+		FeedBytes:     m.feed.Size(),
+		FirstEvent:    m.Feed().FirstEvent(),
+		LastEvent:     m.Feed().LastEvent(),
 		SchemaVersion: m.SchemaVersion(),
 	}
-	for _, q := range m.state.tables.Queues.All() {
+	for _, q := range m.live.Tables.Queues.All() {
 		if !q.Removed {
 			s.Queues++
 		}
@@ -43,22 +43,22 @@ func (m *Machine) Stats() Stats {
 			s.Jobs[i] += n
 		}
 	}
-	m.state.tables.Agents.Each(func(job.Key, *job.Agent) { s.Agents++ })
-	m.applyMu.Lock()
+	m.live.Tables.Agents.Each(func(job.Key, *job.Agent) { s.Agents++ })
+	m.live.ApplyMu.Lock()
 	s.DirtyJobs, s.DirtyBytes = m.state.dirtyTotals()
-	m.applyMu.Unlock()
+	m.live.ApplyMu.Unlock()
 	return s
 }
 
 func (m *Machine) jobCacheLookups() (hits, misses int64) {
-	m.swapMu.RLock()
-	defer m.swapMu.RUnlock()
-	return m.state.tables.Jobs.Stats.Lookups()
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	return m.live.Tables.Jobs.Stats.Lookups()
 }
 
 // fileSizes returns the sizes of the database file and of its write-ahead log.
 func (m *Machine) fileSizes() (main, wal int64) {
-	m.swapMu.RLock()
-	defer m.swapMu.RUnlock()
-	return m.store.FileSizes()
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	return m.live.DB.FileSizes()
 }

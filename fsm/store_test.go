@@ -182,11 +182,11 @@ func TestFullDisk(t *testing.T) {
 	b.mustApply(submission(nil))
 	b.flush()
 	var pages int
-	if err := m.store.ListPool.QueryRowContext(t.Context(), "PRAGMA page_count").Scan(&pages); err != nil {
+	if err := m.live.DB.ListPool.QueryRowContext(t.Context(), "PRAGMA page_count").Scan(&pages); err != nil {
 		t.Fatal(err)
 	}
 	limit := func(tx *database.Tx) error { return tx.Exec(fmt.Sprintf("PRAGMA max_page_count = %d", pages+2)) }
-	if err := m.store.Write(database.WriteOptions{}, limit); err != nil {
+	if err := m.live.DB.Write(database.WriteOptions{}, limit); err != nil {
 		t.Fatal(err)
 	}
 	done := make(chan error, 1)
@@ -218,7 +218,7 @@ func TestFullDisk(t *testing.T) {
 	if index, _ := b.m.Applied(); index != 1 {
 		t.Errorf("applied %d after the restart, want 1: what was not written comes again", index)
 	}
-	if err := database.IntegrityCheck(t.Context(), b.m.store.ListPool, dir); err != nil {
+	if err := database.IntegrityCheck(t.Context(), b.m.live.DB.ListPool, dir); err != nil {
 		t.Error(err)
 	}
 }

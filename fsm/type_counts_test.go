@@ -5,7 +5,9 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/integrity"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
@@ -17,7 +19,7 @@ func (b *harness) compareCounters() {
 	b.t.Helper()
 	b.flush()
 	types, groups := map[record.QueueTypeKey]*[10]int64{}, map[job.Key]int64{}
-	err := newView(b.m.store).checkJobColumns(b.t.Context(), func(j *job.Job) error {
+	err := integrity.EachJob(b.t.Context(), b.m.live.DB, func(j *job.Job) error {
 		key := record.QueueTypeKey{Queue: j.QueueKey(), Type: j.Type}
 		if types[key] == nil {
 			types[key] = new([10]int64)
@@ -51,14 +53,14 @@ func (b *harness) compareCounters() {
 		b.t.Errorf("%d types are counted, there are %d", n, len(types))
 	}
 	n = 0
-	b.m.state.tables.ErrorGroups.Each(func(key job.Key, g *record.ErrorGroup) {
+	b.m.live.Tables.ErrorGroups.Each(func(key job.Key, g *record.ErrorGroup) {
 		n++
 		if g.Count != groups[key] {
 			b.t.Errorf("group %s counts %d dead letters, there are %d", key, g.Count, groups[key])
 		}
 	})
-	if n != len(groups) || n != b.m.state.tables.ErrorGroups.Count {
-		b.t.Errorf("%d groups are counted, and %d kept in mind; there are %d", n, b.m.state.tables.ErrorGroups.Count, len(groups))
+	if n != len(groups) || n != b.m.live.Tables.ErrorGroups.Count {
+		b.t.Errorf("%d groups are counted, and %d kept in mind; there are %d", n, b.m.live.Tables.ErrorGroups.Count, len(groups))
 	}
 }
 
@@ -84,7 +86,7 @@ func TestTypeCounts(t *testing.T) {
 
 	t.Run("a backup whose counters are right is taken", func(t *testing.T) {
 		path := b.backup()
-		info, err := CheckBackup(t.Context(), path)
+		info, err := backupfile.Check(t.Context(), path)
 		if err == nil {
 			err = strictDryRunRestore(t.Context(), path, info)
 		}
@@ -107,10 +109,10 @@ func TestTypeCountsAfterMigration(t *testing.T) {
 		if all := b.m.TypeCounts(""); len(all) != 1 || all[0].Counts[job.Pending] != 1 {
 			t.Errorf("counted %+v", all)
 		}
-		if n, err := b.m.CountJobs(t.Context(), JobFilter{Types: []string{"email.send"}}); n != 3 || err != nil {
+		if n, err := b.m.Query().CountJobs(t.Context(), job.Filter{Types: []string{"email.send"}}); n != 3 || err != nil {
 			t.Errorf("there are %d, %v", n, err) // by looking
 		}
-		groups, err := b.m.DeadLetterGroups(t.Context(), JobFilter{}, 0)
+		groups, err := b.m.Query().DeadLetterGroups(t.Context(), job.Filter{}, 0)
 		if err != nil || groups.Total != 1 || groups.Scanned != 1 {
 			t.Errorf("dead letters %+v, %v", groups, err)
 		}
@@ -123,7 +125,7 @@ func TestTypeCountsAfterMigration(t *testing.T) {
 		t.Errorf("counted %+v", all)
 	}
 	path := b.backup()
-	info, err := CheckBackup(t.Context(), path)
+	info, err := backupfile.Check(t.Context(), path)
 	if err == nil {
 		err = strictDryRunRestore(t.Context(), path, info)
 	}
@@ -186,7 +188,7 @@ func TestErrorGroups(t *testing.T) {
 	last := die("reports", "smtp", "user 7 is unknown")
 	die("mail", "smtp", "mailbox is full")
 	die("mail", "panic", "user 7 is unknown")
-	groups, err := b.m.DeadLetterGroups(t.Context(), JobFilter{}, 0)
+	groups, err := b.m.Query().DeadLetterGroups(t.Context(), job.Filter{}, 0)
 	if err != nil || groups.Total != 6 || len(groups.Groups) != 3 || groups.Scanned != 0 {
 		t.Fatalf("%+v, %v", groups, err)
 	}
@@ -195,21 +197,21 @@ func TestErrorGroups(t *testing.T) {
 		t.Errorf("the largest is %+v", g)
 	}
 	for _, tt := range []struct {
-		f    JobFilter
+		f    job.Filter
 		want int64
 	}{
-		{JobFilter{ErrorGroup: g.ID}, 4},
-		{JobFilter{ErrorGroup: g.ID, Queues: []string{"mail"}}, 3},
-		{JobFilter{ErrorKinds: []string{"panic"}}, 1},
-		{JobFilter{Queues: []string{"reports"}}, 1},
-		{JobFilter{ErrorGroup: g.ID, Text: "user 1"}, 1},
+		{job.Filter{ErrorGroup: g.ID}, 4},
+		{job.Filter{ErrorGroup: g.ID, Queues: []string{"mail"}}, 3},
+		{job.Filter{ErrorKinds: []string{"panic"}}, 1},
+		{job.Filter{Queues: []string{"reports"}}, 1},
+		{job.Filter{ErrorGroup: g.ID, Text: "user 1"}, 1},
 	} {
 		b.flush()
-		jobs, _, err := b.m.Jobs(t.Context(), tt.f, 0, 100)
+		jobs, _, err := b.m.Query().Jobs(t.Context(), tt.f, 0, 100)
 		if err != nil || int64(len(jobs)) != tt.want {
 			t.Errorf("%s lists %d, %v, want %d", tt.f.String(), len(jobs), err, tt.want)
 		}
-		groups, err := b.m.DeadLetterGroups(t.Context(), tt.f, 0)
+		groups, err := b.m.Query().DeadLetterGroups(t.Context(), tt.f, 0)
 		if err != nil || groups.Total != tt.want {
 			t.Errorf("%s groups %+v, %v, want %d", tt.f.String(), groups, err, tt.want)
 		}
@@ -217,12 +219,12 @@ func TestErrorGroups(t *testing.T) {
 	b.compareCounters()
 
 	t.Run("there are only so many", func(t *testing.T) {
-		b.m.state.tables.ErrorGroups.Count = tables.MaxErrorPatterns
+		b.m.live.Tables.ErrorGroups.Count = tables.MaxErrorPatterns
 		a, c := b.job(die("mail", "smtp", "no route")), b.job(die("mail", "smtp", "no disk"))
 		if a.ErrorGroup != c.ErrorGroup || a.ErrorGroup == "" {
 			t.Errorf("their groups are %q and %q", a.ErrorGroup, c.ErrorGroup)
 		}
-		b.m.state.tables.ErrorGroups.Count = tables.MaxErrorGroups
+		b.m.live.Tables.ErrorGroups.Count = tables.MaxErrorGroups
 		if x := b.job(die("mail", "other", "x")); x.ErrorGroup != "" {
 			t.Errorf("its group is %q", x.ErrorGroup)
 		}

@@ -36,7 +36,7 @@ func TestHash(t *testing.T) {
 		_, err := b.m.Hash(t.Context(), index)
 		wantCode(t, err, "hash_not_found")
 	}
-	for range maxVerifications {
+	for range wantMaxVerifications {
 		b.mustApply(&command.Verify{})
 	}
 	_, err := b.m.Hash(t.Context(), first)

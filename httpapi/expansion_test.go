@@ -10,8 +10,8 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/cost"
 	"github.com/orrery-io/orrery/httpapi/internal/agentapi"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/runapi"
@@ -170,7 +170,7 @@ func TestSubmissionLimitsRelatedJobs(t *testing.T) {
 	b := newTestAPI(t)
 	large := `{"type":"a","payload":"` + strings.Repeat("x", job.MaxPayload-2) + `"}`
 	var ids, dependents []string
-	for range fsm.MaxRelatedBytes/job.MaxPayload + 1 {
+	for range cost.MaxRelatedBytes/job.MaxPayload + 1 {
 		id := b.post("/v1/jobs", large).wantStatus(201).job().ID.String()
 		ids, dependents = append(ids, id), append(dependents, `{"type":"b","depends_on":[`+id+`]}`)
 	}

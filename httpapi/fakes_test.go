@@ -13,12 +13,11 @@ import (
 	"github.com/orrery-io/orrery/agentconn"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-type fsmFilter = fsm.JobFilter
+type fsmFilter = job.Filter
 
 // localHub is that of a node alone.
 type localHub struct{ *agentconn.Hub }

@@ -62,7 +62,7 @@ func TestRequestIDReuseIsRejected(t *testing.T) {
 			if r := b.send(first.method, first.target, first.body, "Orrery-Request-Id", request); r.header.Get("Orrery-Repeated") != "" || r.status == 422 {
 				t.Fatalf("%s: %d %s", first.name, r.status, r.body)
 			}
-			before := b.machine.LastEvent()
+			before := b.machine.Feed().LastEvent()
 			p := b.send(second.method, second.target, second.body, "Orrery-Request-Id", request)
 			if p.status != 422 {
 				t.Errorf("%s after %s: %d %s", second.name, first.name, p.status, p.body)
@@ -71,7 +71,7 @@ func TestRequestIDReuseIsRejected(t *testing.T) {
 			if got := p.problem(422, "request_id_reused"); got.Hint == "" {
 				t.Errorf("%s after %s: no hint", second.name, first.name)
 			}
-			if after := b.machine.LastEvent(); after != before {
+			if after := b.machine.Feed().LastEvent(); after != before {
 				t.Errorf("%s after %s did something: %v", second.name, first.name, after)
 			}
 		}

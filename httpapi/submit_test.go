@@ -107,7 +107,7 @@ func TestSubmitIdempotency(t *testing.T) {
 		t.Errorf("pointer %q", p.Errors[0].Pointer)
 	}
 	b.post("/v1/jobs", body, "Idempotency-Key", "a", "Idempotency-Key", "b").problem(400, "invalid_header")
-	if n, err := b.machine.CountJobs(t.Context(), fsmFilter{}); err != nil || n != 1 {
+	if n, err := b.machine.Query().CountJobs(t.Context(), fsmFilter{}); err != nil || n != 1 {
 		t.Errorf("%d jobs, %v", n, err)
 	}
 }
@@ -168,7 +168,7 @@ func TestSubmitWaits(t *testing.T) {
 				got <- b.post(how.target, `{"type":"echo"}`, headers...)
 			}()
 			// The job is there as soon as its submission is in the feed.
-			sub := b.machine.Subscribe(b.machine.FirstEvent())
+			sub := b.machine.Feed().Subscribe(b.machine.Feed().FirstEvent())
 			var id job.ID
 			for id == 0 {
 				events, err := sub.Next(t.Context())

@@ -4,7 +4,7 @@ import (
 	"log/slog"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/scheduler/internal/timerq"
 	"github.com/prometheus/client_golang/prometheus"
 )
@@ -131,7 +131,7 @@ func (cr *creditTracker) agentSendLimitReached(a *agent) bool {
 }
 
 // dispatchKiB returns the memory that a job's dispatch needs, at least 1 KiB.
-func dispatchKiB(row *job.Job) int { return max(1, fsm.ReadyJobOf(row).Bytes>>10) }
+func dispatchKiB(row *job.Job) int { return max(1, query.ReadyJobOf(row).Bytes>>10) }
 
 // chargeDispatch counts a dispatch that was sent as in flight.
 func (cr *creditTracker) chargeDispatch(att *attempt, row *job.Job) {

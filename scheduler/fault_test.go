@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
@@ -25,7 +25,7 @@ type faultyMachine struct {
 
 var errDisk = errors.New("the disk is on fire")
 
-func (m *faultyMachine) ReadyJobs(ctx context.Context, group fsm.ReadyGroup, after fsm.ReadyPos, limit int) ([]fsm.ReadyJob, error) {
+func (m *faultyMachine) ReadyJobs(ctx context.Context, group query.ReadyGroup, after query.ReadyPos, limit int) ([]query.ReadyJob, error) {
 	if group.Type == m.unreadable {
 		return nil, errDisk
 	}
@@ -46,7 +46,7 @@ func (m *faultyMachine) DueJobs(ctx context.Context, until job.Time, limit int) 
 	return m.machine.DueJobs(ctx, until, limit)
 }
 
-func (m *faultyMachine) NextReadyGroup(ctx context.Context, g *fsm.ReadyGroup) (bool, error) {
+func (m *faultyMachine) NextReadyGroup(ctx context.Context, g *query.ReadyGroup) (bool, error) {
 	if m.broken.Load() {
 		return false, errDisk
 	}

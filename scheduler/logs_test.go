@@ -5,15 +5,15 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // logged returns the numbers of the kept lines.
 func (b *harness) logged(id job.ID) (seqs []int64) {
 	b.t.Helper()
-	rows, err := b.machine.JobLog(b.t.Context(), id, fsm.LogQuery{})
+	rows, err := b.machine.Query().JobLog(b.t.Context(), id, query.LogQuery{})
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -122,7 +122,7 @@ func TestLogs(t *testing.T) {
 			}
 			x.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed", LogSeq: 2}})
 			b.wantState(id, job.Completed)
-			rows, err := b.machine.JobLog(t.Context(), id, fsm.LogQuery{})
+			rows, err := b.machine.Query().JobLog(t.Context(), id, query.LogQuery{})
 			if err != nil || len(rows) != 1 || rows[0].DroppedLines != 2 {
 				t.Errorf("the log has %+v, %v", rows, err)
 			}

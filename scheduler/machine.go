@@ -6,6 +6,9 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/cost"
+	"github.com/orrery-io/orrery/fsm/feed"
+	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/fsm/record"
 )
 
@@ -15,7 +18,7 @@ type machine interface {
 	Subscribe(after job.EventID) subscription
 }
 
-// machineState lists the methods of *fsm.Machine that the scheduler calls.
+// machineState lists the methods of *fsm.Machine and its components that the scheduler calls.
 type machineState interface {
 	LastEvent() job.EventID
 	pendingJobStore
@@ -51,8 +54,8 @@ type subscription interface {
 type pendingJobStore interface {
 	Flush(ctx context.Context) error
 	JobCost(id job.ID) int
-	NextReadyGroup(ctx context.Context, g *fsm.ReadyGroup) (found bool, err error)
-	ReadyJobs(ctx context.Context, group fsm.ReadyGroup, after fsm.ReadyPos, limit int) ([]fsm.ReadyJob, error)
+	NextReadyGroup(ctx context.Context, g *query.ReadyGroup) (found bool, err error)
+	ReadyJobs(ctx context.Context, group query.ReadyGroup, after query.ReadyPos, limit int) ([]query.ReadyJob, error)
 	OldestReady(ctx context.Context, queue job.Key, seeks int) (job.Time, error)
 	DueJobs(ctx context.Context, until job.Time, limit int) (due []job.ID, next job.Time, err error)
 	ExpiringJobs(ctx context.Context, until job.Time, limit int) (ids []job.ID, next job.Time, err error)
@@ -65,7 +68,13 @@ type stateMachine struct {
 }
 
 func newStateMachine(m *fsm.Machine) stateMachine {
-	return stateMachine{m, func(after job.EventID) subscription { return m.Subscribe(after) }}
+	parts := struct {
+		*fsm.Machine
+		*query.Reader
+		*cost.Estimator
+		*feed.Feed
+	}{m, m.Query(), m.Cost(), m.Feed()}
+	return stateMachine{parts, func(after job.EventID) subscription { return parts.Subscribe(after) }}
 }
 
 // Subscribe implements machine.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -97,7 +97,7 @@ func TestProgressReports(t *testing.T) {
 				wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed"}},
 			)
 			b.wantState(id, job.Completed)
-			page, err := b.machine.JobLog(t.Context(), id, fsm.LogQuery{Limit: 100})
+			page, err := b.machine.Query().JobLog(t.Context(), id, query.LogQuery{Limit: 100})
 			if err != nil || len(page) != 3 || page[2].Text != "three" {
 				t.Errorf("got %+v, %v", page, err)
 			}

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/scheduler/internal/window"
 )
 
@@ -52,7 +52,7 @@ func newReadyGroups(cfg *matcherConfig, lim *limiters, dispatchKick chan struct{
 // addJob adds a pending job to its group, unless the group is spilled.
 func (rg *readyGroups) addJob(row *job.Job) {
 	if g := rg.groupOrSpill(groupKeyOf(row)); g != nil {
-		rg.enqueue(g, pendingJobOf(fsm.ReadyJobOf(row)))
+		rg.enqueue(g, pendingJobOf(query.ReadyJobOf(row)))
 	}
 }
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/scheduler/internal/window"
@@ -117,14 +117,14 @@ func (gl *groupLoader) fillWindow(ctx context.Context, g *readyGroup, flushed er
 	return nil
 }
 
-func (d groupKey) readyGroup() fsm.ReadyGroup {
-	return fsm.ReadyGroup{Queue: d.queue, Type: d.typ, Claims: d.claims}
+func (d groupKey) readyGroup() query.ReadyGroup {
+	return query.ReadyGroup{Queue: d.queue, Type: d.typ, Claims: d.claims}
 }
 
 // readPending returns up to limit pending jobs that follow after, the last position read, and whether
 // the group has no more.
 func (gl *groupLoader) readPending(ctx context.Context, k groupKey, after window.Job, limit int) (entries []window.Job, reached window.Job, all bool, err error) {
-	pos := fsm.ReadyPos{Priority: int(after.Priority), ReadyAt: after.ReadyAt, ID: after.ID}
+	pos := query.ReadyPos{Priority: int(after.Priority), ReadyAt: after.ReadyAt, ID: after.ID}
 	rows, err := gl.store.ReadyJobs(ctx, k.readyGroup(), pos, limit)
 	if err != nil {
 		return nil, window.Job{}, false, err
@@ -141,6 +141,6 @@ func (gl *groupLoader) readPending(ctx context.Context, k groupKey, after window
 const refillPageSize = 4 << 10
 
 // pendingJobOf converts a stored job to its entry in a window.
-func pendingJobOf(r fsm.ReadyJob) window.Job {
+func pendingJobOf(r query.ReadyJob) window.Job {
 	return window.Job{ID: r.ID, ReadyAt: r.ReadyAt, Expires: r.Expires, Priority: int8(r.Priority), SizeKiB: uint32(r.Bytes >> 10)} //nolint:gosec // 0 to 9; megabytes
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/scheduler/internal/window"
@@ -61,7 +61,7 @@ type spillScan struct {
 	// missed is set if a group was spilled since the pass started.
 	missed bool
 	// after is the last group that was handled. It is zero between passes.
-	after fsm.ReadyGroup
+	after query.ReadyGroup
 	// stalledAt is when the pass first had to wait for an eviction, or zero.
 	stalledAt time.Duration
 	stalled   bool
@@ -189,7 +189,7 @@ func hasOverflowPolicy(d groupKey) bool {
 
 // loadGroups creates the groups of the stored pending jobs, as far as they fit.
 func (gl *groupLoader) loadGroups(ctx context.Context) error {
-	var at fsm.ReadyGroup
+	var at query.ReadyGroup
 	for {
 		if found, err := gl.store.NextReadyGroup(ctx, &at); err != nil || !found {
 			return err
@@ -319,7 +319,7 @@ func (gl *groupLoader) finishScan(queue job.Key, s *spillScan) {
 	if s.stalledAt != 0 {
 		s.notBefore = 2*gl.clock.now() - s.stalledAt
 	}
-	s.after, s.stalledAt = fsm.ReadyGroup{}, 0
+	s.after, s.stalledAt = query.ReadyGroup{}, 0
 }
 
 // evict makes space for stalled scans. It spills groups that have had their turn, from the queues

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api"
-	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/server/internal/datadir"
 )
 
@@ -33,7 +33,7 @@ func TestEmbeddedNodeWithBlockedHandler(t *testing.T) {
 		if _, err := s.backups.Write(ctx, path, time.Now()); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := fsm.CheckBackup(ctx, path); err != nil {
+		if _, err := backupfile.Check(ctx, path); err != nil {
 			t.Error(err)
 		}
 		if left, _ := os.ReadDir(s.data.Join(datadir.ScratchDir)); len(left) > 0 {

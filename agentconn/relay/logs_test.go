@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
@@ -17,7 +17,7 @@ import (
 // in order, or said to be missing. It returns how many there are and how many not.
 func (w *simCluster) checkLog(id job.ID, attempt int) (lines, missing int64) {
 	w.t.Helper()
-	rows, err := w.machine.JobLog(w.t.Context(), id, fsm.LogQuery{Attempt: attempt})
+	rows, err := w.machine.Query().JobLog(w.t.Context(), id, query.LogQuery{Attempt: attempt})
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -132,7 +132,7 @@ func TestLogFloodWithoutLeaderIsTruncated(t *testing.T) {
 		if lines+missing != count || lines < 5000 {
 			t.Errorf("%d lines, %d missing", lines, missing)
 		}
-		if rows, err := w.machine.JobLog(t.Context(), id, fsm.LogQuery{Tail: 1}); err != nil || rows[0].Seq != count {
+		if rows, err := w.machine.Query().JobLog(t.Context(), id, query.LogQuery{Tail: 1}); err != nil || rows[0].Seq != count {
 			t.Errorf("the last line is %+v, %v", rows, err)
 		}
 	})

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/internal/atomicfs"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/obs"
@@ -24,7 +24,7 @@ type Config struct {
 	// Dir is the folder of the backups. It is created when it is missing. Required.
 	Dir string
 	// Write writes a backup to a file, as fsm.Machine.Backup does. Required.
-	Write func(ctx context.Context, path string, madeAt time.Time) (fsm.BackupInfo, error)
+	Write func(ctx context.Context, path string, madeAt time.Time) (backupfile.Info, error)
 	// Interval is the time between two backups; zero means 24h, less than zero never.
 	Interval time.Duration
 	// Keep is how many are kept; zero means 3.

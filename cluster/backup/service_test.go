@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/backupfile"
 )
 
 func TestScheduleAndRetention(t *testing.T) {
@@ -20,11 +20,11 @@ func TestScheduleAndRetention(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var broken error
 				dir := filepath.Join(t.TempDir(), "backups")
-				b, err := New(Config{Dir: dir, Write: func(_ context.Context, path string, _ time.Time) (fsm.BackupInfo, error) {
+				b, err := New(Config{Dir: dir, Write: func(_ context.Context, path string, _ time.Time) (backupfile.Info, error) {
 					if broken != nil {
-						return fsm.BackupInfo{}, broken
+						return backupfile.Info{}, broken
 					}
-					return fsm.BackupInfo{}, os.WriteFile(path, []byte("x"), 0o600)
+					return backupfile.Info{}, os.WriteFile(path, []byte("x"), 0o600)
 				}})
 				if err != nil {
 					t.Fatal(err)

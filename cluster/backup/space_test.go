@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/backupfile"
 	dto "github.com/prometheus/client_model/go"
 )
 
@@ -31,8 +31,8 @@ func TestBackupsYieldDiskSpace(t *testing.T) {
 			Dir:           dir,
 			RequiredSpace: func() int64 { return size + 20 },
 			diskFree:      func(string) (int64, error) { return capacity - size*int64(len(days())), nil },
-			Write: func(_ context.Context, path string, _ time.Time) (fsm.BackupInfo, error) {
-				return fsm.BackupInfo{}, os.WriteFile(path, make([]byte, size), 0o600)
+			Write: func(_ context.Context, path string, _ time.Time) (backupfile.Info, error) {
+				return backupfile.Info{}, os.WriteFile(path, make([]byte, size), 0o600)
 			},
 		})
 		if err != nil {

@@ -10,6 +10,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/feed"
+	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/scheduler/leader"
@@ -50,7 +52,7 @@ func New(cfg Config) *Service {
 
 // Lead works for one term, until ctx ends.
 func (s *Service) Lead(ctx context.Context, term uint64) error {
-	changes := s.machine.SubscribeTypes(s.machine.LastEvent(), job.BatchCancelRequested)
+	changes := s.machine.Feed().SubscribeTypes(s.machine.Feed().LastEvent(), job.BatchCancelRequested)
 	return leader.Run(ctx, term, []leader.Service{
 		{Name: "requests", Lead: func(ctx context.Context, _ uint64) error { return s.followFeed(ctx, changes) }},
 		{Name: "rest", Lead: s.rescanLoop},
@@ -58,12 +60,12 @@ func (s *Service) Lead(ctx context.Context, term uint64) error {
 }
 
 // followFeed cancels batches as they are asked for.
-func (s *Service) followFeed(ctx context.Context, changes *fsm.Subscription) error {
+func (s *Service) followFeed(ctx context.Context, changes *feed.Subscription) error {
 	for {
 		events, err := changes.Next(ctx)
-		if fsm.IsTrimmed(err) {
+		if feed.IsTrimmed(err) {
 			// Canceling a large batch can outlast the feed. rescanLoop finds the requests that were missed.
-			changes = s.machine.SubscribeTypes(s.machine.LastEvent(), job.BatchCancelRequested)
+			changes = s.machine.Feed().SubscribeTypes(s.machine.Feed().LastEvent(), job.BatchCancelRequested)
 			continue
 		}
 		if err != nil {
@@ -82,7 +84,7 @@ const rescanInterval = 10 * time.Second
 // for.
 func (s *Service) rescanLoop(ctx context.Context, _ uint64) error {
 	for {
-		ids, err := s.machine.CancellingBatches(ctx)
+		ids, err := s.machine.Query().CancellingBatches(ctx)
 		if err != nil && ctx.Err() == nil {
 			s.log.ErrorContext(ctx, "batches that are being cancelled not read", obs.Err(err))
 		}
@@ -122,10 +124,10 @@ func (s *Service) cancelBatch(ctx context.Context, id job.ID) error {
 	if err == nil {
 		err = s.cancelNested(ctx, b)
 	}
-	filter := fsm.JobFilter{Namespace: b.Namespace, Batches: []job.ID{id}, States: []job.State{job.Scheduled, job.Pending, job.Dispatched, job.Running}}
+	filter := job.Filter{Namespace: b.Namespace, Batches: []job.ID{id}, States: []job.State{job.Scheduled, job.Pending, job.Dispatched, job.Running}}
 	for after := job.ID(0); err == nil; {
 		var jobs []*job.Job
-		if jobs, after, err = s.machine.Jobs(ctx, filter, after, pageSize); err != nil {
+		if jobs, after, err = s.machine.Query().Jobs(ctx, filter, after, pageSize); err != nil {
 			break
 		}
 		var items []command.Item
@@ -145,9 +147,9 @@ func (s *Service) cancelBatch(ctx context.Context, id job.ID) error {
 
 // cancelNested cancels the batches in a batch.
 func (s *Service) cancelNested(ctx context.Context, b *job.Batch) error {
-	filter := fsm.BatchFilter{Namespace: b.Namespace, Parent: b.ID, States: []job.BatchState{job.BatchOpen, job.BatchRunning}}
+	filter := query.BatchFilter{Namespace: b.Namespace, Parent: b.ID, States: []job.BatchState{job.BatchOpen, job.BatchRunning}}
 	for after := job.ID(0); ; {
-		list, next, err := s.machine.Batches(ctx, filter, after, pageSize)
+		list, next, err := s.machine.Query().Batches(ctx, filter, after, pageSize)
 		if err != nil {
 			return err
 		}

@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/cost"
+	"github.com/orrery-io/orrery/fsm/feed"
+	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/wallclock"
@@ -27,10 +29,9 @@ type Machine interface {
 	Operations() []*job.Operation
 	Operation(key job.Key) (*job.Operation, error)
 	Job(ctx context.Context, id job.ID) (*job.Job, error)
-	AddJobCost(w *fsm.EntryCost, ids ...job.ID)
-	SelectJobs(ctx context.Context, f job.Filter, after, through job.ID, limit int, most time.Duration) ([]fsm.JobRevision, job.ID, error)
-	LastEvent() job.EventID
-	SubscribeTypes(after job.EventID, types ...job.EventType) *fsm.Subscription
+	Query() *query.Reader
+	Feed() *feed.Feed
+	Cost() *cost.Estimator
 }
 
 // Config says with whom a Service speaks.
@@ -98,7 +99,7 @@ func (s *Service) runningOperations() (list []*job.Operation) {
 // workLoop gives each operation a turn, again and again, and waits while there is none.
 func (s *Service) workLoop(ctx context.Context, _ uint64) error {
 	works := make(map[job.Key]*worker)
-	started := s.machine.SubscribeTypes(s.machine.LastEvent(), job.OperationStarted)
+	started := s.machine.Feed().SubscribeTypes(s.machine.Feed().LastEvent(), job.OperationStarted)
 	for ctx.Err() == nil {
 		list := s.runningOperations()
 		if len(list) == 0 {
@@ -106,7 +107,7 @@ func (s *Service) workLoop(ctx context.Context, _ uint64) error {
 			if _, err := started.Next(ctx); err != nil && ctx.Err() == nil {
 				// The feed was cut before this had read it: what there is now is in the rows.
 				s.log.WarnContext(ctx, "feed of operations broke off", obs.Err(err))
-				started = s.machine.SubscribeTypes(s.machine.LastEvent(), job.OperationStarted)
+				started = s.machine.Feed().SubscribeTypes(s.machine.Feed().LastEvent(), job.OperationStarted)
 			}
 			continue
 		}

@@ -6,8 +6,9 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/cost"
+	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/scheduler/leader"
 )
@@ -43,7 +44,7 @@ type worker struct {
 	// rev is the revision of the row for which the rest holds.
 	rev uint64
 	// jobs are to be changed next; all up to reached were looked at.
-	jobs           []fsm.JobRevision
+	jobs           []query.JobRevision
 	scannedThrough job.ID
 	checkpointedAt time.Time
 	// notBefore is when the operation may go on.
@@ -125,13 +126,13 @@ func (w *worker) selectJobs(ctx context.Context, o *job.Operation) (err error) {
 	if err := w.s.machine.Flush(ctx); err != nil {
 		return err
 	}
-	w.jobs, w.scannedThrough, err = w.s.machine.SelectJobs(ctx, *w.filter, w.scannedThrough, o.MaxJobID, selectPageSize, selectTimeout)
+	w.jobs, w.scannedThrough, err = w.s.machine.Query().SelectJobs(ctx, *w.filter, w.scannedThrough, o.MaxJobID, selectPageSize, selectTimeout)
 	return err
 }
 
 // reselectConflicts returns those jobs that fit of which the row says that somebody else has changed
 // them.
-func (w *worker) reselectConflicts(ctx context.Context, o *job.Operation) (again []fsm.JobRevision, err error) {
+func (w *worker) reselectConflicts(ctx context.Context, o *job.Operation) (again []query.JobRevision, err error) {
 	for _, id := range o.Revisit {
 		j, err := w.s.machine.Job(ctx, id)
 		if errors.Is(err, job.ErrJobNotFound) {
@@ -141,14 +142,14 @@ func (w *worker) reselectConflicts(ctx context.Context, o *job.Operation) (again
 			return nil, err
 		}
 		if w.filter.Matches(j) {
-			again = append(again, fsm.JobRevision{ID: id, Rev: j.Rev})
+			again = append(again, query.JobRevision{ID: id, Rev: j.Rev})
 		}
 	}
 	return again, nil
 }
 
 // proposeStep proposes a step: the jobs that were looked at again, and the next ones.
-func (w *worker) proposeStep(ctx context.Context, o *job.Operation, again []fsm.JobRevision) (pace time.Duration, err error) {
+func (w *worker) proposeStep(ctx context.Context, o *job.Operation, again []query.JobRevision) (pace time.Duration, err error) {
 	n := w.batchSize(o, len(again))
 	c := &command.StepOperation{Operation: o.ID, Rev: o.Rev, Position: w.scannedThrough}
 	if err := w.admit(ctx, o, append(again, w.jobs[:n]...), c); err != nil {
@@ -185,7 +186,7 @@ func (w *worker) proposeStep(ctx context.Context, o *job.Operation, again []fsm.
 // admit adds the selected jobs to a step: to Jobs if the operation's change is admitted for them,
 // and to Rejected otherwise. A new time does not depend on the job; it was validated when the
 // operation started.
-func (w *worker) admit(ctx context.Context, o *job.Operation, selected []fsm.JobRevision, c *command.StepOperation) error {
+func (w *worker) admit(ctx context.Context, o *job.Operation, selected []query.JobRevision, c *command.StepOperation) error {
 	edit := w.s.admitter.Edit(&o.Set)
 	for _, x := range selected {
 		if o.Set.MayChangeKeys() {
@@ -213,10 +214,10 @@ func (w *worker) batchSize(o *job.Operation, others int) int {
 		most = min(most, max(1, o.PerSecond/10))
 	}
 	most = min(len(w.jobs), max(0, most-others))
-	var weight fsm.EntryCost
+	var weight cost.Entry
 	for i, x := range w.jobs[:most] {
 		related := weight.Related
-		w.s.machine.AddJobCost(&weight, x.ID)
+		w.s.machine.Cost().AddJobCost(&weight, x.ID)
 		weight.Own += len(o.Set.Payload) + len(o.Set.PayloadBytes)
 		// Dependencies that the step already rewrites are no reason to end it.
 		if i > 0 && (weight.Own > maxStepBytes || weight.Related > max(maxStepBytes, related)) {

@@ -44,7 +44,7 @@ func New(cfg Config) *Service {
 
 // Lead ends the pauses of one term, until ctx ends.
 func (s *Service) Lead(ctx context.Context, term uint64) error {
-	changes := s.machine.SubscribeTypes(s.machine.LastEvent(), job.QueuePaused, job.TypePaused, job.LimitPaused, job.AgentCordoned)
+	changes := s.machine.Feed().SubscribeTypes(s.machine.Feed().LastEvent(), job.QueuePaused, job.TypePaused, job.LimitPaused, job.AgentCordoned)
 	kick := make(chan struct{}, 1)
 	return leader.Run(ctx, term, []leader.Service{
 		{Name: "changes", Lead: func(ctx context.Context, _ uint64) error {

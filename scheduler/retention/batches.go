@@ -9,7 +9,7 @@ import (
 
 func (s *Service) batchSweeper() *tableSweeper[*job.Batch] {
 	return &tableSweeper[*job.Batch]{
-		list: s.machine.AllBatches, expiry: batchExpiry,
+		list: s.machine.Query().AllBatches, expiry: batchExpiry,
 		deleteCommand: func(ids []job.ID) command.Command { return &command.DeleteBatches{Batches: ids, AllNamespaces: true} },
 	}
 }

@@ -4,7 +4,7 @@ import (
 	"math"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/query"
 )
 
 const (
@@ -59,7 +59,7 @@ func (l *blockCache) canSkip(block job.ID, newest job.Time) bool {
 }
 
 // observe takes in a job that was read.
-func (l *blockCache) observe(row *fsm.FinishedJob, until job.Time) {
+func (l *blockCache) observe(row *query.FinishedJob, until job.Time) {
 	if row.State != job.Completed {
 		return // those are read with every sweep
 	}

@@ -35,7 +35,7 @@ func (s *Service) orphanLoop(ctx context.Context, _ uint64) error {
 // deleteOrphans scans for orphans and then follows deletions in the feed. Deleting an orphan emits
 // an event too, which leads to the next level of the tree. It returns nil if a new scan is needed.
 func (s *Service) deleteOrphans(ctx context.Context) error {
-	deletions := s.machine.SubscribeTypes(s.machine.LastEvent(), job.RunDeleted)
+	deletions := s.machine.Feed().SubscribeTypes(s.machine.Feed().LastEvent(), job.RunDeleted)
 	// An orphan that is still open cannot be deleted. A later scan finds it again.
 	follow, rescan := context.WithCancel(ctx)
 	defer rescan()
@@ -57,7 +57,7 @@ func (s *Service) deleteOrphans(ctx context.Context) error {
 		return err
 	}
 	for after := job.ID(0); ; {
-		parents, next, err := s.machine.DeletedParents(ctx, after, sweepPageSize)
+		parents, next, err := s.machine.Query().DeletedParents(ctx, after, sweepPageSize)
 		if err == nil {
 			err = deleteChildren(parents)
 		}
@@ -107,7 +107,7 @@ func (s *Service) deleteChildren(ctx context.Context, parents []job.ID) (skipped
 	}
 	for _, parent := range parents {
 		for after, more := job.ID(0), true; more; {
-			children, err := s.machine.ChildRuns(ctx, parent, after, maxDeletesPerCommand)
+			children, err := s.machine.Query().ChildRuns(ctx, parent, after, maxDeletesPerCommand)
 			if err != nil {
 				return false, err
 			}

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/fsmtest"
+	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
@@ -43,7 +43,7 @@ func wantStoredRuns(t *testing.T, l *fsmtest.Log, want int) {
 	if err := l.Machine.Flush(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if list, err := l.Machine.AllRuns(t.Context(), 0, want+100); err != nil || len(list) != want {
+	if list, err := l.Machine.Query().AllRuns(t.Context(), 0, want+100); err != nil || len(list) != want {
 		t.Fatalf("%d runs are stored, want %d; error: %v", len(list), want, err)
 	}
 }
@@ -125,17 +125,17 @@ func TestLargeRunsAreSweptInSmallPages(t *testing.T) {
 	runTest(t, func(t *testing.T, l *fsmtest.Log) {
 		l.MustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 		const n = 20
-		input := job.JSON(`"` + string(bytes.Repeat([]byte("x"), fsm.MaxSweepBytes/16)) + `"`)
+		input := job.JSON(`"` + string(bytes.Repeat([]byte("x"), query.MaxSweepBytes/16)) + `"`)
 		var ids []job.ID
 		for range n {
 			spec := job.RunSpec{Workflow: "w", Version: 1, Depth: 1, Input: input, Key: "k", Retention: job.Second}
 			ids = append(ids, l.MustApply(&command.StartRun{Spec: spec})[0].Job)
 		}
-		pending, err := l.Machine.PendingRuns(t.Context())
+		pending, err := l.Machine.Query().PendingRuns(t.Context())
 		if err != nil || len(pending) != n || pending[0].Key != "k" || pending[0].Msgsize() > 1<<10 {
 			t.Fatalf("want %d summaries of pending runs, got %d; error: %v", n, len(pending), err)
 		}
-		if page, err := l.Machine.AllRuns(t.Context(), 0, n); err != nil || len(page) != 16 {
+		if page, err := l.Machine.Query().AllRuns(t.Context(), 0, n); err != nil || len(page) != 16 {
 			t.Fatalf("a page has %d runs, want 16; error: %v", len(page), err)
 		}
 		completeRuns(l, ids[16:]...) // only those beyond the first page

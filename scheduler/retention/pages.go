@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/wallclock"
 )
@@ -91,7 +91,7 @@ func (t *tableSweeper[T]) sweepPage(ctx context.Context, s *Service, after job.I
 	if len(ids) > 0 {
 		_, err = s.propose(ctx, command.Item{Command: t.deleteCommand(ids)})
 	}
-	return p, len(rows) == maxDeletesPerCommand || size >= fsm.MaxSweepBytes, err
+	return p, len(rows) == maxDeletesPerCommand || size >= query.MaxSweepBytes, err
 }
 
 // namespaceRetention is how long a job of a namespace is kept that has ended so, unless it, its type or its queue say otherwise.

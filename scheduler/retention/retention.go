@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/wallclock"
@@ -65,9 +65,9 @@ func (s *Service) sweepLoop(ctx context.Context, _ uint64) error {
 func (s *Service) sweepJobs(ctx context.Context, before *blockCache) (read, removed int, err error) {
 	r, now := s.currentRules(), job.TimeOf(wallclock.Now())
 	before.startSweep(r, now)
-	q := fsm.FinishedJobsQuery{Limit: sweepPageSize, Now: now, MinRetention: r.shortest(), WithNames: r.hasOverrides(), SkipRange: before.canSkip}
+	q := query.FinishedJobsQuery{Limit: sweepPageSize, Now: now, MinRetention: r.shortest(), WithNames: r.hasOverrides(), SkipRange: before.canSkip}
 	for {
-		rows, next, err := s.machine.FinishedJobs(ctx, q)
+		rows, next, err := s.finishedJobs(ctx, q)
 		if err != nil {
 			return read, removed, err
 		}
@@ -85,7 +85,7 @@ func (s *Service) sweepJobs(ctx context.Context, before *blockCache) (read, remo
 
 // deleteExpired proposes to delete those of rows that have been kept for long enough, and
 // returns how many were.
-func (s *Service) deleteExpired(ctx context.Context, rows []fsm.FinishedJob, sweep *blockCache) (removed int, err error) {
+func (s *Service) deleteExpired(ctx context.Context, rows []query.FinishedJob, sweep *blockCache) (removed int, err error) {
 	var ids []job.ID
 	for i := range rows {
 		until := sweep.rules.expiresAt(&rows[i])
@@ -111,7 +111,7 @@ func (s *Service) deleteExpired(ctx context.Context, rows []fsm.FinishedJob, swe
 // gone when such rows take too much memory.
 func (s *Service) pruneAgents(ctx context.Context) error {
 	before := job.TimeOf(time.Now())
-	if !s.machine.ResidentMemoryFull() {
+	if !s.machine.Cost().ResidentMemoryFull() {
 		before = before.Add(-s.machine.Settings().Settings().AgentRetention)
 	}
 	var ids []string
@@ -136,7 +136,7 @@ const stickyKeyTTL = job.Day
 // memory.
 func (s *Service) pruneStickyKeys(ctx context.Context) error {
 	keep := stickyKeyTTL
-	if s.machine.ResidentMemoryFull() {
+	if s.machine.Cost().ResidentMemoryFull() {
 		keep = 2 * job.Hour
 	}
 	before := job.TimeOf(wallclock.Now()).Add(-keep)

@@ -149,12 +149,12 @@ func TestFeedIsNotTrimmedPastTheLeader(t *testing.T) {
 		var heard atomic.Uint64
 		defer l.StartService(New(Config{Machine: largeFeedMachine{l.Machine}, Propose: l.Propose, FeedIndex: heard.Load}).Lead)()
 		advance(20 * time.Second)
-		if first := l.Machine.FirstEvent(); first.Index != 0 {
+		if first := l.Machine.Feed().FirstEvent(); first.Index != 0 {
 			t.Errorf("the feed begins after %s, and the leader has heard of nothing", first)
 		}
 		heard.Store(last)
 		advance(20 * time.Second)
-		if first := l.Machine.FirstEvent(); first.Index != last-1 {
+		if first := l.Machine.Feed().FirstEvent(); first.Index != last-1 {
 			t.Errorf("the feed begins after %s, want %d", first, last-1)
 		}
 	})

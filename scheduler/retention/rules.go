@@ -5,7 +5,7 @@ import (
 	"maps"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/query"
 )
 
 // rules say how long jobs are kept after they ended. The most specific one that says
@@ -74,7 +74,7 @@ func (r *rules) shortest() job.Duration {
 
 // expiresAt is when an ended job may be forgotten: after its retention, not before its
 // idempotency key, and not while it is in the way of others that are the same.
-func (r *rules) expiresAt(row *fsm.FinishedJob) job.Time {
+func (r *rules) expiresAt(row *query.FinishedJob) job.Time {
 	keep := row.Retention
 	if keep == 0 && r.hasOverrides() {
 		keep = r.overrideFor(row)
@@ -87,7 +87,7 @@ func (r *rules) expiresAt(row *fsm.FinishedJob) job.Time {
 }
 
 // overrideFor is what type, queue and namespace say of a job; zero is nothing.
-func (r *rules) overrideFor(row *fsm.FinishedJob) job.Duration {
+func (r *rules) overrideFor(row *query.FinishedJob) job.Duration {
 	namespace, _ := row.Queue.Split()
 	typ, queue, space := r.types[job.KeyOf(namespace, row.Type)], r.queues[row.Queue], r.namespaces[namespace]
 	return cmp.Or(typ.ForState(row.State), queue.ForState(row.State), space.ForState(row.State))

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/fsmtest"
+	"github.com/orrery-io/orrery/fsm/query"
 )
 
 // end submits a job, and ends it.
@@ -79,24 +79,18 @@ func TestMostSpecificRuleWins(t *testing.T) {
 	})
 }
 
-// countingMachine counts the jobs that are read.
-type countingMachine struct {
-	*fsm.Machine
-	read *atomic.Int64
-}
-
-func (m countingMachine) FinishedJobs(ctx context.Context, q fsm.FinishedJobsQuery) ([]fsm.FinishedJob, job.ID, error) {
-	rows, next, err := m.Machine.FinishedJobs(ctx, q)
-	m.read.Add(int64(len(rows)))
-	return rows, next, err
-}
-
 // TestLongRetainedJobsAreNotReread keeps jobs of one queue for longer than others: a sweep
 // must not read all of them every minute.
 func TestLongRetainedJobsAreNotReread(t *testing.T) {
 	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
 		var read atomic.Int64
-		defer l.StartService(New(Config{Machine: countingMachine{l.Machine, &read}, Propose: l.Propose, FeedIndex: func() uint64 { return 0 }}).Lead)()
+		s := New(Config{Machine: l.Machine, Propose: l.Propose, FeedIndex: func() uint64 { return 0 }})
+		s.finishedJobs = func(ctx context.Context, q query.FinishedJobsQuery) ([]query.FinishedJob, job.ID, error) {
+			rows, next, err := l.Machine.Query().FinishedJobs(ctx, q)
+			read.Add(int64(len(rows)))
+			return rows, next, err
+		}
+		defer l.StartService(s.Lead)()
 		l.MustApply(&command.SetRetention{Queue: "kept", Retention: keep(4 * job.Hour)})
 		set(l, "retention_completed", job.Minute)
 		const n = 3000 // enough for segments

@@ -10,7 +10,7 @@ import (
 
 func (s *Service) runSweeper() *tableSweeper[*job.Run] {
 	return &tableSweeper[*job.Run]{
-		list: s.machine.AllRuns, expiry: s.runExpiry,
+		list: s.machine.Query().AllRuns, expiry: s.runExpiry,
 		deleteCommand: func(ids []job.ID) command.Command { return &command.DeleteRuns{Runs: ids, AllNamespaces: true} },
 	}
 }

@@ -59,7 +59,7 @@ func TestRuns_areNotReadWithEverySweep(t *testing.T) {
 		s := New(Config{Machine: l.Machine, Propose: l.Propose})
 		runs, read := s.runSweeper(), 0
 		runs.list = func(ctx context.Context, after job.ID, limit int) ([]*job.Run, error) {
-			rows, err := l.Machine.AllRuns(ctx, after, limit)
+			rows, err := l.Machine.Query().AllRuns(ctx, after, limit)
 			read += len(rows)
 			return rows, err
 		}

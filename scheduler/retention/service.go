@@ -8,6 +8,9 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/cost"
+	"github.com/orrery-io/orrery/fsm/feed"
+	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/scheduler/leader"
 	"github.com/prometheus/client_golang/prometheus"
@@ -16,24 +19,19 @@ import (
 
 // Machine is what a Service asks of this node's state machine; *fsm.Machine is one.
 type Machine interface {
-	AllBatches(ctx context.Context, after job.ID, limit int) ([]*job.Batch, error)
-	AllRuns(ctx context.Context, after job.ID, limit int) ([]*job.Run, error)
 	WorkflowRun(ctx context.Context, id job.ID) (*job.Run, error)
-	DeletedParents(ctx context.Context, after job.ID, limit int) (deleted []job.ID, next job.ID, err error)
-	ChildRuns(ctx context.Context, parent, after job.ID, limit int) ([]fsm.ChildRun, error)
 	Flush(ctx context.Context) error
-	LastEvent() job.EventID
-	SubscribeTypes(after job.EventID, types ...job.EventType) *fsm.Subscription
 	HasNamespace(name string) bool
-	FinishedJobs(ctx context.Context, q fsm.FinishedJobsQuery) (rows []fsm.FinishedJob, next job.ID, err error)
 	Agents() []*job.Agent
-	ResidentMemoryFull() bool
 	Settings() *job.SettingsRow
 	Types() []*job.Type
 	Queues() []record.QueueInfo
 	Namespaces() []fsm.NamespaceInfo
 	FeedTrimIndex(waitsSeen uint64) (through uint64, ok bool)
 	HasStickyBefore(at job.Time) bool
+	Query() *query.Reader
+	Feed() *feed.Feed
+	Cost() *cost.Estimator
 }
 
 // Config says with whom a Service speaks.
@@ -55,12 +53,13 @@ type Config struct {
 
 // Service forgets what has been kept for long enough.
 type Service struct {
-	machine    Machine
-	propose    leader.Propose
-	feedIndex  func() uint64
-	waitsIndex func() uint64
-	log        *slog.Logger
-	deleted    prometheus.Counter
+	machine      Machine
+	finishedJobs func(context.Context, query.FinishedJobsQuery) ([]query.FinishedJob, job.ID, error) // tests replace it
+	propose      leader.Propose
+	feedIndex    func() uint64
+	waitsIndex   func() uint64
+	log          *slog.Logger
+	deleted      prometheus.Counter
 }
 
 // New returns a Service. It starts nothing.
@@ -71,6 +70,7 @@ func New(cfg Config) *Service {
 	}
 	return &Service{
 		machine: cfg.Machine, propose: leader.Retrying(cfg.Propose, log), feedIndex: cfg.FeedIndex, waitsIndex: cfg.WaitsIndex, log: log,
+		finishedJobs: cfg.Machine.Query().FinishedJobs,
 		deleted: promauto.With(cfg.Registerer).NewCounter(prometheus.CounterOpts{
 			Name: "orrery_scheduler_deleted_jobs_total", Help: "Ended jobs removed at the end of their retention.",
 		}),

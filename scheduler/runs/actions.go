@@ -255,7 +255,7 @@ func (t *term) proposeResults(ctx context.Context, results ...command.Item) {
 // and requests fail with an unknown outcome. A run whose definition is permanently unreadable is
 // aborted, because nothing else would end those steps.
 func (t *term) resumeActions(ctx context.Context) error {
-	ids, err := t.Machine.RunsWithLeaderActions(ctx)
+	ids, err := t.Machine.Query().RunsWithLeaderActions(ctx)
 	if err != nil {
 		return err
 	}

@@ -33,7 +33,7 @@ func (b *harness) finishWithLargeResults() map[job.ID]string {
 	if err := b.Machine.Flush(b.t.Context()); err != nil {
 		b.t.Fatal(err)
 	}
-	jobs, _, err := b.Machine.Jobs(b.t.Context(), pendingJobs, 0, 100)
+	jobs, _, err := b.Machine.Query().Jobs(b.t.Context(), pendingJobs, 0, 100)
 	if err != nil {
 		b.t.Fatal(err)
 	}

@@ -18,7 +18,7 @@ func (b *harness) allRuns() []*job.Run {
 	if err := b.Machine.Flush(b.t.Context()); err != nil {
 		b.t.Fatal(err)
 	}
-	list, err := b.Machine.AllRuns(b.t.Context(), 0, 10_000)
+	list, err := b.Machine.Query().AllRuns(b.t.Context(), 0, 10_000)
 	if err != nil {
 		b.t.Fatal(err)
 	}

@@ -118,7 +118,7 @@ func (t *term) admitLoop(ctx context.Context, _ uint64) error {
 		case <-t.concurrency.kick:
 		}
 		if t.concurrency.takeAll() {
-			waiting, err := t.Machine.PendingRuns(ctx)
+			waiting, err := t.Machine.Query().PendingRuns(ctx)
 			if err != nil {
 				return err
 			}
@@ -157,7 +157,7 @@ const (
 // may begin: runs are admitted in order, so none goes on behind one that is pending.
 func (t *term) openRuns(ctx context.Context, x concurrencyKey) ([]*job.Run, error) {
 	read := func(limit int) ([]*job.Run, error) {
-		open, err := t.Machine.RunsOfKey(ctx, x.workflow, x.key, limit)
+		open, err := t.Machine.Query().RunsOfKey(ctx, x.workflow, x.key, limit)
 		return slices.DeleteFunc(open, func(r *job.Run) bool { return r.State.Ended() && !waitsForKey(r) }), err // since the last flush
 	}
 	if w := t.Machine.Workflow(x.workflow); w != nil {

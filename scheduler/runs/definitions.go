@@ -11,6 +11,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/integrity"
 	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/wallclock"
@@ -95,7 +96,7 @@ func (d *Definitions) load(ctx context.Context, name job.Key, version int) (*cac
 		_, text := name.Split()
 		if w := d.machine.Workflow(name); w != nil && w.HasVersion(version) {
 			// Every version is kept, so the damage is local. It must not fail the run on all nodes.
-			return nil, job.Errorf(job.Unavailable, fsm.CodeInconsistent, "version %d of workflow %q is missing from this node's database", version, text).
+			return nil, job.Errorf(job.Unavailable, integrity.CodeInconsistent, "version %d of workflow %q is missing from this node's database", version, text).
 				WithHint("run `orrery cluster verify`")
 		}
 		return nil, fsm.ErrNoWorkflow(text)

@@ -91,7 +91,7 @@ func (w *runEnv) forEachItem(step string, states []job.RunStepState, from int64,
 		w.flushed = true
 	}
 	for w.err == nil {
-		list, more, err := w.Machine.RunItems(w.ctx, w.run.ID, step, states, from, down, itemPageSize)
+		list, more, err := w.Machine.Query().RunItems(w.ctx, w.run.ID, step, states, from, down, itemPageSize)
 		w.setErr(err)
 		for _, x := range list {
 			if from = x.Item; !f(x) {

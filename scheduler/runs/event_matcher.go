@@ -8,8 +8,8 @@ import (
 	"sync"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
 )
@@ -97,7 +97,7 @@ func (t *term) runMatcher(ctx context.Context, m *eventMatcher) {
 			if _, ok := t.proposeIdempotent(ctx, command.Item{Command: &command.SeenEvents{}}); !ok {
 				return
 			}
-			horizon = t.Machine.LastEvent()
+			horizon = t.Machine.Feed().LastEvent()
 		}
 		at := from
 		if len(types) > 0 {
@@ -159,11 +159,11 @@ func (m *eventMatcher) activateAdded() {
 // at the end of the feed.
 func (t *term) matchNext(ctx context.Context, m *eventMatcher, from job.EventID, types []job.EventType) (job.EventID, error) {
 	t.acquireMatchSlot(m)
-	feed := t.Machine.SubscribeStored(from, types...)
-	events, err := feed.Poll(ctx)
-	at := feed.Cursor()
-	if fsm.IsTrimmed(err) {
-		at, err = t.Machine.FirstEvent(), nil
+	sub := t.Machine.Feed().SubscribeStored(from, types...)
+	events, err := sub.Poll(ctx)
+	at := sub.Cursor()
+	if feed.IsTrimmed(err) {
+		at, err = t.Machine.Feed().FirstEvent(), nil
 		t.failGap(ctx, m, types, at)
 	}
 	lists := make(map[job.EventType][]*eventWait)

@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
@@ -233,14 +233,14 @@ func (s *Service) WaitsIndex() uint64 {
 // waitFeedLoop follows the feed and wakes the matchers that have new events, until ctx ends.
 func (t *term) waitFeedLoop(ctx context.Context, _ uint64) error {
 	w := t.waits
-	feed := t.Machine.SubscribeStored(w.position) // only this goroutine changes w.at
+	sub := t.Machine.Feed().SubscribeStored(w.position) // only this goroutine changes w.at
 	for {
-		events, err := feed.Next(ctx)
+		events, err := sub.Next(ctx)
 		switch {
 		case ctx.Err() != nil:
 			return nil //nolint:nilerr // the term is over
-		case fsm.IsTrimmed(err):
-			feed = t.Machine.SubscribeStored(t.Machine.LastEvent())
+		case feed.IsTrimmed(err):
+			sub = t.Machine.Feed().SubscribeStored(t.Machine.Feed().LastEvent())
 		case err != nil:
 			return err
 		}
@@ -251,7 +251,7 @@ func (t *term) waitFeedLoop(ctx context.Context, _ uint64) error {
 			}
 		}
 		w.wakeFor(events)
-		w.position = feed.Cursor()
+		w.position = sub.Cursor()
 		w.mu.Unlock()
 	}
 }

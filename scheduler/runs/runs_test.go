@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/fsmtest"
 	"github.com/orrery-io/orrery/internal/disk"
@@ -129,7 +128,7 @@ func (b *harness) round() []*job.Job {
 	if err := b.Machine.Flush(b.t.Context()); err != nil {
 		b.t.Fatal(err)
 	}
-	jobs, _, err := b.Machine.Jobs(b.t.Context(), pendingJobs, 0, 100)
+	jobs, _, err := b.Machine.Query().Jobs(b.t.Context(), pendingJobs, 0, 100)
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -185,7 +184,7 @@ func TestRun(t *testing.T) {
 		if err := b.Machine.Flush(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if items, _, err := b.Machine.RunItems(t.Context(), id, "b", nil, 0, false, 10); len(items) > 0 || err != nil {
+		if items, _, err := b.Machine.Query().RunItems(t.Context(), id, "b", nil, 0, false, 10); len(items) > 0 || err != nil {
 			t.Errorf("%d items are left, %v", len(items), err)
 		}
 	})
@@ -213,7 +212,7 @@ func TestLeaderChange(t *testing.T) {
 		synctest.Wait()
 		for range 10 {
 			b.stop()
-			jobs, _, err := b.Machine.Jobs(t.Context(), pendingJobs, 0, 1)
+			jobs, _, err := b.Machine.Query().Jobs(t.Context(), pendingJobs, 0, 1)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -258,7 +257,7 @@ func TestKeys(t *testing.T) {
 						t.Fatal(err)
 					}
 					if len(ids) == 1 { // it has an agent, which is asked to stop and does so late
-						j, _, err := b.Machine.Jobs(t.Context(), pendingJobs, 0, 1)
+						j, _, err := b.Machine.Query().Jobs(t.Context(), pendingJobs, 0, 1)
 						if err != nil || len(j) != 1 {
 							t.Fatal(j, err)
 						}
@@ -315,7 +314,7 @@ func TestWaits(t *testing.T) {
 	})
 }
 
-var pendingJobs = fsm.JobFilter{States: []job.State{job.Pending}}
+var pendingJobs = job.Filter{States: []job.State{job.Pending}}
 
 // TestTriggers: each event begins one run, whoever leads.
 func TestTriggers(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/obs"
@@ -102,9 +103,9 @@ const numShards = 4
 
 // Lead has runs go on for one term, until ctx ends.
 func (s *Service) Lead(ctx context.Context, number uint64) error {
-	t := &term{Service: s, log: s.Log.With(obs.Term(number)), wakeups: newWakeupQueue(), concurrency: newKeyQueue(), actions: newActionSet(), waits: newWaitRegistry(s.Machine.LastEvent())}
+	t := &term{Service: s, log: s.Log.With(obs.Term(number)), wakeups: newWakeupQueue(), concurrency: newKeyQueue(), actions: newActionSet(), waits: newWaitRegistry(s.Machine.Feed().LastEvent())}
 	// First the place in the feed, so that nothing falls between it and the rows.
-	told := s.Machine.SubscribeTypes(s.Machine.LastEvent(), job.RunSubmitted, job.RunNotified, job.RunEnded)
+	told := s.Machine.Feed().SubscribeTypes(s.Machine.Feed().LastEvent(), job.RunSubmitted, job.RunNotified, job.RunEnded)
 	for i := range t.shards {
 		t.shards[i] = newShard()
 	}
@@ -134,7 +135,7 @@ func (s *Service) Lead(ctx context.Context, number uint64) error {
 }
 
 // followFeed has runs looked at that were told something.
-func (t *term) followFeed(ctx context.Context, told *fsm.Subscription) error {
+func (t *term) followFeed(ctx context.Context, told *feed.Subscription) error {
 	for {
 		events, err := told.Next(ctx)
 		if err != nil {

@@ -190,7 +190,7 @@ func TestLargeItemsAreListedInSmallPages(t *testing.T) {
 		for more := true; more; pages++ {
 			var items []*job.RunItem
 			var err error
-			if items, more, err = b.Machine.RunItems(b.t.Context(), id, "each", nil, after, false, 1000); err != nil {
+			if items, more, err = b.Machine.Query().RunItems(b.t.Context(), id, "each", nil, after, false, 1000); err != nil {
 				b.t.Fatal(err)
 			}
 			after += int64(len(items))

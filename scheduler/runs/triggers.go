@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
@@ -120,7 +120,7 @@ func (t *term) triggerLoop(ctx context.Context, _ uint64) error {
 // followTriggers serves the triggers that there are, and returns when there may be others.
 func (t *term) followTriggers(ctx context.Context) error {
 	list, from, types := t.loadTriggers(ctx)
-	feed := t.Machine.SubscribeStored(job.EventID{Index: from, N: 1<<32 - 1}, types...)
+	sub := t.Machine.Feed().SubscribeStored(job.EventID{Index: from, N: 1<<32 - 1}, types...)
 	out := &triggerOutput{term: t, limits: make(map[job.Key]string)}
 	byNamespace := make(map[string][]trigger)
 	for _, x := range list {
@@ -130,20 +130,20 @@ func (t *term) followTriggers(ctx context.Context) error {
 	for recorded := time.Now(); ; {
 		// The position must also advance while no event matches: it holds back trimming.
 		wait, cancel := context.WithTimeout(ctx, cursorSaveInterval)
-		events, err := feed.Next(wait)
+		events, err := sub.Next(wait)
 		timedOut := wait.Err() != nil
 		cancel()
 		switch {
 		case ctx.Err() != nil:
 			return nil //nolint:nilerr // the term is over
-		case fsm.IsTrimmed(err):
-			first := t.Machine.FirstEvent()
-			out.gap(ctx, list, feed.Cursor(), first)
-			feed = t.Machine.SubscribeStored(first, types...)
+		case feed.IsTrimmed(err):
+			first := t.Machine.Feed().FirstEvent()
+			out.gap(ctx, list, sub.Cursor(), first)
+			sub = t.Machine.Feed().SubscribeStored(first, types...)
 		case err != nil && !timedOut:
 			return err
 		}
-		through, changed := feed.Cursor().Index, false
+		through, changed := sub.Cursor().Index, false
 		for i := range events {
 			e := &events[i]
 			if changed && e.ID.Index > through {

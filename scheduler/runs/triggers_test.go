@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/feed"
 )
 
 const onPause = "triggers: [{name: paused, event: {type: queue.paused}}], "
@@ -89,7 +89,7 @@ func TestTriggerBacklogSurvivesARestore(t *testing.T) {
 		// The second backup is made before any leader has seen the first restore.
 		b.Restore(b.Backup())
 		b.Restore(b.Backup())
-		if _, err := b.Machine.Subscribe(job.EventID{}).Next(b.t.Context()); !fsm.IsTrimmed(err) {
+		if _, err := b.Machine.Feed().Subscribe(job.EventID{}).Next(b.t.Context()); !feed.IsTrimmed(err) {
 			b.t.Errorf("a client reads events from before the restore: %v", err)
 		}
 		b.lead()

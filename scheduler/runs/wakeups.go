@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
 )
@@ -35,14 +35,14 @@ type wakeupQueue struct {
 func newWakeupQueue() *wakeupQueue { return &wakeupQueue{kick: make(chan struct{}, 1)} }
 
 // wakeupHeap is a heap, the earliest first.
-type wakeupHeap []fsm.DueRun
+type wakeupHeap []query.DueRun
 
 func (w wakeupHeap) Len() int           { return len(w) }
 func (w wakeupHeap) Less(i, j int) bool { return w[i].At < w[j].At }
 func (w wakeupHeap) Swap(i, j int)      { w[i], w[j] = w[j], w[i] }
 
 // Push and Pop implement heap.Interface.
-func (w *wakeupHeap) Push(x any) { *w = append(*w, x.(fsm.DueRun)) } //nolint:forcetypeassert // by this file only
+func (w *wakeupHeap) Push(x any) { *w = append(*w, x.(query.DueRun)) } //nolint:forcetypeassert // by this file only
 
 func (w *wakeupHeap) Pop() any {
 	last := (*w)[len(*w)-1]
@@ -56,7 +56,7 @@ func (d *wakeupQueue) schedule(when, now job.Time, id job.ID) {
 	d.mu.Lock()
 	first := false
 	if when < max(d.horizon, now.Add(lookahead)) {
-		heap.Push(&d.heap, fsm.DueRun{ID: id, At: when})
+		heap.Push(&d.heap, query.DueRun{ID: id, At: when})
 		first = d.heap[0].ID == id
 	}
 	d.mu.Unlock()
@@ -78,7 +78,7 @@ func (d *wakeupQueue) popDue(now job.Time) (id job.ID, wait time.Duration) {
 	if left := d.heap[0].At.Sub(now); left > 0 {
 		return 0, min(left.Duration(), time.Second) // the wall clock may jump
 	}
-	return heap.Pop(&d.heap).(fsm.DueRun).ID, 0 //nolint:forcetypeassert // by this file only
+	return heap.Pop(&d.heap).(query.DueRun).ID, 0 //nolint:forcetypeassert // by this file only
 }
 
 // enqueueLater has a run looked at after retryDelay, by no clock that can be set.
@@ -107,7 +107,7 @@ func (t *term) wakeupLoop(ctx context.Context, _ uint64) error {
 // lookaheadLoop finds the runs whose time comes soon. First it has those looked at that were told
 // something while nobody led.
 func (t *term) lookaheadLoop(ctx context.Context, _ uint64) error {
-	after := fsm.DueRun{}
+	after := query.DueRun{}
 	for {
 		horizon := t.wallNow() + job.Time(lookahead)
 		err := t.loadWakeups(ctx, &after, horizon)
@@ -125,7 +125,7 @@ func (t *term) lookaheadLoop(ctx context.Context, _ uint64) error {
 }
 
 // loadWakeups reads the runs that have to be looked at behind one, up to a time.
-func (t *term) loadWakeups(ctx context.Context, after *fsm.DueRun, horizon job.Time) error {
+func (t *term) loadWakeups(ctx context.Context, after *query.DueRun, horizon job.Time) error {
 	t.wakeups.mu.Lock()
 	t.wakeups.horizon = horizon // whoever is recorded from now on comes by itself
 	t.wakeups.mu.Unlock()
@@ -133,7 +133,7 @@ func (t *term) loadWakeups(ctx context.Context, after *fsm.DueRun, horizon job.T
 		return err
 	}
 	for {
-		list, err := t.Machine.DueRuns(ctx, horizon, *after, wakeupPageSize)
+		list, err := t.Machine.Query().DueRuns(ctx, horizon, *after, wakeupPageSize)
 		if err != nil {
 			return err
 		}
@@ -149,7 +149,7 @@ func (t *term) loadWakeups(ctx context.Context, after *fsm.DueRun, horizon job.T
 		if len(list) < wakeupPageSize {
 			// All that wait for a time are read again, also those whose time has come: by a clock
 			// that is set back it hasn't. Those that had their turn are not among them.
-			*after = fsm.DueRun{At: job.WakeImmediately, ID: math.MaxInt64}
+			*after = query.DueRun{At: job.WakeImmediately, ID: math.MaxInt64}
 			return nil
 		}
 	}

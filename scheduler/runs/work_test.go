@@ -71,7 +71,7 @@ func TestCostlyOutputChecksAreSpreadOverTransitions(t *testing.T) {
 		if err := b.Machine.Flush(b.t.Context()); err != nil {
 			b.t.Fatal(err)
 		}
-		jobs, _, err := b.Machine.Jobs(b.t.Context(), pendingJobs, 0, 100)
+		jobs, _, err := b.Machine.Query().Jobs(b.t.Context(), pendingJobs, 0, 100)
 		if err != nil || len(jobs) != 100 {
 			b.t.Fatal(len(jobs), err)
 		}

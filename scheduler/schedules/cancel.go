@@ -5,8 +5,9 @@ import (
 	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/feed"
+	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/obs"
 )
@@ -22,7 +23,7 @@ func cancelReason(row *job.Schedule) string {
 // cancelBacklogs completes the policy cancel_running for schedules with more open jobs than their
 // row lists, for example after a backfill. A tick cancels only the listed ones, because finding the
 // others takes queries that must not delay other schedules. queued receives the queued ticks.
-func (t *term) cancelBacklogs(ctx context.Context, queued *fsm.Subscription) error {
+func (t *term) cancelBacklogs(ctx context.Context, queued *feed.Subscription) error {
 	for _, row := range t.machine.Schedules() {
 		t.cancelBacklog(ctx, row.Key())
 	}
@@ -72,7 +73,7 @@ func (t *term) cancelBacklog(ctx context.Context, key job.Key) {
 // schedule with the same name.
 func (t *term) jobsToCancel(ctx context.Context, row *job.Schedule, after job.ID) (cancels []command.Command, next job.ID, err error) {
 	open := []job.State{job.Scheduled, job.Pending, job.Dispatched, job.Running}
-	jobs, next, err := t.machine.Jobs(ctx, job.Filter{Namespace: row.Namespace, States: open, Schedules: []string{row.Name}}, after, cancelPageSize)
+	jobs, next, err := t.machine.Query().Jobs(ctx, job.Filter{Namespace: row.Namespace, States: open, Schedules: []string{row.Name}}, after, cancelPageSize)
 	for _, j := range jobs {
 		if j.ID > row.ID && !j.CancelRequested {
 			cancels = append(cancels, &command.Cancel{Job: j.ID, Reason: cancelReason(row)})
@@ -85,7 +86,7 @@ func (t *term) jobsToCancel(ctx context.Context, row *job.Schedule, after job.ID
 // have changed it.
 func (t *term) runsToCancel(ctx context.Context, row *job.Schedule, after job.ID) (cancels []command.Command, next job.ID, err error) {
 	open := []job.RunState{job.RunPending, job.RunRunning, job.RunPaused}
-	runs, next, err := t.machine.Runs(ctx, fsm.RunFilter{Namespace: row.Namespace, States: open}, after, cancelPageSize)
+	runs, next, err := t.machine.Query().Runs(ctx, query.RunFilter{Namespace: row.Namespace, States: open}, after, cancelPageSize)
 	for _, r := range runs {
 		if r.ID > row.ID && r.Cause.Kind == record.CauseSchedule && r.Cause.Name == row.Name {
 			cancels = append(cancels, &command.TellRun{Run: r.ID, Message: job.RunMessage{Kind: job.RunCancel, Text: cancelReason(row)}})

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/fsmtest"
+	"github.com/orrery-io/orrery/fsm/query"
 )
 
 // harness is a log of one node, a service that leads, and an agent that is played by the
@@ -76,7 +76,7 @@ func (b *harness) waiting() job.ID {
 	if err := b.Machine.Flush(b.t.Context()); err != nil {
 		b.t.Fatal(err)
 	}
-	rows, err := b.Machine.ReadyJobs(b.t.Context(), fsm.ReadyGroup{Queue: job.DefaultQueue, Type: "work"}, fsm.ReadyPos{Priority: job.MaxPriority + 1}, 1)
+	rows, err := b.Machine.Query().ReadyJobs(b.t.Context(), query.ReadyGroup{Queue: job.DefaultQueue, Type: "work"}, query.ReadyPos{Priority: job.MaxPriority + 1}, 1)
 	if err != nil {
 		b.t.Fatal(err)
 	}

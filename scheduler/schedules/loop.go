@@ -157,7 +157,7 @@ func (t *term) decide(ctx context.Context, x *scheduleEntry, now job.Time, r *ti
 		}
 		item := command.Item{Namespace: row.Namespace, Command: c}
 		r.items, r.sources = append(r.items, item), append(r.sources, commandSource{x, at})
-		r.bytes += item.Size() + t.machine.ExpandedBytes(&item)
+		r.bytes += item.Size() + t.machine.Cost().ExpandedBytes(&item)
 	}
 }
 
@@ -213,7 +213,7 @@ func (t *term) admit(ctx context.Context, row *job.Schedule, now job.Time, queue
 		}
 		if err != nil {
 			x.problem = "workflow " + row.Workflow + " can't run: " + err.Error()
-		} else if queued && row.QueuedRun == nil && len(x.run.Input) > maxQueuedInput && t.machine.ResidentMemoryFull() {
+		} else if queued && row.QueuedRun == nil && len(x.run.Input) > maxQueuedInput && t.machine.Cost().ResidentMemoryFull() {
 			x.problem = "there is no memory left to queue the run's input; use a smaller input or raise --memory"
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/wallclock"
 	"github.com/orrery-io/orrery/scheduler/admission"
@@ -68,8 +69,8 @@ func (s *Service) newTerm(number uint64) *term {
 func (s *Service) Lead(ctx context.Context, number uint64) error {
 	t := s.newTerm(number)
 	// First the place in the feed, so that nothing falls between it and the rows.
-	changes := s.machine.SubscribeTypes(s.machine.LastEvent(), job.ScheduleSet, job.ScheduleDeleted, job.SchedulePaused, job.ScheduleResumed)
-	queued := s.machine.SubscribeTypes(s.machine.LastEvent(), job.ScheduleQueued)
+	changes := s.machine.Feed().SubscribeTypes(s.machine.Feed().LastEvent(), job.ScheduleSet, job.ScheduleDeleted, job.SchedulePaused, job.ScheduleResumed)
+	queued := s.machine.Feed().SubscribeTypes(s.machine.Feed().LastEvent(), job.ScheduleQueued)
 	t.loadSchedules()
 	s.term.Store(t)
 	defer s.term.CompareAndSwap(t, nil)
@@ -83,7 +84,7 @@ func (s *Service) Lead(ctx context.Context, number uint64) error {
 }
 
 // followFeed has schedules looked at that were made or changed.
-func (t *term) followFeed(ctx context.Context, changes *fsm.Subscription) error {
+func (t *term) followFeed(ctx context.Context, changes *feed.Subscription) error {
 	for {
 		events, err := changes.Next(ctx)
 		if err != nil {

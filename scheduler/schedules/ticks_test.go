@@ -53,7 +53,7 @@ func (b *harness) history(name string) (all []string) {
 	if err := b.Machine.Flush(b.t.Context()); err != nil {
 		b.t.Fatal(err)
 	}
-	ticks, err := b.Machine.Ticks(b.t.Context(), job.Key(name), 0, 1000)
+	ticks, err := b.Machine.Query().Ticks(b.t.Context(), job.Key(name), 0, 1000)
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -499,7 +499,7 @@ func TestRejectedTickIsSkipped(t *testing.T) {
 
 		b.expectHistory("good", "fired 00:00:10", "fired 00:00:20", "fired 00:00:30")
 		b.expectHistory("bad", "fired 00:00:10", "skipped 00:00:20", "skipped 00:00:30")
-		if ticks, err := b.Machine.Ticks(b.t.Context(), "bad", 0, 1); err != nil || !strings.Contains(ticks[0].Reason, "payload must be an object") {
+		if ticks, err := b.Machine.Query().Ticks(b.t.Context(), "bad", 0, 1); err != nil || !strings.Contains(ticks[0].Reason, "payload must be an object") {
 			b.t.Errorf("history %+v, %v", ticks, err)
 		}
 	})
@@ -521,7 +521,7 @@ func TestSkippedTickExplainsAnInvalidSelector(t *testing.T) {
 	runTest(t, func(b *harness) {
 		b.schedule("s", "@every 10s", func(s *job.ScheduleSpec) { s.Template.Requires = `queues.filter(q, q == "a").size() > 0` })
 		b.advance(10 * time.Second)
-		ticks, err := b.Machine.Ticks(b.t.Context(), "s", 0, 1)
+		ticks, err := b.Machine.Query().Ticks(b.t.Context(), "s", 0, 1)
 		if err != nil || len(ticks) != 1 || !strings.Contains(ticks[0].Reason, "map and filter") || !strings.Contains(ticks[0].Reason, "update the schedule") {
 			b.t.Errorf("history %+v, %v", ticks, err)
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/backupfile"
 )
 
 // audit checks the state, takes a backup, and checks that the backup can be restored.
@@ -25,7 +26,7 @@ func (e *episode) audit() {
 	if err := os.WriteFile(path, w.Body.Bytes(), 0o600); err != nil {
 		e.t.Fatal(err)
 	}
-	info, err := fsm.CheckBackup(e.t.Context(), path)
+	info, err := backupfile.Check(e.t.Context(), path)
 	if err == nil {
 		info.Anomalies, err = fsm.DryRunRestore(e.t.Context(), path, info)
 	}

@@ -115,7 +115,7 @@ func (e *episode) view(namespace string) *namespaceView {
 // would hide a run that outlived its parent.
 func (e *episode) openRuns(namespace string) (open []*job.Run) {
 	for after := job.ID(0); ; {
-		runs, err := e.node.Load().machine.AllRuns(e.t.Context(), after, 500)
+		runs, err := e.node.Load().machine.Query().AllRuns(e.t.Context(), after, 500)
 		if err != nil {
 			e.failf("list all runs: %v", err)
 		}

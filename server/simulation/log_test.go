@@ -20,6 +20,7 @@ import (
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/cluster/proposer"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/disk"
@@ -55,7 +56,7 @@ func applyRecord(m *fsm.Machine, r *logRecord) (out applyOutcome, err error) {
 			err = fmt.Errorf("panic: %v\n%s", v, debug.Stack())
 		}
 	}()
-	ctx, feed := context.Background(), m.Subscribe(job.EventID{Index: r.Index - 1, N: math.MaxUint32})
+	ctx, feed := context.Background(), m.Feed().Subscribe(job.EventID{Index: r.Index - 1, N: math.MaxUint32})
 	results, err := m.Apply([]fsm.Entry{{Index: r.Index, Term: r.Term, Data: r.Data}})
 	if err != nil {
 		return out, err
@@ -63,7 +64,7 @@ func applyRecord(m *fsm.Machine, r *logRecord) (out applyOutcome, err error) {
 	var digest maphash.Hash
 	digest.SetSeed(digestSeed)
 	var row []byte
-	for feed.Cursor().Less(m.LastEvent()) && m.LastEvent().Index == r.Index {
+	for feed.Cursor().Less(m.Feed().LastEvent()) && m.Feed().LastEvent().Index == r.Index {
 		events, err := feed.Next(ctx)
 		if err != nil {
 			return out, err
@@ -123,7 +124,7 @@ func (l *recordedLog) commit(m cluster.Machine, data []byte) (results []command.
 // checkCounters checks that the entry at index has not reused a job's ID or revision, not even one
 // from a history that a restore discarded.
 func (l *recordedLog) checkCounters(m *fsm.Machine, index uint64) {
-	events, err := m.Subscribe(job.EventID{Index: index - 1, N: math.MaxUint32}).Poll(context.Background())
+	events, err := m.Feed().Subscribe(job.EventID{Index: index - 1, N: math.MaxUint32}).Poll(context.Background())
 	if err != nil {
 		l.fail("read the events of entry %d: %v", index, err)
 	}
@@ -147,7 +148,7 @@ func (l *recordedLog) checkCounters(m *fsm.Machine, index uint64) {
 }
 
 // restore installs a backup, and records the snapshot that the leader would send to its followers.
-func (l *recordedLog) restore(ctx context.Context, m cluster.Machine, path string, info fsm.BackupInfo) error {
+func (l *recordedLog) restore(ctx context.Context, m cluster.Machine, path string, info backupfile.Info) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	base, err := fsm.NextBase(max(l.index, info.Index, uint64(max(info.LastID, m.LastID()))), time.Now())
@@ -325,9 +326,9 @@ func (c *fakeConsensus) Restore(ctx context.Context, path string, how cluster.Re
 	if err := copyFile(path, mine); err != nil {
 		return 0, err
 	}
-	info, err := fsm.CheckBackup(ctx, mine)
+	info, err := backupfile.Check(ctx, mine)
 	if err == nil && how.PauseSchedules {
-		_, err = fsm.PauseSchedules(ctx, mine, "restored from a backup")
+		_, err = backupfile.PauseSchedules(ctx, mine, "restored from a backup")
 	}
 	if err != nil {
 		return 0, err
@@ -337,7 +338,7 @@ func (c *fakeConsensus) Restore(ctx context.Context, path string, how cluster.Re
 	return 0, <-done
 }
 
-func (c *fakeConsensus) Backup(ctx context.Context, path string) (fsm.BackupInfo, error) {
+func (c *fakeConsensus) Backup(ctx context.Context, path string) (backupfile.Info, error) {
 	return c.cfg.Machine.Backup(ctx, path, time.Now(), c.cfg.Version)
 }
 

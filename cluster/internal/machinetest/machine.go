@@ -17,7 +17,9 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/cost"
 )
 
 // State is the content of a Machine.
@@ -198,17 +200,8 @@ func (m *Machine) ClusterID() string {
 // Settings implements cluster.Machine.
 func (m *Machine) Settings() *job.SettingsRow { return nil }
 
-// ResidentMemoryFull implements cluster.Machine: there is always room.
-func (m *Machine) ResidentMemoryFull() bool { return false }
-
-// CheckTriggers implements cluster.Machine.
-func (m *Machine) CheckTriggers(*command.Item) *job.Error { return nil }
-
-// ExpandedBytes implements cluster.Machine.
-func (m *Machine) ExpandedBytes(*command.Item) int { return 0 }
-
-// GrowsResidentMemory implements cluster.Machine.
-func (m *Machine) GrowsResidentMemory(*command.Item) bool { return false }
+// Cost implements cluster.Machine. A nil estimator reports no cost.
+func (m *Machine) Cost() *cost.Estimator { return nil }
 
 // Operation reports that there are no operations.
 func (m *Machine) Operation(job.Key) (*job.Operation, error) { return nil, job.ErrOperationNotFound }
@@ -283,8 +276,8 @@ func (m *Machine) CopyTo(_ context.Context, path string) (int64, error) {
 }
 
 // Backup implements cluster.Machine.
-func (m *Machine) Backup(_ context.Context, path string, _ time.Time, _ string) (fsm.BackupInfo, error) {
-	return fsm.BackupInfo{}, errors.New("a fake has no backup")
+func (m *Machine) Backup(_ context.Context, path string, _ time.Time, _ string) (backupfile.Info, error) {
+	return backupfile.Info{}, errors.New("a fake has no backup")
 }
 
 // Digest implements cluster.Machine. The fake has no digest.

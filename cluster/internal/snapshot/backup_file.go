@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"strconv"
 
-	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/backupfile"
 )
 
 // BackupFile is a backup on its way into raft, which would copy it while it does
@@ -48,7 +48,7 @@ func (p *BackupFile) WriteTo(w io.Writer) (int64, error) {
 // CreateBackupFile makes a file for something of that size in the folder of snapshots.
 func (s *Store) CreateBackupFile(size int64) (*os.File, error) {
 	path := s.backupPath()
-	if err := fsm.CheckFreeSpace(path, size, s.cfg.DiskReserve()); err != nil {
+	if err := backupfile.CheckFreeSpace(path, size, s.cfg.DiskReserve()); err != nil {
 		return nil, err
 	}
 	return os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)

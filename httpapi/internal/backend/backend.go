@@ -18,7 +18,7 @@ type Backend struct {
 
 // New returns a Backend that reads from machine and proposes commands through node.
 func New(machine *fsm.Machine, node Node, log *slog.Logger) *Backend {
-	subscribe := func() Subscription { return machine.Subscribe(machine.LastEvent()) }
+	subscribe := func() Subscription { return machine.Feed().Subscribe(machine.Feed().LastEvent()) }
 	return &Backend{machine: machine, node: node, watchers: &watchers{subscribe: subscribe, log: log}}
 }
 

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/cost"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
@@ -93,11 +93,11 @@ func (b *Backend) CheckSupported(ctx context.Context, c command.Command) error {
 
 // CheckRelatedJobs applies the related_jobs limit to all submissions of a request together.
 func (b *Backend) CheckRelatedJobs(items ...command.Item) error {
-	size := b.machine.RelatedBytes(items...)
-	if size <= fsm.MaxRelatedBytes {
+	size := b.machine.Cost().RelatedBytes(items...)
+	if size <= cost.MaxRelatedBytes {
 		return nil
 	}
-	return job.Errorf(job.TooLarge, "too_large", "the jobs that this request depends on, replaces or is collected into total %d bytes; the limit is %d", size, fsm.MaxRelatedBytes).
+	return job.Errorf(job.TooLarge, "too_large", "the jobs that this request depends on, replaces or is collected into total %d bytes; the limit is %d", size, cost.MaxRelatedBytes).
 		WithHint("nothing was created, and only completed dependencies do not count; submit fewer jobs per request, or put the large jobs in a batch and use its callback instead of depends_on")
 }
 
@@ -107,7 +107,7 @@ func (b *Backend) startedRunBytes(items []command.Item) (size int64) {
 	for i := range items {
 		switch c := items[i].Command.(type) {
 		case *command.StartRun, *command.RunSchedule:
-			size += int64(c.Msgsize() + b.machine.ExpandedBytes(&items[i]))
+			size += int64(c.Msgsize() + b.machine.Cost().ExpandedBytes(&items[i]))
 		}
 	}
 	return size

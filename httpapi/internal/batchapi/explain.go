@@ -8,7 +8,6 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/httpapi/internal/jobapi"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
@@ -77,8 +76,8 @@ func (h *Handler) explainUnfinishedBatch(ctx context.Context, x *batchExplainer,
 	}
 	x.addNextStep("GET /v1/jobs?batch=%d&state=scheduled,pending,dispatched,running lists them", b.ID)
 	// What holds one up holds up most of the others.
-	f := fsm.JobFilter{Namespace: b.Namespace, Batches: []job.ID{b.ID}, States: []job.State{job.Scheduled, job.Pending}}
-	some, _, err := h.Machine.Jobs(ctx, f, 0, 1)
+	f := job.Filter{Namespace: b.Namespace, Batches: []job.ID{b.ID}, States: []job.State{job.Scheduled, job.Pending}}
+	some, _, err := h.Machine.Query().Jobs(ctx, f, 0, 1)
 	if err != nil || len(some) == 0 {
 		return err
 	}

@@ -9,8 +9,8 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
@@ -66,7 +66,7 @@ func batchResponses() []rest.ResponseSpec {
 }
 
 func (h *Handler) listBatches(w *rest.Response, r *http.Request, q *rest.Query) error {
-	f := fsm.BatchFilter{
+	f := query.BatchFilter{
 		Namespace: w.Namespace, Parent: job.ID(q.Integer("parent", 0, 1, 1<<62)), Tags: q.List("tag"), Text: q.NonEmptyString("text", rest.MaxSearchText),
 	}
 	f.States = rest.EnumList[job.BatchState](q, "state")
@@ -74,7 +74,7 @@ func (h *Handler) listBatches(w *rest.Response, r *http.Request, q *rest.Query) 
 	if err := h.Backend.PrepareList(w, r, q); err != nil {
 		return err
 	}
-	rows, next, err := h.Machine.Batches(r.Context(), f, p.After, p.Limit)
+	rows, next, err := h.Machine.Query().Batches(r.Context(), f, p.After, p.Limit)
 	if err != nil {
 		return err
 	}

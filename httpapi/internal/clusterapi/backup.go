@@ -22,7 +22,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster"
-	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/ctxutil"
@@ -325,7 +325,7 @@ func (h *Handler) checkDiskSpace(more int64, hint string) error {
 		return err
 	}
 	more = max(more, 0)
-	if need := fsm.SpaceNeeded(more, h.DiskReserve()); free < need {
+	if need := backupfile.SpaceNeeded(more, h.DiskReserve()); free < need {
 		return errDiskFull(hint, "the disk of this node has %s free and needs %s: %s for the file, and %s that must remain free",
 			textutil.FormatBytes(free), textutil.FormatBytes(need), textutil.FormatBytes(more), textutil.FormatBytes(need-more))
 	}

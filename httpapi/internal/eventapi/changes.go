@@ -11,7 +11,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/textutil"
@@ -66,7 +66,7 @@ func (h *Handler) followChanges(w *rest.Response, r *http.Request, q *rest.Query
 		return err
 	}
 	// Before the answer begins: what happens after that is in it.
-	sum := &changeAggregator{namespace: namespace, sub: h.Machine.SubscribeWithoutRows(h.Machine.LastEvent())}
+	sum := &changeAggregator{namespace: namespace, sub: h.Machine.Feed().SubscribeWithoutRows(h.Machine.Feed().LastEvent())}
 	if format == rest.MediaJSON {
 		return w.WriteJSON(http.StatusOK, h.changesMessage(sum))
 	}
@@ -137,7 +137,7 @@ func (h *Handler) changesMessage(sum *changeAggregator) *api.Changes {
 // changeAggregator gathers what events are about.
 type changeAggregator struct {
 	namespace     string // "" for all
-	sub           *fsm.Subscription
+	sub           *feed.Subscription
 	countsByType  [256]int64
 	changedByKind map[string]*changedSet
 	// hasBacklog means that there are probably more events already.

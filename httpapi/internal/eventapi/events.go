@@ -101,14 +101,14 @@ func (h *Handler) startPosition(r *http.Request, q *rest.Query, follow bool) (jo
 	text, _ := q.String("after")
 	switch text {
 	case "latest":
-		return h.Machine.LastEvent(), nil
+		return h.Machine.Feed().LastEvent(), nil
 	case "oldest":
-		return h.Machine.FirstEvent(), nil
+		return h.Machine.Feed().FirstEvent(), nil
 	case "":
 		if follow {
-			return h.Machine.LastEvent(), nil
+			return h.Machine.Feed().LastEvent(), nil
 		}
-		return h.Machine.FirstEvent(), nil
+		return h.Machine.Feed().FirstEvent(), nil
 	}
 	id, err := job.ParseEventID(text)
 	if err != nil {
@@ -230,7 +230,7 @@ func (h *Handler) followEvents(w *rest.Response, r *http.Request, format string,
 		return err
 	}
 	defer stop()
-	sub := h.Machine.SubscribeWithoutRows(after)
+	sub := h.Machine.Feed().SubscribeWithoutRows(after)
 	s := rest.NewStream(w, r, format)
 	if s == nil {
 		return nil
@@ -255,8 +255,8 @@ const pageWaitTimeout = 250 * time.Millisecond
 // forEachEvent calls each for up to limit events that there are now, and returns where
 // to go on.
 func (h *Handler) forEachEvent(ctx context.Context, after job.EventID, filter eventFilter, limit int, each func(*job.Event) error) (place string, err error) {
-	end := h.Machine.LastEvent()
-	sub := h.Machine.SubscribeWithoutRows(after)
+	end := h.Machine.Feed().LastEvent()
+	sub := h.Machine.Feed().SubscribeWithoutRows(after)
 	for n := 0; after.Less(end); {
 		next, cancel := context.WithTimeout(ctx, pageWaitTimeout)
 		events, err := sub.Next(next)

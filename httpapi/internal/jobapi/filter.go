@@ -7,7 +7,6 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/jsonscan"
 )
@@ -69,7 +68,7 @@ func stateNames() []string {
 }
 
 // ParseFilter parses the job filter in a query.
-func ParseFilter(q *rest.Query, now job.Time) (f fsm.JobFilter) {
+func ParseFilter(q *rest.Query, now job.Time) (f job.Filter) {
 	for _, s := range q.List("state") {
 		v, err := job.ParseState(s)
 		if err != nil {

@@ -7,15 +7,14 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
 // parseFilter reads a filter that is a text of its own.
-func parseFilter(text string, now job.Time) (fsm.JobFilter, error) {
+func parseFilter(text string, now job.Time) (job.Filter, error) {
 	q, err := rest.ParseQuery(text, jobFilterNames())
 	if err != nil {
-		return fsm.JobFilter{}, err
+		return job.Filter{}, err
 	}
 	f := ParseFilter(q, now)
 	return f, q.Err()
@@ -33,18 +32,18 @@ func TestParseFilter(t *testing.T) {
 	}
 	tests := []struct {
 		text string
-		want fsm.JobFilter
+		want job.Filter
 	}{
-		{"", fsm.JobFilter{}},
-		{"state=failed,timed_out&queue=x", fsm.JobFilter{States: []job.State{job.Failed, job.TimedOut}, Queues: []string{"x"}}},
-		{"state=failed&state=pending", fsm.JobFilter{States: []job.State{job.Failed, job.Pending}}},
-		{"type=a,b&agent=c", fsm.JobFilter{Types: []string{"a", "b"}, Agents: []string{"c"}}},
-		{"tag=a,b&error_kind=exit", fsm.JobFilter{Tags: []string{"a", "b"}, ErrorKinds: []string{"exit"}}},
-		{"meta.env=prod&meta.a.b=", fsm.JobFilter{Metadata: job.Labels{{Key: "a.b"}, {Key: "env", Value: "prod"}}}},
-		{"correlation_id=c&text=hello+world", fsm.JobFilter{CorrelationID: "c", Text: "hello world"}},
-		{"created_after=2027-01-31T08:00:00Z", fsm.JobFilter{CreatedAfter: at("2027-01-31T08:00:00Z")}},
-		{"created_before=2027-01-31T08:00:00+02:00", fsm.JobFilter{CreatedBefore: at("2027-01-31T06:00:00Z")}},
-		{"finished_after=24h&finished_before=1d", fsm.JobFilter{FinishedAfter: now - job.Time(job.Day), FinishedBefore: now - job.Time(job.Day)}},
+		{"", job.Filter{}},
+		{"state=failed,timed_out&queue=x", job.Filter{States: []job.State{job.Failed, job.TimedOut}, Queues: []string{"x"}}},
+		{"state=failed&state=pending", job.Filter{States: []job.State{job.Failed, job.Pending}}},
+		{"type=a,b&agent=c", job.Filter{Types: []string{"a", "b"}, Agents: []string{"c"}}},
+		{"tag=a,b&error_kind=exit", job.Filter{Tags: []string{"a", "b"}, ErrorKinds: []string{"exit"}}},
+		{"meta.env=prod&meta.a.b=", job.Filter{Metadata: job.Labels{{Key: "a.b"}, {Key: "env", Value: "prod"}}}},
+		{"correlation_id=c&text=hello+world", job.Filter{CorrelationID: "c", Text: "hello world"}},
+		{"created_after=2027-01-31T08:00:00Z", job.Filter{CreatedAfter: at("2027-01-31T08:00:00Z")}},
+		{"created_before=2027-01-31T08:00:00+02:00", job.Filter{CreatedBefore: at("2027-01-31T06:00:00Z")}},
+		{"finished_after=24h&finished_before=1d", job.Filter{FinishedAfter: now - job.Time(job.Day), FinishedBefore: now - job.Time(job.Day)}},
 	}
 	for _, tt := range tests {
 		got, err := parseFilter(tt.text, now)

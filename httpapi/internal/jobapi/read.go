@@ -62,7 +62,7 @@ func (h *Handler) listJobs(w *rest.Response, r *http.Request, q *rest.Query) err
 		return err
 	}
 	began := time.Now()
-	found, err := h.Machine.ListJobs(r.Context(), f, p.After, p.Limit, rest.MaxScanTime)
+	found, err := h.Machine.Query().ListJobs(r.Context(), f, p.After, p.Limit, rest.MaxScanTime)
 	if err != nil {
 		return err
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/jobapi"
@@ -59,7 +58,7 @@ func (h *Handler) deadLetterRoutes() []rest.Route {
 
 // restrictToDeadLetters narrows a filter to dead letters; the second result is false when it
 // asks for other states.
-func restrictToDeadLetters(f *fsm.JobFilter) bool {
+func restrictToDeadLetters(f *job.Filter) bool {
 	if len(f.States) == 0 {
 		f.States = []job.State{job.Failed, job.TimedOut}
 	}
@@ -82,7 +81,7 @@ func (h *Handler) listDeadLetters(w *rest.Response, r *http.Request, q *rest.Que
 		return err
 	}
 	began := time.Now()
-	groups, err := h.Machine.DeadLetterGroups(r.Context(), f, rest.MaxScanTime)
+	groups, err := h.Machine.Query().DeadLetterGroups(r.Context(), f, rest.MaxScanTime)
 	if err != nil {
 		return err
 	}
@@ -94,7 +93,7 @@ func (h *Handler) listDeadLetters(w *rest.Response, r *http.Request, q *rest.Que
 			ErrorGroup: g.ID, Type: g.Type, ErrorKind: g.ErrorKind, Message: g.Message, Count: g.Count, Oldest: g.Oldest, Newest: g.Newest,
 		})
 	}
-	found, err := h.Machine.ListJobs(r.Context(), f, p.After, p.Limit, rest.MaxScanTime)
+	found, err := h.Machine.Query().ListJobs(r.Context(), f, p.After, p.Limit, rest.MaxScanTime)
 	if err != nil {
 		return err
 	}

@@ -183,7 +183,7 @@ func (h *Handler) getOperation(w *rest.Response, r *http.Request, q *rest.Query)
 // awaitOperation returns an operation once it has ended, or as it is when the time has
 // passed or the node closes.
 func (h *Handler) awaitOperation(ctx context.Context, w *rest.Response, o *job.Operation, d time.Duration) (*job.Operation, error) {
-	ended := h.Machine.SubscribeTypes(h.Machine.LastEvent(), job.OperationEnded)
+	ended := h.Machine.Feed().SubscribeTypes(h.Machine.Feed().LastEvent(), job.OperationEnded)
 	waiting, stop, err := w.OpenLongRequest(ctx, rest.WaitMemory)
 	if err != nil {
 		return nil, err
@@ -239,7 +239,7 @@ func (h *Handler) countAndStartOperation(w *rest.Response, r *http.Request, c *c
 	if err := h.Machine.Flush(r.Context()); err != nil {
 		return err
 	}
-	n, all, err := h.Machine.CountJobsWithin(r.Context(), *f, maxCountTime)
+	n, all, err := h.Machine.Query().CountJobsWithin(r.Context(), *f, maxCountTime)
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,6 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/jobapi"
@@ -23,7 +22,7 @@ import (
 // deadLetterSelection is which dead letters a request is about, and what to do to them.
 type deadLetterSelection struct {
 	ids       []job.ID
-	filter    fsm.JobFilter
+	filter    job.Filter
 	hasIDs    bool
 	hasFilter bool
 	dryRun    bool
@@ -297,7 +296,7 @@ func (h *Handler) forEachDeadLetterByFilter(ctx context.Context, s *deadLetterSe
 		return err
 	}
 	for {
-		jobs, next, err := h.Machine.Jobs(ctx, s.filter, after, DeadLettersPerCommand)
+		jobs, next, err := h.Machine.Query().Jobs(ctx, s.filter, after, DeadLettersPerCommand)
 		if err != nil {
 			return err
 		}
@@ -338,7 +337,7 @@ func (h *Handler) startBulkIfLarge(w *rest.Response, r *http.Request, s *deadLet
 	if err := h.Machine.Flush(r.Context()); err != nil {
 		return false, err
 	}
-	n, all, err := h.Machine.CountJobsWithin(r.Context(), s.filter, maxCountTime)
+	n, all, err := h.Machine.Query().CountJobsWithin(r.Context(), s.filter, maxCountTime)
 	if err != nil {
 		return false, err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
@@ -241,7 +242,7 @@ func (h *Handler) logPage(ctx context.Context, j *job.Job, req logRequest, maxBy
 	if page.Attempt == 0 {
 		return page, nil
 	}
-	rows, err := h.Machine.JobLog(ctx, j.ID, fsm.LogQuery{
+	rows, err := h.Machine.Query().JobLog(ctx, j.ID, query.LogQuery{
 		Attempt: page.Attempt, After: req.after, Before: req.before, Tail: req.tail, Limit: req.limit + 1, MaxBytes: maxBytes,
 	})
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/query"
 )
 
 // No index knows which runs wait for an approval, so the running ones are scanned.
@@ -46,8 +46,8 @@ func (h *Handler) pendingApprovals(ctx context.Context, namespace string) ([]api
 	if s, ok := c.scans[namespace]; ok {
 		return s.found, nil
 	}
-	filter := fsm.RunFilter{Namespace: namespace, States: []job.RunState{job.RunRunning}}
-	running, next, err := h.Machine.Runs(ctx, filter, 0, maxApprovalScanRuns)
+	filter := query.RunFilter{Namespace: namespace, States: []job.RunState{job.RunRunning}}
+	running, next, err := h.Machine.Query().Runs(ctx, filter, 0, maxApprovalScanRuns)
 	if err != nil {
 		return nil, err
 	}

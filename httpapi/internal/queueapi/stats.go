@@ -160,11 +160,11 @@ func (g *oldestJobFinder) lookup(waiting int64, f func() (job.Time, error)) job.
 const maxOldestSeeks = 100
 
 func (g *oldestJobFinder) inQueue(ctx context.Context, q *record.QueueInfo) job.Time {
-	return g.lookup(q.Waiting(), func() (job.Time, error) { return g.h.Machine.OldestReady(ctx, q.Key(), maxOldestSeeks) })
+	return g.lookup(q.Waiting(), func() (job.Time, error) { return g.h.Machine.Query().OldestReady(ctx, q.Key(), maxOldestSeeks) })
 }
 
 func (g *oldestJobFinder) ofType(ctx context.Context, x *record.TypeCounts) job.Time {
 	return g.lookup(x.Counts[job.Pending], func() (job.Time, error) {
-		return g.h.Machine.OldestOfType(ctx, job.KeyOf(x.Namespace, x.Queue), x.Type, maxOldestSeeks)
+		return g.h.Machine.Query().OldestOfType(ctx, job.KeyOf(x.Namespace, x.Queue), x.Type, maxOldestSeeks)
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
@@ -78,7 +79,7 @@ func runResponses() []rest.ResponseSpec {
 }
 
 func (h *Handler) listRuns(w *rest.Response, r *http.Request, q *rest.Query) error {
-	f := fsm.RunFilter{
+	f := query.RunFilter{
 		Namespace: w.Namespace, Workflow: q.NonEmptyString("workflow", job.MaxName), Parent: job.ID(q.Integer("parent", 0, 1, 1<<62)), Tags: q.List("tag"),
 	}
 	f.States = rest.EnumList[job.RunState](q, "state")
@@ -86,7 +87,7 @@ func (h *Handler) listRuns(w *rest.Response, r *http.Request, q *rest.Query) err
 	if err := h.Backend.PrepareList(w, r, q); err != nil {
 		return err
 	}
-	rows, next, err := h.Machine.Runs(r.Context(), f, p.After, p.Limit)
+	rows, next, err := h.Machine.Query().Runs(r.Context(), f, p.After, p.Limit)
 	if err != nil {
 		return err
 	}
@@ -217,7 +218,7 @@ func (h *Handler) listRunItems(w *rest.Response, r *http.Request, q *rest.Query)
 	if err := h.Machine.Flush(r.Context()); err != nil {
 		return err
 	}
-	items, more, err := h.Machine.RunItems(r.Context(), run.ID, step, states, after, false, limit)
+	items, more, err := h.Machine.Query().RunItems(r.Context(), run.ID, step, states, after, false, limit)
 	if err != nil {
 		return err
 	}

@@ -201,7 +201,7 @@ func (h *Handler) listTicks(w *rest.Response, r *http.Request, q *rest.Query) er
 	if _, err := h.findSchedule(r.Context(), w, name); err != nil {
 		return err
 	}
-	ticks, err := h.Machine.Ticks(r.Context(), w.NamespacedKey(name), int64(p.After), p.Limit+1)
+	ticks, err := h.Machine.Query().Ticks(r.Context(), w.NamespacedKey(name), int64(p.After), p.Limit+1)
 	if err != nil {
 		return err
 	}

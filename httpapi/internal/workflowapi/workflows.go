@@ -398,7 +398,7 @@ func (h *Handler) deleteWorkflow(w *rest.Response, r *http.Request, _ *rest.Quer
 // runs. It returns e unchanged if it finds none.
 func (h *Handler) withOpenRuns(ctx context.Context, e *job.Error, workflow job.Key) *job.Error {
 	const examples = 5
-	open, err := h.Machine.OpenRuns(ctx, workflow, examples)
+	open, err := h.Machine.Query().OpenRuns(ctx, workflow, examples)
 	if err != nil || len(open) == 0 {
 		return e
 	}

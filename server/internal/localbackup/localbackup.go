@@ -11,6 +11,7 @@ import (
 
 	"github.com/orrery-io/orrery/cluster/backup"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/internal/blocking"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/disk"
@@ -98,10 +99,10 @@ func (s *Service) Run(ctx context.Context) error {
 // Write writes a backup of this node's database to path. Copying the database blocks snapshot
 // installation and shutdown, so a backup for another file system is first written to the data
 // disk, if it fits there.
-func (s *Service) Write(ctx context.Context, path string, madeAt time.Time) (fsm.BackupInfo, error) {
+func (s *Service) Write(ctx context.Context, path string, madeAt time.Time) (backupfile.Info, error) {
 	scratch := s.cfg.Data.Join(datadir.ScratchDir)
 	staged := filepath.Join(scratch, filepath.Base(path))
-	if sameFileSystem(scratch, filepath.Dir(path)) || fsm.CheckFreeSpace(staged, s.requiredSpace(), s.cfg.Disk.Reserve()) != nil {
+	if sameFileSystem(scratch, filepath.Dir(path)) || backupfile.CheckFreeSpace(staged, s.requiredSpace(), s.cfg.Disk.Reserve()) != nil {
 		return s.cfg.Machine.Backup(ctx, path, madeAt, s.cfg.Version)
 	}
 	ctx, stop := disk.Watch(ctx, scratch, s.cfg.Disk.Reserve)

@@ -5,7 +5,7 @@ import (
 	"net"
 
 	"github.com/orrery-io/orrery/cluster"
-	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/disk"
 )
@@ -34,7 +34,7 @@ type Node interface {
 
 	Verify(ctx context.Context) (cluster.Verification, error)
 	Snapshot(ctx context.Context) (index uint64, err error)
-	Backup(ctx context.Context, path string) (fsm.BackupInfo, error)
+	Backup(ctx context.Context, path string) (backupfile.Info, error)
 	Restore(ctx context.Context, path string, how cluster.RestoreOptions) (anomalies int, err error)
 }
 

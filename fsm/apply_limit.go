@@ -1,0 +1,163 @@
+package fsm
+
+import (
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
+)
+
+// maxLimits bounds how many limits may be declared: their rows stay in memory, and each is
+// looked at for a new key.
+const maxLimits = 10_000
+
+// chargeRate notes that something has started that names the key of a rate. Nodes of a version
+// before that schema pass over it.
+func (a *entryApplier) chargeRate(m command.RateCharge) {
+	if a.schema < schema.Policies {
+		return
+	}
+	next := int64(a.now)*1000 + m.After
+	if old, _ := a.tables.Rates.Peek(m.Key); old == nil || old.Next < next {
+		a.tables.Rates.Put(m.Key, &record.RateRow{Next: next})
+	}
+}
+
+// pruneRates removes rows that bound nothing any more.
+func (a *entryApplier) pruneRates(c *command.ForgetRates) error {
+	tables.RemoveWhere(a.tables.Rates, func(r *record.RateRow) bool { return r.Next < c.Before })
+	return nil
+}
+
+// setLimit declares a limit, or changes it.
+func (a *entryApplier) setLimit(c *command.SetLimit, r *command.Result) error {
+	next := c.Limit
+	next.Namespace = a.namespace
+	if faults := next.Validate(); len(faults) > 0 {
+		return reject(job.Errorf(job.Invalid, "invalid_limit", "%s", faults[0].Error()))
+	}
+	old, _ := a.tables.Limits.Peek(next.ID())
+	if err := checkLimitRevision(old, c.Rev, next.Key); err != nil {
+		return err
+	}
+	if err := a.checkLimitCount(old); err != nil {
+		return err
+	}
+	next.Paused = nil
+	if old != nil {
+		next.Paused = old.Paused
+	}
+	next.Rev, next.UpdatedAt, next.UpdatedBy = a.index, a.now, a.actor
+	a.putLimit(&next)
+	a.emit(job.LimitSet, next.ID(), next.Summary())
+	r.Existing = old != nil && old.Declared()
+	return nil
+}
+
+// checkLimitCount refuses a new row when there are too many.
+func (a *entryApplier) checkLimitCount(old *job.Limit) error {
+	if old != nil {
+		return nil
+	}
+	n := 0
+	a.tables.Limits.Each(func(job.Key, *job.Limit) { n++ })
+	if n < maxLimits {
+		return nil
+	}
+	return reject(job.Errorf(job.Overloaded, "too_many_limits", "%d limits are declared, and there can't be more", n).
+		WithHint("one with a pattern such as tenant:* stands for many"))
+}
+
+// putLimit stores a limit, or forgets one of which nothing is said any more.
+func (a *entryApplier) putLimit(l *job.Limit) {
+	if l.Declared() || l.Paused != nil {
+		a.tables.Limits.Put(l.ID(), l)
+	} else {
+		a.tables.Limits.Remove(l.ID())
+	}
+	a.pausedKeys = nil
+}
+
+// pauseLimit has nothing start that names a key, or ends that.
+func (a *entryApplier) pauseLimit(c *command.PauseLimit) error {
+	probe := job.Limit{Namespace: a.namespace, Key: c.Key}
+	if faults := probe.Validate(); len(faults) > 0 {
+		return reject(job.Errorf(job.Invalid, "invalid_limit", "%s", faults[0].Error()))
+	}
+	old, _ := a.tables.Limits.Peek(probe.ID())
+	if err := checkLimitRevision(old, c.Rev, c.Key); err != nil {
+		return err
+	}
+	if !c.Paused && (old == nil || old.Paused == nil || c.Until != 0 && c.Until != old.Paused.Until) {
+		return nil
+	}
+	if err := a.checkLimitCount(old); err != nil {
+		return err
+	}
+	next := &probe
+	if old != nil {
+		*next = *old
+	}
+	next.Rev = a.index
+	if !c.Paused {
+		next.Paused = nil
+		a.putLimit(next)
+		a.emit(job.LimitResumed, next.ID(), "")
+		return nil
+	}
+	next.Paused = &job.Pause{At: a.now, By: a.actor, Reason: c.Reason, Until: c.Until}
+	if old != nil && old.Paused != nil {
+		next.Paused.At = old.Paused.At
+	}
+	a.putLimit(next)
+	a.emit(job.LimitPaused, next.ID(), c.Reason)
+	return nil
+}
+
+// pausedLimitFor returns the limit that keeps a job from its dispatch because it is paused, nil when
+// none does.
+func (a *entryApplier) pausedLimitFor(j *job.Job) *job.Limit {
+	if len(j.Concurrency)+len(j.Rate) == 0 && j.FairnessKey == "" {
+		return nil
+	}
+	if a.pausedKeys == nil {
+		a.pausedKeys = new(job.PausedKeysOf(a.tables.AllLimits()))
+	}
+	return a.pausedKeys.ForSpec(j.Namespace, j.Spec)
+}
+
+// deleteLimit takes back a declaration: what jobs carry counts again. A pause stays.
+func (a *entryApplier) deleteLimit(c *command.DeleteLimit) error {
+	id := a.namespacedKey(c.Key)
+	old, _ := a.tables.Limits.Peek(id)
+	if old == nil || !old.Declared() {
+		return reject(ErrNoLimit(c.Key))
+	}
+	if err := checkLimitRevision(old, c.Rev, c.Key); err != nil {
+		return err
+	}
+	a.putLimit(&job.Limit{Namespace: a.namespace, Key: c.Key, Paused: old.Paused, Rev: a.index})
+	a.emit(job.LimitDeleted, id, "")
+	return nil
+}
+
+// checkLimitRevision refuses a change of a limit that is not as the caller knows it.
+func checkLimitRevision(old *job.Limit, rev uint64, key string) error {
+	switch {
+	case rev == 0:
+		return nil
+	case old == nil:
+		return reject(ErrNoLimit(key))
+	case old.Rev != rev:
+		return reject(job.Errorf(job.Conflict, "revision_conflict", "limit %s was changed meanwhile, its revision is %d", key, old.Rev).
+			WithHint("read it again, and decide by what it is now"))
+	}
+	return nil
+}
+
+// ErrNoLimit says that no limit is declared for a key.
+func ErrNoLimit(key string) *job.Error {
+	return job.Errorf(job.NotFound, "limit_not_found", "no limit is declared for %q", key).
+		WithHint("declare it with PUT /v1/limits/KEY; what jobs carry themselves needs no declaration")
+}

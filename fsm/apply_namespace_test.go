@@ -1,0 +1,131 @@
+package fsm
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/backupfile"
+	"github.com/orrery-io/orrery/fsm/command"
+)
+
+func nightlySchedule() *command.SetSchedule {
+	return &command.SetSchedule{Name: "nightly", Anchor: 1000, Spec: job.ScheduleSpec{
+		Expressions: []string{"@daily"}, Timezone: "UTC", CatchUp: job.CatchUp{Window: job.Day, Max: 1}, Template: job.Template{Spec: submission(nil).Spec},
+	}}
+}
+
+// inNamespace does something in a namespace.
+func (b *harness) inNamespace(namespace string, c command.Command) command.Result {
+	b.t.Helper()
+	r := b.applyItems(command.Item{Namespace: namespace, Command: c})[0]
+	if r.Err != nil {
+		b.t.Fatalf("%s in %q: %v", c.Kind(), namespace, r.Err)
+	}
+	return r
+}
+
+func TestNamespaces(t *testing.T) {
+	t.Parallel()
+	b := setupNewest(t)
+	b.mustApply(&command.SetNamespace{Name: "team-a", Description: "of team A"})
+	keyed := func() *command.Submit { return submission(func(s *job.Spec) { s.IdempotencyKey = "once" }) }
+	here, there := b.inNamespace("", keyed()).Job, b.inNamespace("team-a", keyed()).Job
+	if here == there || b.inNamespace("team-a", keyed()).Job != there {
+		t.Errorf("jobs %d and %d for one key in two namespaces", here, there)
+	}
+	b.inNamespace("team-a", &command.SetQueue{Queue: "default", Paused: true})
+	for key, paused := range map[job.Key]bool{"default": false, job.KeyOf("team-a", "default"): true} {
+		q, err := b.m.Queue(key)
+		if err != nil || q.Paused != paused || q.Counts[job.Pending] != 1 || q.Name != "default" {
+			t.Errorf("queue %s: %+v, %v", key, q, err)
+		}
+	}
+	b.inNamespace("", nightlySchedule())
+	b.inNamespace("team-a", nightlySchedule())
+	b.inNamespace("", &command.DeleteSchedule{Name: "nightly"})
+	if _, err := b.m.Schedule(job.KeyOf("team-a", "nightly")); err != nil {
+		t.Errorf("with the schedule of one namespace that of the other is gone: %v", err)
+	}
+
+	for _, c := range []command.Command{&command.Cancel{Job: there}, &command.Retry{Job: there}, &command.Promote{Job: there}} {
+		b.mustReject(c, job.ErrJobNotFound.Code)
+	}
+	b.mustReject(&command.DeleteNamespace{Name: "nowhere"}, "namespace_not_found")
+	b.mustReject(&command.DeleteNamespace{Name: job.DefaultNamespace}, "default_namespace")
+	b.mustReject(&command.SetNamespace{Name: job.DefaultNamespace}, "default_namespace")
+	if r := b.applyItems(command.Item{Namespace: "nowhere", Command: submission(nil)})[0]; r.Err == nil || r.Err.Code != "namespace_not_found" {
+		t.Errorf("a job in a namespace that isn't there: %+v", r)
+	}
+
+	for range 2 {
+		for _, namespace := range []string{"", "team-a"} {
+			b.flush()
+			jobs, _, err := b.m.Query().Jobs(t.Context(), job.Filter{Namespace: namespace}, 0, 10)
+			if err != nil || len(jobs) != 1 || jobs[0].Namespace != namespace {
+				t.Errorf("%q lists %+v, %v", namespace, jobs, err)
+			}
+			if n, err := b.m.Query().CountJobs(t.Context(), job.Filter{Namespace: namespace}); n != 1 || err != nil {
+				t.Errorf("%q counts %d jobs, %v", namespace, n, err)
+			}
+			jobs, _, err = b.m.Query().Jobs(t.Context(), job.Filter{Namespace: namespace, Queues: []string{"default"}, Types: []string{jobs[0].Type}}, 0, 10)
+			if err != nil || len(jobs) != 1 {
+				t.Errorf("%q lists %+v of the queue, %v", namespace, jobs, err)
+			}
+		}
+		b.reopen()
+	}
+	path := b.backup()
+	info, err := backupfile.Check(t.Context(), path)
+	if err == nil {
+		err = strictDryRunRestore(t.Context(), path, info)
+	}
+	if err != nil {
+		t.Errorf("a backup with namespaces is refused: %v", err)
+	}
+}
+
+func TestDeleteNamespace(t *testing.T) {
+	t.Parallel()
+	b := setupNewest(t)
+	b.mustApply(&command.SetNamespace{Name: "a"})
+	id := b.inNamespace("a", submission(nil)).Job
+	b.inNamespace("a", nightlySchedule())
+	b.inNamespace("a", &command.SetLimit{Limit: job.Limit{Key: "k", Concurrency: 1}})
+	b.mustApply(&command.SetAgent{Agent: job.Agent{Namespace: "a", ID: "x", Status: job.AgentReady, Session: "s"}})
+	e := b.mustReject(&command.DeleteNamespace{Name: "a"}, "namespace_not_empty")
+	for _, want := range []string{"1 schedules", "1 connected agents", "1 pending jobs"} {
+		if !strings.Contains(e.Message, want) {
+			t.Errorf("refused with %q, want %q", e.Message, want)
+		}
+	}
+	b.inNamespace("a", &command.DeleteSchedule{Name: "nightly"})
+	b.mustApply(&command.AgentGone{ID: string(job.KeyOf("a", "x")), Session: "s", Status: job.AgentLeft})
+	b.inNamespace("a", &command.Cancel{Job: id})
+	b.mustReject(&command.DeleteNamespace{Name: "a"}, "namespace_not_empty")
+	b.mustApply(&command.Delete{Jobs: []job.ID{id}})
+	b.mustApply(&command.DeleteNamespace{Name: "a"})
+	for range 2 {
+		if all := b.m.Namespaces(); len(all) != 1 || b.m.HasNamespace("a") || len(b.m.Agents()) != 0 || len(b.m.Queues()) != 0 || len(b.m.Limits()) != 0 {
+			t.Errorf("left are %+v, %d agents, %d queues", all, len(b.m.Agents()), len(b.m.Queues()))
+		}
+		b.reopen()
+	}
+	// An agent that was about to connect.
+	b.mustReject(&command.SetAgent{Agent: job.Agent{Namespace: "a", ID: "x", Status: job.AgentReady}}, "namespace_not_found")
+	events := feedOf(t, b.m)
+	if last := events[len(events)-1]; last.Type != job.NamespaceDeleted || last.Subject != (job.Subject{Kind: "namespace", Name: "a"}) {
+		t.Errorf("the last event is %+v", last)
+	}
+}
+
+// TestDeleteNamespace_workflow: its runs could not go on, and its triggers would.
+func TestDeleteNamespace_workflow(t *testing.T) {
+	t.Parallel()
+	b := setupNewest(t)
+	b.mustApply(&command.SetNamespace{Name: "a"})
+	b.applyItems(command.Item{Namespace: "a", Command: &command.SetWorkflow{Name: "w", Source: []byte("workflow: w")}})
+	b.mustReject(&command.DeleteNamespace{Name: "a"}, "namespace_not_empty")
+	b.applyItems(command.Item{Namespace: "a", Command: &command.DeleteWorkflow{Name: "w"}})
+	b.mustApply(&command.DeleteNamespace{Name: "a"})
+}

@@ -1,0 +1,184 @@
+package fsm
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
+)
+
+// startOperation records an operation. Nothing is done to any job yet.
+func (a *entryApplier) startOperation(c *command.StartOperation, r *command.Result) error {
+	if c.Action < job.BulkCancel || c.Action > job.BulkSet {
+		return reject(job.Errorf(job.Invalid, "unknown_action", "there is no operation of the kind %d", c.Action))
+	}
+	running := 0
+	a.tables.Operations.Each(func(_ job.Key, o *job.Operation) {
+		// Deletions have a limit of their own, because other operations wait while the disk is full.
+		if o.State == job.OperationRunning && (o.Action == job.BulkDelete) == (c.Action == job.BulkDelete) {
+			running++
+		}
+	})
+	if running >= job.MaxOperations {
+		return reject(job.Errorf(job.Overloaded, "too_many_operations", "%d operations are under way, and there can't be more", running).
+			WithHint("wait until one has ended, or cancel one"))
+	}
+	a.lastID++
+	o := &job.Operation{
+		ID: a.lastID, Namespace: a.namespace, Action: c.Action, Filter: c.Filter, Set: c.Set, Reason: c.Reason, PerSecond: c.PerSecond,
+		State: job.OperationRunning, Rev: 1, CreatedAt: a.now, CreatedBy: a.actor, MaxJobID: a.lastID - 1, Total: c.Total, TotalIsLowerBound: c.AtLeast,
+	}
+	a.tables.Operations.Put(o.Key(), o)
+	a.emitOperation(job.OperationStarted, o, fmt.Sprintf("%s %s", o.Action, o.Filter))
+	r.Job = o.ID
+	return nil
+}
+
+func (a *entryApplier) emitOperation(t job.EventType, o *job.Operation, text string) {
+	e := a.emit(t, job.KeyOf(o.Namespace, ""), text)
+	e.Subject.ID = o.ID
+}
+
+// requireRunningOperation reads an operation of the command's namespace that is running.
+func (a *entryApplier) requireRunningOperation(id job.ID) (*job.Operation, error) {
+	o, _ := a.tables.Operations.Peek(job.OperationKey(a.namespace, id))
+	switch {
+	case o == nil:
+		return nil, reject(job.ErrOperationNotFound)
+	case o.State != job.OperationRunning:
+		return nil, reject(job.Errorf(job.Conflict, "operation_ended", "operation %d is %s", id, o.State))
+	}
+	return o, nil
+}
+
+// stepOperation does what the operation is for to some jobs, and moves its position.
+func (a *entryApplier) stepOperation(c *command.StepOperation, r *command.Result) error {
+	old, err := a.requireRunningOperation(c.Operation)
+	if err != nil {
+		return err
+	}
+	if old.Rev != c.Rev || len(c.Jobs) != len(c.Revs) || len(c.Jobs) > job.MaxOperationStepJobs {
+		return reject(job.Errorf(job.Conflict, "revision_conflict", "operation %d has gone on, its revision is %d", old.ID, old.Rev))
+	}
+	o := new(*old)
+	o.Rev = a.nextRev(o.ID, o.Rev)
+	o.Position, o.Revisit = min(max(old.Position, c.Position), old.MaxJobID), nil
+	for _, x := range c.Rejected {
+		recordOperationFailure(o, x.Job, x.Message)
+	}
+	for i, id := range c.Jobs {
+		j, err := a.findJob(id)
+		if err != nil {
+			return err
+		}
+		if j != nil && j.Rev != c.Revs[i] {
+			o.Revisit = append(o.Revisit, id)
+			continue
+		}
+		if err := a.applyOperationToJob(o, id); err != nil {
+			return err
+		}
+		if err := a.drainFollowUps(); err != nil { // the next one may be the same, or wait for it
+			return err
+		}
+	}
+	r.Job, r.Count = o.ID, int(o.Done-old.Done)
+	if c.Last && len(o.Revisit) == 0 {
+		a.finishOperation(o, job.OperationCompleted)
+	}
+	a.tables.Operations.Put(o.Key(), o)
+	return nil
+}
+
+// applyOperationToJob does it to one job, by the command that does it to a single one, and counts what
+// became of it.
+func (a *entryApplier) applyOperationToJob(o *job.Operation, id job.ID) error {
+	r := command.Result{Count: 1} // of those that change one job or refuse
+	var err error
+	switch o.Action {
+	case job.BulkCancel:
+		before := len(a.events)
+		err = a.cancelJob(&command.Cancel{Job: id, Reason: job.TruncateReason(o.Reason)}, &r)
+		r.Count = len(a.events) - before // it may have been asked to stop already
+	case job.BulkRetry:
+		err = a.retryJob(&command.Retry{Job: id}, &r)
+	case job.BulkRedrive:
+		r.Count = 0
+		err = a.redriveJobs(&command.Redrive{Jobs: []job.ID{id}, Payload: o.Set.Payload, Queue: o.Set.Queue}, &r)
+	case job.BulkDelete:
+		r.Count = 0
+		err = a.deleteJobs(&command.Delete{Jobs: []job.ID{id}}, &r)
+	case job.BulkSet:
+		r.Count = 0
+		err = a.setJob(&command.SetJob{Job: id, Set: o.Set}, &r)
+	}
+	no, refused := errors.AsType[rejection](err)
+	switch {
+	case err != nil && !refused:
+		return err
+	case refused && (no.cause.Code == "wrong_state" || no.cause.Kind == job.NotFound), !refused && r.Count == 0:
+		o.Skipped++
+	case refused:
+		recordOperationFailure(o, id, no.cause.Message)
+	default:
+		o.Done++
+	}
+	return nil
+}
+
+// recordOperationFailure records that an operation could not change a job.
+func recordOperationFailure(o *job.Operation, id job.ID, message string) {
+	o.Failed++
+	if len(o.Errors) < job.MaxOperationErrors {
+		o.Errors = append(slices.Clip(o.Errors), job.JobError{Job: id, Message: record.TruncateDetail(message)})
+	}
+}
+
+// maxEndedPayload is the largest payload, in bytes, that an operation keeps after it has ended.
+const maxEndedPayload = 1 << 10
+
+// finishOperation ends an operation in a row that is not stored yet. The row stays in memory for a week, so it
+// keeps only a small payload.
+func (a *entryApplier) finishOperation(o *job.Operation, s job.OperationState) {
+	o.State, o.FinishedAt, o.Revisit = s, a.now, nil
+	if len(o.Set.Payload)+len(o.Set.PayloadBytes) > maxEndedPayload {
+		o.Set.Payload, o.Set.PayloadBytes = nil, nil
+	}
+	text := fmt.Sprintf("%s: %d done, %d skipped, %d failed", s, o.Done, o.Skipped, o.Failed)
+	if o.Error != "" {
+		text += "; " + o.Error
+	}
+	a.emitOperation(job.OperationEnded, o, text)
+}
+
+// endOperation cancels an operation, or says why it can't go on.
+func (a *entryApplier) endOperation(c *command.EndOperation, r *command.Result) error {
+	old, err := a.requireRunningOperation(c.Operation)
+	if err != nil {
+		return err
+	}
+	o := new(*old)
+	o.Rev = a.nextRev(o.ID, o.Rev)
+	state := job.OperationCancelled
+	if c.Error != "" {
+		state, o.Error = job.OperationFailed, record.TruncateDetail(c.Error)
+	}
+	a.finishOperation(o, state)
+	a.tables.Operations.Put(o.Key(), o)
+	r.Job = o.ID
+	return nil
+}
+
+// deleteOperations removes operations that have ended.
+func (a *entryApplier) deleteOperations(c *command.ForgetOperations, r *command.Result) error {
+	for _, key := range c.Keys {
+		if o, _ := a.tables.Operations.Peek(job.Key(key)); o != nil && o.State != job.OperationRunning {
+			a.tables.Operations.Remove(job.Key(key))
+			r.Count++
+		}
+	}
+	return nil
+}

@@ -1,0 +1,33 @@
+package fsm
+
+import (
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/fsm/record"
+)
+
+// stickyRefreshInterval is how exactly it is known when a key was used last: a row is not written for
+// every job.
+const stickyRefreshInterval = job.Hour
+
+// recordStickyAgent notes which agent has the key of a job that is given to it.
+func (a *entryApplier) recordStickyAgent(j *job.Job) {
+	if j.Placement == "" {
+		return
+	}
+	p, _ := job.ParsePlacement(j.Placement)
+	if p.Strategy != job.Sticky {
+		return
+	}
+	key := job.KeyOf(j.Namespace, p.By)
+	if old, _ := a.tables.Sticky.Peek(key); old == nil || old.Agent != j.Agent || a.now.Sub(old.UsedAt) >= stickyRefreshInterval {
+		a.tables.Sticky.Put(key, &record.StickyRow{Agent: j.Agent, UsedAt: a.now})
+	}
+}
+
+// pruneStickyKeys removes keys that were not used for long.
+func (a *entryApplier) pruneStickyKeys(c *command.ForgetSticky) error {
+	tables.RemoveWhere(a.tables.Sticky, func(r *record.StickyRow) bool { return r.UsedAt < c.Before })
+	return nil
+}

@@ -1,0 +1,102 @@
+package fsm
+
+import (
+	"fmt"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+)
+
+// typeIfMatch reads a type for a command that changes it, nil when nothing is said of it; the
+// error is a refusal when the condition does not hold.
+func (a *entryApplier) typeIfMatch(name string, when command.Condition) (*job.Type, error) {
+	t := a.tables.TypeOf(a.namespacedKey(name))
+	rev := uint64(0)
+	if t != nil {
+		rev = t.Rev
+	}
+	switch {
+	case when.Holds(rev):
+		return t, nil
+	case t == nil:
+		return nil, reject(ErrNoType(name))
+	default:
+		return nil, reject(job.Errorf(job.Conflict, "revision_conflict", "type %s was changed meanwhile, its revision is %d", name, rev).
+			WithHint("read it again, and repeat your change on what it is now"))
+	}
+}
+
+// ErrNoType says that nothing is said of a type of jobs.
+func ErrNoType(name string) *job.Error {
+	e := *job.ErrTypeNotFound
+	e.Message = fmt.Sprintf("nothing is said of the type of jobs %q", name)
+	return &e
+}
+
+// setType gives a type a definition.
+func (a *entryApplier) setType(c *command.SetType, r *command.Result) error {
+	old, err := a.typeIfMatch(c.Name, c.Precondition)
+	if err != nil {
+		return err
+	}
+	next, what := a.newTypeVersion(c.Name, old), "changed"
+	r.Existing = old != nil
+	if old == nil {
+		what = "created"
+	} else if old.Equal(&c.Spec) {
+		return nil
+	}
+	next.TypeSpec, next.UpdatedBy = c.Spec, a.actor
+	a.tables.Types.Put(next.Key(), next)
+	a.emit(job.TypeSet, next.Key(), what)
+	return nil
+}
+
+// newTypeVersion is a version of a type that is not stored yet, of one that old is or of a new one.
+func (a *entryApplier) newTypeVersion(name string, old *job.Type) *job.Type {
+	next := &job.Type{Namespace: a.namespace, Name: name, CreatedAt: a.now}
+	if old != nil {
+		*next = *old
+	}
+	next.Rev, next.UpdatedAt = a.index, a.now
+	return next
+}
+
+// deleteType forgets what was said of a type.
+func (a *entryApplier) deleteType(c *command.DeleteType) error {
+	when := c.Precondition
+	when.Exists = true
+	old, err := a.typeIfMatch(c.Name, when)
+	if err != nil {
+		return err
+	}
+	a.tables.Types.Remove(old.Key())
+	a.emit(job.TypeDeleted, old.Key(), "")
+	return nil
+}
+
+// pauseType pauses or resumes a type.
+func (a *entryApplier) pauseType(c *command.PauseType) error {
+	when := c.Precondition
+	when.Exists = when.Exists || !c.Paused
+	old, err := a.typeIfMatch(c.Name, when)
+	if err != nil {
+		return err
+	}
+	if !c.Paused && (!old.Paused || c.Until != 0 && c.Until != old.PausedUntil) {
+		return nil
+	}
+	next, event := a.newTypeVersion(c.Name, old), job.TypeResumed
+	next.Paused, next.PauseReason, next.PausedUntil, next.PausedBy = c.Paused, c.Reason, c.Until, a.actor
+	if c.Paused {
+		event = job.TypePaused
+		if old == nil || !old.Paused {
+			next.PausedAt = a.now
+		}
+	} else {
+		next.PausedAt, next.PauseReason, next.PausedUntil, next.PausedBy = 0, "", 0, ""
+	}
+	a.tables.Types.Put(next.Key(), next)
+	a.emit(event, next.Key(), c.Reason)
+	return nil
+}

@@ -1,0 +1,97 @@
+package backupfile
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/integrity"
+	"github.com/orrery-io/orrery/internal/disk"
+)
+
+// A backup is a copy of the database without anything that ties it to a log: its
+// applied index and its marker are 0, and it has no stamp. The table says that it was
+// meant so, and what it holds; it goes when the backup is installed. A digest of all of
+// it follows (digest.go).
+const (
+	sqlBackupTable = "CREATE TABLE backup (made_at INTEGER, cluster_id TEXT, applied_index INTEGER, applied_term INTEGER, version TEXT)"
+	sqlMakeBackup  = sqlBackupTable + `;
+INSERT INTO backup SELECT ?, cluster_id, applied_index, applied_term, ? FROM meta;
+UPDATE meta SET stamp = NULL, applied_index = 0, applied_term = 0, conf_index = 0, conf = NULL, marker_index = 0, marker_term = 0, marker_conf_index = 0, marker_conf = NULL`
+	sqlReadBackup = "SELECT made_at, cluster_id, applied_index, applied_term, version, (SELECT last_id FROM meta) FROM backup"
+)
+
+func convertToBackup(ctx context.Context, path string, madeAt time.Time, version string) error {
+	return database.ExecOnFile(ctx, path, sqlMakeBackup, int64(job.TimeOf(madeAt)), version)
+}
+
+// backupHeadroom is the bytes that must be free after a backup if there is no disk reserve.
+const backupHeadroom = 32 << 20
+
+// CheckFreeSpace returns an error of code "disk_full" when the disk of path has no room
+// for a file of that size: see SpaceNeeded.
+func CheckFreeSpace(path string, size, reserve int64) error {
+	free, err := disk.Free(filepath.Dir(path))
+	if err != nil {
+		return job.Errorf(job.Invalid, "backup_folder", "the folder %s cannot be used (%v)", filepath.Dir(path), err)
+	}
+	if need := SpaceNeeded(size, reserve); free < need {
+		return job.Errorf(job.Unavailable, "disk_full", "the disk that holds %s has %d MiB free, and %d MiB are needed; add disk space",
+			path, free>>20, disk.CeilMiB(need))
+	}
+	return nil
+}
+
+// SpaceNeeded returns the free bytes that a backup file of the given size needs. The file may use most
+// of the disk reserve, because a backup must still fit when the cluster stops accepting work.
+func SpaceNeeded(size, reserve int64) int64 {
+	if reserve == 0 {
+		return size + backupHeadroom
+	}
+	return size + disk.KeepFree(reserve)
+}
+
+// Create turns the copy of a database that copyTo writes into a verified backup at path. It replaces
+// an existing file only on success, and leaves nothing behind after an error.
+//
+// If the copied rows are corrupt, Create returns the result of onCorrupt.
+func Create(ctx context.Context, path string, madeAt time.Time, version string, copyTo func(path string) error, onCorrupt func(error) error) (info Info, err error) {
+	part := path + ".part"
+	defer func() {
+		if err != nil {
+			_ = os.Remove(part)
+			_ = os.Remove(part + "-journal")
+		}
+	}()
+	if err := copyTo(part); err != nil {
+		return info, err
+	}
+	if err := convertToBackup(ctx, part, madeAt, version); err != nil {
+		return info, fmt.Errorf("make a backup of the copy: %w", database.Explain(part, err))
+	}
+	if info, err = readBackupInfo(ctx, part); err != nil {
+		return info, err
+	}
+	consistent := func(ctx context.Context, tx database.Queryer) (err error) {
+		info.Anomalies, err = integrity.Check(ctx, tx, info.Index)
+		return err
+	}
+	if err := database.RunFileChecks(ctx, part, integrity.CheckRowChecksums, consistent); err != nil {
+		return info, onCorrupt(err)
+	}
+	if err := AddTrailer(ctx, part); err != nil {
+		return info, err
+	}
+	info.Size += TrailerSize
+	if err := database.SyncPath(part); err != nil {
+		return info, err
+	}
+	if err := os.Rename(part, path); err != nil {
+		return info, err
+	}
+	return info, database.SyncPath(filepath.Dir(path))
+}

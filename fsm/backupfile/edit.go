@@ -1,0 +1,87 @@
+package backupfile
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
+)
+
+// PauseSchedules pauses all schedules in a backup that nobody else uses, and returns how
+// many it has paused; those that are paused already stay as they are. What was planned
+// since the backup was made, and until each is resumed, doesn't fire then.
+func PauseSchedules(ctx context.Context, path, reason string) (n int, err error) {
+	err = Edit(ctx, path, func(tx *sql.Tx) (err error) {
+		n, err = pauseAllSchedules(ctx, tx, reason)
+		return err
+	})
+	if err != nil {
+		return 0, fmt.Errorf("pause the schedules of the backup: %w", err)
+	}
+	return n, nil
+}
+
+// Edit changes a backup file that nothing else uses, and updates its digest.
+func Edit(ctx context.Context, path string, change func(*sql.Tx) error) error {
+	if err := removeTrailer(ctx, path); err != nil {
+		return err
+	}
+	if err := database.EditFile(ctx, path, change); err != nil {
+		return database.Explain(path, err)
+	}
+	return AddTrailer(ctx, path)
+}
+
+func pauseAllSchedules(ctx context.Context, tx *sql.Tx, reason string) (int, error) {
+	var version int
+	var now int64
+	if err := tx.QueryRowContext(ctx, "SELECT (SELECT * FROM pragma_user_version), last_time FROM meta").Scan(&version, &now); err != nil || version < schema.Schedules {
+		return 0, err
+	}
+	list, err := activeSchedules(ctx, tx)
+	if err != nil {
+		return 0, err
+	}
+	for _, s := range list {
+		s.Paused, s.PauseReason, s.PausedAt, s.PausedUntil = true, reason, job.Time(now), 0
+		if s.Queued != 0 { // the tick that waited is given up, as in every pause
+			s.Queued, s.QueuedRun = 0, nil
+			s.Ticks.Paused++
+		}
+		doc, err := s.MarshalMsg(nil)
+		if err != nil {
+			return 0, err
+		}
+		if _, err := tx.ExecContext(ctx, "UPDATE schedules SET doc = ? WHERE name = ?", record.AppendChecksum(doc), s.Key()); err != nil {
+			return 0, err
+		}
+	}
+	return len(list), nil
+}
+
+func activeSchedules(ctx context.Context, tx *sql.Tx) (list []*job.Schedule, err error) {
+	rows, err := tx.QueryContext(ctx, "SELECT doc FROM schedules ORDER BY name")
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, rows.Close()) }()
+	for rows.Next() {
+		doc, err := database.Row{rows}.ScanDoc()
+		if err != nil {
+			return nil, err
+		}
+		s, err := record.DecodeDoc[job.Schedule](doc)
+		if err != nil {
+			return nil, err
+		}
+		if !s.Paused {
+			list = append(list, s)
+		}
+	}
+	return list, rows.Err()
+}

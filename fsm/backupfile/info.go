@@ -1,0 +1,145 @@
+package backupfile
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"io"
+	"os"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/integrity"
+	"github.com/orrery-io/orrery/fsm/schema"
+)
+
+// Info is what a backup says of itself.
+type Info struct {
+	CreatedAt job.Time
+	// ClusterID is that of the cluster it was made in.
+	ClusterID string
+	// Index and Term are those of the last log entry that it holds.
+	Index, Term uint64
+	// LastID is the highest ID that had been issued.
+	LastID job.ID
+	// Version is that of the program that made it.
+	Version string
+	Size    int64
+	// Anomalies are those of the rows. Only Machine.Backup sets them.
+	Anomalies job.AnomalyReport
+}
+
+// Check reads all of a file, and returns what it says of itself when it is a
+// backup that this program can restore: undamaged, ours, and of a schema that it
+// knows. The file is not changed.
+func Check(ctx context.Context, path string) (Info, error) {
+	if err := checkBackupHeader(path); err != nil {
+		return Info{}, err
+	}
+	if _, err := checkTrailer(ctx, path); err != nil {
+		return Info{}, err
+	}
+	info, err := readBackupInfo(ctx, path)
+	if err != nil {
+		return info, err
+	}
+	if err := database.RunFileChecks(ctx, path, integrity.CheckRowChecksums); err != nil {
+		return info, errDamagedBackup(ctx, err)
+	}
+	return info, nil
+}
+
+// checkBackupHeader refuses what is something else altogether, and says what.
+func checkBackupHeader(path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return job.Errorf(job.Invalid, "backup_unreadable", "the file %s cannot be read (%s)", path, database.PathErrorReason(err))
+	}
+	defer f.Close()
+	header := make([]byte, 72)
+	if _, err := io.ReadFull(f, header); err != nil || !bytes.HasPrefix(header, []byte("SQLite format 3\x00")) ||
+		binary.BigEndian.Uint32(header[68:]) != schema.ApplicationID {
+		return errForeignBackup()
+	}
+	if version := int(binary.BigEndian.Uint32(header[60:])); version > schema.Newest && version < 1000 {
+		return errNewerBackup(version)
+	}
+	return nil
+}
+
+func errForeignBackup() error {
+	return job.Errorf(job.Invalid, "backup_foreign", "the file is not a backup of Orrery; give one that `orrery backup` has made")
+}
+
+// errNewerBackup is for a backup that a newer program has made.
+func errNewerBackup(version int) error {
+	return job.Errorf(job.Invalid, "schema_too_new",
+		"the file has schema version %d and this program knows only up to %d; restore it with the version of Orrery that made it, or a newer one", version, schema.Newest)
+}
+
+// errDamagedBackup explains an error from reading a backup. A file that cannot be opened is not damaged.
+func errDamagedBackup(ctx context.Context, err error) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	if database.IsOpenError(err) {
+		return job.Errorf(job.Unavailable, "backup_unreadable", "the file cannot be opened (%v); check its permissions and the limit on open files, and try again", err)
+	}
+	return job.Errorf(job.Invalid, "backup_damaged", "the file is damaged (%v); give another backup", err)
+}
+
+func readBackupInfo(ctx context.Context, path string) (info Info, err error) {
+	stat, err := os.Stat(path)
+	if err != nil {
+		return info, job.Errorf(job.Invalid, "backup_unreadable", "the file %s cannot be read (%s)", path, database.PathErrorReason(err))
+	}
+	info.Size = stat.Size()
+	db, err := database.OpenImmutable(path)
+	if err != nil {
+		return info, err
+	}
+	defer db.Close()
+	bad := func(err error) error { return errDamagedBackup(ctx, err) }
+	var app, version, at, index, term int64
+	if err := db.QueryRowContext(ctx, "SELECT (SELECT * FROM pragma_application_id), (SELECT * FROM pragma_user_version)").Scan(&app, &version); err != nil {
+		return info, bad(err)
+	}
+	if app != schema.ApplicationID || version < 1 {
+		return info, errForeignBackup()
+	}
+	if int(version) > schema.Newest {
+		return info, errNewerBackup(int(version))
+	}
+	var answer string
+	if err := db.QueryRowContext(ctx, "PRAGMA integrity_check(1)").Scan(&answer); err != nil {
+		return info, bad(err)
+	}
+	if answer != "ok" {
+		return info, bad(errors.New(answer))
+	}
+	for _, check := range []func() (string, error){
+		func() (string, error) {
+			return database.CheckSchemaObjects(ctx, db, schema.Migrations(), sqlBackupTable)
+		},
+		func() (string, error) { return database.CheckInvariants(ctx, db, backupInvariants) },
+	} {
+		if detail, err := check(); err != nil || detail != "" {
+			return info, bad(cmp.Or(err, errors.New(detail)))
+		}
+	}
+	if err := db.QueryRowContext(ctx, sqlReadBackup).Scan(&at, &info.ClusterID, &index, &term, &info.Version, &info.LastID); err != nil {
+		return info, bad(err)
+	}
+	info.CreatedAt, info.Index, info.Term = job.Time(at), uint64(index), uint64(term) //nolint:gosec // log indexes
+	return info, nil
+}
+
+// backupInvariants are what must be true of a backup besides. Its log index is that of the
+// last entry that it holds, and stays far from where numbers end.
+var backupInvariants = append(slices.Clone(database.Invariants), []database.Invariant{
+	{Violation: "it does not say once when it was made", Query: "SELECT count(*) <> 1 FROM backup"},
+	{Violation: "its log index or term is none", Query: "SELECT count(*) FROM backup WHERE applied_index NOT BETWEEN 0 AND 1 << 53 OR applied_term NOT BETWEEN 0 AND 1 << 31"},
+}...)

@@ -1,0 +1,161 @@
+package backupfile
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/ctxutil"
+)
+
+// sqlRestoreBackup gives a backup a position in the log.
+//
+// The recorded time continues from the later of the backup's and the cluster's, but never from a
+// time that the clock has not reached, so a restore undoes a clock that was set forward. IDs that
+// were issued after the backup are not issued again. The backup's events count as trimmed, but stay
+// in the table for triggers that had not processed them; see feed.Feed.SubscribeStored.
+const sqlRestoreBackup = `DROP TABLE backup;
+DELETE FROM feed WHERE idx >= ?1;
+UPDATE meta SET applied_index = ?1, applied_term = ?2, marker_index = ?1, marker_term = ?2, conf_index = ?3, conf = ?4, marker_conf_index = ?3, marker_conf = ?4,
+	cluster_id = CASE ?5 WHEN '' THEN cluster_id ELSE ?5 END,
+	last_id = max(last_id, ?6, ?1), last_chunk = max(last_chunk, ?7), last_time = min(max(last_time, ?8), ?9),
+	feed_trimmed = ?1, feed_bytes = (SELECT coalesce(sum(length(doc)), 0) FROM feed)`
+
+// Target describes the cluster that a backup is restored into.
+type Target struct {
+	// Index and Term are the position in the log at which the backup is installed.
+	Index, Term uint64
+	// ConfigurationIndex and Configuration are the Raft membership at that position.
+	ConfigurationIndex uint64
+	Configuration      []byte
+
+	ClusterID     string
+	SchemaVersion int
+	// LastID, LastChunkID and LastTime are the cluster's counters, which must not decrease.
+	LastID      job.ID
+	LastChunkID int64
+	LastTime    job.Time
+	// Now is the time of the restore.
+	Now job.Time
+	// LongestLease is the longest lease that the cluster's agents may hold.
+	LongestLease job.Duration
+	// Hold is how long the cluster's agents may continue attempts that the backup does not know.
+	Hold job.Duration
+}
+
+// ToSnapshot turns a backup file into a snapshot of the target cluster, in place.
+func ToSnapshot(ctx context.Context, path string, to Target) error {
+	if err := removeTrailer(ctx, path); err != nil {
+		return err
+	}
+	err := database.EditFile(ctx, path, func(tx *sql.Tx) error {
+		var foreign bool
+		if err := tx.QueryRowContext(ctx, "SELECT cluster_id <> ? FROM meta", to.ClusterID).Scan(&foreign); err != nil {
+			return err
+		}
+		_, err := tx.ExecContext(ctx, sqlRestoreBackup, int64(to.Index), int64(to.Term), int64(to.ConfigurationIndex), record.CopyWithChecksum(to.Configuration), //nolint:gosec // log indexes
+			to.ClusterID, int64(to.LastID), to.LastChunkID, int64(to.LastTime), int64(to.Now))
+		if err != nil {
+			return err
+		}
+		return errors.Join(clearDigest(ctx, tx), editSettings(ctx, tx, to.SchemaVersion, func(row *job.SettingsRow) {
+			own := row.Settings().LongestLease
+			if foreign { // the agents of the backup's cluster may still run attempts
+				to.Hold = max(to.Hold, own)
+			}
+			if to.LongestLease > own { // agents may hold a lease that was granted after the backup
+				row.LongestLease = to.LongestLease
+			}
+			row.RestoreIndex, row.RestoredAt, row.RestoreHold = to.Index, to.Now, to.Hold
+		}))
+	})
+	if err != nil {
+		return fmt.Errorf("make a snapshot of the backup: %w", database.Explain(path, err))
+	}
+	return nil
+}
+
+// Detach turns a copy that CopyContents has written into the database of a node that belongs to no
+// cluster, positioned at the given log index and term.
+func Detach(ctx context.Context, path string, index, term uint64) error {
+	return database.ExecOnFile(ctx, path, sqlRestoreBackup, int64(index), int64(term), int64(0), nil, "", int64(0), int64(0), int64(0), int64(job.TimeOf(time.Now()))) //nolint:gosec // log indexes
+}
+
+func CopyContents(ctx context.Context, from, to string) (err error) {
+	size, err := checkTrailer(ctx, from)
+	if err != nil {
+		return err
+	}
+	src, err := os.Open(from)
+	if err != nil {
+		return err
+	}
+	defer src.Close()
+	dst, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(dst, ctxutil.NewReader(ctx, io.LimitReader(src, size)))
+	return errors.Join(err, dst.Close())
+}
+
+// clearDigest removes the digest from a backup that is being restored. Its position may belong to
+// the log of another cluster, and must not be compared with the same position in this one.
+func clearDigest(ctx context.Context, tx *sql.Tx) error {
+	var version int
+	if err := tx.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil || version < schema.Digest {
+		return err
+	}
+	_, err := tx.ExecContext(ctx, "UPDATE meta SET digest = NULL")
+	return err
+}
+
+// editSettings changes the settings row of a backup. A backup that predates settings is migrated
+// just far enough to store them, if the cluster's schema allows that. The leader proposes the later
+// migrations, which also change rows.
+func editSettings(ctx context.Context, tx *sql.Tx, clusterSchema int, change func(*job.SettingsRow)) error {
+	var version int
+	if err := tx.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil {
+		return err
+	}
+	row := new(job.SettingsRow)
+	if version >= schema.Settings {
+		var doc []byte
+		err := tx.QueryRowContext(ctx, "SELECT doc FROM settings WHERE name = ?", record.SettingsKey).Scan(&doc)
+		if err != nil && !errors.Is(err, sql.ErrNoRows) {
+			return err
+		}
+		if err == nil {
+			if doc, err = record.VerifyChecksum(doc); err != nil {
+				return err
+			}
+			if row, err = record.DecodeDoc[job.SettingsRow](doc); err != nil {
+				return err
+			}
+		}
+	}
+	if max(version, clusterSchema) < schema.Settings {
+		return nil // the cluster has a node that is too old for settings
+	}
+	change(row)
+	if version < schema.Settings {
+		exec := func(query string) error { _, err := tx.ExecContext(ctx, query); return err }
+		if err := schema.Migrate(exec, schema.Migrations(), version, schema.Settings); err != nil {
+			return err
+		}
+	}
+	doc, err := row.MarshalMsg(nil)
+	if err != nil {
+		return err
+	}
+	_, err = tx.ExecContext(ctx, "INSERT OR REPLACE INTO settings (name, doc) VALUES (?, ?)", record.SettingsKey, record.AppendChecksum(doc))
+	return err
+}

@@ -1,0 +1,240 @@
+package cost
+
+import (
+	"context"
+	"math"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
+)
+
+// largeRowBytes is from when on a row is worth asking how large it is, in bytes.
+const largeRowBytes = 64 << 10
+
+// callbackCostThreshold is the total size of callbacks above which they count toward a job's weight.
+const callbackCostThreshold = 8 << 20
+
+// Entry estimates the bytes that the commands of one log entry load into memory. The zero value
+// is the weight of no commands.
+type Entry struct {
+	// Own counts the rows that the commands address.
+	Own int
+	// Related counts the jobs that are rewritten as a side effect, such as dependencies. Each
+	// counts once: commands that share them must share an entry, or every entry rewrites them.
+	Related int
+
+	counted      map[job.ID]struct{}
+	dependencies int // of single submissions
+}
+
+// markCounted reports whether w has not counted the related job yet, and marks it as counted.
+func (w *Entry) markCounted(id job.ID) bool {
+	if _, ok := w.counted[id]; ok {
+		return false
+	}
+	if w.counted == nil {
+		w.counted = map[job.ID]struct{}{}
+	}
+	w.counted[id] = struct{}{}
+	return true
+}
+
+// JobCost estimates the bytes that a change to a job loads into memory. It returns 0 for a job that
+// does not exist, and for every job as long as all rows are small.
+func (e *Estimator) JobCost(id job.ID) int {
+	var w Entry
+	e.AddJobCost(&w, id)
+	return w.Own + w.Related
+}
+
+// AddJobCost adds changes to jobs to w. That includes the jobs that they wait for, which are
+// rewritten when they stop waiting. It does not load a large job to find those.
+func (e *Estimator) AddJobCost(w *Entry, ids ...job.ID) {
+	for _, id := range ids {
+		e.addOneJobCost(w, id)
+	}
+}
+
+func (e *Estimator) addOneJobCost(w *Entry, id job.ID) {
+	e.live.SwapMu.RLock()
+	defer e.live.SwapMu.RUnlock()
+	w.Own += e.batchCostShare(id)
+	if e.live.Tables.Jobs.Stats.LargestRow() <= largeRowBytes {
+		return
+	}
+	n := e.live.Tables.Jobs.RowSize(id)
+	w.Own += n
+	j, _ := e.live.Tables.Jobs.Peek(id)
+	if j == nil && n <= largeRowBytes {
+		j, _ = e.live.Tables.Jobs.Get(context.Background(), id) // apply reports a read error
+	}
+	if j != nil {
+		for _, other := range j.WaitingFor {
+			if w.markCounted(other) {
+				w.Related += e.live.Tables.Jobs.RowSize(other)
+			}
+		}
+	}
+}
+
+// batchCostShare returns a job's share of the batches that may end with it, and of their callbacks.
+func (e *Estimator) batchCostShare(id job.ID) (n int) {
+	if e.live.Tables.Batches.CallbackBytes.Load() <= callbackCostThreshold {
+		return 0
+	}
+	j, _ := e.live.Tables.Jobs.Peek(id)
+	if j == nil {
+		return 0
+	}
+	for batch, share := j.Batch, int64(1); batch != 0; {
+		b, err := e.live.Tables.Batches.Get(context.Background(), batch)
+		if err != nil || b == nil {
+			break
+		}
+		share = min(share*max(b.Unfinished(), 1), math.MaxInt32)
+		n += 2 * record.BatchSize(b) / int(share)
+		batch = b.Parent
+	}
+	return n
+}
+
+// FitEntry returns how many leading items fit into one log entry, at least one, and roughly how many
+// bytes of rows they load or copy (see Expansion). Those rows stay in memory until the entry is flushed.
+//
+// Every entry rewrites its related jobs, so splitting items that share them multiplies the work.
+// Those jobs may therefore total MaxRelatedBytes whatever the limit, as in an atomic batch.
+func (e *Estimator) FitEntry(items []command.Item, limit int) (n, bytes int) {
+	if e == nil {
+		return len(items), 0
+	}
+	var w Entry
+	for ; n < len(items); n++ {
+		related := w.Related
+		e.addCommandCost(&w, items[n].Namespace, items[n].Command)
+		w.Own += e.ExpandedBytes(&items[n])
+		work := w.Own + max(0, w.dependencies*dependencyBytes-splitCost*w.Related)
+		if n > 0 && (work > limit || w.Related > max(MaxRelatedBytes, related)) {
+			break
+		}
+		bytes = w.Own + w.Related + w.dependencies*dependencyBytes
+	}
+	return n, bytes
+}
+
+// splitCost is how much each byte of related jobs extends an entry's allowance for dependencies.
+// With this value, splitting a request by its number of dependencies rewrites at most another
+// MaxRelatedBytes.
+const splitCost = job.MaxBatch*dependencyBytes/MaxRelatedBytes + 1
+
+func (e *Estimator) addCommandCost(w *Entry, namespace string, c command.Command) {
+	switch c := c.(type) {
+	case *command.Dispatch:
+		e.addOneJobCost(w, c.Job)
+	case *command.Start:
+		e.addOneJobCost(w, c.Job)
+	case *command.Progress:
+		e.addOneJobCost(w, c.Job)
+	case *command.SaveCheckpoint:
+		e.addOneJobCost(w, c.Job)
+	case *command.SaveStep:
+		e.addOneJobCost(w, c.Job)
+	case *command.SignalJob:
+		e.addOneJobCost(w, c.Job)
+	case *command.Finish:
+		e.addOneJobCost(w, c.Job)
+	case *command.Cancel:
+		e.addOneJobCost(w, c.Job)
+	case *command.Expire:
+		e.addOneJobCost(w, c.Job)
+	case *command.Retry:
+		e.addOneJobCost(w, c.Job)
+	case *command.Promote:
+		e.addOneJobCost(w, c.Job)
+	case *command.PauseJob:
+		e.addOneJobCost(w, c.Job)
+	case *command.Release:
+		e.addOneJobCost(w, c.Job)
+	case *command.Ready:
+		e.AddJobCost(w, c.Jobs...)
+	case *command.Redrive:
+		e.AddJobCost(w, c.Jobs...)
+	case *command.Submit:
+		w.dependencies += dependencyCount(&c.Spec)
+		e.addRelatedCost(w, namespace, c)
+	case *command.SubmitAll:
+		for i := range c.Jobs {
+			e.addRelatedCost(w, namespace, &c.Jobs[i])
+		}
+	case *command.CreateBatch:
+		for i := range c.Jobs {
+			e.addRelatedCost(w, namespace, &c.Jobs[i])
+		}
+	case *command.SetJob:
+		e.addOneJobCost(w, c.Job)
+	case *command.AdvanceRun:
+		w.Own += e.runCost(c.Run)
+	case *command.TellRun:
+		w.Own += e.runCost(c.Run)
+	case *command.StepOperation:
+		e.AddJobCost(w, c.Jobs...)
+	}
+}
+
+// MaxRelatedBytes is the largest RelatedBytes that the API accepts in one request. It lets the jobs
+// of a request share a log entry, which bounds both memory use and how much is rewritten.
+const MaxRelatedBytes = 32 << 20
+
+// RelatedBytes returns the total size of the existing jobs that the submissions among items rewrite:
+// their dependencies, and the jobs that they replace or are collected into. Each job counts once.
+func (e *Estimator) RelatedBytes(items ...command.Item) int {
+	var w Entry
+	for i := range items {
+		switch c := items[i].Command; c.(type) {
+		case *command.Submit, *command.SubmitAll, *command.CreateBatch:
+			e.addCommandCost(&w, items[i].Namespace, c)
+		}
+	}
+	return w.Related
+}
+
+// addRelatedCost adds the existing jobs that a submission rewrites to w.
+func (e *Estimator) addRelatedCost(w *Entry, namespace string, c *command.Submit) {
+	s := &c.Spec
+	joins := s.Deduplicates() && (s.Unique == nil || s.Unique.OnConflict == job.ConflictReplace)
+	if !joins && s.DependsOn == nil {
+		return
+	}
+	e.live.SwapMu.RLock()
+	defer e.live.SwapMu.RUnlock()
+	ids := record.Prerequisites(s, 0, c.CompletedDeps)
+	if joins {
+		if row, err := e.live.Tables.Keys.Get(context.Background(), job.KeyOf(namespace, record.DedupKey(s))); err == nil && row != nil {
+			ids = append(ids, row.Job)
+		}
+	}
+	for _, id := range ids {
+		if w.markCounted(id) {
+			w.Related += e.live.Tables.Jobs.RowSize(id)
+		}
+	}
+}
+
+// dependencyBytes is what a dependency counts for: it is less, but each takes as long as a
+// submission, and so what one entry may touch bounds how many it has.
+const dependencyBytes = 32 << 10
+
+func dependencyCount(s *job.Spec) int {
+	if s.DependsOn == nil {
+		return 0
+	}
+	return len(s.DependsOn.Jobs)
+}
+
+// runCost returns the size of a run that is in memory. Every transition copies and rewrites the whole row.
+func (e *Estimator) runCost(id job.ID) int {
+	e.live.SwapMu.RLock()
+	defer e.live.SwapMu.RUnlock()
+	n, _ := e.live.Tables.Runs.SizeOf(id)
+	return n
+}

@@ -1,0 +1,16 @@
+package cost
+
+import "github.com/orrery-io/orrery/fsm/internal/tables"
+
+// Estimator estimates what commands cost, given the current state. It is safe for concurrent use.
+type Estimator struct {
+	live          *tables.Live
+	residentBytes int
+	triggerBytes  int
+}
+
+// NewEstimator returns an estimator for live. residentBytes limits the rows that always stay in
+// memory, and triggerBytes limits the memory for the event triggers of all workflows.
+func NewEstimator(live *tables.Live, residentBytes, triggerBytes int) *Estimator {
+	return &Estimator{live: live, residentBytes: residentBytes, triggerBytes: triggerBytes}
+}

@@ -1,0 +1,74 @@
+package cost
+
+import (
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+)
+
+// ExpandedBytes estimates the bytes that applying an item writes in addition to its own encoded size:
+// copies of stored templates and defaults, repeated copies of its payload, and the schedule or twins
+// that it rewrites. It reads only rows that are always in memory, and is safe for concurrent use.
+func (e *Estimator) ExpandedBytes(it *command.Item) int {
+	if e == nil {
+		return 0
+	}
+	switch it.Command.(type) {
+	case *command.Tick, *command.RunSchedule, *command.ReportTicks, *command.ChangeTwin, *command.StepOperation:
+		e.live.SwapMu.RLock()
+		defer e.live.SwapMu.RUnlock()
+	}
+	switch c := it.Command.(type) {
+	case *command.Tick:
+		row, template := e.scheduleSizes(it.Namespace, c.Schedule)
+		if c.Run == nil && (c.Action.Fires() || c.Action == job.TickQueued) {
+			return row + template
+		}
+		return row
+	case *command.RunSchedule:
+		row, template := e.scheduleSizes(it.Namespace, c.Schedule)
+		n := max(1, len(c.Times))
+		if c.Run != nil {
+			return row + (n-1)*c.Run.Msgsize()
+		}
+		return row + n*template
+	case *command.ReportTicks:
+		size, template := e.scheduleSizes(it.Namespace, c.Schedule)
+		for i := range c.Ticks {
+			if len(c.Ticks[i].Attempts) > 0 {
+				size += template
+			}
+		}
+		return size
+	case *command.ChangeTwin:
+		size := max(0, len(c.Agents)-1) * len(c.Patch)
+		for _, key := range c.Agents {
+			if t, _ := e.live.Tables.Twins.Peek(key); t != nil {
+				size += t.Msgsize()
+			}
+		}
+		return size
+	case *command.LabelAgents:
+		return len(c.IDs) * c.Set.Msgsize()
+	case *command.Redrive:
+		return max(0, len(c.Jobs)-1) * len(c.Payload)
+	case *command.StepOperation:
+		if o, _ := e.live.Tables.Operations.Peek(job.OperationKey(it.Namespace, c.Operation)); o != nil {
+			return len(c.Jobs) * (len(o.Set.Payload) + len(o.Set.PayloadBytes))
+		}
+	}
+	return 0
+}
+
+// scheduleSizes returns the size of a schedule's row, and of its job template with the defaults of
+// the job's type. Both are zero if the schedule does not exist.
+func (e *Estimator) scheduleSizes(namespace, name string) (row, template int) {
+	s, _ := e.live.Tables.Schedules.Peek(job.KeyOf(namespace, name))
+	if s == nil {
+		return 0, 0
+	}
+	template = s.Template.Msgsize()
+	if t := e.live.Tables.TypeOf(job.KeyOf(namespace, s.Template.Type)); t != nil && t.Defaults != nil {
+		template += t.Defaults.Msgsize()
+	}
+	return s.Msgsize(), template
+}

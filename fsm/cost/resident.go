@@ -1,0 +1,127 @@
+package cost
+
+import (
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+)
+
+// ResidentMemoryFull reports whether the rows that stay in memory for as long as they exist, such as
+// schedules, queues and agents, have taken the part that they may have. Apply goes on
+// all the same: it is for the leader to take no more of them.
+func (e *Estimator) ResidentMemoryFull() bool {
+	if e == nil {
+		return false
+	}
+	e.live.SwapMu.RLock()
+	defer e.live.SwapMu.RUnlock()
+	return e.live.Tables.ResidentBytes() >= int64(e.residentBytes)
+}
+
+// CheckTriggers returns an error if a command would raise the total of job.Workflow.TriggerBytes
+// above Config.TriggerBytes. The limit depends on the node, so the leader checks it before the log.
+func (e *Estimator) CheckTriggers(it *command.Item) *job.Error {
+	if e == nil {
+		return nil
+	}
+	c, ok := it.Command.(*command.SetWorkflow)
+	if !ok {
+		return nil
+	}
+	e.live.SwapMu.RLock()
+	defer e.live.SwapMu.RUnlock()
+	own, left := 0, e.triggerBytes
+	key := job.KeyOf(it.Namespace, c.Name)
+	e.live.Tables.Workflows.Each(func(k job.Key, w *job.Workflow) {
+		if k == key {
+			own = w.TriggerBytes
+		} else {
+			left -= w.TriggerBytes
+		}
+	})
+	if c.TriggerBytes <= max(own, left) {
+		return nil
+	}
+	return job.Errorf(job.TooLarge, "resident_memory_full",
+		"workflow %s needs %d KiB of memory for its event triggers, and only %d KiB of the leader's %d MiB are left",
+		c.Name, c.TriggerBytes>>10, max(left, 0)>>10, e.triggerBytes>>20).
+		WithHint("move its steps to a workflow that it calls, delete other workflows with event triggers, or raise --memory on all nodes")
+}
+
+// GrowsResidentMemory reports whether a command creates a row that stays in memory, or may enlarge one without
+// a limit. A new or edited job does so if it is the first in its queue.
+func (e *Estimator) GrowsResidentMemory(it *command.Item) bool {
+	if e == nil {
+		return false
+	}
+	e.live.SwapMu.RLock()
+	defer e.live.SwapMu.RUnlock()
+	t := e.live.Tables
+	switch c := it.Command.(type) {
+	case *command.SetSchedule, *command.SetType, *command.ChangeTwin:
+		return true
+	case *command.Submit:
+		return e.createsQueue(it.Namespace, *c)
+	case *command.SubmitAll:
+		return e.createsQueue(it.Namespace, c.Jobs...)
+	case *command.CreateBatch:
+		return e.createsQueue(it.Namespace, c.Jobs...)
+	case *command.LabelAgents:
+		return len(c.Set) > 0
+	case *command.AdvanceRun:
+		return e.createsQueue(it.Namespace, c.Jobs...)
+	case *command.SetJob:
+		return e.isNewQueue(it.Namespace, c.Set.Queue)
+	case *command.SetWorkflow:
+		old, _ := t.Workflows.Peek(job.KeyOf(it.Namespace, c.Name))
+		return old == nil || len(c.Description) > len(old.Description)
+	case *command.StartOperation:
+		return len(c.Set.Payload)+len(c.Set.PayloadBytes) > 0 || e.isNewQueue(it.Namespace, c.Set.Queue)
+	case *command.PauseType:
+		return t.TypeOf(job.KeyOf(it.Namespace, c.Name)) == nil
+	case *command.SetRetention:
+		_, exists := t.Queues.Get(job.KeyOf(it.Namespace, c.Queue))
+		return !exists && c.Queue != ""
+	case *command.SetQueue:
+		_, exists := t.Queues.Get(job.KeyOf(it.Namespace, c.Queue))
+		return !exists
+	case *command.SetNamespace:
+		return !t.HasNamespace(c.Name)
+	case *command.SetLimit:
+		old, _ := t.Limits.Peek(job.KeyOf(it.Namespace, c.Limit.Key))
+		return old == nil
+	case *command.PauseLimit:
+		old, _ := t.Limits.Peek(job.KeyOf(it.Namespace, c.Key))
+		return old == nil
+	case *command.SetAgent:
+		old, _ := t.Agents.Peek(c.Agent.Key())
+		return old == nil && e.agentMemoryFull()
+	}
+	return false
+}
+
+// agentMemoryFull reports whether there is no memory for new agents. Accepted jobs need them, so
+// they may exceed Config.ResidentBytes by a quarter, and may always use that much themselves.
+func (e *Estimator) agentMemoryFull() bool {
+	limit := int64(e.residentBytes)
+	return e.live.Tables.Agents.Stats.Bytes() >= limit/4 && e.live.Tables.ResidentBytes() >= limit+limit/4
+}
+
+// createsQueue reports whether any of the jobs is for a new queue.
+func (e *Estimator) createsQueue(namespace string, jobs ...command.Submit) bool {
+	for i := range jobs {
+		if e.isNewQueue(namespace, jobs[i].Spec.Queue) {
+			return true
+		}
+	}
+	return false
+}
+
+// isNewQueue reports whether name is set and no such queue exists. The default queue is exempt,
+// because each namespace has only one.
+func (e *Estimator) isNewQueue(namespace, name string) bool {
+	if name == "" || name == job.DefaultQueue {
+		return false
+	}
+	_, exists := e.live.Tables.Queues.Get(job.KeyOf(namespace, name))
+	return !exists
+}

@@ -1,0 +1,55 @@
+package fsm
+
+import (
+	"context"
+	"math"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/obs"
+)
+
+// JobEvents returns what is kept of a job's events, oldest first.
+func (m *Machine) JobEvents(ctx context.Context, id job.ID) ([]job.Event, error) {
+	j, err := m.Job(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	return m.feed.JobEvents(ctx, j)
+}
+
+// triggerBacklogFactor is how many times its configured size the feed may reach while it keeps
+// events that triggers or wait steps have not processed.
+const triggerBacklogFactor = 4
+
+// FeedTrimIndex tells the leader that the stored feed is over its bound, and up to
+// which entry it should be dropped (TrimFeed). Events that triggers have not processed, and
+// those after the log index waitsIndex, are kept within triggerBacklogFactor.
+func (m *Machine) FeedTrimIndex(waitsSeen uint64) (through uint64, ok bool) {
+	trimPoint := func(limit int64) uint64 {
+		index, err := m.feed.TrimPoint(limit)
+		if err != nil {
+			m.log.Error("cannot read the size of the feed", obs.Err(err))
+		}
+		return index
+	}
+	limit := m.Settings().Settings().FeedSize
+	through = trimPoint(limit)
+	if seen := min(m.TriggerCursor(), waitsSeen); seen < through {
+		through = max(seen, trimPoint(triggerBacklogFactor*limit))
+	}
+	return through, through > m.feed.Trimmed()
+}
+
+// TriggerCursor returns the log index up to which the triggers of all workflows have processed the
+// feed, or math.MaxUint64 if no workflow has triggers.
+func (m *Machine) TriggerCursor() uint64 {
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	seen := uint64(math.MaxUint64)
+	m.live.Tables.Workflows.Each(func(_ job.Key, w *job.Workflow) {
+		if w.HasTriggers {
+			seen = min(seen, w.TriggerIndex)
+		}
+	})
+	return seen
+}

@@ -1,0 +1,258 @@
+package feed
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/tinylib/msgp/msgp"
+)
+
+// feedFormat is the first byte of a stored batch.
+const feedFormat = 2
+
+// The parts of an event that are stored when there is something in them. Most events are
+// about a job of the default namespace, and have only the first or the first two.
+const (
+	fieldJob     = 1 << iota // job, as the difference to the event before, state, type, queue
+	fieldAttempt             // fence, number, agent
+	fieldDetail
+	fieldName      // of the subject
+	fieldID        // of the subject, when it is not the job's
+	fieldNamespace // when it is another one than that of the event before
+	fieldFromQueue
+	fieldsEnd
+)
+
+// appendEntry encodes a batch at the end of b. After the format byte comes, in
+// MessagePack: the time, the number of events, and for each event its type, which parts
+// follow, and those. The kind of the subject is that of the type. A string is an array of
+// one when it is new, and otherwise the number of the earlier one: most events of an entry
+// have theirs in common.
+func appendEntry(b []byte, x *Entry) []byte {
+	b = append(b, feedFormat)
+	b = msgp.AppendInt64(b, int64(x.time))
+	b = msgp.AppendInt(b, len(x.events))
+	w := stringTable{}
+	last, namespace := job.ID(0), job.DefaultNamespace
+	for i := range x.events {
+		e := &x.events[i]
+		parts := presentFields(e, namespace)
+		b = msgp.AppendUint8(b, uint8(e.Type))
+		b = msgp.AppendUint8(b, parts)
+		if parts&fieldJob != 0 {
+			b = msgp.AppendInt64(b, int64(e.Job-last))
+			last = e.Job
+			b = msgp.AppendUint8(b, uint8(e.State))
+			b = w.appendString(b, e.JobType)
+			b = w.appendString(b, e.Queue)
+		}
+		if parts&fieldAttempt != 0 {
+			b = msgp.AppendUint64(b, uint64(e.Fence))
+			b = msgp.AppendInt(b, e.Attempt)
+			b = w.appendString(b, e.Agent)
+		}
+		if parts&fieldDetail != 0 {
+			b = w.appendString(b, e.Detail)
+		}
+		if parts&fieldName != 0 {
+			b = w.appendString(b, e.Subject.Name)
+		}
+		if parts&fieldID != 0 {
+			b = msgp.AppendInt64(b, int64(e.Subject.ID))
+		}
+		if parts&fieldNamespace != 0 {
+			namespace = e.Subject.Namespace
+			b = w.appendString(b, namespace)
+		}
+		if parts&fieldFromQueue != 0 {
+			b = w.appendString(b, e.FromQueue)
+		}
+	}
+	return b
+}
+
+// presentFields says which parts of an event are stored, after one of a namespace.
+func presentFields(e *job.Event, namespace string) (parts uint8) {
+	if e.Job != 0 || e.State != 0 || e.JobType != "" || e.Queue != "" {
+		parts |= fieldJob
+	}
+	if e.Fence != 0 || e.Attempt != 0 || e.Agent != "" {
+		parts |= fieldAttempt
+	}
+	if e.Detail != "" {
+		parts |= fieldDetail
+	}
+	if e.Subject.Name != "" {
+		parts |= fieldName
+	}
+	if e.Subject.ID != e.Job {
+		parts |= fieldID
+	}
+	if e.Subject.Namespace != namespace {
+		parts |= fieldNamespace
+	}
+	if e.FromQueue != "" {
+		parts |= fieldFromQueue
+	}
+	return parts
+}
+
+// stringTable are the strings of a batch. Only the newest few are looked through, so
+// that encoding stays linear.
+type stringTable struct{ seen []string }
+
+const stringLookback = 8
+
+func (w *stringTable) appendString(b []byte, s string) []byte {
+	for i := len(w.seen) - 1; i >= max(0, len(w.seen)-stringLookback); i-- {
+		if w.seen[i] == s {
+			return msgp.AppendInt(b, i)
+		}
+	}
+	w.seen = append(w.seen, s)
+	return msgp.AppendString(msgp.AppendArrayHeader(b, 1), s)
+}
+
+func (w *stringTable) readString(b []byte) (string, []byte, error) {
+	if msgp.NextType(b) == msgp.ArrayType {
+		n, b, err := msgp.ReadArrayHeaderBytes(b)
+		if err != nil || n != 1 {
+			return "", nil, errors.Join(errFeedRow, err)
+		}
+		s, b, err := msgp.ReadStringBytes(b)
+		w.seen = append(w.seen, s)
+		return s, b, err
+	}
+	i, b, err := msgp.ReadIntBytes(b)
+	if err != nil || i < 0 || i >= len(w.seen) {
+		return "", nil, errors.Join(errFeedRow, err)
+	}
+	return w.seen[i], b, nil
+}
+
+var errFeedRow = errors.New("feed: malformed row")
+
+// decodeEntry is the inverse of appendEntry.
+func decodeEntry(index uint64, b []byte) (*Entry, error) {
+	if len(b) == 0 || b[0] != feedFormat {
+		return nil, fmt.Errorf("feed: row %d has a layout that this version does not know", index)
+	}
+	t, b, err := msgp.ReadInt64Bytes(b[1:])
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", errFeedRow, err)
+	}
+	n, b, err := msgp.ReadIntBytes(b)
+	if err != nil || n < 0 || n > len(b) {
+		return nil, errors.Join(errFeedRow, err)
+	}
+	x := &Entry{index: index, time: job.Time(t), events: make([]job.Event, n)}
+	r := eventReader{namespace: job.DefaultNamespace}
+	for i := range x.events {
+		e := &x.events[i]
+		e.ID = job.EventID{Index: index, N: uint32(i)} //nolint:gosec // below len(b)
+		e.Time = x.time
+		if b, err = r.read(e, b); err != nil {
+			return nil, fmt.Errorf("%w: event %d.%d: %w", errFeedRow, index, i, err)
+		}
+	}
+	if len(b) != 0 {
+		return nil, errFeedRow
+	}
+	return x, nil
+}
+
+// eventReader reads the events of a batch, with what they have from those before them.
+type eventReader struct {
+	stringTable
+	job       job.ID
+	namespace string
+}
+
+func (r *eventReader) read(e *job.Event, b []byte) (_ []byte, err error) {
+	var typ, parts uint8
+	if typ, b, err = msgp.ReadUint8Bytes(b); err != nil {
+		return nil, err
+	}
+	if parts, b, err = msgp.ReadUint8Bytes(b); err != nil {
+		return nil, err
+	}
+	if parts >= fieldsEnd {
+		return nil, fmt.Errorf("unknown parts %x", parts)
+	}
+	e.Type = job.EventType(typ)
+	e.Subject.Kind = e.Type.Kind()
+	if parts&fieldJob != 0 {
+		if b, err = r.readJob(e, b); err != nil {
+			return nil, err
+		}
+	}
+	if parts&fieldAttempt != 0 {
+		if b, err = r.readAttempt(e, b); err != nil {
+			return nil, err
+		}
+	}
+	if parts&fieldDetail != 0 {
+		if e.Detail, b, err = r.readString(b); err != nil {
+			return nil, err
+		}
+	}
+	return r.readSubject(e, b, parts)
+}
+
+func (r *eventReader) readJob(e *job.Event, b []byte) (_ []byte, err error) {
+	var delta int64
+	var state uint8
+	if delta, b, err = msgp.ReadInt64Bytes(b); err != nil {
+		return nil, err
+	}
+	if state, b, err = msgp.ReadUint8Bytes(b); err != nil {
+		return nil, err
+	}
+	r.job += job.ID(delta)
+	e.Job, e.State = r.job, job.State(state)
+	if e.JobType, b, err = r.readString(b); err != nil {
+		return nil, err
+	}
+	e.Queue, b, err = r.readString(b)
+	return b, err
+}
+
+func (r *eventReader) readAttempt(e *job.Event, b []byte) (_ []byte, err error) {
+	var fence uint64
+	if fence, b, err = msgp.ReadUint64Bytes(b); err != nil {
+		return nil, err
+	}
+	e.Fence = job.Fence(fence)
+	if e.Attempt, b, err = msgp.ReadIntBytes(b); err != nil {
+		return nil, err
+	}
+	e.Agent, b, err = r.readString(b)
+	return b, err
+}
+
+func (r *eventReader) readSubject(e *job.Event, b []byte, parts uint8) (_ []byte, err error) {
+	if parts&fieldName != 0 {
+		if e.Subject.Name, b, err = r.readString(b); err != nil {
+			return nil, err
+		}
+	}
+	e.Subject.ID = e.Job
+	if parts&fieldID != 0 {
+		var id int64
+		if id, b, err = msgp.ReadInt64Bytes(b); err != nil {
+			return nil, err
+		}
+		e.Subject.ID = job.ID(id)
+	}
+	if parts&fieldNamespace != 0 {
+		if r.namespace, b, err = r.readString(b); err != nil {
+			return nil, err
+		}
+	}
+	e.Subject.Namespace = r.namespace
+	if parts&fieldFromQueue != 0 {
+		e.FromQueue, b, err = r.readString(b)
+	}
+	return b, err
+}

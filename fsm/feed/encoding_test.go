@@ -1,0 +1,69 @@
+package feed
+
+import (
+	"fmt"
+	"math"
+	"reflect"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+func TestFeedEntryEncoding(t *testing.T) {
+	t.Parallel()
+	x := &Entry{index: 77, time: 123456, events: []job.Event{
+		{Type: job.JobSubmitted, Job: 5, JobType: "a", Queue: "default", State: job.Pending},
+		{Type: job.JobDispatched, Job: 5, JobType: "a", Queue: "default", State: job.Dispatched, Fence: 77, Attempt: 1, Agent: "g"},
+		{Type: job.JobFailed, Job: 2, JobType: "b", Queue: "default", State: job.Failed, Fence: 9, Attempt: 300, Agent: "g", Detail: "no"},
+		{Type: job.AgentGone, Subject: job.Subject{Name: "g"}, Detail: "lost"},
+		{Type: job.ScheduleFired, Subject: job.Subject{Name: "s"}, Job: 5, JobType: "a", Queue: "default", State: job.Pending},
+		{Type: job.QueuePaused, Subject: job.Subject{Name: "default", Namespace: "other"}},
+		{Type: job.SettingsChanged, Detail: "lease"},
+		{Type: job.JobChanged, Job: 5, JobType: "a", Queue: "default", FromQueue: "mail", State: job.Pending},
+		{Type: job.JobSubmitted, Job: math.MaxInt64},
+		{Type: job.JobSubmitted, Job: 1},
+	}}
+	for i := range 40 { // more words than are looked back for
+		x.events = append(x.events, job.Event{Type: job.JobReady, Job: job.ID(i), JobType: fmt.Sprint("t", i%20), Queue: fmt.Sprint("q", i%3)})
+	}
+	for i := range x.events {
+		x.events[i].ID = job.EventID{Index: 77, N: uint32(i)}
+		x.events[i].Time = x.time
+		s := &x.events[i].Subject
+		if s.Kind = x.events[i].Type.Kind(); s.Kind == job.KindJob {
+			s.ID = x.events[i].Job
+		}
+		if s.Namespace == "" && s.Kind != "settings" {
+			s.Namespace = job.DefaultNamespace
+		}
+	}
+	doc := appendEntry(nil, x)
+	got, err := decodeEntry(77, doc)
+	if err != nil || !reflect.DeepEqual(got.events, x.events) || got.time != x.time {
+		t.Fatalf("got %+v, %v", got, err)
+	}
+	for n := range doc {
+		if _, err := decodeEntry(77, doc[:n]); err == nil {
+			t.Errorf("%d of %d bytes were decoded", n, len(doc))
+		}
+	}
+	if _, err := decodeEntry(77, append(doc, 0)); err == nil {
+		t.Error("a byte too many was decoded")
+	}
+}
+
+func FuzzDecodeFeedEntry(f *testing.F) {
+	f.Add(appendEntry(nil, &Entry{time: 1, events: []job.Event{{Type: job.JobReady, Job: 1, JobType: "a", Queue: "a"}, {Job: 3, Detail: "x"}}}))
+	f.Add(appendEntry(nil, &Entry{time: 1, events: []job.Event{{Type: job.QueuePaused, Subject: job.Subject{Namespace: "n", Name: "q", ID: 7}}}}))
+	f.Add([]byte{feedFormat, 0, 0xdd, 0xff, 0xff, 0xff, 0xff})
+	f.Fuzz(func(t *testing.T, doc []byte) {
+		x, err := decodeEntry(1, doc)
+		if err != nil {
+			return
+		}
+		again, err := decodeEntry(1, appendEntry(nil, x))
+		if err != nil || !reflect.DeepEqual(x, again) {
+			t.Errorf("%+v became %+v, %v", x, again, err)
+		}
+	})
+}

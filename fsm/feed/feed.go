@@ -1,0 +1,132 @@
+package feed
+
+import (
+	"errors"
+	"math"
+	"sync/atomic"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/fsm/record"
+)
+
+// Feed is the event feed of one node. Recent events are in a ring in memory, and all retained events
+// are in SQLite.
+//
+// Consumers use the Subscribe methods, FirstEvent, LastEvent and CheckCursor, which are safe for
+// concurrent use. Publish, Write, Committed, Reset and Wake are for the state machine.
+type Feed struct {
+	live    *tables.Live
+	ring    eventRing
+	trimmed atomic.Uint64 // events up to this log index are hidden from clients
+	size    atomic.Int64  // bytes in SQLite
+
+	// These belong to the flusher.
+	deleted     uint64 // events up to this log index are gone from SQLite
+	writtenSize int64  // the size after the current flush
+}
+
+// New returns an empty feed whose ring holds about ringBytes.
+func New(live *tables.Live, ringBytes int) *Feed {
+	return &Feed{live: live, ring: eventRing{maxBytes: ringBytes}}
+}
+
+// Reset empties the ring after a database has been opened. The database has the events after the
+// log index trimmed and up to the log index applied, and they take size bytes.
+func (f *Feed) Reset(applied, trimmed uint64, size int64) {
+	f.trimmed.Store(trimmed)
+	f.deleted = trimmed
+	f.size.Store(size)
+	f.ring.reset(applied)
+}
+
+// Publish passes the events of a log entry to the subscribers. x is nil if the entry has none.
+// trimmed is the log index up to which events are trimmed, and stored is the one up to which SQLite
+// has them.
+func (f *Feed) Publish(x *Entry, trimmed, stored uint64) {
+	if trimmed != f.trimmed.Load() {
+		f.trimmed.Store(trimmed)
+	}
+	if x != nil {
+		f.ring.add(x, stored)
+	}
+}
+
+// Wake makes waiting subscribers check whether the state machine has stopped.
+func (f *Feed) Wake() { f.ring.appended.Broadcast() }
+
+// Trimmed returns the log index up to which events have been trimmed.
+func (f *Feed) Trimmed() uint64 { return f.trimmed.Load() }
+
+// Size returns the bytes that the feed takes in SQLite.
+func (f *Feed) Size() int64 { return f.size.Load() }
+
+// endOfEntry is after all events of an entry.
+func endOfEntry(index uint64) job.EventID { return job.EventID{Index: index, N: math.MaxUint32} }
+
+// FirstEvent is the place before the oldest event that is kept.
+func (f *Feed) FirstEvent() job.EventID {
+	if t := f.trimmed.Load(); t > 0 {
+		return endOfEntry(t)
+	}
+	return job.EventID{}
+}
+
+// LastEvent is the newest event, or after a start the place behind everything
+// that was there. Whoever subscribes to it gets what happens from now on.
+func (f *Feed) LastEvent() job.EventID {
+	f.ring.mu.RLock()
+	defer f.ring.mu.RUnlock()
+	return f.ring.last
+}
+
+// CheckCursor returns an "events_trimmed" error if an event ID is from before the last restore or
+// recovery.
+func (f *Feed) CheckCursor(after job.EventID) error {
+	f.live.SwapMu.RLock()
+	base := f.live.Tables.SettingsRow().RestoreIndex
+	f.live.SwapMu.RUnlock()
+	if after.Index >= base {
+		return nil
+	}
+	return job.Errorf(job.NotFound, codeTrimmed, "the events after %s are no longer kept: the cluster was restored or recovered, and earlier events may have been rolled back", after).
+		WithHint("read the current state, and begin again after event %d", f.FirstEvent().Index)
+}
+
+const codeTrimmed = "events_trimmed"
+
+// IsTrimmed reports whether err means that a subscription fell behind the oldest stored event.
+func IsTrimmed(err error) bool {
+	e, ok := errors.AsType[*job.Error](err)
+	return ok && e.Code == codeTrimmed
+}
+
+func errTrimmed(after job.EventID, trimmed uint64) error {
+	return job.Errorf(job.NotFound, codeTrimmed, "the events after %s are no longer kept", after).
+		WithHint("begin again after event %d", trimmed)
+}
+
+// Entry is what one log entry gave to the feed.
+type Entry struct {
+	index          uint64
+	time           job.Time
+	events         []job.Event
+	bytes          int // that the batch keeps in memory, roughly
+	ExclusiveBytes int // of those, without what the newest versions of the jobs keep as well
+}
+
+// NewEntry copies the events of a log entry, so that the result takes no more memory than necessary.
+// replacedBytes is the size of the job specs that only these events still refer to.
+func NewEntry(index uint64, now job.Time, events []job.Event, replacedBytes int) *Entry {
+	x := &Entry{index: index, time: now, events: make([]job.Event, len(events))}
+	x.bytes = 200 * len(events)
+	x.ExclusiveBytes = x.bytes + replacedBytes
+	copy(x.events, events)
+	for i := range events {
+		if j := events[i].Row; j != nil {
+			x.bytes += record.JobSize(j)
+			x.ExclusiveBytes += record.JobVersionSize(j)
+		}
+	}
+	return x
+}

@@ -1,0 +1,163 @@
+package feed
+
+import (
+	"math"
+	"slices"
+	"sort"
+	"sync"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/internal/notify"
+)
+
+// The bounds of the ring, which is bounded in bytes too: Config.RingBytes.
+const (
+	maxRingEvents = 16_384
+	// maxEventsPerRead is how many events Next gives at most, but for one whole entry.
+	maxEventsPerRead = 4096
+	// maxEventsWithoutRows is the same for SubscribeWithoutRows.
+	maxEventsWithoutRows = 512
+)
+
+// eventRing holds the newest batches of the feed. It has every batch after base;
+// older ones are in SQLite. What is not flushed yet is never dropped.
+type eventRing struct {
+	maxBytes   int // bytes
+	mu         sync.RWMutex
+	entries    []*Entry // oldest first, from head on
+	head       int
+	base       uint64
+	last       job.EventID
+	eventCount int
+	bytes      int
+	appended   notify.Broadcaster
+}
+
+// add appends a batch and drops old ones that SQLite has.
+func (r *eventRing) add(x *Entry, flushed uint64) {
+	r.mu.Lock()
+	r.entries = append(r.entries, x)
+	r.eventCount += len(x.events)
+	r.bytes += x.bytes
+	r.last = x.events[len(x.events)-1].ID
+	for r.head < len(r.entries)-1 && (r.eventCount > maxRingEvents || r.bytes > r.maxBytes) && r.entries[r.head].index <= flushed {
+		old := r.entries[r.head]
+		r.entries[r.head] = nil
+		r.head++
+		r.eventCount -= len(old.events)
+		r.bytes -= old.bytes
+		r.base = old.index
+	}
+	if r.head > 1024 && r.head > len(r.entries)/2 {
+		n := copy(r.entries, r.entries[r.head:])
+		clear(r.entries[n:])
+		r.entries, r.head = r.entries[:n], 0
+	}
+	r.mu.Unlock()
+	r.appended.Broadcast()
+}
+
+// reset empties the ring: everything up to base is in SQLite.
+func (r *eventRing) reset(base uint64) {
+	r.mu.Lock()
+	r.entries, r.head, r.eventCount, r.bytes = nil, 0, 0, 0
+	r.base, r.last = base, endOfEntry(base)
+	r.mu.Unlock()
+	r.appended.Broadcast()
+}
+
+// eventsAfter returns events that follow the cursor, whole entries but perhaps the
+// first, up to most. ok is false when the ring no longer reaches back to the
+// cursor; base is where it begins.
+func (r *eventRing) eventsAfter(cursor job.EventID, most int) (events []job.Event, base uint64, ok bool) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	if !r.covers(cursor) {
+		return nil, r.base, false
+	}
+	live := r.entries[r.head:]
+	i := sort.Search(len(live), func(i int) bool { return live[i].index >= cursor.Index })
+	if i < len(live) && len(eventsAfterCursor(live[i], cursor)) == 0 {
+		i++ // the cursor is at its end
+	}
+	if i == len(live) {
+		return nil, r.base, true
+	}
+	events = eventsAfterCursor(live[i], cursor)
+	if i == len(live)-1 || len(events) >= most {
+		return events, r.base, true // shared with other subscriptions, and never changed
+	}
+	events = slices.Clone(events)
+	for i++; i < len(live) && len(events) < most; i++ {
+		events = append(events, live[i].events...)
+	}
+	return events, r.base, true
+}
+
+// entryAt returns the batch of an entry, nil when the ring does not have it.
+func (r *eventRing) entryAt(index uint64) *Entry {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	live := r.entries[r.head:]
+	i := sort.Search(len(live), func(i int) bool { return live[i].index >= index })
+	if i == len(live) || live[i].index != index {
+		return nil
+	}
+	return live[i]
+}
+
+// eventsOfTypes returns events of some types that follow the cursor, up to about most, and moves
+// the cursor over those that it has passed over. ok and base are as with after.
+func (r *eventRing) eventsOfTypes(cursor *job.EventID, only eventTypeSet, most int) (events []job.Event, base uint64, ok bool) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	if !r.covers(*cursor) {
+		return nil, r.base, false
+	}
+	live := r.entries[r.head:]
+	i := sort.Search(len(live), func(i int) bool { return live[i].index >= cursor.Index })
+	for ; i < len(live) && len(events) < most; i++ {
+		if rest := eventsAfterCursor(live[i], *cursor); len(rest) > 0 {
+			events = only.appendMatching(events, rest)
+			*cursor = rest[len(rest)-1].ID
+		}
+	}
+	return events, r.base, true
+}
+
+// covers reports whether the ring has all that follows the cursor.
+func (r *eventRing) covers(cursor job.EventID) bool {
+	return cursor.Index > r.base || cursor.Index == r.base && (cursor.N == math.MaxUint32 || r.base == 0)
+}
+
+// eventTypeSet has a bit for each type of event; the zero one is all.
+type eventTypeSet [256 / 64]uint64
+
+func newEventTypeSet(types []job.EventType) (s eventTypeSet) {
+	for _, t := range types {
+		s[t/64] |= 1 << (t % 64)
+	}
+	return s
+}
+
+// appendMatching appends those of from that are of the set's types.
+func (s eventTypeSet) appendMatching(events, from []job.Event) []job.Event {
+	for i := range from {
+		if t := from[i].Type; s[t/64]&(1<<(t%64)) != 0 {
+			events = append(events, from[i])
+		}
+	}
+	return events
+}
+
+// eventsAfterCursor are the events of a batch after the cursor.
+func eventsAfterCursor(x *Entry, cursor job.EventID) []job.Event {
+	switch {
+	case x.index > cursor.Index:
+		return x.events
+	case x.index < cursor.Index || uint64(cursor.N)+1 >= uint64(len(x.events)):
+		return nil
+	default:
+		return x.events[cursor.N+1:]
+	}
+}

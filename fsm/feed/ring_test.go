@@ -1,0 +1,33 @@
+package feed
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+func TestRingIsBounded(t *testing.T) {
+	t.Parallel()
+	const maxBytes = 32 << 20
+	fill := func(entries, events int, row *job.Job, stored func(index uint64) uint64) *eventRing {
+		r := &eventRing{maxBytes: maxBytes}
+		for i := range entries {
+			index := uint64(i + 1)
+			r.add(NewEntry(index, 1, slices.Repeat([]job.Event{{Row: row}}, events), 0), stored(index))
+		}
+		return r
+	}
+	previous := func(index uint64) uint64 { return index - 1 }
+	if r := fill(maxRingEvents/1000+20, 1000, nil, previous); r.eventCount > maxRingEvents || r.base == 0 {
+		t.Errorf("the ring holds %d events, and its base is %d", r.eventCount, r.base)
+	}
+	large := &job.Job{Spec: &job.Spec{Payload: make(job.JSON, job.MaxPayload)}}
+	const count = 2 * maxBytes / job.MaxPayload
+	if r := fill(count, 1, large, previous); r.bytes > maxBytes || r.base == 0 {
+		t.Errorf("the ring holds %d bytes, and its base is %d", r.bytes, r.base)
+	}
+	if r := fill(count, 1, large, func(uint64) uint64 { return 0 }); r.eventCount != count {
+		t.Errorf("the ring holds %d of %d events that are not in SQLite yet", r.eventCount, count)
+	}
+}

@@ -1,0 +1,151 @@
+package integrity
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/obs"
+)
+
+// Checking a database has two kinds of findings.
+//
+// Corruption is returned as an error: a wrong checksum, a row that cannot be decoded, an index that
+// disagrees with its rows, missing log chunks, or a value that no command can store and that would
+// crash a node, such as an unknown job state.
+//
+// Everything else is an anomaly and is only reported. The cluster may have committed such a row
+// under older validation rules or because of a bug, and it already runs with it. A new check must
+// report an anomaly unless no input can possibly influence its outcome.
+
+// Findings are the anomalies of a database.
+type Findings struct {
+	job.AnomalyReport
+	// corrections rewrite the counters that are wrong. A restore applies them.
+	corrections []func(context.Context, *sql.Tx) error
+}
+
+// repairByRestore is the repair for data that is derived from other rows.
+const repairByRestore = "stop submitting work, then run `orrery backup FILE` and `orrery restore FILE`; a restore recomputes it"
+
+func (f *Findings) report(resource, problem, repair string) {
+	f.Add(job.Anomaly{Resource: resource, Problem: record.TruncateDetail(problem), Repair: repair})
+}
+
+// reportKey reports an anomaly of a named resource, unless problem is empty.
+func (f *Findings) reportKey(kind string, key job.Key, problem, repair string) {
+	if problem != "" {
+		namespace, name := key.Split()
+		f.report(withNamespace(fmt.Sprintf("%s %.200q", kind, name), namespace), problem, repair)
+	}
+}
+
+// reportID reports an anomaly of a job, batch or run, unless problem is empty. kind is also the CLI
+// command, and remove is its subcommand for deleting.
+func (f *Findings) reportID(kind, remove, namespace string, id job.ID, problem string) {
+	if problem == "" {
+		return
+	}
+	flag := ""
+	if namespace != "" {
+		flag = " --namespace " + namespace
+	}
+	f.report(withNamespace(fmt.Sprintf("%s %d", kind, id), namespace), problem,
+		fmt.Sprintf("if it has not finished, wait or run `orrery %s cancel %d%s`; then run `orrery %[1]s %[4]s %[2]d%[3]s`", kind, id, flag, remove))
+}
+
+func withNamespace(resource, namespace string) string {
+	if namespace == "" {
+		return resource
+	}
+	return fmt.Sprintf("%s in namespace %.200q", resource, namespace)
+}
+
+// The problems that many kinds of rows can have.
+const (
+	problemTimestamp = "has a timestamp that is out of range"
+	problemName      = "has a name that is no longer valid"
+)
+
+// validationProblem describes the first validation error of a stored row, or returns "".
+func validationProblem(faults []job.FieldError) string {
+	if len(faults) == 0 {
+		return ""
+	}
+	return "would be rejected as new input: " + faults[0].Error()
+}
+
+// problemIf returns problem if found is true, and "" otherwise.
+func problemIf(found bool, problem string) string {
+	if found {
+		return problem
+	}
+	return ""
+}
+
+// addCorrection registers a correction of the row with the given key columns. change receives the zero
+// value if the row does not exist, and returns false to delete it.
+func addCorrection[T any, P record.Document[T]](f *Findings, table, columns string, key []any, change func(*T) (keep bool)) {
+	marks := "?" + strings.Repeat(", ?", len(key)-1)
+	where := fmt.Sprintf(" WHERE (%s) = (%s)", columns, marks)
+	f.corrections = append(f.corrections, func(ctx context.Context, tx *sql.Tx) error {
+		x, write := new(T), fmt.Sprintf("INSERT INTO %s (doc, %s) VALUES (?, %s)", table, columns, marks)
+		var doc []byte
+		err := tx.QueryRowContext(ctx, "SELECT doc FROM "+table+where, key...).Scan(&doc)
+		if err == nil {
+			write = "UPDATE " + table + " SET doc = ?" + where
+			if doc, err = record.VerifyChecksum(doc); err == nil {
+				x, err = record.DecodeDoc[T, P](doc)
+			}
+		}
+		if err != nil && !errors.Is(err, sql.ErrNoRows) {
+			return err
+		}
+		if !change(x) {
+			_, err := tx.ExecContext(ctx, "DELETE FROM "+table+where, key...)
+			return err
+		}
+		if doc, err = P(x).MarshalMsg(nil); err != nil {
+			return err
+		}
+		_, err = tx.ExecContext(ctx, write, append([]any{record.AppendChecksum(doc)}, key...)...)
+		return err
+	})
+}
+
+// HasCorrections reports whether any counter is wrong.
+func (f *Findings) HasCorrections() bool { return len(f.corrections) > 0 }
+
+// Correct rewrites the wrong counters in a copy of the database that was inspected.
+func (f *Findings) Correct(ctx context.Context, tx *sql.Tx) error {
+	for _, c := range f.corrections {
+		if err := c(ctx, tx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// LogAnomalies logs a warning if the report has any anomalies.
+func LogAnomalies(ctx context.Context, log *slog.Logger, r job.AnomalyReport) {
+	if r.Count > 0 {
+		first := r.List[0]
+		log.WarnContext(ctx, "the database has anomalies; orrery cluster verify lists them with repairs",
+			obs.Count(r.Count), obs.Reason(first.Resource+" "+first.Problem))
+	}
+}
+
+// validTimes reports whether all are moments, or not set.
+func validTimes(list ...job.Time) bool {
+	for _, t := range list {
+		if t < 0 || t > record.MaxTimestamp {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,121 @@
+package integrity
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
+)
+
+// checkBatches reads the batches of a backup.
+func (c *checker) checkBatches(ctx context.Context, s *dbView) error {
+	if s.version < schema.Policies {
+		return nil
+	}
+	unfinished := make(map[job.ID]int64)
+	err := s.each(ctx, "SELECT id, namespace, state, coalesce(parent, 0), doc FROM batches ORDER BY id", func(r database.Row) error {
+		var id, parent job.ID
+		var namespace string
+		var state job.BatchState
+		doc, err := r.ScanDoc(&id, &namespace, &state, &parent)
+		if err != nil {
+			return err
+		}
+		b, err := record.DecodeDoc[job.Batch](doc)
+		if err != nil {
+			return err
+		}
+		if b.ID != id || b.Namespace != namespace || b.State != state || b.Parent != parent {
+			return fmt.Errorf("batch %d is another one in its columns", id)
+		}
+		if fault := c.batchCorruption(b); fault != "" {
+			return fmt.Errorf("batch %d %s", id, fault)
+		}
+		c.reportID("batch", "rm", b.Namespace, id, batchAnomaly(b))
+		jobs := b.Jobs
+		c.batches[id] = &jobs
+		unfinished[id] += b.Batches.Unfinished
+		if !b.State.Ended() {
+			unfinished[parent]--
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	for _, id := range slices.Sorted(maps.Keys(unfinished)) {
+		if excess := unfinished[id]; excess != 0 && c.batches[id] != nil {
+			c.report("batch "+id.String(), "has a wrong count of unfinished child batches", repairByRestore)
+			addCorrection(&c.Findings, "batches", "id", []any{id}, func(b *job.Batch) bool {
+				b.Batches.Unfinished -= excess
+				return true
+			})
+		}
+	}
+	return nil
+}
+
+// batchCorruption is like jobCorruption, for a batch.
+func (c *checker) batchCorruption(b *job.Batch) string {
+	for _, t := range []*job.Template{b.OnSuccess, b.OnFailure, b.OnComplete} {
+		if t != nil && (t.Priority < 0 || t.Priority > job.MaxPriority) {
+			return "has a callback with an unknown priority"
+		}
+	}
+	switch {
+	case b.ID < 1 || b.ID > c.lastID || b.Parent < 0 || b.Parent >= b.ID || max(b.Callbacks.Success, b.Callbacks.Failure, b.Callbacks.Complete) > c.lastID:
+		return "has an id that was never given"
+	case b.State < job.BatchOpen || b.State > job.BatchCancelled:
+		return "has an unknown state"
+	}
+	return ""
+}
+
+// batchAnomaly is like jobAnomaly, for a batch.
+func batchAnomaly(b *job.Batch) string {
+	contradicts := b.State.Ended() != (b.EndedAt != 0) || b.State == job.BatchSucceeded && (b.Unfinished() > 0 || !b.NoFailures()) ||
+		!b.State.Ended() && b.State != job.BatchOpen && b.Unfinished() == 0
+	return cmp.Or(
+		validationProblem(b.Validate()),
+		problemIf(b.Depth < 1 || b.Depth > job.MaxBatchDepth, "is nested too deeply"),
+		problemIf(min(b.Batches.Succeeded, b.Batches.Failed) < 0, "has a negative count of child batches"),
+		problemIf(contradicts, "is "+b.State.String()+", which contradicts its counts"),
+		problemIf(!validTimes(b.CreatedAt, b.ClosedAt, b.EndedAt), problemTimestamp),
+	)
+}
+
+// subtractFromBatch takes a job off those that its batch counts.
+func (c *checker) subtractFromBatch(j *job.Job) {
+	if counts := c.batches[j.Batch]; counts != nil {
+		counts[j.State]--
+	}
+}
+
+// reconcileBatches reports batches with wrong job counts. Finished jobs stay counted after they are
+// deleted, so only a shortfall is wrong for those.
+func (c *checker) reconcileBatches() {
+	for _, id := range slices.Sorted(maps.Keys(c.batches)) {
+		excess := *c.batches[id]
+		for _, state := range job.States {
+			if state.Terminal() {
+				excess[state] = min(excess[state], 0)
+			}
+		}
+		if excess == (job.StateCounts{}) {
+			continue
+		}
+		c.report("batch "+id.String(), "has wrong job counts", repairByRestore)
+		addCorrection(&c.Findings, "batches", "id", []any{id}, func(b *job.Batch) bool {
+			for state, n := range excess {
+				b.Jobs[state] -= n
+			}
+			return true
+		})
+	}
+}

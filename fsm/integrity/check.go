@@ -1,0 +1,55 @@
+package integrity
+
+import (
+	"context"
+	"errors"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"modernc.org/sqlite"
+)
+
+// CodeInconsistent is the error code with which Hash and Backup report corruption that checksums do
+// not cover, such as an index that disagrees with its rows. Config.OnDamage is not called: the cause
+// could be a bug, and then all nodes would discard their databases at the same time.
+const CodeInconsistent = "database_inconsistent"
+
+// dbView are the rows of a database that doesn't change, or of a read transaction.
+type dbView struct {
+	database.Queryer
+	version int // of the schema
+}
+
+// Inspect checks the rows of a database that nothing writes to, as of a log index. It returns their
+// anomalies, or an error if they are corrupt.
+func Inspect(ctx context.Context, db *database.DB, index uint64) (*Findings, error) {
+	return (&dbView{db.ListPool, db.Version()}).inspect(ctx, index)
+}
+
+// EachJob calls f for every stored job, and returns an error if a column or segment disagrees with
+// a job's document.
+func EachJob(ctx context.Context, db *database.DB, f func(*job.Job) error) error {
+	return (&dbView{db.ListPool, db.Version()}).checkJobColumns(ctx, f)
+}
+
+// each calls f for every row of a query.
+func (s *dbView) each(ctx context.Context, query string, f func(database.Row) error) error {
+	return database.ForEachRow(ctx, s, query, f)
+}
+
+// Check is contents.inspect for a node's own rows, whose seals have been checked.
+func Check(ctx context.Context, q database.Queryer, index uint64) (job.AnomalyReport, error) {
+	s := &dbView{Queryer: q}
+	if err := q.QueryRowContext(ctx, "PRAGMA user_version").Scan(&s.version); err != nil {
+		return job.AnomalyReport{}, err
+	}
+	found, err := s.inspect(ctx, index)
+	if err == nil {
+		return found.AnomalyReport, nil
+	}
+	if _, unread := errors.AsType[*sqlite.Error](err); unread || ctx.Err() != nil {
+		return job.AnomalyReport{}, err
+	}
+	return job.AnomalyReport{}, job.Errorf(job.Conflict, CodeInconsistent, "this node's database is corrupt: %v", err).
+		WithHint("check the disk and keep the data directory; `orrery cluster verify` shows whether another node has an intact copy")
+}

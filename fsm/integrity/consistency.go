@@ -1,0 +1,157 @@
+package integrity
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/fsm/record"
+)
+
+// checker compares the rows of a database with one another: what one table says of another
+// must be so. Keys and columns have no checksums, and whoever has changed the rows of a backup
+// can make its digest fit (it is no signature). A row that apply relies on and that isn't there
+// would stop every node.
+type checker struct {
+	index  uint64 // of the newest log entry that the rows can know
+	lastID job.ID
+
+	queues       map[job.Key]*[10]int64 // jobs by state
+	schedules    map[job.Key]*scheduleOpenJobs
+	batches      map[job.ID]*job.StateCounts // what each counts
+	workflows    map[job.Key]*job.Workflow   // with what they count and was not found yet
+	keys         multisetHash                // of the jobs that have one, and the table
+	dependencies multisetHash                // of the jobs that others wait for, and those others
+	logHeads     multisetHash                // of the attempts that have a log, and the table
+	logChunks    multisetHash                // of the heads, and the table
+	counterCheck
+	Findings
+}
+
+// multisetHash compares two collections of which neither is kept: nothing is left when one side
+// has added what the other has taken away. Its hash has a seed that nobody knows.
+type multisetHash struct {
+	count int64
+	sum   uint64
+}
+
+var multisetSeed = maphash.MakeSeed()
+
+func addToHash[T comparable](t *multisetHash, x T) {
+	t.count++
+	t.sum += maphash.Comparable(multisetSeed, x)
+}
+
+func subtractFromHash[T comparable](t *multisetHash, x T) {
+	t.count--
+	t.sum -= maphash.Comparable(multisetSeed, x)
+}
+
+// jobKeyPair is an idempotency key with its job.
+type jobKeyPair struct {
+	key job.Key
+	job job.ID
+}
+
+// inspect checks the rows as of a log index. It returns their anomalies, or an error if they are
+// corrupt.
+func (s *dbView) inspect(ctx context.Context, index uint64) (*Findings, error) {
+	c := &checker{index: index, queues: make(map[job.Key]*[10]int64), schedules: make(map[job.Key]*scheduleOpenJobs), batches: make(map[job.ID]*job.StateCounts)}
+	if err := c.run(ctx, s); err != nil {
+		return nil, err
+	}
+	return new(c.Findings), nil
+}
+
+func (c *checker) run(ctx context.Context, s *dbView) error {
+	if err := s.QueryRowContext(ctx, "SELECT last_id FROM meta").Scan(&c.lastID); err != nil {
+		return err
+	}
+	if c.lastID.RaftGroup() != 0 {
+		return fmt.Errorf("the newest id is %d, which is of another group of nodes", c.lastID)
+	}
+	if err := s.checkKeyTypes(ctx); err != nil {
+		return err
+	}
+	if err := s.checkNoStagedJobs(ctx); err != nil {
+		return err
+	}
+	for _, read := range []func(context.Context, *dbView) error{
+		c.checkNamespaces, c.checkTypes, c.checkSchedules, c.checkTicks, c.checkBatches, c.loadCounters, c.checkJobs, c.checkQueues, c.checkIdempotencyKeys, c.checkLogHeads, c.checkLogChunks,
+		c.checkAgents, c.checkTwins, c.checkWorkflows, c.checkRuns, c.checkLimits, c.checkStickyKeys, c.checkSettings, c.checkOperations, c.checkRequests,
+	} {
+		if err := read(ctx, s); err != nil {
+			return err
+		}
+	}
+	return c.reconcile()
+}
+
+// checkKeyTypes refuses rows whose key should be a text and is none. SQLite takes it for another
+// one, and Go for the same: such a row could neither be replaced nor deleted.
+func (s *dbView) checkKeyTypes(ctx context.Context) error {
+	for i := range tables.Specs {
+		k := &tables.Specs[i]
+		if k.SinceVersion > s.version {
+			continue
+		}
+		for column := range strings.SplitSeq(k.KeyColumns, ", ") {
+			query := fmt.Sprintf(`SELECT count(*) FROM pragma_table_info('%s') AS c WHERE c.name = '%s' AND c.type = 'TEXT'
+				AND EXISTS (SELECT 1 FROM %[1]s WHERE typeof(%[2]s) <> 'text')`, k.Name, column)
+			var wrong int
+			if err := s.QueryRowContext(ctx, query).Scan(&wrong); err != nil {
+				return err
+			}
+			if wrong > 0 {
+				return fmt.Errorf("%s has a row whose %s is no text", k.Name, column)
+			}
+		}
+	}
+	return nil
+}
+
+// reconcile says what was added on one side only.
+func (c *checker) reconcile() error {
+	for _, x := range []struct {
+		tally multisetHash
+		text  string
+	}{
+		{c.keys, "the idempotency keys are not those of the jobs"},
+		{c.logHeads, "the logs are not those of the attempts"},
+		{c.logChunks, "the chunks of the logs are not those that the logs name"},
+	} {
+		if x.tally != (multisetHash{}) {
+			return errors.New(x.text)
+		}
+	}
+	if c.dependencies != (multisetHash{}) {
+		c.report("job dependencies", "are not recorded on both jobs, so a job may wait forever",
+			"find waiting jobs with `orrery job ls --state scheduled`, and promote or cancel those whose dependencies have finished")
+	}
+	c.reconcileCounters()
+	c.reconcileSchedules()
+	c.reconcileRuns()
+	c.reconcileBatches()
+	return nil
+}
+
+// eachNamedDoc calls f for the rows of a table whose key is a text, and its document.
+func eachNamedDoc[T any, P record.Document[T]](ctx context.Context, s *dbView, query string, f func(job.Key, *T) error) error {
+	return s.each(ctx, query, func(r database.Row) error {
+		var key job.Key
+		doc, err := r.ScanDoc(&key)
+		if err != nil {
+			return err
+		}
+		x, err := record.DecodeDoc[T, P](doc)
+		if err != nil {
+			return err
+		}
+		return f(key, x)
+	})
+}

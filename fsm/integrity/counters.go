@@ -1,0 +1,113 @@
+package integrity
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
+)
+
+// counterCheck compares what is counted by type and by group with the jobs of a backup.
+type counterCheck struct {
+	countedAfter job.ID
+	types        map[record.QueueTypeKey]*[10]int64
+	groups       map[job.Key]int64
+}
+
+// loadCounters reads the counters of a backup, before its jobs.
+func (c *checker) loadCounters(ctx context.Context, s *dbView) error {
+	c.counterCheck = counterCheck{countedAfter: math.MaxInt64, types: make(map[record.QueueTypeKey]*[10]int64), groups: make(map[job.Key]int64)}
+	if s.version < schema.Policies {
+		return nil
+	}
+	c.counterCheck.countedAfter = 0 // as in TypeCountTable.load, if the row that holds it is missing
+	err := s.each(ctx, "SELECT queue, type, doc FROM type_counts", func(r database.Row) error {
+		var key record.QueueTypeKey
+		doc, err := r.ScanDoc(&key.Queue, &key.Type)
+		if err != nil {
+			return err
+		}
+		x, err := record.DecodeDoc[record.TypeCounts](doc)
+		if err != nil {
+			return err
+		}
+		if key == (record.QueueTypeKey{}) {
+			c.counterCheck.countedAfter = x.After
+		} else {
+			c.counterCheck.types[key] = &x.Counts
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return eachNamedDoc(ctx, s, "SELECT name, doc FROM error_groups", func(key job.Key, g *record.ErrorGroup) error {
+		c.counterCheck.groups[key] = g.Count
+		if record.ErrorGroupKey(job.KeyOf(g.Namespace, g.Queue), g.ID) != key {
+			return fmt.Errorf("dead-letter group %.40q has another name", key)
+		}
+		invalid := g.Count < 1 || !validTimes(g.First, g.Last) || g.Newest > c.lastID
+		c.reportKey("dead-letter group", key, problemIf(invalid, "has a count, timestamp or job ID that is out of range"), "redrive or purge its jobs with `orrery dead`")
+		return nil
+	})
+}
+
+// subtractJob takes a job off what is counted.
+func (c *counterCheck) subtractJob(j *job.Job) {
+	if key := (record.QueueTypeKey{Queue: j.QueueKey(), Type: j.Type}); j.ID > c.countedAfter && !j.ExcludedFromTypeCounts && key != (record.QueueTypeKey{}) {
+		if c.types[key] == nil {
+			c.types[key] = new([10]int64)
+		}
+		c.types[key][j.State]--
+	}
+	if j.ErrorGroup != "" {
+		c.groups[record.ErrorGroupKey(j.QueueKey(), j.ErrorGroup)]--
+	}
+}
+
+// reconcileCounters reports the type and dead-letter counters that have a remainder after all jobs
+// were subtracted.
+func (c *checker) reconcileCounters() {
+	byName := func(a, b record.QueueTypeKey) int {
+		return cmp.Or(cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Type, b.Type))
+	}
+	for _, key := range slices.SortedFunc(maps.Keys(c.types), byName) {
+		excess := *c.types[key]
+		if excess == [10]int64{} {
+			continue
+		}
+		c.reportKey("queue", key.Queue, fmt.Sprintf("has wrong job counts for type %.200q", key.Type), repairByRestore)
+		addCorrection(&c.Findings, "type_counts", "queue, type", []any{key.Queue, key.Type}, func(x *record.TypeCounts) bool {
+			x.Namespace, x.Queue = key.Queue.Split()
+			x.Type = key.Type
+			for state, n := range excess {
+				x.Counts[state] -= n
+			}
+			return x.Counts != [10]int64{}
+		})
+	}
+	for _, key := range slices.Sorted(maps.Keys(c.groups)) {
+		excess := c.groups[key]
+		if excess == 0 {
+			continue
+		}
+		c.reportKey("dead-letter group", key, "has a wrong job count", repairByRestore)
+		addCorrection(&c.Findings, "error_groups", "name", []any{key}, func(g *record.ErrorGroup) bool {
+			if g.ID == "" { // the row is missing
+				queue, id, _ := strings.Cut(string(key), " ")
+				g.Namespace, g.Queue = job.Key(queue).Split()
+				g.ID = id
+			}
+			g.Count -= excess
+			return g.Count > 0
+		})
+	}
+}

@@ -1,0 +1,153 @@
+package integrity
+
+import (
+	"bufio"
+	"context"
+	"database/sql"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/internal/segment"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
+)
+
+// ReplicatedRowQueries reads the rows that must be equal on every node, each table in the order of its
+// key. What a node knows for itself (applied index, marker, sizes) is not among them, and
+// neither are columns that are projected from the document.
+func ReplicatedRowQueries(version int) []string {
+	all := []string{
+		"SELECT last_id, last_chunk, cluster_id, feed_trimmed FROM meta",
+		"SELECT idx, doc FROM feed ORDER BY idx",
+		"SELECT idx, doc FROM requests ORDER BY idx",
+	}
+	for i := range tables.Specs {
+		if tables.Specs[i].SinceVersion <= version {
+			all = append(all, tables.Specs[i].SelectAllSQL())
+		}
+	}
+	return all
+}
+
+// hashAll hashes all logical rows.
+func (h *rowHasher) hashAll(ctx context.Context, tx database.Queryer) error {
+	var version int
+	if err := tx.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil {
+		return err
+	}
+	for i, query := range ReplicatedRowQueries(version) {
+		h.writeNumber('t', int64(i))
+		h.scanTargets = h.scanTargets[:0]
+		var err error
+		if query == tables.Specs[0].SelectAllSQL() && version >= schema.Segments {
+			err = h.hashJobs(ctx, tx, query)
+		} else {
+			err = h.hashTable(ctx, tx, query)
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", query, err)
+		}
+	}
+	return h.w.Flush()
+}
+
+func (h *rowHasher) hashTable(ctx context.Context, tx database.Queryer, query string) error {
+	return database.SelectRows(ctx, tx, query, nil, func(r database.Row) (bool, error) { return true, h.hashRow(r) })
+}
+
+// hashJobs hashes all jobs as if each had a row.
+func (h *rowHasher) hashJobs(ctx context.Context, tx database.Queryer, query string) error {
+	var sealed []byte
+	x := segment.Scan{DB: tx, Ascending: true, NoSegmentIndex: true, Visit: func(p *segment.PackedJob) (bool, error) {
+		doc, err := p.Doc()
+		if err != nil {
+			return false, err
+		}
+		sealed = record.AppendChecksum(append(sealed[:0], doc...))
+		h.writeBytes('v', strconv.AppendInt(nil, int64(p.ID), 10))
+		h.writeBytes('v', sealed)
+		return true, nil
+	}}
+	return x.MergeWithRows(ctx, query, nil, func(r database.Row) (job.ID, func() (bool, error), error) {
+		if err := h.scan(r); err != nil {
+			return 0, nil, err
+		}
+		id, err := strconv.ParseInt(string(h.values[0]), 10, 64)
+		return job.ID(id), func() (bool, error) { h.writeRow(); return true, nil }, err
+	})
+}
+
+// rowHasher feeds rows to a hash, every value with its length.
+type rowHasher struct {
+	w           *bufio.Writer
+	values      []sql.RawBytes
+	scanTargets []any
+	docColumn   int // which of them is the document, -1 for none
+}
+
+func (h *rowHasher) hashRow(r database.Row) error {
+	err := h.scan(r)
+	if err == nil {
+		h.writeRow()
+	}
+	return err
+}
+
+// scan reads a row, and checks its document.
+func (h *rowHasher) scan(r database.Row) error {
+	if len(h.scanTargets) == 0 {
+		cols, err := r.Columns()
+		if err != nil {
+			return err
+		}
+		h.values, h.docColumn = make([]sql.RawBytes, len(cols)), slices.Index(cols, "doc")
+		for i := range h.values {
+			h.scanTargets = append(h.scanTargets, &h.values[i])
+		}
+	}
+	if err := r.Scan(h.scanTargets...); err != nil {
+		return err
+	}
+	if h.docColumn >= 0 {
+		if _, err := record.VerifyChecksum(h.values[h.docColumn]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// writeRow feeds the row that was read to the hash.
+func (h *rowHasher) writeRow() {
+	for _, v := range h.values {
+		if v == nil {
+			h.writeNumber('n', 0)
+		} else {
+			h.writeBytes('v', v)
+		}
+	}
+}
+
+// writeNumber and bytes ignore errors: bufio keeps the first one for Flush.
+func (h *rowHasher) writeNumber(kind byte, n int64) {
+	var b [9]byte
+	b[0] = kind
+	binary.BigEndian.PutUint64(b[1:], uint64(n)) //nolint:gosec // the bits count
+	_, _ = h.w.Write(b[:])
+}
+
+func (h *rowHasher) writeBytes(kind byte, b []byte) {
+	h.writeNumber(kind, int64(len(b)))
+	_, _ = h.w.Write(b)
+}
+
+// CheckRowChecksums reads all rows.
+func CheckRowChecksums(ctx context.Context, tx database.Queryer) error {
+	h := &rowHasher{w: bufio.NewWriter(io.Discard)}
+	return h.hashAll(ctx, tx)
+}

@@ -1,0 +1,46 @@
+package integrity
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/fsm/schema"
+)
+
+// TestTableSpecs proves that the table of kinds leaves nothing out: no table of the schema, no
+// column of its key, and no rows of the state.
+func TestTableSpecs(t *testing.T) {
+	t.Parallel()
+	special := []string{"meta", "feed", "requests"} // the hash is over each of them
+	partOfJobs := []string{"segments", "young"}
+	tablesOf := func(version int) (names []string) {
+		t.Helper()
+		objects, err := database.ExpectedObjects(t.Context(), schema.Migrations(), version)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, o := range objects {
+			if o.Kind == "table" && !slices.Contains(special, o.Name) && !slices.Contains(partOfJobs, o.Name) {
+				names = append(names, o.Name)
+			}
+		}
+		return names
+	}
+	for version := 1; version <= schema.Newest; version++ {
+		var want []string
+		for i := range tables.Specs {
+			if tables.Specs[i].SinceVersion <= version {
+				want = append(want, tables.Specs[i].Name)
+			}
+		}
+		slices.Sort(want)
+		if got := tablesOf(version); !slices.Equal(got, want) {
+			t.Errorf("version %d of the schema has the tables %q, and there are the kinds %q", version, got, want)
+		}
+		if n := len(ReplicatedRowQueries(version)); n != len(want)+len(special) {
+			t.Errorf("in version %d the hash is over %d tables", version, n)
+		}
+	}
+}

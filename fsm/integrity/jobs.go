@@ -1,0 +1,203 @@
+package integrity
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/internal/segment"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
+)
+
+// jobCorruption describes a value that apply cannot have stored in a job up to a log index and that
+// a node cannot run with. It returns "" if there is none.
+func jobCorruption(j *job.Job, index uint64) string {
+	n := len(j.Attempts)
+	switch {
+	case j.State < job.Scheduled || j.State > job.Expired:
+		return "has an unknown state"
+	case j.Priority < 0 || j.Priority > job.MaxPriority:
+		return "has an unknown priority"
+	case len(j.Payload) > 0 && !j.Payload.Valid(), len(j.Result) > 0 && !j.Result.Valid(), j.Collected != nil && !record.CollectedPayload(j.Collected).Valid():
+		return "has a payload or result that is not JSON"
+	case len(j.EventIndexes) > 0 && j.EventIndexes[len(j.EventIndexes)-1] > index, uint64(j.Fence) > index:
+		return "changed after the backup was made"
+	case j.State.Active() && (n == 0 || j.Attempts[n-1].Fence != j.Fence), j.AttemptsDropped < 0:
+		return "has lost its newest attempt"
+	case slices.ContainsFunc(j.Attempts, func(at job.Attempt) bool { return at.Outcome > job.OutcomeSnoozed }):
+		return "has an attempt with an unknown outcome"
+	}
+	return ""
+}
+
+// jobAnomaly describes the first rule that a stored job breaks, or returns "".
+func jobAnomaly(j *job.Job) string {
+	spec := *j.Spec
+	spec.RunAt, spec.ExpiresAt = 0, 0 // they may have passed each other since
+	if j.Collected == nil {
+		spec.Collect = nil // what it has become is a payload as any
+	}
+	if u := spec.Unique; u != nil && u.OnConflict == job.ConflictReplace {
+		spec.Unique = new(*u) // a submission that has replaced one which depends on others
+		spec.Unique.OnConflict = job.ConflictReturn
+	}
+	switch problem := validationProblem(spec.Validate()); {
+	case problem != "":
+		return problem
+	case !validTimes(j.RunAt, j.ExpiresAt, j.CreatedAt, j.ReadyAt, j.StartedAt, j.FinishedAt, j.Tick):
+		return problemTimestamp
+	case j.Collected != nil && (j.State != job.Scheduled || j.Collect == nil):
+		return "holds collected payloads but is not collecting"
+	case len(j.Attempts) > job.MaxAttemptsKept || len(j.EventIndexes) > job.MaxEventIndexes:
+		return "has more history than is normally kept"
+	case j.State == job.Scheduled && j.ReadyAt == 0 && len(j.WaitingFor) == 0 && !j.Steps.Waiting():
+		return "is scheduled but has no start time or dependency"
+	case j.Paused != nil && (j.State != job.Scheduled || !validTimes(j.Paused.At, j.Paused.Until)):
+		return "has an invalid pause"
+	}
+	return attemptsAnomaly(j)
+}
+
+// attemptsAnomaly checks that a job's attempts are in order, and that only the last attempt of an
+// active job is unfinished.
+func attemptsAnomaly(j *job.Job) string {
+	n := len(j.Attempts)
+	for i := range j.Attempts {
+		at := &j.Attempts[i]
+		open := i == n-1 && j.State.Active()
+		switch {
+		case i > 0 && at.Fence < j.Attempts[i-1].Fence, i == n-1 && at.Fence != j.Fence:
+			return "has attempts that are not in order"
+		case open != (at.Outcome == 0):
+			return fmt.Sprintf("is %s, which contradicts its attempt %d", j.State, at.Number)
+		case open && at.Agent != j.Agent:
+			return "names a different agent than its current attempt"
+		case !validTimes(at.DispatchedAt, at.FinishedAt):
+			return problemTimestamp
+		}
+	}
+	return ""
+}
+
+func (c *checker) checkJobs(ctx context.Context, s *dbView) error {
+	return s.checkJobColumns(ctx, func(j *job.Job) error {
+		if fault := jobCorruption(j, c.index); fault != "" {
+			return fmt.Errorf("job %d %s", j.ID, fault)
+		}
+		c.reportID("job", "delete", j.Namespace, j.ID, jobAnomaly(j))
+		counts := c.queues[j.QueueKey()]
+		if counts == nil {
+			counts = new([10]int64)
+			c.queues[j.QueueKey()] = counts
+		}
+		counts[j.State]++
+		c.subtractFromBatch(j)
+		c.counterCheck.subtractJob(j)
+		if j.IdempotencyKey != "" {
+			addToHash(&c.keys, jobKeyPair{job.KeyOf(j.Namespace, j.IdempotencyKey), j.ID})
+		}
+		c.tallyRelations(j)
+		for i := range j.Attempts {
+			if j.Attempts[i].HasLog {
+				addToHash(&c.logHeads, record.AttemptKey{Job: j.ID, Fence: j.Attempts[i].Fence})
+			}
+		}
+		// A schedule that was deleted and made anew does not count the jobs of the one before.
+		if s := c.schedules[j.ScheduleKey()]; s != nil && j.ID > s.id && !j.State.Terminal() {
+			s.open--
+			if slices.Contains(s.listed, j.ID) {
+				s.found = append(s.found, j.ID)
+			}
+		}
+		return nil
+	})
+}
+
+// tallyRelations adds what a job and others must agree on.
+func (c *checker) tallyRelations(j *job.Job) {
+	type tie struct{ on, job job.ID }
+	if j.State == job.Scheduled {
+		for _, id := range j.WaitingFor {
+			subtractFromHash(&c.dependencies, tie{id, j.ID})
+		}
+	}
+	if j.Relations == nil {
+		return
+	}
+	for _, id := range slices.Concat(j.Relations.Dependents, j.Relations.AwaitingRetry) {
+		addToHash(&c.dependencies, tie{j.ID, id})
+	}
+	if j.Relations.DedupKey != "" && record.DedupKeyExpiry(j) == 0 {
+		addToHash(&c.keys, jobKeyPair{job.KeyOf(j.Namespace, j.Relations.DedupKey), j.ID})
+	}
+}
+
+// checkJobColumns compares the columns of all jobs that repeat what a document says with
+// the document, and calls f for each job.
+func (s *dbView) checkJobColumns(ctx context.Context, f func(*job.Job) error) error {
+	names := strings.Split(record.JobColumns(s.version), ", ")
+	args := make([]driver.NamedValue, len(names))
+	if err := segment.Check(ctx, s, s.version, f); err != nil {
+		return err
+	}
+	return s.each(ctx, "SELECT "+record.JobColumns(s.version)+" FROM jobs", func(r database.Row) error {
+		have, to := make([]any, len(args)), make([]any, len(args))
+		var doc sql.RawBytes
+		for i := range have {
+			to[i] = &have[i]
+		}
+		to[record.DocColumn] = &doc
+		if err := r.Scan(to...); err != nil {
+			return err
+		}
+		plain, err := record.VerifyChecksum(doc)
+		if err != nil {
+			return err
+		}
+		j, err := record.DecodeDoc[job.Job](plain)
+		if err != nil {
+			return err
+		}
+		record.BindJob(args, j, nil)
+		for i := range args {
+			if i != record.DocColumn && !reflect.DeepEqual(have[i], args[i].Value) {
+				return fmt.Errorf("column %s of job %d says %v, and the job %v", names[i], j.ID, have[i], args[i].Value)
+			}
+		}
+		return f(j)
+	})
+}
+
+// checkNoStagedJobs refuses a backup with young jobs: none is made with them.
+func (s *dbView) checkNoStagedJobs(ctx context.Context) error {
+	if s.version < schema.StagedJobs {
+		return nil
+	}
+	return s.each(ctx, "SELECT id FROM young", func(database.Row) error {
+		return errors.New("it has jobs outside of their table")
+	})
+}
+
+func (c *checker) checkIdempotencyKeys(ctx context.Context, s *dbView) error {
+	return s.each(ctx, "SELECT key, job, hash FROM keys", func(r database.Row) error {
+		var key any // text, which a string could be read from a number as well
+		var row record.KeyRow
+		if err := r.Scan(&key, &row.Job, &row.Hash); err != nil {
+			return err
+		}
+		text, _ := key.(string)
+		if _, name := job.Key(text).Split(); name != "" && name[0] == record.DedupKeyPrefix && row.ExpiresAt() != 0 {
+			return nil // a job that had it before may still name it
+		}
+		subtractFromHash(&c.keys, jobKeyPair{job.Key(text), row.Job})
+		return nil
+	})
+}

@@ -1,0 +1,96 @@
+package integrity
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/record"
+)
+
+// chunkSummary is what a log's head says of a chunk, and what the chunk shows.
+type chunkSummary struct {
+	id          int64
+	fence       job.Fence
+	lines       int
+	bytes       int
+	cut         int64
+	cutBytes    int64
+	linesBefore int64 // lines, cut ones included
+	lastSeq     int64 // line's number
+}
+
+func (c *checker) checkLogHeads(ctx context.Context, s *dbView) error {
+	return s.each(ctx, "SELECT job, fence, doc FROM log_heads", func(r database.Row) error {
+		var k record.AttemptKey
+		doc, err := r.ScanDoc(&k.Job, &k.Fence)
+		if err != nil {
+			return err
+		}
+		h, err := record.DecodeDoc[record.LogHead](doc)
+		if err != nil {
+			return err
+		}
+		subtractFromHash(&c.logHeads, k)
+		if !c.checkLogHead(h, k.Fence) {
+			return fmt.Errorf("the log of job %d does not count its own lines", k.Job)
+		}
+		return nil
+	})
+}
+
+// checkLogHead reports whether a log's numbers agree with each other, and adds its chunks.
+func (c *checker) checkLogHead(h *record.LogHead, fence job.Fence) bool {
+	if h.Head < 0 || h.Head > len(h.Chunks) || !h.HeadFull && h.Head != len(h.Chunks) || h.CutLines < 0 ||
+		h.CutLines > 0 && h.Head == len(h.Chunks) {
+		return false
+	}
+	last, sizes := int64(0), [2]int64{}
+	for i, x := range h.Chunks {
+		part := 0
+		if i >= h.Head {
+			part = 1
+		}
+		sizes[part] += int64(x.Bytes)
+		if i == h.Head {
+			last += h.CutLines
+		}
+		before := last
+		last += int64(x.Lines) + x.Cut
+		if x.Lines < 1 || x.Cut < 0 || last <= before {
+			return false
+		}
+		addToHash(&c.logChunks, chunkSummary{x.ID, fence, x.Lines, x.Bytes, x.Cut, x.CutBytes, before, last})
+	}
+	return last == h.LastSeq && sizes[0] == h.HeadBytes && sizes[1] == h.TailBytes
+}
+
+func (c *checker) checkLogChunks(ctx context.Context, s *dbView) error {
+	return s.each(ctx, "SELECT id, doc FROM log_chunks", func(r database.Row) error {
+		var id int64
+		doc, err := r.ScanDoc(&id)
+		if err != nil {
+			return err
+		}
+		x, err := record.DecodeDoc[job.LogChunk](doc)
+		if err != nil {
+			return err
+		}
+		sum := chunkSummary{id: id, fence: x.Fence, lines: len(x.Lines)}
+		for i := range x.Lines {
+			line := &x.Lines[i]
+			if i == 0 {
+				sum.linesBefore = line.Seq - 1 - line.DroppedLines
+			} else if line.Seq != sum.lastSeq+1+line.DroppedLines {
+				return fmt.Errorf("chunk %d of a log lacks lines before line %d", id, line.Seq)
+			}
+			sum.lastSeq = line.Seq
+			sum.bytes += len(line.Text) + record.LogLineOverhead
+			sum.cut += line.DroppedLines
+			sum.cutBytes += line.DroppedBytes
+		}
+		subtractFromHash(&c.logChunks, sum)
+		return nil
+	})
+}

@@ -1,0 +1,199 @@
+package integrity
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/internal/requestlog"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
+)
+
+// checkNamespaces reads the namespaces of a backup. Everything else must be in one of them.
+func (c *checker) checkNamespaces(ctx context.Context, s *dbView) error {
+	if s.version < schema.Namespaces {
+		return nil
+	}
+	return eachNamedDoc(ctx, s, "SELECT name, doc FROM namespaces", func(key job.Key, x *job.Namespace) error {
+		if job.Key(x.Name) != key || x.Name == "" || x.Name == job.DefaultNamespace {
+			return fmt.Errorf("namespace %.40q has another name", key)
+		}
+		problem := cmp.Or(problemIf(job.ValidateNamespace(x.Name) != "", problemName), problemIf(!validTimes(x.CreatedAt), problemTimestamp))
+		c.reportKey("namespace", key, problem, "move its work to another namespace and run `orrery namespace rm`")
+		c.reportKey("namespace", key, validationProblem(x.Retention.Validate("/retention")), "set it again with `orrery namespace retention`")
+		return nil
+	})
+}
+
+// checkOperations reads the operations of a backup.
+func (c *checker) checkOperations(ctx context.Context, s *dbView) error {
+	if s.version < schema.Policies {
+		return nil
+	}
+	return eachNamedDoc(ctx, s, "SELECT name, doc FROM operations", func(key job.Key, o *job.Operation) error {
+		_, err := job.ParseFilter(o.Filter)
+		switch {
+		case o.Key() != key || o.ID < 1 || o.ID > c.lastID || o.MaxJobID >= o.ID || o.Position > o.MaxJobID:
+			return fmt.Errorf("operation %.40q is about jobs that never were", key)
+		case o.Action < job.BulkCancel || o.Action > job.BulkSet || o.State < job.OperationRunning || o.State > job.OperationFailed,
+			len(o.Set.Payload) > 0 && !o.Set.Payload.Valid(), len(o.Revisit) > job.MaxOperationStepJobs,
+			o.Set.Priority != nil && (*o.Set.Priority < 0 || *o.Set.Priority > job.MaxPriority):
+			return fmt.Errorf("operation %.40q is none that can be", key)
+		}
+		problem := cmp.Or(problemIf(err != nil, "has a filter that is no longer valid"), validationProblem(o.Set.Validate()), problemIf(!validTimes(o.CreatedAt, o.FinishedAt), problemTimestamp))
+		c.reportKey("operation", key, problem, "if it is running, run `orrery operation cancel`; it is deleted a week after it finishes")
+		return nil
+	})
+}
+
+// checkLimits reads the limits of a backup.
+func (c *checker) checkLimits(ctx context.Context, s *dbView) error {
+	if s.version < schema.Policies {
+		return nil
+	}
+	err := eachNamedDoc(ctx, s, "SELECT key, doc FROM limits", func(id job.Key, l *job.Limit) error {
+		if l.ID() != id || l.Rev > c.index {
+			return fmt.Errorf("limit %.40q has another key or a revision from the future", id)
+		}
+		problem := cmp.Or(validationProblem(l.Validate()), problemIf(!validTimes(l.UpdatedAt) || l.Paused != nil && !validTimes(l.Paused.At, l.Paused.Until), problemTimestamp))
+		c.reportKey("limit", id, problem, "delete it with `orrery limit rm` and set it again")
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return eachNamedDoc(ctx, s, "SELECT key, doc FROM rates", func(key job.Key, r *record.RateRow) error {
+		if r.Next < 0 || r.Next/1000 > int64(record.MaxTimestamp) {
+			c.reportKey("rate limiter", key, problemTimestamp, repairByRestore)
+			addCorrection(&c.Findings, "rates", "key", []any{key}, func(*record.RateRow) bool { return false })
+		}
+		return nil
+	})
+}
+
+// checkStickyKeys reads the sticky keys of a backup.
+func (c *checker) checkStickyKeys(ctx context.Context, s *dbView) error {
+	if s.version < schema.Placement {
+		return nil
+	}
+	return eachNamedDoc(ctx, s, "SELECT name, doc FROM sticky", func(key job.Key, r *record.StickyRow) error {
+		if job.ValidateName(r.Agent) != "" || !validTimes(r.UsedAt) {
+			c.reportKey("sticky key", key, "has an invalid agent or timestamp", repairByRestore)
+			addCorrection(&c.Findings, "sticky", "name", []any{key}, func(*record.StickyRow) bool { return false })
+		}
+		return nil
+	})
+}
+
+// checkTwins reads the twins of a backup.
+func (c *checker) checkTwins(ctx context.Context, s *dbView) error {
+	if s.version < schema.Twins {
+		return nil
+	}
+	return eachNamedDoc(ctx, s, "SELECT name, doc FROM twins", func(key job.Key, t *job.Twin) error {
+		invalid := job.ValidateName(t.Agent) != "" || t.SeenVersion > c.index || len(t.Error) > job.MaxTwinError
+		for _, side := range []*job.TwinState{&t.Desired, &t.Reported} {
+			if t.Key() != key || side.Version > c.index || len(side.State) > 0 && !side.State.Valid() {
+				return fmt.Errorf("twin %.40q has another name, a version from the future or a state that is not JSON", key)
+			}
+			invalid = invalid || !validTimes(side.UpdatedAt) || (side.Version == 0) != (len(side.State) == 0) ||
+				side.Version != 0 && job.ValidateTwinState(side.State) != ""
+		}
+		c.reportKey("twin", key, problemIf(invalid, "has an invalid name, version, timestamp or state"), "delete it with `orrery twin rm` and set it again")
+		return nil
+	})
+}
+
+// checkTypes reads the types of a backup.
+func (c *checker) checkTypes(ctx context.Context, s *dbView) error {
+	if s.version < schema.Policies {
+		return nil
+	}
+	return eachNamedDoc(ctx, s, "SELECT name, doc FROM types", func(key job.Key, x *job.Type) error {
+		switch d := x.Defaults; {
+		case x.Key() != key:
+			return fmt.Errorf("type %.40q has another name", key)
+		case len(x.Schema) > 0 && !x.Schema.Valid():
+			return fmt.Errorf("type %.40q has a schema that is no JSON", key)
+		case d != nil && d.Priority != nil && (*d.Priority < 0 || *d.Priority > job.MaxPriority):
+			return fmt.Errorf("type %.40q has an unknown default priority", key)
+		case x.Rev > c.index:
+			return fmt.Errorf("type %.40q was changed after the backup was made", key)
+		}
+		problem := cmp.Or(validationProblem(x.Validate()), problemIf(job.ValidateName(x.Name) != "", problemName),
+			problemIf(!validTimes(x.CreatedAt, x.UpdatedAt, x.PausedAt, x.PausedUntil), problemTimestamp))
+		c.reportKey("type", key, problem, "replace it with `orrery type apply`, or delete it with `orrery type rm`")
+		return nil
+	})
+}
+
+func (c *checker) checkQueues(ctx context.Context, s *dbView) error {
+	recount := func(key job.Key, counts [10]int64) {
+		c.reportKey("queue", key, "has wrong job counts", repairByRestore)
+		addCorrection(&c.Findings, "queues", "name", []any{key}, func(q *record.QueueInfo) bool {
+			q.Namespace, q.Name = key.Split()
+			q.Counts = counts
+			return true
+		})
+	}
+	err := eachNamedDoc(ctx, s, "SELECT name, doc FROM queues", func(key job.Key, q *record.QueueInfo) error {
+		if q.Key() != key {
+			return fmt.Errorf("queue %.40q has another name", key)
+		}
+		c.reportKey("queue", key, validationProblem(q.Retention.Validate("/retention")), "set it again with `orrery queue retention`")
+		c.reportKey("queue", key, problemIf(!validTimes(q.PausedAt, q.PausedUntil), problemTimestamp), "run `orrery queue resume`")
+		if counts := cmp.Or(c.queues[key], new([10]int64)); q.Counts != *counts {
+			recount(key, *counts)
+		}
+		delete(c.queues, key)
+		return nil
+	})
+	for _, key := range slices.Sorted(maps.Keys(c.queues)) {
+		recount(key, *c.queues[key]) // it has jobs but no row
+	}
+	return err
+}
+
+func (c *checker) checkAgents(ctx context.Context, s *dbView) error {
+	return eachNamedDoc(ctx, s, "SELECT id, doc FROM agents", func(id job.Key, a *job.Agent) error {
+		switch {
+		case a.Key() != id:
+			return fmt.Errorf("agent %.40q has another id", id)
+		case a.Status < job.AgentReady || a.Status > job.AgentLeft:
+			return fmt.Errorf("agent %.40q is in no status that there is", id)
+		case a.Slots < 0 || a.Slots > job.MaxSlots:
+			return fmt.Errorf("agent %.40q has more slots than an agent can have", id)
+		case a.SessionIndex > c.index:
+			return fmt.Errorf("agent %.40q connected after the backup was made", id)
+		}
+		problem := cmp.Or(problemIf(job.ValidateName(a.ID) != "", problemName), problemIf(!validTimes(a.FirstSeenAt, a.ConnectedAt, a.DisconnectedAt), problemTimestamp))
+		c.reportKey("agent", id, problem, "stop the agent and run `orrery agents rm`")
+		return nil
+	})
+}
+
+func (c *checker) checkSettings(ctx context.Context, s *dbView) error {
+	if s.version < schema.Settings {
+		return nil
+	}
+	return eachNamedDoc(ctx, s, "SELECT name, doc FROM settings", func(name job.Key, x *job.SettingsRow) error {
+		switch fault := x.Validate(); {
+		case fault != "":
+			return fmt.Errorf("the settings have %s", fault)
+		case name != record.SettingsKey || max(x.Rev, x.RestoreIndex) > c.index:
+			return fmt.Errorf("the settings are those of %.40q, changed at %d", name, x.Rev)
+		}
+		if problem := x.OutOfRange(); problem != "" {
+			c.report("settings", "have "+problem, "store an allowed value with `orrery settings set` or `orrery settings reset`")
+		}
+		return nil
+	})
+}
+
+func (c *checker) checkRequests(ctx context.Context, s *dbView) error {
+	return requestlog.Check(ctx, s, c.index, c.lastID)
+}

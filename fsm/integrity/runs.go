@@ -1,0 +1,162 @@
+package integrity
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
+)
+
+// checkWorkflows reads the workflows of a backup, with all their definitions.
+func (c *checker) checkWorkflows(ctx context.Context, s *dbView) error {
+	if s.version < schema.Runs {
+		return nil
+	}
+	c.workflows = make(map[job.Key]*job.Workflow)
+	const repair = "delete it with `orrery workflow rm` and apply it again"
+	versions := make(map[job.Key]int)
+	err := eachNamedDoc(ctx, s, "SELECT name, doc FROM workflow_versions", func(key job.Key, v *job.WorkflowVersion) error {
+		if v.Key() != key || v.Version < 1 {
+			return fmt.Errorf("workflow version %.40q has another name or number", key)
+		}
+		problem := cmp.Or(problemIf(len(v.Source) > job.MaxDefinition, "has a version that is too large"), problemIf(!validTimes(v.CreatedAt), problemTimestamp))
+		c.reportKey("workflow", job.KeyOf(v.Namespace, v.Name), problem, repair)
+		versions[job.KeyOf(v.Namespace, v.Name)]++
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return eachNamedDoc(ctx, s, "SELECT name, doc FROM workflows", func(key job.Key, w *job.Workflow) error {
+		if w.Key() != key || w.Rev > c.index {
+			return fmt.Errorf("workflow %.40q has another name or a revision from the future", key)
+		}
+		want, last := w.Version, 0
+		for _, g := range w.Gaps {
+			if g.After < last || g.Next <= g.After || g.Next > w.Version {
+				return fmt.Errorf("workflow %.40q has invalid version numbers", key)
+			}
+			want, last = want-(g.Next-g.After-1), g.Next
+		}
+		if versions[key] != want {
+			return fmt.Errorf("of the %d definitions of workflow %.40q there are %d", want, key, versions[key])
+		}
+		c.reportKey("workflow", key, cmp.Or(problemIf(job.ValidateName(w.Name) != "", problemName), problemIf(!validTimes(w.CreatedAt, w.UpdatedAt), problemTimestamp)), repair)
+		own := *w
+		c.workflows[key] = &own
+		return nil
+	})
+}
+
+// checkRuns reads the runs of a backup. Their workflows count them.
+func (c *checker) checkRuns(ctx context.Context, s *dbView) error {
+	if s.version < schema.Runs {
+		return nil
+	}
+	err := s.each(ctx, "SELECT id, namespace, workflow, state, coalesce(parent, 0), coalesce(wake, 0), doc FROM runs ORDER BY id", func(r database.Row) error {
+		var id, parent job.ID
+		var wake job.Time
+		var namespace, workflow string
+		var state job.RunState
+		doc, err := r.ScanDoc(&id, &namespace, &workflow, &state, &parent, &wake)
+		if err != nil {
+			return err
+		}
+		run, err := record.DecodeDoc[job.Run](doc)
+		if err != nil {
+			return err
+		}
+		if run.ID != id || run.Namespace != namespace || run.Workflow != workflow || run.State != state || record.ParentRunID(run) != parent || record.RunWakeTime(run) != wake {
+			return fmt.Errorf("run %d is another one in its columns", id)
+		}
+		if fault := c.runCorruption(run); fault != "" {
+			return fmt.Errorf("run %d %s", id, fault)
+		}
+		c.reportID("run", "rm", namespace, id, c.runAnomaly(run))
+		if run.IdempotencyKey != "" {
+			addToHash(&c.keys, jobKeyPair{record.RunIdempotencyKey(run.Namespace, run.IdempotencyKey), run.ID})
+		}
+		if s := c.schedules[job.KeyOf(namespace, run.Cause.Name)]; s != nil && run.Cause.Kind == record.CauseSchedule && run.ID > s.id && !run.State.Ended() {
+			s.open--
+			if slices.Contains(s.listed, run.ID) {
+				s.found = append(s.found, run.ID)
+			}
+		}
+		if w := c.workflows[job.KeyOf(namespace, workflow)]; w != nil && w.OwnsRun(run) {
+			w.AddToCounts(run, -1)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return s.each(ctx, "SELECT run, step, item, state, doc FROM run_items", func(r database.Row) error {
+		var ref job.StepRef
+		var state job.RunStepState
+		doc, err := r.ScanDoc(&ref.Run, &ref.Step, &ref.Item, &state)
+		if err != nil {
+			return err
+		}
+		x, err := record.DecodeDoc[job.RunItem](doc)
+		switch {
+		case err != nil:
+			return err
+		case x.StepRef != ref || x.State != state:
+			return fmt.Errorf("item %d of a step of run %d differs from its columns", ref.Item, ref.Run)
+		case ref.Item < job.ListItem || x.Job > c.lastID || x.Child > c.lastID || !validTimes(x.EndedAt):
+			c.reportID("run", "rm", "", ref.Run, fmt.Sprintf("has an ID or timestamp that is out of range in item %d of step %.200q", ref.Item, ref.Step))
+		}
+		return nil
+	})
+}
+
+// runCorruption is like jobCorruption, for a run.
+func (c *checker) runCorruption(r *job.Run) string {
+	switch {
+	case r.ID < 1 || r.ID > c.lastID || record.ParentRunID(r) < 0 || record.ParentRunID(r) >= r.ID:
+		return "has an id that was never given"
+	case r.State < job.RunPending || r.State > job.RunTimedOut:
+		return "has an unknown state"
+	}
+	return ""
+}
+
+// runAnomaly is like jobAnomaly, for a run.
+func (c *checker) runAnomaly(r *job.Run) string {
+	switch {
+	case r.Depth < 0 || r.Depth > job.MaxRunDepth:
+		return "is nested too deeply"
+	case !validTimes(r.CreatedAt, r.StartedAt, r.EndedAt, r.Deadline, r.PausedAt):
+		return problemTimestamp
+	}
+	for i := range r.Steps {
+		if s := &r.Steps[i]; s.State < job.StepRunning || s.State > job.StepTimedOut || s.Job > c.lastID || s.Run > c.lastID || !validTimes(s.StartedAt, s.EndedAt, s.Until) {
+			return "has a step with a state, ID or timestamp that is out of range"
+		}
+	}
+	return ""
+}
+
+// reconcileRuns reports workflows with wrong run counts.
+func (c *checker) reconcileRuns() {
+	for _, key := range slices.Sorted(maps.Keys(c.workflows)) {
+		excess := c.workflows[key]
+		if excess.Runs == (job.RunCounts{}) && excess.OpenChildren == 0 {
+			continue
+		}
+		c.reportKey("workflow", key, "has wrong run counts", repairByRestore)
+		addCorrection(&c.Findings, "workflows", "name", []any{key}, func(w *job.Workflow) bool {
+			for state, n := range excess.Runs {
+				w.Runs[state] -= n
+			}
+			w.OpenChildren -= excess.OpenChildren
+			return true
+		})
+	}
+}

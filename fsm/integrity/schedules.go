@@ -1,0 +1,132 @@
+package integrity
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
+)
+
+// scheduleOpenJobs is what a schedule says of its open jobs that was not found yet.
+type scheduleOpenJobs struct {
+	id     job.ID
+	open   int64
+	listed []job.ID
+	found  []job.ID // those of listed that are open
+}
+
+func (c *checker) checkSchedules(ctx context.Context, s *dbView) error {
+	if s.version < schema.Schedules {
+		return nil
+	}
+	return eachNamedDoc(ctx, s, "SELECT name, doc FROM schedules", func(key job.Key, x *job.Schedule) error {
+		if fault := c.scheduleCorruption(key, x); fault != "" {
+			return fmt.Errorf("schedule %.40q %s", key, fault)
+		}
+		c.reportKey("schedule", key, scheduleAnomaly(x), repairSchedule)
+		c.schedules[key] = &scheduleOpenJobs{id: x.ID, open: x.Open, listed: x.OpenJobs}
+		return nil
+	})
+}
+
+const repairSchedule = "delete it with `orrery schedule rm` and create it again"
+
+// scheduleCorruption is like jobCorruption, for a schedule.
+func (c *checker) scheduleCorruption(key job.Key, x *job.Schedule) string {
+	switch t := &x.Template; {
+	case x.Key() != key:
+		return "has another name"
+	case len(t.Payload) > 0 && !t.Payload.Valid(), t.Priority < 0 || t.Priority > job.MaxPriority:
+		return "has a template with an unknown priority or a payload that is not JSON"
+	case x.ID < 1 || x.ID > c.lastID || x.LastJob > c.lastID:
+		return "has an id that was never given"
+	case x.Rev > c.index:
+		return "was changed after the backup was made"
+	case x.CatchUp.Policy > job.CatchUpAll || x.Overlap > job.OverlapCancelRunning:
+		return "has an unknown policy"
+	case x.CatchUp.Max < 0 || x.Jitter < 0 || x.Seq < 0:
+		return "has a negative count or duration"
+	}
+	return ""
+}
+
+// scheduleAnomaly is like jobAnomaly, for a schedule. Cron expressions and time zones are not
+// checked here: a schedule that cannot read them shows a warning and does not fire.
+func scheduleAnomaly(x *job.Schedule) string {
+	t := &x.Template
+	return cmp.Or(
+		validationProblem(x.Validate()),
+		problemIf(job.ValidateName(x.Name) != "", problemName),
+		problemIf(min(t.Delay, t.ExpiresIn) < 0 || max(t.Delay, t.ExpiresIn) > job.MaxDuration, "has a delay that is out of range"),
+		problemIf(!validTimes(x.Start, x.End, x.CreatedAt, x.UpdatedAt, x.IntervalAnchor, x.PausedAt, x.PausedUntil, x.PausedThrough, x.Cursor, x.Next, x.Queued, x.LastTick), problemTimestamp),
+	)
+}
+
+// checkTicks reads the histories: each has its newest entries, up to what is kept.
+func (c *checker) checkTicks(ctx context.Context, s *dbView) error {
+	if s.version < schema.Schedules {
+		return nil
+	}
+	const strays = " FROM ticks WHERE schedule NOT IN (SELECT name FROM schedules)"
+	var stray int64
+	switch err := s.QueryRowContext(ctx, "SELECT count(*)"+strays).Scan(&stray); {
+	case err != nil:
+		return err
+	case stray > 0:
+		c.report("schedule history", fmt.Sprintf("has %d entries of deleted schedules", stray), repairByRestore)
+		c.corrections = append(c.corrections, func(ctx context.Context, tx *sql.Tx) error {
+			_, err := tx.ExecContext(ctx, "DELETE"+strays)
+			return err
+		})
+	}
+	newest := make(map[job.Key]int64)
+	err := s.each(ctx, sqlTickRows, func(r database.Row) error {
+		var key job.Key
+		var seq int64
+		doc, err := r.ScanDoc(&key, &seq)
+		if err != nil {
+			return err
+		}
+		t, err := record.DecodeDoc[job.Tick](doc)
+		if err != nil {
+			return err
+		}
+		last, again := newest[key]
+		if t.Seq != seq || t.Action < job.TickFired || t.Action > job.TickUnknown {
+			return fmt.Errorf("history entry %d of schedule %.40q has the wrong number or an unknown action", seq, key)
+		}
+		if again && seq != last+1 || t.Job > c.lastID || !validTimes(t.Planned, t.Through, t.At) {
+			c.reportKey("schedule", key, fmt.Sprintf("has a gap or an invalid value at history entry %d", seq), repairSchedule)
+		}
+		newest[key] = seq
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return eachNamedDoc(ctx, s, "SELECT name, doc FROM schedules", func(key job.Key, x *job.Schedule) error {
+		c.reportKey("schedule", key, problemIf(newest[key] != x.Seq, "has an incomplete history"), repairSchedule)
+		return nil
+	})
+}
+
+const sqlTickRows = "SELECT schedule, seq, doc FROM ticks ORDER BY schedule, seq"
+
+func (c *checker) reconcileSchedules() {
+	for _, key := range slices.Sorted(maps.Keys(c.schedules)) {
+		if s := c.schedules[key]; s.open != 0 || len(s.found) != len(s.listed) {
+			c.reportKey("schedule", key, "has the wrong count or list of open jobs", repairByRestore)
+			addCorrection(&c.Findings, "schedules", "name", []any{key}, func(x *job.Schedule) bool {
+				x.Open, x.OpenJobs = x.Open-s.open, slices.Sorted(slices.Values(s.found))
+				return true
+			})
+		}
+	}
+}

@@ -1,0 +1,98 @@
+package integrity
+
+import (
+	"bufio"
+	"context"
+	"crypto/sha256"
+	"slices"
+	"sync"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/internal/notify"
+)
+
+// maxVerifications is how many verifications are remembered.
+const maxVerifications = 8
+
+// Verifier are the newest verifications of this machine.
+type Verifier struct {
+	mu    sync.Mutex
+	list  []*Verification    // oldest first
+	added notify.Broadcaster // list has grown
+}
+
+// Verification is a verification under way, or over.
+type Verification struct {
+	index     uint64
+	Done      chan struct{} // closed when sum or err is there
+	Sum       []byte
+	Err       error
+	Anomalies job.AnomalyReport
+	cancel    context.CancelFunc
+}
+
+// Stop ends what is under way, and waits for it.
+func (h *Verifier) Stop() {
+	h.mu.Lock()
+	list := slices.Clone(h.list)
+	h.mu.Unlock()
+	for _, x := range list {
+		x.cancel()
+		<-x.Done
+	}
+}
+
+func (h *Verifier) Find(index uint64) *Verification {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, x := range h.list {
+		if x.index == index {
+			return x
+		}
+	}
+	return nil
+}
+
+// Start verifies db as of the log index that it has just been flushed to. It hashes and checks the
+// rows in the background, in a read transaction, so apply may continue.
+//
+// finish is called with the outcome, and returns the error to store in the Verification.
+func (h *Verifier) Start(db *database.DB, index uint64, finish func(context.Context, job.AnomalyReport, error) error) error {
+	sum := sha256.New()
+	w := &rowHasher{w: bufio.NewWriterSize(sum, 64<<10)}
+	ctx, cancel := context.WithCancel(context.Background())
+	tx, err := db.BeginSnapshot(ctx)
+	if err != nil {
+		cancel()
+		return err
+	}
+	x := &Verification{index: index, Done: make(chan struct{}), cancel: cancel}
+	h.mu.Lock()
+	if len(h.list) == maxVerifications {
+		h.list[0].cancel()
+		h.list = h.list[1:]
+	}
+	h.list = append(h.list, x)
+	h.mu.Unlock()
+	h.added.Broadcast()
+	go func() {
+		defer close(x.Done)
+		defer cancel()
+		defer tx.Close()
+		err := w.hashAll(ctx, tx)
+		if err == nil {
+			err = database.IntegrityCheck(ctx, tx, db.Path)
+		}
+		if err == nil {
+			x.Anomalies, err = Check(ctx, tx, index)
+		}
+		if x.Err = finish(ctx, x.Anomalies, database.Explain(db.Path, err)); x.Err == nil {
+			x.Sum = sum.Sum(nil)
+		}
+	}()
+	return nil
+}
+
+// Added returns a channel that is closed when the next verification starts.
+func (h *Verifier) Added() <-chan struct{} { return h.added.Wait() }

@@ -1,0 +1,74 @@
+package tables
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+)
+
+// Live points to the database and the tables that are in use. The state machine owns it and shares
+// it with the components that read.
+//
+// The lock order is the machine's flush lock, SwapMu, ApplyMu.
+type Live struct {
+	// SwapMu is held for writing while a snapshot replaces DB and Tables, or a migration changes
+	// the schema. Readers hold it for reading, and must not acquire it twice.
+	SwapMu sync.RWMutex
+	DB     *database.DB
+	Tables *Set
+
+	// ApplyMu is held while a log entry is applied. Hold it to see the state between two entries.
+	ApplyMu sync.Mutex
+
+	// Schema is the version of DB's schema. Reading it needs no lock.
+	Schema atomic.Int64
+
+	// Err returns the error that stopped the state machine, or nil while it runs.
+	Err func() error
+	// OnDamage is called with every read error that indicates a damaged database.
+	OnDamage func(error)
+}
+
+// SchemaVersion returns the version of the schema.
+func (l *Live) SchemaVersion() int { return int(l.Schema.Load()) }
+
+// ReadError returns the error to report for a failed read, which is job.ErrClosed after the state
+// machine has been closed. It passes damage to OnDamage.
+func (l *Live) ReadError(err error) error {
+	if errors.Is(l.Err(), job.ErrClosed) {
+		return job.ErrClosed
+	}
+	if database.IsLost(err) {
+		l.OnDamage(err)
+	}
+	return err
+}
+
+// QueryRows calls f for each row of a query until f returns false. It holds SwapMu, so f must not
+// call the state machine.
+func (l *Live) QueryRows(ctx context.Context, query string, args []any, f func(database.Row) (bool, error)) error {
+	l.SwapMu.RLock()
+	defer l.SwapMu.RUnlock()
+	if err := l.DB.QueryRows(ctx, query, args, f); err != nil {
+		return l.ReadError(err)
+	}
+	return nil
+}
+
+// Job returns the latest version of a job, or job.ErrJobNotFound.
+func (l *Live) Job(ctx context.Context, id job.ID) (*job.Job, error) {
+	l.SwapMu.RLock()
+	defer l.SwapMu.RUnlock()
+	j, err := l.Tables.Jobs.Get(ctx, id)
+	if err != nil {
+		return nil, l.ReadError(err)
+	}
+	if j == nil {
+		return nil, job.ErrJobNotFound
+	}
+	return j, nil
+}

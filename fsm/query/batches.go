@@ -1,0 +1,152 @@
+package query
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
+)
+
+// BatchFilter says which batches a question is about. Every field that is set must match;
+// within States, any of them. The zero filter matches those of the default namespace.
+type BatchFilter struct {
+	// Namespace is where they are; "" is the default one.
+	Namespace string
+	States    []job.BatchState
+	Parent    job.ID
+	Tags      []string // all of them
+	// Text occurs in the description, without regard to case.
+	Text string
+}
+
+// matches decides by the newest version of a row.
+func (f *BatchFilter) matches(b *job.Batch) bool {
+	return b.Namespace == f.Namespace && (len(f.States) == 0 || slices.Contains(f.States, b.State)) &&
+		(f.Parent == 0 || b.Parent == f.Parent) &&
+		!slices.ContainsFunc(f.Tags, func(t string) bool { return !slices.Contains(b.Tags, t) }) &&
+		(f.Text == "" || strings.Contains(strings.ToLower(b.Description), strings.ToLower(f.Text)))
+}
+
+// The parts of the queries for lists of batches, which walk an index: of those in a state, or
+// of those with a parent. The last two are for the leader.
+const (
+	sqlBatchesOfParent   = "SELECT id FROM batches INDEXED BY batches_parent WHERE parent = ?"
+	sqlBatchesInState    = "SELECT id FROM batches INDEXED BY batches_state WHERE state = ? AND namespace = ?"
+	sqlBatchesOrder      = " AND id < ? ORDER BY id DESC LIMIT ?"
+	sqlCancellingBatches = "SELECT id FROM batches INDEXED BY batches_state WHERE state = 3"
+	sqlBatchRows         = "SELECT id, doc FROM batches NOT INDEXED WHERE id > ? ORDER BY id LIMIT ?"
+)
+
+// candidateIDs returns up to limit ids below another one, newest first, among which are those of the
+// filter.
+func (f *BatchFilter) candidateIDs(ctx context.Context, s *database.DB, before job.ID, limit int) (ids []job.ID, err error) {
+	read := func(query string, args ...any) {
+		if err != nil {
+			return
+		}
+		err = s.QueryRows(ctx, query+sqlBatchesOrder, append(args, int64(before), limit), func(r database.Row) (bool, error) {
+			ids = append(ids, 0)
+			return true, r.Scan(&ids[len(ids)-1])
+		})
+	}
+	states := f.States
+	if len(states) == 0 {
+		states = job.BatchStates
+	}
+	switch {
+	case f.Parent != 0:
+		read(sqlBatchesOfParent, int64(f.Parent))
+	default:
+		for _, state := range states {
+			read(sqlBatchesInState, int64(state), f.Namespace)
+		}
+	}
+	slices.SortFunc(ids, func(a, b job.ID) int { return int(b - a) })
+	return ids[:min(limit, len(ids))], err
+}
+
+// batchPageBytes ends a list of batches early.
+const batchPageBytes = 1 << 20
+
+// Batches lists batches, newest first: at most limit that match, fewer when they are large,
+// before the batch after (0 for the beginning). next is where to go on, 0 at the end. It may
+// be a flush old.
+func (rd *Reader) Batches(ctx context.Context, f BatchFilter, after job.ID, limit int) (list []*job.Batch, next job.ID, err error) {
+	if rd.live.SchemaVersion() < schema.Policies {
+		return nil, 0, nil
+	}
+	const chunk = 200
+	if next = after; next <= 0 {
+		next = 1<<63 - 1
+	}
+	rd.live.SwapMu.RLock()
+	defer rd.live.SwapMu.RUnlock()
+	for size := 0; len(list) < limit && size < batchPageBytes; {
+		ids, err := f.candidateIDs(ctx, rd.live.DB, next, chunk)
+		if err != nil {
+			return nil, 0, rd.live.ReadError(err)
+		}
+		for _, id := range ids {
+			if len(list) >= limit || size >= batchPageBytes {
+				return list, next, nil
+			}
+			b, err := rd.live.Tables.Batches.Get(ctx, id)
+			if err != nil {
+				return nil, 0, rd.live.ReadError(err)
+			}
+			if next = id; b != nil && f.matches(b) {
+				list = append(list, b)
+				size += record.BatchSize(b)
+			}
+		}
+		if len(ids) < chunk {
+			return list, 0, nil
+		}
+	}
+	return list, next, nil
+}
+
+// CancellingBatches lists the batches of all namespaces that are being cancelled, after a
+// flush if there are any.
+func (rd *Reader) CancellingBatches(ctx context.Context) (ids []job.ID, err error) {
+	rd.live.SwapMu.RLock()
+	cancelling := rd.live.Tables.Batches.Counts[job.BatchCancelling].Load()
+	rd.live.SwapMu.RUnlock()
+	if rd.live.SchemaVersion() < schema.Policies || cancelling == 0 {
+		return nil, nil
+	}
+	if err := rd.flush(ctx); err != nil {
+		return nil, err
+	}
+	err = rd.live.QueryRows(ctx, sqlCancellingBatches, nil, func(r database.Row) (bool, error) {
+		ids = append(ids, 0)
+		return true, r.Scan(&ids[len(ids)-1])
+	})
+	return ids, err
+}
+
+// AllBatches is like AllRuns for batches.
+func (rd *Reader) AllBatches(ctx context.Context, after job.ID, limit int) (list []*job.Batch, err error) {
+	if rd.live.SchemaVersion() < schema.Policies {
+		return nil, nil
+	}
+	size := 0
+	err = rd.live.QueryRows(ctx, sqlBatchRows, []any{int64(after), limit}, func(r database.Row) (bool, error) {
+		var id int64
+		doc, err := r.ScanDoc(&id)
+		if err != nil {
+			return false, err
+		}
+		b, err := record.DecodeDoc[job.Batch](doc)
+		if err != nil {
+			return false, err
+		}
+		list, size = append(list, b), size+b.Msgsize()
+		return size < MaxSweepBytes, nil
+	})
+	return list, err
+}

@@ -1,0 +1,155 @@
+package query
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
+)
+
+// DeadLetterGroup is a kind of dead letter: jobs of one type that failed in one way.
+type DeadLetterGroup struct {
+	// ID selects them, see job.Filter.ErrorGroup; "" for those from before there were
+	// groups, which are told apart by the kind of error only.
+	ID        string
+	Type      string
+	ErrorKind string
+	// Message is that of the newest.
+	Message string
+	Count   int64
+	// Oldest and Newest are when the first and the last of them ended. Of those with an ID
+	// that includes some which are no dead letters any more.
+	Oldest, Newest job.Time
+	// NewestJob is the newest of them.
+	NewestJob job.ID
+}
+
+// DeadLetterSummary are groups of dead letters, the largest first.
+type DeadLetterSummary struct {
+	Groups []DeadLetterGroup
+	Total  int64
+	// AtLeast means that there was no time to count all.
+	AtLeast bool
+	// Scanned is how many were looked at one by one, because the maintained counters don't
+	// answer for the filter.
+	Scanned int64
+}
+
+// DeadLetterGroups groups the dead letters that match. Of the filter's states only those of
+// dead letters count; none means all of them. Filters by queue, type, error kind and error
+// group cost nothing; others take a scan, for most of the time given at most.
+func (rd *Reader) DeadLetterGroups(ctx context.Context, f job.Filter, most time.Duration) (*DeadLetterSummary, error) {
+	asked := f.States
+	f.States = nil
+	for _, s := range []job.State{job.Failed, job.TimedOut} {
+		if matchesAnyState(asked, s) {
+			f.States = append(f.States, s)
+		}
+	}
+	g := &deadLetterGrouper{byID: make(map[deadLetterKey]*DeadLetterGroup)}
+	if len(f.States) == 0 {
+		return &g.DeadLetterSummary, nil
+	}
+	if len(f.States) == 1 || !rd.groupsFromCounters(&f, g) {
+		if err := rd.scanGroups(ctx, &f, g, most); err != nil {
+			return nil, err
+		}
+	}
+	for _, x := range g.byID {
+		g.Groups = append(g.Groups, *x)
+	}
+	slices.SortFunc(g.Groups, func(a, b DeadLetterGroup) int {
+		return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Type, b.Type), cmp.Compare(a.ErrorKind, b.ErrorKind), cmp.Compare(a.ID, b.ID))
+	})
+	return &g.DeadLetterSummary, nil
+}
+
+// deadLetterKey tells groups apart.
+type deadLetterKey struct{ id, typ, kind string }
+
+type deadLetterGrouper struct {
+	DeadLetterSummary
+	byID map[deadLetterKey]*DeadLetterGroup
+}
+
+// add merges x into the group that it belongs to.
+func (g *deadLetterGrouper) add(x DeadLetterGroup) {
+	g.Total += x.Count
+	key := deadLetterKey{x.ID, x.Type, x.ErrorKind}
+	old := g.byID[key]
+	if old == nil {
+		g.byID[key] = &x
+		return
+	}
+	old.Count += x.Count
+	old.Oldest = min(old.Oldest, x.Oldest)
+	if x.Newest > old.Newest || x.Newest == old.Newest && x.NewestJob > old.NewestJob {
+		old.Newest, old.NewestJob, old.Message = x.Newest, x.NewestJob, x.Message
+	}
+}
+
+// groupsFromCounters does it without looking at a job; false when the filter asks for more
+// than the counters know, or when there are dead letters from before there were groups.
+func (rd *Reader) groupsFromCounters(f *job.Filter, g *deadLetterGrouper) bool {
+	beyond := *f
+	beyond.States, beyond.Queues, beyond.Types, beyond.ErrorKinds, beyond.ErrorGroup = nil, nil, nil, nil, ""
+	if beyond.String() != "" || rd.live.SchemaVersion() < schema.Policies {
+		return false
+	}
+	rd.live.SwapMu.RLock()
+	defer rd.live.SwapMu.RUnlock()
+	rd.live.ApplyMu.Lock() // both kinds of counters between the same two entries
+	defer rd.live.ApplyMu.Unlock()
+	ungrouped := int64(0)
+	rd.live.Tables.Queues.EachCount(func(_ job.Key, counts *[10]atomic.Int64) {
+		ungrouped += counts[job.Failed].Load() + counts[job.TimedOut].Load()
+	})
+	rd.live.Tables.ErrorGroups.Each(func(_ job.Key, x *record.ErrorGroup) {
+		ungrouped -= x.Count
+		if x.Namespace == f.Namespace && matchesAny(f.Queues, x.Queue) && matchesAny(f.Types, x.Type) &&
+			matchesAny(f.ErrorKinds, x.Kind) && (f.ErrorGroup == "" || f.ErrorGroup == x.ID) {
+			g.add(DeadLetterGroup{
+				ID: x.ID, Type: x.Type, ErrorKind: x.Kind, Message: x.Message, Count: x.Count, Oldest: x.First, Newest: x.Last, NewestJob: x.Newest,
+			})
+		}
+	})
+	if ungrouped != 0 {
+		*g = deadLetterGrouper{byID: make(map[deadLetterKey]*DeadLetterGroup)}
+	}
+	return ungrouped == 0
+}
+
+func matchesAny(list []string, s string) bool { return len(list) == 0 || slices.Contains(list, s) }
+
+// scanGroups looks at the dead letters one by one.
+func (rd *Reader) scanGroups(ctx context.Context, f *job.Filter, g *deadLetterGrouper, most time.Duration) error {
+	x := &jobSearch{filter: f, maxJobs: 1000, maxBytes: maxPageBytes}
+	if most > 0 {
+		x.deadline = time.Now().Add(most)
+	}
+	return rd.withSearch(ctx, x, func() error {
+		for {
+			j, _, more, err := x.next(ctx)
+			if err != nil || !more {
+				return err
+			}
+			if j != nil {
+				g.Scanned++
+				one := DeadLetterGroup{ID: j.ErrorGroup, Type: j.Type, Count: 1, Oldest: j.FinishedAt, Newest: j.FinishedAt, NewestJob: j.ID}
+				if j.Error != nil {
+					one.ErrorKind, one.Message = j.Error.Kind, record.TruncateDetail(j.Error.Message)
+				}
+				g.add(one)
+			}
+			if j == nil || x.pastDeadline() {
+				g.AtLeast = true
+				return nil
+			}
+		}
+	})
+}

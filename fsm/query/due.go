@@ -1,0 +1,157 @@
+package query
+
+import (
+	"context"
+	"math"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/record"
+)
+
+// The questions of the scheduler. What SQLite answers may be a flush old; rows
+// that have changed since are replaced by their newest version, and left out when
+// they no longer belong. A row that belongs only since the last flush is missing:
+// call Flush first, or follow the feed.
+const (
+	sqlDueJobs      = `SELECT id, ready_at FROM jobs INDEXED BY jobs_due WHERE state = 1 ORDER BY ready_at, id LIMIT ?`
+	sqlExpiringJobs = `SELECT id, expires_at FROM jobs INDEXED BY jobs_expiring WHERE expires_at > 0 ORDER BY expires_at, id LIMIT ?`
+	sqlActiveJobs   = `SELECT id, doc FROM jobs INDEXED BY jobs_open WHERE state <> 2 AND state <> 5 AND state = `
+	sqlActiveOrder  = ` AND id > ? ORDER BY id LIMIT ?`
+)
+
+// DueJobs lists up to limit scheduled jobs whose time has come by until, and the
+// time of the first one after those (0 when there is none).
+func (rd *Reader) DueJobs(ctx context.Context, until job.Time, limit int) (due []job.ID, next job.Time, err error) {
+	due, next, err = rd.scanTimeIndex(ctx, sqlDueJobs, until, limit, func(j *job.Job) job.Time {
+		if j.State != job.Scheduled {
+			return 0
+		}
+		return record.IndexedReadyAt(j)
+	})
+	if next == record.NeverReady {
+		next = 0
+	}
+	return due, next, err
+}
+
+// ExpiringJobs lists up to limit waiting jobs whose deadline has passed by until,
+// and the deadline of the first one after those (0 when there is none). Among them are
+// ended jobs of which others are still to be told (job.Telling).
+func (rd *Reader) ExpiringJobs(ctx context.Context, until job.Time, limit int) (ids []job.ID, next job.Time, err error) {
+	return rd.scanTimeIndex(ctx, sqlExpiringJobs, until, limit, record.NextCheckTime)
+}
+
+// scanTimeIndex reads an index of times from its beginning. at is the time of a row as
+// memory has it, 0 when the row no longer belongs.
+func (rd *Reader) scanTimeIndex(ctx context.Context, query string, until job.Time, limit int, at func(*job.Job) job.Time) (ids []job.ID, next job.Time, err error) {
+	rd.live.SwapMu.RLock()
+	defer rd.live.SwapMu.RUnlock()
+	err = rd.live.DB.QueryRows(ctx, query, []any{-1}, func(r database.Row) (bool, error) {
+		var id, t int64
+		if err := r.Scan(&id, &t); err != nil {
+			return false, err
+		}
+		when := job.Time(t)
+		if j, ok := rd.live.Tables.Jobs.Peek(job.ID(id)); ok {
+			if j == nil {
+				return true, nil
+			}
+			if when = at(j); when == 0 {
+				return true, nil
+			}
+		}
+		if when <= until && len(ids) < limit {
+			ids = append(ids, job.ID(id))
+			return true, nil
+		}
+		next = when
+		return false, nil
+	})
+	if err != nil {
+		return nil, 0, rd.live.ReadError(err)
+	}
+	return ids, next, nil
+}
+
+// EachActive calls f for every job that an agent has, by id, until it returns an error. A
+// job that was dispatched since the last Flush may be missing.
+func (rd *Reader) EachActive(ctx context.Context, f func(*job.Job) error) error {
+	const page = 1000
+	for after := job.ID(0); ; {
+		rows, err := rd.ActiveJobs(ctx, after, page)
+		if err != nil || len(rows) == 0 {
+			return err
+		}
+		for _, j := range rows {
+			after = j.ID
+			if err := f(j); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// maxActivePageBytes ends a page of active jobs early.
+const maxActivePageBytes = 4 << 20
+
+// ActiveJobs lists up to limit jobs that an agent has, by id, behind a job; fewer when
+// they are large, and none only when there are no more.
+func (rd *Reader) ActiveJobs(ctx context.Context, after job.ID, limit int) ([]*job.Job, error) {
+	rd.live.SwapMu.RLock()
+	defer rd.live.SwapMu.RUnlock()
+	t := rd.live.Tables.Jobs
+	unpin := t.Pin()
+	defer unpin()
+	for {
+		parts := [2][]*job.Job{}
+		end := job.ID(math.MaxInt64) // behind it not all is read
+		for i, s := range []string{"3", "4"} {
+			size := 0
+			err := rd.live.DB.QueryRows(ctx, sqlActiveJobs+s+sqlActiveOrder, []any{int64(after), limit}, func(r database.Row) (bool, error) {
+				j, err := scanJob(r)
+				if err != nil {
+					return false, err
+				}
+				parts[i] = append(parts[i], j)
+				if size += record.JobSize(j); size >= maxActivePageBytes/2 {
+					end = min(end, j.ID)
+					return false, nil
+				}
+				return true, nil
+			})
+			if err != nil {
+				return nil, rd.live.ReadError(err)
+			}
+		}
+		merged := mergeByID(parts[0], parts[1], limit)
+		merged = slices.DeleteFunc(merged, func(j *job.Job) bool { return j.ID > end })
+		if len(merged) == 0 {
+			return nil, nil
+		}
+		after = merged[len(merged)-1].ID
+		jobs := merged[:0]
+		for _, j := range merged {
+			if j = t.Fill(j.ID, j); j != nil && j.State.Active() {
+				jobs = append(jobs, j)
+			}
+		}
+		if len(jobs) > 0 {
+			return jobs, nil
+		}
+	}
+}
+
+// mergeByID merges two lists that are sorted by id, up to limit.
+func mergeByID(a, b []*job.Job, limit int) []*job.Job {
+	out := make([]*job.Job, 0, min(limit, len(a)+len(b)))
+	for len(out) < limit && len(a)+len(b) > 0 {
+		if len(b) == 0 || len(a) > 0 && a[0].ID < b[0].ID {
+			out, a = append(out, a[0]), a[1:]
+		} else {
+			out, b = append(out, b[0]), b[1:]
+		}
+	}
+	return out
+}

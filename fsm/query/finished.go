@@ -1,0 +1,105 @@
+package query
+
+import (
+	"context"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/internal/segment"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
+)
+
+const sqlFinishedJobs = `SELECT id, state, finished_at, coalesce(retention, 0), created_at, coalesce(keyed, 0), place
+	FROM jobs NOT INDEXED WHERE id > ? AND state >= 5 ORDER BY id LIMIT ?`
+
+// FinishedJob is what the sweep for retention looks at.
+type FinishedJob struct {
+	ID         job.ID
+	State      job.State
+	FinishedAt job.Time
+	// Retention is the job's own, 0 for the default of its state.
+	Retention job.Duration
+	CreatedAt job.Time
+	// HasIdempotencyKey means that it came with an idempotency key. Before schema 3 that is not
+	// known.
+	HasIdempotencyKey bool
+	// UniqueUntil is until when it is in the way of others that are the same; 0 for one whose
+	// state says that.
+	UniqueUntil job.Time
+	// Queue is the key of its queue. It and Type are empty unless they were asked for.
+	Queue job.Key
+	Type  string
+}
+
+// decodeKeyedColumn sets what a job is kept for.
+func (e *FinishedJob) decodeKeyedColumn(keyed int64) {
+	e.HasIdempotencyKey, e.UniqueUntil = keyed&1 != 0, job.Time(keyed>>1)
+}
+
+// IDRange is the first id of the block that the job belongs to.
+func (e *FinishedJob) IDRange() job.ID { return segment.RangeStart(e.ID) }
+
+// FinishedJobsQuery says which jobs that have ended FinishedJobs lists.
+type FinishedJobsQuery struct {
+	// After is the job behind which they are, by id; Limit bounds how many.
+	After job.ID
+	Limit int
+	// Now and Keep have completed jobs left out that need not be forgotten by now, when such
+	// are kept for so long at least.
+	Now          job.Time
+	MinRetention job.Duration
+	// WithNames has queue and type told.
+	WithNames bool
+	// SkipRange has completed jobs left out as well: it is asked about a block of ids, by its
+	// first, of which the newest has ended at a time. Nil skips none.
+	SkipRange func(block job.ID, newest job.Time) bool
+}
+
+// FinishedJobs lists jobs that have ended, by id. next is where to go on, 0 at the end.
+func (rd *Reader) FinishedJobs(ctx context.Context, q FinishedJobsQuery) (rows []FinishedJob, next job.ID, err error) {
+	rd.live.SwapMu.RLock()
+	defer rd.live.SwapMu.RUnlock()
+	query, s := sqlFinishedJobs, rd.live.DB
+	if !q.WithNames {
+		query = strings.Replace(query, "place", "''", 1)
+	}
+	query = record.AdaptToSchema(s.Version(), query)
+	if s.Version() < schema.Settings {
+		query = strings.Replace(query, "coalesce(keyed, 0)", "0", 1)
+	}
+	add := func(e FinishedJob) (more bool) {
+		rows = append(rows, e)
+		return len(rows) < q.Limit
+	}
+	err = s.InReadTx(ctx, func(db database.Queryer) error {
+		x := segment.Scan{DB: db, Ascending: true, From: q.After, SkipSegments: s.Version() < schema.Segments, NoSegmentIndex: s.Version() < schema.SegmentIndex, SkipRange: q.SkipRange}
+		x.Where, x.Args = " AND (finished_from <= ? OR due <= ?)", []any{int64(q.Now.Add(-q.MinRetention)), int64(q.Now)}
+		x.Visit = func(p *segment.PackedJob) (bool, error) {
+			j, err := p.Decode()
+			if err != nil {
+				return false, err
+			}
+			e := FinishedJob{ID: j.ID, State: j.State, FinishedAt: j.FinishedAt, Retention: j.Retention, CreatedAt: j.CreatedAt, Queue: j.QueueKey(), Type: j.Type}
+			e.decodeKeyedColumn(record.KeyedColumn(j))
+			return add(e), nil
+		}
+		return x.MergeWithRows(ctx, query, []any{int64(q.After), q.Limit}, func(r database.Row) (job.ID, func() (bool, error), error) {
+			var e FinishedJob
+			var keyed int64
+			var place string
+			err := r.Scan(&e.ID, &e.State, &e.FinishedAt, &e.Retention, &e.CreatedAt, &keyed, &place)
+			e.Queue, e.Type = record.SplitPlace(place)
+			e.decodeKeyedColumn(keyed)
+			return e.ID, func() (bool, error) { return add(e), nil }, err
+		})
+	})
+	if err != nil {
+		return nil, 0, rd.live.ReadError(err)
+	}
+	if len(rows) == q.Limit {
+		next = rows[q.Limit-1].ID
+	}
+	return rows, next, nil
+}

@@ -1,0 +1,233 @@
+package query
+
+import (
+	"context"
+	"math"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
+)
+
+// maxPageBytes ends a list of jobs early: whoever asks for many must not get them all at
+// once when they are large.
+const maxPageBytes = 1 << 20
+
+// JobPage is a part of a list of jobs, newest first.
+type JobPage struct {
+	Jobs []*job.Job
+	// Next is where to go on, 0 at the end.
+	Next job.ID
+	// Scanned is how many jobs were looked at one by one, because no index answers for all
+	// of the filter.
+	Scanned int64
+}
+
+// ListJobs lists jobs, newest first: at most limit that match, fewer when they are large,
+// before the job after (0 for the beginning). It looks for most of the time given at most,
+// and may return none although there are more; zero is no bound.
+func (rd *Reader) ListJobs(ctx context.Context, f job.Filter, after job.ID, limit int, most time.Duration) (*JobPage, error) {
+	limit = max(limit, 1)
+	x := &jobSearch{filter: &f, high: max(after, 0), maxJobs: limit + 1, maxBytes: maxPageBytes}
+	if most > 0 {
+		x.deadline = time.Now().Add(most)
+	}
+	page := &JobPage{}
+	err := rd.withSearch(ctx, x, func() error {
+		for size := 0; ; {
+			if n := len(page.Jobs); n > 0 && most > 0 && x.scanned > 0 && (n == limit || size >= maxPageBytes) {
+				page.Next = page.Jobs[n-1].ID // whether there is another one may take long to find out
+				return nil
+			}
+			j, at, more, err := x.next(ctx)
+			switch n := len(page.Jobs); {
+			case err != nil || !more:
+				return err
+			case j == nil:
+				page.Next = at
+				return nil
+			case n > 0 && (n == limit || size >= maxPageBytes):
+				page.Next = page.Jobs[n-1].ID
+				return nil
+			}
+			page.Jobs = append(page.Jobs, j)
+			size += record.JobSize(j)
+		}
+	})
+	page.Scanned = x.scanned
+	if err != nil {
+		return nil, err
+	}
+	return page, nil
+}
+
+// Jobs is ListJobs for who waits for as long as it takes.
+func (rd *Reader) Jobs(ctx context.Context, f job.Filter, after job.ID, limit int) (jobs []*job.Job, next job.ID, err error) {
+	page, err := rd.ListJobs(ctx, f, after, limit, 0)
+	if err != nil {
+		return nil, 0, err
+	}
+	return page.Jobs, page.Next, nil
+}
+
+// JobRevision is a job that a filter selects, with the revision that it had then.
+type JobRevision struct {
+	ID  job.ID
+	Rev uint64
+}
+
+// SelectJobs lists jobs with ids behind after and up to through, oldest first, as they are
+// now and not as a flush left them; one that fits only since the last Flush may be missing.
+// It looks for most of the time given at most. reached is up to where it found all, through
+// at the end.
+func (rd *Reader) SelectJobs(ctx context.Context, f job.Filter, after, through job.ID, limit int, most time.Duration) (jobs []JobRevision, reached job.ID, err error) {
+	x := &jobSearch{filter: &f, ascending: true, low: after, high: through + 1, maxJobs: limit, maxBytes: maxPageBytes, deadline: time.Now().Add(most), pinCache: true}
+	err = rd.withSearch(ctx, x, func() error {
+		for {
+			j, at, more, err := x.next(ctx)
+			switch {
+			case err != nil:
+				return err
+			case !more:
+				reached = through
+				return nil
+			case j == nil:
+				reached = at
+				return nil
+			}
+			reached = j.ID
+			if j = rd.live.Tables.Jobs.Fill(j.ID, j); j != nil && f.Matches(j) {
+				jobs = append(jobs, JobRevision{j.ID, j.Rev})
+			}
+			if len(jobs) == limit {
+				return nil
+			}
+		}
+	})
+	return jobs, reached, err
+}
+
+// answerableByCounters reports whether the maintained counters of queues can answer for a filter.
+func answerableByCounters(f job.Filter) bool {
+	f.States, f.Queues = nil, nil
+	return f.String() == ""
+}
+
+// CountJobs counts jobs. It costs nothing when the filter names states and queues only.
+func (rd *Reader) CountJobs(ctx context.Context, f job.Filter) (int64, error) {
+	n, _, err := rd.CountJobsWithin(ctx, f, 0)
+	return n, err
+}
+
+// CountJobsWithin is CountJobs for who does not want to wait for longer than most; zero is no
+// bound. all is false when there are more than those n.
+func (rd *Reader) CountJobsWithin(ctx context.Context, f job.Filter, most time.Duration) (n int64, all bool, err error) {
+	if answerableByCounters(f) {
+		return rd.countFromCounters(&f), true, nil
+	}
+	if n, ok := rd.countFromTypes(f); ok {
+		return n, true, nil
+	}
+	x := &jobSearch{filter: &f, maxJobs: math.MaxInt, maxBytes: 4 * maxPageBytes}
+	if most > 0 {
+		x.deadline = time.Now().Add(most)
+	}
+	err = rd.withSearch(ctx, x, func() error {
+		for _, s := range x.streams {
+			for !s.done || len(s.packed) > 0 {
+				if x.pastDeadline() {
+					return nil
+				}
+				some, err := x.count(ctx, s)
+				if err != nil {
+					return err
+				}
+				n += some
+			}
+		}
+		all = true
+		return nil
+	})
+	return n, all, err
+}
+
+// count counts the next part of a source.
+func (x *jobSearch) count(ctx context.Context, s *sourceCursor) (n int64, err error) {
+	if s.segmentScan != nil || x.needsDocument() {
+		if err = x.readNext(ctx, s); err == nil {
+			err = x.scanPacked(s)
+		}
+		n, s.found = int64(len(s.found)), nil
+		return n, err
+	}
+	began := time.Now()
+	n, last, err := x.countIndexRange(ctx, s, s.position, s.end, s.scanLimit)
+	all := n < int64(s.scanLimit)
+	if all {
+		last = s.end
+	}
+	if err == nil && s.where != "" {
+		query := "SELECT count(*)" + s.sql + s.where + x.rangeSQL()
+		err = x.q.QueryRowContext(ctx, query, slices.Concat(s.args, s.whereArgs, []any{int64(s.position), int64(last)})...).Scan(&n)
+	}
+	s.position, s.done = last, all
+	s.adjustScanLimit(time.Since(began))
+	return n, err
+}
+
+func (rd *Reader) countFromCounters(f *job.Filter) (n int64) {
+	rd.live.SwapMu.RLock()
+	defer rd.live.SwapMu.RUnlock()
+	for _, q := range rd.live.Tables.Queues.All() {
+		if q.Namespace == f.Namespace && (len(f.Queues) == 0 || slices.Contains(f.Queues, q.Name)) {
+			n += sumStates(&q.Counts, f.States)
+		}
+	}
+	return n
+}
+
+// countFromTypes counts by the counters of types, if the filter asks for no more than they
+// know and no job is missing in them.
+func (rd *Reader) countFromTypes(f job.Filter) (n int64, ok bool) {
+	types := f.Types
+	f.Types = nil
+	if !answerableByCounters(f) {
+		return 0, false
+	}
+	rd.live.SwapMu.RLock()
+	defer rd.live.SwapMu.RUnlock()
+	rd.live.ApplyMu.Lock() // both kinds of counters between the same two entries
+	defer rd.live.ApplyMu.Unlock()
+	missing := int64(0)
+	each := func(queue job.Key, counts *[10]atomic.Int64, sign int64) (some int64) {
+		if namespace, name := queue.Split(); namespace != f.Namespace || len(f.Queues) > 0 && !slices.Contains(f.Queues, name) {
+			return 0
+		}
+		for _, s := range job.States {
+			if len(f.States) == 0 || slices.Contains(f.States, s) {
+				some += counts[s].Load()
+			}
+		}
+		missing += sign * some
+		return some
+	}
+	rd.live.Tables.Queues.EachCount(func(key job.Key, counts *[10]atomic.Int64) { each(key, counts, 1) })
+	rd.live.Tables.TypeCounts.EachCount(func(key record.QueueTypeKey, counts *[10]atomic.Int64) {
+		if some := each(key.Queue, counts, -1); slices.Contains(types, key.Type) {
+			n += some
+		}
+	})
+	return n, missing == 0
+}
+
+// sumStates adds up the counts of some states; none means all.
+func sumStates(counts *[10]int64, states []job.State) (n int64) {
+	for _, s := range job.States {
+		if len(states) == 0 || slices.Contains(states, s) {
+			n += counts[s]
+		}
+	}
+	return n
+}

@@ -1,0 +1,129 @@
+package query
+
+import (
+	"context"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
+)
+
+// LogQuery says which lines of a job's log are wanted.
+type LogQuery struct {
+	// Attempt is the number of one attempt, 0 for the newest, -1 for all of them.
+	Attempt int
+	// After leaves out the lines up to this sequence number; Before, when positive,
+	// those from this one on.
+	After, Before int64
+	// Tail, when positive, gives the newest that many lines only.
+	Tail int
+	// Limit, when positive, bounds how many lines are given.
+	Limit int
+	// MaxBytes, when positive, ends an attempt's lines one line after their text exceeds it, so that
+	// the caller can detect that there are more.
+	MaxBytes int
+}
+
+// LogRow is one line of a job's log.
+type LogRow struct {
+	Attempt int
+	Fence   job.Fence
+	// Cut and CutBytes of the line say what is missing before it, for whatever reason:
+	// because it never came, or because the log was longer than what is kept of it.
+	job.LogLine
+}
+
+// JobLog returns lines of a job's log, oldest first. It sees what was applied,
+// flushed or not.
+func (rd *Reader) JobLog(ctx context.Context, id job.ID, q LogQuery) ([]LogRow, error) {
+	j, err := rd.live.Job(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	rd.live.SwapMu.RLock()
+	defer rd.live.SwapMu.RUnlock()
+	var rows []LogRow
+	for i := range j.Attempts {
+		a := &j.Attempts[i]
+		switch {
+		case !a.HasLog:
+		case q.Attempt < 0, q.Attempt == a.Number, q.Attempt == 0 && i == len(j.Attempts)-1:
+			if rows, err = rd.attemptLog(ctx, rows, j.ID, a, q); err != nil {
+				return nil, rd.live.ReadError(err)
+			}
+		}
+	}
+	if q.Tail > 0 && len(rows) > q.Tail {
+		rows = rows[len(rows)-q.Tail:]
+	}
+	if q.Limit > 0 && len(rows) > q.Limit {
+		rows = rows[:q.Limit]
+	}
+	return rows, nil
+}
+
+// tailStart returns the value of After that leaves the last q.Tail lines of the query. It keeps only
+// one chunk at a time.
+func (rd *Reader) tailStart(ctx context.Context, head *record.LogHead, q LogQuery) (int64, error) {
+	left := q.Tail
+	for _, c := range slices.Backward(head.Chunks) {
+		chunk, err := rd.live.Tables.LogChunks.Get(ctx, c.ID)
+		if err != nil {
+			return 0, err
+		}
+		if chunk == nil {
+			continue // cut since the head was read
+		}
+		for _, line := range slices.Backward(chunk.Lines) {
+			if q.Before > 0 && line.Seq >= q.Before {
+				continue
+			}
+			if left--; left == 0 {
+				return max(q.After, line.Seq-1), nil
+			}
+		}
+	}
+	return q.After, nil
+}
+
+// attemptLog appends the lines of one attempt.
+func (rd *Reader) attemptLog(ctx context.Context, rows []LogRow, id job.ID, a *job.Attempt, q LogQuery) ([]LogRow, error) {
+	head, err := rd.live.Tables.LogHeads.Get(ctx, record.AttemptKey{Job: id, Fence: a.Fence})
+	if err != nil || head == nil {
+		return rows, err
+	}
+	if q.Tail > 0 {
+		if q.After, err = rd.tailStart(ctx, head, q); err != nil {
+			return nil, err
+		}
+	}
+	size := 0
+	for i, c := range head.Chunks {
+		chunk, err := rd.live.Tables.LogChunks.Get(ctx, c.ID)
+		if err != nil {
+			return nil, err
+		}
+		if chunk == nil {
+			continue // cut since the head was read
+		}
+		for n, line := range chunk.Lines {
+			if line.Seq <= q.After || q.Before > 0 && line.Seq >= q.Before {
+				continue
+			}
+			r := LogRow{Attempt: a.Number, Fence: a.Fence, LogLine: line}
+			if i == head.Head && n == 0 {
+				r.DroppedLines += head.CutLines
+				r.DroppedBytes += head.CutBytes
+			}
+			rows = append(rows, r)
+			if q.MaxBytes > 0 && size > q.MaxBytes {
+				return rows, nil
+			}
+			size += len(line.Text)
+		}
+		if q.Limit > 0 && q.Tail == 0 && len(rows) >= q.Limit {
+			break
+		}
+	}
+	return rows, nil
+}

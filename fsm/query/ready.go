@@ -1,0 +1,231 @@
+package query
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/record"
+)
+
+// The questions of the scheduler about jobs that may run, see query_scheduler.go.
+const (
+	// (ready_at, id) > (?, ?) would walk all that became ready at the same moment.
+	sqlReadySame = `SELECT id, doc FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND place = ? AND claims IS ? AND priority = ?
+		AND ready_at = ? AND id > ? ORDER BY id LIMIT ?`
+	sqlReadyLater = `SELECT id, doc FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND place = ? AND claims IS ? AND priority = ?
+		AND ready_at > ? ORDER BY ready_at, id LIMIT ?`
+	sqlReadyBelow = `SELECT id, doc FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND place = ? AND claims IS ? AND priority < ?
+		ORDER BY priority DESC, ready_at, id LIMIT ?`
+	// Two seeks instead of (place, claims) > (?, ?), which walks all of the place.
+	sqlNextClaims  = `SELECT place, claims FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND place = ? AND claims > ? ORDER BY claims LIMIT 1`
+	sqlNextReady   = `SELECT place, claims FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND place > ? AND place < ? ORDER BY place, claims LIMIT 1`
+	sqlOldestReady = `SELECT priority, ready_at FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND place = ? AND claims IS ? AND priority < ? ORDER BY priority DESC, ready_at LIMIT 1`
+)
+
+// afterAllPlaces is behind all places.
+const afterAllPlaces = "\x7f"
+
+// ReadyPos is a place in the order of ready jobs: behind the job it names. The
+// zero ReadyPos is before all.
+type ReadyPos struct {
+	Priority int
+	ReadyAt  job.Time
+	ID       job.ID
+}
+
+// ReadyPosOf is the place of a job in the order of ready jobs.
+func ReadyPosOf(j *job.Job) ReadyPos { return ReadyPos{j.Priority, j.ReadyAt, j.ID} }
+
+// ReadyGroup is a queue, a type, and claims, of which jobs are pending.
+type ReadyGroup struct {
+	Queue  job.Key
+	Type   string
+	Claims job.ConstraintKey
+}
+
+// ReadyGroupOf is that of a job.
+func ReadyGroupOf(j *job.Job) ReadyGroup { return ReadyGroup{j.QueueKey(), j.Type, j.ConstraintKey()} }
+
+// args begins the arguments of a query about the group.
+func (g *ReadyGroup) args(more ...any) []any {
+	return append([]any{record.PlaceColumn(g.Queue, g.Type), record.ClaimsColumn(g.Claims)}, more...)
+}
+
+// advanceReadyGroup moves g to the group that follows it before a place, and reports whether there is
+// one.
+func (rd *Reader) advanceReadyGroup(ctx context.Context, g *ReadyGroup, end string) (found bool, err error) {
+	if g.Type != "" {
+		found, err = rd.seekReadyGroup(ctx, g, sqlNextClaims, record.PlaceColumn(g.Queue, g.Type), append([]byte{}, g.Claims...))
+	}
+	if err == nil && !found {
+		found, err = rd.seekReadyGroup(ctx, g, sqlNextReady, record.PlaceColumn(g.Queue, g.Type), end)
+	}
+	return found, err
+}
+
+// queryReady is list for a query of this file.
+func (rd *Reader) queryReady(ctx context.Context, query string, args []any, f func(database.Row) (bool, error)) error {
+	rd.live.SwapMu.RLock()
+	defer rd.live.SwapMu.RUnlock()
+	if err := rd.live.DB.QueryRows(ctx, record.AdaptToSchema(rd.live.DB.Version(), query), args, f); err != nil {
+		return rd.live.ReadError(err)
+	}
+	return nil
+}
+
+func (rd *Reader) seekReadyGroup(ctx context.Context, g *ReadyGroup, query string, args ...any) (found bool, err error) {
+	err = rd.queryReady(ctx, query, args, func(r database.Row) (bool, error) {
+		found = true
+		var place string
+		var claims []byte
+		err := r.Scan(&place, &claims)
+		g.Queue, g.Type = record.SplitPlace(place)
+		g.Claims = job.ConstraintKey(claims)
+		return true, err
+	})
+	return found, err
+}
+
+// NextReadyGroup advances g to the next group of pending jobs, and reports whether there is one.
+// A queue's groups are adjacent. Start with the zero group, or with only Queue set to start at that queue.
+func (rd *Reader) NextReadyGroup(ctx context.Context, g *ReadyGroup) (found bool, err error) {
+	return rd.advanceReadyGroup(ctx, g, afterAllPlaces)
+}
+
+// OldestReady returns since when the pending job of a queue waits that has waited
+// longest; zero is none. It looks at the first job of each group and priority, of as many
+// of them as can be found with so many seeks.
+func (rd *Reader) OldestReady(ctx context.Context, queue job.Key, seeks int) (oldest job.Time, err error) {
+	group := ReadyGroup{Queue: queue}
+	for seeks > 0 {
+		seeks -= 2
+		found, err := rd.advanceReadyGroup(ctx, &group, record.EndOfQueue(queue))
+		if err != nil || !found {
+			return oldest, err
+		}
+		first, err := rd.oldestInGroup(ctx, &group, &seeks)
+		if err != nil {
+			return 0, err
+		}
+		if oldest == 0 || first != 0 && first < oldest {
+			oldest = first
+		}
+	}
+	return oldest, nil
+}
+
+// OldestOfType is OldestReady for the jobs of one type.
+func (rd *Reader) OldestOfType(ctx context.Context, queue job.Key, typ string, seeks int) (oldest job.Time, err error) {
+	group := ReadyGroup{Queue: queue, Type: typ}
+	for found := true; found && seeks > 0; seeks-- {
+		first, err := rd.oldestInGroup(ctx, &group, &seeks)
+		if err != nil {
+			return 0, err
+		}
+		if oldest == 0 || first != 0 && first < oldest {
+			oldest = first
+		}
+		if found, err = rd.seekReadyGroup(ctx, &group, sqlNextClaims, record.PlaceColumn(queue, typ), append([]byte{}, group.Claims...)); err != nil {
+			return 0, err
+		}
+	}
+	return oldest, nil
+}
+
+// oldestInGroup does it for one group, and takes off seeks what it took.
+func (rd *Reader) oldestInGroup(ctx context.Context, g *ReadyGroup, seeks *int) (oldest job.Time, err error) {
+	found := true
+	for priority := job.MaxPriority + 1; found && *seeks > 0; *seeks-- {
+		found = false
+		err = rd.queryReady(ctx, sqlOldestReady, g.args(priority), func(r database.Row) (bool, error) {
+			found = true
+			var at job.Time
+			err := r.Scan(&priority, &at)
+			oldest = min(cmp.Or(oldest, at), at)
+			return true, err
+		})
+		if err != nil {
+			return 0, err
+		}
+	}
+	return oldest, nil
+}
+
+// scanJob reads a row of an id and a document.
+func scanJob(r database.Row) (*job.Job, error) {
+	var id int64
+	doc, err := r.ScanDoc(&id)
+	if err != nil {
+		return nil, err
+	}
+	return record.DecodeDoc[job.Job](doc)
+}
+
+// ReadyJob is what the scheduler keeps of a job that waits: thousands are listed at once,
+// and a job may be large.
+type ReadyJob struct {
+	ReadyPos
+	// Expires is the deadline for the first start; 0 means none.
+	Expires job.Time
+	// Bytes is roughly what the job keeps in memory.
+	Bytes int
+}
+
+// ReadyJobOf is that of a job.
+func ReadyJobOf(j *job.Job) ReadyJob {
+	return ReadyJob{ReadyPosOf(j), record.StartDeadline(j), record.JobSize(j)}
+}
+
+// ReadyJobs lists up to limit pending jobs of a group behind a place, in
+// the order in which they are to be dispatched: highest priority first, then
+// oldest. Fewer than limit means that there are no more. Jobs that have got another
+// place since the last flush are left out: the feed tells of them.
+func (rd *Reader) ReadyJobs(ctx context.Context, group ReadyGroup, after ReadyPos, limit int) ([]ReadyJob, error) {
+	rd.live.SwapMu.RLock()
+	defer rd.live.SwapMu.RUnlock()
+	t := rd.live.Tables.Jobs
+	unpin := t.Pin()
+	defer unpin()
+	var jobs []ReadyJob
+	last, scanned := after, 0
+	collect := func(r database.Row) (bool, error) {
+		j, err := scanJob(r)
+		if err != nil {
+			return false, err
+		}
+		last = ReadyPosOf(j)
+		scanned++
+		j = t.Fill(j.ID, j)
+		if j != nil && j.State == job.Pending && ReadyGroupOf(j) == group && ReadyPosOf(j) == last {
+			jobs = append(jobs, ReadyJobOf(j))
+		}
+		return len(jobs) < limit, nil
+	}
+	if after == (ReadyPos{}) {
+		last.Priority = job.MaxPriority + 1
+	}
+	// A page may shrink to nothing when its rows were dispatched since the last
+	// flush: go on, first within a moment, then to the end of a priority, then below
+	// it, until there are enough or the index ends.
+	for more := true; more && len(jobs) < limit; {
+		scanned = 0
+		for _, step := range []struct {
+			query string
+			args  []any
+		}{
+			{sqlReadySame, group.args(last.Priority, int64(last.ReadyAt), int64(last.ID), limit)},
+			{sqlReadyLater, group.args(last.Priority, int64(last.ReadyAt), limit)},
+			{sqlReadyBelow, group.args(last.Priority, limit)},
+		} {
+			if err := rd.live.DB.QueryRows(ctx, record.AdaptToSchema(rd.live.DB.Version(), step.query), step.args, collect); err != nil {
+				return nil, rd.live.ReadError(err)
+			}
+			if more = scanned > 0; more {
+				break
+			}
+		}
+	}
+	return jobs, nil
+}

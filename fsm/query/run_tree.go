@@ -1,0 +1,77 @@
+package query
+
+import (
+	"context"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/schema"
+)
+
+const (
+	sqlRunParents = "SELECT parent, EXISTS (SELECT 1 FROM runs p WHERE p.id = c.parent) FROM runs c INDEXED BY runs_parent " +
+		"WHERE parent > ? GROUP BY parent ORDER BY parent LIMIT ?"
+	sqlChildRuns           = "SELECT id, length(doc) FROM runs INDEXED BY runs_parent WHERE parent = ? AND id > ? ORDER BY id LIMIT ?"
+	sqlWorkflowRunsByState = sqlRunsInState + " AND namespace = ? AND workflow = ? ORDER BY id LIMIT ?"
+)
+
+// DeletedParents examines up to limit runs that have children, in ID order after the given ID, and
+// returns those that were deleted. next is the ID to continue after, or 0 at the end. Only flushed
+// rows are considered.
+func (rd *Reader) DeletedParents(ctx context.Context, after job.ID, limit int) (deleted []job.ID, next job.ID, err error) {
+	if rd.live.SchemaVersion() < schema.Runs {
+		return nil, 0, nil
+	}
+	examined := 0
+	err = rd.live.QueryRows(ctx, sqlRunParents, []any{int64(after), limit}, func(r database.Row) (bool, error) {
+		var exists int64
+		if err := r.Scan(&next, &exists); err != nil {
+			return false, err
+		}
+		if examined++; exists == 0 {
+			deleted = append(deleted, next)
+		}
+		return true, nil
+	})
+	if examined < limit {
+		next = 0
+	}
+	return deleted, next, err
+}
+
+// ChildRun is the ID and stored size of a child run.
+type ChildRun struct {
+	ID    job.ID
+	Bytes int
+}
+
+// ChildRuns lists up to limit direct children of a run, in ID order after the given ID. Only flushed
+// rows are considered.
+func (rd *Reader) ChildRuns(ctx context.Context, parent, after job.ID, limit int) (list []ChildRun, err error) {
+	err = rd.live.QueryRows(ctx, sqlChildRuns, []any{int64(parent), int64(after), limit}, func(r database.Row) (bool, error) {
+		var id, size int64
+		err := r.Scan(&id, &size)
+		list = append(list, ChildRun{ID: job.ID(id), Bytes: int(size)})
+		return true, err
+	})
+	return list, err
+}
+
+// OpenRuns flushes and then returns summaries of up to limit open runs of a workflow, including child runs.
+func (rd *Reader) OpenRuns(ctx context.Context, workflow job.Key, limit int) (list []*job.Run, err error) {
+	if err := rd.flush(ctx); err != nil {
+		return nil, err
+	}
+	namespace, name := workflow.Split()
+	for _, state := range job.RunStates {
+		if state.Ended() || len(list) == limit {
+			continue
+		}
+		found, err := rd.runSummaries(ctx, sqlWorkflowRunsByState, int64(state), namespace, name, limit-len(list))
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, found...)
+	}
+	return list, nil
+}

@@ -1,0 +1,267 @@
+package query
+
+import (
+	"context"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
+)
+
+// RunFilter says which runs a question is about. Every field that is set must match; within States,
+// any of them. The zero filter matches those of the default namespace that are no part of another one.
+type RunFilter struct {
+	// Namespace is where they are; "" is the default one.
+	Namespace string
+	Workflow  string
+	States    []job.RunState
+	// Parent is the run that has begun them.
+	Parent job.ID
+	Tags   []string // all of them
+}
+
+// matches decides by the newest version of a row.
+func (f *RunFilter) matches(r *job.Run) bool {
+	return r.Namespace == f.Namespace && record.ParentRunID(r) == f.Parent && (f.Workflow == "" || r.Workflow == f.Workflow) &&
+		(len(f.States) == 0 || slices.Contains(f.States, r.State)) &&
+		!slices.ContainsFunc(f.Tags, func(t string) bool { return !slices.Contains(r.Tags, t) })
+}
+
+// The parts of the queries for lists of runs, which walk an index. The others are for the leader.
+const (
+	sqlRunsOfParent   = "SELECT id FROM runs INDEXED BY runs_parent WHERE parent = ?"
+	sqlRunsOfWorkflow = "SELECT id FROM runs INDEXED BY runs_workflow WHERE parent IS NULL AND namespace = ? AND workflow = ?"
+	sqlRunsInState    = "SELECT id FROM runs INDEXED BY runs_state WHERE state <> 7 AND state = ?"
+	sqlAllRuns        = "SELECT id FROM runs WHERE parent IS NULL"
+	sqlRunsOrder      = " AND id < ? ORDER BY id DESC LIMIT ?"
+	sqlDueRuns        = "SELECT id, wake FROM runs INDEXED BY runs_wake WHERE wake IS NOT NULL AND wake <= ? AND (wake, id) > (?, ?) ORDER BY wake, id LIMIT ?"
+	sqlRunsOfKey      = "SELECT id FROM runs INDEXED BY runs_key WHERE key = ? ORDER BY id LIMIT ?"
+	sqlPendingRuns    = "SELECT id FROM runs INDEXED BY runs_state WHERE state <> 7 AND state = 1"
+	sqlActingRuns     = "SELECT id FROM runs INDEXED BY runs_acts WHERE acts IS NOT NULL"
+	sqlRunsFrom       = "SELECT id, doc FROM runs NOT INDEXED WHERE id > ? ORDER BY id LIMIT ?"
+	sqlRunItems       = "SELECT doc FROM run_items WHERE run = ? AND step = ?"
+	sqlItemsUp        = " AND item > ? ORDER BY item LIMIT ?"
+	sqlItemsDown      = " AND item > 0 AND item < ? ORDER BY item DESC LIMIT ?"
+)
+
+// candidateIDs returns up to limit ids below another one, newest first, among which are those of the filter.
+func (f *RunFilter) candidateIDs(ctx context.Context, s *database.DB, before job.ID, limit int) (ids []job.ID, err error) {
+	read := func(query string, args ...any) {
+		if err != nil {
+			return
+		}
+		err = s.QueryRows(ctx, query+sqlRunsOrder, append(args, int64(before), limit), func(r database.Row) (bool, error) {
+			ids = append(ids, 0)
+			return true, r.Scan(&ids[len(ids)-1])
+		})
+	}
+	rare := len(f.States) > 0 && !slices.Contains(f.States, job.RunCompleted)
+	switch {
+	case f.Parent != 0:
+		read(sqlRunsOfParent, int64(f.Parent))
+	case rare:
+		for _, state := range f.States {
+			read(sqlRunsInState, int64(state))
+		}
+	case f.Workflow != "":
+		read(sqlRunsOfWorkflow, f.Namespace, f.Workflow)
+	default:
+		read(sqlAllRuns)
+	}
+	slices.SortFunc(ids, func(a, b job.ID) int { return int(b - a) })
+	return ids[:min(limit, len(ids))], err
+}
+
+// runPageBytes ends a list of runs or items early.
+const runPageBytes = 2 << 20
+
+// Runs lists runs, newest first: at most limit that match, fewer when they are large, before the run
+// after (0 for the beginning). next is where to go on, 0 at the end. It may be a flush old.
+func (rd *Reader) Runs(ctx context.Context, f RunFilter, after job.ID, limit int) (list []*job.Run, next job.ID, err error) {
+	if rd.live.SchemaVersion() < schema.Runs {
+		return nil, 0, nil
+	}
+	const chunk, most = 200, 10_000 // runs that are looked at for one answer
+	if next = after; next <= 0 {
+		next = 1<<63 - 1
+	}
+	rd.live.SwapMu.RLock()
+	defer rd.live.SwapMu.RUnlock()
+	for size, looked := 0, 0; len(list) < limit && size < runPageBytes && looked < most; {
+		ids, err := f.candidateIDs(ctx, rd.live.DB, next, chunk)
+		if err != nil {
+			return nil, 0, rd.live.ReadError(err)
+		}
+		for _, id := range ids {
+			if len(list) >= limit || size >= runPageBytes {
+				return list, next, nil
+			}
+			r, err := rd.live.Tables.Runs.Get(ctx, id)
+			if err != nil {
+				return nil, 0, rd.live.ReadError(err)
+			}
+			if next = id; r != nil && f.matches(r) {
+				list = append(list, r)
+				size += record.RunSize(r)
+			}
+		}
+		if looked += len(ids); len(ids) < chunk {
+			return list, 0, nil
+		}
+	}
+	return list, next, nil
+}
+
+// RunItems lists up to limit items of a step, behind an item, or before it when down is set, of which
+// 0 is the beginning. With states only those that are in one of them. It may be a flush old.
+// It returns fewer items if they are large. More reports whether another page may follow.
+func (rd *Reader) RunItems(ctx context.Context, run job.ID, step string, states []job.RunStepState, after int64, down bool, limit int) (list []*job.RunItem, more bool, err error) {
+	way := sqlItemsUp
+	if down {
+		if way = sqlItemsDown; after == 0 {
+			after = 1<<63 - 1
+		}
+	}
+	args := []any{int64(run), step}
+	which := ""
+	for i, s := range states {
+		if which += ", ?"; i == 0 {
+			which = " AND state IN (?"
+		}
+		args = append(args, int64(s))
+	}
+	if which != "" {
+		which += ")"
+	}
+	size := 0
+	err = rd.live.QueryRows(ctx, sqlRunItems+which+way, append(args, after, limit), func(r database.Row) (bool, error) {
+		doc, err := r.ScanDoc()
+		if err != nil {
+			return false, err
+		}
+		x, err := record.DecodeDoc[job.RunItem](doc)
+		list, size = append(list, x), size+len(doc)
+		return size < runPageBytes, err
+	})
+	if err != nil {
+		return nil, false, err
+	}
+	return list, len(list) == limit || size >= runPageBytes, nil
+}
+
+// DueRun is a run that has to be looked at, and when.
+type DueRun struct {
+	ID job.ID
+	At job.Time // 1 is at once
+}
+
+// DueRuns lists up to limit runs of all namespaces that have to be looked at by a time, behind
+// another one. It may be a flush old.
+func (rd *Reader) DueRuns(ctx context.Context, until job.Time, after DueRun, limit int) (list []DueRun, err error) {
+	if rd.live.SchemaVersion() < schema.Runs {
+		return nil, nil
+	}
+	err = rd.live.QueryRows(ctx, sqlDueRuns, []any{int64(until), int64(after.At), int64(after.ID), limit}, func(r database.Row) (bool, error) {
+		list = append(list, DueRun{})
+		x := &list[len(list)-1]
+		return true, r.Scan(&x.ID, &x.At)
+	})
+	return list, err
+}
+
+// RunsOfKey returns summaries of the oldest open runs of a workflow that share a key, up to limit. It may be a flush old.
+func (rd *Reader) RunsOfKey(ctx context.Context, workflow job.Key, key string, limit int) ([]*job.Run, error) {
+	return rd.runSummaries(ctx, sqlRunsOfKey, record.RunConcurrencyKey(workflow, key), limit)
+}
+
+// PendingRuns returns summaries of the runs of all namespaces that wait for their key, after a flush.
+func (rd *Reader) PendingRuns(ctx context.Context) ([]*job.Run, error) {
+	if rd.live.SchemaVersion() < schema.Runs {
+		return nil, nil
+	}
+	if err := rd.flush(ctx); err != nil {
+		return nil, err
+	}
+	return rd.runSummaries(ctx, sqlPendingRuns)
+}
+
+// RunsWithLeaderActions flushes, and returns the IDs of the runs in all namespaces for which the leader does
+// something itself. Their rows may not fit in memory together.
+func (rd *Reader) RunsWithLeaderActions(ctx context.Context) (ids []job.ID, err error) {
+	if rd.live.SchemaVersion() < schema.Runs {
+		return nil, nil
+	}
+	if err := rd.flush(ctx); err != nil {
+		return nil, err
+	}
+	err = rd.live.QueryRows(ctx, sqlActingRuns, nil, func(r database.Row) (bool, error) {
+		ids = append(ids, 0)
+		return true, r.Scan(&ids[len(ids)-1])
+	})
+	return ids, err
+}
+
+// runSummaries returns summaries of the newest versions of the runs that a query names. Their full rows
+// may not fit in memory together.
+func (rd *Reader) runSummaries(ctx context.Context, query string, args ...any) (list []*job.Run, err error) {
+	var ids []job.ID
+	err = rd.live.QueryRows(ctx, query, args, func(r database.Row) (bool, error) {
+		ids = append(ids, 0)
+		return true, r.Scan(&ids[len(ids)-1])
+	})
+	for _, id := range ids {
+		rd.live.SwapMu.RLock()
+		run, e := rd.live.Tables.Runs.Get(ctx, id)
+		rd.live.SwapMu.RUnlock()
+		if e != nil {
+			return nil, rd.live.ReadError(e)
+		}
+		if run != nil {
+			list = append(list, runSummary(run))
+		}
+	}
+	return list, err
+}
+
+// runSummary returns the identity, position and state of a run, and the kinds of its inbox messages.
+func runSummary(r *job.Run) *job.Run {
+	s := &job.Run{
+		ID: r.ID, Namespace: r.Namespace, RunStatus: job.RunStatus{State: r.State},
+		RunSpec: job.RunSpec{Workflow: r.Workflow, Version: r.Version, LoopStep: r.LoopStep, Parent: r.Parent, Key: r.Key},
+	}
+	for i := range r.Inbox {
+		if word := r.Inbox[i].Kind; word != job.RunStepEnded {
+			s.Inbox = append(s.Inbox, job.RunMessage{Kind: word})
+		}
+	}
+	return s
+}
+
+// MaxSweepBytes ends the results of AllRuns and AllBatches early, once the Msgsize of their rows
+// adds up to it.
+const MaxSweepBytes = 8 << 20
+
+// AllRuns lists up to limit runs of all namespaces in ID order, starting after the given ID. It
+// returns fewer if they reach MaxSweepBytes. It may miss changes since the last flush.
+func (rd *Reader) AllRuns(ctx context.Context, after job.ID, limit int) (list []*job.Run, err error) {
+	if rd.live.SchemaVersion() < schema.Runs {
+		return nil, nil
+	}
+	size := 0
+	err = rd.live.QueryRows(ctx, sqlRunsFrom, []any{int64(after), limit}, func(r database.Row) (bool, error) {
+		var id int64
+		doc, err := r.ScanDoc(&id)
+		if err != nil {
+			return false, err
+		}
+		x, err := record.DecodeDoc[job.Run](doc)
+		if err != nil {
+			return false, err
+		}
+		list, size = append(list, x), size+x.Msgsize()
+		return size < MaxSweepBytes, nil
+	})
+	return list, err
+}

@@ -1,0 +1,426 @@
+package query
+
+import (
+	"bytes"
+	"context"
+	"math"
+	"slices"
+	"sort"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/internal/segment"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
+)
+
+// jobSearch walks the jobs that a filter selects, by id: down from the newest, or up. It reads
+// several sources at once, each a part at a time, and merges what it finds. Where no index
+// answers for all of the filter it looks at one job after the other, and may stop in time:
+// what was found up to there is complete.
+type jobSearch struct {
+	filter    *job.Filter
+	ascending bool
+	// low and high bound the ids, both excluded. A high of zero is no bound.
+	low, high job.ID
+	// maxJobs is how many jobs are wanted, and bytes about how large they may be.
+	maxJobs, maxBytes int
+	// deadline is when to stop; zero is never.
+	deadline time.Time
+	// pinCache means that the caller asks the overlay for the newest versions of jobs.
+	pinCache bool
+
+	q               database.Queryer
+	schema          int
+	singleNamespace bool // the default namespace is the only one
+	// filtersBeyondState means that the filter asks for more than states: then jobs in segments are
+	// looked at one by one.
+	filtersBeyondState bool
+	streams            []*sourceCursor
+	// scanned counts the jobs that were looked at one by one.
+	scanned int64
+	// lowerBuf is a reusable buffer for containsFold.
+	lowerBuf []byte
+}
+
+// sourceCursor is one source being read.
+type sourceCursor struct {
+	indexSource
+	where     string // what is left of the filter for SQL
+	whereArgs []any  // its arguments
+	// position is up to where the source was read: what comes next is behind it. end is the last
+	// id that may be read.
+	position, end job.ID
+	done          bool
+	found         []*job.Job
+	segmentScan   *segment.Scan       // of a packed source
+	packed        []segment.PackedJob // of it, not looked at yet
+	// readLimit is how many jobs are read at a time, and each how many rows are looked at before
+	// the clock is.
+	readLimit, scanLimit int
+	// uncheckedBytes counts the document bytes scanned since the deadline and context were checked.
+	uncheckedBytes int
+}
+
+// deadlineCheckBytes is how many document bytes a stream scans between checks of the deadline and context.
+const deadlineCheckBytes = 1 << 20
+
+// How many rows are looked at in one go, where an index does not answer for all of the
+// filter: as many as take 10 to 40 ms.
+const (
+	minScanRows    = 1000
+	maxScanRows    = 64_000
+	targetScanTime = 10 * time.Millisecond
+)
+
+// withSearch calls f with a search that has its sources.
+func (rd *Reader) withSearch(ctx context.Context, x *jobSearch, f func() error) error {
+	rd.live.SwapMu.RLock()
+	defer rd.live.SwapMu.RUnlock()
+	x.schema, x.singleNamespace = rd.live.SchemaVersion(), true
+	rd.live.Tables.Namespaces.Each(func(job.Key, *job.Namespace) { x.singleNamespace = false })
+	if t := rd.live.Tables.Jobs; x.pinCache {
+		unpin := t.Pin()
+		defer unpin()
+	}
+	err := rd.live.DB.InReadTx(ctx, func(q database.Queryer) error {
+		x.q = q
+		if err := x.open(ctx); err != nil {
+			return err
+		}
+		return f()
+	})
+	if err != nil {
+		return rd.live.ReadError(err)
+	}
+	return nil
+}
+
+// open makes the streams.
+func (x *jobSearch) open(ctx context.Context) error {
+	if x.high == 0 {
+		x.high = math.MaxInt64
+	}
+	beyond := *x.filter
+	beyond.States = nil
+	x.filtersBeyondState = beyond.String() != ""
+	low, high, err := x.idBoundsByCreation(ctx, sqlCreated)
+	if err != nil {
+		return err
+	}
+	sources, err := x.sources(ctx)
+	for _, from := range sources {
+		s := &sourceCursor{indexSource: from, position: high, end: low + 1, readLimit: x.maxJobs/len(sources) + 1, scanLimit: minScanRows}
+		if x.ascending {
+			s.position, s.end = low, high-1
+		}
+		if from.isSegments {
+			if err := x.openSegments(ctx, s); err != nil {
+				return err
+			}
+		} else {
+			s.where, s.whereArgs = x.conditions(&from)
+		}
+		x.streams = append(x.streams, s)
+	}
+	x.maxBytes /= max(1, len(sources))
+	return err
+}
+
+// openSegments has a stream read the segments that may have jobs which were created when the
+// filter says.
+func (x *jobSearch) openSegments(ctx context.Context, s *sourceCursor) error {
+	low, high, err := x.idBoundsByCreation(ctx, sqlSegmentCreated)
+	if err != nil {
+		return err
+	}
+	s.position = high
+	if x.ascending {
+		s.position = low
+	}
+	s.segmentScan = &segment.Scan{DB: x.q, Ascending: x.ascending, From: s.position, NoSegmentIndex: x.schema < schema.SegmentIndex}
+	s.segmentScan.Where, s.segmentScan.Args = segment.Conditions(x.filter, x.schema)
+	s.segmentScan.Where += " AND id >= ? AND id < ?"
+	s.segmentScan.Args = append(s.segmentScan.Args, int64(segment.RangeStart(low+1)), int64(high))
+	return nil
+}
+
+// startID is before the first id on the way.
+func (x *jobSearch) startID() job.ID {
+	if x.ascending {
+		return x.low
+	}
+	return x.high
+}
+
+// precedes reports whether a comes before b on the way.
+func (x *jobSearch) precedes(a, b job.ID) bool { return a != b && (a < b) == x.ascending }
+
+// next returns the next job. Without one it is the end, or with more, the time is over: then
+// at is up to where everything was found.
+func (x *jobSearch) next(ctx context.Context) (j *job.Job, at job.ID, more bool, err error) {
+	for {
+		var first, behind *sourceCursor
+		for _, s := range x.streams {
+			if err := x.scanPacked(s); err != nil {
+				return nil, 0, false, err
+			}
+			switch {
+			case len(s.found) > 0:
+				if first == nil || x.precedes(s.found[0].ID, first.found[0].ID) {
+					first = s
+				}
+			case !s.done && (behind == nil || x.precedes(s.position, behind.position)):
+				behind = s
+			}
+		}
+		switch {
+		case behind == nil && first == nil:
+			return nil, 0, false, nil
+		case behind == nil || first != nil && !x.precedes(behind.position, first.found[0].ID):
+			j, first.found = first.found[0], first.found[1:]
+			return j, j.ID, true, nil
+		case x.pastDeadline() && x.precedes(x.startID(), behind.position):
+			return nil, behind.position, true, nil
+		}
+		if err := x.readNext(ctx, behind); err != nil {
+			return nil, 0, false, err
+		}
+	}
+}
+
+func (x *jobSearch) pastDeadline() bool {
+	return !x.deadline.IsZero() && !time.Now().Before(x.deadline)
+}
+
+// readNext reads the next part of a source.
+func (x *jobSearch) readNext(ctx context.Context, s *sourceCursor) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	s.uncheckedBytes = 0
+	if s.segmentScan == nil {
+		return x.readRows(ctx, s)
+	}
+	if len(s.packed) > 0 {
+		return nil // unpack resumes the current block
+	}
+	if err := s.segmentScan.LoadNextRange(ctx); err != nil {
+		return err
+	}
+	s.packed, s.segmentScan.Pending = s.segmentScan.Pending, nil
+	s.position, s.done = s.segmentScan.From, len(s.packed) == 0
+	return x.skipByCreationTime(s)
+}
+
+// skipByCreationTime drops the jobs at the beginning of a block that were created at another time than the
+// filter says, without a look at each.
+func (x *jobSearch) skipByCreationTime(s *sourceCursor) (err error) {
+	outside := func(i int) bool {
+		j, bad := s.packed[i].Decode()
+		if bad != nil {
+			err = bad
+			return false
+		}
+		if x.ascending {
+			return j.CreatedAt < x.filter.CreatedAfter
+		}
+		return x.filter.CreatedBefore != 0 && j.CreatedAt >= x.filter.CreatedBefore
+	}
+	if len(s.packed) > 0 && outside(0) {
+		s.packed = s.packed[sort.Search(len(s.packed), func(i int) bool { return !outside(i) }):]
+	}
+	return err
+}
+
+// scanPacked looks at the jobs of a segment until one is found.
+// It pauses after deadlineCheckBytes until read is called.
+func (x *jobSearch) scanPacked(s *sourceCursor) error {
+	for len(s.found) == 0 && len(s.packed) > 0 && s.uncheckedBytes < deadlineCheckBytes {
+		p := s.packed[0]
+		s.packed, s.position = s.packed[1:], p.ID
+		if len(s.packed) == 0 {
+			s.position = s.segmentScan.From
+		}
+		if p.ID <= x.low || p.ID >= x.high {
+			continue
+		}
+		if x.filtersBeyondState {
+			x.scanned++
+		}
+		doc, err := p.Doc()
+		if err != nil {
+			return err
+		}
+		s.uncheckedBytes += len(doc)
+		if !x.mayMatch(doc) {
+			continue
+		}
+		j, err := record.DecodeDoc[job.Job](doc)
+		if err != nil {
+			return err
+		}
+		if x.filter.Matches(j) {
+			s.found = append(s.found, j)
+		}
+	}
+	return nil
+}
+
+// needsDocument reports whether the filter needs the documents of rows.
+func (x *jobSearch) needsDocument() bool { return len(x.filter.Metadata) > 0 || x.filter.Text != "" }
+
+// needsScan reports whether a source may have rows that the filter does not select.
+func (x *jobSearch) needsScan(s *sourceCursor) bool { return s.where != "" || x.needsDocument() }
+
+// rangeSQL is the condition for what lies between two ids on the way, the first excluded, and
+// way has it in order.
+func (x *jobSearch) rangeSQL() string {
+	if x.ascending {
+		return " AND id > ? AND id <= ?"
+	}
+	return " AND id < ? AND id >= ?"
+}
+
+func (x *jobSearch) orderedRangeSQL() string {
+	if x.ascending {
+		return x.rangeSQL() + " ORDER BY id"
+	}
+	return x.rangeSQL() + " ORDER BY id DESC"
+}
+
+// countIndexRange returns how many rows an index has between two ids, up to most, and the last of them.
+func (x *jobSearch) countIndexRange(ctx context.Context, s *sourceCursor, from, to job.ID, most int) (n int64, last job.ID, err error) {
+	end := "min"
+	if x.ascending {
+		end = "max"
+	}
+	query := "SELECT count(*), coalesce(" + end + "(id), 0) FROM (SELECT id" + s.sql + x.orderedRangeSQL() + " LIMIT ?)"
+	err = x.q.QueryRowContext(ctx, query, slices.Concat(s.args, []any{int64(from), int64(to), most})...).Scan(&n, &last)
+	return n, last, err
+}
+
+// nextChunkEnd returns up to where a source is to be read in one go. all means that it ends there.
+func (x *jobSearch) nextChunkEnd(ctx context.Context, s *sourceCursor) (end job.ID, all bool, err error) {
+	if !x.needsScan(s) {
+		return s.end, true, nil
+	}
+	n, last, err := x.countIndexRange(ctx, s, s.position, s.end, s.scanLimit)
+	x.scanned += n
+	if err != nil || n < int64(s.scanLimit) {
+		return s.end, true, err
+	}
+	return last, false, nil
+}
+
+// readRows reads the next rows of a source.
+func (x *jobSearch) readRows(ctx context.Context, s *sourceCursor) error {
+	began := time.Now()
+	end, all, err := x.nextChunkEnd(ctx, s)
+	if err != nil {
+		return err
+	}
+	size, stopped := 0, false
+	var id job.ID // the last row scanned
+	query := "SELECT id, doc" + s.sql + s.where + x.orderedRangeSQL()
+	err = database.SelectRows(ctx, x.q, query, slices.Concat(s.args, s.whereArgs, []any{int64(s.position), int64(end)}), func(r database.Row) (bool, error) {
+		if s.uncheckedBytes >= deadlineCheckBytes {
+			s.uncheckedBytes = 0
+			if stopped = x.pastDeadline() || ctx.Err() != nil; stopped {
+				return false, context.Cause(ctx)
+			}
+		}
+		doc, err := r.ScanDoc(&id)
+		s.uncheckedBytes += len(doc)
+		if err != nil || !x.mayMatch(doc) {
+			return true, err
+		}
+		j, err := record.DecodeDoc[job.Job](doc)
+		if err != nil || x.needsDocument() && !x.filter.Matches(j) {
+			return true, err
+		}
+		s.found = append(s.found, j)
+		size += record.JobSize(j)
+		stopped = len(s.found) >= s.readLimit || size >= x.maxBytes
+		return !stopped, nil
+	})
+	if err != nil {
+		return err
+	}
+	if s.readLimit < x.maxJobs/2 {
+		s.readLimit *= 2
+	}
+	if !stopped {
+		s.position, s.done = end, all
+		s.adjustScanLimit(time.Since(began))
+		return nil
+	}
+	s.position = id
+	if x.needsScan(s) { // the rest of the chunk was not looked at
+		left, _, err := x.countIndexRange(ctx, s, s.position, end, math.MaxInt32)
+		x.scanned -= left
+		return err
+	}
+	return nil
+}
+
+// adjustScanLimit has more rows looked at in one go while that is quick.
+func (s *sourceCursor) adjustScanLimit(took time.Duration) {
+	switch {
+	case took < targetScanTime:
+		s.scanLimit = min(2*s.scanLimit, maxScanRows)
+	case took > 4*targetScanTime:
+		s.scanLimit = max(s.scanLimit/2, minScanRows)
+	}
+}
+
+// mayMatch reports whether a document may be that of a job that the filter selects. Texts
+// stand in it as they are, so most others need not be decoded.
+func (x *jobSearch) mayMatch(doc []byte) bool {
+	f := x.filter
+	has := func(text string) bool { return bytes.Contains(doc, []byte(text)) }
+	if !has(f.CorrelationID) || !x.containsFold(doc, f.Text) {
+		return false
+	}
+	if len(f.Types) > 0 && !slices.ContainsFunc(f.Types, has) {
+		return false
+	}
+	for _, t := range f.Tags {
+		if !has(t) {
+			return false
+		}
+	}
+	for _, l := range f.Metadata {
+		if !has(l.Key) || !has(l.Value) {
+			return false
+		}
+	}
+	return true
+}
+
+// containsFold reports whether a text may be in a document, without regard to the case of the
+// letters a to z. Of a text with others it does not know.
+func (x *jobSearch) containsFold(doc []byte, text string) bool {
+	for i := range len(text) {
+		if text[i] >= 0x80 {
+			return true
+		}
+	}
+	if text == "" {
+		return true
+	}
+	b := append(append(x.lowerBuf[:0], text...), doc...)
+	for i, c := range b {
+		b[i] = lowerASCII(c)
+	}
+	x.lowerBuf = b
+	return bytes.Contains(b[len(text):], b[:len(text)])
+}
+
+func lowerASCII(c byte) byte {
+	if c >= 'A' && c <= 'Z' {
+		return c + 'a' - 'A'
+	}
+	return c
+}

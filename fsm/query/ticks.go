@@ -1,0 +1,37 @@
+package query
+
+import (
+	"context"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
+)
+
+const sqlTicks = "SELECT doc FROM ticks WHERE schedule = ? AND seq < ? ORDER BY seq DESC LIMIT ?"
+
+// Ticks lists up to limit entries of a schedule's history, the newest first, that
+// come before an entry; zero begins with the newest. It may be a flush old.
+func (rd *Reader) Ticks(ctx context.Context, schedule job.Key, before int64, limit int) ([]*job.Tick, error) {
+	if rd.live.SchemaVersion() < schema.Schedules {
+		return nil, nil
+	}
+	if before == 0 {
+		before = 1<<63 - 1
+	}
+	var list []*job.Tick
+	err := rd.live.QueryRows(ctx, sqlTicks, []any{string(schedule), before, limit}, func(r database.Row) (bool, error) {
+		doc, err := r.ScanDoc()
+		if err != nil {
+			return false, err
+		}
+		t, err := record.DecodeDoc[job.Tick](doc)
+		if err != nil {
+			return false, err
+		}
+		list = append(list, t)
+		return true, nil
+	})
+	return list, err
+}
