@@ -48,9 +48,9 @@ func validateTick(t *wire.Tick) string {
 
 func validateTickJob(j *wire.TickJob) string {
 	spec := job.Spec{Type: j.Type, Payload: j.Payload, PayloadBytes: j.PayloadBytes, MaxAttempts: j.MaxAttempts}
-	spec.Normalize()
+	job.NormalizeSpec(&spec)
 	j.MaxAttempts = spec.MaxAttempts
-	if len(j.Payload)+len(j.PayloadBytes) > job.MaxLocalSize || len(j.Payload) > 0 && !j.Payload.Valid() || len(spec.Validate()) > 0 {
+	if len(j.Payload)+len(j.PayloadBytes) > job.MaxLocalSize || len(j.Payload) > 0 && !j.Payload.Valid() || len(job.ValidateSpec(&spec)) > 0 {
 		return "has a job that no local schedule makes"
 	}
 	if len(j.Attempts) == 0 || len(j.Attempts) > wire.MaxTickAttempts {

@@ -115,7 +115,7 @@ pattern: each key that begins so has the limit for itself. Where nothing is decl
 			if x == (client.LimitChange{}) {
 				return exit.Usagef("say what is declared: --concurrency, --rate or --weight; `orrery limit rm` takes a limit back")
 			}
-			if faults := (&job.Limit{Key: args[0]}).Validate(); len(faults) > 0 {
+			if faults := job.ValidateLimit(&job.Limit{Key: args[0]}); len(faults) > 0 {
 				return exit.Usagef("the key of the limit %s", faults[0].Detail)
 			}
 			c, err := a.newClient()

@@ -95,7 +95,7 @@ func TestRestoreRecomputesCounters(t *testing.T) {
 	t.Parallel()
 	b := harnessWithSchedule(t, job.OverlapSkip)
 	spec := b.scheduleRow("s").ScheduleSpec
-	spec.Normalize()
+	job.NormalizeScheduleSpec(&spec)
 	b.mustApply(&command.SetSchedule{Name: "s", Rev: b.scheduleRow("s").Rev, Spec: spec})
 	b.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("x")})
 	b.mustApply(&command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 1}})

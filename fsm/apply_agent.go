@@ -23,14 +23,14 @@ func (a *entryApplier) setAgent(c *command.SetAgent) error {
 	}
 	next := c.Agent
 	next.SessionIndex = a.index
-	next.CopyOperatorSettings(new(job.Agent)) // that is not the leader's to say
+	job.CopyOperatorSettings(&next, new(job.Agent)) // that is not the leader's to say
 	t := job.AgentConnected
 	if old != nil {
 		if old.Session == next.Session {
 			next.SessionIndex = old.SessionIndex
 		}
 		next.FirstSeenAt = old.FirstSeenAt
-		next.CopyOperatorSettings(old)
+		job.CopyOperatorSettings(&next, old)
 		next.History = old.History
 		if old.Session == next.Session && !old.Status.Offline() {
 			t = job.AgentChanged

@@ -185,7 +185,7 @@ func (a *entryApplier) finishAttempt(c *command.Finish, r *command.Result) error
 	default:
 		j.FinishedAt = a.now
 		if next == job.Completed {
-			j.Checkpoint, j.Steps = nil, j.Steps.WithoutResults()
+			j.Checkpoint, j.Steps = nil, job.StepsWithoutResults(j.Steps)
 		}
 	}
 	a.storeOutcome(j, c)

@@ -13,7 +13,7 @@ import (
 
 func callbackTemplate(typ string) *job.Template {
 	t := &job.Template{Spec: job.Spec{Type: typ, Priority: job.DefaultPriority}}
-	t.Normalize()
+	job.NormalizeSpec(&t.Spec)
 	return t
 }
 

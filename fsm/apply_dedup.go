@@ -26,9 +26,9 @@ func hasDedupKey(j *job.Job) bool { return j.Relations != nil && j.Relations.Ded
 
 // acquireDedupKey gives a job that is not stored yet the key by which others meet it.
 func (a *entryApplier) acquireDedupKey(j *job.Job) {
-	ties := j.CopyRelations()
+	ties := job.CopyRelations(j)
 	ties.DedupKey = record.DedupKey(j.Spec)
-	j.SetRelations(ties)
+	job.SetRelations(j, ties)
 	row := &record.KeyRow{Job: j.ID}
 	if until := record.DedupKeyExpiry(j); until != 0 {
 		row.Hash = binary.BigEndian.AppendUint64(nil, uint64(until)) //nolint:gosec // not negative
@@ -38,10 +38,10 @@ func (a *entryApplier) acquireDedupKey(j *job.Job) {
 
 // releaseDedupKey takes the key from a job that is not stored yet.
 func (a *entryApplier) releaseDedupKey(j *job.Job) {
-	ties := j.CopyRelations()
+	ties := job.CopyRelations(j)
 	a.tables.Keys.Remove(job.KeyOf(j.Namespace, ties.DedupKey))
 	ties.DedupKey = ""
-	j.SetRelations(ties)
+	job.SetRelations(j, ties)
 }
 
 // deleteDedupKey frees the key of a job that is deleted. One that was unique for a period may
@@ -93,7 +93,7 @@ func (a *entryApplier) checkUniqueConflict(s *job.Spec) error {
 		return err
 	case j.State.Terminal():
 		return errNotUnique(id, "can't be replaced any more: it has ended as %s", j.State)
-	case j.State == job.Pending && j.ConstraintKey() != s.ConstraintKey():
+	case j.State == job.Pending && job.ConstraintKeyOf(j.Spec) != job.ConstraintKeyOf(s):
 		return errNotUnique(id, "waits by other limits: one can replace it that names the same")
 	}
 	return nil

@@ -170,7 +170,7 @@ func TestUnique(t *testing.T) {
 		c := &command.SetSchedule{Name: "s", Anchor: 1000, Cursor: b.now, Next: b.now + 100, Spec: job.ScheduleSpec{
 			Expressions: []string{"@daily"}, Template: job.Template{Spec: uniqueSubmit("a", nil).Spec},
 		}}
-		c.Spec.Normalize()
+		job.NormalizeScheduleSpec(&c.Spec)
 		b.mustApply(c)
 		by := b.mustApply(uniqueSubmit("a", nil)).Job
 		if r := b.mustApply(b.nextTick("s", 100, job.TickFired)); r.Job != 0 {

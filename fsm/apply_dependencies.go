@@ -73,9 +73,9 @@ func (a *entryApplier) updateRelations(old, next *job.Job) {
 		if next.State.Terminal() {
 			a.finishedJobs = append(a.finishedJobs, next.ID)
 		} else { // those that know of its failure hear of the next end, too
-			ties := next.CopyRelations()
+			ties := job.CopyRelations(next)
 			ties.Dependents, ties.AwaitingRetry = slices.Concat(ties.AwaitingRetry, ties.Dependents), nil
-			next.SetRelations(ties)
+			job.SetRelations(next, ties)
 		}
 	}
 }
@@ -116,7 +116,7 @@ func (a *entryApplier) unlinkDependent(x pendingUnlink) error {
 		if old == nil || !old.HasDependents() {
 			continue
 		}
-		ties := old.CopyRelations()
+		ties := job.CopyRelations(old)
 		ties.Dependents, ties.AwaitingRetry = withoutID(ties.Dependents, x.job), withoutID(ties.AwaitingRetry, x.job)
 		a.storeRelations(old, ties)
 		if old.Unique != nil {
@@ -129,7 +129,7 @@ func (a *entryApplier) unlinkDependent(x pendingUnlink) error {
 // storeRelations stores the ties of a job, of which nothing else has changed.
 func (a *entryApplier) storeRelations(old *job.Job, ties job.Relations) {
 	j := new(*old)
-	j.SetRelations(ties)
+	job.SetRelations(j, ties)
 	a.tables.Jobs.Put(j.ID, j)
 }
 
@@ -163,7 +163,7 @@ func (a *entryApplier) notifyDependents(id job.ID) error {
 	if err != nil || done == nil || !done.NotifyingDependents() {
 		return err
 	}
-	ties := done.CopyRelations()
+	ties := job.CopyRelations(done)
 	a.notifyingJob = id
 	for len(ties.Dependents) > 0 && a.notifyCost < maxNotifiedPerEntry && a.unlinkedBytes <= maxUnlinkedBytes {
 		next := ties.Dependents[0]
@@ -181,7 +181,7 @@ func (a *entryApplier) notifyDependents(id job.ID) error {
 	}
 	a.notifyingJob = 0
 	j := new(*done)
-	j.SetRelations(ties)
+	job.SetRelations(j, ties)
 	if rest := len(ties.Dependents); rest > 0 {
 		j.EventIndexes = appendTrail(j.EventIndexes, a.index)
 		a.emitJob(job.JobReleasingDependents, j).Detail = fmt.Sprintf("%d more jobs wait to hear of its end", rest)
@@ -347,7 +347,7 @@ func (a *entryApplier) linkDependencies(j *job.Job, on []job.ID, again bool) err
 		return nil
 	}
 	for _, x := range waits {
-		ties := x.CopyRelations()
+		ties := job.CopyRelations(x)
 		if x.State.Terminal() {
 			ties.AwaitingRetry = append(ties.AwaitingRetry, j.ID)
 		} else {

@@ -34,7 +34,7 @@ func (a *entryApplier) pruneRates(c *command.ForgetRates) error {
 func (a *entryApplier) setLimit(c *command.SetLimit, r *command.Result) error {
 	next := c.Limit
 	next.Namespace = a.namespace
-	if faults := next.Validate(); len(faults) > 0 {
+	if faults := job.ValidateLimit(&next); len(faults) > 0 {
 		return reject(job.Errorf(job.Invalid, "invalid_limit", "%s", faults[0].Error()))
 	}
 	old, _ := a.tables.Limits.Peek(next.ID())
@@ -82,7 +82,7 @@ func (a *entryApplier) putLimit(l *job.Limit) {
 // pauseLimit has nothing start that names a key, or ends that.
 func (a *entryApplier) pauseLimit(c *command.PauseLimit) error {
 	probe := job.Limit{Namespace: a.namespace, Key: c.Key}
-	if faults := probe.Validate(); len(faults) > 0 {
+	if faults := job.ValidateLimit(&probe); len(faults) > 0 {
 		return reject(job.Errorf(job.Invalid, "invalid_limit", "%s", faults[0].Error()))
 	}
 	old, _ := a.tables.Limits.Peek(probe.ID())

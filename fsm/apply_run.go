@@ -145,10 +145,10 @@ func (a *entryApplier) storeRun(old, next *job.Run) {
 		if w := a.workflowOf(run); w != nil {
 			w = new(*w)
 			if old != nil {
-				w.AddToCounts(old, -1)
+				job.CountRun(w, old, -1)
 			}
 			if next != nil {
-				w.AddToCounts(next, 1)
+				job.CountRun(w, next, 1)
 			}
 			a.tables.Workflows.Put(w.Key(), w)
 		}
@@ -331,7 +331,7 @@ func (a *entryApplier) advanceRun(c *command.AdvanceRun, r *command.Result) erro
 	if err := a.resolveOutputs(old, c); err != nil {
 		return err
 	}
-	next := old.WithTransition(&c.Change)
+	next := job.ApplyTransition(old, &c.Change)
 	for i := range len(old.Inbox) - len(next.Inbox) {
 		if n := old.Inbox[i].Spilled; n != 0 {
 			a.tables.RunItems.Remove(job.SpillRef(old.ID, n))

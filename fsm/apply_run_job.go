@@ -43,7 +43,7 @@ func StepEndedMessage(j *job.Job) *job.RunMessage {
 		m.Error.Step, m.Error.Item = j.RunStep.Step, j.RunStep.Item
 	}
 	if m.Item == 0 { // a run could not keep those of a million items
-		m.JobSteps = j.Steps.Summary()
+		m.JobSteps = job.SummarizeSteps(j.Steps)
 	}
 	return m
 }

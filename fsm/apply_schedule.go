@@ -53,7 +53,7 @@ func (a *entryApplier) setSchedule(c *command.SetSchedule, r *command.Result) er
 			// due from now on would be told by nobody.
 			return reject(errScheduleRevision(old))
 		}
-		if c.Cursor == 0 && old.Equal(&c.Spec) {
+		if c.Cursor == 0 && job.ScheduleSpecsEqual(&old.ScheduleSpec, &c.Spec) {
 			r.Existing = true
 			return nil // recorded only for the sake of its request id
 		}

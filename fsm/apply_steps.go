@@ -29,7 +29,7 @@ func (a *entryApplier) saveStep(c *command.SaveStep) error {
 }
 
 func checkStepLimits(s *job.Steps) error {
-	if len(s.Done) <= job.MaxSteps && len(s.Signals) <= job.MaxSignals && s.Size() <= job.MaxStepsSize {
+	if len(s.Done) <= job.MaxSteps && len(s.Signals) <= job.MaxSignals && job.StepsSize(s) <= job.MaxStepsSize {
 		return nil
 	}
 	return reject(job.Errorf(job.TooLarge, "too_many_steps", "a job has at most %d steps and %d signals that wait, with %d KiB together", job.MaxSteps, job.MaxSignals, job.MaxStepsSize>>10))

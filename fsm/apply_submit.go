@@ -197,7 +197,7 @@ func errKeyReused(key string) *job.Error {
 
 // resolveDelays makes moments of what counts from the entry.
 func (a *entryApplier) resolveDelays(c *command.Submit) {
-	c.Spec.ResolveDelays(a.leaderClock, c.Delay, c.ExpiresIn)
+	job.ResolveDelays(&c.Spec, a.leaderClock, c.Delay, c.ExpiresIn)
 }
 
 // insertJob makes the row of a new job. With an assignment it is dispatched at once,

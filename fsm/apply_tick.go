@@ -229,7 +229,7 @@ func (a *entryApplier) newJobFromTemplate(namespace string, t *job.Template) *jo
 	if of := a.tables.TypeOf(job.KeyOf(namespace, t.Type)); of != nil {
 		defaults = of.Defaults
 	}
-	spec := t.Instantiate(a.leaderClock, defaults)
+	spec := job.InstantiateTemplate(t, a.leaderClock, defaults)
 	return a.newJob(namespace, &spec)
 }
 

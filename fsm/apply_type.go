@@ -43,7 +43,7 @@ func (a *entryApplier) setType(c *command.SetType, r *command.Result) error {
 	r.Existing = old != nil
 	if old == nil {
 		what = "created"
-	} else if old.Equal(&c.Spec) {
+	} else if job.TypeSpecsEqual(&old.TypeSpec, &c.Spec) {
 		return nil
 	}
 	next.TypeSpec, next.UpdatedBy = c.Spec, a.actor

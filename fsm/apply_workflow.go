@@ -60,7 +60,7 @@ func (a *entryApplier) setWorkflow(c *command.SetWorkflow, r *command.Result) er
 		return reject(job.Errorf(job.Overloaded, "too_many_workflows", "there are %d workflows, and there can't be more", job.MaxWorkflows).
 			WithHint("remove one that is not needed any more"))
 	}
-	next.AddVersion(int(a.activeSettings.RestoreIndex)) //nolint:gosec // see maxRestorableID
+	job.AddWorkflowVersion(next, int(a.activeSettings.RestoreIndex)) //nolint:gosec // see maxRestorableID
 	if !next.HasTriggers {
 		next.TriggerIndex = a.index // what happened before it listened doesn't count
 	}

@@ -42,7 +42,7 @@ func populatedHarness(t *testing.T, seed uint64) *harness {
 	schedule := &command.SetSchedule{Name: "every", Cursor: b.now, Next: b.now + 1, Spec: job.ScheduleSpec{
 		Expressions: []string{"@daily"}, Template: job.Template{Spec: job.Spec{Type: "x"}},
 	}}
-	schedule.Spec.Normalize()
+	job.NormalizeScheduleSpec(&schedule.Spec)
 	b.mustApply(schedule)
 	b.mustApply(&command.RunSchedule{Schedule: "every"})
 	b.mustApply(&command.SetAgent{Agent: job.Agent{ID: "agent-1", Session: "s1", Status: job.AgentReady, Slots: 2, ConnectedAt: b.now}})

@@ -354,7 +354,7 @@ func TestPauseSchedules(t *testing.T) {
 	b := setupNewest(t)
 	for _, name := range []string{"active", "paused"} {
 		spec := job.ScheduleSpec{Expressions: []string{"@daily"}, Template: job.Template{Spec: job.Spec{Type: "echo"}}}
-		spec.Normalize()
+		job.NormalizeScheduleSpec(&spec)
 		b.mustApply(&command.SetSchedule{Name: name, Spec: spec})
 	}
 	b.mustApply(&command.PauseSchedule{Name: "paused", Paused: true, Reason: "by hand"})

@@ -101,7 +101,7 @@ func TestFailureCascadeCountsOtherDependencies(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if left := len(j.CopyRelations().Dependents); left != sharing-1 {
+	if left := len(job.CopyRelations(j).Dependents); left != sharing-1 {
 		t.Errorf("%d dependents are left for later entries, want %d", left, sharing-1)
 	}
 }

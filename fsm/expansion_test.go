@@ -15,7 +15,7 @@ func TestSmallCommandsCountAtExpandedSize(t *testing.T) {
 	const size = 30 << 10
 	text := job.JSON(`{"a":"` + strings.Repeat("x", size) + `"}`)
 	spec := job.ScheduleSpec{Expressions: []string{"* * * * *"}, Template: job.Template{Spec: submission(func(s *job.Spec) { s.Payload = text }).Spec}}
-	spec.Normalize()
+	job.NormalizeScheduleSpec(&spec)
 	b.mustApply(&command.SetSchedule{Name: "s", Spec: spec})
 	b.mustApply(&command.ChangeTwin{Agents: []job.Key{"a", "b"}, Side: job.TwinDesired, Patch: text})
 	fired := command.LocalTick{Attempts: make([]job.Attempt, 1)}

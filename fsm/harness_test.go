@@ -214,7 +214,7 @@ func submission(change func(*job.Spec)) *command.Submit {
 	if change != nil {
 		change(&s)
 	}
-	s.Normalize()
+	job.NormalizeSpec(&s)
 	return &command.Submit{Spec: s}
 }
 

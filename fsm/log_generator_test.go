@@ -126,7 +126,7 @@ func (a *logGenerator) spec() job.Spec {
 		if a.oneIn(4) {
 			s.Batch = a.batch()
 		}
-		if len(s.Validate()) == 0 {
+		if len(job.ValidateSpec(&s)) == 0 {
 			return s
 		}
 	}
@@ -365,7 +365,7 @@ func (a *logGenerator) scheduleCommand() command.Command {
 		if s.Agent != "" || s.Rev == 0 && a.oneIn(3) {
 			c.Spec.Agent, c.Spec.Template = "agent-0", job.Template{Spec: job.Spec{Type: "measure"}}
 		}
-		c.Spec.Normalize()
+		job.NormalizeScheduleSpec(&c.Spec)
 		if s.Rev == 0 || a.oneIn(2) {
 			c.Cursor, c.Next = a.b.now, a.nearFuture()
 		}

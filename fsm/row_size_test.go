@@ -58,7 +58,7 @@ func TestLongInboxShortensStepResults(t *testing.T) {
 		t.Error("a result was shortened before the inbox was long")
 	}
 	if m := r.Inbox[longInboxMessages]; m.Error.Message != record.TruncateDetail(text) || m.Error.Kind != "error" || m.JobSteps != nil {
-		t.Errorf("the last result has %d bytes", m.Size())
+		t.Errorf("the last result has %d bytes", job.RunMessageSize(&m))
 	}
 }
 

@@ -252,7 +252,7 @@ func (b *testAPI) propose(commands ...command.Command) []command.Result {
 func (b *testAPI) submit(change ...func(*job.Spec)) job.ID {
 	b.t.Helper()
 	s := job.Spec{Type: "echo", Priority: job.DefaultPriority}
-	s.Normalize()
+	job.NormalizeSpec(&s)
 	for _, c := range change {
 		c(&s)
 	}

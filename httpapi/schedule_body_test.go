@@ -17,7 +17,7 @@ func BenchmarkListSchedules(b *testing.B) {
 			Expressions: []string{fmt.Sprintf("%d %d * * MON-FRI", i%60, i/60%24)}, Timezone: "Europe/Berlin",
 			Template: job.Template{Spec: job.Spec{Type: "report", Payload: job.JSON(`{"a":1}`)}},
 		}
-		spec.Normalize()
+		job.NormalizeScheduleSpec(&spec)
 		c, err := scheduleapi.NewSetScheduleCommand(fmt.Sprintf("s%05d", i), nil, &spec, 1_800_000_000_000)
 		if err != nil {
 			b.Fatal(err)

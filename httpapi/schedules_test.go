@@ -239,7 +239,7 @@ func TestSetScheduleOnLaggingNode(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	spec := job.ScheduleSpec{Expressions: []string{"0 3 * * *"}, Template: job.Template{Spec: job.Spec{Type: "echo"}}}
-	spec.Normalize()
+	job.NormalizeScheduleSpec(&spec)
 	// What comes with the next question to the leader.
 	behind := func(c command.Command) {
 		b.node.onRead = func(context.Context) error {

@@ -32,7 +32,7 @@ func (t *term) handleAgentChange(key job.Key, fx *effects) {
 
 func (t *term) loadOperatorState(a *agent) {
 	if row, err := t.s.machine.Agent(a.key); err == nil {
-		a.row.CopyOperatorSettings(row)
+		job.CopyOperatorSettings(&a.row, row)
 	}
 }
 

@@ -16,7 +16,7 @@ func TestDryRun(t *testing.T) {
 		foresee := func(s job.Spec) (agent string, kinds []ReasonKind) {
 			t.Helper()
 			s.Type = "work"
-			s.Normalize()
+			job.NormalizeSpec(&s)
 			x, err := b.s.DryRun(t.Context(), "", &s)
 			if err != nil {
 				t.Fatal(err)

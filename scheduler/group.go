@@ -17,7 +17,9 @@ type groupKey struct {
 	claims job.ConstraintKey
 }
 
-func groupKeyOf(j *job.Job) groupKey { return groupKey{j.QueueKey(), j.Type, j.ConstraintKey()} }
+func groupKeyOf(j *job.Job) groupKey {
+	return groupKey{j.QueueKey(), j.Type, job.ConstraintKeyOf(j.Spec)}
+}
 
 // readyGroup is the waiting jobs with the same demand.
 type readyGroup struct {

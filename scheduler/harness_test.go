@@ -203,7 +203,7 @@ func normalizedSpec(spec job.Spec) job.Spec {
 	if spec.Priority == 0 {
 		spec.Priority = job.DefaultPriority
 	}
-	spec.Normalize()
+	job.NormalizeSpec(&spec)
 	return spec
 }
 

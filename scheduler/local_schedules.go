@@ -120,7 +120,7 @@ func (l *localSchedules) encode(a *agent) (*wire.Schedules, error) {
 			CreatedAt: row.CreatedAt, UpdatedAt: row.UpdatedAt, IntervalAnchor: row.IntervalAnchor, Paused: row.Paused, PausedUntil: row.PausedUntil,
 		}
 		if of := l.store.Type(job.KeyOf(row.Namespace, row.Template.Type)); of != nil {
-			def.Template.Spec = row.Template.WithDefaults(of.Defaults)
+			def.Template.Spec = job.TemplateSpec(&row.Template, of.Defaults)
 		}
 		var text bytes.Buffer
 		enc := json.NewEncoder(&text)

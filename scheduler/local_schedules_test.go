@@ -21,7 +21,7 @@ func TestLocalSchedulesAreSentInRounds(t *testing.T) {
 			// One large schedule stands in for many of the largest valid size.
 			template := normalizedSpec(job.Spec{Payload: job.JSON(`"` + strings.Repeat("x", maxScheduleBytes/2) + `"`)})
 			spec := job.ScheduleSpec{Expressions: []string{"* * * * *"}, Agent: id, Template: job.Template{Spec: template}}
-			spec.Normalize()
+			job.NormalizeScheduleSpec(&spec)
 			b.record(&command.SetSchedule{Name: id, Spec: spec})
 			b.advance(confirmInterval)
 			agents = append(agents, b.agent(id, 1))

@@ -93,7 +93,7 @@ func (s *Scheduler) Prepare(items []command.Item) func([]command.Result, error) 
 // tryAssign assigns an agent to a submission if it may have one now.
 func (p *preparation) tryAssign(item int, namespace string, sub *command.Submit) {
 	t := p.t
-	d := groupKey{job.KeyOf(namespace, sub.Spec.Queue), sub.Spec.Type, sub.Spec.ConstraintKey()}
+	d := groupKey{job.KeyOf(namespace, sub.Spec.Queue), sub.Spec.Type, job.ConstraintKeyOf(&sub.Spec)}
 	g := t.ready.groups[d]
 	if g == nil {
 		if g = t.ready.addGroupIfServed(d); g == nil {

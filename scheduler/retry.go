@@ -112,7 +112,7 @@ func (op *outcomePolicy) retryOrFail(att *attempt, outcome job.Outcome, failure 
 func (op *outcomePolicy) errorPolicyFor(att *attempt, failure *job.Failure) *job.ErrorPolicy {
 	namespace, _ := att.agent.key.Split()
 	if row := op.store.Type(job.KeyOf(namespace, att.jobType)); row != nil {
-		return row.ErrorPolicyFor(failure)
+		return job.ErrorPolicyFor(&row.TypeSpec, failure)
 	}
 	return nil
 }

@@ -315,7 +315,7 @@ func (w *simCluster) submit(spec job.Spec) job.ID {
 	w.t.Helper()
 	spec.Type = "work"
 	spec.Priority = job.DefaultPriority
-	spec.Normalize()
+	job.NormalizeSpec(&spec)
 	return w.commit(&command.Submit{Spec: spec})[0].Job
 }
 

@@ -1,5 +1,7 @@
 package job
 
+//go:generate go run ../../internal/msgpgen agent.go
+
 //msgp:replace Time with:int64
 //msgp:replace Duration with:int64
 //msgp:replace State with:uint8
@@ -98,11 +100,6 @@ func (a *Agent) HasOperatorSettings() bool { return len(a.ServerLabels) > 0 || a
 // AcceptsJobs reports whether the agent may be given jobs, as far as operators have said.
 func (a *Agent) AcceptsJobs() bool { return a.Cordoned == nil && a.Order == nil }
 
-// CopyOperatorSettings gives the agent's row what operators have said by another version of it.
-func (a *Agent) CopyOperatorSettings(by *Agent) {
-	a.ServerLabels, a.Cordoned, a.Order = by.ServerLabels, by.Cordoned, by.Order
-}
-
 // AllLabels are the labels by which the agent is chosen.
 func (a *Agent) AllLabels() Labels {
 	if len(a.ServerLabels) == 0 {
@@ -186,10 +183,4 @@ type AgentChange struct {
 	// Node is where the agent was connected, By the name of the token with which it was done.
 	Node string `json:"node,omitempty" msg:"n,omitempty"`
 	By   string `json:"by,omitempty" msg:"b,omitempty"`
-}
-
-// AppendAgentHistory returns the history with one more change.
-func AppendAgentHistory(history []AgentChange, c AgentChange) []AgentChange {
-	kept := history[max(0, len(history)+1-MaxAgentHistory):]
-	return append(append(make([]AgentChange, 0, len(kept)+1), kept...), c)
 }

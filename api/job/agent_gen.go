@@ -566,7 +566,7 @@ func (z *AgentChange) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "w":
 			z.Event, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "What")
+				err = msgp.WrapError(err, "Event")
 				return
 			}
 		case "d":
@@ -793,7 +793,7 @@ func (z *Order) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0002 uint8
 				zb0002, bts, err = msgp.ReadUint8Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "To")
+					err = msgp.WrapError(err, "Action")
 					return
 				}
 				z.Action = OrderAction(zb0002)
@@ -801,7 +801,7 @@ func (z *Order) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "n":
 			z.Immediate, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Now")
+				err = msgp.WrapError(err, "Immediate")
 				return
 			}
 		case "u":
@@ -809,7 +809,7 @@ func (z *Order) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0003 int64
 				zb0003, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Until")
+					err = msgp.WrapError(err, "Deadline")
 					return
 				}
 				z.Deadline = Time(zb0003)

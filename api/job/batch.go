@@ -9,7 +9,6 @@ package job
 import (
 	"encoding/json"
 	"fmt"
-	"strings"
 )
 
 // Limits of batches.
@@ -188,56 +187,6 @@ func unmarshalCounts[S interface {
 		counts[s] = byName[s.String()]
 	}
 	return nil
-}
-
-// Validate returns everything that is wrong with a BatchSpec; empty means that the state
-// machine will take it.
-func (s *BatchSpec) Validate() []FieldError {
-	var errs []FieldError
-	if n := len(s.Description); n > MaxDescription {
-		errs = append(errs, FieldError{Pointer: "/description", Detail: fmt.Sprintf("is %d bytes long; the limit is %d", n, MaxDescription)})
-	}
-	if !isPrintable(strings.ReplaceAll(s.Description, "\n", "")) {
-		errs = append(errs, FieldError{Pointer: "/description", Detail: "has a control character other than the line end"})
-	}
-	errs = append(errs, ValidateTags(s.Tags)...)
-	errs = append(errs, ValidateLabels("/metadata", s.Metadata)...)
-	errs = append(errs, s.OnSuccess.validateAsCallback("/on_success")...)
-	errs = append(errs, s.OnFailure.validateAsCallback("/on_failure")...)
-	errs = append(errs, s.OnComplete.validateAsCallback("/on_complete")...)
-	if n := s.Msgsize(); n > MaxBatchSpec {
-		errs = append(errs, FieldError{Detail: fmt.Sprintf("has %d bytes besides its jobs; the limit is %d, so keep the payloads of callbacks small", n, MaxBatchSpec)})
-	}
-	return errs
-}
-
-// validateAsCallback returns what is wrong with a callback at pointer, which may be nil.
-func (t *Template) validateAsCallback(pointer string) []FieldError {
-	if t == nil {
-		return nil
-	}
-	errs := t.Spec.Validate()
-	for _, x := range []struct {
-		set             bool
-		pointer, detail string
-	}{
-		{t.RunAt != 0, "/run_at", "has no place here: the end of the batch says when; give delay to have the job run later"},
-		{t.ExpiresAt != 0, "/start_by", "has no place here: nobody knows when the batch ends; give expires_in"},
-		{t.IdempotencyKey != "", "/idempotency_key", "has no place here: a callback is made once as it is"},
-		{t.Batch != 0, "/batch", "has no place here: a callback belongs to the parent of its batch, when there is one"},
-		{t.Unique != nil, "/unique", "has no place here: a callback is made, whatever else there is"},
-		{t.Debounce != nil, "/debounce", "has no place here: a callback is made once"},
-		{t.Collect != nil, "/collect", "has no place here: a callback is made once"},
-		{t.DependsOn != nil, "/depends_on", "has no place here: add those jobs to the batch"},
-	} {
-		if x.set {
-			errs = append(errs, FieldError{Pointer: x.pointer, Detail: x.detail})
-		}
-	}
-	for i := range errs {
-		errs[i].Pointer = pointer + errs[i].Pointer
-	}
-	return errs
 }
 
 // ErrBatchNotFound is returned for a batch that does not exist (any more).

@@ -1,12 +1,13 @@
-// Package job holds the words of Orrery's domain: what a job, an attempt, a
-// queue, a schedule, an agent and an event are, which states a job passes through,
-// and the kinds of error that every layer speaks of.
+// Package job defines Orrery's resources and value types: jobs, attempts, queues, schedules,
+// batches, agents, workflows, runs and events, and the IDs, times, durations, labels and errors
+// that they contain. The responses in package api embed these resources.
 //
-// It is a leaf: it imports nothing of Orrery, does no I/O and reads no clock.
-// The same structs are stored as rows, carried in the log and on the wire
-// (MessagePack, generated), and shown by the HTTP API (JSON).
+// The server stores the same structs, encoded as MessagePack according to their msg tags. Fields
+// tagged json:"-" and the generated MessagePack methods belong to the server. They are always zero
+// in a response and are not covered by the compatibility promise. Stored values are immutable:
+// copy one before you change it.
 //
-// A job's life, as the table in state.go has it:
+// A job passes through these states:
 //
 //	           submit                  dispatch              start
 //	scheduled ───────▶ pending ─────────────────▶ dispatched ─────▶ running
@@ -15,14 +16,14 @@
 //	                                                                   ▼
 //	                       completed | failed | timed_out | cancelled | expired
 //
-// Rows are immutable: whoever changes one makes a copy first.
+// There is one file for each resource. The main ones are:
+//
+//   - job.go: [Job], and [Spec], the stored form of a submission
+//   - state.go: [State]
+//   - values.go: [Time], [Duration], [JSON] and [Labels]
+//   - errors.go: [Error] and the sentinel errors
+//   - event.go: [Event] and the event types
+//
+// The package does no I/O and reads no clock. Validation, defaults and the state transition table
+// are in internal/model.
 package job
-
-//go:generate go run ../../internal/msgpgen job.go
-//go:generate go run ../../internal/msgpgen unique.go
-//go:generate go run ../../internal/msgpgen depend.go
-//go:generate go run ../../internal/msgpgen values.go
-//go:generate go run ../../internal/msgpgen schedule.go
-//go:generate go run ../../internal/msgpgen agent.go
-//go:generate go run ../../internal/msgpgen settings_row.go
-//go:generate go run ../../internal/msgpgen errors.go

@@ -1,5 +1,7 @@
 package job
 
+//go:generate go run ../../internal/msgpgen errors.go
+
 //msgp:replace ID with:int64
 
 import (

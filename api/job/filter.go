@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // Filter says which jobs a question is about. Every field that is set must match; within
@@ -141,7 +143,7 @@ func ParseFilter(text string) (Filter, error) {
 		}
 		i := slices.IndexFunc(fields, func(x filterField) bool { return x.name == name })
 		if i < 0 {
-			return f, fmt.Errorf("filter: this version does not know %q", truncateForError([]byte(name)))
+			return f, fmt.Errorf("filter: this version does not know %q", textutil.Truncate(name, maxQuotedBytes))
 		}
 		if err := fields[i].set(all[0]); err != nil {
 			return f, fmt.Errorf("filter: %s: %w", name, err)

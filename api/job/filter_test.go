@@ -96,19 +96,19 @@ func TestFilter_Matches(t *testing.T) {
 func TestRestrictFilter(t *testing.T) {
 	for a := BulkCancel; a <= BulkSet; a++ {
 		var f Filter
-		if err := a.RestrictFilter(&f); err != nil || len(f.States) == 0 {
+		if err := RestrictFilter(a, &f); err != nil || len(f.States) == 0 {
 			t.Errorf("%s: %v, %v", a, f.States, err)
 		}
 	}
 	f := Filter{States: []State{Failed, Running}}
-	if err := BulkRetry.RestrictFilter(&f); err == nil || err.Error() != "a job that is running cannot be retried" {
+	if err := RestrictFilter(BulkRetry, &f); err == nil || err.Error() != "a job that is running cannot be retried" {
 		t.Errorf("got %v", err)
 	}
 }
 
 func TestChange(t *testing.T) {
-	if c := (Change{}); !c.IsZero() || len(c.Validate()) > 0 {
-		t.Errorf("the zero change: %v", c.Validate())
+	if c := (Change{}); !c.IsZero() || len(ValidateChange(&c)) > 0 {
+		t.Errorf("the zero change: %v", ValidateChange(&c))
 	}
 	tests := []struct {
 		name    string
@@ -126,7 +126,7 @@ func TestChange(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			errs := tt.c.Validate()
+			errs := ValidateChange(&tt.c)
 			if tt.c.IsZero() || (tt.pointer == "") != (len(errs) == 0) || len(errs) > 0 && errs[0].Pointer != tt.pointer {
 				t.Errorf("got %v", errs)
 			}

@@ -1,5 +1,7 @@
 package job
 
+//go:generate go run ../../internal/msgpgen job.go
+
 //msgp:replace Time with:int64
 //msgp:replace Duration with:int64
 //msgp:replace State with:uint8
@@ -106,18 +108,6 @@ type Spec struct {
 	DependsOn *DependsOn `json:"depends_on,omitempty" msg:"do,omitempty"`
 	// Batch is the batch that counts the job; zero is none.
 	Batch ID `json:"batch,omitempty" msg:"ba,omitempty"`
-}
-
-// MinSchemaVersion is the first version of the schema with which every node understands all that the
-// spec says.
-func (s *Spec) MinSchemaVersion() int {
-	if s.Placement != "" {
-		return 11
-	}
-	if s.Batch != 0 || s.Deduplicates() || s.Deferred() || len(s.Concurrency)+len(s.Rate) > 0 || s.FairnessKey != "" || s.Requires != "" {
-		return 6
-	}
-	return 1
 }
 
 // Job is one row: a piece of work, where it stands, and all its attempts.
@@ -333,12 +323,6 @@ type LogLine struct {
 	// long they were.
 	DroppedLines int64 `json:"cut,omitempty" msg:"c,omitempty"`
 	DroppedBytes int64 `json:"cut_bytes,omitempty" msg:"cb,omitempty"`
-}
-
-// LogChunk is what is stored of a log at once: consecutive lines of one attempt.
-type LogChunk struct {
-	Fence Fence     `json:"fence" msg:"f"`
-	Lines []LogLine `json:"lines" msg:"l"`
 }
 
 // Queue is one queue: it exists from the first job in it.

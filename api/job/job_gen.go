@@ -192,13 +192,13 @@ func (z *Attempt) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "se":
 			z.OutputBytes, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Sent")
+				err = msgp.WrapError(err, "OutputBytes")
 				return
 			}
 		case "lg":
 			z.HasLog, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Logged")
+				err = msgp.WrapError(err, "HasLog")
 				return
 			}
 		default:
@@ -758,7 +758,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 			} else {
 				o, err = z.RunStep.MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "Of")
+					err = msgp.WrapError(err, "RunStep")
 					return
 				}
 			}
@@ -823,7 +823,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 			} else {
 				o, err = z.Relations.MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "Ties")
+					err = msgp.WrapError(err, "Relations")
 					return
 				}
 			}
@@ -1135,7 +1135,7 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				bts, err = z.RunStep.UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Of")
+					err = msgp.WrapError(err, "RunStep")
 					return
 				}
 			}
@@ -1236,20 +1236,20 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				bts, err = z.Relations.UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Ties")
+					err = msgp.WrapError(err, "Relations")
 					return
 				}
 			}
 		case "mv":
 			z.QueueChanged, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Moved")
+				err = msgp.WrapError(err, "QueueChanged")
 				return
 			}
 		case "uc":
 			z.ExcludedFromTypeCounts, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Uncounted")
+				err = msgp.WrapError(err, "ExcludedFromTypeCounts")
 				return
 			}
 		case "ua":
@@ -1262,7 +1262,7 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0015 uint32
 			zb0015, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Trail")
+				err = msgp.WrapError(err, "EventIndexes")
 				return
 			}
 			if cap(z.EventIndexes) >= int(zb0015) {
@@ -1273,7 +1273,7 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			for za0003 := range z.EventIndexes {
 				z.EventIndexes[za0003], bts, err = msgp.ReadUint64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Trail", za0003)
+					err = msgp.WrapError(err, "EventIndexes", za0003)
 					return
 				}
 			}
@@ -1350,94 +1350,6 @@ func (z *Job) Msgsize() (s int) {
 		s += z.Relations.Msgsize()
 	}
 	s += 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.ArrayHeaderSize + (len(z.EventIndexes) * (msgp.Uint64Size))
-	return
-}
-
-// MarshalMsg implements msgp.Marshaler
-func (z *LogChunk) MarshalMsg(b []byte) (o []byte, err error) {
-	o = msgp.Require(b, z.Msgsize())
-	// map header, size 2
-	// string "f"
-	o = append(o, 0x82, 0xa1, 0x66)
-	o = msgp.AppendUint64(o, uint64(z.Fence))
-	// string "l"
-	o = append(o, 0xa1, 0x6c)
-	o = msgp.AppendArrayHeader(o, uint32(len(z.Lines)))
-	for za0001 := range z.Lines {
-		o, err = z.Lines[za0001].MarshalMsg(o)
-		if err != nil {
-			err = msgp.WrapError(err, "Lines", za0001)
-			return
-		}
-	}
-	return
-}
-
-// UnmarshalMsg implements msgp.Unmarshaler
-func (z *LogChunk) UnmarshalMsg(bts []byte) (o []byte, err error) {
-	var field []byte
-	_ = field
-	var zb0001 uint32
-	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
-	if err != nil {
-		err = msgp.WrapError(err)
-		return
-	}
-	for zb0001 > 0 {
-		zb0001--
-		field, bts, err = msgp.ReadMapKeyZC(bts)
-		if err != nil {
-			err = msgp.WrapError(err)
-			return
-		}
-		switch msgp.UnsafeString(field) {
-		case "f":
-			{
-				var zb0002 uint64
-				zb0002, bts, err = msgp.ReadUint64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Fence")
-					return
-				}
-				z.Fence = Fence(zb0002)
-			}
-		case "l":
-			var zb0003 uint32
-			zb0003, bts, err = msgp.ReadArrayHeaderBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Lines")
-				return
-			}
-			if cap(z.Lines) >= int(zb0003) {
-				z.Lines = (z.Lines)[:zb0003]
-			} else {
-				z.Lines = make([]LogLine, zb0003)
-			}
-			for za0001 := range z.Lines {
-				bts, err = z.Lines[za0001].UnmarshalMsg(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Lines", za0001)
-					return
-				}
-			}
-		default:
-			bts, err = msgp.Skip(bts)
-			if err != nil {
-				err = msgp.WrapError(err)
-				return
-			}
-		}
-	}
-	o = bts
-	return
-}
-
-// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *LogChunk) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Uint64Size + 2 + msgp.ArrayHeaderSize
-	for za0001 := range z.Lines {
-		s += z.Lines[za0001].Msgsize()
-	}
 	return
 }
 
@@ -1545,19 +1457,19 @@ func (z *LogLine) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "m":
 			z.Continued, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "More")
+				err = msgp.WrapError(err, "Continued")
 				return
 			}
 		case "c":
 			z.DroppedLines, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Cut")
+				err = msgp.WrapError(err, "DroppedLines")
 				return
 			}
 		case "cb":
 			z.DroppedBytes, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "CutBytes")
+				err = msgp.WrapError(err, "DroppedBytes")
 				return
 			}
 		default:

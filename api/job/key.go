@@ -2,7 +2,6 @@ package job
 
 import (
 	"cmp"
-	"fmt"
 	"strings"
 )
 
@@ -12,25 +11,6 @@ const DefaultNamespace = "default"
 
 // MaxNamespace is how long the name of a namespace may be, in bytes.
 const MaxNamespace = 63
-
-// ValidateNamespace says in a sentence what is wrong with the name of a namespace; "" means
-// nothing. Names are lower case letters, digits and hyphens, as a label of the DNS is.
-func ValidateNamespace(s string) string {
-	switch {
-	case s == "":
-		return "is required"
-	case len(s) > MaxNamespace:
-		return fmt.Sprintf("is %d bytes long; the limit is %d", len(s), MaxNamespace)
-	case s[0] == '-' || s[len(s)-1] == '-':
-		return "begins or ends with a hyphen"
-	}
-	for _, c := range s {
-		if (c < 'a' || c > 'z') && (c < '0' || c > '9') && c != '-' {
-			return fmt.Sprintf("has the character %q; allowed are a to z, 0 to 9 and -", c)
-		}
-	}
-	return ""
-}
 
 // Key names a thing that a user has made among all others of its kind: it is the name of a
 // namespace and the name in it as one text, by which rows are kept and found. In the

@@ -2,7 +2,6 @@ package job
 
 import (
 	"slices"
-	"strings"
 	"testing"
 )
 
@@ -28,19 +27,6 @@ func TestKey(t *testing.T) {
 	}
 	if k := KeyOf("", "default"); k != "default" {
 		t.Errorf("in the default namespace a name is kept as %q", k)
-	}
-}
-
-func TestValidateNamespace(t *testing.T) {
-	for _, good := range []string{"a", "team-a", "0", DefaultNamespace, strings.Repeat("a", MaxNamespace)} {
-		if wrong := ValidateNamespace(good); wrong != "" {
-			t.Errorf("%q %s", good, wrong)
-		}
-	}
-	for _, bad := range []string{"", "-", "a-", "A", "a.b", "a/b", "a~b", "a b", "ä", strings.Repeat("a", MaxNamespace+1)} {
-		if ValidateNamespace(bad) == "" {
-			t.Errorf("%q is taken", bad)
-		}
 	}
 }
 

@@ -5,12 +5,11 @@ package job
 //msgp:replace Time with:int64
 //msgp:replace Duration with:int64
 //msgp:replace WhenFull with:uint8
-//msgp:ignore WhenFull ConstraintKey
+//msgp:ignore WhenFull
 
 import (
 	"fmt"
 	"strings"
-	"unicode/utf8"
 )
 
 // WhenFull is what becomes of a job whose turn has come while a limit is full.
@@ -105,40 +104,6 @@ func (p RateLimit) EffectiveBurst() int64 {
 	return max(1, defaultBurstMicros/max(1, p.Interval()))
 }
 
-// Constraints are the keys by which a job shares limits and turns with others.
-type Constraints struct {
-	Concurrency []Concurrency `msg:"c,omitempty"`
-	Rate        []Rate        `msg:"r,omitempty"`
-	// Fairness is the tenant whose turns the job takes.
-	Fairness string `msg:"f,omitempty"`
-	// Requires selects the agents that may have the job; "" is all.
-	Requires string `msg:"q,omitempty"`
-	// Placement says which of them gets it; "" is the least loaded.
-	Placement string `msg:"p,omitempty"`
-}
-
-// ConstraintKey is claims as one text, by which jobs are grouped: those with equal claims, of
-// one queue and type, wait in one line. "" is none.
-type ConstraintKey string
-
-// ConstraintKey is that of the job.
-func (s *Spec) ConstraintKey() ConstraintKey {
-	if len(s.Concurrency) == 0 && len(s.Rate) == 0 && s.FairnessKey == "" && s.Requires == "" && s.Placement == "" {
-		return ""
-	}
-	c := Constraints{s.Concurrency, s.Rate, s.FairnessKey, s.Requires, s.Placement}
-	b, _ := c.MarshalMsg(make([]byte, 0, 64)) // there is nothing in it that can't be encoded
-	return ConstraintKey(b)
-}
-
-// Constraints is the reverse of Spec.ConstraintKey.
-func (k ConstraintKey) Constraints() (c Constraints, err error) {
-	if k != "" {
-		_, err = c.UnmarshalMsg([]byte(k))
-	}
-	return c, err
-}
-
 // Limits on limits.
 const (
 	// MaxLimitKeysPerJob bounds how many keys of one kind a job names.
@@ -189,124 +154,6 @@ func (l *Limit) Declared() bool { return l.UpdatedAt != 0 }
 
 // Pattern reports whether it is for all keys that begin with prefix.
 func (l *Limit) Pattern() (prefix string, ok bool) { return strings.CutSuffix(l.Key, "*") }
-
-// ValidateLimitKey says in a clause what is wrong with the key of a limit; "" means nothing.
-// Keys are any printable text, and stand in URLs.
-func ValidateLimitKey(s string) string {
-	switch {
-	case s == "":
-		return "is required"
-	case len(s) > MaxLimitKey:
-		return fmt.Sprintf("is %d bytes long; the limit is %d", len(s), MaxLimitKey)
-	case s == "." || s == "..", !utf8.ValidString(s), !isPrintable(s):
-		return "must be printable text, and neither . nor .."
-	case strings.ContainsRune(s, '*'):
-		return "has a *, which stands for any text in the keys of declared limits"
-	}
-	return ""
-}
-
-// Validate returns everything that is wrong with a declared limit.
-func (l *Limit) Validate() []FieldError {
-	var errs []FieldError
-	bad := func(pointer, format string, args ...any) {
-		errs = append(errs, FieldError{Pointer: pointer, Detail: fmt.Sprintf(format, args...)})
-	}
-	if prefix, pattern := l.Pattern(); !pattern || prefix != "" {
-		if wrong := ValidateLimitKey(prefix); wrong != "" {
-			bad("/key", "%s", wrong)
-		}
-	}
-	if len(l.Description) > MaxDescription {
-		bad("/description", "is %d bytes long; the limit is %d", len(l.Description), MaxDescription)
-	}
-	if l.Concurrency < 0 || l.Concurrency > MaxUnits {
-		bad("/concurrency", "is %d; it must be 1 to %d", l.Concurrency, MaxUnits)
-	}
-	if l.Weight < 0 || l.Weight > MaxWeight {
-		bad("/weight", "is %d; it must be 1 to %d", l.Weight, MaxWeight)
-	}
-	if l.Rate != nil {
-		errs = append(errs, l.Rate.validate("/rate")...)
-	}
-	return errs
-}
-
-func (p RateLimit) validate(at string) (errs []FieldError) {
-	bad := func(field, format string, args ...any) {
-		errs = append(errs, FieldError{Pointer: at + field, Detail: fmt.Sprintf(format, args...)})
-	}
-	switch {
-	case p.N < 1 || p.N > MaxUnits:
-		bad("/n", "is %d; it must be 1 to %d", p.N, MaxUnits)
-	case p.Per < Millisecond || p.Per > MaxDuration:
-		bad("/per", "must be a duration from 1ms to a hundred years")
-	case int64(p.N) > int64(p.Per)*MaxRatePerSecond/int64(Second):
-		bad("/n", "is %d every %s; the limit is %d a second", p.N, p.Per, MaxRatePerSecond)
-	}
-	if p.Burst < 0 || p.Burst > MaxUnits {
-		bad("/burst", "is %d; it must be 1 to %d", p.Burst, MaxUnits)
-	}
-	return errs
-}
-
-// validateLimitKeys returns what is wrong with the keys that a job names.
-func (s *Spec) validateLimitKeys() []FieldError {
-	if len(s.Concurrency) == 0 && len(s.Rate) == 0 && s.FairnessKey == "" {
-		return nil
-	}
-	var errs []FieldError
-	bad := func(pointer, format string, args ...any) {
-		errs = append(errs, FieldError{Pointer: pointer, Detail: fmt.Sprintf(format, args...)})
-	}
-	keys := func(field string, n int, key func(int) (key, from string, units int, full WhenFull), most WhenFull) {
-		if n > MaxLimitKeysPerJob {
-			bad("/"+field, "has %d entries; the limit is %d", n, MaxLimitKeysPerJob)
-			return
-		}
-		seen := make(map[string]bool, n)
-		for i := range n {
-			k, from, units, full := key(i)
-			at := fmt.Sprintf("/%s/%d", field, i)
-			if len(from) > MaxKeyFrom {
-				bad(at+"/key_from", "is %d bytes long; the limit is %d", len(from), MaxKeyFrom)
-			}
-			if wrong := ValidateLimitKey(k); wrong != "" && (k != "" || from == "") {
-				bad(at+"/key", "%s", wrong)
-			}
-			if seen[k] {
-				bad(at+"/key", "is there twice")
-			}
-			seen[k] = k != ""
-			if units < 0 || units > MaxUnits {
-				bad(at+"/units", "is %d; it must be 1 to %d", units, MaxUnits)
-			}
-			if full > most {
-				bad(at+"/when_full", "can't be %s here", full)
-			}
-		}
-	}
-	keys("concurrency", len(s.Concurrency), func(i int) (string, string, int, WhenFull) {
-		c := &s.Concurrency[i]
-		if c.Limit < 0 || c.Limit > MaxUnits {
-			bad(fmt.Sprintf("/concurrency/%d/limit", i), "is %d; it must be 1 to %d", c.Limit, MaxUnits)
-		}
-		return c.Key, c.KeyFrom, c.Units, c.WhenFull
-	}, KeepNewest)
-	keys("rate", len(s.Rate), func(i int) (string, string, int, WhenFull) {
-		r := &s.Rate[i]
-		if r.N != 0 || r.Per != 0 || r.Burst != 0 {
-			errs = append(errs, r.Limit().validate(fmt.Sprintf("/rate/%d", i))...)
-		}
-		return r.Key, r.KeyFrom, r.Units, r.WhenFull
-	}, DropWhenFull)
-	if s.FairnessKey != "" {
-		if wrong := ValidateLimitKey(s.FairnessKey); wrong != "" {
-			bad("/fairness_key", "%s", wrong)
-		}
-	}
-	return errs
-}
 
 // Summary says the limit in a few words.
 func (l *Limit) Summary() string {

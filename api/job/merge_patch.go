@@ -152,7 +152,6 @@ func equalObjects(a, b *jsonNode) bool {
 	return !slices.ContainsFunc(b.children, func(f *jsonNode) bool { return a.field(f.name) == nil })
 }
 
-func (j JSON) isObject() bool  { return len(j) > 0 && j[0] == '{' }
 func (j JSON) isNull() bool    { return len(j) > 0 && j[0] == 'n' }
 func (j JSON) isInteger() bool { return !bytes.ContainsAny(j, ".eE") }
 

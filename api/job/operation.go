@@ -9,12 +9,6 @@ package job
 //msgp:replace BulkAction with:uint8
 //msgp:replace OperationState with:uint8
 
-import (
-	"fmt"
-	"slices"
-	"strings"
-)
-
 // BulkAction is what an operation does to each of its jobs.
 type BulkAction uint8
 
@@ -50,34 +44,6 @@ func (a *BulkAction) UnmarshalText(b []byte) error {
 	return parseEnum(bulkActionNames[:], "what can be done to many jobs", b, a)
 }
 
-// bulkActionRules says to which line of the state table an action belongs, and which states are meant
-// when a filter names none.
-var bulkActionRules = [...]struct {
-	action Action
-	states []State
-}{
-	BulkCancel:  {ActCancel, []State{Scheduled, Pending, Dispatched, Running}},
-	BulkRetry:   {ActRetry, []State{Failed, TimedOut}},
-	BulkRedrive: {ActRedrive, []State{Failed, TimedOut}},
-	BulkDelete:  {ActDelete, []State{Completed, Failed, TimedOut, Cancelled, Expired}},
-	BulkSet:     {ActChange, []State{Scheduled, Pending}},
-}
-
-// RestrictFilter makes a filter that names no states select those for which the action is meant.
-// The error names a state in which a job can't be acted on so.
-func (a BulkAction) RestrictFilter(f *Filter) error {
-	b := bulkActionRules[a]
-	if len(f.States) == 0 {
-		f.States = slices.Clone(b.states)
-	}
-	for _, s := range f.States {
-		if !ActionAllowed(s, b.action) {
-			return fmt.Errorf("a job that is %s cannot be %s", s, b.action)
-		}
-	}
-	return nil
-}
-
 // Change is what becomes different about a job that waits, or that is redriven. The zero
 // Change changes nothing.
 type Change struct {
@@ -105,24 +71,6 @@ func (c *Change) SetsPayload() bool { return len(c.Payload)+len(c.PayloadBytes) 
 // MayChangeKeys reports whether the change sets a field from which a job's uniqueness digest or
 // limit keys can be computed.
 func (c *Change) MayChangeKeys() bool { return c.SetsPayload() || c.Queue != "" || c.Priority != nil }
-
-// Validate returns everything that is wrong with a change.
-func (c *Change) Validate() []FieldError {
-	// What may be is what a submission may have.
-	s := Spec{Type: "x", Queue: c.Queue, Payload: c.Payload, PayloadBytes: c.PayloadBytes, RunAt: c.RunAt}
-	if c.Priority != nil {
-		s.Priority = *c.Priority
-	}
-	s.Normalize()
-	errs := s.Validate()
-	if c.RunAt != 0 && c.Delay != 0 {
-		errs = append(errs, FieldError{Pointer: "/delay", Detail: "can't stand beside run_at: give one of them, not both"})
-	}
-	if c.Delay < 0 || c.Delay > MaxDuration {
-		errs = append(errs, FieldError{Pointer: "/delay", Detail: "is negative, or longer than a hundred years"})
-	}
-	return errs
-}
 
 // OperationState is where an operation stands.
 type OperationState uint8
@@ -230,12 +178,3 @@ var ErrOperationNotFound = &Error{Kind: NotFound, Code: "operation_not_found", M
 
 // MaxShortReason is the most bytes of a reason that a bulk or batch cancellation stores in each job.
 const MaxShortReason = 64
-
-// TruncateReason truncates reason to MaxShortReason bytes, at a character boundary.
-func TruncateReason(reason string) string {
-	const ellipsis = "…"
-	if len(reason) <= MaxShortReason {
-		return reason
-	}
-	return strings.ToValidUTF8(reason[:MaxShortReason-len(ellipsis)], "") + ellipsis
-}

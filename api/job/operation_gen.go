@@ -577,7 +577,7 @@ func (z *Operation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0007 int64
 				zb0007, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Through")
+					err = msgp.WrapError(err, "MaxJobID")
 					return
 				}
 				z.MaxJobID = ID(zb0007)
@@ -596,7 +596,7 @@ func (z *Operation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0009 uint32
 			zb0009, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Again")
+				err = msgp.WrapError(err, "Revisit")
 				return
 			}
 			if cap(z.Revisit) >= int(zb0009) {
@@ -609,7 +609,7 @@ func (z *Operation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					var zb0010 int64
 					zb0010, bts, err = msgp.ReadInt64Bytes(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "Again", za0001)
+						err = msgp.WrapError(err, "Revisit", za0001)
 						return
 					}
 					z.Revisit[za0001] = ID(zb0010)
@@ -624,7 +624,7 @@ func (z *Operation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "al":
 			z.TotalIsLowerBound, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "AtLeast")
+				err = msgp.WrapError(err, "TotalIsLowerBound")
 				return
 			}
 		case "d":

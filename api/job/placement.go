@@ -33,9 +33,6 @@ type Placement struct {
 	By string
 }
 
-// MaxPlacement bounds the text of a placement, in bytes.
-const MaxPlacement = 200
-
 const placementSyntax = `least_loaded, round_robin, pack, "lowest GAUGE", "highest GAUGE", "spread LABEL" or "sticky KEY"`
 
 // ParsePlacement reads a placement, as it stands in a Spec. wrong says in a clause what is wrong

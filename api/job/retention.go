@@ -53,13 +53,3 @@ func (r *Retention) OrNil() *Retention {
 	}
 	return r
 }
-
-// Validate returns what is wrong with what is at pointer. It is safe for a nil r.
-func (r *Retention) Validate(pointer string) (errs []FieldError) {
-	for _, s := range States {
-		if d := r.ForState(s); d < 0 || d > MaxDuration {
-			errs = append(errs, FieldError{Pointer: pointer + "/" + s.String(), Detail: "is longer than a hundred years"})
-		}
-	}
-	return errs
-}

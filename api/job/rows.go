@@ -67,12 +67,3 @@ func DecodeRows(b []byte) ([]*Job, error) {
 	}
 	return jobs, nil
 }
-
-// nilIfEmpty returns nil for an empty list. A row has no other: an empty one is encoded and read back as nil, which is
-// not encoded, so nodes would differ by whether they had kept the row in memory.
-func nilIfEmpty[T any](list []T) []T {
-	if len(list) == 0 {
-		return nil
-	}
-	return list
-}

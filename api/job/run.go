@@ -287,29 +287,6 @@ type RunStep struct {
 	WaitIndex uint64 `json:"-" msg:"si,omitempty"`
 }
 
-// Size returns the bytes of the step's variable data, which count toward MaxRunSize.
-func (s *RunStep) Size() int {
-	n := len(s.Output) + len(s.Reason) + s.JobSteps.summarySize()
-	if s.Error != nil {
-		n += len(s.Error.Message)
-	}
-	if s.Loop != nil {
-		n += len(s.Loop.Targets)
-	}
-	for i := range s.Votes {
-		n += len(s.Votes[i].By) + len(s.Votes[i].Reason) + len(s.Votes[i].Form)
-	}
-	return n
-}
-
-// SignalBytes returns the size of the payloads of the signals that no step has waited for yet.
-func (h *RunStatus) SignalBytes() (n int) {
-	for i := range h.Signals {
-		n += len(h.Signals[i].Payload)
-	}
-	return n
-}
-
 // Cleared reports whether the step is to be taken out of the run, because it is done anew.
 func (s *RunStep) Cleared() bool { return s.State == 0 }
 
@@ -353,18 +330,6 @@ type RunItem struct {
 	Error   *RunError    `json:"error,omitempty" msg:"e,omitempty"`
 	EndedAt Time         `json:"ended_at,omitempty,omitzero" msg:"ea,omitempty"`
 }
-
-// ItemList is the JSON array that the expression of a foreach step produced when the step started.
-//
-// It is stored as the Output of the step's RunItem number ListItem, which has no state. It is not
-// part of the RunStep, because every transition of the loop writes that to the log again.
-type ItemList struct {
-	Step  string `msg:"s"`
-	Items JSON   `msg:"i"`
-}
-
-// ListItem is the number of the RunItem that stores an ItemList. Real items count from 1.
-const ListItem = 0
 
 // RunMessageKind is what a run can be told.
 type RunMessageKind uint8
@@ -417,29 +382,3 @@ type RunMessage struct {
 	// Spilled is nonzero if Payload is stored in a row of its own: see [SpillRef].
 	Spilled int64 `msg:"sl,omitempty"`
 }
-
-// SpillRef identifies the RunItem whose Output is the payload of a spilled inbox message. A run
-// is stored as one row, so it cannot hold the outputs of thousands of steps that finish together.
-// The row is deleted when the message is consumed.
-func SpillRef(run ID, spilled int64) StepRef { return StepRef{Run: run, Item: spilled} }
-
-// RunTransition is what was decided for a run after it had been looked at: its part of what changes.
-// What it begins and stops stands beside it.
-type RunTransition struct {
-	// Consumed is how many messages of the inbox the turn has taken.
-	Consumed int       `msg:"n,omitempty"`
-	Status   RunStatus `msg:"h"`
-	// Steps are those that are new or changed, and replace those of the same id. One without a
-	// state is forgotten.
-	Steps []RunStep `msg:"s,omitempty"`
-	// Items are those that have ended.
-	Items []RunItem `msg:"i,omitempty"`
-	// Lists holds one item list for each foreach step that starts in this transition or had none stored.
-	Lists []ItemList `msg:"l,omitempty"`
-	// Ended means that the run has ended with this turn, maybe once more: whoever waits for it is told.
-	Ended bool `msg:"e,omitempty"`
-}
-
-// WakeImmediately is the Wake of a run that waits for nothing. It has passed by every clock, which the time of its
-// last turn may not have: the clock may have been set back since, or be another leader's.
-const WakeImmediately Time = 1

@@ -119,71 +119,6 @@ func (z *ChainTotals) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z *ItemList) MarshalMsg(b []byte) (o []byte, err error) {
-	o = msgp.Require(b, z.Msgsize())
-	// map header, size 2
-	// string "s"
-	o = append(o, 0x82, 0xa1, 0x73)
-	o = msgp.AppendString(o, z.Step)
-	// string "i"
-	o = append(o, 0xa1, 0x69)
-	o = msgp.AppendBytes(o, []byte(z.Items))
-	return
-}
-
-// UnmarshalMsg implements msgp.Unmarshaler
-func (z *ItemList) UnmarshalMsg(bts []byte) (o []byte, err error) {
-	var field []byte
-	_ = field
-	var zb0001 uint32
-	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
-	if err != nil {
-		err = msgp.WrapError(err)
-		return
-	}
-	for zb0001 > 0 {
-		zb0001--
-		field, bts, err = msgp.ReadMapKeyZC(bts)
-		if err != nil {
-			err = msgp.WrapError(err)
-			return
-		}
-		switch msgp.UnsafeString(field) {
-		case "s":
-			z.Step, bts, err = msgp.ReadStringBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Step")
-				return
-			}
-		case "i":
-			{
-				var zb0002 []byte
-				zb0002, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Items))
-				if err != nil {
-					err = msgp.WrapError(err, "Items")
-					return
-				}
-				z.Items = JSON(zb0002)
-			}
-		default:
-			bts, err = msgp.Skip(bts)
-			if err != nil {
-				err = msgp.WrapError(err)
-				return
-			}
-		}
-	}
-	o = bts
-	return
-}
-
-// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *ItemList) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Step) + 2 + msgp.BytesPrefixSize + len([]byte(z.Items))
-	return
-}
-
-// MarshalMsg implements msgp.Marshaler
 func (z *LoopProgress) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
@@ -307,7 +242,7 @@ func (z *LoopProgress) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "a":
 			z.RetryFrom, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Again")
+				err = msgp.WrapError(err, "RetryFrom")
 				return
 			}
 		case "g":
@@ -401,7 +336,7 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 		o = append(o, 0xa1, 0x68)
 		o, err = z.RunStatus.MarshalMsg(o)
 		if err != nil {
-			err = msgp.WrapError(err, "RunHead")
+			err = msgp.WrapError(err, "RunStatus")
 			return
 		}
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
@@ -454,7 +389,7 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 			} else {
 				o, err = z.ChainTotals.MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "Caused")
+					err = msgp.WrapError(err, "ChainTotals")
 					return
 				}
 			}
@@ -519,13 +454,13 @@ func (z *Run) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "h":
 			bts, err = z.RunStatus.UnmarshalMsg(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "RunHead")
+				err = msgp.WrapError(err, "RunStatus")
 				return
 			}
 		case "t":
 			z.TransitionCount, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Turn")
+				err = msgp.WrapError(err, "TransitionCount")
 				return
 			}
 		case "st":
@@ -596,7 +531,7 @@ func (z *Run) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				bts, err = z.ChainTotals.UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Caused")
+					err = msgp.WrapError(err, "ChainTotals")
 					return
 				}
 			}
@@ -868,7 +803,7 @@ func (z *RunChain) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "f":
 			z.AfterTriggerError, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "AfterFault")
+				err = msgp.WrapError(err, "AfterTriggerError")
 				return
 			}
 		default:
@@ -990,392 +925,6 @@ func (z *RunError) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *RunError) Msgsize() (s int) {
 	s = 1 + 2 + msgp.StringPrefixSize + len(z.Step) + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Kind) + 2 + msgp.StringPrefixSize + len(z.Message)
-	return
-}
-
-// MarshalMsg implements msgp.Marshaler
-func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
-	o = msgp.Require(b, z.Msgsize())
-	// check for omitted fields
-	zb0001Len := uint32(17)
-	var zb0001Mask uint32 /* 17 bits */
-	_ = zb0001Mask
-	if z.Outcome == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x2
-	}
-	if len(z.Output) == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x4
-	}
-	if z.Error == nil {
-		zb0001Len--
-		zb0001Mask |= 0x8
-	}
-	if z.WakeAt == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x10
-	}
-	if z.StartedAt == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x20
-	}
-	if z.EndedAt == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x40
-	}
-	if z.Deadline == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x80
-	}
-	if z.PausedAt == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x100
-	}
-	if z.PausedBy == "" {
-		zb0001Len--
-		zb0001Mask |= 0x200
-	}
-	if z.Reason == "" {
-		zb0001Len--
-		zb0001Mask |= 0x400
-	}
-	if z.EndedSteps == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x800
-	}
-	if z.NeedsLeader == false {
-		zb0001Len--
-		zb0001Mask |= 0x1000
-	}
-	if len(z.Signals) == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x2000
-	}
-	if len(z.Input) == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x4000
-	}
-	if z.Retries == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x8000
-	}
-	if z.RollingBack == false {
-		zb0001Len--
-		zb0001Mask |= 0x10000
-	}
-	// variable map header, size zb0001Len
-	o = msgp.AppendMapHeader(o, zb0001Len)
-
-	// skip if no fields are to be emitted
-	if zb0001Len != 0 {
-		// string "s"
-		o = append(o, 0xa1, 0x73)
-		o = msgp.AppendUint8(o, uint8(z.State))
-		if (zb0001Mask & 0x2) == 0 { // if not omitted
-			// string "o"
-			o = append(o, 0xa1, 0x6f)
-			o = msgp.AppendUint8(o, uint8(z.Outcome))
-		}
-		if (zb0001Mask & 0x4) == 0 { // if not omitted
-			// string "ou"
-			o = append(o, 0xa2, 0x6f, 0x75)
-			o = msgp.AppendBytes(o, []byte(z.Output))
-		}
-		if (zb0001Mask & 0x8) == 0 { // if not omitted
-			// string "e"
-			o = append(o, 0xa1, 0x65)
-			if z.Error == nil {
-				o = msgp.AppendNil(o)
-			} else {
-				o, err = z.Error.MarshalMsg(o)
-				if err != nil {
-					err = msgp.WrapError(err, "Error")
-					return
-				}
-			}
-		}
-		if (zb0001Mask & 0x10) == 0 { // if not omitted
-			// string "wk"
-			o = append(o, 0xa2, 0x77, 0x6b)
-			o = msgp.AppendInt64(o, int64(z.WakeAt))
-		}
-		if (zb0001Mask & 0x20) == 0 { // if not omitted
-			// string "sa"
-			o = append(o, 0xa2, 0x73, 0x61)
-			o = msgp.AppendInt64(o, int64(z.StartedAt))
-		}
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
-			// string "ea"
-			o = append(o, 0xa2, 0x65, 0x61)
-			o = msgp.AppendInt64(o, int64(z.EndedAt))
-		}
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
-			// string "dl"
-			o = append(o, 0xa2, 0x64, 0x6c)
-			o = msgp.AppendInt64(o, int64(z.Deadline))
-		}
-		if (zb0001Mask & 0x100) == 0 { // if not omitted
-			// string "pa"
-			o = append(o, 0xa2, 0x70, 0x61)
-			o = msgp.AppendInt64(o, int64(z.PausedAt))
-		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
-			// string "pb"
-			o = append(o, 0xa2, 0x70, 0x62)
-			o = msgp.AppendString(o, z.PausedBy)
-		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
-			// string "r"
-			o = append(o, 0xa1, 0x72)
-			o = msgp.AppendString(o, z.Reason)
-		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
-			// string "en"
-			o = append(o, 0xa2, 0x65, 0x6e)
-			o = msgp.AppendInt(o, z.EndedSteps)
-		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
-			// string "ac"
-			o = append(o, 0xa2, 0x61, 0x63)
-			o = msgp.AppendBool(o, z.NeedsLeader)
-		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
-			// string "sg"
-			o = append(o, 0xa2, 0x73, 0x67)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Signals)))
-			for za0001 := range z.Signals {
-				o, err = z.Signals[za0001].MarshalMsg(o)
-				if err != nil {
-					err = msgp.WrapError(err, "Signals", za0001)
-					return
-				}
-			}
-		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
-			// string "ip"
-			o = append(o, 0xa2, 0x69, 0x70)
-			o = msgp.AppendBytes(o, []byte(z.Input))
-		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
-			// string "rt"
-			o = append(o, 0xa2, 0x72, 0x74)
-			o = msgp.AppendInt(o, z.Retries)
-		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
-			// string "ud"
-			o = append(o, 0xa2, 0x75, 0x64)
-			o = msgp.AppendBool(o, z.RollingBack)
-		}
-	}
-	return
-}
-
-// UnmarshalMsg implements msgp.Unmarshaler
-func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
-	var field []byte
-	_ = field
-	var zb0001 uint32
-	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
-	if err != nil {
-		err = msgp.WrapError(err)
-		return
-	}
-	for zb0001 > 0 {
-		zb0001--
-		field, bts, err = msgp.ReadMapKeyZC(bts)
-		if err != nil {
-			err = msgp.WrapError(err)
-			return
-		}
-		switch msgp.UnsafeString(field) {
-		case "s":
-			{
-				var zb0002 uint8
-				zb0002, bts, err = msgp.ReadUint8Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "State")
-					return
-				}
-				z.State = RunState(zb0002)
-			}
-		case "o":
-			{
-				var zb0003 uint8
-				zb0003, bts, err = msgp.ReadUint8Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Outcome")
-					return
-				}
-				z.Outcome = RunState(zb0003)
-			}
-		case "ou":
-			{
-				var zb0004 []byte
-				zb0004, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Output))
-				if err != nil {
-					err = msgp.WrapError(err, "Output")
-					return
-				}
-				z.Output = JSON(zb0004)
-			}
-		case "e":
-			if msgp.IsNil(bts) {
-				bts, err = msgp.ReadNilBytes(bts)
-				if err != nil {
-					return
-				}
-				z.Error = nil
-			} else {
-				if z.Error == nil {
-					z.Error = new(RunError)
-				}
-				bts, err = z.Error.UnmarshalMsg(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Error")
-					return
-				}
-			}
-		case "wk":
-			{
-				var zb0005 int64
-				zb0005, bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Wake")
-					return
-				}
-				z.WakeAt = Time(zb0005)
-			}
-		case "sa":
-			{
-				var zb0006 int64
-				zb0006, bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "StartedAt")
-					return
-				}
-				z.StartedAt = Time(zb0006)
-			}
-		case "ea":
-			{
-				var zb0007 int64
-				zb0007, bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "EndedAt")
-					return
-				}
-				z.EndedAt = Time(zb0007)
-			}
-		case "dl":
-			{
-				var zb0008 int64
-				zb0008, bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Deadline")
-					return
-				}
-				z.Deadline = Time(zb0008)
-			}
-		case "pa":
-			{
-				var zb0009 int64
-				zb0009, bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "PausedAt")
-					return
-				}
-				z.PausedAt = Time(zb0009)
-			}
-		case "pb":
-			z.PausedBy, bts, err = msgp.ReadStringBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "PausedBy")
-				return
-			}
-		case "r":
-			z.Reason, bts, err = msgp.ReadStringBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Reason")
-				return
-			}
-		case "en":
-			z.EndedSteps, bts, err = msgp.ReadIntBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Ended")
-				return
-			}
-		case "ac":
-			z.NeedsLeader, bts, err = msgp.ReadBoolBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Acts")
-				return
-			}
-		case "sg":
-			var zb0010 uint32
-			zb0010, bts, err = msgp.ReadArrayHeaderBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Signals")
-				return
-			}
-			if cap(z.Signals) >= int(zb0010) {
-				z.Signals = (z.Signals)[:zb0010]
-			} else {
-				z.Signals = make([]Signal, zb0010)
-			}
-			for za0001 := range z.Signals {
-				bts, err = z.Signals[za0001].UnmarshalMsg(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Signals", za0001)
-					return
-				}
-			}
-		case "ip":
-			{
-				var zb0011 []byte
-				zb0011, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Input))
-				if err != nil {
-					err = msgp.WrapError(err, "Input")
-					return
-				}
-				z.Input = JSON(zb0011)
-			}
-		case "rt":
-			z.Retries, bts, err = msgp.ReadIntBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Retries")
-				return
-			}
-		case "ud":
-			z.RollingBack, bts, err = msgp.ReadBoolBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Undo")
-				return
-			}
-		default:
-			bts, err = msgp.Skip(bts)
-			if err != nil {
-				err = msgp.WrapError(err)
-				return
-			}
-		}
-	}
-	o = bts
-	return
-}
-
-// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *RunStatus) Msgsize() (s int) {
-	s = 3 + 2 + msgp.Uint8Size + 2 + msgp.Uint8Size + 3 + msgp.BytesPrefixSize + len([]byte(z.Output)) + 2
-	if z.Error == nil {
-		s += msgp.NilSize
-	} else {
-		s += z.Error.Msgsize()
-	}
-	s += 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.PausedBy) + 2 + msgp.StringPrefixSize + len(z.Reason) + 3 + msgp.IntSize + 3 + msgp.BoolSize + 3 + msgp.ArrayHeaderSize
-	for za0001 := range z.Signals {
-		s += z.Signals[za0001].Msgsize()
-	}
-	s += 3 + msgp.BytesPrefixSize + len([]byte(z.Input)) + 3 + msgp.IntSize + 3 + msgp.BoolSize
 	return
 }
 
@@ -1723,7 +1272,7 @@ func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 			} else {
 				o, err = z.JobSteps.MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "Inner")
+					err = msgp.WrapError(err, "JobSteps")
 					return
 				}
 			}
@@ -1760,7 +1309,7 @@ func (z *RunMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0002 uint8
 				zb0002, bts, err = msgp.ReadUint8Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Word")
+					err = msgp.WrapError(err, "Kind")
 					return
 				}
 				z.Kind = RunMessageKind(zb0002)
@@ -1826,7 +1375,7 @@ func (z *RunMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "ts":
 			z.StartCount, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Times")
+				err = msgp.WrapError(err, "StartCount")
 				return
 			}
 		case "n":
@@ -1887,7 +1436,7 @@ func (z *RunMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				bts, err = z.JobSteps.UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Inner")
+					err = msgp.WrapError(err, "JobSteps")
 					return
 				}
 			}
@@ -1924,6 +1473,34 @@ func (z *RunMessage) Msgsize() (s int) {
 		s += z.JobSteps.Msgsize()
 	}
 	s += 3 + msgp.Int64Size
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z RunMessageKind) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	o = msgp.AppendUint8(o, uint8(z))
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *RunMessageKind) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	{
+		var zb0001 uint8
+		zb0001, bts, err = msgp.ReadUint8Bytes(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		(*z) = RunMessageKind(zb0001)
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z RunMessageKind) Msgsize() (s int) {
+	s = msgp.Uint8Size
 	return
 }
 
@@ -2104,7 +1681,7 @@ func (z *RunSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "b":
 			z.LoopStep, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Body")
+				err = msgp.WrapError(err, "LoopStep")
 				return
 			}
 		case "i":
@@ -2275,6 +1852,392 @@ func (z *RunState) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z RunState) Msgsize() (s int) {
 	s = msgp.Uint8Size
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(17)
+	var zb0001Mask uint32 /* 17 bits */
+	_ = zb0001Mask
+	if z.Outcome == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	if len(z.Output) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	if z.Error == nil {
+		zb0001Len--
+		zb0001Mask |= 0x8
+	}
+	if z.WakeAt == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x10
+	}
+	if z.StartedAt == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x20
+	}
+	if z.EndedAt == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x40
+	}
+	if z.Deadline == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x80
+	}
+	if z.PausedAt == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x100
+	}
+	if z.PausedBy == "" {
+		zb0001Len--
+		zb0001Mask |= 0x200
+	}
+	if z.Reason == "" {
+		zb0001Len--
+		zb0001Mask |= 0x400
+	}
+	if z.EndedSteps == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x800
+	}
+	if z.NeedsLeader == false {
+		zb0001Len--
+		zb0001Mask |= 0x1000
+	}
+	if len(z.Signals) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2000
+	}
+	if len(z.Input) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4000
+	}
+	if z.Retries == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8000
+	}
+	if z.RollingBack == false {
+		zb0001Len--
+		zb0001Mask |= 0x10000
+	}
+	// variable map header, size zb0001Len
+	o = msgp.AppendMapHeader(o, zb0001Len)
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "s"
+		o = append(o, 0xa1, 0x73)
+		o = msgp.AppendUint8(o, uint8(z.State))
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "o"
+			o = append(o, 0xa1, 0x6f)
+			o = msgp.AppendUint8(o, uint8(z.Outcome))
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "ou"
+			o = append(o, 0xa2, 0x6f, 0x75)
+			o = msgp.AppendBytes(o, []byte(z.Output))
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "e"
+			o = append(o, 0xa1, 0x65)
+			if z.Error == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.Error.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Error")
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "wk"
+			o = append(o, 0xa2, 0x77, 0x6b)
+			o = msgp.AppendInt64(o, int64(z.WakeAt))
+		}
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
+			// string "sa"
+			o = append(o, 0xa2, 0x73, 0x61)
+			o = msgp.AppendInt64(o, int64(z.StartedAt))
+		}
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "ea"
+			o = append(o, 0xa2, 0x65, 0x61)
+			o = msgp.AppendInt64(o, int64(z.EndedAt))
+		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
+			// string "dl"
+			o = append(o, 0xa2, 0x64, 0x6c)
+			o = msgp.AppendInt64(o, int64(z.Deadline))
+		}
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
+			// string "pa"
+			o = append(o, 0xa2, 0x70, 0x61)
+			o = msgp.AppendInt64(o, int64(z.PausedAt))
+		}
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
+			// string "pb"
+			o = append(o, 0xa2, 0x70, 0x62)
+			o = msgp.AppendString(o, z.PausedBy)
+		}
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
+			// string "r"
+			o = append(o, 0xa1, 0x72)
+			o = msgp.AppendString(o, z.Reason)
+		}
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
+			// string "en"
+			o = append(o, 0xa2, 0x65, 0x6e)
+			o = msgp.AppendInt(o, z.EndedSteps)
+		}
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+			// string "ac"
+			o = append(o, 0xa2, 0x61, 0x63)
+			o = msgp.AppendBool(o, z.NeedsLeader)
+		}
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+			// string "sg"
+			o = append(o, 0xa2, 0x73, 0x67)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Signals)))
+			for za0001 := range z.Signals {
+				o, err = z.Signals[za0001].MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Signals", za0001)
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+			// string "ip"
+			o = append(o, 0xa2, 0x69, 0x70)
+			o = msgp.AppendBytes(o, []byte(z.Input))
+		}
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+			// string "rt"
+			o = append(o, 0xa2, 0x72, 0x74)
+			o = msgp.AppendInt(o, z.Retries)
+		}
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+			// string "ud"
+			o = append(o, 0xa2, 0x75, 0x64)
+			o = msgp.AppendBool(o, z.RollingBack)
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "s":
+			{
+				var zb0002 uint8
+				zb0002, bts, err = msgp.ReadUint8Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "State")
+					return
+				}
+				z.State = RunState(zb0002)
+			}
+		case "o":
+			{
+				var zb0003 uint8
+				zb0003, bts, err = msgp.ReadUint8Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Outcome")
+					return
+				}
+				z.Outcome = RunState(zb0003)
+			}
+		case "ou":
+			{
+				var zb0004 []byte
+				zb0004, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Output))
+				if err != nil {
+					err = msgp.WrapError(err, "Output")
+					return
+				}
+				z.Output = JSON(zb0004)
+			}
+		case "e":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.Error = nil
+			} else {
+				if z.Error == nil {
+					z.Error = new(RunError)
+				}
+				bts, err = z.Error.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Error")
+					return
+				}
+			}
+		case "wk":
+			{
+				var zb0005 int64
+				zb0005, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "WakeAt")
+					return
+				}
+				z.WakeAt = Time(zb0005)
+			}
+		case "sa":
+			{
+				var zb0006 int64
+				zb0006, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "StartedAt")
+					return
+				}
+				z.StartedAt = Time(zb0006)
+			}
+		case "ea":
+			{
+				var zb0007 int64
+				zb0007, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "EndedAt")
+					return
+				}
+				z.EndedAt = Time(zb0007)
+			}
+		case "dl":
+			{
+				var zb0008 int64
+				zb0008, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Deadline")
+					return
+				}
+				z.Deadline = Time(zb0008)
+			}
+		case "pa":
+			{
+				var zb0009 int64
+				zb0009, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "PausedAt")
+					return
+				}
+				z.PausedAt = Time(zb0009)
+			}
+		case "pb":
+			z.PausedBy, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "PausedBy")
+				return
+			}
+		case "r":
+			z.Reason, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Reason")
+				return
+			}
+		case "en":
+			z.EndedSteps, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "EndedSteps")
+				return
+			}
+		case "ac":
+			z.NeedsLeader, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "NeedsLeader")
+				return
+			}
+		case "sg":
+			var zb0010 uint32
+			zb0010, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Signals")
+				return
+			}
+			if cap(z.Signals) >= int(zb0010) {
+				z.Signals = (z.Signals)[:zb0010]
+			} else {
+				z.Signals = make([]Signal, zb0010)
+			}
+			for za0001 := range z.Signals {
+				bts, err = z.Signals[za0001].UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Signals", za0001)
+					return
+				}
+			}
+		case "ip":
+			{
+				var zb0011 []byte
+				zb0011, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Input))
+				if err != nil {
+					err = msgp.WrapError(err, "Input")
+					return
+				}
+				z.Input = JSON(zb0011)
+			}
+		case "rt":
+			z.Retries, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Retries")
+				return
+			}
+		case "ud":
+			z.RollingBack, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "RollingBack")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *RunStatus) Msgsize() (s int) {
+	s = 3 + 2 + msgp.Uint8Size + 2 + msgp.Uint8Size + 3 + msgp.BytesPrefixSize + len([]byte(z.Output)) + 2
+	if z.Error == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.Error.Msgsize()
+	}
+	s += 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.PausedBy) + 2 + msgp.StringPrefixSize + len(z.Reason) + 3 + msgp.IntSize + 3 + msgp.BoolSize + 3 + msgp.ArrayHeaderSize
+	for za0001 := range z.Signals {
+		s += z.Signals[za0001].Msgsize()
+	}
+	s += 3 + msgp.BytesPrefixSize + len([]byte(z.Input)) + 3 + msgp.IntSize + 3 + msgp.BoolSize
 	return
 }
 
@@ -2458,7 +2421,7 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 			} else {
 				o, err = z.JobSteps.MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "Inner")
+					err = msgp.WrapError(err, "JobSteps")
 					return
 				}
 			}
@@ -2541,13 +2504,13 @@ func (z *RunStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "n":
 			z.StartCount, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Times")
+				err = msgp.WrapError(err, "StartCount")
 				return
 			}
 		case "ts":
 			z.ConsecutiveFailures, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Tries")
+				err = msgp.WrapError(err, "ConsecutiveFailures")
 				return
 			}
 		case "br":
@@ -2589,7 +2552,7 @@ func (z *RunStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "o":
 			z.EndOrder, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Order")
+				err = msgp.WrapError(err, "EndOrder")
 				return
 			}
 		case "u":
@@ -2665,7 +2628,7 @@ func (z *RunStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				bts, err = z.JobSteps.UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Inner")
+					err = msgp.WrapError(err, "JobSteps")
 					return
 				}
 			}
@@ -2691,7 +2654,7 @@ func (z *RunStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "si":
 			z.WaitIndex, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Since")
+				err = msgp.WrapError(err, "WaitIndex")
 				return
 			}
 		default:
@@ -2758,281 +2721,6 @@ func (z *RunStepState) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z RunStepState) Msgsize() (s int) {
-	s = msgp.Uint8Size
-	return
-}
-
-// MarshalMsg implements msgp.Marshaler
-func (z *RunTransition) MarshalMsg(b []byte) (o []byte, err error) {
-	o = msgp.Require(b, z.Msgsize())
-	// check for omitted fields
-	zb0001Len := uint32(6)
-	var zb0001Mask uint8 /* 6 bits */
-	_ = zb0001Mask
-	if z.Consumed == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x1
-	}
-	if len(z.Steps) == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x4
-	}
-	if len(z.Items) == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x8
-	}
-	if len(z.Lists) == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x10
-	}
-	if z.Ended == false {
-		zb0001Len--
-		zb0001Mask |= 0x20
-	}
-	// variable map header, size zb0001Len
-	o = append(o, 0x80|uint8(zb0001Len))
-
-	// skip if no fields are to be emitted
-	if zb0001Len != 0 {
-		if (zb0001Mask & 0x1) == 0 { // if not omitted
-			// string "n"
-			o = append(o, 0xa1, 0x6e)
-			o = msgp.AppendInt(o, z.Consumed)
-		}
-		// string "h"
-		o = append(o, 0xa1, 0x68)
-		o, err = z.Status.MarshalMsg(o)
-		if err != nil {
-			err = msgp.WrapError(err, "Head")
-			return
-		}
-		if (zb0001Mask & 0x4) == 0 { // if not omitted
-			// string "s"
-			o = append(o, 0xa1, 0x73)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Steps)))
-			for za0001 := range z.Steps {
-				o, err = z.Steps[za0001].MarshalMsg(o)
-				if err != nil {
-					err = msgp.WrapError(err, "Steps", za0001)
-					return
-				}
-			}
-		}
-		if (zb0001Mask & 0x8) == 0 { // if not omitted
-			// string "i"
-			o = append(o, 0xa1, 0x69)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Items)))
-			for za0002 := range z.Items {
-				o, err = z.Items[za0002].MarshalMsg(o)
-				if err != nil {
-					err = msgp.WrapError(err, "Items", za0002)
-					return
-				}
-			}
-		}
-		if (zb0001Mask & 0x10) == 0 { // if not omitted
-			// string "l"
-			o = append(o, 0xa1, 0x6c)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Lists)))
-			for za0003 := range z.Lists {
-				// map header, size 2
-				// string "s"
-				o = append(o, 0x82, 0xa1, 0x73)
-				o = msgp.AppendString(o, z.Lists[za0003].Step)
-				// string "i"
-				o = append(o, 0xa1, 0x69)
-				o = msgp.AppendBytes(o, []byte(z.Lists[za0003].Items))
-			}
-		}
-		if (zb0001Mask & 0x20) == 0 { // if not omitted
-			// string "e"
-			o = append(o, 0xa1, 0x65)
-			o = msgp.AppendBool(o, z.Ended)
-		}
-	}
-	return
-}
-
-// UnmarshalMsg implements msgp.Unmarshaler
-func (z *RunTransition) UnmarshalMsg(bts []byte) (o []byte, err error) {
-	var field []byte
-	_ = field
-	var zb0001 uint32
-	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
-	if err != nil {
-		err = msgp.WrapError(err)
-		return
-	}
-	for zb0001 > 0 {
-		zb0001--
-		field, bts, err = msgp.ReadMapKeyZC(bts)
-		if err != nil {
-			err = msgp.WrapError(err)
-			return
-		}
-		switch msgp.UnsafeString(field) {
-		case "n":
-			z.Consumed, bts, err = msgp.ReadIntBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Seen")
-				return
-			}
-		case "h":
-			bts, err = z.Status.UnmarshalMsg(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Head")
-				return
-			}
-		case "s":
-			var zb0002 uint32
-			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Steps")
-				return
-			}
-			if cap(z.Steps) >= int(zb0002) {
-				z.Steps = (z.Steps)[:zb0002]
-			} else {
-				z.Steps = make([]RunStep, zb0002)
-			}
-			for za0001 := range z.Steps {
-				bts, err = z.Steps[za0001].UnmarshalMsg(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Steps", za0001)
-					return
-				}
-			}
-		case "i":
-			var zb0003 uint32
-			zb0003, bts, err = msgp.ReadArrayHeaderBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Items")
-				return
-			}
-			if cap(z.Items) >= int(zb0003) {
-				z.Items = (z.Items)[:zb0003]
-			} else {
-				z.Items = make([]RunItem, zb0003)
-			}
-			for za0002 := range z.Items {
-				bts, err = z.Items[za0002].UnmarshalMsg(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Items", za0002)
-					return
-				}
-			}
-		case "l":
-			var zb0004 uint32
-			zb0004, bts, err = msgp.ReadArrayHeaderBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Lists")
-				return
-			}
-			if cap(z.Lists) >= int(zb0004) {
-				z.Lists = (z.Lists)[:zb0004]
-			} else {
-				z.Lists = make([]ItemList, zb0004)
-			}
-			for za0003 := range z.Lists {
-				var zb0005 uint32
-				zb0005, bts, err = msgp.ReadMapHeaderBytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Lists", za0003)
-					return
-				}
-				for zb0005 > 0 {
-					zb0005--
-					field, bts, err = msgp.ReadMapKeyZC(bts)
-					if err != nil {
-						err = msgp.WrapError(err, "Lists", za0003)
-						return
-					}
-					switch msgp.UnsafeString(field) {
-					case "s":
-						z.Lists[za0003].Step, bts, err = msgp.ReadStringBytes(bts)
-						if err != nil {
-							err = msgp.WrapError(err, "Lists", za0003, "Step")
-							return
-						}
-					case "i":
-						{
-							var zb0006 []byte
-							zb0006, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Lists[za0003].Items))
-							if err != nil {
-								err = msgp.WrapError(err, "Lists", za0003, "Items")
-								return
-							}
-							z.Lists[za0003].Items = JSON(zb0006)
-						}
-					default:
-						bts, err = msgp.Skip(bts)
-						if err != nil {
-							err = msgp.WrapError(err, "Lists", za0003)
-							return
-						}
-					}
-				}
-			}
-		case "e":
-			z.Ended, bts, err = msgp.ReadBoolBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Ended")
-				return
-			}
-		default:
-			bts, err = msgp.Skip(bts)
-			if err != nil {
-				err = msgp.WrapError(err)
-				return
-			}
-		}
-	}
-	o = bts
-	return
-}
-
-// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *RunTransition) Msgsize() (s int) {
-	s = 1 + 2 + msgp.IntSize + 2 + z.Status.Msgsize() + 2 + msgp.ArrayHeaderSize
-	for za0001 := range z.Steps {
-		s += z.Steps[za0001].Msgsize()
-	}
-	s += 2 + msgp.ArrayHeaderSize
-	for za0002 := range z.Items {
-		s += z.Items[za0002].Msgsize()
-	}
-	s += 2 + msgp.ArrayHeaderSize
-	for za0003 := range z.Lists {
-		s += 1 + 2 + msgp.StringPrefixSize + len(z.Lists[za0003].Step) + 2 + msgp.BytesPrefixSize + len([]byte(z.Lists[za0003].Items))
-	}
-	s += 2 + msgp.BoolSize
-	return
-}
-
-// MarshalMsg implements msgp.Marshaler
-func (z RunMessageKind) MarshalMsg(b []byte) (o []byte, err error) {
-	o = msgp.Require(b, z.Msgsize())
-	o = msgp.AppendUint8(o, uint8(z))
-	return
-}
-
-// UnmarshalMsg implements msgp.Unmarshaler
-func (z *RunMessageKind) UnmarshalMsg(bts []byte) (o []byte, err error) {
-	{
-		var zb0001 uint8
-		zb0001, bts, err = msgp.ReadUint8Bytes(bts)
-		if err != nil {
-			err = msgp.WrapError(err)
-			return
-		}
-		(*z) = RunMessageKind(zb0001)
-	}
-	o = bts
-	return
-}
-
-// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z RunMessageKind) Msgsize() (s int) {
 	s = msgp.Uint8Size
 	return
 }

@@ -45,25 +45,6 @@ func (r *Run) HasMessage(word RunMessageKind) bool {
 	return slices.ContainsFunc(r.Inbox, func(m RunMessage) bool { return m.Kind == word })
 }
 
-// RetryCancelled reports whether a retry of the run was canceled while it waited for the run's
-// concurrency key. Such a retry is discarded.
-func (r *Run) RetryCancelled() bool {
-	if r.Key == "" || !r.State.Ended() || r.State == RunCompleted || r.HasMessage(RunAdmit) {
-		return false
-	}
-	retried, cancelled := false, false
-	for i := range r.Inbox {
-		switch r.Inbox[i].Kind {
-		case RunRetry:
-			retried, cancelled = true, false
-		case RunCancel:
-			cancelled = retried
-		default:
-		}
-	}
-	return cancelled
-}
-
 // Step returns a step of the run, nil when it has not begun.
 func (r *Run) Step(id string) *RunStep {
 	for i := range r.Steps {
@@ -88,26 +69,4 @@ func (r *Run) StepFinder(n int) func(id string) *RunStep {
 		index[r.Steps[i].ID] = &r.Steps[i]
 	}
 	return func(id string) *RunStep { return index[id] }
-}
-
-// WithTransition returns the run as a turn leaves it.
-func (r *Run) WithTransition(t *RunTransition) *Run {
-	next := new(*r)
-	next.TransitionCount++
-	next.RunStatus = t.Status
-	next.Inbox = nilIfEmpty(slices.Clone(r.Inbox[min(t.Consumed, len(r.Inbox)):]))
-	if len(t.Steps) == 0 {
-		return next
-	}
-	next.Steps = slices.Grow(slices.Clone(r.Steps), len(t.Steps))
-	find := next.StepFinder(len(t.Steps)) // stays valid: a transition lists each step once, and the capacity suffices
-	for i := range t.Steps {
-		if old := find(t.Steps[i].ID); old != nil {
-			*old = t.Steps[i]
-		} else {
-			next.Steps = append(next.Steps, t.Steps[i])
-		}
-	}
-	next.Steps = nilIfEmpty(slices.DeleteFunc(next.Steps, func(s RunStep) bool { return s.Cleared() }))
-	return next
 }

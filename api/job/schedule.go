@@ -1,5 +1,7 @@
 package job
 
+//go:generate go run ../../internal/msgpgen schedule.go
+
 //msgp:replace Time with:int64
 //msgp:replace Duration with:int64
 //msgp:replace ID with:int64
@@ -246,19 +248,3 @@ const (
 	// MaxCatchUp bounds catch_up.max.
 	MaxCatchUp = 1000
 )
-
-// Normalize fills in defaults. It does not check anything.
-func (s *ScheduleSpec) Normalize() {
-	if s.Timezone == "" {
-		s.Timezone = "UTC"
-	}
-	if s.CatchUp.Window == 0 {
-		s.CatchUp.Window = DefaultCatchUpWindow
-	}
-	if s.CatchUp.Max == 0 {
-		s.CatchUp.Max = DefaultCatchUpMax
-	}
-	if s.Workflow == "" {
-		s.Template.Normalize()
-	}
-}

@@ -456,7 +456,7 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0005 int64
 				zb0005, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Anchor")
+					err = msgp.WrapError(err, "IntervalAnchor")
 					return
 				}
 				z.IntervalAnchor = Time(zb0005)
@@ -1046,7 +1046,7 @@ func (z *Template) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0004 uint16
 				zb0004, bts, err = msgp.ReadUint16Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Unsaid")
+					err = msgp.WrapError(err, "Omitted")
 					return
 				}
 				z.Omitted = FieldSet(zb0004)

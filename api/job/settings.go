@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // Settings are the settings of the cluster as they are in force: what was set, and the
@@ -48,30 +50,6 @@ type Settings struct {
 
 // SettingOff is the value of a setting that is turned off.
 const SettingOff = -1
-
-// SettingUnit is what the number of a setting counts.
-type SettingUnit uint8
-
-// The units.
-const (
-	// UnitDuration counts milliseconds.
-	UnitDuration SettingUnit = iota
-	// UnitSize counts bytes.
-	UnitSize
-	// UnitCount counts what the setting's Doc says.
-	UnitCount
-)
-
-// String returns the word used in API, CLI and docs.
-func (u SettingUnit) String() string { return enumName(unitNames[:], u) }
-
-// MarshalText implements encoding.TextMarshaler.
-func (u SettingUnit) MarshalText() ([]byte, error) { return []byte(u.String()), nil }
-
-// UnmarshalText implements encoding.TextUnmarshaler.
-func (u *SettingUnit) UnmarshalText(text []byte) error {
-	return parseEnum(unitNames[:], "a unit", text, u)
-}
 
 // Setting is one setting of the cluster: its name, what it means, and what it may be.
 type Setting struct {
@@ -318,11 +296,11 @@ func (s *Setting) parseNumber(text string) (int64, error) {
 				return n * u.bytes, nil
 			}
 		}
-		return 0, fmt.Errorf("must be %s, not %q", s.Range(), truncateForError([]byte(text)))
+		return 0, fmt.Errorf("must be %s, not %q", s.Range(), textutil.Truncate(text, maxQuotedBytes))
 	default:
 		n, err := strconv.ParseInt(text, 10, 64)
 		if err != nil {
-			return 0, fmt.Errorf("must be %s, not %q", s.Range(), truncateForError([]byte(text)))
+			return 0, fmt.Errorf("must be %s, not %q", s.Range(), textutil.Truncate(text, maxQuotedBytes))
 		}
 		return n, nil
 	}

@@ -1,7 +1,11 @@
 package job
 
+//go:generate go run ../../internal/msgpgen settings_row.go
+
 //msgp:replace Time with:int64
+//msgp:replace job.Time with:int64
 //msgp:replace Duration with:int64
+//msgp:replace job.Duration with:int64
 
 // SettingsRow is what was set of the settings of the cluster. Rows are immutable; apply
 // makes a new version.

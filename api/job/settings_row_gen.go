@@ -211,7 +211,7 @@ func (z *SettingsRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "b":
 			z.RestoreIndex, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Base")
+				err = msgp.WrapError(err, "RestoreIndex")
 				return
 			}
 		case "ra":
@@ -229,7 +229,7 @@ func (z *SettingsRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0005 int64
 				zb0005, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "SilentFor")
+					err = msgp.WrapError(err, "RestoreHold")
 					return
 				}
 				z.RestoreHold = Duration(zb0005)

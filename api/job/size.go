@@ -10,8 +10,8 @@ func stringsSize(list []string) (n int) {
 	return n
 }
 
-// VariableSize estimates the bytes of all variable-length fields of the spec.
-func (s *Spec) VariableSize() int {
+// SpecSize estimates the bytes of all variable-length fields of the spec.
+func SpecSize(s *Spec) int {
 	n := len(s.Type) + len(s.Queue) + len(s.Payload) + len(s.PayloadBytes) + len(s.CorrelationID) + len(s.IdempotencyKey) +
 		len(s.FairnessKey) + len(s.Requires) + len(s.Placement) + 8*len(s.Retry.Delays) + stringsSize(s.Tags) + stringsSize(s.KeyExpressions)
 	for i := range s.Metadata {
@@ -32,13 +32,13 @@ func (s *Spec) VariableSize() int {
 	return n
 }
 
-// HistorySize estimates the bytes of the variable-length fields that a job acquires after its
+// JobHistorySize estimates the bytes of the variable-length fields that a job acquires after its
 // submission. It omits the checkpoint and the dependents.
-func (j *Job) HistorySize() int {
-	n := len(j.Result) + len(j.ResultBytes) + len(j.CancelReason) + j.Error.size() + 8*(len(j.WaitingFor)+len(j.EventIndexes))
+func JobHistorySize(j *Job) int {
+	n := len(j.Result) + len(j.ResultBytes) + len(j.CancelReason) + failureSize(j.Error) + 8*(len(j.WaitingFor)+len(j.EventIndexes))
 	for i := range j.Attempts {
 		at := &j.Attempts[i]
-		n += 100 + len(at.Agent) + len(at.Node) + at.Error.size()
+		n += 100 + len(at.Agent) + len(at.Node) + failureSize(at.Error)
 	}
 	if j.Progress != nil {
 		n += len(j.Progress.Message)
@@ -47,7 +47,7 @@ func (j *Job) HistorySize() int {
 		n += len(j.Paused.Reason)
 	}
 	if j.Steps != nil {
-		n += 200 + 80*(len(j.Steps.Done)+len(j.Steps.Signals)) + j.Steps.Size()
+		n += 200 + 80*(len(j.Steps.Done)+len(j.Steps.Signals)) + StepsSize(j.Steps)
 	}
 	if j.Collected != nil {
 		n += j.Collected.Bytes + 24*len(j.Collected.Payloads)
@@ -55,22 +55,67 @@ func (j *Job) HistorySize() int {
 	return n
 }
 
-func (f *Failure) size() int {
+func failureSize(f *Failure) int {
 	if f == nil {
 		return 0
 	}
 	return len(f.Kind) + len(f.Message) + len(f.Stack)
 }
 
-// Size returns the bytes of the error's strings, or zero if e is nil.
-func (e *RunError) Size() int {
+// RunErrorSize returns the bytes of the error's strings, or zero if e is nil.
+func RunErrorSize(e *RunError) int {
 	if e == nil {
 		return 0
 	}
 	return len(e.Step) + len(e.Kind) + len(e.Message)
 }
 
-// Size returns the bytes of the message's variable-length fields.
-func (m *RunMessage) Size() int {
-	return len(m.By) + len(m.Step) + len(m.Name) + len(m.Payload) + len(m.Text) + m.Error.Size() + m.JobSteps.summarySize()
+// RunMessageSize returns the bytes of the message's variable-length fields.
+func RunMessageSize(m *RunMessage) int {
+	return len(m.By) + len(m.Step) + len(m.Name) + len(m.Payload) + len(m.Text) + RunErrorSize(m.Error) + stepSummarySize(m.JobSteps)
+}
+
+// RunStepSize returns the bytes of the step's variable data, which count toward MaxRunSize.
+func RunStepSize(s *RunStep) int {
+	n := len(s.Output) + len(s.Reason) + stepSummarySize(s.JobSteps)
+	if s.Error != nil {
+		n += len(s.Error.Message)
+	}
+	if s.Loop != nil {
+		n += len(s.Loop.Targets)
+	}
+	for i := range s.Votes {
+		n += len(s.Votes[i].By) + len(s.Votes[i].Reason) + len(s.Votes[i].Form)
+	}
+	return n
+}
+
+// SignalBytes returns the size of the payloads of the signals that no step has waited for yet.
+func SignalBytes(h *RunStatus) (n int) {
+	for i := range h.Signals {
+		n += len(h.Signals[i].Payload)
+	}
+	return n
+}
+
+// StepsSize is what the steps and signals keep, in bytes.
+func StepsSize(s *Steps) (n int) {
+	if s == nil {
+		return 0
+	}
+	for i := range s.Done {
+		n += len(s.Done[i].Name) + len(s.Done[i].Result)
+	}
+	for i := range s.Signals {
+		n += len(s.Signals[i].Name) + len(s.Signals[i].Payload)
+	}
+	return n
+}
+
+// stepSummarySize returns the size of a Summary in bytes.
+func stepSummarySize(s *Steps) int {
+	if s == nil {
+		return 0
+	}
+	return StepsSize(s) + stepOverhead*len(s.Done)
 }

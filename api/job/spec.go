@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 	"strings"
-	"unicode/utf8"
 )
 
 // Limits on what a submission may carry. They are checked before anything is
@@ -73,127 +72,6 @@ type FieldError struct {
 // Error joins both.
 func (e FieldError) Error() string { return e.Pointer + ": " + e.Detail }
 
-// Normalize fills in defaults. It does not check anything.
-func (s *Spec) Normalize() {
-	if s.Queue == "" {
-		s.Queue = DefaultQueue
-	}
-	if s.MaxAttempts == 0 {
-		s.MaxAttempts = DefaultMaxAttempts
-	}
-	if s.Placement == string(LeastLoaded) {
-		s.Placement = ""
-	}
-}
-
-// Validate returns everything that is wrong with a normalized Spec; empty means that
-// the state machine will take it.
-func (s *Spec) Validate() []FieldError {
-	var errs []FieldError
-	bad := func(pointer, format string, args ...any) {
-		errs = append(errs, FieldError{Pointer: pointer, Detail: fmt.Sprintf(format, args...)})
-	}
-	if detail := ValidateName(s.Type); detail != "" {
-		bad("/type", "%s", detail)
-	}
-	if detail := ValidateName(s.Queue); detail != "" {
-		bad("/queue", "%s", detail)
-	}
-	if len(s.Payload) > 0 && len(s.PayloadBytes) > 0 {
-		bad("/payload_bytes", "can't stand beside payload: give one of them, not both")
-	}
-	if n := len(s.Payload) + len(s.PayloadBytes); n > MaxPayload {
-		bad("/payload", "is %d bytes; the limit is %d", n, MaxPayload)
-	}
-	if d := s.Payload.Depth(); d > MaxDepth {
-		bad("/payload", "is nested %d levels deep; the limit is %d", d, MaxDepth)
-	}
-	if s.Priority < 0 || s.Priority > MaxPriority {
-		bad("/priority", "is %d; it must be 0 to %d", s.Priority, MaxPriority)
-	}
-	if s.MaxAttempts < 1 || s.MaxAttempts > MaxAttempts {
-		bad("/max_attempts", "is %d; it must be 1 to %d", s.MaxAttempts, MaxAttempts)
-	}
-	duration := func(pointer string, d, least Duration) {
-		switch {
-		case d == 0:
-		case d < least:
-			bad(pointer, "is %s; it must be at least %s", d, least)
-		case d > MaxDuration:
-			bad(pointer, "is longer than a hundred years")
-		}
-	}
-	duration("/timeout", s.Timeout, Millisecond)
-	duration("/lease", s.Lease, MinLease)
-	duration("/retention", s.Retention, Millisecond)
-	duration("/retry/initial", s.Retry.Initial, Millisecond)
-	duration("/retry/max", s.Retry.Max, Millisecond)
-	if s.Retry.Max != 0 && s.Retry.Initial > s.Retry.Max {
-		bad("/retry/initial", "is %s, which is longer than max, %s", s.Retry.Initial, s.Retry.Max)
-	}
-	if m := s.Retry.Multiplier; m != 0 && (m < 1 || m > 100 || math.IsNaN(m)) {
-		bad("/retry/multiplier", "is %v; it must be 1 to 100", m)
-	}
-	if len(s.Retry.Delays) > MaxAttempts {
-		bad("/retry/delays", "has %d entries; the limit is %d", len(s.Retry.Delays), MaxAttempts)
-	}
-	for i, d := range s.Retry.Delays {
-		duration(fmt.Sprintf("/retry/delays/%d", i), d, 0)
-	}
-	if (s.Retry.Backoff == BackoffList) != (len(s.Retry.Delays) > 0) {
-		bad("/retry/delays", "goes with backoff \"list\", and only with it")
-	}
-	if s.ExpiresAt != 0 && s.RunAt != 0 && s.ExpiresAt <= s.RunAt {
-		bad("/expires_in", "ends before the job may run")
-	}
-	if _, wrong := ParsePlacement(s.Placement); wrong != "" {
-		bad("/placement", "%s", wrong)
-	}
-	errs = append(errs, ValidateTags(s.Tags)...)
-	errs = append(errs, ValidateLabels("/metadata", s.Metadata)...)
-	if len(s.IdempotencyKey) > MaxKeyBytes || !isPrintable(s.IdempotencyKey) {
-		bad("/idempotency_key", "must be at most %d printable bytes", MaxKeyBytes)
-	}
-	if len(s.CorrelationID) > MaxKeyBytes || !isPrintable(s.CorrelationID) {
-		bad("/correlation_id", "must be at most %d printable bytes", MaxKeyBytes)
-	}
-	if len(s.Traceparent) > 64 || !isPrintable(s.Traceparent) {
-		bad("/traceparent", "must be a W3C traceparent")
-	}
-	errs = append(errs, s.validateLimitKeys()...)
-	errs = append(errs, s.validateDeduplication()...)
-	return append(errs, s.validateDependencies()...)
-}
-
-// ValidateTags returns what is wrong with a list of tags.
-func ValidateTags(tags []string) []FieldError {
-	if len(tags) > MaxTags {
-		return []FieldError{{Pointer: "/tags", Detail: fmt.Sprintf("has %d entries; the limit is %d", len(tags), MaxTags)}}
-	}
-	for i, t := range tags {
-		if t == "" || len(t) > MaxTag || !isPrintable(t) || strings.ContainsAny(t, ",|") || strings.TrimSpace(t) != t { // no filter could name it
-			return []FieldError{{Pointer: fmt.Sprintf("/tags/%d", i), Detail: fmt.Sprintf("must be 1 to %d printable bytes without comma or bar, and without blanks around them", MaxTag)}}
-		}
-	}
-	return nil
-}
-
-// ValidateLabels returns what is wrong with a set of labels at pointer.
-func ValidateLabels(pointer string, labels Labels) []FieldError {
-	if len(labels) > MaxLabels {
-		return []FieldError{{Pointer: pointer, Detail: fmt.Sprintf("has %d entries; the limit is %d", len(labels), MaxLabels)}}
-	}
-	for _, l := range labels {
-		if l.Key == "" || len(l.Key) > MaxLabelKey || !isPrintable(l.Key) {
-			return []FieldError{{Pointer: pointer, Detail: fmt.Sprintf("key %q must be 1 to %d printable bytes", truncateForError([]byte(l.Key)), MaxLabelKey)}}
-		}
-		if len(l.Value) > MaxLabelValue || !utf8.ValidString(l.Value) {
-			return []FieldError{{Pointer: pointer + "/" + l.Key, Detail: fmt.Sprintf("must be at most %d bytes of UTF-8", MaxLabelValue)}}
-		}
-	}
-	return nil
-}
-
 // ValidateName says in a sentence what is wrong with the name of a type, a queue or
 // an agent; "" means nothing. Names are letters, digits and . _ - : / @. They stand
 // in the paths of URLs, so what clients and proxies take for a part of the way is
@@ -221,18 +99,6 @@ func ValidateName(s string) string {
 		}
 	}
 	return ""
-}
-
-func isPrintable(s string) bool {
-	if !utf8.ValidString(s) {
-		return false
-	}
-	for _, c := range s {
-		if c < ' ' || c == 0x7f {
-			return false
-		}
-	}
-	return true
 }
 
 // Depth returns how deep valid JSON is nested; zero for a scalar or nothing.
@@ -304,3 +170,6 @@ func (r Retry) Delay(n int) Duration {
 	}
 	return Duration(d)
 }
+
+// MaxPlacement bounds the text of a placement, in bytes.
+const MaxPlacement = 200

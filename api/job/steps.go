@@ -5,10 +5,7 @@ package job
 //msgp:replace Time with:int64
 //msgp:replace JSON with:[]byte
 
-import (
-	"slices"
-	"unicode/utf8"
-)
+import "slices"
 
 // Limits on the steps of a job.
 const (
@@ -56,57 +53,6 @@ type Signal struct {
 	By      string `json:"by,omitempty" msg:"b,omitempty"`
 }
 
-// CopySteps returns a copy of a job's steps whose lists may be appended to.
-func CopySteps(j *Job) *Steps {
-	if j.Steps == nil {
-		return new(Steps)
-	}
-	s := *j.Steps
-	s.Done, s.Signals = slices.Clip(s.Done), slices.Clip(s.Signals)
-	return &s
-}
-
-// WithoutResults returns the steps without what they returned, nil for none.
-func (s *Steps) WithoutResults() *Steps {
-	if s == nil || len(s.Done) == 0 && s.Wait == nil {
-		return nil
-	}
-	shown := &Steps{Done: slices.Clone(s.Done), Wait: s.Wait}
-	for i := range shown.Done {
-		shown.Done[i].Result = nil
-	}
-	return shown
-}
-
-const (
-	// maxSummaryBytes limits the size of a Summary, in bytes. A run has one for each of its jobs.
-	maxSummaryBytes = 4 << 10
-	// stepOverhead is the approximate size of a step in JSON, apart from its name and result.
-	stepOverhead = 48
-)
-
-// Summary is like Shown, but keeps only the latest steps, about 70 of them.
-func (s *Steps) Summary() *Steps {
-	if s == nil {
-		return nil
-	}
-	from := len(s.Done)
-	for size := 0; from > 0; from-- {
-		if size += stepOverhead + len(s.Done[from-1].Name); size > maxSummaryBytes {
-			break
-		}
-	}
-	return (&Steps{Done: s.Done[from:], Wait: s.Wait}).WithoutResults()
-}
-
-// summarySize returns the size of a Summary in bytes.
-func (s *Steps) summarySize() int {
-	if s == nil {
-		return 0
-	}
-	return s.Size() + stepOverhead*len(s.Done)
-}
-
 // HasFinished reports whether a step has.
 func (s *Steps) HasFinished(name string) bool {
 	return slices.ContainsFunc(s.Done, func(x Step) bool { return x.Name == name })
@@ -114,25 +60,3 @@ func (s *Steps) HasFinished(name string) bool {
 
 // Waiting reports whether the job waits for a signal, or until a time, that a step has named.
 func (s *Steps) Waiting() bool { return s != nil && s.Wait != nil }
-
-// Size is what the steps and signals keep, in bytes.
-func (s *Steps) Size() (n int) {
-	if s == nil {
-		return 0
-	}
-	for i := range s.Done {
-		n += len(s.Done[i].Name) + len(s.Done[i].Result)
-	}
-	for i := range s.Signals {
-		n += len(s.Signals[i].Name) + len(s.Signals[i].Payload)
-	}
-	return n
-}
-
-// ValidateStepName says in a clause why a text can't be the name of a step, "" when it can.
-func ValidateStepName(name string) string {
-	if name == "" || len(name) > MaxName || !utf8.ValidString(name) {
-		return "must have 1 to 200 bytes of text"
-	}
-	return ""
-}

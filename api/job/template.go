@@ -2,21 +2,21 @@ package job
 
 import "slices"
 
-// Instantiate returns the spec of a job that the template makes at a moment, with the defaults of its
+// InstantiateTemplate returns the spec of a job that the template makes at a moment, with the defaults of its
 // type; nil is none.
-func (t *Template) Instantiate(now Time, defaults *Defaults) Spec {
-	s := t.WithDefaults(defaults)
-	s.ResolveDelays(now, t.Delay, t.ExpiresIn)
+func InstantiateTemplate(t *Template, now Time, defaults *Defaults) Spec {
+	s := TemplateSpec(t, defaults)
+	ResolveDelays(&s, now, t.Delay, t.ExpiresIn)
 	if slices.ContainsFunc(s.Concurrency, func(c Concurrency) bool { return c.KeyFrom != "" }) {
 		s.Concurrency = slices.Clone(s.Concurrency)
 		for i := range s.Concurrency {
-			s.moveKeyExpression(&s.Concurrency[i].KeyFrom)
+			moveKeyExpression(&s, &s.Concurrency[i].KeyFrom)
 		}
 	}
 	if slices.ContainsFunc(s.Rate, func(r Rate) bool { return r.KeyFrom != "" }) {
 		s.Rate = slices.Clone(s.Rate)
 		for i := range s.Rate {
-			s.moveKeyExpression(&s.Rate[i].KeyFrom)
+			moveKeyExpression(&s, &s.Rate[i].KeyFrom)
 		}
 	}
 	if t.FairnessKeyFrom != "" && s.FairnessKey == t.FairnessKey {
@@ -26,14 +26,14 @@ func (t *Template) Instantiate(now Time, defaults *Defaults) Spec {
 }
 
 // moveKeyExpression moves an expression, unless it is empty, to s.KeyExpressions.
-func (s *Spec) moveKeyExpression(text *string) {
+func moveKeyExpression(s *Spec, text *string) {
 	if *text != "" {
 		s.KeyExpressions, *text = append(s.KeyExpressions, *text), ""
 	}
 }
 
 // ResolveDelays sets the moments of a job that are given as durations from now; zero ones say nothing.
-func (s *Spec) ResolveDelays(now Time, delay, expiresIn Duration) {
+func ResolveDelays(s *Spec, now Time, delay, expiresIn Duration) {
 	if delay > 0 {
 		s.RunAt = now.Add(delay)
 	}
@@ -42,10 +42,10 @@ func (s *Spec) ResolveDelays(now Time, delay, expiresIn Duration) {
 	}
 }
 
-// WithDefaults returns the template's spec with the defaults of its type, nil for none. A limit of
+// TemplateSpec returns the template's spec with the defaults of its type, nil for none. A limit of
 // the type is left out when its key is to be computed, and the template has been set before
 // the type had that expression.
-func (t *Template) WithDefaults(defaults *Defaults) Spec {
+func TemplateSpec(t *Template, defaults *Defaults) Spec {
 	s := t.Spec
 	if t.Omitted&FieldConcurrency != 0 {
 		s.Concurrency = nil
@@ -59,22 +59,22 @@ func (t *Template) WithDefaults(defaults *Defaults) Spec {
 	if defaults == nil {
 		return s
 	}
-	defaults.ApplyTo(&s, t.Omitted)
+	ApplyDefaults(defaults, &s, t.Omitted)
 	if t.Omitted&FieldConcurrency != 0 {
-		s.Concurrency = withResolvedKeys(s.Concurrency, func(c *Concurrency) (string, *string) { return c.KeyFrom, &c.Key }, t.resolvedKey)
+		s.Concurrency = withResolvedKeys(s.Concurrency, func(c *Concurrency) (string, *string) { return c.KeyFrom, &c.Key }, t)
 	}
 	if t.Omitted&FieldRate != 0 {
-		s.Rate = withResolvedKeys(s.Rate, func(r *Rate) (string, *string) { return r.KeyFrom, &r.Key }, t.resolvedKey)
+		s.Rate = withResolvedKeys(s.Rate, func(r *Rate) (string, *string) { return r.KeyFrom, &r.Key }, t)
 	}
 	if t.Omitted&FieldFairness != 0 && defaults.FairnessKeyFrom != "" {
-		s.FairnessKey = t.resolvedKey(defaults.FairnessKeyFrom)
+		s.FairnessKey = resolvedKey(t, defaults.FairnessKeyFrom)
 	}
 	return s
 }
 
 // withResolvedKeys returns limits with the keys that their expressions gave, without those of which that
 // is not known.
-func withResolvedKeys[T any](list []T, key func(*T) (from string, to *string), of func(string) string) []T {
+func withResolvedKeys[T any](list []T, key func(*T) (from string, to *string), t *Template) []T {
 	if !slices.ContainsFunc(list, func(x T) bool { from, _ := key(&x); return from != "" }) {
 		return list
 	}
@@ -82,7 +82,7 @@ func withResolvedKeys[T any](list []T, key func(*T) (from string, to *string), o
 	for _, x := range list {
 		from, to := key(&x)
 		if from != "" {
-			*to = of(from)
+			*to = resolvedKey(t, from)
 		}
 		if *to != "" {
 			done = append(done, x)
@@ -93,7 +93,7 @@ func withResolvedKeys[T any](list []T, key func(*T) (from string, to *string), o
 
 // resolvedKey returns what an expression gave when the template was set, "" for one that it did
 // not have.
-func (t *Template) resolvedKey(text string) string {
+func resolvedKey(t *Template, text string) string {
 	for i := range t.Concurrency {
 		if t.Concurrency[i].KeyFrom == text {
 			return t.Concurrency[i].Key

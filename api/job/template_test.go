@@ -20,16 +20,16 @@ func TestTemplateInheritsTypeLimits(t *testing.T) {
 		Type: "x", FairnessKey: "B", KeyExpressions: []string{"a", "a", "b"},
 		Concurrency: []Concurrency{{Key: "A", Limit: 3}, {Key: "plain", Limit: 4}}, Rate: []Rate{{Key: "A", N: 1, Per: Second}},
 	}
-	if got := x.Instantiate(0, d); !reflect.DeepEqual(got, want) {
+	if got := InstantiateTemplate(&x, 0, d); !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v, want %+v", got, want)
 	}
-	if got := x.Instantiate(0, nil); !reflect.DeepEqual(got, Spec{Type: "x"}) {
+	if got := InstantiateTemplate(&x, 0, nil); !reflect.DeepEqual(got, Spec{Type: "x"}) {
 		t.Errorf("when nothing is said of the type any more: %+v", got)
 	}
 	// What it says itself stays.
 	x.Omitted = 0
 	want = Spec{Type: "x", FairnessKey: "B", KeyExpressions: []string{"a", "b"}, Concurrency: []Concurrency{{Key: "A", Limit: 1}}}
-	if got := x.Instantiate(0, d); !reflect.DeepEqual(got, want) {
+	if got := InstantiateTemplate(&x, 0, d); !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v, want %+v", got, want)
 	}
 	if x.Concurrency[0].KeyFrom != "a" || d.Concurrency[0].Key != "" {

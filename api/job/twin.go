@@ -6,11 +6,6 @@ package job
 //msgp:replace JSON with:[]byte
 //msgp:ignore TwinSide
 
-import (
-	"bytes"
-	"fmt"
-)
-
 // Limits on twins.
 const (
 	// MaxTwin bounds each of the two documents, in bytes.
@@ -75,17 +70,3 @@ func (t *Twin) Side(s TwinSide) *TwinState {
 
 // Difference is what the agent does not report as it is desired; nil for nothing.
 func (t *Twin) Difference() JSON { return t.Reported.State.Difference(t.Desired.State) }
-
-// ValidateTwinState says in a clause why a text can't be a document of a twin, or a patch of one;
-// "" when it can.
-func ValidateTwinState(state JSON) string {
-	switch {
-	case len(state) > MaxTwin:
-		return fmt.Sprintf("has %d bytes; the limit is %d", len(state), MaxTwin)
-	case !state.Valid() || !JSON(bytes.TrimSpace(state)).isObject():
-		return "is not a JSON object"
-	case state.Depth() > MaxDepth:
-		return fmt.Sprintf("is nested more than %d levels deep", MaxDepth)
-	}
-	return ""
-}

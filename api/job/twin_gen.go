@@ -111,7 +111,7 @@ func (z *Twin) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "s":
 			z.SeenVersion, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Seen")
+				err = msgp.WrapError(err, "SeenVersion")
 				return
 			}
 		case "e":

@@ -1,5 +1,7 @@
 package job
 
+//go:generate go run ../../internal/msgpgen values.go
+
 import (
 	"bytes"
 	"encoding/json"

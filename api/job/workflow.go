@@ -65,15 +65,6 @@ type VersionGap struct {
 	Next  int `msg:"n"`
 }
 
-// AddVersion advances Version to the next number that is at least base.
-func (w *Workflow) AddVersion(base int) {
-	next := max(w.Version+1, base)
-	if next > w.Version+1 {
-		w.Gaps = append(slices.Clip(w.Gaps), VersionGap{After: w.Version, Next: next})
-	}
-	w.Version = next
-}
-
 // HasVersion reports whether the workflow has the given version.
 func (w *Workflow) HasVersion(version int) bool {
 	return version >= 1 && version <= w.Version &&
@@ -88,16 +79,6 @@ func (w *Workflow) VersionBefore(version int) int {
 		}
 	}
 	return version - 1
-}
-
-// AddToCounts adds n to the counter that includes r, if there is one.
-func (w *Workflow) AddToCounts(r *Run, n int64) {
-	switch {
-	case r.Parent == nil:
-		w.Runs[r.State] += n
-	case !r.State.Ended():
-		w.OpenChildren += n
-	}
 }
 
 // Key names the workflow in the whole cluster.

@@ -376,7 +376,7 @@ func (z *Workflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "tr":
 			z.HasTriggers, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Triggered")
+				err = msgp.WrapError(err, "HasTriggers")
 				return
 			}
 		case "tb":
@@ -388,13 +388,13 @@ func (z *Workflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "se":
 			z.TriggerIndex, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Seen")
+				err = msgp.WrapError(err, "TriggerIndex")
 				return
 			}
 		case "f":
 			z.TriggerError, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Fault")
+				err = msgp.WrapError(err, "TriggerError")
 				return
 			}
 		case "fa":
@@ -402,7 +402,7 @@ func (z *Workflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0006 int64
 				zb0006, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "FaultAt")
+					err = msgp.WrapError(err, "TriggerErrorAt")
 					return
 				}
 				z.TriggerErrorAt = Time(zb0006)
@@ -412,7 +412,7 @@ func (z *Workflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0007 int64
 				zb0007, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Since")
+					err = msgp.WrapError(err, "CreatedAfterID")
 					return
 				}
 				z.CreatedAfterID = ID(zb0007)

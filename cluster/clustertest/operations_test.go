@@ -38,7 +38,7 @@ func TestBulkOperationSurvivesFailovers(t *testing.T) {
 	const n = 10_050
 	ids := createDeadLetters(t, x, n)
 	f := job.Filter{}
-	if err := job.BulkRedrive.RestrictFilter(&f); err != nil {
+	if err := job.RestrictFilter(job.BulkRedrive, &f); err != nil {
 		t.Fatal(err)
 	}
 	id := x.Propose(x.Leader(), command.Item{Command: &command.StartOperation{Action: job.BulkRedrive, Filter: f.String(), Total: n}})[0].Job

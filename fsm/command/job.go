@@ -43,7 +43,7 @@ type Submit struct {
 func (*Submit) Kind() Kind { return KindSubmit }
 
 // Since implements Newer.
-func (c *Submit) Since() int { return c.Spec.MinSchemaVersion() }
+func (c *Submit) Since() int { return job.MinSchemaVersion(&c.Spec) }
 
 // Unassign implements Assignable.
 func (c *Submit) Unassign() { c.Assign = nil }

@@ -40,7 +40,7 @@ func (*SetSchedule) Kind() Kind { return KindSetSchedule }
 
 // Since implements Newer.
 func (c *SetSchedule) Since() int {
-	return max(c.Spec.Template.MinSchemaVersion(), sinceIf(c.Spec.Template.Omitted != 0, schema.Policies), sinceIf(c.Spec.Workflow != "", schema.Runs),
+	return max(job.MinSchemaVersion(&c.Spec.Template.Spec), sinceIf(c.Spec.Template.Omitted != 0, schema.Policies), sinceIf(c.Spec.Workflow != "", schema.Runs),
 		sinceIf(c.Spec.Agent != "", schema.LocalSchedules))
 }
 

@@ -82,7 +82,7 @@ func batchAnomaly(b *job.Batch) string {
 	contradicts := b.State.Ended() != (b.EndedAt != 0) || b.State == job.BatchSucceeded && (b.Unfinished() > 0 || !b.NoFailures()) ||
 		!b.State.Ended() && b.State != job.BatchOpen && b.Unfinished() == 0
 	return cmp.Or(
-		validationProblem(b.Validate()),
+		validationProblem(job.ValidateBatchSpec(&b.BatchSpec)),
 		problemIf(b.Depth < 1 || b.Depth > job.MaxBatchDepth, "is nested too deeply"),
 		problemIf(min(b.Batches.Succeeded, b.Batches.Failed) < 0, "has a negative count of child batches"),
 		problemIf(contradicts, "is "+b.State.String()+", which contradicts its counts"),

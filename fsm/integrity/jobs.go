@@ -49,7 +49,7 @@ func jobAnomaly(j *job.Job) string {
 		spec.Unique = new(*u) // a submission that has replaced one which depends on others
 		spec.Unique.OnConflict = job.ConflictReturn
 	}
-	switch problem := validationProblem(spec.Validate()); {
+	switch problem := validationProblem(job.ValidateSpec(&spec)); {
 	case problem != "":
 		return problem
 	case !validTimes(j.RunAt, j.ExpiresAt, j.CreatedAt, j.ReadyAt, j.StartedAt, j.FinishedAt, j.Tick):

@@ -24,7 +24,7 @@ func (c *checker) checkNamespaces(ctx context.Context, s *dbView) error {
 		}
 		problem := cmp.Or(problemIf(job.ValidateNamespace(x.Name) != "", problemName), problemIf(!validTimes(x.CreatedAt), problemTimestamp))
 		c.reportKey("namespace", key, problem, "move its work to another namespace and run `orrery namespace rm`")
-		c.reportKey("namespace", key, validationProblem(x.Retention.Validate("/retention")), "set it again with `orrery namespace retention`")
+		c.reportKey("namespace", key, validationProblem(job.ValidateRetention(x.Retention, "/retention")), "set it again with `orrery namespace retention`")
 		return nil
 	})
 }
@@ -44,7 +44,7 @@ func (c *checker) checkOperations(ctx context.Context, s *dbView) error {
 			o.Set.Priority != nil && (*o.Set.Priority < 0 || *o.Set.Priority > job.MaxPriority):
 			return fmt.Errorf("operation %.40q is none that can be", key)
 		}
-		problem := cmp.Or(problemIf(err != nil, "has a filter that is no longer valid"), validationProblem(o.Set.Validate()), problemIf(!validTimes(o.CreatedAt, o.FinishedAt), problemTimestamp))
+		problem := cmp.Or(problemIf(err != nil, "has a filter that is no longer valid"), validationProblem(job.ValidateChange(&o.Set)), problemIf(!validTimes(o.CreatedAt, o.FinishedAt), problemTimestamp))
 		c.reportKey("operation", key, problem, "if it is running, run `orrery operation cancel`; it is deleted a week after it finishes")
 		return nil
 	})
@@ -59,7 +59,7 @@ func (c *checker) checkLimits(ctx context.Context, s *dbView) error {
 		if l.ID() != id || l.Rev > c.index {
 			return fmt.Errorf("limit %.40q has another key or a revision from the future", id)
 		}
-		problem := cmp.Or(validationProblem(l.Validate()), problemIf(!validTimes(l.UpdatedAt) || l.Paused != nil && !validTimes(l.Paused.At, l.Paused.Until), problemTimestamp))
+		problem := cmp.Or(validationProblem(job.ValidateLimit(l)), problemIf(!validTimes(l.UpdatedAt) || l.Paused != nil && !validTimes(l.Paused.At, l.Paused.Until), problemTimestamp))
 		c.reportKey("limit", id, problem, "delete it with `orrery limit rm` and set it again")
 		return nil
 	})
@@ -124,7 +124,7 @@ func (c *checker) checkTypes(ctx context.Context, s *dbView) error {
 		case x.Rev > c.index:
 			return fmt.Errorf("type %.40q was changed after the backup was made", key)
 		}
-		problem := cmp.Or(validationProblem(x.Validate()), problemIf(job.ValidateName(x.Name) != "", problemName),
+		problem := cmp.Or(validationProblem(job.ValidateTypeSpec(&x.TypeSpec)), problemIf(job.ValidateName(x.Name) != "", problemName),
 			problemIf(!validTimes(x.CreatedAt, x.UpdatedAt, x.PausedAt, x.PausedUntil), problemTimestamp))
 		c.reportKey("type", key, problem, "replace it with `orrery type apply`, or delete it with `orrery type rm`")
 		return nil
@@ -144,7 +144,7 @@ func (c *checker) checkQueues(ctx context.Context, s *dbView) error {
 		if q.Key() != key {
 			return fmt.Errorf("queue %.40q has another name", key)
 		}
-		c.reportKey("queue", key, validationProblem(q.Retention.Validate("/retention")), "set it again with `orrery queue retention`")
+		c.reportKey("queue", key, validationProblem(job.ValidateRetention(q.Retention, "/retention")), "set it again with `orrery queue retention`")
 		c.reportKey("queue", key, problemIf(!validTimes(q.PausedAt, q.PausedUntil), problemTimestamp), "run `orrery queue resume`")
 		if counts := cmp.Or(c.queues[key], new([10]int64)); q.Counts != *counts {
 			recount(key, *counts)

@@ -89,7 +89,7 @@ func (c *checker) checkRuns(ctx context.Context, s *dbView) error {
 			}
 		}
 		if w := c.workflows[job.KeyOf(namespace, workflow)]; w != nil && w.OwnsRun(run) {
-			w.AddToCounts(run, -1)
+			job.CountRun(w, run, -1)
 		}
 		return nil
 	})

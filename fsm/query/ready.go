@@ -46,7 +46,9 @@ type ReadyGroup struct {
 }
 
 // ReadyGroupOf is that of a job.
-func ReadyGroupOf(j *job.Job) ReadyGroup { return ReadyGroup{j.QueueKey(), j.Type, j.ConstraintKey()} }
+func ReadyGroupOf(j *job.Job) ReadyGroup {
+	return ReadyGroup{j.QueueKey(), j.Type, job.ConstraintKeyOf(j.Spec)}
+}
 
 // args begins the arguments of a query about the group.
 func (g *ReadyGroup) args(more ...any) []any {

@@ -70,7 +70,7 @@ func BindJob(args []driver.NamedValue, j *job.Job, doc []byte) {
 		if j.ErrorGroup != "" {
 			args[18].Value = string(job.KeyOf(j.Namespace, j.ErrorGroup))
 		}
-		args[19].Value = ClaimsColumn(j.ConstraintKey())
+		args[19].Value = ClaimsColumn(job.ConstraintKeyOf(j.Spec))
 	}
 }
 

@@ -64,7 +64,7 @@ func (t *evaluator) cancel(m *job.RunMessage) {
 	case job.RunStopping:
 		t.stopOpenSteps(message, reason)
 	case job.RunFailed, job.RunCancelled, job.RunTimedOut:
-		if t.r.RetryCancelled() {
+		if job.RetryCancelled(t.r) {
 			t.head.Reason = m.Text
 			t.setFinalState(job.RunCancelled)
 		}

@@ -36,7 +36,7 @@ func (t *evaluator) retry(m *job.RunMessage) {
 	if h.State == job.RunCompleted && t.r.Parent != nil {
 		t.out.Ended = true // it was retried by itself, and now its parent waits for the result
 	}
-	if !h.State.Ended() || h.State == job.RunCompleted || t.r.RetryCancelled() {
+	if !h.State.Ended() || h.State == job.RunCompleted || job.RetryCancelled(t.r) {
 		return
 	}
 	undone, left := t.compensations()

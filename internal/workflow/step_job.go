@@ -231,6 +231,6 @@ func ParseSubmission(raw []byte) (*job.Template, []job.FieldError) {
 		}
 		return nil, []job.FieldError{{Detail: err.Error()}}
 	}
-	made.Normalize()
-	return made, made.Validate()
+	job.NormalizeSpec(&made.Spec)
+	return made, job.ValidateSpec(&made.Spec)
 }

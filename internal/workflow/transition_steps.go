@@ -230,7 +230,7 @@ func (t *evaluator) checkOutput(s *step, output job.JSON) string {
 func (v *runView) size() (n int) {
 	for _, st := range v.stepStates {
 		if st != nil {
-			n += st.Size()
+			n += job.RunStepSize(st)
 		}
 	}
 	return n

@@ -174,9 +174,9 @@ func (a *Admitter) typeOf(namespace string, t *job.Template) *job.Type {
 // withDefaults returns t's spec with the type's defaults applied, and the expression for its
 // fairness key. Key expressions are not evaluated yet.
 func withDefaults(typ *job.Type, t *job.Template) (spec job.Spec, fairness string) {
-	spec = t.WithDefaults(nil)
-	spec.Normalize()
-	typ.Defaults.ApplyTo(&spec, t.Omitted)
+	spec = job.TemplateSpec(t, nil)
+	job.NormalizeSpec(&spec)
+	job.ApplyDefaults(typ.Defaults, &spec, t.Omitted)
 	switch {
 	case t.Omitted&job.FieldFairness == 0:
 		fairness = t.FairnessKeyFrom
@@ -198,8 +198,8 @@ func (a *Admitter) admit(typ *job.Type, t *job.Template, now job.Time) (*command
 
 	// The leader's clock determines the real times; now is an estimate of it.
 	spec := c.Spec
-	spec.ResolveDelays(now, t.Delay, t.ExpiresIn)
-	faults := append(spec.Validate(), computed...)
+	job.ResolveDelays(&spec, now, t.Delay, t.ExpiresIn)
+	faults := append(job.ValidateSpec(&spec), computed...)
 	if spec.ExpiresAt != 0 && spec.ExpiresAt <= now {
 		faults = append(faults, job.FieldError{Pointer: "/start_by", Detail: "is in the past"})
 	}
@@ -214,7 +214,7 @@ func (a *Admitter) admit(typ *job.Type, t *job.Template, now job.Time) (*command
 		return c, reject(CodeInvalidPayload, mismatches)
 	}
 	spec.RunAt, spec.ExpiresAt = 0, 0
-	if len(spec.Validate())+len(computed) > 0 {
+	if len(job.ValidateSpec(&spec))+len(computed) > 0 {
 		c = nil
 	}
 	return c, reject(CodeInvalidValue, faults)

@@ -164,7 +164,7 @@ func TestEditCannotChangeKeys(t *testing.T) {
 		if rejection != nil || a.Template("", template, 1) != nil {
 			t.Fatalf("%s: %v", name, rejection)
 		}
-		for origin, spec := range map[string]job.Spec{"submission": submit.Spec, "template": template.Instantiate(1, tt.defaults)} {
+		for origin, spec := range map[string]job.Spec{"submission": submit.Spec, "template": job.InstantiateTemplate(template, 1, tt.defaults)} {
 			j := &job.Job{Spec: &spec}
 			if r := a.Edit(&tt.rejected).Admit(j); r == nil || r.Code != CodeKeyChanged {
 				t.Errorf("%s, from a %s: got %v, want %s", name, origin, r, CodeKeyChanged)

@@ -91,7 +91,7 @@ func (e *Edit) checkKeys(stored *job.Spec) *Rejection {
 
 func (e *Edit) admit(j *job.Job) *Rejection {
 	c := e.change
-	if faults := c.Validate(); len(faults) > 0 || !c.SetsPayload() {
+	if faults := job.ValidateChange(c); len(faults) > 0 || !c.SetsPayload() {
 		return reject(CodeInvalidValue, faults)
 	}
 	typ := e.admitter.types.Type(job.KeyOf(j.Namespace, j.Type))

@@ -13,7 +13,7 @@ import (
 
 func submission(batch job.ID) *command.Submit {
 	s := job.Spec{Type: "work", Priority: job.DefaultPriority, Batch: batch}
-	s.Normalize()
+	job.NormalizeSpec(&s)
 	return &command.Submit{Spec: s}
 }
 
@@ -72,7 +72,7 @@ func TestCancel_nested(t *testing.T) {
 		defer lead(l)()
 		outer := fill(l, 0, 0).Job
 		clean := &job.Template{Spec: job.Spec{Type: "clean", Priority: job.DefaultPriority}}
-		clean.Normalize()
+		job.NormalizeSpec(&clean.Spec)
 		c := &command.CreateBatch{Spec: job.BatchSpec{Parent: outer, OnComplete: clean}, Jobs: []command.Submit{*submission(0), *submission(0)}}
 		inner := l.MustApply(c)[0].Job
 		l.MustApply(&command.CancelBatch{Batch: outer})

@@ -34,7 +34,7 @@ func submission(change func(*job.Spec)) *command.Submit {
 	if change != nil {
 		change(&s)
 	}
-	s.Normalize()
+	job.NormalizeSpec(&s)
 	return &command.Submit{Spec: s}
 }
 
@@ -72,7 +72,7 @@ func deadLetter(l *fsmtest.Log, n int) []job.ID {
 // start begins an operation on all jobs that a filter selects.
 func start(t *testing.T, l *fsmtest.Log, c command.StartOperation, f job.Filter) job.ID {
 	t.Helper()
-	if err := c.Action.RestrictFilter(&f); err != nil {
+	if err := job.RestrictFilter(c.Action, &f); err != nil {
 		t.Fatal(err)
 	}
 	c.Filter = f.String()

@@ -30,7 +30,7 @@ func advance(d time.Duration) {
 
 func submission(spec job.Spec) *command.Submit {
 	spec.Type, spec.Priority = "work", job.DefaultPriority
-	spec.Normalize()
+	job.NormalizeSpec(&spec)
 	return &command.Submit{Spec: spec}
 }
 

@@ -65,7 +65,7 @@ func (t *term) abort(ctx context.Context, r *job.Run, cause error) (*transition,
 	if w.err != nil {
 		return nil, w.err
 	}
-	return &transition{run: r, next: r.WithTransition(&c.Change), command: c, aborts: true}, nil
+	return &transition{run: r, next: job.ApplyTransition(r, &c.Change), command: c, aborts: true}, nil
 }
 
 func abortError(cause error) *job.RunError {

@@ -94,7 +94,7 @@ func waitsForKey(r *job.Run) bool {
 	if r.Key == "" || r.HasMessage(job.RunAdmit) {
 		return false
 	}
-	return r.State == job.RunPending || r.State.Ended() && r.State != job.RunCompleted && r.HasMessage(job.RunRetry) && !r.RetryCancelled()
+	return r.State == job.RunPending || r.State.Ended() && r.State != job.RunCompleted && r.HasMessage(job.RunRetry) && !job.RetryCancelled(r)
 }
 
 // recheckKey has the key of a run looked at, because the run has come or ended. Of one that is there no more

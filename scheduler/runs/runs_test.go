@@ -45,7 +45,7 @@ func submission(raw []byte) (*job.Template, []job.FieldError) {
 	if _, after, ok := strings.Cut(string(raw), `"payload":`); ok {
 		t.Payload = job.JSON(strings.TrimSuffix(after, "}"))
 	}
-	t.Normalize()
+	job.NormalizeSpec(&t.Spec)
 	return t, nil
 }
 

@@ -252,7 +252,7 @@ func (t *term) computeTransition(ctx context.Context, d *workflow.Definition, w 
 	if w.err != nil {
 		return nil, w.err
 	}
-	next := r.WithTransition(&what.RunTransition)
+	next := job.ApplyTransition(r, &what.RunTransition)
 	x := &transition{run: r, next: next, actions: d.Actions(next, w)}
 	what.Status.NeedsLeader = len(x.actions) > 0
 	if isNoop(r, what) {

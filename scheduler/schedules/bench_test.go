@@ -25,7 +25,7 @@ func planMany(b *testing.B, n int) (t *term, start job.Time) {
 			Expressions: []string{"* * * * *"}, Timezone: "Europe/Berlin",
 			Template: job.Template{Spec: normalizedSpec(job.Spec{Payload: payload})},
 		}
-		s.Normalize()
+		job.NormalizeScheduleSpec(&s)
 		commands = append(commands, &command.SetSchedule{
 			Name: fmt.Sprint("schedule-", i), Spec: s, Anchor: start, Cursor: start, Next: start.Add(job.Minute),
 		})
@@ -76,7 +76,7 @@ func BenchmarkLoadPlans(b *testing.B) {
 // BenchmarkDecide is one schedule's decision that a tick fires.
 func BenchmarkDecide(b *testing.B) {
 	row := &job.Schedule{Name: "s", Rev: 1, ScheduleSpec: job.ScheduleSpec{Expressions: []string{"* * * * *"}, Timezone: "Europe/Berlin"}}
-	row.Normalize()
+	job.NormalizeScheduleSpec(&row.ScheduleSpec)
 	rule, err := due.CompileRule(row)
 	if err != nil {
 		b.Fatal(err)

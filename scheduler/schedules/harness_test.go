@@ -110,6 +110,6 @@ func (b *harness) complete(j *job.Job) {
 
 func normalizedSpec(spec job.Spec) job.Spec {
 	spec.Type, spec.Priority = "work", job.DefaultPriority
-	spec.Normalize()
+	job.NormalizeSpec(&spec)
 	return spec
 }

@@ -21,7 +21,7 @@ func (b *harness) schedule(name, expression string, change func(*job.ScheduleSpe
 	if change != nil {
 		change(&s)
 	}
-	s.Normalize()
+	job.NormalizeScheduleSpec(&s)
 	now := job.TimeOf(time.Now())
 	row := &job.Schedule{Name: name, ScheduleSpec: s, IntervalAnchor: now}
 	if old, err := b.Machine.Schedule(job.Key(name)); err == nil {

@@ -233,7 +233,7 @@ func (v *namespaceView) jobCauses(j *job.Job) (causes []string) {
 		}
 		// A job waits for a failed dependency to be retried if its policy is "wait", or if it was
 		// retried itself. The API does not show the latter.
-		patient := slices.Contains(dependency.CopyRelations().AwaitingRetry, j.ID)
+		patient := slices.Contains(job.CopyRelations(dependency).AwaitingRetry, j.ID)
 		if !dependency.State.Terminal() || patient && dependency.State != job.Completed {
 			causes = append(causes, id.String())
 		}
@@ -321,7 +321,7 @@ func (v *namespaceView) keyHeld(r *job.Run) bool {
 // stays in its final state until it gets the key.
 func (v *namespaceView) retryWaitsForKey(id job.ID) bool {
 	r, err := v.node.Load().machine.WorkflowRun(v.t.Context(), id)
-	return err == nil && r.State.Ended() && r.Key != "" && r.HasMessage(job.RunRetry) && !r.RetryCancelled() && v.keyHeld(r)
+	return err == nil && r.State.Ended() && r.Key != "" && r.HasMessage(job.RunRetry) && !job.RetryCancelled(r) && v.keyHeld(r)
 }
 
 func (v *namespaceView) batchCauses(b *job.Batch) (causes []string) {

@@ -168,7 +168,7 @@ func (h *Handler) decodeBatch(ctx context.Context, w *rest.Response, raw []byte,
 		return nil, inner
 	}
 	if len(d.FieldErrors) == 0 {
-		for _, f := range c.Spec.Validate() {
+		for _, f := range job.ValidateBatchSpec(&c.Spec) {
 			d.AddError("invalid_value", f)
 		}
 	}
@@ -195,7 +195,7 @@ func (h *Handler) decodeBatch(ctx context.Context, w *rest.Response, raw []byte,
 // decodeCallback reads a job that the end of a batch makes.
 func (h *Handler) decodeCallback(w *rest.Response, p rest.FieldPath, raw []byte) (*job.Template, error) {
 	t, err := submission.DecodeTemplate(p, raw)
-	t.Normalize()
+	job.NormalizeSpec(&t.Spec)
 	if err == nil {
 		err = h.Submissions.AdmitTemplate(w, &t, p)
 	}

@@ -82,7 +82,7 @@ func DecodePatch(d *rest.Decoder, p rest.FieldPath, raw []byte) (c job.Change) {
 			d.Fail("invalid_value", rest.FieldAt(p.String(), name), "can't be taken away: give another value")
 		}
 	}
-	for _, e := range c.Validate() {
+	for _, e := range job.ValidateChange(&c) {
 		d.AddError("invalid_value", job.FieldError{Pointer: p.String() + e.Pointer, Detail: e.Detail})
 	}
 	return c

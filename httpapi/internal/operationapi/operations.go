@@ -326,7 +326,7 @@ func checkOperation(c *command.StartOperation, f *job.Filter, namespace string) 
 		return bad("/set", "makes no sense with %s", c.Action)
 	}
 	f.Namespace = namespace
-	if err := c.Action.RestrictFilter(f); err != nil {
+	if err := job.RestrictFilter(c.Action, f); err != nil {
 		return bad("/filter/state", "does not go with %s: %v", c.Action, err)
 	}
 	return nil

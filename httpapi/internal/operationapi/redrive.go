@@ -66,7 +66,7 @@ func (h *Handler) readSelection(w *rest.Response, r *http.Request, q *rest.Query
 				s.payload = append(job.JSON(nil), value...)
 			}
 			check := job.Spec{Type: "x", Queue: "x", MaxAttempts: 1, Payload: s.payload}
-			for _, e := range check.Validate() {
+			for _, e := range job.ValidateSpec(&check) {
 				d.Fail("invalid_value", rest.FieldAt(e.Pointer, ""), "%s", e.Detail)
 			}
 		case "queue":

@@ -69,7 +69,7 @@ func (w *Response) ReadRetention(r *http.Request) (*job.Retention, error) {
 	defer PutBuffer(b)
 	var d Decoder
 	keep := DecodeRetention(&d, FieldPath{}, jsonscan.Trim(b.Bytes()))
-	for _, f := range keep.Validate("") {
+	for _, f := range job.ValidateRetention(keep, "") {
 		d.AddError("invalid_value", f)
 	}
 	return keep, d.Err()

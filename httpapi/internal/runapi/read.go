@@ -198,7 +198,7 @@ func (h *Handler) withDurableSteps(steps []job.RunStep) []job.RunStep {
 	for i := range all {
 		if s := &all[i]; s.State == job.StepRunning && s.Job != 0 {
 			if j := h.Machine.JobInMemory(s.Job); j != nil {
-				s.JobSteps = j.Steps.Summary()
+				s.JobSteps = job.SummarizeSteps(j.Steps)
 			}
 		}
 	}

@@ -57,12 +57,12 @@ func decodeScheduleWith(raw []byte, more []string, set func(d *rest.Decoder, p r
 	if !has && s.Workflow == "" && (len(d.FieldErrors) == 0 || d.FieldErrors[0].Pointer != "") {
 		d.Fail("missing_field", rest.FieldAt("", "template"), "is required: the job that each tick makes, such as {\"type\":\"report\"}")
 	}
-	s.Normalize()
+	job.NormalizeScheduleSpec(s)
 	if err := rest.MergeFieldErrors(&d, inner); err != nil {
 		return nil, err
 	}
 	if len(d.FieldErrors) == 0 {
-		for _, f := range s.Validate() {
+		for _, f := range job.ValidateScheduleSpec(s) {
 			d.AddError("invalid_value", f)
 		}
 	}

@@ -78,7 +78,7 @@ func FuzzDecodeSchedule(f *testing.F) {
 			t.Fatalf("%q: %v", b.Bytes(), err)
 		}
 		again.Template.Payload = spec.Template.Payload // white space may go
-		if !spec.Equal(again) {
+		if !job.ScheduleSpecsEqual(spec, again) {
 			t.Fatalf("%q comes back as %q", raw, b.Bytes())
 		}
 		if rest.CheckJSON("the body", patch) == nil && checkSchedulePatch(patch) == nil {

@@ -33,7 +33,7 @@ func (h *Handler) scheduleView(row *job.Schedule, now job.Time, warn bool) *api.
 	s := &api.Schedule{Schedule: *row, State: scheduleState(row), NextAt: row.Next}
 	// As its next job has them.
 	defaults := h.typeDefaults(row.Namespace, row.Template.Type)
-	s.Template.Spec = row.Template.WithDefaults(defaults)
+	s.Template.Spec = job.TemplateSpec(&row.Template, defaults)
 	if row.Template.Omitted&job.FieldFairness != 0 {
 		s.Template.FairnessKeyFrom = ""
 		if defaults != nil {

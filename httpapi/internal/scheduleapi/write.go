@@ -110,7 +110,7 @@ func (h *Handler) setSchedule(w *rest.Response, r *http.Request, make scheduleSp
 			}
 			return err
 		}
-		if old != nil && request == nil && old.ScheduleSpec.Equal(spec) {
+		if old != nil && request == nil && job.ScheduleSpecsEqual(&old.ScheduleSpec, spec) {
 			// What is there is asked of the leader: this node may be behind.
 			if err := h.Backend.CatchUp(r.Context()); err != nil {
 				return err
@@ -193,7 +193,7 @@ func NewSetScheduleCommand(name string, old *job.Schedule, spec *job.ScheduleSpe
 	if err != nil {
 		return nil, err
 	}
-	if old == nil || !old.SameTimes(spec) {
+	if old == nil || !job.SameTickTimes(&old.ScheduleSpec, spec) {
 		c.Cursor = now
 		if old != nil {
 			c.Cursor = max(now, old.Cursor)

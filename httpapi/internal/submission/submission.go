@@ -113,7 +113,7 @@ func (s *Submission) Hash() []byte {
 	spec := s.Spec
 	spec.IdempotencyKey, spec.Traceparent = "", ""
 	spec.Batch = 0 // compared by itself
-	spec.Normalize()
+	job.NormalizeSpec(&spec)
 	spec.Payload = jsonscan.Canonical(spec.Payload)
 	h := sha256.New()
 	// Rows are encoded without maps, so equal Specs have equal encodings.

@@ -26,7 +26,7 @@ func DecodeStepTemplate(raw []byte) (*job.Template, []job.FieldError) {
 	if err != nil {
 		return nil, errorFields(err)
 	}
-	t.Normalize()
+	job.NormalizeSpec(&t.Spec)
 	for _, x := range []struct {
 		set             bool
 		pointer, detail string
@@ -44,7 +44,7 @@ func DecodeStepTemplate(raw []byte) (*job.Template, []job.FieldError) {
 			return nil, []job.FieldError{{Pointer: x.pointer, Detail: x.detail}}
 		}
 	}
-	if wrong := t.Validate(); len(wrong) > 0 {
+	if wrong := job.ValidateSpec(&t.Spec); len(wrong) > 0 {
 		return nil, wrong
 	}
 	return &t, nil

@@ -83,7 +83,7 @@ func decodeType(raw []byte) (*job.TypeSpec, error) {
 		}
 	})
 	if len(d.FieldErrors) == 0 {
-		for _, f := range s.Validate() {
+		for _, f := range job.ValidateTypeSpec(s) {
 			d.AddError("invalid_value", f)
 		}
 	}

@@ -224,7 +224,7 @@ func (m *Simulator) advance(r *simulatedRun) {
 		m.wake(row.ID)
 		return
 	}
-	next := row.WithTransition(&t.RunTransition)
+	next := job.ApplyTransition(row, &t.RunTransition)
 	r.row = next
 	for i := range t.Items {
 		r.setItem(t.Items[i].Step, t.Items[i].Item, &t.Items[i])

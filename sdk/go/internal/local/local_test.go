@@ -285,7 +285,7 @@ func TestRunner(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				b := &runnerFixture{t: t, startedAt: now(), row: job.Schedule{ID: 7, Name: "s"}}
 				b.row.Expressions, b.row.Template.Type = []string{"* * * * *"}, "t"
-				b.row.Normalize()
+				job.NormalizeScheduleSpec(&b.row.ScheduleSpec)
 				b.cfg = Config{
 					Dir: t.TempDir(), MaxBytes: 1 << 20, Slots: 4, Execute: b.execute, Send: b.send,
 					SupersededCause: errors.New("superseded"), Log: slog.New(slog.DiscardHandler),

@@ -179,7 +179,7 @@ func (r *Runner) upsertSchedule(row *job.Schedule, sent job.Time) error {
 		return nil
 	}
 	s.Cursor = max(s.Cursor, row.Cursor) // the folder may be an old copy
-	changed := !s.Row.SameTimes(&row.ScheduleSpec)
+	changed := !job.SameTickTimes(&s.Row.ScheduleSpec, &row.ScheduleSpec)
 	if changed {
 		for _, t := range due.SkippedRange(s.rule, s.decidedThrough(), sent, job.TickChanged, "the schedule got other times before it fired") {
 			if err := r.enqueue(s, t); err != nil {

@@ -463,7 +463,7 @@ func (z *ErrorPolicy) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0002 uint8
 				zb0002, bts, err = msgp.ReadUint8Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Do")
+					err = msgp.WrapError(err, "Action")
 					return
 				}
 				z.Action = ErrorAction(zb0002)

@@ -5,6 +5,7 @@ import (
 	"go/parser"
 	"go/token"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -13,7 +14,7 @@ import (
 // TestSystemLimitsListEveryMaximum proves that no constant that bounds something is missing in the list, and that
 // names are there once.
 func TestSystemLimitsListEveryMaximum(t *testing.T) {
-	source, err := os.ReadFile("system_limits.go")
+	source, err := os.ReadFile("system_limit_table.go")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -23,7 +24,7 @@ func TestSystemLimitsListEveryMaximum(t *testing.T) {
 	}
 	for _, name := range constants {
 		if !strings.Contains(string(source), name+",") && !strings.Contains(string(source), name+")") {
-			t.Errorf("%s has no line in Bounds", name)
+			t.Errorf("%s has no line in SystemLimits", name)
 		}
 	}
 	var names []string
@@ -35,18 +36,18 @@ func TestSystemLimitsListEveryMaximum(t *testing.T) {
 	}
 }
 
-// maxConstantNames are the exported constants of this package whose names begin with Max.
+// maxConstantNames are the exported constants of package job whose names begin with Max.
 func maxConstantNames(t *testing.T) (names []string) {
 	t.Helper()
-	files, err := os.ReadDir(".")
+	files, err := filepath.Glob("../../api/job/*.go")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, file := range files {
-		if !strings.HasSuffix(file.Name(), ".go") || strings.HasSuffix(file.Name(), "_test.go") {
+		if strings.HasSuffix(file, "_test.go") {
 			continue
 		}
-		f, err := parser.ParseFile(token.NewFileSet(), file.Name(), nil, 0)
+		f, err := parser.ParseFile(token.NewFileSet(), file, nil, 0)
 		if err != nil {
 			t.Fatal(err)
 		}

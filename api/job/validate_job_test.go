@@ -62,9 +62,9 @@ func TestSpecValidate(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			s := Spec{Type: "email.send"}
-			s.Normalize()
+			NormalizeSpec(&s)
 			tt.change(&s)
-			errs := s.Validate()
+			errs := ValidateSpec(&s)
 			if tt.pointer == "" {
 				if len(errs) != 0 {
 					t.Fatalf("want nothing wrong, got %v", errs)
@@ -82,76 +82,15 @@ func nestedJSON(levels int) JSON {
 	return JSON(strings.Repeat("[", levels) + strings.Repeat("]", levels))
 }
 
-func TestRetryDelay(t *testing.T) {
-	t.Parallel()
-	tests := []struct {
-		name string
-		in   Retry
-		want []Duration // after failures 1, 2, 3, 4
-	}{
-		{"the zero value doubles from a second", Retry{}, []Duration{Second, 2 * Second, 4 * Second, 8 * Second}},
-		{"exponential stops at max", Retry{Initial: Second, Max: 3 * Second}, []Duration{Second, 2 * Second, 3 * Second, 3 * Second}},
-		{"without max a long first delay is kept", Retry{Initial: Hour}, []Duration{Hour, Hour, Hour, Hour}},
-		{"linear adds", Retry{Backoff: BackoffLinear, Initial: Second}, []Duration{Second, 2 * Second, 3 * Second, 4 * Second}},
-		{"fixed stays", Retry{Backoff: BackoffFixed, Initial: 5}, []Duration{5, 5, 5, 5}},
-		{"a list repeats its last", Retry{Backoff: BackoffList, Delays: []Duration{7, 0, 9}}, []Duration{7, 0, 9, 9}},
+func TestValidateNamespace(t *testing.T) {
+	for _, good := range []string{"a", "team-a", "0", DefaultNamespace, strings.Repeat("a", MaxNamespace)} {
+		if wrong := ValidateNamespace(good); wrong != "" {
+			t.Errorf("%q %s", good, wrong)
+		}
 	}
-	for _, tt := range tests {
-		t.Run(tt.name, func(t *testing.T) {
-			t.Parallel()
-			for i, want := range tt.want {
-				if got := tt.in.Delay(i + 1); got != want {
-					t.Errorf("Delay(%d) = %s, want %s", i+1, got, want)
-				}
-			}
-		})
+	for _, bad := range []string{"", "-", "a-", "A", "a.b", "a/b", "a~b", "a b", "ä", strings.Repeat("a", MaxNamespace+1)} {
+		if ValidateNamespace(bad) == "" {
+			t.Errorf("%q is taken", bad)
+		}
 	}
-	t.Run("the hundredth failure does not overflow", func(t *testing.T) {
-		t.Parallel()
-		if got := (Retry{Initial: MaxDuration, Max: MaxDuration, Multiplier: 100}).Delay(100); got != MaxDuration {
-			t.Fatalf("got %d", got)
-		}
-	})
-}
-
-func TestStateTable(t *testing.T) {
-	t.Parallel()
-	t.Run("every state is left by something, and ended states only by people or retention", func(t *testing.T) {
-		t.Parallel()
-		for _, s := range States {
-			if len(stateTransitions[s]) == 0 {
-				t.Errorf("%s can never be left", s)
-			}
-			for _, a := range Actions {
-				if !s.Terminal() || !ActionAllowed(s, a) {
-					continue
-				}
-				if a != ActRetry && a != ActRedrive && a != ActDelete {
-					t.Errorf("%s has ended and still can be %s", s, a)
-				}
-			}
-		}
-	})
-	t.Run("only dead letters are redriven", func(t *testing.T) {
-		t.Parallel()
-		for _, s := range States {
-			if ActionAllowed(s, ActRedrive) != s.DeadLetter() {
-				t.Errorf("%s: redrive accepted %v", s, ActionAllowed(s, ActRedrive))
-			}
-		}
-	})
-	t.Run("only pending jobs are dispatched", func(t *testing.T) {
-		t.Parallel()
-		for _, s := range States {
-			if ActionAllowed(s, ActDispatch) != (s == Pending) {
-				t.Errorf("%s: dispatch accepted %v", s, ActionAllowed(s, ActDispatch))
-			}
-		}
-	})
-	t.Run("what is refused says the state", func(t *testing.T) {
-		t.Parallel()
-		if got := WrongStateError(7, Completed, ActCancel).Error(); got != "job 7 is completed and cannot be cancelled" {
-			t.Fatal(got)
-		}
-	})
 }

@@ -8,9 +8,25 @@ import (
 	"strings"
 )
 
-// Validate returns everything that is wrong with a normalized ScheduleSpec, but for its
+// NormalizeScheduleSpec fills in defaults. It does not check anything.
+func NormalizeScheduleSpec(s *ScheduleSpec) {
+	if s.Timezone == "" {
+		s.Timezone = "UTC"
+	}
+	if s.CatchUp.Window == 0 {
+		s.CatchUp.Window = DefaultCatchUpWindow
+	}
+	if s.CatchUp.Max == 0 {
+		s.CatchUp.Max = DefaultCatchUpMax
+	}
+	if s.Workflow == "" {
+		NormalizeSpec(&s.Template.Spec)
+	}
+}
+
+// ValidateScheduleSpec returns everything that is wrong with a normalized ScheduleSpec, but for its
 // expressions, zone and exclusions, of which package cron knows.
-func (s *ScheduleSpec) Validate() []FieldError {
+func ValidateScheduleSpec(s *ScheduleSpec) []FieldError {
 	var errs []FieldError
 	bad := func(pointer, format string, args ...any) {
 		errs = append(errs, FieldError{Pointer: pointer, Detail: fmt.Sprintf(format, args...)})
@@ -49,10 +65,10 @@ func (s *ScheduleSpec) Validate() []FieldError {
 		bad("/catch_up/max", "is %d; it must be 1 to %d", m, MaxCatchUp)
 	}
 	if s.Agent != "" {
-		errs = append(errs, s.validateLocal()...)
+		errs = append(errs, validateLocalSchedule(s)...)
 	}
 	if s.Workflow == "" {
-		return append(errs, s.Template.validateForSchedule()...)
+		return append(errs, validateScheduleTemplate(&s.Template)...)
 	}
 	if detail := ValidateName(s.Workflow); detail != "" {
 		bad("/workflow", "%s", detail)
@@ -63,14 +79,14 @@ func (s *ScheduleSpec) Validate() []FieldError {
 	return errs
 }
 
-// validateLocal returns what an agent can't do without the cluster.
-func (s *ScheduleSpec) validateLocal() []FieldError {
+// validateLocalSchedule returns what an agent can't do without the cluster.
+func validateLocalSchedule(s *ScheduleSpec) []FieldError {
 	var errs []FieldError
 	if detail := ValidateName(s.Agent); detail != "" {
 		errs = append(errs, FieldError{Pointer: "/agent", Detail: detail})
 	}
 	own := *s
-	own.Template.Spec = s.Template.WithDefaults(nil) // without what is only its type's
+	own.Template.Spec = TemplateSpec(&s.Template, nil) // without what is only its type's
 	if text, _ := json.Marshal(&own); len(text) > MaxLocalSize {
 		errs = append(errs, FieldError{Pointer: "/template", Detail: fmt.Sprintf("makes the definition %d bytes long; with agent the limit is %d", len(text), MaxLocalSize)})
 	}
@@ -95,10 +111,10 @@ func (s *ScheduleSpec) validateLocal() []FieldError {
 	return errs
 }
 
-// validateForSchedule returns what is wrong with a template. What would fix a moment, or make two
+// validateScheduleTemplate returns what is wrong with a template. What would fix a moment, or make two
 // of its jobs one, has no place in it.
-func (t *Template) validateForSchedule() []FieldError {
-	errs := t.Spec.Validate()
+func validateScheduleTemplate(t *Template) []FieldError {
+	errs := ValidateSpec(&t.Spec)
 	for i := range errs {
 		errs[i].Pointer = "/template" + errs[i].Pointer
 	}
@@ -122,14 +138,14 @@ func (t *Template) validateForSchedule() []FieldError {
 	return errs
 }
 
-// SameTimes reports whether two schedules plan the same ticks.
-func (s *ScheduleSpec) SameTimes(o *ScheduleSpec) bool {
+// SameTickTimes reports whether two schedules plan the same ticks.
+func SameTickTimes(s *ScheduleSpec, o *ScheduleSpec) bool {
 	return slices.Equal(s.Expressions, o.Expressions) && slices.Equal(s.Exclude, o.Exclude) &&
 		s.Timezone == o.Timezone && s.Start == o.Start && s.End == o.End
 }
 
-// Equal reports whether two definitions are the same.
-func (s *ScheduleSpec) Equal(o *ScheduleSpec) bool {
+// ScheduleSpecsEqual reports whether two definitions are the same.
+func ScheduleSpecsEqual(s *ScheduleSpec, o *ScheduleSpec) bool {
 	x, err1 := s.MarshalMsg(nil)
 	y, err2 := o.MarshalMsg(nil)
 	// Definitions are encoded without maps, so equal ones have equal encodings.

@@ -1,14 +1,10 @@
 package job
 
+//go:generate go run ../../internal/msgpgen deduplication.go
+
 //msgp:replace Duration with:int64
 //msgp:replace StateSet with:uint16
 //msgp:replace JSON with:[]byte
-
-import (
-	"fmt"
-	"slices"
-	"strings"
-)
 
 // Submissions meet when one of them has made a job that is unique, debounced or collecting,
 // and another comes with the same key: it makes no job of its own then. A submission has at
@@ -145,100 +141,8 @@ func (s *Spec) Deduplicates() bool { return s.Unique != nil || s.Debounce != nil
 // Deferred reports whether the job can't be dispatched with its submission, whatever its time.
 func (s *Spec) Deferred() bool { return s.Debounce != nil || s.Collect != nil || s.DependsOn != nil }
 
-// UniqueParts are the words that Unique.By may have besides JSON pointers.
-func UniqueParts() []string { return []string{"payload", "queue", "tags", "type"} }
-
 // MaxUniqueBy bounds Unique.By, and MaxPointer each of its JSON pointers, in bytes.
 const (
 	MaxUniqueBy = 16
 	MaxPointer  = 256
 )
-
-// validateDeduplication returns what is wrong with Unique, Debounce and Collect.
-func (s *Spec) validateDeduplication() (errs []FieldError) {
-	if !s.Deduplicates() {
-		return nil
-	}
-	bad := func(pointer, format string, args ...any) {
-		errs = append(errs, FieldError{Pointer: pointer, Detail: fmt.Sprintf(format, args...)})
-	}
-	if s.Unique != nil {
-		s.Unique.validate(bad)
-		switch {
-		case s.DependsOn != nil && s.Unique.OnConflict == ConflictReplace:
-			bad("/unique/on_conflict", "can't be replace beside depends_on: a job that is replaced keeps what it depends on")
-		case s.Debounce != nil:
-			bad("/debounce", "can't stand beside unique: give one of them, not both")
-		case s.Collect != nil:
-			bad("/collect", "can't stand beside unique: give one of them, not both")
-		}
-		return errs
-	}
-	name, key, wait := "/debounce", "", Duration(0)
-	if d := s.Debounce; d != nil {
-		key, wait = d.Key, d.Wait
-		if d.MaxWait != 0 && d.MaxWait < d.Wait {
-			bad("/debounce/max_wait", "is %s, which is shorter than wait, %s", d.MaxWait, d.Wait)
-		}
-	}
-	if c := s.Collect; c != nil {
-		if s.Debounce != nil {
-			bad("/collect", "can't stand beside debounce: give one of them, not both")
-			return errs
-		}
-		name, key, wait = "/collect", c.Key, c.Wait
-		if c.Max < 2 || c.Max > MaxCollect {
-			bad("/collect/max", "is %d; it must be 2 to %d", c.Max, MaxCollect)
-		}
-		switch {
-		case len(s.PayloadBytes) > 0:
-			bad("/payload_bytes", "can't be collected: a list of payloads is JSON")
-		case len(s.Payload) > MaxPayload-2 || s.Payload.Depth() >= MaxDepth:
-			bad("/payload", "can't be collected: in a list it would be larger or deeper nested than a payload can be")
-		}
-	}
-	if len(key) > MaxKeyBytes || !isPrintable(key) {
-		bad(name+"/key", "must be at most %d printable bytes", MaxKeyBytes)
-	}
-	if wait < Millisecond || wait > MaxDuration {
-		bad(name+"/wait", "is required: how long to wait for other submissions, such as 10s")
-	}
-	switch {
-	case s.RunAt != 0:
-		bad(name, "says when the job runs, and can't stand beside delay or run_at")
-	case s.DependsOn != nil:
-		bad(name, "can't stand beside depends_on")
-	case s.IdempotencyKey != "":
-		// The key would stand for a job that others have become a part of.
-		bad("/idempotency_key", "can't stand beside %s; the header Orrery-Request-Id makes a submission repeatable", name[1:])
-	}
-	return errs
-}
-
-func (u *Unique) validate(bad func(pointer, format string, args ...any)) {
-	if len(u.By) > MaxUniqueBy {
-		bad("/unique/by", "has %d entries; the limit is %d", len(u.By), MaxUniqueBy)
-	}
-	for i, part := range u.By {
-		if !slices.Contains(UniqueParts(), part) && (part == "" || part[0] != '/' || len(part) > MaxPointer || !isPrintable(part)) {
-			bad(fmt.Sprintf("/unique/by/%d", i), "is %q; it must be %s, or a JSON pointer into the payload such as /customer/id", truncateForError([]byte(part)), strings.Join(UniqueParts(), ", "))
-			break
-		}
-	}
-	const waiting, active = StateSet(1<<Scheduled | 1<<Pending), StateSet(1<<Dispatched | 1<<Running)
-	switch held := u.States; {
-	case held == 0:
-	case u.Period != 0:
-		bad("/unique/period", "can't stand beside states: give one of them, not both")
-	case held&waiting != waiting:
-		bad("/unique/states", "must have scheduled and pending: a job is unique at least until it begins")
-	case held&active != 0 && held&active != active:
-		bad("/unique/states", "must have both of dispatched and running, or none: an agent has the job in either")
-	}
-	if u.Period < 0 || u.Period > MaxDuration {
-		bad("/unique/period", "is longer than a hundred years")
-	}
-	if u.OnConflict > ConflictReplace {
-		bad("/unique/on_conflict", "is none that there is")
-	}
-}

@@ -1,16 +1,5 @@
 package job
 
-// SystemLimit is one of the limits that hold for everybody and that nobody can change: no request
-// makes a node, or all of them, work for long. What can be changed is a Setting.
-type SystemLimit struct {
-	Name string `json:"name"`
-	// Value is a number of the unit: bytes, milliseconds, or what Doc says.
-	Value int64       `json:"value"`
-	Unit  SettingUnit `json:"unit"`
-	// Description is a sentence.
-	Description string `json:"description"`
-}
-
 // SystemLimits lists those of this package. A test sees to it that every constant that bounds what
 // users say has its line. Other packages have lists of their own.
 func SystemLimits() []SystemLimit {

@@ -7,6 +7,34 @@ import (
 )
 
 // MarshalMsg implements msgp.Marshaler
+func (z DependencyFailurePolicy) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	o = msgp.AppendUint8(o, uint8(z))
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *DependencyFailurePolicy) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	{
+		var zb0001 uint8
+		zb0001, bts, err = msgp.ReadUint8Bytes(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		(*z) = DependencyFailurePolicy(zb0001)
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z DependencyFailurePolicy) Msgsize() (s int) {
+	s = msgp.Uint8Size
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
 func (z *DependsOn) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
@@ -144,34 +172,6 @@ func (z *DependsOn) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z DependencyFailurePolicy) MarshalMsg(b []byte) (o []byte, err error) {
-	o = msgp.Require(b, z.Msgsize())
-	o = msgp.AppendUint8(o, uint8(z))
-	return
-}
-
-// UnmarshalMsg implements msgp.Unmarshaler
-func (z *DependencyFailurePolicy) UnmarshalMsg(bts []byte) (o []byte, err error) {
-	{
-		var zb0001 uint8
-		zb0001, bts, err = msgp.ReadUint8Bytes(bts)
-		if err != nil {
-			err = msgp.WrapError(err)
-			return
-		}
-		(*z) = DependencyFailurePolicy(zb0001)
-	}
-	o = bts
-	return
-}
-
-// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z DependencyFailurePolicy) Msgsize() (s int) {
-	s = msgp.Uint8Size
-	return
-}
-
-// MarshalMsg implements msgp.Marshaler
 func (z *Relations) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
@@ -241,7 +241,7 @@ func (z *Relations) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "c":
 			z.DedupKey, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Claim")
+				err = msgp.WrapError(err, "DedupKey")
 				return
 			}
 		case "d":
@@ -271,7 +271,7 @@ func (z *Relations) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0004 uint32
 			zb0004, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Patient")
+				err = msgp.WrapError(err, "AwaitingRetry")
 				return
 			}
 			if cap(z.AwaitingRetry) >= int(zb0004) {
@@ -284,7 +284,7 @@ func (z *Relations) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					var zb0005 int64
 					zb0005, bts, err = msgp.ReadInt64Bytes(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "Patient", za0002)
+						err = msgp.WrapError(err, "AwaitingRetry", za0002)
 						return
 					}
 					z.AwaitingRetry[za0002] = ID(zb0005)

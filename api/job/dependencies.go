@@ -1,11 +1,8 @@
 package job
 
-//msgp:replace ID with:int64
+//go:generate go run ../../internal/msgpgen dependencies.go
 
-import (
-	"fmt"
-	"slices"
-)
+//msgp:replace ID with:int64
 
 // DependsOn has a job wait for the end of others. Only jobs that are there can be named, so
 // no two ever wait for each other.
@@ -66,27 +63,6 @@ func (f *DependencyFailurePolicy) UnmarshalText(text []byte) error {
 	return parseEnum(dependencyFailureNames[:], "what to do on a failure", text, f)
 }
 
-// CopyRelations returns a copy of the job's ties for a change; see SetRelations.
-func (j *Job) CopyRelations() Relations {
-	if j.Relations == nil {
-		return Relations{}
-	}
-	return *j.Relations
-}
-
-// SetRelations gives the job ties, in the form in which they are stored.
-func (j *Job) SetRelations(t Relations) {
-	if len(t.Dependents) == 0 {
-		t.Dependents = nil
-	}
-	if len(t.AwaitingRetry) == 0 {
-		t.AwaitingRetry = nil
-	}
-	if j.Relations = nil; t.DedupKey != "" || t.Dependents != nil || t.AwaitingRetry != nil {
-		j.Relations = &t
-	}
-}
-
 // NotifyingDependents reports whether the job has ended, and others that wait for it are still to be
 // told.
 func (j *Job) NotifyingDependents() bool {
@@ -96,31 +72,4 @@ func (j *Job) NotifyingDependents() bool {
 // HasDependents reports whether other jobs wait for this one.
 func (j *Job) HasDependents() bool {
 	return j.Relations != nil && (j.Relations.Dependents != nil || j.Relations.AwaitingRetry != nil)
-}
-
-// validateDependencies returns what is wrong with DependsOn.
-func (s *Spec) validateDependencies() (errs []FieldError) {
-	d := s.DependsOn
-	if d == nil {
-		return nil
-	}
-	bad := func(pointer, format string, args ...any) {
-		errs = append(errs, FieldError{Pointer: pointer, Detail: fmt.Sprintf(format, args...)})
-	}
-	switch n := len(d.Jobs) + len(d.Items); {
-	case n == 0:
-		bad("/depends_on/jobs", "is required: the ids of the jobs to wait for")
-	case n > MaxDependencies:
-		bad("/depends_on/jobs", "has %d entries; the limit is %d. A batch can wait for more", n, MaxDependencies)
-	}
-	for i, id := range d.Jobs {
-		if id < 1 || slices.Contains(d.Jobs[:i], id) {
-			bad(fmt.Sprintf("/depends_on/jobs/%d", i), "is %d, which is no id, or there twice", id)
-			break
-		}
-	}
-	if d.OnFailure > DependencyFailureWait {
-		bad("/depends_on/on_failure", "is none that there is")
-	}
-	return errs
 }

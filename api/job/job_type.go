@@ -1,0 +1,120 @@
+package job
+
+//go:generate go run ../../internal/msgpgen job_type.go
+
+//msgp:replace Time with:int64
+//msgp:replace Duration with:int64
+//msgp:replace JSON with:[]byte
+
+// Type is the row of a job type of which somebody has said something, or that was paused.
+// Jobs of a type without a row run as well.
+type Type struct {
+	// Namespace is where it belongs; "" is the default one.
+	Namespace string `json:"namespace,omitempty" msg:"ns,omitempty"`
+	Name      string `json:"name" msg:"n"`
+	TypeSpec  `msg:"s"`
+
+	// Rev is the log index at which it was changed last, pausing and resuming included.
+	Rev uint64 `json:"revision" msg:"rv"`
+	// CreatedAt and UpdatedAt are the leader's clock, UpdatedBy the name of the token with
+	// which the definition was changed last; "" for none.
+	CreatedAt Time   `json:"created_at" msg:"ca"`
+	UpdatedAt Time   `json:"updated_at" msg:"ua"`
+	UpdatedBy string `json:"updated_by,omitempty" msg:"ub,omitempty"`
+
+	// Paused means that no job of the type is given to an agent. PausedUntil is when that
+	// ends by itself; zero means never.
+	Paused      bool   `json:"paused" msg:"p,omitempty"`
+	PauseReason string `json:"pause_reason,omitempty" msg:"pr,omitempty"`
+	PausedAt    Time   `json:"paused_at,omitempty,omitzero" msg:"pa,omitempty"`
+	PausedBy    string `json:"paused_by,omitempty" msg:"pb,omitempty"`
+	PausedUntil Time   `json:"paused_until,omitempty,omitzero" msg:"pu,omitempty"`
+}
+
+// Key is the type's.
+func (t *Type) Key() Key { return KeyOf(t.Namespace, t.Name) }
+
+// TypeSpec is what a user says of a job type.
+type TypeSpec struct {
+	Description string `json:"description,omitempty" msg:"ds,omitempty"`
+	// Schema is the JSON Schema of the payload; empty takes every payload.
+	Schema JSON `json:"schema,omitempty" msg:"sc,omitempty"`
+	// Defaults are for jobs that don't say it themselves; nil is none.
+	Defaults *Defaults `json:"defaults,omitempty" msg:"df,omitempty"`
+	// Errors say what follows certain failures. The first that matches counts.
+	Errors []ErrorPolicy `json:"errors,omitempty" msg:"er,omitempty"`
+	// Retention is how long jobs of the type are kept after they ended; nil leaves it to
+	// their queue.
+	Retention *Retention `json:"retention,omitempty" msg:"re,omitempty"`
+}
+
+// FieldSet are fields of a submission for which a type may have a default, as a set.
+type FieldSet uint16
+
+// The fields. The numbers are stored and never change.
+const (
+	FieldQueue FieldSet = 1 << iota
+	FieldPriority
+	FieldMaxAttempts
+	FieldRetry
+	FieldTimeout
+	FieldLease
+	FieldTags
+	FieldConcurrency
+	FieldRate
+	FieldFairness // the key, and the expression for it
+	FieldRequires
+	FieldPlacement
+)
+
+// Defaults are the fields that a type gives to its jobs. A zero one is not given.
+type Defaults struct {
+	Queue       string   `json:"queue,omitempty" msg:"q,omitempty"`
+	Priority    *int     `json:"priority,omitempty" msg:"pr,omitempty"`
+	MaxAttempts int      `json:"max_attempts,omitempty" msg:"ma,omitempty"`
+	Retry       *Retry   `json:"retry,omitempty" msg:"r,omitempty"`
+	Timeout     Duration `json:"timeout,omitempty" msg:"to,omitempty"`
+	Lease       Duration `json:"lease,omitempty" msg:"le,omitempty"`
+	Tags        []string `json:"tags,omitempty" msg:"tg,omitempty"`
+
+	Concurrency []Concurrency `json:"concurrency,omitempty" msg:"cc,omitempty"`
+	Rate        []Rate        `json:"rate,omitempty" msg:"rl,omitempty"`
+	FairnessKey string        `json:"fairness_key,omitempty" msg:"fk,omitempty"`
+	// FairnessKeyFrom is an expression for the fairness key, as Concurrency.KeyFrom.
+	FairnessKeyFrom string `json:"fairness_key_from,omitempty" msg:"ff,omitempty"`
+	Requires        string `json:"requires,omitempty" msg:"rq,omitempty"`
+	Placement       string `json:"placement,omitempty" msg:"pc,omitempty"`
+}
+
+// ErrorAction is what follows a failure.
+type ErrorAction uint8
+
+// The actions. The numbers are stored and never change.
+const (
+	// ErrorRetry counts the failure; the next attempt comes after the policy's delay.
+	ErrorRetry ErrorAction = iota + 1
+	// ErrorFail ends the job, whatever attempts are left.
+	ErrorFail
+	// ErrorSnooze counts no failure, and tries again after the delay; see MaxSnoozes of the
+	// settings.
+	ErrorSnooze
+)
+
+// ErrorPolicy says what follows failures of a kind, or with a certain message.
+type ErrorPolicy struct {
+	// Match is compared with the failure's kind, and with kind and message as
+	// "kind: message". A * stands for any text, also for none.
+	Match  string      `json:"match" msg:"m"`
+	Action ErrorAction `json:"do" msg:"d"`
+	// Delay is until the next attempt; zero leaves it to the job's retry policy.
+	Delay Duration `json:"delay,omitempty" msg:"y,omitempty"`
+}
+
+// Limits on what may be said of a type.
+const (
+	// MaxSchema bounds the JSON Schema of a type, in bytes; MaxDepth bounds its nesting.
+	MaxSchema = 64 << 10
+	// MaxErrorPolicies bounds the list of a type, MaxErrorMatchBytes each of its patterns, in bytes.
+	MaxErrorPolicies   = 50
+	MaxErrorMatchBytes = 200
+)

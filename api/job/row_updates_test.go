@@ -1,0 +1,17 @@
+package job
+
+import (
+	"fmt"
+	"testing"
+)
+
+func TestSummaryKeepsTheLatestSteps(t *testing.T) {
+	var s Steps
+	for i := range MaxSteps {
+		s.Done = append(s.Done, Step{Name: fmt.Sprint("step-", i), Result: JSON("1")})
+	}
+	got := SummarizeSteps(&s)
+	if last := got.Done[len(got.Done)-1]; len(got.Done) < 60 || stepSummarySize(got) > maxSummaryBytes || last.Name != "step-999" || last.Result != nil {
+		t.Errorf("the summary has %d steps and %d bytes, and ends with %+v", len(got.Done), stepSummarySize(got), last)
+	}
+}

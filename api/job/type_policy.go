@@ -1,0 +1,110 @@
+package job
+
+import "strings"
+
+// DefaultsOf takes the fields of s that are named; nil when none is.
+func DefaultsOf(s *Spec, named FieldSet) *Defaults {
+	if named == 0 {
+		return nil
+	}
+	d := &Defaults{
+		Queue: s.Queue, MaxAttempts: s.MaxAttempts, Timeout: s.Timeout, Lease: s.Lease, Tags: s.Tags,
+		Concurrency: s.Concurrency, Rate: s.Rate, FairnessKey: s.FairnessKey, Requires: s.Requires, Placement: s.Placement,
+	}
+	if named&FieldQueue == 0 {
+		d.Queue = ""
+	}
+	if named&FieldMaxAttempts == 0 {
+		d.MaxAttempts = 0
+	}
+	if named&FieldPriority != 0 {
+		d.Priority = new(s.Priority)
+	}
+	if named&FieldRetry != 0 {
+		d.Retry = new(s.Retry)
+	}
+	return d
+}
+
+// ApplyDefaults gives s those of the defaults that it does not say itself. It is safe for a nil d. Keys
+// that are to be computed are not there yet.
+func ApplyDefaults(d *Defaults, s *Spec, unsaid FieldSet) {
+	if d == nil || unsaid == 0 {
+		return
+	}
+	if unsaid&FieldQueue != 0 && d.Queue != "" {
+		s.Queue = d.Queue
+	}
+	if unsaid&FieldPriority != 0 && d.Priority != nil {
+		s.Priority = *d.Priority
+	}
+	if unsaid&FieldMaxAttempts != 0 && d.MaxAttempts != 0 {
+		s.MaxAttempts = d.MaxAttempts
+	}
+	if unsaid&FieldRetry != 0 && d.Retry != nil {
+		s.Retry = *d.Retry
+	}
+	if unsaid&FieldTimeout != 0 && d.Timeout != 0 {
+		s.Timeout = d.Timeout
+	}
+	if unsaid&FieldLease != 0 && d.Lease != 0 {
+		s.Lease = d.Lease
+	}
+	if unsaid&FieldTags != 0 && len(d.Tags) > 0 {
+		s.Tags = d.Tags
+	}
+	if unsaid&FieldConcurrency != 0 && len(d.Concurrency) > 0 {
+		s.Concurrency = d.Concurrency
+	}
+	if unsaid&FieldRate != 0 && len(d.Rate) > 0 {
+		s.Rate = d.Rate
+	}
+	if unsaid&FieldRequires != 0 && d.Requires != "" {
+		s.Requires = d.Requires
+	}
+	if unsaid&FieldPlacement != 0 && d.Placement != "" {
+		s.Placement = d.Placement
+	}
+	if unsaid&FieldFairness != 0 && d.FairnessKey != "" {
+		s.FairnessKey = d.FairnessKey
+	}
+}
+
+// ErrorPolicyFor returns the first policy for a failure, nil when there is none.
+func ErrorPolicyFor(s *TypeSpec, f *Failure) *ErrorPolicy {
+	full := ""
+	for i := range s.Errors {
+		p := &s.Errors[i]
+		if MatchWildcard(p.Match, f.Kind) {
+			return p
+		}
+		if full == "" {
+			full = f.Kind + ": " + f.Message
+		}
+		if MatchWildcard(p.Match, full) {
+			return p
+		}
+	}
+	return nil
+}
+
+// MatchWildcard reports whether a text is as a pattern says, in which a * stands for any text.
+func MatchWildcard(pattern, text string) bool {
+	first, rest, star := strings.Cut(pattern, "*")
+	text, ok := strings.CutPrefix(text, first)
+	if !ok || !star {
+		return ok && text == ""
+	}
+	for {
+		part, more, star := strings.Cut(rest, "*")
+		if !star {
+			return strings.HasSuffix(text, part)
+		}
+		// The first place will do: what follows has the most room behind it.
+		i := strings.Index(text, part)
+		if i < 0 {
+			return false
+		}
+		text, rest = text[i+len(part):], more
+	}
+}
