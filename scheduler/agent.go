@@ -9,43 +9,43 @@ import (
 	"github.com/orrery-io/orrery/scheduler/internal/timerq"
 )
 
-// agent is what the leader knows of one agent. It outlives the agent's sessions:
-// as long as its lease runs, it keeps its attempts.
+// agent is the leader's state for one agent. It outlives the agent's sessions, because the agent
+// keeps its attempts until its lease expires.
 type agent struct {
 	key job.Key
-	id  string // in its namespace
-	// row is what was last recorded or proposed of it.
+	// id is the key without the namespace.
+	id string
+	// row is the latest committed or proposed registration.
 	row       job.Agent
 	classCost classCost
-	// session and node are those of the newest session.
+	// session and node identify the latest session.
 	session     string
 	node        string
 	connectedAt time.Time
 
-	// connected means that the session is up; welcomed that its row is recorded
-	// and it has been told so, which comes before any dispatch.
+	// connected is set while the session is open. welcomed is set once the welcome was sent, which
+	// precedes any dispatch.
 	connected bool
 	welcomed  bool
-	// unrecorded means that the row of the newest session was rejected.
+	// unrecorded is set if the row of the latest session was rejected.
 	unrecorded bool
-	// leaseExpired means that its absence past the lease is recorded; left that it said
-	// goodbye.
+	// leaseExpired is set once the expiry has been handled. left is set after a goodbye.
 	leaseExpired, left bool
-	// sentOrder is the order that the session was told, by its index.
+	// sentOrder is the index of the stop or restart order that the session was sent.
 	sentOrder uint64
-	// drainTimer ends when the agent is to go whether or not its jobs have ended.
+	// drainTimer expires when the order is executed even if jobs are still running.
 	drainTimer timerq.Timer
 
-	// class is nil while it gets no jobs. home is its place there, and pools are those in the
-	// pools that it belongs to; facts are those by which these find it.
+	// class is nil while the agent is disabled. classEntry is its entry in that class, pools has its
+	// entries in pools, and facts its keys in placement.agentsByFact.
 	class      *agentClass
 	classEntry agentEntry
 	pools      []*agentEntry
 	facts      []selector.IndexKey
-	// profile is an immutable copy of row as of the last enlistment, for use without the mutex.
+	// profile is an immutable copy of row from when the agent was last enabled, for use without the
+	// mutex.
 	profile *job.Agent
-	// lastDispatch is when it got its last job, in decisions: the longest idle of the
-	// equally loaded goes first.
+	// lastDispatch orders equally loaded agents: the one that has waited longest goes first.
 	lastDispatch uint64
 
 	agentWorkload
@@ -60,30 +60,28 @@ type agent struct {
 	gauges map[string]float64
 }
 
-// agentWorkload is what an agent has, and what it is being given.
+// agentWorkload counts an agent's attempts and reservations.
 type agentWorkload struct {
 	attempts []*attempt
-	// finishing counts the held attempts whose result has come in and is being
-	// recorded: their slots are free already.
+	// finishing counts the attempts whose end is being committed. Their slots are already free.
 	finishing int
-	// reserved counts the decisions of which the feed has not told yet; open those of
-	// them that are being recorded, and promised is the last entry that has recorded one.
+	// reserved counts the dispatches that the feed has not reported yet, and proposing those of them
+	// that are not committed yet. lastDispatchIndex is the entry of the latest committed one.
 	reserved, proposing int
 	lastDispatchIndex   uint64
-	// running counts the held attempts whose handler is known to run.
+	// running counts the attempts whose handler is known to have started.
 	running int
-	// reservedKiB is how large the reserved ones are, unackedKiB how large what was sent
-	// and is not acknowledged.
+	// reservedKiB is the size of the reserved dispatches, and unackedKiB the size of those that were
+	// sent but not acknowledged.
 	reservedKiB, unackedKiB int
-	// avgDuration is the moving average of how long one job occupies a slot; 0 is not
-	// known yet.
+	// avgDuration is the moving average of how long a job occupies a slot, or zero if unknown.
 	avgDuration time.Duration
 }
 
-// replacementStats is about two processes with one id.
+// replacementStats detects two processes that use the same agent ID.
 type replacementStats struct {
-	// replacements counts how often the agent's open session was replaced, the last time at
-	// replacedAt, with no long time between.
+	// replacements counts how often an open session was replaced in quick succession, most recently at
+	// replacedAt.
 	replacements int
 	replacedAt   time.Duration
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
-// attempt is one active job: which agent has it, and what is awaited of it. It is
-// made by the dispatch in the feed and goes with the attempt's end there.
+// attempt is one active job on an agent. It exists from its dispatch to its end, as the feed
+// reports them.
 type attempt struct {
 	withheld withheldReports
 
@@ -23,42 +23,39 @@ type attempt struct {
 	jobType string
 	agent   *agent
 	phase   phase
-	// agentIndex is the index in agent.held.
+	// agentIndex is the index in agent.attempts.
 	agentIndex int
-	// constraints is what it counts against, nil for nothing; zone where it counts among those that are
-	// spread.
+	// constraints and zone are what the attempt is counted against. Both may be nil.
 	constraints *constraints
 	zone        *spreadZone
 	retryPolicy
 
-	// unsentJob is the job in the phase of that name.
+	// unsentJob is the job's row while the phase is phaseUnsent.
 	unsentJob *job.Job
-	// session is the one over which it was sent, or which listed it last.
+	// session is the one that the dispatch was sent to, or that last listed the attempt.
 	session string
-	// seq is that of its dispatch, or of what came after it when another leader sent
-	// it. A list of an agent that has not seen so far says nothing of the attempt; 0 is
-	// not known, and then no list does.
+	// seq is the sequence number of the dispatch, or of a later message if another leader sent it. A
+	// list from an agent that has not seen seq proves nothing. Zero means unknown.
 	seq uint64
-	// resent means that the dispatch had strayed, and was sent again.
+	// resent is set if the dispatch was lost in transit and sent again.
 	resent bool
-	// sentAt is when the dispatch was sent, at the latest; 0 is not known, because
-	// that was in an earlier term.
+	// sentAt is the latest time at which the dispatch may have been sent, or zero for an earlier term.
 	sentAt time.Duration
-	// inflightAtSend is what the agent had in all, with this one, when it was sent.
+	// inflightAtSend is the number of jobs that the agent had then, including this one.
 	inflightAtSend int
-	// unackedKiB is what it counts for until it is acknowledged.
+	// unackedKiB counts toward the bytes in flight until the dispatch is acknowledged.
 	unackedKiB int
 
 	heartbeatState
-	// startedAt is since when the handler is known to run; 0 is not known.
+	// startedAt is when the handler is known to have started, or zero.
 	startedAt time.Duration
 
 	stopState
 
-	// slotFreed means that its slot no longer counts: its end was proposed.
+	// slotFreed is set once the attempt's end was proposed.
 	slotFreed bool
-	// duplicateResults are results that came while the end was being recorded. They are
-	// answered with what was recorded.
+	// duplicateResults arrived while the end was being committed. They are answered from the stored
+	// job.
 	duplicateResults []duplicateResult
 
 	reportState

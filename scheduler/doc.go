@@ -1,69 +1,72 @@
-// Package scheduler takes the leader's decisions about jobs: which waiting one goes to
-// which agent, when an attempt is given up for lost, whether a failed job runs again and
-// when, what has come due and what has expired. It is one of the leader's services.
+// Package scheduler assigns pending jobs to agents and tracks their attempts. It also decides when
+// an attempt is lost, whether a failed job is retried, and when delayed jobs become ready or
+// expire. The leader's other services are in its subpackages.
 //
-// It runs on the leader only, for one term at a time. Lead loads what a term needs
-// to know, follows the change feed, and proposes commands; nothing that it knows
-// is durable, and nothing is true before the state machine has applied it. What
-// lives here is soft: the sessions of the agents, their leases, what they hold, and
-// windows on the waiting work. A new leader rebuilds it from the state machine and
-// from what the agents say when they come Up.
+// The scheduler runs only on the leader, for one term at a time. [Scheduler.Lead] loads the state,
+// follows the change feed and proposes commands. All of its state is soft: a new leader rebuilds it
+// from the state machine and from the sessions that the nodes announce.
 //
-//	agents ── Deliver ─▶ inbox ─┐                  ┌─▶ record loop ── Propose ─▶ log
-//	                            ├─▶ term (a mutex) ┤                              │
-//	feed  ◀── Subscribe ── events                  └─▶ dispatch loop ─ Propose ──▶│
-//	  ▲                                                                           │
-//	  └────────────────────────────── state machine ◀─────────────────────────────┘
+//	agents ── Deliver ─▶ inbox ─┐                   ┌─▶ proposeLoop ── Propose ─▶ log
+//	                            ├─▶ term (one mutex)┤                              │
+//	feed ──── Subscribe ────────┘                   └─▶ dispatchLoop ─ Propose ──▶ │
+//	  ▲                                                                            │
+//	  └─────────────────────────────── state machine ◀─────────────────────────────┘
 //
-// Waiting work is grouped by its demand, which is a queue and a type; a group has a
-// bounded window in memory on the jobs that come first, and the rest of it stays in the
-// database (window.go). Agents that serve the same queues and types form a class, which
-// knows its agents with credit and its groups with work (match.go). Jobs may require more of an
-// agent: those that are it form a pool, which is a class beside their own (pool.go); their
-// selectors are evaluated outside the mutex unless they are trivial (selection.go). Whatever changes
-// either of the two wakes the class, and the dispatch loop decides all that can be
-// decided, in one proposal (dispatch.go). A submission for which an agent is free is
-// dispatched by the very entry that records it (prepare.go).
+// # Components
 //
-// Groups with selectors or keys share a memory budget, and take turns when they exceed it (spill.go).
+// A term (term.go) wires these components together. Each owns its state and declares what it
+// depends on; none refers to the term. They share the term's mutex.
 //
-// Before a group's first job is dispatched the gates are asked (gate.go). They admit it,
-// or answer with what it waits for; then the group rests until that is lifted. Which of the
-// agents with credit gets the job is up to the placement (placement.go). What the gates
-// answer is also what people are told who ask why a job waits (explain.go).
+//   - matcher (match.go) pairs ready jobs with agents, using the next six components.
+//   - readyGroups (ready_groups.go, group.go, agent_class.go) groups pending jobs by queue, type
+//     and constraints, and links the groups to the classes of agents that serve them. Each group
+//     keeps only its first jobs in memory (internal/window).
+//   - dispatchGates (gate*.go) block groups during pauses, after a restore and on a full disk.
+//   - limiters (limiters.go, limits.go) enforce concurrency and rate limits, and count the jobs of
+//     tenants for the fair queue (fair_queue.go).
+//   - placement (placement.go, pool.go, selection.go, spread.go, sticky.go) applies selectors and
+//     placement strategies.
+//   - creditTracker (credit.go, circuit_breaker.go) limits how many jobs each agent receives.
+//   - rejectBackoffs (reject.go) keeps a job away from agents that failed to take it.
+//   - groupLoader (refill.go, spill.go) reads pending jobs from the database, and evicts groups
+//     that exceed the memory budget.
+//   - agentRegistry, leases, attemptTable and sequencer (agent_registry.go, lease.go,
+//     attempt_table.go, sequence.go) track agents and their attempts.
+//   - reportBuffer (report_buffer.go, logs.go) limits the logs and other reports that wait to be
+//     committed.
+//   - outcomePolicy (retry.go) and whenFullPolicy (when_full.go) decide on retries and on
+//     cancellations for full limits.
+//   - dueJobs (due.go) makes delayed jobs ready and expires jobs.
+//   - explainer (explain.go, dry_run.go) reports why a job waits.
 //
-// How far an attempt has come between the leader and its agent is its phase (phase.go).
+// The term itself handles feed events (feed.go), timers (timers.go) and agent messages (inbox.go,
+// session.go, heartbeat.go, attempt.go, result.go, cancel.go), and proposes dispatches
+// (dispatch.go). If an agent is free, a job is dispatched by the entry that submits it
+// (prepare.go). Handlers collect messages and proposals under the mutex, and execute them after
+// releasing it (effects.go).
 //
-// # One holder
+// # One agent at a time
 //
-// An attempt belongs to one agent until the log says otherwise. Three things end it
-// without a result, and each only when the agent, if it obeys the protocol, can no
-// longer be executing it or has been told in the same ordered stream to drop it:
+// An attempt belongs to one agent until the log ends it. Without a result, the leader ends it only
+// when an agent that follows the protocol can no longer be executing it, or has been told in the
+// same ordered stream to drop it:
 //
-//   - its lease has run out (lease.go): the agent has cancelled its work before;
-//   - the agent itself said what it has, had seen the dispatch by then, and did not
-//     name the attempt;
-//   - the same of a dispatch that was not acknowledged in time (attempt.go).
+//   - The lease has expired, so the agent has already stopped its work (lease.go).
+//   - The agent has seen the dispatch, and lists its attempts without this one (heartbeat.go).
+//   - The same holds for a dispatch that was not acknowledged in time (attempt.go).
 //
-// What an agent could not know when it made a list is not missing from it. So whatever
-// gives attempts or vouches for those before carries a number that only grows, over
-// sessions and terms, and each list says how far the agent had seen them (lease.go).
+// Sequence numbers show which dispatches an agent had seen when it made a list (sequence.go).
 //
-// A lease is renewed, an agent welcomed and a result refused only after a majority has
-// confirmed that this node leads, asked after the agent's message was read (confirm.go).
-// The moment at which the message came is not known: it may have waited in a socket
-// while this process was stopped.
+// The leader renews a lease, welcomes an agent or rejects a result only after a majority has
+// confirmed its leadership (confirm.go). It asks after reading the agent's message, because the
+// message may have waited in a socket while this process was paused.
 //
 // # At most once
 //
-// A job with MaxAttempts 1 is executed at most once. Whenever the dispatch of such
-// an attempt was sent and the agent did not explicitly reject it, the handler may
-// have begun: not having been acknowledged proves nothing, because the
-// acknowledgement, or the agent's whole process, may have been lost after the
-// handler began. So a lost attempt and a revoked one both end the job as failed
-// with the kind "lost". It waits again only if the agent rejected the dispatch, or
-// if this leader knows that it never reached the agent: because it was not sent, or
-// because the agent's node says so when it ends the session or announces it again
-// (lease.go). A dispatch that was lost on its way to a session that is open is sent
-// again.
+// A job with MaxAttempts 1 is executed at most once. After its dispatch was sent, the handler may
+// have started even without an acknowledgement, because the acknowledgement or the agent's process
+// may have been lost. A lost or revoked attempt therefore fails the job with the kind "lost". The
+// job becomes pending again only if the agent rejected the dispatch, or if the leader knows that
+// it never arrived: it was not sent, or the agent's node reports that. A dispatch that was lost on
+// its way to an open session is sent again.
 package scheduler

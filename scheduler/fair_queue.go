@@ -5,22 +5,23 @@ import (
 	"github.com/orrery-io/orrery/scheduler/internal/window"
 )
 
-// tenant is those jobs of a queue that share a fairness key. Those without one are a tenant,
-// too.
+// tenant is the set of jobs in a queue that share a fairness key. The jobs without a key are a
+// tenant too.
 type tenant struct {
-	queue  job.Key
-	name   string // the fairness key
+	queue job.Key
+	// name is the fairness key.
+	name   string
 	weight int
-	// inflight counts its jobs that agents have, or are being given; turns those that it has
-	// had, divided by its weight, where one that comes anew begins with the others.
+	// inflight counts the tenant's attempts and reservations. virtualTime is its number of dispatches
+	// divided by its weight; a new tenant starts level with the others.
 	inflight    int
 	virtualTime float64
 	lanes       []*tenantLane
 	refs        int
 }
 
-// before reports whether x has its turn before o: the one of which less runs for its weight,
-// and then the one that has had fewer turns. Nil is before all.
+// before reports whether x is served before o: fewer jobs in flight relative to the weight, then
+// the lower virtual time. Nil comes first.
 func (x *tenant) before(o *tenant) bool {
 	if x == nil || o == nil {
 		return x == nil && o != nil
@@ -31,33 +32,38 @@ func (x *tenant) before(o *tenant) bool {
 	return x.virtualTime < o.virtualTime
 }
 
-// reorder puts the tenant where it belongs since one of these has changed.
+// reorder repositions the tenant in its fair queues after its counts or weight have changed.
 func (x *tenant) reorder() {
 	for _, p := range x.lanes {
 		p.owner.fix(p)
 	}
 }
 
-// fairQueue is groups with work in the order in which their tenants have turns. Of one tenant the
-// group comes first that has the first job. The zero rota is empty.
+// fairQueue orders groups by tenant, and within a tenant by their first job. The zero value is
+// empty.
 type fairQueue struct {
-	lanes    []*tenantLane
-	byTenant map[*tenant]*tenantLane // once there are many
+	lanes []*tenantLane
+	// byTenant is nil until there are laneMapThreshold lanes.
+	byTenant map[*tenant]*tenantLane
 }
 
-// laneMapThreshold is from when on a rota finds the places of its tenants by a map.
+// laneMapThreshold is the number of lanes from which a fairQueue indexes them with a map.
 const laneMapThreshold = 16
 
-// tenantLane is that of a tenant in a rota.
+// tenantLane holds one tenant's groups in a fairQueue.
 type tenantLane struct {
-	owner       *fairQueue
-	tenant      *tenant // nil for groups of queues without fairness keys
-	groups      groupHeap
-	heapIndex   int // in rota.places
-	tenantIndex int // in tenant.places plus one; 0 while it is alone in its rota
+	owner *fairQueue
+	// tenant is nil for groups of queues without fair queuing.
+	tenant *tenant
+	groups groupHeap
+	// heapIndex is the index in owner.lanes.
+	heapIndex int
+	// tenantIndex is the index in tenant.lanes plus one, or zero while this is the only lane of its
+	// queue.
+	tenantIndex int
 }
 
-// push puts m into the rota, or forward in it when its first job comes earlier than it did.
+// push inserts m, or moves it forward if its first job is now earlier.
 func (r *fairQueue) push(m *groupLink, first window.Job) {
 	if m.lane == nil {
 		x := m.group.tenant()
@@ -80,8 +86,8 @@ func (r *fairQueue) find(x *tenant) *tenantLane {
 	return nil
 }
 
-// addLane gives a tenant its place. Tenants only know of places where there are others, so that
-// one that waits for many keys of its own costs nothing when it has moved.
+// addLane adds a lane for a tenant. A tenant tracks only the lanes that compete with others, so
+// reordering it is cheap even if it waits for many keys of its own.
 func (r *fairQueue) addLane(x *tenant) *tenantLane {
 	p := &tenantLane{owner: r, tenant: x, heapIndex: len(r.lanes)}
 	r.lanes = append(r.lanes, p)
@@ -103,7 +109,7 @@ func (r *fairQueue) addLane(x *tenant) *tenantLane {
 	return p
 }
 
-// removeLane takes out the place of a tenant.
+// removeLane removes an empty lane.
 func (r *fairQueue) removeLane(p *tenantLane) {
 	last := len(r.lanes) - 1
 	moved := r.lanes[last]
@@ -139,7 +145,7 @@ func (p *tenantLane) unregister() {
 	p.tenantIndex = 0
 }
 
-// first returns the group whose turn it is, nil when there is none.
+// first returns the link of the group that is served next, or nil.
 func (r *fairQueue) first() *groupLink {
 	if len(r.lanes) == 0 {
 		return nil
@@ -159,7 +165,7 @@ func (r *fairQueue) remove(m *groupLink) {
 	}
 }
 
-// drain takes out all groups, in no order.
+// drain removes and returns all groups, in no particular order.
 func (r *fairQueue) drain() (groups []*readyGroup) {
 	for len(r.lanes) > 0 {
 		p := r.lanes[len(r.lanes)-1]
@@ -173,8 +179,8 @@ func (r *fairQueue) drain() (groups []*readyGroup) {
 	return groups
 }
 
-// hasEarlier reports whether another group than g is in the rota that comes before it. Of two that
-// are as far as each other neither does: each would wait for the other.
+// hasEarlier reports whether another group in the queue strictly precedes g. In a tie neither
+// does, or each would wait for the other.
 func (r *fairQueue) hasEarlier(g *readyGroup) bool {
 	m := r.first()
 	if m == nil || m.group == g {

@@ -1,11 +1,7 @@
 package scheduler
 
 import (
-	"slices"
-	"strings"
-
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/selector"
 	"github.com/orrery-io/orrery/scheduler/internal/window"
 )
 
@@ -21,106 +17,37 @@ func groupKeyOf(j *job.Job) groupKey {
 	return groupKey{j.QueueKey(), j.Type, job.ConstraintKeyOf(j.Spec)}
 }
 
-// readyGroup is the waiting jobs with the same demand.
+// readyGroup is the set of pending jobs with the same groupKey.
 type readyGroup struct {
 	key    groupKey
 	window window.Window
-	// constraints is what its jobs share with others, nil for nothing.
+	// constraints is nil if the jobs have none.
 	constraints *constraints
-	// blockedBy is what a gate has answered; nil while the group may go on. seat is its place
-	// among those that wait for the same.
+	// blockedBy is nil unless a gate blocks the group. waitLink is then its entry among the waiters.
 	blockedBy *blocker
 	waitLink  groupLink
-	// links has one entry for every class that serves the group.
+	// links has one entry for each class that serves the group.
 	links []*groupLink
-	// requirementIndex is its place in matching.offers, under offer.
+	// requirementIndex is the group's index in readyGroups.byRequirement[requirement].
 	requirementIndex int
 	requirement      requirement
 
-	// refilling is set while a refill reads the database; late has what became
-	// ready behind the window meanwhile, which the read may have missed.
+	// refilling is set while a refill is queued or reading. lateArrivals has the jobs that became
+	// ready beyond the window in the meantime, which the read may have missed.
 	refilling    bool
 	lateArrivals []window.Job
 
-	// proposing counts the entries being proposed that hold submissions of this
-	// group without an agent; barred is the log index up to which the feed must
-	// have come before Prepare assigns anything again, so that it never overtakes
-	// a submission that the window has yet to hear of.
+	// proposing counts the proposed entries that submit jobs to this group without assigning them, and
+	// skippedBy is the latest of those. Prepare assigns nothing until they are committed and the feed
+	// has reached waitForIndex, so a new job never overtakes one that the window has not received yet.
 	proposing    int
 	waitForIndex uint64
-	skippedBy    *preparation // the newest of those entries
+	skippedBy    *preparation
 
-	// bytes is the group's charge to the groupBudget, turns the number of evictions that it has
-	// survived, and arrivals the number of jobs that were offered to its window.
+	// bytes is the group's charge to the groupBudget. arrivals counts the jobs that were offered to
+	// its window.
 	bytes, evictionsSurvived int
 	arrivals                 uint64
-}
-
-// agentClass is all agents that serve the same queues and types. There are few classes
-// even when there are many agents.
-type agentClass struct {
-	signature string
-	queues    map[job.Key]struct{}
-	types     map[string]struct{}
-	// size counts the connected agents; free has those with credit.
-	size      int
-	available agentHeap
-	ready     groupHeap
-	// fairQueues stand in work for the queues in which tenants take turns.
-	fairQueues map[job.Key]*groupLink
-	// pool holds the queue, type and selector of a pool, and is nil for other classes. zones groups
-	// the pool's agents by a label for spread placement, or is nil. fact holds for every agent in
-	// the pool. nobody is set if the selector is invalid, so that no agent matches.
-	pool            *requirement
-	zones           *spreadZones
-	fact            selector.IndexKey
-	invalidSelector bool
-	poolMembership
-	// active means that the class is in the term's list of those to be matched.
-	active bool
-}
-
-func (c *agentClass) serves(k groupKey) bool {
-	if _, ok := c.queues[k.queue]; !ok {
-		return false
-	}
-	_, ok := c.types[k.typ]
-	return ok
-}
-
-// classSignature is equal for agents that serve the same. Names hold no spaces.
-func classSignature(a *job.Agent) string {
-	queues := slices.Clone(a.Queues)
-	slices.Sort(queues)
-	types := make([]string, 0, len(a.Capabilities))
-	for _, c := range a.Capabilities {
-		types = append(types, c.Type)
-	}
-	slices.Sort(types)
-	return a.Namespace + "\n" + strings.Join(slices.Compact(queues), " ") + "\n" + strings.Join(slices.Compact(types), " ")
-}
-
-// addFair puts a group among those whose tenants take turns.
-func (c *agentClass) addFair(m *groupLink, first window.Job) {
-	all := c.fairQueues[m.group.key.queue]
-	if all == nil {
-		all = &groupLink{class: c, fairQueue: new(fairQueue)}
-		if c.fairQueues == nil {
-			c.fairQueues = make(map[job.Key]*groupLink)
-		}
-		c.fairQueues[m.group.key.queue] = all
-	}
-	all.fairQueue.push(m, first)
-	c.ready.push(all, first)
-}
-
-// removeLink takes a group out of the class's work.
-func (c *agentClass) removeLink(m *groupLink) {
-	if m.lane != nil {
-		m.lane.owner.remove(m)
-	} else {
-		c.ready.remove(m)
-	}
 }
 
 // tenant is the one whose turns the group takes, nil when it has none.
@@ -142,32 +69,31 @@ func (g *readyGroup) head() window.Job {
 	return window.Job{Priority: -1}
 }
 
-// requirement is what an agent may offer: to execute jobs of a type from a queue, and to be what they
-// require; "" is nothing. Those who do stand in line as placement says.
+// requirement is what a group needs from an agent: a queue and a type, and optionally a selector
+// and a placement strategy.
 type requirement struct {
 	queue               job.Key
 	typ                 string
 	requires, placement string
-	// agent is the only one that is meant; "" is any.
+	// agent, if set, is the ID of the only eligible agent.
 	agent string
 }
 
 // needsPool reports whether the agents for it are a pool.
 func (o *requirement) needsPool() bool { return o.requires != "" || o.placement != "" || o.agent != "" }
 
-// groupLink is a group in the eyes of a class: it has a place in the class's heap
-// while the group has work and no gate refuses it.
+// groupLink connects a group to a class. It is in the class's heap or fair queue while the group
+// has work and is not blocked.
 type groupLink struct {
 	class *agentClass
 	group *readyGroup
-	// lane is the place of its tenant, when tenants take turns. rota, of a member without a
-	// group, is all of them in a queue.
+	// lane is set while the link is in a fair queue. fairQueue is set instead of group in a link that
+	// represents a whole fair queue.
 	lane      *tenantLane
 	fairQueue *fairQueue
-	// head is the group's head as it was when the place was computed; the real
-	// head may be later.
+	// head is the job by which the link is sorted. The group's actual first job may be later.
 	head window.Job
-	// heapIndex is the index in the heap plus one; 0 means not in it.
+	// heapIndex is the index in the heap plus one, or zero if the link is not in a heap.
 	heapIndex int
 }
 

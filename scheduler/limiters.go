@@ -67,12 +67,12 @@ type constraints struct {
 	semaphores []semaphoreClaim
 	rates      []rateClaim
 	tenant     *tenant
-	// sticky is the key by which jobs go to one agent, zones where they are spread; nil for none.
+	// sticky and zones are nil unless the jobs use that placement.
 	sticky *stickyKey
 	zones  *spreadZones
-	// hasOverflowPolicy means that some limit does not let jobs wait when it is full.
+	// hasOverflowPolicy is set if any limit has a when_full policy other than waiting.
 	hasOverflowPolicy bool
-	// refs counts who uses it: the group, its attempts, and decisions about them.
+	// refs counts the group, its attempts and its reservations.
 	refs int
 }
 
@@ -93,11 +93,13 @@ type rateClaim struct {
 
 // semaphore counts the units held by the jobs that share a concurrency key.
 type semaphore struct {
-	key       job.Key
-	declared  int // the limit that is declared for the key, 0 for none
-	requested int // what jobs say of it, those of the newest group
-	// running are the units of attempts, reserved those of decisions of which the feed has
-	// not told yet.
+	key job.Key
+	// declared is the limit that an operator set for the key, or zero. requested is the limit in the
+	// jobs of the newest group.
+	declared  int
+	requested int
+	// running counts the units of attempts, and reserved those of dispatches that the feed has not
+	// reported yet.
 	running, reserved int
 	refs              int
 	blocker
@@ -105,10 +107,12 @@ type semaphore struct {
 
 // rateLimiter tracks the earliest time at which the next job with a rate key may start.
 type rateLimiter struct {
-	key       job.Key
+	key job.Key
+	// declared is the rate that an operator set for the key, or nil. requested is the rate in the jobs
+	// of the newest group.
 	declared  *job.RateLimit
-	requested job.RateLimit // what jobs say of it, those of the newest group
-	// next is on the clock of marks.
+	requested job.RateLimit
+	// next is a time on limiters.rateClock.
 	next  int64
 	owner *limiters
 	refs  int
@@ -132,18 +136,17 @@ type reservation struct {
 	zone        *spreadZone // nil when the job is not spread
 }
 
-// rateClock is the clock of rates, in microseconds: it goes on from where the log stood when the
-// term began, by no other clock than this process's own. So a wall clock that is set lets
-// nothing start early.
+// rateClock returns the time for rate limits, in microseconds. It starts at the log's time when
+// the term began and is monotonic, so setting the wall clock cannot start a job early.
 func (x *limiters) rateClock() int64 { return x.clockOffset + x.clock.now().Microseconds() }
 
-// startClock sets the clock of rates at the beginning of a term. It may stand before that of the
-// log, when nothing was recorded for a while, and never after it.
+// startClock initializes rateClock. It may be behind the wall clock if the log was idle, but never
+// ahead of the log.
 func (x *limiters) startClock(log job.Time) {
 	x.clockOffset = int64(log)*1000 - x.clock.now().Microseconds()
 }
 
-// updateLogSkew returns the microseconds by which the log's clock is ahead of marks. That happens when
+// updateLogSkew returns the microseconds by which the log's clock is ahead of rateClock. That happens when
 // the term starts after an idle period or an outage, and when the wall clock is set forward. The
 // log's clock advances only with entries, so the result is the largest difference seen.
 func (x *limiters) updateLogSkew() int64 {
@@ -252,7 +255,7 @@ func (x *limiters) tenantWeight(key tenantKey) int {
 	return 1
 }
 
-// maxIdleRates limits shared.unused to a few MiB.
+// maxIdleRates limits limiters.idleRates to a few MiB.
 const maxIdleRates = 10_000
 
 // unref releases one reference to s, and deletes the limiters that are no longer used.

@@ -2,31 +2,30 @@ package scheduler
 
 import "fmt"
 
-// phase is how far an attempt has come between the leader and its agent.
+// phase is the delivery state of an attempt between the leader and its agent.
 type phase uint8
 
 const (
-	// phaseUnsent is an attempt whose dispatch was not sent to anyone: attempt.unsent has the
-	// job.
+	// phaseUnsent means that the dispatch has not been sent; see attempt.unsentJob.
 	phaseUnsent phase = iota + 1
-	// phaseSent is on its way, or the agent has it and has not said so.
+	// phaseSent means that the dispatch was sent but not acknowledged.
 	phaseSent
-	// phaseLostInTransit did not reach the agent's node, and is to be sent again.
+	// phaseLostInTransit means that the dispatch did not reach the agent's node and must be resent.
 	phaseLostInTransit
-	// phaseUnlisted is one that the agent has not named although it has seen the dispatch, or
-	// what came after it. It has until attempt.ackBy to do so.
+	// phaseUnlisted means that the agent has seen the dispatch or a later message, but has not listed
+	// the attempt. It has until attempt.ackBy to do so.
 	phaseUnlisted
-	// phaseUndelivered never reached the agent and never will.
+	// phaseUndelivered means that the dispatch never reached the agent and never will.
 	phaseUndelivered
-	// phaseQueued waits in the agent's own queue.
+	// phaseQueued means that the attempt waits in the agent's own queue.
 	phaseQueued
-	// phaseHeld is one that the agent has; it may execute it.
+	// phaseHeld means that the agent has the attempt and may be executing it.
 	phaseHeld
-	// phaseRunning is executed, and the log knows or is being told so.
+	// phaseRunning means that its start is committed or proposed.
 	phaseRunning
-	// phaseFinishing is one whose end is being recorded.
+	// phaseFinishing means that its end is proposed.
 	phaseFinishing
-	// phaseFinished is one that the log has ended.
+	// phaseFinished means that its end is committed.
 	phaseFinished
 )
 
@@ -49,29 +48,24 @@ func (p phase) acknowledged() bool { return p >= phaseQueued && p <= phaseRunnin
 // finishing reports whether nothing is awaited of the agent any more.
 func (p phase) finishing() bool { return p >= phaseFinishing }
 
-// phaseEvent is what happens to an attempt. Together with its phase it selects a line of the
-// table.
+// phaseEvent is an input to the state machine in phaseTransitions.
 type phaseEvent uint8
 
 const (
-	// onSend is its dispatch being sent.
 	onSend phaseEvent = iota
-	// onLostInTransit and onReachedNode are the word of the agent's node that it did not get the
-	// dispatch, and that it did.
+	// onLostInTransit and onReachedNode are reports from the agent's node about the dispatch.
 	onLostInTransit
 	onReachedNode
-	// onUnlisted is a list of the agent that should name the attempt and does not.
+	// onUnlisted is a list from the agent that should contain the attempt and does not.
 	onUnlisted
-	// onUndelivered is the word of the agent's node that the dispatch will never reach it.
+	// onUndelivered is the node's report that the dispatch will never reach the agent.
 	onUndelivered
-	// onAck is the agent's word that it has the attempt, onQueued that it waits there,
-	// onDequeued that it waits no longer.
+	// onAck, onQueued and onDequeued are reports from the agent.
 	onAck
 	onQueued
 	onDequeued
-	// onStart is the log being told that it runs.
+	// onStart means that the start is being committed.
 	onStart
-	// onFinishProposed is its end being proposed, onFinishCommitted that being recorded.
 	onFinishProposed
 	onFinishCommitted
 	numPhaseEvents

@@ -2,6 +2,7 @@ package workflow
 
 import (
 	"cmp"
+	"strconv"
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -61,7 +62,7 @@ func (d *Definition) Graph() []Node {
 			if within != nil {
 				n.Within = within.id
 				if n.Branch == "" && len(within.branches) > 1 {
-					n.Branch = itoa(s.branch + 1)
+					n.Branch = strconv.Itoa(s.branch + 1)
 				}
 			}
 			for _, need := range s.needs {

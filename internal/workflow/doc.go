@@ -1,16 +1,20 @@
-// Package workflow is what workflows mean, without doing anything: it reads a definition, says
-// what is wrong with it, and decides for a run what comes next.
+// Package workflow parses workflow definitions and computes the transitions of their runs.
 //
-// A definition is data. It is read once and stored, and a run keeps the one with which it began,
-// so no change of anything breaks a run that is under way. There is no replay and no history: a
-// run is one row with its steps, and what a step does for many items has a small row for each.
+// A definition is data. A run keeps the version that it started with, so later edits do not affect
+// it. There is no replay: a run is one row with its steps, plus a small row for each item of a loop.
 //
-// All that happens to a run is told to it: a job of it has ended, somebody cancels it, an event has
-// come. Advance takes what the run was told and returns a Turn: how the run stands now, and what
-// is begun, stopped and undone. Whoever calls it records the turn if the run is still as it
-// was, and with it submits the jobs, all in one entry of the log; otherwise the turn is forgotten
-// and Advance is called again. So each step is begun once, whoever leads.
+// [Advance] consumes the messages in a run's inbox and returns a [Transition]: the run's new state,
+// and the jobs and runs to start, stop or compensate. The caller commits all of it in one log entry
+// if the run is unchanged, and otherwise calls Advance again. Each step therefore starts exactly once.
 //
-// Nothing here has a clock, randomness, goroutines or I/O: the same run and the same world give
-// the same turn.
+// The package has no clock, randomness, goroutines or I/O. The same run and [Env] always produce the
+// same transition.
+//
+//   - parse.go, parse_step.go, dependencies.go and source.go parse and validate definitions.
+//   - step_*.go parse and start each kind of step.
+//   - expression.go, template.go, variable.go and scope.go compile and evaluate expressions.
+//   - advance.go, messages.go, schedule_steps.go and transition_steps.go compute a transition.
+//   - loop.go, compensation.go, retry.go and control.go handle loops, compensation, retries of runs,
+//     and pauses, cancellations and timeouts.
+//   - trigger.go matches triggers; plan.go and explain.go describe runs to users.
 package workflow

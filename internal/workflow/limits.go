@@ -40,7 +40,7 @@ const (
 	copiedBytesPerStep  = 10
 )
 
-// InlineEnv is a World for a caller that must not be delayed, such as the proposer.
+// InlineEnv is a Env for a caller that must not be delayed, such as the proposer.
 type InlineEnv interface {
 	Env
 	// InlineBudget returns the budget for all expressions and schemas that Advance and Acts evaluate,

@@ -3,6 +3,7 @@ package workflow
 import (
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"cel.dev/cel-go/cel"
@@ -11,7 +12,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// stepFieldsOfAll are the fields that every step may have.
+// commonStepFields are the fields that every step may have.
 var commonStepFields = []string{"id", "name", "needs", "if", "on_error"}
 
 // stepKind is a word that makes a step what it is.
@@ -94,11 +95,11 @@ func (p *parser) readStepList(n *yaml.Node, path, at string) branch {
 		return b
 	}
 	for i, x := range n.Content {
-		own := itoa(i + 1)
+		own := strconv.Itoa(i + 1)
 		if at != "" {
 			own = at + "_" + own
 		}
-		if s := p.readStep(x, path+"["+itoa(i)+"]", own); s != nil {
+		if s := p.readStep(x, path+"["+strconv.Itoa(i)+"]", own); s != nil {
 			s.listIndex = len(b.steps)
 			b.steps = append(b.steps, s)
 			if lookup(x, "needs") != nil {

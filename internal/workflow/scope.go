@@ -12,8 +12,6 @@ import (
 	expr "github.com/orrery-io/orrery/internal/expression"
 )
 
-func itoa(n int) string { return strconv.Itoa(n) }
-
 // runView is a run as it stands in the middle of a turn, with what its expressions can see.
 type runView struct {
 	d    *Definition
@@ -30,7 +28,7 @@ type runView struct {
 	// inputFields has the fields of indexed, a large input.
 	inputFields map[string]job.JSON
 	indexed     job.JSON
-	// outputs is the last result of World.Outputs, which was for outputsOf.
+	// outputs is the last result of Env.Outputs, which was for outputsOf.
 	outputs   job.JSON
 	outputsOf *step
 	// total is the budget of all expressions together. It is nil if only each has its limit.

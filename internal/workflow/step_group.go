@@ -1,10 +1,11 @@
 package workflow
 
 import (
-	"cel.dev/cel-go/cel"
-	"go.yaml.in/yaml/v3"
+	"strconv"
 
+	"cel.dev/cel-go/cel"
 	"github.com/orrery-io/orrery/api/job"
+	"go.yaml.in/yaml/v3"
 )
 
 // groupStep is a step that has steps: all of them, or one of several lists.
@@ -91,8 +92,8 @@ func (p *parser) readSwitch(s *step, _, v *yaml.Node, path string) stepHandler {
 	var lists []branch
 	var nodes []*yaml.Node
 	for i, x := range v.Content {
-		at := path + "[" + itoa(i) + "]"
-		own := s.id + "_" + itoa(i+1)
+		at := path + "[" + strconv.Itoa(i) + "]"
+		own := s.id + "_" + strconv.Itoa(i+1)
 		var b branch
 		var cond *expression
 		steps := lookup(x, "steps")

@@ -96,7 +96,7 @@ func (s *step) waitsForEvent() bool {
 	return ok && a.event != nil
 }
 
-// EventEnv is a World in which events reach waiting steps asynchronously.
+// EventEnv is a Env in which events reach waiting steps asynchronously.
 type EventEnv interface {
 	Env
 	// MayTimeOut reports whether it is certain that no event matched a waiting step before st.Until,

@@ -4,13 +4,13 @@ import (
 	"bytes"
 	"encoding/json"
 	"math"
+	"strconv"
 	"strings"
 
 	"cel.dev/cel-go/cel"
-	"go.yaml.in/yaml/v3"
-
 	"github.com/orrery-io/orrery/api/job"
 	expr "github.com/orrery-io/orrery/internal/expression"
+	"go.yaml.in/yaml/v3"
 )
 
 // template is a JSON value with expressions in it. One without any is written once.
@@ -161,7 +161,7 @@ func (b *templateBuilder) value(n *yaml.Node, path string) {
 			if i > 0 {
 				b.text = append(b.text, ',')
 			}
-			b.value(x, path+"["+itoa(i)+"]")
+			b.value(x, path+"["+strconv.Itoa(i)+"]")
 		}
 		b.text = append(b.text, ']')
 	default:

@@ -3,6 +3,7 @@ package workflow
 import (
 	"fmt"
 	"slices"
+	"strconv"
 
 	"github.com/orrery-io/orrery/api/job"
 )
@@ -97,7 +98,7 @@ func (t *evaluator) startStep(s *step) {
 	if s.loop != nil {
 		t.startLoop(s, st)
 		if s.loop.agents != nil {
-			t.total.Spend(yieldSteps / 4) // World.Agents has evaluated a selector for every agent
+			t.total.Spend(yieldSteps / 4) // Env.Agents has evaluated a selector for every agent
 		}
 		return
 	}
@@ -181,7 +182,7 @@ func (t *evaluator) completeStep(s *step, st *job.RunStep, output job.JSON) {
 			t.endStep(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: expressionErrorKind, Message: wrong.text})
 			return
 		case !yes && st.StartCount >= s.repeat.maxTimes:
-			t.endStep(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: "repeat", Message: "it was done " + itoa(st.StartCount) + " times, and " + s.repeat.until.shortText() + " never came true"})
+			t.endStep(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: "repeat", Message: "it was done " + strconv.Itoa(st.StartCount) + " times, and " + s.repeat.until.shortText() + " never came true"})
 			return
 		case !yes && t.head.State != job.RunStopping:
 			st.State, st.Reason = job.StepWaiting, "is repeated until "+s.repeat.until.shortText()

@@ -2,6 +2,7 @@ package workflow
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 
 	"cel.dev/cel-go/cel"
@@ -81,8 +82,8 @@ func (p *parser) readTriggers(n *yaml.Node, path string) {
 	}
 	names := make(map[string]bool)
 	for i, x := range n.Content {
-		at := path + "[" + itoa(i) + "]"
-		t := Trigger{Name: "trigger_" + itoa(i+1)}
+		at := path + "[" + strconv.Itoa(i) + "]"
+		t := Trigger{Name: "trigger_" + strconv.Itoa(i+1)}
 		cause := "event"
 		if lookup(x, "webhook") != nil {
 			cause = "body"

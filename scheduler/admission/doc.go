@@ -8,5 +8,8 @@
 // handlers and leader services, never in apply, in the proposer or under the scheduler's lock. It
 // uses the job type as this node knows it at that moment. Stored jobs are not validated again.
 //
+// admission.go has the entry points, edit.go handles edits, schema.go validates payloads, keys.go
+// computes limit keys and unique.go computes the uniqueness digest.
+//
 // Load shedding is a separate concern and lives in package cluster.
 package admission

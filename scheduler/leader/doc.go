@@ -1,17 +1,15 @@
-// Package leader runs what only the leader of a cluster does: a list of services, for
-// one term of leadership at a time.
+// Package leader runs the services that only the cluster's leader provides, for one term at a time.
 //
-// The scheduler is such a service, the ticks of schedules are one, retention is one. Each
-// is a package beside the others and knows none of them; package server has the list.
-// A new one looks like package ticks:
+// The scheduler and most of its subpackages are such services; package server lists them. A service
+// follows these rules, with package pauses as a small example:
 //
-//   - New takes a Config and starts nothing. Lead(ctx, term) loads what the term needs,
-//     works until ctx ends, and returns when nothing of it runs any more.
-//   - It decides by what the state machine of this node has applied, and proposes
-//     commands that apply refuses when they are out of date. So it does no harm that a
-//     leader before has proposed the same and does not know what became of it.
-//   - It learns of changes from the feed (fsm.Machine.SubscribeTypes), not from other services.
-//   - A row that it cannot work on is logged and passed over. An error from Lead ends all
-//     services, not the node: another node leads then, or Lead is called again, perhaps for
-//     the same term, and loads anew.
+//   - New takes a Config and starts nothing. Lead(ctx, term) loads its state, works until ctx ends,
+//     and returns after all of its goroutines have stopped.
+//   - It reads this node's state machine and proposes commands that apply rejects if they are
+//     stale. It is therefore harmless if an earlier leader proposed the same command.
+//   - It learns about changes from the feed, not from other services.
+//   - It logs and skips a row that it cannot process. An error from Lead stops all services, but
+//     not the node. Lead may then be called again, even for the same term.
+//
+// leader.go contains [Run] and the retrying wrappers for [Propose].
 package leader

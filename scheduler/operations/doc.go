@@ -1,18 +1,13 @@
-// Package operations carries out what is to be done to many jobs: it is one of the leader's
-// services.
+// Package operations is the leader service that executes bulk operations on jobs.
 //
-// An operation is a row. It says what to do, to which jobs (a filter, and the newest job that
-// there was at the start), and up to which job all were looked at. The service looks at the
-// next ones and proposes a step, command.StepOperation: the jobs that fit, with the revisions
-// that they had, and the new position. Apply changes the jobs and moves the position, or
-// refuses all of it when the operation has another revision than the leader believed. So a
-// step that is proposed twice happens once, and another leader goes on exactly where the one
-// before was. A job that somebody else has changed between the look and the step is not
-// touched, but noted in the row, and looked at again with the next step.
+// An operation's row holds its action, its filter, the newest job at its start, and a cursor. The
+// service selects the next matching jobs and proposes a command.StepOperation with their revisions
+// and the new cursor. Apply rejects a step if the operation's revision has changed, so a duplicate
+// has no effect and a new leader resumes at the same position. A job that changed between selection
+// and apply is noted in the row and selected again for the next step.
 //
-//	row ──▶ flush, select the next jobs ──▶ step ──▶ step ──▶ … ──▶ select again
+// Steps are small, operations alternate, and each step is followed by a pause several times as
+// long, so that other work is barely affected.
 //
-// Nobody else must wait for it. Steps are small, and between two of them the service rests
-// for several times as long as the one before took, so that it has a part of the log and of
-// the database that others hardly notice. Operations take turns, a step each.
+// service.go schedules the operations and prunes old ones; worker.go executes one operation.
 package operations

@@ -1,8 +1,7 @@
-// Package pauses ends the pauses of queues, of types of jobs and of limits when their time has come. It
-// is one of the leader's services. (A single job that is paused until a time comes due like
-// one that is delayed: that is the scheduler's.)
+// Package pauses is the leader service that ends timed pauses of queues, job types and limits, and
+// timed cordons of agents. The scheduler itself resumes paused jobs.
 //
-// When a pause ends is in the row of what is paused, so whoever leads next knows it, too. The
-// command to resume names the end that was looked at: somebody who has given the pause
-// another end in the meantime wins.
+// The end of a pause is stored in the paused row, so it survives a change of leader. The command
+// that resumes it names the end that the service read, and has no effect if the pause was extended
+// in the meantime. pauses.go contains the whole package.
 package pauses

@@ -1,5 +1,10 @@
-// Package retention forgets what has been kept for long enough: ended jobs, agents that
-// have been gone for long, and the oldest part of the stored feed. It is one of the
-// leader's services. Nobody waits for it, so it works in small steps with pauses between
-// them. How long things are kept is in the settings of the cluster.
+// Package retention is the leader service that deletes expired data: finished jobs, batches and
+// runs, long-gone agents, unused sticky keys and the oldest part of the feed. It works in small
+// steps with pauses between them.
+//
+//   - retention.go has the loops that sweep jobs and trim the feed.
+//   - rules.go determines how long a job is kept.
+//   - block_cache.go and pages.go remember which rows need not be read again yet.
+//   - batches.go and runs.go determine when batches and runs expire.
+//   - orphans.go deletes the descendants of deleted runs.
 package retention

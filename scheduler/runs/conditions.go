@@ -11,7 +11,7 @@ import (
 const loadedBytesPerStep = 64
 
 // conditionCache has the definitions, rows and decoded values that the conditions of waits read.
-// Only the holder of watch.slot uses it.
+// Only the holder of waitRegistry.slot uses it.
 type conditionCache struct {
 	data   workflow.Conditions
 	byWait map[*eventWait]*workflow.Condition

@@ -1,16 +1,22 @@
-// Package runs has runs of workflows go on. It is one of the leader's services.
+// Package runs is the leader service that advances workflow runs.
 //
-// A run is a row, and whatever happens to it is put into its inbox: a job that does a step of it
-// has ended, somebody cancels it, its time has come. This service looks at such runs, asks package
-// workflow what comes next, and proposes the answer as one turn with the jobs that it begins:
+// Everything that happens to a run, such as the end of a job or a cancellation, is appended to the
+// inbox in its row. The service passes the run to package workflow, and proposes the resulting
+// transition together with the jobs that it starts:
 //
-//	job ends ──▶ inbox ──▶ run.told ──▶ workflow.Advance ──▶ AdvanceRun (turn + jobs) ──▶ log
+//	job ends ──▶ inbox ──▶ workflow.Advance ──▶ AdvanceRun (transition and jobs) ──▶ log
 //
-// A turn is refused when the run has had another one since it was decided. So a leader that does not know
-// what became of its proposal, or two of them, do no harm, and a new leader begins with the runs
-// that have something in their inbox. One that only waits takes no memory: its row says when it has
-// to be looked at.
+// Apply rejects a transition if the run has had another since it was computed, so duplicates have no
+// effect. A new leader starts with the runs that have messages. A run that only waits uses no
+// memory, because its row stores when it must wake up.
 //
-// Calls of agents, requests to other addresses, and waiting for events are done by the service itself
-// (acts.go, watch.go). It also gives up jobs whose agents stay away (targets.go).
+//   - service.go, shard.go and wakeups.go queue the runs that have work.
+//   - transition.go computes and commits transitions; env.go provides what they read.
+//   - prepare.go adds a transition to the entry that causes it.
+//   - size.go, disk.go, throttle.go and abort.go limit transitions and fail runs that exceed limits.
+//   - concurrency.go admits runs that share a concurrency key.
+//   - actions.go executes call and notify steps; targets.go handles unreachable agents.
+//   - event_waits.go and event_matcher.go deliver events to waiting steps.
+//   - triggers.go starts runs for events.
+//   - definitions.go caches parsed definitions.
 package runs

@@ -11,7 +11,7 @@ import (
 
 // runEnv is what a turn reads besides its run. What can't be read is a fault, and the turn is forgotten.
 type runEnv struct {
-	*term
+	term    *term
 	ctx     context.Context //nolint:containedctx // of one turn
 	cache   *workflow.LoopCache
 	run     *job.Run
@@ -36,30 +36,30 @@ func (w *runEnv) MayTimeOut(st *job.RunStep) bool {
 		w.setErr(errNeedsStorage)
 		return false
 	}
-	yes, registered := w.waits.mayTimeOut(w.run.ID, st)
+	yes, registered := w.term.waits.mayTimeOut(w.run.ID, st)
 	w.unregisteredWait = w.unregisteredWait || !registered
 	return yes
 }
 
-// Now implements workflow.World.
+// Now implements workflow.Env.
 func (w *runEnv) Now() job.Time { return w.now }
 
 // InlineBudget implements workflow.InlineEnv.
 func (w *runEnv) InlineBudget() *budget.Budget { return w.inline }
 
-// LoopCache implements workflow.World.
+// LoopCache implements workflow.Env.
 func (w *runEnv) LoopCache() *workflow.LoopCache { return w.cache }
 
-// Parent implements workflow.World.
+// Parent implements workflow.Env.
 func (w *runEnv) Parent() (*workflow.Definition, *job.Run, workflow.Env) {
 	if w.memoryOnly {
 		w.setErr(errNeedsStorage)
 		return &workflow.Definition{}, &job.Run{}, w
 	}
-	r, err := w.Machine.WorkflowRun(w.ctx, w.run.Parent.Run)
+	r, err := w.term.Machine.WorkflowRun(w.ctx, w.run.Parent.Run)
 	var d *workflow.Definition
 	if err == nil {
-		d, err = w.Definitions.ForRun(w.ctx, r)
+		d, err = w.term.Definitions.ForRun(w.ctx, r)
 	}
 	if err != nil {
 		w.setErr(err)
@@ -87,11 +87,11 @@ func (w *runEnv) forEachItem(step string, states []job.RunStepState, from int64,
 		return
 	}
 	if !w.flushed {
-		w.setErr(w.Machine.Flush(w.ctx))
+		w.setErr(w.term.Machine.Flush(w.ctx))
 		w.flushed = true
 	}
 	for w.err == nil {
-		list, more, err := w.Machine.Query().RunItems(w.ctx, w.run.ID, step, states, from, down, itemPageSize)
+		list, more, err := w.term.Machine.Query().RunItems(w.ctx, w.run.ID, step, states, from, down, itemPageSize)
 		w.setErr(err)
 		for _, x := range list {
 			if from = x.Item; !f(x) {
@@ -104,7 +104,7 @@ func (w *runEnv) forEachItem(step string, states []job.RunStepState, from int64,
 	}
 }
 
-// Items implements workflow.World.
+// Items implements workflow.Env.
 func (w *runEnv) Items(step string, state job.RunStepState, from int64, n int) (list []int64) {
 	most := max(n, -n)
 	w.forEachItem(step, []job.RunStepState{state}, from, n < 0, func(x *job.RunItem) bool {
@@ -123,18 +123,18 @@ func (w *runEnv) runningItems(step string) (list []*job.RunItem) {
 	return list
 }
 
-// Item implements workflow.World.
+// Item implements workflow.Env.
 func (w *runEnv) Item(step string, item int64) *job.RunItem {
 	if w.memoryOnly {
 		w.setErr(errNeedsStorage)
 		return nil
 	}
-	x, err := w.Machine.RunItem(w.ctx, job.StepRef{Run: w.run.ID, Step: step, Item: item})
+	x, err := w.term.Machine.RunItem(w.ctx, job.StepRef{Run: w.run.ID, Step: step, Item: item})
 	w.setErr(err)
 	return x
 }
 
-// Outputs implements workflow.World.
+// Outputs implements workflow.Env.
 func (w *runEnv) Outputs(step string) (job.JSON, *job.RunError) {
 	// The outputs are valid JSON, so joining them cannot fail. A failure here would be retried forever.
 	list, count := []byte{'['}, int64(0)
@@ -160,7 +160,7 @@ func (w *runEnv) Outputs(step string) (job.JSON, *job.RunError) {
 	return append(list, ']'), nil
 }
 
-// Agents implements workflow.World.
+// Agents implements workflow.Env.
 func (w *runEnv) Agents(selector string) []string {
 	if w.memoryOnly {
 		w.setErr(errNeedsStorage) // it evaluates the selector for every agent

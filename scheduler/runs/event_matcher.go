@@ -29,7 +29,7 @@ type eventMatcher struct {
 	namespace string
 	peers     *namespaceMatchers
 
-	// These fields are guarded by watch.mu.
+	// These fields are guarded by waitRegistry.mu.
 	waits map[job.EventType]map[*eventWait]struct{}
 	// added has the waits that join before the next read, so that each receives its events in order.
 	added   []*eventWait
@@ -135,7 +135,7 @@ func (t *term) runMatcher(ctx context.Context, m *eventMatcher) {
 	}
 }
 
-// activateAdded activates the added waits and rewinds to the earliest of them. The caller holds watch.mu.
+// activateAdded activates the added waits and rewinds to the earliest of them. The caller holds waitRegistry.mu.
 func (m *eventMatcher) activateAdded() {
 	for _, x := range m.added {
 		if x.closed {

@@ -14,7 +14,7 @@ import (
 
 // The waiting steps of each workflow have their own position in the feed, so a workflow that lags
 // does not hold back the others. One goroutine follows the feed without evaluating anything, and
-// starts the matcher (match.go) of each workflow that has new events.
+// starts the matcher (event_matcher.go) of each workflow that has new events.
 
 // waitRegistry is the registry of steps that wait for events.
 type waitRegistry struct {
@@ -37,7 +37,7 @@ type waitRegistry struct {
 }
 
 // namespaceMatchers are the matchers of one namespace. Only the holder of slot may queue for
-// watch.slot, so a namespace does not get a larger share by having more workflows.
+// waitRegistry.slot, so a namespace does not get a larger share by having more workflows.
 type namespaceMatchers struct {
 	slot     chan struct{}
 	matchers map[*eventMatcher]struct{}
@@ -62,12 +62,12 @@ type eventWait struct {
 
 	// lastEvent is the last event that was compared with the condition. Only the matcher uses it.
 	lastEvent job.EventID
-	// round is matcher.rounds when the wait joined. After a later round, it has processed matcher.reached.
+	// round is eventMatcher.rounds when the wait joined. After a later round, it has processed eventMatcher.reached.
 	round int
 	// inherited is set if an earlier leader may have processed events for the step.
 	inherited bool
 
-	// The remaining fields are guarded by watch.mu.
+	// The remaining fields are guarded by waitRegistry.mu.
 
 	// closed is set once the step has a result or no longer waits.
 	closed bool

@@ -33,7 +33,7 @@ type shard struct {
 	kick       chan struct{}
 	// adopted are runs that had a turn elsewhere, and wait for something that the leader has to know.
 	adopted map[job.ID]struct{}
-	// throttled are runs that make way for others (fair.go).
+	// throttled are runs that make way for others (throttle.go).
 	throttled map[job.ID]struct{}
 
 	// parked holds the runs that wait for disk space, by the level at which they were parked.

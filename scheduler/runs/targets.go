@@ -62,7 +62,7 @@ func (w *runEnv) waitingJob(step string, item int64) job.ID {
 	if x == nil || x.State != job.StepRunning || x.Job == 0 {
 		return 0
 	}
-	j, err := w.Machine.Job(w.ctx, x.Job)
+	j, err := w.term.Machine.Job(w.ctx, x.Job)
 	w.setErr(err)
 	if err != nil || j.State != job.Pending {
 		return 0

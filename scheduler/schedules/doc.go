@@ -1,21 +1,14 @@
-// Package schedules decides what becomes of the planned times of schedules: a job, or
-// missed, skipped, queued, paused. It is one of the leader's services.
+// Package schedules is the leader service that fires schedules. For each planned time it decides
+// whether the tick starts a job or run, or is missed, skipped, queued or paused.
 //
-// What a schedule plans is a function of its row (package cron); what has become of it
-// is in the row's cursor: every planned time up to it has been decided. Two loops
-// (loop.go) take the schedules that have come due, by the wall clock, decide by their
-// rows as they are applied here (decide.go), and propose the decisions. Apply refuses
-// one that is not behind the cursor or was made for another definition, so it does no
-// harm that a leader before, or this one, has proposed it already and does not know what
-// became of it: the row is looked at again.
+// Package cron computes the planned times from a schedule's row, and the row's cursor marks the
+// last one that was decided. Apply rejects a tick that is not after the cursor or belongs to another
+// revision, so a duplicate from any leader has no effect. The row also stores the next tick, so a
+// term starts without parsing any rules.
 //
-//	          due ──▶ decide ──▶ Tick{planned, action, next} ──▶ log
-//	           ▲                                                  │
-//	plans ─────┘◀── the row, once the decision is applied ────────┘
-//
-// A loop builds at most a few megabytes of jobs and runs before it proposes them and waits, so the
-// memory and disk limits apply between proposals. Due schedules take turns (plan.go). Those that were
-// rejected for lack of disk space wait in a queue of their own and do not hold up smaller ones.
-//
-// A row says when its next tick is, so a term begins without making any rule.
+//   - queue.go orders the schedules by due time. Those that wait for disk space have a separate
+//     queue and do not delay smaller ones.
+//   - decide.go applies the catch-up and overlap policies.
+//   - loop.go admits and proposes ticks in batches of a few megabytes.
+//   - cancel.go completes the cancel_running policy for large backlogs.
 package schedules

@@ -1,0 +1,76 @@
+package scheduler
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/selector"
+	"github.com/orrery-io/orrery/scheduler/internal/window"
+)
+
+// agentClass is the set of agents that serve the same queues and types, or a pool. There are few
+// classes even when there are many agents.
+type agentClass struct {
+	signature string
+	queues    map[job.Key]struct{}
+	types     map[string]struct{}
+	// size counts the enabled agents. available has those with credit, and ready the groups with work.
+	size      int
+	available agentHeap
+	ready     groupHeap
+	// fairQueues has, for each queue with fair queuing, the one link that represents it in ready.
+	fairQueues map[job.Key]*groupLink
+	// pool is the requirement of a pool, and nil for other classes. zones is set for spread placement.
+	// fact holds for every agent in the pool. No agent matches if invalidSelector is set.
+	pool            *requirement
+	zones           *spreadZones
+	fact            selector.IndexKey
+	invalidSelector bool
+	poolMembership
+	// active is set while the class is in readyGroups.activeClasses.
+	active bool
+}
+
+func (c *agentClass) serves(k groupKey) bool {
+	if _, ok := c.queues[k.queue]; !ok {
+		return false
+	}
+	_, ok := c.types[k.typ]
+	return ok
+}
+
+// classSignature is equal for agents that serve the same. Names hold no spaces.
+func classSignature(a *job.Agent) string {
+	queues := slices.Clone(a.Queues)
+	slices.Sort(queues)
+	types := make([]string, 0, len(a.Capabilities))
+	for _, c := range a.Capabilities {
+		types = append(types, c.Type)
+	}
+	slices.Sort(types)
+	return a.Namespace + "\n" + strings.Join(slices.Compact(queues), " ") + "\n" + strings.Join(slices.Compact(types), " ")
+}
+
+// addFair puts a group among those whose tenants take turns.
+func (c *agentClass) addFair(m *groupLink, first window.Job) {
+	all := c.fairQueues[m.group.key.queue]
+	if all == nil {
+		all = &groupLink{class: c, fairQueue: new(fairQueue)}
+		if c.fairQueues == nil {
+			c.fairQueues = make(map[job.Key]*groupLink)
+		}
+		c.fairQueues[m.group.key.queue] = all
+	}
+	all.fairQueue.push(m, first)
+	c.ready.push(all, first)
+}
+
+// removeLink takes a group out of the class's work.
+func (c *agentClass) removeLink(m *groupLink) {
+	if m.lane != nil {
+		m.lane.owner.remove(m)
+	} else {
+		c.ready.remove(m)
+	}
+}
