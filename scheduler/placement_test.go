@@ -198,3 +198,18 @@ func BenchmarkPlacement(b *testing.B) {
 		}
 	}
 }
+
+func TestStoredStickyKeyMovesWhenItsAgentLeaves(t *testing.T) {
+	t.Parallel()
+	m := newTestMatcher()
+	m.placement.store = &fakeStore{sticky: map[job.Key]string{"k": "b"}}
+	addWorker(m, "a", 5)
+	b := addWorker(m, "b", 1)
+	m.ready.addJob(testJob(1, job.Spec{Placement: "sticky k"}))
+	m.ready.addJob(testJob(2, job.Spec{Placement: "sticky k"}))
+	wantMatches(t, m, "1→b")
+
+	b.left = true
+	m.placement.recheckSticky(b)
+	wantMatches(t, m, "2→a")
+}

@@ -1,0 +1,54 @@
+package scheduler
+
+import (
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/scheduler/internal/timerq"
+)
+
+func TestAttemptFreesItsSlotBeforeItsLimit(t *testing.T) {
+	t.Parallel()
+	m := newTestMatcher()
+	tb, a := newAttemptTable(timerq.New(), m), addWorker(m, "a", 1)
+	spec := job.Spec{Concurrency: []job.Concurrency{{Key: "db", Limit: 1}}}
+	att := tb.add(a, testJob(1, spec))
+	m.credits.update(a)
+	m.ready.addJob(testJob(2, spec))
+
+	if tb.freeSlot(att); m.credits.available(a) != 1 {
+		t.Error("the slot is not free")
+	}
+	wantMatches(t, m)
+	if !tb.remove(att) || tb.remove(att) {
+		t.Fatal("remove did not succeed exactly once")
+	}
+	tb.releaseConstraints(att)
+	wantMatches(t, m, "2→a")
+}
+
+func TestAttemptIsOwnedByAgentAndFence(t *testing.T) {
+	t.Parallel()
+	m := newTestMatcher()
+	tb, a, b := newAttemptTable(timerq.New(), m), addWorker(m, "a", 1), addWorker(m, "b", 1)
+	att := tb.add(a, testJob(1, job.Spec{}))
+	if tb.owned(a, 1, att.fence) != att || tb.owned(a, 1, att.fence+1) != nil || tb.owned(b, 1, att.fence) != nil {
+		t.Error("wrong owner")
+	}
+}
+
+func TestAttemptIsMissingOnlyIfItsDispatchWasSeen(t *testing.T) {
+	t.Parallel()
+	m := newTestMatcher()
+	tb, a := newAttemptTable(timerq.New(), m), addWorker(m, "a", 1)
+	att := tb.add(a, testJob(1, job.Spec{}))
+	if tb.startList(a); tb.provenMissing(att, 100) {
+		t.Error("missing although its number is unknown")
+	}
+	if att.seq = 5; tb.provenMissing(att, 4) || !tb.provenMissing(att, 5) {
+		t.Error("the number was not compared with what the agent has seen")
+	}
+	if tb.markListed(a, att); tb.provenMissing(att, 5) {
+		t.Error("missing although it is listed")
+	}
+}

@@ -1,0 +1,50 @@
+package scheduler
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/scheduler/internal/window"
+)
+
+func pushTenantGroup(q *fairQueue, x *tenant, first job.ID) *groupLink {
+	link := &groupLink{group: &readyGroup{constraints: &constraints{tenant: x}}}
+	q.push(link, window.Job{ID: first})
+	return link
+}
+
+func TestFairQueueServesTenantsByWeight(t *testing.T) {
+	t.Parallel()
+	var q fairQueue
+	light, heavy := &tenant{weight: 1}, &tenant{weight: 3}
+	pushTenantGroup(&q, light, 1)
+	pushTenantGroup(&q, heavy, 2)
+	for range 40 {
+		q.first().group.constraints.addInflight(1)
+	}
+	if light.inflight != 10 || heavy.inflight != 30 {
+		t.Errorf("served %d and %d jobs, want 10 and 30", light.inflight, heavy.inflight)
+	}
+}
+
+func TestFairQueueOrdersByTenantThenByFirstJob(t *testing.T) {
+	t.Parallel()
+	var q fairQueue
+	var tenants []*tenant
+	var want []*groupLink
+	for i := 2 * laneMapThreshold; i > 0; i-- {
+		x := &tenant{weight: 1, inflight: i}
+		later := pushTenantGroup(&q, x, 2)
+		tenants, want = append(tenants, x), append(want, later, pushTenantGroup(&q, x, 1))
+	}
+	for i, link := range slices.Backward(want) {
+		if q.first() != link {
+			t.Fatalf("link %d is not next", i)
+		}
+		q.remove(link)
+	}
+	if q.first() != nil || slices.ContainsFunc(tenants, func(x *tenant) bool { return len(x.lanes) > 0 }) {
+		t.Error("lanes are left")
+	}
+}

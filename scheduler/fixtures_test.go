@@ -1,0 +1,49 @@
+package scheduler
+
+import (
+	"context"
+	"slices"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
+)
+
+// fakeStore is the state that components read in tests without a state machine.
+type fakeStore struct {
+	rates  map[job.Key]int64
+	sticky map[job.Key]string
+}
+
+func (s *fakeStore) NextRateStart(key job.Key) int64 { return s.rates[key] }
+func (s *fakeStore) StickyAgent(key job.Key) string  { return s.sticky[key] }
+func (*fakeStore) Type(job.Key) *job.Type            { return nil }
+func (*fakeStore) LastTime() job.Time                { return 0 }
+func (*fakeStore) SchemaVersion() int                { return snoozeSchemaVersion }
+
+func (*fakeStore) Queue(job.Key) (record.QueueInfo, error) { return record.QueueInfo{}, nil }
+
+func (*fakeStore) Job(context.Context, job.ID) (*job.Job, error) { return nil, job.ErrJobNotFound }
+
+// testAttempt returns an attempt of job 1 on a new agent.
+func testAttempt() *attempt {
+	return &attempt{id: 1, fence: 1, jobType: "work", agent: newAgentRegistry().add("a"), phase: phaseRunning}
+}
+
+// testJob returns a pending job of type "work" in the default queue.
+func testJob(id job.ID, spec job.Spec) *job.Job {
+	return &job.Job{ID: id, Fence: 1, ReadyAt: job.Time(id), State: job.Pending, Spec: new(normalizedSpec(spec))}
+}
+
+// addWorker adds an agent that serves the jobs of testJob.
+func addWorker(m *matcher, id string, slots int) *agent {
+	return addTestAgent(m, id, slots, []string{"default"}, []string{"work"})
+}
+
+// wantMatches runs the matcher and compares its decisions, written as "job→agent".
+func wantMatches(t *testing.T, m *matcher, want ...string) {
+	t.Helper()
+	if got := matchAll(m); !slices.Equal(got, want) {
+		t.Fatalf("matched %v, want %v", got, want)
+	}
+}

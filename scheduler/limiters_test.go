@@ -1,0 +1,88 @@
+package scheduler
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/scheduler/internal/timerq"
+)
+
+// newTestLimiters returns limiters without groups, agents or placement.
+func newTestLimiters(store *fakeStore) *limiters {
+	return newLimiters(&matcherConfig{store: store, clock: termClock{time.Now()}, feed: new(feedCursor), timers: timerq.New()}, newKick())
+}
+
+// limitedGroup returns a group that holds a reference to the limits of spec.
+func limitedGroup(x *limiters, spec job.Spec) *readyGroup {
+	key := groupKeyOf(testJob(1, spec))
+	return &readyGroup{key: key, constraints: x.retain(key)}
+}
+
+func TestSemaphoreIsHeldFromReservationToRelease(t *testing.T) {
+	t.Parallel()
+	x := newTestLimiters(new(fakeStore))
+	g := limitedGroup(x, job.Spec{Concurrency: []job.Concurrency{{Key: "db", Limit: 1}}})
+	wantBlocked := func(when string, want bool) {
+		t.Helper()
+		if got := x.check(g) != nil; got != want {
+			t.Fatalf("%s: blocked = %t", when, got)
+		}
+	}
+	r, _ := x.reserve(g.constraints, nil)
+	wantBlocked("after reserve", true)
+	x.settle(r, 0)
+	wantBlocked("after a rejected dispatch", false)
+
+	r, _ = x.reserve(g.constraints, nil)
+	x.settle(r, 7)
+	x.feed.index = 6
+	x.releaseCommitted()
+	wantBlocked("before the feed reports the dispatch", true)
+
+	held := x.retain(g.key)
+	x.acquire(held, nil)
+	x.feed.index = 7
+	x.releaseCommitted()
+	wantBlocked("while the attempt runs", true)
+	x.release(held, false, nil)
+	wantBlocked("after the attempt", false)
+
+	if x.unref(g.constraints); len(x.semaphores)+len(x.tenants) != 0 {
+		t.Errorf("%d semaphores and %d tenants are left", len(x.semaphores), len(x.tenants))
+	}
+}
+
+func TestRateLimiterOutlivesItsLastGroup(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		x := newTestLimiters(new(fakeStore))
+		spec := job.Spec{Rate: []job.Rate{{Key: "api", N: 1, Per: job.Second}}}
+		g := limitedGroup(x, spec)
+		r, charges := x.reserve(g.constraints, nil)
+		if len(charges) != 1 || charges[0].After != time.Second.Microseconds() {
+			t.Fatalf("charges = %+v", charges)
+		}
+		x.settle(r, 0)
+		x.unref(g.constraints)
+
+		g = limitedGroup(x, spec)
+		if x.check(g) == nil {
+			t.Error("a second job may start within the interval")
+		}
+		if time.Sleep(time.Second); x.check(g) != nil {
+			t.Error("still blocked after the interval")
+		}
+	})
+}
+
+func TestRateLimiterResumesFromTheStoredTime(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		x := newTestLimiters(&fakeStore{rates: map[job.Key]int64{"api": time.Second.Microseconds()}})
+		if g := limitedGroup(x, job.Spec{Rate: []job.Rate{{Key: "api", N: 1, Per: job.Second}}}); x.check(g) == nil {
+			t.Error("the previous leader's start was ignored")
+		}
+	})
+}

@@ -1,0 +1,37 @@
+package scheduler
+
+import (
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+func TestOutcomePolicy(t *testing.T) {
+	t.Parallel()
+	failed := wire.Result{Outcome: "failed"}
+	retryLater := wire.Result{Outcome: "failed", Error: &wire.Failure{RetryAfter: 1000}}
+	permanent := wire.Result{Outcome: "failed", Error: &wire.Failure{Permanent: true}}
+	snoozed := wire.Result{Outcome: "snoozed", Snooze: 1000}
+	for _, tt := range []struct {
+		name      string
+		result    wire.Result
+		policy    retryPolicy
+		cancelled bool
+		outcome   job.Outcome
+		next      job.State
+	}{
+		{"attempts left", retryLater, retryPolicy{maxAttempts: 2}, false, job.OutcomeFailed, job.Scheduled},
+		{"last attempt", failed, retryPolicy{maxAttempts: 2, failures: 1}, false, job.OutcomeFailed, job.Failed},
+		{"permanent error", permanent, retryPolicy{maxAttempts: 2}, false, job.OutcomeFailed, job.Failed},
+		{"canceled job", failed, retryPolicy{maxAttempts: 2}, true, job.OutcomeCancelled, job.Cancelled},
+		{"snooze", snoozed, retryPolicy{maxAttempts: 1}, false, job.OutcomeSnoozed, job.Scheduled},
+		{"too many snoozes", snoozed, retryPolicy{maxAttempts: 1, snoozed: 3}, false, job.OutcomeFailed, job.Failed},
+	} {
+		op, att := outcomePolicy{store: new(fakeStore), maxSnoozes: 3}, testAttempt()
+		att.retryPolicy, att.cancelled = tt.policy, tt.cancelled
+		if fin := op.finishFromResult(att, &tt.result); fin.Outcome != tt.outcome || fin.NextState != tt.next {
+			t.Errorf("%s: got %s and %s, want %s and %s", tt.name, fin.Outcome, fin.NextState, tt.outcome, tt.next)
+		}
+	}
+}
