@@ -78,6 +78,20 @@ type Member struct {
 // MemberState summarizes the condition of a member, for example "ready" or "joining".
 type MemberState string
 
+// The states of a member.
+const (
+	MemberReady      MemberState = "ready"
+	MemberJoining    MemberState = "joining"    // not yet a voter
+	MemberInstalling MemberState = "installing" // receiving a database snapshot
+	MemberRestoring  MemberState = "restoring"  // restoring a backup
+	MemberDraining   MemberState = "draining"   // moving its agents to other nodes
+	MemberTroubled   MemberState = "troubled"   // see DiskProblem, Divergence, Stuck and Conflicts of Member
+	MemberStopping   MemberState = "stopping"   // shutting down
+	MemberStopped    MemberState = "stopped"    // shut down cleanly
+	MemberSilent     MemberState = "silent"     // not responding, for an unknown reason
+	MemberUnknown    MemberState = "unknown"    // there is no leader to ask
+)
+
 // Memory is a node's memory limit and heap usage in bytes. While Full is set, the node rejects new
 // jobs.
 type Memory struct {

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
-	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/server/recovery"
 	"github.com/spf13/cobra"
 )
@@ -121,7 +121,7 @@ func recoveryText(r *recovery.Recovery) string {
 	return b.String()
 }
 
-func serverNames(servers []cluster.Server) string {
+func serverNames(servers []api.Server) string {
 	names := make([]string, len(servers))
 	for i, s := range servers {
 		names[i] = s.ID

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -39,7 +40,7 @@ func (w *admissionHarness) tick(applies uint64) {
 	w.now.bytes += 100 * 10_000
 	w.applied = min(w.applied+applies, w.now.index)
 	w.admissionControl.updateThrottle(w.now, w.queued, []membership.Follower{{
-		Server: Server{ID: "n2", Voter: true}, Alive: w.alive, LastContact: w.now.at, Report: membership.Report{Applied: w.applied, Stopping: w.stopping},
+		Server: api.Server{ID: "n2", Voter: true}, Alive: w.alive, LastContact: w.now.at, Report: membership.Report{Applied: w.applied, Stopping: w.stopping},
 	}}, w.limits)
 }
 

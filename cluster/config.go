@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/cluster/membership"
@@ -118,7 +119,7 @@ type Config struct {
 	Stopping         func() bool
 	SnapshotProgress func() (got, size int64)
 	// Memory tells how much memory this node may have and uses; nil means not to tell.
-	Memory func() Memory
+	Memory func() api.Memory
 	// MinVotersAfterCleanup is how many voters stay at least when the leader removes one that has
 	// been silent for long (the setting node_cleanup_after); zero means 3. A silent node
 	// that never became a voter goes after an hour.

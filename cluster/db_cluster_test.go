@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 )
 
@@ -171,7 +172,7 @@ func (c *dbCluster) submitJob(t *testing.T, i int, payload string) job.ID {
 }
 
 // verifyEqual verifies all nodes that run, and returns what they have.
-func (c *dbCluster) verifyEqual(t *testing.T) Verification {
+func (c *dbCluster) verifyEqual(t *testing.T) api.Verification {
 	t.Helper()
 	running, first := 0, -1
 	for i := range c.nodes {

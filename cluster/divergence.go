@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/cluster/internal/peers"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/cluster/membership"
@@ -269,7 +270,7 @@ func (d *divergenceDetector) fetchDigests(ctx context.Context, voters []string, 
 
 // broadcastVerification sends the result of a verification to every node that took part, and returns the IDs
 // of those that must resynchronize. This node comes last because it may stop as a result.
-func (d *divergenceDetector) broadcastVerification(ctx context.Context, v *Verification) (outvoted []string) {
+func (d *divergenceDetector) broadcastVerification(ctx context.Context, v *api.Verification) (outvoted []string) {
 	c := checksumComparison{Index: v.Index, Sums: maps.Clone(v.Hashes)}
 	for id := range v.Inconsistencies {
 		c.Sums[id] = inconsistentRows

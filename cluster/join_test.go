@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/internal/machinetest"
 	"github.com/orrery-io/orrery/cluster/membership"
@@ -34,7 +35,7 @@ func TestJoin(t *testing.T) {
 		w.start("n4")
 		<-m.ApplyBlocked
 		time.Sleep(time.Minute)
-		w.awaitMember("n4", func(m Member) bool {
+		w.awaitMember("n4", func(m api.Member) bool {
 			return !m.Voter && m.Alive && m.Lag > 0 && m.HTTP == "http://n4" && m.Version == "v1"
 		})
 		if w.logs.count(`member=n4 reason="applied 0 %"`) == 0 {
@@ -49,18 +50,18 @@ func TestJoin(t *testing.T) {
 		w := newMemCluster(t, 1, nil)
 		w.submitJob("1")
 		var mu sync.Mutex
-		received := Installing{Bytes: 120e6, Size: 1.1e9}
+		received := api.SnapshotProgress{Bytes: 120e6, Size: 1.1e9}
 		w.addNode("n2", func(cfg *Config) {
 			cfg.SnapshotProgress = func() (got, size int64) { mu.Lock(); defer mu.Unlock(); return received.Bytes, received.Size }
 		})
 		w.start("n2")
 		time.Sleep(time.Minute)
-		w.awaitMember("n2", func(m Member) bool { return !m.Voter && m.Installing != nil && m.Installing.Bytes == 120e6 })
+		w.awaitMember("n2", func(m api.Member) bool { return !m.Voter && m.Installing != nil && m.Installing.Bytes == 120e6 })
 		if w.logs.count(`member=n2 reason="120 MB of 1.1 GB received"`) == 0 {
 			t.Error("the log doesn't tell how far the node is")
 		}
 		mu.Lock()
-		received = Installing{}
+		received = api.SnapshotProgress{}
 		mu.Unlock()
 		w.awaitVoters("n1", "n2")
 	})
@@ -73,7 +74,7 @@ func TestJoin(t *testing.T) {
 		w.addNode("n2", func(cfg *Config) { cfg.DiskLevel = func() disk.Level { return disk.Level(level.Load()) } })
 		w.start("n2")
 		time.Sleep(20 * time.Second)
-		w.awaitMember("n2", func(m Member) bool { return !m.Voter && strings.HasPrefix(m.DiskProblem, "low on disk space") })
+		w.awaitMember("n2", func(m api.Member) bool { return !m.Voter && strings.HasPrefix(m.DiskProblem, "low on disk space") })
 		level.Store(int32(disk.OK))
 		w.awaitVoters("n1", "n2")
 	})
@@ -93,7 +94,7 @@ func TestJoin(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
-		w.awaitMember("n4", func(m Member) bool { return !m.Voter && !m.Alive })
+		w.awaitMember("n4", func(m api.Member) bool { return !m.Voter && !m.Alive })
 		w.submitJob("21")
 		w.start("n4")
 		w.awaitVoters("n1", "n2", "n3", "n4")
@@ -125,7 +126,7 @@ func TestJoin(t *testing.T) {
 		level.Store(int32(disk.Low))
 		w.addNode("n4", func(cfg *Config) { cfg.DiskLevel = func() disk.Level { return disk.Level(level.Load()) } })
 		w.start("n4")
-		w.awaitMember("n4", func(m Member) bool { return m.Applied > 0 && m.Lag == 0 })
+		w.awaitMember("n4", func(m api.Member) bool { return m.Applied > 0 && m.Lag == 0 })
 		deafen := func(deaf bool) {
 			w.mu.Lock()
 			defer w.mu.Unlock()
@@ -136,7 +137,7 @@ func TestJoin(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		level.Store(int32(disk.OK))
 		time.Sleep(time.Minute)
-		w.awaitMember("n4", func(m Member) bool { return !m.Voter && m.Alive && m.Lag == 0 })
+		w.awaitMember("n4", func(m api.Member) bool { return !m.Voter && m.Alive && m.Lag == 0 })
 		deafen(false)
 		w.awaitVoters("n1", "n2", "n3", "n4")
 	})
@@ -312,7 +313,7 @@ func TestAddressChange(t *testing.T) {
 			w.start(id)
 		}
 		for id, addr := range to {
-			w.awaitMember(id, func(m Member) bool { return m.Address == addr && m.Voter && m.Alive })
+			w.awaitMember(id, func(m api.Member) bool { return m.Address == addr && m.Voter && m.Alive })
 		}
 		w.awaitVoters("n1", "n2", "n3")
 		w.submitJob("moved")
@@ -347,13 +348,13 @@ func TestAddressChange(t *testing.T) {
 		m := machinetest.New(nil)
 		w.addNode("n4", func(cfg *Config) { cfg.Machine, cfg.DiskLevel = m, lowDiskLevel })
 		w.start("n4")
-		w.awaitMember("n4", func(m Member) bool { return m.Applied > 0 })
+		w.awaitMember("n4", func(m api.Member) bool { return m.Applied > 0 })
 		if err := w.stop("n4"); err != nil {
 			t.Fatal(err)
 		}
 		w.memNode("n4").cfg.Address = "n4:2"
 		w.start("n4")
-		w.awaitMember("n4", func(m Member) bool { return m.Address == "n4:2" && !m.Voter })
+		w.awaitMember("n4", func(m api.Member) bool { return m.Address == "n4:2" && !m.Voter })
 	})
 	inBubble(t, "a new node at the same address retires the old ID once it can vote", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
@@ -372,9 +373,9 @@ func TestAddressChange(t *testing.T) {
 			}
 		})
 		w.start("n4")
-		w.awaitMember("n4", func(m Member) bool { return m.Applied > 0 })
+		w.awaitMember("n4", func(m api.Member) bool { return m.Applied > 0 })
 		time.Sleep(time.Minute)
-		w.awaitMember("n3", func(m Member) bool { return m.Voter && m.Address == "" && !m.Alive })
+		w.awaitMember("n3", func(m api.Member) bool { return m.Voter && m.Address == "" && !m.Alive })
 		if w.node("n4").Status().Joining == "" {
 			t.Error("a node without a vote has finished joining")
 		}
@@ -396,11 +397,11 @@ func TestAddressChange(t *testing.T) {
 		}
 		w.memNode("n2").cfg.Address = "n3:1"
 		w.start("n2")
-		w.awaitMember("n2", func(m Member) bool { return m.Address == "n3:1" })
+		w.awaitMember("n2", func(m api.Member) bool { return m.Address == "n3:1" })
 		time.Sleep(time.Minute)
 		w.memNode("n3").cfg.Address = "n3:2"
 		w.start("n3")
-		w.awaitMember("n3", func(m Member) bool { return m.Address == "n3:2" && m.Voter && m.Alive })
+		w.awaitMember("n3", func(m api.Member) bool { return m.Address == "n3:2" && m.Voter && m.Alive })
 	})
 	inBubble(t, "a node that was alone becomes a cluster of one, and others join it", func(t *testing.T) {
 		w := newMemCluster(t, 0, nil)
@@ -417,7 +418,7 @@ func TestAddressChange(t *testing.T) {
 		r.machine.Flush()
 		h.cfg.Machine = machinetest.New(r.machine.Disk)
 		w.start("n1")
-		w.awaitMember("n1", func(m Member) bool { return m.Address == "n1:1" && m.Voter && m.Leader })
+		w.awaitMember("n1", func(m api.Member) bool { return m.Address == "n1:1" && m.Voter && m.Leader })
 		w.addNode("n2", nil)
 		w.addNode("n3", nil)
 		w.start("n2")

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/internal/machinetest"
 	"github.com/orrery-io/orrery/cluster/membership"
@@ -234,7 +235,7 @@ func (w *memCluster) awaitVoters(ids ...string) {
 }
 
 // awaitMember waits until the leader has a server in a certain way.
-func (w *memCluster) awaitMember(id string, is func(Member) bool) {
+func (w *memCluster) awaitMember(id string, is func(api.Member) bool) {
 	w.t.Helper()
 	w.await("member "+id, func() bool {
 		m, ok := w.member(id)
@@ -242,14 +243,14 @@ func (w *memCluster) awaitMember(id string, is func(Member) bool) {
 	})
 }
 
-func (w *memCluster) member(id string) (Member, bool) {
+func (w *memCluster) member(id string) (api.Member, bool) {
 	list, err := w.leader().Members(w.t.Context())
 	if err != nil {
-		return Member{}, false
+		return api.Member{}, false
 	}
-	i := slices.IndexFunc(list, func(m Member) bool { return m.ID == id })
+	i := slices.IndexFunc(list, func(m api.Member) bool { return m.ID == id })
 	if i < 0 {
-		return Member{}, false
+		return api.Member{}, false
 	}
 	return list[i], true
 }

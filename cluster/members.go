@@ -15,14 +15,6 @@ import (
 	"github.com/orrery-io/orrery/internal/disk"
 )
 
-// What package membership says of the members of the cluster.
-type (
-	Server     = membership.Server
-	Member     = membership.Member
-	Memory     = membership.Memory
-	Installing = membership.Installing
-)
-
 // Peers and Handler are how nodes ask each other.
 type (
 	Peers   = peers.Peers
@@ -38,22 +30,19 @@ const membersTimeout = 2 * time.Second
 
 // Members returns all servers of the cluster, as the leader sees them. When there is
 // no leader to ask it returns what this node knows itself, and marks it as stale.
-func (n *Node) Members(ctx context.Context) ([]Member, error) {
+func (n *Node) Members(ctx context.Context) ([]api.Member, error) {
 	limited, cancel := context.WithTimeoutCause(ctx, membersTimeout, job.ErrNotLeader)
 	defer cancel()
 	b, err := n.callLeader(limited, n.members.LeaderWait(), membership.MethodMembers, nil)
 	if err != nil && ctx.Err() == nil && (limited.Err() != nil || job.KindOf(err) == job.Unavailable) {
 		return n.members.LocalMembers(), nil
 	}
-	var list []Member
+	var list []api.Member
 	if err == nil {
 		err = json.Unmarshal(b, &list)
 	}
 	return list, err
 }
-
-// Verification is defined in package api.
-type Verification = api.Verification
 
 // Join lets a node become a member, first without a vote, or takes note of its new
 // address. It may be called on any member.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/keyring"
 	"github.com/orrery-io/orrery/cluster/link"
@@ -148,7 +149,7 @@ func (h *portCluster) await(what string, is func() bool) {
 }
 
 // awaitMember waits until a node is told of a member that is as it should be.
-func (h *portCluster) awaitMember(by *portNode, id string, is func(Member) bool) {
+func (h *portCluster) awaitMember(by *portNode, id string, is func(api.Member) bool) {
 	h.t.Helper()
 	h.await("member "+id, func() bool {
 		list, err := by.Members(h.t.Context())
@@ -211,7 +212,7 @@ func TestMembershipOverRealPorts(t *testing.T) {
 	// A node joins. What it needs is in the log no more.
 	h.openPort("n4")
 	n4 := h.startNode("n4", t.TempDir(), nil)
-	h.awaitMember(n4, "n4", func(m Member) bool { return m.Voter && m.Alive && m.HTTP == "http://n4" })
+	h.awaitMember(n4, "n4", func(m api.Member) bool { return m.Voter && m.Alive && m.HTTP == "http://n4" })
 	a, err := n1.machine.Job(t.Context(), last)
 	if err != nil {
 		t.Fatal(err)
@@ -232,7 +233,7 @@ func TestMembershipOverRealPorts(t *testing.T) {
 		before := h.address("n2")
 		h.openPort("n2")
 		n2 = h.startNode("n2", n2.dir, founders)
-		h.awaitMember(n4, "n2", func(m Member) bool { return m.Voter && m.Address == h.address("n2") && m.Address != before })
+		h.awaitMember(n4, "n2", func(m api.Member) bool { return m.Voter && m.Address == h.address("n2") && m.Address != before })
 	}
 
 	// The leader goes, asked at another node.

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/schema"
 )
@@ -71,7 +72,7 @@ func testMembershipLifecycle(t *testing.T) {
 	// It is replaced: a new one joins, the old one is removed.
 	w.addNode("n6", quick)
 	w.start("n6")
-	w.awaitMember("n6", func(m Member) bool { return m.Voter })
+	w.awaitMember("n6", func(m api.Member) bool { return m.Voter })
 	if err := w.leader().Remove(t.Context(), next, false); err != nil {
 		if e := (&job.Error{}); !errors.As(err, &e) || e.Code != "member_not_found" { // cleaned up already
 			t.Fatal(err)
@@ -130,7 +131,7 @@ func TestMembers(t *testing.T) {
 		w := newMemCluster(t, 3, func(cfg *Config) { cfg.Draining = func() bool { return cfg.ID == "n2" } })
 		w.submitJob("1")
 		l := w.leader().cfg.ID
-		w.awaitMember("n3", func(m Member) bool { return m.Lag == 0 })
+		w.awaitMember("n3", func(m api.Member) bool { return m.Lag == 0 })
 		for _, id := range []string{"n1", "n2", "n3"} {
 			list, err := w.node(id).Members(t.Context())
 			if err != nil || len(list) != 3 {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/cluster/internal/snapshot"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/cluster/membership"
@@ -229,13 +230,13 @@ type Status struct {
 	Synced   uint64 `json:"synced"`
 	Snapshot uint64 `json:"snapshot"`
 	// LogFirst and LogLast are the entries that are kept, both zero for none.
-	LogFirst uint64   `json:"log_first"`
-	LogLast  uint64   `json:"log_last"`
-	Servers  []Server `json:"servers"`
+	LogFirst uint64       `json:"log_first"`
+	LogLast  uint64       `json:"log_last"`
+	Servers  []api.Server `json:"servers"`
 	// LastContact is when the leader was last heard of; zero on the leader itself.
 	LastContact time.Time `json:"last_contact,omitzero"`
 	// Installing is set while this node receives a copy of the database.
-	Installing *Installing `json:"installing,omitempty"`
+	Installing *api.SnapshotProgress `json:"installing,omitempty"`
 	// Refetching says that this node has lost its database, and that no leader has sent
 	// it a copy yet.
 	Refetching bool `json:"refetching,omitempty"`
@@ -254,7 +255,7 @@ func (n *Node) Status() Status {
 	st.Refetching = st.ClusterID == "" && n.voteFloor.Load() != nil
 	if n.cfg.SnapshotProgress != nil {
 		if got, size := n.cfg.SnapshotProgress(); size > 0 {
-			st.Installing = &Installing{Bytes: got, Size: size}
+			st.Installing = &api.SnapshotProgress{Bytes: got, Size: size}
 		}
 	}
 	r := n.raft.Load()
@@ -278,7 +279,7 @@ func (n *Node) Status() Status {
 	st.LogFirst, _ = n.logStore.FirstIndex() // zero when the node is stopping
 	st.LogLast, _ = n.logStore.LastIndex()
 	for _, s := range r.GetConfiguration().Configuration().Servers {
-		st.Servers = append(st.Servers, Server{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})
+		st.Servers = append(st.Servers, api.Server{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})
 	}
 	st.Joining = n.members.JoinPendingReason(st.Servers)
 	return st

@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/fsm"
@@ -30,7 +31,7 @@ type Recovery struct {
 	LastIndex uint64
 	Time      job.Time
 	// RemovedServers are the servers that are no members any more.
-	RemovedServers []Server
+	RemovedServers []api.Server
 	// MovedAside lists the new paths of the files and directories that could not be used.
 	MovedAside []string
 }
@@ -41,7 +42,7 @@ type Inspection struct {
 	// a cluster, the one with the highest term, and then the highest index, has the most recent data.
 	Term, Index uint64
 	// OtherServers are the other members of the cluster, as far as this node knows.
-	OtherServers []Server
+	OtherServers []api.Server
 	// LogProblem is the reason why Recover would move the log aside, or "" if the log is usable.
 	LogProblem string
 	// Warnings are further reasons to prefer another node.
@@ -83,7 +84,7 @@ func (in *Inspection) setOtherServers(servers []raft.Server, self string) {
 	in.OtherServers = nil
 	for _, s := range servers {
 		if string(s.ID) != self {
-			in.OtherServers = append(in.OtherServers, Server{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})
+			in.OtherServers = append(in.OtherServers, api.Server{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/internal/peers"
 	"github.com/orrery-io/orrery/cluster/membership"
@@ -23,7 +24,7 @@ func TestRemove(t *testing.T) {
 		if err := w.stop(rest[0]); err != nil {
 			t.Fatal(err)
 		}
-		w.awaitMember(rest[0], func(m Member) bool { return !m.Alive })
+		w.awaitMember(rest[0], func(m api.Member) bool { return !m.Alive })
 		leader := w.leader()
 		wantErrorCode(t, leader.Remove(t.Context(), rest[1], false), "no_majority")
 		wantErrorCode(t, leader.Remove(t.Context(), l, false), "no_majority")
@@ -54,7 +55,7 @@ func TestRemove(t *testing.T) {
 		if err := w.stop(rest[0]); err != nil {
 			t.Fatal(err)
 		}
-		w.awaitMember(rest[0], func(m Member) bool { return !m.Alive })
+		w.awaitMember(rest[0], func(m api.Member) bool { return !m.Alive })
 		if err := leader.Remove(t.Context(), rest[1], true); !errors.Is(err, job.ErrOutcomeUnknown) {
 			t.Errorf("Remove: %v", err)
 		}
@@ -74,7 +75,7 @@ func TestRemove(t *testing.T) {
 		w.submitJob("1")
 		w.addNode("n2", func(cfg *Config) { cfg.DiskLevel = lowDiskLevel })
 		n := w.start("n2")
-		w.awaitMember("n2", func(m Member) bool { return m.Applied > 0 })
+		w.awaitMember("n2", func(m api.Member) bool { return m.Applied > 0 })
 		if err := n.Remove(t.Context(), "n2", false); err != nil {
 			t.Fatal(err)
 		}
@@ -152,7 +153,7 @@ func TestDeadServerCleanup(t *testing.T) {
 		w.submitJob("1")
 		w.addNode("n2", func(cfg *Config) { cfg.DiskLevel = lowDiskLevel })
 		w.start("n2")
-		w.awaitMember("n2", func(m Member) bool { return m.Applied > 0 })
+		w.awaitMember("n2", func(m api.Member) bool { return m.Applied > 0 })
 		if err := w.stop("n2"); err != nil {
 			t.Fatal(err)
 		}
@@ -224,12 +225,12 @@ func TestTransfer(t *testing.T) {
 		leader := w.leader()
 		w.addNode("n4", func(cfg *Config) { cfg.DiskLevel = lowDiskLevel })
 		w.start("n4")
-		w.awaitMember("n4", func(m Member) bool { return m.Applied > 0 })
+		w.awaitMember("n4", func(m api.Member) bool { return m.Applied > 0 })
 		dead := withoutID([]string{"n1", "n2", "n3"}, leader.cfg.ID)[0]
 		if err := w.stop(dead); err != nil {
 			t.Fatal(err)
 		}
-		w.awaitMember(dead, func(m Member) bool { return !m.Alive })
+		w.awaitMember(dead, func(m api.Member) bool { return !m.Alive })
 		for to, code := range map[string]string{"n9": "member_not_found", "n4": "not_a_voter", dead: "member_unreachable"} {
 			_, err := leader.Transfer(t.Context(), to)
 			wantErrorCode(t, err, code)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/internal/peers"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -66,20 +67,20 @@ func (n *Node) localHash(ctx context.Context, index uint64) (hashReply, error) {
 // on working. A server that can't be reached, or doesn't come to that entry within a
 // minute, is missing in the answer. Unequal rows are also logged and counted. A node that
 // differs from a majority of the voters stops and resynchronizes.
-func (n *Node) Verify(ctx context.Context) (Verification, error) {
+func (n *Node) Verify(ctx context.Context) (api.Verification, error) {
 	results, err := n.Propose(ctx, command.Item{Command: &command.Verify{}})
 	if err == nil {
 		err = results[0].Error()
 	}
 	if err != nil {
-		return Verification{}, err
+		return api.Verification{}, err
 	}
-	v := Verification{Index: results[0].Index, Equal: true, Hashes: map[string]string{}, Inconsistencies: map[string]string{}}
+	v := api.Verification{Index: results[0].Index, Equal: true, Hashes: map[string]string{}, Inconsistencies: map[string]string{}}
 	ctx, cancel := context.WithTimeout(ctx, hashTimeout)
 	defer cancel()
 	// A node that has just begun doesn't know yet who is part of the cluster.
 	if err := n.awaitVerifyIndex(ctx, v.Index); err != nil {
-		return Verification{}, err
+		return api.Verification{}, err
 	}
 	servers := n.appliedServers()
 	if len(servers) == 0 {
@@ -129,7 +130,7 @@ func isInconsistent(err error) bool {
 }
 
 // compareHashes compares the hashes of a verification.
-func (n *Node) compareHashes(ctx context.Context, v *Verification) {
+func (n *Node) compareHashes(ctx context.Context, v *api.Verification) {
 	counts := map[string]int{}
 	for _, h := range v.Hashes {
 		counts[h]++

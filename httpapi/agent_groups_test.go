@@ -12,7 +12,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/agentapi"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
-	"github.com/orrery-io/orrery/scheduler"
 )
 
 func TestLargeFleet(t *testing.T) {
@@ -30,8 +29,8 @@ func TestLargeFleet(t *testing.T) {
 		}})
 	}
 	b.propose(fleet...)
-	b.loads["a0010"] = scheduler.AgentLoad{Held: 1}
-	b.loads["a1099"] = scheduler.AgentLoad{Held: 3, Gauges: map[string]float64{"cpu": 7}}
+	b.loads["a0010"] = api.AgentLoad{Held: 1}
+	b.loads["a1099"] = api.AgentLoad{Held: 3, Gauges: map[string]float64{"cpu": 7}}
 	groups := func(query string) (sum api.AgentGroups) {
 		b.get("/v1/agent-groups" + query).wantStatus(200).decode(&sum)
 		return sum

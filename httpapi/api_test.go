@@ -104,9 +104,9 @@ func (n *testNode) proposed() int {
 	return n.count
 }
 
-type fakeAgentLoads map[string]scheduler.AgentLoad
+type fakeAgentLoads map[string]api.AgentLoad
 
-func (l fakeAgentLoads) AgentLoad(id job.Key) (scheduler.AgentLoad, bool) {
+func (l fakeAgentLoads) AgentLoad(id job.Key) (api.AgentLoad, bool) {
 	load, ok := l[string(id)]
 	return load, ok
 }
@@ -136,15 +136,15 @@ func (m fakeExplainer) DryRun(context.Context, string, *job.Spec) (scheduler.Out
 
 // fakeKeyUsage are the keys that jobs name, in every namespace, and the tenants of every queue.
 type fakeKeyUsage struct {
-	uses  []scheduler.KeyUse
-	turns []scheduler.Turn
+	uses  []api.KeyUse
+	turns []api.Turn
 }
 
-func (k *fakeKeyUsage) Tenants(_ context.Context, _ job.Key, most int) (turns []scheduler.Turn, all int, err error) {
+func (k *fakeKeyUsage) Tenants(_ context.Context, _ job.Key, most int) (turns []api.Turn, all int, err error) {
 	return k.turns[:min(len(k.turns), most)], len(k.turns), nil
 }
 
-func (k *fakeKeyUsage) KeyUsage(_ context.Context, _, prefix string, most int) (uses []scheduler.KeyUse, all int, err error) {
+func (k *fakeKeyUsage) KeyUsage(_ context.Context, _, prefix string, most int) (uses []api.KeyUse, all int, err error) {
 	for _, u := range k.uses {
 		if strings.HasPrefix(u.Key, prefix) {
 			uses = append(uses, u)
@@ -192,7 +192,7 @@ func newTestAPIWithMachine(t testing.TB, conf fsm.Config, change ...func(*Config
 		}
 	})
 	b := &testAPI{t: t, node: &testNode{machine: m}, loads: fakeAgentLoads{}, explainer: fakeExplainer{}, keys: new(fakeKeyUsage), reg: prometheus.NewRegistry()}
-	b.node.status = cluster.Status{ID: "n1", ClusterID: "c1", Leader: "n1", State: "leader", Servers: []cluster.Server{{ID: "n1", Voter: true}}}
+	b.node.status = cluster.Status{ID: "n1", ClusterID: "c1", Leader: "n1", State: "leader", Servers: []api.Server{{ID: "n1", Voter: true}}}
 	b.hub = agentconn.New(agentconn.Config{NodeID: "n1", SendToLeader: func(envs []wire.Envelope) {}})
 	sched := struct {
 		fakeAgentLoads

@@ -50,10 +50,10 @@ func (c *testCluster) recordedCalls() string {
 	return strings.Join(c.calls, ", ")
 }
 
-func (c *testCluster) Members(context.Context) ([]cluster.Member, error) {
-	return []cluster.Member{
-		{Server: cluster.Server{ID: "n1", Address: "10.0.0.1:7701", Voter: true}, Leader: true, HTTP: "http://10.0.0.1:7700", Version: "1.2.3", Alive: true, Applied: 7},
-		{Server: cluster.Server{ID: "n2", Address: "10.0.0.2:7701"}, Alive: true, LastContact: time.Now(), Lag: 3, Installing: &cluster.Installing{Bytes: 1, Size: 4}},
+func (c *testCluster) Members(context.Context) ([]api.Member, error) {
+	return []api.Member{
+		{Server: api.Server{ID: "n1", Address: "10.0.0.1:7701", Voter: true}, Leader: true, HTTP: "http://10.0.0.1:7700", Version: "1.2.3", Alive: true, Applied: 7},
+		{Server: api.Server{ID: "n2", Address: "10.0.0.2:7701"}, Alive: true, LastContact: time.Now(), Lag: 3, Installing: &api.SnapshotProgress{Bytes: 1, Size: 4}},
 	}, c.err
 }
 func (c *testCluster) Join(_ context.Context, addr string) error { return c.record("join %s", addr) }
@@ -69,8 +69,8 @@ func (c *testCluster) Drain(_ context.Context, id string, on bool) error {
 	return c.record("drain %s %t", id, on)
 }
 
-func (c *testCluster) Verify(context.Context) (cluster.Verification, error) {
-	return cluster.Verification{Index: 7, Equal: true, Hashes: map[string]string{"n1": "ab", "n2": "ab"}, Missing: []string{"n3"}}, c.record("verify")
+func (c *testCluster) Verify(context.Context) (api.Verification, error) {
+	return api.Verification{Index: 7, Equal: true, Hashes: map[string]string{"n1": "ab", "n2": "ab"}, Missing: []string{"n3"}}, c.record("verify")
 }
 func (c *testCluster) Snapshot(context.Context) (uint64, error) { return 7, c.record("snapshot") }
 func (c *testCluster) Backup(context.Context) (*os.File, int, error) {
@@ -234,7 +234,7 @@ func TestNoCluster(t *testing.T) {
 	}
 	b.node.status.Refetching = true
 	b.get("/v1/jobs").problem(503, "database_lost")
-	b.node.status.Installing = &cluster.Installing{Bytes: 1, Size: 2}
+	b.node.status.Installing = &api.SnapshotProgress{Bytes: 1, Size: 2}
 	b.get("/v1/jobs").problem(503, "receiving_database")
 }
 
@@ -248,7 +248,7 @@ func TestReady(t *testing.T) {
 	b.get("/readyz").wantStatus(200)
 	healthy := b.node.status
 
-	b.node.status.Installing = &cluster.Installing{Bytes: 500_000_000, Size: 2_000_000_000}
+	b.node.status.Installing = &api.SnapshotProgress{Bytes: 500_000_000, Size: 2_000_000_000}
 	if p := b.get("/readyz").problem(503, "receiving_database"); !strings.Contains(p.Detail, "500 MB of 2.0 GB (25 %)") {
 		t.Error(p.Detail)
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/operationapi"
-	"github.com/orrery-io/orrery/scheduler"
 )
 
 func TestGetJob(t *testing.T) {
@@ -208,7 +207,7 @@ func TestAgents(t *testing.T) {
 		&command.SetAgent{Agent: job.Agent{ID: "a1", Name: "one", Slots: 4, Status: job.AgentReady, Session: "s"}},
 		&command.SetAgent{Agent: job.Agent{ID: "a2", Name: "two", Slots: 4, Status: job.AgentReady, Session: "t"}},
 	)
-	b.loads["a1"] = scheduler.AgentLoad{Held: 3}
+	b.loads["a1"] = api.AgentLoad{Held: 3}
 	b.get("/v1/agents").wantStatus(200).decode(&list)
 	if len(list.Agents) != 2 || list.Agents[0].Load == nil || list.Agents[0].Load.Held != 3 || list.Agents[1].Load != nil {
 		t.Errorf("%+v", list)

@@ -26,7 +26,7 @@ func TestLimits(t *testing.T) {
 	if l = limit(b.patch("/v1/limits/k", `{"concurrency":null,"rate":{"n":5,"per":"1s"}}`).wantStatus(http.StatusOK)); l.Concurrency != 0 || l.Rate.N != 5 || l.Weight != 3 {
 		t.Errorf("%+v", l)
 	}
-	b.keys.uses = []scheduler.KeyUse{{Key: "k", Running: 1}, {Key: "named", Waiting: 2}}
+	b.keys.uses = []api.KeyUse{{Key: "k", Running: 1}, {Key: "named", Waiting: 2}}
 	var list api.LimitList
 	b.get("/v1/limits").wantStatus(http.StatusOK).decode(&list)
 	if len(list.Limits) != 2 || list.Limits[0].Use.Running != 1 || list.Limits[1].Key != "named" || list.Limits[1].Declared {

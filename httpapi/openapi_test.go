@@ -12,7 +12,6 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/scheduler"
 )
 
 type openAPIParam struct {
@@ -232,7 +231,7 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 	check("SubmissionDryRun", foreseen)
 	check("Spec", foreseen["submission"])
 	b.put("/v1/limits/k", `{"description":"d","concurrency":1,"rate":{"n":1,"per":"1s"},"weight":2}`).wantStatus(201)
-	b.keys.uses = []scheduler.KeyUse{{Key: "k", Running: 1, Waiting: 2, Turns: []scheduler.TenantUse{{Queue: "q", Weight: 2}}}}
+	b.keys.uses = []api.KeyUse{{Key: "k", Running: 1, Waiting: 2, Turns: []api.TenantUse{{Queue: "q", Weight: 2}}}}
 	limit := get("/v1/limits/k")
 	check("Limit", limit)
 	check("KeyUse", limit["use"])

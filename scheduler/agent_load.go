@@ -7,9 +7,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// AgentLoad is defined in package api.
-type AgentLoad = api.AgentLoad
-
 // currentTerm returns the term in which this node takes the decisions, nil when it
 // does not.
 func (s *Scheduler) currentTerm() *term {
@@ -21,38 +18,38 @@ func (s *Scheduler) currentTerm() *term {
 
 // AgentLoad returns the load of an agent; false when this node does not lead, or
 // the agent has been gone for longer than its lease.
-func (s *Scheduler) AgentLoad(key job.Key) (AgentLoad, bool) {
+func (s *Scheduler) AgentLoad(key job.Key) (api.AgentLoad, bool) {
 	t := s.currentTerm()
 	if t == nil {
-		return AgentLoad{}, false
+		return api.AgentLoad{}, false
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	a := t.agents.byKey[key]
 	if a == nil {
-		return AgentLoad{}, false
+		return api.AgentLoad{}, false
 	}
 	return t.agentLoad(a), true
 }
 
 // AgentLoads returns the load of all agents, by key; false when this node does not
 // lead.
-func (s *Scheduler) AgentLoads() (map[job.Key]AgentLoad, bool) {
+func (s *Scheduler) AgentLoads() (map[job.Key]api.AgentLoad, bool) {
 	t := s.currentTerm()
 	if t == nil {
 		return nil, false
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	all := make(map[job.Key]AgentLoad, len(t.agents.byKey))
+	all := make(map[job.Key]api.AgentLoad, len(t.agents.byKey))
 	for key, a := range t.agents.byKey {
 		all[key] = t.agentLoad(a)
 	}
 	return all, true
 }
 
-func (t *term) agentLoad(a *agent) AgentLoad {
-	l := AgentLoad{
+func (t *term) agentLoad(a *agent) api.AgentLoad {
+	l := api.AgentLoad{
 		Connected: a.connected, Session: a.session, Node: a.node, Since: job.TimeOf(a.connectedAt),
 		Held: len(a.attempts) - a.finishing, LastHeartbeat: job.TimeOf(a.lease.renewedAtWall), Gauges: maps.Clone(a.gauges),
 	}

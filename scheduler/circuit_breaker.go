@@ -124,16 +124,13 @@ func (cr *creditTracker) breakerAllows(a *agent) bool {
 	return x.window == 0 || cr.clock.now() >= x.until && a.inflight() < a.running+x.window
 }
 
-// HeldBack is defined in package api.
-type HeldBack = api.HeldBack
-
 // heldBackStatus describes a tripped breaker, and returns nil for any other.
-func (cr *creditTracker) heldBackStatus(a *agent) *HeldBack {
+func (cr *creditTracker) heldBackStatus(a *agent) *api.HeldBack {
 	x := &a.breaker
 	if !x.tripped() {
 		return nil
 	}
-	h := &HeldBack{Reason: string(x.lastFailure), Failures: x.failures, Window: x.window}
+	h := &api.HeldBack{Reason: string(x.lastFailure), Failures: x.failures, Window: x.window}
 	if wait := x.until - cr.clock.now(); wait > 0 {
 		h.Until = job.TimeOf(time.Now().Add(wait))
 	}

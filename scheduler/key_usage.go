@@ -10,27 +10,21 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// KeyUse is defined in package api.
-type KeyUse = api.KeyUse
-
-// TenantUse is defined in package api.
-type TenantUse = api.TenantUse
-
 // KeyUsage returns the keys of a namespace that begin with prefix and that jobs name which
 // run or wait: up to most of them, those first for which most jobs wait and run. all is how
 // many there are. It returns job.ErrNotLeader on a node that does not lead.
-func (s *Scheduler) KeyUsage(namespace, prefix string, most int) (uses []KeyUse, all int, err error) {
+func (s *Scheduler) KeyUsage(namespace, prefix string, most int) (uses []api.KeyUse, all int, err error) {
 	t := s.currentTerm()
 	if t == nil {
 		return nil, 0, job.ErrNotLeader
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	by := make(map[string]*KeyUse)
-	t.limiters.collectUsage(namespace, prefix, func(name string) *KeyUse {
+	by := make(map[string]*api.KeyUse)
+	t.limiters.collectUsage(namespace, prefix, func(name string) *api.KeyUse {
 		u := by[name]
 		if u == nil {
-			u = &KeyUse{Key: name}
+			u = &api.KeyUse{Key: name}
 			by[name] = u
 		}
 		return u
@@ -38,7 +32,7 @@ func (s *Scheduler) KeyUsage(namespace, prefix string, most int) (uses []KeyUse,
 	for _, u := range by {
 		uses = append(uses, *u)
 	}
-	slices.SortFunc(uses, func(a, b KeyUse) int {
+	slices.SortFunc(uses, func(a, b api.KeyUse) int {
 		if x, y := a.Key == prefix, b.Key == prefix; x != y {
 			return cmp.Compare(len(a.Key), len(b.Key)) // the very key
 		}
@@ -47,8 +41,8 @@ func (s *Scheduler) KeyUsage(namespace, prefix string, most int) (uses []KeyUse,
 	return uses[:min(len(uses), most)], len(uses), nil
 }
 
-func (x *limiters) collectUsage(namespace, prefix string, use func(name string) *KeyUse) {
-	find := func(key job.Key) *KeyUse {
+func (x *limiters) collectUsage(namespace, prefix string, use func(name string) *api.KeyUse) {
+	find := func(key job.Key) *api.KeyUse {
 		if in, name := key.Split(); in == namespace && strings.HasPrefix(name, prefix) {
 			return use(name)
 		}
@@ -77,13 +71,13 @@ func (x *limiters) collectUsage(namespace, prefix string, use func(name string) 
 			continue
 		}
 		if u := find(job.KeyOf(namespace, key.name)); u != nil {
-			u.Turns = append(u.Turns, TenantUse{Queue: nameOf(key.queue), Weight: a.weight, Jobs: a.inflight})
+			u.Turns = append(u.Turns, api.TenantUse{Queue: nameOf(key.queue), Weight: a.weight, Jobs: a.inflight})
 		}
 	}
 }
 
 // addWaiting adds the jobs of a line.
-func addWaiting(u *KeyUse, r *fairQueue) {
+func addWaiting(u *api.KeyUse, r *fairQueue) {
 	for _, p := range r.lanes {
 		for _, m := range p.groups {
 			u.Waiting += m.group.window.Len()

@@ -9,14 +9,11 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// Turn is defined in package api.
-type Turn = api.Turn
-
 // Tenants returns the tenants of a queue that have jobs which run or are ready: up to most of
 // them, in the order in which they have their turns, and those for which nothing waits last.
 // all is how many there are; it is 0 for a queue whose jobs name no tenants. It returns
 // job.ErrNotLeader on a node that does not lead.
-func (s *Scheduler) Tenants(queue job.Key, most int) (turns []Turn, all int, err error) {
+func (s *Scheduler) Tenants(queue job.Key, most int) (turns []api.Turn, all int, err error) {
 	t := s.currentTerm()
 	if t == nil {
 		return nil, 0, job.ErrNotLeader
@@ -26,10 +23,10 @@ func (s *Scheduler) Tenants(queue job.Key, most int) (turns []Turn, all int, err
 	if _, fair := t.limiters.virtualTime[queue]; !fair {
 		return nil, 0, nil
 	}
-	by := make(map[*tenant]*Turn)
+	by := make(map[*tenant]*api.Turn)
 	for key, x := range t.limiters.tenants {
 		if key.queue == queue {
-			by[x] = &Turn{Tenant: x.name, Weight: x.weight, Running: x.inflight}
+			by[x] = &api.Turn{Tenant: x.name, Weight: x.weight, Running: x.inflight}
 		}
 	}
 	for _, g := range t.ready.groups {
@@ -38,7 +35,7 @@ func (s *Scheduler) Tenants(queue job.Key, most int) (turns []Turn, all int, err
 			at.More = at.More || !g.window.Complete
 		}
 	}
-	maps.DeleteFunc(by, func(_ *tenant, at *Turn) bool { return at.Running == 0 && !hasWaiting(at) })
+	maps.DeleteFunc(by, func(_ *tenant, at *api.Turn) bool { return at.Running == 0 && !hasWaiting(at) })
 	list := slices.SortedFunc(maps.Keys(by), func(a, b *tenant) int {
 		switch x, y := hasWaiting(by[a]), hasWaiting(by[b]); {
 		case x && !y, x == y && a.before(b):
@@ -57,4 +54,4 @@ func (s *Scheduler) Tenants(queue job.Key, most int) (turns []Turn, all int, err
 	return turns, len(list), nil
 }
 
-func hasWaiting(x *Turn) bool { return x.Waiting > 0 || x.More }
+func hasWaiting(x *api.Turn) bool { return x.Waiting > 0 || x.More }

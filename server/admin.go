@@ -7,6 +7,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/internal/obs"
@@ -19,7 +20,7 @@ type clusterAdmin struct{ *Server }
 var _ httpapi.Cluster = clusterAdmin{}
 
 // Members implements httpapi.Cluster.
-func (a clusterAdmin) Members(ctx context.Context) ([]cluster.Member, error) {
+func (a clusterAdmin) Members(ctx context.Context) ([]api.Member, error) {
 	return a.node.Members(ctx)
 }
 
@@ -77,7 +78,7 @@ func (s *Server) drain(ctx context.Context, on bool) error {
 }
 
 // Verify implements httpapi.Cluster.
-func (a clusterAdmin) Verify(ctx context.Context) (cluster.Verification, error) {
+func (a clusterAdmin) Verify(ctx context.Context) (api.Verification, error) {
 	return a.node.Verify(ctx)
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/agentconn"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/httpapi"
@@ -88,7 +89,7 @@ func clusterMemory(b *memory.Budget, cfg cluster.Config) cluster.Config {
 	cfg.MaxCachedBytes = memoryShare(b, 64, 2, 32)
 	cfg.MaxTouchedBytes = memoryShare(b, 64, 2, 32)
 	cfg.MemoryFull = b.Full
-	cfg.Memory = func() cluster.Memory { return cluster.Memory{Limit: b.Limit(), Used: b.LiveHeap(), Full: b.Full()} }
+	cfg.Memory = func() api.Memory { return api.Memory{Limit: b.Limit(), Used: b.LiveHeap(), Full: b.Full()} }
 	if cfg.SnapshotThreshold == 0 {
 		cfg.SnapshotThreshold = b.Share(8, 16*mib, 64*mib) // a follower may have all of it to apply
 	}

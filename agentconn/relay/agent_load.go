@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/scheduler"
 )
 
 const (
@@ -24,11 +24,11 @@ type loadCache struct {
 	mu        sync.Mutex
 	fetchedAt time.Time
 	leader    string
-	byAgent   map[job.Key]scheduler.AgentLoad
+	byAgent   map[job.Key]api.AgentLoad
 }
 
 // AgentLoad returns the leader's view of an agent's load, or false if it is unknown.
-func (r *Relay) AgentLoad(key job.Key) (scheduler.AgentLoad, bool) {
+func (r *Relay) AgentLoad(key job.Key) (api.AgentLoad, bool) {
 	leader := r.leadership.Load().leader
 	if leader == r.node || leader == "" || r.mesh == nil {
 		return r.sched.AgentLoad(key)
@@ -44,11 +44,11 @@ func (r *Relay) AgentLoad(key job.Key) (scheduler.AgentLoad, bool) {
 }
 
 // fetchLoads queries the leader. It returns nil if the query fails.
-func (r *Relay) fetchLoads(leader string) map[job.Key]scheduler.AgentLoad {
+func (r *Relay) fetchLoads(leader string) map[job.Key]api.AgentLoad {
 	ctx, cancel := context.WithTimeout(context.Background(), leaderQueryTimeout)
 	defer cancel()
 	b, err := r.mesh.Call(ctx, leader, methodAgentLoad, nil)
-	var all map[job.Key]scheduler.AgentLoad
+	var all map[job.Key]api.AgentLoad
 	if err == nil {
 		err = gob.NewDecoder(bytes.NewReader(b)).Decode(&all)
 	}

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/orrery-io/orrery/agentconn"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/wire"
@@ -55,12 +56,12 @@ type Hub interface {
 // Scheduler is the part of *scheduler.Scheduler that the relay uses.
 type Scheduler interface {
 	Deliver(envelopes []wire.Envelope)
-	AgentLoad(key job.Key) (scheduler.AgentLoad, bool)
-	AgentLoads() (map[job.Key]scheduler.AgentLoad, bool)
+	AgentLoad(key job.Key) (api.AgentLoad, bool)
+	AgentLoads() (map[job.Key]api.AgentLoad, bool)
 	Explain(ctx context.Context, id job.ID) ([]scheduler.Reason, error)
 	DryRun(ctx context.Context, namespace string, s *job.Spec) (scheduler.Outlook, error)
-	KeyUsage(namespace, prefix string, most int) (uses []scheduler.KeyUse, all int, err error)
-	Tenants(queue job.Key, most int) (turns []scheduler.Turn, all int, err error)
+	KeyUsage(namespace, prefix string, most int) (uses []api.KeyUse, all int, err error)
+	Tenants(queue job.Key, most int) (turns []api.Turn, all int, err error)
 }
 
 // Relay carries messages between agents and the leader, whichever node the agent is connected to.

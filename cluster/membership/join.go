@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/internal/peers"
 	"github.com/orrery-io/orrery/internal/obs"
@@ -82,7 +83,7 @@ func (m *Manager) admit(ctx context.Context, j JoinRequest) (JoinReply, error) {
 	case !member && !j.Fresh:
 		return JoinReply{}, m.rejectFormerMember(ctx, r, j.ID, j.Address)
 	default:
-		if err := m.addOrMoveServer(ctx, r, c, Server{ID: j.ID, Address: j.Address, Voter: s.Voter}); err != nil {
+		if err := m.addOrMoveServer(ctx, r, c, api.Server{ID: j.ID, Address: j.Address, Voter: s.Voter}); err != nil {
 			return JoinReply{}, err
 		}
 		if member {
@@ -119,7 +120,7 @@ func (m *Manager) checkDuplicate(ctx context.Context, r *raft.Raft, j JoinReques
 // joinPendingReason returns why server s has not finished joining, or "" if it has. An operator who waits for a
 // new node and then replaces the next one must not lose the quorum, so s has to be a voter, and either
 // all voters are healthy or the cluster can lose one more.
-func (m *Manager) joinPendingReason(r *raft.Raft, c *peerHealth, s Server) string {
+func (m *Manager) joinPendingReason(r *raft.Raft, c *peerHealth, s api.Server) string {
 	if !s.Voter {
 		return reasonNotVoter
 	}
@@ -194,7 +195,7 @@ func (m *Manager) rejectFormerMember(ctx context.Context, r *raft.Raft, id, addr
 
 // addOrMoveServer adds a server, or gives it another address. Where another server was at that
 // address it is not any more, or one of the two is wrong about its address.
-func (m *Manager) addOrMoveServer(ctx context.Context, r *raft.Raft, c *peerHealth, s Server) error {
+func (m *Manager) addOrMoveServer(ctx context.Context, r *raft.Raft, c *peerHealth, s api.Server) error {
 	for _, other := range Servers(r) {
 		if other.Address != s.Address || other.ID == s.ID {
 			continue
@@ -218,7 +219,7 @@ func (m *Manager) addOrMoveServer(ctx context.Context, r *raft.Raft, c *peerHeal
 
 // writeServerConfig writes a server into the configuration as it should be, and waits until that is
 // committed. It never takes a vote away.
-func (m *Manager) writeServerConfig(r *raft.Raft, s Server) error {
+func (m *Manager) writeServerConfig(r *raft.Raft, s api.Server) error {
 	change := r.AddNonvoter
 	if s.Voter {
 		change = r.AddVoter

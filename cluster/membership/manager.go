@@ -110,7 +110,7 @@ func (m *Manager) report() Report {
 
 // JoinPendingReason returns why this node has not finished joining the cluster, or "" if it has. servers is the
 // current configuration. A new node has finished when it is a voter and it is safe to replace the next node.
-func (m *Manager) JoinPendingReason(servers []Server) string {
+func (m *Manager) JoinPendingReason(servers []api.Server) string {
 	if why := m.joinPending.Load(); why != nil {
 		return *why
 	}
@@ -124,7 +124,7 @@ func (m *Manager) JoinPendingReason(servers []Server) string {
 func (m *Manager) Handlers() map[string]peers.Handler {
 	return map[string]peers.Handler{
 		MethodStatus:  peers.JSONHandler(func(context.Context, string, struct{}) (Report, error) { return m.report(), nil }),
-		MethodMembers: peers.JSONHandler(func(ctx context.Context, _ string, _ struct{}) ([]Member, error) { return m.listMembers(ctx) }),
+		MethodMembers: peers.JSONHandler(func(ctx context.Context, _ string, _ struct{}) ([]api.Member, error) { return m.listMembers(ctx) }),
 		MethodJoin:    peers.JSONHandler(func(ctx context.Context, _ string, j JoinRequest) (JoinReply, error) { return m.node.Join(ctx, j) }),
 		MethodAdmit:   peers.JSONHandler(func(ctx context.Context, _ string, j JoinRequest) (JoinReply, error) { return m.admit(ctx, j) }),
 		MethodRemove: peers.JSONHandler(func(ctx context.Context, _ string, q RemoveRequest) (struct{}, error) {
@@ -158,7 +158,7 @@ func (m *Manager) leaderState() (*raft.Raft, *peerHealth, error) {
 }
 
 // listMembers is Members on the leader.
-func (m *Manager) listMembers(ctx context.Context) ([]Member, error) {
+func (m *Manager) listMembers(ctx context.Context) ([]api.Member, error) {
 	r, c, err := m.leaderState()
 	if err != nil {
 		return nil, err
@@ -167,7 +167,7 @@ func (m *Manager) listMembers(ctx context.Context) ([]Member, error) {
 		return nil, err
 	}
 	others := m.Followers()
-	var list []Member
+	var list []api.Member
 	for _, s := range Servers(r) {
 		if s.ID == m.cfg.ID {
 			list = append(list, m.selfMember(s, true))
@@ -186,15 +186,15 @@ func (m *Manager) listMembers(ctx context.Context) ([]Member, error) {
 }
 
 // selfMember is this node as a member.
-func (m *Manager) selfMember(s Server, leads bool) Member {
+func (m *Manager) selfMember(s api.Server, leads bool) api.Member {
 	f := Follower{Server: s, Report: m.report(), LastContact: time.Now(), Alive: true}
 	member := f.member()
 	member.Leader = leads
 	return member
 }
 
-func (f *Follower) member() Member {
-	m := Member{
+func (f *Follower) member() api.Member {
+	m := api.Member{
 		Server: f.Server, HTTP: f.Report.HTTP, Version: f.Report.Version, Alive: f.Alive, LastContact: f.LastContact,
 		Applied: f.Report.Applied, Lag: f.Lag, Installing: f.Report.Installing, Draining: f.Report.Draining, DiskProblem: f.Report.DiskProblem,
 		Divergence: f.Report.Divergence, Stuck: f.Report.Stuck, Conflicts: f.Report.Conflicts, Memory: f.Report.Memory, State: f.state(),
@@ -208,34 +208,34 @@ func (f *Follower) member() Member {
 const firstContactGrace = 30 * time.Second
 
 // state is how the server stands.
-func (f *Follower) state() MemberState {
+func (f *Follower) state() api.MemberState {
 	switch {
 	case f.Report.Stopping && f.Alive:
-		return MemberStopping
+		return api.MemberStopping
 	case f.Report.Stopping:
-		return MemberStopped
+		return api.MemberStopped
 	case !f.Alive && f.LastContact.IsZero() && !f.Voter && time.Since(f.FirstPolled) < firstContactGrace:
-		return MemberJoining
+		return api.MemberJoining
 	case !f.Alive:
-		return MemberSilent
+		return api.MemberSilent
 	case f.Report.Installing != nil:
-		return MemberInstalling
+		return api.MemberInstalling
 	case f.Report.Restoring:
-		return MemberRestoring
+		return api.MemberRestoring
 	case f.Report.DiskProblem != "", f.Report.Divergence != "", f.Report.Stuck != "", len(f.Report.Conflicts) > 0:
-		return MemberTroubled
+		return api.MemberTroubled
 	case f.Report.Draining:
-		return MemberDraining
+		return api.MemberDraining
 	case !f.Voter:
-		return MemberJoining
+		return api.MemberJoining
 	}
-	return MemberReady
+	return api.MemberReady
 }
 
 // LocalMembers is what this node knows without a leader.
-func (m *Manager) LocalMembers() []Member {
-	var list []Member
-	mine := Server{ID: m.cfg.ID, Address: m.cfg.Address}
+func (m *Manager) LocalMembers() []api.Member {
+	var list []api.Member
+	mine := api.Server{ID: m.cfg.ID, Address: m.cfg.Address}
 	if r := m.node.Raft(); r != nil {
 		for _, s := range Servers(r) {
 			if s.ID == m.cfg.ID {
@@ -246,50 +246,21 @@ func (m *Manager) LocalMembers() []Member {
 			list = append(list, unknown.member())
 		}
 	}
-	list = append([]Member{m.selfMember(mine, false)}, list...)
+	list = append([]api.Member{m.selfMember(mine, false)}, list...)
 	for i := range list {
 		list[i].Stale = true
 		if !list[i].Alive {
-			list[i].State = MemberUnknown
+			list[i].State = api.MemberUnknown
 		}
 	}
 	return list
 }
 
-// Server is defined in package api.
-type Server = api.Server
-
 // KnownAddress returns the server's address, or "" if the configuration has only a placeholder: another
 // node has taken the address, or the server has never had a cluster port.
-func KnownAddress(s Server) string {
+func KnownAddress(s api.Server) string {
 	if s.Address == s.ID || strings.HasPrefix(s.Address, displacedAddress(s.ID, "")) {
 		return ""
 	}
 	return s.Address
 }
-
-// Member is defined in package api.
-type Member = api.Member
-
-// Memory is defined in package api.
-type Memory = api.Memory
-
-// MemberState is defined in package api.
-type MemberState = api.MemberState
-
-// The states of a member.
-const (
-	MemberReady      MemberState = "ready"
-	MemberJoining    MemberState = "joining"    // it has no vote yet
-	MemberInstalling MemberState = "installing" // it receives a copy of the database
-	MemberRestoring  MemberState = "restoring"  // a backup takes the place of what it had
-	MemberDraining   MemberState = "draining"
-	MemberTroubled   MemberState = "troubled" // see DiskProblem, Divergence, Stuck and Conflicts
-	MemberStopping   MemberState = "stopping" // it was told to stop
-	MemberStopped    MemberState = "stopped"  // it was, and says nothing any more
-	MemberSilent     MemberState = "silent"   // it says nothing, and nobody knows why
-	MemberUnknown    MemberState = "unknown"  // there is no leader to ask
-)
-
-// Installing is defined in package api.
-type Installing = api.SnapshotProgress

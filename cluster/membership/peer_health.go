@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/internal/peers"
 )
@@ -28,7 +29,7 @@ const (
 
 // Follower is another server as the leader saw it at most a moment ago.
 type Follower struct {
-	Server
+	api.Server
 	// Report is its newest answer and LastContact when that came; zero: not in this term.
 	Report      Report
 	LastContact time.Time
@@ -57,7 +58,7 @@ type peerHealth struct {
 
 // peerState is one server, under the lock of peerHealth.
 type peerState struct {
-	Server
+	api.Server
 	polling     bool
 	firstPolled time.Time // when it was first asked
 	lastContact time.Time
@@ -181,14 +182,14 @@ func (m *Manager) PollAll(ctx context.Context, r *raft.Raft) []Follower {
 
 // beginPoll takes note of the configuration and of what the leader has applied, and returns
 // whom to ask now.
-func (c *peerHealth) beginPoll(conf []Server, self string, applied uint64) (ids []string) {
+func (c *peerHealth) beginPoll(conf []api.Server, self string, applied uint64) (ids []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	copy(c.appliedHistory[:], c.appliedHistory[1:])
 	c.appliedHistory[appliedHistoryLen-1] = applied
 	c.polls++
 	for id := range c.servers {
-		if !slices.ContainsFunc(conf, func(s Server) bool { return s.ID == id }) {
+		if !slices.ContainsFunc(conf, func(s api.Server) bool { return s.ID == id }) {
 			delete(c.servers, id)
 		}
 	}
@@ -250,18 +251,18 @@ func (c *peerHealth) recordReport(id string, rep Report, ok bool) {
 }
 
 // Servers returns the members of raft's configuration.
-func Servers(r *raft.Raft) (list []Server) {
+func Servers(r *raft.Raft) (list []api.Server) {
 	for _, s := range r.GetConfiguration().Configuration().Servers {
-		list = append(list, Server{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})
+		list = append(list, api.Server{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})
 	}
 	return list
 }
 
 // FindServer returns the server with an id.
-func FindServer(list []Server, id string) (Server, bool) {
-	i := slices.IndexFunc(list, func(s Server) bool { return s.ID == id })
+func FindServer(list []api.Server, id string) (api.Server, bool) {
+	i := slices.IndexFunc(list, func(s api.Server) bool { return s.ID == id })
 	if i < 0 {
-		return Server{}, false
+		return api.Server{}, false
 	}
 	return list[i], true
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
@@ -265,7 +266,7 @@ func (t *reconciler) cleanupAfter() time.Duration {
 }
 
 // isDead reports whether a server has been silent for long enough to be removed.
-func (t *reconciler) isDead(s Server) bool {
+func (t *reconciler) isDead(s api.Server) bool {
 	limit := t.cleanupAfter()
 	if !s.Voter {
 		limit = min(limit, nonVoterCleanupAfter)

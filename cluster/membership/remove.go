@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/internal/peers"
 	"github.com/orrery-io/orrery/cluster/logstore"
@@ -82,7 +83,7 @@ func memberNotFoundError(id string) error {
 }
 
 // checkRemovable refuses the removal of a voter without which the cluster could not work.
-func (m *Manager) checkRemovable(c *peerHealth, conf []Server, q RemoveRequest) error {
+func (m *Manager) checkRemovable(c *peerHealth, conf []api.Server, q RemoveRequest) error {
 	if s, _ := FindServer(conf, q.ID); !s.Voter {
 		return nil
 	}
@@ -100,7 +101,7 @@ func (m *Manager) checkRemovable(c *peerHealth, conf []Server, q RemoveRequest) 
 
 // votersWithout counts the voters other than id, those of them that answer, and names those
 // that don't.
-func (m *Manager) votersWithout(c *peerHealth, conf []Server, id string) (rest, alive int, silent []string) {
+func (m *Manager) votersWithout(c *peerHealth, conf []api.Server, id string) (rest, alive int, silent []string) {
 	for _, s := range conf {
 		switch {
 		case !s.Voter || s.ID == id:

@@ -3,6 +3,7 @@ package membership
 import (
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/internal/disk"
 )
 
@@ -41,7 +42,7 @@ type Report struct {
 	// Stopping is set once it was told to stop.
 	Stopping bool `json:"leaving,omitempty"`
 	// Installing is set while it receives a copy of the database.
-	Installing *Installing `json:"installing,omitempty"`
+	Installing *api.SnapshotProgress `json:"installing,omitempty"`
 	// DiskProblem says what is wrong with its disk, "" when nothing is.
 	DiskProblem string `json:"trouble,omitempty"`
 	// Divergence describes a difference between replicas that no majority can resolve.
@@ -59,5 +60,5 @@ type Report struct {
 	// DiskAllowance is how much its disk can take before that level is measured again.
 	DiskAllowance disk.Allowance `json:"room"`
 	// Memory is what it may have and uses.
-	Memory *Memory `json:"memory,omitempty"`
+	Memory *api.Memory `json:"memory,omitempty"`
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/internal/peers"
 	"github.com/orrery-io/orrery/internal/obs"
@@ -57,7 +58,7 @@ func (m *Manager) transfer(ctx context.Context, to string) (string, error) {
 func (m *Manager) transferTo(ctx context.Context, r *raft.Raft, c *peerHealth, to string) (string, error) {
 	limit, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
-	target, err := m.handOver(limit, r, func() (Server, error) {
+	target, err := m.handOver(limit, r, func() (api.Server, error) {
 		if to != "" {
 			return validateTransferTarget(Servers(r), c, to)
 		}
@@ -85,14 +86,14 @@ func (m *Manager) transferTo(ctx context.Context, r *raft.Raft, c *peerHealth, t
 
 // Resign gives the leadership to whoever can have it, because this node stops or is stuck.
 func (m *Manager) Resign(ctx context.Context, r *raft.Raft) error {
-	_, err := m.handOver(ctx, r, func() (Server, error) { return m.chooseTransferTarget(ctx, r, targetProbeTimeout, true) })
+	_, err := m.handOver(ctx, r, func() (api.Server, error) { return m.chooseTransferTarget(ctx, r, targetProbeTimeout, true) })
 	return err
 }
 
 // handOver asks another voter to lead, again when raft could not: its replication to that
 // one may just begin anew. It returns whom it asked last, and nil when this node leads no
 // longer.
-func (m *Manager) handOver(ctx context.Context, r *raft.Raft, choose func() (Server, error)) (target Server, _ error) {
+func (m *Manager) handOver(ctx context.Context, r *raft.Raft, choose func() (api.Server, error)) (target api.Server, _ error) {
 	for pause := minRetryBackoff; ; pause = min(2*pause, maxRetryBackoff) {
 		next, err := choose()
 		if err != nil {
@@ -141,7 +142,7 @@ func (m *Manager) AwaitLeader(ctx context.Context, r *raft.Raft) string {
 }
 
 // validateTransferTarget checks that a server can lead.
-func validateTransferTarget(conf []Server, c *peerHealth, id string) (Server, error) {
+func validateTransferTarget(conf []api.Server, c *peerHealth, id string) (api.Server, error) {
 	s, ok := FindServer(conf, id)
 	switch {
 	case !ok:
@@ -160,15 +161,15 @@ func validateTransferTarget(conf []Server, c *peerHealth, id string) (Server, er
 // limit, and rather not one that is being drained. One that stops itself or has trouble with
 // its disk is chosen only when anyone will do, because this node stops, and there is no
 // other. (Raft itself would also choose one that is dead.)
-func (m *Manager) chooseTransferTarget(ctx context.Context, r *raft.Raft, limit time.Duration, anyone bool) (Server, error) {
+func (m *Manager) chooseTransferTarget(ctx context.Context, r *raft.Raft, limit time.Duration, anyone bool) (api.Server, error) {
 	if m.cfg.Peers == nil {
-		return Server{}, ErrNoTarget
+		return api.Server{}, ErrNoTarget
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	const unfit, draining = -2, -1
 	type candidate struct {
-		Server
+		api.Server
 		last uint64 // of its log
 		rank int    // zero, or one of these
 		err  error
@@ -208,7 +209,7 @@ func (m *Manager) chooseTransferTarget(ctx context.Context, r *raft.Raft, limit 
 		}
 	}
 	if best.ID == "" {
-		return Server{}, ErrNoTarget
+		return api.Server{}, ErrNoTarget
 	}
 	return best.Server, nil
 }

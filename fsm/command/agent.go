@@ -3,7 +3,7 @@ package command
 //go:generate go run ../../internal/msgpgen agent.go
 
 //msgp:replace job.Time with:int64
-//msgp:replace job.Ordered with:uint8
+//msgp:replace job.OrderAction with:uint8
 //msgp:limit arrays:100000 maps:100000 marshal:true
 
 import (

@@ -5,7 +5,7 @@ package command
 //msgp:replace job.Fence with:uint64
 //msgp:replace job.State with:uint8
 //msgp:replace job.Outcome with:uint8
-//msgp:replace job.Joined with:uint8
+//msgp:replace job.DedupOutcome with:uint8
 //msgp:replace job.JSON with:[]byte
 
 import "github.com/orrery-io/orrery/api/job"

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/expression"
 	"github.com/orrery-io/orrery/internal/schema"
@@ -60,7 +61,7 @@ func (c *checker) workflow(source, input string) {
 	c.subject = abbreviate(source) + "\ninput: " + abbreviate(input)
 	var d *workflow.Definition
 	if !c.run("parse workflow", func() string {
-		var problems []workflow.Problem
+		var problems []api.WorkflowProblem
 		if d, problems = workflow.Parse([]byte(source), workflow.Options{}); d == nil {
 			return problems[0].Message
 		}

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 )
 
@@ -53,12 +54,12 @@ func (d *Definition) Actions(r *job.Run, w Env) (acts []Action) {
 }
 
 // Graph returns all steps, also those within others, in the order of the definition.
-func (d *Definition) Graph() []Node {
-	var nodes []Node
+func (d *Definition) Graph() []api.WorkflowStep {
+	var nodes []api.WorkflowStep
 	var list func(b *branch, within *step, last bool)
 	list = func(b *branch, within *step, last bool) {
 		for _, s := range b.steps {
-			n := Node{ID: s.id, Kind: s.kind, Name: s.title(), Branch: b.name, Each: s.loop != nil, Undo: s.compensation != nil, Finally: last}
+			n := api.WorkflowStep{ID: s.id, Kind: s.kind, Name: s.title(), Branch: b.name, Each: s.loop != nil, Undo: s.compensation != nil, Finally: last}
 			if within != nil {
 				n.Within = within.id
 				if n.Branch == "" && len(within.branches) > 1 {

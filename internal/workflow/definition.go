@@ -1,10 +1,6 @@
 package workflow
 
-import (
-	"github.com/orrery-io/orrery/api/job"
-
-	"github.com/orrery-io/orrery/api"
-)
+import "github.com/orrery-io/orrery/api/job"
 
 // Definition is a workflow that is ready for use, by several goroutines. It never changes.
 type Definition struct {
@@ -48,12 +44,6 @@ type Concurrency struct {
 	WhenFull job.WhenFull
 }
 
-// Approval is defined in package api.
-type Approval = api.Approval
-
-// Node is defined in package api.
-type Node = api.WorkflowStep
-
 // Options are what Parse knows from others.
 type Options struct {
 	// ParseSubmission reads the fields that a job step has of a submission, as one JSON object with "type"
@@ -63,6 +53,3 @@ type Options struct {
 	// of triggers does not apply.
 	Stored bool
 }
-
-// Problem is defined in package api.
-type Problem = api.WorkflowProblem

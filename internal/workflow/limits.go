@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/selector"
@@ -86,14 +87,14 @@ func (s *source) spend(steps int) {
 }
 
 // aborted returns the problems of a definition whose parsing was aborted.
-func (s *source) aborted() []Problem {
+func (s *source) aborted() []api.WorkflowProblem {
 	switch {
 	case !errors.Is(s.budget.Err(), budget.ErrExceeded):
-		return []Problem{{Line: 1, Column: 1, Message: "the request was canceled"}}
+		return []api.WorkflowProblem{{Line: 1, Column: 1, Message: "the request was canceled"}}
 	case len(s.problems) > 0:
 		return s.sortedProblems()
 	}
-	return []Problem{{Line: 1, Column: 1, Message: "the definition is too complex: its expressions, schemas and values, with aliases and defaults expanded, exceed the work limit; split it into several workflows"}}
+	return []api.WorkflowProblem{{Line: 1, Column: 1, Message: "the definition is too complex: its expressions, schemas and values, with aliases and defaults expanded, exceed the work limit; split it into several workflows"}}
 }
 
 // compileCostPerByte is the worst-case cost of compiling a selector or key expression.

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"slices"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 )
 
@@ -242,7 +243,7 @@ func (d *Definition) CheckVote(r *job.Run, m *job.RunMessage) *job.Error {
 }
 
 // Approval returns what a step asks for, nil when it is no approval.
-func (d *Definition) Approval(step string) *Approval {
+func (d *Definition) Approval(step string) *api.Approval {
 	if s := d.byID[step]; s != nil {
 		if a, ok := s.handler.(*approvalStep); ok {
 			return &a.Approval

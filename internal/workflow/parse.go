@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"cel.dev/cel-go/cel"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/budget"
 	expr "github.com/orrery-io/orrery/internal/expression"
@@ -46,12 +47,12 @@ var topFields = []string{
 }
 
 // Parse reads a definition in YAML or JSON. One with problems is nil.
-func Parse(text []byte, o Options) (*Definition, []Problem) {
+func Parse(text []byte, o Options) (*Definition, []api.WorkflowProblem) {
 	return ParseContext(context.Background(), text, o)
 }
 
 // ParseContext is like Parse, but stops with a problem when ctx is canceled.
-func ParseContext(ctx context.Context, text []byte, o Options) (_ *Definition, problems []Problem) {
+func ParseContext(ctx context.Context, text []byte, o Options) (_ *Definition, problems []api.WorkflowProblem) {
 	if o.ParseSubmission == nil {
 		o.ParseSubmission = ParseSubmission
 	}

@@ -8,9 +8,6 @@ import (
 	"github.com/orrery-io/orrery/internal/budget"
 )
 
-// PlannedStep is defined in package api.
-type PlannedStep = api.PlannedStep
-
 // The verdicts, from the surest to the least.
 const (
 	willRun   = "run"
@@ -21,7 +18,7 @@ const (
 
 // Plan says which steps a run with an input would do, if all of them succeed. The input must have been checked.
 // The result is incomplete if ctx is canceled.
-func (d *Definition) Plan(ctx context.Context, input job.JSON) []PlannedStep {
+func (d *Definition) Plan(ctx context.Context, input job.JSON) []api.PlannedStep {
 	defer budget.ClientParsing.Acquire()()
 	r := &job.Run{RunSpec: job.RunSpec{Workflow: d.Name, Input: input}}
 	p := planner{sc: &scope{runView: newRunView(d, r, nil)}}
@@ -33,13 +30,13 @@ func (d *Definition) Plan(ctx context.Context, input job.JSON) []PlannedStep {
 
 type planner struct {
 	sc  *scope
-	all []PlannedStep
+	all []api.PlannedStep
 }
 
 // planBranch plans steps whose group has a verdict.
 func (p *planner) planBranch(b *branch, will, why string) {
 	for _, s := range b.steps {
-		x := PlannedStep{ID: s.id, Will: will, Reason: why}
+		x := api.PlannedStep{ID: s.id, Will: will, Reason: why}
 		if will == willRun || will == willMaybe {
 			if own, reason := p.planCondition(s.cond); own != willRun {
 				x.Will, x.Reason = own, reason
@@ -59,7 +56,7 @@ func (p *planner) planBranch(b *branch, will, why string) {
 }
 
 // planChildren plans the steps of a step.
-func (p *planner) planChildren(s *step, x PlannedStep) {
+func (p *planner) planChildren(s *step, x api.PlannedStep) {
 	if a, ok := s.handler.(*bodyStep); ok {
 		p.planBranch(&a.body.main, x.Will, x.Reason)
 	}

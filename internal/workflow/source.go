@@ -11,6 +11,7 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/textutil"
@@ -32,7 +33,7 @@ const (
 type source struct {
 	raw      []byte
 	lines    []int // where each begins, in bytes
-	problems []Problem
+	problems []api.WorkflowProblem
 	// budget limits the work of Parse. It is nil while the YAML is read.
 	budget *budget.Budget
 	// names is the number of declared steps and fields, which a suggestion in a problem may search.
@@ -155,7 +156,7 @@ func lookup(n *yaml.Node, name string) *yaml.Node {
 
 func (s *source) addProblem(line, column int, path, format string, args ...any) {
 	message := fmt.Sprintf(format, args...)
-	s.problems = append(s.problems, Problem{Line: line, Column: column, Path: path, Message: message})
+	s.problems = append(s.problems, api.WorkflowProblem{Line: line, Column: column, Path: path, Message: message})
 	// Finding the position and a suggestion has read the text and all names.
 	s.spend(1000 + len(message) + len(path) + len(s.raw)/20 + 100*s.names)
 }
@@ -166,8 +167,8 @@ func (s *source) errorf(n *yaml.Node, path, format string, args ...any) {
 }
 
 // sortedProblems returns the problems in the order of the text.
-func (s *source) sortedProblems() []Problem {
-	slices.SortStableFunc(s.problems, func(a, b Problem) int {
+func (s *source) sortedProblems() []api.WorkflowProblem {
+	slices.SortStableFunc(s.problems, func(a, b api.WorkflowProblem) int {
 		return cmp.Or(cmp.Compare(a.Line, b.Line), cmp.Compare(a.Column, b.Column))
 	})
 	s.problems = slices.Compact(s.problems)

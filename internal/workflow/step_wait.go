@@ -5,6 +5,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 )
 
@@ -158,7 +159,7 @@ func (p *parser) requireTimeoutInFinally(s *step, v *yaml.Node, path string, tim
 
 // approvalStep is a step that waits for people.
 type approvalStep struct {
-	Approval
+	api.Approval
 	form    *inputSchema
 	message *template
 	timeout job.Duration
@@ -183,7 +184,7 @@ func (a *approvalStep) start(t *evaluator, _ *step, sc *scope, st *job.RunStep) 
 
 func (p *parser) readApproval(s *step, _, v *yaml.Node, path string) stepHandler {
 	path = joinPath(path, "approval")
-	a := &approvalStep{Approval: Approval{Count: 1}, onTimeout: "fail"}
+	a := &approvalStep{Approval: api.Approval{Count: 1}, onTimeout: "fail"}
 	if v.Kind == yaml.ScalarNode { // only what is asked
 		a.message = p.readTemplate(v, exprContext{step: s}, path)
 		p.requireTimeoutInFinally(s, v, path, 0)

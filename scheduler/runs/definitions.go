@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/integrity"
@@ -69,10 +70,10 @@ func (d *Definitions) Prune() {
 }
 
 // Parse reads a definition that need not be recorded.
-func (d *Definitions) Parse(ctx context.Context, source []byte) (*workflow.Definition, []workflow.Problem) {
+func (d *Definitions) Parse(ctx context.Context, source []byte) (*workflow.Definition, []api.WorkflowProblem) {
 	defer budget.ClientParsing.Acquire()()
 	if err := ctx.Err(); err != nil {
-		return nil, []workflow.Problem{{Message: err.Error()}}
+		return nil, []api.WorkflowProblem{{Message: err.Error()}}
 	}
 	return workflow.ParseContext(ctx, source, d.options)
 }
@@ -272,7 +273,7 @@ func (d *Definitions) CheckMessage(ctx context.Context, r *job.Run, m *job.RunMe
 func (d *Definitions) awaitsSignal(ctx context.Context, r *job.Run, signal string) bool {
 	def, err := d.ForRun(ctx, r)
 	find := r.StepFinder(len(r.Steps))
-	return err == nil && slices.ContainsFunc(def.Graph(), func(n workflow.Node) bool {
+	return err == nil && slices.ContainsFunc(def.Graph(), func(n api.WorkflowStep) bool {
 		s := find(n.ID)
 		return n.Signal == signal && s != nil && s.State == job.StepWaiting
 	})

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/cluster/proposer"
@@ -343,21 +344,21 @@ func (c *fakeConsensus) Backup(ctx context.Context, path string) (backupfile.Inf
 }
 
 // Verify records the hash of the leader's rows, which the replicas must reproduce.
-func (c *fakeConsensus) Verify(ctx context.Context) (cluster.Verification, error) {
+func (c *fakeConsensus) Verify(ctx context.Context) (api.Verification, error) {
 	results, err := c.Propose(ctx, command.Item{Command: &command.Verify{}})
 	if err != nil {
-		return cluster.Verification{}, err
+		return api.Verification{}, err
 	}
 	index := results[0].Index
 	hash, err := c.cfg.Machine.Hash(ctx, index)
 	if err = errors.Join(results[0].Error(), err); err != nil {
-		return cluster.Verification{}, err
+		return api.Verification{}, err
 	}
 	if found := c.cfg.Machine.Anomalies(index); found.Count > 0 {
 		c.log.fail("verification found anomalies: %+v", found)
 	}
 	c.log.setHash(index, hash)
-	return cluster.Verification{Index: index, Equal: true, Hashes: map[string]string{c.cfg.ID: hex.EncodeToString(hash)}}, nil
+	return api.Verification{Index: index, Equal: true, Hashes: map[string]string{c.cfg.ID: hex.EncodeToString(hash)}}, nil
 }
 
 func (c *fakeConsensus) Propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
@@ -396,13 +397,13 @@ func (c *fakeConsensus) Leader() string {
 	return ""
 }
 
-func (c *fakeConsensus) IsLeader() bool                                    { return c.term.Load() != 0 }
-func (c *fakeConsensus) OnLeaderChange(f func(id string))                  { c.onLeader = f }
-func (c *fakeConsensus) StartupChecked() <-chan struct{}                   { return c.settled }
-func (c *fakeConsensus) Members(context.Context) ([]cluster.Member, error) { return nil, nil }
-func (c *fakeConsensus) ReportCorruption(err error)                        { c.log.fail("the database is damaged: %v", err) }
-func (c *fakeConsensus) DiskLevel() disk.Level                             { return c.cfg.DiskLevel() }
-func (c *fakeConsensus) Close()                                            {}
+func (c *fakeConsensus) IsLeader() bool                                { return c.term.Load() != 0 }
+func (c *fakeConsensus) OnLeaderChange(f func(id string))              { c.onLeader = f }
+func (c *fakeConsensus) StartupChecked() <-chan struct{}               { return c.settled }
+func (c *fakeConsensus) Members(context.Context) ([]api.Member, error) { return nil, nil }
+func (c *fakeConsensus) ReportCorruption(err error)                    { c.log.fail("the database is damaged: %v", err) }
+func (c *fakeConsensus) DiskLevel() disk.Level                         { return c.cfg.DiskLevel() }
+func (c *fakeConsensus) Close()                                        {}
 
 // describeRecord summarizes the commands of an entry and their results on the leader.
 func describeRecord(r *logRecord) string {

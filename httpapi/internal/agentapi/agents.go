@@ -15,13 +15,12 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/selector"
-	"github.com/orrery-io/orrery/scheduler"
 )
 
 // Scheduler is the part of the scheduler that this package uses.
 type Scheduler interface {
 	// AgentLoad returns the current load of an agent, or false if it is unknown.
-	AgentLoad(key job.Key) (scheduler.AgentLoad, bool)
+	AgentLoad(key job.Key) (api.AgentLoad, bool)
 }
 
 // Handler serves the routes for agents and their twins.

@@ -12,7 +12,6 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
-	"github.com/orrery-io/orrery/scheduler"
 )
 
 // The bounds of AgentGroups.
@@ -133,7 +132,7 @@ func groupName(x *job.Agent, by string) string {
 }
 
 // agentGaugeValue returns a gauge of an agent that is connected; for "" how busy it is.
-func agentGaugeValue(x *job.Agent, load *scheduler.AgentLoad, gauge string) (float64, bool) {
+func agentGaugeValue(x *job.Agent, load *api.AgentLoad, gauge string) (float64, bool) {
 	if gauge == "" {
 		return float64(load.Held) / float64(max(1, x.Slots)), !x.Status.Offline()
 	}

@@ -42,7 +42,7 @@ type Handler struct {
 // node supports backups, snapshots and verification, and returns ErrStandalone otherwise.
 type Cluster interface {
 	// Members are the servers as the leader sees them.
-	Members(ctx context.Context) ([]cluster.Member, error)
+	Members(ctx context.Context) ([]api.Member, error)
 	// Join tells this node of another one, by the address of its cluster port.
 	Join(ctx context.Context, addr string) error
 	// Remove takes a server out of the cluster; with force also when too few of the
@@ -54,7 +54,7 @@ type Cluster interface {
 	// called with on false.
 	Drain(ctx context.Context, id string, on bool) error
 	// Verify compares the rows of all servers.
-	Verify(ctx context.Context) (cluster.Verification, error)
+	Verify(ctx context.Context) (api.Verification, error)
 	// Snapshot sets a marker on this node and returns its index.
 	Snapshot(ctx context.Context) (index uint64, err error)
 	// Backup returns a copy of the database, positioned at its beginning. The caller
@@ -85,7 +85,7 @@ func newClusterInfo(version string, st cluster.Status) *api.ClusterInfo {
 		Commit: st.Commit, Applied: st.Applied, Synced: st.Synced, Snapshot: st.Snapshot,
 		LogFirst: st.LogFirst, LogLast: st.LogLast, LastContact: st.LastContact, Installing: st.Installing,
 		Refetching: st.Refetching,
-		Servers:    append([]cluster.Server{}, st.Servers...),
+		Servers:    append([]api.Server{}, st.Servers...),
 	}
 }
 
@@ -205,7 +205,7 @@ func (h *Handler) clusterRoutes() []rest.Route {
 			Method: http.MethodPost, Path: "/v1/cluster/verify", OperationID: "verifyCluster", Tag: "cluster", Permission: access.Admin,
 			Summary:   "Compare the rows of all servers",
 			Doc:       "Every server hashes all its rows at the same place of the log. It takes a while in a large database, and goes on beside the work. A node that differs from a majority of the voters stops and resynchronizes.",
-			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What the comparison gave. Look at equal.", Body: reflect.TypeFor[cluster.Verification]()}}, ErrorStatuses: []int{http.StatusServiceUnavailable},
+			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What the comparison gave. Look at equal.", Body: reflect.TypeFor[api.Verification]()}}, ErrorStatuses: []int{http.StatusServiceUnavailable},
 			Curl:   `-X POST $ORRERY/v1/cluster/verify`,
 			Handle: h.verifyCluster,
 		},
@@ -235,7 +235,7 @@ func (h *Handler) writeClusterInfo(w *rest.Response, r *http.Request) error {
 
 // describeCluster returns this node's view of the cluster and sets the index header.
 func (h *Handler) describeCluster(w *rest.Response, r *http.Request) *api.ClusterInfo {
-	var members []cluster.Member
+	var members []api.Member
 	var err error
 	if h.Cluster != nil {
 		ctx, cancel := context.WithTimeout(r.Context(), membersTimeout)

@@ -17,14 +17,13 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/submission"
 	"github.com/orrery-io/orrery/internal/textutil"
-	"github.com/orrery-io/orrery/scheduler"
 )
 
 // Scheduler is the part of the scheduler that this package uses.
 type Scheduler interface {
 	// KeyUsage returns the usage of up to most keys with the given prefix, and the total number of such
 	// keys.
-	KeyUsage(ctx context.Context, namespace, prefix string, most int) (uses []scheduler.KeyUse, all int, err error)
+	KeyUsage(ctx context.Context, namespace, prefix string, most int) (uses []api.KeyUse, all int, err error)
 }
 
 // Handler serves /v1/limits.
@@ -177,7 +176,7 @@ func (h *Handler) listLimits(w *rest.Response, r *http.Request, q *rest.Query) e
 	}
 	for _, l := range declared {
 		view := api.Limit{Limit: *l, Declared: l.Declared()}
-		if i := slices.IndexFunc(uses, func(u scheduler.KeyUse) bool { return u.Key == l.Key }); i >= 0 {
+		if i := slices.IndexFunc(uses, func(u api.KeyUse) bool { return u.Key == l.Key }); i >= 0 {
 			view.Use = new(uses[i])
 			uses = slices.Delete(uses, i, i+1)
 		}
@@ -235,7 +234,7 @@ func (h *Handler) limitView(ctx context.Context, w *rest.Response, key string) (
 	if err != nil && !errors.Is(err, job.ErrNotLeader) {
 		return nil, err
 	}
-	if i := slices.IndexFunc(uses, func(u scheduler.KeyUse) bool { return u.Key == key }); i >= 0 {
+	if i := slices.IndexFunc(uses, func(u api.KeyUse) bool { return u.Key == key }); i >= 0 {
 		view.Use = &uses[i]
 	}
 	return view, nil

@@ -212,7 +212,7 @@ func (h *Handler) bootstrapMessage() string {
 }
 
 // formatInstallProgress is how far a copy of the database has come, for people.
-func formatInstallProgress(in *cluster.Installing) string {
+func formatInstallProgress(in *api.SnapshotProgress) string {
 	if in.Size <= 0 {
 		return textutil.FormatBytes(in.Bytes)
 	}

@@ -17,13 +17,12 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
-	"github.com/orrery-io/orrery/scheduler"
 )
 
 // Scheduler is the part of the scheduler that this package uses.
 type Scheduler interface {
 	// Tenants returns up to most tenants of a queue in dispatch order, and the total number of tenants.
-	Tenants(ctx context.Context, queue job.Key, most int) (turns []scheduler.Turn, all int, err error)
+	Tenants(ctx context.Context, queue job.Key, most int) (turns []api.Turn, all int, err error)
 }
 
 // Handler serves /v1/queues and /v1/stats.

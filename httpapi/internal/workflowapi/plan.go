@@ -68,9 +68,5 @@ func planForInput(ctx context.Context, d *workflow.Definition, given []byte) ([]
 }
 
 func plannedSteps(ctx context.Context, d *workflow.Definition, input job.JSON) []api.PlannedStep {
-	steps := []api.PlannedStep{}
-	for _, s := range d.Plan(ctx, input) {
-		steps = append(steps, api.PlannedStep(s))
-	}
-	return steps
+	return append([]api.PlannedStep{}, d.Plan(ctx, input)...) // never nil, so that it encodes as []
 }

@@ -21,7 +21,6 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/runapi"
-	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/scheduler/runs"
 )
 
@@ -33,12 +32,8 @@ type Handler struct {
 	Runs        *runapi.Handler
 }
 
-func workflowProblems(problems []workflow.Problem) []api.WorkflowProblem {
-	list := make([]api.WorkflowProblem, len(problems))
-	for i, p := range problems {
-		list[i] = api.WorkflowProblem(p)
-	}
-	return list
+func workflowProblems(problems []api.WorkflowProblem) []api.WorkflowProblem {
+	return append([]api.WorkflowProblem{}, problems...) // never nil, so that it encodes as []
 }
 
 // definitionMediaTypes are the media types of definitions. YAML has had several.
@@ -304,7 +299,7 @@ func (h *Handler) validateWorkflow(w *rest.Response, r *http.Request, q *rest.Qu
 }
 
 // errInvalidDefinition refuses a definition that is wrong.
-func errInvalidDefinition(problems []workflow.Problem) error {
+func errInvalidDefinition(problems []api.WorkflowProblem) error {
 	var fields []job.FieldError
 	for _, p := range problems[:min(len(problems), rest.MaxFieldErrors)] {
 		text := p.Message

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -29,10 +30,10 @@ type Node interface {
 	Transfer(ctx context.Context, to string) (leader string, err error)
 
 	Handlers() map[string]cluster.Handler
-	Members(ctx context.Context) ([]cluster.Member, error)
+	Members(ctx context.Context) ([]api.Member, error)
 	Remove(ctx context.Context, id string, force bool) error
 
-	Verify(ctx context.Context) (cluster.Verification, error)
+	Verify(ctx context.Context) (api.Verification, error)
 	Snapshot(ctx context.Context) (index uint64, err error)
 	Backup(ctx context.Context, path string) (backupfile.Info, error)
 	Restore(ctx context.Context, path string, how cluster.RestoreOptions) (anomalies int, err error)
