@@ -27,11 +27,7 @@ func (c *Client) SelectAgents(ctx context.Context, selector string) ([]api.Agent
 
 // Agent returns one agent.
 func (c *Client) Agent(ctx context.Context, id string) (*api.Agent, error) {
-	a := new(api.Agent)
-	if err := c.call(ctx, request{method: http.MethodGet, path: "/v1/agents/" + url.PathEscape(id)}, a); err != nil {
-		return nil, err
-	}
-	return a, nil
+	return fetch[api.Agent](ctx, c, request{method: http.MethodGet, path: "/v1/agents/" + url.PathEscape(id)})
 }
 
 // AgentHistory returns what has happened to an agent, oldest first.
@@ -68,12 +64,8 @@ func (c *Client) OrderAgent(ctx context.Context, id string, to job.OrderAction, 
 }
 
 func (c *Client) changeAgent(ctx context.Context, method, id, verb string, body any) (*api.Agent, error) {
-	a := new(api.Agent)
 	r := request{method: method, path: "/v1/agents/" + url.PathEscape(id) + verb, body: body, idempotent: true}
-	if err := c.call(ctx, r, a); err != nil {
-		return nil, err
-	}
-	return a, nil
+	return fetch[api.Agent](ctx, c, r)
 }
 
 // SelectedAgents are those that a selector takes at the moment of a call; "id=*" takes all. Their
@@ -119,11 +111,7 @@ func (s *SelectedAgents) send(ctx context.Context, method, path string, body any
 	if s.DryRun {
 		r.query.Set("dry_run", "true")
 	}
-	x := new(api.AgentActionResult)
-	if err := s.c.call(ctx, r, x); err != nil {
-		return nil, err
-	}
-	return x, nil
+	return fetch[api.AgentActionResult](ctx, s.c, r)
 }
 
 // DeleteAgent removes an agent that is gone, with what operators have said of it.

@@ -187,11 +187,7 @@ func (c *Client) Restore(ctx context.Context, path string, opts RestoreOptions) 
 			return &progressReader{r: io.NewSectionReader(file, 0, size), total: size, report: opts.Progress}
 		},
 	}
-	cl := new(api.ClusterInfo)
-	if err := c.call(ctx, r, cl); err != nil {
-		return nil, err
-	}
-	return cl, nil
+	return fetch[api.ClusterInfo](ctx, c, r)
 }
 
 // progressReader tells how much of it was read.

@@ -18,11 +18,7 @@ const (
 
 // Cluster returns the cluster as the node that answers sees it. It needs no leader.
 func (c *Client) Cluster(ctx context.Context) (*api.ClusterInfo, error) {
-	cl := new(api.ClusterInfo)
-	if err := c.call(ctx, request{method: http.MethodGet, path: "/v1/cluster"}, cl); err != nil {
-		return nil, err
-	}
-	return cl, nil
+	return fetch[api.ClusterInfo](ctx, c, request{method: http.MethodGet, path: "/v1/cluster"})
 }
 
 // Members returns the members of the cluster as the leader sees them; without one, as
@@ -61,12 +57,8 @@ func (c *Client) Drain(ctx context.Context, id string, on bool) (*api.ClusterInf
 }
 
 func (c *Client) changeMembership(ctx context.Context, verb string, body any, repeat bool) (*api.ClusterInfo, error) {
-	cl := new(api.ClusterInfo)
 	r := request{method: http.MethodPost, path: "/v1/cluster/" + verb, body: body, wait: membershipChangeTimeout, idempotent: repeat}
-	if err := c.call(ctx, r, cl); err != nil {
-		return nil, err
-	}
-	return cl, nil
+	return fetch[api.ClusterInfo](ctx, c, r)
 }
 
 // TransferLeadership makes another server the leader, any when to is "", and
@@ -84,12 +76,8 @@ func (c *Client) TransferLeadership(ctx context.Context, to string) (leader stri
 // Verify compares the rows of all servers. Look at Equal: that they differ is no
 // error.
 func (c *Client) Verify(ctx context.Context) (*api.Verification, error) {
-	v := new(api.Verification)
 	r := request{method: http.MethodPost, path: "/v1/cluster/verify", wait: verifyTimeout, idempotent: true}
-	if err := c.call(ctx, r, v); err != nil {
-		return nil, err
-	}
-	return v, nil
+	return fetch[api.Verification](ctx, c, r)
 }
 
 // Snapshot makes the node that answers sync its database and cut its log, and

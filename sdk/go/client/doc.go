@@ -1,6 +1,6 @@
-// Package client speaks with the nodes of Orrery over HTTP: it submits jobs,
-// waits for them, lists and changes them, reads their logs, has schedules make
-// them, and follows the feed of everything that happens.
+// Package client is the Go client for Orrery's HTTP API. It submits and inspects jobs, manages
+// schedules, workflows and agents, and follows logs and events. The request and response types are
+// in package [github.com/orrery-io/orrery/api].
 //
 //	c, err := client.New(client.Config{Addr: "http://127.0.0.1:7700"})
 //	j, err := c.SubmitAndWait(ctx, api.Submission{
@@ -11,32 +11,38 @@
 //		fmt.Printf("%s\n", j.Result)
 //	}
 //
-// A Client may be used by many goroutines. It is given one address or several of
-// one cluster; when a node does not answer, it goes on to the next. What can be
-// repeated without harm is repeated once: everything that only reads, and
-// submissions, which carry a request id (or your idempotency key) by which the
-// cluster recognises them for ten minutes. While the cluster says that it is overloaded (429), a
-// request waits as long as it is asked to and is sent again, for up to
-// Config.Timeout.
-//
-// Every failure of a request is an *Error, whether a node answered with a problem or no
-// node answered at all. It matches the sentinels of package job:
-//
-//	if errors.Is(err, job.ErrJobNotFound) { … }
-//
-// Error.Kind tells sorts of failures apart, among them job.Unavailable (nothing happened)
-// and job.Unknown (it may have happened).
-//
-// Submit, Wait and Result are typed: they encode the payload and decode the result.
+// The generic functions [Submit], [Wait] and [Result] encode the payload and decode the result:
 //
 //	j, err := client.Submit(ctx, c, "email.send", Email{To: "ada@example.org"})
 //	receipt, err := client.Wait[Receipt](ctx, c, j.ID)
 //
-// What you give is a time.Duration or a time.Time, kept to the millisecond. What a node
-// tells, in the rows of package job and around them, is a job.Duration or a job.Time: they
-// print as the API writes them, compare as numbers, and convert with Duration and Time.
+// # Retries
 //
-// When the context of a call ends, the error is its cause (context.Cause), and not an
-// *Error: whether a change has happened is unknown then. Get, List and the other calls
-// that only read can be made again, and so can a submission with an idempotency key.
+// A Client is safe for concurrent use. You can give it several addresses of one cluster, and it
+// fails over to the next node when one does not respond. It retries only requests that are safe to
+// repeat: reads, and writes that the cluster deduplicates for ten minutes by their request ID. While
+// the cluster is overloaded (status 429), the client waits for Retry-After and tries again, for up
+// to Config.Timeout.
+//
+// # Errors
+//
+// A failed request returns an [*Error], whether a node rejected it or no node responded. It matches
+// the sentinel errors of package job:
+//
+//	if errors.Is(err, job.ErrJobNotFound) { … }
+//
+// [Error.Kind] classifies the failure. job.Unavailable means that the request had no effect, and
+// job.Unknown that it may have had one.
+//
+// If the context ends, the error is its cause (see context.Cause) and the outcome of a write is
+// unknown. You can safely repeat a read, or a submission that has an idempotency key.
+//
+// # Files
+//
+// There is one file for each area of the API. The shared code is in:
+//
+//   - request.go: sending, retries and failover
+//   - submit_batcher.go: combining concurrent submissions into one request
+//   - follow.go and sse.go: resumable event streams
+//   - error.go: converting responses and network failures to errors
 package client

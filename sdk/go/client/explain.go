@@ -10,9 +10,5 @@ import (
 // ExplainSubmission says what would become of a submission, as the leader knows at the
 // moment. Nothing is submitted. That it would be refused is no error.
 func (c *Client) ExplainSubmission(ctx context.Context, s api.Submission) (*api.SubmissionDryRun, error) {
-	x := new(api.SubmissionDryRun)
-	if err := c.call(ctx, request{method: http.MethodPost, path: "/v1/explain", body: s, idempotent: true}, x); err != nil {
-		return nil, err
-	}
-	return x, nil
+	return fetch[api.SubmissionDryRun](ctx, c, request{method: http.MethodPost, path: "/v1/explain", body: s, idempotent: true})
 }

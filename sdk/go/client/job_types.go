@@ -52,15 +52,7 @@ func (c *Client) Types(ctx context.Context, opts TypeOptions) iter.Seq2[*api.Job
 // Type returns what is said of a type of jobs. The error is job.ErrTypeNotFound when that is
 // nothing; there may be jobs of it all the same.
 func (c *Client) Type(ctx context.Context, name string) (*api.JobType, error) {
-	return c.requestType(ctx, request{method: http.MethodGet, path: typePath(name, "")})
-}
-
-func (c *Client) requestType(ctx context.Context, r request) (*api.JobType, error) {
-	t := new(api.JobType)
-	if err := c.call(ctx, r, t); err != nil {
-		return nil, err
-	}
-	return t, nil
+	return fetch[api.JobType](ctx, c, request{method: http.MethodGet, path: typePath(name, "")})
 }
 
 // PutType says something of a type of jobs, in place of what was said before. A pause stays.
@@ -71,7 +63,7 @@ func (c *Client) PutType(ctx context.Context, name string, d api.JobTypeDefiniti
 // PutTypeBody is PutType with a body of any kind that encodes as the JSON of a definition, such
 // as a json.RawMessage.
 func (c *Client) PutTypeBody(ctx context.Context, name string, body any, when Precondition) (*api.JobType, error) {
-	return c.requestType(ctx, request{method: http.MethodPut, path: typePath(name, ""), body: body, header: when.header(), idempotent: true})
+	return fetch[api.JobType](ctx, c, request{method: http.MethodPut, path: typePath(name, ""), body: body, header: when.header(), idempotent: true})
 }
 
 // DeleteType forgets what is said of a type, with its pause. Its jobs stay.
@@ -83,12 +75,12 @@ func (c *Client) DeleteType(ctx context.Context, name string, when Precondition)
 // until a time; what runs goes on. The reason is kept and may be empty. Nothing need be said of
 // the type yet.
 func (c *Client) PauseType(ctx context.Context, name, reason string, until time.Time) (*api.JobType, error) {
-	return c.requestType(ctx, request{method: http.MethodPost, path: typePath(name, "pause"), body: api.PauseRequest{Reason: reason, Until: until}, idempotent: true})
+	return fetch[api.JobType](ctx, c, request{method: http.MethodPost, path: typePath(name, "pause"), body: api.PauseRequest{Reason: reason, Until: until}, idempotent: true})
 }
 
 // ResumeType undoes PauseType.
 func (c *Client) ResumeType(ctx context.Context, name string) (*api.JobType, error) {
-	return c.requestType(ctx, request{method: http.MethodPost, path: typePath(name, "resume"), idempotent: true})
+	return fetch[api.JobType](ctx, c, request{method: http.MethodPost, path: typePath(name, "resume"), idempotent: true})
 }
 
 // SystemLimits returns the limits that hold for everybody and that nobody can change, by name.

@@ -20,11 +20,7 @@ func (c *Client) Get(ctx context.Context, id job.ID) (*job.Job, error) {
 
 // Explain says why a job is not running, as the leader knows at the moment.
 func (c *Client) Explain(ctx context.Context, id job.ID) (*api.Explanation, error) {
-	x := new(api.Explanation)
-	if err := c.call(ctx, request{method: http.MethodGet, path: jobPath(id) + "/explain"}, x); err != nil {
-		return nil, err
-	}
-	return x, nil
+	return fetch[api.Explanation](ctx, c, request{method: http.MethodGet, path: jobPath(id) + "/explain"})
 }
 
 // emptyJob is for an answer to be read into: whatever that leaves out, its fields can be read.

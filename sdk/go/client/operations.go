@@ -53,17 +53,13 @@ func (b *Bulk) body() api.OperationRequest {
 // PreviewOperation counts the jobs that an operation would be about now, and changes
 // nothing.
 func (c *Client) PreviewOperation(ctx context.Context, b Bulk) (*api.OperationPreview, error) {
-	p := new(api.OperationPreview)
 	r := request{method: http.MethodPost, path: "/v1/operations", query: url.Values{"dry_run": {"true"}}, body: b.body(), idempotent: true}
-	if err := c.call(ctx, r, p); err != nil {
-		return nil, err
-	}
-	return p, nil
+	return fetch[api.OperationPreview](ctx, c, r)
 }
 
 // StartOperation has something done to all jobs that a filter selects, in the background.
 func (c *Client) StartOperation(ctx context.Context, b Bulk) (*api.Operation, error) {
-	return c.requestOperation(ctx, request{method: http.MethodPost, path: "/v1/operations", body: b.body(), idempotent: true})
+	return fetch[api.Operation](ctx, c, request{method: http.MethodPost, path: "/v1/operations", body: b.body(), idempotent: true})
 }
 
 // Operations returns all operations, the newest first. Those that ended a week ago are gone.
@@ -80,20 +76,12 @@ func (c *Client) Operation(ctx context.Context, id job.ID, wait time.Duration) (
 	if wait > 0 {
 		r.query = url.Values{"wait": {job.DurationOf(wait).String()}}
 	}
-	return c.requestOperation(ctx, r)
+	return fetch[api.Operation](ctx, c, r)
 }
 
 // CancelOperation stops an operation. What it has done stays done.
 func (c *Client) CancelOperation(ctx context.Context, id job.ID) (*api.Operation, error) {
-	return c.requestOperation(ctx, request{method: http.MethodPost, path: operationPath(id) + "/cancel", idempotent: true})
-}
-
-func (c *Client) requestOperation(ctx context.Context, r request) (*api.Operation, error) {
-	o := new(api.Operation)
-	if err := c.call(ctx, r, o); err != nil {
-		return nil, err
-	}
-	return o, nil
+	return fetch[api.Operation](ctx, c, request{method: http.MethodPost, path: operationPath(id) + "/cancel", idempotent: true})
 }
 
 func operationPath(id job.ID) string { return "/v1/operations/" + strconv.FormatInt(int64(id), 10) }

@@ -15,11 +15,7 @@ import (
 
 // Overview returns how the namespace stands. It costs the same however many jobs there are.
 func (c *Client) Overview(ctx context.Context) (*api.Overview, error) {
-	o := new(api.Overview)
-	if err := c.call(ctx, request{method: http.MethodGet, path: "/v1/overview"}, o); err != nil {
-		return nil, err
-	}
-	return o, nil
+	return fetch[api.Overview](ctx, c, request{method: http.MethodGet, path: "/v1/overview"})
 }
 
 // Changes yields a message at once, then at most one in each period (100ms to 1m) while something happens in

@@ -25,11 +25,7 @@ func (c *Client) Queue(ctx context.Context, name string, linearizable bool) (*ap
 	if linearizable {
 		r.query = url.Values{"consistency": {"linearizable"}}
 	}
-	q := new(api.Queue)
-	if err := c.call(ctx, r, q); err != nil {
-		return nil, err
-	}
-	return q, nil
+	return fetch[api.Queue](ctx, c, r)
 }
 
 // PauseQueue stops dispatching jobs of a queue until it is resumed; what runs goes on. The
@@ -46,12 +42,8 @@ func (c *Client) PauseQueueUntil(ctx context.Context, name, reason string, until
 // SetQueueRetention says how long jobs of a queue are kept after they ended, also those that
 // have ended already; the zero value says nothing any more.
 func (c *Client) SetQueueRetention(ctx context.Context, name string, keep api.RetentionPolicy) (*api.Queue, error) {
-	q := new(api.Queue)
 	r := request{method: http.MethodPut, path: "/v1/queues/" + url.PathEscape(name) + "/retention", body: keep, idempotent: true}
-	if err := c.call(ctx, r, q); err != nil {
-		return nil, err
-	}
-	return q, nil
+	return fetch[api.Queue](ctx, c, r)
 }
 
 // DeleteQueue removes a queue whose jobs have all ended and none is a dead letter, with
@@ -91,11 +83,7 @@ func (c *Client) DeadLetters(ctx context.Context, opts DeadLetterOptions) (*api.
 	if opts.Linearizable {
 		q.Set("consistency", "linearizable")
 	}
-	d := new(api.DeadLetters)
-	if err := c.call(ctx, request{method: http.MethodGet, path: "/v1/dead-letters", query: q}, d); err != nil {
-		return nil, err
-	}
-	return d, nil
+	return fetch[api.DeadLetters](ctx, c, request{method: http.MethodGet, path: "/v1/dead-letters", query: q})
 }
 
 // DeadLetterSelection names dead letters: by id, or by filter. An empty Filter selects all

@@ -10,7 +10,7 @@ import (
 
 // Settings returns the settings of the cluster.
 func (c *Client) Settings(ctx context.Context) (*api.Settings, error) {
-	return c.requestSettings(ctx, request{method: http.MethodGet, path: "/v1/settings"})
+	return fetch[api.Settings](ctx, c, request{method: http.MethodGet, path: "/v1/settings"})
 }
 
 // SettingsChange says what is to become of settings.
@@ -36,13 +36,5 @@ func (c *Client) ChangeSettings(ctx context.Context, change SettingsChange) (*ap
 	if change.Revision != nil {
 		h.Set("If-Match", `"`+strconv.FormatUint(*change.Revision, 10)+`"`)
 	}
-	return c.requestSettings(ctx, request{method: http.MethodPatch, path: "/v1/settings", body: patch, header: h, idempotent: true})
-}
-
-func (c *Client) requestSettings(ctx context.Context, r request) (*api.Settings, error) {
-	s := new(api.Settings)
-	if err := c.call(ctx, r, s); err != nil {
-		return nil, err
-	}
-	return s, nil
+	return fetch[api.Settings](ctx, c, request{method: http.MethodPatch, path: "/v1/settings", body: patch, header: h, idempotent: true})
 }

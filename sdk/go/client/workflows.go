@@ -28,16 +28,12 @@ func withDefinitionBody(r request, source []byte) request {
 // PutWorkflow sets the definition of a workflow, in YAML or JSON. It becomes the next version; the same
 // text again changes nothing. What is wrong with it is in the Fields of the *Error.
 func (c *Client) PutWorkflow(ctx context.Context, name string, source []byte, when Precondition) (*api.Workflow, error) {
-	return c.requestWorkflow(ctx, withDefinitionBody(request{method: http.MethodPut, path: workflowPath(name), header: when.header()}, source))
+	return fetch[api.Workflow](ctx, c, withDefinitionBody(request{method: http.MethodPut, path: workflowPath(name), header: when.header()}, source))
 }
 
 // CheckWorkflow says what is wrong with a definition, without setting it.
 func (c *Client) CheckWorkflow(ctx context.Context, source []byte) (*api.WorkflowCheck, error) {
-	x := new(api.WorkflowCheck)
-	if err := c.call(ctx, withDefinitionBody(request{method: http.MethodPost, path: "/v1/workflows/validate"}, source), x); err != nil {
-		return nil, err
-	}
-	return x, nil
+	return fetch[api.WorkflowCheck](ctx, c, withDefinitionBody(request{method: http.MethodPost, path: "/v1/workflows/validate"}, source))
 }
 
 // Workflow returns a workflow with one of its definitions; version 0 is the newest.
@@ -46,15 +42,7 @@ func (c *Client) Workflow(ctx context.Context, name string, version int) (*api.W
 	if version != 0 {
 		r.query.Set("version", strconv.Itoa(version))
 	}
-	return c.requestWorkflow(ctx, r)
-}
-
-func (c *Client) requestWorkflow(ctx context.Context, r request) (*api.Workflow, error) {
-	w := new(api.Workflow)
-	if err := c.call(ctx, r, w); err != nil {
-		return nil, err
-	}
-	return w, nil
+	return fetch[api.Workflow](ctx, c, r)
 }
 
 // WorkflowVersions returns the definitions that a workflow has had, newest first, without their text.
