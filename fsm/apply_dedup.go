@@ -12,7 +12,7 @@ import (
 
 // A job that is unique, debounced or collecting holds a key, its claim, by which newer
 // submissions find it. Claims are rows beside those of the idempotency keys: there is one
-// exactly as long as a job holds it, and a job names its own (job.Ties).
+// exactly as long as a job holds it, and a job names its own (job.Relations).
 
 // retainsDedupKey reports whether a job that has a claim keeps it in the state that it is in.
 func retainsDedupKey(j *job.Job) bool {

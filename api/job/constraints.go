@@ -20,7 +20,7 @@ type Constraints struct {
 // one queue and type, wait in one line. "" is none.
 type ConstraintKey string
 
-// ConstraintKeyOf is that of the job.
+// ConstraintKeyOf returns the encoded scheduling constraints of a job, or "" if it has none.
 func ConstraintKeyOf(s *Spec) ConstraintKey {
 	if len(s.Concurrency) == 0 && len(s.Rate) == 0 && s.FairnessKey == "" && s.Requires == "" && s.Placement == "" {
 		return ""

@@ -147,7 +147,7 @@ type Operation struct {
 	// and the step: they are looked at again.
 	Revisit []ID `json:"-" msg:"ag,omitempty"`
 
-	// Total is how many jobs fitted at the start; with AtLeast there were more than could
+	// Total is how many jobs fitted at the start; with TotalIsLowerBound there were more than could
 	// be counted in time.
 	Total             int64 `json:"total" msg:"n,omitempty"`
 	TotalIsLowerBound bool  `json:"at_least,omitempty" msg:"al,omitempty"`

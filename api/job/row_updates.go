@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// CopyRelations returns a copy of the job's ties for a change; see SetRelations.
+// CopyRelations returns a copy of the job's relations, to be edited and passed to SetRelations.
 func CopyRelations(j *Job) Relations {
 	if j.Relations == nil {
 		return Relations{}
@@ -13,7 +13,7 @@ func CopyRelations(j *Job) Relations {
 	return *j.Relations
 }
 
-// SetRelations gives the job ties, in the form in which they are stored.
+// SetRelations stores a job's relations in canonical form, in which empty values are nil.
 func SetRelations(j *Job, t Relations) {
 	if len(t.Dependents) == 0 {
 		t.Dependents = nil
@@ -36,7 +36,8 @@ func CopySteps(j *Job) *Steps {
 	return &s
 }
 
-// StepsWithoutResults returns the steps without what they returned, nil for none.
+// StepsWithoutResults returns a copy of the steps without their results and signals, or nil if
+// there are no steps.
 func StepsWithoutResults(s *Steps) *Steps {
 	if s == nil || len(s.Done) == 0 && s.Wait == nil {
 		return nil
@@ -55,7 +56,7 @@ const (
 	stepOverhead = 48
 )
 
-// SummarizeSteps is like Shown, but keeps only the latest steps, about 70 of them.
+// SummarizeSteps is like StepsWithoutResults, but keeps only the latest steps, about 70 of them.
 func SummarizeSteps(s *Steps) *Steps {
 	if s == nil {
 		return nil
@@ -69,7 +70,8 @@ func SummarizeSteps(s *Steps) *Steps {
 	return StepsWithoutResults(&Steps{Done: s.Done[from:], Wait: s.Wait})
 }
 
-// CopyOperatorSettings gives the agent's row what operators have said by another version of it.
+// CopyOperatorSettings copies the server labels, cordon and pending order from another version of
+// the agent.
 func CopyOperatorSettings(a *Agent, by *Agent) {
 	a.ServerLabels, a.Cordoned, a.Order = by.ServerLabels, by.Cordoned, by.Order
 }
@@ -80,7 +82,7 @@ func AppendAgentHistory(history []AgentChange, c AgentChange) []AgentChange {
 	return append(append(make([]AgentChange, 0, len(kept)+1), kept...), c)
 }
 
-// AddWorkflowVersion advances Version to the next number that is at least base.
+// AddWorkflowVersion advances w.Version to the next number that is at least base.
 func AddWorkflowVersion(w *Workflow, base int) {
 	next := max(w.Version+1, base)
 	if next > w.Version+1 {
@@ -99,8 +101,7 @@ func CountRun(w *Workflow, r *Run, n int64) {
 	}
 }
 
-// MinSchemaVersion is the first version of the schema with which every node understands all that the
-// spec says.
+// MinSchemaVersion returns the lowest schema version that supports every field set in the spec.
 func MinSchemaVersion(s *Spec) int {
 	if s.Placement != "" {
 		return 11

@@ -24,7 +24,7 @@ type RunTransition struct {
 	Ended bool `msg:"e,omitempty"`
 }
 
-// ApplyTransition returns the run as a turn leaves it.
+// ApplyTransition returns a copy of the run with the transition applied.
 func ApplyTransition(r *Run, t *RunTransition) *Run {
 	next := new(*r)
 	next.TransitionCount++

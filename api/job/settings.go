@@ -15,7 +15,7 @@ import (
 type Settings struct {
 	// Rev is the log index of the newest change.
 	Rev uint64
-	// RestoreIndex is SettingsRow.Base.
+	// RestoreIndex is SettingsRow.RestoreIndex.
 	RestoreIndex uint64
 	// Lease is how long an agent may be silent before its work is given to another. An
 	// agent may still hold a longer one, up to LongestLease, that it was granted before.

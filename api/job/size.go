@@ -98,7 +98,7 @@ func SignalBytes(h *RunStatus) (n int) {
 	return n
 }
 
-// StepsSize is what the steps and signals keep, in bytes.
+// StepsSize returns the bytes of the names, results and signal payloads in s, which may be nil.
 func StepsSize(s *Steps) (n int) {
 	if s == nil {
 		return 0
@@ -112,7 +112,7 @@ func StepsSize(s *Steps) (n int) {
 	return n
 }
 
-// stepSummarySize returns the size of a Summary in bytes.
+// stepSummarySize returns the size in bytes of a result of SummarizeSteps.
 func stepSummarySize(s *Steps) int {
 	if s == nil {
 		return 0

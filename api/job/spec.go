@@ -33,7 +33,7 @@ const (
 	MaxAttemptsKept = 200
 	// MaxSlots bounds how many jobs an agent runs at once.
 	MaxSlots = 10_000
-	// MaxEventIndexes bounds Job.Trail.
+	// MaxEventIndexes bounds Job.EventIndexes.
 	MaxEventIndexes = 256
 	// MaxBatch bounds the jobs of one batch submission.
 	MaxBatch = 10_000

@@ -2,8 +2,8 @@ package job
 
 import "slices"
 
-// InstantiateTemplate returns the spec of a job that the template makes at a moment, with the defaults of its
-// type; nil is none.
+// InstantiateTemplate returns the spec of the job that a template creates at now. defaults are
+// those of the job's type and may be nil.
 func InstantiateTemplate(t *Template, now Time, defaults *Defaults) Spec {
 	s := TemplateSpec(t, defaults)
 	ResolveDelays(&s, now, t.Delay, t.ExpiresIn)
@@ -32,7 +32,8 @@ func moveKeyExpression(s *Spec, text *string) {
 	}
 }
 
-// ResolveDelays sets the moments of a job that are given as durations from now; zero ones say nothing.
+// ResolveDelays sets s.RunAt and s.ExpiresAt relative to now. A zero duration leaves its field
+// unchanged.
 func ResolveDelays(s *Spec, now Time, delay, expiresIn Duration) {
 	if delay > 0 {
 		s.RunAt = now.Add(delay)
@@ -42,9 +43,8 @@ func ResolveDelays(s *Spec, now Time, delay, expiresIn Duration) {
 	}
 }
 
-// TemplateSpec returns the template's spec with the defaults of its type, nil for none. A limit of
-// the type is left out when its key is to be computed, and the template has been set before
-// the type had that expression.
+// TemplateSpec returns the template's spec with the type's defaults applied. defaults may be nil.
+// It omits a default limit whose key expression was added to the type after the template was saved.
 func TemplateSpec(t *Template, defaults *Defaults) Spec {
 	s := t.Spec
 	if t.Omitted&FieldConcurrency != 0 {
@@ -91,8 +91,8 @@ func withResolvedKeys[T any](list []T, key func(*T) (from string, to *string), t
 	return done
 }
 
-// resolvedKey returns what an expression gave when the template was set, "" for one that it did
-// not have.
+// resolvedKey returns the key that an expression produced when the template was saved, or "" if the
+// template does not have that expression.
 func resolvedKey(t *Template, text string) string {
 	for i := range t.Concurrency {
 		if t.Concurrency[i].KeyFrom == text {

@@ -180,8 +180,8 @@ var bulkActionRules = [...]struct {
 	BulkSet:     {ActChange, []State{Scheduled, Pending}},
 }
 
-// RestrictFilter makes a filter that names no states select those for which the action is meant.
-// The error names a state in which a job can't be acted on so.
+// RestrictFilter defaults the filter's states to those that the action applies to. It returns an
+// error if the filter names a state in which the action is not allowed.
 func RestrictFilter(a BulkAction, f *Filter) error {
 	b := bulkActionRules[a]
 	if len(f.States) == 0 {

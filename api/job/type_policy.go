@@ -26,8 +26,8 @@ func DefaultsOf(s *Spec, named FieldSet) *Defaults {
 	return d
 }
 
-// ApplyDefaults gives s those of the defaults that it does not say itself. It is safe for a nil d. Keys
-// that are to be computed are not there yet.
+// ApplyDefaults copies the defaults for the omitted fields to s. d may be nil. It does not evaluate
+// key expressions.
 func ApplyDefaults(d *Defaults, s *Spec, unsaid FieldSet) {
 	if d == nil || unsaid == 0 {
 		return
@@ -70,7 +70,7 @@ func ApplyDefaults(d *Defaults, s *Spec, unsaid FieldSet) {
 	}
 }
 
-// ErrorPolicyFor returns the first policy for a failure, nil when there is none.
+// ErrorPolicyFor returns the first policy that matches a failure, or nil.
 func ErrorPolicyFor(s *TypeSpec, f *Failure) *ErrorPolicy {
 	full := ""
 	for i := range s.Errors {

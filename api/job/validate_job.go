@@ -13,7 +13,7 @@ import (
 // maxQuotedBytes is how much of a user's input an error message quotes.
 const maxQuotedBytes = 64
 
-// NormalizeSpec fills in defaults. It does not check anything.
+// NormalizeSpec fills in the defaults of a spec. It does not validate.
 func NormalizeSpec(s *Spec) {
 	if s.Queue == "" {
 		s.Queue = DefaultQueue
@@ -26,8 +26,8 @@ func NormalizeSpec(s *Spec) {
 	}
 }
 
-// ValidateSpec returns everything that is wrong with a normalized Spec; empty means that
-// the state machine will take it.
+// ValidateSpec returns the validation errors of a normalized spec. The state machine accepts a spec
+// that has none.
 func ValidateSpec(s *Spec) []FieldError {
 	var errs []FieldError
 	bad := func(pointer, format string, args ...any) {
@@ -173,7 +173,7 @@ func isPrintable(s string) bool {
 	return true
 }
 
-// validateDependencies returns what is wrong with DependsOn.
+// validateDependencies returns the validation errors of s.DependsOn.
 func validateDependencies(s *Spec) (errs []FieldError) {
 	d := s.DependsOn
 	if d == nil {
@@ -200,7 +200,7 @@ func validateDependencies(s *Spec) (errs []FieldError) {
 	return errs
 }
 
-// validateDeduplication returns what is wrong with Unique, Debounce and Collect.
+// validateDeduplication returns the validation errors of s.Unique, s.Debounce and s.Collect.
 func validateDeduplication(s *Spec) (errs []FieldError) {
 	if !s.Deduplicates() {
 		return nil
@@ -292,7 +292,7 @@ func validateUnique(u *Unique, bad func(pointer, format string, args ...any)) {
 // UniqueParts are the words that Unique.By may have besides JSON pointers.
 func UniqueParts() []string { return []string{"payload", "queue", "tags", "type"} }
 
-// ValidateChange returns everything that is wrong with a change.
+// ValidateChange returns the validation errors of an edit to a job.
 func ValidateChange(c *Change) []FieldError {
 	// What may be is what a submission may have.
 	s := Spec{Type: "x", Queue: c.Queue, Payload: c.Payload, PayloadBytes: c.PayloadBytes, RunAt: c.RunAt}

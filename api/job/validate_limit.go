@@ -22,7 +22,7 @@ func ValidateLimitKey(s string) string {
 	return ""
 }
 
-// ValidateLimit returns everything that is wrong with a declared limit.
+// ValidateLimit returns the validation errors of a declared limit.
 func ValidateLimit(l *Limit) []FieldError {
 	var errs []FieldError
 	bad := func(pointer, format string, args ...any) {
@@ -66,7 +66,7 @@ func validateRateLimit(p RateLimit, at string) (errs []FieldError) {
 	return errs
 }
 
-// validateLimitKeys returns what is wrong with the keys that a job names.
+// validateLimitKeys returns the validation errors of a job's concurrency, rate and fairness keys.
 func validateLimitKeys(s *Spec) []FieldError {
 	if len(s.Concurrency) == 0 && len(s.Rate) == 0 && s.FairnessKey == "" {
 		return nil

@@ -6,8 +6,7 @@ import (
 	"strings"
 )
 
-// ValidateBatchSpec returns everything that is wrong with a BatchSpec; empty means that the state
-// machine will take it.
+// ValidateBatchSpec returns the validation errors of a batch definition, including its callbacks.
 func ValidateBatchSpec(s *BatchSpec) []FieldError {
 	var errs []FieldError
 	if n := len(s.Description); n > MaxDescription {
@@ -27,7 +26,7 @@ func ValidateBatchSpec(s *BatchSpec) []FieldError {
 	return errs
 }
 
-// validateCallback returns what is wrong with a callback at pointer, which may be nil.
+// validateCallback returns the validation errors of a batch callback, which may be nil.
 func validateCallback(t *Template, pointer string) []FieldError {
 	if t == nil {
 		return nil
@@ -56,8 +55,8 @@ func validateCallback(t *Template, pointer string) []FieldError {
 	return errs
 }
 
-// ValidateTypeSpec returns everything that is wrong with the definition of a type, but for its
-// schema, of which only its size and depth are looked at.
+// ValidateTypeSpec returns the validation errors of a job type. It checks only the size and depth
+// of the payload schema.
 func ValidateTypeSpec(s *TypeSpec) []FieldError {
 	var errs []FieldError
 	bad := func(pointer, format string, args ...any) {
@@ -101,14 +100,15 @@ func ValidateTypeSpec(s *TypeSpec) []FieldError {
 	return append(errs, ValidateRetention(s.Retention, "/retention")...)
 }
 
-// TypeSpecsEqual reports whether two definitions are the same.
+// TypeSpecsEqual reports whether two job type definitions are equal.
 func TypeSpecsEqual(s *TypeSpec, o *TypeSpec) bool {
 	x, err1 := s.MarshalMsg(nil)
 	y, err2 := o.MarshalMsg(nil)
 	return err1 == nil && err2 == nil && bytes.Equal(x, y)
 }
 
-// ValidateRetention returns what is wrong with what is at pointer. It is safe for a nil r.
+// ValidateRetention returns the validation errors of the retention policy at a JSON pointer. r may
+// be nil.
 func ValidateRetention(r *Retention, pointer string) (errs []FieldError) {
 	for _, s := range States {
 		if d := r.ForState(s); d < 0 || d > MaxDuration {

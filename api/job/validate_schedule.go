@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// NormalizeScheduleSpec fills in defaults. It does not check anything.
+// NormalizeScheduleSpec fills in the defaults of a schedule. It does not validate.
 func NormalizeScheduleSpec(s *ScheduleSpec) {
 	if s.Timezone == "" {
 		s.Timezone = "UTC"
@@ -24,8 +24,8 @@ func NormalizeScheduleSpec(s *ScheduleSpec) {
 	}
 }
 
-// ValidateScheduleSpec returns everything that is wrong with a normalized ScheduleSpec, but for its
-// expressions, zone and exclusions, of which package cron knows.
+// ValidateScheduleSpec returns the validation errors of a normalized schedule. Package cron
+// validates the syntax of its expressions, time zone and exclusions.
 func ValidateScheduleSpec(s *ScheduleSpec) []FieldError {
 	var errs []FieldError
 	bad := func(pointer, format string, args ...any) {
@@ -79,7 +79,7 @@ func ValidateScheduleSpec(s *ScheduleSpec) []FieldError {
 	return errs
 }
 
-// validateLocalSchedule returns what an agent can't do without the cluster.
+// validateLocalSchedule rejects the features that an agent cannot provide without the cluster.
 func validateLocalSchedule(s *ScheduleSpec) []FieldError {
 	var errs []FieldError
 	if detail := ValidateName(s.Agent); detail != "" {
@@ -111,8 +111,8 @@ func validateLocalSchedule(s *ScheduleSpec) []FieldError {
 	return errs
 }
 
-// validateScheduleTemplate returns what is wrong with a template. What would fix a moment, or make two
-// of its jobs one, has no place in it.
+// validateScheduleTemplate returns the validation errors of a schedule's template. It rejects
+// absolute times and fields that would merge the jobs of different ticks.
 func validateScheduleTemplate(t *Template) []FieldError {
 	errs := ValidateSpec(&t.Spec)
 	for i := range errs {
@@ -138,13 +138,14 @@ func validateScheduleTemplate(t *Template) []FieldError {
 	return errs
 }
 
-// SameTickTimes reports whether two schedules plan the same ticks.
+// SameTickTimes reports whether two schedules have the same expressions, time zone, exclusions and
+// bounds.
 func SameTickTimes(s *ScheduleSpec, o *ScheduleSpec) bool {
 	return slices.Equal(s.Expressions, o.Expressions) && slices.Equal(s.Exclude, o.Exclude) &&
 		s.Timezone == o.Timezone && s.Start == o.Start && s.End == o.End
 }
 
-// ScheduleSpecsEqual reports whether two definitions are the same.
+// ScheduleSpecsEqual reports whether two schedule definitions are equal.
 func ScheduleSpecsEqual(s *ScheduleSpec, o *ScheduleSpec) bool {
 	x, err1 := s.MarshalMsg(nil)
 	y, err2 := o.MarshalMsg(nil)
