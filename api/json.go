@@ -23,7 +23,8 @@ var requestOptions = jsonv2.JoinOptions(
 		}),
 		// Durations in a user's payload keep their usual encoding.
 		jsonv2.MarshalToFunc(func(enc *jsontext.Encoder, payload *any) error {
-			return jsonv2.MarshalEncode(enc, *payload, jsonv2.WithMarshalers(nil))
+			// The library dereferences a nil *Marshalers when the payload contains an interface value.
+			return jsonv2.MarshalEncode(enc, *payload, jsonv2.WithMarshalers(new(jsonv2.Marshalers)))
 		}),
 	)),
 	jsonv2.WithUnmarshalers(jsonv2.UnmarshalFunc(func(data []byte, d *time.Duration) error {
