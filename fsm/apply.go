@@ -1,39 +1,53 @@
 package fsm
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 )
 
-// entryApplier is one log entry being applied to the state.
+// entryApplier applies one log entry to the state.
 type entryApplier struct {
 	*state
 	index uint64
-	// leaderClock is what the leader's clock showed, from the entry: what comes due is compared
-	// with it, and counted from it, because the leader waits by it. now is the time that
-	// is recorded: that of the clock, or of the newest entry when it is later.
+	// leaderClock is the leader's time when it proposed the entry. Delays count from it, because
+	// the leader waits by that clock. now is the time to record: leaderClock, or the previous
+	// entry's time if that is later.
 	leaderClock, now job.Time
-	// actor and namespace are those of the command that is applied; "" for nobody, and for
-	// the default one.
+	// actor and namespace belong to the current command. They are "" for an unknown actor and for
+	// the default namespace.
 	actor, namespace string
-	events           []job.Event
+
+	events  eventBuffer
+	batches batchEditor
+	dedup   dedupKeys
+	logs    jobLogs
+
 	followUps
-	idleSchedules   []job.Key   // schedules with a queued tick that have no open job any more
-	openBatch       *job.Batch  // see changing
-	batchesToCheck  []job.ID    // batches that may have ended with the command
-	fatalErr        error       // why a row can't be read; the process must stop
-	verifyRequested bool        // somebody wants the hash of the state after the entry
-	feedEntry       *feed.Entry // the events, once the entry is complete
-	// replacedSpecBytes is how many bytes of specs only the events still keep.
-	replacedSpecBytes int
+	idleSchedules []job.Key // schedules with a queued tick whose last open job has finished
+
+	fatalErr          error // a row could not be read, so the node must stop
+	verifyRequested   bool  // the entry contains a Verify command
+	replacedSpecBytes int   // size of the job specs that only the events still refer to
+}
+
+// newEntryApplier prepares to apply the entry at a log index. It collects events in eventBuf.
+func newEntryApplier(s *state, index uint64, leaderClock job.Time, eventBuf []job.Event) entryApplier {
+	// Recorded times never decrease, even if a leader's clock is behind or was set back.
+	now := max(leaderClock, s.lastTime)
+	return entryApplier{
+		state: s, index: index, leaderClock: leaderClock, now: now,
+		events:  eventBuffer{index: index, now: now, list: eventBuf[:0]},
+		batches: batchEditor{table: s.tables.Batches},
+		dedup:   dedupKeys{table: s.tables.Keys, now: now},
+		logs:    jobLogs{s},
+	}
 }
 
 // rejection is an error that becomes the result of a command: a precondition was
@@ -53,7 +67,7 @@ func (a *entryApplier) applyItems(items []command.Item) ([]command.Result, error
 			return nil, fmt.Errorf("apply entry %d, item %d: %w", a.index, i, err)
 		}
 	}
-	a.storeOpenBatch()
+	a.batches.store()
 	return results, nil
 }
 
@@ -152,47 +166,26 @@ func (a *entryApplier) storeJob(old, next *job.Job) {
 	a.tables.Jobs.Put(next.ID, next)
 }
 
-// eventSubject is that of an event about something with a key.
-func eventSubject(t job.EventType, key job.Key) job.Subject {
-	namespace, name := key.Split()
-	return job.Subject{Kind: t.Kind(), Namespace: cmp.Or(namespace, job.DefaultNamespace), Name: name}
+// nextRev returns the revision that follows rev for the job or operation with the given ID. A row
+// from before the base skips the revisions that it may have had in a discarded history.
+func (s *state) nextRev(id job.ID, rev uint64) uint64 {
+	if base := s.activeSettings.RestoreIndex; uint64(id) <= base { //nolint:gosec // IDs are positive
+		return max(rev+1, base)
+	}
+	return rev + 1
 }
 
-// emit appends an event about a resource to the feed, with a sentence about it.
-func (a *entryApplier) emit(t job.EventType, key job.Key, text string) *job.Event {
-	a.events = append(a.events, job.Event{
-		ID:      a.nextEventID(),
-		Time:    a.now,
-		Type:    t,
-		Subject: eventSubject(t, key),
-		Detail:  record.TruncateDetail(text),
-	})
-	return &a.events[len(a.events)-1]
-}
-
-// emitJob appends an event about a job.
-func (a *entryApplier) emitJob(t job.EventType, j *job.Job) *job.Event {
-	a.events = append(a.events, job.Event{
-		ID:      a.nextEventID(),
-		Time:    a.now,
-		Type:    t,
-		Subject: job.Subject{Kind: job.KindJob, Namespace: cmp.Or(j.Namespace, job.DefaultNamespace), ID: j.ID},
-		Job:     j.ID,
-		JobType: j.Type,
-		Queue:   j.Queue,
-		State:   j.State,
-		Row:     j,
-	})
-	return &a.events[len(a.events)-1]
-}
-
-func (a *entryApplier) nextEventID() job.EventID {
-	return job.EventID{Index: a.index, N: uint32(len(a.events))} //nolint:gosec // bounded by the entry
-}
-
-// emitAttempt appends an event about the newest attempt of a job.
-func (a *entryApplier) emitAttempt(t job.EventType, j *job.Job) *job.Event {
-	e := a.emitJob(t, j)
-	e.Fence, e.Attempt, e.Agent = j.Fence, j.Attempt(), j.Agent
-	return e
+// appendTrail appends a log index. Versions of a row share the array behind it: each
+// grows from the newest only, into room that older ones do not look at.
+func appendTrail(t []uint64, index uint64) []uint64 {
+	if n := len(t); n > 0 && t[n-1] == index {
+		return t
+	}
+	if len(t) >= job.MaxEventIndexes {
+		t = slices.Clone(t[len(t)-job.MaxEventIndexes+1:])
+	}
+	if t == nil {
+		t = make([]uint64, 0, 4)
+	}
+	return append(t, index)
 }

@@ -44,7 +44,7 @@ func (a *entryApplier) setAgent(c *command.SetAgent) error {
 	}
 	a.recordConnection(old, &next)
 	a.tables.Agents.Put(next.Key(), &next)
-	a.emit(t, next.Key(), next.Status.String())
+	a.events.emit(t, next.Key(), next.Status.String())
 	return nil
 }
 
@@ -100,7 +100,7 @@ func (a *entryApplier) agentGone(c *command.AgentGone) error {
 	}
 	a.appendAgentHistory(&next, next.Status.String(), disconnectReasons[next.Status])
 	a.tables.Agents.Put(next.Key(), &next)
-	a.emit(job.AgentGone, next.Key(), next.Status.String())
+	a.events.emit(job.AgentGone, next.Key(), next.Status.String())
 	return nil
 }
 

@@ -30,7 +30,7 @@ func (a *entryApplier) updateAgents(ids []string, r *command.Result, e job.Event
 		a.appendAgentHistory(&next, agentHistoryVerbs[e], detail)
 		a.tables.Agents.Put(next.Key(), &next)
 		r.Count++
-		a.emit(e, next.Key(), detail)
+		a.events.emit(e, next.Key(), detail)
 	}
 	return nil
 }

@@ -24,14 +24,14 @@ func (a *entryApplier) dispatchJob(c *command.Dispatch, r *command.Result) error
 		return reject(job.Errorf(job.Conflict, "job_moved", "job %d is in queue %s now", old.ID, old.Queue))
 	}
 	if len(old.Attempts) >= job.MaxAttemptsKept {
-		if err := a.deleteLog(old.ID, &old.Attempts[0]); err != nil {
+		if err := a.logs.delete(old.ID, &old.Attempts[0]); err != nil {
 			return err
 		}
 	}
 	j := new(*old)
 	a.openAttempt(j, &c.Assign)
 	a.storeJob(old, j)
-	a.emitAttempt(job.JobDispatched, j)
+	a.events.emitAttempt(job.JobDispatched, j)
 	r.Job, r.Dispatched = j.ID, true
 	return nil
 }
@@ -100,7 +100,7 @@ func (a *entryApplier) startAttempt(c *command.Start, r *command.Result) error {
 	j := new(*old)
 	j.State = job.Running
 	a.storeJob(old, j)
-	a.emitAttempt(job.JobStarted, j)
+	a.events.emitAttempt(job.JobStarted, j)
 	r.Job = j.ID
 	return nil
 }
@@ -121,7 +121,7 @@ func (a *entryApplier) recordProgress(c *command.Progress, r *command.Result) er
 	}
 	j.Progress = &p
 	a.storeJob(old, j)
-	a.emitAttempt(job.JobProgressed, j).Detail = record.TruncateDetail(p.Message)
+	a.events.emitAttempt(job.JobProgressed, j).Detail = record.TruncateDetail(p.Message)
 	r.Job = j.ID
 	return nil
 }
@@ -174,7 +174,7 @@ func (a *entryApplier) finishAttempt(c *command.Finish, r *command.Result) error
 	j.Attempts = slices.Clone(old.Attempts)
 	a.closeAttempt(j, c)
 	if c.LogSeq > 0 {
-		if err := a.markMissingLogTail(j, c.LogSeq); err != nil {
+		if err := a.logs.markMissingTail(j, c.LogSeq, a.now); err != nil {
 			return err
 		}
 	}
@@ -191,7 +191,7 @@ func (a *entryApplier) finishAttempt(c *command.Finish, r *command.Result) error
 	a.storeOutcome(j, c)
 	a.assignErrorGroup(j, c.ErrorPattern)
 	a.storeJob(old, j)
-	e := a.emitAttempt(finishEventType(c.Outcome, next), j)
+	e := a.events.emitAttempt(finishEventType(c.Outcome, next), j)
 	if c.Error != nil {
 		e.Detail = record.TruncateDetail(c.Error.Message)
 	}

@@ -80,15 +80,15 @@ func (a *entryApplier) checkBatchJobs(batch job.ID, jobs []command.Submit) error
 
 // insertBatch stores a batch that was not there, and has its parent wait for it.
 func (a *entryApplier) insertBatch(b *job.Batch) error {
-	a.storeOpenBatch()
-	a.openBatch = b
+	a.batches.store()
+	a.batches.open = b
 	a.tables.Batches.AddToTotals(b, 1)
-	a.emitBatch(job.BatchSubmitted, b, b.Description)
-	a.scheduleBatchCheck(b)
+	a.events.emitBatch(job.BatchSubmitted, b, b.Description)
+	a.batches.scheduleCheck(b)
 	if b.Parent == 0 {
 		return nil
 	}
-	parent, err := a.editBatch(b.Parent)
+	parent, err := a.batches.edit(b.Parent)
 	if parent != nil {
 		parent.Batches.Unfinished++
 	}
@@ -99,7 +99,7 @@ func (a *entryApplier) insertBatch(b *job.Batch) error {
 // nothing from them: a closed one only takes what an attempt of one of its jobs adds, and
 // such a job keeps it from ending.
 func (a *entryApplier) requireAcceptingBatch(id job.ID, from *command.Attempt) (*job.Batch, error) {
-	b, err := a.findBatch(id)
+	b, err := a.batches.find(id)
 	switch {
 	case err != nil:
 		return nil, err
@@ -165,7 +165,7 @@ func (a *entryApplier) checkSameBatch(c *command.Submit, id job.ID) error {
 // requireBatch reads a batch of the command's namespace; the error is a refusal when there is
 // none.
 func (a *entryApplier) requireBatch(id job.ID) (*job.Batch, error) {
-	b, err := a.findBatch(id)
+	b, err := a.batches.find(id)
 	if err == nil && (b == nil || b.Namespace != a.namespace) {
 		err = reject(errNoBatch(id))
 	}
@@ -178,14 +178,14 @@ func (a *entryApplier) closeBatch(c *command.CloseBatch) error {
 	if err != nil || old.State != job.BatchOpen {
 		return err
 	}
-	b, err := a.editBatch(c.Batch)
+	b, err := a.batches.edit(c.Batch)
 	if err != nil {
 		return err
 	}
 	b.ClosedAt = a.now
-	a.setBatchState(b, job.BatchRunning)
-	a.emitBatch(job.BatchClosed, b, "")
-	a.scheduleBatchCheck(b)
+	a.batches.setState(b, job.BatchRunning)
+	a.events.emitBatch(job.BatchClosed, b, "")
+	a.batches.scheduleCheck(b)
 	return nil
 }
 
@@ -200,7 +200,7 @@ func (a *entryApplier) cancelBatch(c *command.CancelBatch) error {
 	case old.State.Ended():
 		return reject(job.Errorf(job.Conflict, "batch_ended", "batch %d has ended: it is %s", c.Batch, old.State))
 	}
-	b, err := a.editBatch(c.Batch)
+	b, err := a.batches.edit(c.Batch)
 	if err != nil {
 		return err
 	}
@@ -208,15 +208,15 @@ func (a *entryApplier) cancelBatch(c *command.CancelBatch) error {
 		b.ClosedAt = a.now
 	}
 	b.CancelReason = c.Reason
-	a.setBatchState(b, job.BatchCancelling)
-	a.emitBatch(job.BatchCancelRequested, b, c.Reason)
-	a.scheduleBatchCheck(b)
+	a.batches.setState(b, job.BatchCancelling)
+	a.events.emitBatch(job.BatchCancelRequested, b, c.Reason)
+	a.batches.scheduleCheck(b)
 	return nil
 }
 
 // deleteBatches removes batches that have ended.
 func (a *entryApplier) deleteBatches(c *command.DeleteBatches, r *command.Result) error {
-	a.storeOpenBatch()
+	a.batches.store()
 	for _, id := range c.Batches {
 		b, err := a.tables.Batches.Get(context.Background(), id)
 		if err != nil {
@@ -230,15 +230,9 @@ func (a *entryApplier) deleteBatches(c *command.DeleteBatches, r *command.Result
 		}
 		a.tables.Batches.Remove(id)
 		a.tables.Batches.AddToTotals(b, -1)
-		a.emitBatch(job.BatchDeleted, b, "")
+		a.events.emitBatch(job.BatchDeleted, b, "")
 		r.Count++
 	}
 	r.Jobs = slices.Clone(c.Batches) // of use to a request that is repeated
 	return nil
-}
-
-// emitBatch appends an event about a batch.
-func (a *entryApplier) emitBatch(t job.EventType, b *job.Batch, text string) {
-	e := a.emit(t, job.KeyOf(b.Namespace, ""), text)
-	e.Subject.ID = b.ID
 }

@@ -3,6 +3,7 @@ package fsm
 import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 )
 
@@ -45,4 +46,20 @@ func (a *entryApplier) trimFeed(c *command.TrimFeed) error {
 func (a *entryApplier) requestVerification(*command.Verify) error {
 	a.verifyRequested = true
 	return nil
+}
+
+// startRecovered makes this entry's index the base. It does for a recovery what backupToSnapshot does
+// for a restore.
+func (a *entryApplier) startRecovered() {
+	a.lastID = max(a.lastID, job.ID(a.index)) //nolint:gosec // see maxRestorableID
+	a.feedTrimmed = a.index
+	if a.schema < schema.Settings {
+		return
+	}
+	next := new(*a.tables.SettingsRow())
+	next.RestoreIndex = a.index
+	// Agents may still run attempts that only the lost nodes knew about.
+	next.RestoredAt, next.RestoreHold = a.leaderClock, max(a.activeSettings.LongestLease, next.RestoreHoldRemaining(a.leaderClock))
+	a.tables.Settings.Put(record.SettingsKey, next)
+	a.activeSettings = next.Settings()
 }

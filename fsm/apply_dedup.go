@@ -1,75 +1,12 @@
 package fsm
 
 import (
-	"context"
-	"encoding/binary"
 	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
 )
-
-// A job that is unique, debounced or collecting holds a key, its claim, by which newer
-// submissions find it. Claims are rows beside those of the idempotency keys: there is one
-// exactly as long as a job holds it, and a job names its own (job.Relations).
-
-// retainsDedupKey reports whether a job that has a claim keeps it in the state that it is in.
-func retainsDedupKey(j *job.Job) bool {
-	if u := j.Unique; u != nil {
-		return u.Period > 0 || u.BlocksDuplicatesIn(j.State)
-	}
-	return j.State == job.Scheduled
-}
-
-func hasDedupKey(j *job.Job) bool { return j.Relations != nil && j.Relations.DedupKey != "" }
-
-// acquireDedupKey gives a job that is not stored yet the key by which others meet it.
-func (a *entryApplier) acquireDedupKey(j *job.Job) {
-	ties := job.CopyRelations(j)
-	ties.DedupKey = record.DedupKey(j.Spec)
-	job.SetRelations(j, ties)
-	row := &record.KeyRow{Job: j.ID}
-	if until := record.DedupKeyExpiry(j); until != 0 {
-		row.Hash = binary.BigEndian.AppendUint64(nil, uint64(until)) //nolint:gosec // not negative
-	}
-	a.tables.Keys.Put(job.KeyOf(j.Namespace, ties.DedupKey), row)
-}
-
-// releaseDedupKey takes the key from a job that is not stored yet.
-func (a *entryApplier) releaseDedupKey(j *job.Job) {
-	ties := job.CopyRelations(j)
-	a.tables.Keys.Remove(job.KeyOf(j.Namespace, ties.DedupKey))
-	ties.DedupKey = ""
-	job.SetRelations(j, ties)
-}
-
-// deleteDedupKey frees the key of a job that is deleted. One that was unique for a period may
-// have lost it to another.
-func (a *entryApplier) deleteDedupKey(j *job.Job) error {
-	if !hasDedupKey(j) {
-		return nil
-	}
-	key := job.KeyOf(j.Namespace, j.Relations.DedupKey)
-	row, err := a.tables.Keys.Get(context.Background(), key)
-	if err == nil && row != nil && row.Job == j.ID {
-		a.tables.Keys.Remove(key)
-	}
-	return err
-}
-
-// dedupKeyHolder returns the job that has the claim of a submission, zero when none has.
-func (a *entryApplier) dedupKeyHolder(namespace string, s *job.Spec) (job.ID, error) {
-	claim := record.DedupKey(s)
-	if claim == "" {
-		return 0, nil
-	}
-	row, err := a.tables.Keys.Get(context.Background(), job.KeyOf(namespace, claim))
-	if err != nil || row == nil || row.ExpiresAt() != 0 && row.ExpiresAt() <= a.now {
-		return 0, err
-	}
-	return row.Job, nil
-}
 
 func errNotUnique(id job.ID, format string, args ...any) error {
 	e := job.Errorf(job.Conflict, "not_unique", "job %d is the same, and %s", id, fmt.Sprintf(format, args...)).
@@ -80,7 +17,7 @@ func errNotUnique(id job.ID, format string, args ...any) error {
 
 // checkUniqueConflict refuses a submission when a job that it can't join is in its way.
 func (a *entryApplier) checkUniqueConflict(s *job.Spec) error {
-	id, err := a.dedupKeyHolder(a.namespace, s)
+	id, err := a.dedup.holder(a.namespace, s)
 	if err != nil || id == 0 || s.Unique == nil || s.Unique.OnConflict == job.ConflictReturn {
 		return err
 	}
@@ -110,7 +47,7 @@ type duplicateMatch struct {
 
 // findDuplicate says what becomes of a submission that was not refused. It changes nothing.
 func (a *entryApplier) findDuplicate(s *job.Spec) (m duplicateMatch, err error) {
-	id, err := a.dedupKeyHolder(a.namespace, s)
+	id, err := a.dedup.holder(a.namespace, s)
 	if err != nil || id == 0 {
 		return m, err
 	}
@@ -148,7 +85,7 @@ func (a *entryApplier) mergeIntoDuplicate(c *command.Submit, r *command.Result) 
 		a.replaceJob(m.existing, c)
 	default:
 		j := new(*m.existing)
-		a.releaseDedupKey(j) // its successor gets the key
+		a.dedup.release(j) // its successor gets the key
 		a.tables.Jobs.Put(j.ID, j)
 		return j.ID, nil
 	}
@@ -183,7 +120,7 @@ func (a *entryApplier) replaceJob(old *job.Job, c *command.Submit) {
 		a.makeReady(j)
 	}
 	a.storeJob(old, j)
-	e := a.emitJob(job.JobMerged, j)
+	e := a.events.emitJob(job.JobMerged, j)
 	e.Detail = "a newer submission has taken its place"
 	if j.Queue != old.Queue {
 		e.FromQueue = old.Queue
@@ -204,18 +141,18 @@ func (a *entryApplier) collectPayload(old *job.Job, payload job.JSON) bool {
 	full := !fits || old.Collect == nil || n >= old.Collect.Max
 	if full {
 		if a.makeReady(j); j.Paused != nil { // it gathers no more
-			a.releaseDedupKey(j)
+			a.dedup.release(j)
 			j.MutableSpec().Payload, j.Collected = record.CollectedPayload(j.Collected), nil
 		}
 	}
 	a.storeJob(old, j)
 	if fits {
-		e := a.emitJob(job.JobMerged, j)
+		e := a.events.emitJob(job.JobMerged, j)
 		e.Detail = fmt.Sprintf("it has collected %d payloads", n)
 		e.Row = nil // there is one such event for each of them, and the row may be large
 	}
 	if j.State == job.Pending {
-		a.emitJob(job.JobReady, j)
+		a.events.emitJob(job.JobReady, j)
 	}
 	return fits
 }

@@ -59,7 +59,7 @@ func (a *entryApplier) updateRelations(old, next *job.Job) {
 	}
 	switch {
 	case hasDedupKey(next) && !retainsDedupKey(next):
-		a.releaseDedupKey(next)
+		a.dedup.release(next)
 	case next.Unique != nil && next.Unique.Period == 0 && !hasDedupKey(next) && retainsDedupKey(next):
 		a.reclaimCandidates = append(a.reclaimCandidates, next.ID)
 	}
@@ -139,22 +139,13 @@ func (a *entryApplier) reacquireDedupKey(id job.ID) error {
 	if err != nil || old == nil || hasDedupKey(old) || !retainsDedupKey(old) {
 		return err
 	}
-	if other, err := a.dedupKeyHolder(old.Namespace, old.Spec); err != nil || other != 0 {
+	if other, err := a.dedup.holder(old.Namespace, old.Spec); err != nil || other != 0 {
 		return err
 	}
 	j := new(*old)
-	a.acquireDedupKey(j)
+	a.dedup.acquire(j)
 	a.tables.Jobs.Put(j.ID, j)
 	return nil
-}
-
-// findSuccessor returns the job that keeps one which has ended from being run again, because
-// both are unique by the same; zero when none does.
-func (a *entryApplier) findSuccessor(j *job.Job) (job.ID, error) {
-	if j.Unique == nil || j.Unique.Period > 0 || hasDedupKey(j) || !j.State.Terminal() {
-		return 0, nil
-	}
-	return a.dedupKeyHolder(j.Namespace, j.Spec)
 }
 
 // notifyDependents tells the jobs that wait for one that it has ended.
@@ -165,7 +156,7 @@ func (a *entryApplier) notifyDependents(id job.ID) error {
 	}
 	ties := job.CopyRelations(done)
 	a.notifyingJob = id
-	for len(ties.Dependents) > 0 && a.notifyCost < maxNotifiedPerEntry && a.unlinkedBytes <= maxUnlinkedBytes {
+	for len(ties.Dependents) > 0 && a.notifyCost+a.batches.cost < maxNotifiedPerEntry && a.unlinkedBytes <= maxUnlinkedBytes {
 		next := ties.Dependents[0]
 		ties.Dependents = ties.Dependents[1:]
 		waits, err := a.notifyDependent(next, done)
@@ -184,7 +175,7 @@ func (a *entryApplier) notifyDependents(id job.ID) error {
 	job.SetRelations(j, ties)
 	if rest := len(ties.Dependents); rest > 0 {
 		j.EventIndexes = appendTrail(j.EventIndexes, a.index)
-		a.emitJob(job.JobReleasingDependents, j).Detail = fmt.Sprintf("%d more jobs wait to hear of its end", rest)
+		a.events.emitJob(job.JobReleasingDependents, j).Detail = fmt.Sprintf("%d more jobs wait to hear of its end", rest)
 	}
 	a.tables.Jobs.Put(id, j)
 	return nil
@@ -224,7 +215,7 @@ func (a *entryApplier) notifyDependent(id job.ID, done *job.Job) (waits bool, er
 		}
 	}
 	a.storeJob(old, j)
-	a.emitJob(event, j).Detail = text
+	a.events.emitJob(event, j).Detail = text
 	return waits, nil
 }
 
@@ -374,7 +365,7 @@ func (a *entryApplier) linkNewJob(j *job.Job, behind job.ID, done []job.ID) erro
 	}
 	a.startMergeWindow(j)
 	if j.Deduplicates() && retainsDedupKey(j) {
-		a.acquireDedupKey(j)
+		a.dedup.acquire(j)
 	}
 	return nil
 }

@@ -29,8 +29,8 @@ func (a *entryApplier) extendDigest(term uint64, results []command.Result) {
 			}
 		}
 	}
-	for i := range a.events {
-		e := &a.events[i]
+	for i := range a.events.list {
+		e := &a.events.list[i]
 		sum = sum.add(uint64(e.Type)<<8 | uint64(e.State)).add(uint64(e.Subject.ID)).add(uint64(e.Fence))
 		if e.Row != nil {
 			sum = sum.add(e.Row.Rev)

@@ -84,11 +84,11 @@ func TestDigestHistory(t *testing.T) {
 
 // BenchmarkDigest measures the digest's share of BenchmarkApply: three results and three events per job.
 func BenchmarkDigest(b *testing.B) {
-	a := entryApplier{state: new(state), events: make([]job.Event, 3*jobsPerEntry)}
-	for i := range a.events {
-		a.events[i].Row = new(job.Job)
+	a := entryApplier{state: new(state), events: eventBuffer{list: make([]job.Event, 3*jobsPerEntry)}}
+	for i := range a.events.list {
+		a.events.list[i].Row = new(job.Job)
 	}
-	results := make([]command.Result, len(a.events))
+	results := make([]command.Result, len(a.events.list))
 	for b.Loop() {
 		a.extendDigest(1, results)
 	}

@@ -25,7 +25,7 @@ func (a *entryApplier) markJobsReady(c *command.Ready, r *command.Result) error 
 		j := new(*old)
 		j.State = job.Pending
 		a.storeJob(old, j)
-		a.emitJob(job.JobReady, j)
+		a.events.emitJob(job.JobReady, j)
 		r.Count++
 	}
 	return nil
@@ -58,14 +58,14 @@ func (a *entryApplier) cancelJob(c *command.Cancel, r *command.Result) error {
 	case job.TransitionAllowed(old.State, job.ActCancel, job.Cancelled):
 		j.State, j.FinishedAt = job.Cancelled, a.now
 		a.storeJob(old, j)
-		a.emitJob(job.JobCancelled, j).Detail = record.TruncateDetail(c.Reason)
+		a.events.emitJob(job.JobCancelled, j).Detail = record.TruncateDetail(c.Reason)
 	case job.TransitionAllowed(old.State, job.ActCancel, old.State):
 		if old.CancelRequested {
 			return nil // once is enough
 		}
 		j.CancelRequested = true
 		a.storeJob(old, j)
-		a.emitAttempt(job.JobCancelRequested, j).Detail = record.TruncateDetail(c.Reason)
+		a.events.emitAttempt(job.JobCancelRequested, j).Detail = record.TruncateDetail(c.Reason)
 	default:
 		return reject(job.WrongStateError(c.Job, old.State, job.ActCancel))
 	}
@@ -87,7 +87,7 @@ func (a *entryApplier) expireJob(c *command.Expire, r *command.Result) error {
 	j := new(*old)
 	j.State, j.FinishedAt = job.Expired, a.now
 	a.storeJob(old, j)
-	a.emitJob(job.JobExpired, j)
+	a.events.emitJob(job.JobExpired, j)
 	r.Job = j.ID
 	return nil
 }
@@ -110,7 +110,7 @@ func (a *entryApplier) retryJob(c *command.Retry, r *command.Result) error {
 	if old.Unadmitted {
 		return errUnadmitted(old)
 	}
-	other, err := a.findSuccessor(old)
+	other, err := a.dedup.successor(old)
 	if err == nil && other != 0 {
 		err = errNotUnique(other, "has taken the place of job %d", old.ID)
 	}
@@ -122,7 +122,7 @@ func (a *entryApplier) retryJob(c *command.Retry, r *command.Result) error {
 		return err
 	}
 	a.storeJob(old, j)
-	a.emitJob(job.JobRetried, j)
+	a.events.emitJob(job.JobRetried, j)
 	r.Job = j.ID
 	return nil
 }
@@ -163,7 +163,7 @@ func (a *entryApplier) promoteJob(c *command.Promote, r *command.Result) error {
 	j := new(*old)
 	j.State, j.ReadyAt = job.Pending, a.now
 	a.storeJob(old, j)
-	a.emitJob(job.JobPromoted, j)
+	a.events.emitJob(job.JobPromoted, j)
 	r.Job = j.ID
 	return nil
 }
@@ -180,7 +180,7 @@ func (a *entryApplier) redriveJobs(c *command.Redrive, r *command.Result) error 
 		if old == nil || old.Namespace != a.namespace || old.RunStep != nil || old.Unadmitted || !job.TransitionAllowed(old.State, job.ActRedrive, job.Pending) {
 			continue
 		}
-		if other, err := a.findSuccessor(old); err != nil || other != 0 {
+		if other, err := a.dedup.successor(old); err != nil || other != 0 {
 			if err != nil {
 				return err
 			}
@@ -198,7 +198,7 @@ func (a *entryApplier) redriveJobs(c *command.Redrive, r *command.Result) error 
 			j.MutableSpec().Queue = c.Queue
 		}
 		a.storeJob(old, j)
-		a.emitJob(job.JobRedriven, j)
+		a.events.emitJob(job.JobRedriven, j)
 		r.Count++
 		if err := a.drainFollowUps(); err != nil { // the next one may be the same
 			return err
@@ -222,11 +222,11 @@ func (a *entryApplier) deleteJobs(c *command.Delete, r *command.Result) error {
 			continue // others wait until it has been run again
 		}
 		for i := range old.Attempts {
-			if err := a.deleteLog(id, &old.Attempts[i]); err != nil {
+			if err := a.logs.delete(id, &old.Attempts[i]); err != nil {
 				return err
 			}
 		}
-		if err := a.deleteDedupKey(old); err != nil {
+		if err := a.dedup.delete(old); err != nil {
 			return err
 		}
 		if old.IdempotencyKey != "" {
@@ -234,7 +234,7 @@ func (a *entryApplier) deleteJobs(c *command.Delete, r *command.Result) error {
 		}
 		a.updateCounters(old, nil)
 		a.tables.Jobs.Remove(id)
-		e := a.emitJob(job.JobDeleted, old)
+		e := a.events.emitJob(job.JobDeleted, old)
 		e.State, e.Row = 0, nil
 		r.Count++
 	}

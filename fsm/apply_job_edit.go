@@ -34,7 +34,7 @@ func (a *entryApplier) setJob(c *command.SetJob, r *command.Result) error {
 			WithHint("give it an earlier time, or submit it anew"))
 	}
 	a.storeJob(old, j)
-	e := a.emitJob(job.JobChanged, j)
+	e := a.events.emitJob(job.JobChanged, j)
 	e.Detail = record.TruncateDetail(strings.Join(what, ", "))
 	if j.Queue != old.Queue {
 		e.FromQueue = old.Queue

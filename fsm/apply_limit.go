@@ -50,7 +50,7 @@ func (a *entryApplier) setLimit(c *command.SetLimit, r *command.Result) error {
 	}
 	next.Rev, next.UpdatedAt, next.UpdatedBy = a.index, a.now, a.actor
 	a.putLimit(&next)
-	a.emit(job.LimitSet, next.ID(), next.Summary())
+	a.events.emit(job.LimitSet, next.ID(), next.Summary())
 	r.Existing = old != nil && old.Declared()
 	return nil
 }
@@ -103,7 +103,7 @@ func (a *entryApplier) pauseLimit(c *command.PauseLimit) error {
 	if !c.Paused {
 		next.Paused = nil
 		a.putLimit(next)
-		a.emit(job.LimitResumed, next.ID(), "")
+		a.events.emit(job.LimitResumed, next.ID(), "")
 		return nil
 	}
 	next.Paused = &job.Pause{At: a.now, By: a.actor, Reason: c.Reason, Until: c.Until}
@@ -111,7 +111,7 @@ func (a *entryApplier) pauseLimit(c *command.PauseLimit) error {
 		next.Paused.At = old.Paused.At
 	}
 	a.putLimit(next)
-	a.emit(job.LimitPaused, next.ID(), c.Reason)
+	a.events.emit(job.LimitPaused, next.ID(), c.Reason)
 	return nil
 }
 
@@ -138,7 +138,7 @@ func (a *entryApplier) deleteLimit(c *command.DeleteLimit) error {
 		return err
 	}
 	a.putLimit(&job.Limit{Namespace: a.namespace, Key: c.Key, Paused: old.Paused, Rev: a.index})
-	a.emit(job.LimitDeleted, id, "")
+	a.events.emit(job.LimitDeleted, id, "")
 	return nil
 }
 

@@ -82,9 +82,9 @@ func (a *entryApplier) recordLocalTick(s *job.Schedule, c *command.LocalTick) er
 	a.appendTickHistory(s, t)
 
 	// No event shows the job waiting or dispatched: the scheduler would give it to an agent.
-	a.emitJob(job.JobSubmitted, j)
-	a.emitFired(s, j)
-	e := a.emitAttempt(finishEventType(0, j.State), j)
+	a.events.emitJob(job.JobSubmitted, j)
+	a.events.emitFired(s, j)
+	e := a.events.emitAttempt(finishEventType(0, j.State), j)
 	if j.Error != nil {
 		e.Detail = record.TruncateDetail(j.Error.Message)
 	}
@@ -112,7 +112,7 @@ func (a *entryApplier) insertLocalJob(s *job.Schedule, c *command.LocalTick) (*j
 	shortenOldErrors(j.Attempts)
 	last := &j.Attempts[len(j.Attempts)-1]
 	j.Result, j.ResultBytes, j.Error = c.Result, c.ResultBytes, last.Error
-	w := logWriter{entryApplier: a, head: new(record.LogHead), fence: j.Fence}
+	w := logWriter{state: a.state, head: new(record.LogHead), fence: j.Fence}
 	for _, line := range c.Lines {
 		if err := w.addLine(line); err != nil {
 			return nil, err

@@ -75,7 +75,7 @@ func (a *entryApplier) setNamespace(c *command.SetNamespace, r *command.Result) 
 		}
 	}
 	a.tables.Namespaces.Put(key, next)
-	a.emit(job.NamespaceSet, key, c.Description).Subject.Namespace = ""
+	a.events.emit(job.NamespaceSet, key, c.Description).Subject.Namespace = ""
 	return nil
 }
 
@@ -106,7 +106,7 @@ func (a *entryApplier) deleteNamespace(c *command.DeleteNamespace) error {
 	tables.RemoveWhere(a.tables.Twins, func(x *job.Twin) bool { return x.Namespace == c.Name })
 	a.pausedKeys = nil
 	a.tables.Namespaces.Remove(key)
-	a.emit(job.NamespaceDeleted, key, "").Subject.Namespace = ""
+	a.events.emit(job.NamespaceDeleted, key, "").Subject.Namespace = ""
 	return nil
 }
 

@@ -32,14 +32,9 @@ func (a *entryApplier) startOperation(c *command.StartOperation, r *command.Resu
 		State: job.OperationRunning, Rev: 1, CreatedAt: a.now, CreatedBy: a.actor, MaxJobID: a.lastID - 1, Total: c.Total, TotalIsLowerBound: c.AtLeast,
 	}
 	a.tables.Operations.Put(o.Key(), o)
-	a.emitOperation(job.OperationStarted, o, fmt.Sprintf("%s %s", o.Action, o.Filter))
+	a.events.emitOperation(job.OperationStarted, o, fmt.Sprintf("%s %s", o.Action, o.Filter))
 	r.Job = o.ID
 	return nil
-}
-
-func (a *entryApplier) emitOperation(t job.EventType, o *job.Operation, text string) {
-	e := a.emit(t, job.KeyOf(o.Namespace, ""), text)
-	e.Subject.ID = o.ID
 }
 
 // requireRunningOperation reads an operation of the command's namespace that is running.
@@ -100,9 +95,9 @@ func (a *entryApplier) applyOperationToJob(o *job.Operation, id job.ID) error {
 	var err error
 	switch o.Action {
 	case job.BulkCancel:
-		before := len(a.events)
+		before := len(a.events.list)
 		err = a.cancelJob(&command.Cancel{Job: id, Reason: job.TruncateReason(o.Reason)}, &r)
-		r.Count = len(a.events) - before // it may have been asked to stop already
+		r.Count = len(a.events.list) - before // it may have been asked to stop already
 	case job.BulkRetry:
 		err = a.retryJob(&command.Retry{Job: id}, &r)
 	case job.BulkRedrive:
@@ -151,7 +146,7 @@ func (a *entryApplier) finishOperation(o *job.Operation, s job.OperationState) {
 	if o.Error != "" {
 		text += "; " + o.Error
 	}
-	a.emitOperation(job.OperationEnded, o, text)
+	a.events.emitOperation(job.OperationEnded, o, text)
 }
 
 // endOperation cancels an operation, or says why it can't go on.

@@ -41,7 +41,7 @@ func (a *entryApplier) pauseJob(c *command.PauseJob, r *command.Result) error {
 		j.Paused.At = old.Paused.At
 	}
 	a.storeJob(old, j)
-	a.emitJob(job.JobPaused, j).Detail = record.TruncateDetail(c.Reason)
+	a.events.emitJob(job.JobPaused, j).Detail = record.TruncateDetail(c.Reason)
 	return nil
 }
 
@@ -53,7 +53,7 @@ func (a *entryApplier) resumeJob(old *job.Job, why string) {
 		j.State = job.Pending
 	}
 	a.storeJob(old, j)
-	a.emitJob(job.JobResumed, j).Detail = why
+	a.events.emitJob(job.JobResumed, j).Detail = why
 }
 
 // makeReady makes a job that is not stored yet ready. One that is paused stays so, and is

@@ -40,7 +40,7 @@ func (a *entryApplier) setQueue(c *command.SetQueue) error {
 	if c.Paused {
 		t = job.QueuePaused
 	}
-	a.emit(t, key, c.Reason)
+	a.events.emit(t, key, c.Reason)
 	return nil
 }
 
@@ -55,7 +55,7 @@ func (a *entryApplier) deleteQueue(c *command.DeleteQueue) error {
 		return reject(err)
 	}
 	a.tables.Queues.Remove(key)
-	a.emit(job.QueueDeleted, key, "")
+	a.events.emit(job.QueueDeleted, key, "")
 	return nil
 }
 

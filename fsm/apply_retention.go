@@ -20,7 +20,7 @@ func (a *entryApplier) setRetention(c *command.SetRetention) error {
 	next := new(*a.tables.Queues.Ensure(key))
 	next.Retention = keep
 	a.tables.Queues.Put(key, next)
-	a.emit(job.QueueSet, key, describeRetention(keep))
+	a.events.emit(job.QueueSet, key, describeRetention(keep))
 	return nil
 }
 
@@ -33,7 +33,7 @@ func (a *entryApplier) setNamespaceRetention(keep *job.Retention) error {
 	next := new(*old)
 	next.Retention = keep
 	a.tables.Namespaces.Put(job.Key(next.Name), next)
-	a.emit(job.NamespaceSet, job.Key(next.Name), describeRetention(keep)).Subject.Namespace = ""
+	a.events.emit(job.NamespaceSet, job.Key(next.Name), describeRetention(keep)).Subject.Namespace = ""
 	return nil
 }
 

@@ -83,7 +83,7 @@ func (a *entryApplier) startRun(c *command.StartRun, r *command.Result) error {
 		a.tables.Keys.Put(key, &record.KeyRow{Job: run.ID, Hash: c.BodyHash})
 	}
 	a.storeRun(nil, run)
-	a.emitRun(job.RunSubmitted, run, run.Workflow)
+	a.events.emitRun(job.RunSubmitted, run, run.Workflow)
 	r.Job = run.ID
 	return a.applyInlineTransition(c.FirstTransition, run.ID, r)
 }
@@ -206,12 +206,6 @@ func (a *entryApplier) checkWorkflowExists(namespace string, spec *job.RunSpec) 
 	return nil
 }
 
-// emitRun appends an event about a run.
-// Its subject has the name of the workflow, too.
-func (a *entryApplier) emitRun(t job.EventType, r *job.Run, text string) {
-	a.emit(t, job.KeyOf(r.Namespace, r.Workflow), text).Subject.ID = r.ID
-}
-
 // appendToInbox appends a message to the inbox of a run. It does nothing if the run was deleted.
 func (a *entryApplier) appendToInbox(id job.ID, m *job.RunMessage, text string) error {
 	old, err := a.tables.Runs.Get(context.Background(), id)
@@ -228,7 +222,7 @@ func (a *entryApplier) appendToInbox(id job.ID, m *job.RunMessage, text string) 
 	}
 	next.Inbox = append(old.Inbox, *m) //nolint:gocritic // versions share the array, of which each sees its own part
 	a.tables.Runs.Put(id, next)
-	a.emitRun(job.RunNotified, next, text)
+	a.events.emitRun(job.RunNotified, next, text)
 	return nil
 }
 
@@ -387,14 +381,14 @@ func (a *entryApplier) advanceRun(c *command.AdvanceRun, r *command.Result) erro
 		return err
 	}
 	if !c.Change.Ended {
-		a.emitRun(job.RunAdvanced, next, transitionDetail(c.Change.Steps, next))
+		a.events.emitRun(job.RunAdvanced, next, transitionDetail(c.Change.Steps, next))
 		return nil
 	}
 	text := next.State.String()
 	if next.Error != nil {
 		text += ": " + next.Error.Message
 	}
-	a.emitRun(job.RunEnded, next, text)
+	a.events.emitRun(job.RunEnded, next, text)
 	return a.notifyParentRun(next)
 }
 
@@ -551,7 +545,7 @@ func (a *entryApplier) deleteRuns(c *command.DeleteRuns, r *command.Result) erro
 			}
 		}
 		a.storeRun(run, nil)
-		a.emitRun(job.RunDeleted, run, "")
+		a.events.emitRun(job.RunDeleted, run, "")
 		r.Count++
 	}
 	r.Jobs = c.Runs // of use to a request that is repeated

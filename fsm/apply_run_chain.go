@@ -178,7 +178,7 @@ func (a *entryApplier) newChildRuns(parent *job.Run, c *command.AdvanceRun) (ch 
 		child := a.newRun(spec, "")
 		child.Chain = link
 		children = append(children, child)
-		a.emitRun(job.RunSubmitted, child, child.Workflow)
+		a.events.emitRun(job.RunSubmitted, child, child.Workflow)
 	}
 	return ch, children, ended, nil
 }

@@ -79,7 +79,7 @@ func (a *entryApplier) setSchedule(c *command.SetSchedule, r *command.Result) er
 	if old == nil {
 		what = "created"
 	}
-	a.emit(job.ScheduleSet, next.Key(), what)
+	a.events.emit(job.ScheduleSet, next.Key(), what)
 	r.Existing = old != nil
 	return nil
 }
@@ -93,7 +93,7 @@ func (a *entryApplier) recordSupersededTicks(old, next *job.Schedule) {
 		t.Action, t.Reason = job.TickPaused, "the schedule was paused, and then got other times"
 		next.Ticks.Paused++
 	}
-	a.emitUnfiredTicks(job.ScheduleSkipped, next, &t)
+	a.events.emitUnfiredTicks(job.ScheduleSkipped, next, &t)
 	a.appendTickHistory(next, t)
 }
 
@@ -117,7 +117,7 @@ func (a *entryApplier) pauseSchedule(c *command.PauseSchedule) error {
 		}
 		if next.Queued != 0 {
 			gone := job.Tick{Planned: next.Queued, Count: 1, Action: job.TickPaused, Reason: "the schedule was paused while the tick waited"}
-			a.emitUnfiredTicks(job.ScheduleSkipped, next, &gone)
+			a.events.emitUnfiredTicks(job.ScheduleSkipped, next, &gone)
 			a.appendTickHistory(next, gone)
 			next.Queued, next.QueuedRun = 0, nil
 			next.Ticks.Paused++
@@ -127,7 +127,7 @@ func (a *entryApplier) pauseSchedule(c *command.PauseSchedule) error {
 		next.PausedThrough = a.leaderClock
 	}
 	a.tables.Schedules.Put(next.Key(), next)
-	a.emit(t, next.Key(), c.Reason)
+	a.events.emit(t, next.Key(), c.Reason)
 	return nil
 }
 
@@ -141,7 +141,7 @@ func (a *entryApplier) deleteSchedule(c *command.DeleteSchedule) error {
 		a.tables.Ticks.Remove(record.TickKey{Schedule: old.Key(), Seq: seq})
 	}
 	a.tables.Schedules.Remove(old.Key())
-	a.emit(job.ScheduleDeleted, old.Key(), "")
+	a.events.emit(job.ScheduleDeleted, old.Key(), "")
 	return nil
 }
 

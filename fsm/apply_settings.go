@@ -33,7 +33,7 @@ func (a *entryApplier) setSettings(c *command.SetSettings) error {
 	}
 	a.tables.Settings.Put(record.SettingsKey, next)
 	a.activeSettings = next.Settings()
-	a.emit(job.SettingsChanged, "", describeSettingsChange(old, next)).Subject.Namespace = "" // they are the cluster's
+	a.events.emit(job.SettingsChanged, "", describeSettingsChange(old, next)).Subject.Namespace = "" // they are the cluster's
 	return nil
 }
 

@@ -54,7 +54,7 @@ func (a *entryApplier) signalJob(c *command.SignalJob, r *command.Result) error 
 		a.consumeSignal(j)
 	}
 	a.storeJob(old, j)
-	a.emitJob(job.JobSignalled, j).Detail = c.Name
+	a.events.emitJob(job.JobSignalled, j).Detail = c.Name
 	r.Job = j.ID
 	return nil
 }

@@ -215,7 +215,7 @@ func (a *entryApplier) insertJob(c *command.Submit, behind job.ID) (id job.ID, d
 	if j.IdempotencyKey != "" {
 		a.tables.Keys.Put(a.namespacedKey(j.IdempotencyKey), &record.KeyRow{Job: j.ID, Hash: c.BodyHash})
 	}
-	a.emitJob(job.JobSubmitted, j)
+	a.events.emitJob(job.JobSubmitted, j)
 	if c.Assign != nil && j.State == job.Pending && a.checkNotPaused(j) == nil {
 		a.openAttempt(j, c.Assign)
 		j.Rev++
@@ -229,9 +229,9 @@ func (a *entryApplier) insertJob(c *command.Submit, behind job.ID) (id job.ID, d
 	a.tables.Jobs.Insert(j.ID, j)
 	switch {
 	case dispatched:
-		a.emitAttempt(job.JobDispatched, j)
+		a.events.emitAttempt(job.JobDispatched, j)
 	case j.State == job.Failed:
-		a.emitJob(job.JobFailed, j).Detail = j.Error.Message
+		a.events.emitJob(job.JobFailed, j).Detail = j.Error.Message
 	}
 	return j.ID, dispatched, nil
 }

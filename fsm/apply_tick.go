@@ -47,7 +47,7 @@ func (a *entryApplier) recordTick(c *command.Tick, r *command.Result) error {
 	case job.TickQueued:
 		a.queueTick(s, c.Planned)
 		s.QueuedRun = c.Run
-		a.emitUnfiredTicks(job.ScheduleQueued, s, &t)
+		a.events.emitUnfiredTicks(job.ScheduleQueued, s, &t)
 		a.appendTickHistory(s, t)
 	case job.TickSkipped, job.TickMissed, job.TickPaused:
 		a.recordUnfiredTicks(s, t)
@@ -71,7 +71,7 @@ func (a *entryApplier) recordUnfiredTicks(s *job.Schedule, t job.Tick) {
 		s.Ticks.Unknown += n
 	default:
 	}
-	a.emitUnfiredTicks(job.ScheduleSkipped, s, &t)
+	a.events.emitUnfiredTicks(job.ScheduleSkipped, s, &t)
 	a.appendTickHistory(s, t)
 }
 
@@ -86,7 +86,7 @@ func (a *entryApplier) skipReason(s *job.Schedule, run *job.RunSpec) (string, er
 			return missing.Message, nil //nolint:nilerr // the tick is skipped, not rejected
 		}
 	}
-	other, err := a.dedupKeyHolder(s.Namespace, &s.Template.Spec)
+	other, err := a.dedup.holder(s.Namespace, &s.Template.Spec)
 	if err != nil || other == 0 {
 		return "", err
 	}
@@ -98,7 +98,7 @@ func (a *entryApplier) skipReason(s *job.Schedule, run *job.RunSpec) (string, er
 func (a *entryApplier) queueTick(s *job.Schedule, planned job.Time) {
 	if s.Queued != 0 {
 		gone := job.Tick{Planned: s.Queued, Count: 1, Action: job.TickSkipped, Reason: "a newer tick took its place while it waited"}
-		a.emitUnfiredTicks(job.ScheduleSkipped, s, &gone)
+		a.events.emitUnfiredTicks(job.ScheduleSkipped, s, &gone)
 		a.appendTickHistory(s, gone)
 		s.Ticks.Skipped++
 	}
@@ -106,26 +106,6 @@ func (a *entryApplier) queueTick(s *job.Schedule, planned job.Time) {
 	if s.Open == 0 {
 		a.idleSchedules = append(a.idleSchedules, s.Key())
 	}
-}
-
-// emitUnfiredTicks appends an event about ticks that made no job, or none yet.
-func (a *entryApplier) emitUnfiredTicks(t job.EventType, s *job.Schedule, x *job.Tick) {
-	text := x.Action.String() + " " + x.Planned.String()
-	if x.Through != 0 {
-		text += " to " + x.Through.String()
-	}
-	switch {
-	case x.AtLeast && x.Count == 1:
-		text += ", at least 1 tick"
-	case x.AtLeast:
-		text += fmt.Sprintf(", at least %d ticks", x.Count)
-	case x.Count > 1:
-		text += fmt.Sprintf(", %d ticks", x.Count)
-	}
-	if x.Reason != "" {
-		text += ": " + x.Reason
-	}
-	a.emit(t, s.Key(), text)
 }
 
 // fireQueuedTicks fires the ticks whose schedules have no open job any more since the last
@@ -186,8 +166,8 @@ func (a *entryApplier) startScheduledRun(s *job.Schedule, planned job.Time, spec
 	run := a.newRun(&own, "")
 	a.namespace = was
 	a.storeRun(nil, run)
-	a.emitRun(job.RunSubmitted, run, run.Workflow)
-	a.emit(job.ScheduleFired, s.Key(), planned.String())
+	a.events.emitRun(job.RunSubmitted, run, run.Workflow)
+	a.events.emit(job.ScheduleFired, s.Key(), planned.String())
 	addOpenJob(s, run.ID)
 	return run.ID
 }
@@ -196,12 +176,12 @@ func (a *entryApplier) startScheduledRun(s *job.Schedule, planned job.Time, spec
 func (a *entryApplier) insertScheduledJob(s *job.Schedule, planned job.Time) job.ID {
 	j := a.newScheduledJob(s, planned)
 	if j.Unique != nil {
-		a.acquireDedupKey(j)
+		a.dedup.acquire(j)
 	}
 	a.updateCounters(nil, j)
 	a.tables.Jobs.Insert(j.ID, j)
-	a.emitJob(job.JobSubmitted, j)
-	a.emitFired(s, j)
+	a.events.emitJob(job.JobSubmitted, j)
+	a.events.emitFired(s, j)
 	addOpenJob(s, j.ID)
 	s.LastJob = j.ID
 	return j.ID
@@ -216,11 +196,6 @@ func (a *entryApplier) newScheduledJob(s *job.Schedule, planned job.Time) *job.J
 		j.Requires = "id=" + s.Agent
 	}
 	return j
-}
-
-func (a *entryApplier) emitFired(s *job.Schedule, j *job.Job) {
-	e := a.emit(job.ScheduleFired, s.Key(), j.Tick.String())
-	e.Job, e.JobType, e.Queue, e.State, e.Row = j.ID, j.Type, j.Queue, j.State, j
 }
 
 // newJobFromTemplate makes the row of a job of a template, with what that leaves to the job's type.
@@ -247,7 +222,7 @@ func (a *entryApplier) runSchedule(c *command.RunSchedule, r *command.Result) er
 			return reject(missing)
 		}
 	}
-	if other, err := a.dedupKeyHolder(old.Namespace, &old.Template.Spec); err != nil || other != 0 {
+	if other, err := a.dedup.holder(old.Namespace, &old.Template.Spec); err != nil || other != 0 {
 		if err == nil {
 			err = errNotUnique(other, "in the way")
 		}

@@ -30,7 +30,7 @@ func (a *entryApplier) changeTwin(c *command.ChangeTwin, r *command.Result) erro
 			event = job.TwinReportedSet
 		}
 		if side.Version == a.index {
-			a.emit(event, next.Key(), fmt.Sprintf("version %d", side.Version))
+			a.events.emit(event, next.Key(), fmt.Sprintf("version %d", side.Version))
 		}
 	}
 	r.Count = len(changed)
@@ -85,7 +85,7 @@ func (a *entryApplier) deleteTwin(c *command.DeleteTwin) error {
 		return reject(ErrNoTwin(id))
 	}
 	a.tables.Twins.Remove(c.Agent)
-	a.emit(job.TwinDeleted, c.Agent, "")
+	a.events.emit(job.TwinDeleted, c.Agent, "")
 	return nil
 }
 

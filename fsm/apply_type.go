@@ -48,7 +48,7 @@ func (a *entryApplier) setType(c *command.SetType, r *command.Result) error {
 	}
 	next.TypeSpec, next.UpdatedBy = c.Spec, a.actor
 	a.tables.Types.Put(next.Key(), next)
-	a.emit(job.TypeSet, next.Key(), what)
+	a.events.emit(job.TypeSet, next.Key(), what)
 	return nil
 }
 
@@ -71,7 +71,7 @@ func (a *entryApplier) deleteType(c *command.DeleteType) error {
 		return err
 	}
 	a.tables.Types.Remove(old.Key())
-	a.emit(job.TypeDeleted, old.Key(), "")
+	a.events.emit(job.TypeDeleted, old.Key(), "")
 	return nil
 }
 
@@ -97,6 +97,6 @@ func (a *entryApplier) pauseType(c *command.PauseType) error {
 		next.PausedAt, next.PauseReason, next.PausedUntil, next.PausedBy = 0, "", 0, ""
 	}
 	a.tables.Types.Put(next.Key(), next)
-	a.emit(event, next.Key(), c.Reason)
+	a.events.emit(event, next.Key(), c.Reason)
 	return nil
 }

@@ -69,7 +69,7 @@ func (a *entryApplier) setWorkflow(c *command.SetWorkflow, r *command.Result) er
 	a.tables.Workflows.Put(next.Key(), next)
 	v := &job.WorkflowVersion{Namespace: a.namespace, Name: c.Name, Version: next.Version, Source: c.Source, CreatedAt: a.now, CreatedBy: a.actor}
 	a.tables.WorkflowVersions.Put(v.Key(), v)
-	a.emit(job.WorkflowSet, next.Key(), fmt.Sprintf("version %d", next.Version))
+	a.events.emit(job.WorkflowSet, next.Key(), fmt.Sprintf("version %d", next.Version))
 	return nil
 }
 
@@ -94,7 +94,7 @@ func (a *entryApplier) deleteWorkflow(c *command.DeleteWorkflow) error {
 		a.tables.WorkflowVersions.Remove(job.VersionKey(old.Key(), v))
 	}
 	a.tables.Workflows.Remove(old.Key())
-	a.emit(job.WorkflowDeleted, old.Key(), "")
+	a.events.emit(job.WorkflowDeleted, old.Key(), "")
 	return nil
 }
 
@@ -120,7 +120,7 @@ func (a *entryApplier) advanceTriggerCursors(c *command.SeenEvents) error {
 		next.TriggerError, next.TriggerErrorAt = record.TruncateDetail(x.Text), a.now
 		a.tables.Workflows.Put(next.Key(), next)
 		if !x.Quiet {
-			a.emit(job.WorkflowTriggerFailed, next.Key(), x.Text)
+			a.events.emit(job.WorkflowTriggerFailed, next.Key(), x.Text)
 		}
 	}
 	return nil

@@ -4,8 +4,6 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // A restore or a recovery discards history, and with it the record of the numbers that were
@@ -44,36 +42,4 @@ func NextBase(known uint64, now time.Time) (uint64, error) {
 	}
 	// Even a wrong clock advances, which separates two restores of the same backup.
 	return known + baseGap + ticks%baseGap, nil
-}
-
-// LastID returns the highest ID that has been issued or skipped.
-func (m *Machine) LastID() job.ID {
-	m.live.ApplyMu.Lock()
-	defer m.live.ApplyMu.Unlock()
-	return m.state.lastID
-}
-
-// nextRev returns the revision that follows rev for the job or operation with the given ID. A row
-// from before the base skips the revisions that it may have had in a discarded history.
-func (s *state) nextRev(id job.ID, rev uint64) uint64 {
-	if base := s.activeSettings.RestoreIndex; uint64(id) <= base { //nolint:gosec // IDs are positive
-		return max(rev+1, base)
-	}
-	return rev + 1
-}
-
-// startRecovered makes this entry's index the base. It does for a recovery what backupToSnapshot does
-// for a restore.
-func (a *entryApplier) startRecovered() {
-	a.lastID = max(a.lastID, job.ID(a.index)) //nolint:gosec // see maxRestorableID
-	a.feedTrimmed = a.index
-	if a.schema < schema.Settings {
-		return
-	}
-	next := new(*a.tables.SettingsRow())
-	next.RestoreIndex = a.index
-	// Agents may still run attempts that only the lost nodes knew about.
-	next.RestoredAt, next.RestoreHold = a.leaderClock, max(a.activeSettings.LongestLease, next.RestoreHoldRemaining(a.leaderClock))
-	a.tables.Settings.Put(record.SettingsKey, next)
-	a.activeSettings = next.Settings()
 }

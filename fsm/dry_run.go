@@ -30,7 +30,8 @@ func (m *Machine) DryRunSubmit(ctx context.Context, namespace string, c *command
 	if err := ctx.Err(); err != nil {
 		return nil, context.Cause(ctx)
 	}
-	a := &entryApplier{state: m.state, namespace: namespace, leaderClock: now, now: max(now, m.state.lastTime)}
+	a := newEntryApplier(m.state, 0, now, nil)
+	a.namespace = namespace
 	own := *c
 	p, err := a.dryRunSubmit(&own)
 	if no, ok := errors.AsType[rejection](err); ok {

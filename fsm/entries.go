@@ -47,17 +47,17 @@ func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
 	if err := m.flushIfOverBudget(); err != nil {
 		return nil, err
 	}
-	a := entryApplier{index: e.Index, leaderClock: decoded.Time, now: decoded.Time, events: m.eventBuf[:0]}
-	results, jobs, err := m.applyLocked(e, &a, decoded.Items)
+	a := newEntryApplier(m.state, e.Index, decoded.Time, m.eventBuf)
+	results, events, jobs, err := m.applyLocked(e, &a, decoded.Items)
 	if err != nil {
 		return nil, err
 	}
 	m.metrics.commands.Add(float64(len(decoded.Items)))
 	decoded.Release()
-	m.feed.Publish(a.feedEntry, a.feedTrimmed, m.flusher.stored.Load())
+	m.feed.Publish(events, a.feedTrimmed, m.flusher.stored.Load())
 	m.appliedSignal.Broadcast()
-	clear(a.events)
-	m.eventBuf = a.events[:0]
+	clear(a.events.list)
+	m.eventBuf = a.events.list[:0]
 	m.metrics.entries.Inc()
 	m.wakeFlusher(jobs)
 	if a.verifyRequested || m.state.schema != int(m.live.Schema.Load()) {
@@ -70,22 +70,18 @@ func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
 
 // applyLocked applies the items under the lock that keeps the flusher out. It returns
 // how many jobs are dirty afterwards.
-func (m *Machine) applyLocked(e *Entry, a *entryApplier, items []command.Item) ([]command.Result, int, error) {
+func (m *Machine) applyLocked(e *Entry, a *entryApplier, items []command.Item) (_ []command.Result, events *feed.Entry, dirtyJobs int, _ error) {
 	m.live.ApplyMu.Lock()
 	defer m.live.ApplyMu.Unlock()
 	if e.Term < m.state.term {
-		return nil, 0, fmt.Errorf("log entry %d has term %d, but term %d was applied before: the log does not belong to this database", e.Index, e.Term, m.state.term)
+		return nil, nil, 0, fmt.Errorf("log entry %d has term %d, but term %d was applied before: the log does not belong to this database", e.Index, e.Term, m.state.term)
 	}
-	a.state = m.state
-	// Recorded times never fall: not with a leader whose clock is behind, or was set
-	// back.
-	a.now = max(a.now, m.state.lastTime)
 	results, err := a.applyItems(items)
 	if err != nil {
-		return nil, 0, err
+		return nil, nil, 0, err
 	}
 	if err := m.state.requests.FinishEntry(e.Index, a.now); err != nil {
-		return nil, 0, err
+		return nil, nil, 0, err
 	}
 	m.state.lastTime = a.now
 	if a.schema >= schema.Digest {
@@ -96,16 +92,16 @@ func (m *Machine) applyLocked(e *Entry, a *entryApplier, items []command.Item) (
 		m.clusterID.Store(&id)
 	}
 	m.setPosition(e.Index, e.Term)
-	if len(a.events) > 0 {
-		a.feedEntry = feed.NewEntry(a.index, a.now, a.events, a.replacedSpecBytes)
-		m.state.unflushedFeed = append(m.state.unflushedFeed, a.feedEntry)
-		m.state.unflushedFeedBytes += a.feedEntry.ExclusiveBytes
+	if len(a.events.list) > 0 {
+		events = feed.NewEntry(a.index, a.now, a.events.list, a.replacedSpecBytes)
+		m.state.unflushedFeed = append(m.state.unflushedFeed, events)
+		m.state.unflushedFeedBytes += events.ExclusiveBytes
 	}
 	jobs, bytes := m.state.dirtyTotals()
 	if bytes > m.cfg.DirtyBytes/2 {
 		jobs = m.cfg.DirtyRows
 	}
-	return results, jobs, nil
+	return results, events, jobs, nil
 }
 
 // wakeFlusher tells the flusher that there is work.

@@ -115,7 +115,7 @@ func TestEntryLoadsDependencyOnce(t *testing.T) {
 		ids = append(ids, b.mustApply(submission(func(s *job.Spec) { s.Payload = payload })).Job)
 	}
 	b.reopen()
-	a := entryApplier{state: b.m.state}
+	a := newEntryApplier(b.m.state, 0, 0, nil)
 	loaded := map[*job.Job]bool{}
 	for _, id := range slices.Repeat(ids, 3) {
 		j, err := a.loadDependency(id)

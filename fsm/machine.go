@@ -9,11 +9,13 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/cost"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/fsm/integrity"
 	"github.com/orrery-io/orrery/fsm/internal/notify"
+	"github.com/orrery-io/orrery/fsm/internal/requestlog"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/obs"
@@ -269,3 +271,25 @@ func (m *Machine) pinFiles() { m.cfg.Pins.Set("database", m.dir.Files()...) }
 
 // unpinFiles must be called before the generation in use changes.
 func (m *Machine) unpinFiles() { m.cfg.Pins.Set("database") }
+
+// RequestStats says what is remembered of requests.
+func (m *Machine) RequestStats() requestlog.Stats {
+	m.live.ApplyMu.Lock()
+	defer m.live.ApplyMu.Unlock()
+	return m.state.requests.Stats(m.state.lastTime)
+}
+
+// RecordedResult returns the result of a part of a request that was recorded before, as far as
+// this node has applied; false when it is not remembered. The error is that the id
+// belongs to another request, or that the database can't be read.
+func (m *Machine) RecordedResult(r *command.Request, part uint32) (command.Result, bool, error) {
+	m.live.SwapMu.RLock()
+	defer m.live.SwapMu.RUnlock()
+	m.live.ApplyMu.Lock()
+	defer m.live.ApplyMu.Unlock()
+	result, ok, err := m.state.requests.Result(r, part, m.state.lastTime)
+	if err != nil {
+		err = m.live.ReadError(err)
+	}
+	return result, ok, err
+}

@@ -1,8 +1,6 @@
 package fsm
 
 import (
-	"slices"
-
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/fsm/internal/requestlog"
@@ -55,19 +53,4 @@ type raftConfiguration struct {
 func (s *state) dirtyTotals() (jobs, bytes int) {
 	jobs, _ = s.tables.Jobs.Stats.Dirty()
 	return jobs, s.unflushedFeedBytes + s.tables.DirtyBytes()
-}
-
-// appendTrail appends a log index. Versions of a row share the array behind it: each
-// grows from the newest only, into room that older ones do not look at.
-func appendTrail(t []uint64, index uint64) []uint64 {
-	if n := len(t); n > 0 && t[n-1] == index {
-		return t
-	}
-	if len(t) >= job.MaxEventIndexes {
-		t = slices.Clone(t[len(t)-job.MaxEventIndexes+1:])
-	}
-	if t == nil {
-		t = make([]uint64, 0, 4)
-	}
-	return append(t, index)
 }

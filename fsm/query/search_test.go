@@ -1,6 +1,13 @@
 package query
 
-import "testing"
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+)
 
 func TestContainsFold(t *testing.T) {
 	t.Parallel()
@@ -17,6 +24,32 @@ func TestContainsFold(t *testing.T) {
 	} {
 		if got := new(jobSearch).containsFold([]byte(tt.doc), tt.text); got != tt.want {
 			t.Errorf("%q in %q: %t", tt.text, tt.doc, got)
+		}
+	}
+}
+
+func TestSearchStopsWhenCanceled(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		jobs, size int
+		state      job.State
+	}{"rows": {8, 500_000, job.Pending}, "segments": {1000, 3000, job.Completed}} {
+		payload := job.JSON(`"` + strings.Repeat("A", tt.size) + `"`)
+		jobs := make([]*job.Job, tt.jobs)
+		for i := range jobs {
+			jobs[i] = testJob(job.ID(i+1), tt.state, func(s *job.Spec) { s.Payload = payload })
+		}
+		r := newTestReader(t, jobs...)
+		ctx, cancel := context.WithCancel(t.Context())
+		x := &jobSearch{filter: &job.Filter{Text: strings.Repeat("a", 199) + "b"}, maxJobs: 10, maxBytes: maxPageBytes}
+		err := r.withSearch(ctx, x, func() error {
+			cancel()
+			_, _, _, err := x.next(ctx)
+			return err
+		})
+		cancel()
+		if !errors.Is(err, context.Canceled) {
+			t.Errorf("%s: got %v after cancellation", name, err)
 		}
 	}
 }

@@ -390,3 +390,10 @@ func (m *Machine) RunItem(ctx context.Context, ref job.StepRef) (*job.RunItem, e
 	x, err := m.live.Tables.RunItems.Get(ctx, ref)
 	return x, m.live.ReadError(err)
 }
+
+// LastID returns the highest ID that has been issued or skipped.
+func (m *Machine) LastID() job.ID {
+	m.live.ApplyMu.Lock()
+	defer m.live.ApplyMu.Unlock()
+	return m.state.lastID
+}

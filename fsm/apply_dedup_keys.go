@@ -1,0 +1,82 @@
+package fsm
+
+import (
+	"context"
+	"encoding/binary"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/internal/rowcache"
+	"github.com/orrery-io/orrery/fsm/record"
+)
+
+// dedupKeys maintains the keys by which a submission finds a unique, debounced or collecting job.
+// They are stored next to the idempotency keys. A key exists exactly as long as a job holds it, and
+// the job's Relations name it.
+type dedupKeys struct {
+	table *rowcache.Table[job.Key, record.KeyRow]
+	now   job.Time
+}
+
+// acquire gives a job that is not stored yet its deduplication key.
+func (d dedupKeys) acquire(j *job.Job) {
+	ties := job.CopyRelations(j)
+	ties.DedupKey = record.DedupKey(j.Spec)
+	job.SetRelations(j, ties)
+	row := &record.KeyRow{Job: j.ID}
+	if until := record.DedupKeyExpiry(j); until != 0 {
+		row.Hash = binary.BigEndian.AppendUint64(nil, uint64(until)) //nolint:gosec // not negative
+	}
+	d.table.Put(job.KeyOf(j.Namespace, ties.DedupKey), row)
+}
+
+// release takes the key from a job that is not stored yet.
+func (d dedupKeys) release(j *job.Job) {
+	ties := job.CopyRelations(j)
+	d.table.Remove(job.KeyOf(j.Namespace, ties.DedupKey))
+	ties.DedupKey = ""
+	job.SetRelations(j, ties)
+}
+
+// delete frees the key of a deleted job, unless it has expired and another job holds it.
+func (d dedupKeys) delete(j *job.Job) error {
+	if !hasDedupKey(j) {
+		return nil
+	}
+	key := job.KeyOf(j.Namespace, j.Relations.DedupKey)
+	row, err := d.table.Get(context.Background(), key)
+	if err == nil && row != nil && row.Job == j.ID {
+		d.table.Remove(key)
+	}
+	return err
+}
+
+// holder returns the job that holds the key of a submission, or 0.
+func (d dedupKeys) holder(namespace string, s *job.Spec) (job.ID, error) {
+	claim := record.DedupKey(s)
+	if claim == "" {
+		return 0, nil
+	}
+	row, err := d.table.Get(context.Background(), job.KeyOf(namespace, claim))
+	if err != nil || row == nil || row.ExpiresAt() != 0 && row.ExpiresAt() <= d.now {
+		return 0, err
+	}
+	return row.Job, nil
+}
+
+// successor returns the unique job that prevents a finished job from running again, or 0.
+func (d dedupKeys) successor(j *job.Job) (job.ID, error) {
+	if j.Unique == nil || j.Unique.Period > 0 || hasDedupKey(j) || !j.State.Terminal() {
+		return 0, nil
+	}
+	return d.holder(j.Namespace, j.Spec)
+}
+
+// retainsDedupKey reports whether a job that has a claim keeps it in the state that it is in.
+func retainsDedupKey(j *job.Job) bool {
+	if u := j.Unique; u != nil {
+		return u.Period > 0 || u.BlocksDuplicatesIn(j.State)
+	}
+	return j.State == job.Scheduled
+}
+
+func hasDedupKey(j *job.Job) bool { return j.Relations != nil && j.Relations.DedupKey != "" }

@@ -1,0 +1,103 @@
+package fsm
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
+)
+
+// eventBuffer collects the events of one log entry.
+type eventBuffer struct {
+	index uint64   // of the entry
+	now   job.Time // of the entry
+	list  []job.Event
+}
+
+// emit appends an event about a resource to the feed, with a sentence about it.
+func (buf *eventBuffer) emit(t job.EventType, key job.Key, text string) *job.Event {
+	buf.list = append(buf.list, job.Event{
+		ID:      buf.nextID(),
+		Time:    buf.now,
+		Type:    t,
+		Subject: eventSubject(t, key),
+		Detail:  record.TruncateDetail(text),
+	})
+	return &buf.list[len(buf.list)-1]
+}
+
+// emitJob appends an event about a job.
+func (buf *eventBuffer) emitJob(t job.EventType, j *job.Job) *job.Event {
+	buf.list = append(buf.list, job.Event{
+		ID:      buf.nextID(),
+		Time:    buf.now,
+		Type:    t,
+		Subject: job.Subject{Kind: job.KindJob, Namespace: cmp.Or(j.Namespace, job.DefaultNamespace), ID: j.ID},
+		Job:     j.ID,
+		JobType: j.Type,
+		Queue:   j.Queue,
+		State:   j.State,
+		Row:     j,
+	})
+	return &buf.list[len(buf.list)-1]
+}
+
+// emitAttempt appends an event about the newest attempt of a job.
+func (buf *eventBuffer) emitAttempt(t job.EventType, j *job.Job) *job.Event {
+	e := buf.emitJob(t, j)
+	e.Fence, e.Attempt, e.Agent = j.Fence, j.Attempt(), j.Agent
+	return e
+}
+
+// emitBatch appends an event about a batch.
+func (buf *eventBuffer) emitBatch(t job.EventType, b *job.Batch, text string) {
+	e := buf.emit(t, job.KeyOf(b.Namespace, ""), text)
+	e.Subject.ID = b.ID
+}
+
+// emitRun appends an event about a run.
+// Its subject has the name of the workflow, too.
+func (buf *eventBuffer) emitRun(t job.EventType, r *job.Run, text string) {
+	buf.emit(t, job.KeyOf(r.Namespace, r.Workflow), text).Subject.ID = r.ID
+}
+
+func (buf *eventBuffer) emitOperation(t job.EventType, o *job.Operation, text string) {
+	e := buf.emit(t, job.KeyOf(o.Namespace, ""), text)
+	e.Subject.ID = o.ID
+}
+
+func (buf *eventBuffer) emitFired(s *job.Schedule, j *job.Job) {
+	e := buf.emit(job.ScheduleFired, s.Key(), j.Tick.String())
+	e.Job, e.JobType, e.Queue, e.State, e.Row = j.ID, j.Type, j.Queue, j.State, j
+}
+
+// emitUnfiredTicks appends an event about ticks that made no job, or none yet.
+func (buf *eventBuffer) emitUnfiredTicks(t job.EventType, s *job.Schedule, x *job.Tick) {
+	text := x.Action.String() + " " + x.Planned.String()
+	if x.Through != 0 {
+		text += " to " + x.Through.String()
+	}
+	switch {
+	case x.AtLeast && x.Count == 1:
+		text += ", at least 1 tick"
+	case x.AtLeast:
+		text += fmt.Sprintf(", at least %d ticks", x.Count)
+	case x.Count > 1:
+		text += fmt.Sprintf(", %d ticks", x.Count)
+	}
+	if x.Reason != "" {
+		text += ": " + x.Reason
+	}
+	buf.emit(t, s.Key(), text)
+}
+
+func (buf *eventBuffer) nextID() job.EventID {
+	return job.EventID{Index: buf.index, N: uint32(len(buf.list))} //nolint:gosec // bounded by the entry
+}
+
+// eventSubject is that of an event about something with a key.
+func eventSubject(t job.EventType, key job.Key) job.Subject {
+	namespace, name := key.Split()
+	return job.Subject{Kind: t.Kind(), Namespace: cmp.Or(namespace, job.DefaultNamespace), Name: name}
+}

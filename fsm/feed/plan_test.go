@@ -1,0 +1,17 @@
+package feed
+
+import (
+	"testing"
+
+	"github.com/orrery-io/orrery/fsm/internal/plantest"
+)
+
+func TestQueryPlans(t *testing.T) {
+	t.Parallel()
+	plantest.Check(t, []plantest.Query{
+		{Name: "events", SQL: sqlReadFeed},
+		{Name: "size of the feed", SQL: sqlFeedSize},
+		{Name: "size of what a trim drops", SQL: sqlFeedSum},
+		{Name: "trim of the feed", SQL: sqlTrimFeed},
+	})
+}

@@ -1,0 +1,42 @@
+package query
+
+import (
+	"context"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/internal/plantest"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+)
+
+// testJob returns a job in the default queue, which change may modify.
+func testJob(id job.ID, state job.State, change func(*job.Spec)) *job.Job {
+	spec := job.Spec{Type: "email.send", Priority: job.DefaultPriority}
+	if change != nil {
+		change(&spec)
+	}
+	job.NormalizeSpec(&spec)
+	return &job.Job{ID: id, Spec: &spec, State: state, Rev: 1, CreatedAt: 1, ReadyAt: 1, EventIndexes: []uint64{1}}
+}
+
+// newTestReader returns a reader of a database that holds the given jobs.
+func newTestReader(t *testing.T, jobs ...*job.Job) *Reader {
+	t.Helper()
+	db := plantest.OpenDB(t)
+	set, err := tables.Load(t.Context(), db, tables.Config{}, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, j := range jobs {
+		set.Jobs.Insert(j.ID, j)
+	}
+	set.TakeDirty(tables.Flush{})
+	if err := db.Write(database.WriteOptions{}, func(tx *database.Tx) error { return set.Write(tx, false) }); err != nil {
+		t.Fatal(err)
+	}
+	set.MarkFlushed()
+	live := &tables.Live{DB: db, Tables: set, Err: func() error { return nil }, OnDamage: func(err error) { t.Error(err) }}
+	live.Schema.Store(int64(db.Version()))
+	return NewReader(live, func(context.Context) error { return nil })
+}
