@@ -17,7 +17,7 @@ type batchEditor struct {
 	cost    int        // of the edited batches; it counts toward maxNotifiedPerEntry
 }
 
-// find reads a batch, nil when there is none. The row is not for changing.
+// find returns a batch for reading, or nil if it does not exist.
 func (e *batchEditor) find(id job.ID) (*job.Batch, error) {
 	if e.open != nil && e.open.ID == id {
 		return e.open, nil
@@ -25,9 +25,8 @@ func (e *batchEditor) find(id job.ID) (*job.Batch, error) {
 	return e.table.Get(context.Background(), id)
 }
 
-// edit returns a batch to be changed, nil when there is none. It is good until another
-// batch is asked for: mostly the jobs of one end in a row, and then an entry makes one new
-// version of it.
+// edit returns a batch for changing, or nil if it does not exist. The result is valid until edit is
+// called for another batch.
 func (e *batchEditor) edit(id job.ID) (*job.Batch, error) {
 	if e.open != nil && e.open.ID == id {
 		return e.open, nil
@@ -42,7 +41,7 @@ func (e *batchEditor) edit(id job.ID) (*job.Batch, error) {
 	return e.open, nil
 }
 
-// store stores the batch that was changed last.
+// store stores the open batch.
 func (e *batchEditor) store() {
 	if e.open != nil {
 		e.table.Put(e.open.ID, e.open)
@@ -50,22 +49,21 @@ func (e *batchEditor) store() {
 	}
 }
 
-// setState gives a batch that is changed another state.
+// setState changes the state of the open batch.
 func (e *batchEditor) setState(b *job.Batch, next job.BatchState) {
 	e.table.AddToTotals(b, -1)
 	b.State = next
 	e.table.AddToTotals(b, 1)
 }
 
-// scheduleCheck has a batch looked at when the command is complete.
+// scheduleCheck queues a batch that may have ended, to be checked after the current command.
 func (e *batchEditor) scheduleCheck(b *job.Batch) {
 	if b.State != job.BatchOpen && b.Unfinished() == 0 {
 		e.toCheck = append(e.toCheck, b.ID)
 	}
 }
 
-// countInParent counts the end of a batch in its parent, which may have been deleted after its
-// own.
+// countInParent counts the end of a batch in its parent, unless the parent has been deleted.
 func (e *batchEditor) countInParent(b *job.Batch, first bool) error {
 	if b.Parent == 0 {
 		return nil

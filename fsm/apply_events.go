@@ -15,7 +15,7 @@ type eventBuffer struct {
 	list  []job.Event
 }
 
-// emit appends an event about a resource to the feed, with a sentence about it.
+// emit appends an event about a named resource, with a short description.
 func (buf *eventBuffer) emit(t job.EventType, key job.Key, text string) *job.Event {
 	buf.list = append(buf.list, job.Event{
 		ID:      buf.nextID(),

@@ -12,8 +12,7 @@ import (
 // jobLogs stores the logs of attempts.
 type jobLogs struct{ state *state }
 
-// head returns a copy of the head of an attempt's log, an empty one when there is
-// none yet.
+// head returns a copy of the head of an attempt's log, which is empty if there is no log yet.
 func (l jobLogs) head(id job.ID, at *job.Attempt) (*record.LogHead, error) {
 	if !at.HasLog {
 		return new(record.LogHead), nil
@@ -47,8 +46,8 @@ func (l jobLogs) delete(id job.ID, t *job.Attempt) error {
 	return nil
 }
 
-// markMissingTail says at the end of an attempt's log how many lines never came: those up to
-// last. j is not stored yet, and has attempts of its own.
+// markMissingTail appends a notice if the lines up to sequence number last have not arrived. j must
+// not be stored yet, and must own its Attempts.
 func (l jobLogs) markMissingTail(j *job.Job, last int64, now job.Time) error {
 	at := &j.Attempts[len(j.Attempts)-1]
 	head, err := l.head(j.ID, at)

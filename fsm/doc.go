@@ -1,38 +1,68 @@
-// Package fsm is the state machine: it applies the entries of the log to rows in
-// memory, writes them behind to SQLite, and answers every question about them.
+// Package fsm is the replicated state machine. It applies Raft log entries to rows in memory and
+// writes those rows to SQLite in the background.
 //
-// The way of an entry:
+//	Apply ──▶ tables (dirty rows, cache) ──▶ flush ──▶ SQLite ◀── Query
+//	  └─────▶ feed (ring of events) ──▶ subscriptions
 //
-//	Apply ──▶ overlay table ──▶ flusher ──▶ SQLite ◀── read-only pool ◀── lists
-//	  │        (dirty rows,       (newest version of each dirty row,
-//	  │         cache)             applied index: one transaction)
-//	  └────▶ ring of events ──▶ subscriptions
+// Rows are immutable. Apply stores a new version in a table, where reads by key see it immediately.
+// A flush writes the latest version of each changed row, together with the applied index, in one
+// transaction. The Raft log provides durability: after a crash, unflushed entries are applied again,
+// and entries that SQLite already has are skipped.
 //
-// A row is an immutable struct. Apply makes a new version and puts it into an
-// overlay table; whoever reads by key sees it at once. The flusher writes the
-// newest version of each row that changed, so a job that lives shorter than a
-// flush costs one row. Durability is the log's: what was not flushed when the
-// process dies comes again from the log, and entries up to the applied index that
-// SQLite holds are skipped.
+// # Determinism
 //
-// Completed jobs, which are the bulk and never change, are packed into segments, many in
-// one row (segment.go, docs/decisions/0016-segments.md); whoever reads jobs of any state
-// reads both.
+// The files apply*.go are a function of the state and the log entry. They use no clock, randomness,
+// goroutines or map order. The leader makes every decision that needs a policy and puts it into the
+// command; apply checks preconditions and stores the result. IDs and sequence numbers are assigned in
+// apply, never by SQLite, and no stored value may depend on when a flush happens. A row must be
+// identical after it has been encoded and decoded, so an empty list in a row is nil.
 //
-// While jobs end soon after they were submitted, those that a flush finds open are stored
-// without a row, and get one with the next flush if they are still there (young.go).
+// # Snapshots
 //
-// Every kind of rows is a line of one table (kinds.go), by which rows are loaded, written,
-// released, hashed and counted against the memory. A new kind is the type of its row, a
-// file in schema, a field of the state and that line.
+// The local database is the Raft snapshot. These rules keep it consistent with the log:
 //
-// The files apply*.go are a function of (state, entry): no clock, no randomness,
-// no goroutine, no map order that reaches a row. Everything with a policy was
-// decided by the leader and is in the command; apply checks preconditions and
-// stores. A row must be the same when it is read back: an empty list in it is nil.
+//   - The [SnapshotMarker] is stored in SQLite, in the same transaction as the rows of a flush, and
+//     is fsynced. The rows may be newer than the marker, but never older; Open and Install reject a
+//     database whose applied index is below its marker.
+//   - Barriers and no-op entries advance Raft's index without reaching Apply, so MarkSnapshot raises
+//     the applied index to the marker's. For the same reason, nodes compare hashes only at a Verify
+//     command.
+//   - The Raft membership is stored in the database, so a node has it without replaying the log.
+//   - Terms never decrease. Apply stops at an entry whose term is below the previous one's.
+//   - Install rejects a snapshot that is behind this node's applied index.
+//   - A backup has no position in any log. Install assigns it one when the cluster restores it
+//     through Raft. Open rejects a backup that was copied into the data directory by hand, because
+//     the node would diverge from the others.
 //
-// The local database is also the snapshot: a marker says which log index it stands
-// for, and CopyTo makes a consistent copy when another node needs one. A copy that
-// was received becomes the next generation, a folder of its own (generation.go), and
-// a database is refused beside SQLite's write-ahead log of another one (stamp.go).
+// Package database describes how files are replaced safely.
+//
+// # Files
+//
+//   - machine.go, config.go: opening and closing; state.go, meta.go: the state and how it is loaded
+//   - entries.go: Apply; apply_command.go: the handler of each command
+//   - apply_*.go: the commands for one resource or feature, such as apply_submit.go and apply_run.go
+//   - dry_run.go: what a submission would do
+//   - flush.go: writing to SQLite
+//   - read.go: reads of single rows and resident tables; events.go: trimming the feed
+//   - snapshot.go: creating and installing snapshots
+//   - backup.go, restore_dry_run.go, counter_base.go: backups and restores
+//   - verify.go, digest_history.go: comparing replicas
+//
+// # Subpackages
+//
+// Each imports only those listed after it.
+//
+//   - query: lists, searches and the scheduler's indexes
+//   - cost: estimates of the memory and disk space that commands use
+//   - feed: the event feed
+//   - backupfile: the backup file format
+//   - integrity: hashing and consistency checks
+//   - internal/requestlog: deduplication of requests
+//   - internal/tables: the tables in memory; internal/rowcache: their cache
+//   - internal/segment: compressed storage of completed jobs
+//   - database: SQLite connections, transactions and files
+//   - command: the commands and the encoding of log entries
+//   - record: stored rows and columns; schema: migrations
+//
+// Most tests are in this package, because they check the layers through a whole Machine.
 package fsm

@@ -195,7 +195,7 @@ func (m *Machine) Applied() (index, term uint64) {
 // installation and reset, so a cache of query results must be dropped when it changes.
 func (m *Machine) LoadCount() uint64 { return m.loadCount.Load() }
 
-// setPosition says which entry was applied. The caller holds applyMu.
+// setPosition says which entry was applied. The caller holds live.ApplyMu.
 func (m *Machine) setPosition(index, term uint64) {
 	m.state.index, m.state.term = index, term
 	m.position.Store(&logPosition{index, term, m.state.lastTime})
@@ -251,7 +251,7 @@ func (m *Machine) StoreConfiguration(index uint64, conf []byte) {
 }
 
 // adoptConfiguration takes the configuration of a marker, when it is the newest. The caller
-// holds applyMu.
+// holds live.ApplyMu.
 func (m *Machine) adoptConfiguration(x SnapshotMarker) {
 	if x.ConfigurationIndex > m.state.raftConfig.index {
 		m.state.raftConfig = raftConfiguration{x.ConfigurationIndex, x.Configuration}

@@ -21,15 +21,6 @@ func futureMigrations() []schema.Migration {
 	)
 }
 
-func TestMigrationsAreInOrder(t *testing.T) {
-	t.Parallel()
-	for i, m := range schema.Migrations() {
-		if m.Version != i+1 {
-			t.Errorf("migration %d has version %d", i, m.Version)
-		}
-	}
-}
-
 func TestMigrate(t *testing.T) {
 	t.Parallel()
 	version := func(b *harness) (v int) {

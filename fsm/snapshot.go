@@ -47,7 +47,7 @@ func (m *Machine) CopyTo(ctx context.Context, path string) (size int64, err erro
 }
 
 // beginReadSnapshot flushes and starts a read transaction that sees everything applied so far.
-// Without one, a copy would restart after every flush. On success the caller holds swapMu for
+// Without one, a copy would restart after every flush. On success the caller holds live.SwapMu for
 // reading, which keeps Install waiting, and must release it.
 func (m *Machine) beginReadSnapshot(ctx context.Context) (*database.ReadSnapshot, error) {
 	m.flusher.mu.Lock()

@@ -16,7 +16,7 @@ import (
 // A backup is a copy of the database without anything that ties it to a log: its
 // applied index and its marker are 0, and it has no stamp. The table says that it was
 // meant so, and what it holds; it goes when the backup is installed. A digest of all of
-// it follows (digest.go).
+// it follows (trailer.go).
 const (
 	sqlBackupTable = "CREATE TABLE backup (made_at INTEGER, cluster_id TEXT, applied_index INTEGER, applied_term INTEGER, version TEXT)"
 	sqlMakeBackup  = sqlBackupTable + `;
@@ -32,8 +32,8 @@ func convertToBackup(ctx context.Context, path string, madeAt time.Time, version
 // backupHeadroom is the bytes that must be free after a backup if there is no disk reserve.
 const backupHeadroom = 32 << 20
 
-// CheckFreeSpace returns an error of code "disk_full" when the disk of path has no room
-// for a file of that size: see SpaceNeeded.
+// CheckFreeSpace returns an error with the code "disk_full" if the disk that holds path lacks
+// SpaceNeeded bytes.
 func CheckFreeSpace(path string, size, reserve int64) error {
 	free, err := disk.Free(filepath.Dir(path))
 	if err != nil {

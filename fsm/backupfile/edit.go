@@ -12,9 +12,8 @@ import (
 	"github.com/orrery-io/orrery/fsm/schema"
 )
 
-// PauseSchedules pauses all schedules in a backup that nobody else uses, and returns how
-// many it has paused; those that are paused already stay as they are. What was planned
-// since the backup was made, and until each is resumed, doesn't fire then.
+// PauseSchedules pauses the active schedules in a backup that nothing else uses, and returns their
+// number. Ticks that fall between the backup and the time a schedule is resumed do not fire.
 func PauseSchedules(ctx context.Context, path, reason string) (n int, err error) {
 	err = Edit(ctx, path, func(tx *sql.Tx) (err error) {
 		n, err = pauseAllSchedules(ctx, tx, reason)
@@ -26,7 +25,7 @@ func PauseSchedules(ctx context.Context, path, reason string) (n int, err error)
 	return n, nil
 }
 
-// Edit changes a backup file that nothing else uses, and updates its digest.
+// Edit changes a backup that nothing else uses, and updates its trailer.
 func Edit(ctx context.Context, path string, change func(*sql.Tx) error) error {
 	if err := removeTrailer(ctx, path); err != nil {
 		return err

@@ -16,7 +16,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/schema"
 )
 
-// Info is what a backup says of itself.
+// Info describes a backup.
 type Info struct {
 	CreatedAt job.Time
 	// ClusterID is that of the cluster it was made in.
@@ -32,9 +32,8 @@ type Info struct {
 	Anomalies job.AnomalyReport
 }
 
-// Check reads all of a file, and returns what it says of itself when it is a
-// backup that this program can restore: undamaged, ours, and of a schema that it
-// knows. The file is not changed.
+// Check reads a whole file and returns its Info if it is an intact backup with a schema that this
+// build supports. It does not change the file.
 func Check(ctx context.Context, path string) (Info, error) {
 	if err := checkBackupHeader(path); err != nil {
 		return Info{}, err

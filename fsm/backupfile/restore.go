@@ -89,6 +89,7 @@ func Detach(ctx context.Context, path string, index, term uint64) error {
 	return database.ExecOnFile(ctx, path, sqlRestoreBackup, int64(index), int64(term), int64(0), nil, "", int64(0), int64(0), int64(0), int64(job.TimeOf(time.Now()))) //nolint:gosec // log indexes
 }
 
+// CopyContents verifies the trailer of a backup and copies the database without it to a new file.
 func CopyContents(ctx context.Context, from, to string) (err error) {
 	size, err := checkTrailer(ctx, from)
 	if err != nil {

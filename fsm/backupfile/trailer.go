@@ -22,7 +22,7 @@ const (
 	TrailerSize  = int64(len(trailerMagic)) + 8 + sha256.Size
 )
 
-// AddTrailer ends a file with its digest.
+// AddTrailer appends the size and SHA-256 of a file to it.
 func AddTrailer(ctx context.Context, path string) (err error) {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {

@@ -1,30 +1,23 @@
-// Package command is the vocabulary of the log: every kind of fact that the
-// leader may record, and how an entry of the log is encoded.
+// Package command defines the commands in the Raft log and the encoding of log entries.
 //
-// An Entry is what one Raft log entry carries: the leader's clock, the version of the
-// program that wrote it, and many Items. An Item is a Command, the namespace that it
-// belongs to, on whose behalf it was proposed, and, when somebody may ask for it again,
-// the Request that it is a part of. The leader computes everything that needs a clock,
-// randomness or a policy and puts it into the command; the state machine (fsm) only
-// checks preconditions and stores. A Result answers each item.
+// An [Entry] holds the leader's time and many items. An [Item] is a [Command] with its namespace, its
+// actor and an optional [Request] that makes it idempotent. The leader computes everything that needs
+// a clock, randomness or a policy and puts it into the command. Package fsm checks preconditions,
+// stores the change and returns a [Result] for each item.
 //
-// What is known of a kind stands in one table: its name, how an empty command is made,
-// whether it creates what takes memory for good, and since which version of the schema
-// it is there. Decoding, the leader's refusals and apply ask the table; what each kind
-// does is in the table of fsm. A new command is a struct with its Kind, a line in either
-// table, and a sample in the tests, which miss whatever is left out.
+// To add a command, define its struct, add it to the tables in kinds.go and fsm/apply_command.go, and
+// add a sample to the tests. A new command or field needs a new schema version, because decoders skip
+// unknown fields and a node stops at an unknown kind; see [Versioned] and docs/compatibility.md.
 //
-// Decoders skip fields that they do not know, so a new field needs a new cluster version
-// (see Newer and docs/compatibility.md). A new Kind comes with a new version of the schema, because the cluster's schema
-// becomes newer only when every node knows it: before that the leader refuses the
-// command, and it is never in the log. A node that meets an unknown Kind stops, naming
-// the version that wrote it.
+// A list in a command has at most 100,000 elements, and a byte string at most 64 MiB. The decoder
+// enforces these limits so that a damaged length cannot exhaust memory. Nothing may be encoded that
+// cannot be decoded, because every node would stop at it permanently.
 //
-// A list in a command holds at most 100,000 elements. Encoding refuses more, so
-// that decoding may: a damaged length must not make a node allocate gigabytes. A
-// byte string has a limit of its own in its field's tag, 64 MiB, which is what one
-// command may have: nothing may be encoded that cannot be decoded, because every
-// node would stop at it for good.
+//   - kinds.go: the table of all commands; version.go: the schema version that a command needs
+//   - job.go, schedule.go, run.go, batch.go and others: the commands, by resource
+//   - entry.go, scope.go, request.go, compress.go: the encoding of entries
+//   - result.go: results
+//   - full_disk.go: the commands that are allowed while the disk is full
 package command
 
 //go:generate go run ../../internal/msgpgen job.go

@@ -15,8 +15,8 @@ const largeRowBytes = 64 << 10
 // callbackCostThreshold is the total size of callbacks above which they count toward a job's weight.
 const callbackCostThreshold = 8 << 20
 
-// Entry estimates the bytes that the commands of one log entry load into memory. The zero value
-// is the weight of no commands.
+// Entry estimates the bytes that the commands of one log entry load into memory. The zero value is
+// the cost of no commands.
 type Entry struct {
 	// Own counts the rows that the commands address.
 	Own int
@@ -100,7 +100,7 @@ func (e *Estimator) batchCostShare(id job.ID) (n int) {
 }
 
 // FitEntry returns how many leading items fit into one log entry, at least one, and roughly how many
-// bytes of rows they load or copy (see Expansion). Those rows stay in memory until the entry is flushed.
+// bytes of rows they load or copy (see ExpandedBytes). Those rows stay in memory until the entry is flushed.
 //
 // Every entry rewrites its related jobs, so splitting items that share them multiplies the work.
 // Those jobs may therefore total MaxRelatedBytes whatever the limit, as in an atomic batch.

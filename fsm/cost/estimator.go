@@ -3,6 +3,9 @@ package cost
 import "github.com/orrery-io/orrery/fsm/internal/tables"
 
 // Estimator estimates what commands cost, given the current state. It is safe for concurrent use.
+//
+// The methods that admit proposals (CheckTriggers, ExpandedBytes, FitEntry, GrowsResidentMemory and
+// ResidentMemoryFull) accept a nil Estimator, and then report no cost.
 type Estimator struct {
 	live          *tables.Live
 	residentBytes int

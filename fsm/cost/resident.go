@@ -5,9 +5,9 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// ResidentMemoryFull reports whether the rows that stay in memory for as long as they exist, such as
-// schedules, queues and agents, have taken the part that they may have. Apply goes on
-// all the same: it is for the leader to take no more of them.
+// ResidentMemoryFull reports whether the rows that always stay in memory, such as schedules, queues
+// and agents, have reached their limit. Apply ignores the limit; the leader must stop admitting
+// such rows.
 func (e *Estimator) ResidentMemoryFull() bool {
 	if e == nil {
 		return false
@@ -18,7 +18,7 @@ func (e *Estimator) ResidentMemoryFull() bool {
 }
 
 // CheckTriggers returns an error if a command would raise the total of job.Workflow.TriggerBytes
-// above Config.TriggerBytes. The limit depends on the node, so the leader checks it before the log.
+// above the limit. The limit depends on the node, so the leader checks it before proposing.
 func (e *Estimator) CheckTriggers(it *command.Item) *job.Error {
 	if e == nil {
 		return nil
@@ -99,8 +99,9 @@ func (e *Estimator) GrowsResidentMemory(it *command.Item) bool {
 	return false
 }
 
-// agentMemoryFull reports whether there is no memory for new agents. Accepted jobs need them, so
-// they may exceed Config.ResidentBytes by a quarter, and may always use that much themselves.
+// agentMemoryFull reports whether there is no memory for new agents. Accepted jobs need agents, so
+// agents may exceed the resident limit by a quarter, and may always use that much themselves. The
+// caller holds SwapMu.
 func (e *Estimator) agentMemoryFull() bool {
 	limit := int64(e.residentBytes)
 	return e.live.Tables.Agents.Stats.Bytes() >= limit/4 && e.live.Tables.ResidentBytes() >= limit+limit/4

@@ -88,8 +88,8 @@ func readerDSN(path string) (string, error) {
 	return fileDSN(path, "rw", busyTimeout, "cache_size(-2000)", "foreign_keys(0)", "query_only(1)", "temp_store(MEMORY)")
 }
 
-// Open opens the database at path and makes one there when the file is
-// missing. It refuses what is damaged, foreign or newer.
+// Open opens the database at path, and creates it with schema version 1 if the file is missing. It
+// rejects a file that is damaged, belongs to another program, or is newer than the migrations.
 func Open(ctx context.Context, path string, list []schema.Migration) (_ *DB, err error) {
 	if err := checkOpenable(path); err != nil {
 		return nil, err
@@ -241,9 +241,8 @@ func (s *DB) checkPages(ctx context.Context) error {
 	return IntegrityCheck(ctx, s.conn, s.Path)
 }
 
-// IntegrityCheck reads every page of a database, and compares its indexes with the rows: a job
-// that an index lacks would never be found by it. So one turned bit is noticed where no
-// document has it.
+// IntegrityCheck reads every page and compares the indexes with the rows. It finds damage that the
+// checksums of documents do not cover.
 func IntegrityCheck(ctx context.Context, c Queryer, path string) error {
 	var answer string
 	if err := c.QueryRowContext(ctx, "PRAGMA integrity_check(1)").Scan(&answer); err != nil {
@@ -255,6 +254,7 @@ func IntegrityCheck(ctx context.Context, c Queryer, path string) error {
 	return nil
 }
 
+// Close closes all connections.
 func (s *DB) Close() {
 	if s.conn != nil {
 		_ = s.conn.Raw(func(any) error {

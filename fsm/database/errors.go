@@ -16,9 +16,8 @@ import (
 	sqlite3 "modernc.org/sqlite/lib"
 )
 
-// IsLost reports whether err, from Open or from a Machine, says that the database in
-// the folder is missing or damaged. What another node has can replace it then; see
-// Quarantine.
+// IsLost reports whether err means that the database is missing or damaged. The node can then
+// replace it with another node's copy; see Quarantine.
 func IsLost(err error) bool {
 	if e, ok := errors.AsType[*sqlite.Error](err); ok && (e.Code()&0xff == sqlite3.SQLITE_CORRUPT || e.Code()&0xff == sqlite3.SQLITE_NOTADB) {
 		return true
@@ -27,8 +26,8 @@ func IsLost(err error) bool {
 	return ok && slices.Contains([]string{"database_damaged", "database_missing", "current_damaged", "current_missing"}, e.Code)
 }
 
-// Explain turns what SQLite says into a sentence with a remedy. Other errors stay
-// as they are.
+// Explain turns a SQLite or checksum error into one that names the file and a remedy. It returns
+// other errors unchanged.
 func Explain(path string, err error) error {
 	if errors.Is(err, record.ErrBadChecksum) || errors.Is(err, record.ErrDamagedSegment) {
 		return DamagedError(path, err.Error())
@@ -65,6 +64,7 @@ func Explain(path string, err error) error {
 	}
 }
 
+// DamagedError returns the error for a damaged database.
 func DamagedError(path, detail string) error {
 	return job.Errorf(job.Unavailable, "database_damaged",
 		"the database %s is damaged (%s); %s", path, strings.Join(strings.Fields(detail), " "), remedy.LostDatabase)
@@ -93,6 +93,7 @@ func IsOpenError(err error) bool {
 	return ok && e.Op == "open"
 }
 
+// PathErrorReason returns the message of err without the operation and path of an fs.PathError.
 func PathErrorReason(err error) string {
 	if pe, ok := errors.AsType[*fs.PathError](err); ok {
 		return pe.Err.Error()

@@ -13,8 +13,7 @@ import (
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
-// ExecOnFile runs statements on a file that nobody else has open, in one transaction.
-// Every statement gets the arguments that it names.
+// ExecOnFile runs statements in one transaction on a file that nothing else has open.
 func ExecOnFile(ctx context.Context, path, query string, args ...any) error {
 	return EditFile(ctx, path, func(tx *sql.Tx) error {
 		_, err := tx.ExecContext(ctx, query, args...)
@@ -22,7 +21,7 @@ func ExecOnFile(ctx context.Context, path, query string, args ...any) error {
 	})
 }
 
-// EditFile changes a file that nobody else has open, in one transaction.
+// EditFile calls change in one transaction on a file that nothing else has open.
 func EditFile(ctx context.Context, path string, change func(*sql.Tx) error) (err error) {
 	address, err := fileDSN(path, "rw", "journal_mode(DELETE)", "synchronous(FULL)")
 	if err != nil {
@@ -44,7 +43,7 @@ func EditFile(ctx context.Context, path string, change func(*sql.Tx) error) (err
 	return tx.Commit()
 }
 
-// RunFileChecks runs checks on a file that nobody changes, up to the first that fails.
+// RunFileChecks runs checks on a file that nothing changes, and returns the first error.
 func RunFileChecks(ctx context.Context, path string, checks ...func(context.Context, Queryer) error) error {
 	db, err := OpenImmutable(path)
 	if err != nil {
@@ -64,8 +63,7 @@ func RunFileChecks(ctx context.Context, path string, checks ...func(context.Cont
 	return nil
 }
 
-// IsBackup reports whether a received file is a backup; Install refuses what is
-// neither that nor a snapshot.
+// IsBackup reports whether a file is a backup rather than a node's database or a snapshot.
 func IsBackup(ctx context.Context, path string) bool {
 	db, err := OpenImmutable(path)
 	if err != nil {
@@ -76,7 +74,7 @@ func IsBackup(ctx context.Context, path string) bool {
 	return db.QueryRowContext(ctx, "SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name = 'backup'").Scan(&marked) == nil && marked == 1
 }
 
-// SyncPath flushes a file or folder to the disk.
+// SyncPath fsyncs a file or directory.
 func SyncPath(path string) error {
 	f, err := os.Open(path)
 	if err != nil {

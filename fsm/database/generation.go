@@ -15,10 +15,8 @@ import (
 	"github.com/orrery-io/orrery/internal/remedy"
 )
 
-// Generation is the folder with the databases: gen-N/state.db, and CURRENT that
-// names the generation in use. A received snapshot becomes the next generation,
-// and CURRENT is renamed over atomically. Renaming the file itself would put it
-// beside the old one's -wal, and SQLite would show the old content.
+// Generation is one database in the data directory, at gen-N/state.db. The file CURRENT names the
+// generation in use.
 type Generation struct {
 	Dir         string
 	Number      int
@@ -31,11 +29,14 @@ const (
 	GenerationPrefix = "gen-"
 )
 
+// Name returns the name of the generation's directory.
 func (g Generation) Name() string { return GenerationPrefix + strconv.Itoa(g.Number) }
+
+// Path returns the path of the database file.
 func (g Generation) Path() string { return filepath.Join(g.Dir, g.Name(), FileName) }
 
-// CurrentGeneration finds the generation in use, or prepares the first one in an
-// empty folder.
+// CurrentGeneration returns the generation in use in a directory, or prepares the first one if
+// there is none.
 func CurrentGeneration(folder string) (Generation, error) {
 	g := Generation{Dir: folder}
 	if err := durable.MkdirAll(folder); err != nil {
@@ -125,8 +126,8 @@ func (g Generation) removeLeftovers() error {
 	return nil
 }
 
-// Adopt moves a database file into the next generation, and returns that. It is
-// not in use before commit.
+// Adopt moves a database file into the next generation and returns that generation, which is not in
+// use until Commit.
 func (g Generation) Adopt(file string) (Generation, error) {
 	next := Generation{Dir: g.Dir, Number: g.Number + 1}
 	folder := filepath.Join(next.Dir, next.Name())
@@ -142,7 +143,7 @@ func (g Generation) Adopt(file string) (Generation, error) {
 	return next, errors.Join(SyncPath(next.Path()), SyncPath(folder), SyncPath(next.Dir))
 }
 
-// Commit makes g the generation in use, whatever happens afterwards.
+// Commit atomically and durably makes g the generation in use.
 func (g *Generation) Commit() error {
 	current := filepath.Join(g.Dir, CurrentFile)
 	f, err := os.OpenFile(current+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)

@@ -7,9 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// preallocate makes a new file that has so many bytes of the disk to itself, so that nothing
-// else takes the room while it is written. On a file system that knows no such thing the
-// file is only made.
+// preallocate creates a file and reserves size bytes for it, so that other writers cannot take the
+// space. If the file system cannot reserve space, it only creates the file.
 func preallocate(path string, size int64) error {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {

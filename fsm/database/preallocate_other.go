@@ -2,5 +2,5 @@
 
 package database
 
-// reserve does nothing: the room for a copy was looked at before.
+// preallocate does nothing on this platform. The caller has checked the free space.
 func preallocate(string, int64) error { return nil }

@@ -18,13 +18,11 @@ import (
 // quarantinePrefix begins the names of folders with databases that are no longer used.
 const quarantinePrefix = "quarantine-"
 
-// Quarantine moves the database in dir, whatever state it is in, to a folder beside
-// it, whose path it returns, so that Open makes an empty one. Nobody may have it
-// open. It returns "" when there is nothing to move. After a crash it may be called
-// again.
+// Quarantine moves the database in dir to a new subdirectory and returns its path, or "" if there
+// is nothing to move. The database must be closed. It is safe to call again after a crash.
 //
-// An empty database under a log that is not empty is no new beginning: whoever calls
-// this must see to it that the content comes again from another node.
+// The next Open creates an empty database. Unless the Raft log is empty too, the caller must fetch
+// the contents from another node.
 func Quarantine(dir string) (path string, err error) {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -72,7 +70,7 @@ func quarantineNumber(name string) int {
 }
 
 // LatestQuarantine returns the directory of the database in dir that was quarantined last, or "" if
-// there is none. Open accepts it as Config.Dir.
+// there is none. fsm.Open accepts it as Config.Dir.
 func LatestQuarantine(dir string) string {
 	entries, _ := os.ReadDir(dir)
 	last := 0

@@ -7,17 +7,17 @@ import (
 	"github.com/orrery-io/orrery/fsm/record"
 )
 
-// Queryer is a database, a connection or a transaction.
+// Queryer is a connection pool, a connection or a transaction.
 type Queryer interface {
 	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
 	QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row
 }
 
-// Row is one row of a result.
+// Row is the current row of a query result.
 type Row struct{ *sql.Rows }
 
-// ScanDoc reads a row whose last column is a document. The document is valid
-// until the next row.
+// ScanDoc scans a row whose last column is a document, and verifies its checksum. The document is
+// valid until the next row.
 func (r Row) ScanDoc(cols ...any) ([]byte, error) {
 	var doc sql.RawBytes
 	if err := r.Scan(append(cols, &doc)...); err != nil {
@@ -26,17 +26,17 @@ func (r Row) ScanDoc(cols ...any) ([]byte, error) {
 	return record.VerifyChecksum(doc)
 }
 
-// EachRow calls f for every row of a query, on the pool for lists.
+// EachRow calls f for every row of a query that has no parameters.
 func (s *DB) EachRow(ctx context.Context, query string, f func(Row) error) error {
 	return s.QueryRows(ctx, query, nil, func(r Row) (bool, error) { return true, f(r) })
 }
 
-// QueryRows calls f for the rows of a query until it returns false.
+// QueryRows calls f for each row of a query until f returns false.
 func (s *DB) QueryRows(ctx context.Context, query string, args []any, f func(Row) (bool, error)) error {
 	return Explain(s.Path, SelectRows(ctx, s.ListPool, query, args, f))
 }
 
-// InReadTx calls f with one state of the database, from which it may read several queries.
+// InReadTx calls f in a read transaction, so that several queries see the same state.
 func (s *DB) InReadTx(ctx context.Context, f func(Queryer) error) error {
 	tx, err := s.ListPool.BeginTx(ctx, nil)
 	if err == nil {
@@ -46,7 +46,7 @@ func (s *DB) InReadTx(ctx context.Context, f func(Queryer) error) error {
 	return Explain(s.Path, err)
 }
 
-// SelectRows calls f for the rows of a query until it returns false.
+// SelectRows calls f for each row of a query until f returns false.
 func SelectRows(ctx context.Context, q Queryer, query string, args []any, f func(Row) (bool, error)) error {
 	rows, err := q.QueryContext(ctx, query, args...)
 	if err != nil {

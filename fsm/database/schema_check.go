@@ -73,10 +73,9 @@ func buildSchema(ctx context.Context, list []schema.Migration, version int, more
 	return readSchemaObjects(ctx, db)
 }
 
-// CheckSchemaObjects compares the schema of a database with the one that this program makes
-// for its version, text for text: SQLite believes whatever stands there, also a table
-// that lacks a column, and runs triggers of anybody. It returns what differs, "" for
-// nothing.
+// CheckSchemaObjects compares the text of a database's schema with what the migrations and the
+// statements in more create. It describes the first difference, or returns "". SQLite would
+// otherwise accept a missing column or run a foreign trigger.
 func CheckSchemaObjects(ctx context.Context, q Queryer, list []schema.Migration, more ...string) (detail string, err error) {
 	var version int
 	if err := q.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil {
@@ -107,11 +106,11 @@ func CheckSchemaObjects(ctx context.Context, q Queryer, list []schema.Migration,
 	return "", nil
 }
 
-// Invariant is what must be true of the rows of a database.
+// Invariant is a condition on rows. Query returns the number of violations, and Violation describes
+// them.
 type Invariant struct{ Violation, Query string }
 
-// Invariants are what must be true of the rows of any database, each a query that gives
-// the number of rows which break it.
+// Invariants hold for every database.
 var Invariants = []Invariant{
 	{"there is not one row of meta", "SELECT count(*) <> 1 FROM meta"},
 	{"counters are negative or too large", `SELECT count(*) FROM meta WHERE last_id NOT BETWEEN 0 AND (1 << 48) - 1 OR last_chunk NOT BETWEEN 0 AND 1 << 62
@@ -123,7 +122,7 @@ var Invariants = []Invariant{
 	{"logs belong to jobs that are not there", "SELECT count(*) FROM log_heads WHERE job NOT IN (SELECT id FROM jobs)"},
 }
 
-// CheckInvariants returns which rule the rows of a database break, "" for none.
+// CheckInvariants describes the first invariant that is violated, or returns "".
 func CheckInvariants(ctx context.Context, q Queryer, list []Invariant) (detail string, err error) {
 	for _, r := range list {
 		var n int64

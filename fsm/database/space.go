@@ -18,7 +18,8 @@ const (
 	busyCheckpointPages = 4000
 )
 
-// paceCheckpoints sets when the next checkpoint is due. It runs inside the connection's Raw.
+// paceCheckpoints sets the size of the write-ahead log that triggers a checkpoint. Call it inside
+// withWriter.
 func (s *DB) paceCheckpoints(busy bool) error {
 	pages := IdleCheckpointPages
 	if busy {

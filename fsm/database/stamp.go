@@ -73,14 +73,15 @@ func errBackupAsDatabase(path string) error {
 		"%s is a backup, not the database of a node; move it out of the data directory, then put the original file back if you have it; otherwise, %s", path, remedy.LostDatabase)
 }
 
-// AssignNewStamp makes a file that nobody has open one of its own.
+// AssignNewStamp gives a closed database file a new identity, so that no existing write-ahead log
+// matches it.
 func AssignNewStamp(ctx context.Context, path string) error {
 	s := newStamp()
 	return ExecOnFile(ctx, path, sqlStamp, s[:])
 }
 
-// CheckWALMatches refuses a database whose write-ahead log belongs to another one. Nobody
-// has it open.
+// CheckWALMatches returns an error if the write-ahead log next to a closed database belongs to
+// another file.
 func CheckWALMatches(path string) error {
 	first, last, ok, err := readWALStamps(path + "-wal")
 	switch {

@@ -185,12 +185,11 @@ func (s *Statement) Exec() error {
 	return err
 }
 
-// setSynchronous sets what a commit waits for. SQLite does that when it compiles the
-// PRAGMA, not when it runs it: as a prepared statement it would do nothing. It runs
-// inside the connection's Raw.
+// setSynchronous sets whether a commit waits for fsync. SQLite applies the pragma when it compiles
+// it, so it must not be a prepared statement. Call it inside withWriter.
 func (s *DB) setSynchronous(level string) error { return s.execRaw("PRAGMA synchronous = " + level) }
 
-// execRaw runs SQL, also several statements, inside the connection's Raw.
+// execRaw runs one or more statements. Call it inside withWriter.
 func (s *DB) execRaw(query string) error {
 	x, ok := s.raw.(driver.ExecerContext)
 	if !ok {
@@ -200,7 +199,7 @@ func (s *DB) execRaw(query string) error {
 	return err
 }
 
-// queryRaw reads rows inside the connection's Raw. f may keep their values.
+// queryRaw calls f for each row of a query. f may keep the values. Call it inside withWriter.
 func (s *DB) queryRaw(query string, args []int64, f func([]driver.Value) error) error {
 	q, ok := s.raw.(driver.QueryerContext)
 	if !ok {

@@ -64,7 +64,7 @@ func (f *Feed) Size() int64 { return f.size.Load() }
 // endOfEntry is after all events of an entry.
 func endOfEntry(index uint64) job.EventID { return job.EventID{Index: index, N: math.MaxUint32} }
 
-// FirstEvent is the place before the oldest event that is kept.
+// FirstEvent returns the position before the oldest retained event.
 func (f *Feed) FirstEvent() job.EventID {
 	if t := f.trimmed.Load(); t > 0 {
 		return endOfEntry(t)
@@ -72,8 +72,8 @@ func (f *Feed) FirstEvent() job.EventID {
 	return job.EventID{}
 }
 
-// LastEvent is the newest event, or after a start the place behind everything
-// that was there. Whoever subscribes to it gets what happens from now on.
+// LastEvent returns the position of the newest event. A subscription from there receives only
+// future events.
 func (f *Feed) LastEvent() job.EventID {
 	f.ring.mu.RLock()
 	defer f.ring.mu.RUnlock()
@@ -106,7 +106,7 @@ func errTrimmed(after job.EventID, trimmed uint64) error {
 		WithHint("begin again after event %d", trimmed)
 }
 
-// Entry is what one log entry gave to the feed.
+// Entry holds the events of one log entry.
 type Entry struct {
 	index          uint64
 	time           job.Time

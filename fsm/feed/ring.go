@@ -19,8 +19,7 @@ const (
 	maxEventsWithoutRows = 512
 )
 
-// eventRing holds the newest batches of the feed. It has every batch after base;
-// older ones are in SQLite. What is not flushed yet is never dropped.
+// eventRing holds the entries after the log index base. It drops an entry only after SQLite has it.
 type eventRing struct {
 	maxBytes   int // bytes
 	mu         sync.RWMutex

@@ -56,7 +56,8 @@ func (f *Feed) eachStoredFeedEntry(ctx context.Context, first, last uint64, visi
 	})
 }
 
-// TrimPoint returns the entry up to which events must be dropped to fit into limit bytes, or zero.
+// TrimPoint returns the log index up to which events must be trimmed for the feed to fit into limit
+// bytes, or 0 if it fits.
 func (f *Feed) TrimPoint(limit int64) (through uint64, err error) {
 	over := f.size.Load() - limit
 	if over <= 0 {
@@ -79,8 +80,8 @@ func (f *Feed) TrimPoint(limit int64) (through uint64, err error) {
 	return max(through, f.trimmed.Load()+1), nil
 }
 
-// Write stores entries and deletes the events up to the log index trimmed. It returns the new
-// size of the stored feed. restoreIndex is the log index of the last restore or recovery.
+// Write stores entries and deletes the events up to the log index trimmed. It returns the new size
+// of the stored feed. restoreIndex is the log index of the last restore or recovery.
 func (f *Feed) Write(tx *database.Tx, entries []*Entry, trimmed, restoreIndex uint64) (size int64, err error) {
 	f.writtenSize = f.size.Load()
 	var doc []byte

@@ -7,9 +7,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// Subscription reads the feed from a place on. It costs nothing between calls:
-// it is a cursor over the ring, and over SQLite when it is slower than the ring.
-// One goroutine uses it.
+// Subscription is a cursor in the feed. It reads from the ring, or from SQLite when it lags, and
+// uses no resources between calls. It is not safe for concurrent use.
 type Subscription struct {
 	feed           *Feed
 	cursor         job.EventID
@@ -19,22 +18,20 @@ type Subscription struct {
 	includeTrimmed bool // see SubscribeStored
 }
 
-// Subscribe returns a subscription to all events after the given one. The zero
-// EventID asks for everything since the beginning of the cluster; FirstEvent for
-// everything that is kept; LastEvent for what happens from now on.
+// Subscribe returns a subscription to the events after the given one. Pass FirstEvent for all
+// retained events, or LastEvent for future events only. The zero EventID selects all events since
+// the cluster was created.
 func (f *Feed) Subscribe(after job.EventID) *Subscription {
 	return &Subscription{feed: f, cursor: after}
 }
 
-// SubscribeWithoutRows is Subscribe for whoever may take long over what Next returns: that
-// is little, and has no rows, which would stay in memory meanwhile. The slice is valid
-// until the next call.
+// SubscribeWithoutRows is like Subscribe, for a slow consumer. Next returns fewer events and omits
+// their job rows, so they hold little memory. The slice is valid until the next call.
 func (f *Feed) SubscribeWithoutRows(after job.EventID) *Subscription {
 	return &Subscription{feed: f, cursor: after, withoutRows: true}
 }
 
-// SubscribeTypes is Subscribe for whoever wants events of a few types: the others cost
-// nearly nothing.
+// SubscribeTypes is like Subscribe, but cheaply skips events of other types.
 func (f *Feed) SubscribeTypes(after job.EventID, types ...job.EventType) *Subscription {
 	return &Subscription{feed: f, cursor: after, types: newEventTypeSet(types)}
 }
@@ -46,17 +43,15 @@ func (f *Feed) SubscribeStored(after job.EventID, types ...job.EventType) *Subsc
 	return &Subscription{feed: f, cursor: after, types: newEventTypeSet(types), includeTrimmed: true}
 }
 
-// Cursor is the id after which Next goes on.
+// Cursor returns the position after which Next continues.
 func (s *Subscription) Cursor() job.EventID { return s.cursor }
 
-// Next blocks until there is an event and returns at least one: in order, without
-// gap or repeat, those of one log entry never divided between two calls (but when
-// the subscription began inside one). The slice may be shared and must not be
-// changed.
+// Next waits for events and returns at least one, in order and without gaps or duplicates. It never
+// splits the events of a log entry, unless the subscription started within that entry. The caller
+// must not modify the slice.
 //
-// It returns a *job.Error with code "events_trimmed" when events after the cursor
-// are no longer kept, ctx's error when that ends first, and that of the machine
-// when it has come to its end.
+// It returns an error for which IsTrimmed is true if the next event is no longer retained, the
+// cause of ctx if ctx ends first, and the state machine's error if that has stopped.
 func (s *Subscription) Next(ctx context.Context) ([]job.Event, error) {
 	for {
 		if err := ctx.Err(); err != nil {

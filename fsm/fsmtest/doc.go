@@ -1,3 +1,3 @@
-// Package fsmtest is a state machine with a log of one node, for tests of what proposes
-// commands: without Raft, and with fsm's real machine.
+// Package fsmtest runs a real fsm.Machine without Raft, for tests of code that proposes commands.
+// It consists of [Log], in log.go.
 package fsmtest

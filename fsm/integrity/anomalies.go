@@ -13,17 +13,7 @@ import (
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
-// Checking a database has two kinds of findings.
-//
-// Corruption is returned as an error: a wrong checksum, a row that cannot be decoded, an index that
-// disagrees with its rows, missing log chunks, or a value that no command can store and that would
-// crash a node, such as an unknown job state.
-//
-// Everything else is an anomaly and is only reported. The cluster may have committed such a row
-// under older validation rules or because of a bug, and it already runs with it. A new check must
-// report an anomaly unless no input can possibly influence its outcome.
-
-// Findings are the anomalies of a database.
+// Findings holds the anomalies of a database, and the corrections for wrong counters.
 type Findings struct {
 	job.AnomalyReport
 	// corrections rewrite the counters that are wrong. A restore applies them.

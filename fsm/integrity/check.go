@@ -14,7 +14,7 @@ import (
 // could be a bug, and then all nodes would discard their databases at the same time.
 const CodeInconsistent = "database_inconsistent"
 
-// dbView are the rows of a database that doesn't change, or of a read transaction.
+// dbView is a database that does not change, or a read transaction.
 type dbView struct {
 	database.Queryer
 	version int // of the schema
@@ -37,7 +37,8 @@ func (s *dbView) each(ctx context.Context, query string, f func(database.Row) er
 	return database.ForEachRow(ctx, s, query, f)
 }
 
-// Check is contents.inspect for a node's own rows, whose seals have been checked.
+// Check checks a node's own rows as of a log index, after their checksums have been verified. It
+// returns their anomalies, or an error with CodeInconsistent if they are corrupt.
 func Check(ctx context.Context, q database.Queryer, index uint64) (job.AnomalyReport, error) {
 	s := &dbView{Queryer: q}
 	if err := q.QueryRowContext(ctx, "PRAGMA user_version").Scan(&s.version); err != nil {

@@ -13,10 +13,9 @@ import (
 	"github.com/orrery-io/orrery/fsm/record"
 )
 
-// checker compares the rows of a database with one another: what one table says of another
-// must be so. Keys and columns have no checksums, and whoever has changed the rows of a backup
-// can make its digest fit (it is no signature). A row that apply relies on and that isn't there
-// would stop every node.
+// checker compares the tables of a database with each other. Keys and columns have no checksums,
+// and the digest of a backup is not a signature, so a row that apply relies on could be missing.
+// That would stop every node.
 type checker struct {
 	index  uint64 // of the newest log entry that the rows can know
 	lastID job.ID
@@ -33,8 +32,8 @@ type checker struct {
 	Findings
 }
 
-// multisetHash compares two collections of which neither is kept: nothing is left when one side
-// has added what the other has taken away. Its hash has a seed that nobody knows.
+// multisetHash compares two multisets without storing them. It is zero after the same values have
+// been added and subtracted. Its seed is random.
 type multisetHash struct {
 	count int64
 	sum   uint64

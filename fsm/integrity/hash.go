@@ -18,9 +18,9 @@ import (
 	"github.com/orrery-io/orrery/fsm/schema"
 )
 
-// ReplicatedRowQueries reads the rows that must be equal on every node, each table in the order of its
-// key. What a node knows for itself (applied index, marker, sizes) is not among them, and
-// neither are columns that are projected from the document.
+// ReplicatedRowQueries returns the queries for the rows that must be equal on every node, in key
+// order. They omit local data, such as the applied index, and columns that are derived from
+// documents.
 func ReplicatedRowQueries(version int) []string {
 	all := []string{
 		"SELECT last_id, last_chunk, cluster_id, feed_trimmed FROM meta",
@@ -146,7 +146,7 @@ func (h *rowHasher) writeBytes(kind byte, b []byte) {
 	_, _ = h.w.Write(b)
 }
 
-// CheckRowChecksums reads all rows.
+// CheckRowChecksums reads every row and verifies its checksum.
 func CheckRowChecksums(ctx context.Context, tx database.Queryer) error {
 	h := &rowHasher{w: bufio.NewWriter(io.Discard)}
 	return h.hashAll(ctx, tx)

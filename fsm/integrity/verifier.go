@@ -15,14 +15,15 @@ import (
 // maxVerifications is how many verifications are remembered.
 const maxVerifications = 8
 
-// Verifier are the newest verifications of this machine.
+// Verifier runs verifications and keeps the most recent ones. The zero value is ready to use.
 type Verifier struct {
 	mu    sync.Mutex
 	list  []*Verification    // oldest first
 	added notify.Broadcaster // list has grown
 }
 
-// Verification is a verification under way, or over.
+// Verification is the result of hashing and checking a database. Read its fields only after Done is
+// closed.
 type Verification struct {
 	index     uint64
 	Done      chan struct{} // closed when sum or err is there
@@ -32,7 +33,7 @@ type Verification struct {
 	cancel    context.CancelFunc
 }
 
-// Stop ends what is under way, and waits for it.
+// Stop cancels the running verifications and waits for them.
 func (h *Verifier) Stop() {
 	h.mu.Lock()
 	list := slices.Clone(h.list)
@@ -43,6 +44,7 @@ func (h *Verifier) Stop() {
 	}
 }
 
+// Find returns the verification at a log index, or nil.
 func (h *Verifier) Find(index uint64) *Verification {
 	h.mu.Lock()
 	defer h.mu.Unlock()

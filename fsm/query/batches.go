@@ -11,8 +11,8 @@ import (
 	"github.com/orrery-io/orrery/fsm/schema"
 )
 
-// BatchFilter says which batches a question is about. Every field that is set must match;
-// within States, any of them. The zero filter matches those of the default namespace.
+// BatchFilter selects batches. Every field that is set must match. The zero filter selects all
+// batches of the default namespace.
 type BatchFilter struct {
 	// Namespace is where they are; "" is the default one.
 	Namespace string
@@ -72,9 +72,9 @@ func (f *BatchFilter) candidateIDs(ctx context.Context, s *database.DB, before j
 // batchPageBytes ends a list of batches early.
 const batchPageBytes = 1 << 20
 
-// Batches lists batches, newest first: at most limit that match, fewer when they are large,
-// before the batch after (0 for the beginning). next is where to go on, 0 at the end. It may
-// be a flush old.
+// Batches lists up to limit matching batches, newest first, and fewer if they are large. after is 0
+// or the next value of the previous page, which is 0 at the end. It may miss changes since the last
+// flush.
 func (rd *Reader) Batches(ctx context.Context, f BatchFilter, after job.ID, limit int) (list []*job.Batch, next job.ID, err error) {
 	if rd.live.SchemaVersion() < schema.Policies {
 		return nil, 0, nil
@@ -110,8 +110,8 @@ func (rd *Reader) Batches(ctx context.Context, f BatchFilter, after job.ID, limi
 	return list, next, nil
 }
 
-// CancellingBatches lists the batches of all namespaces that are being cancelled, after a
-// flush if there are any.
+// CancellingBatches returns the batches of all namespaces that are being cancelled. It flushes
+// first if there are any.
 func (rd *Reader) CancellingBatches(ctx context.Context) (ids []job.ID, err error) {
 	rd.live.SwapMu.RLock()
 	cancelling := rd.live.Tables.Batches.Counts[job.BatchCancelling].Load()

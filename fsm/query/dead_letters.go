@@ -12,7 +12,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/schema"
 )
 
-// DeadLetterGroup is a kind of dead letter: jobs of one type that failed in one way.
+// DeadLetterGroup describes the dead letters of one type that failed in the same way.
 type DeadLetterGroup struct {
 	// ID selects them, see job.Filter.ErrorGroup; "" for those from before there were
 	// groups, which are told apart by the kind of error only.
@@ -29,7 +29,7 @@ type DeadLetterGroup struct {
 	NewestJob job.ID
 }
 
-// DeadLetterSummary are groups of dead letters, the largest first.
+// DeadLetterSummary lists groups of dead letters, largest first.
 type DeadLetterSummary struct {
 	Groups []DeadLetterGroup
 	Total  int64
@@ -40,9 +40,9 @@ type DeadLetterSummary struct {
 	Scanned int64
 }
 
-// DeadLetterGroups groups the dead letters that match. Of the filter's states only those of
-// dead letters count; none means all of them. Filters by queue, type, error kind and error
-// group cost nothing; others take a scan, for most of the time given at most.
+// DeadLetterGroups groups the matching dead letters. Filters on queue, type, error kind and error
+// group are answered from counters. Other filters need a scan, which stops after the given duration
+// unless that is zero.
 func (rd *Reader) DeadLetterGroups(ctx context.Context, f job.Filter, most time.Duration) (*DeadLetterSummary, error) {
 	asked := f.States
 	f.States = nil

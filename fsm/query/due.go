@@ -21,8 +21,8 @@ const (
 	sqlActiveOrder  = ` AND id > ? ORDER BY id LIMIT ?`
 )
 
-// DueJobs lists up to limit scheduled jobs whose time has come by until, and the
-// time of the first one after those (0 when there is none).
+// DueJobs returns up to limit scheduled jobs that are due by until, and the due time of the next
+// one, or 0.
 func (rd *Reader) DueJobs(ctx context.Context, until job.Time, limit int) (due []job.ID, next job.Time, err error) {
 	due, next, err = rd.scanTimeIndex(ctx, sqlDueJobs, until, limit, func(j *job.Job) job.Time {
 		if j.State != job.Scheduled {
@@ -36,9 +36,8 @@ func (rd *Reader) DueJobs(ctx context.Context, until job.Time, limit int) (due [
 	return due, next, err
 }
 
-// ExpiringJobs lists up to limit waiting jobs whose deadline has passed by until,
-// and the deadline of the first one after those (0 when there is none). Among them are
-// ended jobs of which others are still to be told (job.Telling).
+// ExpiringJobs returns up to limit waiting jobs whose deadline has passed by until, and the next
+// deadline, or 0. It includes finished jobs that still have dependents to notify.
 func (rd *Reader) ExpiringJobs(ctx context.Context, until job.Time, limit int) (ids []job.ID, next job.Time, err error) {
 	return rd.scanTimeIndex(ctx, sqlExpiringJobs, until, limit, record.NextCheckTime)
 }
@@ -75,8 +74,8 @@ func (rd *Reader) scanTimeIndex(ctx context.Context, query string, until job.Tim
 	return ids, next, nil
 }
 
-// EachActive calls f for every job that an agent has, by id, until it returns an error. A
-// job that was dispatched since the last Flush may be missing.
+// EachActive calls f for every dispatched or running job in ID order, until f returns an error. It
+// may miss jobs that were dispatched since the last flush.
 func (rd *Reader) EachActive(ctx context.Context, f func(*job.Job) error) error {
 	const page = 1000
 	for after := job.ID(0); ; {
@@ -96,8 +95,8 @@ func (rd *Reader) EachActive(ctx context.Context, f func(*job.Job) error) error 
 // maxActivePageBytes ends a page of active jobs early.
 const maxActivePageBytes = 4 << 20
 
-// ActiveJobs lists up to limit jobs that an agent has, by id, behind a job; fewer when
-// they are large, and none only when there are no more.
+// ActiveJobs returns up to limit dispatched or running jobs after an ID, and fewer if they are
+// large. It returns none only at the end.
 func (rd *Reader) ActiveJobs(ctx context.Context, after job.ID, limit int) ([]*job.Job, error) {
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()

@@ -14,7 +14,7 @@ import (
 const sqlFinishedJobs = `SELECT id, state, finished_at, coalesce(retention, 0), created_at, coalesce(keyed, 0), place
 	FROM jobs NOT INDEXED WHERE id > ? AND state >= 5 ORDER BY id LIMIT ?`
 
-// FinishedJob is what the sweep for retention looks at.
+// FinishedJob holds the fields of a finished job that retention needs.
 type FinishedJob struct {
 	ID         job.ID
 	State      job.State
@@ -38,10 +38,10 @@ func (e *FinishedJob) decodeKeyedColumn(keyed int64) {
 	e.HasIdempotencyKey, e.UniqueUntil = keyed&1 != 0, job.Time(keyed>>1)
 }
 
-// IDRange is the first id of the block that the job belongs to.
+// IDRange returns the first ID of the range that the job is stored with.
 func (e *FinishedJob) IDRange() job.ID { return segment.RangeStart(e.ID) }
 
-// FinishedJobsQuery says which jobs that have ended FinishedJobs lists.
+// FinishedJobsQuery holds the parameters of FinishedJobs.
 type FinishedJobsQuery struct {
 	// After is the job behind which they are, by id; Limit bounds how many.
 	After job.ID
@@ -57,7 +57,7 @@ type FinishedJobsQuery struct {
 	SkipRange func(block job.ID, newest job.Time) bool
 }
 
-// FinishedJobs lists jobs that have ended, by id. next is where to go on, 0 at the end.
+// FinishedJobs lists finished jobs in ID order. next is the ID to continue after, or 0 at the end.
 func (rd *Reader) FinishedJobs(ctx context.Context, q FinishedJobsQuery) (rows []FinishedJob, next job.ID, err error) {
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()

@@ -15,7 +15,7 @@ import (
 // once when they are large.
 const maxPageBytes = 1 << 20
 
-// JobPage is a part of a list of jobs, newest first.
+// JobPage is one page of a list of jobs, newest first.
 type JobPage struct {
 	Jobs []*job.Job
 	// Next is where to go on, 0 at the end.
@@ -25,9 +25,9 @@ type JobPage struct {
 	Scanned int64
 }
 
-// ListJobs lists jobs, newest first: at most limit that match, fewer when they are large,
-// before the job after (0 for the beginning). It looks for most of the time given at most,
-// and may return none although there are more; zero is no bound.
+// ListJobs lists up to limit matching jobs, newest first, and fewer if they are large. after is 0
+// or the Next of the previous page. The search stops after the given duration unless that is zero,
+// so a page that is not the last may be empty.
 func (rd *Reader) ListJobs(ctx context.Context, f job.Filter, after job.ID, limit int, most time.Duration) (*JobPage, error) {
 	limit = max(limit, 1)
 	x := &jobSearch{filter: &f, high: max(after, 0), maxJobs: limit + 1, maxBytes: maxPageBytes}
@@ -63,7 +63,7 @@ func (rd *Reader) ListJobs(ctx context.Context, f job.Filter, after job.ID, limi
 	return page, nil
 }
 
-// Jobs is ListJobs for who waits for as long as it takes.
+// Jobs is ListJobs without a time limit.
 func (rd *Reader) Jobs(ctx context.Context, f job.Filter, after job.ID, limit int) (jobs []*job.Job, next job.ID, err error) {
 	page, err := rd.ListJobs(ctx, f, after, limit, 0)
 	if err != nil {
@@ -72,16 +72,15 @@ func (rd *Reader) Jobs(ctx context.Context, f job.Filter, after job.ID, limit in
 	return page.Jobs, page.Next, nil
 }
 
-// JobRevision is a job that a filter selects, with the revision that it had then.
+// JobRevision identifies a version of a job.
 type JobRevision struct {
 	ID  job.ID
 	Rev uint64
 }
 
-// SelectJobs lists jobs with ids behind after and up to through, oldest first, as they are
-// now and not as a flush left them; one that fits only since the last Flush may be missing.
-// It looks for most of the time given at most. reached is up to where it found all, through
-// at the end.
+// SelectJobs returns the current revisions of up to limit matching jobs with IDs in (after,
+// through], oldest first. It may miss a job that matches only since the last flush. It stops after
+// the given duration; reached is the ID up to which the result is complete.
 func (rd *Reader) SelectJobs(ctx context.Context, f job.Filter, after, through job.ID, limit int, most time.Duration) (jobs []JobRevision, reached job.ID, err error) {
 	x := &jobSearch{filter: &f, ascending: true, low: after, high: through + 1, maxJobs: limit, maxBytes: maxPageBytes, deadline: time.Now().Add(most), pinCache: true}
 	err = rd.withSearch(ctx, x, func() error {
@@ -115,14 +114,15 @@ func answerableByCounters(f job.Filter) bool {
 	return f.String() == ""
 }
 
-// CountJobs counts jobs. It costs nothing when the filter names states and queues only.
+// CountJobs counts the matching jobs. Filters on state, queue and type are usually answered from
+// counters.
 func (rd *Reader) CountJobs(ctx context.Context, f job.Filter) (int64, error) {
 	n, _, err := rd.CountJobsWithin(ctx, f, 0)
 	return n, err
 }
 
-// CountJobsWithin is CountJobs for who does not want to wait for longer than most; zero is no
-// bound. all is false when there are more than those n.
+// CountJobsWithin is like CountJobs, but stops after the given duration unless that is zero. all
+// reports whether the count is complete.
 func (rd *Reader) CountJobsWithin(ctx context.Context, f job.Filter, most time.Duration) (n int64, all bool, err error) {
 	if answerableByCounters(f) {
 		return rd.countFromCounters(&f), true, nil

@@ -8,7 +8,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/record"
 )
 
-// LogQuery says which lines of a job's log are wanted.
+// LogQuery selects lines of a job's log.
 type LogQuery struct {
 	// Attempt is the number of one attempt, 0 for the newest, -1 for all of them.
 	Attempt int
@@ -33,8 +33,7 @@ type LogRow struct {
 	job.LogLine
 }
 
-// JobLog returns lines of a job's log, oldest first. It sees what was applied,
-// flushed or not.
+// JobLog returns lines of a job's log, oldest first, including those that have not been flushed.
 func (rd *Reader) JobLog(ctx context.Context, id job.ID, q LogQuery) ([]LogRow, error) {
 	j, err := rd.live.Job(ctx, id)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/record"
 )
 
-// The questions of the scheduler about jobs that may run, see query_scheduler.go.
+// Queries on pending jobs. The notes in due.go apply to them too.
 const (
 	// (ready_at, id) > (?, ?) would walk all that became ready at the same moment.
 	sqlReadySame = `SELECT id, doc FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND place = ? AND claims IS ? AND priority = ?
@@ -27,25 +27,25 @@ const (
 // afterAllPlaces is behind all places.
 const afterAllPlaces = "\x7f"
 
-// ReadyPos is a place in the order of ready jobs: behind the job it names. The
-// zero ReadyPos is before all.
+// ReadyPos is a position in the dispatch order, just after the job that it describes. The zero
+// value is before all jobs.
 type ReadyPos struct {
 	Priority int
 	ReadyAt  job.Time
 	ID       job.ID
 }
 
-// ReadyPosOf is the place of a job in the order of ready jobs.
+// ReadyPosOf returns the position of a job in the dispatch order.
 func ReadyPosOf(j *job.Job) ReadyPos { return ReadyPos{j.Priority, j.ReadyAt, j.ID} }
 
-// ReadyGroup is a queue, a type, and claims, of which jobs are pending.
+// ReadyGroup identifies the pending jobs with the same queue, type and constraints.
 type ReadyGroup struct {
 	Queue  job.Key
 	Type   string
 	Claims job.ConstraintKey
 }
 
-// ReadyGroupOf is that of a job.
+// ReadyGroupOf returns the group of a job.
 func ReadyGroupOf(j *job.Job) ReadyGroup {
 	return ReadyGroup{j.QueueKey(), j.Type, job.ConstraintKeyOf(j.Spec)}
 }
@@ -67,7 +67,7 @@ func (rd *Reader) advanceReadyGroup(ctx context.Context, g *ReadyGroup, end stri
 	return found, err
 }
 
-// queryReady is list for a query of this file.
+// queryReady runs a query on pending jobs, adapted to the schema version.
 func (rd *Reader) queryReady(ctx context.Context, query string, args []any, f func(database.Row) (bool, error)) error {
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()
@@ -96,9 +96,9 @@ func (rd *Reader) NextReadyGroup(ctx context.Context, g *ReadyGroup) (found bool
 	return rd.advanceReadyGroup(ctx, g, afterAllPlaces)
 }
 
-// OldestReady returns since when the pending job of a queue waits that has waited
-// longest; zero is none. It looks at the first job of each group and priority, of as many
-// of them as can be found with so many seeks.
+// OldestReady returns the time at which the oldest pending job of a queue became ready, or 0 if
+// there is none. It examines the first job of each group and priority, using at most the given
+// number of index seeks.
 func (rd *Reader) OldestReady(ctx context.Context, queue job.Key, seeks int) (oldest job.Time, err error) {
 	group := ReadyGroup{Queue: queue}
 	for seeks > 0 {
@@ -118,7 +118,7 @@ func (rd *Reader) OldestReady(ctx context.Context, queue job.Key, seeks int) (ol
 	return oldest, nil
 }
 
-// OldestOfType is OldestReady for the jobs of one type.
+// OldestOfType is like OldestReady, for the jobs of one type.
 func (rd *Reader) OldestOfType(ctx context.Context, queue job.Key, typ string, seeks int) (oldest job.Time, err error) {
 	group := ReadyGroup{Queue: queue, Type: typ}
 	for found := true; found && seeks > 0; seeks-- {
@@ -165,8 +165,7 @@ func scanJob(r database.Row) (*job.Job, error) {
 	return record.DecodeDoc[job.Job](doc)
 }
 
-// ReadyJob is what the scheduler keeps of a job that waits: thousands are listed at once,
-// and a job may be large.
+// ReadyJob is the part of a pending job that the scheduler keeps in memory.
 type ReadyJob struct {
 	ReadyPos
 	// Expires is the deadline for the first start; 0 means none.
@@ -175,15 +174,14 @@ type ReadyJob struct {
 	Bytes int
 }
 
-// ReadyJobOf is that of a job.
+// ReadyJobOf returns the ReadyJob for a job.
 func ReadyJobOf(j *job.Job) ReadyJob {
 	return ReadyJob{ReadyPosOf(j), record.StartDeadline(j), record.JobSize(j)}
 }
 
-// ReadyJobs lists up to limit pending jobs of a group behind a place, in
-// the order in which they are to be dispatched: highest priority first, then
-// oldest. Fewer than limit means that there are no more. Jobs that have got another
-// place since the last flush are left out: the feed tells of them.
+// ReadyJobs returns up to limit pending jobs of a group after a position, by descending priority
+// and then by age. Fewer than limit means that there are no more. It omits jobs that have moved
+// since the last flush; the feed reports those.
 func (rd *Reader) ReadyJobs(ctx context.Context, group ReadyGroup, after ReadyPos, limit int) ([]ReadyJob, error) {
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()

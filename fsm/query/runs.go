@@ -10,8 +10,8 @@ import (
 	"github.com/orrery-io/orrery/fsm/schema"
 )
 
-// RunFilter says which runs a question is about. Every field that is set must match; within States,
-// any of them. The zero filter matches those of the default namespace that are no part of another one.
+// RunFilter selects runs. Every field that is set must match. The zero filter selects the top-level
+// runs of the default namespace.
 type RunFilter struct {
 	// Namespace is where they are; "" is the default one.
 	Namespace string
@@ -77,8 +77,9 @@ func (f *RunFilter) candidateIDs(ctx context.Context, s *database.DB, before job
 // runPageBytes ends a list of runs or items early.
 const runPageBytes = 2 << 20
 
-// Runs lists runs, newest first: at most limit that match, fewer when they are large, before the run
-// after (0 for the beginning). next is where to go on, 0 at the end. It may be a flush old.
+// Runs lists up to limit matching runs, newest first, and fewer if they are large. after is 0 or
+// the next value of the previous page, which is 0 at the end. It may miss changes since the last
+// flush.
 func (rd *Reader) Runs(ctx context.Context, f RunFilter, after job.ID, limit int) (list []*job.Run, next job.ID, err error) {
 	if rd.live.SchemaVersion() < schema.Runs {
 		return nil, 0, nil
@@ -114,9 +115,9 @@ func (rd *Reader) Runs(ctx context.Context, f RunFilter, after job.ID, limit int
 	return list, next, nil
 }
 
-// RunItems lists up to limit items of a step, behind an item, or before it when down is set, of which
-// 0 is the beginning. With states only those that are in one of them. It may be a flush old.
-// It returns fewer items if they are large. More reports whether another page may follow.
+// RunItems lists up to limit items of a step after the given item, or before it if down is set. An
+// item of 0 starts at the beginning. If states is not empty, only items in those states are listed.
+// more reports whether another page may follow. It may miss changes since the last flush.
 func (rd *Reader) RunItems(ctx context.Context, run job.ID, step string, states []job.RunStepState, after int64, down bool, limit int) (list []*job.RunItem, more bool, err error) {
 	way := sqlItemsUp
 	if down {
@@ -151,14 +152,14 @@ func (rd *Reader) RunItems(ctx context.Context, run job.ID, step string, states 
 	return list, len(list) == limit || size >= runPageBytes, nil
 }
 
-// DueRun is a run that has to be looked at, and when.
+// DueRun is a run with the time at which the leader must advance it.
 type DueRun struct {
 	ID job.ID
 	At job.Time // 1 is at once
 }
 
-// DueRuns lists up to limit runs of all namespaces that have to be looked at by a time, behind
-// another one. It may be a flush old.
+// DueRuns lists up to limit runs of all namespaces that are due by until, after the given one. It
+// may miss changes since the last flush.
 func (rd *Reader) DueRuns(ctx context.Context, until job.Time, after DueRun, limit int) (list []DueRun, err error) {
 	if rd.live.SchemaVersion() < schema.Runs {
 		return nil, nil
@@ -171,12 +172,14 @@ func (rd *Reader) DueRuns(ctx context.Context, until job.Time, after DueRun, lim
 	return list, err
 }
 
-// RunsOfKey returns summaries of the oldest open runs of a workflow that share a key, up to limit. It may be a flush old.
+// RunsOfKey returns summaries of the oldest open runs of a workflow with a concurrency key, up to
+// limit. It may miss changes since the last flush.
 func (rd *Reader) RunsOfKey(ctx context.Context, workflow job.Key, key string, limit int) ([]*job.Run, error) {
 	return rd.runSummaries(ctx, sqlRunsOfKey, record.RunConcurrencyKey(workflow, key), limit)
 }
 
-// PendingRuns returns summaries of the runs of all namespaces that wait for their key, after a flush.
+// PendingRuns flushes, and returns summaries of the runs in all namespaces that wait for their
+// concurrency key.
 func (rd *Reader) PendingRuns(ctx context.Context) ([]*job.Run, error) {
 	if rd.live.SchemaVersion() < schema.Runs {
 		return nil, nil

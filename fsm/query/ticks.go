@@ -11,8 +11,8 @@ import (
 
 const sqlTicks = "SELECT doc FROM ticks WHERE schedule = ? AND seq < ? ORDER BY seq DESC LIMIT ?"
 
-// Ticks lists up to limit entries of a schedule's history, the newest first, that
-// come before an entry; zero begins with the newest. It may be a flush old.
+// Ticks lists up to limit entries of a schedule's history, newest first, before a sequence number
+// or from the newest if that is 0. It may miss changes since the last flush.
 func (rd *Reader) Ticks(ctx context.Context, schedule job.Key, before int64, limit int) ([]*job.Tick, error) {
 	if rd.live.SchemaVersion() < schema.Schedules {
 		return nil, nil

@@ -11,19 +11,18 @@ import (
 // be read as if it had been written. So every document ends with one (CRC-32C, big
 // endian), which is checked whenever the document is read.
 
-// ChecksumSize is how long a seal is.
+// ChecksumSize is the length of a checksum in bytes.
 const ChecksumSize = 4
 
-// ErrBadChecksum says that a document is not what was written.
+// ErrBadChecksum means that a document differs from what was written.
 var ErrBadChecksum = errors.New("the checksum of a row is wrong")
 
-// AppendChecksum ends a document.
+// AppendChecksum appends the checksum of doc to it.
 func AppendChecksum(doc []byte) []byte {
 	return binary.BigEndian.AppendUint32(doc, crc32.Checksum(doc, crc32.MakeTable(crc32.Castagnoli)))
 }
 
-// CopyWithChecksum returns a copy of a document with its seal; nil stays nil. It is for the
-// configurations in the row of meta, which raft takes for granted.
+// CopyWithChecksum returns a copy of doc with its checksum, or nil if doc is nil.
 func CopyWithChecksum(doc []byte) []byte {
 	if doc == nil {
 		return nil
@@ -31,7 +30,7 @@ func CopyWithChecksum(doc []byte) []byte {
 	return AppendChecksum(slices.Clone(doc))
 }
 
-// VerifyChecksum checks a document and returns it without its seal; nil stays nil.
+// VerifyChecksum checks a document and returns it without its checksum. It returns nil for nil.
 func VerifyChecksum(sealed []byte) ([]byte, error) {
 	if sealed == nil {
 		return nil, nil

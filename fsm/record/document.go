@@ -8,16 +8,17 @@ import (
 	"github.com/tinylib/msgp/msgp"
 )
 
-// Document is a row that is stored as MessagePack.
+// Document is a pointer to a row that is stored as MessagePack.
 type Document[T any] interface {
 	*T
 	msgp.Marshaler
 	msgp.Unmarshaler
 }
 
+// ErrNoSpec is returned for a stored job that has no spec.
 var ErrNoSpec = errors.New("decode a job: it has no spec")
 
-// DecodeDoc decodes a row's document, which it does not keep.
+// DecodeDoc decodes a document without its checksum. The result does not share memory with doc.
 func DecodeDoc[T any, P Document[T]](doc []byte) (*T, error) {
 	v := P(new(T))
 	if _, err := v.UnmarshalMsg(doc); err != nil {
@@ -29,5 +30,5 @@ func DecodeDoc[T any, P Document[T]](doc []byte) (*T, error) {
 	return (*T)(v), nil
 }
 
-// ErrDamagedSegment says that a segment is not what was written.
+// ErrDamagedSegment means that a segment differs from what was written.
 var ErrDamagedSegment = errors.New("a segment of completed jobs is damaged")

@@ -6,13 +6,14 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// LogLineOverhead is what a line counts beyond its text.
+// LogLineOverhead is the number of bytes that a log line counts in addition to its text.
 const LogLineOverhead = 16
 
-// most of a sentence that goes into an event; the row has all of it.
+// MaxDetailBytes limits the text of an event. The row has the full text.
 const MaxDetailBytes = 256
 
-// TruncateDetail shortens a text for an event, at a rune's boundary.
+// TruncateDetail shortens s to MaxDetailBytes at a rune boundary, and appends an ellipsis if it was
+// longer.
 func TruncateDetail(s string) string {
 	if len(s) <= MaxDetailBytes {
 		return s
@@ -24,7 +25,7 @@ func TruncateDetail(s string) string {
 	return s[:n] + "…"
 }
 
-// JSONOrNull is a payload as it stands in a list.
+// JSONOrNull returns payload, or the JSON value null if it is empty.
 func JSONOrNull(payload job.JSON) job.JSON {
 	if len(payload) == 0 {
 		return job.JSON("null")
@@ -32,7 +33,7 @@ func JSONOrNull(payload job.JSON) job.JSON {
 	return payload
 }
 
-// CollectedPayload is what a job has collected as one payload.
+// CollectedPayload returns the payloads that a job has collected as one JSON array.
 func CollectedPayload(c *job.Collected) job.JSON {
 	b := make([]byte, 0, c.Bytes)
 	for i, p := range c.Payloads {
@@ -41,8 +42,8 @@ func CollectedPayload(c *job.Collected) job.JSON {
 	return append(b, ']')
 }
 
-// Prerequisites are the jobs whose end a new one may have to wait for: behind, unless it is zero, and
-// those that it depends on but for done.
+// Prerequisites returns the jobs that a new job may have to wait for: behind, unless it is zero,
+// and its dependencies except those in done.
 func Prerequisites(s *job.Spec, behind job.ID, done []job.ID) (on []job.ID) {
 	if behind != 0 {
 		on = append(on, behind)

@@ -11,10 +11,10 @@ import (
 // baseJobColumns are the columns of jobs in schema version 1.
 const baseJobColumns = "id, state, queue, type, priority, ready_at, created_at, finished_at, expires_at, retention, agent, error_kind, tags, correlation_id, doc"
 
-// DocColumn is where bindJob has the document, and plainColumns are what every job has.
+// DocColumn is the position of the document among the values of BindJob.
 const DocColumn = 14
 
-// JobColumns lists the columns of jobs in the order of bindJob.
+// JobColumns returns the columns of the table jobs in a schema version, in the order of BindJob.
 func JobColumns(version int) string {
 	columns := baseJobColumns
 	if version >= schema.Policies {
@@ -32,7 +32,8 @@ func JobColumns(version int) string {
 	return columns
 }
 
-// BindJob projects the columns of a job in the order of jobColumns.
+// BindJob sets args to the column values of a job. args must have one element for each of
+// JobColumns.
 func BindJob(args []driver.NamedValue, j *job.Job, doc []byte) {
 	args[0].Value = int64(j.ID)
 	args[1].Value = int64(j.State)
@@ -74,20 +75,21 @@ func BindJob(args []driver.NamedValue, j *job.Job, doc []byte) {
 	}
 }
 
-// PlaceColumn is the column place: what a job is found by, whether it waits or is listed. No name
-// has a blank, which comes before all that they have.
+// PlaceColumn returns the column place, which indexes jobs by queue and type. The separator is a
+// space, which sorts before every character of a name.
 func PlaceColumn(queue job.Key, typ string) string { return string(queue) + " " + typ }
 
-// SplitPlace is the reverse of placeColumn.
+// SplitPlace is the inverse of PlaceColumn.
 func SplitPlace(place string) (queue job.Key, typ string) {
 	q, typ, _ := strings.Cut(place, " ")
 	return job.Key(q), typ
 }
 
-// EndOfQueue comes behind all places of a queue, and before those of the next one.
+// EndOfQueue returns a value that sorts after all places of a queue and before those of the next
+// one.
 func EndOfQueue(queue job.Key) string { return string(queue) + "!" }
 
-// ClaimsColumn is NULL for none.
+// ClaimsColumn returns the column claims, which is NULL for a job without constraints.
 func ClaimsColumn(k job.ConstraintKey) any {
 	if k == "" {
 		return nil
@@ -95,9 +97,8 @@ func ClaimsColumn(k job.ConstraintKey) any {
 	return []byte(k)
 }
 
-// AdaptToSchema is a query about jobs for the schema that a database has: before there was place,
-// queue was a column, and no job had claims. That is so until all nodes have this version, so
-// it need not be fast.
+// AdaptToSchema rewrites a query on jobs for a schema before schema.Policies, which has neither
+// place nor claims. The result is slower, but is needed only until all nodes are upgraded.
 func AdaptToSchema(version int, query string) string {
 	if version >= schema.Policies {
 		return query
@@ -105,8 +106,8 @@ func AdaptToSchema(version int, query string) string {
 	return strings.NewReplacer("place", "(queue || ' ' || type)", "claims", "NULL").Replace(query)
 }
 
-// KeyedColumn says for how long a job must be kept for the sake of its keys: 1 is for that of an
-// idempotency key, and twice a time is until then; see Ended.
+// KeyedColumn returns the column keyed. Bit 0 is set if the job has an idempotency key, and the
+// other bits hold DedupKeyExpiry.
 func KeyedColumn(j *job.Job) (n int64) {
 	if j.IdempotencyKey != "" {
 		n = 1
@@ -114,16 +115,14 @@ func KeyedColumn(j *job.Job) (n int64) {
 	return n | int64(DedupKeyExpiry(j))<<1
 }
 
-// MaxTimestamp is the last moment that a row may speak of: a hundred years, the longest delay,
-// after the last one that a user can write.
+// MaxTimestamp is the latest valid time in a row: the end of year 9999 plus the longest delay.
 const MaxTimestamp = job.Time(253402300799999) + job.Time(job.MaxDuration)
 
-// NeverReady is behind every time that there is.
+// NeverReady is later than every valid time.
 const NeverReady = MaxTimestamp + 1
 
-// IndexedReadyAt is where the indexes have a job among those of its state: what is ready by how long
-// it waits, and what is scheduled by when it is to be looked at. One that waits for others, or
-// is paused without an end, comes behind all that wait for their time.
+// IndexedReadyAt returns the column ready_at, which orders pending jobs by age and scheduled jobs
+// by due time. It is NeverReady for a job that waits for other jobs or is paused indefinitely.
 func IndexedReadyAt(j *job.Job) job.Time {
 	at := j.WakesAt()
 	if at == 0 && j.State == job.Scheduled {
@@ -132,8 +131,8 @@ func IndexedReadyAt(j *job.Job) job.Time {
 	return at
 }
 
-// NextCheckTime is when the leader is to look at a job, 0 for never: at its deadline, and at once
-// when it has ended and others are still to be told.
+// NextCheckTime returns the column expires_at, the time at which the leader must check a job. That
+// is its start deadline, immediately if it has dependents to notify, or 0 for never.
 func NextCheckTime(j *job.Job) job.Time {
 	if j.NotifyingDependents() {
 		return 1
@@ -141,7 +140,7 @@ func NextCheckTime(j *job.Job) job.Time {
 	return StartDeadline(j)
 }
 
-// StartDeadline is when a job expires, 0 when no deadline counts (any more).
+// StartDeadline returns the time at which a waiting job expires, or 0 if no deadline applies.
 func StartDeadline(j *job.Job) job.Time {
 	if j.ExpiresAt == 0 || !j.State.Waiting() || j.EverStarted() {
 		return 0
@@ -149,7 +148,7 @@ func StartDeadline(j *job.Job) job.Time {
 	return j.ExpiresAt
 }
 
-// NullIfZero is nil for the zero value: NULL takes no room in a row.
+// NullIfZero returns nil for the zero value, because NULL takes no space in a row.
 func NullIfZero[T int64 | string](v T) driver.Value {
 	var zero T
 	if v == zero {

@@ -6,13 +6,14 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// SettingsKey is the name of the only row of settings.
+// SettingsKey is the key of the only row of the table settings.
 const SettingsKey = "cluster"
 
-// DedupKeyPrefix begins every claim. No idempotency key has a character that can't be printed.
+// DedupKeyPrefix starts every deduplication key. Idempotency keys cannot contain it.
 const DedupKeyPrefix = '\x01'
 
-// DedupKey returns the key by which a submission meets others, "" for none.
+// DedupKey returns the key by which a unique, debounced or collecting submission finds an existing
+// job, or "" for other submissions.
 func DedupKey(s *job.Spec) string {
 	switch {
 	case s.Unique != nil:
@@ -25,7 +26,7 @@ func DedupKey(s *job.Spec) string {
 	return ""
 }
 
-// ExpiresAt is when a claim ends by itself, zero for one that ends with a state of its job.
+// ExpiresAt returns when a deduplication key expires, or 0 if it ends with a state of its job.
 func (k *KeyRow) ExpiresAt() job.Time {
 	if len(k.Hash) != 8 {
 		return 0
@@ -33,7 +34,8 @@ func (k *KeyRow) ExpiresAt() job.Time {
 	return job.Time(binary.BigEndian.Uint64(k.Hash)) //nolint:gosec // as it was written
 }
 
-// DedupKeyExpiry is when the claim of a job ends by itself.
+// DedupKeyExpiry returns when the deduplication key of a job that is unique for a period expires,
+// or 0 for other jobs.
 func DedupKeyExpiry(j *job.Job) job.Time {
 	if j.Unique == nil || j.Unique.Period == 0 {
 		return 0
@@ -41,20 +43,21 @@ func DedupKeyExpiry(j *job.Job) job.Time {
 	return j.CreatedAt.Add(j.Unique.Period)
 }
 
-// RunIdempotencyKey is the key of an idempotency key of a run. No job has such a one.
+// RunIdempotencyKey returns the row key for the idempotency key of a run. It cannot collide with a
+// job's key.
 func RunIdempotencyKey(namespace, key string) job.Key { return job.KeyOf(namespace, "\x02"+key) }
 
-// ErrorGroupKey is that of a group of dead letters of a queue. Names of queues hold no blanks.
+// ErrorGroupKey returns the row key of a queue's dead-letter group.
 func ErrorGroupKey(queue job.Key, group string) job.Key { return queue + job.Key(" "+group) }
 
-// QueueTypeKey names a type in a queue. The empty one has the row that says since when jobs are
-// counted.
+// QueueTypeKey identifies a job type in a queue. The zero key belongs to the row that records when
+// counting started.
 type QueueTypeKey struct {
 	Queue job.Key
 	Type  string
 }
 
-// KeyStrings are keys for a query.
+// KeyStrings converts keys to query arguments.
 func KeyStrings(keys []job.Key) []string {
 	list := make([]string, len(keys))
 	for i, k := range keys {

@@ -2,7 +2,7 @@ package record
 
 import "github.com/orrery-io/orrery/api/job"
 
-// MinuteStats is what has happened in a namespace within a minute, by the log's time.
+// MinuteStats counts the activity of a namespace during one minute of log time.
 type MinuteStats struct {
 	// Start is when it began.
 	Start job.Time

@@ -2,8 +2,8 @@ package record
 
 import "github.com/orrery-io/orrery/api/job"
 
-// RecentCounts counts what has happened in the last minute: it has a slot for each ten seconds,
-// with their number since 1970 in the upper half.
+// RecentCounts counts events in slots of ten seconds. The upper half of each element is the slot's
+// number since 1970, and the lower half is its count.
 type RecentCounts [RecentSlots]uint64
 
 const (
@@ -11,8 +11,8 @@ const (
 	RecentSlotWidth = 10 * job.Second
 )
 
-// LastMinute is how many there were in the six full slots before now: a minute that ended
-// up to ten seconds ago.
+// LastMinute returns the total of the six full slots before now, a minute that ended up to ten
+// seconds ago.
 func (x RecentCounts) LastMinute(now job.Time) (n int64) {
 	slot := uint64(now / job.Time(RecentSlotWidth)) //nolint:gosec // a time since 1970
 	for _, v := range x {

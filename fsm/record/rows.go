@@ -5,13 +5,13 @@ package record
 
 import "github.com/orrery-io/orrery/api/job"
 
-// KeyRow is what an idempotency key stands for.
+// KeyRow maps an idempotency or deduplication key to its job or run.
 type KeyRow struct {
 	Job  job.ID `msg:"j"`
 	Hash []byte `msg:"h,omitempty"`
 }
 
-// AttemptKey names one attempt.
+// AttemptKey identifies an attempt of a job.
 //
 //msgp:ignore AttemptKey
 type AttemptKey struct {
@@ -19,7 +19,7 @@ type AttemptKey struct {
 	Fence job.Fence
 }
 
-// TickKey names one entry of the history of a schedule.
+// TickKey identifies an entry in the history of a schedule.
 //
 //msgp:ignore TickKey
 type TickKey struct {
@@ -27,8 +27,7 @@ type TickKey struct {
 	Seq      int64
 }
 
-// LogHead is what is known of an attempt's log besides its lines: which chunks
-// hold them, and how much was cut from the middle.
+// LogHead describes the log of an attempt: its chunks, and how much was cut from the middle.
 type LogHead struct {
 	// Chunks are in the order of their lines: first Head of them, which are never
 	// cut, then those of the tail.
@@ -47,7 +46,7 @@ type LogHead struct {
 	CutBytes int64 `msg:"cb,omitempty"`
 }
 
-// ChunkRef is one chunk of a log.
+// ChunkRef summarizes one chunk of a log.
 type ChunkRef struct {
 	ID    int64 `msg:"i"`
 	Lines int   `msg:"l"`
@@ -57,7 +56,7 @@ type ChunkRef struct {
 	CutBytes int64 `msg:"cb,omitempty"`
 }
 
-// QueueInfo is a queue with how many jobs it has in each state.
+// QueueInfo is a queue with its number of jobs in each state.
 type QueueInfo struct {
 	job.Queue `msg:"q"`
 	// Counts is indexed by job.State; index 0 is not used.
@@ -67,8 +66,8 @@ type QueueInfo struct {
 	Removed bool `msg:"r,omitempty"`
 }
 
-// TypeCounts is how many jobs of one type a queue has in each state, and how many of them
-// have ended lately.
+// TypeCounts holds the number of jobs of one type in a queue, by state, and how many finished
+// recently.
 type TypeCounts struct {
 	Namespace string `msg:"ns,omitempty"`
 	Queue     string `msg:"q"`
@@ -82,7 +81,7 @@ type TypeCounts struct {
 	After job.ID `msg:"a,omitempty"`
 }
 
-// ErrorGroup is how many dead letters of a queue have one type and failed in one way.
+// ErrorGroup counts the dead letters of a queue that have the same type and failed in the same way.
 type ErrorGroup struct {
 	Namespace string `msg:"ns,omitempty"`
 	Queue     string `msg:"q"`
@@ -99,16 +98,16 @@ type ErrorGroup struct {
 	Newest job.ID   `msg:"n"`
 }
 
-// Waiting is how many jobs wait for an agent.
+// Waiting returns the number of pending jobs.
 func (q QueueInfo) Waiting() int64 { return q.Counts[job.Pending] }
 
-// RateRow is from when on more may start of what names the key of a rate.
+// RateRow holds the earliest time at which the next job with a rate limit key may start.
 type RateRow struct {
 	// Next is in microseconds of the log's clock.
 	Next int64 `msg:"n"`
 }
 
-// StickyRow is which agent has a sticky key.
+// StickyRow records which agent holds a sticky key.
 type StickyRow struct {
 	Agent string `msg:"a"`
 	// UsedAt is when a job with the key was given to it, to the hour.

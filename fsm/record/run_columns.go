@@ -5,7 +5,7 @@ import "github.com/orrery-io/orrery/api/job"
 // CauseSchedule is the job.RunCause.Kind of a run that a schedule started.
 const CauseSchedule = "schedule"
 
-// ParentRunID is the run that has begun another one, 0 for none.
+// ParentRunID returns the ID of a run's parent, or 0.
 func ParentRunID(r *job.Run) job.ID {
 	if r.Parent == nil {
 		return 0
@@ -13,8 +13,8 @@ func ParentRunID(r *job.Run) job.ID {
 	return r.Parent.Run
 }
 
-// RunWakeTime is when the leader has to look at a run: at once when it was told something, or has had
-// no turn yet; 0 is never.
+// RunWakeTime returns when the leader must advance a run: immediately if it is new or has messages,
+// or 0 for never.
 func RunWakeTime(r *job.Run) job.Time {
 	switch {
 	case len(r.Inbox) > 0 || r.TransitionCount == 0:
@@ -26,7 +26,8 @@ func RunWakeTime(r *job.Run) job.Time {
 	}
 }
 
-// RunKeyColumn is what open runs share that have a key; nil for others.
+// RunKeyColumn returns the column key, which groups the open runs with the same concurrency key. It
+// is nil for other runs.
 func RunKeyColumn(r *job.Run) any {
 	if r.Key == "" || r.State.Ended() && !r.HasMessage(job.RunRetry) {
 		return nil
@@ -34,9 +35,10 @@ func RunKeyColumn(r *job.Run) any {
 	return RunConcurrencyKey(job.KeyOf(r.Namespace, r.Workflow), r.Key)
 }
 
-// RunConcurrencyKey is the key of the runs of a workflow. No name has the character between the two.
+// RunConcurrencyKey returns the value of the column key for a workflow and a concurrency key.
 func RunConcurrencyKey(workflow job.Key, key string) string { return string(workflow) + "\n" + key }
 
+// ActsColumn returns the column acts, which is 1 if the leader itself performs a step of the run.
 func ActsColumn(r *job.Run) int64 {
 	if r.NeedsLeader {
 		return 1

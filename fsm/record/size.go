@@ -2,7 +2,7 @@ package record
 
 import "github.com/orrery-io/orrery/api/job"
 
-// JobSize is roughly what a row keeps in memory, in bytes.
+// JobSize estimates the memory that a job uses, in bytes.
 func JobSize(j *job.Job) int { return SpecSize(j.Spec) + JobVersionSize(j) }
 
 // SpecSize estimates the memory that all versions of a job share.
@@ -20,7 +20,7 @@ func JobVersionSize(j *job.Job) int {
 	return n
 }
 
-// BatchSize counts a batch's text, and the headers of it.
+// BatchSize estimates the memory that a batch uses, in bytes.
 func BatchSize(b *job.Batch) int { return 500 + b.Msgsize() }
 
 // RunSize estimates the bytes of a run in memory, including its steps, signals and inbox.

@@ -7,11 +7,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// Migration brings the schema from the version before it to version.
-//
-// A database is made with version 1. Later versions are reached by a Migrate
-// command, so that every node changes its schema at the same log entry; a program
-// works with the schemas of its own and the version before.
+// Migration raises the schema from the previous version to Version.
 type Migration struct {
 	Version int
 	SQL     string
@@ -20,8 +16,7 @@ type Migration struct {
 //go:embed migrations
 var schemaFiles embed.FS
 
-// Migrations are all that this program knows, in order, without gaps: the files of the
-// folder schema.
+// Migrations returns the migrations of this build, in order.
 func Migrations() []Migration {
 	var list []Migration
 	for version := 1; ; version++ {
@@ -33,19 +28,18 @@ func Migrations() []Migration {
 	}
 }
 
-// Newest is the schema version that this program writes; a new cluster
-// begins with it, and a Migrate command brings an older one there.
+// Newest is the highest schema version that this build supports. The leader migrates the cluster to
+// it once every node supports it.
 var Newest = LastVersion(Migrations())
 
-// LastVersion is the highest version that a list of migrations reaches.
+// LastVersion returns the version that a list of migrations ends with.
 func LastVersion(list []Migration) int { return list[len(list)-1].Version }
 
-// ApplicationID marks a SQLite file as ours ("Orry"), so that somebody else's is
-// not written to.
+// ApplicationID identifies a SQLite file as Orrery's. It spells "Orry".
 const ApplicationID = 0x4f727279
 
-// Migrate runs the migrations after version from up to and including to. exec
-// runs SQL in the transaction that they belong to.
+// Migrate runs the migrations after version from, up to and including version to. exec must run SQL
+// in the caller's transaction.
 func Migrate(exec func(string) error, list []Migration, from, to int) error {
 	for _, m := range list {
 		if m.Version <= from || m.Version > to {
@@ -58,8 +52,8 @@ func Migrate(exec func(string) error, list []Migration, from, to int) error {
 	return exec(fmt.Sprintf("PRAGMA user_version = %d", to))
 }
 
-// ErrTooNew is for a database, or a Migrate command, of a newer program.
-func ErrTooNew(have, know int) error {
+// ErrTooNew returns the error for a database or Migrate command with a schema version above known.
+func ErrTooNew(have, known int) error {
 	return job.Errorf(job.Unavailable, "schema_too_new",
-		"the database has schema version %d and this program knows only up to %d; start this node with the version of Orrery that wrote it, or a newer one", have, know)
+		"the database has schema version %d and this program knows only up to %d; start this node with the version of Orrery that wrote it, or a newer one", have, known)
 }

@@ -2,13 +2,13 @@ package notify
 
 import "sync"
 
-// Broadcaster wakes everybody who waits. The zero signal is ready.
+// Broadcaster wakes all waiting goroutines. The zero value is ready to use.
 type Broadcaster struct {
 	mu sync.Mutex
 	ch chan struct{}
 }
 
-// Wait returns a channel that the next broadcast closes.
+// Wait returns a channel that the next Broadcast closes.
 func (s *Broadcaster) Wait() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -18,6 +18,7 @@ func (s *Broadcaster) Wait() <-chan struct{} {
 	return s.ch
 }
 
+// Broadcast wakes the goroutines that have called Wait.
 func (s *Broadcaster) Broadcast() {
 	s.mu.Lock()
 	if s.ch != nil {

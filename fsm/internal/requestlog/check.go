@@ -10,8 +10,8 @@ import (
 	"github.com/orrery-io/orrery/fsm/record"
 )
 
-// checkRequests reads what is remembered of requests: their clock only goes forward, never
-// faster than time, and they name ids that were given.
+// Check checks the stored rows: their clock never decreases or exceeds their time, and they refer
+// only to log indexes and IDs that were issued.
 func Check(ctx context.Context, q database.Queryer, lastIndex uint64, lastID job.ID) error {
 	var before job.Duration
 	return database.ForEachRow(ctx, q, sqlReadRequests, func(r database.Row) error {

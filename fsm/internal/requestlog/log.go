@@ -9,28 +9,22 @@ import (
 	"github.com/orrery-io/orrery/fsm/record"
 )
 
-// MaxBytes is how much room the remembered requests may take in the database.
-// One that made a single job takes about 45 bytes, and so does a batch: enough for
-// 29,000 requests in each second that one is remembered, which is more than any cluster has
-// taken so far (docs/performance.md). Beyond it new ones are refused. It may not differ
-// between nodes.
+// MaxBytes limits the size of the stored results, and must be the same on every node. A request for
+// one job or one batch takes about 45 bytes, so it allows 29,000 requests per second.
 const MaxBytes = 768 << 20
 
 // sqliteRowOverhead is what a row of SQLite takes besides its document, roughly.
 const sqliteRowOverhead = 16
 
-// MaxClockStep is the most that the clock of the requestLog goes on from one entry to the
-// next: what a wall clock that jumps ahead takes from a request's time. It may not
-// differ between nodes.
+// MaxClockStep limits how far the log's clock advances between two entries, so that a jump of the
+// wall clock cannot expire all requests. It must be the same on every node.
 const MaxClockStep = job.Minute
 
 // idleClockStep is how far apart the rows are that only let the clock go on.
 const idleClockStep = job.Second
 
-// Log remembers the answers to requests for as long as each says, so that one
-// that comes again gets the first answer instead of happening twice, and another one
-// with its id is refused. The answers of an entry are one row of SQLite; in memory is
-// only an index of them. It belongs to apply, under the machine's applyMu.
+// Log stores the results of requests until they expire. Except for Write, its methods must be
+// called while holding the lock that apply holds.
 type Log struct {
 	maxBytes int64
 	db       *database.DB
@@ -79,9 +73,8 @@ type requestLookup struct {
 	results []storedResult
 }
 
-// Replay fills in the result of an item that must not happen: because it has happened
-// already, because its id belongs to another request, or because there is no room to
-// remember it. It returns false when it shall happen.
+// Replay reports whether an item must not be applied, and then sets its result. That is the case if
+// it was applied before, if its ID belongs to a different request, or if the log is full.
 func (l *Log) Replay(it *command.Item, r *command.Result, index uint64, now job.Time) (bool, error) {
 	if err := l.lookup(it.Request.ID, l.clockAt(now)); err != nil {
 		return false, err
@@ -161,7 +154,7 @@ func (l *Log) find(to []storedResult, key requestKey, clock job.Duration) ([]sto
 	return to, nil
 }
 
-// Add remembers the result of an item that has happened.
+// Add records the result of an item that was applied. Call it after Replay has returned false.
 func (l *Log) Add(it *command.Item, r *command.Result, now job.Time) {
 	x := storedResult{
 		key: l.lastLookup.key, digest: it.Request.Digest, firstPart: it.Part, partCount: 1,
@@ -171,9 +164,9 @@ func (l *Log) Add(it *command.Item, r *command.Result, now job.Time) {
 	l.lastLookup.results = appendResult(l.lastLookup.results, &x)
 }
 
-// FinishEntry stores what an entry gave with the next flush, and forgets what has expired.
-// The clock is stored with answers: an entry that gave none leaves everything as it is.
-// But while new requests are refused it goes on by rows without answers.
+// FinishEntry queues the results of a log entry for the next flush, and drops expired ones. The
+// clock is stored with the results, so it advances only in entries that have any, or while the log
+// is full.
 func (l *Log) FinishEntry(index uint64, now job.Time) error {
 	next, full := l.clockAt(now), l.rejectedInEntry
 	l.lastLookup.id, l.rejectedInEntry = "", false
@@ -231,7 +224,7 @@ func (l *Log) expire() {
 	l.index.drop(l.expiredThrough)
 }
 
-// Stats is what a machine remembers of requests.
+// Stats describes the contents of a Log.
 type Stats struct {
 	// Results is how many runs of parts are remembered: one for each request but for
 	// batches with refusals in them or of several log entries. Bytes is their room.

@@ -41,7 +41,7 @@ func (l *Log) Write(tx *database.Tx) error {
 	return tx.Exec(sqlTrimRequests, l.takenExpiry)
 }
 
-// MarkFlushed lets go of what SQLite has. The caller holds applyMu.
+// MarkFlushed releases the rows up to a log index, which SQLite now has.
 func (l *Log) MarkFlushed(index uint64) {
 	clear(l.taken)
 	n := 0

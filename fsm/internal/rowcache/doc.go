@@ -4,6 +4,8 @@
 // rows) and a bounded number of rows that have not (clean rows). Rows are immutable: a writer
 // replaces a row with a new version and never modifies it in place.
 //
+// table.go has the API, cache.go and shard.go implement it, and sorted.go adds listing in key order.
+//
 // # Concurrency
 //
 // One goroutine, the state machine's, writes. Any number of goroutines read. The flusher calls

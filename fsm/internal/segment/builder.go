@@ -13,15 +13,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/record"
 )
 
-// A completed job does not change (but for lines of its log that come late), is seldom read, and there are more of them than of
-// all others together. So they are not written one by one, but as segments: many in one row,
-// compressed, without an entry in any index. Ids are divided into blocks, and a segment has
-// jobs of one block, which makes a job easy to find although segments of the same block may
-// lie across each other.
-//
-// Which jobs are in which segment depends on when a node has flushed, so it differs between
-// nodes; the jobs do not. Whoever reads all jobs reads both (segment_read.go).
-
 const (
 	// idRangeBits says how many ids a block has. Lists unpack a block at a time, at most 4 MiB.
 	idRangeBits = 10
@@ -39,18 +30,18 @@ const (
 	maxSegmentNames = 16
 )
 
-// RangeStart returns the first id of a job's block.
+// RangeStart returns the first ID of the range that id belongs to.
 func RangeStart(id job.ID) job.ID { return id &^ (1<<idRangeBits - 1) }
 
-// IsPackable reports whether a job may be in a segment. One of a schedule or a batch is found by an
-// index, one with a log is what the rows of the log refer to, and one of which others are still
-// to be told changes once more.
+// IsPackable reports whether a job may be stored in a segment. It must have completed. It must not
+// belong to a schedule or batch, which an index finds it by, and must have no log and no dependents
+// to notify.
 func IsPackable(j *job.Job) bool {
 	return j.State == job.Completed && j.Schedule == "" && j.Batch == 0 && !j.NotifyingDependents() &&
 		!slices.ContainsFunc(j.Attempts, func(a job.Attempt) bool { return a.HasLog })
 }
 
-// builder collects jobs for a row. The zero segment is an empty one.
+// builder collects the jobs of one segment. The zero value is empty.
 type builder struct {
 	summary
 	count     int

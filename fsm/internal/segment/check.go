@@ -10,8 +10,8 @@ import (
 	"github.com/orrery-io/orrery/fsm/schema"
 )
 
-// Check compares the columns of all segments with the jobs that they have, sees to
-// it that none has a job of another one or of a row, and calls f for each job.
+// Check compares the columns of every segment with its jobs, checks that no job is in two segments,
+// and calls f for each job.
 func Check(ctx context.Context, q database.Queryer, version int, f func(*job.Job) error) error {
 	if version < schema.Segments {
 		return nil

@@ -10,7 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/record"
 )
 
-// PackedJob is a job in a segment.
+// PackedJob is a job in a segment, which is decompressed and decoded on demand.
 type PackedJob struct {
 	ID         job.ID
 	block      *compressedBlock
@@ -34,7 +34,7 @@ func packedFromDoc(id job.ID, doc []byte) PackedJob {
 	return PackedJob{id, &compressedBlock{plain: doc, size: size}, 0, size}
 }
 
-// Doc returns the document of the job.
+// Doc returns the job's document, without a checksum.
 func (p *PackedJob) Doc() ([]byte, error) {
 	if err := p.block.decompress(); err != nil {
 		return nil, err
@@ -42,6 +42,7 @@ func (p *PackedJob) Doc() ([]byte, error) {
 	return p.block.plain[p.start:p.end:p.end], nil
 }
 
+// Decode returns the job.
 func (p *PackedJob) Decode() (*job.Job, error) {
 	doc, err := p.Doc()
 	if err != nil {

@@ -23,7 +23,7 @@ const (
 	sqlSegmentsIn   = "SELECT id, doc FROM segments WHERE id >= ? AND id < ?"
 )
 
-// Scan reads jobs by id, rows and those in segments.
+// Scan visits the jobs in segments in ID order, optionally merged with the rows of a query.
 type Scan struct {
 	DB             database.Queryer
 	Ascending      bool                           // from low ids to high ones, else from high to low
@@ -41,9 +41,9 @@ type Scan struct {
 	stopped bool
 }
 
-// MergeWithRows reads a query for rows of jobs, which must be in the order of the scan unless no
-// order is asked for, and visits the jobs of segments between them. f returns the id of a
-// row, and what visits it and reports whether to go on.
+// MergeWithRows runs a query on jobs, which must be sorted like the scan, and visits the packed
+// jobs between its rows. f returns the ID of a row, and a function that visits the row and reports
+// whether to continue.
 func (x *Scan) MergeWithRows(ctx context.Context, query string, args []any, f func(database.Row) (job.ID, func() (bool, error), error)) error {
 	err := database.SelectRows(ctx, x.DB, query, args, func(r database.Row) (bool, error) {
 		id, visit, err := f(r)
@@ -91,7 +91,7 @@ func (x *Scan) visitPackedBefore(ctx context.Context, id job.ID) error {
 	return nil
 }
 
-// LoadNextRange reads the next block that has jobs to visit.
+// LoadNextRange reads the next ID range that has jobs to visit into Pending.
 func (x *Scan) LoadNextRange(ctx context.Context) error {
 	for {
 		query, args, order := sqlSegmentsDown, []any{int64(x.From)}, " ORDER BY id DESC"
@@ -145,7 +145,7 @@ func (x *Scan) LoadNextRange(ctx context.Context) error {
 	}
 }
 
-// Conditions are the part of a filter that the columns of a segment can decide.
+// Conditions returns the part of a filter that the columns of a segment can decide, as SQL.
 func Conditions(f *job.Filter, version int) (where string, args []any) {
 	if version >= schema.Policies {
 		where, args = termConditions(f)

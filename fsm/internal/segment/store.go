@@ -34,8 +34,8 @@ const (
 	compactAtSegments = 16
 )
 
-// AddCompactionDebt counts what there is to pack in a block: a segment as so many rows that it takes
-// compactAtSegments of them.
+// AddCompactionDebt records that a flush has written a number of packable jobs in the ID range that
+// starts at block.
 func (w *Store) AddCompactionDebt(block job.ID, jobs int) {
 	if jobs >= MinJobs {
 		jobs = compactAtRows / compactAtSegments
@@ -46,8 +46,8 @@ func (w *Store) AddCompactionDebt(block job.ID, jobs int) {
 	w.compactionDebt[block] += jobs
 }
 
-// DeleteJobRows deletes rows of jobs, and returns how many there were. The ids are in order: jobs
-// that were submitted together often end together, and a range costs less than its ids.
+// DeleteJobRows deletes rows of the table jobs and returns their number. ids must be sorted. It
+// deletes consecutive IDs with one statement.
 func DeleteJobRows(tx *database.Tx, ids []job.ID) (n int, err error) {
 	for len(ids) > 0 && err == nil {
 		row := 1
@@ -61,7 +61,8 @@ func DeleteJobRows(tx *database.Tx, ids []job.ID) (n int, err error) {
 	return n, err
 }
 
-// Add puts a job into the open segment; false means that it has to be a row.
+// Add adds a job to the open segment. IDs must ascend within one range. It returns false if the job
+// is too large and must be stored as a row.
 func (w *Store) Add(tx *database.Tx, j *job.Job) (bool, error) {
 	if err := w.finishIfFull(tx); err != nil {
 		return false, err
@@ -96,8 +97,7 @@ func (w *Store) Finish(tx *database.Tx) error {
 	return tx.Exec(sqlPutSegment, columns[:]...)
 }
 
-// Delete deletes the jobs of gone, which are of one block and in order, from the
-// segments that have them.
+// Delete removes jobs from their segments. ids must be sorted and belong to one ID range.
 func (w *Store) Delete(tx *database.Tx, ids []job.ID) error {
 	isGone := func(p PackedJob) bool {
 		_, found := slices.BinarySearch(ids, p.ID)
@@ -150,7 +150,8 @@ func (w *Store) rewriteSegments(tx *database.Tx, old, jobs []PackedJob) error {
 	return w.Finish(tx)
 }
 
-// CompactOne packs one block of which there is much to pack, and of which no more ids are given.
+// CompactOne merges the rows and small segments of one ID range, if a range below lastID has many
+// of them.
 func (w *Store) CompactOne(tx *database.Tx, lastID job.ID) error {
 	for block, n := range w.compactionDebt {
 		if n >= compactAtRows && block < RangeStart(lastID) {
@@ -224,8 +225,7 @@ func (w *Store) Committed() {
 // returns nil and the epoch to pass to Read.
 func (w *Store) Cached(id job.ID) (p *PackedJob, epoch uint64) { return w.cache.find(id) }
 
-// Read reads a job that is in a segment, nil when it is in none. epoch is from before the
-// search for it.
+// Read returns a job from its segment, or nil if it is in none. epoch comes from Cached.
 func (w *Store) Read(ctx context.Context, db *database.DB, id job.ID, epoch uint64) (j *job.Job, err error) {
 	err = db.Lookup(ctx, sqlFindSegments, []any{int64(RangeStart(id)), int64(id), int64(id)}, func(r database.Row) (bool, error) {
 		var first job.ID

@@ -16,8 +16,7 @@ import (
 // All in memory take at most a sixteenth of what jobs may.
 const MaxCachedBatches = 4096
 
-// BatchTable are batches. Only those that change or were asked for lately are in memory, and
-// how many there are in each state.
+// BatchTable is the table of batches. It caches recently used rows and counts all batches by state.
 type BatchTable struct {
 	*rowcache.Table[job.ID, job.Batch]
 	stateTable

@@ -18,7 +18,8 @@ const (
 
 func errorGroupSize(g *record.ErrorGroup) int { return 400 + len(g.Message) }
 
-// ErrorGroupTable is the table of dead-letter groups, with its row count.
+// ErrorGroupTable counts dead letters by group as they come and go, so that listing the groups
+// needs no scan.
 type ErrorGroupTable struct {
 	*rowcache.Table[job.Key, record.ErrorGroup]
 	stateTable
@@ -37,8 +38,8 @@ func (r *ErrorGroupTable) load(ctx context.Context, st *database.DB) error {
 	return err
 }
 
-// assignErrorGroup says to which group a job belongs that is becoming a dead letter, in a row that
-// is not stored yet. Other jobs belong to none.
+// Assign sets the group of a dead letter that is not stored yet. When there are many groups it
+// ignores pattern, and at MaxErrorGroups it creates no new ones.
 func (r *ErrorGroupTable) Assign(j *job.Job, pattern string) {
 	kind := ""
 	if j.Error != nil {
@@ -56,8 +57,7 @@ func (r *ErrorGroupTable) Assign(j *job.Job, pattern string) {
 	}
 }
 
-// updateErrorGroups counts that a job was old and is next in the groups of dead letters; either
-// may be nil.
+// Update adjusts the groups for a job that changed from old to next. Either may be nil.
 func (r *ErrorGroupTable) Update(old, next *job.Job, now job.Time) {
 	if old != nil && old.ErrorGroup != "" {
 		key := record.ErrorGroupKey(old.QueueKey(), old.ErrorGroup)

@@ -10,8 +10,8 @@ import (
 // minutesKept is how many minutes are remembered.
 const minutesKept = 60
 
-// MinuteHistory remembers the last hour of each namespace, about 4 KB each. It is this node's alone: nothing of it is stored,
-// so it begins with the process, or with another database.
+// MinuteHistory holds the last hour of activity of each namespace, about 4 KB each. It is local to
+// the node and is not stored.
 type MinuteHistory struct {
 	mu          sync.Mutex
 	byNamespace map[string]*[minutesKept]record.MinuteStats
@@ -77,6 +77,7 @@ func isIdleHistory(ring *[minutesKept]record.MinuteStats, now job.Time) bool {
 	return true
 }
 
+// LastHour returns the last sixty minutes of a namespace, oldest first.
 func (t *MinuteHistory) LastHour(namespace string, now job.Time) []record.MinuteStats {
 	t.mu.Lock()
 	defer t.mu.Unlock()

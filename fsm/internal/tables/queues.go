@@ -12,8 +12,8 @@ import (
 	"github.com/orrery-io/orrery/fsm/record"
 )
 
-// QueueTable holds all queues, with their counters. Apply is the only one who
-// changes it; anybody may read.
+// QueueTable holds all queues and their job counts. Only apply changes it; reads are safe for
+// concurrent use.
 type QueueTable struct {
 	*Spec
 	writer  rowWriter[job.Key, record.QueueInfo]
@@ -36,7 +36,7 @@ type queueRow struct {
 	flushGen uint64 // of the flush that writes it
 }
 
-// EmptyQueue is a queue of which nothing is known but its key.
+// EmptyQueue returns a queue that has only its name.
 func EmptyQueue(key job.Key) (q job.Queue) {
 	q.Namespace, q.Name = key.Split()
 	return q
@@ -68,7 +68,8 @@ func (t *QueueTable) edit(key job.Key) *queueRow {
 	return q
 }
 
-// Remove takes a queue away, with its pause. Only apply calls it, with one that it has.
+// Remove deletes an existing queue and its pause. The row stays while it counts finished jobs. Only
+// apply calls it.
 func (t *QueueTable) Remove(key job.Key) {
 	q := t.edit(key)
 	fresh := EmptyQueue(key)
@@ -90,7 +91,7 @@ func (t *QueueTable) dropIfEmpty(q *queueRow) {
 	t.lastUsed = nil
 }
 
-// IsPaused reports whether a queue is. Only apply calls it.
+// IsPaused reports whether a queue is paused. Only apply calls it.
 func (t *QueueTable) IsPaused(key job.Key) bool {
 	q := t.byKey[key]
 	return q != nil && q.info.Load().Paused
@@ -149,6 +150,7 @@ func (t *QueueTable) takenCount() int      { return len(t.changes) }
 func (t *QueueTable) markFlushed()         {}
 func (t *QueueTable) releaseTaken()        { clear(t.changes) }
 
+// Get returns a queue, and whether it exists.
 func (t *QueueTable) Get(key job.Key) (record.QueueInfo, bool) {
 	t.mu.RLock()
 	q := t.byKey[key]
@@ -159,8 +161,7 @@ func (t *QueueTable) Get(key job.Key) (record.QueueInfo, bool) {
 	return q.snapshot(), true
 }
 
-// All returns every queue, the removed ones that still count jobs among them, in the order
-// of their keys.
+// All returns every queue in key order, including deleted queues that still count jobs.
 func (t *QueueTable) All() []record.QueueInfo {
 	t.mu.RLock()
 	list := make([]record.QueueInfo, 0, len(t.byKey))
@@ -179,7 +180,7 @@ func (t *QueueTable) count() int {
 	return len(t.byKey)
 }
 
-// updateQueueCounts keeps the counters: a job was old and is next; either may be nil.
+// Update adjusts the counts for a job that changed from old to next. Either may be nil.
 func (t *QueueTable) Update(old, next *job.Job) {
 	if old != nil {
 		q := t.edit(old.QueueKey())

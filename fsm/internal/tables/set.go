@@ -133,7 +133,7 @@ func (s *Set) MarkFlushed() {
 	}
 }
 
-// SettingsRow is the newest version, a zero one when nothing was ever set.
+// SettingsRow returns the cluster settings, or an empty row if none were ever set.
 func (s *Set) SettingsRow() *job.SettingsRow {
 	if row, _ := s.Settings.Peek(record.SettingsKey); row != nil {
 		return row
@@ -141,6 +141,7 @@ func (s *Set) SettingsRow() *job.SettingsRow {
 	return new(job.SettingsRow)
 }
 
+// TypeOf returns a job type, or nil if it is neither defined nor paused.
 func (s *Set) TypeOf(key job.Key) *job.Type {
 	if s.Types.Stats.Bytes() == 0 {
 		return nil // as in most clusters
@@ -149,19 +150,20 @@ func (s *Set) TypeOf(key job.Key) *job.Type {
 	return t
 }
 
-// TypePaused reports whether a job is kept from its dispatch because its type is paused.
+// TypePaused reports whether the type of a job is paused.
 func (s *Set) TypePaused(j *job.Job) bool {
 	t := s.TypeOf(job.KeyOf(j.Namespace, j.Type))
 	return t != nil && t.Paused
 }
 
+// AllLimits returns all limits in key order.
 func (s *Set) AllLimits() (list []*job.Limit) {
 	s.Limits.Each(func(_ job.Key, l *job.Limit) { list = append(list, l) })
 	slices.SortFunc(list, func(a, b *job.Limit) int { return a.ID().Compare(b.ID()) })
 	return list
 }
 
-// HasNamespace reports whether there is a namespace; "" is the default one.
+// HasNamespace reports whether a namespace exists. "" is the default namespace.
 func (s *Set) HasNamespace(name string) bool {
 	if name == "" {
 		return true

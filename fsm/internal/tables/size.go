@@ -44,6 +44,7 @@ func operationSize(o *job.Operation) int {
 	return 500 + len(o.Filter) + len(o.Reason) + len(o.Error) + len(o.Set.Payload) + len(o.Set.PayloadBytes) + 8*len(o.Revisit) + 300*len(o.Errors)
 }
 
+// WorkflowSize estimates the memory that a workflow uses, in bytes.
 func WorkflowSize(w *job.Workflow) int {
 	return 400 + len(w.Name) + len(w.Description) + len(w.TriggerError)
 }

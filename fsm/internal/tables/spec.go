@@ -8,7 +8,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/schema"
 )
 
-// Spec is one kind of rows: those of one table in SQLite, and what is of them in memory.
+// Spec describes a SQLite table and creates its counterpart in memory.
 type Spec struct {
 	Name string // of the table
 	// KeyColumns and value are its columns; those that are projected from a document are in
@@ -19,9 +19,8 @@ type Spec struct {
 	newTable func(*Set, *Spec, *tableEnv) stateTable
 }
 
-// Specs has all of them, in the order in which they are written and hashed. Whatever the
-// machine does with rows it does with this table. Not in it are the events and the answers
-// to requests, which are appended and trimmed and never change.
+// Specs lists the tables in the order in which they are written and hashed, so new ones go at the
+// end. The feed and the request log are not listed, because their rows never change.
 var Specs = [...]Spec{
 	{"jobs", "id", "", 1, newJobTable},
 	{"keys", "key", "job, hash", 1, newKeyTable},
@@ -66,7 +65,7 @@ var Specs = [...]Spec{
 	}},
 }
 
-// tableEnv is what kinds need of the machine for their rows in memory.
+// tableEnv holds what the constructors of tables need.
 type tableEnv struct {
 	cfg     Config
 	db      *database.DB
@@ -83,7 +82,7 @@ func (k *Spec) columns() string {
 	return k.KeyColumns + ", " + k.valueColumns
 }
 
-// SelectAllSQL reads all rows in the order of their keys.
+// SelectAllSQL returns a query for all rows in key order.
 func (k *Spec) SelectAllSQL() string {
 	return "SELECT " + k.columns() + " FROM " + k.Name + " ORDER BY " + k.KeyColumns
 }

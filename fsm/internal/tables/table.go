@@ -11,7 +11,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/record"
 )
 
-// stateTable is what the machine does with the rows of a kind.
+// stateTable is what a Set needs from each of its tables.
 type stateTable interface {
 	spec() *Spec
 	// load reads the rows that are resident, none for other kinds.
@@ -156,11 +156,11 @@ func integerKey(k int64) []driver.Value { return []driver.Value{k, nil}[:1] }
 // hashID hashes a sequential ID for a row cache.
 func hashID[T ~int64 | ~uint64](id T) uint32 { return uint32(id) }
 
-// RemoveWhere removes those resident rows of a kind that are to go.
-func RemoveWhere[V any](r *rowcache.Table[job.Key, V], goes func(*V) bool) {
+// RemoveWhere deletes the rows of a resident table for which match returns true.
+func RemoveWhere[V any](r *rowcache.Table[job.Key, V], match func(*V) bool) {
 	var keys []job.Key
 	r.Each(func(k job.Key, x *V) {
-		if goes(x) {
+		if match(x) {
 			keys = append(keys, k)
 		}
 	})

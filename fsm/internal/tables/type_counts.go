@@ -14,8 +14,8 @@ import (
 	"github.com/orrery-io/orrery/fsm/record"
 )
 
-// TypeCountTable counts the jobs of each type in each queue, as QueueTable does for queues, and
-// how many of them end. Apply is the only one who changes it; anybody may read.
+// TypeCountTable counts the jobs of each type in each queue. Only apply changes it; reads are safe
+// for concurrent use.
 type TypeCountTable struct {
 	*Spec
 	writer  rowWriter[record.QueueTypeKey, record.TypeCounts]
@@ -78,7 +78,7 @@ func newTypeCountTable(s *Set, k *Spec, _ *tableEnv) stateTable {
 	return s.TypeCounts
 }
 
-// StartCounting has jobs counted that come from now on.
+// StartCounting starts to count the jobs with IDs above after.
 func (t *TypeCountTable) StartCounting(after job.ID) {
 	t.countedAfter = after
 	t.edit(record.QueueTypeKey{})
@@ -115,7 +115,7 @@ func (t *TypeCountTable) add(key record.QueueTypeKey, x *record.TypeCounts) *typ
 	return r
 }
 
-// Update counts that a job was old and is next; either may be nil.
+// Update adjusts the counts for a job that changed from old to next. Either may be nil.
 func (t *TypeCountTable) Update(old, next *job.Job, now job.Time) {
 	if next != nil {
 		t.Minutes.add(old, next, now)
@@ -231,6 +231,7 @@ func (t *TypeCountTable) EachCount(f func(record.QueueTypeKey, *[10]atomic.Int64
 	}
 }
 
+// InNamespace returns the counts of a namespace, by queue and type.
 func (t *TypeCountTable) InNamespace(namespace string) []record.TypeCounts {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
@@ -249,6 +250,8 @@ func (t *TypeCountTable) InNamespace(namespace string) []record.TypeCounts {
 	return list
 }
 
+// Totals returns the counts of each type over all queues, each as a queue with the name of the
+// type.
 func (t *TypeCountTable) Totals() []record.QueueInfo {
 	t.mu.RLock()
 	defer t.mu.RUnlock()

@@ -1,0 +1,10 @@
+// Package cost estimates the memory and disk space that commands use when they are applied. The
+// leader uses the estimates to admit commands and to divide them into log entries. Get an
+// [Estimator] from fsm.Machine.Cost.
+//
+// Estimates depend on what this node has cached, so apply must never use them.
+//
+//   - entry.go: the rows that a log entry loads
+//   - expansion.go: the bytes that a small command writes
+//   - resident.go: the rows that stay in memory
+package cost

@@ -1,0 +1,15 @@
+// Package query lists and searches the rows of the state machine. Get a [Reader] from
+// fsm.Machine.Query.
+//
+// Queries use SQLite's indexes, so they may miss changes since the last flush. Call
+// fsm.Machine.Flush first, or follow the feed, to see everything. The plans of frequent queries are
+// pinned in testdata/plans.txt.
+//
+//   - jobs.go: listing and counting jobs
+//   - search.go, search_source.go: choosing indexes for a filter and merging their results
+//   - ready.go, due.go: pending, scheduled, expiring and active jobs, for the scheduler
+//   - finished.go: finished jobs, for retention
+//   - dead_letters.go: groups of dead letters
+//   - logs.go: job logs
+//   - batches.go, runs.go, run_tree.go, ticks.go: batches, runs and schedule history
+package query
