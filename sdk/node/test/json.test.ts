@@ -6,7 +6,7 @@ import { it } from "node:test";
 
 import { Client } from "orrery";
 
-it("keeps ids exact up to 2^63, and what users write as JSON.parse has it", async () => {
+it("keeps ids exact up to 2^63, and what users write as JSON.parse has it", async (t) => {
 	const id = "9223372036854775807";
 	const asked: string[] = [];
 	const payload = `{"id":${id},"text":"a \\" ${id}","list":[1.5,12345678901234567890],"__proto__":{"x":1}}`;
@@ -21,6 +21,10 @@ it("keeps ids exact up to 2^63, and what users write as JSON.parse has it", asyn
 	});
 	await once(server.listen(0, "127.0.0.1"), "listening");
 	const client = new Client({ addrs: `127.0.0.1:${(server.address() as AddressInfo).port}` });
+	t.after(() => {
+		client.close();
+		server.close();
+	});
 	const job = await client.submit({ type: "t", batch: BigInt(id), depends_on: [id, 5], payload: { batch: "5" } });
 	assert.equal(job.id, id);
 	assert.equal(job.attempts?.[0]?.fence, "9007199254740993");
@@ -28,10 +32,8 @@ it("keeps ids exact up to 2^63, and what users write as JSON.parse has it", asyn
 	assert.deepEqual(job.payload, JSON.parse(payload));
 	await client.get(job.id);
 	assert.deepEqual(asked, [
-		`/v1/jobs {"type":"t","payload":{"batch":"5"},"depends_on":{"jobs":[${id},5]},"batch":${id}}`,
+		`/v1/jobs {"type":"t","batch":${id},"depends_on":{"jobs":[${id},5]},"payload":{"batch":"5"}}`,
 		`/v1/jobs/${id} `,
 	]);
 	await assert.rejects(client.get(2 ** 53), /is not the id/);
-	client.close();
-	server.close();
 });
