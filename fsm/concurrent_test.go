@@ -18,7 +18,7 @@ import (
 // detector and the answers are the judges.
 func TestConcurrentReaders(t *testing.T) {
 	t.Parallel()
-	model := setup(t, Config{})
+	reference := setup(t, Config{})
 	work := func(b *harness, n int) {
 		for range n {
 			id := b.mustApply(submission(nil)).Job
@@ -26,12 +26,12 @@ func TestConcurrentReaders(t *testing.T) {
 			b.finish(id, job.OutcomeCompleted, job.Completed, nil)
 		}
 	}
-	work(model, 100)
-	model.markSnapshot(model.index)
-	snapshot := model.copyDatabase()
+	work(reference, 100)
+	reference.markSnapshot(reference.index)
+	snapshot := reference.copyDatabase()
 
 	b := setup(t, Config{FlushEvery: 1, CachedJobs: 64, DirtyRows: 20})
-	b.replay(model.log[:30])
+	b.replay(reference.log[:30])
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
 	ask := func(question func() error) {
@@ -98,12 +98,12 @@ func TestConcurrentReaders(t *testing.T) {
 		}
 		return err
 	})
-	b.replay(model.log[30:60])
+	b.replay(reference.log[30:60])
 	if _, err := b.m.Install(t.Context(), snapshot, SnapshotMarker{}); err != nil {
 		t.Fatal(err)
 	}
-	b.index = model.index
-	b.now = model.now
+	b.index = reference.index
+	b.now = reference.now
 	for range 3 {
 		work(b, 30)
 		b.markSnapshot(b.index)
