@@ -172,8 +172,8 @@ func TestMessagePackRowsMatchJSON(t *testing.T) {
 }
 
 func TestPayloadDurationsKeepTheirEncoding(t *testing.T) {
-	got, err := json.Marshal(api.Submission{Type: "a", Payload: struct{ D time.Duration }{5}, Delay: time.Second})
-	if want := `{"type":"a","payload":{"D":5},"delay":"1s"}`; err != nil || string(got) != want {
+	got, err := json.Marshal(api.Submission{Type: "a", Payload: map[string]any{"D": []any{time.Duration(5)}}, Delay: time.Second})
+	if want := `{"type":"a","payload":{"D":[5]},"delay":"1s"}`; err != nil || string(got) != want {
 		t.Errorf("got %s, %v; want %s", got, err, want)
 	}
 }
