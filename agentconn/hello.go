@@ -7,6 +7,7 @@ import (
 
 	"github.com/coder/websocket"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -51,7 +52,7 @@ func helloProblem(h *wire.Hello) string {
 	if h.Slots < 1 || h.Slots > job.MaxSlots {
 		return fmt.Sprintf("slots is %d; it must be 1 to %d", h.Slots, job.MaxSlots)
 	}
-	if wrong := job.ValidateLabels("labels", job.LabelsOf(h.Labels)); len(wrong) > 0 {
+	if wrong := model.ValidateLabels("labels", job.LabelsOf(h.Labels)); len(wrong) > 0 {
 		return wrong[0].Pointer + " " + wrong[0].Detail
 	}
 	if n := len(h.Capabilities); n > maxCapabilities {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/coder/websocket"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/internal/wire"
 )
@@ -121,8 +122,8 @@ func validateStep(m *wire.Step) string {
 		m.Result = job.JSON("null") // the JSON format decodes null as absent
 	}
 	switch {
-	case job.ValidateStepName(m.Name) != "":
-		return "step.name " + job.ValidateStepName(m.Name)
+	case model.ValidateStepName(m.Name) != "":
+		return "step.name " + model.ValidateStepName(m.Name)
 	case len(m.Result) > job.MaxStepsSize:
 		return fmt.Sprintf("step.result has %d bytes; the limit is %d", len(m.Result), job.MaxStepsSize)
 	case !m.Result.Valid() || m.Result.Depth() > job.MaxDepth:
@@ -134,7 +135,7 @@ func validateStep(m *wire.Step) string {
 // validateTwin looks at what an agent reports of itself.
 func validateTwin(m *wire.Twin) *closeReason {
 	m.Error = sanitizeText(m.Error, maxTwinErrorBytes)
-	if wrong := job.ValidateTwinState(m.Reported); wrong != "" && len(m.Reported) > 0 {
+	if wrong := model.ValidateTwinState(m.Reported); wrong != "" && len(m.Reported) > 0 {
 		return protocolViolation("invalid_message", "twin.reported "+wrong, websocket.StatusPolicyViolation, true)
 	}
 	return nil
@@ -154,7 +155,7 @@ func (s *session) recordTwinVersion(version uint64) {
 // sanitizeResult turns a result that cannot be recorded into a failure and returns
 // the rule that it broke, "" for a good one.
 func sanitizeResult(r *wire.Result) string {
-	if w := r.Wait; w != nil && (r.Outcome != job.OutcomeSnoozed.String() || job.ValidateStepName(w.Step) != "" || w.Signal != "" && job.ValidateName(w.Signal) != "") {
+	if w := r.Wait; w != nil && (r.Outcome != job.OutcomeSnoozed.String() || model.ValidateStepName(w.Step) != "" || w.Signal != "" && job.ValidateName(w.Signal) != "") {
 		failResult(r, resultInvalid, "the agent gave a wait without a step, or with an outcome that is not snoozed")
 		r.Wait = nil
 		return resultInvalid

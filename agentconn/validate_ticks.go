@@ -6,6 +6,7 @@ import (
 
 	"github.com/coder/websocket"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -48,9 +49,9 @@ func validateTick(t *wire.Tick) string {
 
 func validateTickJob(j *wire.TickJob) string {
 	spec := job.Spec{Type: j.Type, Payload: j.Payload, PayloadBytes: j.PayloadBytes, MaxAttempts: j.MaxAttempts}
-	job.NormalizeSpec(&spec)
+	model.NormalizeSpec(&spec)
 	j.MaxAttempts = spec.MaxAttempts
-	if len(j.Payload)+len(j.PayloadBytes) > job.MaxLocalSize || len(j.Payload) > 0 && !j.Payload.Valid() || len(job.ValidateSpec(&spec)) > 0 {
+	if len(j.Payload)+len(j.PayloadBytes) > job.MaxLocalSize || len(j.Payload) > 0 && !j.Payload.Valid() || len(model.ValidateSpec(&spec)) > 0 {
 		return "has a job that no local schedule makes"
 	}
 	if len(j.Attempts) == 0 || len(j.Attempts) > wire.MaxTickAttempts {

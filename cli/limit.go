@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
@@ -115,7 +116,7 @@ pattern: each key that begins so has the limit for itself. Where nothing is decl
 			if x == (client.LimitChange{}) {
 				return exit.Usagef("say what is declared: --concurrency, --rate or --weight; `orrery limit rm` takes a limit back")
 			}
-			if faults := job.ValidateLimit(&job.Limit{Key: args[0]}); len(faults) > 0 {
+			if faults := model.ValidateLimit(&job.Limit{Key: args[0]}); len(faults) > 0 {
 				return exit.Usagef("the key of the limit %s", faults[0].Detail)
 			}
 			c, err := a.newClient()

@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -65,7 +66,7 @@ func newNamespaceCreateCmd(a *app) *cobra.Command {
 		Example: `  orrery namespace create team-a --description "everything of team A"`,
 		Args:    argRange(1, 1, "the name of a namespace"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if wrong := job.ValidateNamespace(args[0]); wrong != "" {
+			if wrong := model.ValidateNamespace(args[0]); wrong != "" {
 				return exit.Usagef("the name of the namespace %s", wrong)
 			}
 			c, err := a.newClient()

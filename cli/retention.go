@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/spf13/cobra"
 )
 
@@ -112,7 +113,7 @@ func retentionText(r *job.Retention) string {
 	var parts []string
 	for _, s := range job.States {
 		if d := r.ForState(s); d != 0 {
-			parts = append(parts, s.String()+"="+(&job.Setting{Unit: job.UnitDuration}).Format(int64(d)))
+			parts = append(parts, s.String()+"="+(&model.Setting{Unit: job.UnitDuration}).Format(int64(d)))
 		}
 	}
 	return strings.Join(parts, " ")

@@ -15,6 +15,7 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/atomicfs"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/internal/yamldoc"
 	"github.com/spf13/cobra"
@@ -186,12 +187,12 @@ func splitFilterParams(args []string) (list []string) {
 
 // checkFilterParam refuses what is no parameter of a filter.
 func checkFilterParam(name string) error {
-	known := job.FilterNames()
-	if slices.Contains(known, name) || strings.HasPrefix(name, job.MetaPrefix) && name != job.MetaPrefix {
+	known := model.FilterNames()
+	if slices.Contains(known, name) || strings.HasPrefix(name, model.MetaPrefix) && name != model.MetaPrefix {
 		return nil
 	}
 	return exit.Usagef("%q is not a parameter of a filter%s", output.Truncate(name, 40), textutil.DidYouMean(name, known)).
-		WithHint(fmt.Sprintf("they are %s and %sKEY", strings.Join(known, ", "), job.MetaPrefix))
+		WithHint(fmt.Sprintf("they are %s and %sKEY", strings.Join(known, ", "), model.MetaPrefix))
 }
 
 // encodeFilterParam escapes only what would mean something else in a filter.

@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -64,7 +65,7 @@ func newSettingsLimitsCmd(a *app) *cobra.Command {
 			return output.List[job.SystemLimit]{
 				Header: []string{"LIMIT", "VALUE", "MEANING"},
 				Row: func(x job.SystemLimit) []any {
-					return []any{x.Name, (&job.Setting{Unit: x.Unit}).Format(x.Value), x.Description}
+					return []any{x.Name, (&model.Setting{Unit: x.Unit}).Format(x.Value), x.Description}
 				},
 			}.Print(a.out, output.Items(c.SystemLimits(ctx)))
 		}),
@@ -79,7 +80,7 @@ func newSettingsSetCmd(a *app) *cobra.Command {
 		Args:    argRange(1, -1, "settings with their values, such as retention_completed=7d"),
 		ValidArgsFunction: func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 			var names []string
-			for _, x := range job.AllSettings() {
+			for _, x := range model.AllSettings() {
 				names = append(names, x.Name+"=\t"+x.Doc)
 			}
 			return names, cobra.ShellCompDirectiveNoSpace | cobra.ShellCompDirectiveNoFileComp
@@ -108,7 +109,7 @@ func newSettingsResetCmd(a *app) *cobra.Command {
 		Example: `  orrery settings reset retention_completed`,
 		Args:    argRange(1, -1, "the names of settings"),
 		ValidArgsFunction: func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-			return job.SettingNames(), cobra.ShellCompDirectiveNoFileComp
+			return model.SettingNames(), cobra.ShellCompDirectiveNoFileComp
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return changeSettings(cmd, a, client.SettingsChange{Reset: args})

@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -174,7 +175,7 @@ func (a *app) parseTwinPatch(args []string) (job.JSON, error) {
 			return nil, err
 		}
 	}
-	if wrong := job.ValidateTwinState(text); wrong != "" {
+	if wrong := model.ValidateTwinState(text); wrong != "" {
 		return nil, exit.Usagef("what is desired %s", wrong)
 	}
 	return text, nil

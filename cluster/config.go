@@ -19,6 +19,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/atomicfs"
 	"github.com/orrery-io/orrery/internal/disk"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
@@ -32,7 +33,7 @@ type Machine interface {
 	LastID() job.ID
 	ClusterID() string
 	SchemaVersion() int
-	Settings() *job.SettingsRow
+	Settings() *model.SettingsRow
 	Operation(key job.Key) (*job.Operation, error)
 
 	Marker() (fsm.SnapshotMarker, bool)

@@ -15,6 +15,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/integrity"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // inspectStrictly is like integrity.Inspect, but treats an anomaly as an error.
@@ -95,7 +96,7 @@ func TestRestoreRecomputesCounters(t *testing.T) {
 	t.Parallel()
 	b := harnessWithSchedule(t, job.OverlapSkip)
 	spec := b.scheduleRow("s").ScheduleSpec
-	job.NormalizeScheduleSpec(&spec)
+	model.NormalizeScheduleSpec(&spec)
 	b.mustApply(&command.SetSchedule{Name: "s", Rev: b.scheduleRow("s").Rev, Spec: spec})
 	b.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("x")})
 	b.mustApply(&command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 1}})

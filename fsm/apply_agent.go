@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // setAgent records an agent's row.
@@ -23,14 +24,14 @@ func (a *entryApplier) setAgent(c *command.SetAgent) error {
 	}
 	next := c.Agent
 	next.SessionIndex = a.index
-	job.CopyOperatorSettings(&next, new(job.Agent)) // that is not the leader's to say
+	model.CopyOperatorSettings(&next, new(job.Agent)) // that is not the leader's to say
 	t := job.AgentConnected
 	if old != nil {
 		if old.Session == next.Session {
 			next.SessionIndex = old.SessionIndex
 		}
 		next.FirstSeenAt = old.FirstSeenAt
-		job.CopyOperatorSettings(&next, old)
+		model.CopyOperatorSettings(&next, old)
 		next.History = old.History
 		if old.Session == next.Session && !old.Status.Offline() {
 			t = job.AgentChanged
@@ -70,7 +71,7 @@ func (a *entryApplier) recordConnection(old, next *job.Agent) {
 // appendAgentHistory adds to the history of an agent. Nodes of a version before that schema don't know it.
 func (a *entryApplier) appendAgentHistory(next *job.Agent, what, why string) {
 	if a.schema >= schema.Placement {
-		next.History = job.AppendAgentHistory(next.History, job.AgentChange{At: a.now, Event: what, Detail: record.TruncateDetail(why), Node: next.Node, By: a.actor})
+		next.History = model.AppendAgentHistory(next.History, job.AgentChange{At: a.now, Event: what, Detail: record.TruncateDetail(why), Node: next.Node, By: a.actor})
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // dispatchJob gives a pending job to an agent.
@@ -14,8 +15,8 @@ func (a *entryApplier) dispatchJob(c *command.Dispatch, r *command.Result) error
 	if err != nil {
 		return err
 	}
-	if !job.TransitionAllowed(old.State, job.ActDispatch, job.Dispatched) {
-		return reject(job.WrongStateError(c.Job, old.State, job.ActDispatch))
+	if !model.TransitionAllowed(old.State, model.ActDispatch, job.Dispatched) {
+		return reject(model.WrongStateError(c.Job, old.State, model.ActDispatch))
 	}
 	if why := a.checkNotPaused(old); why != nil {
 		return reject(why)
@@ -94,8 +95,8 @@ func (a *entryApplier) startAttempt(c *command.Start, r *command.Result) error {
 	if err != nil {
 		return err
 	}
-	if !job.TransitionAllowed(old.State, job.ActStart, job.Running) {
-		return reject(job.WrongStateError(c.Job, old.State, job.ActStart))
+	if !model.TransitionAllowed(old.State, model.ActStart, job.Running) {
+		return reject(model.WrongStateError(c.Job, old.State, model.ActStart))
 	}
 	j := new(*old)
 	j.State = job.Running
@@ -111,8 +112,8 @@ func (a *entryApplier) recordProgress(c *command.Progress, r *command.Result) er
 	if err != nil {
 		return err
 	}
-	if !job.TransitionAllowed(old.State, job.ActReport, old.State) {
-		return reject(job.WrongStateError(c.Job, old.State, job.ActReport))
+	if !model.TransitionAllowed(old.State, model.ActReport, old.State) {
+		return reject(model.WrongStateError(c.Job, old.State, model.ActReport))
 	}
 	j := new(*old)
 	p := c.Progress
@@ -143,14 +144,14 @@ func (a *entryApplier) saveCheckpoint(c *command.SaveCheckpoint) error {
 }
 
 // outcomeActions are what the outcomes of an attempt do to its job.
-var outcomeActions = [...]job.Action{
-	job.OutcomeCompleted: job.ActComplete,
-	job.OutcomeFailed:    job.ActFail,
-	job.OutcomeTimedOut:  job.ActTimeOut,
-	job.OutcomeLost:      job.ActLose,
-	job.OutcomeRevoked:   job.ActRevoke,
-	job.OutcomeCancelled: job.ActConfirmCancel,
-	job.OutcomeSnoozed:   job.ActSnooze,
+var outcomeActions = [...]model.Action{
+	job.OutcomeCompleted: model.ActComplete,
+	job.OutcomeFailed:    model.ActFail,
+	job.OutcomeTimedOut:  model.ActTimeOut,
+	job.OutcomeLost:      model.ActLose,
+	job.OutcomeRevoked:   model.ActRevoke,
+	job.OutcomeCancelled: model.ActConfirmCancel,
+	job.OutcomeSnoozed:   model.ActSnooze,
 }
 
 // finishAttempt ends an attempt.
@@ -165,10 +166,10 @@ func (a *entryApplier) finishAttempt(c *command.Finish, r *command.Result) error
 	action, next := outcomeActions[c.Outcome], c.NextState
 	if old.CancelRequested && next.Waiting() {
 		// The request came after the leader had decided: there is no next attempt.
-		action, next = job.ActConfirmCancel, job.Cancelled
+		action, next = model.ActConfirmCancel, job.Cancelled
 	}
-	if !job.TransitionAllowed(old.State, action, next) {
-		return reject(job.WrongStateError(c.Job, old.State, action))
+	if !model.TransitionAllowed(old.State, action, next) {
+		return reject(model.WrongStateError(c.Job, old.State, action))
 	}
 	j := new(*old)
 	j.Attempts = slices.Clone(old.Attempts)
@@ -185,7 +186,7 @@ func (a *entryApplier) finishAttempt(c *command.Finish, r *command.Result) error
 	default:
 		j.FinishedAt = a.now
 		if next == job.Completed {
-			j.Checkpoint, j.Steps = nil, job.StepsWithoutResults(j.Steps)
+			j.Checkpoint, j.Steps = nil, model.StepsWithoutResults(j.Steps)
 		}
 	}
 	a.storeOutcome(j, c)

@@ -9,11 +9,12 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/query"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 func callbackTemplate(typ string) *job.Template {
 	t := &job.Template{Spec: job.Spec{Type: typ, Priority: job.DefaultPriority}}
-	job.NormalizeSpec(&t.Spec)
+	model.NormalizeSpec(&t.Spec)
 	return t
 }
 
@@ -519,7 +520,7 @@ func TestBatches_lists(t *testing.T) {
 	if got := list(query.BatchFilter{Namespace: "a"}, 10); len(got) != 1 {
 		t.Errorf("in another namespace are %v", got)
 	}
-	jobs, _, err := b.m.Query().Jobs(t.Context(), job.Filter{Batches: []job.ID{open[0], open[1]}}, 0, 10)
+	jobs, _, err := b.m.Query().Jobs(t.Context(), model.Filter{Batches: []job.ID{open[0], open[1]}}, 0, 10)
 	if err != nil || len(jobs) != 2 || jobs[0].Batch != open[1] {
 		t.Errorf("jobs %+v, %v", jobs, err)
 	}

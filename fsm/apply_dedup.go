@@ -6,6 +6,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 func errNotUnique(id job.ID, format string, args ...any) error {
@@ -30,7 +31,7 @@ func (a *entryApplier) checkUniqueConflict(s *job.Spec) error {
 		return err
 	case j.State.Terminal():
 		return errNotUnique(id, "can't be replaced any more: it has ended as %s", j.State)
-	case j.State == job.Pending && job.ConstraintKeyOf(j.Spec) != job.ConstraintKeyOf(s):
+	case j.State == job.Pending && model.ConstraintKeyOf(j.Spec) != model.ConstraintKeyOf(s):
 		return errNotUnique(id, "waits by other limits: one can replace it that names the same")
 	}
 	return nil
@@ -60,7 +61,7 @@ func (a *entryApplier) findDuplicate(s *job.Spec) (m duplicateMatch, err error) 
 		return m, err
 	case s.Collect != nil:
 		return duplicateMatch{id, job.DedupCollected, old}, nil
-	case !job.ActionAllowed(old.State, job.ActReplace):
+	case !model.ActionAllowed(old.State, model.ActReplace):
 		return duplicateMatch{id: id, existing: old}, nil
 	case s.Debounce != nil:
 		return duplicateMatch{id, job.DedupDebounced, old}, nil

@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // dedupKeys maintains the keys by which a submission finds a unique, debounced or collecting job.
@@ -19,9 +20,9 @@ type dedupKeys struct {
 
 // acquire gives a job that is not stored yet its deduplication key.
 func (d dedupKeys) acquire(j *job.Job) {
-	ties := job.CopyRelations(j)
+	ties := model.CopyRelations(j)
 	ties.DedupKey = record.DedupKey(j.Spec)
-	job.SetRelations(j, ties)
+	model.SetRelations(j, ties)
 	row := &record.KeyRow{Job: j.ID}
 	if until := record.DedupKeyExpiry(j); until != 0 {
 		row.Hash = binary.BigEndian.AppendUint64(nil, uint64(until)) //nolint:gosec // not negative
@@ -31,10 +32,10 @@ func (d dedupKeys) acquire(j *job.Job) {
 
 // release takes the key from a job that is not stored yet.
 func (d dedupKeys) release(j *job.Job) {
-	ties := job.CopyRelations(j)
+	ties := model.CopyRelations(j)
 	d.table.Remove(job.KeyOf(j.Namespace, ties.DedupKey))
 	ties.DedupKey = ""
-	job.SetRelations(j, ties)
+	model.SetRelations(j, ties)
 }
 
 // delete frees the key of a deleted job, unless it has expired and another job holds it.

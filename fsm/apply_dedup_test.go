@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/segment"
 	"github.com/orrery-io/orrery/fsm/query"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // uniqueSubmit is a submission that is the same as others with its digest.
@@ -170,7 +171,7 @@ func TestUnique(t *testing.T) {
 		c := &command.SetSchedule{Name: "s", Anchor: 1000, Cursor: b.now, Next: b.now + 100, Spec: job.ScheduleSpec{
 			Expressions: []string{"@daily"}, Template: job.Template{Spec: uniqueSubmit("a", nil).Spec},
 		}}
-		job.NormalizeScheduleSpec(&c.Spec)
+		model.NormalizeScheduleSpec(&c.Spec)
 		b.mustApply(c)
 		by := b.mustApply(uniqueSubmit("a", nil)).Job
 		if r := b.mustApply(b.nextTick("s", 100, job.TickFired)); r.Job != 0 {

@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/cost"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // A job that depends on others is scheduled, without a time, until it waits for none of them
@@ -73,9 +74,9 @@ func (a *entryApplier) updateRelations(old, next *job.Job) {
 		if next.State.Terminal() {
 			a.finishedJobs = append(a.finishedJobs, next.ID)
 		} else { // those that know of its failure hear of the next end, too
-			ties := job.CopyRelations(next)
+			ties := model.CopyRelations(next)
 			ties.Dependents, ties.AwaitingRetry = slices.Concat(ties.AwaitingRetry, ties.Dependents), nil
-			job.SetRelations(next, ties)
+			model.SetRelations(next, ties)
 		}
 	}
 }
@@ -116,7 +117,7 @@ func (a *entryApplier) unlinkDependent(x pendingUnlink) error {
 		if old == nil || !old.HasDependents() {
 			continue
 		}
-		ties := job.CopyRelations(old)
+		ties := model.CopyRelations(old)
 		ties.Dependents, ties.AwaitingRetry = withoutID(ties.Dependents, x.job), withoutID(ties.AwaitingRetry, x.job)
 		a.storeRelations(old, ties)
 		if old.Unique != nil {
@@ -129,7 +130,7 @@ func (a *entryApplier) unlinkDependent(x pendingUnlink) error {
 // storeRelations stores the ties of a job, of which nothing else has changed.
 func (a *entryApplier) storeRelations(old *job.Job, ties job.Relations) {
 	j := new(*old)
-	job.SetRelations(j, ties)
+	model.SetRelations(j, ties)
 	a.tables.Jobs.Put(j.ID, j)
 }
 
@@ -154,7 +155,7 @@ func (a *entryApplier) notifyDependents(id job.ID) error {
 	if err != nil || done == nil || !done.NotifyingDependents() {
 		return err
 	}
-	ties := job.CopyRelations(done)
+	ties := model.CopyRelations(done)
 	a.notifyingJob = id
 	for len(ties.Dependents) > 0 && a.notifyCost+a.batches.cost < maxNotifiedPerEntry && a.unlinkedBytes <= maxUnlinkedBytes {
 		next := ties.Dependents[0]
@@ -172,7 +173,7 @@ func (a *entryApplier) notifyDependents(id job.ID) error {
 	}
 	a.notifyingJob = 0
 	j := new(*done)
-	job.SetRelations(j, ties)
+	model.SetRelations(j, ties)
 	if rest := len(ties.Dependents); rest > 0 {
 		j.EventIndexes = appendTrail(j.EventIndexes, a.index)
 		a.events.emitJob(job.JobReleasingDependents, j).Detail = fmt.Sprintf("%d more jobs wait to hear of its end", rest)
@@ -185,7 +186,7 @@ func (a *entryApplier) notifyDependents(id job.ID) error {
 // waiting for the same one.
 func (a *entryApplier) notifyDependent(id job.ID, done *job.Job) (waits bool, err error) {
 	old, err := a.findJob(id)
-	if err != nil || old == nil || !job.TransitionAllowed(old.State, job.ActReady, job.Pending) || !slices.Contains(old.WaitingFor, done.ID) {
+	if err != nil || old == nil || !model.TransitionAllowed(old.State, model.ActReady, job.Pending) || !slices.Contains(old.WaitingFor, done.ID) {
 		return false, err
 	}
 	a.notifyCost += 1 + record.JobSize(old)/notifyUnitBytes
@@ -338,7 +339,7 @@ func (a *entryApplier) linkDependencies(j *job.Job, on []job.ID, again bool) err
 		return nil
 	}
 	for _, x := range waits {
-		ties := job.CopyRelations(x)
+		ties := model.CopyRelations(x)
 		if x.State.Terminal() {
 			ties.AwaitingRetry = append(ties.AwaitingRetry, j.ID)
 		} else {

@@ -4,6 +4,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // markJobsReady makes jobs pending whose time has come.
@@ -14,7 +15,7 @@ func (a *entryApplier) markJobsReady(c *command.Ready, r *command.Result) error 
 			return err
 		}
 		// A job may have been scheduled anew, for later, since the leader looked.
-		if old == nil || !job.TransitionAllowed(old.State, job.ActReady, job.Pending) || record.IndexedReadyAt(old) > a.now {
+		if old == nil || !model.TransitionAllowed(old.State, model.ActReady, job.Pending) || record.IndexedReadyAt(old) > a.now {
 			continue
 		}
 		if old.Paused != nil {
@@ -55,11 +56,11 @@ func (a *entryApplier) cancelJob(c *command.Cancel, r *command.Result) error {
 	j := new(*old)
 	j.CancelReason = c.Reason
 	switch {
-	case job.TransitionAllowed(old.State, job.ActCancel, job.Cancelled):
+	case model.TransitionAllowed(old.State, model.ActCancel, job.Cancelled):
 		j.State, j.FinishedAt = job.Cancelled, a.now
 		a.storeJob(old, j)
 		a.events.emitJob(job.JobCancelled, j).Detail = record.TruncateDetail(c.Reason)
-	case job.TransitionAllowed(old.State, job.ActCancel, old.State):
+	case model.TransitionAllowed(old.State, model.ActCancel, old.State):
 		if old.CancelRequested {
 			return nil // once is enough
 		}
@@ -67,7 +68,7 @@ func (a *entryApplier) cancelJob(c *command.Cancel, r *command.Result) error {
 		a.storeJob(old, j)
 		a.events.emitAttempt(job.JobCancelRequested, j).Detail = record.TruncateDetail(c.Reason)
 	default:
-		return reject(job.WrongStateError(c.Job, old.State, job.ActCancel))
+		return reject(model.WrongStateError(c.Job, old.State, model.ActCancel))
 	}
 	return nil
 }
@@ -78,8 +79,8 @@ func (a *entryApplier) expireJob(c *command.Expire, r *command.Result) error {
 	if err != nil {
 		return err
 	}
-	if !job.TransitionAllowed(old.State, job.ActExpire, job.Expired) {
-		return reject(job.WrongStateError(c.Job, old.State, job.ActExpire))
+	if !model.TransitionAllowed(old.State, model.ActExpire, job.Expired) {
+		return reject(model.WrongStateError(c.Job, old.State, model.ActExpire))
 	}
 	if d := record.StartDeadline(old); d == 0 || d > a.now {
 		return reject(job.Errorf(job.Conflict, "not_expired", "job %d has no deadline that has passed", c.Job))
@@ -98,8 +99,8 @@ func (a *entryApplier) retryJob(c *command.Retry, r *command.Result) error {
 	if err != nil {
 		return err
 	}
-	if !job.TransitionAllowed(old.State, job.ActRetry, job.Pending) {
-		return reject(job.WrongStateError(c.Job, old.State, job.ActRetry))
+	if !model.TransitionAllowed(old.State, model.ActRetry, job.Pending) {
+		return reject(model.WrongStateError(c.Job, old.State, model.ActRetry))
 	}
 	if err := rejectIfPaused(old); err != nil {
 		return err
@@ -154,8 +155,8 @@ func (a *entryApplier) promoteJob(c *command.Promote, r *command.Result) error {
 	if err != nil {
 		return err
 	}
-	if !job.TransitionAllowed(old.State, job.ActPromote, job.Pending) {
-		return reject(job.WrongStateError(c.Job, old.State, job.ActPromote))
+	if !model.TransitionAllowed(old.State, model.ActPromote, job.Pending) {
+		return reject(model.WrongStateError(c.Job, old.State, model.ActPromote))
 	}
 	if err := rejectIfPaused(old); err != nil {
 		return err
@@ -177,7 +178,7 @@ func (a *entryApplier) redriveJobs(c *command.Redrive, r *command.Result) error 
 		if err != nil {
 			return err
 		}
-		if old == nil || old.Namespace != a.namespace || old.RunStep != nil || old.Unadmitted || !job.TransitionAllowed(old.State, job.ActRedrive, job.Pending) {
+		if old == nil || old.Namespace != a.namespace || old.RunStep != nil || old.Unadmitted || !model.TransitionAllowed(old.State, model.ActRedrive, job.Pending) {
 			continue
 		}
 		if other, err := a.dedup.successor(old); err != nil || other != 0 {
@@ -215,7 +216,7 @@ func (a *entryApplier) deleteJobs(c *command.Delete, r *command.Result) error {
 		if err != nil {
 			return err
 		}
-		if old == nil || !job.TransitionAllowed(old.State, job.ActDelete, 0) || c.OnlyDead && (old.Namespace != a.namespace || !old.State.DeadLetter()) {
+		if old == nil || !model.TransitionAllowed(old.State, model.ActDelete, 0) || c.OnlyDead && (old.Namespace != a.namespace || !old.State.DeadLetter()) {
 			continue
 		}
 		if old.HasDependents() {

@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // setJob changes a job that waits. Count is 0 when it was like that already.
@@ -16,8 +17,8 @@ func (a *entryApplier) setJob(c *command.SetJob, r *command.Result) error {
 	if err != nil {
 		return err
 	}
-	if !job.ActionAllowed(old.State, job.ActChange) {
-		return reject(job.WrongStateError(c.Job, old.State, job.ActChange).WithHint("only jobs that wait can be changed; cancel it, or wait until it has ended"))
+	if !model.ActionAllowed(old.State, model.ActChange) {
+		return reject(model.WrongStateError(c.Job, old.State, model.ActChange).WithHint("only jobs that wait can be changed; cancel it, or wait until it has ended"))
 	}
 	if old.Collected != nil && c.Set.SetsPayload() {
 		return reject(job.Errorf(job.Conflict, "collecting", "job %d still collects its payload", c.Job).

@@ -6,6 +6,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // maxLimits bounds how many limits may be declared: their rows stay in memory, and each is
@@ -34,7 +35,7 @@ func (a *entryApplier) pruneRates(c *command.ForgetRates) error {
 func (a *entryApplier) setLimit(c *command.SetLimit, r *command.Result) error {
 	next := c.Limit
 	next.Namespace = a.namespace
-	if faults := job.ValidateLimit(&next); len(faults) > 0 {
+	if faults := model.ValidateLimit(&next); len(faults) > 0 {
 		return reject(job.Errorf(job.Invalid, "invalid_limit", "%s", faults[0].Error()))
 	}
 	old, _ := a.tables.Limits.Peek(next.ID())
@@ -82,7 +83,7 @@ func (a *entryApplier) putLimit(l *job.Limit) {
 // pauseLimit has nothing start that names a key, or ends that.
 func (a *entryApplier) pauseLimit(c *command.PauseLimit) error {
 	probe := job.Limit{Namespace: a.namespace, Key: c.Key}
-	if faults := job.ValidateLimit(&probe); len(faults) > 0 {
+	if faults := model.ValidateLimit(&probe); len(faults) > 0 {
 		return reject(job.Errorf(job.Invalid, "invalid_limit", "%s", faults[0].Error()))
 	}
 	old, _ := a.tables.Limits.Peek(probe.ID())
@@ -122,7 +123,7 @@ func (a *entryApplier) pausedLimitFor(j *job.Job) *job.Limit {
 		return nil
 	}
 	if a.pausedKeys == nil {
-		a.pausedKeys = new(job.PausedKeysOf(a.tables.AllLimits()))
+		a.pausedKeys = new(model.PausedKeysOf(a.tables.AllLimits()))
 	}
 	return a.pausedKeys.ForSpec(j.Namespace, j.Spec)
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // executedTick is one whose job has failed once, and then ended in a state.
@@ -27,7 +28,7 @@ func TestLocalSchedule(t *testing.T) {
 	set := func(name, agent string, rev uint64, cursor job.Time) *command.SetSchedule {
 		c := &command.SetSchedule{Name: name, Rev: rev, Cursor: cursor, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Agent: agent}}
 		c.Spec.Template.Type = "other"
-		job.NormalizeScheduleSpec(&c.Spec)
+		model.NormalizeScheduleSpec(&c.Spec)
 		return c
 	}
 	b.mustApply(set("s", "edge", 0, 10))
@@ -66,7 +67,7 @@ func TestReportedJobMustMatchScheduleToRunAgain(t *testing.T) {
 	b := setupNewest(t)
 	set := &command.SetSchedule{Name: "s", Cursor: 10, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Agent: "edge"}}
 	set.Spec.Template.Type, set.Spec.Template.Payload = "measure", job.JSON(`{"a": 1}`)
-	job.NormalizeScheduleSpec(&set.Spec)
+	model.NormalizeScheduleSpec(&set.Spec)
 	b.mustApply(set)
 	for name, tt := range map[string]struct {
 		edit    func(*command.LocalTick)

@@ -3,6 +3,7 @@ package fsm
 import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // lateLogGraceMillis is for how long after its end lines of an attempt are still taken, in
@@ -49,8 +50,8 @@ func (a *entryApplier) requireLogAttempt(c *command.AppendLog) (*job.Job, *job.A
 		if err != nil {
 			return nil, nil, err
 		}
-		if !job.TransitionAllowed(j.State, job.ActReport, j.State) {
-			return nil, nil, reject(job.WrongStateError(c.Job, j.State, job.ActReport))
+		if !model.TransitionAllowed(j.State, model.ActReport, j.State) {
+			return nil, nil, reject(model.WrongStateError(c.Job, j.State, model.ActReport))
 		}
 		return j, &j.Attempts[len(j.Attempts)-1], nil
 	}

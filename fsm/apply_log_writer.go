@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // jobLogs stores the logs of attempts.
@@ -76,7 +77,7 @@ type logWriter struct {
 	fence      job.Fence
 	linesAdded int // added
 
-	openChunk *job.LogChunk // the newest chunk, being written; nil when not loaded
+	openChunk *model.LogChunk // the newest chunk, being written; nil when not loaded
 	openRef   *record.ChunkRef
 }
 
@@ -148,7 +149,7 @@ func (w *logWriter) ensureChunk(size int) error {
 		if old == nil {
 			return fmt.Errorf("log chunk %d is missing", h.Chunks[n-1].ID)
 		}
-		w.openChunk = &job.LogChunk{Fence: w.fence, Lines: slices.Clone(old.Lines)}
+		w.openChunk = &model.LogChunk{Fence: w.fence, Lines: slices.Clone(old.Lines)}
 		w.openRef = &h.Chunks[n-1]
 		return nil
 	}
@@ -157,7 +158,7 @@ func (w *logWriter) ensureChunk(size int) error {
 	if !h.HeadFull {
 		h.Head++
 	}
-	w.openChunk = &job.LogChunk{Fence: w.fence}
+	w.openChunk = &model.LogChunk{Fence: w.fence}
 	w.openRef = &h.Chunks[len(h.Chunks)-1]
 	return nil
 }

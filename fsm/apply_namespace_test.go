@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 func nightlySchedule() *command.SetSchedule {
@@ -61,14 +62,14 @@ func TestNamespaces(t *testing.T) {
 	for range 2 {
 		for _, namespace := range []string{"", "team-a"} {
 			b.flush()
-			jobs, _, err := b.m.Query().Jobs(t.Context(), job.Filter{Namespace: namespace}, 0, 10)
+			jobs, _, err := b.m.Query().Jobs(t.Context(), model.Filter{Namespace: namespace}, 0, 10)
 			if err != nil || len(jobs) != 1 || jobs[0].Namespace != namespace {
 				t.Errorf("%q lists %+v, %v", namespace, jobs, err)
 			}
-			if n, err := b.m.Query().CountJobs(t.Context(), job.Filter{Namespace: namespace}); n != 1 || err != nil {
+			if n, err := b.m.Query().CountJobs(t.Context(), model.Filter{Namespace: namespace}); n != 1 || err != nil {
 				t.Errorf("%q counts %d jobs, %v", namespace, n, err)
 			}
-			jobs, _, err = b.m.Query().Jobs(t.Context(), job.Filter{Namespace: namespace, Queues: []string{"default"}, Types: []string{jobs[0].Type}}, 0, 10)
+			jobs, _, err = b.m.Query().Jobs(t.Context(), model.Filter{Namespace: namespace, Queues: []string{"default"}, Types: []string{jobs[0].Type}}, 0, 10)
 			if err != nil || len(jobs) != 1 {
 				t.Errorf("%q lists %+v of the queue, %v", namespace, jobs, err)
 			}

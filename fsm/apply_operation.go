@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // startOperation records an operation. Nothing is done to any job yet.
@@ -96,7 +97,7 @@ func (a *entryApplier) applyOperationToJob(o *job.Operation, id job.ID) error {
 	switch o.Action {
 	case job.BulkCancel:
 		before := len(a.events.list)
-		err = a.cancelJob(&command.Cancel{Job: id, Reason: job.TruncateReason(o.Reason)}, &r)
+		err = a.cancelJob(&command.Cancel{Job: id, Reason: model.TruncateReason(o.Reason)}, &r)
 		r.Count = len(a.events.list) - before // it may have been asked to stop already
 	case job.BulkRetry:
 		err = a.retryJob(&command.Retry{Job: id}, &r)

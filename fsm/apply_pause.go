@@ -4,6 +4,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // A job that is paused is Scheduled: it leaves the index of what is ready, and the windows of
@@ -19,12 +20,12 @@ func (a *entryApplier) pauseJob(c *command.PauseJob, r *command.Result) error {
 	if !c.Paused && old.State.Waiting() && old.Paused == nil {
 		return nil
 	}
-	action := job.ActResume
+	action := model.ActResume
 	if c.Paused {
-		action = job.ActPause
+		action = model.ActPause
 	}
-	if !job.ActionAllowed(old.State, action) {
-		why := job.WrongStateError(c.Job, old.State, action)
+	if !model.ActionAllowed(old.State, action) {
+		why := model.WrongStateError(c.Job, old.State, action)
 		if old.State.Active() {
 			why = why.WithHint("cancel it, or pause its queue or its type: then it waits before a next attempt")
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // submitToMailQueue submits a job to the queue of the tests.
@@ -132,7 +133,7 @@ func TestRemovedQueue(t *testing.T) {
 		b.mustApply(&command.Delete{Jobs: []job.ID{other}})
 		for range 2 {
 			b.wantNoQueue()
-			if n, err := b.m.Query().CountJobs(t.Context(), job.Filter{Queues: []string{"mail"}}); n != 1 || err != nil || b.m.Stats().Jobs[job.Completed] != 1 {
+			if n, err := b.m.Query().CountJobs(t.Context(), model.Filter{Queues: []string{"mail"}}); n != 1 || err != nil || b.m.Stats().Jobs[job.Completed] != 1 {
 				t.Errorf("%d jobs are counted, %v, and %v", n, err, b.m.Stats().Jobs)
 			}
 			if n := b.queueRows(); n != 1 {

@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // What a run is told is put into its inbox, and wakes the leader. What becomes of it is decided there,
@@ -145,10 +146,10 @@ func (a *entryApplier) storeRun(old, next *job.Run) {
 		if w := a.workflowOf(run); w != nil {
 			w = new(*w)
 			if old != nil {
-				job.CountRun(w, old, -1)
+				model.CountRun(w, old, -1)
 			}
 			if next != nil {
-				job.CountRun(w, next, 1)
+				model.CountRun(w, next, 1)
 			}
 			a.tables.Workflows.Put(w.Key(), w)
 		}
@@ -278,7 +279,7 @@ func (a *entryApplier) spillOutput(run *job.Run, m job.RunMessage) *job.RunMessa
 	for i := len(run.Inbox) - 1; i >= 0 && m.Spilled == 1; i-- {
 		m.Spilled = run.Inbox[i].Spilled + 1
 	}
-	ref := job.SpillRef(run.ID, m.Spilled)
+	ref := model.SpillRef(run.ID, m.Spilled)
 	a.tables.RunItems.Put(ref, &job.RunItem{StepRef: ref, State: job.StepCompleted, Output: m.Payload})
 	m.Payload = nil
 	return &m
@@ -325,10 +326,10 @@ func (a *entryApplier) advanceRun(c *command.AdvanceRun, r *command.Result) erro
 	if err := a.resolveOutputs(old, c); err != nil {
 		return err
 	}
-	next := job.ApplyTransition(old, &c.Change)
+	next := model.ApplyTransition(old, &c.Change)
 	for i := range len(old.Inbox) - len(next.Inbox) {
 		if n := old.Inbox[i].Spilled; n != 0 {
-			a.tables.RunItems.Remove(job.SpillRef(old.ID, n))
+			a.tables.RunItems.Remove(model.SpillRef(old.ID, n))
 		}
 	}
 	for i := range next.Steps {
@@ -340,7 +341,7 @@ func (a *entryApplier) advanceRun(c *command.AdvanceRun, r *command.Result) erro
 		a.tables.RunItems.Put(c.Change.Items[i].StepRef, &c.Change.Items[i])
 	}
 	for _, list := range c.Change.Lists {
-		ref := job.StepRef{Run: next.ID, Step: list.Step, Item: job.ListItem}
+		ref := job.StepRef{Run: next.ID, Step: list.Step, Item: model.ListItem}
 		a.tables.RunItems.Put(ref, &job.RunItem{StepRef: ref, Output: list.Items})
 	}
 	r.Job, r.Dispatched = next.ID, len(c.Jobs) > 0
@@ -408,7 +409,7 @@ func (a *entryApplier) resolveOutputs(run *job.Run, c *command.AdvanceRun) error
 		}
 		m := &run.Inbox[ref.Message]
 		if *output = m.Payload; m.Spilled != 0 {
-			row, err := a.tables.RunItems.Get(context.Background(), job.SpillRef(run.ID, m.Spilled))
+			row, err := a.tables.RunItems.Get(context.Background(), model.SpillRef(run.ID, m.Spilled))
 			if err != nil {
 				return err
 			}
@@ -541,7 +542,7 @@ func (a *entryApplier) deleteRuns(c *command.DeleteRuns, r *command.Result) erro
 		}
 		for i := range run.Inbox {
 			if n := run.Inbox[i].Spilled; n != 0 {
-				a.tables.RunItems.Remove(job.SpillRef(id, n))
+				a.tables.RunItems.Remove(model.SpillRef(id, n))
 			}
 		}
 		a.storeRun(run, nil)

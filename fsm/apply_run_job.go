@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // notifyStepEnded tells a run that a job has ended which does a step of it.
@@ -43,7 +44,7 @@ func StepEndedMessage(j *job.Job) *job.RunMessage {
 		m.Error.Step, m.Error.Item = j.RunStep.Step, j.RunStep.Item
 	}
 	if m.Item == 0 { // a run could not keep those of a million items
-		m.JobSteps = job.SummarizeSteps(j.Steps)
+		m.JobSteps = model.SummarizeSteps(j.Steps)
 	}
 	return m
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // requireSchedule reads a schedule; the error is a refusal when there is none, or when rev
@@ -53,7 +54,7 @@ func (a *entryApplier) setSchedule(c *command.SetSchedule, r *command.Result) er
 			// due from now on would be told by nobody.
 			return reject(errScheduleRevision(old))
 		}
-		if c.Cursor == 0 && job.ScheduleSpecsEqual(&old.ScheduleSpec, &c.Spec) {
+		if c.Cursor == 0 && model.ScheduleSpecsEqual(&old.ScheduleSpec, &c.Spec) {
 			r.Existing = true
 			return nil // recorded only for the sake of its request id
 		}

@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // setSettings changes the settings of the cluster. The event and the revision are left
@@ -51,9 +52,9 @@ func (a *entryApplier) narrowLease(c *command.NarrowLease) error {
 }
 
 // describeSettingsChange says which settings differ, and how.
-func describeSettingsChange(old, next *job.SettingsRow) string {
+func describeSettingsChange(old, next *model.SettingsRow) string {
 	var parts []string
-	for _, x := range job.AllSettings() {
+	for _, x := range model.AllSettings() {
 		was, set := old.Value(x.Name)
 		is, still := next.Value(x.Name)
 		if was == is && set == still {
@@ -65,7 +66,7 @@ func describeSettingsChange(old, next *job.SettingsRow) string {
 	return strings.Join(parts, ", ")
 }
 
-func formatSetting(x *job.Setting, v int64, set bool) string {
+func formatSetting(x *model.Setting, v int64, set bool) string {
 	if !set {
 		return x.Format(x.Default) + " (default)"
 	}

@@ -5,12 +5,13 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 func TestSettings(t *testing.T) {
 	t.Parallel()
 	set := func(name string, v int64) *command.SetSettings {
-		return &command.SetSettings{Set: []job.SettingValue{{Name: name, Value: v}}}
+		return &command.SetSettings{Set: []model.SettingValue{{Name: name, Value: v}}}
 	}
 	t.Run("defaults count until something is set", func(t *testing.T) {
 		b := setup(t, Config{})

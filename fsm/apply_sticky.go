@@ -5,6 +5,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // stickyRefreshInterval is how exactly it is known when a key was used last: a row is not written for
@@ -16,8 +17,8 @@ func (a *entryApplier) recordStickyAgent(j *job.Job) {
 	if j.Placement == "" {
 		return
 	}
-	p, _ := job.ParsePlacement(j.Placement)
-	if p.Strategy != job.Sticky {
+	p, _ := model.ParsePlacement(j.Placement)
+	if p.Strategy != model.Sticky {
 		return
 	}
 	key := job.KeyOf(j.Namespace, p.By)

@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // submitJob records a job, or finds the one that its idempotency key stands for.
@@ -197,7 +198,7 @@ func errKeyReused(key string) *job.Error {
 
 // resolveDelays makes moments of what counts from the entry.
 func (a *entryApplier) resolveDelays(c *command.Submit) {
-	job.ResolveDelays(&c.Spec, a.leaderClock, c.Delay, c.ExpiresIn)
+	model.ResolveDelays(&c.Spec, a.leaderClock, c.Delay, c.ExpiresIn)
 }
 
 // insertJob makes the row of a new job. With an assignment it is dispatched at once,

@@ -6,6 +6,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // recordTick records the outcome of one planned time, or of several consecutive ones. The cursor only
@@ -204,7 +205,7 @@ func (a *entryApplier) newJobFromTemplate(namespace string, t *job.Template) *jo
 	if of := a.tables.TypeOf(job.KeyOf(namespace, t.Type)); of != nil {
 		defaults = of.Defaults
 	}
-	spec := job.InstantiateTemplate(t, a.leaderClock, defaults)
+	spec := model.InstantiateTemplate(t, a.leaderClock, defaults)
 	return a.newJob(namespace, &spec)
 }
 

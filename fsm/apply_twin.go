@@ -6,11 +6,12 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // changeTwin changes one document of some twins. All are computed before one is stored.
 func (a *entryApplier) changeTwin(c *command.ChangeTwin, r *command.Result) error {
-	if wrong := job.ValidateTwinState(c.Patch); wrong != "" {
+	if wrong := model.ValidateTwinState(c.Patch); wrong != "" {
 		return reject(job.Errorf(job.Invalid, "invalid_twin", "the state %s", wrong))
 	}
 	changed := make([]*job.Twin, 0, len(c.Agents))

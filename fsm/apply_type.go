@@ -5,6 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // typeIfMatch reads a type for a command that changes it, nil when nothing is said of it; the
@@ -43,7 +44,7 @@ func (a *entryApplier) setType(c *command.SetType, r *command.Result) error {
 	r.Existing = old != nil
 	if old == nil {
 		what = "created"
-	} else if job.TypeSpecsEqual(&old.TypeSpec, &c.Spec) {
+	} else if model.TypeSpecsEqual(&old.TypeSpec, &c.Spec) {
 		return nil
 	}
 	next.TypeSpec, next.UpdatedBy = c.Spec, a.actor

@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // ErrNoWorkflow says that there is no such workflow.
@@ -60,7 +61,7 @@ func (a *entryApplier) setWorkflow(c *command.SetWorkflow, r *command.Result) er
 		return reject(job.Errorf(job.Overloaded, "too_many_workflows", "there are %d workflows, and there can't be more", job.MaxWorkflows).
 			WithHint("remove one that is not needed any more"))
 	}
-	job.AddWorkflowVersion(next, int(a.activeSettings.RestoreIndex)) //nolint:gosec // see maxRestorableID
+	model.AddWorkflowVersion(next, int(a.activeSettings.RestoreIndex)) //nolint:gosec // see maxRestorableID
 	if !next.HasTriggers {
 		next.TriggerIndex = a.index // what happened before it listened doesn't count
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/tinylib/msgp/msgp"
 )
 
@@ -42,7 +43,7 @@ func populatedHarness(t *testing.T, seed uint64) *harness {
 	schedule := &command.SetSchedule{Name: "every", Cursor: b.now, Next: b.now + 1, Spec: job.ScheduleSpec{
 		Expressions: []string{"@daily"}, Template: job.Template{Spec: job.Spec{Type: "x"}},
 	}}
-	job.NormalizeScheduleSpec(&schedule.Spec)
+	model.NormalizeScheduleSpec(&schedule.Spec)
 	b.mustApply(schedule)
 	b.mustApply(&command.RunSchedule{Schedule: "every"})
 	b.mustApply(&command.SetAgent{Agent: job.Agent{ID: "agent-1", Session: "s1", Status: job.AgentReady, Slots: 2, ConnectedAt: b.now}})

@@ -17,6 +17,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/integrity"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/disk"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 func (b *harness) backup() string {
@@ -354,7 +355,7 @@ func TestPauseSchedules(t *testing.T) {
 	b := setupNewest(t)
 	for _, name := range []string{"active", "paused"} {
 		spec := job.ScheduleSpec{Expressions: []string{"@daily"}, Template: job.Template{Spec: job.Spec{Type: "echo"}}}
-		job.NormalizeScheduleSpec(&spec)
+		model.NormalizeScheduleSpec(&spec)
 		b.mustApply(&command.SetSchedule{Name: name, Spec: spec})
 	}
 	b.mustApply(&command.PauseSchedule{Name: "paused", Paused: true, Reason: "by hand"})

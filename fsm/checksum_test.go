@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/segment"
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // flipBit changes one bit in the middle of the first document of a table.
@@ -42,7 +43,7 @@ func TestRowChecksums(t *testing.T) {
 		if _, err := b.m.Job(t.Context(), 1); !database.IsLost(err) {
 			t.Errorf("reading the job says %v", err)
 		}
-		if _, _, err := b.m.Query().Jobs(t.Context(), job.Filter{}, 0, 10); !database.IsLost(err) {
+		if _, _, err := b.m.Query().Jobs(t.Context(), model.Filter{}, 0, 10); !database.IsLost(err) {
 			t.Errorf("listing jobs says %v", err)
 		}
 		if len(told) != 2 || !database.IsLost(told[0]) {
@@ -86,7 +87,7 @@ func TestRowChecksums(t *testing.T) {
 		if _, err := b.m.Job(t.Context(), id); !database.IsLost(err) {
 			t.Errorf("reading the job says %v", err)
 		}
-		if _, _, err := b.m.Query().Jobs(t.Context(), job.Filter{}, 0, 10); !database.IsLost(err) {
+		if _, _, err := b.m.Query().Jobs(t.Context(), model.Filter{}, 0, 10); !database.IsLost(err) {
 			t.Errorf("listing jobs says %v", err)
 		}
 		if _, err := b.m.Hash(t.Context(), b.mustApply(&command.Verify{}).Index); !database.IsLost(err) {

@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/query"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // TestConcurrentReaders asks everything that can be asked, from many goroutines, while the
@@ -54,7 +55,7 @@ func TestConcurrentReaders(t *testing.T) {
 		return err
 	})
 	ask(func() error {
-		jobs, _, err := b.m.Query().Jobs(ctx, job.Filter{States: []job.State{job.Pending, job.Completed}}, 0, 20)
+		jobs, _, err := b.m.Query().Jobs(ctx, model.Filter{States: []job.State{job.Pending, job.Completed}}, 0, 20)
 		for i := 1; i < len(jobs); i++ {
 			if jobs[i].ID >= jobs[i-1].ID {
 				return errors.New("not in order")

@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/cost"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // TestFitEntry finds a command that names jobs and whose entry would not be bounded by
@@ -101,7 +102,7 @@ func TestFailureCascadeCountsOtherDependencies(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if left := len(job.CopyRelations(j).Dependents); left != sharing-1 {
+	if left := len(model.CopyRelations(j).Dependents); left != sharing-1 {
 		t.Errorf("%d dependents are left for later entries, want %d", left, sharing-1)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/cost"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 func TestSmallCommandsCountAtExpandedSize(t *testing.T) {
@@ -15,7 +16,7 @@ func TestSmallCommandsCountAtExpandedSize(t *testing.T) {
 	const size = 30 << 10
 	text := job.JSON(`{"a":"` + strings.Repeat("x", size) + `"}`)
 	spec := job.ScheduleSpec{Expressions: []string{"* * * * *"}, Template: job.Template{Spec: submission(func(s *job.Spec) { s.Payload = text }).Spec}}
-	job.NormalizeScheduleSpec(&spec)
+	model.NormalizeScheduleSpec(&spec)
 	b.mustApply(&command.SetSchedule{Name: "s", Spec: spec})
 	b.mustApply(&command.ChangeTwin{Agents: []job.Key{"a", "b"}, Side: job.TwinDesired, Patch: text})
 	fired := command.LocalTick{Attempts: make([]job.Attempt, 1)}

@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // harness is a machine with a running flusher and the log that it was fed.
@@ -176,7 +177,7 @@ func (b *harness) mustApply(c command.Command) command.Result {
 func (b *harness) setSetting(name string, value int64) {
 	b.t.Helper()
 	b.mustApply(&command.Migrate{To: schema.Newest})
-	b.mustApply(&command.SetSettings{Set: []job.SettingValue{{Name: name, Value: value}}})
+	b.mustApply(&command.SetSettings{Set: []model.SettingValue{{Name: name, Value: value}}})
 }
 
 // mustReject applies one command that must be refused with the given code.
@@ -214,7 +215,7 @@ func submission(change func(*job.Spec)) *command.Submit {
 	if change != nil {
 		change(&s)
 	}
-	job.NormalizeSpec(&s)
+	model.NormalizeSpec(&s)
 	return &command.Submit{Spec: s}
 }
 

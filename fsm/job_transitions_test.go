@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // jobInState takes a new job to a state, through commands only.
@@ -55,46 +56,46 @@ func (b *harness) jobInState(s job.State) *job.Job {
 
 // attemptNot is what an action that needs the current attempt is refused with when
 // there is none: the fence is looked at before the state.
-var attemptActions = map[job.Action]job.Outcome{
-	job.ActComplete:      job.OutcomeCompleted,
-	job.ActFail:          job.OutcomeFailed,
-	job.ActTimeOut:       job.OutcomeTimedOut,
-	job.ActLose:          job.OutcomeLost,
-	job.ActRevoke:        job.OutcomeRevoked,
-	job.ActConfirmCancel: job.OutcomeCancelled,
-	job.ActSnooze:        job.OutcomeSnoozed,
+var attemptActions = map[model.Action]job.Outcome{
+	model.ActComplete:      job.OutcomeCompleted,
+	model.ActFail:          job.OutcomeFailed,
+	model.ActTimeOut:       job.OutcomeTimedOut,
+	model.ActLose:          job.OutcomeLost,
+	model.ActRevoke:        job.OutcomeRevoked,
+	model.ActConfirmCancel: job.OutcomeCancelled,
+	model.ActSnooze:        job.OutcomeSnoozed,
 }
 
 // commandForAction makes the command for an action that shall end in next.
-func commandForAction(b *harness, a job.Action, j *job.Job, next job.State) command.Command {
+func commandForAction(b *harness, a model.Action, j *job.Job, next job.State) command.Command {
 	if o, ok := attemptActions[a]; ok {
 		return &command.Finish{Job: j.ID, Fence: j.Fence, Outcome: o, NextState: next, RunAt: b.now}
 	}
 	switch a {
-	case job.ActReady:
+	case model.ActReady:
 		b.now = max(b.now, j.ReadyAt) // it is passed over before its time
 		return &command.Ready{Jobs: []job.ID{j.ID}}
-	case job.ActDispatch:
+	case model.ActDispatch:
 		return &command.Dispatch{Job: j.ID, Assign: assign()}
-	case job.ActStart:
+	case model.ActStart:
 		return &command.Start{Job: j.ID, Fence: j.Fence}
-	case job.ActReport:
+	case model.ActReport:
 		return &command.Progress{Job: j.ID, Fence: j.Fence, Progress: job.Progress{Percent: 50}}
-	case job.ActCancel:
+	case model.ActCancel:
 		return &command.Cancel{Job: j.ID}
-	case job.ActExpire:
+	case model.ActExpire:
 		return &command.Expire{Job: j.ID}
-	case job.ActRetry:
+	case model.ActRetry:
 		return &command.Retry{Job: j.ID}
-	case job.ActPromote:
+	case model.ActPromote:
 		return &command.Promote{Job: j.ID}
-	case job.ActRedrive:
+	case model.ActRedrive:
 		return &command.Redrive{Jobs: []job.ID{j.ID}}
-	case job.ActDelete:
+	case model.ActDelete:
 		return &command.Delete{Jobs: []job.ID{j.ID}}
-	case job.ActPause, job.ActResume:
-		return &command.PauseJob{Job: j.ID, Paused: a == job.ActPause}
-	case job.ActChange:
+	case model.ActPause, model.ActResume:
+		return &command.PauseJob{Job: j.ID, Paused: a == model.ActPause}
+	case model.ActChange:
 		return &command.SetJob{Job: j.ID, Set: job.Change{Priority: new(9)}}
 	default:
 		b.t.Fatalf("no command for action %v", a)
@@ -104,7 +105,7 @@ func commandForAction(b *harness, a job.Action, j *job.Job, next job.State) comm
 
 // indirectActions are the actions that follow from what happens to other jobs: no command names them.
 // TestUnique and TestDependsOn have them.
-var indirectActions = []job.Action{job.ActReplace, job.ActAbandon}
+var indirectActions = []model.Action{model.ActReplace, model.ActAbandon}
 
 // TestStateTable walks every pair of state and action, with every next state that
 // a command can name, and compares what the state machine does with the table.
@@ -114,7 +115,7 @@ func TestStateTable(t *testing.T) {
 	b := setupNewest(t)
 	walked := 0
 	for _, s := range job.States {
-		for _, a := range job.Actions {
+		for _, a := range model.Actions {
 			if slices.Contains(indirectActions, a) {
 				continue
 			}
@@ -136,32 +137,32 @@ func TestStateTable(t *testing.T) {
 		}
 	}
 	b.t = t
-	if want := len(job.States) * (len(job.Actions) - len(indirectActions) - len(attemptActions) + len(attemptActions)*len(job.States)); walked != want {
+	if want := len(job.States) * (len(model.Actions) - len(indirectActions) - len(attemptActions) + len(attemptActions)*len(job.States)); walked != want {
 		t.Errorf("walked %d pairs, want %d", walked, want)
 	}
 }
 
-func (b *harness) checkTransition(s job.State, a job.Action, next job.State) {
+func (b *harness) checkTransition(s job.State, a model.Action, next job.State) {
 	b.t.Helper()
 	j := b.jobInState(s)
-	if a == job.ActExpire && s.Waiting() {
+	if a == model.ActExpire && s.Waiting() {
 		j = b.waitingWithDeadline(s)
 	}
-	if a == job.ActResume && s == job.Scheduled {
+	if a == model.ActResume && s == job.Scheduled {
 		b.mustApply(&command.PauseJob{Job: j.ID, Paused: true})
 		j = b.job(j.ID)
 	}
 	r := b.apply(commandForAction(b, a, j, next))[0]
-	allowed := job.ActionAllowed(s, a)
+	allowed := model.ActionAllowed(s, a)
 	if next != 0 {
-		allowed = job.TransitionAllowed(s, a, next)
+		allowed = model.TransitionAllowed(s, a, next)
 	}
 	after, err := b.m.Job(b.t.Context(), j.ID)
 	if !allowed {
 		if errors.Is(err, job.ErrJobNotFound) || after.State != s || after.Rev != j.Rev {
 			b.t.Errorf("a refused action changed the job: %+v, %v", after, err)
 		}
-		many := a == job.ActReady || a == job.ActRedrive || a == job.ActDelete || a == job.ActResume && s == job.Pending
+		many := a == model.ActReady || a == model.ActRedrive || a == model.ActDelete || a == model.ActResume && s == job.Pending
 		switch {
 		case many && r.Count != 0:
 			b.t.Errorf("counted %d jobs", r.Count)
@@ -175,7 +176,7 @@ func (b *harness) checkTransition(s job.State, a job.Action, next job.State) {
 	if r.Err != nil {
 		b.t.Fatalf("refused: %v", r.Err)
 	}
-	if a == job.ActDelete {
+	if a == model.ActDelete {
 		if !errors.Is(err, job.ErrJobNotFound) {
 			b.t.Errorf("the job is still there: %v", err)
 		}
@@ -184,7 +185,7 @@ func (b *harness) checkTransition(s job.State, a job.Action, next job.State) {
 	if after.Rev != j.Rev+1 {
 		b.t.Errorf("revision %d after %d", after.Rev, j.Rev)
 	}
-	if !job.TransitionAllowed(s, a, after.State) || next != 0 && after.State != next {
+	if !model.TransitionAllowed(s, a, after.State) || next != 0 && after.State != next {
 		b.t.Errorf("ended up %s", after.State)
 	}
 	if after.State.Terminal() != (after.FinishedAt != 0) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // logGenerator writes a random log: commands that fit, commands that do not fit, and
@@ -126,7 +127,7 @@ func (a *logGenerator) spec() job.Spec {
 		if a.oneIn(4) {
 			s.Batch = a.batch()
 		}
-		if len(job.ValidateSpec(&s)) == 0 {
+		if len(model.ValidateSpec(&s)) == 0 {
 			return s
 		}
 	}
@@ -365,7 +366,7 @@ func (a *logGenerator) scheduleCommand() command.Command {
 		if s.Agent != "" || s.Rev == 0 && a.oneIn(3) {
 			c.Spec.Agent, c.Spec.Template = "agent-0", job.Template{Spec: job.Spec{Type: "measure"}}
 		}
-		job.NormalizeScheduleSpec(&c.Spec)
+		model.NormalizeScheduleSpec(&c.Spec)
 		if s.Rev == 0 || a.oneIn(2) {
 			c.Cursor, c.Next = a.b.now, a.nearFuture()
 		}
@@ -514,8 +515,8 @@ func (a *logGenerator) rareCommand() command.Command {
 	case 5:
 		return &command.TrimFeed{Through: a.b.index - min(a.b.index, a.r.Uint64N(200))}
 	case 17:
-		size := job.SettingValue{Name: "attempt_log_size", Value: int64(16+a.r.IntN(24)) << 10}
-		return &command.SetSettings{Set: []job.SettingValue{size}, CheckRev: a.oneIn(4), Rev: a.b.m.Settings().Rev}
+		size := model.SettingValue{Name: "attempt_log_size", Value: int64(16+a.r.IntN(24)) << 10}
+		return &command.SetSettings{Set: []model.SettingValue{size}, CheckRev: a.oneIn(4), Rev: a.b.m.Settings().Rev}
 	case 18, 19, 20, 21, 22:
 		return &command.DeleteQueue{Queue: a.quietQueue()}
 	case 23, 24:

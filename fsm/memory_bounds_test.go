@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // largeSubmit is a payload of the largest size.
@@ -46,7 +47,7 @@ func TestLargeJobsAreBoundedInBytes(t *testing.T) {
 		}
 		within(t, "read")
 	})
-	for _, f := range []job.Filter{{}, {States: []job.State{job.Pending}}, {States: []job.State{job.Pending, job.Dispatched, job.Scheduled}}, {Text: "xx"}} {
+	for _, f := range []model.Filter{{}, {States: []job.State{job.Pending}}, {States: []job.State{job.Pending, job.Dispatched, job.Scheduled}}, {Text: "xx"}} {
 		t.Run("listed", func(t *testing.T) {
 			var got []job.ID
 			for after := job.ID(0); ; {

@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // futureMigrations are migrations that a later version could have.
@@ -125,7 +126,7 @@ func TestMigrate_while_reading(t *testing.T) {
 		go func() {
 			defer close(failed)
 			for {
-				_, _, jobs := b.m.Query().Jobs(t.Context(), job.Filter{Queues: []string{"default"}}, 0, 10)
+				_, _, jobs := b.m.Query().Jobs(t.Context(), model.Filter{Queues: []string{"default"}}, 0, 10)
 				_, ready := b.m.Query().ReadyJobs(t.Context(), group, query.ReadyPos{}, 10)
 				_, groups := readyGroups(t.Context(), b.m)
 				_, _, ended := b.m.Query().FinishedJobs(t.Context(), query.FinishedJobsQuery{Limit: 10, WithNames: true})

@@ -17,6 +17,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 func listIDs(jobs []*job.Job) []job.ID {
@@ -61,32 +62,32 @@ func TestJobs(t *testing.T) {
 	}
 	tests := []struct {
 		name  string
-		f     job.Filter
+		f     model.Filter
 		match func(*job.Job) bool
 	}{
-		{"everything", job.Filter{}, func(*job.Job) bool { return true }},
-		{"one open state", job.Filter{States: []job.State{job.Pending}}, func(j *job.Job) bool { return j.State == job.Pending }},
-		{"completed", job.Filter{States: []job.State{job.Completed}}, func(j *job.Job) bool { return j.State == job.Completed }},
-		{"several open states", job.Filter{States: []job.State{job.Failed, job.Pending, job.Failed}}, func(j *job.Job) bool { return j.State == job.Failed || j.State == job.Pending }},
-		{"open and completed", job.Filter{States: []job.State{job.Completed, job.Running}}, func(j *job.Job) bool { return j.State == job.Completed || j.State == job.Running }},
-		{"queue", job.Filter{Queues: []string{"reports", "none"}}, func(j *job.Job) bool { return j.Queue == "reports" }},
-		{"queue and state", job.Filter{Queues: []string{"default"}, States: []job.State{job.Failed}}, func(j *job.Job) bool { return j.Queue == "default" && j.State == job.Failed }},
-		{"type", job.Filter{Types: []string{"report.make"}}, func(j *job.Job) bool { return j.Type == "report.make" }},
-		{"agent", job.Filter{Agents: []string{"agent-1"}}, func(j *job.Job) bool { return j.Agent == "agent-1" }},
-		{"a tag", job.Filter{Tags: []string{"big"}}, func(j *job.Job) bool { return j.ID == last }},
-		{"both tags", job.Filter{Tags: []string{"q3", "big"}}, func(j *job.Job) bool { return j.ID == last }},
-		{"part of a tag", job.Filter{Tags: []string{"bi"}}, func(*job.Job) bool { return false }},
-		{"a tag too many", job.Filter{Tags: []string{"big", "q4"}}, func(*job.Job) bool { return false }},
-		{"metadata", job.Filter{Metadata: job.Labels{{Key: "env", Value: "prod"}}}, func(j *job.Job) bool { return j.ID == last }},
-		{"other metadata", job.Filter{Metadata: job.Labels{{Key: "env", Value: "prod"}, {Key: "team", Value: "blue"}}}, func(*job.Job) bool { return false }},
-		{"correlation id", job.Filter{CorrelationID: "order-7"}, func(j *job.Job) bool { return j.ID == last }},
-		{"error kind", job.Filter{ErrorKinds: []string{"exit"}}, func(j *job.Job) bool { return j.ID == last }},
-		{"text of the payload", job.Filter{Text: "quarterly FIG"}, func(j *job.Job) bool { return j.ID == last }},
-		{"text of the error", job.Filter{Text: "on fire", States: []job.State{job.Failed, job.Completed}}, func(j *job.Job) bool { return j.ID == last }},
-		{"text of the metadata", job.Filter{Text: "blue"}, func(j *job.Job) bool { return j.ID == last }},
-		{"no such text", job.Filter{Text: "nowhere"}, func(*job.Job) bool { return false }},
-		{"created", job.Filter{CreatedAfter: all[5].CreatedAt, CreatedBefore: all[9].CreatedAt}, func(j *job.Job) bool { return j.ID >= 5 && j.ID < 9 }},
-		{"finished", job.Filter{FinishedAfter: all[6].FinishedAt, FinishedBefore: all[15].FinishedAt}, func(j *job.Job) bool {
+		{"everything", model.Filter{}, func(*job.Job) bool { return true }},
+		{"one open state", model.Filter{States: []job.State{job.Pending}}, func(j *job.Job) bool { return j.State == job.Pending }},
+		{"completed", model.Filter{States: []job.State{job.Completed}}, func(j *job.Job) bool { return j.State == job.Completed }},
+		{"several open states", model.Filter{States: []job.State{job.Failed, job.Pending, job.Failed}}, func(j *job.Job) bool { return j.State == job.Failed || j.State == job.Pending }},
+		{"open and completed", model.Filter{States: []job.State{job.Completed, job.Running}}, func(j *job.Job) bool { return j.State == job.Completed || j.State == job.Running }},
+		{"queue", model.Filter{Queues: []string{"reports", "none"}}, func(j *job.Job) bool { return j.Queue == "reports" }},
+		{"queue and state", model.Filter{Queues: []string{"default"}, States: []job.State{job.Failed}}, func(j *job.Job) bool { return j.Queue == "default" && j.State == job.Failed }},
+		{"type", model.Filter{Types: []string{"report.make"}}, func(j *job.Job) bool { return j.Type == "report.make" }},
+		{"agent", model.Filter{Agents: []string{"agent-1"}}, func(j *job.Job) bool { return j.Agent == "agent-1" }},
+		{"a tag", model.Filter{Tags: []string{"big"}}, func(j *job.Job) bool { return j.ID == last }},
+		{"both tags", model.Filter{Tags: []string{"q3", "big"}}, func(j *job.Job) bool { return j.ID == last }},
+		{"part of a tag", model.Filter{Tags: []string{"bi"}}, func(*job.Job) bool { return false }},
+		{"a tag too many", model.Filter{Tags: []string{"big", "q4"}}, func(*job.Job) bool { return false }},
+		{"metadata", model.Filter{Metadata: job.Labels{{Key: "env", Value: "prod"}}}, func(j *job.Job) bool { return j.ID == last }},
+		{"other metadata", model.Filter{Metadata: job.Labels{{Key: "env", Value: "prod"}, {Key: "team", Value: "blue"}}}, func(*job.Job) bool { return false }},
+		{"correlation id", model.Filter{CorrelationID: "order-7"}, func(j *job.Job) bool { return j.ID == last }},
+		{"error kind", model.Filter{ErrorKinds: []string{"exit"}}, func(j *job.Job) bool { return j.ID == last }},
+		{"text of the payload", model.Filter{Text: "quarterly FIG"}, func(j *job.Job) bool { return j.ID == last }},
+		{"text of the error", model.Filter{Text: "on fire", States: []job.State{job.Failed, job.Completed}}, func(j *job.Job) bool { return j.ID == last }},
+		{"text of the metadata", model.Filter{Text: "blue"}, func(j *job.Job) bool { return j.ID == last }},
+		{"no such text", model.Filter{Text: "nowhere"}, func(*job.Job) bool { return false }},
+		{"created", model.Filter{CreatedAfter: all[5].CreatedAt, CreatedBefore: all[9].CreatedAt}, func(j *job.Job) bool { return j.ID >= 5 && j.ID < 9 }},
+		{"finished", model.Filter{FinishedAfter: all[6].FinishedAt, FinishedBefore: all[15].FinishedAt}, func(j *job.Job) bool {
 			return j.FinishedAt >= all[6].FinishedAt && j.FinishedAt < all[15].FinishedAt
 		}},
 	}
@@ -128,7 +129,7 @@ func TestJobs(t *testing.T) {
 		gone := errors.New("gone")
 		ctx, cancel := context.WithCancelCause(t.Context())
 		cancel(gone)
-		if _, _, err := b.m.Query().Jobs(ctx, job.Filter{}, 0, 10); err == nil {
+		if _, _, err := b.m.Query().Jobs(ctx, model.Filter{}, 0, 10); err == nil {
 			t.Error("was answered")
 		}
 	})
@@ -145,7 +146,7 @@ func TestDeadLetterGroups(t *testing.T) {
 		})
 	}
 	b.flush()
-	all, err := b.m.Query().DeadLetterGroups(t.Context(), job.Filter{}, 0)
+	all, err := b.m.Query().DeadLetterGroups(t.Context(), model.Filter{}, 0)
 	if err != nil || len(all.Groups) != 3 || all.Total != 9 || all.AtLeast || all.Scanned != 9 {
 		t.Fatalf("%+v, %v", all, err)
 	}
@@ -158,13 +159,13 @@ func TestDeadLetterGroups(t *testing.T) {
 	}
 	for _, tt := range []struct {
 		name string
-		f    job.Filter
+		f    model.Filter
 		want int64
 	}{
-		{"by type", job.Filter{Types: []string{"report.make"}}, 1},
-		{"by text", job.Filter{Text: "printer"}, 1},
-		{"timed out", job.Filter{States: []job.State{job.TimedOut, job.Pending}}, 3},
-		{"no dead letters", job.Filter{States: []job.State{job.Pending}}, 0},
+		{"by type", model.Filter{Types: []string{"report.make"}}, 1},
+		{"by text", model.Filter{Text: "printer"}, 1},
+		{"timed out", model.Filter{States: []job.State{job.TimedOut, job.Pending}}, 3},
+		{"no dead letters", model.Filter{States: []job.State{job.Pending}}, 0},
 	} {
 		some, err := b.m.Query().DeadLetterGroups(t.Context(), tt.f, 0)
 		var n int64
@@ -441,7 +442,7 @@ func compareProjection(t *testing.T, b *harness, rows int) {
 func TestJobs_of_schedules(t *testing.T) {
 	t.Parallel()
 	b := mixedJobs(t)
-	list := func(f job.Filter, after job.ID, limit int) ([]job.ID, job.ID) {
+	list := func(f model.Filter, after job.ID, limit int) ([]job.ID, job.ID) {
 		t.Helper()
 		b.flush()
 		jobs, next, err := b.m.Query().Jobs(t.Context(), f, after, limit)
@@ -450,10 +451,10 @@ func TestJobs_of_schedules(t *testing.T) {
 		}
 		return listIDs(jobs), next
 	}
-	if got, _ := list(job.Filter{Schedules: []string{"a"}}, 0, 9); len(got) != 0 {
+	if got, _ := list(model.Filter{Schedules: []string{"a"}}, 0, 9); len(got) != 0 {
 		t.Errorf("before there were schedules: %v", got)
 	}
-	if n, err := b.m.Query().CountJobs(t.Context(), job.Filter{Schedules: []string{"a"}}); n != 0 || err != nil {
+	if n, err := b.m.Query().CountJobs(t.Context(), model.Filter{Schedules: []string{"a"}}); n != 0 || err != nil {
 		t.Errorf("before there were schedules: %d, %v", n, err)
 	}
 	b.mustApply(&command.Migrate{To: schema.Newest})
@@ -475,14 +476,14 @@ func TestJobs_of_schedules(t *testing.T) {
 	b.mustApply(&command.Cancel{Job: made["a"][2]})
 	tests := []struct {
 		name   string
-		filter job.Filter
+		filter model.Filter
 		want   []job.ID
 	}{
-		{"one", job.Filter{Schedules: []string{"a"}}, made["a"]},
-		{"two, one of them twice", job.Filter{Schedules: []string{"c", "a", "c"}}, both},
-		{"with a state", job.Filter{Schedules: []string{"a"}, States: []job.State{job.Cancelled, job.Running}}, made["a"][2:3]},
-		{"with a queue in which there are none", job.Filter{Schedules: []string{"a"}, Queues: []string{"nowhere"}}, nil},
-		{"one that made none", job.Filter{Schedules: []string{"d"}}, nil},
+		{"one", model.Filter{Schedules: []string{"a"}}, made["a"]},
+		{"two, one of them twice", model.Filter{Schedules: []string{"c", "a", "c"}}, both},
+		{"with a state", model.Filter{Schedules: []string{"a"}, States: []job.State{job.Cancelled, job.Running}}, made["a"][2:3]},
+		{"with a queue in which there are none", model.Filter{Schedules: []string{"a"}, Queues: []string{"nowhere"}}, nil},
+		{"one that made none", model.Filter{Schedules: []string{"d"}}, nil},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // Queues returns every queue with its counters, in the order of their keys.
@@ -99,7 +100,7 @@ func (m *Machine) LogSeq(ctx context.Context, id job.ID, fence job.Fence) (int64
 
 // Settings returns the settings of the cluster as they were set; Settings of the row
 // are those in force.
-func (m *Machine) Settings() *job.SettingsRow {
+func (m *Machine) Settings() *model.SettingsRow {
 	m.live.SwapMu.RLock()
 	defer m.live.SwapMu.RUnlock()
 	return m.live.Tables.SettingsRow()

@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/fsm/internal/segment"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/tinylib/msgp/msgp"
 )
 
@@ -69,12 +70,12 @@ func TestRun_isTheSameAfterARestart(t *testing.T) {
 		b.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 		id := b.mustApply(&command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 1, Depth: 1}}).Job
 		b.mustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunCancel}})
-		b.mustApply(&command.AdvanceRun{Run: id, Change: job.RunTransition{Consumed: 1, Status: job.RunStatus{State: job.RunRunning}}})
+		b.mustApply(&command.AdvanceRun{Run: id, Change: model.RunTransition{Consumed: 1, Status: job.RunStatus{State: job.RunRunning}}})
 		if restart {
 			b.close()
 			b.open()
 		}
-		b.mustApply(&command.AdvanceRun{Run: id, ExpectedTransition: 1, Change: job.RunTransition{Status: job.RunStatus{State: job.RunCancelled}, Ended: true}})
+		b.mustApply(&command.AdvanceRun{Run: id, ExpectedTransition: 1, Change: model.RunTransition{Status: job.RunStatus{State: job.RunCancelled}, Ended: true}})
 		r, err := b.m.WorkflowRun(t.Context(), id)
 		if err != nil {
 			t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/integrity"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // DryRunRestore uses a backup as a cluster would after restoring it, on a copy beside it that
@@ -99,7 +100,7 @@ func (m *Machine) runSmokeTest(ctx context.Context, index, term uint64) error {
 		return results[0][0], m.Flush(ctx)
 	}
 	spec := job.Spec{Type: "trial", Queue: smokeTestQueue, IdempotencyKey: fmt.Sprint("trial-", index)}
-	job.NormalizeSpec(&spec)
+	model.NormalizeSpec(&spec)
 	made, err := apply(&command.Submit{Spec: spec, Assign: &command.Assign{Agent: "trial"}})
 	if err != nil {
 		return err

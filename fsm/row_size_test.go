@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 func TestSizesCountVariableFields(t *testing.T) {
@@ -58,7 +59,7 @@ func TestLongInboxShortensStepResults(t *testing.T) {
 		t.Error("a result was shortened before the inbox was long")
 	}
 	if m := r.Inbox[longInboxMessages]; m.Error.Message != record.TruncateDetail(text) || m.Error.Kind != "error" || m.JobSteps != nil {
-		t.Errorf("the last result has %d bytes", job.RunMessageSize(&m))
+		t.Errorf("the last result has %d bytes", model.RunMessageSize(&m))
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/query"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // BenchmarkList lists the first page by each kind of filter, with many waiting jobs:
@@ -41,7 +42,7 @@ func BenchmarkList(b *testing.B) {
 		b.Fatal(err)
 	}
 	pending := []job.State{job.Pending}
-	for _, f := range []job.Filter{
+	for _, f := range []model.Filter{
 		{},
 		{States: pending},
 		{States: []job.State{job.Completed}},

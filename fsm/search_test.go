@@ -10,6 +10,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
@@ -83,7 +84,7 @@ func TestSearch(t *testing.T) {
 	mid := all[len(all)/2]
 	group := all[slices.IndexFunc(all, func(j *job.Job) bool { return j.ErrorGroup != "" && j.Namespace == "" })].ErrorGroup
 	var found int
-	for _, f := range []job.Filter{
+	for _, f := range []model.Filter{
 		{},
 		{Namespace: "team"},
 		{States: []job.State{job.Pending}},
@@ -140,7 +141,7 @@ func TestSearch(t *testing.T) {
 }
 
 // listAllPages lists jobs page by page.
-func (b *harness) listAllPages(f job.Filter, most time.Duration) (ids []job.ID) {
+func (b *harness) listAllPages(f model.Filter, most time.Duration) (ids []job.ID) {
 	b.t.Helper()
 	for after, pages := job.ID(0), 0; ; pages++ {
 		page, err := b.m.Query().ListJobs(b.t.Context(), f, after, 97, most)
@@ -161,7 +162,7 @@ func (b *harness) listAllPages(f job.Filter, most time.Duration) (ids []job.ID) 
 }
 
 // selectAll selects jobs as an operation does.
-func (b *harness) selectAll(f job.Filter) (ids []job.ID) {
+func (b *harness) selectAll(f model.Filter) (ids []job.ID) {
 	b.t.Helper()
 	through := b.m.state.lastID
 	for after := job.ID(0); after < through; {
@@ -193,7 +194,7 @@ func TestSearch_newest(t *testing.T) {
 	b.mustApply(&command.Cancel{Job: 3})
 	b.mustApply(&command.SetJob{Job: 4, Set: job.Change{Priority: new(9)}})
 	b.mustApply(&command.SetJob{Job: 5, Set: job.Change{Queue: "mail"}})
-	if got := b.selectAll(job.Filter{States: []job.State{job.Pending}, Queues: []string{"default"}}); !slices.Equal(got, []job.ID{1, 2, 4, 6, 7, 8, 9, 10}) {
+	if got := b.selectAll(model.Filter{States: []job.State{job.Pending}, Queues: []string{"default"}}); !slices.Equal(got, []job.ID{1, 2, 4, 6, 7, 8, 9, 10}) {
 		t.Errorf("selected %v", got)
 	}
 }
@@ -204,15 +205,15 @@ func TestSearch_scanned(t *testing.T) {
 	skipIfShort(t)
 	b, all := searchFixture(t, 4000)
 	for _, tt := range []struct {
-		f     job.Filter
+		f     model.Filter
 		scans bool
 	}{
-		{job.Filter{States: []job.State{job.Completed, job.Pending, job.Expired}}, false},
-		{job.Filter{States: []job.State{job.Pending}, Queues: []string{"q1"}}, false},
-		{job.Filter{States: []job.State{job.Failed, job.Scheduled}, Types: []string{"type1"}, Namespace: "team"}, false},
-		{job.Filter{States: []job.State{job.Pending}, CreatedAfter: all[1000].CreatedAt}, false},
-		{job.Filter{States: []job.State{job.Pending}, Tags: []string{"none"}}, true},
-		{job.Filter{Text: "nowhere"}, true},
+		{model.Filter{States: []job.State{job.Completed, job.Pending, job.Expired}}, false},
+		{model.Filter{States: []job.State{job.Pending}, Queues: []string{"q1"}}, false},
+		{model.Filter{States: []job.State{job.Failed, job.Scheduled}, Types: []string{"type1"}, Namespace: "team"}, false},
+		{model.Filter{States: []job.State{job.Pending}, CreatedAfter: all[1000].CreatedAt}, false},
+		{model.Filter{States: []job.State{job.Pending}, Tags: []string{"none"}}, true},
+		{model.Filter{Text: "nowhere"}, true},
 	} {
 		page, err := b.m.Query().ListJobs(t.Context(), tt.f, 0, 10, time.Minute)
 		if err != nil || (page.Scanned > 0) != tt.scans || page.Scanned > int64(len(all)) {
@@ -234,7 +235,7 @@ func TestSearch_manyPlaces(t *testing.T) {
 		}
 	}
 	b.flush()
-	if got := b.listAllPages(job.Filter{Types: []string{"t0"}}, time.Minute); !slices.Equal(got, want) {
+	if got := b.listAllPages(model.Filter{Types: []string{"t0"}}, time.Minute); !slices.Equal(got, want) {
 		t.Errorf("listed %d jobs, want %d", len(got), len(want))
 	}
 }
@@ -247,7 +248,7 @@ func TestSearchChecksDeadlineByBytes(t *testing.T) {
 		complete   bool
 	}{"rows": {8, 500_000, false}, "segments": {1000, 3000, true}} {
 		b := setupNewest(t)
-		f := job.Filter{Text: strings.Repeat("a", 199) + "b"}
+		f := model.Filter{Text: strings.Repeat("a", 199) + "b"}
 		var submits, dispatches, ends []command.Command
 		for i := range tt.jobs {
 			text := strings.Repeat("A", tt.size)
@@ -279,7 +280,7 @@ func TestSearchChecksDeadlineByBytes(t *testing.T) {
 				t.Errorf("%s: found %v, want job 1", name, got)
 			}
 		}
-		if n, err := b.m.Query().CountJobs(t.Context(), job.Filter{Text: "aa"}); n != int64(tt.jobs) || err != nil {
+		if n, err := b.m.Query().CountJobs(t.Context(), model.Filter{Text: "aa"}); n != int64(tt.jobs) || err != nil {
 			t.Errorf("%s: counted %d jobs, %v", name, n, err)
 		}
 	}

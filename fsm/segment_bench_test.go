@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // BenchmarkPacked reads completed jobs of segments: ORRERY_BENCH_JOBS of them, 100,000 by
@@ -47,7 +48,7 @@ func BenchmarkPacked(b *testing.B) {
 		}
 	})
 	middle := c.now - 1000
-	for _, f := range []job.Filter{{}, {Types: []string{"email.send"}, CreatedBefore: middle}, {Types: []string{"none"}}} {
+	for _, f := range []model.Filter{{}, {Types: []string{"email.send"}, CreatedBefore: middle}, {Types: []string{"none"}}} {
 		b.Run(f.String(), func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {

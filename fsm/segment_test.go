@@ -16,6 +16,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
@@ -127,7 +128,7 @@ func (x *segmentComparison) compare() {
 		x.t.Error("their rows have different hashes")
 	}
 	mid := x.rows.now - 5
-	for _, f := range []job.Filter{
+	for _, f := range []model.Filter{
 		{},
 		{States: []job.State{job.Completed}},
 		{States: []job.State{job.Completed, job.Failed, job.Pending}},
@@ -169,7 +170,7 @@ func (x *segmentComparison) compare() {
 	}
 	for range 20 {
 		after, through := job.ID(x.r.Int64N(int64(x.lastID))), 1+job.ID(x.r.Int64N(int64(x.lastID)))
-		f := job.Filter{CreatedAfter: 1 + job.Time(x.r.Int64N(int64(x.rows.now))), CreatedBefore: 1 + job.Time(x.r.Int64N(int64(x.rows.now)))}
+		f := model.Filter{CreatedAfter: 1 + job.Time(x.r.Int64N(int64(x.rows.now))), CreatedBefore: 1 + job.Time(x.r.Int64N(int64(x.rows.now)))}
 		if x.r.IntN(2) == 0 {
 			f.CreatedBefore = 0
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/query"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
@@ -358,7 +359,7 @@ func TestCopyWhileWriting(t *testing.T) {
 			t.Fatal(err)
 		}
 		applied, _ := f.m.Applied()
-		if n, err := f.m.Query().CountJobs(t.Context(), job.Filter{Types: []string{"email.send"}}); err != nil || uint64(n) != 2*(applied-1) {
+		if n, err := f.m.Query().CountJobs(t.Context(), model.Filter{Types: []string{"email.send"}}); err != nil || uint64(n) != 2*(applied-1) {
 			t.Errorf("the copy is at index %d and holds %d jobs, %v", applied, n, err)
 		}
 		if q, _ := f.m.Queue("default"); uint64(q.Counts[job.Pending]) != 2*(applied-1) {
@@ -391,7 +392,7 @@ func TestClose(t *testing.T) {
 	if _, err := m.Job(t.Context(), 12); !errors.Is(err, job.ErrClosed) {
 		t.Errorf("job: %v", err)
 	}
-	if _, _, err := m.Query().Jobs(t.Context(), job.Filter{}, 0, 10); !errors.Is(err, job.ErrClosed) {
+	if _, _, err := m.Query().Jobs(t.Context(), model.Filter{}, 0, 10); !errors.Is(err, job.ErrClosed) {
 		t.Errorf("jobs: %v", err)
 	}
 	if err := m.WaitApplied(t.Context(), 100); !errors.Is(err, job.ErrClosed) {

@@ -5,6 +5,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/fsm/internal/requestlog"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // SnapshotMarker says which point of the log the database stands for as a snapshot.
@@ -36,8 +37,8 @@ type state struct {
 	tables   *tables.Set
 	requests *requestlog.Log
 
-	activeSettings *job.Settings   // derived from the settings row
-	pausedKeys     *job.PausedKeys // derived from the limits on demand; nil after a limit changes
+	activeSettings *model.Settings   // derived from the settings row
+	pausedKeys     *model.PausedKeys // derived from the limits on demand; nil after a limit changes
 
 	unflushedFeed      []*feed.Entry // not collected by a flush yet
 	unflushedFeedBytes int           // memory that unflushedFeed uses

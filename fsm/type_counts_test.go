@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // compareCounters compares the counters of types and of groups of dead letters with all
@@ -109,10 +110,10 @@ func TestTypeCountsAfterMigration(t *testing.T) {
 		if all := b.m.TypeCounts(""); len(all) != 1 || all[0].Counts[job.Pending] != 1 {
 			t.Errorf("counted %+v", all)
 		}
-		if n, err := b.m.Query().CountJobs(t.Context(), job.Filter{Types: []string{"email.send"}}); n != 3 || err != nil {
+		if n, err := b.m.Query().CountJobs(t.Context(), model.Filter{Types: []string{"email.send"}}); n != 3 || err != nil {
 			t.Errorf("there are %d, %v", n, err) // by looking
 		}
-		groups, err := b.m.Query().DeadLetterGroups(t.Context(), job.Filter{}, 0)
+		groups, err := b.m.Query().DeadLetterGroups(t.Context(), model.Filter{}, 0)
 		if err != nil || groups.Total != 1 || groups.Scanned != 1 {
 			t.Errorf("dead letters %+v, %v", groups, err)
 		}
@@ -178,7 +179,7 @@ func TestErrorGroups(t *testing.T) {
 		b.dispatch(id)
 		b.finish(id, job.OutcomeFailed, job.Failed, func(c *command.Finish) {
 			c.Error = &job.Failure{Kind: kind, Message: message}
-			c.ErrorPattern = job.ErrorPattern(message)
+			c.ErrorPattern = model.ErrorPattern(message)
 		})
 		return id
 	}
@@ -188,7 +189,7 @@ func TestErrorGroups(t *testing.T) {
 	last := die("reports", "smtp", "user 7 is unknown")
 	die("mail", "smtp", "mailbox is full")
 	die("mail", "panic", "user 7 is unknown")
-	groups, err := b.m.Query().DeadLetterGroups(t.Context(), job.Filter{}, 0)
+	groups, err := b.m.Query().DeadLetterGroups(t.Context(), model.Filter{}, 0)
 	if err != nil || groups.Total != 6 || len(groups.Groups) != 3 || groups.Scanned != 0 {
 		t.Fatalf("%+v, %v", groups, err)
 	}
@@ -197,14 +198,14 @@ func TestErrorGroups(t *testing.T) {
 		t.Errorf("the largest is %+v", g)
 	}
 	for _, tt := range []struct {
-		f    job.Filter
+		f    model.Filter
 		want int64
 	}{
-		{job.Filter{ErrorGroup: g.ID}, 4},
-		{job.Filter{ErrorGroup: g.ID, Queues: []string{"mail"}}, 3},
-		{job.Filter{ErrorKinds: []string{"panic"}}, 1},
-		{job.Filter{Queues: []string{"reports"}}, 1},
-		{job.Filter{ErrorGroup: g.ID, Text: "user 1"}, 1},
+		{model.Filter{ErrorGroup: g.ID}, 4},
+		{model.Filter{ErrorGroup: g.ID, Queues: []string{"mail"}}, 3},
+		{model.Filter{ErrorKinds: []string{"panic"}}, 1},
+		{model.Filter{Queues: []string{"reports"}}, 1},
+		{model.Filter{ErrorGroup: g.ID, Text: "user 1"}, 1},
 	} {
 		b.flush()
 		jobs, _, err := b.m.Query().Jobs(t.Context(), tt.f, 0, 100)

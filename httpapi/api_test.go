@@ -19,6 +19,7 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/scheduler"
 	"github.com/prometheus/client_golang/prometheus"
@@ -252,7 +253,7 @@ func (b *testAPI) propose(commands ...command.Command) []command.Result {
 func (b *testAPI) submit(change ...func(*job.Spec)) job.ID {
 	b.t.Helper()
 	s := job.Spec{Type: "echo", Priority: job.DefaultPriority}
-	job.NormalizeSpec(&s)
+	model.NormalizeSpec(&s)
 	for _, c := range change {
 		c(&s)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // openChangesStream opens the stream of changes, and returns what reads its next message.
@@ -86,7 +87,7 @@ func TestChangesAreReportedOnlyWhenListsShowThem(t *testing.T) {
 	b := newTestAPIWithMachine(t, fsm.Config{FlushEvery: 400 * time.Millisecond})
 	expectListed := func(when string, id job.ID) {
 		t.Helper()
-		jobs, _, err := b.node.machine.Query().Jobs(t.Context(), job.Filter{}, 0, 1)
+		jobs, _, err := b.node.machine.Query().Jobs(t.Context(), model.Filter{}, 0, 1)
 		if err != nil || len(jobs) == 0 || jobs[0].ID != id {
 			t.Errorf("%s, the list does not start with job %d: %v, %v", when, id, jobs, err)
 		}

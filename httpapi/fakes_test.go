@@ -14,10 +14,11 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-type fsmFilter = job.Filter
+type fsmFilter = model.Filter
 
 // localHub is that of a node alone.
 type localHub struct{ *agentconn.Hub }

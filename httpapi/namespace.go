@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
@@ -32,7 +33,7 @@ func (a *API) resolveNamespace(ctx context.Context, r *http.Request, q *rest.Que
 	if !given || name == job.DefaultNamespace {
 		return "", nil
 	}
-	if wrong := job.ValidateNamespace(name); wrong != "" {
+	if wrong := model.ValidateNamespace(name); wrong != "" {
 		return "", rest.Invalid("invalid_name", "%q is not the name of a namespace: it %s", textutil.Excerpt(name), wrong)
 	}
 	if a.machine.HasNamespace(name) {

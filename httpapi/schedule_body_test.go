@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/scheduleapi"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // BenchmarkListSchedules is a page of 10,000 schedules, first and in the middle.
@@ -17,7 +18,7 @@ func BenchmarkListSchedules(b *testing.B) {
 			Expressions: []string{fmt.Sprintf("%d %d * * MON-FRI", i%60, i/60%24)}, Timezone: "Europe/Berlin",
 			Template: job.Template{Spec: job.Spec{Type: "report", Payload: job.JSON(`{"a":1}`)}},
 		}
-		job.NormalizeScheduleSpec(&spec)
+		model.NormalizeScheduleSpec(&spec)
 		c, err := scheduleapi.NewSetScheduleCommand(fmt.Sprintf("s%05d", i), nil, &spec, 1_800_000_000_000)
 		if err != nil {
 			b.Fatal(err)

@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 const nightlySchedule = `{"expressions":"0 3 * * *","timezone":"Europe/Berlin","template":{"type":"echo","payload":{"a":1}}}`
@@ -239,7 +240,7 @@ func TestSetScheduleOnLaggingNode(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	spec := job.ScheduleSpec{Expressions: []string{"0 3 * * *"}, Template: job.Template{Spec: job.Spec{Type: "echo"}}}
-	job.NormalizeScheduleSpec(&spec)
+	model.NormalizeScheduleSpec(&spec)
 	// What comes with the next question to the leader.
 	behind := func(c command.Command) {
 		b.node.onRead = func(context.Context) error {

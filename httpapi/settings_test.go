@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api"
-	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // setting returns one setting of an answer.
@@ -28,7 +28,7 @@ func TestSettings(t *testing.T) {
 	b := newTestAPI(t)
 	r := b.get("/v1/settings").wantStatus(200)
 	all, x := r.setting("retention_failed")
-	if all.Revision != 0 || !strings.HasPrefix(r.header.Get("ETag"), `"0-`) || len(all.Settings) != len(job.AllSettings()) ||
+	if all.Revision != 0 || !strings.HasPrefix(r.header.Get("ETag"), `"0-`) || len(all.Settings) != len(model.AllSettings()) ||
 		x.Value != "30d" || x.Default != "30d" || x.Set || x.Unit != "duration" || x.Range != "1s to 36500d" || x.Description == "" {
 		t.Errorf("got %+v", x)
 	}

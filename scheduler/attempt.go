@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/scheduler/internal/timerq"
@@ -272,7 +273,7 @@ func (t *term) proposeFinish(att *attempt, fin *command.Finish, fx *effects, ans
 	before := att.phase
 	att.transition(onFinishProposed)
 	if fin.NextState.DeadLetter() && fin.Error != nil {
-		fin.ErrorPattern = job.ErrorPattern(fin.Error.Message)
+		fin.ErrorPattern = model.ErrorPattern(fin.Error.Message)
 	}
 	took := time.Duration(-1)
 	if att.sentAt > 0 {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -32,7 +33,7 @@ func (t *term) handleAgentChange(key job.Key, fx *effects) {
 
 func (t *term) loadOperatorState(a *agent) {
 	if row, err := t.s.machine.Agent(a.key); err == nil {
-		job.CopyOperatorSettings(&a.row, row)
+		model.CopyOperatorSettings(&a.row, row)
 	}
 }
 

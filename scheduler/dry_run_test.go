@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // TestDryRun compares what is said of a job with what becomes of it.
@@ -16,7 +17,7 @@ func TestDryRun(t *testing.T) {
 		foresee := func(s job.Spec) (agent string, kinds []ReasonKind) {
 			t.Helper()
 			s.Type = "work"
-			job.NormalizeSpec(&s)
+			model.NormalizeSpec(&s)
 			x, err := b.s.DryRun(t.Context(), "", &s)
 			if err != nil {
 				t.Fatal(err)

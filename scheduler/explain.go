@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/selector"
 	"github.com/orrery-io/orrery/internal/textutil"
 )
@@ -237,21 +238,21 @@ func tenantName(x *tenant) string {
 // explainPlacement returns a clause that says why the job's placement chooses an agent. It is empty
 // for the default placement.
 func (ex *explainer) explainPlacement(row *job.Job, a *agent) string {
-	p, _ := job.ParsePlacement(row.Placement)
+	p, _ := model.ParsePlacement(row.Placement)
 	switch p.Strategy {
-	case job.RoundRobin:
+	case model.RoundRobin:
 		return "it got its last job longest ago (round_robin)"
-	case job.Pack:
+	case model.Pack:
 		return "it is the fullest with a free slot (pack)"
-	case job.Lowest, job.Highest:
+	case model.Lowest, model.Highest:
 		if v, ok := a.gauges[p.By]; ok {
 			return fmt.Sprintf("its %s is %g (%s)", p.By, v, p)
 		}
 		return fmt.Sprintf("no free agent reports %s (%s)", p.By, p)
-	case job.Spread:
+	case model.Spread:
 		v, _ := a.row.Label(p.By)
 		return fmt.Sprintf("the fewest such jobs run where %s is %q (%s)", p.By, v, p)
-	case job.Sticky:
+	case model.Sticky:
 		if ex.placement.stickyHolder(row) == a.id {
 			return "it has " + describeStickyKey(row.Placement)
 		}
@@ -263,7 +264,7 @@ func (ex *explainer) explainPlacement(row *job.Job, a *agent) string {
 
 // describeStickyKey names a sticky key.
 func describeStickyKey(placement string) string {
-	p, _ := job.ParsePlacement(placement)
+	p, _ := model.ParsePlacement(placement)
 	return fmt.Sprintf("the sticky key %q", p.By)
 }
 

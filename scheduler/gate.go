@@ -3,6 +3,7 @@ package scheduler
 import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/scheduler/internal/timerq"
 )
@@ -133,7 +134,7 @@ type restoreGate struct{ *blocker }
 func (r *restoreGate) check(*readyGroup) *blocker { return r.blocker }
 
 // holdAfterRestore blocks dispatch for the rest of the hold after a restore, if there is one.
-func (t *term) holdAfterRestore(row *job.SettingsRow) {
+func (t *term) holdAfterRestore(row *model.SettingsRow) {
 	left := row.RestoreHoldRemaining(wallNow())
 	if left <= 0 {
 		return

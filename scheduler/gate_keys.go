@@ -2,11 +2,12 @@ package scheduler
 
 import (
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // keyPauseGate is the gate of limits that are paused: nothing starts that names their keys.
 type keyPauseGate struct {
-	keys job.PausedKeys
+	keys model.PausedKeys
 	// blockers are by the limits' own keys, which may be patterns.
 	blockers map[job.Key]*blocker
 }
@@ -43,7 +44,7 @@ func (p *keyPauseGate) pausedLimit(g *readyGroup) *job.Limit {
 // setPausedKeys blocks the groups of the paused limits, and unblocks all others.
 func (dg *dispatchGates) setPausedKeys(limits []*job.Limit) {
 	p := &dg.keys
-	p.keys = job.PausedKeysOf(limits)
+	p.keys = model.PausedKeysOf(limits)
 	before := p.blockers
 	p.blockers = make(map[job.Key]*blocker)
 	for _, l := range limits {

@@ -5,22 +5,23 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // afterRestore is a machine whose state was restored a moment ago.
 type afterRestore struct {
 	machine
-	row *job.SettingsRow
+	row *model.SettingsRow
 }
 
-func (m *afterRestore) Settings() *job.SettingsRow { return m.row }
+func (m *afterRestore) Settings() *model.SettingsRow { return m.row }
 
 func TestDispatchIsHeldAfterRestore(t *testing.T) {
 	t.Parallel()
 	m := new(afterRestore)
 	runTestOn(t, Config{}, func(real machine) machine {
 		m.machine = real
-		m.row = &job.SettingsRow{RestoredAt: job.TimeOf(time.Now()), RestoreHold: 20 * job.Second}
+		m.row = &model.SettingsRow{RestoredAt: job.TimeOf(time.Now()), RestoreHold: 20 * job.Second}
 		return m
 	}, func(b *harness) {
 		x := b.agent("x", 1)

@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/scheduler/internal/window"
 )
 
@@ -10,11 +11,11 @@ import (
 type groupKey struct {
 	queue  job.Key
 	typ    string
-	claims job.ConstraintKey
+	claims model.ConstraintKey
 }
 
 func groupKeyOf(j *job.Job) groupKey {
-	return groupKey{j.QueueKey(), j.Type, job.ConstraintKeyOf(j.Spec)}
+	return groupKey{j.QueueKey(), j.Type, model.ConstraintKeyOf(j.Spec)}
 }
 
 // readyGroup is the set of pending jobs with the same groupKey.

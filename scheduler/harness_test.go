@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -103,7 +104,7 @@ func (b *harness) repaired(what string) {
 // configure sets a setting of the cluster.
 func (b *harness) configure(name string, value int64) {
 	b.t.Helper()
-	b.record(&command.SetSettings{Set: []job.SettingValue{{Name: name, Value: value}}})
+	b.record(&command.SetSettings{Set: []model.SettingValue{{Name: name, Value: value}}})
 }
 
 // lead begins a term.
@@ -203,7 +204,7 @@ func normalizedSpec(spec job.Spec) job.Spec {
 	if spec.Priority == 0 {
 		spec.Priority = job.DefaultPriority
 	}
-	job.NormalizeSpec(&spec)
+	model.NormalizeSpec(&spec)
 	return spec
 }
 

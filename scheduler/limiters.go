@@ -5,6 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/scheduler/internal/timerq"
 )
 
@@ -49,7 +50,7 @@ type rateStore interface {
 
 // placementRefs manages the sticky key or spread zones of constraints, which share their lifetime.
 type placementRefs interface {
-	retain(s *constraints, d groupKey, p job.Placement)
+	retain(s *constraints, d groupKey, p model.Placement)
 	unref(s *constraints)
 }
 
@@ -166,7 +167,7 @@ func (x *limiters) retain(d groupKey) *constraints {
 	}
 	namespace, _ := d.queue.Split()
 	s := &constraints{refs: 1, tenant: x.retainTenant(tenantKey{d.queue, c.Fairness})}
-	if p, _ := job.ParsePlacement(c.Placement); p.Strategy == job.Sticky || p.Strategy == job.Spread {
+	if p, _ := model.ParsePlacement(c.Placement); p.Strategy == model.Sticky || p.Strategy == model.Spread {
 		x.placement.retain(s, d, p)
 	}
 	for _, a := range c.Concurrency {

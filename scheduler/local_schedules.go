@@ -12,6 +12,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/wire"
 )
@@ -120,7 +121,7 @@ func (l *localSchedules) encode(a *agent) (*wire.Schedules, error) {
 			CreatedAt: row.CreatedAt, UpdatedAt: row.UpdatedAt, IntervalAnchor: row.IntervalAnchor, Paused: row.Paused, PausedUntil: row.PausedUntil,
 		}
 		if of := l.store.Type(job.KeyOf(row.Namespace, row.Template.Type)); of != nil {
-			def.Template.Spec = job.TemplateSpec(&row.Template, of.Defaults)
+			def.Template.Spec = model.TemplateSpec(&row.Template, of.Defaults)
 		}
 		var text bytes.Buffer
 		enc := json.NewEncoder(&text)
@@ -198,7 +199,7 @@ func localTick(m *wire.Tick) command.LocalTick {
 		c.State = job.Failed
 	}
 	if last.Error != nil {
-		c.ErrorPattern = job.ErrorPattern(last.Error.Message)
+		c.ErrorPattern = model.ErrorPattern(last.Error.Message)
 	}
 	for i := range j.Lines {
 		c.Lines = append(c.Lines, logLineOf(&j.Lines[i]))

@@ -10,6 +10,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -21,7 +22,7 @@ func TestLocalSchedulesAreSentInRounds(t *testing.T) {
 			// One large schedule stands in for many of the largest valid size.
 			template := normalizedSpec(job.Spec{Payload: job.JSON(`"` + strings.Repeat("x", maxScheduleBytes/2) + `"`)})
 			spec := job.ScheduleSpec{Expressions: []string{"* * * * *"}, Agent: id, Template: job.Template{Spec: template}}
-			job.NormalizeScheduleSpec(&spec)
+			model.NormalizeScheduleSpec(&spec)
 			b.record(&command.SetSchedule{Name: id, Spec: spec})
 			b.advance(confirmInterval)
 			agents = append(agents, b.agent(id, 1))

@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // machine is the state machine as the scheduler sees it. Tests wrap it to inject faults.
@@ -30,7 +31,7 @@ type machineState interface {
 	TypeTotals() []record.QueueInfo
 	Agents() []*job.Agent
 	Agent(key job.Key) (*job.Agent, error)
-	Settings() *job.SettingsRow
+	Settings() *model.SettingsRow
 	Limits() []*job.Limit
 	NextRateStart(key job.Key) int64
 	HasRatesBefore(next int64) bool

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/selector"
 )
 
@@ -69,8 +70,8 @@ func (pl *placement) disableAgent(a *agent) {
 }
 
 // retain gives s the sticky key or the spread zones that p names.
-func (pl *placement) retain(s *constraints, d groupKey, p job.Placement) {
-	if p.Strategy == job.Sticky {
+func (pl *placement) retain(s *constraints, d groupKey, p model.Placement) {
+	if p.Strategy == model.Sticky {
 		namespace, _ := d.queue.Split()
 		s.sticky = pl.retainSticky(job.KeyOf(namespace, p.By))
 		return
@@ -93,12 +94,12 @@ func (pl *placement) unref(s *constraints) {
 
 // placementOrder is how agents stand in line; nil is the least loaded first.
 type placementOrder struct {
-	strategy job.PlacementStrategy
+	strategy model.PlacementStrategy
 	by       string
 }
 
-func placementOrderOf(p job.Placement) *placementOrder {
-	if p.Strategy == "" || p.Strategy == job.Sticky {
+func placementOrderOf(p model.Placement) *placementOrder {
+	if p.Strategy == "" || p.Strategy == model.Sticky {
 		return nil
 	}
 	return &placementOrder{p.Strategy, p.By}
@@ -106,7 +107,7 @@ func placementOrderOf(p job.Placement) *placementOrder {
 
 // usesGauges reports whether the order changes with what heartbeats say.
 func (o *placementOrder) usesGauges() bool {
-	return o != nil && (o.strategy == job.Lowest || o.strategy == job.Highest)
+	return o != nil && (o.strategy == model.Lowest || o.strategy == model.Highest)
 }
 
 // before reports whether p's agent gets a job rather than q's. Whatever the order, one with a free
@@ -122,18 +123,18 @@ func (o *placementOrder) before(p, q *agentEntry) bool {
 		return a.lessLoaded(b)
 	}
 	switch o.strategy {
-	case job.RoundRobin:
+	case model.RoundRobin:
 		return a.lastDispatch < b.lastDispatch
-	case job.Pack:
+	case model.Pack:
 		if x, y := a.inflight()*b.row.Slots, b.inflight()*a.row.Slots; x != y {
 			return x > y
 		}
 		return a.id < b.id
-	case job.Lowest, job.Highest:
+	case model.Lowest, model.Highest:
 		if x, y := a.gaugeRank(o), b.gaugeRank(o); x != y {
 			return x < y
 		}
-	case job.Spread:
+	case model.Spread:
 		if p.zone.jobs != q.zone.jobs {
 			return p.zone.jobs < q.zone.jobs
 		}
@@ -152,7 +153,7 @@ func (a *agent) gaugeRank(o *placementOrder) float64 {
 	switch {
 	case !ok || math.IsNaN(v):
 		return math.Inf(1)
-	case o.strategy == job.Highest:
+	case o.strategy == model.Highest:
 		return -v
 	}
 	return v

@@ -5,6 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/selector"
 )
 
@@ -28,7 +29,7 @@ func requirementOf(d groupKey) requirement {
 	if d.claims != "" {
 		c, _ := d.claims.Constraints() // it was made by ConstraintKey
 		o.requires = c.Requires
-		if p, _ := job.ParsePlacement(c.Placement); placementOrderOf(p) != nil {
+		if p, _ := model.ParsePlacement(c.Placement); placementOrderOf(p) != nil {
 			o.placement = c.Placement
 		}
 	}
@@ -60,7 +61,7 @@ func (pl *placement) getOrAddPool(o requirement) *agentClass {
 	}
 	pl.sweepPools()
 	c := &agentClass{pool: &o, queues: map[job.Key]struct{}{o.queue: {}}, types: map[string]struct{}{o.typ: {}}}
-	way, _ := job.ParsePlacement(o.placement)
+	way, _ := model.ParsePlacement(o.placement)
 	c.available.order, c.zones = placementOrderOf(way), zonesFor(c, way)
 	pl.pools[o] = c
 	if c.simple = selector.IsSimple(o.requires); c.simple {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // noopDone is what Prepare returns when it has not changed anything.
@@ -93,7 +94,7 @@ func (s *Scheduler) Prepare(items []command.Item) func([]command.Result, error) 
 // tryAssign assigns an agent to a submission if it may have one now.
 func (p *preparation) tryAssign(item int, namespace string, sub *command.Submit) {
 	t := p.t
-	d := groupKey{job.KeyOf(namespace, sub.Spec.Queue), sub.Spec.Type, job.ConstraintKeyOf(&sub.Spec)}
+	d := groupKey{job.KeyOf(namespace, sub.Spec.Queue), sub.Spec.Type, model.ConstraintKeyOf(&sub.Spec)}
 	g := t.ready.groups[d]
 	if g == nil {
 		if g = t.ready.addGroupIfServed(d); g == nil {

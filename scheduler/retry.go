@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/internal/wire"
 )
@@ -112,7 +113,7 @@ func (op *outcomePolicy) retryOrFail(att *attempt, outcome job.Outcome, failure 
 func (op *outcomePolicy) errorPolicyFor(att *attempt, failure *job.Failure) *job.ErrorPolicy {
 	namespace, _ := att.agent.key.Split()
 	if row := op.store.Type(job.KeyOf(namespace, att.jobType)); row != nil {
-		return job.ErrorPolicyFor(&row.TypeSpec, failure)
+		return model.ErrorPolicyFor(&row.TypeSpec, failure)
 	}
 	return nil
 }

@@ -1,6 +1,6 @@
 package scheduler
 
-import "github.com/orrery-io/orrery/api/job"
+import "github.com/orrery-io/orrery/internal/model"
 
 // Jobs that are spread over a label go where the fewest of them are. The agents of their pool
 // stand in zones, one for each value of the label, and in the pool's own line each zone has one
@@ -104,8 +104,8 @@ func (c *agentClass) forEachAvailable(f func(*agentEntry)) {
 }
 
 // zonesFor returns the zones of a pool, nil when its jobs are not spread.
-func zonesFor(c *agentClass, p job.Placement) *spreadZones {
-	if p.Strategy != job.Spread {
+func zonesFor(c *agentClass, p model.Placement) *spreadZones {
+	if p.Strategy != model.Spread {
 		return nil
 	}
 	return &spreadZones{class: c, label: p.By, byValue: make(map[string]*spreadZone)}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/scheduler/internal/timerq"
@@ -38,7 +39,7 @@ type term struct {
 	// mu guards the remaining fields.
 	mu sync.Mutex
 	// settings is replaced, never modified.
-	settings *job.Settings
+	settings *model.Settings
 	feed     *feedCursor
 	timers   *timerq.Queue
 
@@ -114,7 +115,7 @@ func newTerm(s *Scheduler, number uint64) *term {
 }
 
 // setSettings applies the cluster's settings. A nil row selects the defaults.
-func (t *term) setSettings(row *job.SettingsRow) {
+func (t *term) setSettings(row *model.SettingsRow) {
 	t.settings = row.Settings()
 	t.outcomes.maxSnoozes = t.settings.MaxSnoozes
 }

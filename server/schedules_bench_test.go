@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // BenchmarkRestart is a node's start until it is ready, with schedules that have not
@@ -19,7 +20,7 @@ func BenchmarkRestart(b *testing.B) {
 			stop := runNode(b, s)
 			now := job.TimeOf(time.Now())
 			spec := job.ScheduleSpec{Expressions: []string{"0 3 1 1 *"}, Timezone: "Europe/Berlin", Template: job.Template{Spec: job.Spec{Type: "report", Payload: job.JSON(`{"for":"everybody"}`)}}}
-			job.NormalizeScheduleSpec(&spec)
+			model.NormalizeScheduleSpec(&spec)
 			for i := 0; i < n; i += 500 {
 				items := make([]command.Item, 500)
 				for k := range items {

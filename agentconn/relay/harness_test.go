@@ -23,6 +23,7 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/scheduler"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
@@ -315,7 +316,7 @@ func (w *simCluster) submit(spec job.Spec) job.ID {
 	w.t.Helper()
 	spec.Type = "work"
 	spec.Priority = job.DefaultPriority
-	job.NormalizeSpec(&spec)
+	model.NormalizeSpec(&spec)
 	return w.commit(&command.Submit{Spec: spec})[0].Job
 }
 

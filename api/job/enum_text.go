@@ -1,8 +1,6 @@
 package job
 
-import (
-	"fmt"
-)
+import "fmt"
 
 var (
 	backoffNames     = [...]string{"exponential", "linear", "fixed", "list"}

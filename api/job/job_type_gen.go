@@ -2,9 +2,7 @@
 
 package job
 
-import (
-	"github.com/tinylib/msgp/msgp"
-)
+import "github.com/tinylib/msgp/msgp"
 
 // MarshalMsg implements msgp.Marshaler
 func (z *Defaults) MarshalMsg(b []byte) (o []byte, err error) {

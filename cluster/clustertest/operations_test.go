@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/scheduler/operations"
 )
 
@@ -37,8 +38,8 @@ func TestBulkOperationSurvivesFailovers(t *testing.T) {
 	x := c.Load()
 	const n = 10_050
 	ids := createDeadLetters(t, x, n)
-	f := job.Filter{}
-	if err := job.RestrictFilter(job.BulkRedrive, &f); err != nil {
+	f := model.Filter{}
+	if err := model.RestrictFilter(job.BulkRedrive, &f); err != nil {
 		t.Fatal(err)
 	}
 	id := x.Propose(x.Leader(), command.Item{Command: &command.StartOperation{Action: job.BulkRedrive, Filter: f.String(), Total: n}})[0].Job

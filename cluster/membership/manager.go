@@ -10,9 +10,9 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/api"
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/internal/peers"
 	"github.com/orrery-io/orrery/cluster/logstore"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 const (
@@ -58,7 +58,7 @@ type Machine interface {
 	ClusterID() string
 	SchemaVersion() int
 	Configuration() (index uint64, conf []byte)
-	Settings() *job.SettingsRow
+	Settings() *model.SettingsRow
 }
 
 // Config configures a Manager. All fields except Peers, SeedNodes and CleanupAfter are required.

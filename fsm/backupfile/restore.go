@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/ctxutil"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // sqlRestoreBackup gives a backup a position in the log.
@@ -66,7 +67,7 @@ func ToSnapshot(ctx context.Context, path string, to Target) error {
 		if err != nil {
 			return err
 		}
-		return errors.Join(clearDigest(ctx, tx), editSettings(ctx, tx, to.SchemaVersion, func(row *job.SettingsRow) {
+		return errors.Join(clearDigest(ctx, tx), editSettings(ctx, tx, to.SchemaVersion, func(row *model.SettingsRow) {
 			own := row.Settings().LongestLease
 			if foreign { // the agents of the backup's cluster may still run attempts
 				to.Hold = max(to.Hold, own)
@@ -122,12 +123,12 @@ func clearDigest(ctx context.Context, tx *sql.Tx) error {
 // editSettings changes the settings row of a backup. A backup that predates settings is migrated
 // just far enough to store them, if the cluster's schema allows that. The leader proposes the later
 // migrations, which also change rows.
-func editSettings(ctx context.Context, tx *sql.Tx, clusterSchema int, change func(*job.SettingsRow)) error {
+func editSettings(ctx context.Context, tx *sql.Tx, clusterSchema int, change func(*model.SettingsRow)) error {
 	var version int
 	if err := tx.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil {
 		return err
 	}
-	row := new(job.SettingsRow)
+	row := new(model.SettingsRow)
 	if version >= schema.Settings {
 		var doc []byte
 		err := tx.QueryRowContext(ctx, "SELECT doc FROM settings WHERE name = ?", record.SettingsKey).Scan(&doc)
@@ -138,7 +139,7 @@ func editSettings(ctx context.Context, tx *sql.Tx, clusterSchema int, change fun
 			if doc, err = record.VerifyChecksum(doc); err != nil {
 				return err
 			}
-			if row, err = record.DecodeDoc[job.SettingsRow](doc); err != nil {
+			if row, err = record.DecodeDoc[model.SettingsRow](doc); err != nil {
 				return err
 			}
 		}

@@ -2,9 +2,7 @@
 
 package command
 
-import (
-	"github.com/tinylib/msgp/msgp"
-)
+import "github.com/tinylib/msgp/msgp"
 
 // Size limits for msgp deserialization
 const (

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
@@ -43,7 +44,7 @@ func samples() []Command {
 		&submit,
 		&SubmitAll{Jobs: []Submit{submit, {Spec: job.Spec{Type: "x", Queue: "q", Metadata: job.Labels{{Key: "k", Value: "v"}}}}}},
 		&AdvanceRun{
-			Run: 1, ExpectedTransition: 2, Change: job.RunTransition{Consumed: 1, Status: job.RunStatus{State: job.RunRunning}, Steps: []job.RunStep{{ID: "s", State: job.StepRunning}}}, Jobs: []Submit{submit},
+			Run: 1, ExpectedTransition: 2, Change: model.RunTransition{Consumed: 1, Status: job.RunStatus{State: job.RunRunning}, Steps: []job.RunStep{{ID: "s", State: job.StepRunning}}}, Jobs: []Submit{submit},
 			Runs: []job.RunSpec{{Workflow: "w", Version: 1, Parent: &job.StepRef{Run: 1, Step: "s"}}}, EndedSteps: []job.RunMessage{{Kind: job.RunStepEnded, Step: "a"}}, StopJobs: []job.ID{3},
 			StopRuns: []ChildRunMessage{{Run: 4, Kind: job.RunCompensate, Text: "t", Step: &job.StepRef{Run: 1, Step: "~s"}}},
 			Outputs:  []InboxOutput{{Message: 1, Index: 2, Item: true}},
@@ -88,7 +89,7 @@ func samples() []Command {
 		&Tick{Schedule: "n", Keys: &TemplateKeys{Concurrency: []job.Concurrency{{Key: "c"}}, Rate: []job.Rate{{Key: "r"}}, FairnessKey: "f", FairnessKeyFrom: "queue"}, Rev: 1, After: 1, Planned: 2, Through: 3, Count: 4, AtLeast: true, Action: job.TickMissed, Reason: "r", Next: 5, Run: &job.RunSpec{Workflow: "w", Version: 1}},
 		&RunSchedule{Schedule: "n", Keys: &TemplateKeys{Concurrency: []job.Concurrency{{Key: "c"}}, Rate: []job.Rate{{Key: "r"}}, FairnessKey: "f", FairnessKeyFrom: "queue"}, Rev: 3, Times: []job.Time{1, 2}, Reason: "r", Run: &job.RunSpec{Workflow: "w", Version: 1}},
 		&ReportTicks{Schedule: "n", ID: 1, Agent: "a", Rev: 2, Next: 5, Ticks: []LocalTick{{After: 3, Tick: job.Tick{Planned: 4}, Attempts: []job.Attempt{{Number: 1}}}}},
-		&SetSettings{CheckRev: true, Rev: 1, Set: []job.SettingValue{{Name: "n", Value: 2}}, Reset: []string{"m"}},
+		&SetSettings{CheckRev: true, Rev: 1, Set: []model.SettingValue{{Name: "n", Value: 2}}, Reset: []string{"m"}},
 		&NarrowLease{Rev: 1},
 		&DeleteQueue{Queue: "q"},
 		&Release{Job: 1},

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 func TestFullDiskAllowList(t *testing.T) {
@@ -34,7 +35,7 @@ func TestFullDiskAllowList(t *testing.T) {
 		{&SetAgent{}, Origin{Service: true}, false},
 		{&Cancel{}, Origin{Service: true}, false},
 		{&Cancel{Reason: long}, Origin{}, false},
-		{&Cancel{Reason: job.TruncateReason(long)}, Origin{}, true},
+		{&Cancel{Reason: model.TruncateReason(long)}, Origin{}, true},
 		{&TellRun{Message: job.RunMessage{Kind: job.RunCancel}}, Origin{}, true},
 		{&StartOperation{Action: job.BulkDelete}, Origin{}, true},
 		{&StepOperation{}, Origin{Service: true, Action: job.BulkDelete}, true},

@@ -14,6 +14,7 @@ package command
 import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // Submit records a new job.
@@ -43,7 +44,7 @@ type Submit struct {
 func (*Submit) Kind() Kind { return KindSubmit }
 
 // Since implements Newer.
-func (c *Submit) Since() int { return job.MinSchemaVersion(&c.Spec) }
+func (c *Submit) Since() int { return model.MinSchemaVersion(&c.Spec) }
 
 // Unassign implements Assignable.
 func (c *Submit) Unassign() { c.Assign = nil }

@@ -2,9 +2,7 @@
 
 package command
 
-import (
-	"github.com/tinylib/msgp/msgp"
-)
+import "github.com/tinylib/msgp/msgp"
 
 // MarshalMsg implements msgp.Marshaler
 func (z DeleteNamespace) MarshalMsg(b []byte) (o []byte, err error) {

@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 
 	"github.com/orrery-io/orrery/api/job"
-
 	"github.com/tinylib/msgp/msgp"
 )
 

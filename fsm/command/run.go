@@ -8,7 +8,10 @@ package command
 //msgp:replace job.RunMessageKind with:uint8
 //msgp:replace job.Key with:string
 
-import "github.com/orrery-io/orrery/api/job"
+import (
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+)
 
 // SetWorkflow records a definition, which must be good. One that is that of the newest version makes
 // no other one.
@@ -71,8 +74,8 @@ func (*TellRun) Kind() Kind { return KindTellRun }
 type AdvanceRun struct {
 	Run job.ID `msg:"r"`
 	// ExpectedTransition is how many the run had when this one was decided; with another number it is refused.
-	ExpectedTransition uint64            `msg:"t,omitempty"`
-	Change             job.RunTransition `msg:"c"`
+	ExpectedTransition uint64              `msg:"t,omitempty"`
+	Change             model.RunTransition `msg:"c"`
 	// Jobs and Runs do steps, which their Of and their Parent name.
 	Jobs []Submit      `msg:"j,omitempty"`
 	Runs []job.RunSpec `msg:"rs,omitempty"`

@@ -13,6 +13,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // SetSchedule makes a schedule or gives it another definition.
@@ -40,7 +41,7 @@ func (*SetSchedule) Kind() Kind { return KindSetSchedule }
 
 // Since implements Newer.
 func (c *SetSchedule) Since() int {
-	return max(job.MinSchemaVersion(&c.Spec.Template.Spec), sinceIf(c.Spec.Template.Omitted != 0, schema.Policies), sinceIf(c.Spec.Workflow != "", schema.Runs),
+	return max(model.MinSchemaVersion(&c.Spec.Template.Spec), sinceIf(c.Spec.Template.Omitted != 0, schema.Policies), sinceIf(c.Spec.Workflow != "", schema.Runs),
 		sinceIf(c.Spec.Agent != "", schema.LocalSchedules))
 }
 

@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
-
 	"github.com/tinylib/msgp/msgp"
 )
 

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
-
 	"github.com/tinylib/msgp/msgp"
 )
 

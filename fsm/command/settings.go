@@ -2,7 +2,7 @@ package command
 
 //msgp:limit arrays:100000 maps:100000 marshal:true
 
-import "github.com/orrery-io/orrery/api/job"
+import "github.com/orrery-io/orrery/internal/model"
 
 // SetSettings changes settings of the cluster. Whether the values may be is for
 // whoever proposes it to check.
@@ -11,8 +11,8 @@ type SetSettings struct {
 	CheckRev bool   `msg:"m,omitempty"`
 	Rev      uint64 `msg:"rv,omitempty"`
 	// Set gets these values, and Reset returns to the defaults.
-	Set   []job.SettingValue `msg:"s,omitempty"`
-	Reset []string           `msg:"r,omitempty"`
+	Set   []model.SettingValue `msg:"s,omitempty"`
+	Reset []string             `msg:"r,omitempty"`
 }
 
 // Kind implements Command.

@@ -3,7 +3,7 @@
 package command
 
 import (
-	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/tinylib/msgp/msgp"
 )
 
@@ -185,7 +185,7 @@ func (z *SetSettings) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			if cap(z.Set) >= int(zb0002) {
 				z.Set = (z.Set)[:zb0002]
 			} else {
-				z.Set = make([]job.SettingValue, zb0002)
+				z.Set = make([]model.SettingValue, zb0002)
 			}
 			for za0001 := range z.Set {
 				bts, err = z.Set[za0001].UnmarshalMsg(bts)

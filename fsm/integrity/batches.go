@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // checkBatches reads the batches of a backup.
@@ -82,7 +83,7 @@ func batchAnomaly(b *job.Batch) string {
 	contradicts := b.State.Ended() != (b.EndedAt != 0) || b.State == job.BatchSucceeded && (b.Unfinished() > 0 || !b.NoFailures()) ||
 		!b.State.Ended() && b.State != job.BatchOpen && b.Unfinished() == 0
 	return cmp.Or(
-		validationProblem(job.ValidateBatchSpec(&b.BatchSpec)),
+		validationProblem(model.ValidateBatchSpec(&b.BatchSpec)),
 		problemIf(b.Depth < 1 || b.Depth > job.MaxBatchDepth, "is nested too deeply"),
 		problemIf(min(b.Batches.Succeeded, b.Batches.Failed) < 0, "has a negative count of child batches"),
 		problemIf(contradicts, "is "+b.State.String()+", which contradicts its counts"),

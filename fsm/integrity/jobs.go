@@ -15,6 +15,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/segment"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // jobCorruption describes a value that apply cannot have stored in a job up to a log index and that
@@ -49,7 +50,7 @@ func jobAnomaly(j *job.Job) string {
 		spec.Unique = new(*u) // a submission that has replaced one which depends on others
 		spec.Unique.OnConflict = job.ConflictReturn
 	}
-	switch problem := validationProblem(job.ValidateSpec(&spec)); {
+	switch problem := validationProblem(model.ValidateSpec(&spec)); {
 	case problem != "":
 		return problem
 	case !validTimes(j.RunAt, j.ExpiresAt, j.CreatedAt, j.ReadyAt, j.StartedAt, j.FinishedAt, j.Tick):

@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // chunkSummary is what a log's head says of a chunk, and what the chunk shows.
@@ -73,7 +74,7 @@ func (c *checker) checkLogChunks(ctx context.Context, s *dbView) error {
 		if err != nil {
 			return err
 		}
-		x, err := record.DecodeDoc[job.LogChunk](doc)
+		x, err := record.DecodeDoc[model.LogChunk](doc)
 		if err != nil {
 			return err
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/requestlog"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // checkNamespaces reads the namespaces of a backup. Everything else must be in one of them.
@@ -22,9 +23,9 @@ func (c *checker) checkNamespaces(ctx context.Context, s *dbView) error {
 		if job.Key(x.Name) != key || x.Name == "" || x.Name == job.DefaultNamespace {
 			return fmt.Errorf("namespace %.40q has another name", key)
 		}
-		problem := cmp.Or(problemIf(job.ValidateNamespace(x.Name) != "", problemName), problemIf(!validTimes(x.CreatedAt), problemTimestamp))
+		problem := cmp.Or(problemIf(model.ValidateNamespace(x.Name) != "", problemName), problemIf(!validTimes(x.CreatedAt), problemTimestamp))
 		c.reportKey("namespace", key, problem, "move its work to another namespace and run `orrery namespace rm`")
-		c.reportKey("namespace", key, validationProblem(job.ValidateRetention(x.Retention, "/retention")), "set it again with `orrery namespace retention`")
+		c.reportKey("namespace", key, validationProblem(model.ValidateRetention(x.Retention, "/retention")), "set it again with `orrery namespace retention`")
 		return nil
 	})
 }
@@ -35,7 +36,7 @@ func (c *checker) checkOperations(ctx context.Context, s *dbView) error {
 		return nil
 	}
 	return eachNamedDoc(ctx, s, "SELECT name, doc FROM operations", func(key job.Key, o *job.Operation) error {
-		_, err := job.ParseFilter(o.Filter)
+		_, err := model.ParseFilter(o.Filter)
 		switch {
 		case o.Key() != key || o.ID < 1 || o.ID > c.lastID || o.MaxJobID >= o.ID || o.Position > o.MaxJobID:
 			return fmt.Errorf("operation %.40q is about jobs that never were", key)
@@ -44,7 +45,7 @@ func (c *checker) checkOperations(ctx context.Context, s *dbView) error {
 			o.Set.Priority != nil && (*o.Set.Priority < 0 || *o.Set.Priority > job.MaxPriority):
 			return fmt.Errorf("operation %.40q is none that can be", key)
 		}
-		problem := cmp.Or(problemIf(err != nil, "has a filter that is no longer valid"), validationProblem(job.ValidateChange(&o.Set)), problemIf(!validTimes(o.CreatedAt, o.FinishedAt), problemTimestamp))
+		problem := cmp.Or(problemIf(err != nil, "has a filter that is no longer valid"), validationProblem(model.ValidateChange(&o.Set)), problemIf(!validTimes(o.CreatedAt, o.FinishedAt), problemTimestamp))
 		c.reportKey("operation", key, problem, "if it is running, run `orrery operation cancel`; it is deleted a week after it finishes")
 		return nil
 	})
@@ -59,7 +60,7 @@ func (c *checker) checkLimits(ctx context.Context, s *dbView) error {
 		if l.ID() != id || l.Rev > c.index {
 			return fmt.Errorf("limit %.40q has another key or a revision from the future", id)
 		}
-		problem := cmp.Or(validationProblem(job.ValidateLimit(l)), problemIf(!validTimes(l.UpdatedAt) || l.Paused != nil && !validTimes(l.Paused.At, l.Paused.Until), problemTimestamp))
+		problem := cmp.Or(validationProblem(model.ValidateLimit(l)), problemIf(!validTimes(l.UpdatedAt) || l.Paused != nil && !validTimes(l.Paused.At, l.Paused.Until), problemTimestamp))
 		c.reportKey("limit", id, problem, "delete it with `orrery limit rm` and set it again")
 		return nil
 	})
@@ -101,7 +102,7 @@ func (c *checker) checkTwins(ctx context.Context, s *dbView) error {
 				return fmt.Errorf("twin %.40q has another name, a version from the future or a state that is not JSON", key)
 			}
 			invalid = invalid || !validTimes(side.UpdatedAt) || (side.Version == 0) != (len(side.State) == 0) ||
-				side.Version != 0 && job.ValidateTwinState(side.State) != ""
+				side.Version != 0 && model.ValidateTwinState(side.State) != ""
 		}
 		c.reportKey("twin", key, problemIf(invalid, "has an invalid name, version, timestamp or state"), "delete it with `orrery twin rm` and set it again")
 		return nil
@@ -124,7 +125,7 @@ func (c *checker) checkTypes(ctx context.Context, s *dbView) error {
 		case x.Rev > c.index:
 			return fmt.Errorf("type %.40q was changed after the backup was made", key)
 		}
-		problem := cmp.Or(validationProblem(job.ValidateTypeSpec(&x.TypeSpec)), problemIf(job.ValidateName(x.Name) != "", problemName),
+		problem := cmp.Or(validationProblem(model.ValidateTypeSpec(&x.TypeSpec)), problemIf(job.ValidateName(x.Name) != "", problemName),
 			problemIf(!validTimes(x.CreatedAt, x.UpdatedAt, x.PausedAt, x.PausedUntil), problemTimestamp))
 		c.reportKey("type", key, problem, "replace it with `orrery type apply`, or delete it with `orrery type rm`")
 		return nil
@@ -144,7 +145,7 @@ func (c *checker) checkQueues(ctx context.Context, s *dbView) error {
 		if q.Key() != key {
 			return fmt.Errorf("queue %.40q has another name", key)
 		}
-		c.reportKey("queue", key, validationProblem(job.ValidateRetention(q.Retention, "/retention")), "set it again with `orrery queue retention`")
+		c.reportKey("queue", key, validationProblem(model.ValidateRetention(q.Retention, "/retention")), "set it again with `orrery queue retention`")
 		c.reportKey("queue", key, problemIf(!validTimes(q.PausedAt, q.PausedUntil), problemTimestamp), "run `orrery queue resume`")
 		if counts := cmp.Or(c.queues[key], new([10]int64)); q.Counts != *counts {
 			recount(key, *counts)
@@ -180,7 +181,7 @@ func (c *checker) checkSettings(ctx context.Context, s *dbView) error {
 	if s.version < schema.Settings {
 		return nil
 	}
-	return eachNamedDoc(ctx, s, "SELECT name, doc FROM settings", func(name job.Key, x *job.SettingsRow) error {
+	return eachNamedDoc(ctx, s, "SELECT name, doc FROM settings", func(name job.Key, x *model.SettingsRow) error {
 		switch fault := x.Validate(); {
 		case fault != "":
 			return fmt.Errorf("the settings have %s", fault)

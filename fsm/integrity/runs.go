@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // checkWorkflows reads the workflows of a backup, with all their definitions.
@@ -89,7 +90,7 @@ func (c *checker) checkRuns(ctx context.Context, s *dbView) error {
 			}
 		}
 		if w := c.workflows[job.KeyOf(namespace, workflow)]; w != nil && w.OwnsRun(run) {
-			job.CountRun(w, run, -1)
+			model.CountRun(w, run, -1)
 		}
 		return nil
 	})
@@ -109,7 +110,7 @@ func (c *checker) checkRuns(ctx context.Context, s *dbView) error {
 			return err
 		case x.StepRef != ref || x.State != state:
 			return fmt.Errorf("item %d of a step of run %d differs from its columns", ref.Item, ref.Run)
-		case ref.Item < job.ListItem || x.Job > c.lastID || x.Child > c.lastID || !validTimes(x.EndedAt):
+		case ref.Item < model.ListItem || x.Job > c.lastID || x.Child > c.lastID || !validTimes(x.EndedAt):
 			c.reportID("run", "rm", "", ref.Run, fmt.Sprintf("has an ID or timestamp that is out of range in item %d of step %.200q", ref.Item, ref.Step))
 		}
 		return nil

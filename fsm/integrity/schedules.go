@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // scheduleOpenJobs is what a schedule says of its open jobs that was not found yet.
@@ -62,7 +63,7 @@ func (c *checker) scheduleCorruption(key job.Key, x *job.Schedule) string {
 func scheduleAnomaly(x *job.Schedule) string {
 	t := &x.Template
 	return cmp.Or(
-		validationProblem(job.ValidateScheduleSpec(&x.ScheduleSpec)),
+		validationProblem(model.ValidateScheduleSpec(&x.ScheduleSpec)),
 		problemIf(job.ValidateName(x.Name) != "", problemName),
 		problemIf(min(t.Delay, t.ExpiresIn) < 0 || max(t.Delay, t.ExpiresIn) > job.MaxDuration, "has a delay that is out of range"),
 		problemIf(!validTimes(x.Start, x.End, x.CreatedAt, x.UpdatedAt, x.IntervalAnchor, x.PausedAt, x.PausedUntil, x.PausedThrough, x.Cursor, x.Next, x.Queued, x.LastTick), problemTimestamp),

@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // DeadLetterGroup describes the dead letters of one type that failed in the same way.
@@ -43,7 +44,7 @@ type DeadLetterSummary struct {
 // DeadLetterGroups groups the matching dead letters. Filters on queue, type, error kind and error
 // group are answered from counters. Other filters need a scan, which stops after the given duration
 // unless that is zero.
-func (rd *Reader) DeadLetterGroups(ctx context.Context, f job.Filter, most time.Duration) (*DeadLetterSummary, error) {
+func (rd *Reader) DeadLetterGroups(ctx context.Context, f model.Filter, most time.Duration) (*DeadLetterSummary, error) {
 	asked := f.States
 	f.States = nil
 	for _, s := range []job.State{job.Failed, job.TimedOut} {
@@ -95,7 +96,7 @@ func (g *deadLetterGrouper) add(x DeadLetterGroup) {
 
 // groupsFromCounters does it without looking at a job; false when the filter asks for more
 // than the counters know, or when there are dead letters from before there were groups.
-func (rd *Reader) groupsFromCounters(f *job.Filter, g *deadLetterGrouper) bool {
+func (rd *Reader) groupsFromCounters(f *model.Filter, g *deadLetterGrouper) bool {
 	beyond := *f
 	beyond.States, beyond.Queues, beyond.Types, beyond.ErrorKinds, beyond.ErrorGroup = nil, nil, nil, nil, ""
 	if beyond.String() != "" || rd.live.SchemaVersion() < schema.Policies {
@@ -127,7 +128,7 @@ func (rd *Reader) groupsFromCounters(f *job.Filter, g *deadLetterGrouper) bool {
 func matchesAny(list []string, s string) bool { return len(list) == 0 || slices.Contains(list, s) }
 
 // scanGroups looks at the dead letters one by one.
-func (rd *Reader) scanGroups(ctx context.Context, f *job.Filter, g *deadLetterGrouper, most time.Duration) error {
+func (rd *Reader) scanGroups(ctx context.Context, f *model.Filter, g *deadLetterGrouper, most time.Duration) error {
 	x := &jobSearch{filter: f, maxJobs: 1000, maxBytes: maxPageBytes}
 	if most > 0 {
 		x.deadline = time.Now().Add(most)

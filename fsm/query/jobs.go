@@ -9,6 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // maxPageBytes ends a list of jobs early: whoever asks for many must not get them all at
@@ -28,7 +29,7 @@ type JobPage struct {
 // ListJobs lists up to limit matching jobs, newest first, and fewer if they are large. after is 0
 // or the Next of the previous page. The search stops after the given duration unless that is zero,
 // so a page that is not the last may be empty.
-func (rd *Reader) ListJobs(ctx context.Context, f job.Filter, after job.ID, limit int, most time.Duration) (*JobPage, error) {
+func (rd *Reader) ListJobs(ctx context.Context, f model.Filter, after job.ID, limit int, most time.Duration) (*JobPage, error) {
 	limit = max(limit, 1)
 	x := &jobSearch{filter: &f, high: max(after, 0), maxJobs: limit + 1, maxBytes: maxPageBytes}
 	if most > 0 {
@@ -64,7 +65,7 @@ func (rd *Reader) ListJobs(ctx context.Context, f job.Filter, after job.ID, limi
 }
 
 // Jobs is ListJobs without a time limit.
-func (rd *Reader) Jobs(ctx context.Context, f job.Filter, after job.ID, limit int) (jobs []*job.Job, next job.ID, err error) {
+func (rd *Reader) Jobs(ctx context.Context, f model.Filter, after job.ID, limit int) (jobs []*job.Job, next job.ID, err error) {
 	page, err := rd.ListJobs(ctx, f, after, limit, 0)
 	if err != nil {
 		return nil, 0, err
@@ -81,7 +82,7 @@ type JobRevision struct {
 // SelectJobs returns the current revisions of up to limit matching jobs with IDs in (after,
 // through], oldest first. It may miss a job that matches only since the last flush. It stops after
 // the given duration; reached is the ID up to which the result is complete.
-func (rd *Reader) SelectJobs(ctx context.Context, f job.Filter, after, through job.ID, limit int, most time.Duration) (jobs []JobRevision, reached job.ID, err error) {
+func (rd *Reader) SelectJobs(ctx context.Context, f model.Filter, after, through job.ID, limit int, most time.Duration) (jobs []JobRevision, reached job.ID, err error) {
 	x := &jobSearch{filter: &f, ascending: true, low: after, high: through + 1, maxJobs: limit, maxBytes: maxPageBytes, deadline: time.Now().Add(most), pinCache: true}
 	err = rd.withSearch(ctx, x, func() error {
 		for {
@@ -109,21 +110,21 @@ func (rd *Reader) SelectJobs(ctx context.Context, f job.Filter, after, through j
 }
 
 // answerableByCounters reports whether the maintained counters of queues can answer for a filter.
-func answerableByCounters(f job.Filter) bool {
+func answerableByCounters(f model.Filter) bool {
 	f.States, f.Queues = nil, nil
 	return f.String() == ""
 }
 
 // CountJobs counts the matching jobs. Filters on state, queue and type are usually answered from
 // counters.
-func (rd *Reader) CountJobs(ctx context.Context, f job.Filter) (int64, error) {
+func (rd *Reader) CountJobs(ctx context.Context, f model.Filter) (int64, error) {
 	n, _, err := rd.CountJobsWithin(ctx, f, 0)
 	return n, err
 }
 
 // CountJobsWithin is like CountJobs, but stops after the given duration unless that is zero. all
 // reports whether the count is complete.
-func (rd *Reader) CountJobsWithin(ctx context.Context, f job.Filter, most time.Duration) (n int64, all bool, err error) {
+func (rd *Reader) CountJobsWithin(ctx context.Context, f model.Filter, most time.Duration) (n int64, all bool, err error) {
 	if answerableByCounters(f) {
 		return rd.countFromCounters(&f), true, nil
 	}
@@ -177,7 +178,7 @@ func (x *jobSearch) count(ctx context.Context, s *sourceCursor) (n int64, err er
 	return n, err
 }
 
-func (rd *Reader) countFromCounters(f *job.Filter) (n int64) {
+func (rd *Reader) countFromCounters(f *model.Filter) (n int64) {
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()
 	for _, q := range rd.live.Tables.Queues.All() {
@@ -190,7 +191,7 @@ func (rd *Reader) countFromCounters(f *job.Filter) (n int64) {
 
 // countFromTypes counts by the counters of types, if the filter asks for no more than they
 // know and no job is missing in them.
-func (rd *Reader) countFromTypes(f job.Filter) (n int64, ok bool) {
+func (rd *Reader) countFromTypes(f model.Filter) (n int64, ok bool) {
 	types := f.Types
 	f.Types = nil
 	if !answerableByCounters(f) {

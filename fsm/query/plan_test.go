@@ -5,16 +5,17 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/internal/plantest"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 func TestQueryPlans(t *testing.T) {
 	t.Parallel()
 	r := newTestReader(t, testJob(1, job.Pending, nil), testJob(2, job.Pending, func(s *job.Spec) { s.Queue = "b" }))
 	// The rest of a filter never changes which index is walked.
-	others := job.Filter{Tags: []string{"x"}, Agents: []string{"g"}, FinishedAfter: 3, FinishedBefore: 4, ErrorKinds: []string{"e"}}
+	others := model.Filter{Tags: []string{"x"}, Agents: []string{"g"}, FinishedAfter: 3, FinishedBefore: 4, ErrorKinds: []string{"e"}}
 	// list is the query of the first source of a filter, and part the one that finds where a
 	// chunk of it ends.
-	list := func(change func(*job.Filter), up bool) (list, part string) {
+	list := func(change func(*model.Filter), up bool) (list, part string) {
 		f := others
 		change(&f)
 		x := &jobSearch{filter: &f, ascending: up}
@@ -24,17 +25,17 @@ func TestQueryPlans(t *testing.T) {
 		s := x.streams[0]
 		return "SELECT id, doc" + s.sql + s.where + x.orderedRangeSQL(), "SELECT count(*), min(id) FROM (SELECT id" + s.sql + x.orderedRangeSQL() + " LIMIT ?)"
 	}
-	byState := func(states ...job.State) func(*job.Filter) { return func(f *job.Filter) { f.States = states } }
+	byState := func(states ...job.State) func(*model.Filter) { return func(f *model.Filter) { f.States = states } }
 	all, allParts := list(byState(), false)
 	open, openParts := list(byState(job.Pending), false)
 	openUp, _ := list(byState(job.Failed), true)
-	place, placeParts := list(func(f *job.Filter) {
+	place, placeParts := list(func(f *model.Filter) {
 		f.States, f.Queues, f.Types = []job.State{job.Pending}, []string{"b"}, []string{"email.send"}
 	}, false)
-	schedule, _ := list(func(f *job.Filter) { f.Schedules = []string{"s"} }, false)
-	batch, _ := list(func(f *job.Filter) { f.Batches = []job.ID{1} }, false)
-	correlation, _ := list(func(f *job.Filter) { f.CorrelationID = "c" }, false)
-	group, _ := list(func(f *job.Filter) { f.ErrorGroup = "g" }, false)
+	schedule, _ := list(func(f *model.Filter) { f.Schedules = []string{"s"} }, false)
+	batch, _ := list(func(f *model.Filter) { f.Batches = []job.ID{1} }, false)
+	correlation, _ := list(func(f *model.Filter) { f.CorrelationID = "c" }, false)
+	group, _ := list(func(f *model.Filter) { f.ErrorGroup = "g" }, false)
 	plantest.Check(t, []plantest.Query{
 		{Name: "ready jobs, same moment", SQL: sqlReadySame},
 		{Name: "ready jobs, same priority", SQL: sqlReadyLater},

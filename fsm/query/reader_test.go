@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/plantest"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // testJob returns a job in the default queue, which change may modify.
@@ -16,7 +17,7 @@ func testJob(id job.ID, state job.State, change func(*job.Spec)) *job.Job {
 	if change != nil {
 		change(&spec)
 	}
-	job.NormalizeSpec(&spec)
+	model.NormalizeSpec(&spec)
 	return &job.Job{ID: id, Spec: &spec, State: state, Rev: 1, CreatedAt: 1, ReadyAt: 1, EventIndexes: []uint64{1}}
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // Queries on pending jobs. The notes in due.go apply to them too.
@@ -42,12 +43,12 @@ func ReadyPosOf(j *job.Job) ReadyPos { return ReadyPos{j.Priority, j.ReadyAt, j.
 type ReadyGroup struct {
 	Queue  job.Key
 	Type   string
-	Claims job.ConstraintKey
+	Claims model.ConstraintKey
 }
 
 // ReadyGroupOf returns the group of a job.
 func ReadyGroupOf(j *job.Job) ReadyGroup {
-	return ReadyGroup{j.QueueKey(), j.Type, job.ConstraintKeyOf(j.Spec)}
+	return ReadyGroup{j.QueueKey(), j.Type, model.ConstraintKeyOf(j.Spec)}
 }
 
 // args begins the arguments of a query about the group.
@@ -84,7 +85,7 @@ func (rd *Reader) seekReadyGroup(ctx context.Context, g *ReadyGroup, query strin
 		var claims []byte
 		err := r.Scan(&place, &claims)
 		g.Queue, g.Type = record.SplitPlace(place)
-		g.Claims = job.ConstraintKey(claims)
+		g.Claims = model.ConstraintKey(claims)
 		return true, err
 	})
 	return found, err

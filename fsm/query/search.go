@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/segment"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // jobSearch walks the jobs that a filter selects, by id: down from the newest, or up. It reads
@@ -20,7 +21,7 @@ import (
 // answers for all of the filter it looks at one job after the other, and may stop in time:
 // what was found up to there is complete.
 type jobSearch struct {
-	filter    *job.Filter
+	filter    *model.Filter
 	ascending bool
 	// low and high bound the ids, both excluded. A high of zero is no bound.
 	low, high job.ID

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 func TestContainsFold(t *testing.T) {
@@ -41,7 +42,7 @@ func TestSearchStopsWhenCanceled(t *testing.T) {
 		}
 		r := newTestReader(t, jobs...)
 		ctx, cancel := context.WithCancel(t.Context())
-		x := &jobSearch{filter: &job.Filter{Text: strings.Repeat("a", 199) + "b"}, maxJobs: 10, maxBytes: maxPageBytes}
+		x := &jobSearch{filter: &model.Filter{Text: strings.Repeat("a", 199) + "b"}, maxJobs: 10, maxBytes: maxPageBytes}
 		err := r.withSearch(ctx, x, func() error {
 			cancel()
 			_, _, _, err := x.next(ctx)

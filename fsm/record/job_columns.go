@@ -6,6 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // baseJobColumns are the columns of jobs in schema version 1.
@@ -71,7 +72,7 @@ func BindJob(args []driver.NamedValue, j *job.Job, doc []byte) {
 		if j.ErrorGroup != "" {
 			args[18].Value = string(job.KeyOf(j.Namespace, j.ErrorGroup))
 		}
-		args[19].Value = ClaimsColumn(job.ConstraintKeyOf(j.Spec))
+		args[19].Value = ClaimsColumn(model.ConstraintKeyOf(j.Spec))
 	}
 }
 
@@ -90,7 +91,7 @@ func SplitPlace(place string) (queue job.Key, typ string) {
 func EndOfQueue(queue job.Key) string { return string(queue) + "!" }
 
 // ClaimsColumn returns the column claims, which is NULL for a job without constraints.
-func ClaimsColumn(k job.ConstraintKey) any {
+func ClaimsColumn(k model.ConstraintKey) any {
 	if k == "" {
 		return nil
 	}

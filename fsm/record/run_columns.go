@@ -1,6 +1,9 @@
 package record
 
-import "github.com/orrery-io/orrery/api/job"
+import (
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+)
 
 // CauseSchedule is the job.RunCause.Kind of a run that a schedule started.
 const CauseSchedule = "schedule"
@@ -18,7 +21,7 @@ func ParentRunID(r *job.Run) job.ID {
 func RunWakeTime(r *job.Run) job.Time {
 	switch {
 	case len(r.Inbox) > 0 || r.TransitionCount == 0:
-		return job.WakeImmediately
+		return model.WakeImmediately
 	case r.State.Ended():
 		return 0
 	default:

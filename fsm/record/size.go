@@ -1,16 +1,19 @@
 package record
 
-import "github.com/orrery-io/orrery/api/job"
+import (
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+)
 
 // JobSize estimates the memory that a job uses, in bytes.
 func JobSize(j *job.Job) int { return SpecSize(j.Spec) + JobVersionSize(j) }
 
 // SpecSize estimates the memory that all versions of a job share.
-func SpecSize(s *job.Spec) int { return 500 + job.SpecSize(s) }
+func SpecSize(s *job.Spec) int { return 500 + model.SpecSize(s) }
 
 // JobVersionSize estimates the memory of one version of a job, without its spec.
 func JobVersionSize(j *job.Job) int {
-	n := 500 + job.JobHistorySize(j)
+	n := 500 + model.JobHistorySize(j)
 	if j.Checkpoint != nil {
 		n += 100 + len(j.Checkpoint.Data)
 	}
@@ -25,8 +28,8 @@ func BatchSize(b *job.Batch) int { return 500 + b.Msgsize() }
 
 // RunSize estimates the bytes of a run in memory, including its steps, signals and inbox.
 func RunSize(r *job.Run) int {
-	n := 900 + len(r.RunSpec.Input) + len(r.RunStatus.Input) + len(r.Output) + 320*len(r.Steps) + 240*len(r.Inbox) + job.SignalBytes(&r.RunStatus)
-	n += len(r.Reason) + job.RunErrorSize(r.Error) + 64*len(r.Signals)
+	n := 900 + len(r.RunSpec.Input) + len(r.RunStatus.Input) + len(r.Output) + 320*len(r.Steps) + 240*len(r.Inbox) + model.SignalBytes(&r.RunStatus)
+	n += len(r.Reason) + model.RunErrorSize(r.Error) + 64*len(r.Signals)
 	for _, tag := range r.Tags {
 		n += 16 + len(tag)
 	}
@@ -36,10 +39,10 @@ func RunSize(r *job.Run) int {
 		}
 	}
 	for i := range r.Steps {
-		n += len(r.Steps[i].ID) + job.RunStepSize(&r.Steps[i])
+		n += len(r.Steps[i].ID) + model.RunStepSize(&r.Steps[i])
 	}
 	for i := range r.Inbox {
-		n += job.RunMessageSize(&r.Inbox[i])
+		n += model.RunMessageSize(&r.Inbox[i])
 	}
 	return n
 }

@@ -3,7 +3,6 @@ package selector
 import (
 	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/operators"
-
 	"github.com/orrery-io/orrery/api/job"
 )
 

@@ -3,6 +3,7 @@ package workflow
 import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // Advance returns what comes next for a run that was told something, that has begun, or whose Wake has
@@ -15,7 +16,7 @@ func AdvanceUpTo(d *Definition, r *job.Run, w Env, starts int) *Transition {
 	t := &evaluator{
 		runView: newRunView(d, r, w), clock: w.Now(), copied: make([]bool, len(d.steps)), closedGroups: make([]bool, len(d.steps)),
 		bytesLeft: maxStartBytes, startsLeft: starts,
-		out: &Transition{RunTransition: job.RunTransition{Consumed: len(r.Inbox), Status: r.RunStatus}},
+		out: &Transition{RunTransition: model.RunTransition{Consumed: len(r.Inbox), Status: r.RunStatus}},
 	}
 	if t.total == nil {
 		t.total = budget.WithLimit(maxTransitionSteps)
@@ -179,7 +180,7 @@ func (t *evaluator) setWakeTime() {
 		return
 	}
 	if t.hasMore {
-		h.WakeAt = job.WakeImmediately
+		h.WakeAt = model.WakeImmediately
 		return
 	}
 	if h.State == job.RunPaused {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/sdk/go/workflowtest"
 )
@@ -65,7 +66,7 @@ steps:
 				r := &job.Run{ID: 1, RunSpec: job.RunSpec{Input: job.JSON(`{"name":"ann"}`)}, RunStatus: job.RunStatus{State: job.RunRunning}}
 				for turns := 0; r.State == job.RunRunning; turns++ {
 					t := workflow.Advance(d, r, w)
-					r = job.ApplyTransition(r, &t.RunTransition)
+					r = model.ApplyTransition(r, &t.RunTransition)
 					for _, j := range t.Jobs {
 						r.Step(j.Step).Job = job.ID(turns + 2)
 						r.Inbox = []job.RunMessage{{Kind: job.RunStepEnded, Step: j.Step, Job: job.ID(turns + 2), State: job.StepCompleted, Payload: job.JSON(`{"n":1}`)}}
@@ -107,7 +108,7 @@ func BenchmarkLoop(b *testing.B) {
 		b.Fatalf("%d jobs", len(t.Jobs))
 	}
 	w.it.Output = t.Lists[0].Items // the item also serves as the list's row
-	r = job.ApplyTransition(r, &t.RunTransition)
+	r = model.ApplyTransition(r, &t.RunTransition)
 	r.Inbox = []job.RunMessage{{Kind: job.RunStepEnded, Step: "each", Item: 5, Job: 7, State: job.StepCompleted}}
 	b.ReportAllocs()
 	for b.Loop() {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // pause keeps a run from beginning anything.
@@ -64,7 +65,7 @@ func (t *evaluator) cancel(m *job.RunMessage) {
 	case job.RunStopping:
 		t.stopOpenSteps(message, reason)
 	case job.RunFailed, job.RunCancelled, job.RunTimedOut:
-		if job.RetryCancelled(t.r) {
+		if model.RetryCancelled(t.r) {
 			t.head.Reason = m.Text
 			t.setFinalState(job.RunCancelled)
 		}

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/selector"
 )
 
@@ -146,7 +147,7 @@ func (t *evaluator) recordedItems(s *step, st *job.RunStep) (job.JSON, *evalErro
 			return l.Items, nil
 		}
 	}
-	if row := t.env.Item(s.id, job.ListItem); row != nil {
+	if row := t.env.Item(s.id, model.ListItem); row != nil {
 		return row.Output, nil
 	}
 	return t.recordMissingItems(s, st)
@@ -171,7 +172,7 @@ func (t *evaluator) recordMissingItems(s *step, st *job.RunStep) (job.JSON, *eva
 
 // recordItems stores the list of a foreach step with this transition.
 func (t *evaluator) recordItems(s *step, raw job.JSON) {
-	t.out.Lists = append(t.out.Lists, job.ItemList{Step: s.id, Items: raw})
+	t.out.Lists = append(t.out.Lists, model.ItemList{Step: s.id, Items: raw})
 	t.bytesLeft -= len(raw)
 }
 

@@ -2,6 +2,7 @@ package workflow
 
 import (
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // compensatedErrorKind is the kind of error of a run that can't go on, because nothing is left of what it did.
@@ -36,7 +37,7 @@ func (t *evaluator) retry(m *job.RunMessage) {
 	if h.State == job.RunCompleted && t.r.Parent != nil {
 		t.out.Ended = true // it was retried by itself, and now its parent waits for the result
 	}
-	if !h.State.Ended() || h.State == job.RunCompleted || job.RetryCancelled(t.r) {
+	if !h.State.Ended() || h.State == job.RunCompleted || model.RetryCancelled(t.r) {
 		return
 	}
 	undone, left := t.compensations()

@@ -1,8 +1,6 @@
 package workflow
 
-import (
-	"github.com/orrery-io/orrery/api/job"
-)
+import "github.com/orrery-io/orrery/api/job"
 
 // mayStart reports whether a step, or items of it, may begin now, as far as the run and the groups around it go.
 func (t *evaluator) mayStart(s *step) bool {

@@ -6,7 +6,6 @@ import (
 	"strconv"
 
 	"cel.dev/cel-go/cel"
-
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/budget"
 	expr "github.com/orrery-io/orrery/internal/expression"

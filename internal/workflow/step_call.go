@@ -3,9 +3,8 @@ package workflow
 import (
 	"strings"
 
-	"go.yaml.in/yaml/v3"
-
 	"github.com/orrery-io/orrery/api/job"
+	"go.yaml.in/yaml/v3"
 )
 
 // defaultCallTimeout is how long calls and requests may take that say nothing of it.

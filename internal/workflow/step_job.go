@@ -7,10 +7,10 @@ import (
 	"strconv"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
-
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/selector"
+	"go.yaml.in/yaml/v3"
 )
 
 // jobStep is a step that is done by a job.
@@ -231,6 +231,6 @@ func ParseSubmission(raw []byte) (*job.Template, []job.FieldError) {
 		}
 		return nil, []job.FieldError{{Detail: err.Error()}}
 	}
-	job.NormalizeSpec(&made.Spec)
-	return made, job.ValidateSpec(&made.Spec)
+	model.NormalizeSpec(&made.Spec)
+	return made, model.ValidateSpec(&made.Spec)
 }

@@ -1,9 +1,8 @@
 package workflow
 
 import (
-	"go.yaml.in/yaml/v3"
-
 	"github.com/orrery-io/orrery/api/job"
+	"go.yaml.in/yaml/v3"
 )
 
 // setStep is a step that computes its output.

@@ -3,10 +3,9 @@ package workflow
 import (
 	"strings"
 
-	"go.yaml.in/yaml/v3"
-
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"go.yaml.in/yaml/v3"
 )
 
 // delayStep is a step that goes on at a time.

@@ -3,9 +3,8 @@ package workflow
 import (
 	"strconv"
 
-	"go.yaml.in/yaml/v3"
-
 	"github.com/orrery-io/orrery/api/job"
+	"go.yaml.in/yaml/v3"
 )
 
 // workflowStep is a step that is done by a run of another workflow.

@@ -1,6 +1,9 @@
 package workflow
 
-import "github.com/orrery-io/orrery/api/job"
+import (
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+)
 
 // Env is what Advance reads besides the run. All of it is as it was recorded: nothing of it
 // changes while a turn is made.
@@ -34,7 +37,7 @@ type Env interface {
 // in which its job or run is there, with the state job.StepRunning. Of others it sets RunStep.Job
 // or RunStep.Run.
 type Transition struct {
-	job.RunTransition
+	model.RunTransition
 	// Jobs are submitted.
 	Jobs []StepJob
 	// Runs are begun.

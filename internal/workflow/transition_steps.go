@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // expressionErrorKind is the kind of the errors of expressions.
@@ -231,7 +232,7 @@ func (t *evaluator) checkOutput(s *step, output job.JSON) string {
 func (v *runView) size() (n int) {
 	for _, st := range v.stepStates {
 		if st != nil {
-			n += job.RunStepSize(st)
+			n += model.RunStepSize(st)
 		}
 	}
 	return n

@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/expression"
 	"github.com/orrery-io/orrery/internal/memory"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/selector"
 )
 
@@ -174,9 +175,9 @@ func (a *Admitter) typeOf(namespace string, t *job.Template) *job.Type {
 // withDefaults returns t's spec with the type's defaults applied, and the expression for its
 // fairness key. Key expressions are not evaluated yet.
 func withDefaults(typ *job.Type, t *job.Template) (spec job.Spec, fairness string) {
-	spec = job.TemplateSpec(t, nil)
-	job.NormalizeSpec(&spec)
-	job.ApplyDefaults(typ.Defaults, &spec, t.Omitted)
+	spec = model.TemplateSpec(t, nil)
+	model.NormalizeSpec(&spec)
+	model.ApplyDefaults(typ.Defaults, &spec, t.Omitted)
 	switch {
 	case t.Omitted&job.FieldFairness == 0:
 		fairness = t.FairnessKeyFrom
@@ -198,8 +199,8 @@ func (a *Admitter) admit(typ *job.Type, t *job.Template, now job.Time) (*command
 
 	// The leader's clock determines the real times; now is an estimate of it.
 	spec := c.Spec
-	job.ResolveDelays(&spec, now, t.Delay, t.ExpiresIn)
-	faults := append(job.ValidateSpec(&spec), computed...)
+	model.ResolveDelays(&spec, now, t.Delay, t.ExpiresIn)
+	faults := append(model.ValidateSpec(&spec), computed...)
 	if spec.ExpiresAt != 0 && spec.ExpiresAt <= now {
 		faults = append(faults, job.FieldError{Pointer: "/start_by", Detail: "is in the past"})
 	}
@@ -214,7 +215,7 @@ func (a *Admitter) admit(typ *job.Type, t *job.Template, now job.Time) (*command
 		return c, reject(CodeInvalidPayload, mismatches)
 	}
 	spec.RunAt, spec.ExpiresAt = 0, 0
-	if len(job.ValidateSpec(&spec))+len(computed) > 0 {
+	if len(model.ValidateSpec(&spec))+len(computed) > 0 {
 		c = nil
 	}
 	return c, reject(CodeInvalidValue, faults)

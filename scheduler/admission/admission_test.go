@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // singleType defines every job type in the same way.
@@ -164,7 +165,7 @@ func TestEditCannotChangeKeys(t *testing.T) {
 		if rejection != nil || a.Template("", template, 1) != nil {
 			t.Fatalf("%s: %v", name, rejection)
 		}
-		for origin, spec := range map[string]job.Spec{"submission": submit.Spec, "template": job.InstantiateTemplate(template, 1, tt.defaults)} {
+		for origin, spec := range map[string]job.Spec{"submission": submit.Spec, "template": model.InstantiateTemplate(template, 1, tt.defaults)} {
 			j := &job.Job{Spec: &spec}
 			if r := a.Edit(&tt.rejected).Admit(j); r == nil || r.Code != CodeKeyChanged {
 				t.Errorf("%s, from a %s: got %v, want %s", name, origin, r, CodeKeyChanged)

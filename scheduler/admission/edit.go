@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/jsonscan"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
@@ -91,7 +92,7 @@ func (e *Edit) checkKeys(stored *job.Spec) *Rejection {
 
 func (e *Edit) admit(j *job.Job) *Rejection {
 	c := e.change
-	if faults := job.ValidateChange(c); len(faults) > 0 || !c.SetsPayload() {
+	if faults := model.ValidateChange(c); len(faults) > 0 || !c.SetsPayload() {
 		return reject(CodeInvalidValue, faults)
 	}
 	typ := e.admitter.types.Type(job.KeyOf(j.Namespace, j.Type))

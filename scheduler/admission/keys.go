@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/expression"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
@@ -82,7 +83,7 @@ func (a *Admitter) evaluateKeys(s *job.Spec, list []keyExpression) (faults []job
 	for _, x := range list {
 		key, fault := a.expressions.Eval(*x.text, vars, a.budget)
 		if fault == nil {
-			if wrong := job.ValidateLimitKey(key); wrong != "" {
+			if wrong := model.ValidateLimitKey(key); wrong != "" {
 				fault = &expression.FieldError{Detail: fmt.Sprintf("gives %q, which %s", textutil.Excerpt(key), wrong)}
 			}
 		}

@@ -9,11 +9,12 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/fsmtest"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 func submission(batch job.ID) *command.Submit {
 	s := job.Spec{Type: "work", Priority: job.DefaultPriority, Batch: batch}
-	job.NormalizeSpec(&s)
+	model.NormalizeSpec(&s)
 	return &command.Submit{Spec: s}
 }
 
@@ -72,7 +73,7 @@ func TestCancel_nested(t *testing.T) {
 		defer lead(l)()
 		outer := fill(l, 0, 0).Job
 		clean := &job.Template{Spec: job.Spec{Type: "clean", Priority: job.DefaultPriority}}
-		job.NormalizeSpec(&clean.Spec)
+		model.NormalizeSpec(&clean.Spec)
 		c := &command.CreateBatch{Spec: job.BatchSpec{Parent: outer, OnComplete: clean}, Jobs: []command.Submit{*submission(0), *submission(0)}}
 		inner := l.MustApply(c)[0].Job
 		l.MustApply(&command.CancelBatch{Batch: outer})

@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/ctxutil"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/scheduler/leader"
 	"github.com/prometheus/client_golang/prometheus"
@@ -124,7 +125,7 @@ func (s *Service) cancelBatch(ctx context.Context, id job.ID) error {
 	if err == nil {
 		err = s.cancelNested(ctx, b)
 	}
-	filter := job.Filter{Namespace: b.Namespace, Batches: []job.ID{id}, States: []job.State{job.Scheduled, job.Pending, job.Dispatched, job.Running}}
+	filter := model.Filter{Namespace: b.Namespace, Batches: []job.ID{id}, States: []job.State{job.Scheduled, job.Pending, job.Dispatched, job.Running}}
 	for after := job.ID(0); err == nil; {
 		var jobs []*job.Job
 		if jobs, after, err = s.machine.Query().Jobs(ctx, filter, after, pageSize); err != nil {
@@ -133,7 +134,7 @@ func (s *Service) cancelBatch(ctx context.Context, id job.ID) error {
 		var items []command.Item
 		for _, j := range jobs {
 			if j.CallbackOf == 0 && !j.CancelRequested {
-				items = append(items, command.Item{Namespace: b.Namespace, Command: &command.Cancel{Job: j.ID, Reason: job.TruncateReason(b.CancelReason)}})
+				items = append(items, command.Item{Namespace: b.Namespace, Command: &command.Cancel{Job: j.ID, Reason: model.TruncateReason(b.CancelReason)}})
 			}
 		}
 		n, e := s.proposeAll(ctx, items)
@@ -156,7 +157,7 @@ func (s *Service) cancelNested(ctx context.Context, b *job.Batch) error {
 		var items []command.Item
 		size := 0
 		for i, child := range list {
-			items = append(items, command.Item{Namespace: b.Namespace, Command: &command.CancelBatch{Batch: child.ID, Reason: job.TruncateReason(b.CancelReason)}})
+			items = append(items, command.Item{Namespace: b.Namespace, Command: &command.CancelBatch{Batch: child.ID, Reason: model.TruncateReason(b.CancelReason)}})
 			size += child.Msgsize()
 			if size > maxEntryBytes || i == len(list)-1 {
 				if _, err := s.proposeAll(ctx, items); err != nil {

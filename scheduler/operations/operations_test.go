@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/fsmtest"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // runTest runs a test in a bubble, with a service that leads.
@@ -34,7 +35,7 @@ func submission(change func(*job.Spec)) *command.Submit {
 	if change != nil {
 		change(&s)
 	}
-	job.NormalizeSpec(&s)
+	model.NormalizeSpec(&s)
 	return &command.Submit{Spec: s}
 }
 
@@ -70,9 +71,9 @@ func deadLetter(l *fsmtest.Log, n int) []job.ID {
 }
 
 // start begins an operation on all jobs that a filter selects.
-func start(t *testing.T, l *fsmtest.Log, c command.StartOperation, f job.Filter) job.ID {
+func start(t *testing.T, l *fsmtest.Log, c command.StartOperation, f model.Filter) job.ID {
 	t.Helper()
-	if err := job.RestrictFilter(c.Action, &f); err != nil {
+	if err := model.RestrictFilter(c.Action, &f); err != nil {
 		t.Fatal(err)
 	}
 	c.Filter = f.String()
@@ -110,7 +111,7 @@ func TestRedriveCoversAllJobs(t *testing.T) {
 		const n = 10_050
 		ids := deadLetter(l, n)
 		submit(l, 7, nil)
-		id := start(t, l, command.StartOperation{Action: job.BulkRedrive, Total: n}, job.Filter{})
+		id := start(t, l, command.StartOperation{Action: job.BulkRedrive, Total: n}, model.Filter{})
 		later := deadLetter(l, 3) // it is not about them
 		o := ended(t, l, id)
 		if o.State != job.OperationCompleted || o.Done != n || o.Skipped != 0 || o.Failed != 0 {
@@ -136,7 +137,7 @@ func TestLeadersChange(t *testing.T) {
 	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
 		const n = 3000
 		ids := submit(l, n, nil)
-		id := start(t, l, command.StartOperation{Action: job.BulkSet, Set: job.Change{Priority: new(9)}, Total: n}, job.Filter{})
+		id := start(t, l, command.StartOperation{Action: job.BulkSet, Set: job.Change{Priority: new(9)}, Total: n}, model.Filter{})
 		var proposals atomic.Int32
 		for terms := 0; get(t, l, id).State == job.OperationRunning; terms++ {
 			if terms > 1000 {
@@ -177,7 +178,7 @@ func TestConcurrentlyChangedJob(t *testing.T) {
 	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
 		const n = 500
 		ids := submit(l, n, nil)
-		id := start(t, l, command.StartOperation{Action: job.BulkCancel, Total: n}, job.Filter{States: []job.State{job.Pending}, Queues: []string{"default"}})
+		id := start(t, l, command.StartOperation{Action: job.BulkCancel, Total: n}, model.Filter{States: []job.State{job.Pending}, Queues: []string{"default"}})
 		turn := 0
 		propose := func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 			if c, ok := items[0].Command.(*command.StepOperation); ok {
@@ -215,7 +216,7 @@ func TestCancelled(t *testing.T) {
 	runTest(t, func(t *testing.T, l *fsmtest.Log) {
 		const n = 1000
 		submit(l, n, nil)
-		id := start(t, l, command.StartOperation{Action: job.BulkCancel, PerSecond: 100}, job.Filter{})
+		id := start(t, l, command.StartOperation{Action: job.BulkCancel, PerSecond: 100}, model.Filter{})
 		time.Sleep(3 * time.Second)
 		synctest.Wait()
 		l.MustApply(&command.EndOperation{Operation: id})
@@ -232,8 +233,8 @@ func TestOperationsAlternate(t *testing.T) {
 	runTest(t, func(t *testing.T, l *fsmtest.Log) {
 		submit(l, 20_000, nil)
 		submit(l, 10, func(s *job.Spec) { s.Type = "few" })
-		slow := start(t, l, command.StartOperation{Action: job.BulkCancel, PerSecond: 10}, job.Filter{Types: []string{"work"}})
-		quick := start(t, l, command.StartOperation{Action: job.BulkCancel}, job.Filter{Types: []string{"few"}})
+		slow := start(t, l, command.StartOperation{Action: job.BulkCancel, PerSecond: 10}, model.Filter{Types: []string{"work"}})
+		quick := start(t, l, command.StartOperation{Action: job.BulkCancel}, model.Filter{Types: []string{"few"}})
 		if o := ended(t, l, quick); o.Done != 10 {
 			t.Errorf("it is %+v", o)
 		}
@@ -256,7 +257,7 @@ func TestUnknownFilter(t *testing.T) {
 func TestErrorsDoNotBlockOtherOperations(t *testing.T) {
 	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
 		submit(l, 300, nil)
-		id := start(t, l, command.StartOperation{Action: job.BulkCancel}, job.Filter{})
+		id := start(t, l, command.StartOperation{Action: job.BulkCancel}, model.Filter{})
 		failures := 0
 		propose := func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 			if failures++; failures < 5 {
@@ -273,10 +274,10 @@ func TestErrorsDoNotBlockOtherOperations(t *testing.T) {
 
 func TestOldOperationsArePruned(t *testing.T) {
 	runTest(t, func(t *testing.T, l *fsmtest.Log) {
-		old := start(t, l, command.StartOperation{Action: job.BulkCancel}, job.Filter{})
+		old := start(t, l, command.StartOperation{Action: job.BulkCancel}, model.Filter{})
 		ended(t, l, old)
 		time.Sleep(6 * 24 * time.Hour)
-		fresh := start(t, l, command.StartOperation{Action: job.BulkCancel}, job.Filter{})
+		fresh := start(t, l, command.StartOperation{Action: job.BulkCancel}, model.Filter{})
 		time.Sleep(2 * 24 * time.Hour)
 		synctest.Wait()
 		var left []string
@@ -298,7 +299,7 @@ func TestPermanentErrorFailsTheOperation(t *testing.T) {
 			}
 			return nil
 		})
-		id := start(t, l, command.StartOperation{Action: job.BulkCancel}, job.Filter{})
+		id := start(t, l, command.StartOperation{Action: job.BulkCancel}, model.Filter{})
 		if o := ended(t, l, id); o.State != job.OperationFailed || o.Error != "too large" {
 			t.Errorf("operation = %+v", o)
 		}
@@ -312,8 +313,8 @@ func TestPayloadEditWaitsForDiskSpace(t *testing.T) {
 		defer l.StartService(New(Config{Machine: l.Machine, Propose: l.Propose, DiskLow: low.Load}).Lead)()
 		submit(l, 3, nil)
 		submit(l, 2, func(s *job.Spec) { s.Type = "other" })
-		edit := start(t, l, command.StartOperation{Action: job.BulkSet, Set: job.Change{Payload: job.JSON(`1`)}}, job.Filter{Types: []string{"work"}})
-		cancel := start(t, l, command.StartOperation{Action: job.BulkCancel}, job.Filter{Types: []string{"other"}})
+		edit := start(t, l, command.StartOperation{Action: job.BulkSet, Set: job.Change{Payload: job.JSON(`1`)}}, model.Filter{Types: []string{"work"}})
+		cancel := start(t, l, command.StartOperation{Action: job.BulkCancel}, model.Filter{Types: []string{"other"}})
 		if o := ended(t, l, cancel); o.Done != 2 {
 			t.Errorf("cancellation = %+v", o)
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/cost"
 	"github.com/orrery-io/orrery/fsm/query"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/scheduler/leader"
 )
@@ -40,7 +41,7 @@ type worker struct {
 	s   *Service
 	key job.Key
 	// filter is that of the row, once read.
-	filter *job.Filter
+	filter *model.Filter
 	// rev is the revision of the row for which the rest holds.
 	rev uint64
 	// jobs are to be changed next; all up to reached were looked at.
@@ -94,7 +95,7 @@ func (w *worker) step(ctx context.Context) (pace time.Duration, err error) {
 		return maxStepDelay, nil // every job would receive a copy of the payload or queue name
 	}
 	if w.filter == nil {
-		f, err := job.ParseFilter(o.Filter)
+		f, err := model.ParseFilter(o.Filter)
 		if err != nil {
 			return 0, w.fail(ctx, o, err)
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/fsmtest"
 	"github.com/orrery-io/orrery/fsm/query"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
@@ -33,7 +34,7 @@ func completeRuns(l *fsmtest.Log, ids ...job.ID) {
 	var ends []command.Command
 	for _, id := range ids {
 		head := job.RunStatus{State: job.RunCompleted, EndedAt: job.TimeOf(time.Now())}
-		ends = append(ends, &command.AdvanceRun{Run: id, Change: job.RunTransition{Status: head, Ended: true}})
+		ends = append(ends, &command.AdvanceRun{Run: id, Change: model.RunTransition{Status: head, Ended: true}})
 	}
 	l.MustApply(ends...)
 }

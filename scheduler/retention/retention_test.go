@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/fsmtest"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // runTest runs a test in a bubble, with a service that leads.
@@ -30,12 +31,12 @@ func advance(d time.Duration) {
 
 func submission(spec job.Spec) *command.Submit {
 	spec.Type, spec.Priority = "work", job.DefaultPriority
-	job.NormalizeSpec(&spec)
+	model.NormalizeSpec(&spec)
 	return &command.Submit{Spec: spec}
 }
 
 func set(l *fsmtest.Log, name string, value job.Duration) {
-	l.MustApply(&command.SetSettings{Set: []job.SettingValue{{Name: name, Value: int64(value)}}})
+	l.MustApply(&command.SetSettings{Set: []model.SettingValue{{Name: name, Value: int64(value)}}})
 }
 
 func TestEndedJobs(t *testing.T) {

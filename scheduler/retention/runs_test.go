@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/fsmtest"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 func TestEndedRuns(t *testing.T) {
@@ -23,7 +24,7 @@ func TestEndedRuns(t *testing.T) {
 		}
 		end := func(id job.ID) {
 			head := job.RunStatus{State: job.RunCompleted, EndedAt: job.TimeOf(time.Now())}
-			l.MustApply(&command.AdvanceRun{Run: id, Change: job.RunTransition{Status: head, Ended: true}})
+			l.MustApply(&command.AdvanceRun{Run: id, Change: model.RunTransition{Status: head, Ended: true}})
 		}
 		exists := func(id job.ID) bool {
 			_, err := l.Machine.WorkflowRun(t.Context(), id)
@@ -75,7 +76,7 @@ func TestRuns_areNotReadWithEverySweep(t *testing.T) {
 		set(l, "retention_completed", job.Hour)
 		sweep("by other rules", all)
 		head := job.RunStatus{State: job.RunCompleted, EndedAt: job.TimeOf(time.Now())}
-		l.MustApply(&command.AdvanceRun{Run: first, Change: job.RunTransition{Status: head, Ended: true}})
+		l.MustApply(&command.AdvanceRun{Run: first, Change: model.RunTransition{Status: head, Ended: true}})
 		advance(time.Hour)
 		sweep("when one that was open may be due", all)
 		if _, err := l.Machine.WorkflowRun(t.Context(), first); job.KindOf(err) != job.NotFound {
@@ -95,7 +96,7 @@ func TestCausedRunsOutliveShortRetention(t *testing.T) {
 			spec := job.RunSpec{Workflow: "w", Version: 1, Depth: 1, Cause: job.RunCause{Kind: cause}}
 			ids[cause] = l.MustApply(&command.StartRun{Spec: spec})[0].Job
 			head := job.RunStatus{State: job.RunCompleted, EndedAt: job.TimeOf(time.Now())}
-			l.MustApply(&command.AdvanceRun{Run: ids[cause], Change: job.RunTransition{Status: head, Ended: true}})
+			l.MustApply(&command.AdvanceRun{Run: ids[cause], Change: model.RunTransition{Status: head, Ended: true}})
 		}
 		for _, early := range []bool{true, false} {
 			advance(8 * time.Minute)

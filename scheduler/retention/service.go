@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/scheduler/leader"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
@@ -23,7 +24,7 @@ type Machine interface {
 	Flush(ctx context.Context) error
 	HasNamespace(name string) bool
 	Agents() []*job.Agent
-	Settings() *job.SettingsRow
+	Settings() *model.SettingsRow
 	Types() []*job.Type
 	Queues() []record.QueueInfo
 	Namespaces() []fsm.NamespaceInfo

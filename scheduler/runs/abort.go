@@ -6,6 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/scheduler/leader"
 )
@@ -50,7 +51,7 @@ func isDefinitionError(err error) bool {
 // It does not use the definition, so compensation and finally steps do not run. A run that has
 // ended fails again only if it was asked to resume, because its parent may be waiting for that.
 func (t *term) abort(ctx context.Context, r *job.Run, cause error) (*transition, error) {
-	c := &command.AdvanceRun{Run: r.ID, ExpectedTransition: r.TransitionCount, Change: job.RunTransition{Consumed: len(r.Inbox), Status: r.RunStatus}}
+	c := &command.AdvanceRun{Run: r.ID, ExpectedTransition: r.TransitionCount, Change: model.RunTransition{Consumed: len(r.Inbox), Status: r.RunStatus}}
 	w := &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow()}
 	if h := &c.Change.Status; !h.State.Ended() || r.HasMessage(job.RunCompensate) || r.HasMessage(job.RunRetry) {
 		h.State, h.Outcome, h.EndedAt, h.Error = job.RunFailed, job.RunFailed, w.now, abortError(cause)
@@ -65,7 +66,7 @@ func (t *term) abort(ctx context.Context, r *job.Run, cause error) (*transition,
 	if w.err != nil {
 		return nil, w.err
 	}
-	return &transition{run: r, next: job.ApplyTransition(r, &c.Change), command: c, aborts: true}, nil
+	return &transition{run: r, next: model.ApplyTransition(r, &c.Change), command: c, aborts: true}, nil
 }
 
 func abortError(cause error) *job.RunError {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // trackLargest records the size of the largest transition that is proposed from now on.
@@ -59,7 +60,7 @@ func TestLargeInboxIsConsumedInParts(t *testing.T) {
 			if err != nil || len(row.Output) != len(result) {
 				b.t.Fatalf("item %d lost its output: %v", item+1, err)
 			}
-			if row, err := b.Machine.RunItem(b.t.Context(), job.SpillRef(id, item+1)); row != nil || err != nil {
+			if row, err := b.Machine.RunItem(b.t.Context(), model.SpillRef(id, item+1)); row != nil || err != nil {
 				b.t.Fatalf("spilled payload %d was not deleted: %v", item+1, err)
 			}
 		}

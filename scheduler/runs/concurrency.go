@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/ctxutil"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
@@ -94,7 +95,7 @@ func waitsForKey(r *job.Run) bool {
 	if r.Key == "" || r.HasMessage(job.RunAdmit) {
 		return false
 	}
-	return r.State == job.RunPending || r.State.Ended() && r.State != job.RunCompleted && r.HasMessage(job.RunRetry) && !job.RetryCancelled(r)
+	return r.State == job.RunPending || r.State.Ended() && r.State != job.RunCompleted && r.HasMessage(job.RunRetry) && !model.RetryCancelled(r)
 }
 
 // recheckKey has the key of a run looked at, because the run has come or ended. Of one that is there no more

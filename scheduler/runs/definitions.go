@@ -15,6 +15,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/integrity"
 	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/memory"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/wallclock"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
@@ -260,9 +261,9 @@ func (d *Definitions) CheckMessage(ctx context.Context, r *job.Run, m *job.RunMe
 		if ended {
 			return refused("hears nothing any more", "begin another run instead, or have this one retried")
 		}
-		full := len(r.Signals) >= job.MaxRunSignals || job.SignalBytes(&r.RunStatus)+len(m.Payload) > job.MaxRunSignalBytes
+		full := len(r.Signals) >= job.MaxRunSignals || model.SignalBytes(&r.RunStatus)+len(m.Payload) > job.MaxRunSignalBytes
 		if m.Kind == job.RunSignal && full && !d.awaitsSignal(ctx, r, m.Name) {
-			return refused(fmt.Sprintf("already holds %d signals (%d KiB) that no step has waited for", len(r.Signals), job.SignalBytes(&r.RunStatus)>>10),
+			return refused(fmt.Sprintf("already holds %d signals (%d KiB) that no step has waited for", len(r.Signals), model.SignalBytes(&r.RunStatus)>>10),
 				"send the signal when a step waits for it")
 		}
 	}

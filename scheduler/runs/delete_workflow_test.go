@@ -6,6 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // wantRejected proposes c and checks the code of its rejection.
@@ -48,7 +49,7 @@ func TestRetryOfChildOfDeletedWorkflowFailsStep(t *testing.T) {
 
 		// A transition that was computed before the deletion cannot reopen the child.
 		child := b.run(b.run(id).Step("a").Run)
-		reopen := &command.AdvanceRun{Run: child.ID, ExpectedTransition: child.TransitionCount, Change: job.RunTransition{Status: job.RunStatus{State: job.RunRunning}}}
+		reopen := &command.AdvanceRun{Run: child.ID, ExpectedTransition: child.TransitionCount, Change: model.RunTransition{Status: job.RunStatus{State: job.RunRunning}}}
 		b.wantRejected(reopen, "workflow_not_found")
 
 		b.retry(id)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 const waitForPause = "{workflow: w, steps: [{wait: {event: {type: queue.paused, if: \"${{ event.subject.name == 'q' }}\"}, timeout: 1m}}]}"
@@ -151,7 +152,7 @@ func TestManyCheapWaitsNeitherFailNorDelayOthers(t *testing.T) {
 func TestWaitFailsIfItsEventsWereTrimmed(t *testing.T) {
 	runTestOnce(t, waitForPause, false, func(b *harness) {
 		const limit = 1 << 20
-		b.MustApply(&command.SetSettings{Set: []job.SettingValue{{Name: "event_feed_size", Value: limit}}})
+		b.MustApply(&command.SetSettings{Set: []model.SettingValue{{Name: "event_feed_size", Value: limit}}})
 		id := b.start("{}")
 		synctest.Wait()
 		slot := b.service.term.Load().waits.slot

@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/fsmtest"
 	"github.com/orrery-io/orrery/internal/disk"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
@@ -45,7 +46,7 @@ func submission(raw []byte) (*job.Template, []job.FieldError) {
 	if _, after, ok := strings.Cut(string(raw), `"payload":`); ok {
 		t.Payload = job.JSON(strings.TrimSuffix(after, "}"))
 	}
-	job.NormalizeSpec(&t.Spec)
+	model.NormalizeSpec(&t.Spec)
 	return t, nil
 }
 
@@ -314,7 +315,7 @@ func TestWaits(t *testing.T) {
 	})
 }
 
-var pendingJobs = job.Filter{States: []job.State{job.Pending}}
+var pendingJobs = model.Filter{States: []job.State{job.Pending}}
 
 // TestTriggers: each event begins one run, whoever leads.
 func TestTriggers(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
@@ -111,7 +112,7 @@ func (t *term) withInboxPrefix(ctx context.Context, r *job.Run) (*job.Run, error
 		}
 		m := &prefix.Inbox[i]
 		if m.Spilled != 0 {
-			row, err := t.Machine.RunItem(ctx, job.SpillRef(r.ID, m.Spilled))
+			row, err := t.Machine.RunItem(ctx, model.SpillRef(r.ID, m.Spilled))
 			if err != nil {
 				return nil, err
 			}

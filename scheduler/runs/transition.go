@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/disk"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/scheduler/leader"
@@ -252,7 +253,7 @@ func (t *term) computeTransition(ctx context.Context, d *workflow.Definition, w 
 	if w.err != nil {
 		return nil, w.err
 	}
-	next := job.ApplyTransition(r, &what.RunTransition)
+	next := model.ApplyTransition(r, &what.RunTransition)
 	x := &transition{run: r, next: next, actions: d.Actions(next, w)}
 	what.Status.NeedsLeader = len(x.actions) > 0
 	if isNoop(r, what) {

@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/feed"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 const onPause = "triggers: [{name: paused, event: {type: queue.paused}}], "
@@ -138,7 +139,7 @@ func TestFeedIsKeptForLaggingTriggers(t *testing.T) {
 	lagging := func(t *testing.T, f func(b *harness)) {
 		runTestOnce(t, "{workflow: w, "+onPause+"steps: [{job: one}]}", false, func(b *harness) {
 			b.stop()
-			b.MustApply(&command.SetSettings{Set: []job.SettingValue{{Name: "event_feed_size", Value: limit}}}, &command.SetQueue{Queue: "q", Paused: true})
+			b.MustApply(&command.SetSettings{Set: []model.SettingValue{{Name: "event_feed_size", Value: limit}}}, &command.SetQueue{Queue: "q", Paused: true})
 			f(b)
 		})
 	}
@@ -183,7 +184,7 @@ func TestFeedIsKeptForWaitSteps(t *testing.T) {
 	const limit = 1 << 20
 	source := "{workflow: w, steps: [{wait: {event: {type: queue.paused}}}, {job: one}, {wait: {event: {type: queue.resumed}}}]}"
 	runTestOnce(t, source, false, func(b *harness) {
-		b.MustApply(&command.SetSettings{Set: []job.SettingValue{{Name: "event_feed_size", Value: limit}}})
+		b.MustApply(&command.SetSettings{Set: []model.SettingValue{{Name: "event_feed_size", Value: limit}}})
 		b.start("{}")
 		synctest.Wait()
 		b.stop()

@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/ctxutil"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
@@ -149,7 +150,7 @@ func (t *term) loadWakeups(ctx context.Context, after *query.DueRun, horizon job
 		if len(list) < wakeupPageSize {
 			// All that wait for a time are read again, also those whose time has come: by a clock
 			// that is set back it hasn't. Those that had their turn are not among them.
-			*after = query.DueRun{At: job.WakeImmediately, ID: math.MaxInt64}
+			*after = query.DueRun{At: model.WakeImmediately, ID: math.MaxInt64}
 			return nil
 		}
 	}

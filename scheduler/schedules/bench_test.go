@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/fsmtest"
 	"github.com/orrery-io/orrery/internal/due"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // planMany returns a term with schedules that fire every minute from start on. It decides
@@ -25,7 +26,7 @@ func planMany(b *testing.B, n int) (t *term, start job.Time) {
 			Expressions: []string{"* * * * *"}, Timezone: "Europe/Berlin",
 			Template: job.Template{Spec: normalizedSpec(job.Spec{Payload: payload})},
 		}
-		job.NormalizeScheduleSpec(&s)
+		model.NormalizeScheduleSpec(&s)
 		commands = append(commands, &command.SetSchedule{
 			Name: fmt.Sprint("schedule-", i), Spec: s, Anchor: start, Cursor: start, Next: start.Add(job.Minute),
 		})
@@ -76,7 +77,7 @@ func BenchmarkLoadPlans(b *testing.B) {
 // BenchmarkDecide is one schedule's decision that a tick fires.
 func BenchmarkDecide(b *testing.B) {
 	row := &job.Schedule{Name: "s", Rev: 1, ScheduleSpec: job.ScheduleSpec{Expressions: []string{"* * * * *"}, Timezone: "Europe/Berlin"}}
-	job.NormalizeScheduleSpec(&row.ScheduleSpec)
+	model.NormalizeScheduleSpec(&row.ScheduleSpec)
 	rule, err := due.CompileRule(row)
 	if err != nil {
 		b.Fatal(err)

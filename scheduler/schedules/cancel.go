@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
@@ -73,7 +74,7 @@ func (t *term) cancelBacklog(ctx context.Context, key job.Key) {
 // schedule with the same name.
 func (t *term) jobsToCancel(ctx context.Context, row *job.Schedule, after job.ID) (cancels []command.Command, next job.ID, err error) {
 	open := []job.State{job.Scheduled, job.Pending, job.Dispatched, job.Running}
-	jobs, next, err := t.machine.Query().Jobs(ctx, job.Filter{Namespace: row.Namespace, States: open, Schedules: []string{row.Name}}, after, cancelPageSize)
+	jobs, next, err := t.machine.Query().Jobs(ctx, model.Filter{Namespace: row.Namespace, States: open, Schedules: []string{row.Name}}, after, cancelPageSize)
 	for _, j := range jobs {
 		if j.ID > row.ID && !j.CancelRequested {
 			cancels = append(cancels, &command.Cancel{Job: j.ID, Reason: cancelReason(row)})

@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/fsmtest"
 	"github.com/orrery-io/orrery/fsm/query"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // harness is a log of one node, a service that leads, and an agent that is played by the
@@ -110,6 +111,6 @@ func (b *harness) complete(j *job.Job) {
 
 func normalizedSpec(spec job.Spec) job.Spec {
 	spec.Type, spec.Priority = "work", job.DefaultPriority
-	job.NormalizeSpec(&spec)
+	model.NormalizeSpec(&spec)
 	return spec
 }

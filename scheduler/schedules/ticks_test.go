@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/due"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
@@ -21,7 +22,7 @@ func (b *harness) schedule(name, expression string, change func(*job.ScheduleSpe
 	if change != nil {
 		change(&s)
 	}
-	job.NormalizeScheduleSpec(&s)
+	model.NormalizeScheduleSpec(&s)
 	now := job.TimeOf(time.Now())
 	row := &job.Schedule{Name: name, ScheduleSpec: s, IntervalAnchor: now}
 	if old, err := b.Machine.Schedule(job.Key(name)); err == nil {

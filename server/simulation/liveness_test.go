@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // settleTimeout is how long the backlog of an episode may take, in virtual time.
@@ -233,7 +234,7 @@ func (v *namespaceView) jobCauses(j *job.Job) (causes []string) {
 		}
 		// A job waits for a failed dependency to be retried if its policy is "wait", or if it was
 		// retried itself. The API does not show the latter.
-		patient := slices.Contains(job.CopyRelations(dependency).AwaitingRetry, j.ID)
+		patient := slices.Contains(model.CopyRelations(dependency).AwaitingRetry, j.ID)
 		if !dependency.State.Terminal() || patient && dependency.State != job.Completed {
 			causes = append(causes, id.String())
 		}
@@ -321,7 +322,7 @@ func (v *namespaceView) keyHeld(r *job.Run) bool {
 // stays in its final state until it gets the key.
 func (v *namespaceView) retryWaitsForKey(id job.ID) bool {
 	r, err := v.node.Load().machine.WorkflowRun(v.t.Context(), id)
-	return err == nil && r.State.Ended() && r.Key != "" && r.HasMessage(job.RunRetry) && !job.RetryCancelled(r) && v.keyHeld(r)
+	return err == nil && r.State.Ended() && r.Key != "" && r.HasMessage(job.RunRetry) && !model.RetryCancelled(r) && v.keyHeld(r)
 }
 
 func (v *namespaceView) batchCauses(b *job.Batch) (causes []string) {

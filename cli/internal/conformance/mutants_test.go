@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/coder/websocket"
-
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/internal/wire"

@@ -9,9 +9,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tinylib/msgp/msgp"
-
 	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/tinylib/msgp/msgp"
 )
 
 // send sends messages of a script as one frame, with what the script leaves out.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/spf13/pflag"
 )
 
@@ -45,7 +46,7 @@ func cutLimitKey(s string) (key, rest string, err error) {
 	if first, more, _ := strings.Cut(key, ","); strings.Contains(first, "=") && more != "" {
 		return "", "", fmt.Errorf("%q has more than one limit, or a part that there is not; repeat the flag for each limit", output.Truncate(s, 60))
 	}
-	if wrong := job.ValidateLimitKey(key); wrong != "" {
+	if wrong := model.ValidateLimitKey(key); wrong != "" {
 		return "", "", fmt.Errorf("the key of %q %s", output.Truncate(s, 60), wrong)
 	}
 	return key, rest, nil

@@ -20,6 +20,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/cost"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // State is the content of a Machine.
@@ -198,7 +199,7 @@ func (m *Machine) ClusterID() string {
 }
 
 // Settings implements cluster.Machine.
-func (m *Machine) Settings() *job.SettingsRow { return nil }
+func (m *Machine) Settings() *model.SettingsRow { return nil }
 
 // Cost implements cluster.Machine. A nil estimator reports no cost.
 func (m *Machine) Cost() *cost.Estimator { return nil }

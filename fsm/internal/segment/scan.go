@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // Who reads jobs of any state reads the rows of jobs, and with them what is in segments: in
@@ -146,7 +147,7 @@ func (x *Scan) LoadNextRange(ctx context.Context) error {
 }
 
 // Conditions returns the part of a filter that the columns of a segment can decide, as SQL.
-func Conditions(f *job.Filter, version int) (where string, args []any) {
+func Conditions(f *model.Filter, version int) (where string, args []any) {
 	if version >= schema.Policies {
 		where, args = termConditions(f)
 	}

@@ -5,6 +5,7 @@ import (
 	"hash/fnv"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // searchTerms are what people look for in jobs: their correlation ids, tags and metadata, as four
@@ -53,7 +54,7 @@ func (w searchTerms) column() any {
 }
 
 // termConditions are the part of a filter that the column decides.
-func termConditions(f *job.Filter) (where string, args []any) {
+func termConditions(f *model.Filter) (where string, args []any) {
 	var w searchTerms
 	w.add(&job.Job{Spec: &job.Spec{CorrelationID: f.CorrelationID, Tags: f.Tags, Metadata: f.Metadata}})
 	for ; len(w) > 0; w = w[4:] {

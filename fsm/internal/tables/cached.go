@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // newKeyTable creates the table of idempotency keys, whose rows have columns instead of a document.
@@ -35,11 +36,11 @@ func newLogHeadTable(s *Set, k *Spec, m *tableEnv) stateTable {
 }
 
 func newLogChunkTable(s *Set, k *Spec, m *tableEnv) stateTable {
-	s.LogChunks = rowcache.New(rowcache.Config[int64, job.LogChunk]{
+	s.LogChunks = rowcache.New(rowcache.Config[int64, model.LogChunk]{
 		Hash: hashID[int64], Size: logChunkSize, Load: m.loadLogChunk,
 		MaxRows: 1024, MaxBytes: int64(m.cfg.ChunkBytes),
 	})
-	return newCachedTable(k, s.LogChunks, documentWriter[int64, job.LogChunk](integerKey))
+	return newCachedTable(k, s.LogChunks, documentWriter[int64, model.LogChunk](integerKey))
 }
 
 // newTickTable creates the table of schedule history. Only unflushed ticks are in memory.

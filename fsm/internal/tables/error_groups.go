@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 const (
@@ -48,7 +49,7 @@ func (r *ErrorGroupTable) Assign(j *job.Job, pattern string) {
 	for _, group := range []struct {
 		id   string
 		most int
-	}{{job.ErrorGroupOf(j.Type, kind, pattern), MaxErrorPatterns}, {job.ErrorGroupOf(j.Type, kind, ""), MaxErrorGroups}} {
+	}{{model.ErrorGroupOf(j.Type, kind, pattern), MaxErrorPatterns}, {model.ErrorGroupOf(j.Type, kind, ""), MaxErrorGroups}} {
 		row, _ := r.Peek(record.ErrorGroupKey(j.QueueKey(), group.id))
 		if row != nil || r.Count < group.most {
 			j.ErrorGroup = group.id

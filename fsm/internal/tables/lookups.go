@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // The queries that load a row after a cache miss.
@@ -46,8 +47,8 @@ func (m *tableEnv) loadLogHead(ctx context.Context, k record.AttemptKey) (*recor
 	return h, nil
 }
 
-func (m *tableEnv) loadLogChunk(ctx context.Context, id int64) (*job.LogChunk, error) {
-	c, err := database.LookupDoc[job.LogChunk](ctx, m.db, sqlGetChunk, id)
+func (m *tableEnv) loadLogChunk(ctx context.Context, id int64) (*model.LogChunk, error) {
+	c, err := database.LookupDoc[model.LogChunk](ctx, m.db, sqlGetChunk, id)
 	if err != nil {
 		return nil, fmt.Errorf("read log chunk %d: %w", id, err)
 	}

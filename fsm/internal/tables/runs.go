@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // The rows of runs, versions and items that are kept in memory although SQLite has them. Runs take
@@ -55,7 +56,7 @@ func newRunItemTable(s *Set, k *Spec, m *tableEnv) stateTable {
 		Hash: func(ref job.StepRef) uint32 {
 			return m.hashKey(job.Key(ref.Step)) + hashID(ref.Run)*0x9e3779b1 + uint32(ref.Item) //nolint:gosec // only a hash
 		},
-		Size:    func(x *job.RunItem) int { return 300 + len(x.Output) + job.RunErrorSize(x.Error) },
+		Size:    func(x *job.RunItem) int { return 300 + len(x.Output) + model.RunErrorSize(x.Error) },
 		Cold:    func(x *job.RunItem) bool { return x.State.Ended() },
 		Load:    m.loadRunItem,
 		MaxRows: maxCachedItems, MaxBytes: int64(m.cfg.CachedBytes) / 16,

@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // Set holds every table of one database.
@@ -18,7 +19,7 @@ type Set struct {
 	Jobs             *JobTable
 	Keys             *rowcache.Table[job.Key, record.KeyRow]
 	LogHeads         *rowcache.Table[record.AttemptKey, record.LogHead]
-	LogChunks        *rowcache.Table[int64, job.LogChunk]
+	LogChunks        *rowcache.Table[int64, model.LogChunk]
 	Queues           *QueueTable
 	Agents           rowcache.SortedTable[job.Key, job.Agent]
 	Schedules        rowcache.SortedTable[job.Key, job.Schedule]
@@ -33,7 +34,7 @@ type Set struct {
 	Rates            *rowcache.Table[job.Key, record.RateRow]
 	Sticky           *rowcache.Table[job.Key, record.StickyRow]
 	Types            *rowcache.Table[job.Key, job.Type]
-	Settings         *rowcache.Table[job.Key, job.SettingsRow]
+	Settings         *rowcache.Table[job.Key, model.SettingsRow]
 	Operations       *rowcache.Table[job.Key, job.Operation]
 	TypeCounts       *TypeCountTable
 	ErrorGroups      *ErrorGroupTable
@@ -134,11 +135,11 @@ func (s *Set) MarkFlushed() {
 }
 
 // SettingsRow returns the cluster settings, or an empty row if none were ever set.
-func (s *Set) SettingsRow() *job.SettingsRow {
+func (s *Set) SettingsRow() *model.SettingsRow {
 	if row, _ := s.Settings.Peek(record.SettingsKey); row != nil {
 		return row
 	}
-	return new(job.SettingsRow)
+	return new(model.SettingsRow)
 }
 
 // TypeOf returns a job type, or nil if it is neither defined nor paused.

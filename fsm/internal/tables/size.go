@@ -3,9 +3,10 @@ package tables
 import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
-func logChunkSize(c *job.LogChunk) int {
+func logChunkSize(c *model.LogChunk) int {
 	n := 100
 	for i := range c.Lines {
 		n += 64 + len(c.Lines[i].Text)
@@ -22,7 +23,7 @@ func scheduleSize(s *job.Schedule) int {
 	return 500 + s.Msgsize()
 }
 
-func settingsSize(*job.SettingsRow) int { return 500 }
+func settingsSize(*model.SettingsRow) int { return 500 }
 
 func jobTypeSize(t *job.Type) int {
 	return 500 + t.Msgsize() + 48*len(t.Errors)

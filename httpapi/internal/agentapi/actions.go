@@ -16,6 +16,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/jsonscan"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // agentPatchSchema is what the OpenAPI document says of the body of PATCH.
@@ -123,7 +124,7 @@ func (h *Handler) decodeLabelPatch(w *rest.Response, r *http.Request) (func(ids 
 		}
 	})
 	c.Set = job.LabelsOf(set)
-	for _, e := range job.ValidateLabels("/server_labels", c.Set) {
+	for _, e := range model.ValidateLabels("/server_labels", c.Set) {
 		d.AddError("invalid_value", e)
 	}
 	slices.Sort(c.Reset)

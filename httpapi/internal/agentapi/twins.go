@@ -15,6 +15,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/jsonscan"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // twinStateSchema is what the OpenAPI document says of a document of a twin.
@@ -246,7 +247,7 @@ func (h *Handler) readTwinState(w *rest.Response, r *http.Request, types []strin
 		return nil, err
 	}
 	defer rest.PutBuffer(b)
-	if wrong := job.ValidateTwinState(b.Bytes()); wrong != "" {
+	if wrong := model.ValidateTwinState(b.Bytes()); wrong != "" {
 		return nil, rest.Invalid("invalid_twin", "the state %s", wrong)
 	}
 	return bytes.Clone(jsonscan.Trim(b.Bytes())), nil

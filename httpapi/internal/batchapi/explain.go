@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/jobapi"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 func (h *Handler) explainBatch(w *rest.Response, r *http.Request, q *rest.Query) error {
@@ -76,7 +77,7 @@ func (h *Handler) explainUnfinishedBatch(ctx context.Context, x *batchExplainer,
 	}
 	x.addNextStep("GET /v1/jobs?batch=%d&state=scheduled,pending,dispatched,running lists them", b.ID)
 	// What holds one up holds up most of the others.
-	f := job.Filter{Namespace: b.Namespace, Batches: []job.ID{b.ID}, States: []job.State{job.Scheduled, job.Pending}}
+	f := model.Filter{Namespace: b.Namespace, Batches: []job.ID{b.ID}, States: []job.State{job.Scheduled, job.Pending}}
 	some, _, err := h.Machine.Query().Jobs(ctx, f, 0, 1)
 	if err != nil || len(some) == 0 {
 		return err

@@ -15,6 +15,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/submission"
 	"github.com/orrery-io/orrery/httpapi/internal/submitapi"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // batchFields are the fields of a batch that a user gives.
@@ -168,7 +169,7 @@ func (h *Handler) decodeBatch(ctx context.Context, w *rest.Response, raw []byte,
 		return nil, inner
 	}
 	if len(d.FieldErrors) == 0 {
-		for _, f := range job.ValidateBatchSpec(&c.Spec) {
+		for _, f := range model.ValidateBatchSpec(&c.Spec) {
 			d.AddError("invalid_value", f)
 		}
 	}
@@ -195,7 +196,7 @@ func (h *Handler) decodeBatch(ctx context.Context, w *rest.Response, raw []byte,
 // decodeCallback reads a job that the end of a batch makes.
 func (h *Handler) decodeCallback(w *rest.Response, p rest.FieldPath, raw []byte) (*job.Template, error) {
 	t, err := submission.DecodeTemplate(p, raw)
-	job.NormalizeSpec(&t.Spec)
+	model.NormalizeSpec(&t.Spec)
 	if err == nil {
 		err = h.Submissions.AdmitTemplate(w, &t, p)
 	}

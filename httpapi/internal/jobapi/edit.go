@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/submission"
 	"github.com/orrery-io/orrery/internal/jsonscan"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 var jobPatchFields = []string{"priority", "queue", "run_at", "delay", "payload", "payload_bytes"}
@@ -82,7 +83,7 @@ func DecodePatch(d *rest.Decoder, p rest.FieldPath, raw []byte) (c job.Change) {
 			d.Fail("invalid_value", rest.FieldAt(p.String(), name), "can't be taken away: give another value")
 		}
 	}
-	for _, e := range job.ValidateChange(&c) {
+	for _, e := range model.ValidateChange(&c) {
 		d.AddError("invalid_value", job.FieldError{Pointer: p.String() + e.Pointer, Detail: e.Detail})
 	}
 	return c
@@ -147,7 +148,7 @@ func (h *Handler) deleteJob(w *rest.Response, r *http.Request, _ *rest.Query) er
 			return job.Errorf(job.Conflict, "awaited", "jobs wait for job %d to be run again, so it can't be deleted", id).
 				WithHint("retry it, or cancel those that wait: GET /v1/jobs?state=scheduled lists them")
 		}
-		return job.WrongStateError(id, j.State, job.ActDelete).WithHint("cancel it first: POST /v1/jobs/%d/cancel", id)
+		return model.WrongStateError(id, j.State, model.ActDelete).WithHint("cancel it first: POST /v1/jobs/%d/cancel", id)
 	}
 	w.WriteHeader(http.StatusNoContent)
 	return nil

@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/jsonscan"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // The filter grammar, the same in every place where jobs are selected. A filter is
@@ -22,7 +23,7 @@ import (
 // from now.
 
 // metaPrefix leads the names that select by metadata.
-const metaPrefix = job.MetaPrefix
+const metaPrefix = model.MetaPrefix
 
 // jobFilterNames are the names of the grammar; one that ends in * stands for all that
 // begin so.
@@ -68,7 +69,7 @@ func stateNames() []string {
 }
 
 // ParseFilter parses the job filter in a query.
-func ParseFilter(q *rest.Query, now job.Time) (f job.Filter) {
+func ParseFilter(q *rest.Query, now job.Time) (f model.Filter) {
 	for _, s := range q.List("state") {
 		v, err := job.ParseState(s)
 		if err != nil {
@@ -107,7 +108,7 @@ func parseMetadataFilter(q *rest.Query) job.Labels {
 		}
 	}
 	labels := job.LabelsOf(m)
-	for _, e := range job.ValidateLabels("", labels) {
+	for _, e := range model.ValidateLabels("", labels) {
 		q.Fail("invalid_value", metaPrefix+"*", "%s", strings.TrimPrefix(e.Error(), ": "))
 	}
 	return labels
@@ -115,7 +116,7 @@ func parseMetadataFilter(q *rest.Query) job.Labels {
 
 // DecodeFilter decodes a job filter in a request body. The filter is a query string, or an object
 // whose values are strings or lists of strings.
-func DecodeFilter(d *rest.Decoder, p rest.FieldPath, raw []byte, now job.Time) job.Filter {
+func DecodeFilter(d *rest.Decoder, p rest.FieldPath, raw []byte, now job.Time) model.Filter {
 	var q *rest.Query
 	var err error
 	before := len(d.FieldErrors)
@@ -126,9 +127,9 @@ func DecodeFilter(d *rest.Decoder, p rest.FieldPath, raw []byte, now job.Time) j
 		q = filterObjectToQuery(d, p, raw)
 	default:
 		d.WrongType(p, "an object or text such as \"type=a&queue=b\"", raw)
-		return job.Filter{}
+		return model.Filter{}
 	}
-	var f job.Filter
+	var f model.Filter
 	if len(d.FieldErrors) > before {
 		return f
 	}

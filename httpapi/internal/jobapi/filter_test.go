@@ -8,13 +8,14 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // parseFilter reads a filter that is a text of its own.
-func parseFilter(text string, now job.Time) (job.Filter, error) {
+func parseFilter(text string, now job.Time) (model.Filter, error) {
 	q, err := rest.ParseQuery(text, jobFilterNames())
 	if err != nil {
-		return job.Filter{}, err
+		return model.Filter{}, err
 	}
 	f := ParseFilter(q, now)
 	return f, q.Err()
@@ -32,18 +33,18 @@ func TestParseFilter(t *testing.T) {
 	}
 	tests := []struct {
 		text string
-		want job.Filter
+		want model.Filter
 	}{
-		{"", job.Filter{}},
-		{"state=failed,timed_out&queue=x", job.Filter{States: []job.State{job.Failed, job.TimedOut}, Queues: []string{"x"}}},
-		{"state=failed&state=pending", job.Filter{States: []job.State{job.Failed, job.Pending}}},
-		{"type=a,b&agent=c", job.Filter{Types: []string{"a", "b"}, Agents: []string{"c"}}},
-		{"tag=a,b&error_kind=exit", job.Filter{Tags: []string{"a", "b"}, ErrorKinds: []string{"exit"}}},
-		{"meta.env=prod&meta.a.b=", job.Filter{Metadata: job.Labels{{Key: "a.b"}, {Key: "env", Value: "prod"}}}},
-		{"correlation_id=c&text=hello+world", job.Filter{CorrelationID: "c", Text: "hello world"}},
-		{"created_after=2027-01-31T08:00:00Z", job.Filter{CreatedAfter: at("2027-01-31T08:00:00Z")}},
-		{"created_before=2027-01-31T08:00:00+02:00", job.Filter{CreatedBefore: at("2027-01-31T06:00:00Z")}},
-		{"finished_after=24h&finished_before=1d", job.Filter{FinishedAfter: now - job.Time(job.Day), FinishedBefore: now - job.Time(job.Day)}},
+		{"", model.Filter{}},
+		{"state=failed,timed_out&queue=x", model.Filter{States: []job.State{job.Failed, job.TimedOut}, Queues: []string{"x"}}},
+		{"state=failed&state=pending", model.Filter{States: []job.State{job.Failed, job.Pending}}},
+		{"type=a,b&agent=c", model.Filter{Types: []string{"a", "b"}, Agents: []string{"c"}}},
+		{"tag=a,b&error_kind=exit", model.Filter{Tags: []string{"a", "b"}, ErrorKinds: []string{"exit"}}},
+		{"meta.env=prod&meta.a.b=", model.Filter{Metadata: job.Labels{{Key: "a.b"}, {Key: "env", Value: "prod"}}}},
+		{"correlation_id=c&text=hello+world", model.Filter{CorrelationID: "c", Text: "hello world"}},
+		{"created_after=2027-01-31T08:00:00Z", model.Filter{CreatedAfter: at("2027-01-31T08:00:00Z")}},
+		{"created_before=2027-01-31T08:00:00+02:00", model.Filter{CreatedBefore: at("2027-01-31T06:00:00Z")}},
+		{"finished_after=24h&finished_before=1d", model.Filter{FinishedAfter: now - job.Time(job.Day), FinishedBefore: now - job.Time(job.Day)}},
 	}
 	for _, tt := range tests {
 		got, err := parseFilter(tt.text, now)

@@ -16,6 +16,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/submission"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
@@ -195,7 +196,7 @@ func pathLimitKey(r *http.Request) (string, error) {
 	if key == "system" {
 		return "", rest.Invalid("invalid_name", "system is no key of a limit here: /v1/limits/system has the limits that nobody can change")
 	}
-	if faults := job.ValidateLimit(&job.Limit{Key: key}); len(faults) > 0 {
+	if faults := model.ValidateLimit(&job.Limit{Key: key}); len(faults) > 0 {
 		return "", rest.Invalid("invalid_name", "%q is not the key of a limit: it %s", textutil.Excerpt(key), faults[0].Detail)
 	}
 	return key, nil
@@ -290,7 +291,7 @@ func decodeLimitField(d *rest.Decoder, p rest.FieldPath, name string, value []by
 // setLimit records what is declared, and answers with it. rev is the revision that the
 // request asked for, 0 for any.
 func (h *Handler) setLimit(w *rest.Response, r *http.Request, c *command.SetLimit, rev uint64) error {
-	if faults := job.ValidateLimit(&c.Limit); len(faults) > 0 {
+	if faults := model.ValidateLimit(&c.Limit); len(faults) > 0 {
 		return rest.InvalidFields("invalid_value", faults)
 	}
 	res, err := h.proposeLimit(r, w, c, rev)

@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
@@ -107,7 +108,7 @@ func (h *Handler) getNamespace(w *rest.Response, r *http.Request, q *rest.Query)
 
 func pathNamespace(r *http.Request) (string, error) {
 	name := r.PathValue("name")
-	if wrong := job.ValidateNamespace(name); wrong != "" {
+	if wrong := model.ValidateNamespace(name); wrong != "" {
 		return "", rest.Invalid("invalid_name", "%q is not the name of a namespace: it %s", textutil.Excerpt(name), wrong)
 	}
 	return name, nil

@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/jobapi"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // DeadLetterResource returns the routes and documentation for the dead-letter queue.
@@ -58,7 +59,7 @@ func (h *Handler) deadLetterRoutes() []rest.Route {
 
 // restrictToDeadLetters narrows a filter to dead letters; the second result is false when it
 // asks for other states.
-func restrictToDeadLetters(f *job.Filter) bool {
+func restrictToDeadLetters(f *model.Filter) bool {
 	if len(f.States) == 0 {
 		f.States = []job.State{job.Failed, job.TimedOut}
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/jobapi"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/scheduler/admission"
 )
 
@@ -232,7 +233,7 @@ func (h *Handler) startOperation(w *rest.Response, r *http.Request, q *rest.Quer
 const maxCountTime = 2 * time.Second
 
 // countAndStartOperation counts the jobs that an operation is about, and records it unless it is only asked.
-func (h *Handler) countAndStartOperation(w *rest.Response, r *http.Request, c *command.StartOperation, f *job.Filter, dryRun bool) error {
+func (h *Handler) countAndStartOperation(w *rest.Response, r *http.Request, c *command.StartOperation, f *model.Filter, dryRun bool) error {
 	if err := h.Backend.CatchUp(r.Context()); err != nil {
 		return err
 	}
@@ -269,7 +270,7 @@ func (h *Handler) proposeOperation(w *rest.Response, r *http.Request, c command.
 }
 
 // readOperation reads the body of POST into c, and returns the filter.
-func (h *Handler) readOperation(w *rest.Response, r *http.Request, q *rest.Query, c *command.StartOperation) (f *job.Filter, dryRun bool, err error) {
+func (h *Handler) readOperation(w *rest.Response, r *http.Request, q *rest.Query, c *command.StartOperation) (f *model.Filter, dryRun bool, err error) {
 	dryRun = q.Boolean("dry_run", false)
 	if err := q.Err(); err != nil {
 		return nil, false, err
@@ -307,7 +308,7 @@ func (h *Handler) readOperation(w *rest.Response, r *http.Request, q *rest.Query
 
 // checkOperation says what is wrong with an operation, and narrows its filter to the states
 // for which it is meant.
-func checkOperation(c *command.StartOperation, f *job.Filter, namespace string) error {
+func checkOperation(c *command.StartOperation, f *model.Filter, namespace string) error {
 	bad := func(pointer, format string, args ...any) error {
 		return rest.InvalidField("invalid_value", pointer, fmt.Sprintf(format, args...))
 	}
@@ -326,7 +327,7 @@ func checkOperation(c *command.StartOperation, f *job.Filter, namespace string) 
 		return bad("/set", "makes no sense with %s", c.Action)
 	}
 	f.Namespace = namespace
-	if err := job.RestrictFilter(c.Action, f); err != nil {
+	if err := model.RestrictFilter(c.Action, f); err != nil {
 		return bad("/filter/state", "does not go with %s: %v", c.Action, err)
 	}
 	return nil

@@ -16,13 +16,14 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/jobapi"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/submission"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/scheduler/admission"
 )
 
 // deadLetterSelection is which dead letters a request is about, and what to do to them.
 type deadLetterSelection struct {
 	ids       []job.ID
-	filter    job.Filter
+	filter    model.Filter
 	hasIDs    bool
 	hasFilter bool
 	dryRun    bool
@@ -66,7 +67,7 @@ func (h *Handler) readSelection(w *rest.Response, r *http.Request, q *rest.Query
 				s.payload = append(job.JSON(nil), value...)
 			}
 			check := job.Spec{Type: "x", Queue: "x", MaxAttempts: 1, Payload: s.payload}
-			for _, e := range job.ValidateSpec(&check) {
+			for _, e := range model.ValidateSpec(&check) {
 				d.Fail("invalid_value", rest.FieldAt(e.Pointer, ""), "%s", e.Detail)
 			}
 		case "queue":

@@ -7,6 +7,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/jsonscan"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // MaxReasonBytes limits the reason that a client gives for an action.
@@ -69,7 +70,7 @@ func (w *Response) ReadRetention(r *http.Request) (*job.Retention, error) {
 	defer PutBuffer(b)
 	var d Decoder
 	keep := DecodeRetention(&d, FieldPath{}, jsonscan.Trim(b.Bytes()))
-	for _, f := range job.ValidateRetention(keep, "") {
+	for _, f := range model.ValidateRetention(keep, "") {
 		d.AddError("invalid_value", f)
 	}
 	return keep, d.Err()

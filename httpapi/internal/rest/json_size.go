@@ -1,10 +1,13 @@
 package rest
 
-import "github.com/orrery-io/orrery/api/job"
+import (
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+)
 
 // JobJSONSize estimates the size of a job as JSON, in bytes.
 func JobJSONSize(j *job.Job) int {
-	n := 512 + job.SpecSize(j.Spec) + len(j.PayloadBytes)/3 + len(j.Result) + len(j.ResultBytes)*4/3 + FailureJSONSize(j.Error)
+	n := 512 + model.SpecSize(j.Spec) + len(j.PayloadBytes)/3 + len(j.Result) + len(j.ResultBytes)*4/3 + FailureJSONSize(j.Error)
 	for i := range j.Attempts {
 		n += 200 + FailureJSONSize(j.Attempts[i].Error)
 	}

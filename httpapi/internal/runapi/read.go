@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
@@ -198,7 +199,7 @@ func (h *Handler) withDurableSteps(steps []job.RunStep) []job.RunStep {
 	for i := range all {
 		if s := &all[i]; s.State == job.StepRunning && s.Job != 0 {
 			if j := h.Machine.JobInMemory(s.Job); j != nil {
-				s.JobSteps = job.SummarizeSteps(j.Steps)
+				s.JobSteps = model.SummarizeSteps(j.Steps)
 			}
 		}
 	}

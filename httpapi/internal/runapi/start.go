@@ -17,6 +17,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/jsonscan"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/scheduler/runs"
 )
 
@@ -75,7 +76,7 @@ func (h *Handler) decodeRun(ctx context.Context, w *rest.Response, name string, 
 			}
 		})
 	}
-	for _, f := range job.ValidateTags(tags) {
+	for _, f := range model.ValidateTags(tags) {
 		d.AddError("invalid_value", job.FieldError{Pointer: parent + f.Pointer, Detail: f.Detail})
 	}
 	if err := d.Err(); err != nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/submission"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // scheduleFields are the fields of a schedule that a user gives.
@@ -57,12 +58,12 @@ func decodeScheduleWith(raw []byte, more []string, set func(d *rest.Decoder, p r
 	if !has && s.Workflow == "" && (len(d.FieldErrors) == 0 || d.FieldErrors[0].Pointer != "") {
 		d.Fail("missing_field", rest.FieldAt("", "template"), "is required: the job that each tick makes, such as {\"type\":\"report\"}")
 	}
-	job.NormalizeScheduleSpec(s)
+	model.NormalizeScheduleSpec(s)
 	if err := rest.MergeFieldErrors(&d, inner); err != nil {
 		return nil, err
 	}
 	if len(d.FieldErrors) == 0 {
-		for _, f := range job.ValidateScheduleSpec(s) {
+		for _, f := range model.ValidateScheduleSpec(s) {
 			d.AddError("invalid_value", f)
 		}
 	}

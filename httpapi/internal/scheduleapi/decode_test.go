@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/resttest"
 	"github.com/orrery-io/orrery/httpapi/internal/submission"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // TestScheduleFields compares what the decoder reads with what the OpenAPI document
@@ -78,7 +79,7 @@ func FuzzDecodeSchedule(f *testing.F) {
 			t.Fatalf("%q: %v", b.Bytes(), err)
 		}
 		again.Template.Payload = spec.Template.Payload // white space may go
-		if !job.ScheduleSpecsEqual(spec, again) {
+		if !model.ScheduleSpecsEqual(spec, again) {
 			t.Fatalf("%q comes back as %q", raw, b.Bytes())
 		}
 		if rest.CheckJSON("the body", patch) == nil && checkSchedulePatch(patch) == nil {

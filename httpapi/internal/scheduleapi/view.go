@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/cron"
 	"github.com/orrery-io/orrery/internal/due"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/scheduler"
 	"github.com/orrery-io/orrery/scheduler/admission"
 )
@@ -33,7 +34,7 @@ func (h *Handler) scheduleView(row *job.Schedule, now job.Time, warn bool) *api.
 	s := &api.Schedule{Schedule: *row, State: scheduleState(row), NextAt: row.Next}
 	// As its next job has them.
 	defaults := h.typeDefaults(row.Namespace, row.Template.Type)
-	s.Template.Spec = job.TemplateSpec(&row.Template, defaults)
+	s.Template.Spec = model.TemplateSpec(&row.Template, defaults)
 	if row.Template.Omitted&job.FieldFairness != 0 {
 		s.Template.FairnessKeyFrom = ""
 		if defaults != nil {

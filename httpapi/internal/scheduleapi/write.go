@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/due"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 func (h *Handler) scheduleWriteRoutes() []rest.Route {
@@ -110,7 +111,7 @@ func (h *Handler) setSchedule(w *rest.Response, r *http.Request, make scheduleSp
 			}
 			return err
 		}
-		if old != nil && request == nil && job.ScheduleSpecsEqual(&old.ScheduleSpec, spec) {
+		if old != nil && request == nil && model.ScheduleSpecsEqual(&old.ScheduleSpec, spec) {
 			// What is there is asked of the leader: this node may be behind.
 			if err := h.Backend.CatchUp(r.Context()); err != nil {
 				return err
@@ -193,7 +194,7 @@ func NewSetScheduleCommand(name string, old *job.Schedule, spec *job.ScheduleSpe
 	if err != nil {
 		return nil, err
 	}
-	if old == nil || !job.SameTickTimes(&old.ScheduleSpec, spec) {
+	if old == nil || !model.SameTickTimes(&old.ScheduleSpec, spec) {
 		c.Cursor = now
 		if old != nil {
 			c.Cursor = max(now, old.Cursor)

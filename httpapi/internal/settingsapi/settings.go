@@ -16,6 +16,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/jsonscan"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // Handler serves /v1/settings and /v1/limits/system.
@@ -36,7 +37,7 @@ func (settingsPatchSchema) Schema(huma.Registry) *huma.Schema {
 		AdditionalProperties: false,
 		Examples:             []any{map[string]any{"retention_completed": "7d", "cancel_grace": nil}},
 	}
-	for _, x := range job.AllSettings() {
+	for _, x := range model.AllSettings() {
 		s.Properties[x.Name] = &huma.Schema{Type: huma.TypeString, Nullable: true, Description: x.Doc + " " + x.Range() + "; " + x.Format(x.Default) + " when it is not set."}
 	}
 	return s
@@ -101,7 +102,7 @@ func (h *Handler) writeSettings(w *rest.Response) error {
 	w.RaiseIndex(applied)
 	w.SetRevision(row.Rev)
 	s := &api.Settings{Revision: row.Rev, UpdatedAt: row.UpdatedAt, UpdatedBy: row.UpdatedBy}
-	for _, x := range job.AllSettings() {
+	for _, x := range model.AllSettings() {
 		v, set := row.Value(x.Name)
 		if !set {
 			v = x.Default
@@ -166,7 +167,7 @@ func settingsCondition(r *http.Request) (*command.SetSettings, error) {
 // decodeSettingsPatch reads a merge patch into c.
 func decodeSettingsPatch(c *command.SetSettings, patch []byte) error {
 	d := rest.Decoder{FieldNoun: "setting"}
-	names, all := job.SettingNames(), job.AllSettings()
+	names, all := model.SettingNames(), model.AllSettings()
 	d.Object(rest.FieldPath{}, patch, names, func(n int, value []byte) {
 		x, p := &all[n], rest.FieldAt("", names[n])
 		text := string(value)
@@ -182,7 +183,7 @@ func decodeSettingsPatch(c *command.SetSettings, patch []byte) error {
 			d.Fail("invalid_value", p, "%v", err)
 			return
 		}
-		c.Set = append(c.Set, job.SettingValue{Name: x.Name, Value: v})
+		c.Set = append(c.Set, model.SettingValue{Name: x.Name, Value: v})
 	})
 	if err := d.Err(); err != nil {
 		return err

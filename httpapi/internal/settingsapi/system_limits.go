@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/httpapi/internal/operationapi"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // settingUnitSchema is what a number counts.
@@ -53,7 +54,7 @@ func (h *Handler) systemLimitRoutes() []rest.Route {
 			if _, err := rest.Negotiate(r, rest.MediaJSON); err != nil {
 				return err
 			}
-			all := slices.Concat(job.SystemLimits(), agentconn.Limits(), fsm.Bounds(), requestLimits())
+			all := slices.Concat(model.SystemLimits(), agentconn.Limits(), fsm.Bounds(), requestLimits())
 			slices.SortFunc(all, func(a, b job.SystemLimit) int { return strings.Compare(a.Name, b.Name) })
 			return w.WriteJSON(http.StatusOK, &api.SystemLimits{Limits: all})
 		},

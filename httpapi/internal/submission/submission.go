@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/jsonscan"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 var retryFields = [...]string{"backoff", "initial", "max", "multiplier", "delays", "no_jitter"}
@@ -113,7 +114,7 @@ func (s *Submission) Hash() []byte {
 	spec := s.Spec
 	spec.IdempotencyKey, spec.Traceparent = "", ""
 	spec.Batch = 0 // compared by itself
-	job.NormalizeSpec(&spec)
+	model.NormalizeSpec(&spec)
 	spec.Payload = jsonscan.Canonical(spec.Payload)
 	h := sha256.New()
 	// Rows are encoded without maps, so equal Specs have equal encodings.

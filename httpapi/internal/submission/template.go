@@ -5,6 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // DecodeTemplate decodes the job template of a schedule, batch callback or workflow step.
@@ -26,7 +27,7 @@ func DecodeStepTemplate(raw []byte) (*job.Template, []job.FieldError) {
 	if err != nil {
 		return nil, errorFields(err)
 	}
-	job.NormalizeSpec(&t.Spec)
+	model.NormalizeSpec(&t.Spec)
 	for _, x := range []struct {
 		set             bool
 		pointer, detail string
@@ -44,7 +45,7 @@ func DecodeStepTemplate(raw []byte) (*job.Template, []job.FieldError) {
 			return nil, []job.FieldError{{Pointer: x.pointer, Detail: x.detail}}
 		}
 	}
-	if wrong := job.ValidateSpec(&t.Spec); len(wrong) > 0 {
+	if wrong := model.ValidateSpec(&t.Spec); len(wrong) > 0 {
 		return nil, wrong
 	}
 	return &t, nil

@@ -5,6 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // typeDefaultFields are the fields of a submission for which a type may have a default.
@@ -27,7 +28,7 @@ func DecodeTypeDefaults(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Defa
 		named |= f.typeDefault
 		f.decode(d, rest.FieldAt(parent, f.Name), value, f.target(&s))
 	})
-	out := job.DefaultsOf(&s.Spec, named)
+	out := model.DefaultsOf(&s.Spec, named)
 	if out != nil {
 		out.FairnessKeyFrom = s.fairnessKeyFrom
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/submission"
 	"github.com/orrery-io/orrery/internal/jsonscan"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/schema"
 )
 
@@ -83,7 +84,7 @@ func decodeType(raw []byte) (*job.TypeSpec, error) {
 		}
 	})
 	if len(d.FieldErrors) == 0 {
-		for _, f := range job.ValidateTypeSpec(s) {
+		for _, f := range model.ValidateTypeSpec(s) {
 			d.AddError("invalid_value", f)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"unicode"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/trust"
 	"github.com/orrery-io/orrery/internal/wire"
 )
@@ -166,7 +167,7 @@ func (c Config) withDefaults() (Config, error) {
 	for i, q := range c.Queues {
 		name(fmt.Sprintf("Queues[%d]", i), q)
 	}
-	for _, e := range job.ValidateLabels("Labels", job.LabelsOf(c.Labels)) {
+	for _, e := range model.ValidateLabels("Labels", job.LabelsOf(c.Labels)) {
 		bad("%s %s", e.Pointer, e.Detail)
 	}
 	if c.Slots < 0 || c.Slots > job.MaxSlots {

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/coder/websocket"
-
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/sdk/go/agent"

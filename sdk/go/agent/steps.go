@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -93,7 +94,7 @@ func Step[T any](ctx context.Context, name string, fn func(ctx context.Context) 
 		}
 		return fn(ctx)
 	}
-	if wrong := job.ValidateStepName(name); wrong != "" {
+	if wrong := model.ValidateStepName(name); wrong != "" {
 		return out, Permanent(errors.New("agent: the name of a step " + wrong))
 	}
 	result, done, err := at.steps.lookup(name)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -29,7 +30,7 @@ func TestWaitStepNamesAreUnique(t *testing.T) {
 				t.Fatalf("wait %d after %.20s does not begin", n+1, before)
 			}
 			name := s.pendingSuspension().wait.Step
-			if wrong := job.ValidateStepName(name); wrong != "" {
+			if wrong := model.ValidateStepName(name); wrong != "" {
 				t.Errorf("%q %s", name, wrong)
 			}
 			done = append(done, wire.CompletedStep{Name: name})

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -87,7 +88,7 @@ func encodeTwin(fields any) (job.JSON, error) {
 	if err != nil {
 		return nil, fmt.Errorf("agent: encode what the twin reports: %w", err)
 	}
-	if wrong := job.ValidateTwinState(state); wrong != "" {
+	if wrong := model.ValidateTwinState(state); wrong != "" {
 		return nil, errors.New("agent: what the twin reports " + wrong)
 	}
 	return state, nil

@@ -8,11 +8,10 @@ import (
 	"path/filepath"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
-
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/internal/yamldoc"
+	"go.yaml.in/yaml/v3"
 )
 
 // CaseFile is a file of cases.

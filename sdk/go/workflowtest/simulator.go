@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
@@ -224,7 +225,7 @@ func (m *Simulator) advance(r *simulatedRun) {
 		m.wake(row.ID)
 		return
 	}
-	next := job.ApplyTransition(row, &t.RunTransition)
+	next := model.ApplyTransition(row, &t.RunTransition)
 	r.row = next
 	for i := range t.Items {
 		r.setItem(t.Items[i].Step, t.Items[i].Item, &t.Items[i])
@@ -514,7 +515,7 @@ func (r *simulatedRun) Items(step string, state job.RunStepState, from int64, n 
 
 // Item implements workflow.World.
 func (r *simulatedRun) Item(step string, item int64) *job.RunItem {
-	if list := r.lists[step]; item == job.ListItem && list != nil {
+	if list := r.lists[step]; item == model.ListItem && list != nil {
 		return &job.RunItem{Output: list}
 	}
 	return r.items[step][item]

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -132,7 +133,7 @@ func (r *Runner) finishAttempt(e *tickEntry, result *wire.Result) {
 // nextRetry counts an outcome, and returns whether there is another attempt, and after how long. Lost
 // and snoozed attempts are bounded as in a cluster with the default settings.
 func (e *tickEntry) nextRetry(result *wire.Result) (job.Duration, bool) {
-	bounds := (*job.SettingsRow)(nil).Settings()
+	bounds := (*model.SettingsRow)(nil).Settings()
 	switch outcome := result.Outcome; {
 	case outcome == job.OutcomeCompleted.String():
 		return 0, false

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -285,7 +286,7 @@ func TestRunner(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				b := &runnerFixture{t: t, startedAt: now(), row: job.Schedule{ID: 7, Name: "s"}}
 				b.row.Expressions, b.row.Template.Type = []string{"* * * * *"}, "t"
-				job.NormalizeScheduleSpec(&b.row.ScheduleSpec)
+				model.NormalizeScheduleSpec(&b.row.ScheduleSpec)
 				b.cfg = Config{
 					Dir: t.TempDir(), MaxBytes: 1 << 20, Slots: 4, Execute: b.execute, Send: b.send,
 					SupersededCause: errors.New("superseded"), Log: slog.New(slog.DiscardHandler),

@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/cron"
 	"github.com/orrery-io/orrery/internal/due"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -179,7 +180,7 @@ func (r *Runner) upsertSchedule(row *job.Schedule, sent job.Time) error {
 		return nil
 	}
 	s.Cursor = max(s.Cursor, row.Cursor) // the folder may be an old copy
-	changed := !job.SameTickTimes(&s.Row.ScheduleSpec, &row.ScheduleSpec)
+	changed := !model.SameTickTimes(&s.Row.ScheduleSpec, &row.ScheduleSpec)
 	if changed {
 		for _, t := range due.SkippedRange(s.rule, s.decidedThrough(), sent, job.TickChanged, "the schedule got other times before it fired") {
 			if err := r.enqueue(s, t); err != nil {

@@ -1,0 +1,41 @@
+package model
+
+import "github.com/orrery-io/orrery/api/job"
+
+//go:generate go run ../../internal/msgpgen constraints.go
+
+//msgp:ignore ConstraintKey
+
+// Constraints are the keys by which a job shares limits and turns with others.
+type Constraints struct {
+	Concurrency []job.Concurrency `msg:"c,omitempty"`
+	Rate        []job.Rate        `msg:"r,omitempty"`
+	// Fairness is the tenant whose turns the job takes.
+	Fairness string `msg:"f,omitempty"`
+	// Requires selects the agents that may have the job; "" is all.
+	Requires string `msg:"q,omitempty"`
+	// Placement says which of them gets it; "" is the least loaded.
+	Placement string `msg:"p,omitempty"`
+}
+
+// ConstraintKey is claims as one text, by which jobs are grouped: those with equal claims, of
+// one queue and type, wait in one line. "" is none.
+type ConstraintKey string
+
+// ConstraintKeyOf returns the encoded scheduling constraints of a job, or "" if it has none.
+func ConstraintKeyOf(s *job.Spec) ConstraintKey {
+	if len(s.Concurrency) == 0 && len(s.Rate) == 0 && s.FairnessKey == "" && s.Requires == "" && s.Placement == "" {
+		return ""
+	}
+	c := Constraints{s.Concurrency, s.Rate, s.FairnessKey, s.Requires, s.Placement}
+	b, _ := c.MarshalMsg(make([]byte, 0, 64)) // there is nothing in it that can't be encoded
+	return ConstraintKey(b)
+}
+
+// Constraints is the reverse of Spec.ConstraintKey.
+func (k ConstraintKey) Constraints() (c Constraints, err error) {
+	if k != "" {
+		_, err = c.UnmarshalMsg([]byte(k))
+	}
+	return c, err
+}

@@ -1,0 +1,137 @@
+package model
+
+import (
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// fullFilter has a value in every field.
+func fullFilter() Filter {
+	return Filter{
+		States: []job.State{job.Failed, job.TimedOut}, Queues: []string{"a", "b/c"}, Types: []string{"mail.send"}, Tags: []string{"red", "blue & green"},
+		Agents: []string{"x@y"}, Metadata: job.Labels{{Key: "a.b", Value: "1 + 1 = 2"}, {Key: "env", Value: ""}}, CorrelationID: "a,b",
+		CreatedAfter: 1_700_000_000_000, CreatedBefore: 1_700_000_000_001, FinishedAfter: 1_700_000_000_002, FinishedBefore: 1_700_000_000_003,
+		ErrorKinds: []string{"exit"}, ErrorGroup: "0123456789ab", Schedules: []string{"nightly"}, Batches: []job.ID{7, 8}, Text: "50 % off, now",
+	}
+}
+
+func TestFilterStringRoundTrip(t *testing.T) {
+	every := fullFilter()
+	v := reflect.ValueOf(every)
+	for i := range v.NumField() {
+		if name := v.Type().Field(i).Name; v.Field(i).IsZero() && name != "Namespace" {
+			t.Errorf("%s is not in the test", name)
+		}
+	}
+	for _, f := range []Filter{{}, every, {States: []job.State{job.Pending}}} {
+		text := f.String()
+		got, err := ParseFilter(text)
+		if err != nil || !reflect.DeepEqual(got, f) {
+			t.Errorf("%q gives %+v, %v, want %+v", text, got, err, f)
+		}
+	}
+	f := Filter{States: []job.State{job.Failed, job.TimedOut}, Types: []string{"mail.send"}}
+	if got := f.String(); got != "state=failed,timed_out&type=mail.send" {
+		t.Errorf("got %q", got)
+	}
+	for _, text := range []string{"state=x", "state=failed&color=red", "type=a&type=b", "created_after=yesterday", "%"} {
+		if _, err := ParseFilter(text); err == nil || !strings.HasPrefix(err.Error(), "filter") {
+			t.Errorf("%q gives the error %v", text, err)
+		}
+	}
+}
+
+func TestFilter_Matches(t *testing.T) {
+	j := &job.Job{
+		Namespace: "n", State: job.Failed, CreatedAt: 10, FinishedAt: 20, Agent: "a1", Schedule: "s", ErrorGroup: "g",
+		Spec:  &job.Spec{Type: "t", Queue: "q", Tags: []string{"red", "blue"}, Metadata: job.Labels{{Key: "env", Value: "Prod"}}, CorrelationID: "c", Payload: job.JSON(`{"to":"Ann"}`)},
+		Error: &job.Failure{Kind: "exit", Message: "Printer on fire"},
+	}
+	fits := []Filter{
+		{},
+		{States: []job.State{job.Pending, job.Failed}},
+		{Queues: []string{"x", "q"}, Types: []string{"t"}, Agents: []string{"a1"}, Schedules: []string{"s"}, ErrorKinds: []string{"exit"}, ErrorGroup: "g", CorrelationID: "c"},
+		{Tags: []string{"blue", "red"}},
+		{Metadata: job.Labels{{Key: "env", Value: "Prod"}}},
+		{CreatedAfter: 10, CreatedBefore: 11, FinishedAfter: 20, FinishedBefore: 21},
+		{Text: "ON FIRE"},
+		{Text: "ann"},
+		{Text: "prod"},
+	}
+	others := []Filter{
+		{States: []job.State{job.Pending}},
+		{Queues: []string{"x"}},
+		{Types: []string{"x"}},
+		{Agents: []string{"x"}},
+		{Schedules: []string{"x"}},
+		{ErrorKinds: []string{"x"}},
+		{ErrorGroup: "x"},
+		{CorrelationID: "x"},
+		{Tags: []string{"red", "green"}},
+		{Metadata: job.Labels{{Key: "env", Value: "prod"}}},
+		{CreatedAfter: 11},
+		{CreatedBefore: 10},
+		{FinishedAfter: 21},
+		{FinishedBefore: 20},
+		{Text: "water"},
+	}
+	for i, list := range [][]Filter{fits, others} {
+		for _, f := range list {
+			f.Namespace = "n"
+			if got := f.Matches(j); got != (i == 0) {
+				t.Errorf("%q matches: %t", f.String(), got)
+			}
+		}
+	}
+	if f := new(Filter); f.Matches(j) {
+		t.Error("a job of another namespace matches")
+	}
+	open := &job.Job{Spec: new(job.Spec), State: job.Pending}
+	if f := (Filter{FinishedBefore: 100}); f.Matches(open) {
+		t.Error("a job that has not ended has ended before")
+	}
+}
+
+func TestRestrictFilter(t *testing.T) {
+	for a := job.BulkCancel; a <= job.BulkSet; a++ {
+		var f Filter
+		if err := RestrictFilter(a, &f); err != nil || len(f.States) == 0 {
+			t.Errorf("%s: %v, %v", a, f.States, err)
+		}
+	}
+	f := Filter{States: []job.State{job.Failed, job.Running}}
+	if err := RestrictFilter(job.BulkRetry, &f); err == nil || err.Error() != "a job that is running cannot be retried" {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestChange(t *testing.T) {
+	if c := (job.Change{}); !c.IsZero() || len(ValidateChange(&c)) > 0 {
+		t.Errorf("the zero change: %v", ValidateChange(&c))
+	}
+	tests := []struct {
+		name    string
+		c       job.Change
+		pointer string // of the only fault
+	}{
+		{"a priority", job.Change{Priority: new(0)}, ""},
+		{"a priority that is too high", job.Change{Priority: new(10)}, "/priority"},
+		{"a queue", job.Change{Queue: "mail"}, ""},
+		{"no name of a queue", job.Change{Queue: "a b"}, "/queue"},
+		{"a payload", job.Change{Payload: job.JSON(`1`)}, ""},
+		{"two payloads", job.Change{Payload: job.JSON(`1`), PayloadBytes: []byte{1}}, "/payload_bytes"},
+		{"two times", job.Change{RunAt: 1, Delay: 1}, "/delay"},
+		{"a delay back", job.Change{Delay: -1}, "/delay"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			errs := ValidateChange(&tt.c)
+			if tt.c.IsZero() || (tt.pointer == "") != (len(errs) == 0) || len(errs) > 0 && errs[0].Pointer != tt.pointer {
+				t.Errorf("got %v", errs)
+			}
+		})
+	}
+}

@@ -1,0 +1,13 @@
+package model
+
+import "github.com/orrery-io/orrery/api/job"
+
+//go:generate go run ../../internal/msgpgen log_chunk.go
+
+//msgp:replace job.Fence with:uint64
+
+// LogChunk is what is stored of a log at once: consecutive lines of one attempt.
+type LogChunk struct {
+	Fence job.Fence     `json:"fence" msg:"f"`
+	Lines []job.LogLine `json:"lines" msg:"l"`
+}

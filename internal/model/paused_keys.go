@@ -1,0 +1,70 @@
+package model
+
+import (
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// PausedKeys are the keys of limits that are paused, in all namespaces. The zero value is
+// none.
+type PausedKeys struct {
+	exact    map[job.Key]*job.Limit
+	patterns []*job.Limit
+}
+
+// PausedKeysOf finds them among all limits, in the order of which patterns come before others.
+func PausedKeysOf(limits []*job.Limit) (p PausedKeys) {
+	for _, l := range limits {
+		_, pattern := l.Pattern()
+		switch {
+		case l.Paused == nil:
+		case pattern:
+			p.patterns = append(p.patterns, l)
+		default:
+			if p.exact == nil {
+				p.exact = make(map[job.Key]*job.Limit)
+			}
+			p.exact[l.ID()] = l
+		}
+	}
+	return p
+}
+
+// Empty reports whether nothing is paused.
+func (p *PausedKeys) Empty() bool { return len(p.exact)+len(p.patterns) == 0 }
+
+// ForKey returns the limit by which a key is paused, nil when it isn't.
+func (p *PausedKeys) ForKey(key job.Key) *job.Limit {
+	if l := p.exact[key]; l != nil || len(p.patterns) == 0 {
+		return l
+	}
+	namespace, name := key.Split()
+	for _, l := range p.patterns {
+		if prefix, _ := l.Pattern(); l.Namespace == namespace && strings.HasPrefix(name, prefix) {
+			return l
+		}
+	}
+	return nil
+}
+
+// ForSpec returns a limit by which a job is paused that names its key, nil when there is none.
+func (p *PausedKeys) ForSpec(namespace string, s *job.Spec) *job.Limit {
+	if p.Empty() {
+		return nil
+	}
+	for i := range s.Concurrency {
+		if l := p.ForKey(job.KeyOf(namespace, s.Concurrency[i].Key)); l != nil {
+			return l
+		}
+	}
+	for i := range s.Rate {
+		if l := p.ForKey(job.KeyOf(namespace, s.Rate[i].Key)); l != nil {
+			return l
+		}
+	}
+	if s.FairnessKey == "" {
+		return nil
+	}
+	return p.ForKey(job.KeyOf(namespace, s.FairnessKey))
+}

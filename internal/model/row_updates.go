@@ -1,0 +1,133 @@
+package model
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// CopyRelations returns a copy of the job's relations, to be edited and passed to SetRelations.
+func CopyRelations(j *job.Job) job.Relations {
+	if j.Relations == nil {
+		return job.Relations{}
+	}
+	return *j.Relations
+}
+
+// SetRelations stores a job's relations in canonical form, in which empty values are nil.
+func SetRelations(j *job.Job, t job.Relations) {
+	if len(t.Dependents) == 0 {
+		t.Dependents = nil
+	}
+	if len(t.AwaitingRetry) == 0 {
+		t.AwaitingRetry = nil
+	}
+	if j.Relations = nil; t.DedupKey != "" || t.Dependents != nil || t.AwaitingRetry != nil {
+		j.Relations = &t
+	}
+}
+
+// CopySteps returns a copy of a job's steps whose lists may be appended to.
+func CopySteps(j *job.Job) *job.Steps {
+	if j.Steps == nil {
+		return new(job.Steps)
+	}
+	s := *j.Steps
+	s.Done, s.Signals = slices.Clip(s.Done), slices.Clip(s.Signals)
+	return &s
+}
+
+// StepsWithoutResults returns a copy of the steps without their results and signals, or nil if
+// there are no steps.
+func StepsWithoutResults(s *job.Steps) *job.Steps {
+	if s == nil || len(s.Done) == 0 && s.Wait == nil {
+		return nil
+	}
+	shown := &job.Steps{Done: slices.Clone(s.Done), Wait: s.Wait}
+	for i := range shown.Done {
+		shown.Done[i].Result = nil
+	}
+	return shown
+}
+
+const (
+	// maxSummaryBytes limits the size of a Summary, in bytes. A run has one for each of its jobs.
+	maxSummaryBytes = 4 << 10
+	// stepOverhead is the approximate size of a step in JSON, apart from its name and result.
+	stepOverhead = 48
+)
+
+// SummarizeSteps is like StepsWithoutResults, but keeps only the latest steps, about 70 of them.
+func SummarizeSteps(s *job.Steps) *job.Steps {
+	if s == nil {
+		return nil
+	}
+	from := len(s.Done)
+	for size := 0; from > 0; from-- {
+		if size += stepOverhead + len(s.Done[from-1].Name); size > maxSummaryBytes {
+			break
+		}
+	}
+	return StepsWithoutResults(&job.Steps{Done: s.Done[from:], Wait: s.Wait})
+}
+
+// CopyOperatorSettings copies the server labels, cordon and pending order from another version of
+// the agent.
+func CopyOperatorSettings(a *job.Agent, by *job.Agent) {
+	a.ServerLabels, a.Cordoned, a.Order = by.ServerLabels, by.Cordoned, by.Order
+}
+
+// AppendAgentHistory returns the history with one more change.
+func AppendAgentHistory(history []job.AgentChange, c job.AgentChange) []job.AgentChange {
+	kept := history[max(0, len(history)+1-job.MaxAgentHistory):]
+	return append(append(make([]job.AgentChange, 0, len(kept)+1), kept...), c)
+}
+
+// AddWorkflowVersion advances w.Version to the next number that is at least base.
+func AddWorkflowVersion(w *job.Workflow, base int) {
+	next := max(w.Version+1, base)
+	if next > w.Version+1 {
+		w.Gaps = append(slices.Clip(w.Gaps), job.VersionGap{After: w.Version, Next: next})
+	}
+	w.Version = next
+}
+
+// CountRun adds n to the counter that includes r, if there is one.
+func CountRun(w *job.Workflow, r *job.Run, n int64) {
+	switch {
+	case r.Parent == nil:
+		w.Runs[r.State] += n
+	case !r.State.Ended():
+		w.OpenChildren += n
+	}
+}
+
+// MinSchemaVersion returns the lowest schema version that supports every field set in the spec.
+func MinSchemaVersion(s *job.Spec) int {
+	if s.Placement != "" {
+		return 11
+	}
+	if s.Batch != 0 || s.Deduplicates() || s.Deferred() || len(s.Concurrency)+len(s.Rate) > 0 || s.FairnessKey != "" || s.Requires != "" {
+		return 6
+	}
+	return 1
+}
+
+// TruncateReason truncates reason to MaxShortReason bytes, at a character boundary.
+func TruncateReason(reason string) string {
+	const ellipsis = "…"
+	if len(reason) <= job.MaxShortReason {
+		return reason
+	}
+	return strings.ToValidUTF8(reason[:job.MaxShortReason-len(ellipsis)], "") + ellipsis
+}
+
+// nilIfEmpty returns nil for an empty list. A row has no other: an empty one is encoded and read back as nil, which is
+// not encoded, so nodes would differ by whether they had kept the row in memory.
+func nilIfEmpty[T any](list []T) []T {
+	if len(list) == 0 {
+		return nil
+	}
+	return list
+}

@@ -1,0 +1,19 @@
+package model
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+func TestSummaryKeepsTheLatestSteps(t *testing.T) {
+	var s job.Steps
+	for i := range job.MaxSteps {
+		s.Done = append(s.Done, job.Step{Name: fmt.Sprint("step-", i), Result: job.JSON("1")})
+	}
+	got := SummarizeSteps(&s)
+	if last := got.Done[len(got.Done)-1]; len(got.Done) < 60 || stepSummarySize(got) > maxSummaryBytes || last.Name != "step-999" || last.Result != nil {
+		t.Errorf("the summary has %d steps and %d bytes, and ends with %+v", len(got.Done), stepSummarySize(got), last)
+	}
+}

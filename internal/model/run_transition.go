@@ -1,0 +1,90 @@
+package model
+
+import (
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+//go:generate go run ../../internal/msgpgen run_transition.go
+
+//msgp:replace job.JSON with:[]byte
+
+// RunTransition is what was decided for a run after it had been looked at: its part of what changes.
+// What it begins and stops stands beside it.
+type RunTransition struct {
+	// Consumed is how many messages of the inbox the turn has taken.
+	Consumed int           `msg:"n,omitempty"`
+	Status   job.RunStatus `msg:"h"`
+	// Steps are those that are new or changed, and replace those of the same id. One without a
+	// state is forgotten.
+	Steps []job.RunStep `msg:"s,omitempty"`
+	// Items are those that have ended.
+	Items []job.RunItem `msg:"i,omitempty"`
+	// Lists holds one item list for each foreach step that starts in this transition or had none stored.
+	Lists []ItemList `msg:"l,omitempty"`
+	// Ended means that the run has ended with this turn, maybe once more: whoever waits for it is told.
+	Ended bool `msg:"e,omitempty"`
+}
+
+// ApplyTransition returns a copy of the run with the transition applied.
+func ApplyTransition(r *job.Run, t *RunTransition) *job.Run {
+	next := new(*r)
+	next.TransitionCount++
+	next.RunStatus = t.Status
+	next.Inbox = nilIfEmpty(slices.Clone(r.Inbox[min(t.Consumed, len(r.Inbox)):]))
+	if len(t.Steps) == 0 {
+		return next
+	}
+	next.Steps = slices.Grow(slices.Clone(r.Steps), len(t.Steps))
+	find := next.StepFinder(len(t.Steps)) // stays valid: a transition lists each step once, and the capacity suffices
+	for i := range t.Steps {
+		if old := find(t.Steps[i].ID); old != nil {
+			*old = t.Steps[i]
+		} else {
+			next.Steps = append(next.Steps, t.Steps[i])
+		}
+	}
+	next.Steps = nilIfEmpty(slices.DeleteFunc(next.Steps, func(s job.RunStep) bool { return s.Cleared() }))
+	return next
+}
+
+// WakeImmediately is the Wake of a run that waits for nothing. It has passed by every clock, which the time of its
+// last turn may not have: the clock may have been set back since, or be another leader's.
+const WakeImmediately job.Time = 1
+
+// ItemList is the JSON array that the expression of a foreach step produced when the step started.
+//
+// It is stored as the Output of the step's RunItem number ListItem, which has no state. It is not
+// part of the RunStep, because every transition of the loop writes that to the log again.
+type ItemList struct {
+	Step  string   `msg:"s"`
+	Items job.JSON `msg:"i"`
+}
+
+// ListItem is the number of the RunItem that stores an ItemList. Real items count from 1.
+const ListItem = 0
+
+// SpillRef identifies the RunItem whose Output is the payload of a spilled inbox message. A run
+// is stored as one row, so it cannot hold the outputs of thousands of steps that finish together.
+// The row is deleted when the message is consumed.
+func SpillRef(run job.ID, spilled int64) job.StepRef { return job.StepRef{Run: run, Item: spilled} }
+
+// RetryCancelled reports whether a retry of the run was canceled while it waited for the run's
+// concurrency key. Such a retry is discarded.
+func RetryCancelled(r *job.Run) bool {
+	if r.Key == "" || !r.State.Ended() || r.State == job.RunCompleted || r.HasMessage(job.RunAdmit) {
+		return false
+	}
+	retried, cancelled := false, false
+	for i := range r.Inbox {
+		switch r.Inbox[i].Kind {
+		case job.RunRetry:
+			retried, cancelled = true, false
+		case job.RunCancel:
+			cancelled = retried
+		default:
+		}
+	}
+	return cancelled
+}

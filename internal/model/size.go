@@ -1,0 +1,123 @@
+package model
+
+import "github.com/orrery-io/orrery/api/job"
+
+// stringOverhead is the size of a string header, which is also about what a list entry needs in JSON.
+const stringOverhead = 16
+
+func stringsSize(list []string) (n int) {
+	for _, s := range list {
+		n += stringOverhead + len(s)
+	}
+	return n
+}
+
+// SpecSize estimates the bytes of all variable-length fields of the spec.
+func SpecSize(s *job.Spec) int {
+	n := len(s.Type) + len(s.Queue) + len(s.Payload) + len(s.PayloadBytes) + len(s.CorrelationID) + len(s.IdempotencyKey) +
+		len(s.FairnessKey) + len(s.Requires) + len(s.Placement) + 8*len(s.Retry.Delays) + stringsSize(s.Tags) + stringsSize(s.KeyExpressions)
+	for i := range s.Metadata {
+		n += 2*stringOverhead + len(s.Metadata[i].Key) + len(s.Metadata[i].Value)
+	}
+	for i := range s.Concurrency {
+		n += 64 + len(s.Concurrency[i].Key)
+	}
+	for i := range s.Rate {
+		n += 64 + len(s.Rate[i].Key)
+	}
+	if s.Unique != nil {
+		n += stringsSize(s.Unique.By)
+	}
+	if s.DependsOn != nil {
+		n += 8 * len(s.DependsOn.Jobs)
+	}
+	return n
+}
+
+// JobHistorySize estimates the bytes of the variable-length fields that a job acquires after its
+// submission. It omits the checkpoint and the dependents.
+func JobHistorySize(j *job.Job) int {
+	n := len(j.Result) + len(j.ResultBytes) + len(j.CancelReason) + failureSize(j.Error) + 8*(len(j.WaitingFor)+len(j.EventIndexes))
+	for i := range j.Attempts {
+		at := &j.Attempts[i]
+		n += 100 + len(at.Agent) + len(at.Node) + failureSize(at.Error)
+	}
+	if j.Progress != nil {
+		n += len(j.Progress.Message)
+	}
+	if j.Paused != nil {
+		n += len(j.Paused.Reason)
+	}
+	if j.Steps != nil {
+		n += 200 + 80*(len(j.Steps.Done)+len(j.Steps.Signals)) + StepsSize(j.Steps)
+	}
+	if j.Collected != nil {
+		n += j.Collected.Bytes + 24*len(j.Collected.Payloads)
+	}
+	return n
+}
+
+func failureSize(f *job.Failure) int {
+	if f == nil {
+		return 0
+	}
+	return len(f.Kind) + len(f.Message) + len(f.Stack)
+}
+
+// RunErrorSize returns the bytes of the error's strings, or zero if e is nil.
+func RunErrorSize(e *job.RunError) int {
+	if e == nil {
+		return 0
+	}
+	return len(e.Step) + len(e.Kind) + len(e.Message)
+}
+
+// RunMessageSize returns the bytes of the message's variable-length fields.
+func RunMessageSize(m *job.RunMessage) int {
+	return len(m.By) + len(m.Step) + len(m.Name) + len(m.Payload) + len(m.Text) + RunErrorSize(m.Error) + stepSummarySize(m.JobSteps)
+}
+
+// RunStepSize returns the bytes of the step's variable data, which count toward MaxRunSize.
+func RunStepSize(s *job.RunStep) int {
+	n := len(s.Output) + len(s.Reason) + stepSummarySize(s.JobSteps)
+	if s.Error != nil {
+		n += len(s.Error.Message)
+	}
+	if s.Loop != nil {
+		n += len(s.Loop.Targets)
+	}
+	for i := range s.Votes {
+		n += len(s.Votes[i].By) + len(s.Votes[i].Reason) + len(s.Votes[i].Form)
+	}
+	return n
+}
+
+// SignalBytes returns the size of the payloads of the signals that no step has waited for yet.
+func SignalBytes(h *job.RunStatus) (n int) {
+	for i := range h.Signals {
+		n += len(h.Signals[i].Payload)
+	}
+	return n
+}
+
+// StepsSize returns the bytes of the names, results and signal payloads in s, which may be nil.
+func StepsSize(s *job.Steps) (n int) {
+	if s == nil {
+		return 0
+	}
+	for i := range s.Done {
+		n += len(s.Done[i].Name) + len(s.Done[i].Result)
+	}
+	for i := range s.Signals {
+		n += len(s.Signals[i].Name) + len(s.Signals[i].Payload)
+	}
+	return n
+}
+
+// stepSummarySize returns the size in bytes of a result of SummarizeSteps.
+func stepSummarySize(s *job.Steps) int {
+	if s == nil {
+		return 0
+	}
+	return StepsSize(s) + stepOverhead*len(s.Done)
+}

@@ -1,0 +1,67 @@
+package model
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// TestSystemLimitsListEveryMaximum proves that no constant that bounds something is missing in the list, and that
+// names are there once.
+func TestSystemLimitsListEveryMaximum(t *testing.T) {
+	source, err := os.ReadFile("system_limit_table.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	constants := maxConstantNames(t)
+	if len(constants) < 20 {
+		t.Fatalf("found only %q", constants)
+	}
+	for _, name := range constants {
+		if !strings.Contains(string(source), name+",") && !strings.Contains(string(source), name+")") {
+			t.Errorf("%s has no line in SystemLimits", name)
+		}
+	}
+	var names []string
+	for _, b := range SystemLimits() {
+		if b.Value <= 0 || !strings.HasSuffix(b.Description, ".") || slices.Contains(names, b.Name) {
+			t.Errorf("%+v", b)
+		}
+		names = append(names, b.Name)
+	}
+}
+
+// maxConstantNames are the exported constants of package job whose names begin with Max.
+func maxConstantNames(t *testing.T) (names []string) {
+	t.Helper()
+	files, err := filepath.Glob("../../api/job/*.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, file := range files {
+		if strings.HasSuffix(file, "_test.go") {
+			continue
+		}
+		f, err := parser.ParseFile(token.NewFileSet(), file, nil, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, d := range f.Decls {
+			if g, ok := d.(*ast.GenDecl); ok && g.Tok == token.CONST {
+				for _, s := range g.Specs {
+					for _, id := range s.(*ast.ValueSpec).Names {
+						if strings.HasPrefix(id.Name, "Max") {
+							names = append(names, id.Name)
+						}
+					}
+				}
+			}
+		}
+	}
+	return names
+}

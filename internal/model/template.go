@@ -1,0 +1,115 @@
+package model
+
+import (
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// InstantiateTemplate returns the spec of the job that a template creates at now. defaults are
+// those of the job's type and may be nil.
+func InstantiateTemplate(t *job.Template, now job.Time, defaults *job.Defaults) job.Spec {
+	s := TemplateSpec(t, defaults)
+	ResolveDelays(&s, now, t.Delay, t.ExpiresIn)
+	if slices.ContainsFunc(s.Concurrency, func(c job.Concurrency) bool { return c.KeyFrom != "" }) {
+		s.Concurrency = slices.Clone(s.Concurrency)
+		for i := range s.Concurrency {
+			moveKeyExpression(&s, &s.Concurrency[i].KeyFrom)
+		}
+	}
+	if slices.ContainsFunc(s.Rate, func(r job.Rate) bool { return r.KeyFrom != "" }) {
+		s.Rate = slices.Clone(s.Rate)
+		for i := range s.Rate {
+			moveKeyExpression(&s, &s.Rate[i].KeyFrom)
+		}
+	}
+	if t.FairnessKeyFrom != "" && s.FairnessKey == t.FairnessKey {
+		s.KeyExpressions = append(s.KeyExpressions, t.FairnessKeyFrom)
+	}
+	return s
+}
+
+// moveKeyExpression moves an expression, unless it is empty, to s.KeyExpressions.
+func moveKeyExpression(s *job.Spec, text *string) {
+	if *text != "" {
+		s.KeyExpressions, *text = append(s.KeyExpressions, *text), ""
+	}
+}
+
+// ResolveDelays sets s.RunAt and s.ExpiresAt relative to now. A zero duration leaves its field
+// unchanged.
+func ResolveDelays(s *job.Spec, now job.Time, delay, expiresIn job.Duration) {
+	if delay > 0 {
+		s.RunAt = now.Add(delay)
+	}
+	if expiresIn > 0 {
+		s.ExpiresAt = now.Add(expiresIn)
+	}
+}
+
+// TemplateSpec returns the template's spec with the type's defaults applied. defaults may be nil.
+// It omits a default limit whose key expression was added to the type after the template was saved.
+func TemplateSpec(t *job.Template, defaults *job.Defaults) job.Spec {
+	s := t.Spec
+	if t.Omitted&job.FieldConcurrency != 0 {
+		s.Concurrency = nil
+	}
+	if t.Omitted&job.FieldRate != 0 {
+		s.Rate = nil
+	}
+	if t.Omitted&job.FieldFairness != 0 {
+		s.FairnessKey = ""
+	}
+	if defaults == nil {
+		return s
+	}
+	ApplyDefaults(defaults, &s, t.Omitted)
+	if t.Omitted&job.FieldConcurrency != 0 {
+		s.Concurrency = withResolvedKeys(s.Concurrency, func(c *job.Concurrency) (string, *string) { return c.KeyFrom, &c.Key }, t)
+	}
+	if t.Omitted&job.FieldRate != 0 {
+		s.Rate = withResolvedKeys(s.Rate, func(r *job.Rate) (string, *string) { return r.KeyFrom, &r.Key }, t)
+	}
+	if t.Omitted&job.FieldFairness != 0 && defaults.FairnessKeyFrom != "" {
+		s.FairnessKey = resolvedKey(t, defaults.FairnessKeyFrom)
+	}
+	return s
+}
+
+// withResolvedKeys returns limits with the keys that their expressions gave, without those of which that
+// is not known.
+func withResolvedKeys[T any](list []T, key func(*T) (from string, to *string), t *job.Template) []T {
+	if !slices.ContainsFunc(list, func(x T) bool { from, _ := key(&x); return from != "" }) {
+		return list
+	}
+	var done []T
+	for _, x := range list {
+		from, to := key(&x)
+		if from != "" {
+			*to = resolvedKey(t, from)
+		}
+		if *to != "" {
+			done = append(done, x)
+		}
+	}
+	return done
+}
+
+// resolvedKey returns the key that an expression produced when the template was saved, or "" if the
+// template does not have that expression.
+func resolvedKey(t *job.Template, text string) string {
+	for i := range t.Concurrency {
+		if t.Concurrency[i].KeyFrom == text {
+			return t.Concurrency[i].Key
+		}
+	}
+	for i := range t.Rate {
+		if t.Rate[i].KeyFrom == text {
+			return t.Rate[i].Key
+		}
+	}
+	if t.FairnessKeyFrom == text {
+		return t.FairnessKey
+	}
+	return ""
+}

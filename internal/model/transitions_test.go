@@ -1,0 +1,101 @@
+package model
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+func TestStateTable(t *testing.T) {
+	t.Parallel()
+	t.Run("every state is left by something, and ended states only by people or retention", func(t *testing.T) {
+		t.Parallel()
+		for _, s := range job.States {
+			if len(stateTransitions[s]) == 0 {
+				t.Errorf("%s can never be left", s)
+			}
+			for _, a := range Actions {
+				if !s.Terminal() || !ActionAllowed(s, a) {
+					continue
+				}
+				if a != ActRetry && a != ActRedrive && a != ActDelete {
+					t.Errorf("%s has ended and still can be %s", s, a)
+				}
+			}
+		}
+	})
+	t.Run("only dead letters are redriven", func(t *testing.T) {
+		t.Parallel()
+		for _, s := range job.States {
+			if ActionAllowed(s, ActRedrive) != s.DeadLetter() {
+				t.Errorf("%s: redrive accepted %v", s, ActionAllowed(s, ActRedrive))
+			}
+		}
+	})
+	t.Run("only pending jobs are dispatched", func(t *testing.T) {
+		t.Parallel()
+		for _, s := range job.States {
+			if ActionAllowed(s, ActDispatch) != (s == job.Pending) {
+				t.Errorf("%s: dispatch accepted %v", s, ActionAllowed(s, ActDispatch))
+			}
+		}
+	})
+	t.Run("what is refused says the state", func(t *testing.T) {
+		t.Parallel()
+		if got := WrongStateError(7, job.Completed, ActCancel).Error(); got != "job 7 is completed and cannot be cancelled" {
+			t.Fatal(got)
+		}
+	})
+}
+
+func TestStates(t *testing.T) {
+	tests := []struct {
+		state job.State
+		// want has the accepted actions, each with the states that may follow.
+		want string
+	}{
+		{job.Scheduled, "made ready→pending cancelled→cancelled expired→expired retried→pending promoted→pending " +
+			"replaced→scheduled|pending abandoned→failed paused→scheduled resumed→scheduled|pending changed→scheduled|pending"},
+		{job.Pending, "dispatched→dispatched cancelled→cancelled expired→expired replaced→scheduled|pending paused→scheduled changed→scheduled|pending"},
+		{job.Dispatched, "started→running reported on→dispatched completed→completed failed→scheduled|pending|failed " +
+			"timed out→scheduled|pending|timed_out lost→scheduled|pending|failed|cancelled revoked→pending|cancelled " +
+			"cancelled→dispatched confirmed as cancelled→cancelled snoozed→scheduled"},
+		{job.Running, "reported on→running completed→completed failed→scheduled|pending|failed " +
+			"timed out→scheduled|pending|timed_out lost→scheduled|pending|failed|cancelled revoked→pending|cancelled " +
+			"cancelled→running confirmed as cancelled→cancelled snoozed→scheduled"},
+		{job.Completed, "deleted→gone"},
+		{job.Failed, "retried→scheduled|pending redriven→scheduled|pending deleted→gone"},
+		{job.TimedOut, "retried→scheduled|pending redriven→scheduled|pending deleted→gone"},
+		{job.Cancelled, "retried→scheduled|pending deleted→gone"},
+		{job.Expired, "retried→scheduled|pending deleted→gone"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.state.String(), func(t *testing.T) {
+			var got []string
+			for _, a := range Actions {
+				var next []string
+				for _, s := range job.States {
+					if TransitionAllowed(tt.state, a, s) {
+						next = append(next, s.String())
+					}
+				}
+				if TransitionAllowed(tt.state, a, stateDeleted) {
+					next = append(next, "gone")
+				}
+				if ActionAllowed(tt.state, a) != (len(next) > 0) {
+					t.Errorf("%s is accepted: %t, and leads to %q", a, ActionAllowed(tt.state, a), next)
+				}
+				if len(next) > 0 {
+					got = append(got, a.String()+"→"+strings.Join(next, "|"))
+				}
+			}
+			if got := strings.Join(got, " "); got != tt.want {
+				t.Errorf("got  %s\nwant %s", got, tt.want)
+			}
+		})
+	}
+	if len(tests) != len(job.States) {
+		t.Errorf("%d states are tested of %d", len(tests), len(job.States))
+	}
+}

@@ -1,0 +1,114 @@
+package model
+
+import (
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// DefaultsOf takes the fields of s that are named; nil when none is.
+func DefaultsOf(s *job.Spec, named job.FieldSet) *job.Defaults {
+	if named == 0 {
+		return nil
+	}
+	d := &job.Defaults{
+		Queue: s.Queue, MaxAttempts: s.MaxAttempts, Timeout: s.Timeout, Lease: s.Lease, Tags: s.Tags,
+		Concurrency: s.Concurrency, Rate: s.Rate, FairnessKey: s.FairnessKey, Requires: s.Requires, Placement: s.Placement,
+	}
+	if named&job.FieldQueue == 0 {
+		d.Queue = ""
+	}
+	if named&job.FieldMaxAttempts == 0 {
+		d.MaxAttempts = 0
+	}
+	if named&job.FieldPriority != 0 {
+		d.Priority = new(s.Priority)
+	}
+	if named&job.FieldRetry != 0 {
+		d.Retry = new(s.Retry)
+	}
+	return d
+}
+
+// ApplyDefaults copies the defaults for the omitted fields to s. d may be nil. It does not evaluate
+// key expressions.
+func ApplyDefaults(d *job.Defaults, s *job.Spec, unsaid job.FieldSet) {
+	if d == nil || unsaid == 0 {
+		return
+	}
+	if unsaid&job.FieldQueue != 0 && d.Queue != "" {
+		s.Queue = d.Queue
+	}
+	if unsaid&job.FieldPriority != 0 && d.Priority != nil {
+		s.Priority = *d.Priority
+	}
+	if unsaid&job.FieldMaxAttempts != 0 && d.MaxAttempts != 0 {
+		s.MaxAttempts = d.MaxAttempts
+	}
+	if unsaid&job.FieldRetry != 0 && d.Retry != nil {
+		s.Retry = *d.Retry
+	}
+	if unsaid&job.FieldTimeout != 0 && d.Timeout != 0 {
+		s.Timeout = d.Timeout
+	}
+	if unsaid&job.FieldLease != 0 && d.Lease != 0 {
+		s.Lease = d.Lease
+	}
+	if unsaid&job.FieldTags != 0 && len(d.Tags) > 0 {
+		s.Tags = d.Tags
+	}
+	if unsaid&job.FieldConcurrency != 0 && len(d.Concurrency) > 0 {
+		s.Concurrency = d.Concurrency
+	}
+	if unsaid&job.FieldRate != 0 && len(d.Rate) > 0 {
+		s.Rate = d.Rate
+	}
+	if unsaid&job.FieldRequires != 0 && d.Requires != "" {
+		s.Requires = d.Requires
+	}
+	if unsaid&job.FieldPlacement != 0 && d.Placement != "" {
+		s.Placement = d.Placement
+	}
+	if unsaid&job.FieldFairness != 0 && d.FairnessKey != "" {
+		s.FairnessKey = d.FairnessKey
+	}
+}
+
+// ErrorPolicyFor returns the first policy that matches a failure, or nil.
+func ErrorPolicyFor(s *job.TypeSpec, f *job.Failure) *job.ErrorPolicy {
+	full := ""
+	for i := range s.Errors {
+		p := &s.Errors[i]
+		if MatchWildcard(p.Match, f.Kind) {
+			return p
+		}
+		if full == "" {
+			full = f.Kind + ": " + f.Message
+		}
+		if MatchWildcard(p.Match, full) {
+			return p
+		}
+	}
+	return nil
+}
+
+// MatchWildcard reports whether a text is as a pattern says, in which a * stands for any text.
+func MatchWildcard(pattern, text string) bool {
+	first, rest, star := strings.Cut(pattern, "*")
+	text, ok := strings.CutPrefix(text, first)
+	if !ok || !star {
+		return ok && text == ""
+	}
+	for {
+		part, more, star := strings.Cut(rest, "*")
+		if !star {
+			return strings.HasSuffix(text, part)
+		}
+		// The first place will do: what follows has the most room behind it.
+		i := strings.Index(text, part)
+		if i < 0 {
+			return false
+		}
+		text, rest = text[i+len(part):], more
+	}
+}

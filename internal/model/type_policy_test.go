@@ -1,0 +1,81 @@
+package model
+
+import (
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+func TestMatchWildcard(t *testing.T) {
+	tests := []struct {
+		pattern, text string
+		want          bool
+	}{
+		{"timeout", "timeout", true},
+		{"timeout", "timeouts", false},
+		{"timeout", "a timeout", false},
+		{"*", "", true},
+		{"smtp: 4*", "smtp: 450 try later", true},
+		{"smtp: 4*", "smtp: 550 no", false},
+		{"*refused*", "error: connection refused by peer", true},
+		{"a*b*c", "a-b-b-c", true},
+		{"a*b*c", "a-c-b", false},
+		{"a*a", "a", false},
+		{"*ab", "aab", true},
+		{"a**b", "ab", true},
+	}
+	for _, tt := range tests {
+		if got := MatchWildcard(tt.pattern, tt.text); got != tt.want {
+			t.Errorf("Like(%q, %q) is %t", tt.pattern, tt.text, got)
+		}
+	}
+}
+
+func TestErrorPolicies(t *testing.T) {
+	s := job.TypeSpec{Errors: []job.ErrorPolicy{
+		{Match: "smtp: 4*", Action: job.ErrorSnooze}, {Match: "smtp", Action: job.ErrorFail}, {Match: "*quota*", Action: job.ErrorRetry, Delay: job.Hour},
+	}}
+	for _, tt := range []struct {
+		failure job.Failure
+		want    job.ErrorAction
+	}{
+		{job.Failure{Kind: "smtp", Message: "450 busy"}, job.ErrorSnooze},
+		{job.Failure{Kind: "smtp", Message: "550 no"}, job.ErrorFail},
+		{job.Failure{Kind: "error", Message: "over quota"}, job.ErrorRetry},
+		{job.Failure{Kind: "error", Message: "boom"}, 0},
+	} {
+		got := job.ErrorAction(0)
+		if p := ErrorPolicyFor(&s, &tt.failure); p != nil {
+			got = p.Action
+		}
+		if got != tt.want {
+			t.Errorf("%+v: %d, want %d", tt.failure, got, tt.want)
+		}
+	}
+}
+
+func TestDefaults(t *testing.T) {
+	said := job.Spec{Queue: "mail", Priority: 0, MaxAttempts: 3, Retry: job.Retry{Initial: job.Second}, Timeout: job.Minute, Lease: job.Hour, Tags: []string{"a"}}
+	all := ^job.FieldSet(0)
+	d := DefaultsOf(&said, all)
+	var got job.Spec
+	NormalizeSpec(&got)
+	got.Priority = job.DefaultPriority
+	ApplyDefaults(d, &got, all)
+	if got.Queue != "mail" || got.Priority != 0 || got.MaxAttempts != 3 || got.Retry.Initial != job.Second || got.Timeout != job.Minute || got.Lease != job.Hour || len(got.Tags) != 1 {
+		t.Errorf("%+v", got)
+	}
+	got = job.Spec{Queue: "default", Priority: 7, MaxAttempts: 1}
+	if ApplyDefaults(d, &got, all&^(job.FieldQueue|job.FieldPriority)); got.Queue != "default" || got.Priority != 7 || got.MaxAttempts != 3 {
+		t.Errorf("what was said is %+v", got)
+	}
+	d = DefaultsOf(&said, job.FieldTimeout)
+	got = job.Spec{Queue: "default", Priority: 7, MaxAttempts: 1}
+	if ApplyDefaults(d, &got, all); got.Queue != "default" || got.Priority != 7 || got.MaxAttempts != 1 || got.Retry.Initial != 0 || got.Timeout != job.Minute {
+		t.Errorf("one default gives %+v", got)
+	}
+	ApplyDefaults((*job.Defaults)(nil), &got, all)
+	if DefaultsOf(&said, 0) != nil {
+		t.Error("there are defaults of nothing")
+	}
+}

@@ -1,0 +1,98 @@
+package model
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+func TestSpecValidate(t *testing.T) {
+	t.Parallel()
+	many := func(n int) job.Labels {
+		m := map[string]string{}
+		for i := range n {
+			m[fmt.Sprintf("k%d", i)] = "v"
+		}
+		return job.LabelsOf(m)
+	}
+	tests := []struct {
+		name    string
+		change  func(*job.Spec)
+		pointer string // "" means that nothing is wrong
+	}{
+		{"the smallest job", func(*job.Spec) {}, ""},
+		{"no type", func(s *job.Spec) { s.Type = "" }, "/type"},
+		{"a type with a space", func(s *job.Spec) { s.Type = "send mail" }, "/type"},
+		{"a type that is too long", func(s *job.Spec) { s.Type = strings.Repeat("x", job.MaxName+1) }, "/type"},
+		{"a queue with a slash is fine", func(s *job.Spec) { s.Queue = "team/a" }, ""},
+		{"a queue with a newline", func(s *job.Spec) { s.Queue = "a\nb" }, "/queue"},
+		{"both payloads", func(s *job.Spec) { s.Payload, s.PayloadBytes = job.JSON("1"), []byte{1} }, "/payload_bytes"},
+		{"a payload at the limit", func(s *job.Spec) { s.PayloadBytes = make([]byte, job.MaxPayload) }, ""},
+		{"a payload over the limit", func(s *job.Spec) { s.PayloadBytes = make([]byte, job.MaxPayload+1) }, "/payload"},
+		{"a payload at the depth limit", func(s *job.Spec) { s.Payload = nestedJSON(job.MaxDepth) }, ""},
+		{"a payload too deep", func(s *job.Spec) { s.Payload = nestedJSON(job.MaxDepth + 1) }, "/payload"},
+		{"brackets in strings don't count", func(s *job.Spec) { s.Payload = job.JSON(`"` + strings.Repeat(`[\"`, 200) + `"`) }, ""},
+		{"priority below", func(s *job.Spec) { s.Priority = -1 }, "/priority"},
+		{"priority above", func(s *job.Spec) { s.Priority = 10 }, "/priority"},
+		{"absurdly many attempts", func(s *job.Spec) { s.MaxAttempts = math.MaxInt }, "/max_attempts"},
+		{"negative attempts", func(s *job.Spec) { s.MaxAttempts = -3 }, "/max_attempts"},
+		{"a short lease", func(s *job.Spec) { s.Lease = 5 }, "/lease"},
+		{"a negative timeout", func(s *job.Spec) { s.Timeout = -1 }, "/timeout"},
+		{"an endless retention", func(s *job.Spec) { s.Retention = job.MaxDuration + 1 }, "/retention"},
+		{"a shrinking backoff", func(s *job.Spec) { s.Retry.Multiplier = 0.5 }, "/retry/multiplier"},
+		{"a multiplier that is no number", func(s *job.Spec) { s.Retry.Multiplier = math.NaN() }, "/retry/multiplier"},
+		{"a first delay beyond the longest", func(s *job.Spec) { s.Retry = job.Retry{Initial: 10 * job.Second, Max: job.Second} }, "/retry/initial"},
+		{"a list without delays", func(s *job.Spec) { s.Retry.Backoff = job.BackoffList }, "/retry/delays"},
+		{"delays without a list", func(s *job.Spec) { s.Retry.Delays = []job.Duration{1} }, "/retry/delays"},
+		{"a negative delay", func(s *job.Spec) { s.Retry = job.Retry{Backoff: job.BackoffList, Delays: []job.Duration{1, -1}} }, "/retry/delays/1"},
+		{"expires before it may run", func(s *job.Spec) { s.RunAt, s.ExpiresAt = 2000, 1000 }, "/expires_in"},
+		{"too many tags", func(s *job.Spec) { s.Tags = slices.Repeat([]string{"x"}, job.MaxTags+1) }, "/tags"},
+		{"a tag that ends with a blank", func(s *job.Spec) { s.Tags = []string{"o k", "a "} }, "/tags/1"},
+		{"a tag with a comma", func(s *job.Spec) { s.Tags = []string{"ok", "a,b"} }, "/tags/1"},
+		{"ten thousand labels", func(s *job.Spec) { s.Metadata = many(10_000) }, "/metadata"},
+		{"a label value that is too long", func(s *job.Spec) { s.Metadata = job.Labels{{"k", strings.Repeat("x", job.MaxLabelValue+1)}} }, "/metadata/k"},
+		{"a label without a key", func(s *job.Spec) { s.Metadata = job.Labels{{"", "x"}} }, "/metadata"},
+		{"a key with invalid UTF-8", func(s *job.Spec) { s.IdempotencyKey = "\xff" }, "/idempotency_key"},
+		{"a correlation id with a newline", func(s *job.Spec) { s.CorrelationID = "a\nb" }, "/correlation_id"},
+		{"a long traceparent", func(s *job.Spec) { s.Traceparent = strings.Repeat("0", 65) }, "/traceparent"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			s := job.Spec{Type: "email.send"}
+			NormalizeSpec(&s)
+			tt.change(&s)
+			errs := ValidateSpec(&s)
+			if tt.pointer == "" {
+				if len(errs) != 0 {
+					t.Fatalf("want nothing wrong, got %v", errs)
+				}
+				return
+			}
+			if len(errs) != 1 || errs[0].Pointer != tt.pointer || errs[0].Detail == "" {
+				t.Fatalf("want one fault at %s, got %v", tt.pointer, errs)
+			}
+		})
+	}
+}
+
+func nestedJSON(levels int) job.JSON {
+	return job.JSON(strings.Repeat("[", levels) + strings.Repeat("]", levels))
+}
+
+func TestValidateNamespace(t *testing.T) {
+	for _, good := range []string{"a", "team-a", "0", job.DefaultNamespace, strings.Repeat("a", job.MaxNamespace)} {
+		if wrong := ValidateNamespace(good); wrong != "" {
+			t.Errorf("%q %s", good, wrong)
+		}
+	}
+	for _, bad := range []string{"", "-", "a-", "A", "a.b", "a/b", "a~b", "a b", "ä", strings.Repeat("a", job.MaxNamespace+1)} {
+		if ValidateNamespace(bad) == "" {
+			t.Errorf("%q is taken", bad)
+		}
+	}
+}

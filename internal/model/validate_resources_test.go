@@ -1,0 +1,73 @@
+package model
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+func TestBatchSpecValidate(t *testing.T) {
+	callback := func(change func(*job.Template)) *job.Template {
+		x := &job.Template{Spec: job.Spec{Type: "x"}}
+		NormalizeSpec(&x.Spec)
+		change(x)
+		return x
+	}
+	for _, tt := range []struct {
+		name string
+		spec job.BatchSpec
+		want string // the pointers
+	}{
+		{"empty", job.BatchSpec{}, ""},
+		{"full", job.BatchSpec{Description: "two\nlines", Tags: []string{"a"}, OnSuccess: callback(func(x *job.Template) { x.Delay = job.Hour })}, ""},
+		{"texts", job.BatchSpec{Description: "\x00", Tags: []string{"a,b"}, Metadata: job.Labels{{Key: ""}}}, "/description /tags/0 /metadata"},
+		{"callbacks", job.BatchSpec{
+			OnSuccess: callback(func(x *job.Template) { x.Type = "" }), OnFailure: callback(func(x *job.Template) { x.RunAt, x.Batch = 5, 7 }),
+			OnComplete: callback(func(x *job.Template) { x.IdempotencyKey = "k"; x.ExpiresAt = 9 }),
+		}, "/on_success/type /on_failure/run_at /on_failure/batch /on_complete/start_by /on_complete/idempotency_key"},
+		{"callbacks that others could keep from being made", job.BatchSpec{
+			OnSuccess: callback(func(x *job.Template) { x.Unique = &job.Unique{} }), OnFailure: callback(func(x *job.Template) { x.Debounce = &job.Debounce{Wait: 1} }),
+			OnComplete: callback(func(x *job.Template) { x.DependsOn = &job.DependsOn{Jobs: []job.ID{1}} }),
+		}, "/on_success/unique /on_failure/debounce /on_complete/depends_on"},
+		{"too large", job.BatchSpec{OnComplete: callback(func(x *job.Template) { x.PayloadBytes = make([]byte, job.MaxBatchSpec) })}, ""},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			var pointers []string
+			errs := ValidateBatchSpec(&tt.spec)
+			for _, e := range errs {
+				pointers = append(pointers, e.Pointer)
+			}
+			if got := strings.Join(pointers, " "); got != tt.want {
+				t.Errorf("wrong are %q, want %q", got, tt.want)
+			}
+			if tt.name == "too large" && len(errs) != 1 {
+				t.Errorf("got %v", errs)
+			}
+		})
+	}
+}
+
+func TestTypeSpecValidate(t *testing.T) {
+	good := job.TypeSpec{
+		Description: "two\nlines", Schema: job.JSON(`{}`), Defaults: &job.Defaults{Queue: "mail", Priority: new(9), Timeout: job.Second},
+		Errors: []job.ErrorPolicy{{Match: "*", Action: job.ErrorRetry, Delay: job.Day}}, Retention: &job.Retention{Failed: job.Day},
+	}
+	if faults := ValidateTypeSpec(&good); len(faults) > 0 {
+		t.Errorf("a good one: %v", faults)
+	}
+	bad := job.TypeSpec{
+		Description: "\a", Schema: job.JSON(strings.Repeat("[", job.MaxDepth+1)), Defaults: &job.Defaults{Priority: new(10), Lease: job.Second},
+		Errors: []job.ErrorPolicy{{}, {Match: "a", Action: job.ErrorFail, Delay: 1}}, Retention: &job.Retention{Failed: job.MaxDuration + 1},
+	}
+	want := []string{"/description", "/schema", "/defaults/priority", "/defaults/lease", "/errors/0/match", "/errors/0/do", "/errors/1/delay", "/retention/failed"}
+	faults := ValidateTypeSpec(&bad)
+	for i, f := range faults {
+		if i >= len(want) || f.Pointer != want[i] {
+			t.Errorf("fault %d is %v", i, f)
+		}
+	}
+	if len(faults) != len(want) {
+		t.Errorf("%d faults, want %d", len(faults), len(want))
+	}
+}

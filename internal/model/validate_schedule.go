@@ -1,0 +1,156 @@
+package model
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// NormalizeScheduleSpec fills in the defaults of a schedule. It does not validate.
+func NormalizeScheduleSpec(s *job.ScheduleSpec) {
+	if s.Timezone == "" {
+		s.Timezone = "UTC"
+	}
+	if s.CatchUp.Window == 0 {
+		s.CatchUp.Window = job.DefaultCatchUpWindow
+	}
+	if s.CatchUp.Max == 0 {
+		s.CatchUp.Max = job.DefaultCatchUpMax
+	}
+	if s.Workflow == "" {
+		NormalizeSpec(&s.Template.Spec)
+	}
+}
+
+// ValidateScheduleSpec returns the validation errors of a normalized schedule. Package cron
+// validates the syntax of its expressions, time zone and exclusions.
+func ValidateScheduleSpec(s *job.ScheduleSpec) []job.FieldError {
+	var errs []job.FieldError
+	bad := func(pointer, format string, args ...any) {
+		errs = append(errs, job.FieldError{Pointer: pointer, Detail: fmt.Sprintf(format, args...)})
+	}
+	if n := len(s.Description); n > job.MaxDescription {
+		bad("/description", "is %d bytes long; the limit is %d", n, job.MaxDescription)
+	}
+	// It may have several lines; in YAML even one ends with a line end after "|" or ">".
+	if !isPrintable(strings.ReplaceAll(s.Description, "\n", "")) {
+		bad("/description", "has a control character other than the line end")
+	}
+	if n := len(s.Expressions); n == 0 || n > job.MaxExpressions {
+		bad("/expressions", "has %d entries; it must have 1 to %d", n, job.MaxExpressions)
+	}
+	if n := len(s.Exclude); n > job.MaxExclusions {
+		bad("/exclude", "has %d entries; the limit is %d", n, job.MaxExclusions)
+	}
+	lists := map[string][]string{"/expressions": s.Expressions, "/exclude": s.Exclude}
+	for _, pointer := range []string{"/expressions", "/exclude"} {
+		for i, x := range lists[pointer] {
+			if len(x) > job.MaxExpression {
+				bad(fmt.Sprintf("%s/%d", pointer, i), "is %d bytes long; the limit is %d", len(x), job.MaxExpression)
+			}
+		}
+	}
+	if s.Start != 0 && s.End != 0 && s.End <= s.Start {
+		bad("/end", "must be later than start")
+	}
+	if s.Jitter < 0 || s.Jitter > job.Day {
+		bad("/jitter", "is %s; it must be at most 24h", s.Jitter)
+	}
+	if w := s.CatchUp.Window; w < job.Second || w > job.MaxDuration {
+		bad("/catch_up/window", "is %s; it must be 1s to a hundred years", w)
+	}
+	if m := s.CatchUp.Max; m < 1 || m > job.MaxCatchUp {
+		bad("/catch_up/max", "is %d; it must be 1 to %d", m, job.MaxCatchUp)
+	}
+	if s.Agent != "" {
+		errs = append(errs, validateLocalSchedule(s)...)
+	}
+	if s.Workflow == "" {
+		return append(errs, validateScheduleTemplate(&s.Template)...)
+	}
+	if detail := job.ValidateName(s.Workflow); detail != "" {
+		bad("/workflow", "%s", detail)
+	}
+	if s.Template.Type != "" {
+		bad("/template", "can't stand beside workflow: a tick makes a job or begins a run")
+	}
+	return errs
+}
+
+// validateLocalSchedule rejects the features that an agent cannot provide without the cluster.
+func validateLocalSchedule(s *job.ScheduleSpec) []job.FieldError {
+	var errs []job.FieldError
+	if detail := job.ValidateName(s.Agent); detail != "" {
+		errs = append(errs, job.FieldError{Pointer: "/agent", Detail: detail})
+	}
+	own := *s
+	own.Template.Spec = TemplateSpec(&s.Template, nil) // without what is only its type's
+	if text, _ := json.Marshal(&own); len(text) > job.MaxLocalSize {
+		errs = append(errs, job.FieldError{Pointer: "/template", Detail: fmt.Sprintf("makes the definition %d bytes long; with agent the limit is %d", len(text), job.MaxLocalSize)})
+	}
+	t := &own.Template
+	for _, x := range []struct {
+		set     bool
+		pointer string
+	}{
+		{s.Workflow != "", "/workflow"},
+		{t.Requires != "", "/template/requires"},
+		{t.Placement != "", "/template/placement"},
+		{len(t.Concurrency) > 0, "/template/concurrency"},
+		{len(t.Rate) > 0, "/template/rate"},
+		{t.Unique != nil, "/template/unique"},
+		{t.Delay != 0, "/template/delay"},
+		{t.ExpiresIn != 0, "/template/expires_in"},
+	} {
+		if x.set {
+			errs = append(errs, job.FieldError{Pointer: x.pointer, Detail: "can't stand beside agent, which executes the ticks without the cluster"})
+		}
+	}
+	return errs
+}
+
+// validateScheduleTemplate returns the validation errors of a schedule's template. It rejects
+// absolute times and fields that would merge the jobs of different ticks.
+func validateScheduleTemplate(t *job.Template) []job.FieldError {
+	errs := ValidateSpec(&t.Spec)
+	for i := range errs {
+		errs[i].Pointer = "/template" + errs[i].Pointer
+	}
+	for _, x := range []struct {
+		set     bool
+		pointer string
+		detail  string
+	}{
+		{t.RunAt != 0, "/template/run_at", "the schedule says when; give delay to have the job run later than its tick"},
+		{t.ExpiresAt != 0, "/template/start_by", "would be the same moment for every tick; give expires_in"},
+		{t.Debounce != nil, "/template/debounce", "would put the job off from tick to tick"},
+		{t.Collect != nil, "/template/collect", "would make several ticks one job; give the schedule fewer times"},
+		{t.DependsOn != nil, "/template/depends_on", "would be the same jobs for every tick"},
+		{t.IdempotencyKey != "", "/template/idempotency_key", "would make all ticks one job; each tick is recorded once as it is"},
+		{t.Batch != 0, "/template/batch", "would be the same batch for every tick, which ends but once"},
+	} {
+		if x.set {
+			errs = append(errs, job.FieldError{Pointer: x.pointer, Detail: x.detail})
+		}
+	}
+	return errs
+}
+
+// SameTickTimes reports whether two schedules have the same expressions, time zone, exclusions and
+// bounds.
+func SameTickTimes(s *job.ScheduleSpec, o *job.ScheduleSpec) bool {
+	return slices.Equal(s.Expressions, o.Expressions) && slices.Equal(s.Exclude, o.Exclude) &&
+		s.Timezone == o.Timezone && s.Start == o.Start && s.End == o.End
+}
+
+// ScheduleSpecsEqual reports whether two schedule definitions are equal.
+func ScheduleSpecsEqual(s *job.ScheduleSpec, o *job.ScheduleSpec) bool {
+	x, err1 := s.MarshalMsg(nil)
+	y, err2 := o.MarshalMsg(nil)
+	// Definitions are encoded without maps, so equal ones have equal encodings.
+	return err1 == nil && err2 == nil && bytes.Equal(x, y)
+}
