@@ -1,14 +1,14 @@
 #!/usr/bin/env bash
 #
-# Proves that the chaos suite can see: builds programs with one safety taken out, and
-# runs the part of the suite, or the unit test, that must notice. Red when a mutant
-# survives. server/chaos/mutants/list.go has the mutants.
+# Checks that the tests detect bugs. Builds variants of the program that each lack one
+# safeguard, and runs the chaos scenario or package test that must fail. Exits with 1 if
+# a mutant survives. server/chaos/mutants/list.go defines the mutants.
 #
-#   scripts/mutants.sh            all of them
-#   scripts/mutants.sh fence ack  only these
+#   scripts/mutants.sh            run all mutants
+#   scripts/mutants.sh fence ack  run only these
 #
-# ORRERY_MUTANT_TRIES (3) is how many seeds a mutant gets: some are seen only when a
-# fault meets the right moment.
+# ORRERY_MUTANT_TRIES (default 3) is the number of seeds tried per mutant. Some mutants
+# are detected only when a fault occurs at the right time.
 
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -27,7 +27,7 @@ while IFS='|' read -r name what expect faults duration pkg test needs; do
 		continue
 	fi
 	if [[ -n $needs && $root == 0 ]]; then
-		table+="$name|$what|LEFT OUT: needs root, $needs"$'\n'
+		table+="$name|$what|SKIPPED: needs root $needs"$'\n'
 		continue
 	fi
 	rm -rf "$tmp/sources" && mkdir "$tmp/sources"
@@ -36,7 +36,7 @@ while IFS='|' read -r name what expect faults duration pkg test needs; do
 	if [[ -n $test ]]; then
 		echo "=== mutant $name ($what), $test in $pkg"
 		if timeout 5m go test -count 1 -overlay "$overlay" -run "^$test" "$pkg" </dev/null >"$tmp/out" 2>&1; then
-			echo "    not seen"
+			echo "    not detected"
 		elif ! grep -q -- '--- FAIL' "$tmp/out"; then
 			echo "    the test itself failed:" && tail -20 "$tmp/out"
 			verdict="THE RUN FAILED"
@@ -48,7 +48,7 @@ while IFS='|' read -r name what expect faults duration pkg test needs; do
 		echo "=== mutant $name ($what), seed $seed"
 		if timeout 9m scripts/chaos.sh --quick --seed "$seed" --faults "$faults" --duration "$duration" --keep "$tmp/keep" \
 			--overlay "$overlay" </dev/null >"$tmp/out" 2>&1; then
-			echo "    not seen"
+			echo "    not detected"
 			continue
 		fi
 		if ! grep -q 'RED: seed' "$tmp/out"; then
@@ -62,7 +62,7 @@ while IFS='|' read -r name what expect faults duration pkg test needs; do
 				verdict="caught by invariant$caught, seed $seed"
 			fi
 		done
-		[[ -n $verdict ]] || echo "    red for another reason:"
+		[[ -n $verdict ]] || echo "    failed for another reason:"
 		grep -m 3 'violated [0-9]' "$tmp/out" | cut -c1-250 | sed 's/^ */    /'
 		[[ -z $verdict ]] || break
 	done
@@ -74,7 +74,7 @@ while IFS='|' read -r name what expect faults duration pkg test needs; do
 done <<<"$("$tmp/mutants" list)"
 
 echo
-printf '%s' "$table" | while IFS='|' read -r name what verdict; do printf '%-8s %-66s %s\n' "$name" "$what" "$verdict"; done
+printf '%s' "$table" | while IFS='|' read -r name what verdict; do printf '%-8s %-70s %s\n' "$name" "$what" "$verdict"; done
 if ((survived)); then
 	echo "RED: a mutant survived"
 	exit 1

@@ -1,12 +1,12 @@
-// Mutants makes programs that lack one safety each, to prove that the chaos suite, or a
-// test of a package, would see it missing: nodes, and the agents of the suite. A mutant replaces pieces of the source, each
-// of which must be there exactly once, and the compiler gets what comes of that through
-// go build -overlay: nothing of it is in the product.
+// Mutants generates variants of Orrery that each lack one safeguard, to show that the chaos suite
+// or a package test detects the resulting bug. A mutant replaces source fragments, each of which
+// must occur exactly once. The changed files reach the compiler through go build -overlay, so the
+// product contains no mutation code.
 //
-//	go run ./server/chaos/mutants list            name | what is missing | how it is seen, a line each
-//	go run ./server/chaos/mutants make NAME DIR   writes what is changed to DIR, and says the overlay's file
+//	go run ./server/chaos/mutants list            print one line per mutant, with fields separated by |
+//	go run ./server/chaos/mutants make NAME DIR   write the changed files to DIR and print the overlay's path
 //
-// scripts/mutants.sh runs it; list.go has the mutants.
+// list.go defines the mutants, and scripts/mutants.sh runs them.
 package main
 
 import (
@@ -17,23 +17,23 @@ import (
 	"strings"
 )
 
-// mutant is a program that lacks one safety.
+// mutant is a variant of the program that lacks one safeguard.
 type mutant struct {
 	name, removedSafeguard string
-	// invariants are those of the chaos suite that may see it, in a run with the faults,
-	// which go on for so long. Empty when the suite doesn't see it.
+	// invariants are the numbers of the chaos invariants that may detect the mutant in a run with
+	// the given faults and duration. They are empty if a package test detects it instead.
 	invariants, faults, duration string
-	// pkg and test are the package and the test that turn red, where the suite does not.
+	// pkg and test name the package and the prefix of the tests that must fail.
 	pkg, test string
-	// needsRootFor is what it needs root for; empty when it does not.
+	// needsRootFor is the reason why the run requires root, or empty.
 	needsRootFor string
 	edits        []edit
 }
 
-// edit replaces a piece of a file, which must be there exactly once.
+// edit replaces a fragment that must occur exactly once in a file.
 type edit struct{ file, old, new string }
 
-// mutatedFiles returns the changed files, by their paths below root.
+// mutatedFiles returns the contents of the changed files, keyed by path relative to root.
 func (m *mutant) mutatedFiles(root string) (map[string]string, error) {
 	out := map[string]string{}
 	for _, e := range m.edits {
@@ -46,14 +46,14 @@ func (m *mutant) mutatedFiles(root string) (map[string]string, error) {
 			text = string(b)
 		}
 		if n := strings.Count(text, e.old); n != 1 {
-			return nil, fmt.Errorf("mutant %s: %s has %d times %q, it must be there once: say in server/chaos/mutants/list.go what takes the safety away now", m.name, e.file, n, e.old)
+			return nil, fmt.Errorf("mutant %s: %s contains %q %d times, want exactly once; update the edit in server/chaos/mutants/list.go", m.name, e.file, e.old, n)
 		}
 		out[e.file] = strings.Replace(text, e.old, e.new, 1)
 	}
 	return out, nil
 }
 
-// writeOverlay writes the changed files to dir, and returns the file that tells go build of them.
+// writeOverlay writes the changed files to dir and returns the path of the go build overlay file.
 func (m *mutant) writeOverlay(root, dir string) (string, error) {
 	files, err := m.mutatedFiles(root)
 	if err != nil {
@@ -101,7 +101,7 @@ func run(args []string) error {
 				return err
 			}
 		}
-		return fmt.Errorf("there is no mutant %s; list says which there are", args[1])
+		return fmt.Errorf("unknown mutant %q; the list command prints the valid names", args[1])
 	}
 	return fmt.Errorf("usage: go run ./server/chaos/mutants list, or make NAME DIR, in the root of the repository")
 }

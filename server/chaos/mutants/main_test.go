@@ -34,11 +34,14 @@ func TestMutants(t *testing.T) {
 		m := &mutants[i]
 		t.Run(m.name, func(t *testing.T) {
 			if seen[m.name] {
-				t.Error("there are two mutants of this name")
+				t.Error("duplicate mutant name")
 			}
 			seen[m.name] = true
 			if (m.invariants == "") == (m.test == "") {
-				t.Error("it is to be seen by the suite or by a test, one of both")
+				t.Error("set either invariants or test, but not both")
+			}
+			if m.test != "" && !hasTest(t, m.pkg, m.test) {
+				t.Errorf("%s has no test that starts with %s", m.pkg, m.test)
 			}
 			changed, err := m.mutatedFiles(repoRoot)
 			if err != nil {
@@ -59,15 +62,34 @@ func TestMutants(t *testing.T) {
 }
 
 func TestEditMustMatchExactlyOnce(t *testing.T) {
-	for name, old := range map[string]string{"what is not there": "no such words", "what is there twice": "module"} {
+	for name, old := range map[string]string{"missing": "no such words", "ambiguous": "module"} {
 		m := mutant{name: "m", edits: []edit{{"server/chaos/mutants/testdata/twice.txt", old, ""}}}
-		if _, err := m.mutatedFiles(repoRoot); err == nil || !strings.Contains(err.Error(), "it must be there once") {
+		if _, err := m.mutatedFiles(repoRoot); err == nil || !strings.Contains(err.Error(), "want exactly once") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 }
 
-// exportDataLookup returns where to find the types of what the packages import.
+// hasTest reports whether the package declares a test whose name starts with prefix.
+func hasTest(t *testing.T, pkg, prefix string) bool {
+	t.Helper()
+	files, err := filepath.Glob(filepath.Join(repoRoot, pkg, "*_test.go"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range files {
+		text, err := os.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if strings.Contains(string(text), "\nfunc "+prefix) {
+			return true
+		}
+	}
+	return false
+}
+
+// exportDataLookup returns a function that opens the export data of the dependencies of dirs.
 func exportDataLookup(t *testing.T, dirs map[string]bool) importer.Lookup {
 	t.Helper()
 	args := []string{"list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}"}
