@@ -4,7 +4,9 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"io/fs"
 	"maps"
+	"os"
 	"path/filepath"
 	"reflect"
 	"slices"
@@ -21,32 +23,32 @@ import (
 // If TestEntryPointsAreListed reports a new function, pass its input through an Admitter, add a
 // case to one of these tests, and then list it here.
 var entryPoints = map[string]string{
-	"admission.admit":            "TestAdmission",
-	"httpapi.recordAll":          "TestAdmission",
-	"httpapi.decodeBatch":        "TestAdmission",
-	"httpapi.setCommand":         "TestAdmission",
-	"httpapi.runScheduleCommand": "TestAdmission",
-	"httpapi.runSchedule":        "TestAdmission",
-	"httpapi.patchJob":           "TestAdmission",
-	"httpapi.redrive":            "TestAdmission",
-	"httpapi.readCall":           "TestAdmission",
-	"httpapi.answer":             "TestAdmission",
-	"httpapi.tryCall":            "TestAdmissionOfWorkflowCall",
-	"httpapi.startOperation":     "TestAdmissionOfBulkEdit",
-	"httpapi.changeMany":         "TestAdmissionOfBulkEdit",
-	"operations.change":          "TestAdmissionOfBulkEdit",
-	"ticks.decide":               "TestRejectedTickIsSkipped",
-	"ticks.giveWay":              "TestRejectedTickIsSkipped",
-	"runs.commands":              "TestRejectedStepFailsAlone",
+	"admission.admit":                   "TestAdmission",
+	"submitapi.proposeAtomic":           "TestAdmission",
+	"batchapi.decodeBatch":              "TestAdmission",
+	"scheduleapi.NewSetScheduleCommand": "TestAdmission",
+	"scheduleapi.runScheduleCommand":    "TestAdmission",
+	"scheduleapi.runSchedule":           "TestAdmission",
+	"jobapi.patchJob":                   "TestAdmission",
+	"operationapi.redrive":              "TestAdmission",
+	"callapi.readCall":                  "TestAdmission",
+	"callapi.runCall":                   "TestAdmission",
+	"callapi.tryCall":                   "TestAdmissionOfWorkflowCall",
+	"operationapi.startOperation":       "TestAdmissionOfBulkEdit",
+	"operationapi.startBulkIfLarge":     "TestAdmissionOfBulkEdit",
+	"operations.proposeStep":            "TestAdmissionOfBulkEdit",
+	"schedules.decide":                  "TestRejectedTickIsSkipped",
+	"schedules.applyOverlapPolicy":      "TestRejectedTickIsSkipped",
+	"runs.buildCommand":                 "TestRejectedStepFailsAlone",
 
 	"runs.abort":              "ends a run and submits no jobs",
-	"scheduler.ticksReported": "records jobs that an agent has already run; see TestReportedJobMustMatchScheduleToRunAgain",
-	"fsm.live":                "submits a fixed job to a throwaway copy of a backup",
-	"fsm.operate":             "applies the change that operations.change admitted",
-	"fsm.add":                 "creates the job of an admitted Submit",
-	"fsm.newFrom":             "creates a job from an admitted template",
-	"fsm.newOf":               "uses the template admitted with the tick or the last edit",
-	"fsm.callBack":            "uses the template admitted with the batch",
+	"scheduler.handleTicks":   "records jobs that an agent has already run; see TestReportedJobMustMatchScheduleToRunAgain",
+	"fsm.runSmokeTest":        "submits a fixed job to a throwaway copy of a backup",
+	"fsm.applyOperationToJob": "applies the change that operations.proposeStep admitted",
+	"fsm.insertJob":           "creates the job of an admitted Submit",
+	"fsm.newJobFromTemplate":  "creates a job from an admitted template",
+	"fsm.newScheduledJob":     "uses the template admitted with the tick or the last edit",
+	"fsm.createCallback":      "uses the template admitted with the batch",
 }
 
 // carriesJobInput reports whether a value of type t can hold a job, a template or a payload.
@@ -109,7 +111,7 @@ func isEntryPoint(fn *ast.FuncDecl, carriers map[string]bool) (found bool) {
 			case *ast.Ident:
 				found = found || f.Name == "new" && isCarrier(n.Args[0])
 			case *ast.SelectorExpr:
-				found = found || f.Sel.Name == "newJob" || f.Sel.Name == "newFrom"
+				found = found || f.Sel.Name == "newJob" || f.Sel.Name == "newJobFromTemplate"
 			}
 		}
 		return !found
@@ -117,19 +119,35 @@ func isEntryPoint(fn *ast.FuncDecl, carriers map[string]bool) (found bool) {
 	return found
 }
 
-func TestEntryPointsAreListed(t *testing.T) {
-	files, err := filepath.Glob("../../*/*.go")
+// serverSources returns the Go files of all packages, at any depth, that could propose commands
+// for users.
+func serverSources(t *testing.T) (files []string) {
+	t.Helper()
+	const root = "../.."
+	// These hold clients, codecs and test suites.
+	skipped := []string{"api/job", "cli", "cluster/clustertest", "fsm/command", "internal/wire", "sdk", "server/chaos", "server/simulation"}
+	err := fs.WalkDir(os.DirFS(root), ".", func(name string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case d.IsDir() && name != "." && (slices.Contains(skipped, name) || d.Name() == "node_modules" || d.Name()[0] == '.'):
+			return fs.SkipDir
+		case strings.HasSuffix(name, ".go"):
+			files = append(files, filepath.Join(root, name))
+		}
+		return nil
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
+	return files
+}
+
+func TestEntryPointsAreListed(t *testing.T) {
 	carriers := jobCarriers()
 	found, tests := map[string]bool{}, map[string]bool{}
-	for _, name := range files {
+	for _, name := range serverSources(t) {
 		pkg := filepath.Base(filepath.Dir(name))
-		// Clients, generated code and test suites do not propose commands for users.
-		if slices.Contains([]string{"agent", "chaos", "cli", "client", "command", "job", "simulation", "wire"}, pkg) {
-			continue
-		}
 		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)
 		if err != nil {
 			t.Fatal(err)
