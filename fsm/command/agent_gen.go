@@ -420,7 +420,7 @@ func (z *OrderAgents) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0003 uint8
 				zb0003, bts, err = msgp.ReadUint8Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "To")
+					err = msgp.WrapError(err, "Action")
 					return
 				}
 				z.Action = job.OrderAction(zb0003)
@@ -428,7 +428,7 @@ func (z *OrderAgents) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "n":
 			z.Immediate, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Now")
+				err = msgp.WrapError(err, "Immediate")
 				return
 			}
 		case "u":
@@ -450,7 +450,7 @@ func (z *OrderAgents) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "d":
 			z.CompletedIndex, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Done")
+				err = msgp.WrapError(err, "CompletedIndex")
 				return
 			}
 		default:

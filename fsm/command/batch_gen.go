@@ -216,7 +216,7 @@ func (z *CreateBatch) MarshalMsg(b []byte) (o []byte, err error) {
 			} else {
 				o, err = z.Caller.MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "From")
+					err = msgp.WrapError(err, "Caller")
 					return
 				}
 			}
@@ -295,7 +295,7 @@ func (z *CreateBatch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				bts, err = z.Caller.UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "From")
+					err = msgp.WrapError(err, "Caller")
 					return
 				}
 			}
@@ -412,7 +412,7 @@ func (z *DeleteBatches) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "a":
 			z.AllNamespaces, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Anywhere")
+				err = msgp.WrapError(err, "AllNamespaces")
 				return
 			}
 		default:

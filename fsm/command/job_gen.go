@@ -948,7 +948,7 @@ func (z *Finish) MarshalMsg(b []byte) (o []byte, err error) {
 			} else {
 				o, err = z.NextTransition.MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "Then")
+					err = msgp.WrapError(err, "NextTransition")
 					return
 				}
 			}
@@ -1014,7 +1014,7 @@ func (z *Finish) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0005 uint8
 				zb0005, bts, err = msgp.ReadUint8Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Next")
+					err = msgp.WrapError(err, "NextState")
 					return
 				}
 				z.NextState = job.State(zb0005)
@@ -1104,13 +1104,13 @@ func (z *Finish) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "s":
 			z.OutputBytes, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Sent")
+				err = msgp.WrapError(err, "OutputBytes")
 				return
 			}
 		case "pt":
 			z.ErrorPattern, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Pattern")
+				err = msgp.WrapError(err, "ErrorPattern")
 				return
 			}
 		case "w":
@@ -1143,7 +1143,7 @@ func (z *Finish) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				bts, err = z.NextTransition.UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Then")
+					err = msgp.WrapError(err, "NextTransition")
 					return
 				}
 			}
@@ -2224,7 +2224,7 @@ func (z *Submit) MarshalMsg(b []byte) (o []byte, err error) {
 			} else {
 				o, err = z.Step.MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "Of")
+					err = msgp.WrapError(err, "Step")
 					return
 				}
 			}
@@ -2324,7 +2324,7 @@ func (z *Submit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0005 uint32
 			zb0005, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Done")
+				err = msgp.WrapError(err, "CompletedDeps")
 				return
 			}
 			if zb0005 > zbb7e218elimitArrays {
@@ -2341,7 +2341,7 @@ func (z *Submit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					var zb0006 int64
 					zb0006, bts, err = msgp.ReadInt64Bytes(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "Done", za0001)
+						err = msgp.WrapError(err, "CompletedDeps", za0001)
 						return
 					}
 					z.CompletedDeps[za0001] = job.ID(zb0006)
@@ -2361,7 +2361,7 @@ func (z *Submit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0007 uint32
 				zb0007, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "From")
+					err = msgp.WrapError(err, "Caller")
 					return
 				}
 				if zb0007 > zbb7e218elimitMaps {
@@ -2372,7 +2372,7 @@ func (z *Submit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					zb0007--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "From")
+						err = msgp.WrapError(err, "Caller")
 						return
 					}
 					switch msgp.UnsafeString(field) {
@@ -2381,7 +2381,7 @@ func (z *Submit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							var zb0008 int64
 							zb0008, bts, err = msgp.ReadInt64Bytes(bts)
 							if err != nil {
-								err = msgp.WrapError(err, "From", "Job")
+								err = msgp.WrapError(err, "Caller", "Job")
 								return
 							}
 							z.Caller.Job = job.ID(zb0008)
@@ -2391,7 +2391,7 @@ func (z *Submit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							var zb0009 uint64
 							zb0009, bts, err = msgp.ReadUint64Bytes(bts)
 							if err != nil {
-								err = msgp.WrapError(err, "From", "Fence")
+								err = msgp.WrapError(err, "Caller", "Fence")
 								return
 							}
 							z.Caller.Fence = job.Fence(zb0009)
@@ -2399,7 +2399,7 @@ func (z *Submit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					default:
 						bts, err = msgp.Skip(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "From")
+							err = msgp.WrapError(err, "Caller")
 							return
 						}
 					}
@@ -2418,7 +2418,7 @@ func (z *Submit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				bts, err = z.Step.UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Of")
+					err = msgp.WrapError(err, "Step")
 					return
 				}
 			}

@@ -228,13 +228,13 @@ func (z *Result) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "tu":
 			z.Transitioned, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Turned")
+				err = msgp.WrapError(err, "Transitioned")
 				return
 			}
 		case "rp":
 			z.Replayed, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Repeated")
+				err = msgp.WrapError(err, "Replayed")
 				return
 			}
 		case "c":

@@ -93,7 +93,7 @@ func (z *AdvanceRun) MarshalMsg(b []byte) (o []byte, err error) {
 			for za0003 := range z.EndedSteps {
 				o, err = z.EndedSteps[za0003].MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "Ended", za0003)
+					err = msgp.WrapError(err, "EndedSteps", za0003)
 					return
 				}
 			}
@@ -197,7 +197,7 @@ func (z *AdvanceRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "t":
 			z.ExpectedTransition, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Turn")
+				err = msgp.WrapError(err, "ExpectedTransition")
 				return
 			}
 		case "c":
@@ -248,7 +248,7 @@ func (z *AdvanceRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0005 uint32
 			zb0005, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Ended")
+				err = msgp.WrapError(err, "EndedSteps")
 				return
 			}
 			if cap(z.EndedSteps) >= int(zb0005) {
@@ -259,7 +259,7 @@ func (z *AdvanceRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			for za0003 := range z.EndedSteps {
 				bts, err = z.EndedSteps[za0003].UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Ended", za0003)
+					err = msgp.WrapError(err, "EndedSteps", za0003)
 					return
 				}
 			}
@@ -394,6 +394,138 @@ func (z *AdvanceRun) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
+func (z *ChildRunMessage) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(4)
+	var zb0001Mask uint8 /* 4 bits */
+	_ = zb0001Mask
+	if z.Text == "" {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	if z.Step == nil {
+		zb0001Len--
+		zb0001Mask |= 0x8
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "r"
+		o = append(o, 0xa1, 0x72)
+		o = msgp.AppendInt64(o, int64(z.Run))
+		// string "w"
+		o = append(o, 0xa1, 0x77)
+		o = msgp.AppendUint8(o, uint8(z.Kind))
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "t"
+			o = append(o, 0xa1, 0x74)
+			o = msgp.AppendString(o, z.Text)
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "of"
+			o = append(o, 0xa2, 0x6f, 0x66)
+			if z.Step == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.Step.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Step")
+					return
+				}
+			}
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *ChildRunMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "r":
+			{
+				var zb0002 int64
+				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Run")
+					return
+				}
+				z.Run = job.ID(zb0002)
+			}
+		case "w":
+			{
+				var zb0003 uint8
+				zb0003, bts, err = msgp.ReadUint8Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Kind")
+					return
+				}
+				z.Kind = job.RunMessageKind(zb0003)
+			}
+		case "t":
+			z.Text, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Text")
+				return
+			}
+		case "of":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.Step = nil
+			} else {
+				if z.Step == nil {
+					z.Step = new(job.StepRef)
+				}
+				bts, err = z.Step.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Step")
+					return
+				}
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *ChildRunMessage) Msgsize() (s int) {
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint8Size + 2 + msgp.StringPrefixSize + len(z.Text) + 3
+	if z.Step == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.Step.Msgsize()
+	}
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
 func (z *DeleteRuns) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
@@ -468,7 +600,7 @@ func (z *DeleteRuns) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "a":
 			z.AllNamespaces, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Anywhere")
+				err = msgp.WrapError(err, "AllNamespaces")
 				return
 			}
 		default:
@@ -508,7 +640,7 @@ func (z *DeleteWorkflow) MarshalMsg(b []byte) (o []byte, err error) {
 		o = append(o, 0xa1, 0x77)
 		o, err = z.Precondition.MarshalMsg(o)
 		if err != nil {
-			err = msgp.WrapError(err, "When")
+			err = msgp.WrapError(err, "Precondition")
 			return
 		}
 	}
@@ -542,7 +674,7 @@ func (z *DeleteWorkflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "w":
 			bts, err = z.Precondition.UnmarshalMsg(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "When")
+				err = msgp.WrapError(err, "Precondition")
 				return
 			}
 		default:
@@ -661,138 +793,6 @@ func (z InboxOutput) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z *ChildRunMessage) MarshalMsg(b []byte) (o []byte, err error) {
-	o = msgp.Require(b, z.Msgsize())
-	// check for omitted fields
-	zb0001Len := uint32(4)
-	var zb0001Mask uint8 /* 4 bits */
-	_ = zb0001Mask
-	if z.Text == "" {
-		zb0001Len--
-		zb0001Mask |= 0x4
-	}
-	if z.Step == nil {
-		zb0001Len--
-		zb0001Mask |= 0x8
-	}
-	// variable map header, size zb0001Len
-	o = append(o, 0x80|uint8(zb0001Len))
-
-	// skip if no fields are to be emitted
-	if zb0001Len != 0 {
-		// string "r"
-		o = append(o, 0xa1, 0x72)
-		o = msgp.AppendInt64(o, int64(z.Run))
-		// string "w"
-		o = append(o, 0xa1, 0x77)
-		o = msgp.AppendUint8(o, uint8(z.Kind))
-		if (zb0001Mask & 0x4) == 0 { // if not omitted
-			// string "t"
-			o = append(o, 0xa1, 0x74)
-			o = msgp.AppendString(o, z.Text)
-		}
-		if (zb0001Mask & 0x8) == 0 { // if not omitted
-			// string "of"
-			o = append(o, 0xa2, 0x6f, 0x66)
-			if z.Step == nil {
-				o = msgp.AppendNil(o)
-			} else {
-				o, err = z.Step.MarshalMsg(o)
-				if err != nil {
-					err = msgp.WrapError(err, "Of")
-					return
-				}
-			}
-		}
-	}
-	return
-}
-
-// UnmarshalMsg implements msgp.Unmarshaler
-func (z *ChildRunMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
-	var field []byte
-	_ = field
-	var zb0001 uint32
-	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
-	if err != nil {
-		err = msgp.WrapError(err)
-		return
-	}
-	for zb0001 > 0 {
-		zb0001--
-		field, bts, err = msgp.ReadMapKeyZC(bts)
-		if err != nil {
-			err = msgp.WrapError(err)
-			return
-		}
-		switch msgp.UnsafeString(field) {
-		case "r":
-			{
-				var zb0002 int64
-				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Run")
-					return
-				}
-				z.Run = job.ID(zb0002)
-			}
-		case "w":
-			{
-				var zb0003 uint8
-				zb0003, bts, err = msgp.ReadUint8Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Word")
-					return
-				}
-				z.Kind = job.RunMessageKind(zb0003)
-			}
-		case "t":
-			z.Text, bts, err = msgp.ReadStringBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Text")
-				return
-			}
-		case "of":
-			if msgp.IsNil(bts) {
-				bts, err = msgp.ReadNilBytes(bts)
-				if err != nil {
-					return
-				}
-				z.Step = nil
-			} else {
-				if z.Step == nil {
-					z.Step = new(job.StepRef)
-				}
-				bts, err = z.Step.UnmarshalMsg(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Of")
-					return
-				}
-			}
-		default:
-			bts, err = msgp.Skip(bts)
-			if err != nil {
-				err = msgp.WrapError(err)
-				return
-			}
-		}
-	}
-	o = bts
-	return
-}
-
-// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *ChildRunMessage) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint8Size + 2 + msgp.StringPrefixSize + len(z.Text) + 3
-	if z.Step == nil {
-		s += msgp.NilSize
-	} else {
-		s += z.Step.Msgsize()
-	}
-	return
-}
-
-// MarshalMsg implements msgp.Marshaler
 func (z *SeenEvents) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
@@ -875,7 +875,7 @@ func (z *SeenEvents) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0002 uint32
 			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Faults")
+				err = msgp.WrapError(err, "Errors")
 				return
 			}
 			if cap(z.Errors) >= int(zb0002) {
@@ -887,14 +887,14 @@ func (z *SeenEvents) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0003 uint32
 				zb0003, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Faults", za0001)
+					err = msgp.WrapError(err, "Errors", za0001)
 					return
 				}
 				for zb0003 > 0 {
 					zb0003--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "Faults", za0001)
+						err = msgp.WrapError(err, "Errors", za0001)
 						return
 					}
 					switch msgp.UnsafeString(field) {
@@ -903,7 +903,7 @@ func (z *SeenEvents) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							var zb0004 string
 							zb0004, bts, err = msgp.ReadStringBytes(bts)
 							if err != nil {
-								err = msgp.WrapError(err, "Faults", za0001, "Workflow")
+								err = msgp.WrapError(err, "Errors", za0001, "Workflow")
 								return
 							}
 							z.Errors[za0001].Workflow = job.Key(zb0004)
@@ -911,19 +911,19 @@ func (z *SeenEvents) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					case "t":
 						z.Errors[za0001].Text, bts, err = msgp.ReadStringBytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Faults", za0001, "Text")
+							err = msgp.WrapError(err, "Errors", za0001, "Text")
 							return
 						}
 					case "q":
 						z.Errors[za0001].Quiet, bts, err = msgp.ReadBoolBytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Faults", za0001, "Quiet")
+							err = msgp.WrapError(err, "Errors", za0001, "Quiet")
 							return
 						}
 					default:
 						bts, err = msgp.Skip(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Faults", za0001)
+							err = msgp.WrapError(err, "Errors", za0001)
 							return
 						}
 					}
@@ -999,7 +999,7 @@ func (z *SetWorkflow) MarshalMsg(b []byte) (o []byte, err error) {
 		o = append(o, 0xa1, 0x77)
 		o, err = z.Precondition.MarshalMsg(o)
 		if err != nil {
-			err = msgp.WrapError(err, "When")
+			err = msgp.WrapError(err, "Precondition")
 			return
 		}
 	}
@@ -1057,7 +1057,7 @@ func (z *SetWorkflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "w":
 			bts, err = z.Precondition.UnmarshalMsg(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "When")
+				err = msgp.WrapError(err, "Precondition")
 				return
 			}
 		default:
@@ -1145,7 +1145,7 @@ func (z *StartRun) MarshalMsg(b []byte) (o []byte, err error) {
 			} else {
 				o, err = z.FirstTransition.MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "First")
+					err = msgp.WrapError(err, "FirstTransition")
 					return
 				}
 			}
@@ -1203,7 +1203,7 @@ func (z *StartRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "af":
 			z.AfterTriggerError, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "AfterFault")
+				err = msgp.WrapError(err, "AfterTriggerError")
 				return
 			}
 		case "f":
@@ -1219,7 +1219,7 @@ func (z *StartRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				bts, err = z.FirstTransition.UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "First")
+					err = msgp.WrapError(err, "FirstTransition")
 					return
 				}
 			}

@@ -413,7 +413,7 @@ func (z *LocalTick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "pt":
 			z.ErrorPattern, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Pattern")
+				err = msgp.WrapError(err, "ErrorPattern")
 				return
 			}
 		case "l":

@@ -162,7 +162,7 @@ func (z *SetSettings) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "m":
 			z.CheckRev, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Match")
+				err = msgp.WrapError(err, "CheckRev")
 				return
 			}
 		case "rv":

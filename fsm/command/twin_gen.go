@@ -58,7 +58,7 @@ func (z *ChangeTwin) MarshalMsg(b []byte) (o []byte, err error) {
 		o = append(o, 0xa1, 0x77)
 		o, err = z.Precondition.MarshalMsg(o)
 		if err != nil {
-			err = msgp.WrapError(err, "When")
+			err = msgp.WrapError(err, "Precondition")
 			return
 		}
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
@@ -145,13 +145,13 @@ func (z *ChangeTwin) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "w":
 			bts, err = z.Precondition.UnmarshalMsg(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "When")
+				err = msgp.WrapError(err, "Precondition")
 				return
 			}
 		case "s":
 			z.SeenVersion, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Seen")
+				err = msgp.WrapError(err, "SeenVersion")
 				return
 			}
 		case "e":

@@ -181,39 +181,39 @@ func (z *DeleteType) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0002 uint32
 			zb0002, bts, err = msgp.ReadMapHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "When")
+				err = msgp.WrapError(err, "Precondition")
 				return
 			}
 			for zb0002 > 0 {
 				zb0002--
 				field, bts, err = msgp.ReadMapKeyZC(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "When")
+					err = msgp.WrapError(err, "Precondition")
 					return
 				}
 				switch msgp.UnsafeString(field) {
 				case "e":
 					z.Precondition.Exists, bts, err = msgp.ReadBoolBytes(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "When", "Exists")
+						err = msgp.WrapError(err, "Precondition", "Exists")
 						return
 					}
 				case "a":
 					z.Precondition.Absent, bts, err = msgp.ReadBoolBytes(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "When", "Absent")
+						err = msgp.WrapError(err, "Precondition", "Absent")
 						return
 					}
 				case "r":
 					z.Precondition.Rev, bts, err = msgp.ReadUint64Bytes(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "When", "Rev")
+						err = msgp.WrapError(err, "Precondition", "Rev")
 						return
 					}
 				default:
 					bts, err = msgp.Skip(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "When")
+						err = msgp.WrapError(err, "Precondition")
 						return
 					}
 				}
@@ -371,39 +371,39 @@ func (z *PauseType) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0003 uint32
 			zb0003, bts, err = msgp.ReadMapHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "When")
+				err = msgp.WrapError(err, "Precondition")
 				return
 			}
 			for zb0003 > 0 {
 				zb0003--
 				field, bts, err = msgp.ReadMapKeyZC(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "When")
+					err = msgp.WrapError(err, "Precondition")
 					return
 				}
 				switch msgp.UnsafeString(field) {
 				case "e":
 					z.Precondition.Exists, bts, err = msgp.ReadBoolBytes(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "When", "Exists")
+						err = msgp.WrapError(err, "Precondition", "Exists")
 						return
 					}
 				case "a":
 					z.Precondition.Absent, bts, err = msgp.ReadBoolBytes(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "When", "Absent")
+						err = msgp.WrapError(err, "Precondition", "Absent")
 						return
 					}
 				case "r":
 					z.Precondition.Rev, bts, err = msgp.ReadUint64Bytes(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "When", "Rev")
+						err = msgp.WrapError(err, "Precondition", "Rev")
 						return
 					}
 				default:
 					bts, err = msgp.Skip(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "When")
+						err = msgp.WrapError(err, "Precondition")
 						return
 					}
 				}
@@ -516,39 +516,39 @@ func (z *SetType) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0002 uint32
 			zb0002, bts, err = msgp.ReadMapHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "When")
+				err = msgp.WrapError(err, "Precondition")
 				return
 			}
 			for zb0002 > 0 {
 				zb0002--
 				field, bts, err = msgp.ReadMapKeyZC(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "When")
+					err = msgp.WrapError(err, "Precondition")
 					return
 				}
 				switch msgp.UnsafeString(field) {
 				case "e":
 					z.Precondition.Exists, bts, err = msgp.ReadBoolBytes(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "When", "Exists")
+						err = msgp.WrapError(err, "Precondition", "Exists")
 						return
 					}
 				case "a":
 					z.Precondition.Absent, bts, err = msgp.ReadBoolBytes(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "When", "Absent")
+						err = msgp.WrapError(err, "Precondition", "Absent")
 						return
 					}
 				case "r":
 					z.Precondition.Rev, bts, err = msgp.ReadUint64Bytes(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "When", "Rev")
+						err = msgp.WrapError(err, "Precondition", "Rev")
 						return
 					}
 				default:
 					bts, err = msgp.Skip(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "When")
+						err = msgp.WrapError(err, "Precondition")
 						return
 					}
 				}
