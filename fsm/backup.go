@@ -33,7 +33,7 @@ func (m *Machine) RescueBackup(ctx context.Context, path string, madeAt time.Tim
 	_, err := m.writeBackup(ctx, path, madeAt, version, func(part string) error {
 		m.flusher.mu.Lock()
 		defer m.flusher.mu.Unlock()
-		if err := m.flushLocked(flushOptions{allRows: true}); err != nil {
+		if err := m.flushLocked(flushOptions{}); err != nil {
 			return err
 		}
 		return m.live.DB.CopyFromWriter(ctx, part, func(size int64) error { return backupfile.CheckFreeSpace(part, size, 0) })

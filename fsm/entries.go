@@ -54,7 +54,7 @@ func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
 	}
 	m.metrics.commands.Add(float64(len(decoded.Items)))
 	decoded.Release()
-	m.feed.Publish(events, a.feedTrimmed, m.flusher.stored.Load())
+	m.feed.Publish(events, a.feedTrimmed, m.flusher.flushed.Load())
 	m.appliedSignal.Broadcast()
 	clear(a.events.list)
 	m.eventBuf = a.events.list[:0]
@@ -134,7 +134,7 @@ func (m *Machine) flushIfOverBudget() error {
 // flushAndVerify does what an entry asked for beyond the rows: a migration takes place
 // with a flush, and a hash is that of what was flushed.
 func (m *Machine) flushAndVerify(a *entryApplier) error {
-	if err := m.flushNow(flushOptions{allRows: true}); err != nil {
+	if err := m.flushNow(flushOptions{}); err != nil {
 		return err
 	}
 	if !a.verifyRequested {

@@ -12,26 +12,23 @@ import (
 	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/fsm/internal/notify"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
 // flushBatch is everything that one transaction writes: the state between two entries,
 // as far as it changed since the flush before.
 type flushBatch struct {
-	index, term   uint64
-	previousIndex uint64 // the index of the flush before
-	lastTime      job.Time
-	lastID        job.ID
-	lastChunk     int64
-	clusterID     string
-	feedTrimmed   uint64
-	base          uint64
-	digest        Digest
-	conf          raftConfiguration
-	marker        *SnapshotMarker
-	migrateTo     int
-	hasStagedJobs bool // some jobs have no row yet
+	index, term uint64
+	lastTime    job.Time
+	lastID      job.ID
+	lastChunk   int64
+	clusterID   string
+	feedTrimmed uint64
+	base        uint64
+	digest      Digest
+	conf        raftConfiguration
+	marker      *SnapshotMarker
+	migrateTo   int
 
 	rows int // how many are written
 	feed []*feed.Entry
@@ -42,10 +39,9 @@ const maxRowsForCompaction = 4096
 
 // flushOptions says what a flush is for, beyond writing what is dirty.
 type flushOptions struct {
-	marker  *SnapshotMarker // to store
-	sync    bool            // and fsync
-	force   bool            // even when nothing changed
-	allRows bool            // so that queries find every job
+	marker *SnapshotMarker // to store
+	sync   bool            // and fsync
+	force  bool            // even when nothing changed
 }
 
 // With more than busyRowsPerSecond changed rows a second there are busyFlushInterval between two flushes: most
@@ -63,12 +59,9 @@ func (m *Machine) Run(ctx context.Context) error {
 	pace := time.NewTimer(0)
 	defer pace.Stop()
 	for {
-		if m.flusher.flushed.Load() < m.flusher.stored.Load() { // young jobs are left
-			m.wakeFlusher(0)
-		}
 		select {
 		case <-ctx.Done():
-			return m.flushNow(flushOptions{sync: true, force: true, allRows: true})
+			return m.flushNow(flushOptions{sync: true, force: true})
 		case <-m.stopped:
 			return m.fatalError()
 		case <-m.flusher.wake:
@@ -102,7 +95,7 @@ func (m *Machine) Flush(context.Context) error {
 	if m.flusher.flushed.Load() >= index {
 		return m.fatalError() // the flush that was under way had it
 	}
-	return m.flushLocked(flushOptions{allRows: true})
+	return m.flushLocked(flushOptions{})
 }
 
 // WaitFlushed blocks until queries see everything that was applied before the call. Unlike Flush
@@ -194,37 +187,27 @@ func (m *Machine) collectDirty(f *flushBatch, why flushOptions) bool {
 		}
 		m.adoptConfiguration(m.marker)
 	}
-	if s.index == m.flusher.stored.Load() && s.pendingMigration == 0 && !why.force && !s.tables.Jobs.HasStaged() {
+	if s.index == m.flusher.flushed.Load() && s.pendingMigration == 0 && !why.force {
 		return false
 	}
 	select {
-	case <-m.flusher.wakeUrgent: // it was about these rows, and another flush at once would write the young ones
+	case <-m.flusher.wakeUrgent: // this flush covers the rows that it was sent for
 	default:
 	}
 	f.index, f.term, f.lastTime = s.index, s.term, s.lastTime
-	f.previousIndex = m.flusher.stored.Load()
 	f.lastID, f.lastChunk, f.clusterID, f.feedTrimmed = s.lastID, s.lastChunkID, s.clusterID, s.feedTrimmed
 	f.conf, f.digest, f.base = s.raftConfig, s.digest, s.activeSettings.RestoreIndex
 	f.marker, f.migrateTo = why.marker, s.pendingMigration
 	s.pendingMigration = 0
 	f.feed, s.unflushedFeed, s.unflushedFeedBytes = s.unflushedFeed, f.feed[:0], 0
-	f.rows = len(f.feed) + s.requests.TakeDirty() + s.tables.TakeDirty(tables.Flush{
-		PreviousIndex: f.previousIndex, LastID: s.lastID,
-		MayStage: !why.allRows && m.flusher.busy.Load() && s.schema >= schema.StagedJobs,
-	})
-	f.hasStagedJobs = s.tables.Jobs.HasStaged()
+	f.rows = len(f.feed) + s.requests.TakeDirty() + s.tables.TakeDirty(tables.Flush{PreviousIndex: m.flusher.flushed.Load(), LastID: s.lastID})
 	return true
 }
 
 // finishFlush tells everybody that SQLite has what the flush held.
 func (m *Machine) finishFlush(f *flushBatch, why flushOptions) {
 	m.feed.Committed()
-	m.flusher.stored.Store(f.index)
-	if f.hasStagedJobs {
-		m.flusher.flushed.Store(f.previousIndex) // what was young then has rows now
-	} else {
-		m.flusher.flushed.Store(f.index)
-	}
+	m.flusher.flushed.Store(f.index)
 	if why.sync {
 		m.flusher.synced.Store(f.index)
 	}
@@ -245,8 +228,7 @@ type flushState struct {
 	writing   atomic.Bool // see Machine.Flushing
 
 	// Log indexes.
-	stored  atomic.Uint64 // entries up to this one are in SQLite
-	flushed atomic.Uint64 // queries find all changes of entries up to this one
+	flushed atomic.Uint64 // entries up to this one are in SQLite
 	synced  atomic.Uint64 // entries up to this one have been fsynced
 
 	flushDone  notify.Broadcaster // flushed has advanced

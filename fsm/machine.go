@@ -126,11 +126,7 @@ func (m *Machine) openGeneration(ctx context.Context) error {
 	m.live.ApplyMu.Unlock()
 	m.corruptSnapshot.Store(m.dir.IsMarkedCorrupt())
 	m.flusher.batch = flushBatch{}
-	m.flusher.stored.Store(s.index)
 	m.flusher.flushed.Store(s.index)
-	if s.tables.Jobs.HasStaged() {
-		m.flusher.flushed.Store(0)
-	}
 	m.flusher.synced.Store(s.index)
 	m.live.Schema.Store(int64(s.schema))
 	id := s.clusterID // apply writes to the state

@@ -33,7 +33,7 @@ func loadState(ctx context.Context, db *database.DB, cfg *Config) (s *state, mar
 		return nil, marker, 0, fmt.Errorf("load digest: %w", database.Explain(db.Path, err))
 	}
 	limits := tables.Config{CachedJobs: cfg.CachedJobs, CachedBytes: cfg.CachedBytes, ChunkBytes: cfg.ChunkBytes}
-	if s.tables, err = tables.Load(ctx, db, limits, s.lastID); err != nil {
+	if s.tables, err = tables.Load(ctx, db, limits); err != nil {
 		return nil, marker, 0, err
 	}
 	s.activeSettings = s.tables.SettingsRow().Settings()

@@ -52,7 +52,7 @@ func (m *Machine) CopyTo(ctx context.Context, path string) (size int64, err erro
 func (m *Machine) beginReadSnapshot(ctx context.Context) (*database.ReadSnapshot, error) {
 	m.flusher.mu.Lock()
 	defer m.flusher.mu.Unlock()
-	if err := m.flushLocked(flushOptions{allRows: true}); err != nil {
+	if err := m.flushLocked(flushOptions{}); err != nil {
 		return nil, err
 	}
 	m.live.SwapMu.RLock()

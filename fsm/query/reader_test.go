@@ -25,7 +25,7 @@ func testJob(id job.ID, state job.State, change func(*job.Spec)) *job.Job {
 func newTestReader(t *testing.T, jobs ...*job.Job) *Reader {
 	t.Helper()
 	db := plantest.OpenDB(t)
-	set, err := tables.Load(t.Context(), db, tables.Config{}, 0)
+	set, err := tables.Load(t.Context(), db, tables.Config{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,7 +12,7 @@ const (
 	// dependencies, and the counters of types and dead-letter groups.
 	Policies = 6
 
-	StagedJobs     = 7  // the table young, for jobs that have no row yet
+	StagedJobs     = 7  // the table young, which is no longer written
 	Twins          = 8  // agent twins
 	Steps          = 8  // durable steps and signals of jobs
 	Runs           = 9  // workflows and runs

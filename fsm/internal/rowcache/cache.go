@@ -165,26 +165,15 @@ func (c *cache[K]) set(key K, row any, size int, stored bool) {
 	c.dirtyBytes += size - old
 }
 
-// takeDirty calls visit for every dirty entry and starts the next generation. An entry stays
-// dirty if visit returns true.
-func (c *cache[K]) takeDirty(visit func(*entry[K]) (postpone bool)) {
-	postponed := c.dirty[:0]
-	c.dirtyBytes = 0
-	c.gen++
+// takeDirty calls visit for every dirty entry and starts the next generation.
+func (c *cache[K]) takeDirty(visit func(*entry[K])) {
 	for _, e := range c.dirty {
-		if !visit(e) {
-			e.stored = true
-			continue
-		}
-		s := &c.shards[e.hash%shardCount]
-		s.mu.Lock()
-		e.gen = c.gen
-		s.mu.Unlock()
-		postponed = append(postponed, e)
-		c.dirtyBytes += e.size
+		visit(e)
+		e.stored = true
 	}
-	clear(c.dirty[len(postponed):])
-	c.dirty, c.dirtyRows = postponed, len(postponed)
+	clear(c.dirty)
+	c.dirty, c.dirtyRows, c.dirtyBytes = c.dirty[:0], 0, 0
+	c.gen++
 }
 
 // commit records that SQLite has one more generation, and returns the latest generation that

@@ -28,8 +28,6 @@ type Change[K comparable, V any] struct {
 	Row *V
 	// Stored is false if SQLite is known to have no version of the row.
 	Stored bool
-	// Postponed is true if the row stays dirty. See Table.TakeDirty.
-	Postponed bool
 }
 
 // Table is the cache of one SQLite table. Create it with [New].
@@ -67,9 +65,8 @@ type Table[K comparable, V any] struct {
 	Remove func(K)
 	// EachDirty calls a function for every change since the last TakeDirty.
 	EachDirty func(func(Change[K, V]))
-	// TakeDirty appends all changes to a slice and starts the next flush generation. A new row
-	// for which postpone returns true is included but stays dirty. Postpone may be nil.
-	TakeDirty func(into []Change[K, V], postpone func(*V) bool) []Change[K, V]
+	// TakeDirty appends all changes to a slice and starts the next flush generation.
+	TakeDirty func(into []Change[K, V]) []Change[K, V]
 
 	// Flushed reports that SQLite has committed the result of the latest TakeDirty, and evicts
 	// rows that are deleted, cold or over the limits. It may run concurrently with the writer.
@@ -123,12 +120,9 @@ func New[K comparable, V any](cfg Config[K, V]) *Table[K, V] {
 			f(Change[K, V]{Key: e.key, Row: e.row.(*V), Stored: e.stored})
 		}
 	}
-	t.TakeDirty = func(into []Change[K, V], postpone func(*V) bool) []Change[K, V] {
-		c.takeDirty(func(e *entry[K]) bool {
-			row := e.row.(*V)
-			postponed := postpone != nil && !e.stored && row != nil && postpone(row)
-			into = append(into, Change[K, V]{Key: e.key, Row: row, Stored: e.stored, Postponed: postponed})
-			return postponed
+	t.TakeDirty = func(into []Change[K, V]) []Change[K, V] {
+		c.takeDirty(func(e *entry[K]) {
+			into = append(into, Change[K, V]{Key: e.key, Row: e.row.(*V), Stored: e.stored})
 		})
 		return into
 	}

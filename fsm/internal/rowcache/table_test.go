@@ -48,14 +48,14 @@ func (f *fixture) load(_ context.Context, key int) (*record, error) {
 	return row, err
 }
 
-func (f *fixture) flush() { f.write(f.TakeDirty(nil, nil)) }
+func (f *fixture) flush() { f.write(f.TakeDirty(nil)) }
 
 func (f *fixture) write(changes []Change[int, record]) {
 	f.mu.Lock()
 	for _, c := range changes {
 		if c.Row == nil {
 			delete(f.disk, c.Key)
-		} else if !c.Postponed {
+		} else {
 			f.disk[c.Key] = c.Row
 		}
 	}
@@ -84,7 +84,7 @@ func TestLatestVersionSurvivesFlush(t *testing.T) {
 	f.Put(1, &record{1})
 	f.Put(1, &record{2})
 	f.expect(1, 2)
-	changes := f.TakeDirty(nil, nil)
+	changes := f.TakeDirty(nil)
 	if len(changes) != 1 || changes[0].Row.value != 2 {
 		t.Errorf("changes are %+v, want only version 2", changes)
 	}
@@ -137,7 +137,7 @@ func TestColdRowIsEvictedByItsFlush(t *testing.T) {
 	for i := range 5 {
 		f.Put(i, &record{i - 2})
 	}
-	changes := f.TakeDirty(nil, nil)
+	changes := f.TakeDirty(nil)
 	f.Put(1, &record{-5}) // cold, but dirty again
 	f.write(changes)
 	for i := range 5 {
@@ -146,21 +146,6 @@ func TestColdRowIsEvictedByItsFlush(t *testing.T) {
 		}
 	}
 	f.expect(0, -2)
-}
-
-func TestPostponedRowStaysDirty(t *testing.T) {
-	f := newFixture(t, 1)
-	f.Insert(1, &record{-1})
-	f.Put(2, &record{-2}) // SQLite may have it, so it cannot be postponed
-	f.write(f.TakeDirty(nil, func(*record) bool { return true }))
-	if rows, bytes := f.Stats.Dirty(); rows != 1 || bytes != 1 || f.disk[1] != nil || f.disk[2] == nil {
-		t.Errorf("%d rows with %d bytes are dirty, and the disk has %v; want only row 1 postponed", rows, bytes, f.disk)
-	}
-	f.expect(1, -1)
-	f.flush()
-	if rows, _ := f.Stats.Dirty(); rows != 0 || f.disk[1] == nil {
-		t.Errorf("%d rows are dirty after the second flush, and the disk has %v", rows, f.disk)
-	}
 }
 
 func TestSlowReaderDoesNotRestoreOldVersion(t *testing.T) {

@@ -26,7 +26,6 @@ type JobTable struct {
 	flush   Flush
 	changes []jobChange // collected by the current flush
 	rows    jobWriter
-	staging stagingWriter
 
 	// Scratch space for writeRange.
 	superseded, deleted, stale []job.ID
@@ -87,14 +86,7 @@ func (t *JobTable) dirtyBytes() int {
 	return bytes
 }
 
-func (t *JobTable) takeDirty() {
-	var postpone func(*job.Job) bool
-	if t.staging.active = t.flush.MayStage && t.shouldStage(); t.staging.active {
-		postpone = t.isStageable
-	}
-	t.changes = t.TakeDirty(t.changes[:0], postpone)
-	t.staging.lastFlushedID = t.flush.LastID
-}
+func (t *JobTable) takeDirty() { t.changes = t.TakeDirty(t.changes[:0]) }
 
 func (t *JobTable) markFlushed() {
 	t.segments.Committed()
@@ -107,9 +99,6 @@ func (t *JobTable) write(tx *database.Tx) error {
 	changes := t.changes
 	slices.SortFunc(changes, func(a, b jobChange) int { return int(a.Key - b.Key) })
 	if err := t.rows.begin(tx); err != nil {
-		return err
-	}
-	if err := t.staging.begin(tx); err != nil {
 		return err
 	}
 	for len(changes) > 0 {
@@ -129,9 +118,6 @@ func (t *JobTable) write(tx *database.Tx) error {
 		}
 		changes = changes[n:]
 	}
-	if err := t.staging.finish(tx); err != nil {
-		return err
-	}
 	return t.rows.finish()
 }
 
@@ -144,12 +130,6 @@ func (t *JobTable) writeRange(tx *database.Tx, changes []jobChange, pack bool) e
 		if c.Row == nil {
 			if c.Stored {
 				t.deleted = append(t.deleted, c.Key)
-			}
-			continue
-		}
-		if c.Postponed {
-			if err := t.staging.add(tx, c.Row); err != nil {
-				return err
 			}
 			continue
 		}

@@ -53,9 +53,8 @@ type Config struct {
 	ChunkBytes int
 }
 
-// Load returns the tables of db, with the resident rows in memory. lastID is the highest ID that
-// has been issued.
-func Load(ctx context.Context, db *database.DB, cfg Config, lastID job.ID) (*Set, error) {
+// Load returns the tables of db, with the resident rows in memory.
+func Load(ctx context.Context, db *database.DB, cfg Config) (*Set, error) {
 	s := new(Set)
 	seed := maphash.MakeSeed() // affects only the layout in memory
 	env := &tableEnv{cfg: cfg, db: db, hashKey: func(k job.Key) uint32 { return uint32(maphash.String(seed, string(k))) }}
@@ -70,7 +69,7 @@ func Load(ctx context.Context, db *database.DB, cfg Config, lastID job.ID) (*Set
 			return nil, fmt.Errorf("load %s: %w", spec.Name, err)
 		}
 	}
-	if err := s.Jobs.loadStaged(ctx, lastID); err != nil {
+	if err := s.promoteStagedJobs(ctx, db); err != nil {
 		return nil, fmt.Errorf("load young jobs: %w", err)
 	}
 	return s, nil
@@ -99,8 +98,6 @@ type Flush struct {
 	PreviousIndex uint64
 	// LastID is the highest ID that has been issued.
 	LastID job.ID
-	// MayStage allows new jobs to be stored without a row of their own; see staged_jobs.go.
-	MayStage bool
 }
 
 // TakeDirty collects the dirty rows for Write and returns their number. Apply must be stopped.

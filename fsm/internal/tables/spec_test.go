@@ -24,7 +24,7 @@ func tableNamed(t *testing.T, name string) *Spec {
 func TestSpecsMatchSchemaAndSet(t *testing.T) {
 	t.Parallel()
 	db := plantest.OpenDB(t)
-	set, err := Load(t.Context(), db, Config{}, 0)
+	set, err := Load(t.Context(), db, Config{})
 	if err != nil {
 		t.Fatal(err)
 	}

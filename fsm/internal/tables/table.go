@@ -45,7 +45,7 @@ type cachedTable[K comparable, V any] struct {
 }
 
 func (r *cachedTable[K, V]) spec() *Spec     { return r.tableSpec }
-func (r *cachedTable[K, V]) takeDirty()      { r.changes = r.table.TakeDirty(r.changes[:0], nil) }
+func (r *cachedTable[K, V]) takeDirty()      { r.changes = r.table.TakeDirty(r.changes[:0]) }
 func (r *cachedTable[K, V]) takenCount() int { return len(r.changes) }
 func (r *cachedTable[K, V]) markFlushed()    { r.table.Flushed(r.changes) }
 func (r *cachedTable[K, V]) releaseTaken()   { clear(r.changes) }
