@@ -73,18 +73,17 @@ func newCache[K comparable](hash func(K) uint32, maxRows int, maxBytes int64) *c
 	return c
 }
 
-// lock locks the shard that holds key, and returns it with the key's hash.
-func (c *cache[K]) lock(key K) (*shard[K], uint32) {
-	hash := c.hash(key)
-	s := &c.shards[hash%shardCount]
+// lock locks and returns the shard that holds key.
+func (c *cache[K]) lock(key K) *shard[K] {
+	s := &c.shards[c.hash(key)%shardCount]
 	s.mu.Lock()
-	return s, hash
+	return s
 }
 
 // peek returns the row in memory, or a nil interface on a cache miss.
 func (c *cache[K]) peek(key K) any {
-	s, hash := c.lock(key)
-	e := s.find(hash, key)
+	s := c.lock(key)
+	e := s.entries[key]
 	if e == nil {
 		s.mu.Unlock()
 		c.misses.Add(1)
@@ -110,9 +109,9 @@ func (c *cache[K]) countHits() (n int64) {
 }
 
 func (c *cache[K]) sizeOf(key K) (int, bool) {
-	s, hash := c.lock(key)
+	s := c.lock(key)
 	defer s.mu.Unlock()
-	if e := s.find(hash, key); e != nil {
+	if e := s.entries[key]; e != nil {
 		return e.size, true
 	}
 	return 0, false
@@ -132,12 +131,12 @@ func (c *cache[K]) each(f func(*entry[K])) {
 
 // fill adds a clean row unless the key is present, and returns the latest version.
 func (c *cache[K]) fill(key K, row any, size int) any {
-	s, hash := c.lock(key)
+	s := c.lock(key)
 	defer s.mu.Unlock()
-	if e := s.find(hash, key); e != nil {
+	if e := s.entries[key]; e != nil {
 		return e.row
 	}
-	s.add(&entry[K]{key: key, hash: hash, row: row, size: size, stored: true})
+	s.add(&entry[K]{key: key, row: row, size: size, stored: true})
 	c.resize(0, size)
 	if c.maxRows > 0 && (len(s.ring) > c.maxRows+c.maxRows/8 || c.overBudget()) {
 		c.evict(s)
@@ -147,10 +146,10 @@ func (c *cache[K]) fill(key K, row any, size int) any {
 
 // set makes row the latest version and marks it dirty.
 func (c *cache[K]) set(key K, row any, size int, stored bool) {
-	s, hash := c.lock(key)
-	e := s.find(hash, key)
+	s := c.lock(key)
+	e := s.entries[key]
 	if e == nil {
-		e = &entry[K]{key: key, hash: hash, stored: stored}
+		e = &entry[K]{key: key, stored: stored}
 		s.add(e)
 	}
 	old, wasClean := e.size, e.gen != c.gen
@@ -189,8 +188,8 @@ func (c *cache[K]) overBudget() bool { return c.maxBytes > 0 && c.Bytes() > c.ma
 
 // evictKey evicts one row, unless it has changed after generation evictable.
 func (c *cache[K]) evictKey(key K, evictable uint64) {
-	s, hash := c.lock(key)
-	if e := s.find(hash, key); e != nil && e.gen <= evictable {
+	s := c.lock(key)
+	if e := s.entries[key]; e != nil && e.gen <= evictable {
 		c.drop(s, e)
 	}
 	s.mu.Unlock()

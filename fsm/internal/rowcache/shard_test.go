@@ -11,13 +11,12 @@ func TestShardBehavesLikeAMap(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for range 20_000 {
 		key := random.Uint32N(2000)
-		hash := key / 3 * shardCount // three keys share each hash
-		e := s.find(hash, key)
+		e := s.entries[key]
 		if e != want[key] || len(s.ring) != len(want) {
 			t.Fatalf("key %d has %+v among %d, want %+v among %d", key, e, len(s.ring), want[key], len(want))
 		}
 		if e == nil {
-			want[key] = &entry[uint32]{key: key, hash: hash}
+			want[key] = &entry[uint32]{key: key}
 			s.add(want[key])
 		} else {
 			s.remove(e)

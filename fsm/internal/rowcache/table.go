@@ -4,7 +4,7 @@ import "context"
 
 // Config describes a table. Hash and Size are required.
 type Config[K comparable, V any] struct {
-	// Hash spreads keys over shards and buckets. A sequential ID can be its own hash.
+	// Hash spreads keys over shards. A sequential ID can be its own hash.
 	Hash func(K) uint32
 	// Size estimates the memory that a row uses, in bytes.
 	Size func(*V) int
