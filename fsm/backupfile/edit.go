@@ -70,7 +70,7 @@ func activeSchedules(ctx context.Context, tx *sql.Tx) (list []*job.Schedule, err
 	}
 	defer func() { err = errors.Join(err, rows.Close()) }()
 	for rows.Next() {
-		doc, err := database.Row{rows}.ScanDoc()
+		doc, err := database.Row{Rows: rows}.ScanDoc()
 		if err != nil {
 			return nil, err
 		}
