@@ -206,7 +206,7 @@ func TestReadyJobs(t *testing.T) {
 	}
 	check := func(t *testing.T) {
 		t.Helper()
-		for _, g := range []query.ReadyGroup{{"default", "a", ""}, {"default", "b", ""}, {"other", "a", ""}, {"other", "none", ""}} {
+		for _, g := range []query.ReadyGroup{{Queue: "default", Type: "a"}, {Queue: "default", Type: "b"}, {Queue: "other", Type: "a"}, {Queue: "other", Type: "none"}} {
 			for _, limit := range []int{1, 3, 100} {
 				var got []job.ID
 				var after query.ReadyPos
@@ -232,7 +232,7 @@ func TestReadyJobs(t *testing.T) {
 	t.Run("in the order of priority, then age", check)
 	t.Run("the groups that wait", func(t *testing.T) {
 		groups, err := readyGroups(t.Context(), b.m)
-		if err != nil || !slices.Equal(groups, []query.ReadyGroup{{"default", "a", ""}, {"default", "b", ""}, {"other", "a", ""}, {"other", "b", ""}}) {
+		if err != nil || !slices.Equal(groups, []query.ReadyGroup{{Queue: "default", Type: "a"}, {Queue: "default", Type: "b"}, {Queue: "other", Type: "a"}, {Queue: "other", Type: "b"}}) {
 			t.Errorf("got %v, %v", groups, err)
 		}
 	})

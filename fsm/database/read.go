@@ -26,6 +26,15 @@ func (r Row) ScanDoc(cols ...any) ([]byte, error) {
 	return record.VerifyChecksum(doc)
 }
 
+// DecodeRow scans a row whose last column is a document into cols, and returns the decoded document.
+func DecodeRow[T any, P record.Document[T]](r Row, cols ...any) (*T, error) {
+	doc, err := r.ScanDoc(cols...)
+	if err != nil {
+		return nil, err
+	}
+	return record.DecodeDoc[T, P](doc)
+}
+
 // EachRow calls f for every row of a query that has no parameters.
 func (s *DB) EachRow(ctx context.Context, query string, f func(Row) error) error {
 	return s.QueryRows(ctx, query, nil, func(r Row) (bool, error) { return true, f(r) })
@@ -104,11 +113,8 @@ func (s *DB) Lookup(ctx context.Context, query string, args []any, f func(Row) (
 
 // LookupDoc runs a query for one document and decodes it. It returns nil if there is none.
 func LookupDoc[T any, P record.Document[T]](ctx context.Context, s *DB, query string, args ...any) (v *T, err error) {
-	err = s.Lookup(ctx, query, args, func(r Row) (bool, error) {
-		doc, err := r.ScanDoc()
-		if err == nil {
-			v, err = record.DecodeDoc[T, P](doc)
-		}
+	err = s.Lookup(ctx, query, args, func(r Row) (_ bool, err error) {
+		v, err = DecodeRow[T, P](r)
 		return false, err
 	})
 	if err != nil {

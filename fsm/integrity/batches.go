@@ -9,7 +9,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
-	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -24,11 +23,7 @@ func (c *checker) checkBatches(ctx context.Context, s *dbView) error {
 		var id, parent job.ID
 		var namespace string
 		var state job.BatchState
-		doc, err := r.ScanDoc(&id, &namespace, &state, &parent)
-		if err != nil {
-			return err
-		}
-		b, err := record.DecodeDoc[job.Batch](doc)
+		b, err := database.DecodeRow[job.Batch](r, &id, &namespace, &state, &parent)
 		if err != nil {
 			return err
 		}

@@ -143,11 +143,7 @@ func (c *checker) reconcile() error {
 func eachNamedDoc[T any, P record.Document[T]](ctx context.Context, s *dbView, query string, f func(job.Key, *T) error) error {
 	return s.each(ctx, query, func(r database.Row) error {
 		var key job.Key
-		doc, err := r.ScanDoc(&key)
-		if err != nil {
-			return err
-		}
-		x, err := record.DecodeDoc[T, P](doc)
+		x, err := database.DecodeRow[T, P](r, &key)
 		if err != nil {
 			return err
 		}

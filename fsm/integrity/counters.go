@@ -31,11 +31,7 @@ func (c *checker) loadCounters(ctx context.Context, s *dbView) error {
 	c.counterCheck.countedAfter = 0 // as in TypeCountTable.load, if the row that holds it is missing
 	err := s.each(ctx, "SELECT queue, type, doc FROM type_counts", func(r database.Row) error {
 		var key record.QueueTypeKey
-		doc, err := r.ScanDoc(&key.Queue, &key.Type)
-		if err != nil {
-			return err
-		}
-		x, err := record.DecodeDoc[record.TypeCounts](doc)
+		x, err := database.DecodeRow[record.TypeCounts](r, &key.Queue, &key.Type)
 		if err != nil {
 			return err
 		}

@@ -25,11 +25,7 @@ type chunkSummary struct {
 func (c *checker) checkLogHeads(ctx context.Context, s *dbView) error {
 	return s.each(ctx, "SELECT job, fence, doc FROM log_heads", func(r database.Row) error {
 		var k record.AttemptKey
-		doc, err := r.ScanDoc(&k.Job, &k.Fence)
-		if err != nil {
-			return err
-		}
-		h, err := record.DecodeDoc[record.LogHead](doc)
+		h, err := database.DecodeRow[record.LogHead](r, &k.Job, &k.Fence)
 		if err != nil {
 			return err
 		}
@@ -70,11 +66,7 @@ func (c *checker) checkLogHead(h *record.LogHead, fence job.Fence) bool {
 func (c *checker) checkLogChunks(ctx context.Context, s *dbView) error {
 	return s.each(ctx, "SELECT id, doc FROM log_chunks", func(r database.Row) error {
 		var id int64
-		doc, err := r.ScanDoc(&id)
-		if err != nil {
-			return err
-		}
-		x, err := record.DecodeDoc[model.LogChunk](doc)
+		x, err := database.DecodeRow[model.LogChunk](r, &id)
 		if err != nil {
 			return err
 		}

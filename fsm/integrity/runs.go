@@ -65,11 +65,7 @@ func (c *checker) checkRuns(ctx context.Context, s *dbView) error {
 		var wake job.Time
 		var namespace, workflow string
 		var state job.RunState
-		doc, err := r.ScanDoc(&id, &namespace, &workflow, &state, &parent, &wake)
-		if err != nil {
-			return err
-		}
-		run, err := record.DecodeDoc[job.Run](doc)
+		run, err := database.DecodeRow[job.Run](r, &id, &namespace, &workflow, &state, &parent, &wake)
 		if err != nil {
 			return err
 		}
@@ -100,11 +96,7 @@ func (c *checker) checkRuns(ctx context.Context, s *dbView) error {
 	return s.each(ctx, "SELECT run, step, item, state, doc FROM run_items", func(r database.Row) error {
 		var ref job.StepRef
 		var state job.RunStepState
-		doc, err := r.ScanDoc(&ref.Run, &ref.Step, &ref.Item, &state)
-		if err != nil {
-			return err
-		}
-		x, err := record.DecodeDoc[job.RunItem](doc)
+		x, err := database.DecodeRow[job.RunItem](r, &ref.Run, &ref.Step, &ref.Item, &state)
 		switch {
 		case err != nil:
 			return err

@@ -10,7 +10,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
-	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -91,11 +90,7 @@ func (c *checker) checkTicks(ctx context.Context, s *dbView) error {
 	err := s.each(ctx, sqlTickRows, func(r database.Row) error {
 		var key job.Key
 		var seq int64
-		doc, err := r.ScanDoc(&key, &seq)
-		if err != nil {
-			return err
-		}
-		t, err := record.DecodeDoc[job.Tick](doc)
+		t, err := database.DecodeRow[job.Tick](r, &key, &seq)
 		if err != nil {
 			return err
 		}

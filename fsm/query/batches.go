@@ -137,11 +137,7 @@ func (rd *Reader) AllBatches(ctx context.Context, after job.ID, limit int) (list
 	size := 0
 	err = rd.live.QueryRows(ctx, sqlBatchRows, []any{int64(after), limit}, func(r database.Row) (bool, error) {
 		var id int64
-		doc, err := r.ScanDoc(&id)
-		if err != nil {
-			return false, err
-		}
-		b, err := record.DecodeDoc[job.Batch](doc)
+		b, err := database.DecodeRow[job.Batch](r, &id)
 		if err != nil {
 			return false, err
 		}

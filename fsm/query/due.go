@@ -109,7 +109,7 @@ func (rd *Reader) ActiveJobs(ctx context.Context, after job.ID, limit int) ([]*j
 		for i, s := range []string{"3", "4"} {
 			size := 0
 			err := rd.live.DB.QueryRows(ctx, sqlActiveJobs+s+sqlActiveOrder, []any{int64(after), limit}, func(r database.Row) (bool, error) {
-				j, err := scanJob(r)
+				j, err := database.DecodeRow[job.Job](r, new(int64))
 				if err != nil {
 					return false, err
 				}

@@ -156,16 +156,6 @@ func (rd *Reader) oldestInGroup(ctx context.Context, g *ReadyGroup, seeks *int) 
 	return oldest, nil
 }
 
-// scanJob reads a row of an id and a document.
-func scanJob(r database.Row) (*job.Job, error) {
-	var id int64
-	doc, err := r.ScanDoc(&id)
-	if err != nil {
-		return nil, err
-	}
-	return record.DecodeDoc[job.Job](doc)
-}
-
 // ReadyJob is the part of a pending job that the scheduler keeps in memory.
 type ReadyJob struct {
 	ReadyPos
@@ -192,7 +182,7 @@ func (rd *Reader) ReadyJobs(ctx context.Context, group ReadyGroup, after ReadyPo
 	var jobs []ReadyJob
 	last, scanned := after, 0
 	collect := func(r database.Row) (bool, error) {
-		j, err := scanJob(r)
+		j, err := database.DecodeRow[job.Job](r, new(int64))
 		if err != nil {
 			return false, err
 		}

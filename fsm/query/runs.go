@@ -255,11 +255,7 @@ func (rd *Reader) AllRuns(ctx context.Context, after job.ID, limit int) (list []
 	size := 0
 	err = rd.live.QueryRows(ctx, sqlRunsFrom, []any{int64(after), limit}, func(r database.Row) (bool, error) {
 		var id int64
-		doc, err := r.ScanDoc(&id)
-		if err != nil {
-			return false, err
-		}
-		x, err := record.DecodeDoc[job.Run](doc)
+		x, err := database.DecodeRow[job.Run](r, &id)
 		if err != nil {
 			return false, err
 		}

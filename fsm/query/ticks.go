@@ -5,7 +5,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
-	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 )
 
@@ -22,11 +21,7 @@ func (rd *Reader) Ticks(ctx context.Context, schedule job.Key, before int64, lim
 	}
 	var list []*job.Tick
 	err := rd.live.QueryRows(ctx, sqlTicks, []any{string(schedule), before, limit}, func(r database.Row) (bool, error) {
-		doc, err := r.ScanDoc()
-		if err != nil {
-			return false, err
-		}
-		t, err := record.DecodeDoc[job.Tick](doc)
+		t, err := database.DecodeRow[job.Tick](r)
 		if err != nil {
 			return false, err
 		}

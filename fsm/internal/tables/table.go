@@ -95,11 +95,7 @@ func newResidentTable[V any, P record.Document[V]](table **rowcache.Table[job.Ke
 func loadDocs[V any, P record.Document[V]](ctx context.Context, st *database.DB, k *Spec, f func(job.Key, *V)) error {
 	return st.EachRow(ctx, k.SelectAllSQL(), func(r database.Row) error {
 		var key job.Key
-		doc, err := r.ScanDoc(&key)
-		if err != nil {
-			return err
-		}
-		row, err := record.DecodeDoc[V, P](doc)
+		row, err := database.DecodeRow[V, P](r, &key)
 		if err == nil {
 			f(key, row)
 		}

@@ -173,11 +173,7 @@ func (r *typeCountRow) snapshot() record.TypeCounts {
 func (t *TypeCountTable) load(ctx context.Context, s *database.DB) error {
 	return s.EachRow(ctx, t.SelectAllSQL(), func(r database.Row) error {
 		var key record.QueueTypeKey
-		doc, err := r.ScanDoc(&key.Queue, &key.Type)
-		if err != nil {
-			return err
-		}
-		x, err := record.DecodeDoc[record.TypeCounts](doc)
+		x, err := database.DecodeRow[record.TypeCounts](r, &key.Queue, &key.Type)
 		if err != nil {
 			return err
 		}
