@@ -15,8 +15,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/go-json-experiment/json/v1"
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+
+	"github.com/go-json-experiment/json/v1"
 )
 
 // requestIDHeader carries an id by which the cluster recognises a repeated
@@ -78,7 +80,7 @@ func (c *Client) call(ctx context.Context, r request, out any) error {
 	if err != nil {
 		return err
 	}
-	if err := json.Unmarshal(data, out); err != nil {
+	if err := decodeResponse(resp.Header.Get("Content-Type"), data, out); err != nil {
 		return &Error{
 			Status: resp.StatusCode, Code: CodeBadResponse, cause: err,
 			Detail: fmt.Sprintf("the answer of %s to %s %s cannot be read: %v", responseOrigin(resp), r.method, r.path, err),
@@ -86,6 +88,14 @@ func (c *Client) call(ctx context.Context, r request, out any) error {
 		}
 	}
 	return nil
+}
+
+// decodeResponse reads an answer of a media type into out.
+func decodeResponse(media string, data []byte, out any) error {
+	if res, ok := out.(*api.BatchResult); ok && media == job.RowsMediaType {
+		return decodeRows(res, data)
+	}
+	return json.Unmarshal(data, out)
 }
 
 // readBody returns all of an answer.

@@ -79,6 +79,16 @@ type BatchOptions struct {
 	Atomic bool
 }
 
+// decodeRows reads the answer of a batch of which each submission has made a new job.
+func decodeRows(r *api.BatchResult, data []byte) error {
+	jobs, err := job.DecodeRows(data)
+	r.Items, r.Accepted = make([]api.BatchItem, len(jobs)), len(jobs)
+	for i, j := range jobs {
+		r.Items[i] = api.BatchItem{Status: http.StatusCreated, ID: j.ID, Job: j}
+	}
+	return err
+}
+
 // SubmitBatch submits up to job.MaxBatch jobs at once. The error is about the
 // batch as a whole; a job that was refused on its own has a Problem in its item.
 func (c *Client) SubmitBatch(ctx context.Context, jobs []api.Submission, opts BatchOptions) (*api.BatchResult, error) {

@@ -215,7 +215,7 @@ func (c *Client) submitCoalesced(ctx context.Context, batch []*pendingSubmit) (*
 	body[len(body)-1] = ']'
 	return c.submitBatch(ctx, len(batch), request{
 		method: http.MethodPost, path: "/v1/jobs/batch", body: rawBody(body), idempotent: true,
-		header: http.Header{"Prefer": {"return=representation"}},
+		header: http.Header{"Prefer": {"return=representation"}, "Accept": {job.RowsMediaType + ", application/json"}},
 	})
 }
 

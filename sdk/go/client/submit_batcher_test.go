@@ -63,7 +63,18 @@ func (n *batchingServer) RoundTrip(r *http.Request) (*http.Response, error) {
 		for _, raw := range list {
 			res.Items = append(res.Items, n.itemFor(raw, true))
 		}
-		_ = json.NewEncoder(w).Encode(&res)
+		var jobs []*job.Job
+		for _, item := range res.Items {
+			if item.Job != nil && strings.HasPrefix(item.Job.Type, "row") {
+				jobs = append(jobs, item.Job)
+			}
+		}
+		if rows, _ := job.AppendRows(nil, jobs); len(jobs) > 0 {
+			w.Header().Set("Content-Type", job.RowsMediaType)
+			_, _ = w.Write(rows)
+		} else {
+			_ = json.NewEncoder(w).Encode(&res)
+		}
 	}
 	resp := w.Result()
 	resp.Request = r
@@ -96,6 +107,7 @@ func TestConcurrentSubmitsAreBatched(t *testing.T) {
 		refused   bool
 	}{
 		{"each gets its own job", "a", false, 1 + shared, false},
+		{"also from a node that answers with rows", "row", false, 1 + shared, false},
 		{"each gets its own refusal", "bad", false, 1 + shared, true},
 		{"what a busy node did not record is sent again", "busy", false, callers + shared, false},
 		{"a batch that is refused as a whole is sent one by one", "a", true, callers + shared, false},
