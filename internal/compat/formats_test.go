@@ -25,19 +25,28 @@ const (
 	golden = "testdata/formats.txt"
 )
 
-// sources lists the directories that declare formats, including their subdirectories. The test
-// parses the source because many of the types are unexported.
-var sources = []struct {
+// source is a directory that declares formats. It includes all subdirectories that are not sources
+// themselves.
+type source struct {
 	dir   string
 	tags  []string // struct tags that mark an encoded field
 	enums bool     // whether constants declared with iota are encoded
-}{
-	{"command", []string{"msg"}, true},
-	{"job", []string{"msg"}, true},
-	{"fsm", []string{"msg", "json"}, false},
-	{"wire", []string{"msg"}, false}, // nodes relay agent messages to each other
-	{"cluster", []string{"msg", "json"}, false},
-	{"server", []string{"msg", "json"}, false},
+	only  []string // if set, other struct types are ignored
+}
+
+// sources lists where formats are declared. The test parses the source code because many of the
+// types are unexported.
+var sources = []source{
+	{dir: "fsm/command", tags: []string{"msg"}, enums: true},
+	{dir: "api/job", tags: []string{"msg"}, enums: true},
+	{dir: "internal/model", tags: []string{"msg"}, enums: true},
+	{dir: "fsm", tags: []string{"msg", "json"}},
+	{dir: "internal/wire", tags: []string{"msg"}}, // nodes relay agent messages to each other
+	{dir: "agentconn/relay", tags: []string{"msg", "json"}},
+	{dir: "cluster", tags: []string{"msg", "json"}},
+	{dir: "server", tags: []string{"msg", "json"}},
+	// Nodes also send these API types to each other.
+	{dir: "api", tags: []string{"json"}, only: []string{"Member", "Memory", "Server", "SnapshotProgress", "Verification"}},
 }
 
 // formats is the version line followed by one line for each encoded field, enum value and method.
@@ -50,8 +59,11 @@ func readFormats(t *testing.T) formats {
 	t.Helper()
 	var f formats
 	var protocol string
-	for _, source := range sources {
-		err := filepath.WalkDir(filepath.Join(root, source.dir), func(path string, _ fs.DirEntry, err error) error {
+	for _, src := range sources {
+		err := filepath.WalkDir(filepath.Join(root, src.dir), func(path string, _ fs.DirEntry, err error) error {
+			if slices.ContainsFunc(sources, func(s source) bool { return s.dir != src.dir && path == filepath.Join(root, s.dir) }) {
+				return fs.SkipDir
+			}
 			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || strings.HasSuffix(path, "_gen.go") {
 				return err
 			}
@@ -62,9 +74,11 @@ func readFormats(t *testing.T) formats {
 			for node := range ast.Preorder(file) {
 				switch node := node.(type) {
 				case *ast.TypeSpec:
-					f.addFields(file.Name.Name, node, source.tags)
+					if src.only == nil || slices.Contains(src.only, node.Name.Name) {
+						f.addFields(file.Name.Name, node, src.tags)
+					}
 				case *ast.GenDecl:
-					if source.enums {
+					if src.enums {
 						f.addEnum(file.Name.Name, node)
 					}
 				case *ast.ValueSpec:
