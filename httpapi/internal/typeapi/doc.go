@@ -2,6 +2,6 @@
 //
 // Main files:
 //
-//   - types.go: the routes
+//   - job_types.go: the routes
 //   - decode.go: decodes a type definition
 package typeapi
