@@ -35,13 +35,15 @@ linters:
   settings:
     depguard:
       rules:
-        # The state machine is a function of (state, log entry): what it may not
-        # know, it may not import. internal/layering looks at the statements.
+        # The state machine must be a function of the state and the log entry.
+        # internal/layering also checks statements, and the packages that apply calls.
         apply:
           list-mode: lax
           files:
             - "**/fsm/apply*.go"
             - "!$test"
+          allow:
+            - github.com/orrery-io/orrery/internal/model
           deny:
             - pkg: math/rand
               desc: apply is deterministic; the leader draws and puts the number into the command

@@ -5,6 +5,8 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"maps"
+	"path"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -12,17 +14,51 @@ import (
 	"testing"
 )
 
-// The state machine is a function of (state, log entry). The linter refuses
-// clocks and randomness in fsm/apply*.go; this test also reads the statements,
-// which no linter rule can name, and needs nothing but the go command. What
-// neither sees is the order of a map: that stays with the reviewer and with
-// the test that compares replicas.
+// The state machine must be a function of the state and the log entry. The linter rejects clocks
+// and randomness in fsm/apply*.go. This test also covers the packages that apply calls, and rejects
+// go and select statements. Neither detects a dependency on map order; code review and the tests
+// that compare replicas must catch that.
 
-// undetermined are packages that the files of apply must not import, with all
-// below them.
-var undetermined = []string{
-	"crypto/rand", "hash/maphash", "log", "math/rand", "net", "os", "runtime", "syscall",
-	module + "/internal",
+// applyPackages contain code that apply runs. All their files are checked, except for ioFiles.
+var applyPackages = []string{
+	"api/job", "internal/model", "internal/textutil",
+	"fsm", "fsm/command", "fsm/cost", "fsm/feed", "fsm/record", "fsm/schema",
+	"fsm/internal/notify", "fsm/internal/requestlog", "fsm/internal/rowcache", "fsm/internal/segment", "fsm/internal/tables",
+}
+
+// ioFiles run around apply and do not compute replicated state.
+var ioFiles = []string{
+	"fsm/backup.go", "fsm/config.go", "fsm/disk.go", "fsm/entries.go", "fsm/events.go", "fsm/flush.go", "fsm/machine.go",
+	"fsm/restore_dry_run.go", "fsm/snapshot.go", "fsm/verify.go", "fsm/feed/subscription.go",
+}
+
+// allowedImports lists the exceptions to the import rules, by file or by package.
+var allowedImports = map[string][]string{
+	"internal/model/filter.go":   {"net/url"},      // only escapes and parses strings
+	"fsm/internal/tables/set.go": {"hash/maphash"}, // the seed affects only the layout in memory
+
+	// These load rows that are not in memory.
+	"fsm/state.go":            {module + "/fsm/database"},
+	"fsm/meta.go":             {module + "/fsm/database"},
+	"fsm/feed":                {module + "/fsm/database"},
+	"fsm/internal/requestlog": {module + "/fsm/database"},
+	"fsm/internal/segment":    {module + "/fsm/database"},
+	"fsm/internal/tables":     {module + "/fsm/database"},
+}
+
+// nondeterministic are the standard packages that apply must not import, including their
+// subpackages. Of this module, it may import only applyPackages.
+var nondeterministic = []string{"crypto/rand", "hash/maphash", "log", "math/rand", "net", "os", "runtime", "syscall"}
+
+// mayImport reports whether a file that apply runs may import a package.
+func mayImport(file, imp string) bool {
+	switch {
+	case slices.Contains(allowedImports[file], imp), slices.Contains(allowedImports[path.Dir(file)], imp):
+		return true
+	case ours(imp):
+		return slices.Contains(applyPackages, relative(imp))
+	}
+	return !slices.ContainsFunc(nondeterministic, func(p string) bool { return imp == p || strings.HasPrefix(imp, p+"/") })
 }
 
 // clocks are the functions of package time that depend on when or where they
@@ -31,13 +67,12 @@ var clocks = []string{
 	"After", "AfterFunc", "LoadLocation", "Local", "NewTicker", "NewTimer", "Now", "Since", "Sleep", "Tick", "Until",
 }
 
-// checkApply returns one sentence for everything in the file that a replica
-// could do differently.
-func checkApply(fset *token.FileSet, f *ast.File) []string {
+// checkApply returns a message for each construct that could make replicas differ. file is the
+// path of f in the repository.
+func checkApply(fset *token.FileSet, file string, f *ast.File) []string {
 	var bad []string
 	report := func(n ast.Node, format string, args ...any) {
-		pos := fset.Position(n.Pos())
-		bad = append(bad, fmt.Sprintf("%s:%d: %s", filepath.Base(pos.Filename), pos.Line, fmt.Sprintf(format, args...)))
+		bad = append(bad, fmt.Sprintf("%s:%d: %s", file, fset.Position(n.Pos()).Line, fmt.Sprintf(format, args...)))
 	}
 	timeName := ""
 	for _, spec := range f.Imports {
@@ -46,7 +81,7 @@ func checkApply(fset *token.FileSet, f *ast.File) []string {
 			report(spec, "%v", err)
 			continue
 		}
-		if slices.ContainsFunc(undetermined, func(u string) bool { return imp == u || strings.HasPrefix(imp, u+"/") }) {
+		if !mayImport(file, imp) {
 			report(spec, "imports %s: replicas could differ; the leader decides and puts the fact into the command", imp)
 		}
 		if imp == "time" {
@@ -59,7 +94,7 @@ func checkApply(fset *token.FileSet, f *ast.File) []string {
 	ast.Inspect(f, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.GoStmt:
-			report(n, "starts a goroutine: apply is one thread of thought")
+			report(n, "starts a goroutine: apply must run sequentially")
 		case *ast.SelectStmt:
 			report(n, "selects: which case is taken may differ on another node")
 		case *ast.SelectorExpr:
@@ -73,26 +108,32 @@ func checkApply(fset *token.FileSet, f *ast.File) []string {
 }
 
 func TestApplyIsDeterministic(t *testing.T) {
-	pkgs := listPackages(t)
-	i := slices.IndexFunc(pkgs, func(p Package) bool { return p.rel() == "fsm" })
-	if i < 0 {
-		t.Fatal("there is no package fsm")
-	}
-	files := slices.DeleteFunc(slices.Clone(pkgs[i].GoFiles), func(name string) bool {
-		return !strings.HasPrefix(name, "apply") || strings.HasSuffix(name, "_gen.go")
-	})
-	if len(files) == 0 && len(pkgs[i].GoFiles) > 1 {
-		t.Error("package fsm has no file apply*.go: this test no longer finds what it guards")
-	}
-	for _, name := range files {
-		fset := token.NewFileSet()
-		f, err := parser.ParseFile(fset, filepath.Join(pkgs[i].Dir, name), nil, parser.SkipObjectResolution)
-		if err != nil {
-			t.Error(err)
+	found := map[string]bool{}
+	for _, p := range listPackages(t) {
+		if !slices.Contains(applyPackages, p.rel()) {
 			continue
 		}
-		for _, sentence := range checkApply(fset, f) {
-			t.Errorf("fsm/%s", sentence)
+		found[p.rel()] = true
+		for _, name := range p.GoFiles {
+			file := path.Join(p.rel(), name)
+			found[file] = true
+			if slices.Contains(ioFiles, file) {
+				continue
+			}
+			fset := token.NewFileSet()
+			f, err := parser.ParseFile(fset, filepath.Join(p.Dir, name), nil, parser.SkipObjectResolution)
+			if err != nil {
+				t.Error(err)
+				continue
+			}
+			for _, problem := range checkApply(fset, file, f) {
+				t.Error(problem)
+			}
+		}
+	}
+	for _, name := range slices.Concat(applyPackages, ioFiles, slices.Sorted(maps.Keys(allowedImports))) {
+		if !found[name] {
+			t.Errorf("%s does not exist; update the lists in this file", name)
 		}
 	}
 }
@@ -110,6 +151,10 @@ func TestApplyIsDeterministic_canFail(t *testing.T) {
 		{"randomness", `import "math/rand/v2"; var n = rand.Int()`, "math/rand/v2"},
 		{"environment", `import "os"; var v = os.Args`, "imports os"},
 		{"logging", `import "log/slog"; func f() { slog.Info("x") }`, "log/slog"},
+		{"pure package", `import "` + module + `/internal/model"`, ""},
+		{"logging package", `import "` + module + `/internal/obs"`, "internal/obs"},
+		{"clock package", `import "` + module + `/internal/wallclock"`, "internal/wallclock"},
+		{"exception of another file", `import "hash/maphash"`, "hash/maphash"},
 		{"goroutine", `func f() { go f() }`, "goroutine"},
 		{"select", `func f(c chan int) { select { case <-c: default: } }`, "selects"},
 	}
@@ -120,7 +165,7 @@ func TestApplyIsDeterministic_canFail(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			got := checkApply(fset, f)
+			got := checkApply(fset, "fsm/apply.go", f)
 			switch {
 			case tt.wants == "" && len(got) != 0:
 				t.Errorf("refused: %q", got)

@@ -9,7 +9,7 @@ import (
 )
 
 // genericMethod matches the symbol of a compiled method of a generic type that is declared in fsm
-// or one of its subpackages, such as ".../fsm.(*cachedTable[go.shape.string,...]).take".
+// or one of its subpackages, such as ".../tables.(*cachedTable[go.shape.string,...]).take".
 var genericMethod = regexp.MustCompile(regexp.QuoteMeta(module) + `/fsm[\w/]*\.\(\*?\w+\[go\.shape\.`)
 
 // TestGenericCodeIsCompiledOnce guards the build time. The compiler compiles the methods of a
@@ -20,9 +20,10 @@ var genericMethod = regexp.MustCompile(regexp.QuoteMeta(module) + `/fsm[\w/]*\.\
 // The test searches the compiled archives directly, because building `go tool nm` takes longer
 // than all other tests of this package.
 func TestGenericCodeIsCompiledOnce(t *testing.T) {
-	args := []string{"list", "-export", "-f", "{{.ImportPath}} {{.Export}}", module + "/fsm"}
+	const owner = "fsm/internal/tables" // instantiates the row caches
+	args := []string{"list", "-export", "-f", "{{.ImportPath}} {{.Export}}", module + "/" + owner}
 	for _, p := range listPackages(t) {
-		if slices.Contains(p.Deps, module+"/fsm") {
+		if slices.Contains(p.Deps, module+"/"+owner) {
 			args = append(args, p.ImportPath)
 		}
 	}
@@ -33,9 +34,9 @@ func TestGenericCodeIsCompiledOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		switch method := genericMethod.Find(archive); {
-		case relative(path) == "fsm" && method == nil:
-			t.Errorf("found no generic methods in fsm itself, so the pattern %s is out of date", genericMethod)
-		case relative(path) != "fsm" && method != nil:
+		case relative(path) == owner && method == nil:
+			t.Errorf("found no generic methods in %s, so the pattern %s is out of date", owner, genericMethod)
+		case relative(path) != owner && method != nil:
 			t.Errorf("%s compiles the methods of %s...], because an exported type of fsm reaches that type through "+
 				"a field or a method signature. Put it behind a non-generic interface; see fsm/internal/rowcache.", relative(path), method)
 		}
