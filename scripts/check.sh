@@ -117,7 +117,7 @@ step_release() {
 race_flags=(-race -gcflags=modernc.org/{sqlite/lib,libc}=-race=false)
 
 # These packages start no goroutines, so the race detector has nothing to find in their tests.
-single_threaded='/(access|command|job|wire|server/chaos/mutants|internal/(config|due|layering|textutil))$'
+single_threaded='/(api/job|fsm/command|server/chaos/mutants|internal/(access|config|due|layering|model|textutil|wire))$'
 
 # Packages that use testing/synctest run on one CPU. In Go 1.26, two goroutines of a bubble whose
 # timers fire at the same time share a race detector context, which crashes. The detector works

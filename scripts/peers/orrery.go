@@ -110,7 +110,7 @@ type orrery struct {
 	urls []string
 	// clients are one for each node, as the programs of a company would be spread.
 	clients []*client.Client
-	lines   []*client.CallLine
+	lines   []*client.CallConn
 	turn    atomic.Uint64
 }
 
@@ -121,7 +121,7 @@ func startOrrery(log *slog.Logger, urls []string) (queue, error) {
 		if err != nil {
 			return nil, err
 		}
-		o.clients, o.lines = append(o.clients, c), append(o.lines, c.CallLine())
+		o.clients, o.lines = append(o.clients, c), append(o.lines, c.NewCallConn())
 	}
 	return o, nil
 }
