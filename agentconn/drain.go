@@ -30,7 +30,7 @@ func (h *Hub) disconnectAll(code, reason string) {
 	}
 }
 
-// NodesChanged tells all agents the addresses of Config.Nodes, if they are others than
+// NodesChanged tells all agents the addresses of Config.NodeURLs, if they are others than
 // when it was called last.
 func (h *Hub) NodesChanged() {
 	nodes := h.cfg.NodeURLs()

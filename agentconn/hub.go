@@ -213,7 +213,7 @@ func (h *Hub) LeaderChanged() {
 }
 
 // FollowLog returns what the job's attempts log and report from now on, as far as
-// they run on agents of this node. The caller closes the Follower.
+// they run on agents of this node. The caller closes the LogFollower.
 func (h *Hub) FollowLog(id job.ID) *LogFollower { return h.followers.add(id) }
 
 // FollowerCount returns how many there are.
@@ -288,7 +288,7 @@ func (h *Hub) rejectionReason() (code, reason string) {
 }
 
 // suggestOtherNode names a node for agents that cannot be taken here. While a node drains,
-// Config.Nodes leaves it out.
+// Config.NodeURLs leaves it out.
 func (h *Hub) suggestOtherNode() string {
 	if nodes := h.cfg.NodeURLs(); len(nodes) > 0 {
 		return "another node, such as " + nodes[0]

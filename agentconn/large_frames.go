@@ -23,7 +23,7 @@ const (
 
 // frameReservation is the memory that the reader has taken for the present frame.
 type frameReservation struct {
-	reserved int64     // of Config.In
+	reserved int64     // of Config.InboundMemory
 	size     int       // in bytes, once it has been read
 	deadline time.Time // when the rest of the frame must be there
 }

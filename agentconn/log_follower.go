@@ -80,7 +80,7 @@ type LogFollower struct {
 	closed  bool
 }
 
-// Done is closed when the Follower is.
+// Done is closed when the LogFollower is.
 func (f *LogFollower) Done() <-chan struct{} { return f.done }
 
 // Publish adds an update that comes from another node. It does not block.

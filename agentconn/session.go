@@ -255,7 +255,7 @@ func (s *session) readFrame(ctx context.Context) ([]wire.Message, *closeReason) 
 }
 
 // readAll reads r into b, which it may replace. It reads at most MaxFrameSize+1 bytes, so that the decoder
-// detects an oversized frame. Every large frame, including the hello, waits for Config.In. After the
+// detects an oversized frame. Every large frame, including the hello, waits for Config.InboundMemory. After the
 // hello, each part of a large frame extends the read deadline.
 func (s *session) readAll(ctx context.Context, r io.Reader, b []byte) ([]byte, error) {
 	const part = 64 << 10

@@ -197,7 +197,7 @@ type Config struct {
 	Registerer prometheus.Registerer
 
 	cleanupAfter time.Duration // for tests: in the place of the setting node_cleanup_after
-	newestSchema int           // for tests: the schema that this program knows; zero means fsm.Newest
+	newestSchema int           // for tests: the schema that this program knows; zero means schema.Newest
 	recovering   bool          // the node won't run: it is about to be alone
 
 	wrapLogBackend func(logstore.Backend) logstore.Backend // for tests: stands between the log and its file

@@ -17,7 +17,7 @@ import (
 type testNode struct {
 	*Node
 	machine     *machinetest.Machine
-	leaderTerms chan uint64 // gets each term in which Lead was called
+	leaderTerms chan uint64 // gets each term in which OnLeadership was called
 	stop        func() error
 }
 

@@ -146,7 +146,7 @@ func (d *stallDetector) stepDown(ctx context.Context, r *raft.Raft) {
 	}
 }
 
-// prepare calls Config.Prepare and records its activity.
+// prepare calls Config.BeforeRun and records its activity.
 func (d *stallDetector) prepare(items []command.Item) func([]command.Result, error) {
 	d.preparing.enter()
 	done := d.cfg.Prepare(items)

@@ -27,7 +27,7 @@ func inspectStrictly(ctx context.Context, db *database.DB, index uint64) error {
 	return err
 }
 
-// strictDryRunRestore is like Trial, but treats an anomaly as an error.
+// strictDryRunRestore is like DryRunRestore, but treats an anomaly as an error.
 func strictDryRunRestore(ctx context.Context, path string, info backupfile.Info) error {
 	found, err := DryRunRestore(ctx, path, info)
 	if err == nil && found.Count > 0 {

@@ -8,7 +8,7 @@ import (
 
 // A batch ends in the entry that ends the last of its jobs, and so are its callbacks made:
 // nobody has to notice, and nobody can do it twice. Whatever changes the state of a job
-// passes by countJob.
+// passes by countJobInBatch.
 
 // countJobInBatch keeps the counts of a batch: a job of it was old, nil for a new one, and is next.
 // A batch may have been deleted after its end.

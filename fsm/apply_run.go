@@ -22,7 +22,7 @@ import (
 // how many of them it has begun.
 const maxInbox = 1000
 
-// The output of a step is spilled (see job.SpillRef) if it is larger than maxInlineOutput bytes and
+// The output of a step is spilled (see model.SpillRef) if it is larger than maxInlineOutput bytes and
 // the inbox already has inlineMessages messages, or larger than maxBacklogOutput bytes and the inbox
 // already has backlogMessages messages.
 const (

@@ -37,7 +37,7 @@ type Config struct {
 	// by default, and RingBytes the newest events with the rows that they refer to, 32
 	// MiB by default.
 	CachedBytes, ChunkBytes, RingBytes int
-	// ResidentBytes is from when on Crowded reports that the rows which always stay in
+	// ResidentBytes is from when on ResidentMemoryFull reports that the rows which always stay in
 	// memory take too much of it, 1 GiB by default.
 	ResidentBytes int
 	// TriggerBytes is the limit that CheckTriggers enforces, 64 MiB by default. Apply ignores it.

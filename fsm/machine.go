@@ -254,7 +254,7 @@ func (m *Machine) adoptConfiguration(x SnapshotMarker) {
 	}
 }
 
-// Configuration returns the newest configuration that StoreConfiguration, Mark or
+// Configuration returns the newest configuration that StoreConfiguration, MarkSnapshot or
 // Install brought; 0 and nil when there was none.
 func (m *Machine) Configuration() (index uint64, conf []byte) {
 	m.live.ApplyMu.Lock()

@@ -18,9 +18,9 @@ import (
 
 // DryRunRestore uses a backup as a cluster would after restoring it, on a copy beside it that
 // is gone afterwards: a machine opens it, compares every row with what others say of it
-// (consistencyChecker), takes a job through its life, and finds it again. A backup with which that
+// (see package integrity), takes a job through its life, and finds it again. A backup with which that
 // doesn't work is an error of kind Invalid, and nothing was replaced by it. The caller
-// has checked the file with CheckBackup, and that the disk has space for the copy.
+// has checked the file with backupfile.Check, and that the disk has space for the copy.
 //
 // Anomalies do not fail the trial. Trial returns them and corrects wrong counters in the file, so
 // the caller must own the file.

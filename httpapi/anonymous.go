@@ -61,7 +61,7 @@ func (a *API) serveAnonymous(w *rest.Response, r *http.Request, handler http.Han
 	}
 }
 
-// limitHTTP2WriteTime fails the writes of an HTTP/2 stream after responseTimeout, unless stop is called first.
+// limitHTTP2WriteTime fails the writes of an HTTP/2 stream after rest.ResponseTimeout, unless stop is called first.
 // Setting a future deadline instead would keep a stream that was already reset in memory until then.
 func limitHTTP2WriteTime(rc *http.ResponseController) (stop func()) {
 	expired := make(chan struct{})

@@ -36,7 +36,7 @@ type Relations struct {
 	// DedupKey is the key that the job holds, by which submissions meet it; "" is none.
 	DedupKey string `msg:"c,omitempty"`
 	// Dependents wait for the end of this job, oldest first. Those that know that it has
-	// ended badly, and wait for it to be run again, are in Patient. Versions of a row share
+	// ended badly, and wait for it to be run again, are in AwaitingRetry. Versions of a row share
 	// the arrays: only the newest one grows.
 	Dependents    []ID `msg:"d,omitempty"`
 	AwaitingRetry []ID `msg:"p,omitempty"`

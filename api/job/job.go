@@ -43,7 +43,7 @@ type Retry struct {
 	// Initial is the first delay, Max the longest; zero means that of DefaultRetry.
 	Initial Duration `json:"initial,omitempty" msg:"i,omitempty"`
 	Max     Duration `json:"max,omitempty" msg:"m,omitempty"`
-	// Multiplier is that of Exponential; zero means 2.
+	// Multiplier is that of BackoffExponential; zero means 2.
 	Multiplier float64 `json:"multiplier,omitempty" msg:"x,omitempty"`
 	// Delays are the delays for List; after the last one it stays the same.
 	Delays []Duration `json:"delays,omitempty" msg:"d,omitempty"`

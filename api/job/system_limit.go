@@ -4,7 +4,7 @@ package job
 // makes a node, or all of them, work for long. What can be changed is a Setting.
 type SystemLimit struct {
 	Name string `json:"name"`
-	// Value is a number of the unit: bytes, milliseconds, or what Doc says.
+	// Value is a number of the unit: bytes, milliseconds, or what Description says.
 	Value int64       `json:"value"`
 	Unit  SettingUnit `json:"unit"`
 	// Description is a sentence.
@@ -20,7 +20,7 @@ const (
 	UnitDuration SettingUnit = iota
 	// UnitSize counts bytes.
 	UnitSize
-	// UnitCount counts what the setting's Doc says.
+	// UnitCount counts what the setting's Description says.
 	UnitCount
 )
 

@@ -51,7 +51,7 @@ type simNode struct {
 	handlers     map[string]func(context.Context, string, []byte) ([]byte, error)
 	stop         context.CancelFunc
 	cluster      string // that it is a member of
-	result       string // what Found returned; "" while it has not
+	result       string // what Run returned; "" while it has not
 	err          error
 	logs         *logBuffer
 }

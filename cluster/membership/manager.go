@@ -157,7 +157,7 @@ func (m *Manager) leaderState() (*raft.Raft, *peerHealth, error) {
 	return r, c, nil
 }
 
-// listMembers is Members on the leader.
+// listMembers is Manager on the leader.
 func (m *Manager) listMembers(ctx context.Context) ([]api.Member, error) {
 	r, c, err := m.leaderState()
 	if err != nil {

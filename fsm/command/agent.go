@@ -42,7 +42,7 @@ func (*CordonAgents) Kind() Kind { return KindCordonAgents }
 // OrderAgents tells agents to stop or to restart. Those that have left are passed over.
 type OrderAgents struct {
 	IDs []string `msg:"i"`
-	// Action is zero for an order that has been carried out, of which Done is the index.
+	// Action is zero for an order that has been carried out, of which CompletedIndex is the index.
 	Action         job.OrderAction `msg:"t,omitempty"`
 	Immediate      bool            `msg:"n,omitempty"`
 	Until          job.Time        `msg:"u,omitempty"` // see job.Order
@@ -53,7 +53,7 @@ type OrderAgents struct {
 // Kind implements Command.
 func (*OrderAgents) Kind() Kind { return KindOrderAgents }
 
-// Since implements Newer.
+// Since implements Versioned.
 func (c *OrderAgents) Since() int {
 	return sinceIf(c.Action == job.OrderDrain || c.Until != 0, schema.Placement)
 }

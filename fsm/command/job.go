@@ -43,7 +43,7 @@ type Submit struct {
 // Kind implements Command.
 func (*Submit) Kind() Kind { return KindSubmit }
 
-// Since implements Newer.
+// Since implements Versioned.
 func (c *Submit) Since() int { return model.MinSchemaVersion(&c.Spec) }
 
 // Unassign implements Assignable.
@@ -57,7 +57,7 @@ type SubmitAll struct {
 // Kind implements Command.
 func (*SubmitAll) Kind() Kind { return KindSubmitAll }
 
-// Since implements Newer.
+// Since implements Versioned.
 func (c *SubmitAll) Since() (since int) {
 	for i := range c.Jobs {
 		since = max(since, c.Jobs[i].Since())
@@ -206,7 +206,7 @@ func (*Finish) Kind() Kind { return KindFinish }
 // Unassign implements Assignable.
 func (c *Finish) Unassign() { c.NextTransition = nil }
 
-// Since implements Newer.
+// Since implements Versioned.
 func (c *Finish) Since() int {
 	return max(sinceIf(c.Outcome == job.OutcomeSnoozed, schema.Policies), sinceIf(c.Wait != nil, schema.Steps))
 }
@@ -297,7 +297,7 @@ type SetQueue struct {
 // Kind implements Command.
 func (*SetQueue) Kind() Kind { return KindSetQueue }
 
-// Since implements Newer.
+// Since implements Versioned.
 func (c *SetQueue) Since() int { return sinceIf(c.Until != 0, schema.Policies) }
 
 // DeleteQueue removes a queue in which all jobs have ended and none is a dead letter.

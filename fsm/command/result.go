@@ -27,7 +27,7 @@ type Result struct {
 	// result never says so.
 	Dispatched bool `msg:"d,omitempty"`
 	// Run is the run that was begun, or told of the end of a step, with its next turn in the same
-	// entry if Turned says so. A repeated result says neither.
+	// entry if Transitioned says so. A repeated result says neither.
 	Run          job.ID `msg:"ru,omitempty"`
 	Transitioned bool   `msg:"tu,omitempty"`
 	// Replayed means that the request was recorded before, by the entry of Index, and

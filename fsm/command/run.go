@@ -76,13 +76,13 @@ type AdvanceRun struct {
 	// ExpectedTransition is how many the run had when this one was decided; with another number it is refused.
 	ExpectedTransition uint64              `msg:"t,omitempty"`
 	Change             model.RunTransition `msg:"c"`
-	// Jobs and Runs do steps, which their Of and their Parent name.
+	// Jobs and Runs do steps, which their Step and their Parent name.
 	Jobs []Submit      `msg:"j,omitempty"`
 	Runs []job.RunSpec `msg:"rs,omitempty"`
 	// EndedSteps are steps and items that end without a job or run to say so: what could not begin, and
 	// what has begun a run for which nobody waits. The run is told of them in the same entry.
 	EndedSteps []job.RunMessage `msg:"e,omitempty"`
-	// StopJobs are cancelled, and StopRuns are told Word.
+	// StopJobs are cancelled, and StopRuns are sent to child runs.
 	StopJobs []job.ID          `msg:"sj,omitempty"`
 	StopRuns []ChildRunMessage `msg:"sr,omitempty"`
 	// Outputs lists the outputs that were left out of Change to keep the log entry small.

@@ -39,7 +39,7 @@ type SetSchedule struct {
 // Kind implements Command.
 func (*SetSchedule) Kind() Kind { return KindSetSchedule }
 
-// Since implements Newer.
+// Since implements Versioned.
 func (c *SetSchedule) Since() int {
 	return max(model.MinSchemaVersion(&c.Spec.Template.Spec), sinceIf(c.Spec.Template.Omitted != 0, schema.Policies), sinceIf(c.Spec.Workflow != "", schema.Runs),
 		sinceIf(c.Spec.Agent != "", schema.LocalSchedules))

@@ -46,7 +46,7 @@ type FinishedJobsQuery struct {
 	// After is the job behind which they are, by id; Limit bounds how many.
 	After job.ID
 	Limit int
-	// Now and Keep have completed jobs left out that need not be forgotten by now, when such
+	// Now and MinRetention have completed jobs left out that need not be forgotten by now, when such
 	// are kept for so long at least.
 	Now          job.Time
 	MinRetention job.Duration

@@ -9,7 +9,7 @@ type MinuteStats struct {
 	// Submitted and Completed count jobs, Failed attempts that failed or timed out.
 	Submitted, Completed, Failed int64
 	// Started counts attempts. Waited is how long their jobs have waited for them since they were ready, all
-	// together, and Longest the longest of that.
+	// together, and MaxWait the longest of that.
 	Started            int64
 	TotalWait, MaxWait job.Duration
 }

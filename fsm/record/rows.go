@@ -74,7 +74,7 @@ type TypeCounts struct {
 	Type      string `msg:"t"`
 	// Counts is indexed by job.State; index 0 is not used.
 	Counts [10]int64 `msg:"c"`
-	// Completed counts jobs, and Failed attempts that failed or timed out: each is a Recent.
+	// Completed counts jobs, and Failed attempts that failed or timed out: each is a RecentCounts.
 	Completed [7]uint64 `msg:"d"`
 	Failed    [7]uint64 `msg:"f"`
 	// After is set in the row that has no queue: only jobs after it are counted.

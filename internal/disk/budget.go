@@ -121,7 +121,7 @@ type Budget struct {
 	level        atomic.Int32
 	allowance    atomic.Pointer[Allowance]
 	checkedLevel Level         // the result of the latest full check; used only by Run
-	scratchBytes int64         // the size of Config.Scratch at the latest check; used only by Run
+	scratchBytes int64         // the size of Config.TempDir at the latest check; used only by Run
 	lastShrink   DatabaseUsage // the database at the latest call of Shrink; used only by Run
 }
 

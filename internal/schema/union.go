@@ -12,7 +12,7 @@ import (
 // maxTag limits the name and the value of a tag, in bytes, so that a lookup takes constant time.
 const maxTag = 256
 
-// taggedUnion is a describeEnum or anyOf in which every alternative fixes one property, the tag, to a
+// taggedUnion is a oneOf or anyOf in which every alternative fixes one property, the tag, to a
 // different constant. An object with one of these constants fails all other alternatives, so they
 // are skipped, and the cost of a check does not grow with their number.
 type taggedUnion struct {

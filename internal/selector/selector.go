@@ -50,7 +50,7 @@ type Selector struct {
 }
 
 // Parse reads a selector in the short form or in CEL; nothing is nil. What is wrong is told as an
-// *expression.Fault, whose text goes on after the name of the place.
+// *expression.FieldError, whose text goes on after the name of the place.
 func Parse(text string) (*Selector, error) { return parse(text, nil) }
 
 func parse(text string, b *budget.Budget) (*Selector, error) {

@@ -345,7 +345,7 @@ func (c *Chunk) OutputLength() int64 {
 }
 
 // InitialOutputCredit is how much of an attempt's output an agent may send on a connection before it is
-// given more, in bytes as Chunk.Cost counts them.
+// given more, in bytes as Chunk.CreditCost counts them.
 const InitialOutputCredit = 256 << 10
 
 // Reply ends a call with what the handler returned.

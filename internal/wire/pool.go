@@ -20,7 +20,7 @@ func listSizeClass(n int) (size, room int) {
 	return size, 1 << (2 * size)
 }
 
-// AppendPooled is append for a list that has one owner, who gives it to Release in the end. When the
+// AppendPooled is append for a list that has one owner, who gives it to ReleaseList in the end. When the
 // list has no room it is released, so nothing may point into it.
 func AppendPooled(list []Message, m *Message) []Message {
 	if len(list) == cap(list) {
@@ -42,7 +42,7 @@ func growList(list []Message) []Message {
 	return append(make([]Message, 0, room), list...)
 }
 
-// ReleaseList ends the use of a list that Append has returned. What its messages point to may be kept.
+// ReleaseList ends the use of a list that AppendPooled has returned. What its messages point to may be kept.
 // It is safe for concurrent use, and a list that is never released is simply collected.
 func ReleaseList(list []Message) {
 	if size, room := listSizeClass(max(1, cap(list))); size < listSizes && room == cap(list) {

@@ -37,7 +37,7 @@ type Definition struct {
 	size int
 }
 
-// Concurrency bounds runs. Their key comes from Definition.Key.
+// Concurrency bounds runs. Their key comes from Definition.ConcurrencyKey.
 type Concurrency struct {
 	Limit int
 	// WhenFull is job.QueueWhenFull, job.DropWhenFull or job.CancelOldest.
@@ -47,7 +47,7 @@ type Concurrency struct {
 // Options are what Parse knows from others.
 type Options struct {
 	// ParseSubmission reads the fields that a job step has of a submission, as one JSON object with "type"
-	// and "payload". It has no clock and keeps nothing of what it is given. Nil is the function Submission.
+	// and "payload". It has no clock and keeps nothing of what it is given. Nil is the function ParseSubmission.
 	ParseSubmission func(raw []byte) (*job.Template, []job.FieldError)
 	// Stored means that the cluster has already accepted the definition, so the limit on the number
 	// of triggers does not apply.

@@ -23,7 +23,7 @@ const (
 	yieldSteps = 1_000_000
 	// maxTransitionSteps limits a transition or a plan. Expressions beyond it fail.
 	maxTransitionSteps = 3_000_000
-	// maxActionSteps is divided among the templates of all call and notify steps, because Acts may
+	// maxActionSteps is divided among the templates of all call and notify steps, because Actions may
 	// evaluate all of them after every transition.
 	maxActionSteps = 3_000_000
 )
@@ -44,7 +44,7 @@ const (
 // InlineEnv is a Env for a caller that must not be delayed, such as the proposer.
 type InlineEnv interface {
 	Env
-	// InlineBudget returns the budget for all expressions and schemas that Advance and Acts evaluate,
+	// InlineBudget returns the budget for all expressions and schemas that Advance and Actions evaluate,
 	// or nil for the usual limits. If it is exceeded, the caller must discard their results.
 	InlineBudget() *budget.Budget
 }

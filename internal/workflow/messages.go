@@ -141,7 +141,7 @@ func (t *evaluator) handleVote(m *job.RunMessage) {
 		m.Payload = a.form.applyDefaults(a.formData(m))
 	}
 	st = t.mutableStep(s)
-	if why := t.checkOutputSize(s, m.Payload, len(m.Payload)); why != nil { // Definition.Vote misses concurrent answers
+	if why := t.checkOutputSize(s, m.Payload, len(m.Payload)); why != nil { // Definition.CheckVote misses concurrent answers
 		t.endStep(s, st, job.StepFailed, why)
 		return
 	}

@@ -16,7 +16,7 @@ type callStep struct {
 	timeout              job.Duration
 }
 
-// start leaves the call to the engine, which asks Acts.
+// start leaves the call to the engine, which asks Actions.
 func (a *callStep) start(_ *evaluator, _ *step, sc *scope, _ *job.RunStep) *evalError {
 	_, wrong := a.call(sc)
 	return wrong

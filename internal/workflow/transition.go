@@ -19,7 +19,7 @@ type Env interface {
 	// Items returns the numbers of items of a step that are in a state. With n > 0 they are the first
 	// n behind from, ascending; with n < 0 the last -n before from, descending.
 	Items(step string, state job.RunStepState, from int64, n int) []int64
-	// Item returns one of them, nil when it has not begun. Item job.ListItem has the step's job.ItemList.
+	// Item returns one of them, nil when it has not begun. Item model.ListItem has the step's model.ItemList.
 	Item(step string, item int64) *job.RunItem
 	// Agents returns the ids of the agents that a selector names and that are connected, in a
 	// stable order.

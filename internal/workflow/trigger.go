@@ -59,7 +59,7 @@ func (e *Event) Matches(event job.JSON, b *budget.Budget) (bool, *job.RunError) 
 }
 
 // Input returns what a run is begun with because of an event or the body of a request. It has yet to be checked
-// by Definition.Input. The work is spent from b, which may be nil.
+// by Definition.ValidateInput. The work is spent from b, which may be nil.
 func (t *Trigger) Input(cause job.JSON, b *budget.Budget) (job.JSON, *job.RunError) {
 	if t.input == nil {
 		return nil, nil

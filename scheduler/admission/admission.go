@@ -25,7 +25,7 @@ type Types interface {
 type Admitter struct {
 	types Types
 	*caches
-	// budget is nil unless the Admitter was returned by Within.
+	// budget is nil unless the Admitter was returned by WithBudget.
 	budget *budget.Budget
 }
 

@@ -88,7 +88,7 @@ func (d *Definitions) Get(ctx context.Context, name job.Key, version int) (*work
 	return x.Definition, nil
 }
 
-// load is like Of and returns the cache entry. The version is not parsed again while the caller holds the entry.
+// load is like Get and returns the cache entry. The version is not parsed again while the caller holds the entry.
 func (d *Definitions) load(ctx context.Context, name job.Key, version int) (*cachedDefinition, error) {
 	row, err := d.machine.Definition(ctx, name, version)
 	if err != nil {
@@ -141,7 +141,7 @@ func (d *Definitions) cached(name job.Key, version int) *cachedDefinition {
 	return nil
 }
 
-// isCached reports whether Of would return a version without parsing it.
+// isCached reports whether Get would return a version without parsing it.
 func (d *Definitions) isCached(name job.Key, version int) bool { return d.cached(name, version) != nil }
 
 // usesRunID reports whether a definition may ask for the id of its run, or isn't known yet.
@@ -172,7 +172,7 @@ func (d *Definitions) NewRunSpec(ctx context.Context, namespace, name string, ve
 	return d.NewRunSpecWithin(ctx, namespace, name, version, input, nil)
 }
 
-// NewRunSpecWithin is like Begin and spends the work from b, which may be nil. The result is meaningless
+// NewRunSpecWithin is like NewRunSpec and spends the work from b, which may be nil. The result is meaningless
 // if b.Err() is not nil afterwards.
 func (d *Definitions) NewRunSpecWithin(ctx context.Context, namespace, name string, version int, input job.JSON, b *budget.Budget) (*job.RunSpec, error) {
 	key := job.KeyOf(namespace, name)

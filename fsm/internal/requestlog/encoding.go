@@ -10,7 +10,7 @@ import (
 )
 
 // requestTime is when an entry with requests was recorded: by its own time, and by the
-// clock of the requestLog.
+// clock of the Log.
 type requestTime struct {
 	time  job.Time
 	clock job.Duration
@@ -34,7 +34,7 @@ type storedResult struct {
 	digest    [16]byte
 	firstPart uint32         // the first part
 	partCount uint32         // parts, at least one
-	expiresAt job.Duration   // by the clock of the requestLog
+	expiresAt job.Duration   // by the clock of the Log
 	result    command.Result // of the first part
 }
 

@@ -18,7 +18,7 @@ type requestIndex struct{ generations []*requestGeneration }
 // request's key and, in the lower half, the place of the row: one more than its
 // distance from base, so that 0 is an empty slot.
 type requestGeneration struct {
-	startedAt job.Duration // by the clock of the requestLog
+	startedAt job.Duration // by the clock of the Log
 	firstRow  int64        // the first row
 	lastRow   int64        // the newest
 	slots     []uint64

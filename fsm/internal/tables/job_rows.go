@@ -29,7 +29,7 @@ type jobWriter struct {
 // takes as long to bind a NULL as a number.
 type jobBuffer struct {
 	insertOne, insertMany *database.Statement
-	columns               []int // what the statement has of those of bindJob; nil for all
+	columns               []int // what the statement has of those of record.BindJob; nil for all
 	count                 int
 	docs                  [jobsPerInsert][]byte // buffers, used again
 }

@@ -48,7 +48,7 @@ const (
 	MaxCountedTypes = 20_000
 )
 
-// slidingCounter is Recent while it is counted.
+// slidingCounter is RecentCounts while it is counted.
 type slidingCounter [record.RecentSlots]atomic.Uint64
 
 func (r *slidingCounter) add(now job.Time) {

@@ -30,7 +30,7 @@ func (b *Backend) CutRestoreSuffix(id string) (string, error) {
 	return position, nil
 }
 
-// EndOnRestore makes every write to s fail with errRestored once the cluster has been restored.
+// EndOnRestore makes every write to s fail once the cluster has been restored.
 func (b *Backend) EndOnRestore(s *rest.Stream) {
 	s.IDSuffix = b.RestoreSuffix()
 	base := b.machine.Settings().RestoreIndex

@@ -25,7 +25,7 @@ const (
 type approvalCache struct {
 	mu    sync.Mutex
 	scans map[string]approvalScan
-	loads uint64 // fsm.Machine.Loads before the scans
+	loads uint64 // fsm.Machine.LoadCount before the scans
 }
 
 type approvalScan struct {

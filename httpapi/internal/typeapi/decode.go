@@ -35,7 +35,7 @@ func JobTypeFields() []string {
 	return []string{"description", "schema", "defaults", "errors", "retention"}
 }
 
-// readOnlyTypeFields are fields that only answers have: see readOnlyScheduleFields.
+// readOnlyTypeFields are fields that only answers have: see the equivalent list in package scheduleapi.
 func readOnlyTypeFields() []string {
 	return []string{
 		"namespace", "name", "revision", "created_at", "updated_at", "updated_by", "paused", "pause_reason", "paused_at", "paused_by", "paused_until", "agents",
@@ -60,7 +60,7 @@ func (h *Handler) readType(w *rest.Response, r *http.Request) (*job.TypeSpec, er
 }
 
 // decodeType reads a definition. What it returns is checked and shares no memory with raw,
-// which must have passed checkJSON.
+// which must have passed rest.CheckJSON.
 func decodeType(raw []byte) (*job.TypeSpec, error) {
 	var d rest.Decoder
 	s := new(job.TypeSpec)

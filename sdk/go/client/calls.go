@@ -32,7 +32,7 @@ type CallOptions struct {
 	Enough int
 	// Sentinel ends the call when an agent sends or returns this value; empty is none.
 	Sentinel job.JSON
-	// Timeout is how long the handlers have; Stall ends the call when nobody has said anything
+	// Timeout is how long the handlers have; IdleTimeout ends the call when nobody has said anything
 	// for so long. Zero is 30 s, and never.
 	Timeout, IdleTimeout time.Duration
 	// FireAndForget returns as soon as the agents have the call.

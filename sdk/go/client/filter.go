@@ -25,7 +25,7 @@ type Filter struct {
 	Metadata      map[string]string
 	CorrelationID string
 	ErrorKinds    []string
-	// ErrorGroup is that of dead letters which failed alike, see DeadGroup.
+	// ErrorGroup is that of dead letters which failed alike, see DeadLetterGroup.
 	ErrorGroup string
 	// Text is looked for in what the job says of itself.
 	Text string

@@ -88,7 +88,7 @@ func (w Precondition) header() http.Header {
 	return h
 }
 
-// CodePreconditionFailed is the code of the error when a Condition does not hold.
+// CodePreconditionFailed is the code of the error when a Precondition does not hold.
 const CodePreconditionFailed = "precondition_failed"
 
 // PutSchedule makes a schedule or gives it another definition. A pause and the history

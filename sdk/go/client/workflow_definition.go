@@ -37,7 +37,7 @@ type StepDefinition struct {
 	If string
 	// Needs are steps of the same list; nil means the one before, and an empty list none.
 	Needs []string
-	// Job does the step, and Undo undoes it. Texts in the payload can have expressions.
+	// Job does the step, and Compensate undoes it. Texts in the payload can have expressions.
 	Job, Compensate *api.Submission
 	// Steps are done as a group, or for each item.
 	Steps []StepDefinition

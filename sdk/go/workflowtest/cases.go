@@ -107,7 +107,7 @@ type Result struct {
 	Name string
 	// Failures are sentences; none is that all is as wanted.
 	Failures []string
-	// Run is the run at its end, and Begun what it did.
+	// Run is the run at its end, and Started what it did.
 	Run     *job.Run
 	Started []StartedStep
 }

@@ -124,7 +124,7 @@ func (m *Simulator) ScheduleAt(at job.Time, do func()) {
 	heap.Push(&m.pending, timedEvent{max(at, m.Now()), m.seq, do})
 }
 
-// Start begins a run. The input must have been checked by Definition.Input.
+// Start begins a run. The input must have been checked by Definition.ValidateInput.
 func (m *Simulator) Start(d *workflow.Definition, input job.JSON) job.ID {
 	return m.start(d, job.RunSpec{Workflow: d.Name, Version: 1, Input: input, Depth: 1})
 }
@@ -457,13 +457,13 @@ func (m *Simulator) PublishEvent(e job.JSON) {
 
 // The rest makes a run the world of its own turns.
 
-// Now implements workflow.World.
+// Now implements workflow.Env.
 func (r *simulatedRun) Now() job.Time { return r.sim.Now() }
 
-// LoopCache implements workflow.World.
+// LoopCache implements workflow.Env.
 func (r *simulatedRun) LoopCache() *workflow.LoopCache { return &r.memory }
 
-// Parent implements workflow.World.
+// Parent implements workflow.Env.
 func (r *simulatedRun) Parent() (*workflow.Definition, *job.Run, workflow.Env) {
 	if r.row.Parent == nil || r.sim.runs[r.row.Parent.Run] == nil {
 		return nil, nil, nil
@@ -472,7 +472,7 @@ func (r *simulatedRun) Parent() (*workflow.Definition, *job.Run, workflow.Env) {
 	return p.definition, p.row, p
 }
 
-// Outputs implements workflow.World.
+// Outputs implements workflow.Env.
 func (r *simulatedRun) Outputs(step string) (job.JSON, *job.RunError) {
 	numbers := make([]int64, 0, len(r.items[step]))
 	for n := range r.items[step] {
@@ -498,7 +498,7 @@ func (r *simulatedRun) Outputs(step string) (job.JSON, *job.RunError) {
 	return job.JSON(b.String()), nil
 }
 
-// Items implements workflow.World.
+// Items implements workflow.Env.
 func (r *simulatedRun) Items(step string, state job.RunStepState, from int64, n int) (found []int64) {
 	for i, it := range r.items[step] {
 		if it.State == state && (n > 0 && i > from || n < 0 && i < from) {
@@ -513,7 +513,7 @@ func (r *simulatedRun) Items(step string, state job.RunStepState, from int64, n 
 	return found[:min(n, len(found))]
 }
 
-// Item implements workflow.World.
+// Item implements workflow.Env.
 func (r *simulatedRun) Item(step string, item int64) *job.RunItem {
 	if list := r.lists[step]; item == model.ListItem && list != nil {
 		return &job.RunItem{Output: list}
@@ -521,7 +521,7 @@ func (r *simulatedRun) Item(step string, item int64) *job.RunItem {
 	return r.items[step][item]
 }
 
-// Agents implements workflow.World.
+// Agents implements workflow.Env.
 func (r *simulatedRun) Agents(selector string) []string {
 	if r.sim.Agents == nil {
 		return nil
