@@ -1,0 +1,64 @@
+package layering
+
+import (
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+var (
+	// repoPath matches a relative path or glob with a directory. Routes, commands and import paths
+	// do not match.
+	repoPath = regexp.MustCompile(`^\.?[\w-]+/[\w./*-]*$`)
+	// bareFile matches the name of a source file without a directory.
+	bareFile = regexp.MustCompile(`^[\w.*-]+\.(go|py|ts|js|json|sh|sql|md|mod|txtar|yml)$`)
+)
+
+// missingPaths returns the paths in backquotes in a Markdown document that do not exist. A bare
+// file name must be in the directory of the previous path, or in the root of the repository.
+func missingPaths(text string, exists func(glob string) bool) (missing []string) {
+	dir := "."
+	for _, code := range mdCode.FindAllString(mdBlock.ReplaceAllString(text, ""), -1) {
+		name := strings.Trim(code, "`")
+		switch {
+		case repoPath.MatchString(name):
+			dir = path.Dir(name)
+		case bareFile.MatchString(name) && !exists(name):
+			name = path.Join(dir, name)
+		default:
+			continue
+		}
+		if !exists(name) {
+			missing = append(missing, name)
+		}
+	}
+	return missing
+}
+
+func TestDocumentedPathsExist(t *testing.T) {
+	exists := func(glob string) bool {
+		matches, _ := filepath.Glob(filepath.Join(root, glob))
+		return len(matches) > 0
+	}
+	for _, doc := range []string{"ARCHITECTURE.md"} {
+		text, err := os.ReadFile(filepath.Join(root, doc))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, name := range missingPaths(string(text), exists) {
+			t.Errorf("%s mentions %s, which does not exist", doc, name)
+		}
+	}
+}
+
+func TestMissingPaths(t *testing.T) {
+	const text = "`a/x.go`, `y.go`, `z.go`, `main.go`, `b/`, `y.go`, `POST /v1/jobs`, `job.Spec`\n```\n`c/x.go`\n```\n"
+	exists := func(name string) bool { return slices.Contains([]string{"a/x.go", "a/y.go", "main.go"}, name) }
+	if got, want := missingPaths(text, exists), []string{"a/z.go", "b/", "b/y.go"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
