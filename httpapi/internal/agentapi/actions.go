@@ -210,7 +210,7 @@ const maxAgentCommandBytes = 1 << 20
 func (h *Handler) bulkAgentAction(read agentActionDecoder, perCommand int) rest.HandlerFunc {
 	return func(w *rest.Response, r *http.Request, q *rest.Query) error {
 		s, dry := ParseSelector(q), q.Boolean("dry_run", false)
-		if s == nil && len(q.FieldErrors) == 0 {
+		if s == nil && q.Err() == nil {
 			q.Fail("missing_parameter", "selector", "is required; id=* takes every agent")
 		}
 		if err := q.Err(); err != nil {

@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/danielgtaylor/huma/v2"
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
@@ -36,9 +35,6 @@ func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Tag: "agents", Doc: "Who executes.",
 		Routes: append(h.agentRoutes(), h.agentActionRoutes()...),
-		SchemaAliases: map[reflect.Type]reflect.Type{
-			reflect.TypeFor[job.AgentStatus](): reflect.TypeFor[agentStatusSchema](),
-		},
 		FieldDocs: rest.FieldDocs{
 			"AgentChange": {
 				"at":     "When, by the leader's clock.",
@@ -248,16 +244,4 @@ func (h *Handler) connectAgent(w *rest.Response, r *http.Request, _ *rest.Query)
 	r.Header.Set(job.NamespaceHeader, w.Namespace)
 	h.Hub.ServeHTTP(w, r)
 	return nil
-}
-
-// agentStatusSchema is whether an agent is there.
-type agentStatusSchema struct{}
-
-// Schema implements huma.SchemaProvider.
-func (agentStatusSchema) Schema(huma.Registry) *huma.Schema {
-	var names []string
-	for s := job.AgentReady; s <= job.AgentLeft; s++ {
-		names = append(names, s.String())
-	}
-	return rest.EnumSchema(names)
 }

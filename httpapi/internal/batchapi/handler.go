@@ -4,7 +4,6 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/danielgtaylor/huma/v2"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
@@ -27,7 +26,6 @@ func (h *Handler) Resource() rest.Resource {
 		Tag: "batches", Doc: "Jobs that are counted together, and jobs that are made when all of them have ended.",
 		Routes: slices.Concat(h.batchReadRoutes(), h.batchWriteRoutes()),
 		SchemaAliases: map[reflect.Type]reflect.Type{
-			reflect.TypeFor[job.BatchState]():  reflect.TypeFor[batchStateSchema](),
 			reflect.TypeFor[job.StateCounts](): reflect.TypeFor[rest.StateCountsSchema](),
 		},
 		FieldDocs: rest.FieldDocs{
@@ -69,12 +67,4 @@ func batchDocs() map[string]string {
 		"ended_at":      "When it ended first.",
 		"cancel_reason": "Why it was cancelled.",
 	}
-}
-
-// batchStateSchema is where a batch stands.
-type batchStateSchema struct{}
-
-// Schema implements huma.SchemaProvider.
-func (batchStateSchema) Schema(huma.Registry) *huma.Schema {
-	return rest.EnumSchema(rest.EnumNames(job.BatchOpen, job.BatchCancelled))
 }

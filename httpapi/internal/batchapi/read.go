@@ -30,7 +30,7 @@ func (h *Handler) batchReadRoutes() []rest.Route {
 			Method: http.MethodGet, Path: "/v1/batches", OperationID: "listBatches", Tag: "batches", Permission: access.View,
 			Summary: "List batches, newest first",
 			Params: slices.Concat([]rest.Param{
-				{Name: "state", Kind: "list", Doc: "Only batches in one of these states.", Enum: rest.EnumNames(job.BatchOpen, job.BatchCancelled)},
+				{Name: "state", Kind: "list", Doc: "Only batches in one of these states.", Enum: rest.EnumNames[job.BatchState]()},
 				{Name: "parent", Kind: "integer", Doc: "Only batches with this parent."},
 				{Name: "tag", Kind: "list", Doc: "Only batches with all of these tags."},
 				{Name: "text", Kind: "string", Doc: "Only batches in whose description this text occurs."},

@@ -138,8 +138,7 @@ func (h *Handler) decodeBatch(ctx context.Context, w *rest.Response, raw []byte,
 	var d rest.Decoder
 	c := &command.CreateBatch{}
 	var inner, late error
-	d.Object(rest.FieldPath{}, raw, batchFields, func(n int, value []byte) {
-		p := rest.FieldAt("", batchFields[n])
+	d.Fields(rest.FieldPath{}, raw, batchFields, func(p rest.FieldPath, value []byte) {
 		var err error
 		switch s := &c.Spec; p.Name {
 		case "description":

@@ -33,8 +33,7 @@ func (h *Handler) Resource() rest.Resource {
 		Tag:         "events", Doc: "The ordered feed of everything that happens.",
 		Routes: append(h.eventRoutes(), h.changesRoute()),
 		SchemaAliases: map[reflect.Type]reflect.Type{
-			reflect.TypeFor[job.EventType](): reflect.TypeFor[eventTypeSchema](),
-			reflect.TypeFor[job.EventID]():   reflect.TypeFor[eventIDSchema](),
+			reflect.TypeFor[job.EventID](): reflect.TypeFor[eventIDSchema](),
 		},
 		FieldDocs: rest.FieldDocs{
 			"Event": {
@@ -291,12 +290,6 @@ func formatEventPosition(id job.EventID) string {
 	}
 	return id.String()
 }
-
-// eventTypeSchema is what happened.
-type eventTypeSchema struct{}
-
-// Schema implements huma.SchemaProvider.
-func (eventTypeSchema) Schema(huma.Registry) *huma.Schema { return rest.EnumSchema(job.EventTypes()) }
 
 // eventIDSchema is the place of an event in the feed.
 type eventIDSchema struct{}

@@ -29,8 +29,7 @@ func jobIfMatch(r *http.Request) (uint64, error) {
 // jobAction answers requests that do one thing to one job and have no body.
 func (h *Handler) jobAction(make func(id job.ID, rev uint64) command.Command) rest.HandlerFunc {
 	return func(w *rest.Response, r *http.Request, _ *rest.Query) error {
-		err := w.RequireEmptyBody(r)
-		if err != nil {
+		if err := w.RequireEmptyBody(r); err != nil {
 			return err
 		}
 		return h.proposeJobAction(w, r, make)

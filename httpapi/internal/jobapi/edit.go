@@ -49,9 +49,8 @@ func (h *Handler) jobEditRoutes() []rest.Route {
 // null.
 func DecodePatch(d *rest.Decoder, p rest.FieldPath, raw []byte) (c job.Change) {
 	faults := len(d.FieldErrors)
-	d.Object(p, raw, jobPatchFields, func(n int, value []byte) {
-		at := rest.FieldAt(p.String(), jobPatchFields[n])
-		switch jobPatchFields[n] {
+	d.Fields(p, raw, jobPatchFields, func(at rest.FieldPath, value []byte) {
+		switch at.Name {
 		case "priority":
 			c.Priority = new(int(d.Integer(at, value, 0, job.MaxPriority)))
 		case "queue":

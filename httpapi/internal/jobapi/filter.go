@@ -41,7 +41,7 @@ const noIndexNote = " No index answers for it: jobs are looked at one by one, se
 // FilterParams documents the query parameters of a job filter.
 func FilterParams() []rest.Param {
 	return []rest.Param{
-		{Name: "state", Kind: "list", Doc: "Only jobs in one of these states.", Enum: stateNames(), Example: "failed,timed_out"},
+		{Name: "state", Kind: "list", Doc: "Only jobs in one of these states.", Enum: rest.EnumNames[job.State](), Example: "failed,timed_out"},
 		{Name: "queue", Kind: "list", Doc: "Only jobs of one of these queues."},
 		{Name: "type", Kind: "list", Doc: "Only jobs of one of these types."},
 		{Name: "tag", Kind: "list", Doc: "Only jobs with all of these tags." + noIndexNote},
@@ -58,14 +58,6 @@ func FilterParams() []rest.Param {
 		{Name: "finished_after", Kind: "moment", Doc: "Only jobs that ended at or after this time." + noIndexNote},
 		{Name: "finished_before", Kind: "moment", Doc: "Only jobs that ended before this time." + noIndexNote},
 	}
-}
-
-func stateNames() []string {
-	names := make([]string, len(job.States))
-	for i, s := range job.States {
-		names[i] = s.String()
-	}
-	return names
 }
 
 // ParseFilter parses the job filter in a query.

@@ -40,12 +40,8 @@ func (h *Handler) Resource() rest.Resource {
 		Tag: "jobs", Doc: "Submit, watch and control jobs. " + builtinHandlersDoc,
 		Routes: slices.Concat(h.jobRoutes(), h.jobEditRoutes(), h.jobPauseRoutes(), h.explainRoutes(), h.signalRoutes()),
 		SchemaAliases: map[reflect.Type]reflect.Type{
-			reflect.TypeFor[[]job.State]():   reflect.TypeFor[[]jobStateSchema](), // huma would take it for bytes
 			reflect.TypeFor[api.JobFilter](): reflect.TypeFor[jobFilterSchema](),
-			reflect.TypeFor[job.State]():     reflect.TypeFor[jobStateSchema](),
-			reflect.TypeFor[job.Outcome]():   reflect.TypeFor[outcomeSchema](),
 			reflect.TypeFor[job.Retry]():     reflect.TypeFor[api.RetryPolicy](),
-			reflect.TypeFor[job.WhenFull]():  reflect.TypeFor[submission.WhenFullSchema](),
 
 			reflect.TypeFor[job.Unique]():    reflect.TypeFor[api.UniquePolicy](),
 			reflect.TypeFor[job.Debounce]():  reflect.TypeFor[api.DebouncePolicy](),

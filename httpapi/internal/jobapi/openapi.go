@@ -3,8 +3,6 @@ package jobapi
 import (
 	"maps"
 
-	"github.com/danielgtaylor/huma/v2"
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/submission"
 )
@@ -118,22 +116,4 @@ func pauseDocs() map[string]string {
 		"reason": "Why.",
 		"until":  "When it ends by itself; absent when it doesn't.",
 	}
-}
-
-// jobStateSchema is a job's state.
-type jobStateSchema struct{}
-
-// Schema implements huma.SchemaProvider.
-func (jobStateSchema) Schema(huma.Registry) *huma.Schema { return rest.EnumSchema(stateNames()) }
-
-// outcomeSchema is how an attempt ended.
-type outcomeSchema struct{}
-
-// Schema implements huma.SchemaProvider.
-func (outcomeSchema) Schema(huma.Registry) *huma.Schema {
-	var names []string
-	for o := job.OutcomeCompleted; o <= job.OutcomeSnoozed; o++ {
-		names = append(names, o.String())
-	}
-	return rest.EnumSchema(names)
 }

@@ -77,8 +77,8 @@ func (h *Handler) applyLimitPatch(id job.Key, key string, patch []byte) (*comman
 		}
 		c.Rev = l.Rev
 	}
-	d.Object(rest.FieldPath{}, job.JSON(said).MergePatch(patch), limitFields, func(n int, value []byte) {
-		decodeLimitField(&d, rest.FieldAt("", limitFields[n]), limitFields[n], value, &c.Limit)
+	d.Fields(rest.FieldPath{}, job.JSON(said).MergePatch(patch), limitFields, func(p rest.FieldPath, value []byte) {
+		decodeLimitField(&d, p, p.Name, value, &c.Limit)
 	})
 	return c, d.Err()
 }

@@ -36,13 +36,47 @@ func newSchemaRegistry(resources []rest.Resource) huma.Registry {
 		reflect.TypeFor[time.Duration]():       reflect.TypeFor[rest.DurationSchema](),
 		reflect.TypeFor[api.JSONObject]():      reflect.TypeFor[rest.ObjectSchema](),
 		reflect.TypeFor[api.RetentionPolicy](): reflect.TypeFor[rest.RetentionSchema](),
+
+		reflect.TypeFor[[]job.State](): reflect.TypeFor[[]enumSchema[job.State, *job.State]](), // huma would take it for bytes
 	} {
 		reg.RegisterTypeAlias(from, to)
 	}
+	registerEnum[job.AgentStatus](reg)
+	registerEnum[job.BatchState](reg)
+	registerEnum[job.BulkAction](reg)
+	registerEnum[job.CatchUpPolicy](reg)
+	registerEnum[job.ErrorAction](reg)
+	registerEnum[job.EventType](reg)
+	registerEnum[job.OperationState](reg)
+	registerEnum[job.Outcome](reg)
+	registerEnum[job.OverlapPolicy](reg)
+	registerEnum[job.RunState](reg)
+	registerEnum[job.RunStepState](reg)
+	registerEnum[job.SettingUnit](reg)
+	registerEnum[job.State](reg)
+	registerEnum[job.TickAction](reg)
+	registerEnum[job.WhenFull](reg)
 	for _, r := range resources {
 		for from, to := range r.SchemaAliases {
 			reg.RegisterTypeAlias(from, to)
 		}
 	}
 	return reg
+}
+
+// registerEnum documents T as a string that is one of its names.
+func registerEnum[T any, P rest.EnumPointer[T]](reg huma.Registry) {
+	reg.RegisterTypeAlias(reflect.TypeFor[T](), reflect.TypeFor[enumSchema[T, P]]())
+}
+
+// enumSchema documents the enum type T.
+type enumSchema[T any, P rest.EnumPointer[T]] struct{}
+
+// Schema implements huma.SchemaProvider.
+func (enumSchema[T, P]) Schema(huma.Registry) *huma.Schema {
+	s := &huma.Schema{Type: huma.TypeString}
+	for _, name := range rest.EnumNames[T, P]() {
+		s.Enum = append(s.Enum, name)
+	}
+	return s
 }

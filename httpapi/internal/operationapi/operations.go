@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/danielgtaylor/huma/v2"
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
@@ -35,10 +34,6 @@ func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Tag: "operations", Doc: "What is done to many jobs: in the background, with progress, to the end.",
 		Routes: h.operationRoutes(),
-		SchemaAliases: map[reflect.Type]reflect.Type{
-			reflect.TypeFor[job.BulkAction]():     reflect.TypeFor[bulkActionSchema](),
-			reflect.TypeFor[job.OperationState](): reflect.TypeFor[operationStateSchema](),
-		},
 		FieldDocs: rest.FieldDocs{
 			"Operation": {
 				"id":          "Of the same sequence as the ids of jobs.",
@@ -349,18 +344,4 @@ func (h *Handler) cancelOperation(w *rest.Response, r *http.Request, _ *rest.Que
 		return err
 	}
 	return w.WriteJSON(http.StatusOK, operationView(o))
-}
-
-// bulkActionSchema is what is done to many jobs.
-type bulkActionSchema struct{}
-
-// Schema implements huma.SchemaProvider.
-func (bulkActionSchema) Schema(huma.Registry) *huma.Schema { return rest.EnumSchema(job.BulkActions()) }
-
-// operationStateSchema is where an operation stands.
-type operationStateSchema struct{}
-
-// Schema implements huma.SchemaProvider.
-func (operationStateSchema) Schema(huma.Registry) *huma.Schema {
-	return rest.EnumSchema(rest.EnumNames(job.OperationRunning, job.OperationFailed))
 }

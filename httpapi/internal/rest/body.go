@@ -97,9 +97,7 @@ func (w *Response) DecodeBody(r *http.Request, limit int64, optional bool, names
 		return f
 	}
 	var d Decoder
-	d.Object(FieldPath{}, b.Bytes(), names, func(n int, value []byte) {
-		set(&d, FieldAt("", names[n]), names[n], value)
-	})
+	d.Fields(FieldPath{}, b.Bytes(), names, func(p FieldPath, value []byte) { set(&d, p, p.Name, value) })
 	return d.Err()
 }
 

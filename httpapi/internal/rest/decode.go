@@ -119,6 +119,12 @@ func (d *Decoder) Object(p FieldPath, raw []byte, names []string, set func(name 
 	}
 }
 
+// Fields is like Object, but passes the path of each field, which includes its name.
+func (d *Decoder) Fields(p FieldPath, raw []byte, names []string, set func(at FieldPath, value []byte)) {
+	parent := p.String()
+	d.Object(p, raw, names, func(n int, value []byte) { set(FieldAt(parent, names[n]), value) })
+}
+
 // unknownFieldMessage returns the error text for an unknown field. If FieldNoun is set and no name is
 // similar, the text lists all names.
 func (d *Decoder) unknownFieldMessage(name string, names []string) string {

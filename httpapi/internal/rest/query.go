@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"fmt"
 	"maps"
 	"net/url"
 	"slices"
@@ -15,10 +16,9 @@ import (
 // returns.
 type Query struct {
 	// Namespace is the one that the request is about, however it was named.
-	Namespace   string
-	Values      url.Values
-	FieldErrors []job.FieldError
-	errorCode   string
+	Namespace string
+	Values    url.Values
+	errs      Decoder
 }
 
 // ParseQuery parses a query string and rejects parameters that are not in known.
@@ -33,7 +33,7 @@ func ParseQuery(raw string, known []string) (*Query, error) {
 	q := &Query{Values: normalizeDeepObjects(values, known)}
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		if !IsKnownName(known, name) {
-			q.Fail("unknown_parameter", name, "is not a parameter here%s", SpellingHint(q.FieldErrors, name, known))
+			q.Fail("unknown_parameter", name, "is not a parameter here%s", SpellingHint(q.errs.FieldErrors, name, known))
 		}
 	}
 	return q, q.Err()
@@ -67,26 +67,11 @@ func IsKnownName(known []string, name string) bool {
 
 // Fail records a validation error for a parameter. Its pointer in the response is "?name".
 func (q *Query) Fail(code, name, format string, args ...any) {
-	var d Decoder
-	d.Fail(code, FieldPath{}, format, args...)
-	switch {
-	case q.errorCode == "":
-		q.errorCode = code
-	case q.errorCode != code:
-		q.errorCode = "invalid_request"
-	}
-	if len(q.FieldErrors) < MaxFieldErrors {
-		q.FieldErrors = append(q.FieldErrors, job.FieldError{Pointer: "?" + textutil.Excerpt(name), Detail: d.FieldErrors[0].Detail})
-	}
+	q.errs.AddError(code, job.FieldError{Pointer: "?" + textutil.Excerpt(name), Detail: fmt.Sprintf(format, args...)})
 }
 
 // Err returns the recorded errors as one error, or nil.
-func (q *Query) Err() error {
-	if len(q.FieldErrors) == 0 {
-		return nil
-	}
-	return InvalidFields(q.errorCode, q.FieldErrors)
-}
+func (q *Query) Err() error { return q.errs.Err() }
 
 // String returns a parameter that may be given once.
 func (q *Query) String(name string) (string, bool) {
@@ -215,10 +200,7 @@ func (q *Query) Timestamp(name string, now job.Time) job.Time {
 }
 
 // EnumList parses a list of enum values, such as states.
-func EnumList[S any, P interface {
-	*S
-	UnmarshalText(text []byte) error
-}](q *Query, name string) (list []S) {
+func EnumList[S any, P EnumPointer[S]](q *Query, name string) (list []S) {
 	for _, text := range q.List(name) {
 		var s S
 		if err := P(&s).UnmarshalText([]byte(text)); err != nil {

@@ -1,9 +1,11 @@
 package rest
 
 import (
-	"fmt"
+	"encoding"
+	"errors"
 
 	"github.com/danielgtaylor/huma/v2"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // AnyJSON documents an arbitrary JSON value. Like the other schema types, it stands in for a type with
@@ -58,23 +60,15 @@ func (ObjectSchema) Schema(huma.Registry) *huma.Schema {
 	return &huma.Schema{Type: huma.TypeObject, AdditionalProperties: true}
 }
 
-// EnumNames returns the names of the values in the inclusive range from to to.
-func EnumNames[T interface {
-	~uint8
-	fmt.Stringer
-}](from, to T) []string {
-	var words []string
-	for v := from; v <= to; v++ {
-		words = append(words, v.String())
-	}
-	return words
+// EnumPointer is a pointer to an enum type of package job.
+type EnumPointer[T any] interface {
+	*T
+	encoding.TextUnmarshaler
 }
 
-// EnumSchema returns the schema of a string that is one of names.
-func EnumSchema(names []string) *huma.Schema {
-	s := &huma.Schema{Type: huma.TypeString}
-	for _, n := range names {
-		s.Enum = append(s.Enum, n)
-	}
-	return s
+// EnumNames returns the valid names of an enum type of package job, in order. It takes them from the
+// error that the type returns for an invalid name.
+func EnumNames[T any, P EnumPointer[T]]() []string {
+	e, _ := errors.AsType[*job.EnumError](P(new(T)).UnmarshalText(nil))
+	return e.Known
 }

@@ -1,11 +1,8 @@
 package runapi
 
 import (
-	"reflect"
 	"slices"
 
-	"github.com/danielgtaylor/huma/v2"
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/httpapi/internal/auth"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
@@ -31,11 +28,7 @@ type Handler struct {
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Tag: "runs", Doc: "Executions of workflows.",
-		Routes: slices.Concat(h.runReadRoutes(), h.runWriteRoutes(), h.runControlRoutes()),
-		SchemaAliases: map[reflect.Type]reflect.Type{
-			reflect.TypeFor[job.RunState]():     reflect.TypeFor[runStateSchema](),
-			reflect.TypeFor[job.RunStepState](): reflect.TypeFor[runStepStateSchema](),
-		},
+		Routes:    slices.Concat(h.runReadRoutes(), h.runWriteRoutes(), h.runControlRoutes()),
 		FieldDocs: runDocs(),
 	}
 }
@@ -83,19 +76,4 @@ func runDocs() rest.FieldDocs {
 		"Vote":         {"by": "The name of the token with which it was given.", "at": "When.", "approve": "Yes or no.", "reason": "Why.", "form": "What was filled in."},
 		"RunItem":      {"run": "The run.", "step": "The step.", "item": "From 1.", "state": "Where it stands.", "job": "The job that does it.", "child": "The run that does it.", "output": "What it hands on.", "error": "Why it did not complete.", "ended_at": "When it ended."},
 	}
-}
-
-type (
-	runStateSchema     struct{}
-	runStepStateSchema struct{}
-)
-
-// Schema implements huma.SchemaProvider.
-func (runStateSchema) Schema(huma.Registry) *huma.Schema {
-	return rest.EnumSchema(rest.EnumNames(job.RunPending, job.RunTimedOut))
-}
-
-// Schema implements huma.SchemaProvider.
-func (runStepStateSchema) Schema(huma.Registry) *huma.Schema {
-	return rest.EnumSchema(rest.EnumNames(job.StepRunning, job.StepTimedOut))
 }

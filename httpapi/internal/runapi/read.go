@@ -33,7 +33,7 @@ func (h *Handler) runReadRoutes() []rest.Route {
 			Doc:     "Runs that are a part of another one are only listed with parent.",
 			Params: slices.Concat([]rest.Param{
 				{Name: "workflow", Kind: "string", Doc: "Only runs of this workflow."},
-				{Name: "state", Kind: "list", Doc: "Only runs in one of these states.", Enum: rest.EnumNames(job.RunPending, job.RunTimedOut)},
+				{Name: "state", Kind: "list", Doc: "Only runs in one of these states.", Enum: rest.EnumNames[job.RunState]()},
 				{Name: "tag", Kind: "list", Doc: "Only runs with all of these tags."},
 				{Name: "parent", Kind: "integer", Doc: "Only runs that this run has begun."},
 			}, rest.PageParams(), backend.ConsistencyParams()),
@@ -56,7 +56,7 @@ func (h *Handler) runReadRoutes() []rest.Route {
 			Method: http.MethodGet, Path: "/v1/runs/{id}/steps/{step}/items", OperationID: "listRunItems", Tag: "runs", Permission: access.View,
 			Summary: "List the items of a step that does something for many",
 			Params: slices.Concat([]rest.Param{
-				{Name: "state", Kind: "list", Doc: "Only items in one of these states.", Enum: rest.EnumNames(job.StepRunning, job.StepTimedOut)},
+				{Name: "state", Kind: "list", Doc: "Only items in one of these states.", Enum: rest.EnumNames[job.RunStepState]()},
 				{Name: "after", Kind: "integer", Doc: "Begin after this item."},
 				{Name: "limit", Kind: "integer", Doc: "How many items a page has at most, 1 to 1000; 50 by default."},
 			}, backend.ConsistencyParams()),

@@ -63,8 +63,8 @@ func (h *Handler) decodeRun(ctx context.Context, w *rest.Response, name string, 
 	var tags []string
 	var d rest.Decoder
 	if len(raw) > 0 {
-		d.Object(p, raw, runFields, func(n int, value []byte) {
-			switch at := rest.FieldAt(parent, runFields[n]); runFields[n] {
+		d.Fields(p, raw, runFields, func(at rest.FieldPath, value []byte) {
+			switch at.Name {
 			case "input":
 				input = bytes.Clone(value)
 			case "version":

@@ -133,8 +133,7 @@ func (h *Handler) pauseSchedule(w *rest.Response, r *http.Request, _ *rest.Query
 }
 
 func (h *Handler) resumeSchedule(w *rest.Response, r *http.Request, _ *rest.Query) error {
-	err := w.RequireEmptyBody(r)
-	if err != nil {
+	if err := w.RequireEmptyBody(r); err != nil {
 		return err
 	}
 	return h.setSchedulePaused(w, r, &command.PauseSchedule{})

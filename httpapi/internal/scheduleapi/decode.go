@@ -128,10 +128,8 @@ func decodeCatchUp(d *rest.Decoder, p rest.FieldPath, raw []byte) (c job.CatchUp
 		d.ParseText(p, raw, &c.Policy)
 		return c
 	}
-	names, parent := catchUpFields(), p.String()
-	d.Object(p, raw, names, func(n int, value []byte) {
-		at := rest.FieldAt(parent, names[n])
-		switch names[n] {
+	d.Fields(p, raw, catchUpFields(), func(at rest.FieldPath, value []byte) {
+		switch at.Name {
 		case "policy":
 			d.ParseText(at, value, &c.Policy)
 		case "window":

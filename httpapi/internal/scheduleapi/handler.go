@@ -34,10 +34,7 @@ func (h *Handler) Resource() rest.Resource {
 		Tag: "schedules", Doc: "Jobs that make themselves: by cron, by interval, at one time.",
 		Routes: h.scheduleRoutes(),
 		SchemaAliases: map[reflect.Type]reflect.Type{
-			reflect.TypeFor[api.Expressions]():   reflect.TypeFor[expressionsSchema](),
-			reflect.TypeFor[job.CatchUpPolicy](): reflect.TypeFor[catchUpSchema](),
-			reflect.TypeFor[job.OverlapPolicy](): reflect.TypeFor[overlapSchema](),
-			reflect.TypeFor[job.TickAction]():    reflect.TypeFor[tickActionSchema](),
+			reflect.TypeFor[api.Expressions](): reflect.TypeFor[expressionsSchema](),
 		},
 		FieldDocs: rest.FieldDocs{
 			"Schedule": {
@@ -125,28 +122,4 @@ type expressionsSchema struct{}
 func (expressionsSchema) Schema(huma.Registry) *huma.Schema {
 	one := &huma.Schema{Type: huma.TypeString, MaxLength: new(job.MaxExpression), Examples: []any{"0 3 * * *"}}
 	return &huma.Schema{OneOf: []*huma.Schema{one, {Type: huma.TypeArray, Items: one, MinItems: new(1), MaxItems: new(job.MaxExpressions)}}}
-}
-
-// catchUpSchema is what becomes of ticks that could not fire in their time.
-type catchUpSchema struct{}
-
-// Schema implements huma.SchemaProvider.
-func (catchUpSchema) Schema(huma.Registry) *huma.Schema {
-	return rest.EnumSchema(rest.EnumNames(job.CatchUpLast, job.CatchUpAll))
-}
-
-// overlapSchema is what a tick does while jobs of its schedule are open.
-type overlapSchema struct{}
-
-// Schema implements huma.SchemaProvider.
-func (overlapSchema) Schema(huma.Registry) *huma.Schema {
-	return rest.EnumSchema(rest.EnumNames(job.OverlapAllow, job.OverlapCancelRunning))
-}
-
-// tickActionSchema is what a tick did.
-type tickActionSchema struct{}
-
-// Schema implements huma.SchemaProvider.
-func (tickActionSchema) Schema(huma.Registry) *huma.Schema {
-	return rest.EnumSchema(rest.EnumNames(job.TickFired, job.TickUnknown))
 }

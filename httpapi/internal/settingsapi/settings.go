@@ -48,8 +48,7 @@ func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Clusterwide: true,
 		Tag:         "settings", Doc: "What the cluster goes by, the same on every node.",
-		Routes:        append(h.settingsRoutes(), h.systemLimitRoutes()...),
-		SchemaAliases: map[reflect.Type]reflect.Type{reflect.TypeFor[job.SettingUnit](): reflect.TypeFor[settingUnitSchema]()},
+		Routes: append(h.settingsRoutes(), h.systemLimitRoutes()...),
 		FieldDocs: rest.FieldDocs{"SystemLimit": {
 			"name":        "What is bounded.",
 			"value":       "A number of the unit: bytes, milliseconds, or what the description says.",

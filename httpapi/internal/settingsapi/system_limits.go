@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/danielgtaylor/huma/v2"
 	"github.com/orrery-io/orrery/agentconn"
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -16,14 +15,6 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/model"
 )
-
-// settingUnitSchema is what a number counts.
-type settingUnitSchema struct{}
-
-// Schema implements huma.SchemaProvider.
-func (settingUnitSchema) Schema(huma.Registry) *huma.Schema {
-	return rest.EnumSchema(rest.EnumNames(job.UnitDuration, job.UnitCount))
-}
 
 // requestLimits are those of requests.
 func requestLimits() []job.SystemLimit {

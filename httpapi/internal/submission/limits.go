@@ -1,7 +1,6 @@
 package submission
 
 import (
-	"github.com/danielgtaylor/huma/v2"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
@@ -12,24 +11,10 @@ var (
 	paceFields        = []string{"n", "per", "burst"}
 )
 
-// WhenFullSchema is job.WhenFull in the OpenAPI document.
-type WhenFullSchema struct{}
-
-// Schema implements huma.SchemaProvider.
-func (WhenFullSchema) Schema(huma.Registry) *huma.Schema {
-	var names []string
-	for w := job.QueueWhenFull; w <= job.KeepNewest; w++ {
-		names = append(names, w.String())
-	}
-	return rest.EnumSchema(names)
-}
-
 func decodeConcurrency(d *rest.Decoder, p rest.FieldPath, raw []byte) (list []job.Concurrency) {
 	d.Array(p, raw, "objects", job.MaxLimitKeysPerJob, func(p rest.FieldPath, raw []byte) {
 		var c job.Concurrency
-		parent := p.String()
-		d.Object(p, raw, concurrencyFields, func(n int, value []byte) {
-			at := rest.FieldAt(parent, concurrencyFields[n])
+		d.Fields(p, raw, concurrencyFields, func(at rest.FieldPath, value []byte) {
 			switch at.Name {
 			case "key":
 				c.Key = d.String(at, value)
@@ -52,9 +37,7 @@ func decodeRates(d *rest.Decoder, p rest.FieldPath, raw []byte) (list []job.Rate
 	d.Array(p, raw, "objects", job.MaxLimitKeysPerJob, func(p rest.FieldPath, raw []byte) {
 		var r job.Rate
 		var pace job.RateLimit
-		parent := p.String()
-		d.Object(p, raw, rateFields, func(n int, value []byte) {
-			at := rest.FieldAt(parent, rateFields[n])
+		d.Fields(p, raw, rateFields, func(at rest.FieldPath, value []byte) {
 			switch at.Name {
 			case "key":
 				r.Key = d.String(at, value)
@@ -76,10 +59,7 @@ func decodeRates(d *rest.Decoder, p rest.FieldPath, raw []byte) (list []job.Rate
 
 // DecodePace decodes a rate limit without a key.
 func DecodePace(d *rest.Decoder, p rest.FieldPath, raw []byte) (pace job.RateLimit) {
-	parent := p.String()
-	d.Object(p, raw, paceFields, func(n int, value []byte) {
-		decodePaceField(d, rest.FieldAt(parent, paceFields[n]), value, &pace)
-	})
+	d.Fields(p, raw, paceFields, func(at rest.FieldPath, value []byte) { decodePaceField(d, at, value, &pace) })
 	return pace
 }
 

@@ -29,9 +29,7 @@ func decodeUnique(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Unique {
 	if string(raw) == "true" {
 		return u
 	}
-	parent := p.String()
-	d.Object(p, raw, uniqueFields[:], func(n int, value []byte) {
-		at := rest.FieldAt(parent, uniqueFields[n])
+	d.Fields(p, raw, uniqueFields[:], func(at rest.FieldPath, value []byte) {
 		switch at.Name {
 		case "by":
 			u.By = d.Strings(at, value, job.MaxUniqueBy)
@@ -51,9 +49,8 @@ func decodeUnique(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Unique {
 }
 
 func decodeDebounce(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Debounce {
-	x, parent := &job.Debounce{}, p.String()
-	d.Object(p, raw, debounceFields[:], func(n int, value []byte) {
-		at := rest.FieldAt(parent, debounceFields[n])
+	x := &job.Debounce{}
+	d.Fields(p, raw, debounceFields[:], func(at rest.FieldPath, value []byte) {
 		switch at.Name {
 		case "key":
 			x.Key = d.String(at, value)
@@ -67,9 +64,8 @@ func decodeDebounce(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Debounce
 }
 
 func decodeCollect(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Collect {
-	x, parent := &job.Collect{Max: job.DefaultCollect}, p.String()
-	d.Object(p, raw, collectFields[:], func(n int, value []byte) {
-		at := rest.FieldAt(parent, collectFields[n])
+	x := &job.Collect{Max: job.DefaultCollect}
+	d.Fields(p, raw, collectFields[:], func(at rest.FieldPath, value []byte) {
 		switch at.Name {
 		case "key":
 			x.Key = d.String(at, value)
@@ -84,7 +80,7 @@ func decodeCollect(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Collect {
 
 // decodeDependsOn reads an object, or the ids alone.
 func decodeDependsOn(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.DependsOn {
-	x, parent := &job.DependsOn{}, p.String()
+	x := &job.DependsOn{}
 	ids := func(p rest.FieldPath, raw []byte) {
 		d.Array(p, raw, "ids", job.MaxDependencies, func(p rest.FieldPath, raw []byte) {
 			x.Jobs = append(x.Jobs, job.ID(d.Integer(p, raw, 1, 1<<53)))
@@ -94,8 +90,7 @@ func decodeDependsOn(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Depends
 		ids(p, raw)
 		return x
 	}
-	d.Object(p, raw, dependsOnFields[:], func(n int, value []byte) {
-		at := rest.FieldAt(parent, dependsOnFields[n])
+	d.Fields(p, raw, dependsOnFields[:], func(at rest.FieldPath, value []byte) {
 		switch at.Name {
 		case "jobs":
 			ids(at, value)

@@ -79,10 +79,8 @@ func (s *Submission) Decode(p rest.FieldPath, raw []byte) error {
 }
 
 func decodeRetry(d *rest.Decoder, p rest.FieldPath, raw []byte) (r job.Retry) {
-	parent := p.String()
-	d.Object(p, raw, retryFields[:], func(name int, value []byte) {
-		at := rest.FieldAt(parent, retryFields[name])
-		switch retryFields[name] {
+	d.Fields(p, raw, retryFields[:], func(at rest.FieldPath, value []byte) {
+		switch at.Name {
 		case "backoff":
 			d.ParseText(at, value, &r.Backoff)
 		case "initial":

@@ -66,9 +66,8 @@ func decodeType(raw []byte) (*job.TypeSpec, error) {
 	s := new(job.TypeSpec)
 	known := JobTypeFields()
 	names := append(known, readOnlyTypeFields()...)
-	d.Object(rest.FieldPath{}, raw, names, func(n int, value []byte) {
-		p := rest.FieldAt("", names[n])
-		switch names[n] {
+	d.Fields(rest.FieldPath{}, raw, names, func(p rest.FieldPath, value []byte) {
+		switch p.Name {
 		case "description":
 			s.Description = d.String(p, value)
 		case "schema":
@@ -80,7 +79,7 @@ func decodeType(raw []byte) (*job.TypeSpec, error) {
 		case "retention":
 			s.Retention = rest.DecodeRetention(&d, p, value)
 		default:
-			d.Fail("read_only_field", p, "is not for you to set; leave it out%s", rest.ReadOnlyFieldHint(names[n]))
+			d.Fail("read_only_field", p, "is not for you to set; leave it out%s", rest.ReadOnlyFieldHint(p.Name))
 		}
 	})
 	if len(d.FieldErrors) == 0 {
@@ -98,10 +97,8 @@ func decodeType(raw []byte) (*job.TypeSpec, error) {
 }
 
 func decodeErrorPolicy(d *rest.Decoder, p rest.FieldPath, raw []byte) (e job.ErrorPolicy) {
-	names, parent := []string{"match", "do", "delay"}, p.String()
-	d.Object(p, raw, names, func(n int, value []byte) {
-		at := rest.FieldAt(parent, names[n])
-		switch names[n] {
+	d.Fields(p, raw, []string{"match", "do", "delay"}, func(at rest.FieldPath, value []byte) {
+		switch at.Name {
 		case "match":
 			e.Match = d.String(at, value)
 		case "do":

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/danielgtaylor/huma/v2"
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
@@ -27,14 +26,6 @@ type Handler struct {
 	Admitter *admission.Admitter
 }
 
-// errorActionSchema is what can follow an error.
-type errorActionSchema struct{}
-
-// Schema implements huma.SchemaProvider.
-func (errorActionSchema) Schema(huma.Registry) *huma.Schema {
-	return rest.EnumSchema(rest.EnumNames(job.ErrorRetry, job.ErrorSnooze))
-}
-
 // Resource returns the routes and documentation for job types.
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
@@ -42,7 +33,6 @@ func (h *Handler) Resource() rest.Resource {
 		Doc:    "What can be said of a type of jobs: what its payload looks like, defaults, what follows its errors. A type of which nothing is said is as good as any.",
 		Routes: slices.Concat(h.typeRoutes(), h.typePauseRoutes()),
 		SchemaAliases: map[reflect.Type]reflect.Type{
-			reflect.TypeFor[job.ErrorAction]():   reflect.TypeFor[errorActionSchema](),
 			reflect.TypeFor[api.PayloadSchema](): reflect.TypeFor[jsonSchemaSchema](),
 		},
 		FieldDocs: rest.FieldDocs{
