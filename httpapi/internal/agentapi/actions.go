@@ -13,7 +13,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
-	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/internal/model"
@@ -137,13 +136,7 @@ func (h *Handler) decodeLabelPatch(w *rest.Response, r *http.Request) (func(ids 
 
 func (h *Handler) cordonDecoder(on bool) agentActionDecoder {
 	return func(w *rest.Response, r *http.Request) (func(ids []string) command.Command, error) {
-		var p backend.PauseRequest
-		var err error
-		if on {
-			p, err = h.Backend.ReadPause(w, r)
-		} else {
-			err = w.RequireEmptyBody(r)
-		}
+		p, err := h.Backend.ReadPause(w, r, on)
 		return func(ids []string) command.Command {
 			return &command.CordonAgents{IDs: ids, Cordoned: on, Reason: p.Reason, Until: p.Until}
 		}, err

@@ -8,15 +8,32 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
-// PauseRequest is the decoded body of a pause request.
+// PauseRequest is a decoded pause or resume request.
 type PauseRequest struct {
+	Paused bool
 	Reason string
 	Until  job.Time // zero is never
 }
 
+// PauseHandler returns the handler of a pause route, or of a resume route if paused is false. The
+// handler decodes the request and passes it to serve.
+func (b *Backend) PauseHandler(paused bool, serve func(*rest.Response, *http.Request, PauseRequest) error) rest.HandlerFunc {
+	return func(w *rest.Response, r *http.Request, _ *rest.Query) error {
+		p, err := b.ReadPause(w, r, paused)
+		if err != nil {
+			return err
+		}
+		return serve(w, r, p)
+	}
+}
+
 // ReadPause decodes the optional body of a pause request. It rejects an end time in the past, unless
-// the request is a repetition of one that was recorded.
-func (b *Backend) ReadPause(w *rest.Response, r *http.Request) (x PauseRequest, err error) {
+// the request is a repetition of one that was recorded. If paused is false, the body must be empty.
+func (b *Backend) ReadPause(w *rest.Response, r *http.Request, paused bool) (x PauseRequest, err error) {
+	if !paused {
+		return x, w.RequireEmptyBody(r)
+	}
+	x.Paused = true
 	now, late := job.TimeOf(time.Now()), false
 	err = w.DecodeBody(r, rest.MaxSmallBody, true, []string{"reason", "until", "for"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
 		before := x.Until

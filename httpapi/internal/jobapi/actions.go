@@ -97,7 +97,7 @@ func (h *Handler) jobPauseRoutes() []rest.Route {
 			Body:   reflect.TypeFor[api.PauseRequest](), BodyOptional: true,
 			Responses: one, ErrorStatuses: refusals,
 			Curl:   `$ORRERY/v1/jobs/42/pause --json '{"reason":"the customer asked","for":"2h"}'`,
-			Handle: h.pauseJob,
+			Handle: h.Backend.PauseHandler(true, h.setJobPaused),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/jobs/{id}/resume", OperationID: "resumeJob", Tag: "jobs", Permission: access.Submit,
@@ -105,18 +105,14 @@ func (h *Handler) jobPauseRoutes() []rest.Route {
 			Params:    []rest.Param{jobIfMatchParam(), rest.RequestIDParam()},
 			Responses: one, ErrorStatuses: refusals,
 			Curl:   `-X POST $ORRERY/v1/jobs/42/resume`,
-			Handle: h.jobAction(func(id job.ID, rev uint64) command.Command { return &command.PauseJob{Job: id, Rev: rev} }),
+			Handle: h.Backend.PauseHandler(false, h.setJobPaused),
 		},
 	}
 }
 
-func (h *Handler) pauseJob(w *rest.Response, r *http.Request, _ *rest.Query) error {
-	p, err := h.Backend.ReadPause(w, r)
-	if err != nil {
-		return err
-	}
+func (h *Handler) setJobPaused(w *rest.Response, r *http.Request, p backend.PauseRequest) error {
 	return h.proposeJobAction(w, r, func(id job.ID, rev uint64) command.Command {
-		return &command.PauseJob{Job: id, Paused: true, Reason: p.Reason, Until: p.Until, Rev: rev}
+		return &command.PauseJob{Job: id, Paused: p.Paused, Reason: p.Reason, Until: p.Until, Rev: rev}
 	})
 }
 

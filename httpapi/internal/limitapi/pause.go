@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
@@ -22,7 +23,7 @@ func (h *Handler) limitPauseRoutes() []rest.Route {
 			Body:   reflect.TypeFor[api.PauseRequest](), BodyOptional: true,
 			Responses: one, ErrorStatuses: []int{http.StatusNotFound, http.StatusPreconditionFailed},
 			Curl:   `$ORRERY/v1/limits/tenant:acme/pause --json '{"reason":"their API is down","for":"2h"}'`,
-			Handle: h.pauseLimit,
+			Handle: h.Backend.PauseHandler(true, h.setLimitPaused),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/limits/{key}/resume", OperationID: "resumeLimit", Tag: "limits", Permission: access.Operate,
@@ -31,27 +32,13 @@ func (h *Handler) limitPauseRoutes() []rest.Route {
 			Params:    []rest.Param{limitIfMatchParam(), rest.RequestIDParam()},
 			Responses: one, ErrorStatuses: []int{http.StatusPreconditionFailed},
 			Curl:   `-X POST $ORRERY/v1/limits/tenant:acme/resume`,
-			Handle: h.resumeLimit,
+			Handle: h.Backend.PauseHandler(false, h.setLimitPaused),
 		},
 	}
 }
 
-func (h *Handler) pauseLimit(w *rest.Response, r *http.Request, _ *rest.Query) error {
-	p, err := h.Backend.ReadPause(w, r)
-	if err != nil {
-		return err
-	}
-	return h.setLimitPaused(w, r, &command.PauseLimit{Paused: true, Reason: p.Reason, Until: p.Until})
-}
-
-func (h *Handler) resumeLimit(w *rest.Response, r *http.Request, _ *rest.Query) error {
-	if err := w.RequireEmptyBody(r); err != nil {
-		return err
-	}
-	return h.setLimitPaused(w, r, new(command.PauseLimit))
-}
-
-func (h *Handler) setLimitPaused(w *rest.Response, r *http.Request, c *command.PauseLimit) (err error) {
+func (h *Handler) setLimitPaused(w *rest.Response, r *http.Request, p backend.PauseRequest) (err error) {
+	c := &command.PauseLimit{Paused: p.Paused, Reason: p.Reason, Until: p.Until}
 	if c.Key, err = pathLimitKey(r); err != nil {
 		return err
 	}

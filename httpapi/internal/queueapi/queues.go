@@ -178,12 +178,7 @@ func (h *Handler) setQueuePaused(paused bool) rest.HandlerFunc {
 		if err != nil {
 			return err
 		}
-		var p backend.PauseRequest
-		if paused {
-			p, err = h.Backend.ReadPause(w, r)
-		} else {
-			err = w.RequireEmptyBody(r)
-		}
+		p, err := h.Backend.ReadPause(w, r, paused)
 		if err != nil {
 			return err
 		}

@@ -49,7 +49,7 @@ func (h *Handler) scheduleActionRoutes() []rest.Route {
 			Body:    reflect.TypeFor[api.PauseRequest](), BodyOptional: true,
 			Responses: scheduleResponses("The schedule as it is now."), ErrorStatuses: refusals,
 			Curl:   `$ORRERY/v1/schedules/nightly/pause --json '{"reason":"migration","for":"2h"}'`,
-			Handle: h.pauseSchedule,
+			Handle: h.Backend.PauseHandler(true, h.setSchedulePaused),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/schedules/{name}/resume", OperationID: "resumeSchedule", Tag: "schedules", Permission: access.Operate,
@@ -57,7 +57,7 @@ func (h *Handler) scheduleActionRoutes() []rest.Route {
 			Params:    []rest.Param{scheduleIfMatchParam(), rest.RequestIDParam()},
 			Responses: scheduleResponses("The schedule as it is now."), ErrorStatuses: refusals,
 			Curl:   `-X POST $ORRERY/v1/schedules/nightly/resume`,
-			Handle: h.resumeSchedule,
+			Handle: h.Backend.PauseHandler(false, h.setSchedulePaused),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/schedules/{name}/backfill", OperationID: "backfillSchedule", Tag: "schedules", Permission: access.Operate,
@@ -124,25 +124,9 @@ func (h *Handler) runSchedule(w *rest.Response, r *http.Request, q *rest.Query) 
 	return h.Backend.WriteJob(r.Context(), w, http.StatusCreated, j)
 }
 
-func (h *Handler) pauseSchedule(w *rest.Response, r *http.Request, _ *rest.Query) error {
-	p, err := h.Backend.ReadPause(w, r)
-	if err != nil {
-		return err
-	}
-	return h.setSchedulePaused(w, r, &command.PauseSchedule{Paused: true, Reason: p.Reason, Until: p.Until})
-}
-
-func (h *Handler) resumeSchedule(w *rest.Response, r *http.Request, _ *rest.Query) error {
-	if err := w.RequireEmptyBody(r); err != nil {
-		return err
-	}
-	return h.setSchedulePaused(w, r, &command.PauseSchedule{})
-}
-
-func (h *Handler) setSchedulePaused(w *rest.Response, r *http.Request, c *command.PauseSchedule) error {
+func (h *Handler) setSchedulePaused(w *rest.Response, r *http.Request, p backend.PauseRequest) error {
 	name, err := h.proposeScheduleChange(w, r, func(name string, rev uint64) command.Command {
-		c.Name, c.Rev = name, rev
-		return c
+		return &command.PauseSchedule{Name: name, Rev: rev, Paused: p.Paused, Reason: p.Reason, Until: p.Until}
 	})
 	if err != nil {
 		return err

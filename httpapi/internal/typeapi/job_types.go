@@ -123,7 +123,7 @@ func (h *Handler) typePauseRoutes() []rest.Route {
 			Body:    reflect.TypeFor[api.PauseRequest](), BodyOptional: true,
 			Responses: one, ErrorStatuses: []int{http.StatusPreconditionFailed},
 			Curl:   `$ORRERY/v1/types/email.send/pause --json '{"reason":"wrong template","for":"2h"}'`,
-			Handle: h.pauseType,
+			Handle: h.Backend.PauseHandler(true, h.setTypePaused),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/types/{name}/resume", OperationID: "resumeType", Tag: "types", Permission: access.Operate,
@@ -131,7 +131,7 @@ func (h *Handler) typePauseRoutes() []rest.Route {
 			Params:    []rest.Param{typeIfMatchParam(), rest.RequestIDParam()},
 			Responses: one, ErrorStatuses: []int{http.StatusNotFound, http.StatusPreconditionFailed},
 			Curl:   `-X POST $ORRERY/v1/types/email.send/resume`,
-			Handle: h.resumeType,
+			Handle: h.Backend.PauseHandler(false, h.setTypePaused),
 		},
 	}
 }
@@ -203,15 +203,12 @@ func (h *Handler) writeType(w *rest.Response, status int, name string) error {
 }
 
 func (h *Handler) putType(w *rest.Response, r *http.Request, _ *rest.Query) error {
-	c := new(command.SetType)
 	spec, err := h.readType(w, r)
 	if err != nil {
 		return err
 	}
-	c.Spec = *spec
 	res, name, err := h.proposeTypeChange(w, r, func(name string, when command.Condition) command.Command {
-		c.Name, c.Precondition = name, when
-		return c
+		return &command.SetType{Name: name, Precondition: when, Spec: *spec}
 	})
 	if err != nil {
 		return err
@@ -237,25 +234,9 @@ func (h *Handler) deleteType(w *rest.Response, r *http.Request, _ *rest.Query) e
 	return err
 }
 
-func (h *Handler) pauseType(w *rest.Response, r *http.Request, _ *rest.Query) error {
-	p, err := h.Backend.ReadPause(w, r)
-	if err != nil {
-		return err
-	}
-	return h.setTypePaused(w, r, &command.PauseType{Paused: true, Reason: p.Reason, Until: p.Until})
-}
-
-func (h *Handler) resumeType(w *rest.Response, r *http.Request, _ *rest.Query) error {
-	if err := w.RequireEmptyBody(r); err != nil {
-		return err
-	}
-	return h.setTypePaused(w, r, new(command.PauseType))
-}
-
-func (h *Handler) setTypePaused(w *rest.Response, r *http.Request, c *command.PauseType) error {
+func (h *Handler) setTypePaused(w *rest.Response, r *http.Request, p backend.PauseRequest) error {
 	_, name, err := h.proposeTypeChange(w, r, func(name string, when command.Condition) command.Command {
-		c.Name, c.Precondition = name, when
-		return c
+		return &command.PauseType{Name: name, Precondition: when, Paused: p.Paused, Reason: p.Reason, Until: p.Until}
 	})
 	if err != nil {
 		return err
