@@ -120,19 +120,11 @@ type BatchListOptions struct {
 // Batches yields batches newest first, fetching page after page. It ends after the first
 // error.
 func (c *Client) Batches(ctx context.Context, opts BatchListOptions) iter.Seq2[*api.Batch, error] {
-	q := url.Values{}
-	for key, value := range map[string]string{
+	q := listQuery(opts.Linearizable, map[string]string{
 		"state": strings.Join(stringsOf(opts.States), ","), "tag": strings.Join(opts.Tags, ","), "text": opts.Text,
-	} {
-		if value != "" {
-			q.Set(key, value)
-		}
-	}
+	})
 	if opts.Parent != 0 {
 		q.Set("parent", opts.Parent.String())
-	}
-	if opts.Linearizable {
-		q.Set("consistency", "linearizable")
 	}
 	return paginate(opts.Limit, opts.PageSize, q, func(q url.Values) ([]*api.Batch, string, error) {
 		var p api.BatchList

@@ -35,10 +35,7 @@ type TypeOptions struct {
 // Types yields the types of jobs of which something is said, by name, fetching page after
 // page. It ends after the first error.
 func (c *Client) Types(ctx context.Context, opts TypeOptions) iter.Seq2[*api.JobType, error] {
-	q := url.Values{}
-	if opts.Prefix != "" {
-		q.Set("prefix", opts.Prefix)
-	}
+	q := listQuery(false, map[string]string{"prefix": opts.Prefix})
 	if opts.Paused != nil {
 		q.Set("paused", strconv.FormatBool(*opts.Paused))
 	}

@@ -41,3 +41,17 @@ func paginate[T any](limit, size int, q url.Values, fetch func(url.Values) ([]T,
 		}
 	}
 }
+
+// listQuery returns the query of a list request. It omits filters whose value is empty.
+func listQuery(linearizable bool, filters map[string]string) url.Values {
+	q := url.Values{}
+	for key, value := range filters {
+		if value != "" {
+			q.Set(key, value)
+		}
+	}
+	if linearizable {
+		q.Set("consistency", "linearizable")
+	}
+	return q
+}

@@ -154,19 +154,11 @@ type RunListOptions struct {
 
 // Runs yields runs newest first, fetching page after page. It ends after the first error.
 func (c *Client) Runs(ctx context.Context, opts RunListOptions) iter.Seq2[*api.Run, error] {
-	q := url.Values{}
-	for key, value := range map[string]string{
+	q := listQuery(opts.Linearizable, map[string]string{
 		"workflow": opts.Workflow, "state": strings.Join(stringsOf(opts.States), ","), "tag": strings.Join(opts.Tags, ","),
-	} {
-		if value != "" {
-			q.Set(key, value)
-		}
-	}
+	})
 	if opts.Parent != 0 {
 		q.Set("parent", opts.Parent.String())
-	}
-	if opts.Linearizable {
-		q.Set("consistency", "linearizable")
 	}
 	return paginate(opts.Limit, opts.PageSize, q, func(q url.Values) ([]*api.Run, string, error) {
 		var p api.RunList

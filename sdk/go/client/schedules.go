@@ -38,19 +38,10 @@ type ScheduleOptions struct {
 }
 
 func (o *ScheduleOptions) query() url.Values {
-	q := url.Values{}
-	for key, value := range map[string]string{
+	return listQuery(o.Linearizable, map[string]string{
 		"state": strings.Join(o.States, ","), "prefix": o.Prefix, "text": o.Text,
 		"type": strings.Join(o.Types, ","), "queue": strings.Join(o.Queues, ","), "tag": strings.Join(o.Tags, ","),
-	} {
-		if value != "" {
-			q.Set(key, value)
-		}
-	}
-	if o.Linearizable {
-		q.Set("consistency", "linearizable")
-	}
-	return q
+	})
 }
 
 // Schedules yields schedules by name, fetching page after page. It ends after the
@@ -195,11 +186,7 @@ type TickOptions struct {
 // Ticks yields the history of a schedule, newest first: what each tick did and why. It
 // ends after the first error.
 func (c *Client) Ticks(ctx context.Context, name string, opts TickOptions) iter.Seq2[*api.Tick, error] {
-	q := url.Values{}
-	if opts.Linearizable {
-		q.Set("consistency", "linearizable")
-	}
-	return paginate(opts.Limit, opts.PageSize, q, func(q url.Values) ([]*api.Tick, string, error) {
+	return paginate(opts.Limit, opts.PageSize, listQuery(opts.Linearizable, nil), func(q url.Values) ([]*api.Tick, string, error) {
 		var p api.TickList
 		err := c.call(ctx, request{method: http.MethodGet, path: schedulePath(name, "ticks"), query: q}, &p)
 		return p.Ticks, p.NextCursor, err
