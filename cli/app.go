@@ -55,6 +55,14 @@ func (a *app) newClient() (*client.Client, error) {
 	return c, nil
 }
 
+// newListClient is newClient for a command with a --limit flag. It first rejects a negative limit.
+func (a *app) newListClient(limit int) (*client.Client, error) {
+	if limit < 0 {
+		return nil, exit.Usagef("--limit is %d; it must be 0 (all) or more", limit)
+	}
+	return a.newClient()
+}
+
 // nodeAddrs returns the node addresses from --addr or ORRERY_ADDR, or the default address.
 func (a *app) nodeAddrs() []string {
 	if len(a.addrs) > 0 {

@@ -49,11 +49,3 @@ func parseIDs(kind string, args []string) ([]job.ID, error) {
 	}
 	return ids, nil
 }
-
-// checkLimitFlag rejects a negative --limit.
-func checkLimitFlag(limit int) error {
-	if limit < 0 {
-		return exit.Usagef("--limit is %d; it must be 0 (all) or more", limit)
-	}
-	return nil
-}

@@ -55,10 +55,7 @@ func newBatchLsCmd(a *app) *cobra.Command {
 }
 
 func (a *app) listBatches(cmd *cobra.Command, opts client.BatchListOptions) error {
-	if err := checkLimitFlag(opts.Limit); err != nil {
-		return err
-	}
-	c, err := a.newClient()
+	c, err := a.newListClient(opts.Limit)
 	if err != nil {
 		return err
 	}

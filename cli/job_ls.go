@@ -77,10 +77,7 @@ func rejectFilterOverlap(cmd *cobra.Command, query string) (err error) {
 }
 
 func (a *app) listJobs(cmd *cobra.Command, opts client.ListOptions) error {
-	if err := checkLimitFlag(opts.Limit); err != nil {
-		return err
-	}
-	c, err := a.newClient()
+	c, err := a.newListClient(opts.Limit)
 	if err != nil {
 		return err
 	}

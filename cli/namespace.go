@@ -78,7 +78,7 @@ func newNamespaceCreateCmd(a *app) *cobra.Command {
 				return err
 			}
 			if a.out.JSON {
-				return output.PrintJSONLines(a.out, []*api.Namespace{n})
+				return a.out.PrintJSONLine(n)
 			}
 			a.out.Statusf("namespace %s is there; use it with --namespace %s\n", n.Name, n.Name)
 			return nil
@@ -99,7 +99,7 @@ func newNamespaceShowCmd(a *app) *cobra.Command {
 				return err
 			}
 			if a.out.JSON {
-				return output.PrintJSONLines(a.out, []*api.Namespace{n})
+				return a.out.PrintJSONLine(n)
 			}
 			a.out.Printf("namespace %s\n", n.Name)
 			if n.Description != "" {

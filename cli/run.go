@@ -50,10 +50,7 @@ func newRunLsCmd(a *app) *cobra.Command {
 }
 
 func (a *app) listRuns(cmd *cobra.Command, opts client.RunListOptions) error {
-	if err := checkLimitFlag(opts.Limit); err != nil {
-		return err
-	}
-	c, err := a.newClient()
+	c, err := a.newListClient(opts.Limit)
 	if err != nil {
 		return err
 	}

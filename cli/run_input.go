@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -9,12 +10,11 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/sdk/go/client"
-	"github.com/spf13/cobra"
 )
 
 // buildRunInput puts together what a run is begun with. A value that is given as a word is what the
 // definition declares: a number, true or false, or text.
-func (a *app) buildRunInput(cmd *cobra.Command, c *client.Client, workflow, text string, values map[string]string) (any, error) {
+func (a *app) buildRunInput(ctx context.Context, c *client.Client, workflow, text string, values map[string]string) (any, error) {
 	if text == "" && len(values) == 0 {
 		return nil, nil //nolint:nilnil // the definition has its defaults
 	}
@@ -34,7 +34,7 @@ func (a *app) buildRunInput(cmd *cobra.Command, c *client.Client, workflow, text
 			return nil, exit.Usagef("--set goes with an input that is an object: %s", err)
 		}
 	}
-	w, err := c.Workflow(cmd.Context(), workflow, 0)
+	w, err := c.Workflow(ctx, workflow, 0)
 	if err != nil {
 		return nil, err
 	}

@@ -67,10 +67,7 @@ func newScheduleTicksCmd(a *app) *cobra.Command {
   orrery schedule ticks nightly --limit 0 --json | jq 'select(.action=="missed")'`,
 		Args: argRange(1, 1, "the name of a schedule"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := checkLimitFlag(opts.Limit); err != nil {
-				return err
-			}
-			c, err := a.newClient()
+			c, err := a.newListClient(opts.Limit)
 			if err != nil {
 				return err
 			}

@@ -92,8 +92,8 @@ func declaredWorkflowName(source []byte) string {
 }
 
 // checkWorkflow says what is wrong with a definition.
-func (a *app) checkWorkflow(cmd *cobra.Command, c *client.Client, f *workflowFile) (*api.WorkflowCheck, error) {
-	check, err := c.CheckWorkflow(cmd.Context(), f.source)
+func (a *app) checkWorkflow(ctx context.Context, c *client.Client, f *workflowFile) (*api.WorkflowCheck, error) {
+	check, err := c.CheckWorkflow(ctx, f.source)
 	if err != nil || check.Valid {
 		return check, err
 	}
@@ -132,7 +132,7 @@ wrong, none is set.`,
 				if list[i].name == "" {
 					return exit.Usagef("the definition has no name: begin it with \"workflow: NAME\"")
 				}
-				if _, err := a.checkWorkflow(cmd, c, &list[i]); err != nil {
+				if _, err := a.checkWorkflow(cmd.Context(), c, &list[i]); err != nil {
 					return err
 				}
 			}
@@ -174,7 +174,7 @@ func newWorkflowValidateCmd(a *app) *cobra.Command {
 				return err
 			}
 			for i := range list {
-				check, err := a.checkWorkflow(cmd, c, &list[i])
+				check, err := a.checkWorkflow(cmd.Context(), c, &list[i])
 				if check != nil && a.out.JSON {
 					if err := a.out.PrintJSONLine(check); err != nil {
 						return err
@@ -221,12 +221,8 @@ func newWorkflowShowCmd(a *app) *cobra.Command {
 		Args:  argRange(1, 1, "the name of a workflow"),
 	}
 	version := registerWorkflowVersionFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		c, err := a.newClient()
-		if err != nil {
-			return err
-		}
-		w, err := c.Workflow(cmd.Context(), args[0], *version)
+	cmd.RunE = a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		w, err := c.Workflow(ctx, args[0], *version)
 		switch {
 		case err != nil:
 			return err
@@ -235,7 +231,7 @@ func newWorkflowShowCmd(a *app) *cobra.Command {
 		}
 		a.out.Printf("%s", strings.TrimSuffix(w.Source, "\n")+"\n")
 		return a.out.Err()
-	}
+	})
 	return cmd
 }
 
@@ -246,24 +242,20 @@ func newWorkflowGraphCmd(a *app) *cobra.Command {
 		Args:  argRange(1, 1, "the name of a workflow, or a file with a definition"),
 	}
 	version := registerWorkflowVersionFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		c, err := a.newClient()
-		if err != nil {
-			return err
-		}
+	cmd.RunE = a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		var steps []api.WorkflowStep
 		if _, err := os.Stat(args[0]); err == nil || args[0] == "-" {
 			list, err := a.readWorkflows(args)
 			if err != nil {
 				return err
 			}
-			check, err := a.checkWorkflow(cmd, c, &list[0])
+			check, err := a.checkWorkflow(ctx, c, &list[0])
 			if err != nil {
 				return err
 			}
 			steps = check.Steps
 		} else {
-			w, err := c.Workflow(cmd.Context(), args[0], *version)
+			w, err := c.Workflow(ctx, args[0], *version)
 			if err != nil {
 				return err
 			}
@@ -274,7 +266,7 @@ func newWorkflowGraphCmd(a *app) *cobra.Command {
 		}
 		a.out.Printf("%s", drawGraph(steps, nil, time.Now()))
 		return a.out.Err()
-	}
+	})
 	return cmd
 }
 
@@ -324,27 +316,23 @@ func newWorkflowRunCmd(a *app) *cobra.Command {
 		Example: `  orrery workflow run deploy-app --set version=1.4.2 --watch
   orrery workflow run report --input '{"month":"2026-11"}' --wait`,
 		Args: argRange(1, 1, "the name of a workflow"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			given, err := a.buildRunInput(cmd, c, args[0], input, values)
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			given, err := a.buildRunInput(ctx, c, args[0], input, values)
 			if err != nil {
 				return err
 			}
 			if dry {
-				return a.planRun(cmd, c, args[0], given, opts.Version)
+				return a.planRun(ctx, c, args[0], given, opts.Version)
 			}
-			r, err := c.StartRun(cmd.Context(), args[0], given, opts)
+			r, err := c.StartRun(ctx, args[0], given, opts)
 			if err != nil {
 				return err
 			}
 			switch {
 			case watch:
-				return a.watchRun(cmd.Context(), c, r.ID)
+				return a.watchRun(ctx, c, r.ID)
 			case wait:
-				return a.waitRun(cmd.Context(), c, r.ID)
+				return a.waitRun(ctx, c, r.ID)
 			case a.out.JSON:
 				return a.out.PrintJSON(r)
 			case quiet:
@@ -353,7 +341,7 @@ func newWorkflowRunCmd(a *app) *cobra.Command {
 			}
 			a.out.Printf("run %d of %s has begun; `orrery run watch %d` follows it\n", r.ID, r.Workflow, r.ID)
 			return nil
-		},
+		}),
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&input, "input", "", "the input as `JSON`, @FILE, or - for stdin")
@@ -369,8 +357,8 @@ func newWorkflowRunCmd(a *app) *cobra.Command {
 }
 
 // planRun shows which steps a run would do.
-func (a *app) planRun(cmd *cobra.Command, c *client.Client, name string, input any, version int) error {
-	steps, err := c.PlanRun(cmd.Context(), name, input, version)
+func (a *app) planRun(ctx context.Context, c *client.Client, name string, input any, version int) error {
+	steps, err := c.PlanRun(ctx, name, input, version)
 	if err != nil {
 		return err
 	}
