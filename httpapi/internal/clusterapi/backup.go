@@ -58,7 +58,7 @@ func (h *Handler) backupRoutes() []rest.Route {
 			Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The file.", Media: map[string]string{rest.MediaBinary: "An SQLite database."}}},
 			ErrorStatuses: []int{http.StatusConflict, http.StatusServiceUnavailable, http.StatusInsufficientStorage},
 			Curl:          `-X POST -fOJ $ORRERY/v1/cluster/backup`,
-			Handle:        h.downloadBackup,
+			Handle:        h.requireCluster(h.downloadBackup),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/cluster/restore", OperationID: "restoreBackup", Tag: "cluster", Permission: access.Admin,
@@ -73,7 +73,7 @@ func (h *Handler) backupRoutes() []rest.Route {
 			Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The cluster holds what the file holds.", Body: reflect.TypeFor[api.ClusterInfo]()}},
 			ErrorStatuses: []int{http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity, http.StatusServiceUnavailable, http.StatusInsufficientStorage},
 			Curl:          `-H 'Content-Type: application/octet-stream' -T backup.db -X POST "$ORRERY/v1/cluster/restore?confirm=true"`,
-			Handle:        h.restoreBackup,
+			Handle:        h.requireCluster(h.restoreBackup),
 		},
 	}
 }
@@ -81,10 +81,6 @@ func (h *Handler) backupRoutes() []rest.Route {
 // downloadBackup sends a copy of the database. When it breaks off in the middle the
 // connection is cut, so that nobody takes a part for the whole.
 func (h *Handler) downloadBackup(w *rest.Response, r *http.Request, _ *rest.Query) error {
-	c, err := h.requireCluster()
-	if err != nil {
-		return err
-	}
 	if _, err := rest.Negotiate(r, rest.MediaBinary); err != nil {
 		return err
 	}
@@ -101,7 +97,7 @@ func (h *Handler) downloadBackup(w *rest.Response, r *http.Request, _ *rest.Quer
 	applied, _ := h.Machine.Applied()
 	ctx, stop := disk.Watch(r.Context(), h.tempDirOrDefault(), h.DiskReserve)
 	defer stop()
-	file, anomalies, err := c.Backup(ctx)
+	file, anomalies, err := h.Cluster.Backup(ctx)
 	if err != nil {
 		return backupError(ctx, err)
 	}
@@ -180,10 +176,6 @@ func formatDigest(sum hash.Hash) string {
 
 // restoreBackup takes a file and lets the cluster replace its state with it.
 func (h *Handler) restoreBackup(w *rest.Response, r *http.Request, q *rest.Query) error {
-	c, err := h.requireCluster()
-	if err != nil {
-		return err
-	}
 	confirmed, paused := q.Boolean("confirm", false), q.Boolean("pause_schedules", false)
 	if err := q.Err(); err != nil {
 		return err
@@ -214,7 +206,7 @@ func (h *Handler) restoreBackup(w *rest.Response, r *http.Request, q *rest.Query
 	// From here on the client's leaving changes nothing: it ends as a whole.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), restoreTimeout)
 	defer cancel()
-	anomalies, err := c.Restore(ctx, file, cluster.RestoreOptions{PauseSchedules: paused, Consume: true})
+	anomalies, err := h.Cluster.Restore(ctx, file, cluster.RestoreOptions{PauseSchedules: paused, Consume: true})
 	if err != nil {
 		if errors.Is(err, job.ErrOutcomeUnknown) {
 			e := *job.ErrOutcomeUnknown

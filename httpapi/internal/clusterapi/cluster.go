@@ -172,7 +172,7 @@ func (h *Handler) clusterRoutes() []rest.Route {
 			Body:      reflect.TypeFor[api.JoinRequest](),
 			Responses: info("The other node has answered."), ErrorStatuses: []int{http.StatusConflict, http.StatusServiceUnavailable},
 			Curl:   `$ORRERY/v1/cluster/join --json '{"address":"10.0.0.2:7701"}'`,
-			Handle: h.joinCluster,
+			Handle: h.requireCluster(h.joinCluster),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/cluster/remove", OperationID: "removeMember", Tag: "cluster", Permission: access.Admin,
@@ -181,7 +181,7 @@ func (h *Handler) clusterRoutes() []rest.Route {
 			Body:      reflect.TypeFor[api.RemoveRequest](),
 			Responses: info("The server is no member any more."), ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusServiceUnavailable},
 			Curl:   `$ORRERY/v1/cluster/remove --json '{"id":"n-k3xq7w2abc"}'`,
-			Handle: h.removeMember,
+			Handle: h.requireCluster(h.removeMember),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/cluster/transfer", OperationID: "transferLeadership", Tag: "cluster", Permission: access.Admin,
@@ -190,7 +190,7 @@ func (h *Handler) clusterRoutes() []rest.Route {
 			Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "Another server leads.", Body: reflect.TypeFor[api.TransferResult]()}},
 			ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusServiceUnavailable},
 			Curl:          `-X POST $ORRERY/v1/cluster/transfer`,
-			Handle:        h.transferLeadership,
+			Handle:        h.requireCluster(h.transferLeadership),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/cluster/drain", OperationID: "drainNode", Tag: "cluster", Permission: access.Admin,
@@ -199,7 +199,7 @@ func (h *Handler) clusterRoutes() []rest.Route {
 			Body:      reflect.TypeFor[api.DrainRequest](),
 			Responses: info("The node is told."), ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusServiceUnavailable},
 			Curl:   `$ORRERY/v1/cluster/drain --json '{"id":"n-k3xq7w2abc","on":true}'`,
-			Handle: h.drainNode,
+			Handle: h.requireCluster(h.drainNode),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/cluster/verify", OperationID: "verifyCluster", Tag: "cluster", Permission: access.Admin,
@@ -207,7 +207,7 @@ func (h *Handler) clusterRoutes() []rest.Route {
 			Doc:       "Every server hashes all its rows at the same place of the log. It takes a while in a large database, and goes on beside the work. A node that differs from a majority of the voters stops and resynchronizes.",
 			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What the comparison gave. Look at equal.", Body: reflect.TypeFor[api.Verification]()}}, ErrorStatuses: []int{http.StatusServiceUnavailable},
 			Curl:   `-X POST $ORRERY/v1/cluster/verify`,
-			Handle: h.verifyCluster,
+			Handle: h.requireCluster(h.verifyCluster),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/cluster/snapshot", OperationID: "takeSnapshot", Tag: "cluster", Permission: access.Admin,
@@ -215,17 +215,20 @@ func (h *Handler) clusterRoutes() []rest.Route {
 			Doc:       "A node does this by itself; before it is stopped for long, it makes its log short.",
 			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The marker is set.", Body: reflect.TypeFor[api.SnapshotResult]()}},
 			Curl:      `-X POST $ORRERY/v1/cluster/snapshot`,
-			Handle:    h.takeSnapshot,
+			Handle:    h.requireCluster(h.takeSnapshot),
 		},
 	}, h.backupRoutes()...)
 }
 
-// requireCluster is the cluster to be asked.
-func (h *Handler) requireCluster() (Cluster, error) {
-	if h.Cluster == nil {
-		return nil, ErrStandalone
+// requireCluster returns a handler that fails with ErrStandalone if h.Cluster is nil, and otherwise
+// calls next.
+func (h *Handler) requireCluster(next rest.HandlerFunc) rest.HandlerFunc {
+	return func(w *rest.Response, r *http.Request, q *rest.Query) error {
+		if h.Cluster == nil {
+			return ErrStandalone
+		}
+		return next(w, r, q)
 	}
-	return h.Cluster, nil
 }
 
 // writeClusterInfo answers with how the cluster looks from here now.
@@ -257,12 +260,8 @@ func (h *Handler) describeCluster(w *rest.Response, r *http.Request) *api.Cluste
 }
 
 func (h *Handler) joinCluster(w *rest.Response, r *http.Request, _ *rest.Query) error {
-	c, err := h.requireCluster()
-	if err != nil {
-		return err
-	}
 	addr := ""
-	err = w.DecodeBody(r, rest.MaxSmallBody, false, []string{"address"}, func(d *rest.Decoder, p rest.FieldPath, _ string, value []byte) {
+	err := w.DecodeBody(r, rest.MaxSmallBody, false, []string{"address"}, func(d *rest.Decoder, p rest.FieldPath, _ string, value []byte) {
 		addr = d.String(p, value)
 	})
 	if err != nil {
@@ -273,7 +272,7 @@ func (h *Handler) joinCluster(w *rest.Response, r *http.Request, _ *rest.Query) 
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), membershipTimeout)
 	defer cancel()
-	if err := c.Join(ctx, addr); err != nil {
+	if err := h.Cluster.Join(ctx, addr); err != nil {
 		return err
 	}
 	return h.writeClusterInfo(w, r)
@@ -294,12 +293,8 @@ func errNoNodeID() error {
 }
 
 func (h *Handler) removeMember(w *rest.Response, r *http.Request, _ *rest.Query) error {
-	c, err := h.requireCluster()
-	if err != nil {
-		return err
-	}
 	var req api.RemoveRequest
-	err = w.DecodeBody(r, rest.MaxSmallBody, false, []string{"id", "force"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
+	err := w.DecodeBody(r, rest.MaxSmallBody, false, []string{"id", "force"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
 		switch name {
 		case "id":
 			req.ID = decodeNodeID(d, p, value)
@@ -315,19 +310,15 @@ func (h *Handler) removeMember(w *rest.Response, r *http.Request, _ *rest.Query)
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), membershipTimeout)
 	defer cancel()
-	if err := c.Remove(ctx, req.ID, req.Force); err != nil {
+	if err := h.Cluster.Remove(ctx, req.ID, req.Force); err != nil {
 		return err
 	}
 	return h.writeClusterInfo(w, r)
 }
 
 func (h *Handler) transferLeadership(w *rest.Response, r *http.Request, _ *rest.Query) error {
-	c, err := h.requireCluster()
-	if err != nil {
-		return err
-	}
 	to := ""
-	err = w.DecodeBody(r, rest.MaxSmallBody, true, []string{"to"}, func(d *rest.Decoder, p rest.FieldPath, _ string, value []byte) {
+	err := w.DecodeBody(r, rest.MaxSmallBody, true, []string{"to"}, func(d *rest.Decoder, p rest.FieldPath, _ string, value []byte) {
 		to = decodeNodeID(d, p, value)
 	})
 	if err != nil {
@@ -335,7 +326,7 @@ func (h *Handler) transferLeadership(w *rest.Response, r *http.Request, _ *rest.
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), membershipTimeout)
 	defer cancel()
-	leader, err := c.Transfer(ctx, to)
+	leader, err := h.Cluster.Transfer(ctx, to)
 	if err != nil {
 		return err
 	}
@@ -345,12 +336,8 @@ func (h *Handler) transferLeadership(w *rest.Response, r *http.Request, _ *rest.
 }
 
 func (h *Handler) drainNode(w *rest.Response, r *http.Request, _ *rest.Query) error {
-	c, err := h.requireCluster()
-	if err != nil {
-		return err
-	}
 	id, on := "", true
-	err = w.DecodeBody(r, rest.MaxSmallBody, false, []string{"id", "on"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
+	err := w.DecodeBody(r, rest.MaxSmallBody, false, []string{"id", "on"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
 		switch name {
 		case "id":
 			id = decodeNodeID(d, p, value)
@@ -366,24 +353,20 @@ func (h *Handler) drainNode(w *rest.Response, r *http.Request, _ *rest.Query) er
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), membershipTimeout)
 	defer cancel()
-	if err := c.Drain(ctx, id, on); err != nil {
+	if err := h.Cluster.Drain(ctx, id, on); err != nil {
 		return err
 	}
 	return h.writeClusterInfo(w, r)
 }
 
 func (h *Handler) verifyCluster(w *rest.Response, r *http.Request, _ *rest.Query) error {
-	c, err := h.requireCluster()
-	if err != nil {
-		return err
-	}
 	if err := w.RequireEmptyBody(r); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), verifyTimeout)
 	defer cancel()
 	w.Streaming = true // how long it takes says nothing about the API
-	v, err := c.Verify(ctx)
+	v, err := h.Cluster.Verify(ctx)
 	if err != nil {
 		return err
 	}
@@ -392,16 +375,12 @@ func (h *Handler) verifyCluster(w *rest.Response, r *http.Request, _ *rest.Query
 }
 
 func (h *Handler) takeSnapshot(w *rest.Response, r *http.Request, _ *rest.Query) error {
-	c, err := h.requireCluster()
-	if err != nil {
-		return err
-	}
 	if err := w.RequireEmptyBody(r); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), snapshotTimeout)
 	defer cancel()
-	index, err := c.Snapshot(ctx)
+	index, err := h.Cluster.Snapshot(ctx)
 	if err != nil {
 		return err
 	}
