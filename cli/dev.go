@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/orrery-io/orrery/sdk/go/agent"
@@ -58,14 +59,16 @@ shows their payloads). Everything works as it does in a cluster.`,
 // runDevAgent runs the agent beside the node until ctx ends.
 func (a *app) runDevAgent(ctx context.Context, s *server.Server, cfg server.Config, opts devOptions) error {
 	url := localURL(s)
+	// A call that follows the banner must find the agent connected.
+	printBanner := sync.OnceFunc(func() { a.printDevBanner(url, cfg, opts) })
 	ag, err := a.newBuiltinAgent(agent.Config{
 		Addrs: []string{url}, Token: cfg.Token, ID: "dev", Name: "dev", Slots: opts.slots, Version: version(),
 		DrainTimeout: devDrainTimeout, Log: cfg.Log.With(slog.String("part", "agent")),
+		Hooks: agent.Hooks{Connected: func(string) { printBanner() }},
 	}, builtinFlags{exec: opts.exec})
 	if err != nil {
 		return err
 	}
-	a.printDevBanner(url, cfg, opts)
 	return a.runAgent(ctx, ag, devDrainTimeout)
 }
 
