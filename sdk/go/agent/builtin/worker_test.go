@@ -145,7 +145,7 @@ func TestExampleWorkers(t *testing.T) {
 			if _, err := exec.LookPath(tt.program); err != nil {
 				t.Skip(err)
 			}
-			n := setupWorker(t, tt.program, filepath.Join("..", "..", "examples", "workers", tt.file))
+			n := setupWorker(t, tt.program, filepath.Join("..", "..", "..", "..", "examples", "workers", tt.file))
 			if o := n.run(tt.typ, tt.payload); o.Error != nil || strings.ReplaceAll(string(o.Result.Result), " ", "") != tt.want {
 				t.Errorf("got %s %+v", o.Result.Result, o.Error)
 			}
