@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/scheduler/internal/minheap"
 	"github.com/orrery-io/orrery/scheduler/internal/window"
 )
 
@@ -35,7 +36,7 @@ func (x *tenant) before(o *tenant) bool {
 // reorder repositions the tenant in its fair queues after its counts or weight have changed.
 func (x *tenant) reorder() {
 	for _, p := range x.lanes {
-		p.owner.fix(p)
+		minheap.Put(&p.owner.lanes, p, laneBefore)
 	}
 }
 
@@ -52,12 +53,12 @@ const laneMapThreshold = 16
 
 // tenantLane holds one tenant's groups in a fairQueue.
 type tenantLane struct {
+	minheap.Position // in owner.lanes
+
 	owner *fairQueue
 	// tenant is nil for groups of queues without fair queuing.
 	tenant *tenant
 	groups groupHeap
-	// heapIndex is the index in owner.lanes.
-	heapIndex int
 	// tenantIndex is the index in tenant.lanes plus one, or zero while this is the only lane of its
 	// queue.
 	tenantIndex int
@@ -89,11 +90,11 @@ func (r *fairQueue) find(x *tenant) *tenantLane {
 // addLane adds a lane for a tenant. A tenant tracks only the lanes that compete with others, so
 // reordering it is cheap even if it waits for many keys of its own.
 func (r *fairQueue) addLane(x *tenant) *tenantLane {
-	p := &tenantLane{owner: r, tenant: x, heapIndex: len(r.lanes)}
-	r.lanes = append(r.lanes, p)
-	if len(r.lanes) == 2 {
+	p := &tenantLane{owner: r, tenant: x}
+	if len(r.lanes) == 1 {
 		r.lanes[0].register()
 	}
+	minheap.Put(&r.lanes, p, laneBefore)
 	if len(r.lanes) > 1 {
 		p.register()
 	}
@@ -105,23 +106,15 @@ func (r *fairQueue) addLane(x *tenant) *tenantLane {
 			r.byTenant[p.tenant] = p
 		}
 	}
-	r.up(p.heapIndex)
 	return p
 }
 
 // removeLane removes an empty lane.
 func (r *fairQueue) removeLane(p *tenantLane) {
-	last := len(r.lanes) - 1
-	moved := r.lanes[last]
-	r.lanes[last] = nil
-	r.lanes = r.lanes[:last]
-	if p != moved {
-		r.lanes[p.heapIndex], moved.heapIndex = moved, p.heapIndex
-		r.fix(moved)
-	}
+	minheap.Remove(&r.lanes, p, laneBefore)
 	delete(r.byTenant, p.tenant)
 	p.unregister()
-	if last == 1 {
+	if len(r.lanes) == 1 {
 		r.lanes[0].unregister()
 	}
 }
@@ -170,7 +163,7 @@ func (r *fairQueue) drain() (groups []*readyGroup) {
 	for len(r.lanes) > 0 {
 		p := r.lanes[len(r.lanes)-1]
 		for _, m := range p.groups {
-			m.heapIndex, m.lane = 0, nil
+			m.Position, m.lane = minheap.Position{}, nil
 			groups = append(groups, m.group)
 		}
 		p.groups = nil
@@ -192,41 +185,4 @@ func (r *fairQueue) hasEarlier(g *readyGroup) bool {
 	return m.head.Before(g.head())
 }
 
-func (r *fairQueue) fix(p *tenantLane) {
-	r.up(p.heapIndex)
-	r.down(p.heapIndex)
-}
-
-func (r *fairQueue) up(i int) {
-	p := r.lanes[i]
-	for i > 0 {
-		parent := (i - 1) / 2
-		if !p.tenant.before(r.lanes[parent].tenant) {
-			break
-		}
-		r.lanes[i] = r.lanes[parent]
-		r.lanes[i].heapIndex = i
-		i = parent
-	}
-	r.lanes[i], p.heapIndex = p, i
-}
-
-func (r *fairQueue) down(i int) {
-	p := r.lanes[i]
-	for {
-		child := 2*i + 1
-		if child >= len(r.lanes) {
-			break
-		}
-		if o := child + 1; o < len(r.lanes) && r.lanes[o].tenant.before(r.lanes[child].tenant) {
-			child = o
-		}
-		if !r.lanes[child].tenant.before(p.tenant) {
-			break
-		}
-		r.lanes[i] = r.lanes[child]
-		r.lanes[i].heapIndex = i
-		i = child
-	}
-	r.lanes[i], p.heapIndex = p, i
-}
+func laneBefore(a, b *tenantLane) bool { return a.tenant.before(b.tenant) }

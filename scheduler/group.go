@@ -3,6 +3,7 @@ package scheduler
 import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/scheduler/internal/minheap"
 	"github.com/orrery-io/orrery/scheduler/internal/window"
 )
 
@@ -86,6 +87,8 @@ func (o *requirement) needsPool() bool { return o.requires != "" || o.placement 
 // groupLink connects a group to a class. It is in the class's heap or fair queue while the group
 // has work and is not blocked.
 type groupLink struct {
+	minheap.Position
+
 	class *agentClass
 	group *readyGroup
 	// lane is set while the link is in a fair queue. fairQueue is set instead of group in a link that
@@ -94,8 +97,6 @@ type groupLink struct {
 	fairQueue *fairQueue
 	// head is the job by which the link is sorted. The group's actual first job may be later.
 	head window.Job
-	// heapIndex is the index in the heap plus one, or zero if the link is not in a heap.
-	heapIndex int
 }
 
 // served reports whether a connected agent serves the group.

@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/selector"
+	"github.com/orrery-io/orrery/scheduler/internal/minheap"
 )
 
 // A pool is the set of agents that meet one requirement: a queue, a type, and a selector or
@@ -16,11 +17,11 @@ import (
 
 // agentEntry is an agent's position in the heap of a class or pool.
 type agentEntry struct {
+	minheap.Position
+
 	agent *agent
 	class *agentClass
 	zone  *spreadZone // nil where jobs are not spread
-	// heapIndex is the index in the class's heap plus one; 0 means not in it.
-	heapIndex int
 }
 
 // requirementOf returns what a group needs from an agent, apart from its sticky key.
@@ -187,7 +188,7 @@ func (pl *placement) joinPool(a *agent, c *agentClass) {
 		p.zone = c.zones.zoneOf(a)
 	}
 	a.pools = append(a.pools, p)
-	if a.classEntry.heapIndex > 0 { // it has credit
+	if a.classEntry.InHeap() { // it has credit
 		c.markAvailable(p)
 	}
 	pl.ready.addClassMember(c)

@@ -357,8 +357,7 @@ func (rg *readyGroups) nextGroup(c *agentClass) *readyGroup {
 		if first == m.head {
 			return g
 		}
-		m.head = first
-		c.ready.down(0)
+		c.ready.setHead(m, first)
 	}
 	return nil
 }
@@ -371,8 +370,7 @@ func (rg *readyGroups) nextFairGroup(r *fairQueue) *readyGroup {
 		case !ok || !rg.passesGates(m.group):
 			r.remove(m)
 		case first != m.head:
-			m.head = first
-			m.lane.groups.down(0)
+			m.lane.groups.setHead(m, first)
 		default:
 			return m.group
 		}

@@ -54,7 +54,7 @@ func (z *spreadZone) addJobs(n int) {
 		return
 	}
 	z.jobs += n
-	if z.poolEntry.heapIndex > 0 {
+	if z.poolEntry.InHeap() {
 		z.owner.class.available.fix(&z.poolEntry)
 	}
 }

@@ -38,8 +38,8 @@ func TestTimersFireInOrder(t *testing.T) {
 					t.Fatalf("got %d, but %d is earlier", set[got], at)
 				}
 			}
-			if set[got] > now || got.heapIndex != 0 {
-				t.Fatalf("got a timer for %d at %d, place %d", set[got], now, got.heapIndex)
+			if set[got] > now || got.InHeap() {
+				t.Fatalf("got a timer for %d at %d, still set: %t", set[got], now, got.InHeap())
 			}
 			delete(set, got)
 		}

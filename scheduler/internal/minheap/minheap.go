@@ -1,0 +1,74 @@
+package minheap
+
+// Position records where an element is in its heap. Embed it in the element's struct. The zero
+// value is in no heap.
+type Position struct {
+	index int // the slice index plus one
+}
+
+// InHeap reports whether the element is in a heap.
+func (p *Position) InHeap() bool { return p.index > 0 }
+
+func (p *Position) position() *Position { return p }
+
+// element is a pointer to a struct that embeds Position.
+type element interface{ position() *Position }
+
+// Put inserts x, or moves it to its correct position if it is already in the heap. All calls for
+// one heap must pass the same ordering.
+func Put[S ~[]E, E element](h *S, x E, less func(a, b E) bool) {
+	if p := x.position(); p.InHeap() {
+		down(*h, up(*h, p.index-1, less), less)
+		return
+	}
+	*h = append(*h, x)
+	up(*h, len(*h)-1, less)
+}
+
+// Remove deletes x. It does nothing if x is in no heap.
+func Remove[S ~[]E, E element](h *S, x E, less func(a, b E) bool) {
+	p := x.position()
+	if !p.InHeap() {
+		return
+	}
+	s, i, last := *h, p.index-1, len(*h)-1
+	p.index, s[i] = 0, s[last]
+	clear(s[last:])
+	*h = s[:last]
+	if i < last {
+		down(*h, up(*h, i, less), less)
+	}
+}
+
+// up moves element i toward the root and returns its new index.
+func up[E element](s []E, i int, less func(a, b E) bool) int {
+	x := s[i]
+	for i > 0 {
+		parent := (i - 1) / 2
+		if !less(x, s[parent]) {
+			break
+		}
+		s[i] = s[parent]
+		s[i].position().index = i + 1
+		i = parent
+	}
+	s[i], x.position().index = x, i+1
+	return i
+}
+
+// down moves element i toward the leaves.
+func down[E element](s []E, i int, less func(a, b E) bool) {
+	x := s[i]
+	for child := 2*i + 1; child < len(s); child = 2*i + 1 {
+		if right := child + 1; right < len(s) && less(s[right], s[child]) {
+			child = right
+		}
+		if !less(s[child], x) {
+			break
+		}
+		s[i] = s[child]
+		s[i].position().index = i + 1
+		i = child
+	}
+	s[i], x.position().index = x, i+1
+}
