@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/fsmtest"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/wire"
@@ -26,9 +27,7 @@ type harness struct {
 	stop    func()
 
 	logMu       chanMutex // the log
-	index       uint64
-	term        uint64
-	now         job.Time
+	entries     fsmtest.Sequencer
 	proposeHook func(items []command.Item) error
 
 	mayFail bool // Lead may return an error
@@ -62,28 +61,14 @@ func runTestOn(t *testing.T, cfg Config, wrap func(machine) machine, f func(b *h
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		b := &harness{t: t, logMu: make(chanMutex, 1), sessions: make(map[string]*fakeAgent)}
-		m, err := fsm.Open(t.Context(), fsm.Config{Dir: dir})
-		if err != nil {
-			t.Fatal(err)
-		}
+		m, stopMachine := fsmtest.StartMachine(t, dir)
 		b.machine = m
-		ctx, cancel := context.WithCancel(context.Background()) //nolint:usetesting // ends after the term
-		var wg sync.WaitGroup
-		wg.Go(func() {
-			if err := m.Run(ctx); err != nil {
-				t.Error(err)
-			}
-		})
 		cfg.Machine, cfg.Propose, cfg.Send = m, b.propose, b.send
 		cfg.OnRepair = b.repaired
 		b.s = newScheduler(cfg, wrap(newStateMachine(m)))
 		defer func() { // also when f ends the test
 			b.stop()
-			cancel()
-			wg.Wait()
-			if err := m.Close(); err != nil {
-				t.Error(err)
-			}
+			stopMachine()
 		}()
 		b.stop = func() {}
 		b.record(&command.Migrate{To: schema.Newest}, &command.Init{ClusterID: "test"})
@@ -112,8 +97,8 @@ func (b *harness) lead() {
 	ctx, cancel := context.WithCancel(context.Background()) //nolint:usetesting // stopped before the machine
 	done := make(chan struct{})
 	b.logMu.Lock()
-	b.term++
-	term := b.term
+	b.entries.Term++
+	term := b.entries.Term
 	b.logMu.Unlock()
 	go func() {
 		defer close(done)
@@ -152,41 +137,13 @@ func (b *harness) propose(ctx context.Context, items ...command.Item) ([]command
 			return nil, err
 		}
 	}
-	done := b.s.Prepare(items)
-	b.index++
-	b.now = max(b.now, job.TimeOf(time.Now()))
-	e := command.Entry{Time: b.now, Version: "test", Items: items}
-	data, err := e.Append(nil)
-	if err != nil {
-		done(nil, err)
-		return nil, err
-	}
-	results, err := b.machine.Apply([]fsm.Entry{{Index: b.index, Term: b.term, Data: data}})
-	if err != nil {
-		b.t.Error(err)
-		done(nil, err)
-		return nil, err
-	}
-	done(results[0], nil)
-	return results[0], nil
+	return b.entries.Apply(b.t, b.machine, b.s.Prepare, items)
 }
 
 // record has commands recorded, as one of the node's other parts would.
 func (b *harness) record(commands ...command.Command) []command.Result {
 	b.t.Helper()
-	items := make([]command.Item, len(commands))
-	for i, c := range commands {
-		items[i].Command = c
-	}
-	results, err := b.propose(b.t.Context(), items...)
-	if err != nil {
-		b.t.Fatal(err)
-	}
-	for i, r := range results {
-		if r.Err != nil {
-			b.t.Fatalf("%T: %v", commands[i], r.Err)
-		}
-	}
+	results := fsmtest.MustPropose(b.t, b.propose, commands...)
 	synctest.Wait()
 	return results
 }

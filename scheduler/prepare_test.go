@@ -34,7 +34,7 @@ func TestPrepare(t *testing.T) {
 	t.Run("one log entry carries a submission and its dispatch when an agent is free", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.agent("x", 1)
-			index := b.index
+			index := b.entries.Index
 			id := b.submit(job.Spec{})
 			if d := x.acceptOne(); d.Job != id || uint64(d.Fence) != index+1 {
 				t.Errorf("dispatched by entry %d, submitted by %d", d.Fence, index+1)

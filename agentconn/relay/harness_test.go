@@ -22,6 +22,7 @@ import (
 	"github.com/orrery-io/orrery/cluster/link"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/fsmtest"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/scheduler"
@@ -37,11 +38,9 @@ type simCluster struct {
 	nodes   []*simNode
 	network simNetwork
 
-	logMu  sync.Mutex
-	index  uint64
-	term   uint64
-	now    job.Time
-	leader *simNode // guarded by logMu; nil is nobody
+	logMu   sync.Mutex
+	entries fsmtest.Sequencer
+	leader  *simNode // guarded by logMu; nil is nobody
 
 	drainMu sync.Mutex
 	drained map[string]bool
@@ -70,17 +69,8 @@ func runSimCluster(t *testing.T, n int, f func(w *simCluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &simCluster{t: t, endTerm: func() {}}
 		w.network.listeners = make(map[string]*simListener)
-		var err error
-		if w.machine, err = fsm.Open(t.Context(), fsm.Config{Dir: dir}); err != nil {
-			t.Fatal(err)
-		}
-		ctx, cancel := context.WithCancel(context.Background()) //nolint:usetesting // ends after the nodes
-		var wg sync.WaitGroup
-		wg.Go(func() {
-			if err := w.machine.Run(ctx); err != nil {
-				t.Error(err)
-			}
-		})
+		var stopMachine func()
+		w.machine, stopMachine = fsmtest.StartMachine(t, dir)
 		for i := range n {
 			w.addNode(fmt.Sprintf("n%d", i+1))
 		}
@@ -90,11 +80,7 @@ func runSimCluster(t *testing.T, n int, f func(w *simCluster)) {
 				x.stop()
 			}
 			time.Sleep(2 * time.Minute) // attempts to connect that nobody waits for any more
-			cancel()
-			wg.Wait()
-			if err := w.machine.Close(); err != nil {
-				t.Error(err)
-			}
+			stopMachine()
 		}()
 		w.commit(&command.Migrate{To: schema.Newest}, &command.Init{ClusterID: "sim"})
 		for _, x := range w.nodes {
@@ -221,8 +207,8 @@ func (w *simCluster) setLeader(x *simNode) {
 	w.endTerm()
 	w.logMu.Lock()
 	w.leader = x
-	w.term++
-	term := w.term
+	w.entries.Term++
+	term := w.entries.Term
 	w.logMu.Unlock()
 	id := ""
 	w.endTerm = func() {}
@@ -263,53 +249,21 @@ func (x *simNode) propose(ctx context.Context, items ...command.Item) ([]command
 	if w.leader != x {
 		return nil, job.ErrNotLeader
 	}
-	return w.apply(x.sched.Prepare, items)
+	return w.entries.Apply(w.t, w.machine, x.sched.Prepare, items)
 }
 
-// apply records items; w.logMu is held.
-func (w *simCluster) apply(prepare func([]command.Item) func([]command.Result, error), items []command.Item) ([]command.Result, error) {
-	done := prepare(items)
-	w.index++
-	w.now = max(w.now, job.TimeOf(time.Now()))
-	e := command.Entry{Time: w.now, Version: "test", Items: items}
-	data, err := e.Append(nil)
-	if err != nil {
-		done(nil, err)
-		return nil, err
-	}
-	results, err := w.machine.Apply([]fsm.Entry{{Index: w.index, Term: w.term, Data: data}})
-	if err != nil {
-		w.t.Error(err)
-		done(nil, err)
-		return nil, err
-	}
-	done(results[0], nil)
-	return results[0], nil
-}
-
-// commit has commands recorded.
+// commit applies commands, whether or not there is a leader.
 func (w *simCluster) commit(commands ...command.Command) []command.Result {
 	w.t.Helper()
-	items := make([]command.Item, len(commands))
-	for i, c := range commands {
-		items[i].Command = c
-	}
-	w.logMu.Lock()
-	prepare := func([]command.Item) func([]command.Result, error) { return func([]command.Result, error) {} }
-	if w.leader != nil {
-		prepare = w.leader.sched.Prepare
-	}
-	results, err := w.apply(prepare, items)
-	w.logMu.Unlock()
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	for i, r := range results {
-		if r.Err != nil {
-			w.t.Fatalf("%T: %v", commands[i], r.Err)
+	return fsmtest.MustPropose(w.t, func(_ context.Context, items ...command.Item) ([]command.Result, error) {
+		w.logMu.Lock()
+		defer w.logMu.Unlock()
+		var prepare fsmtest.PrepareFunc
+		if w.leader != nil {
+			prepare = w.leader.sched.Prepare
 		}
-	}
-	return results
+		return w.entries.Apply(w.t, w.machine, prepare, items)
+	}, commands...)
 }
 
 func (w *simCluster) submit(spec job.Spec) job.ID {

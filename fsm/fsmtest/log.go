@@ -8,7 +8,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/schema"
@@ -20,37 +19,20 @@ type Log struct {
 	t       testing.TB
 
 	mu         sync.Mutex
-	index      uint64
-	now        job.Time
+	entries    Sequencer
 	rejectHook func(items []command.Item) error
 	// prepareHook is asked for each entry, as by the proposer; nil is not.
-	prepareHook func(items []command.Item) func([]command.Result, error)
+	prepareHook PrepareFunc
 }
 
 // Open returns a log on a new state machine in dir, which ends with stop. In a bubble
 // stop must be called before the test ends.
 func Open(t testing.TB, dir string) (l *Log, stop func()) {
 	t.Helper()
-	m, err := fsm.Open(t.Context(), fsm.Config{Dir: dir})
-	if err != nil {
-		t.Fatal(err)
-	}
-	l = &Log{Machine: m, t: t}
-	ctx, cancel := context.WithCancel(context.Background()) //nolint:usetesting // ends before the machine is closed
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		if err := m.Run(ctx); err != nil {
-			t.Error(err)
-		}
-	})
+	m, stop := StartMachine(t, dir)
+	l = &Log{Machine: m, t: t, entries: Sequencer{Term: 1}}
 	l.MustApply(&command.Migrate{To: schema.Newest}, &command.Init{ClusterID: "test"})
-	return l, func() {
-		cancel()
-		wg.Wait()
-		if err := m.Close(); err != nil {
-			t.Error(err)
-		}
-	}
+	return l, stop
 }
 
 // RunInBubble runs a test in a bubble of virtual time.
@@ -72,7 +54,7 @@ func (l *Log) SetRejectHook(f func(items []command.Item) error) {
 }
 
 // SetPrepareHook has f asked for each entry, as the proposer does; nil ends that.
-func (l *Log) SetPrepareHook(f func(items []command.Item) func([]command.Result, error)) {
+func (l *Log) SetPrepareHook(f PrepareFunc) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.prepareHook = f
@@ -90,43 +72,13 @@ func (l *Log) Propose(ctx context.Context, items ...command.Item) ([]command.Res
 			return nil, err
 		}
 	}
-	done := func([]command.Result, error) {}
-	if l.prepareHook != nil {
-		done = l.prepareHook(items)
-	}
-	l.index++
-	l.now = max(l.now, job.TimeOf(time.Now()))
-	e := command.Entry{Time: l.now, Version: "test", Items: items}
-	data, err := e.Append(nil)
-	if err != nil {
-		return nil, err
-	}
-	results, err := l.Machine.Apply([]fsm.Entry{{Index: l.index, Term: 1, Data: data}})
-	if err != nil {
-		l.t.Error(err)
-		return nil, err
-	}
-	done(results[0], nil)
-	return results[0], nil
+	return l.entries.Apply(l.t, l.Machine, l.prepareHook, items)
 }
 
 // MustApply has commands applied, each of which must succeed.
 func (l *Log) MustApply(commands ...command.Command) []command.Result {
 	l.t.Helper()
-	items := make([]command.Item, len(commands))
-	for i, c := range commands {
-		items[i].Command = c
-	}
-	results, err := l.Propose(l.t.Context(), items...)
-	if err != nil {
-		l.t.Fatal(err)
-	}
-	for i, r := range results {
-		if r.Err != nil {
-			l.t.Fatalf("%T: %v", commands[i], r.Err)
-		}
-	}
-	return results
+	return MustPropose(l.t, l.Propose, commands...)
 }
 
 // Backup writes a backup of the current state and returns its path.
@@ -145,8 +97,8 @@ func (l *Log) Restore(path string) {
 	l.t.Helper()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.index++
-	if _, err := l.Machine.Install(l.t.Context(), path, fsm.SnapshotMarker{Index: l.index, Term: 1}); err != nil {
+	l.entries.Index++
+	if _, err := l.Machine.Install(l.t.Context(), path, fsm.SnapshotMarker{Index: l.entries.Index, Term: 1}); err != nil {
 		l.t.Fatal(err)
 	}
 }

@@ -1,0 +1,86 @@
+package fsmtest
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+)
+
+// StartMachine opens a state machine in dir and runs it until stop is called.
+func StartMachine(t testing.TB, dir string) (m *fsm.Machine, stop func()) {
+	t.Helper()
+	m, err := fsm.Open(t.Context(), fsm.Config{Dir: dir})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(context.Background()) //nolint:usetesting // ends before the machine is closed
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		if err := m.Run(ctx); err != nil {
+			t.Error(err)
+		}
+	})
+	return m, func() {
+		cancel()
+		wg.Wait()
+		if err := m.Close(); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+// PrepareFunc is called before an entry is encoded, as the proposer calls Scheduler.Prepare. The
+// function that it returns receives the outcome.
+type PrepareFunc func(items []command.Item) func([]command.Result, error)
+
+// Sequencer gives entries their index and time in place of Raft. It is not safe for concurrent use.
+type Sequencer struct {
+	// Index is the index of the last entry, and Term the term of the next one.
+	Index, Term uint64
+	now         job.Time
+}
+
+// Apply applies items to m as the next entry. prepare may be nil.
+func (s *Sequencer) Apply(t testing.TB, m *fsm.Machine, prepare PrepareFunc, items []command.Item) (results []command.Result, err error) {
+	if prepare != nil {
+		done := prepare(items)
+		defer func() { done(results, err) }()
+	}
+	s.Index++
+	s.now = max(s.now, job.TimeOf(time.Now()))
+	e := command.Entry{Time: s.now, Version: "test", Items: items}
+	data, err := e.Append(nil)
+	if err != nil {
+		return nil, err
+	}
+	all, err := m.Apply([]fsm.Entry{{Index: s.Index, Term: s.Term, Data: data}})
+	if err != nil {
+		t.Error(err)
+		return nil, err
+	}
+	return all[0], nil
+}
+
+// MustPropose proposes commands as one entry and fails the test unless all of them succeed.
+func MustPropose(t testing.TB, propose func(context.Context, ...command.Item) ([]command.Result, error), commands ...command.Command) []command.Result {
+	t.Helper()
+	items := make([]command.Item, len(commands))
+	for i, c := range commands {
+		items[i].Command = c
+	}
+	results, err := propose(t.Context(), items...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, r := range results {
+		if r.Err != nil {
+			t.Fatalf("%T: %v", commands[i], r.Err)
+		}
+	}
+	return results
+}
