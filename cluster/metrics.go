@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 
 	"github.com/orrery-io/orrery/cluster/logstore"
+	"github.com/orrery-io/orrery/internal/metric"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
@@ -29,77 +30,44 @@ func (m *metrics) countRejected(n int) {
 
 func newMetrics(n *Node, reg prometheus.Registerer) *metrics {
 	m := &metrics{
-		logWriteSeconds: prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name:    "orrery_cluster_log_write_seconds",
-			Help:    "Time for writing entries to the log, with fsync.",
-			Buckets: prometheus.ExponentialBuckets(0.0001, 2, 16),
-		}),
-		terms: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "orrery_cluster_terms_total",
-			Help: "Terms of leadership that this node began.",
-		}),
-		verifications: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "orrery_cluster_verifications_total",
-			Help: "Comparisons of the rows of all nodes that were asked of this one.",
-		}),
-		unequalNodes: prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: "orrery_cluster_unequal_nodes",
-			Help: "Nodes whose rows differed from those of most others at the last comparison.",
-		}),
-		restores: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "orrery_cluster_restores_total",
-			Help: "Backups that this node has restored as the leader.",
-		}),
-		throttled: prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: "orrery_cluster_throttled",
-			Help: "1 while this node leads and rejects new jobs because a follower or its own write queue is behind.",
-		}),
-		rejected: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "orrery_cluster_refused_submissions_total",
-			Help: "Commands that make new jobs, refused because a node could not follow.",
-		}),
+		logWriteSeconds: metric.Histogram(reg, "orrery_cluster_log_write_seconds", "Time for writing entries to the log, with fsync.",
+			prometheus.ExponentialBuckets(0.0001, 2, 16)),
+		terms:         metric.Counter(reg, "orrery_cluster_terms_total", "Terms of leadership that this node began."),
+		verifications: metric.Counter(reg, "orrery_cluster_verifications_total", "Comparisons of the rows of all nodes that were asked of this one."),
+		unequalNodes: metric.Gauge(reg, "orrery_cluster_unequal_nodes",
+			"Nodes whose rows differed from those of most others at the last comparison."),
+		restores: metric.Counter(reg, "orrery_cluster_restores_total", "Backups that this node has restored as the leader."),
+		throttled: metric.Gauge(reg, "orrery_cluster_throttled",
+			"1 while this node leads and rejects new jobs because a follower or its own write queue is behind."),
+		rejected: metric.Counter(reg, "orrery_cluster_refused_submissions_total",
+			"Commands that make new jobs, refused because a node could not follow."),
 	}
-	if reg != nil {
-		reg.MustRegister(m.logWriteSeconds, m.terms, m.restores, m.verifications, m.unequalNodes, m.throttled, m.rejected,
-			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-				Name: "orrery_cluster_divergence_alarm",
-				Help: "1 while this node's state differs from another node's and no majority agrees on either.",
-			}, func() float64 { return boolToFloat(n.divergence.alarm() != "") }),
-			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-				Name: "orrery_cluster_write_path_stuck",
-				Help: "1 while a stage of this node's write path makes no progress.",
-			}, func() float64 { return boolToFloat(n.lifecycle.stalls.cause() != "") }),
-			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-				Name: "orrery_cluster_conflicts",
-				Help: "Nodes of other clusters with the same key, duplicate node IDs and unknown members seen in the last two minutes.",
-			}, func() float64 { return float64(len(n.cfg.Conflicts.List())) }),
-			prometheus.NewCounterFunc(prometheus.CounterOpts{
-				Name: "orrery_cluster_resyncs_total",
-				Help: "Times that this node diverged from the majority and resynchronized. The count survives restarts.",
-			}, func() float64 {
-				count, _ := n.logStore.Uint64OrZero(logstore.KeyResyncs) // 0 after the store is closed
-				return float64(count)
-			}),
-			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-				Name: "orrery_cluster_queued_items",
-				Help: "Commands that wait for the proposer.",
-			}, func() float64 { return float64(n.proposer.Queued()) }),
-			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-				Name: "orrery_cluster_log_file_bytes",
-				Help: "Size of the file with the log. It never shrinks: what is cut is used again.",
-			}, func() float64 { return float64(logstore.FileSize(n.cfg.Dir)) }),
-			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-				Name: "orrery_cluster_is_leader",
-				Help: "1 while this node leads.",
-			}, func() float64 { return boolToFloat(n.IsLeader()) }),
-			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-				Name: "orrery_cluster_applied_index",
-				Help: "Index of the newest applied entry.",
-			}, func() float64 {
-				applied, _ := n.cfg.Machine.Applied()
-				return float64(applied)
-			}))
-	}
+	metric.GaugeFunc(reg, "orrery_cluster_divergence_alarm",
+		"1 while this node's state differs from another node's and no majority agrees on either.",
+		func() float64 { return boolToFloat(n.divergence.alarm() != "") })
+	metric.GaugeFunc(reg, "orrery_cluster_write_path_stuck", "1 while a stage of this node's write path makes no progress.",
+		func() float64 { return boolToFloat(n.lifecycle.stalls.cause() != "") })
+	metric.GaugeFunc(reg, "orrery_cluster_conflicts",
+		"Nodes of other clusters with the same key, duplicate node IDs and unknown members seen in the last two minutes.",
+		func() float64 { return float64(len(n.cfg.Conflicts.List())) })
+	metric.CounterFunc(reg, "orrery_cluster_resyncs_total",
+		"Times that this node diverged from the majority and resynchronized. The count survives restarts.",
+		func() float64 {
+			count, _ := n.logStore.Uint64OrZero(logstore.KeyResyncs) // 0 after the store is closed
+			return float64(count)
+		})
+	metric.GaugeFunc(reg, "orrery_cluster_queued_items", "Commands that wait for the proposer.",
+		func() float64 { return float64(n.proposer.Queued()) })
+	metric.GaugeFunc(reg, "orrery_cluster_log_file_bytes",
+		"Size of the file with the log. It never shrinks: what is cut is used again.",
+		func() float64 { return float64(logstore.FileSize(n.cfg.Dir)) })
+	metric.GaugeFunc(reg, "orrery_cluster_is_leader", "1 while this node leads.",
+		func() float64 { return boolToFloat(n.IsLeader()) })
+	metric.GaugeFunc(reg, "orrery_cluster_applied_index", "Index of the newest applied entry.",
+		func() float64 {
+			applied, _ := n.cfg.Machine.Applied()
+			return float64(applied)
+		})
 	return m
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/internal/atomicfs"
 	"github.com/orrery-io/orrery/internal/disk"
+	"github.com/orrery-io/orrery/internal/metric"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/prometheus/client_golang/prometheus"
 )
@@ -63,26 +64,11 @@ func New(cfg Config) (*Service, error) {
 		cfg.diskFree = disk.Free
 	}
 	b := &Service{
-		cfg: cfg,
-		created: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "orrery_cluster_backups_total",
-			Help: "Backups that this node has made of itself on schedule.",
-		}),
-		failed: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "orrery_cluster_backups_failed_total",
-			Help: "Backups on schedule that could not be made.",
-		}),
-		skipped: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "orrery_cluster_backups_skipped_total",
-			Help: "Automatic backups that were skipped for lack of disk space.",
-		}),
-		pruned: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "orrery_cluster_backups_pruned_total",
-			Help: "Automatic backups that were deleted early to free disk space.",
-		}),
-	}
-	if cfg.Registerer != nil {
-		cfg.Registerer.MustRegister(b.created, b.failed, b.skipped, b.pruned)
+		cfg:     cfg,
+		created: metric.Counter(cfg.Registerer, "orrery_cluster_backups_total", "Backups that this node has made of itself on schedule."),
+		failed:  metric.Counter(cfg.Registerer, "orrery_cluster_backups_failed_total", "Backups on schedule that could not be made."),
+		skipped: metric.Counter(cfg.Registerer, "orrery_cluster_backups_skipped_total", "Automatic backups that were skipped for lack of disk space."),
+		pruned:  metric.Counter(cfg.Registerer, "orrery_cluster_backups_pruned_total", "Automatic backups that were deleted early to free disk space."),
 	}
 	return b, nil
 }

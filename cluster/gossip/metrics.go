@@ -1,6 +1,9 @@
 package gossip
 
-import "github.com/prometheus/client_golang/prometheus"
+import (
+	"github.com/orrery-io/orrery/internal/metric"
+	"github.com/prometheus/client_golang/prometheus"
+)
 
 // metrics is everything that this package measures.
 type metrics struct {
@@ -12,32 +15,15 @@ type metrics struct {
 
 func newMetrics(g *Gossip, reg prometheus.Registerer) *metrics {
 	m := &metrics{
-		refused: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "orrery_gossip_packets_refused_total",
-			Help: "Packets that no cluster key of this node opens.",
-		}),
-		dropped: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "orrery_gossip_packets_dropped_total",
-			Help: "Packets dropped because this node was too busy for them.",
-		}),
-		joins: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "orrery_gossip_joins_total",
-			Help: "Tries to reach a node that was not known to live, by outcome.",
-		}, []string{"outcome"}),
-		foreign: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "orrery_gossip_foreign_total",
-			Help: "Nodes of other clusters that were refused.",
-		}),
+		refused: metric.Counter(reg, "orrery_gossip_packets_refused_total", "Packets that no cluster key of this node opens."),
+		dropped: metric.Counter(reg, "orrery_gossip_packets_dropped_total", "Packets dropped because this node was too busy for them."),
+		joins:   metric.CounterVec(reg, "orrery_gossip_joins_total", "Tries to reach a node that was not known to live, by outcome.", []string{"outcome"}),
+		foreign: metric.Counter(reg, "orrery_gossip_foreign_total", "Nodes of other clusters that were refused."),
 	}
 	m.joins.WithLabelValues(joinOK)
 	m.joins.WithLabelValues(joinFailed)
-	if reg != nil {
-		reg.MustRegister(m.refused, m.dropped, m.joins, m.foreign,
-			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-				Name: "orrery_gossip_peers_alive",
-				Help: "Other nodes that answer.",
-			}, func() float64 { return float64(g.aliveCount()) }))
-	}
+	metric.GaugeFunc(reg, "orrery_gossip_peers_alive", "Other nodes that answer.",
+		func() float64 { return float64(g.aliveCount()) })
 	return m
 }
 

@@ -1,6 +1,9 @@
 package port
 
-import "github.com/prometheus/client_golang/prometheus"
+import (
+	"github.com/orrery-io/orrery/internal/metric"
+	"github.com/prometheus/client_golang/prometheus"
+)
 
 // Reasons why a connection was refused, as they are counted.
 const (
@@ -35,36 +38,18 @@ type metrics struct {
 
 func newMetrics(p *Port, reg prometheus.Registerer) *metrics {
 	m := &metrics{
-		accepted: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "orrery_port_accepted_total",
-			Help: "Connections of other nodes that were accepted, by protocol.",
-		}, []string{"protocol"}),
-		refused: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "orrery_port_refused_total",
-			Help: "Connections to the cluster port that were refused, by reason.",
-		}, []string{"reason"}),
-		dials: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "orrery_port_dials_total",
-			Help: "Connections to other nodes, by what became of them.",
-		}, []string{"outcome"}),
-		dropped: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "orrery_port_dropped_total",
-			Help: "Connections that were closed because the key they were made with was dropped.",
-		}),
+		accepted: metric.CounterVec(reg, "orrery_port_accepted_total", "Connections of other nodes that were accepted, by protocol.", []string{"protocol"}),
+		refused:  metric.CounterVec(reg, "orrery_port_refused_total", "Connections to the cluster port that were refused, by reason.", []string{"reason"}),
+		dials:    metric.CounterVec(reg, "orrery_port_dials_total", "Connections to other nodes, by what became of them.", []string{"outcome"}),
+		dropped: metric.Counter(reg, "orrery_port_dropped_total",
+			"Connections that were closed because the key they were made with was dropped."),
 	}
 	for _, r := range rejectReasons {
 		m.refused.WithLabelValues(r)
 	}
-	if reg != nil {
-		reg.MustRegister(m.accepted, m.refused, m.dials, m.dropped,
-			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-				Name: "orrery_port_open_connections",
-				Help: "Connections between this node and others, in both directions.",
-			}, func() float64 { return float64(p.connCount()) }),
-			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-				Name: "orrery_port_handshakes",
-				Help: "Connections to the cluster port whose handshake isn't done.",
-			}, func() float64 { return float64(p.gate.pendingCount()) }))
-	}
+	metric.GaugeFunc(reg, "orrery_port_open_connections", "Connections between this node and others, in both directions.",
+		func() float64 { return float64(p.connCount()) })
+	metric.GaugeFunc(reg, "orrery_port_handshakes", "Connections to the cluster port whose handshake isn't done.",
+		func() float64 { return float64(p.gate.pendingCount()) })
 	return m
 }

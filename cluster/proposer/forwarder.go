@@ -10,6 +10,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/metric"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
@@ -72,13 +73,9 @@ type leaderRoute struct {
 
 // NewForwarder makes a forwarder that knows no leader.
 func NewForwarder(cfg ForwarderConfig) *Forwarder {
-	f := &Forwarder{cfg: cfg, requests: prometheus.NewCounter(prometheus.CounterOpts{
-		Name: "orrery_cluster_forwards_total",
-		Help: "Requests with the calls of this node's clients, sent to the leader.",
-	})}
-	if cfg.Registerer != nil {
-		cfg.Registerer.MustRegister(f.requests)
-	}
+	f := &Forwarder{cfg: cfg}
+	f.requests = metric.Counter(cfg.Registerer, "orrery_cluster_forwards_total",
+		"Requests with the calls of this node's clients, sent to the leader.")
 	f.send = f.sendCalls
 	f.ctx, f.stop = context.WithCancelCause(context.Background())
 	f.callPool.New = func() any { return &call{done: make(chan struct{}, 1)} }

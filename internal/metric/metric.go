@@ -1,0 +1,36 @@
+package metric
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+)
+
+// Counter registers a counter.
+func Counter(reg prometheus.Registerer, name, help string) prometheus.Counter {
+	return promauto.With(reg).NewCounter(prometheus.CounterOpts{Name: name, Help: help})
+}
+
+// CounterVec registers a counter with labels.
+func CounterVec(reg prometheus.Registerer, name, help string, labels []string) *prometheus.CounterVec {
+	return promauto.With(reg).NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels)
+}
+
+// CounterFunc registers a counter that calls value on every scrape.
+func CounterFunc(reg prometheus.Registerer, name, help string, value func() float64) {
+	promauto.With(reg).NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, value)
+}
+
+// Gauge registers a gauge.
+func Gauge(reg prometheus.Registerer, name, help string) prometheus.Gauge {
+	return promauto.With(reg).NewGauge(prometheus.GaugeOpts{Name: name, Help: help})
+}
+
+// GaugeFunc registers a gauge that calls value on every scrape.
+func GaugeFunc(reg prometheus.Registerer, name, help string, value func() float64) {
+	promauto.With(reg).NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, value)
+}
+
+// Histogram registers a histogram.
+func Histogram(reg prometheus.Registerer, name, help string, buckets []float64) prometheus.Histogram {
+	return promauto.With(reg).NewHistogram(prometheus.HistogramOpts{Name: name, Help: help, Buckets: buckets})
+}
