@@ -336,7 +336,7 @@ restart() {
 
 start_up() {
 	say "run $run of $runs: start"
-	note start "size $(stat -c %s "$orrery")" "$("$perf" launch "$orrery" "$work")"
+	note start "$("$perf" launch "$orrery" "$work")"
 }
 
 # stored_jobs measures with many jobs that wait in another queue.

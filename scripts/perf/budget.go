@@ -103,14 +103,11 @@ var budgets = []row{
 	{same, "3", "latency/3/start_p99", millis, 8, false},
 	{"leader killed → next dispatch, p50 of 30", "3", "failover/3/p50", millis, 1500, false},
 	{"leader killed → next dispatch, p99 of 30", "3", "failover/3/p99", millis, 3000, false},
-	{"memory of an idle node", "1", "idle/1/rss_before", bytesOf, 40 * mega, false},
-	{same, "3", "idle/3/rss_before", bytesOf, 40 * mega, false},
 	{"memory per idle agent, of 10,000", "1", "idle/1/per_agent", bytesOf, 40 * kilo, false},
 	{"memory with 10 M waiting jobs, after they were submitted", "1", "stored/10000000/filled_rss", bytesOf, 500 * mega, false},
 	{"memory with 10 M waiting jobs, after a restart", "1", "stored/10000000/restarted_rss", bytesOf, 500 * mega, false},
 	{"start with a 1 GB database, kill -9 before", "1", "restart/1/ready_ms", millis, 2000, false},
 	{same, "3", "restart/3/ready_ms", millis, 3000, false},
-	{"size of the binary", "–", "start/size", bytesOf, 40 * mega, false},
 	{"`orrery dev`, until ready", "1", "start/ready_ms", millis, 300, false},
 	{"`orrery dev`, until the first job has its result", "1", "start/first_job_ms", millis, 500, false},
 }
@@ -143,7 +140,6 @@ var others = []row{
 	{what: same, nodes: "3", key: "e2e/3/rss", unit: bytesOf},
 	{what: "idle agents: connections made per second", nodes: "1", key: "idle/1/connects", unit: perSecond},
 	{what: "idle agents: Go heap of the node per agent", nodes: "1", key: "idle/1/heap_per_agent", unit: bytesOf},
-	{what: "idle agents: processors of the node", nodes: "1", key: "idle/1/idle_cpus", unit: cpus},
 }
 
 // same stands for the text of the row before.

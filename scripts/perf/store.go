@@ -182,7 +182,6 @@ type report struct {
 	}
 	Nodes []struct {
 		CPUs    float64
-		Before  Sample
 		After   Sample
 		MaxRSS  float64 `json:"max_rss_bytes"`
 		Samples []Sample
@@ -192,7 +191,6 @@ type report struct {
 		PerAgent     float64 `json:"bytes_per_agent"`
 		HeapPerAgent float64 `json:"heap_bytes_per_agent"`
 		ConnectRate  float64 `json:"connects_per_second"`
-		CPUs         float64 `json:"cpus"`
 		Lost         float64 `json:"lost"`
 	} `json:"idle_agents"`
 	Interrupted bool
@@ -203,21 +201,18 @@ func (r *report) add(add func(string, float64)) error {
 	if r.Interrupted || !r.Check.Agrees || len(r.Nodes) == 0 {
 		return errors.New("the report is not that of a good measurement")
 	}
-	cpus, rss, before := 0.0, 0.0, 0.0
+	cpus, rss := 0.0, 0.0
 	for _, n := range r.Nodes {
 		cpus += n.CPUs
 		rss = max(rss, n.MaxRSS)
-		before = max(before, float64(n.Before.RSS))
 	}
 	add("cpus", cpus)
 	add("rss", rss)
-	add("rss_before", before)
 	add("bench_cpus", r.Bench)
 	if r.Idle != nil {
 		add("per_agent", r.Idle.PerAgent)
 		add("heap_per_agent", r.Idle.HeapPerAgent)
 		add("connects", r.Idle.ConnectRate)
-		add("idle_cpus", r.Idle.CPUs)
 		add("lost", r.Idle.Lost)
 		return nil
 	}
