@@ -13,7 +13,7 @@ import (
 // asynqSystem is Asynq with a Redis that syncs its log before it answers.
 func asynqSystem() system {
 	return system{
-		name: "asynq", title: "Asynq + Redis, `appendfsync always`", nodes: 1, durability: "on disk", synced: true,
+		name: "asynq", title: "Asynq + Redis, `appendfsync always`", nodes: 1, durability: "on disk", syncsBeforeAck: true,
 		version: func(ctx context.Context, b *bench) (string, error) {
 			redis, err := b.programs.version(ctx, "redis-server", "--version")
 			return moduleVersion("github.com/hibiken/asynq") + ", Redis " + redis, err
@@ -22,8 +22,8 @@ func asynqSystem() system {
 	}
 }
 
-func startAsynq(ctx context.Context, s *servers) (queue, error) {
-	data, err := s.folder("redis", nil)
+func startAsynq(ctx context.Context, s *serverGroup) (queue, error) {
+	data, err := s.makeDataDir("redis", nil)
 	if err != nil {
 		return nil, err
 	}
@@ -40,7 +40,7 @@ func startAsynq(ctx context.Context, s *servers) (queue, error) {
 	}
 	a := &asynq{redis: asynqueue.RedisClientOpt{Addr: "127.0.0.1:" + ports[0], PoolSize: callers}, log: s.log}
 	a.client = asynqueue.NewClient(a.redis)
-	if err := s.until(ctx, func(context.Context) error { return a.client.Ping() }); err != nil {
+	if err := s.retryUntilReady(ctx, func(context.Context) error { return a.client.Ping() }); err != nil {
 		a.Close()
 		return nil, err
 	}
@@ -59,14 +59,14 @@ func (a *asynq) Submit(ctx context.Context) error {
 	return err
 }
 
-// asynqServers is how many share the slots, as several processes of a company would. Each
+// asynqServerCount is how many share the slots, as several processes of a company would. Each
 // fetches one job after the other and waits for the sync of every one, so a single one
 // is many times slower.
-const asynqServers = 10
+const asynqServerCount = 10
 
 func (a *asynq) Work(ctx context.Context, slots int, done func()) error {
 	redis := a.redis
-	redis.PoolSize = slots / asynqServers // a job ends with a request of its own
+	redis.PoolSize = slots / asynqServerCount // a job ends with a request of its own
 	// Nobody is told when the end of a job is recorded, so this counts a moment too early:
 	// at both ends of the measured time, and never more jobs than there are slots.
 	handler := asynqueue.HandlerFunc(func(context.Context, *asynqueue.Task) error {
@@ -75,9 +75,9 @@ func (a *asynq) Work(ctx context.Context, slots int, done func()) error {
 	})
 	var stopping sync.WaitGroup
 	defer stopping.Wait()
-	for range asynqServers {
+	for range asynqServerCount {
 		s := asynqueue.NewServer(redis, asynqueue.Config{
-			Concurrency: slots / asynqServers, Logger: asynqLog{a.log}, LogLevel: asynqueue.WarnLevel, ShutdownTimeout: time.Second,
+			Concurrency: slots / asynqServerCount, Logger: asynqLogger{a.log}, LogLevel: asynqueue.WarnLevel, ShutdownTimeout: time.Second,
 			TaskCheckInterval: 20 * time.Millisecond, // it would sleep for a second whenever it finds nothing
 		})
 		if err := s.Start(handler); err != nil {
@@ -91,11 +91,11 @@ func (a *asynq) Work(ctx context.Context, slots int, done func()) error {
 
 func (a *asynq) Close() { _ = a.client.Close() }
 
-// asynqLog has Asynq log as everybody else does.
-type asynqLog struct{ log *slog.Logger }
+// asynqLogger has Asynq log as everybody else does.
+type asynqLogger struct{ log *slog.Logger }
 
-func (l asynqLog) Debug(args ...any) { l.log.Debug("asynq", "text", fmt.Sprint(args...)) }
-func (l asynqLog) Info(args ...any)  { l.log.Info("asynq", "text", fmt.Sprint(args...)) }
-func (l asynqLog) Warn(args ...any)  { l.log.Warn("asynq", "text", fmt.Sprint(args...)) }
-func (l asynqLog) Error(args ...any) { l.log.Error("asynq", "text", fmt.Sprint(args...)) }
-func (l asynqLog) Fatal(args ...any) { l.log.Error("asynq", "text", fmt.Sprint(args...)) }
+func (l asynqLogger) Debug(args ...any) { l.log.Debug("asynq", "text", fmt.Sprint(args...)) }
+func (l asynqLogger) Info(args ...any)  { l.log.Info("asynq", "text", fmt.Sprint(args...)) }
+func (l asynqLogger) Warn(args ...any)  { l.log.Warn("asynq", "text", fmt.Sprint(args...)) }
+func (l asynqLogger) Error(args ...any) { l.log.Error("asynq", "text", fmt.Sprint(args...)) }
+func (l asynqLogger) Fatal(args ...any) { l.log.Error("asynq", "text", fmt.Sprint(args...)) }

@@ -12,7 +12,7 @@ import (
 // beanstalkdSystem is beanstalkd with a binlog that it syncs after each change.
 func beanstalkdSystem() system {
 	return system{
-		name: "beanstalkd", title: "beanstalkd, `-f0`", nodes: 1, durability: "on disk", synced: true,
+		name: "beanstalkd", title: "beanstalkd, `-f0`", nodes: 1, durability: "on disk", syncsBeforeAck: true,
 		version: func(ctx context.Context, b *bench) (string, error) {
 			return b.programs.version(ctx, "beanstalkd", "-v")
 		},
@@ -20,8 +20,8 @@ func beanstalkdSystem() system {
 	}
 }
 
-func startBeanstalkd(ctx context.Context, s *servers) (_ queue, err error) {
-	data, err := s.folder("beanstalkd", nil)
+func startBeanstalkd(ctx context.Context, s *serverGroup) (_ queue, err error) {
+	data, err := s.makeDataDir("beanstalkd", nil)
 	if err != nil {
 		return nil, err
 	}
@@ -39,7 +39,7 @@ func startBeanstalkd(ctx context.Context, s *servers) (_ queue, err error) {
 		}
 	}()
 	for range callers {
-		err := s.until(ctx, func(context.Context) error {
+		err := s.retryUntilReady(ctx, func(context.Context) error {
 			c, err := beanstalk.Dial("tcp", b.addr)
 			if err == nil {
 				b.idle <- c
@@ -61,13 +61,13 @@ type beanstalkd struct {
 	idle chan *beanstalk.Conn
 }
 
-// runtimeLimit is after how long the server would give a job to somebody else.
-const runtimeLimit = time.Minute
+// beanstalkdTimeToRun is after how long the server would give a job to somebody else.
+const beanstalkdTimeToRun = time.Minute
 
 func (b *beanstalkd) Submit(context.Context) error {
 	c := <-b.idle
 	defer func() { b.idle <- c }()
-	_, err := c.Put(payload, 1, 0, runtimeLimit)
+	_, err := c.Put(payload, 1, 0, beanstalkdTimeToRun)
 	return err
 }
 
@@ -86,14 +86,14 @@ func (b *beanstalkd) Work(ctx context.Context, slots int, done func()) error {
 		stop := context.AfterFunc(ctx, func() { _ = c.Close() }) // ends the waiting for a job
 		group.Go(func() error {
 			defer stop()
-			return execute(ctx, c, done)
+			return runBeanstalkdWorker(ctx, c, done)
 		})
 	}
 	return group.Wait()
 }
 
-// execute is one slot. It ends when its connection is closed.
-func execute(ctx context.Context, c *beanstalk.Conn, done func()) error {
+// runBeanstalkdWorker is one slot. It ends when its connection is closed.
+func runBeanstalkdWorker(ctx context.Context, c *beanstalk.Conn, done func()) error {
 	for {
 		id, _, err := c.Reserve(time.Hour)
 		if err == nil {

@@ -15,50 +15,50 @@ type bench struct {
 	duration time.Duration
 	runs     int
 	dir      string
-	programs programs
+	programs programFinder
 	// revision is what Orrery's version is called; empty asks the program.
-	revision string
-	loads    []measurement
-	results  results
+	revision  string
+	workloads []workload
+	results   results
 }
 
-// measurement is one way to load a system.
-type measurement struct {
+// workload is one way to load a system.
+type workload struct {
 	name    string
-	measure func(context.Context, *load) (figures, error)
+	measure func(context.Context, *loadGenerator) (columnValues, error)
 }
 
-// loads are what each system is measured with, in the order of the table.
-var loads = []measurement{
-	{"single", func(ctx context.Context, l *load) (figures, error) {
-		perSecond, err := l.submit(ctx, callers, 1)
-		return figures{single: perSecond}, err
+// workloads are what each system is measured with, in the order of the table.
+var workloads = []workload{
+	{"single", func(ctx context.Context, l *loadGenerator) (columnValues, error) {
+		perSecond, err := l.measureSubmit(ctx, callers, 1)
+		return columnValues{colSingleSubmits: perSecond}, err
 	}},
-	{"batches", func(ctx context.Context, l *load) (figures, error) {
-		perSecond, err := l.submit(ctx, batchCallers, batchSize)
-		return figures{batched: perSecond}, err
+	{"batches", func(ctx context.Context, l *loadGenerator) (columnValues, error) {
+		perSecond, err := l.measureSubmit(ctx, batchCallers, batchSize)
+		return columnValues{colBatchSubmits: perSecond}, err
 	}},
-	{"1000-slots", func(ctx context.Context, l *load) (figures, error) {
-		perSecond, cpu, err := l.process(ctx, 1000)
-		return figures{manySlots: perSecond, serverCPU: float64(cpu) / float64(time.Microsecond)}, err
+	{"1000-slots", func(ctx context.Context, l *loadGenerator) (columnValues, error) {
+		perSecond, cpu, err := l.measureProcessing(ctx, 1000)
+		return columnValues{col1000Slots: perSecond, colCPUPerJob: float64(cpu) / float64(time.Microsecond)}, err
 	}},
-	{"100-slots", func(ctx context.Context, l *load) (figures, error) {
-		perSecond, _, err := l.process(ctx, 100)
-		return figures{fewSlots: perSecond}, err
+	{"100-slots", func(ctx context.Context, l *loadGenerator) (columnValues, error) {
+		perSecond, _, err := l.measureProcessing(ctx, 100)
+		return columnValues{col100Slots: perSecond}, err
 	}},
-	{"calls", func(ctx context.Context, l *load) (figures, error) {
-		perSecond, cpu, err := l.call(ctx, calledAgents)
-		return figures{answered: perSecond, callCPU: float64(cpu) / float64(time.Microsecond)}, err
+	{"calls", func(ctx context.Context, l *loadGenerator) (columnValues, error) {
+		perSecond, cpu, err := l.measureCalls(ctx, rpcAgentCount)
+		return columnValues{colCalls: perSecond, colCPUPerCall: float64(cpu) / float64(time.Microsecond)}, err
 	}},
 }
 
-// missing returns the packages without which some of the systems would be left out.
-func (b *bench) missing(ctx context.Context, all []system) []string {
+// missingPackages returns the packages without which some of the systems would be left out.
+func (b *bench) missingPackages(ctx context.Context, all []system) []string {
 	var out []string
 	for _, s := range all {
 		_, err := s.version(ctx, b)
-		if m, ok := errors.AsType[*missingError](err); ok && packages[m.program] != "" && !slices.Contains(out, packages[m.program]) {
-			out = append(out, packages[m.program])
+		if m, ok := errors.AsType[*missingProgramError](err); ok && debianPackages[m.program] != "" && !slices.Contains(out, debianPackages[m.program]) {
+			out = append(out, debianPackages[m.program])
 		}
 	}
 	return out
@@ -72,8 +72,8 @@ func (b *bench) run(ctx context.Context, all []system) error {
 		b.results[s.name] = r
 		var err error
 		if r.version, err = s.version(ctx, b); err != nil {
-			r.failed = err
-			say("%s is left out: %v", s.title, err)
+			r.err = err
+			logProgress("%s is left out: %v", s.title, err)
 		}
 	}
 	for run := range b.runs {
@@ -82,18 +82,18 @@ func (b *bench) run(ctx context.Context, all []system) error {
 			if r.version == "" {
 				continue
 			}
-			for _, l := range b.loads {
+			for _, l := range b.workloads {
 				f, err := b.measure(ctx, s, l.measure)
 				switch {
 				case ctx.Err() != nil:
 					return context.Cause(ctx)
-				case errors.Is(err, errNotOffered):
+				case errors.Is(err, errUnsupported):
 				case err != nil:
-					r.failed = fmt.Errorf("%s: %w", l.name, err)
-					say("run %d of %d: %s, %s: %v", run+1, b.runs, s.title, l.name, err)
+					r.err = fmt.Errorf("%s: %w", l.name, err)
+					logProgress("run %d of %d: %s, %s: %v", run+1, b.runs, s.title, l.name, err)
 				default:
 					r.add(f)
-					say("run %d of %d: %s, %s: %s", run+1, b.runs, s.title, l.name, f)
+					logProgress("run %d of %d: %s, %s: %s", run+1, b.runs, s.title, l.name, f)
 				}
 			}
 		}
@@ -102,16 +102,16 @@ func (b *bench) run(ctx context.Context, all []system) error {
 }
 
 // measure starts a system anew, and ends it when it has been measured.
-func (b *bench) measure(ctx context.Context, s system, with func(context.Context, *load) (figures, error)) (f figures, err error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, 2*b.duration+2*readyWithin, errors.New("it took far too long"))
+func (b *bench) measure(ctx context.Context, s system, measureFn func(context.Context, *loadGenerator) (columnValues, error)) (f columnValues, err error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, 2*b.duration+2*readyTimeout, errors.New("it took far too long"))
 	defer cancel()
-	servers, err := newServers(b.dir, b.programs)
+	servers, err := newServerGroup(b.dir, b.programs)
 	if err != nil {
 		return nil, err
 	}
 	defer func() {
-		if err != nil && !errors.Is(err, errNotOffered) && context.Cause(ctx) == nil {
-			fmt.Fprint(os.Stderr, servers.said())
+		if err != nil && !errors.Is(err, errUnsupported) && context.Cause(ctx) == nil {
+			fmt.Fprint(os.Stderr, servers.logTails())
 		}
 		err = errors.Join(err, servers.close())
 	}()
@@ -120,10 +120,10 @@ func (b *bench) measure(ctx context.Context, s system, with func(context.Context
 		return nil, err
 	}
 	defer q.Close()
-	return with(ctx, &load{queue: q, duration: b.duration, cpu: servers.cpu})
+	return measureFn(ctx, &loadGenerator{queue: q, duration: b.duration, cpu: servers.cpu})
 }
 
-// say tells those who wait how far it is.
-func say(format string, args ...any) {
+// logProgress tells those who wait how far it is.
+func logProgress(format string, args ...any) {
 	fmt.Fprintf(os.Stderr, "%s  %s\n", time.Now().Format(time.TimeOnly), fmt.Sprintf(format, args...))
 }

@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// answerCalls connects agents to a cluster, each with a connection of its own.
-func answerCalls(ctx context.Context, log *slog.Logger, urls []string, agents int, ready func()) error {
+// serveCalls connects agents to a cluster, each with a connection of its own.
+func serveCalls(ctx context.Context, log *slog.Logger, urls []string, agents int, ready func()) error {
 	group, ctx := errgroup.WithContext(ctx)
 	connected := make(chan struct{}, agents)
 	for i := range agents {
@@ -42,36 +42,36 @@ func answerCalls(ctx context.Context, log *slog.Logger, urls []string, agents in
 
 func agentName(i int) string { return fmt.Sprintf("agent-%d", i) }
 
-func (o *orrery) Answer(ctx context.Context, agents int, ready func()) error {
-	return answerCalls(ctx, o.log, o.urls, agents, ready)
+func (o *orrery) ServeCalls(ctx context.Context, agents int, ready func()) error {
+	return serveCalls(ctx, o.log, o.urls, agents, ready)
 }
 
-// Ask shares one connection to each node among the callers, as the client of NATS does.
-func (o *orrery) Ask(ctx context.Context, agent int) error {
-	line := o.lines[o.turn.Add(1)%uint64(len(o.lines))]
-	answer, err := line.Ask(ctx, agentName(agent), jobType, json.RawMessage(payload), 0)
-	if err == nil && answer.Error != nil {
-		err = fmt.Errorf("%s: %s", answer.Agent, answer.Error.Message)
+// Call shares one connection to each node among the callers, as the client of NATS does.
+func (o *orrery) Call(ctx context.Context, agent int) error {
+	line := o.callConns[o.roundRobin.Add(1)%uint64(len(o.callConns))]
+	resp, err := line.Ask(ctx, agentName(agent), jobType, json.RawMessage(payload), 0)
+	if err == nil && resp.Error != nil {
+		err = fmt.Errorf("%s: %s", resp.Agent, resp.Error.Message)
 	}
 	return err
 }
 
-func (o *orreryHTTP) Answer(ctx context.Context, agents int, ready func()) error {
-	return answerCalls(ctx, slog.New(slog.DiscardHandler), o.urls, agents, ready)
+func (o *orreryHTTP) ServeCalls(ctx context.Context, agents int, ready func()) error {
+	return serveCalls(ctx, slog.New(slog.DiscardHandler), o.urls, agents, ready)
 }
 
-func (o *orreryHTTP) Ask(ctx context.Context, agent int) error {
-	url := o.urls[o.turn.Add(1)%uint64(len(o.urls))] + "/v1/agents/" + agentName(agent) + "/call/" + jobType
+func (o *orreryHTTP) Call(ctx context.Context, agent int) error {
+	url := o.urls[o.roundRobin.Add(1)%uint64(len(o.urls))] + "/v1/agents/" + agentName(agent) + "/call/" + jobType
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(payload))
 	if err != nil {
 		return err
 	}
 	req.Header.Set("Content-Type", "application/json")
-	return exchange(o.http, req, http.StatusOK)
+	return doRequest(o.http, req, http.StatusOK)
 }
 
-// Answer subscribes each agent to a subject of its own, over a connection of its own.
-func (n *natsQueue) Answer(ctx context.Context, agents int, ready func()) error {
+// ServeCalls subscribes each agent to a subject of its own, over a connection of its own.
+func (n *natsQueue) ServeCalls(ctx context.Context, agents int, ready func()) error {
 	for i := range agents {
 		c, err := nats.Connect(n.conns[i%len(n.conns)].ConnectedUrl())
 		if err != nil {
@@ -94,7 +94,7 @@ func (n *natsQueue) Answer(ctx context.Context, agents int, ready func()) error 
 	return nil
 }
 
-func (n *natsQueue) Ask(ctx context.Context, agent int) error {
-	_, err := n.conns[n.turn.Add(1)%uint64(len(n.conns))].RequestWithContext(ctx, agentName(agent), payload)
+func (n *natsQueue) Call(ctx context.Context, agent int) error {
+	_, err := n.conns[n.roundRobin.Add(1)%uint64(len(n.conns))].RequestWithContext(ctx, agentName(agent), payload)
 	return err
 }

@@ -10,39 +10,39 @@ import (
 	"time"
 )
 
-// tick is the unit of times in /proc. It is the same on all machines that Linux and Go
+// clockTick is the unit of times in /proc. It is the same on all machines that Linux and Go
 // both run on, whatever the kernel's own clock is.
-const tick = time.Second / 100
+const clockTick = time.Second / 100
 
-// stat is what /proc/PID/stat says of a process, as far as it matters here.
-type stat struct {
-	parent int
-	// used is the time of the process itself and of those children that have ended and
+// procStat is what /proc/PID/stat says of a process, as far as it matters here.
+type procStat struct {
+	ppid int
+	// cpuTime is the time of the process itself and of those children that have ended and
 	// been waited for.
-	used time.Duration
+	cpuTime time.Duration
 }
 
-// parseStat reads a line of /proc/PID/stat. The name of the program stands in parentheses
+// parseProcStat reads a line of /proc/PID/stat. The name of the program stands in parentheses
 // and may hold anything, also blanks and parentheses.
-func parseStat(line string) (stat, error) {
+func parseProcStat(line string) (procStat, error) {
 	i := strings.LastIndexByte(line, ')')
 	words := strings.Fields(line[i+1:])
 	// By proc(5): state is the third field, ppid the 4th, utime to cstime are the 14th to 17th.
 	const third = 3
 	if i < 0 || len(words) <= 17-third {
-		return stat{}, fmt.Errorf("%q is no line of /proc/PID/stat", line)
+		return procStat{}, fmt.Errorf("%q is no line of /proc/PID/stat", line)
 	}
 	parent, err := strconv.Atoi(words[4-third])
 	if err != nil {
-		return stat{}, fmt.Errorf("parent in %q: %w", line, err)
+		return procStat{}, fmt.Errorf("parent in %q: %w", line, err)
 	}
-	s := stat{parent: parent}
+	s := procStat{ppid: parent}
 	for _, w := range words[14-third : 18-third] {
 		n, err := strconv.ParseInt(w, 10, 64)
 		if err != nil {
-			return stat{}, fmt.Errorf("times in %q: %w", line, err)
+			return procStat{}, fmt.Errorf("times in %q: %w", line, err)
 		}
-		s.used += time.Duration(n) * tick
+		s.cpuTime += time.Duration(n) * clockTick
 	}
 	return s, nil
 }
@@ -54,7 +54,7 @@ func cpuTime(proc string, pids []int) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
-	all := make(map[int]stat)
+	all := make(map[int]procStat)
 	for _, e := range entries {
 		pid, err := strconv.Atoi(e.Name())
 		if err != nil {
@@ -64,7 +64,7 @@ func cpuTime(proc string, pids []int) (time.Duration, error) {
 		if err != nil {
 			continue // it has just ended, and counts with its parent
 		}
-		if all[pid], err = parseStat(string(line)); err != nil {
+		if all[pid], err = parseProcStat(string(line)); err != nil {
 			return 0, err
 		}
 	}
@@ -75,20 +75,20 @@ func cpuTime(proc string, pids []int) (time.Duration, error) {
 	}
 	var sum time.Duration
 	for pid, s := range all {
-		if descends(all, pid, pids) {
-			sum += s.used
+		if isSelfOrDescendant(all, pid, pids) {
+			sum += s.cpuTime
 		}
 	}
 	return sum, nil
 }
 
-// descends reports whether a process is one of some others, or was started by them.
-func descends(all map[int]stat, pid int, from []int) bool {
+// isSelfOrDescendant reports whether a process is one of some others, or was started by them.
+func isSelfOrDescendant(all map[int]procStat, pid int, from []int) bool {
 	for range len(all) + 1 { // no chain is longer, whatever was read while processes came and went
 		if slices.Contains(from, pid) {
 			return true
 		}
-		pid = all[pid].parent
+		pid = all[pid].ppid
 	}
 	return false
 }

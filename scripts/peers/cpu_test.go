@@ -8,21 +8,21 @@ import (
 	"time"
 )
 
-func TestParseStat(t *testing.T) {
+func TestParseProcStat(t *testing.T) {
 	const rest = " S 7 1 1 0 -1 4194560 100 0 0 0 3 4 20 100 20 0 1 0 5 0 0"
 	tests := []struct {
 		name, line string
-		want       stat
+		want       procStat
 		bad        bool
 	}{
-		{"plain", "12 (postgres)" + rest, stat{7, 1270 * time.Millisecond}, false},
-		{"a name like a field", "12 (a) R 9 (b)" + rest, stat{7, 1270 * time.Millisecond}, false},
-		{"cut off", "12 (postgres) S 7 1 1", stat{}, true},
-		{"empty", "", stat{}, true},
+		{"plain", "12 (postgres)" + rest, procStat{7, 1270 * time.Millisecond}, false},
+		{"a name like a field", "12 (a) R 9 (b)" + rest, procStat{7, 1270 * time.Millisecond}, false},
+		{"cut off", "12 (postgres) S 7 1 1", procStat{}, true},
+		{"empty", "", procStat{}, true},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			got, err := parseStat(tt.line)
+			got, err := parseProcStat(tt.line)
 			if got != tt.want || (err != nil) != tt.bad {
 				t.Errorf("got %v, %v; want %v", got, err, tt.want)
 			}
@@ -30,7 +30,7 @@ func TestParseStat(t *testing.T) {
 	}
 }
 
-func TestCPUTime_countsDescendants(t *testing.T) {
+func TestCPUTimeCountsDescendants(t *testing.T) {
 	proc := t.TempDir()
 	for _, p := range []struct{ pid, parent, ticks int }{
 		{1, 0, 5000}, {10, 1, 1}, {11, 10, 20}, {12, 11, 300}, {20, 1, 4}, {30, 1, 9000},

@@ -49,16 +49,16 @@ func writeSection(file, text string) error {
 	return os.WriteFile(file, []byte(changed), 0o644)
 }
 
-// facts describe the machine before anything is measured.
-type facts struct {
-	date, cpu, kernel, load string
-	cores                   int
+// machineInfo describe the machine before anything is measured.
+type machineInfo struct {
+	date, cpu, kernel, loadAverage string
+	cores                          int
 }
 
-func machineFacts() facts {
-	f := facts{date: time.Now().UTC().Format("2006-01-02 15:04 UTC"), cpu: "unknown processor", cores: runtime.NumCPU()}
+func readMachineInfo() machineInfo {
+	f := machineInfo{date: time.Now().UTC().Format("2006-01-02 15:04 UTC"), cpu: "unknown processor", cores: runtime.NumCPU()}
 	f.kernel = firstWord("/proc/sys/kernel/osrelease")
-	f.load = firstWord("/proc/loadavg")
+	f.loadAverage = firstWord("/proc/loadavg")
 	if cpu, err := os.Open("/proc/cpuinfo"); err == nil {
 		defer cpu.Close()
 		for s := bufio.NewScanner(cpu); s.Scan(); {
@@ -79,12 +79,12 @@ func firstWord(file string) string {
 	return "unknown"
 }
 
-// text says when, where and how the table was measured.
-func (f facts) text(runs int, duration time.Duration) string {
+// summary says when, where and how the table was measured.
+func (f machineInfo) summary(runs int, duration time.Duration) string {
 	times := fmt.Sprintf("medians of %d runs in turn", runs)
 	if runs == 1 {
 		times = "one run"
 	}
 	return fmt.Sprintf("Measured %s on %s, %d cores, Linux %s, load average before %s; %s, %s for each figure.\n",
-		f.date, f.cpu, f.cores, f.kernel, f.load, times, duration)
+		f.date, f.cpu, f.cores, f.kernel, f.loadAverage, times, duration)
 }

@@ -11,39 +11,39 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// maxWaiting is how many jobs may be submitted and not yet processed. It is enough for
+// maxBacklogJobs is how many jobs may be submitted and not yet processed. It is enough for
 // every slot to be busy, and keeps those who submit from running away from a slower rest.
-const maxWaiting = 5_000
+const maxBacklogJobs = 5_000
 
-// look is how often it is looked whether the first jobs are through.
-const look = time.Millisecond
+// pollInterval is how often it is looked whether the first jobs are through.
+const pollInterval = time.Millisecond
 
-// reading is how far a system was at a moment.
-type reading struct {
+// progressSample is how far a system was at a moment.
+type progressSample struct {
 	at   time.Time
 	jobs int64
 	// cpu is what the servers have used so far.
 	cpu time.Duration
 }
 
-// load is what a system is measured with.
-type load struct {
+// loadGenerator is what a system is measured with.
+type loadGenerator struct {
 	queue    queue
 	duration time.Duration
 	// cpu returns what the servers have used so far.
 	cpu func() (time.Duration, error)
 }
 
-// submit returns how many jobs per second are acknowledged when so many callers submit
+// measureSubmit returns how many jobs per second are acknowledged when so many callers submit
 // all the time, one job or a batch each.
-func (l *load) submit(ctx context.Context, callers, jobs int) (float64, error) {
-	send, err := l.sender(jobs)
+func (l *loadGenerator) measureSubmit(ctx context.Context, callers, jobs int) (float64, error) {
+	send, err := l.submitFunc(jobs)
 	if err != nil {
 		return 0, err
 	}
 	var acked atomic.Int64
-	begin, end, err := l.watch(ctx, &acked, func(ctx context.Context, group *errgroup.Group) {
-		repeat(ctx, group, callers, func() error {
+	begin, end, err := l.runAndSample(ctx, &acked, func(ctx context.Context, group *errgroup.Group) {
+		startCallers(ctx, group, callers, func() error {
 			if err := send(ctx); err != nil {
 				return fmt.Errorf("submit: %w", err)
 			}
@@ -54,32 +54,32 @@ func (l *load) submit(ctx context.Context, callers, jobs int) (float64, error) {
 	if err != nil {
 		return 0, err
 	}
-	return rate(begin, end), nil
+	return jobsPerSecond(begin, end), nil
 }
 
-// process returns how many jobs per second are submitted and executed, and what that
+// measureProcessing returns how many jobs per second are submitted and executed, and what that
 // costs the servers for each.
-func (l *load) process(ctx context.Context, slots int) (perSecond float64, cpuPerJob time.Duration, err error) {
+func (l *loadGenerator) measureProcessing(ctx context.Context, slots int) (perSecond float64, cpuPerJob time.Duration, err error) {
 	w, ok := l.queue.(worker)
 	if !ok {
-		return 0, 0, errNotOffered
+		return 0, 0, errUnsupported
 	}
 	callers, jobs := callers, 1
 	if _, ok := l.queue.(batcher); ok {
 		callers, jobs = batchCallers, batchSize
 	}
-	send, err := l.sender(jobs)
+	send, err := l.submitFunc(jobs)
 	if err != nil {
 		return 0, 0, err
 	}
 	var processed atomic.Int64
-	waiting := newBacklog(maxWaiting, jobs)
-	begin, end, err := l.watch(ctx, &processed, func(ctx context.Context, group *errgroup.Group) {
-		context.AfterFunc(ctx, waiting.end)
+	waiting := newBacklogLimiter(maxBacklogJobs, jobs)
+	begin, end, err := l.runAndSample(ctx, &processed, func(ctx context.Context, group *errgroup.Group) {
+		context.AfterFunc(ctx, waiting.close)
 		group.Go(func() error {
 			err := w.Work(ctx, slots, func() {
 				processed.Add(1)
-				waiting.leave()
+				waiting.release()
 			})
 			if err != nil && ctx.Err() == nil {
 				return fmt.Errorf("execute: %w", err)
@@ -87,7 +87,7 @@ func (l *load) process(ctx context.Context, slots int) (perSecond float64, cpuPe
 			return nil
 		})
 		submit := func() error {
-			if !waiting.enter() {
+			if !waiting.acquire() {
 				return nil
 			}
 			if err := send(ctx); err != nil {
@@ -102,31 +102,31 @@ func (l *load) process(ctx context.Context, slots int) (perSecond float64, cpuPe
 				return err
 			}
 			for processed.Load() == 0 && ctx.Err() == nil {
-				_ = sleep(ctx, look) // the loop ends with ctx
+				_ = sleep(ctx, pollInterval) // the loop ends with ctx
 			}
-			repeat(ctx, group, callers, submit)
+			startCallers(ctx, group, callers, submit)
 			return nil
 		})
 	})
 	if err != nil {
 		return 0, 0, err
 	}
-	return rate(begin, end), (end.cpu - begin.cpu) / time.Duration(end.jobs-begin.jobs), nil
+	return jobsPerSecond(begin, end), (end.cpu - begin.cpu) / time.Duration(end.jobs-begin.jobs), nil
 }
 
-// call returns how many calls per second are answered by connected agents, each in its turn, and what
+// measureCalls returns how many calls per second are answered by connected agents, each in its turn, and what
 // that costs the servers for each.
-func (l *load) call(ctx context.Context, agents int) (perSecond float64, cpuPerCall time.Duration, err error) {
-	c, ok := l.queue.(caller)
+func (l *loadGenerator) measureCalls(ctx context.Context, agents int) (perSecond float64, cpuPerCall time.Duration, err error) {
+	c, ok := l.queue.(rpcQueue)
 	if !ok {
-		return 0, 0, errNotOffered
+		return 0, 0, errUnsupported
 	}
 	var done, turn atomic.Int64
-	begin, end, err := l.watch(ctx, &done, func(ctx context.Context, group *errgroup.Group) {
+	begin, end, err := l.runAndSample(ctx, &done, func(ctx context.Context, group *errgroup.Group) {
 		group.Go(func() error {
-			err := c.Answer(ctx, agents, func() {
-				repeat(ctx, group, callers, func() error {
-					if err := c.Ask(ctx, int(turn.Add(1))%agents); err != nil {
+			err := c.ServeCalls(ctx, agents, func() {
+				startCallers(ctx, group, callers, func() error {
+					if err := c.Call(ctx, int(turn.Add(1))%agents); err != nil {
 						return fmt.Errorf("call: %w", err)
 					}
 					done.Add(1)
@@ -142,32 +142,32 @@ func (l *load) call(ctx context.Context, agents int) (perSecond float64, cpuPerC
 	if err != nil {
 		return 0, 0, err
 	}
-	return rate(begin, end), (end.cpu - begin.cpu) / time.Duration(end.jobs-begin.jobs), nil
+	return jobsPerSecond(begin, end), (end.cpu - begin.cpu) / time.Duration(end.jobs-begin.jobs), nil
 }
 
-// errNotOffered means that a system can't do what is measured.
-var errNotOffered = errors.New("the system doesn't offer it")
+// errUnsupported means that a system can't do what is measured.
+var errUnsupported = errors.New("the system doesn't offer it")
 
-// sender returns what submits so many jobs at once.
-func (l *load) sender(jobs int) (func(context.Context) error, error) {
+// submitFunc returns what submits so many jobs at once.
+func (l *loadGenerator) submitFunc(jobs int) (func(context.Context) error, error) {
 	if jobs == 1 {
 		return l.queue.Submit, nil
 	}
 	b, ok := l.queue.(batcher)
 	if !ok {
-		return nil, errNotOffered
+		return nil, errUnsupported
 	}
 	return func(ctx context.Context) error { return b.SubmitBatch(ctx, jobs) }, nil
 }
 
-// watch starts the load, lets it warm up, and reads how far it is when the measured time
+// runAndSample starts the load, lets it warm up, and reads how far it is when the measured time
 // begins and ends. It returns when everything that was started has ended.
-func (l *load) watch(ctx context.Context, jobs *atomic.Int64, start func(context.Context, *errgroup.Group)) (begin, end reading, err error) {
+func (l *loadGenerator) runAndSample(ctx context.Context, jobs *atomic.Int64, start func(context.Context, *errgroup.Group)) (begin, end progressSample, err error) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	group, ctx := errgroup.WithContext(ctx)
 	start(ctx, group)
-	if begin, end, err = l.readings(ctx, jobs); err == nil && end.jobs == begin.jobs {
+	if begin, end, err = l.sampleWindow(ctx, jobs); err == nil && end.jobs == begin.jobs {
 		err = fmt.Errorf("no job came through in %s; give it a longer --duration", l.duration)
 	}
 	stop()
@@ -177,31 +177,31 @@ func (l *load) watch(ctx context.Context, jobs *atomic.Int64, start func(context
 	return begin, end, err
 }
 
-// readings reads how far the load is when the measured time begins and ends. It begins
+// sampleWindow reads how far the load is when the measured time begins and ends. It begins
 // when the first jobs are through, which for some systems takes a while, and a fifth of
 // the measured time has passed since then.
-func (l *load) readings(ctx context.Context, jobs *atomic.Int64) (begin, end reading, err error) {
+func (l *loadGenerator) sampleWindow(ctx context.Context, jobs *atomic.Int64) (begin, end progressSample, err error) {
 	for jobs.Load() == 0 {
-		if err := sleep(ctx, look); err != nil {
+		if err := sleep(ctx, pollInterval); err != nil {
 			return begin, end, fmt.Errorf("no job came through: %w", err)
 		}
 	}
 	if err := sleep(ctx, l.duration/5); err != nil {
 		return begin, end, err
 	}
-	if begin, err = l.read(jobs); err != nil {
+	if begin, err = l.sample(jobs); err != nil {
 		return begin, end, err
 	}
 	if err := sleep(ctx, l.duration); err != nil {
 		return begin, end, err
 	}
-	end, err = l.read(jobs)
+	end, err = l.sample(jobs)
 	return begin, end, err
 }
 
-func (l *load) read(jobs *atomic.Int64) (reading, error) {
+func (l *loadGenerator) sample(jobs *atomic.Int64) (progressSample, error) {
 	cpu, err := l.cpu()
-	return reading{time.Now(), jobs.Load(), cpu}, err
+	return progressSample{time.Now(), jobs.Load(), cpu}, err
 }
 
 // sleep returns early with the reason when ctx ends.
@@ -214,8 +214,8 @@ func sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// repeat has n callers call fn again and again until ctx ends or one gets an error.
-func repeat(ctx context.Context, group *errgroup.Group, n int, fn func() error) {
+// startCallers has n callers call fn again and again until ctx ends or one gets an error.
+func startCallers(ctx context.Context, group *errgroup.Group, n int, fn func() error) {
 	for range n {
 		group.Go(func() error {
 			for ctx.Err() == nil {
@@ -228,53 +228,53 @@ func repeat(ctx context.Context, group *errgroup.Group, n int, fn func() error) 
 	}
 }
 
-// rate is how many jobs per second came through between two readings.
-func rate(begin, end reading) float64 {
+// jobsPerSecond is how many jobs per second came through between two readings.
+func jobsPerSecond(begin, end progressSample) float64 {
 	return float64(end.jobs-begin.jobs) / end.at.Sub(begin.at).Seconds()
 }
 
-// backlog bounds how many jobs are between those who submit and those who execute.
-type backlog struct {
-	mu   sync.Mutex
-	room sync.Cond
+// backlogLimiter bounds how many jobs are between those who submit and those who execute.
+type backlogLimiter struct {
+	mu             sync.Mutex
+	spaceAvailable sync.Cond
 	// limit is how many there may be, step how many enter at once.
-	limit, step int
-	used        int
-	ended       bool
+	limit, batchSize int
+	used             int
+	closed           bool
 }
 
-func newBacklog(limit, step int) *backlog {
-	b := &backlog{limit: limit, step: step}
-	b.room.L = &b.mu
+func newBacklogLimiter(limit, step int) *backlogLimiter {
+	b := &backlogLimiter{limit: limit, batchSize: step}
+	b.spaceAvailable.L = &b.mu
 	return b
 }
 
-// enter waits until there is room for a step; false means that the backlog has ended.
-func (b *backlog) enter() bool {
+// acquire waits until there is room for a step; false means that the backlog has ended.
+func (b *backlogLimiter) acquire() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for b.used+b.step > b.limit && !b.ended {
-		b.room.Wait()
+	for b.used+b.batchSize > b.limit && !b.closed {
+		b.spaceAvailable.Wait()
 	}
-	b.used += b.step
-	return !b.ended
+	b.used += b.batchSize
+	return !b.closed
 }
 
-// leave makes room for one job. One that is executed twice leaves twice: the backlog may
+// release makes room for one job. One that is executed twice leaves twice: the backlog may
 // then become one longer, which matters to nobody.
-func (b *backlog) leave() {
+func (b *backlogLimiter) release() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.used--
-	if b.used+b.step <= b.limit {
-		b.room.Signal()
+	if b.used+b.batchSize <= b.limit {
+		b.spaceAvailable.Signal()
 	}
 }
 
-// end lets everybody go who waits.
-func (b *backlog) end() {
+// close lets everybody go who waits.
+func (b *backlogLimiter) close() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.ended = true
-	b.room.Broadcast()
+	b.closed = true
+	b.spaceAvailable.Broadcast()
 }

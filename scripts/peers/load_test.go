@@ -11,17 +11,17 @@ import (
 	"time"
 )
 
-// fake takes a fixed time for everything.
-type fake struct {
-	takes time.Duration
-	jobs  chan struct{}
-	err   error
+// fakeQueue takes a fixed time for everything.
+type fakeQueue struct {
+	latency time.Duration
+	jobs    chan struct{}
+	err     error
 }
 
-func (f *fake) Submit(ctx context.Context) error { return f.SubmitBatch(ctx, 1) }
+func (f *fakeQueue) Submit(ctx context.Context) error { return f.SubmitBatch(ctx, 1) }
 
-func (f *fake) SubmitBatch(_ context.Context, jobs int) error {
-	time.Sleep(f.takes)
+func (f *fakeQueue) SubmitBatch(_ context.Context, jobs int) error {
+	time.Sleep(f.latency)
 	for range jobs {
 		select {
 		case f.jobs <- struct{}{}:
@@ -31,7 +31,7 @@ func (f *fake) SubmitBatch(_ context.Context, jobs int) error {
 	return f.err
 }
 
-func (f *fake) Work(ctx context.Context, slots int, done func()) error {
+func (f *fakeQueue) Work(ctx context.Context, slots int, done func()) error {
 	ended := make(chan struct{})
 	for range slots {
 		go func() {
@@ -41,7 +41,7 @@ func (f *fake) Work(ctx context.Context, slots int, done func()) error {
 				case <-ctx.Done():
 					return
 				case <-f.jobs:
-					time.Sleep(f.takes)
+					time.Sleep(f.latency)
 					done()
 				}
 			}
@@ -53,63 +53,63 @@ func (f *fake) Work(ctx context.Context, slots int, done func()) error {
 	return nil
 }
 
-func (*fake) Close() {}
+func (*fakeQueue) Close() {}
 
-// plain is a queue that offers nothing but Submit.
-type plain struct{ queue }
+// submitOnlyQueue is a queue that offers nothing but Submit.
+type submitOnlyQueue struct{ queue }
 
-func about(got, want float64) bool { return math.Abs(got-want) < want/50 }
+func approxEqual(got, want float64) bool { return math.Abs(got-want) < want/50 }
 
-func TestLoad(t *testing.T) {
+func TestLoadGenerator(t *testing.T) {
 	idle := func() (time.Duration, error) { return 0, nil }
 	t.Run("submits as fast as all callers can", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			l := &load{queue: &fake{takes: 4 * time.Millisecond}, duration: time.Second, cpu: idle}
-			if got, err := l.submit(t.Context(), 8, 1); err != nil || !about(got, 2000) {
+			l := &loadGenerator{queue: &fakeQueue{latency: 4 * time.Millisecond}, duration: time.Second, cpu: idle}
+			if got, err := l.measureSubmit(t.Context(), 8, 1); err != nil || !approxEqual(got, 2000) {
 				t.Errorf("one by one: %v/s, %v; want 2000/s", got, err)
 			}
-			if got, err := l.submit(t.Context(), 2, 10); err != nil || !about(got, 5000) {
+			if got, err := l.measureSubmit(t.Context(), 2, 10); err != nil || !approxEqual(got, 5000) {
 				t.Errorf("batches: %v/s, %v; want 5000/s", got, err)
 			}
 		})
 	})
 	t.Run("processes as fast as all slots can, and shares the cost out", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			began := time.Now()
-			half := func() (time.Duration, error) { return time.Since(began) / 2, nil }
-			l := &load{queue: &fake{takes: 10 * time.Millisecond, jobs: make(chan struct{}, 2*maxWaiting)}, duration: time.Second, cpu: half}
-			got, cpu, err := l.process(t.Context(), 100)
-			if err != nil || !about(got, 10_000) || !about(float64(cpu), float64(50*time.Microsecond)) {
+			start := time.Now()
+			half := func() (time.Duration, error) { return time.Since(start) / 2, nil }
+			l := &loadGenerator{queue: &fakeQueue{latency: 10 * time.Millisecond, jobs: make(chan struct{}, 2*maxBacklogJobs)}, duration: time.Second, cpu: half}
+			got, cpu, err := l.measureProcessing(t.Context(), 100)
+			if err != nil || !approxEqual(got, 10_000) || !approxEqual(float64(cpu), float64(50*time.Microsecond)) {
 				t.Errorf("%v/s, %s, %v; want 10000/s, 50µs", got, cpu, err)
 			}
 		})
 	})
 	t.Run("says what a system doesn't offer", func(t *testing.T) {
-		l := &load{queue: plain{&fake{}}, duration: time.Second, cpu: idle}
-		if _, err := l.submit(t.Context(), 1, 10); !errors.Is(err, errNotOffered) {
+		l := &loadGenerator{queue: submitOnlyQueue{&fakeQueue{}}, duration: time.Second, cpu: idle}
+		if _, err := l.measureSubmit(t.Context(), 1, 10); !errors.Is(err, errUnsupported) {
 			t.Errorf("batches: %v", err)
 		}
-		if _, _, err := l.process(t.Context(), 1); !errors.Is(err, errNotOffered) {
+		if _, _, err := l.measureProcessing(t.Context(), 1); !errors.Is(err, errUnsupported) {
 			t.Errorf("processing: %v", err)
 		}
 	})
 	t.Run("ends with the first error", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			l := &load{queue: &fake{takes: time.Millisecond, err: errors.New("full")}, duration: time.Hour, cpu: idle}
-			if _, err := l.submit(t.Context(), 3, 1); err == nil || !strings.Contains(err.Error(), "submit: full") {
+			l := &loadGenerator{queue: &fakeQueue{latency: time.Millisecond, err: errors.New("full")}, duration: time.Hour, cpu: idle}
+			if _, err := l.measureSubmit(t.Context(), 3, 1); err == nil || !strings.Contains(err.Error(), "submit: full") {
 				t.Errorf("got %v", err)
 			}
 		})
 	})
 }
 
-func TestBacklog(t *testing.T) {
+func TestBacklogLimiter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBacklog(10, 5)
+		b := newBacklogLimiter(10, 5)
 		var in atomic.Int64
 		for range 4 {
 			go func() {
-				if b.enter() {
+				if b.acquire() {
 					in.Add(1)
 				}
 			}()
@@ -123,12 +123,12 @@ func TestBacklog(t *testing.T) {
 		}
 		check("at first", 2)
 		for range 4 {
-			b.leave()
+			b.release()
 		}
 		check("without room for a whole step", 2)
-		b.leave()
+		b.release()
 		check("with room for one", 3)
-		b.end()
+		b.close()
 		check("in the end", 3)
 	})
 }

@@ -48,8 +48,8 @@ func run(ctx context.Context, args []string) error {
 	flags := flag.NewFlagSet("peers", flag.ContinueOnError)
 	runs := flags.Int("runs", 5, "how often each system has its turn; the medians are told")
 	duration := flags.Duration("duration", 5*time.Second, "how long each figure is measured, after a fifth of that to warm up")
-	only := flags.String("only", "", "the systems to measure, separated by commas: "+strings.Join(names(systems()), ", "))
-	part := flags.String("loads", "", "what to measure, separated by commas: "+strings.Join(loadNames(), ", ")+"; empty is all of it")
+	only := flags.String("only", "", "the systems to measure, separated by commas: "+strings.Join(systemNames(systems()), ", "))
+	part := flags.String("loads", "", "what to measure, separated by commas: "+strings.Join(workloadNames(), ", ")+"; empty is all of it")
 	out := flags.String("out", "", "a document whose section bench:peers becomes the table, which is printed in any case")
 	dir := flags.String("dir", "/var/tmp", "a folder for data, on a real disk")
 	bin := flags.String("programs", "", "a folder that is searched for the servers before all others")
@@ -64,16 +64,16 @@ func run(ctx context.Context, args []string) error {
 	if *runs < 1 || *duration <= 0 {
 		return errors.New("--runs and --duration must be more than zero")
 	}
-	chosen, err := choose(systems(), *only)
+	chosen, err := selectSystems(systems(), *only)
 	if err != nil {
 		return err
 	}
-	b := &bench{duration: *duration, runs: *runs, dir: *dir, programs: programs{first: *bin}, revision: *revision, results: make(results)}
-	if b.loads, err = chooseLoads(*part); err != nil {
+	b := &bench{duration: *duration, runs: *runs, dir: *dir, programs: programFinder{preferredDir: *bin}, revision: *revision, results: make(results)}
+	if b.workloads, err = selectWorkloads(*part); err != nil {
 		return err
 	}
 	if *list {
-		for _, p := range b.missing(ctx, chosen) {
+		for _, p := range b.missingPackages(ctx, chosen) {
 			fmt.Println(p)
 		}
 		return nil
@@ -84,14 +84,14 @@ func run(ctx context.Context, args []string) error {
 			return err
 		}
 	}
-	if err := errors.Join(checkDisk(*dir), allowFiles()); err != nil {
+	if err := errors.Join(rejectRAMDisk(*dir), raiseOpenFileLimit()); err != nil {
 		return err
 	}
-	facts := machineFacts()
+	facts := readMachineInfo()
 	if err := b.run(ctx, chosen); err != nil {
 		return err
 	}
-	text := facts.text(*runs, *duration) + "\n" + b.results.table(chosen)
+	text := facts.summary(*runs, *duration) + "\n" + b.results.table(chosen)
 	fmt.Print(text)
 	if *out == "" {
 		return nil
@@ -99,29 +99,29 @@ func run(ctx context.Context, args []string) error {
 	return writeSection(*out, text)
 }
 
-func loadNames() []string {
+func workloadNames() []string {
 	var out []string
-	for _, l := range loads {
+	for _, l := range workloads {
 		out = append(out, l.name)
 	}
 	return out
 }
 
-// chooseLoads returns the loads that a list names; all for an empty one.
-func chooseLoads(list string) ([]measurement, error) {
+// selectWorkloads returns the loads that a list names; all for an empty one.
+func selectWorkloads(list string) ([]workload, error) {
 	if list == "" {
-		return loads, nil
+		return workloads, nil
 	}
 	wanted := strings.Split(list, ",")
 	for _, name := range wanted {
-		if !slices.Contains(loadNames(), name) {
-			return nil, fmt.Errorf("--loads: there is no %q; there are %s", name, strings.Join(loadNames(), ", "))
+		if !slices.Contains(workloadNames(), name) {
+			return nil, fmt.Errorf("--loads: there is no %q; there are %s", name, strings.Join(workloadNames(), ", "))
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(loads), func(l measurement) bool { return !slices.Contains(wanted, l.name) }), nil
+	return slices.DeleteFunc(slices.Clone(workloads), func(l workload) bool { return !slices.Contains(wanted, l.name) }), nil
 }
 
-func names(all []system) []string {
+func systemNames(all []system) []string {
 	var out []string
 	for _, s := range all {
 		out = append(out, s.name)
@@ -129,15 +129,15 @@ func names(all []system) []string {
 	return out
 }
 
-// choose returns the systems that a list names, in their own order; all for an empty one.
-func choose(all []system, list string) ([]system, error) {
+// selectSystems returns the systems that a list names, in their own order; all for an empty one.
+func selectSystems(all []system, list string) ([]system, error) {
 	if list == "" {
 		return all, nil
 	}
 	wanted := strings.Split(list, ",")
 	for _, name := range wanted {
-		if !slices.Contains(names(all), name) {
-			return nil, fmt.Errorf("--only: there is no system %q; there are %s", name, strings.Join(names(all), ", "))
+		if !slices.Contains(systemNames(all), name) {
+			return nil, fmt.Errorf("--only: there is no system %q; there are %s", name, strings.Join(systemNames(all), ", "))
 		}
 	}
 	return slices.DeleteFunc(all, func(s system) bool { return !slices.Contains(wanted, s.name) }), nil

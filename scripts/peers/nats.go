@@ -34,15 +34,15 @@ func natsSystem(name, title string, nodes int, sync string) system {
 		durability = "in the page cache of a majority, synced every 2 minutes"
 	}
 	return system{
-		name: name, title: title, nodes: nodes, durability: durability, synced: sync == "always",
+		name: name, title: title, nodes: nodes, durability: durability, syncsBeforeAck: sync == "always",
 		version: func(ctx context.Context, b *bench) (string, error) {
 			return b.programs.version(ctx, "nats-server", "--version")
 		},
-		start: func(ctx context.Context, s *servers) (queue, error) { return startNATS(ctx, s, nodes, sync) },
+		start: func(ctx context.Context, s *serverGroup) (queue, error) { return startNATS(ctx, s, nodes, sync) },
 	}
 }
 
-func startNATS(ctx context.Context, s *servers, nodes int, sync string) (_ queue, err error) {
+func startNATS(ctx context.Context, s *serverGroup, nodes int, sync string) (_ queue, err error) {
 	ports, err := freePorts(2 * nodes)
 	if err != nil {
 		return nil, err
@@ -64,7 +64,7 @@ func startNATS(ctx context.Context, s *servers, nodes int, sync string) (_ queue
 		}
 	}
 	for _, port := range ports[:nodes] {
-		err := s.until(ctx, func(context.Context) error {
+		err := s.retryUntilReady(ctx, func(context.Context) error {
 			c, err := nats.Connect("127.0.0.1:" + port)
 			if err == nil {
 				n.conns = append(n.conns, c)
@@ -83,7 +83,7 @@ func startNATS(ctx context.Context, s *servers, nodes int, sync string) (_ queue
 		n.streams = append(n.streams, js)
 	}
 	// A cluster answers when it has a leader, which takes some seconds.
-	return n, s.until(ctx, func(ctx context.Context) error {
+	return n, s.retryUntilReady(ctx, func(ctx context.Context) error {
 		_, err := n.streams[0].CreateOrUpdateStream(ctx, jetstream.StreamConfig{
 			Name: natsStream, Subjects: []string{natsSubject}, Retention: jetstream.WorkQueuePolicy,
 			Storage: jetstream.FileStorage, Replicas: nodes, AllowAtomicPublish: true,
@@ -113,21 +113,21 @@ func natsConfig(i int, ports, clusterPorts []string, data, sync string) string {
 
 // natsQueue has a connection to each server; callers take them in turn.
 type natsQueue struct {
-	log     *slog.Logger
-	conns   []*nats.Conn
-	streams []jetstream.JetStream
-	turn    atomic.Uint64
+	log        *slog.Logger
+	conns      []*nats.Conn
+	streams    []jetstream.JetStream
+	roundRobin atomic.Uint64
 }
 
 func (n *natsQueue) Submit(ctx context.Context) error {
-	_, err := n.streams[n.turn.Add(1)%uint64(len(n.streams))].Publish(ctx, natsSubject, payload)
+	_, err := n.streams[n.roundRobin.Add(1)%uint64(len(n.streams))].Publish(ctx, natsSubject, payload)
 	return err
 }
 
 // SubmitBatch publishes an atomic batch, which is synced once: messages that share an id
 // and are counted, of which the last one asks for the acknowledgement of all.
 func (n *natsQueue) SubmitBatch(ctx context.Context, jobs int) error {
-	turn := n.turn.Add(1)
+	turn := n.roundRobin.Add(1)
 	c := n.conns[turn%uint64(len(n.conns))]
 	for i := range jobs {
 		m := nats.NewMsg(natsSubject)
@@ -141,11 +141,11 @@ func (n *natsQueue) SubmitBatch(ctx context.Context, jobs int) error {
 			continue
 		}
 		m.Header.Set("Nats-Batch-Commit", "1")
-		answer, err := c.RequestMsgWithContext(ctx, m)
+		resp, err := c.RequestMsgWithContext(ctx, m)
 		if err != nil {
 			return err
 		}
-		return batchAnswer(answer.Data, jobs)
+		return checkBatchAck(resp.Data, jobs)
 	}
 	return nil
 }
@@ -197,20 +197,20 @@ func (n *natsQueue) Close() {
 	}
 }
 
-// batchAnswer returns what is wrong with the acknowledgement of a batch.
-func batchAnswer(data []byte, jobs int) error {
-	var answer struct {
+// checkBatchAck returns what is wrong with the acknowledgement of a batch.
+func checkBatchAck(data []byte, jobs int) error {
+	var resp struct {
 		Error *jetstream.APIError `json:"error"`
 		Count int                 `json:"count"`
 	}
-	if err := json.Unmarshal(data, &answer); err != nil {
+	if err := json.Unmarshal(data, &resp); err != nil {
 		return fmt.Errorf("acknowledgement of a batch: %w", err)
 	}
-	if answer.Error != nil {
-		return answer.Error
+	if resp.Error != nil {
+		return resp.Error
 	}
-	if answer.Count != jobs {
-		return fmt.Errorf("%d of a batch of %d jobs were acknowledged", answer.Count, jobs)
+	if resp.Count != jobs {
+		return fmt.Errorf("%d of a batch of %d jobs were acknowledged", resp.Count, jobs)
 	}
 	return nil
 }

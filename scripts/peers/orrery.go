@@ -28,14 +28,14 @@ func orrerySystem(name, title string, nodes int, connect func(*slog.Logger, []st
 		durability = "on the disks of a majority"
 	}
 	return system{
-		name: name, title: title, nodes: nodes, ours: true, durability: durability, synced: true,
+		name: name, title: title, nodes: nodes, isOrrery: true, durability: durability, syncsBeforeAck: true,
 		version: func(ctx context.Context, b *bench) (string, error) {
 			if _, err := b.programs.find("orrery"); err != nil || b.revision != "" {
 				return b.revision, err
 			}
 			return b.programs.version(ctx, "orrery", "--version")
 		},
-		start: func(ctx context.Context, s *servers) (queue, error) {
+		start: func(ctx context.Context, s *serverGroup) (queue, error) {
 			urls, err := startNodes(ctx, s, nodes)
 			if err != nil {
 				return nil, err
@@ -46,7 +46,7 @@ func orrerySystem(name, title string, nodes int, connect func(*slog.Logger, []st
 }
 
 // startNodes starts a new cluster and returns where its nodes answer.
-func startNodes(ctx context.Context, s *servers, n int) ([]string, error) {
+func startNodes(ctx context.Context, s *serverGroup, n int) ([]string, error) {
 	ports, err := freePorts(2 * n)
 	if err != nil {
 		return nil, err
@@ -58,7 +58,7 @@ func startNodes(ctx context.Context, s *servers, n int) ([]string, error) {
 		members = append(members, "127.0.0.1:"+ports[n+i])
 	}
 	if n > 1 {
-		if err := s.once(ctx, command{program: "orrery", args: []string{"cluster", "key", "--out", key}}); err != nil {
+		if err := s.runCommand(ctx, command{program: "orrery", args: []string{"cluster", "key", "--out", key}}); err != nil {
 			return nil, err
 		}
 	}
@@ -73,25 +73,25 @@ func startNodes(ctx context.Context, s *servers, n int) ([]string, error) {
 		}
 	}
 	for _, url := range urls {
-		if err := s.until(ctx, func(ctx context.Context) error { return ready(ctx, url) }); err != nil {
+		if err := s.retryUntilReady(ctx, func(ctx context.Context) error { return checkReady(ctx, url) }); err != nil {
 			return nil, err
 		}
 	}
 	return urls, nil
 }
 
-// ready asks a node whether it can be given work.
-func ready(ctx context.Context, url string) error {
+// checkReady asks a node whether it can be given work.
+func checkReady(ctx context.Context, url string) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url+"/readyz", nil)
 	if err != nil {
 		return err
 	}
-	return exchange(http.DefaultClient, req, http.StatusOK)
+	return doRequest(http.DefaultClient, req, http.StatusOK)
 }
 
-// exchange sends a request and reads the answer to its end, so that the connection can be
+// doRequest sends a request and reads the answer to its end, so that the connection can be
 // used again.
-func exchange(c *http.Client, req *http.Request, want int) error {
+func doRequest(c *http.Client, req *http.Request, want int) error {
 	resp, err := c.Do(req)
 	if err != nil {
 		return err
@@ -109,25 +109,25 @@ type orrery struct {
 	log  *slog.Logger
 	urls []string
 	// clients are one for each node, as the programs of a company would be spread.
-	clients []*client.Client
-	lines   []*client.CallConn
-	turn    atomic.Uint64
+	clients    []*client.Client
+	callConns  []*client.CallConn
+	roundRobin atomic.Uint64
 }
 
-func startOrrery(log *slog.Logger, urls []string) (queue, error) {
+func connectOrrery(log *slog.Logger, urls []string) (queue, error) {
 	o := &orrery{log: log, urls: urls}
 	for _, url := range urls {
 		c, err := client.New(client.Config{Addr: url})
 		if err != nil {
 			return nil, err
 		}
-		o.clients, o.lines = append(o.clients, c), append(o.lines, c.NewCallConn())
+		o.clients, o.callConns = append(o.clients, c), append(o.callConns, c.NewCallConn())
 	}
 	return o, nil
 }
 
 func (o *orrery) client() *client.Client {
-	return o.clients[o.turn.Add(1)%uint64(len(o.clients))]
+	return o.clients[o.roundRobin.Add(1)%uint64(len(o.clients))]
 }
 
 func (o *orrery) Submit(ctx context.Context) error {
@@ -167,20 +167,20 @@ func (o *orrery) Work(ctx context.Context, slots int, done func()) error {
 }
 
 func (o *orrery) Close() {
-	for _, line := range o.lines {
+	for _, line := range o.callConns {
 		line.Close()
 	}
 }
 
 // orreryHTTP submits as a program without the SDK would: a request for each job.
 type orreryHTTP struct {
-	urls []string
-	http *http.Client
-	body []byte
-	turn atomic.Uint64
+	urls       []string
+	http       *http.Client
+	body       []byte
+	roundRobin atomic.Uint64
 }
 
-func startOrreryHTTP(_ *slog.Logger, urls []string) (queue, error) {
+func connectOrreryHTTP(_ *slog.Logger, urls []string) (queue, error) {
 	body, err := json.Marshal(api.Submission{Type: jobType, Payload: json.RawMessage(payload)})
 	if err != nil {
 		return nil, err
@@ -191,13 +191,13 @@ func startOrreryHTTP(_ *slog.Logger, urls []string) (queue, error) {
 }
 
 func (o *orreryHTTP) Submit(ctx context.Context) error {
-	url := o.urls[o.turn.Add(1)%uint64(len(o.urls))]
+	url := o.urls[o.roundRobin.Add(1)%uint64(len(o.urls))]
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url+"/v1/jobs", bytes.NewReader(o.body))
 	if err != nil {
 		return err
 	}
 	req.Header.Set("Content-Type", "application/json")
-	return exchange(o.http, req, http.StatusCreated)
+	return doRequest(o.http, req, http.StatusCreated)
 }
 
 func (o *orreryHTTP) Close() { o.http.CloseIdleConnections() }

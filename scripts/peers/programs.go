@@ -11,26 +11,26 @@ import (
 	"slices"
 )
 
-// programs finds the servers on this machine.
-type programs struct {
-	// first is a folder that is searched before all others; empty for none.
-	first string
+// programFinder finds the servers on this machine.
+type programFinder struct {
+	// preferredDir is a folder that is searched before all others; empty for none.
+	preferredDir string
 }
 
-// missingError means that a program is not on this machine.
-type missingError struct{ program string }
+// missingProgramError means that a program is not on this machine.
+type missingProgramError struct{ program string }
 
-// packages are those of Debian that bring a program. Others are built from source by
+// debianPackages are those of Debian that bring a program. Others are built from source by
 // scripts/bench.sh; Debian's nats-server is too old for sync_interval.
-var packages = map[string]string{
+var debianPackages = map[string]string{
 	"postgres":     "postgresql",
 	"initdb":       "postgresql",
 	"redis-server": "redis-server",
 	"beanstalkd":   "beanstalkd",
 }
 
-func (e *missingError) Error() string {
-	if p := packages[e.program]; p != "" {
+func (e *missingProgramError) Error() string {
+	if p := debianPackages[e.program]; p != "" {
 		return fmt.Sprintf("%s is not installed; `apt-get install %s` brings it", e.program, p)
 	}
 	return fmt.Sprintf("%s is not there; `scripts/bench.sh --peers` builds it", e.program)
@@ -38,9 +38,9 @@ func (e *missingError) Error() string {
 
 // find returns the path of a program. Debian has servers in folders that are not in
 // everybody's PATH; of several versions the newest counts.
-func (p programs) find(name string) (string, error) {
-	if p.first != "" {
-		if path, err := exec.LookPath(filepath.Join(p.first, name)); err == nil {
+func (p programFinder) find(name string) (string, error) {
+	if p.preferredDir != "" {
+		if path, err := exec.LookPath(filepath.Join(p.preferredDir, name)); err == nil {
 			return filepath.Abs(path)
 		}
 	}
@@ -56,11 +56,11 @@ func (p programs) find(name string) (string, error) {
 			}
 		}
 	}
-	return "", &missingError{name}
+	return "", &missingProgramError{name}
 }
 
 // version asks a program for its version.
-func (p programs) version(ctx context.Context, program, flag string) (string, error) {
+func (p programFinder) version(ctx context.Context, program, flag string) (string, error) {
 	path, err := p.find(program)
 	if err != nil {
 		return "", err
@@ -69,15 +69,15 @@ func (p programs) version(ctx context.Context, program, flag string) (string, er
 	if err != nil {
 		return "", fmt.Errorf("%s %s: %w", program, flag, err)
 	}
-	return versionIn(string(out))
+	return parseVersion(string(out))
 }
 
-var versionNumber = regexp.MustCompile(`devel|\d+(\.\d+)+`)
+var versionPattern = regexp.MustCompile(`devel|\d+(\.\d+)+`)
 
-// versionIn returns the first version number of a text; devel is what Go programs call
+// parseVersion returns the first version number of a text; devel is what Go programs call
 // themselves that were built from a tree without one.
-func versionIn(text string) (string, error) {
-	v := versionNumber.FindString(text)
+func parseVersion(text string) (string, error) {
+	v := versionPattern.FindString(text)
 	if v == "" {
 		return "", errors.New("there is no version in what the program says of itself")
 	}

@@ -12,49 +12,49 @@ import (
 type column int
 
 const (
-	single column = iota
-	batched
-	manySlots
-	fewSlots
-	serverCPU
-	answered
-	callCPU
-	columns
+	colSingleSubmits column = iota
+	colBatchSubmits
+	col1000Slots
+	col100Slots
+	colCPUPerJob
+	colCalls
+	colCPUPerCall
+	numColumns
 )
 
-var headings = [columns]string{
-	single:    fmt.Sprintf("submitted one by one, %d callers", callers),
-	batched:   fmt.Sprintf("submitted in batches of %d", batchSize),
-	manySlots: "processed, 1,000 slots",
-	fewSlots:  "processed, 100 slots",
-	serverCPU: "server CPU per job processed, 1,000 slots",
-	answered:  fmt.Sprintf("calls answered, %d agents, %d callers", calledAgents, callers),
-	callCPU:   "server CPU per call",
+var columnHeadings = [numColumns]string{
+	colSingleSubmits: fmt.Sprintf("submitted one by one, %d callers", callers),
+	colBatchSubmits:  fmt.Sprintf("submitted in batches of %d", batchSize),
+	col1000Slots:     "processed, 1,000 slots",
+	col100Slots:      "processed, 100 slots",
+	colCPUPerJob:     "server CPU per job processed, 1,000 slots",
+	colCalls:         fmt.Sprintf("calls answered, %d agents, %d callers", rpcAgentCount, callers),
+	colCPUPerCall:    "server CPU per call",
 }
 
-// text writes a value with its unit.
-func (c column) text(v float64) string {
-	if c == serverCPU || c == callCPU {
-		return thousands(v) + " µs"
+// format writes a value with its unit.
+func (c column) format(v float64) string {
+	if c == colCPUPerJob || c == colCPUPerCall {
+		return formatThousands(v) + " µs"
 	}
-	return thousands(v) + "/s"
+	return formatThousands(v) + "/s"
 }
 
-// lead is how many times as good a is as b.
-func (c column) lead(a, b float64) float64 {
-	if c == serverCPU || c == callCPU {
+// advantageRatio is how many times as good a is as b.
+func (c column) advantageRatio(a, b float64) float64 {
+	if c == colCPUPerJob || c == colCPUPerCall {
 		return b / a // less is better
 	}
 	return a / b
 }
 
-// figures are what one measurement found.
-type figures map[column]float64
+// columnValues are what one measurement found.
+type columnValues map[column]float64
 
-func (f figures) String() string {
+func (f columnValues) String() string {
 	var out []string
 	for _, c := range slices.Sorted(maps.Keys(f)) {
-		out = append(out, c.text(f[c]))
+		out = append(out, c.format(f[c]))
 	}
 	return strings.Join(out, ", ")
 }
@@ -62,12 +62,12 @@ func (f figures) String() string {
 // result is what is known of a system.
 type result struct {
 	version string
-	values  [columns][]float64
-	// failed is why something is missing; nil when nothing is.
-	failed error
+	values  [numColumns][]float64
+	// err is why something is missing; nil when nothing is.
+	err error
 }
 
-func (r *result) add(f figures) {
+func (r *result) add(f columnValues) {
 	for c, v := range f {
 		r.values[c] = append(r.values[c], v)
 	}
@@ -88,9 +88,9 @@ func median(values []float64) float64 {
 	return (v[(n-1)/2] + v[n/2]) / 2
 }
 
-// thousands writes a number without fractions, in groups of three digits; small ones with
+// formatThousands writes a number without fractions, in groups of three digits; small ones with
 // one decimal.
-func thousands(v float64) string {
+func formatThousands(v float64) string {
 	if v < 10 {
 		return fmt.Sprintf("%.1f", v)
 	}

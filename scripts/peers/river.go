@@ -23,7 +23,7 @@ import (
 // which sync every commit.
 func riverSystem() system {
 	return system{
-		name: "river", title: "River + PostgreSQL", nodes: 1, durability: "on disk", synced: true,
+		name: "river", title: "River + PostgreSQL", nodes: 1, durability: "on disk", syncsBeforeAck: true,
 		version: func(ctx context.Context, b *bench) (string, error) {
 			postgres, err := b.programs.version(ctx, "postgres", "--version")
 			return moduleVersion("github.com/riverqueue/river") + ", PostgreSQL " + postgres, err
@@ -54,16 +54,16 @@ func postgresUser() (*syscall.Credential, error) {
 // two cores, where so many processes are in each other's way.
 const riverConns = 16
 
-func startRiver(ctx context.Context, s *servers) (queue, error) {
+func startRiver(ctx context.Context, s *serverGroup) (queue, error) {
 	owner, err := postgresUser()
 	if err != nil {
 		return nil, err
 	}
-	data, err := s.folder("postgres", owner)
+	data, err := s.makeDataDir("postgres", owner)
 	if err != nil {
 		return nil, err
 	}
-	err = s.once(ctx, command{program: "initdb", as: owner, args: []string{"--pgdata", data, "--username", "bench", "--auth", "trust", "--encoding", "UTF8", "--no-locale", "--no-sync"}})
+	err = s.runCommand(ctx, command{program: "initdb", user: owner, args: []string{"--pgdata", data, "--username", "bench", "--auth", "trust", "--encoding", "UTF8", "--no-locale", "--no-sync"}})
 	if err != nil {
 		return nil, err
 	}
@@ -72,9 +72,9 @@ func startRiver(ctx context.Context, s *servers) (queue, error) {
 		return nil, err
 	}
 	err = s.start(command{
-		program: "postgres", as: owner,
-		args: []string{"-D", data, "-h", "127.0.0.1", "-p", ports[0], "-c", "unix_socket_directories="},
-		end:  syscall.SIGQUIT, // SIGKILL would leave its shared memory behind
+		program: "postgres", user: owner,
+		args:       []string{"-D", data, "-h", "127.0.0.1", "-p", ports[0], "-c", "unix_socket_directories="},
+		stopSignal: syscall.SIGQUIT, // SIGKILL would leave its shared memory behind
 	})
 	if err != nil {
 		return nil, err
@@ -82,7 +82,7 @@ func startRiver(ctx context.Context, s *servers) (queue, error) {
 	return connectRiver(ctx, s, fmt.Sprintf("postgres://bench@127.0.0.1:%s/postgres?sslmode=disable&pool_max_conns=%d", ports[0], riverConns))
 }
 
-func connectRiver(ctx context.Context, s *servers, url string) (_ queue, err error) {
+func connectRiver(ctx context.Context, s *serverGroup, url string) (_ queue, err error) {
 	pool, err := pgxpool.New(ctx, url)
 	if err != nil {
 		return nil, err
@@ -93,7 +93,7 @@ func connectRiver(ctx context.Context, s *servers, url string) (_ queue, err err
 			r.Close()
 		}
 	}()
-	if err := s.until(ctx, pool.Ping); err != nil {
+	if err := s.retryUntilReady(ctx, pool.Ping); err != nil {
 		return nil, err
 	}
 	migrator, err := rivermigrate.New(riverpgxv5.New(pool), &rivermigrate.Config{Logger: s.log})
@@ -142,7 +142,7 @@ func (r *river) Work(ctx context.Context, slots int, done func()) error {
 	// Events come when the end of a job is recorded. None is left out while there is room
 	// for all that can be on their way.
 	events, unsubscribe := c.SubscribeConfig(&riverqueue.SubscribeConfig{
-		Kinds: []riverqueue.EventKind{riverqueue.EventKindJobCompleted}, ChanSize: 2 * maxWaiting,
+		Kinds: []riverqueue.EventKind{riverqueue.EventKindJobCompleted}, ChanSize: 2 * maxBacklogJobs,
 	})
 	defer unsubscribe()
 	if err := c.Start(context.WithoutCancel(ctx)); err != nil { // it is stopped below
@@ -153,7 +153,7 @@ func (r *river) Work(ctx context.Context, slots int, done func()) error {
 		case <-events:
 			done()
 		case <-ctx.Done():
-			end, cancel := context.WithTimeout(context.WithoutCancel(ctx), endWithin)
+			end, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 			defer cancel()
 			return c.StopAndCancel(end)
 		}

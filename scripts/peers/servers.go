@@ -16,10 +16,10 @@ import (
 	"time"
 )
 
-// servers are the processes of one system, with a folder of their own.
-type servers struct {
+// serverGroup are the processes of one system, with a folder of their own.
+type serverGroup struct {
 	dir      string
-	programs programs
+	programs programFinder
 	running  []*process
 	// log is for clients that want to say something. It is told with a failure only.
 	log     *slog.Logger
@@ -30,36 +30,36 @@ type servers struct {
 type command struct {
 	program string
 	args    []string
-	// as is the user; nil means that of this process.
-	as *syscall.Credential
-	// end is the signal that ends the process at once. Zero means SIGKILL, which is right
+	// user is the user; nil means that of this process.
+	user *syscall.Credential
+	// stopSignal is the signal that ends the process at once. Zero means SIGKILL, which is right
 	// where nothing outlives the process, as its data is thrown away.
-	end syscall.Signal
+	stopSignal syscall.Signal
 }
 
 type process struct {
-	name  string
-	cmd   *exec.Cmd
-	end   syscall.Signal
-	ended chan struct{} // closed when it has ended
+	name       string
+	cmd        *exec.Cmd
+	stopSignal syscall.Signal
+	exited     chan struct{} // closed when it has ended
 }
 
-// readyWithin bounds the time in which a system must be ready, endWithin that in which a
+// readyTimeout bounds the time in which a system must be ready, stopTimeout that in which a
 // process must end when it is told to. A question that comes too early may never be
-// answered, so it is asked again after tryWithin.
+// answered, so it is asked again after attemptTimeout.
 const (
-	readyWithin = time.Minute
-	tryWithin   = 2 * time.Second
-	endWithin   = 10 * time.Second
+	readyTimeout   = time.Minute
+	attemptTimeout = 2 * time.Second
+	stopTimeout    = 10 * time.Second
 )
 
-// newServers makes the folder. Other users may enter it, as some servers want to be one.
-func newServers(parent string, p programs) (*servers, error) {
+// newServerGroup makes the folder. Other users may enter it, as some servers want to be one.
+func newServerGroup(parent string, p programFinder) (*serverGroup, error) {
 	dir, err := os.MkdirTemp(parent, "orrery-peers.")
 	if err != nil {
 		return nil, err
 	}
-	s := &servers{dir: dir, programs: p}
+	s := &serverGroup{dir: dir, programs: p}
 	if err := os.Chmod(dir, 0o711); err != nil {
 		return nil, errors.Join(err, s.close())
 	}
@@ -70,8 +70,8 @@ func newServers(parent string, p programs) (*servers, error) {
 	return s, nil
 }
 
-// folder makes a folder for data, which belongs to a user; nil means that of this process.
-func (s *servers) folder(name string, owner *syscall.Credential) (string, error) {
+// makeDataDir makes a folder for data, which belongs to a user; nil means that of this process.
+func (s *serverGroup) makeDataDir(name string, owner *syscall.Credential) (string, error) {
 	dir := filepath.Join(s.dir, name)
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return "", err
@@ -83,7 +83,7 @@ func (s *servers) folder(name string, owner *syscall.Credential) (string, error)
 }
 
 // start starts a server. It runs until close.
-func (s *servers) start(c command) error {
+func (s *serverGroup) start(c command) error {
 	path, err := s.programs.find(c.program)
 	if err != nil {
 		return err
@@ -94,53 +94,53 @@ func (s *servers) start(c command) error {
 		return err
 	}
 	defer log.Close()
-	if c.end == 0 {
-		c.end = syscall.SIGKILL
+	if c.stopSignal == 0 {
+		c.stopSignal = syscall.SIGKILL
 	}
 	cmd := exec.Command(path, c.args...) //nolint:noctx // close ends it, with its own signal
 	cmd.Dir, cmd.Stdout, cmd.Stderr = s.dir, log, log
 	// A group of its own, lest Ctrl-C end it before its clients. It doesn't outlive this
 	// process either way.
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: c.end, Credential: c.as}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: c.stopSignal, Credential: c.user}
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start %s: %w", path, err)
 	}
-	p := &process{name: name, cmd: cmd, end: c.end, ended: make(chan struct{})}
+	p := &process{name: name, cmd: cmd, stopSignal: c.stopSignal, exited: make(chan struct{})}
 	go func() {
-		defer close(p.ended)
+		defer close(p.exited)
 		_ = cmd.Wait() // ProcessState says how it ended
 	}()
 	s.running = append(s.running, p)
 	return nil
 }
 
-// once runs a program that ends by itself.
-func (s *servers) once(ctx context.Context, c command) error {
+// runCommand runs a program that ends by itself.
+func (s *serverGroup) runCommand(ctx context.Context, c command) error {
 	path, err := s.programs.find(c.program)
 	if err != nil {
 		return err
 	}
 	cmd := exec.CommandContext(ctx, path, c.args...)
 	cmd.Dir = s.dir
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Credential: c.as}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Credential: c.user}
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("%s: %w: %s", c.program, err, lastLines(out, 3))
 	}
 	return nil
 }
 
-// until tries something that needs the servers until it succeeds.
-func (s *servers) until(ctx context.Context, try func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, readyWithin)
+// retryUntilReady tries something that needs the servers until it succeeds.
+func (s *serverGroup) retryUntilReady(ctx context.Context, try func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	for {
-		err := within(ctx, tryWithin, try)
+		err := callWithTimeout(ctx, attemptTimeout, try)
 		if err == nil {
 			return nil
 		}
 		for _, p := range s.running {
 			select {
-			case <-p.ended:
+			case <-p.exited:
 				return fmt.Errorf("%s ended by itself: %s", p.name, p.cmd.ProcessState)
 			default:
 			}
@@ -153,15 +153,15 @@ func (s *servers) until(ctx context.Context, try func(context.Context) error) er
 	}
 }
 
-// within gives something only so much time.
-func within(ctx context.Context, d time.Duration, do func(context.Context) error) error {
+// callWithTimeout gives something only so much time.
+func callWithTimeout(ctx context.Context, d time.Duration, do func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, d)
 	defer cancel()
 	return do(ctx)
 }
 
 // cpu is what all processes have used so far, with those that they started.
-func (s *servers) cpu() (time.Duration, error) {
+func (s *serverGroup) cpu() (time.Duration, error) {
 	var pids []int
 	for _, p := range s.running {
 		pids = append(pids, p.cmd.Process.Pid)
@@ -170,17 +170,17 @@ func (s *servers) cpu() (time.Duration, error) {
 }
 
 // close ends the processes that were started here, and removes the folder.
-func (s *servers) close() error {
+func (s *serverGroup) close() error {
 	for _, p := range s.running {
-		_ = p.cmd.Process.Signal(p.end) // the error says that it has ended
+		_ = p.cmd.Process.Signal(p.stopSignal) // the error says that it has ended
 	}
-	deadline := time.After(endWithin)
+	deadline := time.After(stopTimeout)
 	for _, p := range s.running {
 		select {
-		case <-p.ended:
+		case <-p.exited:
 		case <-deadline:
 			_ = p.cmd.Process.Kill()
-			<-p.ended
+			<-p.exited
 		}
 	}
 	if s.logFile != nil {
@@ -189,9 +189,9 @@ func (s *servers) close() error {
 	return os.RemoveAll(s.dir)
 }
 
-// said is the end of what each server and the client logged, for people who look for the
+// logTails is the end of what each server and the client logged, for people who look for the
 // cause of a failure.
-func (s *servers) said() string {
+func (s *serverGroup) logTails() string {
 	var b strings.Builder
 	logs, _ := filepath.Glob(filepath.Join(s.dir, "*.log")) // the pattern is a good one
 	for _, name := range logs {
@@ -227,8 +227,8 @@ func freePorts(n int) ([]string, error) {
 	return found, nil
 }
 
-// checkDisk refuses a folder in memory, where a sync costs nothing.
-func checkDisk(dir string) error {
+// rejectRAMDisk refuses a folder in memory, where a sync costs nothing.
+func rejectRAMDisk(dir string) error {
 	const tmpfs, ramfs = 0x01021994, 0x858458f6 // statfs(2)
 	var fs syscall.Statfs_t
 	if err := syscall.Statfs(dir, &fs); err != nil {
@@ -240,16 +240,16 @@ func checkDisk(dir string) error {
 	return nil
 }
 
-// allowFiles lets this process and the servers have a connection for every slot. Go raises
+// raiseOpenFileLimit lets this process and the servers have a connection for every slot. Go raises
 // the limit for itself only, and gives its children what there was before, unless it is
 // set here.
-func allowFiles() error {
-	const enough = 1 << 16
+func raiseOpenFileLimit() error {
+	const wantLimit = 1 << 16
 	var l syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &l); err != nil {
 		return fmt.Errorf("read the limit of open files: %w", err)
 	}
-	l.Cur = min(l.Max, enough)
+	l.Cur = min(l.Max, wantLimit)
 	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &l); err != nil {
 		return fmt.Errorf("raise the limit of open files to %d: %w", l.Cur, err)
 	}

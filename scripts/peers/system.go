@@ -8,30 +8,30 @@ type system struct {
 	name, title string
 	// nodes is how many servers hold each job.
 	nodes int
-	// ours is true of Orrery, which the others are compared with.
-	ours bool
+	// isOrrery is true of Orrery, which the others are compared with.
+	isOrrery bool
 	// durability says what is true of a job when it is acknowledged; synced that it is on
 	// disk by then, on a majority of the nodes. Only such systems promise the same.
-	durability string
-	synced     bool
+	durability     string
+	syncsBeforeAck bool
 	// version asks the programs that are used. The error says why the system is left out.
 	version func(ctx context.Context, b *bench) (string, error)
 	// start starts the servers and connects to them.
-	start func(ctx context.Context, s *servers) (queue, error)
+	start func(ctx context.Context, s *serverGroup) (queue, error)
 }
 
 // systems are all that can be measured, in the order of the table.
 func systems() []system {
 	return []system{
-		orrerySystem("orrery", "Orrery", 1, startOrrery),
-		orrerySystem("orrery-http", "Orrery, plain HTTP/1.1", 1, startOrreryHTTP),
+		orrerySystem("orrery", "Orrery", 1, connectOrrery),
+		orrerySystem("orrery-http", "Orrery, plain HTTP/1.1", 1, connectOrreryHTTP),
 		riverSystem(),
 		asynqSystem(),
 		beanstalkdSystem(),
 		natsSystem("nats-sync", "NATS JetStream, `sync_interval: always`", 1, "always"),
 		natsSystem("nats", "NATS JetStream", 1, ""),
-		orrerySystem("orrery3", "Orrery, three nodes", 3, startOrrery),
-		orrerySystem("orrery3-http", "Orrery, three nodes, plain HTTP/1.1", 3, startOrreryHTTP),
+		orrerySystem("orrery3", "Orrery, three nodes", 3, connectOrrery),
+		orrerySystem("orrery3-http", "Orrery, three nodes, plain HTTP/1.1", 3, connectOrreryHTTP),
 		natsSystem("nats3-sync", "NATS JetStream, three nodes, `sync_interval: always`", 3, "always"),
 		natsSystem("nats3", "NATS JetStream, three nodes", 3, ""),
 	}
@@ -58,17 +58,17 @@ type worker interface {
 	Work(ctx context.Context, slots int, done func()) error
 }
 
-// caller is a queue that also has connected programs answer at once, without a record.
-type caller interface {
-	// Answer connects so many agents, which answer what they are asked with the same, until ctx ends.
+// rpcQueue is a queue that also has connected programs answer at once, without a record.
+type rpcQueue interface {
+	// ServeCalls connects so many agents, which answer what they are asked with the same, until ctx ends.
 	// ready is called when all are there.
-	Answer(ctx context.Context, agents int, ready func()) error
-	// Ask has the agent with a number, from 0, answer.
-	Ask(ctx context.Context, agent int) error
+	ServeCalls(ctx context.Context, agents int, ready func()) error
+	// Call has the agent with a number, from 0, answer.
+	Call(ctx context.Context, agent int) error
 }
 
-// calledAgents is how many answer calls.
-const calledAgents = 100
+// rpcAgentCount is how many answer calls.
+const rpcAgentCount = 100
 
 // callers is how many submit at the same time, one job each; batchCallers how many with
 // batches of batchSize.

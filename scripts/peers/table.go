@@ -13,20 +13,20 @@ type results map[string]*result
 func (r results) table(all []system) string {
 	var b strings.Builder
 	b.WriteString("| system | version | when a job is acknowledged, it is |")
-	for _, h := range headings {
+	for _, h := range columnHeadings {
 		fmt.Fprintf(&b, " %s |", h)
 	}
-	b.WriteString("\n" + strings.Repeat("|---", 3+int(columns)) + "|\n")
+	b.WriteString("\n" + strings.Repeat("|---", 3+int(numColumns)) + "|\n")
 	for _, s := range all {
-		of := r[s.name]
-		version := of.version
+		res := r[s.name]
+		version := res.version
 		if version == "" {
 			version = "not measured"
 		}
 		fmt.Fprintf(&b, "| %s | %s | %s |", s.title, version, s.durability)
-		for c := range columns {
-			if v, ok := of.median(c); ok {
-				fmt.Fprintf(&b, " %s |", c.text(v))
+		for c := range numColumns {
+			if v, ok := res.median(c); ok {
+				fmt.Fprintf(&b, " %s |", c.format(v))
 			} else {
 				b.WriteString(" – |")
 			}
@@ -34,10 +34,10 @@ func (r results) table(all []system) string {
 		b.WriteString("\n")
 	}
 	for _, c := range comparisons(all) {
-		b.WriteString(r.compare(c))
+		b.WriteString(r.comparisonRow(c))
 	}
 	for _, s := range all {
-		if err := r[s.name].failed; err != nil {
+		if err := r[s.name].err; err != nil {
 			fmt.Fprintf(&b, "\n%s: %s.\n", s.title, oneLine(err.Error()))
 		}
 	}
@@ -47,7 +47,7 @@ func (r results) table(all []system) string {
 // comparison is a line that says how many times as good Orrery is as the best of others.
 type comparison struct {
 	title  string
-	ours   []string // of several the best counts, as with the others
+	orrery []string // of several the best counts, as with the others
 	others []string
 }
 
@@ -57,43 +57,43 @@ func comparisons(all []system) []comparison {
 	var out []comparison
 	for _, nodes := range []int{1, 3} {
 		on := map[int]string{1: "one node", 3: "three nodes"}[nodes]
-		var ours, synced, any []string
+		var ours, synced, allOthers []string
 		for _, s := range all {
 			switch {
 			case s.nodes != nodes:
-			case s.ours:
+			case s.isOrrery:
 				ours = append(ours, s.name)
 			default:
-				any = append(any, s.name)
-				if s.synced {
+				allOthers = append(allOthers, s.name)
+				if s.syncsBeforeAck {
 					synced = append(synced, s.name)
 				}
 			}
 		}
 		out = append(out, comparison{fmt.Sprintf("**Orrery / best other that syncs first, %s**", on), ours, synced})
-		if len(any) > len(synced) {
-			out = append(out, comparison{fmt.Sprintf("**Orrery / best other of all, %s**", on), ours, any})
+		if len(allOthers) > len(synced) {
+			out = append(out, comparison{fmt.Sprintf("**Orrery / best other of all, %s**", on), ours, allOthers})
 		}
 	}
 	return out
 }
 
-// compare returns the line of a comparison; nothing when no column can be compared.
-func (r results) compare(c comparison) string {
+// comparisonRow returns the line of a comparison; nothing when no column can be compared.
+func (r results) comparisonRow(c comparison) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "| %s | | |", c.title)
-	some := false
-	for col := range columns {
-		ours, ok := r.best(col, c.ours)
+	hasValue := false
+	for col := range numColumns {
+		ours, ok := r.best(col, c.orrery)
 		others, ok2 := r.best(col, c.others)
 		if !ok || !ok2 {
 			b.WriteString(" – |")
 			continue
 		}
-		some = true
-		fmt.Fprintf(&b, " **%.2f ×** |", col.lead(ours, others))
+		hasValue = true
+		fmt.Fprintf(&b, " **%.2f ×** |", col.advantageRatio(ours, others))
 	}
-	if !some {
+	if !hasValue {
 		return ""
 	}
 	return b.String() + "\n"
@@ -111,7 +111,7 @@ func (r results) best(c column, names []string) (float64, bool) {
 		return 0, false
 	}
 	return slices.MaxFunc(values, func(a, b float64) int {
-		if c.lead(a, b) > 1 {
+		if c.advantageRatio(a, b) > 1 {
 			return 1
 		}
 		return -1

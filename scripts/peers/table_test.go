@@ -10,22 +10,22 @@ import (
 
 func TestTable(t *testing.T) {
 	all := []system{
-		{name: "orrery", title: "Orrery", nodes: 1, ours: true, durability: "on disk", synced: true},
-		{name: "slow", title: "Slow", nodes: 1, durability: "on disk", synced: true},
+		{name: "orrery", title: "Orrery", nodes: 1, isOrrery: true, durability: "on disk", syncsBeforeAck: true},
+		{name: "slow", title: "Slow", nodes: 1, durability: "on disk", syncsBeforeAck: true},
 		{name: "rash", title: "Rash", nodes: 1, durability: "in memory"},
-		{name: "gone", title: "Gone", nodes: 3, durability: "on disk", synced: true},
+		{name: "gone", title: "Gone", nodes: 3, durability: "on disk", syncsBeforeAck: true},
 	}
 	r := results{
 		"orrery": {version: "1.0"},
 		"slow":   {version: "2.0"},
-		"rash":   {version: "3.0", failed: errors.New("with 100 slots: it\nended")},
-		"gone":   {failed: &missingError{"beanstalkd"}},
+		"rash":   {version: "3.0", err: errors.New("with 100 slots: it\nended")},
+		"gone":   {err: &missingProgramError{"beanstalkd"}},
 	}
 	for _, v := range []float64{3000, 1000, 2000} {
-		r["orrery"].add(figures{single: v, serverCPU: 20})
+		r["orrery"].add(columnValues{colSingleSubmits: v, colCPUPerJob: 20})
 	}
-	r["slow"].add(figures{single: 1000, serverCPU: 50})
-	r["rash"].add(figures{single: 8000, serverCPU: 5, batched: 1_234_567})
+	r["slow"].add(columnValues{colSingleSubmits: 1000, colCPUPerJob: 50})
+	r["rash"].add(columnValues{colSingleSubmits: 8000, colCPUPerJob: 5, colBatchSubmits: 1_234_567})
 
 	got := r.table(all)
 	for _, want := range []string{
@@ -64,7 +64,7 @@ func TestMedian(t *testing.T) {
 	}
 }
 
-func TestWriteSection_leavesTheRest(t *testing.T) {
+func TestWriteSectionPreservesSurroundingText(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "doc.md")
 	write := func(text string) {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
@@ -85,20 +85,20 @@ func TestWriteSection_leavesTheRest(t *testing.T) {
 	}
 }
 
-func TestChoose(t *testing.T) {
-	got, err := choose(systems(), "nats,orrery")
-	if err != nil || strings.Join(names(got), ",") != "orrery,nats" {
-		t.Errorf("got %v, %v", names(got), err)
+func TestSelectSystems(t *testing.T) {
+	got, err := selectSystems(systems(), "nats,orrery")
+	if err != nil || strings.Join(systemNames(got), ",") != "orrery,nats" {
+		t.Errorf("got %v, %v", systemNames(got), err)
 	}
-	if _, err := choose(systems(), "orrery,cron"); err == nil || !strings.Contains(err.Error(), `no system "cron"`) {
+	if _, err := selectSystems(systems(), "orrery,cron"); err == nil || !strings.Contains(err.Error(), `no system "cron"`) {
 		t.Errorf("got %v", err)
 	}
-	if all, err := choose(systems(), ""); err != nil || len(all) != len(systems()) {
-		t.Errorf("got %v, %v", names(all), err)
+	if all, err := selectSystems(systems(), ""); err != nil || len(all) != len(systems()) {
+		t.Errorf("got %v, %v", systemNames(all), err)
 	}
 }
 
-func TestVersionIn(t *testing.T) {
+func TestParseVersion(t *testing.T) {
 	for text, want := range map[string]string{
 		"Redis server v=7.0.15 sha=00000000:0 malloc=jemalloc-5.3.0": "7.0.15",
 		"postgres (PostgreSQL) 15.18 (Debian 15.18-0+deb12u1)":       "15.18",
@@ -107,7 +107,7 @@ func TestVersionIn(t *testing.T) {
 		"orrery devel, go1.2.3": "devel",
 		"usage":                 "",
 	} {
-		if got, err := versionIn(text); got != want || (err == nil) != (want != "") {
+		if got, err := parseVersion(text); got != want || (err == nil) != (want != "") {
 			t.Errorf("%q: got %q, %v; want %q", text, got, err, want)
 		}
 	}

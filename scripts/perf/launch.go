@@ -20,25 +20,25 @@ import (
 	"time"
 )
 
-// patience bounds everything that is waited for.
-const patience = 2 * time.Minute
+// waitTimeout bounds everything that is waited for.
+const waitTimeout = 2 * time.Minute
 
-// pollEvery is how exactly a node is seen to be ready.
-const pollEvery = time.Millisecond
+// pollInterval is how exactly a node is seen to be ready.
+const pollInterval = time.Millisecond
 
-// await waits until every node says that it is ready.
-func await(urls []string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+// awaitReady waits until every node says that it is ready.
+func awaitReady(urls []string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	for _, url := range urls {
-		if err := untilReady(ctx, url); err != nil {
+		if err := pollUntilReady(ctx, url); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func untilReady(ctx context.Context, url string) error {
+func pollUntilReady(ctx context.Context, url string) error {
 	for {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, url+"/readyz", nil)
 		if err != nil {
@@ -54,16 +54,16 @@ func untilReady(ctx context.Context, url string) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%s is not ready after %s: %w", url, patience, errors.Join(err, ctx.Err()))
-		case <-time.After(pollEvery):
+			return fmt.Errorf("%s is not ready after %s: %w", url, waitTimeout, errors.Join(err, ctx.Err()))
+		case <-time.After(pollInterval):
 		}
 	}
 }
 
-// launch starts `orrery dev` in a new folder, and prints how long it took until it
+// measureDevStartup starts `orrery dev` in a new folder, and prints how long it took until it
 // was ready, and until the first job had its result.
-func launch(args []string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+func measureDevStartup(args []string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	data, err := os.MkdirTemp(args[1], "dev")
 	if err != nil {
@@ -78,10 +78,10 @@ func launch(args []string) error {
 	cmd := exec.CommandContext(ctx, args[0], "dev", "--data", filepath.Join(data, "data"), "--http", "127.0.0.1:"+port)
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = 10 * time.Second
-	var said strings.Builder
-	cmd.Stderr = &said
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
 	url := "http://127.0.0.1:" + port
-	began := time.Now()
+	start := time.Now()
 	if err := cmd.Start(); err != nil {
 		return err
 	}
@@ -89,18 +89,18 @@ func launch(args []string) error {
 		_ = cmd.Process.Signal(syscall.SIGTERM)
 		_ = cmd.Wait()
 	}()
-	if err := untilReady(ctx, url); err != nil {
-		return fmt.Errorf("%w\n%s", err, &said)
+	if err := pollUntilReady(ctx, url); err != nil {
+		return fmt.Errorf("%w\n%s", err, &stderr)
 	}
-	ready := time.Since(began)
-	if err := firstJob(ctx, url); err != nil {
+	ready := time.Since(start)
+	if err := runFirstJob(ctx, url); err != nil {
 		return err
 	}
-	fmt.Printf("ready_ms %.2f\nfirst_job_ms %.2f\n", milliseconds(ready), milliseconds(time.Since(began)))
+	fmt.Printf("ready_ms %.2f\nfirst_job_ms %.2f\n", milliseconds(ready), milliseconds(time.Since(start)))
 	return nil
 }
 
-func firstJob(ctx context.Context, url string) error {
+func runFirstJob(ctx context.Context, url string) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url+"/v1/jobs", strings.NewReader(`{"type":"echo","payload":1}`))
 	if err != nil {
 		return err
@@ -122,8 +122,8 @@ func firstJob(ctx context.Context, url string) error {
 	return nil
 }
 
-// sample prints what a node uses at the moment.
-func sample(args []string) error {
+// printNodeUsage prints what a node uses at the moment.
+func printNodeUsage(args []string) error {
 	resp, err := http.Get(args[0] + "/metrics")
 	if err != nil {
 		return err
@@ -143,16 +143,16 @@ func sample(args []string) error {
 	return nil
 }
 
-// jobsPerSecond is what our Go benchmarks report.
-var jobsPerSecond = regexp.MustCompile(`([0-9.e+]+) jobs/s`)
+// jobsPerSecondPattern is what our Go benchmarks report.
+var jobsPerSecondPattern = regexp.MustCompile(`([0-9.e+]+) jobs/s`)
 
-// gobench reads the output of `go test -bench` and prints the rate.
-func gobench([]string) error {
+// printGoBenchRate reads the output of `go test -bench` and prints the rate.
+func printGoBenchRate([]string) error {
 	b, err := io.ReadAll(os.Stdin)
 	if err != nil {
 		return err
 	}
-	m := jobsPerSecond.FindSubmatch(b)
+	m := jobsPerSecondPattern.FindSubmatch(b)
 	if m == nil {
 		return fmt.Errorf("no rate in the output of the benchmark:\n%s", b)
 	}

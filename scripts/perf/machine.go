@@ -18,8 +18,8 @@ import (
 	"time"
 )
 
-// Facts describe the machine and what was measured on it.
-type Facts struct {
+// MachineInfo describe the machine and what was measured on it.
+type MachineInfo struct {
 	Date     string `json:"date"`
 	Revision string `json:"revision"`
 	Go       string `json:"go"`
@@ -35,16 +35,16 @@ type Facts struct {
 	Load float64 `json:"load"`
 }
 
-func facts(args []string) error {
-	f := Facts{Date: time.Now().UTC().Format("2006-01-02 15:04 UTC"), Revision: args[1], Go: runtime.Version() + " " + runtime.GOOS + "/" + runtime.GOARCH, Cores: runtime.NumCPU()}
+func printMachineInfo(args []string) error {
+	f := MachineInfo{Date: time.Now().UTC().Format("2006-01-02 15:04 UTC"), Revision: args[1], Go: runtime.Version() + " " + runtime.GOOS + "/" + runtime.GOARCH, Cores: runtime.NumCPU()}
 	f.Kernel = firstLine("/proc/sys/kernel/osrelease")
-	f.CPU = field("/proc/cpuinfo", "model name")
-	if kb, err := strconv.ParseInt(strings.TrimSuffix(field("/proc/meminfo", "MemTotal"), " kB"), 10, 64); err == nil {
+	f.CPU = readProcField("/proc/cpuinfo", "model name")
+	if kb, err := strconv.ParseInt(strings.TrimSuffix(readProcField("/proc/meminfo", "MemTotal"), " kB"), 10, 64); err == nil {
 		f.MemoryMB = kb >> 10
 	}
 	f.Load, _ = strconv.ParseFloat(strings.Fields(firstLine("/proc/loadavg") + " 0")[0], 64)
-	f.Disk = mountOf(args[0])
-	took, err := syncTimes(args[0], 2000)
+	f.Disk = describeMount(args[0])
+	took, err := measureSyncLatencies(args[0], 2000)
 	if err != nil {
 		return err
 	}
@@ -61,8 +61,8 @@ func firstLine(name string) string {
 	return strings.TrimSpace(string(line))
 }
 
-// field is the value of the first line "name : value" of a file.
-func field(name, key string) string {
+// readProcField is the value of the first line "name : value" of a file.
+func readProcField(name, key string) string {
 	f, err := os.Open(name)
 	if err != nil {
 		return "unknown"
@@ -76,8 +76,8 @@ func field(name, key string) string {
 	return "unknown"
 }
 
-// mountOf is the device and the file system that a folder is on.
-func mountOf(dir string) string {
+// describeMount is the device and the file system that a folder is on.
+func describeMount(dir string) string {
 	abs, err := filepath.Abs(dir)
 	if err != nil {
 		return "unknown"
@@ -93,9 +93,9 @@ func mountOf(dir string) string {
 	return text
 }
 
-// syncTimes writes 4 KB and syncs them, n times, and returns how long each took in
+// measureSyncLatencies writes 4 KB and syncs them, n times, and returns how long each took in
 // milliseconds, sorted. The first ones warm up and are left out.
-func syncTimes(dir string, n int) ([]float64, error) {
+func measureSyncLatencies(dir string, n int) ([]float64, error) {
 	f, err := os.CreateTemp(dir, "sync")
 	if err != nil {
 		return nil, err
@@ -105,7 +105,7 @@ func syncTimes(dir string, n int) ([]float64, error) {
 	page := make([]byte, 4096)
 	var took []float64
 	for i := range n + n/10 {
-		began := time.Now()
+		start := time.Now()
 		if _, err := f.Write(page); err != nil {
 			return nil, err
 		}
@@ -113,7 +113,7 @@ func syncTimes(dir string, n int) ([]float64, error) {
 			return nil, err
 		}
 		if i >= n/10 {
-			took = append(took, milliseconds(time.Since(began)))
+			took = append(took, milliseconds(time.Since(start)))
 		}
 	}
 	slices.Sort(took)
@@ -122,8 +122,8 @@ func syncTimes(dir string, n int) ([]float64, error) {
 
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
-// ports prints ports that were free a moment ago.
-func ports(args []string) error {
+// printFreePorts prints ports that were free a moment ago.
+func printFreePorts(args []string) error {
 	n, err := strconv.Atoi(args[0])
 	if err != nil {
 		return err

@@ -38,12 +38,12 @@ func run(args []string) error {
 		args int // at least
 		do   func([]string) error
 	}{
-		"ports":   {1, ports},
-		"await":   {1, await},
-		"launch":  {2, launch},
-		"facts":   {2, facts},
-		"sample":  {1, sample},
-		"gobench": {0, gobench},
+		"ports":   {1, printFreePorts},
+		"await":   {1, awaitReady},
+		"launch":  {2, measureDevStartup},
+		"facts":   {2, printMachineInfo},
+		"sample":  {1, printNodeUsage},
+		"gobench": {0, printGoBenchRate},
 		"collect": {3, collect},
 		"render":  {2, render},
 		"compare": {2, compare},

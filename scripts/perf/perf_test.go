@@ -19,7 +19,7 @@ func TestMedian(t *testing.T) {
 		values []float64
 		want   float64
 	}{{[]float64{3}, 3}, {[]float64{9, 1, 5}, 5}, {[]float64{4, 1, 3, 2}, 2.5}} {
-		f := Figure{Values: tt.values}
+		f := Measurement{Values: tt.values}
 		if got := f.median(); got != tt.want {
 			t.Errorf("median of %v is %g, want %g", tt.values, got, tt.want)
 		}
@@ -41,27 +41,27 @@ func TestQuantile(t *testing.T) {
 	}
 }
 
-func TestVerdict(t *testing.T) {
+func TestBudgetStatus(t *testing.T) {
 	for _, tt := range []struct {
 		r     row
 		value float64
 		want  string
 	}{
-		{row{budget: 100, atLeast: true}, 100, "met"},
-		{row{budget: 100, atLeast: true}, 80, "**missed by 20 %**"},
+		{row{budget: 100, higherIsBetter: true}, 100, "met"},
+		{row{budget: 100, higherIsBetter: true}, 80, "**missed by 20 %**"},
 		{row{budget: 100}, 100, "met"},
 		{row{budget: 100}, 150, "**missed by 50 %**"},
 		{row{}, 150, ""},
 	} {
-		if got := tt.r.verdict(&Figure{Values: []float64{tt.value}}); got != tt.want {
+		if got := tt.r.budgetStatus(&Measurement{Values: []float64{tt.value}}); got != tt.want {
 			t.Errorf("%+v with %g: %q, want %q", tt.r, tt.value, got, tt.want)
 		}
 	}
 }
 
-func TestLogarithmic(t *testing.T) {
+func TestCompareWithLogGrowth(t *testing.T) {
 	points := func(first, last float64) []point {
-		return []point{{0, &Figure{Values: []float64{1}}}, {10, &Figure{Values: []float64{1}}}, {1000, &Figure{Values: []float64{first}}}, {1_000_000, &Figure{Values: []float64{last}}}}
+		return []point{{0, &Measurement{Values: []float64{1}}}, {10, &Measurement{Values: []float64{1}}}, {1000, &Measurement{Values: []float64{first}}}, {1_000_000, &Measurement{Values: []float64{last}}}}
 	}
 	for _, tt := range []struct {
 		name        string
@@ -74,16 +74,16 @@ func TestLogarithmic(t *testing.T) {
 		{"a rate that falls to a half", 1000, 500, perSecond, "no worse: cost × 2.00"},
 		{"a rate that falls to a tenth", 1000, 100, perSecond, "**worse**: cost × 10.00"},
 	} {
-		if got := logarithmic(points(tt.first, tt.last), tt.unit); !strings.HasPrefix(got, tt.want) {
+		if got := compareWithLogGrowth(points(tt.first, tt.last), tt.unit); !strings.HasPrefix(got, tt.want) {
 			t.Errorf("%s: %q, want %q", tt.name, got, tt.want)
 		}
 	}
-	if got := logarithmic(points(1, 2)[:3], millis); got != "" {
+	if got := compareWithLogGrowth(points(1, 2)[:3], millis); got != "" {
 		t.Errorf("one point has a law: %q", got)
 	}
 }
 
-func TestTexts(t *testing.T) {
+func TestUnitFormat(t *testing.T) {
 	for _, tt := range []struct {
 		u    unit
 		v    float64
@@ -92,19 +92,19 @@ func TestTexts(t *testing.T) {
 		{perSecond, 12345.6, "12,346/s"},
 		{millis, 0.456, "0.46 ms"},
 		{millis, 1234, "1,234 ms"},
-		{bytesOf, 31_900_000, "31.9 MB"},
-		{bytesOf, -1500, "-1.50 kB"},
-		{bytesOf, 12, "12 B"},
+		{byteSize, 31_900_000, "31.9 MB"},
+		{byteSize, -1500, "-1.50 kB"},
+		{byteSize, 12, "12 B"},
 		{count, 1_000_000, "1,000,000"},
 		{cpus, 1.5, "1.50 CPUs"},
 	} {
-		if got := tt.u.text(tt.v); got != tt.want {
+		if got := tt.u.format(tt.v); got != tt.want {
 			t.Errorf("%g is written %q, want %q", tt.v, got, tt.want)
 		}
 	}
 }
 
-func write(t *testing.T, name, text string) {
+func writeFile(t *testing.T, name, text string) {
 	t.Helper()
 	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
 		t.Fatal(err)
@@ -114,31 +114,31 @@ func write(t *testing.T, name, text string) {
 	}
 }
 
-const goodReport = `{"mode":"e2e","jobs_per_second":41000,"bench_cpus":0.3,"check":{"agrees":true},
+const validReport = `{"mode":"e2e","jobs_per_second":41000,"bench_cpus":0.3,"check":{"agrees":true},
  "latency":[{"name":"start","p50_ms":0.5,"p99_ms":2}],
  "nodes":[{"cpus":1.5,"max_rss_bytes":90000000,"before":{"rss_bytes":30000000},"samples":[{"at_s":1,"rss_bytes":5},{"at_s":2,"rss_bytes":6}]},
           {"cpus":0.5,"max_rss_bytes":80000000,"before":{"rss_bytes":31000000}}]}`
 
-// TestDocument goes the whole way: results to a store, and again with other ones; the
+// TestCollectAndRender goes the whole way: results to a store, and again with other ones; the
 // store to a document, of which the text by hand stays.
-func TestDocument(t *testing.T) {
+func TestCollectAndRender(t *testing.T) {
 	dir := t.TempDir()
 	in := func(name string) string { return filepath.Join(dir, name) }
-	write(t, in("facts.json"), `{"date":"today","revision":"r1","cores":2}`)
-	write(t, in("results/e2e/1/1.json"), goodReport)
-	write(t, in("results/e2e/1/2.json"), strings.Replace(goodReport, "41000", "43000", 1))
-	write(t, in("results/stored/0/1.num"), "filled_rss 40000000\n")
-	write(t, in("results/stored/0/2.num"), "filled_rss 42000000\n")
-	write(t, in("results/stored/1000/1.num"), "filled_rss 50000000\nready_ms 12.5\n")
-	write(t, in("results/stored/1000000/1.num"), "filled_rss 60000000\nready_ms 100\n")
-	write(t, in("results/soak/1/1.json"), goodReport)
+	writeFile(t, in("facts.json"), `{"date":"today","revision":"r1","cores":2}`)
+	writeFile(t, in("results/e2e/1/1.json"), validReport)
+	writeFile(t, in("results/e2e/1/2.json"), strings.Replace(validReport, "41000", "43000", 1))
+	writeFile(t, in("results/stored/0/1.num"), "filled_rss 40000000\n")
+	writeFile(t, in("results/stored/0/2.num"), "filled_rss 42000000\n")
+	writeFile(t, in("results/stored/1000/1.num"), "filled_rss 50000000\nready_ms 12.5\n")
+	writeFile(t, in("results/stored/1000000/1.num"), "filled_rss 60000000\nready_ms 100\n")
+	writeFile(t, in("results/soak/1/1.json"), validReport)
 	store := in("doc.json")
 	if err := collect([]string{in("results"), store, in("facts.json")}); err != nil {
 		t.Fatal(err)
 	}
 	// A later run of one figure leaves the others.
-	write(t, in("facts.json"), `{"date":"tomorrow","revision":"r2","cores":2}`)
-	write(t, in("later/start/1.num"), "ready_ms 80\n")
+	writeFile(t, in("facts.json"), `{"date":"tomorrow","revision":"r2","cores":2}`)
+	writeFile(t, in("later/start/1.num"), "ready_ms 80\n")
 	if err := collect([]string{in("later"), store, in("facts.json")}); err != nil {
 		t.Fatal(err)
 	}
@@ -146,7 +146,7 @@ func TestDocument(t *testing.T) {
 	for _, name := range []string{"machine", "budgets", "others", "stored", "agents", "payload", "nodes", "soak"} {
 		doc += "<!-- bench:" + name + " -->old<!-- end:" + name + " -->\nmore by hand\n"
 	}
-	write(t, in("doc.md"), doc)
+	writeFile(t, in("doc.md"), doc)
 	for range 2 { // the second time changes nothing
 		if err := render([]string{store, in("doc.md")}); err != nil {
 			t.Fatal(err)
@@ -182,38 +182,38 @@ func TestDocument(t *testing.T) {
 	}
 }
 
-// TestBadReports are not counted as figures.
-func TestBadReports(t *testing.T) {
+// TestInvalidReportsAreRejected are not counted as figures.
+func TestInvalidReportsAreRejected(t *testing.T) {
 	for name, bad := range map[string]string{
-		"counts that differ": strings.Replace(goodReport, `"agrees":true`, `"agrees":false`, 1),
-		"interrupted":        strings.Replace(goodReport, `{"mode"`, `{"interrupted":true,"mode"`, 1),
-		"cut":                goodReport[:100],
+		"counts that differ": strings.Replace(validReport, `"agrees":true`, `"agrees":false`, 1),
+		"interrupted":        strings.Replace(validReport, `{"mode"`, `{"interrupted":true,"mode"`, 1),
+		"cut":                validReport[:100],
 		"empty":              "",
 	} {
 		dir := t.TempDir()
-		write(t, filepath.Join(dir, "e2e/1/1.json"), bad)
+		writeFile(t, filepath.Join(dir, "e2e/1/1.json"), bad)
 		if found, _, err := readResults(dir); err == nil {
 			t.Errorf("%s: got %v", name, found)
 		}
 	}
 }
 
-func TestMarksAreMissed(t *testing.T) {
+func TestMissingSectionMarkers(t *testing.T) {
 	for _, doc := range []string{"", "<!-- bench:x -->"} {
-		if got, err := replace(doc, "x", "text"); err == nil {
+		if got, err := replaceSection(doc, "x", "text"); err == nil {
 			t.Errorf("%q became %q", doc, got)
 		}
 	}
 }
 
-// TestKeys finds figures whose keys nobody writes: a typing error would make a row
+// TestEveryRowKeyIsMeasured finds figures whose keys nobody writes: a typing error would make a row
 // that is never measured.
-func TestKeys(t *testing.T) {
+func TestEveryRowKeyIsMeasured(t *testing.T) {
 	script, err := os.ReadFile("../bench.sh")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, r := range append(budgets, others...) {
+	for _, r := range append(budgetRows, unbudgetedRows...) {
 		section, _, _ := strings.Cut(r.key, "/")
 		if !strings.Contains(string(script), section+"/") && !strings.Contains(string(script), "note "+section) {
 			t.Errorf("scripts/bench.sh writes no figure of %s", r.key)

@@ -25,8 +25,8 @@ var palette = []color.RGBA{{0, 114, 178, 255}, {213, 94, 0, 255}, {0, 158, 115, 
 
 var shapes = []draw.GlyphDrawer{draw.CircleGlyph{}, draw.SquareGlyph{}, draw.TriangleGlyph{}, draw.PyramidGlyph{}}
 
-// ticksOf are about five round numbers from zero on, with the unit.
-func ticksOf(u unit) plot.Ticker {
+// axisTicks are about five round numbers from zero on, with the unit.
+func axisTicks(u unit) plot.Ticker {
 	return plot.TickerFunc(func(_, high float64) (all []plot.Tick) {
 		step := math.Pow(10, math.Floor(math.Log10(high/5)))
 		for _, more := range []float64{2, 2.5, 2} {
@@ -35,18 +35,18 @@ func ticksOf(u unit) plot.Ticker {
 			}
 		}
 		for v := 0.0; v <= high; v += step {
-			all = append(all, plot.Tick{Value: v, Label: u.text(v)})
+			all = append(all, plot.Tick{Value: v, Label: u.format(v)})
 		}
 		return all
 	})
 }
 
-// headroom leaves room for the legend above the curves.
-const headroom = 1.35
+// legendHeadroom leaves room for the legend above the curves.
+const legendHeadroom = 1.35
 
-// place is where a quantity stands on a logarithmic axis; nothing at all is a decade
+// logAxisPosition is where a quantity stands on a logarithmic axis; nothing at all is a decade
 // before the first of the others.
-func place(x int, all []int) float64 {
+func logAxisPosition(x int, all []int) float64 {
 	if x > 0 {
 		return float64(x)
 	}
@@ -59,17 +59,17 @@ func place(x int, all []int) float64 {
 }
 
 // draw writes curves along the quantity, with the spread of the runs.
-func (g growth) draw(s *Store, curves []curve, file string) error {
+func (g scalingSeries) draw(s *Store, curves []curve, file string) error {
 	p := plot.New()
-	p.X.Label.Text = g.along
+	p.X.Label.Text = g.axisLabel
 	p.Y.Min = 0
-	p.Y.Tick.Marker = ticksOf(curves[0].unit)
+	p.Y.Tick.Marker = axisTicks(curves[0].unit)
 	p.Legend.Top, p.Legend.Left = true, true
 	p.Add(plotter.NewGrid())
 	var at []plot.Tick
-	xs := g.xs(s)
+	xs := g.xValues(s)
 	for _, x := range xs {
-		at = append(at, plot.Tick{Value: place(x, xs), Label: count.text(float64(x))})
+		at = append(at, plot.Tick{Value: logAxisPosition(x, xs), Label: count.format(float64(x))})
 	}
 	p.X.Tick.Marker = plot.ConstantTicks(at)
 	if g.name != "nodes" {
@@ -78,11 +78,11 @@ func (g growth) draw(s *Store, curves []curve, file string) error {
 	for i, c := range curves {
 		var xy plotter.XYs
 		var spread plotter.YErrors
-		for _, pt := range g.points(s, c.what) {
+		for _, pt := range g.points(s, c.metric) {
 			m := pt.f.median()
-			xy = append(xy, plotter.XY{X: place(pt.x, xs), Y: m})
-			spread = append(spread, struct{ Low, High float64 }{m - pt.f.low(), pt.f.high() - m})
-			p.Y.Max = math.Max(p.Y.Max, pt.f.high()*headroom)
+			xy = append(xy, plotter.XY{X: logAxisPosition(pt.x, xs), Y: m})
+			spread = append(spread, struct{ Low, High float64 }{m - pt.f.min(), pt.f.max() - m})
+			p.Y.Max = math.Max(p.Y.Max, pt.f.max()*legendHeadroom)
 		}
 		line, points, err := plotter.NewLinePoints(xy)
 		if err != nil {
@@ -100,7 +100,7 @@ func (g growth) draw(s *Store, curves []curve, file string) error {
 		p.Add(line, points, bars)
 		p.Legend.Add(c.label, line, points)
 	}
-	return save(p, file)
+	return saveSVG(p, file)
 }
 
 // drawSoak writes what the node used along the time.
@@ -115,11 +115,11 @@ func drawSoak(samples []Sample, name, file string) error {
 		if c.plot != name {
 			continue
 		}
-		p.Y.Tick.Marker = ticksOf(c.unit)
+		p.Y.Tick.Marker = axisTicks(c.unit)
 		var xy plotter.XYs
 		for _, x := range samples {
 			xy = append(xy, plotter.XY{X: x.At, Y: c.of(x)})
-			p.Y.Max = math.Max(p.Y.Max, c.of(x)*headroom)
+			p.Y.Max = math.Max(p.Y.Max, c.of(x)*legendHeadroom)
 		}
 		line, err := plotter.NewLine(xy)
 		if err != nil {
@@ -130,11 +130,11 @@ func drawSoak(samples []Sample, name, file string) error {
 		p.Add(line)
 		p.Legend.Add(c.name, line)
 	}
-	return save(p, file)
+	return saveSVG(p, file)
 }
 
-// save writes an SVG on white, which can be read on a dark page too.
-func save(p *plot.Plot, file string) error {
+// saveSVG writes an SVG on white, which can be read on a dark page too.
+func saveSVG(p *plot.Plot, file string) error {
 	p.BackgroundColor = color.White
 	c := vgsvg.NewWith(vgsvg.UseWH(plotWidth, plotHeight))
 	const margin = 4 * vg.Millimeter

@@ -18,14 +18,14 @@ import (
 // Store is every figure that is known, so that a run of some of them leaves the
 // others as they are.
 type Store struct {
-	Facts   Facts              `json:"facts"`
-	Figures map[string]*Figure `json:"figures"`
+	Facts        MachineInfo             `json:"facts"`
+	Measurements map[string]*Measurement `json:"figures"`
 	// Soak is what the nodes used during the long run.
 	Soak []Sample `json:"soak,omitempty"`
 }
 
-// Figure is one number, measured several times.
-type Figure struct {
+// Measurement is one number, measured several times.
+type Measurement struct {
 	Values   []float64 `json:"values"`
 	Date     string    `json:"date"`
 	Revision string    `json:"revision"`
@@ -35,7 +35,7 @@ type Figure struct {
 type Sample struct {
 	At         float64 `json:"at_s"`
 	RSS        int64   `json:"rss_bytes"`
-	Live       int64   `json:"live_bytes"`
+	LiveHeap   int64   `json:"live_bytes"`
 	Goroutines int64   `json:"goroutines"`
 	FDs        int64   `json:"fds"`
 	Database   int64   `json:"database_bytes"`
@@ -43,7 +43,7 @@ type Sample struct {
 	Log        int64   `json:"log_bytes"`
 }
 
-func (f *Figure) median() float64 {
+func (f *Measurement) median() float64 {
 	v := slices.Sorted(slices.Values(f.Values))
 	n := len(v)
 	if n%2 == 1 {
@@ -52,8 +52,8 @@ func (f *Figure) median() float64 {
 	return (v[n/2-1] + v[n/2]) / 2
 }
 
-func (f *Figure) low() float64  { return slices.Min(f.Values) }
-func (f *Figure) high() float64 { return slices.Max(f.Values) }
+func (f *Measurement) min() float64 { return slices.Min(f.Values) }
+func (f *Measurement) max() float64 { return slices.Max(f.Values) }
 
 // quantile of sorted values, by the nearest rank.
 func quantile(sorted []float64, q float64) float64 {
@@ -64,7 +64,7 @@ func quantile(sorted []float64, q float64) float64 {
 }
 
 func readStore(name string) (*Store, error) {
-	s := &Store{Figures: map[string]*Figure{}}
+	s := &Store{Measurements: map[string]*Measurement{}}
 	b, err := os.ReadFile(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return s, nil
@@ -72,8 +72,8 @@ func readStore(name string) (*Store, error) {
 	if err == nil {
 		err = json.Unmarshal(b, s)
 	}
-	if s.Figures == nil {
-		s.Figures = map[string]*Figure{}
+	if s.Measurements == nil {
+		s.Measurements = map[string]*Measurement{}
 	}
 	return s, err
 }
@@ -97,7 +97,7 @@ func collect(args []string) error {
 		return err
 	}
 	for key, values := range results {
-		s.Figures[key] = &Figure{Values: values, Date: s.Facts.Date, Revision: s.Facts.Revision}
+		s.Measurements[key] = &Measurement{Values: values, Date: s.Facts.Date, Revision: s.Facts.Revision}
 	}
 	if soak != nil {
 		s.Soak = soak
@@ -126,17 +126,17 @@ func readResults(dir string) (map[string][]float64, []Sample, error) {
 		if err != nil {
 			return err
 		}
-		add := func(what string, v float64) {
-			key := filepath.ToSlash(rel) + "/" + what
+		add := func(metric string, v float64) {
+			key := filepath.ToSlash(rel) + "/" + metric
 			found[key] = append(found[key], v)
 		}
 		switch filepath.Ext(name) {
 		case ".num":
 			err = addNumbers(string(b), add)
 		case ".json":
-			var r report
+			var r benchReport
 			if err = json.Unmarshal(b, &r); err == nil {
-				err = r.add(add)
+				err = r.emitMetrics(add)
 			}
 			if strings.HasPrefix(rel, "soak") && len(r.Nodes) > 0 {
 				soak = r.Nodes[0].Samples
@@ -165,14 +165,14 @@ func addNumbers(text string, add func(string, float64)) error {
 	return nil
 }
 
-// report is what is needed of bench.Report.
-type report struct {
+// benchReport is what is needed of bench.Report.
+type benchReport struct {
 	Mode      string
 	Rate      float64 `json:"jobs_per_second"`
 	Late      float64 `json:"late"`
 	Unsent    float64 `json:"unsent"`
 	Throttled float64 `json:"throttled"`
-	Bench     float64 `json:"bench_cpus"`
+	BenchCPUs float64 `json:"bench_cpus"`
 	Latency   []struct {
 		Name string
 		P50  float64 `json:"p50_ms"`
@@ -196,8 +196,8 @@ type report struct {
 	Interrupted bool
 }
 
-// add hands over every figure of a report.
-func (r *report) add(add func(string, float64)) error {
+// emitMetrics hands over every figure of a report.
+func (r *benchReport) emitMetrics(add func(string, float64)) error {
 	if r.Interrupted || !r.Check.Agrees || len(r.Nodes) == 0 {
 		return errors.New("the report is not that of a good measurement")
 	}
@@ -208,7 +208,7 @@ func (r *report) add(add func(string, float64)) error {
 	}
 	add("cpus", cpus)
 	add("rss", rss)
-	add("bench_cpus", r.Bench)
+	add("bench_cpus", r.BenchCPUs)
 	if r.Idle != nil {
 		add("per_agent", r.Idle.PerAgent)
 		add("heap_per_agent", r.Idle.HeapPerAgent)
